@@ -80,7 +80,7 @@ function(redlock_tests label seconds)
         add_test(NAME ${label}.${name} COMMAND test_${label}_${name})
         set_tests_properties(${label}.${name} PROPERTIES
             LABELS ${label} TIMEOUT ${seconds} ENVIRONMENT "${environment}")
-        if(label MATCHES "^(unit|sim)$" OR name MATCHES "^(allocations|fencing_long)$")
+        if(label MATCHES "^(unit|sim)$" OR name MATCHES "^fencing_long$")
             set_tests_properties(${label}.${name} PROPERTIES ${whole_core})
         elseif(name MATCHES "^cli_(bench.*|lease)$")
             set_tests_properties(${label}.${name} PROPERTIES ${most_of_a_core})
@@ -113,10 +113,6 @@ endif()
 redlock_tests(integration 300)
 if(TARGET test_integration_many)
     set_tests_properties(integration.many PROPERTIES RUN_SERIAL ON)
-endif()
-if(TARGET test_integration_allocations)
-    target_link_options(test_integration_allocations PRIVATE
-        "LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc")
 endif()
 if(TARGET test_integration_clock_faults)
     target_link_libraries(test_integration_clock_faults PRIVATE ${CMAKE_DL_LIBS})
@@ -188,23 +184,6 @@ if(VALGRIND AND NOT REDLOCK_SANITIZE)
         --leak-check=full --errors-for-leak-kinds=definite $<TARGET_FILE:test_integration_client>)
     set_tests_properties(integration.client_valgrind PROPERTIES
         LABELS integration TIMEOUT 300 ${whole_core} ENVIRONMENT "CK_FORK=no;CK_RUN_CASE=plain")
-endif()
-
-# What scripts/check_cost.sh counts: optimised whatever the rest is, over a network of its own.
-if(NOT REDLOCK_SANITIZE)
-    get_target_property(library_sources redlock_objects SOURCES)
-    list(TRANSFORM library_sources PREPEND ${PROJECT_SOURCE_DIR}/)
-    file(GLOB sources CONFIGURE_DEPENDS cost/*.c)
-    add_executable(redlock_cost ${sources} ${library_sources})
-    target_compile_definitions(redlock_cost PRIVATE NDEBUG REDLOCK_VERSION_STRING="${PROJECT_VERSION}")
-    target_compile_options(redlock_cost PRIVATE -O2)
-    if(REDLOCK_HAVE_LTO AND CMAKE_C_COMPILER_ID STREQUAL "GNU") # as what is installed
-        target_compile_options(redlock_cost PRIVATE ${lto_options})
-        target_link_options(redlock_cost PRIVATE ${lto_options} -O2)
-    endif()
-    target_include_directories(redlock_cost PRIVATE ${PROJECT_SOURCE_DIR}/include)
-    target_link_libraries(redlock_cost PRIVATE PkgConfig::hiredis ${tls_libraries} Threads::Threads)
-    target_link_options(redlock_cost PRIVATE "LINKER:--wrap=send,--wrap=recv,--wrap=ppoll")
 endif()
 
 # The scripts look at sources and the installed package: once is enough, not per sanitizer.
