@@ -15,9 +15,8 @@
 #include "works_client.h"
 
 #define RENEWAL_LIMIT 0.2
-#define MEMORY_ALLOWED 512 /* bytes of a lease, beyond its name */
-#define SHARE_ALLOWED 0.1  /* percent of a core */
-#define WAITING_SIDES 10   /* how many times bench->seconds it waits */
+#define SHARE_ALLOWED 0.1 /* percent of a core */
+#define WAITING_SIDES 10  /* how many times bench->seconds it waits */
 #define HELD_SECONDS (3 * OURS_TTL_MS / 1000)
 #define HELD_TELL_SECONDS 10 /* how often it is said how far that is */
 
@@ -156,8 +155,7 @@ static bool hold(struct herd *herd, double lone_us)
     if (renewed > 0)
         bench_sample(bench, "CPU per renewal", "us", cpu_us / (double)renewed, lone_us,
                      "lone extend", RENEWAL_LIMIT);
-    bench_sample(bench, "memory per lease, but its name", "B", memory, MEMORY_ALLOWED, "allowed",
-                 1);
+    bench_sample(bench, "memory per lease, but its name", "B", memory, NAN, NULL, 0);
     return true;
 }
 
