@@ -1,6 +1,6 @@
 # tests/<label>/test_*.c   one Check program each
 # tests/<label>/*.c        all others: helpers, linked into each program of that label
-# tests/marks.c            linked into all of them
+# tests/support/*.c        linked into all of them
 # tests/scripts/*.sh       run as they are
 #
 # Most tests wait: for a timeout, a lease that runs out, a guard. The presets have six places, three
@@ -9,8 +9,10 @@
 set(whole_core PROCESSORS 3)
 set(most_of_a_core PROCESSORS 2)
 pkg_check_modules(check REQUIRED IMPORTED_TARGET check)
-add_library(test_marks OBJECT marks.c)
-target_link_options(test_marks INTERFACE "LINKER:--wrap=_mark_point")
+include_directories(support)
+add_library(test_support OBJECT support/marks.c support/support.c)
+target_link_libraries(test_support PRIVATE PkgConfig::check)
+target_link_options(test_support INTERFACE "LINKER:--wrap=_mark_point")
 
 set(environment
     "ASAN_OPTIONS=halt_on_error=1:detect_leaks=1:detect_stack_use_after_return=1"
@@ -65,7 +67,7 @@ function(redlock_tests label seconds)
         string(REGEX REPLACE "^test_" "" name ${name})
         add_executable(test_${label}_${name} ${source})
         target_include_directories(test_${label}_${name} PRIVATE ${PROJECT_SOURCE_DIR}/src ${label} ${ARGN})
-        target_link_libraries(test_${label}_${name} PRIVATE redlock_objects test_marks PkgConfig::check)
+        target_link_libraries(test_${label}_${name} PRIVATE redlock_objects test_support PkgConfig::check)
         target_link_options(test_${label}_${name} PRIVATE ${no_lto})
         if(helpers)
             target_link_libraries(test_${label}_${name} PRIVATE test_${label}_helpers)
@@ -79,7 +81,7 @@ function(redlock_tests label seconds)
         endif()
         add_test(NAME ${label}.${name} COMMAND test_${label}_${name})
         set_tests_properties(${label}.${name} PROPERTIES
-            LABELS ${label} TIMEOUT ${seconds} ENVIRONMENT "${environment}")
+            LABELS ${label} TIMEOUT ${seconds} SKIP_RETURN_CODE 77 ENVIRONMENT "${environment}")
         if(label MATCHES "^(unit|sim)$" OR name MATCHES "^fencing_long$")
             set_tests_properties(${label}.${name} PROPERTIES ${whole_core})
         elseif(name MATCHES "^cli_(bench.*|lease)$")
@@ -114,6 +116,7 @@ redlock_tests(integration 300)
 if(TARGET test_integration_many)
     set_tests_properties(integration.many PROPERTIES RUN_SERIAL ON)
 endif()
+target_link_options(test_integration_system_calls PRIVATE "LINKER:--wrap=send")
 if(TARGET test_integration_clock_faults)
     target_link_libraries(test_integration_clock_faults PRIVATE ${CMAKE_DL_LIBS})
 endif()
@@ -140,7 +143,7 @@ if(TARGET redlock_chaos_objects)
         add_executable(test_chaos_${name} ${source})
         target_include_directories(test_chaos_${name} BEFORE PRIVATE ${PROJECT_SOURCE_DIR}/tools/chaos)
         target_link_libraries(test_chaos_${name} PRIVATE test_chaos_helpers redlock_chaos_objects redlock_static
-            test_marks)
+            test_support)
         foreach(program redlock_chaos redlock_chaos_control)
             if(TARGET ${program})
                 target_compile_definitions(test_chaos_${name} PRIVATE ${program}_path="$<TARGET_FILE:${program}>")
@@ -150,7 +153,7 @@ if(TARGET redlock_chaos_objects)
         add_dependencies(test_chaos_${name} redlock_clock_preload)
         add_test(NAME chaos.${name} COMMAND test_chaos_${name})
         set_tests_properties(chaos.${name} PROPERTIES
-            LABELS chaos TIMEOUT 300 ENVIRONMENT "${environment}")
+            LABELS chaos TIMEOUT 300 SKIP_RETURN_CODE 77 ENVIRONMENT "${environment}")
     endforeach()
     if(NOT REDLOCK_SANITIZE) # a browser's memory is not ours
         add_test(NAME chaos.browser COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/chaos/check_browser.sh)

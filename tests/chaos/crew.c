@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "history.h"
+#include "support.h"
 
 enum {
     ANSWER_MS = 20000
@@ -25,17 +26,13 @@ static struct {
 
 int crew_main(int argc, char **argv, Suite *(*suite)(void))
 {
-    SRunner *runner;
-    int failed;
+    int status;
 
     if (argc == 3 && strcmp(argv[1], "worker") == 0)
         return worker_main(argv[2]);
-    runner = srunner_create(suite());
-    srunner_run_all(runner, CK_NORMAL);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
+    status = test_run_suite(suite());
     json_decref(crew.records);
-    return failed != 0;
+    return status;
 }
 
 static void keep(void *context, const json_t *record)

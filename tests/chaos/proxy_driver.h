@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "proxy.h"
+#include "support.h"
 
 #define MS INT64_C(1000000)
 #define LONG (10000 * MS)
@@ -208,13 +209,7 @@ static inline int count_descriptors(void)
 
 static inline int run_suite(Suite *suite)
 {
-    SRunner *runner = srunner_create(suite);
-    int failed;
-
-    srunner_run_all(runner, CK_NORMAL);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }
 
 #endif

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "analysis.h"
+#include "support.h"
 
 #define START INT64_C(5000000000000)   /* of the run, monotonic ns */
 #define WALL_MS INT64_C(1795988578000) /* at the start */
@@ -253,13 +254,7 @@ static inline void assert_absent(const struct analysis *analysis, const char *na
 
 static inline int run_suite(Suite *suite)
 {
-    SRunner *runner = srunner_create(suite);
-    int failed;
-
-    srunner_run_all(runner, CK_NORMAL);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed > 0;
+    return test_run_suite(suite);
 }
 
 #endif

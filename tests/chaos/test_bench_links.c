@@ -10,6 +10,7 @@
 #include "../../tools/bench/links.c"
 #include "../../tools/bench/reroute.c"
 #include "servers.h"
+#include "support.h"
 
 #define LONG_NS INT64_C(5000000000)
 
@@ -217,9 +218,5 @@ int main(void)
     tcase_add_test(t, closing_ends_the_proxy);
     suite_add_tcase(suite, t);
 
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

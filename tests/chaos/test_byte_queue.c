@@ -5,6 +5,7 @@
 
 #include "byte_queue.h"
 #include "delay.h"
+#include "support.h"
 
 #define MS INT64_C(1000000)
 #define DRAWS 20000
@@ -157,8 +158,6 @@ int main(void)
 {
     Suite *suite = suite_create("byte_queue");
     TCase *bytes = tcase_create("bytes"), *delays = tcase_create("delays");
-    SRunner *runner = srunner_create(suite);
-    int failed;
 
     suite_add_tcase(suite, bytes);
     tcase_add_checked_fixture(bytes, start, finish);
@@ -169,8 +168,5 @@ int main(void)
     tcase_add_loop_test(delays, test_laws, 0, 5);
     tcase_add_test(delays, test_no_delay_draws_nothing);
     tcase_add_test(delays, test_cut_to_range);
-    srunner_run_all(runner, CK_NORMAL);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

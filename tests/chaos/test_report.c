@@ -15,6 +15,7 @@
 #include "lease_plot.h"
 #include "report_file.h"
 #include "report_sample.h"
+#include "support.h"
 #include "words.h"
 
 #define HOSTILE "</title><script>alert(\"1\")</script>&'\x1b[2J\xff"
@@ -566,13 +567,10 @@ static int write_sample(const char *to)
     return error;
 }
 
-int main(void)
+static Suite *report_suite(void)
 {
     Suite *suite = suite_create("report");
     TCase *terminal = tcase_create("terminal"), *written = tcase_create("written");
-    SRunner *runner = srunner_create(suite);
-    const char *sample = getenv("CHAOS_REPORT_SAMPLE");
-    int failed = 0;
 
     tcase_add_test(terminal, status_is_the_worst);
     tcase_add_test(terminal, terminal_says_why);
@@ -588,12 +586,14 @@ int main(void)
     tcase_set_timeout(written, 60);
     suite_add_tcase(suite, terminal);
     suite_add_tcase(suite, written);
-    if (sample != NULL) {
-        failed = write_sample(sample);
-    } else {
-        srunner_run_all(runner, CK_NORMAL);
-        failed = srunner_ntests_failed(runner);
-    }
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return suite;
+}
+
+int main(void)
+{
+    const char *sample = getenv("CHAOS_REPORT_SAMPLE");
+
+    if (sample != NULL)
+        return write_sample(sample) == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(report_suite());
 }

@@ -7,6 +7,7 @@
 
 #include "resp.h"
 #include "seed.h"
+#include "support.h"
 
 #define SEEDS 2000
 
@@ -183,16 +184,11 @@ int main(void)
 {
     Suite *suite = suite_create("resp");
     TCase *tcase = tcase_create("streams");
-    SRunner *runner = srunner_create(suite);
-    int failed;
 
     suite_add_tcase(suite, tcase);
     tcase_add_loop_test(tcase, test_commands, 0, (int)(sizeof commands / sizeof *commands));
     tcase_add_loop_test(tcase, test_replies, 0, (int)(sizeof replies / sizeof *replies));
     tcase_add_test(tcase, test_limits);
     tcase_add_test(tcase, test_random_bytes);
-    srunner_run_all(runner, CK_NORMAL);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

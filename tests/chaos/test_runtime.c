@@ -21,6 +21,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "support.h"
+
 enum {
     NODES = 3,
     PATH_SIZE = 512,
@@ -374,10 +376,9 @@ static bool have_engine(void)
 
 START_TEST(docker_parts)
 {
-    if (!have_engine()) {
-        (void)fprintf(stderr, "no Docker engine answers: containers are not tested\n");
-        return;
-    }
+    REQUIRE_TIER(TEST_TIER_CI);
+    if (!have_engine())
+        SKIP("Docker is not running, or REDLOCK_TEST_DOCKER is \"no\"");
     runtime = make_runtime(RUNTIME_DOCKER, NODES);
     for (int i = 0; i < PARTS; i++)
         if (parts[i].in_containers)
@@ -520,8 +521,9 @@ START_TEST(a_sweep_removes_containers)
 {
     char left[PATH_SIZE], said[4096];
 
+    REQUIRE_TIER(TEST_TIER_CI);
     if (!have_engine())
-        return;
+        SKIP("Docker is not running, or REDLOCK_TEST_DOCKER is \"no\"");
     kill_a_harness(RUNTIME_DOCKER, left);
     ck_assert_uint_ge(sweep(said, sizeof said), 4); /* two containers, network, directory */
     assert_contains(said, "removed the container redlock-chaos-");
@@ -675,8 +677,7 @@ int main(void)
     Suite *suite = suite_create("runtime");
     TCase *process = add_case(suite, "process", 30), *left = add_case(suite, "left", 60);
     TCase *missing = add_case(suite, "missing", 30), *docker = add_case(suite, "docker", 240);
-    SRunner *runner = srunner_create(suite);
-    int failed;
+    int status;
 
     (void)snprintf(tmp, sizeof tmp, "/tmp/redlock-test-XXXXXX");
     if (mkdtemp(tmp) == NULL || setenv("TMPDIR", tmp, 1) != 0)
@@ -693,10 +694,8 @@ int main(void)
     tcase_add_test(missing, a_server_with_a_clock_of_its_own_is_told);
     tcase_add_test(docker, docker_parts);
     tcase_add_test(docker, a_sweep_removes_containers);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
+    status = test_run_suite(suite);
     (void)runtime_sweep(stderr); /* of tests that failed */
     (void)tree_remove(tmp);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return status;
 }

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "shared.h"
+#include "support.h"
 
 enum {
     THREADS = 4,
@@ -179,8 +180,6 @@ int main(void)
 {
     Suite *suite = suite_create("shared");
     TCase *tcase = tcase_create("shared");
-    SRunner *runner;
-    int failed;
 
     tcase_add_checked_fixture(tcase, open_shared, close_shared);
     tcase_add_test(tcase, a_name_has_one_slot);
@@ -192,9 +191,5 @@ int main(void)
     tcase_add_test(tcase, the_fenced_cell_refuses);
     tcase_add_test(tcase, many_at_once);
     suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed != 0;
+    return test_run_suite(suite);
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "html.h"
+#include "support.h"
 #include "words.h"
 
 START_TEST(numbers_read_well)
@@ -69,15 +70,10 @@ int main(void)
 {
     Suite *suite = suite_create("words");
     TCase *words = tcase_create("words");
-    SRunner *runner = srunner_create(suite);
-    int failed;
 
     tcase_add_test(words, numbers_read_well);
     tcase_add_test(words, text_becomes_utf8);
     tcase_add_test(words, markup_is_escaped);
     suite_add_tcase(suite, words);
-    srunner_run_all(runner, CK_NORMAL);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

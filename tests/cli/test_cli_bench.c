@@ -10,6 +10,7 @@
 
 #include "driver.h"
 #include "servers.h"
+#include "support.h"
 #include "worker.h"
 
 enum {
@@ -300,8 +301,7 @@ START_TEST(native_commands_against_scripts)
     const struct flavour *flavour = &flavours[_i];
 
     if (!servers_use(flavour->name)) {
-        printf("skipped: %s is not in the cache; tools/servers.sh get %s\n", flavour->name,
-               flavour->name);
+        test_report_skip("%s is not installed; run tools/servers.sh get", flavour->name);
         return;
     }
     servers_start(N);

@@ -7,6 +7,7 @@
 
 #include "../../tools/cli/clock.h"
 #include "../../tools/cli/watch.c"
+#include "support.h"
 
 enum {
     GRACE = 2000,
@@ -167,11 +168,5 @@ static Suite *watch_suite(void)
 
 int main(void)
 {
-    SRunner *runner = srunner_create(watch_suite());
-    int failed;
-
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(watch_suite());
 }

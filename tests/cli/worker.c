@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "driver.h"
+#include "support.h"
 
 #define BEAT_NS 300000
 
@@ -88,9 +89,6 @@ static int work(struct worker_board *board, char **flags)
 
 int worker_main(int argc, char **argv, const char *tool, Suite *(*suite)(void))
 {
-    SRunner *runner;
-    int failed;
-
     if (argc > 3 && strcmp(argv[1], "--worker") == 0) {
         struct worker_board *board = map_board(argv[2]);
 
@@ -99,11 +97,7 @@ int worker_main(int argc, char **argv, const char *tool, Suite *(*suite)(void))
     if (readlink("/proc/self/exe", program, sizeof program - 1) < 0)
         return EXIT_FAILURE;
     driver_use(tool);
-    runner = srunner_create(suite());
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite());
 }
 
 struct worker_board *worker_board_new(void)

@@ -17,6 +17,7 @@
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
+#include "support.h"
 
 enum {
     CALLERS = 64,
@@ -297,8 +298,6 @@ int main(void)
 {
     Suite *suite = suite_create("callbacks");
     TCase *tcase = tcase_create("callbacks");
-    SRunner *runner = srunner_create(suite);
-    int failed;
 
     tcase_add_checked_fixture(tcase, start, stop);
     tcase_set_timeout(tcase, 60);
@@ -309,8 +308,5 @@ int main(void)
     tcase_add_test(tcase, test_a_waiter_that_is_held_up_costs_others_no_lock);
     tcase_add_test(tcase, test_a_log_line_is_no_place_to_process);
     suite_add_tcase(suite, tcase);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

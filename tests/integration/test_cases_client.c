@@ -19,6 +19,7 @@
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
+#include "support.h"
 
 enum {
     HOUR_S = 3600,
@@ -351,11 +352,5 @@ static Suite *cases_suite(void)
 
 int main(void)
 {
-    SRunner *runner = srunner_create(cases_suite());
-    int failed;
-
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(cases_suite());
 }

@@ -21,6 +21,7 @@
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
+#include "support.h"
 
 enum {
     NODE_MS = 1000,
@@ -755,11 +756,5 @@ static Suite *client_suite(void)
 
 int main(void)
 {
-    SRunner *runner = srunner_create(client_suite());
-    int failed;
-
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(client_suite());
 }

@@ -18,6 +18,7 @@
 
 #include "clock_plan.h"
 #include "servers.h"
+#include "support.h"
 
 enum {
     STOPPED_PPM = -1000000,
@@ -366,11 +367,5 @@ static Suite *clock_faults_suite(void)
 
 int main(void)
 {
-    SRunner *runner = srunner_create(clock_faults_suite());
-    int failed;
-
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(clock_faults_suite());
 }

@@ -17,6 +17,7 @@
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
+#include "support.h"
 
 enum {
     NODE_MS = 1000,     /* a loaded machine is no silent one */
@@ -378,11 +379,5 @@ static Suite *drift_suite(void)
 
 int main(void)
 {
-    SRunner *runner = srunner_create(drift_suite());
-    int failed;
-
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(drift_suite());
 }

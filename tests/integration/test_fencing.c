@@ -15,6 +15,7 @@
 #include "locking.h"
 #include "proxy.h"
 #include "servers.h"
+#include "support.h"
 
 enum {
     THREE = 3
@@ -616,8 +617,6 @@ int main(void)
 {
     Suite *suite = suite_create("fencing");
     TCase *five = tcase_create("five"), *three = tcase_create("three"), *one = tcase_create("one");
-    SRunner *runner = srunner_create(suite);
-    int failed;
 
     tcase_add_checked_fixture(five, set_up_five, tear_down);
     tcase_add_test(five, in_step_it_is_one_round_trip);
@@ -649,8 +648,5 @@ int main(void)
     tcase_add_test(one, without_a_right_to_count_there_is_no_lock);
     tcase_set_timeout(one, 60);
     suite_add_tcase(suite, one);
-    srunner_run_all(runner, CK_NORMAL);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

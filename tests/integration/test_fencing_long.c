@@ -12,6 +12,7 @@
 #include "fenced.h"
 #include "locking.h"
 #include "servers.h"
+#include "support.h"
 
 enum {
     THREADS = 4,
@@ -148,15 +149,10 @@ int main(void)
     const char *text = getenv("REDLOCK_TEST_FENCED");
     Suite *suite = suite_create("fencing, long");
     TCase *tcase = tcase_create("long");
-    SRunner *runner = srunner_create(suite);
-    int failures;
 
     wanted = text != NULL ? strtoll(text, NULL, 10) : DEFAULT;
     tcase_set_timeout(tcase, (double)(240 + wanted / 50));
     tcase_add_test(tcase, tokens_rise_while_primaries_die);
     suite_add_tcase(suite, tcase);
-    srunner_run_all(runner, CK_NORMAL);
-    failures = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failures == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

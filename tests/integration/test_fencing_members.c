@@ -13,6 +13,7 @@
 #include "locking.h"
 #include "marker.h"
 #include "servers.h"
+#include "support.h"
 
 static redlock_client *client;
 
@@ -471,15 +472,10 @@ int main(void)
     const TTest *const files[] = {one_with_older_data_takes_over_from_the_others, NULL};
     const TTest *const durable[] = {a_durable_one_goes_on_at_once, NULL};
     Suite *suite = suite_create("fencing members");
-    SRunner *runner = srunner_create(suite);
-    int failed;
 
     add(suite, "plain", set_up, plain);
     add(suite, "bare", NULL, bare);
     add(suite, "files", set_up_with_files, files);
     add(suite, "durable", set_up_durable, durable);
-    srunner_run_all(runner, CK_NORMAL);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

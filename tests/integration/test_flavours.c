@@ -11,6 +11,7 @@
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
+#include "support.h"
 
 enum {
     THREE = 3,
@@ -36,8 +37,7 @@ enum {
 static bool start(const struct flavour *flavour)
 {
     if (!servers_use(flavour->name)) {
-        (void)printf("skipped: %s is not in the cache; tools/servers.sh get %s\n", flavour->name,
-                     flavour->name);
+        test_report_skip("%s is not installed; run tools/servers.sh get", flavour->name);
         return false;
     }
     servers_start(THREE);
@@ -169,11 +169,5 @@ static Suite *flavours_suite(void)
 
 int main(void)
 {
-    SRunner *runner = srunner_create(flavours_suite());
-    int failed;
-
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(flavours_suite());
 }

@@ -25,6 +25,7 @@
 #include "proxy.h"
 #include "redlock.h"
 #include "servers.h"
+#include "support.h"
 
 enum {
     SLACK_MS = 2000, /* what a loaded machine may add to any bound */
@@ -651,11 +652,5 @@ static Suite *limits_suite(void)
 
 int main(void)
 {
-    SRunner *runner = srunner_create(limits_suite());
-    int failed;
-
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(limits_suite());
 }

@@ -11,6 +11,7 @@
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
+#include "support.h"
 
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
 #define MANY 1000
@@ -136,17 +137,11 @@ int main(void)
 {
     Suite *suite = suite_create("many");
     TCase *tcase = tcase_create("many");
-    SRunner *runner;
-    int failed;
 
     tcase_add_checked_fixture(tcase, start_five, servers_stop);
     tcase_set_timeout(tcase, 120);
     tcase_add_test(tcase, test_many_leases_are_renewed);
     tcase_add_test(tcase, test_a_thousand_threads_share_a_client);
     suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

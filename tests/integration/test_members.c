@@ -18,6 +18,7 @@
 #include "proxy.h"
 #include "redlock.h"
 #include "servers.h"
+#include "support.h"
 
 enum {
     SHORT_TTL_MS = 1500,
@@ -1260,11 +1261,5 @@ static Suite *members_suite(void)
 
 int main(void)
 {
-    SRunner *runner = srunner_create(members_suite());
-    int failed;
-
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(members_suite());
 }

@@ -13,6 +13,7 @@
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
+#include "support.h"
 
 enum {
     QUORUM = 3,
@@ -44,8 +45,7 @@ enum {
 static bool start(const struct flavour *flavour)
 {
     if (!servers_use(flavour->name)) {
-        (void)printf("skipped: %s is not in the cache; tools/servers.sh get %s\n", flavour->name,
-                     flavour->name);
+        test_report_skip("%s is not installed; run tools/servers.sh get", flavour->name);
         return false;
     }
     servers_start(N);
@@ -341,10 +341,8 @@ START_TEST(test_a_user_without_the_native_command)
 
     if (!start(flavour))
         return;
-    if (flavour->release == NULL) {
-        (void)printf("skipped: it has none\n");
-        return;
-    }
+    if (flavour->release == NULL)
+        SKIP("this server version has no native release command");
     (void)snprintf(minus, sizeof minus, "-%s", flavour->release);
     client = client_without(minus);
     servers_reset_counts();
@@ -450,11 +448,5 @@ static Suite *native_suite(void)
 
 int main(void)
 {
-    SRunner *runner = srunner_create(native_suite());
-    int failed;
-
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(native_suite());
 }

@@ -13,6 +13,7 @@
 #include "proxy.h"
 #include "redlock.h"
 #include "servers.h"
+#include "support.h"
 
 enum {
     PRIMARY = 0,
@@ -425,8 +426,6 @@ int main(void)
 {
     Suite *suite = suite_create("replicas");
     TCase *tcase = tcase_create("replicas");
-    SRunner *runner = srunner_create(suite);
-    int failed;
 
     tcase_add_checked_fixture(tcase, start, servers_stop);
     tcase_set_timeout(tcase, SECONDS);
@@ -445,8 +444,5 @@ int main(void)
     tcase_add_test(tcase, test_more_than_eight_at_a_time);
     tcase_add_test(tcase, test_cancelled_while_waiting_for_a_replica);
     suite_add_tcase(suite, tcase);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

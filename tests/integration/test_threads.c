@@ -23,6 +23,7 @@
 #include "client_state.h"
 #include "redlock.h"
 #include "servers.h"
+#include "support.h"
 
 enum {
     N = 5,
@@ -1030,11 +1031,5 @@ static Suite *threads_suite(void)
 
 int main(void)
 {
-    SRunner *runner = srunner_create(threads_suite());
-    int failed;
-
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(threads_suite());
 }

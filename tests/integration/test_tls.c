@@ -20,6 +20,7 @@
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
+#include "support.h"
 #include "tls_servers.h"
 
 enum {
@@ -678,17 +679,10 @@ static Suite *tls_suite(void)
 
 int main(void)
 {
-    SRunner *runner;
-    int failed;
-
     if (!redlock_has_tls()) {
         puts("TLS is not in this build");
         return EXIT_SUCCESS;
     }
     tls_files_make();
-    runner = srunner_create(tls_suite());
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(tls_suite());
 }

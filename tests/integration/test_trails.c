@@ -21,6 +21,7 @@
 #include "proxy.h"
 #include "redlock.h"
 #include "servers.h"
+#include "support.h"
 
 enum {
     SLACK_MS = 2000, /* what a loaded machine may add to any bound */
@@ -528,11 +529,5 @@ static Suite *trails_suite(void)
 
 int main(void)
 {
-    SRunner *runner = srunner_create(trails_suite());
-    int failed;
-
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(trails_suite());
 }

@@ -16,6 +16,7 @@
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
+#include "support.h"
 
 enum {
     PROCESSES = 16,
@@ -456,8 +457,6 @@ int main(void)
 {
     Suite *suite = suite_create("wake");
     TCase *crowds = tcase_create("crowds"), *plain = tcase_create("plain");
-    SRunner *runner = srunner_create(suite);
-    int failed;
 
     tcase_add_checked_fixture(crowds, start, stop);
     tcase_set_timeout(crowds, 120);
@@ -474,8 +473,5 @@ int main(void)
     tcase_add_test(plain, test_waiting_costs_little);
     tcase_add_test(plain, test_a_started_release_wakes_too);
     suite_add_tcase(suite, plain);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

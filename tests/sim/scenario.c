@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "support.h"
 #include "validity.h"
 
 uint64_t scenario_seed(uint64_t otherwise)
@@ -97,9 +98,5 @@ TCase *scenario_case(Suite *suite, const char *name, double seconds)
 
 int scenario_main(Suite *suite)
 {
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

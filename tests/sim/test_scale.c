@@ -13,6 +13,7 @@
 #include "engine.h"
 #include "server.h"
 #include "sim.h"
+#include "support.h"
 #include "validity.h"
 
 enum {
@@ -510,8 +511,6 @@ int main(void)
 {
     Suite *suite = suite_create("scale");
     TCase *tcase = tcase_create("scale");
-    SRunner *runner;
-    int failed;
 
     tcase_set_timeout(tcase, 240);
     tcase_add_test(tcase, a_hundred_thousand_are_kept_and_only_those_due_are_looked_at);
@@ -523,9 +522,5 @@ int main(void)
     tcase_add_test(tcase, releases_go_out_as_they_were_made);
     tcase_add_test(tcase, there_is_a_limit);
     suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "member.h"
+#include "support.h"
 #include "validity.h"
 
 #define S(n) ((n)*INT64_C(1000) * REDLOCK__MS)
@@ -134,11 +135,7 @@ static inline void see_others(void)
 
 static inline int run_suite(Suite *suite)
 {
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }
 
 #endif

@@ -12,6 +12,7 @@
 #include "command.h"
 #include "lease.h"
 #include "pause.h"
+#include "support.h"
 #include "validity.h"
 
 enum {
@@ -177,11 +178,7 @@ static inline TCase *add_case(Suite *suite, const char *name)
 
 static inline int run_suite(Suite *suite)
 {
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }
 
 #endif

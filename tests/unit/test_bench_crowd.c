@@ -8,6 +8,8 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "support.h"
+
 #include "../../tools/bench/crowd.c"
 #include "../../tools/bench/hist.c"
 #include "../../tools/bench/threads.c"
@@ -323,9 +325,5 @@ int main(void)
     tcase_add_loop_test(t, a_crowd_is_as_large_as_it_is_asked_to_be, 0, 2);
     suite_add_tcase(suite, t);
 
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

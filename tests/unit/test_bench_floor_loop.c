@@ -7,6 +7,8 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
+#include "support.h"
+
 #include "../../tools/bench/floor_loop.c"
 
 enum {
@@ -203,8 +205,6 @@ int main(void)
 {
     Suite *suite = suite_create("bench floor loop");
     TCase *t = tcase_create("floor loop");
-    SRunner *runner;
-    int failed;
 
     tcase_add_checked_fixture(t, set_up, tear_down);
     tcase_set_timeout(t, 30);
@@ -213,9 +213,5 @@ int main(void)
     tcase_add_test(t, one_that_broke_is_said);
     tcase_add_test(t, an_interruption_ends_the_wait);
     suite_add_tcase(suite, t);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

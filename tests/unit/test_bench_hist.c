@@ -2,6 +2,8 @@
 #include <check.h>
 #include <stdlib.h>
 
+#include "support.h"
+
 #include "../../tools/bench/hist.c"
 
 static struct hist hist, other;
@@ -94,8 +96,6 @@ int main(void)
 {
     Suite *suite = suite_create("bench hist");
     TCase *tcase = tcase_create("hist");
-    SRunner *runner = srunner_create(suite);
-    int failed;
 
     tcase_add_checked_fixture(tcase, set_up, NULL);
     tcase_add_test(tcase, an_empty_one_has_nothing);
@@ -105,8 +105,5 @@ int main(void)
     tcase_add_test(tcase, added_up_they_are_as_one);
     tcase_add_test(tcase, values_out_of_range_count);
     suite_add_tcase(suite, tcase);
-    srunner_run_all(runner, CK_NORMAL);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

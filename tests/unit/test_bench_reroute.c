@@ -2,6 +2,8 @@
 #include <check.h>
 #include <stdlib.h>
 
+#include "support.h"
+
 #include "../../tools/bench/reroute.c"
 
 static const struct taken {
@@ -72,9 +74,5 @@ int main(void)
     tcase_add_test(t, one_that_does_not_fit_is_said);
     suite_add_tcase(suite, t);
 
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

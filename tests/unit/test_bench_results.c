@@ -3,6 +3,8 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "support.h"
+
 #include "../../tools/bench/bench.c"
 
 static const struct bench_work work = {.name = "work"};
@@ -153,11 +155,5 @@ static Suite *bench_results_suite(void)
 
 int main(void)
 {
-    SRunner *runner = srunner_create(bench_results_suite());
-    int failed;
-
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(bench_results_suite());
 }

@@ -4,6 +4,7 @@
 
 #include "../../tools/bench/scripts.h"
 #include "command.h"
+#include "support.h"
 
 START_TEST(they_are_the_librarys)
 {
@@ -24,11 +25,5 @@ static Suite *bench_scripts_suite(void)
 
 int main(void)
 {
-    SRunner *runner = srunner_create(bench_scripts_suite());
-    int failed;
-
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(bench_scripts_suite());
 }

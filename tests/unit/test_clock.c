@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "support.h"
 #include "validity.h"
 
 #define MS(n) ((n)*REDLOCK__MS)
@@ -336,9 +337,5 @@ int main(void)
     tcase_add_loop_test(t, whatever_the_delays_the_truth_is_inside, 1, 101);
     suite_add_tcase(suite, t);
 
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

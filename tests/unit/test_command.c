@@ -9,6 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "support.h"
+
 enum {
     SECONDS = 20
 };
@@ -682,9 +684,5 @@ static Suite *command_suite(void)
 
 int main(void)
 {
-    SRunner *runner = srunner_create(command_suite());
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(command_suite());
 }

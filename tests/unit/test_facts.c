@@ -10,6 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "support.h"
+
 #define RUN_ID "89457ccbecf70183a277a64fa256ad1ff9713a15"
 #define NOT_UNDERSTOOD "an answer that can't be understood"
 
@@ -641,9 +643,5 @@ int main(void)
     suite_add_tcase(suite, answers);
     suite_add_tcase(suite, refusals);
 
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "command.h"
+#include "support.h"
 
 #define RUN "89457ccbecf70183a277a64fa256ad1ff9713a15"
 
@@ -187,8 +188,6 @@ int main(void)
 {
     Suite *suite = suite_create("fence");
     TCase *t = tcase_create("fence");
-    SRunner *runner = srunner_create(suite);
-    int failed;
 
     tcase_add_loop_test(t, a_base_comes_back_from_its_text, 0, 4);
     tcase_add_loop_test(t, a_text_that_is_none_is_refused, 0, (int)(sizeof(bad) / sizeof(bad[0])));
@@ -197,8 +196,5 @@ int main(void)
     tcase_add_test(t, all_that_there_may_be_are_looked_at);
     tcase_add_test(t, a_grant_asks_for_more_than_was_heard_of_and_the_base);
     suite_add_tcase(suite, t);
-    srunner_run_all(runner, CK_NORMAL);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "grant.h"
+#include "support.h"
 #include "validity.h"
 
 enum {
@@ -361,9 +362,5 @@ int main(void)
     tcase_add_test(time, deadlines_saturate);
     suite_add_tcase(suite, time);
 
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

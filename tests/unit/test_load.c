@@ -6,6 +6,8 @@
 #include <check.h>
 #include <stdlib.h>
 
+#include "support.h"
+
 #define US INT64_C(1000)
 #define SECOND (1000000 * US)
 
@@ -85,8 +87,6 @@ int main(void)
 {
     Suite *suite = suite_create("load");
     TCase *tcase = tcase_create("load");
-    SRunner *runner = srunner_create(suite);
-    int failed;
 
     tcase_add_checked_fixture(tcase, setup, NULL);
     tcase_add_loop_test(tcase, a_distance_is_no_load, 0, 4);
@@ -95,8 +95,5 @@ int main(void)
     tcase_add_test(tcase, a_primary_in_trouble_is_no_load);
     tcase_add_test(tcase, doubt_takes_several_requests_to_overcome);
     suite_add_tcase(suite, tcase);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "support.h"
+
 #define RUN_ID "0123456789abcdef0123456789abcdef01234567"
 #define GOOD                                                                                       \
     "redlock=1 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 "           \
@@ -218,9 +220,5 @@ int main(void)
     tcase_add_test(texts, the_longest_text_has_room);
     suite_add_tcase(suite, texts);
 
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

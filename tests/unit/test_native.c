@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "facts.h"
+#include "support.h"
 
 enum {
     SET_IFEQ = REDLOCK__CAN_SET_IFEQ,
@@ -94,16 +95,10 @@ int main(void)
 {
     Suite *suite = suite_create("native");
     TCase *native = tcase_create("native commands");
-    SRunner *runner;
-    int failed;
 
     tcase_add_loop_test(native, a_version_says_which_commands_there_are, 0,
                         (int)(sizeof versions / sizeof versions[0]));
     tcase_add_test(native, what_is_refused_is_remembered);
     suite_add_tcase(suite, native);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

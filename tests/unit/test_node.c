@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "node_driver.h"
+#include "support.h"
 
 enum {
     SECONDS = 60
@@ -639,9 +640,5 @@ static Suite *node_suite(void)
 
 int main(void)
 {
-    SRunner *runner = srunner_create(node_suite());
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(node_suite());
 }

@@ -2,7 +2,7 @@
  * One connection: how it fails, what that does to its requests, when it comes back.
  *
  * Allocation failures need the linker's --wrap=malloc --wrap=calloc --wrap=realloc; a
- * program linked without them skips that one test and says so.
+ * program linked without them fails that test.
  */
 #include "node.h"
 
@@ -13,6 +13,7 @@
 
 #include "node_driver.h"
 #include "replies.h"
+#include "support.h"
 #include "validity.h"
 
 enum {
@@ -447,10 +448,7 @@ START_TEST(any_allocation_may_fail)
     bool right = run_with_failures(-1);
     long total = allocations;
     ck_assert(right);
-    if (total == 0) {
-        puts("skipped: any_allocation_may_fail (not linked with --wrap=malloc,calloc,realloc)");
-        return;
-    }
+    ck_assert_int_gt(total, 0);
     for (long k = 1; k <= total; k++)
         ck_assert_msg(run_with_failures(k), "allocation %ld", k);
 }
@@ -496,9 +494,5 @@ static Suite *failures_suite(void)
 
 int main(void)
 {
-    SRunner *runner = srunner_create(failures_suite());
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(failures_suite());
 }

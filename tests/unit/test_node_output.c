@@ -6,6 +6,7 @@
 
 #include "node_driver.h"
 #include "random.h"
+#include "support.h"
 
 enum {
     SECONDS = 60,
@@ -247,8 +248,6 @@ int main(void)
 {
     Suite *suite = suite_create("node_output");
     TCase *output = tcase_create("output");
-    SRunner *runner = srunner_create(suite);
-    int failed;
 
     tcase_set_timeout(output, SECONDS);
     tcase_add_checked_fixture(output, setup, teardown);
@@ -261,8 +260,5 @@ int main(void)
     tcase_add_loop_test(output, output_is_what_was_requested_whatever_is_lent_and_taken, 0, 200);
     tcase_add_loop_test(output, output_survives_any_partial_sends, 0, 50);
     suite_add_tcase(suite, output);
-    srunner_run_all(runner, CK_NORMAL);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "options.h"
+#include "support.h"
 
 static char text[256];
 
@@ -849,11 +850,5 @@ static Suite *options_suite(void)
 
 int main(void)
 {
-    SRunner *runner = srunner_create(options_suite());
-    int failed;
-
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(options_suite());
 }

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "support.h"
 #include "validity.h"
 
 static struct redlock__ring ring;
@@ -280,9 +281,5 @@ int main(void)
     tcase_add_loop_test(t, it_says_what_a_list_would_say, 1, 21);
     suite_add_tcase(suite, t);
 
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "round.h"
+#include "support.h"
 #include "validity.h"
 
 static const redlock_vote answers[] = {REDLOCK_VOTE_OURS, REDLOCK_VOTE_FREE, REDLOCK_VOTE_FOREIGN,
@@ -301,9 +302,5 @@ int main(void)
     tcase_add_test(single, nobody_asked_is_no_quorum_from_the_start);
     suite_add_tcase(suite, single);
 
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "queue.h"
+#include "support.h"
 #include "timers.h"
 #include "validity.h"
 
@@ -172,8 +173,6 @@ int main(void)
 {
     Suite *suite = suite_create("timers");
     TCase *tcase = tcase_create("timers");
-    SRunner *runner;
-    int failed;
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, timers_come_in_the_order_of_their_deadlines_whatever_moves_them, 0,
@@ -181,9 +180,5 @@ int main(void)
     tcase_add_test(tcase, room_is_made_for_more_and_what_is_set_stays);
     tcase_add_test(tcase, the_table_of_names_grows_with_them);
     suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "options.h"
+#include "support.h"
 
 static char text[256];
 static const char *const mixed[] = {"redis://a", "rediss://b", "unix:///run/c.sock"};
@@ -244,11 +245,5 @@ static Suite *tls_options_suite(void)
 
 int main(void)
 {
-    SRunner *runner = srunner_create(tls_options_suite());
-    int failed;
-
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(tls_options_suite());
 }

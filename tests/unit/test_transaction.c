@@ -4,6 +4,7 @@
  */
 #include "fence.h"
 #include "node_driver.h"
+#include "support.h"
 
 #define LENGTH(array) (int)(sizeof(array) / sizeof((array)[0]))
 #define BASE "run=a base=40"
@@ -389,8 +390,6 @@ int main(void)
 {
     Suite *suite = suite_create("transaction");
     TCase *sent = tcase_create("sent"), *read = tcase_create("read");
-    SRunner *runner = srunner_create(suite);
-    int failed;
 
     tcase_add_test(sent, it_counts_up_what_is_there);
     tcase_add_test(sent, any_name_has_its_counter);
@@ -407,8 +406,5 @@ int main(void)
     tcase_add_loop_test(read, nothing_done_without_an_error_says_yes, 0, LENGTH(offers));
     tcase_add_test(read, a_refusal_later_says_no);
     suite_add_tcase(suite, read);
-    srunner_run_all(runner, CK_NORMAL);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed != 0;
+    return test_run_suite(suite);
 }

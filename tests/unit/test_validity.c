@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "redlock.h"
+#include "support.h"
 #include "validity.h"
 
 static const uint32_t ppms[] = {0,     1,     7,     500,    999,    1000,   1001,  9999,
@@ -177,9 +178,5 @@ int main(void)
     tcase_add_test(ends, a_majority_is_more_than_half);
     suite_add_tcase(suite, ends);
 
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return test_run_suite(suite);
 }

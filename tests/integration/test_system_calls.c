@@ -1,0 +1,55 @@
+/*
+ * Checks that an uncontended acquire and a release each cost one send() per node. The linker
+ * redirects the library's send() calls to a counting wrapper.
+ */
+#include <check.h>
+#include <stdatomic.h>
+#include <sys/types.h>
+
+#include "locking.h"
+#include "servers.h"
+#include "support.h"
+
+enum {
+    CYCLES = 200,
+    SENDS_PER_CYCLE = 2 * N,
+    BACKGROUND_SENDS = CYCLES / 2 /* allowance for periodic health checks */
+};
+
+static atomic_int sends;
+
+ssize_t __real_send(int fd, const void *data, size_t length, int flags);
+ssize_t __wrap_send(int fd, const void *data, size_t length, int flags);
+
+ssize_t __wrap_send(int fd, const void *data, size_t length, int flags)
+{
+    (void)atomic_fetch_add(&sends, 1);
+    return __real_send(fd, data, length, flags);
+}
+
+START_TEST(test_each_request_is_one_send_per_node)
+{
+    redlock_client *client;
+
+    servers_start(N);
+    client = settled_five();
+    atomic_store(&sends, 0);
+    for (int i = 0; i < CYCLES; i++)
+        assert_rc(try_lock(client, NULL), REDLOCK_OK);
+    ck_assert_int_ge(atomic_load(&sends), CYCLES);
+    ck_assert_int_le(atomic_load(&sends), CYCLES * SENDS_PER_CYCLE + BACKGROUND_SENDS);
+    redlock_client_free(client);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("system_calls");
+    TCase *tcase = tcase_create("system_calls");
+
+    tcase_add_checked_fixture(tcase, NULL, servers_stop);
+    tcase_set_timeout(tcase, 60);
+    tcase_add_test(tcase, test_each_request_is_one_send_per_node);
+    suite_add_tcase(suite, tcase);
+    return test_run_suite(suite);
+}

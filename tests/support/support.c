@@ -1,0 +1,81 @@
+/*
+ * Check has no skipped state, so this runner counts skips itself and prints its own totals.
+ * summary.awk reads the lines printed here.
+ */
+#include "support.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+
+enum {
+    EXIT_SKIPPED = 77
+};
+
+static const char *const tier_names[] = {"default", "ci", "full"};
+
+/* In shared memory, because Check runs each case in a child process. */
+static int *skip_count;
+
+enum test_tier test_tier(void)
+{
+    const char *name = getenv("REDLOCK_TEST_TIER");
+
+    if (name == NULL)
+        return TEST_TIER_DEFAULT;
+    for (enum test_tier tier = TEST_TIER_DEFAULT; tier <= TEST_TIER_FULL; tier++)
+        if (strcmp(name, tier_names[tier]) == 0)
+            return tier;
+    (void)fprintf(stderr, "REDLOCK_TEST_TIER is '%s'. Use default, ci or full.\n", name);
+    exit(EXIT_FAILURE);
+}
+
+void test_report_skip(const char *format, ...)
+{
+    char reason[256];
+    va_list arguments;
+
+    ck_assert_msg(skip_count != NULL, "main() must call test_run_suite() to report skips");
+    va_start(arguments, format);
+    (void)vsnprintf(reason, sizeof reason, format, arguments);
+    va_end(arguments);
+    (void)printf("skipped: %s: %s\n", tcase_name(), reason);
+    (void)fflush(stdout);
+    ++*skip_count;
+}
+
+bool test_require_tier(enum test_tier tier)
+{
+    if (test_tier() >= tier)
+        return true;
+    test_report_skip("runs with tools/test.sh --%s", tier_names[tier]);
+    return false;
+}
+
+int test_run_suite(Suite *suite)
+{
+    SRunner *runner;
+    int passed, failed, skipped;
+
+    skip_count =
+        mmap(NULL, sizeof *skip_count, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (skip_count == MAP_FAILED) {
+        perror("mmap");
+        return EXIT_FAILURE;
+    }
+    runner = srunner_create(suite);
+    srunner_run_all(runner, CK_SILENT);
+    failed = srunner_ntests_failed(runner);
+    skipped = *skip_count;
+    passed = srunner_ntests_run(runner) - failed - skipped;
+    if (failed > 0 || getenv("CK_VERBOSITY") != NULL)
+        srunner_print(runner, CK_ENV);
+    srunner_free(runner);
+
+    (void)printf("%d passed, %d failed, %d skipped\n", passed, failed, skipped);
+    if (failed > 0 || passed + skipped == 0)
+        return EXIT_FAILURE;
+    return passed > 0 ? EXIT_SUCCESS : EXIT_SKIPPED;
+}
