@@ -310,7 +310,10 @@ typedef enum redlock_event {
     REDLOCK_EVENT_DONE = 1,            /* an operation begun by redlock_start_* has its result */
     REDLOCK_EVENT_RENEWED = 2,         /* automatic renewal moved the deadline */
     REDLOCK_EVENT_RENEWAL_FAILING = 3, /* a renewal failed; tried again while validity lasts */
-    REDLOCK_EVENT_LOST = 4             /* not held any more, once, no later than the deadline */
+    REDLOCK_EVENT_LOST = 4,            /* the lock is no longer held; sent once */
+    /* The deadline moved earlier, for example after a clock jump, a node restart or an extend with
+     * a shorter TTL. Read redlock_deadline_ns() again. Automatic renewal starts immediately. */
+    REDLOCK_EVENT_SHORTENED = 5
 } redlock_event;
 
 /*
@@ -506,7 +509,7 @@ REDLOCK_API size_t redlock_node_results(const redlock_lock *lock, redlock_node_r
 
 /*
  * A descriptor that is readable while an event of this lock is unread:
- * RENEWAL_FAILING, LOST (and DONE). Made at the first call, closed with the
+ * SHORTENED, RENEWAL_FAILING, LOST (and DONE). Made at the first call, closed with the
  * handle. Do not read or close it; call redlock_next_event().
  * Threads: any. Blocks: never. Returns the descriptor, or ARGUMENT, SYSTEM, FORKED.
  */

@@ -371,8 +371,9 @@ void redlock__engine_forget(struct redlock__engine *engine, struct redlock__leas
 redlock_event redlock__engine_pull_event(struct redlock__engine *engine,
                                          struct redlock__lease **which)
 {
-    static const redlock_event events[] = {REDLOCK_EVENT_RENEWAL_FAILING, REDLOCK_EVENT_RENEWED,
-                                           REDLOCK_EVENT_LOST, REDLOCK_EVENT_DONE};
+    static const redlock_event events[] = {REDLOCK_EVENT_SHORTENED, REDLOCK_EVENT_RENEWAL_FAILING,
+                                           REDLOCK_EVENT_RENEWED, REDLOCK_EVENT_LOST,
+                                           REDLOCK_EVENT_DONE};
     struct redlock__lease *lease;
 
     while ((lease = engine->events_head) != NULL) {

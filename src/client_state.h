@@ -23,7 +23,7 @@
 /* Events of one lock, in order, each kind once. */
 struct redlock__events {
     uint8_t count;
-    uint8_t kinds[4]; /* of redlock_event */
+    uint8_t kinds[5]; /* of redlock_event */
 };
 
 enum {

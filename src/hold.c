@@ -26,6 +26,7 @@ void redlock__hold_lose(struct redlock__lease *lease, int reason)
     lease->deadline_ns = 0;
     lease->renew_ns = REDLOCK__NEVER;
     lease->wants = REDLOCK__WANT_ABANDON;
+    lease->events &= (uint8_t)~REDLOCK__EVENT_BIT_SHORTENED; /* LOST supersedes it */
     lease->events |= REDLOCK__EVENT_BIT_LOST;
     redlock__hold_finish(lease, reason);
 }
@@ -101,24 +102,39 @@ static int64_t quorum_end(const struct redlock__lease *lease)
     return best;
 }
 
+/* Change the deadline, and notify the application if it moves earlier. */
+static void move_deadline(struct redlock__lease *lease, int64_t deadline_ns)
+{
+    if (deadline_ns < lease->deadline_ns)
+        lease->events |= REDLOCK__EVENT_BIT_SHORTENED;
+    lease->deadline_ns = deadline_ns;
+}
+
 void redlock__hold_set_deadline(struct redlock__lease *lease)
 {
-    lease->deadline_ns = redlock__min(quorum_end(lease), lease->cap_ns);
+    move_deadline(lease, redlock__min(quorum_end(lease), lease->cap_ns));
 }
 
 void redlock__hold_lower(struct redlock__lease *lease, int64_t deadline_ns)
 {
     for (uint32_t i = 0; i < lease->n; i++)
         lease->ends_ns[i] = redlock__min(lease->ends_ns[i], deadline_ns);
-    lease->deadline_ns = redlock__min(lease->deadline_ns, deadline_ns);
+    move_deadline(lease, redlock__min(lease->deadline_ns, deadline_ns));
 }
 
-/* The ends of those counted have changed: the hold may be over earlier, or already. */
+/* Lower the deadline after a node lost the key or its clock jumped. The scheduled renewal may now
+ * be too late, so renew immediately. A running extend round schedules its own successor. */
 static void recount(struct redlock__lease *lease, int64_t now_ns)
 {
+    int64_t end_ns = quorum_end(lease);
+
     if (lease->deadline_ns == 0)
         return;
-    lease->deadline_ns = redlock__min(lease->deadline_ns, quorum_end(lease));
+    if (end_ns < lease->deadline_ns) {
+        move_deadline(lease, end_ns);
+        if (lease->renews && lease->state == REDLOCK__LEASE_HELD)
+            lease->renew_ns = now_ns;
+    }
     if (!redlock__lease_held(lease, now_ns))
         redlock__hold_lose(lease, REDLOCK_EXPIRED);
 }

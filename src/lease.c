@@ -116,11 +116,22 @@ static int64_t part_ns(const struct redlock__lease *lease, int64_t ttl_ms, int64
     return redlock__ms_to_ns(held_ms) / parts;
 }
 
-static void schedule_renewal(struct redlock__lease *lease, int64_t ttl_ms)
+/* Return true if a counted node's clock has jumped since the current round began. */
+static bool clock_jumped_in_round(const struct redlock__lease *lease)
+{
+    for (uint32_t rest = lease->counted; lease->rare != NULL && rest != 0; rest &= rest - 1)
+        if (lease->rare[redlock__first(rest)].shift_ns > 0)
+            return true;
+    return false;
+}
+
+/* Schedule the next renewal for delay_ns after from_ns. Skip the delay after a clock jump, which
+ * may have consumed most of the validity. */
+static void schedule_renewal(struct redlock__lease *lease, int64_t from_ns, int64_t delay_ns)
 {
     lease->renew_ns = REDLOCK__NEVER;
     if (lease->renews && lease->deadline_ns < lease->cap_ns)
-        lease->renew_ns = redlock__add(lease->round.start_ns, part_ns(lease, ttl_ms, 3));
+        lease->renew_ns = redlock__add(from_ns, clock_jumped_in_round(lease) ? 0 : delay_ns);
 }
 
 /* ---- acquire ------------------------------------------------------------ */
@@ -239,7 +250,7 @@ static void attempt_over(struct redlock__lease *lease, uint64_t *random, int64_t
     lease->state = REDLOCK__LEASE_HELD;
     lease->wanted_ttl_ms = lease->extend_ttl_ms = 0;
     lease->may_join = lease->refill = 0;
-    schedule_renewal(lease, lease->ttl_ms);
+    schedule_renewal(lease, lease->round.start_ns, part_ns(lease, lease->ttl_ms, 3));
     redlock__hold_finish(lease, REDLOCK_OK);
 }
 
@@ -309,8 +320,8 @@ static void extend_failed(struct redlock__lease *lease, int64_t now_ns)
     int64_t ttl_ms = redlock__min(lease->extend_ttl_ms, lease->ttl_ms);
 
     lease->state = was_held ? REDLOCK__LEASE_HELD : REDLOCK__LEASE_ADOPTED;
-    if (was_held && lease->renews && lease->deadline_ns < lease->cap_ns)
-        lease->renew_ns = redlock__add(now_ns, part_ns(lease, ttl_ms, 10));
+    if (was_held)
+        schedule_renewal(lease, now_ns, part_ns(lease, ttl_ms, 10));
     if (!lease->automatic) {
         redlock__hold_finish(lease, REDLOCK_NO_QUORUM);
         return;
@@ -330,7 +341,7 @@ static void extend_over(struct redlock__lease *lease, int64_t now_ns)
         start_cap(lease);
     lease->ttl_ms = lease->extend_ttl_ms;
     take_in(lease, all_nodes(lease));
-    schedule_renewal(lease, lease->extend_ttl_ms);
+    schedule_renewal(lease, lease->round.start_ns, part_ns(lease, lease->ttl_ms, 3));
     if (!redlock__is_held(lease->deadline_ns, now_ns, lease->terms->min_validity_ms)) {
         redlock__hold_lose(lease, REDLOCK_EXPIRED);
         return;

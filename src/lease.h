@@ -68,10 +68,11 @@ enum {
 };
 
 enum { /* the first is told first */
-    REDLOCK__EVENT_BIT_FAILING = 1,
-    REDLOCK__EVENT_BIT_RENEWED = 2,
-    REDLOCK__EVENT_BIT_LOST = 4,
-    REDLOCK__EVENT_BIT_DONE = 8
+    REDLOCK__EVENT_BIT_SHORTENED = 1,
+    REDLOCK__EVENT_BIT_FAILING = 2,
+    REDLOCK__EVENT_BIT_RENEWED = 4,
+    REDLOCK__EVENT_BIT_LOST = 8,
+    REDLOCK__EVENT_BIT_DONE = 16
 };
 
 struct redlock__lease_config {

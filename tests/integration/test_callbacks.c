@@ -232,7 +232,7 @@ static void count_event(void *context, redlock_lock *lock, redlock_event event)
 /* It reads the answers for all others, until a signal handler holds it up. */
 START_TEST(test_a_waiter_that_is_held_up_costs_others_no_lock)
 {
-    static atomic_int events[REDLOCK_EVENT_LOST + 1];
+    static atomic_int events[REDLOCK_EVENT_SHORTENED + 1];
     struct sigaction action = {.sa_handler = hold_up}, usual;
     redlock_lock_options options = plain_options(30000, 0);
     redlock_cancel_handle *cancel;

@@ -542,7 +542,7 @@ END_TEST
 
 struct witness {
     sem_t entered, go_on;
-    atomic_int events[5];
+    atomic_int events[REDLOCK_EVENT_SHORTENED + 1];
     atomic_int running;
     atomic_int release_result;
     bool block, release;

@@ -70,6 +70,71 @@ START_TEST(a_majority_that_stepped_takes_the_quorum_along)
 }
 END_TEST
 
+static void assert_renewal_is_due(int64_t ms)
+{
+    tick(ms);
+    ck_assert_uint_eq(lease->wants, REDLOCK__WANT_EXTEND);
+}
+
+START_TEST(a_clock_jump_is_reported_and_triggers_renewal)
+{
+    lease->renews = true;
+    hold_all();
+    stepped(0x07, step_ns, 10);
+    ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_SHORTENED);
+    assert_renewal_is_due(10);
+    begin_extend(10);
+    answers("ooooo", 11);
+    ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_RENEWED);
+    ck_assert_int_eq(lease->deadline_ns, end_of(10));
+    ck_assert_int_eq(lease->renew_ns, at(10) + TTL_MS * REDLOCK__MS / 3);
+}
+END_TEST
+
+START_TEST(a_clock_jump_during_acquire_triggers_renewal)
+{
+    lease->renews = true;
+    acquire("oo");
+    stepped(0x07, step_ns, 2);
+    answers("..o", 3);
+    assert_renewal_is_due(3);
+}
+END_TEST
+
+START_TEST(a_clock_jump_during_extend_triggers_renewal)
+{
+    lease->renews = true;
+    hold_all();
+    extend(TTL_MS, 10);
+    stepped(0x1f, step_ns, 11);
+    ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_SHORTENED);
+    answers(_i == 0 ? "ooooo" : "eeeee", 12);
+    assert_renewal_is_due(12);
+}
+END_TEST
+
+START_TEST(a_restart_that_lowers_the_deadline_triggers_renewal)
+{
+    lease->renews = true;
+    hold_all();
+    extend(TTL_MS, 500);
+    answers("oooss", 501);
+    (void)take_events();
+    forgotten(0, 502);
+    ck_assert_int_eq(lease->deadline_ns, end_of(2));
+    ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_SHORTENED);
+    assert_renewal_is_due(502);
+}
+END_TEST
+
+START_TEST(a_shorter_ttl_is_reported)
+{
+    hold_all();
+    extend(TTL_MS / 2, 10);
+    ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_SHORTENED);
+}
+END_TEST
+
 START_TEST(of_different_steps_the_quorumth_counts)
 {
     hold_all();
@@ -484,6 +549,11 @@ static void add_clocks(TCase *t)
     tcase_add_loop_test(t, a_minority_that_stepped_moves_nothing, 0, 5);
     tcase_add_loop_test(t, a_majority_that_stepped_takes_the_quorum_along, 0, 5);
     tcase_add_test(t, of_different_steps_the_quorumth_counts);
+    tcase_add_test(t, a_clock_jump_is_reported_and_triggers_renewal);
+    tcase_add_test(t, a_clock_jump_during_acquire_triggers_renewal);
+    tcase_add_loop_test(t, a_clock_jump_during_extend_triggers_renewal, 0, 2);
+    tcase_add_test(t, a_restart_that_lowers_the_deadline_triggers_renewal);
+    tcase_add_test(t, a_shorter_ttl_is_reported);
     tcase_add_test(t, steps_add_up);
     tcase_add_test(t, of_a_bare_quorum_every_step_counts);
     tcase_add_loop_test(t, a_step_beyond_the_end_loses_at_once, 0, 2);
