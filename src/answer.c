@@ -3,8 +3,8 @@
  *
  * Each command has its rule in vote_of(). What the rule doesn't name is
  * an error: a vote is only ever made from a reply that this file expected. That covers
- * every error reply (MISCONF, OOM, LOADING and so on: their text is for people, the core
- * never looks into it), a reply of a wrong type and a value out of the script's range.
+ * every error reply (MISCONF, OOM, LOADING and so on), a reply of a wrong type and a value out of
+ * the script's range.
  */
 #include <hiredis/hiredis.h>
 #include <inttypes.h>
@@ -60,7 +60,12 @@ bool redlock__is_refusal(const char *text)
            (strncmp(text, "NOPERM", 6) == 0 && strstr(text, " to run the ") != NULL);
 }
 
-bool redlock__passes(const char *text)
+bool redlock__error_is_permanent(const char *text)
+{
+    return strncmp(text, "NOPERM", 6) == 0 || redlock__is_refusal(text);
+}
+
+bool redlock__error_is_transient(const char *text)
 {
     static const char *const words[] = {"BUSY ",       "LOADING ",  "MISCONF ", "MASTERDOWN ",
                                         "NOREPLICAS ", "READONLY ", "OOM "};
@@ -74,13 +79,14 @@ static bool starts_with(const struct redisReply *reply, const char *prefix)
     return reply->str != NULL && reply->len >= len && memcmp(reply->str, prefix, len) == 0;
 }
 
-/* Users without the right to name their connection may still lock, so most errors pass.
- * These do not: they say that no further command will do either. The last two come
- * unasked, as the first and last thing on a new connection. */
-static bool refuses_all(const struct redisReply *reply)
+/* Return true if an error reply makes the handshake fail, so that the client reconnects.
+ * Most errors do not, because a user with few permissions can still lock. A transient error does:
+ * without the server info, the node would look like a restarted one. */
+static bool error_fails_handshake(const struct redisReply *reply)
 {
-    return starts_with(reply, "NOAUTH") || starts_with(reply, "LOADING") ||
-           starts_with(reply, "DENIED") || starts_with(reply, "ERR max number of clients");
+    return starts_with(reply, "NOAUTH") || starts_with(reply, "DENIED") ||
+           starts_with(reply, "ERR max number of clients") ||
+           (reply->str != NULL && redlock__error_is_transient(reply->str));
 }
 
 static redlock_vote if_ok(const struct redisReply *reply)
@@ -178,7 +184,7 @@ static redlock_vote vote_of(enum redlock__command command, const struct redisRep
     case REDLOCK__CMD_FLOOR:
     case REDLOCK__CMD_RECOVER:
     case REDLOCK__CMD_MULTI:
-        if (reply->type != REDIS_REPLY_ERROR || !refuses_all(reply))
+        if (reply->type != REDIS_REPLY_ERROR || !error_fails_handshake(reply))
             return REDLOCK_VOTE_OURS;
         break;
     }

@@ -238,9 +238,12 @@ void redlock__decode_plain_yes(enum redlock__command command, struct redlock__an
 /* An error's text that says: this command is not for you, or not known here. Not one about the key
  * it was for. */
 bool redlock__is_refusal(const char *text);
-/* One that is over some time, without anybody giving rights or another key: a long script of
- * somebody else, a disk that is full. */
-bool redlock__passes(const char *text);
+/* Return true if the server denies access to the command or its key, or lacks the command.
+ * Only such an error may disable a feature for the rest of a connection. */
+bool redlock__error_is_permanent(const char *text);
+/* Return true for a known temporary condition, such as a running script or a full disk.
+ * An unrecognized error is neither permanent nor transient. */
+bool redlock__error_is_transient(const char *text);
 
 /* Copies at most size - 1 bytes, replacing those that are not printable ASCII by
  * '?'. Always terminates. */

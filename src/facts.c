@@ -353,31 +353,45 @@ static void note_refusal(struct redlock__facts *facts, enum redlock__command com
         facts->refused |= REDLOCK__CAN_DELIFEQ | REDLOCK__CAN_DELEX;
 }
 
+/* Return true if the last value read stays valid after `command` failed with `error`. */
+static bool keeps_previous_value(enum redlock__command command, const char *error)
+{
+    switch (command) {
+    case REDLOCK__CMD_MARK:
+    case REDLOCK__CMD_RECOVER:
+        return true; /* a failed write changes nothing */
+    case REDLOCK__CMD_MARKER:
+    case REDLOCK__CMD_SEEN:
+    case REDLOCK__CMD_TIME:
+        return false; /* only a fresh value rules out a flush or a clock jump */
+    default:
+        return redlock__error_is_transient(error);
+    }
+}
+
 void redlock__facts_take(struct redlock__facts *facts, enum redlock__command command,
                          const struct redisReply *reply, int64_t asked_ns, int64_t read_ns)
 {
     enum redlock__fact fact = redlock__fact_of(command);
+    char error[REDLOCK_TEXT_LEN] = "";
 
+    if (reply->type == REDIS_REPLY_ERROR && reply->str != NULL)
+        redlock__printable(error, sizeof error, reply->str, reply->len);
     if (fact >= REDLOCK__FACTS) {
         note_refusal(facts, command, reply);
         return;
     }
-    if (command == REDLOCK__CMD_MARK && reply->type == REDIS_REPLY_ERROR) {
-        facts->mark_refused = true; /* the marker is what it was */
-        return;
+    if (command == REDLOCK__CMD_MARK) {
+        facts->mark_refused = redlock__error_is_permanent(error);
+        memcpy(facts->mark_error, error, sizeof facts->mark_error);
     }
-    if (command == REDLOCK__CMD_RECOVER && reply->type == REDIS_REPLY_ERROR) {
-        facts->recover_refused = true;
+    if (command == REDLOCK__CMD_RECOVER)
+        facts->recover_refused = redlock__error_is_permanent(error);
+    if (reply->type == REDIS_REPLY_ERROR && keeps_previous_value(command, error))
         return;
-    }
     facts->given[fact] = take(facts, fact, reply, asked_ns, read_ns);
     facts->refusal[fact][0] = '\0';
-    if (facts->given[fact])
-        return;
-    if (reply->type == REDIS_REPLY_ERROR && reply->str != NULL)
-        redlock__printable(facts->refusal[fact], sizeof facts->refusal[fact], reply->str,
-                           reply->len);
-    else
-        (void)snprintf(facts->refusal[fact], sizeof facts->refusal[fact],
-                       "an answer that can't be understood");
+    if (!facts->given[fact])
+        (void)snprintf(facts->refusal[fact], sizeof facts->refusal[fact], "%s",
+                       error[0] != '\0' ? error : "an answer that can't be understood");
 }

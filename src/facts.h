@@ -56,7 +56,8 @@ struct redlock__facts {
     char policy[32];                 /* by which it may evict keys; "": it doesn't */
     bool marked;                     /* there is a marker: see marker_text */
     char marker_text[REDLOCK__MARKER_LEN];
-    bool mark_refused;            /* on this connection */
+    bool mark_refused;                 /* mark_error is permanent */
+    char mark_error[REDLOCK_TEXT_LEN]; /* from the last write of the marker, or "" */
     char seen[REDLOCK__SEEN_LEN]; /* the key's value: the primary's time in microseconds, or two */
     int64_t seen_age_us, seen_asked_ns;
     struct redlock__sample sample;

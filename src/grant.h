@@ -114,7 +114,8 @@ void redlock__grant_abandon(struct redlock__grant *grant, int64_t orphan_ms);
 uint32_t redlock__grant_to_remove(const struct redlock__grant *grant, int64_t now_ns);
 void redlock__grant_removing(struct redlock__grant *grant, uint32_t nodes);
 /* Those it returns are to be sent another, not before again_ns, which is the caller's to set.
- * passes: of an ERROR, that it will (redlock__passes()); any other is believed the second time. */
+ * passes: of an ERROR, that it will (redlock__error_is_transient()); any other is believed the
+ * second time. */
 uint32_t redlock__grant_removed(struct redlock__grant *grant, uint32_t nodes, redlock_vote vote,
                                 bool passes);
 

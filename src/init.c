@@ -292,6 +292,8 @@ static void sum_up(struct redlock__engine *engine, struct redlock__init *init)
             continue;
         if (member->facts.mark_refused)
             tell(init, i, REDLOCK_VOTE_ERROR, unmarkable);
+        else if (member->facts.mark_error[0] != '\0')
+            tell(init, i, REDLOCK_VOTE_ERROR, member->facts.mark_error);
         else if (redlock__node_phase(engine->nodes[i]) != REDLOCK__NODE_PHASE_READY)
             tell(init, i, REDLOCK_VOTE_DOWN, redlock__engine_absence(engine->nodes[i]));
         else if (retire && member->parsed && member->marker.retired)

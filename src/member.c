@@ -217,6 +217,8 @@ bool redlock__member_told(struct redlock__member *member, enum redlock__command 
 {
     bool remembered = redlock__member_remembers(member), forgot;
 
+    if (command == REDLOCK__CMD_INFO_SERVER) /* repeated because it failed in the handshake */
+        return redlock__member_greeted(member, facts, now_ns);
     if (strcmp(member->facts.run_id, facts->run_id) != 0)
         return false; /* said before its greeting was taken in */
     forgot = take_in(member, command, facts, now_ns);
@@ -252,11 +254,6 @@ stand(redlock_standing kind, bool counts, int64_t counts_at_ns, const char *form
     return standing;
 }
 
-static bool is_missing_right(const char *refusal)
-{
-    return strncmp(refusal, "NOPERM", 6) == 0 || redlock__is_refusal(refusal);
-}
-
 /* Whole seconds, rounded up. */
 static int64_t seconds(int64_t ns)
 {
@@ -289,7 +286,7 @@ static struct redlock__standing stand_untimed(const struct redlock__member *memb
                                               int64_t now_ns)
 {
     const char *why = member->facts.refusal[REDLOCK__FACT_SEEN];
-    bool right = is_missing_right(why);
+    bool right = redlock__error_is_permanent(why);
 
     return stand(REDLOCK_STANDING_GUARD, false, end_ns,
                  "may have forgotten a lease; counts when watched by this client for %" PRId64
@@ -359,7 +356,7 @@ static struct redlock__standing stand_refused(const struct redlock__member *memb
     bool counts = fleet->guard_ns == 0;
     const char *why = member->facts.refusal[fact];
 
-    if (!is_missing_right(why) && !counts)
+    if (!redlock__error_is_permanent(why) && !counts)
         return stand(REDLOCK_STANDING_UNREADABLE, false, REDLOCK__NEVER,
                      "it doesn't say who it is, so its vote can't count: %.60s", why);
     return stand(counts ? REDLOCK_STANDING_COUNTS : REDLOCK_STANDING_UNREADABLE, counts,

@@ -17,7 +17,8 @@
 static void removal_news(struct redlock__engine *engine, struct redlock__grant *grant,
                          uint32_t nodes, const struct redlock__node_event *event, int64_t now_ns)
 {
-    bool passes = event->answer.vote == REDLOCK_VOTE_ERROR && redlock__passes(event->answer.text);
+    bool passes =
+        event->answer.vote == REDLOCK_VOTE_ERROR && redlock__error_is_transient(event->answer.text);
 
     if (redlock__grant_removed(grant, nodes, event->answer.vote, passes) != 0)
         grant->again_ns = redlock__engine_node_deadline(engine, grant->ttl_ms, now_ns);

@@ -31,7 +31,8 @@ enum {
     SPARED = 8,         /* of so many gaps for others one is kept where nobody is known to wait */
     SHORTER = 4,        /* and that one takes this part of the time */
     CROWDED_MS = 1000,  /* what is known of others is believed */
-    REFUSED_MS = 10000, /* a primary that refused is left alone */
+    REFUSED_MS = 10000, /* backoff after a permanent error */
+    RETRY_MS = 1000,    /* backoff after any other error */
     PARTS = 3           /* of a push */
 };
 
@@ -77,16 +78,19 @@ static uint32_t primary_of(const struct redlock__engine *engine, const struct re
     return first_of(engine, name, redlock__engine_ready(engine));
 }
 
-/* Missing rights, or whatever else: not again for a while. Said once. */
-static void refused(struct redlock__engine *engine, int64_t until_ns[], uint32_t primary,
-                    const char *why, int64_t now_ns)
+/* Suspend a wake-up command on a node after the error `why`. Waiters poll in the meantime.
+ * Log the first permanent error and the first other error. */
+static void back_off(struct redlock__engine *engine, int64_t until_ns[], uint32_t primary,
+                     const char *why, int64_t now_ns)
 {
     bool rights = strncmp(why, "NOPERM", 6) == 0;
+    bool permanent = redlock__error_is_permanent(why);
+    bool *logged = permanent ? &engine->wake.logged_permanent : &engine->wake.logged_other;
 
-    until_ns[primary] = redlock__add(now_ns, redlock__ms_to_ns(REFUSED_MS));
-    if (engine->wake.said)
+    until_ns[primary] = redlock__add(now_ns, redlock__ms_to_ns(permanent ? REFUSED_MS : RETRY_MS));
+    if (*logged)
         return;
-    engine->wake.said = true;
+    *logged = true;
     redlock__engine_say(engine, REDLOCK_LOG_WARNING, redlock__node_address(engine->nodes[primary]),
                         rights
                             ? "waiters can't be woken: grant +blpop +lpush +pexpire +del +set on "
@@ -198,7 +202,7 @@ void redlock__wake_pushed(struct redlock__engine *engine, uint32_t node,
     if (event->result == REDLOCK__RESULT_TIMEOUT)
         return;
     if (event->result != REDLOCK__RESULT_DROPPED && event->answer.vote == REDLOCK_VOTE_ERROR)
-        refused(engine, engine->wake.no_push_until_ns, node, event->answer.text, now_ns);
+        back_off(engine, engine->wake.no_push_until_ns, node, event->answer.text, now_ns);
     if (name == NULL)
         return;
     if (event->result == REDLOCK__RESULT_ANSWER && event->answer.vote == REDLOCK_VOTE_OURS) {
@@ -495,8 +499,8 @@ static void take_news(struct redlock__engine *engine, struct redlock__wake *wake
         event->result == REDLOCK__RESULT_ANSWER || event->result == REDLOCK__RESULT_LATE;
 
     if (answered && event->answer.vote == REDLOCK_VOTE_ERROR)
-        refused(engine, engine->wake.no_block_until_ns, wake->side->primary, event->answer.text,
-                now_ns);
+        back_off(engine, engine->wake.no_block_until_ns, wake->side->primary, event->answer.text,
+                 now_ns);
     if (event->tag.command != REDLOCK__CMD_BLOCK || event->result == REDLOCK__RESULT_TIMEOUT)
         return;
     wake->blocked = false;

@@ -53,8 +53,8 @@ struct redlock__waker {
     uint64_t hashes[REDLOCK_MAX_NODES];           /* of the primaries */
     int64_t no_block_until_ns[REDLOCK_MAX_NODES]; /* it was refused */
     int64_t no_push_until_ns[REDLOCK_MAX_NODES];
-    uint32_t probes; /* looks so far (probe.c) */
-    bool said;       /* that rights are missing */
+    uint32_t probes;                     /* looks so far (probe.c) */
+    bool logged_permanent, logged_other; /* kinds of error already logged */
 };
 
 /* A primary's connection is READY: it has told who it is. */

@@ -94,29 +94,50 @@ static void ask_since_when(struct redlock__engine *engine, uint32_t i, int64_t n
         member->seen_owed = true;
 }
 
+/* Queue a command without arguments that reads server info. Return false if it was not queued. */
+static bool request_info(struct redlock__engine *engine, uint32_t i, enum redlock__command command,
+                         int64_t now_ns)
+{
+    struct redlock__bytes bytes;
+
+    return ask(engine, i, command, redlock__encode_fact(&bytes, command), now_ns);
+}
+
+/* Return true if the last attempt to read `fact` failed and another attempt may succeed. */
+static bool should_retry(const struct redlock__facts *facts, enum redlock__fact fact)
+{
+    return !facts->given[fact] && !redlock__error_is_permanent(facts->refusal[fact]);
+}
+
+/* Request the server info that can change, and any that the handshake failed to read. */
+static void sample_node(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
+{
+    const struct redlock__member *member = &engine->members[i];
+
+    if (request_info(engine, i, REDLOCK__CMD_TIME, now_ns))
+        engine->times_owed |= bit_of(i);
+    (void)request_info(engine, i, REDLOCK__CMD_MARKER, now_ns);
+    (void)request_info(engine, i, REDLOCK__CMD_INFO_REPLICATION, now_ns);
+    ask_since_when(engine, i, now_ns);
+    if (member->marker.durable || should_retry(&member->facts, REDLOCK__FACT_SETTINGS))
+        (void)request_info(engine, i, REDLOCK__CMD_SETTINGS, now_ns);
+    /* Another client may have restored lost fencing state. */
+    if (engine->oblivion || should_retry(&member->facts, REDLOCK__FACT_FLOOR))
+        (void)request_info(engine, i, REDLOCK__CMD_FLOOR, now_ns);
+    /* Last, because its reply completes the handshake and uses the replies above. */
+    if (!member->facts.given[REDLOCK__FACT_SERVER])
+        (void)request_info(engine, i, REDLOCK__CMD_INFO_SERVER, now_ns);
+}
+
+/* Sample every connected node that has answered its previous sample. */
 static void sample(struct redlock__engine *engine, int64_t now_ns)
 {
-    static const enum redlock__command questions[] = {REDLOCK__CMD_TIME, REDLOCK__CMD_MARKER,
-                                                      REDLOCK__CMD_INFO_REPLICATION};
-    struct redlock__bytes bytes;
     uint32_t ready = redlock__engine_ready(engine);
 
     engine->sampled_ns = now_ns;
-    for (uint32_t i = 0; i < engine->n; i++) {
-        if ((ready & bit_of(i)) == 0 || engine->probes[i] > 0)
-            continue;
-        for (size_t k = 0; k < sizeof questions / sizeof questions[0]; k++)
-            if (ask(engine, i, questions[k], redlock__encode_fact(&bytes, questions[k]), now_ns) &&
-                questions[k] == REDLOCK__CMD_TIME)
-                engine->times_owed |= bit_of(i);
-        ask_since_when(engine, i, now_ns);
-        if (engine->members[i].marker.durable) /* while its settings are */
-            (void)ask(engine, i, REDLOCK__CMD_SETTINGS,
-                      redlock__encode_fact(&bytes, REDLOCK__CMD_SETTINGS), now_ns);
-        if (engine->oblivion) /* another client may have taken something over */
-            (void)ask(engine, i, REDLOCK__CMD_FLOOR,
-                      redlock__encode_fact(&bytes, REDLOCK__CMD_FLOOR), now_ns);
-    }
+    for (uint32_t i = 0; i < engine->n; i++)
+        if ((ready & bit_of(i)) != 0 && engine->probes[i] == 0)
+            sample_node(engine, i, now_ns);
 }
 
 bool redlock__watch_mark(struct redlock__engine *engine, uint32_t i,
@@ -325,6 +346,16 @@ static bool in_force(redlock_standing kind)
            kind == REDLOCK_STANDING_MISFIT || kind == REDLOCK_STANDING_EVICTING;
 }
 
+/* Return true if a connected node needs samples to regain its vote, even on an idle client. */
+static bool needs_samples(const struct redlock__engine *engine, uint32_t i, int64_t now_ns)
+{
+    redlock_standing kind = engine->standings[i].kind;
+
+    return kind == REDLOCK_STANDING_UNREADABLE || in_force(kind) ||
+           redlock__member_is_lapsed(&engine->members[i]) ||
+           redlock__member_on_probation(&engine->members[i], &engine->fleet, now_ns);
+}
+
 static void note_standing(struct redlock__engine *engine, uint32_t i,
                           const struct redlock__standing *is, bool ready)
 {
@@ -403,7 +434,7 @@ static bool counts_for_all(const struct redlock__engine *engine,
 void redlock__watch_settle(struct redlock__engine *engine, int64_t now_ns)
 {
     uint32_t ready = redlock__engine_ready(engine), counting = 0, strangers = 0, lapsed = 0;
-    bool probation = false, oblivion;
+    bool sampling = false, oblivion;
 
     redlock__fleet_settle(&engine->fleet, engine->members, ready);
     engine->standing_ns = REDLOCK__NEVER;
@@ -424,7 +455,7 @@ void redlock__watch_settle(struct redlock__engine *engine, int64_t now_ns)
         note_time(engine, &standing, now_ns);
         if (!is_ready)
             continue;
-        probation = probation || redlock__member_on_probation(member, &engine->fleet, now_ns);
+        sampling = sampling || needs_samples(engine, i, now_ns);
         remark(engine, i, now_ns);
     }
     redlock__engine_touch(engine, engine->standing_ns);
@@ -438,7 +469,7 @@ void redlock__watch_settle(struct redlock__engine *engine, int64_t now_ns)
     if (oblivion && !engine->oblivion)
         engine->sample_ns = now_ns; /* ask the others at once */
     engine->oblivion = oblivion;
-    if (probation || oblivion)
+    if (sampling || oblivion)
         arm(engine, now_ns);
 }
 
@@ -472,8 +503,10 @@ void redlock__watch_news(struct redlock__engine *engine, uint32_t i,
     enum redlock__command command = event->tag.command;
     const struct redlock__facts *facts = redlock__node_facts(engine->nodes[i]);
 
-    if (command == REDLOCK__CMD_INFO_SERVER)
+    if (command == REDLOCK__CMD_INFO_SERVER) {
         redlock__native_greeted(engine, i);
+        redlock__wake_greeted(engine, i);
+    }
     if (command == REDLOCK__CMD_TIME)
         engine->times_owed &= ~bit_of(i);
     if (command == REDLOCK__CMD_MARK)
@@ -531,8 +564,7 @@ static bool is_wanted(const struct redlock__engine *engine, int64_t now_ns)
         if (lease->deadline_ns != 0)
             return true;
     for (uint32_t i = 0; i < engine->n; i++)
-        if ((ready & bit_of(i)) != 0 &&
-            redlock__member_on_probation(&engine->members[i], &engine->fleet, now_ns))
+        if ((ready & bit_of(i)) != 0 && needs_samples(engine, i, now_ns))
             return true;
     return false;
 }

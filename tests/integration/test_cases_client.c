@@ -9,6 +9,7 @@
 #include <check.h>
 #include <dirent.h>
 #include <dlfcn.h>
+#include <hiredis/hiredis.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -303,6 +304,40 @@ START_TEST(test_the_holder_is_told_by_node_and_by_majority)
 }
 END_TEST
 
+/* ---- busy servers ------------------------------------------------------- */
+
+static bool reports_busy(const redlock_client *client)
+{
+    redlock_node_health health;
+
+    (void)redlock_health(client, &health, 1);
+    return strstr(health.text, "BUSY") != NULL || strstr(health.standing, "BUSY") != NULL;
+}
+
+START_TEST(test_node_votes_after_a_busy_handshake)
+{
+    redlock_options options = options_for(servers_uris(), 1);
+    redlock_lock_options patient = lock_options(30000, 20000);
+    redisContext *script = redisConnect("127.0.0.1", servers_port(0));
+    redlock_client *client;
+    int written = 0;
+
+    ck_assert_str_eq(servers_command(0, "CONFIG", "SET", "lua-time-limit", "1", NULL), "OK");
+    ck_assert_int_eq(redisAppendCommand(script, "EVAL %s 0", "while true do end"), REDIS_OK);
+    while (!written)
+        ck_assert_int_eq(redisBufferWrite(script, &written), REDIS_OK);
+    AWAIT(strncmp(servers_command(0, "PING", NULL), "-BUSY", 5) == 0);
+
+    options.restart_guard_ms = 1; /* any guard makes the vote depend on the handshake */
+    client = new_client(&options);
+    AWAIT(reports_busy(client));
+    ck_assert_str_eq(servers_command(0, "SCRIPT", "KILL", NULL), "OK");
+    assert_rc(try_lock(client, &patient), REDLOCK_OK);
+    redlock_client_free(client);
+    redisFree(script);
+}
+END_TEST
+
 /* ---- eviction ----------------------------------------------------------- */
 
 START_TEST(test_a_primary_that_may_evict_locks_is_refused)
@@ -336,6 +371,7 @@ static Suite *cases_suite(void)
 {
     Suite *suite = suite_create("cases");
     TCase *five = tcase_create("five");
+    TCase *recovery = tcase_create("recovery");
 
     tcase_add_checked_fixture(five, start_five, servers_stop);
     tcase_set_timeout(five, 60);
@@ -347,6 +383,11 @@ static Suite *cases_suite(void)
     tcase_add_test(five, test_a_primary_that_may_evict_locks_is_refused);
     tcase_add_test(five, test_the_holder_is_told_by_node_and_by_majority);
     suite_add_tcase(suite, five);
+
+    tcase_add_checked_fixture(recovery, start_five, servers_stop);
+    tcase_set_timeout(recovery, 60);
+    tcase_add_test(recovery, test_node_votes_after_a_busy_handshake);
+    suite_add_tcase(suite, recovery);
     return suite;
 }
 

@@ -470,7 +470,7 @@ START_TEST(only_a_script_that_ran_tells_who_waits)
 }
 END_TEST
 
-/* What they say is for facts.c; only who will serve nothing at all is refused. */
+/* facts.c parses these replies. They are errors here only if they fail the handshake. */
 START_TEST(answers_about_facts_are_no_votes)
 {
     static const char *const fine[] = {"$3\r\nany\r\n",
@@ -480,11 +480,12 @@ START_TEST(answers_about_facts_are_no_votes)
                                        "*1\r\n$1\r\nx\r\n",
                                        "*0\r\n",
                                        "-NOPERM no right\r\n",
-                                       "-BUSY a script\r\n",
-                                       "-OOM no memory\r\n",
                                        "-ERR unknown command\r\n"};
     static const char *const fatal[] = {"NOAUTH Authentication required.",
-                                        "LOADING Redis is loading", "DENIED protected mode",
+                                        "BUSY a script",
+                                        "OOM no memory",
+                                        "LOADING Redis is loading",
+                                        "DENIED protected mode",
                                         "ERR max number of clients reached"};
     for (int c = REDLOCK__CMD_INFO_SERVER; c <= REDLOCK__CMD_RECOVER; c++) {
         for (size_t i = 0; i < sizeof(fine) / sizeof(fine[0]); i++) {

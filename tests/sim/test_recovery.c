@@ -1,0 +1,245 @@
+/*
+ * A long-lived client follows changes in a node's condition. It recovers from temporary server
+ * errors, and it does not rely on outdated server info.
+ */
+#include "engine_state.h"
+#include "scenario.h"
+
+#define LENGTH(array) ((int)(sizeof(array) / sizeof((array)[0])))
+#define RECOVERY_NS (2 * SIM_S)
+
+enum {
+    NODES = 3,
+    TTL_MS = 20000
+};
+
+static const char busy[] = "BUSY Redis is busy running a script.";
+
+static const char *const errors[] = {
+    busy, "LOADING Redis is loading the dataset in memory",
+    "OOM command not allowed when used memory > 'maxmemory'.",
+    "ERR upstream failure", /* from a proxy; unknown to the library */
+};
+
+static int run_init(struct sim *sim)
+{
+    struct sim_client *client = &sim->clients[0];
+    struct redlock__init_config config = {.no_leases_out = true};
+    int rc;
+    struct redlock__init *init =
+        redlock__engine_init(client->engine, &config, sim_clock(client, sim->now_ns), &rc);
+
+    ck_assert_ptr_nonnull(init);
+    sim_drive(sim, 0);
+    sim_run(sim, 100 * SIM_MS);
+    ck_assert(init->done);
+    rc = init->result;
+    redlock__engine_forget_init(client->engine, init);
+    return rc;
+}
+
+/* Create durable nodes with native commands, and two clients that use the restart guard. */
+static struct sim *create_uninitialized(void)
+{
+    struct sim_config config = sim_defaults(NODES, 2, scenario_seed(1));
+    struct sim *sim;
+
+    config.max_ttl_ms = TTL_MS;
+    config.restart_guard_ms = REDLOCK_GUARD_AUTO;
+    config.native = REDLOCK__CAN_SET_IFEQ | REDLOCK__CAN_DELEX;
+    sim = sim_new(&config);
+    for (uint32_t i = 0; i < NODES; i++)
+        sim->servers[i].durable = true;
+    scenario_connect(sim);
+    return sim;
+}
+
+static struct sim *create_initialized(void)
+{
+    struct sim *sim = create_uninitialized();
+
+    ck_assert_int_eq(run_init(sim), REDLOCK_OK);
+    sim_start_client(sim, 1);
+    sim_run(sim, 3 * SIM_S);
+    return sim;
+}
+
+/* Make every node answer `command` with `error`, or normally if `error` is NULL. */
+static void set_error(struct sim *sim, enum sim_command command, const char *error)
+{
+    for (uint32_t i = 0; i < sim->config.n; i++)
+        sim_error(sim, i, command, error);
+}
+
+/* Acquire, extend and release a lock with client 0. Return the first failure, or REDLOCK_OK. */
+static int run_cycle(struct sim *sim, const char *key, bool fence)
+{
+    struct redlock__lease_config config = sim_lock_config(1000);
+    struct sim_lock *lock;
+    int rc, released;
+
+    config.fence = fence;
+    lock = sim_acquire(sim, 0, key, &config, &rc);
+    if (lock == NULL)
+        return rc;
+    rc = sim_wait(sim, lock);
+    if (rc != REDLOCK_OK) {
+        sim_forget(sim, lock, false);
+        return rc;
+    }
+    rc = sim_extend_now(sim, lock, 0);
+    released = sim_release_now(sim, lock);
+    sim_run(sim, 10 * SIM_MS);
+    return rc != REDLOCK_OK ? rc : released;
+}
+
+/* ---- temporary errors --------------------------------------------------- */
+
+enum occasion {
+    WHILE_CONNECTED,
+    AT_FIRST_HANDSHAKE,
+    AT_RECONNECT,
+    AFTER_DURABLE_RESTART,
+    AFTER_DATA_LOSS,
+    OCCASIONS
+};
+
+static void start_occasion(struct sim *sim, enum occasion occasion)
+{
+    if (occasion == AT_FIRST_HANDSHAKE)
+        sim_start_client(sim, 0);
+    else if (occasion == AT_RECONNECT)
+        sim_cut(sim, 0, SIM_ALL, false);
+    else if (occasion != WHILE_CONNECTED)
+        sim_restart_server(sim, 0, occasion == AFTER_DURABLE_RESTART);
+}
+
+static void check_recovery(enum sim_command command, const char *error, enum occasion occasion)
+{
+    struct sim *sim = create_initialized();
+    /* A restarted node serves a quarantine unless its handshake proves that it kept its data. */
+    bool quarantined =
+        occasion == AFTER_DATA_LOSS || (occasion == AFTER_DURABLE_RESTART && error != busy);
+    int64_t quarantine_ns = quarantined ? (TTL_MS + 3000) * SIM_MS : 0;
+
+    sim_kill_client(sim, 1);
+    set_error(sim, command, error);
+    start_occasion(sim, occasion);
+    sim_run(sim, 8 * SIM_S + quarantine_ns);
+    (void)run_cycle(sim, "plain", false);
+    (void)run_cycle(sim, "fenced", true);
+    sim_run(sim, 10 * SIM_MS);
+    set_error(sim, command, NULL);
+    sim_run(sim, RECOVERY_NS + quarantine_ns);
+
+    sim_stop_server(sim, 2); /* the quorum now needs node 0 */
+    sim->servers[0].natives = 0;
+    ck_assert_msg(run_cycle(sim, "plain", false) == REDLOCK_OK, "no lock after %s", error);
+    ck_assert_msg(run_cycle(sim, "fenced", true) == REDLOCK_OK, "no fenced lock after %s", error);
+    ck_assert_msg(sim->servers[0].natives > 0, "no native commands after %s", error);
+    ck_assert(redlock__member_is_durable(&sim->clients[0].engine->members[1]));
+    scenario_end(sim);
+}
+
+START_TEST(client_recovers_from_an_error_at_any_command)
+{
+    for (int i = 0; i < LENGTH(errors); i++)
+        check_recovery((enum sim_command)(_i / OCCASIONS), errors[i],
+                       (enum occasion)(_i % OCCASIONS));
+}
+END_TEST
+
+START_TEST(client_using_wait_recovers_from_an_error_at_any_command)
+{
+    struct sim_config config = sim_defaults(1, 1, scenario_seed(2));
+    struct sim *sim;
+
+    config.replicas = 1;
+    sim = scenario_with(&config);
+    set_error(sim, (enum sim_command)_i, busy);
+    (void)run_cycle(sim, "k", false);
+    set_error(sim, SIM_ANY, NULL);
+    sim_run(sim, RECOVERY_NS);
+    ck_assert_int_eq(run_cycle(sim, "k", false), REDLOCK_OK);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(lease_survives_busy_nodes)
+{
+    struct sim *sim = create_initialized();
+    struct sim_lock *lock = scenario_hold_renewed(sim, 0, TTL_MS);
+
+    sim_run(sim, SIM_S);
+    set_error(sim, SIM_ANY, busy);
+    start_occasion(sim, _i == 0 ? WHILE_CONNECTED : AT_RECONNECT);
+    sim_run(sim, 8 * SIM_S);
+    set_error(sim, SIM_ANY, NULL);
+    sim_run(sim, TTL_MS * SIM_MS);
+    ck_assert(sim_held(sim, lock));
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(init_can_be_repeated_after_an_error)
+{
+    struct sim *sim = create_uninitialized();
+
+    set_error(sim, SIM_MARK, errors[_i]);
+    ck_assert_int_eq(run_init(sim), REDLOCK_NO_QUORUM);
+    set_error(sim, SIM_MARK, NULL);
+    ck_assert_int_eq(run_init(sim), REDLOCK_OK);
+    scenario_end(sim);
+}
+END_TEST
+
+/* Pass a lock from client 0 to a waiting client 1. Return the delay after the release. */
+static int64_t measure_handover_ns(struct sim *sim, const char *key)
+{
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim_lock *holder = sim_lock_now(sim, 0, key, TTL_MS), *waiter;
+    int64_t released_ns, delay_ns;
+
+    sim_run(sim, 10 * SIM_MS);
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    config.retry_base_ms = config.retry_cap_ms = 2000;
+    waiter = sim_acquire(sim, 1, key, &config, NULL);
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_int_eq(sim_release_now(sim, holder), REDLOCK_OK);
+    released_ns = sim->now_ns;
+    ck_assert_int_eq(sim_wait(sim, waiter), REDLOCK_OK);
+    delay_ns = sim->now_ns - released_ns;
+    ck_assert_int_eq(sim_release_now(sim, waiter), REDLOCK_OK);
+    sim_run(sim, 10 * SIM_MS);
+    return delay_ns;
+}
+
+static const enum sim_command wake_commands[] = {SIM_WAITING, SIM_BLPOP, SIM_DEL, SIM_LPUSH,
+                                                 SIM_PEXPIRE};
+
+START_TEST(wake_ups_resume_after_an_error)
+{
+    struct sim *sim = scenario_new(1, 2, 3);
+
+    set_error(sim, wake_commands[_i], busy);
+    (void)measure_handover_ns(sim, "first");
+    set_error(sim, SIM_ANY, NULL);
+    sim_run(sim, RECOVERY_NS);
+    ck_assert_int_lt(measure_handover_ns(sim, "second"), 10 * SIM_MS);
+    scenario_end(sim);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("recovery");
+    TCase *t = scenario_case(suite, "errors", 60);
+
+    tcase_add_loop_test(t, client_recovers_from_an_error_at_any_command, 0,
+                        (SIM_ANY + 1) * OCCASIONS);
+    tcase_add_loop_test(t, client_using_wait_recovers_from_an_error_at_any_command, 0, SIM_ANY + 1);
+    tcase_add_loop_test(t, lease_survives_busy_nodes, 0, 2);
+    tcase_add_loop_test(t, init_can_be_repeated_after_an_error, 0, LENGTH(errors));
+    tcase_add_loop_test(t, wake_ups_resume_after_an_error, 0, LENGTH(wake_commands));
+    return scenario_main(suite);
+}
