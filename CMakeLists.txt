@@ -110,7 +110,6 @@ add_library(redlock_objects OBJECT
     src/queue.c
     src/record.c
     src/replicas.c
-    src/reading.c
     src/replies.c
     src/resolver.c
     src/ring.c

@@ -399,7 +399,6 @@ struct redlock__bytes *redlock__encode_fact(struct redlock__bytes *bytes,
                  {REDLOCK__CMD_SETTINGS, 3, {"CONFIG", "GET", REDLOCK__SETTINGS_PATTERN}},
                  {REDLOCK__CMD_MARKER, 2, {"GET", REDLOCK__MARKER_KEY}},
                  {REDLOCK__CMD_TIME, 1, {"TIME"}},
-                 {REDLOCK__CMD_MULTI, 1, {"MULTI"}},
                  {REDLOCK__CMD_FLOOR, 5, {"ZRANGE", REDLOCK__FLOOR_KEY, "0", "-1", "WITHSCORES"}}};
     struct writer args;
     size_t row = 0;
@@ -410,14 +409,6 @@ struct redlock__bytes *redlock__encode_fact(struct redlock__bytes *bytes,
     args = begin(bytes, texts[row].count);
     for (unsigned i = 0; i < texts[row].count; i++)
         add(&args, texts[row].words[i]);
-    if (command == REDLOCK__CMD_MULTI)
-        put(&args, "*1\r\n$4\r\nEXEC\r\n");
-    return end(&args);
-}
-
-struct redlock__bytes *redlock__encode_discard(struct redlock__bytes *bytes)
-{
-    struct writer args = begin_with(bytes, "*1\r\n$7\r\nDISCARD\r\n");
     return end(&args);
 }
 
@@ -474,7 +465,8 @@ static int64_t base_number(const char *base)
     return number;
 }
 
-int64_t redlock__grant_number(int64_t heard, const char *base)
+/* Returns the lowest token that a GRANT may issue, or 0 if `base` is malformed. */
+static int64_t min_token(int64_t heard, const char *base)
 {
     int64_t number = base_number(base);
 
@@ -488,39 +480,13 @@ FLAT struct redlock__bytes *redlock__encode_grant(struct redlock__bytes *bytes, 
                                                   int64_t heard, const char *base)
 {
     struct writer args = begin(bytes, 10);
-    int64_t number = redlock__grant_number(heard, base);
+    int64_t number = min_token(heard, base);
     if (number == 0 || !add_fenced(&args, redlock__grant_script, key, key_len))
         return bytes;
     add(&args, token);
     add_number(&args, ttl_ms);
     add_number(&args, number);
     add(&args, base);
-    return end(&args);
-}
-
-FLAT struct redlock__bytes *redlock__encode_transaction(struct redlock__bytes *bytes,
-                                                        const void *key, size_t key_len,
-                                                        const char *token, int64_t ttl_ms,
-                                                        const char *base)
-{
-    struct writer args = begin(bytes, 1);
-    struct counter counter;
-
-    make_counter(&counter, key, key_len);
-    if (counter.len == 0)
-        return bytes;
-    put(&args, "$5\r\nMULTI\r\n*6\r\n$3\r\nSET\r\n");
-    add_bytes(&args, key, key_len);
-    add(&args, token);
-    put(&args, "$2\r\nNX\r\n$2\r\nPX\r\n");
-    add_number(&args, ttl_ms);
-    put(&args, "*6\r\n$4\r\nZADD\r\n");
-    add_bytes(&args, counter.data, counter.len);
-    put(&args, "$2\r\nXX\r\n$4\r\nINCR\r\n$1\r\n1\r\n$1\r\n" REDLOCK__COUNTER_MEMBER
-               "\r\n*6\r\n$4\r\nZADD\r\n$13\r\n" REDLOCK__FLOOR_KEY
-               "\r\n$2\r\nXX\r\n$4\r\nINCR\r\n$1\r\n1\r\n");
-    add(&args, base);
-    put(&args, "*1\r\n$4\r\nEXEC\r\n");
     return end(&args);
 }
 

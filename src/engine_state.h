@@ -16,16 +16,6 @@
 #include "validity.h"
 #include "wake.h"
 
-enum {
-    REDLOCK__CALM_NAMES = 64 /* a power of two */
-};
-
-/* A name that nobody else wants, it seems. */
-struct redlock__calm {
-    uint64_t hash; /* its own; 0: none */
-    int64_t until_ns;
-};
-
 struct redlock__log_line {
     int level;
     char text[REDLOCK__LOG_LEN];
@@ -111,10 +101,6 @@ struct redlock__engine {
     struct redlock__init *init;    /* NULL: none runs */
 
     uint32_t native; /* mask: primaries with commands that make scripts needless (native.c) */
-
-    /* fenced.c */
-    struct redlock__calm calm[REDLOCK__CALM_NAMES];
-    uint32_t multi_asked; /* mask: whether it takes transactions, on this connection */
 };
 
 /* Something of which there are few is due then: whoever handles it says so again until it is. */
@@ -260,8 +246,6 @@ const char *redlock__watch_oblivion(const struct redlock__engine *engine, uint32
 bool redlock__watch_reread(struct redlock__engine *engine, uint32_t i, int64_t now_ns);
 /* It may have forgotten its numbers without a restart: the same, once until answered. */
 void redlock__watch_doubt(struct redlock__engine *engine, uint32_t i, int64_t now_ns);
-/* Asks it, once a connection, whether it takes transactions. */
-void redlock__watch_multi(struct redlock__engine *engine, uint32_t i, int64_t now_ns);
 /* Writes a base. */
 bool redlock__watch_base(struct redlock__engine *engine, uint32_t i,
                          const struct redlock__base *base, int64_t now_ns);
@@ -276,10 +260,6 @@ uint32_t redlock__fenced_send(struct redlock__engine *engine, struct redlock__le
 /* An answer to GRANT. */
 void redlock__fenced_answer(struct redlock__engine *engine, const struct redlock__grant *grant,
                             const struct redlock__answer *answer);
-/* A transaction, or the question for one, was refused. */
-void redlock__fenced_refused(struct redlock__engine *engine, uint32_t i, int64_t now_ns);
-/* A fenced lease's attempt is over. */
-void redlock__fenced_over(struct redlock__engine *engine, const struct redlock__lease *lease);
 
 /* ---- init.c ---- */
 

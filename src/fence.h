@@ -5,8 +5,7 @@
  * is the largest number of the grants, once a quorum of the primaries has it as its counter while
  * the lock's key was there ("settled"). Why that only rises: docs/safety.md.
  *
- * A counter is a sorted set with one member, whose score is the number: an increment of it makes
- * none where there is none (ZADD XX INCR).
+ * A counter is a sorted set with one member, whose score is the number.
  *
  * One small key a primary besides, of the same kind: its score, the floor, is no less than any
  * number it ever gave, in any name. Its member is the base, a text that says from which number it
@@ -45,13 +44,6 @@ bool redlock__base_parse(const char *text, struct redlock__base *base);
 /* A score as servers write it: digits or, some of them, "1.7e+12". False: it isn't a whole number
  * from 0 to REDLOCK__FENCE_MAX. */
 bool redlock__fence_parse(const char *text, int64_t *number);
-
-/*
- * A grant by transaction counted up counter and floor, which were there or not (counter 0: it
- * wasn't). Whether the counter is a number that may count as given: what was asked for at least,
- * and not above the floor, from where it would go on if it was lost.
- */
-bool redlock__fence_reached(int64_t counter, int64_t floor, int64_t number);
 
 /*
  * The token a set of grants would have, and which of them are settled at it already. numbers has

@@ -78,7 +78,6 @@ static void forget_numbers(struct redlock__lease *lease)
     struct redlock__lease_fencing *fencing = redlock__lease_fencing(lease);
 
     memset(fencing->numbers, 0, lease->n * sizeof(int64_t));
-    fencing->behind = 0;
 }
 
 static void begin_round(struct redlock__lease *lease, enum redlock__command command,
@@ -208,7 +207,6 @@ static bool choose_fence(struct redlock__lease *lease)
     for (uint32_t i = 0; i < lease->n; i++)
         numbers[i] = fencing->numbers[i];
     fencing->token = redlock__fence_choose(numbers, lease->round.ours, &settled);
-    settled &= ~fencing->behind;
     fencing->unsettled = all_nodes(lease) & ~settled;
     lease->wants |= REDLOCK__WANT_SETTLE;
     return redlock__count(settled) >= lease->quorum;
@@ -454,12 +452,11 @@ __attribute__((noinline)) static void note_number(struct redlock__lease *lease,
     }
     if (news->round_no == lease->round_no) {
         fencing->numbers[redlock__first(news->nodes)] = news->number;
-        fencing->behind |= news->behind ? news->nodes : 0;
     }
     if (!redlock__hold_exists(lease) || fencing->token == 0)
         return;
     /* It has the token already, or can't be lowered to it. */
-    if (news->number >= fencing->token && !news->behind)
+    if (news->number >= fencing->token)
         fencing->unsettled &= ~news->nodes;
     else
         lease->wants |= REDLOCK__WANT_SETTLE;

@@ -34,9 +34,6 @@ static void grant_answer(struct redlock__engine *engine, struct redlock__grant *
     switch (event->tag.command) {
     case REDLOCK__CMD_GRANT:
         redlock__fenced_answer(engine, grant, &event->answer);
-        if (vote == REDLOCK_VOTE_ERROR && event->tag.number != 0 &&
-            !redlock__node_facts(engine->nodes[redlock__first(nodes)])->given[REDLOCK__FACT_MULTI])
-            redlock__fenced_refused(engine, redlock__first(nodes), now_ns);
         if (event->answer.value == REDLOCK__GRANT_FORGOT)
             redlock__watch_doubt(engine, redlock__first(nodes), now_ns);
         redlock__grant_set_answer(grant, nodes, vote);
@@ -126,7 +123,6 @@ static void deliver(struct redlock__engine *engine, uint32_t nodes,
                                                .round_no = event->tag.round,
                                                .vote = event->answer.vote,
                                                .number = event->answer.value,
-                                               .behind = event->answer.behind,
                                                .text = event->answer.text,
                                                .random = &engine->random};
             redlock__lease_answer(lease, &news, now_ns);

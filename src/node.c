@@ -164,7 +164,6 @@ fail(struct redlock__node *node, int64_t now_ns, const char *format, ...)
     node->seen.from = node->seen.out = NULL;
     node->seen.out_size = node->seen.out_head = node->seen.out_tail = 0;
     redlock__replies_close(&node->replies);
-    node->reading.queued = 0;
     enter(node, REDLOCK__NODE_PHASE_DOWN, now_ns);
 }
 
@@ -207,9 +206,7 @@ static redisReply *next_reply(struct redlock__node *node, int64_t now_ns)
     const char *problem;
     struct redlock__pending *e = node->ring.count > 0 ? redlock__ring_at(&node->ring, 0) : NULL;
     bool asked = e != NULL && node->sent > e->begin;
-    redisReply *reply =
-        asked ? redlock__reading_last(&node->reading, &node->replies, &e->tag, &problem)
-              : redlock__replies_next(&node->replies, &problem);
+    redisReply *reply = redlock__replies_next(&node->replies, &problem);
     if (reply == NULL && problem != NULL)
         fail(node, now_ns, "%s", problem);
     if (reply == NULL)
@@ -238,7 +235,7 @@ static void settle_greeting(struct redlock__node *node, int64_t now_ns)
 static void take_answer(struct redlock__node *node, const struct redlock__pending *e,
                         redisReply *reply, int64_t now_ns, struct redlock__answer *answer)
 {
-    redlock__reading_decode(&node->reading, &e->tag, reply, answer);
+    redlock__decode(e->tag.command, reply, answer);
     if (reply->type == REDIS_REPLY_ERROR || e->tag.command >= REDLOCK__CMD_INFO_SERVER)
         redlock__facts_take(&node->facts, e->tag.command, reply, e->queued_ns, now_ns);
     redlock__replies_done(&node->replies, reply);
@@ -248,23 +245,18 @@ static bool pull_answer(struct redlock__node *node, int64_t now_ns,
                         struct redlock__node_event *event)
 {
     const struct redlock__pending *e;
-    redisReply *reply = NULL;
-    bool usual;
+    redisReply *reply;
 
     if (node->seen.phase != REDLOCK__NODE_PHASE_READY)
         return false;
-    e = redlock__ring_at(&node->ring, 0);
-    usual = node->ring.count > 0 && node->sent > e->begin &&
-            redlock__reading_counts(&node->replies, &e->tag, &event->answer);
-    if (!usual)
-        reply = next_reply(node, now_ns);
-    if (!usual && reply == NULL)
+    reply = next_reply(node, now_ns);
+    if (reply == NULL)
         return false;
+    e = redlock__ring_first(&node->ring);
     event->result = e->timed_out ? REDLOCK__RESULT_LATE : REDLOCK__RESULT_ANSWER;
     event->tag = e->tag;
     event->written = event->timed_out = false;
-    if (!usual)
-        take_answer(node, e, reply, now_ns, &event->answer);
+    take_answer(node, e, reply, now_ns, &event->answer);
     redlock__ring_pop(&node->ring);
     return true;
 }
@@ -395,6 +387,15 @@ static int64_t soonest(const struct redlock__node *node, int64_t deadline_ns, in
     return redlock__min(deadline_ns, redlock__add(now_ns, node->config.silence_limit_ns));
 }
 
+/* Consumes the next reply and returns true if it is the plain success reply to `command`. */
+static bool skip_success_reply(struct redlock__replies *replies, enum redlock__command command)
+{
+    if (command == REDLOCK__CMD_SET)
+        return redlock__replies_skip(replies, "+OK\r\n", 5);
+    return (command == REDLOCK__CMD_RELEASE || command == REDLOCK__CMD_EXTEND) &&
+           redlock__replies_skip(replies, ":1\r\n", 4);
+}
+
 const struct redlock__tag *redlock__node_pull_yes(struct redlock__node *node, bool *more)
 {
     const struct redlock__pending *e;
@@ -403,7 +404,7 @@ const struct redlock__tag *redlock__node_pull_yes(struct redlock__node *node, bo
         return NULL;
     e = redlock__ring_first(&node->ring); /* of the greeting no command is one of those */
     if (e->timed_out || node->sent <= e->begin ||
-        !redlock__reading_yes(&node->replies, e->tag.command))
+        !skip_success_reply(&node->replies, e->tag.command))
         return NULL;
     redlock__ring_pop(&node->ring);
     *more = redlock__replies_received(&node->replies);

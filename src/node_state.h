@@ -9,7 +9,6 @@
 #include <string.h>
 
 #include "node.h"
-#include "reading.h"
 #include "replies.h"
 #include "ring.h"
 
@@ -29,7 +28,6 @@ struct redlock__node {
     uint64_t sent; /* of those, taken by the driver */
 
     struct redlock__replies replies; /* of this connection */
-    struct redlock__reading reading; /* of the oldest request */
     int64_t received_ns;             /* when the last byte came */
 
     int64_t connecting_since_ns; /* of the present or last connect */

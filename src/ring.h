@@ -22,17 +22,12 @@ struct redlock__tag {
     void *owner;
     union {
         struct {
-            enum redlock__command command : 8;
-            uint8_t before; /* replies that still come before its last one */
-            uint16_t unused;
+            enum redlock__command command;
             uint32_t round;
         };
         uint64_t what; /* all of that, to be compared */
     };
-    union {
-        int64_t ttl_ms; /* of an extend: what it asks for */
-        int64_t number; /* of a GRANT: what its counter has to reach; 0: the script sees to that */
-    };
+    int64_t ttl_ms; /* of an extend: what it asks for */
 };
 
 struct redlock__pending {

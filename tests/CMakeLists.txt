@@ -99,10 +99,6 @@ redlock_tests(sim 300)
 if(TARGET test_sim_fencing)
     target_link_options(test_sim_fencing PRIVATE "LINKER:--wrap=redlock__fence_choose")
 endif()
-# Lets that test count for given what a transaction gave, whatever it is.
-if(TARGET test_sim_transactions)
-    target_link_options(test_sim_transactions PRIVATE "LINKER:--wrap=redlock__fence_reached")
-endif()
 # Lets that test count how often a lease is looked at.
 if(TARGET test_sim_scale)
     target_link_options(test_sim_scale PRIVATE "LINKER:--wrap=redlock__lease_handle_deadline")

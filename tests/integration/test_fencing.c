@@ -78,35 +78,30 @@ static void set_counter(int i, int64_t number)
     (void)servers_command(i, "ZADD", FENCED_COUNTER, text, REDLOCK__COUNTER_MEMBER, NULL);
 }
 
-/* Grants and releases: scripts, and transactions, of which one is a request as well. */
+/* Asserts that every node ran `each` scripts. */
 static void assert_requests(int n, long each)
 {
     for (int i = 0; i < n; i++)
-        ck_assert_int_eq(servers_count(i, "eval") + servers_count(i, "exec"), each);
+        ck_assert_int_eq(servers_count(i, "eval"), each);
 }
 
-/* Until grants of that client go to all n by transaction. */
-static void calm(redlock_client *by, int n)
+/* Acquires and releases the lock until the counters of all n nodes agree. */
+static void align_counters(redlock_client *by, int n)
 {
     for (int k = 0; k < 100; k++) {
-        int all = 1;
-
-        servers_reset_counts();
         (void)fenced_cycle(by);
         AWAIT(is_settled(by, (size_t)n));
-        for (int i = 0; i < n; i++)
-            all = all && servers_count(i, "eval") == 1 && servers_count(i, "exec") == 1;
-        if (all && fenced_in_step(by, (size_t)n))
+        if (fenced_in_step(by, (size_t)n))
             return;
     }
-    ck_abort_msg("no transactions");
+    ck_abort_msg("the counters never agree");
 }
 
 /* ---- what it costs ------------------------------------------------------ */
 
 START_TEST(in_step_it_is_one_round_trip)
 {
-    calm(client, N);
+    align_counters(client, N);
     servers_reset_counts();
     for (int k = 0; k < 20; k++) {
         int64_t before = fenced_last();
@@ -116,7 +111,6 @@ START_TEST(in_step_it_is_one_round_trip)
     AWAIT(is_settled(client, N));
     assert_requests(N, 2 * 20); /* GRANT and release */
     for (int i = 0; i < N; i++) {
-        ck_assert_int_eq(servers_count(i, "exec"), 20);
         ck_assert_int_eq(servers_count(i, "set"), 20);
         ck_assert_int_eq(servers_count(i, "zadd"), 20 * 2); /* counter and floor */
     }
@@ -150,8 +144,8 @@ START_TEST(skewed_counters_are_settled_once)
 {
     unsigned seed = (unsigned)_i;
 
-    calm(client, N);
-    calm(other, N);
+    align_counters(client, N);
+    align_counters(other, N);
     for (int k = 0; k < 40; k++) {
         for (int i = 0; i < N; i++) {
             int64_t now = fenced_number(i, FENCED_COUNTER);
@@ -166,7 +160,7 @@ START_TEST(skewed_counters_are_settled_once)
         (void)fenced_cycle(k % 2 == 0 ? client : other);
         AWAIT(is_settled(client, N) && is_settled(other, N));
         for (int i = 0; i < N; i++)
-            ck_assert_int_le(servers_count(i, "eval") + servers_count(i, "exec"), 3);
+            ck_assert_int_le(servers_count(i, "eval"), 3);
     }
     /* One whose number comes late, above the token, stays ahead until it is heard in time. */
     for (int k = 0; k < 100 && !fenced_in_step(client, N); k++) {
@@ -184,25 +178,19 @@ END_TEST
 /* ---- what went wrong with weaker ways ----------------------------------- */
 
 /* The lost reply is the largest, or as large; each way the others can differ from it by up to two.
- * Then the keys vanish. By script, and by transaction. */
+ * Then the keys vanish. */
 START_TEST(a_grant_whose_reply_is_lost_gives_no_token_twice)
 {
-    int lost = _i % THREE, script = _i < THREE;
+    int lost = _i % THREE;
 
-    for (int i = 0; i < THREE && script; i++)
-        ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "default", "-multi", NULL), "OK");
     for (int k = 0; k < 9; k++) {
         int64_t base = fenced_last() + 1;
         redlock_lock *lock;
 
-        if (!script) {
-            calm(client, THREE);
-            base = fenced_last() + 1;
-        }
         set_counter(lost, base + 2);
         set_counter((lost + 1) % THREE, base + k % 3);
         set_counter((lost + 2) % THREE, base + k / 3);
-        proxy_set_at(proxies[lost], script ? "EVAL" : "EXEC", 1, PROXY_REPLIES, PROXY_SWALLOW);
+        proxy_set_at(proxies[lost], "EVAL", 1, PROXY_REPLIES, PROXY_SWALLOW);
         lock = fenced_take(client);
         for (int i = 0; i < THREE; i++)
             (void)servers_command(i, "DEL", "job", NULL);
@@ -326,8 +314,7 @@ START_TEST(a_single_primary_counts_by_itself)
     servers_reset_counts();
     for (int k = 1; k <= 20; k++)
         ck_assert_int_eq(fenced_cycle(k % 2 == 0 ? client : other), k);
-    assert_requests(1, 2 * 20 + 2); /* each client asked for transactions once */
-    ck_assert_int_eq(servers_count(0, "exec"), 20 - 2 * 2 + 2);
+    assert_requests(1, 2 * 20);
     (void)servers_command(0, "DEL", FENCED_COUNTER, NULL);
     ck_assert_int_eq(fenced_cycle(client), 21);
     lock = fenced_take(client);
@@ -336,59 +323,13 @@ START_TEST(a_single_primary_counts_by_itself)
 }
 END_TEST
 
-/* ---- transactions ------------------------------------------------------- */
+/* ---- damaged state ------------------------------------------------------ */
 
-START_TEST(without_the_right_to_transactions_scripts_do)
-{
-    for (int i = 0; i < N; i++)
-        ck_assert_str_eq(
-            servers_command(i, "ACL", "SETUSER", "default", i == 0 ? "-multi" : "-exec", NULL),
-            "OK");
-    servers_reset_counts();
-    for (int k = 0; k < 10; k++) {
-        (void)fenced_cycle(client);
-        AWAIT(is_settled(client, N));
-    }
-    for (int i = 0; i < N; i++) {
-        ck_assert_int_ge(servers_count(i, "eval"), 2 * 10);
-        ck_assert_int_le(servers_count(i, "exec"), 1); /* asked once */
-        ck_assert_int_le(servers_count(i, "multi"), 1);
-    }
-}
-END_TEST
-
-START_TEST(a_right_that_is_withdrawn_costs_one_vote_once)
-{
-    static const char *const rights[][2] = {{"-multi", "'multi'"}, {"-exec", "'exec'"}};
-    redlock_lock *lock;
-
-    calm(client, N);
-    ck_assert_str_eq(servers_command(0, "ACL", "SETUSER", "default", rights[_i][0], NULL), "OK");
-    lock = fenced_take(client);
-    AWAIT(is_settled(client, N));
-    (void)redlock_node_results(lock, results, N);
-    ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_ERROR);
-    ck_assert_ptr_nonnull(strstr(results[0].text, rights[_i][1]));
-    /* Each for itself: then it is set all the same. */
-    ck_assert_str_eq(servers_command(0, "EXISTS", "job", NULL), _i == 0 ? "1" : "0");
-    ck_assert_int_eq(redlock_release(lock), 0);
-    AWAIT(servers_with_key("job") == 0 && is_settled(client, N));
-    for (int k = 0; k < 5; k++) {
-        lock = fenced_take(client);
-        AWAIT(is_settled(client, N));
-        (void)redlock_node_results(lock, results, N);
-        ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_OURS);
-        ck_assert_int_eq(redlock_release(lock), 0);
-        AWAIT(is_settled(client, N));
-    }
-}
-END_TEST
-
-START_TEST(a_flush_between_two_transactions_is_seen_by_the_second)
+START_TEST(a_flush_between_two_grants_is_seen_by_the_second)
 {
     redlock_lock *lock;
 
-    calm(client, N);
+    align_counters(client, N);
     (void)servers_command(0, "FLUSHALL", NULL);
     lock = fenced_take(client);
     AWAIT(is_settled(client, N));
@@ -406,7 +347,7 @@ START_TEST(a_floor_that_is_gone_alone_refuses_as_well)
 {
     redlock_lock *lock;
 
-    calm(client, N);
+    align_counters(client, N);
     (void)servers_command(0, "DEL", REDLOCK__FLOOR_KEY, NULL);
     lock = fenced_take(client);
     AWAIT(is_settled(client, N));
@@ -424,22 +365,22 @@ START_TEST(counters_that_expired_are_settled_above_the_floor)
     for (int gone = 1; gone <= N; gone++) {
         int64_t before;
 
-        calm(client, N);
+        align_counters(client, N);
         before = fenced_last();
         for (int i = 0; i < gone; i++)
             ck_assert_str_eq(servers_command(i, "DEL", FENCED_COUNTER, NULL), "1");
         ck_assert_int_eq(fenced_cycle(client), before + 1);
     }
-    calm(client, N);
+    align_counters(client, N);
 }
 END_TEST
 
-START_TEST(a_plain_holder_keeps_a_calm_name)
+START_TEST(a_plain_holder_blocks_fenced_locks)
 {
     redlock_lock_options plain = lock_options(FENCED_TTL_MS, 0), fenced = fenced_options(0);
     redlock_lock *lock;
 
-    calm(client, N);
+    align_counters(client, N);
     lock = acquire(other, &plain);
     for (int k = 0; k < 3; k++)
         assert_rc(try_lock(client, &fenced), REDLOCK_BUSY);
@@ -450,13 +391,12 @@ START_TEST(a_plain_holder_keeps_a_calm_name)
 }
 END_TEST
 
-/* Where it is set without a number it keeps others out, counts for nothing, and goes. */
 START_TEST(a_counter_of_another_type_is_said)
 {
     redlock_lock_options fenced = fenced_options(0);
     redlock_lock *lock;
 
-    calm(client, N);
+    align_counters(client, N);
     (void)servers_command(0, "SET", FENCED_COUNTER, "7", NULL);
     lock = fenced_take(client);
     AWAIT(is_settled(client, N));
@@ -475,7 +415,7 @@ START_TEST(a_single_primary_with_such_a_counter_grants_nothing)
 {
     redlock_lock_options fenced = fenced_options(0);
 
-    calm(client, 1);
+    align_counters(client, 1);
     (void)servers_command(0, "SET", FENCED_COUNTER, "7", NULL);
     for (int k = 0; k < 3; k++) {
         assert_rc(try_lock(client, &fenced), REDLOCK_NO_QUORUM);
@@ -625,17 +565,15 @@ int main(void)
     tcase_add_test(five, the_token_stays_the_same_through_extends);
     tcase_add_test(five, fenced_and_plain_locks_exclude_each_other);
     tcase_add_test(five, a_resource_that_compares_refuses_a_holder_that_slept);
-    tcase_add_test(five, without_the_right_to_transactions_scripts_do);
-    tcase_add_loop_test(five, a_right_that_is_withdrawn_costs_one_vote_once, 0, 2);
-    tcase_add_test(five, a_flush_between_two_transactions_is_seen_by_the_second);
+    tcase_add_test(five, a_flush_between_two_grants_is_seen_by_the_second);
     tcase_add_test(five, a_floor_that_is_gone_alone_refuses_as_well);
     tcase_add_test(five, counters_that_expired_are_settled_above_the_floor);
-    tcase_add_test(five, a_plain_holder_keeps_a_calm_name);
+    tcase_add_test(five, a_plain_holder_blocks_fenced_locks);
     tcase_add_test(five, a_counter_of_another_type_is_said);
     tcase_set_timeout(five, 60);
     suite_add_tcase(suite, five);
     tcase_add_checked_fixture(three, set_up_proxies, tear_down);
-    tcase_add_loop_test(three, a_grant_whose_reply_is_lost_gives_no_token_twice, 0, 2 * THREE);
+    tcase_add_loop_test(three, a_grant_whose_reply_is_lost_gives_no_token_twice, 0, THREE);
     tcase_add_test(three, an_extend_after_another_holder_is_lost);
     tcase_set_timeout(three, 60);
     suite_add_tcase(suite, three);

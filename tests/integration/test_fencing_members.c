@@ -182,8 +182,7 @@ START_TEST(a_durable_one_goes_on_at_once)
 }
 END_TEST
 
-/* Nothing is sampled while nothing is held, so nobody has seen it but the script: a client that has
- * just come knows of no name that is calm. */
+/* An idle client does not sample the nodes, so the GRANT script has to detect the flush. */
 START_TEST(a_flush_is_seen_by_the_next_grant)
 {
     redlock_lock *lock;

@@ -43,9 +43,8 @@ clock         validity
 facts         command clock fence marker
 replies
 ring          validity command
-reading       command replies ring
 node          validity random command facts ring node_state
-node_state    node reading replies ring
+node_state    node replies ring
 greeting      node_state
 node_output   node_state
 member        validity clock facts marker

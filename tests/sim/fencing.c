@@ -132,10 +132,7 @@ static void lose_reply(struct fencing *story)
     int node = (int)sim_between(&story->random, 0, story->sim->config.n - 1);
 
     sim_disarm(story->sim, client, node);
-    sim_trigger(story->sim, client, node,
-                sim_chance(&story->random, 30)   ? SIM_SETTLE
-                : sim_chance(&story->random, 50) ? SIM_GRANT
-                                                 : SIM_EXEC,
+    sim_trigger(story->sim, client, node, sim_chance(&story->random, 30) ? SIM_SETTLE : SIM_GRANT,
                 (uint32_t)sim_between(&story->random, 1, 2),
                 actions[sim_between(&story->random, 0, 4)]);
 }
@@ -232,7 +229,6 @@ struct fencing_result fencing_run(uint64_t seed, const struct fencing_config *co
     current = &story;
     for (uint32_t i = 0; i < simulation.n; i++) {
         story.sim->servers[i].settle = config->settle;
-        story.sim->servers[i].count_up = config->count_up;
         fencing_mark(story.sim, i, 0);
     }
     for (uint32_t c = 0; c < CLIENTS; c++)
@@ -242,10 +238,8 @@ struct fencing_result fencing_run(uint64_t seed, const struct fencing_config *co
     if (story.result.violation[0] == '\0' && sim_violation(story.sim) != NULL)
         (void)snprintf(story.result.violation, sizeof(story.result.violation), "%s",
                        sim_violation(story.sim));
-    for (uint32_t i = 0; i < simulation.n; i++) {
+    for (uint32_t i = 0; i < simulation.n; i++)
         story.result.recovered += has_recovered(story.sim, i);
-        story.result.transactions += story.sim->servers[i].transactions;
-    }
     sim_free(story.sim);
     return story.result;
 }

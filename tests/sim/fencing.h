@@ -10,7 +10,6 @@
 
 struct fencing_config {
     enum sim_settle settle;  /* of the primaries */
-    enum sim_count count_up; /* as well */
     bool forget;             /* primaries restart empty, too */
     bool rebase;             /* restart with all they had, and a base above all floors */
     bool unguarded_recovery; /* what forgot is trusted at once, with the numbers it has */
@@ -19,7 +18,6 @@ struct fencing_config {
 struct fencing_result {
     char violation[256]; /* "": none */
     uint64_t acquired, settled;
-    uint64_t transactions;      /* that set a lock on a primary */
     uint64_t forgot, recovered; /* restarts; primaries that have a base of a later run at the end */
 };
 

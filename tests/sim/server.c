@@ -470,8 +470,9 @@ static void execute_change(struct sim_server *server, struct sim_peer *peer,
         execute_script(server, peer, command, args, now_ns, reply);
 }
 
-void sim_execute_one(struct sim_server *server, struct sim_peer *peer, enum sim_command command,
-                     const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
+static void execute_command(struct sim_server *server, struct sim_peer *peer,
+                            enum sim_command command, const struct sim_args *args, int64_t now_ns,
+                            struct sim_reply *reply)
 {
     switch (command) {
     case SIM_AUTH:
@@ -534,12 +535,6 @@ void sim_execute_one(struct sim_server *server, struct sim_peer *peer, enum sim_
     case SIM_WAIT:
         sim_say_integer(reply, server->replicas);
         break;
-    case SIM_ZADD:
-        sim_execute_zadd(server, peer, args, now_ns, reply);
-        break;
-    case SIM_MULTI:
-    case SIM_EXEC:
-    case SIM_DISCARD:
     case SIM_FLUSHALL:
     case SIM_UNKNOWN:
     case SIM_COMMANDS:
@@ -556,12 +551,6 @@ void sim_server_execute(struct sim_server *server, struct sim_peer *peer,
     server->count[command]++;
     if (command < SIM_INFO_SERVER || command > SIM_RECOVER) /* those of locks */
         server->commands++;
-    if (refuse(server, peer, command, args, now_ns, reply)) {
-        peer->aborted = true;
-        return;
-    }
-    if (peer->multi || command == SIM_MULTI || command == SIM_EXEC || command == SIM_DISCARD)
-        sim_execute_multi(server, peer, command, args, now_ns, reply);
-    else
-        sim_execute_one(server, peer, command, args, now_ns, reply);
+    if (!refuse(server, peer, command, args, now_ns, reply))
+        execute_command(server, peer, command, args, now_ns, reply);
 }

@@ -45,10 +45,6 @@ enum sim_command {
     SIM_BLPOP,
     SIM_LPUSH,
     SIM_PEXPIRE,
-    SIM_MULTI,
-    SIM_ZADD, /* XX INCR */
-    SIM_EXEC,
-    SIM_DISCARD,
     SIM_WAIT, /* for replicas: all have acknowledged everything */
     SIM_UNKNOWN,
     SIM_COMMANDS,
@@ -96,12 +92,6 @@ enum sim_settle {
     SIM_SETTLE_FORGETS  /* the counter is lost with the lock: a ttl, or evicted */
 };
 
-enum sim_count {
-    SIM_COUNT_SOUND,
-    SIM_COUNT_SINGLY, /* what is between MULTI and EXEC is executed as it comes */
-    SIM_COUNT_MAKES   /* a counter that isn't there begins at 0 */
-};
-
 struct sim_server {
     int64_t wall_ns; /* of the clock at instant 0 */
     int64_t rate_ppm;
@@ -118,8 +108,6 @@ struct sim_server {
     bool cutting;                    /* its scripts set the time as SET does: a naive client's */
     uint64_t natives, scripts;       /* extends and releases it executed, each way */
     enum sim_settle settle;          /* how it settles: as it should, or a variant that must fail */
-    enum sim_count count_up;         /* the same of transactions */
-    uint64_t transactions;           /* that set a lock */
     const char *password;            /* NULL: none */
     const char *error[SIM_COMMANDS]; /* "-MISCONF ..." without the dash; NULL: none */
     uint64_t count[SIM_COMMANDS];    /* executed, refused ones included */
@@ -135,10 +123,6 @@ struct sim_peer {
     bool authenticated;
     bool late;
     uint32_t database;
-    bool multi, aborted; /* between MULTI and EXEC; something in it was refused */
-    size_t queued_len;
-    char queued[1024]; /* commands, or where they are executed as they come, replies */
-    uint32_t queued_count;
 };
 
 struct sim_reply {
@@ -180,11 +164,7 @@ struct sim_entry *sim_server_plant_score(struct sim_server *server, const char *
 bool sim_server_vanish(struct sim_server *server, const char *key);
 void sim_server_flush(struct sim_server *server);
 
-/* ---- between server.c, about.c, numbers.c and multi.c -------------------- */
-
-/* But those of transactions. */
-void sim_execute_one(struct sim_server *server, struct sim_peer *peer, enum sim_command command,
-                     const struct sim_args *args, int64_t now_ns, struct sim_reply *reply);
+/* ---- between server.c, about.c and numbers.c ----------------------------- */
 
 struct sim_entry *sim_server_add(struct sim_server *server, uint32_t database, const char *key,
                                  size_t key_len, const char *value, size_t value_len,
@@ -202,12 +182,6 @@ void sim_say_settings(const struct sim_server *server, struct sim_reply *reply);
 void sim_execute_seen(struct sim_server *server, struct sim_peer *peer, const struct sim_args *args,
                       int64_t now_ns, struct sim_reply *reply);
 void sim_execute_mark(struct sim_server *server, struct sim_peer *peer, const struct sim_args *args,
-                      int64_t now_ns, struct sim_reply *reply);
-/* MULTI, EXEC, or what is in between. */
-void sim_execute_multi(struct sim_server *server, struct sim_peer *peer, enum sim_command command,
-                       const struct sim_args *args, int64_t now_ns, struct sim_reply *reply);
-/* ZADD key XX INCR 1 member. */
-void sim_execute_zadd(struct sim_server *server, struct sim_peer *peer, const struct sim_args *args,
                       int64_t now_ns, struct sim_reply *reply);
 void sim_execute_recover(struct sim_server *server, struct sim_peer *peer,
                          const struct sim_args *args, int64_t now_ns, struct sim_reply *reply);

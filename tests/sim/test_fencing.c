@@ -78,7 +78,7 @@ static void keep_rising(int part, uint64_t base, uint64_t seeds,
                         const struct fencing_config *config)
 {
     uint64_t count = getenv("REDLOCK_SIM_SEED") != NULL ? part == 0 : seeds / PARTS;
-    uint64_t acquired = 0, settled = 0, forgot = 0, recovered = 0, transactions = 0;
+    uint64_t acquired = 0, settled = 0, forgot = 0, recovered = 0;
 
     for (uint64_t k = 0; k < count; k++) {
         uint64_t seed = scenario_seed(base + k * PARTS + (uint64_t)part);
@@ -89,13 +89,11 @@ static void keep_rising(int part, uint64_t base, uint64_t seeds,
         settled += result.settled;
         forgot += result.forgot;
         recovered += result.recovered;
-        transactions += result.transactions;
     }
     if (count < 20)
         return;
     ck_assert_uint_gt(acquired, 5 * count);
     ck_assert_uint_gt(settled, count / 4);
-    ck_assert_uint_gt(transactions, count);
     if (config->forget)
         ck_assert_uint_gt(recovered, forgot / 40);
 }
@@ -134,7 +132,6 @@ static const struct {
     {NULL, {.settle = SIM_SETTLE_LOWERS}},
     {NULL, {.settle = SIM_SETTLE_FORGETS}},
     {NULL, {.settle = SIM_SETTLE_SOUND, .forget = true, .unguarded_recovery = true}},
-    {NULL, {.count_up = SIM_COUNT_MAKES}},
 };
 
 START_TEST(a_weaker_way_fails)

@@ -179,7 +179,7 @@ END_TEST
 
 static bool is_asked_later(int fact)
 {
-    return fact == REDLOCK__FACT_SEEN || fact == REDLOCK__FACT_MULTI;
+    return fact == REDLOCK__FACT_SEEN;
 }
 
 START_TEST(the_greeting_is_kept_as_facts)
