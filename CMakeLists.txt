@@ -74,6 +74,7 @@ add_library(redlock_objects OBJECT
     src/client.c
     src/clock.c
     src/command.c
+    src/dispatch.c
     src/drive.c
     src/endpoint.c
     src/engine.c

@@ -49,9 +49,9 @@
  *
  * THREADS
  *
- * Any thread may use a client and its locks. One lock must not be released or
- * detached while another thread still uses that lock. No function here blocks
- * longer than it says. The library's own threads block all signals.
+ * Any thread may use a client and its locks. A lock must not be released or
+ * detached while another thread still uses it, except for the lock's own callback
+ * (see redlock_event_fn). The library's threads block all signals.
  *
  * UNITS
  *
@@ -148,7 +148,8 @@ REDLOCK_API int redlock_has_tls(void);
 
 /* ---- client ------------------------------------------------------------- */
 
-/* N primaries, one connection each, one background thread. */
+/* Connections to N nodes, a background thread for renewals and a dispatcher thread for callbacks.
+ */
 typedef struct redlock_client redlock_client;
 
 /* One lock's life: acquiring, held, renewed, then lost or released. */
@@ -164,9 +165,10 @@ enum {
     REDLOCK_LOG_DEBUG = 3
 };
 
-/* Receives one line without newline. Never a password or a whole token.
- * Runs where the other callbacks run (see redlock_event_fn), and may do so before
- * redlock_client_new() has returned. */
+/* Receives one log line without a newline. Lines never contain a password or a whole token.
+ * The threading rules of redlock_event_fn apply. The first call may come before
+ * redlock_client_new() returns, and the context must stay valid until redlock_client_free()
+ * returns. If the callback falls more than 64 lines behind, the oldest lines are dropped. */
 typedef void redlock_log_fn(void *context, int level, const char *line);
 
 /*
@@ -263,7 +265,9 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const redlock_options *optio
  * Every lock handle must have been released or detached before (what a detached
  * lock left on the primaries stays until its ttl); calls in other threads must
  * have ended. NULL is accepted. In a forked child: closes descriptors, sends nothing.
- * Threads: one. Blocks: at most a node timeout. No callback runs after it.
+ * Waits for a running callback and delivers the queued ones, including every outstanding
+ * REDLOCK_EVENT_CLOSED, so do not hold a mutex that a callback takes. No callback runs afterwards.
+ * Threads: one, and not from a callback. Blocks: for those callbacks, plus one node timeout.
  */
 REDLOCK_API void redlock_client_free(redlock_client *client);
 
@@ -313,16 +317,30 @@ typedef enum redlock_event {
     REDLOCK_EVENT_LOST = 4,            /* the lock is no longer held; sent once */
     /* The deadline moved earlier, for example after a clock jump, a node restart or an extend with
      * a shorter TTL. Read redlock_deadline_ns() again. Automatic renewal starts immediately. */
-    REDLOCK_EVENT_SHORTENED = 5
+    REDLOCK_EVENT_SHORTENED = 5,
+    /* The last callback of a handle. Its context may now be freed. */
+    REDLOCK_EVENT_CLOSED = 6
 } redlock_event;
 
 /*
- * Runs in the client's background thread, or inside redlock_process(); never
- * inside another call. None runs before *lock is set by redlock_acquire() and its
- * like, nor after redlock_release(), redlock_detach() or redlock_client_free()
- * returned. It may call anything on this or other locks but
- * must not wait (no redlock_acquire with a wait, no redlock_client_free), since
- * renewals of other locks wait behind it. It may release its own lock.
+ * Receives the events of a lock, starting after the call that creates the handle has set *lock.
+ *
+ * Threads. A client's callbacks run one at a time on its dispatcher thread. They may block, and
+ * may call any function except redlock_client_free(). A slow callback delays the client's other
+ * callbacks, including LOST, but not renewals, other calls or redlock_event_fd(). If an event
+ * recurs before it is delivered, only its latest occurrence is reported. With external_loop,
+ * callbacks run inside redlock_process() and redlock_client_free(), and must not block.
+ *
+ * Context lifetime. redlock_release() and redlock_detach() discard undelivered events and never
+ * wait for a callback, so one callback may still be starting or running when they return.
+ * REDLOCK_EVENT_CLOSED follows exactly once, as the last event, and may arrive before they return.
+ * Keep the context valid until that event, or until redlock_client_free() returns. A call that
+ * fails without returning a handle causes no callback at all.
+ *
+ * Handle lifetime. `lock` stays valid until the callback returns, even if another thread releases
+ * or detaches it. A release makes a running redlock_extend() return CANCELLED. From then on the
+ * lock reads as not held, and attempts to extend, release or detach it return ERR_STATE.
+ * A callback may release its own lock, provided that no other thread uses the handle afterwards.
  */
 typedef void redlock_event_fn(void *context, redlock_lock *lock, redlock_event event);
 
@@ -346,7 +364,7 @@ typedef struct redlock_lock_options {
     int64_t max_hold_ms; /* 0: no cap. Else renewal ends and the lock is lost after this */
 
     redlock_event_fn *on_event; /* NULL: none */
-    void *event_context;
+    void *event_context;        /* must stay valid until REDLOCK_EVENT_CLOSED */
 
     redlock_cancel_handle *cancel; /* NULL: none. Must outlive the lock */
 
@@ -422,7 +440,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_extend(redlock_lock *lock, int64_t ttl_
  * more while connections are being set up (an adopted lock: connect timeout + node timeout);
  * primaries that have not answered by then get the removal in the background.
  * Returns 0 if a majority still had it; else what was found:
- * EXPIRED, LOST, NO_QUORUM, CANCELLED; error FORKED.
+ * EXPIRED, LOST, NO_QUORUM, CANCELLED; errors FORKED, STATE (in a callback whose lock is already
+ * being released or detached). Never waits for a callback: see redlock_event_fn.
  */
 REDLOCK_API int redlock_release(redlock_lock *lock);
 
@@ -511,11 +530,11 @@ REDLOCK_API size_t redlock_node_results(const redlock_lock *lock, redlock_node_r
  * A descriptor that is readable while an event of this lock is unread:
  * SHORTENED, RENEWAL_FAILING, LOST (and DONE). Made at the first call, closed with the
  * handle. Do not read or close it; call redlock_next_event().
- * Threads: any. Blocks: never. Returns the descriptor, or ARGUMENT, SYSTEM, FORKED.
+ * Threads: any. Blocks: never. Returns the descriptor, or ARGUMENT, STATE, MEMORY, SYSTEM, FORKED.
  */
 REDLOCK_API int redlock_event_fd(redlock_lock *lock);
 
-/* The oldest unread event, or REDLOCK_EVENT_NONE. RENEWED events are not kept.
+/* The oldest unread event, or REDLOCK_EVENT_NONE. RENEWED and CLOSED go only to the callback.
  * Threads: any. Blocks: never. */
 REDLOCK_API redlock_event redlock_next_event(redlock_lock *lock);
 

@@ -59,9 +59,34 @@ static void free_parts(redlock_client *client)
     redlock__free_seats(client);
     redlock__origin_free(client->origin);
     redlock__settings_free(client->settings);
-    (void)pthread_cond_destroy(&client->called);
+    (void)pthread_cond_destroy(&client->callback_due);
     (void)pthread_mutex_destroy(&client->mutex);
     free(client);
+}
+
+/* Make both threads exit. The dispatcher first delivers the callbacks that are queued. */
+static void request_stop(redlock_client *client)
+{
+    (void)pthread_mutex_lock(&client->mutex);
+    client->stopping = true;
+    redlock__io_wake(client->io, REDLOCK__BACKGROUND);
+    (void)pthread_cond_signal(&client->callback_due);
+    (void)pthread_mutex_unlock(&client->mutex);
+}
+
+/* Start both threads or neither. Return 0 or an errno value. */
+static int start_threads(redlock_client *client)
+{
+    int error = redlock__start_thread(&client->dispatcher, false, redlock__run_dispatcher, client);
+
+    if (error != 0)
+        return error;
+    error = redlock__start_thread(&client->background, false, redlock__run_background, client);
+    if (error != 0) {
+        request_stop(client);
+        (void)pthread_join(client->dispatcher, NULL);
+    }
+    return error;
 }
 
 static int start_client(redlock_client *client, char *text, size_t text_size)
@@ -87,8 +112,7 @@ static int start_client(redlock_client *client, char *text, size_t text_size)
         return 0;
     }
     client->threaded = true;
-    if (redlock__start_thread(&client->background, false, redlock__run_background, client) != 0) {
-        client->threaded = false;
+    if (start_threads(client) != 0) {
         say(text, text_size, "the system gives no thread");
         return REDLOCK_ERR_SYSTEM;
     }
@@ -108,7 +132,7 @@ int redlock_client_new(const redlock_options *options, redlock_client **client, 
     if (made == NULL)
         return REDLOCK_ERR_MEMORY;
     (void)pthread_mutex_init(&made->mutex, NULL);
-    (void)pthread_cond_init(&made->called, NULL);
+    (void)pthread_cond_init(&made->callback_due, NULL);
     rc = redlock__settings_new(options, &made->settings, text, text_size);
     if (rc == 0)
         rc = start_client(made, text, text_size);
@@ -156,11 +180,14 @@ void redlock_client_free(redlock_client *client)
     }
     (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state);
     if (client->threaded) {
-        (void)pthread_mutex_lock(&client->mutex);
-        client->stopping = true;
-        redlock__io_wake(client->io, REDLOCK__BACKGROUND);
-        (void)pthread_mutex_unlock(&client->mutex);
+        request_stop(client);
         (void)pthread_join(client->background, NULL);
+        (void)pthread_join(client->dispatcher, NULL);
+    } else {
+        (void)pthread_mutex_lock(&client->mutex);
+        client->processing = true;
+        redlock__drain_callbacks_locked(client);
+        redlock__unlock(client);
     }
     flush_removals(client);
     free_parts(client);
@@ -374,11 +401,12 @@ int redlock_process(redlock_client *client)
         redlock__io_poll(client->io, REDLOCK__BACKGROUND);
         client->now_ns = redlock__io_read(client->io, REDLOCK__BACKGROUND);
         client->processing = true;
-        do {
-            redlock__io_flush(client->io);
-            redlock__settle_locked(client);
-        } while (redlock__dispatch_locked(client));
+        redlock__io_flush(client->io);
+        redlock__settle_locked(client);
+        redlock__dispatch_locked(client);
+        redlock__io_flush(client->io);
         client->processing = false;
+        redlock__settle_locked(client); /* Keep the descriptor readable if work remains. */
     }
     redlock__unlock(client);
     (void)pthread_setcancelstate(cancel_state, NULL);

@@ -1,9 +1,8 @@
 /*
- * The facade's state, shared by its five files: drive.c (who works, sleeps, and is woken),
- * client.c (a client's life, and questions to it), handle.c and lock.c (locks), cancel.c. Nobody
- * else includes this.
+ * State behind the public API, shared by client.c (client lifetime and queries), handle.c and
+ * lock.c (locks), drive.c (polling and waiting), dispatch.c (callbacks) and cancel.c.
  *
- * Functions that end in _locked want the client's mutex held.
+ * Functions whose names end in _locked require the client's mutex.
  */
 #ifndef REDLOCK__CLIENT_STATE_H
 #define REDLOCK__CLIENT_STATE_H
@@ -23,7 +22,7 @@
 /* Events of one lock, in order, each kind once. */
 struct redlock__events {
     uint8_t count;
-    uint8_t kinds[5]; /* of redlock_event */
+    uint8_t kinds[REDLOCK_EVENT_CLOSED]; /* of redlock_event */
 };
 
 enum {
@@ -39,7 +38,7 @@ struct redlock__seat {
 
 /* What somebody waits for, on the waiter's stack. */
 struct redlock__call {
-    const struct redlock__lease *lease;
+    const struct redlock__lease *lease;           /* may be freed once `over` is set */
     const struct redlock__inspection *inspection; /* if lease is NULL */
     const struct redlock__init *init;             /* if both are NULL */
     bool detaching;                               /* waits for a renewal to end */
@@ -48,6 +47,7 @@ struct redlock__call {
     bool asleep;                                  /* in the client's list, on its condition */
     bool woken;                                   /* signalled, since its verdict is there */
     bool prompt;                                  /* what it asks was sent at once */
+    int64_t won_round_ns;                         /* start of the successful round, or 0 */
     struct redlock__call *next, *prev;
     struct redlock__seat *seat;
 };
@@ -80,14 +80,12 @@ struct redlock_client {
     uint32_t started;     /* operations of redlock_start_* without a verdict */
 
     redlock_lock *to_call_head, *to_call_tail; /* whose callbacks are due */
-    redlock_lock *calling;                     /* whose callback runs, in calling_thread */
-    pthread_t calling_thread;
-    pthread_cond_t called;
+    pthread_cond_t callback_due;               /* wakes the dispatcher thread */
     bool line_waits;
     int line_level;
     char line[REDLOCK__LOG_LEN];
 
-    pthread_t background;
+    pthread_t background, dispatcher;
     bool threaded, stopping;
     bool processing; /* in redlock_process() */
 };
@@ -97,8 +95,7 @@ struct redlock__lock_extras {
     redlock_event_fn *on_event; /* NULL: none */
     void *event_context;
     struct redlock__events to_call;
-    bool muted;  /* it waits: the handle isn't the caller's yet, or won't be for long */
-    bool called; /* in the client's list of callbacks due */
+    bool queued; /* in the client's callback queue */
     redlock_lock *next_call;
 
     redlock_cancel_handle *cancel;
@@ -110,11 +107,19 @@ struct redlock__lock_extras {
     struct redlock__signal signal; /* raised while `unread` has some */
 };
 
+enum redlock__handle_phase {
+    REDLOCK__HANDLE_NEW,     /* not returned to the application yet; events are held back */
+    REDLOCK__HANDLE_OPEN,    /* owned by the application */
+    REDLOCK__HANDLE_CLOSING, /* inside release or detach; events are held back */
+    REDLOCK__HANDLE_CLOSED   /* kept only until REDLOCK_EVENT_CLOSED has been delivered */
+};
+
 struct redlock_lock {
     redlock_client *client;
     struct redlock__lease *lease;        /* NULL before it begins and after it is forgotten */
     struct redlock__call *call;          /* who waits for the operation that runs; else NULL */
     struct redlock__lock_extras *extras; /* NULL: none */
+    enum redlock__handle_phase phase;
     struct redlock__events unread;
     bool started; /* its operation was begun by redlock_start_* */
 };
@@ -134,9 +139,6 @@ static inline bool redlock__client_here(const redlock_client *client)
 
 /* ---- drive.c ---- */
 
-/* Until a callback of this lock that runs in another thread has returned. */
-void redlock__await_callback_locked(const redlock_lock *lock);
-
 /* Takes the mutex for an operation, with cancellation of the thread disabled; _leave wants
  * what it returns. */
 int redlock__enter(redlock_client *client);
@@ -150,7 +152,8 @@ void redlock__unlock(redlock_client *client);
 void redlock__signal_locked(redlock_client *client);
 void redlock__free_seats(redlock_client *client);
 
-/* After every change: sends, tells who waits, wakes the driver if it would miss something. */
+/* Send queued requests, route events, and wake each thread that now has work. Call this after
+ * every change to the engine. */
 void redlock__settle_locked(redlock_client *client);
 
 /* Drives, or sleeps while somebody else does, until the call has its verdict. All is settled then.
@@ -161,18 +164,30 @@ void redlock__wait_locked(redlock_client *client, struct redlock__call *call);
 void redlock__wake_party_locked(redlock_client *client, enum redlock__party party,
                                 int64_t until_ns);
 
-redlock_event redlock__pop_event(struct redlock__events *events);
 void redlock__end_start_locked(redlock_lock *lock);
-
-/* Callbacks and log lines. */
-bool redlock__owes_callback_locked(const redlock_client *client);
-void redlock__unqueue_callback_locked(redlock_lock *lock);
-void redlock__unmute_locked(redlock_lock *lock);
-/* Runs all that are due; true if code of the application ran, for which the mutex was let go. */
-bool redlock__dispatch_locked(redlock_client *client);
 
 /* The background thread; the argument is the client. */
 void *redlock__run_background(void *client);
+
+/* ---- dispatch.c ---- */
+
+/* Append an event. An older event of the same kind is dropped, so the list stays bounded and its
+ * last entry describes the current state. */
+void redlock__push_event(struct redlock__events *events, redlock_event event);
+/* Remove and return the oldest event, or return REDLOCK_EVENT_NONE. */
+redlock_event redlock__pop_event(struct redlock__events *events);
+
+/* Queue the lock if it has an event to deliver. redlock__settle_locked() wakes the dispatcher. */
+void redlock__queue_callback_locked(redlock_lock *lock);
+/* Return true if an event or a log line is waiting for delivery. */
+bool redlock__owes_callback_locked(const redlock_client *client);
+/* Deliver one event for each lock that is queued now, then one log line. Events raised by these
+ * callbacks wait for the next call. The mutex is released during each callback. */
+void redlock__dispatch_locked(redlock_client *client);
+/* Deliver events and log lines until none is left. */
+void redlock__drain_callbacks_locked(redlock_client *client);
+/* Run the dispatcher thread until the client is stopping and all callbacks are delivered. */
+void *redlock__run_dispatcher(void *client);
 
 /* ---- handle.c ---- */
 
@@ -190,7 +205,10 @@ int redlock__request_check(redlock_client *client, const void *key, size_t key_l
 /* redlock__enter(), with a new handle that has no lease yet; NULL: out of memory. */
 redlock_lock *redlock__enter_with_lock(redlock_client *client, const redlock_lock_options *options,
                                        int *cancel_state);
-/* redlock__leave(), and the handle is gone. */
+/* Return the handle's memory to the client. */
+void redlock__lock_free_locked(redlock_lock *lock);
+/* Close a handle that has no lease, then call redlock__leave(). The handle must not be used again.
+ */
 void redlock__leave_without_lock(redlock_lock *lock, int cancel_state);
 /* The handle is gone, in a forked child: FORKED. */
 int redlock__lock_discard(redlock_lock *lock);

@@ -27,9 +27,7 @@
  * Who waits for a lock that somebody holds has no answers to come, and isn't waited for.
  * Without a thread, redlock_process() sends, for the same reason; its descriptor is made readable.
  */
-#include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "client_state.h"
 #include "validity.h"
@@ -43,65 +41,6 @@ enum {
 };
 
 /* ---- events ------------------------------------------------------------- */
-
-static void push_event(struct redlock__events *events, redlock_event kind)
-{
-    for (unsigned i = 0; i < events->count; i++)
-        if (events->kinds[i] == kind)
-            return;
-    assert(events->count < sizeof events->kinds / sizeof events->kinds[0]);
-    events->kinds[events->count++] = (uint8_t)kind;
-}
-
-redlock_event redlock__pop_event(struct redlock__events *events)
-{
-    redlock_event first = (redlock_event)events->kinds[0];
-
-    if (events->count == 0)
-        return REDLOCK_EVENT_NONE;
-    events->count--;
-    memmove(events->kinds, events->kinds + 1, events->count * sizeof events->kinds[0]);
-    return first;
-}
-
-static void queue_callback_locked(redlock_lock *lock)
-{
-    redlock_client *client = lock->client;
-    struct redlock__lock_extras *extras = lock->extras;
-
-    if (extras == NULL || extras->muted || extras->called || extras->to_call.count == 0)
-        return;
-    extras->called = true;
-    extras->next_call = NULL;
-    if (client->to_call_head == NULL)
-        client->to_call_head = lock;
-    else
-        client->to_call_tail->extras->next_call = lock;
-    client->to_call_tail = lock;
-}
-
-void redlock__unqueue_callback_locked(redlock_lock *lock)
-{
-    redlock_client *client = lock->client;
-    redlock_lock **link = &client->to_call_head, *before = NULL;
-
-    if (lock->extras == NULL || !lock->extras->called)
-        return;
-    for (; *link != lock; link = &(*link)->extras->next_call)
-        before = *link;
-    *link = lock->extras->next_call;
-    if (client->to_call_tail == lock)
-        client->to_call_tail = before;
-    lock->extras->called = false;
-}
-
-void redlock__unmute_locked(redlock_lock *lock)
-{
-    if (lock->extras == NULL)
-        return;
-    lock->extras->muted = false;
-    queue_callback_locked(lock);
-}
 
 void redlock__wake_party_locked(redlock_client *client, enum redlock__party party, int64_t until_ns)
 {
@@ -149,9 +88,8 @@ static void signal_later_locked(redlock_client *client, struct redlock__seat *se
 __attribute__((noinline)) static void note_load_locked(redlock_client *client,
                                                        const struct redlock__call *call)
 {
-    if (call->prompt && call->lease != NULL && call->lease->round.verdict == REDLOCK__ROUND_WON)
-        redlock__load_took(&client->load, client->now_ns - call->lease->round.start_ns,
-                           client->now_ns);
+    if (call->prompt && call->won_round_ns != 0)
+        redlock__load_took(&client->load, client->now_ns - call->won_round_ns, client->now_ns);
 }
 
 static void wake_call_locked(redlock_client *client, struct redlock__call *call)
@@ -173,7 +111,8 @@ void redlock__end_start_locked(redlock_lock *lock)
     lock->started = false;
 }
 
-/* Another one may begin before who waits for this one comes. */
+/* Copy the result to the waiting call and wake it. Another thread may start a new operation or
+ * free the lease before that call resumes. */
 static void end_call_locked(redlock_lock *lock)
 {
     struct redlock__call *call = lock->call;
@@ -182,6 +121,8 @@ static void end_call_locked(redlock_lock *lock)
         return;
     call->over = true;
     call->result = lock->lease->result;
+    if (lock->lease->round.verdict == REDLOCK__ROUND_WON)
+        call->won_round_ns = lock->lease->round.start_ns;
     lock->call = NULL;
     wake_call_locked(lock->client, call);
 }
@@ -197,13 +138,13 @@ static void route_event_locked(redlock_lock *lock, redlock_event event)
         redlock__end_start_locked(lock);
     }
     if (event != REDLOCK_EVENT_RENEWED) {
-        push_event(&lock->unread, event);
+        redlock__push_event(&lock->unread, event);
         if (extras != NULL && extras->signal.fds[0] >= 0)
             redlock__signal_raise(&extras->signal);
     }
     if (extras != NULL && extras->on_event != NULL) {
-        push_event(&extras->to_call, event);
-        queue_callback_locked(lock);
+        redlock__push_event(&extras->to_call, event);
+        redlock__queue_callback_locked(lock);
     }
 }
 
@@ -237,12 +178,6 @@ static void take_events_locked(redlock_client *client)
     if (client->settings->log != NULL && !client->line_waits)
         client->line_waits =
             redlock__engine_pull_log(client->engine, &client->line_level, client->line);
-}
-
-/* Something is due to the application. */
-bool redlock__owes_callback_locked(const redlock_client *client)
-{
-    return client->to_call_head != NULL || client->line_waits;
 }
 
 /* On a busy machine: callers have answers to come, and may ask again then. Of those who ask the
@@ -285,7 +220,6 @@ static void send_locked(redlock_client *client)
     client->unsent = 0;
 }
 
-/* After every change: sends, tells who waits, wakes the driver if it would miss something. */
 void redlock__settle_locked(redlock_client *client)
 {
     if (redlock__io_has_news(client->io)) {
@@ -302,7 +236,7 @@ void redlock__settle_locked(redlock_client *client)
                                    redlock__engine_next_deadline(client->engine));
     if (redlock__owes_callback_locked(client)) {
         if (client->threaded)
-            redlock__wake_party_locked(client, REDLOCK__BACKGROUND, INT64_MIN);
+            (void)pthread_cond_signal(&client->callback_due);
         else if (!client->processing)
             redlock__io_wake(client->io, REDLOCK__BACKGROUND);
     }
@@ -485,54 +419,7 @@ void redlock__leave(redlock_client *client, int cancel_state)
     redlock__leave_settled(client, cancel_state);
 }
 
-void redlock__await_callback_locked(const redlock_lock *lock)
-{
-    redlock_client *client = lock->client;
-
-    if (client->calling != lock || pthread_equal(client->calling_thread, pthread_self()))
-        return;
-    leave_locked(client);
-    redlock__signal_locked(client);
-    while (client->calling == lock)
-        (void)pthread_cond_wait(&client->called, &client->mutex);
-}
-
 /* ---- the background thread ---------------------------------------------- */
-
-/* Runs one callback that is due. */
-static void call_back_locked(redlock_client *client, redlock_lock *lock)
-{
-    redlock_event_fn *on_event = lock->extras->on_event;
-    void *context = lock->extras->event_context;
-    redlock_event event = redlock__pop_event(&lock->extras->to_call);
-
-    redlock__unqueue_callback_locked(lock);
-    queue_callback_locked(lock);
-    client->calling = lock;
-    client->calling_thread = pthread_self();
-    redlock__unlock(client);
-    on_event(context, lock, event);
-    (void)pthread_mutex_lock(&client->mutex);
-    client->calling = NULL;
-    (void)pthread_cond_broadcast(&client->called);
-}
-
-/* True if code of the application ran, for which the mutex was let go. */
-bool redlock__dispatch_locked(redlock_client *client)
-{
-    bool any = redlock__owes_callback_locked(client);
-
-    while (client->to_call_head != NULL)
-        call_back_locked(client, client->to_call_head);
-    while (client->line_waits) {
-        redlock__unlock(client);
-        client->settings->log(client->settings->log_context, client->line_level, client->line);
-        (void)pthread_mutex_lock(&client->mutex);
-        client->line_waits =
-            redlock__engine_pull_log(client->engine, &client->line_level, client->line);
-    }
-    return any;
-}
 
 /* A driver that was there at the last look as well is one that waits for long. It looks after
  * everything, as long as it comes in time, and wakes the background thread when it leaves. */
@@ -560,7 +447,7 @@ static void background_turn_locked(redlock_client *client)
 {
     bool all = client->started > 0;
 
-    client->now_ns = redlock__clock_ns(); /* callbacks may have run */
+    client->now_ns = redlock__clock_ns();
     redlock__io_watch(client->io, REDLOCK__BACKGROUND,
                       all ? REDLOCK__WATCH_ALL : REDLOCK__WATCH_UNSETTLED, next_turn_locked(client),
                       client->now_ns);
@@ -582,8 +469,7 @@ void *redlock__run_background(void *argument)
     (void)pthread_mutex_lock(&client->mutex);
     while (!client->stopping) {
         redlock__settle_locked(client);
-        if (!redlock__dispatch_locked(client))
-            background_turn_locked(client);
+        background_turn_locked(client);
     }
     redlock__unlock(client);
     return NULL;

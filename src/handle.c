@@ -2,6 +2,8 @@
  * Handles of locks: how they come and go, and what is checked before. Their memory is the client's,
  * under its mutex.
  */
+#include <assert.h>
+
 #include "client_state.h"
 
 int redlock__request_check(redlock_client *client, const void *key, size_t key_len,
@@ -44,7 +46,6 @@ static redlock_lock *lock_new_locked(redlock_client *client, const redlock_lock_
         redlock__pool_give(&client->spare_locks, lock);
         return NULL;
     }
-    lock->extras->muted = true; /* until the caller has it */
     lock->extras->on_event = options->on_event;
     lock->extras->event_context = options->event_context;
     lock->extras->cancel = options->cancel;
@@ -53,12 +54,10 @@ static redlock_lock *lock_new_locked(redlock_client *client, const redlock_lock_
     return lock;
 }
 
-static void lock_free_locked(redlock_lock *lock)
+void redlock__lock_free_locked(redlock_lock *lock)
 {
     redlock_client *client = lock->client;
 
-    if (client->calling == lock) /* by its own callback; its memory is the next one's */
-        client->calling = NULL;
     redlock__pool_give(&client->spare_extras, lock->extras);
     redlock__pool_give(&client->spare_locks, lock);
 }
@@ -84,24 +83,38 @@ redlock_lock *redlock__enter_with_lock(redlock_client *client, const redlock_loc
     return lock;
 }
 
-/* Lets the mutex go, and the handle: what needs a mutex that comes before, or may take long, comes
- * after. */
+/* Drop the resources that the application may free or reuse as soon as its call returns. */
+static void close_extras_locked(redlock_lock *lock)
+{
+    struct redlock__lock_extras *extras = lock->extras;
+
+    if (extras->cancel != NULL) {
+        /* The cancel handle's mutex must be taken before the client's. */
+        redlock__leave(lock->client, PTHREAD_CANCEL_DISABLE);
+        redlock__unregister_carrier(lock);
+        (void)redlock__enter(lock->client);
+    }
+    extras->cancel = NULL;
+    extras->results = NULL;
+    redlock__signal_close(&extras->signal);
+    lock->unread.count = 0;
+}
+
 void redlock__leave_without_lock(redlock_lock *lock, int cancel_state)
 {
     redlock_client *client = lock->client;
-    struct redlock__lock_extras *extras = lock->extras;
+    bool has_callback = lock->extras != NULL && lock->extras->on_event != NULL;
 
-    if (extras == NULL || (extras->cancel == NULL && extras->signal.fds[0] < 0)) {
-        lock_free_locked(lock);
-        redlock__leave(client, cancel_state);
-        return;
+    assert(lock->lease == NULL);
+    if (lock->extras != NULL)
+        close_extras_locked(lock);
+    if (has_callback && lock->phase != REDLOCK__HANDLE_NEW) {
+        lock->phase = REDLOCK__HANDLE_CLOSED;
+        redlock__queue_callback_locked(lock);
+    } else {
+        redlock__lock_free_locked(lock);
     }
     redlock__leave(client, cancel_state);
-    redlock__unregister_carrier(lock);
-    redlock__signal_close(&extras->signal);
-    (void)pthread_mutex_lock(&client->mutex);
-    lock_free_locked(lock);
-    (void)pthread_mutex_unlock(&client->mutex);
 }
 
 /* In a forked child. Its memory is the client's, whose mutex can't be taken there. */

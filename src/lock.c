@@ -11,21 +11,11 @@
 
 /* ---- life -------------------------------------------------------- */
 
-/* From here on no callback of this lock starts; one that runs in another thread is waited for. */
-static void silence_locked(redlock_lock *lock)
+/* Allow operations on the handle, and deliver the events that were held back. */
+static void open_handle_locked(redlock_lock *lock)
 {
-    redlock_client *client = lock->client;
-
-    if (lock->extras == NULL)
-        return; /* it never had one */
-    lock->extras->muted = true;
-    redlock__unqueue_callback_locked(lock);
-    if (lock->call != NULL && lock->lease != NULL) /* in that callback */
-        redlock__engine_stop(client->engine, lock->lease, REDLOCK_CANCELLED, client->now_ns);
-    redlock__settle_locked(client);
-    redlock__await_callback_locked(lock);
-    if (client->threaded) /* links may have been looked after meanwhile */
-        client->now_ns = redlock__clock_ns();
+    lock->phase = REDLOCK__HANDLE_OPEN;
+    redlock__queue_callback_locked(lock);
 }
 
 static void forget_locked(redlock_lock *lock, bool leave_keys)
@@ -137,7 +127,7 @@ static int acquire_locked(redlock_lock *lock, const struct redlock__request *req
 static void hand_out_locked(redlock_lock *made, redlock_lock **lock)
 {
     *lock = made;
-    redlock__unmute_locked(made);
+    open_handle_locked(made);
 }
 
 static int acquire(redlock_client *client, const void *key, size_t key_len,
@@ -232,7 +222,7 @@ static int extend(redlock_lock *lock, int64_t ttl_ms, bool wait)
     if (!redlock__client_here(client))
         return REDLOCK_ERR_FORKED;
     cancel_state = redlock__enter(client);
-    if (lock->lease == NULL) {
+    if (lock->phase != REDLOCK__HANDLE_OPEN) {
         rc = REDLOCK_ERR_STATE;
     } else if (ttl_ms != 0 && redlock__ttl_check(client->settings, ttl_ms,
                                                  lock->lease->terms->min_validity_ms) != 0) {
@@ -266,16 +256,18 @@ int redlock_start_extend(redlock_lock *lock, int64_t ttl_ms)
     return extend(lock, ttl_ms, false);
 }
 
-/* Also after redlock_start_*: an acquire or extend under way is ended, a release under
- * way is waited for, and what has ended already gives its result. */
+/* Release the lease and return the result. A running acquire or extend is cancelled, a running
+ * release is awaited, and a lease that has already ended returns its last result. */
 static int release_locked(redlock_lock *lock)
 {
     redlock_client *client = lock->client;
     struct redlock__lease *lease = lock->lease;
     int rc = 0;
 
-    if (lease->op == REDLOCK__OP_ACQUIRE)
+    if (lease->op == REDLOCK__OP_ACQUIRE || lease->op == REDLOCK__OP_EXTEND)
         redlock__engine_stop(client->engine, lease, REDLOCK_CANCELLED, client->now_ns);
+    if (lock->call != NULL) /* A callback is blocked in redlock_extend(): deliver its result. */
+        redlock__settle_locked(client);
     if (lease->op != REDLOCK__OP_RELEASE && lease->state == REDLOCK__LEASE_ENDED)
         return lease->result;
     if (lease->op != REDLOCK__OP_RELEASE)
@@ -298,7 +290,11 @@ int redlock_release(redlock_lock *lock)
     if (!redlock__client_here(client))
         return redlock__lock_discard(lock);
     cancel_state = redlock__enter(client);
-    silence_locked(lock);
+    if (lock->phase != REDLOCK__HANDLE_OPEN) {
+        redlock__leave(client, cancel_state);
+        return REDLOCK_ERR_STATE;
+    }
+    lock->phase = REDLOCK__HANDLE_CLOSING;
     rc = release_locked(lock);
     forget_locked(lock, false);
     redlock__leave_without_lock(lock, cancel_state);
@@ -316,7 +312,7 @@ int redlock_start_release(redlock_lock *lock)
     if (!redlock__client_here(client))
         return REDLOCK_ERR_FORKED;
     cancel_state = redlock__enter(client);
-    if (lock->lease == NULL || lock->lease->op != REDLOCK__OP_NONE)
+    if (lock->phase != REDLOCK__HANDLE_OPEN || lock->lease->op != REDLOCK__OP_NONE)
         rc = REDLOCK_ERR_STATE;
     else
         rc = redlock__engine_release(client->engine, lock->lease, client->now_ns);
@@ -358,20 +354,21 @@ static int detach_locked(redlock_lock *lock, char *token)
 {
     redlock_client *client = lock->client;
     struct redlock__call call = {.lease = lock->lease, .detaching = true};
-    int rc = check_handover(lock);
+    int rc = lock->phase == REDLOCK__HANDLE_OPEN ? check_handover(lock) : REDLOCK_ERR_STATE;
 
     if (rc != 0)
         return rc;
-    silence_locked(lock);
-    rc = check_handover(lock); /* its callback may have done something */
-    if (rc == 0 && !redlock__engine_detach(client->engine, lock->lease, client->now_ns)) {
+    lock->phase = REDLOCK__HANDLE_CLOSING;
+    if (lock->call != NULL) /* A callback's redlock_extend() has just ended: deliver its result. */
+        redlock__settle_locked(client);
+    if (!redlock__engine_detach(client->engine, lock->lease, client->now_ns)) {
         client->unannounced++;
         redlock__wait_locked(client, &call);
         client->unannounced--;
         rc = check_handover(lock);
     }
     if (rc != 0) {
-        redlock__unmute_locked(lock);
+        open_handle_locked(lock);
         return rc;
     }
     write_token(client, lock->lease, token);
@@ -524,10 +521,28 @@ int redlock_poll_result(const redlock_lock *lock)
     return rc;
 }
 
-int redlock_event_fd(redlock_lock *lock)
+/* Return the lock's event descriptor, opening it on first use, or return an error. */
+static int open_event_fd_locked(redlock_lock *lock)
 {
     struct redlock__signal *signal;
-    int cancel_state, rc = REDLOCK_ERR_SYSTEM;
+
+    if (lock->phase != REDLOCK__HANDLE_OPEN)
+        return REDLOCK_ERR_STATE;
+    if (lock->extras == NULL)
+        lock->extras = redlock__extras_new_locked(lock->client);
+    if (lock->extras == NULL)
+        return REDLOCK_ERR_MEMORY;
+    signal = &lock->extras->signal;
+    if (signal->fds[0] < 0 && !redlock__signal_open(signal))
+        return REDLOCK_ERR_SYSTEM;
+    if (lock->unread.count > 0)
+        redlock__signal_raise(signal);
+    return signal->fds[0];
+}
+
+int redlock_event_fd(redlock_lock *lock)
+{
+    int cancel_state, rc;
 
     if (lock == NULL)
         return REDLOCK_ERR_ARGUMENT;
@@ -535,16 +550,7 @@ int redlock_event_fd(redlock_lock *lock)
         return REDLOCK_ERR_FORKED;
     (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state);
     (void)pthread_mutex_lock(&lock->client->mutex);
-    if (lock->extras == NULL)
-        lock->extras = redlock__extras_new_locked(lock->client);
-    signal = lock->extras != NULL ? &lock->extras->signal : NULL;
-    if (signal != NULL && signal->fds[0] < 0 && redlock__signal_open(signal) &&
-        lock->unread.count > 0)
-        redlock__signal_raise(signal);
-    if (signal == NULL)
-        rc = REDLOCK_ERR_MEMORY;
-    else if (signal->fds[0] >= 0)
-        rc = signal->fds[0];
+    rc = open_event_fd_locked(lock);
     (void)pthread_mutex_unlock(&lock->client->mutex);
     (void)pthread_setcancelstate(cancel_state, NULL);
     return rc;

@@ -151,6 +151,7 @@ void redlock__signal_close(struct redlock__signal *signal)
             (void)close(signal->fds[i]);
         signal->fds[i] = -1;
     }
+    signal->raised = false;
 }
 
 void redlock__signal_raise(struct redlock__signal *signal)

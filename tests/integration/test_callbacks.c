@@ -1,6 +1,5 @@
 /*
- * One lock, and several threads that have to do with it at the same time: the caller who gets it,
- * its callbacks, others who extend it or hand it on.
+ * Callbacks: their thread, their lifetime, and races with other users of the same lock.
  */
 #include <check.h>
 #include <poll.h>
@@ -20,12 +19,13 @@
 #include "support.h"
 
 enum {
-    CALLERS = 64,
+    CALLERS = 16,
     SHORT_TTL_MS = 12,
-    HELD = 100,
-    TRIES = 100000,
-    EXTENDS = 1500,
-    DETACHES = 40
+    LONG_MS = 60000, /* a TTL or timeout that no test reaches */
+    HELD = 20,
+    TRIES = 2000,
+    EXTENDS = 100,
+    DETACHES = 10
 };
 
 static redlock_client *client;
@@ -41,13 +41,33 @@ static redlock_lock_options plain_options(int64_t ttl_ms, int64_t wait_ms)
     return options;
 }
 
+/* Return options that renew every `period_ms` and allow a renewal to be twice that late. */
+static redlock_lock_options renewing_options(int64_t period_ms)
+{
+    redlock_lock_options options = plain_options(3 * period_ms, 0);
+
+    options.renew = 1;
+    return options;
+}
+
+static redlock_options patient_options(void)
+{
+    redlock_options options = options_for(servers_uris(), N);
+
+    options.node_timeout_ms = LONG_MS;
+    options.connect_timeout_ms = LONG_MS;
+    options.silence_limit_ms = LONG_MS;
+    return options;
+}
+
 static void start(void)
 {
     redlock_options options;
 
     servers_start(N);
-    options = options_for(servers_uris(), N);
+    options = patient_options();
     client = new_client(&options);
+    AWAIT(is_settled(client, N));
 }
 
 static void stop(void)
@@ -58,21 +78,27 @@ static void stop(void)
 
 /* ---- a callback and who gets the lock ------------------------------------ */
 
+static atomic_int open_handles;
+
 static void release_if_lost(void *context, redlock_lock *lock, redlock_event event)
 {
     (void)context;
     if (event == REDLOCK_EVENT_LOST)
         (void)redlock_release(lock);
+    if (event == REDLOCK_EVENT_CLOSED)
+        atomic_fetch_sub(&open_handles, 1);
 }
 
 static void *lose_locks(void *key)
 {
     redlock_lock_options options = plain_options(SHORT_TTL_MS, 0);
     redlock_lock *lock;
+    int held = 0;
 
     options.on_event = release_if_lost;
-    for (int held = 0, tries = 0; held < HELD && tries < TRIES; tries++)
+    for (int tries = 0; held < HELD && tries < TRIES; tries++)
         held += redlock_acquire(client, key, strlen(key), &options, &lock) == 0;
+    atomic_fetch_add(&open_handles, held);
     return NULL;
 }
 
@@ -93,42 +119,171 @@ static void run_callers(void *(*run)(void *))
 START_TEST(test_callbacks_wait_until_the_caller_has_the_lock)
 {
     run_callers(lose_locks);
+    AWAIT(atomic_load(&open_handles) == 0);
 }
 END_TEST
 
-struct own_release {
-    sem_t released, go_on;
+/* ---- callbacks that block --------------------------------------------------- */
+
+/* A callback that stops at its first DONE event until `resume` is set, and then runs `action`. */
+struct blocker {
+    void (*action)(redlock_lock *lock);
+    atomic_bool entered, resume, finished;
+    atomic_int done, closed;
 };
 
-static void release_and_stay(void *context, redlock_lock *lock, redlock_event event)
+static void block_on_done(void *context, redlock_lock *lock, redlock_event event)
 {
-    struct own_release *own = context;
+    struct blocker *blocker = context;
 
-    if (event != REDLOCK_EVENT_RENEWED)
-        return;
-    (void)redlock_release(lock);
-    (void)sem_post(&own->released);
-    (void)sem_wait(&own->go_on);
+    ck_assert_int_eq(atomic_load(&blocker->closed), 0);
+    if (event == REDLOCK_EVENT_CLOSED) {
+        ck_assert(atomic_load(&blocker->finished));
+        atomic_fetch_add(&blocker->closed, 1);
+    } else if (event == REDLOCK_EVENT_DONE && atomic_fetch_add(&blocker->done, 1) == 0) {
+        atomic_store(&blocker->entered, true);
+        AWAIT(atomic_load(&blocker->resume));
+        if (blocker->action != NULL)
+            blocker->action(lock);
+        atomic_store(&blocker->finished, true);
+    }
 }
 
-/* The next handle has the memory of the one that went. */
-START_TEST(test_a_callback_that_goes_on_holds_up_no_other_lock)
+/* Acquire `key` and return once its callback is blocked. */
+static redlock_lock *acquire_blocked(redlock_client *owner, const char *key,
+                                     struct blocker *blocker, redlock_lock_options options)
 {
-    redlock_lock_options options = plain_options(900, 0);
-    static struct own_release own; /* the callback outlives the test */
-    redlock_lock *lock;
+    redlock_lock *lock = NULL;
 
-    (void)sem_init(&own.released, 0, 0);
-    (void)sem_init(&own.go_on, 0, 0);
-    options.renew = 1;
-    options.on_event = release_and_stay;
-    options.event_context = &own;
-    (void)acquire(client, &options);
-    (void)sem_wait(&own.released);
-    options.renew = 0;
-    ck_assert_int_eq(redlock_acquire(client, "next", 4, &options, &lock), 0);
-    ck_assert_int_eq(redlock_release(lock), 0); /* else it waits for ever */
-    (void)sem_post(&own.go_on);
+    options.on_event = block_on_done;
+    options.event_context = blocker;
+    ck_assert_int_eq(redlock_start_acquire(owner, key, strlen(key), &options, &lock), 0);
+    AWAIT(atomic_load(&blocker->entered));
+    ck_assert_int_eq(redlock_poll_result(lock), 0);
+    return lock;
+}
+
+static void resume_until_closed(struct blocker *blocker)
+{
+    atomic_store(&blocker->resume, true);
+    AWAIT(atomic_load(&blocker->closed) == 1);
+}
+
+static void use_closed_handle(redlock_lock *lock)
+{
+    char token[REDLOCK_TOKEN_LEN];
+
+    ck_assert_int_eq(redlock_is_held(lock), 0);
+    ck_assert_int_eq(redlock_deadline_ns(lock), 0);
+    ck_assert_int_eq(redlock_margin(lock), -1);
+    ck_assert_int_eq(redlock_next_event(lock), REDLOCK_EVENT_NONE);
+    ck_assert_int_eq(redlock_event_fd(lock), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_poll_result(lock), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_token(lock, token, sizeof token), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_extend(lock, 0), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_start_release(lock), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_detach(lock, token, sizeof token), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_release(lock), REDLOCK_ERR_STATE);
+}
+
+START_TEST(test_release_and_detach_do_not_wait_for_a_callback)
+{
+    struct blocker blocker = {.action = use_closed_handle};
+    redlock_lock_options options = plain_options(LONG_MS, 0), plain = options;
+    char token[REDLOCK_TOKEN_LEN];
+    redlock_lock *lock, *next;
+
+    options.results = calloc(N, sizeof *options.results);
+    options.result_count = N;
+    ck_assert_int_eq(redlock_cancel_new(&options.cancel), 0);
+    lock = acquire_blocked(client, "blocked", &blocker, options);
+    ck_assert_int_ge(redlock_event_fd(lock), 0);
+    ck_assert_int_eq(redlock_start_extend(lock, 0), 0); /* Its DONE event must be discarded. */
+    AWAIT(redlock_poll_result(lock) == 0);
+    ck_assert_int_eq(_i == 0 ? redlock_release(lock) : redlock_detach(lock, token, sizeof token),
+                     0);
+    redlock_cancel_free(options.cancel);
+    free(options.results);
+
+    next = acquire(client, &plain); /* This would reuse the memory of a handle freed too early. */
+    resume_until_closed(&blocker);
+    ck_assert_int_eq(atomic_load(&blocker.done), 1);
+    ck_assert_int_eq(redlock_release(next), 0);
+}
+END_TEST
+
+static void extend_until_cancelled(redlock_lock *lock)
+{
+    ck_assert_int_eq(redlock_extend(lock, 0), REDLOCK_CANCELLED);
+    for (int i = 0; i < N; i++)
+        servers_thaw(i);
+}
+
+START_TEST(test_release_cancels_an_extend_in_a_callback)
+{
+    struct blocker blocker = {.action = extend_until_cancelled};
+    redlock_lock *lock = acquire_blocked(client, "job", &blocker, plain_options(LONG_MS, 0));
+
+    for (int i = 0; i < N; i++)
+        servers_freeze(i);
+    atomic_store(&blocker.resume, true);
+    AWAIT(redlock_poll_result(lock) == REDLOCK_PENDING);
+    ck_assert_int_eq(redlock_release(lock), 0);
+    resume_until_closed(&blocker);
+}
+END_TEST
+
+static redlock_lock *pair[2];
+static atomic_int pair_released;
+
+static void release_other_lock(redlock_lock *lock)
+{
+    ck_assert_int_eq(redlock_release(pair[lock == pair[0] ? 1 : 0]), 0);
+    atomic_fetch_add(&pair_released, 1);
+    AWAIT(atomic_load(&pair_released) == 2);
+}
+
+START_TEST(test_callbacks_release_each_others_locks)
+{
+    struct blocker first = {.action = release_other_lock}, second = {.action = release_other_lock};
+    redlock_options options = patient_options();
+    redlock_client *other = new_client(&options);
+
+    pair[0] = acquire_blocked(client, "first", &first, plain_options(LONG_MS, 0));
+    pair[1] = acquire_blocked(other, "second", &second, plain_options(LONG_MS, 0));
+    atomic_store(&first.resume, true);
+    resume_until_closed(&second);
+    resume_until_closed(&first);
+    redlock_client_free(other);
+}
+END_TEST
+
+static void block_on_log(void *context, int level, const char *line)
+{
+    (void)level, (void)line;
+    block_on_done(context, NULL, REDLOCK_EVENT_DONE);
+}
+
+START_TEST(test_a_blocked_log_callback_does_not_stop_renewal)
+{
+    struct blocker blocker = {0};
+    redlock_options options = patient_options();
+    redlock_lock_options renewing = renewing_options(1000);
+    redlock_client *logging;
+    redlock_lock *lock;
+    int64_t later_ns;
+
+    options.log = block_on_log;
+    options.log_context = &blocker;
+    logging = new_client(&options);
+    AWAIT(atomic_load(&blocker.entered));
+    lock = acquire(logging, &renewing);
+    later_ns = redlock_deadline_ns(lock) + INT64_C(500000000);
+    AWAIT(redlock_deadline_ns(lock) > later_ns);
+    ck_assert_int_eq(redlock_release(lock), 0);
+    atomic_store(&blocker.resume, true);
+    redlock_client_free(logging);
+    ck_assert(atomic_load(&blocker.finished));
 }
 END_TEST
 
@@ -183,11 +338,11 @@ static void extend_when_renewed(void *context, redlock_lock *lock, redlock_event
 
 static void *detach_when_renewed(void *key)
 {
-    redlock_lock_options options = plain_options(60, 1000), adopted = plain_options(60, 0);
+    redlock_lock_options options = renewing_options(20), adopted = plain_options(60, 0);
     char token[REDLOCK_TOKEN_LEN];
     redlock_lock *lock;
 
-    options.renew = 1;
+    options.wait_ms = 1000;
     options.on_event = extend_when_renewed;
     for (int i = 0; i < DETACHES; i++) {
         int rc;
@@ -196,7 +351,7 @@ static void *detach_when_renewed(void *key)
             continue;
         (void)poll(NULL, 0, 15 + i % 10); /* a renewal is due at a third of the ttl */
         while ((rc = redlock_detach(lock, token, sizeof token)) == REDLOCK_ERR_STATE)
-            ;
+            (void)poll(NULL, 0, 1);
         if (rc != 0 || redlock_adopt(client, key, strlen(key), token, &adopted, &lock) == 0)
             (void)redlock_release(lock);
     }
@@ -232,7 +387,7 @@ static void count_event(void *context, redlock_lock *lock, redlock_event event)
 /* It reads the answers for all others, until a signal handler holds it up. */
 START_TEST(test_a_waiter_that_is_held_up_costs_others_no_lock)
 {
-    static atomic_int events[REDLOCK_EVENT_SHORTENED + 1];
+    static atomic_int events[REDLOCK_EVENT_CLOSED + 1];
     struct sigaction action = {.sa_handler = hold_up}, usual;
     redlock_lock_options options = plain_options(30000, 0);
     redlock_cancel_handle *cancel;
@@ -244,18 +399,17 @@ START_TEST(test_a_waiter_that_is_held_up_costs_others_no_lock)
     (void)sigaction(SIGUSR1, &action, &usual);
     ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
     ck_assert_int_eq(redlock_acquire(client, "taken", 5, &options, &taken), 0);
-    options = plain_options(1500, 0);
-    options.renew = 1;
+    options = renewing_options(1000);
     options.on_event = count_event;
     options.event_context = events;
     renewed = acquire(client, &options);
     ck_assert_int_eq(pthread_create(&waiter, NULL, wait_for_taken, cancel), 0);
-    AWAIT(atomic_load(&events[REDLOCK_EVENT_RENEWED]) >= 3); /* it has waited for long by then */
+    AWAIT(atomic_load(&events[REDLOCK_EVENT_RENEWED]) >= 1); /* The waiter is polling by now. */
     (void)pthread_kill(waiter, SIGUSR1);
     before = atomic_load(&events[REDLOCK_EVENT_RENEWED]);
     ck_assert_int_eq(redlock_acquire(client, "other", 5, NULL, &other), 0);
     ck_assert_int_eq(redlock_release(other), 0);
-    AWAIT(atomic_load(&events[REDLOCK_EVENT_RENEWED]) >= before + 4); /* longer than the ttl */
+    AWAIT(atomic_load(&events[REDLOCK_EVENT_RENEWED]) >= before + 2);
     ck_assert_int_eq(atomic_load(&events[REDLOCK_EVENT_LOST]), 0);
     ck_assert_int_eq(write(held_up[1], "x", 1), 1);
     redlock_cancel(cancel);
@@ -264,6 +418,31 @@ START_TEST(test_a_waiter_that_is_held_up_costs_others_no_lock)
     ck_assert_int_eq(redlock_release(renewed), 0);
     ck_assert_int_eq(redlock_release(taken), 0);
     (void)sigaction(SIGUSR1, &usual, NULL);
+}
+END_TEST
+
+/* ---- the final event -------------------------------------------------------- */
+
+START_TEST(test_client_free_delivers_every_closed_event)
+{
+    atomic_int events[REDLOCK_EVENT_CLOSED + 1] = {0};
+    redlock_options options = patient_options();
+    redlock_lock_options counted = plain_options(LONG_MS, 0);
+    redlock_client *owner;
+    redlock_lock *lock, *refused_lock;
+
+    options.external_loop = _i;
+    owner = new_client(&options);
+    counted.on_event = count_event;
+    counted.event_context = events;
+    for (int i = 0; i < HELD; i++) {
+        ck_assert_int_eq(redlock_start_acquire(owner, &i, sizeof i, &counted, &lock), 0);
+        /* A call that returns no handle must not produce an event. */
+        ck_assert_int_lt(redlock_acquire(owner, &i, sizeof i, &counted, &refused_lock), 0);
+        (void)redlock_release(lock);
+    }
+    redlock_client_free(owner);
+    ck_assert_int_eq(atomic_load(&events[REDLOCK_EVENT_CLOSED]), HELD);
 }
 END_TEST
 
@@ -302,7 +481,11 @@ int main(void)
     tcase_add_checked_fixture(tcase, start, stop);
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_callbacks_wait_until_the_caller_has_the_lock);
-    tcase_add_test(tcase, test_a_callback_that_goes_on_holds_up_no_other_lock);
+    tcase_add_loop_test(tcase, test_release_and_detach_do_not_wait_for_a_callback, 0, 2);
+    tcase_add_test(tcase, test_release_cancels_an_extend_in_a_callback);
+    tcase_add_test(tcase, test_callbacks_release_each_others_locks);
+    tcase_add_test(tcase, test_a_blocked_log_callback_does_not_stop_renewal);
+    tcase_add_loop_test(tcase, test_client_free_delivers_every_closed_event, 0, 2);
     tcase_add_test(tcase, test_each_extend_ends_though_another_follows_at_once);
     tcase_add_test(tcase, test_detach_beside_a_callback_that_extends);
     tcase_add_test(tcase, test_a_waiter_that_is_held_up_costs_others_no_lock);

@@ -541,12 +541,11 @@ END_TEST
 /* ---- renewal and events ------------------------------------------------- */
 
 struct witness {
-    sem_t entered, go_on;
-    atomic_int events[REDLOCK_EVENT_SHORTENED + 1];
-    atomic_int running;
+    sem_t entered;
+    atomic_int events[REDLOCK_EVENT_CLOSED + 1];
     atomic_int release_result;
-    bool block, release;
-    bool signals_open;
+    bool release;
+    atomic_bool signals_open;
 };
 
 static void on_event(void *context, redlock_lock *lock, redlock_event event)
@@ -554,17 +553,10 @@ static void on_event(void *context, redlock_lock *lock, redlock_event event)
     struct witness *witness = context;
     sigset_t blocked;
 
-    atomic_fetch_add(&witness->running, 1);
-    atomic_fetch_add(&witness->events[event], 1);
     (void)pthread_sigmask(SIG_BLOCK, NULL, &blocked);
     witness->signals_open = !sigismember(&blocked, SIGTERM);
-    if (witness->block) {
-        (void)sem_post(&witness->entered);
-        (void)sem_wait(&witness->go_on);
-        (void)poll(NULL, 0, 50); /* the other thread is in redlock_release() meanwhile */
-    }
-    atomic_fetch_sub(&witness->running, 1);
-    if (witness->release) {
+    atomic_fetch_add(&witness->events[event], 1);
+    if (event != REDLOCK_EVENT_CLOSED && witness->release) {
         atomic_store(&witness->release_result, redlock_release(lock));
         (void)sem_post(&witness->entered);
     }
@@ -578,7 +570,6 @@ static redlock_lock_options witnessed(struct witness *witness, int64_t ttl_ms)
     options.on_event = on_event;
     options.event_context = witness;
     (void)sem_init(&witness->entered, 0, 0);
-    (void)sem_init(&witness->go_on, 0, 0);
     return options;
 }
 
@@ -594,6 +585,7 @@ START_TEST(test_renewal_outlives_the_ttl)
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert(!witness.signals_open);
     ck_assert_int_eq(redlock_release(lock), 0);
+    AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_CLOSED]) == 1);
     renewed = atomic_load(&witness.events[REDLOCK_EVENT_RENEWED]);
     AWAIT(servers_with_key("job") == 0);
     (void)poll(NULL, 0, 600);
@@ -634,38 +626,6 @@ START_TEST(test_lost_is_told_by_callback_and_descriptor)
 }
 END_TEST
 
-START_TEST(test_release_waits_for_a_running_callback)
-{
-    redlock_client *client = new_client(0);
-    struct witness witness = {.block = true};
-    redlock_lock_options options = witnessed(&witness, 600);
-    redlock_lock *lock = acquire(client, "job", &options);
-
-    ck_assert_int_eq(sem_wait(&witness.entered), 0);
-    ck_assert_int_eq(atomic_load(&witness.running), 1);
-    (void)sem_post(&witness.go_on);
-    (void)redlock_release(lock);
-    ck_assert_int_eq(atomic_load(&witness.running), 0);
-    redlock_client_free(client);
-}
-END_TEST
-
-struct leaver {
-    redlock_lock *lock;
-    int rc;
-    atomic_bool done;
-};
-
-static void *run_detach(void *argument)
-{
-    struct leaver *leaver = argument;
-    char token[REDLOCK_TOKEN_LEN];
-
-    leaver->rc = redlock_detach(leaver->lock, token, sizeof token);
-    atomic_store(&leaver->done, true);
-    return NULL;
-}
-
 /* It would look a hundred times a second from then on, as for a driver that is stopped. */
 START_TEST(test_a_background_thread_that_was_late_sleeps_again)
 {
@@ -685,28 +645,6 @@ START_TEST(test_a_background_thread_that_was_late_sleeps_again)
     (void)pthread_mutex_unlock(&client->mutex);
     ck_assert(!late);
     ck_assert_int_eq(redlock_release(lock), 0);
-    redlock_client_free(client);
-}
-END_TEST
-
-/* A detach waits for the callback, and nobody else does. */
-START_TEST(test_a_callback_holds_up_its_own_lock_alone)
-{
-    redlock_client *client = new_patient_client();
-    struct witness witness = {.block = true};
-    redlock_lock_options options = witnessed(&witness, 3000);
-    struct leaver leaver = {.lock = acquire(client, "mine", &options)};
-    redlock_lock_options plain = lock_options(3000, 0);
-    pthread_t id;
-
-    (void)sem_wait(&witness.entered); /* renewed once, early; the thread that renews is in here */
-    ck_assert_int_eq(pthread_create(&id, NULL, run_detach, &leaver), 0);
-    for (int i = 0; i < 20; i++)
-        ck_assert_int_eq(redlock_release(acquire(client, "job", &plain)), 0);
-    ck_assert(!atomic_load(&leaver.done));
-    (void)sem_post(&witness.go_on);
-    (void)pthread_join(id, NULL);
-    ck_assert_int_eq(leaver.rc, 0);
     redlock_client_free(client);
 }
 END_TEST
@@ -799,6 +737,7 @@ START_TEST(test_cancelled_start_is_told_at_once)
         AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_DONE]) == 1);
         ck_assert_int_eq(redlock_release(second), REDLOCK_CANCELLED);
         redlock_cancel_free(options.cancel);
+        AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_CLOSED]) == 1);
     }
     ck_assert_int_lt(servers_now_ms() - start_ms, SLACK_MS);
     ck_assert_int_eq(redlock_release(lock), 0);
@@ -1011,9 +950,7 @@ static Suite *threads_suite(void)
     tcase_set_timeout(events, 60);
     tcase_add_test(events, test_renewal_outlives_the_ttl);
     tcase_add_test(events, test_lost_is_told_by_callback_and_descriptor);
-    tcase_add_test(events, test_release_waits_for_a_running_callback);
     tcase_add_test(events, test_a_background_thread_that_was_late_sleeps_again);
-    tcase_add_test(events, test_a_callback_holds_up_its_own_lock_alone);
     tcase_add_test(events, test_release_inside_its_own_callback);
     tcase_add_test(events, test_release_meets_renewal);
     suite_add_tcase(suite, events);

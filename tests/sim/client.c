@@ -78,6 +78,7 @@ static void note_event(struct sim *sim, struct sim_lock *lock, redlock_event eve
             sim_violate(sim, SIM_CHECK_LOST, "LOST was told after the release began");
         break;
     case REDLOCK_EVENT_SHORTENED:
+    case REDLOCK_EVENT_CLOSED:
     case REDLOCK_EVENT_NONE:
         break;
     }

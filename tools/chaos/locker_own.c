@@ -1,5 +1,7 @@
 /* Our own client; see locker.h. By the public header alone, as a user's program would do it. */
+#include <errno.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,6 +28,7 @@ struct own_hold {
     redlock_lock *lock;
     redlock_cancel_handle *cancel; /* of the acquire alone: a release is not to be cancelled */
     redlock_node_result results[SPEC_NODES];
+    sem_t closed; /* posted by the lock's last callback */
 };
 
 static struct own *own_of(const struct hold *hold)
@@ -147,16 +150,20 @@ static void add_hold(const struct hold *hold, struct outcome *outcome)
 
 static void on_event(void *context, redlock_lock *lock, redlock_event event)
 {
-    const struct own_hold *hold = context;
+    struct own_hold *hold = context;
+    int64_t deadline_ns = redlock_deadline_ns(lock);
     const struct own *own = own_of(&hold->base);
     const char *name = event == REDLOCK_EVENT_RENEWED           ? "renewed"
                        : event == REDLOCK_EVENT_RENEWAL_FAILING ? "failing"
                        : event == REDLOCK_EVENT_LOST            ? "lost"
                                                                 : NULL;
 
-    if (name != NULL)
-        own->told(own->context, hold->base.number, name,
-                  history_time(own, redlock_deadline_ns(lock)));
+    if (event == REDLOCK_EVENT_RENEWED && deadline_ns == 0)
+        return; /* The lock was released or lost before this event was delivered. */
+    if (event == REDLOCK_EVENT_CLOSED)
+        (void)sem_post(&hold->closed);
+    else if (name != NULL)
+        own->told(own->context, hold->base.number, name, history_time(own, deadline_ns));
 }
 
 static void learn(struct own_hold *hold, redlock_lock *lock)
@@ -194,8 +201,8 @@ static void own_cancel(struct locker *locker)
 
 static void free_hold(struct own_hold *hold)
 {
-    if (hold != NULL)
-        redlock_cancel_free(hold->cancel);
+    (void)sem_destroy(&hold->closed);
+    redlock_cancel_free(hold->cancel);
     free(hold);
 }
 
@@ -204,9 +211,10 @@ static struct own_hold *new_hold(struct own *own, const struct wish *wish)
     struct own_hold *hold = calloc(1, sizeof *hold);
 
     if (hold == NULL || redlock_cancel_new(&hold->cancel) != 0) {
-        free_hold(hold);
+        free(hold);
         return NULL;
     }
+    (void)sem_init(&hold->closed, 0, 0);
     hold->base = (struct hold){.locker = &own->base, .number = wish->number};
     return hold;
 }
@@ -270,6 +278,9 @@ static void own_release(struct hold *hold, struct outcome *outcome)
 {
     int rc = redlock_release(lock_of(hold));
 
+    /* The history must list every event of a lock before the result of its release. */
+    while (sem_wait(&((struct own_hold *)hold)->closed) != 0 && errno == EINTR)
+        continue;
     *outcome = outcome_of(own_of(hold), rc, ((struct own_hold *)hold)->results);
     memcpy(outcome->owner, hold->owner, sizeof outcome->owner);
     outcome->fence = hold->fence;

@@ -72,6 +72,8 @@ void supervise_on_event(void *context, redlock_lock *lock, redlock_event event)
     int64_t deadline_ns = redlock_deadline_ns(lock);
     char reason[SUPERVISE_REASON_LEN] = "";
 
+    if (deadline_ns == 0 && event != REDLOCK_EVENT_LOST)
+        return; /* The lock has been released, or a LOST event follows. */
     if (event != REDLOCK_EVENT_RENEWED)
         summarize(lock, reason);
     pthread_mutex_lock(&wrapper->mutex);
