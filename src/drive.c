@@ -441,8 +441,8 @@ static int64_t next_turn_locked(redlock_client *client)
     return next_look_locked(client);
 }
 
-/* Sleeps in poll until its next look; between two looks it watches what is being set up, and
- * everything only while a started operation has nobody else who reads its answers. */
+/* Poll until the next timer, then read replies. Replies wake this thread only while an asynchronous
+ * operation is running, because blocking callers read their own. */
 static void background_turn_locked(redlock_client *client)
 {
     bool all = client->started > 0;
@@ -458,7 +458,9 @@ static void background_turn_locked(redlock_client *client)
                     redlock__engine_next_deadline(client->engine) <=
                         redlock__add(redlock__clock_ns(), -redlock__ms_to_ns(LATE_MS));
     client->now_ns = redlock__io_read(client->io, REDLOCK__BACKGROUND);
-    if ((client->driver == NULL || client->late) && !all)
+    /* Read replies even if a driver exists. This thread has just handled the timers that were due,
+     * so a stopped driver does not always appear to be late. */
+    if (!all)
         redlock__io_look(client->io);
 }
 

@@ -13,6 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client_state.h"
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
@@ -367,13 +368,28 @@ END_TEST
 /* ---- a thread of the application that is stopped --------------------------- */
 
 static int held_up[2]; /* a pipe: until somebody writes */
+static atomic_bool in_handler;
 
 static void hold_up(int number)
 {
     char byte;
 
     (void)number;
+    atomic_store(&in_handler, true);
     (void)!read(held_up[0], &byte, 1);
+}
+
+/* Stop `thread` in the signal handler if it is the driver. Holding the client's mutex ensures that
+ * the thread does not own it at that moment. */
+static bool stop_driver(pthread_t thread)
+{
+    (void)pthread_mutex_lock(&client->mutex);
+    if (client->driver != NULL) {
+        (void)pthread_kill(thread, SIGUSR1);
+        AWAIT(atomic_load(&in_handler));
+    }
+    (void)pthread_mutex_unlock(&client->mutex);
+    return atomic_load(&in_handler);
 }
 
 static void count_event(void *context, redlock_lock *lock, redlock_event event)
@@ -404,8 +420,7 @@ START_TEST(test_a_waiter_that_is_held_up_costs_others_no_lock)
     options.event_context = events;
     renewed = acquire(client, &options);
     ck_assert_int_eq(pthread_create(&waiter, NULL, wait_for_taken, cancel), 0);
-    AWAIT(atomic_load(&events[REDLOCK_EVENT_RENEWED]) >= 1); /* The waiter is polling by now. */
-    (void)pthread_kill(waiter, SIGUSR1);
+    AWAIT(stop_driver(waiter));
     before = atomic_load(&events[REDLOCK_EVENT_RENEWED]);
     ck_assert_int_eq(redlock_acquire(client, "other", 5, NULL, &other), 0);
     ck_assert_int_eq(redlock_release(other), 0);
