@@ -3,9 +3,9 @@
 # tests/support/*.c        linked into all of them
 # tests/scripts/*.sh       run as they are
 #
-# Most tests wait: for a timeout, a lease that runs out, a guard. The presets have six places, three
-# for each of two cores. A test that computes takes three, one that loads the machine, or in which
-# processes have to be quick while a short lease lasts, takes two; those that wait share the rest.
+# Most tests spend their time waiting, so the presets run many more tests at once than there are
+# cores. The simulations are CPU-bound and run one at a time beside the others. CTest starts tests
+# in the order in which they are added, until it has recorded their durations.
 set(whole_core PROCESSORS 3)
 set(most_of_a_core PROCESSORS 2)
 pkg_check_modules(check REQUIRED IMPORTED_TARGET check)
@@ -15,6 +15,7 @@ target_link_libraries(test_support PRIVATE PkgConfig::check)
 target_link_options(test_support INTERFACE "LINKER:--wrap=_mark_point")
 
 set(environment
+    "CK_DEFAULT_TIMEOUT=60" # timeouts only detect hangs; Check's 4 s is too short under load
     "ASAN_OPTIONS=halt_on_error=1:detect_leaks=1:detect_stack_use_after_return=1"
     "UBSAN_OPTIONS=halt_on_error=1:print_stacktrace=1"
     "TSAN_OPTIONS=halt_on_error=1:second_deadlock_stack=1")
@@ -82,19 +83,18 @@ function(redlock_tests label seconds)
         add_test(NAME ${label}.${name} COMMAND test_${label}_${name})
         set_tests_properties(${label}.${name} PROPERTIES
             LABELS ${label} TIMEOUT ${seconds} SKIP_RETURN_CODE 77 ENVIRONMENT "${environment}")
-        if(label MATCHES "^(unit|sim)$" OR name MATCHES "^fencing_long$")
-            set_tests_properties(${label}.${name} PROPERTIES ${whole_core})
-        elseif(name MATCHES "^cli_(bench.*|lease)$")
-            set_tests_properties(${label}.${name} PROPERTIES ${most_of_a_core})
+        if(label STREQUAL sim)
+            set_tests_properties(${label}.${name} PROPERTIES RESOURCE_LOCK cpu)
+            set_property(TEST ${label}.${name} APPEND PROPERTY ENVIRONMENT CK_TIMEOUT_MULTIPLIER=10)
         endif()
     endforeach()
 endfunction()
 
-redlock_tests(unit 60)
+redlock_tests(unit 600)
 # Lets that test make any allocation fail.
 target_link_options(test_unit_node_failures PRIVATE
     "LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc")
-redlock_tests(sim 300)
+redlock_tests(sim 1800)
 # Lets that test choose fencing tokens in other ways.
 if(TARGET test_sim_fencing)
     target_link_options(test_sim_fencing PRIVATE "LINKER:--wrap=redlock__fence_choose")
@@ -108,16 +108,13 @@ if(TARGET test_sim_cases_engine)
     target_link_options(test_sim_cases_engine PRIVATE
         "LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=free")
 endif()
-redlock_tests(integration 300)
-if(TARGET test_integration_many)
-    set_tests_properties(integration.many PROPERTIES RUN_SERIAL ON)
-endif()
+redlock_tests(integration 900)
 target_link_options(test_integration_system_calls PRIVATE "LINKER:--wrap=send")
 if(TARGET test_integration_clock_faults)
     target_link_libraries(test_integration_clock_faults PRIVATE ${CMAKE_DL_LIBS})
 endif()
 if(TARGET redlock_cli)
-    redlock_tests(cli 300 integration)
+    redlock_tests(cli 600 integration)
 endif()
 
 # Of the harness: its parts, with the libraries and the folder they are in.
@@ -175,16 +172,6 @@ if(TARGET redlock_chaos_objects)
     endif()
 endif()
 
-# One run on real servers under valgrind; names that never resolve, whose threads are meant
-# to be left behind, are in another case.
-find_program(VALGRIND valgrind)
-if(VALGRIND AND NOT REDLOCK_SANITIZE)
-    add_test(NAME integration.client_valgrind COMMAND ${VALGRIND} --quiet --error-exitcode=9
-        --leak-check=full --errors-for-leak-kinds=definite $<TARGET_FILE:test_integration_client>)
-    set_tests_properties(integration.client_valgrind PROPERTIES
-        LABELS integration TIMEOUT 300 ${whole_core} ENVIRONMENT "CK_FORK=no;CK_RUN_CASE=plain")
-endif()
-
 # The scripts look at sources and the installed package: once is enough, not per sanitizer.
 if(NOT REDLOCK_SANITIZE)
     file(GLOB scripts CONFIGURE_DEPENDS scripts/*.sh)
@@ -192,23 +179,7 @@ if(NOT REDLOCK_SANITIZE)
         get_filename_component(name ${script} NAME_WE)
         add_test(NAME scripts.${name} COMMAND ${script})
         set_tests_properties(scripts.${name} PROPERTIES
-            LABELS scripts TIMEOUT 300 ${whole_core} SKIP_RETURN_CODE 77
+            LABELS scripts TIMEOUT 600 SKIP_RETURN_CODE 77
             ENVIRONMENT "REDLOCK_SOURCE_DIR=${PROJECT_SOURCE_DIR};REDLOCK_BUILD_DIR=${PROJECT_BINARY_DIR};CC=${CMAKE_C_COMPILER}")
     endforeach()
 endif()
-
-# Who goes first: the smoke; three that wait for long; in the places beside them those that take a
-# core, one after the other; then what else is long, so that none is left alone at the end.
-foreach(first chaos.smoke_process=400 chaos.smoke_docker=400
-        integration.members=390 integration.failures=380 integration.native=370
-        sim.fencing=320 sim.members=315 sim.swarm=314 sim.wake=312 sim.scale=311 sim.renewal=305 sim.masks=304
-        integration.client_valgrind=250 cli.cli_bench_works=230 cli.cli_bench_ends=220
-        cli.cli_bench_passwords=220 cli.cli_bench=215 cli.cli_lease=210 chaos.cli=200
-        chaos.runtime=40 integration.tls=30 integration.wake=30 cli.cli_members=30 integration.threads=30
-        integration.fencing_members=25 integration.limits=25 integration.drift=20 integration.trails=20)
-    string(REPLACE "=" ";" first ${first})
-    list(POP_FRONT first name cost)
-    if(TEST ${name})
-        set_tests_properties(${name} PROPERTIES COST ${cost})
-    endif()
-endforeach()

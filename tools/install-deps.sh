@@ -4,12 +4,14 @@ set -eu
 
 usage() {
     cat <<'USAGE'
-usage: tools/install-deps.sh [--for build|test|browser|image]
+usage: tools/install-deps.sh [--for build|test|ci|full|browser|image]
 Installs what is missing, from the system's packages.
   --for build   library, command line tool, local primaries (the default)
-  --for test    that, and what tools/test.sh uses: Check, clang, cppcheck, shellcheck, ...
-  --for browser Chromium, in which the harness's reports are looked at; that test is skipped without
-  --for image   what tools/build-image.sh needs
+  --for test    also the dependencies of tools/test.sh: Check, g++, binutils, openssl and Python
+  --for ci      also those of tools/test.sh --ci: clang, clang-format, cppcheck and shellcheck
+  --for full    also those of tools/test.sh --full: Valgrind and Chromium
+  --for browser only Chromium, which tests the harness's HTML report
+  --for image   only the dependencies of tools/build-image.sh
 Needs root or sudo without a password on a system with apt. Elsewhere it installs nothing and
 prints the command to type.
 Exit 0: nothing is missing (any more). 64: usage. 69: something is missing; what to do is said.
@@ -26,7 +28,7 @@ while [ $# -gt 0 ]; do
     esac
     shift
 done
-case $purpose in build | test | browser | image) ;; *) usage >&2; exit 64 ;; esac
+case $purpose in build | test | ci | full | browser | image) ;; *) usage >&2; exit 64 ;; esac
 
 missing=
 want() { # want PACKAGES TEST...: PACKAGES are missing if the command TEST fails
@@ -56,29 +58,36 @@ else
     want redis-server command -v redis-server
     want redis-tools command -v redis-cli
 fi
-if [ "$purpose" = test ]; then
+case $purpose in test | ci | full)
     want gcc command -v gcc
     want g++ command -v c++
     want binutils command -v readelf
     want check pkg-config --exists check
-    want git command -v git
     want openssl command -v openssl
-    want valgrind command -v valgrind
+    want python3 command -v python3
+    ;;
+esac
+case $purpose in ci | full)
     want clang command -v clang
     want clang-format command -v clang-format
     want cppcheck command -v cppcheck
     want shellcheck command -v shellcheck
+    ;;
+esac
+if [ "$purpose" = full ]; then
+    want valgrind command -v valgrind
+    want chromium has_browser
 fi
 [ -n "$missing" ] || exit 0
 missing=${missing# }
 
 if ! command -v apt-get >/dev/null; then
     if command -v dnf >/dev/null; then
-        echo "Type: sudo dnf install cmake ninja-build pkgconf-pkg-config gcc gcc-c++ hiredis-devel openssl-devel openssl jansson-devel check-devel redis git valgrind clang clang-tools-extra cppcheck ShellCheck"
+        echo "Type: sudo dnf install cmake ninja-build pkgconf-pkg-config gcc gcc-c++ hiredis-devel openssl-devel openssl jansson-devel check-devel redis valgrind clang clang-tools-extra cppcheck ShellCheck"
     elif command -v pacman >/dev/null; then
-        echo "Type: sudo pacman -S --needed cmake ninja pkgconf gcc hiredis openssl jansson check redis git valgrind clang cppcheck shellcheck"
+        echo "Type: sudo pacman -S --needed cmake ninja pkgconf gcc hiredis openssl jansson check redis valgrind clang cppcheck shellcheck"
     elif command -v apk >/dev/null; then
-        echo "Type: sudo apk add cmake ninja pkgconf gcc g++ musl-dev hiredis-dev openssl-dev openssl jansson-dev check-dev redis git valgrind clang clang-extra-tools cppcheck shellcheck"
+        echo "Type: sudo apk add cmake ninja pkgconf gcc g++ musl-dev hiredis-dev openssl-dev openssl jansson-dev check-dev redis valgrind clang clang-extra-tools cppcheck shellcheck"
     else
         echo "Install these with your package manager (Debian's names): $missing"
     fi >&2

@@ -1,102 +1,129 @@
 #!/usr/bin/env bash
-# Builds and tests everything; what CI runs, and what a developer runs before a commit.
+# Builds the project and runs one tier of tests.
 set -euo pipefail
 
 usage() {
     cat <<'USAGE'
-usage: tools/test.sh [--quick] [--preset P]...
-Installs what is missing, gets the servers of other versions to test on (tools/servers.sh), then
-  dev     gcc, warnings are errors, all tests
-  asan    AddressSanitizer and UndefinedBehaviorSanitizer, all tests but the scripts
-  tsan    ThreadSanitizer, the tests that have threads
-  clang   clang, optimised, warnings are errors; build only
-  format, shellcheck, cppcheck
-A table at the end says how each went; ctest's closing lines follow it.
-  --quick      dev only, on the servers that are there
-  --preset P   the same, only P (dev, asan, tsan, clang, format, shellcheck or cppcheck); repeatable
-Exit 0: all passed. 1: something failed. 64: usage. 69: something is missing; what to do is said.
+usage: tools/test.sh [--ci | --full] [--step NAME]...
+Installs missing dependencies, builds the project and runs the tests.
+  (default)    unit, simulation, integration and CLI tests, and one short harness run
+  --ci         adds sanitizers, linters, a clang build and the Docker tests
+  --full       adds every harness scenario, other Redis and Valkey versions, long seed
+               searches, Valgrind and the browser test
+  --step NAME  runs only this step: dev, asan, tsan, clang, format, shellcheck or cppcheck
+The summary lists failed and skipped tests. Logs are written to build/log.
+Exit status: 0 if nothing failed, 1 on failure, 64 on a usage error, 69 if a dependency is missing.
 USAGE
 }
 
-all="dev asan tsan clang format shellcheck cppcheck"
-wanted=''
+all_steps="dev asan tsan clang format shellcheck cppcheck"
+tier=default
+steps=''
 while [ $# -gt 0 ]; do
     case $1 in
     -h | --help) usage; exit 0 ;;
-    --quick) wanted="$wanted dev" ;;
-    --preset)
-        [[ " $all " == *" ${2:-?} "* ]] || { echo "test.sh: --preset is one of: $all" >&2; exit 64; }
-        wanted="$wanted $2"
+    --ci | --full) tier=${1#--} ;;
+    --step)
+        [[ " $all_steps " == *" ${2:-?} "* ]] || { echo "test.sh: --step must be one of: $all_steps" >&2; exit 64; }
+        steps+=" $2"
         shift
         ;;
     *) usage >&2; exit 64 ;;
     esac
     shift
 done
-full=''
-[ -n "$wanted" ] || full=1 wanted=$all
+if [ -z "$steps" ]; then
+    if [ "$tier" = default ]; then steps=dev; else steps=$all_steps; fi
+fi
 
 exec </dev/null
 cd "$(dirname "$0")/.."
-export CC=${CC:-gcc} # for a build directory's first configuration
-tools/install-deps.sh --for test
-mkdir -p build/log
-rm -f build/log/*
+export CC=${CC:-gcc}
+results=build/log/results.tsv # the format is described in tests/support/results.awk
 
-if [ -n "$full" ]; then
-    timeout 300 tools/servers.sh get || echo "test.sh: the tests on servers that are not there will be skipped" >&2
-fi
-
-c_files() { find src include tests tools -name '*.[ch]' | sort; }
-shell_files() { printf '%s\n' .ci/run tools/primaries; find tests tools -name '*.sh' | sort; }
-
-build() { # build PRESET
-    cmake --preset "$1" -DREDLOCK_WERROR=ON >build/log/configure 2>&1 || { cat build/log/configure; return 1; }
-    cmake --build --preset "$1"
-}
-build_and_test() { # build_and_test PRESET
-    build "$1" && ctest --preset "$1" 2>&1 | tee "build/log/ctest-$1"
-}
-
-step_dev() { build_and_test dev; }
-step_asan() { build_and_test asan; }
-step_tsan() { build_and_test tsan; }
-step_clang() { build clang; }
-step_format() {
-    # Other versions lay some lines out differently; this one is the judge.
-    if ! clang-format --version | grep -q 'version 14\.'; then
-        echo "skipped: clang-format 14 is the judge, this is $(clang-format --version)"
-        return 0
+install_dependencies() {
+    if [ "$tier" = full ]; then
+        tools/install-deps.sh --for full
+        timeout 300 tools/servers.sh get || echo "test.sh: tests of missing server versions will be skipped" >&2
+    elif [[ $steps =~ clang|format|shellcheck|cppcheck ]]; then
+        tools/install-deps.sh --for ci
+    else
+        tools/install-deps.sh --for test
     fi
-    c_files | xargs clang-format --dry-run -Werror && return
-    echo "mend it with: clang-format -i \$(find src include tests tools -name '*.[ch]')"
+}
+
+record() { # record passed|failed|skipped [REASON]
+    printf '%s\t1\t%s\t%s\n' "$1" "$step" "${2-}" >>"$results"
+}
+
+build() { # build [CMAKE-OPTION...]
+    local log=build/log/$step-build.log
+
+    echo "Building in build/$step"
+    { cmake --preset "$step" -DREDLOCK_WERROR=ON "$@" && cmake --build --preset "$step"; } >"$log" 2>&1 && return
+    cat "$log"
     return 1
 }
-step_shellcheck() { shell_files | xargs shellcheck; }
-step_cppcheck() {
-    cppcheck --quiet --error-exitcode=1 --std=c11 --language=c -j 2 --inline-suppr \
-        --enable=warning,performance,portability --suppress=missingInclude \
-        --suppress=normalCheckLevelMaxBranches -D_GNU_SOURCE '-DREDLOCK_VERSION_STRING=""' \
-        -I include -I src src tools
+
+build_and_test() { # build_and_test TIER
+    local status=0 log=build/log/$step-ctest.log output=build/log/$step-output.log
+
+    build || return
+    REDLOCK_TEST_TIER=$1 ctest --preset "$step" 2>&1 | tee "$log" || status=1
+    cp "build/$step/Testing/Temporary/LastTest.log" "$output" || return
+    awk -v step="$step" -f tests/support/results.awk "$output" "$log" >>"$results" || return
+    return "$status"
 }
 
-table=''
-failed=''
-for step in $wanted; do
+step_dev() { build_and_test "$tier"; }
+
+# The higher tiers add Docker and longer runs of the same code, which sanitizers need not repeat.
+step_asan() { build_and_test default; }
+step_tsan() { build_and_test default; }
+
+step_clang() {
+    local build_tests=OFF
+
+    [ "$tier" != full ] || build_tests=ON
+    build -DREDLOCK_BUILD_TESTS="$build_tests" && record passed
+}
+
+step_format() {
+    if [[ $(clang-format --version) != *"version 14."* ]]; then
+        record skipped "needs clang-format 14, because other versions format differently"
+    elif find src include tests tools -name '*.[ch]' -exec clang-format --dry-run -Werror {} +; then
+        record passed
+    else
+        echo "To fix this, run: clang-format -i \$(find src include tests tools -name '*.[ch]')"
+        return 1
+    fi
+}
+
+step_shellcheck() {
+    find tests tools -name '*.sh' -exec shellcheck .ci/run tools/primaries {} + && record passed
+}
+
+step_cppcheck() {
+    cppcheck --quiet --error-exitcode=1 --std=c11 --language=c -j "$(nproc)" --inline-suppr \
+        --enable=warning,performance,portability --suppress=missingInclude \
+        --suppress=normalCheckLevelMaxBranches -D_GNU_SOURCE '-DREDLOCK_VERSION_STRING=""' \
+        -I include -I src src tools && record passed
+}
+
+install_dependencies
+rm -rf build/log
+mkdir -p build/log
+: >"$results"
+
+durations=''
+for step in $steps; do
     printf '\n==== %s\n' "$step"
-    begun=$SECONDS
-    if "step_$step"; then result=passed; else result=FAILED failed="$failed $step"; fi
-    table+=$(printf '%-12s %-7s %4s s' "$step" "$result" $((SECONDS - begun)))$'\n'
+    start=$SECONDS
+    if ! "step_$step" && ! grep -q $'^failed\t[0-9]*\t'"$step" "$results"; then
+        record failed "see the output above, or run tools/test.sh --step $step"
+    fi
+    durations+=$(printf '%-10s %4d s' "$step" $((SECONDS - start)))$'\n'
 done
 
-printf '\n==== summary\n%s' "$table"
-for step in $wanted; do # so that the last lines say what the tests said
-    if [ -f "build/log/ctest-$step" ] && [[ " dev asan tsan " == *" $step "* ]]; then
-        printf '\n%s:\n' "$step"
-        grep -E '^[0-9]+% tests passed|^Total Test time|^The following tests|^\s+[0-9]+ - ' "build/log/ctest-$step" || :
-    fi
-done
-if [ -n "$failed" ]; then
-    printf '\nFailed:%s. One of them alone: tools/test.sh --preset NAME\n' "$failed" >&2
-    exit 1
-fi
+printf '\n==== summary of the %s tier\n%s\n' "$tier" "$durations"
+awk -f tests/support/summary.awk "$results"

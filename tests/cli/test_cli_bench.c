@@ -300,10 +300,8 @@ START_TEST(native_commands_against_scripts)
 {
     const struct flavour *flavour = &flavours[_i];
 
-    if (!servers_use(flavour->name)) {
-        test_report_skip("%s is not installed; run tools/servers.sh get", flavour->name);
+    if (!servers_require(flavour->name))
         return;
-    }
     servers_start(N);
     driver_set_nodes(servers_uris(), N);
     ck_assert_int_eq(RUN_BENCH("--json", "--rounds", "2", "--seconds", "50ms", "native"), 0);

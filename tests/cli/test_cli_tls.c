@@ -10,6 +10,7 @@
 #include "driver.h"
 #include "redlock.h"
 #include "servers.h"
+#include "support.h"
 #include "tls_servers.h"
 #include "worker.h"
 
@@ -122,8 +123,8 @@ static Suite *tls_suite(void)
 int main(int argc, char **argv)
 {
     if (!redlock_has_tls()) {
-        puts("TLS is not in this build");
-        return EXIT_SUCCESS;
+        puts("skipped: built without TLS");
+        return TEST_EXIT_SKIPPED;
     }
     tls_files_make();
     return worker_main(argc, argv, REDLOCK_CLI_PATH, tls_suite);

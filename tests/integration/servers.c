@@ -27,6 +27,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "support.h"
+
 #ifndef SERVERS_CLOCK_PRELOAD
 #define SERVERS_CLOCK_PRELOAD "" /* built without the tools */
 #endif
@@ -378,6 +380,16 @@ bool servers_use(const char *flavour)
     path[strcspn(path, "\n")] = '\0';
     (void)memcpy(program, path, sizeof program);
     return true;
+}
+
+bool servers_require(const char *flavour)
+{
+    if (flavour != NULL && !test_require_tier(TEST_TIER_FULL))
+        return false;
+    if (servers_use(flavour))
+        return true;
+    test_report_skip("%s is not installed; run tools/servers.sh get", flavour);
+    return false;
 }
 
 /* In the child's own environment. */

@@ -38,6 +38,11 @@ void servers_pause(int64_t *pause_ns);
  * machine's redis-server. False, and nothing changes, if the cache doesn't have that flavour.
  */
 bool servers_use(const char *flavour);
+/*
+ * Calls servers_use() and returns true on success. Reports the test as skipped and returns false
+ * if the version is not installed, or if a version is named outside the full tier.
+ */
+bool servers_require(const char *flavour);
 /* Starts n servers and waits until each answers. */
 void servers_start(int n);
 /* The same, with more arguments for each redis-server; NULL ends them. */

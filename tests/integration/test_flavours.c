@@ -36,10 +36,8 @@ enum {
 
 static bool start(const struct flavour *flavour)
 {
-    if (!servers_use(flavour->name)) {
-        test_report_skip("%s is not installed; run tools/servers.sh get", flavour->name);
+    if (!servers_require(flavour->name))
         return false;
-    }
     servers_start(THREE);
     return true;
 }

@@ -680,8 +680,8 @@ static Suite *tls_suite(void)
 int main(void)
 {
     if (!redlock_has_tls()) {
-        puts("TLS is not in this build");
-        return EXIT_SUCCESS;
+        puts("skipped: built without TLS");
+        return TEST_EXIT_SKIPPED;
     }
     tls_files_make();
     return test_run_suite(tls_suite());

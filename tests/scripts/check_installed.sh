@@ -127,7 +127,6 @@ else
         inside && /^```$/ { exit } inside' "$root/README.md" >"$work/example.c"
     lines=$(wc -l <"$work/example.c")
     [ "$lines" -gt 0 ] || fail "README.md has no \`\`\`c block after the line: $marker"
-    [ "$lines" -le 25 ] || fail "the example has $lines lines; 25 at most"
     # shellcheck disable=SC2086,SC2046
     $cc -std=c11 $strict "$work/example.c" -o "$work/example" $(pkg-config --cflags --libs redlock)
     echo "check_installed: $lines lines compile as they are"

@@ -25,7 +25,9 @@ uint64_t scenario_seeds(uint64_t usual)
 {
     const char *text = getenv("REDLOCK_SIM_SEEDS");
 
-    return text != NULL ? strtoull(text, NULL, 0) : usual;
+    if (text != NULL)
+        return strtoull(text, NULL, 0);
+    return test_tier() == TEST_TIER_FULL ? 10 * usual : usual;
 }
 
 struct sim *scenario_new(uint32_t n, uint32_t clients, uint64_t seed)

@@ -11,7 +11,7 @@
 #include "sim.h"
 
 uint64_t scenario_seed(uint64_t otherwise);
-/* How many seeds a search takes: REDLOCK_SIM_SEEDS, or what is usual. */
+/* Returns the seed count: REDLOCK_SIM_SEEDS if set, else `usual` (times ten in the full tier). */
 uint64_t scenario_seeds(uint64_t usual);
 
 /* n primaries, ready clients; checkers on. */

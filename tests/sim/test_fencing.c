@@ -9,6 +9,7 @@
 #include "fence.h"
 #include "fencing.h"
 #include "scenario.h"
+#include "support.h"
 #include "validity.h"
 
 enum {
@@ -136,8 +137,8 @@ static const struct {
 
 START_TEST(a_weaker_way_fails)
 {
-    if (scenario_seeds(SEEDS) < SEEDS) /* where each run is slow: it is found out without */
-        return;
+    if (scenario_seeds(SEEDS) < SEEDS)
+        SKIP("REDLOCK_SIM_SEEDS is too low to search for a counterexample");
     choose = broken[_i].choose;
     for (uint64_t k = 0; k < CONTROL_SEEDS; k++)
         if (strstr(fencing_run(8500000 + k, &broken[_i].config).violation, "after") != NULL)

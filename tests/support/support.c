@@ -1,6 +1,6 @@
 /*
  * Check has no skipped state, so this runner counts skips itself and prints its own totals.
- * summary.awk reads the lines printed here.
+ * results.awk reads the lines printed here.
  */
 #include "support.h"
 
@@ -9,10 +9,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-
-enum {
-    EXIT_SKIPPED = 77
-};
 
 static const char *const tier_names[] = {"default", "ci", "full"};
 
@@ -77,5 +73,5 @@ int test_run_suite(Suite *suite)
     (void)printf("%d passed, %d failed, %d skipped\n", passed, failed, skipped);
     if (failed > 0 || passed + skipped == 0)
         return EXIT_FAILURE;
-    return passed > 0 ? EXIT_SUCCESS : EXIT_SKIPPED;
+    return passed > 0 ? EXIT_SUCCESS : TEST_EXIT_SKIPPED;
 }

@@ -7,6 +7,11 @@
 #include <check.h>
 #include <stdbool.h>
 
+/* The exit status of a skipped program, which must first print "skipped: REASON". */
+enum {
+    TEST_EXIT_SKIPPED = 77
+};
+
 /* Each tier includes the tiers before it. */
 enum test_tier {
     TEST_TIER_DEFAULT,

@@ -121,7 +121,7 @@ START_TEST(test_scheme_is_no_part_of_the_address)
 
     assert_refused(&options, REDLOCK_ERR_DUPLICATE, "one server");
     if (!redlock_has_tls())
-        return;
+        SKIP("built without TLS");
     options = with_nodes(with, 1);
     ck_assert_int_eq(redlock__settings_new(&options, &a, NULL, 0), 0);
     options = with_nodes(without, 1);
@@ -141,7 +141,7 @@ START_TEST(test_options_are_copied)
     struct redlock__settings *settings;
 
     if (!redlock_has_tls())
-        return;
+        SKIP("built without TLS");
     options.ca_file = ca;
     options.cert_file = cert;
     options.key_file = key;

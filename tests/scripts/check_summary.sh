@@ -1,0 +1,61 @@
+#!/bin/sh
+# Runs sample tests with known outcomes under CTest and checks the summary that tools/test.sh
+# would print. Skipped, crashed and missing tests must never count as passed.
+set -eu
+
+support=$(cd "$(dirname "$0")/../support" && pwd)
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+cd "$work"
+
+cat >sample.c <<'SAMPLE'
+#include "support.h"
+
+START_TEST(sample)
+{
+    if (_i == 2)
+        REQUIRE_TIER(TEST_TIER_CI);
+    ck_assert_int_ne(_i, 3);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("sample");
+    TCase *tcase = tcase_create("sample");
+
+    tcase_set_timeout(tcase, 60);
+    tcase_add_loop_test(tcase, sample, 0, 4);
+    suite_add_tcase(suite, tcase);
+    return test_run_suite(suite);
+}
+SAMPLE
+# shellcheck disable=SC2046 # pkg-config prints a list of words
+"${CC:-cc}" -I "$support" sample.c "$support/support.c" -o sample $(pkg-config --cflags --libs check)
+
+cat >CTestTestfile.cmake <<TESTS
+add_test(program ./sample)
+add_test(script sh -c ". '$support/support.sh' && require_tier full")
+add_test(crash sh -c "echo 1 passed, 0 failed, 0 skipped && exit 1")
+add_test(missing ./missing)
+set_tests_properties(script PROPERTIES SKIP_RETURN_CODE 77)
+TESTS
+
+fail() {
+    echo "check_summary: $*" >&2
+    sed 's/^/    /' summary >&2
+    exit 1
+}
+
+check_totals() { # check_totals TIER TOTALS
+    REDLOCK_TEST_TIER=$1 ctest >ctest.log 2>&1 || :
+    awk -v step=dev -f "$support/results.awk" Testing/Temporary/LastTest.log ctest.log >results
+    ! awk -f "$support/summary.awk" results >summary || fail "exit status 0 despite failures"
+    [ "$(tail -n 1 summary)" = "$2" ] || fail "expected '$2' in the $1 tier"
+}
+
+check_totals full "5 passed, 3 failed, 0 skipped"
+check_totals ci "4 passed, 3 failed, 1 skipped"
+check_totals default "3 passed, 3 failed, 2 skipped"
+grep -qx 'skipped: dev program: sample: runs with tools/test.sh --ci' summary || fail "no reason for the case"
+grep -qx 'skipped: dev script: runs with tools/test.sh --full' summary || fail "no reason for the script"

@@ -1,0 +1,37 @@
+# usage: awk -v step=NAME -f results.awk LastTest.log CTEST-OUTPUT
+#
+# Converts one CTest run to tab-separated records: passed|failed|skipped, count, test, reason.
+# A Check program counts once per case, using the totals printed by test_run_suite(). Any other
+# test counts once. CTest's verdict has priority, because a program can crash after its totals.
+
+function record(status, count, reason) {
+    if (count > 0)
+        printf "%s\t%d\t%s %s\t%s\n", status, count, step, test, reason
+}
+
+FILENAME == ARGV[1] {
+    if (/^[0-9]+\/[0-9]+ Test: /) {
+        test = $3
+    } else if (/^[0-9]+ passed, [0-9]+ failed, [0-9]+ skipped$/) {
+        passed[test] = $1
+        failed[test] = $3
+    } else if (sub(/^skipped: /, "")) {
+        has_skips[test] = 1
+        record("skipped", 1, $0)
+    }
+    next
+}
+
+sub(/^ *[0-9]+\/[0-9]+ Test +#[0-9]+: /, "") {
+    test = $1
+    if (/ Passed /) {
+        record("passed", test in passed ? passed[test] : 1)
+    } else if (/\*Skipped /) {
+        if (!(test in has_skips))
+            record("skipped", 1, "no reason given")
+    } else {
+        record("passed", passed[test])
+        record("failed", failed[test] > 0 ? failed[test] : 1,
+               "rerun with ctest --preset " step " -R '^" test "$'")
+    }
+}
