@@ -1,8 +1,7 @@
 /*
- * See servers.h. A free port is one the kernel gave to a socket that was closed again; should
- * somebody else be quicker, the server ends at once and the next port is tried. A server counts as
- * started when it answers INFO with the process id we know, so that it's never somebody else's, and
- * has loaded its data.
+ * See servers.h. Each port stays bound by this process until servers_stop(), so a parallel test
+ * cannot take it while its server is down. A server has started when it reports the expected
+ * process ID and has loaded its data.
  *
  * What has to outlive a server's process, a data directory or a clock's plan, is in one temporary
  * directory for them all, which goes with servers_stop(). A test that fails leaves it in /tmp.
@@ -34,11 +33,8 @@
 #endif
 
 enum {
-    PORT_TRIES = 20,
-    ANSWER_TRIES = 2000, /* ANSWER_PAUSE_MS apart: ten seconds */
-    ANSWER_PAUSE_MS = 5,
     FIRST_PAUSE_NS = 50000,
-    LONGEST_PAUSE_NS = 1000000,
+    LONGEST_PAUSE_NS = 5000000,
     ARGUMENTS_MAX = 32,
     REPLY_MAX = 256 * 1024,
     PATH_SIZE = 64,
@@ -54,6 +50,7 @@ enum kind {
 struct server {
     pid_t pid; /* 0: not running */
     int port;
+    int port_fd; /* bound but not listening; reserves the port */
     char uri[64];
     char path[PATH_SIZE]; /* of its data directory or its clock's plan */
     struct clock_plan *clock;
@@ -473,18 +470,11 @@ static int is_up(const struct server *server)
            strncmp(text, "-LOADING", 8) != 0 && strcmp(text, "-closed") != 0;
 }
 
-/* Until it is up; false if it ended. */
-static int wait_for_answer(struct server *server)
+static void wait_until_up(struct server *server)
 {
-    for (int i = 0; i < ANSWER_TRIES; i++) {
-        if (has_ended(server))
-            return 0;
-        if (is_up(server))
-            return 1;
-        (void)poll(NULL, 0, ANSWER_PAUSE_MS);
-    }
-    ck_abort_msg("redis-server on port %d does not answer", server->port);
-    return 0;
+    AWAIT(has_ended(server) || is_up(server));
+    ck_assert_msg(server->pid != 0, "%s exited during startup on port %d; is it installed?",
+                  program, server->port);
 }
 
 static void launch(struct server *server)
@@ -498,32 +488,14 @@ static void launch(struct server *server)
         ck_abort_msg("fork");
 }
 
-/* One that was launched and may not have its port yet. */
-static bool is_meant_for_another(const struct server *server)
+/* Reserves a free port. SO_REUSEADDR lets the server bind it too. */
+static void assign_port(struct server *server)
 {
-    for (int i = 0; i < count; i++)
-        if (&servers[i] != server && servers[i].port == server->port)
-            return true;
-    return false;
-}
+    int on = 1;
 
-static void launch_anywhere(struct server *server)
-{
-    do
-        (void)close(bind_anywhere(&server->port));
-    while (is_meant_for_another(server));
+    server->port_fd = bind_anywhere(&server->port);
+    ck_assert_int_eq(setsockopt(server->port_fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on), 0);
     (void)snprintf(server->uri, sizeof server->uri, "redis://127.0.0.1:%d", server->port);
-    launch(server);
-}
-
-/* Until it is up, after its first launch; on other ports if somebody was quicker. */
-static void settle_anywhere(struct server *server)
-{
-    for (int i = 1; !wait_for_answer(server); i++) {
-        if (i == PORT_TRIES)
-            ck_abort_msg("redis-server does not start; is it installed?");
-        launch_anywhere(server);
-    }
 }
 
 static void start(int n, enum kind wanted, const char *const *arguments)
@@ -549,11 +521,12 @@ static void start(int n, enum kind wanted, const char *const *arguments)
             make_durable(server, count);
         if (kind == WITH_CLOCK)
             make_clock(server, count);
-        launch_anywhere(server);
+        assign_port(server);
+        launch(server);
         uris[count] = server->uri;
     }
     for (int i = 0; i < count; i++)
-        settle_anywhere(&servers[i]);
+        wait_until_up(&servers[i]);
 }
 
 void servers_start(int n)
@@ -589,6 +562,7 @@ void servers_stop(void)
         return;
     for (int i = 0; i < count; i++) {
         servers_kill(i);
+        (void)close(servers[i].port_fd);
         clock_plan_close(servers[i].clock);
     }
     count = 0;
@@ -612,13 +586,8 @@ void servers_kill(int i)
 void servers_revive(int i)
 {
     ck_assert_int_eq(servers[i].pid, 0);
-    for (int try = 0; try < PORT_TRIES; try++) {
-        launch(&servers[i]);
-        if (wait_for_answer(&servers[i]))
-            return;
-        (void)poll(NULL, 0, ANSWER_PAUSE_MS); /* somebody has the port for a moment */
-    }
-    ck_abort_msg("redis-server does not come back on port %d", servers[i].port);
+    launch(&servers[i]);
+    wait_until_up(&servers[i]);
 }
 
 void servers_freeze(int i)

@@ -30,7 +30,7 @@ enum {
 
 /* A clock for such bounds. */
 int64_t servers_now_ms(void);
-/* Between two looks. Short at first, as most of what is awaited takes no millisecond, then one. */
+/* Sleeps between two checks of a condition. The pause doubles on each call, up to 5 ms. */
 void servers_pause(int64_t *pause_ns);
 
 /*
