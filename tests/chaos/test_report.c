@@ -340,6 +340,35 @@ static json_t *json_of(const struct report *report)
     return value;
 }
 
+/* A fault usually breaks a lock that was granted earlier, so the overlap is not counted in the
+ * fault phase. The matrix must still show it. */
+START_TEST(matrix_counts_violations_of_the_whole_run)
+{
+    struct book *book = book_of_modes();
+    json_t *json, *cell;
+    char *text;
+
+    for (size_t i = 0; i < book->report.count; i++)
+        sample_metric(book->samples[i], "c1.overlaps", "fault", 0);
+
+    text = html_of(&book->report);
+    ck_assert_uint_eq(occurrences(text, "<dt>overlaps</dt><dd class=\"harm\">1</dd>"), 2);
+    free(text);
+
+    text = printed(&book->report, false);
+    ck_assert_ptr_nonnull(strstr(text, "0          \u2013               1                    1\n"));
+    free(text);
+
+    json = json_of(&book->report);
+    cell = at(json, "comparison failover single-replica");
+    ck_assert_double_eq_tol(json_number_value(at(cell, "c1.overlaps")), 1, 1e-9);
+    /* Latency comes from the fault phase. It is 2.31 ms over the whole run. */
+    ck_assert_double_eq_tol(json_number_value(at(cell, "acquire.p50_ms")), 3.4, 1e-9);
+    json_decref(json);
+    book_free(book);
+}
+END_TEST
+
 START_TEST(json_has_everything)
 {
     struct book *book = book_of_all();
@@ -576,6 +605,7 @@ static Suite *report_suite(void)
     tcase_add_test(terminal, terminal_says_why);
     tcase_add_test(terminal, terminal_compares);
     tcase_add_checked_fixture(written, setup, teardown);
+    tcase_add_test(written, matrix_counts_violations_of_the_whole_run);
     tcase_add_test(written, json_has_everything);
     tcase_add_test(written, html_is_whole);
     tcase_add_test(written, hostile_text_stays_text);

@@ -52,17 +52,14 @@ size_t comparison_next_mode(const struct report *report, size_t from)
     return from;
 }
 
-/* What checkers find is of the whole run; of a rate or a time that would be another thing. */
 const double *comparison_value(const struct chapter *chapter,
                                const struct comparison_measure *measure)
 {
-    const double *value = analysis_metric(chapter->analysis, measure->metric, "fault");
-    const char *metric = measure->metric;
-    bool checker = metric[0] == 'c' && metric[1] >= '0' && metric[1] <= '9';
+    /* A fault can break a lock that was granted before the fault phase, and the damage can appear
+     * after it. Only the count for the whole run is complete. */
+    const char *phase = measure->harm ? "" : "fault";
 
-    if (value == NULL && (checker || strncmp(metric, "stale.", 6) == 0))
-        value = analysis_metric(chapter->analysis, metric, "");
-    return value;
+    return analysis_metric(chapter->analysis, measure->metric, phase);
 }
 
 const struct chapter *comparison_at(const struct report *report, const char *row, const char *mode)

@@ -17,15 +17,16 @@ enum {
 /* What is put in each cell. */
 struct comparison_measure {
     const char *title, *metric;
-    bool harm; /* more than none of it is bad */
+    bool harm; /* the metric counts violations */
 };
 extern const struct comparison_measure comparison_measures[COMPARISON_MEASURES];
 
 /* The first chapter from `from` on that begins a new row (mode); report->count: no more. */
 size_t comparison_next_row(const struct report *report, size_t from);
 size_t comparison_next_mode(const struct report *report, size_t from);
-/* The metric as it was in the phase "fault"; what checkers found, in the whole run. NULL: not
- * known. */
+/* Return the value for a matrix cell, or NULL if it was not measured. Violations cover the whole
+ * run, as in the summary. Availability and latency cover the fault phase. The analysis owns the
+ * result. */
 const double *comparison_value(const struct chapter *chapter,
                                const struct comparison_measure *measure);
 /* NULL: no such chapter */

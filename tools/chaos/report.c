@@ -145,22 +145,15 @@ static size_t scenario_width(const struct report *report, size_t limit)
     return width < limit ? width : limit;
 }
 
-static double metric_or_0(const struct analysis *analysis, const char *name)
-{
-    const double *value = analysis_metric(analysis, name, "");
-
-    return value != NULL ? *value : 0;
-}
-
+/* Format the accepted stale writes as "unfenced/fenced". A dash stands for a count that was not
+ * measured, so a run without fencing does not appear to have been protected by it. */
 static struct words stale_words(const struct analysis *analysis)
 {
+    struct words unfenced = words_number(analysis_metric(analysis, "stale.plain", ""));
+    struct words fenced = words_number(analysis_metric(analysis, "c5.accepted_stale", ""));
     struct words words;
 
-    if (analysis_metric(analysis, "stale.plain", "") == NULL &&
-        analysis_metric(analysis, "c5.accepted_stale", "") == NULL)
-        return words_number(NULL);
-    (void)snprintf(words.text, sizeof words.text, "%.0f/%.0f", metric_or_0(analysis, "stale.plain"),
-                   metric_or_0(analysis, "c5.accepted_stale"));
+    (void)snprintf(words.text, sizeof words.text, "%.20s/%.20s", unfenced.text, fenced.text);
     return words;
 }
 
@@ -263,6 +256,9 @@ static void print_comparison(const struct terminal *terminal, const struct repor
             print_compared(terminal, report, report->chapters[i].row, measure);
         (void)putc('\n', terminal->stream);
     }
+    (void)fputs("Availability, latency and outages cover the fault phase. "
+                "Violations cover the whole run.\n",
+                terminal->stream);
 }
 
 /* ---- why ------------------------------------------------------------------------------ */

@@ -42,6 +42,7 @@ int report_print_json(const struct report *report, FILE *stream);
  *
  *   schema title command status(0-3) made_s(Unix time)
  *   environment{kernel machine cpus version jansson}
+ *   comparison{row{mode{metric: number}}}   null unless the report is a comparison
  *   chapters[]
  *     scenario mode row(null: not of a comparison) verdict(expected|unsafe|inconclusive|
  *     unavailable) reason history again run{}(the record) begin_ns(CLOCK_MONOTONIC) duration_ns

@@ -157,8 +157,9 @@ static void put_comparison(const struct report *report, FILE *stream)
 {
     (void)fputs(
         "<section class=\"compare\" id=\"comparison\"><h2>Comparison</h2>\n<p class=\"soft\">"
-        "The same faults at the same times. Large: the part of probes that got their lock "
-        "while the fault was there."
+        "Every mode gets the same faults. The large number is the share of probes that acquired "
+        "their lock. Availability, latency and outages cover the fault phase. Violations cover "
+        "the whole run."
         "</p><div class=\"scroll\"><table class=\"wide\"><thead><tr><th>fault</th>",
         stream);
     for (size_t mode = comparison_next_mode(report, 0); mode < report->count;

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "analysis.h"
+#include "comparison.h"
 #include "report.h"
 #include "report_file.h"
 #include "words.h"
@@ -255,6 +256,47 @@ static json_t *chapters_value(const struct report *report)
     return array;
 }
 
+/* Build one cell of the comparison matrix. Return a new reference, or NULL if out of memory. */
+static json_t *build_matrix_cell(const struct chapter *chapter)
+{
+    json_t *cell = json_object();
+
+    for (size_t i = 0; i < COMPARISON_MEASURES; i++) {
+        const struct comparison_measure *measure = &comparison_measures[i];
+        const double *value = comparison_value(chapter, measure);
+
+        if (json_object_set_new(cell, measure->metric,
+                                value != NULL ? number_value(*value) : json_null()) != 0) {
+            json_decref(cell);
+            return NULL;
+        }
+    }
+    return cell;
+}
+
+/* Build the comparison matrix as {row: {mode: cell}}. Return a new reference, or NULL if out of
+ * memory. */
+static json_t *build_matrix(const struct report *report)
+{
+    json_t *matrix = json_object();
+
+    for (size_t i = 0; i < report->count; i++) {
+        const struct chapter *chapter = &report->chapters[i];
+
+        if (chapter->row == NULL)
+            continue;
+        /* If the row cannot be added, adding the cell fails too. */
+        if (json_object_get(matrix, chapter->row) == NULL)
+            (void)json_object_set_new(matrix, chapter->row, json_object());
+        if (json_object_set_new(json_object_get(matrix, chapter->row), chapter->mode,
+                                build_matrix_cell(chapter)) != 0) {
+            json_decref(matrix);
+            return NULL;
+        }
+    }
+    return matrix;
+}
+
 static json_t *environment_value(void)
 {
     struct utsname system;
@@ -270,11 +312,12 @@ static json_t *environment_value(void)
 
 int report_print_json(const struct report *report, FILE *stream)
 {
-    json_t *value =
-        json_pack("{s:i, s:o, s:o, s:i, s:I, s:o, s:o}", "schema", SCHEMA, "title",
-                  text_value(report->title), "command", text_value(report->command), "status",
-                  report_status(report), "made_s", (json_int_t)time(NULL), "environment",
-                  environment_value(), "chapters", chapters_value(report));
+    json_t *value = json_pack("{s:i, s:o, s:o, s:i, s:I, s:o, s:o, s:o}", "schema", SCHEMA, "title",
+                              text_value(report->title), "command", text_value(report->command),
+                              "status", report_status(report), "made_s", (json_int_t)time(NULL),
+                              "environment", environment_value(), "comparison",
+                              report->comparison ? build_matrix(report) : json_null(), "chapters",
+                              chapters_value(report));
     int error = 0;
 
     if (value == NULL)

@@ -11,7 +11,8 @@
 #include "worker.h"
 
 enum {
-    WORKS_MS = 500
+    WORKS_MS = 500,
+    HOLDER_WAIT_MS = 25000 /* several contenders in a row may each hold the key for three TTLs */
 };
 
 struct holder {
@@ -30,10 +31,10 @@ static struct holder begin(struct scene *scene)
     return holder;
 }
 
-/* It waits its turn: whoever only tries finds a lock of the crowd always taken. */
+/* Acquire one of the contended keys for the scripted client, and write under the lock. */
 static void take(struct scene *scene, struct holder *holder)
 {
-    holder->lock = act_acquire(scene, holder->worker, "job-1", 8000, NULL);
+    holder->lock = act_acquire(scene, holder->worker, "job-1", HOLDER_WAIT_MS, NULL);
     if (holder->lock >= 0)
         act_write(scene, holder->worker, holder->lock, false);
     else
