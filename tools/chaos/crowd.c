@@ -85,6 +85,8 @@ struct worker *scene_start(struct scene *scene, json_t *spec)
                    json_string_value(json_object_get(spec, "worker")));
     (void)snprintf(member->role, sizeof member->role, "%s",
                    json_string_value(json_object_get(spec, "role")));
+    (void)snprintf(member->group, sizeof member->group, "%s",
+                   json_string_value(json_object_get(spec, "group")));
     scene->member_count++;
     pthread_mutex_unlock(&scene->mutex);
     member->worker = worker_start(scene->workers, spec);
@@ -152,6 +154,23 @@ uint64_t scene_acquired(struct scene *scene, const char *worker, const char *rol
     return sum;
 }
 
+bool scene_group_acquired(struct scene *scene, const char *group, int64_t since_ns)
+{
+    bool acquired = false;
+
+    pthread_mutex_lock(&scene->mutex);
+    for (unsigned i = 0; i < scene->member_count; i++) {
+        const struct member *member = &scene->members[i];
+
+        if (strcmp(member->group, group) == 0 && member->acquire_began_ns >= since_ns)
+            acquired = true;
+    }
+    pthread_mutex_unlock(&scene->mutex);
+    return acquired;
+}
+
+/* Return true if every running prober has succeeded with an acquire that began at since_ns or
+ * later. The liveness checker applies the same rule. */
 static bool all_probed(struct scene *scene, int64_t since_ns)
 {
     bool all = true;
@@ -161,7 +180,7 @@ static bool all_probed(struct scene *scene, int64_t since_ns)
         const struct member *member = &scene->members[i];
 
         if (member->running && strcmp(member->role, "prober") == 0 &&
-            member->acquired_ns < since_ns)
+            member->acquire_began_ns < since_ns)
             all = false;
     }
     pthread_mutex_unlock(&scene->mutex);

@@ -68,53 +68,48 @@ void play_ghost_grant(struct scene *scene)
     scene_liveness(scene);
 }
 
-/* By scene_crowd()'s workers of P or Q. */
-static uint64_t acquired_by(struct scene *scene, bool p, unsigned contenders, unsigned probers)
+/* Partition the clients so that one group reaches two nodes and the other group reaches the
+ * remaining three. Only the second group may acquire locks. */
+static void partition_groups(struct scene *scene, const char *minority, const char *majority)
 {
-    uint64_t sum = 0;
-    char name[8];
+    enum {
+        PROGRESS_TIMEOUT_MS = 10000
+    };
+    unsigned two = NODE(1) | NODE(2), three = ALL_NODES & ~two;
+    int64_t begin_ns;
+    char phase[16];
 
-    for (unsigned i = 1; i <= contenders; i++) {
-        (void)snprintf(name, sizeof name, "%c%u", p ? 'w' : 'Q', i);
-        sum += scene_acquired(scene, name, NULL);
-    }
-    for (unsigned i = 1; i <= probers; i++) {
-        (void)snprintf(name, sizeof name, "%sp%u", p ? "" : "Q", i);
-        sum += scene_acquired(scene, name, NULL);
-    }
-    return sum;
+    scene_infect(scene, minority, three, &hold_all);
+    scene_infect(scene, majority, two, &hold_all);
+    (void)snprintf(phase, sizeof phase, "%s has three", majority);
+    scene_phase(scene, phase);
+    /* An acquire that began earlier may have its votes already, however late it returns. */
+    begin_ns = history_now();
+    scene_span(scene, 4500, 3000);
+    while (scene_goes_on(scene) && !scene_group_acquired(scene, majority, begin_ns) &&
+           scene_since_ms(begin_ns) < PROGRESS_TIMEOUT_MS)
+        scene_wait(scene, 20);
+    scene_check(scene, SAFETY, "minority_acquires_nothing",
+                !scene_group_acquired(scene, minority, begin_ns));
+    scene_check(scene, LIVENESS, "majority_acquires",
+                scene_group_acquired(scene, majority, begin_ns));
+    scene_heal(scene, minority, three);
+    scene_heal(scene, majority, two);
 }
 
-/* P reaches 1 and 2, Q the rest; then the other way round. */
+/* Put each of two groups of clients on the minority side of a partition in turn. */
 void play_partition(struct scene *scene)
 {
-    unsigned two = NODE(1) | NODE(2), three = ALL_NODES & ~two;
-    int swaps = scene_stage(scene)->quick ? 1 : 3;
-    bool nothing = true, works = true;
+    int rounds = scene_stage(scene)->quick ? 1 : 2;
 
     scene_phase(scene, "before");
     scene_crowd(scene, "P", 3, 2);
     scene_crowd(scene, "Q", 3, 2);
     scene_span(scene, 2000, 1000);
-    for (int i = 0; i <= swaps; i++) {
-        bool p_few = i % 2 == 0;
-        const char *few = p_few ? "P" : "Q", *many = p_few ? "Q" : "P";
-        uint64_t few_had, had;
-
-        scene_infect(scene, few, three, &hold_all);
-        scene_infect(scene, many, two, &hold_all);
-        scene_phase(scene, p_few ? "Q has three" : "P has three");
-        scene_wait(scene, 500); /* answers that were under way */
-        few_had = acquired_by(scene, p_few, 3, 2);
-        had = acquired_by(scene, !p_few, 0, 2);
-        scene_span(scene, 4000, 2500);
-        nothing = nothing && acquired_by(scene, p_few, 3, 2) == few_had;
-        works = works && acquired_by(scene, !p_few, 0, 2) > had;
-        scene_heal(scene, few, three);
-        scene_heal(scene, many, two);
+    for (int i = 0; i < rounds; i++) {
+        partition_groups(scene, "P", "Q");
+        partition_groups(scene, "Q", "P");
     }
-    scene_check(scene, SAFETY, "the_few_get_nothing", nothing);
-    scene_check(scene, LIVENESS, "the_many_work", works);
     scene_expect_clean(scene);
     scene_liveness(scene);
 }

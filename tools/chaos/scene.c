@@ -115,9 +115,11 @@ static const char *text_of(const json_t *record, const char *field)
     return text != NULL ? text : "";
 }
 
-static void heard_return(struct scene *scene, const json_t *record)
+/* Update the progress of a worker from an "invoke" or "return" record. */
+static void track_acquire(struct scene *scene, const json_t *record)
 {
     const char *worker = text_of(record, "worker");
+    int64_t t = json_integer_value(json_object_get(record, "t"));
 
     if (strcmp(text_of(record, "op"), "acquire") != 0)
         return;
@@ -126,10 +128,14 @@ static void heard_return(struct scene *scene, const json_t *record)
 
         if (strcmp(member->name, worker) != 0)
             continue;
+        if (strcmp(text_of(record, "type"), "invoke") == 0) {
+            member->invoked_ns = t;
+            continue;
+        }
         member->tried++;
         if (strcmp(text_of(record, "rc"), "ok") == 0) {
             member->acquired++;
-            member->acquired_ns = json_integer_value(json_object_get(record, "t"));
+            member->acquire_began_ns = member->invoked_ns;
         }
     }
 }
@@ -140,8 +146,8 @@ static void heard(void *context, const json_t *record)
     const char *type = text_of(record, "type");
 
     pthread_mutex_lock(&scene->mutex);
-    if (strcmp(type, "return") == 0)
-        heard_return(scene, record);
+    if (strcmp(type, "invoke") == 0 || strcmp(type, "return") == 0)
+        track_acquire(scene, record);
     else if (strcmp(type, "enter") == 0 && json_is_false(json_object_get(record, "ok")))
         scene->violations++;
     pthread_mutex_unlock(&scene->mutex);

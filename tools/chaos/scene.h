@@ -133,6 +133,9 @@ struct worker *scene_actor(struct scene *scene, const char *worker, const char *
 
 /* Successful acquires of a worker (NULL: of all of that role) so far. */
 uint64_t scene_acquired(struct scene *scene, const char *worker, const char *role);
+/* Return true if a worker of the group has succeeded with an acquire that began at since_ns or
+ * later. */
+bool scene_group_acquired(struct scene *scene, const char *group, int64_t since_ns);
 /* Until each prober has got its lock again, from now on: ms, or -1 after limit_ms. */
 int64_t scene_until_probed(struct scene *scene, int64_t limit_ms);
 /* Ends the crowd in order, lets probers try once more: the last phase. */

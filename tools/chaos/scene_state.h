@@ -21,11 +21,13 @@ struct group {
 struct member { /* a worker, and what was heard of it */
     char name[16];
     char role[12];
+    char group[8];
     struct worker *worker;
     bool running;
     uint64_t acquired, tried;
-    int64_t acquired_ns; /* last */
-    int fault;           /* the number of its freeze */
+    int64_t invoked_ns;       /* when the latest acquire began */
+    int64_t acquire_began_ns; /* when the latest successful acquire began */
+    int fault;                /* the number of its freeze */
 };
 
 struct active { /* a fault that lasts */
