@@ -153,22 +153,26 @@ if(TARGET redlock_chaos_objects)
         set_tests_properties(chaos.browser PROPERTIES LABELS chaos TIMEOUT 300 SKIP_RETURN_CODE 77
             ENVIRONMENT "CHAOS_REPORT_TEST=$<TARGET_FILE:test_chaos_report>")
     endif()
-    # Whole runs; what sanitizers find is found in the parts. The smoke measures times and
-    # availability. It leaves most of a core idle, so that both runtimes go at once, before all else:
-    # only beside the end of the longer one there are other tests.
+    # Complete runs of the harness. Sanitizer builds cover its modules with the programs above.
     if(NOT REDLOCK_SANITIZE AND TARGET redlock_chaos AND TARGET redlock_chaos_control)
+        set(chaos $<TARGET_FILE:redlock_chaos>)
+        set(failures ${CMAKE_CURRENT_BINARY_DIR}/chaos-failures)
+        set(run_scenarios ${CMAKE_CURRENT_SOURCE_DIR}/chaos/check_scenarios.sh ${chaos} ${failures})
+        # These scenarios have no latency or availability thresholds, so they pass on a busy machine.
+        set(scenarios partition-sides empty-restart-guard empty-restart-noguard freeze-holder-blind)
+        add_test(NAME chaos.smoke_process COMMAND ${run_scenarios} default process ${scenarios})
+        add_test(NAME chaos.smoke_docker COMMAND ${run_scenarios} ci docker ${scenarios})
+        add_test(NAME chaos.all_scenarios COMMAND ${run_scenarios} full process all)
+        add_test(NAME chaos.compare COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/chaos/check_compare.py
+            ${chaos} ${failures})
         add_test(NAME chaos.cli COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/chaos/check_cli.sh)
-        foreach(runtime process docker)
-            add_test(NAME chaos.smoke_${runtime} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/chaos/check_smoke.sh
-                ${runtime} ${CMAKE_CURRENT_BINARY_DIR}/smoke-${runtime})
-        endforeach()
-        set_tests_properties(chaos.cli chaos.smoke_process chaos.smoke_docker PROPERTIES
-            LABELS chaos TIMEOUT 600 SKIP_RETURN_CODE 77
-            ENVIRONMENT "REDLOCK_CHAOS=$<TARGET_FILE:redlock_chaos>")
-        set_tests_properties(chaos.smoke_process chaos.smoke_docker PROPERTIES ${whole_core})
-        # The first that needs the containers' image makes it; others wait for that.
-        set_tests_properties(chaos.runtime PROPERTIES DEPENDS chaos.smoke_docker)
-        set_tests_properties(chaos.cli PROPERTIES ${most_of_a_core} DEPENDS chaos.smoke_docker)
+        set_tests_properties(chaos.smoke_process chaos.smoke_docker chaos.all_scenarios chaos.compare
+            chaos.cli PROPERTIES LABELS chaos TIMEOUT 600 SKIP_RETURN_CODE 77)
+        set_tests_properties(chaos.cli PROPERTIES ENVIRONMENT "REDLOCK_CHAOS=${chaos}")
+        # Many of the other scenarios do have such thresholds, and need the machine to themselves.
+        set_tests_properties(chaos.all_scenarios PROPERTIES RUN_SERIAL ON TIMEOUT 3600)
+        # The first test that needs the Docker image may have to build it.
+        set_tests_properties(chaos.smoke_docker chaos.runtime chaos.cli PROPERTIES RESOURCE_LOCK docker)
     endif()
 endif()
 

@@ -155,6 +155,6 @@ else
     tell "Done in $((SECONDS - begun)) s. (redlock-chaos is not built: that needs jansson.)"
 fi
 if [ "$status" -ne 0 ]; then
-    tell "Not all came out as it should (see above); on a machine that is busy with other things, once more may help."
+    tell "A scenario failed (exit status $status). The output above names the failed expectation, and the histories are in $report."
     exit "$status"
 fi

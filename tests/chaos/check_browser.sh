@@ -2,22 +2,25 @@
 # A browser's view of report.html: whether it complains, and where things really are. Labels are
 # placed without measuring text, so here they are measured.
 set -eu
+# shellcheck source=tests/support/support.sh
+. "$(dirname "$0")/../support/support.sh"
 
 usage() {
     cat <<'USAGE'
 usage: check_browser.sh [REPORT.html]
 Opens a report in headless Chromium. Without an argument the report is a sample, written by the
-program that CHAOS_REPORT_TEST names.
-Exit 0: all in order. 1: something is not; each line says what. 77: no Chromium here.
+program that CHAOS_REPORT_TEST names. The sample is checked only if REDLOCK_TEST_TIER is full.
+Exit 0: all in order. 1: something is not; each line says what. 77: skipped.
 USAGE
 }
 
 case ${1-} in -h | --help) usage; exit 0 ;; esac
+[ $# -gt 0 ] || require_tier full
 browser=
 for name in chromium chromium-browser google-chrome; do
     browser=$(command -v "$name") && break
 done
-[ -n "$browser" ] || { echo "skipped: no Chromium; tools/install-deps.sh --for browser"; exit 77; }
+[ -n "$browser" ] || skip "Chromium is not installed; run tools/install-deps.sh --for browser"
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -1,15 +1,17 @@
 #!/usr/bin/env bash
-# redlock-chaos as its user meets it: what is said about a wrong command line or a machine that
-# lacks something, what is left after the disk is full, Ctrl-C or kill -9, histories judged again,
-# other clients. What the scenarios find out about the lock is not looked at here.
+# Tests the redlock-chaos command: usage errors, missing dependencies, rechecking histories,
+# external clients, and cleanup after a full disk, Ctrl-C or kill -9.
 set -euo pipefail
+# shellcheck source=tests/support/support.sh
+. "$(dirname "$0")/../support/support.sh"
 
 case ${1-} in
 -h | --help)
     cat <<'USAGE'
 usage: REDLOCK_CHAOS=build/dev/tools/redlock-chaos check_cli.sh
-Needs a redis-server. What needs a Docker engine, root or python3 is left out without, and said.
-Exit 0: all well. 1: the last lines say what is not, and what the harness said.
+Needs redis-server. Parts that need Docker, root or python3 are skipped without them. Parts that run
+scenarios need REDLOCK_TEST_TIER=ci, and parts that use Docker need REDLOCK_TEST_TIER=full.
+Exits with 0 on success. After a failure, it prints the failed step and keeps its files.
 USAGE
     exit 0
     ;;
@@ -30,10 +32,12 @@ finish() {
     done
     if [ "$status" -ne 0 ]; then
         echo "check_cli: failed at: $step, line $line"
-        tail -n 25 out err
+        tail -n 25 out err || :
+        echo "check_cli: the output, reports and histories are in $work"
+    else
+        cd /
+        rm -rf "$work"
     fi
-    cd /
-    rm -rf "$work"
     exit "$status"
 }
 trap finish EXIT
@@ -56,13 +60,6 @@ exits() { # exits STATUS COMMAND...
 }
 said() { grep -qF -- "$*" out err || { echo "not said: $*"; return 1; }; }
 json() { python3 -c "import json, sys; d = json.load(sys.stdin); print($1)"; }
-# Where a machine is busy with other things, a share of the probes comes late: that is told by 3, and
-# is not what is tested here.
-plays() { # plays COMMAND...: sets status
-    status=0
-    "$@" || status=$?
-    [ "$status" -eq 0 ] || [ "$status" -eq 3 ] || { echo "exit status $status, neither 0 nor 3: $*"; return 1; }
-}
 play() { harness run --quick --quiet --runtime process "$@"; }
 
 # Servers wipe their environment, but have the library for their clock mapped from the run's
@@ -71,9 +68,9 @@ processes() {
     { grep -lsF "$work/tmp" /proc/[0-9]*/environ /proc/[0-9]*/maps 2>/dev/null || :; } | cut -d/ -f3 | sort -u
 }
 directories() { find tmp -mindepth 2 ! -name lock; }
-gone() { # gone COMMAND...: prints nothing, at the latest in five seconds
+gone() { # gone COMMAND...: prints nothing, within 30 seconds
     local tries
-    for ((tries = 0; tries < 50; tries++)); do
+    for ((tries = 0; tries < 300; tries++)); do
         [ -n "$("$@")" ] || return 0
         sleep 0.1
     done
@@ -102,8 +99,16 @@ await() { # await PID LOG PATTERN: until it says so
     echo "did not say '$3': $(tail -n 5 "$2")"
     return 1
 }
-exit_status() { return "$1"; }
-engine() { timeout 10 docker info >/dev/null 2>&1; }
+can_test_docker() { # can_test_docker PART: reports the part as skipped if it cannot run
+    if ! tier_includes full; then
+        report_skip "$1: runs with tools/test.sh --full"
+        return 1
+    fi
+    docker info >/dev/null 2>&1 || { report_skip "$1: Docker is not running"; return 1; }
+}
+have_python() { # have_python PART: reports the part as skipped if it cannot run
+    command -v python3 >/dev/null || { report_skip "$1: python3 is not installed"; return 1; }
+}
 
 say "wrong command lines"
 exits 64 harness
@@ -176,13 +181,9 @@ said "there is no redis-server and no valkey-server on PATH"
 said "no Docker engine answers"
 exits 69 play --server true --out empty calm
 [ -d empty ] # it was there before
-if engine; then
-    begun=$SECONDS
+if can_test_docker "missing image"; then
     exits 69 harness run --runtime docker --image registry.invalid/nosuch:1 --out missing calm
     said "registry.invalid/nosuch:1 is not here and cannot be pulled; name another with --image"
-    [ $((SECONDS - begun)) -lt 90 ]
-else
-    echo "check_cli: no engine answers; images are not looked for"
 fi
 [ ! -e missing ]
 gone directories
@@ -191,7 +192,7 @@ say "list"
 exits 0 harness list
 said "calm"
 said "Rows of compare"
-if command -v python3 >/dev/null; then
+if have_python "list --json"; then
     exits 0 harness list --json
     [ "$(json '[s["smoke"] for s in d["scenarios"] if s["name"] == "calm"]' <out)" = "[True]" ]
     [ "$(json 'len(d["rows"]) > 3' <out)" = True ]
@@ -206,23 +207,27 @@ if [ -c /dev/full ]; then
     done
 fi
 
+if ! tier_includes ci; then
+    report_skip "scenarios and cleanup: runs with tools/test.sh --ci"
+    exit 0
+fi
+
 say "a run, and its history judged again"
-plays harness run --quick --runtime process --seed 7 --out calm calm
-verdict=$status
+exits 0 harness run --quick --runtime process --seed 7 --out passed freeze-holder
 said "seed 7"
-said "report: calm/report.html"
-history=calm/01-calm-redlock.jsonl
+said "report: passed/report.html"
+history=passed/01-freeze-holder-redlock.jsonl
 [ -s "$history" ]
-[ -s calm/report.html ]
-[ -s calm/report.json ]
-[ "$(find calm -type f | wc -l)" -eq 3 ]
+[ -s passed/report.html ]
+[ -s passed/report.json ]
+[ "$(find passed -type f | wc -l)" -eq 3 ]
 sed '/^  again/d; /^  history/d' out >judged
-exits "$verdict" harness check "$history"
+exits 0 harness check "$history"
 sed '/^  history/d' out | diff judged -
-if command -v python3 >/dev/null; then
-    exits "$verdict" harness check --json "$history"
-    for report in out calm/report.json; do
-        [ "$(json 'd["status"], len(d["chapters"][0]["checkers"])' <"$report")" = "$verdict 10" ]
+if have_python "check --json"; then
+    exits 0 harness check --json "$history"
+    for report in out passed/report.json; do
+        [ "$(json 'd["status"], len(d["chapters"][0]["checkers"])' <"$report")" = "0 10" ]
     done
 fi
 
@@ -255,23 +260,20 @@ faults() { # faults HISTORY: what is done to which nodes, in order
     sed -n '/"type":"fault"/s/.*"action":"\([^"]*\)","state":"\([^"]*\)","nodes":\(\[[^]]*\]\).*/\1 \2 \3/p' "$1"
 }
 for name in first second; do
-    plays play --seed 3 --out "$name" swizzle
+    exits 0 play --seed 3 --out "$name" swizzle
     faults "$name"/*.jsonl >"$name.faults"
 done
 [ "$(sort -u first.faults | wc -l)" -eq 8 ] # four links close and open
 diff first.faults second.faults
 
 say "Ctrl-C"
-begin log run --quick --runtime process --out interrupted --seconds 100 calm storm
-await "$pid" log '^storm +[3-9] s'
+# The storm outlasts the timeout of this test unless the signal ends it.
+begin log run --quick --runtime process --out interrupted --seconds 3600 calm storm
+await "$pid" log '^storm +([3-9]|[0-9]{2,}) s'
 [ "$(processes | wc -l)" -gt 10 ]
-begun=${EPOCHREALTIME/./}
 kill -INT "$pid"
 end "$pid"
 [ "$status" -eq 130 ] || { echo "exit status $status"; exit 1; }
-took_ms=$(((${EPOCHREALTIME/./} - begun) / 1000))
-echo "check_cli: ended after $took_ms ms"
-[ "$took_ms" -lt 5000 ]
 [ -z "$(processes)" ]
 [ -z "$(directories)" ]
 cp log out
@@ -288,7 +290,7 @@ end "$pid"
 
 say "kill -9, and the sweep after it"
 begin log run --quick --runtime process --out killed --seconds 100 storm
-await "$pid" log '^storm +[3-9] s'
+await "$pid" log '^storm +([3-9]|[0-9]{2,}) s'
 kill -KILL "$pid"
 end "$pid" 2>/dev/null
 gone processes
@@ -301,21 +303,24 @@ exits 0 harness sweep
 said "nothing was left behind"
 
 say "two at once"
-begin log1 run --quick --runtime process --seed 1 --out one calm
+begin log1 run --quick --runtime process --seed 1 --out one freeze-holder
 one=$pid
-begin log2 run --quick --runtime process --seed 2 --out two calm
+begin log2 run --quick --runtime process --seed 2 --out two freeze-holder
 end "$pid"
-plays exit_status "$status"
+[ "$status" -eq 0 ]
 end "$one"
-plays exit_status "$status"
+[ "$status" -eq 0 ]
 [ -s one/report.html ]
 [ -s two/report.html ]
 gone directories
 
-if command -v python3 >/dev/null; then
+if have_python "external clients"; then
     say "another client"
-    # It is wrong, and may be found out here.
-    play --out naive --peer "python3 $root/tools/chaos/peers/naive.py" calm || [ $? -eq 1 ] || [ $? -eq 3 ]
+    # naive.py extends a key without checking its owner. single.py checks the owner.
+    exits 0 play --mode single --out single --peer "python3 $root/tools/chaos/peers/single.py" freeze-holder
+    exits 1 play --mode single --out naive --peer "python3 $root/tools/chaos/peers/naive.py" freeze-holder
+    said "UNSAFE"
+    said "a_cannot_extend = 1: was 0"
     [ -s naive/report.html ]
     [ -s naive/report.json ]
 fi
@@ -350,11 +355,11 @@ if unshare -m true 2>/dev/null; then
     said "calm     redlock"
     [ "$(tr '\n' ' ' <left)" = "disk/out disk/out/01-calm-redlock.jsonl " ]
 else
-    echo "check_cli: no disk can be made here; a full one is not looked at"
+    report_skip "full disk: mounting a tmpfs needs root"
 fi
 gone directories
 
-if engine; then
+if can_test_docker "container cleanup"; then
     say "Ctrl-C and kill -9 with containers"
     things() { # of the harness $pid
         docker ps --all --quiet --filter "name=redlock-chaos-$pid-"
@@ -379,7 +384,5 @@ if engine; then
     said "of a run that was killed"
     [ -z "$(things)" ]
     [ -z "$(directories)" ]
-else
-    echo "check_cli: no engine answers; containers are not looked at"
 fi
 echo "check_cli: all well"

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Check that every output of a real comparison reports the same violations.
 
-usage: check_compare.py REDLOCK_CHAOS DIRECTORY
+usage: REDLOCK_TEST_TIER=ci check_compare.py REDLOCK_CHAOS DIRECTORY
 
 One node restarts without its data while a lock is held. Single-node clients
 then overlap, and Redlock clients do not. After a failure, the report and the
@@ -9,6 +9,7 @@ histories stay in a new subdirectory of DIRECTORY.
 """
 
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -114,6 +115,9 @@ def find_errors(terminal, directory):
 def main():
     if len(sys.argv) != 3:
         sys.exit(__doc__)
+    if os.environ.get("REDLOCK_TEST_TIER") not in ("ci", "full"):
+        print("skipped: runs with tools/test.sh --ci")
+        sys.exit(77)
     chaos, parent = sys.argv[1:]
     Path(parent).mkdir(parents=True, exist_ok=True)
     directory = Path(tempfile.mkdtemp(prefix="compare-", dir=parent))

@@ -376,7 +376,7 @@ static bool have_engine(void)
 
 START_TEST(docker_parts)
 {
-    REQUIRE_TIER(TEST_TIER_CI);
+    REQUIRE_TIER(TEST_TIER_FULL);
     if (!have_engine())
         SKIP("Docker is not running, or REDLOCK_TEST_DOCKER is \"no\"");
     runtime = make_runtime(RUNTIME_DOCKER, NODES);
@@ -521,7 +521,7 @@ START_TEST(a_sweep_removes_containers)
 {
     char left[PATH_SIZE], said[4096];
 
-    REQUIRE_TIER(TEST_TIER_CI);
+    REQUIRE_TIER(TEST_TIER_FULL);
     if (!have_engine())
         SKIP("Docker is not running, or REDLOCK_TEST_DOCKER is \"no\"");
     kill_a_harness(RUNTIME_DOCKER, left);
