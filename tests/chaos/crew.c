@@ -85,10 +85,10 @@ json_t *crew_spec(const char *worker, const char *role, int n, const char *more)
 
     for (int i = 0; i < n; i++)
         (void)json_array_append_new(nodes, json_string(servers_uri(i)));
-    /* A node timeout that no busy machine needs: what is tested here is not how fast it is. */
+    /* The TTL and the node timeout are long enough for a busy machine. */
     spec = json_pack("{s:s, s:i, s:s, s:s, s:o, s:[s], s:i, s:i}", "worker", worker, "number",
                      ++crew.number, "role", role, "group", "P", "nodes", nodes, "names", "a",
-                     "ttl_ms", 1000, "node_timeout_ms", 2000);
+                     "ttl_ms", 30000, "node_timeout_ms", 2000);
     (void)json_object_update(spec, over);
     json_decref(over);
     return spec;

@@ -13,6 +13,7 @@
 enum {
     FIVE = 5,
     THREE = 3,
+    DELAY_MS = 1500,
     STOP_MS = 20000,
     TIMEOUT_S = 120
 };
@@ -172,7 +173,7 @@ END_TEST
 /* Two of three are stopped while they are asked, and do it when they go on. How many keys stay. */
 static int left_behind(const char *control)
 {
-    struct worker *worker = start(control, servers(THREE), "{\"ttl_ms\": 4000, " PLAIN "}");
+    struct worker *worker = start(control, servers(THREE), "{" PLAIN "}");
     int left;
 
     servers_freeze(1);
@@ -196,18 +197,18 @@ START_TEST(k12_leaves_what_it_did_not_see)
 }
 END_TEST
 
-/* The answers come 600 ms late: how much validity is left. */
+/* Delay the replies to an acquire by at least DELAY_MS. Return the validity that is claimed. */
 static int64_t validity_after_delay(const char *control)
 {
-    struct worker *worker =
-        start(control, servers(THREE), "{\"ttl_ms\": 2000, \"node_timeout_ms\": 2000, " PLAIN "}");
+    struct worker *worker = start(control, servers(THREE),
+                                  "{\"ttl_ms\": 10000, \"node_timeout_ms\": 10000, " PLAIN "}");
     json_t *answer;
     int64_t validity_ms;
 
     for (int i = 0; i < THREE; i++)
         servers_freeze(i);
     ck_assert_int_eq(worker_ask(worker, json_loads(acquire_k, 0, NULL)), 0);
-    (void)poll(NULL, 0, 600);
+    (void)poll(NULL, 0, DELAY_MS);
     for (int i = 0; i < THREE; i++)
         servers_thaw(i);
     answer = worker_answer(worker, STOP_MS);
@@ -221,9 +222,12 @@ static int64_t validity_after_delay(const char *control)
 
 START_TEST(k13_forgets_the_way_there)
 {
+    /* The TTL, minus the drift allowance and half of the delay. */
+    const int64_t threshold_ms = 10000 - 102 - DELAY_MS / 2;
+
     set_up(THREE);
-    ck_assert_int_lt(validity_after_delay(NULL), 2000 - 22 - 300);
-    ck_assert_int_gt(validity_after_delay("K13"), 2000 - 22 - 300);
+    ck_assert_int_lt(validity_after_delay(NULL), threshold_ms);
+    ck_assert_int_gt(validity_after_delay("K13"), threshold_ms);
     tear_down();
 }
 END_TEST

@@ -12,8 +12,8 @@ enum {
 
 #define PEERS REDLOCK_SOURCE_DIR "/tools/chaos/peers/"
 
-static const char single[] = "{\"peer\": [\"python3\", \"" PEERS "single.py\"], \"ttl_ms\": 500}";
-static const char naive[] = "{\"peer\": [\"python3\", \"" PEERS "naive.py\"], \"ttl_ms\": 500}";
+static const char single[] = "{\"peer\": [\"python3\", \"" PEERS "single.py\"]}";
+static const char naive[] = "{\"peer\": [\"python3\", \"" PEERS "naive.py\"]}";
 static const char acquire_k[] = "{\"do\": \"acquire\", \"name\": \"k\"}";
 static const char release_k[] = "{\"do\": \"release\", \"lock\": 1}";
 static const char check_k[] = "{\"do\": \"check\", \"lock\": 1}";
@@ -48,11 +48,11 @@ START_TEST(examples_lock)
     ck_assert_str_eq(json_string_value(json_object_get(answer, "rc")), "ok");
     ck_assert_uint_eq(strlen(owner), 16);
     ck_assert_int_eq(strncmp(servers_command(0, "GET", "k", NULL), owner, 16), 0);
-    ck_assert_int_gt(json_integer_value(json_object_get(answer, "validity_ms")), 300);
+    ck_assert_int_gt(json_integer_value(json_object_get(answer, "validity_ms")), 20000);
     json_decref(answer);
     ck_assert(crew_true(worker, check_k, "held"));
-    ck_assert_str_eq(crew_rc(worker, "{\"do\": \"extend\", \"lock\": 1, \"ttl_ms\": 900}"), "ok");
-    ck_assert_int_gt(crew_number(worker, check_k, "remaining_ms"), 500);
+    ck_assert_str_eq(crew_rc(worker, "{\"do\": \"extend\", \"lock\": 1, \"ttl_ms\": 60000}"), "ok");
+    ck_assert_int_gt(crew_number(worker, check_k, "remaining_ms"), 30000);
     ck_assert_str_eq(crew_rc(worker, acquire_k), "busy");
     ck_assert_str_eq(crew_rc(worker, release_k), "ok");
     ck_assert_int_eq(servers_with_key("k"), 0);
@@ -165,7 +165,7 @@ START_TEST(a_silent_one_fails_its_worker)
 {
     expect_failure(
         crew_start(script("a", "prober", "read nodes; echo ok 0; while read line; do :; done")),
-        "peer sh: no answer within 5000 ms to: acquire 1 a 1000 0");
+        "peer sh: no answer within 5000 ms to: acquire 1 a 30000 0");
 }
 END_TEST
 

@@ -105,6 +105,16 @@ static long long time_of(unsigned node)
     return seconds;
 }
 
+/* Assert that the node's clock is offset_s ahead of ours, however long its reply takes. */
+static void assert_clock_offset(unsigned node, long long offset_s)
+{
+    long long before_s = time(NULL);
+    long long node_s = time_of(node) - offset_s;
+
+    ck_assert_int_ge(node_s, before_s - 1);
+    ck_assert_int_le(node_s, time(NULL) + 1);
+}
+
 static void run_id(unsigned node, char id[41])
 {
     redisReply *reply = runtime_command(runtime, node, "INFO server");
@@ -153,7 +163,7 @@ static void all_are_fresh(void)
     for (unsigned i = 1; i <= NODES; i++) {
         ck_assert_int_eq(runtime_port(runtime, i), ports[i - 1]);
         ck_assert_int_eq(number(i, "DBSIZE"), 0);
-        ck_assert_int_le(llabs(time_of(i) - time(NULL)), 1);
+        assert_clock_offset(i, 0);
     }
     run_id(2, after); /* another one also where it runs in the same container as before */
     ck_assert_str_ne(before, after);
@@ -269,12 +279,12 @@ static void its_clock_is_ours(void)
     OK(runtime_fresh(runtime, PERSIST_NONE));
     OK(runtime_do(runtime, 1, "SET key value PX 60000"));
     clock_plan_step(runtime_clock(runtime, 1), HOUR_S * CLOCK_NS_PER_S);
-    ck_assert_int_le(llabs(time_of(1) - time(NULL) - HOUR_S), 1);
-    ck_assert_int_le(llabs(time_of(2) - time(NULL)), 1);
+    assert_clock_offset(1, HOUR_S);
+    assert_clock_offset(2, 0);
     ck_assert_int_eq(number(1, "EXISTS key"), 0);
     OK(runtime_kill(runtime, 1)); /* a plan outlives the server */
     OK(runtime_revive(runtime, 1, REVIVE_KEPT, NULL));
-    ck_assert_int_le(llabs(time_of(1) - time(NULL) - HOUR_S), 1);
+    assert_clock_offset(1, HOUR_S);
 }
 
 static void a_replica_follows_and_is_promoted(void)

@@ -124,17 +124,17 @@ static int64_t hygiene(json_t *records, const char *worker, const char *when, co
 
 START_TEST(contenders_and_a_prober_tell_what_they_do)
 {
-    const char *more = "{\"seed\": 42, \"renew\": 0.2, \"ttl_ms\": 400}";
+    const char *more = "{\"seed\": 42, \"renew\": 0}";
     struct worker *workers[3];
     json_t *records;
 
-    crew_mark(SERVERS, "{\"ttl_ms\": 400}");
+    crew_mark(SERVERS, "{}");
     workers[0] = crew_start(crew_spec("w1", "contender", SERVERS, more));
     workers[1] = crew_start(crew_spec("w2", "contender", SERVERS, more));
-    workers[2] = crew_start(crew_spec("p1", "prober", SERVERS,
-                                      "{\"ttl_ms\": 400, \"names\": [\"p\"], \"every_ms\": 20}"));
+    workers[2] =
+        crew_start(crew_spec("p1", "prober", SERVERS, "{\"names\": [\"p\"], \"every_ms\": 20}"));
     AWAIT(crew_count("{\"type\": \"leave\"}") >= 12 &&
-          crew_count("{\"type\": \"event\", \"event\": \"renewed\"}") > 0);
+          crew_count("{\"worker\": \"p1\", \"op\": \"acquire\", \"rc\": \"ok\"}") > 5);
     for (int i = 0; i < 3; i++)
         stop(workers[i]);
     records = crew_records();
@@ -158,7 +158,6 @@ START_TEST(contenders_and_a_prober_tell_what_they_do)
     ck_assert_int_eq(crew_count("{\"type\": \"enter\"}"), crew_count("{\"type\": \"leave\"}"));
     ck_assert_int_eq(crew_count("{\"type\": \"write\", \"stale\": true}"), 0);
     ck_assert_int_gt(crew_count("{\"type\": \"write\", \"fenced\": false, \"believed\": true}"), 0);
-    ck_assert_int_gt(crew_count("{\"worker\": \"p1\", \"op\": \"acquire\", \"rc\": \"ok\"}"), 5);
     ck_assert_int_eq(crew_count("{\"type\": \"enter\", \"worker\": \"p1\"}"), 0);
     ck_assert_int_eq(crew_count("{\"type\": \"worker\"}"), 4);
     ck_assert_int_eq(crew_count("{\"type\": \"count\"}"), 4);
@@ -168,20 +167,56 @@ START_TEST(contenders_and_a_prober_tell_what_they_do)
 }
 END_TEST
 
+START_TEST(contender_records_renewals)
+{
+    struct worker *worker;
+    json_t *records;
+
+    crew_mark(SERVERS, "{\"ttl_ms\": 3000}");
+    worker = crew_start(crew_spec("w1", "contender", SERVERS, "{\"renew\": 1, \"ttl_ms\": 3000}"));
+    AWAIT(crew_count("{\"type\": \"event\", \"event\": \"renewed\"}") > 0);
+    stop(worker);
+    records = crew_records();
+    check_calls(records, "w1");
+    json_decref(records);
+    ck_assert_int_eq(servers_with_key("a"), 0);
+}
+END_TEST
+
+/* Count the recorded acquires that began between the two times. */
+static int count_acquires(int64_t from_ns, int64_t to_ns)
+{
+    json_t *records = crew_records(), *record;
+    size_t i;
+    int count = 0;
+
+    json_array_foreach(records, i, record)
+    {
+        int64_t t = number_of(record, "t");
+
+        if (is(record, "type", "invoke") && is(record, "op", "acquire") && t >= from_ns &&
+            t < to_ns)
+            count++;
+    }
+    json_decref(records);
+    return count;
+}
+
 START_TEST(paused_ones_begin_nothing)
 {
     struct worker *worker = crew_start(
         crew_spec("p1", "prober", SERVERS, "{\"guard_ms\": 0, \"fence\": false, \"every_ms\": 5}"));
-    int before;
+    int64_t paused_ns, resumed_ns;
 
     ck_assert(crew_true(worker, "{\"do\": \"pause\"}", "ok"));
     ck_assert(crew_true(worker, "{\"do\": \"pause\"}", "ok"));
-    (void)poll(NULL, 0, 100); /* what had begun ends */
-    before = crew_count("{\"type\": \"invoke\"}");
-    (void)poll(NULL, 0, 100);
-    ck_assert_int_eq(crew_count("{\"type\": \"invoke\"}"), before);
+    paused_ns = history_now();
+    (void)poll(NULL, 0, 200);
+    resumed_ns = history_now();
     ck_assert(crew_true(worker, "{\"do\": \"resume\"}", "ok"));
-    AWAIT(crew_count("{\"type\": \"invoke\"}") > before + 2);
+    AWAIT(count_acquires(resumed_ns, INT64_MAX) > 2);
+    /* One probe may have passed the check just before the pause. */
+    ck_assert_int_le(count_acquires(paused_ns, resumed_ns), 1);
     ck_assert(!crew_true(worker, "{\"do\": \"health\"}", "ok"));
     stop(worker);
 }
@@ -241,15 +276,16 @@ START_TEST(an_actor_does_as_it_is_told)
 
     ck_assert_str_eq(crew_rc(actor, "{\"do\": \"acquire\", \"name\": \"a\"}"), "misconfigured");
     ck_assert_str_eq(crew_rc(actor, "{\"do\": \"init\"}"), "ok");
-    answer = crew_do(actor, "{\"do\": \"acquire\", \"name\": \"a\", \"ttl_ms\": 900}");
+    answer = crew_do(actor, "{\"do\": \"acquire\", \"name\": \"a\", \"ttl_ms\": 20000}");
     ck_assert_str_eq(text_of(answer, "rc"), "ok");
     ck_assert_int_eq(number_of(answer, "lock"), 2);
     ck_assert_int_eq(number_of(answer, "attempts"), 1);
+    AWAIT(servers_with_key("a") == SERVERS);
     ck_assert_int_eq(strncmp(servers_command(0, "GET", "a", NULL), text_of(answer, "owner"), 16),
                      0);
     t = number_of(answer, "t");
     deadline_ns = number_of(answer, "deadline_ns");
-    ck_assert_int_le(deadline_ns, t + 900 * INT64_C(1000000));
+    ck_assert_int_le(deadline_ns, t + 20000 * INT64_C(1000000));
     ck_assert_int_gt(deadline_ns, t);
     json_decref(answer);
     answer = crew_do(actor, "{\"do\": \"check\", \"lock\": 2}");
@@ -261,7 +297,7 @@ START_TEST(an_actor_does_as_it_is_told)
     ck_assert(json_is_true(json_object_get(json_object_get(answer, "plain"), "accepted")));
     ck_assert(json_is_true(json_object_get(json_object_get(answer, "fenced"), "accepted")));
     json_decref(answer);
-    ck_assert_str_eq(crew_rc(actor, "{\"do\": \"extend\", \"lock\": 2, \"ttl_ms\": 1000}"), "ok");
+    ck_assert_str_eq(crew_rc(actor, "{\"do\": \"extend\", \"lock\": 2, \"ttl_ms\": 30000}"), "ok");
     ck_assert(crew_true(actor, "{\"do\": \"leave\", \"lock\": 2}", "ok"));
     ck_assert_str_eq(crew_rc(actor, "{\"do\": \"release\", \"lock\": 2}"), "ok");
     answer = crew_do(actor, "{\"do\": \"health\"}");
@@ -319,9 +355,9 @@ START_TEST(one_that_was_frozen_knows_that_it_is_over)
     struct worker *a, *b;
     json_t *answer;
 
-    crew_mark(SERVERS, "{\"ttl_ms\": 300}");
-    a = crew_actor("a", SERVERS, "{\"ttl_ms\": 300}");
-    b = crew_actor("b", SERVERS, "{\"ttl_ms\": 300}");
+    crew_mark(SERVERS, "{\"ttl_ms\": 1500}");
+    a = crew_actor("a", SERVERS, "{\"ttl_ms\": 1500}");
+    b = crew_actor("b", SERVERS, "{\"ttl_ms\": 1500}");
     ck_assert_str_eq(crew_rc(a, "{\"do\": \"acquire\", \"name\": \"k\"}"), "ok");
     worker_freeze(a);
     worker_freeze(a);
@@ -344,9 +380,9 @@ START_TEST(a_blind_one_does_the_harm_that_fencing_prevents)
     struct worker *a, *b;
     json_t *answer, *command;
 
-    crew_mark(SERVERS, "{\"ttl_ms\": 300}");
-    a = crew_actor("a", SERVERS, "{\"ttl_ms\": 300, \"blind\": true}");
-    b = crew_actor("b", SERVERS, "{\"ttl_ms\": 300, \"blind\": true}");
+    crew_mark(SERVERS, "{\"ttl_ms\": 1500}");
+    a = crew_actor("a", SERVERS, "{\"ttl_ms\": 1500, \"blind\": true}");
+    b = crew_actor("b", SERVERS, "{\"ttl_ms\": 1500, \"blind\": true}");
     ck_assert_str_eq(crew_rc(a, "{\"do\": \"acquire\", \"name\": \"k\"}"), "ok");
     worker_freeze(a);
     answer = crew_do(b, "{\"do\": \"poll\", \"name\": \"k\", \"every_ms\": 20}");
@@ -376,7 +412,7 @@ START_TEST(the_killed_leave_no_witness)
     a = crew_actor("a", SERVERS, "{}");
     b = crew_actor("b", SERVERS, "{}");
     pid = worker_pid(a);
-    ck_assert_str_eq(crew_rc(a, "{\"do\": \"acquire\", \"name\": \"k\"}"), "ok");
+    ck_assert_str_eq(crew_rc(a, "{\"do\": \"acquire\", \"name\": \"k\", \"ttl_ms\": 3000}"), "ok");
     ck_assert(crew_true(a, "{\"do\": \"enter\", \"lock\": 1}", "ok"));
     worker_freeze(a);
     worker_kill(a);
@@ -385,7 +421,8 @@ START_TEST(the_killed_leave_no_witness)
     ck_assert_int_eq(crew_count("{\"type\": \"gone\", \"worker\": \"a\", \"how\": \"killed\"}"), 1);
     ck_assert_ptr_null(worker_do(a, json_pack("{s:s}", "do", "health"), 100));
     ck_assert_int_gt(servers_with_key("k"), 0);
-    ck_assert_str_eq(crew_rc(b, "{\"do\": \"acquire\", \"name\": \"k\", \"wait_ms\": 5000}"), "ok");
+    ck_assert_str_eq(crew_rc(b, "{\"do\": \"acquire\", \"name\": \"k\", \"wait_ms\": 15000}"),
+                     "ok");
     ck_assert(crew_true(b, "{\"do\": \"enter\", \"lock\": 1}", "ok"));
     stop(b);
     ck_assert_int_eq(worker_stop(a, 100), -1);
@@ -442,6 +479,7 @@ static Suite *make_suite(void)
     tcase_set_timeout(tcase, TIMEOUT_S);
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, contenders_and_a_prober_tell_what_they_do);
+    tcase_add_test(tcase, contender_records_renewals);
     tcase_add_test(tcase, paused_ones_begin_nothing);
     tcase_add_test(tcase, without_servers_they_go_on_and_say_why);
     tcase_add_test(tcase, what_cannot_start_says_why);
