@@ -211,6 +211,7 @@ END_TEST
 
 START_TEST(interrupted_it_shows_what_it_has)
 {
+    REQUIRE_TIER(TEST_TIER_FULL);
     driver_set_nodes(NULL, 0);
     driver_start(&driver,
                  (const char *const[]){"bench", IN_FULL, "--leases", "1", "cycle", "held", NULL});

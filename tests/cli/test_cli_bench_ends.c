@@ -13,6 +13,7 @@
 
 #include "driver.h"
 #include "servers.h"
+#include "support.h"
 #include "worker.h"
 
 enum {
@@ -112,6 +113,9 @@ START_TEST(by_itself)
 {
     const struct work *work = &works[_i];
 
+    /* "unequal" starts servers and a proxy, and uses the least CPU time. */
+    if (strcmp(work->name, "unequal") != 0)
+        REQUIRE_TIER(TEST_TIER_FULL);
     start(WORDS("bench", MOMENT, work->name), work->children);
     thaw();
     ck_assert_int_eq(driver_wait(&driver), 0);
@@ -124,6 +128,9 @@ START_TEST(by_a_signal)
     const struct work *work = &works[_i / 3];
     static const int signals[] = {SIGINT, SIGTERM, SIGHUP};
 
+    /* The lower tiers try each workload and each signal once. */
+    if (_i / 3 != _i % 3)
+        REQUIRE_TIER(TEST_TIER_FULL);
     start(WORDS("bench", LONG, work->name), work->children);
     kill(driver.pid, signals[_i % 3]);
     thaw();

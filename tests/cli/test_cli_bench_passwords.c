@@ -8,10 +8,11 @@
 
 #include "driver.h"
 #include "servers.h"
+#include "support.h"
 #include "worker.h"
 
 #define PASSWORD DRIVER_PASSWORD
-#define MOMENT "--rounds", "1", "--seconds", "50ms"
+#define MOMENT "--rounds", "1", "--seconds", "400ms", "--leases", "10"
 
 enum {
     N = 5,
@@ -57,18 +58,27 @@ static void expect_err(const char *text)
 }
 
 #define EVERYTHING                                                                                 \
-    "--leases", "10", "cycle", "nodes", "threads", "loop", "extend", "fenced", "native", "held",   \
-        "waiting", "one-key", "one-key-processes", "unequal", "broken"
+    "cycle", "nodes", "threads", "loop", "extend", "fenced", "native", "held", "waiting",          \
+        "one-key", "one-key-processes", "unequal", "broken"
 
-/* Whether a crowd has a turn in so short a time is not looked at. */
-START_TEST(figures)
+static const char *const workloads[] = {EVERYTHING};
+
+START_TEST(workload_hides_the_password)
 {
-    (void)RUN(&driver, "bench", MOMENT, "-vv", EVERYTHING);
+    const char *workload = workloads[_i];
+
+    /* "unequal" rewrites the URIs for its proxy, so it runs in every tier. */
+    if (strcmp(workload, "unequal") != 0)
+        REQUIRE_TIER(TEST_TIER_FULL);
+    ck_assert_int_eq(RUN(&driver, "bench", MOMENT, "-vv", workload), 0);
     expect_secret_kept();
-    ck_assert_ptr_nonnull(strstr(driver.out.bytes, "cycle p50"));
-    (void)RUN(&driver, "bench", MOMENT, "-vv", "--json", EVERYTHING);
+    ck_assert_int_eq(RUN(&driver, "bench", MOMENT, "-vv", "--json", workload), 0);
     expect_secret_kept();
-    ck_assert_ptr_nonnull(strstr(driver.out.bytes, "cycle p50"));
+}
+END_TEST
+
+START_TEST(refused_comparison_hides_the_password)
+{
     ck_assert_int_eq(RUN(&driver, "bench", MOMENT, "-vv", "--json", "--compare"), 78);
     expect_secret_kept();
 }
@@ -162,7 +172,8 @@ static Suite *bench_passwords_suite(void)
 
     tcase_add_checked_fixture(t, set_up, tear_down);
     tcase_set_timeout(t, 120);
-    tcase_add_test(t, figures);
+    tcase_add_loop_test(t, workload_hides_the_password, 0, sizeof workloads / sizeof *workloads);
+    tcase_add_test(t, refused_comparison_hides_the_password);
     tcase_add_test(t, a_wrong_one);
     tcase_add_test(t, one_that_is_repeated);
     tcase_add_test(t, primaries_that_cant_be_led_through_a_proxy);

@@ -11,6 +11,7 @@
 
 #include "driver.h"
 #include "servers.h"
+#include "support.h"
 #include "worker.h"
 
 enum {
@@ -19,7 +20,9 @@ enum {
     LARGER = 20
 };
 
-#define MOMENT "--rounds", "1", "--seconds", "100ms"
+/* A round fails if no worker acquires the lock in time, so it must outlast a scheduling delay.
+ * From 500 ms on, some workloads lengthen their rounds to several seconds. */
+#define MOMENT "--rounds", "1", "--seconds", "400ms"
 #define LONG "--rounds", "1", "--seconds", "60s"
 
 static struct driver driver;
@@ -97,9 +100,11 @@ END_TEST
 
 START_TEST(the_base_comes_first_in_every_second_round)
 {
-    int status = RUN(&driver, "bench", "--json", "--rounds", "2", "--seconds", "50ms", "one-key",
-                     "one-key-processes");
+    int status;
 
+    REQUIRE_TIER(TEST_TIER_FULL);
+    status = RUN(&driver, "bench", "--json", "--rounds", "2", "--seconds", "400ms", "one-key",
+                 "one-key-processes");
     ck_assert_msg(status == 0, "%d: %s", status, driver.err.bytes);
     ck_assert_int_eq(driver_count(driver.out.bytes, "\"ours\":null"), 0);
     AWAIT(no_key_is_left());
@@ -128,8 +133,10 @@ END_TEST
 
 START_TEST(the_usual_one_has_aims)
 {
-    int status = RUN(&driver, "bench", "--json", MOMENT, crowds[_i]);
+    int status;
 
+    REQUIRE_TIER(TEST_TIER_FULL);
+    status = RUN(&driver, "bench", "--json", MOMENT, crowds[_i]);
     ck_assert_msg(status == 0, "%d: %s", status, driver.err.bytes);
     ck_assert_int_eq(driver_count(driver.out.bytes, "\"workers\":16,"), 1);
     ck_assert_int_ge(driver_count(driver.out.bytes, "\"verdict\":\"m"), 1);
@@ -138,6 +145,7 @@ END_TEST
 
 START_TEST(a_table_says_the_size)
 {
+    REQUIRE_TIER(TEST_TIER_FULL);
     ck_assert_int_eq(RUN(&driver, "bench", MOMENT, "--workers", "3", "threads"), 0);
     ck_assert_ptr_nonnull(strstr(driver.out.bytes, " a side, crowds of 3\n"));
 }
@@ -182,6 +190,7 @@ START_TEST(descriptors_are_had_as_far_as_it_goes)
 {
     int status = run_limited("ulimit -S -n 200");
 
+    REQUIRE_TIER(TEST_TIER_FULL);
     ck_assert_msg(status == 0, "%d: %s", status, driver.err.bytes);
     expect_figure("threads", "cycles per second");
     ck_assert_int_eq(run_limited("ulimit -n 427"), 70);
@@ -208,6 +217,7 @@ START_TEST(primaries_that_are_broken)
                                           "first acquire"};
     char figure[128];
 
+    REQUIRE_TIER(TEST_TIER_FULL);
     run_work("broken");
     for (int i = 0; i < 2; i++)
         for (int j = 0; j < 3; j++)
@@ -328,7 +338,8 @@ START_TEST(a_proxy_that_dies_is_said)
 
     START(&driver, "bench", LONG, "unequal");
     WAIT_UNTIL(driver_children_of(driver.pid, children, CROWD) == 1);
-    AWAIT(!no_key_is_left());
+    /* Wait for the measurement. Before it, the benchmark tries to connect for 20 seconds. */
+    AWAIT(servers_command(0, "KEYS", "redlock-bench:*unequal*", NULL)[0] != '\0');
     kill(children[0], SIGKILL);
     ck_assert_int_gt(driver_wait(&driver), 0);
     ck_assert_msg(strstr(driver.err.bytes, "unequal: ") != NULL, "%s", driver.err.bytes);
