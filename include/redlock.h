@@ -111,8 +111,8 @@ typedef enum redlock_result {
     REDLOCK_BUSY = -2,          /* somebody else holds it, or a split vote */
     REDLOCK_NO_QUORUM = -3,     /* fewer than quorum primaries gave a lock answer */
     REDLOCK_WAIT_DEADLINE = -4, /* the wait ended before any attempt had a verdict */
-    REDLOCK_EXPIRED = -5,       /* the validity had run out */
-    REDLOCK_LOST = -6,          /* the majority is gone: removed, or another owner's */
+    REDLOCK_EXPIRED = -5,       /* the lease reached its deadline */
+    REDLOCK_LOST = -6,          /* the nodes lost the key before the deadline */
     REDLOCK_CANCELLED = -7,     /* redlock_cancel() was called */
 
     /* Errors: something to repair. */

@@ -25,10 +25,17 @@ void redlock__hold_lose(struct redlock__lease *lease, int reason)
     lease->outlived = reason == REDLOCK_EXPIRED;
     lease->deadline_ns = 0;
     lease->renew_ns = REDLOCK__NEVER;
-    lease->wants = REDLOCK__WANT_ABANDON;
     lease->events &= (uint8_t)~REDLOCK__EVENT_BIT_SHORTENED; /* LOST supersedes it */
+    /* The application may rely on a deadline that it read earlier, so the keys stay until
+     * promised_ns. An exported token is dropped at once, because dropping it deletes nothing. */
+    lease->wants = lease->grant->shared ? REDLOCK__WANT_ABANDON : 0;
     lease->events |= REDLOCK__EVENT_BIT_LOST;
     redlock__hold_finish(lease, reason);
+}
+
+int redlock__hold_missing_reason(const struct redlock__lease *lease, bool other_owner)
+{
+    return lease->promised_ns != 0 || other_owner ? REDLOCK_LOST : REDLOCK_EXPIRED;
 }
 
 bool redlock__hold_exists(const struct redlock__lease *lease)
@@ -113,6 +120,7 @@ static void move_deadline(struct redlock__lease *lease, int64_t deadline_ns)
 void redlock__hold_set_deadline(struct redlock__lease *lease)
 {
     move_deadline(lease, redlock__min(quorum_end(lease), lease->cap_ns));
+    lease->promised_ns = redlock__max(lease->promised_ns, lease->deadline_ns);
 }
 
 void redlock__hold_lower(struct redlock__lease *lease, int64_t deadline_ns)
@@ -136,7 +144,7 @@ static void recount(struct redlock__lease *lease, int64_t now_ns)
             lease->renew_ns = now_ns;
     }
     if (!redlock__lease_held(lease, now_ns))
-        redlock__hold_lose(lease, REDLOCK_EXPIRED);
+        redlock__hold_lose(lease, REDLOCK_LOST);
 }
 
 /* ---- what takes primaries away ------------------------------------------ */
@@ -147,8 +155,7 @@ void redlock__hold_uncount(struct redlock__lease *lease, uint32_t nodes, int64_t
     lease->counted &= ~nodes;
     lease->may_join &= ~nodes;
     if (redlock__count(lease->counted) < lease->quorum)
-        redlock__hold_lose(lease, lease->deadline_ns == 0 && !lease->seen_foreign ? REDLOCK_EXPIRED
-                                                                                  : REDLOCK_LOST);
+        redlock__hold_lose(lease, redlock__hold_missing_reason(lease, lease->seen_foreign));
     else
         recount(lease, now_ns);
 }

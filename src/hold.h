@@ -9,9 +9,14 @@
 
 /* The running operation is over. */
 void redlock__hold_finish(struct redlock__lease *lease, int result);
-/* The end of a hold, whatever the reason: keys go everywhere, said once. */
+/* End the lease and post the LOST event. `reason` is REDLOCK_EXPIRED if the deadline has passed,
+ * and REDLOCK_LOST if the nodes lost the key earlier. Every later call reports the same reason. */
 void redlock__hold_lose(struct redlock__lease *lease, int reason);
 
+/* Return the reason to report when too few nodes have the key. Before the deadline this is
+ * REDLOCK_LOST. An adopted lock has no deadline yet, so it counts as expired unless a node reported
+ * another owner. */
+int redlock__hold_missing_reason(const struct redlock__lease *lease, bool other_owner);
 /* Held, or adopted: there is a counted set. */
 bool redlock__hold_exists(const struct redlock__lease *lease);
 

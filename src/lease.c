@@ -238,7 +238,7 @@ static void attempt_over(struct redlock__lease *lease, uint64_t *random, int64_t
     redlock__hold_keep(lease, lease->counted, lease->ttl_ms);
     redlock__hold_set_deadline(lease);
     if (!redlock__is_held(lease->deadline_ns, now_ns, lease->terms->min_validity_ms)) {
-        lease->deadline_ns = 0;
+        lease->deadline_ns = lease->promised_ns = 0;
         lease->counted = 0;
         lease->cap_ns = REDLOCK__NEVER;
         attempt_failed(lease, REDLOCK_EXPIRED, random, now_ns);
@@ -375,6 +375,7 @@ void redlock__lease_start_release(struct redlock__lease *lease)
     lease->renew_ns = REDLOCK__NEVER;
     if (lease->state == REDLOCK__LEASE_LOST) {
         lease->state = REDLOCK__LEASE_ENDED;
+        lease->wants = lease->grant != NULL ? REDLOCK__WANT_ABANDON : 0;
         redlock__hold_finish(lease, redlock__lease_lost_reason(lease));
         return;
     }
@@ -398,7 +399,7 @@ static void release_over(struct redlock__lease *lease)
     if (round->verdict == REDLOCK__ROUND_NO_QUORUM)
         result = REDLOCK_NO_QUORUM;
     else if (round->verdict == REDLOCK__ROUND_BUSY)
-        result = round->foreign != 0 ? REDLOCK_LOST : REDLOCK_EXPIRED;
+        result = redlock__hold_missing_reason(lease, round->foreign != 0);
     lease->state = REDLOCK__LEASE_ENDED;
     redlock__hold_finish(lease, result);
 }
@@ -547,9 +548,10 @@ int64_t redlock__lease_next_deadline(const struct redlock__lease *lease)
         return redlock__min(hold_end(lease), lease->renew_ns);
     case REDLOCK__LEASE_RENEWING:
         return hold_end(lease);
+    case REDLOCK__LEASE_LOST:
+        return lease->grant != NULL ? lease->promised_ns : REDLOCK__NEVER;
     case REDLOCK__LEASE_ADOPTED:
     case REDLOCK__LEASE_RELEASING:
-    case REDLOCK__LEASE_LOST:
     case REDLOCK__LEASE_ENDED:
         break;
     }
@@ -592,8 +594,11 @@ void redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *rand
         wait_is_over(lease, random, now_ns);
         return;
     }
-    if (now_ns >= hold_end(lease)) {
+    if (now_ns >= hold_end(lease))
         redlock__hold_lose(lease, REDLOCK_EXPIRED);
+    if (lease->state == REDLOCK__LEASE_LOST) {
+        if (now_ns >= lease->promised_ns)
+            lease->wants = REDLOCK__WANT_ABANDON;
         return;
     }
     lease->renew_ns = REDLOCK__NEVER;

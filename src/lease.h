@@ -111,6 +111,7 @@ struct redlock__lease {
     int64_t ttl_ms;
     int64_t gate_ns;     /* a round that waits for connections begins no later than this */
     int64_t deadline_ns; /* 0: not held */
+    int64_t promised_ns; /* the latest deadline ever reported; 0 if the lock was never held */
     int64_t cap_ns;      /* of the hold; NEVER */
     union {
         struct {                                 /* until it is held for the first time */

@@ -158,7 +158,7 @@ START_TEST(test_step_forward_costs_a_vote)
     ck_assert_str_eq(results[0].address, strstr(servers_uri(0), "//") + 2);
     ck_assert_ptr_nonnull(strstr(results[0].text, "its clock was stepped by +"));
     assert_rc(redlock_release(lock), REDLOCK_OK);
-    ck_assert_int_eq(redlock_release(brief), REDLOCK_EXPIRED);
+    ck_assert_int_eq(redlock_release(brief), REDLOCK_LOST);
     assert_rc(redlock_release(lasting), REDLOCK_OK);
     assert_rc(redlock_release(aside), REDLOCK_OK);
     assert_rc(redlock_release(five), REDLOCK_OK);

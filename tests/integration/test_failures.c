@@ -392,8 +392,7 @@ static bool is_right(const int *n, bool extending, int rc)
         return rc == (n[OURS] + n[SILENT] >= 3 ? REDLOCK_NO_QUORUM : REDLOCK_LOST);
     if (n[SILENT] >= 3)
         return rc == REDLOCK_NO_QUORUM;
-    /* Which of the two depends on who answers first. */
-    return (rc == REDLOCK_LOST && n[FOREIGN] > 0) || (rc == REDLOCK_EXPIRED && n[MISSING] > 0);
+    return rc == REDLOCK_LOST;
 }
 
 /* 0: extend, 1: release. The exact result each time, and no foreign key touched. */

@@ -170,17 +170,12 @@ static void extend_in(redlock_client *client, int mask)
 static void release_in(redlock_client *client, int mask)
 {
     redlock_lock *lock = hold(client, 20000);
-    int ours = in_state(mask, OURS), missing = in_state(mask, MISSING);
-    bool fits;
+    int ours = in_state(mask, OURS);
     int rc;
 
     make_states(mask);
     rc = redlock_release(lock);
-    fits = ours >= QUORUM ? rc == REDLOCK_OK
-           : in_state(mask, FOREIGN) == 0
-               ? rc == REDLOCK_EXPIRED
-               : rc == REDLOCK_LOST || (rc == REDLOCK_EXPIRED && ours + missing >= QUORUM);
-    if (!fits)
+    if (rc != (ours >= QUORUM ? REDLOCK_OK : REDLOCK_LOST))
         ck_abort_msg("mask %d: %s", mask, redlock_strerror(rc));
     AWAIT(is_settled(client, N));
     ck_assert_int_eq(servers_with_key("job"), in_state(mask, FOREIGN));

@@ -270,7 +270,7 @@ START_TEST(a_lost_lease_is_removed_everywhere)
     config.min_validity_ms = 18000;
     struct sim_lock *lock = sim_acquire(sim, 0, "k", &config, NULL);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    sim_run(sim, 3 * SIM_S);
+    sim_run(sim, 19900 * SIM_MS); /* after the deadline, before the TTL ends */
     ck_assert_uint_eq(lock->lost, 1);
     ck_assert_uint_eq(sim_present(sim, "k"), 0);
     sim_forget(sim, lock, false);

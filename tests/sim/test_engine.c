@@ -49,8 +49,9 @@ START_TEST(a_holder_is_told_lost_after_another_came_and_went)
     sim_run(sim, 20 * SIM_MS);
     /* Setting the missing ones again and counting them would have gone on. */
     ck_assert_uint_ge(naive_count(sim, 1, 0), 3);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
     sim_forget(sim, a, false);
+    sim_run(sim, 5 * SIM_MS);
+    ck_assert_uint_eq(sim_present(sim, "k"), 0);
     scenario_end(sim);
 }
 END_TEST
@@ -97,8 +98,9 @@ START_TEST(a_late_grant_seen_before_a_verdict_does_not_carry_the_next_round)
     ck_assert(!sim_held(sim, a));
     sim_deliver(sim, 1, 2);
     sim_run(sim, 300 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
     sim_forget(sim, a, false);
+    sim_run(sim, 5 * SIM_MS);
+    ck_assert_uint_eq(sim_present(sim, "k"), 0);
     sim_forget(sim, b, false);
     scenario_end(sim);
 }

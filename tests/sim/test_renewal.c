@@ -272,9 +272,10 @@ START_TEST(a_shorter_ttl_counts_at_once_even_if_the_round_fails)
         redlock__remaining_ms(lock->deadline_ns, sim_clock(&sim->clients[0], sim->now_ns)), 50);
     sim_run(sim, 60 * SIM_MS);
     ck_assert_uint_eq(lock->lost, 1);
-    ck_assert_int_eq(sim_lock_now(sim, 1, "k", 1000)->result, REDLOCK_OK);
+    ck_assert_int_eq(sim_try(sim, 1, "k", 1000), REDLOCK_BUSY);
     sim_forget(sim, lock, false);
     sim_run(sim, 10 * SIM_MS);
+    ck_assert_int_eq(sim_lock_now(sim, 1, "k", 1000)->result, REDLOCK_OK);
     scenario_end(sim);
 }
 END_TEST

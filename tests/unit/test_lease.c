@@ -241,8 +241,8 @@ START_TEST(a_release_tells_what_was_found)
     static const struct {
         const char *votes;
         int result;
-    } cases[] = {{"ooo", REDLOCK_OK},          {"oofff", REDLOCK_EXPIRED}, {"ooxff", REDLOCK_LOST},
-                 {"oosss", REDLOCK_NO_QUORUM}, {"fffss", REDLOCK_EXPIRED}, {"xxxss", REDLOCK_LOST},
+    } cases[] = {{"ooo", REDLOCK_OK},          {"oofff", REDLOCK_LOST}, {"ooxff", REDLOCK_LOST},
+                 {"oosss", REDLOCK_NO_QUORUM}, {"fffss", REDLOCK_LOST}, {"xxxss", REDLOCK_LOST},
                  {"eeeoo", REDLOCK_NO_QUORUM}};
     hold("ooo");
     redlock__lease_start_release(lease);

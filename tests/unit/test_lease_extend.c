@@ -100,7 +100,7 @@ START_TEST(fewer_than_a_quorum_in_the_set_is_lost_at_once)
     ck_assert_int_eq(lease->result, REDLOCK_LOST);
     ck_assert(!redlock__lease_held(lease, at(11)));
     ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_DONE | REDLOCK__EVENT_BIT_LOST);
-    ck_assert_uint_eq(take_wants(), REDLOCK__WANT_ABANDON); /* and nothing is set again */
+    ck_assert_uint_eq(take_wants(), 0); /* nothing is set again, and nothing is deleted yet */
 }
 END_TEST
 
@@ -205,6 +205,8 @@ START_TEST(failing_is_told_once_and_lost_once)
     ck_assert_uint_eq(failing, 1);
     ck_assert_uint_eq(lost, 1);
     ck_assert_int_eq(redlock__lease_lost_reason(lease), REDLOCK_EXPIRED);
+    tick(TTL_MS);
+    abandon();
     ck_assert_int_eq(redlock__lease_next_deadline(lease), REDLOCK__NEVER);
 }
 END_TEST

@@ -40,6 +40,7 @@ static void assert_lost(int reason)
     ck_assert_int_eq(redlock__lease_lost_reason(lease), reason);
     ck_assert_int_eq(lease->deadline_ns, 0);
     ck_assert_uint_ne(take_events() & REDLOCK__EVENT_BIT_LOST, 0);
+    redlock__lease_handle_deadline(lease, &random_state, lease->promised_ns);
     ck_assert_uint_eq(take_wants(), REDLOCK__WANT_ABANDON);
 }
 
@@ -174,7 +175,7 @@ START_TEST(a_step_beyond_the_end_loses_at_once)
         ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
         return;
     }
-    assert_lost(REDLOCK_EXPIRED);
+    assert_lost(REDLOCK_LOST);
     stepped(0x07, step_ns, 10); /* said once */
     ck_assert_uint_eq(take_events(), 0);
 }
@@ -185,7 +186,7 @@ START_TEST(min_validity_is_looked_at_too)
     terms.min_validity_ms = 500;
     hold("ooo");
     stepped(0x01, 500 * REDLOCK__MS, 10);
-    assert_lost(REDLOCK_EXPIRED);
+    assert_lost(REDLOCK_LOST);
 }
 END_TEST
 
@@ -294,7 +295,7 @@ START_TEST(huge_steps_do_not_wrap)
     stepped(0x03, INT64_MAX, 10);
     ck_assert_int_eq(lease->deadline_ns, end_of(2));
     stepped(0x04, INT64_MAX, 10);
-    assert_lost(REDLOCK_EXPIRED);
+    assert_lost(REDLOCK_LOST);
 }
 END_TEST
 
@@ -412,7 +413,7 @@ START_TEST(a_vote_that_goes_may_end_the_hold)
     stepped(0x03, TTL_MS * REDLOCK__MS, 10);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
     forgotten(4, 11);
-    assert_lost(REDLOCK_EXPIRED);
+    assert_lost(REDLOCK_LOST);
 }
 END_TEST
 

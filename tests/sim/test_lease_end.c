@@ -1,0 +1,124 @@
+/*
+ * The end of a lease: when its keys are deleted, and which reason the application gets.
+ */
+#include "scenario.h"
+
+enum {
+    ALL_NODES = 0x1f,
+    TTL_MS = 4000
+};
+
+/* Acquire a lock and run until its minimum validity is reached, 3 s before the deadline. */
+static struct sim_lock *run_below_min_validity(struct sim *sim)
+{
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim_lock *lock;
+
+    config.min_validity_ms = 3000;
+    lock = sim_acquire(sim, 0, "k", &config, NULL);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
+    sim_run(sim, SIM_S);
+    ck_assert_uint_eq(lock->lost, 1);
+    return lock;
+}
+
+/* Check that `nodes` keep the key until the reported deadline and that the client then deletes it.
+ */
+static void assert_deleted_at_deadline(struct sim *sim, const struct sim_lock *lock, uint32_t nodes)
+{
+    sim_run(sim, sim_instant(&sim->clients[0], lock->deadline_ns) - sim->now_ns);
+    ck_assert_uint_eq(sim_present(sim, "k"), nodes);
+    sim_run(sim, 5 * SIM_MS);
+    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+}
+
+static void delete_key_on_majority(struct sim *sim)
+{
+    for (uint32_t i = 0; i < 3; i++)
+        sim_vanish(sim, i, "k");
+}
+
+START_TEST(test_keys_outlive_the_minimum_validity)
+{
+    struct sim *sim = scenario_new(5, 2, 1);
+    struct sim_lock *lock = run_below_min_validity(sim);
+
+    ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_BUSY);
+    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), REDLOCK_BUSY);
+    assert_deleted_at_deadline(sim, lock, ALL_NODES);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_remaining_keys_outlive_the_loss_of_the_quorum)
+{
+    struct sim *sim = scenario_new(5, 1, 2);
+    struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
+
+    sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY; /* the test deletes keys */
+    delete_key_on_majority(sim);
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_LOST);
+    assert_deleted_at_deadline(sim, lock, 0x18);
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_LOST);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_release_of_a_lost_lock_deletes_its_keys_at_once)
+{
+    struct sim *sim = scenario_new(5, 2, 3);
+    struct sim_lock *lock = run_below_min_validity(sim);
+
+    ck_assert_int_eq(sim_release(sim, lock), REDLOCK_OK);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_EXPIRED);
+    sim_run(sim, 5 * SIM_MS);
+    ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_OK);
+    sim_run(sim, 5 * SIM_MS);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_release_reports_missing_keys_as_lost)
+{
+    struct sim *sim = scenario_new(5, 1, 4);
+    struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
+
+    sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY;
+    delete_key_on_majority(sim);
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_LOST);
+    sim_run(sim, 5 * SIM_MS);
+    scenario_end(sim);
+}
+END_TEST
+
+/* The two stopped nodes stay in the counted set after their keys have expired. */
+START_TEST(test_missing_key_is_lost_even_if_expired_nodes_are_counted)
+{
+    struct sim *sim = scenario_new(5, 1, 5);
+    struct sim_lock *lock = scenario_hold_renewed(sim, 0, TTL_MS);
+
+    sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY;
+    sim_run(sim, 100 * SIM_MS);
+    sim_stop_server(sim, 0);
+    sim_stop_server(sim, 1);
+    sim_run(sim, 2 * TTL_MS * SIM_MS);
+    sim_vanish(sim, 2, "k");
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_LOST);
+    sim_run(sim, 2 * TTL_MS * SIM_MS);
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_LOST);
+    scenario_end(sim);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("lease end");
+    TCase *tcase = scenario_case(suite, "lease end", 120);
+
+    tcase_add_test(tcase, test_keys_outlive_the_minimum_validity);
+    tcase_add_test(tcase, test_remaining_keys_outlive_the_loss_of_the_quorum);
+    tcase_add_test(tcase, test_release_of_a_lost_lock_deletes_its_keys_at_once);
+    tcase_add_test(tcase, test_release_reports_missing_keys_as_lost);
+    tcase_add_test(tcase, test_missing_key_is_lost_even_if_expired_nodes_are_counted);
+    return scenario_main(suite);
+}
