@@ -76,7 +76,6 @@ void redlock__grant_extended(struct redlock__grant *grant, int64_t ttl_ms, int64
     assert(!grant->abandoned);
     reach(grant, ttl_ms);
     grant->last_write_ns = now_ns;
-    grant->extended = true;
 }
 
 void redlock__grant_set_answer(struct redlock__grant *grant, uint32_t nodes, redlock_vote vote)

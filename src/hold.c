@@ -153,6 +153,9 @@ static void recount(struct redlock__lease *lease, int64_t now_ns)
 void redlock__hold_uncount(struct redlock__lease *lease, uint32_t nodes, int64_t now_ns)
 {
     lease->counted &= ~nodes;
+    lease->awaited &= ~nodes;
+    if (!redlock__hold_exists(lease))
+        return;
     lease->may_join &= ~nodes;
     if (redlock__count(lease->counted) < lease->quorum)
         redlock__hold_lose(lease, redlock__hold_missing_reason(lease, lease->seen_foreign));
@@ -169,8 +172,7 @@ void redlock__lease_stepped(struct redlock__lease *lease, uint32_t node, int64_t
     lease->ends_ns[node] = redlock__add(lease->ends_ns[node], -step_ns);
     if (!redlock__lease_shift(lease, node, step_ns)) {
         lease->round.counted &= ~(UINT32_C(1) << node);
-        if (redlock__hold_exists(lease))
-            redlock__hold_uncount(lease, UINT32_C(1) << node, now_ns);
+        redlock__hold_uncount(lease, UINT32_C(1) << node, now_ns);
     } else if (redlock__hold_exists(lease)) {
         recount(lease, now_ns);
     }

@@ -160,11 +160,14 @@ static void forget_token(struct redlock__lease *lease)
 }
 
 void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__grant *grant,
-                                  int64_t now_ns)
+                                  int64_t grant_timeout_ns, int64_t now_ns)
 {
     assert(lease->state == REDLOCK__LEASE_WAITING && lease->grant == NULL);
     lease->grant = grant;
     lease->state = REDLOCK__LEASE_ACQUIRING;
+    lease->counted = 0;
+    lease->awaited = all_nodes(lease);
+    lease->grant_timeout_ns = grant_timeout_ns;
     forget_token(lease);
     begin_round(lease, lease->fenced ? REDLOCK__CMD_GRANT : REDLOCK__CMD_SET, all_nodes(lease),
                 now_ns);
@@ -189,6 +192,7 @@ static void attempt_failed(struct redlock__lease *lease, int reason, uint64_t *r
                            int64_t now_ns)
 {
     lease->busy_at = lease->round.foreign;
+    lease->counted = lease->awaited = 0;
     forget_token(lease);
     lease->wants &= (uint8_t)~REDLOCK__WANT_SETTLE;
     lease->wants |= REDLOCK__WANT_ABANDON;
@@ -234,12 +238,12 @@ static void attempt_over(struct redlock__lease *lease, uint64_t *random, int64_t
     if (lease->round_command == REDLOCK__CMD_GRANT && !choose_fence(lease))
         return; /* still acquiring */
     start_cap(lease);
-    lease->counted = round->ours & round->counted;
-    redlock__hold_keep(lease, lease->counted, lease->ttl_ms);
+    lease->counted = (lease->counted | round->ours) & round->counted;
+    lease->awaited &= round->counted;
+    redlock__hold_keep(lease, lease->counted | lease->awaited, lease->ttl_ms);
     redlock__hold_set_deadline(lease);
     if (!redlock__is_held(lease->deadline_ns, now_ns, lease->terms->min_validity_ms)) {
         lease->deadline_ns = lease->promised_ns = 0;
-        lease->counted = 0;
         lease->cap_ns = REDLOCK__NEVER;
         attempt_failed(lease, REDLOCK_EXPIRED, random, now_ns);
         return;
@@ -293,7 +297,8 @@ void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t counting
     lease->may_join = lease->grant->known & counting;
     lease->renew_ns = REDLOCK__NEVER;
     lease->state = REDLOCK__LEASE_RENEWING;
-    begin_round(lease, REDLOCK__CMD_EXTEND, lease->counted, now_ns);
+    /* A node replies in order, so an awaited grant is decided before the node's vote arrives. */
+    begin_round(lease, REDLOCK__CMD_EXTEND, lease->counted | lease->awaited, now_ns);
 }
 
 /* After a successful round, of the primaries that answered in it: who joins the set, and
@@ -406,17 +411,6 @@ static void release_over(struct redlock__lease *lease)
 
 /* ---- news --------------------------------------------------------------- */
 
-/* To the round that made or renewed the hold, after its verdict. */
-static void late_answer(struct redlock__lease *lease, uint32_t nodes, int64_t now_ns)
-{
-    bool grants = (lease->round.ours & ~lease->counted) != 0;
-
-    if (lease->round_command == REDLOCK__CMD_EXTEND)
-        take_in(lease, nodes);
-    else if (lease->round.owed == 0 && grants && lease->renew_ns != REDLOCK__NEVER)
-        lease->renew_ns = redlock__min(lease->renew_ns, now_ns);
-}
-
 static void round_over(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
 {
     switch (lease->state) {
@@ -463,11 +457,32 @@ __attribute__((noinline)) static void note_number(struct redlock__lease *lease,
         lease->wants |= REDLOCK__WANT_SETTLE;
 }
 
+/* Count the grants of the acquire that are read within the node timeout, even after the verdict.
+ * The clock is checked here because a paused process reads replies before it sees their timeouts.
+ */
+static void note_acquire_reply(struct redlock__lease *lease, const struct redlock__lease_news *news,
+                               int64_t now_ns)
+{
+    uint32_t nodes = news->nodes & lease->awaited;
+
+    if (nodes == 0)
+        return;
+    lease->awaited &= ~nodes;
+    if (news->vote == REDLOCK_VOTE_OURS && now_ns <= lease->grant_timeout_ns) {
+        lease->counted |= nodes;
+    } else if (redlock__hold_exists(lease) && lease->state == REDLOCK__LEASE_RENEWING &&
+               redlock__round_exclude(&lease->round, nodes)) {
+        extend_over(lease, now_ns);
+    }
+}
+
 void redlock__lease_answer(struct redlock__lease *lease, const struct redlock__lease_news *news,
                            int64_t now_ns)
 {
     if (news->vote == REDLOCK_VOTE_OURS && lease->fenced)
         note_number(lease, news);
+    if (news->command == REDLOCK__CMD_SET || news->command == REDLOCK__CMD_GRANT)
+        note_acquire_reply(lease, news, now_ns);
     if (news->command == REDLOCK__CMD_EXTEND)
         note_extend_answer(lease, news->nodes, news->vote, now_ns);
     if (news->round_no != lease->round_no)
@@ -475,8 +490,9 @@ void redlock__lease_answer(struct redlock__lease *lease, const struct redlock__l
     redlock__lease_record(lease, news->nodes, news->vote, news->text, now_ns);
     if (redlock__round_answer(&lease->round, news->nodes, news->vote))
         round_over(lease, news->random, now_ns);
-    else if (lease->state == REDLOCK__LEASE_HELD && lease->round.verdict == REDLOCK__ROUND_WON)
-        late_answer(lease, news->nodes, now_ns);
+    else if (lease->state == REDLOCK__LEASE_HELD && lease->round.verdict == REDLOCK__ROUND_WON &&
+             news->command == REDLOCK__CMD_EXTEND)
+        take_in(lease, news->nodes);
 }
 
 void redlock__lease_forgotten(struct redlock__lease *lease, uint32_t node, uint64_t *random,
@@ -487,8 +503,7 @@ void redlock__lease_forgotten(struct redlock__lease *lease, uint32_t node, uint6
     if (redlock__lease_said(lease)[node].vote == REDLOCK_VOTE_OURS)
         redlock__lease_record(lease, UINT32_C(1) << node, REDLOCK_VOTE_DOWN,
                               redlock__reason_text(REDLOCK__REASON_FORGOT), now_ns);
-    if (redlock__hold_exists(lease))
-        redlock__hold_uncount(lease, UINT32_C(1) << node, now_ns);
+    redlock__hold_uncount(lease, UINT32_C(1) << node, now_ns);
     if (redlock__round_answer(&lease->round, UINT32_C(1) << node, REDLOCK_VOTE_DOWN))
         round_over(lease, random, now_ns);
 }

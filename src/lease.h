@@ -6,8 +6,8 @@
  * the engine to pull, events in `events`, and the result of the running operation in
  * `result`. It knows nothing of connections.
  *
- * The counted set. A lease counts the primaries whose grant was read before the
- * verdict. A renewal succeeds with quorum primaries OF THAT SET where the key is
+ * The counted set. A lease counts the nodes whose grant was read within the node
+ * timeout. A renewal succeeds with quorum primaries OF THAT SET where the key is
  * still ours. A primary seen as ours in a successful renewal joins the set only if it
  * was known ours before that renewal began; one that answered free or foreign leaves
  * it. Otherwise a holder could go on after another client came and went
@@ -21,9 +21,6 @@
  * Fencing. A fenced lock's attempt asks for grants with numbers; the token is the largest of them
  * (fence.h). If not a quorum has it already, a second round settles it, and only then the lock
  * is held, by the time of the first. The rest is settled in the background.
- *
- * A set of just a quorum survives no failure. So a lease that renews does so for the first time as
- * soon as everybody has answered its SET, if grants came after the verdict.
  */
 #ifndef REDLOCK__LEASE_H
 #define REDLOCK__LEASE_H
@@ -129,7 +126,9 @@ struct redlock__lease {
             uint32_t refill;
         };
     };
+    int64_t grant_timeout_ns; /* a grant that is read after this time does not count */
     uint32_t counted;
+    uint32_t awaited;  /* nodes whose reply to the acquire is outstanding and would still count */
     uint32_t round_no; /* from 1; answers of other rounds don't vote */
     uint32_t turn;     /* waits for a connection of its own, since (replicas.c); 0: no */
 
@@ -214,7 +213,7 @@ void redlock__lease_stop_renewing(struct redlock__lease *lease);
  * with redlock__lease_answer(): DOWN. now_ns was read before anything is queued.
  */
 void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__grant *grant,
-                                  int64_t now_ns);
+                                  int64_t grant_timeout_ns, int64_t now_ns);
 /* The second round of a fenced attempt. */
 void redlock__lease_begin_settle(struct redlock__lease *lease);
 /* WANT_EXTEND: a shorter ttl counts for the holder before any primary hears of it, whatever becomes

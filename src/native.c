@@ -13,8 +13,7 @@
  * for the longest time ever asked for under this token, and by anybody: where other processes may
  * have the token that is max_ttl. Where that is more than the caller wants a script is better,
  * since a primary then keeps the key no longer than he said; it is used unless scripts are refused.
- * The same goes for the first extend that a lease makes by itself, a moment after it was acquired:
- * that is when tokens are given to others. What a dead connection left behind is grant.c's
+ * What a dead connection left behind is grant.c's
  * account; the argument is in docs/safety.md.
  */
 #include <stdio.h>
@@ -52,15 +51,12 @@ static int64_t longest(const struct redlock__engine *engine, const struct redloc
     return grant->shared ? redlock__max(grant->ttl_ms, engine->fleet.max_ttl_ms) : grant->ttl_ms;
 }
 
-/* The key would be kept for longer than was asked for, or the token may be about to be shared. */
+/* Return true if a native extend would keep the key for longer than the caller requested. */
 static bool script_is_better(const struct redlock__engine *engine,
                              const struct redlock__grant *grant, enum redlock__command command,
                              int64_t ttl_ms)
 {
-    if (command != REDLOCK__CMD_EXTEND)
-        return false;
-    return ttl_ms < longest(engine, grant) ||
-           (!grant->extended && grant->lease != NULL && grant->lease->automatic);
+    return command == REDLOCK__CMD_EXTEND && ttl_ms < longest(engine, grant);
 }
 
 /* Mask: where the script for a release also tells whether somebody waits. */

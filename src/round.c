@@ -70,6 +70,12 @@ bool redlock__round_answer(struct redlock__round *round, uint32_t nodes, redlock
     return seal(round);
 }
 
+bool redlock__round_exclude(struct redlock__round *round, uint32_t nodes)
+{
+    round->counted &= ~nodes;
+    return seal(round);
+}
+
 bool redlock__round_give_up(struct redlock__round *round)
 {
     round->owed = 0;

@@ -41,6 +41,9 @@ void redlock__round_begin(struct redlock__round *round, uint32_t quorum, uint32_
  * forgot what they said. True if it sealed the verdict. */
 bool redlock__round_answer(struct redlock__round *round, uint32_t nodes, redlock_vote vote);
 
+/* Stop counting the votes of `nodes` in this round. Returns true if that decides the verdict. */
+bool redlock__round_exclude(struct redlock__round *round, uint32_t nodes);
+
 /* Time is up: all that still owe are failed. True if that sealed the verdict. */
 bool redlock__round_give_up(struct redlock__round *round);
 

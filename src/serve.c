@@ -306,7 +306,8 @@ static void begin_attempt(struct redlock__engine *engine, struct redlock__lease 
     }
     engine->stats.attempts++;
     redlock__queue_take(lease);
-    redlock__lease_begin_attempt(lease, grant, now_ns);
+    redlock__lease_begin_attempt(
+        lease, grant, redlock__engine_node_deadline(engine, lease->ttl_ms, now_ns), now_ns);
     count(engine, lease);
     grant->ttl_ms = lease->ttl_ms;
     /* Where no quorum can answer, no key is left behind either. */
@@ -336,7 +337,7 @@ static void begin_extend(struct redlock__engine *engine, struct redlock__lease *
     redlock__lease_begin_extend(lease, engine->counting, now_ns);
     count(engine, lease);
     ready &= ~redlock__grant_cut(lease->grant, lease->extend_ttl_ms);
-    if (redlock__count(ready & lease->counted) < engine->fleet.quorum)
+    if (redlock__count(ready & lease->round.counted) < engine->fleet.quorum)
         ready = 0;
     sent = send_extend(engine, lease->grant, lease->round_no, ready, lease->extend_ttl_ms, now_ns);
     redlock__watch_round(engine, now_ns);
@@ -428,7 +429,7 @@ static bool serve_round(struct redlock__engine *engine, struct redlock__lease *l
     bool extend = (lease->wants & REDLOCK__WANT_EXTEND) != 0 &&
                   (lease->state == REDLOCK__LEASE_HELD || lease->state == REDLOCK__LEASE_ADOPTED);
 
-    uint32_t counted = release ? UINT32_MAX : lease->counted;
+    uint32_t counted = release ? UINT32_MAX : lease->counted | lease->awaited;
 
     if ((lease->wants & REDLOCK__WANT_EXTEND) != 0) /* also before it may begin */
         redlock__lease_lower(lease, engine->drift_ppm, now_ns);

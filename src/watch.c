@@ -386,7 +386,7 @@ static void drop_votes(struct redlock__engine *engine, uint32_t of, int64_t now_
     for (uint32_t i = 0; i < engine->n; i++)
         for (uint32_t k = 0;
              (of & bit_of(i)) != 0 && (lease = redlock__engine_lease(engine, k)) != NULL; k++)
-            if ((lease->counted & bit_of(i)) != 0) {
+            if (((lease->counted | lease->awaited) & bit_of(i)) != 0) {
                 redlock__lease_forgotten(lease, i, &engine->random, now_ns);
                 redlock__engine_work_on(engine, lease);
             }

@@ -156,8 +156,8 @@ START_TEST(test_trail_a_vanished_key)
     ck_assert_int_eq(redlock_is_held(lock), 0);
     ck_assert_int_eq(redlock_deadline_ns(lock), 0);
     assert_rc(redlock_extend(lock, 0), REDLOCK_LOST);
-    AWAIT(servers_with_key("job") == 0);
     ck_assert_int_eq(redlock_release(lock), REDLOCK_LOST);
+    AWAIT(servers_with_key("job") == 0);
     for (int i = 0; i < N; i++)
         ck_assert_int_eq(servers_count(i, "set"), 0);
     free_bare_majority(client);
@@ -186,6 +186,14 @@ END_TEST
 
 /* ---- trail (b): three primaries, a slow SET ----------------------------- */
 
+/* Treat the outstanding SETs as timed out, without waiting for the test's long node timeout. */
+static void time_out_grants(redlock_lock *lock)
+{
+    pthread_mutex_lock(&lock->client->mutex);
+    lock->lease->grant_timeout_ns = 0;
+    pthread_mutex_unlock(&lock->client->mutex);
+}
+
 START_TEST(test_trail_b_slow_set)
 {
     struct proxy *a1 = proxy_new(servers_port(0)), *a3 = proxy_new(servers_port(2));
@@ -203,6 +211,7 @@ START_TEST(test_trail_b_slow_set)
     /* A's SET to 1 is slow. A holds {2,3}. */
     proxy_set(a1, PROXY_REQUESTS, PROXY_HOLD);
     extend.lock = acquire(a, &options);
+    time_out_grants(extend.lock);
     proxy_await_command(a1, "SET", 1);
     AWAIT(has_key(1) && has_key(2));
     assert_owner(1, extend.lock);
@@ -250,7 +259,7 @@ END_TEST
 
 /* What the rule must not forbid: a late grant known before a round that succeeds without it
  * counts in the one after. */
-START_TEST(test_late_grant_counts_after_a_whole_round)
+START_TEST(test_late_grant_is_counted)
 {
     struct proxy *slow = proxy_new(servers_port(0));
     const char *uris[] = {proxy_uri(slow), servers_uri(1), servers_uri(2)};
@@ -261,10 +270,14 @@ START_TEST(test_late_grant_counts_after_a_whole_round)
     AWAIT(is_settled(client, 3));
     proxy_set(slow, PROXY_REQUESTS, PROXY_HOLD);
     lock = acquire(client, &options);
+    if (_i == 1)
+        time_out_grants(lock);
     proxy_set(slow, PROXY_REQUESTS, PROXY_PASS);
     AWAIT(is_settled(client, 3));
     assert_owner(0, lock);
-    assert_rc(redlock_extend(lock, 0), REDLOCK_OK);
+    ck_assert_int_eq(redlock_margin(lock), _i == 1 ? 0 : 1);
+    if (_i == 1) /* A grant that timed out joins only after a successful extend. */
+        assert_rc(redlock_extend(lock, 0), REDLOCK_OK);
     AWAIT(is_settled(client, 3));
     ck_assert_str_eq(servers_command(2, "DEL", "job", NULL), "1");
     assert_rc(redlock_extend(lock, 0), REDLOCK_OK);
@@ -510,7 +523,7 @@ static Suite *trails_suite(void)
     tcase_add_checked_fixture(three, start_three, servers_stop);
     tcase_set_timeout(three, 60);
     tcase_add_test(three, test_trail_b_slow_set);
-    tcase_add_test(three, test_late_grant_counts_after_a_whole_round);
+    tcase_add_loop_test(three, test_late_grant_is_counted, 0, 2);
     tcase_add_test(three, test_nothing_is_set_again_behind_an_unanswered_set);
     suite_add_tcase(suite, three);
     tcase_add_checked_fixture(five, start_five, servers_stop);

@@ -54,7 +54,6 @@ struct sim_lock *scenario_hold_all(struct sim *sim, int64_t ttl_ms)
     struct sim_lock *lock = sim_lock_now(sim, 0, "k", ttl_ms);
     ck_assert_int_eq(lock->result, REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
-    /* Grants read after the verdict are counted after the next successful extend. */
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     ck_assert_uint_eq(redlock__count(lock->lease->counted), sim->config.n);

@@ -65,6 +65,7 @@ START_TEST(a_late_grant_seen_before_a_verdict_does_not_carry_the_next_round)
     struct sim_lock *a = sim_lock_now(sim, 0, "k", 2000);
     ck_assert_int_eq(a->result, REDLOCK_OK);
     ck_assert_uint_eq(a->lease->counted, 0x6);
+    sim_run(sim, 101 * SIM_MS); /* the SET to node 0 times out */
 
     sim_hold(sim, 1, 2, SIM_UP); /* B's SET is slow on the way to 2 */
     struct sim_lock *b = sim_acquire(sim, 1, "k", &config, NULL);

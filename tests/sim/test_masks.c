@@ -122,9 +122,7 @@ static int expected_extend(uint32_t mask)
 /* Where our key must be once all reachable primaries did what they were told. */
 static uint32_t expected_keys(uint32_t mask, int result)
 {
-    if (result == REDLOCK_LOST)
-        return nodes_in(mask, UNREACHABLE);
-    if (result == REDLOCK_NO_QUORUM)
+    if (result != REDLOCK_OK)
         return nodes_in(mask, OURS) | nodes_in(mask, UNREACHABLE);
     return nodes_in(mask, OURS) | nodes_in(mask, MISSING) | nodes_in(mask, UNREACHABLE);
 }
@@ -176,8 +174,7 @@ END_TEST
 
 /* ---- release ------------------------------------------------------------ */
 
-/* "0 if a majority still had it; else what was found." Where some are missing and some are
- * foreign it depends on who answers first. */
+/* Return true if `result` is the correct result of a release in this state. */
 static bool fits_release(uint32_t mask, int result)
 {
     uint32_t ours = redlock__count(nodes_in(mask, OURS));
@@ -187,9 +184,7 @@ static bool fits_release(uint32_t mask, int result)
         return result == REDLOCK_OK;
     if (ours + missing + foreign < QUORUM)
         return result == REDLOCK_NO_QUORUM;
-    if (foreign == 0)
-        return result == REDLOCK_EXPIRED;
-    return result == REDLOCK_LOST || (result == REDLOCK_EXPIRED && ours + missing >= QUORUM);
+    return result == REDLOCK_LOST;
 }
 
 static void release_in(uint32_t mask, int way, uint32_t kind)

@@ -71,15 +71,12 @@ START_TEST(servers_are_asked_by_the_commands_they_have)
 }
 END_TEST
 
-START_TEST(a_renewing_lease_begins_by_script_and_goes_on_natively)
+START_TEST(renewals_use_native_commands)
 {
     struct sim *sim = world(3, 1, 3, 11);
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 300);
-    sim_run(sim, 50 * SIM_MS);
-    ck_assert_uint_eq(scripts(sim), 3);
-    ck_assert_uint_eq(natives(sim), 0);
     sim_run(sim, SIM_S);
-    ck_assert_uint_eq(scripts(sim), 3);
+    ck_assert_uint_eq(scripts(sim), 0);
     ck_assert_uint_ge(natives(sim), 24);
     ck_assert(sim_held(sim, lock));
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
@@ -416,7 +413,7 @@ int main(void)
     Suite *suite = suite_create("native commands");
     TCase *t = scenario_case(suite, "ways", 20);
     tcase_add_loop_test(t, servers_are_asked_by_the_commands_they_have, 0, KINDS);
-    tcase_add_test(t, a_renewing_lease_begins_by_script_and_goes_on_natively);
+    tcase_add_test(t, renewals_use_native_commands);
     tcase_add_test(t, less_time_is_asked_for_by_script_and_keeps_no_key_longer);
     tcase_add_test(t, without_scripts_less_time_is_only_the_holders);
 

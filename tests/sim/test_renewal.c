@@ -47,10 +47,10 @@ START_TEST(a_renewal_leaves_with_another_that_is_due_soon_before)
     sim_run(sim, (_i == 0 ? 5 : 20) * SIM_MS);
     second = sim_acquire(sim, 0, "b", &config, NULL);
     sim_run(sim, (_i == 0 ? 997 : 982) * SIM_MS); /* 2 ms after the first is due */
-    ck_assert_uint_eq(first->renewed, 2);         /* once at first, for those that answered late */
-    ck_assert_uint_eq(second->renewed, _i == 0 ? 2 : 1);
+    ck_assert_uint_eq(first->renewed, 1);
+    ck_assert_uint_eq(second->renewed, _i == 0 ? 1 : 0);
     sim_run(sim, 30 * SIM_MS);
-    ck_assert_uint_eq(second->renewed, 2);
+    ck_assert_uint_eq(second->renewed, 1);
     ck_assert_int_eq(sim_release_now(sim, first), REDLOCK_OK);
     ck_assert_int_eq(sim_release_now(sim, second), REDLOCK_OK);
     sim_run(sim, 10 * SIM_MS);
@@ -62,6 +62,7 @@ START_TEST(renewal_keeps_a_lease_with_one_command_a_primary_each_third_of_the_tt
 {
     struct sim *sim = scenario_new(5, 1, 610 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 900);
+    sim_run(sim, 5 * SIM_MS); /* the last SETs arrive */
     uint64_t before = sim_count(sim, SIM_ALL, SIM_ANY);
     sim_run(sim, 30 * SIM_S);
     ck_assert(sim_held(sim, lock));

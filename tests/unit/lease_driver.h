@@ -16,6 +16,7 @@
 #include "validity.h"
 
 enum {
+    NODE_TIMEOUT_MS = 1,
     MAX_N = 5,
     TTL_MS = 1000,
     DRIFT_PPM = 10000
@@ -117,7 +118,7 @@ static inline void attempt(int64_t ms)
     ck_assert(redlock__lease_due(lease, at(ms)));
     grant = (struct redlock__grant){.lease = lease};
     redlock__grant_set(&grant, (UINT32_C(1) << lease->n) - 1, lease->ttl_ms, at(ms));
-    redlock__lease_begin_attempt(lease, &grant, at(ms));
+    redlock__lease_begin_attempt(lease, &grant, at(ms + NODE_TIMEOUT_MS), at(ms));
 }
 
 /* Held since 0 with the votes given, heard at 1 ms. */
@@ -155,8 +156,7 @@ static inline void abandon(void)
     lease->grant = NULL;
 }
 
-/* As hold(), with all five in the counted set: the grants heard after the verdict count
- * from the first renewal on that sees them again. */
+/* Acquire on all five nodes and extend once, at 2 ms. */
 static inline void hold_all(void)
 {
     hold("ooo");

@@ -477,7 +477,7 @@ END_TEST
 START_TEST(only_those_whose_vote_counts_join)
 {
     hold("ooo");
-    answers("...oo", 1);
+    answers("...oo", NODE_TIMEOUT_MS + 1);
     counting = 0x0f;
     extend(TTL_MS, 2);
     answers("ooooo", 3);

@@ -19,8 +19,6 @@
 #include "signals.h"
 #include "status.h"
 
-#define SETTLE_MS 20 /* for answers after the verdict */
-
 /* What an object says about a lock that was got. */
 struct grant {
     char token[REDLOCK_TOKEN_LEN];
@@ -98,20 +96,13 @@ static void say_grant(const struct session *session, const char *what, const str
     report_votes(session);
 }
 
-/* A verdict comes with the first quorum of answers, and only those primaries are in the token: one
- * of them down, and nobody could extend the lock, though a majority has its key. The next round
- * counts those that answered later, too. If that round has no quorum, the lock is as good as it was
- * before. */
-static int widen(const struct session *session, redlock_lock *lock)
+/* Wait for the replies that follow the verdict, so that the token names every node that has the
+ * key. A node that does not reply ends the wait at its timeout. */
+static void await_remaining_replies(const struct session *session, const redlock_lock *lock)
 {
     redlock_node_result results[REDLOCK_MAX_NODES];
-    int rc;
 
-    session_settle(session, lock, results, SETTLE_MS);
-    rc = redlock_extend(lock, 0);
-    if (rc == REDLOCK_OK)
-        session_settle(session, lock, results, SETTLE_MS);
-    return rc == REDLOCK_NO_QUORUM ? REDLOCK_OK : rc;
+    session_settle(session, lock, results, redlock_remaining_ms(lock) / 2);
 }
 
 /* ---- acquire ------------------------------------------------------------- */
@@ -119,10 +110,10 @@ static int widen(const struct session *session, redlock_lock *lock)
 static int hand_out(struct session *session, redlock_lock *lock)
 {
     struct grant grant;
-    int rc = widen(session, lock);
+    int rc;
 
-    if (rc == REDLOCK_OK)
-        rc = read_grant(lock, &grant);
+    await_remaining_replies(session, lock);
+    rc = read_grant(lock, &grant);
     if (rc != REDLOCK_OK) {
         int status = command_fail(session, rc);
 
@@ -218,7 +209,7 @@ static int extend(struct session *session)
         return command_fail(session, rc);
     rc = redlock_extend(lock, session->args->ttl_ms);
     if (rc == REDLOCK_OK)
-        rc = widen(session, lock);
+        await_remaining_replies(session, lock);
     if (rc == REDLOCK_OK)
         rc = read_grant(lock, &grant);
     if (rc != REDLOCK_OK)

@@ -1,0 +1,144 @@
+/*
+ * Grants that arrive after an acquire has returned. They count if the client reads them within the
+ * node timeout, so a lock that all nodes granted survives the loss of any minority.
+ */
+#include "amnesia.h"
+#include "fence.h"
+#include "scenario.h"
+#include "validity.h"
+
+enum {
+    NODES = 5,
+    ALL_NODES = (1 << NODES) - 1,
+    SLOWEST = NODES - 1,
+    NODE_TIMEOUT_MS = 500,
+    TTL_MS = 5000
+};
+
+static void initialize_fencing(struct sim *sim, uint32_t node, int64_t high_water_mark)
+{
+    struct redlock__base epoch = {0};
+    char text[REDLOCK__BASE_LEN];
+
+    sim_server_run_id(&sim->servers[node], epoch.run_id);
+    redlock__base_format(&epoch, text);
+    sim_server_plant_score(&sim->servers[node], REDLOCK__FLOOR_KEY, text, high_water_mark,
+                           sim->now_ns);
+}
+
+/* Create nodes with round-trip times of 1, 2, 5, 10 and 20 ms. Their fencing counters differ by
+ * `counter_step`; unequal counters force a second round in a fenced acquire. */
+static struct sim *create_unequal_nodes(int64_t counter_step)
+{
+    static const int64_t round_trip_ms[NODES] = {1, 2, 5, 10, 20};
+    struct sim_config config = sim_defaults(NODES, 1, scenario_seed(1));
+    struct sim *sim;
+
+    config.node_timeout_ms = NODE_TIMEOUT_MS;
+    config.restart_guard_ms = REDLOCK_GUARD_AUTO;
+    sim = sim_new(&config);
+    for (uint32_t i = 0; i < NODES; i++) {
+        int64_t one_way_ns = round_trip_ms[i] * SIM_MS / 2;
+
+        sim_latency(sim, SIM_ALL, (int)i, one_way_ns, one_way_ns);
+        amnesia_mark(sim, i, false);
+        initialize_fencing(sim, i, i * counter_step);
+    }
+    sim_run(sim, 100 * SIM_MS);
+    return sim;
+}
+
+static void extend_after_failure(uint32_t dead, bool fence, int64_t counter_step, int64_t delay_ms)
+{
+    struct sim *sim = create_unequal_nodes(counter_step);
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim_lock *lock;
+
+    config.fence = fence;
+    lock = sim_acquire(sim, 0, "k", &config, NULL);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
+    sim_run(sim, delay_ms * SIM_MS);
+    for (uint32_t i = 0; i < NODES; i++)
+        if ((dead >> i & 1) != 0)
+            sim_stop_server(sim, i);
+    ck_assert_msg(sim_extend_now(sim, lock, 0) == REDLOCK_OK, "dead nodes: %#x", dead);
+    scenario_end(sim);
+}
+
+/* With the short delays, the extend begins while grants are still in flight. */
+START_TEST(test_extend_succeeds_after_any_minority_dies)
+{
+    static const int64_t delay_ms[] = {0, 7, 100};
+
+    for (uint32_t dead = 0; dead <= ALL_NODES; dead++) {
+        if (redlock__count(dead) > 2)
+            continue;
+        extend_after_failure(dead, false, 0, delay_ms[_i]);
+        extend_after_failure(dead, true, 0, delay_ms[_i]);
+        extend_after_failure(dead, true, 10, delay_ms[_i]);
+    }
+}
+END_TEST
+
+START_TEST(test_grant_after_the_node_timeout_is_not_counted)
+{
+    struct sim *sim = create_unequal_nodes(0);
+    struct sim_lock *lock;
+
+    sim_hold(sim, 0, SLOWEST, SIM_UP);
+    lock = sim_lock_now(sim, 0, "k", TTL_MS);
+    sim_run(sim, 100 * SIM_MS);
+    if (_i == 1) /* A paused client reads the grant before it notices the timeout. */
+        sim_freeze_client(sim, 0);
+    sim_run(sim, NODE_TIMEOUT_MS * SIM_MS);
+    sim_deliver(sim, 0, SLOWEST);
+    sim_run(sim, 100 * SIM_MS);
+    sim_thaw_client(sim, 0);
+    sim_run(sim, SIM_MS);
+    ck_assert_uint_eq(sim_where(sim, lock), ALL_NODES);
+    ck_assert_uint_eq(lock->lease->counted, ALL_NODES & ~(1u << SLOWEST));
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_open_extend_does_not_count_a_grant_that_times_out)
+{
+    struct sim *sim = create_unequal_nodes(0);
+    struct sim_lock *lock;
+
+    sim_hold(sim, 0, SLOWEST, SIM_UP);
+    lock = sim_lock_now(sim, 0, "k", TTL_MS);
+    sim_stop_server(sim, 0);
+    sim_stop_server(sim, 1);
+    sim_run(sim, 300 * SIM_MS);
+    ck_assert_int_eq(sim_extend(sim, lock, 0), REDLOCK_OK);
+    sim_run(sim, 300 * SIM_MS);
+    sim_deliver(sim, 0, SLOWEST); /* too late for the SET, but in time for the extend */
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_NO_QUORUM);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_late_grants_need_no_confirmation_round)
+{
+    struct sim *sim = create_unequal_nodes(0);
+    struct sim_lock *lock = scenario_hold_renewed(sim, 0, TTL_MS);
+
+    sim_run(sim, SIM_S);
+    ck_assert_uint_eq(lock->lease->counted, ALL_NODES);
+    ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_EXTEND), 0);
+    scenario_end(sim);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("late grants");
+    TCase *tcase = scenario_case(suite, "late grants", 120);
+
+    tcase_add_loop_test(tcase, test_extend_succeeds_after_any_minority_dies, 0, 3);
+    tcase_add_loop_test(tcase, test_grant_after_the_node_timeout_is_not_counted, 0, 2);
+    tcase_add_test(tcase, test_open_extend_does_not_count_a_grant_that_times_out);
+    tcase_add_test(tcase, test_late_grants_need_no_confirmation_round);
+    return scenario_main(suite);
+}
