@@ -497,7 +497,8 @@ REDLOCK_API int redlock_token(const redlock_lock *lock, char *token, size_t toke
  * of this name, whatever clocks do, as long as not a majority of the primaries forgot. Give
  * it to the guarded resource with each write, and have that refuse a smaller one than it has
  * seen: UPDATE ... SET ..., fence = f WHERE ... AND fence <= f. It stays the same while the
- * lock is held; numbers may be left out. docs/safety.md has the argument.
+ * lock is held; numbers may be left out. Tokens start at the Unix time in microseconds and never
+ * exceed 2^52, so store them in 64 bits. docs/safety.md has the argument.
  * Threads: any. Blocks: never on the network.
  * Returns the token, > 0, also of a lock that is lost or being released; or a negative error: STATE
  * (not a fenced lock, or one that was never held), ARGUMENT, FORKED.
@@ -655,10 +656,10 @@ typedef struct redlock_init_options {
     uint32_t replace; /* it is a new server in the place of another: whatever marker it has is
                          overwritten, when it has been watched for a whole restart guard */
 
-    /* 1: primaries that forgot their fencing numbers, where too few others know them, go on from
-     * the time of day in milliseconds, the largest that any primary shows. You promise that no
-     * clock was set back since the last fenced lock, and that fewer than a thousand a second were
-     * asked for, of all names together and on average. */
+    /* Set to 1 to restart fencing after a majority of the nodes lost their data. Those nodes
+     * continue above the Unix time in microseconds and above every readable high-water mark. This
+     * assumes that no server clock was set back. If no node has fencing state, redlock_init()
+     * does the same without this option. */
     int fence_base;
 } redlock_init_options;
 

@@ -246,6 +246,8 @@ const char *redlock__watch_oblivion(const struct redlock__engine *engine, uint32
 bool redlock__watch_reread(struct redlock__engine *engine, uint32_t i, int64_t now_ns);
 /* It may have forgotten its numbers without a restart: the same, once until answered. */
 void redlock__watch_doubt(struct redlock__engine *engine, uint32_t i, int64_t now_ns);
+/* Sends TIME to node i. */
+void redlock__watch_read_clock(struct redlock__engine *engine, uint32_t i, int64_t now_ns);
 /* Writes a base. */
 bool redlock__watch_base(struct redlock__engine *engine, uint32_t i,
                          const struct redlock__base *base, int64_t now_ns);

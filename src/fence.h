@@ -1,16 +1,14 @@
 /*
- * Fencing numbers. Pure.
+ * Parses fencing state and chooses fencing tokens. See "Fencing" in docs/safety.md.
  *
- * Each primary keeps a counter per name; a grant raises it and gives the number. The fencing token
- * is the largest number of the grants, once a quorum of the primaries has it as its counter while
- * the lock's key was there ("settled"). Why that only rises: docs/safety.md.
+ * A node stores two kinds of sorted set, each with one member:
  *
- * A counter is a sorted set with one member, whose score is the number.
+ *   redlock:fence:{KEY}  The score is the counter of one lock key. It expires.
+ *   redlock:floor        The score is the high-water mark of all counters. The member is the epoch
+ *                        record (struct redlock__base): the number above which the node issues
+ *                        tokens, and the run ID of the server process that stored it.
  *
- * One small key a primary besides, of the same kind: its score, the floor, is no less than any
- * number it ever gave, in any name. Its member is the base, a text that says from which number it
- * counts at least, and in which run of the server that was written. A primary whose base names
- * another run, or which has none, forgot its counters.
+ * A node without an epoch record for its current run ID may have lost its fencing state.
  */
 #ifndef REDLOCK__FENCE_H
 #define REDLOCK__FENCE_H
@@ -23,7 +21,11 @@
 #define REDLOCK__FLOOR_KEY "redlock:floor"
 #define REDLOCK__COUNTER_MEMBER "n"
 
-/* Numbers in Lua, and scores, are exact to 2^53; what is above this was not made by us. */
+#define REDLOCK__FENCE_NEEDS_TIME                                                                  \
+    "fencing starts from the server time: grant +time, then run redlock init again"
+
+/* The largest token. Lua numbers and scores represent it exactly. The Unix time in microseconds
+ * reaches it in the year 2112. */
 #define REDLOCK__FENCE_MAX (INT64_C(1) << 52)
 
 /* Of a name's counter: a week after its last grant. Text, being part of a script. */

@@ -5,11 +5,9 @@
  * same time write the same markers. Each marker is compared before it is set, so one that
  * somebody else wrote meanwhile stays.
  *
- * Fencing numbers may begin at 0 only where none were given yet. A primary that was flushed looks
- * as if it were such a one, so all are asked: after the last marker is written, whether any has a
- * base. Numbers given before a flush that the marker written here didn't see were given with
- * bases on the others, which are found then; and where a flush took that marker, the base is
- * refused.
+ * Unless fence_base is set, fencing is initialized only if no node has fencing state. A flushed
+ * node looks like a new one, so all nodes are read again after the last marker has been written. A
+ * later flush removes the marker, and the node then refuses the new epoch.
  */
 #include "init.h"
 
@@ -77,7 +75,7 @@ static struct redlock__marker marker_for(const struct redlock__engine *engine, u
 
 /* ---- reading ------------------------------------------------------------ */
 
-/* What is known may be from the time when the connection was made. */
+/* Reads the state of every connected node again, because it may date from the handshake. */
 static void ask_all(struct redlock__engine *engine, struct redlock__init *init, int64_t now_ns)
 {
     uint32_t ready = redlock__engine_ready(engine);
@@ -85,8 +83,10 @@ static void ask_all(struct redlock__engine *engine, struct redlock__init *init, 
     init->asked_ns = now_ns;
     init->due_ns = redlock__engine_node_deadline(engine, engine->fleet.max_ttl_ms, now_ns);
     for (uint32_t i = 0; i < engine->n; i++)
-        if (has(ready, i))
+        if (has(ready, i)) {
+            redlock__watch_read_clock(engine, i, now_ns);
             (void)redlock__watch_reread(engine, i, now_ns);
+        }
 }
 
 /* The floor is asked for last. */
@@ -192,42 +192,51 @@ static void mark(struct redlock__engine *engine, struct redlock__init *init, uin
         tell(init, i, REDLOCK_VOTE_DOWN, redlock__engine_absence(engine->nodes[i]));
 }
 
-/* The largest time of day among the primaries, in milliseconds: above all numbers given so far, if
- * there were fewer attempts than one a millisecond, of all names, and no clock was set back. */
-static int64_t time_base(const struct redlock__engine *engine, int64_t now_ns)
+/* Returns the number above which new fencing tokens start: the maximum of all clocks, in
+ * microseconds, and all readable high-water marks. Returns 0 if no clock is readable. */
+static int64_t choose_epoch(const struct redlock__engine *engine)
 {
-    int64_t base = 0;
+    int64_t time_us = 0, high_water = 0;
 
     for (uint32_t i = 0; i < engine->n; i++) {
-        const struct redlock__clock *clock = &engine->members[i].clock;
+        const struct redlock__facts *facts = &engine->members[i].facts;
 
-        if (clock->samples > 0)
-            base = redlock__max(base, redlock__add(now_ns, clock->last.most_ns) / REDLOCK__MS + 1);
+        if (facts->given[REDLOCK__FACT_CLOCK])
+            time_us = redlock__max(time_us, facts->sample.server_us);
+        if (facts->given[REDLOCK__FACT_FLOOR])
+            high_water = redlock__max(high_water, facts->floor);
     }
-    return base;
+    return time_us == 0 ? 0 : redlock__max(time_us, high_water);
 }
 
-/* Fencing starts at 0 where no primary was prepared for it, or where told to at the time of day:
- * all may have forgotten that they were. What single ones forgot they take over from the others. */
+/* Writes a new epoch to the nodes that lack fencing state, if all nodes lack it or fence_base is
+ * set. Otherwise such nodes recover from a quorum of the others (watch.c). */
 static void write_bases(struct redlock__engine *engine, struct redlock__init *init, int64_t now_ns)
 {
-    struct redlock__base base = {0};
+    struct redlock__base base = {.number = choose_epoch(engine)};
 
     if (engine->fleet.based && !init->config.fence_base)
         return;
     for (uint32_t i = 0; i < engine->n; i++)
         if (!has_answered(engine, init, i))
             return; /* it may have a base */
-    if (init->config.fence_base)
-        base.number = time_base(engine, now_ns);
+    if (base.number == 0) {
+        /* Plain locks work without TIME, so this is an error only if fencing was requested. */
+        if (init->config.fence_base)
+            init->fence_error = REDLOCK__FENCE_NEEDS_TIME;
+        return;
+    }
+    if (base.number >= REDLOCK__FENCE_MAX) {
+        init->fence_error =
+            "fencing tokens would exceed 2^52: correct any node clock that is past the year 2112";
+        return;
+    }
     for (uint32_t i = 0; i < engine->n; i++) {
         const struct redlock__member *member = &engine->members[i];
         if (!engine->standings[i].counts || !redlock__member_is_marked(member) ||
             redlock__watch_remembers(engine, i) || !member->facts.given[REDLOCK__FACT_FLOOR])
             continue;
         memcpy(base.run_id, member->facts.run_id, sizeof base.run_id);
-        if (member->based)
-            base.number = redlock__max(base.number, member->base.number);
         if (redlock__watch_base(engine, i, &base, now_ns))
             init->rebased |= UINT32_C(1) << i;
     }
@@ -263,10 +272,16 @@ static void decide(struct redlock__engine *engine, struct redlock__init *init, i
 
 /* ---- telling ------------------------------------------------------------ */
 
-/* Those whose base was written. Without the right to it they still lock, and are said to when
- * somebody asks for a fencing token; who asked for a base is told here. */
+/* Adds the outcome of write_bases() to the results. A node that refused the write still serves
+ * plain locks, so the refusal is reported only if fence_base is set. */
 static void sum_up_fencing(struct redlock__engine *engine, struct redlock__init *init)
 {
+    if (init->fence_error != NULL) {
+        for (uint32_t i = 0; i < engine->n; i++)
+            tell(init, i, REDLOCK_VOTE_ERROR, init->fence_error);
+        init->result = REDLOCK_NO_QUORUM;
+        return;
+    }
     for (uint32_t i = 0; i < engine->n && init->config.fence_base; i++) {
         redlock_node_result *result = &init->results[i];
 

@@ -30,6 +30,7 @@ struct redlock__init {
     bool fence, done;         /* whether to prepare for fencing; it is over */
     int64_t gate_ns;          /* waits for connections no longer */
     int64_t asked_ns, due_ns; /* all were asked then; waits for answers no longer */
+    const char *fence_error;  /* why no fencing epoch could be chosen, or NULL */
     int result;
     int64_t wait_ms;
     uint32_t written, rebased;     /* whose marker, whose base is being written */

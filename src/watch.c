@@ -248,7 +248,8 @@ const char *redlock__watch_oblivion(const struct redlock__engine *engine, uint32
     if (!facts->given[REDLOCK__FACT_FLOOR])
         return "fencing needs its keys: grant +eval +zadd +zscore +zrange ~redlock:*";
     if (!engine->fleet.based)
-        return "not prepared for fencing: redlock init";
+        return facts->given[REDLOCK__FACT_CLOCK] ? "not prepared for fencing: redlock init"
+                                                 : REDLOCK__FENCE_NEEDS_TIME;
     if (facts->recover_refused ||
         (facts->mark_refused && !redlock__member_is_marked(&engine->members[i])))
         return "it can't take fencing numbers over: grant +eval +zadd +zrange +get +set +del "
@@ -279,6 +280,14 @@ void redlock__watch_doubt(struct redlock__engine *engine, uint32_t i, int64_t no
 {
     if ((engine->doubted & bit_of(i)) == 0 && redlock__watch_reread(engine, i, now_ns))
         engine->doubted |= bit_of(i);
+}
+
+void redlock__watch_read_clock(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
+{
+    struct redlock__bytes bytes;
+
+    if (ask(engine, i, REDLOCK__CMD_TIME, redlock__encode_fact(&bytes, REDLOCK__CMD_TIME), now_ns))
+        engine->times_owed |= bit_of(i);
 }
 
 bool redlock__watch_base(struct redlock__engine *engine, uint32_t i,

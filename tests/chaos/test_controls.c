@@ -102,9 +102,9 @@ static int64_t token_after(const char *control)
     struct worker *first = start(control, nodes, "{}"), *second;
     int64_t before, after;
 
-    (void)servers_command(2, "ZADD", "redlock:fence:{k}", "10", "n", NULL);
+    (void)servers_command(2, "ZADD", "redlock:fence:{k}", "4000000000000010", "n", NULL);
     before = crew_number(first, acquire_k, "fence");
-    ck_assert_int_eq(before, 11);
+    ck_assert_int_eq(before, 4000000000000011);
     ck_assert_str_eq(crew_rc(first, release_k), "ok");
     end(first);
     nodes = json_pack("[s, s, s]", servers_uri(0), servers_uri(1), servers_refused());
@@ -119,8 +119,8 @@ START_TEST(k10_goes_back)
 {
     set_up(THREE);
     crew_mark(THREE, "{}");
-    ck_assert_int_eq(token_after("K10"), 2);
-    ck_assert_int_gt(token_after(NULL), 11);
+    ck_assert_int_lt(token_after("K10"), 4000000000000011);
+    ck_assert_int_gt(token_after(NULL), 4000000000000011);
     tear_down();
 }
 END_TEST
@@ -143,9 +143,9 @@ static void expect_script(const char *control, const char *script, const char *o
     for (int i = 1; i < THREE; i++)
         (void)servers_command(i, "SCRIPT", "FLUSH", NULL);
     (void)servers_command(2, "ZADD", "redlock:fence:{k}", "0", "n", NULL);
-    (void)servers_command(1, "ZADD", "redlock:fence:{k}", "100", "n", NULL);
+    (void)servers_command(1, "ZADD", "redlock:fence:{k}", "4000000000000100", "n", NULL);
     servers_kill(0);
-    ck_assert_int_eq(crew_number(worker, acquire_k, "fence"), 101);
+    ck_assert_int_eq(crew_number(worker, acquire_k, "fence"), 4000000000000101);
     servers_revive(0); /* to hash the text */
     ck_assert(knows_script(2, script));
     ck_assert(!knows_script(2, other));

@@ -122,6 +122,12 @@ START_TEST(the_fenced_cell_refuses)
     expect(shared_write(shared, 0, true, 0, 99), 5, false, true);
     expect(shared_write(shared, 0, true, INT64_C(1) << 41, 1), 6, true, false);
     expect(shared_write(shared, 0, true, 7, 1), 7, false, true);
+
+    /* Real tokens start at the time in microseconds. */
+    expect(shared_write(shared, 1, true, INT64_C(1800000000000002), 1), 1, true, false);
+    expect(shared_write(shared, 1, true, INT64_C(1800000000000001), 1), 2, false, true);
+    expect(shared_write(shared, 1, true, INT64_C(1800000000000003), 1), 3, true, false);
+    expect(shared_write(shared, 1, true, 1, 1), 4, false, true);
 }
 END_TEST
 

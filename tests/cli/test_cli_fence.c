@@ -64,6 +64,12 @@ static long long number_behind(const char *text, const char *name)
     return strtoll(at + strlen(name), NULL, 10);
 }
 
+/* Returns the number above which node 0 issues tokens. */
+static long long epoch(void)
+{
+    return number_behind(servers_command(0, "ZRANGE", "redlock:floor", "0", "-1", NULL), " base=");
+}
+
 static void await_free(void)
 {
     WAIT_UNTIL(servers_with_key("k") == 0);
@@ -77,7 +83,7 @@ START_TEST(test_acquire_prints_a_second_line)
 
     for (long long k = 1; k <= 3; k++) {
         ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
-        ck_assert_int_eq(take_fence(token), k);
+        ck_assert_int_eq(take_fence(token), epoch() + k);
         ck_assert_str_eq(driver.err.bytes, "");
         ck_assert_int_eq(RUN(&driver, "extend", "k", token), 0);
         ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 1);
@@ -85,7 +91,7 @@ START_TEST(test_acquire_prints_a_second_line)
         await_free();
     }
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "300ms", "--json", "--fence", "k"), 0);
-    ck_assert_int_eq(number_behind(driver.out.bytes, "\"fence\":"), 4);
+    ck_assert_int_eq(number_behind(driver.out.bytes, "\"fence\":"), epoch() + 4);
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "--wait", "10s", "k"), 0);
     ck_assert_ptr_null(strstr(driver.out.bytes, "fence"));
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "--json", "k"), 75);
@@ -101,9 +107,9 @@ START_TEST(test_run_hands_it_to_the_command)
         ck_assert_int_eq(RUN(&driver, "run", "--json", "--fence", "k", "--", "sh", "-c",
                              "echo \"number $REDLOCK_FENCE\""),
                          0);
-        (void)snprintf(expected, sizeof expected, "number %d\n", k);
+        (void)snprintf(expected, sizeof expected, "number %lld\n", epoch() + k);
         ck_assert_str_eq(driver.out.bytes, expected);
-        ck_assert_int_eq(driver_last_number(&driver, "fence"), k);
+        ck_assert_int_eq(driver_last_number(&driver, "fence"), epoch() + k);
         await_free();
     }
 }
@@ -159,7 +165,7 @@ START_TEST(test_marked_primaries_that_are_not_prepared)
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "300ms", "k"), 0);
     ck_assert_int_eq(RUN(&driver, "init"), 0);
     ck_assert_int_eq(RUN(&driver, "acquire", "--wait", "10s", "--fence", "k"), 0);
-    ck_assert_int_eq(take_fence(NULL), 1);
+    ck_assert_int_eq(take_fence(NULL), epoch() + 1);
 }
 END_TEST
 
@@ -198,11 +204,13 @@ START_TEST(test_the_smallest_set_of_rights_is_enough)
     driver_set_nodes(list, N);
     driver_mark();
     ck_assert_int_eq(RUN(&driver, "acquire", "--prefix", "app:", "--fence", "k"), 0);
-    ck_assert_int_eq(take_fence(token), 1);
+    ck_assert_int_eq(take_fence(token), epoch() + 1);
     ck_assert_int_eq(RUN(&driver, "extend", "--prefix", "app:", "k", token), 0);
     ck_assert_int_eq(RUN(&driver, "release", "--prefix", "app:", "k", token), 0);
     WAIT_UNTIL(servers_with_key("app:k") == 0);
-    ck_assert_str_eq(servers_command(0, "ZSCORE", "redlock:fence:{app:k}", "n", NULL), "1");
+    ck_assert_int_eq(
+        (long long)strtod(servers_command(0, "ZSCORE", "redlock:fence:{app:k}", "n", NULL), NULL),
+        epoch() + 1);
     for (int i = 0; i < N; i++)
         ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "locks", "resetkeys", "~app:*",
                                          "%R~redlock:*", NULL),
@@ -234,10 +242,10 @@ START_TEST(test_a_majority_that_forgot_is_told_from_where_to_go_on)
     ck_assert_int_eq(driver_count(driver.err.bytes, "redlock init --fence-base"), 3);
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "300ms", "k"), 0);
     ck_assert_int_eq(RUN(&driver, "init", "--fence-base"), 0);
-    ck_assert_int_eq(driver_count(driver.out.bytes, ": fencing goes on above 1"), 3);
+    ck_assert_int_eq(driver_count(driver.out.bytes, ": fencing goes on above "), 3);
     ck_assert_int_eq(driver_count(driver.out.bytes, ": marked before"), 2);
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "300ms", "--wait", "10s", "--fence", "k"), 0);
-    ck_assert_int_gt(take_fence(NULL), 1000LL * 1000 * 1000 * 1000);
+    ck_assert_int_gt(take_fence(NULL), epoch());
     ck_assert_int_eq(RUN(&driver, "init", "--fence-base"), 0);
     ck_assert_int_eq(driver_count(driver.out.bytes, ": marked before"), N);
 }
@@ -246,17 +254,51 @@ END_TEST
 /* By commands alone, none of which lives for long. */
 START_TEST(test_one_that_forgot_recovers_by_itself)
 {
+    long long issued;
+
     ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1s"), 0);
     for (int k = 0; k < 3; k++)
         ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "100ms", "--wait", "10s", "--fence", "k"),
                          0);
+    issued = take_fence(NULL);
     servers_kill(0);
     servers_revive(0);
     WAIT_UNTIL(is_free_of_guards());
     WAIT_UNTIL(RUN(&driver, "acquire", "--ttl", "100ms", "--wait", "1s", "--fence", "k") == 0 &&
                servers_command(0, "EXISTS", "redlock:floor", NULL)[0] == '1');
-    ck_assert_int_ge(
-        number_behind(servers_command(0, "ZRANGE", "redlock:floor", "0", "-1", NULL), " base="), 3);
+    ck_assert_int_ge(epoch(), issued);
+}
+END_TEST
+
+START_TEST(test_tokens_increase_after_total_data_loss)
+{
+    long long before;
+
+    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
+    before = take_fence(NULL);
+    for (int i = 0; i < N; i++) {
+        servers_kill(i);
+        servers_revive(i);
+    }
+    driver_mark();
+    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
+    ck_assert_int_gt(take_fence(NULL), before);
+    ck_assert_int_gt(before, 1000000000000000LL);
+}
+END_TEST
+
+START_TEST(test_fencing_does_not_start_without_the_time)
+{
+    allow_everywhere("-time");
+    driver_mark();
+    ck_assert_int_eq(RUN(&driver, "acquire", "plain"), 0);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), MISCONFIGURED);
+    driver_expect_said(&driver, "grant +time");
+    ck_assert_int_eq(RUN(&driver, "init", "--fence-base"), NO_QUORUM);
+    driver_expect_said(&driver, "grant +time");
+    allow_everywhere("+time");
+    ck_assert_int_eq(RUN(&driver, "init"), 0);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
 }
 END_TEST
 
@@ -273,6 +315,7 @@ static Suite *fence_suite(void)
     tcase_add_test(marked, test_options_are_where_they_belong);
     tcase_add_test(marked, test_marked_primaries_that_are_not_prepared);
     tcase_add_test(marked, test_without_scripts_the_right_is_named);
+    tcase_add_test(marked, test_tokens_increase_after_total_data_loss);
     suite_add_tcase(suite, marked);
     tcase_add_checked_fixture(bare, set_up_bare, tear_down);
     tcase_set_timeout(bare, 60);
@@ -280,6 +323,7 @@ static Suite *fence_suite(void)
     tcase_add_test(bare, test_the_smallest_set_of_rights_is_enough);
     tcase_add_test(bare, test_a_majority_that_forgot_is_told_from_where_to_go_on);
     tcase_add_test(bare, test_one_that_forgot_recovers_by_itself);
+    tcase_add_test(bare, test_fencing_does_not_start_without_the_time);
     suite_add_tcase(suite, bare);
     return suite;
 }

@@ -38,7 +38,7 @@ void fenced_mark(size_t n)
     init.no_leases_out = 1;
     ck_assert_int_eq(redlock_init(client, &init, results, n, &wait_ms), 0);
     redlock_client_free(client);
-    last = 0;
+    last = fenced_base(0);
 }
 
 redlock_lock_options fenced_options(int64_t wait_ms)

@@ -152,7 +152,8 @@ START_TEST(skewed_counters_are_settled_once)
             int what = rand_r(&seed) % 4;
 
             if (what < 2)
-                set_counter(i, (now < 0 ? 0 : now) + rand_r(&seed) % (what == 0 ? 3 : 1000));
+                set_counter(i, (now < 0 ? fenced_number(i, REDLOCK__FLOOR_KEY) : now) +
+                                   rand_r(&seed) % (what == 0 ? 3 : 1000));
             else if (what == 2)
                 (void)servers_command(i, "DEL", FENCED_COUNTER, NULL);
         }
@@ -313,10 +314,10 @@ START_TEST(a_single_primary_counts_by_itself)
 
     servers_reset_counts();
     for (int k = 1; k <= 20; k++)
-        ck_assert_int_eq(fenced_cycle(k % 2 == 0 ? client : other), k);
+        ck_assert_int_eq(fenced_cycle(k % 2 == 0 ? client : other), fenced_base(0) + k);
     assert_requests(1, 2 * 20);
     (void)servers_command(0, "DEL", FENCED_COUNTER, NULL);
-    ck_assert_int_eq(fenced_cycle(client), 21);
+    ck_assert_int_eq(fenced_cycle(client), fenced_base(0) + 21);
     lock = fenced_take(client);
     assert_rc(try_lock(other, &plain), REDLOCK_BUSY);
     ck_assert_int_eq(redlock_release(lock), 0);
@@ -479,6 +480,8 @@ START_TEST(a_grant_is_above_all_that_is_known)
         {NULL, "41", "1", "42", "42"}, /* it had one, perhaps: from the floor */
         {"99999999", "99999999", "1", "100000000", "100000000"},
         {"999999999999999", "1", "7", "1000000000000000", "1000000000000000"},
+        {NULL, "1798765432109876", "1", "1798765432109877", "1798765432109877"},
+        {NULL, "1800000000000000", "1", "1800000000000001", "1800000000000001"},
         {"4503599627370495", "4503599627370495", "1", "4503599627370496", "4503599627370496"},
         {"4503599627370000", "4503599627370000", "4503599627370495", "4503599627370495",
          "4503599627370495"},

@@ -170,12 +170,12 @@ END_TEST
 
 START_TEST(a_durable_one_goes_on_at_once)
 {
-    int64_t before = connects(0);
+    int64_t before = connects(0), epoch = fenced_base(0);
 
     servers_kill(0);
     servers_revive(0);
     AWAIT(connects(0) > before);
-    AWAIT(fenced_base(0) == 0); /* the old number, and the new run */
+    AWAIT(fenced_base(0) == epoch); /* the old number, and the new run */
     leave_only(0, 1, 2);
     (void)fenced_cycle(client);
     thaw_all();
@@ -262,11 +262,11 @@ END_TEST
 
 /* ---- a majority --------------------------------------------------------- */
 
-static int64_t now_ms(void)
+static int64_t now_us(void)
 {
     const char *seconds = servers_command(0, "TIME", NULL);
 
-    return strtoll(seconds, NULL, 10) * 1000;
+    return strtoll(seconds, NULL, 10) * 1000000;
 }
 
 static void init_until_done(redlock_client *with, int fence_base, size_t n)
@@ -298,7 +298,7 @@ START_TEST(three_that_forgot_together_need_to_be_told)
     ck_assert_ptr_nonnull(strstr(results[0].text, "fencing goes on above "));
     ck_assert_int_eq(results[4].vote, REDLOCK_VOTE_OURS);
     AWAIT(servers_with_key("job") == 0);
-    ck_assert_int_gt(fenced_cycle(client), now_ms() - 60000);
+    ck_assert_int_gt(fenced_cycle(client), now_us() - 60000000);
     leave_only(0, 3, 4);
     (void)fenced_cycle(client);
     thaw_all();
@@ -319,8 +319,8 @@ START_TEST(all_that_forgot_go_on_from_the_time_of_day_if_told_to)
     options.no_leases_out = options.fence_base = 1;
     ck_assert_int_eq(redlock_init(client, &options, results, N, &wait_ms), 0);
     for (int i = 0; i < N; i++)
-        ck_assert_int_gt(fenced_base(i), now_ms() - 60000);
-    ck_assert_int_gt(fenced_cycle(client), now_ms() - 60000);
+        ck_assert_int_gt(fenced_base(i), now_us() - 60000000);
+    ck_assert_int_gt(fenced_cycle(client), now_us() - 60000000);
 }
 END_TEST
 
@@ -336,7 +336,7 @@ START_TEST(without_preparation_it_is_misconfigured)
     ck_assert_str_eq(results[0].text, "not prepared for fencing: redlock init");
     init_until_done(client, 0, N);
     for (int i = 0; i < N; i++)
-        ck_assert_int_eq(fenced_base(i), 0);
+        ck_assert_int_gt(fenced_base(i), fenced_last());
     (void)fenced_cycle(client);
 }
 END_TEST

@@ -96,7 +96,7 @@ static void assert_goes_on(struct sim *sim, int64_t given)
     ck_assert_int_ge(base.number, given);
 }
 
-START_TEST(alone_all_begin_at_0)
+START_TEST(tokens_start_at_the_time_in_microseconds)
 {
     struct sim *sim = unmarked(_i);
     struct redlock__init *init = init_by(sim, SLOW);
@@ -105,9 +105,11 @@ START_TEST(alone_all_begin_at_0)
     sim_run(sim, 20 * SIM_MS);
     ck_assert_int_eq(end_of(sim, SLOW, init), REDLOCK_OK);
     ck_assert(redlock__base_parse(base_of(sim), &base));
-    ck_assert_int_eq(base.number, 0);
+    for (int i = 0; i < N; i++)
+        ck_assert_int_gt(base.number,
+                         sim_server_wall_ms(&sim->servers[i], sim->now_ns - 20 * SIM_MS) * 1000);
     look(sim, OTHER);
-    ck_assert_int_eq(fenced_cycle(sim, OTHER), 1);
+    ck_assert_int_eq(fenced_cycle(sim, OTHER), base.number + 1);
     scenario_end(sim);
 }
 END_TEST
@@ -129,7 +131,6 @@ START_TEST(numbers_given_before_the_marker_arrived)
     ck_assert_int_eq(end_of(sim, OTHER, other), REDLOCK_OK);
     for (int k = 0; k < 3; k++)
         given = fenced_cycle(sim, OTHER);
-    ck_assert_int_eq(given, 3);
     sim_server_flush(&sim->servers[FLUSHED]);
     for (int i = 0; i < N; i++)
         sim_deliver(sim, SLOW, i);
@@ -155,7 +156,6 @@ START_TEST(numbers_given_before_the_base_arrived)
     look(sim, OTHER);
     for (int k = 0; k < 3; k++)
         given = fenced_cycle(sim, OTHER);
-    ck_assert_int_ge(given, 3);
     sim_server_flush(&sim->servers[FLUSHED]);
     sim_deliver(sim, SLOW, FLUSHED);
     sim_run(sim, 5 * SIM_MS);
@@ -191,6 +191,51 @@ START_TEST(numbers_given_since_it_last_looked)
 }
 END_TEST
 
+/* A survivor's high-water mark is ahead of every clock, and the next quorum excludes it. */
+START_TEST(recovery_starts_above_every_high_water_mark)
+{
+    const int64_t issued = INT64_C(3000000000000001);
+    struct redlock__init_config config = {.fence_base = true};
+    struct sim *sim = unmarked(0);
+    struct redlock__init *init;
+    int rc;
+
+    look(sim, OTHER);
+    sim_server_find(&sim->servers[4], 0, REDLOCK__FLOOR_KEY, strlen(REDLOCK__FLOOR_KEY),
+                    sim->now_ns)
+        ->score = issued;
+    for (uint32_t i = 0; i < 3; i++)
+        sim_restart_server(sim, i, false);
+    sim_run(sim, 6 * SIM_S);
+    init = redlock__engine_init(sim->clients[OTHER].engine, &config,
+                                sim_clock(&sim->clients[OTHER], sim->now_ns), &rc);
+    sim_drive(sim, OTHER);
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_int_eq(end_of(sim, OTHER, init), REDLOCK_OK);
+    sim_black_hole(sim, OTHER, 4, true);
+    ck_assert_int_eq(fenced_cycle(sim, OTHER), issued + 1);
+    scenario_end(sim);
+}
+END_TEST
+
+/* The clock jumps after the client has connected, so init also has to read the time again. */
+START_TEST(a_clock_beyond_the_token_limit_is_refused)
+{
+    struct sim *sim = unmarked(0);
+    struct redlock__init *init;
+
+    sim_run(sim, 10 * SIM_S);
+    for (int i = 0; i < N; i++)
+        sim_server_step(&sim->servers[i], REDLOCK__FENCE_MAX * 1000);
+    init = init_by(sim, OTHER);
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_ptr_nonnull(strstr(init->results[0].text, "2^52"));
+    ck_assert_int_eq(end_of(sim, OTHER, init), REDLOCK_NO_QUORUM);
+    ck_assert_uint_eq(sim_present(sim, REDLOCK__FLOOR_KEY), 0);
+    scenario_end(sim);
+}
+END_TEST
+
 /* It says so, and marks none. */
 START_TEST(one_that_does_not_answer_is_named)
 {
@@ -213,10 +258,12 @@ int main(void)
     Suite *suite = suite_create("init");
     TCase *t = scenario_case(suite, "init", 60);
 
-    tcase_add_loop_test(t, alone_all_begin_at_0, 0, 5);
+    tcase_add_loop_test(t, tokens_start_at_the_time_in_microseconds, 0, 5);
     tcase_add_loop_test(t, numbers_given_before_the_marker_arrived, 0, 10);
     tcase_add_loop_test(t, numbers_given_before_the_base_arrived, 0, 10);
     tcase_add_loop_test(t, numbers_given_since_it_last_looked, 0, 10);
     tcase_add_loop_test(t, one_that_does_not_answer_is_named, 0, 5);
+    tcase_add_test(t, recovery_starts_above_every_high_water_mark);
+    tcase_add_test(t, a_clock_beyond_the_token_limit_is_refused);
     return scenario_main(suite);
 }

@@ -261,6 +261,7 @@ static double fence_y(const struct plot *plot, const struct range *range, int64_
     return plot->bottom - 8 - part * (plot->bottom - plot->top - 16);
 }
 
+/* Labels the axis with offsets from the lowest token, because 16 digits do not fit. */
 static void draw_fence_scale(const struct plot *plot, const struct range *range)
 {
     double middle = floor((range->least + range->most) / 2);
@@ -269,12 +270,14 @@ static void draw_fence_scale(const struct plot *plot, const struct range *range)
     (void)fputs("<g class=\"scale\">", plot->stream);
     for (size_t i = 0; i < 3; i++) {
         double y = fence_y(plot, range, (int64_t)at[i]);
+        double offset = at[i] - range->least;
+
         if (i == 0 || at[i] != at[i - 1])
             html_put(plot->stream,
                      "<line x1=\"%d\" x2=\"%.0f\" y1=\"%.1f\" y2=\"%.1f\"/>"
                      "<text x=\"%d\" y=\"%.1f\">%s</text>",
                      PLOT_LEFT, plot->width - PLOT_RIGHT, y, y, PLOT_LEFT - 10, y + 4,
-                     words_number(&at[i]).text);
+                     words_number(&offset).text);
     }
     (void)fputs("</g>\n", plot->stream);
 }

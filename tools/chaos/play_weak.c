@@ -35,6 +35,23 @@ void play_quorum_control(struct scene *scene)
     scene_expect(scene, SAFETY, "c2.overlaps", "", "ge", 1);
 }
 
+/* Returns the node's fencing high-water mark. Fails the run if it cannot be read. */
+static long long read_high_water_mark(struct scene *scene, unsigned node)
+{
+    redisReply *reply;
+    long long mark = 0;
+
+    if (!scene_goes_on(scene))
+        return 0;
+    reply = runtime_command(scene_runtime(scene), node, "ZRANGE redlock:floor 0 -1 WITHSCORES");
+    if (reply != NULL && reply->type == REDIS_REPLY_ARRAY && reply->elements == 2)
+        mark = (long long)strtod(reply->element[1]->str, NULL);
+    else
+        scene_fail(scene, "node %u: cannot read redlock:floor", node);
+    freeReplyObject(reply);
+    return mark;
+}
+
 /* Counters differ: A comes by 3, 4 and 5, where 5 is far ahead; B by 1, 2 and 3. */
 static void take_in_turn(struct scene *scene)
 {
@@ -47,7 +64,8 @@ static void take_in_turn(struct scene *scene)
     a = scene_actor(scene, "a", "A");
     b = scene_actor(scene, "b", "B");
     if (scene_goes_on(scene) &&
-        runtime_do(scene_runtime(scene), 5, "ZADD redlock:fence:{job} 10 n") != 0)
+        runtime_do(scene_runtime(scene), 5, "ZADD redlock:fence:{job} %lld n",
+                   read_high_water_mark(scene, 5) + 10) != 0)
         scene_fail(scene, "%s", runtime_text(scene_runtime(scene)));
     lock = act_acquire(scene, a, "job", 1000, NULL);
     scene_check(scene, EFFECT, "a_has_it", lock >= 0);
@@ -85,7 +103,7 @@ static void await_number(struct scene *scene, unsigned node, const char *command
         if (reply != NULL && reply->type == REDIS_REPLY_INTEGER)
             found = reply->integer;
         else if (reply != NULL && reply->type == REDIS_REPLY_STRING)
-            found = atoll(reply->str);
+            found = (long long)strtod(reply->str, NULL);
         freeReplyObject(reply);
         if (found == number)
             return;
@@ -131,6 +149,7 @@ static void release_link(struct scene *scene, const char *group, unsigned node)
  * K11. B has number 11 from node 3, and asks 4 late. Meanwhile its key vanishes from 3, where A is
  * granted 12 and doesn't hear of it yet; A has 11 from node 1, and settles it at 2 and, if it may,
  * at 3, though 3 has counted further. A's key vanishes from 4, and B settles its 11 at 4 and 5.
+ * These numbers and the reported metrics are relative to the epoch.
  */
 static void settle_twice(struct scene *scene, int64_t tokens[2])
 {
@@ -142,6 +161,7 @@ static void settle_twice(struct scene *scene, int64_t tokens[2])
         .command = "EVAL", .key = "job", .k = 1, .action = TRIGGER_HOLD_REPLY};
     struct worker *a, *b;
     int64_t lock;
+    long long epoch = read_high_water_mark(scene, 1);
 
     scene_phase(scene, "twice");
     scene_infect(scene, "A", NODE(5), &refuse);
@@ -151,7 +171,8 @@ static void settle_twice(struct scene *scene, int64_t tokens[2])
     lock = act_acquire(scene, a, "warm", 1000, NULL);
     (void)act_release(scene, a, lock);
     for (unsigned node = 1; node <= 3 && scene_goes_on(scene); node += 2)
-        if (runtime_do(scene_runtime(scene), node, "ZADD redlock:fence:{job} 10 n") != 0)
+        if (runtime_do(scene_runtime(scene), node, "ZADD redlock:fence:{job} %lld n", epoch + 10) !=
+            0)
             scene_fail(scene, "%s", runtime_text(scene_runtime(scene)));
     scene_trigger(scene, "B", 4, &late_request);
     ask(scene, b);
@@ -164,15 +185,15 @@ static void settle_twice(struct scene *scene, int64_t tokens[2])
     ask(scene, a);
     (void)scene_await_trigger(scene, "A", 4);
     (void)scene_await_trigger(scene, "A", 3); /* or it would be held after it's let go */
-    await_number(scene, 2, "ZSCORE redlock:fence:{job} n", 11);
+    await_number(scene, 2, "ZSCORE redlock:fence:{job} n", epoch + 11);
     release_link(scene, "A", 3);
     vanish(scene, 4);
     release_link(scene, "B", 4);
     tokens[1] = token_of(scene, b);
     release_link(scene, "A", 4);
     tokens[0] = token_of(scene, a);
-    scene_measure(scene, "token_a", (double)tokens[0]);
-    scene_measure(scene, "token_b", (double)tokens[1]);
+    scene_measure(scene, "token_a", tokens[0] > 0 ? (double)(tokens[0] - epoch) : 0);
+    scene_measure(scene, "token_b", tokens[1] > 0 ? (double)(tokens[1] - epoch) : 0);
 }
 
 void play_fence_twice(struct scene *scene)

@@ -289,8 +289,8 @@ static void put_fences(const struct plot *plot, const struct lease_choice *choic
         count += plot->analysis->leases[i].fence != 0;
     if (count == 0)
         return;
-    (void)fputs("<figure><figcaption>Fencing tokens <span class=\"note\">have to rise for each "
-                "name</span></figcaption>\n",
+    (void)fputs("<figure><figcaption>Fencing tokens <span class=\"note\">relative to the lowest; "
+                "must increase for each key</span></figcaption>\n",
                 plot->stream);
     shown = charts_fences(plot, choice);
     (void)fputs("<ul class=\"legend\">", plot->stream);

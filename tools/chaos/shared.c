@@ -11,9 +11,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-/* A cell's word: who orders the holders, above, and how many writes there were. Fencing tokens
- * start at milliseconds of the time of day at the most, which are below 2^42 until the year 2109.
- */
+/* A cell packs the order of the newest writer (42 bits) and the number of writes (22 bits). */
 #define SEQUENCE_BITS 22
 #define SEQUENCE_MASK ((UINT64_C(1) << SEQUENCE_BITS) - 1)
 #define ORDER_MAX (UINT64_MAX >> SEQUENCE_BITS)
@@ -22,7 +20,8 @@ struct resource {
     _Atomic uint64_t name;
     _Atomic uint32_t witness;
     _Atomic uint64_t counter;
-    _Atomic uint64_t cells[2]; /* plain, fenced */
+    _Atomic uint64_t first_token; /* 0 until a write carries a fencing token */
+    _Atomic uint64_t cells[2];    /* plain, fenced */
 };
 
 struct shared {
@@ -118,11 +117,25 @@ bool shared_count_end(struct shared *shared, int slot, uint64_t seen)
 
 /* ---- the guarded resource ------------------------------------------------- */
 
+/* Maps a fencing token to the 42 bits of a cell. Preserves the order of all tokens within 2^41 of
+ * the resource's first token. */
+static uint64_t token_order(struct resource *resource, uint64_t token)
+{
+    uint64_t first = 0, origin;
+
+    if (atomic_compare_exchange_strong(&resource->first_token, &first, token))
+        first = token;
+    origin = first > ORDER_MAX / 2 ? first - ORDER_MAX / 2 : 0;
+    return token > origin ? token - origin : 0;
+}
+
 struct written shared_write(struct shared *shared, int slot, bool fenced, int64_t fence,
                             uint64_t session)
 {
     _Atomic uint64_t *cell = &shared->resources[slot].cells[fenced];
-    uint64_t order = fence > 0 ? (uint64_t)fence : fenced ? 0 : session;
+    uint64_t order = fence > 0 ? token_order(&shared->resources[slot], (uint64_t)fence)
+                     : fenced  ? 0
+                               : session;
     uint64_t was = atomic_load(cell), is, newest;
     struct written written;
 

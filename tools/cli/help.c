@@ -115,9 +115,8 @@ static const char init_page[] =
     "      --replace N         the N-th is new; with URI it takes the place of the N-th, which is\n"
     "                          retired if it can be reached. Without, it also takes a retired\n"
     "                          one back\n"
-    "      --fence-base        primaries that forgot their fencing numbers, where too few others\n"
-    "                          know them, go on from the time of day: you promise that no clock\n"
-    "                          was set back since the last lock with --fence\n";
+    "      --fence-base        restart fencing after a majority of the nodes lost their data;\n"
+    "                          assumes that no server clock was set back\n";
 
 static const char doctor_page[] =
     "Usage: redlock doctor [OPTION...]\n"
