@@ -500,6 +500,35 @@ START_TEST(a_grant_is_above_all_that_is_known)
 }
 END_TEST
 
+static void assert_only_the_counter_expires(void)
+{
+    long ttl_ms = atol(servers_command(0, "PTTL", FENCED_COUNTER, NULL));
+
+    ck_assert_int_gt(ttl_ms, 0);
+    ck_assert_int_le(ttl_ms, 60000);
+    ck_assert_str_eq(servers_command(0, "PTTL", REDLOCK__FLOOR_KEY, NULL), "-1");
+}
+
+START_TEST(a_counter_expires_within_a_minute)
+{
+    static const char token[] = "1798765432109879";
+
+    put(NULL, "1798765432109876", "base");
+    ck_assert_str_eq(grant("1"), "1798765432109877");
+    assert_only_the_counter_expires();
+
+    /* SETTLE can also create the counter. */
+    (void)servers_command(0, "SET", "job", "me", NULL);
+    (void)servers_command(0, "DEL", FENCED_COUNTER, NULL);
+    ck_assert_str_eq(servers_command(0, "EVAL", redlock__settle_script, "3", "job", FENCED_COUNTER,
+                                     REDLOCK__FLOOR_KEY, "me", token, "base", NULL),
+                     "1");
+    assert_only_the_counter_expires();
+    assert_number(FENCED_COUNTER, token);
+    assert_number(REDLOCK__FLOOR_KEY, token);
+}
+END_TEST
+
 /* Nothing is written then: least of all a lock without its number. */
 START_TEST(a_grant_that_is_none_writes_nothing)
 {
@@ -587,6 +616,7 @@ int main(void)
     tcase_add_test(one, a_grant_that_is_none_writes_nothing);
     tcase_add_test(one, a_name_that_is_taken_keeps_its_key_and_numbers);
     tcase_add_test(one, without_a_right_to_count_there_is_no_lock);
+    tcase_add_test(one, a_counter_expires_within_a_minute);
     tcase_set_timeout(one, 60);
     suite_add_tcase(suite, one);
     return test_run_suite(suite);

@@ -104,7 +104,7 @@ static void try_lock(struct trial *trial, struct checkup *checkup)
     redlock_release(lock);
 }
 
-/* Always on the same name: its counter stays for a week. Two doctors at once are busy, not ill. */
+/* Tries a fenced lock on a fixed key. BUSY only means that another doctor is running. */
 static void try_fence(struct trial *trial, struct checkup *checkup)
 {
     redlock_lock_options options;
