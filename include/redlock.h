@@ -651,7 +651,8 @@ typedef struct redlock_init_options {
      * once. 0: each is marked when this client has watched it for a whole restart guard. */
     int no_leases_out;
 
-    /* Of member k (from 1, in the order configured), 0: none. */
+    /* Positions in the node list, starting at 1, or 0 for none. With a single node both must be 0,
+     * or redlock_init() returns ARGUMENT: see "Replacing the only node" in docs/operations.md. */
     uint32_t retire;  /* marks it as one that doesn't count any more, for every client */
     uint32_t replace; /* it is a new server in the place of another: whatever marker it has is
                          overwritten, when it has been watched for a whole restart guard */

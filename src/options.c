@@ -318,6 +318,9 @@ int redlock__init_options_check(const struct redlock__settings *settings,
     if (rc == 0 && (checked->retire > settings->n || checked->replace > settings->n ||
                     (checked->retire != 0 && checked->retire == checked->replace)))
         rc = REDLOCK_ERR_ARGUMENT;
+    /* A replacement learns the maximum TTL and the fencing state from the other nodes. */
+    if (rc == 0 && settings->n == 1 && (checked->retire != 0 || checked->replace != 0))
+        rc = REDLOCK_ERR_ARGUMENT;
     return rc;
 }
 

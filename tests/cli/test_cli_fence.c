@@ -302,6 +302,35 @@ START_TEST(test_fencing_does_not_start_without_the_time)
 }
 END_TEST
 
+/* Follows "Replacing the only node" in docs/operations.md. */
+START_TEST(test_replacing_the_only_node)
+{
+    int64_t lease_start_ms;
+    long long before;
+
+    driver_set_nodes(servers_uris(), 1);
+    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "2s"), 0);
+    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "1", servers_uri(1)),
+                     USAGE);
+    driver_expect_said(&driver, "Stop the old server");
+    ck_assert_int_eq(RUN(&driver, "init", "--replace", "1"), USAGE);
+    ck_assert_str_eq(servers_command(1, "DBSIZE", NULL), "0");
+
+    lease_start_ms = servers_now_ms();
+    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "2s", "--fence", "k"), 0);
+    before = take_fence(NULL);
+    servers_kill(0);
+    ck_assert_int_eq(RUN(&driver, "init", "--node", servers_uri(1), "--max-ttl", "2s"), 0);
+    /* The old lease has expired. Load cannot break this lower bound. */
+    ck_assert_int_ge(servers_now_ms() - lease_start_ms, 2000);
+
+    driver_set_nodes(servers_uris() + 1, 1);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "2s", "--fence", "k"), 0);
+    ck_assert_int_gt(take_fence(NULL), before);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "3s", "other"), USAGE);
+}
+END_TEST
+
 static Suite *fence_suite(void)
 {
     Suite *suite = suite_create("cli fence");
@@ -324,6 +353,7 @@ static Suite *fence_suite(void)
     tcase_add_test(bare, test_a_majority_that_forgot_is_told_from_where_to_go_on);
     tcase_add_test(bare, test_one_that_forgot_recovers_by_itself);
     tcase_add_test(bare, test_fencing_does_not_start_without_the_time);
+    tcase_add_test(bare, test_replacing_the_only_node);
     suite_add_tcase(suite, bare);
     return suite;
 }

@@ -622,6 +622,24 @@ START_TEST(test_init_option_out_of_range)
 }
 END_TEST
 
+START_TEST(test_a_single_node_cannot_be_replaced_or_retired)
+{
+    struct redlock__settings *settings = settings_of(three, 1);
+    redlock_init_options options, checked;
+
+    redlock_init_options_init(&options);
+    ck_assert_int_eq(redlock__init_options_check(settings, &options, &checked), 0);
+    options.replace = 1;
+    ck_assert_int_eq(redlock__init_options_check(settings, &options, &checked),
+                     REDLOCK_ERR_ARGUMENT);
+    options.replace = 0;
+    options.retire = 1;
+    ck_assert_int_eq(redlock__init_options_check(settings, &options, &checked),
+                     REDLOCK_ERR_ARGUMENT);
+    redlock__settings_free(settings);
+}
+END_TEST
+
 START_TEST(test_versions_of_init_options)
 {
     struct {
@@ -834,6 +852,7 @@ static Suite *options_suite(void)
     tcase_add_test(locks, test_max_ttl_that_was_asked_for_bounds_the_ttl);
     tcase_add_test(locks, test_versions_of_lock_options);
     tcase_add_test(locks, test_init_options);
+    tcase_add_test(locks, test_a_single_node_cannot_be_replaced_or_retired);
     tcase_add_loop_test(locks, test_init_option_out_of_range, 0, 8);
     tcase_add_test(locks, test_versions_of_init_options);
     tcase_add_test(locks, test_full_key);

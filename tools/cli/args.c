@@ -525,6 +525,11 @@ static int collect_replacement(const struct parser *parser)
     if (args->replace > (int64_t)args->nodes.count)
         return usage(parser, "--replace %" PRId64 ": there are %zu primaries", args->replace,
                      args->nodes.count);
+    if (args->replace > 0 && args->nodes.count == 1)
+        return usage(
+            parser,
+            "--replace cannot replace the only node. Stop the old server, then run 'redlock init "
+            "--node NEW --max-ttl OLD_MAX_TTL' on an empty server, without --no-leases-out");
     if (parser->word_count > 0 &&
         nodes_add_argument(&args->replacement, parser->words[0], problem) != 0)
         return usage(parser, "the URI: %s", problem);

@@ -114,7 +114,7 @@ static const char init_page[] =
     "      --no-leases-out     you promise that nobody holds a lock: no watching\n"
     "      --replace N         the N-th is new; with URI it takes the place of the N-th, which is\n"
     "                          retired if it can be reached. Without, it also takes a retired\n"
-    "                          one back\n"
+    "                          one back. Needs at least two nodes\n"
     "      --fence-base        restart fencing after a majority of the nodes lost their data;\n"
     "                          assumes that no server clock was set back\n";
 
