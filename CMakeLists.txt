@@ -67,6 +67,10 @@ endif()
 
 # ---- the library: compiled once, linked three ways ------------------------
 
+include(cmake/EmbedLua.cmake)
+file(GLOB lua_scripts CONFIGURE_DEPENDS src/scripts/*.lua)
+embed_lua(${PROJECT_BINARY_DIR}/generated/lua_scripts.h ${lua_scripts})
+
 add_library(redlock_objects OBJECT
     src/answer.c
     src/calls.c
@@ -126,7 +130,7 @@ add_library(redlock_objects OBJECT
     ${tls_source})
 set_target_properties(redlock_objects PROPERTIES POSITION_INDEPENDENT_CODE ON)
 target_compile_definitions(redlock_objects PRIVATE REDLOCK_VERSION_STRING="${PROJECT_VERSION}")
-target_include_directories(redlock_objects PUBLIC include)
+target_include_directories(redlock_objects PUBLIC include PRIVATE ${PROJECT_BINARY_DIR}/generated)
 if(REDLOCK_LTO)
     target_compile_options(redlock_objects PRIVATE ${lto_options})
 endif()

@@ -252,12 +252,13 @@ FLAT struct redlock__bytes *redlock__encode_set(struct redlock__bytes *bytes, co
     return end(&args);
 }
 
-static struct writer begin_script(struct redlock__bytes *bytes,
-                                  const struct redlock__constant *start, const void *key,
-                                  size_t key_len, const char *token)
+/* Starts an EVAL of `count` words in total, and writes it up to the lock key and owner token. */
+static struct writer begin_script(struct redlock__bytes *bytes, unsigned count, const char *script,
+                                  const void *key, size_t key_len, const char *token)
 {
-    struct writer writer = begin_at(bytes, start->text, start->len);
+    struct writer writer = begin(bytes, count);
 
+    add_eval(&writer, script, "1");
     add_lock(&writer, key, key_len, token);
     return writer;
 }
@@ -266,7 +267,7 @@ FLAT struct redlock__bytes *redlock__encode_extend(struct redlock__bytes *bytes,
                                                    size_t key_len, const char *token,
                                                    int64_t ttl_ms)
 {
-    struct writer args = begin_script(bytes, &redlock__extend_start, key, key_len, token);
+    struct writer args = begin_script(bytes, 6, redlock__extend_script, key, key_len, token);
     add_number(&args, ttl_ms);
     return end(&args);
 }
@@ -275,9 +276,7 @@ struct redlock__bytes *redlock__encode_extend_writing(struct redlock__bytes *byt
                                                       size_t key_len, const char *token,
                                                       int64_t ttl_ms)
 {
-    struct writer args = begin(bytes, 7);
-    add_eval(&args, redlock__extend_script, "1");
-    add_lock(&args, key, key_len, token);
+    struct writer args = begin_script(bytes, 7, redlock__extend_script, key, key_len, token);
     add_number(&args, ttl_ms);
     add(&args, "write");
     return end(&args);
@@ -295,7 +294,7 @@ struct redlock__bytes *redlock__encode_wait(struct redlock__bytes *bytes, uint32
 FLAT struct redlock__bytes *redlock__encode_release(struct redlock__bytes *bytes, const void *key,
                                                     size_t key_len, const char *token)
 {
-    struct writer args = begin_script(bytes, &redlock__release_start, key, key_len, token);
+    struct writer args = begin_script(bytes, 5, redlock__release_script, key, key_len, token);
     return end(&args);
 }
 
@@ -334,7 +333,8 @@ FLAT struct redlock__bytes *redlock__encode_release_asking(struct redlock__bytes
                                                            const void *key, size_t key_len,
                                                            const char *token)
 {
-    struct writer args = begin_script(bytes, &redlock__release_asking_start, key, key_len, token);
+    struct writer args =
+        begin_script(bytes, 5, redlock__release_asking_script, key, key_len, token);
     return end(&args);
 }
 

@@ -144,16 +144,7 @@ enum {
     REDLOCK__GRANT_FORGOT = -2 /* GRANT's number where there is no such base */
 };
 
-/* Of the scripts of a lock, what goes out before the key. */
-struct redlock__constant {
-    const char *text;
-    size_t len;
-};
-extern const struct redlock__constant redlock__extend_start;
-extern const struct redlock__constant redlock__release_start;
-extern const struct redlock__constant redlock__release_asking_start;
-
-/* The Lua texts, for the simulator, which recognizes them. */
+/* The scripts in src/scripts/, without comments and indentation. */
 extern const char redlock__extend_script[];
 extern const char redlock__release_script[];
 extern const char redlock__release_asking_script[];

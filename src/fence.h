@@ -28,9 +28,6 @@
  * reaches it in the year 2112. */
 #define REDLOCK__FENCE_MAX (INT64_C(1) << 52)
 
-/* Of a name's counter: a minute after its last grant. Text, being part of a script. */
-#define REDLOCK__FENCE_TTL_MS "60000"
-
 enum {
     REDLOCK__BASE_LEN = 80 /* bytes of its text, final NUL included */
 };

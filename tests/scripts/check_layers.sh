@@ -28,7 +28,7 @@ marker
 fence         validity
 command       fence marker
 answer        command fence
-scripts       command fence
+scripts       command lua_scripts
 round         validity
 pool
 timers        validity

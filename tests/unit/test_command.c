@@ -153,23 +153,35 @@ START_TEST(no_script_can_create_a_key)
 }
 END_TEST
 
-/* The facts' scripts write: their own two keys, and only those they are given. */
+START_TEST(embedding_strips_comments_and_indentation)
+{
+    ck_assert_str_eq(redlock__release_script,
+                     "local owner = redis.call('GET', KEYS[1]) "
+                     "if owner == ARGV[1] then return redis.call('DEL', KEYS[1]) end "
+                     "return owner and -1 or 0");
+    ck_assert_ptr_nonnull(strstr(redlock__release_asking_script,
+                                 "end if redis.pcall('GET', '" REDLOCK__WAITING_PREFIX "'"));
+}
+END_TEST
+
+/* The simulator models these scripts in tests/sim/about.c. Change both together. */
 START_TEST(scripts_are_literally_these)
 {
-    ck_assert_str_eq(
-        redlock__seen_script,
-        "local t = redis.call('TIME') local now = string.format('%.0f', t[1] * 1000000 + t[2]) "
-        "local seen = redis.call('GET', KEYS[1]) "
-        "if seen then "
-        "if seen:match('%d+$') - ARGV[2] < 0 then seen = seen:match('%d+') .. ' ' .. now end "
-        "redis.pcall('SET', KEYS[1], seen, 'PX', ARGV[1]) "
-        "else redis.call('SET', KEYS[1], now, 'PX', ARGV[1]) seen = now end "
-        "return seen .. ' ' .. now");
+    ck_assert_str_eq(redlock__seen_script,
+                     "local time = redis.call('TIME') "
+                     "local now = string.format('%.0f', time[1] * 1000000 + time[2]) "
+                     "local seen = redis.call('GET', KEYS[1]) "
+                     "if seen then "
+                     "if tonumber(seen:match('%d+$')) < tonumber(ARGV[2]) then "
+                     "seen = seen:match('%d+') .. ' ' .. now end "
+                     "redis.pcall('SET', KEYS[1], seen, 'PX', ARGV[1]) "
+                     "else redis.call('SET', KEYS[1], now, 'PX', ARGV[1]) seen = now end "
+                     "return seen .. ' ' .. now");
     ck_assert_str_eq(
         redlock__mark_script,
-        "local marker = redis.call('GET', KEYS[1]) or '' "
-        "if marker ~= ARGV[1] then return marker end "
-        "if ARGV[2] ~= '' and redis.call('GET', KEYS[2]) ~= ARGV[2] then return marker end "
+        "local current = redis.call('GET', KEYS[1]) or '' "
+        "if current ~= ARGV[1] then return current end "
+        "if ARGV[2] ~= '' and redis.call('GET', KEYS[2]) ~= ARGV[2] then return current end "
         "redis.call('SET', KEYS[1], ARGV[3]) redis.call('DEL', KEYS[2]) return ARGV[3]");
 }
 END_TEST
@@ -655,6 +667,7 @@ static Suite *command_suite(void)
     tcase_add_test(requests, no_script_can_create_a_key);
     tcase_add_test(requests, greeting_commands);
     tcase_add_test(requests, scripts_are_literally_these);
+    tcase_add_test(requests, embedding_strips_comments_and_indentation);
     tcase_add_test(requests, questions_for_facts);
     tcase_add_test(requests, seen_has_one_key_named_after_the_run);
     tcase_add_test(requests, mark_compares_before_it_writes);

@@ -12,8 +12,8 @@
 #include <string.h>
 
 #include "dial.h"
+#include "lua_scripts.h"
 #include "ours.h"
-#include "scripts.h"
 #include "works.h"
 
 #define TOKEN "0123456789abcdef0123456789abcdef"
@@ -71,7 +71,7 @@ static bool extend_natively(struct native *native)
 
 static bool extend_by_script(struct native *native)
 {
-    return ask(native, REDIS_REPLY_INTEGER, "EVAL %s 1 %s %s %s", SCRIPTS_EXTEND, native->key,
+    return ask(native, REDIS_REPLY_INTEGER, "EVAL %s 1 %s %s %s", REDLOCK__LUA_EXTEND, native->key,
                TOKEN, LONGER_TTL);
 }
 
@@ -89,8 +89,8 @@ static bool release_natively(struct native *native)
 
 static bool release_by_script(struct native *native)
 {
-    return set(native) &&
-           ask(native, REDIS_REPLY_INTEGER, "EVAL %s 1 %s %s", SCRIPTS_RELEASE, native->key, TOKEN);
+    return set(native) && ask(native, REDIS_REPLY_INTEGER, "EVAL %s 1 %s %s", REDLOCK__LUA_RELEASE,
+                              native->key, TOKEN);
 }
 
 /* False: it doesn't answer, or not even to a SET. */

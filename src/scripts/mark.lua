@@ -1,0 +1,21 @@
+-- Replaces the membership record, unless the records that the client read have changed.
+--
+-- KEYS[1]  membership record
+-- KEYS[2]  redlock:seen:RUN_ID (see seen.lua), which is deleted on success
+-- ARGV[1]  expected membership record, or '' for none
+-- ARGV[2]  expected value of KEYS[2], or '' to skip this check
+-- ARGV[3]  new membership record
+--
+-- Returns the membership record that the node has afterwards, or '' for none.
+
+local current = redis.call('GET', KEYS[1]) or ''
+if current ~= ARGV[1] then
+    return current
+end
+if ARGV[2] ~= '' and redis.call('GET', KEYS[2]) ~= ARGV[2] then
+    return current
+end
+
+redis.call('SET', KEYS[1], ARGV[3])
+redis.call('DEL', KEYS[2])
+return ARGV[3]

@@ -1,0 +1,32 @@
+-- Replaces the epoch record and raises the high-water mark to the new epoch, unless the records
+-- that the client read have changed. See "Fencing" in docs/safety.md.
+--
+-- KEYS[1]  epoch record and high-water mark
+-- KEYS[2]  membership record
+-- ARGV[1]  expected epoch record, or '' for none
+-- ARGV[2]  new epoch record
+-- ARGV[3]  new epoch
+-- ARGV[4]  expected membership record, or '' for none
+--
+-- Returns {epoch record, high-water mark} as they are afterwards, or {} if there is no epoch record
+-- or the membership record has changed.
+
+-- A missing epoch record looks the same after a second flush. The membership record reveals that
+-- flush, because it stays missing until another restart guard has passed.
+if (redis.call('GET', KEYS[2]) or '') ~= ARGV[4] then
+    return {}
+end
+
+local current = redis.call('ZRANGE', KEYS[1], '0', '-1', 'WITHSCORES')
+if (current[1] or '') ~= ARGV[1] or #current > 2 then
+    return current
+end
+
+-- The value stays a string so that it keeps all its digits.
+local high_water = current[2] or ARGV[3]
+if tonumber(ARGV[3]) > tonumber(high_water) then
+    high_water = ARGV[3]
+end
+redis.call('DEL', KEYS[1])
+redis.call('ZADD', KEYS[1], high_water, ARGV[2])
+return {ARGV[2], high_water}

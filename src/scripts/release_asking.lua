@@ -1,0 +1,19 @@
+-- Deletes a lock if the caller owns it, and reports whether another client is waiting for it.
+--
+-- KEYS[1]  lock key
+-- ARGV[1]  owner token
+--
+-- Returns the result of release.lua, plus 3 if a client is waiting.
+
+local owner = redis.call('GET', KEYS[1])
+local result = owner and -1 or 0
+if owner == ARGV[1] then
+    result = redis.call('DEL', KEYS[1])
+end
+
+-- This key is undeclared and read with pcall, so that a user without access to it can still
+-- release. The prefix is REDLOCK__WAITING_PREFIX in command.h.
+if redis.pcall('GET', 'redlock:waiting:' .. KEYS[1]) == '1' then
+    return result + 3
+end
+return result
