@@ -53,6 +53,15 @@
  * detached while another thread still uses it, except for the lock's own callback
  * (see redlock_event_fn). The library's threads block all signals.
  *
+ * BLOCKING
+ *
+ * Each function states how long it can block, not counting time during which the
+ * operating system does not run the process. "Node timeout" is node_timeout_ms if
+ * set, otherwise TTL / 20 limited to 20..500 ms. That TTL is the one in the lock's
+ * options, or of its last successful extend. redlock_inspect() and redlock_init()
+ * use the maximum TTL. With options.replicas, acquire without a wait, extend and
+ * detach may take one more node timeout plus replica_timeout_ms.
+ *
  * UNITS
  *
  * Durations are int64_t milliseconds and say so in their names (_ms).
@@ -452,7 +461,9 @@ REDLOCK_API int redlock_release(redlock_lock *lock);
  * token_size must be at least REDLOCK_TOKEN_LEN. On an error the handle lives on.
  * Threads: as redlock_release. Blocks: only for a renewal or an extend under way, at most a node
  * timeout.
- * Returns 0; EXPIRED or LOST if nothing is left to hand on; errors ARGUMENT,
+ * With external_loop it returns PENDING instead of blocking. Renewal has then stopped and the
+ * handle is still valid: call again after redlock_process().
+ * Returns 0; PENDING; EXPIRED or LOST if nothing is left to hand on; errors ARGUMENT,
  * STATE, FORKED.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *token, size_t token_size);
@@ -722,8 +733,10 @@ REDLOCK_API int redlock_fd(const redlock_client *client);
  * with a thread). Threads: one at a time. Blocks: never. */
 REDLOCK_API int64_t redlock_next_timeout_ms(const redlock_client *client);
 
-/* Sends, receives, runs timers and callbacks. Threads: one at a time, not from a
- * callback (STATE). Blocks: never. Returns 0; errors STATE, FORKED, ARGUMENT. */
+/* Sends requests, reads replies, and runs timers and one batch of callbacks. If more callbacks are
+ * due, redlock_fd() stays readable and redlock_next_timeout_ms() returns 0.
+ * Threads: one at a time, not from a callback (STATE). Blocks: never.
+ * Returns 0; errors STATE, FORKED, ARGUMENT. */
 REDLOCK_API int redlock_process(redlock_client *client);
 
 /*

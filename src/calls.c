@@ -300,8 +300,8 @@ void redlock__engine_stop(struct redlock__engine *engine, struct redlock__lease 
 bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__lease *lease,
                             int64_t now_ns)
 {
+    redlock__lease_stop_renewing(lease); /* First, so that an overdue renewal does not start. */
     redlock__engine_handle_deadline(engine, now_ns);
-    redlock__lease_stop_renewing(lease);
     return !redlock__engine_handing_on(lease);
 }
 
@@ -451,7 +451,9 @@ int redlock__engine_inspect(struct redlock__engine *engine, const void *key, siz
     }
     redlock__engine_want(engine, engine->every, now_ns);
     inspection->n = engine->n;
-    inspection->gate_ns = redlock__engine_node_deadline(engine, engine->fleet.max_ttl_ms, now_ns);
+    inspection->gate_ns =
+        redlock__min(redlock__engine_node_deadline(engine, engine->fleet.max_ttl_ms, now_ns),
+                     redlock__add(now_ns, engine->connect_timeout_ns));
     inspection->next = engine->inspections;
     engine->inspections = inspection;
     redlock__engine_start_inspection(engine, inspection, now_ns);

@@ -252,7 +252,18 @@ static void join_renewals(struct redlock__engine *engine, int64_t now_ns)
     }
 }
 
-/* Each is due again only once it has been served. */
+/* Let a renewal wait one node timeout for connections. If it merges with a waiting manual extend,
+ * it must not postpone that call. */
+static void set_renewal_start_deadline(const struct redlock__engine *engine,
+                                       struct redlock__lease *lease, int64_t now_ns)
+{
+    int64_t start_by_ns = redlock__engine_node_deadline(engine, lease->ttl_ms, now_ns);
+
+    if (lease->op != REDLOCK__OP_EXTEND || start_by_ns < lease->gate_ns)
+        lease->gate_ns = start_by_ns;
+}
+
+/* Handle the lease timers that are due. Each timer is re-armed when its lease is served. */
 static void look_at_leases(struct redlock__engine *engine, int64_t now_ns)
 {
     struct redlock__timer *timer;
@@ -264,8 +275,7 @@ static void look_at_leases(struct redlock__engine *engine, int64_t now_ns)
         redlock__timers_set(&engine->lease_timers, timer, REDLOCK__NEVER);
         if (now_ns >= redlock__lease_next_deadline(lease)) {
             explain_wait(engine, lease);
-            /* a renewal waits no longer for connections than for an answer */
-            lease->gate_ns = redlock__engine_node_deadline(engine, lease->ttl_ms, now_ns);
+            set_renewal_start_deadline(engine, lease, now_ns);
         }
         redlock__lease_handle_deadline(lease, &engine->random, now_ns);
         redlock__engine_work_on(engine, lease);

@@ -112,6 +112,18 @@ int64_t redlock__engine_node_deadline(const struct redlock__engine *engine, int6
     return redlock__add(now_ns, redlock__ms_to_ns(node_timeout_ms(engine, ttl_ms)));
 }
 
+int64_t redlock__engine_request_deadline(const struct redlock__engine *engine,
+                                         const struct redlock__grant *grant, int64_t start_ns)
+{
+    const struct redlock__lease *lease = grant->lease;
+
+    if (lease == NULL)
+        return redlock__engine_node_deadline(engine, grant->ttl_ms, start_ns);
+    if (lease->op == REDLOCK__OP_EXTEND)
+        start_ns = redlock__min(start_ns, lease->gate_ns);
+    return redlock__engine_node_deadline(engine, lease->ttl_ms, start_ns);
+}
+
 /* What should be on its way and isn't, since there was no memory, is tried again. */
 void redlock__engine_arm_grant(struct redlock__engine *engine, struct redlock__grant *grant,
                                int64_t now_ns)

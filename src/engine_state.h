@@ -184,6 +184,12 @@ bool redlock__engine_gate_open(struct redlock__engine *engine, uint32_t counted,
 int64_t redlock__engine_node_deadline(const struct redlock__engine *engine, int64_t ttl_ms,
                                       int64_t now_ns);
 
+/* Return the deadline for a request about `grant` whose round began at start_ns. The node timeout
+ * follows the lock's current TTL. A manual extend that begins late, behind a renewal, gets only the
+ * rest of its blocking bound. */
+int64_t redlock__engine_request_deadline(const struct redlock__engine *engine,
+                                         const struct redlock__grant *grant, int64_t start_ns);
+
 /* After anything about a grant has changed: its timer. */
 void redlock__engine_arm_grant(struct redlock__engine *engine, struct redlock__grant *grant,
                                int64_t now_ns);

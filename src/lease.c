@@ -541,6 +541,8 @@ void redlock__lease_stop(struct redlock__lease *lease, int reason)
 void redlock__lease_stop_renewing(struct redlock__lease *lease)
 {
     lease->renews = false;
+    if (lease->op != REDLOCK__OP_EXTEND)
+        lease->wants &= (uint8_t)~REDLOCK__WANT_EXTEND;
     if (redlock__hold_exists(lease))
         lease->renew_ns = REDLOCK__NEVER;
 }

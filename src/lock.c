@@ -350,10 +350,26 @@ static void write_token(const redlock_client *client, const struct redlock__leas
         redlock__token_warn(token, cut, cut_ms);
 }
 
-static int detach_locked(redlock_lock *lock, char *token)
+/* Stop renewal and wait for the round in flight. Return 0 if the lock can then be handed over, or
+ * PENDING if waiting would block an external loop. */
+static int stop_renewal_locked(redlock_lock *lock)
 {
     redlock_client *client = lock->client;
     struct redlock__call call = {.lease = lock->lease, .detaching = true};
+
+    if (!redlock__engine_detach(client->engine, lock->lease, client->now_ns)) {
+        if (!client->threaded)
+            return REDLOCK_PENDING;
+        client->unannounced++;
+        redlock__wait_locked(client, &call);
+        client->unannounced--;
+    }
+    return check_handover(lock);
+}
+
+static int detach_locked(redlock_lock *lock, char *token)
+{
+    redlock_client *client = lock->client;
     int rc = lock->phase == REDLOCK__HANDLE_OPEN ? check_handover(lock) : REDLOCK_ERR_STATE;
 
     if (rc != 0)
@@ -361,12 +377,7 @@ static int detach_locked(redlock_lock *lock, char *token)
     lock->phase = REDLOCK__HANDLE_CLOSING;
     if (lock->call != NULL) /* A callback's redlock_extend() has just ended: deliver its result. */
         redlock__settle_locked(client);
-    if (!redlock__engine_detach(client->engine, lock->lease, client->now_ns)) {
-        client->unannounced++;
-        redlock__wait_locked(client, &call);
-        client->unannounced--;
-        rc = check_handover(lock);
-    }
+    rc = stop_renewal_locked(lock);
     if (rc != 0) {
         open_handle_locked(lock);
         return rc;

@@ -144,8 +144,8 @@ static void encode(struct redlock__bytes *bytes, const struct question *q, enum 
     }
 }
 
-/* A round has one time limit, also where nodes are asked twice in it. Of `nodes` it still owes all
- * or none. */
+/* Return the deadline for a request to `nodes`. A follow-up request shares the deadline of its
+ * round. The round must be waiting for all of `nodes` or for none of them. */
 static int64_t deadline_for(const struct redlock__engine *engine,
                             const struct redlock__grant *grant, uint32_t nodes, uint32_t round_no,
                             int64_t now_ns)
@@ -154,7 +154,7 @@ static int64_t deadline_for(const struct redlock__engine *engine,
 
     if (lease != NULL && lease->round_no == round_no && (lease->round.owed & nodes) != 0)
         now_ns = lease->round.start_ns;
-    return redlock__engine_node_deadline(engine, grant->ttl_ms, now_ns);
+    return redlock__engine_request_deadline(engine, grant, now_ns);
 }
 
 /* To `nodes`, all the same bytes; returns those that took it. */

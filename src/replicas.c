@@ -123,10 +123,9 @@ uint32_t redlock__replicas_send(struct redlock__engine *engine, struct redlock__
     else
         redlock__encode_extend_writing(&bytes, name->key, name->len,
                                        redlock__grant_token(grant).hex, ttl_ms);
-    sent =
-        bytes.len != 0 &&
-        redlock__side_request(engine, turn->side, &tag, &bytes,
-                              redlock__engine_node_deadline(engine, grant->ttl_ms, now_ns), now_ns);
+    sent = bytes.len != 0 &&
+           redlock__side_request(engine, turn->side, &tag, &bytes,
+                                 redlock__engine_request_deadline(engine, grant, now_ns), now_ns);
     redlock__bytes_free(&bytes);
     if (!sent)
         return 0;
@@ -147,7 +146,7 @@ static bool send_wait(struct redlock__engine *engine, struct redlock__turn *turn
     struct redlock__tag tag = {
         .owner = grant, .command = REDLOCK__CMD_REPLICAS, .round = turn->round_no};
     struct redlock__bytes bytes;
-    int64_t until_ns = redlock__add(redlock__engine_node_deadline(engine, grant->ttl_ms, now_ns),
+    int64_t until_ns = redlock__add(redlock__engine_request_deadline(engine, grant, now_ns),
                                     redlock__ms_to_ns(replicas->timeout_ms));
     bool sent;
 

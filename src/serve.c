@@ -478,6 +478,8 @@ static bool may_attempt(struct redlock__engine *engine, struct redlock__lease *l
         redlock__queue_head(lease->name) != lease)
         return false;
     due_ns = redlock__queue_due(lease->name);
+    if (lease->once && due_ns != REDLOCK__NEVER) /* The blocking bound limits the fairness delay. */
+        due_ns = redlock__min(due_ns, lease->gate_ns);
     if (due_ns > now_ns) {
         redlock__engine_look(engine, due_ns);
         return false;

@@ -461,6 +461,83 @@ START_TEST(test_client_free_delivers_every_closed_event)
 }
 END_TEST
 
+/* ---- an external loop is never blocked ---------------------------------------- */
+
+static void switch_to_external_loop(void)
+{
+    redlock_options options = patient_options();
+
+    options.external_loop = 1;
+    redlock_client_free(client);
+    client = new_client(&options);
+    AWAIT(redlock_process(client) == 0 && is_settled(client, N));
+}
+
+static bool is_awaiting_reply(const redlock_lock *lock)
+{
+    redlock_node_result first;
+
+    return redlock_node_results(lock, &first, 1) == N && first.vote == REDLOCK_VOTE_NONE;
+}
+
+START_TEST(test_detach_in_an_external_loop_does_not_wait_for_a_renewal)
+{
+    redlock_lock_options options = renewing_options(1000);
+    char token[REDLOCK_TOKEN_LEN];
+    redlock_lock *lock;
+    int rc = REDLOCK_PENDING;
+
+    switch_to_external_loop();
+    ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &options, &lock), 0);
+    AWAIT(redlock_process(client) == 0 && redlock_poll_result(lock) == 0);
+    AWAIT(redlock_process(client) == 0 && is_settled(client, N));
+    for (int i = 0; i < N; i++)
+        servers_freeze(i);
+    AWAIT(redlock_process(client) == 0 && is_awaiting_reply(lock));
+    ck_assert_int_eq(redlock_detach(lock, token, sizeof token), REDLOCK_PENDING);
+    for (int i = 0; i < N; i++)
+        servers_thaw(i);
+    AWAIT(redlock_process(client) == 0 &&
+          (rc = redlock_detach(lock, token, sizeof token)) != REDLOCK_PENDING);
+    ck_assert_int_eq(rc, 0);
+}
+END_TEST
+
+static int retries;
+
+/* The key is held by the same client, so each attempt fails without any I/O. */
+static void retry_when_done(void *options, redlock_lock *lock, redlock_event event)
+{
+    if (event != REDLOCK_EVENT_DONE)
+        return;
+    ck_assert_int_eq(redlock_release(lock), REDLOCK_BUSY);
+    if (++retries < HELD)
+        ck_assert_int_eq(redlock_start_acquire(client, "job", 3, options, &lock), 0);
+}
+
+START_TEST(test_process_returns_although_callbacks_keep_raising_events)
+{
+    static redlock_lock_options options; /* The context outlives this function. */
+    redlock_lock *holder, *lock;
+
+    switch_to_external_loop();
+    options = plain_options(LONG_MS, 0);
+    ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &options, &holder), 0);
+    options.on_event = retry_when_done;
+    options.event_context = &options;
+    ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &options, &lock), 0);
+    for (int turn = 1; turn <= HELD; turn++) {
+        struct pollfd descriptor = {.fd = redlock_fd(client), .events = POLLIN};
+
+        ck_assert_int_eq(poll(&descriptor, 1, 0), 1);
+        ck_assert_int_eq(redlock_next_timeout_ms(client), 0);
+        ck_assert_int_eq(redlock_process(client), 0);
+        ck_assert_int_eq(retries, turn);
+    }
+    (void)redlock_release(holder);
+}
+END_TEST
+
 /* ---- log lines -------------------------------------------------------------- */
 
 static redlock_client *processed;
@@ -504,6 +581,8 @@ int main(void)
     tcase_add_test(tcase, test_each_extend_ends_though_another_follows_at_once);
     tcase_add_test(tcase, test_detach_beside_a_callback_that_extends);
     tcase_add_test(tcase, test_a_waiter_that_is_held_up_costs_others_no_lock);
+    tcase_add_test(tcase, test_detach_in_an_external_loop_does_not_wait_for_a_renewal);
+    tcase_add_test(tcase, test_process_returns_although_callbacks_keep_raising_events);
     tcase_add_test(tcase, test_a_log_line_is_no_place_to_process);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);

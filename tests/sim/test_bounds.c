@@ -1,0 +1,238 @@
+/*
+ * The blocking bounds documented in redlock.h, measured in virtual time while a majority of the
+ * nodes does not reply.
+ */
+#include "scenario.h"
+
+enum {
+    N = 5,
+    QUORUM = 3,
+    TTL_MS = 8000,
+    NODE_MS = TTL_MS / 20,
+    MAX_NODE_MS = 500, /* node timeout of the calls that have no TTL */
+    CONNECT_MS = 100   /* below the node timeout, so that it cannot hide a second round */
+};
+
+enum fault {
+    PAUSED,
+    RECONNECTING,
+    FAULTS
+};
+
+#define ASSERT_WITHIN(sim, start_ns, bound_ms)                                                     \
+    ck_assert_int_le((sim)->now_ns - (start_ns), (bound_ms)*SIM_MS)
+
+static struct sim *new_sim(void)
+{
+    struct sim_config config = sim_defaults(N, 2, scenario_seed(1));
+
+    config.connect_timeout_ms = CONNECT_MS;
+    return scenario_with(&config);
+}
+
+static int64_t client_clock(const struct sim *sim)
+{
+    return sim_clock(&sim->clients[0], sim->now_ns);
+}
+
+/* Inject a fault into a majority of the nodes and return the current time. */
+static int64_t fail_majority(struct sim *sim, int fault)
+{
+    for (int i = 0; i < QUORUM; i++) {
+        sim_freeze_server(sim, (uint32_t)i);
+        if (fault == RECONNECTING)
+            sim_cut(sim, 0, i, false);
+    }
+    sim_run(sim, SIM_MS);
+    return sim->now_ns;
+}
+
+static void finish(struct sim *sim)
+{
+    ck_assert_pstr_eq(sim_violation(sim), NULL);
+    sim_free(sim);
+}
+
+static void assert_release_is_bounded(struct sim *sim, struct sim_lock *lock, int fault)
+{
+    int64_t start_ns = fail_majority(sim, fault);
+
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_NO_QUORUM);
+    ASSERT_WITHIN(sim, start_ns, fault == PAUSED ? NODE_MS : 2 * NODE_MS);
+}
+
+START_TEST(acquire_with_and_without_a_wait)
+{
+    struct sim *sim = new_sim();
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    int64_t start_ns = fail_majority(sim, _i);
+
+    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), REDLOCK_NO_QUORUM);
+    ASSERT_WITHIN(sim, start_ns, CONNECT_MS + NODE_MS);
+
+    start_ns = sim->now_ns;
+    config.wait_ms = 30;
+    ck_assert_int_eq(sim_wait(sim, sim_acquire(sim, 0, "k", &config, NULL)), REDLOCK_NO_QUORUM);
+    ASSERT_WITHIN(sim, start_ns, config.wait_ms);
+    finish(sim);
+}
+END_TEST
+
+/* After several local handovers, a client leaves the key to other clients for retry_base_ms. */
+START_TEST(single_attempt_during_a_long_fairness_delay)
+{
+    struct sim *sim = new_sim();
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim_lock *lock = sim_lock_now(sim, 0, "k", TTL_MS);
+    int64_t start_ns;
+
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    config.retry_base_ms = config.retry_cap_ms = 5000;
+    while (!lock->running) {
+        struct sim_lock *next = sim_acquire(sim, 0, "k", &config, NULL);
+
+        ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+        sim_run(sim, 10 * SIM_MS);
+        lock = next;
+    }
+    sim_cancel(sim, lock);
+    start_ns = sim->now_ns;
+    ck_assert_int_eq(sim_lock_now(sim, 0, "k", TTL_MS)->result, REDLOCK_OK);
+    ASSERT_WITHIN(sim, start_ns, CONNECT_MS + NODE_MS);
+    finish(sim);
+}
+END_TEST
+
+START_TEST(release_after_the_token_was_exported)
+{
+    struct sim *sim = new_sim();
+    struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
+    int64_t cut_ms;
+
+    (void)redlock__engine_share(sim->clients[0].engine, lock->lease, &cut_ms);
+    assert_release_is_bounded(sim, lock, _i);
+    finish(sim);
+}
+END_TEST
+
+START_TEST(release_after_the_ttl_was_shortened)
+{
+    struct sim *sim = new_sim();
+    struct sim_lock *lock = scenario_hold_all(sim, 4 * TTL_MS);
+
+    ck_assert_int_eq(sim_extend_now(sim, lock, TTL_MS), REDLOCK_OK);
+    assert_release_is_bounded(sim, lock, _i);
+    finish(sim);
+}
+END_TEST
+
+START_TEST(extend_before_during_and_after_a_renewal)
+{
+    for (int64_t offset_ms = -NODE_MS; offset_ms <= 2 * NODE_MS; offset_ms += 25) {
+        struct sim *sim = new_sim();
+        struct sim_lock *lock = scenario_hold_renewed(sim, 0, TTL_MS);
+        int64_t start_ns;
+
+        sim_run(sim, (TTL_MS / 3 - NODE_MS) * SIM_MS);
+        (void)fail_majority(sim, _i);
+        sim_run(sim, (NODE_MS + offset_ms) * SIM_MS);
+        start_ns = sim->now_ns;
+        ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_NO_QUORUM);
+        ASSERT_WITHIN(sim, start_ns, CONNECT_MS + NODE_MS);
+        finish(sim);
+    }
+}
+END_TEST
+
+START_TEST(detach_waits_only_for_the_renewal_in_flight)
+{
+    struct sim *sim = new_sim();
+    struct sim_lock *lock = scenario_hold_renewed(sim, 0, TTL_MS);
+
+    sim_run(sim, TTL_MS / 4 * SIM_MS);
+    (void)fail_majority(sim, PAUSED);
+    sim_run(sim, lock->lease->renew_ns - client_clock(sim) + SIM_MS);
+    ck_assert(!redlock__engine_detach(sim->clients[0].engine, lock->lease, client_clock(sim)));
+    sim_run(sim, NODE_MS * SIM_MS);
+    ck_assert(!redlock__engine_handing_on(lock->lease));
+    finish(sim);
+}
+END_TEST
+
+START_TEST(detach_does_not_start_an_overdue_renewal)
+{
+    struct sim *sim = new_sim();
+    struct sim_lock *lock = scenario_hold_renewed(sim, 0, TTL_MS);
+
+    sim_run(sim, 10 * SIM_MS);
+    sim_freeze_client(sim, 0);
+    sim_run(sim, TTL_MS / 2 * SIM_MS);
+    ck_assert(redlock__engine_detach(sim->clients[0].engine, lock->lease, client_clock(sim)));
+    finish(sim);
+}
+END_TEST
+
+/* Two nodes fail to connect, out of step with each other, so one is nearly always connecting. */
+START_TEST(inspect_while_nodes_reconnect)
+{
+    for (int64_t offset_ms = 0; offset_ms < CONNECT_MS; offset_ms += 10) {
+        struct sim *sim = new_sim();
+        struct redlock__inspection *inspection;
+
+        (void)fail_majority(sim, PAUSED);
+        sim_cut(sim, 0, 0, false);
+        sim_run(sim, offset_ms * SIM_MS);
+        sim_cut(sim, 0, 1, false);
+        sim_run(sim, SIM_MS);
+        ck_assert_int_eq(
+            redlock__engine_inspect(sim->clients[0].engine, "k", 1, client_clock(sim), &inspection),
+            0);
+        sim_drive(sim, 0);
+        sim_run(sim, (CONNECT_MS + MAX_NODE_MS) * SIM_MS);
+        ck_assert(inspection->started);
+        ck_assert_uint_eq(inspection->owed, 0);
+        finish(sim);
+    }
+}
+END_TEST
+
+/* The nodes reply just within their timeout, and fail at each stage in turn. */
+START_TEST(init_with_slow_nodes)
+{
+    const int64_t bound_ms = CONNECT_MS + 4 * MAX_NODE_MS;
+
+    for (int64_t fail_ms = 0; fail_ms < bound_ms; fail_ms += 100) {
+        struct sim *sim = new_sim();
+        struct redlock__init_config config = {.no_leases_out = true};
+        int64_t end_ns = sim->now_ns + bound_ms * SIM_MS;
+        struct redlock__init *init;
+        int rc;
+
+        sim_latency(sim, 0, SIM_ALL, 240 * SIM_MS, 245 * SIM_MS);
+        init = redlock__engine_init(sim->clients[0].engine, &config, client_clock(sim), &rc);
+        ck_assert_int_eq(rc, 0);
+        sim_drive(sim, 0);
+        sim_run(sim, fail_ms * SIM_MS);
+        sim_run(sim, end_ns - fail_majority(sim, _i));
+        ck_assert(init->done);
+        finish(sim);
+    }
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("bounds");
+    TCase *t = scenario_case(suite, "bounds", 60);
+
+    tcase_add_loop_test(t, acquire_with_and_without_a_wait, 0, FAULTS);
+    tcase_add_test(t, single_attempt_during_a_long_fairness_delay);
+    tcase_add_loop_test(t, release_after_the_token_was_exported, 0, FAULTS);
+    tcase_add_loop_test(t, release_after_the_ttl_was_shortened, 0, FAULTS);
+    tcase_add_loop_test(t, extend_before_during_and_after_a_renewal, 0, FAULTS);
+    tcase_add_test(t, detach_waits_only_for_the_renewal_in_flight);
+    tcase_add_test(t, detach_does_not_start_an_overdue_renewal);
+    tcase_add_test(t, inspect_while_nodes_reconnect);
+    tcase_add_loop_test(t, init_with_slow_nodes, 0, FAULTS);
+    return scenario_main(suite);
+}
