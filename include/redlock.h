@@ -46,6 +46,8 @@
  * Functions that return int: 0 is the only value that means "you hold it" (or
  * extended, released, done). Everything else is negative: outcomes, which are a
  * normal part of locking, and errors; redlock_is_outcome() tells them apart.
+ * A call that writes an output struct writes every field. Array entries beyond the
+ * number of nodes are untouched, as are outputs after an error unless stated otherwise.
  *
  * THREADS
  *
@@ -378,11 +380,12 @@ typedef struct redlock_lock_options {
     redlock_cancel_handle *cancel; /* NULL: none. Must outlive the lock */
 
     /*
-     * NULL, or room for result_count entries, written whenever redlock_acquire(),
-     * redlock_extend() or redlock_release() of this lock returns with anything but
-     * an argument error: one entry per primary, in the order configured. The
-     * only way to see why an acquire failed, since that returns no handle. Must
-     * outlive the lock.
+     * NULL, or an array of result_count entries that receives one result per node, in configured
+     * order. It is the only way to see why an acquire failed, because that returns no handle.
+     * redlock_acquire(), redlock_extend() and redlock_release() write it before they return,
+     * except possibly with ARGUMENT, KEY, TTL, UNSUPPORTED or FORKED. After CANCELLED, PENDING or
+     * an error other than MISCONFIGURED, every vote is NONE. A lock that had already ended reports
+     * its last round. The array must stay valid until release or detach returns.
      */
     redlock_node_result *results;
     size_t result_count;
@@ -552,7 +555,7 @@ REDLOCK_API redlock_event redlock_next_event(redlock_lock *lock);
 /* ---- without a handle --------------------------------------------------- */
 
 typedef enum redlock_holder {
-    REDLOCK_HOLDER_UNKNOWN = 0, /* fewer than quorum primaries answered */
+    REDLOCK_HOLDER_UNKNOWN = 0, /* the nodes that did not reply could complete a quorum */
     REDLOCK_HOLDER_NONE = 1,    /* no one owner has a majority */
     REDLOCK_HOLDER_ONE = 2      /* one owner has the key on a majority */
 } redlock_holder;

@@ -126,11 +126,15 @@ int redlock_client_new(const redlock_options *options, redlock_client **client, 
     int rc;
 
     say(text, text_size, "");
-    if (options == NULL || client == NULL)
+    if (options == NULL || client == NULL) {
+        say(text, text_size, "options and client must not be NULL");
         return REDLOCK_ERR_ARGUMENT;
+    }
     made = calloc(1, sizeof *made);
-    if (made == NULL)
+    if (made == NULL) {
+        say(text, text_size, "out of memory");
         return REDLOCK_ERR_MEMORY;
+    }
     (void)pthread_mutex_init(&made->mutex, NULL);
     (void)pthread_cond_init(&made->callback_due, NULL);
     rc = redlock__settings_new(options, &made->settings, text, text_size);
@@ -214,12 +218,14 @@ size_t redlock_health(const redlock_client *client, redlock_node_health *nodes, 
         return 0;
     if (nodes == NULL)
         count = 0;
-    now_ns = redlock__clock_ns();
-    wall_ns = redlock__wall_ns();
     (void)pthread_mutex_lock(&c->mutex);
+    now_ns = redlock__clock_ns(); /* Read under the mutex, so that no age is negative. */
+    wall_ns = redlock__wall_ns();
     for (uint32_t i = 0; i < c->settings->n && i < count; i++) {
         const struct redlock__node *node = redlock__engine_node(c->engine, i);
         enum redlock__node_phase phase = redlock__node_phase(node);
+
+        redlock__engine_health(c->engine, i, &nodes[i], now_ns);
         nodes[i].state = phase == REDLOCK__NODE_PHASE_DOWN    ? REDLOCK_NODE_DOWN
                          : phase == REDLOCK__NODE_PHASE_READY ? REDLOCK_NODE_READY
                                                               : REDLOCK_NODE_CONNECTING;
@@ -227,7 +233,6 @@ size_t redlock_health(const redlock_client *client, redlock_node_health *nodes, 
         nodes[i].connects = redlock__node_connects(node);
         memcpy(nodes[i].address, c->settings->endpoints[i].address, sizeof nodes[i].address);
         say(nodes[i].text, sizeof nodes[i].text, redlock__node_text(node));
-        redlock__engine_health(c->engine, i, &nodes[i], now_ns);
         if (nodes[i].offset_bound_us >= 0)
             nodes[i].offset_us -= (wall_ns - now_ns) / 1000;
     }

@@ -175,8 +175,8 @@ void redlock__engine_forget_init(struct redlock__engine *engine, struct redlock_
 
 void redlock__engine_fleet(const struct redlock__engine *engine, redlock_fleet *fleet);
 
-/* What is known of a primary, but for its connection. Its clock's offset is against ours, which
- * counts from the boot of the machine. */
+/* Overwrite *health with the state of node i, leaving the connection fields zero. The clock offset
+ * is relative to the engine's clock, not to the time of day. */
 void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
                             redlock_node_health *health, int64_t now_ns);
 void redlock__engine_stats(const struct redlock__engine *engine, redlock_stats *stats);

@@ -45,6 +45,7 @@ void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
     const struct redlock__facts *facts = &member->facts;
     struct redlock__standing standing = redlock__member_standing(member, &engine->fleet, now_ns);
 
+    memset(health, 0, sizeof *health);
     health->kind = standing.kind;
     health->counts = standing.counts;
     health->counts_in_ms = -1;

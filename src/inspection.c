@@ -13,6 +13,7 @@ static void settle(struct redlock__inspection *inspection, uint32_t node,
 {
     redlock_node_result *result = &inspection->nodes[node].result;
 
+    inspection->nodes[node].owner[0] = '\0'; /* The PTTL reply may overrule the GET reply. */
     result->vote = answer->vote;
     result->elapsed_us = -1;
     if (answer->vote != REDLOCK_VOTE_DOWN && answer->vote != REDLOCK_VOTE_SILENT)

@@ -28,34 +28,45 @@ static void forget_locked(redlock_lock *lock, bool leave_keys)
 
 /* ---- results ----------------------------------------------------- */
 
-static void copy_results_locked(const redlock_lock *lock, redlock_node_result *results,
-                                size_t count)
+/* Write up to `count` results from the latest round of `lease`. If `lease` is NULL, report that no
+ * node was asked. */
+static void copy_results_locked(const redlock_client *client, const struct redlock__lease *lease,
+                                redlock_node_result *results, size_t count)
 {
-    const struct redlock__settings *settings = lock->client->settings;
+    const struct redlock__settings *settings = client->settings;
 
-    for (uint32_t i = 0; i < settings->n && i < count; i++) {
+    for (uint32_t i = 0; results != NULL && i < settings->n && i < count; i++) {
+        results[i] = (redlock_node_result){.vote = REDLOCK_VOTE_NONE, .elapsed_us = -1};
         memcpy(results[i].address, settings->endpoints[i].address, sizeof results[i].address);
-        results[i].vote = REDLOCK_VOTE_NONE;
-        results[i].elapsed_us = -1;
-        results[i].text[0] = '\0';
-        if (lock->lease == NULL)
+        if (lease == NULL)
             continue;
-        results[i].vote = (redlock_vote)redlock__lease_said(lock->lease)[i].vote;
-        results[i].elapsed_us = redlock__lease_elapsed_us(lock->lease, i);
+        results[i].vote = (redlock_vote)redlock__lease_said(lease)[i].vote;
+        results[i].elapsed_us = redlock__lease_elapsed_us(lease, i);
         (void)snprintf(results[i].text, sizeof results[i].text, "%s",
-                       redlock__lease_text(lock->lease, i));
+                       redlock__lease_text(lease, i));
     }
 }
 
-static void store_results_locked(const redlock_lock *lock)
+/* Return true if the nodes' votes explain `rc`. After any other result, the latest round may belong
+ * to an earlier call. */
+static bool result_has_votes(int rc)
+{
+    if (rc == REDLOCK_CANCELLED || rc == REDLOCK_PENDING)
+        return false;
+    return redlock_is_outcome(rc) || rc == REDLOCK_ERR_MISCONFIGURED;
+}
+
+/* Fill the array in the lock's options for a call that is about to return `rc`. */
+static void store_results_locked(const redlock_lock *lock, int rc)
 {
     const struct redlock__lock_extras *extras = lock->extras;
 
-    if (extras != NULL && extras->results != NULL)
-        copy_results_locked(lock, extras->results, extras->result_count);
+    if (extras != NULL)
+        copy_results_locked(lock->client, result_has_votes(rc) ? lock->lease : NULL,
+                            extras->results, extras->result_count);
 }
 
-/* Waits for the operation that runs. */
+/* Wait for the running operation and return its result. */
 static int wait_for_operation_locked(redlock_lock *lock)
 {
     struct redlock__call call = {.lease = lock->lease};
@@ -64,7 +75,6 @@ static int wait_for_operation_locked(redlock_lock *lock)
     lock->call = &call;
     redlock__stop_if_cancelled_locked(lock);
     redlock__wait_locked(lock->client, &call);
-    store_results_locked(lock);
     return call.result;
 }
 
@@ -111,10 +121,8 @@ static int acquire_locked(redlock_lock *lock, const struct redlock__request *req
 
     if (wait && !lock->client->threaded)
         return REDLOCK_ERR_STATE;
-    if (redlock__is_cancelled(lock)) {
-        store_results_locked(lock);
+    if (redlock__is_cancelled(lock))
         return REDLOCK_CANCELLED;
-    }
     rc = begin_acquire_locked(lock, request);
     if (rc == 0 && wait)
         return wait_for_operation_locked(lock);
@@ -141,6 +149,10 @@ static int acquire(redlock_client *client, const void *key, size_t key_len,
         return rc;
     made = redlock__enter_with_lock(client, &request.options, &cancel_state);
     rc = made != NULL ? acquire_locked(made, &request, wait) : REDLOCK_ERR_MEMORY;
+    if (wait && made != NULL)
+        store_results_locked(made, rc);
+    else if (wait)
+        copy_results_locked(client, NULL, request.options.results, request.options.result_count);
     if (rc != 0 && made != NULL) {
         forget_locked(made, false);
         redlock__leave_without_lock(made, cancel_state);
@@ -242,6 +254,8 @@ static int extend(redlock_lock *lock, int64_t ttl_ms, bool wait)
         else if (rc == 0)
             start_operation_locked(lock);
     }
+    if (wait && lock->phase == REDLOCK__HANDLE_OPEN) /* Otherwise the release owns the array. */
+        store_results_locked(lock, rc);
     redlock__leave(client, cancel_state);
     return rc;
 }
@@ -296,6 +310,7 @@ int redlock_release(redlock_lock *lock)
     }
     lock->phase = REDLOCK__HANDLE_CLOSING;
     rc = release_locked(lock);
+    store_results_locked(lock, rc);
     forget_locked(lock, false);
     redlock__leave_without_lock(lock, cancel_state);
     return rc;
@@ -509,8 +524,7 @@ size_t redlock_node_results(const redlock_lock *lock, redlock_node_result *resul
     if (lock == NULL || !redlock__client_here(lock->client))
         return 0;
     (void)pthread_mutex_lock(&lock->client->mutex);
-    if (results != NULL)
-        copy_results_locked(lock, results, count);
+    copy_results_locked(lock->client, lock->lease, results, count);
     (void)pthread_mutex_unlock(&lock->client->mutex);
     return lock->client->settings->n;
 }

@@ -1,0 +1,244 @@
+/*
+ * Every public call writes its outputs completely, and nothing beyond them. Buffers are filled
+ * with a poison byte before each call.
+ */
+#include <string.h>
+
+#include "locking.h"
+#include "servers.h"
+#include "support.h"
+
+enum {
+    POISON = 0xa5,
+    POISON_RUN = 4, /* size of the smallest field */
+    LONG_MS = 60000
+};
+
+#define FILL(object) memset(&(object), POISON, sizeof(object))
+#define ASSERT_WRITTEN(object)                                                                     \
+    ck_assert_uint_lt(longest_poison_run(&(object), sizeof(object)), POISON_RUN)
+#define ASSERT_UNTOUCHED(object)                                                                   \
+    ck_assert_uint_eq(longest_poison_run(&(object), sizeof(object)), sizeof(object))
+
+static redlock_client *client;
+
+static size_t longest_poison_run(const void *object, size_t size)
+{
+    const unsigned char *bytes = object;
+    size_t run = 0, longest = 0;
+
+    for (size_t i = 0; i < size; i++) {
+        run = bytes[i] == POISON ? run + 1 : 0;
+        if (run > longest)
+            longest = run;
+    }
+    return longest;
+}
+
+static redlock_client *new_external_client(void)
+{
+    redlock_options options = options_for(servers_uris(), N);
+
+    options.external_loop = 1;
+    options.node_timeout_ms = options.connect_timeout_ms = options.silence_limit_ms = LONG_MS;
+    return new_client(&options);
+}
+
+static void start(void)
+{
+    servers_start(N);
+    client = client_of(servers_uris(), N, LONG_MS);
+    AWAIT(is_settled(client, N));
+    FILL(results);
+}
+
+static void stop(void)
+{
+    redlock_client_free(client);
+    servers_stop();
+}
+
+/* Check that `results` is complete, poison it again, and return how many nodes had `vote`. */
+static int take_results(redlock_vote vote)
+{
+    int count = 0;
+
+    for (int i = 0; i < N; i++) {
+        ck_assert_mem_eq(results[i].address, servers_address(i), strlen(servers_address(i)) + 1);
+        ck_assert_ptr_nonnull(memchr(results[i].text, '\0', sizeof results[i].text));
+        ASSERT_WRITTEN(results[i].vote);
+        ASSERT_WRITTEN(results[i].elapsed_us);
+        count += results[i].vote == vote;
+    }
+    FILL(results);
+    return count;
+}
+
+START_TEST(test_health_before_and_after_connecting)
+{
+    redlock_client *unconnected = new_external_client();
+    redlock_node_health health[3];
+
+    FILL(health);
+    ck_assert_uint_eq(redlock_health(_i == 0 ? unconnected : client, health, 2), N);
+    ck_assert_int_eq(health[0].step_us, 0);
+    ck_assert_int_eq(health[0].step_age_ms, -1);
+    ASSERT_WRITTEN(health[0]);
+    ASSERT_WRITTEN(health[1]);
+    ASSERT_UNTOUCHED(health[2]);
+    redlock_client_free(unconnected);
+}
+END_TEST
+
+START_TEST(test_outputs_of_a_held_lock)
+{
+    redlock_lock_options options = lock_options(LONG_MS, 0);
+    redlock_lock *lock = acquire(client, &options);
+    char tokens[2][REDLOCK_TOKEN_LEN];
+
+    ck_assert_int_gt(take_results(REDLOCK_VOTE_OURS), N / 2);
+    ck_assert_int_eq(redlock_acquire(client, "job", 3, &options, &lock), REDLOCK_BUSY);
+    ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
+    ck_assert_int_eq(redlock_extend(lock, 0), 0);
+    ck_assert_int_gt(take_results(REDLOCK_VOTE_OURS), N / 2);
+    ck_assert_uint_eq(redlock_node_results(lock, results, 1), N);
+    ASSERT_UNTOUCHED(results[1]);
+    ck_assert_uint_eq(redlock_node_results(lock, results, N), N);
+    ck_assert_int_gt(take_results(REDLOCK_VOTE_OURS), N / 2);
+
+    FILL(tokens);
+    ck_assert_int_eq(redlock_token(lock, tokens[0], sizeof tokens[0]), 0);
+    ck_assert_ptr_nonnull(memchr(tokens[0], '\0', sizeof tokens[0]));
+    ASSERT_UNTOUCHED(tokens[1]);
+
+    ck_assert_int_eq(redlock_start_release(lock), 0);
+    AWAIT(redlock_poll_result(lock) == 0);
+    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_gt(take_results(REDLOCK_VOTE_OURS), N / 2);
+}
+END_TEST
+
+START_TEST(test_cancelled_calls_do_not_report_earlier_votes)
+{
+    redlock_lock_options options = lock_options(LONG_MS, 0);
+    redlock_lock *lock;
+
+    ck_assert_int_eq(redlock_cancel_new(&options.cancel), 0);
+    lock = acquire(client, &options);
+    redlock_cancel(options.cancel);
+    FILL(results);
+    ck_assert_int_eq(redlock_extend(lock, 0), REDLOCK_CANCELLED);
+    ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
+    ck_assert_int_eq(redlock_release(lock), REDLOCK_CANCELLED);
+    ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
+    ck_assert_int_eq(redlock_acquire(client, "job", 3, &options, &lock), REDLOCK_CANCELLED);
+    ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
+    redlock_cancel_free(options.cancel);
+}
+END_TEST
+
+START_TEST(test_results_in_an_external_loop)
+{
+    redlock_client *external = new_external_client();
+    redlock_lock_options options = lock_options(LONG_MS, 0);
+    redlock_lock *lock;
+
+    ck_assert_int_eq(redlock_acquire(external, "job", 3, &options, &lock), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
+    ck_assert_int_eq(redlock_start_acquire(external, "job", 3, &options, &lock), 0);
+    AWAIT(redlock_process(external) == 0 && redlock_poll_result(lock) == 0 &&
+          is_settled(external, N));
+    ck_assert_int_eq(redlock_extend(lock, 0), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
+    ck_assert_int_eq(redlock_release(lock), REDLOCK_PENDING);
+    ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
+    redlock_client_free(external);
+}
+END_TEST
+
+START_TEST(test_inspection)
+{
+    redlock_node_inspection nodes[N + 1];
+    redlock_inspection summary;
+
+    (void)servers_command(0, "SET", "job", "owner", NULL);
+    (void)servers_command(1, "SET", "job", "owner", NULL);
+    (void)servers_command(1, "ACL", "SETUSER", "default", "-pttl", NULL);
+    servers_kill(2);
+    FILL(nodes);
+    FILL(summary);
+    ck_assert_int_eq(redlock_inspect(client, "job", 3, &summary, nodes, N + 1), 0);
+    ASSERT_WRITTEN(summary);
+    for (int i = 0; i < N; i++)
+        ASSERT_WRITTEN(nodes[i]);
+    ASSERT_UNTOUCHED(nodes[N]);
+    ck_assert_str_eq(nodes[0].owner, "owner");
+    ck_assert_int_eq(nodes[1].result.vote, REDLOCK_VOTE_ERROR);
+    ck_assert_str_eq(nodes[1].owner, "");
+}
+END_TEST
+
+START_TEST(test_init_and_client_queries)
+{
+    redlock_init_options options;
+    redlock_fleet fleet;
+    redlock_stats stats;
+    int64_t wait_ms;
+
+    redlock_init_options_init(&options);
+    options.no_leases_out = 1;
+    FILL(wait_ms);
+    ck_assert_int_eq(redlock_init(client, &options, results, N, &wait_ms), 0);
+    ck_assert_int_eq(wait_ms, 0);
+    ck_assert_int_eq(take_results(REDLOCK_VOTE_OURS), N);
+
+    FILL(fleet);
+    fleet.size = sizeof fleet;
+    ck_assert_int_eq(redlock_fleet_get(client, &fleet), 0);
+    ASSERT_WRITTEN(fleet);
+    FILL(stats);
+    stats.size = sizeof stats;
+    ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
+    ASSERT_WRITTEN(stats);
+}
+END_TEST
+
+START_TEST(test_options_and_error_text)
+{
+    redlock_options options;
+    redlock_lock_options lock;
+    redlock_init_options init;
+    char text[128];
+
+    FILL(options);
+    redlock_options_init(&options);
+    ASSERT_WRITTEN(options);
+    FILL(lock);
+    redlock_lock_options_init(&lock);
+    ASSERT_WRITTEN(lock);
+    FILL(init);
+    redlock_init_options_init(&init);
+    ASSERT_WRITTEN(init);
+    FILL(text);
+    ck_assert_int_eq(redlock_client_new(&options, NULL, text, sizeof text), REDLOCK_ERR_ARGUMENT);
+    ck_assert_str_eq(text, "options and client must not be NULL");
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("outputs");
+    TCase *tcase = tcase_create("outputs");
+
+    tcase_add_checked_fixture(tcase, start, stop);
+    tcase_set_timeout(tcase, 60);
+    tcase_add_loop_test(tcase, test_health_before_and_after_connecting, 0, 2);
+    tcase_add_test(tcase, test_outputs_of_a_held_lock);
+    tcase_add_test(tcase, test_cancelled_calls_do_not_report_earlier_votes);
+    tcase_add_test(tcase, test_results_in_an_external_loop);
+    tcase_add_test(tcase, test_inspection);
+    tcase_add_test(tcase, test_init_and_client_queries);
+    tcase_add_test(tcase, test_options_and_error_text);
+    suite_add_tcase(suite, tcase);
+    return test_run_suite(suite);
+}
