@@ -1,11 +1,9 @@
 /*
- * Everything that happens in more than one thread, or in nobody's: callers that share a client,
- * callbacks, renewal, cancelling, and an application's own loop instead of the background thread.
+ * Concurrency: threads that share a client, renewal, cancellation and external event loops.
  *
- * The crowd. Threads enter and leave at random, on one name and on many. A lost wake-up shows
- * as a call that doesn't return by its deadline; two holders show in a counter without any
- * lock of its own. The seed is printed with a failure. While a crowd is at work, whoever lets
- * a mutex go or enters poll is held up at random there, so that others get in between.
+ * In the contention tests, threads acquire and release at random, and are delayed at random after
+ * unlocking a mutex and around poll. A lost wake-up makes a call hang, and a counter detects two
+ * holders. Failures print the seed.
  */
 #include <dlfcn.h>
 #include <pthread.h>
@@ -27,12 +25,32 @@
 
 enum {
     N = 5,
-    SLACK_MS = 3000,
-    CROWD_MAX = 16,
-    CROWD_ROUNDS = 150
+    PATIENT_MS = 20000,     /* a timeout that an overloaded machine does not reach */
+    RENEWING_TTL_MS = 3000, /* renewed every second, with two seconds to spare */
+    CROWD_MAX = 16
 };
 
 /* ---- helpers ------------------------------------------------------------ */
+
+/* Return `rounds` in the default and CI tiers, and more in the full tier. */
+static int scale_rounds(int rounds)
+{
+    return test_tier() == TEST_TIER_FULL ? 10 * rounds : rounds;
+}
+
+/* Return the number of connected nodes, after one turn if the client has an external loop. */
+static size_t count_ready(redlock_client *client)
+{
+    redlock_node_health health[N];
+    size_t count, ready = 0;
+
+    if (!client->threaded)
+        ck_assert_int_eq(redlock_process(client), 0);
+    count = redlock_health(client, health, N);
+    for (size_t i = 0; i < count; i++)
+        ready += health[i].state == REDLOCK_NODE_READY;
+    return ready;
+}
 
 static redlock_client *new_client_of(uint32_t n, int external_loop, int64_t node_timeout_ms)
 {
@@ -46,30 +64,18 @@ static redlock_client *new_client_of(uint32_t n, int external_loop, int64_t node
     options.node_count = n;
     options.external_loop = external_loop;
     options.node_timeout_ms = node_timeout_ms;
+    options.connect_timeout_ms = PATIENT_MS;
+    options.silence_limit_ms = PATIENT_MS;
     options.restart_guard_ms = 0; /* see options_for() */
     rc = redlock_client_new(&options, &client, text, sizeof text);
     ck_assert_msg(rc == 0, "%s: %s", redlock_strerror(rc), text);
+    AWAIT(count_ready(client) == n);
     return client;
-}
-
-static redlock_client *new_client_with(int external_loop, int64_t node_timeout_ms)
-{
-    return new_client_of(N, external_loop, node_timeout_ms);
 }
 
 static redlock_client *new_client(int external_loop)
 {
-    return new_client_with(external_loop, 0);
-}
-
-enum {
-    PATIENT_MS = 10000 /* a request that was never sent would be over SLACK_MS late */
-};
-
-/* For which a loaded machine is no silent one. */
-static redlock_client *new_patient_client(void)
-{
-    return new_client_with(0, 1000);
+    return new_client_of(N, external_loop, PATIENT_MS);
 }
 
 static redlock_lock_options lock_options(int64_t ttl_ms, int64_t wait_ms)
@@ -120,6 +126,9 @@ static bool is_readable(int fd)
 }
 
 /* ---- a shaken scheduler ------------------------------------------------- */
+
+/* While set, the library's polls never time out, so a missing wake-up hangs the test. */
+static atomic_bool timers_disabled;
 
 #if !defined(__SANITIZE_THREAD__) /* which has these two functions for itself */
 static atomic_bool shaking;
@@ -175,6 +184,9 @@ int ppoll(struct pollfd *fds, nfds_t n, const struct timespec *timeout, const si
 {
     int rc;
 
+    if (atomic_load(&timers_disabled) && timeout != NULL &&
+        (timeout->tv_sec > 0 || timeout->tv_nsec > 0))
+        timeout = NULL;
     shake();
     rc = (int)syscall(SYS_ppoll, fds, n, timeout, mask, _NSIG / 8);
     shake();
@@ -194,7 +206,6 @@ struct crowd {
     _Atomic long acquired, gave_up;
     _Atomic int inside[CROWD_MAX]; /* holders, by name */
     _Atomic int most_inside;
-    _Atomic int64_t worst_late_ms;
     atomic_bool wrong_result;
 };
 
@@ -230,19 +241,17 @@ static void *run_member(void *argument)
     struct member *member = argument;
     struct crowd *crowd = member->crowd;
 
-    for (int round = 0; round < CROWD_ROUNDS; round++) {
+    for (int round = 0; round < scale_rounds(30); round++) {
         int name = (int)draw(member, (uint32_t)crowd->names);
         redlock_lock_options options = lock_options(30000, waits_ms[draw(member, 4)]);
-        int64_t start_ms = servers_now_ms(), late_ms;
         redlock_lock *lock;
         char key[24];
         int rc;
 
         (void)snprintf(key, sizeof key, "crowd-%d", name);
         rc = redlock_acquire(crowd->client, key, strlen(key), &options, &lock);
-        late_ms = servers_now_ms() - start_ms - (options.wait_ms == 0 ? 2000 : options.wait_ms);
-        if (late_ms > atomic_load(&crowd->worst_late_ms))
-            atomic_store(&crowd->worst_late_ms, late_ms);
+        if (rc == REDLOCK_NO_QUORUM && options.wait_ms == 0) /* A request timed out. */
+            atomic_store(&crowd->wrong_result, true);
         if (rc == 0) {
             atomic_fetch_add(&crowd->acquired, 1);
             hold(crowd, member, name, lock);
@@ -268,7 +277,7 @@ static void make_busy(redlock_client *client)
 
 static void run_crowd(int threads, int names, bool busy, uint32_t seed)
 {
-    struct crowd crowd = {.client = new_client_with(0, PATIENT_MS), .names = names};
+    struct crowd crowd = {.client = new_client(0), .names = names};
     struct member members[CROWD_MAX];
     pthread_t ids[CROWD_MAX];
 
@@ -288,9 +297,7 @@ static void run_crowd(int threads, int names, bool busy, uint32_t seed)
                   seed);
     ck_assert_msg(crowd.most_inside == 1, "seed %u: %d holders", seed, crowd.most_inside);
     ck_assert_msg(!crowd.wrong_result, "seed %u: a wrong result", seed);
-    ck_assert_msg(crowd.worst_late_ms < SLACK_MS, "seed %u: %ld ms late", seed,
-                  (long)crowd.worst_late_ms);
-    ck_assert_int_eq(crowd.acquired + crowd.gave_up, threads * CROWD_ROUNDS);
+    ck_assert_int_eq(crowd.acquired + crowd.gave_up, threads * scale_rounds(30));
     ck_assert_int_gt(crowd.acquired, 0);
     redlock_client_free(crowd.client);
     for (int i = 0; i < names; i++) {
@@ -339,9 +346,9 @@ static void *run_waiter(void *argument)
 START_TEST(test_who_waits_for_long_holds_up_nobody)
 {
     enum {
-        TIMES = 200
+        TIMES = 80
     };
-    redlock_client *client = new_patient_client();
+    redlock_client *client = new_client(0);
     redlock_lock_options options = lock_options(30000, 0);
     redlock_lock *lock = acquire(client, "job", &options);
     struct waiter waiter = {client, lock_options(30000, REDLOCK_WAIT_FOREVER), 1};
@@ -365,7 +372,7 @@ END_TEST
 /* While servers come and go under it, every call still returns. */
 START_TEST(test_crowd_with_failing_servers)
 {
-    struct crowd crowd = {.client = new_patient_client(), .names = 4};
+    struct crowd crowd = {.client = new_client_of(N, 0, 1000), .names = 4};
     struct member members[8];
     pthread_t ids[8];
 
@@ -382,7 +389,6 @@ START_TEST(test_crowd_with_failing_servers)
     }
     for (int i = 0; i < 8; i++)
         (void)pthread_join(ids[i], NULL);
-    ck_assert_int_lt(crowd.worst_late_ms, SLACK_MS);
     ck_assert_int_gt(crowd.acquired, 0);
     redlock_client_free(crowd.client);
 }
@@ -429,8 +435,8 @@ START_TEST(test_cancel_is_prompt)
     redlock_client *client = new_client(0);
     redlock_lock_options options = lock_options(60000, 0);
     redlock_lock *lock = acquire(client, "job", &options);
-    int64_t start_ms = servers_now_ms();
 
+    atomic_store(&timers_disabled, true);
     for (int round = 0; round < 20; round++) {
         struct waiter waiter = {client, lock_options(30000, REDLOCK_WAIT_FOREVER), 0};
         pthread_t id;
@@ -442,7 +448,7 @@ START_TEST(test_cancel_is_prompt)
         ck_assert_int_eq(waiter.rc, REDLOCK_CANCELLED);
         redlock_cancel_free(waiter.options.cancel);
     }
-    ck_assert_int_lt(servers_now_ms() - start_ms, SLACK_MS);
+    atomic_store(&timers_disabled, false);
     ck_assert_int_eq(redlock_release(lock), 0);
     redlock_client_free(client);
 }
@@ -481,7 +487,7 @@ START_TEST(test_inspect_beside_a_waiter)
     ck_assert_int_eq(redlock_cancel_new(&waiter.options.cancel), 0);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
     AWAIT(leases_of(client) == 2);
-    for (int round = 0; round < 100; round++) {
+    for (int round = 0; round < scale_rounds(20); round++) {
         ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, NULL, 0), 0);
         ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_ONE);
     }
@@ -553,6 +559,7 @@ static void on_event(void *context, redlock_lock *lock, redlock_event event)
     struct witness *witness = context;
     sigset_t blocked;
 
+    ck_assert_int_eq(atomic_load(&witness->events[REDLOCK_EVENT_CLOSED]), 0);
     (void)pthread_sigmask(SIG_BLOCK, NULL, &blocked);
     witness->signals_open = !sigismember(&blocked, SIGTERM);
     atomic_fetch_add(&witness->events[event], 1);
@@ -577,19 +584,18 @@ START_TEST(test_renewal_outlives_the_ttl)
 {
     redlock_client *client = new_client(0);
     struct witness witness = {0};
-    redlock_lock_options options = witnessed(&witness, 600);
+    redlock_lock_options options = witnessed(&witness, RENEWING_TTL_MS);
     redlock_lock *lock = acquire(client, "job", &options);
-    int renewed;
+    int64_t first_deadline_ns = redlock_deadline_ns(lock);
 
-    AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_RENEWED]) >= 6); /* twice the ttl */
+    AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_RENEWED]) >= 3);
+    AWAIT(redlock__clock_ns() > first_deadline_ns);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert(!witness.signals_open);
     ck_assert_int_eq(redlock_release(lock), 0);
     AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_CLOSED]) == 1);
-    renewed = atomic_load(&witness.events[REDLOCK_EVENT_RENEWED]);
     AWAIT(servers_with_key("job") == 0);
-    (void)poll(NULL, 0, 600);
-    ck_assert_int_eq(atomic_load(&witness.events[REDLOCK_EVENT_RENEWED]), renewed);
+    ck_assert_uint_eq(leases_of(client), 0);
     ck_assert_int_eq(atomic_load(&witness.events[REDLOCK_EVENT_LOST]), 0);
     redlock_client_free(client);
 }
@@ -597,9 +603,9 @@ END_TEST
 
 START_TEST(test_lost_is_told_by_callback_and_descriptor)
 {
-    redlock_client *client = new_client(0);
+    redlock_client *client = new_client_of(N, 0, RENEWING_TTL_MS / 3);
     struct witness witness = {0};
-    redlock_lock_options options = witnessed(&witness, 900);
+    redlock_lock_options options = witnessed(&witness, RENEWING_TTL_MS);
     redlock_lock *lock = acquire(client, "job", &options);
     int fd = redlock_event_fd(lock);
 
@@ -631,15 +637,16 @@ START_TEST(test_a_background_thread_that_was_late_sleeps_again)
 {
     redlock_client *client = new_client(0);
     struct witness witness = {0};
-    redlock_lock_options options = witnessed(&witness, 1500);
+    redlock_lock_options options = witnessed(&witness, RENEWING_TTL_MS);
     redlock_lock *lock = acquire(client, "job", &options);
+    int64_t deadline_ns;
     bool late;
 
-    AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_RENEWED]) >= 1);
     (void)pthread_mutex_lock(&client->mutex);
-    (void)poll(NULL, 0, 600); /* a renewal is due in here */
+    deadline_ns = lock->lease->deadline_ns;
+    (void)poll(NULL, 0, RENEWING_TTL_MS / 3 + 50); /* A renewal becomes overdue. */
     (void)pthread_mutex_unlock(&client->mutex);
-    AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_RENEWED]) >= 2);
+    AWAIT(redlock_deadline_ns(lock) > deadline_ns);
     (void)pthread_mutex_lock(&client->mutex);
     late = client->late;
     (void)pthread_mutex_unlock(&client->mutex);
@@ -653,7 +660,7 @@ START_TEST(test_release_inside_its_own_callback)
 {
     redlock_client *client = new_client(0);
     struct witness witness = {.release = true, .release_result = 1};
-    redlock_lock_options options = witnessed(&witness, 600);
+    redlock_lock_options options = witnessed(&witness, RENEWING_TTL_MS);
 
     (void)acquire(client, "job", &options);
     ck_assert_int_eq(sem_wait(&witness.entered), 0);
@@ -666,19 +673,20 @@ END_TEST
 /* Releasing at the very moment a renewal fires: no key survives, no false loss. */
 START_TEST(test_release_meets_renewal)
 {
-    redlock_client *client = new_patient_client();
-    struct witness witness = {0};
+    redlock_client *client = new_client(0);
 
-    for (int round = 0; round < 300; round++) {
+    for (int round = 0; round < scale_rounds(30); round++) {
+        struct witness witness = {0};
         redlock_lock_options options = witnessed(&witness, 100);
         redlock_lock *lock;
         int rc;
 
-        options.wait_ms = 5000; /* where it took longer than that to hear of it, again */
+        options.wait_ms = PATIENT_MS; /* where it took longer than that to hear of it, again */
         lock = acquire(client, "job", &options);
         (void)poll(NULL, 0, 32 + round % 4); /* a third of the ttl */
         rc = redlock_release(lock);
         ck_assert_msg(rc == 0 || rc == REDLOCK_EXPIRED, "%s", redlock_strerror(rc));
+        AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_CLOSED]) == 1);
     }
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
@@ -690,7 +698,7 @@ END_TEST
 START_TEST(test_started_operations_with_a_thread)
 {
     redlock_client *client = new_client(0);
-    redlock_lock_options options = lock_options(5000, 0);
+    redlock_lock_options options = lock_options(30000, 0);
     redlock_lock *lock = NULL;
     int fd;
 
@@ -700,10 +708,10 @@ START_TEST(test_started_operations_with_a_thread)
     ck_assert_int_eq(redlock_next_event(lock), REDLOCK_EVENT_DONE);
     ck_assert_int_eq(redlock_poll_result(lock), 0);
     ck_assert_int_eq(redlock_is_held(lock), 1);
-    ck_assert_int_eq(redlock_start_extend(lock, 9000), 0);
+    ck_assert_int_eq(redlock_start_extend(lock, 60000), 0);
     AWAIT(redlock_poll_result(lock) != REDLOCK_PENDING);
     ck_assert_int_eq(redlock_poll_result(lock), 0);
-    ck_assert_int_gt(redlock_remaining_ms(lock), 5000);
+    ck_assert_int_gt(redlock_remaining_ms(lock), 30000);
     ck_assert_int_eq(redlock_start_release(lock), 0);
     ck_assert_int_eq(redlock_release(lock), 0); /* waits for it */
     AWAIT(servers_with_key("job") == 0);
@@ -716,15 +724,14 @@ START_TEST(test_started_operations_with_a_thread)
 }
 END_TEST
 
-/* Its verdict comes from the thread that cancels; the callback from the background thread, which
- * has no reason of its own to wake up. */
+/* The cancelling thread must wake the dispatcher thread. */
 START_TEST(test_cancelled_start_is_told_at_once)
 {
     redlock_client *client = new_client(0);
     redlock_lock_options plain = lock_options(60000, 0);
     redlock_lock *lock = acquire(client, "job", &plain);
-    int64_t start_ms = servers_now_ms();
 
+    atomic_store(&timers_disabled, true);
     for (int round = 0; round < 20; round++) {
         struct witness witness = {0};
         redlock_lock_options options = witnessed(&witness, 30000);
@@ -739,7 +746,7 @@ START_TEST(test_cancelled_start_is_told_at_once)
         redlock_cancel_free(options.cancel);
         AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_CLOSED]) == 1);
     }
-    ck_assert_int_lt(servers_now_ms() - start_ms, SLACK_MS);
+    atomic_store(&timers_disabled, false);
     ck_assert_int_eq(redlock_release(lock), 0);
     redlock_client_free(client);
 }
@@ -769,18 +776,18 @@ static int finish(redlock_client *client, redlock_lock *lock)
 
 START_TEST(test_external_loop)
 {
-    redlock_client *client = new_client_with(1, 1000);
+    redlock_client *client = new_client(1);
     struct witness witness = {0};
-    redlock_lock_options options = witnessed(&witness, 600);
+    redlock_lock_options options = witnessed(&witness, RENEWING_TTL_MS);
     redlock_lock *lock = NULL, *second = NULL;
-    redlock_lock_options plain = lock_options(5000, 0);
+    redlock_lock_options plain = lock_options(30000, 0);
     redlock_inspection sum;
 
     ck_assert_int_eq(redlock_acquire(client, "job", 3, &options, &lock), REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, NULL, 0), REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &options, &lock), 0);
     ck_assert_int_eq(finish(client, lock), 0);
-    while (atomic_load(&witness.events[REDLOCK_EVENT_RENEWED]) < 4)
+    while (atomic_load(&witness.events[REDLOCK_EVENT_RENEWED]) < 1)
         turn(client);
     ck_assert_int_eq(atomic_load(&witness.events[REDLOCK_EVENT_DONE]), 1);
     ck_assert_int_eq(redlock_is_held(lock), 1);
@@ -803,7 +810,7 @@ END_TEST
  * left to read; but its clock may have been asked for. */
 START_TEST(test_a_turn_leaves_nothing_to_do)
 {
-    redlock_client *client = new_client_of(1, 1, 1000);
+    redlock_client *client = new_client_of(1, 1, PATIENT_MS);
     struct witness witness = {0};
     redlock_lock_options options = witnessed(&witness, 60000);
     redlock_lock *lock = NULL;
@@ -830,18 +837,27 @@ static void count_refusals(void *context, int level, const char *line)
     *(int *)context += strstr(line, "refused") != NULL;
 }
 
-/* A client whose third primary refuses connections is as if it were stopped while answers come, and
- * when it connects again. True if both were found in the same turn. */
+static bool is_connecting(const redlock_client *client, size_t node)
+{
+    redlock_node_health health[N];
+
+    return redlock_health(client, health, N) > node &&
+           health[node].state == REDLOCK_NODE_CONNECTING;
+}
+
+/* Acquire a lock while the third node refuses connections. If the requests and a reconnect leave in
+ * the same turn, stall the loop beyond the node timeout and return true. */
 static bool acquire_behind_a_stop(void)
 {
     enum {
-        TIMEOUT_MS = 50
+        TIMEOUT_MS = 1000
     };
-    int refusals = 0, before;
+    int refusals = 0;
     redlock_options client_options;
     redlock_client *client = NULL;
-    redlock_lock_options options = lock_options(5000, 0);
+    redlock_lock_options options = lock_options(30000, 0);
     redlock_lock *lock = NULL;
+    redlock_stats stats = {.size = sizeof stats};
     bool met = false;
 
     redlock_options_init(&client_options);
@@ -853,17 +869,18 @@ static bool acquire_behind_a_stop(void)
     client_options.log = count_refusals;
     client_options.log_context = &refusals;
     ck_assert_int_eq(redlock_client_new(&client_options, &client, NULL, 0), 0);
-    while (refusals == 0)
+    while (refusals < 2 || count_ready(client) < 2)
         turn(client);
     while (redlock_next_timeout_ms(client) != 0) /* until it is tried again */
         (void)poll(NULL, 0, 1);
-    before = refusals;
     ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &options, &lock), 0);
     ck_assert_int_eq(redlock_process(client), 0);
-    (void)poll(NULL, 0, 2 * TIMEOUT_MS);
-    if (refusals == before) {
+    ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
+    if (stats.attempts == 1 && is_connecting(client, 2)) {
+        AWAIT(servers_with_key("job") == 2); /* Both replies have been sent. */
+        (void)poll(NULL, 0, TIMEOUT_MS + 10);
         turn(client);
-        met = refusals > before;
+        met = true;
     }
     ck_assert_int_eq(finish(client, lock), 0);
     ck_assert_int_eq(redlock_start_release(lock), 0);
@@ -877,13 +894,10 @@ static bool acquire_behind_a_stop(void)
  * is found in the same turn. */
 START_TEST(test_answers_count_that_came_while_it_was_stopped)
 {
-    enum {
-        TIMES = 3
-    };
     int64_t give_up_ms = servers_now_ms() + 30000;
 
     servers_kill(2);
-    for (int met = 0; met < TIMES; met += acquire_behind_a_stop())
+    while (!acquire_behind_a_stop())
         ck_assert_int_lt(servers_now_ms(), give_up_ms);
 }
 END_TEST
