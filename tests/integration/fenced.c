@@ -15,24 +15,22 @@ static int64_t last;
 
 redlock_client *fenced_client(const char *const *uris, size_t n)
 {
-    redlock_options options = options_for(uris, n);
+    redlock_options options = options_with_timeouts(uris, n, TOLERANT_MS);
 
     options.restart_guard_ms = REDLOCK_GUARD_AUTO;
-    options.node_timeout_ms = 500;
     options.silence_limit_ms = 60000;
     return new_client(&options);
 }
 
 void fenced_mark(size_t n)
 {
-    redlock_options options = options_for(servers_uris(), n);
+    redlock_options options = options_with_timeouts(servers_uris(), n, TOLERANT_MS);
     redlock_init_options init;
     int64_t wait_ms;
     redlock_client *client;
 
     options.restart_guard_ms = REDLOCK_GUARD_AUTO;
     options.max_ttl_ms = FENCED_MAX_TTL_MS;
-    options.node_timeout_ms = 500; /* as above: a loaded machine is no silent one */
     client = new_client(&options);
     redlock_init_options_init(&init);
     init.no_leases_out = 1;

@@ -22,6 +22,16 @@ redlock_options options_for(const char *const *uris, size_t n)
     return options;
 }
 
+redlock_options options_with_timeouts(const char *const *uris, size_t n, int64_t timeout_ms)
+{
+    redlock_options options = options_for(uris, n);
+
+    options.node_timeout_ms = timeout_ms;
+    options.connect_timeout_ms = timeout_ms;
+    options.silence_limit_ms = timeout_ms;
+    return options;
+}
+
 redlock_client *new_client(const redlock_options *options)
 {
     redlock_client *client = NULL;
@@ -37,6 +47,7 @@ redlock_client *client_of(const char *const *uris, size_t n, int64_t node_timeou
     redlock_options options = options_for(uris, n);
 
     options.node_timeout_ms = node_timeout_ms;
+    options.connect_timeout_ms = TOLERANT_MS;
     options.silence_limit_ms = 60000;
     return new_client(&options);
 }
@@ -101,11 +112,9 @@ int is_settled(const redlock_client *client, size_t n)
 
 redlock_client *settled_five(void)
 {
-    redlock_options options = options_for(servers_uris(), N);
-    redlock_client *client;
+    redlock_options options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
+    redlock_client *client = new_client(&options);
 
-    options.node_timeout_ms = 5000;
-    client = new_client(&options);
     AWAIT(is_settled(client, N));
     return client;
 }

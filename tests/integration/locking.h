@@ -11,13 +11,18 @@
 #include "redlock.h"
 
 enum {
-    N = 5
+    N = 5,
+    TOLERANT_MS = 5000, /* a timeout that a healthy node meets on an overloaded machine */
+    UNREACHED_MS =
+        600000 /* longer than any test: a call that waits for this timeout fails the test */
 };
 
 extern redlock_node_result results[N];
 
 /* Without the restart guard: tests are about something else unless they say so. */
 redlock_options options_for(const char *const *uris, size_t n);
+/* Returns options_for() with the node, connect and silence timeouts set to `timeout_ms`. */
+redlock_options options_with_timeouts(const char *const *uris, size_t n, int64_t timeout_ms);
 redlock_client *new_client(const redlock_options *options);
 /* With a node timeout of its own; never gives up a silent link. */
 redlock_client *client_of(const char *const *uris, size_t n, int64_t node_timeout_ms);

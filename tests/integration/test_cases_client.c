@@ -330,6 +330,7 @@ START_TEST(test_node_votes_after_a_busy_handshake)
 
     options.restart_guard_ms = 1; /* any guard makes the vote depend on the handshake */
     client = new_client(&options);
+    AWAIT(is_settled(client, N));
     AWAIT(reports_busy(client));
     ck_assert_str_eq(servers_command(0, "SCRIPT", "KILL", NULL), "OK");
     assert_rc(try_lock(client, &patient), REDLOCK_OK);
@@ -342,7 +343,7 @@ END_TEST
 
 START_TEST(test_a_primary_that_may_evict_locks_is_refused)
 {
-    redlock_options options = options_for(servers_uris(), N);
+    redlock_options options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
     redlock_lock_options lock_options_now = lock_options(1000, 0);
     redlock_client *client;
     redlock_lock *lock;
@@ -351,6 +352,7 @@ START_TEST(test_a_primary_that_may_evict_locks_is_refused)
     (void)servers_command(2, "CONFIG", "SET", "maxmemory-policy", "volatile-lru", NULL);
     options.restart_guard_ms = REDLOCK_GUARD_AUTO;
     client = new_client(&options);
+    AWAIT(is_settled(client, N));
     assert_rc(redlock_acquire(client, "job", 3, &lock_options_now, &lock),
               REDLOCK_ERR_MISCONFIGURED);
     ck_assert_int_eq(results[2].vote, REDLOCK_VOTE_BARRED);
@@ -360,6 +362,7 @@ START_TEST(test_a_primary_that_may_evict_locks_is_refused)
     (void)servers_command(2, "CONFIG", "SET", "maxmemory", "0", NULL); /* then it evicts nothing */
     options.restart_guard_ms = 0;
     client = new_client(&options);
+    AWAIT(is_settled(client, N));
     lock = acquire(client, &lock_options_now);
     AWAIT(servers_with_key("job") == N);
     assert_rc(redlock_release(lock), REDLOCK_OK);

@@ -34,6 +34,7 @@ static redlock_client *guarded_client(void)
 
     options.restart_guard_ms = REDLOCK_GUARD_AUTO;
     options.node_timeout_ms = NODE_MS;
+    options.connect_timeout_ms = TOLERANT_MS;
     return new_client(&options);
 }
 
@@ -290,15 +291,7 @@ static int64_t life_ns(int64_t ttl_ms, int64_t ppm)
     return ttl_ms * ms / (1000000 + ppm) * 1000000;
 }
 
-/* When the key on i was gone, by the first answer that said so. */
-static int64_t await_gone(int i, const char *key)
-{
-    while (strcmp(servers_command(i, "EXISTS", key, NULL), "0") != 0)
-        (void)poll(NULL, 0, 1);
-    return now_ns();
-}
-
-/* When it will be, at the earliest: the best of many answers. Redis 8 may be 1 ms early. */
+/* Returns a lower bound on the expiry time of the key. Redis 8 may be 1 ms early. */
 static int64_t earliest_end(int i, const char *key, int64_t ppm)
 {
     int64_t best = 0;
@@ -319,7 +312,7 @@ START_TEST(test_rates_are_measured_and_allowed_for)
     redlock_client *client;
     redlock_lock_options options = lock_options(ttl_ms, 0);
     redlock_lock *five, *lock;
-    int64_t start_ns, acquired_ns, deadline_ns, fixed_ns, gone_ns, slack_ns;
+    int64_t start_ns, acquired_ns, deadline_ns, fixed_ns, slack_ns;
 
     for (int i = 0; i < N; i++)
         servers_clock_rate(i, rates_ppm[i]);
@@ -348,9 +341,10 @@ START_TEST(test_rates_are_measured_and_allowed_for)
     ck_assert_int_le(deadline_ns, acquired_ns + ttl_ms * ms * 95 / 100 - 2 * ms + slack_ns);
     ck_assert_int_le(deadline_ns, earliest_end(2, "lock", rates_ppm[2]));
     ck_assert_int_le(deadline_ns, earliest_end(1, "lock", rates_ppm[1]));
-    fixed_ns = start_ns + ttl_ms * ms * 99 / 100 - 2 * ms;
-    gone_ns = await_gone(2, "lock");
-    ck_assert_int_lt(gone_ns, fixed_ns); /* with 1 % alone it would still be held */
+    fixed_ns = acquired_ns + ttl_ms * ms * 99 / 100 - 2 * ms;
+    /* With only the default allowance of 1%, the lock would outlive this key. */
+    ck_assert_int_lt(earliest_end(2, "lock", rates_ppm[2]), fixed_ns);
+    AWAIT(strcmp(servers_command(2, "EXISTS", "lock", NULL), "0") == 0);
     ck_assert_int_eq(redlock_is_held(lock), 0);
     ck_assert_int_eq(redlock_release(lock), REDLOCK_EXPIRED);
     assert_rc(redlock_release(five), REDLOCK_OK);

@@ -291,7 +291,6 @@ START_TEST(a_resource_that_compares_refuses_a_holder_that_slept)
     redlock_lock *slept, *next;
     int64_t old;
 
-    options.ttl_ms = 200;
     slept = acquire(client, &options);
     old = redlock_fence(slept);
     ck_assert_int_eq(write_value(&resource, old, 1), 1);

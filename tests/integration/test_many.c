@@ -1,6 +1,5 @@
 /*
- * Many leases and many threads of one client, on real servers. It keeps two processors busy, so
- * nothing runs beside it.
+ * Many leases and many threads of one client, on real servers.
  */
 #include <check.h>
 #include <poll.h>
@@ -38,7 +37,7 @@ static void start_five(void)
     servers_start(N);
 }
 
-/* Twice within what is awaited, renewed at a third of their ttl. */
+/* Every lease is renewed twice, at a third of its TTL each time. */
 START_TEST(test_many_leases_are_renewed)
 {
     static redlock_lock *locks[MANY];
@@ -50,6 +49,7 @@ START_TEST(test_many_leases_are_renewed)
     options.results = NULL;
     options.result_count = 0;
     acquire_all(client, locks, MANY, AT_ONCE, &options);
+    AWAIT(counters(client).extended >= MANY);
     AWAIT(counters(client).extended >= 2 * (uint64_t)MANY);
     for (uint32_t i = 0; i < MANY; i++)
         held += redlock_is_held(locks[i]) != 0;
@@ -103,10 +103,9 @@ static void *hold_one(void *argument)
 START_TEST(test_a_thousand_threads_share_a_client)
 {
     static struct thread all[THREADS];
-    redlock_options slow = options_for(servers_uris(), N);
+    redlock_options slow = options_with_timeouts(servers_uris(), N, UNREACHED_MS);
     pthread_attr_t attributes;
 
-    slow.node_timeout_ms = 5000;
     threads.client = new_client(&slow);
     AWAIT(is_settled(threads.client, N));
     ck_assert_int_eq(pthread_barrier_init(&threads.all_hold, NULL, THREADS), 0);

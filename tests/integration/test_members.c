@@ -36,6 +36,7 @@ static redlock_options guarded(const char *const *uris, size_t n, int64_t max_tt
     options.restart_guard_ms = REDLOCK_GUARD_AUTO;
     options.max_ttl_ms = max_ttl_ms;
     options.node_timeout_ms = NODE_MS;
+    options.connect_timeout_ms = TOLERANT_MS;
     return options;
 }
 
@@ -357,6 +358,7 @@ START_TEST(test_no_round_trip_more)
     mark_all(SHORT_TTL_MS);
     servers_reset_counts();
     client = guarded_client(SHORT_TTL_MS);
+    AWAIT(ready(client, N));
     assert_rc(try_lock(client, &options), REDLOCK_OK);
     AWAIT(is_settled(client, N) && servers_with_key("job") == 0);
     redlock_client_free(client);
@@ -580,8 +582,10 @@ END_TEST
 static const struct contest {
     int64_t holder_ttl_ms, taker_ttl_ms;
     bool short_lived;
-} contests[] = {
-    {1000, 1000, false}, {1000, 1000, true}, {SHORT_TTL_MS, 300, false}, {SHORT_TTL_MS, 300, true}};
+} contests[] = {{SHORT_TTL_MS, SHORT_TTL_MS, false},
+                {SHORT_TTL_MS, SHORT_TTL_MS, true},
+                {SHORT_TTL_MS, 300, false},
+                {SHORT_TTL_MS, 300, true}};
 
 enum {
     CONTESTS = (int)(sizeof contests / sizeof contests[0])

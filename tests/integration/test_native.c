@@ -18,7 +18,6 @@
 enum {
     QUORUM = 3,
     STATES = 243, /* 3 to the 5th */
-    NODE_MS = 1000,
     CALLS = 400
 };
 enum {
@@ -58,10 +57,9 @@ static void stop(void)
 
 static redlock_client *client_at(const char *const *uris)
 {
-    redlock_options options = options_for(uris, N);
+    redlock_options options = options_with_timeouts(uris, N, TOLERANT_MS);
     redlock_client *client;
 
-    options.node_timeout_ms = NODE_MS;
     options.silence_limit_ms = 60000;
     options.restart_guard_ms = 0;
     client = new_client(&options);
@@ -270,7 +268,7 @@ END_TEST
 
 static void lock_and_keep(redlock_client *client)
 {
-    redlock_lock_options options = lock_options(300, 0);
+    redlock_lock_options options = lock_options(2000, 0);
     redlock_lock *lock = hold(client, 5000);
 
     assert_rc(redlock_extend(lock, 30000), REDLOCK_OK);
@@ -279,7 +277,7 @@ static void lock_and_keep(redlock_client *client)
     AWAIT(is_settled(client, N) && servers_with_key("job") == 0);
     options.renew = 1;
     lock = acquire(client, &options);
-    for (int64_t until_ms = servers_now_ms() + 1000; servers_now_ms() < until_ms;) {
+    for (int64_t until_ms = servers_now_ms() + 2500; servers_now_ms() < until_ms;) {
         ck_assert(redlock_is_held(lock));
         (void)poll(NULL, 0, 1);
     }
@@ -302,7 +300,7 @@ static void assert_names_the_right(void)
 START_TEST(test_a_user_without_scripting)
 {
     const struct flavour *flavour = &flavours[_i];
-    redlock_lock_options options = lock_options(500, 0);
+    redlock_lock_options options = lock_options(2000, 0);
     redlock_client *client;
     redlock_lock *lock;
 

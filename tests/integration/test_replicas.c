@@ -51,9 +51,8 @@ static void start(void)
 static redlock_client *client_of_uri(const char *uri, int64_t guard_ms, uint32_t replicas,
                                      int64_t timeout_ms)
 {
-    redlock_options options = options_for(&uri, 1);
+    redlock_options options = options_with_timeouts(&uri, 1, TOLERANT_MS);
 
-    options.node_timeout_ms = 2000;
     options.silence_limit_ms = 60000;
     options.restart_guard_ms = guard_ms;
     options.replicas = replicas;
@@ -252,7 +251,7 @@ START_TEST(test_without_the_right_to_wait)
 {
     char uri[64];
     const char *list[] = {uri};
-    redlock_options client_options = options_for(list, 1);
+    redlock_options client_options = options_with_timeouts(list, 1, TOLERANT_MS);
     redlock_lock_options options = lock_options(30000, 0);
     redlock_lock *lock = NULL;
     redlock_client *client;
@@ -260,7 +259,6 @@ START_TEST(test_without_the_right_to_wait)
     (void)servers_command(PRIMARY, "ACL", "SETUSER", "poor", "on", ">pw", "~*", "+@all", "-wait",
                           NULL);
     (void)snprintf(uri, sizeof uri, "redis://poor:pw@127.0.0.1:%d", servers_port(PRIMARY));
-    client_options.node_timeout_ms = 2000;
     client_options.restart_guard_ms = 0;
     client_options.replicas = 1;
     client_options.replica_timeout_ms = 5000;
@@ -274,7 +272,7 @@ END_TEST
 
 START_TEST(test_an_extend_not_acknowledged_moves_nothing)
 {
-    redlock_client *client = client_at(PRIMARY, 1, 500);
+    redlock_client *client = client_at(PRIMARY, 1, 1500);
     redlock_lock_options options = lock_options(20000, 0);
     redlock_lock *lock = acquire(client, &options);
     int64_t deadline_ns = redlock_deadline_ns(lock);
@@ -287,7 +285,7 @@ START_TEST(test_an_extend_not_acknowledged_moves_nothing)
     assert_rc(redlock_extend(lock, 30000), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(redlock_deadline_ns(lock), deadline_ns);
     servers_thaw(REPLICA);
-    AWAIT(redlock_extend(lock, 30000) == REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 30000), REDLOCK_OK);
     ck_assert_int_gt(redlock_deadline_ns(lock), deadline_ns);
     ck_assert_int_eq(redlock_release(lock), REDLOCK_OK);
     AWAIT(!has_key(PRIMARY));
@@ -297,7 +295,7 @@ END_TEST
 
 START_TEST(test_only_with_a_single_node)
 {
-    redlock_options options = options_for(servers_uris(), 2);
+    redlock_options options = options_with_timeouts(servers_uris(), 2, TOLERANT_MS);
     redlock_client *client = NULL;
     char text[256] = "";
 
@@ -364,7 +362,7 @@ START_TEST(test_more_than_eight_at_a_time)
     enum {
         CALLERS = 30
     };
-    redlock_client *client = client_at(PRIMARY, 1, 500);
+    redlock_client *client = client_at(PRIMARY, 1, 1500);
     struct caller callers[CALLERS];
     pthread_t ids[CALLERS];
     long before;

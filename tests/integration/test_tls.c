@@ -36,17 +36,19 @@ static void start_five(void)
 
 static redlock_options tls_options(const char *const *uris, size_t n)
 {
-    redlock_options options = options_for(uris, n);
+    redlock_options options = options_with_timeouts(uris, n, TOLERANT_MS);
 
     options.ca_file = tls_file("ca.crt");
-    options.node_timeout_ms = 1000;
     return options;
 }
 
 static redlock_client *tls_client(void)
 {
     redlock_options options = tls_options(tls_uris(), N);
-    return new_client(&options);
+    redlock_client *client = new_client(&options);
+
+    AWAIT(is_settled(client, N));
+    return client;
 }
 
 /* ---- locking ------------------------------------------------------------ */
@@ -81,7 +83,7 @@ static void count_renewals(void *context, redlock_lock *lock, redlock_event even
 START_TEST(test_renewal)
 {
     redlock_client *client = tls_client();
-    redlock_lock_options options = lock_options(600, 0);
+    redlock_lock_options options = lock_options(3000, 0);
     atomic_int renewed = 0;
     redlock_lock *lock;
 
@@ -89,7 +91,7 @@ START_TEST(test_renewal)
     options.on_event = count_renewals;
     options.event_context = &renewed;
     lock = acquire(client, &options);
-    AWAIT(atomic_load(&renewed) >= 6);
+    AWAIT(atomic_load(&renewed) >= 4);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     assert_rc(redlock_release(lock), REDLOCK_OK);
     redlock_client_free(client);
@@ -416,14 +418,15 @@ START_TEST(test_plaintext_meets_tls)
 
     for (int i = 0; i < N; i++)
         uris[i] = tls_uri_of(servers_uri(i));
-    options.connect_timeout_ms = 300; /* they wait for the end of a line */
-    assert_all_say(&options, "no connection within 300 ms: TLS has no answer, is it a TLS port?");
+    options.connect_timeout_ms = 1500; /* they wait for the end of a line */
+    assert_all_say(&options, "no connection within 1500 ms: TLS has no answer, is it a TLS port?");
     for (int i = 0; i < N; i++) { /* and the other way round */
         static char plain[N][64];
         (void)snprintf(plain[i], sizeof plain[i], "redis:%s", tls_uri(i) + strlen("rediss:"));
         uris[i] = plain[i];
     }
     options.ca_file = NULL;
+    options.connect_timeout_ms = TOLERANT_MS;
     assert_all_say(&options, "TLS port");
 }
 END_TEST
@@ -435,11 +438,11 @@ START_TEST(test_a_silent_peer_is_over_in_time)
     redlock_lock_options lock = lock_options(5000, 0);
     redlock_client *client;
 
-    options.connect_timeout_ms = 300;
+    options.connect_timeout_ms = 1500;
     client = new_client(&options);
     assert_rc(try_lock(client, &lock), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_DOWN);
-    assert_texts(client, "no connection within 300 ms: TLS has no answer, is it a TLS port?");
+    assert_texts(client, "no connection within 1500 ms: TLS has no answer, is it a TLS port?");
     redlock_client_free(client);
 }
 END_TEST

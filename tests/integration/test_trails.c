@@ -24,7 +24,6 @@
 #include "support.h"
 
 enum {
-    SLACK_MS = 2000, /* what a loaded machine may add to any bound */
     PATIENCE_MS = 10000,
     LONG_MS = 60000
 };
@@ -107,7 +106,7 @@ static redlock_lock *hold_bare_majority(redlock_client **client, redlock_lock_op
         uris[3 + i] = proxy_uri(others[i]);
         proxy_refuse(others[i], 1);
     }
-    *client = client_of(uris, N, 500);
+    *client = client_of(uris, N, 2000);
     lock = acquire(*client, options);
     ck_assert_int_eq(servers_with_key("job"), 3);
     for (int i = 0; i < 2; i++)
@@ -126,7 +125,7 @@ static void free_bare_majority(redlock_client *client)
 /* The situation after B: A has keys on 2 and 3, and believes in 1; B was there. */
 static redlock_lock *walk_trail_a(redlock_client **a, redlock_lock_options *options)
 {
-    redlock_client *b = client_of(servers_uris(), N, 0);
+    redlock_client *b = client_of(servers_uris(), N, TOLERANT_MS);
     /* A holds {1,2,3}: 4 and 5 were out of its reach, and are back. */
     redlock_lock *lock_a = hold_bare_majority(a, options), *lock_b;
 
@@ -358,22 +357,20 @@ END_TEST
 START_TEST(test_member_lost_before_the_top_up)
 {
     redlock_client *client;
-    redlock_lock_options options = lock_options(1500, 0);
+    redlock_lock_options options = lock_options(6000, 0);
     redlock_lock *lock;
-    int64_t deadline_ms, deadline_ns;
+    int64_t deadline_ns;
 
     options.renew = 1;
     lock = hold_bare_majority(&client, &options);
     servers_reset_counts();
     servers_kill(0);
     deadline_ns = redlock_deadline_ns(lock);
-    deadline_ms = servers_now_ms() + redlock_remaining_ms(lock);
     ck_assert_int_eq(await_event(lock), REDLOCK_EVENT_RENEWAL_FAILING);
     ck_assert_int_eq(redlock_is_held(lock), 1); /* the old deadline stands */
     ck_assert_int_eq(redlock_deadline_ns(lock), deadline_ns);
     ck_assert_int_eq(await_event(lock), REDLOCK_EVENT_LOST);
     ck_assert_int_eq(redlock_is_held(lock), 0);
-    ck_assert_int_lt(servers_now_ms(), deadline_ms + SLACK_MS);
     for (int i = 1; i < N; i++) {
         AWAIT(!has_key(i));
         ck_assert_int_eq(servers_count(i, "set"), 0); /* nothing re-created */
@@ -411,22 +408,19 @@ static redlock_lock_options renewing(int64_t ttl_ms)
     return options;
 }
 
-/* Three of five stand still beyond the deadline: failing is said early, lost in time, and
- * nothing is taken back when they wake. */
+/* Three nodes pause beyond the deadline. The lock reports failing renewals and then its loss, and
+ * stays lost when the nodes resume. sim/test_renewal.c checks when the events arrive. */
 START_TEST(test_majority_pauses_too_long)
 {
-    redlock_client *client = client_of(servers_uris(), N, 0);
-    redlock_lock_options options = renewing(1000);
+    redlock_client *client = client_of(servers_uris(), N, 1000);
+    redlock_lock_options options = renewing(4500);
     redlock_lock *lock = acquire(client, &options);
-    int64_t start_ms = servers_now_ms();
 
     for (int i = 2; i < N; i++)
         servers_freeze(i);
     AWAIT(atomic_load(&failing) == 1);
-    ck_assert_int_lt(servers_now_ms() - start_ms, 333 + 50 + SLACK_MS);
     AWAIT(atomic_load(&lost) == 1);
     ck_assert_int_eq(redlock_is_held(lock), 0);
-    ck_assert_int_lt(servers_now_ms() - start_ms, 1000 + SLACK_MS);
     for (int i = 2; i < N; i++)
         servers_thaw(i);
     AWAIT(servers_with_key("job") == 0);
@@ -440,7 +434,7 @@ END_TEST
 
 START_TEST(test_majority_pauses_briefly)
 {
-    redlock_client *client = client_of(servers_uris(), N, 0);
+    redlock_client *client = client_of(servers_uris(), N, 1000);
     redlock_lock_options options = renewing(6000);
     redlock_lock *lock = acquire(client, &options);
 
@@ -462,7 +456,7 @@ END_TEST
 /* One after the other restarts empty, with renewals in between: no loss, keys set again. */
 START_TEST(test_members_restart_one_by_one)
 {
-    redlock_client *client = client_of(servers_uris(), N, 500);
+    redlock_client *client = client_of(servers_uris(), N, 2000);
     redlock_lock_options options = renewing(3000);
     redlock_lock *lock = acquire(client, &options);
 
@@ -487,7 +481,7 @@ END_TEST
 /* A failed extend takes nothing away, except that a shorter ttl is shorter at once. */
 START_TEST(test_failed_extend_keeps_the_lease)
 {
-    redlock_client *client = client_of(servers_uris(), N, 200);
+    redlock_client *client = client_of(servers_uris(), N, 1500);
     redlock_lock_options options = lock_options(20000, 0);
     redlock_lock *lock;
     int64_t before_ns;

@@ -50,13 +50,15 @@ static void stop(void)
  */
 static redlock_client *patient_client_of(const char *const *uris, redlock_log_fn *log)
 {
-    redlock_options options = options_for(uris, N);
+    redlock_options options = options_with_timeouts(uris, N, TOLERANT_MS);
+    redlock_client *client;
 
-    options.node_timeout_ms = 2000;
     options.silence_limit_ms = 60000;
     options.restart_guard_ms = 0;
     options.log = log;
-    return new_client(&options);
+    client = new_client(&options);
+    AWAIT(is_settled(client, N));
+    return client;
 }
 
 /* In a thread or process of its own: leaves the results of locking.h alone. */
@@ -281,7 +283,7 @@ START_TEST(test_a_foreign_release_is_found_by_polling)
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "SET", "job", "foreign", "NX", "PX", "60000", NULL);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-    AWAIT(count_all("blpop") == 1);
+    AWAIT(count_all("blpop") >= 1);
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "DEL", "job", NULL);
     (void)pthread_join(id, NULL);
@@ -349,7 +351,7 @@ START_TEST(test_without_any_right_on_own_keys)
     poor = patient_client_of(list, NULL);
     lock = acquire(poor, &plain);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-    AWAIT(count_all("blpop") == 1);
+    AWAIT(count_all("blpop") >= 1);
     ck_assert_int_eq(redlock_release(lock), REDLOCK_OK);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(waiter.rc, REDLOCK_OK);
@@ -382,7 +384,7 @@ START_TEST(test_the_documented_rights_are_enough)
     waiter.options.retry_base_ms = waiter.options.retry_cap_ms = 600000;
     lock = acquire(client, &options);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-    AWAIT(count_all("blpop") == 1);
+    AWAIT(count_all("blpop") >= 1);
     ck_assert_int_eq(redlock_release(lock), REDLOCK_OK);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(waiter.rc, REDLOCK_OK);
@@ -410,10 +412,10 @@ START_TEST(test_waiting_costs_little)
     pthread_t id;
 
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-    AWAIT(count_all("blpop") == 1);
+    AWAIT(count_all("blpop") >= 1);
     (void)redlock_stats_get(other, &before);
     cpu = cpu_ms();
-    AWAIT(count_all("blpop") == 3); /* some six seconds */
+    AWAIT(count_all("blpop") >= 3); /* some six seconds */
     cpu = cpu_ms() - cpu;
     (void)redlock_stats_get(other, &after);
     printf("waiting through two renewals: %lu requests to %d primaries, %ld ms of CPU\n",
@@ -441,7 +443,7 @@ START_TEST(test_a_started_release_wakes_too)
 
     waiter.options.retry_base_ms = waiter.options.retry_cap_ms = 60000;
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-    AWAIT(count_all("blpop") == 1);
+    AWAIT(count_all("blpop") >= 1);
     ck_assert_int_eq(redlock_start_release(lock), 0);
     AWAIT(redlock_poll_result(lock) != REDLOCK_PENDING);
     ck_assert_int_eq(redlock_release(lock), REDLOCK_OK);
