@@ -330,7 +330,6 @@ START_TEST(test_node_votes_after_a_busy_handshake)
 
     options.restart_guard_ms = 1; /* any guard makes the vote depend on the handshake */
     client = new_client(&options);
-    AWAIT(is_settled(client, N));
     AWAIT(reports_busy(client));
     ck_assert_str_eq(servers_command(0, "SCRIPT", "KILL", NULL), "OK");
     assert_rc(try_lock(client, &patient), REDLOCK_OK);

@@ -314,6 +314,8 @@ START_TEST(test_rates_are_measured_and_allowed_for)
     redlock_lock *five, *lock;
     int64_t start_ns, acquired_ns, deadline_ns, fixed_ns, slack_ns;
 
+    /* Measuring a rate needs short round trips. sim/test_clocks.c covers it in virtual time. */
+    REQUIRE_TIER(TEST_TIER_FULL);
     for (int i = 0; i < N; i++)
         servers_clock_rate(i, rates_ppm[i]);
     client = guarded_client();

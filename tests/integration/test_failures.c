@@ -541,6 +541,7 @@ START_TEST(test_refusals_are_errors_of_their_node)
     char dir[] = "/tmp/redlock-test-XXXXXX", dump[64];
     const char *arguments[] = {"--enable-debug-command", "local", "--dir", dir, NULL};
     const struct refusal *refusal = &refusals[_i];
+    bool fails_handshake = refusal->make == refuse_loading || refusal->make == refuse_busy;
     redlock_lock_options options = lock_options(20000, 0);
     redlock_node_result now[N];
 
@@ -556,7 +557,7 @@ START_TEST(test_refusals_are_errors_of_their_node)
             refusal->undo(i);
         if (!refusal->at_connect) {
             client = client_of(servers_uris(), N, 2000);
-            AWAIT(is_settled(client, refusal->make == refuse_loading ? N - (size_t)bad : N));
+            AWAIT(is_settled(client, fails_handshake ? N - (size_t)bad : N));
         }
         for (int i = refusal->undo != NULL ? 0 : bad; i <= bad; i++)
             refusal->make(i);

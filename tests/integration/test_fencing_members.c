@@ -60,6 +60,15 @@ static void restart_empty(int i)
     servers_revive(i);
 }
 
+/* Kills the first n nodes before restarting any, so that none can recover from the others. */
+static void restart_together(int n)
+{
+    for (int i = 0; i < n; i++)
+        servers_kill(i);
+    for (int i = 0; i < n; i++)
+        servers_revive(i);
+}
+
 static int64_t connects(int i)
 {
     redlock_node_health health[N];
@@ -283,8 +292,7 @@ START_TEST(three_that_forgot_together_need_to_be_told)
 {
     redlock_lock_options fenced = fenced_options(0), plain = lock_options(FENCED_TTL_MS, 0);
 
-    for (int i = 0; i < 3; i++)
-        restart_empty(i);
+    restart_together(3);
     AWAIT(counting() == N);
     assert_rc(try_lock(client, &fenced), REDLOCK_NO_QUORUM);
     for (int i = 0; i < 3; i++) {
@@ -311,9 +319,8 @@ START_TEST(all_that_forgot_go_on_from_the_time_of_day_if_told_to)
     redlock_init_options options;
     int64_t wait_ms;
 
-    for (int i = 0; i < N; i++)
-        restart_empty(i);
     redlock_client_free(client);
+    restart_together(N);
     client = fenced_client(servers_uris(), N);
     redlock_init_options_init(&options);
     options.no_leases_out = options.fence_base = 1;

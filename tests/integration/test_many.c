@@ -12,13 +12,8 @@
 #include "servers.h"
 #include "support.h"
 
-#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-#define MANY 1000
-#else
-#define MANY 10000
-#endif
-
 enum {
+    MAX_LEASES = 10000,
     AT_ONCE = 500, /* begun before they are waited for */
     THREADS = 1000,
     STACK = 256 * 1024
@@ -40,23 +35,25 @@ static void start_five(void)
 /* Every lease is renewed twice, at a third of its TTL each time. */
 START_TEST(test_many_leases_are_renewed)
 {
-    static redlock_lock *locks[MANY];
+    static redlock_lock *locks[MAX_LEASES];
+    uint32_t count = test_tier() == TEST_TIER_FULL ? MAX_LEASES : MAX_LEASES / 10;
     redlock_lock_options options = lock_options(9000, 0);
-    redlock_client *client = settled_five();
+    redlock_client *client = client_of(servers_uris(), N, UNREACHED_MS);
     uint32_t held = 0;
 
     options.renew = 1;
     options.results = NULL;
     options.result_count = 0;
-    acquire_all(client, locks, MANY, AT_ONCE, &options);
-    AWAIT(counters(client).extended >= MANY);
-    AWAIT(counters(client).extended >= 2 * (uint64_t)MANY);
-    for (uint32_t i = 0; i < MANY; i++)
+    AWAIT(is_settled(client, N));
+    acquire_all(client, locks, count, AT_ONCE, &options);
+    AWAIT(counters(client).extended >= count);
+    AWAIT(counters(client).extended >= 2 * (uint64_t)count);
+    for (uint32_t i = 0; i < count; i++)
         held += redlock_is_held(locks[i]) != 0;
-    ck_assert_uint_eq(held, MANY);
+    ck_assert_uint_eq(held, count);
     ck_assert_uint_eq(counters(client).lost, 0);
     ck_assert_uint_eq(counters(client).disconnects, 0);
-    release_all(locks, MANY, AT_ONCE);
+    release_all(locks, count, AT_ONCE);
     for (int i = 0; i < N; i++)
         AWAIT(strcmp(servers_command(i, "DBSIZE", NULL), "0") == 0);
     ck_assert_uint_eq(counters(client).leases, 0);

@@ -184,21 +184,23 @@ START_TEST(test_every_state_has_its_result)
 {
     const struct flavour *flavour = &flavours[_i];
     redlock_client *client;
+    /* Lower tiers sample the states. sim/test_masks.c covers all of them. */
+    int stride = test_tier() == TEST_TIER_FULL ? 1 : 7, tested = 0;
 
     if (!start(flavour))
         return;
     client = client_at(servers_uris());
     servers_reset_counts();
-    for (int mask = 0; mask < STATES; mask++) {
+    for (int mask = 0; mask < STATES; mask += stride, tested++) {
         extend_in(client, mask);
         release_in(client, mask);
     }
     if (flavour->extend && flavour->release != NULL) /* one of N removals asks who waits */
-        ck_assert_int_le(count("eval"), 2 * STATES);
+        ck_assert_int_le(count("eval"), 2 * tested);
     else
-        ck_assert_int_gt(count("eval"), N * STATES);
+        ck_assert_int_gt(count("eval"), N * tested);
     if (flavour->release != NULL)
-        ck_assert_int_gt(count(flavour->release), (N - 1) * STATES);
+        ck_assert_int_gt(count(flavour->release), (N - 1) * tested);
     redlock_client_free(client);
 }
 END_TEST
