@@ -18,6 +18,7 @@ redlock_client *fenced_client(const char *const *uris, size_t n)
     redlock_options options = options_with_timeouts(uris, n, TOLERANT_MS);
 
     options.restart_guard_ms = REDLOCK_GUARD_AUTO;
+    options.node_timeout_ms = FENCED_MAX_TTL_MS; /* a later grant would have expired */
     options.silence_limit_ms = 60000;
     return new_client(&options);
 }
