@@ -93,13 +93,13 @@ if [ -x "$prefix/bin/redlock-chaos" ]; then
     [ -f "$prefix/share/man/man1/redlock-chaos.1" ] || fail "there is no man page of redlock-chaos"
     [ -x "$prefix/bin/redlock-chaos-control" ] || fail "there is no redlock-chaos-control"
     [ -f "$libdir/redlock/libredlock_clock_preload.so" ] || fail "there is no library for clocks"
-    # 3: too busy a machine; here it matters that it finds everything, in a prefix that was moved.
+    # The harness must find its helper files after the prefix has been moved.
     mkdir "$work/moved"
     cp -r "$prefix" "$work/moved/prefix"
     status=0
-    "$work/moved/prefix/bin/redlock-chaos" run --quick --quiet --runtime process --out "$work/report" calm \
+    "$work/moved/prefix/bin/redlock-chaos" run --quick --quiet --runtime process --out "$work/report" partition-sides \
         >"$work/log" 2>&1 || status=$?
-    if [ "$status" -ne 0 ] && [ "$status" -ne 3 ]; then
+    if [ "$status" -ne 0 ]; then
         cat "$work/log"
         fail "redlock-chaos: exit status $status"
     fi
