@@ -6,8 +6,6 @@
 # Most tests spend their time waiting, so the presets run many more tests at once than there are
 # cores. The simulations are CPU-bound and run one at a time beside the others. CTest starts tests
 # in the order in which they are added, until it has recorded their durations.
-set(whole_core PROCESSORS 3)
-set(most_of_a_core PROCESSORS 2)
 pkg_check_modules(check REQUIRED IMPORTED_TARGET check)
 include_directories(support)
 add_library(test_support OBJECT support/marks.c support/support.c)
@@ -60,6 +58,9 @@ function(redlock_tests label seconds)
     endif()
 
     file(GLOB tests CONFIGURE_DEPENDS ${label}/test_*.c)
+    if(REDLOCK_SANITIZE MATCHES "thread" AND label STREQUAL unit) # only these use threads
+        list(FILTER tests INCLUDE REGEX "/test_bench_[^/]*$")
+    endif()
     if(NOT TARGET redlock_clock_preload)
         list(FILTER tests EXCLUDE REGEX "/test_(clock_faults|drift)[.]c$")
     endif()
@@ -92,8 +93,10 @@ endfunction()
 
 redlock_tests(unit 600)
 # Lets that test make any allocation fail.
-target_link_options(test_unit_node_failures PRIVATE
-    "LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc")
+if(TARGET test_unit_node_failures)
+    target_link_options(test_unit_node_failures PRIVATE
+        "LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc")
+endif()
 redlock_tests(sim 1800)
 # Lets that test choose fencing tokens in other ways.
 if(TARGET test_sim_fencing)

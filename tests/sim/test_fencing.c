@@ -137,8 +137,7 @@ static const struct {
 
 START_TEST(a_weaker_way_fails)
 {
-    if (scenario_seeds(SEEDS) < SEEDS)
-        SKIP("REDLOCK_SIM_SEEDS is too low to search for a counterexample");
+    REQUIRE_TIER(TEST_TIER_CI); /* some counterexamples take thousands of seeds */
     choose = broken[_i].choose;
     for (uint64_t k = 0; k < CONTROL_SEEDS; k++)
         if (strstr(fencing_run(8500000 + k, &broken[_i].config).violation, "after") != NULL)
