@@ -95,10 +95,11 @@ struct redlock__engine {
     bool oblivion;                      /* some member that counts forgot its fencing numbers */
     bool misfit;                        /* some primary doesn't belong in the list */
     bool longer_told;                   /* somebody's lease outlives the guard: said once */
-    bool began;                    /* a lock was held: from then on a misfit only loses its vote */
-    int64_t sampled_ns, sample_ns; /* last, and next by timer: NEVER */
-    int64_t standing_ns;           /* some standing changes then by itself */
-    struct redlock__init *init;    /* NULL: none runs */
+    bool began; /* a lock was held: from then on a misfit only loses its vote */
+    int64_t sampled_ns[REDLOCK_MAX_NODES]; /* time of each node's last sample */
+    int64_t sample_ns;                     /* time of the next periodic sample, or NEVER */
+    int64_t standing_ns;                   /* some standing changes then by itself */
+    struct redlock__init *init;            /* NULL: none runs */
 
     uint32_t native; /* mask: primaries with commands that make scripts needless (native.c) */
 };
@@ -236,7 +237,8 @@ void redlock__watch_news(struct redlock__engine *engine, uint32_t i,
                          const struct redlock__node_event *event, int64_t now_ns);
 /* Standings, and all that follows from them: after anything about a member has changed. */
 void redlock__watch_settle(struct redlock__engine *engine, int64_t now_ns);
-/* A round goes out: samples go with it if the last ones are old. */
+/* Queue a sample if one is overdue. Call this before queuing an acquire: replies arrive in order,
+ * so a flushed node loses its vote before its grant is read. */
 void redlock__watch_round(struct redlock__engine *engine, int64_t now_ns);
 /* A lease is held: samples are taken once a second. */
 void redlock__watch_hold(struct redlock__engine *engine, int64_t now_ns);

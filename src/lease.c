@@ -500,7 +500,8 @@ void redlock__lease_forgotten(struct redlock__lease *lease, uint32_t node, uint6
 {
     if (!redlock__hold_exists(lease) && lease->state != REDLOCK__LEASE_ACQUIRING)
         return;
-    if (redlock__lease_said(lease)[node].vote == REDLOCK_VOTE_OURS)
+    if (redlock__lease_said(lease)[node].vote == REDLOCK_VOTE_OURS ||
+        (lease->round.owed >> node & 1) != 0)
         redlock__lease_record(lease, UINT32_C(1) << node, REDLOCK_VOTE_DOWN,
                               redlock__reason_text(REDLOCK__REASON_FORGOT), now_ns);
     redlock__hold_uncount(lease, UINT32_C(1) << node, now_ns);

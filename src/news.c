@@ -102,7 +102,29 @@ __attribute__((noinline)) static void hint(struct redlock__engine *engine,
     redlock__engine_work_on(engine, head);
 }
 
-/* The same of all in `nodes`. */
+/* Pass replies to a lease. Reject the grant of a node that lost its vote after the request was
+ * sent, which usually happens because of the sample queued just before it. */
+static void report_votes(const struct redlock__engine *engine, struct redlock__lease *lease,
+                         struct redlock__lease_news news, int64_t now_ns)
+{
+    bool granted = news.vote == REDLOCK_VOTE_OURS &&
+                   (news.command == REDLOCK__CMD_SET || news.command == REDLOCK__CMD_GRANT);
+
+    while (granted && (news.nodes & ~engine->counting) != 0) {
+        uint32_t i = redlock__first(news.nodes & ~engine->counting);
+        struct redlock__lease_news rejection = news;
+
+        rejection.nodes = UINT32_C(1) << i;
+        rejection.vote = REDLOCK_VOTE_BARRED;
+        rejection.text = engine->standings[i].text;
+        redlock__lease_answer(lease, &rejection, now_ns);
+        news.nodes &= ~rejection.nodes;
+    }
+    if (news.nodes != 0)
+        redlock__lease_answer(lease, &news, now_ns);
+}
+
+/* Deliver a reply that every node in the mask `nodes` gave to its grant and lease. */
 static void deliver(struct redlock__engine *engine, uint32_t nodes,
                     const struct redlock__node_event *event, int64_t now_ns)
 {
@@ -125,7 +147,7 @@ static void deliver(struct redlock__engine *engine, uint32_t nodes,
                                                .number = event->answer.value,
                                                .text = event->answer.text,
                                                .random = &engine->random};
-            redlock__lease_answer(lease, &news, now_ns);
+            report_votes(engine, lease, news, now_ns);
             redlock__engine_work_on(engine, lease);
         }
     }

@@ -292,7 +292,7 @@ static bool may_begin(struct redlock__engine *engine, struct redlock__lease *lea
 static void begin_attempt(struct redlock__engine *engine, struct redlock__lease *lease,
                           int64_t now_ns)
 {
-    uint32_t counting = granting(engine, lease->fenced), sent;
+    uint32_t counting, sent;
     struct redlock__grant *grant = NULL;
 
     if (!may_begin(engine, lease, lease->ttl_ms))
@@ -310,6 +310,8 @@ static void begin_attempt(struct redlock__engine *engine, struct redlock__lease 
         lease, grant, redlock__engine_node_deadline(engine, lease->ttl_ms, now_ns), now_ns);
     count(engine, lease);
     grant->ttl_ms = lease->ttl_ms;
+    redlock__watch_round(engine, now_ns);
+    counting = granting(engine, lease->fenced);
     /* Where no quorum can answer, no key is left behind either. */
     if (redlock__count(counting) < engine->fleet.quorum)
         counting = 0;
@@ -317,7 +319,6 @@ static void begin_attempt(struct redlock__engine *engine, struct redlock__lease 
                ? redlock__fenced_send(engine, lease, REDLOCK__CMD_GRANT, lease->round_no, counting,
                                       now_ns)
                : send_set(engine, grant, lease->round_no, counting, lease->ttl_ms, now_ns);
-    redlock__watch_round(engine, now_ns);
     redlock__grant_set(grant, sent, lease->ttl_ms, now_ns);
     report_unsent(engine, lease, sent, now_ns);
 }

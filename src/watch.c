@@ -3,10 +3,9 @@
  * and keeps what follows from it: whose votes count, what drift to allow for, which leases lost a
  * vote. See engine_state.h; what is decided is decided in member.c, fleet.c and clock.c.
  *
- * Samples are TIME, the marker, and who replicates from it, behind whatever else goes out: once a
- * second while a lease is held or a member is on probation, and with a round if the last ones are
- * old. All connected primaries are asked at once; so what all of them say moved can be told from
- * what one says.
+ * A sample reads the server info that can change. Samples are taken once a second while a lease is
+ * held or a node is waiting to regain its vote, and with a round if the last one is a second old.
+ * All nodes are sampled together, which distinguishes a local clock stall from a server clock jump.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -17,7 +16,6 @@
 enum {
     PERIOD_MS = 1000,
     SEEN_MS = 604800000, /* a week: the key of a run outlives guard and last question by that */
-    STALE_MS = 2000,     /* older samples are renewed with the next round */
     RECENT_MS = 5000,    /* steps this far apart may be one stop of our own clock */
 };
 
@@ -33,7 +31,6 @@ bool redlock__watch_new(struct redlock__engine *engine, const struct redlock__en
                                             .asked_quorum = config->quorum,
                                             .asked_max_ttl_ms = config->max_ttl_ms,
                                             .asked_guard_ms = config->restart_guard_ms};
-    engine->sampled_ns = INT64_MIN;
     engine->sample_ns = engine->standing_ns = REDLOCK__NEVER;
     engine->members = calloc(engine->n, sizeof engine->members[0]);
     engine->standings = calloc(engine->n, sizeof engine->standings[0]);
@@ -108,6 +105,7 @@ static void sample_node(struct redlock__engine *engine, uint32_t i, int64_t now_
 {
     const struct redlock__member *member = &engine->members[i];
 
+    engine->sampled_ns[i] = now_ns;
     if (request_info(engine, i, REDLOCK__CMD_TIME, now_ns))
         engine->times_owed |= bit_of(i);
     (void)request_info(engine, i, REDLOCK__CMD_MARKER, now_ns);
@@ -123,14 +121,13 @@ static void sample_node(struct redlock__engine *engine, uint32_t i, int64_t now_
         (void)request_info(engine, i, REDLOCK__CMD_INFO_SERVER, now_ns);
 }
 
-/* Sample every connected node that has answered its previous sample. */
-static void sample(struct redlock__engine *engine, int64_t now_ns)
+/* Sample every connected node that has answered its previous sample or is in the mask `forced`. */
+static void sample(struct redlock__engine *engine, uint32_t forced, int64_t now_ns)
 {
     uint32_t ready = redlock__engine_ready(engine);
 
-    engine->sampled_ns = now_ns;
     for (uint32_t i = 0; i < engine->n; i++)
-        if ((ready & bit_of(i)) != 0 && engine->probes[i] == 0)
+        if ((ready & bit_of(i)) != 0 && (engine->probes[i] == 0 || (forced & bit_of(i)) != 0))
             sample_node(engine, i, now_ns);
 }
 
@@ -481,7 +478,7 @@ void redlock__watch_greeted(struct redlock__engine *engine, uint32_t i, int64_t 
     engine->doubted &= ~bit_of(i);
     if (redlock__member_greeted(member, facts, now_ns))
         forget(engine, i, now_ns);
-    engine->sampled_ns = now_ns;
+    engine->sampled_ns[i] = now_ns;
     if (facts->given[REDLOCK__FACT_CLOCK])
         take_sample(engine, i, now_ns);
     redlock__watch_settle(engine, now_ns);
@@ -533,8 +530,14 @@ void redlock__watch_news(struct redlock__engine *engine, uint32_t i,
 
 void redlock__watch_round(struct redlock__engine *engine, int64_t now_ns)
 {
-    if (redlock__add(engine->sampled_ns, STALE_MS * REDLOCK__MS) <= now_ns)
-        sample(engine, now_ns);
+    uint32_t overdue = 0;
+
+    for (uint32_t i = 0; i < engine->n; i++)
+        if (redlock__add(engine->sampled_ns[i], PERIOD_MS * REDLOCK__MS) <= now_ns)
+            overdue |= bit_of(i);
+    /* An old sample that is still unanswered may have been executed before a flush. */
+    if ((overdue & redlock__engine_ready(engine)) != 0)
+        sample(engine, overdue, now_ns);
 }
 
 void redlock__watch_hold(struct redlock__engine *engine, int64_t now_ns)
@@ -566,7 +569,7 @@ void redlock__watch_handle_deadline(struct redlock__engine *engine, int64_t now_
     if (now_ns >= engine->sample_ns) {
         engine->sample_ns = REDLOCK__NEVER;
         if (is_wanted(engine, now_ns)) {
-            sample(engine, now_ns);
+            sample(engine, 0, now_ns);
             arm(engine, now_ns);
         }
     }

@@ -230,6 +230,78 @@ START_TEST(wake_ups_resume_after_an_error)
 }
 END_TEST
 
+/* ---- flushed nodes ------------------------------------------------------ */
+
+enum flush_variant {
+    LONG_IDLE,
+    FENCED,
+    ONE_PERIOD_IDLE,
+    OTHER_NODE_RECONNECTED,
+    CHECK_FAILS,
+    OLD_SAMPLE_UNANSWERED,
+    FLUSH_VARIANTS
+};
+
+START_TEST(idle_client_gets_no_quorum_from_flushed_nodes)
+{
+    struct sim *sim = create_initialized();
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim_lock *lock;
+
+    if (_i == OLD_SAMPLE_UNANSWERED)
+        sim_hold(sim, 0, SIM_ALL, SIM_DOWN);
+    (void)sim_try(sim, 0, "takes a sample", 1000);
+    sim_run(sim, (_i == OLD_SAMPLE_UNANSWERED ? 10 : 1010) * SIM_MS);
+    sim_server_flush(&sim->servers[0]);
+    sim_server_flush(&sim->servers[1]);
+    if (_i == ONE_PERIOD_IDLE)
+        sim_run(sim, 10 * SIM_MS); /* the last sample is now just over one period old */
+    else
+        sim_run(sim, _i == OLD_SAMPLE_UNANSWERED ? SIM_S : 10 * SIM_S);
+    if (_i == OTHER_NODE_RECONNECTED) {
+        sim_cut(sim, 0, 2, false);
+        scenario_connect(sim);
+    }
+    if (_i == CHECK_FAILS)
+        set_error(sim, SIM_MARKER, busy);
+
+    config.fence = _i == FENCED;
+    lock = sim_acquire(sim, 0, "k", &config, NULL);
+    sim_deliver(sim, 0, SIM_ALL);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_NO_QUORUM);
+    sim_forget(sim, lock, false);
+    sim_run(sim, 10 * SIM_MS);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(idle_client_gets_no_quorum_after_a_clock_jump)
+{
+    struct sim *sim = create_initialized();
+
+    sim_server_step(&sim->servers[0], 5 * SIM_S);
+    sim_server_step(&sim->servers[1], 5 * SIM_S);
+    sim_run(sim, SIM_S);
+    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), REDLOCK_NO_QUORUM);
+    sim_run(sim, 10 * SIM_MS);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(membership_check_adds_no_round_trip)
+{
+    struct sim *sim = create_initialized();
+    int64_t start_ns = sim->now_ns;
+    uint64_t checks = sim_count(sim, 0, SIM_MARKER);
+
+    sim_latency(sim, 0, SIM_ALL, 5 * SIM_MS, 5 * SIM_MS);
+    ck_assert_int_eq(sim_lock_now(sim, 0, "k", TTL_MS)->result, REDLOCK_OK);
+    ck_assert_uint_eq(sim_count(sim, 0, SIM_MARKER), checks + 1);
+    ck_assert_int_lt(sim->now_ns - start_ns, 11 * SIM_MS);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("recovery");
@@ -241,5 +313,10 @@ int main(void)
     tcase_add_loop_test(t, lease_survives_busy_nodes, 0, 2);
     tcase_add_loop_test(t, init_can_be_repeated_after_an_error, 0, LENGTH(errors));
     tcase_add_loop_test(t, wake_ups_resume_after_an_error, 0, LENGTH(wake_commands));
+
+    t = scenario_case(suite, "changes", 60);
+    tcase_add_loop_test(t, idle_client_gets_no_quorum_from_flushed_nodes, 0, FLUSH_VARIANTS);
+    tcase_add_test(t, idle_client_gets_no_quorum_after_a_clock_jump);
+    tcase_add_test(t, membership_check_adds_no_round_trip);
     return scenario_main(suite);
 }

@@ -360,7 +360,7 @@ START_TEST(who_has_not_answered_has_nothing_to_forget_but_its_vote)
 {
     acquire("oo");
     forgotten(4, 2);
-    ck_assert_int_eq(redlock__lease_said(lease)[4].vote, REDLOCK_VOTE_NONE);
+    ck_assert_int_eq(redlock__lease_said(lease)[4].vote, REDLOCK_VOTE_DOWN);
     answers("..o", 3);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
 }
