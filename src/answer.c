@@ -176,6 +176,7 @@ static redlock_vote vote_of(enum redlock__command command, const struct redisRep
     case REDLOCK__CMD_SETNAME:
     case REDLOCK__CMD_INFO_SERVER:
     case REDLOCK__CMD_INFO_REPLICATION:
+    case REDLOCK__CMD_INFO_MEMORY:
     case REDLOCK__CMD_SETTINGS:
     case REDLOCK__CMD_MARKER:
     case REDLOCK__CMD_TIME:

@@ -396,6 +396,7 @@ struct redlock__bytes *redlock__encode_fact(struct redlock__bytes *bytes,
         const char *words[5];
     } texts[] = {{REDLOCK__CMD_INFO_SERVER, 2, {"INFO", "server"}},
                  {REDLOCK__CMD_INFO_REPLICATION, 2, {"INFO", "replication"}},
+                 {REDLOCK__CMD_INFO_MEMORY, 2, {"INFO", "memory"}},
                  {REDLOCK__CMD_SETTINGS, 3, {"CONFIG", "GET", REDLOCK__SETTINGS_PATTERN}},
                  {REDLOCK__CMD_MARKER, 2, {"GET", REDLOCK__MARKER_KEY}},
                  {REDLOCK__CMD_TIME, 1, {"TIME"}},

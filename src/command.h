@@ -16,8 +16,8 @@
 
 struct redisReply;
 
-/* One pattern, since servers before 7 take no more: of append... and maxmemory... settings. */
-#define REDLOCK__SETTINGS_PATTERN "*a[px][pm]e*"
+/* Matches the AOF settings. CONFIG GET accepts only one pattern before Redis 7. */
+#define REDLOCK__SETTINGS_PATTERN "*append*"
 
 /* Behind it the name, of a key that is there while somebody waits. */
 #define REDLOCK__WAITING_PREFIX "redlock:waiting:"
@@ -47,6 +47,7 @@ enum redlock__command {
     /* from here on facts (facts.h), in the greeting and in samples */
     REDLOCK__CMD_INFO_SERVER,
     REDLOCK__CMD_INFO_REPLICATION,
+    REDLOCK__CMD_INFO_MEMORY,
     REDLOCK__CMD_SETTINGS, /* CONFIG GET of what is below */
     REDLOCK__CMD_MARKER,   /* GET of the marker */
     REDLOCK__CMD_TIME,

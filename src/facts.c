@@ -18,6 +18,8 @@ enum redlock__fact redlock__fact_of(enum redlock__command command)
         return REDLOCK__FACT_SERVER;
     case REDLOCK__CMD_INFO_REPLICATION:
         return REDLOCK__FACT_REPLICATION;
+    case REDLOCK__CMD_INFO_MEMORY:
+        return REDLOCK__FACT_MEMORY;
     case REDLOCK__CMD_SETTINGS:
         return REDLOCK__FACT_SETTINGS;
     case REDLOCK__CMD_MARKER:
@@ -192,6 +194,22 @@ static bool take_replication(struct redlock__facts *facts, const redisReply *rep
     return true;
 }
 
+/* Record the eviction policy if the server may evict keys. A server that hides its memory limit
+ * is assumed to have one. Return false if the reply names no policy. */
+static bool take_memory(struct redlock__facts *facts, const redisReply *reply)
+{
+    const char *policy = is_string(reply) ? info_line(reply, "maxmemory_policy") : NULL;
+    int64_t limit;
+
+    if (policy == NULL)
+        return false;
+    redlock__printable(facts->policy, sizeof facts->policy, policy, strcspn(policy, "\r\n"));
+    if (strcmp(facts->policy, "noeviction") == 0 ||
+        (info_number(reply, "maxmemory", &limit) && limit == 0))
+        facts->policy[0] = '\0';
+    return true;
+}
+
 /* NULL: it isn't there. */
 static const char *setting(const redisReply *reply, const char *name)
 {
@@ -209,17 +227,6 @@ static bool setting_is(const redisReply *reply, const char *name, const char *va
     return text != NULL && strcmp(text, value) == 0;
 }
 
-/* Only where there is a limit at all. */
-static void take_policy(struct redlock__facts *facts, const redisReply *reply)
-{
-    const char *policy = setting(reply, "maxmemory-policy");
-    bool limited = setting(reply, "maxmemory") != NULL && !setting_is(reply, "maxmemory", "0");
-
-    facts->policy[0] = '\0';
-    if (limited && policy != NULL && strcmp(policy, "noeviction") != 0)
-        redlock__printable(facts->policy, sizeof facts->policy, policy, strlen(policy));
-}
-
 static bool take_settings(struct redlock__facts *facts, const redisReply *reply)
 {
     if (reply->type != REDIS_REPLY_ARRAY || reply->elements == 0)
@@ -228,7 +235,6 @@ static bool take_settings(struct redlock__facts *facts, const redisReply *reply)
                      setting_is(reply, "appendfsync", "always") &&
                      setting_is(reply, "no-appendfsync-on-rewrite", "no");
     facts->unlogged = setting_is(reply, "appendonly", "no");
-    take_policy(facts, reply);
     return true;
 }
 
@@ -303,6 +309,8 @@ static bool take(struct redlock__facts *facts, enum redlock__fact fact, const re
         return take_server(facts, reply, read_ns);
     case REDLOCK__FACT_REPLICATION:
         return take_replication(facts, reply);
+    case REDLOCK__FACT_MEMORY:
+        return take_memory(facts, reply);
     case REDLOCK__FACT_SETTINGS:
         return take_settings(facts, reply);
     case REDLOCK__FACT_MARKER:

@@ -19,7 +19,8 @@
 enum redlock__fact {
     REDLOCK__FACT_SERVER,      /* INFO server: run_id, uptime */
     REDLOCK__FACT_REPLICATION, /* INFO replication */
-    REDLOCK__FACT_SETTINGS,    /* CONFIG GET: durable, evicting */
+    REDLOCK__FACT_MEMORY,      /* INFO memory: eviction policy */
+    REDLOCK__FACT_SETTINGS,    /* CONFIG GET: persistence */
     REDLOCK__FACT_MARKER,      /* GET of the marker, or what is there after writing it */
     REDLOCK__FACT_SEEN,        /* since when this run is known to run: by the primary's own clock */
     REDLOCK__FACT_CLOCK,       /* TIME */

@@ -20,9 +20,9 @@ static bool greet(struct redlock__node *node, enum redlock__command command,
 
 /* What we want to know before the first vote. The clock comes last: nothing slow in between. */
 static const enum redlock__command introduction[] = {
-    REDLOCK__CMD_INFO_SERVER, REDLOCK__CMD_INFO_REPLICATION,
-    REDLOCK__CMD_SETTINGS,    REDLOCK__CMD_MARKER,
-    REDLOCK__CMD_FLOOR,       REDLOCK__CMD_TIME};
+    REDLOCK__CMD_INFO_SERVER, REDLOCK__CMD_INFO_REPLICATION, REDLOCK__CMD_INFO_MEMORY,
+    REDLOCK__CMD_SETTINGS,    REDLOCK__CMD_MARKER,           REDLOCK__CMD_FLOOR,
+    REDLOCK__CMD_TIME};
 
 bool redlock__greeting_send(struct redlock__node *node, int64_t now_ns)
 {

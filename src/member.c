@@ -203,6 +203,7 @@ static bool take_in(struct redlock__member *member, enum redlock__command comman
         take_base(member);
         break;
     case REDLOCK__FACT_SERVER:
+    case REDLOCK__FACT_MEMORY:
     case REDLOCK__FACT_SETTINGS:
     case REDLOCK__FACT_CLOCK:
     case REDLOCK__FACTS:

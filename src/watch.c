@@ -110,6 +110,7 @@ static void sample_node(struct redlock__engine *engine, uint32_t i, int64_t now_
         engine->times_owed |= bit_of(i);
     (void)request_info(engine, i, REDLOCK__CMD_MARKER, now_ns);
     (void)request_info(engine, i, REDLOCK__CMD_INFO_REPLICATION, now_ns);
+    (void)request_info(engine, i, REDLOCK__CMD_INFO_MEMORY, now_ns);
     ask_since_when(engine, i, now_ns);
     if (member->marker.durable || should_retry(&member->facts, REDLOCK__FACT_SETTINGS))
         (void)request_info(engine, i, REDLOCK__CMD_SETTINGS, now_ns);

@@ -182,6 +182,8 @@ START_TEST(test_one_that_may_evict_locks)
 {
     (void)servers_command(SICK, "CONFIG", "SET", "maxmemory", "100mb", NULL);
     (void)servers_command(SICK, "CONFIG", "SET", "maxmemory-policy", "allkeys-lru", NULL);
+    /* Managed services usually disable CONFIG. */
+    ck_assert_str_eq(servers_command(SICK, "ACL", "SETUSER", "default", "-config", NULL), "OK");
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 78);
     expect_finding("wrong", "not_counting", SICK);
     driver_expect_said(&driver, "set maxmemory-policy noeviction instead of allkeys-lru");

@@ -348,7 +348,7 @@ END_TEST
 START_TEST(test_no_round_trip_more)
 {
     static const char *const wanted[] = {
-        "set:calls=1,", "eval:calls=1,",           "info:calls=2,", "config|get:calls=1,",
+        "set:calls=1,", "eval:calls=1,",           "info:calls=3,", "config|get:calls=1,",
         "get:calls=",   "client|setname:calls=1,", "time:calls=1,", "config|resetstat:calls=1,",
         "del:calls=1,", "zrange:calls=1,"};
     redlock_lock_options options = lock_options(1000, 0);

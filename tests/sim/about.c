@@ -31,6 +31,10 @@ void sim_say_info(const struct sim_server *server, enum sim_command command, int
                        "# Server\r\n%srun_id:%s\r\nuptime_in_seconds:%" PRId64 "\r\n",
                        version_of(server), run_id,
                        sim_server_wall_ms(server, now_ns) / 1000 - server->started_wall_s);
+    else if (command == SIM_INFO_MEMORY)
+        (void)snprintf(text, sizeof(text),
+                       "# Memory\r\nmaxmemory:1048576\r\nmaxmemory_policy:%s\r\n",
+                       server->evicting ? "volatile-lru" : "noeviction");
     else
         (void)snprintf(text, sizeof(text),
                        "# Replication\r\nrole:%s\r\nconnected_slaves:%" PRId64

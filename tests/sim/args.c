@@ -104,7 +104,9 @@ enum sim_command sim_classify(const struct sim_args *args)
     if (sim_word(args, 0, "CLIENT") && sim_word(args, 1, "SETNAME") && args->count == 3)
         return SIM_SETNAME;
     if (sim_word(args, 0, "INFO") && args->count == 2)
-        return sim_word(args, 1, "server") ? SIM_INFO_SERVER : SIM_INFO_REPLICATION;
+        return sim_word(args, 1, "server")   ? SIM_INFO_SERVER
+               : sim_word(args, 1, "memory") ? SIM_INFO_MEMORY
+                                             : SIM_INFO_REPLICATION;
     if (sim_word(args, 0, "CONFIG") && sim_word(args, 1, "GET") && args->count == 3)
         return SIM_SETTINGS;
     if (sim_word(args, 0, "EVAL") && sim_text_is(args, 1, redlock__seen_script) && args->count == 6)

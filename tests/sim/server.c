@@ -502,6 +502,7 @@ static void execute_command(struct sim_server *server, struct sim_peer *peer,
         break;
     case SIM_INFO_SERVER:
     case SIM_INFO_REPLICATION:
+    case SIM_INFO_MEMORY:
         sim_say_info(server, command, now_ns, reply);
         break;
     case SIM_SETTINGS:

@@ -35,6 +35,7 @@ enum sim_command {
     SIM_FLUSHALL,
     SIM_INFO_SERVER,
     SIM_INFO_REPLICATION,
+    SIM_INFO_MEMORY,
     SIM_SETTINGS,
     SIM_MARKER,
     SIM_TIME,
@@ -100,6 +101,7 @@ struct sim_server {
     uint32_t number, run;   /* make the run id; run counts its starts */
     int64_t started_wall_s; /* what INFO's uptime is counted from */
     bool durable;           /* what its settings say; data is kept by who restarts it */
+    bool evicting;          /* reports an eviction policy, but never evicts */
     bool replica;
     int64_t replicas, second_offset; /* what INFO says */
     uint32_t native;                 /* REDLOCK__CAN_*: what it has, as its version says */

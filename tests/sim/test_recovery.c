@@ -302,6 +302,32 @@ START_TEST(membership_check_adds_no_round_trip)
 }
 END_TEST
 
+/* ---- eviction ----------------------------------------------------------- */
+
+static void set_majority_evicting(struct sim *sim, bool evicting)
+{
+    sim->servers[0].evicting = sim->servers[1].evicting = evicting;
+    sim_run(sim, RECOVERY_NS);
+}
+
+START_TEST(eviction_policy_changes_are_noticed_without_config)
+{
+    struct sim *sim = create_initialized();
+    bool new_client = _i == 1;
+
+    set_error(sim, SIM_SETTINGS, "ERR unknown command 'CONFIG'");
+    ck_assert_int_eq(run_cycle(sim, "k", false), REDLOCK_OK);
+    set_majority_evicting(sim, true);
+    if (new_client)
+        sim_start_client(sim, 0);
+    ck_assert_int_eq(run_cycle(sim, "k", false),
+                     new_client ? REDLOCK_ERR_MISCONFIGURED : REDLOCK_NO_QUORUM);
+    set_majority_evicting(sim, false);
+    ck_assert_int_eq(run_cycle(sim, "k", false), REDLOCK_OK);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("recovery");
@@ -318,5 +344,6 @@ int main(void)
     tcase_add_loop_test(t, idle_client_gets_no_quorum_from_flushed_nodes, 0, FLUSH_VARIANTS);
     tcase_add_test(t, idle_client_gets_no_quorum_after_a_clock_jump);
     tcase_add_test(t, membership_check_adds_no_round_trip);
+    tcase_add_loop_test(t, eviction_policy_changes_are_noticed_without_config, 0, 2);
     return scenario_main(suite);
 }

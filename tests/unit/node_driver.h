@@ -19,13 +19,15 @@
 #define RUN_ID "0123456789abcdef0123456789abcdef01234567"
 #define SAYS_SERVER "$72\r\nrun_id:" RUN_ID "\r\nuptime_in_seconds:100\r\n\r\n"
 #define SAYS_REPLICATION "$56\r\nrole:master\r\nconnected_slaves:0\r\nsecond_repl_offset:-1\r\n\r\n"
+#define SAYS_MEMORY "$29\r\nmaxmemory_policy:noeviction\r\n\r\n"
 #define SAYS_SETTINGS                                                                              \
     "*6\r\n$10\r\nappendonly\r\n$3\r\nyes\r\n$11\r\nappendfsync\r\n$6\r\nalways\r\n"               \
     "$25\r\nno-appendfsync-on-rewrite\r\n$2\r\nno\r\n"
 #define SAYS_MARKER "$-1\r\n"
 #define SAYS_NUMBERS "*0\r\n" /* base and floor */
 #define SAYS_TIME "*2\r\n$10\r\n1700000000\r\n$6\r\n123456\r\n"
-#define INTRODUCED SAYS_SERVER SAYS_REPLICATION SAYS_SETTINGS SAYS_MARKER SAYS_NUMBERS SAYS_TIME
+#define INTRODUCED                                                                                 \
+    SAYS_SERVER SAYS_REPLICATION SAYS_MEMORY SAYS_SETTINGS SAYS_MARKER SAYS_NUMBERS SAYS_TIME
 #define GREETED "+OK\r\n" INTRODUCED
 
 static int64_t now;

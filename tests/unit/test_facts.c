@@ -143,6 +143,25 @@ START_TEST(a_server_that_says_too_little_refuses)
 }
 END_TEST
 
+/* ---- INFO memory -------------------------------------------------------- */
+
+static const struct {
+    const char *text, *policy;
+} policies[] = {
+    {"maxmemory:1024\r\nmaxmemory_human:1K\r\nmaxmemory_policy:volatile-lru\r\n", "volatile-lru"},
+    {"maxmemory:1024\r\nmaxmemory_policy:noeviction\r\n", ""},
+    {"maxmemory:0\r\nmaxmemory_policy:volatile-lru\r\n", ""},
+    {"maxmemory_policy:allkeys-lfu", "allkeys-lfu"},
+    {"used_memory:1024\r\n", ""},
+};
+
+START_TEST(eviction_policy_is_read)
+{
+    told_text(REDLOCK__CMD_INFO_MEMORY, policies[_i].text);
+    ck_assert_str_eq(facts.policy, policies[_i].policy);
+}
+END_TEST
+
 /* ---- INFO replication --------------------------------------------------- */
 
 static const struct {
@@ -531,6 +550,7 @@ static const struct {
 } questions[] = {
     {REDLOCK__CMD_INFO_SERVER, REDLOCK__FACT_SERVER},
     {REDLOCK__CMD_INFO_REPLICATION, REDLOCK__FACT_REPLICATION},
+    {REDLOCK__CMD_INFO_MEMORY, REDLOCK__FACT_MEMORY},
     {REDLOCK__CMD_SETTINGS, REDLOCK__FACT_SETTINGS},
     {REDLOCK__CMD_MARKER, REDLOCK__FACT_MARKER},
     {REDLOCK__CMD_SEEN, REDLOCK__FACT_SEEN},
@@ -601,6 +621,7 @@ static void add_answers(TCase *t)
     tcase_add_loop_test(t, a_server_has_a_name_and_a_version, 0, 5);
     tcase_add_test(t, a_clock_set_back_since_the_start_is_no_refusal);
     tcase_add_loop_test(t, a_server_that_says_too_little_refuses, 0, LENGTH(bad_servers));
+    tcase_add_loop_test(t, eviction_policy_is_read, 0, LENGTH(policies));
     tcase_add_loop_test(t, info_replication_is_read, 0, LENGTH(replications));
     tcase_add_loop_test(t, a_replication_that_says_too_little_refuses, 0, LENGTH(bad_replications));
     tcase_add_loop_test(t, who_is_no_master_is_a_replica, 0, 5);

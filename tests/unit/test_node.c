@@ -44,7 +44,8 @@ static const struct redlock__node_config guarded = {
 #define QUESTIONS                                                                                  \
     "*2\r\n$4\r\nINFO\r\n$6\r\nserver\r\n"                                                         \
     "*2\r\n$4\r\nINFO\r\n$11\r\nreplication\r\n"                                                   \
-    "*3\r\n$6\r\nCONFIG\r\n$3\r\nGET\r\n$12\r\n*a[px][pm]e*\r\n"                                   \
+    "*2\r\n$4\r\nINFO\r\n$6\r\nmemory\r\n"                                                         \
+    "*3\r\n$6\r\nCONFIG\r\n$3\r\nGET\r\n$8\r\n*append*\r\n"                                        \
     "*2\r\n$3\r\nGET\r\n$13\r\nredlock:fleet\r\n"                                                  \
     "*5\r\n$6\r\nZRANGE\r\n$13\r\nredlock:floor\r\n$1\r\n0\r\n$2\r\n-1\r\n$10\r\nWITHSCORES\r\n"   \
     "*1\r\n$4\r\nTIME\r\n"
@@ -94,11 +95,11 @@ static const struct {
     {"+OK\r\n+OK\r\n-NOAUTH Authentication required.\r\n", "NOAUTH Authentication required."},
     {"+OK\r\n+OK\r\n-LOADING Redis is loading\r\n", "LOADING Redis is loading"},
     {"+OK\r\n+OK\r\n+OK\r\n-LOADING Redis is loading\r\n", "LOADING Redis is loading"},
-    {"+OK\r\n+OK\r\n+OK\r\n" SAYS_SERVER SAYS_REPLICATION SAYS_SETTINGS
+    {"+OK\r\n+OK\r\n+OK\r\n" SAYS_SERVER SAYS_REPLICATION SAYS_MEMORY SAYS_SETTINGS
      "-LOADING Valkey is loading the dataset in memory\r\n",
      "LOADING Valkey is loading the dataset in memory"},
-    {"+OK\r\n+OK\r\n+OK\r\n" SAYS_SERVER SAYS_REPLICATION SAYS_SETTINGS SAYS_MARKER SAYS_NUMBERS
-     "-NOAUTH Authentication required.\r\n",
+    {"+OK\r\n+OK\r\n+OK\r\n" SAYS_SERVER SAYS_REPLICATION SAYS_MEMORY SAYS_SETTINGS SAYS_MARKER
+         SAYS_NUMBERS "-NOAUTH Authentication required.\r\n",
      "NOAUTH Authentication required."},
     {"-ERR max number of clients reached\r\n", "ERR max number of clients reached"},
     {":1\r\n", "unexpected reply integer 1"},
@@ -211,23 +212,25 @@ static const struct {
     enum redlock__fact refused;
     const char *text;
 } refused_facts[] = {
-    {"+OK\r\n-NOPERM no info\r\n" SAYS_REPLICATION SAYS_SETTINGS SAYS_MARKER SAYS_NUMBERS SAYS_TIME,
+    {"+OK\r\n-NOPERM no info\r\n" SAYS_REPLICATION SAYS_MEMORY SAYS_SETTINGS SAYS_MARKER
+         SAYS_NUMBERS SAYS_TIME,
      REDLOCK__FACT_SERVER, "NOPERM no info"},
-    {"+OK\r\n" SAYS_SERVER "-NOPERM no info\r\n" SAYS_SETTINGS SAYS_MARKER SAYS_NUMBERS SAYS_TIME,
+    {"+OK\r\n" SAYS_SERVER
+     "-NOPERM no info\r\n" SAYS_MEMORY SAYS_SETTINGS SAYS_MARKER SAYS_NUMBERS SAYS_TIME,
      REDLOCK__FACT_REPLICATION, "NOPERM no info"},
-    {"+OK\r\n" SAYS_SERVER SAYS_REPLICATION
+    {"+OK\r\n" SAYS_SERVER SAYS_REPLICATION SAYS_MEMORY
      "-ERR unknown command 'CONFIG'\r\n" SAYS_MARKER SAYS_NUMBERS SAYS_TIME,
      REDLOCK__FACT_SETTINGS, "ERR unknown command 'CONFIG'"},
-    {"+OK\r\n" SAYS_SERVER SAYS_REPLICATION SAYS_SETTINGS
+    {"+OK\r\n" SAYS_SERVER SAYS_REPLICATION SAYS_MEMORY SAYS_SETTINGS
      "-NOPERM no get\r\n" SAYS_NUMBERS SAYS_TIME,
      REDLOCK__FACT_MARKER, "NOPERM no get"},
-    {"+OK\r\n" SAYS_SERVER SAYS_REPLICATION SAYS_SETTINGS
+    {"+OK\r\n" SAYS_SERVER SAYS_REPLICATION SAYS_MEMORY SAYS_SETTINGS
      "-WRONGTYPE a hash\r\n" SAYS_NUMBERS SAYS_TIME,
      REDLOCK__FACT_MARKER, "WRONGTYPE a hash"},
-    {"+OK\r\n" SAYS_SERVER SAYS_REPLICATION SAYS_SETTINGS SAYS_MARKER SAYS_NUMBERS
+    {"+OK\r\n" SAYS_SERVER SAYS_REPLICATION SAYS_MEMORY SAYS_SETTINGS SAYS_MARKER SAYS_NUMBERS
      "-NOPERM no time\r\n",
      REDLOCK__FACT_CLOCK, "NOPERM no time"},
-    {"+OK\r\n" SAYS_SERVER SAYS_REPLICATION SAYS_SETTINGS SAYS_MARKER SAYS_NUMBERS
+    {"+OK\r\n" SAYS_SERVER SAYS_REPLICATION SAYS_MEMORY SAYS_SETTINGS SAYS_MARKER SAYS_NUMBERS
      ":1700000000\r\n",
      REDLOCK__FACT_CLOCK, "an answer that can't be understood"},
 };
