@@ -1,6 +1,6 @@
 /*
- * See facts.h. Replies come from servers of many versions and from proxies in front of them: a
- * field that is missing or can't be read is a refusal, never a guess.
+ * See facts.h. Replies come from many server versions, proxies and managed services. A reply that
+ * lacks a required field is treated like an error. A missing optional field is recorded as unknown.
  */
 #include "facts.h"
 
@@ -183,13 +183,18 @@ static bool take_server(struct redlock__facts *facts, const redisReply *reply, i
     return true;
 }
 
+/* Read INFO replication. Return false if the role is missing. If another field is missing, the
+ * node may have replicas or be a promoted one, which is recorded as an unknown replica count. */
 static bool take_replication(struct redlock__facts *facts, const redisReply *reply)
 {
     const char *role = is_string(reply) ? info_line(reply, "role") : NULL;
 
-    if (role == NULL || !info_number(reply, "connected_slaves", &facts->replicas) ||
-        !info_number(reply, "second_repl_offset", &facts->second_offset))
+    if (role == NULL)
         return false;
+    if (!info_number(reply, "connected_slaves", &facts->replicas))
+        facts->replicas = -1;
+    if (!info_number(reply, "second_repl_offset", &facts->second_offset))
+        facts->replicas = facts->second_offset = -1;
     facts->replica = strncmp(role, "master", 6) != 0;
     return true;
 }

@@ -61,7 +61,7 @@ void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
     health->wakes =
         now_ns >= engine->wake.no_push_until_ns[i] && now_ns >= engine->wake.no_block_until_ns[i];
     health->replicas = facts->given[REDLOCK__FACT_REPLICATION]
-                           ? (int)redlock__min(redlock__max(facts->replicas, 0), INT32_MAX)
+                           ? (int)redlock__min(redlock__max(facts->replicas, -1), INT32_MAX)
                            : -1;
     describe_clock(&member->clock, health, now_ns);
 }

@@ -35,6 +35,8 @@ void sim_say_info(const struct sim_server *server, enum sim_command command, int
         (void)snprintf(text, sizeof(text),
                        "# Memory\r\nmaxmemory:1048576\r\nmaxmemory_policy:%s\r\n",
                        server->evicting ? "volatile-lru" : "noeviction");
+    else if (server->role_only)
+        (void)snprintf(text, sizeof(text), "# Replication\r\nrole:master\r\n");
     else
         (void)snprintf(text, sizeof(text),
                        "# Replication\r\nrole:%s\r\nconnected_slaves:%" PRId64

@@ -102,6 +102,7 @@ struct sim_server {
     int64_t started_wall_s; /* what INFO's uptime is counted from */
     bool durable;           /* what its settings say; data is kept by who restarts it */
     bool evicting;          /* reports an eviction policy, but never evicts */
+    bool role_only;         /* INFO replication has no other field */
     bool replica;
     int64_t replicas, second_offset; /* what INFO says */
     uint32_t native;                 /* REDLOCK__CAN_*: what it has, as its version says */

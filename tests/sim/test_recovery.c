@@ -328,6 +328,28 @@ START_TEST(eviction_policy_changes_are_noticed_without_config)
 }
 END_TEST
 
+/* ---- incomplete INFO ---------------------------------------------------- */
+
+START_TEST(node_that_hides_its_replicas_votes_but_is_not_durable)
+{
+    struct sim *sim = create_uninitialized();
+
+    for (uint32_t i = 0; i < NODES; i++)
+        sim->servers[i].role_only = true;
+    sim_start_client(sim, 0);
+    ck_assert_int_eq(run_init(sim), REDLOCK_OK);
+    ck_assert_int_eq(run_cycle(sim, "k", true), REDLOCK_OK);
+
+    sim_restart_server(sim, 0, true);
+    sim_restart_server(sim, 1, true);
+    sim_run(sim, RECOVERY_NS);
+    ck_assert_int_eq(run_cycle(sim, "k", false), REDLOCK_NO_QUORUM);
+    sim_run(sim, TTL_MS * SIM_MS + RECOVERY_NS);
+    ck_assert_int_eq(run_cycle(sim, "k", false), REDLOCK_OK);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("recovery");
@@ -345,5 +367,6 @@ int main(void)
     tcase_add_test(t, idle_client_gets_no_quorum_after_a_clock_jump);
     tcase_add_test(t, membership_check_adds_no_round_trip);
     tcase_add_loop_test(t, eviction_policy_changes_are_noticed_without_config, 0, 2);
+    tcase_add_test(t, node_that_hides_its_replicas_votes_but_is_not_durable);
     return scenario_main(suite);
 }

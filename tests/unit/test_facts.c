@@ -188,6 +188,12 @@ static const struct {
      "second_repl_offset:799\r\n",
      false, 0, 799}, /* promoted */
     {"second_repl_offset:-1\nconnected_slaves:1\nrole:master", false, 1, -1},
+    {"role:master\r\n", false, -1, -1},
+    {"role:slave\r\n", true, -1, -1},
+    {"role:master\r\nconnected_slaves:0\r\n", false, -1, -1},
+    {"role:master\r\nsecond_repl_offset:799\r\n", false, -1, 799},
+    {"role:master\r\nconnected_slaves:none\r\nsecond_repl_offset:-1\r\n", false, -1, -1},
+    {"role:master\r\nconnected_slaves:0\r\nsecond_repl_offset:\r\n", false, -1, -1},
 };
 
 START_TEST(info_replication_is_read)
@@ -202,11 +208,7 @@ END_TEST
 
 static const char *const bad_replications[] = {
     "",
-    "role:master\r\nconnected_slaves:0\r\n",
-    "role:master\r\nsecond_repl_offset:-1\r\n",
     "connected_slaves:0\r\nsecond_repl_offset:-1\r\n",
-    "role:master\r\nconnected_slaves:none\r\nsecond_repl_offset:-1\r\n",
-    "role:master\r\nconnected_slaves:0\r\nsecond_repl_offset:\r\n",
 };
 
 START_TEST(a_replication_that_says_too_little_refuses)

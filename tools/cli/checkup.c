@@ -147,6 +147,10 @@ static void judge_data(const struct checkup *checkup, size_t i, struct findings 
     if (node->durable < 0)
         add(findings, 0, "durability_unknown", i, "grant +config|get",
             "it doesn't say whether it is durable, so it counts as one that isn't");
+    else if (node->replicas < 0 && checkup->fleet.guard_ms > 0)
+        add(findings, 0, "durability_unknown", i, NULL,
+            "INFO replication is incomplete, so the node is quarantined for %s after a restart",
+            duration_text(checkup->fleet.guard_ms, guard));
     else if (node->durable == 0 && node->replicas == 0 && checkup->fleet.guard_ms > 0)
         add(findings, 0, "not_durable", i,
             "appendonly yes, appendfsync always, no-appendfsync-on-rewrite no; then, if marked, "
