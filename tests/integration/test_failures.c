@@ -535,6 +535,15 @@ static int say_why(const redlock_node_result *nodes, int n, const char *text)
     return saying == n;
 }
 
+/* Return true if the last connection to node i failed with an error that contains `text`. */
+static bool connection_failed_with(const redlock_client *client, int i, const char *text)
+{
+    redlock_node_health health[N];
+
+    (void)redlock_health(client, health, N);
+    return strstr(health[i].text, text) != NULL;
+}
+
 /* Up to two such servers: the lock works. Three: no quorum, which isn't "busy". */
 START_TEST(test_refusals_are_errors_of_their_node)
 {
@@ -558,6 +567,8 @@ START_TEST(test_refusals_are_errors_of_their_node)
         if (!refusal->at_connect) {
             client = client_of(servers_uris(), N, 2000);
             AWAIT(is_settled(client, fails_handshake ? N - (size_t)bad : N));
+            for (int i = 0; fails_handshake && i < bad; i++)
+                AWAIT(connection_failed_with(client, i, refusal->text));
         }
         for (int i = refusal->undo != NULL ? 0 : bad; i <= bad; i++)
             refusal->make(i);
