@@ -18,7 +18,7 @@ set(environment
     "UBSAN_OPTIONS=halt_on_error=1:print_stacktrace=1"
     "TSAN_OPTIONS=halt_on_error=1:second_deadlock_stack=1")
 if(REDLOCK_SANITIZE) # whether promises are kept is found out without; here it is memory and threads
-    list(APPEND environment "REDLOCK_SIM_SEEDS=40" "REDLOCK_TEST_DOCKER=no")
+    list(APPEND environment "REDLOCK_SIM_SEEDS=40")
 endif()
 if(REDLOCK_SANITIZE MATCHES "thread")
     list(APPEND environment "CK_FORK=no") # a forked child of a threaded parent confuses TSan

@@ -374,21 +374,19 @@ START_TEST(process_part)
 }
 END_TEST
 
+/* Return true if the Docker daemon is running. */
 static bool have_engine(void)
 {
     struct program program;
 
-    /* Under sanitizers, which have nothing to find in another program's containers. */
-    if (getenv("REDLOCK_TEST_DOCKER") != NULL)
-        return strcmp(getenv("REDLOCK_TEST_DOCKER"), "no") != 0;
-    return program_run(&program, 5000, (const char *const[]){"docker", "info", NULL}) == 0;
+    return program_run(&program, 30000, (const char *const[]){"docker", "info", NULL}) == 0;
 }
 
 START_TEST(docker_parts)
 {
     REQUIRE_TIER(TEST_TIER_FULL);
     if (!have_engine())
-        SKIP("Docker is not running, or REDLOCK_TEST_DOCKER is \"no\"");
+        SKIP("Docker is not running");
     runtime = make_runtime(RUNTIME_DOCKER, NODES);
     for (int i = 0; i < PARTS; i++)
         if (parts[i].in_containers)
@@ -533,7 +531,7 @@ START_TEST(a_sweep_removes_containers)
 
     REQUIRE_TIER(TEST_TIER_FULL);
     if (!have_engine())
-        SKIP("Docker is not running, or REDLOCK_TEST_DOCKER is \"no\"");
+        SKIP("Docker is not running");
     kill_a_harness(RUNTIME_DOCKER, left);
     ck_assert_uint_ge(sweep(said, sizeof said), 4); /* two containers, network, directory */
     assert_contains(said, "removed the container redlock-chaos-");
