@@ -93,6 +93,16 @@ int driver_is_alive(pid_t pid)
     return read_stat(name, &state, &parent) == 0 && state != 'Z' && state != 'X';
 }
 
+void driver_stop_process(pid_t pid)
+{
+    char name[16], state;
+    long parent;
+
+    snprintf(name, sizeof name, "%ld", (long)pid);
+    ck_assert_int_eq(kill(pid, SIGSTOP), 0);
+    WAIT_UNTIL(read_stat(name, &state, &parent) == 0 && state == 'T');
+}
+
 int driver_children_of(pid_t parent, pid_t *children, int room)
 {
     DIR *proc = opendir("/proc");
@@ -136,6 +146,17 @@ static void exec_child(const char *const *words)
     _exit(127);
 }
 
+/* Keep the terminal of the developer, if there is one, from changing how the CLI behaves. */
+static void detach_terminal(void)
+{
+    int fd = open("/dev/tty", O_RDWR | O_CLOEXEC);
+
+    if (fd >= 0) {
+        ioctl(fd, TIOCNOTTY);
+        close(fd);
+    }
+}
+
 static void start_on_pipes(struct driver *driver, const char *const *words)
 {
     int out[2], err[2];
@@ -146,6 +167,7 @@ static void start_on_pipes(struct driver *driver, const char *const *words)
     if (driver->pid == 0) {
         int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
 
+        detach_terminal();
         dup2(null, STDIN_FILENO);
         dup2(out[1], STDOUT_FILENO);
         dup2(err[1], STDERR_FILENO);
@@ -249,7 +271,8 @@ static void look_later(struct driver *driver)
 static void give_up(const struct driver *driver, const char *what, const char *text)
 {
     kill(driver->pid, SIGKILL);
-    ck_abort_msg("%s%s\nstdout: %s\nstderr: %s", what, text, driver->out.bytes, driver->err.bytes);
+    ck_abort_msg("%s%s\nstdout: %.1000s\nstderr: %.2500s", what, text, driver->out.bytes,
+                 driver->err.bytes);
 }
 
 int driver_count(const char *text, const char *part)
@@ -317,11 +340,12 @@ void driver_type(const struct driver *driver, const char *keys)
     ck_assert_int_eq(write(driver->out.fd, keys, strlen(keys)), (ssize_t)strlen(keys));
 }
 
-int64_t driver_last_number(const struct driver *driver, const char *name)
+int64_t driver_last_number(struct driver *driver, const char *name)
 {
     char field[64];
     const char *at = driver->err.bytes, *last = NULL;
 
+    look(driver);
     snprintf(field, sizeof field, "\"%s\":", name);
     for (; (at = strstr(at, field)); at++)
         last = at + strlen(field);

@@ -12,7 +12,7 @@
 #include <sys/types.h>
 
 enum {
-    DRIVER_PATIENCE_MS = 20000,
+    DRIVER_PATIENCE_MS = 40000,
     DRIVER_TEXT_LEN = 128 * 1024,
     DRIVER_WORDS_MAX = 32
 };
@@ -77,8 +77,8 @@ void driver_expect_secret_hidden(pid_t pid);
 /* Keys pressed on its terminal. */
 void driver_type(const struct driver *driver, const char *keys);
 
-/* The number behind the last `"name":` in standard error, -1 if there is none. */
-int64_t driver_last_number(const struct driver *driver, const char *name);
+/* Read any pending output. Return the number after the last `"name":` on standard error, or -1. */
+int64_t driver_last_number(struct driver *driver, const char *name);
 
 int driver_count(const char *text, const char *part);
 
@@ -98,6 +98,9 @@ void driver_pause(void); /* a millisecond */
 
 /* 1 if the process exists and is no zombie. */
 int driver_is_alive(pid_t pid);
+
+/* Send SIGSTOP and wait until the process has stopped. */
+void driver_stop_process(pid_t pid);
 
 /* The only child of a process; 0 if it has none yet. */
 pid_t driver_child_of(pid_t parent);

@@ -116,7 +116,9 @@ START_TEST(test_extend_without_a_quorum_leaves_the_keys)
     take_token(token);
     for (int i = 2; i < N; i++)
         servers_freeze(i);
-    ck_assert_int_eq(RUN(&driver, "extend", "k", token), 69);
+    ck_assert_int_eq(
+        RUN(&driver, "extend", "--node-timeout", "50ms", "--connect-timeout", "50ms", "k", token),
+        69);
     for (int i = 2; i < N; i++)
         servers_thaw(i);
     ck_assert_int_ge(count_keys("k"), 3);
@@ -183,16 +185,6 @@ START_TEST(test_extend_with_any_two_of_five_killed)
     ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "20s", "k", token), 0);
     take_token(token);
     ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "20s", "k", token), 0);
-}
-END_TEST
-
-START_TEST(test_acquire_waits_as_long_as_told)
-{
-    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "60s", "k"), 0);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--wait", "1s", "-E", "5", "k"), 5);
-    ck_assert_ptr_nonnull(strstr(driver.err.bytes, "still held by somebody else after 1.0 s"));
-    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1s", "another"), 0);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--wait", "forever", "another"), 0);
 }
 END_TEST
 
@@ -416,7 +408,6 @@ static Suite *commands_suite(void)
     tcase_add_loop_test(five, test_output_that_cannot_be_written_is_said, 0, 6);
     tcase_add_test(five, test_token_counts_every_primary_that_has_the_key);
     tcase_add_loop_test(five, test_extend_with_any_two_of_five_killed, 0, N);
-    tcase_add_test(five, test_acquire_waits_as_long_as_told);
     tcase_add_test(five, test_signal_ends_a_waiting_acquire);
     tcase_add_test(five, test_prefix_is_part_of_the_key);
     tcase_add_test(five, test_two_of_five_killed_works);

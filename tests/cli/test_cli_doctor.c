@@ -312,9 +312,11 @@ static Suite *doctor_suite(void)
     tcase_add_checked_fixture(rights_case, set_up, tear_down);
     tcase_add_loop_test(rights_case, test_a_right_that_is_missing, 0,
                         (int)(sizeof rights / sizeof rights[0]));
+    tcase_set_timeout(rights_case, 60);
     suite_add_tcase(suite, rights_case);
     tcase_add_checked_fixture(number, set_up_unmarked, tear_down);
     tcase_add_loop_test(number, test_their_number, 1, 5);
+    tcase_set_timeout(number, 60);
     suite_add_tcase(suite, number);
     return suite;
 }

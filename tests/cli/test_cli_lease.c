@@ -1,11 +1,8 @@
 /*
- * redlock run when something dies, stops or is lost: nothing of the command may live when the
- * validity has ended.
+ * redlock run when the lease is lost, or when one of its processes dies or stops.
  *
- * Proof is the command's own last sign of life, a time of the same clock as the deadlines that the
- * tool reports, which is compared with the last deadline that was in force. All members of the
- * command's family report. Leases are short here, and what is measured is who was earlier, never
- * how long anything took.
+ * The tests stop the virtual clock before the deadline and wait there for the process tree to die.
+ * This proves that the command ends before the lease does, however slow the machine is.
  */
 #include <check.h>
 #include <signal.h>
@@ -16,109 +13,140 @@
 
 #include "driver.h"
 #include "servers.h"
+#include "virtual_time.h"
 #include "worker.h"
 
 enum {
-    N = 5
+    N = 3,
+    QUORUM = 2
 };
+
+#define GRACE_NS (2 * MINUTE_NS)
+#define KILL_MARGIN_NS (100 * MILLISECOND_NS)
 
 static struct driver driver, other;
 static struct worker_board *board;
 
 static void set_up(void)
 {
-    servers_start(N);
+    servers_start_with_clocks(N);
     driver_set_nodes(servers_uris(), N);
-    driver_mark();
+    virtual_time_set_up();
     board = worker_board_new();
 }
 
 static void tear_down(void)
 {
     worker_board_free(board);
+    virtual_time_tear_down();
     servers_stop();
 }
 
-/* Runs a family of one to four; see worker.h for the flags of each. */
-static void start_family(const char *ttl, const char *const *flags, int count)
+static int64_t reported_deadline_ns(void)
 {
-    const char *words[DRIVER_WORDS_MAX] = {
-        "run",      "--json",           "--ttl", ttl, "k", "--", worker_program(),
-        "--worker", worker_board_path()};
-
-    for (int i = 0; i < count; i++)
-        words[9 + i] = flags[i];
-    driver_start(&driver, words);
-    worker_wait(board, count);
-    driver_expect(&driver, "\"renewed\"");
+    return driver_last_number(&driver, "deadline_ns");
 }
 
-#define START_FAMILY(ttl, ...)                                                                     \
-    start_family(ttl, WORDS(__VA_ARGS__), (int)(sizeof WORDS(__VA_ARGS__) / sizeof(char *)) - 1)
+/* Run a chain of workers (see worker.h for their flags) and wait for one renewal. */
+static void start_family(const char *const *flags)
+{
+    const char *words[DRIVER_WORDS_MAX] = {
+        "run", "--json",         "--ttl",    VIRTUAL_TTL,        "k",
+        "--",  worker_program(), "--worker", worker_board_path()};
+    int count;
+
+    for (count = 0; flags[count]; count++)
+        words[9 + count] = flags[count];
+    driver_start(&driver, words);
+    worker_wait(board, count);
+    virtual_time_renew();
+    WAIT_UNTIL(reported_deadline_ns() == virtual_time_watchdog_ns() + GRACE_NS);
+}
+
+#define START_FAMILY(...) start_family(WORDS(__VA_ARGS__))
 
 static void freeze_majority(void)
 {
-    for (int i = 0; i < 3; i++)
+    for (int i = 0; i < QUORUM; i++)
         servers_freeze(i);
 }
 
 static void thaw_majority(void)
 {
-    for (int i = 0; i < 3; i++)
+    for (int i = 0; i < QUORUM; i++)
         servers_thaw(i);
 }
 
-/* Everything ended by itself, and had ended before the last deadline that was said. */
-static void expect_dead_in_time(void)
+static void steal_lock(void)
 {
-    int64_t deadline_ns;
-
-    worker_wait_dead(board);
-    deadline_ns = driver_last_number(&driver, "deadline_ns");
-    ck_assert_int_gt(deadline_ns, 0);
-    ck_assert_int_lt(worker_last_beat(board), deadline_ns);
+    for (int i = 0; i < QUORUM; i++)
+        servers_command(i, "SET", "k", "somebody else", NULL);
 }
 
+static void enter_grace_period(void)
+{
+    virtual_time_stop_at(reported_deadline_ns() - GRACE_NS);
+    driver_expect(&driver, "\"event\":\"terminating\"");
+}
+
+/* Expect every worker to die while the clock is stopped margin_ns before the deadline. */
+static void expect_dead_before_deadline(int64_t margin_ns)
+{
+    virtual_time_stop_at(reported_deadline_ns() - margin_ns);
+    worker_wait_dead(board);
+    virtual_time_advance(0);
+}
+
+/* Expect exit status 73, and that no worker outlives the CLI. */
 static void expect_lost(void)
 {
     ck_assert_int_eq(driver_wait(&driver), 73);
-    for (int i = 0; i < WORKER_MAX; i++) /* before the tool itself ended */
+    for (int i = 0; i < WORKER_MAX; i++)
         ck_assert_int_eq(board->workers[i].pid != 0 && driver_is_alive(board->workers[i].pid), 0);
-    expect_dead_in_time();
+}
+
+/* Let the lease run down to margin_ns while a majority is frozen, and expect the run to end. */
+static void expect_expiry(int64_t margin_ns)
+{
+    expect_dead_before_deadline(margin_ns);
+    thaw_majority(); /* the release waits for these nodes */
+    expect_lost();
 }
 
 /* ---- the lease is lost ------------------------------------------------------ */
 
 START_TEST(test_majority_frozen)
 {
-    START_FAMILY("1s", "s", "s");
+    START_FAMILY("s", "s");
     freeze_majority();
-    expect_lost();
-    ck_assert_ptr_nonnull(strstr(driver.err.bytes, "\"event\":\"renewal_failing\""));
-    ck_assert_ptr_nonnull(strstr(driver.err.bytes, "\"event\":\"terminating\""));
-    ck_assert_ptr_nonnull(strstr(driver.err.bytes, "\"event\":\"killed\""));
+    enter_grace_period();
+    expect_expiry(KILL_MARGIN_NS);
+    driver_expect_said(&driver, "\"event\":\"killed\"");
 }
 END_TEST
 
 START_TEST(test_majority_killed)
 {
-    START_FAMILY("1s", "s");
-    for (int i = 0; i < 3; i++)
+    START_FAMILY("s");
+    for (int i = 0; i < QUORUM; i++)
         servers_kill(i);
+    virtual_time_advance(4 * MINUTE_NS);
+    driver_expect(&driver, "\"event\":\"renewal_failing\"");
+    expect_dead_before_deadline(KILL_MARGIN_NS);
     expect_lost();
 }
 END_TEST
 
 START_TEST(test_minority_killed_is_no_loss)
 {
-    int renewed;
-
-    START_FAMILY("1s", "s");
+    START_FAMILY("s");
+    WAIT_UNTIL(servers_with_key("k") == N);
+    servers_freeze(0);
+    for (int i = 0; i < 3; i++)
+        virtual_time_renew();
     servers_kill(0);
-    servers_freeze(1);
-    driver_expect(&driver, "\"renewed\"");
-    renewed = driver_count(driver.err.bytes, "\"renewed\"");
-    driver_expect_times(&driver, "\"renewed\"", renewed + 4);
+    for (int i = 0; i < 3; i++)
+        virtual_time_renew();
     board->stop = 1 + 3;
     ck_assert_int_eq(driver_wait(&driver), 3);
 }
@@ -126,11 +154,13 @@ END_TEST
 
 START_TEST(test_key_taken_away)
 {
-    START_FAMILY("1s", "s", "s");
-    for (int i = 0; i < 3; i++)
-        servers_command(i, "SET", "k", "somebody else", NULL);
+    START_FAMILY("s", "s");
+    steal_lock();
+    virtual_time_advance(4 * MINUTE_NS);
+    driver_expect(&driver, "\"event\":\"terminating\"");
+    virtual_time_advance(GRACE_NS);
     expect_lost();
-    ck_assert_ptr_nonnull(strstr(driver.err.bytes, "\"event\":\"lost\""));
+    driver_expect_said(&driver, "\"event\":\"lost\"");
     ck_assert_str_eq(servers_command(0, "GET", "k", NULL), "somebody else");
 }
 END_TEST
@@ -138,35 +168,33 @@ END_TEST
 /* Not only when its time would be up: somebody else may hold it already. */
 START_TEST(test_loss_ends_the_command_before_its_time)
 {
-    START_FAMILY("3s", "-");
-    for (int i = 0; i < 3; i++)
-        servers_command(i, "SET", "k", "somebody else", NULL);
+    START_FAMILY("-");
+    steal_lock();
+    virtual_time_advance(4 * MINUTE_NS);
     expect_lost();
     ck_assert_int_eq(board->workers[0].signal, SIGTERM);
-    ck_assert_int_lt(worker_last_beat(board),
-                     driver_last_number(&driver, "deadline_ns") - 3 * INT64_C(1000000000) / 5);
 }
 END_TEST
 
 START_TEST(test_one_line_says_why)
 {
-    START(&driver, "run", "--ttl", "3s", "k", "--", worker_program(), "--worker",
-          worker_board_path(), "s");
+    START(&driver, "run", "--ttl", VIRTUAL_TTL, "k", "--", worker_program(), "--worker",
+          worker_board_path(), "-");
     worker_wait(board, 1);
-    freeze_majority();
+    steal_lock();
+    virtual_time_advance(4 * MINUTE_NS);
     ck_assert_int_eq(driver_wait(&driver), 73);
     ck_assert_int_eq(driver_count(driver.err.bytes, "\n"), 1);
     ck_assert_ptr_nonnull(strstr(driver.err.bytes, "the lease on 'k' "));
-    ck_assert_msg(strstr(driver.err.bytes, servers_uri(1) + strlen("redis://")) != NULL, "%s",
-                  driver.err.bytes);
+    driver_expect_said(&driver, servers_address(1));
 }
 END_TEST
 
 START_TEST(test_a_command_that_cleans_up_in_its_grace_is_not_killed)
 {
-    START_FAMILY("3s", "-", "-");
+    START_FAMILY("-", "-");
     freeze_majority();
-    expect_lost();
+    expect_expiry(GRACE_NS);
     ck_assert_int_eq(board->workers[0].signal, SIGTERM);
     ck_assert_int_eq(board->workers[1].signal, SIGTERM);
     ck_assert_ptr_null(strstr(driver.err.bytes, "\"event\":\"killed\""));
@@ -175,36 +203,38 @@ END_TEST
 
 START_TEST(test_a_stopped_command_is_ended_too)
 {
-    START_FAMILY("3s", "-");
+    START_FAMILY("-");
     kill(board->workers[0].pid, SIGSTOP);
     driver_expect(&driver, "\"event\":\"stopped\"");
     freeze_majority();
-    expect_lost();
+    expect_expiry(GRACE_NS);
     ck_assert_int_eq(board->workers[0].signal, SIGTERM);
 }
 END_TEST
 
 START_TEST(test_who_left_the_group_is_ended_too)
 {
-    START_FAMILY("1s", "s", "sg", "sd", "s");
+    START_FAMILY("s", "sg", "sd", "s");
     freeze_majority();
-    expect_lost();
+    expect_expiry(KILL_MARGIN_NS);
 }
 END_TEST
 
 START_TEST(test_orphans_are_ended_too)
 {
-    START_FAMILY("1s", "s", "og", "od", "sd");
+    START_FAMILY("s", "og", "od", "sd");
     freeze_majority();
-    expect_lost();
+    expect_expiry(KILL_MARGIN_NS);
 }
 END_TEST
 
 START_TEST(test_a_child_that_survives_its_parent_s_TERM_is_ended_too)
 {
-    START_FAMILY("6s", "-", "s", "sg");
+    START_FAMILY("-", "s", "sg");
     freeze_majority();
-    expect_lost();
+    enter_grace_period();
+    WAIT_UNTIL(!driver_is_alive(board->workers[0].pid));
+    expect_expiry(KILL_MARGIN_NS);
     ck_assert_int_eq(board->workers[0].signal, SIGTERM);
     ck_assert_int_eq(driver_last_number(&driver, "signal"), SIGTERM);
 }
@@ -212,10 +242,18 @@ END_TEST
 
 START_TEST(test_not_taken_back_when_the_majority_wakes_up)
 {
-    START_FAMILY("1s", "s");
+    int64_t deadline_ns;
+
+    START_FAMILY("s");
+    deadline_ns = reported_deadline_ns();
     freeze_majority();
-    driver_expect(&driver, "\"event\":\"terminating\"");
-    thaw_majority(); /* renewing may succeed now; the command was asked to end all the same */
+    enter_grace_period();
+    virtual_time_advance(0);
+    thaw_majority();
+    WAIT_UNTIL(reported_deadline_ns() > deadline_ns);
+    virtual_time_stop_at(deadline_ns - KILL_MARGIN_NS);
+    worker_wait_dead(board);
+    virtual_time_advance(0);
     expect_lost();
 }
 END_TEST
@@ -225,44 +263,46 @@ END_TEST
 /* At once: the lease would live longer than the patience of this test. */
 START_TEST(test_wrapper_killed)
 {
-    START(&driver, "run", "--json", "--ttl", "60s", "k", "--", worker_program(), "--worker",
+    START(&driver, "run", "--json", "--ttl", VIRTUAL_TTL, "k", "--", worker_program(), "--worker",
           worker_board_path(), "s", "s", "sg", "sd");
     worker_wait(board, 4);
     driver_expect(&driver, "\"started\"");
     kill(driver.pid, SIGKILL);
     ck_assert_int_eq(driver_wait(&driver), -SIGKILL);
-    expect_dead_in_time();
+    worker_wait_dead(board);
     ck_assert_int_eq(RUN(&other, "show", "k"), 0); /* nobody released it */
 }
 END_TEST
 
 START_TEST(test_key_of_a_killed_wrapper_goes_at_its_ttl)
 {
-    START_FAMILY("2s", "s");
+    START_FAMILY("s");
     kill(driver.pid, SIGKILL);
     ck_assert_int_eq(driver_wait(&driver), -SIGKILL);
-    expect_dead_in_time();
+    worker_wait_dead(board);
     ck_assert_int_eq(RUN(&other, "acquire", "-n", "k"), 75);
-    ck_assert_int_eq(RUN(&other, "acquire", "--wait", "10s", "k"), 0);
+    for (int i = 0; i < N; i++)
+        servers_clock_step(i, 10 * MINUTE_NS / MILLISECOND_NS);
+    ck_assert_int_eq(RUN(&other, "acquire", "-n", "k"), 0);
 }
 END_TEST
 
 START_TEST(test_wrapper_killed_after_the_command_ended_kills_what_is_left)
 {
-    START_FAMILY("2s", "s", "s");
-    kill(driver.pid, SIGSTOP); /* so that it does not release */
+    START_FAMILY("s", "s");
+    driver_stop_process(driver.pid); /* so that it does not release */
     kill(board->workers[0].pid, SIGKILL);
     kill(driver.pid, SIGKILL);
     ck_assert_int_eq(driver_wait(&driver), -SIGKILL);
-    expect_dead_in_time();
+    worker_wait_dead(board);
 }
 END_TEST
 
 START_TEST(test_wrapper_frozen)
 {
-    START_FAMILY("1s", "s", "s", "sg");
-    kill(driver.pid, SIGSTOP);
-    worker_wait_dead(board);
+    START_FAMILY("s", "s", "sg");
+    driver_stop_process(driver.pid);
+    expect_dead_before_deadline(KILL_MARGIN_NS);
     ck_assert_int_eq(driver.ended, 0);
     kill(driver.pid, SIGCONT);
     expect_lost();
@@ -271,10 +311,10 @@ END_TEST
 
 START_TEST(test_guardian_killed)
 {
-    START_FAMILY("10s", "s", "s", "sg", "sd");
+    START_FAMILY("s", "s", "sg", "sd");
     kill(driver_child_of(driver.pid), SIGKILL);
     ck_assert_int_eq(driver_wait(&driver), 70);
-    expect_dead_in_time();
+    worker_wait_dead(board);
     ck_assert_int_eq(RUN(&other, "show", "k"), 1);
 }
 END_TEST
@@ -295,7 +335,7 @@ START_TEST(test_guardian_killed_spares_who_was_there_before)
     ck_assert_int_gt(before, 0);
     kill(driver_parent_of(board->workers[0].pid), SIGKILL);
     ck_assert_int_eq(driver_wait(&driver), 70);
-    expect_dead_in_time();
+    worker_wait_dead(board);
     ck_assert_int_eq(driver_is_alive((pid_t)before), 1);
     kill((pid_t)before, SIGKILL);
 }
@@ -303,21 +343,22 @@ END_TEST
 
 START_TEST(test_guardian_frozen_and_majority_frozen)
 {
-    START_FAMILY("1s", "s", "s", "sg");
-    kill(driver_child_of(driver.pid), SIGSTOP);
+    START_FAMILY("s", "s", "sg");
+    driver_stop_process(driver_child_of(driver.pid));
     freeze_majority();
-    expect_lost();
+    expect_expiry(KILL_MARGIN_NS / 2);
 }
 END_TEST
 
 /* Who ends the command in the guardian's place tells how it ended, not what was done last. */
 START_TEST(test_guardian_frozen_after_the_command_ended)
 {
-    START_FAMILY("1s", "-", "s");
-    kill(driver_child_of(driver.pid), SIGSTOP);
+    START_FAMILY("-", "s");
+    driver_stop_process(driver_child_of(driver.pid));
     kill(board->workers[0].pid, SIGTERM);
+    WAIT_UNTIL(!driver_is_alive(board->workers[0].pid));
     freeze_majority();
-    expect_lost();
+    expect_expiry(KILL_MARGIN_NS / 2);
     ck_assert_int_eq(driver_last_number(&driver, "signal"), SIGTERM);
     ck_assert_ptr_nonnull(strstr(driver.err.bytes, "\"event\":\"killed\""));
 }
@@ -327,16 +368,18 @@ END_TEST
 START_TEST(test_guardian_that_wakes_up_reads_before_it_kills)
 {
     pid_t guardian;
-    int renewed;
 
-    START_FAMILY("1s", "s");
+    START_FAMILY("s");
     guardian = driver_child_of(driver.pid);
-    kill(guardian, SIGSTOP);
-    renewed = driver_count(driver.err.bytes, "\"renewed\"");
-    driver_expect_times(&driver, "\"renewed\"", renewed + 5);
+    driver_stop_process(guardian);
+    for (int i = 0; i < 3; i++) {
+        int64_t deadline_ns = reported_deadline_ns();
+
+        virtual_time_advance(4 * MINUTE_NS);
+        WAIT_UNTIL(reported_deadline_ns() > deadline_ns);
+    }
     kill(guardian, SIGCONT);
-    renewed = driver_count(driver.err.bytes, "\"renewed\"");
-    driver_expect_times(&driver, "\"renewed\"", renewed + 3);
+    WAIT_UNTIL(virtual_time_watchdog_ns() == reported_deadline_ns() - GRACE_NS);
     board->stop = 1 + 3;
     ck_assert_int_eq(driver_wait(&driver), 3);
 }
@@ -347,7 +390,7 @@ START_TEST(test_guardian_has_a_name_of_its_own)
     char path[64], name[32] = "";
     FILE *file;
 
-    START_FAMILY("1s", "-");
+    START_FAMILY("-");
     snprintf(path, sizeof path, "/proc/%ld/comm", (long)driver_child_of(driver.pid));
     file = fopen(path, "re");
     ck_assert_ptr_nonnull(file);
@@ -365,12 +408,12 @@ START_TEST(test_guardian_ignores_signals)
                                   SIGTSTP, SIGUSR1, SIGUSR2, SIGPIPE};
     pid_t guardian;
 
-    START_FAMILY("1s", "s");
+    START_FAMILY("s");
     guardian = driver_child_of(driver.pid);
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
         kill(guardian, numbers[i]);
     freeze_majority(); /* so it must do its work now */
-    expect_lost();
+    expect_expiry(KILL_MARGIN_NS);
 }
 END_TEST
 

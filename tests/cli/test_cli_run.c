@@ -12,6 +12,7 @@
 
 #include "driver.h"
 #include "servers.h"
+#include "virtual_time.h"
 #include "worker.h"
 
 enum {
@@ -25,19 +26,20 @@ static void set_up(void)
 {
     servers_start(N);
     driver_set_nodes(servers_uris(), N);
-    driver_mark();
+    virtual_time_set_up();
     board = worker_board_new();
 }
 
 static void tear_down(void)
 {
     worker_board_free(board);
+    virtual_time_tear_down();
     servers_stop();
 }
 
-static void start_worker(const char *ttl, const char *flags, const char *more)
+static void start_worker(const char *flags, const char *more)
 {
-    START(&driver, "run", "--json", "--ttl", ttl, "k", "--", worker_program(), "--worker",
+    START(&driver, "run", "--json", "--ttl", VIRTUAL_TTL, "k", "--", worker_program(), "--worker",
           worker_board_path(), flags, more);
     worker_wait(board, more ? 2 : 1);
 }
@@ -193,9 +195,10 @@ static int start_unheard(const char *option)
     while (write(fds[1], &byte, 1) == 1)
         ;
     fcntl(fds[1], F_SETFL, 0);
-    snprintf(script, sizeof script, "exec %s run %s --ttl 1s k -- %s --worker %s - 2>&%d",
-             REDLOCK_CLI_PATH, option, worker_program(), worker_board_path(), fds[1]);
-    driver_start_program(&driver, WORDS("sh", "-c", script), 0);
+    snprintf(script, sizeof script,
+             "exec %s run %s --ttl " VIRTUAL_TTL " k -- %s --worker %s - 2>&%d", REDLOCK_CLI_PATH,
+             option, worker_program(), worker_board_path(), fds[1]);
+    driver_start_program(&driver, WORDS("bash", "-c", script), 0); /* sh has only fds 0 to 9 */
     close(fds[1]);
     worker_wait(board, 1);
     return fds[0];
@@ -206,9 +209,9 @@ static const char *const talkative[] = {"--json", "-vv", "--json -vv"};
 START_TEST(test_nobody_reads_standard_error)
 {
     int reader = start_unheard(talkative[_i]);
-    int64_t end_ns = driver_now_ns() + INT64_C(1500000000);
 
-    WAIT_UNTIL(worker_last_beat(board) > end_ns); /* it lives longer than its first lease */
+    for (int i = 0; i < 3; i++) /* outlive the first lease */
+        virtual_time_renew();
     board->stop = 1 + 6;
     ck_assert_int_eq(driver_wait(&driver), 6);
     expect_free("k");
@@ -261,7 +264,7 @@ START_TEST(test_command_has_a_group_of_its_own)
 {
     pid_t guardian;
 
-    start_worker("10s", "-", NULL);
+    start_worker("-", NULL);
     guardian = driver_child_of(driver.pid);
     ck_assert_int_eq(driver_child_of(guardian), board->workers[0].pid);
     ck_assert_int_eq(getpgid(board->workers[0].pid), board->workers[0].pid);
@@ -279,7 +282,7 @@ START_TEST(test_signals_reach_the_whole_group)
     static const int numbers[] = {SIGTERM, SIGINT, SIGHUP, SIGQUIT};
     int number = numbers[_i];
 
-    start_worker("10s", "-", "-");
+    start_worker("-", "-");
     kill(driver.pid, number);
     ck_assert_int_eq(driver_wait(&driver), 128 + number);
     worker_wait_dead(board);
@@ -310,9 +313,10 @@ END_TEST
 
 START_TEST(test_a_command_that_ignores_a_signal_goes_on)
 {
-    start_worker("1s", "s", NULL);
+    start_worker("s", NULL);
     kill(driver.pid, SIGTERM);
-    driver_expect_times(&driver, "\"renewed\"", 3);
+    for (int i = 0; i < 3; i++)
+        virtual_time_renew();
     ck_assert_int_eq(RUN(&other, "acquire", "k"), 75);
     board->stop = 1 + 4;
     ck_assert_int_eq(driver_wait(&driver), 4);
@@ -325,7 +329,7 @@ START_TEST(test_signal_while_waiting_ends_the_wait)
     static const int numbers[] = {SIGTERM, SIGINT, SIGHUP};
     int number = numbers[_i];
 
-    start_worker("10s", "-", NULL);
+    start_worker("-", NULL);
     START(&other, "run", "--json", "k", "--", "true");
     driver_expect(&other, "\"waiting\"");
     kill(other.pid, number);
@@ -341,10 +345,10 @@ END_TEST
 
 START_TEST(test_held_all_the_time_and_free_right_after)
 {
-    start_worker("1s", "-", NULL);
-    for (int renewed = 0; renewed < 6; renewed = driver_count(driver.err.bytes, "\"renewed\"")) {
+    start_worker("-", NULL);
+    for (int i = 0; i < 4; i++) {
         ck_assert_int_eq(RUN(&other, "acquire", "--wait", "0", "k"), 75);
-        driver_expect_times(&driver, "\"renewed\"", renewed + 1);
+        virtual_time_renew();
     }
     board->stop = 1;
     ck_assert_int_eq(driver_wait(&driver), 0);
@@ -365,7 +369,7 @@ END_TEST
 
 START_TEST(test_second_run_waits_for_the_first)
 {
-    start_worker("10s", "-", NULL);
+    start_worker("-", NULL);
     START(&other, "run", "--json", "k", "--", "sh", "-c", "exit 9");
     driver_expect(&other, "\"waiting\"");
     ck_assert_int_eq(other.ended, 0);
@@ -375,13 +379,33 @@ START_TEST(test_second_run_waits_for_the_first)
 }
 END_TEST
 
+START_TEST(test_acquire_waits_as_long_as_told)
+{
+    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", VIRTUAL_TTL, "k"), 0);
+    START(&driver, "acquire", "-v", "--wait", "50s", "-E", "5", "k");
+    driver_expect(&driver, "waiting for 'k': held by ");
+    virtual_time_advance(MINUTE_NS);
+    ck_assert_int_eq(driver_wait(&driver), 5);
+    driver_expect_said(&driver, "still held by somebody else after 50");
+
+    START(&driver, "acquire", "-v", "--wait", "forever", "k");
+    driver_expect(&driver, "waiting for 'k': held by ");
+    for (int i = 0; i < N; i++)
+        servers_command(i, "PEXPIRE", "k", "1", NULL);
+    ck_assert_int_eq(driver_wait(&driver), 0);
+}
+END_TEST
+
 START_TEST(test_busy_is_75_or_what_was_asked_for)
 {
-    start_worker("10s", "-", NULL);
+    start_worker("-", NULL);
     ck_assert_int_eq(RUN(&other, "run", "-n", "k", "--", "true"), 75);
     ck_assert_ptr_nonnull(strstr(other.err.bytes, "'k' is held by somebody else"));
     ck_assert_int_eq(RUN(&other, "run", "-n", "-E", "0", "k", "--", "false"), 0);
-    ck_assert_int_eq(RUN(&other, "run", "--wait", "1s", "--conflict-exit-code=9", "k", "true"), 9);
+    START(&other, "run", "-v", "--wait", "1m", "--conflict-exit-code=9", "k", "true");
+    driver_expect(&other, "waiting for 'k': held by ");
+    virtual_time_advance(MINUTE_NS);
+    ck_assert_int_eq(driver_wait(&other), 9);
     ck_assert_int_eq(RUN(&other, "run", "--json", "-n", "k", "--", "true"), 75);
     ck_assert_ptr_nonnull(
         strstr(other.err.bytes, "\"event\":\"failed\",\"key\":\"k\",\"result\":\"busy\""));
@@ -392,7 +416,7 @@ END_TEST
 
 START_TEST(test_what_the_command_leaves_behind_lives_and_the_lock_is_free)
 {
-    start_worker("10s", "o", "-");
+    start_worker("o", "-");
     ck_assert_int_eq(driver_wait(&driver), 0);
     expect_free("k");
     ck_assert_int_eq(driver_is_alive(board->workers[1].pid), 1);
@@ -402,14 +426,13 @@ END_TEST
 
 START_TEST(test_max_hold_ends_the_command)
 {
-    int64_t started_ns = driver_now_ns();
-
-    START(&driver, "run", "--ttl", "1s", "--max-hold", "1s", "k", "--", worker_program(),
+    START(&driver, "run", "--ttl", VIRTUAL_TTL, "--max-hold", "5m", "k", "--", worker_program(),
           "--worker", worker_board_path(), "s");
+    worker_wait(board, 1);
+    virtual_time_advance(5 * MINUTE_NS);
     ck_assert_int_eq(driver_wait(&driver), 73);
     ck_assert_ptr_nonnull(strstr(driver.err.bytes, "--max-hold"));
     ck_assert_int_eq(driver_count(driver.err.bytes, "\n"), 1);
-    ck_assert_int_gt(worker_last_beat(board), started_ns);
     expect_free("k");
 }
 END_TEST
@@ -419,11 +442,11 @@ START_TEST(test_events_tell_the_story)
     static const char *const events[] = {"acquired", "started", "exited", "released"};
     const char *at;
 
-    start_worker("1s", "-", NULL);
+    start_worker("-", NULL);
+    virtual_time_renew();
     driver_expect(&driver, "\"renewed\"");
     board->stop = 1 + 7;
     ck_assert_int_eq(driver_wait(&driver), 7);
-    /* The first renewal comes as soon as all have answered: before or after the start. */
     ck_assert_ptr_nonnull(strstr(driver.err.bytes, "{\"event\":\"renewed\",\"key\":\"k\""));
     at = driver.err.bytes;
     for (size_t i = 0; i < sizeof events / sizeof events[0]; i++) {
@@ -435,8 +458,7 @@ START_TEST(test_events_tell_the_story)
     }
     ck_assert_int_eq(driver_last_number(&driver, "status"), 7);
     ck_assert_ptr_nonnull(strstr(driver.err.bytes, "\"clock\":\"CLOCK_BOOTTIME\""));
-    ck_assert_int_gt(driver_last_number(&driver, "deadline_ns"),
-                     driver_now_ns() - INT64_C(10000000000));
+    ck_assert_int_gt(driver_last_number(&driver, "deadline_ns"), driver_now_ns());
 }
 END_TEST
 
@@ -478,6 +500,7 @@ static Suite *run_suite(void)
     tcase_add_test(tests, test_held_all_the_time_and_free_right_after);
     tcase_add_test(tests, test_a_lock_that_cannot_be_released_is_said);
     tcase_add_test(tests, test_second_run_waits_for_the_first);
+    tcase_add_test(tests, test_acquire_waits_as_long_as_told);
     tcase_add_test(tests, test_busy_is_75_or_what_was_asked_for);
     tcase_add_test(tests, test_what_the_command_leaves_behind_lives_and_the_lock_is_free);
     tcase_add_test(tests, test_max_hold_ends_the_command);

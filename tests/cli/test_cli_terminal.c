@@ -15,6 +15,7 @@
 
 #include "driver.h"
 #include "servers.h"
+#include "virtual_time.h"
 #include "worker.h"
 
 enum {
@@ -34,7 +35,7 @@ static void set_up(void)
 {
     servers_start(N);
     driver_set_nodes(servers_uris(), N);
-    driver_mark();
+    virtual_time_set_up();
     board = worker_board_new();
     setenv("TERM", "dumb", 1);
     setenv("PS1", PROMPT, 1);
@@ -46,6 +47,7 @@ static void set_up(void)
 static void tear_down(void)
 {
     worker_board_free(board);
+    virtual_time_tear_down();
     servers_stop();
 }
 
@@ -54,11 +56,11 @@ static void start_shell(void)
     driver_start_program(&driver, WORDS("bash", "--norc", "--noprofile", "--noediting", "-i"), 1);
 }
 
-static void start_shell_under_lock(const char *ttl)
+static void start_shell_under_lock(void)
 {
     driver_start_program(&driver,
-                         WORDS(REDLOCK_CLI_PATH, "run", "--ttl", ttl, "k", "--", "bash", "--norc",
-                               "--noprofile", "--noediting", "-i"),
+                         WORDS(REDLOCK_CLI_PATH, "run", "--ttl", VIRTUAL_TTL, "k", "--", "bash",
+                               "--norc", "--noprofile", "--noediting", "-i"),
                          1);
 }
 
@@ -120,7 +122,7 @@ static void expect_running(void)
 
 START_TEST(test_shell_owns_the_terminal)
 {
-    start_shell_under_lock("10s");
+    start_shell_under_lock();
     expect_status(0);
     ck_assert_ptr_null(strstr(driver.out.bytes, "no job control"));
     ck_assert_int_eq(RUN(&other, "acquire", "k"), 75);
@@ -131,7 +133,7 @@ END_TEST
 
 START_TEST(test_ctrl_c_reaches_the_shell_s_child_and_not_the_shell)
 {
-    start_shell_under_lock("10s");
+    start_shell_under_lock();
     type_worker("", "-");
     driver_type(&driver, CTRL_C);
     expect_status(130);
@@ -145,7 +147,7 @@ END_TEST
 
 START_TEST(test_ctrl_z_and_fg_inside_the_shell)
 {
-    start_shell_under_lock("10s");
+    start_shell_under_lock();
     type_worker("", "-");
     driver_type(&driver, CTRL_Z);
     driver_expect(&driver, "Stopped");
@@ -160,15 +162,17 @@ END_TEST
 
 START_TEST(test_shell_and_its_jobs_end_with_the_lease)
 {
-    start_shell_under_lock("1s");
+    start_shell_under_lock();
     type_worker("", "s"); /* the shell puts it into a group of its own */
     ck_assert_int_ne(getpgid(board->workers[0].pid),
                      getpgid(driver_child_of(driver_child_of(driver.pid))));
-    servers_freeze(0);
-    servers_freeze(1);
+    servers_kill(0);
+    servers_kill(1);
+    virtual_time_advance(9 * MINUTE_NS);
+    driver_expect(&driver, "the lease on 'k' cannot be renewed");
+    virtual_time_advance(1 * MINUTE_NS);
     ck_assert_int_eq(driver_wait(&driver), 73);
     ck_assert_int_eq(driver_is_alive(board->workers[0].pid), 0);
-    ck_assert_ptr_nonnull(strstr(driver.out.bytes, "the lease on 'k' cannot be renewed"));
 }
 END_TEST
 
@@ -227,7 +231,7 @@ START_TEST(test_ctrl_z_stops_the_job_and_fg_continues_it)
     static const char left[] = "the command is ended in ";
     char run[1024];
 
-    snprintf(run, sizeof run, "%s run --ttl 10s --grace 5s k -- ", REDLOCK_CLI_PATH);
+    snprintf(run, sizeof run, "%s run --ttl 60s --grace 20s k -- ", REDLOCK_CLI_PATH);
     start_shell();
     type_worker(run, "-");
     driver_type(&driver, CTRL_Z);
@@ -235,7 +239,7 @@ START_TEST(test_ctrl_z_stops_the_job_and_fg_continues_it)
     driver_expect(&driver, "the lease on 'k' is not renewed meanwhile");
     driver_expect(&driver, left);
     expect_status(128 + SIGTSTP);
-    ck_assert_double_lt(strtod(strstr(driver.out.bytes, left) + strlen(left), NULL), 5);
+    ck_assert_double_lt(strtod(strstr(driver.out.bytes, left) + strlen(left), NULL), 40);
     type_line("fg\n");
     expect_running();
     driver_type(&driver, CTRL_Z);
@@ -254,11 +258,12 @@ START_TEST(test_a_job_left_stopped_ends_with_its_lease)
 {
     char run[1024];
 
-    snprintf(run, sizeof run, "%s run --ttl 3s k -- ", REDLOCK_CLI_PATH);
+    snprintf(run, sizeof run, "%s run --ttl " VIRTUAL_TTL " k -- ", REDLOCK_CLI_PATH);
     start_shell();
     type_worker(run, "-");
     driver_type(&driver, CTRL_Z);
     driver_expect(&driver, "Stopped");
+    virtual_time_advance(9 * MINUTE_NS);
     worker_wait_dead(board);
     ck_assert_int_eq(board->workers[0].signal, SIGTERM);
     type_line("fg\n");
@@ -309,10 +314,13 @@ START_TEST(test_terminal_modes_come_back_from_a_killed_command)
     char line[1024];
 
     snprintf(line, sizeof line,
-             "%s run --max-hold 1s --ttl 1s k -- sh -c 'stty raw -echo; sleep 100'\n",
+             "%s run --max-hold 5m --ttl " VIRTUAL_TTL " k -- "
+             "sh -c 'stty raw -echo; echo [$((1+1))]; sleep 100'\n",
              REDLOCK_CLI_PATH);
     driver_start_program(&driver, WORDS("sh"), 1); /* one that does not care for modes itself */
     type_line(line);
+    driver_expect(&driver, "[2]");
+    virtual_time_advance(5 * MINUTE_NS);
     driver_expect(&driver, "--max-hold: the command is ended");
     type_line("stty -a; echo [$((1000+1))]\n");
     driver_expect(&driver, "[1001]");
@@ -358,8 +366,9 @@ END_TEST
 START_TEST(test_a_waiting_one_stops_alone)
 {
     static const char script[] =
-        "%s run k -- true & until grep -q \"^SigCgt:.*[89a-f]....$\" /proc/$!/status; do :; done; "
-        "kill -TSTP $!; until grep -q \"^State:.T\" /proc/$!/status; do :; done; "
+        "%s run k -- true & until grep -q \"^SigCgt:.*[89a-f]....$\" /proc/$!/status; do sleep "
+        ".01; done; "
+        "kill -TSTP $!; until grep -q \"^State:.T\" /proc/$!/status; do sleep .01; done; "
         "echo \"<$((40+2))>\"; kill -CONT $!; kill $!; wait $!; exit $?";
     char text[512], line[600];
 

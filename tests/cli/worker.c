@@ -1,5 +1,5 @@
 /*
- * See worker.h. A beat is one store of the clock's time, some hundred microseconds apart: the last
+ * See worker.h. A beat is one store of the clock's time, a few milliseconds apart: the last
  * one a dead process has written is the latest time it is known to have lived.
  */
 #include "worker.h"
@@ -16,7 +16,7 @@
 #include "driver.h"
 #include "support.h"
 
-#define BEAT_NS 300000
+#define BEAT_NS 5000000
 
 static char program[512];
 static char board_path[64];

@@ -1,0 +1,85 @@
+/*
+ * An LD_PRELOAD library that lets a test control the lease clock of the CLI.
+ *
+ * The kernel knows nothing about virtual time, so every poll timeout is shortened. The CLI reads
+ * the clock after each wakeup and therefore notices a jump promptly.
+ */
+#undef _FORTIFY_SOURCE /* it replaces poll() with an inline function */
+
+#include "virtual_clock.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/syscall.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
+
+#define EXPORTED __attribute__((visibility("default")))
+
+enum {
+    NS_PER_MS = 1000000,
+    NS_PER_S = 1000000000,
+    MAX_SLEEP_NS = 10 * NS_PER_MS
+};
+
+static struct virtual_clock *shared;
+
+__attribute__((constructor)) static void map_clock(void)
+{
+    const char *path = getenv(VIRTUAL_CLOCK_VARIABLE);
+    int fd = path ? open(path, O_RDWR | O_CLOEXEC) : -1;
+
+    if (fd < 0)
+        abort();
+    shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    if (shared == MAP_FAILED)
+        abort();
+    close(fd);
+}
+
+static int64_t to_ns(const struct timespec *time)
+{
+    return (int64_t)time->tv_sec * NS_PER_S + time->tv_nsec;
+}
+
+static struct timespec to_timespec(int64_t ns)
+{
+    return (struct timespec){.tv_sec = ns / NS_PER_S, .tv_nsec = ns % NS_PER_S};
+}
+
+EXPORTED int clock_gettime(clockid_t clock, struct timespec *now)
+{
+    int rc = (int)syscall(SYS_clock_gettime, clock, now);
+
+    if (rc == 0 && clock == CLOCK_BOOTTIME && shared)
+        *now = to_timespec(virtual_clock_read(shared, to_ns(now)));
+    return rc;
+}
+
+EXPORTED int ppoll(struct pollfd *fds, nfds_t count, const struct timespec *timeout,
+                   const sigset_t *mask)
+{
+    struct timespec shorter = to_timespec(MAX_SLEEP_NS);
+
+    if (timeout && to_ns(timeout) < MAX_SLEEP_NS)
+        shorter = *timeout;
+    return (int)syscall(SYS_ppoll, fds, count, timeout ? &shorter : NULL, mask, (size_t)NSIG / 8);
+}
+
+EXPORTED int poll(struct pollfd *fds, nfds_t count, int timeout_ms)
+{
+    struct timespec timeout = to_timespec((int64_t)timeout_ms * NS_PER_MS);
+
+    return ppoll(fds, count, timeout_ms < 0 ? NULL : &timeout, NULL);
+}
+
+/* Publish the timer of the watchdog, so that a test can wait until a deadline has reached it. */
+EXPORTED int timerfd_settime(int fd, int flags, const struct itimerspec *when,
+                             struct itimerspec *old)
+{
+    shared->watchdog_ns = to_ns(&when->it_value);
+    return (int)syscall(SYS_timerfd_settime, fd, flags, when, old);
+}

@@ -1,0 +1,75 @@
+/* The test's side of virtual time. shim/virtual_clock.c is the side of the CLI. */
+#include "virtual_time.h"
+
+#include <check.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "driver.h"
+#include "shim/virtual_clock.h"
+
+static struct virtual_clock *shared;
+static char path[64];
+
+/* By default, AddressSanitizer refuses to start if another library is loaded before it. */
+static void allow_preloading(void)
+{
+    const char *old = getenv("ASAN_OPTIONS");
+    char options[1024];
+
+    snprintf(options, sizeof options, "%s:verify_asan_link_order=0", old ? old : "");
+    setenv("ASAN_OPTIONS", options, 1);
+}
+
+void virtual_time_set_up(void)
+{
+    static struct driver init;
+    int fd = open(driver_file("", path), O_RDWR | O_CLOEXEC);
+
+    ck_assert_int_ge(fd, 0);
+    ck_assert_int_eq(ftruncate(fd, sizeof *shared), 0);
+    shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    ck_assert_ptr_ne(shared, MAP_FAILED);
+    close(fd);
+    ck_assert_int_eq(RUN(&init, "init", "--no-leases-out", "--max-ttl", VIRTUAL_TTL), 0);
+    allow_preloading();
+    setenv(VIRTUAL_CLOCK_VARIABLE, path, 1);
+    setenv("LD_PRELOAD", VIRTUAL_CLOCK_LIBRARY, 1);
+}
+
+void virtual_time_tear_down(void)
+{
+    unsetenv("LD_PRELOAD");
+    unlink(path);
+    munmap(shared, sizeof *shared);
+}
+
+void virtual_time_advance(int64_t ns)
+{
+    int64_t real_ns = driver_now_ns();
+
+    shared->offset_ns = virtual_clock_read(shared, real_ns) + ns - real_ns;
+    shared->stopped_ns = 0;
+}
+
+void virtual_time_stop_at(int64_t at_ns)
+{
+    ck_assert_int_ge(at_ns, virtual_clock_read(shared, driver_now_ns()));
+    shared->stopped_ns = at_ns;
+}
+
+int64_t virtual_time_watchdog_ns(void)
+{
+    return shared->watchdog_ns;
+}
+
+void virtual_time_renew(void)
+{
+    int64_t before_ns = shared->watchdog_ns;
+
+    virtual_time_advance(4 * MINUTE_NS);
+    WAIT_UNTIL(shared->watchdog_ns > before_ns + 3 * MINUTE_NS);
+}

@@ -1,0 +1,34 @@
+/*
+ * Virtual time for the CLI processes that a test starts.
+ *
+ * A test takes a lease of VIRTUAL_TTL, which no slow machine can use up, and then moves the clock
+ * to the moment of interest. The clocks of the servers do not move with it.
+ */
+#ifndef VIRTUAL_TIME_H
+#define VIRTUAL_TIME_H
+
+#include <stdint.h>
+
+#define MILLISECOND_NS INT64_C(1000000)
+#define MINUTE_NS (60000 * MILLISECOND_NS)
+
+/* Renewal is due after 200 seconds, and the default grace period is 2 minutes. */
+#define VIRTUAL_TTL "10m"
+
+/* Initialize the nodes for VIRTUAL_TTL, and put every process started later on virtual time. */
+void virtual_time_set_up(void);
+void virtual_time_tear_down(void);
+
+/* Move the clock forward and let it run on from there. */
+void virtual_time_advance(int64_t ns);
+
+/* Move the clock forward to at_ns and stop it until the next virtual_time_advance(). */
+void virtual_time_stop_at(int64_t at_ns);
+
+/* Return the time at which the watchdog will next signal the command. */
+int64_t virtual_time_watchdog_ns(void);
+
+/* Move the clock past the next renewal, and wait until the watchdog has the new deadline. */
+void virtual_time_renew(void);
+
+#endif
