@@ -83,6 +83,18 @@ static void steal_lock(void)
         servers_command(i, "SET", "k", "somebody else", NULL);
 }
 
+/* A jump is measured between two samples, so first let the CLI sample the undisturbed clocks. */
+static void jump_server_clocks(int64_t ns)
+{
+    servers_reset_counts();
+    virtual_time_advance(1000 * MILLISECOND_NS);
+    for (int i = 0; i < N; i++) {
+        WAIT_UNTIL(servers_count(i, "time") > 0);
+        servers_clock_step(i, ns / MILLISECOND_NS);
+    }
+    virtual_time_advance(1000 * MILLISECOND_NS);
+}
+
 static void enter_grace_period(void)
 {
     virtual_time_stop_at(reported_deadline_ns() - GRACE_NS);
@@ -157,8 +169,6 @@ START_TEST(test_key_taken_away)
     START_FAMILY("s", "s");
     steal_lock();
     virtual_time_advance(4 * MINUTE_NS);
-    driver_expect(&driver, "\"event\":\"terminating\"");
-    virtual_time_advance(GRACE_NS);
     expect_lost();
     driver_expect_said(&driver, "\"event\":\"lost\"");
     ck_assert_str_eq(servers_command(0, "GET", "k", NULL), "somebody else");
@@ -172,7 +182,47 @@ START_TEST(test_loss_ends_the_command_before_its_time)
     steal_lock();
     virtual_time_advance(4 * MINUTE_NS);
     expect_lost();
-    ck_assert_int_eq(board->workers[0].signal, SIGTERM);
+    ck_assert_int_eq(driver_last_number(&driver, "signal"), SIGKILL);
+}
+END_TEST
+
+START_TEST(test_clock_jump_lowers_the_watchdog_deadline)
+{
+    int64_t deadline_ns;
+
+    START_FAMILY("s");
+    deadline_ns = reported_deadline_ns();
+    for (int i = 0; i < N; i++)
+        servers_command(i, "ACL", "SETUSER", "default", "-eval", "-set", NULL);
+    jump_server_clocks(5 * MINUTE_NS);
+    driver_expect(&driver, "\"event\":\"shortened\"");
+    driver_expect(&driver, "\"event\":\"renewal_failing\"");
+    WAIT_UNTIL(virtual_time_watchdog_ns() < deadline_ns - GRACE_NS - 4 * MINUTE_NS);
+    for (int i = 0; i < N; i++)
+        servers_kill(i);
+    expect_dead_before_deadline(KILL_MARGIN_NS);
+    expect_lost();
+}
+END_TEST
+
+START_TEST(test_clock_jump_is_repaired_by_renewal)
+{
+    int64_t deadline_ns;
+
+    START_FAMILY("-");
+    deadline_ns = reported_deadline_ns();
+    jump_server_clocks(8 * MINUTE_NS); /* leaves less than the grace period */
+    WAIT_UNTIL(virtual_time_watchdog_ns() > deadline_ns - GRACE_NS);
+    board->stop = 1 + 3;
+    ck_assert_int_eq(driver_wait(&driver), 3);
+}
+END_TEST
+
+START_TEST(test_no_grace_period_after_expiry)
+{
+    START_FAMILY("s");
+    jump_server_clocks(11 * MINUTE_NS);
+    expect_lost();
 }
 END_TEST
 
@@ -430,6 +480,9 @@ static Suite *lease_suite(void)
     tcase_add_test(lost, test_minority_killed_is_no_loss);
     tcase_add_test(lost, test_key_taken_away);
     tcase_add_test(lost, test_loss_ends_the_command_before_its_time);
+    tcase_add_test(lost, test_clock_jump_lowers_the_watchdog_deadline);
+    tcase_add_test(lost, test_clock_jump_is_repaired_by_renewal);
+    tcase_add_test(lost, test_no_grace_period_after_expiry);
     tcase_add_test(lost, test_one_line_says_why);
     tcase_add_test(lost, test_a_command_that_cleans_up_in_its_grace_is_not_killed);
     tcase_add_test(lost, test_a_stopped_command_is_ended_too);

@@ -29,8 +29,7 @@ START_TEST(test_nothing_is_due_without_a_command)
     struct watch watch;
 
     watch_init(&watch, GRACE, MARGIN);
-    watch_lost(&watch, 5);
-    watch_orphaned(&watch, 5);
+    watch_kill_by(&watch, 5);
     ck_assert_int_eq(watch_next_ns(&watch), CLOCK_NEVER);
     ck_assert_int_eq(watch_due(&watch, INT64_MAX), WATCH_NOTHING);
 }
@@ -56,7 +55,7 @@ START_TEST(test_renewal_moves_both)
 {
     struct watch watch = started();
 
-    watch_renewed(&watch, DEADLINE + 500);
+    watch_update(&watch, DEADLINE + 500, 0);
     ck_assert_int_eq(watch_due(&watch, DEADLINE - GRACE + 499), WATCH_NOTHING);
     ck_assert_int_eq(watch_due(&watch, DEADLINE - GRACE + 500), WATCH_TERMINATE);
     ck_assert_int_eq(watch_next_ns(&watch), DEADLINE - MARGIN + 500);
@@ -68,20 +67,19 @@ START_TEST(test_renewal_after_term_changes_nothing)
     struct watch watch = started();
 
     ck_assert_int_eq(watch_due(&watch, DEADLINE - GRACE), WATCH_TERMINATE);
-    watch_renewed(&watch, 2 * DEADLINE);
+    watch_update(&watch, 2 * DEADLINE, 0);
     ck_assert_int_eq(watch.deadline_ns, DEADLINE);
     ck_assert_int_eq(watch_due(&watch, DEADLINE - MARGIN), WATCH_KILL);
 }
 END_TEST
 
-START_TEST(test_lost_early_is_term_now_and_kill_after_the_grace)
+START_TEST(test_renewal_does_not_undo_a_loss)
 {
     struct watch watch = started();
 
-    watch_lost(&watch, 1000);
-    ck_assert_int_eq(watch_due(&watch, 1000), WATCH_TERMINATE);
-    ck_assert_int_eq(watch_next_ns(&watch), 1000 + GRACE);
-    ck_assert_int_eq(watch_due(&watch, 1000 + GRACE), WATCH_KILL);
+    watch_kill_by(&watch, 1000);
+    watch_update(&watch, 2 * DEADLINE, 1000);
+    ck_assert_int_eq(watch_due(&watch, 1000), WATCH_KILL);
 }
 END_TEST
 
@@ -89,9 +87,31 @@ START_TEST(test_lost_late_never_moves_the_kill_back)
 {
     struct watch watch = started();
 
-    watch_lost(&watch, DEADLINE - 500);
-    ck_assert_int_eq(watch_due(&watch, DEADLINE - 500), WATCH_TERMINATE);
+    watch_kill_by(&watch, DEADLINE);
     ck_assert_int_eq(watch_next_ns(&watch), DEADLINE - MARGIN);
+}
+END_TEST
+
+START_TEST(test_lowered_deadline_applies_before_and_after_term)
+{
+    struct watch watch = started();
+
+    watch_update(&watch, 8000, 1000);
+    ck_assert_int_eq(watch_next_ns(&watch), 8000 - GRACE);
+    ck_assert_int_eq(watch_due(&watch, 8000 - GRACE), WATCH_TERMINATE);
+    watch_update(&watch, 7000, 8000 - GRACE);
+    ck_assert_int_eq(watch_next_ns(&watch), 7000 - MARGIN);
+}
+END_TEST
+
+START_TEST(test_lowered_deadline_leaves_time_for_a_renewal)
+{
+    struct watch watch = started();
+
+    watch_update(&watch, 2000 + MARGIN, 1000);
+    ck_assert_int_eq(watch_next_ns(&watch), 1500);
+    ck_assert_int_eq(watch_due(&watch, 1500), WATCH_TERMINATE);
+    ck_assert_int_eq(watch_next_ns(&watch), 2000);
 }
 END_TEST
 
@@ -99,7 +119,7 @@ START_TEST(test_orphaned_is_kill_now)
 {
     struct watch watch = started();
 
-    watch_orphaned(&watch, 1000);
+    watch_kill_by(&watch, 1000);
     ck_assert_int_eq(watch_next_ns(&watch), 1000);
     ck_assert_int_eq(watch_due(&watch, 1000), WATCH_KILL);
 }
@@ -155,8 +175,10 @@ static Suite *watch_suite(void)
     tcase_add_test(tests, test_term_then_kill_before_the_deadline);
     tcase_add_test(tests, test_renewal_moves_both);
     tcase_add_test(tests, test_renewal_after_term_changes_nothing);
-    tcase_add_test(tests, test_lost_early_is_term_now_and_kill_after_the_grace);
+    tcase_add_test(tests, test_renewal_does_not_undo_a_loss);
     tcase_add_test(tests, test_lost_late_never_moves_the_kill_back);
+    tcase_add_test(tests, test_lowered_deadline_applies_before_and_after_term);
+    tcase_add_test(tests, test_lowered_deadline_leaves_time_for_a_renewal);
     tcase_add_test(tests, test_orphaned_is_kill_now);
     tcase_add_test(tests, test_slept_through_term_is_kill);
     tcase_add_test(tests, test_deadline_zero_is_long_past);

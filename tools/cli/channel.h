@@ -10,7 +10,7 @@ enum message_kind {
     /* wrapper to guardian */
     MESSAGE_START = 1, /* fork the command: deadline_ns, token */
     MESSAGE_GO,        /* it may begin: the terminal is its own */
-    MESSAGE_DEADLINE,  /* renewed: deadline_ns */
+    MESSAGE_DEADLINE,  /* the deadline changed: deadline_ns */
     MESSAGE_LOST,      /* the lease is gone */
     MESSAGE_SIGNAL,    /* value: for the command's group */
     /* guardian to wrapper */

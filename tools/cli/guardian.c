@@ -197,14 +197,14 @@ static void act(struct guardian *guardian, int64_t now_ns)
         look_at_family(guardian);
 }
 
-static void take_message(struct guardian *guardian)
+static void take_message(struct guardian *guardian, int64_t now_ns)
 {
     struct message message;
 
     if (!channel_receive(guardian->wrapper, &message)) {
         close(guardian->wrapper);
         guardian->wrapper = -1;
-        watch_orphaned(&guardian->watch, clock_now_ns());
+        watch_kill_by(&guardian->watch, now_ns);
         return;
     }
     switch (message.kind) {
@@ -215,10 +215,10 @@ static void take_message(struct guardian *guardian)
         let_go(guardian);
         break;
     case MESSAGE_DEADLINE:
-        watch_renewed(&guardian->watch, message.deadline_ns);
+        watch_update(&guardian->watch, message.deadline_ns, now_ns);
         break;
     case MESSAGE_LOST:
-        watch_lost(&guardian->watch, clock_now_ns());
+        watch_kill_by(&guardian->watch, now_ns);
         break;
     case MESSAGE_SIGNAL:
         if (guardian->command > 0)
@@ -229,7 +229,9 @@ static void take_message(struct guardian *guardian)
     }
 }
 
-static void wait_for_news(struct guardian *guardian)
+/* Wait for an event and handle all pending messages. Return a time read before those messages, so
+ * that a watchdog that was paused never compares a new time with an old deadline. */
+static int64_t wait_for_news(struct guardian *guardian)
 {
     struct pollfd fds[4] = {{.fd = guardian->wrapper, .events = POLLIN},
                             {.fd = guardian->notes.read_fd, .events = POLLIN},
@@ -240,18 +242,16 @@ static void wait_for_news(struct guardian *guardian)
     struct note note;
 
     set_timer(guardian->timer, at_ns);
-    if (poll(fds, 4, clock_poll_timeout(at_ns, now_ns)) <= 0)
-        return;
-    while (fds[0].revents && guardian->wrapper >= 0) { /* all: the last deadline counts */
-        take_message(guardian);
-        fds[0].revents = 0;
-        poll(fds, 1, 0);
-    }
+    poll(fds, 4, clock_poll_timeout(at_ns, now_ns));
+    now_ns = clock_now_ns();
+    while (guardian->wrapper >= 0 && poll(fds, 1, 0) > 0)
+        take_message(guardian, now_ns);
     if (fds[2].revents && guardian->starting >= 0)
         look_at_start(guardian);
     while (notes_next(&guardian->notes, &note))
         if (guardian->command > 0)
             family_signal(&guardian->family, guardian->command, 0); /* reaps */
+    return now_ns;
 }
 
 /* Nobody else is left who could say it. */
@@ -277,10 +277,11 @@ static void say_orphaned(const struct guardian *guardian)
 static void guard(struct guardian *guardian)
 {
     while (guardian->wrapper >= 0 || (guardian->command > 0 && !guardian->gone)) {
-        wait_for_news(guardian);
+        int64_t now_ns = wait_for_news(guardian);
+
         if (guardian->command > 0)
             look_at_command(guardian);
-        act(guardian, clock_now_ns());
+        act(guardian, now_ns);
         if (guardian->ended && !guardian->reported &&
             (guardian->watch.state == WATCH_RUNNING || guardian->gone))
             guardian->reported = report(guardian, MESSAGE_EXITED, guardian->status) == 0;

@@ -64,42 +64,53 @@ static void summarize(const redlock_lock *lock, char text[SUPERVISE_REASON_LEN])
                    SUPERVISE_REASON_LEN);
 }
 
-/* Why a renewal has failed is asked here: the next one, which may never get an answer, replaces it.
- */
+static int64_t cap_deadline(const struct wrapper *wrapper, int64_t deadline_ns)
+{
+    return deadline_ns < wrapper->hold_until_ns ? deadline_ns : wrapper->hold_until_ns;
+}
+
+/* Pass an event to the main loop, and the current deadline to the watchdog. The lock may have been
+ * lost since the event was queued. Called with the mutex held. */
+static void forward_event(struct wrapper *wrapper, const redlock_lock *lock, enum note_kind kind)
+{
+    int64_t deadline_ns = cap_deadline(wrapper, redlock_deadline_ns(lock));
+
+    /* Save the reason now, because the next round replaces the node results. */
+    if (kind == NOTE_FAILING || kind == NOTE_LOST) {
+        char reason[SUPERVISE_REASON_LEN] = "";
+
+        summarize(lock, reason);
+        if (reason[0])
+            memcpy(wrapper->heard, reason, sizeof reason);
+    } else if (kind == NOTE_RENEWED) {
+        wrapper->heard[0] = '\0';
+    }
+    if (deadline_ns == 0 && kind != NOTE_LOST)
+        return; /* LOST follows, unless the lock is being released */
+    notes_post(wrapper->notes, kind, 0, deadline_ns);
+    if (wrapper->armed)
+        send_locked(wrapper, kind == NOTE_LOST ? MESSAGE_LOST : MESSAGE_DEADLINE, 0, deadline_ns);
+}
+
 void supervise_on_event(void *context, redlock_lock *lock, redlock_event event)
 {
     struct wrapper *wrapper = context;
-    int64_t deadline_ns = redlock_deadline_ns(lock);
-    char reason[SUPERVISE_REASON_LEN] = "";
 
-    if (deadline_ns == 0 && event != REDLOCK_EVENT_LOST)
-        return; /* The lock has been released, or a LOST event follows. */
-    if (event != REDLOCK_EVENT_RENEWED)
-        summarize(lock, reason);
     pthread_mutex_lock(&wrapper->mutex);
-    if (event == REDLOCK_EVENT_RENEWED || reason[0])
-        memcpy(wrapper->heard, reason, sizeof reason);
-    if (deadline_ns > wrapper->hold_until_ns)
-        deadline_ns = wrapper->hold_until_ns;
-    if (wrapper->armed && event == REDLOCK_EVENT_RENEWED)
-        send_locked(wrapper, MESSAGE_DEADLINE, 0, deadline_ns);
-    else if (wrapper->armed && event == REDLOCK_EVENT_LOST)
-        send_locked(wrapper, MESSAGE_LOST, 0, 0);
-    pthread_mutex_unlock(&wrapper->mutex);
-
     if (event == REDLOCK_EVENT_RENEWED)
-        notes_post(wrapper->notes, NOTE_RENEWED, 0, deadline_ns);
+        forward_event(wrapper, lock, NOTE_RENEWED);
+    else if (event == REDLOCK_EVENT_SHORTENED)
+        forward_event(wrapper, lock, NOTE_SHORTENED);
     else if (event == REDLOCK_EVENT_RENEWAL_FAILING)
-        notes_post(wrapper->notes, NOTE_FAILING, 0, 0);
+        forward_event(wrapper, lock, NOTE_FAILING);
     else if (event == REDLOCK_EVENT_LOST)
-        notes_post(wrapper->notes, NOTE_LOST, 0, 0);
+        forward_event(wrapper, lock, NOTE_LOST);
+    pthread_mutex_unlock(&wrapper->mutex);
 }
 
 int64_t supervise_deadline_ns(const struct wrapper *wrapper)
 {
-    int64_t deadline_ns = redlock_deadline_ns(wrapper->lock);
-
-    return deadline_ns < wrapper->hold_until_ns ? deadline_ns : wrapper->hold_until_ns;
+    return cap_deadline(wrapper, redlock_deadline_ns(wrapper->lock));
 }
 
 /* ---- what is said -------------------------------------------------------- */
@@ -238,11 +249,17 @@ static void on_note(struct wrapper *wrapper, const struct note *note)
         on_signal(wrapper, note->value);
         break;
     case NOTE_RENEWED:
-        watch_renewed(&wrapper->backup, note->deadline_ns);
+        watch_update(&wrapper->backup, note->deadline_ns, clock_now_ns());
         wrapper->reason[0] = '\0';
         event_with(wrapper, "renewed", "deadline_ns", note->deadline_ns);
         report_detail(wrapper->args, "%s renewed", quoted_key(wrapper, key));
         say_margin(wrapper);
+        break;
+    case NOTE_SHORTENED:
+        watch_update(&wrapper->backup, note->deadline_ns, clock_now_ns());
+        event_with(wrapper, "shortened", "deadline_ns", note->deadline_ns);
+        report_detail(wrapper->args, "the deadline of %s moved earlier; renewing now",
+                      quoted_key(wrapper, key));
         break;
     case NOTE_FAILING:
         note_reason(wrapper);
@@ -252,13 +269,21 @@ static void on_note(struct wrapper *wrapper, const struct note *note)
         say_margin(wrapper);
         break;
     case NOTE_LOST:
-        watch_lost(&wrapper->backup, clock_now_ns());
+        watch_kill_by(&wrapper->backup, clock_now_ns() + wrapper->backup.margin_ns);
         note_reason(wrapper);
         event_with(wrapper, "lost", NULL, 0);
         break;
     default:
         break;
     }
+}
+
+static void handle_notes(struct wrapper *wrapper)
+{
+    struct note note;
+
+    while (notes_next(wrapper->notes, &note))
+        on_note(wrapper, &note);
 }
 
 /* ---- from the guardian --------------------------------------------------- */
@@ -382,7 +407,7 @@ static void check_guardian(struct wrapper *wrapper)
         return;
     deadline_ns = supervise_deadline_ns(wrapper);
     if (deadline_ns > wrapper->backup.deadline_ns)
-        watch_renewed(&wrapper->backup, deadline_ns);
+        watch_update(&wrapper->backup, deadline_ns, now_ns);
     if (now_ns < wrapper->backup.kill_ns || watch_due(&wrapper->backup, now_ns) != WATCH_KILL)
         return;
     say_why(wrapper, wrapper->backup.deadline_ns);
@@ -419,6 +444,7 @@ static void hear_guardian(struct wrapper *wrapper)
 
     while (!wrapper->ended && poll(&fd, 1, 0) > 0) {
         if (channel_receive(wrapper->channel, &message)) {
+            handle_notes(wrapper); /* report the cause before the reaction of the watchdog */
             on_message(wrapper, &message);
         } else {
             report_say(wrapper->args, "the guardian process died: the command is killed");
@@ -431,11 +457,9 @@ static void wait_for_news(struct wrapper *wrapper)
 {
     struct pollfd fds[2] = {{.fd = wrapper->notes->read_fd, .events = POLLIN},
                             {.fd = wrapper->channel, .events = POLLIN}};
-    struct note note;
 
     poll(fds, 2, clock_poll_timeout(backup_next_ns(wrapper), clock_now_ns()));
-    while (notes_next(wrapper->notes, &note)) /* they say why the guardian does what it says */
-        on_note(wrapper, &note);
+    handle_notes(wrapper);
     hear_guardian(wrapper);
 }
 

@@ -29,6 +29,11 @@ static int64_t earlier(int64_t a, int64_t b)
     return a < b ? a : b;
 }
 
+static int64_t later(int64_t a, int64_t b)
+{
+    return a > b ? a : b;
+}
+
 /* a - b for b >= 0, held at the lower end: a deadline of 0 means "long past". */
 static int64_t before(int64_t a, int64_t b)
 {
@@ -57,24 +62,32 @@ void watch_start(struct watch *watch, int64_t deadline_ns)
     set_deadline(watch, deadline_ns);
 }
 
-void watch_renewed(struct watch *watch, int64_t deadline_ns)
+/* A lowered deadline may already be inside the grace period. The library renews immediately in
+ * that case, so give the renewal half of the remaining time before sending SIGTERM. */
+static void lower_deadline(struct watch *watch, int64_t deadline_ns, int64_t now_ns)
 {
-    if (watch->state == WATCH_RUNNING)
+    int64_t kill_ns = earlier(watch->kill_ns, before(deadline_ns, watch->margin_ns));
+    int64_t terminate_ns = later(before(deadline_ns, watch->grace_ns), now_ns / 2 + kill_ns / 2);
+
+    watch->deadline_ns = deadline_ns;
+    watch->kill_ns = kill_ns;
+    watch->terminate_ns = earlier(watch->terminate_ns, terminate_ns);
+}
+
+void watch_update(struct watch *watch, int64_t deadline_ns, int64_t now_ns)
+{
+    if (deadline_ns < watch->deadline_ns)
+        lower_deadline(watch, deadline_ns, now_ns);
+    else if (deadline_ns > watch->deadline_ns && watch->state == WATCH_RUNNING)
         set_deadline(watch, deadline_ns);
 }
 
-void watch_lost(struct watch *watch, int64_t now_ns)
+void watch_kill_by(struct watch *watch, int64_t at_ns)
 {
     if (watch->state != WATCH_RUNNING && watch->state != WATCH_TERMINATING)
         return;
-    watch->terminate_ns = earlier(watch->terminate_ns, now_ns);
-    watch->kill_ns = earlier(watch->kill_ns, now_ns + watch->grace_ns);
-}
-
-void watch_orphaned(struct watch *watch, int64_t now_ns)
-{
-    if (watch->state != WATCH_IDLE)
-        watch->kill_ns = earlier(watch->kill_ns, now_ns);
+    watch->state = WATCH_TERMINATING;
+    watch->kill_ns = earlier(watch->kill_ns, at_ns);
 }
 
 int64_t watch_next_ns(const struct watch *watch)

@@ -34,14 +34,11 @@ int64_t watch_margin_ms(int64_t ttl_ms);
 void watch_init(struct watch *watch, int64_t grace_ns, int64_t margin_ns);
 void watch_start(struct watch *watch, int64_t deadline_ns);
 
-/* The lease was renewed. Changes nothing for a command that was already asked to end. */
-void watch_renewed(struct watch *watch, int64_t deadline_ns);
+/* Apply a new deadline. An earlier one always applies; a later one is ignored after SIGTERM. */
+void watch_update(struct watch *watch, int64_t deadline_ns, int64_t now_ns);
 
-/* The lease is gone: TERM now, KILL after the grace, and never later than it was going to be. */
-void watch_lost(struct watch *watch, int64_t now_ns);
-
-/* Nobody renews any more: KILL now. */
-void watch_orphaned(struct watch *watch, int64_t now_ns);
+/* Kill the command no later than at_ns, without a grace period. A renewal cannot undo this. */
+void watch_kill_by(struct watch *watch, int64_t at_ns);
 
 /* When watch_due() must be called next; CLOCK_NEVER if not at all. */
 int64_t watch_next_ns(const struct watch *watch);
