@@ -5,6 +5,7 @@
  * This proves that the command ends before the lease does, however slow the machine is.
  */
 #include <check.h>
+#include <glob.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -64,6 +65,21 @@ static void start_family(const char *const *flags)
 }
 
 #define START_FAMILY(...) start_family(WORDS(__VA_ARGS__))
+
+/* Return the number of threads, including an exited main thread, or 0 if the process is gone. */
+static int count_threads(pid_t pid)
+{
+    char pattern[64];
+    glob_t tasks;
+    int count;
+
+    snprintf(pattern, sizeof pattern, "/proc/%ld/task/*", (long)pid);
+    if (glob(pattern, 0, NULL, &tasks) != 0)
+        return 0;
+    count = (int)tasks.gl_pathc;
+    globfree(&tasks);
+    return count;
+}
 
 static void freeze_majority(void)
 {
@@ -267,6 +283,20 @@ START_TEST(test_who_left_the_group_is_ended_too)
     START_FAMILY("s", "sg", "sd", "s");
     freeze_majority();
     expect_expiry(KILL_MARGIN_NS);
+}
+END_TEST
+
+START_TEST(test_process_without_a_main_thread_is_killed)
+{
+    bool survived;
+
+    START_FAMILY("s", "sgt");
+    WAIT_UNTIL(!driver_is_alive(board->workers[1].pid)); /* /proc shows it as a zombie */
+    freeze_majority();
+    expect_expiry(KILL_MARGIN_NS);
+    survived = count_threads(board->workers[1].pid) > 1;
+    board->stop = 1;
+    ck_assert(!survived);
 }
 END_TEST
 
@@ -487,6 +517,7 @@ static Suite *lease_suite(void)
     tcase_add_test(lost, test_a_command_that_cleans_up_in_its_grace_is_not_killed);
     tcase_add_test(lost, test_a_stopped_command_is_ended_too);
     tcase_add_test(lost, test_who_left_the_group_is_ended_too);
+    tcase_add_test(lost, test_process_without_a_main_thread_is_killed);
     tcase_add_test(lost, test_orphans_are_ended_too);
     tcase_add_test(lost, test_a_child_that_survives_its_parent_s_TERM_is_ended_too);
     tcase_add_test(lost, test_not_taken_back_when_the_majority_wakes_up);

@@ -5,6 +5,7 @@
 #include "worker.h"
 
 #include <fcntl.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -67,6 +68,17 @@ static const char *begin(struct worker_board *board, char **flags)
     return *flags;
 }
 
+static _Noreturn void *beat_until_stopped(void *context)
+{
+    const struct worker_board *board = context;
+
+    while (board->stop == 0) {
+        nanosleep(&(struct timespec){.tv_nsec = BEAT_NS}, NULL);
+        myself->beat = driver_now_ns();
+    }
+    _exit(board->stop - 1);
+}
+
 static int work(struct worker_board *board, char **flags)
 {
     const char *mine = begin(board, flags);
@@ -78,11 +90,14 @@ static int work(struct worker_board *board, char **flags)
             driver_pause();
         return 0;
     }
-    while (board->stop == 0) {
-        nanosleep(&(struct timespec){.tv_nsec = BEAT_NS}, NULL);
-        myself->beat = driver_now_ns();
+    if (strchr(mine, 't')) {
+        pthread_t thread;
+
+        if (pthread_create(&thread, NULL, beat_until_stopped, board) != 0)
+            return 97;
+        pthread_exit(NULL);
     }
-    return board->stop - 1;
+    beat_until_stopped(board);
 }
 
 /* ---- the test ------------------------------------------------------------- */

@@ -2,10 +2,14 @@
  * A command to run under a lock that shows, in memory shared with the test, that it lives.
  *
  * It is the test program itself, started again: "test --worker BOARD FLAGS [FLAGS...]". Each FLAGS
- * is one process, the parent of the next: s  stubborn: ignores TERM, INT, HUP and QUIT g  leaves
- * the group, as timeout(1) does d  leaves the session, as a daemon does o  ends at once when its
- * child lives, which becomes an orphan
- *   -  nothing of that
+ * describes one process, which is the parent of the next:
+ *
+ *   - s: ignore TERM, INT, HUP and QUIT
+ *   - g: leave the process group, as timeout(1) does
+ *   - d: leave the session, as a daemon does
+ *   - o: exit as soon as the child runs, which makes it an orphan
+ *   - t: work in a second thread and end the main thread
+ *   - "-": none of these
  */
 #ifndef WORKER_H
 #define WORKER_H

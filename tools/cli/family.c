@@ -28,10 +28,12 @@
 #include <unistd.h>
 
 #define STAT_LEN 512
+/* Fields 6 to 19 of /proc/PID/stat. */
+#define SKIP_TO_THREAD_COUNT " %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s"
 
 struct process {
     pid_t pid, parent, group;
-    char state;
+    char dead;
     char ours;
 };
 
@@ -43,12 +45,13 @@ struct processes {
 /* A pass over /proc whose processes do not fit together is made again, so often. */
 #define TORN_TRIES 5
 
-/* The second field of stat, a name in parentheses, may itself hold blanks and parentheses. Returns
- * 1, 0 for a process that is gone meanwhile, -1 if it cannot be told. */
+/* Parse /proc/NAME/stat. Return 1 on success, 0 if the process is gone, or -1 on error.
+ * The second field is a name in parentheses, which may itself contain spaces and parentheses. */
 static int read_stat(int proc, const char *name, struct process *process)
 {
     char path[32], text[STAT_LEN], *fields;
-    long parent, group;
+    long parent, group, threads;
+    char state;
     ssize_t length;
     int fd;
 
@@ -64,8 +67,11 @@ static int read_stat(int proc, const char *name, struct process *process)
         return (int)length;
     text[length] = '\0';
     fields = strrchr(text, ')');
-    if (!fields || sscanf(fields, ") %c %ld %ld", &process->state, &parent, &group) != 3)
+    if (!fields || sscanf(fields, ") %c %ld %ld" SKIP_TO_THREAD_COUNT " %ld", &state, &parent,
+                          &group, &threads) != 4)
         return -1;
+    /* The state describes the main thread only. Other threads may outlive it. */
+    process->dead = (state == 'Z' || state == 'X') && threads <= 1;
     process->pid = (pid_t)strtol(name, NULL, 10);
     process->parent = (pid_t)parent;
     process->group = (pid_t)group;
@@ -212,13 +218,12 @@ int family_signal(const struct family *family, pid_t leader, int number)
     living = 0;
     for (size_t i = 0; i < all.count; i++) {
         const struct process *process = &all.list[i];
-        int dead = process->state == 'Z' || process->state == 'X';
 
         if (!process->ours)
             continue;
-        if (dead && process->parent == getpid() && process->pid != leader)
+        if (process->dead && process->parent == getpid() && process->pid != leader)
             waitpid(process->pid, NULL, WNOHANG);
-        if (dead)
+        if (process->dead)
             continue;
         living++;
         if (number != 0 && process->group != leader)
