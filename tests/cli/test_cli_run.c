@@ -367,6 +367,22 @@ START_TEST(test_a_lock_that_cannot_be_released_is_said)
 }
 END_TEST
 
+START_TEST(test_loss_found_at_release_is_73)
+{
+    start_worker("-", NULL);
+    virtual_time_renew();
+    WAIT_UNTIL(servers_with_key("k") == N);
+    for (int i = 0; i < N; i++)
+        if (_i == 0)
+            servers_command(i, "DEL", "k", NULL);
+        else
+            servers_command(i, "SET", "k", "another owner", NULL);
+    board->stop = 1;
+    ck_assert_int_eq(driver_wait(&driver), 73);
+    driver_expect_said(&driver, "\"event\":\"exited\",\"key\":\"k\",\"status\":0");
+}
+END_TEST
+
 START_TEST(test_second_run_waits_for_the_first)
 {
     start_worker("-", NULL);
@@ -499,6 +515,7 @@ static Suite *run_suite(void)
     tcase_add_loop_test(tests, test_signal_while_waiting_ends_the_wait, 0, 3);
     tcase_add_test(tests, test_held_all_the_time_and_free_right_after);
     tcase_add_test(tests, test_a_lock_that_cannot_be_released_is_said);
+    tcase_add_loop_test(tests, test_loss_found_at_release_is_73, 0, 2);
     tcase_add_test(tests, test_second_run_waits_for_the_first);
     tcase_add_test(tests, test_acquire_waits_as_long_as_told);
     tcase_add_test(tests, test_busy_is_75_or_what_was_asked_for);

@@ -9,7 +9,7 @@
  * inherit. Then signals are caught, the lock is waited for, and only a lease with more than its
  * grace left starts the command. At the end the terminal comes back, the lock is released, then the
  * guardian is no longer needed, and clean-up is flushed. If the command ended by itself, the exit
- * status is its own, whatever release says: the work was done under the lock.
+ * status is its own, unless the release finds that the lock had been lost.
  *
  * --max-hold is kept by the guardian alone: a lock that is held a little longer than that, until
  * the last process is gone, does no harm.
@@ -162,6 +162,7 @@ static void say_kept(const struct wrapper *wrapper, const char *key)
                key, duration_text(wrapper->args->ttl_ms, ttl), reason);
 }
 
+/* Release the lock. A loss discovered here means that the command may have run unprotected. */
 static void release(struct wrapper *wrapper)
 {
     char key[TEXT_QUOTED_LEN];
@@ -179,10 +180,15 @@ static void release(struct wrapper *wrapper)
         json_end(&json, STDERR_FILENO);
     }
     text_quote(wrapper->args->key, wrapper->session->key_len, key);
-    if ((rc == REDLOCK_LOST || rc == REDLOCK_EXPIRED) && wrapper->ended && !wrapper->lease_ended)
-        report_say(wrapper->args, "the lock %s was not held any more when the command ended", key);
-    else if (rc == REDLOCK_NO_QUORUM && !wrapper->lease_ended)
+    if ((rc == REDLOCK_LOST || rc == REDLOCK_EXPIRED) && wrapper->ended && !wrapper->lease_ended) {
+        wrapper->lease_ended = 1;
+        report_say(wrapper->args,
+                   "the lock %s was lost before it was released; the command may have overlapped "
+                   "with another holder",
+                   key);
+    } else if (rc == REDLOCK_NO_QUORUM && !wrapper->lease_ended) {
         say_kept(wrapper, key);
+    }
     report_detail(wrapper->args, "%s released: %s", key, redlock_strerror(rc));
     report_votes(wrapper->session);
 }
@@ -235,12 +241,12 @@ int command_run(const struct cli_args *args)
         status = session_open(&session, args);
     if (status == CLI_CONTINUE)
         status = take_lock(&wrapper);
-    if (status == CLI_CONTINUE) {
+    if (status == CLI_CONTINUE)
         supervise(&wrapper);
-        status = status_of(&wrapper);
-    }
     key = fatal_key(&wrapper, &signals);
     finish(&wrapper);
+    if (status == CLI_CONTINUE)
+        status = status_of(&wrapper);
     session_close(&session);
     notes_close(&notes);
     if (key != 0)

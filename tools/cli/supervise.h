@@ -36,7 +36,7 @@ struct wrapper {
     char reason[SUPERVISE_REASON_LEN]; /* why renewal is failing; "" while it is not */
     char heard[SUPERVISE_REASON_LEN];  /* the same as the library's thread has it: by the mutex */
     int margin;                        /* the last that was told */
-    int lease_ended;                   /* the command was made to end */
+    int lease_ended;                   /* the lease ended before the release: exit 73 */
     int guardian_failed;
 };
 
