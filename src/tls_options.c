@@ -39,10 +39,15 @@ static int check_name(const char *name, char *text, size_t text_size)
         return refuse(REDLOCK_ERR_LIMIT, text, text_size, "server_name",
                       " may have at most 238 characters");
     for (; *name != '\0'; name++)
-        if (*name <= ' ' || *name > '~')
+        if (*name <= ' ' || *name > '~' || *name == '/' || *name == '@')
             return refuse(REDLOCK_ERR_ARGUMENT, text, text_size, "server_name",
                           " has a character that no host name has");
     return 0;
+}
+
+static bool is_uri(const char *value)
+{
+    return value != NULL && strstr(value, "://") != NULL;
 }
 
 static int check(const redlock_options *o, bool wanted, char *text, size_t text_size)
@@ -58,6 +63,10 @@ static int check(const redlock_options *o, bool wanted, char *text, size_t text_
     if ((o->cert_file == NULL) != (o->key_file == NULL))
         return refuse(REDLOCK_ERR_ARGUMENT, text, text_size, "cert_file and key_file",
                       " are given together or not at all");
+    /* Later errors quote these values, and a misplaced URI may contain a password. */
+    if (is_uri(o->ca_file) || is_uri(o->cert_file) || is_uri(o->key_file))
+        return refuse(REDLOCK_ERR_ARGUMENT, text, text_size, "ca_file, cert_file and key_file",
+                      " must be file paths, not URIs");
     if (o->tls_min != 0 && o->tls_min != 12 && o->tls_min != 13)
         return refuse(REDLOCK_ERR_ARGUMENT, text, text_size, "tls_min",
                       " must be 12 (TLS 1.2), 13 (TLS 1.3) or 0");

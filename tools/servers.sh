@@ -35,7 +35,11 @@ USAGE
 }
 
 names() { cut -d: -f1 <<<"$flavours" | paste -sd' '; }
-say() { printf 'servers: %s\n' "$*" >&2; }
+say() { # Print a message without the credentials of any URI in it.
+    local message="$*"
+    message=${message/:\/\/*@/://***@}
+    printf 'servers: %s\n' "${message/password=*/password=***}" >&2
+}
 die() { # die STATUS MESSAGE...
     local status=$1
     shift

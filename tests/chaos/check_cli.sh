@@ -110,6 +110,11 @@ have_python() { # have_python PART: reports the part as skipped if it cannot run
     command -v python3 >/dev/null || { report_skip "$1: python3 is not installed"; return 1; }
 }
 
+say "credentials in arguments"
+exits 64 harness run redis://user:secret@host
+said "***@host"
+exits 1 grep -q secret out err
+
 say "wrong command lines"
 exits 64 harness
 said "usage: redlock-chaos run"

@@ -104,6 +104,40 @@ START_TEST(test_password_in_an_argument_is_overwritten)
 }
 END_TEST
 
+START_TEST(test_misplaced_uri_is_redacted)
+{
+    const char *uri = "redis://user:" PASSWORD "@host";
+    char long_uri[512];
+    const char *const *const commands[] = {
+        WORDS("show", uri),
+        WORDS("show", long_uri),
+        WORDS("show", "--json", uri),
+        WORDS("show", "redis://a,rediss://:" PASSWORD "/@" PASSWORD "@b"),
+        WORDS("show", "unix:///socket?password=" PASSWORD),
+        WORDS("run", "-vv", uri, "--", uri),
+        WORDS("run", "--json", uri, "--", "true"),
+        WORDS("acquire", "-v", uri),
+        WORDS("release", uri, uri),
+        WORDS("show", "--node redis://user:" PASSWORD "@host"),
+        WORDS("show", "--nodes-file", uri),
+        WORDS("show", "--password-file", long_uri),
+        WORDS("show", "--node", "rediss://127.0.0.1:1", "--cacert", uri),
+        WORDS("show", "--node", "rediss://127.0.0.1:1", "--cert", uri, "--key-file", uri),
+    };
+
+    snprintf(long_uri, sizeof long_uri, "redis://:%s%0400d@host", PASSWORD, 0);
+    setenv("REDLOCK_PASSWORD", PASSWORD, 1);
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
+        driver_run(&driver, commands[i]);
+        expect_secret_kept();
+    }
+    ck_assert_int_eq(RUN(&driver, "show", uri), 0);
+    driver_expect_said(&driver, "***@host': held");
+    ck_assert_int_eq(RUN(&driver, "show", "user:bob@example.com"), 1);
+    driver_expect_said(&driver, "'user:bob@example.com': free");
+}
+END_TEST
+
 START_TEST(test_mistakes_do_not_tell_the_password)
 {
     const char *secret = "redis://user:" PASSWORD "@127.0.0.1:1";
@@ -163,6 +197,7 @@ static Suite *passwords_suite(void)
     tcase_add_test(secret, test_password_from_a_file);
     tcase_add_test(secret, test_wrong_password_is_not_told_either);
     tcase_add_test(secret, test_password_in_an_argument_is_overwritten);
+    tcase_add_test(secret, test_misplaced_uri_is_redacted);
     tcase_add_test(secret, test_mistakes_do_not_tell_the_password);
     tcase_add_test(secret, test_replace_does_not_print_the_password);
     suite_add_tcase(suite, secret);

@@ -196,6 +196,19 @@ START_TEST(test_options_without_an_endpoint_are_refused)
 }
 END_TEST
 
+START_TEST(misplaced_uri_is_refused_without_being_quoted)
+{
+    redlock_options options = with_nodes(mixed, 3);
+    const char **fields[] = {&options.ca_file, &options.cert_file, &options.key_file,
+                             &options.server_name};
+
+    options.cert_file = options.key_file = "client.pem";
+    *fields[_i] = "redis://user:secret@host";
+    assert_refused(&options, REDLOCK_ERR_ARGUMENT, _i < 3 ? "not URIs" : "server_name");
+    ck_assert_ptr_null(strstr(text, "secret"));
+}
+END_TEST
+
 START_TEST(test_values_are_checked)
 {
     redlock_options options = with_nodes(mixed, 3);
@@ -238,6 +251,7 @@ static Suite *tls_options_suite(void)
     tcase_add_test(options, test_options_are_copied);
     tcase_add_test(options, test_default_is_no_tls);
     tcase_add_test(options, test_options_without_an_endpoint_are_refused);
+    tcase_add_loop_test(options, misplaced_uri_is_refused_without_being_quoted, 0, 4);
     tcase_add_test(options, test_values_are_checked);
     suite_add_tcase(suite, options);
     return suite;

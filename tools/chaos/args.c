@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "../redact.h"
+
 static const char usage[] =
     "usage: redlock-chaos run [options] SCENARIO... | smoke | all\n"
     "       redlock-chaos compare [options] [ROW...]\n"
@@ -228,6 +230,11 @@ int args_read(struct args *args, int argc, char **argv)
     int code, status, i;
 
     memset(args, 0, sizeof *args);
+    /* Arguments are copied into messages, histories and reports. */
+    for (i = 1; i < argc; i++)
+        if (redact_credentials(argv[i]))
+            return wrong("argument", argv[i],
+                         "remove the credentials; the harness starts its own servers");
     while ((code = getopt_long(argc, argv, "h", options, NULL)) != -1) {
         status = read_option(args, code, optarg);
         if (status >= 0)

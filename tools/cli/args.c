@@ -17,6 +17,7 @@
 
 #include "duration.h"
 #include "help.h"
+#include "redact.h"
 #include "redlock.h"
 #include "status.h"
 
@@ -202,6 +203,9 @@ static int store(struct parser *parser, const struct option *option, char *value
         parser->args->wait_ms = 0;
         break;
     case VALUE_TEXT:
+        if (redact_credentials(value))
+            return usage(parser, "--%s does not take a URI (%.100s); pass nodes with --node",
+                         option->name, value);
         *(const char **)field = value;
         break;
     case VALUE_NODE:
@@ -245,8 +249,10 @@ static int take_long(struct parser *parser, char *word)
     size_t length = value ? (size_t)(value - word) : strlen(word);
     const struct option *option = find_name(word, length);
 
-    if (!option)
+    if (!option) {
+        length = strcspn(word, "=: "); /* the rest may be a misplaced URI with a password */
         return usage(parser, "unknown option --%.*s", length > 40 ? 40 : (int)length, word);
+    }
     if (value && !takes_value(option))
         return usage(parser, "--%s takes no value", option->name);
     return take_option(parser, option, value ? value + 1 : NULL);

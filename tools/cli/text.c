@@ -16,6 +16,19 @@
 #include <unistd.h>
 
 #include "output.h"
+#include "redact.h"
+
+/* Return a copy without URI credentials, which the caller frees, or NULL if out of memory. */
+static char *copy_redacted(const char *bytes, size_t length)
+{
+    char *copy = calloc(1, length + 1);
+
+    if (copy) {
+        memcpy(copy, bytes, length);
+        redact_credentials(copy);
+    }
+    return copy;
+}
 
 /* The length of the UTF-8 sequence at `at` (RFC 3629: shortest form, no surrogates), 0 if it is
  * none. */
@@ -53,7 +66,7 @@ static int is_control(const unsigned char *at, size_t length)
            (length == 2 && at[0] == 0xc2 && at[1] < 0xa0);
 }
 
-const char *text_quote(const char *bytes, size_t length, char out[TEXT_QUOTED_LEN])
+static void quote_bytes(const char *bytes, size_t length, char out[TEXT_QUOTED_LEN])
 {
     static const char ending[] = "...'";
     const unsigned char *at = (const unsigned char *)bytes;
@@ -65,7 +78,7 @@ const char *text_quote(const char *bytes, size_t length, char out[TEXT_QUOTED_LE
 
         if (used + 4 + sizeof ending > TEXT_QUOTED_LEN) {
             memcpy(out + used, ending, sizeof ending);
-            return out;
+            return;
         }
         if (step == 0 || is_control(at, step)) {
             step = 1;
@@ -79,6 +92,14 @@ const char *text_quote(const char *bytes, size_t length, char out[TEXT_QUOTED_LE
     }
     out[used++] = '\'';
     out[used] = '\0';
+}
+
+const char *text_quote(const char *bytes, size_t length, char out[TEXT_QUOTED_LEN])
+{
+    char *redacted = copy_redacted(bytes, length);
+
+    quote_bytes(redacted, redacted ? length : 0, out);
+    free(redacted);
     return out;
 }
 
@@ -148,30 +169,40 @@ void json_begin(struct json *json)
         putc('{', json->stream);
 }
 
-void json_bytes(struct json *json, const char *name, const char *bytes, size_t length)
+/* Write a redacted string. If it is not UTF-8 and with_hex is set, add the field NAME_hex. */
+static void put_field(struct json *json, const char *name, const char *bytes, size_t length,
+                      bool with_hex)
 {
+    char *redacted;
     int exact;
 
     if (!json->stream)
         return;
-    put_name(json, name);
-    put_string(json, bytes, length, &exact);
-    if (exact)
+    redacted = copy_redacted(bytes, length);
+    if (!redacted) { /* json_end() reports the failure */
+        fclose(json->stream);
+        json->stream = NULL;
         return;
-    fprintf(json->stream, ",\"%s_hex\":\"", name);
-    for (size_t i = 0; i < length; i++)
-        fprintf(json->stream, "%02x", (unsigned char)bytes[i]);
-    putc('"', json->stream);
+    }
+    put_name(json, name);
+    put_string(json, redacted, length, &exact);
+    if (with_hex && !exact) {
+        fprintf(json->stream, ",\"%s_hex\":\"", name);
+        for (size_t i = 0; i < length; i++)
+            fprintf(json->stream, "%02x", (unsigned char)redacted[i]);
+        putc('"', json->stream);
+    }
+    free(redacted);
+}
+
+void json_bytes(struct json *json, const char *name, const char *bytes, size_t length)
+{
+    put_field(json, name, bytes, length, true);
 }
 
 void json_text(struct json *json, const char *name, const char *text)
 {
-    int exact;
-
-    if (!json->stream)
-        return;
-    put_name(json, name);
-    put_string(json, text, strlen(text), &exact);
+    put_field(json, name, text, strlen(text), false);
 }
 
 void json_integer(struct json *json, const char *name, int64_t value)

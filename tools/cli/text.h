@@ -1,4 +1,4 @@
-/* Words for people and JSON for programs. */
+/* Text and JSON output. URI credentials are redacted from quoted text and from JSON strings. */
 #ifndef CLI_TEXT_H
 #define CLI_TEXT_H
 
