@@ -13,6 +13,10 @@
  *    ended and go on. The library notices before it touches a key, and
  *    redlock_is_held() says so, but it cannot stop your code in between two
  *    instructions. Ask before every step that matters, and leave a margin.
+ *  - Events can be late. REDLOCK_EVENT_LOST becomes due min_validity_ms before
+ *    the deadline, and an overloaded machine delivers it later than that. Set
+ *    min_validity_ms to the time your work needs to stop plus the longest stall
+ *    you expect. Two seconds is a reasonable first allowance for stalls.
  *  - It trusts that clocks run at about the same rate. The drift allowance
  *    (1 % of the ttl and 2 ms, by default, more where more was measured) covers
  *    rates, not steps: Redis and Valkey expire keys by wall clock, and a primary

@@ -33,7 +33,8 @@ static const char general_page[] =
 static const char run_page[] =
     "Usage: redlock run [OPTION...] KEY [--] CMD [ARG...]\n"
     "Runs CMD while the lock KEY is held. Waits for the lock, renews it, gives it back when CMD\n"
-    "has ended. Where it cannot be kept, CMD and what it started are ended before it runs out.\n"
+    "has ended. If it cannot be kept, CMD and its descendants are terminated. An overloaded\n"
+    "machine can do that late: set --grace to the shutdown time of CMD plus the longest stall.\n"
     "\n"
     "  redlock run nightly-report -- ./report.sh\n"
     "  redlock run -n -E 0 cleanup -- ./cleanup.sh    nothing to do if another host does it\n"
