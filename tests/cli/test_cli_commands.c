@@ -8,6 +8,7 @@
 
 #include "driver.h"
 #include "servers.h"
+#include "virtual_time.h"
 #include "worker.h"
 
 enum {
@@ -20,11 +21,12 @@ static void set_up(void)
 {
     servers_start(N);
     driver_set_nodes(servers_uris(), N);
-    driver_mark();
+    virtual_time_set_up();
 }
 
 static void tear_down(void)
 {
+    virtual_time_tear_down();
     servers_stop();
 }
 
@@ -165,7 +167,8 @@ START_TEST(test_token_counts_every_primary_that_has_the_key)
 {
     char token[128];
 
-    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "20s", "k"), 0);
+    virtual_time_acquire(&driver, WORDS("acquire", "--ttl", VIRTUAL_TTL, "k"), N);
+    ck_assert_int_eq(driver_wait(&driver), 0);
     take_token(token);
     ck_assert_ptr_nonnull(strstr(token, ":1f-"));
     ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "20s", "k", token), 0);
@@ -178,7 +181,8 @@ START_TEST(test_extend_with_any_two_of_five_killed)
 {
     char token[128];
 
-    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "20s", "k"), 0);
+    virtual_time_acquire(&driver, WORDS("acquire", "--ttl", VIRTUAL_TTL, "k"), N);
+    ck_assert_int_eq(driver_wait(&driver), 0);
     take_token(token);
     servers_kill(_i);
     servers_kill((_i + 1) % N);

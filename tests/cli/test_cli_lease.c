@@ -58,7 +58,7 @@ static void start_family(const char *const *flags)
 
     for (count = 0; flags[count]; count++)
         words[9 + count] = flags[count];
-    driver_start(&driver, words);
+    virtual_time_acquire(&driver, words, N);
     worker_wait(board, count);
     virtual_time_renew();
     WAIT_UNTIL(reported_deadline_ns() == virtual_time_watchdog_ns() + GRACE_NS);
@@ -168,7 +168,6 @@ END_TEST
 START_TEST(test_minority_killed_is_no_loss)
 {
     START_FAMILY("s");
-    WAIT_UNTIL(servers_with_key("k") == N);
     servers_freeze(0);
     for (int i = 0; i < 3; i++)
         virtual_time_renew();
@@ -177,6 +176,19 @@ START_TEST(test_minority_killed_is_no_loss)
         virtual_time_renew();
     board->stop = 1 + 3;
     ck_assert_int_eq(driver_wait(&driver), 3);
+}
+END_TEST
+
+START_TEST(test_run_tells_its_margin_when_that_changes)
+{
+    START_FAMILY("-");
+    WAIT_UNTIL(driver_last_number(&driver, "margin") == 1);
+    servers_kill(0);
+    for (int i = 0; i < 3; i++) /* until the key on that node has expired */
+        virtual_time_renew();
+    driver_expect(&driver, "{\"event\":\"margin\",\"key\":\"k\",\"margin\":0}");
+    board->stop = 1;
+    ck_assert_int_eq(driver_wait(&driver), 0);
 }
 END_TEST
 
@@ -244,8 +256,10 @@ END_TEST
 
 START_TEST(test_one_line_says_why)
 {
-    START(&driver, "run", "--ttl", VIRTUAL_TTL, "k", "--", worker_program(), "--worker",
-          worker_board_path(), "-");
+    virtual_time_acquire(&driver,
+                         WORDS("run", "--ttl", VIRTUAL_TTL, "k", "--", worker_program(), "--worker",
+                               worker_board_path(), "-"),
+                         N);
     worker_wait(board, 1);
     steal_lock();
     virtual_time_advance(4 * MINUTE_NS);
@@ -508,6 +522,7 @@ static Suite *lease_suite(void)
     tcase_add_test(lost, test_majority_frozen);
     tcase_add_test(lost, test_majority_killed);
     tcase_add_test(lost, test_minority_killed_is_no_loss);
+    tcase_add_test(lost, test_run_tells_its_margin_when_that_changes);
     tcase_add_test(lost, test_key_taken_away);
     tcase_add_test(lost, test_loss_ends_the_command_before_its_time);
     tcase_add_test(lost, test_clock_jump_lowers_the_watchdog_deadline);

@@ -1,9 +1,8 @@
 /*
  * Who counts, as the command line shows it: marking with init, restarts, replacing a member.
  *
- * Where a guard has to pass, the primaries are marked for a ttl of a second, and what is waited for
- * is asked again by commands that each begin from nothing. Where one must not have passed, they are
- * marked for the default of a minute, so that no machine is too slow for the test.
+ * Tests in which init waits for a quarantine use a maximum TTL of one second. The others use the
+ * default of one minute, and move the server clocks if the quarantine has to end.
  */
 #include <check.h>
 #include <signal.h>
@@ -29,7 +28,7 @@ static struct driver driver, other;
 
 static void set_up(void)
 {
-    servers_start(N + 1);
+    servers_start_with_clocks(N + 1);
     driver_set_nodes(servers_uris(), N);
 }
 
@@ -71,6 +70,13 @@ static void mark_for_a_second(void)
     ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1s"), 0);
 }
 
+/* The servers time a quarantine, so moving their clocks between two commands ends it. */
+static void skip_quarantine(void)
+{
+    for (int i = 0; i < N; i++)
+        servers_clock_step(i, 70000);
+}
+
 static void restart_empty(int i)
 {
     servers_kill(i);
@@ -103,7 +109,7 @@ START_TEST(test_fresh_primaries_do_not_count_and_what_to_type_is_said)
         &driver, "no quorum for 'k': 0 of 5 primaries gave an answer, the votes of 5 do not count");
     for (int i = 0; i < N; i++)
         driver_expect_said(&driver, servers_address(i));
-    driver_expect_said(&driver, "counts in 6");
+    driver_expect_said(&driver, "counts in ");
     driver_expect_said(&driver, "redlock init --no-leases-out");
     driver_expect_said(&driver, "enough of them count in ");
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 69);
@@ -192,7 +198,7 @@ START_TEST(test_signal_ends_the_wait_of_init)
     ck_assert_int_eq(count_markers(), 0);
 
     driver_start_program(&driver, WORDS(REDLOCK_CLI_PATH, "init"), 1);
-    driver_expect_times(&driver, "\r6", 2); /* it counts down */
+    driver_expect_times(&driver, " s \x1b[K", 2); /* it counts down */
     driver_type(&driver, "\x03");
     ck_assert_int_eq(driver_wait(&driver), 128 + SIGINT);
     ck_assert_int_eq(count_markers(), 0);
@@ -305,22 +311,26 @@ START_TEST(test_one_restarted_empty_is_left_out_and_said)
     ck_assert_ptr_null(servers_command(0, "GET", "k", NULL));
     ck_assert_int_eq(RUN(&driver, "show", "k"), 0);
     driver_expect_said(&driver,
-                       "does not count: has no marker: it is new, or lost its data; counts in 6");
+                       "does not count: has no marker: it is new, or lost its data; counts in ");
     ck_assert_int_eq(RUN(&driver, "show"), 0);
     driver_expect_said(&driver, "4 of 5 primaries count, 3 are needed\n");
     ck_assert_int_eq(RUN(&driver, "show", "--json", "k"), 0);
-    ck_assert_int_eq(driver_count(driver.out.bytes, "\"counts\":0,\"counts_in_ms\":6"), 1);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "\"counts\":0,\"counts_in_ms\":"), 1);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "\"counts_in_ms\":0,"), 4);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "\"counts_in_ms\":-1,"), 0);
     ck_assert_int_eq(driver_count(driver.out.bytes, "\"counts\":1,\"counts_in_ms\":0,"), 4);
 }
 END_TEST
 
 START_TEST(test_one_restarted_empty_counts_after_the_guard_and_is_marked)
 {
-    mark_for_a_second();
+    driver_mark();
     restart_empty(0);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "500ms", "k"), 0);
+    ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
     ck_assert_int_eq(count_markers(), N - 1);
-    WAIT_UNTIL(counting() == N);
+    ck_assert_int_eq(counting(), N - 1);
+    skip_quarantine();
+    ck_assert_int_eq(counting(), N);
     ck_assert_int_eq(count_markers(), N);
     ck_assert_int_eq(RUN(&driver, "show"), 0);
     ck_assert_int_eq(driver_count(driver.out.bytes, "counts: marked: "), N);
@@ -330,12 +340,14 @@ END_TEST
 /* By commands alone, none of which lives for long: the guard is kept by the primaries. */
 START_TEST(test_three_restarted_empty_are_an_outage_for_a_guard)
 {
-    mark_for_a_second();
+    driver_mark();
     for (int i = 0; i < 3; i++)
         restart_empty(i);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "500ms", "k"), 69);
+    ck_assert_int_eq(RUN(&driver, "acquire", "k"), 69);
     driver_expect_said(&driver, "0 of 5 primaries gave an answer, the votes of 3 do not count");
-    WAIT_UNTIL(RUN(&driver, "acquire", "--ttl", "500ms", "k") == 0);
+    ck_assert_int_eq(counting(), N - 3);
+    skip_quarantine();
+    ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
     ck_assert_int_eq(RUN(&driver, "show"), 0);
 }
 END_TEST
@@ -518,7 +530,7 @@ START_TEST(test_replace_in_a_list_that_has_the_new_one)
     driver_mark();
     use_list_with_spare();
     START(&driver, "init", "--replace", "2");
-    driver_expect(&driver, "watching 1 primary for 6");
+    driver_expect(&driver, "watching 1 primary for ");
     kill(driver.pid, SIGTERM);
     ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
     ck_assert_int_eq(counting(), N - 1);
@@ -568,18 +580,6 @@ START_TEST(test_sample_measures_clocks_and_leaves_nothing)
 }
 END_TEST
 
-START_TEST(test_run_tells_its_margin_when_that_changes)
-{
-    driver_mark();
-    START(&driver, "run", "--json", "--ttl", "1s", "k", "--", "sleep", "60");
-    driver_expect(&driver, "\"margin\":2");
-    servers_kill(0);
-    driver_expect(&driver, "{\"event\":\"margin\",\"key\":\"k\",\"margin\":1}");
-    kill(driver.pid, SIGTERM);
-    ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
-}
-END_TEST
-
 static void add_cases(TCase *members)
 {
     tcase_add_test(members, test_fresh_primaries_do_not_count_and_what_to_type_is_said);
@@ -607,7 +607,6 @@ static void add_cases(TCase *members)
     tcase_add_test(members, test_replace_in_a_list_that_has_the_new_one);
     tcase_add_test(members, test_replace_with_one_of_another_fleet);
     tcase_add_test(members, test_sample_measures_clocks_and_leaves_nothing);
-    tcase_add_test(members, test_run_tells_its_margin_when_that_changes);
 }
 
 static Suite *members_suite(void)

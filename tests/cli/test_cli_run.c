@@ -371,7 +371,6 @@ START_TEST(test_loss_found_at_release_is_73)
 {
     start_worker("-", NULL);
     virtual_time_renew();
-    WAIT_UNTIL(servers_with_key("k") == N);
     for (int i = 0; i < N; i++)
         if (_i == 0)
             servers_command(i, "DEL", "k", NULL);

@@ -8,7 +8,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "driver.h"
+#include "servers.h"
 #include "shim/virtual_clock.h"
 
 static struct virtual_clock *shared;
@@ -59,6 +59,14 @@ void virtual_time_stop_at(int64_t at_ns)
 {
     ck_assert_int_ge(at_ns, virtual_clock_read(shared, driver_now_ns()));
     shared->stopped_ns = at_ns;
+}
+
+void virtual_time_acquire(struct driver *driver, const char *const *words, int node_count)
+{
+    shared->stopped_ns = virtual_clock_read(shared, driver_now_ns());
+    driver_start(driver, words);
+    WAIT_UNTIL(servers_with_key("k") == node_count);
+    shared->stopped_ns = 0;
 }
 
 int64_t virtual_time_watchdog_ns(void)

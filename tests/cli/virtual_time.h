@@ -9,6 +9,8 @@
 
 #include <stdint.h>
 
+#include "driver.h"
+
 #define MILLISECOND_NS INT64_C(1000000)
 #define MINUTE_NS (60000 * MILLISECOND_NS)
 
@@ -24,6 +26,12 @@ void virtual_time_advance(int64_t ns);
 
 /* Move the clock forward to at_ns and stop it until the next virtual_time_advance(). */
 void virtual_time_stop_at(int64_t at_ns);
+
+/*
+ * Start a command that acquires "k", and keep the clock stopped until node_count nodes have the
+ * key. With a running clock, the CLI leaves out the nodes that are slow to connect.
+ */
+void virtual_time_acquire(struct driver *driver, const char *const *words, int node_count);
 
 /* Return the time at which the watchdog will next signal the command. */
 int64_t virtual_time_watchdog_ns(void);
