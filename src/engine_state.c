@@ -16,7 +16,8 @@ bool redlock__engine_settled(const struct redlock__engine *engine, int64_t now_n
                 return false;
             break;
         case REDLOCK__NODE_PHASE_DOWN:
-            if (redlock__node_has_task(engine->nodes[i], now_ns))
+            /* Wait only for a reconnect that is due, not for the old socket to be closed. */
+            if (now_ns >= redlock__node_see(engine->nodes[i])->retry_ns)
                 return false;
             break;
         case REDLOCK__NODE_PHASE_CONNECTING:
