@@ -26,7 +26,7 @@ static struct driver driver;
 
 static void set_up_bare(void)
 {
-    servers_start(N);
+    servers_start_with_clocks(N);
     driver_set_nodes(servers_uris(), N);
 }
 
@@ -70,6 +70,12 @@ static long long epoch(void)
     return number_behind(servers_command(0, "ZRANGE", "redlock:floor", "0", "-1", NULL), " base=");
 }
 
+static void expire_lock(void)
+{
+    for (int i = 0; i < N; i++)
+        servers_command(i, "DEL", "k", NULL);
+}
+
 static void await_free(void)
 {
     WAIT_UNTIL(servers_with_key("k") == 0);
@@ -90,9 +96,10 @@ START_TEST(test_acquire_prints_a_second_line)
         ck_assert_int_eq(RUN(&driver, "release", "k", token), 0);
         await_free();
     }
-    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "300ms", "--json", "--fence", "k"), 0);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--json", "--fence", "k"), 0);
     ck_assert_int_eq(number_behind(driver.out.bytes, "\"fence\":"), epoch() + 4);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--json", "--wait", "10s", "k"), 0);
+    expire_lock();
+    ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 0);
     ck_assert_ptr_null(strstr(driver.out.bytes, "fence"));
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "--json", "k"), 75);
     ck_assert_ptr_null(strstr(driver.out.bytes, "fence"));
@@ -162,9 +169,10 @@ START_TEST(test_marked_primaries_that_are_not_prepared)
         (void)servers_command(i, "DEL", "redlock:floor", NULL);
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), MISCONFIGURED);
     ck_assert_int_eq(driver_count(driver.err.bytes, "not prepared for fencing: redlock init"), N);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "300ms", "k"), 0);
+    ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
     ck_assert_int_eq(RUN(&driver, "init"), 0);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--wait", "10s", "--fence", "k"), 0);
+    expire_lock();
+    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
     ck_assert_int_eq(take_fence(NULL), epoch() + 1);
 }
 END_TEST
@@ -224,27 +232,33 @@ END_TEST
 
 /* ---- those that forgot ----------------------------------------------------------- */
 
-static int is_free_of_guards(void)
+/* The servers time a quarantine from the first contact, so moving their clocks then ends it. */
+static void skip_quarantine(void)
 {
-    return RUN(&driver, "show") == 0 && strstr(driver.out.bytes, "5 of 5 primaries count") != NULL;
+    RUN(&driver, "show");
+    for (int i = 0; i < N; i++)
+        servers_clock_step(i, 70000);
+    ck_assert_int_eq(RUN(&driver, "show"), 0);
+    driver_expect_said(&driver, "5 of 5 primaries count");
 }
 
 START_TEST(test_a_majority_that_forgot_is_told_from_where_to_go_on)
 {
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1s"), 0);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "300ms", "--fence", "k"), 0);
+    driver_mark();
+    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
     for (int i = 0; i < 3; i++) {
         servers_kill(i);
         servers_revive(i);
     }
-    WAIT_UNTIL(is_free_of_guards());
-    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "300ms", "--fence", "k"), NO_QUORUM);
+    skip_quarantine();
+    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), NO_QUORUM);
     ck_assert_int_eq(driver_count(driver.err.bytes, "redlock init --fence-base"), 3);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "300ms", "k"), 0);
+    ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
     ck_assert_int_eq(RUN(&driver, "init", "--fence-base"), 0);
     ck_assert_int_eq(driver_count(driver.out.bytes, ": fencing goes on above "), 3);
     ck_assert_int_eq(driver_count(driver.out.bytes, ": marked before"), 2);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "300ms", "--wait", "10s", "--fence", "k"), 0);
+    expire_lock();
+    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
     ck_assert_int_gt(take_fence(NULL), epoch());
     ck_assert_int_eq(RUN(&driver, "init", "--fence-base"), 0);
     ck_assert_int_eq(driver_count(driver.out.bytes, ": marked before"), N);
@@ -256,16 +270,16 @@ START_TEST(test_one_that_forgot_recovers_by_itself)
 {
     long long issued;
 
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1s"), 0);
-    for (int k = 0; k < 3; k++)
-        ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "100ms", "--wait", "10s", "--fence", "k"),
-                         0);
+    driver_mark();
+    for (int k = 0; k < 3; k++) {
+        ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
+        expire_lock();
+    }
     issued = take_fence(NULL);
     servers_kill(0);
     servers_revive(0);
-    WAIT_UNTIL(is_free_of_guards());
-    WAIT_UNTIL(RUN(&driver, "acquire", "--ttl", "100ms", "--wait", "1s", "--fence", "k") == 0 &&
-               servers_command(0, "EXISTS", "redlock:floor", NULL)[0] == '1');
+    skip_quarantine();
+    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
     ck_assert_int_ge(epoch(), issued);
 }
 END_TEST
