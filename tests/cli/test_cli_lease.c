@@ -192,6 +192,24 @@ START_TEST(test_run_tells_its_margin_when_that_changes)
 }
 END_TEST
 
+START_TEST(test_long_node_timeout_is_honored)
+{
+    long samples;
+
+    START_FAMILY("-");
+    freeze_majority();
+    for (int i = 0; i < 2; i++) { /* the renewal starts in the first pass */
+        samples = servers_count(N - 1, "time");
+        virtual_time_advance(i == 0 ? 4 * MINUTE_NS : MINUTE_NS);
+        WAIT_UNTIL(servers_count(N - 1, "time") > samples + 1);
+    }
+    thaw_majority();
+    board->stop = 1;
+    ck_assert_int_eq(driver_wait(&driver), 0);
+    ck_assert_ptr_null(strstr(driver.err.bytes, "renewal_failing"));
+}
+END_TEST
+
 START_TEST(test_key_taken_away)
 {
     START_FAMILY("s", "s");
@@ -523,6 +541,7 @@ static Suite *lease_suite(void)
     tcase_add_test(lost, test_majority_killed);
     tcase_add_test(lost, test_minority_killed_is_no_loss);
     tcase_add_test(lost, test_run_tells_its_margin_when_that_changes);
+    tcase_add_test(lost, test_long_node_timeout_is_honored);
     tcase_add_test(lost, test_key_taken_away);
     tcase_add_test(lost, test_loss_ends_the_command_before_its_time);
     tcase_add_test(lost, test_clock_jump_lowers_the_watchdog_deadline);

@@ -56,6 +56,9 @@ static int make_client(struct session *session, char *reason, size_t size)
     options.max_ttl_ms = args->max_ttl_ms;
     options.restart_guard_ms = args->restart_guard_ms;
     options.node_timeout_ms = args->node_timeout_ms;
+    /* Closing a silent connection sooner would cut --node-timeout short. */
+    if (options.silence_limit_ms < args->node_timeout_ms)
+        options.silence_limit_ms = args->node_timeout_ms;
     options.connect_timeout_ms = args->connect_timeout_ms;
     options.replicas = (uint32_t)args->replicas;
     options.replica_timeout_ms = args->replica_timeout_ms;
