@@ -193,6 +193,12 @@ int session_status(const struct session *session, int rc)
     }
 }
 
+/* REDLOCK_VOTE_NONE also marks a node that was sent no request, and that will never reply. */
+static int reply_is_pending(const redlock_node_result *result)
+{
+    return result->vote == REDLOCK_VOTE_NONE && strstr(result->text, "not asked") == NULL;
+}
+
 void session_settle(const struct session *session, const redlock_lock *lock,
                     redlock_node_result results[REDLOCK_MAX_NODES], int64_t most_ms)
 {
@@ -204,7 +210,7 @@ void session_settle(const struct session *session, const redlock_lock *lock,
         memset(results, 0, REDLOCK_MAX_NODES * sizeof results[0]);
         redlock_node_results(lock, results, REDLOCK_MAX_NODES);
         for (size_t i = 0; i < session->node_count; i++)
-            owed += results[i].vote == REDLOCK_VOTE_NONE;
+            owed += (size_t)reply_is_pending(&results[i]);
         if (owed == 0 || clock_now_ns() >= end_ns)
             return;
         poll(NULL, 0, 1);
