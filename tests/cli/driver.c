@@ -141,6 +141,9 @@ pid_t driver_parent_of(pid_t pid)
 
 static void exec_child(const char *const *words)
 {
+    /* A test started in the background or under nohup inherits ignored signals. */
+    for (int number = 1; number < NSIG; number++)
+        signal(number, SIG_DFL);
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     execvp(words[0], (char *const *)(uintptr_t)words);
     _exit(127);
