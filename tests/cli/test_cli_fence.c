@@ -330,6 +330,8 @@ START_TEST(test_replacing_the_only_node)
     ck_assert_int_eq(RUN(&driver, "init", "--replace", "1"), USAGE);
     ck_assert_str_eq(servers_command(1, "DBSIZE", NULL), "0");
 
+    ck_assert_int_eq(number_behind(servers_command(0, "GET", "redlock:fleet", NULL), "max_ttl_ms="),
+                     2000);
     lease_start_ms = servers_now_ms();
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "2s", "--fence", "k"), 0);
     before = take_fence(NULL);
