@@ -671,6 +671,10 @@ static unsigned long unsent_to(int port)
 /* Nothing of a connection that is given up is delivered later, when the frozen server is back. */
 START_TEST(test_child_keeps_no_late_set_alive)
 {
+    enum {
+        LOCKS = 200
+    };
+    redlock_lock *locks[LOCKS];
     redlock_options options = patient_options(servers_uris(), N);
     redlock_lock_options lock = lock_options(60000, 0);
     char key[REDLOCK_MAX_KEY_LEN + 1];
@@ -681,15 +685,20 @@ START_TEST(test_child_keeps_no_late_set_alive)
     AWAIT(ready_nodes(client) == N);
     child = idle_child();
     servers_freeze(0);
-    for (int i = 0; i < 100; i++) {
+    /* Pipeline the requests, so that the socket fills long before the silence limit. */
+    for (int i = 0; i < LOCKS; i++) {
         (void)snprintf(key, sizeof key, "%0*d", REDLOCK_MAX_KEY_LEN, i);
-        assert_rc(try_key(client, key, &lock), REDLOCK_OK);
+        ck_assert_int_eq(redlock_start_acquire(client, key, strlen(key), &lock, &locks[i]), 0);
     }
-    ck_assert_uint_gt(unsent_to(servers_port(0)), 0);
+    AWAIT(unsent_to(servers_port(0)) > 0);
     AWAIT(state_of(client, 0) != REDLOCK_NODE_READY);
     AWAIT(unsent_to(servers_port(0)) == 0);
     servers_thaw(0);
     AWAIT(ready_nodes(client) == N);
+    for (int i = 0; i < LOCKS; i++)
+        ck_assert_int_eq(redlock_start_release(locks[i]), 0);
+    for (int i = 0; i < LOCKS; i++)
+        assert_rc(redlock_release(locks[i]), REDLOCK_OK);
     end_child(child);
     redlock_client_free(client);
 }
