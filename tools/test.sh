@@ -69,6 +69,7 @@ build_and_test() { # build_and_test TIER
     local status=0 log=build/log/$step-ctest.log output=build/log/$step-output.log
 
     build || return
+    rm -f "build/$step/Testing/Temporary/LastTest.log" # an interrupted run does not replace it
     REDLOCK_TEST_TIER=$1 ctest --preset "$step" 2>&1 | tee "$log" || status=1
     cp "build/$step/Testing/Temporary/LastTest.log" "$output" || return
     awk -v step="$step" -f tests/support/results.awk "$output" "$log" >>"$results" || return
