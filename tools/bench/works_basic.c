@@ -47,21 +47,25 @@ static double commands_of(const struct bench *bench, unsigned n, const long long
     return sum / n / (double)cycles;
 }
 
-/* Measured alone, since the cycles that warm up count on the primaries, too. */
-static double count_commands(struct bench *bench, const struct side *side, unsigned n)
+/* Return the commands per node and cycle, or NaN on failure. This needs a separate pass, because
+ * the servers also count the warm-up. The pass has at most as many cycles as the timed round, so
+ * that --seconds limits it on slow nodes. */
+static double count_commands(struct bench *bench, const struct side *side, unsigned n,
+                             uint64_t timed_cycles)
 {
     enum {
-        CYCLES = 500
+        MAX_CYCLES = 500
     };
+    uint64_t cycles = timed_cycles < MAX_CYCLES ? timed_cycles : MAX_CYCLES;
     long long before[REDLOCK_MAX_NODES];
 
     for (unsigned i = 0; i < n; i++)
         before[i] = dial_commands(bench, i);
-    for (unsigned k = 0; k < CYCLES; k++)
+    for (unsigned k = 0; k < cycles; k++)
         if (*bench->interrupted != 0 || !side->acquire(side->context) ||
             !side->release(side->context))
             return NAN;
-    return commands_of(bench, n, before, CYCLES);
+    return commands_of(bench, n, before, cycles);
 }
 
 static void sample_cycles(struct bench *bench, const char *variant, const struct measured m[2],
@@ -98,8 +102,8 @@ static bool measure_cycle(struct bench *bench, const struct side sides[2], struc
     if (!measure_both(bench, &sides[0], &sides[1], m))
         return false;
     sample_all(bench, m, "floor", CYCLE_LIMIT, CPU_LIMIT);
-    ours = count_commands(bench, &sides[0], bench->n);
-    base = count_commands(bench, &sides[1], bench->n);
+    ours = count_commands(bench, &sides[0], bench->n, m[0].cycles);
+    base = count_commands(bench, &sides[1], bench->n, m[1].cycles);
     if (!isnan(ours) && !isnan(base))
         bench_sample(bench, "commands per primary", "", ours, base, "floor", 0);
     return true;
@@ -374,7 +378,7 @@ static bool compare_one(struct bench *bench, unsigned n, struct measured *m, dou
     side = ours_side(&ours, bench, client, 0);
     done = measure_cycles(bench, &side, m);
     if (done)
-        *commands = count_commands(bench, &side, n);
+        *commands = count_commands(bench, &side, n, m->cycles);
     redlock_client_free(client);
     return done;
 }
