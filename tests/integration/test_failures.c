@@ -493,8 +493,10 @@ static void refuse_busy(int i)
 
 static void refuse_loading(int i)
 {
-    (void)servers_command(i, "DEBUG", "POPULATE", "100000", NULL);
-    (void)servers_command(i, "CONFIG", "SET", "key-load-delay", "500", NULL);
+    /* Loading takes a minute. Each value fills an event interval, so replies stay prompt. */
+    (void)servers_command(i, "DEBUG", "POPULATE", "3000", "key", "1024", NULL);
+    (void)servers_command(i, "CONFIG", "SET", "rdbcompression", "no", NULL);
+    (void)servers_command(i, "CONFIG", "SET", "key-load-delay", "20000", NULL);
     (void)servers_command(i, "CONFIG", "SET", "loading-process-events-interval-bytes", "1024",
                           NULL);
     (void)open_connection(i, "DEBUG RELOAD\r\n");
