@@ -78,6 +78,7 @@ io_watch      validity io_state
 load          validity
 client_state  engine io load options pool
 drive         validity client_state
+dispatch      client_state
 cancel        client_state
 handle        client_state
 lock          validity client_state
