@@ -185,7 +185,7 @@ START_TEST(a_durable_one_goes_on_at_once)
     servers_revive(0);
     AWAIT(connects(0) > before);
     AWAIT(fenced_base(0) == epoch); /* the old number, and the new run */
-    AWAIT(is_settled(client, N)); /* the client has read the reply too */
+    AWAIT(is_settled(client, N));   /* the client has read the reply too */
     leave_only(0, 1, 2);
     (void)fenced_cycle(client);
     thaw_all();
