@@ -125,6 +125,7 @@ add_library(redlock_objects OBJECT
     src/system.c
     src/timers.c
     src/tls_options.c
+    src/token.c
     src/wake.c
     src/watch.c
     ${tls_source})

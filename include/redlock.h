@@ -109,7 +109,8 @@ extern "C" {
 #define REDLOCK_MAX_LOCKS 1048576       /* locks, and keys still being removed, of one client */
 #define REDLOCK_TEXT_LEN 128            /* bytes of a node's text, final NUL included */
 #define REDLOCK_ADDRESS_LEN 256         /* bytes of a node's address, final NUL included */
-#define REDLOCK_TOKEN_LEN 80            /* bytes of a token text, final NUL included */
+#define REDLOCK_OWNER_LEN 80            /* bytes of an inspected value, final NUL included */
+#define REDLOCK_TOKEN_LEN 384           /* bytes of a token text, final NUL included */
 #define REDLOCK_RUN_ID_LEN 41           /* bytes of a primary's run id, final NUL included */
 #define REDLOCK_SERVER_LEN 32           /* bytes of a server's name and version, NUL included */
 
@@ -462,7 +463,7 @@ REDLOCK_API int redlock_release(redlock_lock *lock);
 
 /*
  * Hands the lock on: stops renewing, writes the token text, frees the handle and
- * leaves the keys to their ttl. The text (value:set) holds the stored value and
+ * leaves the keys to their ttl. The text holds the stored value and
  * the counted set; whoever has it can extend and release the lock. Where an extend sent before may
  * still arrive at some primaries, it names them too: they are not extended to more than that.
  * token_size must be at least REDLOCK_TOKEN_LEN. On an error the handle lives on.
@@ -479,6 +480,7 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *token,
  * Makes a handle from a token text of redlock_token() or redlock_detach(). Its
  * validity is 0 until a first redlock_extend() succeeds: only the primaries know
  * what is left. Sends nothing. An adopted lock is not renewed before that.
+ * A node that has restarted since the token was made counts only if it is durable.
  * Threads: any. Blocks: never.
  * Returns 0; errors TOKEN, MEMBERS (the token was made with another list of
  * primaries, or the same in another order), and those of redlock_acquire.
@@ -504,7 +506,7 @@ REDLOCK_API int64_t redlock_remaining_ms(const redlock_lock *lock);
  * Threads: any. Blocks: never on the network. */
 REDLOCK_API int64_t redlock_deadline_ns(const redlock_lock *lock);
 
-/* Writes the token text (value:set) without giving the lock away: both may hold it then, and who
+/* Writes the token text without giving the lock away: both may hold it then, and who
  * loses it leaves the keys to the other. token_size must be at least REDLOCK_TOKEN_LEN.
  * Threads: any. Blocks: never on the network.
  * Returns 0; errors STATE (not acquired, or lost, or its release has begun), ARGUMENT, FORKED. */
@@ -569,13 +571,13 @@ typedef struct redlock_inspection {
     int64_t remaining_ms;          /* ONE: until fewer than quorum keys are left, by the primaries'
                                       own clocks; -1: a key without a ttl */
     uint32_t votes;                /* primaries that have the majority owner's key */
-    char owner[REDLOCK_TOKEN_LEN]; /* ONE: the start of the stored value, printable, cut */
+    char owner[REDLOCK_OWNER_LEN]; /* ONE: the start of the stored value, printable, cut */
 } redlock_inspection;
 
 typedef struct redlock_node_inspection {
     redlock_node_result result; /* FREE, OURS never, FOREIGN: a key is there; or a reason */
     int64_t remaining_ms;       /* FOREIGN: by the primary's clock; -1: no ttl */
-    char owner[REDLOCK_TOKEN_LEN];
+    char owner[REDLOCK_OWNER_LEN];
 } redlock_node_inspection;
 
 /*

@@ -221,7 +221,7 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
 }
 
 int redlock__engine_adopt(struct redlock__engine *engine, const void *key, size_t key_len,
-                          const char *value, uint32_t counted,
+                          const struct redlock__token *token,
                           const struct redlock__lease_config *config, int64_t now_ns,
                           struct redlock__lease **created)
 {
@@ -233,19 +233,41 @@ int redlock__engine_adopt(struct redlock__engine *engine, const void *key, size_
     if (rc != REDLOCK_OK)
         return rc;
     redlock__timers_set(&engine->lease_timers, &lease->timer, REDLOCK__NEVER);
-    redlock__lease_start_adopted(lease, counted);
+    redlock__lease_start_adopted(lease, token->counted);
     lease->counted_state = lease->state;
-    lease->grant = redlock__grant_new(engine, lease, value, now_ns);
-    if (lease->grant == NULL) {
+    lease->grant = redlock__grant_new(engine, lease, token->value, now_ns);
+    lease->adopted_runs = malloc(sizeof token->runs);
+    if (lease->grant == NULL || lease->adopted_runs == NULL) {
         redlock__engine_forget(engine, lease, true, now_ns);
         return REDLOCK_ERR_MEMORY;
     }
+    memcpy(lease->adopted_runs, token->runs, sizeof token->runs);
+    lease->grant->distrusted = token->distrusted;
+    redlock__grant_warn(lease->grant, token->cut, token->cut_ms);
     /* Nobody here knows where the other process wrote to: remove everywhere. */
     lease->grant->written = engine->every;
     redlock__grant_extended(lease->grant, engine->fleet.max_ttl_ms, now_ns);
     lease->grant->shared = true; /* for as long as anybody may have promised: native.c */
     *created = lease;
     return REDLOCK_OK;
+}
+
+void redlock__engine_export(const struct redlock__engine *engine,
+                            const struct redlock__lease *lease, struct redlock__token *token)
+{
+    int64_t cut_ms;
+    uint32_t cut = redlock__grant_share(lease->grant, &cut_ms);
+
+    *token =
+        (struct redlock__token){.counted = lease->counted, .distrusted = lease->grant->distrusted};
+    memcpy(token->value, redlock__grant_token(lease->grant).hex, sizeof token->value);
+    if (cut != 0 && cut_ms < engine->fleet.max_ttl_ms) {
+        token->cut = cut;
+        token->cut_ms = cut_ms;
+    }
+    for (uint32_t i = 0; i < engine->n; i++)
+        token->runs[i] = lease->adopted ? lease->adopted_runs[i]
+                                        : redlock__token_run(engine->members[i].facts.run_id);
 }
 
 int redlock__engine_extend(struct redlock__engine *engine, struct redlock__lease *lease,

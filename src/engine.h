@@ -27,6 +27,7 @@
 #include "node.h"
 #include "redlock.h"
 #include "side.h"
+#include "token.h"
 
 enum {
     REDLOCK__LOG_LINES = 64, /* kept until pulled; the oldest are dropped */
@@ -129,7 +130,7 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
                             const struct redlock__lease_config *config, int64_t now_ns,
                             struct redlock__lease **lease);
 int redlock__engine_adopt(struct redlock__engine *engine, const void *key, size_t key_len,
-                          const char *value, uint32_t counted,
+                          const struct redlock__token *token,
                           const struct redlock__lease_config *config, int64_t now_ns,
                           struct redlock__lease **lease);
 /* ttl_ms 0: the last one. STATE if an operation runs. */
@@ -147,9 +148,9 @@ bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__leas
                             int64_t now_ns);
 /* Its renewal is under way, or a native extend that others had better not overtake. */
 bool redlock__engine_handing_on(const struct redlock__lease *lease);
-/* Its token is given to others. They must not extend it to more than *cut_ms on these primaries. */
-uint32_t redlock__engine_share(const struct redlock__engine *engine,
-                               const struct redlock__lease *lease, int64_t *cut_ms);
+/* Describe the lease for another process, and record that the lock is now shared. */
+void redlock__engine_export(const struct redlock__engine *engine,
+                            const struct redlock__lease *lease, struct redlock__token *token);
 /* The handle is going away. leave_keys: after detach, or at client_free; else
  * whatever is left is removed. */
 void redlock__engine_forget(struct redlock__engine *engine, struct redlock__lease *lease,

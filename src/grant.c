@@ -81,6 +81,7 @@ void redlock__grant_extended(struct redlock__grant *grant, int64_t ttl_ms, int64
 void redlock__grant_set_answer(struct redlock__grant *grant, uint32_t nodes, redlock_vote vote)
 {
     grant->unanswered &= ~nodes;
+    grant->distrusted &= ~nodes;
     if (vote == REDLOCK_VOTE_OURS)
         grant->known |= nodes;
 }
@@ -185,6 +186,8 @@ void redlock__grant_landed(struct redlock__grant *grant, uint32_t node)
 void redlock__grant_forgotten(struct redlock__grant *grant, uint32_t node)
 {
     grant->known &= ~bit_of(node);
+    /* A restored key would look like the result of the abandoned SET, which may still arrive. */
+    grant->distrusted |= grant->unanswered & grant->moved & bit_of(node);
 }
 
 void redlock__grant_dropped(struct redlock__grant *grant, uint32_t node, bool set, bool written)

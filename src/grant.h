@@ -38,6 +38,7 @@ struct redlock__grant {
     struct redlock__name *name;
     struct redlock__lease *lease; /* whose answers these are; NULL once nobody asks */
     uint32_t written, unanswered, known;
+    uint32_t distrusted; /* nodes whose key may come from a snapshot; extends skip them */
     uint32_t moved, asked;
     uint32_t asked_round; /* of the newest native extend */
     union {

@@ -66,9 +66,10 @@ void redlock__lease_init(struct redlock__lease *lease, uint32_t n,
 
 void redlock__lease_clear(struct redlock__lease *lease)
 {
-    if (lease->rare != NULL) /* hardly any has it: the call is spared */
-        free(lease->rare);
+    free(lease->rare);
+    free(lease->adopted_runs);
     lease->rare = NULL;
+    lease->adopted_runs = NULL;
 }
 
 /* ---- rounds ------------------------------------------------------------- */

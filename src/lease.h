@@ -102,7 +102,8 @@ struct redlock__lease {
     struct redlock__grant *grant; /* NULL between attempts and after the end */
     struct redlock__lease_terms *terms;
     struct redlock__lease_rare *rare; /* n; NULL: nothing of the kind */
-    void *user;                       /* the facade's handle */
+    uint32_t *adopted_runs; /* each node's run according to the token; NULL unless adopted */
+    void *user;             /* the facade's handle */
     struct redlock__round round;
 
     int64_t ttl_ms;

@@ -180,18 +180,15 @@ int redlock_start_acquire(redlock_client *client, const void *key, size_t key_le
 }
 
 static int adopt_locked(redlock_lock *lock, const struct redlock__request *request,
-                        const char *token, const char *value, uint32_t counted)
+                        const struct redlock__token *token)
 {
     struct redlock__lease_config config = lease_config(&request->options);
-    int64_t cut_ms = 0;
-    uint32_t cut = redlock__token_warning(token, &cut_ms);
-    int rc = redlock__engine_adopt(lock->client->engine, request->key.text, request->key.len, value,
-                                   counted, &config, lock->client->now_ns, &lock->lease);
+    int rc = redlock__engine_adopt(lock->client->engine, request->key.text, request->key.len, token,
+                                   &config, lock->client->now_ns, &lock->lease);
 
     if (rc != 0)
         return rc;
     lock->lease->user = lock;
-    redlock__grant_warn(lock->lease->grant, cut, cut_ms);
     return 0;
 }
 
@@ -199,8 +196,7 @@ int redlock_adopt(redlock_client *client, const void *key, size_t key_len, const
                   const redlock_lock_options *options, redlock_lock **lock)
 {
     struct redlock__request request;
-    char value[REDLOCK__TOKEN_VALUE_LEN + 1];
-    uint32_t counted;
+    struct redlock__token parsed;
     redlock_lock *made;
     int cancel_state, rc;
 
@@ -208,11 +204,12 @@ int redlock_adopt(redlock_client *client, const void *key, size_t key_len, const
         return REDLOCK_ERR_ARGUMENT;
     rc = redlock__request_check(client, key, key_len, options, lock, &request);
     if (rc == 0)
-        rc = redlock__token_parse(client->settings, token, value, &counted);
+        rc = redlock__token_parse(token, client->settings->n, client->settings->fingerprint,
+                                  &parsed);
     if (rc != 0)
         return rc;
     made = redlock__enter_with_lock(client, &request.options, &cancel_state);
-    rc = made != NULL ? adopt_locked(made, &request, token, value, counted) : REDLOCK_ERR_MEMORY;
+    rc = made != NULL ? adopt_locked(made, &request, &parsed) : REDLOCK_ERR_MEMORY;
     if (rc != 0 && made != NULL) {
         redlock__leave_without_lock(made, cancel_state);
         return rc;
@@ -356,13 +353,10 @@ static int check_handover(const redlock_lock *lock)
 static void write_token(const redlock_client *client, const struct redlock__lease *lease,
                         char *token)
 {
-    int64_t cut_ms;
-    uint32_t cut = redlock__engine_share(client->engine, lease, &cut_ms);
+    struct redlock__token exported;
 
-    redlock__token_format(client->settings, redlock__grant_token(lease->grant).hex, lease->counted,
-                          token);
-    if (cut != 0)
-        redlock__token_warn(token, cut, cut_ms);
+    redlock__engine_export(client->engine, lease, &exported);
+    redlock__token_format(&exported, client->settings->n, client->settings->fingerprint, token);
 }
 
 /* Stop renewal and wait for the round in flight. Return 0 if the lock can then be handed over, or

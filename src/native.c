@@ -391,11 +391,3 @@ bool redlock__engine_handing_on(const struct redlock__lease *lease)
            (lease->round_command == REDLOCK__CMD_EXTEND && lease->grant != NULL &&
             (lease->round.owed & lease->grant->asked) != 0);
 }
-
-uint32_t redlock__engine_share(const struct redlock__engine *engine,
-                               const struct redlock__lease *lease, int64_t *cut_ms)
-{
-    uint32_t nodes = redlock__grant_share(lease->grant, cut_ms);
-
-    return *cut_ms < engine->fleet.max_ttl_ms ? nodes : 0;
-}

@@ -363,7 +363,7 @@ int redlock__lock_options_check(const struct redlock__settings *settings,
     return redlock__ttl_check(settings, o->ttl_ms, o->min_validity_ms);
 }
 
-/* ---- keys and tokens ---------------------------------------------------- */
+/* ---- keys --------------------------------------------------------------- */
 
 static bool is_reserved(const char *key, size_t len)
 {
@@ -385,95 +385,4 @@ int redlock__full_key(const struct redlock__settings *settings, const void *key,
     memcpy(full->room + prefix_len, key, key_len);
     full->text = full->room;
     return is_reserved(full->text, full->len) ? REDLOCK_ERR_KEY : 0;
-}
-
-void redlock__token_format(const struct redlock__settings *settings, const char *value,
-                           uint32_t counted, char text[REDLOCK_TOKEN_LEN])
-{
-    (void)snprintf(text, REDLOCK_TOKEN_LEN, "%s:%x-%08x", value, (unsigned)counted,
-                   (unsigned)settings->fingerprint);
-}
-
-static int hex_value(char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
-/* Lower-case hexadecimal digits up to `end`, between least and 8 of them. */
-static bool parse_hex(const char *text, const char *end, size_t least, uint32_t *number)
-{
-    if (end < text || (size_t)(end - text) < least || end - text > 8)
-        return false;
-    *number = 0;
-    for (; text < end; text++) {
-        if (hex_value(*text) < 0)
-            return false;
-        *number = *number << 4 | (uint32_t)hex_value(*text);
-    }
-    return true;
-}
-
-void redlock__token_warn(char text[REDLOCK_TOKEN_LEN], uint32_t cut, int64_t cut_ms)
-{
-    size_t used = strlen(text);
-
-    (void)snprintf(text + used, REDLOCK_TOKEN_LEN - used, "-%x-%" PRIx64, (unsigned)cut,
-                   (uint64_t)cut_ms);
-}
-
-/* Behind the list: nothing, or "-cut-ms", the time in up to ten digits. */
-static const char *find_warning(const char *text)
-{
-    const char *dash = strchr(text, '-');
-
-    return dash == NULL ? NULL : strchr(dash + 1, '-');
-}
-
-uint32_t redlock__token_warning(const char *text, int64_t *cut_ms)
-{
-    const char *at = find_warning(text), *dash;
-    uint32_t cut;
-
-    dash = at == NULL ? NULL : strchr(at + 1, '-');
-    if (dash == NULL || !parse_hex(at + 1, dash, 1, &cut))
-        return 0;
-    *cut_ms = 0;
-    for (at = dash + 1; *at != '\0'; at++) {
-        if (hex_value(*at) < 0 || at - dash > 10)
-            return 0;
-        *cut_ms = *cut_ms * 16 + hex_value(*at);
-    }
-    return *cut_ms > 0 && *cut_ms <= REDLOCK_MAX_TTL_MS ? cut : 0;
-}
-
-int redlock__token_parse(const struct redlock__settings *settings, const char *text,
-                         char value[REDLOCK__TOKEN_VALUE_LEN + 1], uint32_t *counted)
-{
-    const char *set = text + REDLOCK__TOKEN_VALUE_LEN + 1;
-    uint32_t mask, list, cut = 0;
-    const char *dash, *warning;
-    int64_t cut_ms;
-
-    for (size_t i = 0; i < REDLOCK__TOKEN_VALUE_LEN; i++)
-        if (hex_value(text[i]) < 0)
-            return REDLOCK_ERR_TOKEN;
-    if (text[REDLOCK__TOKEN_VALUE_LEN] != ':')
-        return REDLOCK_ERR_TOKEN;
-    dash = strchr(set, '-');
-    warning = find_warning(set);
-    if (dash == NULL || !parse_hex(set, dash, 1, &mask) ||
-        !parse_hex(dash + 1, warning != NULL ? warning : dash + 1 + strlen(dash + 1), 8, &list))
-        return REDLOCK_ERR_TOKEN;
-    if (warning != NULL && (cut = redlock__token_warning(text, &cut_ms)) == 0)
-        return REDLOCK_ERR_TOKEN;
-    if (list != settings->fingerprint)
-        return REDLOCK_ERR_MEMBERS;
-    if (mask == 0 || (mask | cut) >> settings->n != 0)
-        return REDLOCK_ERR_TOKEN;
-    memcpy(value, text, REDLOCK__TOKEN_VALUE_LEN);
-    value[REDLOCK__TOKEN_VALUE_LEN] = '\0';
-    *counted = mask;
-    return 0;
 }

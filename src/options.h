@@ -1,5 +1,5 @@
 /*
- * What the application asked for, checked, completed and copied; token texts. Pure.
+ * What the application asked for, checked, completed and copied. Pure.
  *
  * Versions. A struct's `size` is that of the caller's version. What an older (smaller) one
  * doesn't have gets its default; a newer (larger) one is accepted as long as all that
@@ -21,7 +21,6 @@ enum {
     REDLOCK__MAX_NAME_LEN = 64,       /* of client_name */
     REDLOCK__MAX_TIMEOUT_MS = 600000, /* of node, connect and silence: ten minutes */
     REDLOCK__MAX_REPLICAS = 64,       /* that a lock can be made to wait for */
-    REDLOCK__TOKEN_VALUE_LEN = 32     /* hexadecimal digits of a stored value */
 };
 
 /* redlock_options, checked; owns all it points to but the log's context. */
@@ -74,17 +73,5 @@ struct redlock__full_key {
 /* prefix + key. ERR_KEY: empty, too long, or reserved. */
 int redlock__full_key(const struct redlock__settings *settings, const void *key, size_t key_len,
                       struct redlock__full_key *full);
-
-/* The token text, "value:set-list": the stored value, the counted primaries as a mask and the
- * fingerprint of the list, in hexadecimal. */
-void redlock__token_format(const struct redlock__settings *settings, const char *value,
-                           uint32_t counted, char text[REDLOCK_TOKEN_LEN]);
-/* Adds to it where, and for how much, an extend could be cut by an earlier one: "-cut-ms". */
-void redlock__token_warn(char text[REDLOCK_TOKEN_LEN], uint32_t cut, int64_t cut_ms);
-/* What was added; 0 primaries: nothing, or not readable. */
-uint32_t redlock__token_warning(const char *text, int64_t *cut_ms);
-/* 0; ERR_TOKEN; ERR_MEMBERS where it was made with another list, or in another order. */
-int redlock__token_parse(const struct redlock__settings *settings, const char *text,
-                         char value[REDLOCK__TOKEN_VALUE_LEN + 1], uint32_t *counted);
 
 #endif

@@ -119,8 +119,10 @@ static void forget_rare(struct redlock__lease *lease)
                redlock__lease_said(lease)[i].reason == REDLOCK__REASON_OWN;
         lease->rare[i].shift_ns = 0;
     }
-    if (!any)
-        redlock__lease_clear(lease);
+    if (!any) {
+        free(lease->rare);
+        lease->rare = NULL;
+    }
 }
 
 void redlock__lease_begin_record(struct redlock__lease *lease)

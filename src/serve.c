@@ -323,6 +323,39 @@ static void begin_attempt(struct redlock__engine *engine, struct redlock__lease 
     report_unsent(engine, lease, sent, now_ns);
 }
 
+/* Return the connected nodes that have restarted since an adopted lock was exported, except for
+ * durable nodes. A snapshot may have restored the key there after the lock was released. */
+static uint32_t find_restarted_nodes(const struct redlock__engine *engine,
+                                     const struct redlock__lease *lease)
+{
+    uint32_t restarted = 0;
+
+    for (uint32_t i = 0; i < engine->n; i++) {
+        const struct redlock__member *member = &engine->members[i];
+        uint32_t run = redlock__token_run(member->facts.run_id);
+
+        if (run != 0 && lease->adopted_runs[i] != 0 && run != lease->adopted_runs[i] &&
+            !member->waived)
+            restarted |= UINT32_C(1) << i;
+    }
+    return restarted & redlock__engine_ready(engine);
+}
+
+/* Vote for the distrusted nodes in the extend round, as if they had no key. */
+static void report_distrusted(struct redlock__engine *engine, struct redlock__lease *lease,
+                              int64_t now_ns)
+{
+    struct redlock__lease_news news = {.nodes = lease->grant->distrusted,
+                                       .command = REDLOCK__CMD_EXTEND,
+                                       .round_no = lease->round_no,
+                                       .vote = REDLOCK_VOTE_FREE,
+                                       .text = "the node restarted after it granted the lock",
+                                       .random = &engine->random};
+
+    if (news.nodes != 0)
+        redlock__lease_answer(lease, &news, now_ns);
+}
+
 static void begin_extend(struct redlock__engine *engine, struct redlock__lease *lease,
                          int64_t now_ns)
 {
@@ -337,6 +370,9 @@ static void begin_extend(struct redlock__engine *engine, struct redlock__lease *
     }
     redlock__lease_begin_extend(lease, engine->counting, now_ns);
     count(engine, lease);
+    if (lease->adopted)
+        lease->grant->distrusted |= find_restarted_nodes(engine, lease);
+    ready &= ~lease->grant->distrusted;
     ready &= ~redlock__grant_cut(lease->grant, lease->extend_ttl_ms);
     if (redlock__count(ready & lease->round.counted) < engine->fleet.quorum)
         ready = 0;
@@ -344,7 +380,8 @@ static void begin_extend(struct redlock__engine *engine, struct redlock__lease *
     redlock__watch_round(engine, now_ns);
     if (sent != 0)
         redlock__grant_extended(lease->grant, lease->extend_ttl_ms, now_ns);
-    report_unsent(engine, lease, sent, now_ns);
+    report_distrusted(engine, lease, now_ns);
+    report_unsent(engine, lease, sent | lease->grant->distrusted, now_ns);
 }
 
 static void begin_release(struct redlock__engine *engine, struct redlock__lease *lease,

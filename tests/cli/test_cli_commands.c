@@ -170,10 +170,11 @@ START_TEST(test_token_counts_every_primary_that_has_the_key)
     virtual_time_acquire(&driver, WORDS("acquire", "--ttl", VIRTUAL_TTL, "k"), N);
     ck_assert_int_eq(driver_wait(&driver), 0);
     take_token(token);
-    ck_assert_ptr_nonnull(strstr(token, ":1f-"));
     ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "20s", "k", token), 0);
     take_token(token);
-    ck_assert_ptr_nonnull(strstr(token, ":1f-"));
+    servers_kill(0);
+    servers_kill(1);
+    ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "20s", "k", token), 0);
 }
 END_TEST
 

@@ -263,7 +263,7 @@ START_TEST(test_inspect_a_long_value)
         ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_ONE);
         ck_assert_uint_eq(sum.votes, N);
         ck_assert_int_eq(sum.remaining_ms, -1);
-        ck_assert_uint_eq(strspn(sum.owner, "?"), REDLOCK_TOKEN_LEN - 1);
+        ck_assert_uint_eq(strspn(sum.owner, "?"), REDLOCK_OWNER_LEN - 1);
     }
     ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
     ck_assert_uint_eq(stats.disconnects, 0);

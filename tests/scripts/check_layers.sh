@@ -24,6 +24,7 @@ layers='
 error
 validity
 random
+token
 marker
 fence         validity
 command       fence marker
@@ -53,7 +54,7 @@ wake          validity random pause command queue side engine_state
 replicas      validity command side engine_state
 fleet         validity member
 init          validity engine_state
-engine        validity pause command round grant lease queue inspection init node side engine_state
+engine        validity token pause command round grant lease queue inspection init node side engine_state
 engine_state  validity engine init member pool queue replicas side timers wake
 calls         validity engine_state
 serve         validity engine_state

@@ -110,13 +110,21 @@ struct sim_lock *sim_acquire(struct sim *sim, uint32_t client, const char *key,
     return lock;
 }
 
-struct sim_lock *sim_adopt(struct sim *sim, uint32_t client, const char *key, const char *value,
-                           uint32_t counted, int64_t ttl_ms)
+struct redlock__token sim_export(struct sim *sim, const struct sim_lock *lock)
+{
+    struct redlock__token token;
+
+    redlock__engine_export(sim->clients[lock->client].engine, lock->lease, &token);
+    return token;
+}
+
+struct sim_lock *sim_adopt(struct sim *sim, uint32_t client, const char *key,
+                           const struct redlock__token *token, int64_t ttl_ms)
 {
     struct redlock__lease_config config = sim_lock_config(ttl_ms);
     struct redlock__lease *lease = NULL;
-    if (redlock__engine_adopt(sim->clients[client].engine, key, strlen(key), value, counted,
-                              &config, clock_of(sim, client), &lease) != REDLOCK_OK)
+    if (redlock__engine_adopt(sim->clients[client].engine, key, strlen(key), token, &config,
+                              clock_of(sim, client), &lease) != REDLOCK_OK)
         return NULL;
     sim_drive(sim, client);
     return lock_new(sim, client, key, &config, lease);

@@ -267,9 +267,10 @@ struct redlock__lease_config sim_lock_config(int64_t ttl_ms);
 /* *rc, if not NULL: what the engine said; NULL returned unless 0. */
 struct sim_lock *sim_acquire(struct sim *sim, uint32_t client, const char *key,
                              const struct redlock__lease_config *config, int *rc);
-/* A lock of another process: stored value and counted set. */
-struct sim_lock *sim_adopt(struct sim *sim, uint32_t client, const char *key, const char *value,
-                           uint32_t counted, int64_t ttl_ms);
+/* Export a lock, and adopt it in another client. */
+struct redlock__token sim_export(struct sim *sim, const struct sim_lock *lock);
+struct sim_lock *sim_adopt(struct sim *sim, uint32_t client, const char *key,
+                           const struct redlock__token *token, int64_t ttl_ms);
 int sim_extend(struct sim *sim, struct sim_lock *lock, int64_t ttl_ms);
 int sim_release(struct sim *sim, struct sim_lock *lock);
 void sim_cancel(struct sim *sim, struct sim_lock *lock);

@@ -335,13 +335,12 @@ END_TEST
 static struct sim_lock *hand_on(struct sim *sim, int64_t ttl_ms, uint32_t *counted)
 {
     struct sim_lock *lock = sim_lock_now(sim, 0, "k", ttl_ms);
-    char value[64] = "";
     ck_assert_int_eq(lock->result, REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
-    strncpy(value, sim_token(lock), sizeof(value) - 1);
+    struct redlock__token token = sim_export(sim, lock);
     *counted = lock->lease->counted;
     sim_forget(sim, lock, true);
-    lock = sim_adopt(sim, 1, "k", value, *counted, ttl_ms);
+    lock = sim_adopt(sim, 1, "k", &token, ttl_ms);
     ck_assert_ptr_nonnull(lock);
     return lock;
 }
@@ -400,26 +399,16 @@ START_TEST(an_adopted_lock_that_is_gone_says_which_way_and_touches_nothing)
 }
 END_TEST
 
-/* Of a lock that lives on, as text for another process. */
-static void share(struct sim *sim, struct sim_lock *lock, char value[64])
-{
-    int64_t cut_ms;
-
-    (void)redlock__engine_share(sim->clients[lock->client].engine, lock->lease, &cut_ms);
-    strncpy(value, sim_token(lock), 63);
-    value[63] = '\0';
-}
-
 /* The first holder's time is over; the other one has extended. */
 START_TEST(who_runs_out_leaves_the_keys_to_others_with_the_same_token)
 {
     struct sim *sim = scenario_new(5, 3, 1170 + (uint64_t)_i);
     struct sim_lock *first = sim_lock_now(sim, 0, "k", 500), *other;
-    char value[64];
+    struct redlock__token token;
 
     sim->checks &= ~(uint32_t)SIM_CHECK_EXCLUSIVE; /* both may say so */
-    share(sim, first, value);
-    other = sim_adopt(sim, 1, "k", value, first->lease->counted, 5000);
+    token = sim_export(sim, first);
+    other = sim_adopt(sim, 1, "k", &token, 5000);
     ck_assert_int_eq(sim_extend_now(sim, other, 0), REDLOCK_OK);
     sim_run(sim, SIM_S);
     ck_assert_uint_eq(first->lost, 1);
@@ -439,13 +428,14 @@ START_TEST(who_can_not_take_over_leaves_the_keys_to_the_holder)
     struct sim *sim = scenario_new(5, 3, 1190 + (uint64_t)_i);
     struct sim_lock *holder = scenario_hold_renewed(sim, 0, 10000), *other;
     uint32_t first_three = 0x7;
-    char value[64];
+    struct redlock__token token;
 
-    share(sim, holder, value);
+    token = sim_export(sim, holder);
     sim_run(sim, 100 * SIM_MS);
     ck_assert_uint_eq(holder->lease->counted, 0x1f);
     sim_vanish(sim, (uint32_t)_i % 3, "k");
-    other = sim_adopt(sim, 1, "k", value, first_three, 10000);
+    token.counted = first_three;
+    other = sim_adopt(sim, 1, "k", &token, 10000);
     ck_assert_int_ne(sim_extend_now(sim, other, 0), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     ck_assert(sim_held(sim, holder));

@@ -174,11 +174,10 @@ START_TEST(a_lock_taken_over_at_once_is_not_cut)
     }
     scenario_connect(sim);
     struct sim_lock *lock = scenario_hold_all(sim, 300000), *taken;
-    char value[64] = "";
-    strncpy(value, sim_token(lock), sizeof(value) - 1);
+    struct redlock__token token = sim_export(sim, lock);
     sim->config.max_ttl_ms = 0;
     sim_start_client(sim, 1);
-    taken = sim_adopt(sim, 1, "k", value, 7, 60000);
+    taken = sim_adopt(sim, 1, "k", &token, 60000);
     ck_assert_int_eq(sim_extend_now(sim, taken, 60000), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     for (int i = 0; i < 3; i++)
@@ -195,10 +194,9 @@ START_TEST(a_lock_taken_over_is_extended_without_scripts_for_the_longest_time)
     struct sim *sim = world(3, 2, 3, 40);
     forbid(sim, REDLOCK__CAN_EVAL, false);
     struct sim_lock *lock = scenario_hold_all(sim, 1000), *taken;
-    char value[64] = "";
-    strncpy(value, sim_token(lock), sizeof(value) - 1);
+    struct redlock__token token = sim_export(sim, lock);
     sim_forget(sim, lock, true);
-    taken = sim_adopt(sim, 1, "k", value, 7, 1000);
+    taken = sim_adopt(sim, 1, "k", &token, 1000);
     ck_assert_int_eq(sim_extend_now(sim, taken, 1000), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     ck_assert_int_ge(sim_pttl(sim, 0, "k"), sim->config.max_ttl_ms - 10);
@@ -353,16 +351,13 @@ static struct sim *hand_on(uint64_t seed, bool naive)
 {
     struct sim *sim = world(3, 3, 3, seed);
     struct sim_lock *lock = leave_behind(sim, 7, 1000), *taken;
-    int64_t cut_ms = 0;
-    uint32_t cut = redlock__engine_share(sim->clients[0].engine, lock->lease, &cut_ms);
-    char value[64] = "";
-    strncpy(value, sim_token(lock), sizeof(value) - 1);
-    ck_assert_uint_eq(cut, 7);
-    ck_assert_int_eq(cut_ms, 1000);
+    struct redlock__token token = sim_export(sim, lock);
+    ck_assert_uint_eq(token.cut, 7);
+    ck_assert_int_eq(token.cut_ms, 1000);
     sim_forget(sim, lock, true);
-    taken = sim_adopt(sim, 2, "k", value, 7, 1000);
-    if (!naive)
-        redlock__grant_warn(taken->lease->grant, cut, cut_ms);
+    if (naive)
+        token.cut = 0;
+    taken = sim_adopt(sim, 2, "k", &token, 1000);
     ck_assert_int_eq(sim_extend_now(sim, taken, 5000), naive ? REDLOCK_OK : REDLOCK_NO_QUORUM);
     if (!naive)
         ck_assert_int_eq(sim_extend_now(sim, taken, 1000), REDLOCK_OK);
@@ -390,12 +385,11 @@ START_TEST(a_shared_lease_cuts_nothing_that_others_promised)
     struct sim *sim = world(3, 3, 3, 240 + (uint64_t)_i);
     forbid(sim, _i % 2 == 0 ? 0 : REDLOCK__CAN_EVAL, false);
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 1000), *taken;
-    int64_t cut_ms = 0;
     sim_run(sim, 20 * SIM_MS);
     sim->checks &= ~(uint32_t)SIM_CHECK_EXCLUSIVE; /* the two are one */
-    uint32_t cut = redlock__engine_share(sim->clients[0].engine, lock->lease, &cut_ms);
-    taken = sim_adopt(sim, 2, "k", sim_token(lock), 7, 1000);
-    ck_assert_uint_eq(cut, 0);
+    struct redlock__token token = sim_export(sim, lock);
+    taken = sim_adopt(sim, 2, "k", &token, 1000);
+    ck_assert_uint_eq(token.cut, 0);
     ck_assert_int_eq(sim_extend_now(sim, taken, 5000), REDLOCK_OK);
     sim_run(sim, SIM_S); /* renewed by its first owner, who then dies */
     sim_kill_client(sim, 0);

@@ -1,5 +1,5 @@
 /*
- * Options, endpoints, keys and token texts: what is accepted and what each refusal says.
+ * Options, endpoints and keys: what is accepted and what each refusal says.
  */
 #include <check.h>
 #include <stdio.h>
@@ -700,52 +700,7 @@ START_TEST(test_full_key)
 }
 END_TEST
 
-static const char value[] = "0123456789abcdef0123456789abcdef";
-
-START_TEST(test_token_round_trip)
-{
-    struct redlock__settings *settings = settings_of(three, 3);
-
-    for (uint32_t mask = 1; mask < 8; mask++) {
-        char token[REDLOCK_TOKEN_LEN], back[REDLOCK__TOKEN_VALUE_LEN + 1];
-        uint32_t counted = 0;
-        redlock__token_format(settings, value, mask, token);
-        ck_assert_int_eq(redlock__token_parse(settings, token, back, &counted), 0);
-        ck_assert_str_eq(back, value);
-        ck_assert_uint_eq(counted, mask);
-    }
-    redlock__settings_free(settings);
-}
-END_TEST
-
-START_TEST(test_token_with_a_warning)
-{
-    static const char *const wrong[] = {"-",      "-7",   "-7-",      "-7-g",          "-8-3e8",
-                                        "-0-3e8", "-7-0", "-7-3e8-1", "-7-fffffffffff"};
-    struct redlock__settings *settings = settings_of(three, 3);
-    char token[REDLOCK_TOKEN_LEN], back[REDLOCK__TOKEN_VALUE_LEN + 1];
-    uint32_t counted;
-    int64_t cut_ms = 0;
-    size_t len;
-
-    redlock__token_format(settings, value, 5, token);
-    len = strlen(token);
-    ck_assert_uint_eq(redlock__token_warning(token, &cut_ms), 0);
-    redlock__token_warn(token, 6, REDLOCK_MAX_TTL_MS);
-    ck_assert_uint_lt(strlen(token), REDLOCK_TOKEN_LEN - 1);
-    ck_assert_int_eq(redlock__token_parse(settings, token, back, &counted), 0);
-    ck_assert_uint_eq(counted, 5);
-    ck_assert_uint_eq(redlock__token_warning(token, &cut_ms), 6);
-    ck_assert_int_eq(cut_ms, REDLOCK_MAX_TTL_MS);
-    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
-        (void)snprintf(token + len, sizeof token - len, "%s", wrong[i]);
-        ck_assert_int_eq(redlock__token_parse(settings, token, back, &counted), REDLOCK_ERR_TOKEN);
-    }
-    redlock__settings_free(settings);
-}
-END_TEST
-
-START_TEST(test_token_of_another_list)
+START_TEST(test_another_list_has_another_fingerprint)
 {
     static const char *const lists[][3] = {
         {"redis://b:7000/2", "redis://a", "unix:///run/c.sock"}, /* another order */
@@ -753,11 +708,8 @@ START_TEST(test_token_of_another_list)
         {"redis://a", "redis://b:7000/2", "unix:///run/d.sock"},
     };
     struct redlock__settings *here = settings_of(three, 3), *there = settings_of(lists[_i], 3);
-    char token[REDLOCK_TOKEN_LEN], back[REDLOCK__TOKEN_VALUE_LEN + 1];
-    uint32_t counted;
 
-    redlock__token_format(here, value, 7, token);
-    ck_assert_int_eq(redlock__token_parse(there, token, back, &counted), REDLOCK_ERR_MEMBERS);
+    ck_assert_uint_ne(here->fingerprint, there->fingerprint);
     redlock__settings_free(here);
     redlock__settings_free(there);
 }
@@ -772,36 +724,6 @@ START_TEST(test_same_list_with_other_passwords)
     ck_assert_uint_eq(here->fingerprint, there->fingerprint);
     redlock__settings_free(here);
     redlock__settings_free(there);
-}
-END_TEST
-
-START_TEST(test_token_is_refused)
-{
-    struct redlock__settings *settings = settings_of(three, 3);
-    char good_token[REDLOCK_TOKEN_LEN], token[2 * REDLOCK_TOKEN_LEN];
-    char back[REDLOCK__TOKEN_VALUE_LEN + 1] = "untouched";
-    uint32_t counted = 99;
-
-    redlock__token_format(settings, value, 5, good_token);
-    for (size_t len = 0; len < strlen(good_token); len++) {
-        memcpy(token, good_token, len);
-        token[len] = '\0';
-        ck_assert_int_eq(redlock__token_parse(settings, token, back, &counted), REDLOCK_ERR_TOKEN);
-    }
-    for (size_t i = 0; i < strlen(good_token); i++) {
-        strcpy(token, good_token);
-        token[i] = 'G';
-        ck_assert_int_eq(redlock__token_parse(settings, token, back, &counted), REDLOCK_ERR_TOKEN);
-    }
-    (void)snprintf(token, sizeof token, "%s ", good_token);
-    ck_assert_int_eq(redlock__token_parse(settings, token, back, &counted), REDLOCK_ERR_TOKEN);
-    redlock__token_format(settings, value, 0, token); /* nobody counted */
-    ck_assert_int_eq(redlock__token_parse(settings, token, back, &counted), REDLOCK_ERR_TOKEN);
-    redlock__token_format(settings, value, 8, token); /* a fourth of three */
-    ck_assert_int_eq(redlock__token_parse(settings, token, back, &counted), REDLOCK_ERR_TOKEN);
-    ck_assert_str_eq(back, "untouched");
-    ck_assert_uint_eq(counted, 99);
-    redlock__settings_free(settings);
 }
 END_TEST
 
@@ -856,11 +778,8 @@ static Suite *options_suite(void)
     tcase_add_loop_test(locks, test_init_option_out_of_range, 0, 8);
     tcase_add_test(locks, test_versions_of_init_options);
     tcase_add_test(locks, test_full_key);
-    tcase_add_test(locks, test_token_round_trip);
-    tcase_add_test(locks, test_token_with_a_warning);
-    tcase_add_loop_test(locks, test_token_of_another_list, 0, 3);
+    tcase_add_loop_test(locks, test_another_list_has_another_fingerprint, 0, 3);
     tcase_add_test(locks, test_same_list_with_other_passwords);
-    tcase_add_test(locks, test_token_is_refused);
     suite_add_tcase(suite, locks);
     tcase_add_test(results, test_every_result_has_a_text);
     suite_add_tcase(suite, results);

@@ -1,0 +1,118 @@
+/*
+ * Nodes that restart from a snapshot. A restored key says nothing about the time in between, so it
+ * must not support an extend.
+ */
+#include "amnesia.h"
+#include "scenario.h"
+
+enum {
+    NODES = 3,
+    TTL_MS = 2000,
+    QUARANTINE_MS = 6000 /* longer than the quarantine for this maximum TTL */
+};
+
+static struct sim *create_initialized_nodes(bool durable)
+{
+    struct sim_config config = sim_defaults(NODES, 3, scenario_seed(1));
+    struct sim *sim;
+
+    config.max_ttl_ms = TTL_MS;
+    config.restart_guard_ms = REDLOCK_GUARD_AUTO;
+    sim = sim_new(&config);
+    sim->checks &= ~(uint32_t)SIM_CHECK_ORPHANS; /* restored keys have no owner */
+    for (uint32_t i = 0; i < NODES; i++) {
+        sim->servers[i].durable = durable;
+        amnesia_mark(sim, i, durable);
+    }
+    scenario_connect(sim);
+    return sim;
+}
+
+/* Restart a node with `value` at the key, and with a TTL that outlasts the test. */
+static void restore_snapshot(struct sim *sim, uint32_t node, const char *value)
+{
+    sim_restart_server(sim, node, true);
+    sim_server_plant(&sim->servers[node], "k", value, 60000, sim->now_ns);
+}
+
+START_TEST(test_released_token_stays_invalid_after_a_restore)
+{
+    struct sim *sim = create_initialized_nodes(false);
+    struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
+    struct redlock__token token = sim_export(sim, lock);
+
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+    sim_run(sim, 5 * SIM_MS);
+    ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_OK);
+    restore_snapshot(sim, 0, token.value);
+    restore_snapshot(sim, 1, token.value);
+    sim_run(sim, (_i == 1 ? QUARANTINE_MS : 1) * SIM_MS);
+    sim_start_client(sim, 2);
+    lock = sim_adopt(sim, 2, "k", &token, TTL_MS);
+    if (_i == 2) { /* Exporting the lock again must not adopt the new runs. */
+        scenario_connect(sim);
+        token = sim_export(sim, lock);
+        lock = sim_adopt(sim, 2, "k", &token, TTL_MS);
+    }
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_EXPIRED);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_token_survives_restarts_of_a_minority_or_of_durable_nodes)
+{
+    bool durable = _i == 1;
+    struct sim *sim = create_initialized_nodes(durable);
+    struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
+    struct redlock__token token = sim_export(sim, lock);
+
+    sim_forget(sim, lock, true);
+    for (uint32_t i = 0; i < (durable ? NODES : 1); i++)
+        sim_restart_server(sim, i, true);
+    sim_start_client(sim, 2);
+    lock = sim_adopt(sim, 2, "k", &token, TTL_MS);
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
+    sim_run(sim, 5 * SIM_MS);
+    ck_assert_uint_eq(lock->lease->counted, durable ? 0x7 : 0x6);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_restored_key_is_not_taken_for_an_abandoned_set)
+{
+    struct sim *sim = create_initialized_nodes(false);
+    struct sim_lock *lock = scenario_hold_renewed(sim, 0, TTL_MS);
+
+    sim->checks &= ~(uint32_t)(SIM_CHECK_EXCLUSIVE | SIM_CHECK_VALIDITY); /* keys disappear */
+    sim_run(sim, 5 * SIM_MS);
+    /* The holder sets a missing key again, and the connection dies before the SET arrives. */
+    sim_vanish(sim, 0, "k");
+    sim_trigger(sim, 0, 0, SIM_SET, 1, SIM_CUT_AT_REQUEST);
+    sim_run(sim, SIM_S);
+    ck_assert_uint_eq(lock->lease->grant->unanswered, 0x1);
+    restore_snapshot(sim, 0, sim_token(lock));
+    sim_run(sim, QUARANTINE_MS * SIM_MS);
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
+    sim_run(sim, 5 * SIM_MS);
+
+    /* Another client holds the lock for a moment, and a proxy then delivers the abandoned SET. */
+    sim_vanish(sim, 0, "k");
+    sim_vanish(sim, 1, "k");
+    ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_OK);
+    sim_server_plant(&sim->servers[0], "k", sim_token(lock), TTL_MS, sim->now_ns);
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_LOST);
+    scenario_end(sim);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("snapshots");
+    TCase *tcase = scenario_case(suite, "snapshots", 120);
+
+    tcase_add_loop_test(tcase, test_released_token_stays_invalid_after_a_restore, 0, 3);
+    tcase_add_loop_test(tcase, test_token_survives_restarts_of_a_minority_or_of_durable_nodes, 0,
+                        2);
+    tcase_add_test(tcase, test_restored_key_is_not_taken_for_an_abandoned_set);
+    return scenario_main(suite);
+}
