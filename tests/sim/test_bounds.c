@@ -107,9 +107,8 @@ START_TEST(release_after_the_token_was_exported)
 {
     struct sim *sim = new_sim();
     struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
-    int64_t cut_ms;
 
-    (void)redlock__engine_share(sim->clients[0].engine, lock->lease, &cut_ms);
+    (void)sim_export(sim, lock);
     assert_release_is_bounded(sim, lock, _i);
     finish(sim);
 }
