@@ -49,22 +49,6 @@ if(REDLOCK_SANITIZE)
     add_link_options(-fsanitize=${REDLOCK_SANITIZE})
 endif()
 
-# A fifth of what a lock costs in the program are calls, many from one file to another, which can be
-# inlined when all is linked: also such as are longer than -O2 takes, for a third more code. Objects
-# hold machine code as well, for linkers that can't. And other libraries are called directly, without
-# a jump in between.
-include(CheckCCompilerFlag)
-set(lto_options -flto=auto -ffat-lto-objects --param=max-inline-insns-auto=80
-                --param=inline-unit-growth=100 -fno-plt)
-list(JOIN lto_options " " lto_flags)
-check_c_compiler_flag("${lto_flags}" REDLOCK_HAVE_LTO)
-if(REDLOCK_HAVE_LTO AND CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE MATCHES "^Rel")
-    option(REDLOCK_LTO "Optimise the library as a whole, at link time" ON)
-endif()
-if(REDLOCK_HAVE_LTO)
-    set(no_lto -fno-lto) # for programs that put something in place of one of its functions
-endif()
-
 # ---- the library: compiled once, linked three ways ------------------------
 
 include(cmake/EmbedLua.cmake)
@@ -132,18 +116,12 @@ add_library(redlock_objects OBJECT
 set_target_properties(redlock_objects PROPERTIES POSITION_INDEPENDENT_CODE ON)
 target_compile_definitions(redlock_objects PRIVATE REDLOCK_VERSION_STRING="${PROJECT_VERSION}")
 target_include_directories(redlock_objects PUBLIC include PRIVATE ${PROJECT_BINARY_DIR}/generated)
-if(REDLOCK_LTO)
-    target_compile_options(redlock_objects PRIVATE ${lto_options})
-endif()
 target_link_libraries(redlock_objects PUBLIC PkgConfig::hiredis ${tls_libraries} Threads::Threads)
 
 add_library(redlock SHARED $<TARGET_OBJECTS:redlock_objects>)
 add_library(redlock_static STATIC $<TARGET_OBJECTS:redlock_objects>)
 set_target_properties(redlock PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION 0)
 set_target_properties(redlock_static PROPERTIES OUTPUT_NAME redlock)
-if(REDLOCK_LTO)
-    target_link_options(redlock PRIVATE ${lto_options})
-endif()
 foreach(library redlock redlock_static)
     target_include_directories(${library} INTERFACE
         $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/include>
