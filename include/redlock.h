@@ -137,7 +137,7 @@ typedef enum redlock_result {
     REDLOCK_ERR_DUPLICATE = -22,    /* an endpoint is listed twice */
     REDLOCK_ERR_QUORUM = -23,       /* a quorum under a majority, or over N */
     REDLOCK_ERR_TTL = -24,          /* ttl < 1, not above its own drift, or > max_ttl_ms */
-    REDLOCK_ERR_KEY = -25,          /* empty, too long, or starts with "redlock:" */
+    REDLOCK_ERR_KEY = -25,          /* empty, too long, or starts with "libredlock:" */
     REDLOCK_ERR_TOKEN = -26,        /* a token text cannot be understood */
     REDLOCK_ERR_MEMBERS = -27,      /* a token from another list of primaries */
     REDLOCK_ERR_STATE = -28,        /* not now: an operation is running, or no loop/thread */
@@ -659,7 +659,7 @@ REDLOCK_API int redlock_fleet_get(const redlock_client *client, redlock_fleet *f
 /* ---- marking the primaries ---------------------------------------------- */
 
 /*
- * A small key without a ttl on each primary, "redlock:fleet", says which primaries belong
+ * A small key without a ttl on each primary, "libredlock:fleet", says which primaries belong
  * together, what all clients have to agree on, and in which run of the server process it was
  * written. So a primary that still runs is known to remember all it granted and counts at
  * once, also for a process that has just started; one that restarted is found out.

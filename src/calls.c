@@ -10,7 +10,7 @@
 #include "engine_state.h"
 #include "validity.h"
 
-static const char reserved[] = "redlock:";
+static const char reserved[] = "libredlock:";
 
 /* ---- life --------------------------------------------------------------- */
 

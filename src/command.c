@@ -22,8 +22,8 @@ enum {
 };
 
 static const char waiting_prefix[] = REDLOCK__WAITING_PREFIX;
-static const char wake_prefix[] = "redlock:wake:";
-static const char seen_prefix[] = "redlock:seen:";
+static const char wake_prefix[] = "libredlock:wake:";
+static const char seen_prefix[] = "libredlock:seen:";
 
 /* ---- requests ----------------------------------------------------------- */
 
@@ -416,12 +416,12 @@ struct redlock__bytes *redlock__encode_fact(struct redlock__bytes *bytes,
 /* The key of a name's counter. */
 struct counter {
     size_t len; /* 0: the name is too long */
-    char data[sizeof "redlock:fence:{}" + REDLOCK_MAX_KEY_LEN];
+    char data[sizeof "libredlock:fence:{}" + REDLOCK_MAX_KEY_LEN];
 };
 
 static void make_counter(struct counter *counter, const void *key, size_t key_len)
 {
-    static const char before[] = "redlock:fence:{";
+    static const char before[] = "libredlock:fence:{";
     size_t len = sizeof(before) - 1;
 
     counter->len = 0;

@@ -20,7 +20,7 @@ struct redisReply;
 #define REDLOCK__SETTINGS_PATTERN "*append*"
 
 /* Behind it the name, of a key that is there while somebody waits. */
-#define REDLOCK__WAITING_PREFIX "redlock:waiting:"
+#define REDLOCK__WAITING_PREFIX "libredlock:waiting:"
 
 enum redlock__command {
     REDLOCK__CMD_AUTH,    /* greeting */

@@ -125,7 +125,7 @@ bool redlock__engine_flushing(const struct redlock__engine *engine);
 /* ---- for the facade ---- */
 
 /* Arguments have been checked, but for what only the engine knows: TTL, KEY (prefix
- * "redlock:"), LIMIT, MEMORY. On 0 the operation runs: see lease->op and result. */
+ * "libredlock:"), LIMIT, MEMORY. On 0 the operation runs: see lease->op and result. */
 int redlock__engine_acquire(struct redlock__engine *engine, const void *key, size_t key_len,
                             const struct redlock__lease_config *config, int64_t now_ns,
                             struct redlock__lease **lease);

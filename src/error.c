@@ -32,7 +32,7 @@ static const struct {
     {REDLOCK_ERR_DUPLICATE, "an endpoint is listed twice"},
     {REDLOCK_ERR_QUORUM, "the quorum must be from a majority up to the number of primaries"},
     {REDLOCK_ERR_TTL, "the ttl is too short to leave any validity, or longer than max_ttl"},
-    {REDLOCK_ERR_KEY, "the name is empty, too long, or starts with \"redlock:\""},
+    {REDLOCK_ERR_KEY, "the name is empty, too long, or starts with \"libredlock:\""},
     {REDLOCK_ERR_TOKEN, "the token cannot be understood"},
     {REDLOCK_ERR_MEMBERS, "the token was made with another list of primaries"},
     {REDLOCK_ERR_STATE, "not possible in this state"},

@@ -3,10 +3,10 @@
  *
  * A node stores two kinds of sorted set, each with one member:
  *
- *   redlock:fence:{KEY}  The score is the counter of one lock key. It expires.
- *   redlock:floor        The score is the high-water mark of all counters. The member is the epoch
- *                        record (struct redlock__base): the number above which the node issues
- *                        tokens, and the run ID of the server process that stored it.
+ *   libredlock:fence:{KEY}  The score is the counter of one lock key. It expires.
+ *   libredlock:floor        The score is the high-water mark of all counters. The member is the
+ *                           epoch record (struct redlock__base): the number above which the node
+ *                           issues tokens, and the run ID of the server process that stored it.
  *
  * A node without an epoch record for its current run ID may have lost its fencing state.
  */
@@ -18,7 +18,7 @@
 
 #include "redlock.h"
 
-#define REDLOCK__FLOOR_KEY "redlock:floor"
+#define REDLOCK__FLOOR_KEY "libredlock:floor"
 #define REDLOCK__COUNTER_MEMBER "n"
 
 #define REDLOCK__FENCE_NEEDS_TIME                                                                  \

@@ -106,7 +106,7 @@ static void find_misfits(struct redlock__fleet *fleet, struct redlock__member *m
 
         member->misfit[0] = '\0';
         if (member->facts.given[REDLOCK__FACT_MARKER] && member->facts.marked && !member->parsed)
-            misfit(member, "its key redlock:fleet can't be understood: of a later version?");
+            misfit(member, "its key libredlock:fleet can't be understood: of a later version?");
         if (!has_say(member))
             continue;
         compare_with_options(fleet, member);

@@ -23,7 +23,7 @@ enum {
     AGAIN_MS = 250 /* ask no sooner: it is marked within a second */
 };
 
-static const char unmarkable[] = "refused to be marked: grant +eval +set +get +del ~redlock:*";
+static const char unmarkable[] = "refused to be marked: grant +eval +set +get +del ~libredlock:*";
 
 static const char unanswered[] = "no answer in time";
 

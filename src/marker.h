@@ -14,7 +14,7 @@
 
 #include "redlock.h"
 
-#define REDLOCK__MARKER_KEY "redlock:fleet"
+#define REDLOCK__MARKER_KEY "libredlock:fleet"
 
 enum {
     REDLOCK__MARKER_LEN = 256 /* bytes of the text, final NUL included */

@@ -291,7 +291,7 @@ static struct redlock__standing stand_untimed(const struct redlock__member *memb
     return stand(REDLOCK_STANDING_GUARD, false, end_ns,
                  "may have forgotten a lease; counts when watched by this client for %" PRId64
                  " s more: %.40s",
-                 seconds(end_ns - now_ns), right ? "grant +eval +set ~redlock:*" : why);
+                 seconds(end_ns - now_ns), right ? "grant +eval +set ~libredlock:*" : why);
 }
 
 static struct redlock__standing stand_marked(const struct redlock__member *member,
@@ -406,7 +406,8 @@ static bool stand_apart(const struct redlock__member *member, const struct redlo
     else if (!facts->given[REDLOCK__FACT_REPLICATION])
         *standing = stand_refused(member, fleet, REDLOCK__FACT_REPLICATION, "+info", now_ns);
     else if (!facts->given[REDLOCK__FACT_MARKER])
-        *standing = stand_refused(member, fleet, REDLOCK__FACT_MARKER, "+get ~redlock:*", now_ns);
+        *standing =
+            stand_refused(member, fleet, REDLOCK__FACT_MARKER, "+get ~libredlock:*", now_ns);
     else
         return false;
     return true;

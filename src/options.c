@@ -12,7 +12,7 @@
 
 #include "validity.h"
 
-static const char reserved[] = "redlock:";
+static const char reserved[] = "libredlock:";
 
 /* ---- texts -------------------------------------------------------------- */
 

@@ -94,7 +94,7 @@ static void back_off(struct redlock__engine *engine, int64_t until_ns[], uint32_
     redlock__engine_say(engine, REDLOCK_LOG_WARNING, redlock__node_address(engine->nodes[primary]),
                         rights
                             ? "waiters can't be woken: grant +blpop +lpush +pexpire +del +set on "
-                              "~redlock:*; until then they poll"
+                              "~libredlock:*; until then they poll"
                             : why);
 }
 

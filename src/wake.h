@@ -4,8 +4,8 @@
  *
  * Polling stays: each head of a queue asks the primaries again after growing pauses, and whatever
  * of what follows is lost costs no more than such a pause. But while it waits, having found the
- * lock busy, its client also sits in BLPOP redlock:wake:NAME on one primary, over a side link, and
- * keeps redlock:waiting:NAME there. The script that releases tells whether that key exists;
+ * lock busy, its client also sits in BLPOP libredlock:wake:NAME on one primary, over a side link,
+ * and keeps libredlock:waiting:NAME there. The script that releases tells whether that key exists;
  * if so, and once a quorum of the removals is confirmed, the releaser pushes one element. The
  * server gives it to whoever has been blocked longest. So nobody pushes where nobody waits. Where
  * others are known to stand in line the element goes right behind the removal, and a round trip is

@@ -244,14 +244,14 @@ const char *redlock__watch_oblivion(const struct redlock__engine *engine, uint32
     if (engine->fleet.guard_ns == 0)
         return "fencing needs the restart guard";
     if (!facts->given[REDLOCK__FACT_FLOOR])
-        return "fencing needs its keys: grant +eval +zadd +zscore +zrange ~redlock:*";
+        return "fencing needs its keys: grant +eval +zadd +zscore +zrange ~libredlock:*";
     if (!engine->fleet.based)
         return facts->given[REDLOCK__FACT_CLOCK] ? "not prepared for fencing: redlock init"
                                                  : REDLOCK__FENCE_NEEDS_TIME;
     if (facts->recover_refused ||
         (facts->mark_refused && !redlock__member_is_marked(&engine->members[i])))
         return "it can't take fencing numbers over: grant +eval +zadd +zrange +get +set +del "
-               "~redlock:*";
+               "~libredlock:*";
     for (uint32_t j = 0; j < engine->n; j++)
         knowing += j != i && redlock__watch_remembers(engine, j);
     if (knowing < engine->fleet.quorum)

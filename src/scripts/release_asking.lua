@@ -13,7 +13,7 @@ end
 
 -- This key is undeclared and read with pcall, so that a user without access to it can still
 -- release. The prefix is REDLOCK__WAITING_PREFIX in command.h.
-if redis.pcall('GET', 'redlock:waiting:' .. KEYS[1]) == '1' then
+if redis.pcall('GET', 'libredlock:waiting:' .. KEYS[1]) == '1' then
     return result + 3
 end
 return result

@@ -1,7 +1,7 @@
 -- Records when a client first saw this server process, so that all clients can share one restart
 -- guard. The script reads the clock itself, so a delayed request cannot backdate the record.
 --
--- KEYS[1]  redlock:seen:RUN_ID
+-- KEYS[1]  libredlock:seen:RUN_ID
 -- ARGV[1]  TTL of the record in milliseconds
 -- ARGV[2]  time of the last forward clock jump, or 0
 --

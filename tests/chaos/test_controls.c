@@ -102,7 +102,7 @@ static int64_t token_after(const char *control)
     struct worker *first = start(control, nodes, "{}"), *second;
     int64_t before, after;
 
-    (void)servers_command(2, "ZADD", "redlock:fence:{k}", "4000000000000010", "n", NULL);
+    (void)servers_command(2, "ZADD", "libredlock:fence:{k}", "4000000000000010", "n", NULL);
     before = crew_number(first, acquire_k, "fence");
     ck_assert_int_eq(before, 4000000000000011);
     ck_assert_str_eq(crew_rc(first, release_k), "ok");
@@ -142,8 +142,8 @@ static void expect_script(const char *control, const char *script, const char *o
 
     for (int i = 1; i < THREE; i++)
         (void)servers_command(i, "SCRIPT", "FLUSH", NULL);
-    (void)servers_command(2, "ZADD", "redlock:fence:{k}", "0", "n", NULL);
-    (void)servers_command(1, "ZADD", "redlock:fence:{k}", "4000000000000100", "n", NULL);
+    (void)servers_command(2, "ZADD", "libredlock:fence:{k}", "0", "n", NULL);
+    (void)servers_command(1, "ZADD", "libredlock:fence:{k}", "4000000000000100", "n", NULL);
     servers_kill(0);
     ck_assert_int_eq(crew_number(worker, acquire_k, "fence"), 4000000000000101);
     servers_revive(0); /* to hash the text */

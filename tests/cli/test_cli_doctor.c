@@ -91,8 +91,8 @@ START_TEST(test_nothing_is_wrong_and_nothing_is_left)
     ck_assert_str_eq(driver.out.bytes, "");
     for (int i = 0; i < N; i++) {
         ck_assert_str_eq(servers_command(i, "KEYS", "redlock-doctor*", NULL), "");
-        ck_assert_str_eq(servers_command(i, "KEYS", "redlock:fence:*", NULL),
-                         "redlock:fence:{redlock-doctor}\n");
+        ck_assert_str_eq(servers_command(i, "KEYS", "libredlock:fence:*", NULL),
+                         "libredlock:fence:{redlock-doctor}\n");
     }
 }
 END_TEST
@@ -147,7 +147,7 @@ START_TEST(test_a_user_that_is_limited_to_a_prefix)
     for (int i = 0; i < N; i++) {
         change_rights(i, "resetkeys");
         change_rights(i, "~app:*");
-        change_rights(i, "~redlock:*");
+        change_rights(i, "~libredlock:*");
     }
     ck_assert_int_eq(RUN(&driver, "doctor"), 69);
     driver_expect_said(&driver, "-> ask again with --prefix,");

@@ -67,7 +67,8 @@ static long long number_behind(const char *text, const char *name)
 /* Returns the number above which node 0 issues tokens. */
 static long long epoch(void)
 {
-    return number_behind(servers_command(0, "ZRANGE", "redlock:floor", "0", "-1", NULL), " base=");
+    return number_behind(servers_command(0, "ZRANGE", "libredlock:floor", "0", "-1", NULL),
+                         " base=");
 }
 
 static void expire_lock(void)
@@ -166,7 +167,7 @@ END_TEST
 START_TEST(test_marked_primaries_that_are_not_prepared)
 {
     for (int i = 0; i < N; i++)
-        (void)servers_command(i, "DEL", "redlock:floor", NULL);
+        (void)servers_command(i, "DEL", "libredlock:floor", NULL);
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), MISCONFIGURED);
     ck_assert_int_eq(driver_count(driver.err.bytes, "not prepared for fencing: redlock init"), N);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
@@ -203,7 +204,9 @@ START_TEST(test_the_smallest_set_of_rights_is_enough)
 
     for (int i = 0; i < N; i++) {
         ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "locks", "on", ">secret", "~app:*",
-                                         "~redlock:*", RIGHTS, NULL),
+                                         "~libredlock:wake:app:*", "~libredlock:waiting:app:*",
+                                         "~libredlock:fence:{app:*", "~libredlock:fleet",
+                                         "~libredlock:floor", "~libredlock:seen:*", RIGHTS, NULL),
                          "OK");
         (void)snprintf(uris[i], sizeof uris[i], "redis://locks:secret@127.0.0.1:%d",
                        servers_port(i));
@@ -216,12 +219,12 @@ START_TEST(test_the_smallest_set_of_rights_is_enough)
     ck_assert_int_eq(RUN(&driver, "extend", "--prefix", "app:", "k", token), 0);
     ck_assert_int_eq(RUN(&driver, "release", "--prefix", "app:", "k", token), 0);
     WAIT_UNTIL(servers_with_key("app:k") == 0);
-    ck_assert_int_eq(
-        (long long)strtod(servers_command(0, "ZSCORE", "redlock:fence:{app:k}", "n", NULL), NULL),
-        epoch() + 1);
+    ck_assert_int_eq((long long)strtod(
+                         servers_command(0, "ZSCORE", "libredlock:fence:{app:k}", "n", NULL), NULL),
+                     epoch() + 1);
     for (int i = 0; i < N; i++)
         ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "locks", "resetkeys", "~app:*",
-                                         "%R~redlock:*", NULL),
+                                         "%R~libredlock:*", NULL),
                          "OK");
     ck_assert_int_eq(RUN(&driver, "acquire", "--prefix", "app:", "--fence", "k"), NO_QUORUM);
     driver_expect_said(&driver, "access"); /* a key: the server's words */
@@ -330,8 +333,8 @@ START_TEST(test_replacing_the_only_node)
     ck_assert_int_eq(RUN(&driver, "init", "--replace", "1"), USAGE);
     ck_assert_str_eq(servers_command(1, "DBSIZE", NULL), "0");
 
-    ck_assert_int_eq(number_behind(servers_command(0, "GET", "redlock:fleet", NULL), "max_ttl_ms="),
-                     2000);
+    ck_assert_int_eq(
+        number_behind(servers_command(0, "GET", "libredlock:fleet", NULL), "max_ttl_ms="), 2000);
     lease_start_ms = servers_now_ms();
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "2s", "--fence", "k"), 0);
     before = take_fence(NULL);

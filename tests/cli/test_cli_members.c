@@ -20,7 +20,7 @@ enum {
     TEXT_LEN = 256
 };
 
-#define MARKER "redlock:fleet"
+#define MARKER "libredlock:fleet"
 #define MARKED "2" /* keys: marker, floor */
 #define MARKED_AND_LOCKED "3"
 
@@ -362,7 +362,7 @@ START_TEST(test_a_flush_begins_the_guard_anew)
         const char *value;
 
         ck_assert_int_eq(counting(), N - 1);
-        snprintf(key, sizeof key, "%s", servers_command(0, "KEYS", "redlock:*", NULL));
+        snprintf(key, sizeof key, "%s", servers_command(0, "KEYS", "libredlock:*", NULL));
         key[strcspn(key, "\n")] = '\0';
         value = servers_command(0, "GET", key, NULL);
         ck_assert_ptr_nonnull(value);
@@ -549,12 +549,12 @@ START_TEST(test_replace_with_one_of_another_fleet)
     ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "2", servers_uri(SPARE)),
                      78);
     driver_expect_said(&driver, "marked as one of 1 primaries, but this list has 5");
-    driver_expect_said(&driver, "DEL redlock:fleet on ");
+    driver_expect_said(&driver, "DEL libredlock:fleet on ");
     ck_assert_int_eq(counting(), N);
     use_list_with_spare();
     ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out"), 78);
     ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "2"), 78);
-    driver_expect_said(&driver, "DEL redlock:fleet on ");
+    driver_expect_said(&driver, "DEL libredlock:fleet on ");
     ck_assert_int_eq(marker_has(SPARE, " n=1 "), 1);
     servers_command(SPARE, "DEL", MARKER, NULL);
     ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "2"), 0);

@@ -15,7 +15,7 @@ enum {
     FENCED_TTL_MS = 900
 };
 
-#define FENCED_COUNTER "redlock:fence:{job}"
+#define FENCED_COUNTER "libredlock:fence:{job}"
 
 /* Marks the first n servers, on which no lease is out. Tokens begin anew. */
 void fenced_mark(size_t n);

@@ -198,7 +198,7 @@ START_TEST(test_names_are_binary_and_prefixed)
     assert_rc(redlock_acquire(client, "x", 1, NULL, &lock), REDLOCK_OK);
     AWAIT(servers_with_key("app:x") == N);
     assert_rc(redlock_release(lock), REDLOCK_OK);
-    ck_assert_int_eq(redlock_acquire(client, "redlock:x", 9, NULL, &lock), REDLOCK_ERR_KEY);
+    ck_assert_int_eq(redlock_acquire(client, "libredlock:x", 12, NULL, &lock), REDLOCK_ERR_KEY);
     ck_assert_int_eq(redlock_acquire(client, "", 0, NULL, &lock), REDLOCK_ERR_KEY);
     redlock_client_free(client);
 }

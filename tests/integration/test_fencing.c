@@ -574,9 +574,9 @@ END_TEST
 START_TEST(without_a_right_to_count_there_is_no_lock)
 {
     put("7", "7", "base");
-    ck_assert_str_eq(
-        servers_command(0, "ACL", "SETUSER", "default", "resetkeys", "~job", "%R~redlock:*", NULL),
-        "OK");
+    ck_assert_str_eq(servers_command(0, "ACL", "SETUSER", "default", "resetkeys", "~job",
+                                     "%R~libredlock:*", NULL),
+                     "OK");
     ck_assert_ptr_nonnull(strstr(grant("9"), "NOPERM"));
     ck_assert_str_eq(servers_command(0, "ACL", "SETUSER", "default", "~*", NULL), "OK");
     assert_text("job", NULL);

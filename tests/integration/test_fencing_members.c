@@ -132,7 +132,7 @@ static void await_grant_of(redlock_client *by, int i)
 static void assert_recovers(int i, int64_t least)
 {
     AWAIT(fenced_base(i) >= least && is_settled(client, N));
-    ck_assert_int_ge(fenced_number(i, "redlock:floor"), 0);
+    ck_assert_int_ge(fenced_number(i, "libredlock:floor"), 0);
     leave_only(i, 3, 4);
     for (int k = 0; k < 5; k++)
         (void)fenced_cycle(client);
@@ -337,7 +337,7 @@ START_TEST(without_preparation_it_is_misconfigured)
     redlock_lock_options fenced = fenced_options(0);
 
     for (int i = 0; i < N; i++)
-        (void)servers_command(i, "DEL", "redlock:floor", NULL);
+        (void)servers_command(i, "DEL", "libredlock:floor", NULL);
     redlock_client_free(client);
     client = fenced_client(servers_uris(), N);
     assert_rc(try_lock(client, &fenced), REDLOCK_ERR_MISCONFIGURED);
@@ -387,7 +387,7 @@ START_TEST(an_old_client_resets_no_numbers_of_one_that_was_flushed)
     AWAIT(fenced_in_step(client, N));
     (void)servers_command(0, "FLUSHALL", NULL);
     ck_assert_int_eq(init_by(old), REDLOCK_PENDING);
-    ck_assert_ptr_null(servers_command(0, "GET", "redlock:fleet", NULL));
+    ck_assert_ptr_null(servers_command(0, "GET", "libredlock:fleet", NULL));
     ck_assert_int_eq(fenced_base(0), -1);
     redlock_client_free(old);
     (void)fenced_cycle(client); /* finds it flushed */

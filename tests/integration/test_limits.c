@@ -332,7 +332,7 @@ START_TEST(test_bad_arguments_are_refused_before_anything_is_sent)
     servers_reset_counts();
     ck_assert_int_eq(try_name(client, key, sizeof key, NULL), REDLOCK_ERR_KEY);
     ck_assert_int_eq(try_name(client, "", 0, NULL), REDLOCK_ERR_KEY);
-    ck_assert_int_eq(try_name(client, "redlock:seen", 12, NULL), REDLOCK_ERR_KEY);
+    ck_assert_int_eq(try_name(client, "libredlock:seen", 15, NULL), REDLOCK_ERR_KEY);
     for (size_t i = 0; i < sizeof bad_ttls / sizeof bad_ttls[0]; i++) {
         options = lock_options(bad_ttls[i], 0);
         ck_assert_int_eq(redlock_acquire(client, "job", 3, &options, &lock), REDLOCK_ERR_TTL);

@@ -75,7 +75,7 @@ static redlock_client *guarded_client(int64_t max_ttl_ms)
 
 static const char *marker(int i)
 {
-    const char *text = servers_command(i, "GET", "redlock:fleet", NULL);
+    const char *text = servers_command(i, "GET", "libredlock:fleet", NULL);
 
     return text != NULL ? text : "";
 }
@@ -95,7 +95,7 @@ static bool marked_now(int i)
 /* Neither marked nor locked. */
 static bool bare(int i)
 {
-    return strcmp(servers_command(i, "EXISTS", "redlock:fleet", "job", NULL), "0") == 0;
+    return strcmp(servers_command(i, "EXISTS", "libredlock:fleet", "job", NULL), "0") == 0;
 }
 
 static redlock_node_health health_of(const redlock_client *client, int i)
@@ -296,7 +296,7 @@ START_TEST(test_init_marks_once)
     assert_rc(init(client, 0, NULL), REDLOCK_OK);
     for (int i = 0; i < N; i++) {
         ck_assert_str_eq(marker(i), before[i]);
-        ck_assert_str_eq(servers_command(i, "TTL", "redlock:fleet", NULL), "-1");
+        ck_assert_str_eq(servers_command(i, "TTL", "libredlock:fleet", NULL), "-1");
         ck_assert_str_eq(servers_command(i, "DBSIZE", NULL), "2"); /* and the floor */
     }
     redlock_client_free(client);
@@ -415,12 +415,12 @@ START_TEST(test_other_options_than_marked)
     (void)snprintf(text, sizeof text, "%s", marker(2));
     digit = text + strlen("redlock=1 fleet=");
     *digit = *digit == '1' ? '2' : '1';
-    (void)servers_command(2, "SET", "redlock:fleet", text, NULL);
+    (void)servers_command(2, "SET", "libredlock:fleet", text, NULL);
     options = guarded(servers_uris(), N, SHORT_TTL_MS);
     assert_misfit(&options, 2, *digit == '1' ? "of fleet 1" : "of fleet 2");
     ck_assert_ptr_nonnull(strstr(results[2].text, servers_uri(0) + strlen("redis://")));
     text[strlen("redlock=")] = '2';
-    (void)servers_command(2, "SET", "redlock:fleet", text, NULL);
+    (void)servers_command(2, "SET", "libredlock:fleet", text, NULL);
     assert_misfit(&options, 2, "can't be understood");
 }
 END_TEST
@@ -902,7 +902,7 @@ START_TEST(test_promoted_replica)
     memcpy(strstr(text, "run=") + 4, run, 40);
     offset = strstr(servers_command(N, "INFO", "replication", NULL), "second_repl_offset:");
     (void)snprintf(strstr(text, "offset=") + 7, 20, "%ld", strtol(offset + 19, NULL, 10));
-    (void)servers_command(N, "SET", "redlock:fleet", text, NULL);
+    (void)servers_command(N, "SET", "libredlock:fleet", text, NULL);
     other = new_client(&options);
     AWAIT(all_count(other));
     AWAIT(servers_with_key("job") == 3);
@@ -992,8 +992,8 @@ static void grant_rights(int i, const char *but)
         if (strcmp(but, r[k]) == 0)
             r[k] = "on"; /* which it is anyway */
     ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "u", "reset", "on", ">pw", "~app:*",
-                                     "~redlock:*", r[0], r[1], r[2], r[3], r[4], r[5], r[6], r[7],
-                                     r[8], r[9], r[10], r[11], r[12], r[13], NULL),
+                                     "~libredlock:*", r[0], r[1], r[2], r[3], r[4], r[5], r[6],
+                                     r[7], r[8], r[9], r[10], r[11], r[12], r[13], NULL),
                      "OK");
 }
 
@@ -1084,7 +1084,7 @@ START_TEST(test_without_the_marker_no_vote)
     AWAIT(ready(client, N));
     assert_rc(try_lock(client, &options), REDLOCK_NO_QUORUM);
     for (int i = 0; i < N; i++)
-        assert_result(i, REDLOCK_VOTE_BARRED, "+get ~redlock:*");
+        assert_result(i, REDLOCK_VOTE_BARRED, "+get ~libredlock:*");
     redlock_client_free(client);
 }
 END_TEST
@@ -1169,7 +1169,7 @@ static void name_seen_key(char key[64])
     const char *at = strstr(servers_command(0, "INFO", "server", NULL), "run_id:");
 
     ck_assert_ptr_nonnull(at);
-    (void)snprintf(key, 64, "redlock:seen:%.40s", at + strlen("run_id:"));
+    (void)snprintf(key, 64, "libredlock:seen:%.40s", at + strlen("run_id:"));
 }
 
 /* Since when a run is known is kept for as long as somebody asks, then it goes: no primary keeps

@@ -373,7 +373,7 @@ START_TEST(test_the_documented_rights_are_enough)
     pthread_t id;
 
     for (int i = 0; i < N; i++) {
-        (void)servers_command(i, "ACL", "SETUSER", "locks", "on", ">pw", "~job", "~redlock:*",
+        (void)servers_command(i, "ACL", "SETUSER", "locks", "on", ">pw", "~job", "~libredlock:*",
                               "+info", "+config|get", "+get", "+set", "+pttl", "+eval", "+del",
                               "+pexpire", "+time", "+blpop", "+lpush", "+client|setname", NULL);
         (void)snprintf(uris[i], sizeof uris[i], "redis://locks:pw@127.0.0.1:%d", servers_port(i));

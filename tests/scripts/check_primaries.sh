@@ -87,9 +87,9 @@ if [ -x "$REDLOCK_CLI" ]; then
     marked=':1'
 else
     said "init --no-leases-out"
-    marked=$(ask 1 'EXISTS redlock:fleet')
+    marked=$(ask 1 'EXISTS libredlock:fleet')
 fi
-for n in 1 2 3 4 5; do [ "$(ask $n 'EXISTS redlock:fleet')" = "$marked" ]; done
+for n in 1 2 3 4 5; do [ "$(ask $n 'EXISTS libredlock:fleet')" = "$marked" ]; done
 primaries start --runtime process --port "$port"
 said "already up"
 [ "$(states)" = "up up up up up " ]
@@ -113,8 +113,8 @@ primaries kill 3
 rm -rf "$dir/n3/data"
 primaries start
 said "up again: n3"
-[ "$(ask 3 'EXISTS redlock:fleet')" = ":0" ]
-[ "$(ask 2 'EXISTS redlock:fleet')" = "$marked" ]
+[ "$(ask 3 'EXISTS libredlock:fleet')" = ":0" ]
+[ "$(ask 2 'EXISTS libredlock:fleet')" = "$marked" ]
 
 say "they are durable"
 for setting in 'appendonly yes' 'appendfsync always' 'no-appendfsync-on-rewrite no'; do
@@ -125,7 +125,7 @@ say "new ones can be left unmarked"
 "$root/tools/primaries" start --no-init --count 1 --runtime process --port "$((port + 5))" \
     --dir "$work/bare" 2>"$work/stderr"
 said "redlock init --no-leases-out"
-[ "$(ask 6 'EXISTS redlock:fleet')" = ":0" ]
+[ "$(ask 6 'EXISTS libredlock:fleet')" = ":0" ]
 "$root/tools/primaries" stop --dir "$work/bare" 2>"$work/stderr"
 
 say "freeze and thaw"

@@ -91,7 +91,7 @@ enum sim_command sim_classify(const struct sim_args *args)
     };
     if (sim_word(args, 0, "ZRANGE") && is_about_itself(args) && args->count == 5)
         return SIM_MARKER;
-    if (sim_word(args, 0, "SET") && sim_starts_with(args, 1, "redlock:waiting:"))
+    if (sim_word(args, 0, "SET") && sim_starts_with(args, 1, "libredlock:waiting:"))
         return SIM_WAITING;
     if (sim_word(args, 0, "SET") && sim_word(args, 3, "IFEQ"))
         return SIM_EXTEND;

@@ -161,7 +161,7 @@ void sim_check_orphans(struct sim *sim)
         for (size_t k = 0; k < server->entry_count; k++) {
             const struct sim_entry *e = &server->entries[k];
             bool alive = sim_server_find(server, e->database, e->key, e->key_len, sim->now_ns) == e;
-            bool own = e->key_len > 8 && memcmp(e->key, "redlock:", 8) == 0;
+            bool own = e->key_len > 11 && memcmp(e->key, "libredlock:", 11) == 0;
             if (alive && !own && !e->planted && !e->late && !e->refused &&
                 !has_owner(sim, e->value))
                 sim_violate(sim, SIM_CHECK_ORPHANS, "%s of %.8s is left on primary %u", e->key,

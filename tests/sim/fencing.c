@@ -145,7 +145,7 @@ static void forget(struct fencing *story, uint32_t node)
     story->result.forgot++;
     if (!story->config->unguarded_recovery)
         return;
-    (void)sim_server_vanish(&sim->servers[node], "redlock:fence:{k}");
+    (void)sim_server_vanish(&sim->servers[node], "libredlock:fence:{k}");
     fencing_mark(sim, node, 0);
 }
 
@@ -176,7 +176,7 @@ static void upset(struct sim *sim, void *context)
     case 1:
         (void)sim_server_vanish(&sim->servers[node], "k");
         if (story->config->settle == SIM_SETTLE_FORGETS)
-            (void)sim_server_vanish(&sim->servers[node], "redlock:fence:{k}");
+            (void)sim_server_vanish(&sim->servers[node], "libredlock:fence:{k}");
         break;
     case 2:
     case 3:
@@ -184,7 +184,7 @@ static void upset(struct sim *sim, void *context)
         break;
     case 4:
         if (sim_chance(&story->random, 20))
-            (void)sim_server_vanish(&sim->servers[node], "redlock:fence:{k}");
+            (void)sim_server_vanish(&sim->servers[node], "libredlock:fence:{k}");
         else if (story->config->rebase && sim_chance(&story->random, 10))
             rebase(story, node);
         break;

@@ -398,7 +398,7 @@ static void execute_wake(struct sim_server *server, struct sim_peer *peer, enum 
 {
     struct sim_entry *e =
         sim_server_find(server, peer->database, args->data[1], args->len[1], now_ns);
-    bool own = sim_starts_with(args, 1, "redlock:w");
+    bool own = sim_starts_with(args, 1, "libredlock:w");
 
     if (!own)
         server->foul = "a command that could touch another owner's key";

@@ -42,7 +42,7 @@ enum sim_command {
     SIM_SEEN,
     SIM_MARK,
     SIM_RECOVER,
-    SIM_WAITING, /* SET of redlock:waiting:... */
+    SIM_WAITING, /* SET of libredlock:waiting:... */
     SIM_BLPOP,
     SIM_LPUSH,
     SIM_PEXPIRE,

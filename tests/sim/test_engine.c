@@ -393,7 +393,7 @@ START_TEST(bad_requests_are_refused_before_anything_is_sent)
         ck_assert_int_eq(rc, REDLOCK_ERR_TTL);
     }
     config.ttl_ms = 1000;
-    ck_assert_ptr_null(sim_acquire(sim, 0, "redlock:x", &config, &rc));
+    ck_assert_ptr_null(sim_acquire(sim, 0, "libredlock:x", &config, &rc));
     ck_assert_int_eq(rc, REDLOCK_ERR_KEY);
     config.min_validity_ms = 990;
     ck_assert_ptr_null(sim_acquire(sim, 0, "k", &config, &rc));

@@ -12,7 +12,7 @@ enum {
     CLIENT = 0
 };
 
-#define COUNTER "redlock:fence:{k}"
+#define COUNTER "libredlock:fence:{k}"
 
 static struct sim *sim;
 

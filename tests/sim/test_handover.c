@@ -26,7 +26,7 @@ static struct sim_lock *wait_for(struct sim *sim, uint32_t client, int64_t base_
 /* The primary on which "k" is waited for. */
 static uint32_t wake_node(struct sim *sim)
 {
-    uint32_t mask = sim_present(sim, "redlock:waiting:k"), i = 0;
+    uint32_t mask = sim_present(sim, "libredlock:waiting:k"), i = 0;
     ck_assert_uint_eq(redlock__count(mask), 1);
     while (mask != UINT32_C(1) << i)
         i++;
@@ -106,7 +106,7 @@ static void line_end(struct line *line)
     struct sim *sim = line->sim;
     line_serve(line, 1);
     sim_run(sim, 5 * SIM_S);
-    ck_assert_uint_eq(sim_present(sim, "redlock:wake:k"), 0);
+    ck_assert_uint_eq(sim_present(sim, "libredlock:wake:k"), 0);
     scenario_end(sim);
 }
 
@@ -281,7 +281,7 @@ START_TEST(where_the_line_is_gone_nothing_stays)
     ck_assert_uint_eq(blocked(sim), 0);
     ck_assert_int_eq(sim_release_now(sim, line.held), REDLOCK_OK);
     sim_run(sim, 2 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "redlock:wake:k"), UINT32_C(1) << line.node);
+    ck_assert_uint_eq(sim_present(sim, "libredlock:wake:k"), UINT32_C(1) << line.node);
     if (_i % 2 == 0) { /* it knows that nobody waits: it stands back for nobody */
         int64_t since_ns = sim->now_ns;
         struct sim_lock *lock = wait_for(sim, 0, 10, 1000);
@@ -297,8 +297,8 @@ START_TEST(where_the_line_is_gone_nothing_stays)
         ck_assert_int_eq(sim_release_now(sim, line.locks[1]), REDLOCK_OK);
     }
     sim_run(sim, 10 * SIM_S);
-    ck_assert_uint_eq(sim_present(sim, "redlock:wake:k"), 0);
-    ck_assert_uint_eq(sim_present(sim, "redlock:waiting:k"), 0);
+    ck_assert_uint_eq(sim_present(sim, "libredlock:wake:k"), 0);
+    ck_assert_uint_eq(sim_present(sim, "libredlock:waiting:k"), 0);
     scenario_end(sim);
 }
 END_TEST
@@ -365,9 +365,9 @@ START_TEST(the_line_is_at_a_primary_that_never_had_the_key)
     ck_assert_ptr_nonnull(sim_conn_of(sim, 0, line.node));
     for (uint32_t i = 0; i < 5; i++)
         if (i != line.node) /* that client 0 stood there meanwhile */
-            sim_vanish(sim, i, "redlock:waiting:k");
+            sim_vanish(sim, i, "libredlock:waiting:k");
     ck_assert_uint_eq(sim_where(sim, line.locks[0]) >> line.node & 1, 0);
-    ck_assert_uint_eq(sim_present(sim, "redlock:waiting:k"), UINT32_C(1) << line.node);
+    ck_assert_uint_eq(sim_present(sim, "libredlock:waiting:k"), UINT32_C(1) << line.node);
     uint64_t pushed = sim_count(sim, SIM_ALL, SIM_LPUSH);
     ck_assert_int_eq(sim_release_now(sim, line.locks[0]), REDLOCK_OK);
     sim_run(sim, 3 * SIM_MS);
@@ -449,7 +449,7 @@ START_TEST(that_somebody_waits_is_said_once_a_second)
         ck_assert_int_eq(sim_wait(sim, next), REDLOCK_OK);
         line.held = next;
         sim_run(sim, 4 * SIM_MS);
-        ck_assert_int_gt(sim_pttl(sim, line.node, "redlock:waiting:k"), 3000);
+        ck_assert_int_gt(sim_pttl(sim, line.node, "libredlock:waiting:k"), 3000);
     }
     ck_assert_uint_ge(sim_count(sim, (int)line.node, SIM_BLPOP) - asked, turns);
     ck_assert_uint_le(sim_count(sim, (int)line.node, SIM_WAITING) - said, 5 * (1 + WAITERS));

@@ -37,7 +37,7 @@ static struct sim_lock *wait_short(struct sim *sim, uint32_t client)
 /* The primary on which "k" is waited for: where the key is. */
 static uint32_t wake_node(struct sim *sim)
 {
-    uint32_t mask = sim_present(sim, "redlock:waiting:k");
+    uint32_t mask = sim_present(sim, "libredlock:waiting:k");
     ck_assert_uint_eq(redlock__count(mask), 1);
     for (uint32_t i = 0; i < sim->config.n; i++)
         if (mask == UINT32_C(1) << i)
@@ -74,8 +74,8 @@ START_TEST(waiters_of_many_clients_are_served_in_order)
         ck_assert_int_eq(sim_release_now(sim, locks[k]), REDLOCK_OK);
     }
     sim_run(sim, 10 * SIM_S); /* beyond its ttl no trace is left */
-    ck_assert_uint_eq(sim_present(sim, "redlock:waiting:k"), 0);
-    ck_assert_uint_eq(sim_present(sim, "redlock:wake:k"), 0);
+    ck_assert_uint_eq(sim_present(sim, "libredlock:waiting:k"), 0);
+    ck_assert_uint_eq(sim_present(sim, "libredlock:wake:k"), 0);
     ck_assert_uint_eq(blocked(sim), 0);
     for (const struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
         ck_assert_uint_lt(conn->link, sim->config.n);
@@ -128,7 +128,8 @@ START_TEST(when_the_primary_of_the_waiters_dies_they_move)
     sim_stop_server(sim, node);
     sim_run(sim, 100 * SIM_MS);
     ck_assert_uint_eq(blocked(sim), 2);
-    ck_assert_uint_eq(redlock__count(sim_present(sim, "redlock:waiting:k")), 2); /* one on a dead */
+    ck_assert_uint_eq(redlock__count(sim_present(sim, "libredlock:waiting:k")),
+                      2); /* one on a dead */
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     sim_run(sim, 20 * SIM_MS);
     struct sim_lock *next = first->running ? second : first; /* both moved at the same time */
@@ -184,7 +185,7 @@ START_TEST(one_that_never_had_the_key_is_not_asked)
         sim_refuse(sim, client, (int)first, true);
         sim_cut(sim, client, (int)first, false);
     }
-    (void)sim_server_vanish(&sim->servers[first], "redlock:waiting:k");
+    (void)sim_server_vanish(&sim->servers[first], "libredlock:waiting:k");
     sim_run(sim, 5 * SIM_S);
     held = sim_lock_now(sim, 0, "k", 30000);
     lock = wait_long(sim, 1, REDLOCK_WAIT_FOREVER);
@@ -223,8 +224,8 @@ START_TEST(without_scripts_what_is_known_of_others_stays)
         sim->servers[i].forbidden = scripts ? 0 : REDLOCK__CAN_EVAL;
         for (int k = 0; k < 2 && !scripts && !pushes; k++)
             sim_error(sim, i, k == 0 ? SIM_LPUSH : SIM_PEXPIRE, "NOPERM no permissions to run it");
-        (void)sim_server_vanish(&sim->servers[i], "redlock:waiting:k");
-        (void)sim_server_vanish(&sim->servers[i], "redlock:wake:k"); /* left by client 1 */
+        (void)sim_server_vanish(&sim->servers[i], "libredlock:waiting:k");
+        (void)sim_server_vanish(&sim->servers[i], "libredlock:wake:k"); /* left by client 1 */
     }
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     sim_run(sim, 10 * SIM_MS);
@@ -345,7 +346,7 @@ START_TEST(waiting_costs_a_command_or_two_a_second)
     sim_run(sim, 30 * SIM_S);
     ck_assert_uint_le(sim_count(sim, SIM_ALL, SIM_BLPOP) - blocks, 11);
     ck_assert_uint_ge(sim_count(sim, SIM_ALL, SIM_BLPOP) - blocks, 9);
-    ck_assert_int_gt(sim_pttl(sim, node, "redlock:waiting:k"), 1500); /* renewed in time */
+    ck_assert_int_gt(sim_pttl(sim, node, "libredlock:waiting:k"), 1500); /* renewed in time */
     ck_assert_uint_eq(sim_count(sim, (int)node, SIM_LPUSH), 0);
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);

@@ -132,16 +132,16 @@ END_TEST
 START_TEST(waiting_and_waking)
 {
     ASSERT_WIRE(redlock__encode_waiting(&request, "k\0", 2, 5000),
-                "*5\r\n$3\r\nSET\r\n$18\r\nredlock:waiting:k\0\r\n$1\r\n1\r\n$2\r\nPX\r\n"
+                "*5\r\n$3\r\nSET\r\n$21\r\nlibredlock:waiting:k\0\r\n$1\r\n1\r\n$2\r\nPX\r\n"
                 "$4\r\n5000\r\n");
     ASSERT_WIRE(redlock__encode_block(&request, "k", 1, 3),
-                "*3\r\n$5\r\nBLPOP\r\n$14\r\nredlock:wake:k\r\n$1\r\n3\r\n");
+                "*3\r\n$5\r\nBLPOP\r\n$17\r\nlibredlock:wake:k\r\n$1\r\n3\r\n");
     ASSERT_WIRE(redlock__encode_push(&request, "k", 1, 0, 9),
-                "*2\r\n$3\r\nDEL\r\n$14\r\nredlock:wake:k\r\n");
+                "*2\r\n$3\r\nDEL\r\n$17\r\nlibredlock:wake:k\r\n");
     ASSERT_WIRE(redlock__encode_push(&request, "k", 1, 1, 9),
-                "*3\r\n$5\r\nLPUSH\r\n$14\r\nredlock:wake:k\r\n$1\r\n1\r\n");
+                "*3\r\n$5\r\nLPUSH\r\n$17\r\nlibredlock:wake:k\r\n$1\r\n1\r\n");
     ASSERT_WIRE(redlock__encode_push(&request, "k", 1, 2, 9),
-                "*3\r\n$7\r\nPEXPIRE\r\n$14\r\nredlock:wake:k\r\n$1\r\n9\r\n");
+                "*3\r\n$7\r\nPEXPIRE\r\n$17\r\nlibredlock:wake:k\r\n$1\r\n9\r\n");
 }
 END_TEST
 
@@ -195,7 +195,7 @@ START_TEST(questions_for_facts)
     ASSERT_WIRE(redlock__encode_fact(&request, REDLOCK__CMD_SETTINGS),
                 "*3\r\n$6\r\nCONFIG\r\n$3\r\nGET\r\n$8\r\n*append*\r\n");
     ASSERT_WIRE(redlock__encode_fact(&request, REDLOCK__CMD_MARKER),
-                "*2\r\n$3\r\nGET\r\n$13\r\nredlock:fleet\r\n");
+                "*2\r\n$3\r\nGET\r\n$16\r\nlibredlock:fleet\r\n");
     ASSERT_WIRE(redlock__encode_fact(&request, REDLOCK__CMD_TIME), "*1\r\n$4\r\nTIME\r\n");
 }
 END_TEST
@@ -205,11 +205,11 @@ END_TEST
 START_TEST(seen_has_one_key_named_after_the_run)
 {
     char expected[1024];
-    int len =
-        snprintf(expected, sizeof(expected),
-                 "*6\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n1\r\n$53\r\nredlock:seen:" RUN_ID "\r\n"
-                 "$5\r\n70000\r\n$1\r\n7\r\n",
-                 strlen(redlock__seen_script), redlock__seen_script);
+    int len = snprintf(expected, sizeof(expected),
+                       "*6\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n1\r\n$56\r\nlibredlock:seen:" RUN_ID
+                       "\r\n"
+                       "$5\r\n70000\r\n$1\r\n7\r\n",
+                       strlen(redlock__seen_script), redlock__seen_script);
     assert_wire(redlock__encode_seen(&request, RUN_ID, 70000, 7), expected, (size_t)len);
     assert_wire(redlock__encode_seen(&request, RUN_ID "beyond", 70000, 7), expected, (size_t)len);
 }
@@ -222,12 +222,12 @@ START_TEST(mark_compares_before_it_writes)
     } cases[] = {{"", ""}, {"old one", ""}, {"", "77"}, {"old one", "1795988578600219"}};
     char expected[2048];
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        int len =
-            snprintf(expected, sizeof(expected),
-                     "*8\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n2\r\n$13\r\nredlock:fleet\r\n"
-                     "$53\r\nredlock:seen:" RUN_ID "\r\n$%zu\r\n%s\r\n$%zu\r\n%s\r\n$3\r\nnew\r\n",
-                     strlen(redlock__mark_script), redlock__mark_script, strlen(cases[i].old),
-                     cases[i].old, strlen(cases[i].seen), cases[i].seen);
+        int len = snprintf(
+            expected, sizeof(expected),
+            "*8\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n2\r\n$16\r\nlibredlock:fleet\r\n"
+            "$56\r\nlibredlock:seen:" RUN_ID "\r\n$%zu\r\n%s\r\n$%zu\r\n%s\r\n$3\r\nnew\r\n",
+            strlen(redlock__mark_script), redlock__mark_script, strlen(cases[i].old), cases[i].old,
+            strlen(cases[i].seen), cases[i].seen);
         assert_wire(redlock__encode_mark(&request, RUN_ID, cases[i].old, cases[i].seen, "new"),
                     expected, (size_t)len);
     }
@@ -240,7 +240,7 @@ START_TEST(fenced_commands_carry_three_keys)
     char expected[2048];
     int len = snprintf(expected, sizeof(expected),
                        "*10\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n3\r\n$1\r\nk\r\n"
-                       "$17\r\nredlock:fence:{k}\r\n$13\r\nredlock:floor\r\n"
+                       "$20\r\nlibredlock:fence:{k}\r\n$16\r\nlibredlock:floor\r\n"
                        "$1\r\nt\r\n$4\r\n5000\r\n$2\r\n42\r\n$13\r\nrun=a base=40\r\n",
                        strlen(redlock__grant_script), redlock__grant_script);
     assert_wire(redlock__encode_grant(&request, "k", 1, "t", 5000, 41, "run=a base=40"), expected,
@@ -248,17 +248,18 @@ START_TEST(fenced_commands_carry_three_keys)
 
     len = snprintf(expected, sizeof(expected),
                    "*9\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n3\r\n$1\r\nk\r\n"
-                   "$17\r\nredlock:fence:{k}\r\n$13\r\nredlock:floor\r\n"
+                   "$20\r\nlibredlock:fence:{k}\r\n$16\r\nlibredlock:floor\r\n"
                    "$1\r\nt\r\n$2\r\n42\r\n$10\r\nrun=a base\r\n",
                    strlen(redlock__settle_script), redlock__settle_script);
     assert_wire(redlock__encode_settle(&request, "k", 1, "t", 42, "run=a base"), expected,
                 (size_t)len);
 
-    len = snprintf(expected, sizeof(expected),
-                   "*9\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n2\r\n"
-                   "$13\r\nredlock:floor\r\n$13\r\nredlock:fleet\r\n$3\r\nold\r\n$3\r\nnew\r\n"
-                   "$2\r\n17\r\n$4\r\nmark\r\n",
-                   strlen(redlock__recover_script), redlock__recover_script);
+    len =
+        snprintf(expected, sizeof(expected),
+                 "*9\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n2\r\n"
+                 "$16\r\nlibredlock:floor\r\n$16\r\nlibredlock:fleet\r\n$3\r\nold\r\n$3\r\nnew\r\n"
+                 "$2\r\n17\r\n$4\r\nmark\r\n",
+                 strlen(redlock__recover_script), redlock__recover_script);
     assert_wire(redlock__encode_recover(&request, "old", "new", 17, "mark"), expected, (size_t)len);
 }
 END_TEST
@@ -266,7 +267,7 @@ END_TEST
 START_TEST(a_counter_is_named_after_any_key)
 {
     static char key[REDLOCK_MAX_KEY_LEN + 1] = "a\0}\r\n{";
-    static const char counter[] = "$22\r\nredlock:fence:{a\0}\r\n{}\r\n";
+    static const char counter[] = "$25\r\nlibredlock:fence:{a\0}\r\n{}\r\n";
     bool found = false;
 
     redlock__encode_grant(&request, key, 6, "t", 1, 0, "base=0");

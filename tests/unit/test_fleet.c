@@ -290,7 +290,7 @@ START_TEST(an_unknown_text_is_a_misfit_and_has_no_say)
     for (uint32_t i = 0; i < MEMBERS; i++)
         assert_kind(i, i < 3 ? REDLOCK_STANDING_MISFIT : REDLOCK_STANDING_COUNTS);
     ck_assert_str_eq(standing_of(0).text,
-                     "its key redlock:fleet can't be understood: of a later version?");
+                     "its key libredlock:fleet can't be understood: of a later version?");
 }
 END_TEST
 

@@ -158,7 +158,7 @@ static const struct {
     {refuses_server, REDLOCK_STANDING_UNREADABLE, false,
      "grant +info: without it its vote can't count (NOPERM this user may not)"},
     {refuses_replication, REDLOCK_STANDING_UNREADABLE, false, "grant +info: "},
-    {refuses_marker, REDLOCK_STANDING_UNREADABLE, false, "grant +get ~redlock:*: "},
+    {refuses_marker, REDLOCK_STANDING_UNREADABLE, false, "grant +get ~libredlock:*: "},
     {is_fine, REDLOCK_STANDING_COUNTS, true, "marked: it has not restarted since"},
     {is_without_marker, REDLOCK_STANDING_GUARD, true,
      "has no marker: it is new, or lost its data; counts in 62 s"},
@@ -393,7 +393,7 @@ START_TEST(where_the_key_is_refused_the_marker_has_to_stay)
     assert_kind(0, REDLOCK_STANDING_GUARD);
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
     assert_says(0, "may have forgotten a lease; counts when watched by this client for 62 s more: "
-                   "grant +eval +set ~redlock:*");
+                   "grant +eval +set ~libredlock:*");
     (void)snprintf(facts.refusal[REDLOCK__FACT_SEEN], REDLOCK_TEXT_LEN, "MISCONF its disk is full");
     told(REDLOCK__CMD_SEEN);
     assert_says(0, "for 62 s more: MISCONF its disk is full");

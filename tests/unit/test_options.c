@@ -414,8 +414,8 @@ START_TEST(test_strings_out_of_range)
     long_text[REDLOCK_MAX_PREFIX_LEN + 1] = '\0';
     assert_refused(&options, REDLOCK_ERR_LIMIT, "prefix");
     options.client_name = long_text;
-    options.prefix = "redlock:";
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "prefix must not start with redlock:");
+    options.prefix = "libredlock:";
+    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "prefix must not start with libredlock:");
     options.prefix = NULL;
     assert_refused(&options, REDLOCK_ERR_LIMIT, "client_name");
     options.client_name = "two words";
@@ -682,19 +682,21 @@ START_TEST(test_full_key)
     ck_assert_ptr_eq(full.text, key);
     ck_assert_uint_eq(full.len, sizeof key - 1);
     ck_assert_int_eq(redlock__full_key(settings, key, sizeof key, &full), REDLOCK_ERR_KEY);
-    ck_assert_int_eq(redlock__full_key(settings, "redlock:", 8, &full), REDLOCK_ERR_KEY);
+    ck_assert_int_eq(redlock__full_key(settings, "libredlock:", 11, &full), REDLOCK_ERR_KEY);
+    /* RedLock.net and pottery use this prefix by default. */
+    ck_assert_int_eq(redlock__full_key(settings, "redlock:foo", 11, &full), 0);
     redlock__settings_free(settings);
-    options.prefix = "red";
+    options.prefix = "lib";
     ck_assert_int_eq(redlock__settings_new(&options, &settings, NULL, 0), 0);
     ck_assert_int_eq(redlock__full_key(settings, "a\0b", 3, &full), 0);
     ck_assert_uint_eq(full.len, 6);
-    ck_assert_mem_eq(full.text, "reda\0b", 6);
+    ck_assert_mem_eq(full.text, "liba\0b", 6);
     ck_assert_int_eq(redlock__full_key(settings, "", 0, &full), REDLOCK_ERR_KEY);
     ck_assert_int_eq(redlock__full_key(settings, key, sizeof key - 4, &full), 0);
     ck_assert_int_eq(redlock__full_key(settings, key, sizeof key - 3, &full), REDLOCK_ERR_KEY);
     ck_assert_int_eq(redlock__full_key(settings, key, SIZE_MAX, &full), REDLOCK_ERR_KEY);
-    ck_assert_int_eq(redlock__full_key(settings, "redlock:", 8, &full), REDLOCK_ERR_KEY);
-    ck_assert_int_eq(redlock__full_key(settings, "lock:x", 6, &full), REDLOCK_ERR_KEY);
+    ck_assert_int_eq(redlock__full_key(settings, "libredlock:", 11, &full), REDLOCK_ERR_KEY);
+    ck_assert_int_eq(redlock__full_key(settings, "redlock:x", 9, &full), REDLOCK_ERR_KEY);
     ck_assert_int_eq(redlock__full_key(settings, "redlock", 7, &full), 0);
     redlock__settings_free(settings);
 }

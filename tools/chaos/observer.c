@@ -187,7 +187,7 @@ static bool heard(struct watcher *watcher, redisReply *reply)
         return true;
     event = strchr(reply->element[2]->str, ':');
     key = reply->element[3];
-    if (event == NULL || strncmp(key->str, "redlock:", 8) == 0)
+    if (event == NULL || strncmp(key->str, "libredlock:", 11) == 0)
         return true;
     event++;
     if (strcmp(event, "expire") == 0 || strcmp(event, "del") == 0) {

@@ -43,11 +43,11 @@ static long long read_high_water_mark(struct scene *scene, unsigned node)
 
     if (!scene_goes_on(scene))
         return 0;
-    reply = runtime_command(scene_runtime(scene), node, "ZRANGE redlock:floor 0 -1 WITHSCORES");
+    reply = runtime_command(scene_runtime(scene), node, "ZRANGE libredlock:floor 0 -1 WITHSCORES");
     if (reply != NULL && reply->type == REDIS_REPLY_ARRAY && reply->elements == 2)
         mark = (long long)strtod(reply->element[1]->str, NULL);
     else
-        scene_fail(scene, "node %u: cannot read redlock:floor", node);
+        scene_fail(scene, "node %u: cannot read libredlock:floor", node);
     freeReplyObject(reply);
     return mark;
 }
@@ -64,7 +64,7 @@ static void take_in_turn(struct scene *scene)
     a = scene_actor(scene, "a", "A");
     b = scene_actor(scene, "b", "B");
     if (scene_goes_on(scene) &&
-        runtime_do(scene_runtime(scene), 5, "ZADD redlock:fence:{job} %lld n",
+        runtime_do(scene_runtime(scene), 5, "ZADD libredlock:fence:{job} %lld n",
                    read_high_water_mark(scene, 5) + 10) != 0)
         scene_fail(scene, "%s", runtime_text(scene_runtime(scene)));
     lock = act_acquire(scene, a, "job", 1000, NULL);
@@ -171,8 +171,8 @@ static void settle_twice(struct scene *scene, int64_t tokens[2])
     lock = act_acquire(scene, a, "warm", 1000, NULL);
     (void)act_release(scene, a, lock);
     for (unsigned node = 1; node <= 3 && scene_goes_on(scene); node += 2)
-        if (runtime_do(scene_runtime(scene), node, "ZADD redlock:fence:{job} %lld n", epoch + 10) !=
-            0)
+        if (runtime_do(scene_runtime(scene), node, "ZADD libredlock:fence:{job} %lld n",
+                       epoch + 10) != 0)
             scene_fail(scene, "%s", runtime_text(scene_runtime(scene)));
     scene_trigger(scene, "B", 4, &late_request);
     ask(scene, b);
@@ -185,7 +185,7 @@ static void settle_twice(struct scene *scene, int64_t tokens[2])
     ask(scene, a);
     (void)scene_await_trigger(scene, "A", 4);
     (void)scene_await_trigger(scene, "A", 3); /* or it would be held after it's let go */
-    await_number(scene, 2, "ZSCORE redlock:fence:{job} n", epoch + 11);
+    await_number(scene, 2, "ZSCORE libredlock:fence:{job} n", epoch + 11);
     release_link(scene, "A", 3);
     vanish(scene, 4);
     release_link(scene, "B", 4);

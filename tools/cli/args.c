@@ -26,7 +26,7 @@
 #define NOT_INIT (LOCKING & ~COMMAND_INIT)     /* it would vouch for others by its own guard */
 #define UNSET (-2)
 #define SHOWN_LEN 24
-#define RESERVED "redlock:" /* what such keys begin with */
+#define RESERVED "libredlock:" /* what such keys begin with */
 
 enum value_kind {
     VALUE_NONE, /* a flag: counts how often it was given */

@@ -154,7 +154,8 @@ static void judge_data(const struct checkup *checkup, size_t i, struct findings 
     else if (node->durable == 0 && node->replicas == 0 && checkup->fleet.guard_ms > 0)
         add(findings, 0, "not_durable", i,
             "appendonly yes, appendfsync always, no-appendfsync-on-rewrite no; then, if marked, "
-            "'redis-cli DEL redlock:fleet' on it and 'redlock init': one primary after the other",
+            "'redis-cli DEL libredlock:fleet' on it and 'redlock init': one primary after the "
+            "other",
             "it isn't durable, or marked as not: after a restart its vote doesn't count for %s",
             duration_text(checkup->fleet.guard_ms, guard));
     if (node->replicas > 0 && checkup->members.count > 1)
@@ -222,7 +223,7 @@ static void judge_trials(const struct checkup *checkup, size_t i, struct finding
                 result->text);
     }
     if (checkup->cannot_wake[i] && checkup->said[TRIAL_LOCK][i].vote == REDLOCK_VOTE_OURS)
-        add(findings, 0, "no_waking", i, "grant +blpop +lpush +pexpire +del +set on ~redlock:*",
+        add(findings, 0, "no_waking", i, "grant +blpop +lpush +pexpire +del +set on ~libredlock:*",
             "it refuses what wakes waiters when a lock is released: they ask again and again");
 }
 

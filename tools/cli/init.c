@@ -209,7 +209,7 @@ static void say_failure(const struct marking *marking, int rc)
     if (is_strange(marking))
         report_say(marking->args,
                    "a replacement is a new server; if nobody uses that fleet any more: DEL "
-                   "redlock:fleet on %s, then run this again",
+                   "libredlock:fleet on %s, then run this again",
                    result_of(marking, marking->args->replace)->address);
 }
 
