@@ -30,7 +30,7 @@
  *    not at all; evicting one lock key is never seen.
  *  - It is not a fence. Writes already on their way when a lease ends still
  *    arrive. Only the guarded resource can refuse them, by comparing a number
- *    that grows with each holder: redlock_fence() gives one.
+ *    that grows with each holder: redlock_fencing_token() gives one.
  *  - It is not a strict queue. Waiters of one client are served in order; those of
  *    several clients are woken in order where the primaries allow it, but whoever
  *    asks at the right moment may come in between.
@@ -117,36 +117,42 @@ extern "C" {
 #define REDLOCK_WAIT_FOREVER INT64_C(-1)
 #define REDLOCK_GUARD_AUTO INT64_C(-1)
 
+#define REDLOCK_MESSAGE_LEN 4096 /* bytes of an error message, final NUL included */
+
 /* ---- results ------------------------------------------------------------ */
 
 typedef enum redlock_result {
     REDLOCK_OK = 0, /* you hold it; extended; released; done */
 
     /* Outcomes: what locking is about. */
-    REDLOCK_PENDING = -1,       /* started with redlock_start_*, no verdict yet */
-    REDLOCK_BUSY = -2,          /* somebody else holds it, or a split vote */
-    REDLOCK_NO_QUORUM = -3,     /* fewer than quorum primaries gave a lock answer */
-    REDLOCK_WAIT_DEADLINE = -4, /* the wait ended before any attempt had a verdict */
-    REDLOCK_EXPIRED = -5,       /* the lease reached its deadline */
-    REDLOCK_LOST = -6,          /* the nodes lost the key before the deadline */
-    REDLOCK_CANCELLED = -7,     /* redlock_cancel() was called */
+    REDLOCK_PENDING = -1,     /* started with redlock_start_*, no verdict yet */
+    REDLOCK_BUSY = -2,        /* somebody else holds it, or a split vote */
+    REDLOCK_NO_QUORUM = -3,   /* fewer than quorum primaries gave a lock answer */
+    REDLOCK_TIMED_OUT = -4,   /* the wait ended before any attempt had a verdict */
+    REDLOCK_EXPIRED = -5,     /* the lease reached its deadline */
+    REDLOCK_LOST = -6,        /* the nodes lost the key before the deadline */
+    REDLOCK_CANCELLED = -7,   /* redlock_cancel() was called */
+    REDLOCK_QUARANTINED = -8, /* a quorum needs nodes that are in quarantine */
 
     /* Errors: something to repair. */
-    REDLOCK_ERR_ARGUMENT = -20,     /* an argument or option is out of its range */
-    REDLOCK_ERR_URI = -21,          /* an endpoint cannot be understood */
-    REDLOCK_ERR_DUPLICATE = -22,    /* an endpoint is listed twice */
-    REDLOCK_ERR_QUORUM = -23,       /* a quorum under a majority, or over N */
-    REDLOCK_ERR_TTL = -24,          /* ttl < 1, not above its own drift, or > max_ttl_ms */
-    REDLOCK_ERR_KEY = -25,          /* empty, too long, or starts with "libredlock:" */
-    REDLOCK_ERR_TOKEN = -26,        /* a token text cannot be understood */
-    REDLOCK_ERR_MEMBERS = -27,      /* a token from another list of primaries */
-    REDLOCK_ERR_STATE = -28,        /* not now: an operation is running, or no loop/thread */
-    REDLOCK_ERR_LIMIT = -29,        /* over REDLOCK_MAX_LOCKS or another named limit */
-    REDLOCK_ERR_MEMORY = -30,       /* out of memory */
-    REDLOCK_ERR_SYSTEM = -31,       /* threads, descriptors, clock or entropy failed: errno */
-    REDLOCK_ERR_FORKED = -32,       /* the client belongs to the parent process */
-    REDLOCK_ERR_UNSUPPORTED = -33,  /* not in this build or on this system */
-    REDLOCK_ERR_MISCONFIGURED = -34 /* the primaries do not fit together */
+    REDLOCK_ERR_ARGUMENT = -20,       /* an argument or option is out of its range */
+    REDLOCK_ERR_URI = -21,            /* an endpoint cannot be understood */
+    REDLOCK_ERR_DUPLICATE = -22,      /* an endpoint is listed twice */
+    REDLOCK_ERR_QUORUM = -23,         /* a quorum under a majority, or over N */
+    REDLOCK_ERR_TTL = -24,            /* ttl < 1, not above its own drift, or > max_ttl_ms */
+    REDLOCK_ERR_KEY = -25,            /* empty, too long, or starts with "libredlock:" */
+    REDLOCK_ERR_TOKEN = -26,          /* a token text cannot be understood */
+    REDLOCK_ERR_NODE_LIST = -27,      /* a token from another list of primaries */
+    REDLOCK_ERR_STATE = -28,          /* not now: an operation is running, or no loop/thread */
+    REDLOCK_ERR_LIMIT = -29,          /* over REDLOCK_MAX_LOCKS or another named limit */
+    REDLOCK_ERR_MEMORY = -30,         /* out of memory */
+    REDLOCK_ERR_SYSTEM = -31,         /* threads, descriptors, clock or entropy failed: errno */
+    REDLOCK_ERR_FORKED = -32,         /* the client belongs to the parent process */
+    REDLOCK_ERR_UNSUPPORTED = -33,    /* not in this build or on this system */
+    REDLOCK_ERR_MISCONFIGURED = -34,  /* the nodes are misconfigured */
+    REDLOCK_ERR_AUTH = -35,           /* the nodes rejected the credentials */
+    REDLOCK_ERR_TTL_TOO_LONG = -36,   /* the TTL exceeds the maximum TTL */
+    REDLOCK_ERR_NOT_INITIALIZED = -37 /* the operation needs initialized nodes */
 } redlock_result;
 
 /* A short English text for a result; never NULL, static, no newline.
@@ -161,6 +167,45 @@ REDLOCK_API const char *redlock_version(void);
 
 /* 1 if this build understands rediss:// endpoints. Threads: any. */
 REDLOCK_API int redlock_has_tls(void);
+
+/* ---- what each primary said --------------------------------------------- */
+
+typedef enum redlock_vote {
+    REDLOCK_VOTE_NONE = 0,        /* not asked, or no answer before the verdict: see text */
+    REDLOCK_VOTE_OURS = 1,        /* granted, extended or removed: the key was ours */
+    REDLOCK_VOTE_FREE = 2,        /* there was no key */
+    REDLOCK_VOTE_OTHER_OWNER = 3, /* the key is another owner's */
+    REDLOCK_VOTE_ERROR = 4,       /* the primary answered with an error: see text */
+    REDLOCK_VOTE_TIMEOUT = 5,     /* no answer within the node timeout */
+    REDLOCK_VOTE_DOWN = 6,        /* no connection: see text */
+    REDLOCK_VOTE_INELIGIBLE = 7   /* not asked, since its vote doesn't count now: see text */
+} redlock_vote;
+
+typedef struct redlock_node_result {
+    char address[REDLOCK_ADDRESS_LEN]; /* as configured, without user and password */
+    redlock_vote vote;
+    int64_t elapsed_us;            /* from the round's start to this answer; -1: no answer */
+    char text[REDLOCK_TEXT_LEN];   /* the reason in words; "" where the vote says it all */
+    int64_t remaining_ms;          /* redlock_inspect(): TTL of the key, or -1 for none */
+    char owner[REDLOCK_OWNER_LEN]; /* redlock_inspect(): start of the value */
+} redlock_node_result;
+
+/* Details of one call. Initialize it with REDLOCK_ERROR_INIT or REDLOCK_ERROR_WITH_NODES. */
+typedef struct redlock_error {
+    size_t size;
+    int code;                          /* the result of the call */
+    char message[REDLOCK_MESSAGE_LEN]; /* empty after success */
+    redlock_node_result *nodes; /* optional array for per-node results, also filled on success */
+    size_t node_capacity;
+    size_t node_size;
+    size_t node_count; /* entries that the call wrote */
+} redlock_error;
+
+#define REDLOCK_ERROR_WITH_NODES(array, capacity)                                                  \
+    {                                                                                              \
+        sizeof(redlock_error), 0, "", (array), (capacity), sizeof(redlock_node_result), 0          \
+    }
+#define REDLOCK_ERROR_INIT REDLOCK_ERROR_WITH_NODES(NULL, 0)
 
 /* ---- client ------------------------------------------------------------- */
 
@@ -215,10 +260,10 @@ typedef struct redlock_options {
     uint32_t quorum;    /* 0: as marked, or a majority. Else n/2+1 .. n */
     int64_t max_ttl_ms; /* 0: as marked, or 60000. A longer ttl is refused: renew instead */
 
-    uint32_t drift_ppm;         /* summed rate error of client and primary: 10000 (1 %) */
-    int64_t node_timeout_ms;    /* 0: clamp(ttl / 20, 20, 500), per lock */
-    int64_t connect_timeout_ms; /* 1000: name, connect, TLS and greeting together */
-    int64_t silence_limit_ms;   /* 2000: a link with a request pending this long closes */
+    uint32_t drift_ppm;          /* summed rate error of client and primary: 10000 (1 %) */
+    int64_t node_timeout_ms;     /* 0: clamp(ttl / 20, 20, 500), per lock */
+    int64_t connect_timeout_ms;  /* 1000: name, connect, TLS and greeting together */
+    int64_t response_timeout_ms; /* 2000: a link with a request pending this long closes */
 
     const char *prefix;      /* put before every key; NULL: none */
     const char *client_name; /* CLIENT SETNAME; NULL: "libredlock" */
@@ -270,9 +315,9 @@ REDLOCK_API void redlock_options_init(redlock_options *options);
  * NULL, up to text_size bytes saying what is wrong and where (never a password):
  * ARGUMENT, URI, DUPLICATE, QUORUM, UNSUPPORTED, LIMIT, MEMORY, SYSTEM.
  */
-REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const redlock_options *options,
-                                                    redlock_client **client, char *text,
-                                                    size_t text_size);
+REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
+                                                    const redlock_options *options,
+                                                    redlock_client **client, redlock_error *error);
 
 /*
  * Frees a client. Removals of keys already under way are flushed first, also to
@@ -302,26 +347,6 @@ REDLOCK_API void redlock_cancel(redlock_cancel_handle *cancel);
 
 /* No call and no lock may carry it any more. NULL is accepted. */
 REDLOCK_API void redlock_cancel_free(redlock_cancel_handle *cancel);
-
-/* ---- what each primary said --------------------------------------------- */
-
-typedef enum redlock_vote {
-    REDLOCK_VOTE_NONE = 0,    /* not asked, or no answer before the verdict: see text */
-    REDLOCK_VOTE_OURS = 1,    /* granted, extended or removed: the key was ours */
-    REDLOCK_VOTE_FREE = 2,    /* there was no key */
-    REDLOCK_VOTE_FOREIGN = 3, /* the key is another owner's */
-    REDLOCK_VOTE_ERROR = 4,   /* the primary answered with an error: see text */
-    REDLOCK_VOTE_SILENT = 5,  /* no answer within the node timeout */
-    REDLOCK_VOTE_DOWN = 6,    /* no connection: see text */
-    REDLOCK_VOTE_BARRED = 7   /* not asked, since its vote doesn't count now: see text */
-} redlock_vote;
-
-typedef struct redlock_node_result {
-    char address[REDLOCK_ADDRESS_LEN]; /* as configured, without user and password */
-    redlock_vote vote;
-    int64_t elapsed_us;          /* from the round's start to this answer; -1: no answer */
-    char text[REDLOCK_TEXT_LEN]; /* the reason in words; "" where the vote says it all */
-} redlock_node_result;
 
 /* ---- locks -------------------------------------------------------------- */
 
@@ -363,7 +388,6 @@ typedef void redlock_event_fn(void *context, redlock_lock *lock, redlock_event e
 typedef struct redlock_lock_options {
     size_t size; /* set by redlock_lock_options_init() */
 
-    int64_t ttl_ms;  /* 10000: how long the primaries keep the key */
     int64_t wait_ms; /* 0: exactly one attempt. D: all over by D. REDLOCK_WAIT_FOREVER */
 
     /* Between two polls of a lock that is busy: an attempt, or a look at enough primaries to know
@@ -384,19 +408,10 @@ typedef struct redlock_lock_options {
 
     redlock_cancel_handle *cancel; /* NULL: none. Must outlive the lock */
 
-    /*
-     * NULL, or an array of result_count entries that receives one result per node, in configured
-     * order. It is the only way to see why an acquire failed, because that returns no handle.
-     * redlock_acquire(), redlock_extend() and redlock_release() write it before they return,
-     * except possibly with ARGUMENT, KEY, TTL, UNSUPPORTED or FORKED. After CANCELLED, PENDING or
-     * an error other than MISCONFIGURED, every vote is NONE. A lock that had already ended reports
-     * its last round. The array must stay valid until release or detach returns.
-     */
-    redlock_node_result *results;
-    size_t result_count;
+    size_t key_len; /* length of a binary key; 0: the key is a C string */
 
     /*
-     * 1: with a fencing token, see redlock_fence(). The primaries must have been marked by
+     * 1: with a fencing token, see redlock_fencing_token(). The primaries must have been marked by
      * redlock_init(), and allow scripts; needs the restart guard. Not with options.replicas
      * (UNSUPPORTED): a replica that is promoted may lack the last numbers.
      */
@@ -417,22 +432,22 @@ REDLOCK_API void redlock_lock_options_init(redlock_lock_options *options);
  * Returns:
  *   0             you hold it; *lock is the handle
  *   BUSY          somebody else holds it, or the votes were split
- *   NO_QUORUM     too few primaries answered; options->results says why
+ *   NO_QUORUM     too few primaries answered; the error says why
  *   WAIT_DEADLINE the wait ended before an attempt had a verdict (queued behind
  *                 another caller of this client)
  *   EXPIRED       the quorum answered only when the validity was used up
  *   CANCELLED     by redlock_cancel()
  *   errors        ARGUMENT, TTL, KEY, LIMIT, MEMORY, SYSTEM, FORKED, STATE, MISCONFIGURED
- *                 (the primaries don't fit together, options->results says why: the same
+ *                 (the primaries don't fit together, the error says why: the same
  *                 server twice, a replica, other markers; only until a first lock was held:
  *                 later such a vote is left out)
  * On anything but 0 *lock is untouched and every key this call may have left
  * behind is being removed.
  */
-REDLOCK_API REDLOCK_MUST_USE int redlock_acquire(redlock_client *client, const void *key,
-                                                 size_t key_len,
+REDLOCK_API REDLOCK_MUST_USE int redlock_acquire(redlock_client *client, const char *key,
+                                                 int64_t ttl_ms,
                                                  const redlock_lock_options *options,
-                                                 redlock_lock **lock);
+                                                 redlock_lock **lock, redlock_error *error);
 
 /*
  * Sets the lock's time to ttl_ms from now (0: its last ttl), on the primaries that are
@@ -447,7 +462,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_acquire(redlock_client *client, const v
  * stands, but for a shorter ttl_ms; the keys stay); errors TTL, STATE, MEMORY, FORKED,
  * MISCONFIGURED (as redlock_acquire).
  */
-REDLOCK_API REDLOCK_MUST_USE int redlock_extend(redlock_lock *lock, int64_t ttl_ms);
+REDLOCK_API REDLOCK_MUST_USE int redlock_extend(redlock_lock *lock, int64_t ttl_ms,
+                                                redlock_error *error);
 
 /*
  * Removes the key from every primary it was ever written to, and frees the handle
@@ -459,7 +475,7 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_extend(redlock_lock *lock, int64_t ttl_
  * EXPIRED, LOST, NO_QUORUM, CANCELLED; errors FORKED, STATE (in a callback whose lock is already
  * being released or detached). Never waits for a callback: see redlock_event_fn.
  */
-REDLOCK_API int redlock_release(redlock_lock *lock);
+REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
 
 /*
  * Hands the lock on: stops renewing, writes the token text, frees the handle and
@@ -474,10 +490,11 @@ REDLOCK_API int redlock_release(redlock_lock *lock);
  * Returns 0; PENDING; EXPIRED or LOST if nothing is left to hand on; errors ARGUMENT,
  * STATE, FORKED.
  */
-REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *token, size_t token_size);
+REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *token, size_t token_size,
+                                                redlock_error *error);
 
 /*
- * Makes a handle from a token text of redlock_token() or redlock_detach(). Its
+ * Makes a handle from a token text of redlock_export() or redlock_detach(). Its
  * validity is 0 until a first redlock_extend() succeeds: only the primaries know
  * what is left. Sends nothing. An adopted lock is not renewed before that.
  * A node that has restarted since the token was made counts only if it is durable.
@@ -485,10 +502,10 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *token,
  * Returns 0; errors TOKEN, MEMBERS (the token was made with another list of
  * primaries, or the same in another order), and those of redlock_acquire.
  */
-REDLOCK_API REDLOCK_MUST_USE int redlock_adopt(redlock_client *client, const void *key,
-                                               size_t key_len, const char *token,
-                                               const redlock_lock_options *options,
-                                               redlock_lock **lock);
+REDLOCK_API REDLOCK_MUST_USE int redlock_import(redlock_client *client, const char *key,
+                                                const char *token,
+                                                const redlock_lock_options *options,
+                                                redlock_lock **lock, redlock_error *error);
 
 /*
  * 1 while the lease is valid by this machine's clock, read now, with more than
@@ -510,7 +527,8 @@ REDLOCK_API int64_t redlock_deadline_ns(const redlock_lock *lock);
  * loses it leaves the keys to the other. token_size must be at least REDLOCK_TOKEN_LEN.
  * Threads: any. Blocks: never on the network.
  * Returns 0; errors STATE (not acquired, or lost, or its release has begun), ARGUMENT, FORKED. */
-REDLOCK_API int redlock_token(const redlock_lock *lock, char *token, size_t token_size);
+REDLOCK_API int redlock_export(const redlock_lock *lock, char *token, size_t token_size,
+                               redlock_error *error);
 
 /*
  * The fencing token of a lock acquired with options.fence: larger than that of every earlier holder
@@ -523,7 +541,7 @@ REDLOCK_API int redlock_token(const redlock_lock *lock, char *token, size_t toke
  * Returns the token, > 0, also of a lock that is lost or being released; or a negative error: STATE
  * (not a fenced lock, or one that was never held), ARGUMENT, FORKED.
  */
-REDLOCK_API int64_t redlock_fence(const redlock_lock *lock);
+REDLOCK_API int64_t redlock_fencing_token(const redlock_lock *lock);
 
 /*
  * How many of the primaries that keep the lock could fail before the quorum is gone; -1 if it is
@@ -574,12 +592,6 @@ typedef struct redlock_inspection {
     char owner[REDLOCK_OWNER_LEN]; /* ONE: the start of the stored value, printable, cut */
 } redlock_inspection;
 
-typedef struct redlock_node_inspection {
-    redlock_node_result result; /* FREE, OURS never, FOREIGN: a key is there; or a reason */
-    int64_t remaining_ms;       /* FOREIGN: by the primary's clock; -1: no ttl */
-    char owner[REDLOCK_OWNER_LEN];
-} redlock_node_inspection;
-
 /*
  * Who holds `key`, per primary and by majority. Advisory: it may have changed
  * before this returns. nodes may be NULL; else it has room for node_count.
@@ -589,7 +601,8 @@ typedef struct redlock_node_inspection {
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_inspect(redlock_client *client, const void *key,
                                                  size_t key_len, redlock_inspection *inspection,
-                                                 redlock_node_inspection *nodes, size_t node_count);
+                                                 redlock_node_result *nodes, size_t node_count,
+                                                 redlock_error *error);
 
 typedef enum redlock_node_state {
     REDLOCK_NODE_DOWN = 0,       /* waiting to connect again */
@@ -597,19 +610,19 @@ typedef enum redlock_node_state {
     REDLOCK_NODE_READY = 2
 } redlock_node_state;
 
-typedef enum redlock_standing {
-    REDLOCK_STANDING_UNKNOWN = 0, /* not connected yet */
-    REDLOCK_STANDING_COUNTS = 1,
-    REDLOCK_STANDING_UNCONFIRMED = 2, /* counts, by its uptime alone */
-    REDLOCK_STANDING_GUARD = 3,       /* it may have forgotten a lease */
-    REDLOCK_STANDING_STEPPED = 4,     /* its clock was: keys set before died early */
-    REDLOCK_STANDING_RETIRED = 5,     /* by redlock_init() */
-    REDLOCK_STANDING_UNREADABLE = 6,  /* refuses to say what is needed to know */
-    REDLOCK_STANDING_REPLICA = 7,     /* from here on: it doesn't belong in the list */
-    REDLOCK_STANDING_TWIN = 8,        /* the same server as an earlier one */
-    REDLOCK_STANDING_MISFIT = 9,      /* its marker and ours, or the others', differ */
-    REDLOCK_STANDING_EVICTING = 10    /* it may evict locks: maxmemory with such a policy */
-} redlock_standing;
+typedef enum redlock_eligibility {
+    REDLOCK_ELIGIBILITY_UNKNOWN = 0, /* not connected yet */
+    REDLOCK_ELIGIBILITY_CAN_VOTE = 1,
+    REDLOCK_ELIGIBILITY_UNCONFIRMED = 2,     /* counts, by its uptime alone */
+    REDLOCK_ELIGIBILITY_QUARANTINED = 3,     /* it may have forgotten a lease */
+    REDLOCK_ELIGIBILITY_CLOCK_JUMP = 4,      /* its clock was: keys set before died early */
+    REDLOCK_ELIGIBILITY_RETIRED = 5,         /* by redlock_init() */
+    REDLOCK_ELIGIBILITY_UNREADABLE = 6,      /* refuses to say what is needed to know */
+    REDLOCK_ELIGIBILITY_REPLICA = 7,         /* from here on: it doesn't belong in the list */
+    REDLOCK_ELIGIBILITY_DUPLICATE = 8,       /* the same server as an earlier one */
+    REDLOCK_ELIGIBILITY_CONFIG_MISMATCH = 9, /* its marker and ours, or the others', differ */
+    REDLOCK_ELIGIBILITY_EVICTING = 10        /* it may evict locks: maxmemory with such a policy */
+} redlock_eligibility;
 
 typedef struct redlock_node_health {
     char address[REDLOCK_ADDRESS_LEN];
@@ -618,23 +631,23 @@ typedef struct redlock_node_health {
     uint64_t connects;           /* connections made */
     char text[REDLOCK_TEXT_LEN]; /* why it was last down; "" if never */
 
-    redlock_standing kind;
-    int counts;           /* 1: its vote counts for new locks, while it is READY */
-    int64_t counts_in_ms; /* until it does, if nothing else happens; -1: not by waiting */
-    char standing[REDLOCK_TEXT_LEN]; /* why it counts, or why not */
-    char run_id[REDLOCK_RUN_ID_LEN]; /* of the server process; "" if not known */
+    redlock_eligibility eligibility;
+    int can_vote;           /* 1: its vote counts for new locks, while it is READY */
+    int64_t can_vote_in_ms; /* until it does, if nothing else happens; -1: not by waiting */
+    char eligibility_text[REDLOCK_TEXT_LEN]; /* why it counts, or why not */
+    char run_id[REDLOCK_RUN_ID_LEN];         /* of the server process; "" if not known */
 
     /* What the server says of itself. */
     char server[REDLOCK_SERVER_LEN]; /* "redis 7.0.15", "valkey 8.1.1"; "" if not known */
     int durable;  /* 1: restarted, it has its data and counts at once; 0: not; -1: not known */
     int replicas; /* that copy from it; -1: not known */
-    int wakes;    /* 0: it has refused what wakes waiters of late, so that they poll */
+    int can_wake; /* 0: it has refused what wakes waiters of late, so that they poll */
 
     /* Its wall clock against this machine's, measured at most once a second while locks are
      * held or a guard runs. */
     int64_t offset_us, offset_bound_us; /* its clock - ours, +- ; bound -1: never measured */
-    int64_t step_us;                    /* the last step seen, forward positive; 0: none */
-    int64_t step_age_ms;                /* how long ago; -1: none */
+    int64_t clock_jump_us;              /* the last step seen, forward positive; 0: none */
+    int64_t clock_jump_age_ms;          /* how long ago; -1: none */
     int32_t rate_ppm, rate_bound_ppm;   /* how much faster it runs, +- ; bound -1: not yet */
 } redlock_node_health;
 
@@ -645,16 +658,16 @@ REDLOCK_API size_t redlock_health(const redlock_client *client, redlock_node_hea
 
 /* What the clients of these primaries have to agree on, as far as this one knows: as marked, or as
  * asked for, or the defaults. Set `size` before the call. */
-typedef struct redlock_fleet {
+typedef struct redlock_membership {
     size_t size;
-    int marked; /* some primary is */
+    int initialized; /* some primary is */
     uint32_t quorum;
     int64_t max_ttl_ms;
-    int64_t guard_ms; /* of this client */
-} redlock_fleet;
+    int64_t quarantine_ms; /* of this client */
+} redlock_membership;
 
 /* Threads: any. Blocks: never on the network. Returns 0, ARGUMENT or FORKED. */
-REDLOCK_API int redlock_fleet_get(const redlock_client *client, redlock_fleet *fleet);
+REDLOCK_API int redlock_membership_get(const redlock_client *client, redlock_membership *fleet);
 
 /* ---- marking the primaries ---------------------------------------------- */
 
@@ -765,16 +778,17 @@ REDLOCK_API int redlock_process(redlock_client *client);
  * removals keep well below that by themselves; who starts more locks than that at once has to wait
  * for some of them in between.
  */
-REDLOCK_API REDLOCK_MUST_USE int redlock_start_acquire(redlock_client *client, const void *key,
-                                                       size_t key_len,
+REDLOCK_API REDLOCK_MUST_USE int redlock_start_acquire(redlock_client *client, const char *key,
+                                                       int64_t ttl_ms,
                                                        const redlock_lock_options *options,
-                                                       redlock_lock **lock);
-REDLOCK_API REDLOCK_MUST_USE int redlock_start_extend(redlock_lock *lock, int64_t ttl_ms);
+                                                       redlock_lock **lock, redlock_error *error);
+REDLOCK_API REDLOCK_MUST_USE int redlock_start_extend(redlock_lock *lock, int64_t ttl_ms,
+                                                      redlock_error *error);
 REDLOCK_API REDLOCK_MUST_USE int redlock_start_release(redlock_lock *lock);
 
 /* The result of the operation last started, or REDLOCK_PENDING. Threads: any.
  * Blocks: never on the network. Errors STATE, ARGUMENT, FORKED. */
-REDLOCK_API int redlock_poll_result(const redlock_lock *lock);
+REDLOCK_API int redlock_poll_result(const redlock_lock *lock, redlock_error *error);
 
 #ifdef __cplusplus
 }

@@ -113,7 +113,7 @@ static redlock_vote by_grant(const struct redisReply *reply)
     if (reply->type != REDIS_REPLY_INTEGER)
         return REDLOCK_VOTE_ERROR;
     if (reply->integer == -1)
-        return REDLOCK_VOTE_FOREIGN;
+        return REDLOCK_VOTE_OTHER_OWNER;
     return fence ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_ERROR;
 }
 
@@ -130,17 +130,17 @@ static redlock_vote by_type(const struct redisReply *reply, int none, redlock_vo
 
 static redlock_vote vote_of(enum redlock__command command, const struct redisReply *reply)
 {
-    static const redlock_vote release[] = {REDLOCK_VOTE_FOREIGN, REDLOCK_VOTE_FREE,
-                                           REDLOCK_VOTE_OURS,    REDLOCK_VOTE_FOREIGN,
-                                           REDLOCK_VOTE_FREE,    REDLOCK_VOTE_OURS};
-    static const redlock_vote extend[] = {REDLOCK_VOTE_FOREIGN, REDLOCK_VOTE_FREE,
+    static const redlock_vote release[] = {REDLOCK_VOTE_OTHER_OWNER, REDLOCK_VOTE_FREE,
+                                           REDLOCK_VOTE_OURS,        REDLOCK_VOTE_OTHER_OWNER,
+                                           REDLOCK_VOTE_FREE,        REDLOCK_VOTE_OURS};
+    static const redlock_vote extend[] = {REDLOCK_VOTE_OTHER_OWNER, REDLOCK_VOTE_FREE,
                                           REDLOCK_VOTE_OURS};
     static const redlock_vote settle[] = {REDLOCK_VOTE_FREE, REDLOCK_VOTE_FREE, REDLOCK_VOTE_OURS};
     static const redlock_vote native[] = {REDLOCK_VOTE_FREE, REDLOCK_VOTE_OURS};
 
     switch (command) {
     case REDLOCK__CMD_SET:
-        return reply->type == REDIS_REPLY_NIL ? REDLOCK_VOTE_FOREIGN : if_ok(reply);
+        return reply->type == REDIS_REPLY_NIL ? REDLOCK_VOTE_OTHER_OWNER : if_ok(reply);
     case REDLOCK__CMD_RELEASE:
         return BY_NUMBER(release, -1);
     case REDLOCK__CMD_EXTEND:
@@ -156,12 +156,12 @@ static redlock_vote vote_of(enum redlock__command command, const struct redisRep
     case REDLOCK__CMD_PROBE:
         if (reply->type == REDIS_REPLY_INTEGER && reply->integer == -2)
             return REDLOCK_VOTE_FREE;
-        return reply->type == REDIS_REPLY_INTEGER ? REDLOCK_VOTE_FOREIGN : REDLOCK_VOTE_ERROR;
+        return reply->type == REDIS_REPLY_INTEGER ? REDLOCK_VOTE_OTHER_OWNER : REDLOCK_VOTE_ERROR;
     case REDLOCK__CMD_GET:
     case REDLOCK__CMD_OWNER:
     case REDLOCK__CMD_EXTEND_NATIVE:
         return by_type(reply, REDIS_REPLY_NIL, REDLOCK_VOTE_FREE, REDIS_REPLY_STRING,
-                       REDLOCK_VOTE_FOREIGN);
+                       REDLOCK_VOTE_OTHER_OWNER);
     case REDLOCK__CMD_BLOCK:
         return by_type(reply, REDIS_REPLY_NIL, REDLOCK_VOTE_FREE, REDIS_REPLY_ARRAY,
                        REDLOCK_VOTE_OURS);

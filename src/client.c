@@ -38,7 +38,7 @@ static struct redlock__engine *make_engine(const redlock_client *client)
         nodes[i].client_name = settings->client_name;
         nodes[i].database = endpoint->database;
         nodes[i].connect_timeout_ns = redlock__ms_to_ns(settings->connect_timeout_ms);
-        nodes[i].silence_limit_ns = redlock__ms_to_ns(settings->silence_limit_ms);
+        nodes[i].silence_limit_ns = redlock__ms_to_ns(settings->response_timeout_ms);
         redlock__origin_entropy(client->origin, &nodes[i].seed, sizeof nodes[i].seed);
     }
     return redlock__engine_new(&config, redlock__clock_ns());
@@ -119,34 +119,29 @@ static int start_client(redlock_client *client, char *text, size_t text_size)
     return 0;
 }
 
-int redlock_client_new(const redlock_options *options, redlock_client **client, char *text,
-                       size_t text_size)
+int redlock_client_new(const char *uris, const redlock_options *options, redlock_client **client,
+                       redlock_error *error)
 {
+    char text[REDLOCK_MESSAGE_LEN] = "";
     redlock_client *made;
     int rc;
 
-    say(text, text_size, "");
-    if (options == NULL || client == NULL) {
-        say(text, text_size, "options and client must not be NULL");
-        return REDLOCK_ERR_ARGUMENT;
-    }
+    if (client == NULL)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "client must not be NULL");
     made = calloc(1, sizeof *made);
-    if (made == NULL) {
-        say(text, text_size, "out of memory");
-        return REDLOCK_ERR_MEMORY;
-    }
+    if (made == NULL)
+        return redlock__result(error, REDLOCK_ERR_MEMORY);
     (void)pthread_mutex_init(&made->mutex, NULL);
     (void)pthread_cond_init(&made->callback_due, NULL);
-    rc = redlock__settings_new(options, &made->settings, text, text_size);
+    rc = redlock__settings_parse(uris, options, &made->settings, text, sizeof text);
     if (rc == 0)
-        rc = start_client(made, text, text_size);
+        rc = start_client(made, text, sizeof text);
     if (rc != 0) {
         free_parts(made);
-        return rc;
+        return redlock__fail(error, rc, "%s", text);
     }
-    say(text, text_size, "");
     *client = made;
-    return 0;
+    return redlock__result(error, REDLOCK_OK);
 }
 
 /* Removals already under way, also behind answers that are owed. */
@@ -240,10 +235,10 @@ size_t redlock_health(const redlock_client *client, redlock_node_health *nodes, 
     return client->settings->n;
 }
 
-int redlock_fleet_get(const redlock_client *client, redlock_fleet *fleet)
+int redlock_membership_get(const redlock_client *client, redlock_membership *fleet)
 {
     redlock_client *c = (redlock_client *)(uintptr_t)client;
-    redlock_fleet all = {.size = sizeof all};
+    redlock_membership all = {.size = sizeof all};
 
     if (client == NULL || fleet == NULL || fleet->size < sizeof fleet->size)
         return REDLOCK_ERR_ARGUMENT;
@@ -276,31 +271,31 @@ int redlock_stats_get(const redlock_client *client, redlock_stats *stats)
 
 static void copy_inspection(const redlock_client *client,
                             const struct redlock__inspection *inspection,
-                            redlock_node_inspection *nodes, size_t count)
+                            redlock_node_result *nodes, size_t count)
 {
     for (uint32_t i = 0; i < client->settings->n && i < count; i++) {
         nodes[i] = inspection->nodes[i];
-        memcpy(nodes[i].result.address, client->settings->endpoints[i].address,
-               sizeof nodes[i].result.address);
+        memcpy(nodes[i].address, client->settings->endpoints[i].address, sizeof nodes[i].address);
     }
 }
 
 int redlock_inspect(redlock_client *client, const void *key, size_t key_len,
-                    redlock_inspection *sum, redlock_node_inspection *nodes, size_t node_count)
+                    redlock_inspection *sum, redlock_node_result *nodes, size_t node_count,
+                    redlock_error *error)
 {
     struct redlock__full_key full;
     struct redlock__inspection *inspection;
     int cancel_state, rc;
 
     if (client == NULL || key == NULL || sum == NULL)
-        return REDLOCK_ERR_ARGUMENT;
+        return redlock__result(error, REDLOCK_ERR_ARGUMENT);
     if (!redlock__client_here(client))
-        return REDLOCK_ERR_FORKED;
+        return redlock__result(error, REDLOCK_ERR_FORKED);
     if (!client->threaded)
-        return REDLOCK_ERR_STATE;
+        return redlock__result(error, REDLOCK_ERR_STATE);
     rc = redlock__full_key(client->settings, key, key_len, &full);
     if (rc != 0)
-        return rc;
+        return redlock__result(error, rc);
     cancel_state = redlock__enter(client);
     rc = redlock__engine_inspect(client->engine, full.text, full.len, redlock__clock_ns(),
                                  &inspection);
@@ -314,7 +309,7 @@ int redlock_inspect(redlock_client *client, const void *key, size_t key_len,
         redlock__engine_forget_inspection(client->engine, inspection);
     }
     redlock__leave(client, cancel_state);
-    return rc;
+    return redlock__result(error, rc);
 }
 
 int redlock_init(redlock_client *client, const redlock_init_options *options,

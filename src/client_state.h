@@ -13,6 +13,7 @@
 #include <stdint.h>
 
 #include "engine.h"
+#include "error.h"
 #include "io.h"
 #include "load.h"
 #include "options.h"
@@ -90,7 +91,7 @@ struct redlock_client {
     bool processing; /* in redlock_process() */
 };
 
-/* What a lock has only if it is asked for: a callback, a cancel handle, results, a descriptor. */
+/* What a lock has only if it is asked for: a callback, a cancel handle, a descriptor. */
 struct redlock__lock_extras {
     redlock_event_fn *on_event; /* NULL: none */
     void *event_context;
@@ -100,9 +101,6 @@ struct redlock__lock_extras {
 
     redlock_cancel_handle *cancel;
     redlock_lock *next_carrier, *prev_carrier;
-
-    redlock_node_result *results;
-    size_t result_count;
 
     struct redlock__signal signal; /* raised while `unread` has some */
 };
@@ -193,12 +191,13 @@ void *redlock__run_dispatcher(void *client);
 
 /* What a caller of acquire or adopt wants, checked. */
 struct redlock__request {
+    int64_t ttl_ms;
     redlock_lock_options options;
     struct redlock__full_key key;
 };
 
 /* Checks the arguments. */
-int redlock__request_check(redlock_client *client, const void *key, size_t key_len,
+int redlock__request_check(redlock_client *client, const char *key, int64_t ttl_ms,
                            const redlock_lock_options *options, redlock_lock *const *lock,
                            struct redlock__request *request);
 

@@ -92,7 +92,7 @@ void redlock__engine_start_inspection(struct redlock__engine *engine,
     inspection->started = true;
     inspection->start_ns = now_ns;
     for (uint32_t i = 0; i < engine->n; i++) {
-        redlock_node_result *result = &inspection->nodes[i].result;
+        redlock_node_result *result = &inspection->nodes[i];
 
         if ((ready & (UINT32_C(1) << i)) != 0)
             ask(engine, inspection, i, now_ns);

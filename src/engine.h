@@ -174,7 +174,7 @@ struct redlock__init *redlock__engine_init(struct redlock__engine *engine,
                                            int64_t now_ns, int *rc);
 void redlock__engine_forget_init(struct redlock__engine *engine, struct redlock__init *init);
 
-void redlock__engine_fleet(const struct redlock__engine *engine, redlock_fleet *fleet);
+void redlock__engine_fleet(const struct redlock__engine *engine, redlock_membership *fleet);
 
 /* Overwrite *health with the state of node i, leaving the connection fields zero. The clock offset
  * is relative to the engine's clock, not to the time of day. */

@@ -3,9 +3,11 @@
  * and never NULL, also for numbers this version doesn't know (a program may be linked with
  * a newer library than it was compiled for).
  */
-#include "redlock.h"
+#include "error.h"
 
-#include <stddef.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
 
 #ifndef REDLOCK_VERSION_STRING
 #define REDLOCK_VERSION_STRING "0.0.0"
@@ -23,10 +25,11 @@ static const struct {
     {REDLOCK_PENDING, "no verdict yet"},
     {REDLOCK_BUSY, "somebody else holds the lock"},
     {REDLOCK_NO_QUORUM, "too few primaries answered"},
-    {REDLOCK_WAIT_DEADLINE, "the wait ended before an attempt had a verdict"},
+    {REDLOCK_TIMED_OUT, "the wait ended before an attempt had a verdict"},
     {REDLOCK_EXPIRED, "the lease has expired"},
     {REDLOCK_LOST, "the lease is lost: too few primaries still have the key"},
     {REDLOCK_CANCELLED, "cancelled"},
+    {REDLOCK_QUARANTINED, "too many nodes are in quarantine"},
     {REDLOCK_ERR_ARGUMENT, "an argument or option is out of its range"},
     {REDLOCK_ERR_URI, "an endpoint cannot be understood"},
     {REDLOCK_ERR_DUPLICATE, "an endpoint is listed twice"},
@@ -34,7 +37,7 @@ static const struct {
     {REDLOCK_ERR_TTL, "the ttl is too short to leave any validity, or longer than max_ttl"},
     {REDLOCK_ERR_KEY, "the name is empty, too long, or starts with \"libredlock:\""},
     {REDLOCK_ERR_TOKEN, "the token cannot be understood"},
-    {REDLOCK_ERR_MEMBERS, "the token was made with another list of primaries"},
+    {REDLOCK_ERR_NODE_LIST, "the token was made with another list of primaries"},
     {REDLOCK_ERR_STATE, "not possible in this state"},
     {REDLOCK_ERR_LIMIT, "a limit of the library is exceeded"},
     {REDLOCK_ERR_MEMORY, "out of memory"},
@@ -42,13 +45,16 @@ static const struct {
     {REDLOCK_ERR_FORKED, "the client belongs to the parent process"},
     {REDLOCK_ERR_UNSUPPORTED, "not supported by this build or system"},
     {REDLOCK_ERR_MISCONFIGURED, "the primaries do not fit together"},
+    {REDLOCK_ERR_AUTH, "authentication failed"},
+    {REDLOCK_ERR_TTL_TOO_LONG, "the TTL exceeds the maximum TTL"},
+    {REDLOCK_ERR_NOT_INITIALIZED, "the nodes are not initialized"},
 };
 
 static const char *const votes[] = {
     [REDLOCK_VOTE_NONE] = "no vote", [REDLOCK_VOTE_OURS] = "ours",
-    [REDLOCK_VOTE_FREE] = "free",    [REDLOCK_VOTE_FOREIGN] = "foreign",
-    [REDLOCK_VOTE_ERROR] = "error",  [REDLOCK_VOTE_SILENT] = "silent",
-    [REDLOCK_VOTE_DOWN] = "down",    [REDLOCK_VOTE_BARRED] = "barred",
+    [REDLOCK_VOTE_FREE] = "free",    [REDLOCK_VOTE_OTHER_OWNER] = "foreign",
+    [REDLOCK_VOTE_ERROR] = "error",  [REDLOCK_VOTE_TIMEOUT] = "silent",
+    [REDLOCK_VOTE_DOWN] = "down",    [REDLOCK_VOTE_INELIGIBLE] = "barred",
 };
 
 const char *redlock_strerror(int rc)
@@ -73,4 +79,38 @@ const char *redlock_vote_name(redlock_vote vote)
 {
     size_t i = (size_t)vote;
     return i < sizeof votes / sizeof votes[0] ? votes[i] : "unknown";
+}
+
+int redlock__fail(redlock_error *error, int code, const char *format, ...)
+{
+    va_list arguments;
+
+    if (error == NULL)
+        return code;
+    error->code = code;
+    error->node_count = 0;
+    va_start(arguments, format);
+    (void)vsnprintf(error->message, sizeof error->message, format, arguments);
+    va_end(arguments);
+    return code;
+}
+
+int redlock__result(redlock_error *error, int code)
+{
+    return redlock__fail(error, code, "%s", code == REDLOCK_OK ? "" : redlock_strerror(code));
+}
+
+void redlock__error_add_node(redlock_error *error, const redlock_node_result *node)
+{
+    if (error == NULL || error->nodes == NULL || error->node_count >= error->node_capacity)
+        return;
+    redlock__copy_out((char *)error->nodes + error->node_count * error->node_size, error->node_size,
+                      node, sizeof *node);
+    error->node_count++;
+}
+
+void redlock__copy_out(void *to, size_t to_size, const void *from, size_t from_size)
+{
+    memset(to, 0, to_size);
+    memcpy(to, from, to_size < from_size ? to_size : from_size);
 }

@@ -95,14 +95,14 @@ void redlock__grant_extend_answer(struct redlock__grant *grant, uint32_t nodes, 
         grant->unanswered &= ~nodes;
         break;
     case REDLOCK_VOTE_FREE:
-    case REDLOCK_VOTE_FOREIGN:
+    case REDLOCK_VOTE_OTHER_OWNER:
         grant->known &= ~nodes;
         break;
     case REDLOCK_VOTE_NONE:
     case REDLOCK_VOTE_ERROR:
-    case REDLOCK_VOTE_SILENT:
+    case REDLOCK_VOTE_TIMEOUT:
     case REDLOCK_VOTE_DOWN:
-    case REDLOCK_VOTE_BARRED:
+    case REDLOCK_VOTE_INELIGIBLE:
         break;
     }
 }

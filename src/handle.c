@@ -3,23 +3,30 @@
  * under its mutex.
  */
 #include <assert.h>
+#include <string.h>
 
 #include "client_state.h"
 
-int redlock__request_check(redlock_client *client, const void *key, size_t key_len,
+int redlock__request_check(redlock_client *client, const char *key, int64_t ttl_ms,
                            const redlock_lock_options *options, redlock_lock *const *lock,
                            struct redlock__request *request)
 {
+    size_t key_len;
     int rc;
 
     if (client == NULL || key == NULL || lock == NULL)
         return REDLOCK_ERR_ARGUMENT;
     if (!redlock__client_here(client))
         return REDLOCK_ERR_FORKED;
+    rc = redlock__lock_options_check(client->settings, options, &request->options);
+    if (rc != 0)
+        return rc;
+    key_len = request->options.key_len != 0 ? request->options.key_len : strlen(key);
     rc = redlock__full_key(client->settings, key, key_len, &request->key);
     if (rc != 0)
         return rc;
-    return redlock__lock_options_check(client->settings, options, &request->options);
+    request->ttl_ms = ttl_ms;
+    return redlock__ttl_check(client->settings, ttl_ms, request->options.min_validity_ms);
 }
 
 struct redlock__lock_extras *redlock__extras_new_locked(redlock_client *client)
@@ -39,7 +46,7 @@ static redlock_lock *lock_new_locked(redlock_client *client, const redlock_lock_
     if (lock == NULL)
         return NULL;
     lock->client = client;
-    if (options->on_event == NULL && options->cancel == NULL && options->results == NULL)
+    if (options->on_event == NULL && options->cancel == NULL)
         return lock;
     lock->extras = redlock__extras_new_locked(client);
     if (lock->extras == NULL) {
@@ -49,8 +56,6 @@ static redlock_lock *lock_new_locked(redlock_client *client, const redlock_lock_
     lock->extras->on_event = options->on_event;
     lock->extras->event_context = options->event_context;
     lock->extras->cancel = options->cancel;
-    lock->extras->results = options->results;
-    lock->extras->result_count = options->result_count;
     return lock;
 }
 
@@ -95,7 +100,6 @@ static void close_extras_locked(redlock_lock *lock)
         (void)redlock__enter(lock->client);
     }
     extras->cancel = NULL;
-    extras->results = NULL;
     redlock__signal_close(&extras->signal);
     lock->unread.count = 0;
 }

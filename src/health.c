@@ -6,12 +6,12 @@
 #include "engine_state.h"
 #include "validity.h"
 
-void redlock__engine_fleet(const struct redlock__engine *engine, redlock_fleet *fleet)
+void redlock__engine_fleet(const struct redlock__engine *engine, redlock_membership *fleet)
 {
-    fleet->marked = engine->fleet.marked;
+    fleet->initialized = engine->fleet.marked;
     fleet->quorum = engine->fleet.quorum;
     fleet->max_ttl_ms = engine->fleet.max_ttl_ms;
-    fleet->guard_ms = engine->fleet.guard_ns / REDLOCK__MS;
+    fleet->quarantine_ms = engine->fleet.guard_ns / REDLOCK__MS;
 }
 
 static int64_t middle_us(int64_t least_ns, int64_t most_ns)
@@ -23,14 +23,14 @@ static void describe_clock(const struct redlock__clock *clock, redlock_node_heal
                            int64_t now_ns)
 {
     health->offset_bound_us = health->rate_bound_ppm = -1;
-    health->step_age_ms = -1;
+    health->clock_jump_age_ms = -1;
     if (clock->samples > 0) {
         health->offset_us = middle_us(clock->last.least_ns, clock->last.most_ns);
         health->offset_bound_us = (clock->last.most_ns - clock->last.least_ns) / 2000 + 1;
     }
     if (clock->step_seen_ns != 0) {
-        health->step_us = middle_us(clock->step_least_ns, clock->step_most_ns);
-        health->step_age_ms = (now_ns - clock->step_seen_ns) / REDLOCK__MS;
+        health->clock_jump_us = middle_us(clock->step_least_ns, clock->step_most_ns);
+        health->clock_jump_age_ms = (now_ns - clock->step_seen_ns) / REDLOCK__MS;
     }
     if (clock->rated) {
         health->rate_ppm = clock->slowest_ppm / 2 + clock->fastest_ppm / 2;
@@ -46,19 +46,19 @@ void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
     struct redlock__standing standing = redlock__member_standing(member, &engine->fleet, now_ns);
 
     memset(health, 0, sizeof *health);
-    health->kind = standing.kind;
-    health->counts = standing.counts;
-    health->counts_in_ms = -1;
+    health->eligibility = standing.kind;
+    health->can_vote = standing.counts;
+    health->can_vote_in_ms = -1;
     if (standing.counts_at_ns != REDLOCK__NEVER)
-        health->counts_in_ms = redlock__max(
+        health->can_vote_in_ms = redlock__max(
             (redlock__max(standing.counts_at_ns, now_ns) - now_ns + REDLOCK__MS - 1) / REDLOCK__MS,
             0);
-    memcpy(health->standing, standing.text, sizeof health->standing);
+    memcpy(health->eligibility_text, standing.text, sizeof health->eligibility_text);
     memcpy(health->run_id, facts->run_id, sizeof health->run_id);
     memcpy(health->server, facts->server, sizeof health->server);
     health->durable =
         facts->given[REDLOCK__FACT_SETTINGS] ? redlock__member_is_durable(member) : -1;
-    health->wakes =
+    health->can_wake =
         now_ns >= engine->wake.no_push_until_ns[i] && now_ns >= engine->wake.no_block_until_ns[i];
     health->replicas = facts->given[REDLOCK__FACT_REPLICATION]
                            ? (int)redlock__min(redlock__max(facts->replicas, -1), INT32_MAX)

@@ -119,10 +119,10 @@ static int check_members(struct redlock__engine *engine, struct redlock__init *i
 
     for (uint32_t i = 0; i < engine->n; i++) {
         const struct redlock__member *member = &engine->members[i];
-        redlock_standing kind = engine->standings[i].kind;
-        bool fits = kind != REDLOCK_STANDING_REPLICA && kind != REDLOCK_STANDING_TWIN &&
-                    kind != REDLOCK_STANDING_EVICTING &&
-                    (kind != REDLOCK_STANDING_MISFIT || i + 1 == init->config.replace);
+        redlock_eligibility kind = engine->standings[i].kind;
+        bool fits = kind != REDLOCK_ELIGIBILITY_REPLICA && kind != REDLOCK_ELIGIBILITY_DUPLICATE &&
+                    kind != REDLOCK_ELIGIBILITY_EVICTING &&
+                    (kind != REDLOCK_ELIGIBILITY_CONFIG_MISMATCH || i + 1 == init->config.replace);
 
         if (!has(ready, i)) {
             tell(init, i, REDLOCK_VOTE_DOWN, redlock__engine_absence(engine->nodes[i]));
@@ -130,13 +130,13 @@ static int check_members(struct redlock__engine *engine, struct redlock__init *i
         } else if (!has_answered(engine, init, i)) {
             tell(init, i, REDLOCK_VOTE_DOWN, unanswered);
             rc = rc == 0 ? REDLOCK_NO_QUORUM : rc;
-        } else if (kind == REDLOCK_STANDING_UNREADABLE || member->facts.mark_refused ||
+        } else if (kind == REDLOCK_ELIGIBILITY_UNREADABLE || member->facts.mark_refused ||
                    member->facts.run_id[0] == '\0') {
             tell(init, i, REDLOCK_VOTE_ERROR,
                  member->facts.mark_refused ? unmarkable : engine->standings[i].text);
             rc = rc == 0 ? REDLOCK_NO_QUORUM : rc;
         } else if (!fits) {
-            tell(init, i, REDLOCK_VOTE_BARRED, engine->standings[i].text);
+            tell(init, i, REDLOCK_VOTE_INELIGIBLE, engine->standings[i].text);
             rc = REDLOCK_ERR_MISCONFIGURED;
         }
     }
@@ -172,7 +172,7 @@ static enum step next_step(const struct redlock__engine *engine, const struct re
         *wait_ns = redlock__ms_to_ns(AGAIN_MS);
         if (!standing.counts)
             *wait_ns = redlock__max(standing.counts_at_ns - now_ns, *wait_ns);
-        return engine->standings[i].kind == REDLOCK_STANDING_RETIRED ? LEAVE : WAIT;
+        return engine->standings[i].kind == REDLOCK_ELIGIBILITY_RETIRED ? LEAVE : WAIT;
     }
     if (init->config.no_leases_out || now_ns >= watched_until_ns)
         return MARK_NOW;
@@ -258,7 +258,7 @@ static void decide(struct redlock__engine *engine, struct redlock__init *init, i
         tell(init, i, REDLOCK_VOTE_OURS,
              steps[i] == LEAVE ? engine->standings[i].text : "to be watched for a whole guard");
         if (steps[i] == WAIT && engine->fleet.marked)
-            tell(init, i, REDLOCK_VOTE_BARRED, engine->standings[i].text);
+            tell(init, i, REDLOCK_VOTE_INELIGIBLE, engine->standings[i].text);
     }
     init->wait_ms = (longest_ns + REDLOCK__MS - 1) / REDLOCK__MS;
     if (wait)
@@ -316,7 +316,7 @@ static void sum_up(struct redlock__engine *engine, struct redlock__init *init)
         else if (!retire && engine->standings[i].counts)
             tell(init, i, REDLOCK_VOTE_OURS, "marked");
         else
-            tell(init, i, REDLOCK_VOTE_BARRED, engine->standings[i].text);
+            tell(init, i, REDLOCK_VOTE_INELIGIBLE, engine->standings[i].text);
         if (init->results[i].vote != REDLOCK_VOTE_OURS)
             init->result = REDLOCK_NO_QUORUM;
     }

@@ -11,14 +11,14 @@
 static void settle(struct redlock__inspection *inspection, uint32_t node,
                    const struct redlock__answer *answer, int64_t now_ns)
 {
-    redlock_node_result *result = &inspection->nodes[node].result;
+    redlock_node_result *result = &inspection->nodes[node];
 
     inspection->nodes[node].owner[0] = '\0'; /* The PTTL reply may overrule the GET reply. */
     result->vote = answer->vote;
     result->elapsed_us = -1;
-    if (answer->vote != REDLOCK_VOTE_DOWN && answer->vote != REDLOCK_VOTE_SILENT)
+    if (answer->vote != REDLOCK_VOTE_DOWN && answer->vote != REDLOCK_VOTE_TIMEOUT)
         result->elapsed_us = (now_ns - inspection->start_ns) / 1000;
-    if (answer->vote == REDLOCK_VOTE_FOREIGN)
+    if (answer->vote == REDLOCK_VOTE_OTHER_OWNER)
         redlock__printable(inspection->nodes[node].owner, sizeof inspection->nodes[node].owner,
                            answer->text, strlen(answer->text));
     else
@@ -29,36 +29,36 @@ void redlock__inspection_answer(struct redlock__inspection *inspection, uint32_t
                                 enum redlock__command command, const struct redlock__answer *answer,
                                 int64_t now_ns)
 {
-    redlock_node_inspection *entry = &inspection->nodes[node];
+    redlock_node_result *entry = &inspection->nodes[node];
     uint32_t bit = UINT32_C(1) << node;
 
     if ((inspection->owed & bit) == 0)
         return;
     if (command == REDLOCK__CMD_GET) {
         settle(inspection, node, answer, now_ns);
-        if (answer->vote == REDLOCK_VOTE_DOWN || answer->vote == REDLOCK_VOTE_SILENT)
+        if (answer->vote == REDLOCK_VOTE_DOWN || answer->vote == REDLOCK_VOTE_TIMEOUT)
             inspection->owed &= ~bit;
         return;
     }
     inspection->owed &= ~bit;
-    if (entry->result.vote != REDLOCK_VOTE_FOREIGN)
+    if (entry->vote != REDLOCK_VOTE_OTHER_OWNER)
         return;
-    if (answer->vote == REDLOCK_VOTE_FOREIGN)
+    if (answer->vote == REDLOCK_VOTE_OTHER_OWNER)
         entry->remaining_ms = answer->value;
     else
         settle(inspection, node, answer, now_ns);
 }
 
-static bool same_owner(const redlock_node_inspection *a, const redlock_node_inspection *b)
+static bool same_owner(const redlock_node_result *a, const redlock_node_result *b)
 {
-    return b->result.vote == REDLOCK_VOTE_FOREIGN && strcmp(a->owner, b->owner) == 0;
+    return b->vote == REDLOCK_VOTE_OTHER_OWNER && strcmp(a->owner, b->owner) == 0;
 }
 
 /* Until fewer than quorum of the owner's keys are left: the quorum-th longest life. */
 static int64_t remaining(const struct redlock__inspection *inspection, uint32_t owner,
                          uint32_t quorum)
 {
-    const redlock_node_inspection *nodes = inspection->nodes;
+    const redlock_node_result *nodes = inspection->nodes;
     int64_t best = 0;
 
     for (uint32_t i = 0; i < inspection->n; i++) {
@@ -85,7 +85,7 @@ static uint32_t most_votes(const struct redlock__inspection *inspection, uint32_
         uint32_t votes = 0;
 
         for (uint32_t j = 0; j < inspection->n; j++)
-            votes += inspection->nodes[i].result.vote == REDLOCK_VOTE_FOREIGN &&
+            votes += inspection->nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER &&
                      same_owner(&inspection->nodes[i], &inspection->nodes[j]);
         if (votes > most) {
             most = votes;
@@ -103,8 +103,8 @@ void redlock__inspection_sum_up(const struct redlock__inspection *inspection, ui
 
     memset(sum, 0, sizeof *sum);
     for (uint32_t i = 0; i < inspection->n; i++)
-        silent -= inspection->nodes[i].result.vote == REDLOCK_VOTE_FREE ||
-                  inspection->nodes[i].result.vote == REDLOCK_VOTE_FOREIGN;
+        silent -= inspection->nodes[i].vote == REDLOCK_VOTE_FREE ||
+                  inspection->nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER;
     if (votes >= quorum) {
         sum->holder = REDLOCK_HOLDER_ONE;
         sum->votes = votes;

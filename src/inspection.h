@@ -23,7 +23,7 @@ struct redlock__inspection {
     bool forgotten;  /* nobody will look; freed with the last request */
     int64_t gate_ns; /* starts no later */
     int64_t start_ns;
-    redlock_node_inspection nodes[]; /* n; addresses are the facade's to fill */
+    redlock_node_result nodes[]; /* n; addresses are the facade's to fill */
 };
 
 /* A primary's answer to GET or PTTL, or SILENT, or DOWN. PTTL goes out behind GET. */

@@ -365,9 +365,9 @@ static void note_extend_answer(struct redlock__lease *lease, uint32_t nodes, red
 {
     if (!redlock__hold_exists(lease))
         return;
-    if (vote == REDLOCK_VOTE_FOREIGN)
+    if (vote == REDLOCK_VOTE_OTHER_OWNER)
         lease->seen_foreign = true;
-    if (vote == REDLOCK_VOTE_FREE || vote == REDLOCK_VOTE_FOREIGN ||
+    if (vote == REDLOCK_VOTE_FREE || vote == REDLOCK_VOTE_OTHER_OWNER ||
         redlock__count(lease->counted) < lease->quorum)
         redlock__hold_uncount(lease, nodes, now_ns);
 }
@@ -589,8 +589,8 @@ static void wait_is_over(struct redlock__lease *lease, uint64_t *random, int64_t
             lease->result = (int8_t)before;
         return;
     }
-    give_up_acquire(lease, lease->last_reason == REDLOCK_PENDING ? REDLOCK_WAIT_DEADLINE
-                                                                 : lease->last_reason);
+    give_up_acquire(lease,
+                    lease->last_reason == REDLOCK_PENDING ? REDLOCK_TIMED_OUT : lease->last_reason);
 }
 
 bool redlock__lease_join_renewal(struct redlock__lease *lease, int64_t now_ns)

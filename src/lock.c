@@ -28,23 +28,19 @@ static void forget_locked(redlock_lock *lock, bool leave_keys)
 
 /* ---- results ----------------------------------------------------- */
 
-/* Write up to `count` results from the latest round of `lease`. If `lease` is NULL, report that no
- * node was asked. */
-static void copy_results_locked(const redlock_client *client, const struct redlock__lease *lease,
-                                redlock_node_result *results, size_t count)
+/* Return node i's result in the latest round of `lease`, or an empty vote if `lease` is NULL. */
+static redlock_node_result node_result_locked(const redlock_client *client,
+                                              const struct redlock__lease *lease, uint32_t i)
 {
-    const struct redlock__settings *settings = client->settings;
+    redlock_node_result result = {.vote = REDLOCK_VOTE_NONE, .elapsed_us = -1};
 
-    for (uint32_t i = 0; results != NULL && i < settings->n && i < count; i++) {
-        results[i] = (redlock_node_result){.vote = REDLOCK_VOTE_NONE, .elapsed_us = -1};
-        memcpy(results[i].address, settings->endpoints[i].address, sizeof results[i].address);
-        if (lease == NULL)
-            continue;
-        results[i].vote = (redlock_vote)redlock__lease_said(lease)[i].vote;
-        results[i].elapsed_us = redlock__lease_elapsed_us(lease, i);
-        (void)snprintf(results[i].text, sizeof results[i].text, "%s",
-                       redlock__lease_text(lease, i));
-    }
+    memcpy(result.address, client->settings->endpoints[i].address, sizeof result.address);
+    if (lease == NULL)
+        return result;
+    result.vote = (redlock_vote)redlock__lease_said(lease)[i].vote;
+    result.elapsed_us = redlock__lease_elapsed_us(lease, i);
+    (void)snprintf(result.text, sizeof result.text, "%s", redlock__lease_text(lease, i));
+    return result;
 }
 
 /* Return true if the nodes' votes explain `rc`. After any other result, the latest round may belong
@@ -56,14 +52,19 @@ static bool result_has_votes(int rc)
     return redlock_is_outcome(rc) || rc == REDLOCK_ERR_MISCONFIGURED;
 }
 
-/* Fill the array in the lock's options for a call that is about to return `rc`. */
-static void store_results_locked(const redlock_lock *lock, int rc)
+/* Fill `error` for an operation on `lease` (which may be NULL) that ended with `rc`. Return the
+ * result for the application. */
+static int report_locked(const redlock_client *client, const struct redlock__lease *lease, int rc,
+                         redlock_error *error)
 {
-    const struct redlock__lock_extras *extras = lock->extras;
+    redlock__result(error, rc);
+    for (uint32_t i = 0; error != NULL && i < client->settings->n; i++) {
+        redlock_node_result node =
+            node_result_locked(client, result_has_votes(rc) ? lease : NULL, i);
 
-    if (extras != NULL)
-        copy_results_locked(lock->client, result_has_votes(rc) ? lock->lease : NULL,
-                            extras->results, extras->result_count);
+        redlock__error_add_node(error, &node);
+    }
+    return rc;
 }
 
 /* Wait for the running operation and return its result. */
@@ -91,9 +92,11 @@ static void start_operation_locked(redlock_lock *lock)
 
 /* ---- operations -------------------------------------------------- */
 
-static struct redlock__lease_config lease_config(const redlock_lock_options *o)
+static struct redlock__lease_config lease_config(const struct redlock__request *request)
 {
-    return (struct redlock__lease_config){.ttl_ms = o->ttl_ms,
+    const redlock_lock_options *o = &request->options;
+
+    return (struct redlock__lease_config){.ttl_ms = request->ttl_ms,
                                           .wait_ms = o->wait_ms,
                                           .retry_base_ms = o->retry_base_ms,
                                           .retry_cap_ms = o->retry_cap_ms,
@@ -106,7 +109,7 @@ static struct redlock__lease_config lease_config(const redlock_lock_options *o)
 /* The clock was read when the mutex was taken, before the first byte of the attempt is queued. */
 static int begin_acquire_locked(redlock_lock *lock, const struct redlock__request *request)
 {
-    struct redlock__lease_config config = lease_config(&request->options);
+    struct redlock__lease_config config = lease_config(request);
     int rc = redlock__engine_acquire(lock->client->engine, request->key.text, request->key.len,
                                      &config, lock->client->now_ns, &lock->lease);
 
@@ -138,21 +141,19 @@ static void hand_out_locked(redlock_lock *made, redlock_lock **lock)
     open_handle_locked(made);
 }
 
-static int acquire(redlock_client *client, const void *key, size_t key_len,
-                   const redlock_lock_options *options, redlock_lock **lock, bool wait)
+static int acquire(redlock_client *client, const char *key, int64_t ttl_ms,
+                   const redlock_lock_options *options, redlock_lock **lock, bool wait,
+                   redlock_error *error)
 {
     struct redlock__request request;
     redlock_lock *made;
-    int cancel_state, rc = redlock__request_check(client, key, key_len, options, lock, &request);
+    int cancel_state, rc = redlock__request_check(client, key, ttl_ms, options, lock, &request);
 
     if (rc != 0)
-        return rc;
+        return redlock__result(error, rc);
     made = redlock__enter_with_lock(client, &request.options, &cancel_state);
     rc = made != NULL ? acquire_locked(made, &request, wait) : REDLOCK_ERR_MEMORY;
-    if (wait && made != NULL)
-        store_results_locked(made, rc);
-    else if (wait)
-        copy_results_locked(client, NULL, request.options.results, request.options.result_count);
+    rc = report_locked(client, wait && made != NULL ? made->lease : NULL, rc, error);
     if (rc != 0 && made != NULL) {
         forget_locked(made, false);
         redlock__leave_without_lock(made, cancel_state);
@@ -167,22 +168,23 @@ static int acquire(redlock_client *client, const void *key, size_t key_len,
     return rc;
 }
 
-int redlock_acquire(redlock_client *client, const void *key, size_t key_len,
-                    const redlock_lock_options *options, redlock_lock **lock)
+int redlock_acquire(redlock_client *client, const char *key, int64_t ttl_ms,
+                    const redlock_lock_options *options, redlock_lock **lock, redlock_error *error)
 {
-    return acquire(client, key, key_len, options, lock, true);
+    return acquire(client, key, ttl_ms, options, lock, true, error);
 }
 
-int redlock_start_acquire(redlock_client *client, const void *key, size_t key_len,
-                          const redlock_lock_options *options, redlock_lock **lock)
+int redlock_start_acquire(redlock_client *client, const char *key, int64_t ttl_ms,
+                          const redlock_lock_options *options, redlock_lock **lock,
+                          redlock_error *error)
 {
-    return acquire(client, key, key_len, options, lock, false);
+    return acquire(client, key, ttl_ms, options, lock, false, error);
 }
 
 static int adopt_locked(redlock_lock *lock, const struct redlock__request *request,
                         const struct redlock__token *token)
 {
-    struct redlock__lease_config config = lease_config(&request->options);
+    struct redlock__lease_config config = lease_config(request);
     int rc = redlock__engine_adopt(lock->client->engine, request->key.text, request->key.len, token,
                                    &config, lock->client->now_ns, &lock->lease);
 
@@ -192,44 +194,51 @@ static int adopt_locked(redlock_lock *lock, const struct redlock__request *reque
     return 0;
 }
 
-int redlock_adopt(redlock_client *client, const void *key, size_t key_len, const char *token,
-                  const redlock_lock_options *options, redlock_lock **lock)
+/* Return the TTL that an imported lock has until its first extend. */
+static int64_t import_ttl_ms(const redlock_client *client)
+{
+    return client->settings->max_ttl_ms != 0 ? redlock__min(client->settings->max_ttl_ms, 10000)
+                                             : 10000;
+}
+
+int redlock_import(redlock_client *client, const char *key, const char *token,
+                   const redlock_lock_options *options, redlock_lock **lock, redlock_error *error)
 {
     struct redlock__request request;
     struct redlock__token parsed;
     redlock_lock *made;
     int cancel_state, rc;
 
-    if (token == NULL)
-        return REDLOCK_ERR_ARGUMENT;
-    rc = redlock__request_check(client, key, key_len, options, lock, &request);
+    if (client == NULL || token == NULL)
+        return redlock__result(error, REDLOCK_ERR_ARGUMENT);
+    rc = redlock__request_check(client, key, import_ttl_ms(client), options, lock, &request);
     if (rc == 0)
         rc = redlock__token_parse(token, client->settings->n, client->settings->fingerprint,
                                   &parsed);
     if (rc != 0)
-        return rc;
+        return redlock__result(error, rc);
     made = redlock__enter_with_lock(client, &request.options, &cancel_state);
     rc = made != NULL ? adopt_locked(made, &request, &parsed) : REDLOCK_ERR_MEMORY;
     if (rc != 0 && made != NULL) {
         redlock__leave_without_lock(made, cancel_state);
-        return rc;
+        return redlock__result(error, rc);
     }
     if (rc == 0)
         hand_out_locked(made, lock);
     redlock__leave(client, cancel_state);
-    return rc;
+    return redlock__result(error, rc);
 }
 
-static int extend(redlock_lock *lock, int64_t ttl_ms, bool wait)
+static int extend(redlock_lock *lock, int64_t ttl_ms, bool wait, redlock_error *error)
 {
     redlock_client *client;
     int cancel_state, rc;
 
     if (lock == NULL)
-        return REDLOCK_ERR_ARGUMENT;
+        return redlock__result(error, REDLOCK_ERR_ARGUMENT);
     client = lock->client;
     if (!redlock__client_here(client))
-        return REDLOCK_ERR_FORKED;
+        return redlock__result(error, REDLOCK_ERR_FORKED);
     cancel_state = redlock__enter(client);
     if (lock->phase != REDLOCK__HANDLE_OPEN) {
         rc = REDLOCK_ERR_STATE;
@@ -251,20 +260,19 @@ static int extend(redlock_lock *lock, int64_t ttl_ms, bool wait)
         else if (rc == 0)
             start_operation_locked(lock);
     }
-    if (wait && lock->phase == REDLOCK__HANDLE_OPEN) /* Otherwise the release owns the array. */
-        store_results_locked(lock, rc);
+    rc = report_locked(client, wait ? lock->lease : NULL, rc, error);
     redlock__leave(client, cancel_state);
     return rc;
 }
 
-int redlock_extend(redlock_lock *lock, int64_t ttl_ms)
+int redlock_extend(redlock_lock *lock, int64_t ttl_ms, redlock_error *error)
 {
-    return extend(lock, ttl_ms, true);
+    return extend(lock, ttl_ms, true, error);
 }
 
-int redlock_start_extend(redlock_lock *lock, int64_t ttl_ms)
+int redlock_start_extend(redlock_lock *lock, int64_t ttl_ms, redlock_error *error)
 {
-    return extend(lock, ttl_ms, false);
+    return extend(lock, ttl_ms, false, error);
 }
 
 /* Release the lease and return the result. A running acquire or extend is cancelled, a running
@@ -290,24 +298,24 @@ static int release_locked(redlock_lock *lock)
     return rc;
 }
 
-int redlock_release(redlock_lock *lock)
+int redlock_release(redlock_lock *lock, redlock_error *error)
 {
     redlock_client *client;
     int cancel_state, rc;
 
     if (lock == NULL)
-        return REDLOCK_ERR_ARGUMENT;
+        return redlock__result(error, REDLOCK_ERR_ARGUMENT);
     client = lock->client;
     if (!redlock__client_here(client))
-        return redlock__lock_discard(lock);
+        return redlock__result(error, redlock__lock_discard(lock));
     cancel_state = redlock__enter(client);
     if (lock->phase != REDLOCK__HANDLE_OPEN) {
         redlock__leave(client, cancel_state);
-        return REDLOCK_ERR_STATE;
+        return redlock__result(error, REDLOCK_ERR_STATE);
     }
     lock->phase = REDLOCK__HANDLE_CLOSING;
     rc = release_locked(lock);
-    store_results_locked(lock, rc);
+    rc = report_locked(client, lock->lease, rc, error);
     forget_locked(lock, false);
     redlock__leave_without_lock(lock, cancel_state);
     return rc;
@@ -396,23 +404,23 @@ static int detach_locked(redlock_lock *lock, char *token)
     return 0;
 }
 
-int redlock_detach(redlock_lock *lock, char *token, size_t token_size)
+int redlock_detach(redlock_lock *lock, char *token, size_t token_size, redlock_error *error)
 {
     redlock_client *client;
     int cancel_state, rc;
 
     if (lock == NULL || token == NULL || token_size < REDLOCK_TOKEN_LEN)
-        return REDLOCK_ERR_ARGUMENT;
+        return redlock__result(error, REDLOCK_ERR_ARGUMENT);
     client = lock->client;
     if (!redlock__client_here(client))
-        return REDLOCK_ERR_FORKED;
+        return redlock__result(error, REDLOCK_ERR_FORKED);
     cancel_state = redlock__enter(client);
     rc = detach_locked(lock, token);
     if (rc == 0)
         redlock__leave_without_lock(lock, cancel_state);
     else
         redlock__leave(client, cancel_state);
-    return rc;
+    return redlock__result(error, rc);
 }
 
 /* ---- questions --------------------------------------------------- */
@@ -460,7 +468,7 @@ int64_t redlock_deadline_ns(const redlock_lock *lock)
     return deadline_ns;
 }
 
-int64_t redlock_fence(const redlock_lock *lock)
+int64_t redlock_fencing_token(const redlock_lock *lock)
 {
     const struct redlock__lease *lease;
     int64_t fence = REDLOCK_ERR_STATE;
@@ -491,18 +499,18 @@ int redlock_margin(const redlock_lock *lock)
     return margin;
 }
 
-int redlock_token(const redlock_lock *lock, char *token, size_t token_size)
+int redlock_export(const redlock_lock *lock, char *token, size_t token_size, redlock_error *error)
 {
     const struct redlock__lease *lease;
     int rc = REDLOCK_ERR_STATE;
 
     if (lock == NULL || token == NULL || token_size < REDLOCK_TOKEN_LEN)
-        return REDLOCK_ERR_ARGUMENT;
+        return redlock__result(error, REDLOCK_ERR_ARGUMENT);
     if (!redlock__client_here(lock->client))
-        return REDLOCK_ERR_FORKED;
+        return redlock__result(error, REDLOCK_ERR_FORKED);
     lease = look_at(lock);
     if (lease == NULL)
-        return rc;
+        return redlock__result(error, rc);
     if (lease->op != REDLOCK__OP_RELEASE &&
         (lease->state == REDLOCK__LEASE_HELD || lease->state == REDLOCK__LEASE_RENEWING ||
          lease->state == REDLOCK__LEASE_ADOPTED)) {
@@ -510,7 +518,7 @@ int redlock_token(const redlock_lock *lock, char *token, size_t token_size)
         rc = 0;
     }
     (void)pthread_mutex_unlock(&lock->client->mutex);
-    return rc;
+    return redlock__result(error, rc);
 }
 
 size_t redlock_node_results(const redlock_lock *lock, redlock_node_result *results, size_t count)
@@ -518,24 +526,26 @@ size_t redlock_node_results(const redlock_lock *lock, redlock_node_result *resul
     if (lock == NULL || !redlock__client_here(lock->client))
         return 0;
     (void)pthread_mutex_lock(&lock->client->mutex);
-    copy_results_locked(lock->client, lock->lease, results, count);
+    for (uint32_t i = 0; results != NULL && i < lock->client->settings->n && i < count; i++)
+        results[i] = node_result_locked(lock->client, lock->lease, i);
     (void)pthread_mutex_unlock(&lock->client->mutex);
     return lock->client->settings->n;
 }
 
-int redlock_poll_result(const redlock_lock *lock)
+int redlock_poll_result(const redlock_lock *lock, redlock_error *error)
 {
     const struct redlock__lease *lease;
     int rc;
 
     if (lock == NULL)
-        return REDLOCK_ERR_ARGUMENT;
+        return redlock__result(error, REDLOCK_ERR_ARGUMENT);
     if (!redlock__client_here(lock->client))
-        return REDLOCK_ERR_FORKED;
+        return redlock__result(error, REDLOCK_ERR_FORKED);
     lease = look_at(lock);
     if (lease == NULL)
-        return REDLOCK_ERR_STATE;
+        return redlock__result(error, REDLOCK_ERR_STATE);
     rc = lease->op == REDLOCK__OP_NONE ? lease->result : REDLOCK_PENDING;
+    rc = report_locked(lock->client, lease, rc, error);
     (void)pthread_mutex_unlock(&lock->client->mutex);
     return rc;
 }

@@ -242,7 +242,7 @@ void redlock__member_unbar(struct redlock__member *member)
 /* ---- standing ----------------------------------------------------------- */
 
 __attribute__((format(printf, 4, 5))) static struct redlock__standing
-stand(redlock_standing kind, bool counts, int64_t counts_at_ns, const char *format, ...)
+stand(redlock_eligibility kind, bool counts, int64_t counts_at_ns, const char *format, ...)
 {
     struct redlock__standing standing = {
         .kind = kind, .counts = counts, .counts_at_ns = counts_at_ns};
@@ -288,7 +288,7 @@ static struct redlock__standing stand_untimed(const struct redlock__member *memb
     const char *why = member->facts.refusal[REDLOCK__FACT_SEEN];
     bool right = redlock__error_is_permanent(why);
 
-    return stand(REDLOCK_STANDING_GUARD, false, end_ns,
+    return stand(REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
                  "may have forgotten a lease; counts when watched by this client for %" PRId64
                  " s more: %.40s",
                  seconds(end_ns - now_ns), right ? "grant +eval +set ~libredlock:*" : why);
@@ -300,25 +300,26 @@ static struct redlock__standing stand_marked(const struct redlock__member *membe
     int64_t end_ns = probation_end(member, fleet);
 
     if (redlock__member_is_lapsed(member))
-        return stand(REDLOCK_STANDING_GUARD, false, REDLOCK__NEVER,
+        return stand(REDLOCK_ELIGIBILITY_QUARANTINED, false, REDLOCK__NEVER,
                      "marked as durable, but appendonly is off: it would forget leases; turn it "
                      "on again");
     if (redlock__member_is_marked(member))
-        return stand(REDLOCK_STANDING_COUNTS, true, now_ns, "marked: it has not restarted since");
+        return stand(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
+                     "marked: it has not restarted since");
     if (member->waived)
-        return stand(REDLOCK_STANDING_COUNTS, true, now_ns,
+        return stand(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
                      "restarted, and is durable: it kept its data");
     if (member->proven_ns >= end_ns)
-        return stand(REDLOCK_STANDING_COUNTS, true, now_ns,
+        return stand(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
                      "restarted longer ago than any lease lasts");
     end_ns = redlock__max(end_ns, redlock__add(now_ns, 1));
     if (member->facts.refusal[REDLOCK__FACT_SEEN][0] != '\0')
         return stand_untimed(member, end_ns, now_ns);
     if (!member->facts.marked)
-        return stand(REDLOCK_STANDING_GUARD, false, end_ns,
+        return stand(REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
                      "has no marker: it is new, or lost its data; counts in %" PRId64 " s",
                      seconds(end_ns - now_ns));
-    return stand(REDLOCK_STANDING_GUARD, false, end_ns,
+    return stand(REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
                  "restarted %" PRId64 " s ago and may have forgotten a lease: counts in %" PRId64
                  " s",
                  seconds(now_ns - started_ns(member)), seconds(end_ns - now_ns));
@@ -333,16 +334,16 @@ static struct redlock__standing stand_unmarked(const struct redlock__member *mem
     bool by_uptime = fleet->all_seen && !member->succeeded;
 
     if (member->proven_ns >= end_ns)
-        return stand(REDLOCK_STANDING_COUNTS, true, now_ns,
+        return stand(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
                      "watched for longer than any lease lasts");
     if (by_uptime && now_ns >= uptime_end_ns)
-        return stand(REDLOCK_STANDING_UNCONFIRMED, true, now_ns,
+        return stand(REDLOCK_ELIGIBILITY_UNCONFIRMED, true, now_ns,
                      "unconfirmed: up for long enough, as it says itself; see 'redlock init'");
     if (end_ns <= now_ns) /* as soon as that is confirmed */
         end_ns = redlock__add(now_ns, 1);
     if (by_uptime && (end_ns == now_ns + 1 || uptime_end_ns < end_ns))
         end_ns = uptime_end_ns;
-    return stand(REDLOCK_STANDING_GUARD, false, end_ns,
+    return stand(REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
                  "started %" PRId64 " s ago, counts in %" PRId64
                  " s; if no lease can be out: redlock init --no-leases-out",
                  seconds(now_ns - started_ns(member)), seconds(end_ns - now_ns));
@@ -357,9 +358,9 @@ static struct redlock__standing stand_refused(const struct redlock__member *memb
     const char *why = member->facts.refusal[fact];
 
     if (!redlock__error_is_permanent(why) && !counts)
-        return stand(REDLOCK_STANDING_UNREADABLE, false, REDLOCK__NEVER,
+        return stand(REDLOCK_ELIGIBILITY_UNREADABLE, false, REDLOCK__NEVER,
                      "it doesn't say who it is, so its vote can't count: %.60s", why);
-    return stand(counts ? REDLOCK_STANDING_COUNTS : REDLOCK_STANDING_UNREADABLE, counts,
+    return stand(counts ? REDLOCK_ELIGIBILITY_CAN_VOTE : REDLOCK_ELIGIBILITY_UNREADABLE, counts,
                  counts ? now_ns : REDLOCK__NEVER, "grant %s: without it %s (%.40s)", right,
                  counts ? "nobody checks who this is" : "its vote can't count", why);
 }
@@ -371,7 +372,7 @@ static struct redlock__standing stand_stepped(const struct redlock__member *memb
     int64_t end_ns = redlock__add(member->barred_since_ns, fleet->guard_ns);
     int64_t middle_ms = (clock->step_least_ns / 2 + clock->step_most_ns / 2) / REDLOCK__MS;
 
-    return stand(REDLOCK_STANDING_STEPPED, false, end_ns,
+    return stand(REDLOCK_ELIGIBILITY_CLOCK_JUMP, false, end_ns,
                  "its clock was stepped by %+" PRId64 " ms %" PRId64 " s ago, counts in %" PRId64
                  " s",
                  middle_ms, seconds(now_ns - member->barred_since_ns), seconds(end_ns - now_ns));
@@ -384,22 +385,23 @@ static bool stand_apart(const struct redlock__member *member, const struct redlo
     const struct redlock__facts *facts = &member->facts;
 
     if (!member->greeted)
-        *standing = stand(REDLOCK_STANDING_UNKNOWN, false, REDLOCK__NEVER, "not connected yet");
+        *standing = stand(REDLOCK_ELIGIBILITY_UNKNOWN, false, REDLOCK__NEVER, "not connected yet");
     else if (facts->replica)
-        *standing = stand(REDLOCK_STANDING_REPLICA, false, REDLOCK__NEVER,
+        *standing = stand(REDLOCK_ELIGIBILITY_REPLICA, false, REDLOCK__NEVER,
                           "a replica of another server; list that one, and only primaries");
     else if (member->twin != NULL)
-        *standing = stand(REDLOCK_STANDING_TWIN, false, REDLOCK__NEVER,
+        *standing = stand(REDLOCK_ELIGIBILITY_DUPLICATE, false, REDLOCK__NEVER,
                           "the same server as %.64s (run id %.12s...)", member->twin->address,
                           facts->run_id);
     else if (member->misfit[0] != '\0')
-        *standing = stand(REDLOCK_STANDING_MISFIT, false, REDLOCK__NEVER, "%s", member->misfit);
+        *standing =
+            stand(REDLOCK_ELIGIBILITY_CONFIG_MISMATCH, false, REDLOCK__NEVER, "%s", member->misfit);
     else if (facts->policy[0] != '\0' && fleet->guard_ns > 0)
-        *standing = stand(REDLOCK_STANDING_EVICTING, false, REDLOCK__NEVER,
+        *standing = stand(REDLOCK_ELIGIBILITY_EVICTING, false, REDLOCK__NEVER,
                           "it may evict locks: set maxmemory-policy noeviction instead of %s",
                           facts->policy);
     else if (member->parsed && member->marker.retired)
-        *standing = stand(REDLOCK_STANDING_RETIRED, false, REDLOCK__NEVER,
+        *standing = stand(REDLOCK_ELIGIBILITY_RETIRED, false, REDLOCK__NEVER,
                           "retired by 'redlock init': another primary has its place");
     else if (!facts->given[REDLOCK__FACT_SERVER])
         *standing = stand_refused(member, fleet, REDLOCK__FACT_SERVER, "+info", now_ns);
@@ -422,7 +424,7 @@ struct redlock__standing redlock__member_standing(const struct redlock__member *
     if (stand_apart(member, fleet, now_ns, &standing))
         return standing;
     if (fleet->guard_ns == 0)
-        return stand(REDLOCK_STANDING_COUNTS, true, now_ns, "the restart guard is off");
+        return stand(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns, "the restart guard is off");
     if (member->barred_since_ns != REDLOCK__NEVER &&
         now_ns < redlock__add(member->barred_since_ns, fleet->guard_ns))
         return stand_stepped(member, fleet, now_ns);
@@ -439,7 +441,7 @@ bool redlock__member_on_probation(const struct redlock__member *member,
         stand_apart(member, fleet, now_ns, &standing))
         return false;
     return fleet->marked ||
-           redlock__member_standing(member, fleet, now_ns).kind != REDLOCK_STANDING_COUNTS;
+           redlock__member_standing(member, fleet, now_ns).kind != REDLOCK_ELIGIBILITY_CAN_VOTE;
 }
 
 bool redlock__member_wants_mark(const struct redlock__member *member,

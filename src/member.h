@@ -41,7 +41,7 @@ struct redlock__fleet {
 };
 
 struct redlock__standing {
-    redlock_standing kind;
+    redlock_eligibility kind;
     bool counts;
     int64_t counts_at_ns; /* NEVER: not by waiting */
     char text[REDLOCK_TEXT_LEN];

@@ -296,7 +296,7 @@ static void judge_extend(struct redlock__node_event *event)
 {
     const struct redlock__grant *grant = event->tag.owner;
 
-    if (event->answer.vote != REDLOCK_VOTE_FOREIGN)
+    if (event->answer.vote != REDLOCK_VOTE_OTHER_OWNER)
         return;
     if (strcmp(event->answer.text, redlock__grant_token(grant).hex) == 0)
         event->answer.vote = REDLOCK_VOTE_OURS;
@@ -308,7 +308,7 @@ static void judge_owner(struct redlock__node_event *event)
 {
     const struct redlock__grant *grant = event->tag.owner;
 
-    if (event->answer.vote != REDLOCK_VOTE_FOREIGN)
+    if (event->answer.vote != REDLOCK_VOTE_OTHER_OWNER)
         return;
     if (strcmp(event->answer.text, redlock__grant_token(grant).hex) != 0) {
         event->answer.text[0] = '\0';

@@ -78,7 +78,7 @@ static void grant_news(struct redlock__engine *engine, struct redlock__grant *gr
 __attribute__((noinline)) static void note_longer_ttl(struct redlock__engine *engine, uint32_t node,
                                                       const struct redlock__answer *answer)
 {
-    if (answer->vote != REDLOCK_VOTE_FOREIGN || answer->value <= engine->fleet.max_ttl_ms ||
+    if (answer->vote != REDLOCK_VOTE_OTHER_OWNER || answer->value <= engine->fleet.max_ttl_ms ||
         engine->longer_told || engine->fleet.guard_ns == 0)
         return;
     engine->longer_told = true;
@@ -95,7 +95,8 @@ __attribute__((noinline)) static void hint(struct redlock__engine *engine,
 
     if (answer->vote == REDLOCK_VOTE_FREE && redlock__wake_trusted(grant->name, now_ns))
         return; /* it is somebody else's turn */
-    if (head == NULL || (answer->vote != REDLOCK_VOTE_FREE && answer->vote != REDLOCK_VOTE_FOREIGN))
+    if (head == NULL ||
+        (answer->vote != REDLOCK_VOTE_FREE && answer->vote != REDLOCK_VOTE_OTHER_OWNER))
         return;
     redlock__pause_cut(head, answer->vote == REDLOCK_VOTE_FREE ? 0 : answer->value, &engine->random,
                        now_ns);
@@ -115,7 +116,7 @@ static void report_votes(const struct redlock__engine *engine, struct redlock__l
         struct redlock__lease_news rejection = news;
 
         rejection.nodes = UINT32_C(1) << i;
-        rejection.vote = REDLOCK_VOTE_BARRED;
+        rejection.vote = REDLOCK_VOTE_INELIGIBLE;
         rejection.text = engine->standings[i].text;
         redlock__lease_answer(lease, &rejection, now_ns);
         news.nodes &= ~rejection.nodes;

@@ -271,7 +271,7 @@ static bool pull_timeout(struct redlock__node *node, struct redlock__node_event 
     if (e == NULL)
         return false;
     *event = (struct redlock__node_event){.result = REDLOCK__RESULT_TIMEOUT, .tag = e->tag};
-    event->answer.vote = REDLOCK_VOTE_SILENT;
+    event->answer.vote = REDLOCK_VOTE_TIMEOUT;
     snprintf(event->answer.text, sizeof(event->answer.text), "no answer within %" PRId64 " ms",
              redlock__remaining_ms(e->deadline_ns, e->queued_ns));
     return true;

@@ -82,7 +82,7 @@ void redlock_options_init(redlock_options *options)
     options->drift_ppm = 10000;
     options->restart_guard_ms = REDLOCK_GUARD_AUTO;
     options->connect_timeout_ms = 1000;
-    options->silence_limit_ms = 2000;
+    options->response_timeout_ms = 2000;
     options->replica_timeout_ms = 100;
 }
 
@@ -110,7 +110,8 @@ static int check_numbers(const redlock_options *o, char *text, size_t size)
         !in_range("replicas", o->replicas, 0, REDLOCK__MAX_REPLICAS, text, size) ||
         !in_range("replica_timeout_ms", o->replica_timeout_ms, 1, REDLOCK__MAX_TIMEOUT_MS, text,
                   size) ||
-        !in_range("silence_limit_ms", o->silence_limit_ms, 1, REDLOCK__MAX_TIMEOUT_MS, text, size))
+        !in_range("response_timeout_ms", o->response_timeout_ms, 1, REDLOCK__MAX_TIMEOUT_MS, text,
+                  size))
         return REDLOCK_ERR_ARGUMENT;
     if (o->replicas != 0 && n != 1) {
         say(text, size, "replicas go with a single node; there are %u", (unsigned)n);
@@ -219,7 +220,7 @@ static int fill_settings(struct redlock__settings *settings, const redlock_optio
     settings->max_ttl_ms = o->max_ttl_ms;
     settings->node_timeout_ms = o->node_timeout_ms;
     settings->connect_timeout_ms = o->connect_timeout_ms;
-    settings->silence_limit_ms = o->silence_limit_ms;
+    settings->response_timeout_ms = o->response_timeout_ms;
     settings->replicas = o->replicas;
     settings->replica_timeout_ms = o->replica_timeout_ms;
     settings->log = o->log;
@@ -232,22 +233,33 @@ static int fill_settings(struct redlock__settings *settings, const redlock_optio
     return settings->prefix == NULL || settings->client_name == NULL ? REDLOCK_ERR_MEMORY : 0;
 }
 
+/* Copy the caller's options, which may be NULL, over the defaults. */
+static int read_options(const redlock_options *options, redlock_options *full, char *text,
+                        size_t text_size)
+{
+    int rc = 0;
+
+    redlock_options_init(full);
+    if (options != NULL)
+        rc = copy_versioned(full, sizeof *full, options, options->size,
+                            offsetof(redlock_options, password));
+    full->size = sizeof *full;
+    if (rc != 0)
+        say(text, text_size,
+            rc == REDLOCK_ERR_UNSUPPORTED ? "an option is set that this version does not know"
+                                          : "options were not made by redlock_options_init()");
+    return rc;
+}
+
 int redlock__settings_new(const redlock_options *options, struct redlock__settings **settings,
                           char *text, size_t text_size)
 {
     struct redlock__settings *made;
     redlock_options full;
-    int rc;
+    int rc = read_options(options, &full, text, text_size);
 
-    redlock_options_init(&full);
-    rc = copy_versioned(&full, sizeof full, options, options->size,
-                        offsetof(redlock_options, password));
-    if (rc != 0) {
-        say(text, text_size,
-            rc == REDLOCK_ERR_UNSUPPORTED ? "an option is set that this version does not know"
-                                          : "options were not made by redlock_options_init()");
+    if (rc != 0)
         return rc;
-    }
     if (full.nodes == NULL || full.node_count == 0 || full.node_count > REDLOCK_MAX_NODES) {
         say(text, text_size, "node_count is %zu; it must be from 1 to %d",
             full.nodes == NULL ? 0 : full.node_count, REDLOCK_MAX_NODES);
@@ -272,6 +284,52 @@ int redlock__settings_new(const redlock_options *options, struct redlock__settin
     return rc;
 }
 
+/* Split `list` in place and return the number of URIs, which may exceed the number stored. */
+static size_t split_uris(char *list, const char *uris[REDLOCK_MAX_NODES])
+{
+    static const char separators[] = ", \t\r\n";
+    size_t count = 0;
+    char *rest;
+
+    for (char *uri = strtok_r(list, separators, &rest); uri != NULL;
+         uri = strtok_r(NULL, separators, &rest)) {
+        if (count < REDLOCK_MAX_NODES)
+            uris[count] = uri;
+        count++;
+    }
+    return count;
+}
+
+int redlock__settings_parse(const char *uris, const redlock_options *options,
+                            struct redlock__settings **settings, char *text, size_t text_size)
+{
+    const char *nodes[REDLOCK_MAX_NODES];
+    redlock_options full;
+    char *list;
+    int rc;
+
+    if (uris == NULL)
+        return redlock__settings_new(options, settings, text, text_size);
+    rc = read_options(options, &full, text, text_size);
+    if (rc != 0)
+        return rc;
+    if (full.nodes != NULL) {
+        say(text, text_size, "uris and options.nodes are both set. Pass only one of them.");
+        return REDLOCK_ERR_ARGUMENT;
+    }
+    list = copy_text(uris, strlen(uris));
+    if (list == NULL) {
+        say(text, text_size, "out of memory");
+        return REDLOCK_ERR_MEMORY;
+    }
+    full.nodes = nodes;
+    full.node_count = split_uris(list, nodes);
+    rc = redlock__settings_new(&full, settings, text, text_size);
+    explicit_bzero(list, strlen(uris)); /* The list may contain passwords. */
+    free(list);
+    return rc;
+}
+
 void redlock__settings_free(struct redlock__settings *settings)
 {
     if (settings == NULL)
@@ -292,7 +350,6 @@ void redlock_lock_options_init(redlock_lock_options *options)
         return;
     memset(options, 0, sizeof *options);
     options->size = sizeof *options;
-    options->ttl_ms = 10000;
     options->retry_base_ms = 10;
     options->retry_cap_ms = 1000;
 }
@@ -348,7 +405,7 @@ int redlock__lock_options_check(const struct redlock__settings *settings,
         redlock_lock_options_init(o);
         if (options != NULL)
             rc = copy_versioned(o, sizeof *o, options, options->size,
-                                offsetof(redlock_lock_options, wait_ms));
+                                offsetof(redlock_lock_options, retry_base_ms));
         if (rc != 0)
             return rc;
         o->size = sizeof *o;
@@ -356,11 +413,11 @@ int redlock__lock_options_check(const struct redlock__settings *settings,
     if (o->wait_ms < REDLOCK_WAIT_FOREVER || o->wait_ms > REDLOCK_MAX_WAIT_MS ||
         o->retry_base_ms < 1 || o->retry_cap_ms < o->retry_base_ms ||
         o->retry_cap_ms > REDLOCK_MAX_WAIT_MS || o->min_validity_ms < 0 || o->max_hold_ms < 0 ||
-        o->max_hold_ms > REDLOCK_MAX_WAIT_MS || (o->results == NULL && o->result_count != 0))
+        o->max_hold_ms > REDLOCK_MAX_WAIT_MS)
         return REDLOCK_ERR_ARGUMENT;
     if (o->fence && settings->replicas != 0) /* a promoted one may lack the last numbers */
         return REDLOCK_ERR_UNSUPPORTED;
-    return redlock__ttl_check(settings, o->ttl_ms, o->min_validity_ms);
+    return 0;
 }
 
 /* ---- keys --------------------------------------------------------------- */

@@ -28,7 +28,7 @@ struct redlock__settings {
     uint32_t n, quorum, drift_ppm; /* quorum 0: as marked, or a majority */
     int64_t max_ttl_ms;            /* 0: as marked, or 60000 */
     int64_t restart_guard_ms;      /* below 0: by max_ttl */
-    int64_t node_timeout_ms, connect_timeout_ms, silence_limit_ms;
+    int64_t node_timeout_ms, connect_timeout_ms, response_timeout_ms;
     uint32_t replicas;
     int64_t replica_timeout_ms;
     char *prefix; /* may be "" */
@@ -47,6 +47,10 @@ struct redlock__settings {
  * that may be a password. */
 int redlock__settings_new(const redlock_options *options, struct redlock__settings **settings,
                           char *text, size_t text_size);
+/* Like redlock__settings_new(), but `options` may be NULL, and the nodes come from the list `uris`
+ * unless that is NULL. */
+int redlock__settings_parse(const char *uris, const redlock_options *options,
+                            struct redlock__settings **settings, char *text, size_t text_size);
 void redlock__settings_free(struct redlock__settings *settings); /* NULL accepted */
 
 /* The caller's lock options, of whatever version and NULL for none, as a full struct with

@@ -94,7 +94,7 @@ static void take_in(struct redlock__engine *engine, struct redlock__lease *head,
 {
     int64_t planned_ns = head->retry_ns;
     bool there =
-        event->result == REDLOCK__RESULT_ANSWER && event->answer.vote == REDLOCK_VOTE_FOREIGN;
+        event->result == REDLOCK__RESULT_ANSWER && event->answer.vote == REDLOCK_VOTE_OTHER_OWNER;
 
     if (there)
         redlock__pause_cut(head, event->answer.value, &engine->random, now_ns);

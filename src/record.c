@@ -31,7 +31,7 @@ enum {
     MOST = (1 << 24) - 2 /* ms or us: what takes longer is not told from it */
 };
 
-_Static_assert(REDLOCK_VOTE_BARRED < 8 && REDLOCK__REASON_OWN < 16, "they fit in their bits");
+_Static_assert(REDLOCK_VOTE_INELIGIBLE < 8 && REDLOCK__REASON_OWN < 16, "they fit in their bits");
 
 const char *redlock__lease_text(const struct redlock__lease *lease, uint32_t node)
 {
@@ -94,8 +94,8 @@ void redlock__lease_record(struct redlock__lease *lease, uint32_t nodes, redlock
     if (text[0] != '\0')
         reason = keep_text(lease, nodes, text);
 
-    if (vote == REDLOCK_VOTE_OURS || vote == REDLOCK_VOTE_FREE || vote == REDLOCK_VOTE_FOREIGN ||
-        vote == REDLOCK_VOTE_ERROR) {
+    if (vote == REDLOCK_VOTE_OURS || vote == REDLOCK_VOTE_FREE ||
+        vote == REDLOCK_VOTE_OTHER_OWNER || vote == REDLOCK_VOTE_ERROR) {
         int64_t elapsed_us = (now_ns - lease->round.start_ns) / 1000;
 
         slow = elapsed_us > MOST;

@@ -57,14 +57,14 @@ bool redlock__round_answer(struct redlock__round *round, uint32_t nodes, redlock
     case REDLOCK_VOTE_FREE:
         round->free |= nodes;
         break;
-    case REDLOCK_VOTE_FOREIGN:
+    case REDLOCK_VOTE_OTHER_OWNER:
         round->foreign |= nodes;
         break;
     case REDLOCK_VOTE_NONE:
     case REDLOCK_VOTE_ERROR:
-    case REDLOCK_VOTE_SILENT:
+    case REDLOCK_VOTE_TIMEOUT:
     case REDLOCK_VOTE_DOWN:
-    case REDLOCK_VOTE_BARRED:
+    case REDLOCK_VOTE_INELIGIBLE:
         break;
     }
     return seal(round);

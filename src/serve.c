@@ -181,7 +181,7 @@ static const char *unsent_text(const struct redlock__engine *engine, uint32_t i,
 {
     if (vote == REDLOCK_VOTE_DOWN)
         return redlock__engine_absence(engine->nodes[i]);
-    if (vote == REDLOCK_VOTE_BARRED)
+    if (vote == REDLOCK_VOTE_INELIGIBLE)
         return (engine->counting >> i & 1) != 0 ? redlock__watch_oblivion(engine, i)
                                                 : engine->standings[i].text;
     if (command == REDLOCK__CMD_SETTLE)
@@ -201,9 +201,9 @@ static redlock_vote unsent_vote(const struct redlock__engine *engine, uint32_t i
         return REDLOCK_VOTE_DOWN;
     if ((command == REDLOCK__CMD_SET || command == REDLOCK__CMD_GRANT) &&
         (engine->counting >> i & 1) == 0)
-        return REDLOCK_VOTE_BARRED;
+        return REDLOCK_VOTE_INELIGIBLE;
     if (command == REDLOCK__CMD_GRANT && !redlock__watch_remembers(engine, i))
-        return REDLOCK_VOTE_BARRED;
+        return REDLOCK_VOTE_INELIGIBLE;
     return REDLOCK_VOTE_NONE;
 }
 

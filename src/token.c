@@ -99,7 +99,7 @@ int redlock__token_parse(const char *text, uint32_t node_count, uint32_t list,
         *text++ != '-' || !read_hex(&text, 1, MAX_CUT_DIGITS, &cut_ms) || *text++ != '-')
         return REDLOCK_ERR_TOKEN;
     if (token_list != list)
-        return REDLOCK_ERR_MEMBERS;
+        return REDLOCK_ERR_NODE_LIST;
     if (!read_nodes(text, node_count, &parsed) || parsed.counted == 0 ||
         cut_ms > REDLOCK_MAX_TTL_MS || (parsed.cut == 0) != (cut_ms == 0))
         return REDLOCK_ERR_TOKEN;

@@ -32,7 +32,8 @@ void redlock__token_format(const struct redlock__token *token, uint32_t node_cou
                            char text[REDLOCK_TOKEN_LEN]);
 
 /* Parse the text of a token. Returns 0, REDLOCK_ERR_TOKEN if the text is malformed, or
- * REDLOCK_ERR_MEMBERS if it was made for another node list. `token` is written only on success. */
+ * REDLOCK_ERR_NODE_LIST if it was made for another node list. `token` is written only on success.
+ */
 int redlock__token_parse(const char *text, uint32_t node_count, uint32_t list,
                          struct redlock__token *token);
 

@@ -331,18 +331,18 @@ static bool rebase(struct redlock__engine *engine, uint32_t ready, int64_t now_n
 
 /* ---- standings ---------------------------------------------------------- */
 
-static bool in_force(redlock_standing kind)
+static bool in_force(redlock_eligibility kind)
 {
-    return kind == REDLOCK_STANDING_REPLICA || kind == REDLOCK_STANDING_TWIN ||
-           kind == REDLOCK_STANDING_MISFIT || kind == REDLOCK_STANDING_EVICTING;
+    return kind == REDLOCK_ELIGIBILITY_REPLICA || kind == REDLOCK_ELIGIBILITY_DUPLICATE ||
+           kind == REDLOCK_ELIGIBILITY_CONFIG_MISMATCH || kind == REDLOCK_ELIGIBILITY_EVICTING;
 }
 
 /* Return true if a connected node needs samples to regain its vote, even on an idle client. */
 static bool needs_samples(const struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
-    redlock_standing kind = engine->standings[i].kind;
+    redlock_eligibility kind = engine->standings[i].kind;
 
-    return kind == REDLOCK_STANDING_UNREADABLE || in_force(kind) ||
+    return kind == REDLOCK_ELIGIBILITY_UNREADABLE || in_force(kind) ||
            redlock__member_is_lapsed(&engine->members[i]) ||
            redlock__member_on_probation(&engine->members[i], &engine->fleet, now_ns);
 }
@@ -356,9 +356,9 @@ static void note_standing(struct redlock__engine *engine, uint32_t i,
     *was = *is;
     if (changed && ready)
         redlock__engine_say(engine,
-                            is->kind == REDLOCK_STANDING_COUNTS ? REDLOCK_LOG_INFO
-                            : in_force(is->kind)                ? REDLOCK_LOG_ERROR
-                                                                : REDLOCK_LOG_WARNING,
+                            is->kind == REDLOCK_ELIGIBILITY_CAN_VOTE ? REDLOCK_LOG_INFO
+                            : in_force(is->kind)                     ? REDLOCK_LOG_ERROR
+                                                                     : REDLOCK_LOG_WARNING,
                             engine->members[i].address, is->text);
 }
 
@@ -369,9 +369,10 @@ static void note_time(struct redlock__engine *engine, const struct redlock__stan
 {
     int64_t then_ns = standing->counts_at_ns;
 
-    if (standing->kind == REDLOCK_STANDING_GUARD && then_ns <= redlock__add(now_ns, 1))
+    if (standing->kind == REDLOCK_ELIGIBILITY_QUARANTINED && then_ns <= redlock__add(now_ns, 1))
         then_ns = redlock__add(now_ns, PERIOD_MS * REDLOCK__MS);
-    if ((standing->kind == REDLOCK_STANDING_STEPPED || standing->kind == REDLOCK_STANDING_GUARD) &&
+    if ((standing->kind == REDLOCK_ELIGIBILITY_CLOCK_JUMP ||
+         standing->kind == REDLOCK_ELIGIBILITY_QUARANTINED) &&
         then_ns > now_ns)
         engine->standing_ns = redlock__min(engine->standing_ns, then_ns);
 }

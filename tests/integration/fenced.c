@@ -19,7 +19,7 @@ redlock_client *fenced_client(const char *const *uris, size_t n)
 
     options.restart_guard_ms = REDLOCK_GUARD_AUTO;
     options.node_timeout_ms = FENCED_MAX_TTL_MS; /* a later grant would have expired */
-    options.silence_limit_ms = 60000;
+    options.response_timeout_ms = 60000;
     return new_client(&options);
 }
 
@@ -40,19 +40,19 @@ void fenced_mark(size_t n)
     last = fenced_base(0);
 }
 
-redlock_lock_options fenced_options(int64_t wait_ms)
+struct lock_request fenced_options(int64_t wait_ms)
 {
-    redlock_lock_options options = lock_options(FENCED_TTL_MS, wait_ms);
+    struct lock_request request = lock_request(FENCED_TTL_MS, wait_ms);
 
-    options.fence = 1;
-    return options;
+    request.options.fence = 1;
+    return request;
 }
 
 redlock_lock *fenced_take(redlock_client *client)
 {
-    redlock_lock_options options = fenced_options(5000);
-    redlock_lock *lock = acquire(client, &options);
-    int64_t token = redlock_fence(lock);
+    struct lock_request request = fenced_options(5000);
+    redlock_lock *lock = acquire(client, &request);
+    int64_t token = redlock_fencing_token(lock);
 
     ck_assert_int_gt(token, last);
     last = token;
@@ -61,7 +61,7 @@ redlock_lock *fenced_take(redlock_client *client)
 
 int64_t fenced_cycle(redlock_client *client)
 {
-    ck_assert_int_eq(redlock_release(fenced_take(client)), 0);
+    ck_assert_int_eq(redlock_release(fenced_take(client), test_error()), 0);
     return last;
 }
 

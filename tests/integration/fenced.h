@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "redlock.h"
+#include "locking.h"
 
 enum {
     FENCED_MAX_TTL_MS = 1000,
@@ -20,7 +20,7 @@ enum {
 /* Marks the first n servers, on which no lease is out. Tokens begin anew. */
 void fenced_mark(size_t n);
 redlock_client *fenced_client(const char *const *uris, size_t n);
-redlock_lock_options fenced_options(int64_t wait_ms);
+struct lock_request fenced_options(int64_t wait_ms);
 /* "job", with a token above all before. */
 redlock_lock *fenced_take(redlock_client *client);
 /* Takes and releases it; the token. */

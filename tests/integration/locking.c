@@ -9,7 +9,15 @@
 
 #include "servers.h"
 
-redlock_node_result results[N];
+_Thread_local redlock_node_result results[N];
+
+redlock_error *test_error(void)
+{
+    static _Thread_local redlock_error error = REDLOCK_ERROR_WITH_NODES(NULL, N);
+
+    error.nodes = results;
+    return &error;
+}
 
 redlock_options options_for(const char *const *uris, size_t n)
 {
@@ -28,17 +36,17 @@ redlock_options options_with_timeouts(const char *const *uris, size_t n, int64_t
 
     options.node_timeout_ms = timeout_ms;
     options.connect_timeout_ms = timeout_ms;
-    options.silence_limit_ms = timeout_ms;
+    options.response_timeout_ms = timeout_ms;
     return options;
 }
 
 redlock_client *new_client(const redlock_options *options)
 {
     redlock_client *client = NULL;
-    char text[256];
-    int rc = redlock_client_new(options, &client, text, sizeof text);
+    redlock_error error = REDLOCK_ERROR_INIT;
+    int rc = redlock_client_new(NULL, options, &client, &error);
 
-    ck_assert_msg(rc == 0, "%s: %s", redlock_strerror(rc), text);
+    ck_assert_msg(rc == 0, "%s: %s", redlock_strerror(rc), error.message);
     return client;
 }
 
@@ -48,20 +56,18 @@ redlock_client *client_of(const char *const *uris, size_t n, int64_t node_timeou
 
     options.node_timeout_ms = node_timeout_ms;
     options.connect_timeout_ms = TOLERANT_MS;
-    options.silence_limit_ms = 60000;
+    options.response_timeout_ms = 60000;
     return new_client(&options);
 }
 
-redlock_lock_options lock_options(int64_t ttl_ms, int64_t wait_ms)
+struct lock_request lock_request(int64_t ttl_ms, int64_t wait_ms)
 {
-    redlock_lock_options options;
+    struct lock_request request;
 
-    redlock_lock_options_init(&options);
-    options.ttl_ms = ttl_ms;
-    options.wait_ms = wait_ms;
-    options.results = results;
-    options.result_count = N;
-    return options;
+    redlock_lock_options_init(&request.options);
+    request.ttl_ms = ttl_ms;
+    request.options.wait_ms = wait_ms;
+    return request;
 }
 
 void assert_rc(int rc, int wanted)
@@ -76,20 +82,23 @@ void assert_rc(int rc, int wanted)
                   text);
 }
 
-redlock_lock *acquire(redlock_client *client, const redlock_lock_options *options)
+redlock_lock *acquire(redlock_client *client, const struct lock_request *request)
 {
     redlock_lock *lock = NULL;
 
-    assert_rc(redlock_acquire(client, "job", 3, options, &lock), REDLOCK_OK);
+    assert_rc(
+        redlock_acquire(client, "job", request->ttl_ms, &request->options, &lock, test_error()),
+        REDLOCK_OK);
     return lock;
 }
 
-int try_lock(redlock_client *client, const redlock_lock_options *options)
+int try_lock(redlock_client *client, const struct lock_request *request)
 {
     redlock_lock *lock = NULL;
-    int rc = redlock_acquire(client, "job", 3, options, &lock);
+    int rc =
+        redlock_acquire(client, "job", request->ttl_ms, &request->options, &lock, test_error());
 
-    return rc == 0 ? redlock_release(lock) : rc;
+    return rc == 0 ? redlock_release(lock, test_error()) : rc;
 }
 
 int has_key(int i)
@@ -120,16 +129,20 @@ redlock_client *settled_five(void)
 }
 
 void acquire_all(redlock_client *client, redlock_lock **locks, uint32_t count, uint32_t at_once,
-                 const redlock_lock_options *options)
+                 const struct lock_request *request)
 {
+    redlock_lock_options options = request->options;
+
+    options.key_len = sizeof(uint32_t);
     for (uint32_t begun = 0; begun < count; begun += at_once) {
         for (uint32_t i = begun; i < begun + at_once; i++)
-            if (redlock_start_acquire(client, &i, sizeof i, options, &locks[i]) != 0)
+            if (redlock_start_acquire(client, (const char *)&i, request->ttl_ms, &options,
+                                      &locks[i], test_error()) != 0)
                 ck_abort_msg("not begun");
         for (uint32_t i = begun; i < begun + at_once; i++) {
-            AWAIT(redlock_poll_result(locks[i]) != REDLOCK_PENDING);
-            if (redlock_poll_result(locks[i]) != REDLOCK_OK)
-                ck_abort_msg("not held: %s", redlock_strerror(redlock_poll_result(locks[i])));
+            AWAIT(redlock_poll_result(locks[i], NULL) != REDLOCK_PENDING);
+            if (redlock_poll_result(locks[i], NULL) != REDLOCK_OK)
+                ck_abort_msg("not held: %s", redlock_strerror(redlock_poll_result(locks[i], NULL)));
         }
     }
 }
@@ -141,7 +154,7 @@ void release_all(redlock_lock **locks, uint32_t count, uint32_t at_once)
             if (redlock_start_release(locks[i]) != 0)
                 ck_abort_msg("no release begun");
         for (uint32_t i = begun; i < begun + at_once; i++) {
-            int rc = redlock_release(locks[i]);
+            int rc = redlock_release(locks[i], test_error());
 
             if (rc != REDLOCK_OK)
                 ck_abort_msg("not released: %s", redlock_strerror(rc));

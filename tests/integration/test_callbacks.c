@@ -32,23 +32,23 @@ enum {
 static redlock_client *client;
 
 /* Without results, which several threads would write. */
-static redlock_lock_options plain_options(int64_t ttl_ms, int64_t wait_ms)
+static struct lock_request plain_options(int64_t ttl_ms, int64_t wait_ms)
 {
-    redlock_lock_options options;
+    struct lock_request request;
 
-    redlock_lock_options_init(&options);
-    options.ttl_ms = ttl_ms;
-    options.wait_ms = wait_ms;
-    return options;
+    redlock_lock_options_init(&request.options);
+    request.ttl_ms = ttl_ms;
+    request.options.wait_ms = wait_ms;
+    return request;
 }
 
-/* Return options that renew every `period_ms` and allow a renewal to be twice that late. */
-static redlock_lock_options renewing_options(int64_t period_ms)
+/* Return request that renew every `period_ms` and allow a renewal to be twice that late. */
+static struct lock_request renewing_options(int64_t period_ms)
 {
-    redlock_lock_options options = plain_options(3 * period_ms, 0);
+    struct lock_request request = plain_options(3 * period_ms, 0);
 
-    options.renew = 1;
-    return options;
+    request.options.renew = 1;
+    return request;
 }
 
 static redlock_options patient_options(void)
@@ -57,7 +57,7 @@ static redlock_options patient_options(void)
 
     options.node_timeout_ms = LONG_MS;
     options.connect_timeout_ms = LONG_MS;
-    options.silence_limit_ms = LONG_MS;
+    options.response_timeout_ms = LONG_MS;
     return options;
 }
 
@@ -85,20 +85,21 @@ static void release_if_lost(void *context, redlock_lock *lock, redlock_event eve
 {
     (void)context;
     if (event == REDLOCK_EVENT_LOST)
-        (void)redlock_release(lock);
+        (void)redlock_release(lock, test_error());
     if (event == REDLOCK_EVENT_CLOSED)
         atomic_fetch_sub(&open_handles, 1);
 }
 
 static void *lose_locks(void *key)
 {
-    redlock_lock_options options = plain_options(SHORT_TTL_MS, 0);
+    struct lock_request request = plain_options(SHORT_TTL_MS, 0);
     redlock_lock *lock;
     int held = 0;
 
-    options.on_event = release_if_lost;
+    request.options.on_event = release_if_lost;
     for (int tries = 0; held < HELD && tries < TRIES; tries++)
-        held += redlock_acquire(client, key, strlen(key), &options, &lock) == 0;
+        held += redlock_acquire(client, key, request.ttl_ms, &request.options, &lock,
+                                test_error()) == 0;
     atomic_fetch_add(&open_handles, held);
     return NULL;
 }
@@ -152,15 +153,17 @@ static void block_on_done(void *context, redlock_lock *lock, redlock_event event
 
 /* Acquire `key` and return once its callback is blocked. */
 static redlock_lock *acquire_blocked(redlock_client *owner, const char *key,
-                                     struct blocker *blocker, redlock_lock_options options)
+                                     struct blocker *blocker, struct lock_request request)
 {
     redlock_lock *lock = NULL;
 
-    options.on_event = block_on_done;
-    options.event_context = blocker;
-    ck_assert_int_eq(redlock_start_acquire(owner, key, strlen(key), &options, &lock), 0);
+    request.options.on_event = block_on_done;
+    request.options.event_context = blocker;
+    ck_assert_int_eq(
+        redlock_start_acquire(owner, key, request.ttl_ms, &request.options, &lock, test_error()),
+        0);
     AWAIT(atomic_load(&blocker->entered));
-    ck_assert_int_eq(redlock_poll_result(lock), 0);
+    ck_assert_int_eq(redlock_poll_result(lock, NULL), 0);
     return lock;
 }
 
@@ -179,43 +182,42 @@ static void use_closed_handle(redlock_lock *lock)
     ck_assert_int_eq(redlock_margin(lock), -1);
     ck_assert_int_eq(redlock_next_event(lock), REDLOCK_EVENT_NONE);
     ck_assert_int_eq(redlock_event_fd(lock), REDLOCK_ERR_STATE);
-    ck_assert_int_eq(redlock_poll_result(lock), REDLOCK_ERR_STATE);
-    ck_assert_int_eq(redlock_token(lock, token, sizeof token), REDLOCK_ERR_STATE);
-    ck_assert_int_eq(redlock_extend(lock, 0), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_poll_result(lock, NULL), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_export(lock, token, sizeof token, NULL), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_extend(lock, 0, test_error()), REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_start_release(lock), REDLOCK_ERR_STATE);
-    ck_assert_int_eq(redlock_detach(lock, token, sizeof token), REDLOCK_ERR_STATE);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_detach(lock, token, sizeof token, NULL), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_ERR_STATE);
 }
 
 START_TEST(test_release_and_detach_do_not_wait_for_a_callback)
 {
     struct blocker blocker = {.action = use_closed_handle};
-    redlock_lock_options options = plain_options(LONG_MS, 0), plain = options;
+    struct lock_request request = plain_options(LONG_MS, 0), plain = request;
     char token[REDLOCK_TOKEN_LEN];
     redlock_lock *lock, *next;
 
-    options.results = calloc(N, sizeof *options.results);
-    options.result_count = N;
-    ck_assert_int_eq(redlock_cancel_new(&options.cancel), 0);
-    lock = acquire_blocked(client, "blocked", &blocker, options);
+    ck_assert_int_eq(redlock_cancel_new(&request.options.cancel), 0);
+    lock = acquire_blocked(client, "blocked", &blocker, request);
     ck_assert_int_ge(redlock_event_fd(lock), 0);
-    ck_assert_int_eq(redlock_start_extend(lock, 0), 0); /* Its DONE event must be discarded. */
-    AWAIT(redlock_poll_result(lock) == 0);
-    ck_assert_int_eq(_i == 0 ? redlock_release(lock) : redlock_detach(lock, token, sizeof token),
+    ck_assert_int_eq(redlock_start_extend(lock, 0, NULL),
+                     0); /* Its DONE event must be discarded. */
+    AWAIT(redlock_poll_result(lock, NULL) == 0);
+    ck_assert_int_eq(_i == 0 ? redlock_release(lock, test_error())
+                             : redlock_detach(lock, token, sizeof token, NULL),
                      0);
-    redlock_cancel_free(options.cancel);
-    free(options.results);
+    redlock_cancel_free(request.options.cancel);
 
     next = acquire(client, &plain); /* This would reuse the memory of a handle freed too early. */
     resume_until_closed(&blocker);
     ck_assert_int_eq(atomic_load(&blocker.done), 1);
-    ck_assert_int_eq(redlock_release(next), 0);
+    ck_assert_int_eq(redlock_release(next, test_error()), 0);
 }
 END_TEST
 
 static void extend_until_cancelled(redlock_lock *lock)
 {
-    ck_assert_int_eq(redlock_extend(lock, 0), REDLOCK_CANCELLED);
+    ck_assert_int_eq(redlock_extend(lock, 0, test_error()), REDLOCK_CANCELLED);
     for (int i = 0; i < N; i++)
         servers_thaw(i);
 }
@@ -228,8 +230,8 @@ START_TEST(test_release_cancels_an_extend_in_a_callback)
     for (int i = 0; i < N; i++)
         servers_freeze(i);
     atomic_store(&blocker.resume, true);
-    AWAIT(redlock_poll_result(lock) == REDLOCK_PENDING);
-    ck_assert_int_eq(redlock_release(lock), 0);
+    AWAIT(redlock_poll_result(lock, NULL) == REDLOCK_PENDING);
+    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     resume_until_closed(&blocker);
 }
 END_TEST
@@ -239,7 +241,7 @@ static atomic_int pair_released;
 
 static void release_other_lock(redlock_lock *lock)
 {
-    ck_assert_int_eq(redlock_release(pair[lock == pair[0] ? 1 : 0]), 0);
+    ck_assert_int_eq(redlock_release(pair[lock == pair[0] ? 1 : 0], test_error()), 0);
     atomic_fetch_add(&pair_released, 1);
     AWAIT(atomic_load(&pair_released) == 2);
 }
@@ -269,7 +271,7 @@ START_TEST(test_a_blocked_log_callback_does_not_stop_renewal)
 {
     struct blocker blocker = {0};
     redlock_options options = patient_options();
-    redlock_lock_options renewing = renewing_options(1000);
+    struct lock_request renewing = renewing_options(1000);
     redlock_client *logging;
     redlock_lock *lock;
     int64_t later_ns;
@@ -281,7 +283,7 @@ START_TEST(test_a_blocked_log_callback_does_not_stop_renewal)
     lock = acquire(logging, &renewing);
     later_ns = redlock_deadline_ns(lock) + INT64_C(500000000);
     AWAIT(redlock_deadline_ns(lock) > later_ns);
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     atomic_store(&blocker.resume, true);
     redlock_client_free(logging);
     ck_assert(atomic_load(&blocker.finished));
@@ -292,31 +294,35 @@ END_TEST
 
 static void *wait_for_taken(void *cancel)
 {
-    redlock_lock_options options = plain_options(5000, REDLOCK_WAIT_FOREVER);
+    struct lock_request request = plain_options(5000, REDLOCK_WAIT_FOREVER);
     redlock_lock *lock;
 
-    options.cancel = cancel;
-    ck_assert_int_eq(redlock_acquire(client, "taken", 5, &options, &lock), REDLOCK_CANCELLED);
+    request.options.cancel = cancel;
+    ck_assert_int_eq(
+        redlock_acquire(client, "taken", request.ttl_ms, &request.options, &lock, test_error()),
+        REDLOCK_CANCELLED);
     return NULL;
 }
 
 static void *extend_on(void *lock)
 {
     for (int extended = 0; extended < EXTENDS;)
-        extended += redlock_extend(lock, 0) == 0;
+        extended += redlock_extend(lock, 0, test_error()) == 0;
     return NULL;
 }
 
 /* While somebody waits for another lock, and reads the answers for all. */
 START_TEST(test_each_extend_ends_though_another_follows_at_once)
 {
-    redlock_lock_options options = plain_options(30000, 0);
-    redlock_lock *lock = acquire(client, &options), *taken;
+    struct lock_request request = plain_options(30000, 0);
+    redlock_lock *lock = acquire(client, &request), *taken;
     redlock_cancel_handle *cancel;
     pthread_t waiter, extenders[2];
 
     ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
-    ck_assert_int_eq(redlock_acquire(client, "taken", 5, &options, &taken), 0);
+    ck_assert_int_eq(
+        redlock_acquire(client, "taken", request.ttl_ms, &request.options, &taken, test_error()),
+        0);
     ck_assert_int_eq(pthread_create(&waiter, NULL, wait_for_taken, cancel), 0);
     for (int i = 0; i < 2; i++)
         ck_assert_int_eq(pthread_create(&extenders[i], NULL, extend_on, lock), 0);
@@ -325,8 +331,8 @@ START_TEST(test_each_extend_ends_though_another_follows_at_once)
     redlock_cancel(cancel);
     (void)pthread_join(waiter, NULL);
     redlock_cancel_free(cancel);
-    ck_assert_int_eq(redlock_release(lock), 0);
-    ck_assert_int_eq(redlock_release(taken), 0);
+    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
+    ck_assert_int_eq(redlock_release(taken, test_error()), 0);
 }
 END_TEST
 
@@ -334,27 +340,29 @@ static void extend_when_renewed(void *context, redlock_lock *lock, redlock_event
 {
     (void)context;
     if (event == REDLOCK_EVENT_RENEWED)
-        (void)!redlock_extend(lock, 0);
+        (void)!redlock_extend(lock, 0, test_error());
 }
 
 static void *detach_when_renewed(void *key)
 {
-    redlock_lock_options options = renewing_options(20), adopted = plain_options(60, 0);
+    struct lock_request request = renewing_options(20), adopted = plain_options(60, 0);
     char token[REDLOCK_TOKEN_LEN];
     redlock_lock *lock;
 
-    options.wait_ms = 1000;
-    options.on_event = extend_when_renewed;
+    request.options.wait_ms = 1000;
+    request.options.on_event = extend_when_renewed;
     for (int i = 0; i < DETACHES; i++) {
         int rc;
 
-        if (redlock_acquire(client, key, strlen(key), &options, &lock) != 0)
+        if (redlock_acquire(client, key, request.ttl_ms, &request.options, &lock, test_error()) !=
+            0)
             continue;
         (void)poll(NULL, 0, 15 + i % 10); /* a renewal is due at a third of the ttl */
-        while ((rc = redlock_detach(lock, token, sizeof token)) == REDLOCK_ERR_STATE)
+        while ((rc = redlock_detach(lock, token, sizeof token, NULL)) == REDLOCK_ERR_STATE)
             (void)poll(NULL, 0, 1);
-        if (rc != 0 || redlock_adopt(client, key, strlen(key), token, &adopted, &lock) == 0)
-            (void)redlock_release(lock);
+        if (rc != 0 ||
+            redlock_import(client, key, token, &adopted.options, &lock, test_error()) == 0)
+            (void)redlock_release(lock, test_error());
     }
     return NULL;
 }
@@ -405,7 +413,7 @@ START_TEST(test_a_waiter_that_is_held_up_costs_others_no_lock)
 {
     static atomic_int events[REDLOCK_EVENT_CLOSED + 1];
     struct sigaction action = {.sa_handler = hold_up}, usual;
-    redlock_lock_options options = plain_options(30000, 0);
+    struct lock_request request = plain_options(30000, 0);
     redlock_cancel_handle *cancel;
     redlock_lock *taken, *renewed, *other;
     pthread_t waiter;
@@ -414,24 +422,26 @@ START_TEST(test_a_waiter_that_is_held_up_costs_others_no_lock)
     ck_assert_int_eq(pipe(held_up), 0);
     (void)sigaction(SIGUSR1, &action, &usual);
     ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
-    ck_assert_int_eq(redlock_acquire(client, "taken", 5, &options, &taken), 0);
-    options = renewing_options(1000);
-    options.on_event = count_event;
-    options.event_context = events;
-    renewed = acquire(client, &options);
+    ck_assert_int_eq(
+        redlock_acquire(client, "taken", request.ttl_ms, &request.options, &taken, test_error()),
+        0);
+    request = renewing_options(1000);
+    request.options.on_event = count_event;
+    request.options.event_context = events;
+    renewed = acquire(client, &request);
     ck_assert_int_eq(pthread_create(&waiter, NULL, wait_for_taken, cancel), 0);
     AWAIT(stop_driver(waiter));
     before = atomic_load(&events[REDLOCK_EVENT_RENEWED]);
-    ck_assert_int_eq(redlock_acquire(client, "other", 5, NULL, &other), 0);
-    ck_assert_int_eq(redlock_release(other), 0);
+    ck_assert_int_eq(redlock_acquire(client, "other", 10000, NULL, &other, test_error()), 0);
+    ck_assert_int_eq(redlock_release(other, test_error()), 0);
     AWAIT(atomic_load(&events[REDLOCK_EVENT_RENEWED]) >= before + 2);
     ck_assert_int_eq(atomic_load(&events[REDLOCK_EVENT_LOST]), 0);
     ck_assert_int_eq(write(held_up[1], "x", 1), 1);
     redlock_cancel(cancel);
     (void)pthread_join(waiter, NULL);
     redlock_cancel_free(cancel);
-    ck_assert_int_eq(redlock_release(renewed), 0);
-    ck_assert_int_eq(redlock_release(taken), 0);
+    ck_assert_int_eq(redlock_release(renewed, test_error()), 0);
+    ck_assert_int_eq(redlock_release(taken, test_error()), 0);
     (void)sigaction(SIGUSR1, &usual, NULL);
 }
 END_TEST
@@ -442,19 +452,24 @@ START_TEST(test_client_free_delivers_every_closed_event)
 {
     atomic_int events[REDLOCK_EVENT_CLOSED + 1] = {0};
     redlock_options options = patient_options();
-    redlock_lock_options counted = plain_options(LONG_MS, 0);
+    struct lock_request counted = plain_options(LONG_MS, 0);
     redlock_client *owner;
     redlock_lock *lock, *refused_lock;
 
     options.external_loop = _i;
     owner = new_client(&options);
-    counted.on_event = count_event;
-    counted.event_context = events;
+    counted.options.on_event = count_event;
+    counted.options.event_context = events;
+    counted.options.key_len = sizeof(int);
     for (int i = 0; i < HELD; i++) {
-        ck_assert_int_eq(redlock_start_acquire(owner, &i, sizeof i, &counted, &lock), 0);
+        ck_assert_int_eq(redlock_start_acquire(owner, (const char *)&i, counted.ttl_ms,
+                                               &counted.options, &lock, test_error()),
+                         0);
         /* A call that returns no handle must not produce an event. */
-        ck_assert_int_lt(redlock_acquire(owner, &i, sizeof i, &counted, &refused_lock), 0);
-        (void)redlock_release(lock);
+        ck_assert_int_lt(redlock_acquire(owner, (const char *)&i, counted.ttl_ms, &counted.options,
+                                         &refused_lock, test_error()),
+                         0);
+        (void)redlock_release(lock, test_error());
     }
     redlock_client_free(owner);
     ck_assert_int_eq(atomic_load(&events[REDLOCK_EVENT_CLOSED]), HELD);
@@ -482,23 +497,25 @@ static bool is_awaiting_reply(const redlock_lock *lock)
 
 START_TEST(test_detach_in_an_external_loop_does_not_wait_for_a_renewal)
 {
-    redlock_lock_options options = renewing_options(1000);
+    struct lock_request request = renewing_options(1000);
     char token[REDLOCK_TOKEN_LEN];
     redlock_lock *lock;
     int rc = REDLOCK_PENDING;
 
     switch_to_external_loop();
-    ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &options, &lock), 0);
-    AWAIT(redlock_process(client) == 0 && redlock_poll_result(lock) == 0);
+    ck_assert_int_eq(
+        redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
+        0);
+    AWAIT(redlock_process(client) == 0 && redlock_poll_result(lock, NULL) == 0);
     AWAIT(redlock_process(client) == 0 && is_settled(client, N));
     for (int i = 0; i < N; i++)
         servers_freeze(i);
     AWAIT(redlock_process(client) == 0 && is_awaiting_reply(lock));
-    ck_assert_int_eq(redlock_detach(lock, token, sizeof token), REDLOCK_PENDING);
+    ck_assert_int_eq(redlock_detach(lock, token, sizeof token, NULL), REDLOCK_PENDING);
     for (int i = 0; i < N; i++)
         servers_thaw(i);
     AWAIT(redlock_process(client) == 0 &&
-          (rc = redlock_detach(lock, token, sizeof token)) != REDLOCK_PENDING);
+          (rc = redlock_detach(lock, token, sizeof token, NULL)) != REDLOCK_PENDING);
     ck_assert_int_eq(rc, 0);
 }
 END_TEST
@@ -508,24 +525,31 @@ static int retries;
 /* The key is held by the same client, so each attempt fails without any I/O. */
 static void retry_when_done(void *options, redlock_lock *lock, redlock_event event)
 {
+    const struct lock_request *request = options;
     if (event != REDLOCK_EVENT_DONE)
         return;
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_BUSY);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_BUSY);
     if (++retries < HELD)
-        ck_assert_int_eq(redlock_start_acquire(client, "job", 3, options, &lock), 0);
+        ck_assert_int_eq(redlock_start_acquire(client, "job", request->ttl_ms, &request->options,
+                                               &lock, test_error()),
+                         0);
 }
 
 START_TEST(test_process_returns_although_callbacks_keep_raising_events)
 {
-    static redlock_lock_options options; /* The context outlives this function. */
+    static struct lock_request request; /* The context outlives this function. */
     redlock_lock *holder, *lock;
 
     switch_to_external_loop();
-    options = plain_options(LONG_MS, 0);
-    ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &options, &holder), 0);
-    options.on_event = retry_when_done;
-    options.event_context = &options;
-    ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &options, &lock), 0);
+    request = plain_options(LONG_MS, 0);
+    ck_assert_int_eq(redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &holder,
+                                           test_error()),
+                     0);
+    request.options.on_event = retry_when_done;
+    request.options.event_context = &request;
+    ck_assert_int_eq(
+        redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
+        0);
     for (int turn = 1; turn <= HELD; turn++) {
         struct pollfd descriptor = {.fd = redlock_fd(client), .events = POLLIN};
 
@@ -534,7 +558,7 @@ START_TEST(test_process_returns_although_callbacks_keep_raising_events)
         ck_assert_int_eq(redlock_process(client), 0);
         ck_assert_int_eq(retries, turn);
     }
-    (void)redlock_release(holder);
+    (void)redlock_release(holder, test_error());
 }
 END_TEST
 
@@ -553,12 +577,12 @@ static void process_again(void *context, int level, const char *line)
 START_TEST(test_a_log_line_is_no_place_to_process)
 {
     redlock_options options = options_for(servers_uris(), N);
-    char why[256];
+    redlock_error error = REDLOCK_ERROR_INIT;
 
     servers_kill(0); /* which is worth a line */
     options.external_loop = 1;
     options.log = process_again;
-    ck_assert_int_eq(redlock_client_new(&options, &processed, why, sizeof why), 0);
+    ck_assert_int_eq(redlock_client_new(NULL, &options, &processed, &error), 0);
     AWAIT(redlock_process(processed) == 0 && lines > 0);
     ck_assert_int_eq(refused, lines);
     redlock_client_free(processed);

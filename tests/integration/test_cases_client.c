@@ -91,20 +91,20 @@ START_TEST(test_a_wrong_name_and_a_closed_port_are_no_matter)
     const char *uris[N] = {servers_uri(0), servers_uri(1), servers_uri(2),
                            "redis://no.such.name.invalid", servers_refused()};
     redlock_client *client = client_of(uris, N, NODE_MS);
-    redlock_lock_options options = lock_options(20000, 0);
+    struct lock_request request = lock_request(20000, 0);
     redlock_node_health health[N];
     redlock_lock *lock;
 
     for (int i = 3; i < N; i++) /* the name server may take its time */
         AWAIT(redlock_health(client, health, N) == N && health[i].text[0] != '\0');
     AWAIT(is_settled(client, 3));
-    lock = acquire(client, &options);
+    lock = acquire(client, &request);
     assert_away(results);
     AWAIT(servers_with_key("job") == 3);
-    assert_rc(redlock_extend(lock, 30000), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 30000, test_error()), REDLOCK_OK);
     assert_away(results);
     ck_assert_int_gt(redlock_remaining_ms(lock), 20000);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     assert_away(results);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
@@ -116,8 +116,8 @@ END_TEST
 START_TEST(test_a_release_that_reaches_nobody_returns)
 {
     redlock_client *client = settled_client();
-    redlock_lock_options options = lock_options(20000, 0);
-    redlock_lock *lock = acquire(client, &options);
+    struct lock_request request = lock_request(20000, 0);
+    redlock_lock *lock = acquire(client, &request);
     int away = 0;
 
     for (int i = 0; i < N; i++) {
@@ -126,11 +126,11 @@ START_TEST(test_a_release_that_reaches_nobody_returns)
         else
             servers_freeze(i);
     }
-    assert_rc(redlock_release(lock), REDLOCK_NO_QUORUM);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_NO_QUORUM);
     for (int i = 0; i < N; i++) {
         if (results[i].vote == REDLOCK_VOTE_NONE)
             continue;
-        ck_assert(results[i].vote == REDLOCK_VOTE_DOWN || results[i].vote == REDLOCK_VOTE_SILENT);
+        ck_assert(results[i].vote == REDLOCK_VOTE_DOWN || results[i].vote == REDLOCK_VOTE_TIMEOUT);
         ck_assert_str_ne(results[i].text, "");
         away++;
     }
@@ -159,14 +159,16 @@ static void set_wall_clock(int step_s)
 START_TEST(test_setting_the_wall_clock_changes_nothing)
 {
     redlock_client *client = settled_client(), *other = settled_client();
-    redlock_lock_options renewing = lock_options(6000, 0), options = lock_options(3000, 0);
+    struct lock_request renewing = lock_request(6000, 0), options = lock_request(3000, 0);
     redlock_lock *renewed, *lock = NULL;
     int64_t deadline_ns;
     uint64_t extended;
 
-    renewing.renew = 1;
+    renewing.options.renew = 1;
     renewed = acquire(client, &renewing);
-    assert_rc(redlock_acquire(client, "short", 5, &options, &lock), REDLOCK_OK);
+    assert_rc(
+        redlock_acquire(client, "short", options.ttl_ms, &options.options, &lock, test_error()),
+        REDLOCK_OK);
     deadline_ns = redlock_deadline_ns(lock);
     extended = stats_of(client).extended;
     set_wall_clock(_i == 0 ? HOUR_S : -HOUR_S);
@@ -174,12 +176,12 @@ START_TEST(test_setting_the_wall_clock_changes_nothing)
     ck_assert_int_le(redlock_remaining_ms(lock), 3000);
     ck_assert_int_eq(redlock_is_held(renewed), 1);
     AWAIT(!redlock_is_held(lock)); /* also back by an hour */
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_EXPIRED);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_EXPIRED);
     assert_rc(try_lock(other, &options), REDLOCK_BUSY);
     AWAIT(stats_of(client).extended >= extended + 2);
     ck_assert_int_eq(redlock_is_held(renewed), 1);
     ck_assert_uint_eq(stats_of(client).lost, 1); /* the short one */
-    assert_rc(redlock_release(renewed), REDLOCK_OK);
+    assert_rc(redlock_release(renewed, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     assert_rc(try_lock(other, &options), REDLOCK_OK);
     redlock_client_free(other);
@@ -191,7 +193,7 @@ END_TEST
 
 struct waiter {
     redlock_client *client;
-    redlock_lock_options options;
+    struct lock_request request;
     int rc;
 };
 
@@ -199,7 +201,7 @@ static void *run_waiter(void *argument)
 {
     struct waiter *waiter = argument;
 
-    waiter->rc = try_lock(waiter->client, &waiter->options);
+    waiter->rc = try_lock(waiter->client, &waiter->request);
     return NULL;
 }
 
@@ -207,22 +209,22 @@ static void *run_waiter(void *argument)
 START_TEST(test_cancel_wakes_a_sleeper)
 {
     redlock_client *client = settled_client();
-    struct waiter waiter = {client, lock_options(20000, REDLOCK_WAIT_FOREVER), 0};
+    struct waiter waiter = {client, lock_request(20000, REDLOCK_WAIT_FOREVER), 0};
     pthread_t id;
 
-    waiter.options.retry_base_ms = HOUR_MS;
-    waiter.options.retry_cap_ms = HOUR_MS;
-    ck_assert_int_eq(redlock_cancel_new(&waiter.options.cancel), 0);
+    waiter.request.options.retry_base_ms = HOUR_MS;
+    waiter.request.options.retry_cap_ms = HOUR_MS;
+    ck_assert_int_eq(redlock_cancel_new(&waiter.request.options.cancel), 0);
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "SET", "job", "other", NULL);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
     AWAIT(stats_of(client).busy == 1 && is_settled(client, N));
-    redlock_cancel(waiter.options.cancel);
+    redlock_cancel(waiter.request.options.cancel);
     ck_assert_int_eq(pthread_join(id, NULL), 0);
     ck_assert_int_eq(waiter.rc, REDLOCK_CANCELLED);
     ck_assert_uint_eq(stats_of(client).attempts, 1);
     redlock_client_free(client);
-    redlock_cancel_free(waiter.options.cancel);
+    redlock_cancel_free(waiter.request.options.cancel);
 }
 END_TEST
 
@@ -244,18 +246,21 @@ static int threads(void)
 START_TEST(test_renewing_takes_no_threads)
 {
     redlock_client *client = settled_client();
-    redlock_lock_options options = lock_options(6000, 0);
+    struct lock_request request = lock_request(6000, 0);
     static redlock_lock *locks[LOCKS];
     int before = threads();
 
-    options.renew = 1;
+    request.options.key_len = sizeof(uint32_t);
+    request.options.renew = 1;
     for (uint32_t i = 0; i < LOCKS; i++)
-        assert_rc(redlock_acquire(client, &i, sizeof i, &options, &locks[i]), REDLOCK_OK);
+        assert_rc(redlock_acquire(client, (const char *)&i, request.ttl_ms, &request.options,
+                                  &locks[i], test_error()),
+                  REDLOCK_OK);
     ck_assert_int_eq(threads(), before);
     AWAIT(stats_of(client).extended >= 2 * LOCKS);
     ck_assert_int_eq(threads(), before);
     for (int i = 0; i < LOCKS; i++)
-        assert_rc(redlock_release(locks[i]), REDLOCK_OK);
+        assert_rc(redlock_release(locks[i], test_error()), REDLOCK_OK);
     ck_assert_int_eq(threads(), before);
     ck_assert_uint_eq(stats_of(client).lost, 0);
     redlock_client_free(client);
@@ -281,12 +286,12 @@ START_TEST(test_the_holder_is_told_by_node_and_by_majority)
     static const char *const owners[N] = {"anna", "anna", "ben", "anna", "ben"};
     static const char *const ttls[N] = {"3000000", "1000000", "5000000", "2000000", "4000000"};
     redlock_client *client = settled_client();
-    redlock_node_inspection nodes[N];
+    redlock_node_result nodes[N];
     redlock_inspection sum;
 
     for (int i = 0; i < N; i++)
         set_owner(i, owners[i], ttls[i]);
-    ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, nodes, N), 0);
+    ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, nodes, N, NULL), 0);
     ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_ONE);
     ck_assert_uint_eq(sum.votes, 3);
     ck_assert_str_eq(sum.owner, "anna");
@@ -296,7 +301,7 @@ START_TEST(test_the_holder_is_told_by_node_and_by_majority)
         assert_left(nodes[i].remaining_ms, strtol(ttls[i], NULL, 10));
     }
     (void)servers_command(3, "SET", "job", "carl", NULL);
-    ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, nodes, N), 0);
+    ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, nodes, N, NULL), 0);
     ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_NONE);
     ck_assert_str_eq(nodes[3].owner, "carl");
     ck_assert_int_eq(nodes[3].remaining_ms, -1);
@@ -311,13 +316,13 @@ static bool reports_busy(const redlock_client *client)
     redlock_node_health health;
 
     (void)redlock_health(client, &health, 1);
-    return strstr(health.text, "BUSY") != NULL || strstr(health.standing, "BUSY") != NULL;
+    return strstr(health.text, "BUSY") != NULL || strstr(health.eligibility_text, "BUSY") != NULL;
 }
 
 START_TEST(test_node_votes_after_a_busy_handshake)
 {
     redlock_options options = options_for(servers_uris(), 1);
-    redlock_lock_options patient = lock_options(30000, 20000);
+    struct lock_request patient = lock_request(30000, 20000);
     redisContext *script = redisConnect("127.0.0.1", servers_port(0));
     redlock_client *client;
     int written = 0;
@@ -343,7 +348,7 @@ END_TEST
 START_TEST(test_a_primary_that_may_evict_locks_is_refused)
 {
     redlock_options options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
-    redlock_lock_options lock_options_now = lock_options(1000, 0);
+    struct lock_request lock_options_now = lock_request(1000, 0);
     redlock_client *client;
     redlock_lock *lock;
 
@@ -352,9 +357,10 @@ START_TEST(test_a_primary_that_may_evict_locks_is_refused)
     options.restart_guard_ms = REDLOCK_GUARD_AUTO;
     client = new_client(&options);
     AWAIT(is_settled(client, N));
-    assert_rc(redlock_acquire(client, "job", 3, &lock_options_now, &lock),
+    assert_rc(redlock_acquire(client, "job", lock_options_now.ttl_ms, &lock_options_now.options,
+                              &lock, test_error()),
               REDLOCK_ERR_MISCONFIGURED);
-    ck_assert_int_eq(results[2].vote, REDLOCK_VOTE_BARRED);
+    ck_assert_int_eq(results[2].vote, REDLOCK_VOTE_INELIGIBLE);
     ck_assert_str_eq(results[2].text,
                      "it may evict locks: set maxmemory-policy noeviction instead of volatile-lru");
     redlock_client_free(client);
@@ -364,7 +370,7 @@ START_TEST(test_a_primary_that_may_evict_locks_is_refused)
     AWAIT(is_settled(client, N));
     lock = acquire(client, &lock_options_now);
     AWAIT(servers_with_key("job") == N);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST

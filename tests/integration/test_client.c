@@ -51,21 +51,22 @@ static redlock_options patient_options(const char *const *uris, size_t n)
 }
 
 static redlock_lock *acquire_key(redlock_client *client, const char *key,
-                                 const redlock_lock_options *options)
+                                 const struct lock_request *request)
 {
     redlock_lock *lock = NULL;
 
-    assert_rc(redlock_acquire(client, key, strlen(key), options, &lock), REDLOCK_OK);
+    assert_rc(redlock_acquire(client, key, request->ttl_ms, &request->options, &lock, test_error()),
+              REDLOCK_OK);
     return lock;
 }
 
-static int try_key(redlock_client *client, const char *key, const redlock_lock_options *options)
+static int try_key(redlock_client *client, const char *key, const struct lock_request *request)
 {
     redlock_lock *lock = NULL;
-    int rc = redlock_acquire(client, key, strlen(key), options, &lock);
+    int rc = redlock_acquire(client, key, request->ttl_ms, &request->options, &lock, test_error());
 
     ck_assert((rc == 0) == (lock != NULL));
-    return rc == 0 ? redlock_release(lock) : rc;
+    return rc == 0 ? redlock_release(lock, test_error()) : rc;
 }
 
 static redlock_node_state state_of(const redlock_client *client, int i)
@@ -110,24 +111,24 @@ static void start_five(void)
 START_TEST(test_acquire_extend_release)
 {
     redlock_client *client = settled_client();
-    redlock_lock_options options = lock_options(5000, 0);
-    redlock_lock *lock = acquire_key(client, "job", &options);
+    struct lock_request request = lock_request(5000, 0);
+    redlock_lock *lock = acquire_key(client, "job", &request);
     char token[REDLOCK_TOKEN_LEN];
     int64_t before_ns;
 
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert_int_le(redlock_remaining_ms(lock), 5000 - 52);
     ck_assert_int_gt(redlock_remaining_ms(lock), 0);
-    ck_assert_int_eq(redlock_token(lock, token, sizeof token), 0);
+    ck_assert_int_eq(redlock_export(lock, token, sizeof token, NULL), 0);
     AWAIT(servers_with_key("job") == N);
     for (int i = 0; i < N; i++)
         ck_assert_mem_eq(servers_command(i, "GET", "job", NULL), token, 32);
     before_ns = redlock_deadline_ns(lock);
-    assert_rc(redlock_extend(lock, 20000), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 20000, test_error()), REDLOCK_OK);
     ck_assert_int_gt(redlock_deadline_ns(lock), before_ns);
     ck_assert_int_gt(redlock_remaining_ms(lock), 5000);
-    assert_rc(redlock_extend(lock, 60001), REDLOCK_ERR_TTL);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 60001, test_error()), REDLOCK_ERR_TTL);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
 }
@@ -137,18 +138,18 @@ END_TEST
 START_TEST(test_one_command_per_server)
 {
     redlock_client *client = settled_client();
-    redlock_lock_options options = lock_options(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
     redlock_lock *lock;
 
     servers_reset_counts();
-    lock = acquire_key(client, "job", &options);
+    lock = acquire_key(client, "job", &request);
     AWAIT(servers_with_key("job") == N);
     for (int i = 0; i < N; i++) {
         ck_assert_int_eq(servers_count(i, "set"), 1);
         ck_assert_int_eq(servers_count(i, "eval"), 0);
         ck_assert_int_eq(servers_count(i, "get"), 0);
     }
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     for (int i = 0; i < N; i++)
         ck_assert_int_eq(servers_count(i, "eval"), 1);
@@ -172,12 +173,12 @@ static uint32_t owed_answers(const redlock_client *client)
 START_TEST(test_late_answers_are_read)
 {
     redlock_options slow = options_with_timeouts(servers_uris(), N, UNREACHED_MS);
-    redlock_lock_options options = lock_options(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
     redlock_client *client;
 
     client = new_client(&slow);
     for (int round = 0; round < 30; round++) {
-        assert_rc(try_key(client, "job", &options), REDLOCK_OK);
+        assert_rc(try_key(client, "job", &request), REDLOCK_OK);
         AWAIT(owed_answers(client) == 0);
     }
     redlock_client_free(client);
@@ -186,6 +187,7 @@ END_TEST
 
 START_TEST(test_names_are_binary_and_prefixed)
 {
+    redlock_lock_options binary;
     redlock_options options = patient_options(servers_uris(), N);
     redlock_client *client;
     redlock_lock *lock = NULL;
@@ -193,13 +195,18 @@ START_TEST(test_names_are_binary_and_prefixed)
     options.prefix = "app:";
     client = new_client(&options);
     AWAIT(ready_nodes(client) == N);
-    assert_rc(redlock_acquire(client, "\0\r\n\xff", 4, NULL, &lock), REDLOCK_OK);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
-    assert_rc(redlock_acquire(client, "x", 1, NULL, &lock), REDLOCK_OK);
+    redlock_lock_options_init(&binary);
+    binary.key_len = 4;
+    assert_rc(redlock_acquire(client, "\0\r\n\xff", 10000, &binary, &lock, test_error()),
+              REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    assert_rc(redlock_acquire(client, "x", 10000, NULL, &lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("app:x") == N);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
-    ck_assert_int_eq(redlock_acquire(client, "libredlock:x", 12, NULL, &lock), REDLOCK_ERR_KEY);
-    ck_assert_int_eq(redlock_acquire(client, "", 0, NULL, &lock), REDLOCK_ERR_KEY);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    ck_assert_int_eq(redlock_acquire(client, "libredlock:x", 10000, NULL, &lock, test_error()),
+                     REDLOCK_ERR_KEY);
+    ck_assert_int_eq(redlock_acquire(client, "", 10000, NULL, &lock, test_error()),
+                     REDLOCK_ERR_KEY);
     redlock_client_free(client);
 }
 END_TEST
@@ -207,12 +214,12 @@ END_TEST
 START_TEST(test_descriptors_and_threads_stay_constant)
 {
     redlock_client *client = settled_client();
-    redlock_lock_options options = lock_options(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
     int before[2] = {0, 0}, after[2] = {0, 0};
     static const char *const folders[] = {"/proc/self/fd", "/proc/self/task"};
 
     for (int round = 0; round < 1000; round++) {
-        assert_rc(try_key(client, "job", &options), REDLOCK_OK);
+        assert_rc(try_key(client, "job", &request), REDLOCK_OK);
         for (int i = 0; i < 2 && (round == 100 || round == 999); i++) {
             DIR *folder = opendir(folders[i]);
             while (readdir(folder) != NULL)
@@ -229,22 +236,22 @@ END_TEST
 START_TEST(test_other_clients_exclude_us_and_we_them)
 {
     redlock_client *client = client_of_all();
-    redlock_lock_options options = lock_options(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
     redlock_lock *lock;
     int refused = 0;
 
     for (int i = 0; i < 3; i++)
         (void)servers_command(i, "SET", "job", "somebody", "NX", "PX", "60000", NULL);
-    assert_rc(try_key(client, "job", &options), REDLOCK_BUSY);
+    assert_rc(try_key(client, "job", &request), REDLOCK_BUSY);
     for (int i = 0; i < 3; i++)
         ck_assert_str_eq(servers_command(i, "GET", "job", NULL), "somebody");
     AWAIT(servers_with_key("job") == 3); /* ours on the other two is gone */
-    lock = acquire_key(client, "other", &options);
+    lock = acquire_key(client, "other", &request);
     for (int i = 0; i < N; i++)
         refused +=
             servers_command(i, "SET", "other", "somebody", "NX", "PX", "60000", NULL) == NULL;
     ck_assert_int_ge(refused, 3);
-    (void)redlock_release(lock);
+    (void)redlock_release(lock, test_error());
     redlock_client_free(client);
 }
 END_TEST
@@ -259,7 +266,7 @@ START_TEST(test_inspect_a_long_value)
     for (int i = 0; i < N; i++)
         ck_assert_str_eq(servers_command(i, "SETRANGE", "long", "3000000", "x", NULL), "3000001");
     for (int i = 0; i < 3; i++) {
-        ck_assert_int_eq(redlock_inspect(client, "long", 4, &sum, NULL, 0), 0);
+        ck_assert_int_eq(redlock_inspect(client, "long", 4, &sum, NULL, 0, NULL), 0);
         ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_ONE);
         ck_assert_uint_eq(sum.votes, N);
         ck_assert_int_eq(sum.remaining_ms, -1);
@@ -274,32 +281,32 @@ END_TEST
 START_TEST(test_inspect)
 {
     redlock_client *client = settled_client();
-    redlock_lock_options options = lock_options(5000, 0);
-    redlock_lock *lock = acquire_key(client, "job", &options);
+    struct lock_request request = lock_request(5000, 0);
+    redlock_lock *lock = acquire_key(client, "job", &request);
     redlock_inspection sum;
-    redlock_node_inspection nodes[N];
+    redlock_node_result nodes[N];
     char token[REDLOCK_TOKEN_LEN];
 
-    ck_assert_int_eq(redlock_token(lock, token, sizeof token), 0);
+    ck_assert_int_eq(redlock_export(lock, token, sizeof token, NULL), 0);
     AWAIT(servers_with_key("job") == N);
-    ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, nodes, N), 0);
+    ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, nodes, N, NULL), 0);
     ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_ONE);
     ck_assert_uint_eq(sum.votes, N);
     ck_assert_int_gt(sum.remaining_ms, 0);
     ck_assert_int_le(sum.remaining_ms, 5000);
     ck_assert_mem_eq(sum.owner, token, 32);
     for (int i = 0; i < N; i++) {
-        ck_assert_int_eq(nodes[i].result.vote, REDLOCK_VOTE_FOREIGN);
-        ck_assert_ptr_nonnull(strstr(servers_uri(i), nodes[i].result.address));
+        ck_assert_int_eq(nodes[i].vote, REDLOCK_VOTE_OTHER_OWNER);
+        ck_assert_ptr_nonnull(strstr(servers_uri(i), nodes[i].address));
     }
-    ck_assert_int_eq(redlock_inspect(client, "free", 4, &sum, NULL, 0), 0);
+    ck_assert_int_eq(redlock_inspect(client, "free", 4, &sum, NULL, 0, NULL), 0);
     ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_NONE);
     for (int i = 0; i < 3; i++)
         servers_kill(i);
     AWAIT(ready_nodes(client) == 2);
-    ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, nodes, N), 0);
+    ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, nodes, N, NULL), 0);
     ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_UNKNOWN);
-    (void)redlock_release(lock);
+    (void)redlock_release(lock, test_error());
     redlock_client_free(client);
 }
 END_TEST
@@ -308,28 +315,28 @@ END_TEST
 START_TEST(test_a_lock_being_released_is_nobodys)
 {
     redlock_client *client = settled_client();
-    redlock_lock_options options = lock_options(5000, 0);
-    redlock_lock *lock = acquire_key(client, "job", &options);
+    struct lock_request request = lock_request(5000, 0);
+    redlock_lock *lock = acquire_key(client, "job", &request);
     char token[REDLOCK_TOKEN_LEN] = "untouched";
 
     for (int i = 0; i < 3; i++)
         servers_freeze(i);
     ck_assert_int_eq(redlock_start_release(lock), 0);
-    ck_assert_int_eq(redlock_poll_result(lock), REDLOCK_PENDING);
+    ck_assert_int_eq(redlock_poll_result(lock, NULL), REDLOCK_PENDING);
     for (int round = 0; round < 2; round++) { /* the second time it is released */
-        ck_assert_int_eq(redlock_token(lock, token, sizeof token), REDLOCK_ERR_STATE);
+        ck_assert_int_eq(redlock_export(lock, token, sizeof token, NULL), REDLOCK_ERR_STATE);
         ck_assert_str_eq(token, "untouched");
-        ck_assert_int_eq(redlock_detach(lock, token, sizeof token), REDLOCK_ERR_STATE);
+        ck_assert_int_eq(redlock_detach(lock, token, sizeof token, NULL), REDLOCK_ERR_STATE);
         ck_assert_int_eq(redlock_deadline_ns(lock), 0);
         ck_assert_int_eq(redlock_remaining_ms(lock), 0);
         ck_assert_int_eq(redlock_is_held(lock), 0);
         ck_assert_int_eq(redlock_margin(lock), -1);
-        ck_assert_int_eq(redlock_fence(lock), REDLOCK_ERR_STATE);
+        ck_assert_int_eq(redlock_fencing_token(lock), REDLOCK_ERR_STATE);
         for (int i = 0; i < 3; i++)
             servers_thaw(i);
-        AWAIT(redlock_poll_result(lock) != REDLOCK_PENDING);
+        AWAIT(redlock_poll_result(lock, NULL) != REDLOCK_PENDING);
     }
-    (void)redlock_release(lock);
+    (void)redlock_release(lock, test_error());
     redlock_client_free(client);
 }
 END_TEST
@@ -337,29 +344,32 @@ END_TEST
 START_TEST(test_detach_and_adopt)
 {
     redlock_client *client = client_of_all(), *other = client_of_all(), *stranger;
-    redlock_lock_options options = lock_options(5000, 0);
-    redlock_lock *lock = acquire_key(client, "job", &options), *adopted = NULL;
+    struct lock_request request = lock_request(5000, 0);
+    redlock_lock *lock = acquire_key(client, "job", &request), *adopted = NULL;
     const char *turned[N];
     redlock_options turned_options = patient_options(turned, N);
     char token[REDLOCK_TOKEN_LEN], again[REDLOCK_TOKEN_LEN];
 
-    ck_assert_int_eq(redlock_detach(lock, token, sizeof token - 1), REDLOCK_ERR_ARGUMENT);
-    ck_assert_int_eq(redlock_detach(lock, token, sizeof token), 0);
+    ck_assert_int_eq(redlock_detach(lock, token, sizeof token - 1, NULL), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock_detach(lock, token, sizeof token, NULL), 0);
     for (int i = 0; i < N; i++)
         turned[i] = servers_uri(N - 1 - i);
     stranger = new_client(&turned_options);
-    ck_assert_int_eq(redlock_adopt(stranger, "job", 3, token, &options, &adopted),
-                     REDLOCK_ERR_MEMBERS);
-    ck_assert_int_eq(redlock_adopt(other, "job", 3, "nonsense", &options, &adopted),
-                     REDLOCK_ERR_TOKEN);
-    ck_assert_int_eq(redlock_adopt(other, "job", 3, token, &options, &adopted), 0);
+    ck_assert_int_eq(
+        redlock_import(stranger, "job", token, &request.options, &adopted, test_error()),
+        REDLOCK_ERR_NODE_LIST);
+    ck_assert_int_eq(
+        redlock_import(other, "job", "nonsense", &request.options, &adopted, test_error()),
+        REDLOCK_ERR_TOKEN);
+    ck_assert_int_eq(redlock_import(other, "job", token, &request.options, &adopted, test_error()),
+                     0);
     ck_assert_int_eq(redlock_is_held(adopted), 0);
-    assert_rc(try_key(client, "job", &options), REDLOCK_BUSY);
-    assert_rc(redlock_extend(adopted, 0), REDLOCK_OK);
+    assert_rc(try_key(client, "job", &request), REDLOCK_BUSY);
+    assert_rc(redlock_extend(adopted, 0, test_error()), REDLOCK_OK);
     ck_assert_int_eq(redlock_is_held(adopted), 1);
-    ck_assert_int_eq(redlock_token(adopted, again, sizeof again), 0);
+    ck_assert_int_eq(redlock_export(adopted, again, sizeof again, NULL), 0);
     ck_assert_mem_eq(again, token, 32);
-    assert_rc(redlock_release(adopted), REDLOCK_OK);
+    assert_rc(redlock_release(adopted, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(stranger);
     redlock_client_free(other);
@@ -372,19 +382,19 @@ END_TEST
 START_TEST(test_two_of_five_down)
 {
     redlock_client *client = client_of_all();
-    redlock_lock_options options = lock_options(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
 
-    assert_rc(try_key(client, "job", &options), REDLOCK_OK);
+    assert_rc(try_key(client, "job", &request), REDLOCK_OK);
     servers_kill(1);
     servers_kill(4);
     for (int round = 0; round < 20; round++) {
         redlock_lock *lock;
         AWAIT(ready_nodes(client) == 3);
-        lock = acquire_key(client, "job", &options);
+        lock = acquire_key(client, "job", &request);
         ck_assert_int_eq(results[1].vote, REDLOCK_VOTE_DOWN);
         ck_assert_str_ne(results[1].text, "");
-        assert_rc(redlock_extend(lock, 0), REDLOCK_OK);
-        assert_rc(redlock_release(lock), REDLOCK_OK);
+        assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
+        assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     }
     redlock_client_free(client);
 }
@@ -393,15 +403,15 @@ END_TEST
 START_TEST(test_majority_goes_and_comes_back)
 {
     redlock_client *client = client_of_all();
-    redlock_lock_options options = lock_options(5000, 0), patient = lock_options(5000, PATIENCE_MS);
+    struct lock_request request = lock_request(5000, 0), patient = lock_request(5000, PATIENCE_MS);
     redlock_node_health health[N];
 
-    assert_rc(try_key(client, "job", &options), REDLOCK_OK);
+    assert_rc(try_key(client, "job", &request), REDLOCK_OK);
     for (int i = 0; i < 3; i++)
         servers_kill(i);
     for (int i = 0; i < 3; i++)
         AWAIT(redlock_health(client, health, N) == N && strstr(health[i].text, "refused") != NULL);
-    assert_rc(try_key(client, "job", &options), REDLOCK_NO_QUORUM);
+    assert_rc(try_key(client, "job", &request), REDLOCK_NO_QUORUM);
     for (int i = 0; i < 3; i++) {
         ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_DOWN);
         ck_assert_ptr_nonnull(strstr(results[i].text, "refused"));
@@ -420,7 +430,7 @@ START_TEST(test_black_hole_and_hanging_name)
     const char *uris[N] = {servers_uri(0), servers_black_hole(), servers_uri(2), "redis://x.hang",
                            servers_uri(4)};
     redlock_options options = options_with_timeouts(uris, N, UNREACHED_MS);
-    redlock_lock_options lock = lock_options(5000, 0);
+    struct lock_request lock = lock_request(5000, 0);
     redlock_client *client = new_client(&options);
 
     for (int round = 0; round < 50; round++)
@@ -434,11 +444,11 @@ START_TEST(test_four_kinds_of_silence)
     const char *uris[N] = {servers_uri(0), servers_black_hole(), servers_refused(),
                            "redis://x.hang", "redis://no.such.name.invalid"};
     redlock_options options = options_for(uris, N);
-    redlock_lock_options once = lock_options(5000, 0), short_wait = lock_options(5000, 200);
+    struct lock_request once = lock_request(5000, 0), short_wait = lock_request(5000, 200);
     redlock_client *client = new_client(&options);
     int rc = try_key(client, "job", &short_wait);
 
-    ck_assert_msg(rc == REDLOCK_NO_QUORUM || rc == REDLOCK_WAIT_DEADLINE, "%d", rc);
+    ck_assert_msg(rc == REDLOCK_NO_QUORUM || rc == REDLOCK_TIMED_OUT, "%d", rc);
     assert_rc(try_key(client, "job", &once), REDLOCK_NO_QUORUM);
     for (int i = 1; i < N; i++) {
         ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_DOWN);
@@ -452,19 +462,19 @@ END_TEST
 START_TEST(test_frozen_servers_are_silent)
 {
     redlock_client *client = client_of(servers_uris(), N, 2000);
-    redlock_lock_options options = lock_options(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
 
-    assert_rc(try_key(client, "job", &options), REDLOCK_OK);
+    assert_rc(try_key(client, "job", &request), REDLOCK_OK);
     AWAIT(ready_nodes(client) == N);
     for (int i = 0; i < 3; i++)
         servers_freeze(i);
-    assert_rc(try_key(client, "job", &options), REDLOCK_NO_QUORUM);
+    assert_rc(try_key(client, "job", &request), REDLOCK_NO_QUORUM);
     for (int i = 0; i < 3; i++) {
-        ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_SILENT);
+        ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_TIMEOUT);
         servers_thaw(i);
     }
     AWAIT(servers_with_key("job") == 0); /* what the frozen ones were sent is removed behind */
-    assert_rc(try_key(client, "job", &options), REDLOCK_OK);
+    assert_rc(try_key(client, "job", &request), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -473,17 +483,17 @@ END_TEST
 START_TEST(test_closed_connections_are_replaced)
 {
     redlock_client *client = client_of_all();
-    redlock_lock_options options = lock_options(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
     redlock_node_health health[N];
 
-    assert_rc(try_key(client, "job", &options), REDLOCK_OK);
+    assert_rc(try_key(client, "job", &request), REDLOCK_OK);
     AWAIT(ready_nodes(client) == N);
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "CLIENT", "KILL", "TYPE", "normal", NULL);
     for (int i = 0; i < N; i++)
         AWAIT(redlock_health(client, health, N) == N && health[i].connects == 2 &&
               health[i].state == REDLOCK_NODE_READY);
-    assert_rc(try_key(client, "job", &options), REDLOCK_OK);
+    assert_rc(try_key(client, "job", &request), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -493,7 +503,7 @@ START_TEST(test_second_address_of_a_name)
     char uri[64];
     const char *const uris[] = {uri};
     redlock_options options = patient_options(uris, 1);
-    redlock_lock_options lock = lock_options(5000, 0);
+    struct lock_request lock = lock_request(5000, 0);
     redlock_client *client;
 
     (void)snprintf(uri, sizeof uri, "redis://pair.test:%d", servers_port(0));
@@ -501,7 +511,7 @@ START_TEST(test_second_address_of_a_name)
     assert_rc(try_key(client, "job", &lock), REDLOCK_OK);
     servers_kill(0);
     servers_revive(0);
-    lock.wait_ms = PATIENCE_MS;
+    lock.options.wait_ms = PATIENCE_MS;
     assert_rc(try_key(client, "job", &lock), REDLOCK_OK);
     redlock_client_free(client);
 }
@@ -514,7 +524,7 @@ START_TEST(test_unix_socket_password_and_database)
     char right[128], wrong[128];
     const char *uris[] = {right};
     redlock_options options = patient_options(uris, 1);
-    redlock_lock_options lock = lock_options(5000, 0);
+    struct lock_request lock = lock_request(5000, 0);
     redlock_client *client;
 
     (void)snprintf(path, sizeof path, "/tmp/redlock-test-%ld.sock", (long)getpid());
@@ -568,18 +578,18 @@ static int use_in_child(redlock_client *client, redlock_lock *lock, redlock_canc
 
     if (redlock_is_held(lock) != 0 || redlock_remaining_ms(lock) != 0)
         return 1;
-    if (redlock_acquire(client, "x", 1, NULL, &other) != REDLOCK_ERR_FORKED)
+    if (redlock_acquire(client, "x", 10000, NULL, &other, test_error()) != REDLOCK_ERR_FORKED)
         return 2;
-    if (redlock_extend(lock, 0) != REDLOCK_ERR_FORKED)
+    if (redlock_extend(lock, 0, test_error()) != REDLOCK_ERR_FORKED)
         return 3;
-    if (redlock_detach(lock, token, sizeof token) != REDLOCK_ERR_FORKED)
+    if (redlock_detach(lock, token, sizeof token, NULL) != REDLOCK_ERR_FORKED)
         return 4;
-    if (redlock_inspect(client, "x", 1, &sum, NULL, 0) != REDLOCK_ERR_FORKED)
+    if (redlock_inspect(client, "x", 1, &sum, NULL, 0, NULL) != REDLOCK_ERR_FORKED)
         return 5;
     if (redlock_stats_get(client, &stats) != REDLOCK_ERR_FORKED)
         return 6;
     redlock_cancel(cancel);
-    if (redlock_release(lock) != REDLOCK_ERR_FORKED)
+    if (redlock_release(lock, test_error()) != REDLOCK_ERR_FORKED)
         return 7;
     redlock_cancel_free(cancel);
     redlock_client_free(client);
@@ -589,15 +599,15 @@ static int use_in_child(redlock_client *client, redlock_lock *lock, redlock_canc
 START_TEST(test_child_is_refused_and_harmless)
 {
     redlock_client *client = settled_client();
-    redlock_lock_options options = lock_options(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
     redlock_cancel_handle *cancel = NULL;
     redlock_lock *lock;
     int status;
     pid_t child;
 
     ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
-    options.cancel = cancel;
-    lock = acquire_key(client, "job", &options);
+    request.options.cancel = cancel;
+    lock = acquire_key(client, "job", &request);
     AWAIT(servers_with_key("job") == N);
     child = fork();
     if (child == 0)
@@ -606,9 +616,9 @@ START_TEST(test_child_is_refused_and_harmless)
     ck_assert_int_eq(WIFEXITED(status) ? WEXITSTATUS(status) : -1, 0);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert_int_eq(servers_with_key("job"), N);
-    assert_rc(redlock_extend(lock, 0), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     ck_assert_int_eq(ready_nodes(client), N);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
     redlock_cancel_free(cancel);
 }
@@ -676,7 +686,7 @@ START_TEST(test_child_keeps_no_late_set_alive)
     };
     redlock_lock *locks[LOCKS];
     redlock_options options = patient_options(servers_uris(), N);
-    redlock_lock_options lock = lock_options(60000, 0);
+    struct lock_request lock = lock_request(60000, 0);
     char key[REDLOCK_MAX_KEY_LEN + 1];
     redlock_client *client;
     pid_t child;
@@ -688,7 +698,9 @@ START_TEST(test_child_keeps_no_late_set_alive)
     /* Pipeline the requests, so that the socket fills long before the silence limit. */
     for (int i = 0; i < LOCKS; i++) {
         (void)snprintf(key, sizeof key, "%0*d", REDLOCK_MAX_KEY_LEN, i);
-        ck_assert_int_eq(redlock_start_acquire(client, key, strlen(key), &lock, &locks[i]), 0);
+        ck_assert_int_eq(
+            redlock_start_acquire(client, key, lock.ttl_ms, &lock.options, &locks[i], test_error()),
+            0);
     }
     AWAIT(unsent_to(servers_port(0)) > 0);
     AWAIT(state_of(client, 0) != REDLOCK_NODE_READY);
@@ -698,7 +710,7 @@ START_TEST(test_child_keeps_no_late_set_alive)
     for (int i = 0; i < LOCKS; i++)
         ck_assert_int_eq(redlock_start_release(locks[i]), 0);
     for (int i = 0; i < LOCKS; i++)
-        assert_rc(redlock_release(locks[i]), REDLOCK_OK);
+        assert_rc(redlock_release(locks[i], test_error()), REDLOCK_OK);
     end_child(child);
     redlock_client_free(client);
 }

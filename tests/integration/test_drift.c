@@ -65,7 +65,7 @@ static int counting(const redlock_client *client)
     int count = 0;
 
     for (int i = 0; i < N; i++)
-        count += health_of(client, i).counts;
+        count += health_of(client, i).can_vote;
     return count;
 }
 
@@ -74,28 +74,29 @@ static int stepped(const redlock_client *client)
     int count = 0;
 
     for (int i = 0; i < N; i++)
-        count += health_of(client, i).step_age_ms >= 0;
+        count += health_of(client, i).clock_jump_age_ms >= 0;
     return count;
 }
 
 static redlock_lock *acquire_key(redlock_client *client, const char *key,
-                                 const redlock_lock_options *options)
+                                 const struct lock_request *request)
 {
     redlock_lock *lock = NULL;
 
-    assert_rc(redlock_acquire(client, key, strlen(key), options, &lock), REDLOCK_OK);
+    assert_rc(redlock_acquire(client, key, request->ttl_ms, &request->options, &lock, test_error()),
+              REDLOCK_OK);
     return lock;
 }
 
 /* Counted on all five: renewal joins those that were late. */
 static redlock_lock *hold_five(redlock_client *client, const char *key, int64_t ttl_ms)
 {
-    redlock_lock_options options = lock_options(ttl_ms, 0);
+    struct lock_request request = lock_request(ttl_ms, 0);
     redlock_lock *lock;
 
     AWAIT(is_settled(client, N));
-    options.renew = 1;
-    lock = acquire_key(client, key, &options);
+    request.options.renew = 1;
+    lock = acquire_key(client, key, &request);
     AWAIT(redlock_margin(lock) == 2);
     return lock;
 }
@@ -104,13 +105,13 @@ static redlock_lock *hold_five(redlock_client *client, const char *key, int64_t 
 static redlock_lock *hold_without(redlock_client *client, const char *key, int64_t ttl_ms, int one,
                                   int other)
 {
-    redlock_lock_options options = lock_options(ttl_ms, 0);
+    struct lock_request request = lock_request(ttl_ms, 0);
     redlock_lock *lock;
 
     AWAIT(is_settled(client, N));
     ck_assert_str_eq(servers_command(one, "SET", key, "foreign", NULL), "OK");
     ck_assert_str_eq(servers_command(other, "SET", key, "foreign", NULL), "OK");
-    lock = acquire_key(client, key, &options);
+    lock = acquire_key(client, key, &request);
     ck_assert_int_eq(redlock_margin(lock), 0);
     return lock;
 }
@@ -128,7 +129,7 @@ static int64_t now_ns(void)
 START_TEST(test_step_forward_costs_a_vote)
 {
     redlock_client *client = guarded_client();
-    redlock_lock_options options = lock_options(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
     redlock_lock *five = hold_five(client, "five", 20000), *lock;
     redlock_lock *brief = hold_without(client, "brief", 20000, 3, 4);
     redlock_lock *lasting = hold_without(client, "lasting", 50000, 3, 4);
@@ -138,11 +139,11 @@ START_TEST(test_step_forward_costs_a_vote)
     redlock_node_health health;
 
     servers_clock_step(0, 30000);
-    AWAIT(!health_of(client, 0).counts);
+    AWAIT(!health_of(client, 0).can_vote);
     health = health_of(client, 0);
-    ck_assert_msg(strstr(health.standing, "its clock was stepped by +") != NULL, "%s",
-                  health.standing);
-    ck_assert_int_gt(health.counts_in_ms, 50000); /* a guard */
+    ck_assert_msg(strstr(health.eligibility_text, "its clock was stepped by +") != NULL, "%s",
+                  health.eligibility_text);
+    ck_assert_int_gt(health.can_vote_in_ms, 50000); /* a guard */
     ck_assert_int_eq(counting(client), N - 1);
     ck_assert_int_eq(redlock_is_held(five), 1);
     ck_assert_int_ge(redlock_deadline_ns(five), five_ns);
@@ -154,15 +155,15 @@ START_TEST(test_step_forward_costs_a_vote)
     ck_assert_int_ge(shorter_ns, 30000 * ms);
     ck_assert_int_le(shorter_ns, 30000 * ms + NODE_MS * ms);
     ck_assert_int_eq(redlock_margin(five), 1);
-    lock = acquire_key(client, "new", &options);
-    ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_BARRED);
+    lock = acquire_key(client, "new", &request);
+    ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_INELIGIBLE);
     ck_assert_str_eq(results[0].address, strstr(servers_uri(0), "//") + 2);
     ck_assert_ptr_nonnull(strstr(results[0].text, "its clock was stepped by +"));
-    assert_rc(redlock_release(lock), REDLOCK_OK);
-    ck_assert_int_eq(redlock_release(brief), REDLOCK_LOST);
-    assert_rc(redlock_release(lasting), REDLOCK_OK);
-    assert_rc(redlock_release(aside), REDLOCK_OK);
-    assert_rc(redlock_release(five), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    ck_assert_int_eq(redlock_release(brief, test_error()), REDLOCK_LOST);
+    assert_rc(redlock_release(lasting, test_error()), REDLOCK_OK);
+    assert_rc(redlock_release(aside, test_error()), REDLOCK_OK);
+    assert_rc(redlock_release(five, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -173,7 +174,7 @@ static redlock_node_health await_step(const redlock_client *client, int i, redlo
     redlock_node_health health;
 
     *was = health_of(client, i);
-    AWAIT((health = health_of(client, i)).step_age_ms >= 0 || (*was = health, false));
+    AWAIT((health = health_of(client, i)).clock_jump_age_ms >= 0 || (*was = health, false));
     return health;
 }
 
@@ -187,7 +188,7 @@ START_TEST(test_step_back_costs_nothing)
 
     servers_clock_step(1, -30000);
     health = await_step(client, 1, &was);
-    error_us = llabs(health.step_us + 30000000);
+    error_us = llabs(health.clock_jump_us + 30000000);
     ck_assert_int_le(error_us, was.offset_bound_us + health.offset_bound_us + 1);
     ck_assert_int_le(llabs(health.offset_us - was.offset_us + 30000000),
                      was.offset_bound_us + health.offset_bound_us + 1);
@@ -195,8 +196,8 @@ START_TEST(test_step_back_costs_nothing)
     ck_assert_int_eq(redlock_margin(five), 2);
     ck_assert_int_eq(redlock_deadline_ns(three), deadline_ns);
     ck_assert_int_eq(redlock_is_held(three), 1);
-    assert_rc(redlock_release(three), REDLOCK_OK);
-    assert_rc(redlock_release(five), REDLOCK_OK);
+    assert_rc(redlock_release(three, test_error()), REDLOCK_OK);
+    assert_rc(redlock_release(five, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -206,7 +207,7 @@ END_TEST
 START_TEST(test_all_stepped_alike)
 {
     redlock_client *client = guarded_client();
-    redlock_lock_options options = lock_options(20000, 0);
+    struct lock_request request = lock_request(20000, 0);
     redlock_lock *five = hold_five(client, "five", 20000), *lock;
     redlock_lock *three = hold_without(client, "three", 20000, 3, 4);
     int64_t deadline_ns = redlock_deadline_ns(three), shorter_ns;
@@ -224,12 +225,12 @@ START_TEST(test_all_stepped_alike)
     ck_assert_int_le(shorter_ns, 3000 * ms + 2 * NODE_MS * ms);
     ck_assert_int_eq(redlock_is_held(three), 1);
     ck_assert_int_eq(redlock_is_held(five), 1);
-    lock = acquire_key(client, "new", &options);
+    lock = acquire_key(client, "new", &request);
     for (int i = 0; i < N; i++)
-        ck_assert_int_ne(results[i].vote, REDLOCK_VOTE_BARRED);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
-    assert_rc(redlock_release(three), REDLOCK_OK);
-    assert_rc(redlock_release(five), REDLOCK_OK);
+        ck_assert_int_ne(results[i].vote, REDLOCK_VOTE_INELIGIBLE);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    assert_rc(redlock_release(three, test_error()), REDLOCK_OK);
+    assert_rc(redlock_release(five, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -238,7 +239,7 @@ END_TEST
 START_TEST(test_most_stepped_or_unlike)
 {
     redlock_client *client = guarded_client();
-    redlock_lock_options options = lock_options(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
     redlock_lock *five = hold_five(client, "five", 20000), *lock = NULL;
     int n = _i == 0 ? N - 1 : N;
 
@@ -251,10 +252,11 @@ START_TEST(test_most_stepped_or_unlike)
     AWAIT(stepped(client) == n);
     AWAIT(counting(client) == N - n);
     ck_assert_int_eq(redlock_is_held(five), 1); /* by what is left of their keys */
-    assert_rc(redlock_acquire(client, "new", 3, &options, &lock), REDLOCK_NO_QUORUM);
+    assert_rc(redlock_acquire(client, "new", request.ttl_ms, &request.options, &lock, test_error()),
+              REDLOCK_NO_QUORUM);
     for (int i = 0; i < n; i++)
-        ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_BARRED);
-    (void)redlock_release(five);
+        ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_INELIGIBLE);
+    (void)redlock_release(five, test_error());
     redlock_client_free(client);
 }
 END_TEST
@@ -310,7 +312,7 @@ START_TEST(test_rates_are_measured_and_allowed_for)
 {
     static const int64_t ttl_ms = 5000;
     redlock_client *client;
-    redlock_lock_options options = lock_options(ttl_ms, 0);
+    struct lock_request request = lock_request(ttl_ms, 0);
     redlock_lock *five, *lock;
     int64_t start_ns, acquired_ns, deadline_ns, fixed_ns, slack_ns;
 
@@ -327,7 +329,7 @@ START_TEST(test_rates_are_measured_and_allowed_for)
         ck_assert_msg(llabs(health.rate_ppm - rates_ppm[i]) <= health.rate_bound_ppm,
                       "%d: %d +- %d ppm", i, health.rate_ppm, health.rate_bound_ppm);
         ck_assert_int_lt(health.rate_bound_ppm, 2000);
-        ck_assert_int_eq(health.step_age_ms, -1);
+        ck_assert_int_eq(health.clock_jump_age_ms, -1);
     }
     ck_assert_int_eq(counting(client), N);
     ck_assert_int_eq(redlock_is_held(five), 1);
@@ -335,7 +337,7 @@ START_TEST(test_rates_are_measured_and_allowed_for)
     ck_assert_str_eq(servers_command(0, "SET", "lock", "foreign", NULL), "OK");
     ck_assert_str_eq(servers_command(3, "SET", "lock", "foreign", NULL), "OK");
     start_ns = now_ns();
-    lock = acquire_key(client, "lock", &options);
+    lock = acquire_key(client, "lock", &request);
     acquired_ns = now_ns();
     deadline_ns = redlock_deadline_ns(lock);
     slack_ns = ttl_ms * 2 * 1000; /* twice the bound: the lower end is taken */
@@ -348,8 +350,8 @@ START_TEST(test_rates_are_measured_and_allowed_for)
     ck_assert_int_lt(earliest_end(2, "lock", rates_ppm[2]), fixed_ns);
     AWAIT(strcmp(servers_command(2, "EXISTS", "lock", NULL), "0") == 0);
     ck_assert_int_eq(redlock_is_held(lock), 0);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_EXPIRED);
-    assert_rc(redlock_release(five), REDLOCK_OK);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_EXPIRED);
+    assert_rc(redlock_release(five, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST

@@ -57,7 +57,7 @@ static redlock_stats stats_of(const redlock_client *client)
 struct call {
     pthread_t thread;
     redlock_client *client;
-    redlock_lock_options options;
+    struct lock_request request;
     redlock_lock *lock;
     bool extending;
     int rc;
@@ -68,9 +68,10 @@ static void *run_call(void *argument)
     struct call *call = argument;
 
     if (call->lock == NULL)
-        call->rc = try_lock(call->client, &call->options);
+        call->rc = try_lock(call->client, &call->request);
     else
-        call->rc = call->extending ? redlock_extend(call->lock, 0) : redlock_release(call->lock);
+        call->rc = call->extending ? redlock_extend(call->lock, 0, test_error())
+                                   : redlock_release(call->lock, test_error());
     return NULL;
 }
 
@@ -119,19 +120,19 @@ static void start_five(void)
 /* Quorum is three of the five configured, not of the two that were there at first. */
 START_TEST(test_two_at_start_are_no_quorum)
 {
-    redlock_lock_options options = lock_options(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
     redlock_client *client;
 
     for (int i = 2; i < N; i++)
         servers_kill(i);
     client = client_of(servers_uris(), N, 2000);
-    assert_rc(try_lock(client, &options), REDLOCK_NO_QUORUM);
+    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     for (int i = 2; i < N; i++) {
         servers_revive(i);
         take_foreign(i, "60000");
     }
     AWAIT(is_settled(client, N));
-    assert_rc(try_lock(client, &options), REDLOCK_BUSY);
+    assert_rc(try_lock(client, &request), REDLOCK_BUSY);
     AWAIT(!has_key(0) && !has_key(1));
     for (int i = 2; i < N; i++)
         assert_foreign(i);
@@ -143,14 +144,14 @@ END_TEST
 START_TEST(test_lost_answer_leaves_no_key)
 {
     redlock_client *client = client_through(3, 1500);
-    redlock_lock_options options = lock_options(30000, 0);
+    struct lock_request request = lock_request(30000, 0);
 
     take_foreign(3, "60000");
     take_foreign(4, "60000");
     servers_reset_counts();
     proxy_set_at(proxies[2], "SET", 1, PROXY_REPLIES, PROXY_SWALLOW);
-    assert_rc(try_lock(client, &options), REDLOCK_BUSY);
-    ck_assert_int_eq(results[2].vote, REDLOCK_VOTE_SILENT);
+    assert_rc(try_lock(client, &request), REDLOCK_BUSY);
+    ck_assert_int_eq(results[2].vote, REDLOCK_VOTE_TIMEOUT);
     ck_assert_ptr_nonnull(strstr(results[2].text, "1500 ms"));
     ck_assert_int_eq(servers_count(2, "set"), 1);
     if (_i == 1)
@@ -167,15 +168,15 @@ END_TEST
 START_TEST(test_ghost_grants_are_removed)
 {
     redlock_client *client = client_through(3, 200);
-    redlock_lock_options options = lock_options(30000, 0);
+    struct lock_request request = lock_request(30000, 0);
 
     servers_reset_counts();
     for (int i = 2; i < N; i++)
         proxy_set(proxies[i], PROXY_REQUESTS, PROXY_HOLD);
-    assert_rc(try_lock(client, &options), REDLOCK_NO_QUORUM);
+    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     AWAIT(servers_with_key("job") == 0);
     for (int i = 2; i < N; i++) {
-        ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_SILENT);
+        ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_TIMEOUT);
         proxy_await_command(proxies[i], "EVAL", 1);
         proxy_set(proxies[i], PROXY_REQUESTS, PROXY_PASS);
         AWAIT(servers_count(i, "set") == 1 && servers_count(i, "eval") == 1 && !has_key(i));
@@ -190,16 +191,16 @@ START_TEST(test_late_answer_is_not_the_next_ones)
     struct proxy *proxy = proxy_new(servers_port(0));
     const char *uri = proxy_uri(proxy);
     redlock_client *client = client_of(&uri, 1, 2000);
-    redlock_lock_options options = lock_options(30000, 0);
-    struct call call = {.client = client, .options = options};
+    struct lock_request request = lock_request(30000, 0);
+    struct call call = {.client = client, .request = request};
     redlock_lock *lock = NULL;
 
-    call.options.results = NULL;
-    call.options.result_count = 0;
     take_foreign(0, "60000");
     AWAIT(is_settled(client, 1));
     proxy_set(proxy, PROXY_REPLIES, PROXY_HOLD);
-    ck_assert_int_eq(redlock_acquire(client, "first", 5, &options, &lock), REDLOCK_NO_QUORUM);
+    ck_assert_int_eq(
+        redlock_acquire(client, "first", request.ttl_ms, &request.options, &lock, test_error()),
+        REDLOCK_NO_QUORUM);
     ck_assert_str_eq(servers_command(0, "GET", "job", NULL), "other");
     start_call(&call); /* "job" is foreign; "first" was granted */
     proxy_await_command(proxy, "SET", 2);
@@ -219,16 +220,16 @@ END_TEST
 START_TEST(test_second_removal_gets_what_was_overtaken)
 {
     redlock_client *client = client_through(1, 1500);
-    redlock_lock_options options = lock_options(30000, 0);
+    struct lock_request request = lock_request(30000, 0);
     redlock_lock *lock;
 
     servers_reset_counts();
     proxy_set_at(proxies[4], "SET", 1, PROXY_REQUESTS, PROXY_HOLD);
-    lock = acquire(client, &options);
+    lock = acquire(client, &request);
     proxy_await_command(proxies[4], "SET", 1);
     proxy_cut(proxies[4]);
     AWAIT(is_settled(client, N));
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(servers_count(4, "eval") == 1);
     ck_assert_int_eq(servers_count(4, "set"), 0);
     proxy_deliver(proxies[4]);
@@ -243,7 +244,7 @@ END_TEST
 START_TEST(test_thawed_server_executes_what_was_queued)
 {
     redlock_options options = options_with_timeouts(servers_uris(), N, 2000);
-    redlock_lock_options lock = lock_options(30000, 0);
+    struct lock_request lock = lock_request(30000, 0);
     redlock_client *client;
 
     client = new_client(&options);
@@ -267,14 +268,14 @@ END_TEST
 START_TEST(test_end_after_a_partial_grant)
 {
     redlock_client *client = client_through(3, UNREACHED_MS);
-    struct call call = {.client = client, .options = lock_options(30000, 0)};
+    struct call call = {.client = client, .request = lock_request(30000, 0)};
     redlock_cancel_handle *cancel = NULL;
 
     ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
     for (int i = 2; i < N; i++)
         proxy_set(proxies[i], PROXY_REQUESTS, PROXY_HOLD);
-    call.options.cancel = cancel;
-    call.options.wait_ms = _i == 0 ? 0 : 2000;
+    call.request.options.cancel = cancel;
+    call.request.options.wait_ms = _i == 0 ? 0 : 2000;
     start_call(&call);
     AWAIT(servers_with_key("job") == 2);
     if (_i == 0)
@@ -294,15 +295,15 @@ END_TEST
 START_TEST(test_release_of_an_expired_lease)
 {
     redlock_client *client = client_of(servers_uris(), N, UNREACHED_MS);
-    redlock_lock_options options = lock_options(1500, 0);
+    struct lock_request request = lock_request(1500, 0);
     redlock_lock *lock;
 
     AWAIT(is_settled(client, N));
-    lock = acquire(client, &options);
+    lock = acquire(client, &request);
     servers_reset_counts();
     AWAIT(!redlock_is_held(lock) && servers_with_key("job") == 0);
     take_foreign(0, "60000");
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_EXPIRED);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_EXPIRED);
     AWAIT(is_settled(client, N) && stats_of(client).cleanups == 0);
     for (int i = 0; i < N; i++)
         ck_assert_int_le(servers_count(i, "eval"), 1);
@@ -315,7 +316,7 @@ END_TEST
 START_TEST(test_quorum_after_the_ttl)
 {
     redlock_client *client = client_through(3, LONG_MS);
-    struct call call = {.client = client, .options = lock_options(1500, 0)};
+    struct call call = {.client = client, .request = lock_request(1500, 0)};
 
     for (int i = 2; i < N; i++)
         proxy_set(proxies[i], PROXY_REPLIES, PROXY_HOLD);
@@ -356,13 +357,13 @@ static bool next_mixture(enum state states[N])
 }
 
 /* Held on all five and all count; then it's as the mixture says, node 0's state at node `turn`. */
-static redlock_lock *hold_mixture(redlock_client *client, const redlock_lock_options *options,
+static redlock_lock *hold_mixture(redlock_client *client, const struct lock_request *request,
                                   const enum state *states, int turn)
 {
-    redlock_lock *lock = acquire(client, options);
+    redlock_lock *lock = acquire(client, request);
 
     AWAIT(is_settled(client, N));
-    assert_rc(redlock_extend(lock, 0), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     AWAIT(is_settled(client, N));
     for (int i = 0; i < N; i++) {
         int at = (i + turn) % N;
@@ -391,7 +392,7 @@ static bool is_right(const int *n, bool extending, int rc)
 static void check_mixtures(bool extending, bool with_timeouts)
 {
     redlock_client *client = client_through(N, with_timeouts ? 1000 : TOLERANT_MS);
-    redlock_lock_options options = lock_options(30000, 0);
+    struct lock_request request = lock_request(30000, 0);
     enum state states[N] = {OURS, OURS, OURS, OURS, OURS};
     int turn = 0;
 
@@ -399,15 +400,16 @@ static void check_mixtures(bool extending, bool with_timeouts)
         if ((states[N - 1] == SILENT) != with_timeouts) /* the states are sorted */
             continue;
 
-        redlock_lock *lock = hold_mixture(client, &options, states, ++turn % N);
-        int n[STATES] = {0}, rc = extending ? redlock_extend(lock, 0) : redlock_release(lock);
+        redlock_lock *lock = hold_mixture(client, &request, states, ++turn % N);
+        int n[STATES] = {0}, rc = extending ? redlock_extend(lock, 0, test_error())
+                                            : redlock_release(lock, test_error());
 
         for (int i = 0; i < N; i++)
             n[states[i]]++;
         ck_assert_msg(is_right(n, extending, rc), "%d ours, %d missing, %d foreign, %d silent: %s",
                       n[OURS], n[MISSING], n[FOREIGN], n[SILENT], redlock_strerror(rc));
         if (extending)
-            (void)redlock_release(lock);
+            (void)redlock_release(lock, test_error());
         for (int i = 0; i < N; i++)
             proxy_set(proxies[i], PROXY_REQUESTS, PROXY_PASS);
         AWAIT(stats_of(client).cleanups == 0 && is_settled(client, N));
@@ -553,7 +555,7 @@ START_TEST(test_refusals_are_errors_of_their_node)
     const char *arguments[] = {"--enable-debug-command", "local", "--dir", dir, NULL};
     const struct refusal *refusal = &refusals[_i];
     bool fails_handshake = refusal->make == refuse_loading || refusal->make == refuse_busy;
-    redlock_lock_options options = lock_options(20000, 0);
+    struct lock_request request = lock_request(20000, 0);
     redlock_node_result now[N];
 
     ck_assert_ptr_nonnull(mkdtemp(dir));
@@ -577,13 +579,13 @@ START_TEST(test_refusals_are_errors_of_their_node)
         if (refusal->at_connect)
             client = client_of(servers_uris(), N, 2000);
         if (bad == 2) {
-            assert_rc(try_lock(client, &options), REDLOCK_NO_QUORUM);
+            assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
             ck_assert_msg(say_why(results, 3, refusal->text), "%s", results[0].text);
         } else {
-            lock = acquire(client, &options);
+            lock = acquire(client, &request);
             AWAIT(redlock_node_results(lock, now, N) == N && say_why(now, bad + 1, refusal->text));
-            assert_rc(redlock_extend(lock, 0), REDLOCK_OK);
-            assert_rc(redlock_release(lock), REDLOCK_OK);
+            assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
+            assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
         }
         for (int i = 3; i < N; i++)
             AWAIT(!has_key(i));
@@ -600,18 +602,18 @@ END_TEST
 START_TEST(test_no_right_to_run_scripts)
 {
     redlock_client *client = client_of(servers_uris(), N, 2000);
-    redlock_lock_options options = lock_options(3000, 0);
+    struct lock_request request = lock_request(3000, 0);
     redlock_lock *lock;
 
     for (int i = 0; i < 3; i++)
         (void)servers_command(i, "ACL", "SETUSER", "default", "-@scripting", NULL);
     AWAIT(is_settled(client, N));
-    lock = acquire(client, &options);
+    lock = acquire(client, &request);
     AWAIT(is_settled(client, N));
-    assert_rc(redlock_extend(lock, 0), REDLOCK_NO_QUORUM);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_NO_QUORUM);
     ck_assert_msg(say_why(results, 3, "NOPERM"), "%s", results[0].text);
     ck_assert_int_eq(redlock_is_held(lock), 1);
-    assert_rc(redlock_release(lock), REDLOCK_NO_QUORUM);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_NO_QUORUM);
     ck_assert_msg(say_why(results, 3, "NOPERM"), "%s", results[0].text);
     AWAIT(servers_with_key("job") == 0); /* after the ttl, where it can't be removed */
     AWAIT(stats_of(client).cleanups == 0);
@@ -623,20 +625,20 @@ END_TEST
 START_TEST(test_wrong_type_at_our_key)
 {
     redlock_client *client = client_of(servers_uris(), N, 2000);
-    redlock_lock_options options = lock_options(20000, 0);
-    redlock_lock *lock = acquire(client, &options);
+    struct lock_request request = lock_request(20000, 0);
+    redlock_lock *lock = acquire(client, &request);
 
     AWAIT(is_settled(client, N));
-    assert_rc(redlock_extend(lock, 0), REDLOCK_OK); /* now all five count */
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* now all five count */
     AWAIT(is_settled(client, N));
     for (int i = 0; i < 3; i++) {
         (void)servers_command(i, "DEL", "job", NULL);
         (void)servers_command(i, "RPUSH", "job", "x", NULL);
-        assert_rc(redlock_extend(lock, 0), i < 2 ? REDLOCK_OK : REDLOCK_NO_QUORUM);
+        assert_rc(redlock_extend(lock, 0, test_error()), i < 2 ? REDLOCK_OK : REDLOCK_NO_QUORUM);
         AWAIT(redlock_node_results(lock, results, N) == N && say_why(results, i + 1, "WRONGTYPE"));
     }
     ck_assert_int_eq(redlock_is_held(lock), 1); /* two still have it, three don't say */
-    assert_rc(redlock_release(lock), REDLOCK_NO_QUORUM);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_NO_QUORUM);
     AWAIT(!has_key(3) && !has_key(4));
     for (int i = 0; i < 3; i++)
         ck_assert_str_eq(servers_command(i, "LLEN", "job", NULL), "1");
@@ -650,7 +652,7 @@ END_TEST
 START_TEST(test_flush_and_restart_go_unnoticed)
 {
     redlock_client *client = client_of(servers_uris(), N, 2000);
-    redlock_lock_options options = lock_options(20000, 0);
+    struct lock_request request = lock_request(20000, 0);
     redlock_lock *lock = NULL;
 
     AWAIT(is_settled(client, N));
@@ -663,14 +665,14 @@ START_TEST(test_flush_and_restart_go_unnoticed)
             servers_revive(i);
         }
         if (step == 0)
-            lock = acquire(client, &options);
+            lock = acquire(client, &request);
         else if (step == 1)
-            assert_rc(redlock_extend(lock, 0), REDLOCK_OK);
+            assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
         else
-            assert_rc(redlock_release(lock), REDLOCK_OK);
+            assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
         for (int i = 0; i < 2 && step < 2; i++) { /* set again, and counted again */
             AWAIT(is_settled(client, N));
-            assert_rc(redlock_extend(lock, 0), REDLOCK_OK);
+            assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
         }
         AWAIT(servers_with_key("job") == (step < 2 ? N : 0) && is_settled(client, N));
     }
@@ -684,12 +686,12 @@ END_TEST
 START_TEST(test_new_connections_are_waited_for)
 {
     redlock_client *client = client_through(N, 5000);
-    redlock_lock_options options = lock_options(20000, 0);
+    struct lock_request request = lock_request(20000, 0);
     struct call call = {.extending = _i == 0};
 
     proxy_set(proxies[3], PROXY_REPLIES, PROXY_HOLD);
     proxy_set(proxies[4], PROXY_REPLIES, PROXY_HOLD);
-    call.lock = acquire(client, &options);
+    call.lock = acquire(client, &request);
     proxy_set(proxies[3], PROXY_REPLIES, PROXY_PASS);
     proxy_set(proxies[4], PROXY_REPLIES, PROXY_PASS);
     AWAIT(is_settled(client, N));
@@ -708,7 +710,7 @@ START_TEST(test_new_connections_are_waited_for)
     }
     assert_rc(end_call(&call), REDLOCK_OK);
     if (_i == 0)
-        assert_rc(redlock_release(call.lock), REDLOCK_OK);
+        assert_rc(redlock_release(call.lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     free_all(client);
 }
@@ -718,13 +720,13 @@ END_TEST
 START_TEST(test_dead_peers_raise_no_signal)
 {
     redlock_client *client = client_through(N, 2000);
-    redlock_lock_options options = lock_options(20000, 5000);
+    struct lock_request request = lock_request(20000, 5000);
 
     ck_assert(signal(SIGPIPE, SIG_DFL) != SIG_ERR);
     for (int round = 0; round < 50; round++) {
         for (int i = 0; i < N; i++)
             proxy_cut(proxies[i]);
-        assert_rc(try_lock(client, &options), REDLOCK_OK);
+        assert_rc(try_lock(client, &request), REDLOCK_OK);
     }
     ck_assert_uint_ge(stats_of(client).disconnects, 50);
     AWAIT(servers_with_key("job") == 0);
@@ -738,19 +740,21 @@ END_TEST
 static int hold_and_stand_still(int from_test, int to_test)
 {
     redlock_client *client = client_of(servers_uris(), N, 2000);
-    redlock_lock_options options = lock_options(2000, 0);
+    struct lock_request request = lock_request(2000, 0);
     redlock_lock *lock = NULL;
     char byte = 'x';
 
-    if (redlock_acquire(client, "job", 3, &options, &lock) != 0 || redlock_is_held(lock) != 1)
+    if (redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()) !=
+            0 ||
+        redlock_is_held(lock) != 1)
         return 1;
     if (write(to_test, &byte, 1) != 1 || read(from_test, &byte, 1) != 1)
         return 2;
     if (redlock_is_held(lock) != 0 || redlock_remaining_ms(lock) != 0)
         return 3;
-    if (redlock_extend(lock, 0) != REDLOCK_EXPIRED)
+    if (redlock_extend(lock, 0, test_error()) != REDLOCK_EXPIRED)
         return 4;
-    if (redlock_release(lock) != REDLOCK_EXPIRED)
+    if (redlock_release(lock, test_error()) != REDLOCK_EXPIRED)
         return 5;
     AWAIT(stats_of(client).cleanups == 0);
     redlock_client_free(client);
@@ -762,7 +766,7 @@ static int hold_and_stand_still(int from_test, int to_test)
 START_TEST(test_stopped_holder)
 {
     redlock_client *client;
-    redlock_lock_options options = lock_options(20000, 10000);
+    struct lock_request request = lock_request(20000, 10000);
     int to_holder[2], to_test[2], status;
     char byte = 'x';
     pid_t holder;
@@ -776,7 +780,7 @@ START_TEST(test_stopped_holder)
     ck_assert_int_eq(waitpid(holder, &status, WUNTRACED), holder);
     ck_assert_int_eq(write(to_holder[1], &byte, 1), 1); /* it goes on as soon as it runs */
     client = client_of(servers_uris(), N, 2000);
-    assert_rc(try_lock(client, &options), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     for (int i = 0; i < N; i++)
         take_foreign(i, "60000");

@@ -199,7 +199,7 @@ START_TEST(a_grant_whose_reply_is_lost_gives_no_token_twice)
         (void)fenced_cycle(other);
         proxy_cut(proxies[lost]);
         proxy_set(proxies[lost], PROXY_REPLIES, PROXY_PASS);
-        (void)redlock_release(lock);
+        (void)redlock_release(lock, test_error());
         AWAIT(is_settled(client, THREE) && is_settled(other, THREE));
         (void)fenced_cycle(client);
         AWAIT(is_settled(client, THREE));
@@ -220,9 +220,9 @@ START_TEST(an_extend_after_another_holder_is_lost)
     (void)fenced_cycle(other);
     proxy_refuse(proxies[2], 0);
     AWAIT(is_settled(client, THREE));
-    ck_assert_int_eq(redlock_extend(lock, 0), REDLOCK_LOST);
+    ck_assert_int_eq(redlock_extend(lock, 0, test_error()), REDLOCK_LOST);
     ck_assert_int_eq(redlock_is_held(lock), 0);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_LOST);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_LOST);
     AWAIT(servers_with_key("job") == 0);
 }
 END_TEST
@@ -230,17 +230,17 @@ END_TEST
 START_TEST(the_token_stays_the_same_through_extends)
 {
     redlock_lock *lock = fenced_take(client);
-    int64_t token = redlock_fence(lock);
+    int64_t token = redlock_fencing_token(lock);
 
     for (int k = 0; k < 5; k++) {
-        ck_assert_int_eq(redlock_extend(lock, 0), 0);
-        ck_assert_int_eq(redlock_fence(lock), token);
+        ck_assert_int_eq(redlock_extend(lock, 0, test_error()), 0);
+        ck_assert_int_eq(redlock_fencing_token(lock), token);
     }
     for (int i = 0; i < N; i++)
         ck_assert_int_le(fenced_number(i, FENCED_COUNTER), token);
     ck_assert_int_eq(redlock_start_release(lock), 0);
-    ck_assert_int_eq(redlock_fence(lock), token); /* who wrote with it can still say so */
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_fencing_token(lock), token); /* who wrote with it can still say so */
+    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
 }
 END_TEST
 
@@ -248,17 +248,17 @@ END_TEST
 
 START_TEST(fenced_and_plain_locks_exclude_each_other)
 {
-    redlock_lock_options plain = lock_options(FENCED_TTL_MS, 0), fenced = fenced_options(0);
+    struct lock_request plain = lock_request(FENCED_TTL_MS, 0), fenced = fenced_options(0);
     redlock_lock *lock = fenced_take(client);
 
     assert_rc(try_lock(other, &plain), REDLOCK_BUSY);
     assert_rc(try_lock(other, &fenced), REDLOCK_BUSY);
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     AWAIT(servers_with_key("job") == 0);
     lock = acquire(other, &plain);
-    ck_assert_int_eq(redlock_fence(lock), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_fencing_token(lock), REDLOCK_ERR_STATE);
     assert_rc(try_lock(client, &fenced), REDLOCK_BUSY);
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     AWAIT(servers_with_key("job") == 0);
     (void)fenced_cycle(client);
 }
@@ -287,28 +287,28 @@ static int write_value(struct resource *resource, int64_t fence, int64_t value)
 START_TEST(a_resource_that_compares_refuses_a_holder_that_slept)
 {
     struct resource resource = {.mutex = PTHREAD_MUTEX_INITIALIZER};
-    redlock_lock_options options = fenced_options(5000);
+    struct lock_request request = fenced_options(5000);
     redlock_lock *slept, *next;
     int64_t old;
 
-    slept = acquire(client, &options);
-    old = redlock_fence(slept);
+    slept = acquire(client, &request);
+    old = redlock_fencing_token(slept);
     ck_assert_int_eq(write_value(&resource, old, 1), 1);
     next = fenced_take(other); /* when the ttl is over */
-    ck_assert_int_gt(redlock_fence(next), old);
-    ck_assert_int_eq(redlock_fence(slept), old);
-    ck_assert_int_eq(write_value(&resource, redlock_fence(next), 2), 1);
+    ck_assert_int_gt(redlock_fencing_token(next), old);
+    ck_assert_int_eq(redlock_fencing_token(slept), old);
+    ck_assert_int_eq(write_value(&resource, redlock_fencing_token(next), 2), 1);
     ck_assert_int_eq(write_value(&resource, old, 3), 0);
-    ck_assert_int_eq(write_value(&resource, redlock_fence(next), 4), 1);
+    ck_assert_int_eq(write_value(&resource, redlock_fencing_token(next), 4), 1);
     ck_assert_int_eq(resource.value, 4);
-    ck_assert_int_eq(redlock_release(next), 0);
-    ck_assert_int_ne(redlock_release(slept), 0);
+    ck_assert_int_eq(redlock_release(next, test_error()), 0);
+    ck_assert_int_ne(redlock_release(slept, test_error()), 0);
 }
 END_TEST
 
 START_TEST(a_single_primary_counts_by_itself)
 {
-    redlock_lock_options plain = lock_options(FENCED_TTL_MS, 0);
+    struct lock_request plain = lock_request(FENCED_TTL_MS, 0);
     redlock_lock *lock;
 
     servers_reset_counts();
@@ -319,7 +319,7 @@ START_TEST(a_single_primary_counts_by_itself)
     ck_assert_int_eq(fenced_cycle(client), fenced_base(0) + 21);
     lock = fenced_take(client);
     assert_rc(try_lock(other, &plain), REDLOCK_BUSY);
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
 }
 END_TEST
 
@@ -337,7 +337,7 @@ START_TEST(a_flush_between_two_grants_is_seen_by_the_second)
     ck_assert_int_ne(results[0].vote, REDLOCK_VOTE_OURS);
     ck_assert_int_eq(fenced_number(0, FENCED_COUNTER), -1); /* made nothing */
     ck_assert_int_eq(fenced_number(0, REDLOCK__FLOOR_KEY), -1);
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     AWAIT(servers_with_key("job") == 0);
     (void)fenced_cycle(client);
 }
@@ -354,7 +354,7 @@ START_TEST(a_floor_that_is_gone_alone_refuses_as_well)
     (void)redlock_node_results(lock, results, N);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_ERROR);
     ck_assert_str_eq(results[0].text, "it forgot its fencing numbers just now");
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     AWAIT(servers_with_key("job") == 0);
     (void)fenced_cycle(client);
 }
@@ -377,7 +377,7 @@ END_TEST
 
 START_TEST(a_plain_holder_blocks_fenced_locks)
 {
-    redlock_lock_options plain = lock_options(FENCED_TTL_MS, 0), fenced = fenced_options(0);
+    struct lock_request plain = lock_request(FENCED_TTL_MS, 0), fenced = fenced_options(0);
     redlock_lock *lock;
 
     align_counters(client, N);
@@ -385,7 +385,7 @@ START_TEST(a_plain_holder_blocks_fenced_locks)
     for (int k = 0; k < 3; k++)
         assert_rc(try_lock(client, &fenced), REDLOCK_BUSY);
     ck_assert_int_eq(redlock_is_held(lock), 1);
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     AWAIT(servers_with_key("job") == 0);
     (void)fenced_cycle(client);
 }
@@ -393,7 +393,7 @@ END_TEST
 
 START_TEST(a_counter_of_another_type_is_said)
 {
-    redlock_lock_options fenced = fenced_options(0);
+    struct lock_request fenced = fenced_options(0);
     redlock_lock *lock;
 
     align_counters(client, N);
@@ -404,7 +404,7 @@ START_TEST(a_counter_of_another_type_is_said)
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_ERROR);
     ck_assert_ptr_nonnull(strstr(results[0].text, "WRONGTYPE"));
     assert_rc(try_lock(other, &fenced), REDLOCK_BUSY);
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     AWAIT(servers_with_key("job") == 0);
     ck_assert_str_eq(servers_command(0, "GET", FENCED_COUNTER, NULL), "7");
 }
@@ -413,7 +413,7 @@ END_TEST
 /* On its own it can't be one: all of the only primary. */
 START_TEST(a_single_primary_with_such_a_counter_grants_nothing)
 {
-    redlock_lock_options fenced = fenced_options(0);
+    struct lock_request fenced = fenced_options(0);
 
     align_counters(client, 1);
     (void)servers_command(0, "SET", FENCED_COUNTER, "7", NULL);

@@ -47,7 +47,7 @@ static size_t done(void)
 /* What is guarded takes what is not below all it has seen; a holder that is held is never late. */
 static void note(const redlock_lock *lock, int64_t before)
 {
-    int64_t token = redlock_fence(lock);
+    int64_t token = redlock_fencing_token(lock);
 
     (void)pthread_mutex_lock(&mutex);
     if (token <= before)
@@ -64,12 +64,10 @@ static void note(const redlock_lock *lock, int64_t before)
 static void *work(void *context)
 {
     redlock_client *client = context;
-    redlock_lock_options options = fenced_options(10000);
+    struct lock_request request = fenced_options(10000);
 
-    options.results = NULL;
-    options.result_count = 0;
-    options.retry_base_ms = 1;
-    options.retry_cap_ms = 5;
+    request.options.retry_base_ms = 1;
+    request.options.retry_cap_ms = 5;
     while (done() < (size_t)wanted) {
         redlock_lock *lock = NULL;
         int64_t before;
@@ -78,11 +76,11 @@ static void *work(void *context)
         (void)pthread_mutex_lock(&mutex);
         before = largest;
         (void)pthread_mutex_unlock(&mutex);
-        rc = redlock_acquire(client, "job", 3, &options, &lock);
+        rc = redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error());
         if (rc != 0)
             continue; /* two dead at once, and the like: nothing is promised then */
         note(lock, before);
-        (void)redlock_release(lock);
+        (void)redlock_release(lock, test_error());
     }
     return NULL;
 }

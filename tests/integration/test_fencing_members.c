@@ -84,7 +84,7 @@ static int counting(void)
 
     (void)redlock_health(client, health, N);
     for (int i = 0; i < N; i++)
-        counts += health[i].state == REDLOCK_NODE_READY && health[i].counts;
+        counts += health[i].state == REDLOCK_NODE_READY && health[i].can_vote;
     return counts;
 }
 
@@ -121,7 +121,7 @@ static void await_grant_of(redlock_client *by, int i)
 
         AWAIT(said_by(lock, i)->vote != REDLOCK_VOTE_NONE);
         vote = said_by(lock, i)->vote;
-        ck_assert_int_eq(redlock_release(lock), 0);
+        ck_assert_int_eq(redlock_release(lock, test_error()), 0);
         AWAIT(is_settled(by, N));
         ck_assert_int_lt(servers_now_ms(), give_up_ms);
     }
@@ -203,11 +203,11 @@ START_TEST(a_flush_is_seen_by_the_next_grant)
     AWAIT(is_settled(client, N));
     (void)servers_command(0, "FLUSHALL", NULL);
     lock = fenced_take(client);
-    token = redlock_fence(lock);
+    token = redlock_fencing_token(lock);
     AWAIT(said_by(lock, 0)->vote != REDLOCK_VOTE_NONE);
     ck_assert_str_eq(said_by(lock, 0)->text, "it forgot its fencing numbers just now");
     ck_assert_ptr_null(servers_command(0, "GET", "job", NULL));
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     AWAIT(counting() == N - 1);
     assert_recovers(0, token);
 }
@@ -216,15 +216,15 @@ END_TEST
 /* While something is held, by the marker. It recovers without a grant that fails first. */
 START_TEST(a_flush_that_a_sample_sees_is_asked_about)
 {
-    redlock_lock_options options = lock_options(FENCED_TTL_MS, 0);
+    struct lock_request request = lock_request(FENCED_TTL_MS, 0);
     redlock_lock *lock;
 
-    options.renew = 1;
-    lock = acquire(client, &options);
+    request.options.renew = 1;
+    lock = acquire(client, &request);
     AWAIT(redlock_margin(lock) == 2); /* a bare quorum would be lost, and no sample taken */
     (void)servers_command(0, "FLUSHALL", NULL);
     AWAIT(counting() == N - 1);
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     assert_recovers(0, fenced_last());
 }
 END_TEST
@@ -291,13 +291,13 @@ static void init_until_done(redlock_client *with, int fence_base, size_t n)
 
 START_TEST(three_that_forgot_together_need_to_be_told)
 {
-    redlock_lock_options fenced = fenced_options(0), plain = lock_options(FENCED_TTL_MS, 0);
+    struct lock_request fenced = fenced_options(0), plain = lock_request(FENCED_TTL_MS, 0);
 
     restart_together(3);
     AWAIT(counting() == N);
     assert_rc(try_lock(client, &fenced), REDLOCK_NO_QUORUM);
     for (int i = 0; i < 3; i++) {
-        ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_BARRED);
+        ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_INELIGIBLE);
         ck_assert_ptr_nonnull(strstr(results[i].text, "redlock init --fence-base"));
     }
     assert_rc(try_lock(client, &plain), 0);
@@ -334,7 +334,7 @@ END_TEST
 
 START_TEST(without_preparation_it_is_misconfigured)
 {
-    redlock_lock_options fenced = fenced_options(0);
+    struct lock_request fenced = fenced_options(0);
 
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "DEL", "libredlock:floor", NULL);

@@ -117,7 +117,7 @@ END_TEST
 
 START_TEST(test_acquire_extend_release)
 {
-    redlock_lock_options options = lock_options(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
     redlock_client *client, *other;
     redlock_lock *lock;
 
@@ -126,16 +126,16 @@ START_TEST(test_acquire_extend_release)
     client = client_of(servers_uris(), THREE, NODE_MS);
     other = client_of(servers_uris(), THREE, NODE_MS);
     AWAIT(is_settled(client, THREE) && is_settled(other, THREE));
-    lock = acquire(client, &options);
+    lock = acquire(client, &request);
     AWAIT(servers_with_key("job") == THREE);
-    assert_rc(try_lock(other, &options), REDLOCK_BUSY);
-    assert_rc(redlock_extend(lock, 20000), REDLOCK_OK);
+    assert_rc(try_lock(other, &request), REDLOCK_BUSY);
+    assert_rc(redlock_extend(lock, 20000, test_error()), REDLOCK_OK);
     ck_assert_int_gt(redlock_remaining_ms(lock), 5000);
     for (int i = 0; i < THREE; i++)
         AWAIT(strtol(servers_command(i, "PTTL", "job", NULL), NULL, 10) > 5000);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
-    assert_rc(try_lock(other, &options), REDLOCK_OK);
+    assert_rc(try_lock(other, &request), REDLOCK_OK);
     redlock_client_free(other);
     redlock_client_free(client);
 }

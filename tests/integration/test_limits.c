@@ -57,13 +57,16 @@ static redlock_client *tolerant_client(const char *const *uris, size_t n)
     return new_client(&options);
 }
 
-static int try_name(redlock_client *client, const void *key, size_t len,
-                    const redlock_lock_options *options)
+static int try_name(redlock_client *client, const void *key, size_t len)
 {
+    struct lock_request request = lock_request(10000, 0);
     redlock_lock *lock = NULL;
-    int rc = redlock_acquire(client, key, len, options, &lock);
+    int rc;
 
-    return rc == 0 ? redlock_release(lock) : rc;
+    request.options.key_len = len;
+    rc = redlock_acquire(client, key, request.ttl_ms, &request.options, &lock, test_error());
+
+    return rc == 0 ? redlock_release(lock, test_error()) : rc;
 }
 
 static size_t ready_nodes(const redlock_client *client)
@@ -109,10 +112,10 @@ static redlock_client *client_without_timeouts(const char *const *uris)
 
 static void run_cycles(redlock_client *client)
 {
-    redlock_lock_options options = lock_options(30000, 0);
+    struct lock_request request = lock_request(30000, 0);
 
     for (int i = 0; i < CYCLES; i++)
-        assert_rc(try_lock(client, &options), REDLOCK_OK);
+        assert_rc(try_lock(client, &request), REDLOCK_OK);
 }
 
 /* One node accepts connections but never replies, and the name of another never resolves. */
@@ -182,7 +185,7 @@ START_TEST(test_a_short_wait_is_kept)
     int listener = listen_anywhere(tls_uri, sizeof tls_uri);
     const char *uris[N] = {servers_uri(0), servers_black_hole(), proxy_uri(hole), "redis://x.hang",
                            tls_uri};
-    redlock_lock_options options = lock_options(10000, 200);
+    struct lock_request request = lock_request(10000, 200);
     redlock_client *client;
     redlock_node_health health[N];
     pthread_t tls;
@@ -192,7 +195,7 @@ START_TEST(test_a_short_wait_is_kept)
     for (int round = 0; round < 3; round++) {
         client = client_without_timeouts(uris);
         AWAIT(redlock_health(client, health, N) == N && health[4].text[0] != '\0');
-        assert_rc(try_lock(client, &options), REDLOCK_NO_QUORUM);
+        assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
         for (int i = 1; i < N; i++) {
             ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_DOWN);
             ck_assert_str_ne(results[i].text, "");
@@ -212,7 +215,7 @@ END_TEST
 START_TEST(test_long_ttl_has_a_short_node_timeout)
 {
     redlock_options options = options_for(servers_uris(), N);
-    redlock_lock_options lock = lock_options(36000000, 0);
+    struct lock_request lock = lock_request(36000000, 0);
     redlock_client *client;
 
     options.max_ttl_ms = 36000000;
@@ -230,17 +233,17 @@ END_TEST
 START_TEST(test_validity_counts_from_the_winning_attempt)
 {
     redlock_client *client = tolerant_client(servers_uris(), N);
-    redlock_lock_options options = lock_options(2000, 20000);
+    struct lock_request request = lock_request(2000, 20000);
     redlock_lock *lock;
     int64_t start_ms = servers_now_ms();
 
     for (int i = 0; i < 3; i++)
         (void)servers_command(i, "SET", "job", "other", "PX", "3000", NULL);
-    lock = acquire(client, &options);
+    lock = acquire(client, &request);
     ck_assert_int_ge(servers_now_ms() - start_ms, 2900);
     ck_assert(redlock_is_held(lock));
     ck_assert_int_le(redlock_remaining_ms(lock), 2000 - 22);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -249,12 +252,12 @@ END_TEST
 START_TEST(test_waiting_is_cheap)
 {
     redlock_client *client = tolerant_client(servers_uris(), N);
-    redlock_lock_options options = lock_options(10000, 2000);
+    struct lock_request request = lock_request(10000, 2000);
 
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "SET", "job", "other", NULL);
     servers_reset_counts();
-    assert_rc(try_lock(client, &options), REDLOCK_BUSY);
+    assert_rc(try_lock(client, &request), REDLOCK_BUSY);
     for (int i = 0; i < N; i++) {
         ck_assert_int_le(servers_count(i, "set"), 40);
         ck_assert_int_ge(servers_count(i, "set"), 2);
@@ -271,7 +274,7 @@ START_TEST(test_wait_that_ends_in_an_attempt)
     struct proxy *proxies[3];
     const char *uris[N] = {servers_uri(0), servers_uri(1)};
     redlock_options slow = options_with_timeouts(uris, N, 60000);
-    redlock_lock_options options = lock_options(10000, 2000);
+    struct lock_request request = lock_request(10000, 2000);
     redlock_client *client;
 
     for (int i = 0; i < N; i++)
@@ -284,7 +287,7 @@ START_TEST(test_wait_that_ends_in_an_attempt)
     AWAIT(is_settled(client, N)); /* or the first attempt may go without a slow connection */
     for (int i = 0; i < 3; i++)   /* from the removal of the first attempt on */
         proxy_set_at(proxies[i], "EVAL", 1, PROXY_REPLIES, PROXY_HOLD);
-    assert_rc(try_lock(client, &options), REDLOCK_BUSY);
+    assert_rc(try_lock(client, &request), REDLOCK_BUSY);
     /* One of the primaries is also told, by a SET before a BLPOP, that somebody waits. */
     ck_assert_int_eq(proxy_count(proxies[0], "SET") - proxy_count(proxies[0], "BLPOP"), 2);
     for (int i = 0; i < 3; i++)
@@ -298,22 +301,22 @@ END_TEST
 START_TEST(test_hold_has_a_cap)
 {
     redlock_options slow = options_for(servers_uris(), N);
-    redlock_lock_options options = lock_options(3000, 0);
+    struct lock_request request = lock_request(3000, 0);
     redlock_client *client;
     redlock_lock *lock;
     int64_t start_ms = servers_now_ms();
 
     slow.node_timeout_ms = TOLERANT_MS;
     client = new_client(&slow);
-    options.renew = 1;
-    options.max_hold_ms = 4000;
-    lock = acquire(client, &options);
+    request.options.renew = 1;
+    request.options.max_hold_ms = 4000;
+    lock = acquire(client, &request);
     AWAIT(redlock_next_event(lock) == REDLOCK_EVENT_LOST);
     ck_assert_int_eq(redlock_is_held(lock), 0);
     ck_assert_int_ge(servers_now_ms() - start_ms, 4000);
     ck_assert_uint_ge(stats_of(client).extended, 2);
     AWAIT(servers_with_key("job") == 0);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_EXPIRED);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_EXPIRED);
     redlock_client_free(client);
 }
 END_TEST
@@ -324,26 +327,28 @@ START_TEST(test_bad_arguments_are_refused_before_anything_is_sent)
 {
     static char key[REDLOCK_MAX_KEY_LEN + 1];
     redlock_client *client = tolerant_client(servers_uris(), N);
-    redlock_lock_options options;
+    struct lock_request request;
     static const int64_t bad_ttls[] = {0, -1, INT64_MIN, 2, 60001, INT64_MAX};
     redlock_lock *lock = NULL;
 
     AWAIT(ready_nodes(client) == N);
     servers_reset_counts();
-    ck_assert_int_eq(try_name(client, key, sizeof key, NULL), REDLOCK_ERR_KEY);
-    ck_assert_int_eq(try_name(client, "", 0, NULL), REDLOCK_ERR_KEY);
-    ck_assert_int_eq(try_name(client, "libredlock:seen", 15, NULL), REDLOCK_ERR_KEY);
+    ck_assert_int_eq(try_name(client, key, sizeof key), REDLOCK_ERR_KEY);
+    ck_assert_int_eq(try_name(client, "", 0), REDLOCK_ERR_KEY);
+    ck_assert_int_eq(try_name(client, "libredlock:seen", 15), REDLOCK_ERR_KEY);
     for (size_t i = 0; i < sizeof bad_ttls / sizeof bad_ttls[0]; i++) {
-        options = lock_options(bad_ttls[i], 0);
-        ck_assert_int_eq(redlock_acquire(client, "job", 3, &options, &lock), REDLOCK_ERR_TTL);
+        request = lock_request(bad_ttls[i], 0);
+        ck_assert_int_eq(
+            redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
+            REDLOCK_ERR_TTL);
     }
-    options = lock_options(10000, REDLOCK_MAX_WAIT_MS + 1);
-    ck_assert_int_eq(try_lock(client, &options), REDLOCK_ERR_ARGUMENT);
-    options = lock_options(10000, -2);
-    ck_assert_int_eq(try_lock(client, &options), REDLOCK_ERR_ARGUMENT);
-    options = lock_options(10000, 0);
-    options.min_validity_ms = 10000;
-    ck_assert_int_lt(try_lock(client, &options), 0);
+    request = lock_request(10000, REDLOCK_MAX_WAIT_MS + 1);
+    ck_assert_int_eq(try_lock(client, &request), REDLOCK_ERR_ARGUMENT);
+    request = lock_request(10000, -2);
+    ck_assert_int_eq(try_lock(client, &request), REDLOCK_ERR_ARGUMENT);
+    request = lock_request(10000, 0);
+    request.options.min_validity_ms = 10000;
+    ck_assert_int_lt(try_lock(client, &request), 0);
     ck_assert_ptr_null(lock);
     for (int i = 0; i < N; i++)
         ck_assert_int_eq(servers_count(i, "set") + servers_count(i, "eval"), 0);
@@ -357,6 +362,7 @@ START_TEST(test_shortest_and_longest_names)
     static char key[REDLOCK_MAX_KEY_LEN], prefix[REDLOCK_MAX_PREFIX_LEN + 1];
     redlock_options options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
     redlock_client *client = tolerant_client(servers_uris(), N), *prefixed;
+    redlock_lock_options binary;
     redlock_lock *lock = NULL;
 
     for (size_t i = 0; i < sizeof key; i++)
@@ -365,13 +371,14 @@ START_TEST(test_shortest_and_longest_names)
     options.prefix = prefix;
     prefixed = new_client(&options);
     for (size_t len = 1; len <= sizeof key; len += sizeof key - 1)
-        ck_assert_int_eq(try_name(client, key, len, NULL), REDLOCK_OK);
-    ck_assert_int_eq(try_name(prefixed, key, sizeof key - sizeof prefix + 1, NULL), REDLOCK_OK);
-    ck_assert_int_eq(try_name(prefixed, key, sizeof key - sizeof prefix + 2, NULL),
-                     REDLOCK_ERR_KEY);
-    ck_assert_int_eq(redlock_acquire(client, key, 1, NULL, &lock), REDLOCK_OK);
-    ck_assert_int_eq(try_name(client, key, 2, NULL), REDLOCK_OK); /* not cut at a NUL */
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_OK);
+        ck_assert_int_eq(try_name(client, key, len), REDLOCK_OK);
+    ck_assert_int_eq(try_name(prefixed, key, sizeof key - sizeof prefix + 1), REDLOCK_OK);
+    ck_assert_int_eq(try_name(prefixed, key, sizeof key - sizeof prefix + 2), REDLOCK_ERR_KEY);
+    redlock_lock_options_init(&binary);
+    binary.key_len = 1;
+    ck_assert_int_eq(redlock_acquire(client, key, 10000, &binary, &lock, test_error()), REDLOCK_OK);
+    ck_assert_int_eq(try_name(client, key, 2), REDLOCK_OK); /* not cut at a NUL */
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(prefixed);
     redlock_client_free(client);
 }
@@ -380,11 +387,11 @@ END_TEST
 START_TEST(test_thousands_of_locks_use_one_connection_each)
 {
     redlock_client *client = tolerant_client(servers_uris(), N);
-    redlock_lock_options options = lock_options(10000, 0);
+    struct lock_request request = lock_request(10000, 0);
 
     AWAIT(ready_nodes(client) == N);
     for (int i = 0; i < 2000; i++)
-        assert_rc(try_lock(client, &options), REDLOCK_OK);
+        assert_rc(try_lock(client, &request), REDLOCK_OK);
     ck_assert_uint_eq(stats_of(client).connects, N);
     ck_assert_uint_eq(stats_of(client).disconnects, 0);
     redlock_client_free(client);
@@ -396,20 +403,20 @@ END_TEST
 START_TEST(test_a_lower_limit_of_descriptors_costs_no_lock)
 {
     redlock_client *client = settled_five();
-    redlock_lock_options options = lock_options(3000, 0);
+    struct lock_request request = lock_request(3000, 0);
     struct rlimit before, lowest = {.rlim_cur = 1};
     redlock_lock *lock;
     uint64_t extended;
 
-    options.renew = 1;
-    lock = acquire(client, &options);
+    request.options.renew = 1;
+    lock = acquire(client, &request);
     ck_assert_int_eq(getrlimit(RLIMIT_NOFILE, &before), 0);
     lowest.rlim_max = before.rlim_max;
     ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &lowest), 0);
     extended = stats_of(client).extended;
     AWAIT(stats_of(client).extended >= extended + 4 || !redlock_is_held(lock));
     ck_assert_int_eq(redlock_is_held(lock), 1);
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     ck_assert_int_eq(try_lock(client, NULL), 0);
     ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &before), 0);
     redlock_client_free(client);
@@ -418,7 +425,7 @@ END_TEST
 
 START_TEST(test_quorums)
 {
-    redlock_lock_options lock = lock_options(10000, 0);
+    struct lock_request lock = lock_request(10000, 0);
     redlock_options options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
     redlock_client *client = NULL;
 
@@ -433,9 +440,9 @@ START_TEST(test_quorums)
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "DEL", "job", NULL);
     options.quorum = 2;
-    ck_assert_int_eq(redlock_client_new(&options, &client, NULL, 0), REDLOCK_ERR_QUORUM);
+    ck_assert_int_eq(redlock_client_new(NULL, &options, &client, NULL), REDLOCK_ERR_QUORUM);
     options.quorum = 6;
-    ck_assert_int_eq(redlock_client_new(&options, &client, NULL, 0), REDLOCK_ERR_QUORUM);
+    ck_assert_int_eq(redlock_client_new(NULL, &options, &client, NULL), REDLOCK_ERR_QUORUM);
     options.quorum = 5;
     client = new_client(&options);
     assert_rc(try_lock(client, &lock), REDLOCK_OK);
@@ -455,25 +462,28 @@ START_TEST(test_release_while_a_renewal_fires)
     static redlock_lock *locks[LOCKS];
     static int64_t due_us[LOCKS];
     redlock_options slow = options_for(servers_uris(), N);
-    redlock_lock_options options = lock_options(9000, 0);
+    struct lock_request request = lock_request(9000, 0);
     redlock_client *client;
     int rounds = test_tier() == TEST_TIER_FULL ? 3 : 1;
     unsigned seed = 1;
 
+    request.options.key_len = sizeof(uint32_t);
     slow.node_timeout_ms = 5000;
-    slow.silence_limit_ms = 10000;
+    slow.response_timeout_ms = 10000;
     client = new_client(&slow);
-    options.renew = 1;
+    request.options.renew = 1;
     for (int round = 0; round < rounds; round++) {
         for (uint32_t i = 0; i < LOCKS; i++) {
             due_us[i] = now_us() + 3000000 - 1000 + rand_r(&seed) % 2000;
-            assert_rc(redlock_acquire(client, &i, sizeof i, &options, &locks[i]), REDLOCK_OK);
+            assert_rc(redlock_acquire(client, (const char *)&i, request.ttl_ms, &request.options,
+                                      &locks[i], test_error()),
+                      REDLOCK_OK);
         }
         for (uint32_t i = 0; i < LOCKS; i++) {
             while (now_us() < due_us[i])
                 if (due_us[i] - now_us() > 3000)
                     (void)poll(NULL, 0, 1);
-            assert_rc(redlock_release(locks[i]), REDLOCK_OK);
+            assert_rc(redlock_release(locks[i], test_error()), REDLOCK_OK);
         }
     }
     AWAIT(stats_of(client).cleanups == 0);
@@ -492,7 +502,7 @@ START_TEST(test_user_password_and_database)
     char uri[128];
     const char *const uris[] = {uri};
     redlock_client *client;
-    redlock_lock_options options = lock_options(10000, 0);
+    struct lock_request request = lock_request(10000, 0);
     redlock_lock *lock;
     const char *clients;
 
@@ -501,7 +511,7 @@ START_TEST(test_user_password_and_database)
     (void)snprintf(uri, sizeof uri, "redis://al%%3Aice%%40x:p%%40ss%%2Fw%%3Ard%%25@127.0.0.1:%d/3",
                    servers_port(0));
     client = tolerant_client(uris, 1);
-    lock = acquire(client, &options);
+    lock = acquire(client, &request);
     ck_assert_str_eq(servers_command(0, "EVAL",
                                      "redis.call('SELECT', 3) return redis.call('EXISTS', 'job')",
                                      "0", NULL),
@@ -511,7 +521,7 @@ START_TEST(test_user_password_and_database)
     ck_assert_ptr_nonnull(strstr(clients, "user=al:ice@x"));
     ck_assert_ptr_nonnull(strstr(clients, "name=libredlock"));
     ck_assert_ptr_null(strstr(results[0].address, "p@ss"));
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -522,7 +532,7 @@ START_TEST(test_ipv6_and_unix_socket)
     char path[64], uris[2][128];
     const char *arguments[] = {"--bind", "127.0.0.1", "::1", "--unixsocket", path, NULL};
     struct sockaddr_in6 address = {.sin6_family = AF_INET6, .sin6_addr = IN6ADDR_LOOPBACK_INIT};
-    redlock_lock_options options = lock_options(10000, 0);
+    struct lock_request request = lock_request(10000, 0);
     int probe = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0), available;
 
     available = probe >= 0 && bind(probe, (struct sockaddr *)&address, sizeof address) == 0;
@@ -538,7 +548,7 @@ START_TEST(test_ipv6_and_unix_socket)
         const char *uri = uris[i];
         redlock_client *client = tolerant_client(&uri, 1);
 
-        assert_rc(try_lock(client, &options), REDLOCK_OK);
+        assert_rc(try_lock(client, &request), REDLOCK_OK);
         redlock_client_free(client);
     }
     (void)unlink(path);
@@ -553,13 +563,13 @@ START_TEST(test_names_are_resolved_again)
     char uri[64];
     const char *const uris[] = {uri};
     redlock_client *client;
-    redlock_lock_options options = lock_options(10000, 0), patient = lock_options(10000, 10000);
+    struct lock_request request = lock_request(10000, 0), patient = lock_request(10000, 10000);
     int before;
 
     (void)snprintf(uri, sizeof uri, "redis://moving.test:%d", servers_port(0));
     atomic_store(&moved_away, true);
     client = tolerant_client(uris, 1);
-    assert_rc(try_lock(client, &options), REDLOCK_NO_QUORUM);
+    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     ck_assert_msg(strstr(results[0].text, "refused") != NULL, "%s", results[0].text);
     atomic_store(&moved_away, false);
     assert_rc(try_lock(client, &patient), REDLOCK_OK);
@@ -567,7 +577,7 @@ START_TEST(test_names_are_resolved_again)
     (void)servers_command(0, "CLIENT", "KILL", "TYPE", "normal", NULL);
     AWAIT(stats_of(client).connects == 2);
     ck_assert_int_gt(atomic_load(&lookups), before);
-    assert_rc(try_lock(client, &options), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST

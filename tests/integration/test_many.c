@@ -37,15 +37,13 @@ START_TEST(test_many_leases_are_renewed)
 {
     static redlock_lock *locks[MAX_LEASES];
     uint32_t count = test_tier() == TEST_TIER_FULL ? MAX_LEASES : MAX_LEASES / 10;
-    redlock_lock_options options = lock_options(9000, 0);
+    struct lock_request request = lock_request(9000, 0);
     redlock_client *client = client_of(servers_uris(), N, UNREACHED_MS);
     uint32_t held = 0;
 
-    options.renew = 1;
-    options.results = NULL;
-    options.result_count = 0;
+    request.options.renew = 1;
     AWAIT(is_settled(client, N));
-    acquire_all(client, locks, count, AT_ONCE, &options);
+    acquire_all(client, locks, count, AT_ONCE, &request);
     AWAIT(counters(client).extended >= count);
     AWAIT(counters(client).extended >= 2 * (uint64_t)count);
     for (uint32_t i = 0; i < count; i++)
@@ -78,20 +76,19 @@ static struct {
 static void *hold_one(void *argument)
 {
     struct thread *thread = argument;
-    redlock_lock_options options = lock_options(20000, 20000);
+    struct lock_request request = lock_request(20000, 20000);
     redlock_lock *lock = NULL;
     int released;
 
-    options.results = NULL;
-    options.result_count = 0;
-    thread->rc =
-        redlock_acquire(threads.client, &thread->number, sizeof thread->number, &options, &lock);
+    request.options.key_len = sizeof(int);
+    thread->rc = redlock_acquire(threads.client, (const char *)&thread->number, request.ttl_ms,
+                                 &request.options, &lock, test_error());
     (void)pthread_barrier_wait(&threads.all_hold);
     if (thread->rc != REDLOCK_OK)
         return NULL;
     if (!redlock_is_held(lock))
         thread->rc = REDLOCK_EXPIRED;
-    released = redlock_release(lock);
+    released = redlock_release(lock, test_error());
     if (thread->rc == REDLOCK_OK)
         thread->rc = released;
     return NULL;

@@ -110,7 +110,7 @@ static bool counts(const redlock_client *client, int i)
 {
     redlock_node_health health = health_of(client, i);
 
-    return health.state == REDLOCK_NODE_READY && health.counts;
+    return health.state == REDLOCK_NODE_READY && health.can_vote;
 }
 
 /* Connected, and its vote doesn't count, for a reason with these words. */
@@ -118,8 +118,8 @@ static bool barred(const redlock_client *client, int i, const char *words)
 {
     redlock_node_health health = health_of(client, i);
 
-    return health.state == REDLOCK_NODE_READY && !health.counts &&
-           strstr(health.standing, words) != NULL;
+    return health.state == REDLOCK_NODE_READY && !health.can_vote &&
+           strstr(health.eligibility_text, words) != NULL;
 }
 
 static bool ready(const redlock_client *client, int n)
@@ -145,11 +145,11 @@ static void assert_result(int i, redlock_vote vote, const char *words)
 
 static int try_key(redlock_client *client, const char *key)
 {
-    redlock_lock_options options = lock_options(1000, 0);
+    struct lock_request request = lock_request(1000, 0);
     redlock_lock *lock = NULL;
-    int rc = redlock_acquire(client, key, strlen(key), &options, &lock);
+    int rc = redlock_acquire(client, key, request.ttl_ms, &request.options, &lock, test_error());
 
-    return rc == 0 ? redlock_release(lock) : rc;
+    return rc == 0 ? redlock_release(lock, test_error()) : rc;
 }
 
 static void plant(int i)
@@ -165,13 +165,13 @@ static void uproot(int i)
 /* "job", counted on 0, 1 and 2, and nowhere else: the other two are free. */
 static redlock_lock *hold_three(redlock_client *client, int64_t ttl_ms)
 {
-    redlock_lock_options options = lock_options(ttl_ms, 0);
+    struct lock_request request = lock_request(ttl_ms, 0);
     redlock_lock *lock;
 
     AWAIT(ready(client, N));
     plant(3);
     plant(4);
-    lock = acquire(client, &options);
+    lock = acquire(client, &request);
     uproot(3);
     uproot(4);
     ck_assert_int_eq(servers_with_key("job"), 3);
@@ -182,12 +182,12 @@ static redlock_lock *hold_three(redlock_client *client, int64_t ttl_ms)
 /* "job", renewed, counted on all five. */
 static redlock_lock *hold_five(redlock_client *client, int64_t ttl_ms)
 {
-    redlock_lock_options options = lock_options(ttl_ms, 0);
+    struct lock_request request = lock_request(ttl_ms, 0);
     redlock_lock *lock;
 
     AWAIT(ready(client, N));
-    options.renew = 1;
-    lock = acquire(client, &options);
+    request.options.renew = 1;
+    lock = acquire(client, &request);
     AWAIT(redlock_margin(lock) == 2);
     return lock;
 }
@@ -215,19 +215,19 @@ struct taker {
 
 static void take(struct taker *taker, redlock_client *client)
 {
-    redlock_lock_options options;
+    struct lock_request request;
     redlock_lock *lock = NULL;
     int rc;
 
-    redlock_lock_options_init(&options);
-    options.ttl_ms = taker->ttl_ms;
-    rc = redlock_acquire(client, "job", 3, &options, &lock);
+    redlock_lock_options_init(&request.options);
+    request.ttl_ms = taker->ttl_ms;
+    rc = redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error());
     if (rc == 0) {
         /* First the other's, then ours, which was held before that. */
         taker->both += redlock_is_held(taker->held) && redlock_is_held(lock);
         if (taker->taken++ == 0)
             taker->first_ms = servers_now_ms();
-        (void)redlock_release(lock);
+        (void)redlock_release(lock, test_error());
     } else if (!redlock_is_outcome(rc)) {
         taker->error = rc;
     }
@@ -240,7 +240,7 @@ static void *run_taker(void *argument)
     redlock_client *client = NULL;
 
     while (!taker->stop) {
-        if (client == NULL && redlock_client_new(&taker->options, &client, NULL, 0) != 0)
+        if (client == NULL && redlock_client_new(NULL, &taker->options, &client, NULL) != 0)
             break;
         take(taker, client);
         if (taker->short_lived) {
@@ -351,7 +351,7 @@ START_TEST(test_no_round_trip_more)
         "set:calls=1,", "eval:calls=1,",           "info:calls=3,", "config|get:calls=1,",
         "get:calls=",   "client|setname:calls=1,", "time:calls=1,", "config|resetstat:calls=1,",
         "del:calls=1,", "zrange:calls=1,"};
-    redlock_lock_options options = lock_options(1000, 0);
+    struct lock_request request = lock_request(1000, 0);
     redlock_client *client;
     long gets = 0;
 
@@ -359,7 +359,7 @@ START_TEST(test_no_round_trip_more)
     servers_reset_counts();
     client = guarded_client(SHORT_TTL_MS);
     AWAIT(ready(client, N));
-    assert_rc(try_lock(client, &options), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     AWAIT(is_settled(client, N) && servers_with_key("job") == 0);
     redlock_client_free(client);
     for (int i = 0; i < N; i++) {
@@ -387,15 +387,15 @@ END_TEST
 
 static void assert_misfit(const redlock_options *options, int i, const char *words)
 {
-    redlock_lock_options lock = lock_options(1000, 0);
+    struct lock_request lock = lock_request(1000, 0);
     redlock_client *client = new_client(options);
 
     AWAIT(ready(client, (int)options->node_count));
     memset(results, 0, sizeof results);
     assert_rc(try_lock(client, &lock), REDLOCK_ERR_MISCONFIGURED);
-    assert_result(i, REDLOCK_VOTE_BARRED, words);
+    assert_result(i, REDLOCK_VOTE_INELIGIBLE, words);
     assert_rc(init(client, 1, NULL), REDLOCK_ERR_MISCONFIGURED);
-    assert_result(i, REDLOCK_VOTE_BARRED, words);
+    assert_result(i, REDLOCK_VOTE_INELIGIBLE, words);
     ck_assert_int_eq(servers_with_key("job"), 0);
     redlock_client_free(client);
 }
@@ -428,7 +428,7 @@ END_TEST
 START_TEST(test_unset_options_are_the_fleets)
 {
     redlock_options options = guarded(servers_uris(), N, 120000);
-    redlock_lock_options lock = lock_options(90000, 0);
+    struct lock_request lock = lock_request(90000, 0);
     redlock_client *client;
 
     options.quorum = 4;
@@ -486,7 +486,7 @@ END_TEST
 START_TEST(test_replica_while_held)
 {
     redlock_client *client;
-    redlock_lock_options options = lock_options(1000, 0);
+    struct lock_request request = lock_request(1000, 0);
     redlock_lock *held, *other = NULL;
     int64_t watched_ms, promoted_ms;
 
@@ -500,16 +500,18 @@ START_TEST(test_replica_while_held)
     AWAIT(redlock_margin(held) == 1);
     ck_assert_int_eq(redlock_is_held(held), 1);
     ck_assert(barred(client, 4, "a replica of another server"));
-    assert_rc(redlock_acquire(client, "other", 5, &options, &other), REDLOCK_OK);
-    assert_result(4, REDLOCK_VOTE_BARRED, "a replica of another server");
-    assert_rc(redlock_release(other), REDLOCK_OK);
+    assert_rc(
+        redlock_acquire(client, "other", request.ttl_ms, &request.options, &other, test_error()),
+        REDLOCK_OK);
+    assert_result(4, REDLOCK_VOTE_INELIGIBLE, "a replica of another server");
+    assert_rc(redlock_release(other, test_error()), REDLOCK_OK);
     promoted_ms = servers_now_ms();
     servers_promote(4);
     AWAIT(counts(client, 4));
     ck_assert_int_ge(servers_now_ms() - promoted_ms, GUARD_MS);
     AWAIT(redlock_margin(held) == 2);
     AWAIT(marked_now(4));
-    assert_rc(redlock_release(held), REDLOCK_OK);
+    assert_rc(redlock_release(held, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -533,7 +535,7 @@ START_TEST(test_end_of_a_backlog_forgets_nothing)
     AWAIT(servers_count(0, "time") > asked + 1); /* it is known by then */
     ck_assert(counts(client, 0));
     ck_assert_int_eq(redlock_margin(lock), 2);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -542,27 +544,28 @@ END_TEST
 
 START_TEST(test_unmarked_fleet_waits)
 {
-    redlock_lock_options options = lock_options(1000, 0);
+    struct lock_request request = lock_request(1000, 0);
     redlock_client *client = guarded_client(SHORT_TTL_MS), *second;
     bool unconfirmed = false;
 
-    assert_rc(try_lock(client, &options), REDLOCK_NO_QUORUM);
+    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     for (int i = 0; i < N; i++) {
-        assert_result(i, REDLOCK_VOTE_BARRED, " s; if no lease can be out: redlock init");
+        assert_result(i, REDLOCK_VOTE_INELIGIBLE, " s; if no lease can be out: redlock init");
         ck_assert_ptr_nonnull(strstr(results[i].text, "counts in"));
         ck_assert(bare(i));
     }
     AWAIT(all_count(client));
-    assert_rc(try_lock(client, &options), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     for (int i = 0; i < N; i++)
-        ck_assert(strstr(health_of(client, i).standing, "watched") != NULL ||
-                  strstr(health_of(client, i).standing, "unconfirmed") != NULL);
+        ck_assert(strstr(health_of(client, i).eligibility_text, "watched") != NULL ||
+                  strstr(health_of(client, i).eligibility_text, "unconfirmed") != NULL);
     second = guarded_client(SHORT_TTL_MS);
     AWAIT(all_count(second));
     for (int i = 0; i < N; i++)
-        unconfirmed = unconfirmed || strstr(health_of(second, i).standing, "unconfirmed") != NULL;
+        unconfirmed =
+            unconfirmed || strstr(health_of(second, i).eligibility_text, "unconfirmed") != NULL;
     ck_assert(unconfirmed);
-    assert_rc(try_lock(second, &options), REDLOCK_OK);
+    assert_rc(try_lock(second, &request), REDLOCK_OK);
     redlock_client_free(second);
     redlock_client_free(client);
 }
@@ -571,10 +574,10 @@ END_TEST
 /* What waits in a queue is served as soon as the guard is over. */
 START_TEST(test_waiting_lasts_as_long_as_the_guard)
 {
-    redlock_lock_options options = lock_options(1000, 10000);
+    struct lock_request request = lock_request(1000, 10000);
     redlock_client *client = guarded_client(SHORT_TTL_MS);
 
-    assert_rc(try_lock(client, &options), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -622,7 +625,7 @@ START_TEST(test_holder_outlives_two_restarts)
     ck_assert_int_eq(redlock_is_held(lock), 1);
     AWAIT(redlock_margin(lock) == 2);
     ck_assert_int_eq(servers_with_key("job"), N);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -649,7 +652,7 @@ START_TEST(test_three_restarts_end_a_hold)
     end_taker(&taker);
     ck_assert_int_eq(taker.both, 0);
     ck_assert_int_ge(taker.first_ms - first_ms, GUARD_MS);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_LOST);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_LOST);
     redlock_client_free(client);
 }
 END_TEST
@@ -687,7 +690,7 @@ static void begin_trail(struct trail *trail, struct taker *taker, int64_t max_tt
 static void end_trail(struct trail *trail, struct taker *taker)
 {
     end_taker(taker);
-    (void)redlock_release(trail->lock);
+    (void)redlock_release(trail->lock, test_error());
     redlock_client_free(trail->client);
     proxy_free(trail->proxy);
 }
@@ -763,7 +766,7 @@ START_TEST(test_copied_over_while_held)
         LONGER_GUARD_MS = TTL_MS + 42 + 1000
     };
     redlock_client *holder, *taker;
-    redlock_lock_options options = lock_options(1000, 0);
+    struct lock_request request = lock_request(1000, 0);
     redlock_lock *held;
     int64_t watched_ms;
 
@@ -781,10 +784,10 @@ START_TEST(test_copied_over_while_held)
     servers_promote(0);
     AWAIT(try_key(taker, "other") == 0 && barred(taker, 0, "may have forgotten a lease"));
     while (redlock_is_held(held)) {
-        ck_assert_int_ne(try_lock(taker, &options) == 0 && redlock_is_held(held), 1);
+        ck_assert_int_ne(try_lock(taker, &request) == 0 && redlock_is_held(held), 1);
         (void)poll(NULL, 0, 1);
     }
-    (void)redlock_release(held);
+    (void)redlock_release(held, test_error());
     redlock_client_free(holder);
     redlock_client_free(taker);
 }
@@ -802,13 +805,13 @@ START_TEST(test_flushed_while_held)
     AWAIT(barred(client, 1, "has no marker"));
     ck_assert_int_eq(redlock_margin(lock), 1);
     ck_assert_int_eq(redlock_is_held(lock), 1);
-    AWAIT(health_of(client, 1).counts_in_ms < GUARD_MS / 2);
+    AWAIT(health_of(client, 1).can_vote_in_ms < GUARD_MS / 2);
     (void)servers_command(1, "FLUSHALL", NULL);
-    AWAIT(health_of(client, 1).counts_in_ms > GUARD_MS - 500); /* anew */
+    AWAIT(health_of(client, 1).can_vote_in_ms > GUARD_MS - 500); /* anew */
     AWAIT(counts(client, 1) && redlock_margin(lock) == 2);
     AWAIT(marked_now(1));
     ck_assert_int_eq(servers_with_key("job"), N);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -833,17 +836,17 @@ START_TEST(test_durable_counts_at_once)
     AWAIT(counts(client, 0) && health_of(client, 0).connects == 2);
     AWAIT(marked_now(0));
     ck_assert_ptr_nonnull(strstr(marker(0), " durable=1 "));
-    assert_rc(redlock_extend(lock, 0), REDLOCK_OK); /* it is still one of three */
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* it is still one of three */
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     lock = hold_three(client, LONG_TTL_MS);
     servers_kill(0);
     servers_empty(0);
     servers_revive(0);
     AWAIT(barred(client, 0, "has no marker"));
-    ck_assert_int_gt(health_of(client, 0).counts_in_ms, LONG_TTL_MS - 10000);
+    ck_assert_int_gt(health_of(client, 0).can_vote_in_ms, LONG_TTL_MS - 10000);
     ck_assert_int_eq(redlock_is_held(lock), 0);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_LOST);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_LOST);
     redlock_client_free(client);
 }
 END_TEST
@@ -865,7 +868,7 @@ START_TEST(test_held_heals)
     AWAIT(redlock_margin(lock) == 2);
     AWAIT(servers_with_key("job") == N);
     ck_assert_int_eq(redlock_is_held(lock), 1);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -877,7 +880,7 @@ START_TEST(test_promoted_replica)
     const char *uris[N] = {servers_uri(N), servers_uri(1), servers_uri(2), servers_uri(3),
                            servers_uri(4)};
     redlock_options options = guarded(uris, N, LONG_TTL_MS);
-    redlock_lock_options lock = lock_options(1000, 0);
+    struct lock_request lock = lock_request(1000, 0);
     redlock_client *client, *other;
     redlock_lock *held, *second;
     const char *offset;
@@ -892,9 +895,9 @@ START_TEST(test_promoted_replica)
     held = hold_three(client, LONG_TTL_MS);
     other = new_client(&options);
     AWAIT(barred(other, 0, "may have forgotten a lease"));
-    ck_assert_int_gt(health_of(other, 0).counts_in_ms, LONG_TTL_MS - 10000);
+    ck_assert_int_gt(health_of(other, 0).can_vote_in_ms, LONG_TTL_MS - 10000);
     assert_rc(try_lock(other, &lock), REDLOCK_BUSY);
-    assert_result(0, REDLOCK_VOTE_BARRED, "may have forgotten a lease");
+    assert_result(0, REDLOCK_VOTE_INELIGIBLE, "may have forgotten a lease");
     redlock_client_free(other);
     /* Negative control: its marker taken for a memory. */
     (void)snprintf(run, sizeof run, "%.40s",
@@ -908,9 +911,9 @@ START_TEST(test_promoted_replica)
     AWAIT(servers_with_key("job") == 3);
     second = acquire(other, &lock);
     ck_assert_int_eq(redlock_is_held(held) && redlock_is_held(second), 1);
-    (void)redlock_release(second);
+    (void)redlock_release(second, test_error());
     redlock_client_free(other);
-    (void)redlock_release(held);
+    (void)redlock_release(held, test_error());
     redlock_client_free(client);
 }
 END_TEST
@@ -931,7 +934,7 @@ START_TEST(test_replicated_is_not_durable)
     restart(0);
     AWAIT(barred(client, 0, "may have forgotten a lease"));
     ck_assert_int_eq(redlock_is_held(lock), 1);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -954,7 +957,7 @@ START_TEST(test_no_log_no_vote)
     redlock_client_free(later);
     ck_assert_str_eq(servers_command(0, "CONFIG", "SET", "appendonly", "yes", NULL), "OK");
     AWAIT(counts(client, 0));
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -973,7 +976,7 @@ START_TEST(test_relaxed_settings_are_not_durable)
     ck_assert(counts(client, 0));
     restart(0); /* with the old settings */
     AWAIT(barred(client, 0, "may have forgotten a lease"));
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -1021,7 +1024,7 @@ static void grant_all(const char *but)
 
 START_TEST(test_these_rights_are_enough)
 {
-    redlock_lock_options options = lock_options(1000, 0);
+    struct lock_request request = lock_request(1000, 0);
     redlock_client *client;
     redlock_lock *lock;
     int64_t deadline_ns;
@@ -1029,10 +1032,10 @@ START_TEST(test_these_rights_are_enough)
     grant_all(NULL);
     client = user_client(SHORT_TTL_MS);
     assert_rc(init(client, 1, NULL), REDLOCK_OK);
-    lock = acquire(client, &options);
+    lock = acquire(client, &request);
     ck_assert_int_ge(servers_with_key("app:job"), 3);
-    assert_rc(redlock_extend(lock, SHORT_TTL_MS), REDLOCK_OK);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, SHORT_TTL_MS, test_error()), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     lock = hold_five(client, SHORT_TTL_MS);
     deadline_ns = redlock_deadline_ns(lock);
     AWAIT(redlock_deadline_ns(lock) > deadline_ns);
@@ -1048,22 +1051,22 @@ START_TEST(test_these_rights_are_enough)
         ck_assert_msg(strstr(log, "reason\ncommand") == NULL && strstr(log, "reason\nkey") == NULL,
                       "%s", log);
     }
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
 
 START_TEST(test_without_info_no_vote)
 {
-    redlock_lock_options options = lock_options(1000, 0);
+    struct lock_request request = lock_request(1000, 0);
     redlock_client *client;
 
     grant_all("+info");
     client = user_client(SHORT_TTL_MS);
     AWAIT(ready(client, N));
-    assert_rc(try_lock(client, &options), REDLOCK_NO_QUORUM);
+    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     for (int i = 0; i < N; i++)
-        assert_result(i, REDLOCK_VOTE_BARRED, "grant +info");
+        assert_result(i, REDLOCK_VOTE_INELIGIBLE, "grant +info");
     assert_rc(init(client, 1, NULL), REDLOCK_NO_QUORUM);
     assert_result(0, REDLOCK_VOTE_ERROR, "grant +info");
     ck_assert(bare(0));
@@ -1073,7 +1076,7 @@ END_TEST
 
 START_TEST(test_without_the_marker_no_vote)
 {
-    redlock_lock_options options = lock_options(1000, 0);
+    struct lock_request request = lock_request(1000, 0);
     redlock_client *client;
 
     grant_all(NULL);
@@ -1082,16 +1085,16 @@ START_TEST(test_without_the_marker_no_vote)
         (void)servers_command(i, "ACL", "SETUSER", "u", "resetkeys", "~app:*", NULL);
     client = user_client(SHORT_TTL_MS);
     AWAIT(ready(client, N));
-    assert_rc(try_lock(client, &options), REDLOCK_NO_QUORUM);
+    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     for (int i = 0; i < N; i++)
-        assert_result(i, REDLOCK_VOTE_BARRED, "+get ~libredlock:*");
+        assert_result(i, REDLOCK_VOTE_INELIGIBLE, "+get ~libredlock:*");
     redlock_client_free(client);
 }
 END_TEST
 
 START_TEST(test_unwritable_marker_is_said)
 {
-    redlock_lock_options options = lock_options(1000, 0);
+    struct lock_request request = lock_request(1000, 0);
     redlock_client *client;
 
     grant_all("+set");
@@ -1105,7 +1108,7 @@ START_TEST(test_unwritable_marker_is_said)
         ck_assert(bare(i));
     }
     AWAIT(all_count(client)); /* it works without, after a guard */
-    assert_rc(try_lock(client, &options), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -1114,14 +1117,14 @@ END_TEST
 START_TEST(test_rights_one_can_do_without)
 {
     static const char *const rights[] = {"+client|setname", "+time", "+config|get", "+select"};
-    redlock_lock_options options = lock_options(1000, 0);
+    struct lock_request request = lock_request(1000, 0);
     redlock_client *client;
     redlock_lock *lock;
 
     grant_all(rights[_i]);
     client = user_client(SHORT_TTL_MS);
     assert_rc(init(client, 1, NULL), REDLOCK_OK);
-    assert_rc(try_lock(client, &options), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     lock = hold_five(client, SHORT_TTL_MS);
     ck_assert_int_eq(health_of(client, 0).offset_bound_us == -1, _i == 1);
     restart(0);
@@ -1129,7 +1132,7 @@ START_TEST(test_rights_one_can_do_without)
     AWAIT(barred(client, 0, "has no marker"));
     AWAIT(counts(client, 0) && marked_now(0));
     ck_assert_int_eq(redlock_is_held(lock), 1);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -1146,7 +1149,7 @@ START_TEST(test_unseen_settings_are_not_durable)
     restart(0);
     grant_rights(0, "+config|get");
     AWAIT(barred(client, 0, "may have forgotten a lease"));
-    ck_assert_int_gt(health_of(client, 0).counts_in_ms, LONG_TTL_MS - 10000);
+    ck_assert_int_gt(health_of(client, 0).can_vote_in_ms, LONG_TTL_MS - 10000);
     redlock_client_free(client);
 }
 END_TEST
@@ -1211,7 +1214,7 @@ START_TEST(test_set_clock_proves_no_age)
     AWAIT((value = servers_command(0, "GET", key, NULL)) != NULL && strchr(value, ' ') != NULL);
     later = guarded_client(LONG_TTL_MS);
     AWAIT(barred(later, 0, "has no marker"));
-    AWAIT(health_of(later, 0).counts_in_ms > LONG_TTL_MS - 10000);
+    AWAIT(health_of(later, 0).can_vote_in_ms > LONG_TTL_MS - 10000);
     redlock_client_free(later);
     redlock_client_free(client);
 }

@@ -60,7 +60,7 @@ static redlock_client *client_at(const char *const *uris)
     redlock_options options = options_with_timeouts(uris, N, TOLERANT_MS);
     redlock_client *client;
 
-    options.silence_limit_ms = 60000;
+    options.response_timeout_ms = 60000;
     options.restart_guard_ms = 0;
     client = new_client(&options);
     AWAIT(is_settled(client, N));
@@ -86,11 +86,11 @@ static redlock_client *client_without(const char *minus)
 /* Held and counted by all five. */
 static redlock_lock *hold(redlock_client *client, int64_t ttl_ms)
 {
-    redlock_lock_options options = lock_options(ttl_ms, 0);
-    redlock_lock *lock = acquire(client, &options);
+    struct lock_request request = lock_request(ttl_ms, 0);
+    redlock_lock *lock = acquire(client, &request);
 
     AWAIT(is_settled(client, N));
-    assert_rc(redlock_extend(lock, 0), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     AWAIT(is_settled(client, N) && redlock_margin(lock) == N - QUORUM);
     return lock;
 }
@@ -152,14 +152,14 @@ static void extend_in(redlock_client *client, int mask)
     int rc, ours = in_state(mask, OURS);
 
     make_states(mask);
-    rc = redlock_extend(lock, 0);
+    rc = redlock_extend(lock, 0, test_error());
     if (rc != (ours >= QUORUM ? REDLOCK_OK : REDLOCK_LOST))
         ck_abort_msg("mask %d: %s", mask, redlock_strerror(rc));
     AWAIT(is_settled(client, N));
     ck_assert_int_eq(redlock_is_held(lock), ours >= QUORUM);
     if (rc == REDLOCK_OK)
         ck_assert_int_gt(redlock_deadline_ns(lock), before_ns);
-    (void)redlock_release(lock);
+    (void)redlock_release(lock, test_error());
     AWAIT(is_settled(client, N));
     AWAIT(servers_with_key("job") == in_state(mask, FOREIGN));
     check_foreign(mask);
@@ -172,7 +172,7 @@ static void release_in(redlock_client *client, int mask)
     int rc;
 
     make_states(mask);
-    rc = redlock_release(lock);
+    rc = redlock_release(lock, test_error());
     if (rc != (ours >= QUORUM ? REDLOCK_OK : REDLOCK_LOST))
         ck_abort_msg("mask %d: %s", mask, redlock_strerror(rc));
     AWAIT(is_settled(client, N));
@@ -226,7 +226,7 @@ START_TEST(test_native_commands_are_used_where_they_are)
     lock = hold(client, 5000); /* one SET and one extend each */
     assert_counts("set", flavour->extend ? 2 * N : N);
     assert_counts("eval", flavour->extend ? 0 : N);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(is_settled(client, N));
     /* One removal asks whether somebody waits, which takes a script. */
     assert_counts(flavour->release, N - 1);
@@ -249,17 +249,17 @@ START_TEST(test_time_is_raised_and_never_taken)
         return;
     client = client_at(servers_uris());
     lock = hold(client, 5000);
-    assert_rc(redlock_extend(lock, 30000), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 30000, test_error()), REDLOCK_OK);
     ck_assert_int_gt(redlock_remaining_ms(lock), 25000);
     AWAIT(is_settled(client, N));
     for (int i = 0; i < N; i++)
         ck_assert_int_gt(pttl(i), 25000);
-    assert_rc(redlock_extend(lock, 2000), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 2000, test_error()), REDLOCK_OK);
     ck_assert_int_le(redlock_remaining_ms(lock), 2000);
     AWAIT(is_settled(client, N));
     for (int i = 0; i < N; i++)
         ck_assert_int_gt(pttl(i), 20000);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(is_settled(client, N));
     ck_assert_int_eq(servers_with_key("job"), 0);
     redlock_client_free(client);
@@ -270,20 +270,20 @@ END_TEST
 
 static void lock_and_keep(redlock_client *client)
 {
-    redlock_lock_options options = lock_options(2000, 0);
+    struct lock_request request = lock_request(2000, 0);
     redlock_lock *lock = hold(client, 5000);
 
-    assert_rc(redlock_extend(lock, 30000), REDLOCK_OK);
-    assert_rc(redlock_extend(lock, 2000), REDLOCK_OK);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 30000, test_error()), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 2000, test_error()), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(is_settled(client, N) && servers_with_key("job") == 0);
-    options.renew = 1;
-    lock = acquire(client, &options);
+    request.options.renew = 1;
+    lock = acquire(client, &request);
     for (int64_t until_ms = servers_now_ms() + 2500; servers_now_ms() < until_ms;) {
         ck_assert(redlock_is_held(lock));
         (void)poll(NULL, 0, 1);
     }
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(is_settled(client, N) && servers_with_key("job") == 0);
 }
 
@@ -302,7 +302,7 @@ static void assert_names_the_right(void)
 START_TEST(test_a_user_without_scripting)
 {
     const struct flavour *flavour = &flavours[_i];
-    redlock_lock_options options = lock_options(2000, 0);
+    struct lock_request request = lock_request(2000, 0);
     redlock_client *client;
     redlock_lock *lock;
 
@@ -313,12 +313,13 @@ START_TEST(test_a_user_without_scripting)
         lock_and_keep(client);
         assert_counts("eval", 0); /* refused before they are counted as calls */
     } else {
-        lock = acquire(client, &options);
+        lock = acquire(client, &request);
         AWAIT(is_settled(client, N));
-        assert_rc(redlock_extend(lock, 0), flavour->extend ? REDLOCK_OK : REDLOCK_NO_QUORUM);
+        assert_rc(redlock_extend(lock, 0, test_error()),
+                  flavour->extend ? REDLOCK_OK : REDLOCK_NO_QUORUM);
         if (!flavour->extend)
             assert_names_the_right();
-        assert_rc(redlock_release(lock), REDLOCK_NO_QUORUM);
+        assert_rc(redlock_release(lock, test_error()), REDLOCK_NO_QUORUM);
         assert_names_the_right();
         AWAIT(servers_with_key("job") == 0);
     }
@@ -366,12 +367,12 @@ static double cost_us(const char *command)
 
 static double cost_of_releases(const char *minus, const char *command)
 {
-    redlock_lock_options options = lock_options(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
     redlock_client *client = client_without(minus);
 
     servers_reset_counts();
     for (int i = 0; i < CALLS; i++) {
-        assert_rc(redlock_release(acquire(client, &options)), REDLOCK_OK);
+        assert_rc(redlock_release(acquire(client, &request), test_error()), REDLOCK_OK);
         AWAIT(is_settled(client, N));
     }
     redlock_client_free(client);
@@ -386,10 +387,10 @@ static double cost_of_extends(int64_t ttl_ms, const char *command)
 
     servers_reset_counts();
     for (int i = 0; i < CALLS; i++) {
-        assert_rc(redlock_extend(lock, ttl_ms), REDLOCK_OK);
+        assert_rc(redlock_extend(lock, ttl_ms, test_error()), REDLOCK_OK);
         AWAIT(is_settled(client, N));
     }
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
     return cost_us(command);
 }

@@ -40,7 +40,7 @@ static redlock_client *new_external_client(void)
     redlock_options options = options_for(servers_uris(), N);
 
     options.external_loop = 1;
-    options.node_timeout_ms = options.connect_timeout_ms = options.silence_limit_ms = LONG_MS;
+    options.node_timeout_ms = options.connect_timeout_ms = options.response_timeout_ms = LONG_MS;
     return new_client(&options);
 }
 
@@ -81,8 +81,8 @@ START_TEST(test_health_before_and_after_connecting)
 
     FILL(health);
     ck_assert_uint_eq(redlock_health(_i == 0 ? unconnected : client, health, 2), N);
-    ck_assert_int_eq(health[0].step_us, 0);
-    ck_assert_int_eq(health[0].step_age_ms, -1);
+    ck_assert_int_eq(health[0].clock_jump_us, 0);
+    ck_assert_int_eq(health[0].clock_jump_age_ms, -1);
     ASSERT_WRITTEN(health[0]);
     ASSERT_WRITTEN(health[1]);
     ASSERT_UNTOUCHED(health[2]);
@@ -92,14 +92,16 @@ END_TEST
 
 START_TEST(test_outputs_of_a_held_lock)
 {
-    redlock_lock_options options = lock_options(LONG_MS, 0);
-    redlock_lock *lock = acquire(client, &options);
+    struct lock_request request = lock_request(LONG_MS, 0);
+    redlock_lock *lock = acquire(client, &request);
     char tokens[2][REDLOCK_TOKEN_LEN];
 
     ck_assert_int_gt(take_results(REDLOCK_VOTE_OURS), N / 2);
-    ck_assert_int_eq(redlock_acquire(client, "job", 3, &options, &lock), REDLOCK_BUSY);
+    ck_assert_int_eq(
+        redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
+        REDLOCK_BUSY);
     ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
-    ck_assert_int_eq(redlock_extend(lock, 0), 0);
+    ck_assert_int_eq(redlock_extend(lock, 0, test_error()), 0);
     ck_assert_int_gt(take_results(REDLOCK_VOTE_OURS), N / 2);
     ck_assert_uint_eq(redlock_node_results(lock, results, 1), N);
     ASSERT_UNTOUCHED(results[1]);
@@ -107,50 +109,56 @@ START_TEST(test_outputs_of_a_held_lock)
     ck_assert_int_gt(take_results(REDLOCK_VOTE_OURS), N / 2);
 
     FILL(tokens);
-    ck_assert_int_eq(redlock_token(lock, tokens[0], sizeof tokens[0]), 0);
+    ck_assert_int_eq(redlock_export(lock, tokens[0], sizeof tokens[0], NULL), 0);
     ck_assert_ptr_nonnull(memchr(tokens[0], '\0', sizeof tokens[0]));
     ASSERT_UNTOUCHED(tokens[1]);
 
     ck_assert_int_eq(redlock_start_release(lock), 0);
-    AWAIT(redlock_poll_result(lock) == 0);
-    ck_assert_int_eq(redlock_release(lock), 0);
+    AWAIT(redlock_poll_result(lock, NULL) == 0);
+    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     ck_assert_int_gt(take_results(REDLOCK_VOTE_OURS), N / 2);
 }
 END_TEST
 
 START_TEST(test_cancelled_calls_do_not_report_earlier_votes)
 {
-    redlock_lock_options options = lock_options(LONG_MS, 0);
+    struct lock_request request = lock_request(LONG_MS, 0);
     redlock_lock *lock;
 
-    ck_assert_int_eq(redlock_cancel_new(&options.cancel), 0);
-    lock = acquire(client, &options);
-    redlock_cancel(options.cancel);
+    ck_assert_int_eq(redlock_cancel_new(&request.options.cancel), 0);
+    lock = acquire(client, &request);
+    redlock_cancel(request.options.cancel);
     FILL(results);
-    ck_assert_int_eq(redlock_extend(lock, 0), REDLOCK_CANCELLED);
+    ck_assert_int_eq(redlock_extend(lock, 0, test_error()), REDLOCK_CANCELLED);
     ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_CANCELLED);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_CANCELLED);
     ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
-    ck_assert_int_eq(redlock_acquire(client, "job", 3, &options, &lock), REDLOCK_CANCELLED);
+    ck_assert_int_eq(
+        redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
+        REDLOCK_CANCELLED);
     ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
-    redlock_cancel_free(options.cancel);
+    redlock_cancel_free(request.options.cancel);
 }
 END_TEST
 
 START_TEST(test_results_in_an_external_loop)
 {
     redlock_client *external = new_external_client();
-    redlock_lock_options options = lock_options(LONG_MS, 0);
+    struct lock_request request = lock_request(LONG_MS, 0);
     redlock_lock *lock;
 
-    ck_assert_int_eq(redlock_acquire(external, "job", 3, &options, &lock), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(
+        redlock_acquire(external, "job", request.ttl_ms, &request.options, &lock, test_error()),
+        REDLOCK_ERR_STATE);
     ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
-    ck_assert_int_eq(redlock_start_acquire(external, "job", 3, &options, &lock), 0);
-    AWAIT(redlock_process(external) == 0 && redlock_poll_result(lock) == 0 &&
+    ck_assert_int_eq(redlock_start_acquire(external, "job", request.ttl_ms, &request.options, &lock,
+                                           test_error()),
+                     0);
+    AWAIT(redlock_process(external) == 0 && redlock_poll_result(lock, NULL) == 0 &&
           is_settled(external, N));
-    ck_assert_int_eq(redlock_extend(lock, 0), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_extend(lock, 0, test_error()), REDLOCK_ERR_STATE);
     ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_PENDING);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_PENDING);
     ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
     redlock_client_free(external);
 }
@@ -158,7 +166,7 @@ END_TEST
 
 START_TEST(test_inspection)
 {
-    redlock_node_inspection nodes[N + 1];
+    redlock_node_result nodes[N + 1];
     redlock_inspection summary;
 
     (void)servers_command(0, "SET", "job", "owner", NULL);
@@ -167,13 +175,13 @@ START_TEST(test_inspection)
     servers_kill(2);
     FILL(nodes);
     FILL(summary);
-    ck_assert_int_eq(redlock_inspect(client, "job", 3, &summary, nodes, N + 1), 0);
+    ck_assert_int_eq(redlock_inspect(client, "job", 3, &summary, nodes, N + 1, NULL), 0);
     ASSERT_WRITTEN(summary);
     for (int i = 0; i < N; i++)
         ASSERT_WRITTEN(nodes[i]);
     ASSERT_UNTOUCHED(nodes[N]);
     ck_assert_str_eq(nodes[0].owner, "owner");
-    ck_assert_int_eq(nodes[1].result.vote, REDLOCK_VOTE_ERROR);
+    ck_assert_int_eq(nodes[1].vote, REDLOCK_VOTE_ERROR);
     ck_assert_str_eq(nodes[1].owner, "");
 }
 END_TEST
@@ -181,7 +189,7 @@ END_TEST
 START_TEST(test_init_and_client_queries)
 {
     redlock_init_options options;
-    redlock_fleet fleet;
+    redlock_membership fleet;
     redlock_stats stats;
     int64_t wait_ms;
 
@@ -194,7 +202,7 @@ START_TEST(test_init_and_client_queries)
 
     FILL(fleet);
     fleet.size = sizeof fleet;
-    ck_assert_int_eq(redlock_fleet_get(client, &fleet), 0);
+    ck_assert_int_eq(redlock_membership_get(client, &fleet), 0);
     ASSERT_WRITTEN(fleet);
     FILL(stats);
     stats.size = sizeof stats;
@@ -208,7 +216,7 @@ START_TEST(test_options_and_error_text)
     redlock_options options;
     redlock_lock_options lock;
     redlock_init_options init;
-    char text[128];
+    redlock_error error = REDLOCK_ERROR_INIT;
 
     FILL(options);
     redlock_options_init(&options);
@@ -219,9 +227,9 @@ START_TEST(test_options_and_error_text)
     FILL(init);
     redlock_init_options_init(&init);
     ASSERT_WRITTEN(init);
-    FILL(text);
-    ck_assert_int_eq(redlock_client_new(&options, NULL, text, sizeof text), REDLOCK_ERR_ARGUMENT);
-    ck_assert_str_eq(text, "options and client must not be NULL");
+    FILL(error.message);
+    ck_assert_int_eq(redlock_client_new(NULL, &options, NULL, &error), REDLOCK_ERR_ARGUMENT);
+    ck_assert_str_eq(error.message, "client must not be NULL");
 }
 END_TEST
 

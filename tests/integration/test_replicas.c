@@ -53,7 +53,7 @@ static redlock_client *client_of_uri(const char *uri, int64_t guard_ms, uint32_t
 {
     redlock_options options = options_with_timeouts(&uri, 1, TOLERANT_MS);
 
-    options.silence_limit_ms = 60000;
+    options.response_timeout_ms = 60000;
     options.restart_guard_ms = guard_ms;
     options.replicas = replicas;
     options.replica_timeout_ms = timeout_ms;
@@ -83,13 +83,13 @@ static void fail_over(void)
 START_TEST(test_an_acknowledged_lock_survives)
 {
     redlock_client *client = client_at(PRIMARY, 1, 5000), *after;
-    redlock_lock_options options = lock_options(30000, 0);
-    redlock_lock *lock = acquire(client, &options);
+    struct lock_request request = lock_request(30000, 0);
+    redlock_lock *lock = acquire(client, &request);
 
     fail_over();
     after = client_at(REPLICA, 0, 100);
-    ck_assert_int_eq(try_lock(after, &options), REDLOCK_BUSY);
-    (void)redlock_release(lock);
+    ck_assert_int_eq(try_lock(after, &request), REDLOCK_BUSY);
+    (void)redlock_release(lock, test_error());
     redlock_client_free(client);
     redlock_client_free(after);
 }
@@ -99,18 +99,18 @@ END_TEST
 START_TEST(test_without_wait_there_are_two_holders)
 {
     redlock_client *client = client_at(PRIMARY, 0, 100), *after;
-    redlock_lock_options options = lock_options(30000, 0);
+    struct lock_request request = lock_request(30000, 0);
     redlock_lock *lock, *second;
 
     cut_replication();
-    lock = acquire(client, &options);
+    lock = acquire(client, &request);
     fail_over();
     after = client_at(REPLICA, 0, 100);
-    second = acquire(after, &options);
+    second = acquire(after, &request);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert_int_eq(redlock_is_held(second), 1);
-    ck_assert_int_eq(redlock_release(second), REDLOCK_OK);
-    (void)redlock_release(lock);
+    ck_assert_int_eq(redlock_release(second, test_error()), REDLOCK_OK);
+    (void)redlock_release(lock, test_error());
     redlock_client_free(client);
     redlock_client_free(after);
 }
@@ -119,11 +119,12 @@ END_TEST
 START_TEST(test_with_wait_there_is_no_first_one)
 {
     redlock_client *client = client_at(PRIMARY, 1, 50);
-    redlock_lock_options options = lock_options(30000, 0);
+    struct lock_request request = lock_request(30000, 0);
     redlock_lock *lock = NULL;
 
     cut_replication();
-    assert_rc(redlock_acquire(client, "job", 3, &options, &lock), REDLOCK_NO_QUORUM);
+    assert_rc(redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
+              REDLOCK_NO_QUORUM);
     ck_assert_str_eq(results[0].text, "1 replica asked for, 0 acknowledged within 50 ms");
     AWAIT(!has_key(PRIMARY));
     redlock_client_free(client);
@@ -156,11 +157,11 @@ START_TEST(test_a_moved_address_is_released_where_it_was_locked)
 {
     struct proxy *proxy;
     redlock_client *client = client_of_moved_address(&proxy, 0);
-    redlock_lock_options options = lock_options(30000, 0);
-    redlock_lock *lock = acquire(client, &options);
+    struct lock_request request = lock_request(30000, 0);
+    redlock_lock *lock = acquire(client, &request);
 
     ck_assert(has_key(REPLICA) && !has_key(PRIMARY));
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     ck_assert(!has_key(REPLICA));
     redlock_client_free(client);
     proxy_free(proxy);
@@ -172,10 +173,10 @@ START_TEST(test_a_moved_address_has_a_guard_to_sit_out)
 {
     struct proxy *proxy;
     redlock_client *client = client_of_moved_address(&proxy, REDLOCK_GUARD_AUTO);
-    redlock_lock_options options = lock_options(30000, 0);
+    struct lock_request request = lock_request(30000, 0);
 
-    ck_assert_int_eq(try_lock(client, &options), REDLOCK_NO_QUORUM);
-    ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_BARRED);
+    ck_assert_int_eq(try_lock(client, &request), REDLOCK_NO_QUORUM);
+    ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_INELIGIBLE);
     redlock_client_free(client);
     proxy_free(proxy);
 }
@@ -186,10 +187,11 @@ END_TEST
 START_TEST(test_too_few_replicas)
 {
     redlock_client *client = client_at(PRIMARY, 2, 1000);
-    redlock_lock_options options = lock_options(30000, 0);
+    struct lock_request request = lock_request(30000, 0);
     redlock_lock *lock = NULL;
 
-    assert_rc(redlock_acquire(client, "job", 3, &options, &lock), REDLOCK_NO_QUORUM);
+    assert_rc(redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
+              REDLOCK_NO_QUORUM);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_ERROR);
     ck_assert_str_eq(results[0].text, "2 replicas asked for, 1 acknowledged within 1000 ms");
     AWAIT(!has_key(PRIMARY));
@@ -202,7 +204,7 @@ END_TEST
 START_TEST(test_more_replicas_than_asked_for)
 {
     redlock_client *client;
-    redlock_lock_options options = lock_options(60000, 0);
+    struct lock_request request = lock_request(60000, 0);
     redlock_lock *lock = NULL;
 
     servers_stop();
@@ -213,7 +215,9 @@ START_TEST(test_more_replicas_than_asked_for)
     AWAIT(is_settled(client, 1));
     for (int i = REPLICA; i < 4; i++)
         servers_freeze(i);
-    ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &options, &lock), 0);
+    ck_assert_int_eq(
+        redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
+        0);
     AWAIT(strstr(servers_command(PRIMARY, "INFO", "clients", NULL), "blocked_clients:1") != NULL);
     servers_freeze(PRIMARY);
     for (int i = REPLICA; i < 4; i++) {
@@ -222,9 +226,9 @@ START_TEST(test_more_replicas_than_asked_for)
         (void)servers_command(i, "PING", NULL); /* what it said before that is on its way */
     }
     servers_thaw(PRIMARY);
-    AWAIT(redlock_poll_result(lock) != REDLOCK_PENDING);
-    ck_assert_int_eq(redlock_poll_result(lock), REDLOCK_OK);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_OK);
+    AWAIT(redlock_poll_result(lock, NULL) != REDLOCK_PENDING);
+    ck_assert_int_eq(redlock_poll_result(lock, NULL), REDLOCK_OK);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -233,13 +237,13 @@ START_TEST(test_a_server_that_knows_no_wait)
 {
     static const char *const arguments[] = {"--rename-command", "WAIT", "NOWAIT", NULL};
     redlock_client *client;
-    redlock_lock_options options = lock_options(20000, 0);
+    struct lock_request request = lock_request(20000, 0);
 
     servers_stop();
     servers_start_with(2, arguments);
     add_replica(REPLICA);
     client = client_at(PRIMARY, 1, 1000);
-    ck_assert_int_eq(try_lock(client, &options), REDLOCK_NO_QUORUM);
+    ck_assert_int_eq(try_lock(client, &request), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_ERROR);
     ck_assert_msg(strstr(results[0].text, "unknown command") != NULL, "%s", results[0].text);
     AWAIT(!has_key(PRIMARY));
@@ -252,7 +256,7 @@ START_TEST(test_without_the_right_to_wait)
     char uri[64];
     const char *list[] = {uri};
     redlock_options client_options = options_with_timeouts(list, 1, TOLERANT_MS);
-    redlock_lock_options options = lock_options(30000, 0);
+    struct lock_request request = lock_request(30000, 0);
     redlock_lock *lock = NULL;
     redlock_client *client;
 
@@ -263,7 +267,8 @@ START_TEST(test_without_the_right_to_wait)
     client_options.replicas = 1;
     client_options.replica_timeout_ms = 5000;
     client = new_client(&client_options);
-    assert_rc(redlock_acquire(client, "job", 3, &options, &lock), REDLOCK_NO_QUORUM);
+    assert_rc(redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
+              REDLOCK_NO_QUORUM);
     ck_assert_ptr_nonnull(strstr(results[0].text, "wait"));
     AWAIT(!has_key(PRIMARY));
     redlock_client_free(client);
@@ -273,21 +278,21 @@ END_TEST
 START_TEST(test_an_extend_not_acknowledged_moves_nothing)
 {
     redlock_client *client = client_at(PRIMARY, 1, 1500);
-    redlock_lock_options options = lock_options(20000, 0);
-    redlock_lock *lock = acquire(client, &options);
+    struct lock_request request = lock_request(20000, 0);
+    redlock_lock *lock = acquire(client, &request);
     int64_t deadline_ns = redlock_deadline_ns(lock);
 
     servers_freeze(REPLICA);
-    assert_rc(redlock_extend(lock, 40000), REDLOCK_NO_QUORUM);
+    assert_rc(redlock_extend(lock, 40000, test_error()), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(redlock_deadline_ns(lock), deadline_ns);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     /* The primary keeps it for longer by now, and the replica knows nothing of that. */
-    assert_rc(redlock_extend(lock, 30000), REDLOCK_NO_QUORUM);
+    assert_rc(redlock_extend(lock, 30000, test_error()), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(redlock_deadline_ns(lock), deadline_ns);
     servers_thaw(REPLICA);
-    assert_rc(redlock_extend(lock, 30000), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 30000, test_error()), REDLOCK_OK);
     ck_assert_int_gt(redlock_deadline_ns(lock), deadline_ns);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_OK);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(!has_key(PRIMARY));
     redlock_client_free(client);
 }
@@ -297,16 +302,14 @@ START_TEST(test_only_with_a_single_node)
 {
     redlock_options options = options_with_timeouts(servers_uris(), 2, TOLERANT_MS);
     redlock_client *client = NULL;
-    char text[256] = "";
+    redlock_error error = REDLOCK_ERROR_INIT;
 
     options.replicas = 1;
-    ck_assert_int_eq(redlock_client_new(&options, &client, text, sizeof text),
-                     REDLOCK_ERR_ARGUMENT);
-    ck_assert_str_eq(text, "replicas go with a single node; there are 2");
+    ck_assert_int_eq(redlock_client_new(NULL, &options, &client, &error), REDLOCK_ERR_ARGUMENT);
+    ck_assert_str_eq(error.message, "replicas go with a single node; there are 2");
     options.node_count = 1;
     options.replica_timeout_ms = 0;
-    ck_assert_int_eq(redlock_client_new(&options, &client, text, sizeof text),
-                     REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock_client_new(NULL, &options, &client, &error), REDLOCK_ERR_ARGUMENT);
 }
 END_TEST
 
@@ -322,13 +325,13 @@ struct caller {
 static void *run_caller(void *argument)
 {
     struct caller *caller = argument;
-    redlock_lock_options options = lock_options(60000, 0);
+    struct lock_request request = lock_request(60000, 0);
     redlock_lock *lock = NULL;
 
-    options.results = &caller->result;
-    options.result_count = 1;
-    int rc = redlock_acquire(caller->client, caller->key, strlen(caller->key), &options, &lock);
-    caller->rc = rc == 0 ? redlock_release(lock) : rc;
+    int rc = redlock_acquire(caller->client, caller->key, request.ttl_ms, &request.options, &lock,
+                             test_error());
+    caller->rc = rc == 0 ? redlock_release(lock, test_error()) : rc;
+    caller->result = results[0];
     return NULL;
 }
 
@@ -337,17 +340,17 @@ START_TEST(test_nobody_waits_behind_a_wait)
 {
     redlock_client *client = client_at(PRIMARY, 1, 3000);
     struct caller caller = {.client = client, .key = "slow", .rc = 1};
-    redlock_lock_options options = lock_options(60000, 0);
-    redlock_lock *lock = acquire(client, &options);
+    struct lock_request request = lock_request(60000, 0);
+    redlock_lock *lock = acquire(client, &request);
     redlock_inspection sum;
     pthread_t id;
 
     servers_freeze(REPLICA);
     ck_assert_int_eq(pthread_create(&id, NULL, run_caller, &caller), 0);
     AWAIT(strcmp(servers_command(PRIMARY, "EXISTS", "slow", NULL), "1") == 0);
-    ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, NULL, 0), 0);
+    ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, NULL, 0, NULL), 0);
     ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_ONE);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_OK);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     ck_assert_int_eq(caller.rc, 1); /* still waits */
     servers_thaw(REPLICA);
     (void)pthread_join(id, NULL);
@@ -400,18 +403,22 @@ END_TEST
 START_TEST(test_cancelled_while_waiting_for_a_replica)
 {
     redlock_client *client = client_at(PRIMARY, 1, 5000);
-    redlock_lock_options options = lock_options(60000, 0);
+    struct lock_request request = lock_request(60000, 0);
     redlock_lock *lock = NULL;
 
     AWAIT(is_settled(client, 1));
     servers_freeze(REPLICA);
-    ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &options, &lock), 0);
+    ck_assert_int_eq(
+        redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
+        0);
     AWAIT(has_key(PRIMARY));
-    (void)redlock_release(lock);
+    (void)redlock_release(lock, test_error());
     AWAIT(!has_key(PRIMARY));
     servers_freeze(PRIMARY);
-    ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &options, &lock), 0);
-    (void)redlock_release(lock);
+    ck_assert_int_eq(
+        redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
+        0);
+    (void)redlock_release(lock, test_error());
     servers_thaw(PRIMARY);
     servers_thaw(REPLICA);
     AWAIT(!has_key(PRIMARY) && is_settled(client, 1));

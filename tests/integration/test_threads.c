@@ -56,7 +56,7 @@ static redlock_client *new_client_of(uint32_t n, int external_loop, int64_t node
 {
     redlock_options options;
     redlock_client *client = NULL;
-    char text[256];
+    redlock_error error = REDLOCK_ERROR_INIT;
     int rc;
 
     redlock_options_init(&options);
@@ -65,10 +65,10 @@ static redlock_client *new_client_of(uint32_t n, int external_loop, int64_t node
     options.external_loop = external_loop;
     options.node_timeout_ms = node_timeout_ms;
     options.connect_timeout_ms = PATIENT_MS;
-    options.silence_limit_ms = PATIENT_MS;
+    options.response_timeout_ms = PATIENT_MS;
     options.restart_guard_ms = 0; /* see options_for() */
-    rc = redlock_client_new(&options, &client, text, sizeof text);
-    ck_assert_msg(rc == 0, "%s: %s", redlock_strerror(rc), text);
+    rc = redlock_client_new(NULL, &options, &client, &error);
+    ck_assert_msg(rc == 0, "%s: %s", redlock_strerror(rc), error.message);
     AWAIT(count_ready(client) == n);
     return client;
 }
@@ -78,32 +78,38 @@ static redlock_client *new_client(int external_loop)
     return new_client_of(N, external_loop, PATIENT_MS);
 }
 
-static redlock_lock_options lock_options(int64_t ttl_ms, int64_t wait_ms)
-{
+/* The TTL and options of an acquire. */
+struct lock_request {
+    int64_t ttl_ms;
     redlock_lock_options options;
+};
 
-    redlock_lock_options_init(&options);
-    options.ttl_ms = ttl_ms;
-    options.wait_ms = wait_ms;
-    return options;
+static struct lock_request lock_request(int64_t ttl_ms, int64_t wait_ms)
+{
+    struct lock_request request;
+
+    redlock_lock_options_init(&request.options);
+    request.ttl_ms = ttl_ms;
+    request.options.wait_ms = wait_ms;
+    return request;
 }
 
 static redlock_lock *acquire(redlock_client *client, const char *key,
-                             const redlock_lock_options *options)
+                             const struct lock_request *request)
 {
     redlock_lock *lock = NULL;
-    int rc = redlock_acquire(client, key, strlen(key), options, &lock);
+    int rc = redlock_acquire(client, key, request->ttl_ms, &request->options, &lock, NULL);
 
     ck_assert_msg(rc == 0, "%s", redlock_strerror(rc));
     return lock;
 }
 
-static int try(redlock_client *client, const char *key, const redlock_lock_options *options)
+static int try(redlock_client *client, const char *key, const struct lock_request *request)
 {
     redlock_lock *lock = NULL;
-    int rc = redlock_acquire(client, key, strlen(key), options, &lock);
+    int rc = redlock_acquire(client, key, request->ttl_ms, &request->options, &lock, NULL);
 
-    return rc == 0 ? redlock_release(lock) : rc;
+    return rc == 0 ? redlock_release(lock, NULL) : rc;
 }
 
 static uint64_t leases_of(const redlock_client *client)
@@ -231,7 +237,7 @@ static void hold(struct crowd *crowd, struct member *member, int name, redlock_l
     if (!redlock_is_held(lock))
         atomic_store(&crowd->wrong_result, true);
     atomic_fetch_sub(&crowd->inside[name], 1);
-    if (redlock_release(lock) != 0)
+    if (redlock_release(lock, NULL) != 0)
         atomic_store(&crowd->wrong_result, true);
 }
 
@@ -243,21 +249,21 @@ static void *run_member(void *argument)
 
     for (int round = 0; round < scale_rounds(30); round++) {
         int name = (int)draw(member, (uint32_t)crowd->names);
-        redlock_lock_options options = lock_options(30000, waits_ms[draw(member, 4)]);
+        struct lock_request request = lock_request(30000, waits_ms[draw(member, 4)]);
         redlock_lock *lock;
         char key[24];
         int rc;
 
         (void)snprintf(key, sizeof key, "crowd-%d", name);
-        rc = redlock_acquire(crowd->client, key, strlen(key), &options, &lock);
-        if (rc == REDLOCK_NO_QUORUM && options.wait_ms == 0) /* A request timed out. */
+        rc = redlock_acquire(crowd->client, key, request.ttl_ms, &request.options, &lock, NULL);
+        if (rc == REDLOCK_NO_QUORUM && request.options.wait_ms == 0) /* A request timed out. */
             atomic_store(&crowd->wrong_result, true);
         if (rc == 0) {
             atomic_fetch_add(&crowd->acquired, 1);
             hold(crowd, member, name, lock);
         } else {
             atomic_fetch_add(&crowd->gave_up, 1);
-            if (rc != REDLOCK_BUSY && rc != REDLOCK_WAIT_DEADLINE && rc != REDLOCK_NO_QUORUM)
+            if (rc != REDLOCK_BUSY && rc != REDLOCK_TIMED_OUT && rc != REDLOCK_NO_QUORUM)
                 atomic_store(&crowd->wrong_result, true);
         }
         if (draw(member, 8) == 0) /* leave for a while */
@@ -330,7 +336,7 @@ END_TEST
 
 struct waiter {
     redlock_client *client;
-    redlock_lock_options options;
+    struct lock_request request;
     int rc;
 };
 
@@ -338,7 +344,7 @@ static void *run_waiter(void *argument)
 {
     struct waiter *waiter = argument;
 
-    waiter->rc = try(waiter->client, "job", &waiter->options);
+    waiter->rc = try(waiter->client, "job", &waiter->request);
     return NULL;
 }
 
@@ -349,9 +355,9 @@ START_TEST(test_who_waits_for_long_holds_up_nobody)
         TIMES = 80
     };
     redlock_client *client = new_client(0);
-    redlock_lock_options options = lock_options(30000, 0);
-    redlock_lock *lock = acquire(client, "job", &options);
-    struct waiter waiter = {client, lock_options(30000, REDLOCK_WAIT_FOREVER), 1};
+    struct lock_request request = lock_request(30000, 0);
+    redlock_lock *lock = acquire(client, "job", &request);
+    struct waiter waiter = {client, lock_request(30000, REDLOCK_WAIT_FOREVER), 1};
     pthread_t id;
 
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
@@ -359,10 +365,10 @@ START_TEST(test_who_waits_for_long_holds_up_nobody)
     make_busy(client);
     atomic_store(&watched, client);
     for (int i = 0; i < TIMES; i++)
-        ck_assert_int_eq(try(client, "other", &options), 0);
+        ck_assert_int_eq(try(client, "other", &request), 0);
     atomic_store(&watched, NULL);
     ck_assert_int_lt(atomic_load(&left), TIMES / 4); /* where it just asks, too */
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, NULL), 0);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(waiter.rc, 0);
     redlock_client_free(client);
@@ -399,16 +405,16 @@ END_TEST
 START_TEST(test_cancel_wakes_waiters)
 {
     redlock_client *client = new_client(0);
-    redlock_lock_options options = lock_options(30000, 0);
-    redlock_lock *lock = acquire(client, "job", &options);
+    struct lock_request request = lock_request(30000, 0);
+    redlock_lock *lock = acquire(client, "job", &request);
     redlock_cancel_handle *cancel = NULL;
     struct waiter waiters[4];
     pthread_t ids[4];
 
     ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
     for (int i = 0; i < 4; i++) {
-        waiters[i] = (struct waiter){client, lock_options(30000, REDLOCK_WAIT_FOREVER), 0};
-        waiters[i].options.cancel = cancel;
+        waiters[i] = (struct waiter){client, lock_request(30000, REDLOCK_WAIT_FOREVER), 0};
+        waiters[i].request.options.cancel = cancel;
         ck_assert_int_eq(pthread_create(&ids[i], NULL, run_waiter, &waiters[i]), 0);
     }
     AWAIT(leases_of(client) == 5);
@@ -417,12 +423,12 @@ START_TEST(test_cancel_wakes_waiters)
         (void)pthread_join(ids[i], NULL);
         ck_assert_int_eq(waiters[i].rc, REDLOCK_CANCELLED);
     }
-    options.cancel = cancel;
+    request.options.cancel = cancel;
     servers_reset_counts();
-    ck_assert_int_eq(try(client, "other", &options), REDLOCK_CANCELLED);
+    ck_assert_int_eq(try(client, "other", &request), REDLOCK_CANCELLED);
     for (int i = 0; i < N; i++)
         ck_assert_int_eq(servers_count(i, "set"), 0);
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, NULL), 0);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
     redlock_cancel_free(cancel);
@@ -433,23 +439,23 @@ END_TEST
 START_TEST(test_cancel_is_prompt)
 {
     redlock_client *client = new_client(0);
-    redlock_lock_options options = lock_options(60000, 0);
-    redlock_lock *lock = acquire(client, "job", &options);
+    struct lock_request request = lock_request(60000, 0);
+    redlock_lock *lock = acquire(client, "job", &request);
 
     atomic_store(&timers_disabled, true);
     for (int round = 0; round < 20; round++) {
-        struct waiter waiter = {client, lock_options(30000, REDLOCK_WAIT_FOREVER), 0};
+        struct waiter waiter = {client, lock_request(30000, REDLOCK_WAIT_FOREVER), 0};
         pthread_t id;
-        ck_assert_int_eq(redlock_cancel_new(&waiter.options.cancel), 0);
+        ck_assert_int_eq(redlock_cancel_new(&waiter.request.options.cancel), 0);
         ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
         AWAIT(leases_of(client) == 2);
-        redlock_cancel(waiter.options.cancel);
+        redlock_cancel(waiter.request.options.cancel);
         (void)pthread_join(id, NULL);
         ck_assert_int_eq(waiter.rc, REDLOCK_CANCELLED);
-        redlock_cancel_free(waiter.options.cancel);
+        redlock_cancel_free(waiter.request.options.cancel);
     }
     atomic_store(&timers_disabled, false);
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, NULL), 0);
     redlock_client_free(client);
 }
 END_TEST
@@ -457,17 +463,17 @@ END_TEST
 START_TEST(test_cancelled_release_does_not_wait)
 {
     redlock_client *client = new_client(0);
-    redlock_lock_options options = lock_options(60000, 0);
+    struct lock_request request = lock_request(60000, 0);
     redlock_cancel_handle *cancel = NULL;
     redlock_lock *lock;
 
     ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
-    options.cancel = cancel;
-    lock = acquire(client, "job", &options);
+    request.options.cancel = cancel;
+    lock = acquire(client, "job", &request);
     redlock_cancel(cancel);
     ck_assert_int_eq(redlock_is_held(lock), 1);
-    ck_assert_int_eq(redlock_extend(lock, 0), REDLOCK_CANCELLED);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_CANCELLED);
+    ck_assert_int_eq(redlock_extend(lock, 0, NULL), REDLOCK_CANCELLED);
+    ck_assert_int_eq(redlock_release(lock, NULL), REDLOCK_CANCELLED);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
     redlock_cancel_free(cancel);
@@ -478,24 +484,24 @@ END_TEST
 START_TEST(test_inspect_beside_a_waiter)
 {
     redlock_client *client = new_client(0);
-    redlock_lock_options options = lock_options(60000, 0);
-    redlock_lock *lock = acquire(client, "job", &options);
-    struct waiter waiter = {client, lock_options(30000, REDLOCK_WAIT_FOREVER), 0};
+    struct lock_request request = lock_request(60000, 0);
+    redlock_lock *lock = acquire(client, "job", &request);
+    struct waiter waiter = {client, lock_request(30000, REDLOCK_WAIT_FOREVER), 0};
     redlock_inspection sum;
     pthread_t id;
 
-    ck_assert_int_eq(redlock_cancel_new(&waiter.options.cancel), 0);
+    ck_assert_int_eq(redlock_cancel_new(&waiter.request.options.cancel), 0);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
     AWAIT(leases_of(client) == 2);
     for (int round = 0; round < scale_rounds(20); round++) {
-        ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, NULL, 0), 0);
+        ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, NULL, 0, NULL), 0);
         ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_ONE);
     }
-    redlock_cancel(waiter.options.cancel);
+    redlock_cancel(waiter.request.options.cancel);
     (void)pthread_join(id, NULL);
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, NULL), 0);
     redlock_client_free(client);
-    redlock_cancel_free(waiter.options.cancel);
+    redlock_cancel_free(waiter.request.options.cancel);
 }
 END_TEST
 
@@ -505,7 +511,7 @@ START_TEST(test_cancel_leaves_no_key)
 {
     redlock_client *client = new_client(0);
     redlock_cancel_handle *cancel = NULL;
-    struct waiter waiter = {client, lock_options(30000, REDLOCK_WAIT_FOREVER), 0};
+    struct waiter waiter = {client, lock_request(30000, REDLOCK_WAIT_FOREVER), 0};
     pthread_t id;
 
     for (int i = 0; i < N; i++)
@@ -513,7 +519,7 @@ START_TEST(test_cancel_leaves_no_key)
     for (int i = 0; i < 3; i++)
         (void)servers_command(i, "SET", "job", "somebody", NULL);
     ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
-    waiter.options.cancel = cancel;
+    waiter.request.options.cancel = cancel;
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
     AWAIT(servers_count(0, "set") >= 5);
     redlock_cancel(cancel);
@@ -529,17 +535,17 @@ END_TEST
 START_TEST(test_pthread_cancel_is_held_back)
 {
     redlock_client *client = new_client(0);
-    redlock_lock_options options = lock_options(30000, 0);
-    redlock_lock *lock = acquire(client, "job", &options);
-    struct waiter waiter = {client, lock_options(30000, 200), 1};
+    struct lock_request request = lock_request(30000, 0);
+    redlock_lock *lock = acquire(client, "job", &request);
+    struct waiter waiter = {client, lock_request(30000, 200), 1};
     pthread_t id;
 
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
     (void)pthread_cancel(id);
     (void)pthread_join(id, NULL);
-    ck_assert(waiter.rc == 1 || waiter.rc == REDLOCK_BUSY || waiter.rc == REDLOCK_WAIT_DEADLINE);
-    ck_assert_int_eq(redlock_release(lock), 0);
-    ck_assert_int_eq(try(client, "job", &options), 0);
+    ck_assert(waiter.rc == 1 || waiter.rc == REDLOCK_BUSY || waiter.rc == REDLOCK_TIMED_OUT);
+    ck_assert_int_eq(redlock_release(lock, NULL), 0);
+    ck_assert_int_eq(try(client, "job", &request), 0);
     redlock_client_free(client);
 }
 END_TEST
@@ -564,35 +570,35 @@ static void on_event(void *context, redlock_lock *lock, redlock_event event)
     witness->signals_open = !sigismember(&blocked, SIGTERM);
     atomic_fetch_add(&witness->events[event], 1);
     if (event != REDLOCK_EVENT_CLOSED && witness->release) {
-        atomic_store(&witness->release_result, redlock_release(lock));
+        atomic_store(&witness->release_result, redlock_release(lock, NULL));
         (void)sem_post(&witness->entered);
     }
 }
 
-static redlock_lock_options witnessed(struct witness *witness, int64_t ttl_ms)
+static struct lock_request witnessed(struct witness *witness, int64_t ttl_ms)
 {
-    redlock_lock_options options = lock_options(ttl_ms, 0);
+    struct lock_request request = lock_request(ttl_ms, 0);
 
-    options.renew = 1;
-    options.on_event = on_event;
-    options.event_context = witness;
+    request.options.renew = 1;
+    request.options.on_event = on_event;
+    request.options.event_context = witness;
     (void)sem_init(&witness->entered, 0, 0);
-    return options;
+    return request;
 }
 
 START_TEST(test_renewal_outlives_the_ttl)
 {
     redlock_client *client = new_client(0);
     struct witness witness = {0};
-    redlock_lock_options options = witnessed(&witness, RENEWING_TTL_MS);
-    redlock_lock *lock = acquire(client, "job", &options);
+    struct lock_request request = witnessed(&witness, RENEWING_TTL_MS);
+    redlock_lock *lock = acquire(client, "job", &request);
     int64_t first_deadline_ns = redlock_deadline_ns(lock);
 
     AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_RENEWED]) >= 3);
     AWAIT(redlock__clock_ns() > first_deadline_ns);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert(!witness.signals_open);
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, NULL), 0);
     AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_CLOSED]) == 1);
     AWAIT(servers_with_key("job") == 0);
     ck_assert_uint_eq(leases_of(client), 0);
@@ -605,8 +611,8 @@ START_TEST(test_lost_is_told_by_callback_and_descriptor)
 {
     redlock_client *client = new_client_of(N, 0, RENEWING_TTL_MS / 3);
     struct witness witness = {0};
-    redlock_lock_options options = witnessed(&witness, RENEWING_TTL_MS);
-    redlock_lock *lock = acquire(client, "job", &options);
+    struct lock_request request = witnessed(&witness, RENEWING_TTL_MS);
+    redlock_lock *lock = acquire(client, "job", &request);
     int fd = redlock_event_fd(lock);
 
     ck_assert_int_ge(fd, 0);
@@ -625,8 +631,8 @@ START_TEST(test_lost_is_told_by_callback_and_descriptor)
     ck_assert_int_eq(atomic_load(&witness.events[REDLOCK_EVENT_RENEWAL_FAILING]), 1);
     for (int i = 0; i < 3; i++)
         servers_thaw(i);
-    ck_assert_int_eq(redlock_extend(lock, 0), REDLOCK_EXPIRED); /* never taken back */
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_EXPIRED);
+    ck_assert_int_eq(redlock_extend(lock, 0, NULL), REDLOCK_EXPIRED); /* never taken back */
+    ck_assert_int_eq(redlock_release(lock, NULL), REDLOCK_EXPIRED);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
 }
@@ -637,8 +643,8 @@ START_TEST(test_a_background_thread_that_was_late_sleeps_again)
 {
     redlock_client *client = new_client(0);
     struct witness witness = {0};
-    redlock_lock_options options = witnessed(&witness, RENEWING_TTL_MS);
-    redlock_lock *lock = acquire(client, "job", &options);
+    struct lock_request request = witnessed(&witness, RENEWING_TTL_MS);
+    redlock_lock *lock = acquire(client, "job", &request);
     int64_t deadline_ns;
     bool late;
 
@@ -651,7 +657,7 @@ START_TEST(test_a_background_thread_that_was_late_sleeps_again)
     late = client->late;
     (void)pthread_mutex_unlock(&client->mutex);
     ck_assert(!late);
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, NULL), 0);
     redlock_client_free(client);
 }
 END_TEST
@@ -660,9 +666,9 @@ START_TEST(test_release_inside_its_own_callback)
 {
     redlock_client *client = new_client(0);
     struct witness witness = {.release = true, .release_result = 1};
-    redlock_lock_options options = witnessed(&witness, RENEWING_TTL_MS);
+    struct lock_request request = witnessed(&witness, RENEWING_TTL_MS);
 
-    (void)acquire(client, "job", &options);
+    (void)acquire(client, "job", &request);
     ck_assert_int_eq(sem_wait(&witness.entered), 0);
     ck_assert_int_eq(atomic_load(&witness.release_result), 0);
     AWAIT(servers_with_key("job") == 0);
@@ -677,14 +683,15 @@ START_TEST(test_release_meets_renewal)
 
     for (int round = 0; round < scale_rounds(30); round++) {
         struct witness witness = {0};
-        redlock_lock_options options = witnessed(&witness, 100);
+        struct lock_request request = witnessed(&witness, 100);
         redlock_lock *lock;
         int rc;
 
-        options.wait_ms = PATIENT_MS; /* where it took longer than that to hear of it, again */
-        lock = acquire(client, "job", &options);
+        request.options.wait_ms =
+            PATIENT_MS; /* where it took longer than that to hear of it, again */
+        lock = acquire(client, "job", &request);
         (void)poll(NULL, 0, 32 + round % 4); /* a third of the ttl */
-        rc = redlock_release(lock);
+        rc = redlock_release(lock, NULL);
         ck_assert_msg(rc == 0 || rc == REDLOCK_EXPIRED, "%s", redlock_strerror(rc));
         AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_CLOSED]) == 1);
     }
@@ -698,25 +705,27 @@ END_TEST
 START_TEST(test_started_operations_with_a_thread)
 {
     redlock_client *client = new_client(0);
-    redlock_lock_options options = lock_options(30000, 0);
+    struct lock_request request = lock_request(30000, 0);
     redlock_lock *lock = NULL;
     int fd;
 
-    ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &options, &lock), 0);
+    ck_assert_int_eq(
+        redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, NULL), 0);
     fd = redlock_event_fd(lock);
     AWAIT(is_readable(fd));
     ck_assert_int_eq(redlock_next_event(lock), REDLOCK_EVENT_DONE);
-    ck_assert_int_eq(redlock_poll_result(lock), 0);
+    ck_assert_int_eq(redlock_poll_result(lock, NULL), 0);
     ck_assert_int_eq(redlock_is_held(lock), 1);
-    ck_assert_int_eq(redlock_start_extend(lock, 60000), 0);
-    AWAIT(redlock_poll_result(lock) != REDLOCK_PENDING);
-    ck_assert_int_eq(redlock_poll_result(lock), 0);
+    ck_assert_int_eq(redlock_start_extend(lock, 60000, NULL), 0);
+    AWAIT(redlock_poll_result(lock, NULL) != REDLOCK_PENDING);
+    ck_assert_int_eq(redlock_poll_result(lock, NULL), 0);
     ck_assert_int_gt(redlock_remaining_ms(lock), 30000);
     ck_assert_int_eq(redlock_start_release(lock), 0);
-    ck_assert_int_eq(redlock_release(lock), 0); /* waits for it */
+    ck_assert_int_eq(redlock_release(lock, NULL), 0); /* waits for it */
     AWAIT(servers_with_key("job") == 0);
-    ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &options, &lock), 0);
-    (void)redlock_release(lock); /* ends it half way */
+    ck_assert_int_eq(
+        redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, NULL), 0);
+    (void)redlock_release(lock, NULL); /* ends it half way */
     AWAIT(servers_with_key("job") == 0);
     ck_assert_int_eq(redlock_fd(client), REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_process(client), REDLOCK_ERR_STATE);
@@ -728,26 +737,28 @@ END_TEST
 START_TEST(test_cancelled_start_is_told_at_once)
 {
     redlock_client *client = new_client(0);
-    redlock_lock_options plain = lock_options(60000, 0);
+    struct lock_request plain = lock_request(60000, 0);
     redlock_lock *lock = acquire(client, "job", &plain);
 
     atomic_store(&timers_disabled, true);
     for (int round = 0; round < 20; round++) {
         struct witness witness = {0};
-        redlock_lock_options options = witnessed(&witness, 30000);
+        struct lock_request request = witnessed(&witness, 30000);
         redlock_lock *second = NULL;
-        options.wait_ms = REDLOCK_WAIT_FOREVER;
-        ck_assert_int_eq(redlock_cancel_new(&options.cancel), 0);
-        ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &options, &second), 0);
+        request.options.wait_ms = REDLOCK_WAIT_FOREVER;
+        ck_assert_int_eq(redlock_cancel_new(&request.options.cancel), 0);
+        ck_assert_int_eq(
+            redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &second, NULL),
+            0);
         (void)poll(NULL, 0, 10); /* the background thread falls asleep */
-        redlock_cancel(options.cancel);
+        redlock_cancel(request.options.cancel);
         AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_DONE]) == 1);
-        ck_assert_int_eq(redlock_release(second), REDLOCK_CANCELLED);
-        redlock_cancel_free(options.cancel);
+        ck_assert_int_eq(redlock_release(second, NULL), REDLOCK_CANCELLED);
+        redlock_cancel_free(request.options.cancel);
         AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_CLOSED]) == 1);
     }
     atomic_store(&timers_disabled, false);
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, NULL), 0);
     redlock_client_free(client);
 }
 END_TEST
@@ -767,40 +778,43 @@ static int finish(redlock_client *client, redlock_lock *lock)
 {
     int64_t give_up_ms = servers_now_ms() + 10000;
 
-    while (redlock_poll_result(lock) == REDLOCK_PENDING) {
+    while (redlock_poll_result(lock, NULL) == REDLOCK_PENDING) {
         ck_assert_int_lt(servers_now_ms(), give_up_ms);
         turn(client);
     }
-    return redlock_poll_result(lock);
+    return redlock_poll_result(lock, NULL);
 }
 
 START_TEST(test_external_loop)
 {
     redlock_client *client = new_client(1);
     struct witness witness = {0};
-    redlock_lock_options options = witnessed(&witness, RENEWING_TTL_MS);
+    struct lock_request request = witnessed(&witness, RENEWING_TTL_MS);
     redlock_lock *lock = NULL, *second = NULL;
-    redlock_lock_options plain = lock_options(30000, 0);
+    struct lock_request plain = lock_request(30000, 0);
     redlock_inspection sum;
 
-    ck_assert_int_eq(redlock_acquire(client, "job", 3, &options, &lock), REDLOCK_ERR_STATE);
-    ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, NULL, 0), REDLOCK_ERR_STATE);
-    ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &options, &lock), 0);
+    ck_assert_int_eq(redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, NULL),
+                     REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, NULL, 0, NULL), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(
+        redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, NULL), 0);
     ck_assert_int_eq(finish(client, lock), 0);
     while (atomic_load(&witness.events[REDLOCK_EVENT_RENEWED]) < 1)
         turn(client);
     ck_assert_int_eq(atomic_load(&witness.events[REDLOCK_EVENT_DONE]), 1);
     ck_assert_int_eq(redlock_is_held(lock), 1);
-    ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &plain, &second), 0);
+    ck_assert_int_eq(
+        redlock_start_acquire(client, "job", plain.ttl_ms, &plain.options, &second, NULL), 0);
     ck_assert_int_eq(finish(client, second), REDLOCK_BUSY);
-    ck_assert_int_eq(redlock_release(second), REDLOCK_BUSY);
+    ck_assert_int_eq(redlock_release(second, NULL), REDLOCK_BUSY);
     servers_kill(0);
     servers_kill(1);
-    ck_assert_int_eq(redlock_start_extend(lock, 0), 0);
+    ck_assert_int_eq(redlock_start_extend(lock, 0, NULL), 0);
     ck_assert_int_eq(finish(client, lock), 0);
     ck_assert_int_eq(redlock_start_release(lock), 0);
     ck_assert_int_eq(finish(client, lock), 0);
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, NULL), 0);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
 }
@@ -812,21 +826,22 @@ START_TEST(test_a_turn_leaves_nothing_to_do)
 {
     redlock_client *client = new_client_of(1, 1, PATIENT_MS);
     struct witness witness = {0};
-    redlock_lock_options options = witnessed(&witness, 60000);
+    struct lock_request request = witnessed(&witness, 60000);
     redlock_lock *lock = NULL;
     int readable = 0, turns = 20;
 
-    ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &options, &lock), 0);
+    ck_assert_int_eq(
+        redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, NULL), 0);
     ck_assert_int_eq(finish(client, lock), 0);
     for (int i = 0; i < turns; i++) {
         struct pollfd poll_fd = {.fd = redlock_fd(client), .events = POLLIN};
-        ck_assert_int_eq(redlock_start_extend(lock, 0), 0);
+        ck_assert_int_eq(redlock_start_extend(lock, 0, NULL), 0);
         ck_assert_int_eq(finish(client, lock), 0);
         readable += poll(&poll_fd, 1, 0);
     }
     ck_assert_int_eq(atomic_load(&witness.events[REDLOCK_EVENT_DONE]), 1 + turns);
     ck_assert_int_lt(readable, turns / 2);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_PENDING);
+    ck_assert_int_eq(redlock_release(lock, NULL), REDLOCK_PENDING);
     redlock_client_free(client);
 }
 END_TEST
@@ -855,7 +870,7 @@ static bool acquire_behind_a_stop(void)
     int refusals = 0;
     redlock_options client_options;
     redlock_client *client = NULL;
-    redlock_lock_options options = lock_options(30000, 0);
+    struct lock_request request = lock_request(30000, 0);
     redlock_lock *lock = NULL;
     redlock_stats stats = {.size = sizeof stats};
     bool met = false;
@@ -868,12 +883,13 @@ static bool acquire_behind_a_stop(void)
     client_options.restart_guard_ms = 0;
     client_options.log = count_refusals;
     client_options.log_context = &refusals;
-    ck_assert_int_eq(redlock_client_new(&client_options, &client, NULL, 0), 0);
+    ck_assert_int_eq(redlock_client_new(NULL, &client_options, &client, NULL), 0);
     while (refusals < 2 || count_ready(client) < 2)
         turn(client);
     while (redlock_next_timeout_ms(client) != 0) /* until it is tried again */
         (void)poll(NULL, 0, 1);
-    ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &options, &lock), 0);
+    ck_assert_int_eq(
+        redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, NULL), 0);
     ck_assert_int_eq(redlock_process(client), 0);
     ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
     if (stats.attempts == 1 && is_connecting(client, 2)) {
@@ -885,7 +901,7 @@ static bool acquire_behind_a_stop(void)
     ck_assert_int_eq(finish(client, lock), 0);
     ck_assert_int_eq(redlock_start_release(lock), 0);
     ck_assert_int_eq(finish(client, lock), 0);
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, NULL), 0);
     redlock_client_free(client);
     return met;
 }
@@ -913,22 +929,24 @@ static void *run_cancel(void *argument)
 START_TEST(test_cancel_wakes_an_external_loop)
 {
     redlock_client *client = new_client(1);
-    redlock_lock_options plain = lock_options(60000, 0);
-    redlock_lock_options patient = lock_options(60000, REDLOCK_WAIT_FOREVER);
+    struct lock_request plain = lock_request(60000, 0);
+    struct lock_request patient = lock_request(60000, REDLOCK_WAIT_FOREVER);
     redlock_lock *lock = NULL, *second = NULL;
     redlock_cancel_handle *cancel = NULL;
     pthread_t id;
 
     ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
-    patient.cancel = cancel;
-    ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &plain, &lock), 0);
+    patient.options.cancel = cancel;
+    ck_assert_int_eq(
+        redlock_start_acquire(client, "job", plain.ttl_ms, &plain.options, &lock, NULL), 0);
     ck_assert_int_eq(finish(client, lock), 0);
-    ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &patient, &second), 0);
+    ck_assert_int_eq(
+        redlock_start_acquire(client, "job", patient.ttl_ms, &patient.options, &second, NULL), 0);
     ck_assert_int_eq(pthread_create(&id, NULL, run_cancel, cancel), 0);
     ck_assert_int_eq(finish(client, second), REDLOCK_CANCELLED);
     (void)pthread_join(id, NULL);
-    ck_assert_int_eq(redlock_release(second), REDLOCK_CANCELLED);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_PENDING); /* the loop may do the rest */
+    ck_assert_int_eq(redlock_release(second, NULL), REDLOCK_CANCELLED);
+    ck_assert_int_eq(redlock_release(lock, NULL), REDLOCK_PENDING); /* the loop may do the rest */
     for (int i = 0; i < 100 && servers_with_key("job") > 0; i++)
         turn(client);
     ck_assert_int_eq(servers_with_key("job"), 0);

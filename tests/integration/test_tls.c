@@ -56,18 +56,19 @@ static redlock_client *tls_client(void)
 START_TEST(test_acquire_extend_release)
 {
     redlock_client *client = tls_client();
-    redlock_lock_options options = lock_options(5000, 0);
-    redlock_lock *lock = acquire(client, &options);
+    struct lock_request request = lock_request(5000, 0);
+    redlock_lock *lock = acquire(client, &request);
     char token[REDLOCK_TOKEN_LEN];
 
     AWAIT(servers_with_key("job") == N);
-    assert_rc(try_lock(client, &options), REDLOCK_BUSY);
-    assert_rc(redlock_extend(lock, 20000), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_BUSY);
+    assert_rc(redlock_extend(lock, 20000, test_error()), REDLOCK_OK);
     ck_assert_int_gt(redlock_remaining_ms(lock), 15000);
-    ck_assert_int_eq(redlock_detach(lock, token, sizeof token), 0);
-    assert_rc(redlock_adopt(client, "job", 3, token, &options, &lock), REDLOCK_OK);
-    assert_rc(redlock_extend(lock, 0), REDLOCK_OK);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    ck_assert_int_eq(redlock_detach(lock, token, sizeof token, NULL), 0);
+    assert_rc(redlock_import(client, "job", token, &request.options, &lock, test_error()),
+              REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
 }
@@ -83,17 +84,17 @@ static void count_renewals(void *context, redlock_lock *lock, redlock_event even
 START_TEST(test_renewal)
 {
     redlock_client *client = tls_client();
-    redlock_lock_options options = lock_options(3000, 0);
+    struct lock_request request = lock_request(3000, 0);
     atomic_int renewed = 0;
     redlock_lock *lock;
 
-    options.renew = 1;
-    options.on_event = count_renewals;
-    options.event_context = &renewed;
-    lock = acquire(client, &options);
+    request.options.renew = 1;
+    request.options.on_event = count_renewals;
+    request.options.event_context = &renewed;
+    lock = acquire(client, &request);
     AWAIT(atomic_load(&renewed) >= 4);
     ck_assert_int_eq(redlock_is_held(lock), 1);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -104,7 +105,7 @@ START_TEST(test_names_and_mixed_lists)
     const char *uris[N] = {tls_uri_by_name(0), tls_uri_by_name(1), tls_uri(2), tls_uri(3),
                            servers_uri(4)};
     redlock_options options = tls_options(uris, N);
-    redlock_lock_options lock = lock_options(5000, 0);
+    struct lock_request lock = lock_request(5000, 0);
     redlock_client *client = new_client(&options);
 
     AWAIT(is_settled(client, N));
@@ -121,26 +122,26 @@ END_TEST
 START_TEST(test_a_server_dies_and_comes_back)
 {
     redlock_client *client = tls_client();
-    redlock_lock_options options = lock_options(10000, 0);
+    struct lock_request request = lock_request(10000, 0);
     redlock_node_health health[N];
     redlock_lock *lock;
 
     AWAIT(is_settled(client, N));
-    lock = acquire(client, &options);
+    lock = acquire(client, &request);
     AWAIT(servers_with_key("job") == N);
-    assert_rc(redlock_extend(lock, 0), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     for (int i = 0; i < 2; i++)
         servers_kill(i);
-    assert_rc(redlock_extend(lock, 0), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     for (int i = 0; i < 2; i++)
         tls_servers_revive(i);
     AWAIT(is_settled(client, N));
     (void)redlock_health(client, health, N);
     ck_assert_uint_eq(health[0].connects, 2);
     ck_assert_uint_eq(health[2].connects, 1);
-    assert_rc(redlock_extend(lock, 0), REDLOCK_OK);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
-    assert_rc(try_lock(client, &options), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -156,26 +157,26 @@ struct member {
 static void *hold_many(void *argument)
 {
     struct member *member = argument;
-    redlock_lock_options options;
+    struct lock_request request;
     redlock_lock *locks[LOCKS] = {0};
     char key[32];
 
-    redlock_lock_options_init(&options);
-    options.ttl_ms = 30000;
-    options.wait_ms = 10000;
+    redlock_lock_options_init(&request.options);
+    request.ttl_ms = 30000;
+    request.options.wait_ms = 10000;
     for (int i = 0; i < LOCKS; i++) {
-        int len = snprintf(key, sizeof key, "job-%d-%d", member->number, i);
-        member->failures +=
-            redlock_start_acquire(member->client, key, (size_t)len, &options, &locks[i]) != 0;
+        (void)snprintf(key, sizeof key, "job-%d-%d", member->number, i);
+        member->failures += redlock_start_acquire(member->client, key, request.ttl_ms,
+                                                  &request.options, &locks[i], test_error()) != 0;
     }
     for (int i = 0; i < LOCKS; i++)
-        AWAIT(redlock_poll_result(locks[i]) != REDLOCK_PENDING);
+        AWAIT(redlock_poll_result(locks[i], NULL) != REDLOCK_PENDING);
     for (int i = 0; i < LOCKS; i++)
-        member->failures += redlock_poll_result(locks[i]) != REDLOCK_OK;
+        member->failures += redlock_poll_result(locks[i], NULL) != REDLOCK_OK;
     for (int i = 0; i < LOCKS; i++)
-        member->failures += redlock_extend(locks[i], 0) != REDLOCK_OK;
+        member->failures += redlock_extend(locks[i], 0, test_error()) != REDLOCK_OK;
     for (int i = 0; i < LOCKS; i++)
-        member->failures += redlock_release(locks[i]) != REDLOCK_OK;
+        member->failures += redlock_release(locks[i], test_error()) != REDLOCK_OK;
     return NULL;
 }
 
@@ -188,7 +189,7 @@ START_TEST(test_a_crowd_on_one_client)
     redlock_stats stats = {.size = sizeof stats};
 
     options.node_timeout_ms = 5000;
-    options.silence_limit_ms = 60000;
+    options.response_timeout_ms = 60000;
     client = new_client(&options);
     AWAIT(is_settled(client, N));
     for (int i = 0; i < CROWD; i++) {
@@ -216,29 +217,30 @@ START_TEST(test_output_that_the_kernel_does_not_take)
     static char key[REDLOCK_MAX_KEY_LEN];
     static redlock_lock *locks[MANY];
     redlock_options options = tls_options(tls_uris(), 1);
-    redlock_lock_options lock = lock_options(60000, REDLOCK_WAIT_FOREVER);
+    struct lock_request lock = lock_request(60000, REDLOCK_WAIT_FOREVER);
     redlock_client *client;
     redlock_stats stats = {.size = sizeof stats};
 
-    lock.results = NULL;
-    lock.result_count = 0;
     options.node_timeout_ms = 60000;
-    options.silence_limit_ms = 60000;
+    options.response_timeout_ms = 60000;
     client = new_client(&options);
     AWAIT(is_settled(client, 1));
     memset(key, 'k', sizeof key);
+    lock.options.key_len = sizeof key;
     servers_freeze(0);
     for (int i = 0; i < MANY; i++) {
         (void)snprintf(key, 16, "%015d", i);
-        ck_assert_int_eq(redlock_start_acquire(client, key, sizeof key, &lock, &locks[i]), 0);
+        ck_assert_int_eq(
+            redlock_start_acquire(client, key, lock.ttl_ms, &lock.options, &locks[i], test_error()),
+            0);
     }
     servers_thaw(0);
     for (int i = 0; i < MANY; i++) {
-        AWAIT(redlock_poll_result(locks[i]) != REDLOCK_PENDING);
-        ck_assert_int_eq(redlock_poll_result(locks[i]), REDLOCK_OK);
+        AWAIT(redlock_poll_result(locks[i], NULL) != REDLOCK_PENDING);
+        ck_assert_int_eq(redlock_poll_result(locks[i], NULL), REDLOCK_OK);
     }
     for (int i = 0; i < MANY; i++)
-        ck_assert_int_eq(redlock_release(locks[i]), REDLOCK_OK);
+        ck_assert_int_eq(redlock_release(locks[i], test_error()), REDLOCK_OK);
     ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
     ck_assert_uint_eq(stats.disconnects, 0);
     ck_assert_str_eq(servers_command(0, "DBSIZE", NULL), "0");
@@ -265,7 +267,7 @@ static void assert_texts(const redlock_client *client, const char *part)
 /* None of the five can be used, and each says why. */
 static void assert_all_say(const redlock_options *options, const char *part)
 {
-    redlock_lock_options lock = lock_options(5000, 0);
+    struct lock_request lock = lock_request(5000, 0);
     redlock_client *client = new_client(options);
 
     assert_rc(try_lock(client, &lock), REDLOCK_NO_QUORUM);
@@ -278,7 +280,7 @@ static void assert_all_say(const redlock_options *options, const char *part)
 
 static void assert_works(const redlock_options *options)
 {
-    redlock_lock_options lock = lock_options(5000, 0);
+    struct lock_request lock = lock_request(5000, 0);
     redlock_client *client = new_client(options);
 
     AWAIT(is_settled(client, N));
@@ -373,11 +375,13 @@ static void assert_no_client(const redlock_options *options, const char *option,
                              const char *why)
 {
     redlock_client *client = NULL;
-    char text[256] = "", wanted[256];
+    redlock_error error = REDLOCK_ERROR_INIT;
+    char wanted[256];
 
     (void)snprintf(wanted, sizeof wanted, "%s %s: %s", option, file, why);
-    ck_assert_int_eq(redlock_client_new(options, &client, text, sizeof text), REDLOCK_ERR_ARGUMENT);
-    ck_assert_msg(strncmp(text, wanted, strlen(wanted)) == 0, "'%s', not '%s'", text, wanted);
+    ck_assert_int_eq(redlock_client_new(NULL, options, &client, &error), REDLOCK_ERR_ARGUMENT);
+    ck_assert_msg(strncmp(error.message, wanted, strlen(wanted)) == 0, "'%s', not '%s'",
+                  error.message, wanted);
 }
 
 START_TEST(test_files_that_cannot_be_used)
@@ -435,7 +439,7 @@ START_TEST(test_a_silent_peer_is_over_in_time)
 {
     const char *uris[] = {tls_uri_of(servers_black_hole())};
     redlock_options options = tls_options(uris, 1);
-    redlock_lock_options lock = lock_options(5000, 0);
+    struct lock_request lock = lock_request(5000, 0);
     redlock_client *client;
 
     options.connect_timeout_ms = 1500;
@@ -461,7 +465,7 @@ START_TEST(test_a_silent_peer_costs_no_cpu)
 {
     const char *uris[] = {tls_uri_of(servers_black_hole())};
     redlock_options options = tls_options(uris, 1);
-    redlock_lock_options lock = lock_options(5000, CPU_WAIT_MS);
+    struct lock_request lock = lock_request(5000, CPU_WAIT_MS);
     redlock_node_health health;
     redlock_client *client;
     int64_t begun_us;
@@ -487,14 +491,14 @@ START_TEST(test_three_good_ones_are_enough)
     const char *uris[N] = {tls_uri_of(servers_black_hole()), tls_uri(1), tls_uri(2), tls_uri(3),
                            tls_uri_of(servers_uri(4))};
     redlock_options options = tls_options(uris, N);
-    redlock_lock_options lock_for = lock_options(5000, 0);
+    struct lock_request lock_for = lock_request(5000, 0);
     redlock_client *client = new_client(&options);
     redlock_lock *lock = acquire(client, &lock_for);
 
-    assert_rc(redlock_extend(lock, 0), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_DOWN);
     ck_assert_int_eq(results[4].vote, REDLOCK_VOTE_DOWN);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
 }
@@ -555,7 +559,7 @@ START_TEST(test_noise)
     char uri[64];
     const char *uris[] = {uri};
     redlock_options options = tls_options(uris, 1);
-    redlock_lock_options lock = lock_options(5000, 0);
+    struct lock_request lock = lock_request(5000, 0);
     redlock_client *client;
     pthread_t thread;
 
@@ -582,14 +586,14 @@ static int finish(redlock_client *client, redlock_lock *lock)
 {
     int64_t give_up_ms = servers_now_ms() + 10000;
 
-    while (redlock_poll_result(lock) == REDLOCK_PENDING) {
+    while (redlock_poll_result(lock, NULL) == REDLOCK_PENDING) {
         struct pollfd fd = {.fd = redlock_fd(client), .events = POLLIN};
         int64_t timeout_ms = redlock_next_timeout_ms(client);
         ck_assert_int_lt(servers_now_ms(), give_up_ms);
         (void)poll(&fd, 1, timeout_ms < 0 || timeout_ms > 1000 ? 1000 : (int)timeout_ms);
         ck_assert_int_eq(redlock_process(client), 0);
     }
-    return redlock_poll_result(lock);
+    return redlock_poll_result(lock, NULL);
 }
 
 START_TEST(test_external_loop)
@@ -597,19 +601,21 @@ START_TEST(test_external_loop)
     const char *uris[N] = {tls_uri(0), tls_uri(1), tls_uri(2), tls_uri(3),
                            tls_uri_of(servers_black_hole())};
     redlock_options options = tls_options(uris, N);
-    redlock_lock_options wanted = lock_options(5000, 0);
+    struct lock_request wanted = lock_request(5000, 0);
     redlock_client *client;
     redlock_lock *lock = NULL;
 
     options.external_loop = 1;
     client = new_client(&options);
-    ck_assert_int_eq(redlock_start_acquire(client, "job", 3, &wanted, &lock), 0);
+    ck_assert_int_eq(
+        redlock_start_acquire(client, "job", wanted.ttl_ms, &wanted.options, &lock, test_error()),
+        0);
     assert_rc(finish(client, lock), REDLOCK_OK);
-    ck_assert_int_eq(redlock_start_extend(lock, 0), 0);
+    ck_assert_int_eq(redlock_start_extend(lock, 0, NULL), 0);
     assert_rc(finish(client, lock), REDLOCK_OK);
     ck_assert_int_eq(redlock_start_release(lock), 0);
     assert_rc(finish(client, lock), REDLOCK_OK);
-    ck_assert_int_eq(redlock_release(lock), 0);
+    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
 }
@@ -619,23 +625,23 @@ END_TEST
 START_TEST(test_a_child_says_no_goodbye)
 {
     redlock_client *client = tls_client();
-    redlock_lock_options options = lock_options(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
     redlock_stats stats = {.size = sizeof stats};
-    redlock_lock *lock = acquire(client, &options);
+    redlock_lock *lock = acquire(client, &request);
     int status;
     pid_t child;
 
     AWAIT(servers_with_key("job") == N);
     child = fork();
     if (child == 0) {
-        (void)redlock_release(lock);
+        (void)redlock_release(lock, test_error());
         redlock_client_free(client);
         _exit(0);
     }
     ck_assert_int_eq(waitpid(child, &status, 0), child);
     ck_assert_int_eq(status, 0);
-    assert_rc(redlock_extend(lock, 0), REDLOCK_OK);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
     ck_assert_uint_eq(stats.disconnects, 0);
     redlock_client_free(client);

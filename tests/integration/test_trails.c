@@ -30,7 +30,7 @@ enum {
 
 /* ---- helpers ------------------------------------------------------------ */
 
-/* Not by redlock_token(): whoever loses a lock that was shared leaves its keys. */
+/* Not by redlock_export(): whoever loses a lock that was shared leaves its keys. */
 static void assert_owner(int i, const redlock_lock *lock)
 {
     struct redlock__token_text token = redlock__grant_token(lock->lease->grant);
@@ -52,7 +52,7 @@ static redlock_event await_event(redlock_lock *lock)
 struct call {
     pthread_t thread;
     redlock_client *client;
-    redlock_lock_options options;
+    struct lock_request request;
     redlock_lock *lock; /* set: extend, else acquire */
     atomic_bool over;
     int rc;
@@ -63,9 +63,10 @@ static void *run_call(void *argument)
     struct call *call = argument;
 
     if (call->lock != NULL)
-        call->rc = redlock_extend(call->lock, 0);
+        call->rc = redlock_extend(call->lock, 0, test_error());
     else
-        call->rc = redlock_acquire(call->client, "job", 3, &call->options, &call->lock);
+        call->rc = redlock_acquire(call->client, "job", call->request.ttl_ms,
+                                   &call->request.options, &call->lock, test_error());
     atomic_store(&call->over, true);
     return NULL;
 }
@@ -96,7 +97,7 @@ static void start_five(void)
 static struct proxy *others[2];
 
 /* Held on {1,2,3}; 4 and 5 are reachable again. */
-static redlock_lock *hold_bare_majority(redlock_client **client, redlock_lock_options *options)
+static redlock_lock *hold_bare_majority(redlock_client **client, struct lock_request *request)
 {
     const char *uris[N] = {servers_uri(0), servers_uri(1), servers_uri(2)};
     redlock_lock *lock;
@@ -107,7 +108,7 @@ static redlock_lock *hold_bare_majority(redlock_client **client, redlock_lock_op
         proxy_refuse(others[i], 1);
     }
     *client = client_of(uris, N, 2000);
-    lock = acquire(*client, options);
+    lock = acquire(*client, request);
     ck_assert_int_eq(servers_with_key("job"), 3);
     for (int i = 0; i < 2; i++)
         proxy_refuse(others[i], 0);
@@ -123,21 +124,21 @@ static void free_bare_majority(redlock_client *client)
 }
 
 /* The situation after B: A has keys on 2 and 3, and believes in 1; B was there. */
-static redlock_lock *walk_trail_a(redlock_client **a, redlock_lock_options *options)
+static redlock_lock *walk_trail_a(redlock_client **a, struct lock_request *request)
 {
     redlock_client *b = client_of(servers_uris(), N, TOLERANT_MS);
     /* A holds {1,2,3}: 4 and 5 were out of its reach, and are back. */
-    redlock_lock *lock_a = hold_bare_majority(a, options), *lock_b;
+    redlock_lock *lock_a = hold_bare_majority(a, request), *lock_b;
 
     /* Its key on 1 vanishes. */
     ck_assert_str_eq(servers_command(0, "DEL", "job", NULL), "1");
     /* B takes {1,4,5}, holds, and releases. */
     AWAIT(is_settled(b, N));
-    lock_b = acquire(b, options);
+    lock_b = acquire(b, request);
     AWAIT(servers_with_key("job") == N);
     for (int i = 0; i < N; i++)
         assert_owner(i, i == 1 || i == 2 ? lock_a : lock_b);
-    assert_rc(redlock_release(lock_b), REDLOCK_OK);
+    assert_rc(redlock_release(lock_b, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 2);
     redlock_client_free(b);
     return lock_a;
@@ -146,16 +147,16 @@ static redlock_lock *walk_trail_a(redlock_client **a, redlock_lock_options *opti
 START_TEST(test_trail_a_vanished_key)
 {
     redlock_client *client;
-    redlock_lock_options options = lock_options(30000, 0);
-    redlock_lock *lock = walk_trail_a(&client, &options);
+    struct lock_request request = lock_request(30000, 0);
+    redlock_lock *lock = walk_trail_a(&client, &request);
 
     servers_reset_counts();
     /* Now A renews: only 2 and 3 of its set are left, whatever 1, 4 and 5 would give it. */
-    assert_rc(redlock_extend(lock, 0), REDLOCK_LOST);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_LOST);
     ck_assert_int_eq(redlock_is_held(lock), 0);
     ck_assert_int_eq(redlock_deadline_ns(lock), 0);
-    assert_rc(redlock_extend(lock, 0), REDLOCK_LOST);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_LOST);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_LOST);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_LOST);
     AWAIT(servers_with_key("job") == 0);
     for (int i = 0; i < N; i++)
         ck_assert_int_eq(servers_count(i, "set"), 0);
@@ -167,17 +168,17 @@ END_TEST
 START_TEST(test_trail_a_renewing)
 {
     redlock_client *client;
-    redlock_lock_options options = lock_options(9000, 0);
+    struct lock_request request = lock_request(9000, 0);
     redlock_lock *lock;
     int64_t deadline_ms;
 
-    options.renew = 1;
-    lock = walk_trail_a(&client, &options);
+    request.options.renew = 1;
+    lock = walk_trail_a(&client, &request);
     deadline_ms = servers_now_ms() + redlock_remaining_ms(lock);
     ck_assert_int_eq(await_event(lock), REDLOCK_EVENT_LOST);
     ck_assert_int_lt(servers_now_ms(), deadline_ms);
     ck_assert_int_eq(redlock_is_held(lock), 0);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_LOST);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_LOST);
     AWAIT(servers_with_key("job") == 0);
     free_bare_majority(client);
 }
@@ -200,16 +201,16 @@ START_TEST(test_trail_b_slow_set)
     const char *uris_a[] = {proxy_uri(a1), servers_uri(1), proxy_uri(a3)};
     const char *uris_b[] = {servers_uri(0), servers_uri(1), proxy_uri(b3)};
     redlock_client *a = client_of(uris_a, 3, LONG_MS), *b = client_of(uris_b, 3, LONG_MS);
-    redlock_lock_options options = lock_options(LONG_MS, 0);
+    struct lock_request request = lock_request(LONG_MS, 0);
     redlock_node_result now[3];
     struct call extend = {0}, take = {.client = b};
 
-    redlock_lock_options_init(&take.options);
-    take.options.ttl_ms = LONG_MS;
+    redlock_lock_options_init(&take.request.options);
+    take.request.ttl_ms = LONG_MS;
     AWAIT(is_settled(a, 3) && is_settled(b, 3));
     /* A's SET to 1 is slow. A holds {2,3}. */
     proxy_set(a1, PROXY_REQUESTS, PROXY_HOLD);
-    extend.lock = acquire(a, &options);
+    extend.lock = acquire(a, &request);
     time_out_grants(extend.lock);
     proxy_await_command(a1, "SET", 1);
     AWAIT(has_key(1) && has_key(2));
@@ -231,7 +232,7 @@ START_TEST(test_trail_b_slow_set)
     assert_owner(0, take.lock);
     assert_owner(2, take.lock);
     /* B works, and releases. */
-    ck_assert_int_eq(redlock_release(take.lock), REDLOCK_OK);
+    ck_assert_int_eq(redlock_release(take.lock, test_error()), REDLOCK_OK);
     AWAIT(!has_key(0) && !has_key(2));
     /* A's slow SET now lands on 1, and A sees its own key there before its round is over: the
      * renewal went to 1 behind the SET and is answered "ours" in this very round. */
@@ -244,9 +245,9 @@ START_TEST(test_trail_b_slow_set)
     assert_rc(end_call(&extend), REDLOCK_OK);
     ck_assert(!has_key(2));
     /* The next round: 1 and 2 answer "ours", 3 has nothing. 1 doesn't count, so A is told. */
-    assert_rc(redlock_extend(extend.lock, 0), REDLOCK_LOST);
+    assert_rc(redlock_extend(extend.lock, 0, test_error()), REDLOCK_LOST);
     ck_assert_int_eq(redlock_is_held(extend.lock), 0);
-    ck_assert_int_eq(redlock_release(extend.lock), REDLOCK_LOST);
+    ck_assert_int_eq(redlock_release(extend.lock, test_error()), REDLOCK_LOST);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(a);
     redlock_client_free(b);
@@ -263,12 +264,12 @@ START_TEST(test_late_grant_is_counted)
     struct proxy *slow = proxy_new(servers_port(0));
     const char *uris[] = {proxy_uri(slow), servers_uri(1), servers_uri(2)};
     redlock_client *client = client_of(uris, 3, 2000);
-    redlock_lock_options options = lock_options(LONG_MS, 0);
+    struct lock_request request = lock_request(LONG_MS, 0);
     redlock_lock *lock;
 
     AWAIT(is_settled(client, 3));
     proxy_set(slow, PROXY_REQUESTS, PROXY_HOLD);
-    lock = acquire(client, &options);
+    lock = acquire(client, &request);
     if (_i == 1)
         time_out_grants(lock);
     proxy_set(slow, PROXY_REQUESTS, PROXY_PASS);
@@ -276,12 +277,12 @@ START_TEST(test_late_grant_is_counted)
     assert_owner(0, lock);
     ck_assert_int_eq(redlock_margin(lock), _i == 1 ? 0 : 1);
     if (_i == 1) /* A grant that timed out joins only after a successful extend. */
-        assert_rc(redlock_extend(lock, 0), REDLOCK_OK);
+        assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     AWAIT(is_settled(client, 3));
     ck_assert_str_eq(servers_command(2, "DEL", "job", NULL), "1");
-    assert_rc(redlock_extend(lock, 0), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     ck_assert_int_eq(redlock_is_held(lock), 1);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
     proxy_free(slow);
@@ -294,29 +295,29 @@ START_TEST(test_nothing_is_set_again_behind_an_unanswered_set)
     struct proxy *slow = proxy_new(servers_port(0));
     const char *uris[] = {proxy_uri(slow), servers_uri(1), servers_uri(2)};
     redlock_client *client = client_of(uris, 3, 2000);
-    redlock_lock_options options = lock_options(LONG_MS, 0);
+    struct lock_request request = lock_request(LONG_MS, 0);
     redlock_lock *lock;
 
     AWAIT(is_settled(client, 3));
     servers_reset_counts();
     proxy_set(slow, PROXY_REQUESTS, PROXY_HOLD);
-    lock = acquire(client, &options);
+    lock = acquire(client, &request);
     proxy_await_command(slow, "SET", 1);
     proxy_cut(slow);
     for (int round = 0; round < 3; round++) {
         AWAIT(is_settled(client, 3));
-        assert_rc(redlock_extend(lock, 0), REDLOCK_OK); /* 1 is free, all the while */
+        assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* 1 is free, all the while */
         AWAIT(is_settled(client, 3));
         ck_assert_int_eq(servers_count(0, "set"), 0);
     }
     proxy_deliver(slow);
     assert_owner(0, lock);
-    assert_rc(redlock_extend(lock, 0), REDLOCK_OK); /* seen */
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* seen */
     AWAIT(is_settled(client, 3));
     (void)servers_command(0, "DEL", "job", NULL);
-    assert_rc(redlock_extend(lock, 0), REDLOCK_OK); /* so now it is set again */
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* so now it is set again */
     AWAIT(has_key(0));
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
     proxy_free(slow);
@@ -328,26 +329,26 @@ END_TEST
 START_TEST(test_bare_majority_is_topped_up)
 {
     redlock_client *client;
-    redlock_lock_options options = lock_options(30000, 0);
-    redlock_lock *lock = hold_bare_majority(&client, &options);
+    struct lock_request request = lock_request(30000, 0);
+    redlock_lock *lock = hold_bare_majority(&client, &request);
 
     ck_assert_int_eq(redlock_margin(lock), 0);
-    assert_rc(redlock_extend(lock, 0), REDLOCK_OK); /* sets 4 and 5 again */
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* sets 4 and 5 again */
     AWAIT(servers_with_key("job") == N);
     for (int i = 3; i < N; i++) {
         assert_owner(i, lock);
         ck_assert_int_gt(strtol(servers_command(i, "PTTL", "job", NULL), NULL, 10), 20000);
     }
     AWAIT(is_settled(client, N));
-    assert_rc(redlock_extend(lock, 0), REDLOCK_OK); /* finds them ours: they count */
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* finds them ours: they count */
     AWAIT(is_settled(client, N));
     ck_assert_int_eq(redlock_margin(lock), 2);
     servers_kill(0); /* no loss */
     servers_kill(1);
     AWAIT(is_settled(client, 3));
-    assert_rc(redlock_extend(lock, 0), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     ck_assert_int_eq(redlock_is_held(lock), 1);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     for (int i = 2; i < N; i++)
         AWAIT(!has_key(i));
     free_bare_majority(client);
@@ -357,12 +358,12 @@ END_TEST
 START_TEST(test_member_lost_before_the_top_up)
 {
     redlock_client *client;
-    redlock_lock_options options = lock_options(6000, 0);
+    struct lock_request request = lock_request(6000, 0);
     redlock_lock *lock;
     int64_t deadline_ns;
 
-    options.renew = 1;
-    lock = hold_bare_majority(&client, &options);
+    request.options.renew = 1;
+    lock = hold_bare_majority(&client, &request);
     servers_reset_counts();
     servers_kill(0);
     deadline_ns = redlock_deadline_ns(lock);
@@ -375,7 +376,7 @@ START_TEST(test_member_lost_before_the_top_up)
         AWAIT(!has_key(i));
         ck_assert_int_eq(servers_count(i, "set"), 0); /* nothing re-created */
     }
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_EXPIRED);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_EXPIRED);
     free_bare_majority(client);
 }
 END_TEST
@@ -396,16 +397,16 @@ static void count_event(void *context, redlock_lock *lock, redlock_event event)
         (void)atomic_fetch_add(&lost, 1);
 }
 
-static redlock_lock_options renewing(int64_t ttl_ms)
+static struct lock_request renewing(int64_t ttl_ms)
 {
-    redlock_lock_options options = lock_options(ttl_ms, 0);
+    struct lock_request request = lock_request(ttl_ms, 0);
 
     atomic_store(&renewed, 0);
     atomic_store(&failing, 0);
     atomic_store(&lost, 0);
-    options.renew = 1;
-    options.on_event = count_event;
-    return options;
+    request.options.renew = 1;
+    request.options.on_event = count_event;
+    return request;
 }
 
 /* Three nodes pause beyond the deadline. The lock reports failing renewals and then its loss, and
@@ -413,8 +414,8 @@ static redlock_lock_options renewing(int64_t ttl_ms)
 START_TEST(test_majority_pauses_too_long)
 {
     redlock_client *client = client_of(servers_uris(), N, 1000);
-    redlock_lock_options options = renewing(4500);
-    redlock_lock *lock = acquire(client, &options);
+    struct lock_request request = renewing(4500);
+    redlock_lock *lock = acquire(client, &request);
 
     for (int i = 2; i < N; i++)
         servers_freeze(i);
@@ -425,8 +426,8 @@ START_TEST(test_majority_pauses_too_long)
         servers_thaw(i);
     AWAIT(servers_with_key("job") == 0);
     ck_assert_int_eq(redlock_is_held(lock), 0);
-    assert_rc(redlock_extend(lock, 0), REDLOCK_EXPIRED);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_EXPIRED);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_EXPIRED);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_EXPIRED);
     ck_assert_int_eq(atomic_load(&failing) + atomic_load(&lost), 2);
     redlock_client_free(client);
 }
@@ -435,8 +436,8 @@ END_TEST
 START_TEST(test_majority_pauses_briefly)
 {
     redlock_client *client = client_of(servers_uris(), N, 1000);
-    redlock_lock_options options = renewing(6000);
-    redlock_lock *lock = acquire(client, &options);
+    struct lock_request request = renewing(6000);
+    redlock_lock *lock = acquire(client, &request);
 
     for (int i = 2; i < N; i++)
         servers_freeze(i);
@@ -448,7 +449,7 @@ START_TEST(test_majority_pauses_briefly)
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert_int_eq(atomic_load(&lost), 0);
     ck_assert_int_eq(servers_with_key("job"), N);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -457,8 +458,8 @@ END_TEST
 START_TEST(test_members_restart_one_by_one)
 {
     redlock_client *client = client_of(servers_uris(), N, 2000);
-    redlock_lock_options options = renewing(3000);
-    redlock_lock *lock = acquire(client, &options);
+    struct lock_request request = renewing(3000);
+    redlock_lock *lock = acquire(client, &request);
 
     /* Before the first renewal only the three that were quickest count. */
     AWAIT(atomic_load(&renewed) >= 1 && is_settled(client, N));
@@ -472,7 +473,7 @@ START_TEST(test_members_restart_one_by_one)
     }
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert_int_eq(atomic_load(&lost), 0);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
 }
@@ -482,29 +483,29 @@ END_TEST
 START_TEST(test_failed_extend_keeps_the_lease)
 {
     redlock_client *client = client_of(servers_uris(), N, 1500);
-    redlock_lock_options options = lock_options(20000, 0);
+    struct lock_request request = lock_request(20000, 0);
     redlock_lock *lock;
     int64_t before_ns;
 
     AWAIT(is_settled(client, N));
-    lock = acquire(client, &options);
+    lock = acquire(client, &request);
     before_ns = redlock_deadline_ns(lock);
     AWAIT(servers_with_key("job") == N);
     for (int i = 2; i < N; i++)
         servers_freeze(i);
-    assert_rc(redlock_extend(lock, 30000), REDLOCK_NO_QUORUM);
+    assert_rc(redlock_extend(lock, 30000, test_error()), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(redlock_deadline_ns(lock), before_ns);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert(has_key(0) && has_key(1));
-    assert_rc(redlock_extend(lock, 10000), REDLOCK_NO_QUORUM);
+    assert_rc(redlock_extend(lock, 10000, test_error()), REDLOCK_NO_QUORUM);
     ck_assert_int_lt(redlock_deadline_ns(lock), before_ns);
     ck_assert_int_le(redlock_remaining_ms(lock), 10000 - 102);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     for (int i = 2; i < N; i++)
         servers_thaw(i);
-    assert_rc(redlock_extend(lock, 20000), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 20000, test_error()), REDLOCK_OK);
     ck_assert_int_gt(redlock_remaining_ms(lock), 10000);
-    assert_rc(redlock_release(lock), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST

@@ -53,7 +53,7 @@ static redlock_client *patient_client_of(const char *const *uris, redlock_log_fn
     redlock_options options = options_with_timeouts(uris, N, TOLERANT_MS);
     redlock_client *client;
 
-    options.silence_limit_ms = 60000;
+    options.response_timeout_ms = 60000;
     options.restart_guard_ms = 0;
     options.log = log;
     client = new_client(&options);
@@ -62,13 +62,11 @@ static redlock_client *patient_client_of(const char *const *uris, redlock_log_fn
 }
 
 /* In a thread or process of its own: leaves the results of locking.h alone. */
-static redlock_lock_options quiet_options(int64_t wait_ms)
+static struct lock_request quiet_options(int64_t wait_ms)
 {
-    redlock_lock_options options = lock_options(30000, wait_ms);
+    struct lock_request request = lock_request(30000, wait_ms);
 
-    options.results = NULL;
-    options.result_count = 0;
-    return options;
+    return request;
 }
 
 static redlock_client *patient_client(void)
@@ -76,12 +74,13 @@ static redlock_client *patient_client(void)
     return patient_client_of(servers_uris(), NULL);
 }
 
-static void hold(redlock_client *client, const redlock_lock_options *options)
+static void hold(redlock_client *client, const struct lock_request *request)
 {
     redlock_lock *lock = NULL;
     int inside;
 
-    if (redlock_acquire(client, "job", 3, options, &lock) != 0) {
+    if (redlock_acquire(client, "job", request->ttl_ms, &request->options, &lock, test_error()) !=
+        0) {
         atomic_store(&shared->wrong, 1);
         return;
     }
@@ -90,7 +89,7 @@ static void hold(redlock_client *client, const redlock_lock_options *options)
         atomic_store(&shared->most_inside, inside);
     (void)poll(NULL, 0, 1);
     atomic_fetch_sub(&shared->inside, 1);
-    if (redlock_release(lock) != 0)
+    if (redlock_release(lock, test_error()) != 0)
         atomic_store(&shared->wrong, 1);
 }
 
@@ -122,7 +121,7 @@ static long overtaken_by(int self, long mine)
 static void contend(int self)
 {
     redlock_client *client = patient_client();
-    redlock_lock_options options = quiet_options(60000);
+    struct lock_request request = quiet_options(60000);
     redlock_stats stats = {.size = sizeof stats};
 
     AWAIT(is_settled(client, N));
@@ -134,7 +133,7 @@ static void contend(int self)
         int rc, inside;
 
         atomic_store(&shared->arrival[self], mine);
-        rc = redlock_acquire(client, "job", 3, &options, &lock);
+        rc = redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error());
         atomic_store(&shared->arrival[self], 0);
         if (rc != 0) {
             atomic_store(&shared->wrong, 1);
@@ -146,7 +145,7 @@ static void contend(int self)
         atomic_fetch_add(&shared->overtaken, overtaken_by(self, mine));
         (void)poll(NULL, 0, 1);
         atomic_fetch_sub(&shared->inside, 1);
-        if (redlock_release(lock) != 0)
+        if (redlock_release(lock, test_error()) != 0)
             atomic_store(&shared->wrong, 1);
     }
     (void)redlock_stats_get(client, &stats);
@@ -182,10 +181,10 @@ END_TEST
 
 static void *run_thread(void *argument)
 {
-    redlock_lock_options options = quiet_options(60000);
+    struct lock_request request = quiet_options(60000);
 
     while (atomic_load(&shared->stop) == 0) {
-        hold(argument, &options);
+        hold(argument, &request);
         if (atomic_fetch_add(&shared->turns[1], 1) + 1 + atomic_load(&shared->turns[0]) >= TURNS)
             atomic_store(&shared->stop, 1);
     }
@@ -199,12 +198,12 @@ START_TEST(test_a_process_gets_its_share_against_sixteen_threads)
     long all;
 
     if (fork() == 0) {
-        redlock_lock_options options = quiet_options(60000);
+        struct lock_request request = quiet_options(60000);
         client = patient_client();
         AWAIT(is_settled(client, N));
         atomic_fetch_add(&shared->ready, 1);
         while (atomic_load(&shared->stop) == 0) {
-            hold(client, &options);
+            hold(client, &request);
             atomic_fetch_add(&shared->turns[0], 1);
         }
         redlock_client_free(client);
@@ -232,12 +231,12 @@ START_TEST(test_alone_nothing_is_added)
         CYCLES = 200
     };
     redlock_client *client = patient_client();
-    redlock_lock_options options = lock_options(30000, 1000);
+    struct lock_request request = lock_request(30000, 1000);
 
     AWAIT(is_settled(client, N));
     servers_reset_counts();
     for (int k = 0; k < CYCLES; k++)
-        assert_rc(try_lock(client, &options), REDLOCK_OK);
+        assert_rc(try_lock(client, &request), REDLOCK_OK);
     AWAIT(is_settled(client, N));
     for (int i = 0; i < N; i++) {
         ck_assert_int_eq(servers_count(i, "set"), CYCLES);
@@ -252,7 +251,7 @@ END_TEST
 
 struct waiter {
     redlock_client *client;
-    redlock_lock_options options;
+    struct lock_request request;
     int rc;
 };
 
@@ -260,7 +259,7 @@ static void *run_waiter(void *argument)
 {
     struct waiter *waiter = argument;
 
-    waiter->rc = try_lock(waiter->client, &waiter->options);
+    waiter->rc = try_lock(waiter->client, &waiter->request);
     return NULL;
 }
 
@@ -305,8 +304,8 @@ static void on_line(void *context, int level, const char *line)
 START_TEST(test_without_the_right_to_block)
 {
     redlock_client *client = patient_client(), *poor = NULL;
-    redlock_lock_options options = lock_options(30000, 0);
-    struct waiter waiter = {.options = quiet_options(REDLOCK_WAIT_FOREVER), .rc = 1};
+    struct lock_request request = lock_request(30000, 0);
+    struct waiter waiter = {.request = quiet_options(REDLOCK_WAIT_FOREVER), .rc = 1};
     char uris[N][64];
     const char *list[N];
     pthread_t id;
@@ -319,10 +318,10 @@ START_TEST(test_without_the_right_to_block)
     }
     poor = waiter.client = patient_client_of(list, on_line);
     for (int round = 0; round < 3; round++) {
-        redlock_lock *lock = acquire(client, &options);
+        redlock_lock *lock = acquire(client, &request);
         ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
         AWAIT(atomic_load(&complaints) == 1);
-        ck_assert_int_eq(redlock_release(lock), REDLOCK_OK);
+        ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
         (void)pthread_join(id, NULL);
         ck_assert_int_eq(waiter.rc, REDLOCK_OK);
     }
@@ -339,7 +338,7 @@ START_TEST(test_without_any_right_on_own_keys)
     const char *list[N];
     redlock_client *poor, *client = patient_client();
     struct waiter waiter = {client, quiet_options(REDLOCK_WAIT_FOREVER), 1};
-    redlock_lock_options plain = lock_options(30000, 0);
+    struct lock_request plain = lock_request(30000, 0);
     redlock_lock *lock;
     pthread_t id;
 
@@ -352,7 +351,7 @@ START_TEST(test_without_any_right_on_own_keys)
     lock = acquire(poor, &plain);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
     AWAIT(count_all("blpop") >= 1);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_OK);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(waiter.rc, REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
@@ -366,8 +365,8 @@ START_TEST(test_the_documented_rights_are_enough)
 {
     char uris[N][64];
     const char *list[N];
-    redlock_lock_options options = lock_options(60000, 0);
-    struct waiter waiter = {.options = quiet_options(REDLOCK_WAIT_FOREVER), .rc = 1};
+    struct lock_request request = lock_request(60000, 0);
+    struct waiter waiter = {.request = quiet_options(REDLOCK_WAIT_FOREVER), .rc = 1};
     redlock_client *client;
     redlock_lock *lock;
     pthread_t id;
@@ -381,11 +380,11 @@ START_TEST(test_the_documented_rights_are_enough)
     }
     client = patient_client_of(list, NULL);
     waiter.client = patient_client_of(list, NULL);
-    waiter.options.retry_base_ms = waiter.options.retry_cap_ms = 600000;
-    lock = acquire(client, &options);
+    waiter.request.options.retry_base_ms = waiter.request.options.retry_cap_ms = 600000;
+    lock = acquire(client, &request);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
     AWAIT(count_all("blpop") >= 1);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_OK);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(waiter.rc, REDLOCK_OK);
     redlock_client_free(waiter.client);
@@ -404,8 +403,8 @@ static int64_t cpu_ms(void)
 START_TEST(test_waiting_costs_little)
 {
     redlock_client *client = patient_client(), *other = patient_client();
-    redlock_lock_options options = lock_options(60000, 0);
-    redlock_lock *lock = acquire(client, &options);
+    struct lock_request request = lock_request(60000, 0);
+    redlock_lock *lock = acquire(client, &request);
     struct waiter waiter = {other, quiet_options(REDLOCK_WAIT_FOREVER), 1};
     redlock_stats before = {.size = sizeof before}, after = {.size = sizeof after};
     int64_t cpu;
@@ -424,7 +423,7 @@ START_TEST(test_waiting_costs_little)
     ck_assert_int_le(cpu, 3000); /* with the waiting test itself, which asks every millisecond */
     ck_assert_uint_eq(after.leases, 1);
     ck_assert_uint_le(after.cleanups, 2);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_OK);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(waiter.rc, REDLOCK_OK);
     redlock_client_free(other);
@@ -436,17 +435,17 @@ END_TEST
 START_TEST(test_a_started_release_wakes_too)
 {
     redlock_client *client = patient_client(), *other = patient_client();
-    redlock_lock_options options = lock_options(60000, 0);
-    redlock_lock *lock = acquire(client, &options);
+    struct lock_request request = lock_request(60000, 0);
+    redlock_lock *lock = acquire(client, &request);
     struct waiter waiter = {other, quiet_options(REDLOCK_WAIT_FOREVER), 1};
     pthread_t id;
 
-    waiter.options.retry_base_ms = waiter.options.retry_cap_ms = 60000;
+    waiter.request.options.retry_base_ms = waiter.request.options.retry_cap_ms = 60000;
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
     AWAIT(count_all("blpop") >= 1);
     ck_assert_int_eq(redlock_start_release(lock), 0);
-    AWAIT(redlock_poll_result(lock) != REDLOCK_PENDING);
-    ck_assert_int_eq(redlock_release(lock), REDLOCK_OK);
+    AWAIT(redlock_poll_result(lock, NULL) != REDLOCK_PENDING);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(waiter.rc, REDLOCK_OK);
     ck_assert_int_ge(count_all("lpush"), 1); /* and one of its own */

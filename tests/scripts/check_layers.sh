@@ -77,7 +77,7 @@ io_state      io resolver tls
 io_link       validity io_state
 io_watch      validity io_state
 load          validity
-client_state  engine io load options pool
+client_state  error engine io load options pool
 drive         validity client_state
 dispatch      client_state
 cancel        client_state

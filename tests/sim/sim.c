@@ -23,7 +23,7 @@ struct sim_config sim_defaults(uint32_t n, uint32_t clients, uint64_t seed)
                                .drift_ppm = 10000,
                                .max_ttl_ms = 60000,
                                .connect_timeout_ms = 1000,
-                               .silence_limit_ms = 2000,
+                               .response_timeout_ms = 2000,
                                .latency_min_ns = 100 * SIM_US,
                                .latency_max_ns = 500 * SIM_US,
                                .native = sim_server_kind(kind),
@@ -54,7 +54,7 @@ static void make_client(struct sim *sim, uint32_t c)
         node->client_name = "sim";
         node->database = config->database;
         node->connect_timeout_ns = config->connect_timeout_ms * SIM_MS;
-        node->silence_limit_ns = config->silence_limit_ms * SIM_MS;
+        node->silence_limit_ns = config->response_timeout_ms * SIM_MS;
         node->seed = sim_random(&sim->random);
     }
     struct redlock__engine_config engine = {.n = config->n,

@@ -304,7 +304,7 @@ static struct sim_config any_config(struct swarm *swarm, uint64_t seed)
     config.early = one_in(swarm, 2);
     config.slice = one_in(swarm, 3);
     config.connect_timeout_ms = sim_between(&swarm->random, 50, 300);
-    config.silence_limit_ms = sim_between(&swarm->random, 150, 500);
+    config.response_timeout_ms = sim_between(&swarm->random, 150, 500);
     config.latency_max_ns = sim_between(&swarm->random, 200 * SIM_US, 10 * SIM_MS);
     if (one_in(swarm, 2)) /* a round trip fits in, or nothing ever works */
         config.node_timeout_ms =

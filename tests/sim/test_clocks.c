@@ -44,7 +44,7 @@ static uint32_t counting(struct sim *sim, uint32_t client)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < sim->config.n; i++)
-        count += health(sim, client, i).counts != 0;
+        count += health(sim, client, i).can_vote != 0;
     return count;
 }
 
@@ -67,8 +67,8 @@ START_TEST(a_step_takes_one_vote_and_leaves_the_lock_held)
     ck_assert(sim_held(sim, lock));
     ck_assert_int_eq(lock->lease->deadline_ns, deadline_ns);
     ck_assert_int_eq(margin(sim, lock), 1);
-    ck_assert_int_eq(health(sim, 0, 2).counts, 0);
-    ck_assert_ptr_nonnull(strstr(health(sim, 0, 2).standing, "stepped"));
+    ck_assert_int_eq(health(sim, 0, 2).can_vote, 0);
+    ck_assert_ptr_nonnull(strstr(health(sim, 0, 2).eligibility_text, "stepped"));
     ck_assert_uint_eq(counting(sim, 0), 4);
 
     /* Nothing new is asked of it until all that it might have dropped early is over. */
@@ -95,8 +95,8 @@ START_TEST(a_step_back_takes_nothing)
     ck_assert_int_eq(margin(sim, lock), 2);
     ck_assert_uint_eq(counting(sim, 0), 5);
     redlock_node_health seen = health(sim, 0, 0);
-    ck_assert_int_lt(seen.step_us, -29000000);
-    ck_assert_int_gt(seen.step_us, -31000000);
+    ck_assert_int_lt(seen.clock_jump_us, -29000000);
+    ck_assert_int_gt(seen.clock_jump_us, -31000000);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 10 * SIM_MS);
     scenario_end(sim);
@@ -189,7 +189,7 @@ START_TEST(a_rate_is_measured_within_its_bound_and_is_no_step)
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 5000);
     sim_run(sim, 25 * SIM_S);
     redlock_node_health seen = health(sim, 0, 1);
-    ck_assert_int_eq(seen.step_age_ms, -1);
+    ck_assert_int_eq(seen.clock_jump_age_ms, -1);
     ck_assert_int_ge(seen.rate_bound_ppm, 0);
     ck_assert_int_lt(seen.rate_bound_ppm, 1000);
     ck_assert_int_le(seen.rate_ppm - seen.rate_bound_ppm, rates[_i]);

@@ -227,7 +227,7 @@ START_TEST(two_primaries_gone_are_no_matter_and_their_reasons_are_told)
     sim_run(sim, 60 * SIM_MS);
     ck_assert_int_eq(redlock__lease_said(lock->lease)[3].vote, REDLOCK_VOTE_DOWN);
     ck_assert_str_ne(redlock__lease_text(lock->lease, 3), "");
-    ck_assert_int_eq(redlock__lease_said(lock->lease)[4].vote, REDLOCK_VOTE_SILENT);
+    ck_assert_int_eq(redlock__lease_said(lock->lease)[4].vote, REDLOCK_VOTE_TIMEOUT);
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 50 * SIM_MS);

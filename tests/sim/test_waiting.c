@@ -67,7 +67,7 @@ START_TEST(a_wait_behind_a_local_holder_ends_with_wait_deadline)
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 10000);
     int64_t start_ns = sim->now_ns;
     struct sim_lock *waiter = wait_for(sim, 0, "k", 300);
-    ck_assert_int_eq(sim_wait(sim, waiter), REDLOCK_WAIT_DEADLINE);
+    ck_assert_int_eq(sim_wait(sim, waiter), REDLOCK_TIMED_OUT);
     ck_assert_int_le(sim->now_ns - start_ns, 301 * SIM_MS);
     sim_forget(sim, waiter, false);
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);

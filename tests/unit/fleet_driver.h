@@ -86,13 +86,13 @@ static inline struct redlock__standing standing_of(uint32_t i)
     return redlock__member_standing(&members[i], &fleet, now);
 }
 
-static inline void assert_kind(uint32_t i, redlock_standing kind)
+static inline void assert_kind(uint32_t i, redlock_eligibility kind)
 {
     struct redlock__standing standing = standing_of(i);
     ck_assert_msg(standing.kind == kind, "kind %d, not %d: %s", (int)standing.kind, (int)kind,
                   standing.text);
-    ck_assert_int_eq(standing.counts,
-                     kind == REDLOCK_STANDING_COUNTS || kind == REDLOCK_STANDING_UNCONFIRMED);
+    ck_assert_int_eq(standing.counts, kind == REDLOCK_ELIGIBILITY_CAN_VOTE ||
+                                          kind == REDLOCK_ELIGIBILITY_UNCONFIRMED);
 }
 
 static inline void assert_says(uint32_t i, const char *part)

@@ -93,9 +93,9 @@ static inline void answers(const char *votes, int64_t ms)
             answer(i,
                    votes[i] == 'o'   ? REDLOCK_VOTE_OURS
                    : votes[i] == 'f' ? REDLOCK_VOTE_FREE
-                   : votes[i] == 'x' ? REDLOCK_VOTE_FOREIGN
+                   : votes[i] == 'x' ? REDLOCK_VOTE_OTHER_OWNER
                    : votes[i] == 'e' ? REDLOCK_VOTE_ERROR
-                                     : REDLOCK_VOTE_SILENT,
+                                     : REDLOCK_VOTE_TIMEOUT,
                    ms);
 }
 

@@ -66,7 +66,7 @@ START_TEST(a_grant_owes_a_removal_wherever_a_set_was_written)
 {
     struct redlock__grant grant = granted(0x1f);
     redlock__grant_set_answer(&grant, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__grant_set_answer(&grant, 1 << 1, REDLOCK_VOTE_FOREIGN);
+    redlock__grant_set_answer(&grant, 1 << 1, REDLOCK_VOTE_OTHER_OWNER);
     redlock__grant_set_answer(&grant, 1 << 2, REDLOCK_VOTE_ERROR);
     ck_assert_uint_eq(grant.known, 0x01);
     ck_assert_uint_eq(grant.unanswered, 0x18);
@@ -104,7 +104,7 @@ END_TEST
 START_TEST(any_lock_answer_ends_what_is_owed)
 {
     static const redlock_vote votes[] = {REDLOCK_VOTE_OURS, REDLOCK_VOTE_FREE,
-                                         REDLOCK_VOTE_FOREIGN};
+                                         REDLOCK_VOTE_OTHER_OWNER};
     struct redlock__grant grant = granted(0x7);
     for (uint32_t i = 0; i < 3; i++)
         redlock__grant_set_answer(&grant, UINT32_C(1) << i, REDLOCK_VOTE_OURS);
@@ -183,12 +183,12 @@ START_TEST(seeing_the_key_answers_the_set)
     struct redlock__grant grant = granted(0x3);
     redlock__grant_dropped(&grant, 0, true, true);
     redlock__grant_extend_answer(&grant, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__grant_extend_answer(&grant, 1 << 1, REDLOCK_VOTE_SILENT);
+    redlock__grant_extend_answer(&grant, 1 << 1, REDLOCK_VOTE_TIMEOUT);
     ck_assert_uint_eq(grant.known, 0x1);
     ck_assert_uint_eq(grant.unanswered, 0x2);
     redlock__grant_extend_answer(&grant, 1 << 0, REDLOCK_VOTE_FREE);
     ck_assert_uint_eq(grant.known, 0);
-    redlock__grant_extend_answer(&grant, 1 << 1, REDLOCK_VOTE_FOREIGN);
+    redlock__grant_extend_answer(&grant, 1 << 1, REDLOCK_VOTE_OTHER_OWNER);
     ck_assert_uint_eq(grant.unanswered, 0x2); /* its SET may still arrive */
 }
 END_TEST

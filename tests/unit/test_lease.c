@@ -121,7 +121,7 @@ START_TEST(pauses_are_within_base_and_cap_and_the_upper_end_doubles)
                                   &(struct redlock__lease_news){.nodes = UINT32_C(1) << i,
                                                                 .command = REDLOCK__CMD_SET,
                                                                 .round_no = lease->round_no,
-                                                                .vote = REDLOCK_VOTE_FOREIGN,
+                                                                .vote = REDLOCK_VOTE_OTHER_OWNER,
                                                                 .text = "",
                                                                 .random = &random_state},
                                   at(now_ms));
@@ -162,7 +162,7 @@ START_TEST(a_wait_that_ends_tells_the_last_reason_or_wait_deadline)
     redlock__lease_handle_deadline(lease, &random_state, at(50) - 1);
     ck_assert_int_eq(lease->op, REDLOCK__OP_ACQUIRE);
     tick(50);
-    ck_assert_int_eq(lease->result, _i == 1 ? REDLOCK_NO_QUORUM : REDLOCK_WAIT_DEADLINE);
+    ck_assert_int_eq(lease->result, _i == 1 ? REDLOCK_NO_QUORUM : REDLOCK_TIMED_OUT);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ENDED);
 }
 END_TEST
@@ -288,7 +288,7 @@ START_TEST(a_release_that_waits_holds_nothing)
     redlock__lease_start_release(lease);
     ck_assert(!redlock__lease_held(lease, at(401)));
     for (uint32_t i = 0; i < MAX_N; i++)
-        answer_round(before, i, _i == 1 ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_FOREIGN, 402);
+        answer_round(before, i, _i == 1 ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_OTHER_OWNER, 402);
     redlock__lease_stepped(lease, 0, 2 * TTL_MS * REDLOCK__MS, at(402));
     redlock__lease_forgotten(lease, 1, &random_state, at(402));
     ck_assert(!redlock__lease_held(lease, at(402)));

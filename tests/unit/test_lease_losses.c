@@ -469,7 +469,7 @@ START_TEST(who_waits_or_is_done_forgets_nothing)
     acquire("xxx");
     forgotten(0, 2);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_WAITING);
-    ck_assert_int_eq(redlock__lease_said(lease)[0].vote, REDLOCK_VOTE_FOREIGN);
+    ck_assert_int_eq(redlock__lease_said(lease)[0].vote, REDLOCK_VOTE_OTHER_OWNER);
 }
 END_TEST
 

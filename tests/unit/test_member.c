@@ -62,7 +62,7 @@ static void restarted(void)
     facts.uptime_s = 5;
     ck_assert(!greeted(0, &facts));
     settle();
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
 }
 
 static void durable_settings(void)
@@ -145,22 +145,23 @@ static void is_without_marker(void)
 
 static const struct {
     void (*change)(void);
-    redlock_standing kind;
+    redlock_eligibility kind;
     bool by_waiting;
     const char *says;
 } kinds[] = {
-    {is_not_greeted, REDLOCK_STANDING_UNKNOWN, false, "not connected yet"},
-    {is_replica, REDLOCK_STANDING_REPLICA, false, "list that one, and only primaries"},
-    {is_twin, REDLOCK_STANDING_TWIN, false,
+    {is_not_greeted, REDLOCK_ELIGIBILITY_UNKNOWN, false, "not connected yet"},
+    {is_replica, REDLOCK_ELIGIBILITY_REPLICA, false, "list that one, and only primaries"},
+    {is_twin, REDLOCK_ELIGIBILITY_DUPLICATE, false,
      "the same server as 10.0.0.4:6379 (run id 000000000000...)"},
-    {is_misfit, REDLOCK_STANDING_MISFIT, false, "can't be understood: of a later version?"},
-    {is_retired, REDLOCK_STANDING_RETIRED, false, "another primary has its place"},
-    {refuses_server, REDLOCK_STANDING_UNREADABLE, false,
+    {is_misfit, REDLOCK_ELIGIBILITY_CONFIG_MISMATCH, false,
+     "can't be understood: of a later version?"},
+    {is_retired, REDLOCK_ELIGIBILITY_RETIRED, false, "another primary has its place"},
+    {refuses_server, REDLOCK_ELIGIBILITY_UNREADABLE, false,
      "grant +info: without it its vote can't count (NOPERM this user may not)"},
-    {refuses_replication, REDLOCK_STANDING_UNREADABLE, false, "grant +info: "},
-    {refuses_marker, REDLOCK_STANDING_UNREADABLE, false, "grant +get ~libredlock:*: "},
-    {is_fine, REDLOCK_STANDING_COUNTS, true, "marked: it has not restarted since"},
-    {is_without_marker, REDLOCK_STANDING_GUARD, true,
+    {refuses_replication, REDLOCK_ELIGIBILITY_UNREADABLE, false, "grant +info: "},
+    {refuses_marker, REDLOCK_ELIGIBILITY_UNREADABLE, false, "grant +get ~libredlock:*: "},
+    {is_fine, REDLOCK_ELIGIBILITY_CAN_VOTE, true, "marked: it has not restarted since"},
+    {is_without_marker, REDLOCK_ELIGIBILITY_QUARANTINED, true,
      "has no marker: it is new, or lost its data; counts in 62 s"},
 };
 
@@ -176,7 +177,7 @@ static void become(size_t kind)
     if (kinds[kind].change == is_not_greeted)
         is_not_greeted();
     settle();
-    if (kinds[kind].kind == REDLOCK_STANDING_TWIN) /* the first in the list has the vote */
+    if (kinds[kind].kind == REDLOCK_ELIGIBILITY_DUPLICATE) /* the first in the list has the vote */
         members[0].twin = &members[3];
 }
 
@@ -195,13 +196,13 @@ START_TEST(without_a_guard_all_but_strangers_count)
 {
     fleet.asked_guard_ms = 0;
     become((size_t)_i);
-    redlock_standing kind = kinds[_i].kind;
-    if (kind == REDLOCK_STANDING_UNREADABLE || kind == REDLOCK_STANDING_GUARD)
-        kind = REDLOCK_STANDING_COUNTS;
+    redlock_eligibility kind = kinds[_i].kind;
+    if (kind == REDLOCK_ELIGIBILITY_UNREADABLE || kind == REDLOCK_ELIGIBILITY_QUARANTINED)
+        kind = REDLOCK_ELIGIBILITY_CAN_VOTE;
     assert_kind(0, kind);
-    if (kinds[_i].kind == REDLOCK_STANDING_UNREADABLE)
+    if (kinds[_i].kind == REDLOCK_ELIGIBILITY_UNREADABLE)
         assert_says(0, "without it nobody checks who this is");
-    if (kinds[_i].kind == REDLOCK_STANDING_GUARD)
+    if (kinds[_i].kind == REDLOCK_ELIGIBILITY_QUARANTINED)
         assert_says(0, "the restart guard is off");
     struct redlock__marker marker;
     ck_assert(!wants(&marker));
@@ -214,7 +215,7 @@ START_TEST(without_a_guard_a_step_bars_nobody)
     fleet.asked_guard_ms = 0;
     become(8);
     redlock__member_bar(&members[0], now);
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
@@ -227,11 +228,11 @@ START_TEST(a_marker_of_this_run_counts_at_once)
     facts.uptime_s = 0;
     ck_assert(!greeted(0, &facts)); /* nothing was granted to this client */
     settle();
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     ck_assert(!on_probation());
     now += S(1);
     ck_assert(!greeted(0, &facts)); /* a new connection to the same run */
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
@@ -255,10 +256,10 @@ START_TEST(a_restart_seen_by_this_client_forgets)
     now += S(1);
     facts = marked_facts_of(0, 'b', 'a');
     ck_assert(greeted(0, &facts));
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     now += S(1);
     ck_assert(!greeted(0, &facts)); /* once */
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
 }
 END_TEST
 
@@ -267,7 +268,7 @@ START_TEST(what_was_said_before_its_greeting_is_not_taken_in)
     restarted();
     struct redlock__facts newer = marked_facts_of(0, 'c', 'c');
     ck_assert(!redlock__member_told(&members[0], REDLOCK__CMD_MARKER, &newer, now));
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert_str_eq(members[0].facts.run_id, facts.run_id);
 }
 END_TEST
@@ -278,7 +279,7 @@ START_TEST(time_alone_ends_no_probation)
 {
     restarted();
     now += 2 * guard_ns;
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert_int_gt(standing_of(0).counts_at_ns, now);
 }
 END_TEST
@@ -290,10 +291,10 @@ START_TEST(probation_ends_when_the_key_is_still_there_after_a_guard)
     told_seen("77", 0);
     now = since + guard_ns - 1;
     told_seen("77", (now - since) / S(1));
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     now = since + guard_ns;
     told_seen("77", (now - since) / S(1));
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     assert_says(0, "restarted longer ago than any lease lasts");
     ck_assert(on_probation()); /* until its marker names this run */
 }
@@ -304,14 +305,14 @@ START_TEST(the_primarys_own_key_ends_probation_for_a_new_client)
 {
     restarted();
     told_seen("77", 61);
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert_int_eq(standing_of(0).counts_at_ns, now - S(61) + guard_ns + S(1));
     now += S(1);
     told_seen("77", 62);
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     now += S(1);
     told_seen("77", 63);
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
@@ -321,7 +322,7 @@ START_TEST(a_key_of_the_future_says_nothing)
     told_seen("77", -1000); /* the primary's clock went back */
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
     told_seen("77", INT64_MAX / 1000000);
-    assert_kind(0, REDLOCK_STANDING_COUNTS); /* and nothing wraps */
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE); /* and nothing wraps */
 }
 END_TEST
 
@@ -334,13 +335,13 @@ START_TEST(another_key_begins_anew)
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
     now += S(2);
     told_seen("88", 2);
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     now += guard_ns - S(2);
     told_seen("99", 0); /* and once more */
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     now += guard_ns;
     told_seen("99", 61);
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
@@ -363,16 +364,16 @@ START_TEST(a_new_connection_has_to_be_confirmed)
     told_seen("77", 0);
     now += guard_ns;
     told_seen("77", 61);
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     ck_assert(!greeted(0, &facts));
-    assert_kind(0, REDLOCK_STANDING_GUARD); /* who knows what happened meanwhile */
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED); /* who knows what happened meanwhile */
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + 1);
     assert_says(0, "counts in 1 s");
     told_seen("77", 61);
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     greeted(0, &facts);
     told_seen("88", 0);
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
 }
 END_TEST
 
@@ -383,14 +384,14 @@ START_TEST(where_the_key_is_refused_the_marker_has_to_stay)
     restarted();
     now += guard_ns;
     told_marker(&marker);
-    assert_kind(0, REDLOCK_STANDING_GUARD); /* no refusal yet: the key will tell */
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED); /* no refusal yet: the key will tell */
     refuse(REDLOCK__FACT_SEEN);
     told(REDLOCK__CMD_SEEN);
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     told_marker(&marker);
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     told_no_marker();
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
     assert_says(0, "may have forgotten a lease; counts when watched by this client for 62 s more: "
                    "grant +eval +set ~libredlock:*");
@@ -411,7 +412,7 @@ START_TEST(a_marker_that_vanished_took_the_leases_with_it)
     now += S(5);
     ck_assert(_i == 0 ? told_no_marker() : (is_without_marker(), greeted(0, &facts)));
     settle();
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
     assert_says(0, "has no marker: it is new, or lost its data; counts in 62 s");
     ck_assert(!told_no_marker()); /* once */
@@ -429,7 +430,7 @@ START_TEST(a_marker_of_another_run_in_its_place_is_no_better)
     now += S(500);
     ck_assert(told_marker(&others));
     settle();
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
     ck_assert(!told_marker(&others));
 }
@@ -442,24 +443,24 @@ START_TEST(who_was_a_replica_for_a_while_begins_anew)
     facts = marked_facts_of(0, 'a', 'a');
     greeted(0, &facts);
     settle();
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     now += S(500);
     if (_i == 0) { /* seen as one */
         facts.replica = true;
         ck_assert(told(REDLOCK__CMD_INFO_REPLICATION));
         settle();
-        assert_kind(0, REDLOCK_STANDING_REPLICA);
+        assert_kind(0, REDLOCK_ELIGIBILITY_REPLICA);
         facts.replica = false;
     }
     facts.second_offset = 4711;
     ck_assert(_i == 2 ? greeted(0, &facts) : told(REDLOCK__CMD_INFO_REPLICATION));
     settle();
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
     now += guard_ns;
     told_seen("77", 62);
     told_seen("77", 62);
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
@@ -475,18 +476,18 @@ START_TEST(a_backlog_that_ends_exchanges_nothing)
         facts.second_offset = 4711;
         greeted(0, &facts);
         settle();
-        assert_kind(0, REDLOCK_STANDING_COUNTS);
+        assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
         facts.second_offset = -1;
         ck_assert(!told(REDLOCK__CMD_INFO_REPLICATION));
     } else {
         greeted(0, &facts); /* who comes later knows the marker alone */
         settle();
     }
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     ck_assert(!wants(&marker));
     facts.second_offset = 5000; /* but this is another promotion */
     ck_assert(told(REDLOCK__CMD_INFO_REPLICATION));
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
 }
 END_TEST
 
@@ -516,7 +517,7 @@ START_TEST(a_marker_nobody_could_read_did_not_vanish)
     facts.refusal[REDLOCK__FACT_MARKER][0] = '\0';
     ck_assert(!told_marker(&marker));
     settle();
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
@@ -527,12 +528,12 @@ START_TEST(a_marker_refused_for_once_makes_no_misfit)
     facts = marked_facts_of(0, 'a', 'a');
     greeted(0, &facts);
     settle();
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     refuse(REDLOCK__FACT_MARKER);
     told(REDLOCK__CMD_MARKER);
     settle();
     ck_assert_str_eq(members[0].misfit, "");
-    assert_kind(0, REDLOCK_STANDING_UNREADABLE);
+    assert_kind(0, REDLOCK_ELIGIBILITY_UNREADABLE);
 }
 END_TEST
 
@@ -545,10 +546,10 @@ START_TEST(in_a_known_fleet_uptime_is_not_trusted_any_more)
     told_no_marker();
     settle();
     ck_assert(fleet.marked);
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     now += guard_ns;
     told_seen("77", 62);
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
@@ -561,10 +562,10 @@ START_TEST(a_text_that_vanished_takes_the_trust_in_uptime_along)
     greeted(0, &facts);
     settle();
     ck_assert(!fleet.marked);
-    assert_kind(0, REDLOCK_STANDING_MISFIT);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CONFIG_MISMATCH);
     ck_assert(told_no_marker());
     settle();
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
 }
 END_TEST
@@ -578,12 +579,12 @@ START_TEST(two_flushes_are_two)
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
     now += guard_ns - S(1);
     told_seen("88", 60);
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     told_seen("99", 0);
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
     now += guard_ns;
     told_seen("99", 61);
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
@@ -594,11 +595,11 @@ START_TEST(a_durable_primary_counts_after_a_restart)
     came_back_durable();
     ck_assert(!greeted(0, &facts));
     settle();
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     assert_says(0, "restarted, and is durable: it kept its data");
     ck_assert(!on_probation());
     greeted(0, &facts); /* the same run again */
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
@@ -617,9 +618,9 @@ START_TEST(a_durable_restart_that_was_seen_forgets_nothing)
     ck_assert(!greeted(0, &facts));
     settle();
     ck_assert_uint_eq(members[0].clock.samples, 7); /* its keys go on by the same clock */
-    assert_kind(0, REDLOCK_STANDING_STEPPED);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP);
     now += guard_ns;
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
@@ -680,19 +681,19 @@ static void marker_is_retired(void)
 
 static const struct {
     void (*change)(void);
-    redlock_standing kind;
+    redlock_eligibility kind;
 } breaks_durable[] = {
-    {marker_is_not_durable, REDLOCK_STANDING_GUARD},
-    {settings_are_not, REDLOCK_STANDING_GUARD},
-    {settings_are_unknown, REDLOCK_STANDING_GUARD},
-    {has_replicas, REDLOCK_STANDING_GUARD},
-    {was_promoted, REDLOCK_STANDING_GUARD},
-    {had_replicas_before, REDLOCK_STANDING_GUARD},
-    {was_a_replica_before, REDLOCK_STANDING_GUARD},
-    {marker_is_gone, REDLOCK_STANDING_GUARD},
-    {marker_is_retired, REDLOCK_STANDING_RETIRED},
-    {refuses_replication, REDLOCK_STANDING_UNREADABLE},
-    {is_replica, REDLOCK_STANDING_REPLICA},
+    {marker_is_not_durable, REDLOCK_ELIGIBILITY_QUARANTINED},
+    {settings_are_not, REDLOCK_ELIGIBILITY_QUARANTINED},
+    {settings_are_unknown, REDLOCK_ELIGIBILITY_QUARANTINED},
+    {has_replicas, REDLOCK_ELIGIBILITY_QUARANTINED},
+    {was_promoted, REDLOCK_ELIGIBILITY_QUARANTINED},
+    {had_replicas_before, REDLOCK_ELIGIBILITY_QUARANTINED},
+    {was_a_replica_before, REDLOCK_ELIGIBILITY_QUARANTINED},
+    {marker_is_gone, REDLOCK_ELIGIBILITY_QUARANTINED},
+    {marker_is_retired, REDLOCK_ELIGIBILITY_RETIRED},
+    {refuses_replication, REDLOCK_ELIGIBILITY_UNREADABLE},
+    {is_replica, REDLOCK_ELIGIBILITY_REPLICA},
 };
 
 START_TEST(whatever_breaks_it_no_data_was_kept)
@@ -717,19 +718,19 @@ START_TEST(a_durable_one_that_writes_nothing_down_has_no_vote)
     }
     greeted(0, &facts);
     settle();
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     facts.durable = false;
     facts.unlogged = true;
     ck_assert(!told(REDLOCK__CMD_SETTINGS));
     ck_assert(redlock__member_is_lapsed(&members[0]));
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert_int_eq(standing_of(0).counts_at_ns, REDLOCK__NEVER);
     assert_says(0, "appendonly is off: it would forget leases; turn it on again");
     ck_assert(!wants(&marker)); /* that would not get to its disk */
     facts.unlogged = false;
     facts.durable = true;
     told(REDLOCK__CMD_SETTINGS);
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
@@ -738,9 +739,9 @@ START_TEST(a_durable_one_that_was_flushed_has_lost_it_all)
     came_back_durable();
     greeted(0, &facts);
     settle();
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     ck_assert(told_no_marker());
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
 }
 END_TEST
 
@@ -753,21 +754,21 @@ START_TEST(without_markers_uptime_counts_unconfirmed)
     facts.uptime_s = 62; /* whole seconds: a second less is proven */
     greeted(0, &facts);
     settle();
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns + S(1) - S(62));
     assert_says(0, "started 62 s ago, counts in 1 s; "
                    "if no lease can be out: redlock init --no-leases-out");
     now = standing_of(0).counts_at_ns - 1;
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert(on_probation());
     now++;
-    assert_kind(0, REDLOCK_STANDING_UNCONFIRMED);
+    assert_kind(0, REDLOCK_ELIGIBILITY_UNCONFIRMED);
     assert_says(0, "unconfirmed: up for long enough, as it says itself; see 'redlock init'");
     ck_assert(on_probation()); /* until somebody watched */
     now = S(1000) + guard_ns;
-    assert_kind(0, REDLOCK_STANDING_UNCONFIRMED); /* nobody looked meanwhile */
+    assert_kind(0, REDLOCK_ELIGIBILITY_UNCONFIRMED); /* nobody looked meanwhile */
     told_seen("77", 62);
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     assert_says(0, "watched for longer than any lease lasts");
     ck_assert(!on_probation());
 }
@@ -781,11 +782,11 @@ START_TEST(uptime_is_for_those_who_saw_all_members)
     greeted(0, &facts);
     members[4].greeted = false;
     settle();
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
     ck_assert(on_probation());
     told_seen("77", 63); /* another client watched */
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
@@ -801,10 +802,10 @@ START_TEST(without_markers_a_flush_is_seen_by_the_key)
     members[0].succeeded = true; /* so that uptime doesn't matter */
     now += S(1);
     told_seen("88", 1);
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     now += guard_ns - S(1);
     told_seen("88", 61);
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
@@ -814,17 +815,17 @@ START_TEST(who_knew_the_old_run_does_not_trust_uptime)
     facts = facts_of(0, 'a');
     greeted(0, &facts);
     settle();
-    assert_kind(0, REDLOCK_STANDING_UNCONFIRMED);
+    assert_kind(0, REDLOCK_ELIGIBILITY_UNCONFIRMED);
     facts = facts_of(0, 'b'); /* up for days, it says */
     ck_assert(greeted(0, &facts));
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
     greeted(0, &facts);
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     now += guard_ns;
-    assert_kind(0, REDLOCK_STANDING_GUARD);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     told_seen("77", 62);
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
@@ -835,7 +836,7 @@ START_TEST(an_uptime_beyond_all_bounds_does_no_harm)
     facts.uptime_s = _i == 0 ? INT64_MAX : INT64_MAX / 1000 + 1;
     greeted(0, &facts);
     settle();
-    assert_kind(0, REDLOCK_STANDING_UNCONFIRMED);
+    assert_kind(0, REDLOCK_ELIGIBILITY_UNCONFIRMED);
 }
 END_TEST
 
@@ -847,13 +848,13 @@ START_TEST(a_step_bars_for_a_guard)
     members[0].clock.step_least_ns = S(30) - REDLOCK__MS;
     members[0].clock.step_most_ns = S(30) + REDLOCK__MS;
     redlock__member_bar(&members[0], now);
-    assert_kind(0, REDLOCK_STANDING_STEPPED);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP);
     assert_says(0, "its clock was stepped by +30000 ms 0 s ago, counts in 62 s");
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
     now += guard_ns - 1;
-    assert_kind(0, REDLOCK_STANDING_STEPPED);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP);
     now++;
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
@@ -862,7 +863,7 @@ START_TEST(a_bar_can_be_lifted)
     become(8);
     redlock__member_bar(&members[0], now);
     redlock__member_unbar(&members[0]);
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
@@ -873,11 +874,11 @@ START_TEST(a_restart_lifts_the_bar)
     members[0].clock.samples = 7;
     redlock__member_bar(&members[0], now);
     greeted(0, &facts);
-    assert_kind(0, REDLOCK_STANDING_STEPPED); /* a new connection doesn't */
+    assert_kind(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP); /* a new connection doesn't */
     ck_assert_uint_eq(members[0].clock.samples, 7);
     facts = marked_facts_of(0, 'b', 'b');
     greeted(0, &facts);
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     ck_assert_uint_eq(members[0].clock.samples, 0);
 }
 END_TEST
@@ -903,7 +904,7 @@ static void end_probation(void)
     now += guard_ns;
     told_seen("77", 62);
     told_seen("77", 62);
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 
 START_TEST(a_marker_that_says_it_all_is_left)
@@ -975,7 +976,7 @@ START_TEST(a_durable_one_stays_durable)
     settle();
     assert_wanted('b', true, 1);
     told_replicas(1);
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     assert_wanted('b', false, 1);
 }
 END_TEST
@@ -1009,7 +1010,7 @@ START_TEST(durable_is_taken_back_with_its_settings)
     ck_assert(!wants(&marker));
     facts.durable = false; /* appendfsync everysec, say */
     told(REDLOCK__CMD_SETTINGS);
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     assert_wanted('a', false, 1);
     refuse(REDLOCK__FACT_SETTINGS); /* for once */
     told(REDLOCK__CMD_SETTINGS);
@@ -1040,11 +1041,11 @@ START_TEST(who_may_evict_keys_does_not_count)
     (void)snprintf(facts.policy, sizeof(facts.policy), "allkeys-lru");
     greeted(0, &facts);
     settle();
-    assert_kind(0, REDLOCK_STANDING_EVICTING);
+    assert_kind(0, REDLOCK_ELIGIBILITY_EVICTING);
     assert_says(0, "it may evict locks: set maxmemory-policy noeviction instead of allkeys-lru");
     fleet.asked_guard_ms = 0; /* told to trust */
     settle();
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
@@ -1057,7 +1058,7 @@ START_TEST(who_waits_less_than_the_others_marks_nothing_for_them)
     settle();
     now += S(3);
     told_seen("77", 3);
-    assert_kind(0, REDLOCK_STANDING_COUNTS);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     ck_assert(!wants(&marker));
     fleet.asked_guard_ms = 0;
     settle();
@@ -1073,7 +1074,7 @@ START_TEST(who_does_not_count_is_not_marked)
     struct redlock__marker marker;
     become((size_t)_i);
     ck_assert(!wants(&marker));
-    ck_assert_int_eq(on_probation(), kinds[_i].kind == REDLOCK_STANDING_GUARD);
+    ck_assert_int_eq(on_probation(), kinds[_i].kind == REDLOCK_ELIGIBILITY_QUARANTINED);
 }
 END_TEST
 

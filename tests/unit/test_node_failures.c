@@ -223,7 +223,7 @@ START_TEST(of_a_long_value_the_beginning_is_read)
                 answers++;
                 ck_assert_int_eq(event.result, REDLOCK__RESULT_ANSWER);
                 ck_assert_uint_eq(event.tag.round, i);
-                ck_assert_int_eq(event.answer.vote, REDLOCK_VOTE_FOREIGN);
+                ck_assert_int_eq(event.answer.vote, REDLOCK_VOTE_OTHER_OWNER);
                 ck_assert_uint_eq(strspn(event.answer.text, "x"), REDLOCK_TEXT_LEN - 1);
             }
         }

@@ -319,7 +319,7 @@ START_TEST(test_defaults)
     ck_assert_uint_eq(settings->drift_ppm, 10000);
     ck_assert_int_eq(settings->restart_guard_ms, REDLOCK_GUARD_AUTO);
     ck_assert_int_eq(settings->connect_timeout_ms, 1000);
-    ck_assert_int_eq(settings->silence_limit_ms, 2000);
+    ck_assert_int_eq(settings->response_timeout_ms, 2000);
     ck_assert_str_eq(settings->prefix, "");
     ck_assert_str_eq(settings->client_name, "libredlock");
     ck_assert_str_eq(settings->endpoints[1].address, "b:7000/2");
@@ -386,7 +386,8 @@ START_TEST(test_number_out_of_range)
          INT64_MIN, INT64_MAX},
         {"node_timeout_ms", offsetof(redlock_options, node_timeout_ms), 0, -1, INT64_MAX},
         {"connect_timeout_ms", offsetof(redlock_options, connect_timeout_ms), 1, 0, INT64_MAX},
-        {"silence_limit_ms", offsetof(redlock_options, silence_limit_ms), 1, INT64_MIN, 600001},
+        {"response_timeout_ms", offsetof(redlock_options, response_timeout_ms), 1, INT64_MIN,
+         600001},
     };
     redlock_options options = with_nodes(three, 3);
     int64_t *number = (int64_t *)(void *)((char *)&options + numbers[_i].offset);
@@ -486,17 +487,7 @@ START_TEST(test_lock_option_out_of_range)
         int64_t value;
         int rc;
     } fields[] = {
-        {offsetof(redlock_lock_options, ttl_ms), 0, REDLOCK_ERR_TTL},
-        {offsetof(redlock_lock_options, ttl_ms), -1, REDLOCK_ERR_TTL},
-        {offsetof(redlock_lock_options, ttl_ms), INT64_MIN, REDLOCK_ERR_TTL},
-        {offsetof(redlock_lock_options, ttl_ms), INT64_MAX, REDLOCK_ERR_TTL},
-        {offsetof(redlock_lock_options, ttl_ms), REDLOCK_MAX_TTL_MS + 1, REDLOCK_ERR_TTL},
-        {offsetof(redlock_lock_options, ttl_ms), REDLOCK_MAX_TTL_MS, 0},
-        {offsetof(redlock_lock_options, ttl_ms), 3, REDLOCK_ERR_TTL}, /* drift: 1 + 2 */
-        {offsetof(redlock_lock_options, ttl_ms), 4, 0},
         {offsetof(redlock_lock_options, min_validity_ms), -1, REDLOCK_ERR_ARGUMENT},
-        {offsetof(redlock_lock_options, min_validity_ms), 9898, REDLOCK_ERR_TTL},
-        {offsetof(redlock_lock_options, min_validity_ms), 9897, 0},
         {offsetof(redlock_lock_options, wait_ms), -2, REDLOCK_ERR_ARGUMENT},
         {offsetof(redlock_lock_options, wait_ms), REDLOCK_WAIT_FOREVER, 0},
         {offsetof(redlock_lock_options, wait_ms), REDLOCK_MAX_WAIT_MS, 0},
@@ -531,6 +522,32 @@ START_TEST(test_max_ttl_that_was_asked_for_bounds_the_ttl)
 }
 END_TEST
 
+START_TEST(test_ttl_range)
+{
+    static const struct {
+        int64_t ttl_ms, min_validity_ms;
+        int rc;
+    } cases[] = {
+        {0, 0, REDLOCK_ERR_TTL},
+        {-1, 0, REDLOCK_ERR_TTL},
+        {INT64_MIN, 0, REDLOCK_ERR_TTL},
+        {INT64_MAX, 0, REDLOCK_ERR_TTL},
+        {REDLOCK_MAX_TTL_MS + 1, 0, REDLOCK_ERR_TTL},
+        {REDLOCK_MAX_TTL_MS, 0, 0},
+        {3, 0, REDLOCK_ERR_TTL}, /* drift: 1 + 2 */
+        {4, 0, 0},
+        {10000, 9898, REDLOCK_ERR_TTL},
+        {10000, 9897, 0},
+    };
+    struct redlock__settings *settings = settings_of(three, 3);
+
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
+        ck_assert_int_eq(redlock__ttl_check(settings, cases[i].ttl_ms, cases[i].min_validity_ms),
+                         cases[i].rc);
+    redlock__settings_free(settings);
+}
+END_TEST
+
 START_TEST(test_versions_of_lock_options)
 {
     struct {
@@ -540,13 +557,13 @@ START_TEST(test_versions_of_lock_options)
     redlock_lock_options options, checked;
 
     ck_assert_int_eq(check_lock(NULL, &checked), 0);
-    ck_assert_int_eq(checked.ttl_ms, 10000);
+    ck_assert_int_eq(checked.retry_cap_ms, 1000);
     redlock_lock_options_init(&options);
-    options.ttl_ms = 5000;
+    options.wait_ms = 5000;
     options.retry_base_ms = -1;
     options.size = offsetof(redlock_lock_options, retry_base_ms);
     ck_assert_int_eq(check_lock(&options, &checked), 0);
-    ck_assert_int_eq(checked.ttl_ms, 5000);
+    ck_assert_int_eq(checked.wait_ms, 5000);
     ck_assert_int_eq(checked.retry_base_ms, 10);
     options.size = sizeof options.size;
     ck_assert_int_eq(check_lock(&options, &checked), REDLOCK_ERR_ARGUMENT);
@@ -557,10 +574,6 @@ START_TEST(test_versions_of_lock_options)
     ck_assert_int_eq(check_lock(&newer.known, &checked), 0);
     newer.later[0] = 1;
     ck_assert_int_eq(check_lock(&newer.known, &checked), REDLOCK_ERR_UNSUPPORTED);
-
-    redlock_lock_options_init(&options);
-    options.result_count = 1;
-    ck_assert_int_eq(check_lock(&options, &checked), REDLOCK_ERR_ARGUMENT);
 }
 END_TEST
 
@@ -740,7 +753,7 @@ START_TEST(test_every_result_has_a_text)
     }
     ck_assert_int_eq(redlock_is_outcome(1), 0);
     ck_assert_str_eq(redlock_strerror(INT32_MIN), "unknown result");
-    for (int vote = REDLOCK_VOTE_NONE; vote <= REDLOCK_VOTE_BARRED; vote++)
+    for (int vote = REDLOCK_VOTE_NONE; vote <= REDLOCK_VOTE_INELIGIBLE; vote++)
         ck_assert_str_ne(redlock_vote_name((redlock_vote)vote), "unknown");
     ck_assert_str_eq(redlock_vote_name((redlock_vote)77), "unknown");
     ck_assert_str_ne(redlock_version(), "");
@@ -772,9 +785,10 @@ static Suite *options_suite(void)
     tcase_add_test(client, test_strings_out_of_range);
     tcase_add_test(client, test_versions_of_options);
     suite_add_tcase(suite, client);
-    tcase_add_loop_test(locks, test_lock_option_out_of_range, 0, 21);
+    tcase_add_loop_test(locks, test_lock_option_out_of_range, 0, 11);
     tcase_add_test(locks, test_max_ttl_that_was_asked_for_bounds_the_ttl);
     tcase_add_test(locks, test_versions_of_lock_options);
+    tcase_add_test(locks, test_ttl_range);
     tcase_add_test(locks, test_init_options);
     tcase_add_test(locks, test_a_single_node_cannot_be_replaced_or_retired);
     tcase_add_loop_test(locks, test_init_option_out_of_range, 0, 8);

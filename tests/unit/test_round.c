@@ -10,8 +10,8 @@
 #include "support.h"
 #include "validity.h"
 
-static const redlock_vote answers[] = {REDLOCK_VOTE_OURS, REDLOCK_VOTE_FREE, REDLOCK_VOTE_FOREIGN,
-                                       REDLOCK_VOTE_ERROR};
+static const redlock_vote answers[] = {REDLOCK_VOTE_OURS, REDLOCK_VOTE_FREE,
+                                       REDLOCK_VOTE_OTHER_OWNER, REDLOCK_VOTE_ERROR};
 enum {
     KINDS = 4,
     MAX_N = 9,
@@ -39,7 +39,7 @@ static enum redlock__verdict expected(uint32_t n, uint32_t quorum, uint32_t coun
         if (votes[i] == REDLOCK_VOTE_OURS && (counted & (UINT32_C(1) << i)) != 0)
             ours++;
         if (votes[i] == REDLOCK_VOTE_OURS || votes[i] == REDLOCK_VOTE_FREE ||
-            votes[i] == REDLOCK_VOTE_FOREIGN)
+            votes[i] == REDLOCK_VOTE_OTHER_OWNER)
             said++;
     }
     if (ours >= quorum)
@@ -190,7 +190,7 @@ START_TEST(half_against_half_is_busy_and_never_hangs)
         redlock__round_begin(&round, redlock__majority(n), all(n), all(n), 1);
         for (uint32_t i = 0; i < n; i++)
             redlock__round_answer(&round, UINT32_C(1) << i,
-                                  i % 2 == 0 ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_FOREIGN);
+                                  i % 2 == 0 ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_OTHER_OWNER);
         ck_assert_int_eq(round.verdict, REDLOCK__ROUND_BUSY);
     }
 }
@@ -201,7 +201,7 @@ START_TEST(late_answers_do_not_change_a_sealed_verdict)
     struct redlock__round round;
     redlock__round_begin(&round, 3, all(5), all(5), 1);
     for (uint32_t i = 0; i < 3; i++)
-        redlock__round_answer(&round, UINT32_C(1) << i, REDLOCK_VOTE_SILENT);
+        redlock__round_answer(&round, UINT32_C(1) << i, REDLOCK_VOTE_TIMEOUT);
     ck_assert_int_eq(round.verdict, REDLOCK__ROUND_NO_QUORUM);
     for (uint32_t i = 0; i < 5; i++) {
         ck_assert(!redlock__round_answer(&round, UINT32_C(1) << i, REDLOCK_VOTE_OURS));
@@ -216,7 +216,7 @@ START_TEST(a_late_answer_after_silence_counts_while_the_verdict_is_open)
     struct redlock__round round;
     redlock__round_begin(&round, 2, all(3), all(3), 1);
     redlock__round_answer(&round, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__round_answer(&round, 1 << 1, REDLOCK_VOTE_SILENT);
+    redlock__round_answer(&round, 1 << 1, REDLOCK_VOTE_TIMEOUT);
     ck_assert_int_eq(round.verdict, REDLOCK__ROUND_OPEN);
     ck_assert(redlock__round_answer(&round, 1 << 1, REDLOCK_VOTE_OURS));
     ck_assert_int_eq(round.verdict, REDLOCK__ROUND_WON);
@@ -247,9 +247,9 @@ START_TEST(those_not_asked_have_failed)
     redlock__round_begin(&round, 2, all(3), 1, 1);
     ck_assert_int_eq(round.verdict, REDLOCK__ROUND_NO_QUORUM);
     redlock__round_begin(&round, 2, all(3), all(3), 1);
-    redlock__round_answer(&round, 1 << 0, REDLOCK_VOTE_BARRED);
+    redlock__round_answer(&round, 1 << 0, REDLOCK_VOTE_INELIGIBLE);
     ck_assert_uint_eq(round.owed, 0x6);
-    ck_assert(redlock__round_answer(&round, 1 << 1, REDLOCK_VOTE_BARRED));
+    ck_assert(redlock__round_answer(&round, 1 << 1, REDLOCK_VOTE_INELIGIBLE));
     ck_assert_int_eq(round.verdict, REDLOCK__ROUND_NO_QUORUM);
 }
 END_TEST
@@ -259,7 +259,7 @@ START_TEST(giving_up_seals_an_open_round)
     struct redlock__round round;
     redlock__round_begin(&round, 3, all(5), all(5), 1);
     redlock__round_answer(&round, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__round_answer(&round, 1 << 1, REDLOCK_VOTE_FOREIGN);
+    redlock__round_answer(&round, 1 << 1, REDLOCK_VOTE_OTHER_OWNER);
     ck_assert_int_eq(round.verdict, REDLOCK__ROUND_OPEN);
     ck_assert(redlock__round_give_up(&round));
     ck_assert_int_eq(round.verdict, REDLOCK__ROUND_NO_QUORUM);

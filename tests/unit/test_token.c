@@ -50,7 +50,7 @@ START_TEST(test_token_for_another_list_is_refused)
     struct redlock__token token;
 
     ck_assert_int_eq(redlock__token_parse(valid, 2, LIST, &token), 0);
-    ck_assert_int_eq(redlock__token_parse(valid, 3, LIST + 1, &token), REDLOCK_ERR_MEMBERS);
+    ck_assert_int_eq(redlock__token_parse(valid, 3, LIST + 1, &token), REDLOCK_ERR_NODE_LIST);
 }
 END_TEST
 

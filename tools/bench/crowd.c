@@ -184,10 +184,9 @@ static bool enter_ours(void *context, void **grip)
     int rc;
 
     redlock_lock_options_init(&options);
-    options.ttl_ms = WORKS_TTL_MS;
     options.wait_ms = REDLOCK_WAIT_FOREVER;
     options.cancel = ours->cancel;
-    rc = redlock_acquire(ours->client, ours->key, strlen(ours->key), &options, &lock);
+    rc = redlock_acquire(ours->client, ours->key, WORKS_TTL_MS, &options, &lock, NULL);
     if (rc == REDLOCK_OK)
         *grip = lock;
     else
@@ -198,7 +197,7 @@ static bool enter_ours(void *context, void **grip)
 static bool leave_ours(void *context, void *grip)
 {
     struct crowd_ours *ours = context;
-    int rc = redlock_release(grip);
+    int rc = redlock_release(grip, NULL);
 
     if (rc != REDLOCK_OK)
         atomic_store(&ours->rc, rc);

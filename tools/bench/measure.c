@@ -235,7 +235,8 @@ static bool say_failure(struct bench *bench, const char *what, int rc)
 static bool ours_acquire(void *context)
 {
     struct ours_side *ours = context;
-    int rc = redlock_acquire(ours->client, ours->key, ours->key_len, &ours->options, &ours->lock);
+    int rc =
+        redlock_acquire(ours->client, ours->key, OURS_TTL_MS, &ours->options, &ours->lock, NULL);
 
     return rc == REDLOCK_OK || say_failure(ours->bench, "acquire", rc);
 }
@@ -243,7 +244,7 @@ static bool ours_acquire(void *context)
 static bool ours_release(void *context)
 {
     struct ours_side *ours = context;
-    int rc = redlock_release(ours->lock);
+    int rc = redlock_release(ours->lock, NULL);
 
     return rc == REDLOCK_OK || say_failure(ours->bench, "release", rc);
 }
@@ -255,9 +256,7 @@ struct side ours_side(struct ours_side *ours, struct bench *bench, redlock_clien
     ours->bench = bench;
     ours->client = client;
     redlock_lock_options_init(&ours->options);
-    ours->options.ttl_ms = OURS_TTL_MS;
     ours_key(ours->key, "ours", number);
-    ours->key_len = strlen(ours->key);
     return (struct side){ours_acquire, ours_release, ours};
 }
 

@@ -42,7 +42,6 @@ struct ours_side {
     redlock_lock_options options;
     redlock_lock *lock;
     char key[OURS_KEY];
-    size_t key_len;
 };
 struct side ours_side(struct ours_side *ours, struct bench *bench, redlock_client *client,
                       unsigned number);

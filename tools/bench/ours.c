@@ -14,6 +14,7 @@
 
 enum {
     FIRST_WAIT_MS = 3000, /* for the first lock */
+    FIRST_TTL_MS = 10000,
     READY_TRIES = 1000,
     PAUSE_MS = 2
 };
@@ -56,14 +57,14 @@ static bool mark_first(struct bench *bench, unsigned n)
     redlock_init_options how;
     redlock_options options;
     redlock_client *client;
-    char why[256] = "";
+    redlock_error error = REDLOCK_ERROR_INIT;
     int64_t wait_ms = 0;
     int rc;
 
     ours_options(bench, n, &options);
-    rc = redlock_client_new(&options, &client, why, sizeof why);
+    rc = redlock_client_new(NULL, &options, &client, &error);
     if (rc != REDLOCK_OK)
-        return bench_fail(bench, "%s: %s", redlock_strerror(rc), why);
+        return bench_fail(bench, "%s", error.message);
     redlock_init_options_init(&how);
     how.no_leases_out = 1;
     rc = redlock_init(client, &how, NULL, 0, &wait_ms);
@@ -86,12 +87,12 @@ bool ours_mark(struct bench *bench, unsigned n)
 /* ---- clients -------------------------------------------------------------------- */
 
 /* With an external loop: until the operation is done. */
-static int drive(redlock_client *client, const redlock_lock *lock)
+static int drive(redlock_client *client, const redlock_lock *lock, redlock_error *error)
 {
     struct pollfd fd = {.fd = redlock_fd(client), .events = POLLIN};
     int rc;
 
-    while ((rc = redlock_poll_result(lock)) == REDLOCK_PENDING) {
+    while ((rc = redlock_poll_result(lock, error)) == REDLOCK_PENDING) {
         poll(&fd, 1, (int)redlock_next_timeout_ms(client));
         if (redlock_process(client) != REDLOCK_OK)
             return REDLOCK_ERR_SYSTEM;
@@ -99,7 +100,7 @@ static int drive(redlock_client *client, const redlock_lock *lock)
     return rc;
 }
 
-static int first_lock(redlock_client *client, bool external_loop, redlock_node_result *results)
+static int first_lock(redlock_client *client, bool external_loop, redlock_error *error)
 {
     redlock_lock_options options;
     redlock_lock *lock = NULL;
@@ -108,22 +109,20 @@ static int first_lock(redlock_client *client, bool external_loop, redlock_node_r
 
     redlock_lock_options_init(&options);
     options.wait_ms = FIRST_WAIT_MS;
-    options.results = results;
-    options.result_count = REDLOCK_MAX_NODES;
     ours_key(key, "first", 0);
     if (!external_loop) {
-        rc = redlock_acquire(client, key, strlen(key), &options, &lock);
-        return rc == REDLOCK_OK ? redlock_release(lock) : rc;
+        rc = redlock_acquire(client, key, FIRST_TTL_MS, &options, &lock, error);
+        return rc == REDLOCK_OK ? redlock_release(lock, error) : rc;
     }
-    rc = redlock_start_acquire(client, key, strlen(key), &options, &lock);
+    rc = redlock_start_acquire(client, key, FIRST_TTL_MS, &options, &lock, error);
     if (rc != REDLOCK_OK)
         return rc;
-    rc = drive(client, lock);
+    rc = drive(client, lock, error);
     if (rc == REDLOCK_OK)
         rc = redlock_start_release(lock);
     if (rc == REDLOCK_OK)
-        rc = drive(client, lock);
-    redlock_release(lock);
+        rc = drive(client, lock, error);
+    redlock_release(lock, NULL);
     return rc;
 }
 
@@ -151,30 +150,20 @@ static void await_rest(redlock_client *client, unsigned n, bool external_loop)
     }
 }
 
-static const char *first_reason(const redlock_node_result *results, unsigned n)
-{
-    for (unsigned i = 0; i < n; i++)
-        if (results[i].text[0] != '\0')
-            return results[i].text;
-    return "";
-}
-
 redlock_client *ours_open(struct bench *bench, unsigned n, bool external_loop, bool *refused)
 {
-    redlock_node_result results[REDLOCK_MAX_NODES];
     redlock_client *client = NULL;
     redlock_options options;
-    char why[256] = "";
+    redlock_error error = REDLOCK_ERROR_INIT;
     int rc;
 
-    memset(results, 0, sizeof results);
     if (!ours_mark(bench, n))
         return NULL;
     ours_options(bench, n, &options);
     options.external_loop = external_loop;
-    rc = redlock_client_new(&options, &client, why, sizeof why);
+    rc = redlock_client_new(NULL, &options, &client, &error);
     if (rc == REDLOCK_OK)
-        rc = first_lock(client, external_loop, results);
+        rc = first_lock(client, external_loop, &error);
     if (rc == REDLOCK_OK) {
         await_rest(client, n, external_loop);
         return client;
@@ -185,6 +174,6 @@ redlock_client *ours_open(struct bench *bench, unsigned n, bool external_loop, b
         return NULL;
     }
     bench->results->rc = rc;
-    bench_fail(bench, "%s: %s", redlock_strerror(rc), why[0] ? why : first_reason(results, n));
+    bench_fail(bench, "%s", error.message);
     return NULL;
 }

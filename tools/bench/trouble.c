@@ -30,14 +30,13 @@ void cycles_run(struct cycles *cycles, redlock_client *client, const char *key)
     int rc;
 
     redlock_lock_options_init(&options);
-    options.ttl_ms = WORKS_TTL_MS;
     cycles->tried++;
     start_ns = bench_now_ns();
-    rc = redlock_acquire(client, key, strlen(key), &options, &lock);
+    rc = redlock_acquire(client, key, WORKS_TTL_MS, &options, &lock, NULL);
     held_ns = bench_now_ns();
     if (rc == REDLOCK_OK) {
         hist_add(&cycles->acquire, held_ns - start_ns);
-        rc = redlock_release(lock);
+        rc = redlock_release(lock, NULL);
         hist_add(&cycles->release, bench_now_ns() - held_ns);
     }
     cycles->held += rc == REDLOCK_OK;

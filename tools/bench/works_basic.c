@@ -250,7 +250,7 @@ static bool nodes_round(struct bench *bench)
 static bool extend_ours(void *context)
 {
     struct ours_side *ours = context;
-    int rc = redlock_extend(ours->lock, 0);
+    int rc = redlock_extend(ours->lock, 0, NULL);
 
     return rc == REDLOCK_OK || bench_fail(ours->bench, "extend: %s", redlock_strerror(rc));
 }
@@ -313,10 +313,11 @@ static bool extend_round(struct bench *bench)
 
 static bool can_fence(struct bench *bench, struct ours_side *ours)
 {
-    int rc = redlock_acquire(ours->client, ours->key, ours->key_len, &ours->options, &ours->lock);
+    int rc =
+        redlock_acquire(ours->client, ours->key, OURS_TTL_MS, &ours->options, &ours->lock, NULL);
 
     if (rc == REDLOCK_OK)
-        return redlock_release(ours->lock) == REDLOCK_OK;
+        return redlock_release(ours->lock, NULL) == REDLOCK_OK;
     if (rc == REDLOCK_ERR_MISCONFIGURED)
         return bench_fail(bench, "fencing tokens need primaries that are marked: redlock init");
     return bench_fail(bench, "%s", redlock_strerror(rc));

@@ -46,10 +46,11 @@ static void look(const redlock_client *client, unsigned n, char text[WORKS_TEXT_
 
     text[0] = '\0';
     for (size_t i = 0; i < count && i < n; i++) {
-        if (nodes[i].state == REDLOCK_NODE_READY && nodes[i].counts)
+        if (nodes[i].state == REDLOCK_NODE_READY && nodes[i].can_vote)
             continue;
         (void)snprintf(text, WORKS_TEXT_LEN, "%s: %s", nodes[i].address,
-                       nodes[i].state != REDLOCK_NODE_READY ? "not connected" : nodes[i].standing);
+                       nodes[i].state != REDLOCK_NODE_READY ? "not connected"
+                                                            : nodes[i].eligibility_text);
         return;
     }
 }
@@ -61,9 +62,9 @@ static void try_once(redlock_client *client, char text[WORKS_TEXT_LEN])
     int rc;
 
     works_key(key, "warm");
-    rc = redlock_acquire(client, key, strlen(key), NULL, &lock);
+    rc = redlock_acquire(client, key, 10000, NULL, &lock, NULL);
     if (rc == REDLOCK_OK)
-        rc = redlock_release(lock);
+        rc = redlock_release(lock, NULL);
     if (rc != REDLOCK_OK)
         (void)snprintf(text, WORKS_TEXT_LEN, "%s", redlock_strerror(rc));
 }
@@ -73,6 +74,7 @@ redlock_client *works_client(const struct bench *bench, const char *const *uris,
 {
     int64_t end_ns = bench_now_ns() + PATIENCE_MS * NS_PER_MS;
     redlock_options options;
+    redlock_error error = REDLOCK_ERROR_INIT;
     redlock_client *client;
 
     redlock_options_init(&options);
@@ -80,8 +82,10 @@ redlock_client *works_client(const struct bench *bench, const char *const *uris,
     options.node_count = n;
     options.password = bench->password;
     options.client_name = "redlock-bench";
-    if (redlock_client_new(&options, &client, text, WORKS_TEXT_LEN) != REDLOCK_OK)
+    if (redlock_client_new(NULL, &options, &client, &error) != REDLOCK_OK) {
+        (void)snprintf(text, WORKS_TEXT_LEN, "%.*s", WORKS_TEXT_LEN - 1, error.message);
         return NULL;
+    }
     for (;;) {
         look(client, n, text);
         if (text[0] == '\0')

@@ -59,7 +59,6 @@ static bool take_all(struct herd *herd)
     char key[OURS_KEY];
 
     redlock_lock_options_init(&options);
-    options.ttl_ms = OURS_TTL_MS;
     options.renew = 1;
     for (; herd->count < herd->bench->leases; herd->count++) {
         int rc;
@@ -68,8 +67,8 @@ static bool take_all(struct herd *herd)
             return false;
         ours_key(key, "held", herd->count);
         herd->name_len = strlen(key);
-        rc =
-            redlock_acquire(herd->client, key, herd->name_len, &options, &herd->locks[herd->count]);
+        rc = redlock_acquire(herd->client, key, OURS_TTL_MS, &options, &herd->locks[herd->count],
+                             NULL);
         if (rc != REDLOCK_OK)
             return bench_fail(herd->bench, "after %u leases: %s", herd->count,
                               redlock_strerror(rc));
@@ -106,7 +105,7 @@ static double lone_extend_us(struct bench *bench, redlock_client *client)
         return NAN;
     cpu_us = bench_cpu_us();
     while (bench_now_ns() < end_ns && *bench->interrupted == 0 &&
-           redlock_extend(ours.lock, 0) == REDLOCK_OK)
+           redlock_extend(ours.lock, 0, NULL) == REDLOCK_OK)
         count++;
     cpu_us = bench_cpu_us() - cpu_us;
     (void)side.release(&ours);
@@ -173,7 +172,7 @@ bool works_held(struct bench *bench)
         done = !isnan(lone_us) && hold(&herd, lone_us);
     }
     for (unsigned i = 0; i < herd.count; i++)
-        redlock_release(herd.locks[i]);
+        redlock_release(herd.locks[i], NULL);
     free(herd.locks);
     redlock_client_free(herd.client);
     return done;
@@ -195,13 +194,12 @@ static void *wait_main(void *context)
     redlock_lock *lock = NULL;
 
     redlock_lock_options_init(&options);
-    options.ttl_ms = OURS_TTL_MS;
     options.wait_ms = REDLOCK_WAIT_FOREVER;
     options.cancel = waiter->cancel;
     waiter->result =
-        redlock_acquire(waiter->client, waiter->key, strlen(waiter->key), &options, &lock);
+        redlock_acquire(waiter->client, waiter->key, OURS_TTL_MS, &options, &lock, NULL);
     if (waiter->result == REDLOCK_OK)
-        redlock_release(lock);
+        redlock_release(lock, NULL);
     return NULL;
 }
 

@@ -108,7 +108,6 @@ struct lane {
     bool releasing;
     redlock_lock_options options;
     char key[OURS_KEY];
-    size_t key_len;
 };
 
 struct loop {
@@ -135,7 +134,8 @@ static void begin(struct lane *lane)
 
     lane->releasing = false;
     lane->lock = NULL;
-    rc = redlock_start_acquire(loop->client, lane->key, lane->key_len, &lane->options, &lane->lock);
+    rc = redlock_start_acquire(loop->client, lane->key, OURS_TTL_MS, &lane->options, &lane->lock,
+                               NULL);
     if (rc != REDLOCK_OK)
         fail(loop, "acquire", rc);
 }
@@ -143,7 +143,7 @@ static void begin(struct lane *lane)
 static void released(struct lane *lane)
 {
     struct loop *loop = lane->loop;
-    int rc = redlock_release(lane->lock);
+    int rc = redlock_release(lane->lock, NULL);
 
     lane->lock = NULL;
     if (rc != REDLOCK_OK)
@@ -166,7 +166,7 @@ static void on_event(void *context, redlock_lock *lock, redlock_event event)
         released(lane);
         return;
     }
-    rc = redlock_poll_result(lock);
+    rc = redlock_poll_result(lock, NULL);
     lane->releasing = true;
     if (rc == REDLOCK_OK)
         rc = redlock_start_release(lock);
@@ -223,11 +223,9 @@ static void prepare_lanes(struct loop *loop)
 
         lane->loop = loop;
         redlock_lock_options_init(&lane->options);
-        lane->options.ttl_ms = OURS_TTL_MS;
         lane->options.on_event = on_event;
         lane->options.event_context = lane;
         ours_key(lane->key, "ours", i);
-        lane->key_len = strlen(lane->key);
     }
 }
 
@@ -248,7 +246,7 @@ static double loop_ours(struct bench *bench)
     }
     for (unsigned i = 0; loop.lanes && i < loop.count; i++)
         if (loop.lanes[i].lock)
-            redlock_release(loop.lanes[i].lock);
+            redlock_release(loop.lanes[i].lock, NULL);
     redlock_client_free(loop.client);
     free(loop.lanes);
     return rate;

@@ -146,7 +146,7 @@ WRAPPED(void, redlock__lease_answer,
         (struct redlock__lease * lease, const struct redlock__lease_news *news, int64_t now_ns))
 {
     const struct redlock__round *round = &lease->round;
-    bool replied = news->vote == REDLOCK_VOTE_OURS || news->vote == REDLOCK_VOTE_FOREIGN;
+    bool replied = news->vote == REDLOCK_VOTE_OURS || news->vote == REDLOCK_VOTE_OTHER_OWNER;
 
     if (weakness == START_AT_REPLY && replied && lease->state == REDLOCK__LEASE_ACQUIRING &&
         news->round_no == lease->round_no && (round->ours | round->foreign) == 0)

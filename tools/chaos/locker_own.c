@@ -81,7 +81,7 @@ static const char *rc_name(int rc)
         return "busy";
     case REDLOCK_NO_QUORUM:
         return "no_quorum";
-    case REDLOCK_WAIT_DEADLINE:
+    case REDLOCK_TIMED_OUT:
         return "wait_deadline";
     case REDLOCK_EXPIRED:
         return "expired";
@@ -169,11 +169,11 @@ static void on_event(void *context, redlock_lock *lock, redlock_event event)
 static void learn(struct own_hold *hold, redlock_lock *lock)
 {
     char token[REDLOCK_TOKEN_LEN];
-    int64_t fence = redlock_fence(lock);
+    int64_t fence = redlock_fencing_token(lock);
 
     hold->lock = lock;
     hold->base.fence = fence > 0 ? fence : 0;
-    if (redlock_token(lock, token, sizeof token) == 0) {
+    if (redlock_export(lock, token, sizeof token, NULL) == 0) {
         memcpy(hold->base.owner, token, LOCKER_OWNER_LEN);
         hold->base.owner[LOCKER_OWNER_LEN] = '\0';
     }
@@ -222,21 +222,19 @@ static struct own_hold *new_hold(struct own *own, const struct wish *wish)
 static int acquire(struct own *own, const struct wish *wish, struct own_hold *made,
                    redlock_lock **lock)
 {
+    redlock_error error = REDLOCK_ERROR_WITH_NODES(made->results, SPEC_NODES);
     redlock_lock_options options;
     int rc;
 
     redlock_lock_options_init(&options);
-    options.ttl_ms = wish->ttl_ms;
     options.wait_ms = wish->wait_ms;
     options.renew = wish->renew;
     options.fence = wish->fence;
     options.on_event = on_event;
     options.event_context = made;
     options.cancel = made->cancel;
-    options.results = made->results;
-    options.result_count = SPEC_NODES;
     set_waiting(own, made->cancel);
-    rc = redlock_acquire(own->client, wish->name, strlen(wish->name), &options, lock);
+    rc = redlock_acquire(own->client, wish->name, wish->ttl_ms, &options, lock, &error);
     set_waiting(own, NULL);
     return rc;
 }
@@ -268,7 +266,8 @@ static void own_acquire(struct locker *locker, const struct wish *wish, struct o
 
 static void own_extend(struct hold *hold, int64_t ttl_ms, struct outcome *outcome)
 {
-    int rc = redlock_extend(lock_of(hold), ttl_ms);
+    redlock_error error = REDLOCK_ERROR_WITH_NODES(((struct own_hold *)hold)->results, SPEC_NODES);
+    int rc = redlock_extend(lock_of(hold), ttl_ms, &error);
 
     *outcome = outcome_of(own_of(hold), rc, ((struct own_hold *)hold)->results);
     add_hold(hold, outcome);
@@ -276,7 +275,8 @@ static void own_extend(struct hold *hold, int64_t ttl_ms, struct outcome *outcom
 
 static void own_release(struct hold *hold, struct outcome *outcome)
 {
-    int rc = redlock_release(lock_of(hold));
+    redlock_error error = REDLOCK_ERROR_WITH_NODES(((struct own_hold *)hold)->results, SPEC_NODES);
+    int rc = redlock_release(lock_of(hold), &error);
 
     /* The history must list every event of a lock before the result of its release. */
     while (sem_wait(&((struct own_hold *)hold)->closed) != 0 && errno == EINTR)
@@ -309,7 +309,7 @@ static int own_margin(const struct hold *hold)
 
 /* ---- what it tells about itself ------------------------------------------- */
 
-static const char *standing_name(redlock_standing standing)
+static const char *standing_name(redlock_eligibility standing)
 {
     static const char *const names[] = {"unknown", "counts",  "unconfirmed", "guard",
                                         "stepped", "retired", "unreadable",  "replica",
@@ -330,10 +330,11 @@ static json_t *own_health(struct locker *locker)
     for (size_t i = 0; nodes != NULL && i < count; i++)
         (void)json_array_append_new(
             list,
-            json_pack("{s:s, s:s, s:b, s:b, s:I, s:I}", "standing", standing_name(nodes[i].kind),
-                      "text", nodes[i].standing, "ready", nodes[i].state == REDLOCK_NODE_READY,
-                      "counts", nodes[i].counts, "step_ms", (json_int_t)(nodes[i].step_us / 1000),
-                      "ppm", (json_int_t)(nodes[i].rate_bound_ppm >= 0 ? nodes[i].rate_ppm : 0)));
+            json_pack("{s:s, s:s, s:b, s:b, s:I, s:I}", "standing",
+                      standing_name(nodes[i].eligibility), "text", nodes[i].eligibility_text,
+                      "ready", nodes[i].state == REDLOCK_NODE_READY, "counts", nodes[i].can_vote,
+                      "step_ms", (json_int_t)(nodes[i].clock_jump_us / 1000), "ppm",
+                      (json_int_t)(nodes[i].rate_bound_ppm >= 0 ? nodes[i].rate_ppm : 0)));
     free(nodes);
     return json_pack("{s:o}", "nodes", list);
 }
@@ -432,6 +433,7 @@ static int new_client(const struct worker_spec *spec, redlock_client **client, c
                       size_t size)
 {
     redlock_options options;
+    redlock_error error = REDLOCK_ERROR_INIT;
 
     redlock_options_init(&options);
     options.nodes = spec->nodes;
@@ -444,7 +446,9 @@ static int new_client(const struct worker_spec *spec, redlock_client **client, c
     options.replicas = (uint32_t)spec->replicas;
     options.prefix = spec->prefix;
     options.client_name = spec->worker;
-    return redlock_client_new(&options, client, text, size);
+    if (redlock_client_new(NULL, &options, client, &error) != 0)
+        (void)snprintf(text, size, "%.*s", (int)size - 1, error.message);
+    return error.code;
 }
 
 static const struct locker_kind own_kind = {.renews = true,

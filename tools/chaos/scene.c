@@ -235,6 +235,7 @@ static bool mark(struct scene *scene, char *text, size_t text_size)
     char uris[SCENE_NODES][48];
     const char *nodes[SCENE_NODES];
     redlock_options options;
+    redlock_error error = REDLOCK_ERROR_INIT;
     redlock_init_options how;
     redlock_client *client;
     int64_t wait_ms = 0;
@@ -250,8 +251,10 @@ static bool mark(struct scene *scene, char *text, size_t text_size)
     options.node_count = scene_nodes(scene);
     options.max_ttl_ms = scene->conditions.max_ttl_ms;
     options.connect_timeout_ms = options.node_timeout_ms = 5000; /* nothing is tested here yet */
-    if (redlock_client_new(&options, &client, text, text_size) != 0)
+    if (redlock_client_new(NULL, &options, &client, &error) != 0) {
+        (void)snprintf(text, text_size, "%.*s", (int)text_size - 1, error.message);
         return false;
+    }
     redlock_init_options_init(&how);
     how.no_leases_out = 1;
     rc = redlock_init(client, &how, NULL, 0, &wait_ms);

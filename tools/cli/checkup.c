@@ -98,43 +98,43 @@ static void judge_standing(const struct checkup *checkup, size_t i, struct findi
     const redlock_node_health *node = &checkup->members.nodes[i];
     const char *advice = NULL, *what = "not_counting";
 
-    switch (node->kind) {
-    case REDLOCK_STANDING_COUNTS:
-    case REDLOCK_STANDING_UNCONFIRMED: /* see judge_marks() */
+    switch (node->eligibility) {
+    case REDLOCK_ELIGIBILITY_CAN_VOTE:
+    case REDLOCK_ELIGIBILITY_UNCONFIRMED: /* see judge_marks() */
         return;
-    case REDLOCK_STANDING_UNKNOWN:
-    case REDLOCK_STANDING_UNREADABLE:
-    case REDLOCK_STANDING_EVICTING:
+    case REDLOCK_ELIGIBILITY_UNKNOWN:
+    case REDLOCK_ELIGIBILITY_UNREADABLE:
+    case REDLOCK_ELIGIBILITY_EVICTING:
         break;
-    case REDLOCK_STANDING_GUARD:
+    case REDLOCK_ELIGIBILITY_QUARANTINED:
         /* Who can't keep the time of its restart says why: then waiting alone doesn't help. */
-        if (checkup->fleet.marked && node->counts_in_ms >= 0 &&
-            !strstr(node->standing, "watched by this client"))
+        if (checkup->fleet.initialized && node->can_vote_in_ms >= 0 &&
+            !strstr(node->eligibility_text, "watched by this client"))
             advice = "nothing is to be done but wait; one that is durable would count at once";
         break;
-    case REDLOCK_STANDING_STEPPED:
+    case REDLOCK_ELIGIBILITY_CLOCK_JUMP:
         advice =
             "let its time service correct it slowly, by less than the drift allowance (chrony: "
             "maxslewrate), and never in steps";
         break;
-    case REDLOCK_STANDING_RETIRED:
+    case REDLOCK_ELIGIBILITY_RETIRED:
         advice = "put the new primary's URI in its place in this list, or take this one back: "
                  "redlock init --replace N, where it is the N-th of the list";
         break;
-    case REDLOCK_STANDING_REPLICA:
+    case REDLOCK_ELIGIBILITY_REPLICA:
         what = "replica";
         break;
-    case REDLOCK_STANDING_TWIN:
+    case REDLOCK_ELIGIBILITY_DUPLICATE:
         what = "same_server";
         advice = "name each server once: one that votes twice makes no majority";
         break;
-    case REDLOCK_STANDING_MISFIT:
+    case REDLOCK_ELIGIBILITY_CONFIG_MISMATCH:
         what = "misfit";
         advice = "use the same list, quorum and longest ttl everywhere; to change them see "
                  "docs/operations.md";
         break;
     }
-    add(findings, 1, what, i, advice, "%s", node->standing);
+    add(findings, 1, what, i, advice, "%s", node->eligibility_text);
 }
 
 static void judge_data(const struct checkup *checkup, size_t i, struct findings *findings)
@@ -142,22 +142,22 @@ static void judge_data(const struct checkup *checkup, size_t i, struct findings 
     const redlock_node_health *node = &checkup->members.nodes[i];
     char guard[DURATION_TEXT_LEN];
 
-    if (node->kind >= REDLOCK_STANDING_UNREADABLE)
+    if (node->eligibility >= REDLOCK_ELIGIBILITY_UNREADABLE)
         return;
     if (node->durable < 0)
         add(findings, 0, "durability_unknown", i, "grant +config|get",
             "it doesn't say whether it is durable, so it counts as one that isn't");
-    else if (node->replicas < 0 && checkup->fleet.guard_ms > 0)
+    else if (node->replicas < 0 && checkup->fleet.quarantine_ms > 0)
         add(findings, 0, "durability_unknown", i, NULL,
             "INFO replication is incomplete, so the node is quarantined for %s after a restart",
-            duration_text(checkup->fleet.guard_ms, guard));
-    else if (node->durable == 0 && node->replicas == 0 && checkup->fleet.guard_ms > 0)
+            duration_text(checkup->fleet.quarantine_ms, guard));
+    else if (node->durable == 0 && node->replicas == 0 && checkup->fleet.quarantine_ms > 0)
         add(findings, 0, "not_durable", i,
             "appendonly yes, appendfsync always, no-appendfsync-on-rewrite no; then, if marked, "
             "'redis-cli DEL libredlock:fleet' on it and 'redlock init': one primary after the "
             "other",
             "it isn't durable, or marked as not: after a restart its vote doesn't count for %s",
-            duration_text(checkup->fleet.guard_ms, guard));
+            duration_text(checkup->fleet.quarantine_ms, guard));
     if (node->replicas > 0 && checkup->members.count > 1)
         add(findings, 0, "replicas", i,
             "the primaries of a lock need no replicas; never promote one that lags behind",
@@ -180,7 +180,7 @@ static int is_silent(const struct checkup *checkup, size_t i)
     int silent = 0;
 
     for (size_t step = 0; step < TRIAL_STEPS; step++)
-        silent |= checkup->said[step][i].vote == REDLOCK_VOTE_SILENT;
+        silent |= checkup->said[step][i].vote == REDLOCK_VOTE_TIMEOUT;
     return silent;
 }
 
@@ -214,7 +214,7 @@ static void judge_trials(const struct checkup *checkup, size_t i, struct finding
 
     for (size_t step = 0; step < TRIAL_STEPS; step++) {
         const redlock_node_result *result = &checkup->said[step][i];
-        int barred = step == TRIAL_FENCE && result->vote == REDLOCK_VOTE_BARRED &&
+        int barred = step == TRIAL_FENCE && result->vote == REDLOCK_VOTE_INELIGIBLE &&
                      checkup->said[TRIAL_LOCK][i].vote == REDLOCK_VOTE_OURS;
 
         if (result->vote == REDLOCK_VOTE_ERROR || barred)
@@ -284,7 +284,7 @@ static void judge_clock(const struct checkup *checkup, size_t i, int64_t common_
     char text[DURATION_TEXT_LEN];
 
     if (node->offset_bound_us < 0) {
-        if (node->kind != REDLOCK_STANDING_UNREADABLE)
+        if (node->eligibility != REDLOCK_ELIGIBILITY_UNREADABLE)
             add(findings, 0, "clock_unknown", i, "grant +time",
                 "it doesn't tell the time, so a step of its clock goes unseen");
         return;
@@ -301,10 +301,10 @@ static void judge_clock(const struct checkup *checkup, size_t i, int64_t common_
             "--drift-ppm everywhere",
             "its clock runs %" PRId64 " ppm %s, +-%" PRId32 ": the allowance is %" PRId64, ppm,
             node->rate_ppm < 0 ? "slow" : "fast", node->rate_bound_ppm, checkup->args->drift_ppm);
-    if (node->step_age_ms >= 0 && node->kind != REDLOCK_STANDING_STEPPED)
+    if (node->clock_jump_age_ms >= 0 && node->eligibility != REDLOCK_ELIGIBILITY_CLOCK_JUMP)
         add(findings, 0, "clock_stepped", i, "let its time service correct it slowly",
-            "its clock was stepped %s by %" PRId64 " ms", node->step_us < 0 ? "back" : "forward",
-            magnitude(node->step_us) / 1000);
+            "its clock was stepped %s by %" PRId64 " ms",
+            node->clock_jump_us < 0 ? "back" : "forward", magnitude(node->clock_jump_us) / 1000);
 }
 
 static void judge_clocks(const struct checkup *checkup, struct findings *findings)
@@ -362,12 +362,12 @@ static void judge_marks(const struct checkup *checkup, struct findings *findings
     size_t readable = 0;
 
     for (size_t i = 0; i < checkup->members.count; i++)
-        readable +=
-            is_ready(checkup, i) && checkup->members.nodes[i].kind != REDLOCK_STANDING_UNREADABLE;
-    if (checkup->fleet.guard_ms == 0)
+        readable += is_ready(checkup, i) &&
+                    checkup->members.nodes[i].eligibility != REDLOCK_ELIGIBILITY_UNREADABLE;
+    if (checkup->fleet.quarantine_ms == 0)
         add(findings, 0, "no_guard", ALL_NODES, "leave --restart-guard out",
             "the restart guard is off: a primary that restarts without its data can vote twice");
-    else if (readable > 0 && !checkup->fleet.marked)
+    else if (readable > 0 && !checkup->fleet.initialized)
         add(findings, 1, "unmarked", ALL_NODES,
             "redlock init; if nobody can hold a lock, redlock init --no-leases-out",
             "the primaries aren't marked, so one that restarts without its data is told by its "

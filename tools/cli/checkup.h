@@ -18,7 +18,7 @@ enum trial_step {
 struct checkup {
     const struct cli_args *args;
     struct members members;
-    redlock_fleet fleet;
+    redlock_membership fleet;
     int64_t latency_us[REDLOCK_MAX_NODES]; /* the median of some answers; -1: none */
     redlock_node_result said[TRIAL_STEPS][REDLOCK_MAX_NODES];
     int tried;                          /* 0: no lock can be had, so `said` is empty */

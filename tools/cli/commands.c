@@ -80,10 +80,10 @@ static int read_grant(const redlock_lock *lock, struct grant *grant)
 {
     grant->validity_ms = redlock_remaining_ms(lock);
     grant->deadline_ns = redlock_deadline_ns(lock);
-    grant->fence = redlock_fence(lock);
+    grant->fence = redlock_fencing_token(lock);
     if (grant->fence < 0) /* of a plain lock, or one handed on */
         grant->fence = 0;
-    return redlock_token(lock, grant->token, sizeof grant->token);
+    return redlock_export(lock, grant->token, sizeof grant->token, NULL);
 }
 
 static void say_grant(const struct session *session, const char *what, const struct grant *grant)
@@ -117,19 +117,19 @@ static int hand_out(struct session *session, redlock_lock *lock)
     if (rc != REDLOCK_OK) {
         int status = command_fail(session, rc);
 
-        redlock_release(lock);
+        redlock_release(lock, NULL);
         return status;
     }
     if (print_grant(session, &grant) != 0) {
         report_output_failed(session->args, "the lock is released again");
-        redlock_release(lock);
+        redlock_release(lock, NULL);
         return CLI_INTERNAL;
     }
     say_grant(session, "acquired", &grant);
-    rc = redlock_detach(lock, grant.token, sizeof grant.token);
+    rc = redlock_detach(lock, grant.token, sizeof grant.token, NULL);
     if (rc != REDLOCK_OK) {
         report_detail(session->args, "the lock ended meanwhile: %s", redlock_strerror(rc));
-        redlock_release(lock);
+        redlock_release(lock, NULL);
     }
     return session_status(session, rc);
 }
@@ -156,7 +156,7 @@ int command_acquire(const struct cli_args *args)
     rc = session_acquire(&session, &options, &notes, &lock, &number);
     if (number != 0) {
         if (rc == REDLOCK_OK)
-            redlock_release(lock);
+            redlock_release(lock, NULL);
         status = CLI_SIGNAL_BASE + number;
     } else if (rc == REDLOCK_OK) {
         status = hand_out(&session, lock);
@@ -183,7 +183,7 @@ static int adopt(struct session *session, redlock_lock **lock)
     redlock_lock_options options;
 
     session_lock_options(session, &options);
-    return redlock_adopt(session->client, args->key, session->key_len, args->token, &options, lock);
+    return redlock_import(session->client, args->key, args->token, &options, lock, &session->error);
 }
 
 /* A lock that is gone is cleaned up. One that the primaries did not answer for keeps its keys and
@@ -193,8 +193,9 @@ static int fail_extend(const struct session *session, redlock_lock *lock, int rc
     char token[REDLOCK_TOKEN_LEN];
     int status = command_fail(session, rc);
 
-    if (rc == REDLOCK_EXPIRED || rc == REDLOCK_LOST || redlock_detach(lock, token, sizeof token))
-        redlock_release(lock);
+    if (rc == REDLOCK_EXPIRED || rc == REDLOCK_LOST ||
+        redlock_detach(lock, token, sizeof token, NULL))
+        redlock_release(lock, NULL);
     return status;
 }
 
@@ -207,7 +208,7 @@ static int extend(struct session *session)
 
     if (rc != REDLOCK_OK)
         return command_fail(session, rc);
-    rc = redlock_extend(lock, session->args->ttl_ms);
+    rc = redlock_extend(lock, session->args->ttl_ms, &session->error);
     if (rc == REDLOCK_OK)
         await_remaining_replies(session, lock);
     if (rc == REDLOCK_OK)
@@ -219,7 +220,7 @@ static int extend(struct session *session)
         status = CLI_INTERNAL;
     }
     say_grant(session, "extended", &grant);
-    rc = redlock_detach(lock, grant.token, sizeof grant.token);
+    rc = redlock_detach(lock, grant.token, sizeof grant.token, NULL);
     return rc == REDLOCK_OK ? status : fail_extend(session, lock, rc);
 }
 
@@ -244,7 +245,7 @@ int command_release(const struct cli_args *args)
     if (status == CLI_CONTINUE) {
         rc = adopt(&session, &lock);
         if (rc == REDLOCK_OK)
-            rc = redlock_release(lock);
+            rc = redlock_release(lock, &session.error);
         status = session_status(&session, rc);
         if (rc != REDLOCK_OK)
             status = command_fail(&session, rc);

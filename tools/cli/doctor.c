@@ -39,17 +39,17 @@ static void measure(const struct session *session, struct checkup *checkup)
 
     trial_name(session, "redlock-doctor", name);
     for (int look = 0; look < LOOKS && silent == 0; look++) {
-        redlock_node_inspection nodes[REDLOCK_MAX_NODES];
+        redlock_node_result nodes[REDLOCK_MAX_NODES];
         redlock_inspection found;
 
         memset(nodes, 0, sizeof nodes);
-        if (redlock_inspect(session->client, name, strlen(name), &found, nodes,
-                            session->node_count) != REDLOCK_OK)
+        if (redlock_inspect(session->client, name, strlen(name), &found, nodes, session->node_count,
+                            NULL) != REDLOCK_OK)
             return;
         for (size_t i = 0; i < session->node_count; i++) {
-            if (nodes[i].result.vote == REDLOCK_VOTE_FREE && nodes[i].result.elapsed_us >= 0)
-                times[i][answers[i]++] = nodes[i].result.elapsed_us;
-            silent += nodes[i].result.vote == REDLOCK_VOTE_SILENT;
+            if (nodes[i].vote == REDLOCK_VOTE_FREE && nodes[i].elapsed_us >= 0)
+                times[i][answers[i]++] = nodes[i].elapsed_us;
+            silent += nodes[i].vote == REDLOCK_VOTE_TIMEOUT;
         }
     }
     for (size_t i = 0; i < session->node_count; i++)
@@ -83,7 +83,7 @@ static int ask(struct trial *trial, const char *name, redlock_lock_options *opti
         }
         if (rc == REDLOCK_OK || owed == 0 || attempt == ATTEMPTS || trial->number != 0)
             return rc;
-        redlock_release(*lock);
+        redlock_release(*lock, NULL);
     }
 }
 
@@ -96,12 +96,12 @@ static void try_lock(struct trial *trial, struct checkup *checkup)
     trial_name(trial->session, "redlock-doctor", name);
     session_lock_options(trial->session, &options);
     if (ask(trial, name, &options, checkup->said[TRIAL_LOCK], &lock) == REDLOCK_OK) {
-        if (redlock_start_extend(lock, 0) == REDLOCK_OK)
+        if (redlock_start_extend(lock, 0, NULL) == REDLOCK_OK)
             trial_finish(trial, lock, checkup->said[TRIAL_EXTEND]);
         if (redlock_start_release(lock) == REDLOCK_OK)
             trial_finish(trial, lock, checkup->said[TRIAL_RELEASE]);
     }
-    redlock_release(lock);
+    redlock_release(lock, NULL);
 }
 
 /* Tries a fenced lock on a fixed key. BUSY only means that another doctor is running. */
@@ -113,7 +113,7 @@ static void try_fence(struct trial *trial, struct checkup *checkup)
     session_lock_options(trial->session, &options);
     options.fence = 1;
     ask(trial, "redlock-doctor", &options, checkup->said[TRIAL_FENCE], &lock);
-    redlock_release(lock);
+    redlock_release(lock, NULL);
 }
 
 /* One client has locks, another one waits for them and is to be woken. Always the same names, since
@@ -133,18 +133,17 @@ static void try_waking(struct trial *trial, struct session *other, int64_t pause
         if (trial_acquire(trial, name, &options, said, &locks[i]) != REDLOCK_OK)
             continue;
         options.wait_ms = WAIT_MS;
-        options.result_count = 0;
-        if (redlock_start_acquire(other->client, name, strlen(name), &options, &waiting[i]) !=
-            REDLOCK_OK)
+        if (redlock_start_acquire(other->client, name, trial->ttl_ms, &options, &waiting[i],
+                                  NULL) != REDLOCK_OK)
             waiting[i] = NULL;
     }
     trial_sleep(trial, pause_ms);
     for (int i = 0; i < LINES; i++)
-        redlock_release(locks[i]);
+        redlock_release(locks[i], NULL);
     for (int i = 0; i < LINES; i++) {
-        while (waiting[i] && redlock_poll_result(waiting[i]) == REDLOCK_PENDING)
+        while (waiting[i] && redlock_poll_result(waiting[i], NULL) == REDLOCK_PENDING)
             trial_sleep(trial, 1);
-        redlock_release(waiting[i]);
+        redlock_release(waiting[i], NULL);
     }
 }
 
@@ -155,7 +154,7 @@ static void note_wakes(const struct session *session, struct checkup *checkup)
     members_read(session, &members);
     for (size_t i = 0; i < members.count; i++)
         checkup->cannot_wake[i] |=
-            members.nodes[i].state == REDLOCK_NODE_READY && members.nodes[i].wakes == 0;
+            members.nodes[i].state == REDLOCK_NODE_READY && members.nodes[i].can_wake == 0;
 }
 
 static void try_waiting(struct trial *trial, struct checkup *checkup)
@@ -179,7 +178,7 @@ static void read_again(const struct session *session, struct checkup *checkup)
     for (size_t i = 0; i < before.count; i++) {
         redlock_node_health *node = &checkup->members.nodes[i];
 
-        if (before.nodes[i].offset_bound_us >= 0 && node->step_age_ms < 0 &&
+        if (before.nodes[i].offset_bound_us >= 0 && node->clock_jump_age_ms < 0 &&
             before.nodes[i].offset_bound_us < node->offset_bound_us) {
             node->offset_us = before.nodes[i].offset_us;
             node->offset_bound_us = before.nodes[i].offset_bound_us;
@@ -197,13 +196,14 @@ static void examine(struct trial *trial, struct checkup *checkup)
         checkup->latency_us[i] = -1;
     measure(session, checkup);
     read_again(session, checkup);
-    redlock_fleet_get(session->client, &checkup->fleet);
+    redlock_membership_get(session->client, &checkup->fleet);
     if (members_misfit(&checkup->members) ||
         members_counting(&checkup->members) < checkup->fleet.quorum)
         return;
     checkup->tried = 1;
     try_lock(trial, checkup);
-    if (checkup->fleet.marked && checkup->fleet.guard_ms > 0 && session->args->replicas == 0)
+    if (checkup->fleet.initialized && checkup->fleet.quarantine_ms > 0 &&
+        session->args->replicas == 0)
         try_fence(trial, checkup);
     try_waiting(trial, checkup);
     read_again(session, checkup);
@@ -234,7 +234,7 @@ static void print_primary(const struct checkup *checkup, size_t i, int width)
         snprintf(rate, sizeof rate, ", rate %+" PRId32 " +-%" PRId32 " ppm", node->rate_ppm,
                  node->rate_bound_ppm);
     printf("  %-*s  %-13s  %-14s  %9s  %-11s  %s%s\n", width, node->address,
-           node->counts ? "counts" : "doesn't count", node->server, latency, durable_text(node),
+           node->can_vote ? "counts" : "doesn't count", node->server, latency, durable_text(node),
            clock, rate);
 }
 
@@ -247,7 +247,7 @@ static void print_primaries(const struct checkup *checkup)
     printf("%zu of %zu primaries count, %u are needed; leases of at most %s, restart guard %s\n",
            members_counting(members), members->count, (unsigned)checkup->fleet.quorum,
            duration_text(checkup->fleet.max_ttl_ms, ttl),
-           duration_text(checkup->fleet.guard_ms, guard));
+           duration_text(checkup->fleet.quarantine_ms, guard));
     for (size_t i = 0; i < members->count; i++)
         if ((int)strlen(members->nodes[i].address) > width)
             width = (int)strlen(members->nodes[i].address);
@@ -330,7 +330,7 @@ static int put_checkup(const struct checkup *checkup, const struct findings *fin
     json_integer(&json, "counting", (int64_t)members_counting(members));
     json_integer(&json, "needed", checkup->fleet.quorum);
     json_integer(&json, "max_ttl_ms", checkup->fleet.max_ttl_ms);
-    json_integer(&json, "guard_ms", checkup->fleet.guard_ms);
+    json_integer(&json, "guard_ms", checkup->fleet.quarantine_ms);
     json_begin_array(&json, "nodes");
     for (size_t i = 0; i < members->count; i++) {
         json_begin_object(&json);

@@ -87,7 +87,7 @@ static void note_watched(struct marking *marking)
     size_t barred = report_barred(session->results, session->node_count);
 
     for (size_t i = 0; i < session->node_count; i++)
-        if (barred == 0 || session->results[i].vote == REDLOCK_VOTE_BARRED)
+        if (barred == 0 || session->results[i].vote == REDLOCK_VOTE_INELIGIBLE)
             marking->watched |= UINT32_C(1) << i;
 }
 
@@ -97,7 +97,7 @@ static void name_new(struct marking *marking)
     uint32_t number = marking->options.replace;
     redlock_node_result *result = &marking->session.results[number > 0 ? number - 1 : 0];
 
-    if (number > 0 && result->vote == REDLOCK_VOTE_BARRED)
+    if (number > 0 && result->vote == REDLOCK_VOTE_INELIGIBLE)
         snprintf(result->text, sizeof result->text, "not watched for a whole guard yet");
 }
 
@@ -176,9 +176,9 @@ static int is_strange(const struct marking *marking)
         return 0;
     members_read(&marking->session, &members);
     for (size_t i = 0; i < members.count; i++)
-        misfits += members.nodes[i].kind == REDLOCK_STANDING_MISFIT;
-    return misfits == 1 &&
-           members.nodes[marking->args->replace - 1].kind == REDLOCK_STANDING_MISFIT;
+        misfits += members.nodes[i].eligibility == REDLOCK_ELIGIBILITY_CONFIG_MISMATCH;
+    return misfits == 1 && members.nodes[marking->args->replace - 1].eligibility ==
+                               REDLOCK_ELIGIBILITY_CONFIG_MISMATCH;
 }
 
 static void say_failure(const struct marking *marking, int rc)
@@ -300,7 +300,8 @@ static int look(const struct cli_args *args, const struct notes *notes, int writ
     rc = redlock_init(session->client, &marking.options, session->results, REDLOCK_MAX_NODES,
                       &wait_ms);
     if (writes && rc == REDLOCK_PENDING &&
-        result_of(&marking, args->replace)->vote == REDLOCK_VOTE_BARRED) { /* without a marker */
+        result_of(&marking, args->replace)->vote ==
+            REDLOCK_VOTE_INELIGIBLE) { /* without a marker */
         marking.options.retire = (uint32_t)args->replace;
         rc = redlock_init(session->client, &marking.options, session->results, REDLOCK_MAX_NODES,
                           &wait_ms);

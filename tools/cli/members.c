@@ -53,9 +53,9 @@ void members_wait(const struct session *session, struct members *members)
 
 size_t members_quorum(const struct session *session)
 {
-    redlock_fleet fleet = {.size = sizeof fleet};
+    redlock_membership fleet = {.size = sizeof fleet};
 
-    if (redlock_fleet_get(session->client, &fleet) == REDLOCK_OK)
+    if (redlock_membership_get(session->client, &fleet) == REDLOCK_OK)
         return fleet.quorum;
     return session->args->quorum ? (size_t)session->args->quorum : session->node_count / 2 + 1;
 }
@@ -65,7 +65,7 @@ size_t members_counting(const struct members *members)
     size_t counting = 0;
 
     for (size_t i = 0; i < members->count; i++)
-        counting += members->nodes[i].state == REDLOCK_NODE_READY && members->nodes[i].counts;
+        counting += members->nodes[i].state == REDLOCK_NODE_READY && members->nodes[i].can_vote;
     return counting;
 }
 
@@ -78,7 +78,7 @@ static size_t counting_in(const struct members *members, int64_t ms)
         const redlock_node_health *node = &members->nodes[i];
 
         counting += node->state == REDLOCK_NODE_READY &&
-                    (node->counts || (node->counts_in_ms >= 0 && node->counts_in_ms <= ms));
+                    (node->can_vote || (node->can_vote_in_ms >= 0 && node->can_vote_in_ms <= ms));
     }
     return counting;
 }
@@ -90,7 +90,7 @@ int64_t members_wait_ms(const struct members *members, size_t quorum)
     if (members_counting(members) >= quorum)
         return 0;
     for (size_t i = 0; i < members->count; i++) {
-        int64_t ms = members->nodes[i].counts_in_ms;
+        int64_t ms = members->nodes[i].can_vote_in_ms;
 
         if (ms >= 0 && (least < 0 || ms < least) && counting_in(members, ms) >= quorum)
             least = ms;
@@ -100,7 +100,7 @@ int64_t members_wait_ms(const struct members *members, size_t quorum)
 
 static int is_misfit(const redlock_node_health *node)
 {
-    return node->state == REDLOCK_NODE_READY && node->kind >= REDLOCK_STANDING_REPLICA;
+    return node->state == REDLOCK_NODE_READY && node->eligibility >= REDLOCK_ELIGIBILITY_REPLICA;
 }
 
 int members_misfit(const struct members *members)
@@ -132,9 +132,10 @@ static void print_clock(FILE *stream, const redlock_node_health *node)
     }
     fprintf(stream, INDENT "clock: %s %s, +-%s", milliseconds(node->offset_us, offset),
             node->offset_us < 0 ? "behind" : "ahead", milliseconds(node->offset_bound_us, bound));
-    if (node->step_age_ms >= 0)
-        fprintf(stream, "; stepped %s by %s, %s ago", node->step_us < 0 ? "back" : "forward",
-                milliseconds(node->step_us, offset), duration_text(node->step_age_ms, ago));
+    if (node->clock_jump_age_ms >= 0)
+        fprintf(stream, "; stepped %s by %s, %s ago", node->clock_jump_us < 0 ? "back" : "forward",
+                milliseconds(node->clock_jump_us, offset),
+                duration_text(node->clock_jump_age_ms, ago));
     if (node->rate_bound_ppm >= 0)
         fprintf(stream, "; rate %+" PRId32 " ppm, +-%" PRId32, node->rate_ppm,
                 node->rate_bound_ppm);
@@ -146,7 +147,7 @@ static void print_clock(FILE *stream, const redlock_node_health *node)
 void members_print_return(FILE *stream, const struct members *members, size_t i)
 {
     if (members->nodes[i].state == REDLOCK_NODE_READY &&
-        members->nodes[i].kind == REDLOCK_STANDING_RETIRED)
+        members->nodes[i].eligibility == REDLOCK_ELIGIBILITY_RETIRED)
         fprintf(stream, INDENT "to take it back: redlock init --replace %zu\n", i + 1);
 }
 
@@ -158,10 +159,10 @@ void members_print(FILE *stream, const struct cli_args *args, const struct membe
 
     if (node->state != REDLOCK_NODE_READY)
         return;
-    text_quote(node->standing, strlen(node->standing),
+    text_quote(node->eligibility_text, strlen(node->eligibility_text),
                text); /* there may be a primary's words in it */
     text[strlen(text) - 1] = '\0';
-    fprintf(stream, INDENT "%s: %s\n", node->counts ? "counts" : "does not count", text + 1);
+    fprintf(stream, INDENT "%s: %s\n", node->can_vote ? "counts" : "does not count", text + 1);
     members_print_return(stream, members, i);
     print_clock(stream, node);
     if (args->verbose)
@@ -184,14 +185,14 @@ static const char *state_name(redlock_node_state state)
 void members_json(struct json *json, const redlock_node_health *node)
 {
     json_text(json, "state", state_name(node->state));
-    json_integer(json, "counts", node->state == REDLOCK_NODE_READY && node->counts);
-    json_integer(json, "counts_in_ms", node->counts_in_ms);
-    json_text(json, "standing", node->standing);
+    json_integer(json, "counts", node->state == REDLOCK_NODE_READY && node->can_vote);
+    json_integer(json, "counts_in_ms", node->can_vote_in_ms);
+    json_text(json, "standing", node->eligibility_text);
     json_text(json, "run_id", node->run_id);
     json_integer(json, "offset_us", node->offset_us);
     json_integer(json, "offset_bound_us", node->offset_bound_us);
-    json_integer(json, "step_us", node->step_us);
-    json_integer(json, "step_age_ms", node->step_age_ms);
+    json_integer(json, "step_us", node->clock_jump_us);
+    json_integer(json, "step_age_ms", node->clock_jump_age_ms);
     json_integer(json, "rate_ppm", node->rate_ppm);
     json_integer(json, "rate_bound_ppm", node->rate_bound_ppm);
 }

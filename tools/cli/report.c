@@ -29,12 +29,12 @@ static const struct result_name result_names[] = {
     {REDLOCK_ERR_TTL, "ttl"},
     {REDLOCK_BUSY, "busy"},
     {REDLOCK_NO_QUORUM, "no_quorum"},
-    {REDLOCK_WAIT_DEADLINE, "wait_deadline"},
+    {REDLOCK_TIMED_OUT, "wait_deadline"},
     {REDLOCK_EXPIRED, "expired"},
     {REDLOCK_LOST, "lost"},
     {REDLOCK_CANCELLED, "cancelled"},
     {REDLOCK_ERR_MISCONFIGURED, "misconfigured"},
-    {REDLOCK_ERR_MEMBERS, "members"},
+    {REDLOCK_ERR_NODE_LIST, "members"},
     {REDLOCK_ERR_TOKEN, "token"},
 };
 
@@ -148,7 +148,8 @@ void report_detail(const struct cli_args *args, const char *format, ...)
 
 static int is_answer(redlock_vote vote)
 {
-    return vote == REDLOCK_VOTE_OURS || vote == REDLOCK_VOTE_FREE || vote == REDLOCK_VOTE_FOREIGN;
+    return vote == REDLOCK_VOTE_OURS || vote == REDLOCK_VOTE_FREE ||
+           vote == REDLOCK_VOTE_OTHER_OWNER;
 }
 
 static size_t count_answers(const struct session *session)
@@ -165,7 +166,7 @@ size_t report_barred(const redlock_node_result *results, size_t count)
     size_t barred = 0;
 
     for (size_t i = 0; i < count; i++)
-        barred += results[i].vote == REDLOCK_VOTE_BARRED;
+        barred += results[i].vote == REDLOCK_VOTE_INELIGIBLE;
     return barred;
 }
 
@@ -255,7 +256,7 @@ void report_failure(const struct session *session, int rc)
     text_quote(args->key, session->key_len, key);
     switch (rc) {
     case REDLOCK_BUSY:
-    case REDLOCK_WAIT_DEADLINE:
+    case REDLOCK_TIMED_OUT:
         if (session->nested)
             report_say(args, "an outer 'redlock run' already holds %s; this would wait for ever",
                        key);

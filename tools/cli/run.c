@@ -80,7 +80,7 @@ static void say_acquired(struct wrapper *wrapper)
         json_integer(&json, "validity_ms", redlock_remaining_ms(wrapper->lock));
         json_integer(&json, "ttl_ms", wrapper->args->ttl_ms);
         if (wrapper->args->fence)
-            json_integer(&json, "fence", redlock_fence(wrapper->lock));
+            json_integer(&json, "fence", redlock_fencing_token(wrapper->lock));
         json_integer(&json, "margin", wrapper->margin);
         report_json_nodes(&json, session->results, session->node_count);
         json_end(&json, STDERR_FILENO);
@@ -117,7 +117,7 @@ static int top_up(const struct wrapper *wrapper)
 
     if (redlock_remaining_ms(wrapper->lock) > wrapper->args->grace_ms)
         return REDLOCK_OK;
-    rc = redlock_extend(wrapper->lock, 0);
+    rc = redlock_extend(wrapper->lock, 0, &wrapper->session->error);
     if (rc == REDLOCK_OK && redlock_remaining_ms(wrapper->lock) <= wrapper->args->grace_ms)
         rc = REDLOCK_EXPIRED;
     return rc;
@@ -171,7 +171,7 @@ static void release(struct wrapper *wrapper)
 
     if (!wrapper->lock)
         return;
-    rc = redlock_release(wrapper->lock);
+    rc = redlock_release(wrapper->lock, &wrapper->session->error);
     wrapper->lock = NULL;
     if (wrapper->args->json) {
         supervise_begin_event(wrapper, &json, "released");

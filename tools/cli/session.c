@@ -39,7 +39,7 @@ static void log_line(void *context, int level, const char *line)
         report_log(args, "%s", line);
 }
 
-static int make_client(struct session *session, char *reason, size_t size)
+static int make_client(struct session *session)
 {
     const struct cli_args *args = session->args;
     redlock_options options;
@@ -57,8 +57,8 @@ static int make_client(struct session *session, char *reason, size_t size)
     options.restart_guard_ms = args->restart_guard_ms;
     options.node_timeout_ms = args->node_timeout_ms;
     /* Closing a silent connection sooner would cut --node-timeout short. */
-    if (options.silence_limit_ms < args->node_timeout_ms)
-        options.silence_limit_ms = args->node_timeout_ms;
+    if (options.response_timeout_ms < args->node_timeout_ms)
+        options.response_timeout_ms = args->node_timeout_ms;
     options.connect_timeout_ms = args->connect_timeout_ms;
     options.replicas = (uint32_t)args->replicas;
     options.replica_timeout_ms = args->replica_timeout_ms;
@@ -72,7 +72,7 @@ static int make_client(struct session *session, char *reason, size_t size)
         options.log = log_line;
         options.log_context = (void *)(uintptr_t)args;
     }
-    return redlock_client_new(&options, &session->client, reason, size);
+    return redlock_client_new(NULL, &options, &session->client, &session->error);
 }
 
 /* The library counts primaries; who wrote a file counts lines. */
@@ -118,17 +118,19 @@ static const char *split_reason(const char *reason, const char **name)
 
 int session_open(struct session *session, const struct cli_args *args)
 {
-    char reason[REASON_LEN] = "", place[NODES_PROBLEM_LEN];
+    const char *reason = session->error.message;
+    char place[NODES_PROBLEM_LEN];
     const char *name, *rest;
     int rc, status;
 
     memset(session, 0, sizeof *session);
     session->args = args;
+    session->error = (redlock_error)REDLOCK_ERROR_WITH_NODES(session->results, REDLOCK_MAX_NODES);
     session->key_len = args->key ? strlen(args->key) : 0;
     session->node_count = args->nodes.count;
     rc = redlock_cancel_new(&session->cancel);
     if (rc == REDLOCK_OK)
-        rc = make_client(session, reason, sizeof reason);
+        rc = make_client(session);
     if (rc == REDLOCK_OK && args->restart_guard_ms == 0 &&
         !args->verbose) /* else it is in the log */
         report_say(args, "the restart guard is off: a primary that restarts without its data can "
@@ -154,11 +156,8 @@ void session_close(struct session *session)
 void session_lock_options(struct session *session, redlock_lock_options *options)
 {
     redlock_lock_options_init(options);
-    options->ttl_ms = session->args->ttl_ms;
     options->wait_ms = session->args->wait_ms;
     options->cancel = session->cancel;
-    options->results = session->results;
-    options->result_count = REDLOCK_MAX_NODES;
     options->fence = session->args->fence > 0;
 }
 
@@ -168,7 +167,7 @@ int session_status(const struct session *session, int rc)
     case REDLOCK_OK:
         return CLI_OK;
     case REDLOCK_BUSY:
-    case REDLOCK_WAIT_DEADLINE:
+    case REDLOCK_TIMED_OUT:
         return (int)session->args->busy_status;
     case REDLOCK_NO_QUORUM:
         return CLI_NO_QUORUM;
@@ -176,7 +175,7 @@ int session_status(const struct session *session, int rc)
     case REDLOCK_LOST:
         return CLI_LOST;
     case REDLOCK_ERR_DUPLICATE:
-    case REDLOCK_ERR_MEMBERS:
+    case REDLOCK_ERR_NODE_LIST:
     case REDLOCK_ERR_MISCONFIGURED:
         return CLI_MISCONFIGURED;
     case REDLOCK_ERR_ARGUMENT:
@@ -231,7 +230,7 @@ struct attempt {
 /* 1 if a wait for ever goes on after it. */
 static int is_worth_waiting(int rc)
 {
-    return rc == REDLOCK_BUSY || rc == REDLOCK_NO_QUORUM || rc == REDLOCK_WAIT_DEADLINE ||
+    return rc == REDLOCK_BUSY || rc == REDLOCK_NO_QUORUM || rc == REDLOCK_TIMED_OUT ||
            rc == REDLOCK_EXPIRED;
 }
 
@@ -245,8 +244,8 @@ static int acquire_for_ever(struct attempt *attempt)
 
     options.wait_ms = FIRST_SLICE_MS;
     for (;;) {
-        rc = redlock_acquire(session->client, session->args->key, session->key_len, &options,
-                             &attempt->lock);
+        rc = redlock_acquire(session->client, session->args->key, session->args->ttl_ms, &options,
+                             &attempt->lock, &session->error);
         if (!is_worth_waiting(rc))
             return rc;
         if (rc == REDLOCK_NO_QUORUM) {
@@ -269,8 +268,8 @@ static void *attempt_main(void *context)
     if (attempt->options->wait_ms == REDLOCK_WAIT_FOREVER)
         rc = acquire_for_ever(attempt);
     else
-        rc = redlock_acquire(session->client, session->args->key, session->key_len,
-                             attempt->options, &attempt->lock);
+        rc = redlock_acquire(session->client, session->args->key, session->args->ttl_ms,
+                             attempt->options, &attempt->lock, &session->error);
     notes_post_surely(attempt->notes, NOTE_ACQUIRED, rc);
     return NULL;
 }
@@ -297,7 +296,7 @@ static void say_outage(const struct session *session, redlock_node_result *resul
     char key[TEXT_QUOTED_LEN], summary[REASON_LEN];
 
     for (size_t i = 0; i < session->node_count; i++)
-        if (results[i].vote == REDLOCK_VOTE_FREE || results[i].vote == REDLOCK_VOTE_FOREIGN)
+        if (results[i].vote == REDLOCK_VOTE_FREE || results[i].vote == REDLOCK_VOTE_OTHER_OWNER)
             results[i].vote = REDLOCK_VOTE_NONE;
     text_quote(session->args->key, session->key_len, key);
     report_summary(results, session->node_count, summary, sizeof summary);
@@ -358,18 +357,18 @@ static void say_no_quorum(struct attempt *attempt, struct notice *notice)
 static void look_what_for(const struct session *session, struct notice *notice)
 {
     const struct cli_args *args = session->args;
-    redlock_node_inspection nodes[REDLOCK_MAX_NODES];
+    redlock_node_result nodes[REDLOCK_MAX_NODES];
     redlock_node_result results[REDLOCK_MAX_NODES];
     redlock_inspection found;
 
     memset(&found, 0, sizeof found);
     memset(nodes, 0, sizeof nodes);
     if (redlock_inspect(session->client, args->key, session->key_len, &found, nodes,
-                        session->node_count) == REDLOCK_OK &&
+                        session->node_count, NULL) == REDLOCK_OK &&
         !(notice->said == 1 && found.holder == REDLOCK_HOLDER_NONE) && /* it may be read only */
         notice->said != (found.holder == REDLOCK_HOLDER_UNKNOWN)) {
         for (size_t i = 0; i < session->node_count; i++)
-            results[i] = nodes[i].result;
+            results[i] = nodes[i];
         notice->said = found.holder == REDLOCK_HOLDER_UNKNOWN;
         notice->outage_ns = notice->said ? clock_now_ns() : 0;
         say_waiting(session, &found, results);
@@ -442,8 +441,8 @@ static int is_held_outside(const struct session *session)
     if (!token && !outer)
         return 0;
     memset(&found, 0, sizeof found);
-    return redlock_inspect(session->client, session->args->key, session->key_len, &found, NULL,
-                           0) == REDLOCK_OK &&
+    return redlock_inspect(session->client, session->args->key, session->key_len, &found, NULL, 0,
+                           NULL) == REDLOCK_OK &&
            found.holder == REDLOCK_HOLDER_ONE && found.owner[0] != '\0' &&
            (has_owner(token, found.owner) || has_owner(outer, found.owner));
 }

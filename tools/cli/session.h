@@ -12,6 +12,7 @@ struct session {
     redlock_client *client;
     redlock_cancel_handle *cancel;
     redlock_node_result results[REDLOCK_MAX_NODES]; /* of the last operation */
+    redlock_error error;                            /* of the last operation; fills `results` */
     size_t node_count;
     int nested; /* redlock_acquire() was not called: an outer run has the lock */
 };
@@ -22,7 +23,7 @@ int session_open(struct session *session, const struct cli_args *args);
 /* Waits, a node timeout at most, for keys that are still being removed. */
 void session_close(struct session *session);
 
-/* Options for a lock of this session: ttl, wait, cancel, results. */
+/* Options for a lock of this session: wait, cancel and fence. */
 void session_lock_options(struct session *session, redlock_lock_options *options);
 
 /* Gives those primaries a moment that have not answered when the verdict was there: `most_ms`. What

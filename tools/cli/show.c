@@ -23,25 +23,25 @@ static const int holder_statuses[] = {CLI_NO_QUORUM, CLI_FREE, CLI_OK};
 
 /* ---- who holds it ------------------------------------------------------------ */
 
-static void print_holding(const redlock_node_inspection *node)
+static void print_holding(const redlock_node_result *node)
 {
     char left[DURATION_TEXT_LEN], text[TEXT_QUOTED_LEN];
 
-    printf("  %s: ", node->result.address);
-    if (node->result.vote == REDLOCK_VOTE_FOREIGN && node->remaining_ms >= 0)
+    printf("  %s: ", node->address);
+    if (node->vote == REDLOCK_VOTE_OTHER_OWNER && node->remaining_ms >= 0)
         printf("held, %.*s..., %s left\n", OWNER_SHOWN, node->owner,
                duration_text(node->remaining_ms, left));
-    else if (node->result.vote == REDLOCK_VOTE_FOREIGN)
+    else if (node->vote == REDLOCK_VOTE_OTHER_OWNER)
         printf("held, %.*s..., without an end\n", OWNER_SHOWN, node->owner);
-    else if (node->result.text[0] != '\0')
-        printf("%s, %s\n", redlock_vote_name(node->result.vote),
-               text_quote(node->result.text, strlen(node->result.text), text));
+    else if (node->text[0] != '\0')
+        printf("%s, %s\n", redlock_vote_name(node->vote),
+               text_quote(node->text, strlen(node->text), text));
     else
-        printf("%s\n", redlock_vote_name(node->result.vote));
+        printf("%s\n", redlock_vote_name(node->vote));
 }
 
 static void print_holder(const struct session *session, const redlock_inspection *found,
-                         const redlock_node_inspection *nodes, const struct members *members)
+                         const redlock_node_result *nodes, const struct members *members)
 {
     char key[TEXT_QUOTED_LEN], left[DURATION_TEXT_LEN];
 
@@ -73,7 +73,7 @@ static void put_owner(struct json *json, const char *owner, int64_t remaining_ms
 }
 
 static int put_holder(const struct session *session, const redlock_inspection *found,
-                      const redlock_node_inspection *nodes, const struct members *members)
+                      const redlock_node_result *nodes, const struct members *members)
 {
     struct json json;
 
@@ -88,11 +88,11 @@ static int put_holder(const struct session *session, const redlock_inspection *f
     json_begin_array(&json, "nodes");
     for (size_t i = 0; i < session->node_count; i++) {
         json_begin_object(&json);
-        json_text(&json, "address", nodes[i].result.address);
-        json_text(&json, "vote", redlock_vote_name(nodes[i].result.vote));
-        if (nodes[i].result.vote == REDLOCK_VOTE_FOREIGN)
+        json_text(&json, "address", nodes[i].address);
+        json_text(&json, "vote", redlock_vote_name(nodes[i].vote));
+        if (nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER)
             put_owner(&json, nodes[i].owner, nodes[i].remaining_ms);
-        json_text(&json, "text", nodes[i].result.text);
+        json_text(&json, "text", nodes[i].text);
         members_json(&json, &members->nodes[i]);
         json_end_object(&json);
     }
@@ -104,14 +104,14 @@ static int show_key(struct session *session)
 {
     const struct cli_args *args = session->args;
     redlock_inspection found;
-    redlock_node_inspection nodes[REDLOCK_MAX_NODES];
+    redlock_node_result nodes[REDLOCK_MAX_NODES];
     struct members members;
     int rc;
 
     memset(&found, 0, sizeof found);
     memset(nodes, 0, sizeof nodes);
     rc = redlock_inspect(session->client, args->key, session->key_len, &found, nodes,
-                         session->node_count);
+                         session->node_count, NULL);
     if (rc != REDLOCK_OK)
         return command_fail(session, rc);
     if (args->json || !args->quiet)

@@ -419,10 +419,10 @@ static void check_guardian(struct wrapper *wrapper)
 static void start(struct wrapper *wrapper)
 {
     struct message message = {.kind = MESSAGE_START};
-    int rc = redlock_token(wrapper->lock, message.token, sizeof message.token);
+    int rc = redlock_export(wrapper->lock, message.token, sizeof message.token, NULL);
 
     if (wrapper->args->fence)
-        message.fence = redlock_fence(wrapper->lock);
+        message.fence = redlock_fencing_token(wrapper->lock);
     pthread_mutex_lock(&wrapper->mutex);
     message.deadline_ns = supervise_deadline_ns(wrapper);
     watch_start(&wrapper->backup, message.deadline_ns);

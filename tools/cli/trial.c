@@ -60,7 +60,7 @@ int trial_finish(struct trial *trial, const redlock_lock *lock,
     int64_t most_ms = FAILED_MS;
     int rc;
 
-    while ((rc = redlock_poll_result(lock)) == REDLOCK_PENDING)
+    while ((rc = redlock_poll_result(lock, NULL)) == REDLOCK_PENDING)
         trial_sleep(trial, 1);
     if (rc == REDLOCK_OK)
         most_ms = session->args->node_timeout_ms > ANSWERS_MS ? session->args->node_timeout_ms
@@ -74,14 +74,15 @@ int trial_acquire(struct trial *trial, const char *name, redlock_lock_options *o
 {
     int rc;
 
-    for (options->ttl_ms = TTL_MS;; options->ttl_ms /= 2) {
+    for (trial->ttl_ms = TTL_MS;; trial->ttl_ms /= 2) {
         *lock = NULL;
-        rc = redlock_start_acquire(trial->session->client, name, strlen(name), options, lock);
+        rc =
+            redlock_start_acquire(trial->session->client, name, trial->ttl_ms, options, lock, NULL);
         if (rc == REDLOCK_OK)
             rc = trial_finish(trial, *lock, said);
-        if (rc != REDLOCK_ERR_TTL || options->ttl_ms / 2 < TTL_LEAST_MS)
+        if (rc != REDLOCK_ERR_TTL || trial->ttl_ms / 2 < TTL_LEAST_MS)
             return rc;
-        redlock_release(*lock);
+        redlock_release(*lock, NULL);
     }
 }
 
@@ -107,5 +108,5 @@ void trial_sample(struct trial *trial)
         report_say(args, "clocks are sampled while a lock is held, and none could be had: %s",
                    redlock_strerror(rc));
     }
-    redlock_release(lock);
+    redlock_release(lock, NULL);
 }

@@ -12,6 +12,7 @@
 /* A signal that ends a process ends its waits, and cancels what runs. */
 struct trial {
     struct session *session;
+    int64_t ttl_ms; /* chosen by the last trial_acquire() */
     struct signals signals;
     struct notes notes;
     int number; /* that signal; 0: none */
