@@ -64,14 +64,9 @@ struct redlock__engine {
     /* From 1 on yes_count of them: read, not taken in yet. The first is no answer to anything. */
     struct redlock__yes yes[1 + REDLOCK__YES_AT_ONCE];
     uint32_t yes_count;
-    uint32_t news;    /* primaries whose nodes may have something to tell */
-    uint32_t owed;    /* requests to them whose last result wasn't pulled yet */
-    uint32_t stirred; /* see redlock__engine_stirred() */
-    /* The newest two requests that went to several primaries, and who may have borrowed them: as
-     * many as a release takes. */
-    struct redlock__bytes bytes[2];
-    uint32_t lent[2];
-    uint32_t newest;
+    uint32_t news;                /* primaries whose nodes may have something to tell */
+    uint32_t owed;                /* requests to them whose last result wasn't pulled yet */
+    uint32_t stirred;             /* see redlock__engine_stirred() */
     struct redlock__node **nodes; /* those of the primaries, in `seen` */
 
     struct redlock__node_config *configs; /* n: of the nodes, for side links */
@@ -154,13 +149,11 @@ bool redlock__engine_request(struct redlock__engine *engine, uint32_t i,
                              const struct redlock__tag *tag, const struct redlock__bytes *bytes,
                              int64_t deadline_ns, int64_t now_ns);
 
-/* Where a request is to be encoded that redlock__engine_send() sends next. */
-struct redlock__bytes *redlock__engine_bytes(struct redlock__engine *engine);
-
-/* That, a request of the grant, to every primary in `nodes`; returns those that took it. */
+/* Queue a request about `grant` on every node in `nodes`, then free `bytes`. Returns the nodes that
+ * accepted the request. */
 uint32_t redlock__engine_send(struct redlock__engine *engine, struct redlock__grant *grant,
-                              const struct redlock__tag *tag, uint32_t nodes, int64_t deadline_ns,
-                              int64_t now_ns);
+                              const struct redlock__tag *tag, struct redlock__bytes *bytes,
+                              uint32_t nodes, int64_t deadline_ns, int64_t now_ns);
 
 /* redlock__node_hurry() for all. */
 void redlock__engine_hurry(struct redlock__engine *engine, int64_t now_ns);

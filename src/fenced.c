@@ -28,6 +28,7 @@ uint32_t redlock__fenced_send(struct redlock__engine *engine, struct redlock__le
     struct redlock__tag tag = {.owner = grant, .command = command, .round = round_no};
     int64_t deadline_ns = redlock__engine_node_deadline(engine, grant->ttl_ms, now_ns);
     uint32_t sent = 0;
+    struct redlock__bytes bytes;
 
     for (uint32_t i = 0; i < engine->n; i++) {
         const char *base = engine->members[i].facts.base_text;
@@ -35,12 +36,13 @@ uint32_t redlock__fenced_send(struct redlock__engine *engine, struct redlock__le
         if ((nodes >> i & 1) == 0)
             continue;
         if (command == REDLOCK__CMD_GRANT)
-            redlock__encode_grant(redlock__engine_bytes(engine), name->key, name->len, token.hex,
-                                  grant->ttl_ms, redlock__name_known(name)->heard, base);
+            redlock__encode_grant(&bytes, name->key, name->len, token.hex, grant->ttl_ms,
+                                  redlock__name_known(name)->heard, base);
         else
-            redlock__encode_settle(redlock__engine_bytes(engine), name->key, name->len, token.hex,
+            redlock__encode_settle(&bytes, name->key, name->len, token.hex,
                                    redlock__lease_fencing(lease)->token, base);
-        sent |= redlock__engine_send(engine, grant, &tag, UINT32_C(1) << i, deadline_ns, now_ns);
+        sent |= redlock__engine_send(engine, grant, &tag, &bytes, UINT32_C(1) << i, deadline_ns,
+                                     now_ns);
     }
     return sent;
 }

@@ -8,11 +8,8 @@ static bool greet(struct redlock__node *node, enum redlock__command command,
                   struct redlock__bytes *bytes, int64_t now_ns)
 {
     struct redlock__tag tag = {.command = command};
-    bool queued = bytes->len != 0 && redlock__node_make_room(node, bytes->len);
+    bool queued = redlock__node_append(node, &tag, bytes, REDLOCK__NEVER, now_ns);
 
-    if (queued) /* it has no deadline of its own */
-        redlock__node_append(node, &tag, redlock__bytes_data(bytes), bytes->len, false,
-                             REDLOCK__NEVER, now_ns);
     node->greeting += queued ? 1 : 0;
     redlock__bytes_free(bytes);
     return queued;

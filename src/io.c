@@ -136,8 +136,10 @@ __attribute__((cold)) static void not_sent(struct redlock__io *io, uint32_t i, i
         end_sending(io, i, number);
 }
 
-static void send_output(struct redlock__io *io, struct redlock__node *node, uint32_t i)
+/* Write the output of connection i until it is empty or the socket is full. */
+static void send_output(struct redlock__io *io, uint32_t i)
 {
+    struct redlock__node *node = redlock__engine_node(io->engine, i);
     struct link *link = &io->links[i];
 
     while ((link->state == LINK_OPEN || link->state == LINK_SECURING) && !link->blocked) {
@@ -158,36 +160,8 @@ static void send_output(struct redlock__io *io, struct redlock__node *node, uint
             redlock__tls_sent(tls, (size_t)sent);
         } else {
             redlock__node_sent(node, (size_t)sent);
-            if ((size_t)sent == len)
-                return;
         }
     }
-}
-
-/* Requests to a primary: nearly always to one whose link is plain, and which takes them at once. */
-static inline void send_requests(struct redlock__io *io, uint32_t i)
-{
-    struct redlock__node *node = redlock__engine_node(io->engine, i);
-    const struct link *link = &io->links[i];
-    bool plain = (io->plain >> i & 1) != 0;
-    size_t len;
-    const char *data = redlock__node_output(node, &len);
-
-    if (plain && len > 0 && !link->blocked) {
-        ssize_t sent = send(link->fd, data, len, MSG_NOSIGNAL);
-
-        if (sent == (ssize_t)len) {
-            redlock__node_sent_all(node);
-            return;
-        }
-        redlock__node_keep(node);
-        if (sent > 0)
-            redlock__node_sent(node, (size_t)sent);
-        else
-            not_sent(io, i, errno);
-    }
-    redlock__node_keep(node);
-    send_output(io, node, i); /* what is left, as far as it goes now */
 }
 
 /* All that the primaries were given to send, or as much as goes out now. Those that are behind come
@@ -197,10 +171,9 @@ static void send_all(struct redlock__io *io, uint32_t primaries)
     uint32_t behind = primaries & redlock__engine_see(io->engine)->behind;
 
     for (uint32_t rest = primaries & ~behind; rest != 0; rest &= rest - 1)
-        send_requests(io, redlock__first(rest));
+        send_output(io, redlock__first(rest));
     for (; behind != 0; behind &= behind - 1)
-        send_requests(io, redlock__first(behind));
-    redlock__engine_sent(io->engine, primaries);
+        send_output(io, redlock__first(behind));
 }
 
 /* Tells the external loop what changed; what it doesn't take is told again. */
@@ -230,7 +203,7 @@ __attribute__((noinline)) static void serve_links(struct redlock__io *io)
             continue;
         if (redlock__node_phase(node) != REDLOCK__NODE_PHASE_READY)
             redlock__link_do_tasks(io, i);
-        send_output(io, node, i);
+        send_output(io, i);
     }
 }
 

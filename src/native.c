@@ -163,6 +163,7 @@ static uint32_t send_by(const struct question *q, enum way way, uint32_t nodes)
     struct redlock__tag tag = {
         .owner = q->grant, .command = q->command, .round = q->round_no, .ttl_ms = q->ttl_ms};
     uint32_t sent;
+    struct redlock__bytes bytes;
 
     if (way == BY_SET_IFEQ) {
         tag.command = REDLOCK__CMD_EXTEND_NATIVE;
@@ -170,8 +171,9 @@ static uint32_t send_by(const struct question *q, enum way way, uint32_t nodes)
     } else if (way == BY_DELIFEQ || way == BY_DELEX) {
         tag.command = REDLOCK__CMD_RELEASE_NATIVE;
     }
-    encode(redlock__engine_bytes(q->engine), q, way);
-    sent = redlock__engine_send(q->engine, q->grant, &tag, nodes, q->deadline_ns, q->now_ns);
+    encode(&bytes, q, way);
+    sent =
+        redlock__engine_send(q->engine, q->grant, &tag, &bytes, nodes, q->deadline_ns, q->now_ns);
     if (way == BY_SET_IFEQ)
         redlock__grant_asked(q->grant, sent, q->round_no, tag.ttl_ms, q->now_ns);
     else if (q->command == REDLOCK__CMD_RELEASE)
@@ -240,9 +242,10 @@ static bool ask_owner(struct redlock__engine *engine, uint32_t node,
         .owner = grant, .command = REDLOCK__CMD_OWNER, .round = event->tag.round};
     uint32_t bit = UINT32_C(1) << node, sent;
     int64_t deadline_ns = deadline_for(engine, grant, bit, tag.round, now_ns);
+    struct redlock__bytes bytes;
 
-    redlock__encode_get(redlock__engine_bytes(engine), grant->name->key, grant->name->len);
-    sent = redlock__engine_send(engine, grant, &tag, bit, deadline_ns, now_ns);
+    redlock__encode_get(&bytes, grant->name->key, grant->name->len);
+    sent = redlock__engine_send(engine, grant, &tag, &bytes, bit, deadline_ns, now_ns);
     redlock__grant_removing(grant, sent);
     grant->requests -= sent != 0;
     return sent != 0;

@@ -161,7 +161,7 @@ fail(struct redlock__node *node, int64_t now_ns, const char *format, ...)
 
     node->seen.closing = drop_requests(node) ? REDLOCK__TASK_ABORT : REDLOCK__TASK_CLOSE;
     free(node->seen.out);
-    node->seen.from = node->seen.out = NULL;
+    node->seen.out = NULL;
     node->seen.out_size = node->seen.out_head = node->seen.out_tail = 0;
     redlock__replies_close(&node->replies);
     enter(node, REDLOCK__NODE_PHASE_DOWN, now_ns);
@@ -352,41 +352,6 @@ bool redlock__node_owes(const struct redlock__node *node)
     return owed(node) > 0;
 }
 
-/* Room doubles, so it is seldom that the limits have to be looked at. False: see
- * redlock__node_request(). */
-__attribute__((cold)) static bool make_room_within_limits(struct redlock__node *node, size_t len,
-                                                          int64_t now_ns)
-{
-    if (owed(node) >= REDLOCK__NODE_MAX_PENDING) {
-        fail(node, now_ns, "more than %d requests without an answer", REDLOCK__NODE_MAX_PENDING);
-        return false;
-    }
-    if (node->seen.out_tail - node->seen.out_head + len > REDLOCK__NODE_MAX_OUT) {
-        fail(node, now_ns, "more than %d bytes waiting to be sent", REDLOCK__NODE_MAX_OUT);
-        return false;
-    }
-    return redlock__node_make_room(node, len);
-}
-
-/* soon_ns: no later than its deadline, and than its link has been silent for too long. */
-__attribute__((always_inline)) static inline bool
-request(struct redlock__node *node, const struct redlock__tag *tag, const char *data, size_t len,
-        bool lent, int64_t deadline_ns, int64_t soon_ns, int64_t now_ns)
-{
-    assert(node->seen.phase == REDLOCK__NODE_PHASE_READY);
-    if (!redlock__node_has_room(node, len) && !make_room_within_limits(node, len, now_ns))
-        return false;
-    redlock__node_append(node, tag, data, len, lent, deadline_ns, now_ns);
-    if (soon_ns < node->seen.deadline_ns)
-        set_deadline(node, soon_ns);
-    return true;
-}
-
-static int64_t soonest(const struct redlock__node *node, int64_t deadline_ns, int64_t now_ns)
-{
-    return redlock__min(deadline_ns, redlock__add(now_ns, node->config.silence_limit_ns));
-}
-
 /* Consumes the next reply and returns true if it is the plain success reply to `command`. */
 static bool skip_success_reply(struct redlock__replies *replies, enum redlock__command command)
 {
@@ -414,29 +379,20 @@ const struct redlock__tag *redlock__node_pull_yes(struct redlock__node *node, bo
 bool redlock__node_request(struct redlock__node *node, const struct redlock__tag *tag,
                            const struct redlock__bytes *bytes, int64_t deadline_ns, int64_t now_ns)
 {
-    return node->seen.phase == REDLOCK__NODE_PHASE_READY && bytes->len != 0 &&
-           request(node, tag, redlock__bytes_data(bytes), bytes->len, false, deadline_ns,
-                   soonest(node, deadline_ns, now_ns), now_ns);
-}
-
-uint32_t redlock__node_request_all(struct redlock__node *const nodes[], uint32_t mask,
-                                   const struct redlock__tag *tag,
-                                   const struct redlock__bytes *bytes, int64_t deadline_ns,
-                                   int64_t now_ns)
-{
-    const char *data = redlock__bytes_data(bytes);
-    const struct redlock__tag copy = *tag; /* what is written to nodes can't change it */
-    size_t len = bytes->len;
-    int64_t soon_ns;
-
-    if (len == 0 || mask == 0)
-        return 0;
-    soon_ns = soonest(nodes[redlock__first(mask)], deadline_ns, now_ns);
-    for (uint32_t rest = mask; rest != 0; rest &= rest - 1)
-        if (!request(nodes[redlock__first(rest)], &copy, data, len, true, deadline_ns, soon_ns,
-                     now_ns))
-            mask &= ~(rest & (~rest + 1)); /* its bit, the lowest */
-    return mask;
+    if (node->seen.phase != REDLOCK__NODE_PHASE_READY)
+        return false;
+    if (owed(node) >= REDLOCK__NODE_MAX_PENDING) {
+        fail(node, now_ns, "more than %d requests without an answer", REDLOCK__NODE_MAX_PENDING);
+        return false;
+    }
+    if (node->seen.out_tail - node->seen.out_head + bytes->len > REDLOCK__NODE_MAX_OUT) {
+        fail(node, now_ns, "more than %d bytes waiting to be sent", REDLOCK__NODE_MAX_OUT);
+        return false;
+    }
+    if (!redlock__node_append(node, tag, bytes, deadline_ns, now_ns))
+        return false;
+    set_deadline(node, next_deadline(node));
+    return true;
 }
 
 bool redlock__node_pull(struct redlock__node *node, int64_t now_ns,

@@ -29,8 +29,7 @@
 
 enum {
     REDLOCK__NODE_MAX_PENDING = 65536,        /* requests without an answer */
-    REDLOCK__NODE_MAX_OUT = 64 * 1024 * 1024, /* bytes waiting to be sent: up to twice that, where
-                                                 some of them were sent in between */
+    REDLOCK__NODE_MAX_OUT = 64 * 1024 * 1024, /* bytes waiting to be sent */
     REDLOCK__BACKOFF_BASE_MS = 20,            /* first pause after a failed connect */
     REDLOCK__BACKOFF_CAP_MS = 1000,           /* longest, before a jitter of a quarter */
     REDLOCK__HURRY_MS = 100                   /* a call may ask for a connect this often */
@@ -97,8 +96,7 @@ struct redlock__node_seen {
     enum redlock__node_task closing; /* CLOSE or ABORT not yet told, else NONE */
     int64_t retry_ns;                /* when DOWN */
     int64_t deadline_ns;             /* no later than the next */
-    const char *from;                /* out_head .. out_tail there waits to be sent */
-    char *out;                       /* the node's own, where `from` is unless bytes are lent */
+    char *out;                       /* the bytes from out_head to out_tail are unsent */
     size_t out_size, out_head, out_tail;
 };
 
@@ -137,23 +135,6 @@ bool redlock__node_owes(const struct redlock__node *node); /* any answer owed, g
  */
 bool redlock__node_request(struct redlock__node *node, const struct redlock__tag *tag,
                            const struct redlock__bytes *bytes, int64_t deadline_ns, int64_t now_ns);
-/* The same to every node in the mask: all READY, with one silence limit. Returns those that took
- * it. Nodes without other output borrow the bytes: they have to stay as they are until the node has
- * sent them or was told to keep them. */
-uint32_t redlock__node_request_all(struct redlock__node *const nodes[], uint32_t mask,
-                                   const struct redlock__tag *tag,
-                                   const struct redlock__bytes *bytes, int64_t deadline_ns,
-                                   int64_t now_ns);
-
-/* It has output to send that it only borrowed. */
-static inline bool redlock__node_borrows(const struct redlock__node *node)
-{
-    const struct redlock__node_seen *seen = redlock__node_see(node);
-
-    return seen->from != seen->out && seen->out_head != seen->out_tail;
-}
-/* Copies what it has borrowed, if anything. Never fails: there was room when it was lent. */
-void redlock__node_keep(struct redlock__node *node);
 
 /*
  * The next result. DROPPED results of a failed link come first, in queue order,
@@ -210,17 +191,15 @@ void redlock__node_connected(struct redlock__node *node, int64_t now_ns);
  * that was READY for less than BACKOFF_CAP_MS does not start them anew. */
 void redlock__node_fail(struct redlock__node *node, const char *text, int64_t now_ns);
 
-/* Bytes to send: *len may be 0. Then say how many were taken. They may be borrowed: those that
- * aren't taken now are to be kept (redlock__node_keep()) before the engine is called again. */
+/* Return the unsent bytes; *len may be 0. Report progress with redlock__node_sent(). */
 static inline const char *redlock__node_output(const struct redlock__node *node, size_t *len)
 {
     const struct redlock__node_seen *seen = redlock__node_see(node);
 
     *len = seen->out_tail - seen->out_head;
-    return *len > 0 ? seen->from + seen->out_head : "";
+    return *len > 0 ? seen->out + seen->out_head : "";
 }
 void redlock__node_sent(struct redlock__node *node, size_t len);
-void redlock__node_sent_all(struct redlock__node *node);
 
 /* Where bytes may be received to: *len of them, NULL: out of memory. Then say how many came. */
 char *redlock__node_room(struct redlock__node *node, size_t *len);

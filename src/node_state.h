@@ -40,34 +40,9 @@ struct redlock__node {
 
 /* ---- node_output.c ---- */
 
-/* For one more request, of so many bytes. False: out of memory. */
-bool redlock__node_make_room(struct redlock__node *node, size_t len);
-
-static inline bool redlock__node_has_room(const struct redlock__node *node, size_t len)
-{
-    return node->ring.count < node->ring.size && node->seen.out_size - node->seen.out_tail >= len;
-}
-
-/* Where there is room. lent: `data` may be borrowed. */
-static inline void redlock__node_append(struct redlock__node *node, const struct redlock__tag *tag,
-                                        const char *data, size_t len, bool lent,
-                                        int64_t deadline_ns, int64_t now_ns)
-{
-    struct redlock__pending *pending = redlock__ring_push(&node->ring, deadline_ns);
-
-    pending->tag = *tag;
-    pending->queued_ns = now_ns;
-    pending->begin = node->end;
-    node->end += len;
-    if (lent && node->seen.out_tail == 0) {
-        node->seen.from = data;
-    } else {
-        if (node->seen.from != node->seen.out)
-            redlock__node_keep(node);
-        memcpy(node->seen.out + node->seen.out_tail, data, len);
-    }
-    node->seen.out_tail += len;
-}
+/* Copy a request to the output buffer and record it as pending. Returns false if out of memory. */
+bool redlock__node_append(struct redlock__node *node, const struct redlock__tag *tag,
+                          const struct redlock__bytes *bytes, int64_t deadline_ns, int64_t now_ns);
 
 /* ---- greeting.c ---- */
 

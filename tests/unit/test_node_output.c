@@ -1,4 +1,4 @@
-/* One connection's output: what it copies, what it borrows, and what of it the driver takes. */
+/* The output buffer of a connection. */
 #include "node.h"
 
 #include <check.h>
@@ -39,7 +39,7 @@ static void expect(const struct redlock__bytes *bytes)
     expected_len += bytes->len;
 }
 
-/* The driver takes so much of what waits, and keeps the rest. */
+/* Send `len` bytes, as the driver would. */
 static void take(size_t len)
 {
     size_t all;
@@ -49,7 +49,6 @@ static void take(size_t len)
     memcpy(sent + sent_len, out, len);
     sent_len += len;
     redlock__node_sent(node, len);
-    redlock__node_keep(node);
 }
 
 static size_t waiting(void)
@@ -69,20 +68,6 @@ static void check_all_is_there(void)
 
 /* ---- requests ------------------------------------------------------------ */
 
-static void fill(struct redlock__bytes *bytes, size_t len)
-{
-    bytes->len = len;
-    for (size_t i = 0; i < len; i++)
-        bytes->room[i] = (char)('a' + below(26));
-}
-
-static bool lend(const struct redlock__bytes *bytes)
-{
-    struct redlock__tag tag = {.owner = &trace, .command = REDLOCK__CMD_SET};
-
-    return redlock__node_request_all(&node, 1, &tag, bytes, now + MS(50), now) != 0;
-}
-
 static bool give(const struct redlock__bytes *bytes)
 {
     struct redlock__tag tag = {.owner = &trace, .command = REDLOCK__CMD_SET};
@@ -90,140 +75,33 @@ static bool give(const struct redlock__bytes *bytes)
     return redlock__node_request(node, &tag, bytes, now + MS(50), now);
 }
 
-START_TEST(what_is_alone_is_borrowed_and_sent_from_where_it_is)
+START_TEST(output_is_a_copy_of_the_requests_in_order)
 {
-    struct redlock__bytes bytes = {.heap = NULL};
-    size_t len;
-
-    begin(1);
-    fill(&bytes, 100);
-    ck_assert(lend(&bytes));
-    ck_assert(redlock__node_borrows(node));
-    ck_assert_ptr_eq(redlock__node_output(node, &len), bytes.room);
-    ck_assert_uint_eq(len, 100);
-    redlock__node_sent_all(node);
-    ck_assert(!redlock__node_borrows(node));
-    ck_assert_uint_eq(waiting(), 0);
-    receive("+OK\r\n");
-    ck_assert_str_eq(pull_all(), "A0+;");
-}
-END_TEST
-
-START_TEST(what_was_kept_needs_the_bytes_no_more)
-{
-    struct redlock__bytes bytes = {.heap = NULL};
-
-    begin(2);
-    fill(&bytes, 100);
-    expect(&bytes);
-    ck_assert(lend(&bytes));
-    redlock__node_keep(node);
-    ck_assert(!redlock__node_borrows(node));
-    memset(bytes.room, '#', sizeof bytes.room);
-    check_all_is_there();
-}
-END_TEST
-
-START_TEST(what_comes_next_has_it_copied)
-{
-    struct redlock__bytes first = {.heap = NULL}, second = {.heap = NULL};
-
-    begin(3);
-    fill(&first, 100);
-    fill(&second, 50);
-    expect(&first);
-    expect(&second);
-    ck_assert(lend(&first));
-    ck_assert(_i == 0 ? lend(&second) : give(&second));
-    ck_assert(!redlock__node_borrows(node));
-    memset(first.room, '#', sizeof first.room);
-    memset(second.room, '#', sizeof second.room);
-    check_all_is_there();
-}
-END_TEST
-
-START_TEST(what_needs_more_room_has_it_copied)
-{
-    static char block[100000];
-    struct redlock__bytes first = {.heap = NULL}, large = {.len = sizeof block, .heap = block};
-
-    begin(6);
-    memset(block, 'L', sizeof block);
-    fill(&first, 100);
-    expect(&first);
-    expect(&large);
-    ck_assert(lend(&first));
-    ck_assert(_i == 0 ? lend(&large) : give(&large));
-    memset(first.room, '#', sizeof first.room);
-    memset(block, '#', sizeof block);
-    check_all_is_there();
-}
-END_TEST
-
-START_TEST(what_is_left_of_it_is_kept)
-{
-    struct redlock__bytes bytes = {.heap = NULL};
-
-    begin(4);
-    fill(&bytes, 100);
-    expect(&bytes);
-    ck_assert(lend(&bytes));
-    memcpy(sent, redlock__node_output(node, &(size_t){0}), 30);
-    sent_len = 30;
-    redlock__node_sent(node, 30);
-    ck_assert(!redlock__node_borrows(node));
-    memset(bytes.room, '#', sizeof bytes.room);
-    ck_assert_uint_eq(waiting(), 70);
-    check_all_is_there();
-}
-END_TEST
-
-START_TEST(a_link_that_fails_gives_it_back)
-{
-    struct redlock__bytes bytes = {.heap = NULL};
-
-    begin(5);
-    fill(&bytes, 100);
-    ck_assert(lend(&bytes));
-    redlock__node_fail(node, "gone", now);
-    ck_assert(!redlock__node_borrows(node));
-    redlock__node_keep(node);
-    ck_assert_uint_eq(waiting(), 0);
-    ck_assert_str_eq(pull_all(), "D0gone;");
-}
-END_TEST
-
-/* As the engine does it: before the bytes are filled anew, whoever has them keeps them. */
-START_TEST(output_is_what_was_requested_whatever_is_lent_and_taken)
-{
-    struct redlock__bytes lent = {.heap = NULL}, own = {.heap = NULL};
+    char data[MOST];
 
     begin((uint64_t)_i + 1);
     for (int step = 0; step < STEPS; step++) {
-        switch (below(4)) {
-        case 0:
-            redlock__node_keep(node);
-            fill(&lent, 1 + below(MOST));
-            expect(&lent);
-            ck_assert(lend(&lent));
-            break;
-        case 1:
-            fill(&own, 1 + below(MOST));
-            expect(&own);
-            ck_assert(give(&own));
-            break;
-        case 2:
-            take(below((uint32_t)waiting() + 1));
-            break;
-        default:
-            take(waiting());
-            break;
-        }
-        if (!redlock__node_borrows(node))
-            memset(lent.room, '#', sizeof lent.room);
-        memset(own.room, '#', sizeof own.room);
+        struct redlock__bytes bytes = {.heap = data, .len = 1 + below(MOST)};
+
+        for (size_t i = 0; i < bytes.len; i++)
+            data[i] = (char)('a' + below(26));
+        expect(&bytes);
+        ck_assert(give(&bytes));
+        memset(data, '#', sizeof data);
+        if (below(2) == 0)
+            take(below(2) == 0 ? waiting() : below((uint32_t)waiting() + 1));
     }
     check_all_is_there();
+}
+END_TEST
+
+START_TEST(failure_discards_unsent_output)
+{
+    begin(1);
+    ask(REDLOCK__CMD_SET, 0, 50);
+    redlock__node_fail(node, "gone", now);
+    ck_assert_uint_eq(waiting(), 0);
+    ck_assert_str_eq(pull_all(), "D0gone;");
 }
 END_TEST
 
@@ -251,13 +129,8 @@ int main(void)
 
     tcase_set_timeout(output, SECONDS);
     tcase_add_checked_fixture(output, setup, teardown);
-    tcase_add_test(output, what_is_alone_is_borrowed_and_sent_from_where_it_is);
-    tcase_add_test(output, what_was_kept_needs_the_bytes_no_more);
-    tcase_add_loop_test(output, what_comes_next_has_it_copied, 0, 2);
-    tcase_add_loop_test(output, what_needs_more_room_has_it_copied, 0, 2);
-    tcase_add_test(output, what_is_left_of_it_is_kept);
-    tcase_add_test(output, a_link_that_fails_gives_it_back);
-    tcase_add_loop_test(output, output_is_what_was_requested_whatever_is_lent_and_taken, 0, 200);
+    tcase_add_loop_test(output, output_is_a_copy_of_the_requests_in_order, 0, 50);
+    tcase_add_test(output, failure_discards_unsent_output);
     tcase_add_loop_test(output, output_survives_any_partial_sends, 0, 50);
     suite_add_tcase(suite, output);
     return test_run_suite(suite);
