@@ -1,9 +1,5 @@
 /*
- * What is said to a primary, and what its answers mean.
- *
- * Requests are encoded here, without memory from the heap for keys of a usual length; replies are
- * decoded in node.c, by hiredis' reader unless they are of the shortest kinds. The table from reply
- * to vote is here and nowhere else. Pure.
+ * Encodes requests, and converts replies to votes. Performs no I/O.
  */
 #ifndef REDLOCK__COMMAND_H
 #define REDLOCK__COMMAND_H
@@ -61,20 +57,13 @@ enum {
     REDLOCK__TOKEN_HEX = 32 /* digits of a token as the primaries have it: 128 bits */
 };
 
-/* Encoded bytes; free with redlock__bytes_free(). */
+/* An encoded request. Free it with redlock__bytes_free(). */
 struct redlock__bytes {
-    size_t len; /* 0: out of memory */
-    char *heap; /* NULL: they are in `room` */
-    char room[1536];
+    char *data;
+    size_t len; /* 0 if encoding failed */
 };
 
-static inline const char *redlock__bytes_data(const struct redlock__bytes *bytes)
-{
-    return bytes->heap != NULL ? bytes->heap : bytes->room;
-}
-
-/* Each gives back the bytes it was given to fill. Where a token is no terminated text it has
- * REDLOCK__TOKEN_HEX digits. */
+/* Each encoder overwrites `bytes` and returns it. Keys are binary; other strings end with NUL. */
 struct redlock__bytes *redlock__encode_auth(struct redlock__bytes *bytes, const char *user,
                                             const char *password);
 struct redlock__bytes *redlock__encode_select(struct redlock__bytes *bytes, uint32_t database);

@@ -38,7 +38,7 @@ bool redlock__node_append(struct redlock__node *node, const struct redlock__tag 
     pending->tag = *tag;
     pending->queued_ns = now_ns;
     pending->begin = node->end;
-    memcpy(node->seen.out + node->seen.out_tail, redlock__bytes_data(bytes), bytes->len);
+    memcpy(node->seen.out + node->seen.out_tail, bytes->data, bytes->len);
     node->seen.out_tail += bytes->len;
     node->end += bytes->len;
     return true;

@@ -91,6 +91,7 @@ pure='assert ctype errno inttypes limits stdalign stdarg stdbool stddef stdint s
 # What single modules may see on top; the border may see everything.
 extra='
 replies   hiredis/hiredis.h
+command   hiredis/hiredis.h
 answer    hiredis/hiredis.h
 tls       openssl/err.h openssl/ssl.h openssl/x509v3.h
 facts     hiredis/hiredis.h

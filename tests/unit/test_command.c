@@ -23,7 +23,7 @@ static struct redlock__bytes request;
 static void assert_wire(struct redlock__bytes *bytes, const char *expected, size_t len)
 {
     ck_assert_uint_eq(bytes->len, len);
-    ck_assert_mem_eq(redlock__bytes_data(bytes), expected, len);
+    ck_assert_mem_eq(bytes->data, expected, len);
     redlock__bytes_free(bytes);
     ck_assert_uint_eq(bytes->len, 0);
 }
@@ -273,8 +273,7 @@ START_TEST(a_counter_is_named_after_any_key)
     redlock__encode_grant(&request, key, 6, "t", 1, 0, "base=0");
     ck_assert_uint_ne(request.len, 0);
     for (size_t i = 0; i + sizeof(counter) - 1 <= request.len; i++)
-        found =
-            found || memcmp(redlock__bytes_data(&request) + i, counter, sizeof(counter) - 1) == 0;
+        found = found || memcmp(request.data + i, counter, sizeof(counter) - 1) == 0;
     ck_assert(found);
     redlock__bytes_free(&request);
     redlock__encode_settle(&request, key, REDLOCK_MAX_KEY_LEN, "t", 1, "b");

@@ -263,7 +263,7 @@ END_TEST
 START_TEST(too_much_output_fails_the_link)
 {
     static char block[1024 * 1024];
-    struct redlock__bytes bytes = {.len = sizeof(block), .heap = block};
+    struct redlock__bytes bytes = {.len = sizeof(block), .data = block};
     struct redlock__tag tag = {.command = REDLOCK__CMD_GET};
     make_ready();
     for (int i = 0; i < 64; i++)
@@ -277,7 +277,7 @@ END_TEST
 START_TEST(too_much_output_fails_a_link_that_took_some)
 {
     static char block[1024 * 1024];
-    struct redlock__bytes bytes = {.len = sizeof(block), .heap = block};
+    struct redlock__bytes bytes = {.len = sizeof(block), .data = block};
     struct redlock__tag tag = {.command = REDLOCK__CMD_GET};
     int waiting = 60 - 10;
 

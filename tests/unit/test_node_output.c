@@ -35,7 +35,7 @@ static void begin(uint64_t seed)
 
 static void expect(const struct redlock__bytes *bytes)
 {
-    memcpy(expected + expected_len, redlock__bytes_data(bytes), bytes->len);
+    memcpy(expected + expected_len, bytes->data, bytes->len);
     expected_len += bytes->len;
 }
 
@@ -81,7 +81,7 @@ START_TEST(output_is_a_copy_of_the_requests_in_order)
 
     begin((uint64_t)_i + 1);
     for (int step = 0; step < STEPS; step++) {
-        struct redlock__bytes bytes = {.heap = data, .len = 1 + below(MOST)};
+        struct redlock__bytes bytes = {.data = data, .len = 1 + below(MOST)};
 
         for (size_t i = 0; i < bytes.len; i++)
             data[i] = (char)('a' + below(26));

@@ -93,8 +93,7 @@ WRAPPED(int64_t, redlock__fence_choose,
 static void answer_yes(struct redlock__bytes *bytes)
 {
     static const char no[] = "then return -1 end", yes[] = "then return  1 end";
-    char *data = bytes->heap != NULL ? bytes->heap : bytes->room;
-    char *at = memmem(data, bytes->len, no, sizeof no - 1);
+    char *at = memmem(bytes->data, bytes->len, no, sizeof no - 1);
 
     _Static_assert(sizeof no == sizeof yes, "its length was told before");
     if (at != NULL)
