@@ -23,7 +23,6 @@ struct redlock__engine *redlock__engine_new(const struct redlock__engine_config 
         return NULL;
     engine->nodes = engine->seen.nodes;
     engine->stirred |= REDLOCK__STIRRED;
-    engine->yes[0].tag.what = UINT64_MAX;
     engine->drift_ppm = config->drift_ppm;
     engine->node_timeout_ms = config->node_timeout_ms;
     engine->replicas.wanted = config->replicas;

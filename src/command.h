@@ -183,9 +183,6 @@ struct redlock__answer {
 void redlock__decode(enum redlock__command command, const struct redisReply *reply,
                      struct redlock__answer *answer);
 
-/* The usual answers, whose bytes say it all: +OK to a SET, 1 to a RELEASE or an EXTEND. */
-void redlock__decode_plain_yes(enum redlock__command command, struct redlock__answer *answer);
-
 /* An error's text that says: this command is not for you, or not known here. Not one about the key
  * it was for. */
 bool redlock__is_refusal(const char *text);

@@ -21,16 +21,6 @@ struct redlock__log_line {
     char text[REDLOCK__LOG_LEN];
 };
 
-/* Primaries that said yes to one request of a grant. */
-struct redlock__yes {
-    struct redlock__tag tag;
-    uint32_t nodes;
-};
-
-enum {
-    REDLOCK__YES_AT_ONCE = 64 /* requests */
-};
-
 struct redlock__engine {
     struct redlock__engine_seen seen; /* comes first: see engine.h */
     uint32_t n, drift_ppm;
@@ -61,9 +51,6 @@ struct redlock__engine {
     uint32_t log_first, log_count;
     enum redlock__node_phase phases[REDLOCK_MAX_NODES]; /* as last seen */
     uint32_t changes[REDLOCK_MAX_NODES];                /* of phases, as last seen */
-    /* From 1 on yes_count of them: read, not taken in yet. The first is no answer to anything. */
-    struct redlock__yes yes[1 + REDLOCK__YES_AT_ONCE];
-    uint32_t yes_count;
     uint32_t news;                /* primaries whose nodes may have something to tell */
     uint32_t owed;                /* requests to them whose last result wasn't pulled yet */
     uint32_t stirred;             /* see redlock__engine_stirred() */
@@ -210,7 +197,7 @@ void redlock__engine_free_inspection_if_done(struct redlock__engine *engine,
 
 /* ---- news.c ---- */
 
-/* Takes in all that nodes in `news` have to tell. False: it was only what was expected. */
+/* Deliver the events of the nodes in `news`. Returns false if there were none. */
 bool redlock__news_take(struct redlock__engine *engine, int64_t now_ns);
 
 /* To the owner of a request of a grant: what node i said to it. */

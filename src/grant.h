@@ -56,7 +56,6 @@ struct redlock__grant {
     };
     int64_t ttl_ms; /* the longest asked for */
     uint8_t token[REDLOCK__TOKEN_HEX / 2];
-    uint8_t yes_at;   /* of those the engine is about to take in, + 1; 0: it isn't among them */
     uint8_t asked_at; /* primary + 1 that is to tell whether somebody waits; 0: none */
     uint8_t waits_at; /* primary + 1 that said somebody waits, who hasn't been woken; 0: none */
     bool shared : 1;  /* other processes may have the token, and extend */

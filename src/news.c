@@ -1,10 +1,5 @@
 /*
- * What nodes have to tell the engine, given to its owners. See engine_state.h.
- *
- * Most of it is a yes to a request that went to all primaries. Those of one turn are collected by
- * request, and taken in together: a round is then told once, and not as often as there are
- * primaries. Before anything else is taken in, from any node, what was collected is: of one node
- * all stays in the order in which it came.
+ * Passes each reply, timeout and dropped request to the owner of the request.
  */
 #include <assert.h>
 
@@ -103,40 +98,33 @@ __attribute__((noinline)) static void hint(struct redlock__engine *engine,
     redlock__engine_work_on(engine, head);
 }
 
-/* Pass replies to a lease. Reject the grant of a node that lost its vote after the request was
+/* Pass a reply to a lease. Reject the grant of a node that lost its vote after the request was
  * sent, which usually happens because of the sample queued just before it. */
-static void report_votes(const struct redlock__engine *engine, struct redlock__lease *lease,
-                         struct redlock__lease_news news, int64_t now_ns)
+static void report_vote(const struct redlock__engine *engine, struct redlock__lease *lease,
+                        struct redlock__lease_news news, int64_t now_ns)
 {
     bool granted = news.vote == REDLOCK_VOTE_OURS &&
                    (news.command == REDLOCK__CMD_SET || news.command == REDLOCK__CMD_GRANT);
 
-    while (granted && (news.nodes & ~engine->counting) != 0) {
-        uint32_t i = redlock__first(news.nodes & ~engine->counting);
-        struct redlock__lease_news rejection = news;
-
-        rejection.nodes = UINT32_C(1) << i;
-        rejection.vote = REDLOCK_VOTE_INELIGIBLE;
-        rejection.text = engine->standings[i].text;
-        redlock__lease_answer(lease, &rejection, now_ns);
-        news.nodes &= ~rejection.nodes;
+    if (granted && (news.nodes & engine->counting) == 0) {
+        news.vote = REDLOCK_VOTE_INELIGIBLE;
+        news.text = engine->standings[redlock__first(news.nodes)].text;
     }
-    if (news.nodes != 0)
-        redlock__lease_answer(lease, &news, now_ns);
+    redlock__lease_answer(lease, &news, now_ns);
 }
 
-/* Deliver a reply that every node in the mask `nodes` gave to its grant and lease. */
-static void deliver(struct redlock__engine *engine, uint32_t nodes,
-                    const struct redlock__node_event *event, int64_t now_ns)
+void redlock__engine_deliver(struct redlock__engine *engine, uint32_t node,
+                             const struct redlock__node_event *event, int64_t now_ns)
 {
     struct redlock__grant *grant = event->tag.owner;
     struct redlock__lease *lease = grant->lease;
+    uint32_t nodes = UINT32_C(1) << node;
     bool told = event->result == REDLOCK__RESULT_DROPPED && event->timed_out;
 
     if (event->result != REDLOCK__RESULT_TIMEOUT)
-        grant->requests -= redlock__count(nodes);
+        grant->requests--;
     if (event->tag.command == REDLOCK__CMD_HINT) {
-        note_longer_ttl(engine, redlock__first(nodes), &event->answer);
+        note_longer_ttl(engine, node, &event->answer);
         hint(engine, grant, &event->answer, now_ns);
     } else {
         grant_news(engine, grant, nodes, event, now_ns);
@@ -148,61 +136,14 @@ static void deliver(struct redlock__engine *engine, uint32_t nodes,
                                                .number = event->answer.value,
                                                .text = event->answer.text,
                                                .random = &engine->random};
-            report_votes(engine, lease, news, now_ns);
+            report_vote(engine, lease, news, now_ns);
             redlock__engine_work_on(engine, lease);
         }
     }
     redlock__grant_free_if_done(engine, grant);
 }
 
-void redlock__engine_deliver(struct redlock__engine *engine, uint32_t node,
-                             const struct redlock__node_event *event, int64_t now_ns)
-{
-    deliver(engine, UINT32_C(1) << node, event, now_ns);
-}
-
-/* ---- what many say at once ----------------------------------------------- */
-
-/* Primaries that said yes to the same request are taken in together, before anything else is. */
-static void take_in_yes(struct redlock__engine *engine, int64_t now_ns)
-{
-    for (uint32_t i = 1; i <= engine->yes_count; i++) {
-        struct redlock__yes *yes = &engine->yes[i];
-        struct redlock__node_event event;
-
-        event.result = REDLOCK__RESULT_ANSWER;
-        event.tag = yes->tag;
-        event.written = event.timed_out = false;
-        redlock__decode_plain_yes(yes->tag.command, &event.answer);
-        ((struct redlock__grant *)yes->tag.owner)->yes_at = 0;
-        deliver(engine, yes->nodes, &event, now_ns);
-    }
-    engine->yes_count = 0;
-}
-
-/* The first that says so, to this request. */
-static void begin_yes(struct redlock__engine *engine, uint32_t node_bit, struct redlock__tag tag,
-                      int64_t now_ns)
-{
-    struct redlock__grant *grant = tag.owner;
-
-    if (grant->yes_at != 0 || engine->yes_count == REDLOCK__YES_AT_ONCE)
-        take_in_yes(engine, now_ns);
-    grant->yes_at = (uint8_t)++engine->yes_count;
-    engine->yes[grant->yes_at].tag = tag;
-    engine->yes[grant->yes_at].nodes = node_bit;
-}
-
-static inline void note_yes(struct redlock__engine *engine, uint32_t node_bit,
-                            const struct redlock__tag *tag, int64_t now_ns)
-{
-    struct redlock__yes *yes = &engine->yes[((const struct redlock__grant *)tag->owner)->yes_at];
-
-    if (yes->tag.what == tag->what)
-        yes->nodes |= node_bit;
-    else
-        begin_yes(engine, node_bit, *tag, now_ns);
-}
+/* ---- inspections --------------------------------------------------------- */
 
 static void deliver_inspection(struct redlock__engine *engine, uint32_t node,
                                const struct redlock__node_event *event, int64_t now_ns)
@@ -219,34 +160,6 @@ static void deliver_inspection(struct redlock__engine *engine, uint32_t node,
 
 /* ---- of nodes ------------------------------------------------------------ */
 
-/* Of all nodes, the yes that each begins with. Those with more to tell stay in `news`; of the
- * others there is none, but what may follow from their yes. */
-static void hear_yes(struct redlock__engine *engine, int64_t now_ns)
-{
-    uint32_t asked = engine->news, more_of = 0, heard = 0;
-
-    engine->news = 0;
-    for (uint32_t rest = asked; rest != 0; rest &= rest - 1) {
-        struct redlock__node *node = engine->nodes[redlock__first(rest)];
-        uint32_t bit = rest & (~rest + 1);
-        bool more = true;
-
-        while (more) {
-            const struct redlock__tag *tag = redlock__node_pull_yes(node, &more);
-
-            if (tag == NULL) {
-                more_of |= bit;
-                break;
-            }
-            heard++;
-            note_yes(engine, bit, tag, now_ns);
-        }
-    }
-    engine->owed -= heard;
-    engine->seen.behind &= ~(asked & ~more_of);
-    engine->news |= more_of;
-}
-
 static void note_pace(struct redlock__engine *engine, uint32_t i, enum redlock__node_result result)
 {
     uint32_t bit = UINT32_C(1) << i;
@@ -257,7 +170,7 @@ static void note_pace(struct redlock__engine *engine, uint32_t i, enum redlock__
         engine->seen.behind &= ~bit;
 }
 
-/* Takes in all else that node i has to tell; false if nothing. */
+/* Deliver all events of node i. Returns false if there were none. */
 __attribute__((noinline)) static bool pump(struct redlock__engine *engine, uint32_t i,
                                            int64_t now_ns)
 {
@@ -265,7 +178,6 @@ __attribute__((noinline)) static bool pump(struct redlock__engine *engine, uint3
     struct redlock__node_event event;
     bool news = false;
 
-    take_in_yes(engine, now_ns);
     engine->news &= ~(UINT32_C(1) << i);
     while (redlock__node_pull(node, now_ns, &event)) {
         news = true;
@@ -295,12 +207,7 @@ __attribute__((noinline)) bool redlock__news_take(struct redlock__engine *engine
 {
     bool any = false;
 
-    while (engine->news != 0) {
-        hear_yes(engine, now_ns);
-        if (engine->news != 0)
-            any |= pump(engine, redlock__first(engine->news), now_ns);
-    }
-    if (engine->yes_count > 0)
-        take_in_yes(engine, now_ns);
+    while (engine->news != 0)
+        any |= pump(engine, redlock__first(engine->news), now_ns);
     return any;
 }

@@ -352,30 +352,6 @@ bool redlock__node_owes(const struct redlock__node *node)
     return owed(node) > 0;
 }
 
-/* Consumes the next reply and returns true if it is the plain success reply to `command`. */
-static bool skip_success_reply(struct redlock__replies *replies, enum redlock__command command)
-{
-    if (command == REDLOCK__CMD_SET)
-        return redlock__replies_skip(replies, "+OK\r\n", 5);
-    return (command == REDLOCK__CMD_RELEASE || command == REDLOCK__CMD_EXTEND) &&
-           redlock__replies_skip(replies, ":1\r\n", 4);
-}
-
-const struct redlock__tag *redlock__node_pull_yes(struct redlock__node *node, bool *more)
-{
-    const struct redlock__pending *e;
-
-    if (node->uneven || node->ring.count == 0)
-        return NULL;
-    e = redlock__ring_first(&node->ring); /* of the greeting no command is one of those */
-    if (e->timed_out || node->sent <= e->begin ||
-        !skip_success_reply(&node->replies, e->tag.command))
-        return NULL;
-    redlock__ring_pop(&node->ring);
-    *more = redlock__replies_received(&node->replies);
-    return &e->tag;
-}
-
 bool redlock__node_request(struct redlock__node *node, const struct redlock__tag *tag,
                            const struct redlock__bytes *bytes, int64_t deadline_ns, int64_t now_ns)
 {

@@ -82,26 +82,6 @@ static inline bool redlock__replies_any(const struct redlock__replies *replies)
                                                   replies->reader->len != replies->reader->pos);
 }
 
-/* The next reply, if it is this one, of four or five bytes, is skipped: two comparisons, no call.
- */
-static inline bool redlock__replies_skip(struct redlock__replies *replies, const char *text,
-                                         size_t len)
-{
-    const char *at = replies->in + replies->in_head;
-    uint32_t is, wanted;
-
-    if (replies->in_tail - replies->in_head < len)
-        return false;
-    memcpy(&is, at, sizeof is);
-    memcpy(&wanted, text, sizeof wanted);
-    if (is != wanted || (len > sizeof is && at[sizeof is] != text[sizeof is]))
-        return false;
-    replies->in_head += len;
-    if (replies->in_head == replies->in_tail)
-        replies->in_head = replies->in_tail = 0;
-    return true;
-}
-
 /* The next reply, until redlock__replies_done(). NULL: none yet, or what follows can't be read;
  * then *problem says why, and the connection is of no more use. */
 redisReply *redlock__replies_next(struct redlock__replies *replies, const char **problem);

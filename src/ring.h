@@ -20,13 +20,8 @@
 /* Carried by a request, given back with each of its results. */
 struct redlock__tag {
     void *owner;
-    union {
-        struct {
-            enum redlock__command command;
-            uint32_t round;
-        };
-        uint64_t what; /* all of that, to be compared */
-    };
+    enum redlock__command command;
+    uint32_t round;
     int64_t ttl_ms; /* of an extend: what it asks for */
 };
 
@@ -36,8 +31,7 @@ struct redlock__pending {
     int64_t deadline_ns; /* NEVER: greeting */
     uint64_t begin;      /* offset in the output of its connection */
     bool timed_out;
-    bool written;    /* of a dropped entry */
-    uint64_t unused; /* one of 64 bytes is found faster */
+    bool written; /* of a dropped entry */
 };
 
 struct redlock__ring {

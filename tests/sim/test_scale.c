@@ -430,8 +430,7 @@ START_TEST(answers_to_two_requests_stay_apart)
 }
 END_TEST
 
-/* Each asks another primary than the others whether somebody waits: those borrow what no other has.
- */
+/* Each release sends a different script to the node that is checked for waiters. */
 START_TEST(releases_go_out_as_they_were_made)
 {
     enum {

@@ -440,25 +440,6 @@ START_TEST(each_reply_counts_as_the_table_says)
 }
 END_TEST
 
-START_TEST(a_plain_yes_is_what_reading_it_gives)
-{
-    static const struct {
-        enum redlock__command command;
-        const char *wire;
-    } yes[] = {{REDLOCK__CMD_SET, "+OK\r\n"},
-               {REDLOCK__CMD_RELEASE, ":1\r\n"},
-               {REDLOCK__CMD_EXTEND, ":1\r\n"}};
-    for (size_t i = 0; i < sizeof(yes) / sizeof(yes[0]); i++) {
-        struct redlock__answer answer = decode(yes[i].command, yes[i].wire), known;
-        redlock__decode_plain_yes(yes[i].command, &known);
-        ck_assert_int_eq(answer.vote, known.vote);
-        ck_assert_int_eq(answer.value, known.value);
-        ck_assert_int_eq(answer.waits, known.waits);
-        ck_assert_str_eq(answer.text, known.text);
-    }
-}
-END_TEST
-
 START_TEST(only_a_script_that_ran_tells_who_waits)
 {
     static const struct {
@@ -681,7 +662,6 @@ static Suite *command_suite(void)
     tcase_set_timeout(answers, SECONDS);
     tcase_add_loop_test(answers, each_reply_counts_as_the_table_says, 0,
                         (int)(sizeof(decoded) / sizeof(decoded[0])));
-    tcase_add_test(answers, a_plain_yes_is_what_reading_it_gives);
     tcase_add_test(answers, only_a_script_that_ran_tells_who_waits);
     tcase_add_loop_test(answers, an_error_keeps_its_text_and_is_never_a_vote, 0,
                         (int)(sizeof(errors) / sizeof(errors[0])));

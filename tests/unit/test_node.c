@@ -435,7 +435,7 @@ START_TEST(a_crowds_answers_are_all_read)
     }
     sent_all();
     receive(answers);
-    for (; pull(&event); pulled++)
+    for (; redlock__node_pull(node, now, &event); pulled++)
         ck_assert_uint_eq(event.tag.round, pulled);
     ck_assert_uint_eq(pulled, CROWD);
     ck_assert(!redlock__node_owes(node));
@@ -526,7 +526,8 @@ static void assert_same_in_chunks(size_t (*next_len)(size_t offset), bool slowly
         redlock__node_receive(node, stream + at, len, now);
         at += len;
         trace[0] = '\0';
-        while (slowly ? redlock__node_pull(node, now, &event) : pull(&event))
+        while (slowly ? redlock__node_pull(node, now, &event)
+                      : redlock__node_pull(node, now, &event))
             note_event(&event);
         snprintf(all + strlen(all), sizeof(all) - strlen(all), "%s", trace);
         if (at == GREETED_LEN)
