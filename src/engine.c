@@ -382,12 +382,6 @@ void redlock__engine_node_failed(struct redlock__engine *engine, uint32_t i, con
     redlock__engine_run(engine, now_ns);
 }
 
-/* Nothing is taken in yet: a lease's own end comes before any answer for it. */
-void redlock__engine_received(struct redlock__engine *engine, uint64_t links)
-{
-    engine->news |= (uint32_t)links & engine->every; /* side links are asked anyway */
-}
-
 void redlock__engine_receive(struct redlock__engine *engine, uint32_t i, const char *data,
                              size_t len, int64_t now_ns)
 {

@@ -100,10 +100,8 @@ static inline struct redlock__node *redlock__engine_node(const struct redlock__e
 void redlock__engine_connected(struct redlock__engine *engine, uint32_t i, int64_t now_ns);
 void redlock__engine_node_failed(struct redlock__engine *engine, uint32_t i, const char *text,
                                  int64_t now_ns);
-/* Hand over all that can be read, with a time that is not later, and then call
- * redlock__engine_handle_deadline(), with the time after that, which takes in what they say. What
- * was read into redlock__node_room() and told by redlock__node_received(), of which links. */
-void redlock__engine_received(struct redlock__engine *engine, uint64_t links);
+/* Buffer bytes received on connection i. After reading all connections, read the clock again and
+ * call redlock__engine_handle_deadline(), which expires leases before it processes replies. */
 void redlock__engine_receive(struct redlock__engine *engine, uint32_t i, const char *data,
                              size_t len, int64_t now_ns);
 void redlock__engine_handle_deadline(struct redlock__engine *engine, int64_t now_ns);

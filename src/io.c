@@ -22,6 +22,7 @@
 enum {
     USER_TIMEOUT_MS = 60000, /* where max_ttl is left to the markers */
     PASSES = 8,              /* of one flush */
+    END_OF_STREAM = -1
 };
 
 /* ---- moving bytes ------------------------------------------------------- */
@@ -38,7 +39,7 @@ static void check_tls(struct redlock__io *io, uint32_t i)
         redlock__link_lose(io, i, "", 0);
 }
 
-/* Of len bytes of ciphertext in the buffer. What came before the peer's end counts. */
+/* Decrypt the first `len` bytes of the buffer and pass the plaintext to the engine. */
 __attribute__((noinline)) static void decrypt(struct redlock__io *io, uint32_t i, size_t len,
                                               int64_t now_ns)
 {
@@ -50,60 +51,33 @@ __attribute__((noinline)) static void decrypt(struct redlock__io *io, uint32_t i
         redlock__link_connected(io, i);
     while ((n = redlock__tls_read(tls, io->buffer, REDLOCK__IO_BUFFER)) > 0)
         redlock__engine_receive(io->engine, i, io->buffer, n, now_ns);
-    check_tls(io, i);
 }
 
-/* Where nothing was received: the end (number 0), or an error. */
-__attribute__((cold)) static void end_receiving(struct redlock__io *io, uint32_t i, int number)
+/* Read from socket i once. Returns 0, END_OF_STREAM or an errno value for check_receive(). */
+static int receive(struct redlock__io *io, uint32_t i, int64_t now_ns)
 {
-    if (number == 0)
-        redlock__link_lose(io, i, "", 0);
-    else if (number != EAGAIN && number != EWOULDBLOCK && number != EINTR)
-        redlock__link_lose(io, i, "receive: ", number);
-}
+    ssize_t len = recv(io->links[i].fd, io->buffer, REDLOCK__IO_BUFFER, 0);
 
-static void receive_tls(struct redlock__io *io, uint32_t i, int64_t now_ns)
-{
-    ssize_t n = recv(io->links[i].fd, io->buffer, REDLOCK__IO_BUFFER, 0);
-
-    if (n > 0)
-        decrypt(io, i, (size_t)n, now_ns);
-    else
-        end_receiving(io, i, n == 0 ? 0 : errno);
-}
-
-/* False: nothing came, and *number says why. Of what did, the engine is yet to be told. */
-static inline bool receive_plain(const struct redlock__io *io, uint32_t i, int fd, int64_t now_ns,
-                                 int *number)
-{
-    struct redlock__node *node = redlock__engine_node(io->engine, i);
-    size_t len;
-    char *room = redlock__node_room(node, &len);
-    ssize_t n;
-
-    if (room == NULL) {
-        *number = ENOMEM;
-        return false;
-    }
-    n = recv(fd, room, len, 0);
-    if (n <= 0) {
-        *number = n == 0 ? 0 : errno;
-        return false;
-    }
-    redlock__node_received(node, (size_t)n, now_ns);
-    return true;
-}
-
-__attribute__((noinline)) static void receive(struct redlock__io *io, uint32_t i, int64_t now_ns)
-{
-    int number;
-
+    if (len == 0)
+        return END_OF_STREAM;
+    if (len < 0)
+        return errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR ? 0 : errno;
     if (io->links[i].tls != NULL)
-        receive_tls(io, i, now_ns);
-    else if (receive_plain(io, i, io->links[i].fd, now_ns, &number))
-        redlock__engine_received(io->engine, UINT64_C(1) << i);
+        decrypt(io, i, (size_t)len, now_ns);
     else
-        end_receiving(io, i, number);
+        redlock__engine_receive(io->engine, i, io->buffer, (size_t)len, now_ns);
+    return 0;
+}
+
+/* Fail connection i if receive() met an error or the end of the stream. */
+static void check_receive(struct redlock__io *io, uint32_t i, int status)
+{
+    if (status == END_OF_STREAM)
+        redlock__link_lose(io, i, "", 0);
+    else if (status != 0)
+        redlock__link_lose(io, i, "receive: ", status);
+    else if (io->links[i].tls != NULL)
+        check_tls(io, i);
 }
 
 /* Ciphertext that waits, or if there is none, the node's next output as such. */
@@ -122,7 +96,7 @@ static const char *encrypt_output(struct redlock__node *node, struct redlock__tl
 /* What the peer said before it hung up tells more than that it did. */
 static void end_sending(struct redlock__io *io, uint32_t i, int number)
 {
-    receive(io, i, redlock__clock_ns());
+    check_receive(io, i, receive(io, i, redlock__clock_ns()));
     if (io->links[i].state != LINK_BROKEN)
         redlock__link_lose(io, i, "send: ", number);
 }
@@ -229,15 +203,25 @@ void redlock__io_flush(struct redlock__io *io)
 
 /* ---- reading ------------------------------------------------------------ */
 
-/* What poll found of a link. */
-__attribute__((noinline)) static void handle_link(struct redlock__io *io, const struct watch *watch,
-                                                  uint32_t i, int64_t now_ns)
+/* Return the poll events of connection i, or 0 if it has changed or failed since the poll began. */
+static int current_events(const struct redlock__io *io, const struct watch *watch, uint32_t i,
+                          int64_t now_ns)
+{
+    int events = watch->fds[1 + i].revents;
+
+    if (events == 0 || watch->generation[i] != io->links[i].generation ||
+        redlock__node_has_task(redlock__engine_node(io->engine, i), now_ns))
+        return 0;
+    return events;
+}
+
+/* Advance connection i after the poll events `ready`. An open connection has already been read,
+ * with the result `status`. */
+static void handle_link(struct redlock__io *io, uint32_t i, int ready, int status, int64_t now_ns)
 {
     struct link *link = &io->links[i];
-    int ready = watch->fds[1 + i].revents;
 
-    if (watch->generation[i] != link->generation ||
-        redlock__node_has_task(redlock__engine_node(io->engine, i), now_ns))
+    if (ready == 0)
         return;
     if ((ready & POLLOUT) != 0 || link->state != LINK_OPEN || link->tls != NULL)
         io->news |= REDLOCK__STIRRED;
@@ -246,37 +230,14 @@ __attribute__((noinline)) static void handle_link(struct redlock__io *io, const 
     if (link->state == LINK_CONNECTING)
         redlock__link_finish_connect(io, i);
     else if ((ready & ~POLLOUT) != 0)
-        receive(io, i, now_ns);
-}
-
-/* Mask: primaries from which answers can just be received, if poll found some. */
-static inline uint64_t readable(const struct redlock__io *io, const struct watch *watch)
-{
-    if (watch->changes != io->changes)
-        return 0;
-    return io->plain & redlock__engine_see(io->engine)->all.ready;
-}
-
-/* The links that are more than read. Whatever happens to them, the engine may judge by the time: so
- * it is told before what the others have received. */
-__attribute__((noinline)) static void handle_others(struct redlock__io *io,
-                                                    const struct watch *watch, uint64_t others,
-                                                    uint64_t failed, const int numbers[],
-                                                    int64_t now_ns)
-{
-    for (uint32_t i = 0; i < watch->count; i++)
-        if ((failed >> i & 1) != 0)
-            end_receiving(io, i, numbers[i]);
-        else if ((others >> i & 1) != 0)
-            handle_link(io, watch, i, now_ns);
+        check_receive(io, i, link->state == LINK_OPEN ? status : receive(io, i, now_ns));
 }
 
 int64_t redlock__io_read(struct redlock__io *io, enum redlock__party party)
 {
     struct watch *watch = &io->watches[party];
     int64_t now_ns = redlock__clock_ns();
-    uint64_t plain, bit = 1, received = 0, others = 0, failed = 0;
-    int numbers[REDLOCK__MAX_LINKS]; /* of those that failed */
+    int status[REDLOCK__MAX_LINKS] = {0};
 
     watch->in_poll = false;
     if (watch->signal.raised || watch->fds[0].revents != 0) {
@@ -285,22 +246,14 @@ int64_t redlock__io_read(struct redlock__io *io, enum redlock__party party)
     }
     if (watch->scope == REDLOCK__WATCH_ALL)
         io->looked_ns = now_ns;
-    plain = readable(io, watch);
-    for (uint32_t i = 0; i < watch->count; i++, bit <<= 1) {
-        const struct pollfd *found = &watch->fds[1 + i];
-
-        if (found->revents == 0)
-            continue;
-        if (found->revents != POLLIN || (plain & bit) == 0)
-            others |= bit;
-        else if (receive_plain(io, i, found->fd, now_ns, &numbers[i]))
-            received |= bit;
-        else
-            failed |= bit;
-    }
-    redlock__engine_received(io->engine, received);
-    if ((others | failed) != 0)
-        handle_others(io, watch, others, failed, numbers, now_ns);
+    /* Read all replies first. A connection that changes state makes the engine check its timeouts,
+     * and a reply that is waiting in another socket must not count as late. */
+    for (uint32_t i = 0; i < watch->count; i++)
+        if (io->links[i].state == LINK_OPEN &&
+            (current_events(io, watch, i, now_ns) & ~POLLOUT) != 0)
+            status[i] = receive(io, i, now_ns);
+    for (uint32_t i = 0; i < watch->count; i++)
+        handle_link(io, i, current_events(io, watch, i, now_ns), status[i], now_ns);
     now_ns = redlock__clock_ns();
     redlock__engine_handle_deadline(io->engine, now_ns);
     return now_ns;
@@ -352,10 +305,6 @@ int redlock__io_new(const struct redlock__settings *settings, struct redlock__en
     rc = open_links(made, settings, text, text_size);
     if (rc == 0 && settings->tls.wanted)
         rc = redlock__tls_new(&settings->tls, &made->tls, text, text_size);
-    if (rc == 0 && settings->tls.wanted) {
-        made->buffer = malloc(REDLOCK__IO_BUFFER);
-        rc = made->buffer != NULL ? 0 : REDLOCK_ERR_MEMORY;
-    }
     if (rc == 0 &&
         (!redlock__signal_open(&made->watches[REDLOCK__DRIVER].signal) ||
          !redlock__signal_open(&made->watches[REDLOCK__BACKGROUND].signal) ||
@@ -406,6 +355,5 @@ void redlock__io_free(struct redlock__io *io, bool here)
         redlock__signal_close(&io->watches[i].signal);
     if (io->loop_fd >= 0)
         (void)close(io->loop_fd);
-    free(io->buffer);
     free(io);
 }

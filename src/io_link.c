@@ -29,14 +29,9 @@
 
 static void set_state(struct redlock__io *io, struct link *link, enum link_state state)
 {
-    uint64_t bit = UINT64_C(1) << (link - io->links);
-
     io->changes++;
     link->state = state;
     link->generation++;
-    io->plain &= ~bit;
-    if (state == LINK_OPEN && link->tls == NULL)
-        io->plain |= bit;
 }
 
 __attribute__((cold)) void redlock__link_break(struct redlock__io *io, uint32_t i, const char *what,

@@ -213,7 +213,7 @@ static redisReply *next_reply(struct redlock__node *node, int64_t now_ns)
         return NULL;
     if (!asked) {
         fail_unasked(node, reply, now_ns);
-        redlock__replies_done(&node->replies, reply);
+        freeReplyObject(reply);
         return NULL;
     }
     return reply;
@@ -227,7 +227,7 @@ static void settle_greeting(struct redlock__node *node, int64_t now_ns)
         if (reply == NULL)
             return;
         greeting_answered(node, reply, now_ns);
-        redlock__replies_done(&node->replies, reply);
+        freeReplyObject(reply);
     }
 }
 
@@ -238,7 +238,7 @@ static void take_answer(struct redlock__node *node, const struct redlock__pendin
     redlock__decode(e->tag.command, reply, answer);
     if (reply->type == REDIS_REPLY_ERROR || e->tag.command >= REDLOCK__CMD_INFO_SERVER)
         redlock__facts_take(&node->facts, e->tag.command, reply, e->queued_ns, now_ns);
-    redlock__replies_done(&node->replies, reply);
+    freeReplyObject(reply);
 }
 
 static bool pull_answer(struct redlock__node *node, int64_t now_ns,
@@ -311,7 +311,7 @@ void redlock__node_free(struct redlock__node *node)
 {
     if (node == NULL)
         return;
-    redlock__replies_destroy(&node->replies);
+    redlock__replies_close(&node->replies);
     free(node->seen.out);
     redlock__ring_destroy(&node->ring);
     free(node);
@@ -377,10 +377,7 @@ bool redlock__node_pull(struct redlock__node *node, int64_t now_ns,
     if (node->uneven && (pull_dropped(node, event) || pull_timeout(node, event)))
         return true;
     node->uneven = false;
-    if (!redlock__replies_any(&node->replies))
-        return false;
-    if (node->seen.phase != REDLOCK__NODE_PHASE_READY)
-        settle_greeting(node, now_ns);
+    settle_greeting(node, now_ns);
     /* Reading may fail the link, and then there is something dropped to tell. */
     return pull_answer(node, now_ns, event) || pull_dropped(node, event);
 }
@@ -454,32 +451,9 @@ void redlock__node_fail(struct redlock__node *node, const char *text, int64_t no
         fail(node, now_ns, "%s", text);
 }
 
-char *redlock__node_room(struct redlock__node *node, size_t *len)
-{
-    return redlock__replies_room(&node->replies, len);
-}
-
-void redlock__node_received(struct redlock__node *node, size_t len, int64_t now_ns)
-{
-    node->received_ns = now_ns;
-    if (!redlock__replies_take(&node->replies, len))
-        fail(node, now_ns, "out of memory");
-}
-
 void redlock__node_receive(struct redlock__node *node, const char *data, size_t len, int64_t now_ns)
 {
-    while (len > 0 && node->seen.phase != REDLOCK__NODE_PHASE_DOWN) {
-        size_t part = 0;
-        char *room = redlock__node_room(node, &part);
-
-        if (room == NULL) {
-            fail(node, now_ns, "out of memory");
-            return;
-        }
-        part = part < len ? part : len;
-        memcpy(room, data, part);
-        redlock__node_received(node, part, now_ns);
-        data += part;
-        len -= part;
-    }
+    node->received_ns = now_ns;
+    if (!redlock__replies_feed(&node->replies, data, len))
+        fail(node, now_ns, "out of memory");
 }
