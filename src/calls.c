@@ -21,7 +21,6 @@ struct redlock__engine *redlock__engine_new(const struct redlock__engine_config 
 
     if (engine == NULL)
         return NULL;
-    engine->nodes = engine->seen.nodes;
     engine->stirred |= REDLOCK__STIRRED;
     engine->drift_ppm = config->drift_ppm;
     engine->node_timeout_ms = config->node_timeout_ms;
@@ -36,10 +35,10 @@ struct redlock__engine *redlock__engine_new(const struct redlock__engine_config 
     for (engine->n = 0; engine->n < config->n; engine->n++) {
         struct redlock__node_config node = config->nodes[engine->n];
 
-        node.all = &engine->seen.all;
+        node.all = &engine->all;
         node.bit = UINT32_C(1) << engine->n;
         engine->nodes[engine->n] = redlock__node_new(&node);
-        engine->seen.links = engine->n + 1;
+        engine->links = engine->n + 1;
         if (engine->nodes[engine->n] == NULL) {
             redlock__engine_free(engine);
             return NULL;
@@ -348,9 +347,9 @@ static void unlink_lease(struct redlock__engine *engine, struct redlock__lease *
     redlock__timers_stop(&engine->lease_timers, &lease->timer);
     redlock__timers_stop(&engine->paced, &lease->pace);
     engine->renewing -= lease->counted_state == REDLOCK__LEASE_RENEWING;
-    engine->seen.rounds -= redlock__lease_in_round(lease->counted_state);
+    engine->rounds -= redlock__lease_in_round(lease->counted_state);
     engine->lease_count--;
-    assert(engine->lease_count > 0 || engine->seen.rounds == 0);
+    assert(engine->lease_count > 0 || engine->rounds == 0);
 }
 
 void redlock__engine_forget(struct redlock__engine *engine, struct redlock__lease *lease,

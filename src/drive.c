@@ -184,7 +184,7 @@ static void take_events_locked(redlock_client *client)
  * last one sends; who only passes by may be the next. */
 static bool is_joined_locked(const redlock_client *client)
 {
-    uint32_t rounds = redlock__engine_see(client->engine)->rounds;
+    uint32_t rounds = redlock__engine_open_rounds(client->engine);
 
     if (client->asking)
         return rounds > client->unsent + 1;

@@ -41,7 +41,7 @@ static void note_news(struct redlock__engine *engine, uint32_t i)
 
 static bool has_sides(const struct redlock__engine *engine)
 {
-    return engine->seen.links > engine->n;
+    return engine->links > engine->n;
 }
 
 static struct redlock__lease *next_work(struct redlock__engine *engine)
@@ -157,7 +157,7 @@ void redlock__engine_phase_changed(struct redlock__engine *engine, uint32_t i, i
     engine->stirred |= REDLOCK__STIRRED;
     engine->changes[i] = redlock__node_changes(node);
     if (is == REDLOCK__NODE_PHASE_READY) {
-        engine->seen.behind &= ~(UINT32_C(1) << i);
+        engine->behind &= ~(UINT32_C(1) << i);
         redlock__wake_greeted(engine, i);
         redlock__native_greeted(engine, i);
         redlock__watch_greeted(engine, i, now_ns);
@@ -214,6 +214,26 @@ void redlock__engine_run(struct redlock__engine *engine, int64_t now_ns)
 }
 
 /* ---- links -------------------------------------------------------------- */
+
+uint32_t redlock__engine_links(const struct redlock__engine *engine)
+{
+    return engine->links;
+}
+
+struct redlock__node *redlock__engine_node(const struct redlock__engine *engine, uint32_t i)
+{
+    return engine->nodes[i];
+}
+
+uint32_t redlock__engine_slow_nodes(const struct redlock__engine *engine)
+{
+    return engine->behind;
+}
+
+uint32_t redlock__engine_open_rounds(const struct redlock__engine *engine)
+{
+    return engine->rounds;
+}
 
 uint32_t redlock__engine_primary(const struct redlock__engine *engine, uint32_t i)
 {
@@ -297,7 +317,7 @@ static int64_t next_own_deadline(const struct redlock__engine *engine)
 
 int64_t redlock__engine_next_deadline(const struct redlock__engine *engine)
 {
-    return redlock__min(next_own_deadline(engine), engine->seen.all.deadline_ns);
+    return redlock__min(next_own_deadline(engine), engine->all.deadline_ns);
 }
 
 /* Of leases, grants and inspections; true if any was due. */
@@ -322,7 +342,7 @@ static bool handle_node_deadlines(struct redlock__engine *engine, int64_t now_ns
 {
     bool due = false;
 
-    engine->seen.all.deadline_ns = REDLOCK__NEVER;
+    engine->all.deadline_ns = REDLOCK__NEVER;
     for (uint32_t i = 0; i < redlock__engine_links(engine); i++) {
         struct redlock__node *node = redlock__engine_node(engine, i);
 
@@ -334,8 +354,8 @@ static bool handle_node_deadlines(struct redlock__engine *engine, int64_t now_ns
             engine->stirred |= REDLOCK__STIRRED;
             due = true;
         }
-        engine->seen.all.deadline_ns =
-            redlock__min(engine->seen.all.deadline_ns, redlock__node_next_deadline(node));
+        engine->all.deadline_ns =
+            redlock__min(engine->all.deadline_ns, redlock__node_next_deadline(node));
     }
     return due;
 }
@@ -349,7 +369,7 @@ __attribute__((noinline)) static void handle_deadline(struct redlock__engine *en
 
     if (engine->news != 0 || has_sides(engine))
         redlock__engine_run(engine, now_ns);
-    if (now_ns >= engine->seen.all.deadline_ns)
+    if (now_ns >= engine->all.deadline_ns)
         due |= handle_node_deadlines(engine, now_ns);
     if (due)
         redlock__engine_run(engine, now_ns);

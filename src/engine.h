@@ -65,38 +65,19 @@ enum {
     REDLOCK__MAX_LINKS = REDLOCK_MAX_NODES + REDLOCK__SIDE_LINKS
 };
 
-/* What the driver asks for at every turn: read through the two functions below, without a call.
- * Written by the engine alone. */
-struct redlock__engine_seen {
-    uint32_t links;
-    struct redlock__nodes all; /* the primaries' bits are as everywhere */
-    uint32_t behind;           /* primaries whose last request took too long, or still does: those
-                                  that are to be sent something get it after the others */
-    uint32_t rounds;           /* attempts and releases whose verdict isn't there */
-    struct redlock__node *nodes[REDLOCK__MAX_LINKS];
-};
-
-static inline const struct redlock__engine_seen *
-redlock__engine_see(const struct redlock__engine *engine)
-{
-    return (const struct redlock__engine_seen *)(const void *)engine; /* its first member */
-}
-
-static inline uint32_t redlock__engine_links(const struct redlock__engine *engine)
-{
-    return redlock__engine_see(engine)->links;
-}
+/* Return the nodes whose latest request timed out. The driver writes to them last. */
+uint32_t redlock__engine_slow_nodes(const struct redlock__engine *engine);
+/* Return the number of acquire and release rounds that have no verdict yet. */
+uint32_t redlock__engine_open_rounds(const struct redlock__engine *engine);
+/* Return the number of connection slots in use, including auxiliary connections. */
+uint32_t redlock__engine_links(const struct redlock__engine *engine);
 /* Which primary's endpoint a link is to. */
 uint32_t redlock__engine_primary(const struct redlock__engine *engine, uint32_t i);
 
 /* Of a link; NULL where a side link isn't in use.
  * For tasks and output (node.h, "for the driver"); anything that brings news goes through
  * the four calls below instead of the node's own. */
-static inline struct redlock__node *redlock__engine_node(const struct redlock__engine *engine,
-                                                         uint32_t i)
-{
-    return redlock__engine_see(engine)->nodes[i];
-}
+struct redlock__node *redlock__engine_node(const struct redlock__engine *engine, uint32_t i);
 void redlock__engine_connected(struct redlock__engine *engine, uint32_t i, int64_t now_ns);
 void redlock__engine_node_failed(struct redlock__engine *engine, uint32_t i, const char *text,
                                  int64_t now_ns);

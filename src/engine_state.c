@@ -17,7 +17,7 @@ bool redlock__engine_settled(const struct redlock__engine *engine, int64_t now_n
             break;
         case REDLOCK__NODE_PHASE_DOWN:
             /* Wait only for a reconnect that is due, not for the old socket to be closed. */
-            if (now_ns >= redlock__node_see(engine->nodes[i])->retry_ns)
+            if (redlock__node_retry_due(engine->nodes[i], now_ns))
                 return false;
             break;
         case REDLOCK__NODE_PHASE_CONNECTING:

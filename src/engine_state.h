@@ -22,7 +22,6 @@ struct redlock__log_line {
 };
 
 struct redlock__engine {
-    struct redlock__engine_seen seen; /* comes first: see engine.h */
     uint32_t n, drift_ppm;
     uint32_t every; /* mask: all primaries */
     int64_t node_timeout_ms, connect_timeout_ns;
@@ -51,10 +50,15 @@ struct redlock__engine {
     uint32_t log_first, log_count;
     enum redlock__node_phase phases[REDLOCK_MAX_NODES]; /* as last seen */
     uint32_t changes[REDLOCK_MAX_NODES];                /* of phases, as last seen */
-    uint32_t news;                /* primaries whose nodes may have something to tell */
-    uint32_t owed;                /* requests to them whose last result wasn't pulled yet */
-    uint32_t stirred;             /* see redlock__engine_stirred() */
-    struct redlock__node **nodes; /* those of the primaries, in `seen` */
+    uint32_t news;    /* primaries whose nodes may have something to tell */
+    uint32_t owed;    /* requests to them whose last result wasn't pulled yet */
+    uint32_t stirred; /* see redlock__engine_stirred() */
+    uint32_t behind;  /* see redlock__engine_slow_nodes() */
+    uint32_t rounds;  /* see redlock__engine_open_rounds() */
+
+    struct redlock__node *nodes[REDLOCK__MAX_LINKS]; /* n main connections, then auxiliary ones */
+    uint32_t links;                                  /* slots of `nodes` in use */
+    struct redlock__nodes all;
 
     struct redlock__node_config *configs; /* n: of the nodes, for side links */
     struct redlock__side sides[REDLOCK__SIDE_LINKS];
@@ -96,13 +100,13 @@ static inline void redlock__engine_touch(struct redlock__engine *engine, int64_t
 /* Primaries whose nodes are READY. */
 static inline uint32_t redlock__engine_ready(const struct redlock__engine *engine)
 {
-    return engine->seen.all.ready;
+    return engine->all.ready;
 }
 
 /* Of those, the ones whose votes count for new locks. */
 static inline uint32_t redlock__engine_counting(const struct redlock__engine *engine)
 {
-    return engine->seen.all.ready & engine->counting;
+    return engine->all.ready & engine->counting;
 }
 
 /* The lease being served is looked at again then. */

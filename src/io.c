@@ -142,7 +142,7 @@ static void send_output(struct redlock__io *io, uint32_t i)
  * last: a round ends with the others. */
 static void send_all(struct redlock__io *io, uint32_t primaries)
 {
-    uint32_t behind = primaries & redlock__engine_see(io->engine)->behind;
+    uint32_t behind = primaries & redlock__engine_slow_nodes(io->engine);
 
     for (uint32_t rest = primaries & ~behind; rest != 0; rest &= rest - 1)
         send_output(io, redlock__first(rest));

@@ -165,9 +165,9 @@ static void note_pace(struct redlock__engine *engine, uint32_t i, enum redlock__
     uint32_t bit = UINT32_C(1) << i;
 
     if (result == REDLOCK__RESULT_TIMEOUT)
-        engine->seen.behind |= bit;
+        engine->behind |= bit;
     else if (result == REDLOCK__RESULT_ANSWER)
-        engine->seen.behind &= ~bit;
+        engine->behind &= ~bit;
 }
 
 /* Deliver all events of node i. Returns false if there were none. */

@@ -51,16 +51,16 @@ static int64_t silence_deadline(const struct redlock__node *node)
 /* What it is now; what others see may be earlier. */
 static int64_t next_deadline(const struct redlock__node *node)
 {
-    if (node->seen.phase == REDLOCK__NODE_PHASE_DOWN)
-        return node->seen.retry_ns;
-    if (node->seen.phase != REDLOCK__NODE_PHASE_READY)
+    if (node->phase == REDLOCK__NODE_PHASE_DOWN)
+        return node->retry_ns;
+    if (node->phase != REDLOCK__NODE_PHASE_READY)
         return connect_deadline(node);
     return redlock__min(node->ring.min_deadline_ns, silence_deadline(node));
 }
 
 static void set_deadline(struct redlock__node *node, int64_t deadline_ns)
 {
-    node->seen.deadline_ns = deadline_ns;
+    node->deadline_ns = deadline_ns;
     if (node->config.all != NULL)
         node->config.all->deadline_ns = redlock__min(node->config.all->deadline_ns, deadline_ns);
 }
@@ -74,7 +74,7 @@ static void note_ready(struct redlock__node *node)
     if (all == NULL)
         return;
     all->ready &= ~node->config.bit;
-    if (node->seen.phase == REDLOCK__NODE_PHASE_READY)
+    if (node->phase == REDLOCK__NODE_PHASE_READY)
         all->ready |= node->config.bit;
 }
 
@@ -89,12 +89,12 @@ static int64_t jittered_ns(struct redlock__node *node, int64_t pause_ms)
 
 static void schedule_retry(struct redlock__node *node, int64_t now_ns)
 {
-    bool was_ready = node->seen.phase == REDLOCK__NODE_PHASE_READY;
+    bool was_ready = node->phase == REDLOCK__NODE_PHASE_READY;
     if (was_ready && now_ns - node->ready_since_ns >= REDLOCK__BACKOFF_CAP_MS * REDLOCK__MS)
         node->pause_ms = 0;
     if (!was_ready)
         node->pause_ms = redlock__max(node->pause_ms, REDLOCK__BACKOFF_BASE_MS);
-    node->seen.retry_ns = redlock__add(now_ns, jittered_ns(node, node->pause_ms));
+    node->retry_ns = redlock__add(now_ns, jittered_ns(node, node->pause_ms));
     node->pause_ms = redlock__min(redlock__max(node->pause_ms * 2, REDLOCK__BACKOFF_BASE_MS),
                                   REDLOCK__BACKOFF_CAP_MS);
 }
@@ -102,11 +102,10 @@ static void schedule_retry(struct redlock__node *node, int64_t now_ns)
 /* The one place where the phase changes. */
 static void enter(struct redlock__node *node, enum redlock__node_phase next, int64_t now_ns)
 {
-    assert(next == REDLOCK__NODE_PHASE_DOWN ? node->seen.phase != next
-                                            : node->seen.phase + 1 == next);
+    assert(next == REDLOCK__NODE_PHASE_DOWN ? node->phase != next : node->phase + 1 == next);
     switch (next) {
     case REDLOCK__NODE_PHASE_DOWN:
-        if (node->seen.phase == REDLOCK__NODE_PHASE_READY)
+        if (node->phase == REDLOCK__NODE_PHASE_READY)
             node->disconnects++;
         schedule_retry(node, now_ns);
         break;
@@ -123,8 +122,8 @@ static void enter(struct redlock__node *node, enum redlock__node_phase next, int
         node->received_ns = now_ns;
         break;
     }
-    node->seen.phase = next;
-    node->seen.changes++;
+    node->phase = next;
+    node->changes++;
     note_ready(node);
     set_deadline(node, next_deadline(node));
 }
@@ -159,10 +158,10 @@ fail(struct redlock__node *node, int64_t now_ns, const char *format, ...)
     va_end(arguments);
     redlock__printable(node->text, sizeof(node->text), node->text, strlen(node->text));
 
-    node->seen.closing = drop_requests(node) ? REDLOCK__TASK_ABORT : REDLOCK__TASK_CLOSE;
-    free(node->seen.out);
-    node->seen.out = NULL;
-    node->seen.out_size = node->seen.out_head = node->seen.out_tail = 0;
+    node->closing = drop_requests(node) ? REDLOCK__TASK_ABORT : REDLOCK__TASK_CLOSE;
+    free(node->out);
+    node->out = NULL;
+    node->out_size = node->out_head = node->out_tail = 0;
     redlock__replies_close(&node->replies);
     enter(node, REDLOCK__NODE_PHASE_DOWN, now_ns);
 }
@@ -222,7 +221,7 @@ static redisReply *next_reply(struct redlock__node *node, int64_t now_ns)
 /* Consumes the greeting's answers received so far, and nothing behind them. */
 static void settle_greeting(struct redlock__node *node, int64_t now_ns)
 {
-    while (node->seen.phase == REDLOCK__NODE_PHASE_GREETING && node->dropped == 0) {
+    while (node->phase == REDLOCK__NODE_PHASE_GREETING && node->dropped == 0) {
         redisReply *reply = next_reply(node, now_ns);
         if (reply == NULL)
             return;
@@ -247,7 +246,7 @@ static bool pull_answer(struct redlock__node *node, int64_t now_ns,
     const struct redlock__pending *e;
     redisReply *reply;
 
-    if (node->seen.phase != REDLOCK__NODE_PHASE_READY)
+    if (node->phase != REDLOCK__NODE_PHASE_READY)
         return false;
     reply = next_reply(node, now_ns);
     if (reply == NULL)
@@ -266,7 +265,7 @@ static bool pull_answer(struct redlock__node *node, int64_t now_ns,
 static bool pull_timeout(struct redlock__node *node, struct redlock__node_event *event)
 {
     const struct redlock__pending *e = redlock__ring_overdue(&node->ring, node->overdue_ns);
-    if (e == NULL && node->seen.deadline_ns <= node->overdue_ns)
+    if (e == NULL && node->deadline_ns <= node->overdue_ns)
         set_deadline(node, next_deadline(node));
     if (e == NULL)
         return false;
@@ -312,9 +311,24 @@ void redlock__node_free(struct redlock__node *node)
     if (node == NULL)
         return;
     redlock__replies_close(&node->replies);
-    free(node->seen.out);
+    free(node->out);
     redlock__ring_destroy(&node->ring);
     free(node);
+}
+
+enum redlock__node_phase redlock__node_phase(const struct redlock__node *node)
+{
+    return node->phase;
+}
+
+uint32_t redlock__node_changes(const struct redlock__node *node)
+{
+    return node->changes;
+}
+
+int64_t redlock__node_next_deadline(const struct redlock__node *node)
+{
+    return node->deadline_ns;
 }
 
 const char *redlock__node_address(const struct redlock__node *node)
@@ -355,13 +369,13 @@ bool redlock__node_owes(const struct redlock__node *node)
 bool redlock__node_request(struct redlock__node *node, const struct redlock__tag *tag,
                            const struct redlock__bytes *bytes, int64_t deadline_ns, int64_t now_ns)
 {
-    if (node->seen.phase != REDLOCK__NODE_PHASE_READY)
+    if (node->phase != REDLOCK__NODE_PHASE_READY)
         return false;
     if (owed(node) >= REDLOCK__NODE_MAX_PENDING) {
         fail(node, now_ns, "more than %d requests without an answer", REDLOCK__NODE_MAX_PENDING);
         return false;
     }
-    if (node->seen.out_tail - node->seen.out_head + bytes->len > REDLOCK__NODE_MAX_OUT) {
+    if (node->out_tail - node->out_head + bytes->len > REDLOCK__NODE_MAX_OUT) {
         fail(node, now_ns, "more than %d bytes waiting to be sent", REDLOCK__NODE_MAX_OUT);
         return false;
     }
@@ -385,17 +399,22 @@ bool redlock__node_pull(struct redlock__node *node, int64_t now_ns,
 void redlock__node_hurry(struct redlock__node *node, int64_t now_ns)
 {
     int64_t since_ns = redlock__add(node->connecting_since_ns, REDLOCK__HURRY_MS * REDLOCK__MS);
-    if (node->seen.phase == REDLOCK__NODE_PHASE_DOWN && now_ns > since_ns) {
-        node->seen.retry_ns = redlock__min(node->seen.retry_ns, now_ns);
-        set_deadline(node, node->seen.retry_ns);
+    if (node->phase == REDLOCK__NODE_PHASE_DOWN && now_ns > since_ns) {
+        node->retry_ns = redlock__min(node->retry_ns, now_ns);
+        set_deadline(node, node->retry_ns);
     }
+}
+
+bool redlock__node_retry_due(const struct redlock__node *node, int64_t now_ns)
+{
+    return node->phase == REDLOCK__NODE_PHASE_DOWN && now_ns >= node->retry_ns;
 }
 
 void redlock__node_rest(struct redlock__node *node, int64_t now_ns)
 {
-    if (node->seen.phase != REDLOCK__NODE_PHASE_DOWN)
+    if (node->phase != REDLOCK__NODE_PHASE_DOWN)
         fail(node, now_ns, "not needed any more");
-    node->seen.deadline_ns = node->seen.retry_ns = REDLOCK__NEVER;
+    node->deadline_ns = node->retry_ns = REDLOCK__NEVER;
 }
 
 void redlock__node_handle_deadline(struct redlock__node *node, int64_t now_ns)
@@ -403,12 +422,12 @@ void redlock__node_handle_deadline(struct redlock__node *node, int64_t now_ns)
     settle_greeting(node, now_ns);
     node->overdue_ns = now_ns;
     node->uneven = true;
-    bool ready = node->seen.phase == REDLOCK__NODE_PHASE_READY;
-    bool greeting = node->seen.phase == REDLOCK__NODE_PHASE_GREETING;
+    bool ready = node->phase == REDLOCK__NODE_PHASE_READY;
+    bool greeting = node->phase == REDLOCK__NODE_PHASE_GREETING;
     if (ready && now_ns >= silence_deadline(node))
         fail(node, now_ns, "silent for %" PRId64 " ms",
              node->config.silence_limit_ns / REDLOCK__MS);
-    if ((greeting || node->seen.phase == REDLOCK__NODE_PHASE_CONNECTING) &&
+    if ((greeting || node->phase == REDLOCK__NODE_PHASE_CONNECTING) &&
         now_ns >= connect_deadline(node))
         fail(node, now_ns, "%s within %" PRId64 " ms%s",
              greeting ? "no answer to the greeting" : "no connection",
@@ -418,10 +437,15 @@ void redlock__node_handle_deadline(struct redlock__node *node, int64_t now_ns)
 
 /* ---- for the driver ----------------------------------------------------- */
 
+bool redlock__node_has_task(const struct redlock__node *node, int64_t now_ns)
+{
+    return node->closing != REDLOCK__TASK_NONE || redlock__node_retry_due(node, now_ns);
+}
+
 enum redlock__node_task redlock__node_take_task(struct redlock__node *node, int64_t now_ns)
 {
-    enum redlock__node_task task = node->seen.closing;
-    node->seen.closing = REDLOCK__TASK_NONE;
+    enum redlock__node_task task = node->closing;
+    node->closing = REDLOCK__TASK_NONE;
     if (task != REDLOCK__TASK_NONE || !redlock__node_has_task(node, now_ns))
         return task;
     enter(node, REDLOCK__NODE_PHASE_CONNECTING, now_ns);
@@ -430,12 +454,12 @@ enum redlock__node_task redlock__node_take_task(struct redlock__node *node, int6
 
 void redlock__node_securing(struct redlock__node *node)
 {
-    node->securing = node->seen.phase == REDLOCK__NODE_PHASE_CONNECTING;
+    node->securing = node->phase == REDLOCK__NODE_PHASE_CONNECTING;
 }
 
 void redlock__node_connected(struct redlock__node *node, int64_t now_ns)
 {
-    if (node->seen.phase != REDLOCK__NODE_PHASE_CONNECTING)
+    if (node->phase != REDLOCK__NODE_PHASE_CONNECTING)
         return;
     enter(node, REDLOCK__NODE_PHASE_GREETING, now_ns);
     node->facts = (struct redlock__facts){0};
@@ -447,7 +471,7 @@ void redlock__node_fail(struct redlock__node *node, const char *text, int64_t no
 {
     /* What the primary said before it hung up tells more than that it did. */
     settle_greeting(node, now_ns);
-    if (node->seen.phase != REDLOCK__NODE_PHASE_DOWN)
+    if (node->phase != REDLOCK__NODE_PHASE_DOWN)
         fail(node, now_ns, "%s", text);
 }
 

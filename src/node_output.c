@@ -12,18 +12,18 @@
 /* Make room for `len` more bytes. Returns false if out of memory. */
 static bool reserve_output(struct redlock__node *node, size_t len)
 {
-    size_t size = node->seen.out_size == 0 ? FIRST_OUT : node->seen.out_size;
+    size_t size = node->out_size == 0 ? FIRST_OUT : node->out_size;
     char *out;
 
-    while (size - node->seen.out_tail < len)
+    while (size - node->out_tail < len)
         size *= 2;
-    if (size == node->seen.out_size)
+    if (size == node->out_size)
         return true;
-    out = realloc(node->seen.out, size);
+    out = realloc(node->out, size);
     if (out == NULL)
         return false;
-    node->seen.out = out;
-    node->seen.out_size = size;
+    node->out = out;
+    node->out_size = size;
     return true;
 }
 
@@ -38,23 +38,29 @@ bool redlock__node_append(struct redlock__node *node, const struct redlock__tag 
     pending->tag = *tag;
     pending->queued_ns = now_ns;
     pending->begin = node->end;
-    memcpy(node->seen.out + node->seen.out_tail, bytes->data, bytes->len);
-    node->seen.out_tail += bytes->len;
+    memcpy(node->out + node->out_tail, bytes->data, bytes->len);
+    node->out_tail += bytes->len;
     node->end += bytes->len;
     return true;
 }
 
+const char *redlock__node_output(const struct redlock__node *node, size_t *len)
+{
+    *len = node->out_tail - node->out_head;
+    return *len > 0 ? node->out + node->out_head : "";
+}
+
 void redlock__node_sent(struct redlock__node *node, size_t len)
 {
-    size_t rest = node->seen.out_tail - node->seen.out_head - len;
+    size_t rest = node->out_tail - node->out_head - len;
 
-    assert(len <= node->seen.out_tail - node->seen.out_head);
+    assert(len <= node->out_tail - node->out_head);
     node->sent += len;
-    node->seen.out_head += len;
+    node->out_head += len;
     /* Compact only after more than half has been sent, so that copying takes linear time. */
-    if (rest >= node->seen.out_head)
+    if (rest >= node->out_head)
         return;
-    memcpy(node->seen.out, node->seen.out + node->seen.out_head, rest);
-    node->seen.out_head = 0;
-    node->seen.out_tail = rest;
+    memcpy(node->out, node->out + node->out_head, rest);
+    node->out_head = 0;
+    node->out_tail = rest;
 }

@@ -13,7 +13,11 @@
 #include "ring.h"
 
 struct redlock__node {
-    struct redlock__node_seen seen; /* comes first: see node.h */
+    enum redlock__node_phase phase;
+    uint32_t changes;                /* number of phase changes */
+    enum redlock__node_task closing; /* CLOSE or ABORT until the driver takes it, otherwise NONE */
+    int64_t retry_ns;                /* time of the next connect, while DOWN */
+    int64_t deadline_ns;             /* lower bound of the next deadline */
     struct redlock__node_config config;
     char text[REDLOCK_TEXT_LEN];
 
@@ -24,6 +28,8 @@ struct redlock__node {
     int64_t overdue_ns; /* deadlines up to here are missed: as last told */
     struct redlock__facts facts;
 
+    char *out; /* the bytes from out_head to out_tail are unsent */
+    size_t out_size, out_head, out_tail;
     uint64_t end;  /* bytes of this connection's output so far */
     uint64_t sent; /* of those, taken by the driver */
 

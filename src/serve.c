@@ -148,7 +148,7 @@ static void count_change(struct redlock__engine *engine, struct redlock__lease *
     enum redlock__lease_state was = lease->counted_state, is = lease->state;
 
     lease->counted_state = is;
-    engine->seen.rounds += redlock__lease_in_round(is) - redlock__lease_in_round(was);
+    engine->rounds += redlock__lease_in_round(is) - redlock__lease_in_round(was);
     if (was == REDLOCK__LEASE_ACQUIRING && is == REDLOCK__LEASE_HELD) {
         engine->stats.acquired++, engine->began = lease->grant->held = true;
     } else if (was == REDLOCK__LEASE_ACQUIRING) {

@@ -43,12 +43,12 @@ static void tidy(struct redlock__side *side, int64_t now_ns)
 
 void redlock__side_tidy(struct redlock__engine *engine, int64_t now_ns)
 {
-    for (uint32_t i = engine->n; i < engine->seen.links; i++) {
+    for (uint32_t i = engine->n; i < engine->links; i++) {
         tidy(&engine->sides[i - engine->n], now_ns);
-        engine->seen.nodes[i] = engine->sides[i - engine->n].node;
+        engine->nodes[i] = engine->sides[i - engine->n].node;
     }
-    while (engine->seen.links > engine->n && engine->seen.nodes[engine->seen.links - 1] == NULL)
-        engine->seen.links--;
+    while (engine->links > engine->n && engine->nodes[engine->links - 1] == NULL)
+        engine->links--;
 }
 
 struct redlock__side *redlock__side_take(struct redlock__engine *engine, uint32_t primary,
@@ -61,7 +61,7 @@ struct redlock__side *redlock__side_take(struct redlock__engine *engine, uint32_
         if (side->node != NULL)
             continue;
         config.plain = engine->replicas.wanted == 0; /* who votes says who it is */
-        config.all = &engine->seen.all;
+        config.all = &engine->all;
         config.bit = 0; /* it is no primary's */
         config.silence_limit_ns = redlock__add(config.silence_limit_ns, more_silence_ns);
         config.seed += ++engine->sides_taken * UINT64_C(0xd1342543de82ef95);
@@ -69,9 +69,9 @@ struct redlock__side *redlock__side_take(struct redlock__engine *engine, uint32_
         if (side->node == NULL)
             return NULL;
         engine->stirred |= REDLOCK__STIRRED;
-        engine->seen.nodes[engine->n + i] = side->node;
-        if (engine->seen.links <= engine->n + i)
-            engine->seen.links = engine->n + i + 1;
+        engine->nodes[engine->n + i] = side->node;
+        if (engine->links <= engine->n + i)
+            engine->links = engine->n + i + 1;
         return side;
     }
     return NULL;

@@ -240,24 +240,24 @@ END_TEST
 START_TEST(one_that_takes_too_long_is_behind_until_it_doesnt)
 {
     struct sim *sim = scenario_new(5, 1, 360 + (uint64_t)_i);
-    const struct redlock__engine_seen *seen;
+    const struct redlock__engine *engine;
     struct sim_lock *lock;
 
     sim_run(sim, 5 * SIM_MS);
-    seen = redlock__engine_see(sim->clients[0].engine);
+    engine = sim->clients[0].engine;
     lock = sim_lock_now(sim, 0, "k", 1000);
-    ck_assert_uint_eq(seen->behind, 0);
+    ck_assert_uint_eq(redlock__engine_slow_nodes(engine), 0);
     sim_latency(sim, 0, 3, 400 * SIM_MS, 400 * SIM_MS);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    ck_assert_uint_eq(seen->behind, 0); /* it still has time */
+    ck_assert_uint_eq(redlock__engine_slow_nodes(engine), 0); /* it still has time */
     sim_run(sim, 100 * SIM_MS);
-    ck_assert_uint_eq(seen->behind, 1 << 3);
+    ck_assert_uint_eq(redlock__engine_slow_nodes(engine), 1 << 3);
     sim_run(sim, SIM_S); /* an answer that comes late changes nothing */
-    ck_assert_uint_eq(seen->behind, 1 << 3);
+    ck_assert_uint_eq(redlock__engine_slow_nodes(engine), 1 << 3);
     sim_latency(sim, 0, 3, SIM_MS / 10, SIM_MS / 2);
     lock = sim_lock_now(sim, 0, "k", 1000);
     sim_run(sim, 10 * SIM_MS);
-    ck_assert_uint_eq(seen->behind, 0);
+    ck_assert_uint_eq(redlock__engine_slow_nodes(engine), 0);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 10 * SIM_MS);
     scenario_end(sim);
