@@ -54,7 +54,7 @@ void redlock__signal_locked(redlock_client *client)
         redlock__bell_ring(&client->to_signal[--client->signals]->verdict);
 }
 
-__attribute__((noinline)) static void unlock_and_signal(redlock_client *client)
+static void unlock_and_signal(redlock_client *client)
 {
     struct redlock__seat *seats[REDLOCK__SIGNALS];
     uint32_t count = client->signals;
@@ -85,8 +85,7 @@ static void signal_later_locked(redlock_client *client, struct redlock__seat *se
     client->to_signal[client->signals++] = seat;
 }
 
-__attribute__((noinline)) static void note_load_locked(redlock_client *client,
-                                                       const struct redlock__call *call)
+static void note_load_locked(redlock_client *client, const struct redlock__call *call)
 {
     if (call->prompt && call->won_round_ns != 0)
         redlock__load_took(&client->load, client->now_ns - call->won_round_ns, client->now_ns);
@@ -157,7 +156,7 @@ static bool call_is_over(const struct redlock__call *call)
     return call->init->done;
 }
 
-__attribute__((noinline)) static void wake_unannounced_locked(redlock_client *client)
+static void wake_unannounced_locked(redlock_client *client)
 {
     for (struct redlock__call *call = client->asleep_head; call != NULL; call = call->next)
         if (call_is_over(call))

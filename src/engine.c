@@ -1,5 +1,5 @@
 /*
- * See engine.h. Every call ends in run(): pull each node's results, give them to their
+ * See engine.h. Every call ends the same way: pull each node's results, give them to their
  * owners, and serve the leases on the work list, until nothing is left to do. Serving
  * a lease can queue requests, fail a node, or hand a name to the next waiter, and never
  * recurses: it only puts more on the lists.
@@ -183,21 +183,21 @@ void redlock__engine_phase_changed(struct redlock__engine *engine, uint32_t i, i
 }
 
 /* What side links have to tell; true if anything. */
-__attribute__((noinline)) static bool pump_sides(struct redlock__engine *engine, int64_t now_ns)
+static bool pump_sides(struct redlock__engine *engine, int64_t now_ns)
 {
     bool more = redlock__replicas_pump(engine, now_ns);
 
     return redlock__wake_pump(engine, now_ns) || more;
 }
 
-__attribute__((noinline)) static void run(struct redlock__engine *engine, int64_t now_ns)
+void redlock__engine_run(struct redlock__engine *engine, int64_t now_ns)
 {
     bool more;
 
     do {
         struct redlock__lease *lease;
 
-        more = engine->news != 0 && redlock__news_take(engine, now_ns);
+        more = redlock__news_take(engine, now_ns);
         if (has_sides(engine))
             more |= pump_sides(engine, now_ns);
         while ((lease = next_work(engine)) != NULL) {
@@ -205,12 +205,6 @@ __attribute__((noinline)) static void run(struct redlock__engine *engine, int64_
             more = true;
         }
     } while (engine->news != 0 || (more && has_sides(engine)));
-}
-
-void redlock__engine_run(struct redlock__engine *engine, int64_t now_ns)
-{
-    if (engine->news != 0 || engine->work_head != NULL || has_sides(engine))
-        run(engine, now_ns);
 }
 
 /* ---- links -------------------------------------------------------------- */
@@ -360,10 +354,9 @@ static bool handle_node_deadlines(struct redlock__engine *engine, int64_t now_ns
     return due;
 }
 
-/* Leases' ends, then answers, and then a node's deadlines: an answer may have been waiting in its
- * socket all the time. */
-__attribute__((noinline)) static void handle_deadline(struct redlock__engine *engine,
-                                                      int64_t now_ns)
+/* Expire leases first, so that a reply cannot revive one. Check request timeouts last, because a
+ * reply may have been waiting in its socket. */
+void redlock__engine_handle_deadline(struct redlock__engine *engine, int64_t now_ns)
 {
     bool due = handle_own_deadlines(engine, now_ns);
 
@@ -373,12 +366,6 @@ __attribute__((noinline)) static void handle_deadline(struct redlock__engine *en
         due |= handle_node_deadlines(engine, now_ns);
     if (due)
         redlock__engine_run(engine, now_ns);
-}
-
-void redlock__engine_handle_deadline(struct redlock__engine *engine, int64_t now_ns)
-{
-    if (engine->news != 0 || has_sides(engine) || now_ns >= redlock__engine_next_deadline(engine))
-        handle_deadline(engine, now_ns);
 }
 
 /* ---- for the driver ----------------------------------------------------- */

@@ -40,8 +40,7 @@ static void check_tls(struct redlock__io *io, uint32_t i)
 }
 
 /* Decrypt the first `len` bytes of the buffer and pass the plaintext to the engine. */
-__attribute__((noinline)) static void decrypt(struct redlock__io *io, uint32_t i, size_t len,
-                                              int64_t now_ns)
+static void decrypt(struct redlock__io *io, uint32_t i, size_t len, int64_t now_ns)
 {
     struct redlock__tls_stream *tls = io->links[i].tls;
     size_t n;
@@ -102,7 +101,7 @@ static void end_sending(struct redlock__io *io, uint32_t i, int number)
 }
 
 /* The kernel took nothing. */
-__attribute__((cold)) static void not_sent(struct redlock__io *io, uint32_t i, int number)
+static void not_sent(struct redlock__io *io, uint32_t i, int number)
 {
     if (number == EAGAIN || number == EWOULDBLOCK)
         io->links[i].blocked = true, io->changes++;
@@ -151,7 +150,7 @@ static void send_all(struct redlock__io *io, uint32_t primaries)
 }
 
 /* Tells the external loop what changed; what it doesn't take is told again. */
-__attribute__((noinline)) static void register_links(struct redlock__io *io)
+static void register_links(struct redlock__io *io)
 {
     io->registered = io->changes;
     for (uint32_t i = 0; i < REDLOCK__MAX_LINKS; i++) {
@@ -167,7 +166,7 @@ __attribute__((noinline)) static void register_links(struct redlock__io *io)
 }
 
 /* Whatever nodes and links want: connections, closing them, and output that had to wait. */
-__attribute__((noinline)) static void serve_links(struct redlock__io *io)
+static void serve_links(struct redlock__io *io)
 {
     io->news &= ~REDLOCK__STIRRED;
     for (uint32_t i = 0; i < redlock__engine_links(io->engine); i++) {

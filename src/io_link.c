@@ -34,8 +34,8 @@ static void set_state(struct redlock__io *io, struct link *link, enum link_state
     link->generation++;
 }
 
-__attribute__((cold)) void redlock__link_break(struct redlock__io *io, uint32_t i, const char *what,
-                                               const char *why, int number)
+void redlock__link_break(struct redlock__io *io, uint32_t i, const char *what, const char *why,
+                         int number)
 {
     char text[REDLOCK_TEXT_LEN], room[REDLOCK__ERRNO_LEN];
 
@@ -47,8 +47,7 @@ __attribute__((cold)) void redlock__link_break(struct redlock__io *io, uint32_t 
     redlock__engine_node_failed(io->engine, i, text, redlock__clock_ns());
 }
 
-__attribute__((cold)) void redlock__link_lose(struct redlock__io *io, uint32_t i, const char *what,
-                                              int number)
+void redlock__link_lose(struct redlock__io *io, uint32_t i, const char *what, int number)
 {
     const struct link *link = &io->links[i];
     const struct redlock__node *node = redlock__engine_node(io->engine, i);
@@ -176,7 +175,7 @@ static void start_tls(struct redlock__io *io, uint32_t i)
     redlock__node_securing(redlock__engine_node(io->engine, i));
 }
 
-__attribute__((cold)) void redlock__link_finish_connect(struct redlock__io *io, uint32_t i)
+void redlock__link_finish_connect(struct redlock__io *io, uint32_t i)
 {
     struct link *link = &io->links[i];
     int number = 0;
@@ -227,7 +226,7 @@ void redlock__link_close(struct redlock__io *io, struct link *link, bool abort_i
 
 /* ---- tasks --------------------------------------------------------------- */
 
-__attribute__((noinline)) void redlock__link_do_tasks(struct redlock__io *io, uint32_t i)
+void redlock__link_do_tasks(struct redlock__io *io, uint32_t i)
 {
     struct redlock__node *node = redlock__engine_node(io->engine, i);
     int64_t now_ns = redlock__clock_ns();

@@ -434,8 +434,7 @@ static void round_over(struct redlock__lease *lease, uint64_t *random, int64_t n
 }
 
 /* Also of a round that is over: what is left to settle is settled in the background. */
-__attribute__((noinline)) static void note_number(struct redlock__lease *lease,
-                                                  const struct redlock__lease_news *news)
+static void note_number(struct redlock__lease *lease, const struct redlock__lease_news *news)
 {
     struct redlock__lease_fencing *fencing;
 

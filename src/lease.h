@@ -36,7 +36,7 @@
 #include "round.h"
 #include "timers.h"
 
-enum __attribute__((packed)) redlock__lease_state {
+enum redlock__lease_state {
     REDLOCK__LEASE_WAITING,   /* for its turn, its retry time, or connections */
     REDLOCK__LEASE_ACQUIRING, /* a SET round is open */
     REDLOCK__LEASE_HELD,
@@ -47,7 +47,7 @@ enum __attribute__((packed)) redlock__lease_state {
     REDLOCK__LEASE_ENDED      /* never held, or released */
 };
 
-enum __attribute__((packed)) redlock__lease_op {
+enum redlock__lease_op {
     REDLOCK__OP_NONE,
     REDLOCK__OP_ACQUIRE,
     REDLOCK__OP_EXTEND,

@@ -70,8 +70,8 @@ static void grant_news(struct redlock__engine *engine, struct redlock__grant *gr
 }
 
 /* A lease longer than max_ttl is one of a client that was told otherwise. */
-__attribute__((noinline)) static void note_longer_ttl(struct redlock__engine *engine, uint32_t node,
-                                                      const struct redlock__answer *answer)
+static void note_longer_ttl(struct redlock__engine *engine, uint32_t node,
+                            const struct redlock__answer *answer)
 {
     if (answer->vote != REDLOCK_VOTE_OTHER_OWNER || answer->value <= engine->fleet.max_ttl_ms ||
         engine->longer_told || engine->fleet.guard_ns == 0)
@@ -82,9 +82,8 @@ __attribute__((noinline)) static void note_longer_ttl(struct redlock__engine *en
                         "it. Use one max_ttl everywhere, see 'redlock init'");
 }
 
-__attribute__((noinline)) static void hint(struct redlock__engine *engine,
-                                           const struct redlock__grant *grant,
-                                           const struct redlock__answer *answer, int64_t now_ns)
+static void hint(struct redlock__engine *engine, const struct redlock__grant *grant,
+                 const struct redlock__answer *answer, int64_t now_ns)
 {
     struct redlock__lease *head = redlock__queue_head(grant->name);
 
@@ -171,8 +170,7 @@ static void note_pace(struct redlock__engine *engine, uint32_t i, enum redlock__
 }
 
 /* Deliver all events of node i. Returns false if there were none. */
-__attribute__((noinline)) static bool pump(struct redlock__engine *engine, uint32_t i,
-                                           int64_t now_ns)
+static bool pump(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
     struct redlock__node *node = engine->nodes[i];
     struct redlock__node_event event;
@@ -203,7 +201,7 @@ __attribute__((noinline)) static bool pump(struct redlock__engine *engine, uint3
     return news;
 }
 
-__attribute__((noinline)) bool redlock__news_take(struct redlock__engine *engine, int64_t now_ns)
+bool redlock__news_take(struct redlock__engine *engine, int64_t now_ns)
 {
     bool any = false;
 

@@ -149,8 +149,8 @@ static bool drop_requests(struct redlock__node *node)
 }
 
 /* The one way down. */
-__attribute__((cold, format(printf, 3, 4))) static void
-fail(struct redlock__node *node, int64_t now_ns, const char *format, ...)
+__attribute__((format(printf, 3, 4))) static void fail(struct redlock__node *node, int64_t now_ns,
+                                                       const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);

@@ -48,7 +48,7 @@ int64_t redlock__lease_elapsed_us(const struct redlock__lease *lease, uint32_t n
     return said->slow ? elapsed * 1000 : elapsed;
 }
 
-__attribute__((cold)) static bool make_rare(struct redlock__lease *lease)
+static bool make_rare(struct redlock__lease *lease)
 {
     if (lease->rare == NULL)
         lease->rare = calloc(lease->n, sizeof lease->rare[0]);
@@ -64,8 +64,8 @@ bool redlock__lease_shift(struct redlock__lease *lease, uint32_t node, int64_t s
 }
 
 /* Where there is no memory, only the text is lost. */
-__attribute__((noinline)) static enum redlock__reason keep_text(struct redlock__lease *lease,
-                                                                uint32_t nodes, const char *text)
+static enum redlock__reason keep_text(struct redlock__lease *lease, uint32_t nodes,
+                                      const char *text)
 {
     size_t len = strlen(text);
 

@@ -14,7 +14,7 @@
 struct redlock__lease;
 
 /* Reasons that are always the same, and so take no memory. */
-enum __attribute__((packed)) redlock__reason {
+enum redlock__reason {
     REDLOCK__REASON_NONE, /* the vote says it all */
     REDLOCK__REASON_NO_ANSWER,
     REDLOCK__REASON_FORGOT,

@@ -17,7 +17,7 @@
 
 #include "redlock.h"
 
-enum __attribute__((packed)) redlock__verdict {
+enum redlock__verdict {
     REDLOCK__ROUND_OPEN,
     REDLOCK__ROUND_WON,
     REDLOCK__ROUND_BUSY,

@@ -38,15 +38,10 @@ static inline uint32_t redlock__majority(uint32_t n)
     return n / 2 + 1;
 }
 
-extern const uint8_t redlock__counts[256]; /* of bits, in a byte */
-
+/* Return the number of nodes in a mask. */
 static inline uint32_t redlock__count(uint32_t mask)
 {
-    uint32_t count = redlock__counts[mask & 255];
-
-    while ((mask >>= 8) != 0)
-        count += redlock__counts[mask & 255];
-    return count;
+    return (uint32_t)__builtin_popcount(mask);
 }
 
 /* The lowest that is in the mask, which has one. */
@@ -60,8 +55,7 @@ static inline int64_t redlock__drift_ms(int64_t ttl_ms, uint32_t ppm)
 {
     const int64_t most = INT64_MAX - 999999;
 
-    /* The first test spares the division. */
-    if (ttl_ms > most / UINT32_MAX && ppm != 0 && ttl_ms > most / (int64_t)ppm)
+    if (ppm != 0 && ttl_ms > most / (int64_t)ppm)
         return ttl_ms;
     return redlock__add((ttl_ms * (int64_t)ppm + 999999) / 1000000, 2);
 }
