@@ -62,7 +62,7 @@ void redlock__engine_free(struct redlock__engine *engine)
     if (engine == NULL)
         return;
     for (uint32_t k = 0; (lease = redlock__engine_lease(engine, k)) != NULL; k++)
-        redlock__lease_clear(lease);
+        redlock__lease_free(lease);
     while (engine->inspections != NULL) {
         struct redlock__inspection *inspection = engine->inspections;
         engine->inspections = inspection->next;
@@ -73,9 +73,6 @@ void redlock__engine_free(struct redlock__engine *engine)
     redlock__side_free(engine);
     redlock__names_free(&engine->names);
     redlock__pool_drain(&engine->spare_grants);
-    redlock__pool_drain(&engine->spare_leases);
-    redlock__pool_drain(&engine->spare_fenced);
-    redlock__pool_drain(&engine->spare_terms);
     redlock__timers_destroy(&engine->lease_timers);
     redlock__timers_destroy(&engine->grant_timers);
     redlock__timers_destroy(&engine->paced);
@@ -109,48 +106,10 @@ static int check_ttl(const struct redlock__engine *engine, int64_t ttl_ms, int64
 
 /* ---- leases ------------------------------------------------------------- */
 
-static struct redlock__pool *spare(struct redlock__engine *engine, bool fence)
-{
-    return fence ? &engine->spare_fenced : &engine->spare_leases;
-}
-
-static void let_go(struct redlock__engine *engine, struct redlock__lease_terms *terms)
-{
-    if (terms != NULL && --terms->users == 0)
-        redlock__pool_give(&engine->spare_terms, terms);
-}
-
-/* The newest ones, if they are the same; NULL: out of memory. */
-static struct redlock__lease_terms *terms_of(struct redlock__engine *engine,
-                                             const struct redlock__lease_config *config)
-{
-    struct redlock__lease_terms *terms = engine->terms;
-
-    if (terms == NULL || terms->min_validity_ms != config->min_validity_ms ||
-        terms->max_hold_ms != config->max_hold_ms ||
-        terms->retry_base_ms != config->retry_base_ms ||
-        terms->retry_cap_ms != config->retry_cap_ms) {
-        terms = redlock__pool_take(&engine->spare_terms, sizeof *terms);
-        if (terms == NULL)
-            return NULL;
-        *terms = (struct redlock__lease_terms){.min_validity_ms = config->min_validity_ms,
-                                               .max_hold_ms = config->max_hold_ms,
-                                               .retry_base_ms = config->retry_base_ms,
-                                               .retry_cap_ms = config->retry_cap_ms,
-                                               .node_ppm = engine->node_ppm,
-                                               .users = 1};
-        let_go(engine, engine->terms);
-        engine->terms = terms;
-    }
-    terms->users++;
-    return terms;
-}
-
 static int lease_new(struct redlock__engine *engine, const void *key, size_t key_len,
                      const struct redlock__lease_config *config, int64_t now_ns,
                      struct redlock__lease **created)
 {
-    struct redlock__lease_terms *terms;
     struct redlock__lease *lease;
     int rc = check_key(key, key_len);
 
@@ -162,19 +121,15 @@ static int lease_new(struct redlock__engine *engine, const void *key, size_t key
         return REDLOCK_ERR_LIMIT;
     if (!redlock__timers_reserve(&engine->lease_timers, engine->lease_count + 1))
         return REDLOCK_ERR_MEMORY;
-    lease = redlock__pool_take(spare(engine, config->fence),
-                               redlock__lease_size(engine->n, config->fence));
+    lease = redlock__lease_new(engine->n, config, engine->node_ppm);
     if (lease == NULL)
         return REDLOCK_ERR_MEMORY;
-    terms = terms_of(engine, config);
-    lease->name = terms != NULL ? redlock__name_ref(&engine->names, key, key_len) : NULL;
+    lease->name = redlock__name_ref(&engine->names, key, key_len);
     if (lease->name == NULL) {
-        let_go(engine, terms);
-        redlock__pool_give(spare(engine, config->fence), lease);
+        redlock__lease_free(lease);
         return REDLOCK_ERR_MEMORY;
     }
-    redlock__lease_init(lease, engine->n, config, terms);
-    lease->quorum = (uint8_t)engine->fleet.quorum;
+    lease->quorum = engine->fleet.quorum;
     lease->gate_ns = redlock__add(now_ns, engine->connect_timeout_ns);
     engine->lease_count++;
     *created = lease;
@@ -277,7 +232,7 @@ int redlock__engine_extend(struct redlock__engine *engine, struct redlock__lease
         return REDLOCK_ERR_STATE;
     if (ttl_ms == 0)
         ttl_ms = lease->ttl_ms;
-    rc = check_ttl(engine, ttl_ms, lease->terms->min_validity_ms);
+    rc = check_ttl(engine, ttl_ms, lease->min_validity_ms);
     if (rc != REDLOCK_OK)
         return rc;
     redlock__engine_want(engine, lease->counted, now_ns);
@@ -377,9 +332,7 @@ void redlock__engine_forget(struct redlock__engine *engine, struct redlock__leas
     if (redlock__wake_concerned(lease->name))
         redlock__wake_settle(engine, lease->name, now_ns);
     redlock__name_unref(&engine->names, lease->name);
-    redlock__lease_clear(lease);
-    let_go(engine, lease->terms);
-    redlock__pool_give(spare(engine, lease->fenced), lease);
+    redlock__lease_free(lease);
     redlock__pace_next(engine, now_ns);
     redlock__engine_run(engine, now_ns);
 }
@@ -398,7 +351,7 @@ redlock_event redlock__engine_pull_event(struct redlock__engine *engine,
         if (lease->events != 0) {
             uint32_t first = redlock__first(lease->events);
 
-            lease->events &= (uint8_t)(lease->events - 1);
+            lease->events &= lease->events - 1;
             *which = lease;
             return events[first];
         }

@@ -38,10 +38,8 @@ struct redlock__engine {
     struct redlock__timers paced; /* renewals that wait, by the ends of their holds (pace.c) */
     uint32_t renewing;            /* extends under way */
     struct redlock__names names;
-    struct redlock__pool spare_grants, spare_leases, spare_fenced; /* the latter: leases */
+    struct redlock__pool spare_grants;
     struct redlock__inspection *inspections;
-    struct redlock__lease_terms *terms; /* of the newest lease; NULL: there was none */
-    struct redlock__pool spare_terms;
     uint32_t lease_count, grant_count, max_locks;
     struct redlock__lease *events_head, *events_tail;
     struct redlock__lease *work_head, *work_tail;

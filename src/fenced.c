@@ -39,8 +39,7 @@ uint32_t redlock__fenced_send(struct redlock__engine *engine, struct redlock__le
             redlock__encode_grant(&bytes, name->key, name->len, token.hex, grant->ttl_ms,
                                   redlock__name_known(name)->heard, base);
         else
-            redlock__encode_settle(&bytes, name->key, name->len, token.hex,
-                                   redlock__lease_fencing(lease)->token, base);
+            redlock__encode_settle(&bytes, name->key, name->len, token.hex, lease->fence, base);
         sent |= redlock__engine_send(engine, grant, &tag, &bytes, UINT32_C(1) << i, deadline_ns,
                                      now_ns);
     }

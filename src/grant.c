@@ -203,17 +203,13 @@ void redlock__grant_dropped(struct redlock__grant *grant, uint32_t node, bool se
 void redlock__grant_abandon(struct redlock__grant *grant, int64_t orphan_ms)
 {
     int64_t life_ms = redlock__add(grant->ttl_ms, redlock__drift_ms(grant->ttl_ms, 10000));
-    int64_t last_write_ns = grant->last_write_ns;
 
     assert(!grant->abandoned);
     if (grant->unanswered != 0)
         life_ms = redlock__add(life_ms, orphan_ms);
     grant->abandoned = true;
     grant->owed = grant->written;
-    grant->in_flight = grant->again = grant->repeated = 0;
-    grant->asked_at = grant->waits_at = 0;
-    grant->again_ns = 0;
-    grant->gone_ns = redlock__add(last_write_ns, redlock__ms_to_ns(life_ms));
+    grant->gone_ns = redlock__add(grant->last_write_ns, redlock__ms_to_ns(life_ms));
 }
 
 uint32_t redlock__grant_to_remove(const struct redlock__grant *grant, int64_t now_ns)

@@ -16,8 +16,7 @@
  * A native extend sets the time whatever it is (native.c), so one left behind by a dead connection
  * may cut what a later one promised. `late`: one for ttl_ms may still arrive; `cut`: one for less,
  * cut_ms at the least. `asked` one is unanswered, on a connection that lives: it can't be
- * overtaken. Of an abandoned grant nobody asks that any more, and its memory has what is to be
- * removed.
+ * overtaken.
  */
 #ifndef REDLOCK__GRANT_H
 #define REDLOCK__GRANT_H
@@ -41,26 +40,25 @@ struct redlock__grant {
     uint32_t distrusted; /* nodes whose key may come from a snapshot; extends skip them */
     uint32_t moved, asked;
     uint32_t asked_round; /* of the newest native extend */
-    union {
-        struct { /* until it is abandoned */
-            uint32_t late, cut;
-            int64_t asked_ms; /* the least of those in `asked` */
-            int64_t cut_ms;
-            int64_t last_write_ns;
-        };
-        struct { /* afterwards */
-            uint32_t owed, in_flight, again, repeated;
-            int64_t again_ns; /* when `again` is to be sent */
-            int64_t gone_ns;  /* no key of this token can exist from then on */
-        };
-    };
+
+    /* Used until the grant is abandoned. */
+    uint32_t late, cut;
+    int64_t asked_ms; /* the least of those in `asked` */
+    int64_t cut_ms;
+    int64_t last_write_ns;
+
+    /* Used after the grant is abandoned. */
+    uint32_t owed, in_flight, again, repeated;
+    int64_t again_ns; /* when `again` is to be sent */
+    int64_t gone_ns;  /* no key of this token can exist from then on */
+
     int64_t ttl_ms; /* the longest asked for */
     uint8_t token[REDLOCK__TOKEN_HEX / 2];
     uint8_t asked_at; /* primary + 1 that is to tell whether somebody waits; 0: none */
     uint8_t waits_at; /* primary + 1 that said somebody waits, who hasn't been woken; 0: none */
-    bool shared : 1;  /* other processes may have the token, and extend */
-    bool abandoned : 1;
-    bool held : 1; /* the lock was held by it: others may be woken once it is gone */
+    bool shared;      /* other processes may have the token, and extend */
+    bool abandoned;
+    bool held; /* the lock was held by it: others may be woken once it is gone */
 };
 
 /* Its token as the primaries have it. */

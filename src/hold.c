@@ -15,7 +15,7 @@ void redlock__hold_finish(struct redlock__lease *lease, int result)
     if (lease->op == REDLOCK__OP_NONE)
         return;
     lease->op = REDLOCK__OP_NONE;
-    lease->result = (int8_t)result;
+    lease->result = result;
     lease->events |= REDLOCK__EVENT_BIT_DONE;
 }
 
@@ -25,7 +25,7 @@ void redlock__hold_lose(struct redlock__lease *lease, int reason)
     lease->outlived = reason == REDLOCK_EXPIRED;
     lease->deadline_ns = 0;
     lease->renew_ns = REDLOCK__NEVER;
-    lease->events &= (uint8_t)~REDLOCK__EVENT_BIT_SHORTENED; /* LOST supersedes it */
+    lease->events &= ~(uint32_t)REDLOCK__EVENT_BIT_SHORTENED; /* LOST supersedes it */
     /* The application may rely on a deadline that it read earlier, so the keys stay until
      * promised_ns. An exported token is dropped at once, because dropping it deletes nothing. */
     lease->wants = lease->grant->shared ? REDLOCK__WANT_ABANDON : 0;
@@ -53,26 +53,18 @@ int64_t redlock__lease_longest_ttl_ms(const struct redlock__lease *lease)
 
 bool redlock__lease_held(const struct redlock__lease *lease, int64_t now_ns)
 {
-    return redlock__is_held(lease->deadline_ns, now_ns, lease->terms->min_validity_ms);
+    return redlock__is_held(lease->deadline_ns, now_ns, lease->min_validity_ms);
 }
 
 /* ---- until when --------------------------------------------------------- */
 
 void redlock__hold_keep(struct redlock__lease *lease, uint32_t nodes, int64_t ttl_ms)
 {
-    const uint32_t *node_ppm = lease->terms->node_ppm;
-    const struct redlock__lease_rare *rare = lease->rare;
-    int64_t end_ns = 0;
-    uint32_t ppm = UINT32_MAX; /* for which that is */
-
     for (; nodes != 0; nodes &= nodes - 1) {
         uint32_t i = redlock__first(nodes);
+        int64_t end_ns = redlock__deadline(lease->round.start_ns, ttl_ms, lease->node_ppm[i]);
 
-        if (node_ppm[i] != ppm) {
-            ppm = node_ppm[i];
-            end_ns = redlock__deadline(lease->round.start_ns, ttl_ms, ppm);
-        }
-        lease->ends_ns[i] = rare != NULL ? redlock__add(end_ns, -rare[i].shift_ns) : end_ns;
+        lease->nodes[i].end_ns = redlock__add(end_ns, -lease->nodes[i].shift_ns);
     }
 }
 
@@ -82,7 +74,7 @@ static uint32_t keep_until(const struct redlock__lease *lease, int64_t end_ns)
     uint32_t keep = 0;
 
     for (uint32_t rest = lease->counted; rest != 0; rest &= rest - 1)
-        keep += lease->ends_ns[redlock__first(rest)] >= end_ns;
+        keep += lease->nodes[redlock__first(rest)].end_ns >= end_ns;
     return keep;
 }
 
@@ -95,13 +87,13 @@ static int64_t quorum_end(const struct redlock__lease *lease)
     if (redlock__count(lease->counted) < lease->quorum)
         return 0;
     for (uint32_t rest = lease->counted; rest != 0; rest &= rest - 1) {
-        int64_t end_ns = lease->ends_ns[redlock__first(rest)];
+        int64_t end_ns = lease->nodes[redlock__first(rest)].end_ns;
 
         best = redlock__min(best, end_ns);
         latest = redlock__max(latest, end_ns);
     }
     for (uint32_t rest = lease->counted; rest != 0 && best != latest; rest &= rest - 1) {
-        int64_t end_ns = lease->ends_ns[redlock__first(rest)];
+        int64_t end_ns = lease->nodes[redlock__first(rest)].end_ns;
 
         if (end_ns > best && keep_until(lease, end_ns) >= lease->quorum)
             best = end_ns;
@@ -126,7 +118,7 @@ void redlock__hold_set_deadline(struct redlock__lease *lease)
 void redlock__hold_lower(struct redlock__lease *lease, int64_t deadline_ns)
 {
     for (uint32_t i = 0; i < lease->n; i++)
-        lease->ends_ns[i] = redlock__min(lease->ends_ns[i], deadline_ns);
+        lease->nodes[i].end_ns = redlock__min(lease->nodes[i].end_ns, deadline_ns);
     move_deadline(lease, redlock__min(lease->deadline_ns, deadline_ns));
 }
 
@@ -163,19 +155,15 @@ void redlock__hold_uncount(struct redlock__lease *lease, uint32_t nodes, int64_t
         recount(lease, now_ns);
 }
 
-/* Where there is no memory to keep it, the vote is no good any more. */
 void redlock__lease_stepped(struct redlock__lease *lease, uint32_t node, int64_t step_ns,
                             int64_t now_ns)
 {
     if (!redlock__hold_exists(lease) && lease->state != REDLOCK__LEASE_ACQUIRING)
         return;
-    lease->ends_ns[node] = redlock__add(lease->ends_ns[node], -step_ns);
-    if (!redlock__lease_shift(lease, node, step_ns)) {
-        lease->round.counted &= ~(UINT32_C(1) << node);
-        redlock__hold_uncount(lease, UINT32_C(1) << node, now_ns);
-    } else if (redlock__hold_exists(lease)) {
+    lease->nodes[node].end_ns = redlock__add(lease->nodes[node].end_ns, -step_ns);
+    lease->nodes[node].shift_ns = redlock__add(lease->nodes[node].shift_ns, step_ns);
+    if (redlock__hold_exists(lease))
         recount(lease, now_ns);
-    }
 }
 
 int redlock__lease_margin(const struct redlock__lease *lease, int64_t now_ns)
@@ -185,6 +173,6 @@ int redlock__lease_margin(const struct redlock__lease *lease, int64_t now_ns)
     if (!redlock__lease_held(lease, now_ns))
         return -1;
     for (uint32_t i = 0; i < lease->n; i++)
-        keep += has(lease->counted, i) && lease->ends_ns[i] > now_ns;
+        keep += has(lease->counted, i) && lease->nodes[i].end_ns > now_ns;
     return (int)keep - (int)lease->quorum;
 }

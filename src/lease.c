@@ -31,55 +31,37 @@ static uint32_t all_nodes(const struct redlock__lease *lease)
 
 /* ---- memory ------------------------------------------------------------- */
 
-/* Of a lease and what all of them have. */
-static size_t plain_size(uint32_t n)
+struct redlock__lease *redlock__lease_new(uint32_t n, const struct redlock__lease_config *config,
+                                          const uint32_t *node_ppm)
 {
-    size_t size = offsetof(struct redlock__lease, ends_ns) + n * sizeof(int64_t) +
-                  n * sizeof(struct redlock__lease_said);
+    struct redlock__lease *lease = calloc(1, sizeof *lease + n * sizeof lease->nodes[0]);
 
-    return (size + sizeof(int64_t) - 1) / sizeof(int64_t) * sizeof(int64_t);
-}
-
-size_t redlock__lease_size(uint32_t n, bool fence)
-{
-    return plain_size(n) +
-           (fence ? sizeof(struct redlock__lease_fencing) + n * sizeof(int64_t) : 0);
-}
-
-struct redlock__lease_fencing *redlock__lease_fencing(const struct redlock__lease *lease)
-{
-    assert(lease->fenced);
-    return (struct redlock__lease_fencing *)((uintptr_t)lease + plain_size(lease->n));
-}
-
-void redlock__lease_init(struct redlock__lease *lease, uint32_t n,
-                         const struct redlock__lease_config *config,
-                         struct redlock__lease_terms *terms)
-{
-    lease->n = (uint8_t)n;
-    lease->terms = terms;
+    if (lease == NULL)
+        return NULL;
+    lease->n = n;
+    lease->node_ppm = node_ppm;
+    lease->min_validity_ms = config->min_validity_ms;
+    lease->max_hold_ms = config->max_hold_ms;
+    lease->retry_base_ms = config->retry_base_ms;
+    lease->retry_cap_ms = config->retry_cap_ms;
     lease->cap_ns = REDLOCK__NEVER;
     lease->ttl_ms = config->ttl_ms;
     lease->renews = config->renew;
     lease->fenced = config->fence;
+    for (uint32_t i = 0; i < n; i++)
+        lease->nodes[i].elapsed_us = -1;
+    return lease;
 }
 
-void redlock__lease_clear(struct redlock__lease *lease)
+void redlock__lease_free(struct redlock__lease *lease)
 {
-    free(lease->rare);
+    for (uint32_t i = 0; i < lease->n; i++)
+        free(lease->nodes[i].text);
     free(lease->adopted_runs);
-    lease->rare = NULL;
-    lease->adopted_runs = NULL;
+    free(lease);
 }
 
 /* ---- rounds ------------------------------------------------------------- */
-
-static void forget_numbers(struct redlock__lease *lease)
-{
-    struct redlock__lease_fencing *fencing = redlock__lease_fencing(lease);
-
-    memset(fencing->numbers, 0, lease->n * sizeof(int64_t));
-}
 
 static void begin_round(struct redlock__lease *lease, enum redlock__command command,
                         uint32_t counted, int64_t now_ns)
@@ -89,17 +71,15 @@ static void begin_round(struct redlock__lease *lease, enum redlock__command comm
     lease->round_command = command;
     redlock__round_begin(&lease->round, lease->quorum, counted, all_nodes(lease), now_ns);
     redlock__lease_begin_record(lease);
-    if (lease->fenced)
-        forget_numbers(lease);
 }
 
 /* It goes on with the attempt: by its time, and with what steps took since then. */
 void redlock__lease_begin_settle(struct redlock__lease *lease)
 {
     uint32_t granted = lease->round.ours;
-    uint32_t settled = granted & ~redlock__lease_fencing(lease)->unsettled;
+    uint32_t settled = granted & ~lease->unsettled;
 
-    lease->wants &= (uint8_t)~REDLOCK__WANT_SETTLE;
+    lease->wants &= ~(uint32_t)REDLOCK__WANT_SETTLE;
     lease->round_no++;
     lease->round_command = REDLOCK__CMD_SETTLE;
     redlock__round_begin(&lease->round, lease->quorum, lease->round.counted, all_nodes(lease),
@@ -111,7 +91,7 @@ void redlock__lease_begin_settle(struct redlock__lease *lease)
  * takes away from its end. */
 static int64_t part_ns(const struct redlock__lease *lease, int64_t ttl_ms, int64_t parts)
 {
-    int64_t held_ms = redlock__max(ttl_ms - lease->terms->min_validity_ms, 1);
+    int64_t held_ms = redlock__max(ttl_ms - lease->min_validity_ms, 1);
 
     return redlock__ms_to_ns(held_ms) / parts;
 }
@@ -119,8 +99,8 @@ static int64_t part_ns(const struct redlock__lease *lease, int64_t ttl_ms, int64
 /* Return true if a counted node's clock has jumped since the current round began. */
 static bool clock_jumped_in_round(const struct redlock__lease *lease)
 {
-    for (uint32_t rest = lease->counted; lease->rare != NULL && rest != 0; rest &= rest - 1)
-        if (lease->rare[redlock__first(rest)].shift_ns > 0)
+    for (uint32_t rest = lease->counted; rest != 0; rest &= rest - 1)
+        if (lease->nodes[redlock__first(rest)].shift_ns > 0)
             return true;
     return false;
 }
@@ -154,12 +134,6 @@ bool redlock__lease_due(const struct redlock__lease *lease, int64_t now_ns)
     return lease->state == REDLOCK__LEASE_WAITING && now_ns >= lease->retry_ns;
 }
 
-static void forget_token(struct redlock__lease *lease)
-{
-    if (lease->fenced)
-        redlock__lease_fencing(lease)->token = 0;
-}
-
 void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__grant *grant,
                                   int64_t grant_timeout_ns, int64_t now_ns)
 {
@@ -169,7 +143,7 @@ void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__
     lease->counted = 0;
     lease->awaited = all_nodes(lease);
     lease->grant_timeout_ns = grant_timeout_ns;
-    forget_token(lease);
+    lease->fence = 0;
     begin_round(lease, lease->fenced ? REDLOCK__CMD_GRANT : REDLOCK__CMD_SET, all_nodes(lease),
                 now_ns);
 }
@@ -177,14 +151,14 @@ void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__
 static void give_up_acquire(struct redlock__lease *lease, int reason)
 {
     lease->state = REDLOCK__LEASE_ENDED;
-    forget_token(lease); /* which may not be settled */
+    lease->fence = 0; /* which may not be settled */
     redlock__hold_finish(lease, reason);
 }
 
 static void pause_or_give_up(struct redlock__lease *lease, int reason, uint64_t *random,
                              int64_t now_ns)
 {
-    lease->last_reason = (int8_t)reason;
+    lease->last_reason = reason;
     if (!redlock__pause_begin(lease, random, now_ns))
         give_up_acquire(lease, reason);
 }
@@ -194,8 +168,8 @@ static void attempt_failed(struct redlock__lease *lease, int reason, uint64_t *r
 {
     lease->busy_at = lease->round.foreign;
     lease->counted = lease->awaited = 0;
-    forget_token(lease);
-    lease->wants &= (uint8_t)~REDLOCK__WANT_SETTLE;
+    lease->fence = 0;
+    lease->wants &= ~(uint32_t)REDLOCK__WANT_SETTLE;
     lease->wants |= REDLOCK__WANT_ABANDON;
     pause_or_give_up(lease, reason, random, now_ns);
     if (lease->state == REDLOCK__LEASE_WAITING && lease->busy_at != 0)
@@ -205,14 +179,13 @@ static void attempt_failed(struct redlock__lease *lease, int reason, uint64_t *r
 /* A quorum of grants has been read. False: the token is still to be settled. */
 static bool choose_fence(struct redlock__lease *lease)
 {
-    struct redlock__lease_fencing *fencing = redlock__lease_fencing(lease);
     int64_t numbers[REDLOCK_MAX_NODES] = {0};
     uint32_t settled;
 
     for (uint32_t i = 0; i < lease->n; i++)
-        numbers[i] = fencing->numbers[i];
-    fencing->token = redlock__fence_choose(numbers, lease->round.ours, &settled);
-    fencing->unsettled = all_nodes(lease) & ~settled;
+        numbers[i] = lease->nodes[i].fence;
+    lease->fence = redlock__fence_choose(numbers, lease->round.ours, &settled);
+    lease->unsettled = all_nodes(lease) & ~settled;
     lease->wants |= REDLOCK__WANT_SETTLE;
     return redlock__count(settled) >= lease->quorum;
 }
@@ -220,7 +193,7 @@ static bool choose_fence(struct redlock__lease *lease)
 /* The hold begins with the round. */
 static void start_cap(struct redlock__lease *lease)
 {
-    int64_t max_hold_ns = redlock__ms_to_ns(lease->terms->max_hold_ms);
+    int64_t max_hold_ns = redlock__ms_to_ns(lease->max_hold_ms);
 
     lease->cap_ns =
         max_hold_ns > 0 ? redlock__add(lease->round.start_ns, max_hold_ns) : REDLOCK__NEVER;
@@ -243,16 +216,13 @@ static void attempt_over(struct redlock__lease *lease, uint64_t *random, int64_t
     lease->awaited &= round->counted;
     redlock__hold_keep(lease, lease->counted | lease->awaited, lease->ttl_ms);
     redlock__hold_set_deadline(lease);
-    if (!redlock__is_held(lease->deadline_ns, now_ns, lease->terms->min_validity_ms)) {
+    if (!redlock__is_held(lease->deadline_ns, now_ns, lease->min_validity_ms)) {
         lease->deadline_ns = lease->promised_ns = 0;
         lease->cap_ns = REDLOCK__NEVER;
         attempt_failed(lease, REDLOCK_EXPIRED, random, now_ns);
         return;
     }
-    /* Here what it needed while it waited gives way to what it needs while it is held. */
     lease->state = REDLOCK__LEASE_HELD;
-    lease->wanted_ttl_ms = lease->extend_ttl_ms = 0;
-    lease->may_join = lease->refill = 0;
     schedule_renewal(lease, lease->round.start_ns, part_ns(lease, lease->ttl_ms, 3));
     redlock__hold_finish(lease, REDLOCK_OK);
 }
@@ -266,8 +236,6 @@ void redlock__lease_start_adopted(struct redlock__lease *lease, uint32_t counted
     lease->result = REDLOCK_OK;
     lease->counted = counted;
     lease->renew_ns = REDLOCK__NEVER;
-    lease->wanted_ttl_ms = lease->extend_ttl_ms = 0;
-    lease->may_join = lease->refill = 0;
 }
 
 void redlock__lease_start_extend(struct redlock__lease *lease, int64_t ttl_ms)
@@ -346,7 +314,7 @@ static void extend_over(struct redlock__lease *lease, int64_t now_ns)
     lease->ttl_ms = lease->extend_ttl_ms;
     take_in(lease, all_nodes(lease));
     schedule_renewal(lease, lease->round.start_ns, part_ns(lease, lease->ttl_ms, 3));
-    if (!redlock__is_held(lease->deadline_ns, now_ns, lease->terms->min_validity_ms)) {
+    if (!redlock__is_held(lease->deadline_ns, now_ns, lease->min_validity_ms)) {
         redlock__hold_lose(lease, REDLOCK_EXPIRED);
         return;
     }
@@ -436,23 +404,20 @@ static void round_over(struct redlock__lease *lease, uint64_t *random, int64_t n
 /* Also of a round that is over: what is left to settle is settled in the background. */
 static void note_number(struct redlock__lease *lease, const struct redlock__lease_news *news)
 {
-    struct redlock__lease_fencing *fencing;
-
     if (news->command != REDLOCK__CMD_SETTLE && news->command != REDLOCK__CMD_GRANT)
         return;
-    fencing = redlock__lease_fencing(lease);
     if (news->command == REDLOCK__CMD_SETTLE) {
-        fencing->unsettled &= ~news->nodes;
+        lease->unsettled &= ~news->nodes;
         return;
     }
     if (news->round_no == lease->round_no) {
-        fencing->numbers[redlock__first(news->nodes)] = news->number;
+        lease->nodes[redlock__first(news->nodes)].fence = news->number;
     }
-    if (!redlock__hold_exists(lease) || fencing->token == 0)
+    if (!redlock__hold_exists(lease) || lease->fence == 0)
         return;
     /* It has the token already, or can't be lowered to it. */
-    if (news->number >= fencing->token)
-        fencing->unsettled &= ~news->nodes;
+    if (news->number >= lease->fence)
+        lease->unsettled &= ~news->nodes;
     else
         lease->wants |= REDLOCK__WANT_SETTLE;
 }
@@ -500,10 +465,9 @@ void redlock__lease_forgotten(struct redlock__lease *lease, uint32_t node, uint6
 {
     if (!redlock__hold_exists(lease) && lease->state != REDLOCK__LEASE_ACQUIRING)
         return;
-    if (redlock__lease_said(lease)[node].vote == REDLOCK_VOTE_OURS ||
-        (lease->round.owed >> node & 1) != 0)
+    if (lease->nodes[node].vote == REDLOCK_VOTE_OURS || (lease->round.owed >> node & 1) != 0)
         redlock__lease_record(lease, UINT32_C(1) << node, REDLOCK_VOTE_DOWN,
-                              redlock__reason_text(REDLOCK__REASON_FORGOT), now_ns);
+                              "it restarted or was flushed since", now_ns);
     redlock__hold_uncount(lease, UINT32_C(1) << node, now_ns);
     if (redlock__round_answer(&lease->round, UINT32_C(1) << node, REDLOCK_VOTE_DOWN))
         round_over(lease, random, now_ns);
@@ -521,7 +485,7 @@ void redlock__lease_stop(struct redlock__lease *lease, int reason)
         give_up_acquire(lease, reason);
         break;
     case REDLOCK__OP_EXTEND:
-        lease->wants &= (uint8_t)~REDLOCK__WANT_EXTEND;
+        lease->wants &= ~(uint32_t)REDLOCK__WANT_EXTEND;
         /* A renewal that came due while it waited had joined it; and if its ttl was shorter, the
          * next one would come too late. */
         if (lease->renews && lease->state == REDLOCK__LEASE_HELD &&
@@ -543,7 +507,7 @@ void redlock__lease_stop_renewing(struct redlock__lease *lease)
 {
     lease->renews = false;
     if (lease->op != REDLOCK__OP_EXTEND)
-        lease->wants &= (uint8_t)~REDLOCK__WANT_EXTEND;
+        lease->wants &= ~(uint32_t)REDLOCK__WANT_EXTEND;
     if (redlock__hold_exists(lease))
         lease->renew_ns = REDLOCK__NEVER;
 }
@@ -553,7 +517,7 @@ static int64_t hold_end(const struct redlock__lease *lease)
 {
     if (lease->deadline_ns == 0)
         return REDLOCK__NEVER;
-    return redlock__held_until(lease->deadline_ns, lease->terms->min_validity_ms);
+    return redlock__held_until(lease->deadline_ns, lease->min_validity_ms);
 }
 
 int64_t redlock__lease_next_deadline(const struct redlock__lease *lease)
@@ -585,7 +549,7 @@ static void wait_is_over(struct redlock__lease *lease, uint64_t *random, int64_t
         if (redlock__round_give_up(&lease->round))
             attempt_over(lease, random, now_ns);
         if (before != REDLOCK_PENDING)
-            lease->result = (int8_t)before;
+            lease->result = before;
         return;
     }
     give_up_acquire(lease,

@@ -82,17 +82,16 @@ struct redlock__lease_config {
     bool fence; /* with a fencing token */
 };
 
-/* What leases are made with beside their ttl: those with the same options have it in common. */
-struct redlock__lease_terms {
-    int64_t min_validity_ms, max_hold_ms;
-    int64_t retry_base_ms, retry_cap_ms;
-    const uint32_t *node_ppm; /* of each primary: what its clock is allowed to drift */
-    uint32_t users;           /* leases, and the engine for the newest */
+/* The state of a lease on one node. */
+struct redlock__lease_node {
+    int64_t end_ns;     /* local time until which the node keeps the key, if it is counted */
+    int64_t shift_ns;   /* total of the node's clock jumps since the round began */
+    int64_t fence;      /* fencing token that the node proposed in this round, or 0 */
+    int64_t elapsed_us; /* time to the reply in this round, or -1 without a reply */
+    char *text;         /* owned reason for the vote, or NULL */
+    redlock_vote vote;
 };
 
-/* There may be very many: so fields of which only some are needed at a time share memory, counts
- * take a byte, what only fenced locks have comes last, and what hardly any lease has is elsewhere.
- */
 struct redlock__lease {
     struct redlock__timer timer;       /* the engine's: set whenever it has served the lease */
     struct redlock__timer pace;        /* the engine's: its renewal waits for others */
@@ -100,88 +99,69 @@ struct redlock__lease {
     struct redlock__lease *next_work;  /* in the engine's work list */
     struct redlock__name *name;
     struct redlock__grant *grant; /* NULL between attempts and after the end */
-    struct redlock__lease_terms *terms;
-    struct redlock__lease_rare *rare; /* n; NULL: nothing of the kind */
-    uint32_t *adopted_runs; /* each node's run according to the token; NULL unless adopted */
-    void *user;             /* the facade's handle */
+    const uint32_t *node_ppm;     /* drift allowance of each node; owned by the engine */
+    uint32_t *adopted_runs;       /* each node's run according to the token; NULL unless adopted */
+    void *user;                   /* the facade's handle */
     struct redlock__round round;
 
     int64_t ttl_ms;
+    int64_t min_validity_ms, max_hold_ms;
+    int64_t retry_base_ms, retry_cap_ms;
     int64_t gate_ns;     /* a round that waits for connections begins no later than this */
     int64_t deadline_ns; /* 0: not held */
     int64_t promised_ns; /* the latest deadline ever reported; 0 if the lock was never held */
     int64_t cap_ns;      /* of the hold; NEVER */
-    union {
-        struct {                                 /* until it is held for the first time */
-            struct redlock__lease *next_waiting; /* in its name's queue */
-            int64_t wait_until_ns; /* the wait is over: NEVER for one attempt and for ever */
-            int64_t retry_ns;      /* no attempt before this */
-            uint32_t busy_at;
-            uint8_t tries; /* attempts that failed, as far as delays grow with them */
-        };
-        struct {                   /* from then on, and if it is adopted */
-            int64_t renew_ns;      /* next renewal; NEVER */
-            int64_t wanted_ttl_ms; /* of the extend that was asked for: kept if it succeeds */
-            int64_t extend_ttl_ms; /* of the running extend round */
-            uint32_t may_join;     /* they count, and had the key before the current round began */
-            uint32_t refill;
-        };
-    };
+
+    /* Used while acquiring. */
+    struct redlock__lease *next_waiting; /* in its name's queue */
+    int64_t wait_until_ns;               /* the wait is over: NEVER for one attempt and for ever */
+    int64_t retry_ns;                    /* no attempt before this */
+    uint32_t busy_at;
+    uint8_t tries; /* attempts that failed, as far as delays grow with them */
+
+    /* Used while held or imported. */
+    int64_t renew_ns;      /* next renewal; NEVER */
+    int64_t wanted_ttl_ms; /* of the extend that was asked for: kept if it succeeds */
+    int64_t extend_ttl_ms; /* of the running extend round */
+    uint32_t may_join;     /* they count, and had the key before the current round began */
+    uint32_t refill;
+
     int64_t grant_timeout_ns; /* a grant that is read after this time does not count */
     uint32_t counted;
     uint32_t awaited;  /* nodes whose reply to the acquire is outstanding and would still count */
     uint32_t round_no; /* from 1; answers of other rounds don't vote */
     uint32_t turn;     /* waits for a connection of its own, since (replicas.c); 0: no */
 
-    int8_t result;      /* of op, or of the last one */
-    int8_t last_reason; /* of the last attempt; PENDING: none yet */
-    uint8_t n, quorum;
-    uint8_t wants, events;
-    enum redlock__command round_command : 8;
+    int result;      /* of op, or of the last one */
+    int last_reason; /* of the last attempt; PENDING: none yet */
+    uint32_t n, quorum;
+    uint32_t wants, events;
+    enum redlock__command round_command;
     enum redlock__lease_state state;
     enum redlock__lease_state counted_state; /* what the engine's counters have seen */
     enum redlock__lease_op op;
-    bool in_events : 1, in_work : 1;
-    bool queued : 1;       /* in its name's queue */
-    bool once : 1;         /* one attempt, no wait */
-    bool slowed : 1;       /* since its last round it polls less (wake.c) */
-    bool renews : 1;       /* by itself */
-    bool fenced : 1;       /* with a fencing token */
-    bool automatic : 1;    /* the running extend round is the lease's own */
-    bool failing : 1;      /* the last renewal failed: said once */
-    bool adopted : 1;      /* from another process: sets nothing again */
-    bool seen_foreign : 1; /* an extend met another owner's key */
-    bool outlived : 1;     /* LOST, since its time was over */
+    bool in_events, in_work;
+    bool queued;       /* in its name's queue */
+    bool once;         /* one attempt, no wait */
+    bool slowed;       /* since its last round it polls less (wake.c) */
+    bool renews;       /* by itself */
+    bool fenced;       /* with a fencing token */
+    bool automatic;    /* the running extend round is the lease's own */
+    bool failing;      /* the last renewal failed: said once */
+    bool adopted;      /* from another process: sets nothing again */
+    bool seen_foreign; /* an extend met another owner's key */
+    bool outlived;     /* LOST, since its time was over */
 
-    /* n: until when each primary keeps the key, on our clock, if it is counted. Behind them, n of
-     * what each said, and then a fenced lock's numbers. */
-    int64_t ends_ns[];
+    uint32_t unsettled; /* nodes whose counter may be below `fence` */
+    int64_t fence;      /* the fencing token, or 0 until one is chosen */
+
+    struct redlock__lease_node nodes[]; /* n entries */
 };
 
-/* Of a fenced lock. */
-struct redlock__lease_fencing {
-    int64_t token;      /* 0: none, or not settled yet */
-    uint32_t unsettled; /* primaries whose counter may be below the token */
-    int64_t numbers[];  /* n: of this round's grants; 0: none read */
-};
-
-/* Bytes of a lease. */
-size_t redlock__lease_size(uint32_t n, bool fence);
-/* Of n primaries, from memory that is all zero; terms are those of the config. */
-void redlock__lease_init(struct redlock__lease *lease, uint32_t n,
-                         const struct redlock__lease_config *config,
-                         struct redlock__lease_terms *terms);
-/* What it has beside its own memory, which it is as if new after. */
-void redlock__lease_clear(struct redlock__lease *lease);
-
-/* n: what each primary said in the newest round. */
-static inline struct redlock__lease_said *redlock__lease_said(const struct redlock__lease *lease)
-{
-    return (struct redlock__lease_said *)(uintptr_t)&lease->ends_ns[lease->n];
-}
-
-/* Of a fenced lock only. */
-struct redlock__lease_fencing *redlock__lease_fencing(const struct redlock__lease *lease);
+/* Create a lease on n nodes. `node_ppm` must outlive it. Returns NULL if out of memory. */
+struct redlock__lease *redlock__lease_new(uint32_t n, const struct redlock__lease_config *config,
+                                          const uint32_t *node_ppm);
+void redlock__lease_free(struct redlock__lease *lease);
 
 /* LOST: EXPIRED or LOST. */
 static inline int redlock__lease_lost_reason(const struct redlock__lease *lease)
@@ -203,7 +183,7 @@ void redlock__lease_stop(struct redlock__lease *lease, int reason);
 /* 1 for an attempt and a release that are under way. */
 static inline uint32_t redlock__lease_in_round(enum redlock__lease_state state)
 {
-    return (1u << REDLOCK__LEASE_ACQUIRING | 1u << REDLOCK__LEASE_RELEASING) >> state & 1;
+    return state == REDLOCK__LEASE_ACQUIRING || state == REDLOCK__LEASE_RELEASING;
 }
 
 /* Stops renewing, for detach. */

@@ -37,8 +37,8 @@ static redlock_node_result node_result_locked(const redlock_client *client,
     memcpy(result.address, client->settings->endpoints[i].address, sizeof result.address);
     if (lease == NULL)
         return result;
-    result.vote = (redlock_vote)redlock__lease_said(lease)[i].vote;
-    result.elapsed_us = redlock__lease_elapsed_us(lease, i);
+    result.vote = lease->nodes[i].vote;
+    result.elapsed_us = lease->nodes[i].elapsed_us;
     (void)snprintf(result.text, sizeof result.text, "%s", redlock__lease_text(lease, i));
     return result;
 }
@@ -242,8 +242,8 @@ static int extend(redlock_lock *lock, int64_t ttl_ms, bool wait, redlock_error *
     cancel_state = redlock__enter(client);
     if (lock->phase != REDLOCK__HANDLE_OPEN) {
         rc = REDLOCK_ERR_STATE;
-    } else if (ttl_ms != 0 && redlock__ttl_check(client->settings, ttl_ms,
-                                                 lock->lease->terms->min_validity_ms) != 0) {
+    } else if (ttl_ms != 0 &&
+               redlock__ttl_check(client->settings, ttl_ms, lock->lease->min_validity_ms) != 0) {
         rc = REDLOCK_ERR_TTL;
     } else if (wait && !client->threaded) {
         rc = REDLOCK_ERR_STATE;
@@ -480,9 +480,8 @@ int64_t redlock_fencing_token(const redlock_lock *lock)
     lease = look_at(lock);
     if (lease == NULL)
         return fence;
-    if (lease->fenced && redlock__lease_fencing(lease)->token != 0 &&
-        lease->state != REDLOCK__LEASE_ACQUIRING)
-        fence = redlock__lease_fencing(lease)->token;
+    if (lease->fenced && lease->fence != 0 && lease->state != REDLOCK__LEASE_ACQUIRING)
+        fence = lease->fence;
     (void)pthread_mutex_unlock(&lock->client->mutex);
     return fence;
 }

@@ -32,7 +32,7 @@ bool redlock__pace_renewal(struct redlock__engine *engine, struct redlock__lease
                            int64_t now_ns)
 {
     int64_t round_ns = redlock__engine_node_deadline(engine, lease->ttl_ms, now_ns) - now_ns;
-    int64_t end_ns = redlock__held_until(lease->deadline_ns, lease->terms->min_validity_ms);
+    int64_t end_ns = redlock__held_until(lease->deadline_ns, lease->min_validity_ms);
     int64_t last_ns = redlock__add(end_ns, -2 * round_ns);
 
     if (lease->op == REDLOCK__OP_EXTEND || has_room(engine) || now_ns >= last_ns ||

@@ -14,7 +14,7 @@ enum {
 
 int64_t redlock__pause_longest_ms(const struct redlock__lease *lease)
 {
-    int64_t cap = lease->terms->retry_cap_ms, pause_ms = lease->terms->retry_base_ms;
+    int64_t cap = lease->retry_cap_ms, pause_ms = lease->retry_base_ms;
 
     for (uint32_t i = 0; i < lease->tries && pause_ms < cap; i++)
         pause_ms = redlock__min(cap, pause_ms > cap / 2 ? cap : 2 * pause_ms);
@@ -37,7 +37,7 @@ static void grow(struct redlock__lease *lease)
 
 bool redlock__pause_begin(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
 {
-    int64_t base = lease->terms->retry_base_ms;
+    int64_t base = lease->retry_base_ms;
     int64_t round_trip = redlock__add(now_ns, -lease->round.start_ns);
     int64_t base_end = redlock__add(now_ns, redlock__ms_to_ns(base));
     int64_t last = lease->wait_until_ns;
@@ -56,7 +56,7 @@ bool redlock__pause_begin(struct redlock__lease *lease, uint64_t *random, int64_
 void redlock__pause_prolong(struct redlock__lease *lease, bool upper_half, uint64_t *random,
                             int64_t now_ns)
 {
-    int64_t least = lease->terms->retry_base_ms;
+    int64_t least = lease->retry_base_ms;
 
     assert(lease->state == REDLOCK__LEASE_WAITING);
     grow(lease);
@@ -68,7 +68,7 @@ void redlock__pause_prolong(struct redlock__lease *lease, bool upper_half, uint6
 void redlock__pause_cut(struct redlock__lease *lease, int64_t pttl_ms, uint64_t *random,
                         int64_t now_ns)
 {
-    uint64_t base = (uint64_t)lease->terms->retry_base_ms;
+    uint64_t base = (uint64_t)lease->retry_base_ms;
     int64_t wake;
 
     if (lease->state != REDLOCK__LEASE_WAITING || pttl_ms == -1)

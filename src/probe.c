@@ -18,7 +18,7 @@
 static bool ends_soon(const struct redlock__lease *lease, int64_t now_ns)
 {
     return lease->wait_until_ns != REDLOCK__NEVER &&
-           lease->wait_until_ns - now_ns < 2 * redlock__ms_to_ns(lease->terms->retry_cap_ms);
+           lease->wait_until_ns - now_ns < 2 * redlock__ms_to_ns(lease->retry_cap_ms);
 }
 
 static uint32_t nth(const struct redlock__engine *engine, const struct redlock__name *name,

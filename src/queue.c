@@ -235,8 +235,7 @@ static void leave_alone(struct redlock__names *names, struct redlock__name *name
     struct redlock__others *others = redlock__name_others(names, name);
 
     if (others != NULL)
-        others->not_before_ns =
-            redlock__add(now_ns, redlock__ms_to_ns(lease->terms->retry_base_ms));
+        others->not_before_ns = redlock__add(now_ns, redlock__ms_to_ns(lease->retry_base_ms));
 }
 
 void redlock__queue_yield(struct redlock__names *names, struct redlock__lease *lease,

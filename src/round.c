@@ -34,7 +34,7 @@ void redlock__round_begin(struct redlock__round *round, uint32_t quorum, uint32_
                           uint32_t asked, int64_t start_ns)
 {
     *round = (struct redlock__round){
-        .quorum = (uint8_t)quorum, .counted = counted, .owed = asked, .start_ns = start_ns};
+        .quorum = quorum, .counted = counted, .owed = asked, .start_ns = start_ns};
     round->verdict = verdict(round);
 }
 

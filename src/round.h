@@ -29,7 +29,7 @@ struct redlock__round {
     uint32_t counted;             /* whose "ours" counts */
     uint32_t owed;                /* asked, not answered, not given up */
     uint32_t ours, free, foreign; /* all others have failed */
-    uint8_t quorum;
+    uint32_t quorum;
     enum redlock__verdict verdict;
 };
 

@@ -186,13 +186,13 @@ static const char *unsent_text(const struct redlock__engine *engine, uint32_t i,
         return (engine->counting >> i & 1) != 0 ? redlock__watch_oblivion(engine, i)
                                                 : engine->standings[i].text;
     if (command == REDLOCK__CMD_SETTLE)
-        return redlock__reason_text(REDLOCK__REASON_KEY_NOT_OURS);
+        return "not asked: its key can't be ours";
     if (engine->replicas.wanted != 0 && command != REDLOCK__CMD_RELEASE)
-        return redlock__reason_text(REDLOCK__REASON_NO_REPLICA_LINK);
+        return "not asked: no connection to wait for replicas on";
     if (command == REDLOCK__CMD_RELEASE)
-        return redlock__reason_text(REDLOCK__REASON_NOT_WRITTEN);
-    return redlock__reason_text(command == REDLOCK__CMD_EXTEND ? REDLOCK__REASON_TOO_FEW_COUNT
-                                                               : REDLOCK__REASON_TOO_FEW_OTHERS);
+        return "not asked: nothing was written there";
+    return command == REDLOCK__CMD_EXTEND ? "not asked: too few of those that count could be"
+                                          : "not asked: too few others could be";
 }
 
 static redlock_vote unsent_vote(const struct redlock__engine *engine, uint32_t i,
@@ -241,7 +241,7 @@ static void report_unsent(struct redlock__engine *engine, struct redlock__lease 
         news.vote = unsent_vote(engine, i, news.command);
         news.text = unsent_text(engine, i, news.command, news.vote);
         if (news.vote == REDLOCK_VOTE_NONE && (cut >> i & 1) != 0)
-            news.text = redlock__reason_text(REDLOCK__REASON_MAY_BE_CUT);
+            news.text = "not asked: an extend to less, sent before, may still arrive there";
         redlock__lease_answer(lease, &news, now_ns);
     }
 }
@@ -272,7 +272,7 @@ static uint32_t granting(const struct redlock__engine *engine, bool fence)
  * the operation has ended with what is wrong. */
 static bool may_begin(struct redlock__engine *engine, struct redlock__lease *lease, int64_t ttl_ms)
 {
-    lease->quorum = (uint8_t)engine->fleet.quorum;
+    lease->quorum = engine->fleet.quorum;
     if (engine->misfit && !engine->began) {
         redlock__explain_unsent(engine, lease, REDLOCK__CMD_SET, 0);
         redlock__lease_stop(lease, REDLOCK_ERR_MISCONFIGURED);
@@ -362,7 +362,7 @@ static void begin_extend(struct redlock__engine *engine, struct redlock__lease *
 {
     uint32_t ready = redlock__engine_ready(engine), sent;
 
-    lease->wants &= (uint8_t)~REDLOCK__WANT_EXTEND;
+    lease->wants &= ~(uint32_t)REDLOCK__WANT_EXTEND;
     if (lease->op == REDLOCK__OP_EXTEND && !may_begin(engine, lease, lease->wanted_ttl_ms))
         return;
     if (lease->ttl_ms > engine->fleet.max_ttl_ms) { /* the primaries were marked since, for less */
@@ -438,18 +438,17 @@ static void refill(struct redlock__engine *engine, struct redlock__lease *lease,
 /* The second round of an attempt; or, for a lock that is held, whatever is left to settle. */
 static void settle(struct redlock__engine *engine, struct redlock__lease *lease, int64_t now_ns)
 {
-    struct redlock__lease_fencing *fencing = redlock__lease_fencing(lease);
     bool acquiring = lease->state == REDLOCK__LEASE_ACQUIRING;
     uint32_t may_be_ours = acquiring ? lease->grant->written : lease->grant->known;
-    uint32_t nodes = fencing->unsettled & may_be_ours & redlock__engine_ready(engine), sent;
+    uint32_t nodes = lease->unsettled & may_be_ours & redlock__engine_ready(engine), sent;
 
     if (acquiring)
         redlock__lease_begin_settle(lease);
     sent = redlock__fenced_send(engine, lease, REDLOCK__CMD_SETTLE, acquiring ? lease->round_no : 0,
                                 nodes, now_ns);
     if (acquiring)
-        report_unsent(engine, lease, sent | ~fencing->unsettled, now_ns);
-    fencing->unsettled &= ~sent; /* one try each: afterwards it is a help, not a promise */
+        report_unsent(engine, lease, sent | ~lease->unsettled, now_ns);
+    lease->unsettled &= ~sent; /* one try each: afterwards it is a help, not a promise */
 }
 
 /* ---- serving a lease ---------------------------------------------------- */
@@ -491,16 +490,16 @@ static bool serve_wish(struct redlock__engine *engine, struct redlock__lease *le
         return false;
     if ((lease->wants & (REDLOCK__WANT_ABANDON | REDLOCK__WANT_PTTL)) != 0) {
         abandon(engine, lease, now_ns);
-        lease->wants &= (uint8_t) ~(REDLOCK__WANT_ABANDON | REDLOCK__WANT_PTTL);
+        lease->wants &= ~(uint32_t)(REDLOCK__WANT_ABANDON | REDLOCK__WANT_PTTL);
         return true;
     }
     if ((lease->wants & REDLOCK__WANT_REFILL) != 0) {
-        lease->wants &= (uint8_t)~REDLOCK__WANT_REFILL;
+        lease->wants &= ~(uint32_t)REDLOCK__WANT_REFILL;
         refill(engine, lease, now_ns);
         return true;
     }
     if ((lease->wants & REDLOCK__WANT_SETTLE) != 0) {
-        lease->wants &= (uint8_t)~REDLOCK__WANT_SETTLE;
+        lease->wants &= ~(uint32_t)REDLOCK__WANT_SETTLE;
         settle(engine, lease, now_ns);
         return true;
     }

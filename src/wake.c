@@ -175,7 +175,7 @@ static int64_t gap_end(struct redlock__name *name, int64_t now_ns)
 
     if (head == NULL || end_ns <= now_ns || ++name->spared % SPARED != 0)
         return 0;
-    gap_ns = redlock__ms_to_ns(head->terms->retry_base_ms) / SHORTER;
+    gap_ns = redlock__ms_to_ns(head->retry_base_ms) / SHORTER;
     return redlock__min(end_ns, redlock__add(now_ns, gap_ns));
 }
 
@@ -435,7 +435,7 @@ static void poll_less(struct redlock__engine *engine, struct redlock__wake *wake
     struct redlock__lease *head = redlock__queue_head(wake->name);
     int64_t part_ms, last_ns, next_ns;
 
-    part_ms = redlock__max(head->terms->retry_cap_ms / 8, head->terms->retry_base_ms);
+    part_ms = redlock__max(head->retry_cap_ms / 8, head->retry_base_ms);
     if (redlock__pause_longest_ms(head) > part_ms)
         wake->eager = false;
     if (!redlock__wake_trusted(wake->name, now_ns) || wake->got || head->retry_ns <= now_ns ||
@@ -482,7 +482,7 @@ void redlock__wake_arrive(struct redlock__engine *engine, struct redlock__lease 
     if (lease->once || now_ns >= others->crowded_ns || others->wake == NULL ||
         name->owner != NULL || name->last != NULL)
         return;
-    lease->retry_ns = redlock__add(now_ns, redlock__ms_to_ns(lease->terms->retry_base_ms));
+    lease->retry_ns = redlock__add(now_ns, redlock__ms_to_ns(lease->retry_base_ms));
     if (lease->wait_until_ns != REDLOCK__NEVER)
         lease->retry_ns = redlock__min(lease->retry_ns,
                                        lease->wait_until_ns - (lease->wait_until_ns - now_ns) / 4);

@@ -82,7 +82,7 @@ START_TEST(a_wait_is_over_in_time_with_black_holes_and_refusals)
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_NO_QUORUM);
     ck_assert_int_le(sim->now_ns, 202 * SIM_MS);
     for (uint32_t i = 0; i < 4; i++) {
-        ck_assert_int_eq(redlock__lease_said(lock->lease)[i].vote, REDLOCK_VOTE_DOWN);
+        ck_assert_int_eq(lock->lease->nodes[i].vote, REDLOCK_VOTE_DOWN);
         ck_assert_str_ne(redlock__lease_text(lock->lease, i), "");
     }
     sim_forget(sim, lock, false);

@@ -44,7 +44,7 @@ static struct sim_lock *start(uint32_t client)
 
 static int64_t token_of(const struct sim_lock *lock)
 {
-    return redlock__lease_fencing(lock->lease)->token;
+    return lock->lease->fence;
 }
 
 static int64_t cycle(uint32_t client)
@@ -93,7 +93,7 @@ START_TEST(a_flushed_node_refuses_the_grant)
     lock = start(CLIENT);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_int_ne(redlock__lease_said(lock->lease)[0].vote, REDLOCK_VOTE_OURS);
+    ck_assert_int_ne(lock->lease->nodes[0].vote, REDLOCK_VOTE_OURS);
     ck_assert_uint_eq(lock->lease->counted & 1, 0);
     ck_assert_int_eq(counter_of(0), -1); /* nothing was made */
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);

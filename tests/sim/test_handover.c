@@ -75,8 +75,8 @@ static struct line line_new(uint64_t seed, int64_t base_ms, int64_t cap_ms)
     sim_run(sim, 5 * SIM_MS);
     ck_assert_uint_eq(blocked(sim), WAITERS);
     for (uint32_t k = 1; k <= WAITERS; k++) {
-        line.locks[k]->lease->terms->retry_base_ms = base_ms;
-        line.locks[k]->lease->terms->retry_cap_ms = cap_ms;
+        line.locks[k]->lease->retry_base_ms = base_ms;
+        line.locks[k]->lease->retry_cap_ms = cap_ms;
     }
     return line;
 }
@@ -190,7 +190,7 @@ START_TEST(who_trusts_in_wake_ups_hardly_looks)
 {
     struct line line = line_new(2010 + (uint64_t)_i, 3000, 6000);
     struct sim *sim = line.sim;
-    line.held->lease->terms->retry_base_ms = 10; /* it leaves the name alone no longer than that */
+    line.held->lease->retry_base_ms = 10; /* it leaves the name alone no longer than that */
     ck_assert_int_eq(sim_release_now(sim, line.held), REDLOCK_OK);
     int64_t since_ns = sim->now_ns;
     line.locks[0] = wait_for(sim, 0, 10, 1200);
@@ -219,7 +219,7 @@ START_TEST(who_cant_be_woken_trusts_in_nothing)
 {
     struct line line = line_new(2120 + (uint64_t)_i, 3000, 6000);
     struct sim *sim = line.sim;
-    line.held->lease->terms->retry_base_ms = 10; /* it leaves the name alone no longer than that */
+    line.held->lease->retry_base_ms = 10; /* it leaves the name alone no longer than that */
     for (uint32_t i = 0; i < 5; i++)
         sim_error(sim, i, SIM_BLPOP, "NOPERM no permissions to run it");
     ck_assert_int_eq(sim_release_now(sim, line.held), REDLOCK_OK);
@@ -253,7 +253,7 @@ START_TEST(who_has_no_time_does_not_stand_back_for_long)
     config.wait_ms = _i % 2 == 0 ? 0 : 200;
     config.retry_base_ms = 3000;
     config.retry_cap_ms = 6000;
-    line.held->lease->terms->retry_base_ms = 10; /* it leaves the name alone no longer than that */
+    line.held->lease->retry_base_ms = 10; /* it leaves the name alone no longer than that */
     ck_assert_int_eq(sim_release_now(sim, line.held), REDLOCK_OK);
     ck_assert_int_eq(sim_wait(sim, line.locks[1]), REDLOCK_OK);
     int64_t since_ns = sim->now_ns;
@@ -345,7 +345,7 @@ START_TEST(the_line_is_at_a_primary_that_never_had_the_key)
 {
     struct line line = line_new(2100 + (uint64_t)_i, 3000, 6000);
     struct sim *sim = line.sim;
-    line.held->lease->terms->retry_base_ms = 10; /* it leaves the name alone no longer than that */
+    line.held->lease->retry_base_ms = 10; /* it leaves the name alone no longer than that */
     ck_assert_int_eq(sim_release_now(sim, line.held), REDLOCK_OK);
     sim_run(sim, 2 * SIM_MS);
     line.locks[0] = wait_for(sim, 0, 10, 20);

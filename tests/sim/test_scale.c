@@ -404,7 +404,7 @@ START_TEST(what_one_turn_brings_counts_together)
     ck_assert_uint_eq(lease->counted, (1 << N) - 1);
     ck_assert_uint_eq(lease->round.owed, 0);
     for (uint32_t i = 0; i < N; i++)
-        ck_assert_int_eq((redlock_vote)redlock__lease_said(lease)[i].vote, REDLOCK_VOTE_OURS);
+        ck_assert_int_eq(lease->nodes[i].vote, REDLOCK_VOTE_OURS);
     forget_all(1);
     end();
 }

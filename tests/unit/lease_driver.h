@@ -24,27 +24,23 @@ enum {
 
 static const int64_t t0 = 1000 * REDLOCK__MS; /* when everything begins */
 
-static const struct redlock__lease_config config = {.ttl_ms = TTL_MS};
+static const struct redlock__lease_config config = {
+    .ttl_ms = TTL_MS, .retry_base_ms = 10, .retry_cap_ms = 100};
 static struct redlock__lease *lease;
 static int64_t wait_ms;   /* of an acquire */
 static uint32_t counting; /* in an extend */
 static uint32_t node_ppm[MAX_N];
 static uint64_t random_state; /* of pauses */
-static struct redlock__lease_terms terms;
 static struct redlock__grant grant;
 
 static inline void make(uint32_t n)
 {
-    terms = (struct redlock__lease_terms){
-        .retry_base_ms = 10, .retry_cap_ms = 100, .node_ppm = node_ppm};
-    lease = calloc(1, redlock__lease_size(n, true));
+    lease = redlock__lease_new(n, &config, node_ppm);
     ck_assert_ptr_nonnull(lease);
     grant = (struct redlock__grant){.lease = lease};
-    redlock__lease_init(lease, n, &config, &terms);
-    lease->quorum = (uint8_t)redlock__majority(n);
+    lease->quorum = redlock__majority(n);
     for (uint32_t i = 0; i < MAX_N; i++)
         node_ppm[i] = DRIFT_PPM;
-    terms.node_ppm = node_ppm;
     wait_ms = 0;
     random_state = 0;
     counting = UINT32_MAX;
@@ -57,8 +53,7 @@ static inline void setup(void)
 
 static inline void teardown(void)
 {
-    redlock__lease_clear(lease);
-    free(lease);
+    redlock__lease_free(lease);
 }
 
 static inline int64_t at(int64_t ms)

@@ -30,7 +30,7 @@ START_TEST(a_grant_after_the_verdict_is_not_counted)
     answer(3, REDLOCK_VOTE_OURS, 5);
     ck_assert_uint_eq(lease->counted, 0x7);
     ck_assert_uint_eq(grant.known, 0xf);
-    ck_assert_int_eq(redlock__lease_said(lease)[3].vote, REDLOCK_VOTE_OURS); /* but told */
+    ck_assert_int_eq(lease->nodes[3].vote, REDLOCK_VOTE_OURS); /* but told */
 }
 END_TEST
 
@@ -79,7 +79,7 @@ END_TEST
 
 START_TEST(min_validity_is_wanted_at_the_grant_and_ends_the_hold)
 {
-    terms.min_validity_ms = 500;
+    lease->min_validity_ms = 500;
     redlock__lease_start_acquire(lease, wait_ms, at(0));
     attempt(0);
     answers("ooo", 100);
@@ -96,7 +96,7 @@ END_TEST
 
 START_TEST(a_grant_with_less_than_min_validity_is_expired)
 {
-    terms.min_validity_ms = 900;
+    lease->min_validity_ms = 900;
     redlock__lease_start_acquire(lease, wait_ms, at(0));
     attempt(0);
     answers("ooo", 100);

@@ -232,7 +232,7 @@ END_TEST
 START_TEST(the_cap_ends_renewal_and_then_the_hold)
 {
     lease->renews = true;
-    terms.max_hold_ms = 1500;
+    lease->max_hold_ms = 1500;
     hold("ooo");
     tick(400);
     begin_extend(400);

@@ -183,7 +183,7 @@ END_TEST
 
 START_TEST(min_validity_is_looked_at_too)
 {
-    terms.min_validity_ms = 500;
+    lease->min_validity_ms = 500;
     hold("ooo");
     stepped(0x01, 500 * REDLOCK__MS, 10);
     assert_lost(REDLOCK_LOST);
@@ -304,7 +304,7 @@ END_TEST
 START_TEST(each_primary_has_its_own_allowance)
 {
     uint32_t ppm[] = {50000, 10000, 90000, 20000, 10000};
-    terms.node_ppm = ppm;
+    lease->node_ppm = ppm;
     hold("ooo");
     ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(0), TTL_MS, 90000));
     answers("...oo", 1);
@@ -319,7 +319,7 @@ END_TEST
 START_TEST(what_a_round_gives_is_by_the_rate_then)
 {
     uint32_t ppm[] = {10000, 10000, 10000, 10000, 10000};
-    terms.node_ppm = ppm;
+    lease->node_ppm = ppm;
     hold("ooo");
     ppm[0] = 50000;
     ck_assert_int_eq(lease->deadline_ns, end_of(0));
@@ -335,7 +335,7 @@ START_TEST(a_grant_is_taken_back)
 {
     acquire("oo");
     forgotten(0, 2);
-    ck_assert_int_eq(redlock__lease_said(lease)[0].vote, REDLOCK_VOTE_DOWN);
+    ck_assert_int_eq(lease->nodes[0].vote, REDLOCK_VOTE_DOWN);
     ck_assert_str_eq(redlock__lease_text(lease, 0), "it restarted or was flushed since");
     answers("..o", 3);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ACQUIRING); /* three said so, two stand */
@@ -360,7 +360,7 @@ START_TEST(who_has_not_answered_has_nothing_to_forget_but_its_vote)
 {
     acquire("oo");
     forgotten(4, 2);
-    ck_assert_int_eq(redlock__lease_said(lease)[4].vote, REDLOCK_VOTE_DOWN);
+    ck_assert_int_eq(lease->nodes[4].vote, REDLOCK_VOTE_DOWN);
     answers("..o", 3);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
 }
@@ -469,7 +469,7 @@ START_TEST(who_waits_or_is_done_forgets_nothing)
     acquire("xxx");
     forgotten(0, 2);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_WAITING);
-    ck_assert_int_eq(redlock__lease_said(lease)[0].vote, REDLOCK_VOTE_OTHER_OWNER);
+    ck_assert_int_eq(lease->nodes[0].vote, REDLOCK_VOTE_OTHER_OWNER);
 }
 END_TEST
 
