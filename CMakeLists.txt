@@ -95,7 +95,6 @@ add_library(redlock_objects OBJECT
     src/pace.c
     src/pause.c
     src/probe.c
-    src/pool.c
     src/queue.c
     src/record.c
     src/replicas.c

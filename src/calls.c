@@ -54,7 +54,6 @@ struct redlock__engine *redlock__engine_new(const struct redlock__engine_config 
     return engine;
 }
 
-/* Leases, grants and names go with their pools. */
 void redlock__engine_free(struct redlock__engine *engine)
 {
     struct redlock__lease *lease;
@@ -63,6 +62,11 @@ void redlock__engine_free(struct redlock__engine *engine)
         return;
     for (uint32_t k = 0; (lease = redlock__engine_lease(engine, k)) != NULL; k++)
         redlock__lease_free(lease);
+    while (engine->grants != NULL) {
+        struct redlock__grant *grant = engine->grants;
+        engine->grants = grant->next;
+        free(grant);
+    }
     while (engine->inspections != NULL) {
         struct redlock__inspection *inspection = engine->inspections;
         engine->inspections = inspection->next;
@@ -72,7 +76,6 @@ void redlock__engine_free(struct redlock__engine *engine)
         redlock__node_free(engine->nodes[i]);
     redlock__side_free(engine);
     redlock__names_free(&engine->names);
-    redlock__pool_drain(&engine->spare_grants);
     redlock__timers_destroy(&engine->lease_timers);
     redlock__timers_destroy(&engine->grant_timers);
     redlock__timers_destroy(&engine->paced);
@@ -326,7 +329,7 @@ void redlock__engine_forget(struct redlock__engine *engine, struct redlock__leas
     }
     lease->grant = NULL;
     redlock__queue_leave(lease);
-    redlock__queue_yield(&engine->names, lease, now_ns);
+    redlock__queue_yield(lease, now_ns);
     redlock__engine_work_on(engine, redlock__queue_head(lease->name));
     unlink_lease(engine, lease);
     if (redlock__wake_concerned(lease->name))

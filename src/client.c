@@ -50,12 +50,19 @@ static void say(char *text, size_t text_size, const char *what)
         (void)snprintf(text, text_size, "%s", what);
 }
 
+/* Free the lock handles that the application left open. */
+static void free_open_handles(const struct redlock__engine *engine)
+{
+    const struct redlock__lease *lease;
+
+    for (uint32_t i = 0; (lease = redlock__engine_lease(engine, i)) != NULL; i++)
+        redlock__lock_free_locked(lease->user);
+}
+
 static void free_parts(redlock_client *client)
 {
     redlock__io_free(client->io, true);
     redlock__engine_free(client->engine);
-    redlock__pool_drain(&client->spare_locks);
-    redlock__pool_drain(&client->spare_extras);
     redlock__free_seats(client);
     redlock__origin_free(client->origin);
     redlock__settings_free(client->settings);
@@ -189,6 +196,7 @@ void redlock_client_free(redlock_client *client)
         redlock__unlock(client);
     }
     flush_removals(client);
+    free_open_handles(client->engine);
     free_parts(client);
     (void)pthread_setcancelstate(cancel_state, NULL);
 }

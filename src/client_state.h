@@ -17,7 +17,6 @@
 #include "io.h"
 #include "load.h"
 #include "options.h"
-#include "pool.h"
 #include "redlock.h"
 
 /* Events of one lock, in order, each kind once. */
@@ -61,7 +60,6 @@ struct redlock_client {
     pthread_mutex_t mutex; /* guards all that follows */
     struct redlock__engine *engine;
     struct redlock__io *io;
-    struct redlock__pool spare_locks, spare_extras;
     struct redlock__call *driver;
     int64_t now_ns; /* the newest reading of the clock: the mutex was taken then, or sockets read */
     uint32_t drives, drives_seen; /* how many drove; when the background thread last looked */
@@ -212,7 +210,7 @@ void redlock__leave_without_lock(redlock_lock *lock, int cancel_state);
 /* The handle is gone, in a forked child: FORKED. */
 int redlock__lock_discard(redlock_lock *lock);
 /* NULL: out of memory. */
-struct redlock__lock_extras *redlock__extras_new_locked(redlock_client *client);
+struct redlock__lock_extras *redlock__extras_new(void);
 
 /* ---- cancel.c ---- */
 

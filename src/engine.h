@@ -133,6 +133,9 @@ void redlock__engine_export(const struct redlock__engine *engine,
 void redlock__engine_forget(struct redlock__engine *engine, struct redlock__lease *lease,
                             bool leave_keys, int64_t now_ns);
 
+/* Return lease i, in no particular order, or NULL after the last one. */
+struct redlock__lease *redlock__engine_lease(const struct redlock__engine *engine, uint32_t i);
+
 /* The next event of any lease; NONE when there are no more. */
 redlock_event redlock__engine_pull_event(struct redlock__engine *engine,
                                          struct redlock__lease **lease);

@@ -144,6 +144,11 @@ void redlock__engine_say(struct redlock__engine *engine, int level, const char *
     (void)snprintf(engine->log[slot].text, sizeof engine->log[slot].text, "%s: %s", address, what);
 }
 
+struct redlock__lease *redlock__engine_lease(const struct redlock__engine *engine, uint32_t i)
+{
+    return (struct redlock__lease *)redlock__timers_at(&engine->lease_timers, i);
+}
+
 void redlock__engine_work_on(struct redlock__engine *engine, struct redlock__lease *lease)
 {
     if (lease == NULL || lease->in_work)

@@ -8,7 +8,6 @@
 #include "engine.h"
 #include "init.h"
 #include "member.h"
-#include "pool.h"
 #include "queue.h"
 #include "replicas.h"
 #include "side.h"
@@ -38,7 +37,7 @@ struct redlock__engine {
     struct redlock__timers paced; /* renewals that wait, by the ends of their holds (pace.c) */
     uint32_t renewing;            /* extends under way */
     struct redlock__names names;
-    struct redlock__pool spare_grants;
+    struct redlock__grant *grants; /* list of all grants */
     struct redlock__inspection *inspections;
     uint32_t lease_count, grant_count, max_locks;
     struct redlock__lease *events_head, *events_tail;
@@ -112,13 +111,6 @@ static inline void redlock__engine_look(struct redlock__engine *engine, int64_t 
 {
     if (then_ns < engine->look_ns)
         engine->look_ns = then_ns;
-}
-
-/* All of them, for i from 0 on; NULL: there are no more. */
-static inline struct redlock__lease *redlock__engine_lease(const struct redlock__engine *engine,
-                                                           uint32_t i)
-{
-    return (struct redlock__lease *)redlock__timers_at(&engine->lease_timers, i);
 }
 
 /* Of the grants of which something is left to remove. */
@@ -250,7 +242,7 @@ uint32_t redlock__fenced_send(struct redlock__engine *engine, struct redlock__le
                               enum redlock__command command, uint32_t round_no, uint32_t nodes,
                               int64_t now_ns);
 /* An answer to GRANT. */
-void redlock__fenced_answer(struct redlock__engine *engine, const struct redlock__grant *grant,
+void redlock__fenced_answer(const struct redlock__grant *grant,
                             const struct redlock__answer *answer);
 
 /* ---- init.c ---- */

@@ -5,7 +5,7 @@
 
 /* Records the highest token seen for the key, so that the next GRANT brings lagging nodes up to
  * date. This only saves a round trip, so an allocation failure is ignored. */
-void redlock__fenced_answer(struct redlock__engine *engine, const struct redlock__grant *grant,
+void redlock__fenced_answer(const struct redlock__grant *grant,
                             const struct redlock__answer *answer)
 {
     struct redlock__others *others;
@@ -13,7 +13,7 @@ void redlock__fenced_answer(struct redlock__engine *engine, const struct redlock
     if (answer->vote != REDLOCK_VOTE_OURS ||
         answer->value <= redlock__name_known(grant->name)->heard)
         return;
-    others = redlock__name_others(&engine->names, grant->name);
+    others = redlock__name_others(grant->name);
     if (others != NULL)
         others->heard = answer->value;
 }

@@ -32,8 +32,9 @@ struct redlock__lease;
 struct redlock__name;
 
 struct redlock__grant {
-    struct redlock__timer timer; /* the engine's: while something is left to remove */
-    uint32_t requests;           /* on their way, carrying this grant */
+    struct redlock__timer timer;        /* the engine's: while something is left to remove */
+    uint32_t requests;                  /* on their way, carrying this grant */
+    struct redlock__grant *prev, *next; /* in the engine's list */
     struct redlock__name *name;
     struct redlock__lease *lease; /* whose answers these are; NULL once nobody asks */
     uint32_t written, unanswered, known;

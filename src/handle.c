@@ -1,8 +1,8 @@
 /*
- * Handles of locks: how they come and go, and what is checked before. Their memory is the client's,
- * under its mutex.
+ * Creates and frees lock handles, and validates their arguments.
  */
 #include <assert.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "client_state.h"
@@ -29,9 +29,9 @@ int redlock__request_check(redlock_client *client, const char *key, int64_t ttl_
     return redlock__ttl_check(client->settings, ttl_ms, request->options.min_validity_ms);
 }
 
-struct redlock__lock_extras *redlock__extras_new_locked(redlock_client *client)
+struct redlock__lock_extras *redlock__extras_new(void)
 {
-    struct redlock__lock_extras *extras = redlock__pool_take(&client->spare_extras, sizeof *extras);
+    struct redlock__lock_extras *extras = calloc(1, sizeof *extras);
 
     if (extras != NULL)
         extras->signal = (struct redlock__signal){.fds = {-1, -1}};
@@ -39,18 +39,18 @@ struct redlock__lock_extras *redlock__extras_new_locked(redlock_client *client)
 }
 
 /* A handle without a lease; NULL: out of memory. */
-static redlock_lock *lock_new_locked(redlock_client *client, const redlock_lock_options *options)
+static redlock_lock *lock_new(redlock_client *client, const redlock_lock_options *options)
 {
-    redlock_lock *lock = redlock__pool_take(&client->spare_locks, sizeof *lock);
+    redlock_lock *lock = calloc(1, sizeof *lock);
 
     if (lock == NULL)
         return NULL;
     lock->client = client;
     if (options->on_event == NULL && options->cancel == NULL)
         return lock;
-    lock->extras = redlock__extras_new_locked(client);
+    lock->extras = redlock__extras_new();
     if (lock->extras == NULL) {
-        redlock__pool_give(&client->spare_locks, lock);
+        free(lock);
         return NULL;
     }
     lock->extras->on_event = options->on_event;
@@ -61,30 +61,19 @@ static redlock_lock *lock_new_locked(redlock_client *client, const redlock_lock_
 
 void redlock__lock_free_locked(redlock_lock *lock)
 {
-    redlock_client *client = lock->client;
-
-    redlock__pool_give(&client->spare_extras, lock->extras);
-    redlock__pool_give(&client->spare_locks, lock);
+    free(lock->extras);
+    free(lock);
 }
 
-/* The mutex, with a new handle. One that carries a cancel handle is registered there before: that
- * one's mutex comes first. */
+/* Create a handle and take the client's mutex. The cancel handle's mutex must be taken first. */
 redlock_lock *redlock__enter_with_lock(redlock_client *client, const redlock_lock_options *options,
                                        int *cancel_state)
 {
-    redlock_lock *lock;
+    redlock_lock *lock = lock_new(client, options);
 
-    if (options->cancel != NULL) {
-        (void)pthread_mutex_lock(&client->mutex);
-        lock = lock_new_locked(client, options);
-        (void)pthread_mutex_unlock(&client->mutex);
-        if (lock != NULL)
-            redlock__register_carrier(lock);
-        *cancel_state = redlock__enter(client);
-    } else {
-        *cancel_state = redlock__enter(client);
-        lock = lock_new_locked(client, options);
-    }
+    if (lock != NULL)
+        redlock__register_carrier(lock);
+    *cancel_state = redlock__enter(client);
     return lock;
 }
 
@@ -121,7 +110,7 @@ void redlock__leave_without_lock(redlock_lock *lock, int cancel_state)
     redlock__leave(client, cancel_state);
 }
 
-/* In a forked child. Its memory is the client's, whose mutex can't be taken there. */
+/* Close a handle's descriptor in a forked child. Its memory may still be linked into lists. */
 int redlock__lock_discard(redlock_lock *lock)
 {
     if (lock->extras != NULL)

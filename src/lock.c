@@ -557,7 +557,7 @@ static int open_event_fd_locked(redlock_lock *lock)
     if (lock->phase != REDLOCK__HANDLE_OPEN)
         return REDLOCK_ERR_STATE;
     if (lock->extras == NULL)
-        lock->extras = redlock__extras_new_locked(lock->client);
+        lock->extras = redlock__extras_new();
     if (lock->extras == NULL)
         return REDLOCK_ERR_MEMORY;
     signal = &lock->extras->signal;

@@ -28,7 +28,7 @@ static void grant_answer(struct redlock__engine *engine, struct redlock__grant *
 
     switch (event->tag.command) {
     case REDLOCK__CMD_GRANT:
-        redlock__fenced_answer(engine, grant, &event->answer);
+        redlock__fenced_answer(grant, &event->answer);
         if (event->answer.value == REDLOCK__GRANT_FORGOT)
             redlock__watch_doubt(engine, redlock__first(nodes), now_ns);
         redlock__grant_set_answer(grant, nodes, vote);

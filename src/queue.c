@@ -87,34 +87,10 @@ static struct redlock__name *find(struct redlock__name *name, uint64_t hash, con
     return name;
 }
 
-/* NULL: for names of that length none is kept. */
-static struct redlock__pool *pool_of(struct redlock__names *names, size_t len)
+static void name_free(struct redlock__name *name)
 {
-    size_t step = (len - 1) / REDLOCK__NAME_STEP;
-
-    return step < REDLOCK__NAME_CLASSES ? &names->pools[step] : NULL;
-}
-
-static struct redlock__name *name_new(struct redlock__names *names, size_t len)
-{
-    size_t steps = (len + REDLOCK__NAME_STEP - 1) / REDLOCK__NAME_STEP;
-    struct redlock__pool *pool = pool_of(names, len);
-
-    if (pool == NULL)
-        return calloc(1, offsetof(struct redlock__name, key) + len);
-    return redlock__pool_take(pool,
-                              offsetof(struct redlock__name, key) + steps * REDLOCK__NAME_STEP);
-}
-
-static void name_free(struct redlock__names *names, struct redlock__name *name)
-{
-    struct redlock__pool *pool = pool_of(names, name->len);
-
-    redlock__pool_give(&names->others, name->others);
-    if (pool == NULL)
-        free(name);
-    else
-        redlock__pool_give(pool, name);
+    free(name->others);
+    free(name);
 }
 
 struct redlock__name *redlock__name_ref(struct redlock__names *names, const void *key, size_t len)
@@ -127,7 +103,7 @@ struct redlock__name *redlock__name_ref(struct redlock__names *names, const void
     bucket = bucket_of(names, hash);
     name = find(*bucket, hash, key, len);
     if (name == NULL) {
-        name = name_new(names, len);
+        name = calloc(1, sizeof *name + len);
         if (name == NULL)
             return NULL;
         name->hash = hash;
@@ -151,7 +127,7 @@ void redlock__name_unref(struct redlock__names *names, struct redlock__name *nam
         link = &(*link)->next;
     *link = name->next;
     names->count--;
-    name_free(names, name);
+    name_free(name);
 }
 
 void redlock__names_free(struct redlock__names *names)
@@ -160,11 +136,8 @@ void redlock__names_free(struct redlock__names *names)
         while (names->buckets[i] != NULL) {
             struct redlock__name *name = names->buckets[i];
             names->buckets[i] = name->next;
-            name_free(names, name);
+            name_free(name);
         }
-    for (uint32_t i = 0; i < REDLOCK__NAME_CLASSES; i++)
-        redlock__pool_drain(&names->pools[i]);
-    redlock__pool_drain(&names->others);
     free(names->buckets);
     *names = (struct redlock__names){0};
 }
@@ -173,11 +146,10 @@ void redlock__names_free(struct redlock__names *names)
 
 const struct redlock__others redlock__no_others = {0};
 
-struct redlock__others *redlock__name_others(struct redlock__names *names,
-                                             struct redlock__name *name)
+struct redlock__others *redlock__name_others(struct redlock__name *name)
 {
     if (name->others == NULL)
-        name->others = redlock__pool_take(&names->others, sizeof *name->others);
+        name->others = calloc(1, sizeof *name->others);
     return name->others;
 }
 
@@ -229,17 +201,16 @@ void redlock__queue_take(struct redlock__lease *lease)
 }
 
 /* The name is left alone for this lease's base delay. */
-static void leave_alone(struct redlock__names *names, struct redlock__name *name,
-                        const struct redlock__lease *lease, int64_t now_ns)
+static void leave_alone(struct redlock__name *name, const struct redlock__lease *lease,
+                        int64_t now_ns)
 {
-    struct redlock__others *others = redlock__name_others(names, name);
+    struct redlock__others *others = redlock__name_others(name);
 
     if (others != NULL)
         others->not_before_ns = redlock__add(now_ns, redlock__ms_to_ns(lease->retry_base_ms));
 }
 
-void redlock__queue_yield(struct redlock__names *names, struct redlock__lease *lease,
-                          int64_t now_ns)
+void redlock__queue_yield(struct redlock__lease *lease, int64_t now_ns)
 {
     struct redlock__name *name = lease->name;
 
@@ -249,13 +220,13 @@ void redlock__queue_yield(struct redlock__names *names, struct redlock__lease *l
     if (name->last == NULL) {
         name->handovers = 0;
         if (now_ns < redlock__name_known(name)->crowded_ns)
-            leave_alone(names, name, lease, now_ns); /* whoever comes next finds others before it */
+            leave_alone(name, lease, now_ns); /* whoever comes next finds others before it */
         return;
     }
     if (++name->handovers < REDLOCK__HANDOVERS)
         return;
     name->handovers = 0;
-    leave_alone(names, name, redlock__queue_head(name), now_ns);
+    leave_alone(name, redlock__queue_head(name), now_ns);
 }
 
 bool redlock__queue_follows(const struct redlock__name *name, const struct redlock__lease *lease,

@@ -15,12 +15,9 @@
 #include <stdint.h>
 
 #include "lease.h"
-#include "pool.h"
 
 enum {
-    REDLOCK__HANDOVERS = 8,
-    REDLOCK__NAME_STEP = 8,    /* of the sizes of names that share slabs */
-    REDLOCK__NAME_CLASSES = 16 /* of them: longer names are rare */
+    REDLOCK__HANDOVERS = 8
 };
 
 /* What there is to know of others who want a name: few names have any. */
@@ -49,7 +46,6 @@ struct redlock__name {
 struct redlock__names {
     struct redlock__name **buckets; /* room for `size`, a power of two; `used` of them in use */
     uint32_t size, used, count;
-    struct redlock__pool pools[REDLOCK__NAME_CLASSES], others;
 };
 
 /* The name, with one more reference; NULL: out of memory. Where only the table can't grow, it gets
@@ -60,8 +56,7 @@ void redlock__name_unref(struct redlock__names *names, struct redlock__name *nam
 void redlock__names_free(struct redlock__names *names);
 
 /* For what is to be kept of others; NULL: out of memory, and then nothing is. */
-struct redlock__others *redlock__name_others(struct redlock__names *names,
-                                             struct redlock__name *name);
+struct redlock__others *redlock__name_others(struct redlock__name *name);
 extern const struct redlock__others redlock__no_others;
 
 /* What is known of others, or that nothing is. */
@@ -82,8 +77,7 @@ void redlock__queue_leave(struct redlock__lease *lease); /* NULL-safe: only if q
 /* The lease starts an attempt: it leaves the queue and owns the name. */
 void redlock__queue_take(struct redlock__lease *lease);
 /* The owner lets go; the next head may ask, unless enough hand-overs went by. */
-void redlock__queue_yield(struct redlock__names *names, struct redlock__lease *lease,
-                          int64_t now_ns);
+void redlock__queue_yield(struct redlock__lease *lease, int64_t now_ns);
 
 /* This lease lets go, or has: somebody of this client follows at once. */
 bool redlock__queue_follows(const struct redlock__name *name, const struct redlock__lease *lease,

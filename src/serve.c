@@ -8,6 +8,7 @@
  */
 #include "engine_state.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "validity.h"
@@ -37,7 +38,7 @@ struct redlock__grant *redlock__grant_new(struct redlock__engine *engine,
     struct redlock__grant *grant = NULL;
 
     if (redlock__timers_reserve(&engine->grant_timers, engine->grant_count + 1))
-        grant = redlock__pool_take(&engine->spare_grants, sizeof *grant);
+        grant = calloc(1, sizeof *grant);
     if (grant == NULL)
         return NULL;
     if (value != NULL)
@@ -47,6 +48,10 @@ struct redlock__grant *redlock__grant_new(struct redlock__engine *engine,
     grant->name = lease->name;
     grant->name->refs++;
     grant->lease = lease;
+    grant->next = engine->grants;
+    if (grant->next != NULL)
+        grant->next->prev = grant;
+    engine->grants = grant;
     engine->grant_count++;
     return grant;
 }
@@ -55,10 +60,16 @@ void redlock__grant_free_if_done(struct redlock__engine *engine, struct redlock_
 {
     if (grant->requests > 0 || !redlock__grant_done(grant))
         return;
+    if (grant->prev != NULL)
+        grant->prev->next = grant->next;
+    else
+        engine->grants = grant->next;
+    if (grant->next != NULL)
+        grant->next->prev = grant->prev;
     engine->grant_count--;
     redlock__timers_stop(&engine->grant_timers, &grant->timer);
     redlock__name_unref(&engine->names, grant->name);
-    redlock__pool_give(&engine->spare_grants, grant);
+    free(grant);
 }
 
 /* Others may have extended a shared one to what wasn't known when it was adopted. */
@@ -539,7 +550,7 @@ static void queue_up(struct redlock__engine *engine, struct redlock__lease *leas
     case REDLOCK__LEASE_ENDED:
         redlock__queue_leave(lease);
         if (lease->name->owner == lease)
-            redlock__queue_yield(&engine->names, lease, now_ns);
+            redlock__queue_yield(lease, now_ns);
         break;
     case REDLOCK__LEASE_ACQUIRING:
     case REDLOCK__LEASE_HELD:

@@ -146,7 +146,7 @@ static void set_up(struct redlock__wake *wake, struct redlock__name *name,
 /* Others stand in line. What is known of the name outlives the present call, in a free struct. */
 static void note_crowd(struct redlock__engine *engine, struct redlock__name *name, int64_t now_ns)
 {
-    struct redlock__others *others = redlock__name_others(&engine->names, name);
+    struct redlock__others *others = redlock__name_others(name);
     int64_t until_ns = redlock__add(now_ns, redlock__ms_to_ns(CROWDED_MS));
 
     if (others == NULL)
@@ -308,7 +308,7 @@ static void forget(struct redlock__engine *engine, struct redlock__wake *wake, i
 static struct redlock__wake *take(struct redlock__engine *engine, struct redlock__name *name,
                                   int64_t now_ns)
 {
-    struct redlock__others *others = redlock__name_others(&engine->names, name);
+    struct redlock__others *others = redlock__name_others(name);
     struct redlock__wake *best = NULL;
 
     for (uint32_t i = 0; i < REDLOCK__WAKES; i++) {

@@ -31,14 +31,13 @@ command       fence marker
 answer        command fence
 scripts       command lua_scripts
 round         validity
-pool
 timers        validity
 grant         validity command timers
 record        validity lease
 lease         validity command fence round grant hold pause record timers
 hold          validity lease
 pause         validity random lease
-queue         validity lease pool
+queue         validity lease
 inspection    validity command
 clock         validity
 facts         command clock fence marker
@@ -55,7 +54,7 @@ replicas      validity command side engine_state
 fleet         validity member
 init          validity engine_state
 engine        validity token pause command round grant lease queue inspection init node side engine_state
-engine_state  validity engine init member pool queue replicas side timers wake
+engine_state  validity engine init member queue replicas side timers wake
 calls         validity engine_state
 serve         validity engine_state
 native        validity engine_state
@@ -77,7 +76,7 @@ io_state      io resolver tls
 io_link       validity io_state
 io_watch      validity io_state
 load          validity
-client_state  error engine io load options pool
+client_state  error engine io load options
 drive         validity client_state
 dispatch      client_state
 cancel        client_state
