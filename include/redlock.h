@@ -107,7 +107,7 @@ extern "C" {
 #define REDLOCK_MAX_WAIT_MS 31536000000 /* longer waits: REDLOCK_WAIT_FOREVER */
 #define REDLOCK_MAX_DRIFT_PPM 500000    /* half the ttl */
 #define REDLOCK_MAX_LOCKS 1048576       /* locks, and keys still being removed, of one client */
-#define REDLOCK_TEXT_LEN 128            /* bytes of a node's text, final NUL included */
+#define REDLOCK_TEXT_LEN 256            /* bytes of a node's text, final NUL included */
 #define REDLOCK_ADDRESS_LEN 256         /* bytes of a node's address, final NUL included */
 #define REDLOCK_OWNER_LEN 80            /* bytes of an inspected value, final NUL included */
 #define REDLOCK_TOKEN_LEN 384           /* bytes of a token text, final NUL included */
@@ -285,10 +285,11 @@ typedef struct redlock_options {
     int64_t restart_guard_ms;
 
     /*
-     * For rediss:// nodes; an error if there are none. A primary's certificate is always verified,
-     * its chain and its name. All files are in PEM form and read by redlock_client_new().
+     * For rediss:// nodes; an error if there are none. A node's certificate is always verified.
+     * A server certificate that is itself in ca_file is pinned: it needs neither a trusted issuer
+     * nor a name that matches the URI. All files are in PEM form and read by redlock_client_new().
      */
-    const char *ca_file;   /* authorities to trust; NULL: the system's */
+    const char *ca_file;   /* CAs or pinned certificates; NULL: the system trust store */
     const char *cert_file; /* a certificate of our own, with its chain; NULL: none */
     const char *key_file;  /* its private key, without a passphrase; with cert_file or not at all */
     const char *server_name; /* the name in all primaries' certificates; NULL: the node's host */

@@ -1,16 +1,14 @@
 /*
- * See endpoint.h. An endpoint is read from left to right by one cursor:
+ * Parser for node URIs:
  *
  *   "redis[s]://"  [user [":" password] "@"]  host [":" port] ["/" database]
  *   "unix://"      [user [":" password] "@"]  "/" path ["?db=" database]
  *
- * Two decisions. The user part ends at the last "@" before the first "/", as people do
- * paste passwords with an "@" unescaped. And a reason never quotes the text it complains about:
- * in a URI that could not be understood nobody can say which part was the password.
+ * The credentials end at the last "@" before the first "/", so a password may contain an unescaped
+ * "@". Error messages never quote the input, because any part of a malformed URI may be a password.
  *
- * Addresses are written in one form (host in lower case, port always, database unless 0), which is
- * what people see, what tells duplicates, and what the list's fingerprint is made of. That a
- * connection is encrypted is not in it: a primary remains the same one.
+ * Each endpoint gets a canonical address: the lower-case host, the port, and the database unless
+ * it is 0. The scheme is left out, so that enabling TLS does not change a node's identity.
  */
 #include "endpoint.h"
 
@@ -18,9 +16,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+static const char whitespace[] = " \t\r\n\f\v";
+static const char unescaped_slash[] = "the user name or password contains a slash; write it as %2F";
+
 /* ---- characters --------------------------------------------------------- */
 
-static char lower(char c)
+static char to_lower(char c)
 {
     return c >= 'A' && c <= 'Z' ? (char)(c - 'A' + 'a') : c;
 }
@@ -34,11 +35,11 @@ static int hex_digit(char c)
 {
     if (is_digit(c))
         return c - '0';
-    c = lower(c);
+    c = to_lower(c);
     return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
-/* All of text[0..len) as a decimal number up to max. */
+/* Parse text[0..len) as a decimal number. Return false if it is malformed or exceeds `max`. */
 static bool parse_number(const char *text, size_t len, uint32_t max, uint32_t *number)
 {
     uint64_t sum = 0;
@@ -56,13 +57,14 @@ static bool parse_number(const char *text, size_t len, uint32_t max, uint32_t *n
     return true;
 }
 
-/* Percent-escapes become bytes. NULL text with *memory: out of it; else malformed. */
-static char *decode(const char *from, size_t len, bool *memory)
+/* Return a copy with percent-escapes decoded, which the caller frees. Return NULL if an escape is
+ * invalid or allocation fails. */
+static char *percent_decode(const char *from, size_t len, bool *out_of_memory)
 {
     char *to = malloc(len + 1);
     size_t n = 0;
 
-    *memory = to == NULL;
+    *out_of_memory = to == NULL;
     for (size_t i = 0; to != NULL && i < len; i++) {
         int high = 0, low = 0;
         if (from[i] != '%') {
@@ -84,7 +86,7 @@ static char *decode(const char *from, size_t len, bool *memory)
 
 /* ---- hosts -------------------------------------------------------------- */
 
-/* Without leading zeros, which some systems take for octal. */
+/* Recognize a dotted quad. Leading zeros are excluded because some systems read them as octal. */
 static bool is_ipv4(const char *text, size_t len)
 {
     size_t at = 0;
@@ -103,7 +105,7 @@ static bool is_ipv4(const char *text, size_t len)
     return at == len;
 }
 
-/* Only by its letters: io.c, which has the system's parser, has the last word. */
+/* Check only the characters and length. The I/O layer validates the address itself. */
 static bool looks_like_ipv6(const char *text, size_t len)
 {
     size_t colons = 0;
@@ -117,7 +119,7 @@ static bool looks_like_ipv6(const char *text, size_t len)
     return colons >= 2 && len <= REDLOCK__MAX_IPV6_LEN;
 }
 
-/* [v6], v4 or a name; *at moves behind it. */
+/* Parse a host name or IP address and set *at to its end. Return an error message or NULL. */
 static const char *parse_host(const char *text, size_t len, size_t *at,
                               struct redlock__endpoint *endpoint)
 {
@@ -127,32 +129,35 @@ static const char *parse_host(const char *text, size_t len, size_t *at,
         const char *end = memchr(text, ']', len);
         size_t inside = end == NULL ? 0 : (size_t)(end - text) - 1;
         if (!looks_like_ipv6(text + 1, inside))
-            return "what is in brackets must be an IPv6 address, without a zone";
+            return "invalid IPv6 address: expected a form such as [::1], without a zone ID";
         for (size_t i = 0; i < inside; i++)
-            endpoint->host[i] = lower(text[i + 1]);
+            endpoint->host[i] = to_lower(text[i + 1]);
         endpoint->numeric = true;
         *at = inside + 2;
         return NULL;
     }
+    if (looks_like_ipv6(text, len))
+        return "an IPv6 address must be in brackets, as in redis://[::1]:6379";
     while (n < len && text[n] != ':') {
         if (n == REDLOCK__MAX_HOST_LEN)
-            return "the host may have at most 238 characters";
-        if (text[n] <= ' ' || text[n] > '~' || strchr("?#@[]%\\\"'<>^`{|}", text[n]) != NULL)
-            return "the host has a character that no host name has";
-        endpoint->host[n] = lower(text[n]);
+            return "the host name is longer than 238 characters";
+        if (text[n] <= ' ' || text[n] > '~' ||
+            strchr("!$&()*+=?#@[]%\\\"'<>^`{|}", text[n]) != NULL)
+            return "the host name contains an invalid character";
+        endpoint->host[n] = to_lower(text[n]);
         n++;
     }
     endpoint->host[n] = '\0';
     endpoint->numeric = is_ipv4(endpoint->host, n);
     *at = n;
-    return n == 0 ? "there is no host" : NULL;
+    return n == 0 ? "the URI has no host" : NULL;
 }
 
 /* ---- endpoints ---------------------------------------------------------- */
 
-/* user[:password], decoded. */
+/* Parse and decode user[:password]. Return an error message or NULL. */
 static const char *parse_user(const char *text, size_t len, struct redlock__endpoint *endpoint,
-                              bool *memory)
+                              bool *out_of_memory)
 {
     const char *colon = memchr(text, ':', len);
     size_t user_len = colon == NULL ? len : (size_t)(colon - text);
@@ -161,29 +166,51 @@ static const char *parse_user(const char *text, size_t len, struct redlock__endp
     if (len > REDLOCK__MAX_SECRET_LEN)
         return "user and password may have at most 4096 bytes together";
     if (user_len > 0) {
-        endpoint->user = decode(text, user_len, memory);
+        endpoint->user = percent_decode(text, user_len, out_of_memory);
         if (endpoint->user == NULL)
-            return "a percent sign in the user must be followed by two hexadecimal digits, not 00";
+            return "invalid percent-escape in the user name; write a literal % as %25";
     }
     if (colon != NULL && (password_len > 0 || user_len > 0)) {
-        endpoint->password = decode(colon + 1, password_len, memory);
+        endpoint->password = percent_decode(colon + 1, password_len, out_of_memory);
         if (endpoint->password == NULL)
-            return "a percent sign in the password must be followed by two hexadecimal digits, "
-                   "not 00";
+            return "invalid percent-escape in the password; write a literal % as %25";
     }
     return NULL;
 }
 
-/* host[:port][/database] */
+/* Diagnose common mistakes in the text after the credentials, which would otherwise be reported as
+ * a bad host, port or database. Return an error message or NULL. */
+static const char *diagnose_address(const char *text, size_t len)
+{
+    if (strstr(text, "://") != NULL)
+        return "the URI contains a second ://; each URI must name one node";
+    if (strcspn(text, "@") < len)
+        return unescaped_slash;
+    if (strcspn(text, whitespace) < len)
+        return "the URI contains whitespace";
+    if (strcspn(text, "?") < len)
+        return "unsupported query parameter; use the form redis://user:password@host:port/database";
+    if (strcspn(text, "#") < len)
+        return "a fragment (#...) is not supported";
+    if (strcspn(text, ",;") < len)
+        return "the address contains a comma or semicolon; each URI must name one node";
+    if (text[0] == '/')
+        return "the URI has no host; for a Unix socket, use unix:///path";
+    return NULL;
+}
+
+/* Parse host[:port][/database]. Return an error message or NULL. */
 static const char *parse_redis(const char *text, size_t len, struct redlock__endpoint *endpoint)
 {
     const char *slash = memchr(text, '/', len);
     size_t authority = slash == NULL ? len : (size_t)(slash - text);
     size_t at = 0;
     uint32_t port = REDLOCK__DEFAULT_PORT;
-    const char *reason = parse_host(text, authority, &at, endpoint);
-    const char *brackets = memchr(endpoint->host, ':', sizeof endpoint->host) ? "[]" : "";
+    const char *reason = diagnose_address(text, len);
+    const char *brackets = text[0] == '[' ? "[]" : "";
 
+    if (reason == NULL)
+        reason = parse_host(text, authority, &at, endpoint);
     if (reason != NULL)
         return reason;
     if (at < authority &&
@@ -193,33 +220,35 @@ static const char *parse_redis(const char *text, size_t len, struct redlock__end
     endpoint->port = (uint16_t)port;
     if (slash != NULL && authority + 1 < len &&
         !parse_number(slash + 1, len - authority - 1, INT32_MAX, &endpoint->database))
-        return "what follows the host must be / and the number of a database";
+        return "the database must be a number from 0 to 2147483647";
     (void)snprintf(endpoint->address, sizeof endpoint->address, "%.1s%s%s:%u", brackets,
                    endpoint->host, brackets[0] != '\0' ? "]" : "", (unsigned)port);
     return NULL;
 }
 
-/* /path[?db=n] */
+/* Parse /path[?db=n]. Return an error message or NULL. */
 static const char *parse_unix(const char *text, size_t len, struct redlock__endpoint *endpoint,
-                              bool *memory)
+                              bool *out_of_memory)
 {
     const char *query = memchr(text, '?', len);
     size_t path_len = query == NULL ? len : (size_t)(query - text);
     char *path;
 
+    if (text[0] != '/' && strstr(text, "@/") != NULL)
+        return unescaped_slash;
     if (path_len < 2 || text[0] != '/')
-        return "unix:// must be followed by the absolute path of a socket";
+        return "the socket path must be absolute, as in unix:///run/redis.sock";
     if (query != NULL &&
         (len - path_len < 4 || memcmp(query, "?db=", 4) != 0 ||
          !parse_number(query + 4, len - path_len - 4, INT32_MAX, &endpoint->database)))
-        return "what follows the path must be ?db= and the number of a database";
-    path = decode(text, path_len, memory);
+        return "invalid query after the socket path: expected ?db=NUMBER";
+    path = percent_decode(text, path_len, out_of_memory);
     if (path == NULL)
-        return "a percent sign in the path must be followed by two hexadecimal digits, not 00";
+        return "invalid percent-escape in the socket path; write a literal % as %25";
     path_len = strlen(path);
     if (path_len > REDLOCK__MAX_PATH_LEN) {
         free(path);
-        return "the path of a socket may have at most 103 bytes";
+        return "the socket path is longer than 103 bytes";
     }
     memcpy(endpoint->host, path, path_len + 1);
     memcpy(endpoint->address, path, path_len + 1);
@@ -229,20 +258,29 @@ static const char *parse_unix(const char *text, size_t len, struct redlock__endp
     return NULL;
 }
 
-static bool has_scheme(const char **text, const char *scheme)
+static bool skip_scheme(const char **text, const char *scheme)
 {
     size_t len = strlen(scheme);
 
     for (size_t i = 0; i < len; i++)
-        if (lower((*text)[i]) != scheme[i])
+        if (to_lower((*text)[i]) != scheme[i])
             return false;
     *text += len;
     return true;
 }
 
-/* What follows the scheme. */
+static const char *diagnose_scheme(const char *uri)
+{
+    if (strspn(uri, whitespace) > 0)
+        return "the URI starts with whitespace";
+    if (uri[0] == '"' || uri[0] == '\'')
+        return "the URI starts with a quotation mark";
+    return "the URI must start with redis://, rediss:// or unix://";
+}
+
+/* Parse the text after the scheme. Return an error message or NULL. */
 static const char *parse_rest(const char *text, bool local, struct redlock__endpoint *endpoint,
-                              bool *memory)
+                              bool *out_of_memory)
 {
     size_t len = strlen(text);
     size_t authority = strcspn(text, "/");
@@ -252,9 +290,9 @@ static const char *parse_rest(const char *text, bool local, struct redlock__endp
     while (user_end > 0 && text[user_end - 1] != '@')
         user_end--;
     if (user_end > 0)
-        reason = parse_user(text, user_end - 1, endpoint, memory);
+        reason = parse_user(text, user_end - 1, endpoint, out_of_memory);
     if (reason == NULL)
-        reason = local ? parse_unix(text + user_end, len - user_end, endpoint, memory)
+        reason = local ? parse_unix(text + user_end, len - user_end, endpoint, out_of_memory)
                        : parse_redis(text + user_end, len - user_end, endpoint);
     return reason;
 }
@@ -262,25 +300,25 @@ static const char *parse_rest(const char *text, bool local, struct redlock__endp
 int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
                             const char **reason)
 {
-    bool memory = false, local = false;
+    bool out_of_memory = false, local = false;
     size_t used;
 
     memset(endpoint, 0, sizeof *endpoint);
-    endpoint->tls = has_scheme(&uri, "rediss://");
+    endpoint->tls = skip_scheme(&uri, "rediss://");
     if (endpoint->tls && !redlock_has_tls()) {
-        *reason = "TLS is not in this build";
+        *reason = "libredlock was built without TLS support";
         return REDLOCK_ERR_UNSUPPORTED;
     }
-    if (has_scheme(&uri, "unix://") && !endpoint->tls) {
+    if (!endpoint->tls && skip_scheme(&uri, "unix://")) {
         local = true;
-    } else if (!endpoint->tls && !has_scheme(&uri, "redis://")) {
-        *reason = "an endpoint must start with redis://, rediss:// or unix://";
+    } else if (!endpoint->tls && !skip_scheme(&uri, "redis://")) {
+        *reason = diagnose_scheme(uri);
         return REDLOCK_ERR_URI;
     }
-    *reason = parse_rest(uri, local, endpoint, &memory);
+    *reason = parse_rest(uri, local, endpoint, &out_of_memory);
     if (*reason != NULL) {
         redlock__endpoint_clear(endpoint);
-        return memory ? REDLOCK_ERR_MEMORY : REDLOCK_ERR_URI;
+        return out_of_memory ? REDLOCK_ERR_MEMORY : REDLOCK_ERR_URI;
     }
     used = strlen(endpoint->address);
     if (endpoint->database != 0)

@@ -175,7 +175,10 @@ static int check_node(struct redlock__settings *settings, uint32_t i, const redl
             return REDLOCK_ERR_MEMORY;
     }
     if (endpoint->user != NULL && endpoint->password == NULL) {
-        say(text, size, "node %u, %s: a user needs a password", (unsigned)i + 1, endpoint->address);
+        say(text, size,
+            "node %u, %s: a user needs a password; write user:password@host, or :password@host for "
+            "the default user",
+            (unsigned)i + 1, endpoint->address);
         return REDLOCK_ERR_URI;
     }
     for (uint32_t j = 0; j < i; j++)
@@ -188,10 +191,26 @@ static int check_node(struct redlock__settings *settings, uint32_t i, const redl
     return 0;
 }
 
+/* Return true if `uri` looks like the end of a URI that was split inside its password. */
+static bool is_uri_tail(const char *uri)
+{
+    return uri != NULL && strchr(uri, '@') != NULL && strstr(uri, "://") == NULL;
+}
+
 static int check_nodes(struct redlock__settings *settings, const redlock_options *o, char *text,
                        size_t size)
 {
     int rc = 0;
+
+    /* Check this first, because the other part would be reported as a bad host or port. */
+    for (uint32_t i = 1; i < o->node_count; i++)
+        if (is_uri_tail(o->nodes[i])) {
+            say(text, size,
+                "node %u: the URI has no scheme. If the list was split inside a password, write a "
+                "comma as %%2C and a space as %%20",
+                (unsigned)i + 1);
+            return REDLOCK_ERR_URI;
+        }
 
     for (uint32_t i = 0; rc == 0 && i < o->node_count; i++)
         rc = check_node(settings, i, o, text, size);

@@ -1,21 +1,16 @@
 /*
- * See tls.h. A stream is OpenSSL's machine between two buffers in memory. OpenSSL reads from `in`,
- * which redlock__tls_take() fills, and never finds its end there, only that there is nothing yet.
- * It writes to `out`, which always has room. So the only thing it ever waits for is more
- * ciphertext.
+ * TLS streams on OpenSSL memory BIOs. The input BIO never reports end of file and the output BIO
+ * grows as needed, so OpenSSL only ever waits for more ciphertext.
  *
- * Errors. OpenSSL keeps a queue of errors per thread, and what an earlier call has left there
- * would be taken for this one's. It is emptied before each call, and after it, since the thread
- * may be an application's with TLS of its own.
+ * OpenSSL's error queue is per thread, and the application may use OpenSSL on the same thread.
+ * The queue is therefore cleared before and after each call.
  *
- * Texts. OpenSSL's reasons differ from version to version, and some say little to who has to mend
- * it; those that matter are told from the codes. With TLS 1.3 a client's handshake is over before
- * the server has looked at its certificate, so "you have no certificate" may come as the
- * first thing read, or not at all, if the server's reset overtakes it: that the server asked for
- * one is therefore remembered. What doesn't begin like TLS is told from the first byte.
+ * In TLS 1.3 the client finishes its handshake before the server checks the client certificate.
+ * The server's alert can then be lost to a TCP reset. The stream records the certificate request,
+ * so that it can still explain the failure.
  *
- * Renegotiation and compression are off. There is no resumption of sessions: a connection lives
- * long, and a resumed session would not be verified anew.
+ * Renegotiation, compression and session resumption are disabled. Connections are long-lived, and
+ * a resumed session would skip certificate verification.
  */
 #include "tls.h"
 
@@ -30,7 +25,7 @@
 #include "endpoint.h"
 
 enum {
-    RECORD = 16384, /* plaintext in one record, at most */
+    RECORD = 16384, /* maximum plaintext bytes per record */
     RECORD_ALERT = 0x15,
     RECORD_HANDSHAKE = 0x16,
     REASON_LEN = 256
@@ -43,14 +38,14 @@ struct redlock__tls {
 
 struct redlock__tls_stream {
     SSL *ssl;
-    BIO *in, *out; /* the ssl's */
-    size_t sent;   /* of what is in out */
+    BIO *in, *out; /* owned by ssl */
+    size_t sent;   /* bytes of `out` already sent */
     enum redlock__tls_state state;
-    bool heard;                           /* the peer has sent anything */
-    bool read;                            /* any plaintext */
-    bool asked;                           /* for a certificate, and we have none that would do */
-    bool has_certificate;                 /* of our own */
-    char name[REDLOCK__MAX_HOST_LEN + 1]; /* that the peer must have */
+    bool received_ciphertext;
+    bool received_plaintext;
+    bool certificate_missing; /* the server requested one and the client had no suitable one */
+    bool has_certificate;     /* a client certificate is configured */
+    char name[REDLOCK__MAX_HOST_LEN + 1]; /* expected in the server's certificate */
     char text[REDLOCK_TEXT_LEN];
 };
 
@@ -59,16 +54,16 @@ int redlock_has_tls(void)
     return 1;
 }
 
-/* ---- what went wrong ---------------------------------------------------- */
+/* ---- error messages ----------------------------------------------------- */
 
-/* The first error of the queue, in words. */
+/* Describe the oldest error in OpenSSL's queue. */
 static void first_reason(char reason[REASON_LEN])
 {
     unsigned long code = ERR_peek_error();
     const char *known = code == 0 ? "unknown" : ERR_reason_error_string(code);
     char whole[REASON_LEN];
 
-    if (known == NULL) { /* the operating system's: the text is the last part of the whole */
+    if (known == NULL) { /* A system error: its message is the last field. */
         ERR_error_string_n(code, whole, sizeof whole);
         known = strrchr(whole, ':') != NULL ? strrchr(whole, ':') + 1 : whole;
     }
@@ -77,41 +72,57 @@ static void first_reason(char reason[REASON_LEN])
 
 static void describe_certificate(struct redlock__tls_stream *stream, long result)
 {
-    static const char failed[] = "certificate verify failed: ";
+    const char *advice = "";
 
-    if (result == X509_V_ERR_HOSTNAME_MISMATCH)
-        (void)snprintf(stream->text, sizeof stream->text, "%shostname mismatch, not for %.60s",
-                       failed, stream->name);
-    else if (result == X509_V_ERR_IP_ADDRESS_MISMATCH)
-        (void)snprintf(stream->text, sizeof stream->text, "%sIP address mismatch, not for %.60s",
-                       failed, stream->name);
-    else
-        (void)snprintf(stream->text, sizeof stream->text, "%s%s", failed,
-                       X509_verify_cert_error_string(result));
+    switch (result) {
+    case X509_V_ERR_HOSTNAME_MISMATCH:
+    case X509_V_ERR_IP_ADDRESS_MISMATCH:
+        (void)snprintf(stream->text, sizeof stream->text,
+                       "certificate verify failed: %s mismatch for %.100s; set server_name (--sni) "
+                       "to the name in the certificate",
+                       result == X509_V_ERR_HOSTNAME_MISMATCH ? "hostname" : "IP address",
+                       stream->name);
+        return;
+    case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
+    case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
+    case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
+    case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
+    case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
+        advice = "; put the server's certificate or its CA chain in ca_file (--cacert)";
+        break;
+    default:
+        break;
+    }
+    (void)snprintf(stream->text, sizeof stream->text, "certificate verify failed: %s%s",
+                   X509_verify_cert_error_string(result), advice);
 }
 
-static bool is_about_certificates(int alert)
+static bool is_certificate_alert(int alert)
 {
     return (alert >= SSL_AD_BAD_CERTIFICATE && alert <= SSL_AD_CERTIFICATE_UNKNOWN) ||
            alert == SSL_AD_UNKNOWN_CA || alert == SSL_AD_ACCESS_DENIED;
 }
 
-/* Why the peer gave up, as far as it told. */
+/* Describe a fatal alert from the server. */
 static void describe_alert(struct redlock__tls_stream *stream, int alert)
 {
-    const char *what = SSL_alert_desc_string_long(alert);
+    const char *description = SSL_alert_desc_string_long(alert);
 
-    if (alert == SSL_AD_CERTIFICATE_REQUIRED || (stream->asked && !stream->read))
-        (void)snprintf(stream->text, sizeof stream->text, "the server wants %s client certificate",
-                       stream->has_certificate ? "another" : "a");
-    else if (stream->has_certificate && is_about_certificates(alert))
-        (void)snprintf(stream->text, sizeof stream->text, "the server refuses our certificate: %s",
-                       what);
+    if (alert == SSL_AD_CERTIFICATE_REQUIRED ||
+        (stream->certificate_missing && !stream->received_plaintext))
+        (void)snprintf(stream->text, sizeof stream->text,
+                       "the server requires %s client certificate; set cert_file and key_file "
+                       "(--cert, --key-file)",
+                       stream->has_certificate ? "a different" : "a");
+    else if (stream->has_certificate && is_certificate_alert(alert))
+        (void)snprintf(stream->text, sizeof stream->text,
+                       "the server rejected the client certificate: %s", description);
     else
-        (void)snprintf(stream->text, sizeof stream->text, "the server gave up: %s", what);
+        (void)snprintf(stream->text, sizeof stream->text, "the server sent an alert: %s",
+                       description);
 }
 
-static void fail(struct redlock__tls_stream *stream)
+static void fail_stream(struct redlock__tls_stream *stream)
 {
     unsigned long code = ERR_peek_error();
     int reason = ERR_GET_LIB(code) == ERR_LIB_SSL ? ERR_GET_REASON(code) : 0;
@@ -130,8 +141,8 @@ static void fail(struct redlock__tls_stream *stream)
     stream->state = REDLOCK__TLS_FAILED;
 }
 
-/* After a call that returned rc. */
-static void look_at(struct redlock__tls_stream *stream, int rc)
+/* Update the stream's state after an OpenSSL call returned `rc`. */
+static void handle_result(struct redlock__tls_stream *stream, int rc)
 {
     int error = SSL_get_error(stream->ssl, rc);
 
@@ -139,13 +150,13 @@ static void look_at(struct redlock__tls_stream *stream, int rc)
         stream->state = REDLOCK__TLS_ENDED;
     else if (error != SSL_ERROR_NONE && error != SSL_ERROR_WANT_READ &&
              error != SSL_ERROR_WANT_WRITE)
-        fail(stream);
+        fail_stream(stream);
     ERR_clear_error();
 }
 
-/* ---- of a client -------------------------------------------------------- */
+/* ---- client context ----------------------------------------------------- */
 
-/* why: what the file should have been. One that can't be read says so by itself. */
+/* Report an unusable file and return ERR_ARGUMENT. A system error takes precedence over `why`. */
 static int refuse_file(char *text, size_t text_size, const char *option, const char *file,
                        const char *why)
 {
@@ -166,15 +177,15 @@ static int load_authorities(SSL_CTX *context, const char *file, char *text, size
         if (SSL_CTX_set_default_verify_paths(context) == 1)
             return 0;
         if (text != NULL)
-            (void)snprintf(text, text_size, "the system's store of certificates cannot be used");
+            (void)snprintf(text, text_size, "cannot load the system trust store");
         return REDLOCK_ERR_SYSTEM;
     }
     if (SSL_CTX_load_verify_locations(context, file, NULL) == 1)
         return 0;
-    return refuse_file(text, text_size, "ca_file", file, "no usable certificate in it");
+    return refuse_file(text, text_size, "ca_file", file, "no PEM certificate found");
 }
 
-/* Instead of OpenSSL's own, which asks on the terminal. */
+/* Replace OpenSSL's default callback, which would prompt on the terminal. */
 static int refuse_passphrase(char *buffer, int size, int writing, void *context)
 {
     bool *wanted = context;
@@ -189,7 +200,7 @@ static int refuse_passphrase(char *buffer, int size, int writing, void *context)
 static int load_key(SSL_CTX *context, const struct redlock__tls_settings *settings, char *text,
                     size_t text_size)
 {
-    const char *file = settings->key_file, *why = "no usable private key in it";
+    const char *file = settings->key_file, *why = "no PEM private key found";
     bool passphrase = false, good;
 
     SSL_CTX_set_default_passwd_cb(context, refuse_passphrase);
@@ -199,9 +210,9 @@ static int load_key(SSL_CTX *context, const struct redlock__tls_settings *settin
     if (good && SSL_CTX_check_private_key(context) == 1)
         return 0;
     if (passphrase)
-        why = "it has a passphrase, which is not supported";
+        why = "encrypted private keys are not supported";
     else if (good || ERR_GET_LIB(ERR_peek_error()) == ERR_LIB_X509)
-        why = "it does not belong to the certificate in cert_file";
+        why = "the key does not match the client certificate";
     return refuse_file(text, text_size, "key_file", file, why);
 }
 
@@ -215,32 +226,65 @@ static int load_files(SSL_CTX *context, const struct redlock__tls_settings *sett
     ERR_clear_error();
     if (SSL_CTX_use_certificate_chain_file(context, settings->cert_file) != 1)
         return refuse_file(text, text_size, "cert_file", settings->cert_file,
-                           "no usable certificate in it");
+                           "no PEM certificate found");
     ERR_clear_error();
     return load_key(context, settings, text, text_size);
 }
 
-/* Called only where the server asks and we have nothing that it would take. */
+/* Record that the server requested a certificate. OpenSSL calls this only if none is suitable. */
 static int note_request(SSL *ssl, X509 **certificate, EVP_PKEY **key)
 {
     struct redlock__tls_stream *stream = SSL_get_app_data(ssl);
 
     (void)certificate;
     (void)key;
-    stream->asked = true;
+    stream->certificate_missing = true;
     return 0;
+}
+
+static bool store_contains(X509_STORE *store, const X509 *certificate)
+{
+    STACK_OF(X509_OBJECT) *objects = X509_STORE_get0_objects(store);
+
+    for (int i = 0; i < sk_X509_OBJECT_num(objects); i++) {
+        const X509 *trusted = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, i));
+
+        if (trusted != NULL && X509_cmp(trusted, certificate) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Verify the server's certificate and return 1 if it is acceptable. A certificate that is itself in
+ * ca_file is pinned: it identifies the server without an issuer or a matching host. Its validity
+ * period, its purpose and an explicit server_name are still checked. */
+static int verify_certificate(X509_STORE_CTX *verification, void *argument)
+{
+    const struct redlock__tls *tls = argument;
+    X509_VERIFY_PARAM *parameters = X509_STORE_CTX_get0_param(verification);
+
+    if (tls->settings->ca_file != NULL && store_contains(X509_STORE_CTX_get0_store(verification),
+                                                         X509_STORE_CTX_get0_cert(verification))) {
+        X509_STORE_CTX_set0_untrusted(verification, NULL);
+        X509_STORE_CTX_set_flags(verification, X509_V_FLAG_PARTIAL_CHAIN);
+        if (tls->settings->server_name == NULL) {
+            (void)X509_VERIFY_PARAM_set1_host(parameters, NULL, 0);
+            (void)X509_VERIFY_PARAM_set1_ip(parameters, NULL, 0);
+        }
+    }
+    return X509_verify_cert(verification) == 1;
 }
 
 static SSL_CTX *new_context(const struct redlock__tls_settings *settings)
 {
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
-    int least = settings->min_version == 13 ? TLS1_3_VERSION : TLS1_2_VERSION;
+    int min_version = settings->min_version == 13 ? TLS1_3_VERSION : TLS1_2_VERSION;
 
     if (context == NULL)
         return NULL;
-    /* What the system's configuration asks for beyond that stands. */
-    if (SSL_CTX_get_min_proto_version(context) < least &&
-        SSL_CTX_set_min_proto_version(context, least) != 1) {
+    /* Keep a higher minimum from the system configuration. */
+    if (SSL_CTX_get_min_proto_version(context) < min_version &&
+        SSL_CTX_set_min_proto_version(context, min_version) != 1) {
         SSL_CTX_free(context);
         return NULL;
     }
@@ -257,18 +301,19 @@ int redlock__tls_new(const struct redlock__tls_settings *settings, struct redloc
                      char *text, size_t text_size)
 {
     struct redlock__tls *made = calloc(1, sizeof *made);
-    uint64_t how = 0;
+    uint64_t init_flags = 0;
     int rc = REDLOCK_ERR_MEMORY;
 
 #if defined(OPENSSL_INIT_NO_ATEXIT)
-    /* A program may exit with a client's thread at work: nothing must be torn down under it. */
-    how = OPENSSL_INIT_NO_ATEXIT;
+    /* The I/O thread may still be using OpenSSL while exit handlers run. */
+    init_flags = OPENSSL_INIT_NO_ATEXIT;
 #endif
     ERR_clear_error();
-    if (made != NULL && OPENSSL_init_ssl(how, NULL) == 1)
+    if (made != NULL && OPENSSL_init_ssl(init_flags, NULL) == 1)
         made->context = new_context(settings);
     if (made != NULL && made->context != NULL) {
         made->settings = settings;
+        SSL_CTX_set_cert_verify_callback(made->context, verify_certificate, made);
         rc = load_files(made->context, settings, text, text_size);
     }
     ERR_clear_error();
@@ -287,14 +332,14 @@ void redlock__tls_free(struct redlock__tls *tls)
     free(tls);
 }
 
-/* ---- of a connection ---------------------------------------------------- */
+/* ---- streams ------------------------------------------------------------ */
 
-/* The name to verify, and for a host name also the name to ask for. */
+/* Set the name to verify. A host name is also sent as SNI. Return false on failure. */
 static bool set_name(struct redlock__tls_stream *stream, const char *name)
 {
     size_t len = strlen(name);
 
-    if (len > 1 && name[len - 1] == '.') /* the root's dot is in no certificate */
+    if (len > 1 && name[len - 1] == '.') /* Certificates omit the trailing dot. */
         len--;
     if (len >= sizeof stream->name)
         return false;
@@ -307,8 +352,8 @@ static bool set_name(struct redlock__tls_stream *stream, const char *name)
            SSL_set_tlsext_host_name(stream->ssl, stream->name) == 1;
 }
 
-/* The machine and its two buffers. */
-static bool set_up(struct redlock__tls_stream *stream, const struct redlock__tls *tls)
+/* Create the SSL object and its BIOs. Return false if out of memory. */
+static bool create_ssl(struct redlock__tls_stream *stream, const struct redlock__tls *tls)
 {
     stream->ssl = SSL_new(tls->context);
     stream->in = BIO_new(BIO_s_mem());
@@ -325,7 +370,7 @@ static bool set_up(struct redlock__tls_stream *stream, const struct redlock__tls
     return true;
 }
 
-static void shake_hands(struct redlock__tls_stream *stream)
+static void continue_handshake(struct redlock__tls_stream *stream)
 {
     int rc;
 
@@ -334,7 +379,7 @@ static void shake_hands(struct redlock__tls_stream *stream)
     if (rc == 1)
         stream->state = REDLOCK__TLS_OPEN;
     else
-        look_at(stream, rc);
+        handle_result(stream, rc);
 }
 
 struct redlock__tls_stream *redlock__tls_open(struct redlock__tls *tls, const char *host)
@@ -346,12 +391,12 @@ struct redlock__tls_stream *redlock__tls_open(struct redlock__tls *tls, const ch
         return NULL;
     stream->has_certificate = tls->settings->cert_file != NULL;
     ERR_clear_error();
-    if (!set_up(stream, tls) || !set_name(stream, name)) {
+    if (!create_ssl(stream, tls) || !set_name(stream, name)) {
         ERR_clear_error();
         redlock__tls_close(stream);
         return NULL;
     }
-    shake_hands(stream);
+    continue_handshake(stream);
     return stream;
 }
 
@@ -359,7 +404,7 @@ void redlock__tls_close(struct redlock__tls_stream *stream)
 {
     if (stream == NULL)
         return;
-    SSL_free(stream->ssl); /* and its buffers */
+    SSL_free(stream->ssl); /* also frees the BIOs */
     free(stream);
 }
 
@@ -375,10 +420,10 @@ const char *redlock__tls_text(const struct redlock__tls_stream *stream)
 
 const char *redlock__tls_guess(const struct redlock__tls_stream *stream)
 {
-    if (stream->asked && !stream->read)
+    if (stream->certificate_missing && !stream->received_plaintext)
         return stream->has_certificate
-                   ? "closed by the server, which wants another client certificate"
-                   : "closed by the server, which wants a client certificate";
+                   ? "closed by the server, which requires a different client certificate"
+                   : "closed by the server, which requires a client certificate";
     return stream->state == REDLOCK__TLS_HANDSHAKE ? "closed by the server during the handshake"
                                                    : NULL;
 }
@@ -391,19 +436,19 @@ void redlock__tls_take(struct redlock__tls_stream *stream, const char *data, siz
 
     if (len == 0 || len > INT_MAX || stream->state == REDLOCK__TLS_FAILED)
         return;
-    if (!stream->heard && first != RECORD_HANDSHAKE && first != RECORD_ALERT) {
+    if (!stream->received_ciphertext && first != RECORD_HANDSHAKE && first != RECORD_ALERT) {
         (void)snprintf(stream->text, sizeof stream->text,
                        "the peer does not speak TLS: its first byte is 0x%02x", (unsigned)first);
         stream->state = REDLOCK__TLS_FAILED;
         return;
     }
-    stream->heard = true;
+    stream->received_ciphertext = true;
     if (BIO_write(stream->in, data, (int)len) != (int)len) {
         ERR_clear_error();
         (void)snprintf(stream->text, sizeof stream->text, "out of memory");
         stream->state = REDLOCK__TLS_FAILED;
     } else if (stream->state == REDLOCK__TLS_HANDSHAKE) {
-        shake_hands(stream);
+        continue_handshake(stream);
     }
 }
 
@@ -417,10 +462,10 @@ size_t redlock__tls_read(struct redlock__tls_stream *stream, char *to, size_t si
     ERR_clear_error();
     rc = SSL_read_ex(stream->ssl, to, size, &n);
     if (rc == 1) {
-        stream->read = true;
+        stream->received_plaintext = true;
         return n;
     }
-    look_at(stream, rc);
+    handle_result(stream, rc);
     return 0;
 }
 
@@ -435,7 +480,7 @@ size_t redlock__tls_write(struct redlock__tls_stream *stream, const char *data, 
     rc = SSL_write_ex(stream->ssl, data, len < RECORD ? len : RECORD, &n);
     if (rc == 1)
         return n;
-    look_at(stream, rc);
+    handle_result(stream, rc);
     return 0;
 }
 

@@ -8,8 +8,8 @@
  * readable, always, and to be writable only while output is left that it did not take: there is no
  * other state in which a stream waits, so nothing can spin.
  *
- * The peer is always verified: its chain of certificates, and its name, which is a host name or an
- * address. Nothing turns that off.
+ * The server is always verified, either by its certificate chain and name or by a pinned
+ * certificate. Verification cannot be disabled.
  *
  * One struct redlock__tls a client; streams of one client are used by one thread at a time.
  * In a build without TLS tls_none.c stands in for tls.c, and nothing but redlock__tls_new() is

@@ -17,7 +17,7 @@ int redlock__tls_new(const struct redlock__tls_settings *settings, struct redloc
     (void)settings;
     (void)tls;
     if (text != NULL)
-        (void)snprintf(text, text_size, "TLS is not in this build");
+        (void)snprintf(text, text_size, "libredlock was built without TLS support");
     return REDLOCK_ERR_UNSUPPORTED;
 }
 

@@ -1,6 +1,6 @@
 /*
- * See tls_options.h. Options are refused in an order that names the first cause: not in this build,
- * then for no endpoint, then each by itself.
+ * Validation of TLS options. The most general problem is reported first: a build without TLS, then
+ * a node list without TLS, then an invalid value.
  */
 #include "tls_options.h"
 
@@ -10,15 +10,15 @@
 
 #include "endpoint.h"
 
-static int refuse(int rc, char *text, size_t text_size, const char *what, const char *why)
+static int reject_option(int rc, char *text, size_t text_size, const char *option, const char *why)
 {
     if (text != NULL)
-        (void)snprintf(text, text_size, "%s%s", what, why);
+        (void)snprintf(text, text_size, "%s%s", option, why);
     return rc;
 }
 
-/* The first option that was given; NULL: none. */
-static const char *first_given(const redlock_options *o)
+/* Return the name of the first TLS option that is set, or NULL. */
+static const char *first_option_set(const redlock_options *o)
 {
     if (o->ca_file != NULL)
         return "ca_file";
@@ -34,14 +34,14 @@ static const char *first_given(const redlock_options *o)
 static int check_name(const char *name, char *text, size_t text_size)
 {
     if (name[0] == '\0')
-        return refuse(REDLOCK_ERR_ARGUMENT, text, text_size, "server_name", " is empty");
+        return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size, "server_name", " is empty");
     if (strlen(name) > REDLOCK__MAX_HOST_LEN)
-        return refuse(REDLOCK_ERR_LIMIT, text, text_size, "server_name",
-                      " may have at most 238 characters");
+        return reject_option(REDLOCK_ERR_LIMIT, text, text_size, "server_name",
+                             " is longer than 238 characters");
     for (; *name != '\0'; name++)
         if (*name <= ' ' || *name > '~' || *name == '/' || *name == '@')
-            return refuse(REDLOCK_ERR_ARGUMENT, text, text_size, "server_name",
-                          " has a character that no host name has");
+            return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size, "server_name",
+                                 " contains an invalid character");
     return 0;
 }
 
@@ -50,31 +50,31 @@ static bool is_uri(const char *value)
     return value != NULL && strstr(value, "://") != NULL;
 }
 
-static int check(const redlock_options *o, bool wanted, char *text, size_t text_size)
+static int check_options(const redlock_options *o, bool wanted, char *text, size_t text_size)
 {
-    const char *given = first_given(o);
+    const char *given = first_option_set(o);
 
     if (given != NULL && !redlock_has_tls())
-        return refuse(REDLOCK_ERR_UNSUPPORTED, text, text_size, given,
-                      ": TLS is not in this build");
+        return reject_option(REDLOCK_ERR_UNSUPPORTED, text, text_size, given,
+                             ": libredlock was built without TLS support");
     if (given != NULL && !wanted)
-        return refuse(REDLOCK_ERR_ARGUMENT, text, text_size, given,
-                      " is for rediss:// endpoints, and there is none");
+        return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size, given,
+                             " requires at least one rediss:// node");
     if ((o->cert_file == NULL) != (o->key_file == NULL))
-        return refuse(REDLOCK_ERR_ARGUMENT, text, text_size, "cert_file and key_file",
-                      " are given together or not at all");
+        return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size, "cert_file and key_file",
+                             " must be set together");
     /* Later errors quote these values, and a misplaced URI may contain a password. */
     if (is_uri(o->ca_file) || is_uri(o->cert_file) || is_uri(o->key_file))
-        return refuse(REDLOCK_ERR_ARGUMENT, text, text_size, "ca_file, cert_file and key_file",
-                      " must be file paths, not URIs");
+        return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size,
+                             "ca_file, cert_file and key_file", " must be file paths, not URIs");
     if (o->tls_min != 0 && o->tls_min != 12 && o->tls_min != 13)
-        return refuse(REDLOCK_ERR_ARGUMENT, text, text_size, "tls_min",
-                      " must be 12 (TLS 1.2), 13 (TLS 1.3) or 0");
+        return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size, "tls_min",
+                             " must be 12 (TLS 1.2), 13 (TLS 1.3) or 0");
     return o->server_name == NULL ? 0 : check_name(o->server_name, text, text_size);
 }
 
-/* False: out of memory. */
-static bool copy(char **to, const char *from)
+/* Duplicate a string that may be NULL. Return false if out of memory. */
+static bool copy_string(char **to, const char *from)
 {
     size_t size = from == NULL ? 0 : strlen(from) + 1;
 
@@ -87,15 +87,15 @@ static bool copy(char **to, const char *from)
 int redlock__tls_settings_fill(const redlock_options *options, bool wanted,
                                struct redlock__tls_settings *settings, char *text, size_t text_size)
 {
-    int rc = check(options, wanted, text, text_size);
+    int rc = check_options(options, wanted, text, text_size);
 
     if (rc != 0)
         return rc;
     *settings = (struct redlock__tls_settings){.wanted = wanted, .min_version = options->tls_min};
-    if (copy(&settings->ca_file, options->ca_file) &&
-        copy(&settings->cert_file, options->cert_file) &&
-        copy(&settings->key_file, options->key_file) &&
-        copy(&settings->server_name, options->server_name))
+    if (copy_string(&settings->ca_file, options->ca_file) &&
+        copy_string(&settings->cert_file, options->cert_file) &&
+        copy_string(&settings->key_file, options->key_file) &&
+        copy_string(&settings->server_name, options->server_name))
         return 0;
     redlock__tls_settings_clear(settings);
     return REDLOCK_ERR_MEMORY;

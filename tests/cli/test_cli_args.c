@@ -321,6 +321,22 @@ START_TEST(test_nodes_from_the_environment)
 }
 END_TEST
 
+START_TEST(test_separator_in_a_password)
+{
+    setenv("REDLOCK_NODES", "redis://user:a,b c@127.0.0.1:1", 1);
+    expect(USAGE, "a comma as %2C and a space as %20", WORDS("show", "k"));
+    setenv("REDLOCK_NODES", "redis://user:a%2Cb%20c@127.0.0.1:1", 1);
+    expect(NO_QUORUM, "", WORDS("show", "k"));
+}
+END_TEST
+
+START_TEST(test_password_without_a_colon)
+{
+    expect(USAGE, "or :password@host", WORDS("show", "k", "--node", "redis://pw@127.0.0.1:1"));
+    expect(NO_QUORUM, "", WORDS("show", "k", "--node", "redis://:pw@127.0.0.1:1"));
+}
+END_TEST
+
 START_TEST(test_one_primary_twice_is_misconfigured)
 {
     expect(78, "twice", WORDS("show", "k", "--node", NOBODY, "--node", NOBODY));
@@ -402,6 +418,8 @@ static Suite *args_suite(void)
     tcase_add_test(values, test_nodes_file);
     tcase_add_test(values, test_nodes_from_a_pipe);
     tcase_add_test(values, test_nodes_from_the_environment);
+    tcase_add_test(values, test_separator_in_a_password);
+    tcase_add_test(values, test_password_without_a_colon);
     tcase_add_test(values, test_one_primary_twice_is_misconfigured);
     tcase_add_test(values, test_more_primaries_than_allowed);
     suite_add_tcase(suite, values);

@@ -78,10 +78,10 @@ START_TEST(test_certificate_and_name)
                      0);
     ck_assert_int_eq(
         RUN(&driver, "acquire", "--cacert", ca, "--cert", cert, "--key-file", key, "j"), NO_QUORUM);
-    expect_err("TLS: certificate verify failed: IP address mismatch, not for 127.0.0.1");
+    expect_err("TLS: certificate verify failed: IP address mismatch for 127.0.0.1");
     ck_assert_int_eq(RUN(&driver, "acquire", "--cacert", ca, "--sni", "other.example", "j"),
                      NO_QUORUM);
-    expect_err("wants a client certificate");
+    expect_err("requires a client certificate");
 }
 END_TEST
 
@@ -96,12 +96,12 @@ START_TEST(test_mistakes_are_named)
     ck_assert_int_eq(RUN(&driver, "acquire", "--cacert", "/does/not/exist", "k"), USAGE);
     expect_err("/does/not/exist: No such file or directory");
     ck_assert_int_eq(RUN(&driver, "acquire", "--cacert", ca, "--cert", ca, "k"), USAGE);
-    expect_err("--cert and --key-file are given together or not at all");
+    expect_err("--cert and --key-file must be set together");
     ck_assert_int_eq(RUN(&driver, "acquire", "--cacert"), USAGE);
     expect_err("--cacert needs a value");
     driver_set_nodes(servers_uris(), N);
     ck_assert_int_eq(RUN(&driver, "acquire", "--cacert", ca, "k"), USAGE);
-    expect_err("--cacert is for rediss:// endpoints, and there is none");
+    expect_err("--cacert requires at least one rediss:// node");
     ck_assert_int_eq(servers_with_key("k"), 0);
 }
 END_TEST

@@ -318,6 +318,32 @@ START_TEST(test_authorities)
 }
 END_TEST
 
+START_TEST(test_pinned_certificate)
+{
+    redlock_options options = tls_options(tls_uris(), N);
+
+    /* Neither the issuer nor the name of this certificate is acceptable by itself. */
+    use("other", "no");
+    options.ca_file = tls_file("other.crt");
+    assert_works(&options);
+    options.ca_file = NULL;
+    assert_all_say(&options, "--cacert");
+
+    options.ca_file = tls_file("other.crt");
+    options.server_name = "another.example";
+    assert_all_say(&options, "hostname mismatch");
+    options.server_name = NULL;
+
+    /* A pin does not extend trust to the issuer's other certificates. */
+    use("server", "no");
+    assert_all_say(&options, "certificate verify failed");
+
+    use("expired", "no");
+    options.ca_file = tls_file("expired.crt");
+    assert_all_say(&options, "certificate has expired");
+}
+END_TEST
+
 START_TEST(test_names)
 {
     const char *by_name[N];
@@ -326,16 +352,17 @@ START_TEST(test_names)
     for (int i = 0; i < N; i++)
         by_name[i] = tls_uri_by_name(i);
     use("other", "no");
-    assert_all_say(&options,
-                   "TLS: certificate verify failed: IP address mismatch, not for 127.0.0.1");
+    assert_all_say(&options, "TLS: certificate verify failed: IP address mismatch for 127.0.0.1");
     options.nodes = by_name;
-    assert_all_say(&options,
-                   "TLS: certificate verify failed: hostname mismatch, not for localhost");
+    assert_all_say(&options, "TLS: certificate verify failed: hostname mismatch for localhost");
+    options.ca_file = tls_file("other.crt");
+    assert_works(&options);
+    options.ca_file = tls_file("ca.crt");
     options.server_name = "other.example";
     assert_works(&options);
     options.server_name = "another.example";
     assert_all_say(&options,
-                   "TLS: certificate verify failed: hostname mismatch, not for another.example");
+                   "TLS: certificate verify failed: hostname mismatch for another.example");
     use("server", "no");
     options.server_name = "127.0.0.1";
     assert_works(&options);
@@ -354,10 +381,10 @@ START_TEST(test_client_certificates)
                                          _i == 0 ? "TLSv1.3" : "TLSv1.2", NULL),
                          "OK");
     use("server", "yes");
-    assert_all_say(&options, "wants a client certificate");
+    assert_all_say(&options, "requires a client certificate");
     options.cert_file = tls_file("intruder.crt");
     options.key_file = tls_file("intruder.key");
-    assert_all_say(&options, "TLS: the server refuses our certificate: unknown CA");
+    assert_all_say(&options, "TLS: the server rejected the client certificate: unknown CA");
     options.cert_file = tls_file("client.crt");
     options.key_file = tls_file("client.key");
     assert_works(&options);
@@ -393,23 +420,23 @@ START_TEST(test_files_that_cannot_be_used)
     options.ca_file = "/does/not/exist";
     assert_no_client(&options, "ca_file", options.ca_file, "No such file or directory");
     options.ca_file = text_file;
-    assert_no_client(&options, "ca_file", text_file, "no usable certificate in it");
+    assert_no_client(&options, "ca_file", text_file, "no PEM certificate found");
     options.ca_file = tls_file("ca.crt");
     options.cert_file = "/does/not/exist";
     options.key_file = tls_file("client.key");
     assert_no_client(&options, "cert_file", options.cert_file, "No such file or directory");
     options.cert_file = text_file;
-    assert_no_client(&options, "cert_file", text_file, "no usable certificate in it");
+    assert_no_client(&options, "cert_file", text_file, "no PEM certificate found");
     options.cert_file = tls_file("client.crt");
     options.key_file = "/does/not/exist";
     assert_no_client(&options, "key_file", options.key_file, "No such file or directory");
     options.key_file = text_file;
-    assert_no_client(&options, "key_file", text_file, "no usable private key in it");
+    assert_no_client(&options, "key_file", text_file, "no PEM private key found");
     options.key_file = tls_file("server.key");
     assert_no_client(&options, "key_file", options.key_file,
-                     "it does not belong to the certificate in cert_file");
+                     "the key does not match the client certificate");
     options.key_file = tls_file("locked.key");
-    assert_no_client(&options, "key_file", options.key_file, "it has a passphrase");
+    assert_no_client(&options, "key_file", options.key_file, "encrypted private keys");
 }
 END_TEST
 
@@ -526,7 +553,7 @@ static const char *const reasons[] = {
     "TLS: ",
     "TLS: ",
     "TLS: ",
-    "TLS: the server gave up: handshake failure",
+    "TLS: the server sent an alert: handshake failure",
     "TLS: ",
     "TLS: the peer does not speak TLS: its first byte is 0x17",
     "TLS: the peer does not speak TLS: its first byte is 0x2d",
@@ -671,6 +698,7 @@ static Suite *tls_suite(void)
     tcase_add_checked_fixture(refusals, start_five, servers_stop);
     tcase_set_timeout(refusals, 60);
     tcase_add_test(refusals, test_authorities);
+    tcase_add_test(refusals, test_pinned_certificate);
     tcase_add_test(refusals, test_names);
     tcase_add_loop_test(refusals, test_client_certificates, 0, 2);
     tcase_add_test(refusals, test_files_that_cannot_be_used);

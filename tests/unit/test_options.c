@@ -126,24 +126,25 @@ static const struct bad {
     {"redis://h:-1", "port"},
     {"redis://h:+1", "port"},
     {"redis://h:0x1", "port"},
-    {"redis://h:1 ", "port"},
+    {"redis://h:1 ", "whitespace"},
     {"redis://h:99999999999999999999", "port"},
     {"redis://h/x", "database"},
     {"redis://h/-1", "database"},
     {"redis://h/1/2", "database"},
     {"redis://h/2147483648", "database"},
-    {"redis://h/1?db=2", "database"},
-    {"redis://h?db=2", "character"},
-    {"redis://h#f", "character"},
-    {"redis://h h", "character"},
-    {"redis://h\nh", "character"},
+    {"redis://h/1?db=2", "query"},
+    {"redis://h?db=2", "query"},
+    {"redis://h#f", "fragment"},
+    {"redis://h h", "whitespace"},
+    {"redis://h\nh", "whitespace"},
+    {"redis://h=1", "character"},
     {"redis://h\x80", "character"},
     {"redis://[::1", "IPv6"},
     {"redis://[]", "IPv6"},
     {"redis://[1.2.3.4]", "IPv6"},
     {"redis://[fe80::1%25eth0]", "IPv6"},
     {"redis://[::1]x", "port"},
-    {"redis://::1", "no host"},
+    {"redis://::1", "brackets"},
     {"redis://u%:p@h", "user"},
     {"redis://u%4:p@h", "user"},
     {"redis://u%zz:p@h", "user"},
@@ -166,6 +167,40 @@ START_TEST(test_endpoint_is_refused)
 
     ck_assert_int_eq(redlock__endpoint_parse(bad[_i].uri, &endpoint, &reason), REDLOCK_ERR_URI);
     ck_assert_msg(strstr(reason, bad[_i].part) != NULL, "%s: %s", bad[_i].uri, reason);
+}
+END_TEST
+
+static const struct {
+    const char *uri, *advice, *corrected;
+} mistakes[] = {
+    {"redis://:pa/ss@h", "%2F", "redis://:pa%2Fss@h"},
+    {"redis://u:12/34@h", "%2F", "redis://u:12%2F34@h"},
+    {"redis://u:p@a/ss@h/1", "%2F", "redis://u:p@a%2Fss@h/1"},
+    {"unix://u:pa/ss@/s", "%2F", "unix://u:pa%2Fss@/s"},
+    {"unix://run/redis.sock", "unix:///", "unix:///run/redis@1.sock"},
+    {"redis:///run/redis.sock", "unix:///", "unix:///run/redis.sock"},
+    {"redis://:100%@h", "%25", "redis://:100%25@h"},
+    {"redis://fe80::1", "brackets", "redis://[fe80::1]"},
+    {"redis://h:1?password=p&db=2", "query", "redis://:p@h:1/2"},
+    {"redis://h:1/0#insecure", "fragment", "redis://h:1/0"},
+    {"redis://h:1\r", "whitespace", "redis://h:1"},
+    {" redis://h:1", "whitespace", "redis://h:1"},
+    {"\"redis://h\"", "quot", "redis://h"},
+    {"redis://redis://h", "one node", "redis://h"},
+    {"redis://a;b", "one node", "redis://a"},
+    {"redis://a:1,b:2", "one node", "redis://a:1"},
+};
+
+START_TEST(test_uri_error_gives_advice_that_works)
+{
+    const char *reason = NULL;
+    struct redlock__endpoint endpoint;
+
+    ck_assert_int_eq(redlock__endpoint_parse(mistakes[_i].uri, &endpoint, &reason),
+                     REDLOCK_ERR_URI);
+    ck_assert_msg(strstr(reason, mistakes[_i].advice) != NULL, "%s: %s", mistakes[_i].uri, reason);
+    ck_assert_int_eq(redlock__endpoint_parse(mistakes[_i].corrected, &endpoint, &reason), 0);
+    redlock__endpoint_clear(&endpoint);
 }
 END_TEST
 
@@ -205,7 +240,7 @@ START_TEST(test_tls_may_not_be_in_this_build)
         ck_assert_int_eq(try(&options), 0);
         return;
     }
-    assert_refused(&options, REDLOCK_ERR_UNSUPPORTED, "TLS is not in this build");
+    assert_refused(&options, REDLOCK_ERR_UNSUPPORTED, "libredlock was built without TLS support");
     assert_refused(&options, REDLOCK_ERR_UNSUPPORTED, "node 1");
 }
 END_TEST
@@ -770,6 +805,8 @@ static Suite *options_suite(void)
 
     tcase_add_loop_test(endpoints, test_endpoint_is_taken_apart, 0, LENGTH(good));
     tcase_add_loop_test(endpoints, test_endpoint_is_refused, 0, LENGTH(bad));
+    tcase_add_loop_test(endpoints, test_uri_error_gives_advice_that_works, 0,
+                        (int)(sizeof mistakes / sizeof mistakes[0]));
     tcase_add_test(endpoints, test_endpoint_too_long);
     tcase_add_test(endpoints, test_tls_may_not_be_in_this_build);
     tcase_add_loop_test(endpoints, test_texts_never_show_a_secret, 0, 13);

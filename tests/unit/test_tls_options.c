@@ -39,7 +39,7 @@ static void assert_refused(const redlock_options *options, int rc, const char *p
 {
     if (!redlock_has_tls()) {
         ck_assert_int_eq(try(options), REDLOCK_ERR_UNSUPPORTED);
-        ck_assert_ptr_nonnull(strstr(text, "TLS is not in this build"));
+        ck_assert_ptr_nonnull(strstr(text, "libredlock was built without TLS support"));
         return;
     }
     ck_assert_int_eq(try(options), rc);
@@ -180,19 +180,21 @@ START_TEST(test_options_without_an_endpoint_are_refused)
     redlock_options options = with_nodes(plain, 2);
 
     options.ca_file = "x";
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "ca_file is for rediss:// endpoints");
+    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "ca_file requires at least one rediss:// node");
     options.ca_file = NULL;
     options.cert_file = "x";
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "cert_file is for rediss:// endpoints");
+    assert_refused(&options, REDLOCK_ERR_ARGUMENT,
+                   "cert_file requires at least one rediss:// node");
     options.cert_file = NULL;
     options.key_file = "x";
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "key_file is for rediss:// endpoints");
+    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "key_file requires at least one rediss:// node");
     options.key_file = NULL;
     options.server_name = "x";
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "server_name is for rediss:// endpoints");
+    assert_refused(&options, REDLOCK_ERR_ARGUMENT,
+                   "server_name requires at least one rediss:// node");
     options.server_name = NULL;
     options.tls_min = 12;
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "tls_min is for rediss:// endpoints");
+    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "tls_min requires at least one rediss:// node");
 }
 END_TEST
 
@@ -226,7 +228,7 @@ START_TEST(test_values_are_checked)
     options.server_name = "";
     assert_refused(&options, REDLOCK_ERR_ARGUMENT, "server_name is empty");
     options.server_name = "a b";
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "no host name has");
+    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "invalid character");
     memset(name, 'n', sizeof name);
     name[REDLOCK__MAX_HOST_LEN + 1] = '\0';
     options.server_name = name;

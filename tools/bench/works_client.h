@@ -8,7 +8,7 @@
 
 enum {
     WORKS_TTL_MS = 10000,
-    WORKS_TEXT_LEN = 512,
+    WORKS_TEXT_LEN = 1024,
     WORKS_KEY_LEN = 64
 };
 

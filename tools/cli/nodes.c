@@ -1,10 +1,9 @@
 /*
- * The list of primaries, from wherever it was given.
+ * Collects node URIs and the password from arguments, the environment and files. The library
+ * validates them.
  *
- * An endpoint may carry a password. So no text made here, error messages included, ever repeats one
- * as it is: it names the option, the file and line, or the place in the list. Copies live on the
- * heap and are wiped when they are done with; the word in argv is overwritten as soon as it was
- * copied. Whether an endpoint makes sense is the library's to say.
+ * A URI may contain a password, so messages identify it by position and never quote it. Copies are
+ * wiped before they are freed, and credentials in argv are overwritten.
  */
 #include "nodes.h"
 
@@ -23,7 +22,7 @@ void nodes_init(struct nodes *nodes)
     memset(nodes, 0, sizeof *nodes);
 }
 
-/* Written through volatile: the compiler must not leave out stores to memory that is freed next. */
+/* Zero a buffer. The volatile pointer stops the compiler from removing stores before free(). */
 static void wipe(char *text, size_t length)
 {
     volatile char *at = text;
@@ -47,12 +46,13 @@ void nodes_clear(struct nodes *nodes)
     nodes_init(nodes);
 }
 
-static int add(struct nodes *nodes, const char *uri, size_t length, char problem[NODES_PROBLEM_LEN])
+static int add_uri(struct nodes *nodes, const char *uri, size_t length,
+                   char problem[NODES_PROBLEM_LEN])
 {
     char *copy;
 
     if (nodes->count == REDLOCK_MAX_NODES) {
-        snprintf(problem, NODES_PROBLEM_LEN, "more than %d primaries", REDLOCK_MAX_NODES);
+        snprintf(problem, NODES_PROBLEM_LEN, "more than %d nodes", REDLOCK_MAX_NODES);
         return -1;
     }
     if (length == 0 || length > NODES_MAX_URI_LEN) {
@@ -71,7 +71,7 @@ static int add(struct nodes *nodes, const char *uri, size_t length, char problem
 
 int nodes_add_argument(struct nodes *nodes, char *argument, char problem[NODES_PROBLEM_LEN])
 {
-    int rc = add(nodes, argument, strlen(argument), problem);
+    int rc = add_uri(nodes, argument, strlen(argument), problem);
     char *at = strrchr(argument, '@');
     char *user = strstr(argument, "://");
 
@@ -90,7 +90,7 @@ int nodes_add_list(struct nodes *nodes, const char *list, char problem[NODES_PRO
     while (*list) {
         size_t length = strcspn(list, separators);
 
-        if (add(nodes, list, length, problem) != 0)
+        if (add_uri(nodes, list, length, problem) != 0)
             return -1;
         list += length;
         list += strspn(list, separators);
@@ -98,7 +98,7 @@ int nodes_add_list(struct nodes *nodes, const char *list, char problem[NODES_PRO
     return 0;
 }
 
-/* Opening must not wait: not for who writes to a named pipe, nor for a device. */
+/* Open a file or pipe without waiting for a writer. On failure, return NULL and set `problem`. */
 static FILE *open_file(const char *path, char problem[NODES_PROBLEM_LEN])
 {
     int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC | O_NOCTTY);
@@ -122,7 +122,8 @@ static FILE *open_file(const char *path, char problem[NODES_PROBLEM_LEN])
     return file;
 }
 
-/* The whole file with a NUL after it, to be wiped and freed; NULL and the reason on failure. */
+/* Read a file into a string, which the caller wipes and frees. On failure, return NULL and set
+ * `problem`. */
 static char *read_file(const char *path, size_t *size, char problem[NODES_PROBLEM_LEN])
 {
     FILE *file = open_file(path, problem);
@@ -135,14 +136,14 @@ static char *read_file(const char *path, size_t *size, char problem[NODES_PROBLE
         snprintf(problem, NODES_PROBLEM_LEN, "%.300s: %s", path, strerror(errno));
         goto out;
     }
-    setvbuf(file, NULL, _IONBF, 0); /* no second copy of a password in a buffer */
+    setvbuf(file, NULL, _IONBF, 0); /* Keep passwords out of stdio's buffer. */
     *size = fread(text, 1, NODES_MAX_FILE_SIZE + 1, file);
     text[*size] = '\0';
     if (ferror(file) || *size > NODES_MAX_FILE_SIZE || strlen(text) != *size) {
         snprintf(problem, NODES_PROBLEM_LEN, "%.300s: %s", path,
-                 ferror(file)                  ? "it cannot be read"
-                 : *size > NODES_MAX_FILE_SIZE ? "it is too long"
-                                               : "it has a NUL byte in it");
+                 ferror(file)                  ? "read error"
+                 : *size > NODES_MAX_FILE_SIZE ? "the file is larger than 64 KiB"
+                                               : "the file contains a NUL byte");
         wipe(text, *size);
         free(text);
         text = NULL;
@@ -152,15 +153,15 @@ out:
     return text;
 }
 
-/* What some editors write before the first line. */
+/* Skip the UTF-8 byte order mark that some editors add. */
 static char *skip_byte_order_mark(char *text)
 {
     return strncmp(text, "\xef\xbb\xbf", 3) == 0 ? text + 3 : text;
 }
 
-/* The one word of a line, ended by NUL; "" for none; NULL where there are more. A # begins a
- * comment only where a word could begin: it may stand in a password. */
-static char *word_of_line(char *line)
+/* Return the URI on a line, "" if there is none, or NULL if there are several. Passwords may
+ * contain "#", so it starts a comment only at the beginning of a word. */
+static char *extract_uri(char *line)
 {
     char *word = line + strspn(line, blanks);
     char *end = word + strcspn(word, blanks);
@@ -176,7 +177,7 @@ static char *word_of_line(char *line)
 
 int nodes_add_file(struct nodes *nodes, const char *path, char problem[NODES_PROBLEM_LEN])
 {
-    char reason[NODES_PROBLEM_LEN] = "more than one endpoint in a line";
+    char reason[NODES_PROBLEM_LEN] = "more than one URI on the line";
     size_t size = 0, number = 0;
     char *text = read_file(path, &size, problem);
     char *line, *next, *word;
@@ -187,11 +188,11 @@ int nodes_add_file(struct nodes *nodes, const char *path, char problem[NODES_PRO
         if (next)
             *next++ = '\0';
         number++;
-        word = word_of_line(line);
+        word = extract_uri(line);
         if (!word)
             rc = -1;
         else if (*word)
-            rc = add(nodes, word, strlen(word), reason);
+            rc = add_uri(nodes, word, strlen(word), reason);
         if (word && *word && rc == 0)
             nodes->lines[nodes->count - 1] = number;
         if (rc != 0)
@@ -250,7 +251,7 @@ int nodes_read_password(struct nodes *nodes, const char *path, char problem[NODE
     line = skip_byte_order_mark(text);
     line[strcspn(line, "\r\n")] = '\0';
     if (*line == '\0')
-        snprintf(problem, NODES_PROBLEM_LEN, "%.300s: its first line is empty", path);
+        snprintf(problem, NODES_PROBLEM_LEN, "%.300s: the first line is empty", path);
     else
         rc = nodes_set_password(nodes, line, problem);
     wipe(text, size);
