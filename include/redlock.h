@@ -102,6 +102,7 @@ extern "C" {
 
 #define REDLOCK_MAX_NODES 31            /* primaries of one client */
 #define REDLOCK_MAX_KEY_LEN 4096        /* bytes of a lock name, prefix included */
+#define REDLOCK_MAX_PASSWORD_LEN 16384  /* bytes of a password or a user name */
 #define REDLOCK_MAX_PREFIX_LEN 256      /* bytes of the key prefix */
 #define REDLOCK_MAX_TTL_MS 31536000000  /* 365 days: upper bound of max_ttl_ms */
 #define REDLOCK_MAX_WAIT_MS 31536000000 /* longer waits: REDLOCK_WAIT_FOREVER */
@@ -332,6 +333,28 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
  * Threads: one, and not from a callback. Blocks: for those callbacks, plus one node timeout.
  */
 REDLOCK_API void redlock_client_free(redlock_client *client);
+
+/** Selects every node in redlock_set_credentials(). */
+#define REDLOCK_ALL_NODES SIZE_MAX
+
+/**
+ * Replace the credentials for future connections, for example when an access token is rotated.
+ *
+ * Established connections and held locks are not affected. The client reconnects with the new
+ * credentials when a server closes the connection or replies NOAUTH. This call does not check them.
+ * It is thread-safe and does not wait for the network.
+ *
+ * @param client   The client.
+ * @param node     Index in the node list, starting at 0, or REDLOCK_ALL_NODES.
+ * @param user     ACL user name, or NULL to keep the current one. It is copied.
+ * @param password The new password, without percent-encoding. It is copied.
+ * @param error    Receives the details of a failure. May be NULL.
+ * @return REDLOCK_OK, REDLOCK_ERR_ARGUMENT, REDLOCK_ERR_LIMIT, REDLOCK_ERR_FORKED, or
+ *         REDLOCK_ERR_MEMORY, in which case only some of the nodes may have been updated.
+ */
+REDLOCK_API REDLOCK_MUST_USE int redlock_set_credentials(redlock_client *client, size_t node,
+                                                         const char *user, const char *password,
+                                                         redlock_error *error);
 
 /* ---- cancelling --------------------------------------------------------- */
 

@@ -275,6 +275,65 @@ int redlock_stats_get(const redlock_client *client, redlock_stats *stats)
     return 0;
 }
 
+/* ---- credentials -------------------------------------------------------- */
+
+static bool strings_equal(const char *a, const char *b)
+{
+    return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
+}
+
+/* Replace one node's credentials. Return 0, or ERR_MEMORY with the node unchanged. */
+static int set_credentials_locked(redlock_client *client, uint32_t i, const char *user,
+                                  const char *password)
+{
+    struct redlock__endpoint *endpoint = &client->settings->endpoints[i];
+    struct redlock__endpoint previous = *endpoint, next = {0};
+
+    if (user == NULL)
+        user = endpoint->user;
+    if (strings_equal(user, endpoint->user) && strings_equal(password, endpoint->password))
+        return 0;
+    next.user = user != NULL ? strdup(user) : NULL;
+    next.password = strdup(password);
+    if ((user != NULL && next.user == NULL) || next.password == NULL) {
+        redlock__endpoint_clear(&next);
+        return REDLOCK_ERR_MEMORY;
+    }
+    /* Write only these fields, because the others are read without the mutex. */
+    endpoint->user = next.user;
+    endpoint->password = next.password;
+    redlock__engine_set_credentials(client->engine, i, next.user, next.password,
+                                    redlock__clock_ns());
+    redlock__endpoint_clear(&previous);
+    return 0;
+}
+
+int redlock_set_credentials(redlock_client *client, size_t node, const char *user,
+                            const char *password, redlock_error *error)
+{
+    int cancel_state, rc = 0;
+
+    if (client == NULL || password == NULL)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "client and password must not be NULL");
+    if (!redlock__client_here(client))
+        return redlock__result(error, REDLOCK_ERR_FORKED);
+    if (node != REDLOCK_ALL_NODES && node >= client->settings->n)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "node index %zu is outside the range 0 to %u", node,
+                             (unsigned)client->settings->n - 1);
+    if (strlen(password) > REDLOCK_MAX_PASSWORD_LEN ||
+        (user != NULL && strlen(user) > REDLOCK_MAX_PASSWORD_LEN))
+        return redlock__fail(error, REDLOCK_ERR_LIMIT,
+                             "the user name or password is longer than %d bytes",
+                             REDLOCK_MAX_PASSWORD_LEN);
+    cancel_state = redlock__enter(client);
+    for (uint32_t i = 0; rc == 0 && i < client->settings->n; i++)
+        if (node == REDLOCK_ALL_NODES || node == i)
+            rc = set_credentials_locked(client, i, user, password);
+    redlock__leave(client, cancel_state);
+    return redlock__result(error, rc);
+}
+
 /* ---- without a handle --------------------------------------------------- */
 
 static void copy_inspection(const redlock_client *client,

@@ -163,17 +163,19 @@ static const char *parse_user(const char *text, size_t len, struct redlock__endp
     size_t user_len = colon == NULL ? len : (size_t)(colon - text);
     size_t password_len = colon == NULL ? 0 : len - user_len - 1;
 
-    if (len > REDLOCK__MAX_SECRET_LEN)
-        return "user and password may have at most 4096 bytes together";
     if (user_len > 0) {
         endpoint->user = percent_decode(text, user_len, out_of_memory);
         if (endpoint->user == NULL)
             return "invalid percent-escape in the user name; write a literal % as %25";
+        if (strlen(endpoint->user) > REDLOCK_MAX_PASSWORD_LEN)
+            return "the user name is longer than 16384 bytes";
     }
     if (colon != NULL && (password_len > 0 || user_len > 0)) {
         endpoint->password = percent_decode(colon + 1, password_len, out_of_memory);
         if (endpoint->password == NULL)
             return "invalid percent-escape in the password; write a literal % as %25";
+        if (strlen(endpoint->password) > REDLOCK_MAX_PASSWORD_LEN)
+            return "the password is longer than 16384 bytes";
     }
     return NULL;
 }
@@ -329,6 +331,8 @@ int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
 
 void redlock__endpoint_clear(struct redlock__endpoint *endpoint)
 {
+    if (endpoint->password != NULL)
+        explicit_bzero(endpoint->password, strlen(endpoint->password));
     free(endpoint->user);
     free(endpoint->password);
     endpoint->user = NULL;

@@ -13,8 +13,7 @@ enum {
     REDLOCK__DEFAULT_PORT = 6379,
     REDLOCK__MAX_HOST_LEN = 238, /* so that host, port and database fit into an address text */
     REDLOCK__MAX_IPV6_LEN = 45,
-    REDLOCK__MAX_PATH_LEN = 103,   /* fits sun_path on every platform */
-    REDLOCK__MAX_SECRET_LEN = 4096 /* of a user or a password */
+    REDLOCK__MAX_PATH_LEN = 103, /* fits sun_path on every platform */
 };
 
 struct redlock__endpoint {
@@ -35,6 +34,7 @@ struct redlock__endpoint {
  * ERR_URI, ERR_UNSUPPORTED or ERR_MEMORY and set *reason to a static message. */
 int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
                             const char **reason);
+/* Wipe and free the credentials. */
 void redlock__endpoint_clear(struct redlock__endpoint *endpoint);
 
 #endif

@@ -370,6 +370,21 @@ void redlock__engine_handle_deadline(struct redlock__engine *engine, int64_t now
 
 /* ---- for the driver ----------------------------------------------------- */
 
+void redlock__engine_set_credentials(struct redlock__engine *engine, uint32_t i, const char *user,
+                                     const char *password, int64_t now_ns)
+{
+    engine->configs[i].user = user;
+    engine->configs[i].password = password;
+    redlock__node_set_credentials(engine->nodes[i], user, password, now_ns);
+    for (uint32_t j = 0; j < REDLOCK__SIDE_LINKS; j++)
+        if (engine->sides[j].node != NULL && engine->sides[j].primary == i)
+            redlock__node_set_credentials(engine->sides[j].node, user, password, now_ns);
+    redlock__node_hurry(engine->nodes[i], now_ns);
+    note_news(engine, i);
+    engine->stirred |= REDLOCK__STIRRED;
+    redlock__engine_run(engine, now_ns);
+}
+
 void redlock__engine_connected(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
     redlock__engine_handle_deadline(engine, now_ns);

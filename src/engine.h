@@ -78,6 +78,11 @@ uint32_t redlock__engine_primary(const struct redlock__engine *engine, uint32_t 
  * For tasks and output (node.h, "for the driver"); anything that brings news goes through
  * the four calls below instead of the node's own. */
 struct redlock__node *redlock__engine_node(const struct redlock__engine *engine, uint32_t i);
+
+/* Replace the credentials of every connection to node `i`. The strings are borrowed. */
+void redlock__engine_set_credentials(struct redlock__engine *engine, uint32_t i, const char *user,
+                                     const char *password, int64_t now_ns);
+
 void redlock__engine_connected(struct redlock__engine *engine, uint32_t i, int64_t now_ns);
 void redlock__engine_node_failed(struct redlock__engine *engine, uint32_t i, const char *text,
                                  int64_t now_ns);

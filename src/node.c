@@ -199,7 +199,13 @@ static void fail_unasked(struct redlock__node *node, const redisReply *reply, in
         fail(node, now_ns, "protocol error: an answer to nothing asked");
 }
 
-/* The next reply, to the first entry; NULL: none, or the link has failed. */
+/* Return true if the server rejects every command until the client logs in again. */
+static bool requires_login(const redisReply *reply)
+{
+    return reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, "NOAUTH", 6) == 0;
+}
+
+/* Return the reply to the oldest request, or NULL if there is none or the connection failed. */
 static redisReply *next_reply(struct redlock__node *node, int64_t now_ns)
 {
     const char *problem;
@@ -210,7 +216,7 @@ static redisReply *next_reply(struct redlock__node *node, int64_t now_ns)
         fail(node, now_ns, "%s", problem);
     if (reply == NULL)
         return NULL;
-    if (!asked) {
+    if (!asked || requires_login(reply)) {
         fail_unasked(node, reply, now_ns);
         freeReplyObject(reply);
         return NULL;
@@ -408,6 +414,16 @@ void redlock__node_hurry(struct redlock__node *node, int64_t now_ns)
 bool redlock__node_retry_due(const struct redlock__node *node, int64_t now_ns)
 {
     return node->phase == REDLOCK__NODE_PHASE_DOWN && now_ns >= node->retry_ns;
+}
+
+void redlock__node_set_credentials(struct redlock__node *node, const char *user,
+                                   const char *password, int64_t now_ns)
+{
+    node->config.user = user;
+    node->config.password = password;
+    /* The reply to AUTH may quote the old password, which can no longer be redacted. */
+    if (node->phase == REDLOCK__NODE_PHASE_GREETING)
+        fail(node, now_ns, "the credentials changed during the handshake");
 }
 
 void redlock__node_rest(struct redlock__node *node, int64_t now_ns)

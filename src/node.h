@@ -131,6 +131,11 @@ void redlock__node_hurry(struct redlock__node *node, int64_t now_ns);
 /* Return true if the node is DOWN and its backoff has elapsed. */
 bool redlock__node_retry_due(const struct redlock__node *node, int64_t now_ns);
 
+/* Use these credentials from the next handshake on. The strings are borrowed. A handshake that is
+ * in progress is abandoned. */
+void redlock__node_set_credentials(struct redlock__node *node, const char *user,
+                                   const char *password, int64_t now_ns);
+
 /* Nobody wants it any more: closes the connection in order, and connects no more. */
 void redlock__node_rest(struct redlock__node *node, int64_t now_ns);
 

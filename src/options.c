@@ -135,8 +135,8 @@ static int check_strings(const redlock_options *o, char *text, size_t size)
         say(text, size, "prefix must not start with %s", reserved);
         return REDLOCK_ERR_ARGUMENT;
     }
-    if (o->password != NULL && strlen(o->password) > REDLOCK__MAX_SECRET_LEN) {
-        say(text, size, "password may have at most %d bytes", REDLOCK__MAX_SECRET_LEN);
+    if (o->password != NULL && strlen(o->password) > REDLOCK_MAX_PASSWORD_LEN) {
+        say(text, size, "password may have at most %d bytes", REDLOCK_MAX_PASSWORD_LEN);
         return REDLOCK_ERR_LIMIT;
     }
     if (strlen(name) > REDLOCK__MAX_NAME_LEN) {

@@ -330,6 +330,17 @@ START_TEST(test_separator_in_a_password)
 }
 END_TEST
 
+START_TEST(test_long_password)
+{
+    char text[8192];
+
+    snprintf(text, sizeof text, "redis://:%08000d@127.0.0.1:1", 0);
+    expect(NO_QUORUM, "", WORDS("show", "k", "--node", text));
+    setenv("REDLOCK_PASSWORD", text, 1);
+    expect(NO_QUORUM, "", WORDS("show", "k", "--node", NOBODY));
+}
+END_TEST
+
 START_TEST(test_password_without_a_colon)
 {
     expect(USAGE, "or :password@host", WORDS("show", "k", "--node", "redis://pw@127.0.0.1:1"));
@@ -419,6 +430,7 @@ static Suite *args_suite(void)
     tcase_add_test(values, test_nodes_from_a_pipe);
     tcase_add_test(values, test_nodes_from_the_environment);
     tcase_add_test(values, test_separator_in_a_password);
+    tcase_add_test(values, test_long_password);
     tcase_add_test(values, test_password_without_a_colon);
     tcase_add_test(values, test_one_primary_twice_is_misconfigured);
     tcase_add_test(values, test_more_primaries_than_allowed);

@@ -68,6 +68,41 @@ START_TEST(test_password_from_the_environment)
 }
 END_TEST
 
+START_TEST(test_password_file_is_read_again)
+{
+    static char rule[2002] = ">";
+    const char *token = rule + 1;
+    char path[64], replacement[64], nodes[512];
+
+    /* The first node has its own password, which the file must not replace. */
+    servers_stop();
+    servers_start(3);
+    snprintf(nodes, sizeof nodes, "redis://app:old@%s redis://app@%s redis://app@%s",
+             servers_address(0), servers_address(1), servers_address(2));
+    setenv("REDLOCK_NODES", nodes, 1);
+    for (int i = 0; i < 3; i++)
+        servers_command(i, "ACL", "SETUSER", "app", "on", "~*", "+@all", ">old", NULL);
+    setenv("REDLOCK_PASSWORD", "old", 1);
+    driver_mark();
+    START(&driver, "run", "--ttl", "1m", "--password-file", driver_file("old\n", path), "k", "--",
+          worker_program(), "--worker", worker_board_path(), "-");
+    worker_wait(board, 1);
+
+    memset(rule + 1, 't', sizeof rule - 2);
+    ck_assert_int_eq(rename(driver_file(token, replacement), path), 0);
+    for (int i = 2; i >= 0; i--) {
+        if (i > 0)
+            servers_command(i, "ACL", "SETUSER", "app", "resetpass", rule, NULL);
+        servers_command(i, "CLIENT", "KILL", "USER", "app", NULL);
+        AWAIT(strstr(servers_command(i, "CLIENT", "LIST", NULL), "user=app") != NULL);
+    }
+    board->stop = 1 + 2;
+    ck_assert_int_eq(driver_wait(&driver), 2);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--password-file", path, "other"), 0);
+    unlink(path);
+}
+END_TEST
+
 START_TEST(test_password_from_a_file)
 {
     char path[64];
@@ -194,6 +229,7 @@ static Suite *passwords_suite(void)
     tcase_add_checked_fixture(secret, set_up, tear_down);
     tcase_set_timeout(secret, 60);
     tcase_add_test(secret, test_password_from_the_environment);
+    tcase_add_test(secret, test_password_file_is_read_again);
     tcase_add_test(secret, test_password_from_a_file);
     tcase_add_test(secret, test_wrong_password_is_not_told_either);
     tcase_add_test(secret, test_password_in_an_argument_is_overwritten);

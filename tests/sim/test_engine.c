@@ -436,7 +436,10 @@ START_TEST(an_error_is_never_a_vote_and_two_such_primaries_are_no_matter)
     ck_assert_int_eq(lock->result, REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     for (uint32_t i = 0; i < 2; i++) {
-        ck_assert_int_eq(lock->lease->nodes[i].vote, REDLOCK_VOTE_ERROR);
+        bool reconnects = strncmp(error_words[_i], "NOAUTH", 6) == 0;
+
+        ck_assert_int_eq(lock->lease->nodes[i].vote,
+                         reconnects ? REDLOCK_VOTE_DOWN : REDLOCK_VOTE_ERROR);
         ck_assert_str_eq(redlock__lease_text(lock->lease, i), error_words[_i]);
     }
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);

@@ -51,6 +51,33 @@ static const struct redlock__node_config guarded = {
     "$10\r\nWITHSCORES\r\n"                                                                        \
     "*1\r\n$4\r\nTIME\r\n"
 
+START_TEST(test_expired_login_closes_the_connection)
+{
+    setup();
+    make_ready();
+    ck_assert(ask(REDLOCK__CMD_SET, 1, 50));
+    sent_all();
+    receive("-NOAUTH Authentication required.\r\n");
+    pull_all();
+    assert_down("NOAUTH Authentication required.");
+    teardown();
+}
+END_TEST
+
+START_TEST(test_replaced_password_is_not_echoed)
+{
+    setup();
+    redlock__node_set_credentials(node, NULL, "old-secret", now);
+    connect_node();
+    sent_all();
+    redlock__node_set_credentials(node, NULL, "new-secret", now);
+    receive("-ERR unknown command AUTH old-secret\r\n");
+    pull_all();
+    assert_down("the credentials changed during the handshake");
+    teardown();
+}
+END_TEST
+
 START_TEST(greets_with_auth_select_and_name)
 {
     static const char greeting[] = "*3\r\n$4\r\nAUTH\r\n$2\r\nme\r\n$7\r\nhunter2\r\n"
@@ -591,6 +618,8 @@ static Suite *node_suite(void)
     Suite *suite = suite_create("node");
     TCase *guard = tcase_create("guard");
     tcase_set_timeout(guard, SECONDS);
+    tcase_add_test(guard, test_expired_login_closes_the_connection);
+    tcase_add_test(guard, test_replaced_password_is_not_echoed);
     tcase_add_test(guard, greets_with_auth_select_and_name);
     tcase_add_loop_test(guard, a_refused_greeting_fails_with_the_servers_text, 0,
                         (int)(sizeof(refusals) / sizeof(refusals[0])));

@@ -206,7 +206,7 @@ END_TEST
 
 START_TEST(test_endpoint_too_long)
 {
-    char uri[8192] = "redis://";
+    char uri[REDLOCK_MAX_PASSWORD_LEN + 32] = "redis://";
     const char *reason = NULL;
     struct redlock__endpoint endpoint;
 
@@ -225,8 +225,8 @@ START_TEST(test_endpoint_too_long)
     ck_assert_int_eq(redlock__endpoint_parse(uri, &endpoint, &reason), REDLOCK_ERR_URI);
 
     strcpy(uri, "redis://:");
-    memset(uri + 9, 'p', REDLOCK__MAX_SECRET_LEN);
-    strcpy(uri + 9 + REDLOCK__MAX_SECRET_LEN, "@h");
+    memset(uri + 9, 'p', REDLOCK_MAX_PASSWORD_LEN + 1);
+    strcpy(uri + 9 + REDLOCK_MAX_PASSWORD_LEN + 1, "@h");
     ck_assert_int_eq(redlock__endpoint_parse(uri, &endpoint, &reason), REDLOCK_ERR_URI);
 }
 END_TEST

@@ -10,8 +10,10 @@
 #include <string.h>
 #include <sys/time.h>
 
+#include "redlock.h"
+
 enum {
-    PART_SIZE = 1024,
+    PART_SIZE = REDLOCK_MAX_PASSWORD_LEN + 1,
     PATIENCE_MS = 2000
 };
 

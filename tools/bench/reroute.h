@@ -6,7 +6,7 @@
 #include <stddef.h>
 
 enum {
-    REROUTE_URI_LEN = 10240 /* user and password as the library takes them, and the rest */
+    REROUTE_URI_LEN = 10240 /* longer URIs cannot be rerouted */
 };
 
 /* The port of a primary on 127.0.0.1; 0, and why: it can not be rerouted. */

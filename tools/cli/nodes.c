@@ -55,9 +55,8 @@ static int add_uri(struct nodes *nodes, const char *uri, size_t length,
         snprintf(problem, NODES_PROBLEM_LEN, "more than %d nodes", REDLOCK_MAX_NODES);
         return -1;
     }
-    if (length == 0 || length > NODES_MAX_URI_LEN) {
-        snprintf(problem, NODES_PROBLEM_LEN, "endpoint %zu is %s", nodes->count + 1,
-                 length == 0 ? "empty" : "too long");
+    if (length == 0) {
+        snprintf(problem, NODES_PROBLEM_LEN, "the URI of node %zu is empty", nodes->count + 1);
         return -1;
     }
     copy = strndup(uri, length);
@@ -142,7 +141,7 @@ static char *read_file(const char *path, size_t *size, char problem[NODES_PROBLE
     if (ferror(file) || *size > NODES_MAX_FILE_SIZE || strlen(text) != *size) {
         snprintf(problem, NODES_PROBLEM_LEN, "%.300s: %s", path,
                  ferror(file)                  ? "read error"
-                 : *size > NODES_MAX_FILE_SIZE ? "the file is larger than 64 KiB"
+                 : *size > NODES_MAX_FILE_SIZE ? "the file is larger than 1 MiB"
                                                : "the file contains a NUL byte");
         wipe(text, *size);
         free(text);
@@ -220,13 +219,23 @@ void nodes_show(const struct nodes *nodes, char *text, size_t size)
     }
 }
 
+bool nodes_uri_has_password(const char *uri)
+{
+    const char *credentials = strstr(uri, "://") + 3;
+    const char *end = memrchr(credentials, '@', strcspn(credentials, "/"));
+    size_t length = end ? (size_t)(end - credentials) : 0;
+
+    /* The library treats a lone colon as no credentials. */
+    return length > 1 && memchr(credentials, ':', length) != NULL;
+}
+
 int nodes_set_password(struct nodes *nodes, const char *password, char problem[NODES_PROBLEM_LEN])
 {
     char *copy;
 
-    if (strlen(password) > NODES_MAX_PASSWORD_LEN) {
+    if (strlen(password) > REDLOCK_MAX_PASSWORD_LEN) {
         snprintf(problem, NODES_PROBLEM_LEN, "the password is longer than %d bytes",
-                 NODES_MAX_PASSWORD_LEN);
+                 REDLOCK_MAX_PASSWORD_LEN);
         return -1;
     }
     copy = strdup(password);

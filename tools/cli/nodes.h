@@ -1,14 +1,13 @@
-/* Which primaries, and the password for them. */
+/* The node URIs and their common password. */
 #ifndef CLI_NODES_H
 #define CLI_NODES_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "redlock.h"
 
-#define NODES_MAX_URI_LEN 1024
-#define NODES_MAX_FILE_SIZE 65536
-#define NODES_MAX_PASSWORD_LEN 1024
+#define NODES_MAX_FILE_SIZE (1024 * 1024)
 #define NODES_PROBLEM_LEN 512
 
 /* Owns its strings, which may hold passwords: nodes_clear() wipes them. */
@@ -39,7 +38,10 @@ int nodes_set_password(struct nodes *nodes, const char *password, char problem[N
 /* All of them between blanks, "***" for what logs in: for people to copy. */
 void nodes_show(const struct nodes *nodes, char *text, size_t size);
 
-/* The first line of a file. */
+/* Return true if a valid URI has its own password, which overrides the common one. */
+bool nodes_uri_has_password(const char *uri);
+
+/* Set the password to the first line of a file. Return 0, or -1 and set `problem`. */
 int nodes_read_password(struct nodes *nodes, const char *path, char problem[NODES_PROBLEM_LEN]);
 
 #endif

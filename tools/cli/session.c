@@ -19,6 +19,7 @@
 
 #include "clock.h"
 #include "duration.h"
+#include "password_file.h"
 #include "report.h"
 #include "signals.h"
 #include "status.h"
@@ -116,6 +117,18 @@ static const char *split_reason(const char *reason, const char **name)
     return reason;
 }
 
+/* Return CLI_CONTINUE, or report the failure and return an exit status. */
+static int watch_password_file(struct session *session)
+{
+    if (!session->args->password_file)
+        return CLI_CONTINUE;
+    session->password_file = password_file_watch(session->args, session->client);
+    if (session->password_file)
+        return CLI_CONTINUE;
+    report_always("cannot watch --password-file: %s", strerror(errno));
+    return CLI_INTERNAL;
+}
+
 int session_open(struct session *session, const struct cli_args *args)
 {
     const char *reason = session->error.message;
@@ -136,7 +149,7 @@ int session_open(struct session *session, const struct cli_args *args)
         report_say(args, "the restart guard is off: a primary that restarts without its data can "
                          "vote twice");
     if (rc == REDLOCK_OK)
-        return CLI_CONTINUE;
+        return watch_password_file(session);
     status = session_status(session, rc);
     say_place(args, reason, place, sizeof place);
     rest = split_reason(reason, &name);
@@ -147,6 +160,8 @@ int session_open(struct session *session, const struct cli_args *args)
 
 void session_close(struct session *session)
 {
+    password_file_close(session->password_file);
+    session->password_file = NULL;
     redlock_client_free(session->client);
     redlock_cancel_free(session->cancel);
     session->client = NULL;

@@ -10,6 +10,7 @@ struct session {
     const struct cli_args *args;
     size_t key_len;
     redlock_client *client;
+    struct password_file *password_file; /* NULL without --password-file */
     redlock_cancel_handle *cancel;
     redlock_node_result results[REDLOCK_MAX_NODES]; /* of the last operation */
     redlock_error error;                            /* of the last operation; fills `results` */

@@ -1,0 +1,135 @@
+/* Replacing the credentials of a running client. */
+#include <string.h>
+
+#include "locking.h"
+#include "servers.h"
+#include "support.h"
+
+static redlock_client *client;
+
+/* The test itself connects as the default user, which needs no password. */
+static void set_user(int node, const char *user, const char *password_rule)
+{
+    ck_assert_str_eq(servers_command(node, "ACL", "SETUSER", user, "on", "~*", "+@all", "resetpass",
+                                     password_rule, NULL),
+                     "OK");
+}
+
+static void disconnect_clients(int node)
+{
+    (void)servers_command(node, "CLIENT", "KILL", "TYPE", "normal", NULL);
+}
+
+static void set_up(void)
+{
+    servers_start(N);
+    client = settled_five();
+}
+
+static void tear_down(void)
+{
+    redlock_client_free(client);
+    servers_stop();
+}
+
+static bool is_logged_in(int node, const char *user)
+{
+    return strstr(servers_command(node, "CLIENT", "LIST", NULL), user) != NULL;
+}
+
+static bool is_logged_in_anywhere(const char *user)
+{
+    for (int i = 0; i < N; i++)
+        if (is_logged_in(i, user))
+            return true;
+    return false;
+}
+
+START_TEST(test_lock_survives_rotation)
+{
+    static char rule[REDLOCK_MAX_PASSWORD_LEN + 2] = ">";
+    struct lock_request request = lock_request(60000, 0);
+    redlock_lock *lock = acquire(client, &request);
+
+    AWAIT(is_settled(client, N));
+    for (int round = 0; round < 2; round++) {
+        const char *user = round == 0 ? "alice" : NULL;
+
+        memset(rule + 1, 'a' + round, REDLOCK_MAX_PASSWORD_LEN);
+        assert_rc(redlock_set_credentials(client, REDLOCK_ALL_NODES, user, rule + 1, NULL),
+                  REDLOCK_OK);
+        /* The servers do not know the new password yet. */
+        assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
+        AWAIT(is_settled(client, N));
+        for (int i = 0; i < N; i++) {
+            set_user(i, "alice", rule);
+            disconnect_clients(i);
+            AWAIT(is_logged_in(i, "alice"));
+        }
+        AWAIT(is_settled(client, N));
+        assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
+    }
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+}
+END_TEST
+
+START_TEST(test_each_node_has_its_own_credentials)
+{
+    set_user(0, "alice", ">first");
+    set_user(1, "bob", ">second");
+    assert_rc(redlock_set_credentials(client, 0, "alice", "first", NULL), REDLOCK_OK);
+    assert_rc(redlock_set_credentials(client, 1, "bob", "second", NULL), REDLOCK_OK);
+    for (int i = 0; i < N; i++)
+        disconnect_clients(i);
+    AWAIT(is_logged_in(0, "alice") && is_logged_in(1, "bob") && is_settled(client, N));
+}
+END_TEST
+
+START_TEST(test_waiting_connections_use_the_new_credentials)
+{
+    struct lock_request request = lock_request(60000, REDLOCK_WAIT_FOREVER);
+    redlock_lock *lock;
+
+    for (int i = 0; i < N; i++) {
+        set_user(i, "alice", ">secret");
+        ck_assert_str_eq(servers_command(i, "SET", "job", "other", "PX", "60000", NULL), "OK");
+    }
+    assert_rc(redlock_set_credentials(client, REDLOCK_ALL_NODES, "alice", "secret", NULL),
+              REDLOCK_OK);
+    assert_rc(redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, NULL),
+              REDLOCK_OK);
+    AWAIT(is_logged_in_anywhere("alice"));
+    for (int i = 0; i < N; i++)
+        (void)servers_command(i, "DEL", "job", NULL);
+    AWAIT(redlock_is_held(lock));
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+}
+END_TEST
+
+START_TEST(test_invalid_arguments)
+{
+    static char too_long[REDLOCK_MAX_PASSWORD_LEN + 2];
+
+    memset(too_long, 'x', sizeof too_long - 1);
+    assert_rc(redlock_set_credentials(NULL, 0, NULL, "p", NULL), REDLOCK_ERR_ARGUMENT);
+    assert_rc(redlock_set_credentials(client, N, NULL, "p", NULL), REDLOCK_ERR_ARGUMENT);
+    assert_rc(redlock_set_credentials(client, 0, "u", NULL, NULL), REDLOCK_ERR_ARGUMENT);
+    assert_rc(redlock_set_credentials(client, 0, NULL, too_long, NULL), REDLOCK_ERR_LIMIT);
+    assert_rc(redlock_set_credentials(client, 0, too_long, "p", NULL), REDLOCK_ERR_LIMIT);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("credentials");
+    TCase *tests = tcase_create("credentials");
+
+    tcase_add_checked_fixture(tests, set_up, tear_down);
+    tcase_set_timeout(tests, 60);
+    tcase_add_test(tests, test_lock_survives_rotation);
+    tcase_add_test(tests, test_each_node_has_its_own_credentials);
+    tcase_add_test(tests, test_waiting_connections_use_the_new_credentials);
+    tcase_add_test(tests, test_invalid_arguments);
+    suite_add_tcase(suite, tests);
+    return test_run_suite(suite);
+}

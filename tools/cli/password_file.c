@@ -1,0 +1,91 @@
+/*
+ * The file is polled by path, which also notices a rename or a swapped symbolic link. Polling has
+ * its own thread so that a slow file system cannot delay renewal or the supervision of a command.
+ */
+#include "password_file.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "notes.h"
+#include "signals.h"
+
+#define POLL_INTERVAL_MS 250
+
+struct password_file {
+    const struct cli_args *args;
+    redlock_client *client;
+    struct notes stop; /* any note ends the thread */
+    pthread_t thread;
+};
+
+/* Give the file's password to the nodes that use it. After any failure the previous password stays
+ * in use, because the file may be missing or empty while it is being replaced. */
+static void reload_password(const struct password_file *file)
+{
+    const struct cli_args *args = file->args;
+    char problem[NODES_PROBLEM_LEN];
+    struct nodes current;
+    struct stat status;
+
+    /* A pipe can be read only once. */
+    if (stat(args->password_file, &status) != 0 || !S_ISREG(status.st_mode))
+        return;
+    nodes_init(&current);
+    if (nodes_read_password(&current, args->password_file, problem) != 0)
+        return;
+    for (size_t i = 0; i < args->nodes.count; i++) {
+        if (nodes_uri_has_password(args->nodes.uris[i]))
+            continue;
+        if (redlock_set_credentials(file->client, i, NULL, current.password, NULL) != REDLOCK_OK)
+            break;
+    }
+    nodes_clear(&current);
+}
+
+static void *poll_file(void *context)
+{
+    const struct password_file *file = context;
+    struct pollfd stop = {.fd = file->stop.read_fd, .events = POLLIN};
+
+    while (poll(&stop, 1, POLL_INTERVAL_MS) <= 0)
+        reload_password(file);
+    return NULL;
+}
+
+struct password_file *password_file_watch(const struct cli_args *args, redlock_client *client)
+{
+    struct password_file *file = calloc(1, sizeof *file);
+    sigset_t old;
+    int error;
+
+    if (!file || notes_open(&file->stop) != 0) {
+        free(file);
+        return NULL;
+    }
+    file->args = args;
+    file->client = client;
+    reload_password(file); /* A command may create a client long after it parsed its arguments. */
+    signals_block(&old);
+    error = pthread_create(&file->thread, NULL, poll_file, file);
+    signals_unblock(&old);
+    if (error == 0)
+        return file;
+    notes_close(&file->stop);
+    free(file);
+    errno = error;
+    return NULL;
+}
+
+void password_file_close(struct password_file *file)
+{
+    if (!file)
+        return;
+    notes_post_surely(&file->stop, NOTE_SIGNAL, 0);
+    pthread_join(file->thread, NULL);
+    notes_close(&file->stop);
+    free(file);
+}

@@ -1,0 +1,17 @@
+/* Rereads --password-file in the background, so that long commands survive a password rotation. */
+#ifndef CLI_PASSWORD_FILE_H
+#define CLI_PASSWORD_FILE_H
+
+#include "args.h"
+#include "redlock.h"
+
+struct password_file;
+
+/* Start passing changes of args->password_file to the client. Both arguments must outlive the
+ * result. Return NULL and set errno on failure. */
+struct password_file *password_file_watch(const struct cli_args *args, redlock_client *client);
+
+/* Stop watching and free `file`, which may be NULL. */
+void password_file_close(struct password_file *file);
+
+#endif
