@@ -370,7 +370,7 @@ void redlock_lock_options_init(redlock_lock_options *options)
     memset(options, 0, sizeof *options);
     options->size = sizeof *options;
     options->retry_base_ms = 10;
-    options->retry_cap_ms = 1000;
+    options->retry_cap_ms = 150;
 }
 
 void redlock_init_options_init(redlock_init_options *options)

@@ -9,7 +9,8 @@
 #include "validity.h"
 
 enum {
-    MOST_TRIES = 40 /* that make pauses longer: from a millisecond to the longest cap */
+    TIMER_SLACK_MS = 5, /* allowance for a timer that fires late */
+    MOST_TRIES = 40     /* that make pauses longer: from a millisecond to the longest cap */
 };
 
 int64_t redlock__pause_longest_ms(const struct redlock__lease *lease)
@@ -39,12 +40,11 @@ bool redlock__pause_begin(struct redlock__lease *lease, uint64_t *random, int64_
 {
     int64_t base = lease->retry_base_ms;
     int64_t round_trip = redlock__add(now_ns, -lease->round.start_ns);
-    int64_t base_end = redlock__add(now_ns, redlock__ms_to_ns(base));
     int64_t last = lease->wait_until_ns;
 
     if (last != REDLOCK__NEVER)
-        last -= redlock__max(2 * round_trip, REDLOCK__MS);
-    if (lease->once || last < base_end)
+        last -= 2 * round_trip + redlock__ms_to_ns(TIMER_SLACK_MS);
+    if (lease->once || last <= now_ns)
         return false;
     grow(lease);
     lease->state = REDLOCK__LEASE_WAITING;

@@ -13,8 +13,8 @@
 /* The upper end, now. */
 int64_t redlock__pause_longest_ms(const struct redlock__lease *lease);
 
-/* An attempt failed: WAITING for the next one. The last one is placed so that it can still answer
- * before the wait is over; false: there is no time for another. */
+/* Schedule a retry after a failed attempt. The backoff is cut short so that a final attempt can
+ * finish just before the wait ends. Returns false if there is no time for another attempt. */
 bool redlock__pause_begin(struct redlock__lease *lease, uint64_t *random, int64_t now_ns);
 
 /* WAITING, and an attempt now would be in vain: the next pause, as after one; upper_half: of those

@@ -429,13 +429,13 @@ static void stand_in_line(struct redlock__engine *engine, struct redlock__wake *
         block(engine, wake, now_ns);
 }
 
-/* As long as wake-ups come, asking again is only for when one gets lost. */
+/* Lengthen the backoff while wake-ups arrive, because polling only has to cover a lost one. */
 static void poll_less(struct redlock__engine *engine, struct redlock__wake *wake, int64_t now_ns)
 {
     struct redlock__lease *head = redlock__queue_head(wake->name);
     int64_t part_ms, last_ns, next_ns;
 
-    part_ms = redlock__max(head->retry_cap_ms / 8, head->retry_base_ms);
+    part_ms = redlock__max(head->retry_cap_ms / 2, head->retry_base_ms);
     if (redlock__pause_longest_ms(head) > part_ms)
         wake->eager = false;
     if (!redlock__wake_trusted(wake->name, now_ns) || wake->got || head->retry_ns <= now_ns ||

@@ -184,7 +184,7 @@ START_TEST(who_has_not_asked_yet_does_not_look)
 }
 END_TEST
 
-/* As long as wake-ups are trusted, each pause is an eighth of the longest at least: also those
+/* As long as wake-ups are trusted, each pause is half of the longest at least: also those
  * behind a look, of which the first are short. */
 START_TEST(who_trusts_in_wake_ups_hardly_looks)
 {
@@ -193,7 +193,7 @@ START_TEST(who_trusts_in_wake_ups_hardly_looks)
     line.held->lease->retry_base_ms = 10; /* it leaves the name alone no longer than that */
     ck_assert_int_eq(sim_release_now(sim, line.held), REDLOCK_OK);
     int64_t since_ns = sim->now_ns;
-    line.locks[0] = wait_for(sim, 0, 10, 1200);
+    line.locks[0] = wait_for(sim, 0, 10, 300);
     ck_assert_int_eq(sim_wait(sim, line.locks[1]), REDLOCK_OK);
     while (line.locks[0]->lease->last_reason != REDLOCK_BUSY && sim->now_ns < since_ns + SIM_S)
         sim_run(sim, SIM_MS);
@@ -224,7 +224,7 @@ START_TEST(who_cant_be_woken_trusts_in_nothing)
         sim_error(sim, i, SIM_BLPOP, "NOPERM no permissions to run it");
     ck_assert_int_eq(sim_release_now(sim, line.held), REDLOCK_OK);
     int64_t since_ns = sim->now_ns;
-    line.locks[0] = wait_for(sim, 0, 10, 2400);
+    line.locks[0] = wait_for(sim, 0, 10, 600);
     ck_assert_int_eq(sim_wait(sim, line.locks[1]), REDLOCK_OK);
     while (line.locks[0]->lease->last_reason != REDLOCK_BUSY && sim->now_ns < since_ns + SIM_S)
         sim_run(sim, SIM_MS);

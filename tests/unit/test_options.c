@@ -528,8 +528,8 @@ START_TEST(test_lock_option_out_of_range)
         {offsetof(redlock_lock_options, wait_ms), REDLOCK_MAX_WAIT_MS, 0},
         {offsetof(redlock_lock_options, wait_ms), REDLOCK_MAX_WAIT_MS + 1, REDLOCK_ERR_ARGUMENT},
         {offsetof(redlock_lock_options, retry_base_ms), 0, REDLOCK_ERR_ARGUMENT},
-        {offsetof(redlock_lock_options, retry_base_ms), 1000, 0},
-        {offsetof(redlock_lock_options, retry_base_ms), 1001, REDLOCK_ERR_ARGUMENT},
+        {offsetof(redlock_lock_options, retry_base_ms), 150, 0},
+        {offsetof(redlock_lock_options, retry_base_ms), 151, REDLOCK_ERR_ARGUMENT},
         {offsetof(redlock_lock_options, retry_cap_ms), INT64_MAX, REDLOCK_ERR_ARGUMENT},
         {offsetof(redlock_lock_options, max_hold_ms), -1, REDLOCK_ERR_ARGUMENT},
         {offsetof(redlock_lock_options, max_hold_ms), INT64_MAX, REDLOCK_ERR_ARGUMENT},
@@ -592,7 +592,7 @@ START_TEST(test_versions_of_lock_options)
     redlock_lock_options options, checked;
 
     ck_assert_int_eq(check_lock(NULL, &checked), 0);
-    ck_assert_int_eq(checked.retry_cap_ms, 1000);
+    ck_assert_int_eq(checked.retry_cap_ms, 150);
     redlock_lock_options_init(&options);
     options.wait_ms = 5000;
     options.retry_base_ms = -1;

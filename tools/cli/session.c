@@ -28,7 +28,6 @@
 #define NOTICE_SELDOM_NS (60000 * CLOCK_NS_PER_MS)
 #define SLICE_MS INT64_C(10000) /* a wait for ever is made of these, so that it can say why */
 #define FIRST_SLICE_MS INT64_C(3000)
-#define RETRY_MS INT64_C(500)             /* the least pause between attempts after the first */
 #define AGAIN_NS (9000 * CLOCK_NS_PER_MS) /* a little less than a slice */
 #define REASON_LEN 2048
 
@@ -270,7 +269,6 @@ static int acquire_for_ever(struct attempt *attempt)
             notes_post(attempt->notes, NOTE_NO_QUORUM, rc, 0);
         }
         options.wait_ms = SLICE_MS;
-        options.retry_base_ms = RETRY_MS;
     }
 }
 

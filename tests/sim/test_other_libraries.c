@@ -1,0 +1,102 @@
+/*
+ * Waiting for a lock held by another Redlock library. Such a holder sends no wake-up, so the waiter
+ * has to notice the release by polling.
+ */
+#include "scenario.h"
+
+enum {
+    NODES = 5,
+    TTL_MS = 60000,
+    RUNS = 100,
+    /* redsync retries after a uniform delay D of 50 to 250 ms. Its mean wait is E[D^2] / 2E[D]. */
+    REDSYNC_MEAN_HANDOVER_MS = 86
+};
+
+/* Create a simulation in which another library holds "k". Timers fire up to 2 ms late. */
+static struct sim *create_held_lock(uint64_t seed)
+{
+    struct sim_config config = sim_defaults(NODES, 1, seed);
+    struct sim *sim;
+
+    config.lateness_ns = 2 * SIM_MS;
+    sim = scenario_with(&config);
+    for (uint32_t i = 0; i < NODES; i++)
+        sim_set_foreign(sim, i, "k", TTL_MS);
+    return sim;
+}
+
+static struct redlock__lease_config default_wait(int64_t wait_ms)
+{
+    struct redlock__lease_config config = sim_lock_config(10000);
+    redlock_lock_options defaults;
+
+    redlock_lock_options_init(&defaults);
+    config.wait_ms = wait_ms;
+    config.retry_base_ms = defaults.retry_base_ms;
+    config.retry_cap_ms = defaults.retry_cap_ms;
+    return config;
+}
+
+/* Release the other library's lock after `hold_ms`. Return the waiter's delay in nanoseconds. */
+static int64_t measure_handover(uint64_t seed, const struct redlock__lease_config *config,
+                                int64_t hold_ms)
+{
+    struct sim *sim = create_held_lock(seed);
+    struct sim_lock *lock = sim_acquire(sim, 0, "k", config, NULL);
+    int64_t released_ns, delay_ns;
+
+    sim_run(sim, hold_ms * SIM_MS);
+    for (uint32_t i = 0; i < NODES; i++)
+        sim_vanish(sim, i, "k");
+    released_ns = sim->now_ns;
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
+    delay_ns = sim->now_ns - released_ns;
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+    sim_run(sim, 20 * SIM_MS);
+    scenario_end(sim);
+    return delay_ns;
+}
+
+START_TEST(test_handover_is_as_quick_as_with_redsync)
+{
+    struct redlock__lease_config config = default_wait(REDLOCK_WAIT_FOREVER);
+    int64_t total_ns = 0;
+
+    for (int run = 0; run < RUNS; run++) {
+        int64_t delay_ns = measure_handover((uint64_t)run, &config, 3000 + 7 * run);
+
+        ck_assert_int_lt(delay_ns, 160 * SIM_MS);
+        total_ns += delay_ns;
+    }
+    ck_assert_int_lt(total_ns / RUNS, REDSYNC_MEAN_HANDOVER_MS * SIM_MS);
+}
+END_TEST
+
+START_TEST(test_final_attempt_survives_a_late_timer)
+{
+    struct redlock__lease_config config = default_wait(3000);
+
+    for (uint64_t run = 0; run < RUNS; run++)
+        (void)measure_handover(run, &config, config.wait_ms - 15);
+}
+END_TEST
+
+START_TEST(test_final_attempt_cuts_a_long_backoff_short)
+{
+    struct redlock__lease_config config = default_wait(3000);
+
+    config.retry_base_ms = config.retry_cap_ms = 2000;
+    (void)measure_handover(1, &config, config.wait_ms - 15);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("other_libraries");
+    TCase *tcase = scenario_case(suite, "waiting", 60);
+
+    tcase_add_test(tcase, test_handover_is_as_quick_as_with_redsync);
+    tcase_add_test(tcase, test_final_attempt_survives_a_late_timer);
+    tcase_add_test(tcase, test_final_attempt_cuts_a_long_backoff_short);
+    return scenario_main(suite);
+}
