@@ -398,6 +398,38 @@ START_TEST(test_keys_of_any_bytes)
 }
 END_TEST
 
+START_TEST(test_key_with_other_data_is_not_a_conflict)
+{
+    static const char *const causes[] = {"not a string", "no TTL"};
+
+    for (int i = 0; i < N / 2 + 1; i++) {
+        if (_i == 0)
+            servers_command(i, "HSET", "k", "field", "value", NULL);
+        else
+            servers_command(i, "SET", "k", "value", NULL);
+    }
+    ck_assert_int_eq(RUN(&driver, "run", "-n", "-E", "0", "k", "--", "true"), 78);
+    driver_expect_said(&driver, causes[_i]);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 78);
+    driver_expect_said(&driver, causes[_i]);
+
+    /* Follow the remedy. The keys that remain on a minority are harmless. */
+    servers_command(0, "DEL", "k", NULL);
+    WAIT_UNTIL(count_keys("k") == N / 2);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "50s", "k"), 0);
+    ck_assert_int_eq(RUN(&driver, "acquire", "k"), 75);
+}
+END_TEST
+
+START_TEST(test_run_stops_waiting_for_a_key_that_never_expires)
+{
+    for (int i = 0; i < N; i++)
+        servers_command(i, "SET", "k", "value", NULL);
+    ck_assert_int_eq(RUN(&driver, "run", "k", "--", "true"), 78);
+    driver_expect_said(&driver, "no TTL");
+}
+END_TEST
+
 static Suite *commands_suite(void)
 {
     Suite *suite = suite_create("cli commands");
@@ -414,6 +446,8 @@ static Suite *commands_suite(void)
     tcase_add_test(five, test_token_counts_every_primary_that_has_the_key);
     tcase_add_loop_test(five, test_extend_with_any_two_of_five_killed, 0, N);
     tcase_add_test(five, test_signal_ends_a_waiting_acquire);
+    tcase_add_loop_test(five, test_key_with_other_data_is_not_a_conflict, 0, 2);
+    tcase_add_test(five, test_run_stops_waiting_for_a_key_that_never_expires);
     tcase_add_test(five, test_prefix_is_part_of_the_key);
     tcase_add_test(five, test_two_of_five_killed_works);
     tcase_add_test(five, test_three_of_five_killed_is_69_and_lists_each);

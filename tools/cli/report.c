@@ -244,7 +244,13 @@ static void say_no_quorum(const struct session *session, const char *key)
 
 static void say_misconfigured(const struct session *session, const char *key)
 {
-    report_say(session->args, "%s: %s", key, redlock_strerror(REDLOCK_ERR_MISCONFIGURED));
+    if (session->not_a_lock)
+        report_say(session->args,
+                   "the key %s holds data that is not a lock. Choose another key, or delete this "
+                   "one with DEL if the data is not needed",
+                   key);
+    else
+        report_say(session->args, "%s: %s", key, redlock_strerror(REDLOCK_ERR_MISCONFIGURED));
     say_nodes(session, report_say);
 }
 

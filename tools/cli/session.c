@@ -19,6 +19,7 @@
 
 #include "clock.h"
 #include "duration.h"
+#include "members.h"
 #include "password_file.h"
 #include "report.h"
 #include "signals.h"
@@ -241,6 +242,57 @@ struct attempt {
     redlock_node_result refusals[REDLOCK_MAX_NODES]; /* under the mutex: of the last slice */
 };
 
+/* Return the reason why an inspected key cannot be a lock, or NULL if it can. */
+static const char *find_key_problem(const redlock_node_result *node)
+{
+    if (node->vote == REDLOCK_VOTE_ERROR && strncmp(node->text, "WRONGTYPE", 9) == 0)
+        return "the key is not a string (WRONGTYPE)";
+    if (node->vote == REDLOCK_VOTE_OTHER_OWNER && node->remaining_ms < 0)
+        return "the key has no TTL and will never expire";
+    return NULL;
+}
+
+/* Return 1 if other data at the lock key prevents a quorum, and describe it in session->results.
+ * SET NX gives the same reply for such data as for a held lock. */
+static int key_has_other_data(struct session *session)
+{
+    redlock_node_result nodes[REDLOCK_MAX_NODES];
+    redlock_inspection found = {0};
+    size_t quorum = members_quorum(session), usable = 0, blocked = 0;
+
+    if (redlock_inspect(session->client, session->args->key, session->key_len, &found, nodes,
+                        session->node_count, NULL) != REDLOCK_OK)
+        return 0;
+    for (size_t i = 0; i < session->node_count; i++) {
+        const char *problem = find_key_problem(&nodes[i]);
+
+        if (problem) {
+            nodes[i].vote = REDLOCK_VOTE_ERROR;
+            snprintf(nodes[i].text, sizeof nodes[i].text, "%s", problem);
+            blocked++;
+        } else if (nodes[i].vote == REDLOCK_VOTE_FREE ||
+                   nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER) {
+            usable++;
+        }
+    }
+    if (usable >= quorum || usable + blocked < quorum)
+        return 0;
+    memcpy(session->results, nodes, session->node_count * sizeof nodes[0]);
+    return 1;
+}
+
+/* Call redlock_acquire(), and report other data at the key as a misconfiguration. */
+static int acquire_lock(struct attempt *attempt, const redlock_lock_options *options)
+{
+    struct session *session = attempt->session;
+    int rc = redlock_acquire(session->client, session->args->key, session->args->ttl_ms, options,
+                             &attempt->lock, &session->error);
+
+    session->not_a_lock =
+        (rc == REDLOCK_BUSY || rc == REDLOCK_TIMED_OUT) && key_has_other_data(session);
+    return session->not_a_lock ? REDLOCK_ERR_MISCONFIGURED : rc;
+}
+
 /* 1 if a wait for ever goes on after it. */
 static int is_worth_waiting(int rc)
 {
@@ -258,8 +310,7 @@ static int acquire_for_ever(struct attempt *attempt)
 
     options.wait_ms = FIRST_SLICE_MS;
     for (;;) {
-        rc = redlock_acquire(session->client, session->args->key, session->args->ttl_ms, &options,
-                             &attempt->lock, &session->error);
+        rc = acquire_lock(attempt, &options);
         if (!is_worth_waiting(rc))
             return rc;
         if (rc == REDLOCK_NO_QUORUM) {
@@ -275,14 +326,12 @@ static int acquire_for_ever(struct attempt *attempt)
 static void *attempt_main(void *context)
 {
     struct attempt *attempt = context;
-    struct session *session = attempt->session;
     int rc;
 
     if (attempt->options->wait_ms == REDLOCK_WAIT_FOREVER)
         rc = acquire_for_ever(attempt);
     else
-        rc = redlock_acquire(session->client, session->args->key, session->args->ttl_ms,
-                             attempt->options, &attempt->lock, &session->error);
+        rc = acquire_lock(attempt, attempt->options);
     notes_post_surely(attempt->notes, NOTE_ACQUIRED, rc);
     return NULL;
 }

@@ -15,7 +15,8 @@ struct session {
     redlock_node_result results[REDLOCK_MAX_NODES]; /* of the last operation */
     redlock_error error;                            /* of the last operation; fills `results` */
     size_t node_count;
-    int nested; /* redlock_acquire() was not called: an outer run has the lock */
+    int not_a_lock; /* the acquire failed because the key holds other data */
+    int nested;     /* redlock_acquire() was not called: an outer run has the lock */
 };
 
 /* Returns CLI_CONTINUE, or an exit status: everything is said. session_close() in either case. */
