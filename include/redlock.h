@@ -517,14 +517,23 @@ REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
 REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *token, size_t token_size,
                                                 redlock_error *error);
 
-/*
- * Makes a handle from a token text of redlock_export() or redlock_detach(). Its
- * validity is 0 until a first redlock_extend() succeeds: only the primaries know
- * what is left. Sends nothing. An adopted lock is not renewed before that.
- * A node that has restarted since the token was made counts only if it is durable.
- * Threads: any. Blocks: never.
- * Returns 0; errors TOKEN, MEMBERS (the token was made with another list of
- * primaries, or the same in another order), and those of redlock_acquire.
+/**
+ * Create a lock handle from a token written by redlock_export() or redlock_detach().
+ *
+ * The handle has the fencing token and the TTL of the exported lock, limited to the client's
+ * maximum TTL. It is not held or renewed until redlock_extend() succeeds, because only the nodes
+ * know the remaining time. A node that has restarted since the export counts only if it is durable.
+ *
+ * Thread-safe. Does not block and sends nothing.
+ *
+ * @param client   A client with the same node addresses as the exporter, in any order.
+ * @param key      The key of the exported lock.
+ * @param token    The token. It is not retained.
+ * @param options  Lock options, or NULL for the defaults. `wait_ms` and `fence` have no effect.
+ * @param lock     Receives the handle, which the caller must release or detach.
+ * @param error    Receives the details of a failure. May be NULL.
+ * @return REDLOCK_OK; REDLOCK_ERR_TOKEN if the token is malformed; REDLOCK_ERR_NODE_LIST if it
+ *         belongs to other nodes; or an argument or resource error of redlock_acquire().
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_import(redlock_client *client, const char *key,
                                                 const char *token,
@@ -547,11 +556,49 @@ REDLOCK_API int64_t redlock_remaining_ms(const redlock_lock *lock);
  * Threads: any. Blocks: never on the network. */
 REDLOCK_API int64_t redlock_deadline_ns(const redlock_lock *lock);
 
-/* Writes the token text without giving the lock away: both may hold it then, and who
- * loses it leaves the keys to the other. token_size must be at least REDLOCK_TOKEN_LEN.
- * Threads: any. Blocks: never on the network.
- * Returns 0; errors STATE (not acquired, or lost, or its release has begun), ARGUMENT, FORKED. */
-REDLOCK_API int redlock_export(const redlock_lock *lock, char *token, size_t token_size,
+/**
+ * Get the TTL of the acquire, import or last successful extend. Renewals use this TTL.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param lock  A lock handle.
+ * @return The TTL in milliseconds, or 0 if `lock` is NULL or belongs to a parent process.
+ */
+REDLOCK_API int64_t redlock_ttl_ms(const redlock_lock *lock);
+
+/**
+ * Copy the random value that the nodes store at the lock's key, for example to log it.
+ *
+ * Thread-safe. Does not block, and does not change the lock.
+ *
+ * @param lock        A held or imported lock.
+ * @param owner       Receives a printable, NUL-terminated string.
+ * @param owner_size  Size of `owner` in bytes, at least REDLOCK_OWNER_LEN.
+ * @return REDLOCK_OK; REDLOCK_ERR_STATE if the lock is not acquired, lost or being released;
+ *         REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
+ */
+REDLOCK_API int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size);
+
+/**
+ * Share a lock with another process, which passes the token to redlock_import().
+ *
+ * The token carries the owner value, the TTL, the fencing token and the nodes that have granted the
+ * lock so far. Any process with the token can extend and release the lock.
+ *
+ * Exporting changes the lock. If this handle loses it, the keys are left for the other holder, and
+ * in standard mode an extend needs EVAL from now on. Use redlock_owner() to identify a lock, and
+ * redlock_detach() to hand it over completely.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param lock        A held or imported lock. The caller must still release or detach it.
+ * @param token       Receives a printable, NUL-terminated string.
+ * @param token_size  Size of `token` in bytes, at least REDLOCK_TOKEN_LEN.
+ * @param error       Receives the details of a failure. May be NULL.
+ * @return REDLOCK_OK; REDLOCK_ERR_STATE if the lock is not acquired, lost or being released;
+ *         REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
+ */
+REDLOCK_API int redlock_export(redlock_lock *lock, char *token, size_t token_size,
                                redlock_error *error);
 
 /*

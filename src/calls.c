@@ -179,13 +179,17 @@ int redlock__engine_adopt(struct redlock__engine *engine, const void *key, size_
                           const struct redlock__lease_config *config, int64_t now_ns,
                           struct redlock__lease **created)
 {
+    struct redlock__lease_config imported = *config;
     struct redlock__lease *lease;
     int rc;
 
+    imported.fence = token->fence != 0;
     redlock__engine_handle_deadline(engine, now_ns);
-    rc = lease_new(engine, key, key_len, config, now_ns, &lease);
+    imported.ttl_ms = redlock__min(config->ttl_ms, engine->fleet.max_ttl_ms);
+    rc = lease_new(engine, key, key_len, &imported, now_ns, &lease);
     if (rc != REDLOCK_OK)
         return rc;
+    lease->fence = token->fence;
     redlock__timers_set(&engine->lease_timers, &lease->timer, REDLOCK__NEVER);
     redlock__lease_start_adopted(lease, token->counted);
     lease->counted_state = lease->state;
@@ -212,8 +216,10 @@ void redlock__engine_export(const struct redlock__engine *engine,
     int64_t cut_ms;
     uint32_t cut = redlock__grant_share(lease->grant, &cut_ms);
 
-    *token =
-        (struct redlock__token){.counted = lease->counted, .distrusted = lease->grant->distrusted};
+    *token = (struct redlock__token){.ttl_ms = lease->ttl_ms,
+                                     .fence = lease->fence,
+                                     .counted = lease->counted,
+                                     .distrusted = lease->grant->distrusted};
     memcpy(token->value, redlock__grant_token(lease->grant).hex, sizeof token->value);
     if (cut != 0 && cut_ms < engine->fleet.max_ttl_ms) {
         token->cut = cut;

@@ -194,13 +194,6 @@ static int adopt_locked(redlock_lock *lock, const struct redlock__request *reque
     return 0;
 }
 
-/* Return the TTL that an imported lock has until its first extend. */
-static int64_t import_ttl_ms(const redlock_client *client)
-{
-    return client->settings->max_ttl_ms != 0 ? redlock__min(client->settings->max_ttl_ms, 10000)
-                                             : 10000;
-}
-
 int redlock_import(redlock_client *client, const char *key, const char *token,
                    const redlock_lock_options *options, redlock_lock **lock, redlock_error *error)
 {
@@ -211,10 +204,13 @@ int redlock_import(redlock_client *client, const char *key, const char *token,
 
     if (client == NULL || token == NULL)
         return redlock__result(error, REDLOCK_ERR_ARGUMENT);
-    rc = redlock__request_check(client, key, import_ttl_ms(client), options, lock, &request);
-    if (rc == 0)
-        rc = redlock__token_parse(token, client->settings->n, client->settings->fingerprint,
-                                  &parsed);
+    rc = redlock__token_parse(token, &client->settings->token_list, &parsed);
+    if (rc != 0)
+        return redlock__result(error, rc);
+    /* A client with a lower maximum TTL must still be able to release the lock. */
+    if (client->settings->max_ttl_ms != 0)
+        parsed.ttl_ms = redlock__min(parsed.ttl_ms, client->settings->max_ttl_ms);
+    rc = redlock__request_check(client, key, parsed.ttl_ms, options, lock, &request);
     if (rc != 0)
         return redlock__result(error, rc);
     made = redlock__enter_with_lock(client, &request.options, &cancel_state);
@@ -364,7 +360,7 @@ static void write_token(const redlock_client *client, const struct redlock__leas
     struct redlock__token exported;
 
     redlock__engine_export(client->engine, lease, &exported);
-    redlock__token_format(&exported, client->settings->n, client->settings->fingerprint, token);
+    redlock__token_format(&exported, &client->settings->token_list, token);
 }
 
 /* Stop renewal and wait for the round in flight. Return 0 if the lock can then be handed over, or
@@ -498,7 +494,47 @@ int redlock_margin(const redlock_lock *lock)
     return margin;
 }
 
-int redlock_export(const redlock_lock *lock, char *token, size_t token_size, redlock_error *error)
+int64_t redlock_ttl_ms(const redlock_lock *lock)
+{
+    const struct redlock__lease *lease = look_at(lock);
+    int64_t ttl_ms;
+
+    if (lease == NULL)
+        return 0;
+    ttl_ms = lease->ttl_ms;
+    (void)pthread_mutex_unlock(&lock->client->mutex);
+    return ttl_ms;
+}
+
+/* Return true if the lease was acquired or imported, and is neither lost nor being released. */
+static bool may_be_held(const struct redlock__lease *lease)
+{
+    return lease->op != REDLOCK__OP_RELEASE &&
+           (lease->state == REDLOCK__LEASE_HELD || lease->state == REDLOCK__LEASE_RENEWING ||
+            lease->state == REDLOCK__LEASE_ADOPTED);
+}
+
+int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size)
+{
+    const struct redlock__lease *lease;
+    int rc = REDLOCK_ERR_STATE;
+
+    if (lock == NULL || owner == NULL || owner_size < REDLOCK_OWNER_LEN)
+        return REDLOCK_ERR_ARGUMENT;
+    if (!redlock__client_here(lock->client))
+        return REDLOCK_ERR_FORKED;
+    lease = look_at(lock);
+    if (lease == NULL)
+        return rc;
+    if (may_be_held(lease)) {
+        (void)snprintf(owner, owner_size, "%s", redlock__grant_token(lease->grant).hex);
+        rc = REDLOCK_OK;
+    }
+    (void)pthread_mutex_unlock(&lock->client->mutex);
+    return rc;
+}
+
+int redlock_export(redlock_lock *lock, char *token, size_t token_size, redlock_error *error)
 {
     const struct redlock__lease *lease;
     int rc = REDLOCK_ERR_STATE;
@@ -510,9 +546,7 @@ int redlock_export(const redlock_lock *lock, char *token, size_t token_size, red
     lease = look_at(lock);
     if (lease == NULL)
         return redlock__result(error, rc);
-    if (lease->op != REDLOCK__OP_RELEASE &&
-        (lease->state == REDLOCK__LEASE_HELD || lease->state == REDLOCK__LEASE_RENEWING ||
-         lease->state == REDLOCK__LEASE_ADOPTED)) {
+    if (may_be_held(lease)) {
         write_token(lock->client, lease, token);
         rc = 0;
     }

@@ -43,18 +43,13 @@ static bool same_server(const struct redlock__endpoint *a, const struct redlock_
     return a->local == b->local && a->port == b->port && strcmp(a->host, b->host) == 0;
 }
 
-/* FNV-1a over the addresses, each with its final NUL. Source: Fowler, Noll, Vo, RFC 9923. */
-static uint32_t fingerprint(const struct redlock__settings *settings)
+static void init_token_list(struct redlock__settings *settings)
 {
-    uint32_t hash = UINT32_C(2166136261);
+    const char *addresses[REDLOCK_MAX_NODES] = {0};
 
-    for (uint32_t i = 0; i < settings->n; i++) {
-        const char *byte = settings->endpoints[i].address;
-        do
-            hash = (hash ^ (uint8_t)*byte) * UINT32_C(16777619);
-        while (*byte++ != '\0');
-    }
-    return hash;
+    for (uint32_t i = 0; i < settings->n; i++)
+        addresses[i] = settings->endpoints[i].address;
+    redlock__token_list_init(&settings->token_list, addresses, settings->n);
 }
 
 /* ---- client options ----------------------------------------------------- */
@@ -245,7 +240,7 @@ static int fill_settings(struct redlock__settings *settings, const redlock_optio
     settings->log = o->log;
     settings->log_context = o->log_context;
     settings->external_loop = o->external_loop != 0;
-    settings->fingerprint = fingerprint(settings);
+    init_token_list(settings);
     settings->prefix_len = strlen(prefix);
     settings->prefix = copy_text(prefix, settings->prefix_len);
     settings->client_name = copy_text(name, strlen(name));

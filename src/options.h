@@ -16,6 +16,7 @@
 #include "endpoint.h"
 #include "redlock.h"
 #include "tls_options.h"
+#include "token.h"
 
 enum {
     REDLOCK__MAX_NAME_LEN = 64,       /* of client_name */
@@ -38,7 +39,7 @@ struct redlock__settings {
     void *log_context;
     bool external_loop;
     struct redlock__tls_settings tls;
-    uint32_t fingerprint; /* of the list of endpoints, in their order */
+    struct redlock__token_list token_list;
     struct redlock__endpoint endpoints[REDLOCK_MAX_NODES];
 };
 

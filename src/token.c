@@ -6,6 +6,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fence.h"
+
+#define FNV_OFFSET_BASIS UINT32_C(2166136261)
+#define FNV_PRIME UINT32_C(16777619)
+
 enum {
     FLAG_COUNTED = 1,
     FLAG_DISTRUSTED = 2,
@@ -13,35 +18,60 @@ enum {
     ALL_FLAGS = 7,
 
     LIST_DIGITS = 8,
-    MAX_CUT_DIGITS = 10,
+    MAX_NUMBER_DIGITS = 14,
     NODE_DIGITS = 9
 };
 
-_Static_assert(REDLOCK__TOKEN_VALUE_LEN + LIST_DIGITS + MAX_CUT_DIGITS + sizeof ":--" +
+_Static_assert(REDLOCK__TOKEN_VALUE_LEN + LIST_DIGITS + 3 * MAX_NUMBER_DIGITS + sizeof ":----" +
                        REDLOCK_MAX_NODES * NODE_DIGITS <=
                    REDLOCK_TOKEN_LEN,
                "the longest token must fit");
 
 static const char hex_digits[] = "0123456789abcdef";
 
+/* Add a string and its terminator to an FNV-1a hash. */
+static uint32_t hash_string(uint32_t hash, const char *text)
+{
+    do
+        hash = (hash ^ (uint8_t)*text) * FNV_PRIME;
+    while (*text++ != '\0');
+    return hash;
+}
+
+void redlock__token_list_init(struct redlock__token_list *list, const char *const *addresses,
+                              uint32_t count)
+{
+    *list = (struct redlock__token_list){.count = count, .fingerprint = FNV_OFFSET_BASIS};
+    for (uint32_t i = 0; i < count; i++) { /* insertion sort */
+        uint32_t rank = i;
+
+        for (; rank > 0 && strcmp(addresses[list->order[rank - 1]], addresses[i]) > 0; rank--)
+            list->order[rank] = list->order[rank - 1];
+        list->order[rank] = (uint8_t)i;
+    }
+    for (uint32_t rank = 0; rank < count; rank++)
+        list->fingerprint = hash_string(list->fingerprint, addresses[list->order[rank]]);
+}
+
 uint32_t redlock__token_run(const char *run_id)
 {
-    uint32_t hash = UINT32_C(2166136261); /* FNV-1a */
+    uint32_t hash = hash_string(FNV_OFFSET_BASIS, run_id);
 
     if (run_id[0] == '\0')
         return 0;
-    for (; *run_id != '\0'; run_id++)
-        hash = (hash ^ (uint8_t)*run_id) * UINT32_C(16777619);
     return hash != 0 ? hash : 1;
 }
 
-void redlock__token_format(const struct redlock__token *token, uint32_t node_count, uint32_t list,
-                           char text[REDLOCK_TOKEN_LEN])
+void redlock__token_format(const struct redlock__token *token,
+                           const struct redlock__token_list *list, char text[REDLOCK_TOKEN_LEN])
 {
-    int used = snprintf(text, REDLOCK_TOKEN_LEN, "%s:%08" PRIx32 "-%" PRIx64 "-", token->value,
-                        list, (uint64_t)token->cut_ms);
+    int used =
+        snprintf(text, REDLOCK_TOKEN_LEN, "%s:%08" PRIx32 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-",
+                 token->value, list->fingerprint, (uint64_t)token->ttl_ms, (uint64_t)token->fence,
+                 (uint64_t)token->cut_ms);
 
-    for (uint32_t i = 0; i < node_count; i++) {
+    for (uint32_t rank = 0; rank < list->count; rank++) {
+        uint32_t i = list->order[rank];
         uint32_t flags = (token->counted >> i & 1) * FLAG_COUNTED |
                          (token->distrusted >> i & 1) * FLAG_DISTRUSTED |
                          (token->cut >> i & 1) * FLAG_CUT;
@@ -55,7 +85,7 @@ void redlock__token_format(const struct redlock__token *token, uint32_t node_cou
  */
 static bool read_hex(const char **text, size_t min, size_t max, uint64_t *number)
 {
-    char digits[MAX_CUT_DIGITS + 1] = "";
+    char digits[MAX_NUMBER_DIGITS + 1] = "";
     size_t count = strspn(*text, hex_digits);
 
     if (count < min)
@@ -68,10 +98,24 @@ static bool read_hex(const char **text, size_t min, size_t max, uint64_t *number
     return true;
 }
 
-/* Read the NODES field. Returns false unless it has exactly `node_count` valid entries. */
-static bool read_nodes(const char *text, uint32_t node_count, struct redlock__token *token)
+/* Read a number and the dash that ends it. Returns false if it is malformed or above `max`. */
+static bool read_field(const char **text, int64_t max, int64_t *field)
 {
-    for (uint32_t i = 0; i < node_count; i++) {
+    uint64_t number;
+
+    if (!read_hex(text, 1, MAX_NUMBER_DIGITS, &number) || number > (uint64_t)max || **text != '-')
+        return false;
+    *field = (int64_t)number;
+    (*text)++;
+    return true;
+}
+
+/* Read the NODES field. Returns false unless it has exactly one valid entry for each node. */
+static bool read_nodes(const char *text, const struct redlock__token_list *list,
+                       struct redlock__token *token)
+{
+    for (uint32_t rank = 0; rank < list->count; rank++) {
+        uint32_t i = list->order[rank];
         uint32_t bit = UINT32_C(1) << i;
         uint64_t flags, run;
 
@@ -85,25 +129,26 @@ static bool read_nodes(const char *text, uint32_t node_count, struct redlock__to
     return *text == '\0';
 }
 
-int redlock__token_parse(const char *text, uint32_t node_count, uint32_t list,
+int redlock__token_parse(const char *text, const struct redlock__token_list *list,
                          struct redlock__token *token)
 {
     struct redlock__token parsed = {0};
-    uint64_t token_list, cut_ms;
+    int64_t fingerprint;
 
     if (strspn(text, hex_digits) != REDLOCK__TOKEN_VALUE_LEN)
         return REDLOCK_ERR_TOKEN;
     memcpy(parsed.value, text, REDLOCK__TOKEN_VALUE_LEN);
     text += REDLOCK__TOKEN_VALUE_LEN;
-    if (*text++ != ':' || !read_hex(&text, LIST_DIGITS, LIST_DIGITS, &token_list) ||
-        *text++ != '-' || !read_hex(&text, 1, MAX_CUT_DIGITS, &cut_ms) || *text++ != '-')
+    if (*text++ != ':' || !read_field(&text, UINT32_MAX, &fingerprint) ||
+        !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.ttl_ms) ||
+        !read_field(&text, REDLOCK__FENCE_MAX, &parsed.fence) ||
+        !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.cut_ms))
         return REDLOCK_ERR_TOKEN;
-    if (token_list != list)
+    if (fingerprint != list->fingerprint)
         return REDLOCK_ERR_NODE_LIST;
-    if (!read_nodes(text, node_count, &parsed) || parsed.counted == 0 ||
-        cut_ms > REDLOCK_MAX_TTL_MS || (parsed.cut == 0) != (cut_ms == 0))
+    if (!read_nodes(text, list, &parsed) || parsed.counted == 0 || parsed.ttl_ms == 0 ||
+        (parsed.cut == 0) != (parsed.cut_ms == 0))
         return REDLOCK_ERR_TOKEN;
-    parsed.cut_ms = (int64_t)cut_ms;
     *token = parsed;
     return 0;
 }

@@ -1,8 +1,9 @@
 /*
  * The exported form of a lock, which lets another process extend or release it.
  *
- * The text is "VALUE:LIST-CUT-NODES" in lower-case hexadecimal. NODES has nine digits for each
- * node: one for the node's flags and eight for its run.
+ * The text is "VALUE:LIST-TTL-FENCE-CUT-NODES" in lower-case hexadecimal. NODES has nine digits for
+ * each node: one for the node's flags and eight for its run. The nodes are sorted by address, so
+ * the text does not depend on the order in which a client lists them.
  */
 #ifndef REDLOCK__TOKEN_H
 #define REDLOCK__TOKEN_H
@@ -17,6 +18,8 @@ enum {
 
 struct redlock__token {
     char value[REDLOCK__TOKEN_VALUE_LEN + 1];
+    int64_t ttl_ms;      /* of the last successful acquire or extend */
+    int64_t fence;       /* fencing token, or 0 */
     uint32_t counted;    /* the lease's counted set */
     uint32_t distrusted; /* nodes whose copy of the key may come from a snapshot */
     uint32_t cut;        /* nodes where a delayed extend may still lower the TTL to cut_ms */
@@ -24,17 +27,28 @@ struct redlock__token {
     uint32_t runs[REDLOCK_MAX_NODES]; /* see redlock__token_run() */
 };
 
+/* A client's node list in the order that tokens use. */
+struct redlock__token_list {
+    uint32_t count;
+    uint32_t fingerprint;             /* digest of the sorted addresses */
+    uint8_t order[REDLOCK_MAX_NODES]; /* the client's node indexes, sorted by address */
+};
+
+/* Fill `list` from `count` node addresses. The addresses are not retained. */
+void redlock__token_list_init(struct redlock__token_list *list, const char *const *addresses,
+                              uint32_t count);
+
 /* Return the 32-bit digest that identifies a server's run in a token, or 0 if `run_id` is empty. */
 uint32_t redlock__token_run(const char *run_id);
 
-/* Write the text of a token for `node_count` nodes. `list` is the fingerprint of the node list. */
-void redlock__token_format(const struct redlock__token *token, uint32_t node_count, uint32_t list,
-                           char text[REDLOCK_TOKEN_LEN]);
+/* Write the text of a token. */
+void redlock__token_format(const struct redlock__token *token,
+                           const struct redlock__token_list *list, char text[REDLOCK_TOKEN_LEN]);
 
 /* Parse the text of a token. Returns 0, REDLOCK_ERR_TOKEN if the text is malformed, or
  * REDLOCK_ERR_NODE_LIST if it was made for another node list. `token` is written only on success.
  */
-int redlock__token_parse(const char *text, uint32_t node_count, uint32_t list,
+int redlock__token_parse(const char *text, const struct redlock__token_list *list,
                          struct redlock__token *token);
 
 #endif

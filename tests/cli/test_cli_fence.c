@@ -350,6 +350,22 @@ START_TEST(test_replacing_the_only_node)
 }
 END_TEST
 
+START_TEST(test_extend_takes_ttl_and_fencing_token_from_the_token)
+{
+    char token[128];
+    int64_t fence;
+
+    driver_mark();
+    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "47s", "--fence", "k"), 0);
+    fence = take_fence(token);
+    ck_assert_int_eq(RUN(&driver, "extend", "--json", "k", token), 0);
+    ck_assert_int_eq(number_behind(driver.out.bytes, "\"ttl_ms\":"), 47000);
+    ck_assert_int_eq(number_behind(driver.out.bytes, "\"fence\":"), fence);
+    ck_assert_int_eq(RUN(&driver, "extend", "k", token), 0);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 1);
+}
+END_TEST
+
 static Suite *fence_suite(void)
 {
     Suite *suite = suite_create("cli fence");
@@ -368,6 +384,7 @@ static Suite *fence_suite(void)
     tcase_add_checked_fixture(bare, set_up_bare, tear_down);
     tcase_set_timeout(bare, 60);
     tcase_add_test(bare, test_unmarked_primaries_and_what_to_type);
+    tcase_add_test(bare, test_extend_takes_ttl_and_fencing_token_from_the_token);
     tcase_add_test(bare, test_the_smallest_set_of_rights_is_enough);
     tcase_add_test(bare, test_a_majority_that_forgot_is_told_from_where_to_go_on);
     tcase_add_test(bare, test_one_that_forgot_recovers_by_itself);

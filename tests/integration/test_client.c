@@ -346,15 +346,12 @@ START_TEST(test_detach_and_adopt)
     redlock_client *client = client_of_all(), *other = client_of_all(), *stranger;
     struct lock_request request = lock_request(5000, 0);
     redlock_lock *lock = acquire_key(client, "job", &request), *adopted = NULL;
-    const char *turned[N];
-    redlock_options turned_options = patient_options(turned, N);
+    redlock_options fewer_nodes = patient_options(servers_uris(), N - 2);
     char token[REDLOCK_TOKEN_LEN], again[REDLOCK_TOKEN_LEN];
 
     ck_assert_int_eq(redlock_detach(lock, token, sizeof token - 1, NULL), REDLOCK_ERR_ARGUMENT);
     ck_assert_int_eq(redlock_detach(lock, token, sizeof token, NULL), 0);
-    for (int i = 0; i < N; i++)
-        turned[i] = servers_uri(N - 1 - i);
-    stranger = new_client(&turned_options);
+    stranger = new_client(&fewer_nodes);
     ck_assert_int_eq(
         redlock_import(stranger, "job", token, &request.options, &adopted, test_error()),
         REDLOCK_ERR_NODE_LIST);

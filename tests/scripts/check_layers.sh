@@ -24,7 +24,6 @@ layers='
 error
 validity
 random
-token
 marker
 fence         validity
 command       fence marker
@@ -38,6 +37,7 @@ lease         validity command fence round grant hold pause record timers
 hold          validity lease
 pause         validity random lease
 queue         validity lease
+token         fence
 inspection    validity command
 clock         validity
 facts         command clock fence marker
@@ -68,7 +68,7 @@ endpoint
 tls_options   endpoint
 tls           endpoint tls_options
 tls_none      tls
-options       validity endpoint tls_options
+options       validity token endpoint tls_options
 system
 resolver      validity endpoint system
 io            validity command node engine options system io_state

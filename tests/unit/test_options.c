@@ -753,13 +753,13 @@ END_TEST
 START_TEST(test_another_list_has_another_fingerprint)
 {
     static const char *const lists[][3] = {
-        {"redis://b:7000/2", "redis://a", "unix:///run/c.sock"}, /* another order */
+        {"redis://a", "redis://b:7001/2", "unix:///run/c.sock"}, /* another port */
         {"redis://a", "redis://b:7000/1", "unix:///run/c.sock"}, /* another database */
         {"redis://a", "redis://b:7000/2", "unix:///run/d.sock"},
     };
     struct redlock__settings *here = settings_of(three, 3), *there = settings_of(lists[_i], 3);
 
-    ck_assert_uint_ne(here->fingerprint, there->fingerprint);
+    ck_assert_uint_ne(here->token_list.fingerprint, there->token_list.fingerprint);
     redlock__settings_free(here);
     redlock__settings_free(there);
 }
@@ -771,7 +771,7 @@ START_TEST(test_same_list_with_other_passwords)
                                        "unix://:r@/run/c.sock"};
     struct redlock__settings *here = settings_of(three, 3), *there = settings_of(list, 3);
 
-    ck_assert_uint_eq(here->fingerprint, there->fingerprint);
+    ck_assert_uint_eq(here->token_list.fingerprint, there->token_list.fingerprint);
     redlock__settings_free(here);
     redlock__settings_free(there);
 }

@@ -126,7 +126,7 @@ START_TEST(test_scheme_is_no_part_of_the_address)
     ck_assert_int_eq(redlock__settings_new(&options, &a, NULL, 0), 0);
     options = with_nodes(without, 1);
     ck_assert_int_eq(redlock__settings_new(&options, &b, NULL, 0), 0);
-    ck_assert_uint_eq(a->fingerprint, b->fingerprint);
+    ck_assert_uint_eq(a->token_list.fingerprint, b->token_list.fingerprint);
     redlock__settings_free(a);
     redlock__settings_free(b);
 }

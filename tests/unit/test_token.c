@@ -4,39 +4,44 @@
 #include <check.h>
 #include <string.h>
 
+#include "fence.h"
 #include "support.h"
 #include "token.h"
 
 #define VALUE "0123456789abcdef0123456789abcdef"
 
-enum {
-    LIST = 0x1234abcd
-};
-
-static const char valid[] = VALUE ":1234abcd-3e8-10000000a60000000b";
+static const struct redlock__token_list two_nodes = {2, 0x1234abcd, {0, 1}};
+static const char valid[] = VALUE ":1234abcd-64-7-3e8-10000000a60000000b";
 
 static void assert_malformed(const char *text)
 {
     struct redlock__token token = {.value = "untouched"};
 
-    ck_assert_msg(redlock__token_parse(text, 2, LIST, &token) == REDLOCK_ERR_TOKEN, "%s", text);
+    ck_assert_msg(redlock__token_parse(text, &two_nodes, &token) == REDLOCK_ERR_TOKEN, "%s", text);
     ck_assert_str_eq(token.value, "untouched");
 }
 
 START_TEST(test_longest_token_survives_a_round_trip)
 {
     struct redlock__token parsed, token = {.value = VALUE,
+                                           .ttl_ms = REDLOCK_MAX_TTL_MS - 1,
+                                           .fence = REDLOCK__FENCE_MAX,
                                            .counted = 0x55555555,
                                            .distrusted = 0x0a,
                                            .cut = 0x70000003,
                                            .cut_ms = REDLOCK_MAX_TTL_MS};
+    struct redlock__token_list list = {.count = REDLOCK_MAX_NODES, .fingerprint = UINT32_MAX};
     char text[REDLOCK_TOKEN_LEN];
 
-    for (uint32_t i = 0; i < REDLOCK_MAX_NODES; i++)
+    for (uint32_t i = 0; i < REDLOCK_MAX_NODES; i++) {
+        list.order[i] = (uint8_t)i;
         token.runs[i] = UINT32_MAX >> i;
-    redlock__token_format(&token, REDLOCK_MAX_NODES, LIST, text);
-    ck_assert_int_eq(redlock__token_parse(text, REDLOCK_MAX_NODES, LIST, &parsed), 0);
+    }
+    redlock__token_format(&token, &list, text);
+    ck_assert_int_eq(redlock__token_parse(text, &list, &parsed), 0);
     ck_assert_str_eq(parsed.value, VALUE);
+    ck_assert_int_eq(parsed.ttl_ms, token.ttl_ms);
+    ck_assert_int_eq(parsed.fence, token.fence);
     ck_assert_uint_eq(parsed.counted, token.counted);
     ck_assert_uint_eq(parsed.distrusted, token.distrusted);
     ck_assert_uint_eq(parsed.cut, token.cut);
@@ -47,10 +52,11 @@ END_TEST
 
 START_TEST(test_token_for_another_list_is_refused)
 {
+    struct redlock__token_list other_nodes = {3, 0x1234abce, {0, 1, 2}};
     struct redlock__token token;
 
-    ck_assert_int_eq(redlock__token_parse(valid, 2, LIST, &token), 0);
-    ck_assert_int_eq(redlock__token_parse(valid, 3, LIST + 1, &token), REDLOCK_ERR_NODE_LIST);
+    ck_assert_int_eq(redlock__token_parse(valid, &two_nodes, &token), 0);
+    ck_assert_int_eq(redlock__token_parse(valid, &other_nodes, &token), REDLOCK_ERR_NODE_LIST);
 }
 END_TEST
 
@@ -70,12 +76,36 @@ END_TEST
 
 START_TEST(test_inconsistent_token_is_refused)
 {
-    assert_malformed(VALUE ":1234abcd-0-10000000a10000000b10000000c"); /* a third node */
-    assert_malformed(VALUE ":1234abcd-0-00000000a00000000b");          /* empty counted set */
-    assert_malformed(VALUE ":1234abcd-0-10000000a90000000b");          /* unknown flag */
-    assert_malformed(VALUE ":1234abcd-0-10000000a50000000b");          /* cut without a TTL */
-    assert_malformed(VALUE ":1234abcd-3e8-10000000a10000000b");        /* TTL without a cut */
-    assert_malformed(VALUE ":1234abcd-ffffffffff-10000000a50000000b"); /* TTL out of range */
+    assert_malformed(VALUE ":1234abcd-0-7-0-10000000a10000000b");               /* no TTL */
+    assert_malformed(VALUE ":1234abcd-64-ffffffffffffff-0-10000000a10000000b"); /* huge fence */
+    assert_malformed(VALUE ":1234abcd-64-7-0-10000000a10000000b10000000c");     /* a third node */
+    assert_malformed(VALUE ":1234abcd-64-7-0-00000000a00000000b");          /* empty counted set */
+    assert_malformed(VALUE ":1234abcd-64-7-0-10000000a90000000b");          /* unknown flag */
+    assert_malformed(VALUE ":1234abcd-64-7-0-10000000a50000000b");          /* cut without a TTL */
+    assert_malformed(VALUE ":1234abcd-64-7-3e8-10000000a10000000b");        /* TTL without a cut */
+    assert_malformed(VALUE ":1234abcd-64-7-ffffffffff-10000000a50000000b"); /* TTL out of range */
+}
+END_TEST
+
+START_TEST(test_node_state_follows_the_address)
+{
+    static const char *const exporter[] = {"b:1", "c:1", "a:1"};
+    static const char *const importer[] = {"c:1", "a:1", "b:1"};
+    struct redlock__token parsed,
+        token = {
+            .value = VALUE, .ttl_ms = 100, .counted = 3, .distrusted = 4, .runs = {0xb, 0xc, 0xa}};
+    struct redlock__token_list list;
+    char text[REDLOCK_TOKEN_LEN];
+
+    redlock__token_list_init(&list, exporter, 3);
+    redlock__token_format(&token, &list, text);
+    redlock__token_list_init(&list, importer, 3);
+    ck_assert_int_eq(redlock__token_parse(text, &list, &parsed), 0);
+    ck_assert_uint_eq(parsed.counted, 5);
+    ck_assert_uint_eq(parsed.distrusted, 2);
+    ck_assert_uint_eq(parsed.runs[0], 0xc);
+    ck_assert_uint_eq(parsed.runs[1], 0xa);
+    ck_assert_uint_eq(parsed.runs[2], 0xb);
 }
 END_TEST
 
@@ -87,6 +117,7 @@ int main(void)
     tcase_add_test(tcase, test_longest_token_survives_a_round_trip);
     tcase_add_test(tcase, test_token_for_another_list_is_refused);
     tcase_add_test(tcase, test_damaged_or_truncated_token_is_refused);
+    tcase_add_test(tcase, test_node_state_follows_the_address);
     tcase_add_test(tcase, test_inconsistent_token_is_refused);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);

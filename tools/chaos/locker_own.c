@@ -168,13 +168,13 @@ static void on_event(void *context, redlock_lock *lock, redlock_event event)
 
 static void learn(struct own_hold *hold, redlock_lock *lock)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char owner[REDLOCK_OWNER_LEN];
     int64_t fence = redlock_fencing_token(lock);
 
     hold->lock = lock;
     hold->base.fence = fence > 0 ? fence : 0;
-    if (redlock_export(lock, token, sizeof token, NULL) == 0) {
-        memcpy(hold->base.owner, token, LOCKER_OWNER_LEN);
+    if (redlock_owner(lock, owner, sizeof owner) == 0) {
+        memcpy(hold->base.owner, owner, LOCKER_OWNER_LEN);
         hold->base.owner[LOCKER_OWNER_LEN] = '\0';
     }
 }

@@ -366,6 +366,8 @@ static int take_all(struct parser *parser)
 /* Those that hang on others. */
 static void set_defaults(struct cli_args *args)
 {
+    if (args->ttl_ms == UNSET) /* With 0, extend uses the TTL in the token. */
+        args->ttl_ms = args->command == COMMAND_EXTEND ? 0 : 10000;
     if (args->wait_ms == UNSET)
         args->wait_ms = args->command == COMMAND_RUN ? REDLOCK_WAIT_FOREVER : 0;
     if (args->grace_ms == UNSET)
@@ -392,7 +394,7 @@ static int check_times(const struct parser *parser)
     const struct cli_args *args = parser->args;
     char ttl[DURATION_TEXT_LEN], limit[DURATION_TEXT_LEN];
 
-    if (!(args->command & WITH_TTL))
+    if (!(args->command & WITH_TTL) || args->ttl_ms == 0)
         return CLI_CONTINUE;
     if (args->max_ttl_ms != 0 && args->ttl_ms > args->max_ttl_ms)
         return usage(
@@ -563,7 +565,7 @@ int args_parse(int argc, char **argv, struct cli_args *args)
     struct parser parser = {.args = args, .argv = argv, .argc = argc, .at = 1};
     int rc;
 
-    *args = (struct cli_args){.ttl_ms = 10000,
+    *args = (struct cli_args){.ttl_ms = UNSET,
                               .restart_guard_ms = REDLOCK_GUARD_AUTO,
                               .connect_timeout_ms = 1000,
                               .replica_timeout_ms = 100,

@@ -23,6 +23,7 @@
 struct grant {
     char token[REDLOCK_TOKEN_LEN];
     int64_t fence; /* 0: none was asked for */
+    int64_t ttl_ms;
     int64_t validity_ms;
     int64_t deadline_ns;
 };
@@ -42,7 +43,7 @@ static int print_object(const struct session *session, int rc, int status,
         json_text(&json, "token", grant->token);
         if (grant->fence > 0)
             json_integer(&json, "fence", grant->fence);
-        json_integer(&json, "ttl_ms", session->args->ttl_ms);
+        json_integer(&json, "ttl_ms", grant->ttl_ms);
         json_integer(&json, "validity_ms", grant->validity_ms);
         json_integer(&json, "deadline_ns", grant->deadline_ns);
         json_text(&json, "clock", clock_name());
@@ -59,7 +60,7 @@ static int print_grant(const struct session *session, const struct grant *grant)
     if (session->args->json)
         return print_object(session, REDLOCK_OK, CLI_OK, grant);
     length = snprintf(lines, sizeof lines, "%s\n", grant->token);
-    if (grant->fence > 0)
+    if (session->args->fence)
         length +=
             snprintf(lines + length, sizeof lines - (size_t)length, "%" PRId64 "\n", grant->fence);
     return text_write(STDOUT_FILENO, lines, (size_t)length);
@@ -76,12 +77,13 @@ int command_fail(const struct session *session, int rc)
     return status;
 }
 
-static int read_grant(const redlock_lock *lock, struct grant *grant)
+static int read_grant(redlock_lock *lock, struct grant *grant)
 {
+    grant->ttl_ms = redlock_ttl_ms(lock);
     grant->validity_ms = redlock_remaining_ms(lock);
     grant->deadline_ns = redlock_deadline_ns(lock);
     grant->fence = redlock_fencing_token(lock);
-    if (grant->fence < 0) /* of a plain lock, or one handed on */
+    if (grant->fence < 0) /* The lock has no fencing token. */
         grant->fence = 0;
     return redlock_export(lock, grant->token, sizeof grant->token, NULL);
 }

@@ -79,7 +79,7 @@ static const char extend_page[] =
     "\n"
     "  token=$(redlock extend --ttl 30s deploy \"$token\") || exit\n"
     "\n"
-    "      --ttl DUR           how long the primaries keep it from now on: 10s\n";
+    "      --ttl DUR           new TTL, counted from now (default: the TTL in the token)\n";
 
 static const char release_page[] = "Usage: redlock release [OPTION...] KEY TOKEN\n"
                                    "Gives the lock back. Another owner's lock is never touched.\n"
