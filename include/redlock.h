@@ -356,6 +356,25 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_set_credentials(redlock_client *client,
                                                          const char *user, const char *password,
                                                          redlock_error *error);
 
+/**
+ * Wait until a quorum of nodes is connected and can vote.
+ *
+ * Use this at start-up or in a readiness check. It is optional, because redlock_acquire() waits for
+ * connections too. In strict mode it also waits out a quarantine. It takes no lock, so it does not
+ * test write permissions or fencing.
+ *
+ * Thread-safe. Blocks for at most `timeout_ms`.
+ *
+ * @param client      A client.
+ * @param timeout_ms  Milliseconds to wait, 0 to check once, or REDLOCK_WAIT_FOREVER. Must be 0 with
+ *                    `external_loop`.
+ * @param error       Receives the reason for each node that cannot vote. May be NULL.
+ * @return REDLOCK_OK; REDLOCK_TIMED_OUT; REDLOCK_ERR_MISCONFIGURED if the nodes cannot be used
+ *         together; REDLOCK_ERR_STATE, REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
+ */
+REDLOCK_API REDLOCK_MUST_USE int redlock_wait_ready(redlock_client *client, int64_t timeout_ms,
+                                                    redlock_error *error);
+
 /* ---- cancelling --------------------------------------------------------- */
 
 /* Threads: any. Returns 0, ERR_ARGUMENT or ERR_MEMORY. */
@@ -546,6 +565,24 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_import(redlock_client *client, const ch
  * Threads: any. Blocks: never on the network.
  */
 REDLOCK_API int redlock_is_held(const redlock_lock *lock);
+
+/**
+ * Check that a quorum of the nodes that granted this lock still stores it.
+ *
+ * Unlike redlock_is_held(), this asks the nodes, so it notices a deleted or evicted key. It sends
+ * only GET and PTTL, and changes neither the nodes nor the handle, even if the lock is lost. The
+ * lock can end right after a successful check, so this does not replace a fencing token.
+ *
+ * Thread-safe, but the handle must stay valid until the call returns. Blocks until every node has
+ * replied or timed out, like redlock_inspect(). Not available with `external_loop`.
+ *
+ * @param lock   A held or imported lock.
+ * @param error  Receives the details of a failure and each node's reply. May be NULL.
+ * @return REDLOCK_OK; REDLOCK_LOST if too few nodes store the lock; REDLOCK_EXPIRED if its deadline
+ *         has passed; REDLOCK_NO_QUORUM if too few nodes replied to decide; REDLOCK_ERR_STATE,
+ *         REDLOCK_ERR_ARGUMENT, REDLOCK_ERR_MEMORY or REDLOCK_ERR_FORKED.
+ */
+REDLOCK_API REDLOCK_MUST_USE int redlock_verify(const redlock_lock *lock, redlock_error *error);
 
 /* Milliseconds of validity left, rounded down; 0 if not held (or less than
  * min_validity_ms is left). Threads: any. Blocks: never on the network. */

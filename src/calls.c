@@ -4,6 +4,7 @@
  * the engine run. See engine.h.
  */
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -447,4 +448,45 @@ void redlock__engine_forget_inspection(struct redlock__engine *engine,
 {
     inspection->forgotten = true;
     redlock__engine_free_inspection_if_done(engine, inspection);
+}
+
+int redlock__engine_verify(const struct redlock__engine *engine, const struct redlock__lease *lease,
+                           struct redlock__inspection *inspection)
+{
+    uint32_t counted = lease->counted & ~lease->grant->distrusted;
+
+    if (lease->adopted)
+        counted &= ~redlock__find_restarted_nodes(engine, lease);
+    return redlock__inspection_verify(inspection, redlock__grant_token(lease->grant).hex, counted,
+                                      engine->fleet.quorum);
+}
+
+/* ---- readiness ---------------------------------------------------------- */
+
+int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns, int64_t now_ns)
+{
+    if (engine->misfit && !engine->began)
+        return REDLOCK_ERR_MISCONFIGURED;
+    if (redlock__count(redlock__engine_counting(engine)) >= engine->fleet.quorum)
+        return REDLOCK_OK;
+    if (now_ns >= until_ns)
+        return REDLOCK_TIMED_OUT;
+    redlock__engine_touch(engine, until_ns);
+    return REDLOCK_PENDING;
+}
+
+redlock_node_result redlock__engine_readiness(const struct redlock__engine *engine, uint32_t i)
+{
+    redlock_node_result result = {.vote = REDLOCK_VOTE_NONE, .elapsed_us = -1};
+    const char *reason = "";
+
+    if ((redlock__engine_ready(engine) >> i & 1) == 0) {
+        result.vote = REDLOCK_VOTE_DOWN;
+        reason = redlock__engine_absence(engine->nodes[i]);
+    } else if ((engine->counting >> i & 1) == 0) {
+        result.vote = REDLOCK_VOTE_INELIGIBLE;
+        reason = engine->standings[i].text;
+    }
+    (void)snprintf(result.text, sizeof result.text, "%s", reason);
+    return result;
 }

@@ -420,6 +420,33 @@ int redlock_init(redlock_client *client, const redlock_init_options *options,
     return rc;
 }
 
+int redlock_wait_ready(redlock_client *client, int64_t timeout_ms, redlock_error *error)
+{
+    struct redlock__call call = {.ready_by_ns = REDLOCK__NEVER};
+    redlock_node_result nodes[REDLOCK_MAX_NODES];
+    int cancel_state, rc;
+
+    if (client == NULL || (timeout_ms != REDLOCK_WAIT_FOREVER &&
+                           (timeout_ms < 0 || timeout_ms > REDLOCK_MAX_WAIT_MS)))
+        return redlock__result(error, REDLOCK_ERR_ARGUMENT);
+    if (!redlock__client_here(client))
+        return redlock__result(error, REDLOCK_ERR_FORKED);
+    if (!client->threaded && timeout_ms != 0)
+        return redlock__result(error, REDLOCK_ERR_STATE);
+    cancel_state = redlock__enter(client);
+    if (timeout_ms != REDLOCK_WAIT_FOREVER)
+        call.ready_by_ns = redlock__add(client->now_ns, redlock__ms_to_ns(timeout_ms));
+    client->unannounced++;
+    redlock__wait_locked(client, &call);
+    client->unannounced--;
+    rc = redlock__engine_poll_ready(client->engine, call.ready_by_ns, client->now_ns);
+    for (uint32_t i = 0; i < client->settings->n; i++)
+        nodes[i] = redlock__engine_readiness(client->engine, i);
+    rc = redlock__report_nodes(client, nodes, rc, error);
+    redlock__leave(client, cancel_state);
+    return rc;
+}
+
 /* ---- an application's own event loop ------------------------------------ */
 
 int redlock_fd(const redlock_client *client)

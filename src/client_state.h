@@ -41,6 +41,7 @@ struct redlock__call {
     const struct redlock__lease *lease;           /* may be freed once `over` is set */
     const struct redlock__inspection *inspection; /* if lease is NULL */
     const struct redlock__init *init;             /* if both are NULL */
+    int64_t ready_by_ns;                          /* if all are NULL: deadline for a quorum */
     bool detaching;                               /* waits for a renewal to end */
     bool over;                                    /* of an operation of a lease: it has ended... */
     int result;                                   /* ...with this */
@@ -211,6 +212,10 @@ void redlock__leave_without_lock(redlock_lock *lock, int cancel_state);
 int redlock__lock_discard(redlock_lock *lock);
 /* NULL: out of memory. */
 struct redlock__lock_extras *redlock__extras_new(void);
+
+/* Add the addresses to `nodes`, which has one entry per node, and fill `error`. Returns `rc`. */
+int redlock__report_nodes(const redlock_client *client, redlock_node_result *nodes, int rc,
+                          redlock_error *error);
 
 /* ---- cancel.c ---- */
 

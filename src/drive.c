@@ -147,21 +147,24 @@ static void route_event_locked(redlock_lock *lock, redlock_event event)
     }
 }
 
-static bool call_is_over(const struct redlock__call *call)
+static bool call_is_over(redlock_client *client, const struct redlock__call *call)
 {
     if (call->lease != NULL)
         return call->detaching ? !redlock__engine_handing_on(call->lease) : call->over;
     if (call->inspection != NULL)
         return call->inspection->started && call->inspection->owed == 0;
-    return call->init->done;
+    if (call->init != NULL)
+        return call->init->done;
+    return redlock__engine_poll_ready(client->engine, call->ready_by_ns, client->now_ns) !=
+           REDLOCK_PENDING;
 }
 
 static void wake_unannounced_locked(redlock_client *client)
 {
     for (struct redlock__call *call = client->asleep_head; call != NULL; call = call->next)
-        if (call_is_over(call))
+        if (call_is_over(client, call))
             wake_call_locked(client, call);
-    if (client->driver != NULL && call_is_over(client->driver))
+    if (client->driver != NULL && call_is_over(client, client->driver))
         wake_call_locked(client, client->driver);
 }
 
@@ -305,7 +308,7 @@ static void drive_locked(redlock_client *client, struct redlock__call *call)
             send_locked(client);
         }
         redlock__settle_locked(client);
-    } while (!call_is_over(call));
+    } while (!call_is_over(client, call));
     if (client->asleep_head != NULL) /* one that is alone has nobody to wait for */
         note_load_locked(client, call);
     client->brief = false;
@@ -375,7 +378,7 @@ void redlock__wait_locked(redlock_client *client, struct redlock__call *call)
     client->asking = false;
     call->prompt = !client->left;
     client->unsent += client->left;
-    while (!call_is_over(call)) {
+    while (!call_is_over(client, call)) {
         if (client->driver == NULL) {
             drive_locked(client, call);
             return;

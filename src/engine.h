@@ -153,6 +153,18 @@ int redlock__engine_inspect(struct redlock__engine *engine, const void *key, siz
                             int64_t now_ns, struct redlock__inspection **inspection);
 void redlock__engine_forget_inspection(struct redlock__engine *engine,
                                        struct redlock__inspection *inspection);
+/* Judge a finished inspection of a held or imported lease's key. Marks the nodes that store the
+ * lease's value in inspection->nodes. Returns REDLOCK_OK, REDLOCK_LOST or REDLOCK_NO_QUORUM. */
+int redlock__engine_verify(const struct redlock__engine *engine, const struct redlock__lease *lease,
+                           struct redlock__inspection *inspection);
+
+/* Return REDLOCK_OK if a quorum can vote, REDLOCK_ERR_MISCONFIGURED if an acquire would, or
+ * REDLOCK_TIMED_OUT from until_ns on. Otherwise return REDLOCK_PENDING and arm a timer for
+ * until_ns. Other timers reset it, so call this again after each turn of the driver. */
+int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns, int64_t now_ns);
+/* Return the reason why node i cannot vote, or REDLOCK_VOTE_NONE. The address is left empty. */
+redlock_node_result redlock__engine_readiness(const struct redlock__engine *engine, uint32_t i);
+
 /* Done when init->done. NULL: out of memory; one at a time, else STATE in *rc. */
 struct redlock__init *redlock__engine_init(struct redlock__engine *engine,
                                            const struct redlock__init_config *config,

@@ -292,6 +292,11 @@ void redlock__grant_free_if_done(struct redlock__engine *engine, struct redlock_
 /* From here on all that is left of it is to remove. */
 void redlock__engine_abandon(struct redlock__engine *engine, struct redlock__grant *grant);
 
+/* Return the connected nodes that have restarted since an adopted lock was exported, except for
+ * durable nodes. A snapshot may have restored the key there after the lock was released. */
+uint32_t redlock__find_restarted_nodes(const struct redlock__engine *engine,
+                                       const struct redlock__lease *lease);
+
 /* Sends the removals that are due to every ready primary. */
 void redlock__serve_removals(struct redlock__engine *engine, struct redlock__grant *grant,
                              int64_t now_ns);

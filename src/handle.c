@@ -117,3 +117,14 @@ int redlock__lock_discard(redlock_lock *lock)
         redlock__signal_close(&lock->extras->signal);
     return REDLOCK_ERR_FORKED;
 }
+
+int redlock__report_nodes(const redlock_client *client, redlock_node_result *nodes, int rc,
+                          redlock_error *error)
+{
+    redlock__result(error, rc);
+    for (uint32_t i = 0; i < client->settings->n; i++) {
+        memcpy(nodes[i].address, client->settings->endpoints[i].address, sizeof nodes[i].address);
+        redlock__error_add_node(error, &nodes[i]);
+    }
+    return rc;
+}

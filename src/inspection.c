@@ -4,6 +4,7 @@
  */
 #include "inspection.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "validity.h"
@@ -113,4 +114,31 @@ void redlock__inspection_sum_up(const struct redlock__inspection *inspection, ui
     } else if (votes + silent < quorum) {
         sum->holder = REDLOCK_HOLDER_NONE;
     }
+}
+
+int redlock__inspection_verify(struct redlock__inspection *inspection, const char *owner,
+                               uint32_t counted, uint32_t quorum)
+{
+    uint32_t confirmed = 0, unknown = 0;
+
+    for (uint32_t i = 0; i < inspection->n; i++) {
+        redlock_node_result *node = &inspection->nodes[i];
+        bool counts = (counted >> i & 1) != 0;
+        bool has_key = node->vote == REDLOCK_VOTE_OTHER_OWNER;
+        bool matches = has_key && strcmp(node->owner, owner) == 0;
+
+        if (matches && counts) {
+            node->vote = REDLOCK_VOTE_OURS;
+            confirmed++;
+        } else if (matches) {
+            node->vote = REDLOCK_VOTE_INELIGIBLE;
+            (void)snprintf(node->text, sizeof node->text,
+                           "the node stored the key too late, or has restarted since");
+        } else if (counts && !has_key && node->vote != REDLOCK_VOTE_FREE) {
+            unknown++;
+        }
+    }
+    if (confirmed >= quorum)
+        return REDLOCK_OK;
+    return confirmed + unknown >= quorum ? REDLOCK_NO_QUORUM : REDLOCK_LOST;
 }

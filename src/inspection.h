@@ -35,4 +35,9 @@ void redlock__inspection_answer(struct redlock__inspection *inspection, uint32_t
 void redlock__inspection_sum_up(const struct redlock__inspection *inspection, uint32_t quorum,
                                 redlock_inspection *sum);
 
+/* Check that `quorum` of the `counted` nodes store `owner`, and mark those that do as OURS.
+ * Returns REDLOCK_OK, REDLOCK_LOST, or REDLOCK_NO_QUORUM if too few replied to decide. */
+int redlock__inspection_verify(struct redlock__inspection *inspection, const char *owner,
+                               uint32_t counted, uint32_t quorum);
+
 #endif

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "client_state.h"
+#include "queue.h"
 #include "validity.h"
 
 /* ---- life -------------------------------------------------------- */
@@ -531,6 +532,65 @@ int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size)
         rc = REDLOCK_OK;
     }
     (void)pthread_mutex_unlock(&lock->client->mutex);
+    return rc;
+}
+
+/* Return 0 unless the client already knows that the lock is not held. */
+static int check_verifiable_locked(const redlock_lock *lock)
+{
+    const struct redlock__lease *lease = lock->lease;
+
+    if (lock->phase != REDLOCK__HANDLE_OPEN || !lock->client->threaded)
+        return REDLOCK_ERR_STATE;
+    if (lease->state == REDLOCK__LEASE_LOST)
+        return redlock__lease_lost_reason(lease);
+    if (!may_be_held(lease))
+        return REDLOCK_ERR_STATE;
+    if (lease->deadline_ns != 0 && !redlock__lease_held(lease, redlock__clock_ns()))
+        return REDLOCK_EXPIRED;
+    return 0;
+}
+
+static int verify_locked(const redlock_lock *lock, redlock_error *error)
+{
+    redlock_client *client = lock->client;
+    struct redlock__inspection *inspection = NULL;
+    struct redlock__call call = {0};
+    int rc = check_verifiable_locked(lock);
+
+    if (rc == 0)
+        rc = redlock__engine_inspect(client->engine, lock->lease->name->key, lock->lease->name->len,
+                                     client->now_ns, &inspection);
+    if (rc != 0)
+        return redlock__result(error, rc);
+    call.inspection = inspection;
+    client->unannounced++;
+    redlock__wait_locked(client, &call);
+    client->unannounced--;
+    rc = check_verifiable_locked(lock); /* The lock may have ended during the wait. */
+    if (rc == 0) {
+        rc = redlock__engine_verify(client->engine, lock->lease, inspection);
+        rc = redlock__report_nodes(client, inspection->nodes, rc, error);
+    } else {
+        rc = redlock__result(error, rc);
+    }
+    redlock__engine_forget_inspection(client->engine, inspection);
+    return rc;
+}
+
+int redlock_verify(const redlock_lock *lock, redlock_error *error)
+{
+    redlock_client *client;
+    int cancel_state, rc;
+
+    if (lock == NULL)
+        return redlock__result(error, REDLOCK_ERR_ARGUMENT);
+    client = lock->client;
+    if (!redlock__client_here(client))
+        return redlock__result(error, REDLOCK_ERR_FORKED);
+    cancel_state = redlock__enter(client);
+    rc = verify_locked(lock, error);
+    redlock__leave(client, cancel_state);
     return rc;
 }
 

@@ -335,10 +335,8 @@ static void begin_attempt(struct redlock__engine *engine, struct redlock__lease 
     report_unsent(engine, lease, sent, now_ns);
 }
 
-/* Return the connected nodes that have restarted since an adopted lock was exported, except for
- * durable nodes. A snapshot may have restored the key there after the lock was released. */
-static uint32_t find_restarted_nodes(const struct redlock__engine *engine,
-                                     const struct redlock__lease *lease)
+uint32_t redlock__find_restarted_nodes(const struct redlock__engine *engine,
+                                       const struct redlock__lease *lease)
 {
     uint32_t restarted = 0;
 
@@ -383,7 +381,7 @@ static void begin_extend(struct redlock__engine *engine, struct redlock__lease *
     redlock__lease_begin_extend(lease, engine->counting, now_ns);
     count(engine, lease);
     if (lease->adopted)
-        lease->grant->distrusted |= find_restarted_nodes(engine, lease);
+        lease->grant->distrusted |= redlock__find_restarted_nodes(engine, lease);
     ready &= ~lease->grant->distrusted;
     ready &= ~redlock__grant_cut(lease->grant, lease->extend_ttl_ms);
     if (redlock__count(ready & lease->round.counted) < engine->fleet.quorum)

@@ -1,7 +1,7 @@
 /*
  * Exporting, importing and verifying locks, and waiting until a client is ready.
  */
-#include <string.h>
+#include <pthread.h>
 
 #include "client_state.h"
 #include "locking.h"
@@ -72,6 +72,87 @@ START_TEST(test_reading_the_owner_does_not_export_the_lock)
 }
 END_TEST
 
+START_TEST(test_verify_notices_missing_keys_and_changes_nothing)
+{
+    redlock_lock *lock = acquire_settled();
+    int64_t deadline_ns = redlock_deadline_ns(lock);
+
+    servers_command(0, "DEL", "job", NULL);
+    servers_command(1, "SET", "job", "other owner", NULL);
+    servers_reset_counts();
+    assert_rc(redlock_verify(lock, test_error()), REDLOCK_OK);
+    ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_FREE);
+    ck_assert_int_eq(results[1].vote, REDLOCK_VOTE_OTHER_OWNER);
+    ck_assert_int_eq(results[2].vote, REDLOCK_VOTE_OURS);
+    for (int i = 0; i < N; i++)
+        ck_assert_int_eq(servers_count(i, "set") + servers_count(i, "eval"), 0);
+
+    servers_kill(2);
+    assert_rc(redlock_verify(lock, test_error()), REDLOCK_NO_QUORUM);
+    servers_command(3, "DEL", "job", NULL);
+    assert_rc(redlock_verify(lock, test_error()), REDLOCK_LOST);
+    ck_assert_int_eq(redlock_deadline_ns(lock), deadline_ns);
+    (void)redlock_release(lock, NULL);
+}
+END_TEST
+
+START_TEST(test_verify_ignores_late_and_restored_keys)
+{
+    char owner[REDLOCK_OWNER_LEN], token[REDLOCK_TOKEN_LEN];
+    redlock_lock *lock;
+
+    for (int i = 0; i < N / 2; i++)
+        servers_command(i, "SET", "job", "other owner", NULL);
+    lock = acquire_settled();
+    assert_rc(redlock_owner(lock, owner, sizeof owner), REDLOCK_OK);
+    assert_rc(redlock_detach(lock, token, sizeof token, NULL), REDLOCK_OK);
+    redlock_client_free(client);
+    servers_kill(2);
+    servers_revive(2);
+    for (int i = 0; i <= 2; i++)
+        servers_command(i, "SET", "job", owner, NULL);
+
+    client = settled_five();
+    assert_rc(redlock_import(client, "job", token, NULL, &lock, NULL), REDLOCK_OK);
+    assert_rc(redlock_verify(lock, test_error()), REDLOCK_LOST);
+    for (int i = 0; i < N; i++)
+        ck_assert_int_eq(results[i].vote, i <= 2 ? REDLOCK_VOTE_INELIGIBLE : REDLOCK_VOTE_OURS);
+    (void)redlock_release(lock, NULL);
+}
+END_TEST
+
+static void *wait_until_ready(void *result)
+{
+    *(int *)result = redlock_wait_ready(client, REDLOCK_WAIT_FOREVER, NULL);
+    return NULL;
+}
+
+START_TEST(test_wait_ready_needs_a_quorum)
+{
+    struct lock_request request = lock_request(TTL_MS, 0);
+    pthread_t waiter;
+    int result;
+
+    assert_rc(redlock_wait_ready(client, 0, test_error()), REDLOCK_OK);
+    assert_rc(redlock_wait_ready(client, -2, test_error()), REDLOCK_ERR_ARGUMENT);
+    redlock_client_free(client);
+    for (int i = 0; i <= N / 2; i++)
+        servers_kill(i);
+    client = client_of(servers_uris(), N, TOLERANT_MS);
+    ck_assert_int_eq(pthread_create(&waiter, NULL, wait_until_ready, &result), 0);
+    /* The second wait usually sleeps while the other thread polls the sockets. */
+    for (int round = 0; round < 2; round++)
+        assert_rc(redlock_wait_ready(client, 20, test_error()), REDLOCK_TIMED_OUT);
+    ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_DOWN);
+    ck_assert_str_eq(results[0].address, servers_address(0));
+
+    servers_revive(0);
+    ck_assert_int_eq(pthread_join(waiter, NULL), 0);
+    assert_rc(result, REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("export");
@@ -80,6 +161,9 @@ int main(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_import_keeps_the_ttl_and_ignores_the_node_order);
+    tcase_add_test(tcase, test_verify_notices_missing_keys_and_changes_nothing);
+    tcase_add_test(tcase, test_verify_ignores_late_and_restored_keys);
+    tcase_add_test(tcase, test_wait_ready_needs_a_quorum);
     tcase_add_test(tcase, test_reading_the_owner_does_not_export_the_lock);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);

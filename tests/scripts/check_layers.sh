@@ -81,7 +81,7 @@ drive         validity client_state
 dispatch      client_state
 cancel        client_state
 handle        client_state
-lock          validity client_state
+lock          validity queue client_state
 client        validity client_state
 '
 
