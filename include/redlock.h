@@ -23,11 +23,9 @@
  *    whose clock is stepped forward forgets the lock early. A client that holds
  *    leases looks at the primaries' clocks once a second and takes such a vote
  *    away; until then, and in a process that lives shorter, a step goes unseen.
- *  - It trusts primaries to remember. One that restarted without its data would
- *    vote twice, so its vote does not count for max_ttl + drift + 1 s (the restart
- *    guard), unless it can prove that it forgot nothing. A primary that loses keys
- *    without restarting (eviction, DEL, FLUSHALL) is seen up to a second late, or
- *    not at all; evicting one lock key is never seen.
+ *  - A node that restarts without its data can grant a lock twice. Standard mode, the
+ *    default, prevents that only in common cases. Strict mode (see max_ttl_ms)
+ *    quarantines the node. Neither mode can prevent eviction or deletion of a key.
  *  - It is not a fence. Writes already on their way when a lease ends still
  *    arrive. Only the guarded resource can refuse them, by comparing a number
  *    that grows with each holder: redlock_fencing_token() gives one.
@@ -114,9 +112,9 @@ extern "C" {
 #define REDLOCK_TOKEN_LEN 384           /* bytes of a token text, final NUL included */
 #define REDLOCK_RUN_ID_LEN 41           /* bytes of a primary's run id, final NUL included */
 #define REDLOCK_SERVER_LEN 32           /* bytes of a server's name and version, NUL included */
+#define REDLOCK_POLICY_LEN 32           /* bytes of an eviction policy name, NUL included */
 
 #define REDLOCK_WAIT_FOREVER INT64_C(-1)
-#define REDLOCK_GUARD_AUTO INT64_C(-1)
 
 #define REDLOCK_MESSAGE_LEN 4096 /* bytes of an error message, final NUL included */
 
@@ -258,8 +256,15 @@ typedef struct redlock_options {
      * marked the primaries, 0 takes what they are marked with, and any other value must
      * equal it, else acquire and extend return MISCONFIGURED.
      */
-    uint32_t quorum;    /* 0: as marked, or a majority. Else n/2+1 .. n */
-    int64_t max_ttl_ms; /* 0: as marked, or 60000. A longer ttl is refused: renew instead */
+    uint32_t quorum; /* 0: as marked, or a majority. Else n/2+1 .. n */
+
+    /*
+     * A nonzero value turns strict mode on: longer TTLs are refused, and a node that may have lost
+     * its data cannot vote for max_ttl_ms + drift + 1 s. If the nodes were initialized with another
+     * maximum, the smaller one limits TTLs and the larger one sets the quarantine.
+     * 0 selects standard mode, unless the client finds initialized nodes and follows their maximum.
+     */
+    int64_t max_ttl_ms;
 
     uint32_t drift_ppm;          /* summed rate error of client and primary: 10000 (1 %) */
     int64_t node_timeout_ms;     /* 0: clamp(ttl / 20, 20, 500), per lock */
@@ -278,12 +283,8 @@ typedef struct redlock_options {
      */
     int external_loop;
 
-    /*
-     * How long the vote of a primary that may have forgotten a lease doesn't count.
-     * REDLOCK_GUARD_AUTO: max_ttl + drift + 1 s, which is what makes it safe. 0: no guard, said
-     * once in the log; then a primary that restarts empty can vote twice.
-     */
-    int64_t restart_guard_ms;
+    /* 1 lets a node vote in strict mode although its maxmemory-policy may evict locks. */
+    int allow_eviction;
 
     /*
      * For rediss:// nodes; an error if there are none. A node's certificate is always verified.
@@ -455,7 +456,7 @@ typedef struct redlock_lock_options {
 
     /*
      * 1: with a fencing token, see redlock_fencing_token(). The primaries must have been marked by
-     * redlock_init(), and allow scripts; needs the restart guard. Not with options.replicas
+     * redlock_init(), and allow scripts. Not with options.replicas
      * (UNSUPPORTED): a replica that is promoted may lack the last numbers.
      */
     int fence;
@@ -721,15 +722,14 @@ typedef enum redlock_node_state {
 typedef enum redlock_eligibility {
     REDLOCK_ELIGIBILITY_UNKNOWN = 0, /* not connected yet */
     REDLOCK_ELIGIBILITY_CAN_VOTE = 1,
-    REDLOCK_ELIGIBILITY_UNCONFIRMED = 2,     /* counts, by its uptime alone */
-    REDLOCK_ELIGIBILITY_QUARANTINED = 3,     /* it may have forgotten a lease */
-    REDLOCK_ELIGIBILITY_CLOCK_JUMP = 4,      /* its clock was: keys set before died early */
-    REDLOCK_ELIGIBILITY_RETIRED = 5,         /* by redlock_init() */
-    REDLOCK_ELIGIBILITY_UNREADABLE = 6,      /* refuses to say what is needed to know */
-    REDLOCK_ELIGIBILITY_REPLICA = 7,         /* from here on: it doesn't belong in the list */
-    REDLOCK_ELIGIBILITY_DUPLICATE = 8,       /* the same server as an earlier one */
-    REDLOCK_ELIGIBILITY_CONFIG_MISMATCH = 9, /* its marker and ours, or the others', differ */
-    REDLOCK_ELIGIBILITY_EVICTING = 10        /* it may evict locks: maxmemory with such a policy */
+    REDLOCK_ELIGIBILITY_QUARANTINED = 2,     /* it may have forgotten a lease */
+    REDLOCK_ELIGIBILITY_CLOCK_JUMP = 3,      /* its clock was: keys set before died early */
+    REDLOCK_ELIGIBILITY_RETIRED = 4,         /* by redlock_init() */
+    REDLOCK_ELIGIBILITY_UNREADABLE = 5,      /* refuses to say what is needed to know */
+    REDLOCK_ELIGIBILITY_REPLICA = 6,         /* from here on: it doesn't belong in the list */
+    REDLOCK_ELIGIBILITY_DUPLICATE = 7,       /* the same server as an earlier one */
+    REDLOCK_ELIGIBILITY_CONFIG_MISMATCH = 8, /* its marker and ours, or the others', differ */
+    REDLOCK_ELIGIBILITY_EVICTING = 9         /* it may evict locks: maxmemory with such a policy */
 } redlock_eligibility;
 
 typedef struct redlock_node_health {
@@ -746,7 +746,8 @@ typedef struct redlock_node_health {
     char run_id[REDLOCK_RUN_ID_LEN];         /* of the server process; "" if not known */
 
     /* What the server says of itself. */
-    char server[REDLOCK_SERVER_LEN]; /* "redis 7.0.15", "valkey 8.1.1"; "" if not known */
+    char server[REDLOCK_SERVER_LEN];          /* "redis 7.0.15", "valkey 8.1.1"; "" if not known */
+    char eviction_policy[REDLOCK_POLICY_LEN]; /* "" unless the node may evict keys */
     int durable;  /* 1: restarted, it has its data and counts at once; 0: not; -1: not known */
     int replicas; /* that copy from it; -1: not known */
     int can_wake; /* 0: it has refused what wakes waiters of late, so that they poll */
@@ -770,8 +771,8 @@ typedef struct redlock_membership {
     size_t size;
     int initialized; /* some primary is */
     uint32_t quorum;
-    int64_t max_ttl_ms;
-    int64_t quarantine_ms; /* of this client */
+    int64_t max_ttl_ms;    /* the TTL limit; 0 in standard mode */
+    int64_t quarantine_ms; /* length of a quarantine; 0 in standard mode */
 } redlock_membership;
 
 /* Threads: any. Blocks: never on the network. Returns 0, ARGUMENT or FORKED. */

@@ -100,8 +100,10 @@ static int check_key(const void *key, size_t len)
 
 static int check_ttl(const struct redlock__engine *engine, int64_t ttl_ms, int64_t min_validity_ms)
 {
-    /* Where the marked maximum is asked for, the rest is checked when it is known. */
-    if (ttl_ms < 1 || (engine->fleet.asked_max_ttl_ms != 0 && ttl_ms > engine->fleet.max_ttl_ms))
+    int64_t max_ms = engine->fleet.asked_max_ttl_ms;
+
+    /* The nodes' maximum may be unknown or change, so it is checked when the round begins. */
+    if (ttl_ms < 1 || ttl_ms > (max_ms != 0 ? max_ms : REDLOCK_MAX_TTL_MS))
         return REDLOCK_ERR_TTL;
     if (redlock__usable_ms(ttl_ms, engine->drift_ppm) <= min_validity_ms)
         return REDLOCK_ERR_TTL;
@@ -205,7 +207,7 @@ int redlock__engine_adopt(struct redlock__engine *engine, const void *key, size_
     redlock__grant_warn(lease->grant, token->cut, token->cut_ms);
     /* Nobody here knows where the other process wrote to: remove everywhere. */
     lease->grant->written = engine->every;
-    redlock__grant_extended(lease->grant, engine->fleet.max_ttl_ms, now_ns);
+    redlock__grant_extended(lease->grant, redlock__fleet_cleanup_ms(&engine->fleet), now_ns);
     lease->grant->shared = true; /* for as long as anybody may have promised: native.c */
     *created = lease;
     return REDLOCK_OK;
@@ -222,7 +224,7 @@ void redlock__engine_export(const struct redlock__engine *engine,
                                      .counted = lease->counted,
                                      .distrusted = lease->grant->distrusted};
     memcpy(token->value, redlock__grant_token(lease->grant).hex, sizeof token->value);
-    if (cut != 0 && cut_ms < engine->fleet.max_ttl_ms) {
+    if (cut != 0) {
         token->cut = cut;
         token->cut_ms = cut_ms;
     }

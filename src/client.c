@@ -23,7 +23,7 @@ static struct redlock__engine *make_engine(const redlock_client *client)
                                             .quorum = settings->quorum,
                                             .drift_ppm = settings->drift_ppm,
                                             .max_ttl_ms = settings->max_ttl_ms,
-                                            .restart_guard_ms = settings->restart_guard_ms,
+                                            .allow_eviction = settings->allow_eviction,
                                             .node_timeout_ms = settings->node_timeout_ms,
                                             .replicas = settings->replicas,
                                             .replica_timeout_ms = settings->replica_timeout_ms,

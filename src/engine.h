@@ -39,10 +39,10 @@ struct redlock__engine_config {
     const struct redlock__node_config *nodes; /* n; strings must outlive the engine */
     uint32_t quorum;                          /* 0: as marked, or a majority */
     uint32_t drift_ppm;
-    int64_t max_ttl_ms;       /* 0: as marked, or 60000 */
-    int64_t restart_guard_ms; /* below 0: by max_ttl_ms. 0: none */
-    int64_t node_timeout_ms;  /* 0: by ttl */
-    uint32_t replicas;        /* of the one primary that must acknowledge; 0: none */
+    int64_t max_ttl_ms; /* nonzero turns strict mode on */
+    bool allow_eviction;
+    int64_t node_timeout_ms; /* 0: by ttl */
+    uint32_t replicas;       /* of the one primary that must acknowledge; 0: none */
     int64_t replica_timeout_ms;
     uint32_t max_locks; /* 0: REDLOCK_MAX_LOCKS */
     /* Fills buf; never fails (the driver has checked its source). */

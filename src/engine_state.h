@@ -77,6 +77,8 @@ struct redlock__engine {
     uint32_t doubted;                   /* mask: asked anew what it remembers */
     bool oblivion;                      /* some member that counts forgot its fencing numbers */
     bool misfit;                        /* some primary doesn't belong in the list */
+    uint32_t eviction_warned;           /* mask: the eviction policy has been logged */
+    bool max_ttl_warned;                /* the missing max_ttl_ms option has been logged */
     bool longer_told;                   /* somebody's lease outlives the guard: said once */
     bool began; /* a lock was held: from then on a misfit only loses its vote */
     int64_t sampled_ns[REDLOCK_MAX_NODES]; /* time of each node's last sample */

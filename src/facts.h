@@ -50,12 +50,12 @@ struct redlock__facts {
     char run_id[REDLOCK_RUN_ID_LEN];
     int64_t uptime_s, uptime_read_ns;
     bool replica;
-    int64_t replicas;      /* connected_slaves, or -1 if unknown */
-    int64_t second_offset; /* second_repl_offset, or -1 if none or unknown */
-    bool durable;          /* on disk before it is acknowledged */
-    bool unlogged;         /* appendonly is off */
-    char policy[32];       /* by which it may evict keys; "": it doesn't */
-    bool marked;           /* there is a marker: see marker_text */
+    int64_t replicas;                /* connected_slaves, or -1 if unknown */
+    int64_t second_offset;           /* second_repl_offset, or -1 if none or unknown */
+    bool durable;                    /* on disk before it is acknowledged */
+    bool unlogged;                   /* appendonly is off */
+    char policy[REDLOCK_POLICY_LEN]; /* by which it may evict keys; "": it doesn't */
+    bool marked;                     /* there is a marker: see marker_text */
     char marker_text[REDLOCK__MARKER_LEN];
     bool mark_refused;                 /* mark_error is permanent */
     char mark_error[REDLOCK_TEXT_LEN]; /* from the last write of the marker, or "" */

@@ -13,14 +13,14 @@
 #include "validity.h"
 
 enum {
-    DEFAULT_MAX_TTL_MS = 60000,
+    STANDARD_CLEANUP_MS = 60000,
     DEFAULT_DRIFT_PPM = 10000
 };
 
+/* Compare two membership records. Their maximum TTLs may differ while a change is rolled out. */
 static bool agree(const struct redlock__marker *a, const struct redlock__marker *b)
 {
-    return a->fleet == b->fleet && a->n == b->n && a->quorum == b->quorum &&
-           a->max_ttl_ms == b->max_ttl_ms;
+    return a->fleet == b->fleet && a->n == b->n && a->quorum == b->quorum;
 }
 
 static bool has_say(const struct redlock__member *member)
@@ -71,9 +71,6 @@ static void compare_with_options(const struct redlock__fleet *fleet, struct redl
     else if (fleet->asked_quorum != 0 && marker->quorum != fleet->asked_quorum)
         misfit(member, "marked for a quorum of %" PRIu32 ", but this client asks for %" PRIu32,
                marker->quorum, fleet->asked_quorum);
-    else if (fleet->asked_max_ttl_ms != 0 && marker->max_ttl_ms != fleet->asked_max_ttl_ms)
-        misfit(member, "marked for max_ttl %" PRId64 " ms, but this client asks for %" PRId64 " ms",
-               marker->max_ttl_ms, fleet->asked_max_ttl_ms);
     else if (marker->quorum < redlock__majority(marker->n) || marker->quorum > marker->n)
         misfit(member, "its marker asks for a quorum of %" PRIu32 " of %" PRIu32, marker->quorum,
                marker->n);
@@ -93,9 +90,6 @@ static void compare_with_reference(struct redlock__member *member,
     else if (its->quorum != ours->quorum)
         misfit(member, "marked for a quorum of %" PRIu32 ", %.48s for %" PRIu32, its->quorum,
                reference->address, ours->quorum);
-    else if (its->max_ttl_ms != ours->max_ttl_ms)
-        misfit(member, "marked for max_ttl %" PRId64 " ms, %.48s for %" PRId64 " ms",
-               its->max_ttl_ms, reference->address, ours->max_ttl_ms);
 }
 
 static void find_misfits(struct redlock__fleet *fleet, struct redlock__member *members,
@@ -130,46 +124,62 @@ static void find_twins(struct redlock__fleet *fleet, struct redlock__member *mem
     }
 }
 
-/* max_ttl + drift + 1 s. What other clients allow for drift isn't known: the default at least. */
-static int64_t full_guard_ms(const struct redlock__fleet *fleet)
+/* Return the longest TTL plus drift plus 1 s. Other clients may allow for the default drift. */
+static int64_t quarantine_ms(const struct redlock__fleet *fleet)
 {
     uint32_t ppm = fleet->drift_ppm > DEFAULT_DRIFT_PPM ? fleet->drift_ppm : DEFAULT_DRIFT_PPM;
+    int64_t ttl_ms = fleet->longest_ttl_ms;
 
-    return redlock__add(redlock__add(fleet->max_ttl_ms, redlock__drift_ms(fleet->max_ttl_ms, ppm)),
-                        1000);
+    return redlock__add(redlock__add(ttl_ms, redlock__drift_ms(ttl_ms, ppm)), 1000);
+}
+
+static void include_max_ttl(struct redlock__fleet *fleet, int64_t max_ttl_ms)
+{
+    fleet->max_ttl_ms = redlock__min(fleet->max_ttl_ms, max_ttl_ms);
+    fleet->longest_ttl_ms = redlock__max(fleet->longest_ttl_ms, max_ttl_ms);
+}
+
+/* Derive the mode, the TTL limit and the quarantine from every stated maximum TTL. */
+static void choose_mode(struct redlock__fleet *fleet, const struct redlock__member *members)
+{
+    fleet->max_ttl_ms = REDLOCK_MAX_TTL_MS;
+    fleet->longest_ttl_ms = 0;
+    if (fleet->asked_max_ttl_ms != 0)
+        include_max_ttl(fleet, fleet->asked_max_ttl_ms);
+    if (fleet->marked) /* This copy remains when every node has lost its record. */
+        include_max_ttl(fleet, fleet->marker.max_ttl_ms);
+    for (uint32_t i = 0; i < fleet->n; i++)
+        if (has_say(&members[i]) && agree(&members[i].marker, &fleet->marker))
+            include_max_ttl(fleet, members[i].marker.max_ttl_ms);
+    fleet->strict = fleet->longest_ttl_ms != 0;
+    fleet->guard_ns = fleet->strict ? redlock__ms_to_ns(quarantine_ms(fleet)) : 0;
+}
+
+int64_t redlock__fleet_cleanup_ms(const struct redlock__fleet *fleet)
+{
+    return fleet->strict ? fleet->longest_ttl_ms : STANDARD_CLEANUP_MS;
 }
 
 void redlock__fleet_settle(struct redlock__fleet *fleet, struct redlock__member *members,
                            uint32_t ready)
 {
     const struct redlock__member *reference = find_reference(members, fleet->n);
-    int64_t guard_ms = fleet->asked_guard_ms, full_ms;
 
     if (reference != NULL) {
         fleet->marked = true;
         fleet->marker = reference->marker;
     }
-    fleet->all_seen = true;
-    for (uint32_t i = 0; i < fleet->n; i++) {
-        fleet->all_seen = fleet->all_seen && members[i].greeted;
+    for (uint32_t i = 0; i < fleet->n; i++)
         fleet->based = fleet->based || members[i].based;
-    }
     find_misfits(fleet, members, reference);
     find_twins(fleet, members, ready);
     fleet->quorum = fleet->asked_quorum;
-    fleet->max_ttl_ms = fleet->asked_max_ttl_ms;
     if (fleet->quorum == 0)
         fleet->quorum = redlock__majority(fleet->n);
-    if (fleet->max_ttl_ms == 0)
-        fleet->max_ttl_ms = DEFAULT_MAX_TTL_MS;
     if (fleet->marked && fleet->marker.n == fleet->n && fleet->asked_quorum == 0 &&
         fleet->marker.quorum > fleet->quorum && fleet->marker.quorum <= fleet->n)
         fleet->quorum = fleet->marker.quorum;
-    if (fleet->marked && fleet->asked_max_ttl_ms == 0)
-        fleet->max_ttl_ms = fleet->marker.max_ttl_ms;
-    full_ms = full_guard_ms(fleet);
-    fleet->full_guard_ns = redlock__ms_to_ns(full_ms);
-    fleet->guard_ns = guard_ms < 0 ? fleet->full_guard_ns : redlock__ms_to_ns(guard_ms);
+    choose_mode(fleet, members);
 }
 
 bool redlock__fleet_stood_still(const struct redlock__fleet *fleet,

@@ -10,7 +10,7 @@ void redlock__engine_fleet(const struct redlock__engine *engine, redlock_members
 {
     fleet->initialized = engine->fleet.marked;
     fleet->quorum = engine->fleet.quorum;
-    fleet->max_ttl_ms = engine->fleet.max_ttl_ms;
+    fleet->max_ttl_ms = engine->fleet.strict ? engine->fleet.max_ttl_ms : 0;
     fleet->quarantine_ms = engine->fleet.guard_ns / REDLOCK__MS;
 }
 
@@ -56,6 +56,7 @@ void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
     memcpy(health->eligibility_text, standing.text, sizeof health->eligibility_text);
     memcpy(health->run_id, facts->run_id, sizeof health->run_id);
     memcpy(health->server, facts->server, sizeof health->server);
+    memcpy(health->eviction_policy, facts->policy, sizeof health->eviction_policy);
     health->durable =
         facts->given[REDLOCK__FACT_SETTINGS] ? redlock__member_is_durable(member) : -1;
     health->can_wake =

@@ -20,6 +20,7 @@
 #include "validity.h"
 
 enum {
+    DEFAULT_MAX_TTL_MS = 60000,
     AGAIN_MS = 250 /* ask no sooner: it is marked within a second */
 };
 
@@ -155,9 +156,7 @@ static enum step next_step(const struct redlock__engine *engine, const struct re
 {
     const struct redlock__member *member = &engine->members[i];
     bool this_run = redlock__member_is_marked(member);
-    struct redlock__fleet all = engine->fleet;
-    int64_t watched_until_ns = redlock__add(
-        member->watched_ns, redlock__max(engine->fleet.guard_ns, engine->fleet.full_guard_ns));
+    int64_t watched_until_ns = redlock__add(member->watched_ns, engine->fleet.guard_ns);
 
     *wait_ns = 0;
     if (i + 1 == init->config.retire)
@@ -167,8 +166,7 @@ static enum step next_step(const struct redlock__engine *engine, const struct re
     if (engine->fleet.marked && i + 1 != init->config.replace) {
         struct redlock__standing standing;
 
-        all.guard_ns = redlock__max(all.guard_ns, all.full_guard_ns);
-        standing = redlock__member_standing(member, &all, now_ns);
+        standing = redlock__member_standing(member, &engine->fleet, now_ns);
         *wait_ns = redlock__ms_to_ns(AGAIN_MS);
         if (!standing.counts)
             *wait_ns = redlock__max(standing.counts_at_ns - now_ns, *wait_ns);
@@ -248,6 +246,10 @@ static void decide(struct redlock__engine *engine, struct redlock__init *init, i
     int64_t wait_ns, longest_ns = 0;
     bool wait = false;
 
+    if (!engine->fleet.strict) {
+        engine->fleet.asked_max_ttl_ms = DEFAULT_MAX_TTL_MS;
+        redlock__watch_settle(engine, now_ns);
+    }
     init->result = check_members(engine, init);
     if (init->result != 0)
         return;

@@ -20,7 +20,7 @@
 #include "validity.h"
 
 enum {
-    USER_TIMEOUT_MS = 60000, /* where max_ttl is left to the markers */
+    USER_TIMEOUT_MS = 60000, /* TCP_USER_TIMEOUT of a client without a maximum TTL */
     PASSES = 8,              /* of one flush */
     END_OF_STREAM = -1
 };

@@ -64,9 +64,10 @@ bool redlock__member_is_lapsed(const struct redlock__member *member)
            member->facts.given[REDLOCK__FACT_SETTINGS] && member->facts.unlogged;
 }
 
-static bool kept_its_data(const struct redlock__member *member)
+bool redlock__member_kept_data(const struct redlock__member *member,
+                               const struct redlock__fleet *fleet)
 {
-    return member->parsed && redlock__member_is_durable(member);
+    return fleet->strict ? member->waived : member->started_durable;
 }
 
 static void take_marker(struct redlock__member *member)
@@ -98,8 +99,7 @@ static bool take_replication(struct redlock__member *member, const struct redloc
     if (!facts->replica && (!before->given[REDLOCK__FACT_REPLICATION] ||
                             !has_others_data(facts, before->second_offset)))
         return false;
-    member->succeeded = true; /* being up for long says nothing */
-    member->waived = false;
+    member->started_durable = member->waived = false;
     begin_anew(member, now_ns);
     return true;
 }
@@ -113,8 +113,7 @@ static bool lost_marker(struct redlock__member *member, const char *before, int6
     if (!facts->given[REDLOCK__FACT_MARKER] || strcmp(before, facts->marker_text) == 0 ||
         redlock__member_is_marked(member))
         return false;
-    member->succeeded = true; /* being up for long says nothing */
-    member->waived = false;
+    member->started_durable = member->waived = false;
     begin_anew(member, now_ns);
     return true;
 }
@@ -126,6 +125,7 @@ bool redlock__member_greeted(struct redlock__member *member, const struct redloc
     bool again = member->greeted;
     struct redlock__facts before = member->facts;
     bool remembered = redlock__member_remembers(member);
+    bool was_volatile = before.given[REDLOCK__FACT_SETTINGS] && !before.durable;
     bool exchanged;
 
     member->facts = *facts;
@@ -138,9 +138,11 @@ bool redlock__member_greeted(struct redlock__member *member, const struct redloc
         member->forgot_ns = now_ns;
     member->proven_ns = member->watched_ns;
     if (another || !again) {
-        member->succeeded = again;
-        member->waived = kept_its_data(member);
-        if (!member->waived) { /* else its keys go on, by a clock that may have been set since */
+        member->started_durable =
+            redlock__member_is_durable(member) && (member->parsed || !was_volatile);
+        member->waived = member->started_durable && member->parsed;
+        /* Keys that survive a restart are affected by a clock jump during it. */
+        if (!member->started_durable) {
             redlock__clock_reset(&member->clock);
             redlock__member_unbar(member);
         }
@@ -260,6 +262,7 @@ static int64_t seconds(int64_t ns)
     return ns <= 0 ? 0 : (ns - 1) / (1000 * REDLOCK__MS) + 1;
 }
 
+/* Return the server's start time on the local clock. The uptime must be known. */
 static int64_t started_ns(const struct redlock__member *member)
 {
     int64_t second_ns = 1000 * REDLOCK__MS;
@@ -294,8 +297,9 @@ static struct redlock__standing stand_untimed(const struct redlock__member *memb
                  seconds(end_ns - now_ns), right ? "grant +eval +set ~libredlock:*" : why);
 }
 
-static struct redlock__standing stand_marked(const struct redlock__member *member,
-                                             const struct redlock__fleet *fleet, int64_t now_ns)
+/* Apply the restart rules of strict mode. */
+static struct redlock__standing check_quarantine(const struct redlock__member *member,
+                                                 const struct redlock__fleet *fleet, int64_t now_ns)
 {
     int64_t end_ns = probation_end(member, fleet);
 
@@ -311,8 +315,13 @@ static struct redlock__standing stand_marked(const struct redlock__member *membe
                      "restarted, and is durable: it kept its data");
     if (member->proven_ns >= end_ns)
         return stand(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
-                     "restarted longer ago than any lease lasts");
+                     "watched for longer than any lease lasts");
     end_ns = redlock__max(end_ns, redlock__add(now_ns, 1));
+    if (!fleet->marked)
+        return stand(REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
+                     "not initialized, counts in %" PRId64
+                     " s; if no lease can be out: redlock init --no-leases-out",
+                     seconds(end_ns - now_ns));
     if (member->facts.refusal[REDLOCK__FACT_SEEN][0] != '\0')
         return stand_untimed(member, end_ns, now_ns);
     if (!member->facts.marked)
@@ -325,37 +334,14 @@ static struct redlock__standing stand_marked(const struct redlock__member *membe
                  seconds(now_ns - started_ns(member)), seconds(end_ns - now_ns));
 }
 
-static struct redlock__standing stand_unmarked(const struct redlock__member *member,
-                                               const struct redlock__fleet *fleet, int64_t now_ns)
-{
-    int64_t end_ns = probation_end(member, fleet);
-    int64_t uptime_end_ns =
-        redlock__add(started_ns(member), redlock__add(fleet->guard_ns, 1000 * REDLOCK__MS));
-    bool by_uptime = fleet->all_seen && !member->succeeded;
-
-    if (member->proven_ns >= end_ns)
-        return stand(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
-                     "watched for longer than any lease lasts");
-    if (by_uptime && now_ns >= uptime_end_ns)
-        return stand(REDLOCK_ELIGIBILITY_UNCONFIRMED, true, now_ns,
-                     "unconfirmed: up for long enough, as it says itself; see 'redlock init'");
-    if (end_ns <= now_ns) /* as soon as that is confirmed */
-        end_ns = redlock__add(now_ns, 1);
-    if (by_uptime && (end_ns == now_ns + 1 || uptime_end_ns < end_ns))
-        end_ns = uptime_end_ns;
-    return stand(REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
-                 "started %" PRId64 " s ago, counts in %" PRId64
-                 " s; if no lease can be out: redlock init --no-leases-out",
-                 seconds(now_ns - started_ns(member)), seconds(end_ns - now_ns));
-}
-
+/* Decide on a node whose `fact` could not be read. Only strict mode needs it. */
 static struct redlock__standing stand_refused(const struct redlock__member *member,
                                               const struct redlock__fleet *fleet,
                                               enum redlock__fact fact, const char *right,
                                               int64_t now_ns)
 {
-    bool counts = fleet->guard_ns == 0;
     const char *why = member->facts.refusal[fact];
+    bool counts = !fleet->strict;
 
     if (!redlock__error_is_permanent(why) && !counts)
         return stand(REDLOCK_ELIGIBILITY_UNREADABLE, false, REDLOCK__NEVER,
@@ -378,7 +364,7 @@ static struct redlock__standing stand_stepped(const struct redlock__member *memb
                  middle_ms, seconds(now_ns - member->barred_since_ns), seconds(end_ns - now_ns));
 }
 
-/* What it is, before what it may remember. */
+/* Check the role, identity and settings of a node. Return true if they decide *standing. */
 static bool stand_apart(const struct redlock__member *member, const struct redlock__fleet *fleet,
                         int64_t now_ns, struct redlock__standing *standing)
 {
@@ -396,9 +382,10 @@ static bool stand_apart(const struct redlock__member *member, const struct redlo
     else if (member->misfit[0] != '\0')
         *standing =
             stand(REDLOCK_ELIGIBILITY_CONFIG_MISMATCH, false, REDLOCK__NEVER, "%s", member->misfit);
-    else if (facts->policy[0] != '\0' && fleet->guard_ns > 0)
+    else if (facts->policy[0] != '\0' && fleet->strict && !fleet->allow_eviction)
         *standing = stand(REDLOCK_ELIGIBILITY_EVICTING, false, REDLOCK__NEVER,
-                          "it may evict locks: set maxmemory-policy noeviction instead of %s",
+                          "maxmemory-policy %s may evict locks: set noeviction, or use "
+                          "allow_eviction (--allow-eviction)",
                           facts->policy);
     else if (member->parsed && member->marker.retired)
         *standing = stand(REDLOCK_ELIGIBILITY_RETIRED, false, REDLOCK__NEVER,
@@ -423,13 +410,12 @@ struct redlock__standing redlock__member_standing(const struct redlock__member *
 
     if (stand_apart(member, fleet, now_ns, &standing))
         return standing;
-    if (fleet->guard_ns == 0)
-        return stand(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns, "the restart guard is off");
+    if (!fleet->strict)
+        return stand(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns, "can vote (standard mode)");
     if (member->barred_since_ns != REDLOCK__NEVER &&
         now_ns < redlock__add(member->barred_since_ns, fleet->guard_ns))
         return stand_stepped(member, fleet, now_ns);
-    return fleet->marked ? stand_marked(member, fleet, now_ns)
-                         : stand_unmarked(member, fleet, now_ns);
+    return check_quarantine(member, fleet, now_ns);
 }
 
 bool redlock__member_on_probation(const struct redlock__member *member,
@@ -437,7 +423,7 @@ bool redlock__member_on_probation(const struct redlock__member *member,
 {
     struct redlock__standing standing;
 
-    if (fleet->guard_ns == 0 || member->waived || redlock__member_is_marked(member) ||
+    if (!fleet->strict || member->waived || redlock__member_is_marked(member) ||
         stand_apart(member, fleet, now_ns, &standing))
         return false;
     return fleet->marked ||
@@ -448,14 +434,11 @@ bool redlock__member_wants_mark(const struct redlock__member *member,
                                 const struct redlock__fleet *fleet, int64_t now_ns,
                                 struct redlock__marker *marker)
 {
-    struct redlock__fleet all = *fleet;
     bool demote = member->parsed && member->marker.durable &&
                   (member->replicas_seen ||
                    (member->facts.given[REDLOCK__FACT_SETTINGS] && !member->facts.durable));
 
-    /* The marker is evidence for everybody, also for those who ask for more than this client. */
-    all.guard_ns = redlock__max(fleet->guard_ns, fleet->full_guard_ns);
-    if (!fleet->marked || !redlock__member_standing(member, &all, now_ns).counts ||
+    if (!fleet->marked || !redlock__member_standing(member, fleet, now_ns).counts ||
         member->facts.mark_refused || (redlock__member_is_marked(member) && !demote))
         return false;
     *marker = fleet->marker;
@@ -502,7 +485,7 @@ bool redlock__member_wants_base(const struct redlock__member *members, uint32_t 
 {
     const struct redlock__member *member = &members[i];
 
-    if (!fleet->marked || fleet->guard_ns == 0 || member->counts_since_ns == REDLOCK__NEVER ||
+    if (!fleet->marked || member->counts_since_ns == REDLOCK__NEVER ||
         !member->facts.given[REDLOCK__FACT_FLOOR] ||
         !redlock__member_is_marked(member) || /* by whose marker a flush shows */
         member->facts.recover_refused || redlock__member_remembers(member) ||

@@ -1,16 +1,14 @@
 /*
- * What is known of one primary as a member of the fleet, and whether its vote counts. Pure.
+ * The state of one node, and the rules that decide whether it can vote. This module does no I/O.
  *
- * A primary that forgot a lease would vote twice. So a run of a server process counts only with
- * evidence that nothing it might have forgotten can still be held. Strongest first:
- *   marker     names this very run: it has not restarted since
- *   durable    kept its data: the marker says so, the settings still do, and no replica was seen
- *   watched    by this client, or as the primary's own key says, for a whole guard
- *   uptime     of a fleet without markers: says so itself, unconfirmed. Only once all members were
- *              connected: those that were never reached may be the marked ones
- * Evidence that breaks (the key is gone or another, as after FLUSHALL) begins anew.
+ * In standard mode, every node votes unless it is a replica, a duplicate or retired. Strict mode
+ * also requires evidence that the node has not lost a lock that may still be held:
+ *   record     the membership record names this run of the server, so it has not restarted
+ *   durable    the record and the settings say that it kept its data, and no replica was seen
+ *   observed   by this client, or according to a key on the node, for a whole quarantine
+ * The quarantine starts again if the evidence disappears, for example after FLUSHALL.
  *
- * Standing is computed from the evidence and the time, never stored.
+ * Eligibility is computed from the evidence and the time, and is never stored.
  */
 #ifndef REDLOCK__MEMBER_H
 #define REDLOCK__MEMBER_H
@@ -26,18 +24,21 @@
 /* What all members share. */
 struct redlock__fleet {
     uint32_t n, drift_ppm;
-    uint32_t asked_quorum;                    /* 0: as marked, or a majority */
-    int64_t asked_max_ttl_ms, asked_guard_ms; /* 0: as marked, or 60000; below 0: by max_ttl */
+    uint32_t asked_quorum;    /* 0: as marked, or a majority */
+    int64_t asked_max_ttl_ms; /* 0 if the client states no maximum TTL */
+    bool allow_eviction;
 
     /* Some member has, or had, a marker: fleet, n, quorum and max_ttl_ms that most of them share.
      */
     bool marked;
     struct redlock__marker marker;
-    bool based;    /* some member has, or had, a base of fencing numbers */
-    bool all_seen; /* every member was connected once: if none is marked, the fleet isn't */
+    bool based; /* some member has, or had, a base of fencing numbers */
     uint32_t quorum;
-    int64_t max_ttl_ms, guard_ns;
-    int64_t full_guard_ns; /* what everybody may rely on, whatever this client asked for */
+
+    bool strict;            /* the client or a membership record states a maximum TTL */
+    int64_t max_ttl_ms;     /* the smallest stated maximum, or REDLOCK_MAX_TTL_MS; limits TTLs */
+    int64_t longest_ttl_ms; /* the largest stated maximum, or 0; bounds other clients' TTLs */
+    int64_t guard_ns;       /* length of a quarantine; 0 in standard mode */
 };
 
 struct redlock__standing {
@@ -51,14 +52,14 @@ struct redlock__member {
     uint32_t number; /* in the list, from 1 */
     char address[REDLOCK_ADDRESS_LEN];
     bool greeted;
-    bool succeeded;               /* this client has known an earlier run: uptime says nothing */
     int64_t watched_ns;           /* since when this run and its evidence are seen unbroken */
     int64_t proven_ns;            /* the last time they were confirmed */
     int64_t seen_since_ns;        /* by the primary's key, on our clock; NEVER: not known */
     char seen[REDLOCK__SEEN_LEN]; /* that key's value, "": not known */
     bool seen_owed;               /* asked for, for the first time on this connection */
     bool replicas_seen;           /* in this run or an earlier one */
-    bool waived;                  /* this run came back with its data */
+    bool started_durable;         /* the settings say that this run kept the previous run's data */
+    bool waived;                  /* the membership record confirms started_durable */
     bool parsed;                  /* there is a marker, and it is understood: see marker */
     struct redlock__marker marker;
     bool based; /* there is a base, and it is understood: see base */
@@ -90,6 +91,10 @@ void redlock__member_unbar(struct redlock__member *member);
  * that does, if it is marked, and has no replicas. */
 bool redlock__member_is_durable(const struct redlock__member *member);
 
+/* Return true if the node is trusted to have kept its locks across its last restart. */
+bool redlock__member_kept_data(const struct redlock__member *member,
+                               const struct redlock__fleet *fleet);
+
 /* Marked as durable, but writes nothing down any more. A restart may bring back what it had before,
  * and the marker that vouches for it: what is granted or extended now is worth nothing. */
 bool redlock__member_is_lapsed(const struct redlock__member *member);
@@ -101,8 +106,7 @@ struct redlock__standing redlock__member_standing(const struct redlock__member *
                                                   const struct redlock__fleet *fleet,
                                                   int64_t now_ns);
 
-/* Its own key of this run is to be asked for, with the marker, once a second: until there is better
- * evidence than uptime, for those who come when another member is dead. */
+/* Return true if the node must be sampled to time its quarantine. Always false in standard mode. */
 bool redlock__member_on_probation(const struct redlock__member *member,
                                   const struct redlock__fleet *fleet, int64_t now_ns);
 /* Its marker should say something else: see *marker. */
@@ -126,6 +130,9 @@ bool redlock__member_wants_base(const struct redlock__member *members, uint32_t 
  * ready: mask of those connected. */
 void redlock__fleet_settle(struct redlock__fleet *fleet, struct redlock__member *members,
                            uint32_t ready);
+
+/* Return how long to keep trying to remove a key whose lifetime this client does not know. */
+int64_t redlock__fleet_cleanup_ms(const struct redlock__fleet *fleet);
 
 /*
  * Of those whose clocks stepped forward in the last `recent_ns`: true if all that are connected and

@@ -9,12 +9,11 @@
  * Release. Natively where it can be. A removal that removed nothing doesn't say whether the key is
  * gone or somebody else's: where a lease waits for that, one GET behind it does.
  *
- * Extend. A script never shortens what a primary keeps; SET sets. So a native extend always asks
- * for the longest time ever asked for under this token, and by anybody: where other processes may
- * have the token that is max_ttl. Where that is more than the caller wants a script is better,
- * since a primary then keeps the key no longer than he said; it is used unless scripts are refused.
- * What a dead connection left behind is grant.c's
- * account; the argument is in docs/safety.md.
+ * Extend. A script never shortens a key's TTL, but SET does. A native extend therefore requests the
+ * longest TTL that any holder of the token may rely on. If the caller wants less, a script is
+ * preferred. For an exported lock that TTL is the maximum TTL. Standard mode has no maximum, so it
+ * extends exported locks only by script. grant.c tracks the native extends that were left on closed
+ * connections, and docs/safety.md has the argument.
  */
 #include <stdio.h>
 #include <string.h>
@@ -45,10 +44,21 @@ static enum way native_way(uint32_t can, enum redlock__command command)
     return (can & REDLOCK__CAN_DELEX) != 0 ? BY_DELEX : BY_SCRIPT;
 }
 
-/* What may have been promised to anybody who has the token. */
+/* Return the REDLOCK__CAN_* commands that a server has and that are safe to use for `grant`. */
+static uint32_t safe_commands(const struct redlock__engine *engine,
+                              const struct redlock__grant *grant,
+                              const struct redlock__facts *facts)
+{
+    if (grant->shared && !engine->fleet.strict)
+        return facts->native & ~(uint32_t)REDLOCK__CAN_SET_IFEQ;
+    return facts->native;
+}
+
+/* Return the longest TTL that any holder of the token may rely on. */
 static int64_t longest(const struct redlock__engine *engine, const struct redlock__grant *grant)
 {
-    return grant->shared ? redlock__max(grant->ttl_ms, engine->fleet.max_ttl_ms) : grant->ttl_ms;
+    return grant->shared ? redlock__max(grant->ttl_ms, engine->fleet.longest_ttl_ms)
+                         : grant->ttl_ms;
 }
 
 /* Return true if a native extend would keep the key for longer than the caller requested. */
@@ -86,7 +96,8 @@ static void choose(const struct redlock__engine *engine, const struct redlock__g
     for (nodes &= engine->native; nodes != 0; nodes &= nodes - 1) {
         uint32_t i = redlock__first(nodes), bit = UINT32_C(1) << i;
         const struct redlock__facts *facts = redlock__node_facts(engine->nodes[i]);
-        enum way native = native_way(facts->native & ~facts->refused, command);
+        enum way native =
+            native_way(safe_commands(engine, grant, facts) & ~facts->refused, command);
 
         if (native == BY_SCRIPT ||
             ((scripts || (ask & bit) != 0) && (facts->refused & REDLOCK__CAN_EVAL) == 0))
@@ -251,9 +262,9 @@ static bool ask_owner(struct redlock__engine *engine, uint32_t node,
     return sent != 0;
 }
 
-/* Neither way is left. */
-static void explain(const struct redlock__facts *facts, enum redlock__command command,
-                    struct redlock__answer *answer)
+/* Name the missing permissions when scripts and all `safe` native commands are refused. */
+static void explain(const struct redlock__facts *facts, uint32_t safe,
+                    enum redlock__command command, struct redlock__answer *answer)
 {
     enum way native = native_way(facts->native, command);
     bool eval = strncmp(answer->text, "NOPERM", 6) == 0; /* else what the script runs */
@@ -267,6 +278,10 @@ static void explain(const struct redlock__facts *facts, enum redlock__command co
                        "%s for eval: grant %s, or use a server with native commands "
                        "(Redis 8.4, Valkey 9.0)",
                        prefix, script);
+    else if (native_way(safe, command) == BY_SCRIPT)
+        (void)snprintf(answer->text, sizeof answer->text,
+                       "%s for eval: grant %s, or use strict mode, to extend an exported lock",
+                       prefix, script);
     else
         (void)snprintf(answer->text, sizeof answer->text, "%s for eval and %s: grant %s or %s",
                        prefix, rights[native] + 1, script, rights[native]);
@@ -277,12 +292,13 @@ static bool go_round(struct redlock__engine *engine, uint32_t node, enum redlock
                      struct redlock__node_event *event, int64_t now_ns)
 {
     const struct redlock__facts *facts = redlock__node_facts(engine->nodes[node]);
-    enum way way = native_way(facts->native & ~facts->refused, command);
+    uint32_t safe = safe_commands(engine, event->tag.owner, facts);
+    enum way way = native_way(safe & ~facts->refused, command);
 
     if (event->answer.vote != REDLOCK_VOTE_ERROR || !redlock__is_refusal(event->answer.text))
         return false;
     if (way == BY_SCRIPT && (facts->refused & REDLOCK__CAN_EVAL) != 0) {
-        explain(facts, command, &event->answer);
+        explain(facts, safe, command, &event->answer);
         return false;
     }
     if (way == BY_SCRIPT && (asking(event->tag.owner, command) >> node & 1) != 0)

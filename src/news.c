@@ -69,12 +69,12 @@ static void grant_news(struct redlock__engine *engine, struct redlock__grant *gr
     }
 }
 
-/* A lease longer than max_ttl is one of a client that was told otherwise. */
+/* Warn once if another client's lock would outlast a quarantine. */
 static void note_longer_ttl(struct redlock__engine *engine, uint32_t node,
                             const struct redlock__answer *answer)
 {
-    if (answer->vote != REDLOCK_VOTE_OTHER_OWNER || answer->value <= engine->fleet.max_ttl_ms ||
-        engine->longer_told || engine->fleet.guard_ns == 0)
+    if (answer->vote != REDLOCK_VOTE_OTHER_OWNER || answer->value <= engine->fleet.longest_ttl_ms ||
+        engine->longer_told || !engine->fleet.strict)
         return;
     engine->longer_told = true;
     redlock__engine_say(engine, REDLOCK_LOG_WARNING, redlock__node_address(engine->nodes[node]),

@@ -75,7 +75,6 @@ void redlock_options_init(redlock_options *options)
     memset(options, 0, sizeof *options);
     options->size = sizeof *options;
     options->drift_ppm = 10000;
-    options->restart_guard_ms = REDLOCK_GUARD_AUTO;
     options->connect_timeout_ms = 1000;
     options->response_timeout_ms = 2000;
     options->replica_timeout_ms = 100;
@@ -97,8 +96,6 @@ static int check_numbers(const redlock_options *o, char *text, size_t size)
 
     if (!in_range("drift_ppm", o->drift_ppm, 0, REDLOCK_MAX_DRIFT_PPM, text, size) ||
         !in_range("max_ttl_ms", o->max_ttl_ms, 0, REDLOCK_MAX_TTL_MS, text, size) ||
-        !in_range("restart_guard_ms", o->restart_guard_ms, REDLOCK_GUARD_AUTO,
-                  2 * REDLOCK_MAX_TTL_MS, text, size) ||
         !in_range("node_timeout_ms", o->node_timeout_ms, 0, REDLOCK__MAX_TIMEOUT_MS, text, size) ||
         !in_range("connect_timeout_ms", o->connect_timeout_ms, 1, REDLOCK__MAX_TIMEOUT_MS, text,
                   size) ||
@@ -229,7 +226,7 @@ static int fill_settings(struct redlock__settings *settings, const redlock_optio
     const char *name = o->client_name == NULL ? "libredlock" : o->client_name;
 
     settings->quorum = o->quorum;
-    settings->restart_guard_ms = o->restart_guard_ms;
+    settings->allow_eviction = o->allow_eviction != 0;
     settings->drift_ppm = o->drift_ppm;
     settings->max_ttl_ms = o->max_ttl_ms;
     settings->node_timeout_ms = o->node_timeout_ms;

@@ -27,8 +27,8 @@ enum {
 /* redlock_options, checked; owns all it points to but the log's context. */
 struct redlock__settings {
     uint32_t n, quorum, drift_ppm; /* quorum 0: as marked, or a majority */
-    int64_t max_ttl_ms;            /* 0: as marked, or 60000 */
-    int64_t restart_guard_ms;      /* below 0: by max_ttl */
+    int64_t max_ttl_ms;            /* nonzero turns strict mode on */
+    bool allow_eviction;
     int64_t node_timeout_ms, connect_timeout_ms, response_timeout_ms;
     uint32_t replicas;
     int64_t replica_timeout_ms;

@@ -72,12 +72,14 @@ void redlock__grant_free_if_done(struct redlock__engine *engine, struct redlock_
     free(grant);
 }
 
-/* Others may have extended a shared one to what wasn't known when it was adopted. */
+/* Start removing a grant's keys. Another process may have extended an exported lock. */
 void redlock__engine_abandon(struct redlock__engine *engine, struct redlock__grant *grant)
 {
+    int64_t cleanup_ms = redlock__fleet_cleanup_ms(&engine->fleet);
+
     if (grant->shared)
-        grant->ttl_ms = redlock__max(grant->ttl_ms, engine->fleet.max_ttl_ms);
-    redlock__grant_abandon(grant, engine->fleet.max_ttl_ms);
+        grant->ttl_ms = redlock__max(grant->ttl_ms, cleanup_ms);
+    redlock__grant_abandon(grant, cleanup_ms);
 }
 
 /* ---- requests ----------------------------------------------------------- */
@@ -264,7 +266,7 @@ static bool is_fenced(const struct redlock__engine *engine)
 
     for (uint32_t i = 0; i < engine->n; i++)
         if ((ready >> i & 1) != 0 && engine->members[i].based)
-            return engine->fleet.guard_ns > 0;
+            return engine->fleet.strict;
     return redlock__count(ready) < engine->fleet.quorum; /* too few to say so */
 }
 
@@ -345,7 +347,7 @@ uint32_t redlock__find_restarted_nodes(const struct redlock__engine *engine,
         uint32_t run = redlock__token_run(member->facts.run_id);
 
         if (run != 0 && lease->adopted_runs[i] != 0 && run != lease->adopted_runs[i] &&
-            !member->waived)
+            !redlock__member_kept_data(member, &engine->fleet))
             restarted |= UINT32_C(1) << i;
     }
     return restarted & redlock__engine_ready(engine);

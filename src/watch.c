@@ -7,6 +7,8 @@
  * held or a node is waiting to regain its vote, and with a round if the last one is a second old.
  * All nodes are sampled together, which distinguishes a local clock stall from a server clock jump.
  */
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -30,7 +32,7 @@ bool redlock__watch_new(struct redlock__engine *engine, const struct redlock__en
                                             .drift_ppm = config->drift_ppm,
                                             .asked_quorum = config->quorum,
                                             .asked_max_ttl_ms = config->max_ttl_ms,
-                                            .asked_guard_ms = config->restart_guard_ms};
+                                            .allow_eviction = config->allow_eviction};
     engine->sample_ns = engine->standing_ns = REDLOCK__NEVER;
     engine->members = calloc(engine->n, sizeof engine->members[0]);
     engine->standings = calloc(engine->n, sizeof engine->standings[0]);
@@ -41,9 +43,6 @@ bool redlock__watch_new(struct redlock__engine *engine, const struct redlock__en
         engine->node_ppm[i] = config->drift_ppm;
     }
     redlock__fleet_settle(&engine->fleet, engine->members, 0);
-    if (config->restart_guard_ms == 0)
-        redlock__engine_say(engine, REDLOCK_LOG_WARNING, "restart guard",
-                            "off: a primary that restarts without its data can vote twice");
     return true;
 }
 
@@ -73,8 +72,7 @@ static bool ask(struct redlock__engine *engine, uint32_t i, enum redlock__comman
 static void ask_since_when(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
     struct redlock__member *member = &engine->members[i];
-    int64_t guard_ns = redlock__max(engine->fleet.guard_ns, engine->fleet.full_guard_ns);
-    int64_t life_ms = SEEN_MS + guard_ns / REDLOCK__MS;
+    int64_t life_ms = SEEN_MS + engine->fleet.guard_ns / REDLOCK__MS;
     struct redlock__bytes bytes;
 
     if (redlock__member_on_probation(member, &engine->fleet, now_ns) &&
@@ -112,7 +110,8 @@ static void sample_node(struct redlock__engine *engine, uint32_t i, int64_t now_
     (void)request_info(engine, i, REDLOCK__CMD_INFO_REPLICATION, now_ns);
     (void)request_info(engine, i, REDLOCK__CMD_INFO_MEMORY, now_ns);
     ask_since_when(engine, i, now_ns);
-    if (member->marker.durable || should_retry(&member->facts, REDLOCK__FACT_SETTINGS))
+    if (member->marker.durable || member->facts.durable ||
+        should_retry(&member->facts, REDLOCK__FACT_SETTINGS))
         (void)request_info(engine, i, REDLOCK__CMD_SETTINGS, now_ns);
     /* Another client may have restored lost fencing state. */
     if (engine->oblivion || should_retry(&member->facts, REDLOCK__FACT_FLOOR))
@@ -156,12 +155,13 @@ static void arm(struct redlock__engine *engine, int64_t now_ns)
 
 /* ---- what follows ------------------------------------------------------- */
 
+/* Withdraw node i's vote from every lease after a restart or flush, unless it kept its data. */
 static void forget(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
     struct redlock__lease *lease;
 
-    if (engine->fleet.guard_ns == 0)
-        return; /* told that primaries don't forget */
+    if (redlock__member_kept_data(&engine->members[i], &engine->fleet))
+        return;
     for (uint32_t k = 0; (lease = redlock__engine_lease(engine, k)) != NULL; k++) {
         if (lease->grant != NULL)
             redlock__grant_forgotten(lease->grant, i);
@@ -241,8 +241,8 @@ const char *redlock__watch_oblivion(const struct redlock__engine *engine, uint32
     const struct redlock__facts *facts = &engine->members[i].facts;
     uint32_t knowing = 0;
 
-    if (engine->fleet.guard_ns == 0)
-        return "fencing needs the restart guard";
+    if (!engine->fleet.marked)
+        return "fencing needs initialized nodes: run 'redlock init --max-ttl DURATION'";
     if (!facts->given[REDLOCK__FACT_FLOOR])
         return "fencing needs its keys: grant +eval +zadd +zscore +zrange ~libredlock:*";
     if (!engine->fleet.based)
@@ -413,22 +413,44 @@ static void remark(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
     (void)redlock__watch_mark(engine, i, &marker, member->waived ? "" : member->seen, now_ns);
 }
 
-/* What this client writes down for others is evidence for those who ask for the whole guard. */
-static bool counts_for_all(const struct redlock__engine *engine,
-                           const struct redlock__member *member, int64_t now_ns)
+/* Warn once if strict mode depends on membership records, which the nodes can lose. */
+static void warn_about_missing_max_ttl(struct redlock__engine *engine)
 {
-    struct redlock__fleet all = engine->fleet;
+    char text[REDLOCK__LOG_LEN];
 
-    all.guard_ns = redlock__max(all.guard_ns, all.full_guard_ns);
-    return redlock__member_standing(member, &all, now_ns).counts;
+    if (!engine->fleet.strict || engine->fleet.asked_max_ttl_ms != 0 || engine->max_ttl_warned)
+        return;
+    engine->max_ttl_warned = true;
+    (void)snprintf(text, sizeof text,
+                   "following the initialized nodes; for the full guarantee, set max_ttl_ms "
+                   "(--max-ttl) to %" PRId64 " ms on this client",
+                   engine->fleet.max_ttl_ms);
+    redlock__engine_say(engine, REDLOCK_LOG_WARNING, "strict mode", text);
+}
+
+/* Warn once per node if it votes although it may evict locks. */
+static void warn_about_eviction(struct redlock__engine *engine, uint32_t i)
+{
+    const struct redlock__member *member = &engine->members[i];
+    char text[REDLOCK__LOG_LEN];
+
+    if (member->facts.policy[0] == '\0' || !engine->standings[i].counts ||
+        (engine->eviction_warned & bit_of(i)) != 0)
+        return;
+    engine->eviction_warned |= bit_of(i);
+    (void)snprintf(text, sizeof text,
+                   "maxmemory-policy %s may evict locks when memory is full; set noeviction",
+                   member->facts.policy);
+    redlock__engine_say(engine, REDLOCK_LOG_WARNING, member->address, text);
 }
 
 void redlock__watch_settle(struct redlock__engine *engine, int64_t now_ns)
 {
     uint32_t ready = redlock__engine_ready(engine), counting = 0, strangers = 0, lapsed = 0;
-    bool sampling = false, oblivion;
+    bool was_strict = engine->fleet.strict, sampling = false, oblivion;
 
     redlock__fleet_settle(&engine->fleet, engine->members, ready);
+    warn_about_missing_max_ttl(engine);
     engine->standing_ns = REDLOCK__NEVER;
     for (uint32_t i = 0; i < engine->n; i++) {
         struct redlock__member *member = &engine->members[i];
@@ -437,17 +459,20 @@ void redlock__watch_settle(struct redlock__engine *engine, int64_t now_ns)
         bool is_ready = (ready & bit_of(i)) != 0;
 
         counting |= standing.counts ? bit_of(i) : 0;
-        if (!counts_for_all(engine, member, now_ns))
+        if (!standing.counts)
             member->counts_since_ns = REDLOCK__NEVER;
         else if (member->counts_since_ns == REDLOCK__NEVER)
             member->counts_since_ns = now_ns;
         strangers |= in_force(standing.kind) && is_ready ? bit_of(i) : 0;
         lapsed |= redlock__member_is_lapsed(member) && !standing.counts ? bit_of(i) : 0;
         note_standing(engine, i, &standing, is_ready);
+        warn_about_eviction(engine, i);
         note_time(engine, &standing, now_ns);
         if (!is_ready)
             continue;
         sampling = sampling || needs_samples(engine, i, now_ns);
+        if (engine->fleet.strict && !was_strict) /* Its handshake did not start the quarantine. */
+            ask_since_when(engine, i, now_ns);
         remark(engine, i, now_ns);
     }
     redlock__engine_touch(engine, engine->standing_ns);

@@ -18,7 +18,7 @@ enum {
     TIMEOUT_S = 120
 };
 
-#define PLAIN "\"fence\": false, \"guard_ms\": 0"
+#define PLAIN "\"fence\": false, \"max_ttl_ms\": 0"
 
 static const char acquire_k[] = "{\"do\": \"acquire\", \"name\": \"k\"}";
 static const char release_k[] = "{\"do\": \"release\", \"lock\": 1}";

@@ -204,8 +204,8 @@ static int count_acquires(int64_t from_ns, int64_t to_ns)
 
 START_TEST(paused_ones_begin_nothing)
 {
-    struct worker *worker = crew_start(
-        crew_spec("p1", "prober", SERVERS, "{\"guard_ms\": 0, \"fence\": false, \"every_ms\": 5}"));
+    struct worker *worker = crew_start(crew_spec(
+        "p1", "prober", SERVERS, "{\"max_ttl_ms\": 0, \"fence\": false, \"every_ms\": 5}"));
     int64_t paused_ns, resumed_ns;
 
     ck_assert(crew_true(worker, "{\"do\": \"pause\"}", "ok"));
@@ -451,7 +451,7 @@ START_TEST(a_suspended_one_has_lost_its_time)
 
     (void)snprintf(path, sizeof path, "/tmp/redlock-crew-clock-%d", (int)getpid());
     (void)snprintf(more, sizeof more,
-                   "{\"clock\": \"%s\", \"fence\": false, \"guard_ms\": 0, \"ttl_ms\": 5000}",
+                   "{\"clock\": \"%s\", \"fence\": false, \"max_ttl_ms\": 0, \"ttl_ms\": 5000}",
                    path);
     plan = clock_plan_create(path);
     ck_assert_ptr_nonnull(plan);

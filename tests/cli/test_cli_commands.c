@@ -253,11 +253,13 @@ END_TEST
 
 START_TEST(test_run_that_waits_through_an_outage_says_so)
 {
+    for (int i = 0; i < N; i++) /* standard mode, so that a restarted node votes at once */
+        (void)servers_command(i, "FLUSHALL", NULL);
     for (int i = 2; i < N; i++)
         servers_kill(i);
-    START(&driver, "run", "--restart-guard", "0", "k", "--", "sh", "-c", "exit 8");
+    START(&driver, "run", "k", "--", "sh", "-c", "exit 8");
     driver_expect(&driver, "too few primaries answer");
-    servers_revive(2); /* empty: it has no vote for a minute, but for the option */
+    servers_revive(2);
     ck_assert_int_eq(driver_wait(&driver), 8);
 }
 END_TEST

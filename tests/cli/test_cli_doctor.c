@@ -186,7 +186,7 @@ START_TEST(test_one_that_may_evict_locks)
     ck_assert_str_eq(servers_command(SICK, "ACL", "SETUSER", "default", "-config", NULL), "OK");
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 78);
     expect_finding("wrong", "not_counting", SICK);
-    driver_expect_said(&driver, "set maxmemory-policy noeviction instead of allkeys-lru");
+    driver_expect_said(&driver, "maxmemory-policy allkeys-lru may evict locks");
 }
 END_TEST
 
@@ -224,7 +224,7 @@ END_TEST
 
 START_TEST(test_those_that_are_not_marked)
 {
-    ck_assert_int_eq(RUN(&driver, "doctor"), 69);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--max-ttl", "1m"), 69);
     driver_expect_said(&driver, "the primaries aren't marked");
     driver_expect_said(&driver, "redlock init --no-leases-out");
     driver_expect_said(&driver, "0 of 5 count and 3 are needed: no lock can be had for ");

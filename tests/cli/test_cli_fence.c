@@ -142,9 +142,6 @@ START_TEST(test_options_are_where_they_belong)
     ck_assert_int_eq(RUN(&driver, "init", "--fence"), USAGE);
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence-base", "k"), USAGE);
     driver_expect_said(&driver, "acquire has no option --fence-base");
-    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "--restart-guard", "0", "k"), USAGE);
-    driver_expect_said(&driver, "--fence needs the restart guard");
-    ck_assert_int_eq(RUN(&driver, "run", "--restart-guard=0", "--fence", "k", "true"), USAGE);
 }
 END_TEST
 
@@ -153,9 +150,9 @@ END_TEST
 START_TEST(test_unmarked_primaries_and_what_to_type)
 {
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), MISCONFIGURED);
-    ck_assert_int_eq(driver_count(driver.err.bytes, "redlock init --no-leases-out"), N);
+    ck_assert_int_eq(driver_count(driver.err.bytes, "fencing needs initialized nodes"), N);
     ck_assert_int_eq(RUN(&driver, "run", "--fence", "k", "--", "true"), MISCONFIGURED);
-    driver_expect_said(&driver, "redlock init --no-leases-out");
+    driver_expect_said(&driver, "fencing needs initialized nodes");
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "--fence", "k"), MISCONFIGURED);
     driver_expect_said(&driver, "\"result\":\"misconfigured\"");
     driver_mark();

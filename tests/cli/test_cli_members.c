@@ -376,20 +376,6 @@ START_TEST(test_a_flush_begins_the_guard_anew)
 }
 END_TEST
 
-START_TEST(test_without_a_guard_is_said_once)
-{
-    ck_assert_int_eq(RUN(&driver, "acquire", "--restart-guard", "0", "k"), 0);
-    ck_assert_int_eq(driver_count(driver.err.bytes, "can vote twice"), 1);
-    ck_assert_int_eq(RUN(&driver, "acquire", "-v", "--restart-guard", "0", "k2"), 0);
-    ck_assert_int_eq(driver_count(driver.err.bytes, "can vote twice"), 1);
-    ck_assert_int_eq(RUN(&driver, "run", "--restart-guard", "0", "k3", "--", "true"), 0);
-    ck_assert_int_eq(driver_count(driver.err.bytes, "can vote twice"), 1);
-    ck_assert_int_eq(RUN(&driver, "acquire", "-q", "--restart-guard", "0", "k4"), 0);
-    ck_assert_str_eq(driver.err.bytes, "");
-    ck_assert_int_eq(count_markers(), 0);
-}
-END_TEST
-
 /* ---- durable ones ----------------------------------------------------------------- */
 
 START_TEST(test_a_durable_one_counts_after_a_restart)
@@ -598,7 +584,6 @@ static void add_cases(TCase *members)
     tcase_add_test(members, test_one_restarted_empty_counts_after_the_guard_and_is_marked);
     tcase_add_test(members, test_three_restarted_empty_are_an_outage_for_a_guard);
     tcase_add_test(members, test_a_flush_begins_the_guard_anew);
-    tcase_add_test(members, test_without_a_guard_is_said_once);
     tcase_add_test(members, test_replace_retires_the_old_one_and_marks_the_new);
     tcase_add_test(members, test_replace_that_is_interrupted_says_what_is_left);
     tcase_add_test(members, test_replace_of_a_dead_one_says_that_it_must_stay_off);

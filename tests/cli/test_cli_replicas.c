@@ -79,7 +79,7 @@ START_TEST(test_a_lock_outlives_its_primary)
     servers_kill(PRIMARY);
     servers_promote(REPLICA);
     driver_set_nodes(servers_uris() + REPLICA, 1);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--restart-guard", "0", "k"), BUSY);
+    ck_assert_int_eq(RUN(&driver, "acquire", "k"), BUSY);
     ck_assert_int_eq(strncmp(token, value_at(REPLICA, "k"), 32), 0);
 }
 END_TEST

@@ -17,7 +17,6 @@ redlock_client *fenced_client(const char *const *uris, size_t n)
 {
     redlock_options options = options_with_timeouts(uris, n, TOLERANT_MS);
 
-    options.restart_guard_ms = REDLOCK_GUARD_AUTO;
     options.node_timeout_ms = FENCED_MAX_TTL_MS; /* a later grant would have expired */
     options.response_timeout_ms = 60000;
     return new_client(&options);
@@ -30,7 +29,6 @@ void fenced_mark(size_t n)
     int64_t wait_ms;
     redlock_client *client;
 
-    options.restart_guard_ms = REDLOCK_GUARD_AUTO;
     options.max_ttl_ms = FENCED_MAX_TTL_MS;
     client = new_client(&options);
     redlock_init_options_init(&init);

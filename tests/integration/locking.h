@@ -28,7 +28,7 @@ extern _Thread_local redlock_node_result results[N];
 /* Returns this thread's error object, which fills `results`. */
 redlock_error *test_error(void);
 
-/* Without the restart guard: tests are about something else unless they say so. */
+/* Returns the default options, which select standard mode. */
 redlock_options options_for(const char *const *uris, size_t n);
 /* Returns options_for() with the node, connect and silence timeouts set to `timeout_ms`. */
 redlock_options options_with_timeouts(const char *const *uris, size_t n, int64_t timeout_ms);

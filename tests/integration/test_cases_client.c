@@ -333,7 +333,6 @@ START_TEST(test_node_votes_after_a_busy_handshake)
         ck_assert_int_eq(redisBufferWrite(script, &written), REDIS_OK);
     AWAIT(strncmp(servers_command(0, "PING", NULL), "-BUSY", 5) == 0);
 
-    options.restart_guard_ms = 1; /* any guard makes the vote depend on the handshake */
     client = new_client(&options);
     AWAIT(reports_busy(client));
     ck_assert_str_eq(servers_command(0, "SCRIPT", "KILL", NULL), "OK");
@@ -354,18 +353,17 @@ START_TEST(test_a_primary_that_may_evict_locks_is_refused)
 
     (void)servers_command(2, "CONFIG", "SET", "maxmemory", "100mb", NULL);
     (void)servers_command(2, "CONFIG", "SET", "maxmemory-policy", "volatile-lru", NULL);
-    options.restart_guard_ms = REDLOCK_GUARD_AUTO;
+    options.max_ttl_ms = 60000;
     client = new_client(&options);
     AWAIT(is_settled(client, N));
     assert_rc(redlock_acquire(client, "job", lock_options_now.ttl_ms, &lock_options_now.options,
                               &lock, test_error()),
               REDLOCK_ERR_MISCONFIGURED);
     ck_assert_int_eq(results[2].vote, REDLOCK_VOTE_INELIGIBLE);
-    ck_assert_str_eq(results[2].text,
-                     "it may evict locks: set maxmemory-policy noeviction instead of volatile-lru");
+    ck_assert_ptr_nonnull(strstr(results[2].text, "volatile-lru may evict locks"));
     redlock_client_free(client);
     (void)servers_command(2, "CONFIG", "SET", "maxmemory", "0", NULL); /* then it evicts nothing */
-    options.restart_guard_ms = 0;
+    options.max_ttl_ms = 0;
     client = new_client(&options);
     AWAIT(is_settled(client, N));
     lock = acquire(client, &lock_options_now);

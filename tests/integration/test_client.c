@@ -127,7 +127,7 @@ START_TEST(test_acquire_extend_release)
     assert_rc(redlock_extend(lock, 20000, test_error()), REDLOCK_OK);
     ck_assert_int_gt(redlock_deadline_ns(lock), before_ns);
     ck_assert_int_gt(redlock_remaining_ms(lock), 5000);
-    assert_rc(redlock_extend(lock, 60001, test_error()), REDLOCK_ERR_TTL);
+    assert_rc(redlock_extend(lock, REDLOCK_MAX_TTL_MS + 1, test_error()), REDLOCK_ERR_TTL);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);

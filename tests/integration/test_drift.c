@@ -32,7 +32,6 @@ static redlock_client *guarded_client(void)
 {
     redlock_options options = options_for(servers_uris(), N);
 
-    options.restart_guard_ms = REDLOCK_GUARD_AUTO;
     options.node_timeout_ms = NODE_MS;
     options.connect_timeout_ms = TOLERANT_MS;
     return new_client(&options);

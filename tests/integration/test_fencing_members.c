@@ -358,7 +358,6 @@ static redlock_client *old_client(void)
     redlock_options options = options_for(servers_uris(), N);
     redlock_client *old;
 
-    options.restart_guard_ms = 0; /* so that it doesn't look */
     options.node_timeout_ms = 500;
     old = new_client(&options);
     AWAIT(is_settled(old, N));

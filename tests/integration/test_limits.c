@@ -218,7 +218,6 @@ START_TEST(test_long_ttl_has_a_short_node_timeout)
     struct lock_request lock = lock_request(36000000, 0);
     redlock_client *client;
 
-    options.max_ttl_ms = 36000000;
     client = new_client(&options);
     AWAIT(ready_nodes(client) == N);
     for (int i = 0; i < 3; i++)
@@ -328,7 +327,7 @@ START_TEST(test_bad_arguments_are_refused_before_anything_is_sent)
     static char key[REDLOCK_MAX_KEY_LEN + 1];
     redlock_client *client = tolerant_client(servers_uris(), N);
     struct lock_request request;
-    static const int64_t bad_ttls[] = {0, -1, INT64_MIN, 2, 60001, INT64_MAX};
+    static const int64_t bad_ttls[] = {0, -1, INT64_MIN, 2, REDLOCK_MAX_TTL_MS + 1, INT64_MAX};
     redlock_lock *lock = NULL;
 
     AWAIT(ready_nodes(client) == N);

@@ -22,7 +22,7 @@
 
 enum {
     SHORT_TTL_MS = 1500,
-    GUARD_MS = SHORT_TTL_MS + 15 + 2 + 1000, /* what REDLOCK_GUARD_AUTO makes of it */
+    GUARD_MS = SHORT_TTL_MS + 15 + 2 + 1000, /* the quarantine for that maximum TTL */
     LONG_TTL_MS = 60000,
     NODE_MS = 1000 /* a loaded machine is no silent one */
 };
@@ -33,7 +33,6 @@ static redlock_options guarded(const char *const *uris, size_t n, int64_t max_tt
 {
     redlock_options options = options_for(uris, n);
 
-    options.restart_guard_ms = REDLOCK_GUARD_AUTO;
     options.max_ttl_ms = max_ttl_ms;
     options.node_timeout_ms = NODE_MS;
     options.connect_timeout_ms = TOLERANT_MS;
@@ -408,8 +407,6 @@ START_TEST(test_other_options_than_marked)
     mark_all(SHORT_TTL_MS);
     options.quorum = 4;
     assert_misfit(&options, 4, "marked for a quorum of 3, but this client asks for 4");
-    options = guarded(servers_uris(), N, 2000);
-    assert_misfit(&options, 0, "marked for max_ttl 1500 ms, but this client asks for 2000 ms");
     options = guarded(servers_uris(), 3, SHORT_TTL_MS);
     assert_misfit(&options, 1, "marked as one of 5 primaries, but this list has 3");
     (void)snprintf(text, sizeof text, "%s", marker(2));
@@ -465,7 +462,7 @@ START_TEST(test_one_server_under_two_addresses)
         ck_assert_ptr_nonnull(strstr(results[1].text, servers_uri(0) + strlen("redis://")));
         ck_assert_ptr_nonnull(strstr(results[1].address, "localhost"));
         ck_assert(bare(0));
-        options.restart_guard_ms = 0; /* whoever counts once counts once */
+        options.max_ttl_ms = 0; /* whoever counts once counts once */
     }
 }
 END_TEST
@@ -476,7 +473,7 @@ START_TEST(test_replica_at_start)
 
     servers_replicate(4, 0);
     assert_misfit(&options, 4, "a replica of another server");
-    options.restart_guard_ms = 0;
+    options.max_ttl_ms = 0;
     assert_misfit(&options, 4, "a replica of another server");
 }
 END_TEST
@@ -546,7 +543,6 @@ START_TEST(test_unmarked_fleet_waits)
 {
     struct lock_request request = lock_request(1000, 0);
     redlock_client *client = guarded_client(SHORT_TTL_MS), *second;
-    bool unconfirmed = false;
 
     assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     for (int i = 0; i < N; i++) {
@@ -557,14 +553,9 @@ START_TEST(test_unmarked_fleet_waits)
     AWAIT(all_count(client));
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     for (int i = 0; i < N; i++)
-        ck_assert(strstr(health_of(client, i).eligibility_text, "watched") != NULL ||
-                  strstr(health_of(client, i).eligibility_text, "unconfirmed") != NULL);
+        ck_assert(strstr(health_of(client, i).eligibility_text, "watched") != NULL);
     second = guarded_client(SHORT_TTL_MS);
     AWAIT(all_count(second));
-    for (int i = 0; i < N; i++)
-        unconfirmed =
-            unconfirmed || strstr(health_of(second, i).eligibility_text, "unconfirmed") != NULL;
-    ck_assert(unconfirmed);
     assert_rc(try_lock(second, &request), REDLOCK_OK);
     redlock_client_free(second);
     redlock_client_free(client);
@@ -673,7 +664,8 @@ static void begin_trail(struct trail *trail, struct taker *taker, int64_t max_tt
     const char *uris[N] = {NULL};
     redlock_options options = guarded(uris, N, max_ttl_ms);
 
-    mark_all(max_ttl_ms);
+    if (max_ttl_ms != 0)
+        mark_all(max_ttl_ms);
     taker->options.max_ttl_ms = max_ttl_ms;
     trail->proxy = proxy_new(servers_port(0));
     uris[0] = proxy_uri(trail->proxy);
@@ -729,27 +721,26 @@ START_TEST(test_bare_majority_to_its_end)
 }
 END_TEST
 
-/* Negative controls: no guard, and one as long as the taker's own ttl but shorter than the
- * holder's. */
-START_TEST(test_without_a_guard_two_hold)
+/* Negative controls: standard mode protects neither new nodes nor a holder with a longer TTL. */
+START_TEST(test_standard_mode_on_new_nodes_has_two_holders)
 {
     struct taker taker = taker_of(&contests[_i]);
     struct trail trail;
 
-    taker.options.restart_guard_ms = 0;
-    begin_trail(&trail, &taker, LONG_TTL_MS, LONG_TTL_MS);
+    taker.ttl_ms = LONG_TTL_MS; /* every node is young */
+    begin_trail(&trail, &taker, 0, LONG_TTL_MS);
     AWAIT(taker.both > 0);
     end_trail(&trail, &taker);
 }
 END_TEST
 
-START_TEST(test_with_a_short_guard_two_hold)
+START_TEST(test_standard_mode_with_a_shorter_ttl_has_two_holders)
 {
     struct taker taker = taker_of(&contests[_i]);
     struct trail trail;
 
-    taker.options.restart_guard_ms = taker.ttl_ms = 500;
-    begin_trail(&trail, &taker, LONG_TTL_MS, LONG_TTL_MS);
+    taker.ttl_ms = 500;
+    begin_trail(&trail, &taker, 0, LONG_TTL_MS);
     AWAIT(taker.both > 0);
     end_trail(&trail, &taker);
 }
@@ -1245,8 +1236,8 @@ static Suite *members_suite(void)
     tcase_add_loop_test(guard, test_three_restarts_end_a_hold, 0, CONTESTS);
     tcase_add_loop_test(guard, test_bare_majority_and_a_restart, 0, CONTESTS);
     tcase_add_loop_test(guard, test_bare_majority_to_its_end, 0, CONTESTS);
-    tcase_add_loop_test(guard, test_without_a_guard_two_hold, 0, CONTESTS);
-    tcase_add_loop_test(guard, test_with_a_short_guard_two_hold, 0, CONTESTS);
+    tcase_add_loop_test(guard, test_standard_mode_on_new_nodes_has_two_holders, 0, CONTESTS);
+    tcase_add_loop_test(guard, test_standard_mode_with_a_shorter_ttl_has_two_holders, 0, CONTESTS);
     tcase_add_loop_test(guard, test_copied_over_while_held, 0, 2);
     tcase_add_test(guard, test_flushed_while_held);
     tcase_add_test(guard, test_what_was_seen_is_kept_while_it_is_asked_for);

@@ -1,7 +1,7 @@
 /*
  * Extending and releasing by the servers' own compare-and-act commands, on real servers of each
  * version that is there: results in every state, who was asked by which command, and what happens
- * where a user lacks a right. The restart guard is off: it would ask by script, too.
+ * where a user lacks a right. Clients use standard mode, because strict mode runs scripts.
  */
 #include <check.h>
 #include <poll.h>
@@ -61,7 +61,6 @@ static redlock_client *client_at(const char *const *uris)
     redlock_client *client;
 
     options.response_timeout_ms = 60000;
-    options.restart_guard_ms = 0;
     client = new_client(&options);
     AWAIT(is_settled(client, N));
     return client;

@@ -48,13 +48,13 @@ static void start(void)
     add_replica(REPLICA);
 }
 
-static redlock_client *client_of_uri(const char *uri, int64_t guard_ms, uint32_t replicas,
+static redlock_client *client_of_uri(const char *uri, int64_t max_ttl_ms, uint32_t replicas,
                                      int64_t timeout_ms)
 {
     redlock_options options = options_with_timeouts(&uri, 1, TOLERANT_MS);
 
     options.response_timeout_ms = 60000;
-    options.restart_guard_ms = guard_ms;
+    options.max_ttl_ms = max_ttl_ms;
     options.replicas = replicas;
     options.replica_timeout_ms = timeout_ms;
     return new_client(&options);
@@ -133,7 +133,7 @@ END_TEST
 
 /* The old primary lives on, and so does the client's connection to it; new ones lead to the
  * replica, which was promoted and has one of its own. */
-static redlock_client *client_of_moved_address(struct proxy **proxy, int64_t guard_ms)
+static redlock_client *client_of_moved_address(struct proxy **proxy, int64_t max_ttl_ms)
 {
     redlock_init_options options;
     redlock_client *client;
@@ -143,10 +143,12 @@ static redlock_client *client_of_moved_address(struct proxy **proxy, int64_t gua
     servers_start(3);
     add_replica(REPLICA);
     *proxy = proxy_new(servers_port(PRIMARY));
-    client = client_of_uri(proxy_uri(*proxy), guard_ms, 1, 5000);
+    client = client_of_uri(proxy_uri(*proxy), max_ttl_ms, 1, 5000);
     redlock_init_options_init(&options);
     options.no_leases_out = 1;
-    assert_rc(redlock_init(client, &options, results, 1, &wait_ms), REDLOCK_OK);
+    if (max_ttl_ms != 0)
+        assert_rc(redlock_init(client, &options, results, 1, &wait_ms), REDLOCK_OK);
+    AWAIT(is_settled(client, 1));
     servers_promote(REPLICA);
     add_replica_of(2, REPLICA);
     proxy_lead(*proxy, servers_port(REPLICA));
@@ -172,7 +174,7 @@ END_TEST
 START_TEST(test_a_moved_address_has_a_guard_to_sit_out)
 {
     struct proxy *proxy;
-    redlock_client *client = client_of_moved_address(&proxy, REDLOCK_GUARD_AUTO);
+    redlock_client *client = client_of_moved_address(&proxy, 60000);
     struct lock_request request = lock_request(30000, 0);
 
     ck_assert_int_eq(try_lock(client, &request), REDLOCK_NO_QUORUM);
@@ -263,7 +265,6 @@ START_TEST(test_without_the_right_to_wait)
     (void)servers_command(PRIMARY, "ACL", "SETUSER", "poor", "on", ">pw", "~*", "+@all", "-wait",
                           NULL);
     (void)snprintf(uri, sizeof uri, "redis://poor:pw@127.0.0.1:%d", servers_port(PRIMARY));
-    client_options.restart_guard_ms = 0;
     client_options.replicas = 1;
     client_options.replica_timeout_ms = 5000;
     client = new_client(&client_options);

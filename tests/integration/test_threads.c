@@ -66,7 +66,6 @@ static redlock_client *new_client_of(uint32_t n, int external_loop, int64_t node
     options.node_timeout_ms = node_timeout_ms;
     options.connect_timeout_ms = PATIENT_MS;
     options.response_timeout_ms = PATIENT_MS;
-    options.restart_guard_ms = 0; /* see options_for() */
     rc = redlock_client_new(NULL, &options, &client, &error);
     ck_assert_msg(rc == 0, "%s: %s", redlock_strerror(rc), error.message);
     AWAIT(count_ready(client) == n);
@@ -880,7 +879,6 @@ static bool acquire_behind_a_stop(void)
     client_options.node_count = 3;
     client_options.external_loop = 1;
     client_options.node_timeout_ms = TIMEOUT_MS;
-    client_options.restart_guard_ms = 0;
     client_options.log = count_refusals;
     client_options.log_context = &refusals;
     ck_assert_int_eq(redlock_client_new(NULL, &client_options, &client, NULL), 0);

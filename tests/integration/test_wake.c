@@ -54,7 +54,6 @@ static redlock_client *patient_client_of(const char *const *uris, redlock_log_fn
     redlock_client *client;
 
     options.response_timeout_ms = 60000;
-    options.restart_guard_ms = 0;
     options.log = log;
     client = new_client(&options);
     AWAIT(is_settled(client, N));

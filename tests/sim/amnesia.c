@@ -125,24 +125,13 @@ static bool is_held(const struct amnesia *story)
     return false;
 }
 
-/* Where all markers are gone at once nothing is left but uptime: said in docs/safety.md. */
-static bool is_last_marked(struct sim *sim, uint32_t node)
-{
-    uint32_t others = 0;
-    for (uint32_t i = 0; i < sim->config.n; i++)
-        others +=
-            i != node && !sim->servers[i].down && sim_value(sim, i, REDLOCK__MARKER_KEY) != NULL;
-    return others == 0;
-}
-
 static void forget(struct sim *sim, void *context)
 {
     struct amnesia *story = context;
     uint32_t i = (uint32_t)sim_between(&story->random, 0, sim->config.n - 1);
 
     sim_at(sim, sim_between(&story->random, 10, story->longest_pause_ms) * SIM_MS, forget, story);
-    if (sim->servers[i].down || (story->config->kind == AMNESIA_CORRECTED &&
-                                 story->config->marked && is_last_marked(sim, i)))
+    if (sim->servers[i].down)
         return;
     story->result.forgot += is_held(story);
     if (story->config->kind == AMNESIA_FLUSHED) {
@@ -161,8 +150,7 @@ struct amnesia_result amnesia_run(uint64_t seed, const struct amnesia_config *co
     struct sim_config simulation =
         sim_defaults(sim_chance(&story.random, 60) ? 3 : 5, CLIENTS, seed);
 
-    simulation.max_ttl_ms = config->max_ttl_ms;
-    simulation.restart_guard_ms = config->guard_ms;
+    simulation.max_ttl_ms = config->standard ? 0 : config->max_ttl_ms;
     simulation.lateness_ns = 0;
     story.sim = sim_new(&simulation);
     /* A primary that forgot does not have the holder's key: only a second holder is wrong. */
@@ -173,7 +161,6 @@ struct amnesia_result amnesia_run(uint64_t seed, const struct amnesia_config *co
         story.sim->servers[i].durable =
             config->kind == AMNESIA_DURABLE || config->kind == AMNESIA_PROMOTED;
         story.sim->servers[i].replicas = config->kind == AMNESIA_PROMOTED;
-        /* As long before as uptime needs to be believed. */
         story.sim->servers[i].started_wall_s -= 1000;
         if (config->marked)
             amnesia_mark(story.sim, i, story.sim->servers[i].durable);

@@ -19,7 +19,7 @@ enum amnesia_kind {
 struct amnesia_config {
     enum amnesia_kind kind;
     int64_t max_ttl_ms;
-    int64_t guard_ms; /* REDLOCK_GUARD_AUTO: as it is meant to be */
+    bool standard; /* the clients do not state max_ttl_ms */
     bool marked;
     bool credulous; /* whoever has a marker is taken for one who remembers */
 };

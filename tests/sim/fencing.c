@@ -217,7 +217,6 @@ struct fencing_result fencing_run(uint64_t seed, const struct fencing_config *co
     story = (struct fencing){.config = config, .random = {.state = seed ^ UINT64_C(0xfe9ce)}};
     simulation = sim_defaults(sim_chance(&story.random, 60) ? 3 : 5, CLIENTS, seed);
     simulation.max_ttl_ms = MAX_TTL_MS;
-    simulation.restart_guard_ms = REDLOCK_GUARD_AUTO;
     simulation.node_timeout_ms = 20;
     simulation.lateness_ns = 0;
     simulation.latency_max_ns = 2 * SIM_MS;

@@ -194,9 +194,9 @@ struct sim_config {
     uint32_t n, clients;
     uint32_t quorum; /* 0: majority; may be too small, for checks of the checkers */
     uint32_t drift_ppm;
-    int64_t max_ttl_ms, node_timeout_ms, connect_timeout_ms, response_timeout_ms;
-    int64_t restart_guard_ms; /* 0: off; REDLOCK_GUARD_AUTO */
-    uint32_t replicas;        /* that each primary has, and that clients wait for */
+    int64_t node_timeout_ms, connect_timeout_ms, response_timeout_ms;
+    int64_t max_ttl_ms; /* 0: standard mode */
+    uint32_t replicas;  /* that each primary has, and that clients wait for */
     int64_t latency_min_ns, latency_max_ns;
     const char *password;
     uint32_t database;

@@ -58,6 +58,7 @@ START_TEST(two_holders_are_seen_when_a_primary_forgets)
     sim_cut(sim, 0, 2, false);
     sim_run(sim, SIM_MS);
     ck_assert_int_eq(sim_lock_now(sim, 0, "k", 1000)->result, REDLOCK_OK);
+    sim_refuse(sim, 0, 1, true); /* the holder must not see the restart */
     sim_restart_server(sim, 1, false);
     sim_run(sim, 200 * SIM_MS);
     ck_assert_int_eq(sim_lock_now(sim, 1, "k", 1000)->result, REDLOCK_OK);

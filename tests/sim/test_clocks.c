@@ -18,7 +18,6 @@ static struct sim *marked_with(uint32_t n, uint32_t clients, uint64_t seed, uint
     struct sim_config config = sim_defaults(n, clients, scenario_seed(seed));
 
     config.max_ttl_ms = MAX_TTL_MS;
-    config.restart_guard_ms = REDLOCK_GUARD_AUTO;
     config.drift_ppm = drift_ppm;
     struct sim *sim = sim_new(&config);
     for (uint32_t i = 0; i < n; i++)

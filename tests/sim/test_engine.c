@@ -196,7 +196,11 @@ END_TEST
 
 START_TEST(nothing_is_sent_where_no_quorum_can_answer)
 {
-    struct sim *sim = scenario_new(5, 1, 345);
+    struct sim_config config = sim_defaults(5, 1, scenario_seed(345));
+    struct sim *sim = sim_new(&config);
+    for (uint32_t i = 2; i < 5; i++)
+        sim->servers[i].durable = true;
+    scenario_connect(sim);
     struct sim_lock *lock = scenario_hold_all(sim, 5000);
     for (uint32_t i = 2; i < 5; i++)
         sim_stop_server(sim, i);
@@ -385,7 +389,7 @@ START_TEST(bad_requests_are_refused_before_anything_is_sent)
     struct sim *sim = scenario_new(3, 1, 420);
     struct redlock__lease_config config = sim_lock_config(1000);
     uint64_t before = sim_count(sim, SIM_ALL, SIM_ANY);
-    static const int64_t ttls[] = {INT64_MIN, -1, 0, 1, 2, 3, 60001, INT64_MAX};
+    static const int64_t ttls[] = {INT64_MIN, -1, 0, 1, 2, 3, REDLOCK_MAX_TTL_MS + 1, INT64_MAX};
     int rc = REDLOCK_OK;
     for (size_t i = 0; i < sizeof(ttls) / sizeof(ttls[0]); i++) {
         config.ttl_ms = ttls[i];

@@ -21,7 +21,6 @@ static void setup(void)
     struct sim_config config = sim_defaults(N, 1, scenario_seed(2100));
 
     config.max_ttl_ms = 600;
-    config.restart_guard_ms = REDLOCK_GUARD_AUTO;
     config.node_timeout_ms = 400;
     sim = sim_new(&config);
     for (uint32_t i = 0; i < N; i++)

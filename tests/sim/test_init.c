@@ -69,7 +69,6 @@ static struct sim *unmarked(int i)
     struct sim_config config = sim_defaults(N, 2, scenario_seed(1700 + (uint64_t)i));
 
     config.max_ttl_ms = 600;
-    config.restart_guard_ms = REDLOCK_GUARD_AUTO;
     config.node_timeout_ms = 400;
     return scenario_with(&config);
 }

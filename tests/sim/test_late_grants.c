@@ -35,7 +35,7 @@ static struct sim *create_unequal_nodes(int64_t counter_step)
     struct sim *sim;
 
     config.node_timeout_ms = NODE_TIMEOUT_MS;
-    config.restart_guard_ms = REDLOCK_GUARD_AUTO;
+    config.max_ttl_ms = 60000;
     sim = sim_new(&config);
     for (uint32_t i = 0; i < NODES; i++) {
         int64_t one_way_ns = round_trip_ms[i] * SIM_MS / 2;

@@ -48,11 +48,12 @@ static void break_one(uint64_t base, const struct amnesia_config *config)
 /* ---- as it is meant to be ----------------------------------------------- */
 
 static const struct amnesia_config sound[] = {
-    {.kind = AMNESIA_EMPTY, .max_ttl_ms = 600, .guard_ms = REDLOCK_GUARD_AUTO, .marked = true},
-    {.kind = AMNESIA_EMPTY, .max_ttl_ms = 600, .guard_ms = REDLOCK_GUARD_AUTO, .marked = false},
-    {.kind = AMNESIA_DURABLE, .max_ttl_ms = 600, .guard_ms = REDLOCK_GUARD_AUTO, .marked = true},
-    {.kind = AMNESIA_PROMOTED, .max_ttl_ms = 600, .guard_ms = REDLOCK_GUARD_AUTO, .marked = true},
-    {.kind = AMNESIA_CORRECTED, .max_ttl_ms = 600, .guard_ms = REDLOCK_GUARD_AUTO, .marked = true},
+    {.kind = AMNESIA_EMPTY, .max_ttl_ms = 600, .marked = true},
+    {.kind = AMNESIA_EMPTY, .max_ttl_ms = 600, .marked = false},
+    {.kind = AMNESIA_DURABLE, .max_ttl_ms = 600, .marked = true},
+    {.kind = AMNESIA_PROMOTED, .max_ttl_ms = 600, .marked = true},
+    {.kind = AMNESIA_CORRECTED, .max_ttl_ms = 600, .marked = true},
+    {.kind = AMNESIA_CORRECTED, .max_ttl_ms = 600, .marked = false},
 };
 
 enum {
@@ -69,20 +70,15 @@ END_TEST
 /* ---- without one of the rules ------------------------------------------- */
 
 static const struct amnesia_config broken[] = {
-    /* no guard */
-    {.kind = AMNESIA_EMPTY, .max_ttl_ms = 600, .guard_ms = 0, .marked = true},
-    /* a guard of one's own ttl, while others have longer ones */
-    {.kind = AMNESIA_EMPTY, .max_ttl_ms = 8000, .guard_ms = 100, .marked = true},
-    /* uptime believed after the clock was set */
-    {.kind = AMNESIA_CORRECTED, .max_ttl_ms = 600, .guard_ms = REDLOCK_GUARD_AUTO, .marked = false},
+    /* standard mode, with similar and with very different TTLs */
+    {.kind = AMNESIA_EMPTY, .max_ttl_ms = 600, .standard = true},
+    {.kind = AMNESIA_EMPTY, .max_ttl_ms = 8000, .standard = true},
+    /* standard mode, where a clock correction inflates the uptime */
+    {.kind = AMNESIA_CORRECTED, .max_ttl_ms = 600, .standard = true},
     /* a marker taken as proof of memory on a promoted replica */
-    {.kind = AMNESIA_PROMOTED,
-     .max_ttl_ms = 600,
-     .guard_ms = REDLOCK_GUARD_AUTO,
-     .marked = true,
-     .credulous = true},
+    {.kind = AMNESIA_PROMOTED, .max_ttl_ms = 600, .marked = true, .credulous = true},
     /* what no guard can see: keys that vanish while the process runs on */
-    {.kind = AMNESIA_FLUSHED, .max_ttl_ms = 600, .guard_ms = REDLOCK_GUARD_AUTO, .marked = false},
+    {.kind = AMNESIA_FLUSHED, .max_ttl_ms = 600, .marked = false},
 };
 
 START_TEST(without_the_rule_there_is_a_second_holder)
@@ -99,7 +95,6 @@ START_TEST(a_clock_that_is_set_makes_no_guard_shorter)
 {
     struct sim_config config = sim_defaults(3, 3, scenario_seed(8000000 + (uint64_t)_i));
     config.max_ttl_ms = 60000;
-    config.restart_guard_ms = REDLOCK_GUARD_AUTO;
     struct sim *sim = sim_new(&config);
     sim->checks = SIM_CHECK_ALL & ~(uint32_t)(SIM_CHECK_VALIDITY | SIM_CHECK_ORPHANS);
     for (uint32_t i = 0; i < config.n; i++)
@@ -131,7 +126,6 @@ static struct sim *unmarked_new(uint64_t seed)
 {
     struct sim_config config = sim_defaults(3, 2, scenario_seed(seed));
     config.max_ttl_ms = 60000;
-    config.restart_guard_ms = REDLOCK_GUARD_AUTO;
     struct sim *sim = sim_new(&config);
     for (uint32_t i = 0; i < config.n; i++)
         sim->servers[i].started_wall_s -= 86400;
@@ -140,19 +134,18 @@ static struct sim *unmarked_new(uint64_t seed)
     return sim;
 }
 
-/* Who knows all of them goes on with the others, at once; and so does, as soon as somebody watched
- * for a guard, who never knew the dead one. */
-START_TEST(one_primary_that_dies_stops_no_locks)
+START_TEST(strict_mode_quarantines_uninitialized_nodes_once)
 {
     int64_t after_s = _i % 2 == 0 ? 1 : 70;
+    int expected = after_s == 1 ? REDLOCK_NO_QUORUM : REDLOCK_OK;
     struct sim *sim = unmarked_new(7000000 + (uint64_t)_i);
-    ck_assert_int_eq(sim_try(sim, 0, "a", 5000), REDLOCK_OK);
+
     sim_run(sim, after_s * SIM_S);
     sim_stop_server(sim, (uint32_t)_i % 3);
     sim_run(sim, 100 * SIM_MS);
-    ck_assert_int_eq(sim_try(sim, 0, "b", 5000), REDLOCK_OK);
+    ck_assert_int_eq(sim_try(sim, 0, "b", 5000), expected);
     sim_start_client(sim, 1);
-    ck_assert_int_eq(sim_try(sim, 1, "c", 5000), after_s == 1 ? REDLOCK_NO_QUORUM : REDLOCK_OK);
+    ck_assert_int_eq(sim_try(sim, 1, "c", 5000), expected);
     scenario_end(sim);
 }
 END_TEST
@@ -171,6 +164,6 @@ int main(void)
     tcase_add_loop_test(t, a_clock_that_is_set_makes_no_guard_shorter, 0, 20);
 
     t = scenario_case(suite, "unmarked", 250);
-    tcase_add_loop_test(t, one_primary_that_dies_stops_no_locks, 0, 12);
+    tcase_add_loop_test(t, strict_mode_quarantines_uninitialized_nodes_once, 0, 12);
     return scenario_main(suite);
 }

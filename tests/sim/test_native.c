@@ -22,6 +22,20 @@ static struct sim *world(uint32_t n, uint32_t clients, uint32_t kind, uint64_t s
     return scenario_with(&config);
 }
 
+static struct sim *strict_world(uint32_t n, uint32_t clients, uint32_t kind, uint64_t seed)
+{
+    struct sim_config config = sim_defaults(n, clients, scenario_seed(seed));
+    struct sim *sim;
+
+    config.native = sim_server_kind(kind);
+    config.max_ttl_ms = 60000;
+    sim = sim_new(&config);
+    for (uint32_t i = 0; i < n; i++)
+        amnesia_mark(sim, i, false);
+    scenario_connect(sim);
+    return sim;
+}
+
 static void forbid(struct sim *sim, uint32_t what, bool unknown)
 {
     for (uint32_t i = 0; i < sim->config.n; i++) {
@@ -164,7 +178,6 @@ START_TEST(a_lock_taken_over_at_once_is_not_cut)
 {
     struct sim_config config = sim_defaults(3, 2, scenario_seed(45 + (uint64_t)_i));
     config.max_ttl_ms = 0;
-    config.restart_guard_ms = REDLOCK_GUARD_AUTO;
     struct sim *sim = sim_new(&config);
     sim->checks &= ~(uint32_t)SIM_CHECK_EXCLUSIVE; /* both have the token */
     sim->config.max_ttl_ms = 600000;               /* what the primaries are marked with */
@@ -191,7 +204,7 @@ END_TEST
 
 START_TEST(a_lock_taken_over_is_extended_without_scripts_for_the_longest_time)
 {
-    struct sim *sim = world(3, 2, 3, 40);
+    struct sim *sim = strict_world(3, 2, 3, 40);
     forbid(sim, REDLOCK__CAN_EVAL, false);
     struct sim_lock *lock = scenario_hold_all(sim, 1000), *taken;
     struct redlock__token token = sim_export(sim, lock);
@@ -382,7 +395,7 @@ END_TEST
 /* A lease whose token others have extends by script, so it can't cut what they promised. */
 START_TEST(a_shared_lease_cuts_nothing_that_others_promised)
 {
-    struct sim *sim = world(3, 3, 3, 240 + (uint64_t)_i);
+    struct sim *sim = (_i % 4 == 0 ? world : strict_world)(3, 3, 3, 240 + (uint64_t)_i);
     forbid(sim, _i % 2 == 0 ? 0 : REDLOCK__CAN_EVAL, false);
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 1000), *taken;
     sim_run(sim, 20 * SIM_MS);

@@ -45,7 +45,6 @@ static struct sim *create_uninitialized(void)
     struct sim *sim;
 
     config.max_ttl_ms = TTL_MS;
-    config.restart_guard_ms = REDLOCK_GUARD_AUTO;
     config.native = REDLOCK__CAN_SET_IFEQ | REDLOCK__CAN_DELEX;
     sim = sim_new(&config);
     for (uint32_t i = 0; i < NODES; i++)

@@ -338,7 +338,6 @@ START_TEST(renewals_keep_to_what_was_marked_since)
     struct sim_lock *lock;
     struct sim *sim;
 
-    world.restart_guard_ms = REDLOCK_GUARD_AUTO;
     world.max_ttl_ms = 0; /* as marked */
     sim = sim_new(&world);
     for (uint32_t i = 0; i < 3; i++)

@@ -5,12 +5,12 @@
 #include "amnesia.h"
 #include "scenario.h"
 
-static struct sim *one_with_a_replica(uint32_t clients, int64_t guard_ms, uint64_t seed)
+static struct sim *one_with_a_replica(uint32_t clients, int64_t max_ttl_ms, uint64_t seed)
 {
     struct sim_config config = sim_defaults(1, clients, scenario_seed(seed));
 
     config.replicas = 1;
-    config.restart_guard_ms = guard_ms;
+    config.max_ttl_ms = max_ttl_ms;
     return scenario_with(&config);
 }
 
@@ -33,7 +33,7 @@ END_TEST
  * the lock. */
 START_TEST(an_unnoticed_restart_has_its_guard_to_sit_out)
 {
-    struct sim *sim = one_with_a_replica(2, REDLOCK_GUARD_AUTO, 20 + (uint64_t)_i);
+    struct sim *sim = one_with_a_replica(2, 60000, 20 + (uint64_t)_i);
     struct sim_lock *lock;
 
     sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY; /* the holder doesn't know either */

@@ -158,7 +158,6 @@ static void make(uint32_t max_leases, uint32_t max_locks)
     struct redlock__engine_config config = {.n = N,
                                             .nodes = world.nodes,
                                             .drift_ppm = 10000,
-                                            .max_ttl_ms = 60000,
                                             .max_locks = max_locks,
                                             .entropy = entropy,
                                             .entropy_context = &world.random};

@@ -17,7 +17,6 @@ static struct sim *create_initialized_nodes(bool durable)
     struct sim *sim;
 
     config.max_ttl_ms = TTL_MS;
-    config.restart_guard_ms = REDLOCK_GUARD_AUTO;
     sim = sim_new(&config);
     sim->checks &= ~(uint32_t)SIM_CHECK_ORPHANS; /* restored keys have no owner */
     for (uint32_t i = 0; i < NODES; i++) {

@@ -20,7 +20,7 @@ enum {
     MEMBERS = 5
 };
 
-/* Of the default max_ttl: 60 s, 1 %, 2 ms, 1 s; 62 s in texts. */
+/* For the maximum TTL of marker_of(): 60 s, 1 %, 2 ms, 1 s; 62 s in texts. */
 static const int64_t guard_ns = INT64_C(61602) * REDLOCK__MS;
 
 static struct redlock__fleet fleet;
@@ -91,8 +91,7 @@ static inline void assert_kind(uint32_t i, redlock_eligibility kind)
     struct redlock__standing standing = standing_of(i);
     ck_assert_msg(standing.kind == kind, "kind %d, not %d: %s", (int)standing.kind, (int)kind,
                   standing.text);
-    ck_assert_int_eq(standing.counts, kind == REDLOCK_ELIGIBILITY_CAN_VOTE ||
-                                          kind == REDLOCK_ELIGIBILITY_UNCONFIRMED);
+    ck_assert_int_eq(standing.counts, kind == REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 
 static inline void assert_says(uint32_t i, const char *part)
@@ -104,7 +103,7 @@ static inline void assert_says(uint32_t i, const char *part)
 static inline void setup(void)
 {
     now = S(1000);
-    fleet = (struct redlock__fleet){.n = MEMBERS, .drift_ppm = 10000, .asked_guard_ms = -1};
+    fleet = (struct redlock__fleet){.n = MEMBERS, .drift_ppm = 10000};
     for (uint32_t i = 0; i < MEMBERS; i++) {
         char address[32];
         snprintf(address, sizeof(address), "10.0.0.%u:6379", i + 1);

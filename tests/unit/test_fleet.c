@@ -79,19 +79,12 @@ static void assert_common(uint32_t quorum, int64_t max_ttl_ms, int64_t guard_ms)
 
 START_TEST(unmarked_is_as_asked_or_by_default)
 {
-    ck_assert(!fleet.marked);
-    assert_common(3, 60000, 61602);
+    ck_assert(!fleet.marked && !fleet.strict);
+    assert_common(3, REDLOCK_MAX_TTL_MS, 0);
     fleet.asked_quorum = 4;
     fleet.asked_max_ttl_ms = 10000;
     settle();
     assert_common(4, 10000, 11102);
-    fleet.asked_guard_ms = 0;
-    settle();
-    assert_common(4, 10000, 0);
-    fleet.asked_guard_ms = 123456;
-    settle();
-    assert_common(4, 10000, 123456);
-    fleet.asked_guard_ms = -1;
     fleet.asked_max_ttl_ms = INT64_MAX; /* nothing wraps */
     settle();
     ck_assert_int_eq(fleet.guard_ns, INT64_MAX);
@@ -109,6 +102,21 @@ START_TEST(what_was_not_asked_for_is_as_marked)
     greet_all(ALL, four_and_half_a_minute);
     ck_assert(fleet.marked);
     assert_common(4, 30000, 31302);
+    for (uint32_t i = 0; i < MEMBERS; i++)
+        assert_kind(i, REDLOCK_ELIGIBILITY_CAN_VOTE);
+}
+END_TEST
+
+START_TEST(smallest_maximum_limits_ttls_and_largest_sets_the_quarantine)
+{
+    greet_all(1u << _i, another_max_ttl);
+    assert_common(3, 30000, 61602);
+    fleet.asked_max_ttl_ms = 10000;
+    settle();
+    assert_common(3, 10000, 61602);
+    fleet.asked_max_ttl_ms = 100000;
+    settle();
+    assert_common(3, 30000, 102002);
     for (uint32_t i = 0; i < MEMBERS; i++)
         assert_kind(i, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
@@ -141,20 +149,6 @@ START_TEST(what_was_asked_for_and_is_marked_fits)
 }
 END_TEST
 
-START_TEST(all_were_seen_or_not)
-{
-    for (uint32_t i = 0; i < MEMBERS; i++) {
-        struct redlock__facts facts = facts_of(i, 'a');
-        ck_assert(!fleet.all_seen);
-        greeted(i, &facts);
-        settle();
-    }
-    ck_assert(fleet.all_seen);
-    redlock__fleet_settle(&fleet, members, 0); /* what was seen is known still */
-    ck_assert(fleet.all_seen);
-}
-END_TEST
-
 /* ---- misfits ------------------------------------------------------------ */
 
 static const struct {
@@ -165,7 +159,6 @@ static const struct {
 } differences[] = {
     {another_n, 0, 0, "marked as one of 4 primaries, but this list has 5"},
     {another_quorum, 3, 0, "marked for a quorum of 4, but this client asks for 3"},
-    {another_max_ttl, 0, 60000, "marked for max_ttl 30000 ms, but this client asks for 60000 ms"},
     {quorum_too_small, 0, 0, "its marker asks for a quorum of 2 of 5"},
     {quorum_too_large, 0, 0, "its marker asks for a quorum of 6 of 5"},
 };
@@ -189,7 +182,6 @@ static const struct {
 } odd[] = {
     {another_fleet, "of fleet 00000bad, but 10.0.0.1:6379 is of fleet fee10000"},
     {another_quorum, "marked for a quorum of 4, 10.0.0.1:6379 for 3"},
-    {another_max_ttl, "marked for max_ttl 30000 ms, 10.0.0.1:6379 for 60000 ms"},
 };
 
 START_TEST(the_odd_one_is_the_minority)
@@ -333,7 +325,6 @@ END_TEST
 
 START_TEST(those_who_do_not_say_are_no_twins)
 {
-    fleet.asked_guard_ms = 0;
     for (uint32_t i = 0; i < MEMBERS; i++) {
         struct redlock__facts facts = facts_of(i, 'a');
         facts.run_id[0] = '\0';
@@ -453,9 +444,10 @@ static void add_common(TCase *t)
 {
     tcase_add_test(t, unmarked_is_as_asked_or_by_default);
     tcase_add_test(t, what_was_not_asked_for_is_as_marked);
+    tcase_add_loop_test(t, smallest_maximum_limits_ttls_and_largest_sets_the_quarantine, 0,
+                        MEMBERS);
     tcase_add_test(t, one_marker_is_enough_and_is_remembered);
     tcase_add_test(t, what_was_asked_for_and_is_marked_fits);
-    tcase_add_test(t, all_were_seen_or_not);
 }
 
 static void add_misfits(TCase *t)

@@ -192,10 +192,10 @@ START_TEST(each_kind_says_what_to_do)
 END_TEST
 
 /* It says nothing of what a primary is; only what it may remember is trusted. */
-START_TEST(without_a_guard_all_but_strangers_count)
+START_TEST(in_standard_mode_all_but_strangers_count)
 {
-    fleet.asked_guard_ms = 0;
     become((size_t)_i);
+    fleet.strict = fleet.marked = false;
     redlock_eligibility kind = kinds[_i].kind;
     if (kind == REDLOCK_ELIGIBILITY_UNREADABLE || kind == REDLOCK_ELIGIBILITY_QUARANTINED)
         kind = REDLOCK_ELIGIBILITY_CAN_VOTE;
@@ -203,17 +203,17 @@ START_TEST(without_a_guard_all_but_strangers_count)
     if (kinds[_i].kind == REDLOCK_ELIGIBILITY_UNREADABLE)
         assert_says(0, "without it nobody checks who this is");
     if (kinds[_i].kind == REDLOCK_ELIGIBILITY_QUARANTINED)
-        assert_says(0, "the restart guard is off");
+        assert_says(0, "standard mode");
     struct redlock__marker marker;
     ck_assert(!wants(&marker));
     ck_assert(!on_probation());
 }
 END_TEST
 
-START_TEST(without_a_guard_a_step_bars_nobody)
+START_TEST(in_standard_mode_a_step_bars_nobody)
 {
-    fleet.asked_guard_ms = 0;
     become(8);
+    fleet.strict = fleet.marked = false;
     redlock__member_bar(&members[0], now);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
@@ -295,7 +295,7 @@ START_TEST(probation_ends_when_the_key_is_still_there_after_a_guard)
     now = since + guard_ns;
     told_seen("77", (now - since) / S(1));
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    assert_says(0, "restarted longer ago than any lease lasts");
+    assert_says(0, "watched for longer than any lease lasts");
     ck_assert(on_probation()); /* until its marker names this run */
 }
 END_TEST
@@ -554,8 +554,9 @@ START_TEST(in_a_known_fleet_uptime_is_not_trusted_any_more)
 END_TEST
 
 /* Nobody's fleet yet, but something was there and was flushed. */
-START_TEST(a_text_that_vanished_takes_the_trust_in_uptime_along)
+START_TEST(losing_an_unreadable_record_starts_a_quarantine)
 {
+    fleet.asked_max_ttl_ms = 60000;
     facts = facts_of(0, 'a');
     facts.marked = true;
     strcpy(facts.marker_text, "redlock=2 of a later version");
@@ -747,51 +748,26 @@ END_TEST
 
 /* ---- a fleet without markers -------------------------------------------- */
 
-START_TEST(without_markers_uptime_counts_unconfirmed)
+START_TEST(strict_mode_does_not_trust_uptime)
 {
+    fleet.asked_max_ttl_ms = 60000;
     see_others();
     facts = facts_of(0, 'a');
-    facts.uptime_s = 62; /* whole seconds: a second less is proven */
     greeted(0, &facts);
-    settle();
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns + S(1) - S(62));
-    assert_says(0, "started 62 s ago, counts in 1 s; "
-                   "if no lease can be out: redlock init --no-leases-out");
-    now = standing_of(0).counts_at_ns - 1;
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert(on_probation());
-    now++;
-    assert_kind(0, REDLOCK_ELIGIBILITY_UNCONFIRMED);
-    assert_says(0, "unconfirmed: up for long enough, as it says itself; see 'redlock init'");
-    ck_assert(on_probation()); /* until somebody watched */
-    now = S(1000) + guard_ns;
-    assert_kind(0, REDLOCK_ELIGIBILITY_UNCONFIRMED); /* nobody looked meanwhile */
-    told_seen("77", 62);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    assert_says(0, "watched for longer than any lease lasts");
-    ck_assert(!on_probation());
-}
-END_TEST
-
-/* Those that were never reached may be the marked ones. */
-START_TEST(uptime_is_for_those_who_saw_all_members)
-{
-    facts = facts_of(0, 'a');
-    see_others();
-    greeted(0, &facts);
-    members[4].greeted = false;
     settle();
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
+    assert_says(0, "not initialized, counts in 62 s");
     ck_assert(on_probation());
-    told_seen("77", 63); /* another client watched */
+    told_seen("77", 63); /* another client has observed it */
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
+    ck_assert(!on_probation());
 }
 END_TEST
 
 START_TEST(without_markers_a_flush_is_seen_by_the_key)
 {
+    fleet.asked_max_ttl_ms = 60000;
     facts = facts_of(0, 'b');
     facts.uptime_s = 0;
     greeted(0, &facts);
@@ -799,44 +775,12 @@ START_TEST(without_markers_a_flush_is_seen_by_the_key)
     told_seen("77", 0);
     now += guard_ns - S(1);
     told_seen("88", 0);
-    members[0].succeeded = true; /* so that uptime doesn't matter */
     now += S(1);
     told_seen("88", 1);
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     now += guard_ns - S(1);
     told_seen("88", 61);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-}
-END_TEST
-
-START_TEST(who_knew_the_old_run_does_not_trust_uptime)
-{
-    see_others();
-    facts = facts_of(0, 'a');
-    greeted(0, &facts);
-    settle();
-    assert_kind(0, REDLOCK_ELIGIBILITY_UNCONFIRMED);
-    facts = facts_of(0, 'b'); /* up for days, it says */
-    ck_assert(greeted(0, &facts));
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
-    greeted(0, &facts);
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    now += guard_ns;
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    told_seen("77", 62);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-}
-END_TEST
-
-START_TEST(an_uptime_beyond_all_bounds_does_no_harm)
-{
-    see_others();
-    facts = facts_of(0, 'a');
-    facts.uptime_s = _i == 0 ? INT64_MAX : INT64_MAX / 1000 + 1;
-    greeted(0, &facts);
-    settle();
-    assert_kind(0, REDLOCK_ELIGIBILITY_UNCONFIRMED);
 }
 END_TEST
 
@@ -1042,30 +986,10 @@ START_TEST(who_may_evict_keys_does_not_count)
     greeted(0, &facts);
     settle();
     assert_kind(0, REDLOCK_ELIGIBILITY_EVICTING);
-    assert_says(0, "it may evict locks: set maxmemory-policy noeviction instead of allkeys-lru");
-    fleet.asked_guard_ms = 0; /* told to trust */
+    assert_says(0, "maxmemory-policy allkeys-lru may evict locks");
+    fleet.allow_eviction = true;
     settle();
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-}
-END_TEST
-
-/* Others believe what is marked, also those who ask for the whole guard. */
-START_TEST(who_waits_less_than_the_others_marks_nothing_for_them)
-{
-    struct redlock__marker marker;
-    restarted();
-    fleet.asked_guard_ms = 1000;
-    settle();
-    now += S(3);
-    told_seen("77", 3);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    ck_assert(!wants(&marker));
-    fleet.asked_guard_ms = 0;
-    settle();
-    ck_assert(!wants(&marker));
-    now += S(60);
-    told_seen("77", 63);
-    ck_assert(wants(&marker));
 }
 END_TEST
 
@@ -1095,8 +1019,8 @@ END_TEST
 static void add_runs(TCase *t)
 {
     tcase_add_loop_test(t, each_kind_says_what_to_do, 0, LENGTH(kinds));
-    tcase_add_loop_test(t, without_a_guard_all_but_strangers_count, 0, LENGTH(kinds));
-    tcase_add_test(t, without_a_guard_a_step_bars_nobody);
+    tcase_add_loop_test(t, in_standard_mode_all_but_strangers_count, 0, LENGTH(kinds));
+    tcase_add_test(t, in_standard_mode_a_step_bars_nobody);
     tcase_add_test(t, a_marker_of_this_run_counts_at_once);
     tcase_add_test(t, a_marker_of_another_run_does_not);
     tcase_add_test(t, a_restart_seen_by_this_client_forgets);
@@ -1121,7 +1045,7 @@ static void add_probation(TCase *t)
     tcase_add_test(t, a_marker_nobody_could_read_did_not_vanish);
     tcase_add_test(t, a_marker_refused_for_once_makes_no_misfit);
     tcase_add_test(t, in_a_known_fleet_uptime_is_not_trusted_any_more);
-    tcase_add_test(t, a_text_that_vanished_takes_the_trust_in_uptime_along);
+    tcase_add_test(t, losing_an_unreadable_record_starts_a_quarantine);
     tcase_add_test(t, two_flushes_are_two);
 }
 
@@ -1136,11 +1060,8 @@ static void add_durable(TCase *t)
 
 static void add_others(TCase *t)
 {
-    tcase_add_test(t, without_markers_uptime_counts_unconfirmed);
-    tcase_add_test(t, uptime_is_for_those_who_saw_all_members);
+    tcase_add_test(t, strict_mode_does_not_trust_uptime);
     tcase_add_test(t, without_markers_a_flush_is_seen_by_the_key);
-    tcase_add_test(t, who_knew_the_old_run_does_not_trust_uptime);
-    tcase_add_loop_test(t, an_uptime_beyond_all_bounds_does_no_harm, 0, 2);
     tcase_add_test(t, a_step_bars_for_a_guard);
     tcase_add_test(t, a_bar_can_be_lifted);
     tcase_add_test(t, a_restart_lifts_the_bar);
@@ -1158,7 +1079,6 @@ static void add_marks(TCase *t)
     tcase_add_test(t, durable_is_taken_back_with_its_settings);
     tcase_add_test(t, who_may_evict_keys_does_not_count);
     tcase_add_test(t, who_refuses_is_not_asked_again);
-    tcase_add_test(t, who_waits_less_than_the_others_marks_nothing_for_them);
     tcase_add_loop_test(t, who_does_not_count_is_not_marked, 0, LENGTH(kinds));
     tcase_add_test(t, while_its_clock_bars_it_it_is_not_marked);
 }

@@ -352,7 +352,7 @@ START_TEST(test_defaults)
     ck_assert_uint_eq(settings->quorum, 0); /* these two are left to the markers */
     ck_assert_int_eq(settings->max_ttl_ms, 0);
     ck_assert_uint_eq(settings->drift_ppm, 10000);
-    ck_assert_int_eq(settings->restart_guard_ms, REDLOCK_GUARD_AUTO);
+    ck_assert(!settings->allow_eviction);
     ck_assert_int_eq(settings->connect_timeout_ms, 1000);
     ck_assert_int_eq(settings->response_timeout_ms, 2000);
     ck_assert_str_eq(settings->prefix, "");
@@ -415,10 +415,6 @@ START_TEST(test_number_out_of_range)
         {"max_ttl_ms", offsetof(redlock_options, max_ttl_ms), REDLOCK_MAX_TTL_MS, -1,
          REDLOCK_MAX_TTL_MS + 1},
         {"max_ttl_ms", offsetof(redlock_options, max_ttl_ms), 0, INT64_MIN, INT64_MAX},
-        {"restart_guard_ms", offsetof(redlock_options, restart_guard_ms), REDLOCK_GUARD_AUTO, -2,
-         2 * REDLOCK_MAX_TTL_MS + 1},
-        {"restart_guard_ms", offsetof(redlock_options, restart_guard_ms), 2 * REDLOCK_MAX_TTL_MS,
-         INT64_MIN, INT64_MAX},
         {"node_timeout_ms", offsetof(redlock_options, node_timeout_ms), 0, -1, INT64_MAX},
         {"connect_timeout_ms", offsetof(redlock_options, connect_timeout_ms), 1, 0, INT64_MAX},
         {"response_timeout_ms", offsetof(redlock_options, response_timeout_ms), 1, INT64_MIN,
@@ -479,15 +475,15 @@ START_TEST(test_versions_of_options)
     ck_assert_uint_eq(settings->quorum, 3);
     redlock__settings_free(settings);
 
-    options.size = offsetof(redlock_options, restart_guard_ms);
+    options.size = offsetof(redlock_options, allow_eviction);
     options.connect_timeout_ms = 1;
-    options.restart_guard_ms = 0;
+    options.allow_eviction = 1;
     ck_assert_int_eq(redlock__settings_new(&options, &settings, NULL, 0), 0);
-    ck_assert_int_eq(settings->restart_guard_ms, REDLOCK_GUARD_AUTO);
+    ck_assert(!settings->allow_eviction);
     options.size = sizeof options;
     redlock__settings_free(settings);
     ck_assert_int_eq(redlock__settings_new(&options, &settings, NULL, 0), 0);
-    ck_assert_int_eq(settings->restart_guard_ms, 0);
+    ck_assert(settings->allow_eviction);
     redlock__settings_free(settings);
 
     memset(&newer, 0, sizeof newer);
@@ -818,7 +814,7 @@ static Suite *options_suite(void)
     tcase_add_test(client, test_defaults);
     tcase_add_test(client, test_node_count);
     tcase_add_test(client, test_quorum_is_at_least_a_majority);
-    tcase_add_loop_test(client, test_number_out_of_range, 0, 7);
+    tcase_add_loop_test(client, test_number_out_of_range, 0, 5);
     tcase_add_test(client, test_strings_out_of_range);
     tcase_add_test(client, test_versions_of_options);
     suite_add_tcase(suite, client);

@@ -1,6 +1,5 @@
 /*
- * See ours.h. A primary that has just started doesn't count before the restart guard is over,
- * unless it is marked; so the bench marks its own, as whoever sets up new primaries has to.
+ * See ours.h. The benchmark initializes its own servers, because fencing needs initialized nodes.
  */
 #include "ours.h"
 

@@ -49,14 +49,14 @@ json_t *scene_spec(struct scene *scene, const char *worker, const char *role, co
     for (unsigned node = 0; i >= 0 && node < scene_nodes(scene); node++)
         json_array_append_new(
             nodes, json_sprintf("redis://127.0.0.1:%d", link_port(scene->groups[i].links[node])));
-    spec = json_pack("{s:s, s:i, s:s, s:s, s:o, s:I, s:I, s:i, s:I, s:I, s:i, s:i, s:b, s:f, s:I}",
-                     "worker", worker, "number", (int)++scene->worker_number, "role", role, "group",
-                     group, "nodes", nodes, "ttl_ms", (json_int_t)c->ttl_ms, "max_ttl_ms",
-                     (json_int_t)c->max_ttl_ms, "wait_ms", 1000, "node_timeout_ms",
-                     (json_int_t)c->node_timeout_ms, "guard_ms", (json_int_t)(c->no_guard ? 0 : -1),
-                     "drift_ppm", c->no_drift ? 0 : 10000, "replicas",
-                     scene->mode == MODE_REPLICA_WAIT ? 1 : 0, "fence", scene_fenced(scene),
-                     "renew", c->renew, "seed", (json_int_t)(scene->stage->seed >> 1));
+    spec =
+        json_pack("{s:s, s:i, s:s, s:s, s:o, s:I, s:I, s:i, s:I, s:i, s:i, s:b, s:f, s:I}",
+                  "worker", worker, "number", (int)++scene->worker_number, "role", role, "group",
+                  group, "nodes", nodes, "ttl_ms", (json_int_t)c->ttl_ms, "max_ttl_ms",
+                  (json_int_t)(c->no_guard ? 0 : c->max_ttl_ms), "wait_ms", 1000, "node_timeout_ms",
+                  (json_int_t)c->node_timeout_ms, "drift_ppm", c->no_drift ? 0 : 10000, "replicas",
+                  scene->mode == MODE_REPLICA_WAIT ? 1 : 0, "fence", scene_fenced(scene), "renew",
+                  c->renew, "seed", (json_int_t)(scene->stage->seed >> 1));
     if (c->control != NULL)
         json_object_set_new(spec, "control", json_string(c->control));
     if (scene->stage->peer != NULL) {

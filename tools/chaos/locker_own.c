@@ -311,9 +311,8 @@ static int own_margin(const struct hold *hold)
 
 static const char *standing_name(redlock_eligibility standing)
 {
-    static const char *const names[] = {"unknown", "counts",  "unconfirmed", "guard",
-                                        "stepped", "retired", "unreadable",  "replica",
-                                        "twin",    "misfit",  "evicting"};
+    static const char *const names[] = {"unknown",    "counts",  "guard", "stepped", "retired",
+                                        "unreadable", "replica", "twin",  "misfit",  "evicting"};
 
     return (size_t)standing < sizeof names / sizeof names[0] ? names[standing] : "?";
 }
@@ -442,7 +441,6 @@ static int new_client(const struct worker_spec *spec, redlock_client **client, c
     options.max_ttl_ms = spec->max_ttl_ms;
     options.drift_ppm = (uint32_t)spec->drift_ppm;
     options.node_timeout_ms = spec->node_timeout_ms;
-    options.restart_guard_ms = spec->guard_ms;
     options.replicas = (uint32_t)spec->replicas;
     options.prefix = spec->prefix;
     options.client_name = spec->worker;

@@ -297,7 +297,7 @@ void play_mixed_guard(struct scene *scene)
 void play_mixed_noguard(struct scene *scene)
 {
     static const struct toxic hold = {.kind = TOXIC_HOLD};
-    struct pair pair = pair_of(scene, json_pack("{s:i, s:i}", "ttl_ms", 1000, "guard_ms", 1200));
+    struct pair pair = pair_of(scene, json_pack("{s:i}", "ttl_ms", 1000));
 
     if (!a_takes(scene, &pair))
         return;

@@ -303,7 +303,7 @@ static bool open_all(struct scene *scene, const char *history_path, char *text, 
         (void)snprintf(text, text_size, "%s", runtime_text(scene->runtime));
         return false;
     }
-    if (!mark(scene, text, text_size))
+    if (!scene->conditions.no_guard && !mark(scene, text, text_size))
         return false;
     history_listen(scene->history, heard, scene);
     scene->proxy = proxy_new(scene->stage->seed, heard_link, scene);

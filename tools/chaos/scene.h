@@ -45,10 +45,11 @@ struct conditions {
     /* The same where servers take seconds to start; 0: no others. A lease must outlast the restart
      * that it is to live through. */
     int64_t slow_ttl_ms, slow_node_timeout_ms;
-    bool unfenced;           /* [fenced, where the mode can] */
-    bool no_guard, no_drift; /* [by itself; 10,000 ppm] */
-    const char *control;     /* a weakened client, see worker.h */
-    double renew;            /* [0.01] of a contender's holds; below 0: none */
+    bool unfenced;       /* [fenced, where the mode can] */
+    bool no_guard;       /* standard mode on uninitialized nodes [strict mode] */
+    bool no_drift;       /* [10,000 ppm] */
+    const char *control; /* a weakened client, see worker.h */
+    double renew;        /* [0.01] of a contender's holds; below 0: none */
 };
 
 struct stage { /* what stays the same for all scenes of a command */

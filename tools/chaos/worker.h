@@ -10,8 +10,9 @@
  *
  * Spec (defaults in brackets)
  *   worker "w1", number 1, role, group "P"; nodes ["redis://127.0.0.1:..", ..]; names [..]
- *   ttl_ms 2000, max_ttl_ms [ttl_ms], wait_ms 1000, node_timeout_ms [100], drift_ppm [10000],
- *   guard_ms [-1: by itself], quorum [0], replicas [0], fence [true], prefix
+ *   ttl_ms 2000, max_ttl_ms [ttl_ms; 0 selects standard mode],
+ *   wait_ms 1000, node_timeout_ms [100], drift_ppm [10000],
+ *   quorum [0], replicas [0], fence [true], prefix
  *   hold_ms [5, 50] (a contender's), margin_ms [ttl/5: leave while so much is left]
  *   renew [0.2: this part of the holds is renewed, and three ttls long at most]
  *   every_ms [100] (a prober's), seed

@@ -104,7 +104,6 @@ static void read_numbers(const json_t *json, struct worker_spec *spec)
     spec->wait_ms = number_of(json, "wait_ms", 1000);
     spec->node_timeout_ms = number_of(json, "node_timeout_ms", 100);
     spec->drift_ppm = number_of(json, "drift_ppm", 10000);
-    spec->guard_ms = number_of(json, "guard_ms", -1);
     spec->quorum = number_of(json, "quorum", 0);
     spec->replicas = number_of(json, "replicas", 0);
     spec->margin_ms = number_of(json, "margin_ms", spec->ttl_ms / 5);

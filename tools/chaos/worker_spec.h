@@ -30,7 +30,7 @@ struct worker_spec {
     const char *nodes[SPEC_NODES], *names[SPEC_NAMES];
     const char *peer[SPEC_PEER_WORDS + 1]; /* ends with NULL; none: our own client */
     size_t node_count, name_count, peer_count;
-    int64_t ttl_ms, max_ttl_ms, wait_ms, node_timeout_ms, guard_ms, margin_ms, every_ms;
+    int64_t ttl_ms, max_ttl_ms, wait_ms, node_timeout_ms, margin_ms, every_ms;
     int64_t drift_ppm, quorum, replicas, nofile, hold_ms[2];
     uint64_t seed;
     bool fence, blind;

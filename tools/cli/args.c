@@ -23,7 +23,7 @@
 
 #define WORDS_MAX BENCH_WORKS_MAX
 #define LOCKING (COMMAND_ALL & ~COMMAND_BENCH) /* what is measured is the library as it comes */
-#define NOT_INIT (LOCKING & ~COMMAND_INIT)     /* it would vouch for others by its own guard */
+#define NOT_INIT (LOCKING & ~COMMAND_INIT)
 #define UNSET (-2)
 #define SHOWN_LEN 24
 #define RESERVED "libredlock:" /* what such keys begin with */
@@ -61,7 +61,6 @@ static const struct option options[] = {
     {"connect-timeout", 0, VALUE_DURATION, LOCKING, AT(connect_timeout_ms), 1, REDLOCK_MAX_WAIT_MS},
     {"drift-ppm", 0, VALUE_NUMBER, LOCKING, AT(drift_ppm), 0, REDLOCK_MAX_DRIFT_PPM},
     {"max-ttl", 0, VALUE_DURATION, LOCKING, AT(max_ttl_ms), 1, REDLOCK_MAX_TTL_MS},
-    {"restart-guard", 0, VALUE_DURATION, NOT_INIT, AT(restart_guard_ms), 0, REDLOCK_MAX_WAIT_MS},
     {"sample", 0, VALUE_DURATION, COMMAND_SHOW | COMMAND_DOCTOR, AT(sample_ms), 1,
      REDLOCK_MAX_WAIT_MS},
     {"no-leases-out", 0, VALUE_NONE, COMMAND_INIT, AT(no_leases_out), 0, 0},
@@ -440,15 +439,6 @@ static int check_key(const struct parser *parser, const char *key)
     return CLI_CONTINUE;
 }
 
-/* A primary that forgot its numbers is known by its restart. */
-static int check_fence(const struct parser *parser)
-{
-    if (parser->args->fence > 0 && parser->args->restart_guard_ms == 0)
-        return usage(parser, "--fence needs the restart guard: without it a primary that forgot "
-                             "its numbers would give them again; leave --restart-guard 0 out");
-    return CLI_CONTINUE;
-}
-
 static int check_init(const struct parser *parser)
 {
     if (parser->word_count > 0 && parser->args->replace == 0)
@@ -485,8 +475,6 @@ static int check(const struct parser *parser)
     if (args->command == COMMAND_RUN && (!args->argv || !args->argv[0]))
         return usage(parser, "the command to run is missing: redlock run KEY -- CMD");
     if (parser->word_count > 0 && check_key(parser, parser->words[0]) != CLI_CONTINUE)
-        return CLI_USAGE;
-    if (check_fence(parser) != CLI_CONTINUE)
         return CLI_USAGE;
     return check_times(parser) == CLI_CONTINUE ? check_grace(parser) : CLI_USAGE;
 }
@@ -566,7 +554,6 @@ int args_parse(int argc, char **argv, struct cli_args *args)
     int rc;
 
     *args = (struct cli_args){.ttl_ms = UNSET,
-                              .restart_guard_ms = REDLOCK_GUARD_AUTO,
                               .connect_timeout_ms = 1000,
                               .replica_timeout_ms = 100,
                               .wait_ms = UNSET,

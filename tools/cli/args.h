@@ -38,7 +38,6 @@ struct cli_args {
 
     int64_t ttl_ms, wait_ms, node_timeout_ms, connect_timeout_ms;
     int64_t max_ttl_ms, quorum; /* 0: as the primaries are marked */
-    int64_t restart_guard_ms;   /* REDLOCK_GUARD_AUTO without an option */
     int64_t grace_ms, max_hold_ms;
     int64_t drift_ppm;
     int64_t replicas, replica_timeout_ms;

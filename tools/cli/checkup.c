@@ -100,7 +100,6 @@ static void judge_standing(const struct checkup *checkup, size_t i, struct findi
 
     switch (node->eligibility) {
     case REDLOCK_ELIGIBILITY_CAN_VOTE:
-    case REDLOCK_ELIGIBILITY_UNCONFIRMED: /* see judge_marks() */
         return;
     case REDLOCK_ELIGIBILITY_UNKNOWN:
     case REDLOCK_ELIGIBILITY_UNREADABLE:
@@ -364,10 +363,7 @@ static void judge_marks(const struct checkup *checkup, struct findings *findings
     for (size_t i = 0; i < checkup->members.count; i++)
         readable += is_ready(checkup, i) &&
                     checkup->members.nodes[i].eligibility != REDLOCK_ELIGIBILITY_UNREADABLE;
-    if (checkup->fleet.quarantine_ms == 0)
-        add(findings, 0, "no_guard", ALL_NODES, "leave --restart-guard out",
-            "the restart guard is off: a primary that restarts without its data can vote twice");
-    else if (readable > 0 && !checkup->fleet.initialized)
+    if (readable > 0 && !checkup->fleet.initialized)
         add(findings, 1, "unmarked", ALL_NODES,
             "redlock init; if nobody can hold a lock, redlock init --no-leases-out",
             "the primaries aren't marked, so one that restarts without its data is told by its "

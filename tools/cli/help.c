@@ -159,10 +159,6 @@ static const char bench_page[] =
     "DUR is a number and ms, s, m or h: 500ms, 1.5s. REDLOCK_NODES and REDLOCK_PASSWORD are\n"
     "used where no option says otherwise.\n";
 
-static const char guard_page[] =
-    "      --restart-guard DUR how long a primary that may have forgotten a lease does not count:\n"
-    "                          max-ttl, drift and 1s. 0: never, and it can vote twice\n";
-
 static const char replicas_page[] =
     "      --replicas N        with a single primary: N of its replicas must have it, too\n"
     "      --replica-timeout DUR   and say so within: 100ms\n";
@@ -226,6 +222,6 @@ void help_print(FILE *stream, enum cli_command command)
     if (page == general_page || page == bench_page)
         return;
     if (command != COMMAND_INIT)
-        fputs(guard_page, stream), fputs(replicas_page, stream);
+        fputs(replicas_page, stream);
     fputs(common_page, stream);
 }

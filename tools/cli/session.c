@@ -55,7 +55,6 @@ static int make_client(struct session *session)
     options.quorum = (uint32_t)args->quorum;
     options.drift_ppm = (uint32_t)args->drift_ppm;
     options.max_ttl_ms = args->max_ttl_ms;
-    options.restart_guard_ms = args->restart_guard_ms;
     options.node_timeout_ms = args->node_timeout_ms;
     /* Closing a silent connection sooner would cut --node-timeout short. */
     if (options.response_timeout_ms < args->node_timeout_ms)
@@ -144,10 +143,6 @@ int session_open(struct session *session, const struct cli_args *args)
     rc = redlock_cancel_new(&session->cancel);
     if (rc == REDLOCK_OK)
         rc = make_client(session);
-    if (rc == REDLOCK_OK && args->restart_guard_ms == 0 &&
-        !args->verbose) /* else it is in the log */
-        report_say(args, "the restart guard is off: a primary that restarts without its data can "
-                         "vote twice");
     if (rc == REDLOCK_OK)
         return watch_password_file(session);
     status = session_status(session, rc);
