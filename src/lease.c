@@ -365,15 +365,19 @@ void redlock__lease_begin_release(struct redlock__lease *lease, int64_t now_ns)
     begin_round(lease, REDLOCK__CMD_RELEASE, all_nodes(lease), now_ns);
 }
 
+/* Finish a release whose round has a verdict, unless a pending reply could still reveal a loss.
+ * A missing key is evidence of a loss only on a node that the lease counted. */
 static void release_over(struct redlock__lease *lease)
 {
     const struct redlock__round *round = &lease->round;
-    int result = REDLOCK_OK;
+    int result = round->verdict == REDLOCK__ROUND_WON ? REDLOCK_OK : REDLOCK_NO_QUORUM;
 
-    if (round->verdict == REDLOCK__ROUND_NO_QUORUM)
-        result = REDLOCK_NO_QUORUM;
-    else if (round->verdict == REDLOCK__ROUND_BUSY)
-        result = redlock__hold_missing_reason(lease, round->foreign != 0);
+    if (round->verdict == REDLOCK__ROUND_BUSY) {
+        if (((round->free | round->foreign) & lease->counted) != 0)
+            result = redlock__hold_missing_reason(lease, round->foreign != 0);
+        else if ((round->owed & lease->counted) != 0)
+            return;
+    }
     lease->state = REDLOCK__LEASE_ENDED;
     redlock__hold_finish(lease, result);
 }
@@ -455,6 +459,9 @@ void redlock__lease_answer(struct redlock__lease *lease, const struct redlock__l
     redlock__lease_record(lease, news->nodes, news->vote, news->text, now_ns);
     if (redlock__round_answer(&lease->round, news->nodes, news->vote))
         round_over(lease, news->random, now_ns);
+    else if (lease->state == REDLOCK__LEASE_RELEASING &&
+             lease->round.verdict == REDLOCK__ROUND_BUSY)
+        release_over(lease);
     else if (lease->state == REDLOCK__LEASE_HELD && lease->round.verdict == REDLOCK__ROUND_WON &&
              news->command == REDLOCK__CMD_EXTEND)
         take_in(lease, news->nodes);

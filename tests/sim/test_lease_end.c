@@ -110,6 +110,29 @@ START_TEST(test_missing_key_is_lost_even_if_expired_nodes_are_counted)
 }
 END_TEST
 
+/* Nodes 3 and 4 never granted the lock, so only the last reply can show that it was lost. */
+START_TEST(test_release_reports_a_loss_only_if_a_granted_key_is_missing)
+{
+    bool key_is_missing = _i == 1;
+    struct sim *sim = scenario_new(5, 1, 1);
+    struct sim_lock *lock;
+
+    sim_set_foreign(sim, 3, "k", 1000);
+    sim_set_foreign(sim, 4, "k", 1000);
+    lock = sim_lock_now(sim, 0, "k", 5000);
+    ck_assert_int_eq(lock->result, REDLOCK_OK);
+    sim_run(sim, 10 * SIM_MS);
+    sim_refuse(sim, 0, 0, true);
+    sim_cut(sim, 0, 0, false);
+    sim_latency(sim, 0, 2, 10 * SIM_MS, 10 * SIM_MS);
+    ck_assert_int_eq(sim_release(sim, lock), REDLOCK_OK);
+    if (key_is_missing)
+        sim_vanish(sim, 2, "k");
+    ck_assert_int_eq(sim_wait(sim, lock), key_is_missing ? REDLOCK_LOST : REDLOCK_NO_QUORUM);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("lease end");
@@ -120,5 +143,6 @@ int main(void)
     tcase_add_test(tcase, test_release_of_a_lost_lock_deletes_its_keys_at_once);
     tcase_add_test(tcase, test_release_reports_missing_keys_as_lost);
     tcase_add_test(tcase, test_missing_key_is_lost_even_if_expired_nodes_are_counted);
+    tcase_add_loop_test(tcase, test_release_reports_a_loss_only_if_a_granted_key_is_missing, 0, 2);
     return scenario_main(suite);
 }
