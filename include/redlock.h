@@ -527,7 +527,7 @@ REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
  * the counted set; whoever has it can extend and release the lock. Where an extend sent before may
  * still arrive at some primaries, it names them too: they are not extended to more than that.
  * token_size must be at least REDLOCK_TOKEN_LEN. On an error the handle lives on.
- * Threads: as redlock_release. Blocks: only for a renewal or an extend under way, at most a node
+ * Threads: as redlock_release. Blocks: for pending acquire or extend replies, at most a node
  * timeout.
  * With external_loop it returns PENDING instead of blocking. Renewal has then stopped and the
  * handle is still valid: call again after redlock_process().

@@ -128,7 +128,8 @@ void redlock__engine_stop(struct redlock__engine *engine, struct redlock__lease 
  * left. */
 bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__lease *lease,
                             int64_t now_ns);
-/* Its renewal is under way, or a native extend that others had better not overtake. */
+/* Return true if a detach must wait: for a renewal, for grants that belong in the token, or for a
+ * native extend that the next holder could overtake. */
 bool redlock__engine_handing_on(const struct redlock__lease *lease);
 /* Describe the lease for another process, and record that the lock is now shared. */
 void redlock__engine_export(const struct redlock__engine *engine,

@@ -407,6 +407,7 @@ bool redlock__native_news(struct redlock__engine *engine, uint32_t node,
 bool redlock__engine_handing_on(const struct redlock__lease *lease)
 {
     return lease->state == REDLOCK__LEASE_RENEWING ||
+           (lease->state == REDLOCK__LEASE_HELD && lease->awaited != 0) ||
            (lease->round_command == REDLOCK__CMD_EXTEND && lease->grant != NULL &&
             (lease->round.owed & lease->grant->asked) != 0);
 }

@@ -131,6 +131,31 @@ START_TEST(test_late_grants_need_no_confirmation_round)
 }
 END_TEST
 
+static bool can_detach(struct sim *sim, void *context)
+{
+    const struct sim_lock *lock = context;
+
+    (void)sim;
+    return !redlock__engine_handing_on(lock->lease);
+}
+
+START_TEST(test_detach_waits_for_late_grants)
+{
+    struct sim *sim = create_unequal_nodes(10);
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim_lock *lock;
+
+    config.fence = _i == 1;
+    sim_latency(sim, SIM_ALL, SLOWEST - 1, 50 * SIM_MS, 50 * SIM_MS);
+    sim_hold(sim, 0, SLOWEST, SIM_UP); /* This node delays the detach by one node timeout. */
+    lock = sim_acquire(sim, 0, "k", &config, NULL);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
+    ck_assert(sim_run_until(sim, can_detach, lock, NODE_TIMEOUT_MS * SIM_MS));
+    ck_assert_uint_eq(sim_export(sim, lock).counted, ALL_NODES & ~(1u << SLOWEST));
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("late grants");
@@ -140,5 +165,6 @@ int main(void)
     tcase_add_loop_test(tcase, test_grant_after_the_node_timeout_is_not_counted, 0, 2);
     tcase_add_test(tcase, test_open_extend_does_not_count_a_grant_that_times_out);
     tcase_add_test(tcase, test_late_grants_need_no_confirmation_round);
+    tcase_add_loop_test(tcase, test_detach_waits_for_late_grants, 0, 2);
     return scenario_main(suite);
 }
