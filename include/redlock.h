@@ -521,18 +521,22 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_extend(redlock_lock *lock, int64_t ttl_
  */
 REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
 
-/*
- * Hands the lock on: stops renewing, writes the token text, frees the handle and
- * leaves the keys to their ttl. The text holds the stored value and
- * the counted set; whoever has it can extend and release the lock. Where an extend sent before may
- * still arrive at some primaries, it names them too: they are not extended to more than that.
- * token_size must be at least REDLOCK_TOKEN_LEN. On an error the handle lives on.
- * Threads: as redlock_release. Blocks: for pending acquire or extend replies, at most a node
- * timeout.
- * With external_loop it returns PENDING instead of blocking. Renewal has then stopped and the
- * handle is still valid: call again after redlock_process().
- * Returns 0; PENDING; EXPIRED or LOST if nothing is left to hand on; errors ARGUMENT,
- * STATE, FORKED.
+/**
+ * Hand a lock over to another process: stop renewal, export the lock and free the handle.
+ *
+ * The keys stay on the nodes until their TTL ends. The call first waits for a running renewal and
+ * for outstanding replies to the acquire, so that the token names every node that granted the lock
+ * in time. It waits for those grants only while half of the TTL remains.
+ *
+ * Thread safety is as for redlock_release(). Blocks for at most one node timeout. With
+ * `external_loop` it returns REDLOCK_PENDING instead: call it again after redlock_process().
+ *
+ * @param lock        A held or imported lock. It is freed only if the result is REDLOCK_OK.
+ * @param token       Receives the token for redlock_import().
+ * @param token_size  Size of `token` in bytes, at least REDLOCK_TOKEN_LEN.
+ * @param error       Receives the details of a failure. May be NULL.
+ * @return REDLOCK_OK; REDLOCK_PENDING; REDLOCK_EXPIRED or REDLOCK_LOST if the lock has ended;
+ *         REDLOCK_ERR_STATE, REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *token, size_t token_size,
                                                 redlock_error *error);

@@ -285,8 +285,10 @@ void redlock__engine_stop(struct redlock__engine *engine, struct redlock__lease 
 bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__lease *lease,
                             int64_t now_ns)
 {
-    redlock__lease_stop_renewing(lease); /* First, so that an overdue renewal does not start. */
+    redlock__lease_start_detach(lease); /* First, so that an overdue renewal does not start. */
     redlock__engine_handle_deadline(engine, now_ns);
+    redlock__engine_work_on(engine, lease);
+    redlock__engine_run(engine, now_ns);
     return !redlock__engine_handing_on(lease);
 }
 

@@ -124,12 +124,11 @@ int redlock__engine_release(struct redlock__engine *engine, struct redlock__leas
  * an acquire or a release. */
 void redlock__engine_stop(struct redlock__engine *engine, struct redlock__lease *lease, int reason,
                           int64_t now_ns);
-/* Stops renewal. True once none is under way (redlock__engine_handing_on()); the keys may then be
- * left. */
+/* Stop renewal. Returns true if the lease can be exported without waiting for replies. */
 bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__lease *lease,
                             int64_t now_ns);
-/* Return true if a detach must wait: for a renewal, for grants that belong in the token, or for a
- * native extend that the next holder could overtake. */
+/* Return true while a detach must wait: for a renewal, for grants that would still count, or for
+ * a native extend that the importer must not overtake. */
 bool redlock__engine_handing_on(const struct redlock__lease *lease);
 /* Describe the lease for another process, and record that the lock is now shared. */
 void redlock__engine_export(const struct redlock__engine *engine,

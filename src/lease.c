@@ -510,21 +510,33 @@ void redlock__lease_stop(struct redlock__lease *lease, int reason)
     }
 }
 
-void redlock__lease_stop_renewing(struct redlock__lease *lease)
-{
-    lease->renews = false;
-    if (lease->op != REDLOCK__OP_EXTEND)
-        lease->wants &= ~(uint32_t)REDLOCK__WANT_EXTEND;
-    if (redlock__hold_exists(lease))
-        lease->renew_ns = REDLOCK__NEVER;
-}
-
 /* When the hold ends by the clock; NEVER where there is none. */
 static int64_t hold_end(const struct redlock__lease *lease)
 {
     if (lease->deadline_ns == 0)
         return REDLOCK__NEVER;
     return redlock__held_until(lease->deadline_ns, lease->min_validity_ms);
+}
+
+void redlock__lease_start_detach(struct redlock__lease *lease)
+{
+    lease->renews = false;
+    if (lease->op != REDLOCK__OP_EXTEND)
+        lease->wants &= ~(uint32_t)REDLOCK__WANT_EXTEND;
+    if (!redlock__hold_exists(lease))
+        return;
+    lease->renew_ns = REDLOCK__NEVER;
+    lease->detaching = true;
+    lease->grant_timeout_ns =
+        redlock__min(lease->grant_timeout_ns, hold_end(lease) - part_ns(lease, lease->ttl_ms, 2));
+}
+
+/* Return the time at which a detach stops waiting for outstanding grants, or NEVER. */
+static int64_t detach_deadline(const struct redlock__lease *lease)
+{
+    bool waiting = lease->detaching && lease->state == REDLOCK__LEASE_HELD && lease->awaited != 0;
+
+    return waiting ? lease->grant_timeout_ns : REDLOCK__NEVER;
 }
 
 int64_t redlock__lease_next_deadline(const struct redlock__lease *lease)
@@ -534,7 +546,7 @@ int64_t redlock__lease_next_deadline(const struct redlock__lease *lease)
     case REDLOCK__LEASE_ACQUIRING:
         return lease->wait_until_ns;
     case REDLOCK__LEASE_HELD:
-        return redlock__min(hold_end(lease), lease->renew_ns);
+        return redlock__min(hold_end(lease), redlock__min(lease->renew_ns, detach_deadline(lease)));
     case REDLOCK__LEASE_RENEWING:
         return hold_end(lease);
     case REDLOCK__LEASE_LOST:
@@ -577,6 +589,8 @@ bool redlock__lease_join_renewal(struct redlock__lease *lease, int64_t now_ns)
 
 void redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
 {
+    if (now_ns >= detach_deadline(lease))
+        lease->awaited = 0;
     if (now_ns < redlock__lease_next_deadline(lease))
         return;
     if (lease->state == REDLOCK__LEASE_WAITING || lease->state == REDLOCK__LEASE_ACQUIRING) {

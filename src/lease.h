@@ -149,6 +149,7 @@ struct redlock__lease {
     bool automatic;    /* the running extend round is the lease's own */
     bool failing;      /* the last renewal failed: said once */
     bool adopted;      /* from another process: sets nothing again */
+    bool detaching;    /* a detach has begun */
     bool seen_foreign; /* an extend met another owner's key */
     bool outlived;     /* LOST, since its time was over */
 
@@ -186,8 +187,8 @@ static inline uint32_t redlock__lease_in_round(enum redlock__lease_state state)
     return state == REDLOCK__LEASE_ACQUIRING || state == REDLOCK__LEASE_RELEASING;
 }
 
-/* Stops renewing, for detach. */
-void redlock__lease_stop_renewing(struct redlock__lease *lease);
+/* Stop renewal, and wait for outstanding grants only while half of the TTL remains. */
+void redlock__lease_start_detach(struct redlock__lease *lease);
 
 /*
  * The engine is about to send to some primaries, and reports every one it can't send to

@@ -156,6 +156,42 @@ START_TEST(test_detach_waits_for_late_grants)
 }
 END_TEST
 
+/* Acquire, detach immediately, and check the counted set of the token. Ends the simulation. */
+static void check_detach(struct sim *sim, int64_t ttl_ms, int64_t max_wait_ms, uint32_t counted)
+{
+    struct sim_lock *lock = sim_lock_now(sim, 0, "k", ttl_ms);
+    struct sim_client *client = &sim->clients[0];
+
+    if (!redlock__engine_detach(client->engine, lock->lease, sim_clock(client, sim->now_ns))) {
+        sim_drive(sim, 0);
+        ck_assert(sim_run_until(sim, can_detach, lock, max_wait_ms * SIM_MS));
+    }
+    ck_assert_uint_eq(sim_export(sim, lock).counted, counted);
+    ck_assert(sim_held(sim, lock));
+    sim_heal(sim);
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+    sim_run(sim, SIM_S);
+    scenario_end(sim);
+}
+
+START_TEST(test_detach_waits_for_outstanding_grants)
+{
+    check_detach(create_unequal_nodes(0), TTL_MS, 20, ALL_NODES);
+}
+END_TEST
+
+/* The wait ends at the node timeout, or after half of the TTL if that is sooner. */
+START_TEST(test_detach_gives_up_on_a_frozen_node)
+{
+    struct sim *sim = create_unequal_nodes(0);
+    int64_t ttl_ms = _i == 0 ? TTL_MS : NODE_TIMEOUT_MS / 2;
+
+    sim_freeze_server(sim, SLOWEST);
+    check_detach(sim, ttl_ms, redlock__min(NODE_TIMEOUT_MS, ttl_ms / 2),
+                 ALL_NODES & ~(1 << SLOWEST));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("late grants");
@@ -164,6 +200,8 @@ int main(void)
     tcase_add_loop_test(tcase, test_extend_succeeds_after_any_minority_dies, 0, 3);
     tcase_add_loop_test(tcase, test_grant_after_the_node_timeout_is_not_counted, 0, 2);
     tcase_add_test(tcase, test_open_extend_does_not_count_a_grant_that_times_out);
+    tcase_add_test(tcase, test_detach_waits_for_outstanding_grants);
+    tcase_add_loop_test(tcase, test_detach_gives_up_on_a_frozen_node, 0, 2);
     tcase_add_test(tcase, test_late_grants_need_no_confirmation_round);
     tcase_add_loop_test(tcase, test_detach_waits_for_late_grants, 0, 2);
     return scenario_main(suite);

@@ -269,7 +269,8 @@ START_TEST(stop_renewing_stops_it)
 {
     lease->renews = true;
     hold("ooo");
-    redlock__lease_stop_renewing(lease);
+    answers("...oo", 1);
+    redlock__lease_start_detach(lease);
     ck_assert_int_eq(redlock__lease_next_deadline(lease),
                      redlock__held_until(lease->deadline_ns, 0));
 }
