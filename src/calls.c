@@ -405,11 +405,6 @@ void redlock__engine_stats(const struct redlock__engine *engine, redlock_stats *
     }
 }
 
-uint32_t redlock__engine_n(const struct redlock__engine *engine)
-{
-    return engine->n;
-}
-
 uint32_t redlock__engine_quorum(const struct redlock__engine *engine)
 {
     return engine->fleet.quorum;

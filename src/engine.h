@@ -178,7 +178,6 @@ void redlock__engine_fleet(const struct redlock__engine *engine, redlock_members
 void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
                             redlock_node_health *health, int64_t now_ns);
 void redlock__engine_stats(const struct redlock__engine *engine, redlock_stats *stats);
-uint32_t redlock__engine_n(const struct redlock__engine *engine);
 uint32_t redlock__engine_quorum(const struct redlock__engine *engine);
 
 #endif

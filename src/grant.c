@@ -22,7 +22,6 @@ static uint8_t digit_of(uint8_t value)
     return (uint8_t)(value + (value > 9 ? 'a' - 10 : '0'));
 }
 
-/* Without a table and without a branch: compilers make a few operations on many bytes of it. */
 struct redlock__token_text redlock__grant_token(const struct redlock__grant *grant)
 {
     struct redlock__token_text text;

@@ -78,27 +78,21 @@ static uint32_t keep_until(const struct redlock__lease *lease, int64_t end_ns)
     return keep;
 }
 
-/* The quorum-th latest end of those counted: as long as a quorum keeps the key. 0: there are too
- * few. Most often all of them end together. */
+/* Return the latest time at which a quorum of counted nodes still has the key, or 0 if too few
+ * nodes are counted. */
 static int64_t quorum_end(const struct redlock__lease *lease)
 {
-    int64_t best = REDLOCK__NEVER, latest = 0;
+    int64_t best_ns = INT64_MIN;
 
     if (redlock__count(lease->counted) < lease->quorum)
         return 0;
     for (uint32_t rest = lease->counted; rest != 0; rest &= rest - 1) {
         int64_t end_ns = lease->nodes[redlock__first(rest)].end_ns;
 
-        best = redlock__min(best, end_ns);
-        latest = redlock__max(latest, end_ns);
+        if (end_ns > best_ns && keep_until(lease, end_ns) >= lease->quorum)
+            best_ns = end_ns;
     }
-    for (uint32_t rest = lease->counted; rest != 0 && best != latest; rest &= rest - 1) {
-        int64_t end_ns = lease->nodes[redlock__first(rest)].end_ns;
-
-        if (end_ns > best && keep_until(lease, end_ns) >= lease->quorum)
-            best = end_ns;
-    }
-    return best;
+    return best_ns;
 }
 
 /* Change the deadline, and notify the application if it moves earlier. */

@@ -129,11 +129,6 @@ void redlock__lease_start_acquire(struct redlock__lease *lease, int64_t wait_ms,
         lease->wait_until_ns = redlock__add(now_ns, redlock__ms_to_ns(wait_ms));
 }
 
-bool redlock__lease_due(const struct redlock__lease *lease, int64_t now_ns)
-{
-    return lease->state == REDLOCK__LEASE_WAITING && now_ns >= lease->retry_ns;
-}
-
 void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__grant *grant,
                                   int64_t grant_timeout_ns, int64_t now_ns)
 {

@@ -230,8 +230,6 @@ void redlock__lease_forgotten(struct redlock__lease *lease, uint32_t node, uint6
 int redlock__lease_margin(const struct redlock__lease *lease, int64_t now_ns);
 
 bool redlock__lease_held(const struct redlock__lease *lease, int64_t now_ns);
-/* WAITING and its retry time has come. */
-bool redlock__lease_due(const struct redlock__lease *lease, int64_t now_ns);
 
 int64_t redlock__lease_next_deadline(const struct redlock__lease *lease);
 /* A renewal of another lease begins: this one's does as well if it is due soon. */

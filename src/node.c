@@ -257,7 +257,7 @@ static bool pull_answer(struct redlock__node *node, int64_t now_ns,
     reply = next_reply(node, now_ns);
     if (reply == NULL)
         return false;
-    e = redlock__ring_first(&node->ring);
+    e = redlock__ring_at(&node->ring, 0);
     event->result = e->timed_out ? REDLOCK__RESULT_LATE : REDLOCK__RESULT_ANSWER;
     event->tag = e->tag;
     event->written = event->timed_out = false;

@@ -12,7 +12,7 @@
  * byte received, with a request pending, for longer than the silence limit), a
  * protocol error or an overfull queue closes the link.
  *
- * The driver (io.c, or a test's simulator) does what redlock__node_task() says,
+ * The driver (io.c, or a test's simulator) does what redlock__node_take_task() says,
  * moves bytes, and reports; the engine queues requests and pulls results.
  */
 #ifndef REDLOCK__NODE_H

@@ -170,12 +170,6 @@ static void insert(struct redlock__lease *lease, bool first)
         name->last = lease;
 }
 
-void redlock__queue_join(struct redlock__lease *lease)
-{
-    if (!lease->queued)
-        insert(lease, false);
-}
-
 void redlock__queue_leave(struct redlock__lease *lease)
 {
     struct redlock__name *name = lease->name;

@@ -71,7 +71,6 @@ static inline struct redlock__lease *redlock__queue_head(const struct redlock__n
     return name->last == NULL ? NULL : name->last->next_waiting;
 }
 
-void redlock__queue_join(struct redlock__lease *lease);  /* at the tail, unless queued */
 void redlock__queue_leave(struct redlock__lease *lease); /* NULL-safe: only if queued */
 
 /* The lease starts an attempt: it leaves the queue and owns the name. */

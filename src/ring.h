@@ -57,12 +57,6 @@ static inline struct redlock__pending *redlock__ring_at(const struct redlock__ri
     return &ring->entries[(ring->head + i) & (ring->size - 1)];
 }
 
-/* The oldest; there is one, or nothing is done with it. */
-static inline struct redlock__pending *redlock__ring_first(const struct redlock__ring *ring)
-{
-    return &ring->entries[ring->head & (ring->size - 1)];
-}
-
 /* Makes room for one more; false: out of memory. */
 bool redlock__ring_grow(struct redlock__ring *ring);
 static inline bool redlock__ring_reserve(struct redlock__ring *ring)

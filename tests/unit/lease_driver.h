@@ -110,7 +110,8 @@ static inline uint32_t take_wants(void)
 
 static inline void attempt(int64_t ms)
 {
-    ck_assert(redlock__lease_due(lease, at(ms)));
+    ck_assert_int_eq(lease->state, REDLOCK__LEASE_WAITING);
+    ck_assert_int_le(lease->retry_ns, at(ms));
     grant = (struct redlock__grant){.lease = lease};
     redlock__grant_set(&grant, (UINT32_C(1) << lease->n) - 1, lease->ttl_ms, at(ms));
     redlock__lease_begin_attempt(lease, &grant, at(ms + NODE_TIMEOUT_MS), at(ms));

@@ -129,7 +129,6 @@ START_TEST(pauses_are_within_base_and_cap_and_the_upper_end_doubles)
         int64_t pause_ms = (lease->retry_ns - at(now_ms)) / REDLOCK__MS;
         ck_assert_int_ge(pause_ms, 10);
         ck_assert_int_le(pause_ms, upper);
-        ck_assert(!redlock__lease_due(lease, lease->retry_ns - 1));
         abandon();
         now_ms += pause_ms;
     }
