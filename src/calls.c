@@ -11,8 +11,6 @@
 #include "engine_state.h"
 #include "validity.h"
 
-static const char reserved[] = "libredlock:";
-
 /* ---- life --------------------------------------------------------------- */
 
 struct redlock__engine *redlock__engine_new(const struct redlock__engine_config *config,
@@ -85,31 +83,6 @@ void redlock__engine_free(struct redlock__engine *engine)
     free(engine);
 }
 
-/* ---- checks ------------------------------------------------------------- */
-
-static int check_key(const void *key, size_t len)
-{
-    size_t prefix = sizeof reserved - 1;
-
-    if (len == 0 || len > REDLOCK_MAX_KEY_LEN)
-        return REDLOCK_ERR_KEY;
-    if (len >= prefix && memcmp(key, reserved, prefix) == 0)
-        return REDLOCK_ERR_KEY;
-    return REDLOCK_OK;
-}
-
-static int check_ttl(const struct redlock__engine *engine, int64_t ttl_ms, int64_t min_validity_ms)
-{
-    int64_t max_ms = engine->fleet.asked_max_ttl_ms;
-
-    /* The nodes' maximum may be unknown or change, so it is checked when the round begins. */
-    if (ttl_ms < 1 || ttl_ms > (max_ms != 0 ? max_ms : REDLOCK_MAX_TTL_MS))
-        return REDLOCK_ERR_TTL;
-    if (redlock__usable_ms(ttl_ms, engine->drift_ppm) <= min_validity_ms)
-        return REDLOCK_ERR_TTL;
-    return REDLOCK_OK;
-}
-
 /* ---- leases ------------------------------------------------------------- */
 
 static int lease_new(struct redlock__engine *engine, const void *key, size_t key_len,
@@ -117,12 +90,7 @@ static int lease_new(struct redlock__engine *engine, const void *key, size_t key
                      struct redlock__lease **created)
 {
     struct redlock__lease *lease;
-    int rc = check_key(key, key_len);
 
-    if (rc == REDLOCK_OK)
-        rc = check_ttl(engine, config->ttl_ms, config->min_validity_ms);
-    if (rc != REDLOCK_OK)
-        return rc;
     if (engine->lease_count >= engine->max_locks)
         return REDLOCK_ERR_LIMIT;
     if (!redlock__timers_reserve(&engine->lease_timers, engine->lease_count + 1))
@@ -236,17 +204,12 @@ void redlock__engine_export(const struct redlock__engine *engine,
 int redlock__engine_extend(struct redlock__engine *engine, struct redlock__lease *lease,
                            int64_t ttl_ms, int64_t now_ns)
 {
-    int rc;
-
     redlock__engine_handle_deadline(engine, now_ns);
     if (lease->op != REDLOCK__OP_NONE || lease->state == REDLOCK__LEASE_ENDED ||
         lease->state == REDLOCK__LEASE_RELEASING)
         return REDLOCK_ERR_STATE;
     if (ttl_ms == 0)
         ttl_ms = lease->ttl_ms;
-    rc = check_ttl(engine, ttl_ms, lease->min_validity_ms);
-    if (rc != REDLOCK_OK)
-        return rc;
     redlock__engine_want(engine, lease->counted, now_ns);
     lease->gate_ns = redlock__add(now_ns, engine->connect_timeout_ns);
     redlock__lease_start_extend(lease, ttl_ms);
@@ -416,11 +379,8 @@ int redlock__engine_inspect(struct redlock__engine *engine, const void *key, siz
                             int64_t now_ns, struct redlock__inspection **created)
 {
     struct redlock__inspection *inspection;
-    int rc = check_key(key, key_len);
 
     redlock__engine_handle_deadline(engine, now_ns);
-    if (rc != REDLOCK_OK)
-        return rc;
     inspection = calloc(1, sizeof *inspection + engine->n * sizeof inspection->nodes[0]);
     if (inspection == NULL)
         return REDLOCK_ERR_MEMORY;

@@ -106,8 +106,8 @@ bool redlock__engine_flushing(const struct redlock__engine *engine);
 
 /* ---- for the facade ---- */
 
-/* Arguments have been checked, but for what only the engine knows: TTL, KEY (prefix
- * "libredlock:"), LIMIT, MEMORY. On 0 the operation runs: see lease->op and result. */
+/* Start an acquire. The caller has validated the key and the TTL (options.h). Returns 0,
+ * REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. The outcome appears in lease->result. */
 int redlock__engine_acquire(struct redlock__engine *engine, const void *key, size_t key_len,
                             const struct redlock__lease_config *config, int64_t now_ns,
                             struct redlock__lease **lease);

@@ -384,31 +384,6 @@ START_TEST(a_higher_quorum_is_honoured)
 }
 END_TEST
 
-START_TEST(bad_requests_are_refused_before_anything_is_sent)
-{
-    struct sim *sim = scenario_new(3, 1, 420);
-    struct redlock__lease_config config = sim_lock_config(1000);
-    uint64_t before = sim_count(sim, SIM_ALL, SIM_ANY);
-    static const int64_t ttls[] = {INT64_MIN, -1, 0, 1, 2, 3, REDLOCK_MAX_TTL_MS + 1, INT64_MAX};
-    int rc = REDLOCK_OK;
-    for (size_t i = 0; i < sizeof(ttls) / sizeof(ttls[0]); i++) {
-        config.ttl_ms = ttls[i];
-        ck_assert_ptr_null(sim_acquire(sim, 0, "k", &config, &rc));
-        ck_assert_int_eq(rc, REDLOCK_ERR_TTL);
-    }
-    config.ttl_ms = 1000;
-    ck_assert_ptr_null(sim_acquire(sim, 0, "libredlock:x", &config, &rc));
-    ck_assert_int_eq(rc, REDLOCK_ERR_KEY);
-    config.min_validity_ms = 990;
-    ck_assert_ptr_null(sim_acquire(sim, 0, "k", &config, &rc));
-    ck_assert_int_eq(rc, REDLOCK_ERR_TTL);
-    sim_run(sim, 100 * SIM_MS);
-    ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_ANY), before);
-    ck_assert_uint_eq(sim_stats(sim, 0).leases, 0);
-    scenario_end(sim);
-}
-END_TEST
-
 /* ---- node errors -------------------------------------------------------- */
 
 static const char *const error_words[] = {
@@ -567,7 +542,6 @@ int main(void)
     tcase_add_loop_test(t, a_late_reply_is_never_taken_for_the_next_commands, 0, 10);
     tcase_add_loop_test(t, even_fleets_split_in_half_are_busy_and_leave_nothing, 0, 10);
     tcase_add_test(t, a_higher_quorum_is_honoured);
-    tcase_add_test(t, bad_requests_are_refused_before_anything_is_sent);
 
     t = scenario_case(suite, "node errors", 20);
     tcase_add_loop_test(t, an_error_is_never_a_vote_and_two_such_primaries_are_no_matter, 0, WORDS);
