@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "engine_state.h"
+#include "hash.h"
 #include "validity.h"
 
 enum {
@@ -44,13 +45,8 @@ static uint64_t fleet_id(const struct redlock__engine *engine)
 {
     uint64_t id = 0;
 
-    for (uint32_t i = 0; i < engine->n; i++) {
-        uint64_t hash = UINT64_C(14695981039346656037);
-
-        for (const char *c = engine->members[i].facts.run_id; *c != '\0'; c++)
-            hash = (hash ^ (uint8_t)*c) * UINT64_C(1099511628211);
-        id += hash;
-    }
+    for (uint32_t i = 0; i < engine->n; i++)
+        id += redlock__hash_text(engine->members[i].facts.run_id);
     return id;
 }
 

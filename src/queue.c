@@ -8,19 +8,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "hash.h"
 #include "validity.h"
 
 enum {
     FIRST_BUCKETS = 256 /* a power of two, as all sizes */
 };
-
-static uint64_t hash_of(const unsigned char *key, size_t len)
-{
-    uint64_t hash = UINT64_C(14695981039346656037); /* FNV-1a */
-    for (size_t i = 0; i < len; i++)
-        hash = (hash ^ key[i]) * UINT64_C(1099511628211);
-    return hash;
-}
 
 /* ---- the table ---------------------------------------------------------- */
 
@@ -28,7 +21,7 @@ static uint64_t hash_of(const unsigned char *key, size_t len)
  * in the one it will split. */
 static struct redlock__name **bucket_of(const struct redlock__names *names, uint64_t hash)
 {
-    uint32_t i = (uint32_t)(hash ^ hash >> 32) & (names->size - 1);
+    uint32_t i = redlock__hash_fold(hash) & (names->size - 1);
 
     return &names->buckets[i < names->used ? i : i - names->size / 2];
 }
@@ -95,7 +88,7 @@ static void name_free(struct redlock__name *name)
 
 struct redlock__name *redlock__name_ref(struct redlock__names *names, const void *key, size_t len)
 {
-    uint64_t hash = hash_of(key, len);
+    uint64_t hash = redlock__hash_add(REDLOCK__HASH_INIT, key, len);
     struct redlock__name *name, **bucket;
 
     if (!grow(names))

@@ -7,9 +7,7 @@
 #include <string.h>
 
 #include "fence.h"
-
-#define FNV_OFFSET_BASIS UINT32_C(2166136261)
-#define FNV_PRIME UINT32_C(16777619)
+#include "hash.h"
 
 enum {
     FLAG_COUNTED = 1,
@@ -29,19 +27,12 @@ _Static_assert(REDLOCK__TOKEN_VALUE_LEN + LIST_DIGITS + 3 * MAX_NUMBER_DIGITS + 
 
 static const char hex_digits[] = "0123456789abcdef";
 
-/* Add a string and its terminator to an FNV-1a hash. */
-static uint32_t hash_string(uint32_t hash, const char *text)
-{
-    do
-        hash = (hash ^ (uint8_t)*text) * FNV_PRIME;
-    while (*text++ != '\0');
-    return hash;
-}
-
 void redlock__token_list_init(struct redlock__token_list *list, const char *const *addresses,
                               uint32_t count)
 {
-    *list = (struct redlock__token_list){.count = count, .fingerprint = FNV_OFFSET_BASIS};
+    uint64_t hash = REDLOCK__HASH_INIT;
+
+    *list = (struct redlock__token_list){.count = count};
     for (uint32_t i = 0; i < count; i++) { /* insertion sort */
         uint32_t rank = i;
 
@@ -49,13 +40,17 @@ void redlock__token_list_init(struct redlock__token_list *list, const char *cons
             list->order[rank] = list->order[rank - 1];
         list->order[rank] = (uint8_t)i;
     }
-    for (uint32_t rank = 0; rank < count; rank++)
-        list->fingerprint = hash_string(list->fingerprint, addresses[list->order[rank]]);
+    for (uint32_t rank = 0; rank < count; rank++) {
+        const char *address = addresses[list->order[rank]];
+
+        hash = redlock__hash_add(hash, address, strlen(address) + 1);
+    }
+    list->fingerprint = redlock__hash_fold(hash);
 }
 
 uint32_t redlock__token_run(const char *run_id)
 {
-    uint32_t hash = hash_string(FNV_OFFSET_BASIS, run_id);
+    uint32_t hash = redlock__hash_fold(redlock__hash_text(run_id));
 
     if (run_id[0] == '\0')
         return 0;

@@ -18,6 +18,7 @@
 #include <string.h>
 
 #include "engine_state.h"
+#include "hash.h"
 #include "pause.h"
 #include "random.h"
 #include "validity.h"
@@ -46,13 +47,10 @@ static bool is_free(const struct redlock__wake *wake)
 void redlock__wake_greeted(struct redlock__engine *engine, uint32_t i)
 {
     const char *id = redlock__node_facts(engine->nodes[i])->run_id;
-    uint64_t hash = UINT64_C(14695981039346656037);
 
     if (id[0] == '\0')
         id = redlock__node_address(engine->nodes[i]);
-    for (; *id != '\0'; id++)
-        hash = (hash ^ (unsigned char)*id) * UINT64_C(1099511628211);
-    engine->wake.hashes[i] = hash;
+    engine->wake.hashes[i] = redlock__hash_text(id);
 }
 
 /* The first of `nodes`; n: none. */

@@ -24,6 +24,7 @@ layers='
 error
 validity
 random
+hash
 marker
 fence         validity
 command       fence marker
@@ -36,8 +37,8 @@ record        validity lease
 lease         validity command fence round grant hold pause record timers
 hold          validity lease
 pause         validity random lease
-queue         validity lease
-token         fence
+queue         validity lease hash
+token         fence hash
 inspection    validity command
 clock         validity
 facts         command clock fence marker
@@ -49,10 +50,10 @@ greeting      node_state
 node_output   node_state
 member        validity clock facts marker
 side          validity node engine_state
-wake          validity random pause command queue side engine_state
+wake          validity random pause command queue side engine_state hash
 replicas      validity command side engine_state
 fleet         validity member
-init          validity engine_state
+init          validity engine_state hash
 engine        validity token pause command round grant lease queue inspection init node side engine_state
 engine_state  validity engine init member queue replicas side timers wake
 calls         validity engine_state
