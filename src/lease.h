@@ -87,8 +87,8 @@ struct redlock__lease_node {
     int64_t end_ns;     /* local time until which the node keeps the key, if it is counted */
     int64_t shift_ns;   /* total of the node's clock jumps since the round began */
     int64_t fence;      /* fencing token that the node proposed in this round, or 0 */
-    int64_t elapsed_us; /* time to the reply in this round, or -1 without a reply */
     char *text;         /* owned reason for the vote, or NULL */
+    int32_t elapsed_us; /* time to the reply in this round (saturating), or -1 without a reply */
     redlock_vote vote;
 };
 

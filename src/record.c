@@ -23,6 +23,7 @@ void redlock__lease_begin_record(struct redlock__lease *lease)
 void redlock__lease_record(struct redlock__lease *lease, uint32_t nodes, redlock_vote vote,
                            const char *text, int64_t now_ns)
 {
+    int64_t elapsed_us = redlock__min((now_ns - lease->round.start_ns) / 1000, INT32_MAX);
     bool replied = vote == REDLOCK_VOTE_OURS || vote == REDLOCK_VOTE_FREE ||
                    vote == REDLOCK_VOTE_OTHER_OWNER || vote == REDLOCK_VOTE_ERROR;
 
@@ -32,7 +33,7 @@ void redlock__lease_record(struct redlock__lease *lease, uint32_t nodes, redlock
         free(node->text);
         node->text = text[0] != '\0' ? strndup(text, REDLOCK_TEXT_LEN - 1) : NULL;
         node->vote = vote;
-        node->elapsed_us = replied ? (now_ns - lease->round.start_ns) / 1000 : -1;
+        node->elapsed_us = replied ? (int32_t)elapsed_us : -1;
     }
 }
 
