@@ -416,7 +416,7 @@ START_TEST(test_a_lower_limit_of_descriptors_costs_no_lock)
     AWAIT(stats_of(client).extended >= extended + 4 || !redlock_is_held(lock));
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert_int_eq(redlock_release(lock, test_error()), 0);
-    ck_assert_int_eq(try_lock(client, NULL), 0);
+    ck_assert_int_eq(try_lock(client, &request), 0);
     ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &before), 0);
     redlock_client_free(client);
 }

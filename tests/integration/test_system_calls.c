@@ -29,13 +29,14 @@ ssize_t __wrap_send(int fd, const void *data, size_t length, int flags)
 
 START_TEST(test_each_request_is_one_send_per_node)
 {
+    struct lock_request request = lock_request(30000, 0);
     redlock_client *client;
 
     servers_start(N);
     client = settled_five();
     atomic_store(&sends, 0);
     for (int i = 0; i < CYCLES; i++)
-        assert_rc(try_lock(client, NULL), REDLOCK_OK);
+        assert_rc(try_lock(client, &request), REDLOCK_OK);
     ck_assert_int_ge(atomic_load(&sends), CYCLES);
     ck_assert_int_le(atomic_load(&sends), CYCLES * SENDS_PER_CYCLE + BACKGROUND_SENDS);
     redlock_client_free(client);
