@@ -363,6 +363,20 @@ START_TEST(test_extend_takes_ttl_and_fencing_token_from_the_token)
 }
 END_TEST
 
+START_TEST(test_extend_names_a_token_ttl_that_is_too_long)
+{
+    char token[128];
+
+    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "2h", "k"), 0);
+    ck_assert_int_eq(sscanf(driver.out.bytes, "%127s", token), 1);
+    ck_assert_int_eq(RUN(&driver, "init", "--max-ttl", "1m", "--no-leases-out"), 0);
+    ck_assert_int_eq(RUN(&driver, "extend", "k", token), 64);
+    driver_expect_said(&driver, "2 h");
+    ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "1m", "k", token), 0);
+    ck_assert_int_eq(RUN(&driver, "release", "--max-ttl", "1m", "k", token), 0);
+}
+END_TEST
+
 static Suite *fence_suite(void)
 {
     Suite *suite = suite_create("cli fence");
@@ -382,6 +396,7 @@ static Suite *fence_suite(void)
     tcase_set_timeout(bare, 60);
     tcase_add_test(bare, test_unmarked_primaries_and_what_to_type);
     tcase_add_test(bare, test_extend_takes_ttl_and_fencing_token_from_the_token);
+    tcase_add_test(bare, test_extend_names_a_token_ttl_that_is_too_long);
     tcase_add_test(bare, test_the_smallest_set_of_rights_is_enough);
     tcase_add_test(bare, test_a_majority_that_forgot_is_told_from_where_to_go_on);
     tcase_add_test(bare, test_one_that_forgot_recovers_by_itself);

@@ -23,7 +23,6 @@
 struct grant {
     char token[REDLOCK_TOKEN_LEN];
     int64_t fence; /* 0: none was asked for */
-    int64_t ttl_ms;
     int64_t validity_ms;
     int64_t deadline_ns;
 };
@@ -43,7 +42,7 @@ static int print_object(const struct session *session, int rc, int status,
         json_text(&json, "token", grant->token);
         if (grant->fence > 0)
             json_integer(&json, "fence", grant->fence);
-        json_integer(&json, "ttl_ms", grant->ttl_ms);
+        json_integer(&json, "ttl_ms", session->args->ttl_ms);
         json_integer(&json, "validity_ms", grant->validity_ms);
         json_integer(&json, "deadline_ns", grant->deadline_ns);
         json_text(&json, "clock", clock_name());
@@ -79,7 +78,6 @@ int command_fail(const struct session *session, int rc)
 
 static int read_grant(redlock_lock *lock, struct grant *grant)
 {
-    grant->ttl_ms = redlock_ttl_ms(lock);
     grant->validity_ms = redlock_remaining_ms(lock);
     grant->deadline_ns = redlock_deadline_ns(lock);
     grant->fence = redlock_fencing_token(lock);
@@ -201,7 +199,8 @@ static int fail_extend(const struct session *session, redlock_lock *lock, int rc
     return status;
 }
 
-static int extend(struct session *session)
+/* Extend the lock in args->token. Without --ttl, store the token's TTL in `args` for reporting. */
+static int extend(struct session *session, struct cli_args *args)
 {
     struct grant grant;
     redlock_lock *lock;
@@ -210,7 +209,9 @@ static int extend(struct session *session)
 
     if (rc != REDLOCK_OK)
         return command_fail(session, rc);
-    rc = redlock_extend(lock, session->args->ttl_ms, &session->error);
+    if (args->ttl_ms == 0)
+        args->ttl_ms = redlock_ttl_ms(lock);
+    rc = redlock_extend(lock, args->ttl_ms, &session->error);
     if (rc == REDLOCK_OK)
         await_remaining_replies(session, lock);
     if (rc == REDLOCK_OK)
@@ -229,10 +230,11 @@ static int extend(struct session *session)
 int command_extend(const struct cli_args *args)
 {
     struct session session;
-    int status = session_open(&session, args);
+    struct cli_args resolved = *args;
+    int status = session_open(&session, &resolved);
 
     if (status == CLI_CONTINUE)
-        status = extend(&session);
+        status = extend(&session, &resolved);
     session_close(&session);
     return status;
 }
