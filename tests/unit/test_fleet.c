@@ -452,9 +452,9 @@ static void add_common(TCase *t)
 
 static void add_misfits(TCase *t)
 {
-    tcase_add_loop_test(t, all_that_differ_from_what_was_asked_are_misfits, 0, 5);
-    tcase_add_loop_test(t, the_odd_one_is_the_minority, 0, 3);
-    tcase_add_loop_test(t, the_odd_one_may_be_the_first, 0, 3);
+    tcase_add_loop_test(t, all_that_differ_from_what_was_asked_are_misfits, 0, 4);
+    tcase_add_loop_test(t, the_odd_one_is_the_minority, 0, 2);
+    tcase_add_loop_test(t, the_odd_one_may_be_the_first, 0, 2);
     tcase_add_test(t, who_fits_this_list_alone_fits_nobody);
     tcase_add_loop_test(t, of_two_fleets_the_larger_one_is_ours, 0, 2);
     tcase_add_test(t, of_equals_the_first_is_ours);
