@@ -11,17 +11,25 @@ enum {
     QUARANTINE_MS = 6000 /* longer than the quarantine for this maximum TTL */
 };
 
-static struct sim *create_initialized_nodes(bool durable)
+static bool strict;
+
+static void use_strict_mode(void)
+{
+    strict = true;
+}
+
+static struct sim *create_nodes(bool durable)
 {
     struct sim_config config = sim_defaults(NODES, 3, scenario_seed(1));
     struct sim *sim;
 
-    config.max_ttl_ms = TTL_MS;
+    config.max_ttl_ms = strict ? TTL_MS : 0;
     sim = sim_new(&config);
     sim->checks &= ~(uint32_t)SIM_CHECK_ORPHANS; /* restored keys have no owner */
     for (uint32_t i = 0; i < NODES; i++) {
         sim->servers[i].durable = durable;
-        amnesia_mark(sim, i, durable);
+        if (strict)
+            amnesia_mark(sim, i, durable);
     }
     scenario_connect(sim);
     return sim;
@@ -36,7 +44,7 @@ static void restore_snapshot(struct sim *sim, uint32_t node, const char *value)
 
 START_TEST(test_released_token_stays_invalid_after_a_restore)
 {
-    struct sim *sim = create_initialized_nodes(false);
+    struct sim *sim = create_nodes(false);
     struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
     struct redlock__token token = sim_export(sim, lock);
 
@@ -61,7 +69,7 @@ END_TEST
 START_TEST(test_token_survives_restarts_of_a_minority_or_of_durable_nodes)
 {
     bool durable = _i == 1;
-    struct sim *sim = create_initialized_nodes(durable);
+    struct sim *sim = create_nodes(durable);
     struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
     struct redlock__token token = sim_export(sim, lock);
 
@@ -79,7 +87,7 @@ END_TEST
 
 START_TEST(test_restored_key_is_not_taken_for_an_abandoned_set)
 {
-    struct sim *sim = create_initialized_nodes(false);
+    struct sim *sim = create_nodes(false);
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, TTL_MS);
 
     sim->checks &= ~(uint32_t)(SIM_CHECK_EXCLUSIVE | SIM_CHECK_VALIDITY); /* keys disappear */
@@ -104,14 +112,22 @@ START_TEST(test_restored_key_is_not_taken_for_an_abandoned_set)
 }
 END_TEST
 
-int main(void)
+static void add_tests(TCase *tcase)
 {
-    Suite *suite = suite_create("snapshots");
-    TCase *tcase = scenario_case(suite, "snapshots", 120);
-
     tcase_add_loop_test(tcase, test_released_token_stays_invalid_after_a_restore, 0, 3);
     tcase_add_loop_test(tcase, test_token_survives_restarts_of_a_minority_or_of_durable_nodes, 0,
                         2);
     tcase_add_test(tcase, test_restored_key_is_not_taken_for_an_abandoned_set);
+}
+
+int main(void)
+{
+    Suite *suite = suite_create("snapshots");
+    TCase *standard_case = scenario_case(suite, "standard", 120);
+    TCase *strict_case = scenario_case(suite, "strict", 120);
+
+    tcase_add_checked_fixture(strict_case, use_strict_mode, NULL);
+    add_tests(standard_case);
+    add_tests(strict_case);
     return scenario_main(suite);
 }
