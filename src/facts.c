@@ -163,39 +163,44 @@ static uint32_t native_commands(const redisReply *reply)
     return REDLOCK__CAN_SET_IFEQ | REDLOCK__CAN_DELEX;
 }
 
+/* Read INFO server. A missing or malformed field is recorded as unknown. */
 static bool take_server(struct redlock__facts *facts, const redisReply *reply, int64_t read_ns)
 {
-    const char *run_id = is_string(reply) ? info_line(reply, "run_id") : NULL;
-    size_t len = run_id == NULL ? 0 : strspn(run_id, "0123456789abcdefABCDEF");
+    const char *run_id;
+    size_t len;
 
-    if (len == 0 || len >= sizeof facts->run_id ||
-        !info_number(reply, "uptime_in_seconds", &facts->uptime_s))
+    if (!is_string(reply))
         return false;
-    if (facts->uptime_s < 0) /* its clock was set back since it started */
+    run_id = info_line(reply, "run_id");
+    len = run_id == NULL ? 0 : strcspn(run_id, "\r\n");
+    memset(facts->run_id, 0, sizeof facts->run_id);
+    if (len > 0 && len < sizeof facts->run_id && strspn(run_id, "0123456789abcdefABCDEF") == len)
+        memcpy(facts->run_id, run_id, len);
+    if (!info_number(reply, "uptime_in_seconds", &facts->uptime_s))
+        facts->uptime_s = -1;
+    else if (facts->uptime_s < 0) /* its clock was set back since it started */
         facts->uptime_s = 0;
-    if (facts->uptime_s > MAX_SECONDS)
+    else if (facts->uptime_s > MAX_SECONDS)
         facts->uptime_s = MAX_SECONDS;
+    facts->uptime_read_ns = read_ns;
     facts->native = native_commands(reply);
     take_product(facts, reply);
-    memcpy(facts->run_id, run_id, len);
-    facts->run_id[len] = '\0';
-    facts->uptime_read_ns = read_ns;
     return true;
 }
 
-/* Read INFO replication. Return false if the role is missing. If another field is missing, the
- * node may have replicas or be a promoted one, which is recorded as an unknown replica count. */
+/* Read INFO replication. If a field is missing, the node may have replicas or be a promoted one,
+ * which is recorded as an unknown replica count. */
 static bool take_replication(struct redlock__facts *facts, const redisReply *reply)
 {
     const char *role = is_string(reply) ? info_line(reply, "role") : NULL;
 
-    if (role == NULL)
+    if (!is_string(reply))
         return false;
-    if (!info_number(reply, "connected_slaves", &facts->replicas))
+    if (role == NULL || !info_number(reply, "connected_slaves", &facts->replicas))
         facts->replicas = -1;
     if (!info_number(reply, "second_repl_offset", &facts->second_offset))
         facts->replicas = facts->second_offset = -1;
-    facts->replica = strncmp(role, "master", 6) != 0;
+    facts->replica = role != NULL && strncmp(role, "master", 6) != 0;
     return true;
 }
 

@@ -47,8 +47,9 @@ struct redlock__facts {
     uint32_t native;                 /* REDLOCK__CAN_*: what a server of its version has */
     uint32_t refused;                /* of that, what it refused on this connection; EVAL as well */
     char server[REDLOCK_SERVER_LEN]; /* "redis 7.0.15"; "": it doesn't say */
-    char run_id[REDLOCK_RUN_ID_LEN];
-    int64_t uptime_s, uptime_read_ns;
+    char run_id[REDLOCK_RUN_ID_LEN]; /* "" if unknown */
+    int64_t uptime_s;                /* -1 if INFO does not report it */
+    int64_t uptime_read_ns;
     bool replica;
     int64_t replicas;                /* connected_slaves, or -1 if unknown */
     int64_t second_offset;           /* second_repl_offset, or -1 if none or unknown */

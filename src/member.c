@@ -262,15 +262,6 @@ static int64_t seconds(int64_t ns)
     return ns <= 0 ? 0 : (ns - 1) / (1000 * REDLOCK__MS) + 1;
 }
 
-/* Return the server's start time on the local clock. The uptime must be known. */
-static int64_t started_ns(const struct redlock__member *member)
-{
-    int64_t second_ns = 1000 * REDLOCK__MS;
-    int64_t uptime_s = redlock__min(member->facts.uptime_s, INT64_MAX / second_ns);
-
-    return redlock__add(member->facts.uptime_read_ns, -uptime_s * second_ns);
-}
-
 /* When it will count in a fleet with markers, if its evidence doesn't break. The primary's own key
  * is a second worse, since what it is compared with is what another process saw. */
 static int64_t probation_end(const struct redlock__member *member,
@@ -293,8 +284,8 @@ static struct redlock__standing stand_untimed(const struct redlock__member *memb
 
     return stand(REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
                  "may have forgotten a lease; counts when watched by this client for %" PRId64
-                 " s more: %.40s",
-                 seconds(end_ns - now_ns), right ? "grant +eval +set ~libredlock:*" : why);
+                 " s more: %s%s",
+                 seconds(end_ns - now_ns), why, right ? "; grant +eval +set ~libredlock:*" : "");
 }
 
 /* Apply the restart rules of strict mode. */
@@ -329,9 +320,8 @@ static struct redlock__standing check_quarantine(const struct redlock__member *m
                      "has no marker: it is new, or lost its data; counts in %" PRId64 " s",
                      seconds(end_ns - now_ns));
     return stand(REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
-                 "restarted %" PRId64 " s ago and may have forgotten a lease: counts in %" PRId64
-                 " s",
-                 seconds(now_ns - started_ns(member)), seconds(end_ns - now_ns));
+                 "restarted and may have forgotten a lease: counts in %" PRId64 " s",
+                 seconds(end_ns - now_ns));
 }
 
 /* Decide on a node whose `fact` could not be read. Only strict mode needs it. */
@@ -345,9 +335,9 @@ static struct redlock__standing stand_refused(const struct redlock__member *memb
 
     if (!redlock__error_is_permanent(why) && !counts)
         return stand(REDLOCK_ELIGIBILITY_UNREADABLE, false, REDLOCK__NEVER,
-                     "it doesn't say who it is, so its vote can't count: %.60s", why);
+                     "it doesn't say who it is, so its vote can't count: %s", why);
     return stand(counts ? REDLOCK_ELIGIBILITY_CAN_VOTE : REDLOCK_ELIGIBILITY_UNREADABLE, counts,
-                 counts ? now_ns : REDLOCK__NEVER, "grant %s: without it %s (%.40s)", right,
+                 counts ? now_ns : REDLOCK__NEVER, "grant %s: without it %s (%s)", right,
                  counts ? "nobody checks who this is" : "its vote can't count", why);
 }
 
@@ -392,6 +382,10 @@ static bool stand_apart(const struct redlock__member *member, const struct redlo
                           "retired by 'redlock init': another primary has its place");
     else if (!facts->given[REDLOCK__FACT_SERVER])
         *standing = stand_refused(member, fleet, REDLOCK__FACT_SERVER, "+info", now_ns);
+    else if (facts->run_id[0] == '\0' && fleet->strict)
+        *standing =
+            stand(REDLOCK_ELIGIBILITY_UNREADABLE, false, REDLOCK__NEVER,
+                  "INFO reports no run_id, so restarts cannot be detected; use standard mode");
     else if (!facts->given[REDLOCK__FACT_REPLICATION])
         *standing = stand_refused(member, fleet, REDLOCK__FACT_REPLICATION, "+info", now_ns);
     else if (!facts->given[REDLOCK__FACT_MARKER])

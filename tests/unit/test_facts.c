@@ -118,28 +118,33 @@ START_TEST(a_clock_set_back_since_the_start_is_no_refusal)
 }
 END_TEST
 
-static const char *const bad_servers[] = {
-    "",
-    "# Server\r\n",
-    "run_id:" RUN_ID "\r\n",
-    "uptime_in_seconds:1\r\n",
-    "run_id:\r\nuptime_in_seconds:1\r\n",
-    "run_id: " RUN_ID "\r\nuptime_in_seconds:1\r\n",
-    "run_id:xyz\r\nuptime_in_seconds:1\r\n",
-    "run_id:" RUN_ID "0\r\nuptime_in_seconds:1\r\n", /* 41 */
-    "run_id:" RUN_ID "\r\nuptime_in_seconds:\r\n",
-    "run_id:" RUN_ID "\r\nuptime_in_seconds:soon\r\n",
-    "run_id:" RUN_ID "\r\nuptime_in_seconds:12.5\r\n",
-    "run_id:" RUN_ID "\r\nuptime_in_seconds:12s\r\n",
-    "run_id:" RUN_ID "\r\n uptime_in_seconds:1\r\n",
-    "run_id:" RUN_ID " uptime_in_seconds:1\r\n",
+static const struct {
+    const char *text, *run_id;
+    int64_t uptime_s;
+} partial_servers[] = {
+    {"", "", -1},
+    {"# Server\r\n", "", -1},
+    {"run_id:" RUN_ID "\r\n", RUN_ID, -1},
+    {"uptime_in_seconds:1\r\n", "", 1},
+    {"run_id:\r\nuptime_in_seconds:1\r\n", "", 1},
+    {"run_id: " RUN_ID "\r\nuptime_in_seconds:1\r\n", "", 1},
+    {"run_id:xyz\r\nuptime_in_seconds:1\r\n", "", 1},
+    {"run_id:disabled\r\nuptime_in_seconds:1\r\n", "", 1},
+    {"run_id:" RUN_ID "0\r\nuptime_in_seconds:1\r\n", "", 1}, /* too long */
+    {"run_id:" RUN_ID "\r\nuptime_in_seconds:\r\n", RUN_ID, -1},
+    {"run_id:" RUN_ID "\r\nuptime_in_seconds:soon\r\n", RUN_ID, -1},
+    {"run_id:" RUN_ID "\r\nuptime_in_seconds:12.5\r\n", RUN_ID, -1},
+    {"run_id:" RUN_ID "\r\nuptime_in_seconds:12s\r\n", RUN_ID, -1},
+    {"run_id:" RUN_ID "\r\n uptime_in_seconds:1\r\n", RUN_ID, -1},
+    {"run_id:" RUN_ID " uptime_in_seconds:1\r\n", "", -1},
 };
 
-START_TEST(a_server_that_says_too_little_refuses)
+START_TEST(missing_server_fields_are_unknown)
 {
-    told_text(REDLOCK__CMD_INFO_SERVER, bad_servers[_i]);
-    assert_refused(REDLOCK__FACT_SERVER, NOT_UNDERSTOOD);
-    ck_assert_str_eq(facts.run_id, "");
+    told_text(REDLOCK__CMD_INFO_SERVER, partial_servers[_i].text);
+    assert_given(REDLOCK__FACT_SERVER);
+    ck_assert_str_eq(facts.run_id, partial_servers[_i].run_id);
+    ck_assert_int_eq(facts.uptime_s, partial_servers[_i].uptime_s);
 }
 END_TEST
 
@@ -189,6 +194,8 @@ static const struct {
      false, 0, 799}, /* promoted */
     {"second_repl_offset:-1\nconnected_slaves:1\nrole:master", false, 1, -1},
     {"role:master\r\n", false, -1, -1},
+    {"", false, -1, -1},
+    {"connected_slaves:0\r\nsecond_repl_offset:-1\r\n", false, -1, -1},
     {"role:slave\r\n", true, -1, -1},
     {"role:master\r\nconnected_slaves:0\r\n", false, -1, -1},
     {"role:master\r\nsecond_repl_offset:799\r\n", false, -1, 799},
@@ -203,18 +210,6 @@ START_TEST(info_replication_is_read)
     ck_assert_int_eq(facts.replica, replications[_i].replica);
     ck_assert_int_eq(facts.replicas, replications[_i].replicas);
     ck_assert_int_eq(facts.second_offset, replications[_i].second_offset);
-}
-END_TEST
-
-static const char *const bad_replications[] = {
-    "",
-    "connected_slaves:0\r\nsecond_repl_offset:-1\r\n",
-};
-
-START_TEST(a_replication_that_says_too_little_refuses)
-{
-    told_text(REDLOCK__CMD_INFO_REPLICATION, bad_replications[_i]);
-    assert_refused(REDLOCK__FACT_REPLICATION, NOT_UNDERSTOOD);
 }
 END_TEST
 
@@ -622,10 +617,9 @@ static void add_answers(TCase *t)
     tcase_add_loop_test(t, info_server_is_read, 0, 3);
     tcase_add_loop_test(t, a_server_has_a_name_and_a_version, 0, 5);
     tcase_add_test(t, a_clock_set_back_since_the_start_is_no_refusal);
-    tcase_add_loop_test(t, a_server_that_says_too_little_refuses, 0, LENGTH(bad_servers));
+    tcase_add_loop_test(t, missing_server_fields_are_unknown, 0, LENGTH(partial_servers));
     tcase_add_loop_test(t, eviction_policy_is_read, 0, LENGTH(policies));
     tcase_add_loop_test(t, info_replication_is_read, 0, LENGTH(replications));
-    tcase_add_loop_test(t, a_replication_that_says_too_little_refuses, 0, LENGTH(bad_replications));
     tcase_add_loop_test(t, who_is_no_master_is_a_replica, 0, 5);
     tcase_add_loop_test(t, settings_are_durable_or_not, 0, LENGTH(settings));
     tcase_add_test(t, durable_is_what_was_said_last);

@@ -239,11 +239,11 @@ END_TEST
 START_TEST(a_marker_of_another_run_does_not)
 {
     restarted();
-    assert_says(0, "restarted 5 s ago and may have forgotten a lease: counts in 62 s");
+    assert_says(0, "restarted and may have forgotten a lease: counts in 62 s");
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
     ck_assert(on_probation());
     now += S(10);
-    assert_says(0, "restarted 15 s ago and may have forgotten a lease: counts in 52 s");
+    assert_says(0, "restarted and may have forgotten a lease: counts in 52 s");
 }
 END_TEST
 
@@ -394,7 +394,7 @@ START_TEST(where_the_key_is_refused_the_marker_has_to_stay)
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
     assert_says(0, "may have forgotten a lease; counts when watched by this client for 62 s more: "
-                   "grant +eval +set ~libredlock:*");
+                   "NOPERM this user may not; grant +eval +set ~libredlock:*");
     (void)snprintf(facts.refusal[REDLOCK__FACT_SEEN], REDLOCK_TEXT_LEN, "MISCONF its disk is full");
     told(REDLOCK__CMD_SEEN);
     assert_says(0, "for 62 s more: MISCONF its disk is full");
@@ -748,6 +748,20 @@ END_TEST
 
 /* ---- a fleet without markers -------------------------------------------- */
 
+START_TEST(only_strict_mode_needs_a_run_id)
+{
+    facts = facts_of(0, 'a');
+    facts.run_id[0] = '\0';
+    greeted(0, &facts);
+    settle();
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
+    fleet.asked_max_ttl_ms = 60000;
+    settle();
+    assert_kind(0, REDLOCK_ELIGIBILITY_UNREADABLE);
+    assert_says(0, "no run_id");
+}
+END_TEST
+
 START_TEST(strict_mode_does_not_trust_uptime)
 {
     fleet.asked_max_ttl_ms = 60000;
@@ -1060,6 +1074,7 @@ static void add_durable(TCase *t)
 
 static void add_others(TCase *t)
 {
+    tcase_add_test(t, only_strict_mode_needs_a_run_id);
     tcase_add_test(t, strict_mode_does_not_trust_uptime);
     tcase_add_test(t, without_markers_a_flush_is_seen_by_the_key);
     tcase_add_test(t, a_step_bars_for_a_guard);
