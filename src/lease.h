@@ -142,6 +142,7 @@ struct redlock__lease {
     enum redlock__lease_op op;
     bool in_events, in_work;
     bool queued;       /* in its name's queue */
+    bool reread;       /* the membership records were read again for this acquire */
     bool once;         /* one attempt, no wait */
     bool slowed;       /* since its last round it polls less (wake.c) */
     bool renews;       /* by itself */

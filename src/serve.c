@@ -517,6 +517,26 @@ static bool serve_wish(struct redlock__engine *engine, struct redlock__lease *le
     return serve_round(engine, lease, now_ns);
 }
 
+/* Before an acquire is refused because of the membership records, read them again: an idle client
+ * does not notice `redlock init`. Return true while the lease must wait for the replies. */
+static bool await_fresh_records(struct redlock__engine *engine, struct redlock__lease *lease,
+                                int64_t now_ns)
+{
+    uint32_t ready = redlock__engine_ready(engine);
+    bool refused =
+        lease->ttl_ms > engine->fleet.max_ttl_ms || (lease->fenced && !is_fenced(engine));
+
+    if (refused && !lease->reread) {
+        lease->reread = true;
+        for (uint32_t rest = ready; rest != 0; rest &= rest - 1)
+            redlock__watch_doubt(engine, redlock__first(rest), now_ns);
+    }
+    if (!lease->reread || (engine->doubted & ready) == 0 || now_ns >= lease->gate_ns)
+        return false;
+    redlock__engine_look(engine, lease->gate_ns);
+    return true;
+}
+
 /* True if a waiting lease's turn has come. */
 static bool may_attempt(struct redlock__engine *engine, struct redlock__lease *lease,
                         int64_t now_ns)
@@ -534,7 +554,7 @@ static bool may_attempt(struct redlock__engine *engine, struct redlock__lease *l
         return false;
     }
     return redlock__engine_gate_open(engine, engine->counting, lease->gate_ns, now_ns) &&
-           has_link(engine, lease, now_ns);
+           !await_fresh_records(engine, lease, now_ns) && has_link(engine, lease, now_ns);
 }
 
 static void queue_up(struct redlock__engine *engine, struct redlock__lease *lease, int64_t now_ns)

@@ -548,7 +548,7 @@ void redlock__watch_news(struct redlock__engine *engine, uint32_t i,
     if (command == REDLOCK__CMD_TIME && facts->given[REDLOCK__FACT_CLOCK])
         take_sample(engine, i, now_ns);
     redlock__watch_settle(engine, now_ns);
-    if (command == REDLOCK__CMD_SEEN || command == REDLOCK__CMD_RECOVER)
+    if (command == REDLOCK__CMD_SEEN || redlock__fact_of(command) == REDLOCK__FACT_FLOOR)
         wake_waiting(engine);
     redlock__init_news(engine, now_ns);
 }
