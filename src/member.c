@@ -70,6 +70,15 @@ bool redlock__member_kept_data(const struct redlock__member *member,
     return fleet->strict ? member->waived : member->started_durable;
 }
 
+bool redlock__member_is_young(const struct redlock__member *member, int64_t ttl_ms, int64_t now_ns)
+{
+    const struct redlock__facts *facts = &member->facts;
+
+    if (!facts->given[REDLOCK__FACT_SERVER] || facts->uptime_s < 0)
+        return false;
+    return 1000 * facts->uptime_s + (now_ns - facts->uptime_read_ns) / REDLOCK__MS < ttl_ms;
+}
+
 static void take_marker(struct redlock__member *member)
 {
     member->parsed = member->facts.given[REDLOCK__FACT_MARKER] && member->facts.marked &&

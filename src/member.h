@@ -95,6 +95,9 @@ bool redlock__member_is_durable(const struct redlock__member *member);
 bool redlock__member_kept_data(const struct redlock__member *member,
                                const struct redlock__fleet *fleet);
 
+/* Return true if the node's uptime is known and shorter than ttl_ms. */
+bool redlock__member_is_young(const struct redlock__member *member, int64_t ttl_ms, int64_t now_ns);
+
 /* Marked as durable, but writes nothing down any more. A restart may bring back what it had before,
  * and the marker that vouches for it: what is granted or extended now is worth nothing. */
 bool redlock__member_is_lapsed(const struct redlock__member *member);

@@ -6,12 +6,28 @@
 
 #include "validity.h"
 
+/* Decide a round that has a majority, which may depend on young nodes. */
+static enum redlock__verdict check_majority(const struct redlock__round *round)
+{
+    uint32_t older = round->counted & ~round->young;
+    uint32_t answered = (round->ours | round->foreign) & older;
+
+    if (redlock__count(round->ours & older) >= round->quorum ||
+        redlock__count(answered | (round->owed & older)) < round->quorum)
+        return REDLOCK__ROUND_WON;
+    /* The older nodes may still form a majority by themselves, or too few of them may answer. */
+    if (redlock__count((round->ours | round->owed) & older) >= round->quorum ||
+        redlock__count(answered) < round->quorum)
+        return REDLOCK__ROUND_OPEN;
+    return REDLOCK__ROUND_BUSY;
+}
+
 static enum redlock__verdict verdict(const struct redlock__round *round)
 {
     uint32_t answers;
 
     if (redlock__count(round->ours & round->counted) >= round->quorum)
-        return REDLOCK__ROUND_WON;
+        return check_majority(round);
     if (redlock__count((round->ours | round->owed) & round->counted) >= round->quorum)
         return REDLOCK__ROUND_OPEN;
     answers = redlock__count(round->ours | round->free | round->foreign);
@@ -73,5 +89,9 @@ bool redlock__round_exclude(struct redlock__round *round, uint32_t nodes)
 bool redlock__round_give_up(struct redlock__round *round)
 {
     round->owed = 0;
-    return seal(round);
+    if (!seal(round))
+        return false;
+    if (round->verdict == REDLOCK__ROUND_WON) /* The older nodes had too little time to answer. */
+        round->verdict = REDLOCK__ROUND_NO_QUORUM;
+    return true;
 }

@@ -1,13 +1,13 @@
 /*
- * One quorum round: a command sent to all primaries, one verdict.
+ * One quorum round: a command sent to all nodes, and one verdict.
  *
- * Votes are masks over the configured primaries. A round has three verdicts, and is
- * sealed as soon as it is certain which: WON when quorum counted votes are ours; BUSY
- * when that can't be reached any more and at least quorum primaries gave a lock
- * answer (ours, free or foreign); NO_QUORUM when neither can be reached. So it
- * never waits for a straggler that could not change the verdict, and the
- * verdict doesn't depend on which of two decisive answers came first. Once
- * sealed, it stays; late answers only fill in the record.
+ * Votes are masks over the nodes. The verdict is WON if a quorum of counted nodes succeeds. If that
+ * is impossible, it is BUSY if a quorum reports the state of the key, and NO_QUORUM otherwise.
+ * A majority that depends on young nodes is BUSY if a quorum of older nodes answers and one of them
+ * reports another owner (docs/safety.md, "Standard and strict mode").
+ *
+ * The verdict is sealed as soon as no outstanding reply can change it, so it does not depend on the
+ * order of replies. Later replies are only recorded.
  */
 #ifndef REDLOCK__ROUND_H
 #define REDLOCK__ROUND_H
@@ -27,6 +27,7 @@ enum redlock__verdict {
 struct redlock__round {
     int64_t start_ns;
     uint32_t counted;             /* whose "ours" counts */
+    uint32_t young;               /* may have lost the key in a restart; set before any vote */
     uint32_t owed;                /* asked, not answered, not given up */
     uint32_t ours, free, foreign; /* all others have failed */
     uint32_t quorum;
@@ -44,7 +45,7 @@ bool redlock__round_answer(struct redlock__round *round, uint32_t nodes, redlock
 /* Stop counting the votes of `nodes` in this round. Returns true if that decides the verdict. */
 bool redlock__round_exclude(struct redlock__round *round, uint32_t nodes);
 
-/* Time is up: all that still owe are failed. True if that sealed the verdict. */
+/* Stop waiting for replies. This never wins the round. Returns true if it seals the verdict. */
 bool redlock__round_give_up(struct redlock__round *round);
 
 #endif

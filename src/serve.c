@@ -303,6 +303,21 @@ static bool may_begin(struct redlock__engine *engine, struct redlock__lease *lea
     return true;
 }
 
+/* Return the nodes that started less than ttl_ms ago. Strict mode has the quarantine instead. */
+static uint32_t find_young_nodes(const struct redlock__engine *engine, int64_t ttl_ms,
+                                 int64_t now_ns)
+{
+    uint32_t young = 0;
+
+    if (engine->fleet.strict)
+        return 0;
+    for (uint32_t i = 0; i < engine->n; i++)
+        if (redlock__member_is_young(&engine->members[i], ttl_ms, now_ns))
+            young |= UINT32_C(1) << i;
+    return young;
+}
+
+/* Send a new token to every node that can vote. */
 static void begin_attempt(struct redlock__engine *engine, struct redlock__lease *lease,
                           int64_t now_ns)
 {
@@ -322,6 +337,7 @@ static void begin_attempt(struct redlock__engine *engine, struct redlock__lease 
     redlock__queue_take(lease);
     redlock__lease_begin_attempt(
         lease, grant, redlock__engine_node_deadline(engine, lease->ttl_ms, now_ns), now_ns);
+    lease->round.young = find_young_nodes(engine, lease->ttl_ms, now_ns);
     count(engine, lease);
     grant->ttl_ms = lease->ttl_ms;
     redlock__watch_round(engine, now_ns);

@@ -35,7 +35,7 @@
 enum {
     FIRST_PAUSE_NS = 50000,
     LONGEST_PAUSE_NS = 5000000,
-    ARGUMENTS_MAX = 32,
+    ARGUMENTS_MAX = 48,
     REPLY_MAX = 256 * 1024,
     PATH_SIZE = 64,
     OPEN_DIRECTORIES = 8
@@ -454,8 +454,7 @@ static int has_ended(struct server *server)
     return 1;
 }
 
-/* It answers that it is this very process, and has loaded its data: until then INFO is about all
- * that a durable one would answer. */
+/* Return true if the server has loaded its data and, where INFO tells, is the expected process. */
 static int is_up(const struct server *server)
 {
     static const char info[] = "INFO server\r\n", ping[] = "PING\r\n";
@@ -464,7 +463,8 @@ static int is_up(const struct server *server)
 
     (void)snprintf(wanted, sizeof wanted, "process_id:%ld\r\n", (long)server->pid);
     if (!ask(server->port, &text, info, sizeof info - 1) || text == NULL ||
-        (strstr(text, wanted) == NULL && strncmp(text, "-NOAUTH", 7) != 0))
+        (strstr(text, wanted) == NULL && strncmp(text, "-NOAUTH", 7) != 0 &&
+         strncmp(text, "-ERR unknown", 12) != 0))
         return 0;
     return ask(server->port, &text, ping, sizeof ping - 1) && text != NULL &&
            strncmp(text, "-LOADING", 8) != 0 && strcmp(text, "-closed") != 0;

@@ -1,0 +1,153 @@
+/*
+ * Standard and strict mode on real servers.
+ */
+#include <check.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "locking.h"
+#include "servers.h"
+#include "support.h"
+
+enum {
+    HOUR_MS = 3600000
+};
+
+static redlock_client *connect_client(const redlock_options *options)
+{
+    redlock_client *client = new_client(options);
+
+    AWAIT(is_settled(client, options->node_count));
+    return client;
+}
+
+static int64_t uptime_ms(int node)
+{
+    const char *line = strstr(servers_command(node, "INFO", "server", NULL), "uptime_in_seconds:");
+
+    ck_assert_ptr_nonnull(line);
+    return 1000 * strtoll(strchr(line, ':') + 1, NULL, 10);
+}
+
+static void initialize_nodes(redlock_options options)
+{
+    redlock_init_options init;
+    redlock_client *client;
+    int64_t wait_ms;
+
+    options.max_ttl_ms = HOUR_MS;
+    client = new_client(&options);
+    redlock_init_options_init(&init);
+    init.no_leases_out = 1;
+    assert_rc(redlock_init(client, &init, results, N, &wait_ms), REDLOCK_OK);
+    redlock_client_free(client);
+}
+
+START_TEST(test_first_attempt_succeeds_on_new_servers_and_leaves_no_keys)
+{
+    int count = 1 + 2 * _i;
+    struct lock_request request = lock_request(HOUR_MS, 0);
+    redlock_options options;
+    redlock_client *client;
+
+    servers_start(count);
+    options = options_with_timeouts(servers_uris(), (size_t)count, TOLERANT_MS);
+    client = new_client(&options);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
+    AWAIT(is_settled(client, (size_t)count));
+    for (int i = 0; i < count; i++)
+        ck_assert_str_eq(servers_command(i, "DBSIZE", NULL), "0");
+    redlock_client_free(client);
+}
+END_TEST
+
+START_TEST(test_empty_restart_does_not_admit_a_second_holder)
+{
+    struct lock_request request = lock_request(HOUR_MS, 0);
+    redlock_options options;
+    redlock_client *client;
+    char token[REDLOCK_TOKEN_LEN];
+
+    servers_start_with_clocks(N);
+    for (int i = 0; i < N; i++)
+        servers_clock_step(i, 2 * HOUR_MS); /* Redis derives its uptime from the wall clock. */
+    for (int i = 3; i < N; i++)
+        (void)servers_command(i, "SET", "job", "other", NULL);
+    options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
+    client = connect_client(&options);
+    assert_rc(redlock_detach(acquire(client, &request), token, sizeof token, NULL), REDLOCK_OK);
+    AWAIT(is_settled(client, N));
+    redlock_client_free(client);
+    for (int i = 3; i < N; i++)
+        (void)servers_command(i, "DEL", "job", NULL);
+    ck_assert_int_eq(servers_with_key("job"), 3);
+    for (int i = 0; i < N; i++)
+        AWAIT(uptime_ms(i) > HOUR_MS);
+
+    servers_kill(2);
+    servers_revive(2);
+    client = connect_client(&options);
+    assert_rc(try_lock(client, &request), REDLOCK_BUSY);
+    redlock_client_free(client);
+}
+END_TEST
+
+START_TEST(test_strict_mode_needs_allow_eviction_or_noeviction)
+{
+    struct lock_request request = lock_request(HOUR_MS, 0);
+    redlock_options options;
+    redlock_client *client;
+
+    servers_start(1);
+    options = options_with_timeouts(servers_uris(), 1, TOLERANT_MS);
+    options.max_ttl_ms = HOUR_MS;
+    initialize_nodes(options);
+    (void)servers_command(0, "CONFIG", "SET", "maxmemory", "100mb", NULL);
+    (void)servers_command(0, "CONFIG", "SET", "maxmemory-policy", "volatile-lru", NULL);
+    client = new_client(&options);
+    assert_rc(try_lock(client, &request), REDLOCK_ERR_MISCONFIGURED);
+    ck_assert_ptr_nonnull(strstr(results[0].text, "set noeviction, or use allow_eviction"));
+    redlock_client_free(client);
+
+    if (_i == 0)
+        options.allow_eviction = 1;
+    else
+        (void)servers_command(0, "CONFIG", "SET", "maxmemory-policy", "noeviction", NULL);
+    client = new_client(&options);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
+    redlock_client_free(client);
+}
+END_TEST
+
+START_TEST(test_running_client_can_fence_once_the_nodes_are_initialized)
+{
+    struct lock_request request = lock_request(HOUR_MS, 0);
+    redlock_options options;
+    redlock_client *client;
+
+    servers_start(N);
+    options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
+    client = connect_client(&options);
+    request.options.fence = 1;
+    assert_rc(try_lock(client, &request), REDLOCK_ERR_MISCONFIGURED);
+    ck_assert_ptr_nonnull(strstr(results[0].text, "redlock init"));
+    initialize_nodes(options);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
+    redlock_client_free(client);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("modes");
+    TCase *tcase = tcase_create("modes");
+
+    tcase_add_checked_fixture(tcase, NULL, servers_stop);
+    tcase_set_timeout(tcase, 60);
+    tcase_add_loop_test(tcase, test_first_attempt_succeeds_on_new_servers_and_leaves_no_keys, 0, 3);
+    tcase_add_test(tcase, test_empty_restart_does_not_admit_a_second_holder);
+    tcase_add_loop_test(tcase, test_strict_mode_needs_allow_eviction_or_noeviction, 0, 2);
+    tcase_add_test(tcase, test_running_client_can_fence_once_the_nodes_are_initialized);
+    suite_add_tcase(suite, tcase);
+    return test_run_suite(suite);
+}
