@@ -104,6 +104,7 @@ add_library(redlock_objects OBJECT
     src/node.c
     src/node_output.c
     src/options.c
+    src/outcome.c
     src/pace.c
     src/pause.c
     src/probe.c

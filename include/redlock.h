@@ -192,7 +192,8 @@ typedef struct redlock_node_result {
 /* Details of one call. Initialize it with REDLOCK_ERROR_INIT or REDLOCK_ERROR_WITH_NODES. */
 typedef struct redlock_error {
     size_t size;
-    int code;                          /* the result of the call */
+    int code;  /* the result of the call */
+    int cause; /* after TIMED_OUT, the result of the last attempt; otherwise equal to code */
     char message[REDLOCK_MESSAGE_LEN]; /* empty after success */
     redlock_node_result *nodes; /* optional array for per-node results, also filled on success */
     size_t node_capacity;
@@ -202,7 +203,7 @@ typedef struct redlock_error {
 
 #define REDLOCK_ERROR_WITH_NODES(array, capacity)                                                  \
     {                                                                                              \
-        sizeof(redlock_error), 0, "", (array), (capacity), sizeof(redlock_node_result), 0          \
+        sizeof(redlock_error), 0, 0, "", (array), (capacity), sizeof(redlock_node_result), 0       \
     }
 #define REDLOCK_ERROR_INIT REDLOCK_ERROR_WITH_NODES(NULL, 0)
 

@@ -102,7 +102,7 @@ static int start_client(redlock_client *client, char *text, size_t text_size)
 
     client->origin = redlock__origin_new();
     if (client->origin == NULL) {
-        say(text, text_size, "the system gives no entropy");
+        say(text, text_size, "cannot read random bytes from the operating system");
         return REDLOCK_ERR_SYSTEM;
     }
     client->engine = make_engine(client);
@@ -110,7 +110,7 @@ static int start_client(redlock_client *client, char *text, size_t text_size)
         say(text, text_size, "out of memory");
         return REDLOCK_ERR_MEMORY;
     }
-    say(text, text_size, "the system gives no descriptor");
+    say(text, text_size, "cannot open a file descriptor");
     rc = redlock__io_new(client->settings, client->engine, &client->io, text, text_size);
     if (rc != 0)
         return rc;
@@ -120,7 +120,7 @@ static int start_client(redlock_client *client, char *text, size_t text_size)
     }
     client->threaded = true;
     if (start_threads(client) != 0) {
-        say(text, text_size, "the system gives no thread");
+        say(text, text_size, "cannot start a thread");
         return REDLOCK_ERR_SYSTEM;
     }
     return 0;

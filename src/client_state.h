@@ -17,6 +17,7 @@
 #include "io.h"
 #include "load.h"
 #include "options.h"
+#include "outcome.h"
 #include "redlock.h"
 
 /* Events of one lock, in order, each kind once. */
@@ -116,6 +117,8 @@ struct redlock_lock {
     struct redlock__lease *lease;        /* NULL before it begins and after it is forgotten */
     struct redlock__call *call;          /* who waits for the operation that runs; else NULL */
     struct redlock__lock_extras *extras; /* NULL: none */
+    int64_t requested_ttl_ms;            /* of the latest acquire or extend, for error messages */
+    bool waiting;                        /* its acquire was allowed to wait */
     enum redlock__handle_phase phase;
     struct redlock__events unread;
     bool started; /* its operation was begun by redlock_start_* */
@@ -195,10 +198,10 @@ struct redlock__request {
     struct redlock__full_key key;
 };
 
-/* Checks the arguments. */
+/* Validate the arguments and fill `request`. Return 0, or an error that is explained in `error`. */
 int redlock__request_check(redlock_client *client, const char *key, int64_t ttl_ms,
                            const redlock_lock_options *options, redlock_lock *const *lock,
-                           struct redlock__request *request);
+                           struct redlock__request *request, redlock_error *error);
 
 /* redlock__enter(), with a new handle that has no lease yet; NULL: out of memory. */
 redlock_lock *redlock__enter_with_lock(redlock_client *client, const redlock_lock_options *options,
@@ -213,7 +216,11 @@ int redlock__lock_discard(redlock_lock *lock);
 /* NULL: out of memory. */
 struct redlock__lock_extras *redlock__extras_new(void);
 
-/* Add the addresses to `nodes`, which has one entry per node, and fill `error`. Returns `rc`. */
+/* Complete `outcome` with the client's state and one result per node, and fill `error`. Return the
+ * result for the application. */
+int redlock__report_locked(const redlock_client *client, struct redlock__outcome outcome,
+                           const redlock_node_result *results, redlock_error *error);
+/* Add the addresses to `nodes`, and call redlock__report_locked() for the plain result `rc`. */
 int redlock__report_nodes(const redlock_client *client, redlock_node_result *nodes, int rc,
                           redlock_error *error);
 

@@ -1,7 +1,5 @@
 /*
- * Results and votes in words. Const tables only: the texts are static, the same in every locale,
- * and never NULL, also for numbers this version doesn't know (a program may be linked with
- * a newer library than it was compiled for).
+ * Texts for result codes and votes, and the helpers that fill a redlock_error.
  */
 #include "error.h"
 
@@ -22,29 +20,29 @@ static const struct {
     const char *text;
 } results[] = {
     {REDLOCK_OK, "success"},
-    {REDLOCK_PENDING, "no verdict yet"},
-    {REDLOCK_BUSY, "somebody else holds the lock"},
-    {REDLOCK_NO_QUORUM, "too few primaries answered"},
-    {REDLOCK_TIMED_OUT, "the wait ended before an attempt had a verdict"},
-    {REDLOCK_EXPIRED, "the lease has expired"},
-    {REDLOCK_LOST, "the lease is lost: too few primaries still have the key"},
-    {REDLOCK_CANCELLED, "cancelled"},
+    {REDLOCK_PENDING, "the operation is still in progress"},
+    {REDLOCK_BUSY, "the lock is held by another owner"},
+    {REDLOCK_NO_QUORUM, "too few nodes are available for a quorum"},
+    {REDLOCK_TIMED_OUT, "timed out waiting for the lock"},
+    {REDLOCK_EXPIRED, "the lock has expired"},
+    {REDLOCK_LOST, "the lock was lost: too few nodes still have its key"},
+    {REDLOCK_CANCELLED, "the operation was cancelled"},
     {REDLOCK_QUARANTINED, "too many nodes are in quarantine"},
-    {REDLOCK_ERR_ARGUMENT, "an argument or option is out of its range"},
-    {REDLOCK_ERR_URI, "an endpoint cannot be understood"},
-    {REDLOCK_ERR_DUPLICATE, "an endpoint is listed twice"},
-    {REDLOCK_ERR_QUORUM, "the quorum must be from a majority up to the number of primaries"},
-    {REDLOCK_ERR_TTL, "the ttl is too short to leave any validity, or longer than max_ttl"},
-    {REDLOCK_ERR_KEY, "the name is empty, too long, or starts with \"libredlock:\""},
-    {REDLOCK_ERR_TOKEN, "the token cannot be understood"},
-    {REDLOCK_ERR_NODE_LIST, "the token was made with another list of primaries"},
-    {REDLOCK_ERR_STATE, "not possible in this state"},
-    {REDLOCK_ERR_LIMIT, "a limit of the library is exceeded"},
+    {REDLOCK_ERR_ARGUMENT, "invalid argument or option"},
+    {REDLOCK_ERR_URI, "invalid node URI"},
+    {REDLOCK_ERR_DUPLICATE, "a node is listed twice"},
+    {REDLOCK_ERR_QUORUM, "invalid quorum"},
+    {REDLOCK_ERR_TTL, "the TTL is too short"},
+    {REDLOCK_ERR_KEY, "the key is empty, too long, or starts with \"libredlock:\""},
+    {REDLOCK_ERR_TOKEN, "invalid lock token"},
+    {REDLOCK_ERR_NODE_LIST, "the token was exported for a different set of nodes"},
+    {REDLOCK_ERR_STATE, "the call is not allowed in the current state of the lock or client"},
+    {REDLOCK_ERR_LIMIT, "a library limit was exceeded"},
     {REDLOCK_ERR_MEMORY, "out of memory"},
-    {REDLOCK_ERR_SYSTEM, "the operating system refused a thread, descriptor, clock or entropy"},
+    {REDLOCK_ERR_SYSTEM, "a system call failed"},
     {REDLOCK_ERR_FORKED, "the client belongs to the parent process"},
     {REDLOCK_ERR_UNSUPPORTED, "not supported by this build or system"},
-    {REDLOCK_ERR_MISCONFIGURED, "the primaries do not fit together"},
+    {REDLOCK_ERR_MISCONFIGURED, "the nodes are misconfigured"},
     {REDLOCK_ERR_AUTH, "authentication failed"},
     {REDLOCK_ERR_TTL_TOO_LONG, "the TTL exceeds the maximum TTL"},
     {REDLOCK_ERR_NOT_INITIALIZED, "the nodes are not initialized"},
@@ -52,9 +50,9 @@ static const struct {
 
 static const char *const votes[] = {
     [REDLOCK_VOTE_NONE] = "no vote", [REDLOCK_VOTE_OURS] = "ours",
-    [REDLOCK_VOTE_FREE] = "free",    [REDLOCK_VOTE_OTHER_OWNER] = "foreign",
-    [REDLOCK_VOTE_ERROR] = "error",  [REDLOCK_VOTE_TIMEOUT] = "silent",
-    [REDLOCK_VOTE_DOWN] = "down",    [REDLOCK_VOTE_INELIGIBLE] = "barred",
+    [REDLOCK_VOTE_FREE] = "free",    [REDLOCK_VOTE_OTHER_OWNER] = "other owner",
+    [REDLOCK_VOTE_ERROR] = "error",  [REDLOCK_VOTE_TIMEOUT] = "timeout",
+    [REDLOCK_VOTE_DOWN] = "down",    [REDLOCK_VOTE_INELIGIBLE] = "ineligible",
 };
 
 const char *redlock_strerror(int rc)
@@ -88,6 +86,7 @@ int redlock__fail(redlock_error *error, int code, const char *format, ...)
     if (error == NULL)
         return code;
     error->code = code;
+    error->cause = code;
     error->node_count = 0;
     va_start(arguments, format);
     (void)vsnprintf(error->message, sizeof error->message, format, arguments);
@@ -98,6 +97,23 @@ int redlock__fail(redlock_error *error, int code, const char *format, ...)
 int redlock__result(redlock_error *error, int code)
 {
     return redlock__fail(error, code, "%s", code == REDLOCK_OK ? "" : redlock_strerror(code));
+}
+
+void redlock__error_append(redlock_error *error, const char *format, ...)
+{
+    static const char ellipsis[] = "...";
+    va_list arguments;
+    size_t used;
+
+    if (error == NULL)
+        return;
+    used = strlen(error->message);
+    va_start(arguments, format);
+    used +=
+        (size_t)vsnprintf(error->message + used, sizeof error->message - used, format, arguments);
+    va_end(arguments);
+    if (used >= sizeof error->message)
+        memcpy(error->message + sizeof error->message - sizeof ellipsis, ellipsis, sizeof ellipsis);
 }
 
 void redlock__error_add_node(redlock_error *error, const redlock_node_result *node)

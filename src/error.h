@@ -13,6 +13,10 @@ __attribute__((format(printf, 3, 4))) int redlock__fail(redlock_error *error, in
 /* Like redlock__fail(), with the code's generic text, or an empty message for REDLOCK_OK. */
 int redlock__result(redlock_error *error, int code);
 
+/* Append to the message. A message that does not fit ends with "...". */
+__attribute__((format(printf, 2, 3))) void redlock__error_append(redlock_error *error,
+                                                                 const char *format, ...);
+
 /* Add one node's result to the error's array, if it has room. */
 void redlock__error_add_node(redlock_error *error, const redlock_node_result *node);
 

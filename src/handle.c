@@ -9,24 +9,30 @@
 
 int redlock__request_check(redlock_client *client, const char *key, int64_t ttl_ms,
                            const redlock_lock_options *options, redlock_lock *const *lock,
-                           struct redlock__request *request)
+                           struct redlock__request *request, redlock_error *error)
 {
+    char text[REDLOCK_TEXT_LEN];
     size_t key_len;
     int rc;
 
     if (client == NULL || key == NULL || lock == NULL)
-        return REDLOCK_ERR_ARGUMENT;
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "client, key and lock must not be NULL");
     if (!redlock__client_here(client))
-        return REDLOCK_ERR_FORKED;
-    rc = redlock__lock_options_check(client->settings, options, &request->options);
+        return redlock__result(error, REDLOCK_ERR_FORKED);
+    rc = redlock__lock_options_check(client->settings, options, &request->options, text,
+                                     sizeof text);
     if (rc != 0)
-        return rc;
+        return redlock__fail(error, rc, "%s", text);
     key_len = request->options.key_len != 0 ? request->options.key_len : strlen(key);
     rc = redlock__full_key(client->settings, key, key_len, &request->key);
     if (rc != 0)
-        return rc;
+        return redlock__fail(error, rc, "%s (it has %zu bytes, and the limit is %zu)",
+                             redlock_strerror(rc), key_len,
+                             REDLOCK_MAX_KEY_LEN - client->settings->prefix_len);
+    if (redlock__ttl_check(client->settings, ttl_ms, request->options.min_validity_ms) != 0)
+        return redlock__fail_ttl(error, ttl_ms, client->settings->max_ttl_ms);
     request->ttl_ms = ttl_ms;
-    return redlock__ttl_check(client->settings, ttl_ms, request->options.min_validity_ms);
+    return 0;
 }
 
 struct redlock__lock_extras *redlock__extras_new(void)
@@ -118,13 +124,33 @@ int redlock__lock_discard(redlock_lock *lock)
     return REDLOCK_ERR_FORKED;
 }
 
+int redlock__report_locked(const redlock_client *client, struct redlock__outcome outcome,
+                           const redlock_node_result *results, redlock_error *error)
+{
+    struct redlock__node_outcome nodes[REDLOCK_MAX_NODES];
+
+    for (uint32_t i = 0; i < client->settings->n; i++) {
+        const char *last_failure = redlock__node_text(redlock__engine_node(client->engine, i));
+
+        nodes[i] = (struct redlock__node_outcome){.result = results[i],
+                                                  .connecting = last_failure[0] == '\0'};
+        if (results[i].vote == REDLOCK_VOTE_INELIGIBLE) {
+            redlock_node_health health;
+
+            redlock__engine_health(client->engine, i, &health, client->now_ns);
+            nodes[i].quarantine_ms = health.can_vote_in_ms;
+        }
+    }
+    redlock__engine_fleet(client->engine, &outcome.membership);
+    outcome.nodes = nodes;
+    outcome.node_count = client->settings->n;
+    return redlock__outcome_report(&outcome, error);
+}
+
 int redlock__report_nodes(const redlock_client *client, redlock_node_result *nodes, int rc,
                           redlock_error *error)
 {
-    redlock__result(error, rc);
-    for (uint32_t i = 0; i < client->settings->n; i++) {
+    for (uint32_t i = 0; i < client->settings->n; i++)
         memcpy(nodes[i].address, client->settings->endpoints[i].address, sizeof nodes[i].address);
-        redlock__error_add_node(error, &nodes[i]);
-    }
-    return rc;
+    return redlock__report_locked(client, (struct redlock__outcome){.code = rc}, nodes, error);
 }

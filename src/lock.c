@@ -53,19 +53,22 @@ static bool result_has_votes(int rc)
     return redlock_is_outcome(rc) || rc == REDLOCK_ERR_MISCONFIGURED;
 }
 
-/* Fill `error` for an operation on `lease` (which may be NULL) that ended with `rc`. Return the
- * result for the application. */
-static int report_locked(const redlock_client *client, const struct redlock__lease *lease, int rc,
-                         redlock_error *error)
+/* Fill `error` for the lock's latest operation, which the engine ended with `rc`. Return the result
+ * for the application. */
+static int report_locked(const redlock_lock *lock, int rc, redlock_error *error)
 {
-    redlock__result(error, rc);
-    for (uint32_t i = 0; error != NULL && i < client->settings->n; i++) {
-        redlock_node_result node =
-            node_result_locked(client, result_has_votes(rc) ? lease : NULL, i);
+    const redlock_client *client = lock->client;
+    const struct redlock__lease *lease = result_has_votes(rc) ? lock->lease : NULL;
+    redlock_node_result nodes[REDLOCK_MAX_NODES];
+    struct redlock__outcome outcome = {.code = rc,
+                                       .waited = lock->waiting && lease != NULL &&
+                                                 lease->promised_ns == 0,
+                                       .fenced = lease != NULL && lease->fenced,
+                                       .ttl_ms = lock->requested_ttl_ms};
 
-        redlock__error_add_node(error, &node);
-    }
-    return rc;
+    for (uint32_t i = 0; i < client->settings->n; i++)
+        nodes[i] = node_result_locked(client, lease, i);
+    return redlock__report_locked(client, outcome, nodes, error);
 }
 
 /* Wait for the running operation and return its result. */
@@ -123,6 +126,8 @@ static int acquire_locked(redlock_lock *lock, const struct redlock__request *req
 {
     int rc;
 
+    lock->requested_ttl_ms = request->ttl_ms;
+    lock->waiting = request->options.wait_ms != 0;
     if (wait && !lock->client->threaded)
         return REDLOCK_ERR_STATE;
     if (redlock__is_cancelled(lock))
@@ -148,13 +153,14 @@ static int acquire(redlock_client *client, const char *key, int64_t ttl_ms,
 {
     struct redlock__request request;
     redlock_lock *made;
-    int cancel_state, rc = redlock__request_check(client, key, ttl_ms, options, lock, &request);
+    int cancel_state,
+        rc = redlock__request_check(client, key, ttl_ms, options, lock, &request, error);
 
     if (rc != 0)
-        return redlock__result(error, rc);
+        return rc;
     made = redlock__enter_with_lock(client, &request.options, &cancel_state);
     rc = made != NULL ? acquire_locked(made, &request, wait) : REDLOCK_ERR_MEMORY;
-    rc = report_locked(client, wait && made != NULL ? made->lease : NULL, rc, error);
+    rc = made != NULL ? report_locked(made, rc, error) : redlock__result(error, rc);
     if (rc != 0 && made != NULL) {
         forget_locked(made, false);
         redlock__leave_without_lock(made, cancel_state);
@@ -192,6 +198,7 @@ static int adopt_locked(redlock_lock *lock, const struct redlock__request *reque
     if (rc != 0)
         return rc;
     lock->lease->user = lock;
+    lock->requested_ttl_ms = request->ttl_ms;
     return 0;
 }
 
@@ -211,9 +218,9 @@ int redlock_import(redlock_client *client, const char *key, const char *token,
     /* A client with a lower maximum TTL must still be able to release the lock. */
     if (client->settings->max_ttl_ms != 0)
         parsed.ttl_ms = redlock__min(parsed.ttl_ms, client->settings->max_ttl_ms);
-    rc = redlock__request_check(client, key, parsed.ttl_ms, options, lock, &request);
+    rc = redlock__request_check(client, key, parsed.ttl_ms, options, lock, &request, error);
     if (rc != 0)
-        return redlock__result(error, rc);
+        return rc;
     made = redlock__enter_with_lock(client, &request.options, &cancel_state);
     rc = made != NULL ? adopt_locked(made, &request, &parsed) : REDLOCK_ERR_MEMORY;
     if (rc != 0 && made != NULL) {
@@ -237,6 +244,8 @@ static int extend(redlock_lock *lock, int64_t ttl_ms, bool wait, redlock_error *
     if (!redlock__client_here(client))
         return redlock__result(error, REDLOCK_ERR_FORKED);
     cancel_state = redlock__enter(client);
+    if (ttl_ms != 0)
+        lock->requested_ttl_ms = ttl_ms;
     if (lock->phase != REDLOCK__HANDLE_OPEN) {
         rc = REDLOCK_ERR_STATE;
     } else if (ttl_ms != 0 &&
@@ -257,7 +266,7 @@ static int extend(redlock_lock *lock, int64_t ttl_ms, bool wait, redlock_error *
         else if (rc == 0)
             start_operation_locked(lock);
     }
-    rc = report_locked(client, wait ? lock->lease : NULL, rc, error);
+    rc = report_locked(lock, rc, error);
     redlock__leave(client, cancel_state);
     return rc;
 }
@@ -312,7 +321,7 @@ int redlock_release(redlock_lock *lock, redlock_error *error)
     }
     lock->phase = REDLOCK__HANDLE_CLOSING;
     rc = release_locked(lock);
-    rc = report_locked(client, lock->lease, rc, error);
+    rc = report_locked(lock, rc, error);
     forget_locked(lock, false);
     redlock__leave_without_lock(lock, cancel_state);
     return rc;
@@ -638,7 +647,7 @@ int redlock_poll_result(const redlock_lock *lock, redlock_error *error)
     if (lease == NULL)
         return redlock__result(error, REDLOCK_ERR_STATE);
     rc = lease->op == REDLOCK__OP_NONE ? lease->result : REDLOCK_PENDING;
-    rc = report_locked(lock->client, lease, rc, error);
+    rc = report_locked(lock, rc, error);
     (void)pthread_mutex_unlock(&lock->client->mutex);
     return rc;
 }

@@ -68,6 +68,16 @@ static int copy_versioned(void *full, size_t full_size, const void *from, size_t
     return 0;
 }
 
+/* Describe an error of copy_versioned() in `text`, and return it. */
+static int explain_version_error(int rc, const char *initializer, char *text, size_t size)
+{
+    if (rc == REDLOCK_ERR_UNSUPPORTED)
+        say(text, size, "an option is set that libredlock %s does not know", redlock_version());
+    else
+        say(text, size, "the options are not initialized. Call %s() first.", initializer);
+    return rc;
+}
+
 void redlock_options_init(redlock_options *options)
 {
     if (options == NULL)
@@ -106,7 +116,7 @@ static int check_numbers(const redlock_options *o, char *text, size_t size)
                   size))
         return REDLOCK_ERR_ARGUMENT;
     if (o->replicas != 0 && n != 1) {
-        say(text, size, "replicas go with a single node; there are %u", (unsigned)n);
+        say(text, size, "replicas requires a single node, but %u are configured", (unsigned)n);
         return REDLOCK_ERR_ARGUMENT;
     }
     if (o->quorum != 0 && !in_range("quorum", o->quorum, redlock__majority(n), n, text, size))
@@ -137,7 +147,7 @@ static int check_strings(const redlock_options *o, char *text, size_t size)
     }
     for (; *name != '\0'; name++)
         if (*name <= ' ' || *name > '~') {
-            say(text, size, "client_name must be printable ASCII without blanks");
+            say(text, size, "client_name must be printable ASCII without spaces");
             return REDLOCK_ERR_ARGUMENT;
         }
     return 0;
@@ -175,7 +185,7 @@ static int check_node(struct redlock__settings *settings, uint32_t i, const redl
     }
     for (uint32_t j = 0; j < i; j++)
         if (same_server(&settings->endpoints[j], endpoint)) {
-            say(text, size, "nodes %u (%s) and %u (%s) are one server, which has one vote",
+            say(text, size, "nodes %u (%s) and %u (%s) are one server. List each server only once.",
                 (unsigned)j + 1, settings->endpoints[j].address, (unsigned)i + 1,
                 endpoint->address);
             return REDLOCK_ERR_DUPLICATE;
@@ -255,11 +265,7 @@ static int read_options(const redlock_options *options, redlock_options *full, c
         rc = copy_versioned(full, sizeof *full, options, options->size,
                             offsetof(redlock_options, password));
     full->size = sizeof *full;
-    if (rc != 0)
-        say(text, text_size,
-            rc == REDLOCK_ERR_UNSUPPORTED ? "an option is set that this version does not know"
-                                          : "options were not made by redlock_options_init()");
-    return rc;
+    return rc == 0 ? 0 : explain_version_error(rc, "redlock_options_init", text, text_size);
 }
 
 int redlock__settings_new(const redlock_options *options, struct redlock__settings **settings,
@@ -272,7 +278,7 @@ int redlock__settings_new(const redlock_options *options, struct redlock__settin
     if (rc != 0)
         return rc;
     if (full.nodes == NULL || full.node_count == 0 || full.node_count > REDLOCK_MAX_NODES) {
-        say(text, text_size, "node_count is %zu; it must be from 1 to %d",
+        say(text, text_size, "the number of nodes is %zu; it must be from 1 to %d",
             full.nodes == NULL ? 0 : full.node_count, REDLOCK_MAX_NODES);
         return full.node_count > REDLOCK_MAX_NODES ? REDLOCK_ERR_LIMIT : REDLOCK_ERR_ARGUMENT;
     }
@@ -405,29 +411,32 @@ int redlock__ttl_check(const struct redlock__settings *settings, int64_t ttl_ms,
 }
 
 int redlock__lock_options_check(const struct redlock__settings *settings,
-                                const redlock_lock_options *options, redlock_lock_options *checked)
+                                const redlock_lock_options *options, redlock_lock_options *checked,
+                                char *text, size_t size)
 {
     redlock_lock_options *o = checked;
     int rc = 0;
 
-    if (options != NULL && options->size == sizeof *o) { /* as from the same header */
-        *o = *options;
-    } else {
-        redlock_lock_options_init(o);
-        if (options != NULL)
-            rc = copy_versioned(o, sizeof *o, options, options->size,
-                                offsetof(redlock_lock_options, retry_base_ms));
-        if (rc != 0)
-            return rc;
-        o->size = sizeof *o;
-    }
-    if (o->wait_ms < REDLOCK_WAIT_FOREVER || o->wait_ms > REDLOCK_MAX_WAIT_MS ||
-        o->retry_base_ms < 1 || o->retry_cap_ms < o->retry_base_ms ||
-        o->retry_cap_ms > REDLOCK_MAX_WAIT_MS || o->min_validity_ms < 0 || o->max_hold_ms < 0 ||
-        o->max_hold_ms > REDLOCK_MAX_WAIT_MS)
+    redlock_lock_options_init(o);
+    if (options != NULL)
+        rc = copy_versioned(o, sizeof *o, options, options->size,
+                            offsetof(redlock_lock_options, retry_base_ms));
+    if (rc != 0)
+        return explain_version_error(rc, "redlock_lock_options_init", text, size);
+    o->size = sizeof *o;
+    if (!in_range("wait_ms", o->wait_ms, REDLOCK_WAIT_FOREVER, REDLOCK_MAX_WAIT_MS, text, size) ||
+        !in_range("retry_base_ms", o->retry_base_ms, 1, REDLOCK_MAX_WAIT_MS, text, size) ||
+        !in_range("retry_cap_ms", o->retry_cap_ms, o->retry_base_ms, REDLOCK_MAX_WAIT_MS, text,
+                  size) ||
+        !in_range("min_validity_ms", o->min_validity_ms, 0, REDLOCK_MAX_TTL_MS, text, size) ||
+        !in_range("max_hold_ms", o->max_hold_ms, 0, REDLOCK_MAX_WAIT_MS, text, size))
         return REDLOCK_ERR_ARGUMENT;
-    if (o->fence && settings->replicas != 0) /* a promoted one may lack the last numbers */
+    if (o->fence && settings->replicas != 0) {
+        say(text, size,
+            "fence cannot be combined with replicas, because a promoted replica may lack the "
+            "latest fencing tokens");
         return REDLOCK_ERR_UNSUPPORTED;
+    }
     return 0;
 }
 

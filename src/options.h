@@ -54,10 +54,11 @@ int redlock__settings_parse(const char *uris, const redlock_options *options,
                             struct redlock__settings **settings, char *text, size_t text_size);
 void redlock__settings_free(struct redlock__settings *settings); /* NULL accepted */
 
-/* The caller's lock options, of whatever version and NULL for none, as a full struct with
- * everything checked. 0, ERR_ARGUMENT, ERR_TTL or ERR_UNSUPPORTED. */
+/* Copy the caller's lock options, which may be NULL, over the defaults and validate them. Return 0,
+ * or ERR_ARGUMENT or ERR_UNSUPPORTED with an explanation in `text`. */
 int redlock__lock_options_check(const struct redlock__settings *settings,
-                                const redlock_lock_options *options, redlock_lock_options *checked);
+                                const redlock_lock_options *options, redlock_lock_options *checked,
+                                char *text, size_t size);
 
 /* The same for redlock_init(). 0, ERR_ARGUMENT or ERR_UNSUPPORTED. */
 int redlock__init_options_check(const struct redlock__settings *settings,

@@ -209,7 +209,7 @@ static void barred_at(int try, double ms)
 {
     invoke("w1", try, "acquire", "a", ms);
     put("'type':'return','t':%" PRId64 ",'worker':'w1','try':%d,'op':'acquire','name':'a',"
-        "'rc':'no_quorum','node':[{'node':4,'vote':'barred','text':'restarted'}]",
+        "'rc':'no_quorum','node':[{'node':4,'vote':'ineligible','text':'restarted'}]",
         AT(ms + 10), try);
 }
 

@@ -39,7 +39,7 @@ static void write_sample(void)
         AT(3));
     invoke("w1", 2, "acquire", "a", 60);
     put("'type':'return','t':%" PRId64 ",'worker':'w1','try':2,'op':'acquire','name':'a',"
-        "'rc':'no_quorum','node':[{'node':4,'vote':'barred','text':'restarted'}]",
+        "'rc':'no_quorum','node':[{'node':4,'vote':'ineligible','text':'restarted'}]",
         AT(70));
     put("'type':'reason','t':1,'node':4,'phase':'calm','word':'restarted'");
     put("'type':'measure','t':1,'name':'left','phase':'','value':0");

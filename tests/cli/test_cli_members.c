@@ -113,7 +113,7 @@ START_TEST(test_fresh_primaries_do_not_count_and_what_to_type_is_said)
     driver_expect_said(&driver, "redlock init --no-leases-out");
     driver_expect_said(&driver, "enough of them count in ");
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 69);
-    driver_expect_said(&driver, "\"vote\":\"barred\"");
+    driver_expect_said(&driver, "\"vote\":\"ineligible\"");
     ck_assert_int_eq(RUN(&driver, "show"), 69);
     driver_expect_said(&driver, "0 of 5 primaries count, 3 are needed; enough in ");
     START(&driver, "run", "k", "--", "true");

@@ -127,7 +127,7 @@ START_TEST(test_acquire_extend_release)
     assert_rc(redlock_extend(lock, 20000, test_error()), REDLOCK_OK);
     ck_assert_int_gt(redlock_deadline_ns(lock), before_ns);
     ck_assert_int_gt(redlock_remaining_ms(lock), 5000);
-    assert_rc(redlock_extend(lock, REDLOCK_MAX_TTL_MS + 1, test_error()), REDLOCK_ERR_TTL);
+    assert_rc(redlock_extend(lock, REDLOCK_MAX_TTL_MS + 1, test_error()), REDLOCK_ERR_TTL_TOO_LONG);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
@@ -445,7 +445,7 @@ START_TEST(test_four_kinds_of_silence)
     redlock_client *client = new_client(&options);
     int rc = try_key(client, "job", &short_wait);
 
-    ck_assert_msg(rc == REDLOCK_NO_QUORUM || rc == REDLOCK_TIMED_OUT, "%d", rc);
+    assert_rc(rc, REDLOCK_TIMED_OUT);
     assert_rc(try_key(client, "job", &once), REDLOCK_NO_QUORUM);
     for (int i = 1; i < N; i++) {
         ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_DOWN);
@@ -533,7 +533,7 @@ START_TEST(test_unix_socket_password_and_database)
     redlock_client_free(client);
     uris[0] = wrong;
     client = new_client(&options);
-    assert_rc(try_key(client, "job", &lock), REDLOCK_NO_QUORUM);
+    assert_rc(try_key(client, "job", &lock), REDLOCK_ERR_AUTH);
     ck_assert_ptr_nonnull(strstr(results[0].text, "WRONGPASS"));
     ck_assert_ptr_null(strstr(results[0].text, "wr0ng"));
     redlock_client_free(client);

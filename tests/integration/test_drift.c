@@ -252,7 +252,7 @@ START_TEST(test_most_stepped_or_unlike)
     AWAIT(counting(client) == N - n);
     ck_assert_int_eq(redlock_is_held(five), 1); /* by what is left of their keys */
     assert_rc(redlock_acquire(client, "new", request.ttl_ms, &request.options, &lock, test_error()),
-              REDLOCK_NO_QUORUM);
+              REDLOCK_QUARANTINED);
     for (int i = 0; i < n; i++)
         ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_INELIGIBLE);
     (void)redlock_release(five, test_error());

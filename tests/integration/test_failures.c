@@ -280,7 +280,7 @@ START_TEST(test_end_after_a_partial_grant)
     AWAIT(servers_with_key("job") == 2);
     if (_i == 0)
         redlock_cancel(cancel);
-    assert_rc(end_call(&call), _i == 0 ? REDLOCK_CANCELLED : REDLOCK_NO_QUORUM);
+    assert_rc(end_call(&call), _i == 0 ? REDLOCK_CANCELLED : REDLOCK_TIMED_OUT);
     AWAIT(servers_with_key("job") == 0);
     for (int i = 2; i < N; i++) {
         proxy_set(proxies[i], PROXY_REQUESTS, PROXY_PASS);
@@ -579,7 +579,9 @@ START_TEST(test_refusals_are_errors_of_their_node)
         if (refusal->at_connect)
             client = client_of(servers_uris(), N, 2000);
         if (bad == 2) {
-            assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
+            assert_rc(try_lock(client, &request), strstr(refusal->text, "NOAUTH") != NULL
+                                                      ? REDLOCK_ERR_AUTH
+                                                      : REDLOCK_NO_QUORUM);
             ck_assert_msg(say_why(results, 3, refusal->text), "%s", results[0].text);
         } else {
             lock = acquire(client, &request);

@@ -195,7 +195,8 @@ START_TEST(test_a_short_wait_is_kept)
     for (int round = 0; round < 3; round++) {
         client = client_without_timeouts(uris);
         AWAIT(redlock_health(client, health, N) == N && health[4].text[0] != '\0');
-        assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
+        assert_rc(try_lock(client, &request), REDLOCK_TIMED_OUT);
+        assert_rc(test_error()->cause, REDLOCK_NO_QUORUM);
         for (int i = 1; i < N; i++) {
             ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_DOWN);
             ck_assert_str_ne(results[i].text, "");
@@ -256,7 +257,8 @@ START_TEST(test_waiting_is_cheap)
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "SET", "job", "other", NULL);
     servers_reset_counts();
-    assert_rc(try_lock(client, &request), REDLOCK_BUSY);
+    assert_rc(try_lock(client, &request), REDLOCK_TIMED_OUT);
+    assert_rc(test_error()->cause, REDLOCK_BUSY);
     for (int i = 0; i < N; i++) {
         ck_assert_int_le(servers_count(i, "set"), 40);
         ck_assert_int_ge(servers_count(i, "set"), 2);
@@ -286,7 +288,8 @@ START_TEST(test_wait_that_ends_in_an_attempt)
     AWAIT(is_settled(client, N)); /* or the first attempt may go without a slow connection */
     for (int i = 0; i < 3; i++)   /* from the removal of the first attempt on */
         proxy_set_at(proxies[i], "EVAL", 1, PROXY_REPLIES, PROXY_HOLD);
-    assert_rc(try_lock(client, &request), REDLOCK_BUSY);
+    assert_rc(try_lock(client, &request), REDLOCK_TIMED_OUT);
+    assert_rc(test_error()->cause, REDLOCK_BUSY);
     /* One of the primaries is also told, by a SET before a BLPOP, that somebody waits. */
     ck_assert_int_eq(proxy_count(proxies[0], "SET") - proxy_count(proxies[0], "BLPOP"), 2);
     for (int i = 0; i < 3; i++)
@@ -339,7 +342,7 @@ START_TEST(test_bad_arguments_are_refused_before_anything_is_sent)
         request = lock_request(bad_ttls[i], 0);
         ck_assert_int_eq(
             redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
-            REDLOCK_ERR_TTL);
+            bad_ttls[i] > REDLOCK_MAX_TTL_MS ? REDLOCK_ERR_TTL_TOO_LONG : REDLOCK_ERR_TTL);
     }
     request = lock_request(10000, REDLOCK_MAX_WAIT_MS + 1);
     ck_assert_int_eq(try_lock(client, &request), REDLOCK_ERR_ARGUMENT);

@@ -437,7 +437,7 @@ START_TEST(test_unset_options_are_the_fleets)
     lock.ttl_ms = 120000;
     assert_rc(try_lock(client, &lock), REDLOCK_OK);
     lock.ttl_ms = 121000;
-    assert_rc(try_lock(client, &lock), REDLOCK_ERR_TTL);
+    assert_rc(try_lock(client, &lock), REDLOCK_ERR_TTL_TOO_LONG);
     lock.ttl_ms = 90000;
     AWAIT(servers_with_key("job") == 0);
     plant(0);
@@ -544,7 +544,7 @@ START_TEST(test_unmarked_fleet_waits)
     struct lock_request request = lock_request(1000, 0);
     redlock_client *client = guarded_client(SHORT_TTL_MS), *second;
 
-    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
+    assert_rc(try_lock(client, &request), REDLOCK_QUARANTINED);
     for (int i = 0; i < N; i++) {
         assert_result(i, REDLOCK_VOTE_INELIGIBLE, " s; if no lease can be out: redlock init");
         ck_assert_ptr_nonnull(strstr(results[i].text, "counts in"));

@@ -129,7 +129,7 @@ START_TEST(test_running_client_can_fence_once_the_nodes_are_initialized)
     options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
     client = connect_client(&options);
     request.options.fence = 1;
-    assert_rc(try_lock(client, &request), REDLOCK_ERR_MISCONFIGURED);
+    assert_rc(try_lock(client, &request), REDLOCK_ERR_NOT_INITIALIZED);
     ck_assert_ptr_nonnull(strstr(results[0].text, "redlock init"));
     initialize_nodes(options);
     assert_rc(try_lock(client, &request), REDLOCK_OK);

@@ -177,7 +177,7 @@ START_TEST(test_a_moved_address_has_a_guard_to_sit_out)
     redlock_client *client = client_of_moved_address(&proxy, 60000);
     struct lock_request request = lock_request(30000, 0);
 
-    ck_assert_int_eq(try_lock(client, &request), REDLOCK_NO_QUORUM);
+    ck_assert_int_eq(try_lock(client, &request), REDLOCK_QUARANTINED);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_INELIGIBLE);
     redlock_client_free(client);
     proxy_free(proxy);
@@ -307,7 +307,7 @@ START_TEST(test_only_with_a_single_node)
 
     options.replicas = 1;
     ck_assert_int_eq(redlock_client_new(NULL, &options, &client, &error), REDLOCK_ERR_ARGUMENT);
-    ck_assert_str_eq(error.message, "replicas go with a single node; there are 2");
+    ck_assert_str_eq(error.message, "replicas requires a single node, but 2 are configured");
     options.node_count = 1;
     options.replica_timeout_ms = 0;
     ck_assert_int_eq(redlock_client_new(NULL, &options, &client, &error), REDLOCK_ERR_ARGUMENT);

@@ -22,6 +22,7 @@ root=${1:-${REDLOCK_SOURCE_DIR:-$(cd "$(dirname "$0")/../.." && pwd)}}
 # node.c names node_state, lease.c names hold and pause, and record.c names lease.
 layers='
 error
+outcome       error
 validity
 random
 hash
@@ -77,7 +78,7 @@ io_state      io resolver tls
 io_link       validity io_state
 io_watch      validity io_state
 load          validity
-client_state  error engine io load options
+client_state  error outcome engine io load options
 drive         validity client_state
 dispatch      client_state
 cancel        client_state

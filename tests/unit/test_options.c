@@ -378,9 +378,9 @@ START_TEST(test_node_count)
     options.node_count++;
     assert_refused(&options, REDLOCK_ERR_LIMIT, "from 1 to 31");
     options.node_count = 0;
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "node_count is 0");
+    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "number of nodes is 0");
     options = with_nodes(NULL, 3);
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "node_count");
+    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "number of nodes");
     nodes[1] = NULL;
     options = with_nodes(nodes, 3);
     assert_refused(&options, REDLOCK_ERR_URI, "node 2: it is NULL");
@@ -505,7 +505,7 @@ END_TEST
 static int check_lock(const redlock_lock_options *options, redlock_lock_options *checked)
 {
     struct redlock__settings *settings = settings_of(three, 3);
-    int rc = redlock__lock_options_check(settings, options, checked);
+    int rc = redlock__lock_options_check(settings, options, checked, text, sizeof text);
 
     redlock__settings_free(settings);
     return rc;
@@ -777,8 +777,8 @@ END_TEST
 
 START_TEST(test_every_result_has_a_text)
 {
-    for (int rc = REDLOCK_ERR_MISCONFIGURED; rc <= REDLOCK_OK; rc++) {
-        bool known = rc >= REDLOCK_CANCELLED || rc <= REDLOCK_ERR_ARGUMENT;
+    for (int rc = REDLOCK_ERR_NOT_INITIALIZED; rc <= REDLOCK_OK; rc++) {
+        bool known = rc >= REDLOCK_QUARANTINED || rc <= REDLOCK_ERR_ARGUMENT;
         ck_assert_msg((strcmp(redlock_strerror(rc), "unknown result") != 0) == known, "%d", rc);
         ck_assert_int_eq(redlock_is_outcome(rc), rc > REDLOCK_ERR_ARGUMENT);
     }

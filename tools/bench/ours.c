@@ -172,7 +172,7 @@ redlock_client *ours_open(struct bench *bench, unsigned n, bool external_loop, b
         *refused = true;
         return NULL;
     }
-    bench->results->rc = rc;
+    bench->results->rc = rc == REDLOCK_TIMED_OUT ? error.cause : rc;
     bench_fail(bench, "%s", error.message);
     return NULL;
 }

@@ -80,6 +80,8 @@ static const char *rc_name(int rc)
     case REDLOCK_BUSY:
         return "busy";
     case REDLOCK_NO_QUORUM:
+    case REDLOCK_QUARANTINED:
+    case REDLOCK_ERR_AUTH:
         return "no_quorum";
     case REDLOCK_TIMED_OUT:
         return "wait_deadline";
@@ -92,6 +94,7 @@ static const char *rc_name(int rc)
     case REDLOCK_PENDING:
         return "pending";
     case REDLOCK_ERR_MISCONFIGURED:
+    case REDLOCK_ERR_NOT_INITIALIZED:
         return "misconfigured";
     default:
         return "error";
@@ -236,7 +239,7 @@ static int acquire(struct own *own, const struct wish *wish, struct own_hold *ma
     set_waiting(own, made->cancel);
     rc = redlock_acquire(own->client, wish->name, wish->ttl_ms, &options, lock, &error);
     set_waiting(own, NULL);
-    return rc;
+    return rc == REDLOCK_TIMED_OUT ? error.cause : rc;
 }
 
 static void own_acquire(struct locker *locker, const struct wish *wish, struct outcome *outcome,

@@ -274,7 +274,7 @@ static void arrange_barred(struct book *book)
         const struct call *call = &book->calls.row[i];
         for (size_t k = call->answers; k < call->answers + call->answer_count; k++) {
             const struct answer *answer = &book->answers.row[k];
-            if (strcmp(book->votes.word[answer->vote]->text, "barred") == 0)
+            if (strcmp(book->votes.word[answer->vote]->text, "ineligible") == 0)
                 *TABLE_ADD(&barred) = (struct span){.node = answer->node,
                                                     .what = "barred",
                                                     .begin_ns = call->invoked_ns,

@@ -29,7 +29,10 @@ static const struct result_name result_names[] = {
     {REDLOCK_ERR_TTL, "ttl"},
     {REDLOCK_BUSY, "busy"},
     {REDLOCK_NO_QUORUM, "no_quorum"},
-    {REDLOCK_TIMED_OUT, "wait_deadline"},
+    {REDLOCK_QUARANTINED, "quarantined"},
+    {REDLOCK_ERR_AUTH, "auth"},
+    {REDLOCK_ERR_TTL_TOO_LONG, "ttl"},
+    {REDLOCK_ERR_NOT_INITIALIZED, "not_initialized"},
     {REDLOCK_EXPIRED, "expired"},
     {REDLOCK_LOST, "lost"},
     {REDLOCK_CANCELLED, "cancelled"},
@@ -262,7 +265,6 @@ void report_failure(const struct session *session, int rc)
     text_quote(args->key, session->key_len, key);
     switch (rc) {
     case REDLOCK_BUSY:
-    case REDLOCK_TIMED_OUT:
         if (session->nested)
             report_say(args, "an outer 'redlock run' already holds %s; this would wait for ever",
                        key);
@@ -274,6 +276,8 @@ void report_failure(const struct session *session, int rc)
         report_votes(session);
         break;
     case REDLOCK_NO_QUORUM:
+    case REDLOCK_QUARANTINED:
+    case REDLOCK_ERR_AUTH:
         say_no_quorum(session, key);
         break;
     case REDLOCK_EXPIRED:
@@ -288,10 +292,16 @@ void report_failure(const struct session *session, int rc)
         report_say(args, "the lock %s is lost: removed, or another owner's", key);
         say_nodes(session, report_say);
         break;
+    case REDLOCK_ERR_NOT_INITIALIZED:
+        report_say(args,
+                   "%s: fencing requires initialized nodes. Run 'redlock init --max-ttl DURATION'.",
+                   key);
+        say_nodes(session, report_say);
+        break;
     case REDLOCK_ERR_MISCONFIGURED:
         say_misconfigured(session, key);
         break;
-    case REDLOCK_ERR_TTL: /* all else about a ttl is found before primaries are asked */
+    case REDLOCK_ERR_TTL_TOO_LONG: /* all else about a ttl is found before primaries are asked */
         report_always("%s: the ttl, %s, is longer than these primaries are marked for: use a "
                       "shorter --ttl and renew it (run renews by itself), or mark them for more "
                       "with 'redlock init --max-ttl', see redlock(1)",

@@ -186,7 +186,7 @@ static void release(struct wrapper *wrapper)
                    "the lock %s was lost before it was released; the command may have overlapped "
                    "with another holder",
                    key);
-    } else if (rc == REDLOCK_NO_QUORUM && !wrapper->lease_ended) {
+    } else if (session_lacks_quorum(rc) && !wrapper->lease_ended) {
         say_kept(wrapper, key);
     }
     report_detail(wrapper->args, "%s released: %s", key, redlock_strerror(rc));

@@ -177,9 +177,10 @@ int session_status(const struct session *session, int rc)
     case REDLOCK_OK:
         return CLI_OK;
     case REDLOCK_BUSY:
-    case REDLOCK_TIMED_OUT:
         return (int)session->args->busy_status;
     case REDLOCK_NO_QUORUM:
+    case REDLOCK_QUARANTINED:
+    case REDLOCK_ERR_AUTH:
         return CLI_NO_QUORUM;
     case REDLOCK_EXPIRED:
     case REDLOCK_LOST:
@@ -187,11 +188,13 @@ int session_status(const struct session *session, int rc)
     case REDLOCK_ERR_DUPLICATE:
     case REDLOCK_ERR_NODE_LIST:
     case REDLOCK_ERR_MISCONFIGURED:
+    case REDLOCK_ERR_NOT_INITIALIZED:
         return CLI_MISCONFIGURED;
     case REDLOCK_ERR_ARGUMENT:
     case REDLOCK_ERR_URI:
     case REDLOCK_ERR_QUORUM:
     case REDLOCK_ERR_TTL:
+    case REDLOCK_ERR_TTL_TOO_LONG:
     case REDLOCK_ERR_KEY:
     case REDLOCK_ERR_TOKEN:
     case REDLOCK_ERR_UNSUPPORTED:
@@ -283,16 +286,22 @@ static int acquire_lock(struct attempt *attempt, const redlock_lock_options *opt
     int rc = redlock_acquire(session->client, session->args->key, session->args->ttl_ms, options,
                              &attempt->lock, &session->error);
 
-    session->not_a_lock =
-        (rc == REDLOCK_BUSY || rc == REDLOCK_TIMED_OUT) && key_has_other_data(session);
+    if (rc == REDLOCK_TIMED_OUT) /* The exit status distinguishes a holder from an outage. */
+        rc = session->error.cause;
+
+    session->not_a_lock = (rc == REDLOCK_BUSY) && key_has_other_data(session);
     return session->not_a_lock ? REDLOCK_ERR_MISCONFIGURED : rc;
+}
+
+int session_lacks_quorum(int rc)
+{
+    return rc == REDLOCK_NO_QUORUM || rc == REDLOCK_QUARANTINED || rc == REDLOCK_ERR_AUTH;
 }
 
 /* 1 if a wait for ever goes on after it. */
 static int is_worth_waiting(int rc)
 {
-    return rc == REDLOCK_BUSY || rc == REDLOCK_NO_QUORUM || rc == REDLOCK_TIMED_OUT ||
-           rc == REDLOCK_EXPIRED;
+    return rc == REDLOCK_BUSY || session_lacks_quorum(rc) || rc == REDLOCK_EXPIRED;
 }
 
 /* Only a result tells what the primaries say to a SET, such as that it is not allowed. So a wait
@@ -308,7 +317,7 @@ static int acquire_for_ever(struct attempt *attempt)
         rc = acquire_lock(attempt, &options);
         if (!is_worth_waiting(rc))
             return rc;
-        if (rc == REDLOCK_NO_QUORUM) {
+        if (session_lacks_quorum(rc)) {
             pthread_mutex_lock(&attempt->mutex);
             memcpy(attempt->refusals, session->results, sizeof attempt->refusals);
             pthread_mutex_unlock(&attempt->mutex);

@@ -36,6 +36,9 @@ void session_settle(const struct session *session, const redlock_lock *lock,
 /* Until then, or until a signal that ends a process: its number, else 0. For signals_catch(). */
 int session_sleep(const struct notes *notes, int64_t until_ns);
 
+/* Return 1 if the result means that too few nodes could vote, for any reason. */
+int session_lacks_quorum(int rc);
+
 /* The exit status that stands for a result of the library. */
 int session_status(const struct session *session, int rc);
 

@@ -80,7 +80,7 @@ int trial_acquire(struct trial *trial, const char *name, redlock_lock_options *o
             redlock_start_acquire(trial->session->client, name, trial->ttl_ms, options, lock, NULL);
         if (rc == REDLOCK_OK)
             rc = trial_finish(trial, *lock, said);
-        if (rc != REDLOCK_ERR_TTL || trial->ttl_ms / 2 < TTL_LEAST_MS)
+        if (rc != REDLOCK_ERR_TTL_TOO_LONG || trial->ttl_ms / 2 < TTL_LEAST_MS)
             return rc;
         redlock_release(*lock, NULL);
     }

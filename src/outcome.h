@@ -1,0 +1,38 @@
+/*
+ * Turns the engine's result for a lock operation into the code and message for the application.
+ *
+ * The engine only distinguishes results that it handles differently. This module refines them, for
+ * example from "no quorum" to "authentication failed".
+ */
+#ifndef REDLOCK__OUTCOME_H
+#define REDLOCK__OUTCOME_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "redlock.h"
+
+struct redlock__node_outcome {
+    redlock_node_result result;
+    int64_t quarantine_ms; /* time until the node can vote, if positive */
+    bool connecting;       /* its first connection attempt has not finished */
+};
+
+struct redlock__outcome {
+    int code;    /* the engine's result */
+    bool waited; /* the operation was an acquire with a wait */
+    bool fenced;
+    int64_t ttl_ms;
+    redlock_membership membership;
+    uint32_t node_count;
+    const struct redlock__node_outcome *nodes;
+};
+
+/* Fill `error`, which may be NULL, and return the result for the application. */
+int redlock__outcome_report(const struct redlock__outcome *outcome, redlock_error *error);
+
+/* Explain why a TTL was refused, and return ERR_TTL or ERR_TTL_TOO_LONG. `max_ttl_ms` is 0 in
+ * standard mode. */
+int redlock__fail_ttl(redlock_error *error, int64_t ttl_ms, int64_t max_ttl_ms);
+
+#endif

@@ -1,0 +1,217 @@
+/*
+ * Result codes and messages of the public API. Where a message suggests a remedy, the test follows
+ * it.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "locking.h"
+#include "servers.h"
+#include "support.h"
+
+enum {
+    NODES = 3,
+    TTL_MS = 60000
+};
+
+static redlock_error error = REDLOCK_ERROR_INIT;
+static redlock_options options;
+static redlock_lock_options lock_options;
+static redlock_client *client;
+
+static void start(void)
+{
+    servers_start(NODES);
+    redlock_options_init(&options);
+    options.node_timeout_ms = options.connect_timeout_ms = options.response_timeout_ms = TTL_MS;
+    redlock_lock_options_init(&lock_options);
+    client = NULL;
+}
+
+static void stop(void)
+{
+    redlock_client_free(client);
+    servers_stop();
+}
+
+/* Replace the client with one that uses the current options. */
+static void connect_client(void)
+{
+    char uris[256];
+
+    (void)snprintf(uris, sizeof uris, " %s, %s\n%s,", servers_uri(0), servers_uri(1),
+                   servers_uri(2));
+    redlock_client_free(client);
+    ck_assert_int_eq(redlock_client_new(uris, &options, &client, &error), 0);
+}
+
+static int try_acquire(int64_t ttl_ms)
+{
+    redlock_lock *lock;
+    int rc = redlock_acquire(client, "job", ttl_ms, &lock_options, &lock, &error);
+
+    ck_assert_int_eq(error.code, rc);
+    ck_assert_int_eq(error.message[0] == '\0', rc == 0);
+    if (rc == 0)
+        (void)redlock_release(lock, NULL);
+    return rc;
+}
+
+#define ASSERT_MESSAGE(part) ck_assert_msg(strstr(error.message, part) != NULL, "%s", error.message)
+
+static void initialize_nodes(void)
+{
+    redlock_init_options how;
+    int64_t wait_ms;
+
+    redlock_init_options_init(&how);
+    how.no_leases_out = 1;
+    ck_assert_int_eq(redlock_init(client, &how, NULL, 0, &wait_ms), 0);
+}
+
+START_TEST(test_uri_list_is_validated)
+{
+    char uris[1024] = "";
+
+    ck_assert_int_eq(redlock_client_new(" , ", NULL, &client, &error), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock_client_new(NULL, NULL, &client, &error), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock_client_new("redis://a,http://b", NULL, &client, &error),
+                     REDLOCK_ERR_URI);
+    ASSERT_MESSAGE("node 2");
+    for (int i = 0; i <= REDLOCK_MAX_NODES; i++)
+        (void)snprintf(uris + strlen(uris), sizeof uris - strlen(uris), "redis://h%d,", i);
+    ck_assert_int_eq(redlock_client_new(uris, NULL, &client, &error), REDLOCK_ERR_LIMIT);
+    options.nodes = servers_uris();
+    options.node_count = NODES;
+    ck_assert_int_eq(redlock_client_new("redis://a", &options, &client, &error),
+                     REDLOCK_ERR_ARGUMENT);
+    ASSERT_MESSAGE("only one of them");
+    ck_assert_int_eq(redlock_client_new(NULL, &options, &client, &error), 0);
+}
+END_TEST
+
+START_TEST(test_missing_or_wrong_password)
+{
+    for (int i = 0; i < NODES; i++)
+        (void)servers_command(i, "CONFIG", "SET", "requirepass", "secret", NULL);
+    options.password = _i == 0 ? NULL : "mistake";
+    connect_client();
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_ERR_AUTH);
+    ASSERT_MESSAGE(_i == 0 ? "NOAUTH" : "WRONGPASS");
+    options.password = "secret";
+    connect_client();
+    ck_assert_int_eq(try_acquire(TTL_MS), 0);
+}
+END_TEST
+
+START_TEST(test_outage_is_not_blamed_on_one_password)
+{
+    (void)servers_command(0, "CONFIG", "SET", "requirepass", "secret", NULL);
+    servers_kill(1);
+    servers_kill(2);
+    connect_client();
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_NO_QUORUM);
+    ASSERT_MESSAGE("2 of 3 required");
+    ASSERT_MESSAGE(servers_address(1));
+    ASSERT_MESSAGE(servers_address(2));
+    ASSERT_MESSAGE("refused");
+}
+END_TEST
+
+START_TEST(test_quarantine_ends_by_waiting)
+{
+    options.max_ttl_ms = 1000;
+    connect_client();
+    ck_assert_int_eq(try_acquire(1000), REDLOCK_QUARANTINED);
+    ASSERT_MESSAGE("wait_ms");
+    lock_options.wait_ms = TTL_MS;
+    ck_assert_int_eq(try_acquire(1000), 0);
+}
+END_TEST
+
+START_TEST(test_ttl_out_of_range)
+{
+    options.max_ttl_ms = TTL_MS;
+    connect_client();
+    initialize_nodes();
+    options.max_ttl_ms = _i == 0 ? TTL_MS : 0; /* With 0, the limit comes from the nodes. */
+    connect_client();
+    ck_assert_int_eq(try_acquire(2), REDLOCK_ERR_TTL);
+    ASSERT_MESSAGE("TTL 2 ms");
+    ck_assert_int_eq(try_acquire(TTL_MS + 1), REDLOCK_ERR_TTL_TOO_LONG);
+    ASSERT_MESSAGE("TTL 60001 ms exceeds the maximum TTL of 60000 ms");
+    lock_options.renew = 1;
+    ck_assert_int_eq(try_acquire(TTL_MS), 0);
+}
+END_TEST
+
+START_TEST(test_fencing_requires_initialized_nodes)
+{
+    connect_client();
+    lock_options.fence = 1;
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_ERR_NOT_INITIALIZED);
+    ASSERT_MESSAGE("redlock init --max-ttl");
+    options.max_ttl_ms = TTL_MS;
+    connect_client();
+    initialize_nodes();
+    connect_client();
+    ck_assert_int_eq(try_acquire(TTL_MS), 0);
+}
+END_TEST
+
+START_TEST(test_every_wait_times_out_with_one_code)
+{
+    redlock_lock *lock;
+
+    connect_client();
+    ck_assert_int_eq(redlock_acquire(client, "job", TTL_MS, NULL, &lock, NULL), 0);
+    lock_options.wait_ms = 10;
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_TIMED_OUT);
+    ck_assert_int_eq(error.cause, REDLOCK_BUSY);
+    ck_assert_int_eq(redlock_release(lock, NULL), 0);
+
+    for (int i = 0; i < NODES; i++)
+        (void)servers_command(i, "SET", "job", "other", "PX", "60000", NULL);
+    lock_options.wait_ms = 1000;
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_TIMED_OUT);
+    ck_assert_int_eq(error.cause, REDLOCK_BUSY);
+
+    for (int i = 0; i < NODES; i++)
+        servers_kill(i);
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_TIMED_OUT);
+    ck_assert_int_eq(error.cause, REDLOCK_NO_QUORUM);
+}
+END_TEST
+
+START_TEST(test_invalid_lock_options_are_named)
+{
+    connect_client();
+    lock_options.max_hold_ms = -5;
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_ERR_ARGUMENT);
+    ASSERT_MESSAGE("max_hold_ms is -5");
+    memset(&lock_options, 0, sizeof lock_options);
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_ERR_ARGUMENT);
+    ASSERT_MESSAGE("redlock_lock_options_init()");
+    redlock_lock_options_init(&lock_options);
+    ck_assert_int_eq(try_acquire(TTL_MS), 0);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("errors");
+    TCase *tcase = tcase_create("errors");
+
+    tcase_add_checked_fixture(tcase, start, stop);
+    tcase_set_timeout(tcase, 60);
+    tcase_add_test(tcase, test_uri_list_is_validated);
+    tcase_add_loop_test(tcase, test_missing_or_wrong_password, 0, 2);
+    tcase_add_test(tcase, test_outage_is_not_blamed_on_one_password);
+    tcase_add_test(tcase, test_quarantine_ends_by_waiting);
+    tcase_add_loop_test(tcase, test_ttl_out_of_range, 0, 2);
+    tcase_add_test(tcase, test_fencing_requires_initialized_nodes);
+    tcase_add_test(tcase, test_every_wait_times_out_with_one_code);
+    tcase_add_test(tcase, test_invalid_lock_options_are_named);
+    suite_add_tcase(suite, tcase);
+    return test_run_suite(suite);
+}
