@@ -881,12 +881,11 @@ REDLOCK_API int redlock_process(redlock_client *client);
  * Blocks: never. Return
  * 0 when started (redlock_start_acquire sets *lock) or an error. REDLOCK_EVENT_DONE
  * follows; redlock_poll_result() then gives the result. A lock whose acquire
- * failed is still to be released (which sends nothing more). After
- * redlock_start_release is DONE, redlock_release() frees the handle and returns
- * that same result. With external_loop a redlock_release() of a lock still held
- * returns REDLOCK_PENDING and frees the handle; the removals go out with the next calls of
- * redlock_process(). So do all requests: what is started in one turn of the loop leaves together,
- * and redlock_fd() is readable until then. A lease's time counts from its start all the same.
+ * failed is still to be released (which sends nothing more). With external_loop a redlock_release()
+ * of a lock still held returns REDLOCK_PENDING and frees the handle; the removals go out with the
+ * next calls of redlock_process(). So do all requests: what is started in one turn of the loop
+ * leaves together, and redlock_fd() is readable until then. A lease's time counts from its start
+ * all the same.
  *
  * A primary that owes 65536 answers takes no more: its connection is given up. Renewals and
  * removals keep well below that by themselves; who starts more locks than that at once has to wait
@@ -898,7 +897,13 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_start_acquire(redlock_client *client, c
                                                        redlock_lock **lock, redlock_error *error);
 REDLOCK_API REDLOCK_MUST_USE int redlock_start_extend(redlock_lock *lock, int64_t ttl_ms,
                                                       redlock_error *error);
-REDLOCK_API REDLOCK_MUST_USE int redlock_start_release(redlock_lock *lock);
+
+/* Receives the result of redlock_start_release(). `lock` may be queried until this returns. */
+typedef void redlock_release_fn(void *context, const redlock_lock *lock, int result);
+
+/* Start a release and give up the handle. `on_released` may be NULL. */
+REDLOCK_API int redlock_start_release(redlock_lock *lock, redlock_release_fn *on_released,
+                                      void *context);
 
 /* The result of the operation last started, or REDLOCK_PENDING. Threads: any.
  * Blocks: never on the network. Errors STATE, ARGUMENT, FORKED. */

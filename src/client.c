@@ -71,14 +71,23 @@ static void free_parts(redlock_client *client)
     free(client);
 }
 
-/* Make both threads exit. The dispatcher first delivers the callbacks that are queued. */
-static void request_stop(redlock_client *client)
+/* Join the dispatcher, which first finishes the asynchronous releases and queued callbacks. */
+static void stop_dispatcher(redlock_client *client)
+{
+    (void)pthread_mutex_lock(&client->mutex);
+    client->closing = true;
+    (void)pthread_cond_signal(&client->callback_due);
+    (void)pthread_mutex_unlock(&client->mutex);
+    (void)pthread_join(client->dispatcher, NULL);
+}
+
+static void stop_background(redlock_client *client)
 {
     (void)pthread_mutex_lock(&client->mutex);
     client->stopping = true;
     redlock__io_wake(client->io, REDLOCK__BACKGROUND);
-    (void)pthread_cond_signal(&client->callback_due);
     (void)pthread_mutex_unlock(&client->mutex);
+    (void)pthread_join(client->background, NULL);
 }
 
 /* Start both threads or neither. Return 0 or an errno value. */
@@ -89,10 +98,8 @@ static int start_threads(redlock_client *client)
     if (error != 0)
         return error;
     error = redlock__start_thread(&client->background, false, redlock__run_background, client);
-    if (error != 0) {
-        request_stop(client);
-        (void)pthread_join(client->dispatcher, NULL);
-    }
+    if (error != 0)
+        stop_dispatcher(client);
     return error;
 }
 
@@ -169,6 +176,20 @@ static void flush_removals(redlock_client *client)
     }
 }
 
+/* Run the loop of an external_loop client until its asynchronous releases have ended. */
+static void finish_releases(redlock_client *client)
+{
+    while (client->releasing > 0) {
+        if (redlock_next_timeout_ms(client) != 0) {
+            redlock__io_watch(client->io, REDLOCK__DRIVER, REDLOCK__WATCH_ALL,
+                              redlock__engine_next_deadline(client->engine), redlock__clock_ns());
+            redlock__io_poll(client->io, REDLOCK__DRIVER);
+            client->now_ns = redlock__io_read(client->io, REDLOCK__DRIVER);
+        }
+        (void)redlock_process(client);
+    }
+}
+
 void redlock_client_free(redlock_client *client)
 {
     int cancel_state;
@@ -186,10 +207,10 @@ void redlock_client_free(redlock_client *client)
     }
     (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state);
     if (client->threaded) {
-        request_stop(client);
-        (void)pthread_join(client->background, NULL);
-        (void)pthread_join(client->dispatcher, NULL);
+        stop_dispatcher(client);
+        stop_background(client);
     } else {
+        finish_releases(client);
         (void)pthread_mutex_lock(&client->mutex);
         client->processing = true;
         redlock__drain_callbacks_locked(client);

@@ -87,7 +87,10 @@ struct redlock_client {
     char line[REDLOCK__LOG_LEN];
 
     pthread_t background, dispatcher;
-    bool threaded, stopping;
+    uint32_t releasing; /* handles in REDLOCK__HANDLE_RELEASING */
+    bool threaded;
+    bool closing;    /* the dispatcher exits when it has no work left */
+    bool stopping;   /* the background thread exits */
     bool processing; /* in redlock_process() */
 };
 
@@ -95,6 +98,8 @@ struct redlock_client {
 struct redlock__lock_extras {
     redlock_event_fn *on_event; /* NULL: none */
     void *event_context;
+    redlock_release_fn *on_released; /* NULL: none */
+    void *release_context;
     struct redlock__events to_call;
     bool queued; /* in the client's callback queue */
     redlock_lock *next_call;
@@ -106,10 +111,11 @@ struct redlock__lock_extras {
 };
 
 enum redlock__handle_phase {
-    REDLOCK__HANDLE_NEW,     /* not returned to the application yet; events are held back */
-    REDLOCK__HANDLE_OPEN,    /* owned by the application */
-    REDLOCK__HANDLE_CLOSING, /* inside release or detach; events are held back */
-    REDLOCK__HANDLE_CLOSED   /* kept only until REDLOCK_EVENT_CLOSED has been delivered */
+    REDLOCK__HANDLE_NEW,       /* not returned to the application yet; events are held back */
+    REDLOCK__HANDLE_OPEN,      /* owned by the application */
+    REDLOCK__HANDLE_CLOSING,   /* inside release or detach; events are held back */
+    REDLOCK__HANDLE_RELEASING, /* owned by the library until its asynchronous release ends */
+    REDLOCK__HANDLE_CLOSED     /* kept only until REDLOCK_EVENT_CLOSED has been delivered */
 };
 
 struct redlock_lock {
@@ -186,7 +192,7 @@ bool redlock__owes_callback_locked(const redlock_client *client);
 void redlock__dispatch_locked(redlock_client *client);
 /* Deliver events and log lines until none is left. */
 void redlock__drain_callbacks_locked(redlock_client *client);
-/* Run the dispatcher thread until the client is stopping and all callbacks are delivered. */
+/* Run the dispatcher thread until the client is closing and all callbacks are delivered. */
 void *redlock__run_dispatcher(void *client);
 
 /* ---- handle.c ---- */
@@ -208,6 +214,8 @@ redlock_lock *redlock__enter_with_lock(redlock_client *client, const redlock_loc
                                        int *cancel_state);
 /* Return the handle's memory to the client. */
 void redlock__lock_free_locked(redlock_lock *lock);
+/* Drop the cancel handle and the event descriptor. This may release the mutex temporarily. */
+void redlock__close_extras_locked(redlock_lock *lock);
 /* Close a handle that has no lease, then call redlock__leave(). The handle must not be used again.
  */
 void redlock__leave_without_lock(redlock_lock *lock, int cancel_state);

@@ -47,6 +47,8 @@ static bool has_deliverable_event(const redlock_lock *lock)
 {
     if (lock->phase == REDLOCK__HANDLE_CLOSED)
         return true;
+    if (lock->phase == REDLOCK__HANDLE_RELEASING)
+        return !lock->started;
     return lock->phase == REDLOCK__HANDLE_OPEN && lock->extras->to_call.count > 0;
 }
 
@@ -71,6 +73,25 @@ bool redlock__owes_callback_locked(const redlock_client *client)
     return client->to_call_head != NULL || client->line_waits;
 }
 
+/* Report the result of an asynchronous release, and close the handle. */
+static void finish_release_locked(redlock_lock *lock)
+{
+    redlock_client *client = lock->client;
+    struct redlock__lock_extras *extras = lock->extras;
+
+    lock->phase = REDLOCK__HANDLE_CLOSING;
+    redlock__unlock(client);
+    if (extras->on_released != NULL)
+        extras->on_released(extras->release_context, lock, redlock_poll_result(lock, NULL));
+
+    int cancel_state = redlock__enter(client);
+    redlock__engine_forget(client->engine, lock->lease, false, client->now_ns);
+    lock->lease = NULL;
+    client->releasing--;
+    redlock__leave_without_lock(lock, cancel_state);
+    (void)pthread_mutex_lock(&client->mutex);
+}
+
 /* Remove the first lock from the queue and deliver one of its events. */
 static void deliver_event_locked(redlock_client *client)
 {
@@ -82,6 +103,10 @@ static void deliver_event_locked(redlock_client *client)
     extras->queued = false;
     if (!has_deliverable_event(lock))
         return; /* A release or detach is in progress and will queue the lock again. */
+    if (lock->phase == REDLOCK__HANDLE_RELEASING) {
+        finish_release_locked(lock);
+        return;
+    }
     if (lock->phase == REDLOCK__HANDLE_OPEN)
         event = redlock__pop_event(&extras->to_call);
 
@@ -130,7 +155,7 @@ void *redlock__run_dispatcher(void *argument)
     (void)pthread_mutex_lock(&client->mutex);
     for (;;) {
         redlock__drain_callbacks_locked(client);
-        if (client->stopping)
+        if (client->closing && client->releasing == 0)
             break;
         (void)pthread_cond_wait(&client->callback_due, &client->mutex);
     }

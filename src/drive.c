@@ -136,6 +136,10 @@ static void route_event_locked(redlock_lock *lock, redlock_event event)
             return;
         redlock__end_start_locked(lock);
     }
+    if (lock->phase == REDLOCK__HANDLE_RELEASING) {
+        redlock__queue_callback_locked(lock);
+        return;
+    }
     if (event != REDLOCK_EVENT_RENEWED) {
         redlock__push_event(&lock->unread, event);
         if (extras != NULL && extras->signal.fds[0] >= 0)

@@ -83,8 +83,7 @@ redlock_lock *redlock__enter_with_lock(redlock_client *client, const redlock_loc
     return lock;
 }
 
-/* Drop the resources that the application may free or reuse as soon as its call returns. */
-static void close_extras_locked(redlock_lock *lock)
+void redlock__close_extras_locked(redlock_lock *lock)
 {
     struct redlock__lock_extras *extras = lock->extras;
 
@@ -106,7 +105,7 @@ void redlock__leave_without_lock(redlock_lock *lock, int cancel_state)
 
     assert(lock->lease == NULL);
     if (lock->extras != NULL)
-        close_extras_locked(lock);
+        redlock__close_extras_locked(lock);
     if (has_callback && lock->phase != REDLOCK__HANDLE_NEW) {
         lock->phase = REDLOCK__HANDLE_CLOSED;
         redlock__queue_callback_locked(lock);

@@ -281,27 +281,26 @@ int redlock_start_extend(redlock_lock *lock, int64_t ttl_ms, redlock_error *erro
     return extend(lock, ttl_ms, false, error);
 }
 
-/* Release the lease and return the result. A running acquire or extend is cancelled, a running
- * release is awaited, and a lease that has already ended returns its last result. */
-static int release_locked(redlock_lock *lock)
+/* Cancel the running operation and begin the release. Return true if it is in progress. Otherwise
+ * lease->result is final; a lease that had already ended keeps its last result. */
+static bool begin_release_locked(redlock_lock *lock)
 {
     redlock_client *client = lock->client;
     struct redlock__lease *lease = lock->lease;
-    int rc = 0;
 
-    if (lease->op == REDLOCK__OP_ACQUIRE || lease->op == REDLOCK__OP_EXTEND)
+    if (lease->op != REDLOCK__OP_NONE)
         redlock__engine_stop(client->engine, lease, REDLOCK_CANCELLED, client->now_ns);
-    if (lock->call != NULL) /* A callback is blocked in redlock_extend(): deliver its result. */
+    if (lock->call != NULL || lock->started) /* Deliver the result of that operation first. */
         redlock__settle_locked(client);
-    if (lease->op != REDLOCK__OP_RELEASE && lease->state == REDLOCK__LEASE_ENDED)
-        return lease->result;
-    if (lease->op != REDLOCK__OP_RELEASE)
-        rc = redlock__engine_release(client->engine, lease, client->now_ns);
-    if (rc == 0 && client->threaded)
-        return wait_for_operation_locked(lock);
-    if (rc == 0)
-        return lease->op == REDLOCK__OP_NONE ? lease->result : REDLOCK_PENDING;
-    return rc;
+    (void)redlock__engine_release(client->engine, lease, client->now_ns);
+    return lease->op != REDLOCK__OP_NONE;
+}
+
+static int release_locked(redlock_lock *lock)
+{
+    if (!begin_release_locked(lock))
+        return lock->lease->result;
+    return lock->client->threaded ? wait_for_operation_locked(lock) : REDLOCK_PENDING;
 }
 
 int redlock_release(redlock_lock *lock, redlock_error *error)
@@ -327,7 +326,28 @@ int redlock_release(redlock_lock *lock, redlock_error *error)
     return rc;
 }
 
-int redlock_start_release(redlock_lock *lock)
+/* Begin the release and pass the handle to the dispatcher, which closes it afterwards. */
+static int start_release_locked(redlock_lock *lock, redlock_release_fn *on_released, void *context)
+{
+    if (lock->phase != REDLOCK__HANDLE_OPEN)
+        return REDLOCK_ERR_STATE;
+    if (lock->extras == NULL)
+        lock->extras = redlock__extras_new();
+    if (lock->extras == NULL)
+        return REDLOCK_ERR_MEMORY;
+    lock->phase = REDLOCK__HANDLE_CLOSING;
+    lock->extras->on_released = on_released;
+    lock->extras->release_context = context;
+    redlock__close_extras_locked(lock);
+    if (begin_release_locked(lock))
+        start_operation_locked(lock);
+    lock->phase = REDLOCK__HANDLE_RELEASING;
+    lock->client->releasing++;
+    redlock__queue_callback_locked(lock);
+    return 0;
+}
+
+int redlock_start_release(redlock_lock *lock, redlock_release_fn *on_released, void *context)
 {
     redlock_client *client;
     int cancel_state, rc;
@@ -336,14 +356,9 @@ int redlock_start_release(redlock_lock *lock)
         return REDLOCK_ERR_ARGUMENT;
     client = lock->client;
     if (!redlock__client_here(client))
-        return REDLOCK_ERR_FORKED;
+        return redlock__lock_discard(lock);
     cancel_state = redlock__enter(client);
-    if (lock->phase != REDLOCK__HANDLE_OPEN || lock->lease->op != REDLOCK__OP_NONE)
-        rc = REDLOCK_ERR_STATE;
-    else
-        rc = redlock__engine_release(client->engine, lock->lease, client->now_ns);
-    if (rc == 0)
-        start_operation_locked(lock);
+    rc = start_release_locked(lock, on_released, context);
     redlock__leave(client, cancel_state);
     return rc;
 }

@@ -4,6 +4,7 @@
 #include "locking.h"
 
 #include <check.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -146,17 +147,21 @@ void acquire_all(redlock_client *client, redlock_lock **locks, uint32_t count, u
     }
 }
 
+/* Count a successful release in the atomic_uint at `context`. */
+static void count_release(void *context, const redlock_lock *lock, int result)
+{
+    (void)lock;
+    if (result == REDLOCK_OK)
+        atomic_fetch_add((atomic_uint *)context, 1);
+}
+
 void release_all(redlock_lock **locks, uint32_t count, uint32_t at_once)
 {
+    atomic_uint released = 0;
+
     for (uint32_t begun = 0; begun < count; begun += at_once) {
         for (uint32_t i = begun; i < begun + at_once; i++)
-            if (redlock_start_release(locks[i]) != 0)
-                ck_abort_msg("no release begun");
-        for (uint32_t i = begun; i < begun + at_once; i++) {
-            int rc = redlock_release(locks[i], test_error());
-
-            if (rc != REDLOCK_OK)
-                ck_abort_msg("not released: %s", redlock_strerror(rc));
-        }
+            ck_assert_int_eq(redlock_start_release(locks[i], count_release, &released), 0);
+        AWAIT(atomic_load(&released) == begun + at_once);
     }
 }

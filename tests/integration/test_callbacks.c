@@ -13,6 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "async.h"
 #include "client_state.h"
 #include "locking.h"
 #include "redlock.h"
@@ -185,7 +186,7 @@ static void use_closed_handle(redlock_lock *lock)
     ck_assert_int_eq(redlock_poll_result(lock, NULL), REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_export(lock, token, sizeof token, NULL), REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_extend(lock, 0, test_error()), REDLOCK_ERR_STATE);
-    ck_assert_int_eq(redlock_start_release(lock), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_start_release(lock, NULL, NULL), REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_detach(lock, token, sizeof token, NULL), REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_ERR_STATE);
 }
@@ -589,6 +590,35 @@ START_TEST(test_a_log_line_is_no_place_to_process)
 }
 END_TEST
 
+/* Bit 0 of _i selects an external loop. With bit 1, the acquire is still waiting at the release. */
+START_TEST(test_client_free_finishes_an_asynchronous_release)
+{
+    atomic_int events[REDLOCK_EVENT_CLOSED + 1] = {0}, result = REDLOCK_PENDING;
+    redlock_options options = patient_options();
+    struct lock_request request = plain_options(LONG_MS, LONG_MS);
+    bool waiting = (_i & 2) != 0;
+    redlock_client *owner;
+    redlock_lock *lock;
+
+    for (int i = 0; waiting && i < N; i++)
+        (void)servers_command(i, "SET", "job", "other", "PX", "60000", NULL);
+    options.external_loop = _i & 1;
+    owner = new_client(&options);
+    request.options.on_event = count_event;
+    request.options.event_context = events;
+    ck_assert_int_eq(redlock_cancel_new(&request.options.cancel), 0);
+    ck_assert_int_eq(redlock_start_acquire(owner, "job", LONG_MS, &request.options, &lock, NULL),
+                     0);
+    AWAIT((redlock_process(owner), waiting || redlock_is_held(lock)));
+    ck_assert_int_eq(redlock_start_release(lock, store_release_result, &result), 0);
+    redlock_cancel_free(request.options.cancel);
+    redlock_client_free(owner);
+    ck_assert_int_eq(atomic_load(&result), waiting ? REDLOCK_CANCELLED : REDLOCK_OK);
+    ck_assert_int_eq(atomic_load(&events[REDLOCK_EVENT_CLOSED]), 1);
+    ck_assert_int_eq(servers_with_key("job"), waiting ? N : 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("callbacks");
@@ -598,6 +628,7 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_callbacks_wait_until_the_caller_has_the_lock);
     tcase_add_loop_test(tcase, test_release_and_detach_do_not_wait_for_a_callback, 0, 2);
+    tcase_add_loop_test(tcase, test_client_free_finishes_an_asynchronous_release, 0, 4);
     tcase_add_test(tcase, test_release_cancels_an_extend_in_a_callback);
     tcase_add_test(tcase, test_callbacks_release_each_others_locks);
     tcase_add_test(tcase, test_a_blocked_log_callback_does_not_stop_renewal);

@@ -11,6 +11,7 @@
 #include <netdb.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -311,17 +312,25 @@ START_TEST(test_inspect)
 }
 END_TEST
 
-/* As if nothing was ever held, although the quorum is still to say that the keys are gone. */
+static void keep_handle_alive(void *checked, const redlock_lock *lock, int result)
+{
+    (void)lock;
+    (void)result;
+    AWAIT(atomic_load((atomic_bool *)checked));
+}
+
+/* The lock reads as not held from the start of its release, before any node has replied. */
 START_TEST(test_a_lock_being_released_is_nobodys)
 {
     redlock_client *client = settled_client();
     struct lock_request request = lock_request(5000, 0);
     redlock_lock *lock = acquire_key(client, "job", &request);
     char token[REDLOCK_TOKEN_LEN] = "untouched";
+    atomic_bool checked = false;
 
     for (int i = 0; i < 3; i++)
         servers_freeze(i);
-    ck_assert_int_eq(redlock_start_release(lock), 0);
+    ck_assert_int_eq(redlock_start_release(lock, keep_handle_alive, &checked), 0);
     ck_assert_int_eq(redlock_poll_result(lock, NULL), REDLOCK_PENDING);
     for (int round = 0; round < 2; round++) { /* the second time it is released */
         ck_assert_int_eq(redlock_export(lock, token, sizeof token, NULL), REDLOCK_ERR_STATE);
@@ -336,7 +345,7 @@ START_TEST(test_a_lock_being_released_is_nobodys)
             servers_thaw(i);
         AWAIT(redlock_poll_result(lock, NULL) != REDLOCK_PENDING);
     }
-    (void)redlock_release(lock, test_error());
+    atomic_store(&checked, true);
     redlock_client_free(client);
 }
 END_TEST
@@ -704,10 +713,7 @@ START_TEST(test_child_keeps_no_late_set_alive)
     AWAIT(unsent_to(servers_port(0)) == 0);
     servers_thaw(0);
     AWAIT(ready_nodes(client) == N);
-    for (int i = 0; i < LOCKS; i++)
-        ck_assert_int_eq(redlock_start_release(locks[i]), 0);
-    for (int i = 0; i < LOCKS; i++)
-        assert_rc(redlock_release(locks[i], test_error()), REDLOCK_OK);
+    release_all(locks, LOCKS, LOCKS);
     end_child(child);
     redlock_client_free(client);
 }

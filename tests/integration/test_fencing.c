@@ -227,8 +227,14 @@ START_TEST(an_extend_after_another_holder_is_lost)
 }
 END_TEST
 
+static void store_fencing_token(void *context, const redlock_lock *lock, int result)
+{
+    *(_Atomic int64_t *)context = result == 0 ? redlock_fencing_token(lock) : result;
+}
+
 START_TEST(the_token_stays_the_same_through_extends)
 {
+    _Atomic int64_t released_token = 0;
     redlock_lock *lock = fenced_take(client);
     int64_t token = redlock_fencing_token(lock);
 
@@ -238,9 +244,8 @@ START_TEST(the_token_stays_the_same_through_extends)
     }
     for (int i = 0; i < N; i++)
         ck_assert_int_le(fenced_number(i, FENCED_COUNTER), token);
-    ck_assert_int_eq(redlock_start_release(lock), 0);
-    ck_assert_int_eq(redlock_fencing_token(lock), token); /* who wrote with it can still say so */
-    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
+    ck_assert_int_eq(redlock_start_release(lock, store_fencing_token, &released_token), 0);
+    AWAIT(released_token == token);
 }
 END_TEST
 

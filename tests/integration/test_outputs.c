@@ -113,8 +113,6 @@ START_TEST(test_outputs_of_a_held_lock)
     ck_assert_ptr_nonnull(memchr(tokens[0], '\0', sizeof tokens[0]));
     ASSERT_UNTOUCHED(tokens[1]);
 
-    ck_assert_int_eq(redlock_start_release(lock), 0);
-    AWAIT(redlock_poll_result(lock, NULL) == 0);
     ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     ck_assert_int_gt(take_results(REDLOCK_VOTE_OURS), N / 2);
 }

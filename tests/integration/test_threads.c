@@ -18,6 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "async.h"
 #include "client_state.h"
 #include "redlock.h"
 #include "servers.h"
@@ -719,8 +720,7 @@ START_TEST(test_started_operations_with_a_thread)
     AWAIT(redlock_poll_result(lock, NULL) != REDLOCK_PENDING);
     ck_assert_int_eq(redlock_poll_result(lock, NULL), 0);
     ck_assert_int_gt(redlock_remaining_ms(lock), 30000);
-    ck_assert_int_eq(redlock_start_release(lock), 0);
-    ck_assert_int_eq(redlock_release(lock, NULL), 0); /* waits for it */
+    ck_assert_int_eq(release_async(client, lock), 0);
     AWAIT(servers_with_key("job") == 0);
     ck_assert_int_eq(
         redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, NULL), 0);
@@ -811,9 +811,7 @@ START_TEST(test_external_loop)
     servers_kill(1);
     ck_assert_int_eq(redlock_start_extend(lock, 0, NULL), 0);
     ck_assert_int_eq(finish(client, lock), 0);
-    ck_assert_int_eq(redlock_start_release(lock), 0);
-    ck_assert_int_eq(finish(client, lock), 0);
-    ck_assert_int_eq(redlock_release(lock, NULL), 0);
+    ck_assert_int_eq(release_async(client, lock), 0);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
 }
@@ -897,9 +895,7 @@ static bool acquire_behind_a_stop(void)
         met = true;
     }
     ck_assert_int_eq(finish(client, lock), 0);
-    ck_assert_int_eq(redlock_start_release(lock), 0);
-    ck_assert_int_eq(finish(client, lock), 0);
-    ck_assert_int_eq(redlock_release(lock, NULL), 0);
+    ck_assert_int_eq(release_async(client, lock), 0);
     redlock_client_free(client);
     return met;
 }

@@ -17,6 +17,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "async.h"
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
@@ -640,9 +641,7 @@ START_TEST(test_external_loop)
     assert_rc(finish(client, lock), REDLOCK_OK);
     ck_assert_int_eq(redlock_start_extend(lock, 0, NULL), 0);
     assert_rc(finish(client, lock), REDLOCK_OK);
-    ck_assert_int_eq(redlock_start_release(lock), 0);
-    assert_rc(finish(client, lock), REDLOCK_OK);
-    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
+    ck_assert_int_eq(release_async(client, lock), 0);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
 }

@@ -13,6 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "async.h"
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
@@ -442,9 +443,7 @@ START_TEST(test_a_started_release_wakes_too)
     waiter.request.options.retry_base_ms = waiter.request.options.retry_cap_ms = 60000;
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
     AWAIT(count_all("blpop") >= 1);
-    ck_assert_int_eq(redlock_start_release(lock), 0);
-    AWAIT(redlock_poll_result(lock, NULL) != REDLOCK_PENDING);
-    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
+    ck_assert_int_eq(release_async(client, lock), 0);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(waiter.rc, REDLOCK_OK);
     ck_assert_int_ge(count_all("lpush"), 1); /* and one of its own */

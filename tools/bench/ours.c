@@ -117,11 +117,7 @@ static int first_lock(redlock_client *client, bool external_loop, redlock_error 
     if (rc != REDLOCK_OK)
         return rc;
     rc = drive(client, lock, error);
-    if (rc == REDLOCK_OK)
-        rc = redlock_start_release(lock);
-    if (rc == REDLOCK_OK)
-        rc = drive(client, lock, error);
-    redlock_release(lock, NULL);
+    redlock_start_release(lock, NULL, NULL);
     return rc;
 }
 

@@ -104,8 +104,7 @@ struct loop;
 
 struct lane {
     struct loop *loop;
-    redlock_lock *lock; /* NULL: idle */
-    bool releasing;
+    redlock_lock *lock; /* NULL: idle, or being released */
     redlock_lock_options options;
     char key[OURS_KEY];
 };
@@ -132,7 +131,6 @@ static void begin(struct lane *lane)
     struct loop *loop = lane->loop;
     int rc;
 
-    lane->releasing = false;
     lane->lock = NULL;
     rc = redlock_start_acquire(loop->client, lane->key, OURS_TTL_MS, &lane->options, &lane->lock,
                                NULL);
@@ -140,12 +138,12 @@ static void begin(struct lane *lane)
         fail(loop, "acquire", rc);
 }
 
-static void released(struct lane *lane)
+static void on_released(void *context, const redlock_lock *lock, int rc)
 {
+    struct lane *lane = context;
     struct loop *loop = lane->loop;
-    int rc = redlock_release(lane->lock, NULL);
 
-    lane->lock = NULL;
+    (void)lock;
     if (rc != REDLOCK_OK)
         fail(loop, "release", rc);
     loop->cycles++;
@@ -162,18 +160,13 @@ static void on_event(void *context, redlock_lock *lock, redlock_event event)
 
     if (event != REDLOCK_EVENT_DONE)
         return;
-    if (lane->releasing) {
-        released(lane);
-        return;
-    }
     rc = redlock_poll_result(lock, NULL);
-    lane->releasing = true;
     if (rc == REDLOCK_OK)
-        rc = redlock_start_release(lock);
+        rc = redlock_start_release(lock, on_released, lane);
     if (rc == REDLOCK_OK)
-        return;
-    fail(lane->loop, "acquire", rc);
-    released(lane);
+        lane->lock = NULL;
+    else
+        fail(lane->loop, "acquire", rc);
 }
 
 static void turn(struct loop *loop)

@@ -98,8 +98,8 @@ static void try_lock(struct trial *trial, struct checkup *checkup)
     if (ask(trial, name, &options, checkup->said[TRIAL_LOCK], &lock) == REDLOCK_OK) {
         if (redlock_start_extend(lock, 0, NULL) == REDLOCK_OK)
             trial_finish(trial, lock, checkup->said[TRIAL_EXTEND]);
-        if (redlock_start_release(lock) == REDLOCK_OK)
-            trial_finish(trial, lock, checkup->said[TRIAL_RELEASE]);
+        trial_release(trial, lock, checkup->said[TRIAL_RELEASE]);
+        return;
     }
     redlock_release(lock, NULL);
 }

@@ -2,6 +2,7 @@
 #include "trial.h"
 
 #include <inttypes.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -109,4 +110,33 @@ void trial_sample(struct trial *trial)
                    redlock_strerror(rc));
     }
     redlock_release(lock, NULL);
+}
+
+struct release {
+    struct trial *trial;
+    redlock_node_result *results;
+    atomic_bool done;
+};
+
+static void on_released(void *context, const redlock_lock *lock, int result)
+{
+    struct release *release = context;
+
+    (void)result;
+    trial_finish(release->trial, lock, release->results);
+    atomic_store(&release->done, 1);
+}
+
+/* redlock_release() would return at the quorum, without the replies of the slower nodes. */
+void trial_release(struct trial *trial, redlock_lock *lock,
+                   redlock_node_result results[REDLOCK_MAX_NODES])
+{
+    struct release release = {.trial = trial, .results = results};
+
+    if (redlock_start_release(lock, on_released, &release) != REDLOCK_OK) {
+        redlock_release(lock, NULL);
+        return;
+    }
+    while (!atomic_load(&release.done))
+        trial_sleep(trial, 1);
 }

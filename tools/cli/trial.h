@@ -41,4 +41,8 @@ int trial_finish(struct trial *trial, const redlock_lock *lock,
 /* Holds a lock for --sample, since the library looks at the primaries' clocks meanwhile. */
 void trial_sample(struct trial *trial);
 
+/* Release the lock, free its handle and store every node's reply in `results`. */
+void trial_release(struct trial *trial, redlock_lock *lock,
+                   redlock_node_result results[REDLOCK_MAX_NODES]);
+
 #endif
