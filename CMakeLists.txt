@@ -126,7 +126,6 @@ add_library(redlock_objects OBJECT
     src/watch.c
     ${tls_source})
 set_target_properties(redlock_objects PROPERTIES POSITION_INDEPENDENT_CODE ON)
-target_compile_definitions(redlock_objects PRIVATE REDLOCK_VERSION_STRING="${PROJECT_VERSION}")
 target_include_directories(redlock_objects PUBLIC include PRIVATE ${PROJECT_BINARY_DIR}/generated)
 target_link_libraries(redlock_objects PUBLIC ${hiredis_target} ${tls_libraries} Threads::Threads)
 

@@ -96,6 +96,13 @@ extern "C" {
 #define REDLOCK_MUST_USE
 #endif
 
+#define REDLOCK_VERSION_MAJOR 0
+#define REDLOCK_VERSION_MINOR 1
+#define REDLOCK_VERSION_PATCH 0
+#define REDLOCK_VERSION_STRING "0.1.0"
+#define REDLOCK_VERSION_NUMBER                                                                     \
+    (REDLOCK_VERSION_MAJOR * 10000 + REDLOCK_VERSION_MINOR * 100 + REDLOCK_VERSION_PATCH)
+
 /* ---- limits: each has an error of its own ------------------------------- */
 
 #define REDLOCK_MAX_NODES 31            /* primaries of one client */
@@ -277,6 +284,7 @@ typedef struct redlock_options {
 
     redlock_log_fn *log; /* NULL: silent */
     void *log_context;
+    int log_level; /* the most detailed level to log; default: REDLOCK_LOG_INFO */
 
     /*
      * 1: no background thread; the application's own event loop drives the

@@ -25,6 +25,7 @@ struct redlock__engine *redlock__engine_new(const struct redlock__engine_config 
     engine->node_timeout_ms = config->node_timeout_ms;
     engine->replicas.wanted = config->replicas;
     engine->replicas.timeout_ms = config->replica_timeout_ms;
+    engine->muted_log_levels = config->muted_log_levels;
     engine->entropy = config->entropy;
     engine->entropy_context = config->entropy_context;
     engine->entropy(engine->entropy_context, &engine->random, sizeof engine->random);

@@ -27,6 +27,8 @@ static struct redlock__engine *make_engine(const redlock_client *client)
                                             .node_timeout_ms = settings->node_timeout_ms,
                                             .replicas = settings->replicas,
                                             .replica_timeout_ms = settings->replica_timeout_ms,
+                                            .muted_log_levels = UINT32_MAX
+                                                                << (settings->log_level + 1),
                                             .entropy = redlock__origin_entropy,
                                             .entropy_context = client->origin};
 

@@ -136,6 +136,8 @@ void redlock__engine_say(struct redlock__engine *engine, int level, const char *
 {
     uint32_t slot = (engine->log_first + engine->log_count) % REDLOCK__LOG_LINES;
 
+    if ((engine->muted_log_levels >> level & 1) != 0)
+        return;
     if (engine->log_count == REDLOCK__LOG_LINES)
         engine->log_first = (engine->log_first + 1) % REDLOCK__LOG_LINES;
     else

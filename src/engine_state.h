@@ -45,6 +45,7 @@ struct redlock__engine {
     redlock_stats stats;
     struct redlock__log_line log[REDLOCK__LOG_LINES];
     uint32_t log_first, log_count;
+    uint32_t muted_log_levels;
     enum redlock__node_phase phases[REDLOCK_MAX_NODES]; /* as last seen */
     uint32_t changes[REDLOCK_MAX_NODES];                /* of phases, as last seen */
     uint32_t news;    /* primaries whose nodes may have something to tell */

@@ -7,10 +7,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#ifndef REDLOCK_VERSION_STRING
-#define REDLOCK_VERSION_STRING "0.0.0"
-#endif
-
 enum {
     FIRST_ERROR = REDLOCK_ERR_ARGUMENT
 };

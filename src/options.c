@@ -85,6 +85,7 @@ void redlock_options_init(redlock_options *options)
     memset(options, 0, sizeof *options);
     options->size = sizeof *options;
     options->drift_ppm = 10000;
+    options->log_level = REDLOCK_LOG_INFO;
     options->connect_timeout_ms = 1000;
     options->response_timeout_ms = 2000;
     options->replica_timeout_ms = 100;
@@ -109,6 +110,7 @@ static int check_numbers(const redlock_options *o, char *text, size_t size)
         !in_range("node_timeout_ms", o->node_timeout_ms, 0, REDLOCK__MAX_TIMEOUT_MS, text, size) ||
         !in_range("connect_timeout_ms", o->connect_timeout_ms, 1, REDLOCK__MAX_TIMEOUT_MS, text,
                   size) ||
+        !in_range("log_level", o->log_level, REDLOCK_LOG_ERROR, REDLOCK_LOG_DEBUG, text, size) ||
         !in_range("replicas", o->replicas, 0, REDLOCK__MAX_REPLICAS, text, size) ||
         !in_range("replica_timeout_ms", o->replica_timeout_ms, 1, REDLOCK__MAX_TIMEOUT_MS, text,
                   size) ||
@@ -245,6 +247,7 @@ static int fill_settings(struct redlock__settings *settings, const redlock_optio
     settings->replicas = o->replicas;
     settings->replica_timeout_ms = o->replica_timeout_ms;
     settings->log = o->log;
+    settings->log_level = o->log_level;
     settings->log_context = o->log_context;
     settings->external_loop = o->external_loop != 0;
     init_token_list(settings);

@@ -37,6 +37,7 @@ struct redlock__settings {
     char *client_name;
     redlock_log_fn *log;
     void *log_context;
+    int log_level;
     bool external_loop;
     struct redlock__tls_settings tls;
     struct redlock__token_list token_list;

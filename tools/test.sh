@@ -107,7 +107,7 @@ step_shellcheck() {
 step_cppcheck() {
     cppcheck --quiet --error-exitcode=1 --std=c11 --language=c -j "$(nproc)" --inline-suppr \
         --enable=warning,performance,portability --suppress=missingInclude \
-        --suppress=normalCheckLevelMaxBranches -D_GNU_SOURCE '-DREDLOCK_VERSION_STRING=""' \
+        --suppress=normalCheckLevelMaxBranches -D_GNU_SOURCE \
         -I include -I src src tools && record passed
 }
 

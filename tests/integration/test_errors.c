@@ -197,6 +197,30 @@ START_TEST(test_invalid_lock_options_are_named)
 }
 END_TEST
 
+static void count_line(void *counts, int level, const char *line)
+{
+    (void)line;
+    ((int *)counts)[level]++;
+}
+
+START_TEST(test_log_level_filters_lines)
+{
+    int counts[REDLOCK_LOG_DEBUG + 1] = {0};
+
+    options.log = count_line;
+    options.log_context = counts;
+    options.log_level = _i;
+    servers_kill(0);
+    servers_kill(1);
+    connect_client();
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_NO_QUORUM);
+    redlock_client_free(client);
+    client = NULL;
+    ck_assert_int_eq(counts[REDLOCK_LOG_WARNING] > 0, _i >= REDLOCK_LOG_WARNING);
+    ck_assert_int_eq(counts[REDLOCK_LOG_INFO] + counts[REDLOCK_LOG_DEBUG], 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("errors");
@@ -212,6 +236,7 @@ int main(void)
     tcase_add_test(tcase, test_fencing_requires_initialized_nodes);
     tcase_add_test(tcase, test_every_wait_times_out_with_one_code);
     tcase_add_test(tcase, test_invalid_lock_options_are_named);
+    tcase_add_loop_test(tcase, test_log_level_filters_lines, REDLOCK_LOG_ERROR, REDLOCK_LOG_INFO);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

@@ -36,8 +36,8 @@ static void log_line(void *context, int level, const char *line)
 {
     const struct cli_args *args = context;
 
-    if (args->verbose > 1 || level <= REDLOCK_LOG_INFO)
-        report_log(args, "%s", line);
+    (void)level;
+    report_log(args, "%s", line);
 }
 
 static int make_client(struct session *session)
@@ -70,6 +70,7 @@ static int make_client(struct session *session)
     options.server_name = args->server_name;
     if (args->verbose) {
         options.log = log_line;
+        options.log_level = args->verbose > 1 ? REDLOCK_LOG_DEBUG : REDLOCK_LOG_INFO;
         options.log_context = (void *)(uintptr_t)args;
     }
     return redlock_client_new(NULL, &options, &session->client, &session->error);
