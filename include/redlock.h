@@ -318,7 +318,11 @@ typedef struct redlock_options {
 } redlock_options;
 
 /* Threads: any. Blocks: never. */
-REDLOCK_API void redlock_options_init(redlock_options *options);
+REDLOCK_API void redlock_options_init_sized(redlock_options *options, size_t size);
+static inline void redlock_options_init(redlock_options *options)
+{
+    redlock_options_init_sized(options, sizeof *options);
+}
 
 /*
  * Makes a client and starts to connect in the background.
@@ -472,7 +476,11 @@ typedef struct redlock_lock_options {
 } redlock_lock_options;
 
 /* Threads: any. Blocks: never. */
-REDLOCK_API void redlock_lock_options_init(redlock_lock_options *options);
+REDLOCK_API void redlock_lock_options_init_sized(redlock_lock_options *options, size_t size);
+static inline void redlock_lock_options_init(redlock_lock_options *options)
+{
+    redlock_lock_options_init_sized(options, sizeof *options);
+}
 
 /*
  * Acquires `key` (key_len bytes, any bytes) on a majority of the primaries, by
@@ -681,8 +689,14 @@ REDLOCK_API const char *redlock_vote_name(redlock_vote vote);
  * primaries; at most `count` are written.
  * Threads: any. Blocks: never on the network.
  */
-REDLOCK_API size_t redlock_node_results(const redlock_lock *lock, redlock_node_result *results,
-                                        size_t count);
+REDLOCK_API size_t redlock_node_results_sized(const redlock_lock *lock,
+                                              redlock_node_result *results, size_t count,
+                                              size_t result_size);
+static inline size_t redlock_node_results(const redlock_lock *lock, redlock_node_result *results,
+                                          size_t count)
+{
+    return redlock_node_results_sized(lock, results, count, sizeof *results);
+}
 
 /* ---- signals as a descriptor -------------------------------------------- */
 
@@ -721,10 +735,18 @@ typedef struct redlock_inspection {
  * Returns 0 when the question was put, whatever was found; errors KEY, ARGUMENT,
  * MEMORY, STATE (external_loop), FORKED.
  */
-REDLOCK_API REDLOCK_MUST_USE int redlock_inspect(redlock_client *client, const void *key,
-                                                 size_t key_len, redlock_inspection *inspection,
-                                                 redlock_node_result *nodes, size_t node_count,
-                                                 redlock_error *error);
+REDLOCK_API int redlock_inspect_sized(redlock_client *client, const void *key, size_t key_len,
+                                      redlock_inspection *inspection, redlock_node_result *nodes,
+                                      size_t node_count, redlock_error *error,
+                                      size_t inspection_size, size_t node_size);
+static inline REDLOCK_MUST_USE int redlock_inspect(redlock_client *client, const void *key,
+                                                   size_t key_len, redlock_inspection *inspection,
+                                                   redlock_node_result *nodes, size_t node_count,
+                                                   redlock_error *error)
+{
+    return redlock_inspect_sized(client, key, key_len, inspection, nodes, node_count, error,
+                                 sizeof *inspection, sizeof *nodes);
+}
 
 typedef enum redlock_node_state {
     REDLOCK_NODE_DOWN = 0,       /* waiting to connect again */
@@ -775,8 +797,13 @@ typedef struct redlock_node_health {
 
 /* State per primary; returns their number, writes at most `count`.
  * Threads: any. Blocks: never on the network. */
-REDLOCK_API size_t redlock_health(const redlock_client *client, redlock_node_health *nodes,
-                                  size_t count);
+REDLOCK_API size_t redlock_health_sized(const redlock_client *client, redlock_node_health *nodes,
+                                        size_t count, size_t node_size);
+static inline size_t redlock_health(const redlock_client *client, redlock_node_health *nodes,
+                                    size_t count)
+{
+    return redlock_health_sized(client, nodes, count, sizeof *nodes);
+}
 
 /* What the clients of these primaries have to agree on, as far as this one knows: as marked, or as
  * asked for, or the defaults. Set `size` before the call. */

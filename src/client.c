@@ -224,18 +224,17 @@ void redlock_client_free(redlock_client *client)
     (void)pthread_setcancelstate(cancel_state, NULL);
 }
 
-/* All of it, into the caller's struct of whatever version, which begins with its size. */
+/* Fill a caller's struct whose first field holds its size. */
 static void give_versioned(void *to, const void *all, size_t all_size)
 {
     size_t size = *(size_t *)to;
 
-    if (size > all_size)
-        memset((char *)to + all_size, 0, size - all_size);
-    memcpy(to, all, size < all_size ? size : all_size);
+    redlock__copy_out(to, size, all, all_size);
     *(size_t *)to = size;
 }
 
-size_t redlock_health(const redlock_client *client, redlock_node_health *nodes, size_t count)
+size_t redlock_health_sized(const redlock_client *client, redlock_node_health *nodes, size_t count,
+                            size_t node_size)
 {
     redlock_client *c = (redlock_client *)(uintptr_t)client;
     int64_t now_ns, wall_ns;
@@ -250,17 +249,19 @@ size_t redlock_health(const redlock_client *client, redlock_node_health *nodes, 
     for (uint32_t i = 0; i < c->settings->n && i < count; i++) {
         const struct redlock__node *node = redlock__engine_node(c->engine, i);
         enum redlock__node_phase phase = redlock__node_phase(node);
+        redlock_node_health health;
 
-        redlock__engine_health(c->engine, i, &nodes[i], now_ns);
-        nodes[i].state = phase == REDLOCK__NODE_PHASE_DOWN    ? REDLOCK_NODE_DOWN
-                         : phase == REDLOCK__NODE_PHASE_READY ? REDLOCK_NODE_READY
-                                                              : REDLOCK_NODE_CONNECTING;
-        nodes[i].pending = redlock__node_pending(node);
-        nodes[i].connects = redlock__node_connects(node);
-        memcpy(nodes[i].address, c->settings->endpoints[i].address, sizeof nodes[i].address);
-        say(nodes[i].text, sizeof nodes[i].text, redlock__node_text(node));
-        if (nodes[i].offset_bound_us >= 0)
-            nodes[i].offset_us -= (wall_ns - now_ns) / 1000;
+        redlock__engine_health(c->engine, i, &health, now_ns);
+        health.state = phase == REDLOCK__NODE_PHASE_DOWN    ? REDLOCK_NODE_DOWN
+                       : phase == REDLOCK__NODE_PHASE_READY ? REDLOCK_NODE_READY
+                                                            : REDLOCK_NODE_CONNECTING;
+        health.pending = redlock__node_pending(node);
+        health.connects = redlock__node_connects(node);
+        memcpy(health.address, c->settings->endpoints[i].address, sizeof health.address);
+        say(health.text, sizeof health.text, redlock__node_text(node));
+        if (health.offset_bound_us >= 0)
+            health.offset_us -= (wall_ns - now_ns) / 1000;
+        redlock__copy_out((char *)nodes + i * node_size, node_size, &health, sizeof health);
     }
     (void)pthread_mutex_unlock(&c->mutex);
     return client->settings->n;
@@ -361,17 +362,19 @@ int redlock_set_credentials(redlock_client *client, size_t node, const char *use
 
 static void copy_inspection(const redlock_client *client,
                             const struct redlock__inspection *inspection,
-                            redlock_node_result *nodes, size_t count)
+                            redlock_node_result *nodes, size_t count, size_t node_size)
 {
     for (uint32_t i = 0; i < client->settings->n && i < count; i++) {
-        nodes[i] = inspection->nodes[i];
-        memcpy(nodes[i].address, client->settings->endpoints[i].address, sizeof nodes[i].address);
+        redlock_node_result node = inspection->nodes[i];
+
+        memcpy(node.address, client->settings->endpoints[i].address, sizeof node.address);
+        redlock__copy_out((char *)nodes + i * node_size, node_size, &node, sizeof node);
     }
 }
 
-int redlock_inspect(redlock_client *client, const void *key, size_t key_len,
-                    redlock_inspection *sum, redlock_node_result *nodes, size_t node_count,
-                    redlock_error *error)
+int redlock_inspect_sized(redlock_client *client, const void *key, size_t key_len,
+                          redlock_inspection *sum, redlock_node_result *nodes, size_t node_count,
+                          redlock_error *error, size_t inspection_size, size_t node_size)
 {
     struct redlock__full_key full;
     struct redlock__inspection *inspection;
@@ -383,7 +386,7 @@ int redlock_inspect(redlock_client *client, const void *key, size_t key_len,
         return redlock__result(error, REDLOCK_ERR_FORKED);
     if (!client->threaded)
         return redlock__result(error, REDLOCK_ERR_STATE);
-    rc = redlock__full_key(client->settings, key, key_len, &full);
+    rc = redlock__full_key(client->settings, key, key_len != 0 ? key_len : strlen(key), &full);
     if (rc != 0)
         return redlock__result(error, rc);
     cancel_state = redlock__enter(client);
@@ -391,11 +394,14 @@ int redlock_inspect(redlock_client *client, const void *key, size_t key_len,
                                  &inspection);
     if (rc == 0) {
         struct redlock__call call = {.inspection = inspection};
+        redlock_inspection summary;
+
         client->unannounced++;
         redlock__wait_locked(client, &call);
         client->unannounced--;
-        copy_inspection(client, inspection, nodes, nodes == NULL ? 0 : node_count);
-        redlock__inspection_sum_up(inspection, redlock__engine_quorum(client->engine), sum);
+        copy_inspection(client, inspection, nodes, nodes == NULL ? 0 : node_count, node_size);
+        redlock__inspection_sum_up(inspection, redlock__engine_quorum(client->engine), &summary);
+        redlock__copy_out(sum, inspection_size, &summary, sizeof summary);
         redlock__engine_forget_inspection(client->engine, inspection);
     }
     redlock__leave(client, cancel_state);

@@ -638,13 +638,17 @@ int redlock_export(redlock_lock *lock, char *token, size_t token_size, redlock_e
     return redlock__result(error, rc);
 }
 
-size_t redlock_node_results(const redlock_lock *lock, redlock_node_result *results, size_t count)
+size_t redlock_node_results_sized(const redlock_lock *lock, redlock_node_result *results,
+                                  size_t count, size_t result_size)
 {
     if (lock == NULL || !redlock__client_here(lock->client))
         return 0;
     (void)pthread_mutex_lock(&lock->client->mutex);
-    for (uint32_t i = 0; results != NULL && i < lock->client->settings->n && i < count; i++)
-        results[i] = node_result_locked(lock->client, lock->lease, i);
+    for (uint32_t i = 0; results != NULL && i < lock->client->settings->n && i < count; i++) {
+        redlock_node_result result = node_result_locked(lock->client, lock->lease, i);
+
+        redlock__copy_out((char *)results + i * result_size, result_size, &result, sizeof result);
+    }
     (void)pthread_mutex_unlock(&lock->client->mutex);
     return lock->client->settings->n;
 }

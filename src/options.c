@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "error.h"
 #include "validity.h"
 
 static const char reserved[] = "libredlock:";
@@ -78,17 +79,20 @@ static int explain_version_error(int rc, const char *initializer, char *text, si
     return rc;
 }
 
-void redlock_options_init(redlock_options *options)
+void redlock_options_init_sized(redlock_options *options, size_t size)
 {
+    redlock_options defaults;
+
     if (options == NULL)
         return;
-    memset(options, 0, sizeof *options);
-    options->size = sizeof *options;
-    options->drift_ppm = 10000;
-    options->log_level = REDLOCK_LOG_INFO;
-    options->connect_timeout_ms = 1000;
-    options->response_timeout_ms = 2000;
-    options->replica_timeout_ms = 100;
+    memset(&defaults, 0, sizeof defaults);
+    defaults.size = size;
+    defaults.drift_ppm = 10000;
+    defaults.log_level = REDLOCK_LOG_INFO;
+    defaults.connect_timeout_ms = 1000;
+    defaults.response_timeout_ms = 2000;
+    defaults.replica_timeout_ms = 100;
+    redlock__copy_out(options, size, &defaults, sizeof defaults);
 }
 
 static bool in_range(const char *name, int64_t value, int64_t least, int64_t most, char *text,
@@ -364,14 +368,17 @@ void redlock__settings_free(struct redlock__settings *settings)
 
 /* ---- lock options ------------------------------------------------------- */
 
-void redlock_lock_options_init(redlock_lock_options *options)
+void redlock_lock_options_init_sized(redlock_lock_options *options, size_t size)
 {
+    redlock_lock_options defaults;
+
     if (options == NULL)
         return;
-    memset(options, 0, sizeof *options);
-    options->size = sizeof *options;
-    options->retry_base_ms = 10;
-    options->retry_cap_ms = 150;
+    memset(&defaults, 0, sizeof defaults);
+    defaults.size = size;
+    defaults.retry_base_ms = 10;
+    defaults.retry_cap_ms = 150;
+    redlock__copy_out(options, size, &defaults, sizeof defaults);
 }
 
 void redlock_init_options_init(redlock_init_options *options)

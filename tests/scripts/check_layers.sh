@@ -70,7 +70,7 @@ endpoint
 tls_options   endpoint
 tls           endpoint tls_options
 tls_none      tls
-options       validity token endpoint tls_options
+options       error validity token endpoint tls_options
 system
 resolver      validity endpoint system
 io            validity command node engine options system io_state
