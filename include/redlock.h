@@ -288,7 +288,7 @@ typedef struct redlock_options {
 
     /*
      * 1: no background thread; the application's own event loop drives the
-     * client (redlock_fd() below). Endpoints must then be numeric or unix.
+     * client (redlock_fd() below). Host names are resolved on short-lived threads.
      */
     int external_loop;
 

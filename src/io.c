@@ -174,8 +174,7 @@ static void serve_links(struct redlock__io *io)
 
         if (node == NULL)
             continue;
-        if (redlock__node_phase(node) != REDLOCK__NODE_PHASE_READY)
-            redlock__link_do_tasks(io, i);
+        redlock__link_do_tasks(io, i);
         send_output(io, i);
     }
 }

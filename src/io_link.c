@@ -15,7 +15,10 @@
  * TCP_USER_TIMEOUT bounds that for links nobody gave up.
  *
  * A name's addresses are tried one after the other within the node's connect timeout; if that runs
- * out, the next connect begins with the next one. Names are resolved anew each time.
+ * out, the next connect begins with the next one.
+ *
+ * A name is resolved for every connection. If the lookup fails or is slow, the previous addresses
+ * are used. The connection is replaced if the slow lookup then shows that the name has moved.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -98,6 +101,7 @@ static void try_addresses(struct redlock__io *io, uint32_t i)
         const struct redlock__address *address =
             &link->addresses.list[(link->first + link->tried++) % link->addresses.count];
         close_descriptor(io, link);
+        link->peer = *address;
         link->fd = redlock__open_socket(address->storage.ss_family, io->user_timeout_ms);
         if (link->fd < 0) {
             number = errno;
@@ -113,19 +117,25 @@ static void try_addresses(struct redlock__io *io, uint32_t i)
     redlock__link_break(io, i, "connect: ", NULL, number);
 }
 
-/* A side link is bound anew each time: to the endpoint of its primary. */
+/* Point an auxiliary connection at the address of its node's main connection. */
 static void bind_side(struct redlock__io *io, uint32_t i)
 {
     struct link *link = &io->links[i];
     const struct link *primary = &io->links[redlock__engine_primary(io->engine, i)];
 
-    if (link->endpoint == primary->endpoint)
-        return;
-    redlock__lookup_free(link->lookup);
-    link->lookup = NULL;
     link->endpoint = primary->endpoint;
-    link->addresses = primary->addresses;
-    link->first = primary->first;
+    link->addresses.list[0] = primary->peer;
+    link->addresses.count = 1;
+    link->skip_lookup = true;
+}
+
+/* Connect to the known addresses. If there are none, fail with the lookup's `error`. */
+static void finish_resolving(struct redlock__io *io, uint32_t i, const char *error)
+{
+    if (io->links[i].addresses.count == 0)
+        redlock__link_break(io, i, "name: ", error, 0);
+    else
+        try_addresses(io, i);
 }
 
 static void start_connect(struct redlock__io *io, uint32_t i)
@@ -135,32 +145,45 @@ static void start_connect(struct redlock__io *io, uint32_t i)
     if (i >= io->n)
         bind_side(io, i);
     link->tried = 0;
-    if (link->endpoint->numeric) {
+    if (link->endpoint->numeric || link->skip_lookup) {
+        link->skip_lookup = false;
         try_addresses(io, i);
         return;
     }
     if (link->lookup == NULL)
         link->lookup =
             redlock__lookup_new(link->endpoint, io->watches[REDLOCK__BACKGROUND].signal.fds[1]);
-    if (link->lookup == NULL)
-        redlock__link_break(io, i, "", "no thread to resolve the name", 0);
-    else
-        set_state(io, link, LINK_RESOLVING);
+    if (link->lookup == NULL) {
+        finish_resolving(io, i, "cannot start a resolver thread");
+        return;
+    }
+    set_state(io, link, LINK_RESOLVING);
+    redlock__node_start_lookup_timer(redlock__engine_node(io->engine, i));
 }
 
-static void take_lookup(struct redlock__io *io, uint32_t i)
+/* Apply the result of the running lookup, or stop waiting for it if it is overdue. */
+static void check_lookup(struct redlock__io *io, uint32_t i)
 {
     struct link *link = &io->links[i];
-    const char *text = NULL;
+    struct redlock__addresses found;
+    const char *error = NULL;
 
-    if (!redlock__lookup_result(link->lookup, &link->addresses, &text))
+    if (!redlock__lookup_result(link->lookup, &found, &error)) {
+        if (link->state == LINK_RESOLVING && link->addresses.count != 0 &&
+            redlock__node_lookup_is_overdue(redlock__engine_node(io->engine, i)))
+            try_addresses(io, i);
         return;
+    }
     redlock__lookup_free(link->lookup);
     link->lookup = NULL;
-    if (link->addresses.count == 0)
-        redlock__link_break(io, i, "name: ", text, 0);
-    else
-        try_addresses(io, i);
+    if (found.count != 0)
+        link->addresses = found;
+    if (link->state == LINK_RESOLVING) {
+        finish_resolving(io, i, error);
+    } else if (link->fd >= 0 && !redlock__addresses_contain(&link->addresses, &link->peer)) {
+        link->skip_lookup = true;
+        redlock__link_break(io, i, "", "the host name has a new address; reconnecting", 0);
+    }
 }
 
 static void start_tls(struct redlock__io *io, uint32_t i)
@@ -239,6 +262,6 @@ void redlock__link_do_tasks(struct redlock__io *io, uint32_t i)
         else
             redlock__link_close(io, &io->links[i], task == REDLOCK__TASK_ABORT);
     }
-    if (io->links[i].state == LINK_RESOLVING)
-        take_lookup(io, i);
+    if (io->links[i].lookup != NULL)
+        check_lookup(io, i);
 }

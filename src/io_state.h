@@ -38,10 +38,12 @@ struct link {
     bool blocked;        /* the kernel took no more */
     uint32_t registered; /* with epoll; 0: not */
     const struct redlock__endpoint *endpoint;
-    struct redlock__tls_stream *tls; /* NULL: none, or not yet */
-    struct redlock__lookup *lookup;  /* NULL: none running */
-    uint32_t first, tried;           /* addresses: where to begin, how many were tried */
-    struct redlock__addresses addresses;
+    struct redlock__tls_stream *tls;     /* NULL: none, or not yet */
+    struct redlock__lookup *lookup;      /* NULL: none running */
+    uint32_t first, tried;               /* addresses: where to begin, how many were tried */
+    struct redlock__addresses addresses; /* from the last successful lookup */
+    struct redlock__address peer;        /* of the current or last connection */
+    bool skip_lookup;                    /* `addresses` is fresh enough for the next connection */
 };
 
 struct watch {

@@ -48,13 +48,13 @@ static int64_t silence_deadline(const struct redlock__node *node)
     return redlock__add(since_ns, node->config.silence_limit_ns);
 }
 
-/* What it is now; what others see may be earlier. */
+/* Return the exact next deadline. The published deadline may be earlier. */
 static int64_t next_deadline(const struct redlock__node *node)
 {
     if (node->phase == REDLOCK__NODE_PHASE_DOWN)
         return node->retry_ns;
     if (node->phase != REDLOCK__NODE_PHASE_READY)
-        return connect_deadline(node);
+        return redlock__min(connect_deadline(node), node->lookup_deadline_ns);
     return redlock__min(node->ring.min_deadline_ns, silence_deadline(node));
 }
 
@@ -112,6 +112,7 @@ static void enter(struct redlock__node *node, enum redlock__node_phase next, int
     case REDLOCK__NODE_PHASE_CONNECTING:
         node->connecting_since_ns = now_ns;
         node->securing = false;
+        node->lookup_deadline_ns = REDLOCK__NEVER;
         break;
     case REDLOCK__NODE_PHASE_GREETING:
         node->sent = node->end = 0;
@@ -436,6 +437,8 @@ void redlock__node_rest(struct redlock__node *node, int64_t now_ns)
 void redlock__node_handle_deadline(struct redlock__node *node, int64_t now_ns)
 {
     settle_greeting(node, now_ns);
+    if (now_ns >= node->lookup_deadline_ns)
+        node->lookup_deadline_ns = REDLOCK__NEVER;
     node->overdue_ns = now_ns;
     node->uneven = true;
     bool ready = node->phase == REDLOCK__NODE_PHASE_READY;
@@ -466,6 +469,20 @@ enum redlock__node_task redlock__node_take_task(struct redlock__node *node, int6
         return task;
     enter(node, REDLOCK__NODE_PHASE_CONNECTING, now_ns);
     return REDLOCK__TASK_CONNECT;
+}
+
+void redlock__node_start_lookup_timer(struct redlock__node *node)
+{
+    int64_t wait_ns =
+        redlock__min(REDLOCK__LOOKUP_WAIT_MS * REDLOCK__MS, node->config.connect_timeout_ns / 2);
+
+    node->lookup_deadline_ns = redlock__add(node->connecting_since_ns, wait_ns);
+    set_deadline(node, next_deadline(node));
+}
+
+bool redlock__node_lookup_is_overdue(const struct redlock__node *node)
+{
+    return node->lookup_deadline_ns == REDLOCK__NEVER;
 }
 
 void redlock__node_securing(struct redlock__node *node)

@@ -32,6 +32,7 @@ enum {
     REDLOCK__NODE_MAX_OUT = 64 * 1024 * 1024, /* bytes waiting to be sent */
     REDLOCK__BACKOFF_BASE_MS = 20,            /* first pause after a failed connect */
     REDLOCK__BACKOFF_CAP_MS = 1000,           /* longest, before a jitter of a quarter */
+    REDLOCK__LOOKUP_WAIT_MS = 100,            /* before a name's previous addresses are used */
     REDLOCK__HURRY_MS = 100                   /* a call may ask for a connect this often */
 };
 
@@ -150,6 +151,11 @@ void redlock__node_handle_deadline(struct redlock__node *node, int64_t now_ns);
  * or ABORT comes before the CONNECT that follows it. */
 enum redlock__node_task redlock__node_take_task(struct redlock__node *node, int64_t now_ns);
 bool redlock__node_has_task(const struct redlock__node *node, int64_t now_ns);
+
+/* Time the name lookup of a CONNECTING node. The lookup is overdue after REDLOCK__LOOKUP_WAIT_MS,
+ * or after half the connect timeout if that is shorter. */
+void redlock__node_start_lookup_timer(struct redlock__node *node);
+bool redlock__node_lookup_is_overdue(const struct redlock__node *node);
 
 /* While CONNECTING: the peer took the connection, and TLS's handshake has begun. */
 void redlock__node_securing(struct redlock__node *node);

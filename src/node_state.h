@@ -38,6 +38,7 @@ struct redlock__node {
 
     int64_t connecting_since_ns; /* of the present or last connect */
     bool securing;               /* in it: only the handshake of TLS is missing */
+    int64_t lookup_deadline_ns;  /* REDLOCK__NEVER unless the lookup timer is running */
     int64_t ready_since_ns;
     int64_t pause_ms; /* before the connect after the next failure; 0: at once */
     uint64_t random;

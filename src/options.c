@@ -172,11 +172,6 @@ static int check_node(struct redlock__settings *settings, uint32_t i, const redl
         say(text, size, "node %u: %s", (unsigned)i + 1, reason);
         return rc;
     }
-    if (o->external_loop && !endpoint->numeric) {
-        say(text, size, "node %u, %s: with external_loop a host must be a numeric address",
-            (unsigned)i + 1, endpoint->address);
-        return REDLOCK_ERR_ARGUMENT;
-    }
     if (endpoint->password == NULL && o->password != NULL) {
         endpoint->password = copy_text(o->password, strlen(o->password));
         if (endpoint->password == NULL)

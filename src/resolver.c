@@ -121,6 +121,16 @@ bool redlock__resolve_directly(const struct redlock__endpoint *endpoint,
     return addresses->count != 0;
 }
 
+bool redlock__addresses_contain(const struct redlock__addresses *addresses,
+                                const struct redlock__address *address)
+{
+    for (uint32_t i = 0; i < addresses->count; i++)
+        if (addresses->list[i].len == address->len &&
+            memcmp(&addresses->list[i].storage, &address->storage, address->len) == 0)
+            return true;
+    return false;
+}
+
 /* ---- lookups ------------------------------------------------------------ */
 
 /* Frees it if this was the last owner; called with the mutex held. */

@@ -32,6 +32,10 @@ struct redlock__addresses {
 bool redlock__resolve_directly(const struct redlock__endpoint *endpoint,
                                struct redlock__addresses *addresses);
 
+/* Return true if `address` is in the list. */
+bool redlock__addresses_contain(const struct redlock__addresses *addresses,
+                                const struct redlock__address *address);
+
 struct redlock__lookup;
 
 /* Starts a lookup; wake_fd (a non-blocking pipe) gets one byte when it is over. NULL: no memory

@@ -298,20 +298,6 @@ START_TEST(test_password_option_is_for_nodes_without_one)
 }
 END_TEST
 
-START_TEST(test_external_loop_needs_numbers)
-{
-    const char *const names[] = {"redis://127.0.0.1", "redis://localhost"};
-    const char *const numbers[] = {"redis://127.0.0.1", "redis://[::1]", "unix:///s"};
-    redlock_options options = with_nodes(names, 2);
-
-    options.external_loop = 1;
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "node 2, localhost:6379");
-    options = with_nodes(numbers, 3);
-    options.external_loop = 1;
-    ck_assert_int_eq(try(&options), 0);
-}
-END_TEST
-
 /* Pieces of endpoints in random order: nothing crashes, nothing leaks, an address always fits. */
 START_TEST(test_random_endpoints)
 {
@@ -808,7 +794,6 @@ static Suite *options_suite(void)
     tcase_add_loop_test(endpoints, test_texts_never_show_a_secret, 0, 13);
     tcase_add_loop_test(endpoints, test_duplicates_are_named, 0, 4);
     tcase_add_test(endpoints, test_password_option_is_for_nodes_without_one);
-    tcase_add_test(endpoints, test_external_loop_needs_numbers);
     tcase_add_loop_test(endpoints, test_random_endpoints, 0, 10);
     suite_add_tcase(suite, endpoints);
     tcase_add_test(client, test_defaults);
