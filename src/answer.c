@@ -73,6 +73,15 @@ bool redlock__error_is_transient(const char *text)
     return begins_with_one(text, words, sizeof words / sizeof words[0]);
 }
 
+bool redlock__error_is_from_replica(const char *text)
+{
+    static const char *const words[] = {"READONLY ", "MASTERDOWN "};
+
+    /* Before Redis 7, an error inside a script is wrapped in "ERR Error running script". */
+    return begins_with_one(text, words, sizeof words / sizeof words[0]) ||
+           strstr(text, "-READONLY ") != NULL;
+}
+
 static bool starts_with(const struct redisReply *reply, const char *prefix)
 {
     size_t len = strlen(prefix);

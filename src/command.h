@@ -193,6 +193,9 @@ bool redlock__error_is_permanent(const char *text);
  * An unrecognized error is neither permanent nor transient. */
 bool redlock__error_is_transient(const char *text);
 
+/* Return true for an error that only a replica sends. */
+bool redlock__error_is_from_replica(const char *text);
+
 /* Copies at most size - 1 bytes, replacing those that are not printable ASCII by
  * '?'. Always terminates. */
 void redlock__printable(char *to, size_t size, const char *from, size_t len);

@@ -201,6 +201,9 @@ static bool take_replication(struct redlock__facts *facts, const redisReply *rep
     if (!info_number(reply, "second_repl_offset", &facts->second_offset))
         facts->replicas = facts->second_offset = -1;
     facts->replica = role != NULL && strncmp(role, "master", 6) != 0;
+    if (role != NULL)
+        (void)snprintf(facts->demotion, sizeof facts->demotion, "%s",
+                       facts->replica ? "the server is a replica" : "");
     return true;
 }
 
@@ -379,6 +382,8 @@ void redlock__facts_take(struct redlock__facts *facts, enum redlock__command com
 
     if (reply->type == REDIS_REPLY_ERROR && reply->str != NULL)
         redlock__printable(error, sizeof error, reply->str, reply->len);
+    if (redlock__error_is_from_replica(error))
+        memcpy(facts->demotion, error, sizeof facts->demotion);
     if (fact >= REDLOCK__FACTS) {
         note_refusal(facts, command, reply);
         return;

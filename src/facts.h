@@ -51,6 +51,7 @@ struct redlock__facts {
     int64_t uptime_s;                /* -1 if INFO does not report it */
     int64_t uptime_read_ns;
     bool replica;
+    char demotion[REDLOCK_TEXT_LEN]; /* latest sign of a replica: an error or its role; or "" */
     int64_t replicas;                /* connected_slaves, or -1 if unknown */
     int64_t second_offset;           /* second_repl_offset, or -1 if none or unknown */
     bool durable;                    /* on disk before it is acknowledged */

@@ -229,6 +229,14 @@ static void reset_connection(int fd)
     (void)connect(fd, &nowhere, sizeof nowhere);
 }
 
+static bool leads_to_replica(const struct redlock__io *io, const struct link *link)
+{
+    const struct redlock__node *node =
+        redlock__engine_node(io->engine, (uint32_t)(link - io->links));
+
+    return redlock__node_facts(node)->demotion[0] != '\0';
+}
+
 void redlock__link_close(struct redlock__io *io, struct link *link, bool abort_it)
 {
     if (abort_it && link->fd >= 0) {
@@ -240,9 +248,11 @@ void redlock__link_close(struct redlock__io *io, struct link *link, bool abort_i
         data = redlock__tls_output(link->tls, &len);
         (void)send(link->fd, data, len, MSG_NOSIGNAL);
     }
-    /* Its time is over: begin with the next one. */
+    /* Start with the next address if this one timed out or led to a replica. */
     if (link->state == LINK_CONNECTING || link->state == LINK_SECURING)
         link->first += link->tried;
+    else if (link->state == LINK_OPEN && leads_to_replica(io, link))
+        link->first++;
     close_descriptor(io, link);
     set_state(io, link, LINK_CLOSED);
 }

@@ -48,6 +48,15 @@ static int64_t silence_deadline(const struct redlock__node *node)
     return redlock__add(since_ns, node->config.silence_limit_ns);
 }
 
+/* Return when to close a connection to a replica. After a failover, only a new connection follows
+ * the DNS name or load balancer to the new primary. */
+static int64_t failover_deadline(const struct redlock__node *node)
+{
+    if (node->facts.demotion[0] == '\0')
+        return REDLOCK__NEVER;
+    return redlock__add(node->ready_since_ns, REDLOCK__REPLICA_RETRY_MS * REDLOCK__MS);
+}
+
 /* Return the exact next deadline. The published deadline may be earlier. */
 static int64_t next_deadline(const struct redlock__node *node)
 {
@@ -55,7 +64,8 @@ static int64_t next_deadline(const struct redlock__node *node)
         return node->retry_ns;
     if (node->phase != REDLOCK__NODE_PHASE_READY)
         return redlock__min(connect_deadline(node), node->lookup_deadline_ns);
-    return redlock__min(node->ring.min_deadline_ns, silence_deadline(node));
+    return redlock__min(node->ring.min_deadline_ns,
+                        redlock__min(silence_deadline(node), failover_deadline(node)));
 }
 
 static void set_deadline(struct redlock__node *node, int64_t deadline_ns)
@@ -237,13 +247,15 @@ static void settle_greeting(struct redlock__node *node, int64_t now_ns)
     }
 }
 
-/* Of the oldest entry, from the reply that was read. */
+/* Decode the reply to request `e`, record any server info in it, and free the reply. */
 static void take_answer(struct redlock__node *node, const struct redlock__pending *e,
                         redisReply *reply, int64_t now_ns, struct redlock__answer *answer)
 {
     redlock__decode(e->tag.command, reply, answer);
     if (reply->type == REDIS_REPLY_ERROR || e->tag.command >= REDLOCK__CMD_INFO_SERVER)
         redlock__facts_take(&node->facts, e->tag.command, reply, e->queued_ns, now_ns);
+    if (failover_deadline(node) < node->deadline_ns)
+        set_deadline(node, redlock__max(failover_deadline(node), now_ns));
     freeReplyObject(reply);
 }
 
@@ -443,7 +455,9 @@ void redlock__node_handle_deadline(struct redlock__node *node, int64_t now_ns)
     node->uneven = true;
     bool ready = node->phase == REDLOCK__NODE_PHASE_READY;
     bool greeting = node->phase == REDLOCK__NODE_PHASE_GREETING;
-    if (ready && now_ns >= silence_deadline(node))
+    if (ready && now_ns >= failover_deadline(node))
+        fail(node, now_ns, "%s; reconnecting to find the primary", node->facts.demotion);
+    else if (ready && now_ns >= silence_deadline(node))
         fail(node, now_ns, "silent for %" PRId64 " ms",
              node->config.silence_limit_ns / REDLOCK__MS);
     if ((greeting || node->phase == REDLOCK__NODE_PHASE_CONNECTING) &&

@@ -10,7 +10,7 @@
  * answers. A request that missed its deadline costs a vote, not the connection: it
  * keeps its place, its late answer is consumed there. Only silence (no
  * byte received, with a request pending, for longer than the silence limit), a
- * protocol error or an overfull queue closes the link.
+ * protocol error, an overfull queue or a server that is a replica closes the link.
  *
  * The driver (io.c, or a test's simulator) does what redlock__node_take_task() says,
  * moves bytes, and reports; the engine queues requests and pulls results.
@@ -33,6 +33,7 @@ enum {
     REDLOCK__BACKOFF_BASE_MS = 20,            /* first pause after a failed connect */
     REDLOCK__BACKOFF_CAP_MS = 1000,           /* longest, before a jitter of a quarter */
     REDLOCK__LOOKUP_WAIT_MS = 100,            /* before a name's previous addresses are used */
+    REDLOCK__REPLICA_RETRY_MS = 1000,         /* minimum lifetime of a connection to a replica */
     REDLOCK__HURRY_MS = 100                   /* a call may ask for a connect this often */
 };
 

@@ -231,7 +231,7 @@ static void judge_primary(const struct checkup *checkup, size_t i, struct findin
     const redlock_node_health *node = &checkup->members.nodes[i];
     const char *remedy = remedy_for(node->text);
 
-    if (!is_ready(checkup, i)) {
+    if (!is_ready(checkup, i) && node->eligibility != REDLOCK_ELIGIBILITY_REPLICA) {
         add(findings, 1, "unreachable", i,
             remedy ? remedy : "see that it runs and can be reached from here, or mend its URI",
             "no connection: %s", node->text[0] ? node->text : "none in time");

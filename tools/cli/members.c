@@ -100,7 +100,9 @@ int64_t members_wait_ms(const struct members *members, size_t quorum)
 
 static int is_misfit(const redlock_node_health *node)
 {
-    return node->state == REDLOCK_NODE_READY && node->eligibility >= REDLOCK_ELIGIBILITY_REPLICA;
+    /* The connection to a replica is replaced every second, so it may not be ready. */
+    return node->eligibility == REDLOCK_ELIGIBILITY_REPLICA ||
+           (node->state == REDLOCK_NODE_READY && node->eligibility > REDLOCK_ELIGIBILITY_REPLICA);
 }
 
 int members_misfit(const struct members *members)
