@@ -62,7 +62,7 @@ bool redlock__is_refusal(const char *text)
 
 bool redlock__error_is_permanent(const char *text)
 {
-    return strncmp(text, "NOPERM", 6) == 0 || redlock__is_refusal(text);
+    return redlock__error_is_acl(text) || redlock__is_refusal(text);
 }
 
 bool redlock__error_is_transient(const char *text)
@@ -71,6 +71,24 @@ bool redlock__error_is_transient(const char *text)
                                         "NOREPLICAS ", "READONLY ", "OOM "};
 
     return begins_with_one(text, words, sizeof words / sizeof words[0]);
+}
+
+bool redlock__error_is_acl(const char *text)
+{
+    static const char *const words[] = {"NOPERM", "ERR The user executing the script",
+                                        "ERR ACL failure in script"};
+
+    return begins_with_one(text, words, sizeof words / sizeof words[0]);
+}
+
+const char *redlock__explain_error(char text[REDLOCK_TEXT_LEN], const char *error,
+                                   const char *permissions)
+{
+    if (redlock__error_is_acl(error))
+        (void)snprintf(text, REDLOCK_TEXT_LEN, "%s; grant %s", error, permissions);
+    else
+        (void)snprintf(text, REDLOCK_TEXT_LEN, "%s", error);
+    return text;
 }
 
 bool redlock__error_is_from_replica(const char *text)

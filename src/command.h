@@ -193,6 +193,12 @@ bool redlock__error_is_permanent(const char *text);
  * An unrecognized error is neither permanent nor transient. */
 bool redlock__error_is_transient(const char *text);
 
+/* Return true if an ACL rule caused the error. */
+bool redlock__error_is_acl(const char *text);
+/* Write the server's `error` to `text`, followed by "; grant `permissions`" if an ACL rule caused
+ * it. Return `text`. */
+const char *redlock__explain_error(char text[REDLOCK_TEXT_LEN], const char *error,
+                                   const char *permissions);
 /* Return true for an error that only a replica sends. */
 bool redlock__error_is_from_replica(const char *text);
 

@@ -392,8 +392,10 @@ void redlock__facts_take(struct redlock__facts *facts, enum redlock__command com
         facts->mark_refused = redlock__error_is_permanent(error);
         memcpy(facts->mark_error, error, sizeof facts->mark_error);
     }
-    if (command == REDLOCK__CMD_RECOVER)
+    if (command == REDLOCK__CMD_RECOVER) {
         facts->recover_refused = redlock__error_is_permanent(error);
+        memcpy(facts->recover_error, error, sizeof facts->recover_error);
+    }
     if (reply->type == REDIS_REPLY_ERROR && keeps_previous_value(command, error))
         return;
     facts->given[fact] = take(facts, fact, reply, asked_ns, read_ns);

@@ -64,9 +64,10 @@ struct redlock__facts {
     char seen[REDLOCK__SEEN_LEN]; /* the key's value: the primary's time in microseconds, or two */
     int64_t seen_age_us, seen_asked_ns;
     struct redlock__sample sample;
-    char base_text[REDLOCK__BASE_LEN]; /* "": there is none */
-    int64_t floor, floor_asked_ns;     /* -1: there is none, nor a base */
-    bool recover_refused;              /* on this connection */
+    char base_text[REDLOCK__BASE_LEN];    /* "": there is none */
+    int64_t floor, floor_asked_ns;        /* -1: there is none, nor a base */
+    char recover_error[REDLOCK_TEXT_LEN]; /* from the last write of the base, or "" */
+    bool recover_refused;                 /* on this connection */
 };
 
 /* The kind of fact a command asks for; REDLOCK__FACTS: none. */

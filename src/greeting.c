@@ -48,6 +48,13 @@ bool redlock__greeting_answered(struct redlock__node *node, const struct redisRe
     redlock__ring_pop(&node->ring);
     redlock__decode(asked.tag.command, reply, answer);
     redlock__facts_take(&node->facts, asked.tag.command, reply, asked.queued_ns, now_ns);
+    node->handshake_error[0] = '\0';
+    if (reply->type == REDIS_REPLY_ERROR) {
+        redlock__printable(node->handshake_error, sizeof node->handshake_error, reply->str,
+                           reply->len);
+        redlock__conceal(node->handshake_error, sizeof node->handshake_error,
+                         node->config.password);
+    }
     node->greeting--;
     return answer->vote == REDLOCK_VOTE_OURS;
 }

@@ -282,6 +282,7 @@ static void sum_up_fencing(struct redlock__engine *engine, struct redlock__init 
     }
     for (uint32_t i = 0; i < engine->n && init->config.fence_base; i++) {
         redlock_node_result *result = &init->results[i];
+        char text[REDLOCK_TEXT_LEN];
 
         if (!has(init->rebased, i) || result->vote != REDLOCK_VOTE_OURS)
             continue;
@@ -290,7 +291,7 @@ static void sum_up_fencing(struct redlock__engine *engine, struct redlock__init 
                            engine->members[i].base.number);
             continue;
         }
-        tell(init, i, REDLOCK_VOTE_ERROR, redlock__watch_oblivion(engine, i));
+        tell(init, i, REDLOCK_VOTE_ERROR, redlock__watch_oblivion(engine, i, text));
         init->result = REDLOCK_NO_QUORUM;
     }
 }

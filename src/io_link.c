@@ -60,8 +60,10 @@ void redlock__link_lose(struct redlock__io *io, uint32_t i, const char *what, in
 
     if (guess != NULL && ended)
         redlock__link_break(io, i, "TLS: ", guess, 0);
-    else if (ended && link->tls == NULL && greeting && !link->endpoint->local)
-        redlock__link_break(io, i, "", "closed before any answer, is it a TLS port?", 0);
+    else if (ended && greeting)
+        redlock__link_break(
+            io, i, "", "connection closed during the handshake; check the URI's scheme and port",
+            0);
     else
         redlock__link_break(io, i, what, number == 0 ? "closed by the primary" : NULL, number);
 }

@@ -284,17 +284,17 @@ static int64_t probation_end(const struct redlock__member *member,
     return end;
 }
 
-/* Its own key of this run can't be written: who comes later begins anew. */
+/* Describe a quarantine whose start cannot be stored on the node, so each client times its own. */
 static struct redlock__standing stand_untimed(const struct redlock__member *member, int64_t end_ns,
                                               int64_t now_ns)
 {
     const char *why = member->facts.refusal[REDLOCK__FACT_SEEN];
-    bool right = redlock__error_is_permanent(why);
+    char error[REDLOCK_TEXT_LEN];
 
-    return stand(REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
-                 "may have forgotten a lease; counts when watched by this client for %" PRId64
-                 " s more: %s%s",
-                 seconds(end_ns - now_ns), why, right ? "; grant +eval +set ~libredlock:*" : "");
+    return stand(
+        REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
+        "may have forgotten a lease; counts when watched by this client for %" PRId64 " s more: %s",
+        seconds(end_ns - now_ns), redlock__explain_error(error, why, "+eval +set ~libredlock:*"));
 }
 
 /* Apply the restart rules of strict mode. */
@@ -339,15 +339,14 @@ static struct redlock__standing stand_refused(const struct redlock__member *memb
                                               enum redlock__fact fact, const char *right,
                                               int64_t now_ns)
 {
-    const char *why = member->facts.refusal[fact];
-    bool counts = !fleet->strict;
+    char error[REDLOCK_TEXT_LEN];
 
-    if (!redlock__error_is_permanent(why) && !counts)
+    (void)redlock__explain_error(error, member->facts.refusal[fact], right);
+    if (fleet->strict)
         return stand(REDLOCK_ELIGIBILITY_UNREADABLE, false, REDLOCK__NEVER,
-                     "it doesn't say who it is, so its vote can't count: %s", why);
-    return stand(counts ? REDLOCK_ELIGIBILITY_CAN_VOTE : REDLOCK_ELIGIBILITY_UNREADABLE, counts,
-                 counts ? now_ns : REDLOCK__NEVER, "grant %s: without it %s (%s)", right,
-                 counts ? "nobody checks who this is" : "its vote can't count", why);
+                     "strict mode needs server info: %s", error);
+    return stand(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns, "can vote without server info: %s",
+                 error);
 }
 
 static struct redlock__standing stand_stepped(const struct redlock__member *member,

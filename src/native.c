@@ -262,29 +262,24 @@ static bool ask_owner(struct redlock__engine *engine, uint32_t node,
     return sent != 0;
 }
 
-/* Name the missing permissions when scripts and all `safe` native commands are refused. */
-static void explain(const struct redlock__facts *facts, uint32_t safe,
-                    enum redlock__command command, struct redlock__answer *answer)
+/* Append a remedy to the server's error when scripts and all `safe` native commands are refused. */
+static void append_remedy(const struct redlock__facts *facts, uint32_t safe,
+                          enum redlock__command command, struct redlock__answer *answer)
 {
     enum way native = native_way(facts->native, command);
-    bool eval = strncmp(answer->text, "NOPERM", 6) == 0; /* else what the script runs */
-    const char *prefix = eval ? "NOPERM" : "command refused";
-    const char *script = eval                             ? "+eval"
-                         : command == REDLOCK__CMD_EXTEND ? "+eval +get +pttl +pexpire"
-                                                          : "+eval +get +del";
+    const char *script =
+        command == REDLOCK__CMD_EXTEND ? "+eval +get +pttl +pexpire" : "+eval +get +del";
+    size_t used = strlen(answer->text), room = sizeof answer->text - used;
 
-    if (native == BY_SCRIPT)
-        (void)snprintf(answer->text, sizeof answer->text,
-                       "%s for eval: grant %s, or use a server with native commands "
-                       "(Redis 8.4, Valkey 9.0)",
-                       prefix, script);
+    if (!redlock__error_is_acl(answer->text))
+        (void)snprintf(answer->text + used, room, "; enable EVAL on the server");
+    else if (native == BY_SCRIPT)
+        (void)snprintf(answer->text + used, room, "; grant %s", script);
     else if (native_way(safe, command) == BY_SCRIPT)
-        (void)snprintf(answer->text, sizeof answer->text,
-                       "%s for eval: grant %s, or use strict mode, to extend an exported lock",
-                       prefix, script);
+        (void)snprintf(answer->text + used, room,
+                       "; grant %s, or use strict mode, to extend an exported lock", script);
     else
-        (void)snprintf(answer->text, sizeof answer->text, "%s for eval and %s: grant %s or %s",
-                       prefix, rights[native] + 1, script, rights[native]);
+        (void)snprintf(answer->text + used, room, "; grant %s, or %s", script, rights[native]);
 }
 
 /* A command was refused. True: it was asked the other way. */
@@ -298,7 +293,7 @@ static bool go_round(struct redlock__engine *engine, uint32_t node, enum redlock
     if (event->answer.vote != REDLOCK_VOTE_ERROR || !redlock__is_refusal(event->answer.text))
         return false;
     if (way == BY_SCRIPT && (facts->refused & REDLOCK__CAN_EVAL) != 0) {
-        explain(facts, safe, command, &event->answer);
+        append_remedy(facts, safe, command, &event->answer);
         return false;
     }
     if (way == BY_SCRIPT && (asking(event->tag.owner, command) >> node & 1) != 0)

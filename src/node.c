@@ -126,6 +126,7 @@ static void enter(struct redlock__node *node, enum redlock__node_phase next, int
         break;
     case REDLOCK__NODE_PHASE_GREETING:
         node->sent = node->end = 0;
+        node->handshake_error[0] = '\0';
         break;
     case REDLOCK__NODE_PHASE_READY:
         node->connects++;
@@ -465,7 +466,7 @@ void redlock__node_handle_deadline(struct redlock__node *node, int64_t now_ns)
         fail(node, now_ns, "%s within %" PRId64 " ms%s",
              greeting ? "no answer to the greeting" : "no connection",
              node->config.connect_timeout_ns / REDLOCK__MS,
-             node->securing && !greeting ? ": TLS has no answer, is it a TLS port?" : "");
+             node->securing && !greeting ? ": no reply to the TLS handshake" : "");
 }
 
 /* ---- for the driver ----------------------------------------------------- */
@@ -516,9 +517,11 @@ void redlock__node_connected(struct redlock__node *node, int64_t now_ns)
 
 void redlock__node_fail(struct redlock__node *node, const char *text, int64_t now_ns)
 {
-    /* What the primary said before it hung up tells more than that it did. */
+    /* The server may have sent an error that explains why it closed the connection. */
     settle_greeting(node, now_ns);
-    if (node->phase != REDLOCK__NODE_PHASE_DOWN)
+    if (node->phase == REDLOCK__NODE_PHASE_GREETING && node->handshake_error[0] != '\0')
+        fail(node, now_ns, "%s; %s", node->handshake_error, text);
+    else if (node->phase != REDLOCK__NODE_PHASE_DOWN)
         fail(node, now_ns, "%s", text);
 }
 

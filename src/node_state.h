@@ -27,6 +27,8 @@ struct redlock__node {
     bool uneven;        /* requests may be dropped or overdue, which is told before answers */
     int64_t overdue_ns; /* deadlines up to here are missed: as last told */
     struct redlock__facts facts;
+    char handshake_error[REDLOCK_TEXT_LEN]; /* the latest handshake reply if it was an error, or ""
+                                             */
 
     char *out; /* the bytes from out_head to out_tail are unsent */
     size_t out_size, out_head, out_tail;

@@ -189,14 +189,15 @@ static void count(struct redlock__engine *engine, struct redlock__lease *lease)
 
 /* ---- rounds ------------------------------------------------------------- */
 
-/* Why a round's command was not sent to a node. */
+/* Return why a round's command was not sent to node i. The result may be stored in `text`. */
 static const char *unsent_text(const struct redlock__engine *engine, uint32_t i,
-                               enum redlock__command command, redlock_vote vote)
+                               enum redlock__command command, redlock_vote vote,
+                               char text[REDLOCK_TEXT_LEN])
 {
     if (vote == REDLOCK_VOTE_DOWN)
         return redlock__engine_absence(engine->nodes[i]);
     if (vote == REDLOCK_VOTE_INELIGIBLE)
-        return (engine->counting >> i & 1) != 0 ? redlock__watch_oblivion(engine, i)
+        return (engine->counting >> i & 1) != 0 ? redlock__watch_oblivion(engine, i, text)
                                                 : engine->standings[i].text;
     if (command == REDLOCK__CMD_SETTLE)
         return "not asked: its key can't be ours";
@@ -226,10 +227,11 @@ void redlock__explain_unsent(struct redlock__engine *engine, struct redlock__lea
 {
     for (uint32_t i = 0; i < engine->n; i++) {
         redlock_vote vote = unsent_vote(engine, i, command);
+        char text[REDLOCK_TEXT_LEN];
 
         if ((sent >> i & 1) == 0)
             redlock__lease_record(lease, UINT32_C(1) << i, vote,
-                                  unsent_text(engine, i, command, vote), 0);
+                                  unsent_text(engine, i, command, vote, text), 0);
     }
 }
 
@@ -249,10 +251,11 @@ static void report_unsent(struct redlock__engine *engine, struct redlock__lease 
         cut = redlock__grant_cut(lease->grant, lease->extend_ttl_ms);
     for (; unsent != 0; unsent &= unsent - 1) {
         uint32_t i = redlock__first(unsent);
+        char text[REDLOCK_TEXT_LEN];
 
         news.nodes = UINT32_C(1) << i;
         news.vote = unsent_vote(engine, i, news.command);
-        news.text = unsent_text(engine, i, news.command, news.vote);
+        news.text = unsent_text(engine, i, news.command, news.vote, text);
         if (news.vote == REDLOCK_VOTE_NONE && (cut >> i & 1) != 0)
             news.text = "not asked: an extend to less, sent before, may still arrive there";
         redlock__lease_answer(lease, &news, now_ns);

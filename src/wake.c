@@ -15,7 +15,7 @@
  */
 #include "wake.h"
 
-#include <string.h>
+#include <stdio.h>
 
 #include "engine_state.h"
 #include "hash.h"
@@ -81,7 +81,7 @@ static uint32_t primary_of(const struct redlock__engine *engine, const struct re
 static void back_off(struct redlock__engine *engine, int64_t until_ns[], uint32_t primary,
                      const char *why, int64_t now_ns)
 {
-    bool rights = strncmp(why, "NOPERM", 6) == 0;
+    char error[REDLOCK_TEXT_LEN], text[2 * REDLOCK_TEXT_LEN];
     bool permanent = redlock__error_is_permanent(why);
     bool *logged = permanent ? &engine->wake.logged_permanent : &engine->wake.logged_other;
 
@@ -89,11 +89,11 @@ static void back_off(struct redlock__engine *engine, int64_t until_ns[], uint32_
     if (*logged)
         return;
     *logged = true;
+    (void)snprintf(
+        text, sizeof text, "wake-ups failed, so waiters poll: %s",
+        redlock__explain_error(error, why, "+blpop +lpush +pexpire +del +set on ~libredlock:*"));
     redlock__engine_say(engine, REDLOCK_LOG_WARNING, redlock__node_address(engine->nodes[primary]),
-                        rights
-                            ? "waiters can't be woken: grant +blpop +lpush +pexpire +del +set on "
-                              "~libredlock:*; until then they poll"
-                            : why);
+                        text);
 }
 
 /* ---- pushing ------------------------------------------------------------ */

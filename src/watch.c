@@ -236,7 +236,8 @@ bool redlock__watch_remembers(const struct redlock__engine *engine, uint32_t i)
     return redlock__member_remembers(&engine->members[i]);
 }
 
-const char *redlock__watch_oblivion(const struct redlock__engine *engine, uint32_t i)
+const char *redlock__watch_oblivion(const struct redlock__engine *engine, uint32_t i,
+                                    char text[REDLOCK_TEXT_LEN])
 {
     const struct redlock__facts *facts = &engine->members[i].facts;
     uint32_t knowing = 0;
@@ -244,14 +245,19 @@ const char *redlock__watch_oblivion(const struct redlock__engine *engine, uint32
     if (!engine->fleet.marked)
         return "fencing needs initialized nodes: run 'redlock init --max-ttl DURATION'";
     if (!facts->given[REDLOCK__FACT_FLOOR])
-        return "fencing needs its keys: grant +eval +zadd +zscore +zrange ~libredlock:*";
+        return redlock__explain_error(text, facts->refusal[REDLOCK__FACT_FLOOR],
+                                      "+eval +zadd +zscore +zrange ~libredlock:*");
+    if (!engine->fleet.based && !facts->given[REDLOCK__FACT_CLOCK])
+        return redlock__explain_error(text, facts->refusal[REDLOCK__FACT_CLOCK],
+                                      "+time for fencing, then run redlock init again");
     if (!engine->fleet.based)
-        return facts->given[REDLOCK__FACT_CLOCK] ? "not prepared for fencing: redlock init"
-                                                 : REDLOCK__FENCE_NEEDS_TIME;
-    if (facts->recover_refused ||
-        (facts->mark_refused && !redlock__member_is_marked(&engine->members[i])))
-        return "it can't take fencing numbers over: grant +eval +zadd +zrange +get +set +del "
-               "~libredlock:*";
+        return "not prepared for fencing: redlock init";
+    if (facts->recover_error[0] != '\0')
+        return redlock__explain_error(text, facts->recover_error,
+                                      "+eval +zadd +zrange +get +set +del ~libredlock:*");
+    if (facts->mark_error[0] != '\0' && !redlock__member_is_marked(&engine->members[i]))
+        return redlock__explain_error(text, facts->mark_error,
+                                      "+eval +get +set +del ~libredlock:*");
     for (uint32_t j = 0; j < engine->n; j++)
         knowing += j != i && redlock__watch_remembers(engine, j);
     if (knowing < engine->fleet.quorum)

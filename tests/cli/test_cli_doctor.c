@@ -123,10 +123,10 @@ static const struct {
     int status;
 } rights[] = {
     {"-set", "wrong", "refuses", "it can't lock: NOPERM", 1},
-    {"-eval", "wrong", "refuses", "it can't extend a lock: NOPERM for eval: grant +eval,", 1},
-    {"-eval", "wrong", "refuses", "it can't release a lock: NOPERM for eval: grant +eval,", 1},
-    {"-pexpire", "wrong", "refuses", "for eval: grant +eval +get +pttl +pexpire,", 1},
-    {"-del", "wrong", "refuses", "for eval: grant +eval +get +del,", 1},
+    {"-eval", "wrong", "refuses", "'eval' command; grant +eval +get +pttl +pexpire", 1},
+    {"-eval", "wrong", "refuses", "'eval' command; grant +eval +get +del", 1},
+    {"-pexpire", "wrong", "refuses", "; grant +eval +get +pttl +pexpire", 1},
+    {"-del", "wrong", "refuses", "; grant +eval +get +del", 1},
     {"-zadd", "note", "no_fencing", "it can't give a fencing token: ", 0},
     {"-time", "note", "clock_unknown", "it doesn't tell the time", 0},
     {"-config", "note", "durability_unknown", "grant +config|get", 0},

@@ -293,8 +293,7 @@ static void assert_names_the_right(void)
     for (int i = 0; i < N; i++)
         named += results[i].vote == REDLOCK_VOTE_ERROR &&
                  strstr(results[i].text, "NOPERM") != NULL &&
-                 strstr(results[i].text, "grant +eval, or use a server with native commands "
-                                         "(Redis 8.4, Valkey 9.0)") != NULL;
+                 strstr(results[i].text, "'eval' command; grant +eval") != NULL;
     ck_assert_msg(named >= QUORUM, "%s", results[0].text);
 }
 

@@ -451,7 +451,7 @@ START_TEST(test_plaintext_meets_tls)
     for (int i = 0; i < N; i++)
         uris[i] = tls_uri_of(servers_uri(i));
     options.connect_timeout_ms = 1500; /* they wait for the end of a line */
-    assert_all_say(&options, "no connection within 1500 ms: TLS has no answer, is it a TLS port?");
+    assert_all_say(&options, "no connection within 1500 ms: no reply to the TLS handshake");
     for (int i = 0; i < N; i++) { /* and the other way round */
         static char plain[N][64];
         (void)snprintf(plain[i], sizeof plain[i], "redis:%s", tls_uri(i) + strlen("rediss:"));
@@ -459,7 +459,7 @@ START_TEST(test_plaintext_meets_tls)
     }
     options.ca_file = NULL;
     options.connect_timeout_ms = TOLERANT_MS;
-    assert_all_say(&options, "TLS port");
+    assert_all_say(&options, "check the URI's scheme");
 }
 END_TEST
 
@@ -474,7 +474,7 @@ START_TEST(test_a_silent_peer_is_over_in_time)
     client = new_client(&options);
     assert_rc(try_lock(client, &lock), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_DOWN);
-    assert_texts(client, "no connection within 1500 ms: TLS has no answer, is it a TLS port?");
+    assert_texts(client, "no connection within 1500 ms: no reply to the TLS handshake");
     redlock_client_free(client);
 }
 END_TEST

@@ -163,10 +163,10 @@ START_TEST(without_scripts_and_native_commands_the_missing_right_is_named)
     ck_assert_int_eq(lock->result, REDLOCK_OK);
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_NO_QUORUM);
     sim_run(sim, 5 * SIM_MS); /* its answer may come after the verdict */
-    ck_assert_str_eq(text_of(lock, 0),
-                     _i == 0 ? "NOPERM for eval: grant +eval, or use a server with native commands "
-                               "(Redis 8.4, Valkey 9.0)"
-                             : "NOPERM for eval and set +get: grant +eval or +set +get");
+    ck_assert_ptr_nonnull(strstr(text_of(lock, 0), "NOPERM User u has no permissions to run the"));
+    ck_assert_pstr_eq(strchr(text_of(lock, 0), ';'),
+                      _i == 0 ? "; grant +eval +get +pttl +pexpire"
+                              : "; grant +eval +get +pttl +pexpire, or +set +get");
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_NO_QUORUM);
     sim_run(sim, SIM_S);
     scenario_end(sim);

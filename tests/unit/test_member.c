@@ -157,9 +157,9 @@ static const struct {
      "can't be understood: of a later version?"},
     {is_retired, REDLOCK_ELIGIBILITY_RETIRED, false, "another primary has its place"},
     {refuses_server, REDLOCK_ELIGIBILITY_UNREADABLE, false,
-     "grant +info: without it its vote can't count (NOPERM this user may not)"},
-    {refuses_replication, REDLOCK_ELIGIBILITY_UNREADABLE, false, "grant +info: "},
-    {refuses_marker, REDLOCK_ELIGIBILITY_UNREADABLE, false, "grant +get ~libredlock:*: "},
+     "strict mode needs server info: NOPERM this user may not; grant +info"},
+    {refuses_replication, REDLOCK_ELIGIBILITY_UNREADABLE, false, "; grant +info"},
+    {refuses_marker, REDLOCK_ELIGIBILITY_UNREADABLE, false, "; grant +get ~libredlock:*"},
     {is_fine, REDLOCK_ELIGIBILITY_CAN_VOTE, true, "marked: it has not restarted since"},
     {is_without_marker, REDLOCK_ELIGIBILITY_QUARANTINED, true,
      "has no marker: it is new, or lost its data; counts in 62 s"},
@@ -201,7 +201,7 @@ START_TEST(in_standard_mode_all_but_strangers_count)
         kind = REDLOCK_ELIGIBILITY_CAN_VOTE;
     assert_kind(0, kind);
     if (kinds[_i].kind == REDLOCK_ELIGIBILITY_UNREADABLE)
-        assert_says(0, "without it nobody checks who this is");
+        assert_says(0, "can vote without server info: NOPERM this user may not");
     if (kinds[_i].kind == REDLOCK_ELIGIBILITY_QUARANTINED)
         assert_says(0, "standard mode");
     struct redlock__marker marker;
