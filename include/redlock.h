@@ -764,7 +764,8 @@ typedef enum redlock_eligibility {
     REDLOCK_ELIGIBILITY_REPLICA = 6,         /* from here on: it doesn't belong in the list */
     REDLOCK_ELIGIBILITY_DUPLICATE = 7,       /* the same server as an earlier one */
     REDLOCK_ELIGIBILITY_CONFIG_MISMATCH = 8, /* its marker and ours, or the others', differ */
-    REDLOCK_ELIGIBILITY_EVICTING = 9         /* it may evict locks: maxmemory with such a policy */
+    REDLOCK_ELIGIBILITY_EVICTING = 9,        /* it may evict locks: maxmemory with such a policy */
+    REDLOCK_ELIGIBILITY_UNSUPPORTED = 10     /* a Redis Cluster node or a Sentinel */
 } redlock_eligibility;
 
 typedef struct redlock_node_health {

@@ -91,6 +91,14 @@ const char *redlock__explain_error(char text[REDLOCK_TEXT_LEN], const char *erro
     return text;
 }
 
+bool redlock__error_is_from_cluster(const char *text)
+{
+    static const char *const words[] = {"MOVED ", "ASK ", "CLUSTERDOWN ",
+                                        "ERR SELECT is not allowed in cluster mode"};
+
+    return begins_with_one(text, words, sizeof words / sizeof words[0]);
+}
+
 bool redlock__error_is_from_replica(const char *text)
 {
     static const char *const words[] = {"READONLY ", "MASTERDOWN "};

@@ -199,6 +199,8 @@ bool redlock__error_is_acl(const char *text);
  * it. Return `text`. */
 const char *redlock__explain_error(char text[REDLOCK_TEXT_LEN], const char *error,
                                    const char *permissions);
+/* Return true for an error that only a Redis Cluster node sends. */
+bool redlock__error_is_from_cluster(const char *text);
 /* Return true for an error that only a replica sends. */
 bool redlock__error_is_from_replica(const char *text);
 

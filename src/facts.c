@@ -135,6 +135,19 @@ static const char *other_product(const redisReply *reply)
     return NULL;
 }
 
+static enum redlock__server_mode read_mode(const redisReply *reply)
+{
+    const char *mode = info_line(reply, "redis_mode");
+
+    if (mode == NULL)
+        mode = info_line(reply, "server_mode"); /* Valkey */
+    if (mode != NULL && strncmp(mode, "cluster", 7) == 0)
+        return REDLOCK__SERVER_CLUSTER;
+    if (mode != NULL && strncmp(mode, "sentinel", 8) == 0)
+        return REDLOCK__SERVER_SENTINEL;
+    return REDLOCK__SERVER_STANDALONE;
+}
+
 static void take_product(struct redlock__facts *facts, const redisReply *reply)
 {
     const char *line = other_product(reply), *redis = info_line(reply, "redis_version");
@@ -184,6 +197,7 @@ static bool take_server(struct redlock__facts *facts, const redisReply *reply, i
         facts->uptime_s = MAX_SECONDS;
     facts->uptime_read_ns = read_ns;
     facts->native = native_commands(reply);
+    facts->mode = read_mode(reply);
     take_product(facts, reply);
     return true;
 }
@@ -403,4 +417,12 @@ void redlock__facts_take(struct redlock__facts *facts, enum redlock__command com
     if (!facts->given[fact])
         (void)snprintf(facts->refusal[fact], sizeof facts->refusal[fact], "%s",
                        error[0] != '\0' ? error : "an answer that can't be understood");
+}
+
+const char *redlock__facts_cluster_error(const struct redlock__facts *facts)
+{
+    for (int fact = 0; fact < REDLOCK__FACTS; fact++)
+        if (redlock__error_is_from_cluster(facts->refusal[fact]))
+            return facts->refusal[fact];
+    return NULL;
 }

@@ -40,6 +40,12 @@ enum {
     REDLOCK__SEEN_LEN = 40
 };
 
+enum redlock__server_mode {
+    REDLOCK__SERVER_STANDALONE, /* or unknown */
+    REDLOCK__SERVER_CLUSTER,
+    REDLOCK__SERVER_SENTINEL
+};
+
 struct redlock__facts {
     bool given[REDLOCK__FACTS];
     char refusal[REDLOCK__FACTS][REDLOCK_TEXT_LEN]; /* "": given, or not asked yet */
@@ -47,6 +53,7 @@ struct redlock__facts {
     uint32_t native;                 /* REDLOCK__CAN_*: what a server of its version has */
     uint32_t refused;                /* of that, what it refused on this connection; EVAL as well */
     char server[REDLOCK_SERVER_LEN]; /* "redis 7.0.15"; "": it doesn't say */
+    enum redlock__server_mode mode;
     char run_id[REDLOCK_RUN_ID_LEN]; /* "" if unknown */
     int64_t uptime_s;                /* -1 if INFO does not report it */
     int64_t uptime_read_ns;
@@ -77,5 +84,8 @@ enum redlock__fact redlock__fact_of(enum redlock__command command);
  * this primary refuses. asked_ns: before it was queued. */
 void redlock__facts_take(struct redlock__facts *facts, enum redlock__command command,
                          const struct redisReply *reply, int64_t asked_ns, int64_t read_ns);
+
+/* Return the error that identifies a Redis Cluster node when INFO is unavailable, or NULL. */
+const char *redlock__facts_cluster_error(const struct redlock__facts *facts);
 
 #endif

@@ -56,5 +56,17 @@ bool redlock__greeting_answered(struct redlock__node *node, const struct redisRe
                          node->config.password);
     }
     node->greeting--;
+    /* Cluster nodes and Sentinels have no SELECT. Let INFO identify them, so that they are reported
+     * as misconfigured rather than unreachable. They never vote. */
+    if (asked.tag.command == REDLOCK__CMD_SELECT &&
+        (redlock__error_is_from_cluster(answer->text) || redlock__is_refusal(answer->text))) {
+        memcpy(node->select_error, answer->text, sizeof node->select_error);
+        return true;
+    }
+    if (node->greeting == 0 && node->select_error[0] != '\0' &&
+        node->facts.mode == REDLOCK__SERVER_STANDALONE) {
+        memcpy(answer->text, node->select_error, sizeof answer->text);
+        return false;
+    }
     return answer->vote == REDLOCK_VOTE_OURS;
 }

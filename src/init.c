@@ -119,6 +119,7 @@ static int check_members(struct redlock__engine *engine, struct redlock__init *i
         redlock_eligibility kind = engine->standings[i].kind;
         bool fits = kind != REDLOCK_ELIGIBILITY_REPLICA && kind != REDLOCK_ELIGIBILITY_DUPLICATE &&
                     kind != REDLOCK_ELIGIBILITY_EVICTING &&
+                    kind != REDLOCK_ELIGIBILITY_UNSUPPORTED &&
                     (kind != REDLOCK_ELIGIBILITY_CONFIG_MISMATCH || i + 1 == init->config.replace);
 
         if (!has(ready, i)) {
@@ -128,7 +129,7 @@ static int check_members(struct redlock__engine *engine, struct redlock__init *i
             tell(init, i, REDLOCK_VOTE_DOWN, unanswered);
             rc = rc == 0 ? REDLOCK_NO_QUORUM : rc;
         } else if (kind == REDLOCK_ELIGIBILITY_UNREADABLE || member->facts.mark_refused ||
-                   member->facts.run_id[0] == '\0') {
+                   (fits && member->facts.run_id[0] == '\0')) {
             tell(init, i, REDLOCK_VOTE_ERROR,
                  member->facts.mark_refused ? unmarkable : engine->standings[i].text);
             rc = rc == 0 ? REDLOCK_NO_QUORUM : rc;

@@ -367,9 +367,19 @@ static bool stand_apart(const struct redlock__member *member, const struct redlo
                         int64_t now_ns, struct redlock__standing *standing)
 {
     const struct redlock__facts *facts = &member->facts;
+    const char *cluster_error = redlock__facts_cluster_error(facts);
 
     if (!member->greeted)
         *standing = stand(REDLOCK_ELIGIBILITY_UNKNOWN, false, REDLOCK__NEVER, "not connected yet");
+    else if (facts->mode == REDLOCK__SERVER_SENTINEL)
+        *standing = stand(REDLOCK_ELIGIBILITY_UNSUPPORTED, false, REDLOCK__NEVER,
+                          "this is a Redis Sentinel, which stores no keys; list the Redis server "
+                          "that it monitors");
+    else if (facts->mode == REDLOCK__SERVER_CLUSTER || cluster_error != NULL)
+        *standing =
+            stand(REDLOCK_ELIGIBILITY_UNSUPPORTED, false, REDLOCK__NEVER,
+                  "%s; Redis Cluster is not supported, so list servers with cluster-enabled no",
+                  cluster_error != NULL ? cluster_error : "the server is in cluster mode");
     else if (facts->replica)
         *standing = stand(REDLOCK_ELIGIBILITY_REPLICA, false, REDLOCK__NEVER,
                           "a replica of another server; list that one, and only primaries");

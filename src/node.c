@@ -126,7 +126,7 @@ static void enter(struct redlock__node *node, enum redlock__node_phase next, int
         break;
     case REDLOCK__NODE_PHASE_GREETING:
         node->sent = node->end = 0;
-        node->handshake_error[0] = '\0';
+        node->handshake_error[0] = node->select_error[0] = '\0';
         break;
     case REDLOCK__NODE_PHASE_READY:
         node->connects++;

@@ -27,6 +27,7 @@ struct redlock__node {
     bool uneven;        /* requests may be dropped or overdue, which is told before answers */
     int64_t overdue_ns; /* deadlines up to here are missed: as last told */
     struct redlock__facts facts;
+    char select_error[REDLOCK_TEXT_LEN];    /* reported at the end of the handshake, or "" */
     char handshake_error[REDLOCK_TEXT_LEN]; /* the latest handshake reply if it was an error, or ""
                                              */
 

@@ -340,7 +340,8 @@ static bool rebase(struct redlock__engine *engine, uint32_t ready, int64_t now_n
 static bool in_force(redlock_eligibility kind)
 {
     return kind == REDLOCK_ELIGIBILITY_REPLICA || kind == REDLOCK_ELIGIBILITY_DUPLICATE ||
-           kind == REDLOCK_ELIGIBILITY_CONFIG_MISMATCH || kind == REDLOCK_ELIGIBILITY_EVICTING;
+           kind == REDLOCK_ELIGIBILITY_CONFIG_MISMATCH || kind == REDLOCK_ELIGIBILITY_EVICTING ||
+           kind == REDLOCK_ELIGIBILITY_UNSUPPORTED;
 }
 
 /* Return true if a connected node needs samples to regain its vote, even on an idle client. */

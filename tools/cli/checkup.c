@@ -123,6 +123,9 @@ static void judge_standing(const struct checkup *checkup, size_t i, struct findi
     case REDLOCK_ELIGIBILITY_REPLICA:
         what = "replica";
         break;
+    case REDLOCK_ELIGIBILITY_UNSUPPORTED:
+        what = "unsupported";
+        break;
     case REDLOCK_ELIGIBILITY_DUPLICATE:
         what = "same_server";
         advice = "name each server once: one that votes twice makes no majority";
@@ -283,7 +286,7 @@ static void judge_clock(const struct checkup *checkup, size_t i, int64_t common_
     char text[DURATION_TEXT_LEN];
 
     if (node->offset_bound_us < 0) {
-        if (node->eligibility != REDLOCK_ELIGIBILITY_UNREADABLE)
+        if (node->eligibility < REDLOCK_ELIGIBILITY_UNREADABLE)
             add(findings, 0, "clock_unknown", i, "grant +time",
                 "it doesn't tell the time, so a step of its clock goes unseen");
         return;
