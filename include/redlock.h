@@ -253,6 +253,7 @@ typedef struct redlock_options {
      *   rediss://...                the same, encrypted: see ca_file below
      *   redis://[::1]:6379          IPv6 in brackets
      *   unix:///path/to/socket[?db=n]   (unix://user:password@/path to log in)
+     * Append ?proxy=1 for a proxy such as twemproxy, which forwards only commands with a key.
      * Percent-escapes are decoded in user, password and path.
      */
     const char *const *nodes;

@@ -38,6 +38,7 @@ static struct redlock__engine *make_engine(const redlock_client *client)
         nodes[i].user = endpoint->user;
         nodes[i].password = endpoint->password;
         nodes[i].client_name = settings->client_name;
+        nodes[i].proxy = endpoint->proxy;
         nodes[i].database = endpoint->database;
         nodes[i].connect_timeout_ns = redlock__ms_to_ns(settings->connect_timeout_ms);
         nodes[i].silence_limit_ns = redlock__ms_to_ns(settings->response_timeout_ms);

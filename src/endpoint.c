@@ -84,6 +84,17 @@ static char *percent_decode(const char *from, size_t len, bool *out_of_memory)
     return to;
 }
 
+/* If text[0..*len) ends with `suffix`, shorten *len to exclude it and return true. */
+static bool strip_suffix(const char *text, size_t *len, const char *suffix)
+{
+    size_t suffix_len = strlen(suffix);
+
+    if (*len < suffix_len || memcmp(text + *len - suffix_len, suffix, suffix_len) != 0)
+        return false;
+    *len -= suffix_len;
+    return true;
+}
+
 /* ---- hosts -------------------------------------------------------------- */
 
 /* Recognize a dotted quad. Leading zeros are excluded because some systems read them as octal. */
@@ -289,6 +300,7 @@ static const char *parse_rest(const char *text, bool local, struct redlock__endp
     const char *reason = NULL;
     size_t user_end = authority;
 
+    endpoint->proxy = strip_suffix(text, &len, "?proxy=1");
     while (user_end > 0 && text[user_end - 1] != '@')
         user_end--;
     if (user_end > 0)

@@ -24,6 +24,7 @@ struct redlock__endpoint {
     bool local;                           /* host is the path of a unix socket */
     bool numeric;                         /* host is an IPv4 or IPv6 address */
     bool tls;                             /* rediss:// */
+    bool proxy;                           /* the URI ends with ?proxy=1 */
     uint16_t port;
     uint32_t database;
     char *user;     /* NULL: none */

@@ -419,6 +419,15 @@ void redlock__facts_take(struct redlock__facts *facts, enum redlock__command com
                        error[0] != '\0' ? error : "an answer that can't be understood");
 }
 
+void redlock__facts_skip(struct redlock__facts *facts, enum redlock__command command,
+                         const char *reason)
+{
+    enum redlock__fact fact = redlock__fact_of(command);
+
+    if (fact < REDLOCK__FACTS)
+        (void)snprintf(facts->refusal[fact], sizeof facts->refusal[fact], "%s", reason);
+}
+
 const char *redlock__facts_cluster_error(const struct redlock__facts *facts)
 {
     for (int fact = 0; fact < REDLOCK__FACTS; fact++)

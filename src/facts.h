@@ -85,6 +85,10 @@ enum redlock__fact redlock__fact_of(enum redlock__command command);
 void redlock__facts_take(struct redlock__facts *facts, enum redlock__command command,
                          const struct redisReply *reply, int64_t asked_ns, int64_t read_ns);
 
+/* Record why `command` was not sent, if it is one that reads server info. */
+void redlock__facts_skip(struct redlock__facts *facts, enum redlock__command command,
+                         const char *reason);
+
 /* Return the error that identifies a Redis Cluster node when INFO is unavailable, or NULL. */
 const char *redlock__facts_cluster_error(const struct redlock__facts *facts);
 

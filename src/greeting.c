@@ -4,12 +4,20 @@
  */
 #include "node_state.h"
 
+/* Queue a handshake command if the node supports it, and free `bytes`. Return false if out of
+ * memory. */
 static bool greet(struct redlock__node *node, enum redlock__command command,
                   struct redlock__bytes *bytes, int64_t now_ns)
 {
     struct redlock__tag tag = {.command = command};
-    bool queued = redlock__node_append(node, &tag, bytes, REDLOCK__NEVER, now_ns);
+    bool queued;
 
+    if (!redlock__node_supports(node, command)) {
+        redlock__facts_skip(&node->facts, command, "disabled by ?proxy=1");
+        redlock__bytes_free(bytes);
+        return true;
+    }
+    queued = redlock__node_append(node, &tag, bytes, REDLOCK__NEVER, now_ns);
     node->greeting += queued ? 1 : 0;
     redlock__bytes_free(bytes);
     return queued;

@@ -62,7 +62,8 @@ void redlock__link_lose(struct redlock__io *io, uint32_t i, const char *what, in
         redlock__link_break(io, i, "TLS: ", guess, 0);
     else if (ended && greeting)
         redlock__link_break(
-            io, i, "", "connection closed during the handshake; check the URI's scheme and port",
+            io, i, "connection closed during the handshake; check the URI's scheme and port",
+            link->endpoint->proxy ? "" : ", or append ?proxy=1 to it for a proxy such as twemproxy",
             0);
     else
         redlock__link_break(io, i, what, number == 0 ? "closed by the primary" : NULL, number);

@@ -381,6 +381,22 @@ const struct redlock__facts *redlock__node_facts(const struct redlock__node *nod
     return &node->facts;
 }
 
+bool redlock__node_supports(const struct redlock__node *node, enum redlock__command command)
+{
+    switch (command) {
+    case REDLOCK__CMD_SETNAME:
+    case REDLOCK__CMD_INFO_SERVER:
+    case REDLOCK__CMD_INFO_REPLICATION:
+    case REDLOCK__CMD_INFO_MEMORY:
+    case REDLOCK__CMD_SETTINGS:
+    case REDLOCK__CMD_TIME:
+    case REDLOCK__CMD_BLOCK:
+        return !node->config.proxy;
+    default:
+        return true;
+    }
+}
+
 bool redlock__node_owes(const struct redlock__node *node)
 {
     return owed(node) > 0;

@@ -49,6 +49,7 @@ struct redlock__node_config {
     const char *password;              /* NULL: no AUTH */
     const char *client_name;
     uint32_t database; /* 0: no SELECT */
+    bool proxy;        /* see redlock__node_supports() */
     int64_t connect_timeout_ns;
     int64_t silence_limit_ns;
     uint64_t seed;              /* for the jitter of the back-off */
@@ -107,6 +108,10 @@ uint64_t redlock__node_disconnects(const struct redlock__node *node); /* of thos
  * command that asks for a fact. */
 const struct redlock__facts *redlock__node_facts(const struct redlock__node *node);
 bool redlock__node_owes(const struct redlock__node *node); /* any answer owed, greeting too */
+
+/* Return false if `command` must not be sent. A proxy such as twemproxy closes the connection when
+ * it receives a command that blocks or has no key. */
+bool redlock__node_supports(const struct redlock__node *node, enum redlock__command command);
 
 /*
  * Appends a request to the output. Only in READY. False if it was not queued: out

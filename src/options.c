@@ -184,6 +184,12 @@ static int check_node(struct redlock__settings *settings, uint32_t i, const redl
             (unsigned)i + 1, endpoint->address);
         return REDLOCK_ERR_URI;
     }
+    if (endpoint->proxy && (endpoint->database != 0 || o->replicas != 0)) {
+        say(text, size, "node %u, %s: ?proxy=1 disables %s", (unsigned)i + 1, endpoint->address,
+            endpoint->database != 0 ? "SELECT; remove the database from the URI"
+                                    : "WAIT; remove the replicas option");
+        return REDLOCK_ERR_URI;
+    }
     for (uint32_t j = 0; j < i; j++)
         if (same_server(&settings->endpoints[j], endpoint)) {
             say(text, size, "nodes %u (%s) and %u (%s) are one server. List each server only once.",

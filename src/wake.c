@@ -51,6 +51,8 @@ void redlock__wake_greeted(struct redlock__engine *engine, uint32_t i)
     if (id[0] == '\0')
         id = redlock__node_address(engine->nodes[i]);
     engine->wake.hashes[i] = redlock__hash_text(id);
+    if (!redlock__node_supports(engine->nodes[i], REDLOCK__CMD_BLOCK))
+        engine->wake.no_block_until_ns[i] = REDLOCK__NEVER;
 }
 
 /* The first of `nodes`; n: none. */
