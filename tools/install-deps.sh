@@ -8,7 +8,8 @@ usage: tools/install-deps.sh [--for build|test|ci|full|browser|image]
 Installs what is missing, from the system's packages.
   --for build   library, command line tool, local primaries (the default)
   --for test    also the dependencies of tools/test.sh: Check, g++, binutils, openssl and Python
-  --for ci      also those of tools/test.sh --ci: clang, clang-format, cppcheck and shellcheck
+  --for ci      also those of tools/test.sh --ci: clang, clang-format, cppcheck, shellcheck,
+                twemproxy and HAProxy
   --for full    also those of tools/test.sh --full: Valgrind and Chromium
   --for browser only Chromium, which tests the harness's HTML report
   --for image   only the dependencies of tools/build-image.sh
@@ -38,6 +39,9 @@ want() { # want PACKAGES TEST...: PACKAGES are missing if the command TEST fails
 }
 has_libc() {
     echo '#include <stdio.h>' | cc -E - 2>/dev/null
+}
+has_daemon() {
+    command -v "$1" || [ -x "/usr/sbin/$1" ]
 }
 has_browser() {
     command -v chromium || command -v chromium-browser || command -v google-chrome
@@ -72,6 +76,8 @@ case $purpose in ci | full)
     want clang-format command -v clang-format
     want cppcheck command -v cppcheck
     want shellcheck command -v shellcheck
+    want nutcracker has_daemon nutcracker
+    want haproxy has_daemon haproxy
     ;;
 esac
 if [ "$purpose" = full ]; then
@@ -106,8 +112,8 @@ else
     exit 69
 fi
 
-# Debian's redis-server package starts a server on port 6379; nobody asked for that one. A policy
-# of "start nothing" stands while we install, unless the system has a policy of its own.
+# Debian starts a package's service on installation. Forbid that with a temporary policy, unless
+# the system has its own.
 policy=/usr/sbin/policy-rc.d
 finish() {
     status=$?
@@ -135,12 +141,13 @@ if ! { $sudo apt-get update -q &&
 fi
 rm -f "$log"
 
-# Nor shall it come up at the next boot, where this script brought it.
-case " $missing " in
-*" redis-server "*)
-    if [ -d /run/systemd/system ]; then
-        $sudo systemctl disable --quiet redis-server 2>/dev/null || :
-    fi
-    ;;
-esac
+# Keep the services that this script installed from starting at the next boot.
+for package in $missing; do
+    case $package in redis-server | nutcracker | haproxy)
+        if [ -d /run/systemd/system ]; then
+            $sudo systemctl disable --quiet "$package" 2>/dev/null || :
+        fi
+        ;;
+    esac
+done
 echo "Installed."

@@ -1,0 +1,334 @@
+/*
+ * The CLI against twemproxy, HAProxy, Sentinel and Redis Cluster.
+ */
+#include <check.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "driver.h"
+#include "servers.h"
+#include "support.h"
+#include "worker.h"
+
+/* The last two servers are stopped, and their reserved ports go to the service under test. */
+enum {
+    PRIMARY,
+    STANDBY,
+    SERVICE,
+    SERVICE_EXTRA,
+    SERVER_COUNT
+};
+
+enum {
+    USAGE = 64,
+    NO_QUORUM = 69,
+    BUSY = 75,
+    MISCONFIGURED = 78
+};
+
+static struct driver driver, waiter, service;
+static char config_path[64], state_path[64];
+
+static void set_up(void)
+{
+    char path[8192];
+
+    (void)snprintf(path, sizeof path, "%s:/usr/sbin", getenv("PATH"));
+    ck_assert_int_eq(setenv("PATH", path, 1), 0);
+    servers_start(SERVER_COUNT);
+    servers_kill(SERVICE);
+    servers_kill(SERVICE_EXTRA);
+    service.pid = 0;
+}
+
+static void tear_down(void)
+{
+    if (service.pid != 0) {
+        (void)kill(service.pid, SIGKILL);
+        (void)driver_wait(&service);
+    }
+    (void)unlink(config_path);
+    (void)unlink(state_path);
+    servers_stop();
+}
+
+static const char *port_text(int i)
+{
+    return strchr(servers_address(i), ':') + 1;
+}
+
+static bool succeeds(const char *const *words)
+{
+    driver_start_program(&driver, words, 0);
+    return driver_wait(&driver) == 0;
+}
+
+#define REQUIRE_PROGRAM(name)                                                                      \
+    do {                                                                                           \
+        REQUIRE_TIER(TEST_TIER_CI);                                                                \
+        if (!succeeds(WORDS("sh", "-c", "command -v " name)))                                      \
+            SKIP(name " is not installed; run tools/install-deps.sh --for ci");                    \
+    } while (0)
+
+#define EXPECT_EXIT(status, ...)                                                                   \
+    do {                                                                                           \
+        int actual_ = RUN(&driver, __VA_ARGS__);                                                   \
+        ck_assert_msg(actual_ == (status), "exit %d: %.900s", actual_, driver.err.bytes);          \
+    } while (0)
+
+__attribute__((format(printf, 1, 2))) static void write_config(const char *format, ...)
+{
+    char text[1024];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    (void)driver_file(text, config_path);
+}
+
+/* Make server i the CLI's only node, with `suffix` appended to its URI. */
+static void use_node(int i, const char *suffix)
+{
+    char uri[128];
+
+    (void)snprintf(uri, sizeof uri, "%s%s", servers_uri(i), suffix);
+    driver_set_nodes(WORDS(uri), 1);
+}
+
+static void start_service(const char *const *words)
+{
+    driver_start_program(&service, words, 0);
+    WAIT_UNTIL(succeeds(WORDS("redis-cli", "-p", port_text(SERVICE), "PING")));
+    use_node(SERVICE, "");
+}
+
+static void expect_not_said(const char *text)
+{
+    ck_assert_msg(!strstr(driver.out.bytes, text) && !strstr(driver.err.bytes, text),
+                  "%.900s%.900s", driver.out.bytes, driver.err.bytes);
+}
+
+/* ---- twemproxy ---------------------------------------------------------- */
+
+static void start_twemproxy(void)
+{
+    write_config("locks:\n"
+                 "  listen: %s\n"
+                 "  redis: true\n"
+                 "  servers:\n"
+                 "    - %s:1\n",
+                 servers_address(SERVICE), servers_address(PRIMARY));
+    start_service(WORDS("nutcracker", "-o", "/dev/stderr", "-c", config_path, "-a", "127.0.0.1",
+                        "-s", port_text(SERVICE_EXTRA)));
+}
+
+START_TEST(test_twemproxy_error_names_the_option)
+{
+    REQUIRE_PROGRAM("nutcracker");
+    start_twemproxy();
+    EXPECT_EXIT(NO_QUORUM, "run", "-n", "k", "--", "true");
+    driver_expect_said(&driver, "append ?proxy=1");
+    expect_not_said("TLS");
+
+    use_node(SERVICE, "/1?proxy=1");
+    EXPECT_EXIT(USAGE, "run", "-n", "k", "--", "true");
+    driver_expect_said(&driver, "remove the database");
+    use_node(SERVICE, "?proxy=1");
+    EXPECT_EXIT(USAGE, "run", "-n", "--replicas", "1", "k", "--", "true");
+    driver_expect_said(&driver, "remove the replicas option");
+    EXPECT_EXIT(0, "run", "-n", "k", "--", "true");
+}
+END_TEST
+
+START_TEST(test_twemproxy_supports_every_lock_operation)
+{
+    char token[1024];
+
+    REQUIRE_PROGRAM("nutcracker");
+    start_twemproxy();
+    use_node(SERVICE, "?proxy=1");
+    EXPECT_EXIT(0, "acquire", "--ttl", "10m", "k");
+    ck_assert_int_eq(sscanf(driver.out.bytes, "%1023s", token), 1);
+    EXPECT_EXIT(BUSY, "acquire", "-n", "k");
+    EXPECT_EXIT(0, "extend", "--ttl", "1h", "k", token);
+    ck_assert_int_gt(atol(servers_command(PRIMARY, "TTL", "k", NULL)), 600);
+
+    (void)servers_command(PRIMARY, "CONFIG", "RESETSTAT", NULL);
+    START(&waiter, "run", "--ttl", "10m", "k", "--", "sleep", "600");
+    WAIT_UNTIL(servers_count(PRIMARY, "pttl") >= 3);
+    EXPECT_EXIT(0, "release", "k", token);
+
+    /* Hold the lock until the new holder has sampled the server info. */
+    WAIT_UNTIL(servers_with_key("k") == 1);
+    (void)servers_command(PRIMARY, "CONFIG", "RESETSTAT", NULL);
+    WAIT_UNTIL(servers_count(PRIMARY, "get") >= 1);
+    (void)kill(waiter.pid, SIGTERM);
+    (void)driver_wait(&waiter);
+    ck_assert_int_eq(servers_with_key("k"), 0);
+
+    /* twemproxy logs every command that it rejects. This one must be the first. */
+    ck_assert(!succeeds(WORDS("redis-cli", "-p", port_text(SERVICE), "DBSIZE")));
+    driver_expect(&service, "unsupported command 'DBSIZE'");
+    ck_assert_msg(driver_count(service.err.bytes, "unsupported command") == 1, "%.2000s",
+                  service.err.bytes);
+}
+END_TEST
+
+/* ---- HAProxy ------------------------------------------------------------ */
+
+static void start_haproxy(void)
+{
+    write_config("global\n"
+                 "  maxconn 32\n"
+                 "listen locks\n"
+                 "  bind %s\n"
+                 "  mode tcp\n"
+                 "  retries 0\n"
+                 "  timeout check 1m\n"
+                 "  option tcp-check\n"
+                 "  tcp-check send \"INFO replication\\r\\n\"\n"
+                 "  tcp-check send \"QUIT\\r\\n\"\n"
+                 "  tcp-check expect string role:master\n"
+                 "  server primary %s check inter 100ms\n"
+                 "  server standby %s backup\n",
+                 servers_address(SERVICE), servers_address(PRIMARY), servers_address(STANDBY));
+    start_service(WORDS("haproxy", "-db", "-f", config_path));
+}
+
+/* HAProxy keeps established connections on the demoted server. */
+START_TEST(test_waiter_follows_failover_behind_haproxy)
+{
+    REQUIRE_PROGRAM("haproxy");
+    start_haproxy();
+    (void)servers_command(PRIMARY, "SET", "k", "other", "EX", "600", NULL);
+    START(&waiter, "acquire", "--wait", "10m", "--ttl", "10m", "k");
+    WAIT_UNTIL(servers_count(PRIMARY, "pttl") >= 1);
+    servers_replicate(PRIMARY, STANDBY);
+    ck_assert_int_eq(driver_wait(&waiter), 0);
+    ck_assert_str_eq(servers_command(STANDBY, "EXISTS", "k", NULL), "1");
+}
+END_TEST
+
+START_TEST(test_haproxy_without_servers_is_not_blamed_on_tls)
+{
+    REQUIRE_PROGRAM("haproxy");
+    start_haproxy();
+    servers_kill(PRIMARY);
+    servers_kill(STANDBY);
+    EXPECT_EXIT(NO_QUORUM, "run", "-n", "k", "--", "true");
+    expect_not_said("TLS");
+}
+END_TEST
+
+/* ---- Sentinel and Cluster ----------------------------------------------- */
+
+/* Expect the commands to name `product`, and the remedy of listing a plain server to work. */
+static void expect_unsupported(const char *product)
+{
+    EXPECT_EXIT(MISCONFIGURED, "run", "-n", "k", "--", "true");
+    driver_expect_said(&driver, product);
+    expect_not_said("grant +");
+    EXPECT_EXIT(MISCONFIGURED, "acquire", "--wait", "10m", "k");
+    EXPECT_EXIT(MISCONFIGURED, "init", "--max-ttl", "1m");
+    driver_expect_said(&driver, product);
+    ck_assert_int_ne(RUN(&driver, "doctor", "--sample", "1ms"), 0);
+    driver_expect_said(&driver, product);
+    expect_not_said("grant +");
+
+    use_node(PRIMARY, "");
+    EXPECT_EXIT(0, "run", "-n", "k", "--", "true");
+}
+
+START_TEST(test_sentinel_is_named)
+{
+    write_config("bind 127.0.0.1\n"
+                 "port %s\n"
+                 "sentinel monitor locks 127.0.0.1 %s 1\n",
+                 port_text(SERVICE), port_text(PRIMARY));
+    start_service(WORDS("redis-server", config_path, "--sentinel"));
+    expect_unsupported("Redis Sentinel");
+    use_node(SERVICE, "/1");
+    expect_unsupported("Redis Sentinel");
+}
+END_TEST
+
+START_TEST(test_cluster_is_named)
+{
+    if (servers_command(PRIMARY, "CONFIG", "GET", "cluster-port", NULL)[0] == '\0')
+        SKIP("cluster-port needs Redis 7");
+    write_config("bind 127.0.0.1\n"
+                 "port %s\n"
+                 "cluster-enabled yes\n"
+                 "cluster-port %s\n"
+                 "cluster-config-file %s\n",
+                 port_text(SERVICE), port_text(SERVICE_EXTRA), driver_file("", state_path));
+    start_service(WORDS("redis-server", config_path));
+    expect_unsupported("Redis Cluster");
+    use_node(SERVICE, "/1");
+    expect_unsupported("Redis Cluster");
+
+    (void)servers_command(SERVICE, "ACL", "SETUSER", "default", "-info", NULL);
+    use_node(SERVICE, "");
+    expect_unsupported("CLUSTERDOWN Hash slot not served; Redis Cluster");
+}
+END_TEST
+
+/* ---- restricted servers ------------------------------------------------- */
+
+START_TEST(test_refused_select_does_not_fall_back_to_database_zero)
+{
+    (void)servers_command(PRIMARY, "ACL", "SETUSER", "default", "-select", NULL);
+    use_node(PRIMARY, "/1");
+    ck_assert_int_ne(RUN(&driver, "acquire", "-n", "k"), 0);
+    driver_expect_said(&driver, "'select' command");
+    ck_assert_int_eq(servers_with_key("k"), 0);
+}
+END_TEST
+
+START_TEST(test_disabled_eval_is_not_blamed_on_permissions)
+{
+    if (servers_command(PRIMARY, "SET", "k", "a", "IFEQ", "b", NULL) == NULL)
+        SKIP("this server does not need EVAL");
+    write_config("bind 127.0.0.1\n"
+                 "port %s\n"
+                 "rename-command EVAL \"\"\n",
+                 port_text(SERVICE));
+    start_service(WORDS("redis-server", config_path));
+    ck_assert_int_ne(RUN(&driver, "doctor", "--sample", "1ms"), 0);
+    driver_expect_said(&driver, "ERR unknown command");
+    driver_expect_said(&driver, "; enable EVAL");
+    expect_not_said("grant +");
+    use_node(PRIMARY, "");
+    (void)RUN(&driver, "doctor", "--sample", "1ms");
+    expect_not_said("EVAL");
+}
+END_TEST
+
+static Suite *deployments_suite(void)
+{
+    Suite *suite = suite_create("cli deployments");
+    TCase *tcase = tcase_create("deployments");
+
+    tcase_add_checked_fixture(tcase, set_up, tear_down);
+    tcase_set_timeout(tcase, 120);
+    tcase_add_test(tcase, test_twemproxy_error_names_the_option);
+    tcase_add_test(tcase, test_twemproxy_supports_every_lock_operation);
+    tcase_add_test(tcase, test_waiter_follows_failover_behind_haproxy);
+    tcase_add_test(tcase, test_haproxy_without_servers_is_not_blamed_on_tls);
+    tcase_add_test(tcase, test_sentinel_is_named);
+    tcase_add_test(tcase, test_cluster_is_named);
+    tcase_add_test(tcase, test_refused_select_does_not_fall_back_to_database_zero);
+    tcase_add_test(tcase, test_disabled_eval_is_not_blamed_on_permissions);
+    suite_add_tcase(suite, tcase);
+    return suite;
+}
+
+int main(int argc, char **argv)
+{
+    return worker_main(argc, argv, REDLOCK_CLI_PATH, deployments_suite);
+}
