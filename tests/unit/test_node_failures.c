@@ -456,6 +456,44 @@ END_TEST
 
 /* ------------------------------------------------------------------------- */
 
+START_TEST(an_error_before_a_close_is_kept)
+{
+    connect_node();
+    sent_all();
+    receive("-ERR no upstream host\r\n");
+    redlock__node_fail(node, "closed", now);
+    assert_down("ERR no upstream host; closed");
+}
+END_TEST
+
+static const char *const replica_errors[] = {
+    "-READONLY You can't write against a read only replica.\r\n",
+    "-ERR Error running script (call to f_1): @user_script:1: -READONLY You can't write\r\n",
+    "-MASTERDOWN Link with MASTER is down\r\n"};
+
+START_TEST(a_replica_is_reconnected_at_a_limited_rate)
+{
+    make_ready();
+    ck_assert(ask(REDLOCK__CMD_RELEASE, 1, 5000));
+    sent_all();
+    receive(replica_errors[_i]);
+    (void)pull_all();
+    now += MS(1000) - 1;
+    (void)pull_due();
+    ck_assert_int_eq(redlock__node_phase(node), REDLOCK__NODE_PHASE_READY);
+    now++;
+    ck_assert_int_eq(redlock__node_next_deadline(node), now);
+    (void)pull_due();
+    ck_assert_mem_eq(redlock__node_text(node), replica_errors[_i] + 1,
+                     strlen(replica_errors[_i]) - 3);
+    ck_assert_int_eq(redlock__node_take_task(node, now), REDLOCK__TASK_CLOSE);
+    make_ready();
+    now += MS(5000);
+    (void)pull_due();
+    ck_assert_int_eq(redlock__node_phase(node), REDLOCK__NODE_PHASE_READY);
+}
+END_TEST
+
 static Suite *failures_suite(void)
 {
     Suite *suite = suite_create("node_failures");
@@ -474,6 +512,8 @@ static Suite *failures_suite(void)
     tcase_add_test(failures, an_overfull_queue_fails_the_link);
     tcase_add_test(failures, too_much_output_fails_the_link);
     tcase_add_test(failures, too_much_output_fails_a_link_that_took_some);
+    tcase_add_test(failures, an_error_before_a_close_is_kept);
+    tcase_add_loop_test(failures, a_replica_is_reconnected_at_a_limited_rate, 0, 3);
     suite_add_tcase(suite, failures);
 
     TCase *pauses = tcase_create("pauses");

@@ -1,0 +1,192 @@
+/*
+ * Host names: failover, resolver outages and external event loops.
+ *
+ * This program replaces getaddrinfo(). Every name resolves to 127.0.0.1 and `target_port`.
+ */
+#include <check.h>
+#include <dlfcn.h>
+#include <netdb.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "locking.h"
+#include "redlock.h"
+#include "servers.h"
+#include "support.h"
+
+enum {
+    OLD_PRIMARY,
+    NEW_PRIMARY
+};
+
+enum {
+    DNS_WORKS,
+    DNS_FAILS,
+    DNS_HANGS
+};
+
+enum {
+    TTL_MS = 60000
+};
+
+static const char *const uris[] = {"redis://node.test"};
+static atomic_int target_port, dns_state;
+
+int getaddrinfo(const char *restrict name, const char *restrict port,
+                const struct addrinfo *restrict hints, struct addrinfo **restrict found)
+{
+    int (*real)(const char *, const char *, const struct addrinfo *, struct addrinfo **);
+    char target[16];
+
+    (void)name;
+    (void)port;
+    while (dns_state == DNS_HANGS)
+        (void)poll(NULL, 0, 1);
+    if (dns_state == DNS_FAILS)
+        return EAI_AGAIN;
+    (void)snprintf(target, sizeof target, "%d", atomic_load(&target_port));
+    *(void **)&real = dlsym(RTLD_NEXT, "getaddrinfo");
+    return real("127.0.0.1", target, hints, found);
+}
+
+static void set_up(void)
+{
+    servers_start(2);
+    target_port = servers_port(OLD_PRIMARY);
+    dns_state = DNS_WORKS;
+}
+
+static uint64_t count_connects(const redlock_client *client)
+{
+    redlock_stats stats = {.size = sizeof stats};
+
+    ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
+    return stats.connects;
+}
+
+static redlock_client *connect_client(void)
+{
+    redlock_options options = options_with_timeouts(uris, 1, UNREACHED_MS);
+    redlock_client *client = new_client(&options);
+
+    AWAIT(count_connects(client) == 1);
+    return client;
+}
+
+static void force_reconnect(const redlock_client *client)
+{
+    (void)servers_command(OLD_PRIMARY, "CLIENT", "KILL", "TYPE", "normal", NULL);
+    AWAIT(count_connects(client) >= 2);
+}
+
+static void expect_lock_on_new_primary(redlock_client *client)
+{
+    struct lock_request request = lock_request(TTL_MS, 20000);
+    redlock_lock *lock = acquire(client, &request);
+
+    ck_assert(has_key(NEW_PRIMARY));
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    redlock_client_free(client);
+}
+
+START_TEST(test_readonly_error_triggers_a_new_lookup)
+{
+    redlock_client *client;
+
+    (void)servers_command(OLD_PRIMARY, "ACL", "SETUSER", "default", "-info", NULL);
+    client = connect_client();
+    (void)servers_command(OLD_PRIMARY, "REPLICAOF", "127.0.0.1",
+                          strrchr(servers_refused(), ':') + 1, NULL);
+    target_port = servers_port(NEW_PRIMARY);
+    expect_lock_on_new_primary(client);
+}
+END_TEST
+
+START_TEST(test_replica_role_triggers_lookups_until_the_name_moves)
+{
+    struct lock_request request = lock_request(TTL_MS, 0);
+    redlock_client *client = connect_client();
+
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
+    servers_replicate(OLD_PRIMARY, NEW_PRIMARY);
+    force_reconnect(client);
+    target_port = servers_port(NEW_PRIMARY);
+    expect_lock_on_new_primary(client);
+}
+END_TEST
+
+START_TEST(test_lease_survives_a_resolver_outage)
+{
+    struct lock_request request = lock_request(TTL_MS, 0);
+    redlock_client *client = connect_client();
+    redlock_lock *lock = acquire(client, &request);
+
+    dns_state = _i;
+    force_reconnect(client);
+    assert_rc(redlock_extend(lock, TTL_MS, test_error()), REDLOCK_OK);
+    dns_state = DNS_WORKS;
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    redlock_client_free(client);
+}
+END_TEST
+
+START_TEST(test_slow_lookup_replaces_an_outdated_address)
+{
+    redlock_client *client = connect_client();
+
+    dns_state = DNS_HANGS;
+    force_reconnect(client);
+    target_port = servers_port(NEW_PRIMARY);
+    dns_state = DNS_WORKS;
+    AWAIT(count_connects(client) == 3);
+    expect_lock_on_new_primary(client);
+}
+END_TEST
+
+static void run_loop_once(redlock_client *client)
+{
+    struct pollfd watched = {.fd = redlock_fd(client), .events = POLLIN};
+
+    (void)poll(&watched, 1, (int)redlock_next_timeout_ms(client));
+    ck_assert_int_eq(redlock_process(client), 0);
+}
+
+START_TEST(test_lookup_wakes_an_external_loop)
+{
+    redlock_options options = options_with_timeouts(uris, 1, UNREACHED_MS);
+    redlock_client *client;
+    redlock_lock *lock;
+
+    dns_state = DNS_HANGS;
+    options.external_loop = 1;
+    client = new_client(&options);
+    /* Let the short timers expire, so that only the descriptor can wake the loop. */
+    AWAIT(redlock_process(client) == 0 && redlock_next_timeout_ms(client) > UNREACHED_MS / 2);
+    dns_state = DNS_WORKS;
+    while (count_connects(client) == 0)
+        run_loop_once(client);
+    assert_rc(redlock_start_acquire(client, "job", TTL_MS, NULL, &lock, test_error()), 0);
+    while (redlock_poll_result(lock, NULL) == REDLOCK_PENDING)
+        run_loop_once(client);
+    assert_rc(redlock_poll_result(lock, test_error()), REDLOCK_OK);
+    (void)redlock_release(lock, NULL);
+    redlock_client_free(client);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("names");
+    TCase *tcase = tcase_create("names");
+
+    tcase_add_checked_fixture(tcase, set_up, servers_stop);
+    tcase_set_timeout(tcase, 60);
+    tcase_add_test(tcase, test_readonly_error_triggers_a_new_lookup);
+    tcase_add_test(tcase, test_replica_role_triggers_lookups_until_the_name_moves);
+    tcase_add_loop_test(tcase, test_lease_survives_a_resolver_outage, DNS_FAILS, DNS_HANGS + 1);
+    tcase_add_test(tcase, test_slow_lookup_replaces_an_outdated_address);
+    tcase_add_test(tcase, test_lookup_wakes_an_external_loop);
+    suite_add_tcase(suite, tcase);
+    return test_run_suite(suite);
+}
