@@ -621,7 +621,26 @@ START_TEST(test_holder_outlives_two_restarts)
 }
 END_TEST
 
-/* Three do: the holder says so at once, and nobody else gets the lock before a guard. */
+/* With a long TTL, the client always sees the third restart before the deadline. */
+START_TEST(test_three_restarts_are_reported_as_lost)
+{
+    redlock_client *client;
+    redlock_lock *lock;
+
+    mark_all(LONG_TTL_MS);
+    client = guarded_client(LONG_TTL_MS);
+    lock = hold_five(client, LONG_TTL_MS);
+    for (int i = 0; i < 3; i++)
+        restart(i);
+    AWAIT(redlock_next_event(lock) == REDLOCK_EVENT_LOST);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_LOST);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_LOST);
+    redlock_client_free(client);
+}
+END_TEST
+
+/* No other client acquires before the quarantine ends. The short lease can reach its deadline while
+ * the third node is still down, so either reason is correct, but the reason must not change. */
 START_TEST(test_three_restarts_end_a_hold)
 {
     const struct contest *contest = &contests[_i];
@@ -639,11 +658,13 @@ START_TEST(test_three_restarts_end_a_hold)
         restart(i);
     AWAIT(redlock_next_event(lock) == REDLOCK_EVENT_LOST);
     ck_assert_int_eq(redlock_is_held(lock), 0);
+    int reason = redlock_extend(lock, 0, NULL);
+    ck_assert(reason == REDLOCK_LOST || reason == REDLOCK_EXPIRED);
     AWAIT(taker.taken > 0);
     end_taker(&taker);
     ck_assert_int_eq(taker.both, 0);
     ck_assert_int_ge(taker.first_ms - first_ms, GUARD_MS);
-    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_LOST);
+    ck_assert_int_eq(redlock_release(lock, test_error()), reason);
     redlock_client_free(client);
 }
 END_TEST
@@ -1233,6 +1254,7 @@ static Suite *members_suite(void)
     tcase_add_test(guard, test_unmarked_fleet_waits);
     tcase_add_test(guard, test_waiting_lasts_as_long_as_the_guard);
     tcase_add_loop_test(guard, test_holder_outlives_two_restarts, 0, CONTESTS);
+    tcase_add_test(guard, test_three_restarts_are_reported_as_lost);
     tcase_add_loop_test(guard, test_three_restarts_end_a_hold, 0, CONTESTS);
     tcase_add_loop_test(guard, test_bare_majority_and_a_restart, 0, CONTESTS);
     tcase_add_loop_test(guard, test_bare_majority_to_its_end, 0, CONTESTS);
