@@ -9,7 +9,8 @@
  * Overwrite the credentials of every URI in `text` with asterisks. Return true if there were any.
  *
  * A mistyped URI may contain unescaped characters. The user information therefore extends to the
- * last '@' before the next URI, and a password parameter extends to the next URI.
+ * last '@' before the next URI, and a password parameter extends to the next URI. Another URI can
+ * begin only after a comma or white space.
  */
 static inline bool redact_credentials(char *text)
 {
@@ -17,7 +18,7 @@ static inline bool redact_credentials(char *text)
 
     for (char *uri = strstr(text, "://"); uri != NULL;) {
         char *start = uri + strlen("://");
-        char *next = strstr(start, "://");
+        char *next = strstr(start + strcspn(start, ", \t\n"), "://");
         char *end = next != NULL ? next : start + strlen(start);
         char *parameter = strstr(start, "password=");
         char *host = end;

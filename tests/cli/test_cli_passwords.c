@@ -148,6 +148,7 @@ START_TEST(test_misplaced_uri_is_redacted)
         WORDS("show", long_uri),
         WORDS("show", "--json", uri),
         WORDS("show", "redis://a,rediss://:" PASSWORD "/@" PASSWORD "@b"),
+        WORDS("show", "redis://user:" PASSWORD "://x@host"),
         WORDS("show", "unix:///socket?password=" PASSWORD),
         WORDS("run", "-vv", uri, "--", uri),
         WORDS("run", "--json", uri, "--", "true"),
