@@ -335,8 +335,8 @@ static void configure(int i, const char *name, const char *value)
     ck_assert_str_eq(servers_command(i, "CONFIG", "SET", name, value, NULL), "OK");
 }
 
-/* The whole copy goes through the socket, at once: a file would be in /tmp for everybody to load
- * at the next start, and by default the primary waits seconds for more replicas. */
+/* Use a diskless sync without delay. The servers share a directory, so each would load an RDB file
+ * at its next start. */
 void servers_replicate(int i, int of)
 {
     char port[16];
@@ -414,7 +414,7 @@ static void run_server(const struct server *server, pid_t parent)
     char *arguments[ARGUMENTS_MAX] = {NULL};
     const char *basic[] = {"redis-server", "--port",       port_text, "--bind",
                            "127.0.0.1",    "--save",       "",        "--dir",
-                           "/tmp",         "--appendonly", "no",      "--daemonize",
+                           directory,      "--appendonly", "no",      "--daemonize",
                            "no",           "--logfile",    "",        NULL};
     const char *durable[] = {"--dir",
                              server->path,
@@ -512,8 +512,7 @@ static void start(int n, enum kind wanted, const char *const *arguments)
     if (kind == WITH_CLOCK && access(SERVERS_CLOCK_PRELOAD, R_OK) != 0)
         ck_abort_msg("no library for bent clocks: '%s'", SERVERS_CLOCK_PRELOAD);
     directory[0] = '\0'; /* a parent's is not ours to remove */
-    if (kind != PLAIN)
-        make_directory();
+    make_directory();
     for (count = 0; count < n; count++) {
         struct server *server = &servers[count];
         *server = (struct server){0};
