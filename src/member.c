@@ -103,6 +103,7 @@ static bool take_replication(struct redlock__member *member, const struct redloc
 
     if (!facts->given[REDLOCK__FACT_REPLICATION])
         return false;
+    member->was_primary |= !facts->replica;
     if (facts->replicas != 0 || facts->replica) /* an unknown count may hide replicas */
         member->replicas_seen = true;
     if (!facts->replica && (!before->given[REDLOCK__FACT_REPLICATION] ||

@@ -52,6 +52,7 @@ struct redlock__member {
     uint32_t number; /* in the list, from 1 */
     char address[REDLOCK_ADDRESS_LEN];
     bool greeted;
+    bool was_primary;             /* this client has seen the node in the primary role */
     int64_t watched_ns;           /* since when this run and its evidence are seen unbroken */
     int64_t proven_ns;            /* the last time they were confirmed */
     int64_t seen_since_ns;        /* by the primary's key, on our clock; NEVER: not known */

@@ -454,6 +454,7 @@ static void warn_about_eviction(struct redlock__engine *engine, uint32_t i)
 void redlock__watch_settle(struct redlock__engine *engine, int64_t now_ns)
 {
     uint32_t ready = redlock__engine_ready(engine), counting = 0, strangers = 0, lapsed = 0;
+    uint32_t demoted = 0;
     bool was_strict = engine->fleet.strict, sampling = false, oblivion;
 
     redlock__fleet_settle(&engine->fleet, engine->members, ready);
@@ -471,6 +472,8 @@ void redlock__watch_settle(struct redlock__engine *engine, int64_t now_ns)
         else if (member->counts_since_ns == REDLOCK__NEVER)
             member->counts_since_ns = now_ns;
         strangers |= in_force(standing.kind) && is_ready ? bit_of(i) : 0;
+        if (standing.kind == REDLOCK_ELIGIBILITY_REPLICA && member->was_primary)
+            demoted |= bit_of(i);
         lapsed |= redlock__member_is_lapsed(member) && !standing.counts ? bit_of(i) : 0;
         note_standing(engine, i, &standing, is_ready);
         warn_about_eviction(engine, i);
@@ -483,7 +486,8 @@ void redlock__watch_settle(struct redlock__engine *engine, int64_t now_ns)
         remark(engine, i, now_ns);
     }
     redlock__engine_touch(engine, engine->standing_ns);
-    engine->misfit = strangers != 0;
+    /* A demoted primary is a failover in progress, not a mistake in the node list. */
+    engine->misfit = (strangers & ~demoted) != 0;
     if ((strangers | lapsed) != 0)
         drop_votes(engine, strangers | lapsed, now_ns);
     if ((counting & ~engine->counting) != 0)

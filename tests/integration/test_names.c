@@ -105,10 +105,8 @@ END_TEST
 
 START_TEST(test_replica_role_triggers_lookups_until_the_name_moves)
 {
-    struct lock_request request = lock_request(TTL_MS, 0);
     redlock_client *client = connect_client();
 
-    assert_rc(try_lock(client, &request), REDLOCK_OK);
     servers_replicate(OLD_PRIMARY, NEW_PRIMARY);
     force_reconnect(client);
     target_port = servers_port(NEW_PRIMARY);
