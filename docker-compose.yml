@@ -1,13 +1,12 @@
-# Five independent primaries on 127.0.0.1:7001 to 7005 (others: REDLOCK_PORT_1 to REDLOCK_PORT_5), for
-# trying things out:
-#   docker compose up -d --wait     (or: docker-compose up -d)
-#   docker compose down -v          removes them and their data
-# When they are new, mark them once, before the first lock:
-#   export REDLOCK_NODES="redis://127.0.0.1:7001 redis://127.0.0.1:7002 redis://127.0.0.1:7003 redis://127.0.0.1:7004 redis://127.0.0.1:7005"
-#   redlock init --no-leases-out
-# tools/primaries does the same, and works without Docker as well.
+# Five independent Redis nodes for local experiments, on 127.0.0.1:7001 to 7005.
 #
-# Durable on purpose: a primary that forgets a lock when it restarts would vote twice.
+#   docker compose up -d --wait
+#   export REDLOCK_NODES="redis://127.0.0.1:7001 redis://127.0.0.1:7002 redis://127.0.0.1:7003 redis://127.0.0.1:7004 redis://127.0.0.1:7005"
+#   redlock run my-key -- echo locked
+#   docker compose down -v
+#
+# Set REDLOCK_PORT_1 to REDLOCK_PORT_5 to use other ports. The nodes sync every write to disk, so
+# they keep their locks across a restart. tools/primaries starts the same servers without Compose.
 
 x-primary: &primary
   image: ${REDLOCK_IMAGE:-redis:8}

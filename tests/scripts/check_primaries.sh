@@ -14,9 +14,7 @@ root=${REDLOCK_SOURCE_DIR:-$(cd "$(dirname "$0")/../.." && pwd)}
 work=$(mktemp -d)
 dir=$work/state
 
-# The build under test, not whatever else is built; without one, none.
 REDLOCK_CLI=${REDLOCK_BUILD_DIR:-$root/build/dev}/tools/redlock
-export REDLOCK_CLI
 
 primaries() { "$root/tools/primaries" "$@" --dir "$dir" 2>"$work/stderr"; }
 finish() {
@@ -82,14 +80,9 @@ exits 69 primaries nodes
 
 say "start, and start again"
 primaries start --runtime process --port "$port"
-if [ -x "$REDLOCK_CLI" ]; then
-    said "marked, by $REDLOCK_CLI init"
-    marked=':1'
-else
-    said "init --no-leases-out"
-    marked=$(ask 1 'EXISTS libredlock:fleet')
-fi
-for n in 1 2 3 4 5; do [ "$(ask $n 'EXISTS libredlock:fleet')" = "$marked" ]; done
+for n in 1 2 3 4 5; do [ "$(ask $n DBSIZE)" = ":0" ]; done
+REDLOCK_NODES=$(primaries nodes) "$REDLOCK_CLI" run -n --ttl 1h \
+    --connect-timeout 30s --node-timeout 30s first-lock -- true
 primaries start --runtime process --port "$port"
 said "already up"
 [ "$(states)" = "up up up up up " ]
@@ -108,25 +101,16 @@ primaries revive 2
 primaries start
 [ "$(states)" = "up up up up up " ]
 
-say "one that lost its data is not marked by a later start"
+say "a node without its data directory starts again"
 primaries kill 3
 rm -rf "$dir/n3/data"
 primaries start
 said "up again: n3"
-[ "$(ask 3 'EXISTS libredlock:fleet')" = ":0" ]
-[ "$(ask 2 'EXISTS libredlock:fleet')" = "$marked" ]
 
 say "they are durable"
 for setting in 'appendonly yes' 'appendfsync always' 'no-appendfsync-on-rewrite no'; do
     [ "$(lines 1 "CONFIG GET ${setting% *}")" = "$setting" ]
 done
-
-say "new ones can be left unmarked"
-"$root/tools/primaries" start --no-init --count 1 --runtime process --port "$((port + 5))" \
-    --dir "$work/bare" 2>"$work/stderr"
-said "redlock init --no-leases-out"
-[ "$(ask 6 'EXISTS libredlock:fleet')" = ":0" ]
-"$root/tools/primaries" stop --dir "$work/bare" 2>"$work/stderr"
 
 say "freeze and thaw"
 primaries freeze 4
