@@ -68,6 +68,7 @@ file(GLOB lua_scripts CONFIGURE_DEPENDS src/scripts/*.lua)
 embed_lua(${PROJECT_BINARY_DIR}/generated/lua_scripts.h ${lua_scripts})
 
 add_library(redlock_objects OBJECT
+    src/admin.c
     src/answer.c
     src/calls.c
     src/cancel.c
@@ -162,7 +163,7 @@ endif()
 if(REDLOCK_INSTALL)
     set(package_dir ${CMAKE_INSTALL_LIBDIR}/cmake/redlock)
     install(TARGETS redlock redlock_static EXPORT redlock)
-    install(FILES include/redlock.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
+    install(FILES include/redlock.h include/redlock_admin.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
     install(EXPORT redlock NAMESPACE redlock:: FILE redlockTargets.cmake DESTINATION ${package_dir})
 
     configure_package_config_file(cmake/redlockConfig.cmake.in redlockConfig.cmake INSTALL_DESTINATION ${package_dir})

@@ -62,7 +62,7 @@
  * Each function states how long it can block, not counting time during which the
  * operating system does not run the process. "Node timeout" is node_timeout_ms if
  * set, otherwise TTL / 20 limited to 20..500 ms. That TTL is the one in the lock's
- * options, or of its last successful extend. redlock_inspect() and redlock_init()
+ * options, or of its last successful extend. redlock_inspect() and redlock_initialize_nodes()
  * use the maximum TTL. With options.replicas, acquire without a wait, extend and
  * detach may take one more node timeout plus replica_timeout_ms.
  *
@@ -261,7 +261,7 @@ typedef struct redlock_options {
     const char *password; /* used where a URI has none; NULL: no AUTH */
 
     /*
-     * What all clients of the same primaries have to agree on. Where redlock_init() has
+     * What all clients of the same primaries have to agree on. Where redlock_initialize_nodes() has
      * marked the primaries, 0 takes what they are marked with, and any other value must
      * equal it, else acquire and extend return MISCONFIGURED.
      */
@@ -470,7 +470,7 @@ typedef struct redlock_lock_options {
 
     /*
      * 1: with a fencing token, see redlock_fencing_token(). The primaries must have been marked by
-     * redlock_init(), and allow scripts. Not with options.replicas
+     * redlock_initialize_nodes(), and allow scripts. Not with options.replicas
      * (UNSUPPORTED): a replica that is promoted may lack the last numbers.
      */
     int fence;
@@ -760,7 +760,7 @@ typedef enum redlock_eligibility {
     REDLOCK_ELIGIBILITY_CAN_VOTE = 1,
     REDLOCK_ELIGIBILITY_QUARANTINED = 2,     /* it may have forgotten a lease */
     REDLOCK_ELIGIBILITY_CLOCK_JUMP = 3,      /* its clock was: keys set before died early */
-    REDLOCK_ELIGIBILITY_RETIRED = 4,         /* by redlock_init() */
+    REDLOCK_ELIGIBILITY_RETIRED = 4,         /* by redlock_retire_node() */
     REDLOCK_ELIGIBILITY_UNREADABLE = 5,      /* refuses to say what is needed to know */
     REDLOCK_ELIGIBILITY_REPLICA = 6,         /* from here on: it doesn't belong in the list */
     REDLOCK_ELIGIBILITY_DUPLICATE = 7,       /* the same server as an earlier one */
@@ -815,56 +815,13 @@ typedef struct redlock_membership {
     uint32_t quorum;
     int64_t max_ttl_ms;    /* the TTL limit; 0 in standard mode */
     int64_t quarantine_ms; /* length of a quarantine; 0 in standard mode */
+    /** The longest TTL that the nodes' records allow for, or 0 if the nodes are not initialized.
+     * The strict guarantee requires at least this `max_ttl_ms` on every client. */
+    int64_t node_max_ttl_ms;
 } redlock_membership;
 
 /* Threads: any. Blocks: never on the network. Returns 0, ARGUMENT or FORKED. */
 REDLOCK_API int redlock_membership_get(const redlock_client *client, redlock_membership *fleet);
-
-/* ---- marking the primaries ---------------------------------------------- */
-
-/*
- * A small key without a ttl on each primary, "libredlock:fleet", says which primaries belong
- * together, what all clients have to agree on, and in which run of the server process it was
- * written. So a primary that still runs is known to remember all it granted and counts at
- * once, also for a process that has just started; one that restarted is found out.
- */
-typedef struct redlock_init_options {
-    size_t size; /* set by redlock_init_options_init() */
-
-    /* 1: you promise that no lease is held by anybody on these primaries. They are marked at
-     * once. 0: each is marked when this client has watched it for a whole restart guard. */
-    int no_leases_out;
-
-    /* Positions in the node list, starting at 1, or 0 for none. With a single node both must be 0,
-     * or redlock_init() returns ARGUMENT: see "Replacing the only node" in docs/operations.md. */
-    uint32_t retire;  /* marks it as one that doesn't count any more, for every client */
-    uint32_t replace; /* it is a new server in the place of another: whatever marker it has is
-                         overwritten, when it has been watched for a whole restart guard */
-
-    /* Set to 1 to restart fencing after a majority of the nodes lost their data. Those nodes
-     * continue above the Unix time in microseconds and above every readable high-water mark. This
-     * assumes that no server clock was set back. If no node has fencing state, redlock_init()
-     * does the same without this option. */
-    int fence_base;
-} redlock_init_options;
-
-/* Threads: any. Blocks: never. */
-REDLOCK_API void redlock_init_options_init(redlock_init_options *options);
-
-/*
- * Marks the primaries. All of them must be reachable; where markers agree already nothing is
- * changed. One without a marker among marked ones is not marked by this, whatever the options
- * say: this client marks it, as every other does, once it has sat out the restart guard. results:
- * NULL, or room for count entries. Threads: any. Blocks: at most connect timeout + 4 node timeouts.
- * Returns 0: all that was to be marked is; PENDING: some have to be watched for *wait_ms more,
- * with this client: call again then; NO_QUORUM: one is not reachable or refused the write (results
- * says which), nothing or not all was marked, call again; MISCONFIGURED: they don't fit together,
- * nothing was marked. Errors ARGUMENT, MEMORY, STATE (external_loop), FORKED.
- */
-REDLOCK_API REDLOCK_MUST_USE int redlock_init(redlock_client *client,
-                                              const redlock_init_options *options,
-                                              redlock_node_result *results, size_t count,
-                                              int64_t *wait_ms);
 
 /* Counters since redlock_client_new(). Set `size` before the call. */
 typedef struct redlock_stats {

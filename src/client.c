@@ -409,47 +409,6 @@ int redlock_inspect_sized(redlock_client *client, const void *key, size_t key_le
     return redlock__result(error, rc);
 }
 
-int redlock_init(redlock_client *client, const redlock_init_options *options,
-                 redlock_node_result *results, size_t count, int64_t *wait_ms)
-{
-    redlock_init_options checked;
-    struct redlock__init_config config;
-    struct redlock__init *init;
-    int cancel_state, rc;
-
-    if (client == NULL || wait_ms == NULL || (results == NULL && count != 0))
-        return REDLOCK_ERR_ARGUMENT;
-    if (!redlock__client_here(client))
-        return REDLOCK_ERR_FORKED;
-    if (!client->threaded)
-        return REDLOCK_ERR_STATE;
-    rc = redlock__init_options_check(client->settings, options, &checked);
-    if (rc != 0)
-        return rc;
-    config = (struct redlock__init_config){.no_leases_out = checked.no_leases_out != 0,
-                                           .fence_base = checked.fence_base != 0,
-                                           .retire = checked.retire,
-                                           .replace = checked.replace};
-    cancel_state = redlock__enter(client);
-    init = redlock__engine_init(client->engine, &config, redlock__clock_ns(), &rc);
-    if (init != NULL) {
-        struct redlock__call call = {.init = init};
-        client->unannounced++;
-        redlock__wait_locked(client, &call);
-        client->unannounced--;
-        for (uint32_t i = 0; i < client->settings->n && i < count; i++) {
-            results[i] = init->results[i];
-            memcpy(results[i].address, client->settings->endpoints[i].address,
-                   sizeof results[i].address);
-        }
-        rc = init->result;
-        *wait_ms = init->wait_ms;
-        redlock__engine_forget_init(client->engine, init);
-    }
-    redlock__leave(client, cancel_state);
-    return rc;
-}
-
 int redlock_wait_ready(redlock_client *client, int64_t timeout_ms, redlock_error *error)
 {
     struct redlock__call call = {.ready_by_ns = REDLOCK__NEVER};

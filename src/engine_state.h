@@ -86,6 +86,7 @@ struct redlock__engine {
     int64_t sample_ns;                     /* time of the next periodic sample, or NEVER */
     int64_t standing_ns;                   /* some standing changes then by itself */
     struct redlock__init *init;            /* NULL: none runs */
+    int64_t old_leases_end_ns;             /* while this client lowers the maximum TTL, else 0 */
 
     uint32_t native; /* mask: primaries with commands that make scripts needless (native.c) */
 };

@@ -133,24 +133,27 @@ static int64_t quarantine_ms(const struct redlock__fleet *fleet)
     return redlock__add(redlock__add(ttl_ms, redlock__drift_ms(ttl_ms, ppm)), 1000);
 }
 
-static void include_max_ttl(struct redlock__fleet *fleet, int64_t max_ttl_ms)
+static void include_record(struct redlock__fleet *fleet, const struct redlock__marker *record)
 {
-    fleet->max_ttl_ms = redlock__min(fleet->max_ttl_ms, max_ttl_ms);
-    fleet->longest_ttl_ms = redlock__max(fleet->longest_ttl_ms, max_ttl_ms);
+    int64_t longest_ms = redlock__max(record->max_ttl_ms, record->previous_max_ttl_ms);
+
+    fleet->max_ttl_ms = redlock__min(fleet->max_ttl_ms, record->max_ttl_ms);
+    fleet->recorded_ttl_ms = redlock__max(fleet->recorded_ttl_ms, longest_ms);
 }
 
 /* Derive the mode, the TTL limit and the quarantine from every stated maximum TTL. */
 static void choose_mode(struct redlock__fleet *fleet, const struct redlock__member *members)
 {
     fleet->max_ttl_ms = REDLOCK_MAX_TTL_MS;
-    fleet->longest_ttl_ms = 0;
+    fleet->recorded_ttl_ms = 0;
     if (fleet->asked_max_ttl_ms != 0)
-        include_max_ttl(fleet, fleet->asked_max_ttl_ms);
+        fleet->max_ttl_ms = fleet->asked_max_ttl_ms;
     if (fleet->marked) /* This copy remains when every node has lost its record. */
-        include_max_ttl(fleet, fleet->marker.max_ttl_ms);
+        include_record(fleet, &fleet->marker);
     for (uint32_t i = 0; i < fleet->n; i++)
         if (has_say(&members[i]) && agree(&members[i].marker, &fleet->marker))
-            include_max_ttl(fleet, members[i].marker.max_ttl_ms);
+            include_record(fleet, &members[i].marker);
+    fleet->longest_ttl_ms = redlock__max(fleet->asked_max_ttl_ms, fleet->recorded_ttl_ms);
     fleet->strict = fleet->longest_ttl_ms != 0;
     fleet->guard_ns = fleet->strict ? redlock__ms_to_ns(quarantine_ms(fleet)) : 0;
 }

@@ -10,6 +10,7 @@ void redlock__engine_fleet(const struct redlock__engine *engine, redlock_members
 {
     fleet->initialized = engine->fleet.marked;
     fleet->quorum = engine->fleet.quorum;
+    fleet->node_max_ttl_ms = engine->fleet.recorded_ttl_ms;
     fleet->max_ttl_ms = engine->fleet.strict ? engine->fleet.max_ttl_ms : 0;
     fleet->quarantine_ms = engine->fleet.guard_ns / REDLOCK__MS;
 }

@@ -25,6 +25,7 @@ struct redlock__marker {
     uint32_t member; /* its place in the list of who marked it, from 1: for people */
     uint32_t n, quorum;
     int64_t max_ttl_ms;
+    int64_t previous_max_ttl_ms; /* a larger maximum whose leases may still be running, or 0 */
     bool durable; /* kept on disk before it is acknowledged, and no replicas, as far as seen */
     bool retired; /* doesn't count any more, for anybody */
     char run_id[REDLOCK_RUN_ID_LEN];

@@ -321,8 +321,9 @@ static struct redlock__standing check_quarantine(const struct redlock__member *m
     if (!fleet->marked)
         return stand(REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
                      "not initialized, counts in %" PRId64
-                     " s; if no lease can be out: redlock init --no-leases-out",
-                     seconds(end_ns - now_ns));
+                     " s; if no lease can be out: redlock init --no-leases-out --max-ttl %" PRId64
+                     "ms",
+                     seconds(end_ns - now_ns), fleet->max_ttl_ms);
     if (member->facts.refusal[REDLOCK__FACT_SEEN][0] != '\0')
         return stand_untimed(member, end_ns, now_ns);
     if (!member->facts.marked)

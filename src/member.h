@@ -35,10 +35,11 @@ struct redlock__fleet {
     bool based; /* some member has, or had, a base of fencing numbers */
     uint32_t quorum;
 
-    bool strict;            /* the client or a membership record states a maximum TTL */
-    int64_t max_ttl_ms;     /* the smallest stated maximum, or REDLOCK_MAX_TTL_MS; limits TTLs */
-    int64_t longest_ttl_ms; /* the largest stated maximum, or 0; bounds other clients' TTLs */
-    int64_t guard_ns;       /* length of a quarantine; 0 in standard mode */
+    bool strict;             /* the client or a membership record states a maximum TTL */
+    int64_t max_ttl_ms;      /* the smallest stated maximum, or REDLOCK_MAX_TTL_MS; limits TTLs */
+    int64_t longest_ttl_ms;  /* the largest stated maximum, or 0; bounds other clients' TTLs */
+    int64_t recorded_ttl_ms; /* the largest maximum in a membership record, or 0 */
+    int64_t guard_ns;        /* length of a quarantine; 0 in standard mode */
 };
 
 struct redlock__standing {

@@ -105,6 +105,11 @@ static void report_vote(const struct redlock__engine *engine, struct redlock__le
     bool granted = news.vote == REDLOCK_VOTE_OURS &&
                    (news.command == REDLOCK__CMD_SET || news.command == REDLOCK__CMD_GRANT);
 
+    /* The same sample may have revealed that the maximum TTL was lowered. */
+    if (granted && lease->op == REDLOCK__OP_ACQUIRE && lease->ttl_ms > engine->fleet.max_ttl_ms) {
+        redlock__lease_stop(lease, REDLOCK_ERR_TTL);
+        return;
+    }
     if (granted && (news.nodes & engine->counting) == 0) {
         news.vote = REDLOCK_VOTE_INELIGIBLE;
         news.text = engine->standings[redlock__first(news.nodes)].text;

@@ -382,33 +382,6 @@ void redlock_lock_options_init_sized(redlock_lock_options *options, size_t size)
     redlock__copy_out(options, size, &defaults, sizeof defaults);
 }
 
-void redlock_init_options_init(redlock_init_options *options)
-{
-    if (options == NULL)
-        return;
-    memset(options, 0, sizeof *options);
-    options->size = sizeof *options;
-}
-
-int redlock__init_options_check(const struct redlock__settings *settings,
-                                const redlock_init_options *options, redlock_init_options *checked)
-{
-    int rc = 0;
-
-    redlock_init_options_init(checked);
-    if (options != NULL)
-        rc = copy_versioned(checked, sizeof *checked, options, options->size,
-                            offsetof(redlock_init_options, retire));
-    checked->size = sizeof *checked;
-    if (rc == 0 && (checked->retire > settings->n || checked->replace > settings->n ||
-                    (checked->retire != 0 && checked->retire == checked->replace)))
-        rc = REDLOCK_ERR_ARGUMENT;
-    /* A replacement learns the maximum TTL and the fencing state from the other nodes. */
-    if (rc == 0 && settings->n == 1 && (checked->retire != 0 || checked->replace != 0))
-        rc = REDLOCK_ERR_ARGUMENT;
-    return rc;
-}
-
 int redlock__ttl_check(const struct redlock__settings *settings, int64_t ttl_ms,
                        int64_t min_validity_ms)
 {

@@ -61,10 +61,6 @@ int redlock__lock_options_check(const struct redlock__settings *settings,
                                 const redlock_lock_options *options, redlock_lock_options *checked,
                                 char *text, size_t size);
 
-/* The same for redlock_init(). 0, ERR_ARGUMENT or ERR_UNSUPPORTED. */
-int redlock__init_options_check(const struct redlock__settings *settings,
-                                const redlock_init_options *options, redlock_init_options *checked);
-
 /* ERR_TTL unless 1 <= ttl <= max_ttl (where that is not left to the primaries' markers) and more
  * than min_validity is left after drift. */
 int redlock__ttl_check(const struct redlock__settings *settings, int64_t ttl_ms,

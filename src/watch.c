@@ -262,7 +262,7 @@ const char *redlock__watch_oblivion(const struct redlock__engine *engine, uint32
         knowing += j != i && redlock__watch_remembers(engine, j);
     if (knowing < engine->fleet.quorum)
         return "it forgot its fencing numbers, and too few others know them: if that lasts, "
-               "redlock init --fence-base";
+               "redlock init --recover-fencing";
     return "it forgot its fencing numbers, and takes them over from the others in a moment";
 }
 

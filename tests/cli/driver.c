@@ -24,6 +24,7 @@ static const char *tool;
 
 void driver_use(const char *path)
 {
+    unsetenv("REDLOCK_MAX_TTL");
     tool = path;
 }
 
@@ -45,7 +46,7 @@ void driver_set_nodes(const char *const *uris, size_t count)
 void driver_mark(void)
 {
     static struct driver driver;
-    int status = RUN(&driver, "init", "--no-leases-out");
+    int status = RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1m");
 
     ck_assert_msg(status == 0, "init: %d\n%s", status, driver.err.bytes);
 }

@@ -5,6 +5,7 @@
 #include <check.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "driver.h"
@@ -21,6 +22,7 @@ static struct driver driver;
 static void set_up(void)
 {
     servers_start_durable(N);
+    setenv("REDLOCK_MAX_TTL", "1m", 1);
     driver_set_nodes(servers_uris(), N);
     driver_mark();
 }
@@ -48,7 +50,7 @@ static void expect_finding(const char *level, const char *what, int i)
 {
     char text[160];
 
-    snprintf(text, sizeof text, "{\"level\":\"%s\",\"what\":\"%s\",\"address\":\"%s\"", level, what,
+    snprintf(text, sizeof text, "{\"level\":\"%s\",\"id\":\"%s\",\"address\":\"%s\"", level, what,
              servers_address(i));
     driver_expect_said(&driver, text);
 }
@@ -57,13 +59,13 @@ static void expect_of_all(const char *level, const char *what)
 {
     char text[160];
 
-    snprintf(text, sizeof text, "{\"level\":\"%s\",\"what\":\"%s\",\"text\"", level, what);
+    snprintf(text, sizeof text, "{\"level\":\"%s\",\"id\":\"%s\",\"text\"", level, what);
     driver_expect_said(&driver, text);
 }
 
-static int count_wrong(void)
+static int count_errors(void)
 {
-    return driver_count(driver.out.bytes, "{\"level\":\"wrong\"");
+    return driver_count(driver.out.bytes, "{\"level\":\"error\"");
 }
 
 static void change_rights(int i, const char *rule)
@@ -76,17 +78,17 @@ static void change_rights(int i, const char *rule)
 START_TEST(test_nothing_is_wrong_and_nothing_is_left)
 {
     ck_assert_int_eq(RUN(&driver, "doctor"), 0);
-    driver_expect_said(&driver, "5 of 5 primaries count, 3 are needed");
-    ck_assert_int_eq(driver_count(driver.out.bytes, "  counts "), N);
+    driver_expect_said(&driver, "5 of 5 nodes can vote, quorum is 3");
+    ck_assert_int_eq(driver_count(driver.out.bytes, "  can vote "), N);
     ck_assert_int_eq(driver_count(driver.out.bytes, "  durable "), N);
-    driver_expect_said(&driver, "\nNothing is wrong.\n");
-    ck_assert_int_eq(driver_count(driver.out.bytes, "\nwrong"), 0);
-    driver_expect_said(&driver, "5 of 5 are on this machine, and fail together");
+    driver_expect_said(&driver, "\nNo errors found.\n");
+    ck_assert_int_eq(driver_count(driver.out.bytes, "\nerror"), 0);
+    driver_expect_said(&driver, "5 of 5 nodes run on this machine and can fail together");
     ck_assert_str_eq(driver.err.bytes, "");
 
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
     ck_assert_int_eq(driver_count(driver.out.bytes, "\"level\""), 1);
-    expect_of_all("note", "same_machine");
+    expect_of_all("warning", "same_machine");
     ck_assert_int_eq(RUN(&driver, "doctor", "-q"), 0);
     ck_assert_str_eq(driver.out.bytes, "");
     for (int i = 0; i < N; i++) {
@@ -104,17 +106,17 @@ START_TEST(test_those_that_are_down)
     servers_kill(SICK);
     servers_kill(SICK + 1);
     ck_assert_int_eq(RUN(&driver, "doctor"), 1);
-    driver_expect_said(&driver, "wrong  ");
+    driver_expect_said(&driver, "error  ");
     driver_expect_said(&driver,
-                       ": no connection: connect: connection refused\n       -> see that it runs");
-    driver_expect_said(&driver, "Something is wrong: see above.");
+                       ": no connection: connect: connection refused\n         -> check the URI");
+    driver_expect_said(&driver, "Errors found.");
     ck_assert_int_eq(driver_count(driver.out.bytes, "no connection"), 1); /* of both in one */
     servers_kill(0);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 69);
-    expect_finding("wrong", "unreachable", 0);
-    expect_finding("wrong", "unreachable", SICK);
-    expect_of_all("wrong", "no_quorum");
-    expect_of_all("note", "untried");
+    expect_finding("error", "unreachable", 0);
+    expect_finding("error", "unreachable", SICK);
+    expect_of_all("error", "no_quorum");
+    expect_of_all("warning", "tests_skipped");
 }
 END_TEST
 
@@ -122,15 +124,15 @@ static const struct {
     const char *rule, *level, *what, *text;
     int status;
 } rights[] = {
-    {"-set", "wrong", "refuses", "it can't lock: NOPERM", 1},
-    {"-eval", "wrong", "refuses", "'eval' command; grant +eval +get +pttl +pexpire", 1},
-    {"-eval", "wrong", "refuses", "'eval' command; grant +eval +get +del", 1},
-    {"-pexpire", "wrong", "refuses", "; grant +eval +get +pttl +pexpire", 1},
-    {"-del", "wrong", "refuses", "; grant +eval +get +del", 1},
-    {"-zadd", "note", "no_fencing", "it can't give a fencing token: ", 0},
-    {"-time", "note", "clock_unknown", "it doesn't tell the time", 0},
-    {"-config", "note", "durability_unknown", "grant +config|get", 0},
-    {"-info", "wrong", "not_counting", "grant +info", 1},
+    {"-set", "error", "command_refused", "cannot acquire a lock: NOPERM", 1},
+    {"-eval", "error", "command_refused", "'eval' command; grant +eval +get +pttl +pexpire", 1},
+    {"-eval", "error", "command_refused", "'eval' command; grant +eval +get +del", 1},
+    {"-pexpire", "error", "command_refused", "; grant +eval +get +pttl +pexpire", 1},
+    {"-del", "error", "command_refused", "; grant +eval +get +del", 1},
+    {"-zadd", "warning", "no_fencing", "cannot issue a fencing token: ", 0},
+    {"-time", "warning", "clock_unknown", "TIME is unavailable", 0},
+    {"-config", "warning", "durability_unknown", "grant +config|get", 0},
+    {"-info", "error", "cannot_vote", "grant +info", 1},
 };
 
 START_TEST(test_a_right_that_is_missing)
@@ -150,7 +152,7 @@ START_TEST(test_a_user_that_is_limited_to_a_prefix)
         change_rights(i, "~libredlock:*");
     }
     ck_assert_int_eq(RUN(&driver, "doctor"), 69);
-    driver_expect_said(&driver, "-> ask again with --prefix,");
+    driver_expect_said(&driver, "-> pass --prefix");
     ck_assert_int_eq(RUN(&driver, "doctor", "--prefix", "app:"), 0);
 }
 END_TEST
@@ -161,7 +163,7 @@ START_TEST(test_no_lock_where_most_refuse)
         change_rights(i, "-set");
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 69);
     for (int i = 0; i < 3; i++)
-        expect_finding("wrong", "refuses", i);
+        expect_finding("error", "command_refused", i);
 }
 END_TEST
 
@@ -170,11 +172,11 @@ START_TEST(test_waiters_that_can_not_be_woken)
     for (int i = 0; i < N; i++)
         change_rights(i, "-blpop");
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
-    ck_assert_int_gt(driver_count(driver.out.bytes, "no_waking"), 2); /* by chance not of all */
+    ck_assert_int_gt(driver_count(driver.out.bytes, "no_wakeups"), 2); /* by chance not of all */
     for (int i = 0; i < N; i++)
         change_rights(i, "+blpop");
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
-    ck_assert_ptr_null(strstr(driver.out.bytes, "no_waking"));
+    ck_assert_ptr_null(strstr(driver.out.bytes, "no_wakeups"));
 }
 END_TEST
 
@@ -185,7 +187,7 @@ START_TEST(test_one_that_may_evict_locks)
     /* Managed services usually disable CONFIG. */
     ck_assert_str_eq(servers_command(SICK, "ACL", "SETUSER", "default", "-config", NULL), "OK");
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 78);
-    expect_finding("wrong", "not_counting", SICK);
+    expect_finding("error", "cannot_vote", SICK);
     driver_expect_said(&driver, "maxmemory-policy allkeys-lru may evict locks");
 }
 END_TEST
@@ -194,9 +196,9 @@ START_TEST(test_one_that_copies_another)
 {
     servers_replicate(SICK, 0);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 78);
-    expect_finding("wrong", "replica", SICK);
-    expect_of_all("wrong", "no_lock");
-    expect_finding("note", "replicas", 0);
+    expect_finding("error", "replica", SICK);
+    expect_of_all("error", "misconfigured");
+    expect_finding("warning", "replicas", 0);
 }
 END_TEST
 
@@ -204,7 +206,7 @@ START_TEST(test_one_that_is_not_durable)
 {
     (void)servers_command(SICK, "CONFIG", "SET", "appendfsync", "everysec", NULL);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
-    expect_finding("note", "not_durable", SICK);
+    expect_finding("warning", "not_durable", SICK);
     ck_assert_int_eq(driver_count(driver.out.bytes, "not_durable"), 1);
 }
 END_TEST
@@ -215,8 +217,8 @@ START_TEST(test_one_that_restarted_without_its_data)
     servers_empty(SICK);
     servers_revive(SICK);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 1);
-    expect_finding("wrong", "not_counting", SICK);
-    ck_assert_int_eq(count_wrong(), 1);
+    expect_finding("error", "cannot_vote", SICK);
+    ck_assert_int_eq(count_errors(), 1);
 }
 END_TEST
 
@@ -225,15 +227,16 @@ END_TEST
 START_TEST(test_those_that_are_not_marked)
 {
     ck_assert_int_eq(RUN(&driver, "doctor", "--max-ttl", "1m"), 69);
-    driver_expect_said(&driver, "the primaries aren't marked");
+    driver_expect_said(&driver, "the nodes are not initialized");
     driver_expect_said(&driver, "redlock init --no-leases-out");
-    driver_expect_said(&driver, "0 of 5 count and 3 are needed: no lock can be had for ");
+    driver_expect_said(&driver,
+                       "0 of 5 nodes can vote and the quorum is 3, so locks are unavailable for ");
 }
 END_TEST
 
 START_TEST(test_their_number)
 {
-    static const char *const notes[] = {NULL, "single", "even", NULL, "even"};
+    static const char *const notes[] = {NULL, "single", "even_node_count", NULL, "even_node_count"};
 
     driver_set_nodes(servers_uris(), (size_t)_i);
     driver_mark();
@@ -251,13 +254,13 @@ START_TEST(test_a_clock_that_is_apart)
 {
     servers_clock_step(SICK, -5000);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 1);
-    expect_finding("wrong", "clock_apart", SICK);
+    expect_finding("error", "clock_offset", SICK);
     driver_expect_said(&driver, "s behind the others");
-    ck_assert_int_eq(count_wrong(), 1);
+    ck_assert_int_eq(count_errors(), 1);
     for (int i = 0; i < N; i++)
         servers_clock_step(i, i == SICK ? 15500 : 10500);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
-    expect_of_all("note", "own_clock_apart");
+    expect_of_all("warning", "local_clock_offset");
     driver_expect_said(&driver, "this machine's clock is 10.");
 }
 END_TEST
@@ -266,8 +269,8 @@ START_TEST(test_a_clock_that_runs_too_fast)
 {
     servers_clock_rate(SICK, 50000);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json", "--sample", "12s"), 1);
-    expect_finding("wrong", "clock_rate", SICK);
-    ck_assert_int_eq(count_wrong(), 1);
+    expect_finding("error", "clock_rate", SICK);
+    ck_assert_int_eq(count_errors(), 1);
 }
 END_TEST
 

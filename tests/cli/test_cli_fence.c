@@ -140,8 +140,8 @@ START_TEST(test_options_are_where_they_belong)
     ck_assert_int_eq(RUN(&driver, "extend", "--fence", "k", "t"), USAGE);
     driver_expect_said(&driver, "extend has no option --fence");
     ck_assert_int_eq(RUN(&driver, "init", "--fence"), USAGE);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--fence-base", "k"), USAGE);
-    driver_expect_said(&driver, "acquire has no option --fence-base");
+    ck_assert_int_eq(RUN(&driver, "acquire", "--recover-fencing", "k"), USAGE);
+    driver_expect_said(&driver, "acquire has no option --recover-fencing");
 }
 END_TEST
 
@@ -154,7 +154,7 @@ START_TEST(test_unmarked_primaries_and_what_to_type)
     ck_assert_int_eq(RUN(&driver, "run", "--fence", "k", "--", "true"), MISCONFIGURED);
     driver_expect_said(&driver, "fencing needs initialized nodes");
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "--fence", "k"), MISCONFIGURED);
-    driver_expect_said(&driver, "\"result\":\"misconfigured\"");
+    driver_expect_said(&driver, "\"result\":\"not_initialized\"");
     driver_mark();
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
 }
@@ -239,7 +239,7 @@ static void skip_quarantine(void)
     for (int i = 0; i < N; i++)
         servers_clock_step(i, 70000);
     ck_assert_int_eq(RUN(&driver, "show"), 0);
-    driver_expect_said(&driver, "5 of 5 primaries count");
+    driver_expect_said(&driver, "5 of 5 nodes can vote");
 }
 
 START_TEST(test_a_majority_that_forgot_is_told_from_where_to_go_on)
@@ -252,16 +252,16 @@ START_TEST(test_a_majority_that_forgot_is_told_from_where_to_go_on)
     }
     skip_quarantine();
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), NO_QUORUM);
-    ck_assert_int_eq(driver_count(driver.err.bytes, "redlock init --fence-base"), 3);
+    ck_assert_int_eq(driver_count(driver.err.bytes, "redlock init --recover-fencing"), 3);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
-    ck_assert_int_eq(RUN(&driver, "init", "--fence-base"), 0);
-    ck_assert_int_eq(driver_count(driver.out.bytes, ": fencing goes on above "), 3);
-    ck_assert_int_eq(driver_count(driver.out.bytes, ": marked before"), 2);
+    ck_assert_int_eq(RUN(&driver, "init", "--recover-fencing"), 0);
+    ck_assert_int_eq(driver_count(driver.out.bytes, ": fencing tokens continue above "), 3);
+    ck_assert_int_eq(driver_count(driver.out.bytes, ": already initialized"), 2);
     expire_lock();
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
     ck_assert_int_gt(take_fence(NULL), epoch());
-    ck_assert_int_eq(RUN(&driver, "init", "--fence-base"), 0);
-    ck_assert_int_eq(driver_count(driver.out.bytes, ": marked before"), N);
+    ck_assert_int_eq(RUN(&driver, "init", "--recover-fencing"), 0);
+    ck_assert_int_eq(driver_count(driver.out.bytes, ": already initialized"), N);
 }
 END_TEST
 
@@ -308,7 +308,7 @@ START_TEST(test_fencing_does_not_start_without_the_time)
     ck_assert_int_eq(RUN(&driver, "acquire", "plain"), 0);
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), MISCONFIGURED);
     driver_expect_said(&driver, "grant +time");
-    ck_assert_int_eq(RUN(&driver, "init", "--fence-base"), NO_QUORUM);
+    ck_assert_int_eq(RUN(&driver, "init", "--recover-fencing"), NO_QUORUM);
     driver_expect_said(&driver, "grant +time");
     allow_everywhere("+time");
     ck_assert_int_eq(RUN(&driver, "init"), 0);
@@ -371,7 +371,7 @@ START_TEST(test_extend_names_a_token_ttl_that_is_too_long)
     ck_assert_int_eq(sscanf(driver.out.bytes, "%127s", token), 1);
     ck_assert_int_eq(RUN(&driver, "init", "--max-ttl", "1m", "--no-leases-out"), 0);
     ck_assert_int_eq(RUN(&driver, "extend", "k", token), 64);
-    driver_expect_said(&driver, "2 h");
+    driver_expect_said(&driver, "TTL 2h");
     ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "1m", "k", token), 0);
     ck_assert_int_eq(RUN(&driver, "release", "--max-ttl", "1m", "k", token), 0);
 }

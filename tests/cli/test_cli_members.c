@@ -89,9 +89,9 @@ static int64_t counting(void)
     const char *at;
 
     RUN(&other, "show", "--json");
-    at = strstr(other.out.bytes, "\"counting\":");
+    at = strstr(other.out.bytes, "\"voters\":");
     ck_assert_ptr_nonnull(at);
-    return strtoll(at + strlen("\"counting\":"), NULL, 10);
+    return strtoll(at + strlen("\"voters\":"), NULL, 10);
 }
 
 /* A list of these servers: i, or its other name. */
@@ -104,6 +104,7 @@ static void use_list(const char *const *uris, size_t count)
 
 START_TEST(test_fresh_primaries_do_not_count_and_what_to_type_is_said)
 {
+    setenv("REDLOCK_MAX_TTL", "1m", 1);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 69);
     driver_expect_said(
         &driver, "no quorum for 'k': 0 of 5 primaries gave an answer, the votes of 5 do not count");
@@ -115,7 +116,7 @@ START_TEST(test_fresh_primaries_do_not_count_and_what_to_type_is_said)
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 69);
     driver_expect_said(&driver, "\"vote\":\"ineligible\"");
     ck_assert_int_eq(RUN(&driver, "show"), 69);
-    driver_expect_said(&driver, "0 of 5 primaries count, 3 are needed; enough in ");
+    driver_expect_said(&driver, "0 of 5 nodes can vote, quorum is 3; a quorum can vote in ");
     START(&driver, "run", "k", "--", "true");
     driver_expect(&driver, "waiting for 'k': too few primaries count (");
     kill(driver.pid, SIGTERM);
@@ -127,18 +128,18 @@ START_TEST(test_init_marks_and_again_changes_nothing)
 {
     char before[N][TEXT_LEN], after[TEXT_LEN];
 
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out"), 0);
-    ck_assert_int_eq(driver_count(driver.out.bytes, ": marked\n"), N);
+    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1m"), 0);
+    ck_assert_int_eq(driver_count(driver.out.bytes, ": initialized\n"), N);
     ck_assert_str_eq(driver.err.bytes, "");
     for (int i = 0; i < N; i++)
         ck_assert_int_gt((int)strlen(marker(i, before[i])), 0);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
     ck_assert_int_eq(RUN(&driver, "show"), 0);
-    driver_expect_said(&driver, "5 of 5 primaries count, 3 are needed\n");
+    driver_expect_said(&driver, "5 of 5 nodes can vote, quorum is 3\n");
 
     ck_assert_int_eq(RUN(&driver, "init"), 0);
-    ck_assert_int_eq(driver_count(driver.out.bytes, ": marked before\n"), N);
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--json"), 0);
+    ck_assert_int_eq(driver_count(driver.out.bytes, ": already initialized\n"), N);
+    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1m", "--json"), 0);
     driver_expect_said(&driver, "{\"command\":\"init\",\"result\":\"ok\",");
     ck_assert_int_eq(RUN(&driver, "init", "-q"), 0);
     ck_assert_str_eq(driver.out.bytes, "");
@@ -151,9 +152,10 @@ START_TEST(test_init_without_a_promise_watches_first)
 {
     ck_assert_int_eq(RUN(&driver, "init", "--max-ttl", "1s"), 0);
     driver_expect_said(&driver,
-                       "watching 5 primaries for "); /* 3 s, or 2 if it took a moment to ask */
-    driver_expect_said(&driver, " s, so that no lease can be out; if none can be: --no-leases-out");
-    ck_assert_int_eq(driver_count(driver.out.bytes, ": marked\n"), N);
+                       "observing 5 nodes for "); /* 3 s, or 2 if it took a moment to ask */
+    driver_expect_said(&driver,
+                       " s until earlier leases expire; if no lock is held, pass --no-leases-out");
+    ck_assert_int_eq(driver_count(driver.out.bytes, ": initialized\n"), N);
     ck_assert_int_eq(marker_has(0, " max_ttl_ms=1000 "), 1);
 }
 END_TEST
@@ -166,8 +168,8 @@ START_TEST(test_init_waives_nothing_for_those_that_came_back_empty)
     driver_mark();
     for (int i = 0; i < empty; i++)
         restart_empty(i);
-    START(&driver, "init", "--no-leases-out");
-    driver_expect(&driver, "that may have forgotten a lease");
+    START(&driver, "init", "--no-leases-out", "--max-ttl", "1m");
+    driver_expect(&driver, " quarantined node");
     ck_assert_int_eq(counting(), N - empty);
     ck_assert_int_eq(count_markers(), N - empty);
     kill(driver.pid, SIGINT);
@@ -182,22 +184,22 @@ START_TEST(test_init_waits_for_those_that_came_back_empty)
     restart_empty(0);
     ck_assert_int_eq(RUN(&driver, "init"), 0);
     driver_expect_said(&driver, "waiting "); /* 3 s, or 2 if it took a moment to ask */
-    driver_expect_said(&driver, " s for 1 primary that may have forgotten a lease");
-    ck_assert_int_eq(driver_count(driver.out.bytes, ": marked before\n"), N - 1);
-    ck_assert_int_eq(driver_count(driver.out.bytes, ": marked\n"), 1);
+    driver_expect_said(&driver, " s for 1 quarantined node");
+    ck_assert_int_eq(driver_count(driver.out.bytes, ": already initialized\n"), N - 1);
+    ck_assert_int_eq(driver_count(driver.out.bytes, ": initialized\n"), 1);
     ck_assert_int_eq(count_markers(), N);
 }
 END_TEST
 
 START_TEST(test_signal_ends_the_wait_of_init)
 {
-    START(&driver, "init");
-    driver_expect(&driver, "watching 5 primaries for ");
+    START(&driver, "init", "--max-ttl", "1m");
+    driver_expect(&driver, "observing 5 nodes for ");
     kill(driver.pid, SIGINT);
     ck_assert_int_eq(driver_wait(&driver), 128 + SIGINT);
     ck_assert_int_eq(count_markers(), 0);
 
-    driver_start_program(&driver, WORDS(REDLOCK_CLI_PATH, "init"), 1);
+    driver_start_program(&driver, WORDS(REDLOCK_CLI_PATH, "init", "--max-ttl", "1m"), 1);
     driver_expect_times(&driver, " s \x1b[K", 2); /* it counts down */
     driver_type(&driver, "\x03");
     ck_assert_int_eq(driver_wait(&driver), 128 + SIGINT);
@@ -208,12 +210,12 @@ END_TEST
 START_TEST(test_init_with_one_down_writes_nothing)
 {
     servers_kill(3);
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out"), 69);
-    driver_expect_said(&driver, "nothing was marked");
+    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1m"), 69);
+    driver_expect_said(&driver, "init needs all nodes");
     driver_expect_said(&driver, servers_address(3));
     ck_assert_ptr_null(strstr(driver.err.bytes, servers_address(2)));
     ck_assert_int_eq(count_markers(), 0);
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--json"), 69);
+    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1m", "--json"), 69);
     driver_expect_said(&driver, "\"result\":\"no_quorum\"");
     ck_assert_str_eq(driver.err.bytes, "");
 }
@@ -223,7 +225,7 @@ START_TEST(test_init_that_is_refused_says_by_whom_and_which_right)
 {
     servers_command(2, "ACL", "SETUSER", "default", "-eval", NULL);
     ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1s"), 69);
-    driver_expect_said(&driver, "not all are marked");
+    driver_expect_said(&driver, "init needs all nodes");
     driver_expect_said(&driver, servers_address(2));
     driver_expect_said(&driver, "grant +eval");
     servers_command(2, "ACL", "SETUSER", "default", "+eval", NULL);
@@ -276,16 +278,15 @@ END_TEST
 START_TEST(test_what_clients_have_to_agree_on)
 {
     driver_mark();
-    expect_misfit(WORDS("--max-ttl", "30s"), "marked for max_ttl 60000 ms", "asks for 30000 ms");
     expect_misfit(WORDS("--quorum", "4"), "marked for a quorum of 3", "asks for 4");
     use_list(servers_uris(), 3);
     expect_misfit(NULL, "marked as one of 5 primaries", "this list has 3");
     use_list(servers_uris(), N);
     ck_assert_int_eq(RUN(&driver, "acquire", "--max-ttl", "1m", "--quorum", "3", "k"), 0);
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "2m", "k2"), 64);
-    driver_expect_said(&driver, "renew it (run renews by itself)");
+    driver_expect_said(&driver, "renews it automatically");
     ck_assert_int_eq(RUN(&driver, "run", "--ttl", "2m", "k2", "--", "true"), 64);
-    driver_expect_said(&driver, "longer than these primaries are marked for");
+    driver_expect_said(&driver, "TTL 2m exceeds the maximum TTL of 1m");
 }
 END_TEST
 
@@ -311,14 +312,14 @@ START_TEST(test_one_restarted_empty_is_left_out_and_said)
     ck_assert_ptr_null(servers_command(0, "GET", "k", NULL));
     ck_assert_int_eq(RUN(&driver, "show", "k"), 0);
     driver_expect_said(&driver,
-                       "does not count: has no marker: it is new, or lost its data; counts in ");
+                       "cannot vote: has no marker: it is new, or lost its data; counts in ");
     ck_assert_int_eq(RUN(&driver, "show"), 0);
-    driver_expect_said(&driver, "4 of 5 primaries count, 3 are needed\n");
+    driver_expect_said(&driver, "4 of 5 nodes can vote, quorum is 3\n");
     ck_assert_int_eq(RUN(&driver, "show", "--json", "k"), 0);
-    ck_assert_int_eq(driver_count(driver.out.bytes, "\"counts\":0,\"counts_in_ms\":"), 1);
-    ck_assert_int_eq(driver_count(driver.out.bytes, "\"counts_in_ms\":0,"), 4);
-    ck_assert_int_eq(driver_count(driver.out.bytes, "\"counts_in_ms\":-1,"), 0);
-    ck_assert_int_eq(driver_count(driver.out.bytes, "\"counts\":1,\"counts_in_ms\":0,"), 4);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "\"can_vote\":0,\"can_vote_in_ms\":"), 1);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "\"can_vote_in_ms\":0,"), 4);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "\"can_vote_in_ms\":-1,"), 0);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "\"can_vote\":1,\"can_vote_in_ms\":0,"), 4);
 }
 END_TEST
 
@@ -333,7 +334,7 @@ START_TEST(test_one_restarted_empty_counts_after_the_guard_and_is_marked)
     ck_assert_int_eq(counting(), N);
     ck_assert_int_eq(count_markers(), N);
     ck_assert_int_eq(RUN(&driver, "show"), 0);
-    ck_assert_int_eq(driver_count(driver.out.bytes, "counts: marked: "), N);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "can vote: marked: "), N);
 }
 END_TEST
 
@@ -384,7 +385,7 @@ START_TEST(test_a_durable_one_counts_after_a_restart)
     servers_kill(0);
     servers_revive(0);
     ck_assert_int_eq(RUN(&driver, "show"), 0);
-    driver_expect_said(&driver, "5 of 5 primaries count");
+    driver_expect_said(&driver, "5 of 5 nodes can vote");
     servers_kill(0);
     servers_empty(0);
     servers_revive(0);
@@ -405,7 +406,7 @@ START_TEST(test_a_promoted_replica_does_not_count)
     use_list(after, N);
     ck_assert_int_eq(counting(), N - 1);
     RUN(&driver, "show");
-    driver_expect_said(&driver, "does not count: restarted ");
+    driver_expect_said(&driver, "cannot vote: restarted ");
 }
 END_TEST
 
@@ -427,7 +428,7 @@ START_TEST(test_replace_retires_the_old_one_and_marks_the_new)
         ck_assert_int_eq(RUN(&driver, "init", "--replace", "2", servers_uri(SPARE)), 0);
         driver_expect_said(&driver, ": retired");
         if (!again)
-            driver_expect_said(&driver, "watching 1 primary for ");
+            driver_expect_said(&driver, "observing 1 node for ");
         driver_expect_said(&driver, "export REDLOCK_NODES=\"");
         driver_expect_said(&driver, servers_uri(SPARE));
         ck_assert_ptr_null(strstr(driver.out.bytes, servers_address(1)));
@@ -436,7 +437,7 @@ START_TEST(test_replace_retires_the_old_one_and_marks_the_new)
     }
     ck_assert_int_eq(counting(), N - 1); /* with the old list */
     RUN(&driver, "show");
-    driver_expect_said(&driver, "does not count: retired by 'redlock init'");
+    driver_expect_said(&driver, "cannot vote: retired by 'redlock init'");
     use_list_with_spare();
     ck_assert_int_eq(counting(), N);
     ck_assert_int_eq(RUN(&driver, "show"), 0);
@@ -447,11 +448,11 @@ START_TEST(test_replace_that_is_interrupted_says_what_is_left)
 {
     driver_mark();
     START(&driver, "init", "--replace", "2", servers_uri(SPARE));
-    driver_expect(&driver, "watching 1 primary for ");
+    driver_expect(&driver, "observing 1 node for ");
     kill(driver.pid, SIGINT);
     ck_assert_int_eq(driver_wait(&driver), 128 + SIGINT);
-    driver_expect_said(&driver, "not watched for a whole guard yet");
-    driver_expect_said(&driver, "the old one is retired: run this again, or take it back");
+    driver_expect_said(&driver, "the quarantine of the new node has not ended");
+    driver_expect_said(&driver, "to reinstate it, run 'redlock init --replace 2'");
     ck_assert_int_eq(counting(), N - 1);
     ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "2"), 0);
     ck_assert_int_eq(counting(), N);
@@ -480,7 +481,7 @@ START_TEST(test_replace_that_cannot_be_done_changes_nothing)
     snprintf(twice, sizeof twice, "redis://localhost:%d", servers_port(0));
     ck_assert_int_eq(RUN(&driver, "init", "--replace", "2", "redis:/127.0.0.1"), 64);
     ck_assert_int_eq(RUN(&driver, "init", "--replace", "2", servers_refused()), 69);
-    driver_expect_said(&driver, "nothing was changed");
+    driver_expect_said(&driver, "no node was replaced");
     ck_assert_int_eq(RUN(&driver, "init", "--replace", "2", servers_uri(2)), 78);
     ck_assert_int_eq(RUN(&driver, "init", "--replace", "2", twice), 78);
     driver_expect_said(&driver, "the same server as ");
@@ -501,9 +502,9 @@ START_TEST(test_one_that_was_retired_is_taken_back)
         ck_assert_int_eq(
             RUN(&driver, "init", "--no-leases-out", "--replace", "2", servers_uri(SPARE)), 0);
         ck_assert_int_eq(RUN(&driver, "init"), 0);
-        driver_expect_said(&driver, "to take it back: redlock init --replace 2");
+        driver_expect_said(&driver, "to reinstate the node: redlock init --replace 2");
         RUN(&driver, "show");
-        driver_expect_said(&driver, "to take it back: redlock init --replace 2");
+        driver_expect_said(&driver, "to reinstate the node: redlock init --replace 2");
         ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "2", with[i]), 0);
         ck_assert_ptr_null(strstr(driver.err.bytes, "retired"));
         ck_assert_int_eq(counting(), N);
@@ -516,7 +517,7 @@ START_TEST(test_replace_in_a_list_that_has_the_new_one)
     driver_mark();
     use_list_with_spare();
     START(&driver, "init", "--replace", "2");
-    driver_expect(&driver, "watching 1 primary for ");
+    driver_expect(&driver, "observing 1 node for ");
     kill(driver.pid, SIGTERM);
     ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
     ck_assert_int_eq(counting(), N - 1);
@@ -538,7 +539,7 @@ START_TEST(test_replace_with_one_of_another_fleet)
     driver_expect_said(&driver, "DEL libredlock:fleet on ");
     ck_assert_int_eq(counting(), N);
     use_list_with_spare();
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out"), 78);
+    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1m"), 78);
     ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "2"), 78);
     driver_expect_said(&driver, "DEL libredlock:fleet on ");
     ck_assert_int_eq(marker_has(SPARE, " n=1 "), 1);

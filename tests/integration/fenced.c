@@ -9,6 +9,7 @@
 
 #include "fence.h"
 #include "locking.h"
+#include "redlock_admin.h"
 #include "servers.h"
 
 static int64_t last;
@@ -17,6 +18,7 @@ redlock_client *fenced_client(const char *const *uris, size_t n)
 {
     redlock_options options = options_with_timeouts(uris, n, TOLERANT_MS);
 
+    options.max_ttl_ms = FENCED_MAX_TTL_MS;
     options.node_timeout_ms = FENCED_MAX_TTL_MS; /* a later grant would have expired */
     options.response_timeout_ms = 60000;
     return new_client(&options);
@@ -25,15 +27,13 @@ redlock_client *fenced_client(const char *const *uris, size_t n)
 void fenced_mark(size_t n)
 {
     redlock_options options = options_with_timeouts(servers_uris(), n, TOLERANT_MS);
-    redlock_init_options init;
     int64_t wait_ms;
     redlock_client *client;
 
     options.max_ttl_ms = FENCED_MAX_TTL_MS;
     client = new_client(&options);
-    redlock_init_options_init(&init);
-    init.no_leases_out = 1;
-    ck_assert_int_eq(redlock_init(client, &init, results, n, &wait_ms), 0);
+    ck_assert_int_eq(
+        redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error()), 0);
     redlock_client_free(client);
     last = fenced_base(0);
 }

@@ -16,6 +16,7 @@
 
 #include "locking.h"
 #include "redlock.h"
+#include "redlock_admin.h"
 #include "servers.h"
 #include "support.h"
 
@@ -32,6 +33,7 @@ static redlock_client *guarded_client(void)
 {
     redlock_options options = options_for(servers_uris(), N);
 
+    options.max_ttl_ms = 60000;
     options.node_timeout_ms = NODE_MS;
     options.connect_timeout_ms = TOLERANT_MS;
     return new_client(&options);
@@ -39,15 +41,13 @@ static redlock_client *guarded_client(void)
 
 static void start_marked(void)
 {
-    redlock_init_options options;
     redlock_client *client;
     int64_t wait_ms;
 
     servers_start_with_clocks(N);
     client = guarded_client();
-    redlock_init_options_init(&options);
-    options.no_leases_out = 1;
-    assert_rc(redlock_init(client, &options, results, N, &wait_ms), REDLOCK_OK);
+    assert_rc(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error()),
+              REDLOCK_OK);
     redlock_client_free(client);
 }
 

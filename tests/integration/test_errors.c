@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "locking.h"
+#include "redlock_admin.h"
 #include "servers.h"
 #include "support.h"
 
@@ -61,12 +62,10 @@ static int try_acquire(int64_t ttl_ms)
 
 static void initialize_nodes(void)
 {
-    redlock_init_options how;
     int64_t wait_ms;
 
-    redlock_init_options_init(&how);
-    how.no_leases_out = 1;
-    ck_assert_int_eq(redlock_init(client, &how, NULL, 0, &wait_ms), 0);
+    ck_assert_int_eq(
+        redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error()), 0);
 }
 
 START_TEST(test_uri_list_is_validated)

@@ -12,6 +12,7 @@
 #include "fenced.h"
 #include "locking.h"
 #include "marker.h"
+#include "redlock_admin.h"
 #include "servers.h"
 #include "support.h"
 
@@ -279,14 +280,14 @@ static int64_t now_us(void)
     return strtoll(seconds, NULL, 10) * 1000000;
 }
 
-static void init_until_done(redlock_client *with, int fence_base, size_t n)
+static void init_until_done(redlock_client *with, int recover)
 {
-    redlock_init_options options;
     int64_t wait_ms = 0;
 
-    redlock_init_options_init(&options);
-    options.fence_base = fence_base;
-    AWAIT(redlock_init(with, &options, results, n, &wait_ms) == 0);
+    if (recover)
+        AWAIT(redlock_recover_fencing(with, &wait_ms, test_error()) == 0);
+    else
+        AWAIT(redlock_initialize_nodes(with, 0, &wait_ms, test_error()) == 0);
 }
 
 START_TEST(three_that_forgot_together_need_to_be_told)
@@ -298,13 +299,13 @@ START_TEST(three_that_forgot_together_need_to_be_told)
     assert_rc(try_lock(client, &fenced), REDLOCK_NO_QUORUM);
     for (int i = 0; i < 3; i++) {
         ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_INELIGIBLE);
-        ck_assert_ptr_nonnull(strstr(results[i].text, "redlock init --fence-base"));
+        ck_assert_ptr_nonnull(strstr(results[i].text, "redlock init --recover-fencing"));
     }
     assert_rc(try_lock(client, &plain), 0);
-    init_until_done(client, 0, N);
+    init_until_done(client, 0);
     assert_rc(try_lock(client, &fenced), REDLOCK_NO_QUORUM);
-    init_until_done(client, 1, N);
-    ck_assert_ptr_nonnull(strstr(results[0].text, "fencing goes on above "));
+    init_until_done(client, 1);
+    ck_assert_ptr_nonnull(strstr(results[0].text, "fencing tokens continue above "));
     ck_assert_int_eq(results[4].vote, REDLOCK_VOTE_OURS);
     AWAIT(servers_with_key("job") == 0);
     ck_assert_int_gt(fenced_cycle(client), now_us() - 60000000);
@@ -317,15 +318,13 @@ END_TEST
 /* As a new process finds them: nothing says that there ever were numbers. */
 START_TEST(all_that_forgot_go_on_from_the_time_of_day_if_told_to)
 {
-    redlock_init_options options;
     int64_t wait_ms;
 
     redlock_client_free(client);
     restart_together(N);
     client = fenced_client(servers_uris(), N);
-    redlock_init_options_init(&options);
-    options.no_leases_out = options.fence_base = 1;
-    ck_assert_int_eq(redlock_init(client, &options, results, N, &wait_ms), 0);
+    ck_assert_int_eq(
+        redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error()), 0);
     for (int i = 0; i < N; i++)
         ck_assert_int_gt(fenced_base(i), now_us() - 60000000);
     ck_assert_int_gt(fenced_cycle(client), now_us() - 60000000);
@@ -342,7 +341,7 @@ START_TEST(without_preparation_it_is_misconfigured)
     client = fenced_client(servers_uris(), N);
     assert_rc(try_lock(client, &fenced), REDLOCK_ERR_NOT_INITIALIZED);
     ck_assert_str_eq(results[0].text, "not prepared for fencing: redlock init");
-    init_until_done(client, 0, N);
+    init_until_done(client, 0);
     for (int i = 0; i < N; i++)
         ck_assert_int_gt(fenced_base(i), fenced_last());
     (void)fenced_cycle(client);
@@ -366,12 +365,9 @@ static redlock_client *old_client(void)
 
 static int init_by(redlock_client *by)
 {
-    redlock_init_options options;
     int64_t wait_ms;
 
-    redlock_init_options_init(&options);
-    options.no_leases_out = 1;
-    return redlock_init(by, &options, results, N, &wait_ms);
+    return redlock_initialize_nodes(by, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error());
 }
 
 START_TEST(an_old_client_resets_no_numbers_of_one_that_was_flushed)

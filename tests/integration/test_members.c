@@ -17,6 +17,7 @@
 #include "locking.h"
 #include "proxy.h"
 #include "redlock.h"
+#include "redlock_admin.h"
 #include "servers.h"
 #include "support.h"
 
@@ -41,13 +42,10 @@ static redlock_options guarded(const char *const *uris, size_t n, int64_t max_tt
 
 static int init(redlock_client *client, int no_leases_out, int64_t *wait_ms)
 {
-    redlock_init_options options;
-    int64_t ignored;
 
-    redlock_init_options_init(&options);
-    options.no_leases_out = no_leases_out;
     memset(results, 0, sizeof results);
-    return redlock_init(client, &options, results, N, wait_ms != NULL ? wait_ms : &ignored);
+    return redlock_initialize_nodes(client, no_leases_out ? REDLOCK_NO_LEASES_OUT : 0, wait_ms,
+                                    test_error());
 }
 
 static void mark_with(const redlock_options *options)

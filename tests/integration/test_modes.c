@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "locking.h"
+#include "redlock_admin.h"
 #include "servers.h"
 #include "support.h"
 
@@ -31,15 +32,13 @@ static int64_t uptime_ms(int node)
 
 static void initialize_nodes(redlock_options options)
 {
-    redlock_init_options init;
     redlock_client *client;
     int64_t wait_ms;
 
     options.max_ttl_ms = HOUR_MS;
     client = new_client(&options);
-    redlock_init_options_init(&init);
-    init.no_leases_out = 1;
-    assert_rc(redlock_init(client, &init, results, N, &wait_ms), REDLOCK_OK);
+    assert_rc(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error()),
+              REDLOCK_OK);
     redlock_client_free(client);
 }
 

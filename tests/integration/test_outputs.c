@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "locking.h"
+#include "redlock_admin.h"
 #include "servers.h"
 #include "support.h"
 
@@ -186,15 +187,17 @@ END_TEST
 
 START_TEST(test_init_and_client_queries)
 {
-    redlock_init_options options;
+    redlock_options options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
     redlock_membership fleet;
     redlock_stats stats;
     int64_t wait_ms;
 
-    redlock_init_options_init(&options);
-    options.no_leases_out = 1;
+    options.max_ttl_ms = 60000;
+    redlock_client_free(client);
+    client = new_client(&options);
     FILL(wait_ms);
-    ck_assert_int_eq(redlock_init(client, &options, results, N, &wait_ms), 0);
+    ck_assert_int_eq(
+        redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error()), 0);
     ck_assert_int_eq(wait_ms, 0);
     ck_assert_int_eq(take_results(REDLOCK_VOTE_OURS), N);
 
@@ -209,11 +212,34 @@ START_TEST(test_init_and_client_queries)
 }
 END_TEST
 
+START_TEST(test_invalid_administration_calls)
+{
+    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_client *single;
+    int64_t wait_ms = -1;
+
+    ck_assert_int_eq(redlock_initialize_nodes(NULL, 0, NULL, NULL), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock_initialize_nodes(client, 2, &wait_ms, NULL), REDLOCK_ERR_UNSUPPORTED);
+    ck_assert_int_eq(wait_ms, 0);
+    ck_assert_int_eq(redlock_initialize_nodes(client, 0, NULL, &error), REDLOCK_ERR_ARGUMENT);
+    ck_assert_ptr_nonnull(strstr(error.message, "set max_ttl_ms"));
+    ck_assert_int_eq(redlock_change_max_ttl(client, 0, NULL, NULL), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock_recover_fencing(client, NULL, NULL), REDLOCK_ERR_NOT_INITIALIZED);
+    ck_assert_int_eq(redlock_retire_node(client, N - 1, NULL), REDLOCK_ERR_NOT_INITIALIZED);
+    ck_assert_int_eq(redlock_retire_node(client, N, NULL), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock_replace_node(client, SIZE_MAX, 0, NULL, NULL), REDLOCK_ERR_ARGUMENT);
+
+    ck_assert_int_eq(redlock_client_new(servers_uri(0), NULL, &single, NULL), REDLOCK_OK);
+    ck_assert_int_eq(redlock_retire_node(single, 0, NULL), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock_replace_node(single, 0, 0, NULL, NULL), REDLOCK_ERR_ARGUMENT);
+    redlock_client_free(single);
+}
+END_TEST
+
 START_TEST(test_options_and_error_text)
 {
     redlock_options options;
     redlock_lock_options lock;
-    redlock_init_options init;
     redlock_error error = REDLOCK_ERROR_INIT;
 
     FILL(options);
@@ -222,9 +248,6 @@ START_TEST(test_options_and_error_text)
     FILL(lock);
     redlock_lock_options_init(&lock);
     ASSERT_WRITTEN(lock);
-    FILL(init);
-    redlock_init_options_init(&init);
-    ASSERT_WRITTEN(init);
     FILL(error.message);
     ck_assert_int_eq(redlock_client_new(NULL, &options, NULL, &error), REDLOCK_ERR_ARGUMENT);
     ck_assert_str_eq(error.message, "client must not be NULL");
@@ -244,6 +267,7 @@ int main(void)
     tcase_add_test(tcase, test_results_in_an_external_loop);
     tcase_add_test(tcase, test_inspection);
     tcase_add_test(tcase, test_init_and_client_queries);
+    tcase_add_test(tcase, test_invalid_administration_calls);
     tcase_add_test(tcase, test_options_and_error_text);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);

@@ -12,6 +12,7 @@
 #include "locking.h"
 #include "proxy.h"
 #include "redlock.h"
+#include "redlock_admin.h"
 #include "servers.h"
 #include "support.h"
 
@@ -135,7 +136,6 @@ END_TEST
  * replica, which was promoted and has one of its own. */
 static redlock_client *client_of_moved_address(struct proxy **proxy, int64_t max_ttl_ms)
 {
-    redlock_init_options options;
     redlock_client *client;
     int64_t wait_ms;
 
@@ -144,10 +144,9 @@ static redlock_client *client_of_moved_address(struct proxy **proxy, int64_t max
     add_replica(REPLICA);
     *proxy = proxy_new(servers_port(PRIMARY));
     client = client_of_uri(proxy_uri(*proxy), max_ttl_ms, 1, 5000);
-    redlock_init_options_init(&options);
-    options.no_leases_out = 1;
     if (max_ttl_ms != 0)
-        assert_rc(redlock_init(client, &options, results, 1, &wait_ms), REDLOCK_OK);
+        assert_rc(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error()),
+                  REDLOCK_OK);
     AWAIT(is_settled(client, 1));
     servers_promote(REPLICA);
     add_replica_of(2, REPLICA);

@@ -85,6 +85,7 @@ cancel        client_state
 handle        client_state
 lock          validity queue client_state
 client        validity client_state
+admin         redlock_admin error init client_state
 '
 
 # System headers every file may see: no clock, no socket, no thread, no entropy in them.

@@ -148,7 +148,7 @@ static void forget(struct fencing *story, uint32_t node)
     fencing_mark(sim, node, 0);
 }
 
-/* As `redlock init --fence-base` does. What counters it kept may be far below. */
+/* As `redlock init --recover-fencing` does. What counters it kept may be far below. */
 static void rebase(struct fencing *story, uint32_t node)
 {
     struct sim *sim = story->sim;

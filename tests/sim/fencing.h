@@ -23,7 +23,8 @@ struct fencing_result {
 
 struct fencing_result fencing_run(uint64_t seed, const struct fencing_config *config);
 
-/* Markers, bases and floors on a primary, as redlock_init() makes them; the number of its base. */
+/* Markers, bases and floors on a primary, as redlock_initialize_nodes() makes them; the number of
+ * its base. */
 void fencing_mark(struct sim *sim, uint32_t node, int64_t number);
 
 #endif

@@ -194,7 +194,7 @@ END_TEST
 START_TEST(recovery_starts_above_every_high_water_mark)
 {
     const int64_t issued = INT64_C(3000000000000001);
-    struct redlock__init_config config = {.fence_base = true};
+    struct redlock__init_config config = {.operation = REDLOCK__RECOVER_FENCING};
     struct sim *sim = unmarked(0);
     struct redlock__init *init;
     int rc;
@@ -245,9 +245,77 @@ START_TEST(one_that_does_not_answer_is_named)
     slow = init_by(sim, SLOW);
     sim_run(sim, 500 * SIM_MS);
     ck_assert_int_eq(slow->results[3].vote, REDLOCK_VOTE_DOWN);
-    ck_assert_str_eq(slow->results[3].text, "no answer in time");
+    ck_assert_str_eq(slow->results[3].text, "the node did not reply within the node timeout");
     ck_assert_int_eq(end_of(sim, SLOW, slow), REDLOCK_NO_QUORUM);
     ck_assert_uint_eq(sim_present(sim, REDLOCK__MARKER_KEY), 0);
+    scenario_end(sim);
+}
+END_TEST
+
+/* Initialize the nodes for 600 ms, and give client SLOW a maximum TTL of 100 ms. */
+static struct sim *prepare_reduction(void)
+{
+    struct sim *sim = unmarked(0);
+
+    look(sim, OTHER);
+    sim_kill_client(sim, SLOW);
+    sim->config.max_ttl_ms = 100;
+    sim_start_client(sim, SLOW);
+    sim_run(sim, 20 * SIM_MS);
+    return sim;
+}
+
+static int change_max_ttl(struct sim *sim)
+{
+    struct redlock__init_config config = {.operation = REDLOCK__CHANGE_MAX_TTL};
+    struct sim_client *client = &sim->clients[SLOW];
+    int rc;
+    struct redlock__init *init =
+        redlock__engine_init(client->engine, &config, sim_clock(client, sim->now_ns), &rc);
+
+    ck_assert_ptr_nonnull(init);
+    sim_drive(sim, SLOW);
+    sim_run(sim, 20 * SIM_MS);
+    return end_of(sim, SLOW, init);
+}
+
+static void assert_records(struct sim *sim, int64_t max_ttl_ms, int64_t previous_ms)
+{
+    for (uint32_t i = 0; i < N; i++) {
+        struct redlock__marker record;
+
+        ck_assert(redlock__marker_parse(sim_value(sim, i, REDLOCK__MARKER_KEY), &record));
+        ck_assert_int_eq(record.max_ttl_ms, max_ttl_ms);
+        ck_assert_int_eq(record.previous_max_ttl_ms, previous_ms);
+    }
+}
+
+START_TEST(lowering_keeps_the_previous_maximum_for_two_quarantines)
+{
+    struct sim *sim = prepare_reduction();
+
+    ck_assert_int_eq(change_max_ttl(sim), REDLOCK_PENDING);
+    ck_assert_int_eq(change_max_ttl(sim), REDLOCK_PENDING); /* reads the limit back */
+    sim_restart_server(sim, FLUSHED, false);
+    sim_run(sim, 3100 * SIM_MS); /* a quarantine lasts 1608 ms */
+    ck_assert_int_eq(change_max_ttl(sim), REDLOCK_PENDING);
+    assert_records(sim, 100, 600);
+    sim_run(sim, 200 * SIM_MS);
+    ck_assert_int_eq(change_max_ttl(sim), REDLOCK_OK);
+    assert_records(sim, 100, 0);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(an_idle_client_gets_no_lease_above_a_lowered_maximum)
+{
+    struct sim *sim = prepare_reduction();
+
+    sim_run(sim, 5 * SIM_S);
+    ck_assert_int_eq(change_max_ttl(sim), REDLOCK_PENDING);
+    sim_run(sim, 60 * SIM_S);
+    ck_assert_int_eq(sim_try(sim, OTHER, "k", 600), REDLOCK_ERR_TTL);
+    ck_assert_int_eq(sim_try(sim, OTHER, "k", 100), REDLOCK_OK);
     scenario_end(sim);
 }
 END_TEST
@@ -264,5 +332,7 @@ int main(void)
     tcase_add_loop_test(t, one_that_does_not_answer_is_named, 0, 5);
     tcase_add_test(t, recovery_starts_above_every_high_water_mark);
     tcase_add_test(t, a_clock_beyond_the_token_limit_is_refused);
+    tcase_add_test(t, lowering_keeps_the_previous_maximum_for_two_quarantines);
+    tcase_add_test(t, an_idle_client_gets_no_lease_above_a_lowered_maximum);
     return scenario_main(suite);
 }

@@ -594,110 +594,6 @@ START_TEST(test_versions_of_lock_options)
 }
 END_TEST
 
-/* ---- init options ------------------------------------------------------- */
-
-static int check_init(const redlock_init_options *options, redlock_init_options *checked)
-{
-    struct redlock__settings *settings = settings_of(three, 3);
-    int rc = redlock__init_options_check(settings, options, checked);
-
-    redlock__settings_free(settings);
-    return rc;
-}
-
-START_TEST(test_init_options)
-{
-    redlock_init_options options, checked;
-
-    memset(&checked, 0xff, sizeof checked);
-    ck_assert_int_eq(check_init(NULL, &checked), 0);
-    ck_assert_uint_eq(checked.size, sizeof checked);
-    ck_assert_int_eq(checked.no_leases_out, 0);
-    ck_assert_uint_eq(checked.retire, 0);
-    ck_assert_uint_eq(checked.replace, 0);
-
-    redlock_init_options_init(&options);
-    redlock_init_options_init(NULL);
-    options.no_leases_out = 1;
-    options.retire = 1;
-    options.replace = 3;
-    ck_assert_int_eq(check_init(&options, &checked), 0);
-    ck_assert_int_eq(checked.no_leases_out, 1);
-    ck_assert_uint_eq(checked.retire, 1);
-    ck_assert_uint_eq(checked.replace, 3);
-}
-END_TEST
-
-START_TEST(test_init_option_out_of_range)
-{
-    static const struct {
-        uint32_t retire, replace;
-        int rc;
-    } cases[] = {
-        {3, 0, 0},
-        {0, 3, 0},
-        {2, 1, 0},
-        {4, 0, REDLOCK_ERR_ARGUMENT},
-        {0, 4, REDLOCK_ERR_ARGUMENT},
-        {UINT32_MAX, 0, REDLOCK_ERR_ARGUMENT},
-        {0, UINT32_MAX, REDLOCK_ERR_ARGUMENT},
-        {2, 2, REDLOCK_ERR_ARGUMENT},
-    };
-    redlock_init_options options, checked;
-
-    redlock_init_options_init(&options);
-    options.retire = cases[_i].retire;
-    options.replace = cases[_i].replace;
-    ck_assert_int_eq(check_init(&options, &checked), cases[_i].rc);
-}
-END_TEST
-
-START_TEST(test_a_single_node_cannot_be_replaced_or_retired)
-{
-    struct redlock__settings *settings = settings_of(three, 1);
-    redlock_init_options options, checked;
-
-    redlock_init_options_init(&options);
-    ck_assert_int_eq(redlock__init_options_check(settings, &options, &checked), 0);
-    options.replace = 1;
-    ck_assert_int_eq(redlock__init_options_check(settings, &options, &checked),
-                     REDLOCK_ERR_ARGUMENT);
-    options.replace = 0;
-    options.retire = 1;
-    ck_assert_int_eq(redlock__init_options_check(settings, &options, &checked),
-                     REDLOCK_ERR_ARGUMENT);
-    redlock__settings_free(settings);
-}
-END_TEST
-
-START_TEST(test_versions_of_init_options)
-{
-    struct {
-        redlock_init_options known;
-        char later[64];
-    } newer;
-    redlock_init_options options, checked;
-
-    redlock_init_options_init(&options);
-    options.no_leases_out = 1;
-    options.retire = 77; /* not there, as far as the caller's version goes */
-    options.size = offsetof(redlock_init_options, retire);
-    ck_assert_int_eq(check_init(&options, &checked), 0);
-    ck_assert_int_eq(checked.no_leases_out, 1);
-    ck_assert_uint_eq(checked.retire, 0);
-    ck_assert_uint_eq(checked.size, sizeof checked);
-    options.size = sizeof options.size;
-    ck_assert_int_eq(check_init(&options, &checked), REDLOCK_ERR_ARGUMENT);
-
-    memset(&newer, 0, sizeof newer);
-    redlock_init_options_init(&newer.known);
-    newer.known.size = sizeof newer;
-    ck_assert_int_eq(check_init(&newer.known, &checked), 0);
-    newer.later[63] = 1;
-    ck_assert_int_eq(check_init(&newer.known, &checked), REDLOCK_ERR_UNSUPPORTED);
-}
-END_TEST
-
 /* ---- keys and tokens ---------------------------------------------------- */
 
 START_TEST(test_full_key)
@@ -807,10 +703,6 @@ static Suite *options_suite(void)
     tcase_add_test(locks, test_max_ttl_that_was_asked_for_bounds_the_ttl);
     tcase_add_test(locks, test_versions_of_lock_options);
     tcase_add_test(locks, test_ttl_range);
-    tcase_add_test(locks, test_init_options);
-    tcase_add_test(locks, test_a_single_node_cannot_be_replaced_or_retired);
-    tcase_add_loop_test(locks, test_init_option_out_of_range, 0, 8);
-    tcase_add_test(locks, test_versions_of_init_options);
     tcase_add_test(locks, test_full_key);
     tcase_add_loop_test(locks, test_another_list_has_another_fingerprint, 0, 3);
     tcase_add_test(locks, test_same_list_with_other_passwords);

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "dial.h"
+#include "redlock_admin.h"
 #include "results.h"
 
 enum {
@@ -53,7 +54,6 @@ static bool empty_all(struct bench *bench)
 
 static bool mark_first(struct bench *bench, unsigned n)
 {
-    redlock_init_options how;
     redlock_options options;
     redlock_client *client;
     redlock_error error = REDLOCK_ERROR_INIT;
@@ -61,12 +61,11 @@ static bool mark_first(struct bench *bench, unsigned n)
     int rc;
 
     ours_options(bench, n, &options);
+    options.max_ttl_ms = 60000;
     rc = redlock_client_new(NULL, &options, &client, &error);
     if (rc != REDLOCK_OK)
         return bench_fail(bench, "%s", error.message);
-    redlock_init_options_init(&how);
-    how.no_leases_out = 1;
-    rc = redlock_init(client, &how, NULL, 0, &wait_ms);
+    rc = redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, NULL);
     redlock_client_free(client);
     return rc == REDLOCK_OK ||
            bench_fail(bench, "marking its own servers: %s", redlock_strerror(rc));

@@ -18,7 +18,7 @@ const struct scenario scenarios[] = {
     {.name = "kill-majority",
      .title = "three primaries are killed, and come back empty",
      .smoke = true,
-     .conditions = {.unfenced = true}, /* a majority that forgot needs init --fence-base */
+     .conditions = {.unfenced = true}, /* a majority that forgot needs init --recover-fencing */
      .play = play_kill_majority},
     {.name = "empty-restart-guard",
      .title = "the one primary that two majorities share comes back empty",

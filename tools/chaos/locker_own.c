@@ -10,6 +10,7 @@
 #include "history.h"
 #include "locker.h"
 #include "redlock.h"
+#include "redlock_admin.h"
 
 struct own {
     struct locker base;
@@ -341,11 +342,6 @@ static json_t *own_health(struct locker *locker)
     return json_pack("{s:o}", "nodes", list);
 }
 
-static uint32_t member_of(const json_t *command, const char *key)
-{
-    return (uint32_t)json_integer_value(json_object_get(command, key));
-}
-
 /* The first node's reason, if there is one. */
 static const char *reason_of(const redlock_node_result *results, size_t count)
 {
@@ -360,17 +356,13 @@ static json_t *own_init(struct locker *locker, const json_t *command)
     const struct own *own = (const struct own *)locker;
     redlock_node_result results[SPEC_NODES] = {0};
     const json_t *leases_out = json_object_get(command, "no_leases_out");
-    redlock_init_options options;
+    redlock_error error = REDLOCK_ERROR_WITH_NODES(results, SPEC_NODES);
     const char *text;
     int64_t wait_ms = 0;
     int rc;
 
-    redlock_init_options_init(&options);
-    options.no_leases_out = !json_is_false(leases_out);
-    options.retire = member_of(command, "retire");
-    options.replace = member_of(command, "replace");
-    options.fence_base = json_is_true(json_object_get(command, "fence_base"));
-    rc = redlock_init(own->client, &options, results, SPEC_NODES, &wait_ms);
+    rc = redlock_initialize_nodes(
+        own->client, json_is_false(leases_out) ? 0 : REDLOCK_NO_LEASES_OUT, &wait_ms, &error);
     text = reason_of(results, own->spec->node_count);
     return json_pack("{s:s, s:s, s:I, s:o}", "rc", rc_name(rc), "text",
                      text[0] != '\0' || rc == 0 ? text : redlock_strerror(rc), "wait_ms",

@@ -13,6 +13,7 @@
 #include "clock_plan.h"
 #include "observer.h"
 #include "redlock.h"
+#include "redlock_admin.h"
 #include "scene_state.h"
 #include "worker.h"
 
@@ -236,7 +237,6 @@ static bool mark(struct scene *scene, char *text, size_t text_size)
     const char *nodes[SCENE_NODES];
     redlock_options options;
     redlock_error error = REDLOCK_ERROR_INIT;
-    redlock_init_options how;
     redlock_client *client;
     int64_t wait_ms = 0;
     int rc;
@@ -255,9 +255,7 @@ static bool mark(struct scene *scene, char *text, size_t text_size)
         (void)snprintf(text, text_size, "%.*s", (int)text_size - 1, error.message);
         return false;
     }
-    redlock_init_options_init(&how);
-    how.no_leases_out = 1;
-    rc = redlock_init(client, &how, NULL, 0, &wait_ms);
+    rc = redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, NULL);
     redlock_client_free(client);
     if (rc != 0)
         (void)snprintf(text, text_size, "the primaries could not be marked: %s",

@@ -34,7 +34,7 @@
  *   {do: enter, lock}         {ok, other}
  *   {do: leave, lock}         {ok, lost_update}
  *   {do: health}              {nodes: [{standing, text, ready, counts, step_ms, ppm}]}
- *   {do: init, no_leases_out [true], retire, replace, fence_base}  {rc, text, wait_ms, node[]}
+ *   {do: init, no_leases_out [true]}  {rc, text, wait_ms, node[]}
  *
  * To all: {do: stop}: lets go of what it holds and ends, without an answer; {do: pause} and
  * {do: resume}, answered {ok}: contenders and probers begin nothing new in between.

@@ -19,6 +19,7 @@
 #include "help.h"
 #include "redact.h"
 #include "redlock.h"
+#include "report.h"
 #include "status.h"
 
 #define WORDS_MAX BENCH_WORKS_MAX
@@ -61,6 +62,7 @@ static const struct option options[] = {
     {"connect-timeout", 0, VALUE_DURATION, LOCKING, AT(connect_timeout_ms), 1, REDLOCK_MAX_WAIT_MS},
     {"drift-ppm", 0, VALUE_NUMBER, LOCKING, AT(drift_ppm), 0, REDLOCK_MAX_DRIFT_PPM},
     {"max-ttl", 0, VALUE_DURATION, LOCKING, AT(max_ttl_ms), 1, REDLOCK_MAX_TTL_MS},
+    {"allow-eviction", 0, VALUE_NONE, LOCKING, AT(allow_eviction), 0, 0},
     {"sample", 0, VALUE_DURATION, COMMAND_SHOW | COMMAND_DOCTOR, AT(sample_ms), 1,
      REDLOCK_MAX_WAIT_MS},
     {"no-leases-out", 0, VALUE_NONE, COMMAND_INIT, AT(no_leases_out), 0, 0},
@@ -77,7 +79,7 @@ static const struct option options[] = {
     {"help", 'h', VALUE_NONE, COMMAND_ALL, AT(help), 0, 0},
     {"version", 'V', VALUE_NONE, COMMAND_ALL, AT(version), 0, 0},
     {"fence", 0, VALUE_NONE, RUN_OR_ACQUIRE, AT(fence), 0, 0},
-    {"fence-base", 0, VALUE_NONE, COMMAND_INIT, AT(fence_base), 0, 0},
+    {"recover-fencing", 0, VALUE_NONE, COMMAND_INIT, AT(recover_fencing), 0, 0},
     {"replicas", 0, VALUE_NUMBER, NOT_INIT, AT(replicas), 0, 64},
     {"replica-timeout", 0, VALUE_DURATION, NOT_INIT, AT(replica_timeout_ms), 1, 600000},
     {"cacert", 0, VALUE_TEXT, LOCKING, AT(ca_file), 0, 0},
@@ -200,6 +202,7 @@ static int store(struct parser *parser, const struct option *option, char *value
         break;
     case VALUE_NO_WAIT:
         parser->args->wait_ms = 0;
+        parser->args->nonblock = 1;
         break;
     case VALUE_TEXT:
         if (redact_credentials(value))
@@ -217,6 +220,7 @@ static int store(struct parser *parser, const struct option *option, char *value
                          option->name, shown(value, text), option->min, option->max);
         break;
     case VALUE_WAIT:
+        parser->args->nonblock = 0;
         if (strcmp(value, "forever") == 0) {
             parser->args->wait_ms = REDLOCK_WAIT_FOREVER;
             break;
@@ -395,12 +399,10 @@ static int check_times(const struct parser *parser)
 
     if (!(args->command & WITH_TTL) || args->ttl_ms == 0)
         return CLI_CONTINUE;
-    if (args->max_ttl_ms != 0 && args->ttl_ms > args->max_ttl_ms)
-        return usage(
-            parser,
-            "the ttl, %s, is above --max-ttl, %s: renew a shorter one, or raise --max-ttl for "
-            "every user of these primaries",
-            duration_text(args->ttl_ms, ttl), duration_text(args->max_ttl_ms, limit));
+    if (args->max_ttl_ms != 0 && args->ttl_ms > args->max_ttl_ms) {
+        report_ttl_too_long(args->ttl_ms, args->max_ttl_ms);
+        return CLI_USAGE;
+    }
     if (args->ttl_ms <= drift_ms(args, args->ttl_ms))
         return usage(
             parser, "the ttl, %s, is below the least, %s: the allowance for clocks would use it up",
@@ -441,6 +443,8 @@ static int check_key(const struct parser *parser, const char *key)
 
 static int check_init(const struct parser *parser)
 {
+    if (parser->args->replace > 0 && parser->args->recover_fencing)
+        return usage(parser, "run --replace and --recover-fencing as separate commands");
     if (parser->word_count > 0 && parser->args->replace == 0)
         return usage(parser, "init takes no word but the URI of a new primary, and then --replace "
                              "N says whose place it takes");
@@ -548,6 +552,25 @@ static int collect_password(const struct parser *parser)
     return CLI_CONTINUE;
 }
 
+/* Read REDLOCK_MAX_TTL unless --max-ttl was given. */
+static int collect_max_ttl(const struct parser *parser)
+{
+    struct cli_args *args = parser->args;
+    const char *value = getenv("REDLOCK_MAX_TTL");
+    char problem[DURATION_PROBLEM_LEN], limit[DURATION_TEXT_LEN];
+
+    args->has_max_ttl_option = args->max_ttl_ms != 0;
+    if (args->has_max_ttl_option || !value || !*value)
+        return CLI_CONTINUE;
+    if (duration_parse(value, &args->max_ttl_ms, problem) != 0)
+        return usage(parser, "REDLOCK_MAX_TTL: %s", problem);
+    if (args->max_ttl_ms < 1 || args->max_ttl_ms > REDLOCK_MAX_TTL_MS)
+        return usage(parser,
+                     "REDLOCK_MAX_TTL must be between 1ms and %s, or unset for standard mode",
+                     duration_argument(REDLOCK_MAX_TTL_MS, limit));
+    return CLI_CONTINUE;
+}
+
 int args_parse(int argc, char **argv, struct cli_args *args)
 {
     struct parser parser = {.args = args, .argv = argv, .argc = argc, .at = 1};
@@ -578,7 +601,9 @@ int args_parse(int argc, char **argv, struct cli_args *args)
         return args->help ? CLI_OK : CLI_USAGE;
     }
     set_defaults(args);
-    rc = check(&parser);
+    rc = collect_max_ttl(&parser);
+    if (rc == CLI_CONTINUE)
+        rc = check(&parser);
     if (rc == CLI_CONTINUE)
         rc = collect_nodes(&parser);
     if (rc == CLI_CONTINUE)

@@ -37,14 +37,17 @@ struct cli_args {
     const char *ca_file, *cert_file, *key_file, *server_name; /* of TLS */
 
     int64_t ttl_ms, wait_ms, node_timeout_ms, connect_timeout_ms;
-    int64_t max_ttl_ms, quorum; /* 0: as the primaries are marked */
+    int64_t max_ttl_ms, quorum; /* 0 if not given */
+    int has_max_ttl_option;     /* max_ttl_ms comes from --max-ttl, not from the environment */
+    int nonblock;               /* wait_ms comes from -n, not from --wait */
+    int64_t allow_eviction;
     int64_t grace_ms, max_hold_ms;
     int64_t drift_ppm;
     int64_t replicas, replica_timeout_ms;
     int64_t sample_ms;              /* show, doctor */
     int64_t fence;                  /* run, acquire: with a fencing token */
     int64_t no_leases_out, replace; /* init; replace counts from 1, 0: none */
-    int64_t fence_base;             /* init */
+    int64_t recover_fencing;        /* init */
     int64_t busy_status;            /* -E */
 
     const char *works[BENCH_WORKS_MAX]; /* bench: what to measure; none: everything */

@@ -1,9 +1,8 @@
 /*
- * From what is known of the primaries to findings: what is wrong, or worth knowing, and what to do.
+ * Turn the measurements of doctor into findings.
  *
- * Wrong is what takes a vote away, makes operations fail, or lets a lease end before its time. What
- * only costs something in an accident that has not happened is worth knowing. A primary's own
- * words, and the library's about it, are passed on as they are: most say already what to do.
+ * An error costs a node its vote, makes an operation fail or ends a lease early. A warning is a
+ * risk or a missing optional feature. Text from a server or the library is passed on unchanged.
  */
 #include "checkup.h"
 
@@ -15,37 +14,39 @@
 
 #include "duration.h"
 
-#define CLOCK_APART_US 1000000 /* no clock that somebody looks after is */
+#define MAX_CLOCK_OFFSET_US 1000000 /* synchronized clocks differ by much less */
+#define DURABLE_SETTINGS "set appendonly yes, appendfsync always and no-appendfsync-on-rewrite no"
 #define ALL_NODES REDLOCK_MAX_NODES
 
-static void add(struct findings *findings, int wrong, const char *what, size_t node,
-                const char *advice, const char *format, ...) __attribute__((format(printf, 6, 7)));
+static void add_finding(struct findings *findings, enum finding_level level, const char *id,
+                        size_t node, const char *advice, const char *format, ...)
+    __attribute__((format(printf, 6, 7)));
 
-static void add(struct findings *findings, int wrong, const char *what, size_t node,
-                const char *advice, const char *format, ...)
+static void add_finding(struct findings *findings, enum finding_level level, const char *id,
+                        size_t node, const char *advice, const char *format, ...)
 {
     struct finding *finding = &findings->list[findings->count];
     va_list list;
 
     if (findings->count == FINDINGS_MAX)
         return;
-    *finding = (struct finding){.wrong = wrong, .what = what, .node = node, .advice = advice};
+    *finding = (struct finding){.level = level, .id = id, .node = node, .advice = advice};
     va_start(list, format);
     vsnprintf(finding->text, sizeof finding->text, format, list);
     va_end(list);
     findings->count++;
 }
 
-size_t findings_wrong(const struct findings *findings)
+size_t findings_count_errors(const struct findings *findings)
 {
-    size_t wrong = 0;
+    size_t errors = 0;
 
     for (size_t i = 0; i < findings->count; i++)
-        wrong += findings->list[i].wrong != 0;
-    return wrong;
+        errors += findings->list[i].level == FINDING_ERROR;
+    return errors;
 }
 
-static int64_t magnitude(int64_t number)
+static int64_t absolute_value(int64_t number)
 {
     return number < 0 ? -number : number;
 }
@@ -55,10 +56,10 @@ static int is_ready(const struct checkup *checkup, size_t i)
     return checkup->members.nodes[i].state == REDLOCK_NODE_READY;
 }
 
-/* ---- what a primary's words ask for ------------------------------------------ */
+/* ---- remedies for server errors ------------------------------------------ */
 
 struct remedy {
-    const char *begins;
+    const char *prefix;
     const char *advice;
 };
 
@@ -66,37 +67,36 @@ static const char *remedy_for(const char *text)
 {
     static const struct remedy remedies[] = {
         {"ERR The user executing the script",
-         "grant its user the rights that docs/operations.md lists under \"Access control\""},
-        {"ERR AUTH", "it has no password: leave that out of the URI"},
-        {"ERR Client sent AUTH", "it has no password: leave that out of the URI"},
-        {"NOPERM",
-         "grant its user the rights that docs/operations.md lists under \"Access control\""},
-        {"NOAUTH", "name user and password in the URI, or give --password-file"},
-        {"WRONGPASS", "mend user and password in the URI, or in the --password-file"},
-        {"MISCONF", "it can't write its data: look at its log and its disk"},
-        {"OOM", "raise its maxmemory, or remove what else it keeps"},
-        {"READONLY", "list the primary it copies, and no replicas"},
-        {"NOREPLICAS", "set min-replicas-to-write 0: the primaries of a lock need no replicas"},
-        {"BUSY ", "it runs a script that doesn't end: redis-cli SCRIPT KILL"},
-        {"LOADING", "it reads its data; ask again in a moment"},
-        {"MOVED", "list primaries that are no members of a Cluster"},
-        {"ERR max number of clients", "raise its maxclients, or close what else is connected"},
+         "grant the permissions listed under \"Access control\" in docs/operations.md"},
+        {"ERR AUTH", "the node has no password; remove the password from the URI"},
+        {"ERR Client sent AUTH", "the node has no password; remove the password from the URI"},
+        {"NOPERM", "grant the permissions listed under \"Access control\" in docs/operations.md"},
+        {"NOAUTH", "add the user and password to the URI, or pass --password-file"},
+        {"WRONGPASS", "correct the user and password in the URI or the password file"},
+        {"MISCONF", "the node cannot persist its data; check its log and disk"},
+        {"OOM", "raise maxmemory, or delete other data"},
+        {"READONLY", "list the primary instead of its replica"},
+        {"NOREPLICAS", "set min-replicas-to-write 0; lock nodes do not need replicas"},
+        {"BUSY ", "stop the running script with 'redis-cli SCRIPT KILL'"},
+        {"LOADING", "wait until the node has loaded its data"},
+        {"MOVED", "use standalone servers instead of Redis Cluster nodes"},
+        {"ERR max number of clients", "raise maxclients, or close other connections"},
     };
 
-    if (strstr(text, "grant +")) /* the library's own words */
+    if (strstr(text, "grant +")) /* the library has already added a remedy */
         return NULL;
     for (size_t i = 0; i < sizeof remedies / sizeof remedies[0]; i++)
-        if (strncmp(text, remedies[i].begins, strlen(remedies[i].begins)) == 0)
+        if (strncmp(text, remedies[i].prefix, strlen(remedies[i].prefix)) == 0)
             return remedies[i].advice;
     return NULL;
 }
 
-/* ---- one primary -------------------------------------------------------------- */
+/* ---- each node ----------------------------------------------------------- */
 
-static void judge_standing(const struct checkup *checkup, size_t i, struct findings *findings)
+static void check_eligibility(const struct checkup *checkup, size_t i, struct findings *findings)
 {
     const redlock_node_health *node = &checkup->members.nodes[i];
-    const char *advice = NULL, *what = "not_counting";
+    const char *advice = NULL, *id = "cannot_vote";
 
     switch (node->eligibility) {
     case REDLOCK_ELIGIBILITY_CAN_VOTE:
@@ -106,70 +106,83 @@ static void judge_standing(const struct checkup *checkup, size_t i, struct findi
     case REDLOCK_ELIGIBILITY_EVICTING:
         break;
     case REDLOCK_ELIGIBILITY_QUARANTINED:
-        /* Who can't keep the time of its restart says why: then waiting alone doesn't help. */
-        if (checkup->fleet.initialized && node->can_vote_in_ms >= 0 &&
+        /* Waiting does not help new clients if the node cannot record its quarantine. */
+        if (checkup->settings.initialized && node->can_vote_in_ms >= 0 &&
             !strstr(node->eligibility_text, "watched by this client"))
-            advice = "nothing is to be done but wait; one that is durable would count at once";
+            advice = "wait for the quarantine to end";
         break;
     case REDLOCK_ELIGIBILITY_CLOCK_JUMP:
-        advice =
-            "let its time service correct it slowly, by less than the drift allowance (chrony: "
-            "maxslewrate), and never in steps";
+        advice = "configure the time service to slew the clock (chrony: maxslewrate 5000)";
         break;
     case REDLOCK_ELIGIBILITY_RETIRED:
-        advice = "put the new primary's URI in its place in this list, or take this one back: "
-                 "redlock init --replace N, where it is the N-th of the list";
+        advice = "list the replacement node instead, or reinstate this node with 'redlock init "
+                 "--replace N', where N is its position in the list";
         break;
     case REDLOCK_ELIGIBILITY_REPLICA:
-        what = "replica";
+        id = "replica";
         break;
     case REDLOCK_ELIGIBILITY_UNSUPPORTED:
-        what = "unsupported";
+        id = "unsupported";
         break;
     case REDLOCK_ELIGIBILITY_DUPLICATE:
-        what = "same_server";
-        advice = "name each server once: one that votes twice makes no majority";
+        id = "duplicate";
+        advice = "list each server only once";
         break;
     case REDLOCK_ELIGIBILITY_CONFIG_MISMATCH:
-        what = "misfit";
-        advice = "use the same list, quorum and longest ttl everywhere; to change them see "
-                 "docs/operations.md";
+        id = "config_mismatch";
+        advice = "use the same node list and quorum on every client; see docs/operations.md";
         break;
     }
-    add(findings, 1, what, i, advice, "%s", node->eligibility_text);
+    add_finding(findings, FINDING_ERROR, id, i, advice, "%s", node->eligibility_text);
 }
 
-static void judge_data(const struct checkup *checkup, size_t i, struct findings *findings)
+/* Warn about settings that can make node i lose locks or fencing state. */
+static void check_durability(const struct checkup *checkup, size_t i, struct findings *findings)
 {
     const redlock_node_health *node = &checkup->members.nodes[i];
-    char guard[DURATION_TEXT_LEN];
+    const redlock_membership *settings = &checkup->settings;
+    const char *effect = settings->max_ttl_ms > 0 ? "the node is quarantined after every restart"
+                                                  : "a restart may lose locks";
 
     if (node->eligibility >= REDLOCK_ELIGIBILITY_UNREADABLE)
         return;
+    if (node->eviction_policy[0] != '\0')
+        add_finding(findings, FINDING_WARNING, "eviction", i, "set maxmemory-policy noeviction",
+                    "maxmemory-policy %s may evict locks when memory is full",
+                    node->eviction_policy);
     if (node->durable < 0)
-        add(findings, 0, "durability_unknown", i, "grant +config|get",
-            "it doesn't say whether it is durable, so it counts as one that isn't");
-    else if (node->replicas < 0 && checkup->fleet.quarantine_ms > 0)
-        add(findings, 0, "durability_unknown", i, NULL,
-            "INFO replication is incomplete, so the node is quarantined for %s after a restart",
-            duration_text(checkup->fleet.quarantine_ms, guard));
-    else if (node->durable == 0 && node->replicas == 0 && checkup->fleet.quarantine_ms > 0)
-        add(findings, 0, "not_durable", i,
-            "appendonly yes, appendfsync always, no-appendfsync-on-rewrite no; then, if marked, "
-            "'redis-cli DEL libredlock:fleet' on it and 'redlock init': one primary after the "
-            "other",
-            "it isn't durable, or marked as not: after a restart its vote doesn't count for %s",
-            duration_text(checkup->fleet.quarantine_ms, guard));
+        add_finding(findings, FINDING_WARNING, "durability_unknown", i, "grant +config|get",
+                    "the persistence settings cannot be read, so %s", effect);
+    else if (node->replicas < 0)
+        add_finding(findings, FINDING_WARNING, "durability_unknown", i, NULL,
+                    "INFO replication is unavailable or incomplete, so %s", effect);
+    else if (node->durable == 0 && node->replicas == 0)
+        add_finding(findings, FINDING_WARNING, "not_durable", i,
+                    settings->initialized ? DURABLE_SETTINGS
+                        "; then, one node at a time, run 'redis-cli DEL libredlock:fleet' and "
+                        "'redlock init'"
+                                          : DURABLE_SETTINGS,
+                    "writes are not known to be durable, so %s", effect);
     if (node->replicas > 0 && checkup->members.count > 1)
-        add(findings, 0, "replicas", i,
-            "the primaries of a lock need no replicas; never promote one that lags behind",
-            "it has replicas, so it doesn't count as durable");
+        add_finding(findings, FINDING_WARNING, "replicas", i,
+                    "remove the replicas; lock nodes do not need them",
+                    "the node has replicas, and a failover may lose locks");
+    /* Lost fencing state is recovered from a quorum of the other nodes, if there are that many. */
+    if (settings->initialized && node->durable != 1 && checkup->members.count <= settings->quorum)
+        add_finding(findings, FINDING_WARNING, "manual_fencing_recovery", i,
+                    "run 'redlock init --recover-fencing' after each restart, or use durable nodes "
+                    "without replicas",
+                    "fenced locks will stop working after a restart, because %s",
+                    node->replicas > 0
+                        ? "a restart cannot be distinguished from a failover to a replica"
+                        : "too few other nodes can restore the fencing state");
 }
 
-/* As the library has it, for the ttl of the trials. */
+/* Return the node timeout that the library uses for the test locks. */
 static int64_t node_timeout_ms(const struct checkup *checkup)
 {
-    int64_t ttl_ms = checkup->fleet.max_ttl_ms < 10000 ? checkup->fleet.max_ttl_ms : 10000;
+    int64_t max_ttl_ms = checkup->settings.max_ttl_ms;
+    int64_t ttl_ms = max_ttl_ms > 0 && max_ttl_ms < 10000 ? max_ttl_ms : 10000;
     int64_t ms = ttl_ms / 20;
 
     if (checkup->args->node_timeout_ms != 0)
@@ -177,78 +190,82 @@ static int64_t node_timeout_ms(const struct checkup *checkup)
     return ms < 20 ? 20 : ms > 500 ? 500 : ms;
 }
 
-static int is_silent(const struct checkup *checkup, size_t i)
+static int has_timed_out(const struct checkup *checkup, size_t i)
 {
-    int silent = 0;
+    int timed_out = 0;
 
     for (size_t step = 0; step < TRIAL_STEPS; step++)
-        silent |= checkup->said[step][i].vote == REDLOCK_VOTE_TIMEOUT;
-    return silent;
+        timed_out |= checkup->results[step][i].vote == REDLOCK_VOTE_TIMEOUT;
+    return timed_out;
 }
 
-static void judge_speed(const struct checkup *checkup, size_t i, struct findings *findings)
+static void check_latency(const struct checkup *checkup, size_t i, struct findings *findings)
 {
-    static const char advice[] = "give --node-timeout, or see what keeps it busy";
+    static const char advice[] = "raise --node-timeout, or reduce the load on the node";
     int64_t ms = node_timeout_ms(checkup), us = checkup->latency_us[i];
 
     if (us > ms * 1000 / 2)
-        add(findings, 1, "slow", i, advice,
-            "it takes %" PRId64 " ms to answer, and has %" PRId64 " ms", us / 1000, ms);
-    else if (us < 0 ? checkup->members.nodes[i].pending > 0 : is_silent(checkup, i))
-        add(findings, 1, "silent", i, advice, "it doesn't answer within %" PRId64 " ms", ms);
+        add_finding(findings, FINDING_ERROR, "slow", i, advice,
+                    "the latency is %" PRId64 " ms, and the node timeout is %" PRId64 " ms",
+                    us / 1000, ms);
+    else if (us < 0 ? checkup->members.nodes[i].pending > 0 : has_timed_out(checkup, i))
+        add_finding(findings, FINDING_ERROR, "timeout", i, advice, "no reply within %" PRId64 " ms",
+                    ms);
 }
 
-/* The trial's keys have no prefix, unless one is given: a user that is limited to one may have all
- * the rights it needs. */
+/* Return the remedy for a failed test lock. A key permission error may only mean that doctor was
+ * run without the application's prefix. */
 static const char *remedy_for_trial(const struct checkup *checkup, const char *text)
 {
     if (!checkup->args->prefix && strncmp(text, "NOPERM", 6) == 0 && strstr(text, " key"))
-        return "ask again with --prefix, if its user is limited to keys that begin with one "
-               "(~app:*); else grant what docs/operations.md lists under \"Access control\"";
+        return "pass --prefix if the user is restricted to a key prefix; otherwise see \"Access "
+               "control\" in docs/operations.md";
     return remedy_for(text);
 }
 
-/* What it refused of the steps of a lock, each reason once. */
-static void judge_trials(const struct checkup *checkup, size_t i, struct findings *findings)
+/* Report each test operation that node i refused. */
+static void check_trials(const struct checkup *checkup, size_t i, struct findings *findings)
 {
-    static const char *const steps[] = {"lock", "extend a lock", "release a lock",
-                                        "give a fencing token"};
+    static const char *const steps[] = {"acquire a lock", "extend a lock", "release a lock",
+                                        "issue a fencing token"};
 
     for (size_t step = 0; step < TRIAL_STEPS; step++) {
-        const redlock_node_result *result = &checkup->said[step][i];
-        int barred = step == TRIAL_FENCE && result->vote == REDLOCK_VOTE_INELIGIBLE &&
-                     checkup->said[TRIAL_LOCK][i].vote == REDLOCK_VOTE_OURS;
+        const redlock_node_result *result = &checkup->results[step][i];
+        int ineligible = step == TRIAL_FENCE && result->vote == REDLOCK_VOTE_INELIGIBLE &&
+                         checkup->results[TRIAL_LOCK][i].vote == REDLOCK_VOTE_OURS;
 
-        if (result->vote == REDLOCK_VOTE_ERROR || barred)
-            add(findings, step != TRIAL_FENCE, step == TRIAL_FENCE ? "no_fencing" : "refuses", i,
-                remedy_for_trial(checkup, result->text), "it can't %s: %s", steps[step],
-                result->text);
+        if (result->vote == REDLOCK_VOTE_ERROR || ineligible)
+            add_finding(findings, step == TRIAL_FENCE ? FINDING_WARNING : FINDING_ERROR,
+                        step == TRIAL_FENCE ? "no_fencing" : "command_refused", i,
+                        remedy_for_trial(checkup, result->text), "cannot %s: %s", steps[step],
+                        result->text);
     }
-    if (checkup->cannot_wake[i] && checkup->said[TRIAL_LOCK][i].vote == REDLOCK_VOTE_OURS)
-        add(findings, 0, "no_waking", i, "grant +blpop +lpush +pexpire +del +set on ~libredlock:*",
-            "it refuses what wakes waiters when a lock is released: they ask again and again");
+    if (checkup->cannot_wake[i] && checkup->results[TRIAL_LOCK][i].vote == REDLOCK_VOTE_OURS)
+        add_finding(findings, FINDING_WARNING, "no_wakeups", i,
+                    "grant +blpop +lpush +pexpire +del +set on ~libredlock:*",
+                    "wake-up commands are unavailable, so waiting clients poll");
 }
 
-static void judge_primary(const struct checkup *checkup, size_t i, struct findings *findings)
+static void check_node(const struct checkup *checkup, size_t i, struct findings *findings)
 {
     const redlock_node_health *node = &checkup->members.nodes[i];
     const char *remedy = remedy_for(node->text);
 
     if (!is_ready(checkup, i) && node->eligibility != REDLOCK_ELIGIBILITY_REPLICA) {
-        add(findings, 1, "unreachable", i,
-            remedy ? remedy : "see that it runs and can be reached from here, or mend its URI",
-            "no connection: %s", node->text[0] ? node->text : "none in time");
+        add_finding(findings, FINDING_ERROR, "unreachable", i,
+                    remedy ? remedy : "check the URI, and that the server is running and reachable",
+                    "no connection: %s", node->text[0] ? node->text : "timed out");
         return;
     }
-    judge_standing(checkup, i, findings);
-    judge_data(checkup, i, findings);
-    judge_speed(checkup, i, findings);
-    judge_trials(checkup, i, findings);
+    check_eligibility(checkup, i, findings);
+    check_durability(checkup, i, findings);
+    check_latency(checkup, i, findings);
+    check_trials(checkup, i, findings);
 }
 
 /* ---- clocks ------------------------------------------------------------------- */
 
-static int compare(const void *left, const void *right)
+static int compare_int64(const void *left, const void *right)
 {
     int64_t a = *(const int64_t *)left, b = *(const int64_t *)right;
 
@@ -257,11 +274,11 @@ static int compare(const void *left, const void *right)
 
 int64_t checkup_median(int64_t *numbers, size_t count)
 {
-    qsort(numbers, count, sizeof numbers[0], compare);
+    qsort(numbers, count, sizeof numbers[0], compare_int64);
     return numbers[(count - 1) / 2];
 }
 
-/* What most clocks show, this machine's among them, as microseconds ahead of that. */
+/* Return the median offset of all clocks, including the local one, in microseconds. */
 static int64_t common_offset(const struct checkup *checkup)
 {
     int64_t offsets[REDLOCK_MAX_NODES + 1] = {0};
@@ -273,133 +290,165 @@ static int64_t common_offset(const struct checkup *checkup)
     return checkup_median(offsets, count);
 }
 
-static int is_apart(int64_t us, int64_t bound_us)
+static int offset_is_large(int64_t us, int64_t bound_us)
 {
-    return magnitude(us) - bound_us > CLOCK_APART_US;
+    return absolute_value(us) - bound_us > MAX_CLOCK_OFFSET_US;
 }
 
-static void judge_clock(const struct checkup *checkup, size_t i, int64_t common_us,
+static void check_clock(const struct checkup *checkup, size_t i, int64_t common_us,
                         struct findings *findings)
 {
     const redlock_node_health *node = &checkup->members.nodes[i];
-    int64_t offset_us = node->offset_us - common_us, ppm = magnitude(node->rate_ppm);
+    int64_t offset_us = node->offset_us - common_us, ppm = absolute_value(node->rate_ppm);
     char text[DURATION_TEXT_LEN];
 
     if (node->offset_bound_us < 0) {
         if (node->eligibility < REDLOCK_ELIGIBILITY_UNREADABLE)
-            add(findings, 0, "clock_unknown", i, "grant +time",
-                "it doesn't tell the time, so a step of its clock goes unseen");
+            add_finding(findings, FINDING_WARNING, "clock_unknown", i, "grant +time",
+                        "TIME is unavailable, so clock jumps cannot be detected");
         return;
     }
-    if (is_apart(offset_us, node->offset_bound_us))
-        add(findings, 1, "clock_apart", i,
-            "let a time service keep it; set it once while no lock is held, since a step forward "
-            "ends locks early",
-            "its clock is %s %s the others", duration_text(magnitude(offset_us) / 1000, text),
-            offset_us < 0 ? "behind" : "ahead of");
+    if (offset_is_large(offset_us, node->offset_bound_us))
+        add_finding(findings, FINDING_ERROR, "clock_offset", i,
+                    "synchronize the clock while no lock is held, because a forward jump expires "
+                    "locks early",
+                    "the clock is %s %s the others",
+                    duration_text(absolute_value(offset_us) / 1000, text),
+                    offset_us < 0 ? "behind" : "ahead of");
     if (node->rate_bound_ppm >= 0 && ppm - node->rate_bound_ppm > checkup->args->drift_ppm)
-        add(findings, 1, "clock_rate", i,
-            "its time service corrects it too fast (chrony: maxslewrate 5000); or raise "
-            "--drift-ppm everywhere",
-            "its clock runs %" PRId64 " ppm %s, +-%" PRId32 ": the allowance is %" PRId64, ppm,
-            node->rate_ppm < 0 ? "slow" : "fast", node->rate_bound_ppm, checkup->args->drift_ppm);
+        add_finding(
+            findings, FINDING_ERROR, "clock_rate", i,
+            "limit the slew rate (chrony: maxslewrate 5000), or raise --drift-ppm on every client",
+            "the clock runs %" PRId64 " ppm %s (+-%" PRId32 "), but the allowed drift is %" PRId64
+            " ppm",
+            ppm, node->rate_ppm < 0 ? "slow" : "fast", node->rate_bound_ppm,
+            checkup->args->drift_ppm);
     if (node->clock_jump_age_ms >= 0 && node->eligibility != REDLOCK_ELIGIBILITY_CLOCK_JUMP)
-        add(findings, 0, "clock_stepped", i, "let its time service correct it slowly",
-            "its clock was stepped %s by %" PRId64 " ms",
-            node->clock_jump_us < 0 ? "back" : "forward", magnitude(node->clock_jump_us) / 1000);
+        add_finding(findings, FINDING_WARNING, "clock_jump", i,
+                    "configure the time service to slew the clock (chrony: maxslewrate 5000)",
+                    "the clock jumped %s by %" PRId64 " ms",
+                    node->clock_jump_us < 0 ? "back" : "forward",
+                    absolute_value(node->clock_jump_us) / 1000);
 }
 
-static void judge_clocks(const struct checkup *checkup, struct findings *findings)
+static void check_clocks(const struct checkup *checkup, struct findings *findings)
 {
     int64_t common_us = common_offset(checkup);
     char text[DURATION_TEXT_LEN];
 
     for (size_t i = 0; i < checkup->members.count; i++)
         if (is_ready(checkup, i))
-            judge_clock(checkup, i, common_us, findings);
-    if (is_apart(common_us, 0))
-        add(findings, 0, "own_clock_apart", ALL_NODES,
-            "let a time service keep it; locks don't depend on it",
-            "this machine's clock is %s %s the primaries'",
-            duration_text(magnitude(common_us) / 1000, text),
-            common_us < 0 ? "ahead of" : "behind");
+            check_clock(checkup, i, common_us, findings);
+    if (offset_is_large(common_us, 0))
+        add_finding(findings, FINDING_WARNING, "local_clock_offset", ALL_NODES,
+                    "synchronize the local clock; locks are not affected",
+                    "this machine's clock is %s %s the nodes",
+                    duration_text(absolute_value(common_us) / 1000, text),
+                    common_us < 0 ? "ahead of" : "behind");
 }
 
-/* ---- all together --------------------------------------------------------------- */
+/* ---- the whole deployment ------------------------------------------------ */
 
 size_t checkup_granting(const struct checkup *checkup)
 {
     size_t granting = 0;
 
     if (!checkup->tried)
-        return members_counting(&checkup->members);
+        return members_count_voters(&checkup->members);
     for (size_t i = 0; i < checkup->members.count; i++)
-        granting += checkup->said[TRIAL_LOCK][i].vote == REDLOCK_VOTE_OURS;
+        granting += checkup->results[TRIAL_LOCK][i].vote == REDLOCK_VOTE_OURS;
     return granting;
 }
 
-static void judge_quorum(const struct checkup *checkup, struct findings *findings)
+static void check_quorum(const struct checkup *checkup, struct findings *findings)
 {
     size_t granting = checkup_granting(checkup), n = checkup->members.count;
-    unsigned needed = checkup->fleet.quorum;
+    unsigned needed = checkup->settings.quorum;
     int64_t ms = members_wait_ms(&checkup->members, needed);
     char left[DURATION_TEXT_LEN];
 
-    if (members_misfit(&checkup->members))
-        add(findings, 1, "no_lock", ALL_NODES, "see to those above",
-            "no lock can be had while they don't go together");
+    if (members_misconfigured(&checkup->members))
+        add_finding(findings, FINDING_ERROR, "misconfigured", ALL_NODES, "fix the errors above",
+                    "locks are unavailable because the nodes are misconfigured");
     else if (granting < needed && !checkup->tried && ms > 0)
-        add(findings, 1, "no_quorum", ALL_NODES, "wait, or see to those above",
-            "%zu of %zu count and %u are needed: no lock can be had for %s", granting, n, needed,
-            duration_text(ms, left));
+        add_finding(
+            findings, FINDING_ERROR, "no_quorum", ALL_NODES, "wait, or fix the errors above",
+            "%zu of %zu nodes can vote and the quorum is %u, so locks are unavailable for %s",
+            granting, n, needed, duration_text(ms, left));
     else if (granting < needed)
-        add(findings, 1, "no_quorum", ALL_NODES, "see to those above",
-            "%zu of %zu %s and %u are needed: no lock can be had", granting, n,
-            checkup->tried ? "give locks" : "count", needed);
+        add_finding(findings, FINDING_ERROR, "no_quorum", ALL_NODES, "fix the errors above",
+                    "%zu of %zu nodes %s and the quorum is %u, so locks are unavailable", granting,
+                    n, checkup->tried ? "grant locks" : "can vote", needed);
 }
 
-/* Not where none could be asked for its marker. */
-static void judge_marks(const struct checkup *checkup, struct findings *findings)
+/* Compare the client's maximum TTL with the nodes' membership records. */
+static void check_mode(const struct checkup *checkup, struct findings *findings)
 {
+    const redlock_membership *settings = &checkup->settings;
+    int64_t client_ms = checkup->args->max_ttl_ms;
+    char client[DURATION_TEXT_LEN], nodes[DURATION_TEXT_LEN], limit[DURATION_TEXT_LEN];
     size_t readable = 0;
 
     for (size_t i = 0; i < checkup->members.count; i++)
         readable += is_ready(checkup, i) &&
                     checkup->members.nodes[i].eligibility != REDLOCK_ELIGIBILITY_UNREADABLE;
-    if (readable > 0 && !checkup->fleet.initialized)
-        add(findings, 1, "unmarked", ALL_NODES,
-            "redlock init; if nobody can hold a lock, redlock init --no-leases-out",
-            "the primaries aren't marked, so one that restarts without its data is told by its "
-            "uptime alone");
+    if (readable == 0 || settings->max_ttl_ms == 0)
+        return;
+    duration_argument(client_ms, client);
+    duration_argument(settings->node_max_ttl_ms, nodes);
+    duration_argument(settings->max_ttl_ms, limit);
+    if (!settings->initialized)
+        add_finding(findings, FINDING_ERROR, "not_initialized", ALL_NODES, NULL,
+                    "this client uses strict mode, but the nodes are not initialized; run 'redlock "
+                    "init --max-ttl %s'",
+                    client);
+    else if (client_ms == 0)
+        add_finding(findings, FINDING_WARNING, "max_ttl_missing", ALL_NODES, NULL,
+                    "the nodes use strict mode, but this client has no maximum TTL and is "
+                    "unprotected if they lose their data; set REDLOCK_MAX_TTL=%s",
+                    nodes);
+    else if (client_ms < settings->node_max_ttl_ms)
+        add_finding(findings, FINDING_WARNING, "max_ttl_too_low", ALL_NODES, NULL,
+                    "this client's maximum TTL is %s, but other clients may hold longer leases; "
+                    "set REDLOCK_MAX_TTL=%s, or run 'redlock init --max-ttl %s'",
+                    client, nodes, client);
+    else if (client_ms > settings->max_ttl_ms)
+        add_finding(findings, FINDING_WARNING, "max_ttl_differs", ALL_NODES,
+                    "finish the steps under \"Changing the maximum TTL\" in docs/operations.md",
+                    "this client's maximum TTL is %s, but the nodes limit TTLs to %s", client,
+                    limit);
 }
 
-static void judge_number(const struct checkup *checkup, struct findings *findings)
+static void check_node_count(const struct checkup *checkup, struct findings *findings)
 {
     size_t n = checkup->members.count;
 
     if (n == 1 && checkup->args->replicas == 0)
-        add(findings, 0, "single", ALL_NODES,
-            "use five on five machines; or a replica, and --replicas 1",
-            "there is one primary: while it is away nobody gets a lock");
-    else if (n > 1 && n % 2 == 0 && checkup->fleet.quorum == n / 2 + 1)
-        add(findings, 0, "even", ALL_NODES, "add one, or leave one out",
-            "%zu primaries bear the loss of %zu, as %zu would", n, n / 2 - 1, n - 1);
+        add_finding(findings, FINDING_WARNING, "single_node", ALL_NODES,
+                    "use three or five nodes on separate machines",
+                    "locks are unavailable whenever the only node is down");
+    else if (n > 1 && n % 2 == 0 && checkup->settings.quorum == n / 2 + 1)
+        add_finding(findings, FINDING_WARNING, "even_node_count", ALL_NODES,
+                    "use an odd number of nodes",
+                    "%zu nodes tolerate the loss of %zu, which is no more than %zu would", n,
+                    n / 2 - 1, n - 1);
 }
 
-/* "redis-a" of "redis-a:6379/2". */
+/* Point *host to the host part of an address and return its length. All local addresses have the
+ * same host. */
 static size_t host_of(const char *address, const char **host)
 {
-    static const char *const here[] = {"/", "localhost:", "127.", "[::1]:"};
+    static const char *const local[] = {"/", "localhost:", "127.", "[::1]:"};
     const char *colon = strrchr(address, ':');
 
-    for (size_t i = 0; i < sizeof here / sizeof here[0]; i++)
-        if (strncmp(address, here[i], strlen(here[i])) == 0)
+    for (size_t i = 0; i < sizeof local / sizeof local[0]; i++)
+        if (strncmp(address, local[i], strlen(local[i])) == 0)
             colon = NULL;
     *host = colon ? address : "this machine";
     return colon ? (size_t)(colon - address) : strlen(*host);
 }
 
-static size_t count_on(const struct members *members, const char *host, size_t length)
+static size_t count_nodes_on_host(const struct members *members, const char *host, size_t length)
 {
     size_t count = 0;
 
@@ -412,35 +461,38 @@ static size_t count_on(const struct members *members, const char *host, size_t l
     return count;
 }
 
-/* One machine whose end takes the quorum along. */
-static void judge_machines(const struct checkup *checkup, struct findings *findings)
+/* Warn if the failure of one machine would prevent a quorum. */
+static void check_machines(const struct checkup *checkup, struct findings *findings)
 {
     const struct members *members = &checkup->members;
 
     for (size_t i = 0; i < members->count && members->count > 1; i++) {
         const char *host;
         size_t length = host_of(members->nodes[i].address, &host);
-        size_t count = count_on(members, host, length);
+        size_t count = count_nodes_on_host(members, host, length);
 
-        if (count == 1 || members->count - count >= checkup->fleet.quorum)
+        if (count == 1 || members->count - count >= checkup->settings.quorum)
             continue;
-        add(findings, 0, "same_machine", ALL_NODES, "for more than trying it out: one machine each",
-            "%zu of %zu are on %.*s, and fail together", count, members->count, (int)length, host);
+        add_finding(findings, FINDING_WARNING, "same_machine", ALL_NODES,
+                    "in production, run each node on its own machine",
+                    "%zu of %zu nodes run on %.*s and can fail together", count, members->count,
+                    (int)length, host);
         return;
     }
 }
 
-void checkup_judge(const struct checkup *checkup, struct findings *findings)
+void checkup_evaluate(const struct checkup *checkup, struct findings *findings)
 {
     findings->count = 0;
     for (size_t i = 0; i < checkup->members.count; i++)
-        judge_primary(checkup, i, findings);
-    judge_clocks(checkup, findings);
-    judge_quorum(checkup, findings);
-    judge_marks(checkup, findings);
-    judge_number(checkup, findings);
-    judge_machines(checkup, findings);
+        check_node(checkup, i, findings);
+    check_clocks(checkup, findings);
+    check_quorum(checkup, findings);
+    check_mode(checkup, findings);
+    check_node_count(checkup, findings);
+    check_machines(checkup, findings);
     if (!checkup->tried)
-        add(findings, 0, "untried", ALL_NODES, "see to what is wrong, and ask again",
-            "whether they allow all that a lock needs could not be tried");
+        add_finding(findings, FINDING_WARNING, "tests_skipped", ALL_NODES,
+                    "fix the errors and run doctor again",
+                    "the test locks were skipped, so permissions were not checked");
 }

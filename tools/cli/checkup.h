@@ -1,4 +1,4 @@
-/* What `redlock doctor` has found out, and what follows from it. */
+/* The measurements of `redlock doctor` and the findings derived from them. */
 #ifndef CLI_CHECKUP_H
 #define CLI_CHECKUP_H
 
@@ -6,7 +6,7 @@
 #include "members.h"
 #include "redlock.h"
 
-/* What is tried on the primaries, with locks nobody else asks for. */
+/* The operations that doctor tests. */
 enum trial_step {
     TRIAL_LOCK,
     TRIAL_EXTEND,
@@ -18,22 +18,27 @@ enum trial_step {
 struct checkup {
     const struct cli_args *args;
     struct members members;
-    redlock_membership fleet;
-    int64_t latency_us[REDLOCK_MAX_NODES]; /* the median of some answers; -1: none */
-    redlock_node_result said[TRIAL_STEPS][REDLOCK_MAX_NODES];
-    int tried;                          /* 0: no lock can be had, so `said` is empty */
-    int cannot_wake[REDLOCK_MAX_NODES]; /* it refused what wakes waiters */
+    redlock_membership settings;
+    int64_t latency_us[REDLOCK_MAX_NODES]; /* median, or -1 without a reply */
+    redlock_node_result results[TRIAL_STEPS][REDLOCK_MAX_NODES];
+    int tried;                          /* 0 if the test locks were skipped */
+    int cannot_wake[REDLOCK_MAX_NODES]; /* the node refused a wake-up command */
 };
 
 #define FINDINGS_MAX 512
-#define FINDING_TEXT_LEN 240
+#define FINDING_TEXT_LEN (REDLOCK_TEXT_LEN + 64)
+
+enum finding_level {
+    FINDING_WARNING,
+    FINDING_ERROR
+};
 
 struct finding {
-    int wrong;        /* 0: worth knowing */
-    const char *what; /* a name that stays, for programs */
-    size_t node;      /* REDLOCK_MAX_NODES: of all together */
+    enum finding_level level;
+    const char *id; /* stable identifier for scripts */
+    size_t node;    /* index, or REDLOCK_MAX_NODES for the whole deployment */
     char text[FINDING_TEXT_LEN];
-    const char *advice; /* NULL: the text says what to do */
+    const char *advice; /* may be NULL */
 };
 
 struct findings {
@@ -41,16 +46,16 @@ struct findings {
     struct finding list[FINDINGS_MAX];
 };
 
-/* The one in the middle, of at least one; the lower of two. Puts them in order. */
+/* Sort a non-empty array and return its lower median. */
 int64_t checkup_median(int64_t *numbers, size_t count);
 
-/* How many give locks: of those that count, or where it was tried, those that did. */
+/* Return the number of nodes that granted the test lock, or that can vote if it was skipped. */
 size_t checkup_granting(const struct checkup *checkup);
 
-/* Pure: all of it, first what is wrong with each primary, then with all together. */
-void checkup_judge(const struct checkup *checkup, struct findings *findings);
+/* Derive the findings, first for each node and then for the whole deployment. Does no I/O. */
+void checkup_evaluate(const struct checkup *checkup, struct findings *findings);
 
-/* How many of them are wrong. */
-size_t findings_wrong(const struct findings *findings);
+/* Return the number of findings that are errors. */
+size_t findings_count_errors(const struct findings *findings);
 
 #endif

@@ -1,9 +1,8 @@
 /*
- * doctor: whether locks on these primaries work, and go on working when something breaks.
+ * The doctor command: collect information about the nodes and print the findings of checkup.c.
  *
- * The library knows most of it from connecting. The rest is tried, with locks on names nobody else
- * asks for: a lock, an extend, a release, a fencing token, and a second client that waits for a
- * lock and is to be woken. checkup.c judges; here things are found out and shown.
+ * The handshake provides most of the information. Test locks cover acquiring, extending, releasing,
+ * fencing and waking a second client.
  */
 #include <inttypes.h>
 #include <poll.h>
@@ -20,68 +19,69 @@
 #include "status.h"
 #include "trial.h"
 
-#define LOOKS 7           /* of which the median is how fast a primary answers */
-#define ATTEMPTS 5        /* until all have said why they refuse */
-#define LINES 16          /* names that somebody waits for: each is looked after by one primary */
-#define WAIT_MS 3000      /* of who waits for locks that are given back at once */
-#define IN_LINE_MS 50     /* until he stands in line, where answers take no time */
-#define ADDRESSES_SHOWN 3 /* of those that share a finding */
+#define LATENCY_SAMPLES 7 /* requests for the median latency */
+#define ATTEMPTS 5        /* to collect an error from every node */
+#define WAKE_KEYS 16      /* each key tests wake-ups on one node */
+#define WAIT_MS 3000      /* timeout of the waiting client */
+#define BLOCK_DELAY_MS 50 /* time for the waiter to block, excluding latency */
+#define ADDRESSES_SHOWN 3 /* for a finding that several nodes share */
 #define SHOWN_LEN (ADDRESSES_SHOWN * (REDLOCK_ADDRESS_LEN + 2) + 32)
 
-/* ---- finding out ------------------------------------------------------------ */
+/* ---- tests --------------------------------------------------------------- */
 
-/* An inspection waits for all of them; once is enough where some don't answer. */
-static void measure(const struct session *session, struct checkup *checkup)
+/* Measure the median latency of each node. Stop early if a node times out. */
+static void measure_latency(const struct session *session, struct checkup *checkup)
 {
-    int64_t times[REDLOCK_MAX_NODES][LOOKS];
-    size_t answers[REDLOCK_MAX_NODES] = {0}, silent = 0;
-    char name[TRIAL_KEY_LEN];
+    int64_t times[REDLOCK_MAX_NODES][LATENCY_SAMPLES];
+    size_t replies[REDLOCK_MAX_NODES] = {0}, timeouts = 0;
+    char key[TRIAL_KEY_LEN];
 
-    trial_name(session, "redlock-doctor", name);
-    for (int look = 0; look < LOOKS && silent == 0; look++) {
+    trial_make_key(session, "redlock-doctor", key);
+    for (int sample = 0; sample < LATENCY_SAMPLES && timeouts == 0; sample++) {
         redlock_node_result nodes[REDLOCK_MAX_NODES];
         redlock_inspection found;
 
         memset(nodes, 0, sizeof nodes);
-        if (redlock_inspect(session->client, name, strlen(name), &found, nodes, session->node_count,
+        if (redlock_inspect(session->client, key, strlen(key), &found, nodes, session->node_count,
                             NULL) != REDLOCK_OK)
             return;
         for (size_t i = 0; i < session->node_count; i++) {
             if (nodes[i].vote == REDLOCK_VOTE_FREE && nodes[i].elapsed_us >= 0)
-                times[i][answers[i]++] = nodes[i].elapsed_us;
-            silent += nodes[i].vote == REDLOCK_VOTE_TIMEOUT;
+                times[i][replies[i]++] = nodes[i].elapsed_us;
+            timeouts += nodes[i].vote == REDLOCK_VOTE_TIMEOUT;
         }
     }
     for (size_t i = 0; i < session->node_count; i++)
-        if (answers[i] > 0)
-            checkup->latency_us[i] = checkup_median(times[i], answers[i]);
+        if (replies[i] > 0)
+            checkup->latency_us[i] = checkup_median(times[i], replies[i]);
 }
 
 static int64_t slowest_ms(const struct checkup *checkup)
 {
-    int64_t most_us = 0;
+    int64_t max_us = 0;
 
     for (size_t i = 0; i < checkup->members.count; i++)
-        if (checkup->latency_us[i] > most_us)
-            most_us = checkup->latency_us[i];
-    return most_us / 1000;
+        if (checkup->latency_us[i] > max_us)
+            max_us = checkup->latency_us[i];
+    return max_us / 1000;
 }
 
-/* A failed attempt doesn't hear all of them: what `said` lacks is asked for again. */
-static int ask(struct trial *trial, const char *name, redlock_lock_options *options,
-               redlock_node_result said[REDLOCK_MAX_NODES], redlock_lock **lock)
+/* Acquire a test lock. A failed attempt may end before all nodes reply, so repeat it until
+ * `results` is complete. */
+static int acquire_test_lock(struct trial *trial, const char *key, redlock_lock_options *options,
+                             redlock_node_result results[REDLOCK_MAX_NODES], redlock_lock **lock)
 {
     for (int attempt = 1;; attempt++) {
-        redlock_node_result heard[REDLOCK_MAX_NODES] = {0};
-        size_t owed = 0;
-        int rc = trial_acquire(trial, name, options, heard, lock);
+        redlock_node_result replies[REDLOCK_MAX_NODES] = {0};
+        size_t missing = 0;
+        int rc = trial_acquire(trial, key, options, replies, lock);
 
         for (size_t i = 0; i < trial->session->node_count; i++) {
-            if (said[i].vote == REDLOCK_VOTE_NONE)
-                said[i] = heard[i];
-            owed += said[i].vote == REDLOCK_VOTE_NONE;
+            if (results[i].vote == REDLOCK_VOTE_NONE)
+                results[i] = replies[i];
+            missing += results[i].vote == REDLOCK_VOTE_NONE;
         }
-        if (rc == REDLOCK_OK || owed == 0 || attempt == ATTEMPTS || trial->number != 0)
+        if (rc == REDLOCK_OK || missing == 0 || attempt == ATTEMPTS || trial->signal_number != 0)
             return rc;
         redlock_release(*lock, NULL);
     }
@@ -89,16 +89,17 @@ static int ask(struct trial *trial, const char *name, redlock_lock_options *opti
 
 static void try_lock(struct trial *trial, struct checkup *checkup)
 {
-    char name[TRIAL_KEY_LEN];
+    char key[TRIAL_KEY_LEN];
     redlock_lock_options options;
     redlock_lock *lock;
 
-    trial_name(trial->session, "redlock-doctor", name);
+    trial_make_key(trial->session, "redlock-doctor", key);
     session_lock_options(trial->session, &options);
-    if (ask(trial, name, &options, checkup->said[TRIAL_LOCK], &lock) == REDLOCK_OK) {
+    if (acquire_test_lock(trial, key, &options, checkup->results[TRIAL_LOCK], &lock) ==
+        REDLOCK_OK) {
         if (redlock_start_extend(lock, 0, NULL) == REDLOCK_OK)
-            trial_finish(trial, lock, checkup->said[TRIAL_EXTEND]);
-        trial_release(trial, lock, checkup->said[TRIAL_RELEASE]);
+            trial_finish(trial, lock, checkup->results[TRIAL_EXTEND]);
+        trial_release(trial, lock, checkup->results[TRIAL_RELEASE]);
         return;
     }
     redlock_release(lock, NULL);
@@ -112,42 +113,42 @@ static void try_fence(struct trial *trial, struct checkup *checkup)
 
     session_lock_options(trial->session, &options);
     options.fence = 1;
-    ask(trial, "redlock-doctor", &options, checkup->said[TRIAL_FENCE], &lock);
+    acquire_test_lock(trial, "redlock-doctor", &options, checkup->results[TRIAL_FENCE], &lock);
     redlock_release(lock, NULL);
 }
 
-/* One client has locks, another one waits for them and is to be woken. Always the same names, since
- * a primary that refuses half of what that takes may keep a key for each. */
+/* Hold and release locks while `other` waits for them. The keys are fixed, because a node with
+ * incomplete permissions may be left with a wake-up list for each key. */
 static void try_waking(struct trial *trial, struct session *other, int64_t pause_ms)
 {
-    redlock_lock *locks[LINES] = {0}, *waiting[LINES] = {0};
-    redlock_node_result said[REDLOCK_MAX_NODES];
+    redlock_lock *locks[WAKE_KEYS] = {0}, *waiting[WAKE_KEYS] = {0};
+    redlock_node_result results[REDLOCK_MAX_NODES];
     redlock_lock_options options;
 
     session_lock_options(trial->session, &options);
-    for (int i = 0; i < LINES && trial->number == 0; i++) {
-        char name[32];
+    for (int i = 0; i < WAKE_KEYS && trial->signal_number == 0; i++) {
+        char key[32];
 
-        snprintf(name, sizeof name, "redlock-doctor-%d", i);
+        snprintf(key, sizeof key, "redlock-doctor-%d", i);
         options.wait_ms = 0;
-        if (trial_acquire(trial, name, &options, said, &locks[i]) != REDLOCK_OK)
+        if (trial_acquire(trial, key, &options, results, &locks[i]) != REDLOCK_OK)
             continue;
         options.wait_ms = WAIT_MS;
-        if (redlock_start_acquire(other->client, name, trial->ttl_ms, &options, &waiting[i],
-                                  NULL) != REDLOCK_OK)
+        if (redlock_start_acquire(other->client, key, trial->ttl_ms, &options, &waiting[i], NULL) !=
+            REDLOCK_OK)
             waiting[i] = NULL;
     }
     trial_sleep(trial, pause_ms);
-    for (int i = 0; i < LINES; i++)
+    for (int i = 0; i < WAKE_KEYS; i++)
         redlock_release(locks[i], NULL);
-    for (int i = 0; i < LINES; i++) {
+    for (int i = 0; i < WAKE_KEYS; i++) {
         while (waiting[i] && redlock_poll_result(waiting[i], NULL) == REDLOCK_PENDING)
             trial_sleep(trial, 1);
         redlock_release(waiting[i], NULL);
     }
 }
 
-static void note_wakes(const struct session *session, struct checkup *checkup)
+static void record_wake_failures(const struct session *session, struct checkup *checkup)
 {
     struct members members;
 
@@ -162,15 +163,15 @@ static void try_waiting(struct trial *trial, struct checkup *checkup)
     struct session other;
 
     if (session_open(&other, trial->session->args) == CLI_CONTINUE) {
-        try_waking(trial, &other, IN_LINE_MS + 8 * slowest_ms(checkup));
-        note_wakes(trial->session, checkup);
-        note_wakes(&other, checkup);
+        try_waking(trial, &other, BLOCK_DELAY_MS + 8 * slowest_ms(checkup));
+        record_wake_failures(trial->session, checkup);
+        record_wake_failures(&other, checkup);
     }
     session_close(&other);
 }
 
-/* Answers read while nobody waits for them say less of a clock: then the earlier look stands. */
-static void read_again(const struct session *session, struct checkup *checkup)
+/* Read the nodes' health again, but keep an earlier clock offset if it is more precise. */
+static void refresh_health(const struct session *session, struct checkup *checkup)
 {
     struct members before = checkup->members;
 
@@ -186,37 +187,35 @@ static void read_again(const struct session *session, struct checkup *checkup)
     }
 }
 
-static void examine(struct trial *trial, struct checkup *checkup)
+static void test_nodes(struct trial *trial, struct checkup *checkup)
 {
     const struct session *session = trial->session;
 
     checkup->args = session->args;
-    checkup->fleet.size = sizeof checkup->fleet;
     for (size_t i = 0; i < REDLOCK_MAX_NODES; i++)
         checkup->latency_us[i] = -1;
-    measure(session, checkup);
-    read_again(session, checkup);
-    redlock_membership_get(session->client, &checkup->fleet);
-    if (members_misfit(&checkup->members) ||
-        members_counting(&checkup->members) < checkup->fleet.quorum)
+    measure_latency(session, checkup);
+    refresh_health(session, checkup);
+    checkup->settings = members_settings(session);
+    if (members_misconfigured(&checkup->members) ||
+        members_count_voters(&checkup->members) < checkup->settings.quorum)
         return;
     checkup->tried = 1;
     try_lock(trial, checkup);
-    if (checkup->fleet.initialized && checkup->fleet.quarantine_ms > 0 &&
-        session->args->replicas == 0)
+    if (checkup->settings.initialized && session->args->replicas == 0)
         try_fence(trial, checkup);
     try_waiting(trial, checkup);
-    read_again(session, checkup);
+    refresh_health(session, checkup);
 }
 
-/* ---- showing ------------------------------------------------------------------ */
+/* ---- output -------------------------------------------------------------- */
 
 static const char *durable_text(const redlock_node_health *node)
 {
     return node->durable < 0 ? "" : node->durable ? "durable" : "not durable";
 }
 
-static void print_primary(const struct checkup *checkup, size_t i, int width)
+static void print_node(const struct checkup *checkup, size_t i, int width)
 {
     const redlock_node_health *node = &checkup->members.nodes[i];
     char latency[DURATION_TEXT_LEN] = "", clock[48] = "", rate[48] = "";
@@ -233,31 +232,29 @@ static void print_primary(const struct checkup *checkup, size_t i, int width)
     if (node->rate_bound_ppm >= 0)
         snprintf(rate, sizeof rate, ", rate %+" PRId32 " +-%" PRId32 " ppm", node->rate_ppm,
                  node->rate_bound_ppm);
-    printf("  %-*s  %-13s  %-14s  %9s  %-11s  %s%s\n", width, node->address,
-           node->can_vote ? "counts" : "doesn't count", node->server, latency, durable_text(node),
+    printf("  %-*s  %-11s  %-14s  %9s  %-11s  %s%s\n", width, node->address,
+           node->can_vote ? "can vote" : "cannot vote", node->server, latency, durable_text(node),
            clock, rate);
 }
 
-static void print_primaries(const struct checkup *checkup)
+static void print_nodes(const struct checkup *checkup)
 {
     const struct members *members = &checkup->members;
-    char ttl[DURATION_TEXT_LEN], guard[DURATION_TEXT_LEN];
     int width = 0;
 
-    printf("%zu of %zu primaries count, %u are needed; leases of at most %s, restart guard %s\n",
-           members_counting(members), members->count, (unsigned)checkup->fleet.quorum,
-           duration_text(checkup->fleet.max_ttl_ms, ttl),
-           duration_text(checkup->fleet.quarantine_ms, guard));
+    members_print_mode(stdout, &checkup->settings);
+    printf("%zu of %zu nodes can vote, quorum is %u\n", members_count_voters(members),
+           members->count, (unsigned)checkup->settings.quorum);
     for (size_t i = 0; i < members->count; i++)
         if ((int)strlen(members->nodes[i].address) > width)
             width = (int)strlen(members->nodes[i].address);
     for (size_t i = 0; i < members->count; i++)
-        print_primary(checkup, i, width);
+        print_node(checkup, i, width);
 }
 
-static int is_same(const struct finding *one, const struct finding *other)
+static int findings_match(const struct finding *one, const struct finding *other)
 {
-    return one->wrong == other->wrong && one->advice == other->advice &&
+    return one->level == other->level && one->advice == other->advice &&
            one->node != REDLOCK_MAX_NODES && other->node != REDLOCK_MAX_NODES &&
            strcmp(one->text, other->text) == 0;
 }
@@ -265,14 +262,15 @@ static int is_same(const struct finding *one, const struct finding *other)
 static int was_printed(const struct findings *findings, size_t i)
 {
     for (size_t k = 0; k < i; k++)
-        if (is_same(&findings->list[k], &findings->list[i]))
+        if (findings_match(&findings->list[k], &findings->list[i]))
             return 1;
     return 0;
 }
 
-/* "redis-a:6379, redis-b:6379: ", or how many there are more; "" if it is all of them together. */
-static void name_primaries(const struct checkup *checkup, const struct findings *findings, size_t i,
-                           char names[SHOWN_LEN])
+/* Format the addresses that share finding i as "redis-a:6379, redis-b:6379: ". The result is empty
+ * for a finding about the whole deployment. */
+static void format_addresses(const struct checkup *checkup, const struct findings *findings,
+                             size_t i, char names[SHOWN_LEN])
 {
     size_t used = 0, count = 0;
 
@@ -280,7 +278,7 @@ static void name_primaries(const struct checkup *checkup, const struct findings 
     if (findings->list[i].node == REDLOCK_MAX_NODES)
         return;
     for (size_t k = i; k < findings->count; k++)
-        if ((k == i || is_same(&findings->list[i], &findings->list[k])) &&
+        if ((k == i || findings_match(&findings->list[i], &findings->list[k])) &&
             count++ < ADDRESSES_SHOWN)
             used += (size_t)snprintf(names + used, SHOWN_LEN - used, "%s%s", used ? ", " : "",
                                      checkup->members.nodes[findings->list[k].node].address);
@@ -291,35 +289,36 @@ static void name_primaries(const struct checkup *checkup, const struct findings 
 }
 
 static void print_findings(const struct checkup *checkup, const struct findings *findings,
-                           int wrong)
+                           enum finding_level level)
 {
     char names[SHOWN_LEN], text[TEXT_QUOTED_LEN];
 
     for (size_t i = 0; i < findings->count; i++) {
         const struct finding *finding = &findings->list[i];
 
-        if (finding->wrong != wrong || was_printed(findings, i))
+        if (finding->level != level || was_printed(findings, i))
             continue;
-        name_primaries(checkup, findings, i, names);
-        text_quote(finding->text, strlen(finding->text), text); /* a primary's words may be in it */
+        format_addresses(checkup, findings, i, names);
+        text_quote(finding->text, strlen(finding->text), text); /* may contain server text */
         text[strlen(text) - 1] = '\0';
-        printf("%s  %s%s\n", wrong ? "\nwrong" : "\nnote ", names, text + 1);
+        printf("%s  %s%s\n", level == FINDING_ERROR ? "\nerror  " : "\nwarning", names, text + 1);
         if (finding->advice)
-            printf("       -> %s\n", finding->advice);
+            printf("         -> %s\n", finding->advice);
     }
 }
 
 static void print_checkup(const struct checkup *checkup, const struct findings *findings)
 {
-    size_t wrong = findings_wrong(findings);
+    size_t errors = findings_count_errors(findings);
 
-    print_primaries(checkup);
-    print_findings(checkup, findings, 1);
-    print_findings(checkup, findings, 0);
-    printf("\n%s\n", wrong ? "Something is wrong: see above." : "Nothing is wrong.");
+    print_nodes(checkup);
+    print_findings(checkup, findings, FINDING_ERROR);
+    print_findings(checkup, findings, FINDING_WARNING);
+    printf("\n%s\n", errors ? "Errors found." : "No errors found.");
 }
 
-static int put_checkup(const struct checkup *checkup, const struct findings *findings, int status)
+static int print_checkup_json(const struct checkup *checkup, const struct findings *findings,
+                              int status)
 {
     const struct members *members = &checkup->members;
     struct json json;
@@ -327,10 +326,9 @@ static int put_checkup(const struct checkup *checkup, const struct findings *fin
     json_begin(&json);
     json_text(&json, "command", checkup->args->name);
     json_integer(&json, "status", status);
-    json_integer(&json, "counting", (int64_t)members_counting(members));
-    json_integer(&json, "needed", checkup->fleet.quorum);
-    json_integer(&json, "max_ttl_ms", checkup->fleet.max_ttl_ms);
-    json_integer(&json, "guard_ms", checkup->fleet.quarantine_ms);
+    json_integer(&json, "voters", (int64_t)members_count_voters(members));
+    json_integer(&json, "quorum", checkup->settings.quorum);
+    members_mode_json(&json, &checkup->settings);
     json_begin_array(&json, "nodes");
     for (size_t i = 0; i < members->count; i++) {
         json_begin_object(&json);
@@ -349,8 +347,8 @@ static int put_checkup(const struct checkup *checkup, const struct findings *fin
         const struct finding *finding = &findings->list[i];
 
         json_begin_object(&json);
-        json_text(&json, "level", finding->wrong ? "wrong" : "note");
-        json_text(&json, "what", finding->what);
+        json_text(&json, "level", finding->level == FINDING_ERROR ? "error" : "warning");
+        json_text(&json, "id", finding->id);
         if (finding->node != REDLOCK_MAX_NODES)
             json_text(&json, "address", members->nodes[finding->node].address);
         json_text(&json, "text", finding->text);
@@ -361,16 +359,16 @@ static int put_checkup(const struct checkup *checkup, const struct findings *fin
     return json_end(&json, STDOUT_FILENO);
 }
 
-static int status_of(const struct checkup *checkup, const struct findings *findings)
+static int choose_exit_status(const struct checkup *checkup, const struct findings *findings)
 {
-    if (members_misfit(&checkup->members))
+    if (members_misconfigured(&checkup->members))
         return CLI_MISCONFIGURED;
-    if (checkup_granting(checkup) < checkup->fleet.quorum)
+    if (checkup_granting(checkup) < checkup->settings.quorum)
         return CLI_NO_QUORUM;
-    return findings_wrong(findings) > 0 ? CLI_WRONG : CLI_OK;
+    return findings_count_errors(findings) > 0 ? CLI_WRONG : CLI_OK;
 }
 
-static int report(const struct checkup *checkup)
+static int report_checkup(const struct checkup *checkup)
 {
     struct findings *findings = malloc(sizeof *findings);
     int status;
@@ -379,9 +377,9 @@ static int report(const struct checkup *checkup)
         report_say(checkup->args, "out of memory");
         return CLI_INTERNAL;
     }
-    checkup_judge(checkup, findings);
-    status = status_of(checkup, findings);
-    if (checkup->args->json && put_checkup(checkup, findings, status) != 0) {
+    checkup_evaluate(checkup, findings);
+    status = choose_exit_status(checkup, findings);
+    if (checkup->args->json && print_checkup_json(checkup, findings, status) != 0) {
         report_output_failed(checkup->args, NULL);
         status = CLI_INTERNAL;
     } else if (!checkup->args->json && !checkup->args->quiet) {
@@ -404,12 +402,12 @@ int command_doctor(const struct cli_args *args)
         members_wait(&session, &checkup.members);
         if (args->sample_ms > 0)
             trial_sample(&trial);
-        if (trial.number == 0)
-            examine(&trial, &checkup);
+        if (trial.signal_number == 0)
+            test_nodes(&trial, &checkup);
         status = trial_end(&trial);
     }
     if (status == CLI_CONTINUE)
-        status = report(&checkup);
+        status = report_checkup(&checkup);
     session_close(&session);
     return status;
 }

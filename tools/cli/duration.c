@@ -140,3 +140,16 @@ const char *duration_text(int64_t ms, char text[DURATION_TEXT_LEN])
                  ms / 60000 % 60);
     return text;
 }
+
+const char *duration_argument(int64_t ms, char text[DURATION_TEXT_LEN])
+{
+    if (ms % 1000 != 0)
+        snprintf(text, DURATION_TEXT_LEN, "%" PRId64 "ms", ms);
+    else if (ms % 60000 != 0)
+        snprintf(text, DURATION_TEXT_LEN, "%" PRId64 "s", ms / 1000);
+    else if (ms % 3600000 != 0)
+        snprintf(text, DURATION_TEXT_LEN, "%" PRId64 "m", ms / 60000);
+    else
+        snprintf(text, DURATION_TEXT_LEN, "%" PRId64 "h", ms / 3600000);
+    return text;
+}

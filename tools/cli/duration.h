@@ -17,4 +17,7 @@ int number_parse(const char *text, int64_t min, int64_t max, int64_t *value);
 /* For people: "850 ms", "7.9 s", "2 m 5 s". Returns `text`. */
 const char *duration_text(int64_t ms, char text[DURATION_TEXT_LEN]);
 
+/* Format a duration exactly, as duration_parse() accepts it: "10m", "1500ms". Return `text`. */
+const char *duration_argument(int64_t ms, char text[DURATION_TEXT_LEN]);
+
 #endif

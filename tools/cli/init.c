@@ -1,16 +1,12 @@
 /*
- * init: marks the primaries, and puts a new one in the place of another.
+ * The init command: initialize nodes, change the maximum TTL, replace a node or recover fencing.
  *
- * The library decides what may be marked and for how long it has to be watched before; it is asked
- * again each second, so that a primary that restarts or goes away meanwhile is noticed at once.
- * Signals are only notes here, so Ctrl-C ends the wait between two questions and nothing is left
- * half done: each primary is marked by one command of its own.
+ * A pending operation is repeated every second, so a failed node is reported promptly. Signals are
+ * handled between calls, and every step can be repeated after an interruption.
  *
- * Replacing takes three clients. One with the new list looks whether the new server can be had. One
- * with the old list marks the old server as retired, so that clients which still have that list
- * leave it out; the third, with the new list, watches the new server and marks it. Its watch must
- * begin after the old one's votes have ended, so it is not the first again. All steps may be
- * repeated.
+ * A replacement uses three clients. The first checks the new node, the second retires the old node,
+ * and the third initializes the new node. The first client cannot be reused, because the new node's
+ * quarantine must start after the old node has stopped voting.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -22,129 +18,140 @@
 #include "duration.h"
 #include "members.h"
 #include "nodes.h"
+#include "redlock_admin.h"
 #include "report.h"
 #include "signals.h"
 #include "status.h"
 
-#define TICK_NS (1000 * CLOCK_NS_PER_MS)
+#define POLL_MS 1000
+#define SILENT_WAIT_MS 250 /* waits up to this length are not announced */
 #define LIST_LEN (REDLOCK_MAX_NODES * 320)
 
-struct marking {
+/* One step of the command, with its own client. */
+struct step {
     struct session session;
     const struct cli_args *args;
     const struct notes *notes;
-    redlock_init_options options;
-    uint32_t watched; /* a bit for each that had to be */
-    int64_t said_ms;  /* the wait that was told; 0: none yet */
-    int looking;      /* nothing is to be changed yet */
-    int number;       /* the signal that ended it */
+    uint32_t quarantined; /* mask of the nodes that this step waited for */
+    int announced_wait;
+    int signal_number; /* the signal that interrupted the step, or 0 */
 };
 
-static const redlock_node_result *result_of(const struct marking *marking, int64_t number)
+static size_t replaced_index(const struct cli_args *args)
 {
-    return &marking->session.results[number - 1];
+    return (size_t)args->replace - 1;
 }
 
-static int is_retired(const struct marking *marking)
+/* ---- running an operation ----------------------------------------------- */
+
+/* Call the library function that the options select, and return its result. */
+static int call_operation(struct session *session, int64_t *wait_ms)
 {
-    uint32_t retire = marking->options.retire;
+    const struct cli_args *args = session->args;
+    unsigned flags = args->no_leases_out ? REDLOCK_NO_LEASES_OUT : 0;
+    int rc = REDLOCK_ERR_NOT_INITIALIZED;
 
-    return retire != 0 && strcmp(result_of(marking, retire)->text, "retired") == 0;
+    if (args->replace > 0)
+        return redlock_replace_node(session->client, replaced_index(args), flags, wait_ms,
+                                    &session->error);
+    /* REDLOCK_MAX_TTL never changes the nodes: during a rollout it differs from host to host. */
+    if (args->recover_fencing)
+        rc = redlock_recover_fencing(session->client, wait_ms, &session->error);
+    else if (args->has_max_ttl_option)
+        rc = redlock_change_max_ttl(session->client, flags, wait_ms, &session->error);
+    if (rc == REDLOCK_ERR_NOT_INITIALIZED)
+        rc = redlock_initialize_nodes(session->client, flags, wait_ms, &session->error);
+    return rc;
 }
-
-/* ---- waiting ----------------------------------------------------------------- */
 
 static int shows_progress(const struct cli_args *args)
 {
     return !args->quiet && !args->json && isatty(STDERR_FILENO);
 }
 
-static void say_wait(struct marking *marking, int64_t wait_ms)
+static void announce_wait(const struct session *session, int64_t seconds)
 {
-    const struct session *session = &marking->session;
-    size_t barred = report_barred(session->results, session->node_count);
-    size_t count = barred > 0 ? barred : session->node_count;
-    const char *noun = count == 1 ? "primary" : "primaries";
-    int64_t seconds = (wait_ms + 999) / 1000;
+    const struct cli_args *args = session->args;
+    size_t count = report_barred(session->results, session->node_count);
+    const char *noun = count == 1 ? "node" : "nodes";
 
-    if (marking->said_ms == 0 && barred > 0 && marking->options.replace == 0)
-        report_say(marking->args,
-                   "waiting %" PRId64 " s for %zu %s that may have forgotten a lease", seconds,
-                   count, noun);
-    else if (marking->said_ms == 0)
-        report_say(marking->args,
-                   "watching %zu %s for %" PRId64 " s, so that no lease can be out%s", count, noun,
-                   seconds,
-                   marking->options.no_leases_out ? "" : "; if none can be: --no-leases-out");
-    if (shows_progress(marking->args))
-        fprintf(stderr, "\r%" PRId64 " s \x1b[K", seconds);
-    marking->said_ms = wait_ms > 0 ? wait_ms : 1;
+    if (count == 0)
+        report_say(
+            args, "the lower limit is in effect; waiting %" PRId64 " s for longer leases to expire",
+            seconds);
+    else if (args->no_leases_out || (args->replace == 0 && members_settings(session).initialized))
+        report_say(args, "waiting %" PRId64 " s for %zu quarantined %s", seconds, count, noun);
+    else
+        report_say(args,
+                   "observing %zu %s for %" PRId64
+                   " s until earlier leases expire; if no lock is held, pass --no-leases-out",
+                   count, noun, seconds);
 }
 
-static void note_watched(struct marking *marking)
+/* Repeat the operation while it is pending. Return its result, or CANCELLED after a signal. */
+static int run_operation(struct step *step)
 {
-    const struct session *session = &marking->session;
-    size_t barred = report_barred(session->results, session->node_count);
-
-    for (size_t i = 0; i < session->node_count; i++)
-        if (barred == 0 || session->results[i].vote == REDLOCK_VOTE_INELIGIBLE)
-            marking->watched |= UINT32_C(1) << i;
-}
-
-/* The new one has the marker that look() has left on it: nobody has its place. */
-static void name_new(struct marking *marking)
-{
-    uint32_t number = marking->options.replace;
-    redlock_node_result *result = &marking->session.results[number > 0 ? number - 1 : 0];
-
-    if (number > 0 && result->vote == REDLOCK_VOTE_INELIGIBLE)
-        snprintf(result->text, sizeof result->text, "not watched for a whole guard yet");
-}
-
-/* Returns the library's result, CANCELLED after a signal. */
-static int mark(struct marking *marking)
-{
-    struct session *session = &marking->session;
-    int64_t wait_ms = 0;
+    struct session *session = &step->session;
+    int64_t wait_ms;
     int rc;
 
-    for (;;) {
-        memset(session->results, 0, sizeof session->results);
-        rc = redlock_init(session->client, &marking->options, session->results, REDLOCK_MAX_NODES,
-                          &wait_ms);
-        if (rc != REDLOCK_PENDING || is_retired(marking))
-            break;
-        note_watched(marking);
-        say_wait(marking, wait_ms);
-        marking->number = session_sleep(
-            marking->notes,
-            clock_now_ns() + (wait_ms < 1000 ? clock_ms_to_ns(wait_ms + 20) : TICK_NS));
-        if (marking->number != 0)
+    while ((rc = call_operation(session, &wait_ms)) == REDLOCK_PENDING) {
+        int64_t seconds = (wait_ms + 999) / 1000;
+        int64_t sleep_ms = wait_ms < POLL_MS ? wait_ms : POLL_MS;
+
+        for (size_t i = 0; i < session->node_count; i++)
+            if (session->results[i].vote == REDLOCK_VOTE_INELIGIBLE)
+                step->quarantined |= UINT32_C(1) << i;
+        if (!step->announced_wait && wait_ms > SILENT_WAIT_MS) {
+            announce_wait(session, seconds);
+            step->announced_wait = 1;
+        }
+        if (step->announced_wait && shows_progress(step->args))
+            fprintf(stderr, "\r%" PRId64 " s \x1b[K", seconds);
+        step->signal_number = session_sleep(step->notes, clock_now_ns() + clock_ms_to_ns(sleep_ms));
+        if (step->signal_number != 0)
             break;
     }
-    if (marking->said_ms != 0 && shows_progress(marking->args))
+    if (step->announced_wait && shows_progress(step->args))
         fputs("\r\x1b[K", stderr);
-    if (marking->number != 0)
-        name_new(marking);
-    return marking->number != 0 ? REDLOCK_CANCELLED : rc;
+    return step->signal_number != 0 ? REDLOCK_CANCELLED : rc;
 }
 
-/* ---- what was done ------------------------------------------------------------ */
+/* ---- output ------------------------------------------------------------- */
 
-static const char *done_text(const struct marking *marking, size_t i)
+/* Return the outcome for node i over the whole step, which may differ from the last call's. */
+static const char *describe_node(const struct step *step, size_t i)
 {
-    const char *text = marking->session.results[i].text;
+    const char *text = step->session.results[i].text;
 
-    if (strncmp(text, "marked:", 7) != 0)
-        return text;
-    return marking->watched >> i & 1 ? "marked" : "marked before";
+    if ((step->quarantined >> i & 1) && strcmp(text, "already initialized") == 0)
+        return "initialized";
+    return text;
 }
 
-static void say_problems(const struct marking *marking)
+static const char *describe_result(int rc)
 {
-    const struct session *session = &marking->session;
+    switch (rc) {
+    case REDLOCK_CANCELLED:
+        return "interrupted; run the command again to finish";
+    case REDLOCK_NO_QUORUM:
+        return "init needs all nodes; fix these errors and run the command again";
+    case REDLOCK_ERR_MISCONFIGURED:
+        return "init cannot use these nodes";
+    case REDLOCK_ERR_ARGUMENT:
+    case REDLOCK_ERR_NOT_INITIALIZED:
+        return "the nodes are not initialized and need a maximum TTL, for example 'redlock init "
+               "--max-ttl 1m'";
+    default:
+        return redlock_strerror(rc);
+    }
+}
+
+static void print_failure(const struct session *session, int rc)
+{
     char text[TEXT_QUOTED_LEN];
 
+    report_say(session->args, "%s", describe_result(rc));
     for (size_t i = 0; i < session->node_count; i++) {
         const redlock_node_result *result = &session->results[i];
 
@@ -152,77 +159,43 @@ static void say_problems(const struct marking *marking)
             continue;
         text_quote(result->text, strlen(result->text), text);
         text[strlen(text) - 1] = '\0';
-        report_say(marking->args, "  %s: %s%s", result->address,
+        report_say(session->args, "  %s: %s%s", result->address,
                    result->vote == REDLOCK_VOTE_DOWN ? "down, " : "", text + 1);
     }
 }
 
-static int wrote_some(const struct session *session)
+static void print_success(const struct step *step, const char *list)
 {
-    for (size_t i = 0; i < session->node_count; i++)
-        if (session->results[i].vote == REDLOCK_VOTE_ERROR ||
-            session->results[i].vote == REDLOCK_VOTE_OURS)
-            return 1;
-    return 0;
-}
-
-/* 1 if the new one, and no other, has a marker that says it belongs elsewhere. */
-static int is_strange(const struct marking *marking)
-{
+    const struct session *session = &step->session;
+    int64_t max_ttl_ms = members_settings(session).node_max_ttl_ms;
+    char max_ttl[DURATION_TEXT_LEN];
     struct members members;
-    int misfits = 0;
 
-    if (!marking->looking)
-        return 0;
-    members_read(&marking->session, &members);
-    for (size_t i = 0; i < members.count; i++)
-        misfits += members.nodes[i].eligibility == REDLOCK_ELIGIBILITY_CONFIG_MISMATCH;
-    return misfits == 1 && members.nodes[marking->args->replace - 1].eligibility ==
-                               REDLOCK_ELIGIBILITY_CONFIG_MISMATCH;
-}
-
-static void say_failure(const struct marking *marking, int rc)
-{
-    switch (rc) {
-    case REDLOCK_CANCELLED:
-        report_say(marking->args,
-                   marking->looking ? "given up: nothing was changed"
-                                    : "given up: the time watched is lost, what was marked stays");
-        break;
-    case REDLOCK_NO_QUORUM:
-        report_say(marking->args,
-                   "%s: all primaries have to be reachable and to allow it; mend "
-                   "that and run this again",
-                   marking->looking                ? "nothing was changed"
-                   : wrote_some(&marking->session) ? "not all are marked"
-                                                   : "nothing was marked");
-        break;
-    case REDLOCK_ERR_MISCONFIGURED:
-        report_say(marking->args, "nothing was %s: %s", marking->looking ? "changed" : "marked",
-                   redlock_strerror(rc));
-        break;
-    default:
-        report_say(marking->args, "cannot mark: %s", redlock_strerror(rc));
-        break;
+    members_read(session, &members);
+    for (size_t i = 0; i < session->node_count; i++) {
+        printf("%s: %s\n", session->results[i].address, describe_node(step, i));
+        members_print_reinstate_hint(stdout, &members, i);
     }
-    say_problems(marking);
-    if (is_strange(marking))
-        report_say(marking->args,
-                   "a replacement is a new server; if nobody uses that fleet any more: DEL "
-                   "libredlock:fleet on %s, then run this again",
-                   result_of(marking, marking->args->replace)->address);
+    printf("Configure every client for strict mode (in C, options.max_ttl_ms = %" PRId64 "):\n",
+           max_ttl_ms);
+    printf("  export REDLOCK_MAX_TTL=%s\n", duration_argument(max_ttl_ms, max_ttl));
+    if (list[0] != '\0')
+        printf("  export REDLOCK_NODES=\"%s\"\n", list);
+    if (step->args->allow_eviction)
+        puts("Clients also need --allow-eviction (in C, options.allow_eviction = 1).");
 }
 
-static int put_object(const struct marking *marking, int rc, int status, const char *list)
+static int print_json(const struct step *step, int rc, int status, const char *list)
 {
-    const struct session *session = &marking->session;
+    const struct session *session = &step->session;
     struct json json;
 
     json_begin(&json);
-    json_text(&json, "command", marking->args->name);
+    json_text(&json, "command", step->args->name);
     json_text(&json, "result", report_result_name(rc));
-    json_text(&json, "text", redlock_strerror(rc));
+    json_text(&json, "text", describe_result(rc));
     json_integer(&json, "status", status);
+    json_integer(&json, "max_ttl_ms", members_settings(session).node_max_ttl_ms);
     if (list[0] != '\0')
         json_text(&json, "list", list);
     json_begin_array(&json, "nodes");
@@ -230,170 +203,149 @@ static int put_object(const struct marking *marking, int rc, int status, const c
         json_begin_object(&json);
         json_text(&json, "address", session->results[i].address);
         json_text(&json, "vote", redlock_vote_name(session->results[i].vote));
-        json_text(&json, "text", done_text(marking, i));
+        json_text(&json, "text", describe_node(step, i));
         json_end_object(&json);
     }
     json_end_array(&json);
     return json_end(&json, STDOUT_FILENO);
 }
 
-/* Says how it went. Returns the exit status. */
-static int finish(const struct marking *marking, int rc, const char *list)
+/* Print the result of the command and return its exit status. `list` is the new node list or "". */
+static int report_step(const struct step *step, int rc, const char *list)
 {
-    const struct session *session = &marking->session;
-    struct members members;
-    int status =
-        marking->number != 0 ? CLI_SIGNAL_BASE + marking->number : session_status(session, rc);
+    int status = step->signal_number != 0 ? CLI_SIGNAL_BASE + step->signal_number
+                                          : session_status(&step->session, rc);
 
-    if (marking->args->json && put_object(marking, rc, status, list) != 0) {
-        report_output_failed(marking->args, NULL);
+    if (step->args->json && print_json(step, rc, status, list) != 0) {
+        report_output_failed(step->args, NULL);
         return CLI_INTERNAL;
     }
-    if (rc != REDLOCK_OK) {
-        say_failure(marking, rc);
-        return status;
-    }
-    if (marking->args->json || marking->args->quiet)
-        return status;
-    members_read(session, &members);
-    for (size_t i = 0; i < session->node_count; i++) {
-        printf("%s: %s\n", session->results[i].address, done_text(marking, i));
-        members_print_return(stdout, &members, i);
-    }
-    if (list[0] != '\0')
-        printf("The list to use from now on, by all clients:\n"
-               "  export REDLOCK_NODES=\"%s\"\n",
-               list);
+    if (rc != REDLOCK_OK)
+        print_failure(&step->session, rc);
+    else if (!step->args->json && !step->args->quiet)
+        print_success(step, list);
     return status;
 }
 
-/* ---- replacing ---------------------------------------------------------------- */
+/* ---- steps -------------------------------------------------------------- */
 
-/* 1 if nothing but the one that is to go was in the way: it may be dead. */
-static int is_only_problem(struct marking *marking, int rc)
+/* Explain how to reuse the new node if it is the only node with a mismatching record. */
+static void explain_mismatch(const struct session *session)
 {
-    struct session *session = &marking->session;
+    struct members members;
+    const redlock_node_health *node = &members.nodes[replaced_index(session->args)];
+    int mismatches = 0;
 
-    if (rc != REDLOCK_NO_QUORUM)
-        return 0;
-    for (size_t i = 0; i < session->node_count; i++)
-        if (i + 1 != marking->options.retire && (session->results[i].vote == REDLOCK_VOTE_DOWN ||
-                                                 session->results[i].vote == REDLOCK_VOTE_ERROR))
-            return 0;
-    return 1;
+    members_read(session, &members);
+    for (size_t i = 0; i < members.count; i++)
+        mismatches += members.nodes[i].eligibility == REDLOCK_ELIGIBILITY_CONFIG_MISMATCH;
+    if (mismatches == 1 && node->eligibility == REDLOCK_ELIGIBILITY_CONFIG_MISMATCH)
+        report_say(session->args,
+                   "the new node belongs to another node list; if that list is no longer in use, "
+                   "run DEL libredlock:fleet on %s and try again",
+                   node->address);
 }
 
-/* Whether the new one can have its place, found out before the old one loses its vote. Nobody can
- * tell whether it may be marked without doing it, so it is, if `writes`: as one that does not count
- * yet. Returns CLI_CONTINUE, or an exit status. */
-static int look(const struct cli_args *args, const struct notes *notes, int writes)
+/* Check the new node while the old node can still vote. With `test_write`, also check permissions
+ * by giving an uninitialized node a retired record. Return CLI_CONTINUE or an exit status. */
+static int check_new_node(const struct cli_args *args, const struct notes *notes, int test_write)
 {
-    struct marking marking = {.args = args, .notes = notes, .looking = 1};
-    struct session *session = &marking.session;
+    struct step step = {.args = args, .notes = notes};
+    struct session *session = &step.session;
+    size_t index = replaced_index(args);
     int status = session_open(session, args);
-    int64_t wait_ms;
     int rc;
 
     if (status != CLI_CONTINUE)
         goto out;
-    redlock_init_options_init(&marking.options);
-    rc = redlock_init(session->client, &marking.options, session->results, REDLOCK_MAX_NODES,
-                      &wait_ms);
-    if (writes && rc == REDLOCK_PENDING &&
-        result_of(&marking, args->replace)->vote ==
-            REDLOCK_VOTE_INELIGIBLE) { /* without a marker */
-        marking.options.retire = (uint32_t)args->replace;
-        rc = redlock_init(session->client, &marking.options, session->results, REDLOCK_MAX_NODES,
-                          &wait_ms);
-    }
-    marking.number = session_sleep(notes, clock_now_ns());
-    if (marking.number != 0)
+    rc = redlock_initialize_nodes(session->client, 0, NULL, &session->error);
+    if (test_write && rc == REDLOCK_PENDING &&
+        session->results[index].vote == REDLOCK_VOTE_INELIGIBLE)
+        rc = redlock_retire_node(session->client, index, &session->error);
+    step.signal_number = session_sleep(notes, clock_now_ns());
+    if (step.signal_number != 0)
         rc = REDLOCK_CANCELLED;
-    if (rc != REDLOCK_OK && rc != REDLOCK_PENDING)
-        status = finish(&marking, rc, "");
+    if (rc != REDLOCK_OK && rc != REDLOCK_PENDING) {
+        status = report_step(&step, rc, "");
+        explain_mismatch(session);
+        report_say(args, "no node was replaced");
+    }
 out:
     session_close(session);
     return status;
 }
 
-/* Returns CLI_CONTINUE, or an exit status. */
-static int retire(const struct cli_args *args, const struct notes *notes)
+static int other_node_failed(const struct session *session, size_t index)
 {
-    struct marking marking = {.args = args, .notes = notes};
-    const redlock_node_result *old;
-    int status = session_open(&marking.session, args);
+    for (size_t i = 0; i < session->node_count; i++)
+        if (i != index && (session->results[i].vote == REDLOCK_VOTE_DOWN ||
+                           session->results[i].vote == REDLOCK_VOTE_ERROR))
+            return 1;
+    return 0;
+}
+
+/* Retire the old node, which is allowed to be down. Return CLI_CONTINUE or an exit status. */
+static int retire_old_node(const struct cli_args *args, const struct notes *notes)
+{
+    struct step step = {.args = args, .notes = notes};
+    struct session *session = &step.session;
+    const redlock_node_result *old = &session->results[replaced_index(args)];
+    int status = session_open(session, args);
     int rc;
 
     if (status != CLI_CONTINUE)
         goto out;
-    redlock_init_options_init(&marking.options);
-    marking.options.no_leases_out = args->no_leases_out > 0;
-    marking.options.retire = (uint32_t)args->replace;
-    rc = mark(&marking);
-    old = result_of(&marking, args->replace);
-    if (is_retired(&marking))
+    rc = redlock_retire_node(session->client, replaced_index(args), &session->error);
+    if (rc == REDLOCK_OK)
         report_say(args, "%s: retired", old->address);
-    else if (is_only_problem(&marking, rc))
+    else if (rc == REDLOCK_NO_QUORUM && !other_node_failed(session, replaced_index(args)))
         report_say(args,
-                   "%s could not be retired (%s): it must stay off from now on, or it votes for "
+                   "%s could not be retired (%s). It must stay off, because it would vote for "
                    "clients that still have the old list",
                    old->address, old->text);
     else
-        status = finish(&marking, rc, "");
+        status = report_step(&step, rc, "");
 out:
-    session_close(&marking.session);
+    session_close(session);
     return status;
 }
 
-/* Marks them all, with `args->replace` as the new one. */
-static int mark_all(const struct cli_args *args, const struct notes *notes, const char *list)
+/* Run the selected operation with a new client, and return the exit status. */
+static int run_final_step(const struct cli_args *args, const struct notes *notes, const char *list)
 {
-    struct marking marking = {.args = args, .notes = notes};
-    int status = session_open(&marking.session, args);
+    struct step step = {.args = args, .notes = notes};
+    int status = session_open(&step.session, args);
 
-    if (status == CLI_CONTINUE) {
-        redlock_init_options_init(&marking.options);
-        marking.options.no_leases_out = args->no_leases_out > 0;
-        marking.options.fence_base = args->fence_base > 0;
-        marking.options.replace = (uint32_t)args->replace;
-        status = finish(&marking, mark(&marking), list);
+    if (status == CLI_CONTINUE)
+        status = report_step(&step, run_operation(&step), list);
+    session_close(&step.session);
+    return status;
+}
+
+static int replace_node(const struct cli_args *args, const struct notes *notes)
+{
+    struct cli_args after = *args; /* a shallow copy with the new node list */
+    size_t index = replaced_index(args);
+    char list[LIST_LEN] = "";
+    int status, has_old_node;
+
+    if (args->replacement.count > 0) {
+        after.nodes.uris[index] = args->replacement.uris[0];
+        nodes_show(&after.nodes, list, sizeof list);
     }
-    session_close(&marking.session);
-    return status;
-}
-
-static int replace(const struct cli_args *args, const struct notes *notes)
-{
-    struct cli_args after = *args; /* owns nothing */
-    char list[LIST_LEN];
-    int status, retired;
-
-    after.nodes.uris[args->replace - 1] = args->replacement.uris[0];
-    nodes_show(&after.nodes, list, sizeof list);
-    retired = strcmp(args->nodes.uris[args->replace - 1], args->replacement.uris[0]) != 0;
-    status = look(&after, notes, retired);
-    if (status == CLI_CONTINUE && retired) /* else the same one is taken back */
-        status = retire(args, notes);
+    has_old_node = strcmp(args->nodes.uris[index], after.nodes.uris[index]) != 0;
+    status = check_new_node(&after, notes, has_old_node);
+    if (status == CLI_CONTINUE && has_old_node)
+        status = retire_old_node(args, notes);
     if (status != CLI_CONTINUE)
         return status;
-    status = mark_all(&after, notes, list);
-    if (status != CLI_OK && retired)
+    status = run_final_step(&after, notes, list);
+    if (status != CLI_OK && has_old_node)
         report_say(args,
-                   "the old one is retired: run this again, or take it back, with the old list: "
-                   "redlock init --replace %" PRId64,
+                   "the old node is retired; to reinstate it, run 'redlock init --replace %" PRId64
+                   "' with the old list",
                    args->replace);
     return status;
-}
-
-static int init(const struct cli_args *args, const struct notes *notes)
-{
-    int status = CLI_CONTINUE;
-
-    if (args->replacement.count > 0)
-        return replace(args, notes);
-    if (args->replace > 0)
-        status = look(args, notes, 0);
-    return status == CLI_CONTINUE ? mark_all(args, notes, "") : status;
 }
 
 int command_init(const struct cli_args *args)
@@ -403,12 +355,12 @@ int command_init(const struct cli_args *args)
     int status;
 
     if (notes_open(&notes) != 0) {
-        report_say(args, "out of descriptors");
+        report_say(args, "out of file descriptors");
         return CLI_INTERNAL;
     }
     signals_save(&signals);
     signals_catch(&signals, &notes);
-    status = init(args, &notes);
+    status = args->replace > 0 ? replace_node(args, &notes) : run_final_step(args, &notes, "");
     signals_restore(&signals);
     notes_close(&notes);
     return status;

@@ -1,10 +1,4 @@
-/*
- * What the library knows of each primary, for people and for programs.
- *
- * A primary that may have forgotten a lease has no vote for a while, so whoever looks at primaries
- * wants to know more than whether they answer. All of it is redlock_health()'s; nothing is asked
- * here. A client that has just begun knows nothing yet, so it is given the time to.
- */
+/* Summaries and output of redlock_health(). This module sends no requests. */
 #include "members.h"
 
 #include <inttypes.h>
@@ -14,8 +8,8 @@
 #include "clock.h"
 #include "duration.h"
 
-#define ANSWER_MS 600 /* the longest node timeout there is without an option, and some more */
-#define LOOK_MS 2
+#define REPLY_TIMEOUT_MS 600 /* slightly more than the largest default node timeout */
+#define POLL_MS 2
 #define INDENT "      "
 
 void members_read(const struct session *session, struct members *members)
@@ -24,100 +18,104 @@ void members_read(const struct session *session, struct members *members)
     members->count = redlock_health(session->client, members->nodes, REDLOCK_MAX_NODES);
 }
 
-/* Whether nothing is asked of it any more, or it cannot be asked. */
-static int has_told(const redlock_node_health *node)
+/* Return 1 if the node has replied to all requests or its connection has failed. */
+static int is_settled(const redlock_node_health *node)
 {
     return node->state == REDLOCK_NODE_READY ? node->pending == 0 : node->text[0] != '\0';
 }
 
 void members_wait(const struct session *session, struct members *members)
 {
-    int64_t answer_ms = ANSWER_MS, end_ns;
+    int64_t reply_ms = REPLY_TIMEOUT_MS, end_ns;
 
-    if (session->args->node_timeout_ms > answer_ms)
-        answer_ms = session->args->node_timeout_ms;
-    end_ns = clock_now_ns() + clock_ms_to_ns(session->args->connect_timeout_ms + answer_ms);
+    if (session->args->node_timeout_ms > reply_ms)
+        reply_ms = session->args->node_timeout_ms;
+    end_ns = clock_now_ns() + clock_ms_to_ns(session->args->connect_timeout_ms + reply_ms);
     for (;;) {
-        size_t told = 0;
+        size_t settled = 0;
 
         members_read(session, members);
         for (size_t i = 0; i < members->count; i++)
-            told += (size_t)has_told(&members->nodes[i]);
-        if (told == members->count || clock_now_ns() >= end_ns)
+            settled += (size_t)is_settled(&members->nodes[i]);
+        if (settled == members->count || clock_now_ns() >= end_ns)
             return;
-        poll(NULL, 0, LOOK_MS);
+        poll(NULL, 0, POLL_MS);
     }
 }
 
-/* ---- all of them ----------------------------------------------------------- */
+/* ---- quorum -------------------------------------------------------------- */
+
+redlock_membership members_settings(const struct session *session)
+{
+    redlock_membership settings = {.size = sizeof settings};
+
+    (void)redlock_membership_get(session->client, &settings); /* cannot fail in an open session */
+    return settings;
+}
 
 size_t members_quorum(const struct session *session)
 {
-    redlock_membership fleet = {.size = sizeof fleet};
-
-    if (redlock_membership_get(session->client, &fleet) == REDLOCK_OK)
-        return fleet.quorum;
-    return session->args->quorum ? (size_t)session->args->quorum : session->node_count / 2 + 1;
+    return members_settings(session).quorum;
 }
 
-size_t members_counting(const struct members *members)
+size_t members_count_voters(const struct members *members)
 {
-    size_t counting = 0;
+    size_t voters = 0;
 
     for (size_t i = 0; i < members->count; i++)
-        counting += members->nodes[i].state == REDLOCK_NODE_READY && members->nodes[i].can_vote;
-    return counting;
+        voters += members->nodes[i].state == REDLOCK_NODE_READY && members->nodes[i].can_vote;
+    return voters;
 }
 
-/* How many of those connected count in so many milliseconds. */
-static size_t counting_in(const struct members *members, int64_t ms)
+/* Return the number of connected nodes that can vote within `ms`. */
+static size_t count_voters_within(const struct members *members, int64_t ms)
 {
-    size_t counting = 0;
+    size_t voters = 0;
 
     for (size_t i = 0; i < members->count; i++) {
         const redlock_node_health *node = &members->nodes[i];
 
-        counting += node->state == REDLOCK_NODE_READY &&
-                    (node->can_vote || (node->can_vote_in_ms >= 0 && node->can_vote_in_ms <= ms));
+        voters += node->state == REDLOCK_NODE_READY &&
+                  (node->can_vote || (node->can_vote_in_ms >= 0 && node->can_vote_in_ms <= ms));
     }
-    return counting;
+    return voters;
 }
 
 int64_t members_wait_ms(const struct members *members, size_t quorum)
 {
-    int64_t least = -1;
+    int64_t min_ms = -1;
 
-    if (members_counting(members) >= quorum)
+    if (members_count_voters(members) >= quorum)
         return 0;
     for (size_t i = 0; i < members->count; i++) {
         int64_t ms = members->nodes[i].can_vote_in_ms;
 
-        if (ms >= 0 && (least < 0 || ms < least) && counting_in(members, ms) >= quorum)
-            least = ms;
+        if (ms >= 0 && (min_ms < 0 || ms < min_ms) && count_voters_within(members, ms) >= quorum)
+            min_ms = ms;
     }
-    return least;
+    return min_ms;
 }
 
-static int is_misfit(const redlock_node_health *node)
+static int is_misconfigured(const redlock_node_health *node)
 {
     /* The connection to a replica is replaced every second, so it may not be ready. */
     return node->eligibility == REDLOCK_ELIGIBILITY_REPLICA ||
            (node->state == REDLOCK_NODE_READY && node->eligibility > REDLOCK_ELIGIBILITY_REPLICA);
 }
 
-int members_misfit(const struct members *members)
+int members_misconfigured(const struct members *members)
 {
-    int misfits = 0;
+    int count = 0;
 
     for (size_t i = 0; i < members->count; i++)
-        misfits += is_misfit(&members->nodes[i]);
-    return misfits > 0;
+        count += is_misconfigured(&members->nodes[i]);
+    return count > 0;
 }
 
-/* ---- one ------------------------------------------------------------------- */
+/* ---- output -------------------------------------------------------------- */
 
-/* "1.250 ms" of microseconds, without a sign. */
-static const char *milliseconds(int64_t us, char text[DURATION_TEXT_LEN])
+/* Format the absolute value of `us` as "1.250 ms". Return `text`. */
+static const char *format_milliseconds(int64_t us, char text[DURATION_TEXT_LEN])
 {
     us = us < 0 ? -us : us;
     snprintf(text, DURATION_TEXT_LEN, "%" PRId64 ".%03" PRId64 " ms", us / 1000, us % 1000);
@@ -132,11 +130,12 @@ static void print_clock(FILE *stream, const redlock_node_health *node)
         fputs(INDENT "clock: never measured\n", stream);
         return;
     }
-    fprintf(stream, INDENT "clock: %s %s, +-%s", milliseconds(node->offset_us, offset),
-            node->offset_us < 0 ? "behind" : "ahead", milliseconds(node->offset_bound_us, bound));
+    fprintf(stream, INDENT "clock: %s %s, +-%s", format_milliseconds(node->offset_us, offset),
+            node->offset_us < 0 ? "behind" : "ahead",
+            format_milliseconds(node->offset_bound_us, bound));
     if (node->clock_jump_age_ms >= 0)
-        fprintf(stream, "; stepped %s by %s, %s ago", node->clock_jump_us < 0 ? "back" : "forward",
-                milliseconds(node->clock_jump_us, offset),
+        fprintf(stream, "; jumped %s by %s, %s ago", node->clock_jump_us < 0 ? "back" : "forward",
+                format_milliseconds(node->clock_jump_us, offset),
                 duration_text(node->clock_jump_age_ms, ago));
     if (node->rate_bound_ppm >= 0)
         fprintf(stream, "; rate %+" PRId32 " ppm, +-%" PRId32, node->rate_ppm,
@@ -146,11 +145,11 @@ static void print_clock(FILE *stream, const redlock_node_health *node)
     putc('\n', stream);
 }
 
-void members_print_return(FILE *stream, const struct members *members, size_t i)
+void members_print_reinstate_hint(FILE *stream, const struct members *members, size_t i)
 {
     if (members->nodes[i].state == REDLOCK_NODE_READY &&
         members->nodes[i].eligibility == REDLOCK_ELIGIBILITY_RETIRED)
-        fprintf(stream, INDENT "to take it back: redlock init --replace %zu\n", i + 1);
+        fprintf(stream, INDENT "to reinstate the node: redlock init --replace %zu\n", i + 1);
 }
 
 void members_print(FILE *stream, const struct cli_args *args, const struct members *members,
@@ -162,13 +161,13 @@ void members_print(FILE *stream, const struct cli_args *args, const struct membe
     if (node->state != REDLOCK_NODE_READY)
         return;
     text_quote(node->eligibility_text, strlen(node->eligibility_text),
-               text); /* there may be a primary's words in it */
+               text); /* may contain server text */
     text[strlen(text) - 1] = '\0';
-    fprintf(stream, INDENT "%s: %s\n", node->can_vote ? "counts" : "does not count", text + 1);
-    members_print_return(stream, members, i);
+    fprintf(stream, INDENT "%s: %s\n", node->can_vote ? "can vote" : "cannot vote", text + 1);
+    members_print_reinstate_hint(stream, members, i);
     print_clock(stream, node);
     if (args->verbose)
-        fprintf(stream, INDENT "run id: %s\n", node->run_id[0] ? node->run_id : "not known");
+        fprintf(stream, INDENT "run ID: %s\n", node->run_id[0] ? node->run_id : "unknown");
 }
 
 static const char *state_name(redlock_node_state state)
@@ -187,14 +186,34 @@ static const char *state_name(redlock_node_state state)
 void members_json(struct json *json, const redlock_node_health *node)
 {
     json_text(json, "state", state_name(node->state));
-    json_integer(json, "counts", node->state == REDLOCK_NODE_READY && node->can_vote);
-    json_integer(json, "counts_in_ms", node->can_vote_in_ms);
-    json_text(json, "standing", node->eligibility_text);
+    json_integer(json, "can_vote", node->state == REDLOCK_NODE_READY && node->can_vote);
+    json_integer(json, "can_vote_in_ms", node->can_vote_in_ms);
+    json_text(json, "eligibility", node->eligibility_text);
     json_text(json, "run_id", node->run_id);
     json_integer(json, "offset_us", node->offset_us);
     json_integer(json, "offset_bound_us", node->offset_bound_us);
-    json_integer(json, "step_us", node->clock_jump_us);
-    json_integer(json, "step_age_ms", node->clock_jump_age_ms);
+    json_integer(json, "clock_jump_us", node->clock_jump_us);
+    json_integer(json, "clock_jump_age_ms", node->clock_jump_age_ms);
     json_integer(json, "rate_ppm", node->rate_ppm);
     json_integer(json, "rate_bound_ppm", node->rate_bound_ppm);
+}
+
+void members_print_mode(FILE *stream, const redlock_membership *settings)
+{
+    char max_ttl[DURATION_TEXT_LEN], quarantine[DURATION_TEXT_LEN];
+
+    if (settings->max_ttl_ms == 0)
+        fputs("standard mode, no maximum TTL\n", stream);
+    else
+        fprintf(stream, "strict mode, maximum TTL %s, quarantine %s\n",
+                duration_argument(settings->max_ttl_ms, max_ttl),
+                duration_text(settings->quarantine_ms, quarantine));
+}
+
+void members_mode_json(struct json *json, const redlock_membership *settings)
+{
+    json_text(json, "mode", settings->max_ttl_ms == 0 ? "standard" : "strict");
+    json_integer(json, "initialized", settings->initialized);
+    json_integer(json, "max_ttl_ms", settings->max_ttl_ms);
+    json_integer(json, "quarantine_ms", settings->quarantine_ms);
 }

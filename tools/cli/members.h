@@ -1,4 +1,4 @@
-/* The primaries as members: whose votes count, why or why not, and what their clocks do. */
+/* Node health for the CLI: eligibility to vote, quorum and clocks. */
 #ifndef CLI_MEMBERS_H
 #define CLI_MEMBERS_H
 
@@ -13,34 +13,42 @@ struct members {
     size_t count;
 };
 
-/* As they are known now. */
+/* Read the current health of every node without blocking. */
 void members_read(const struct session *session, struct members *members);
 
-/* The same, when each has told what it is or cannot be reached: after a connect timeout and an
- * answer's time at most. */
+/* Like members_read(), but first wait until every node has replied or failed. Blocks for at most
+ * the connect timeout plus about one node timeout. */
 void members_wait(const struct session *session, struct members *members);
 
-/* How many votes are needed, as far as the options say. */
+/* Return the mode, quorum and maximum TTL that the client currently applies. */
+redlock_membership members_settings(const struct session *session);
+
+/* Return the number of votes that a lock needs. */
 size_t members_quorum(const struct session *session);
 
-/* How many are connected and count. */
-size_t members_counting(const struct members *members);
+/* Return the number of connected nodes that can vote. */
+size_t members_count_voters(const struct members *members);
 
-/* Until `quorum` of those connected count, if nothing else happens; 0: they do; -1: not by waiting.
- */
+/* Return the milliseconds until `quorum` connected nodes can vote, or -1 if waiting cannot help. */
 int64_t members_wait_ms(const struct members *members, size_t quorum);
 
-/* 1 if some do not go together with the rest, or with the options. */
-int members_misfit(const struct members *members);
+/* Return 1 if a node is incompatible with the other nodes or with the client's options. */
+int members_misconfigured(const struct members *members);
 
-/* Of one that is retired, how it is taken back; else nothing. */
-void members_print_return(FILE *stream, const struct members *members, size_t i);
+/* Print the command that reinstates node i, if the node is retired. */
+void members_print_reinstate_hint(FILE *stream, const struct members *members, size_t i);
 
-/* Two lines, three with --verbose: standing, clock, run. Of one that is not connected: nothing. */
+/* Print the eligibility and clock of node i if it is connected. --verbose adds the run ID. */
 void members_print(FILE *stream, const struct cli_args *args, const struct members *members,
                    size_t i);
 
-/* All of it, into an object that is open. */
+/* Add the health of a node to an open JSON object. */
 void members_json(struct json *json, const redlock_node_health *node);
+
+/* Print one line with the mode and the maximum TTL. */
+void members_print_mode(FILE *stream, const redlock_membership *settings);
+
+/* Add the mode and the maximum TTL to an open JSON object. */
+void members_mode_json(struct json *json, const redlock_membership *settings);
 
 #endif

@@ -257,6 +257,17 @@ static void say_misconfigured(const struct session *session, const char *key)
     say_nodes(session, report_say);
 }
 
+void report_ttl_too_long(int64_t ttl_ms, int64_t max_ttl_ms)
+{
+    char ttl[DURATION_TEXT_LEN], max_ttl[DURATION_TEXT_LEN];
+
+    duration_argument(ttl_ms, ttl);
+    report_always("TTL %s exceeds the maximum TTL of %s. Use a shorter --ttl ('redlock run' renews "
+                  "it automatically), or set --max-ttl %s on every client and then run 'redlock "
+                  "init --max-ttl %s'.",
+                  ttl, duration_argument(max_ttl_ms, max_ttl), ttl, ttl);
+}
+
 void report_failure(const struct session *session, int rc)
 {
     const struct cli_args *args = session->args;
@@ -301,11 +312,8 @@ void report_failure(const struct session *session, int rc)
     case REDLOCK_ERR_MISCONFIGURED:
         say_misconfigured(session, key);
         break;
-    case REDLOCK_ERR_TTL_TOO_LONG: /* all else about a ttl is found before primaries are asked */
-        report_always("%s: the ttl, %s, is longer than these primaries are marked for: use a "
-                      "shorter --ttl and renew it (run renews by itself), or mark them for more "
-                      "with 'redlock init --max-ttl', see redlock(1)",
-                      key, duration_text(args->ttl_ms, duration));
+    case REDLOCK_ERR_TTL_TOO_LONG:
+        report_ttl_too_long(args->ttl_ms, members_settings(session).max_ttl_ms);
         break;
     case REDLOCK_CANCELLED:
         break;

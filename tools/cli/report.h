@@ -46,4 +46,7 @@ size_t report_barred(const redlock_node_result *results, size_t count);
  */
 void report_summary(const redlock_node_result *results, size_t count, char *text, size_t size);
 
+/* Explain how to get a TTL above the maximum. This usage error is printed even with --quiet. */
+void report_ttl_too_long(int64_t ttl_ms, int64_t max_ttl_ms);
+
 #endif

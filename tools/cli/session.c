@@ -30,6 +30,8 @@
 #define SLICE_MS INT64_C(10000) /* a wait for ever is made of these, so that it can say why */
 #define FIRST_SLICE_MS INT64_C(3000)
 #define AGAIN_NS (9000 * CLOCK_NS_PER_MS) /* a little less than a slice */
+#define QUARANTINE_POLL_MS 100
+#define QUARANTINE_MARGIN_MS 5000 /* for the sample that confirms the end of a quarantine */
 #define REASON_LEN 2048
 
 static void log_line(void *context, int level, const char *line)
@@ -55,6 +57,7 @@ static int make_client(struct session *session)
     options.quorum = (uint32_t)args->quorum;
     options.drift_ppm = (uint32_t)args->drift_ppm;
     options.max_ttl_ms = args->max_ttl_ms;
+    options.allow_eviction = args->allow_eviction > 0;
     options.node_timeout_ms = args->node_timeout_ms;
     /* Closing a silent connection sooner would cut --node-timeout short. */
     if (options.response_timeout_ms < args->node_timeout_ms)
@@ -536,8 +539,8 @@ int session_sleep(const struct notes *notes, int64_t until_ns)
     }
 }
 
-int session_acquire(struct session *session, const redlock_lock_options *options,
-                    const struct notes *notes, redlock_lock **lock, int *number)
+static int acquire_in_thread(struct session *session, const redlock_lock_options *options,
+                             const struct notes *notes, redlock_lock **lock, int *number)
 {
     struct attempt attempt = {.session = session, .options = options, .notes = notes};
     pthread_t thread;
@@ -569,4 +572,58 @@ int session_acquire(struct session *session, const redlock_lock_options *options
     if (rc == REDLOCK_OK)
         *lock = attempt.lock;
     return rc;
+}
+
+static void announce_quarantine(const struct session *session, int64_t wait_ms)
+{
+    char left[DURATION_TEXT_LEN];
+    struct json json;
+
+    report_say(session->args, "waiting %s for quarantined nodes; pass --wait 0 to fail instead",
+               duration_text(wait_ms, left));
+    if (session->args->json && !session->args->quiet) {
+        json_begin(&json);
+        json_text(&json, "event", "quarantined");
+        report_json_key(&json, session);
+        json_integer(&json, "remaining_ms", wait_ms);
+        json_end(&json, STDERR_FILENO);
+    }
+}
+
+/* Wait until a quorum can vote, for no longer than the current quarantine. Return 1 if a quorum can
+ * vote. A terminating signal ends the wait and is stored in *number. */
+static int wait_for_quarantine(const struct session *session, const struct notes *notes,
+                               int *number)
+{
+    size_t quorum = members_quorum(session);
+    struct members members;
+    int64_t wait_ms, end_ns;
+
+    members_wait(session, &members);
+    wait_ms = members_wait_ms(&members, quorum);
+    if (wait_ms > 0)
+        announce_quarantine(session, wait_ms);
+    end_ns = clock_now_ns() + clock_ms_to_ns(wait_ms + QUARANTINE_MARGIN_MS);
+    while (wait_ms > 0 && *number == 0 && clock_now_ns() < end_ns) {
+        *number = session_sleep(notes, clock_now_ns() + clock_ms_to_ns(QUARANTINE_POLL_MS));
+        members_read(session, &members);
+        wait_ms = members_wait_ms(&members, quorum);
+    }
+    return wait_ms == 0 && *number == 0;
+}
+
+int session_acquire(struct session *session, const redlock_lock_options *options,
+                    const struct notes *notes, redlock_lock **lock, int *number)
+{
+    const struct cli_args *args = session->args;
+    int rc = acquire_in_thread(session, options, notes, lock, number);
+
+    /* A quarantine starts when a client first sees the restart. If `run -n` did not wait, an
+     * infrequent job would fail however long ago the nodes restarted. */
+    if (rc != REDLOCK_QUARANTINED || *number != 0 || args->command != COMMAND_RUN ||
+        !args->nonblock)
+        return rc;
+    if (wait_for_quarantine(session, notes, number))
+        return acquire_in_thread(session, options, notes, lock, number);
+    return *number != 0 ? REDLOCK_CANCELLED : rc;
 }

@@ -1,9 +1,8 @@
 /*
- * show: who holds a lock, and which primaries' votes count.
+ * The show command: print the holder of a lock, or the mode and the state of the nodes.
  *
- * Nothing is written to the primaries but markers of those that count again, as by any client; with
- * --sample there is also a lock on a key of its own, since the library looks at the primaries'
- * clocks while a lock is held.
+ * Like any strict client, show may record the start or the end of a quarantine on a node. With
+ * --sample it also holds a temporary lock.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -17,13 +16,13 @@
 #include "status.h"
 #include "trial.h"
 
-#define OWNER_SHOWN 8 /* characters: enough to compare, too few to release with */
+#define OWNER_SHOWN 8 /* enough characters to compare owners, but too few to release a lock */
 
 static const int holder_statuses[] = {CLI_NO_QUORUM, CLI_FREE, CLI_OK};
 
-/* ---- who holds it ------------------------------------------------------------ */
+/* ---- with a key ---------------------------------------------------------- */
 
-static void print_holding(const redlock_node_result *node)
+static void print_key_state(const redlock_node_result *node)
 {
     char left[DURATION_TEXT_LEN], text[TEXT_QUOTED_LEN];
 
@@ -32,7 +31,7 @@ static void print_holding(const redlock_node_result *node)
         printf("held, %.*s..., %s left\n", OWNER_SHOWN, node->owner,
                duration_text(node->remaining_ms, left));
     else if (node->vote == REDLOCK_VOTE_OTHER_OWNER)
-        printf("held, %.*s..., without an end\n", OWNER_SHOWN, node->owner);
+        printf("held, %.*s..., no expiry\n", OWNER_SHOWN, node->owner);
     else if (node->text[0] != '\0')
         printf("%s, %s\n", redlock_vote_name(node->vote),
                text_quote(node->text, strlen(node->text), text));
@@ -47,7 +46,7 @@ static void print_holder(const struct session *session, const redlock_inspection
 
     text_quote(session->args->key, session->key_len, key);
     if (found->holder == REDLOCK_HOLDER_UNKNOWN)
-        printf("%s: unknown, too few primaries answer\n", key);
+        printf("%s: unknown, too few nodes replied\n", key);
     else if (found->holder == REDLOCK_HOLDER_NONE)
         printf("%s: free\n", key);
     else if (found->remaining_ms >= 0)
@@ -55,15 +54,15 @@ static void print_holder(const struct session *session, const redlock_inspection
                (unsigned)found->votes, session->node_count,
                duration_text(found->remaining_ms, left));
     else
-        printf("%s: held by %.*s... on %u of %zu, without an end\n", key, OWNER_SHOWN, found->owner,
+        printf("%s: held by %.*s... on %u of %zu, no expiry\n", key, OWNER_SHOWN, found->owner,
                (unsigned)found->votes, session->node_count);
     for (size_t i = 0; i < session->node_count; i++) {
-        print_holding(&nodes[i]);
+        print_key_state(&nodes[i]);
         members_print(stdout, session->args, members, i);
     }
 }
 
-static void put_owner(struct json *json, const char *owner, int64_t remaining_ms)
+static void add_owner_json(struct json *json, const char *owner, int64_t remaining_ms)
 {
     char cut[OWNER_SHOWN + 1];
 
@@ -72,8 +71,8 @@ static void put_owner(struct json *json, const char *owner, int64_t remaining_ms
     json_integer(json, "remaining_ms", remaining_ms);
 }
 
-static int put_holder(const struct session *session, const redlock_inspection *found,
-                      const redlock_node_result *nodes, const struct members *members)
+static int print_holder_json(const struct session *session, const redlock_inspection *found,
+                             const redlock_node_result *nodes, const struct members *members)
 {
     struct json json;
 
@@ -84,14 +83,14 @@ static int put_holder(const struct session *session, const redlock_inspection *f
     json_integer(&json, "status", holder_statuses[found->holder]);
     json_integer(&json, "votes", found->votes);
     if (found->holder == REDLOCK_HOLDER_ONE)
-        put_owner(&json, found->owner, found->remaining_ms);
+        add_owner_json(&json, found->owner, found->remaining_ms);
     json_begin_array(&json, "nodes");
     for (size_t i = 0; i < session->node_count; i++) {
         json_begin_object(&json);
         json_text(&json, "address", nodes[i].address);
         json_text(&json, "vote", redlock_vote_name(nodes[i].vote));
         if (nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER)
-            put_owner(&json, nodes[i].owner, nodes[i].remaining_ms);
+            add_owner_json(&json, nodes[i].owner, nodes[i].remaining_ms);
         json_text(&json, "text", nodes[i].text);
         members_json(&json, &members->nodes[i]);
         json_end_object(&json);
@@ -118,26 +117,28 @@ static int show_key(struct session *session)
         members_wait(session, &members);
     if (!args->json && !args->quiet)
         print_holder(session, &found, nodes, &members);
-    if (args->json && put_holder(session, &found, nodes, &members) != 0) {
+    if (args->json && print_holder_json(session, &found, nodes, &members) != 0) {
         report_output_failed(args, NULL);
         return CLI_INTERNAL;
     }
     return holder_statuses[found.holder];
 }
 
-/* ---- the primaries alone ----------------------------------------------------- */
+/* ---- without a key ------------------------------------------------------- */
 
-static void print_members(const struct session *session, const struct members *members)
+static void print_nodes(const struct session *session, const struct members *members)
 {
+    redlock_membership settings = members_settings(session);
     char text[TEXT_QUOTED_LEN], left[DURATION_TEXT_LEN];
     int64_t ms = members_wait_ms(members, members_quorum(session));
 
-    printf("%zu of %zu primaries count, %zu are needed", members_counting(members), members->count,
-           members_quorum(session));
-    if (members_misfit(members))
-        printf("; they do not fit together");
+    members_print_mode(stdout, &settings);
+    printf("%zu of %zu nodes can vote, quorum is %zu", members_count_voters(members),
+           members->count, members_quorum(session));
+    if (members_misconfigured(members))
+        printf("; the nodes are misconfigured");
     else if (ms > 0)
-        printf("; enough in %s", duration_text(ms, left));
+        printf("; a quorum can vote in %s", duration_text(ms, left));
     putchar('\n');
     for (size_t i = 0; i < members->count; i++) {
         const redlock_node_health *node = &members->nodes[i];
@@ -147,20 +148,23 @@ static void print_members(const struct session *session, const struct members *m
         else
             printf("  %s: down, %s\n", node->address,
                    node->text[0] ? text_quote(node->text, strlen(node->text), text)
-                                 : "no connection in time");
+                                 : "connection timed out");
         members_print(stdout, session->args, members, i);
     }
 }
 
-static int put_members(const struct session *session, const struct members *members, int status)
+static int print_nodes_json(const struct session *session, const struct members *members,
+                            int status)
 {
+    redlock_membership settings = members_settings(session);
     struct json json;
 
     json_begin(&json);
     json_text(&json, "command", session->args->name);
     json_integer(&json, "status", status);
-    json_integer(&json, "counting", (int64_t)members_counting(members));
-    json_integer(&json, "needed", (int64_t)members_quorum(session));
+    members_mode_json(&json, &settings);
+    json_integer(&json, "voters", (int64_t)members_count_voters(members));
+    json_integer(&json, "quorum", (int64_t)members_quorum(session));
     json_begin_array(&json, "nodes");
     for (size_t i = 0; i < members->count; i++) {
         json_begin_object(&json);
@@ -173,27 +177,27 @@ static int put_members(const struct session *session, const struct members *memb
     return json_end(&json, STDOUT_FILENO);
 }
 
-static int show_members(const struct session *session)
+static int show_nodes(const struct session *session)
 {
     const struct cli_args *args = session->args;
     struct members members;
     int status = CLI_OK;
 
     members_wait(session, &members);
-    if (members_misfit(&members))
+    if (members_misconfigured(&members))
         status = CLI_MISCONFIGURED;
-    else if (members_counting(&members) < members_quorum(session))
+    else if (members_count_voters(&members) < members_quorum(session))
         status = CLI_NO_QUORUM;
     if (!args->json && !args->quiet)
-        print_members(session, &members);
-    if (args->json && put_members(session, &members, status) != 0) {
+        print_nodes(session, &members);
+    if (args->json && print_nodes_json(session, &members, status) != 0) {
         report_output_failed(args, NULL);
         return CLI_INTERNAL;
     }
     return status;
 }
 
-static int sample(struct session *session)
+static int sample_clocks(struct session *session)
 {
     struct trial trial;
     int status = trial_begin(&trial, session);
@@ -210,9 +214,9 @@ int command_show(const struct cli_args *args)
     int status = session_open(&session, args);
 
     if (status == CLI_CONTINUE && args->sample_ms > 0)
-        status = sample(&session);
+        status = sample_clocks(&session);
     if (status == CLI_CONTINUE)
-        status = args->key ? show_key(&session) : show_members(&session);
+        status = args->key ? show_key(&session) : show_nodes(&session);
     session_close(&session);
     return status;
 }

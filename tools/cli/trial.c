@@ -13,16 +13,16 @@
 #include "status.h"
 
 #define TTL_MS 10000
-#define TTL_LEAST_MS 20
-#define ANSWERS_MS 600 /* the longest node timeout there is without an option, and some more */
-#define FAILED_MS 5    /* after a failure hardly any answer is still noted */
+#define MIN_TTL_MS 20
+#define REPLY_TIMEOUT_MS 600 /* slightly more than the largest default node timeout */
+#define AFTER_FAILURE_MS 5   /* the library records few replies after a failure */
 
 int trial_begin(struct trial *trial, struct session *session)
 {
     trial->session = session;
-    trial->number = 0;
+    trial->signal_number = 0;
     if (notes_open(&trial->notes) != 0) {
-        report_say(session->args, "out of descriptors");
+        report_say(session->args, "out of file descriptors");
         return CLI_INTERNAL;
     }
     signals_save(&trial->signals);
@@ -34,54 +34,54 @@ int trial_end(struct trial *trial)
 {
     signals_restore(&trial->signals);
     notes_close(&trial->notes);
-    return trial->number == 0 ? CLI_CONTINUE : CLI_SIGNAL_BASE + trial->number;
+    return trial->signal_number == 0 ? CLI_CONTINUE : CLI_SIGNAL_BASE + trial->signal_number;
 }
 
 void trial_sleep(struct trial *trial, int64_t ms)
 {
-    if (trial->number != 0)
+    if (trial->signal_number != 0)
         return;
-    trial->number = session_sleep(&trial->notes, clock_now_ns() + clock_ms_to_ns(ms));
-    if (trial->number != 0)
+    trial->signal_number = session_sleep(&trial->notes, clock_now_ns() + clock_ms_to_ns(ms));
+    if (trial->signal_number != 0)
         redlock_cancel(trial->session->cancel);
 }
 
-void trial_name(const struct session *session, const char *what, char name[TRIAL_KEY_LEN])
+void trial_make_key(const struct session *session, const char *label, char key[TRIAL_KEY_LEN])
 {
-    const char *key = session->args->key;
+    const char *prefix = session->args->key;
 
-    snprintf(name, TRIAL_KEY_LEN, "%.*s%s%s-%ld-%" PRId64, REDLOCK_MAX_KEY_LEN / 2, key ? key : "",
-             key ? "." : "", what, (long)getpid(), clock_now_ns());
+    snprintf(key, TRIAL_KEY_LEN, "%.*s%s%s-%ld-%" PRId64, REDLOCK_MAX_KEY_LEN / 2,
+             prefix ? prefix : "", prefix ? "." : "", label, (long)getpid(), clock_now_ns());
 }
 
 int trial_finish(struct trial *trial, const redlock_lock *lock,
-                 redlock_node_result said[REDLOCK_MAX_NODES])
+                 redlock_node_result results[REDLOCK_MAX_NODES])
 {
     const struct session *session = trial->session;
-    int64_t most_ms = FAILED_MS;
+    int64_t timeout_ms = AFTER_FAILURE_MS;
     int rc;
 
     while ((rc = redlock_poll_result(lock, NULL)) == REDLOCK_PENDING)
         trial_sleep(trial, 1);
     if (rc == REDLOCK_OK)
-        most_ms = session->args->node_timeout_ms > ANSWERS_MS ? session->args->node_timeout_ms
-                                                              : ANSWERS_MS;
-    session_settle(session, lock, said, most_ms);
+        timeout_ms = session->args->node_timeout_ms > REPLY_TIMEOUT_MS
+                         ? session->args->node_timeout_ms
+                         : REPLY_TIMEOUT_MS;
+    session_settle(session, lock, results, timeout_ms);
     return rc;
 }
 
-int trial_acquire(struct trial *trial, const char *name, redlock_lock_options *options,
-                  redlock_node_result said[REDLOCK_MAX_NODES], redlock_lock **lock)
+int trial_acquire(struct trial *trial, const char *key, redlock_lock_options *options,
+                  redlock_node_result results[REDLOCK_MAX_NODES], redlock_lock **lock)
 {
     int rc;
 
     for (trial->ttl_ms = TTL_MS;; trial->ttl_ms /= 2) {
         *lock = NULL;
-        rc =
-            redlock_start_acquire(trial->session->client, name, trial->ttl_ms, options, lock, NULL);
+        rc = redlock_start_acquire(trial->session->client, key, trial->ttl_ms, options, lock, NULL);
         if (rc == REDLOCK_OK)
-            rc = trial_finish(trial, *lock, said);
-        if (rc != REDLOCK_ERR_TTL_TOO_LONG || trial->ttl_ms / 2 < TTL_LEAST_MS)
+            rc = trial_finish(trial, *lock, results);
+        if (rc != REDLOCK_ERR_TTL_TOO_LONG || trial->ttl_ms / 2 < MIN_TTL_MS)
             return rc;
         redlock_release(*lock, NULL);
     }
@@ -90,23 +90,23 @@ int trial_acquire(struct trial *trial, const char *name, redlock_lock_options *o
 void trial_sample(struct trial *trial)
 {
     const struct cli_args *args = trial->session->args;
-    char name[TRIAL_KEY_LEN], duration[DURATION_TEXT_LEN];
-    redlock_node_result said[REDLOCK_MAX_NODES];
+    char key[TRIAL_KEY_LEN], duration[DURATION_TEXT_LEN];
+    redlock_node_result results[REDLOCK_MAX_NODES];
     redlock_lock_options options;
     redlock_lock *lock;
     int rc;
 
-    trial_name(trial->session, "sample", name);
+    trial_make_key(trial->session, "sample", key);
     session_lock_options(trial->session, &options);
     options.renew = 1;
-    rc = trial_acquire(trial, name, &options, said, &lock);
+    rc = trial_acquire(trial, key, &options, results, &lock);
     if (rc == REDLOCK_OK) {
         if (isatty(STDERR_FILENO))
-            report_say(args, "looking at the primaries' clocks for %s",
+            report_say(args, "sampling the nodes' clocks for %s",
                        duration_text(args->sample_ms, duration));
         trial_sleep(trial, args->sample_ms);
-    } else if (trial->number == 0) {
-        report_say(args, "clocks are sampled while a lock is held, and none could be had: %s",
+    } else if (trial->signal_number == 0) {
+        report_say(args, "cannot acquire the lock needed for sampling clocks: %s",
                    redlock_strerror(rc));
     }
     redlock_release(lock, NULL);

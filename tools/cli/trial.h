@@ -1,4 +1,4 @@
-/* Looks at the primaries while they are at work, with locks nobody else asks for. */
+/* Test locks on temporary keys, for doctor and show. */
 #ifndef CLI_TRIAL_H
 #define CLI_TRIAL_H
 
@@ -9,36 +9,35 @@
 
 #define TRIAL_KEY_LEN (REDLOCK_MAX_KEY_LEN / 2 + 64)
 
-/* A signal that ends a process ends its waits, and cancels what runs. */
+/* A terminating signal ends the trial's waits and cancels its operations. */
 struct trial {
     struct session *session;
     int64_t ttl_ms; /* chosen by the last trial_acquire() */
     struct signals signals;
     struct notes notes;
-    int number; /* that signal; 0: none */
+    int signal_number; /* the terminating signal, or 0 */
 };
 
-/* Returns CLI_CONTINUE, or an exit status: everything is said. */
+/* Start catching signals. Return CLI_CONTINUE, or print an error and return an exit status. */
 int trial_begin(struct trial *trial, struct session *session);
-/* Returns CLI_CONTINUE, or the exit status after a signal. */
+/* Restore the signal handlers. Return CLI_CONTINUE, or the exit status after a signal. */
 int trial_end(struct trial *trial);
 
 void trial_sleep(struct trial *trial, int64_t ms);
 
-/* A name that no other trial has: that of the session's key, if there is one, `what`, a number. */
-void trial_name(const struct session *session, const char *what, char name[TRIAL_KEY_LEN]);
+/* Build a unique key from the session's key (if any), `label`, the process ID and the time. */
+void trial_make_key(const struct session *session, const char *label, char key[TRIAL_KEY_LEN]);
 
-/* Takes the lock, with a ttl of 10 s, or the longest below it that the primaries are marked for,
- * which is in the options then. `said` gets what each of them said, also those that answer after
- * the verdict. Returns the library's result; *lock is to be released whatever that is. */
-int trial_acquire(struct trial *trial, const char *name, redlock_lock_options *options,
-                  redlock_node_result said[REDLOCK_MAX_NODES], redlock_lock **lock);
+/* Acquire a lock with a TTL of 10 s, or less if the maximum TTL requires it. `results` includes
+ * late replies. Return the library's result. The caller releases *lock even after a failure. */
+int trial_acquire(struct trial *trial, const char *key, redlock_lock_options *options,
+                  redlock_node_result results[REDLOCK_MAX_NODES], redlock_lock **lock);
 
-/* Waits for an operation that was started, and for what each of them says. */
+/* Wait for a started operation and for late replies. Return the operation's result. */
 int trial_finish(struct trial *trial, const redlock_lock *lock,
-                 redlock_node_result said[REDLOCK_MAX_NODES]);
+                 redlock_node_result results[REDLOCK_MAX_NODES]);
 
-/* Holds a lock for --sample, since the library looks at the primaries' clocks meanwhile. */
+/* Hold a lock for the --sample duration, which makes the library sample the nodes' clocks. */
 void trial_sample(struct trial *trial);
 
 /* Release the lock, free its handle and store every node's reply in `results`. */

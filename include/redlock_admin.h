@@ -1,0 +1,120 @@
+/**
+ * @file
+ * Administration of nodes for strict mode and fencing. Standard mode needs none of these calls.
+ *
+ * An initialized node has a permanent membership record. The record stores the number of nodes, the
+ * quorum, the maximum TTL and the server's run ID, which lets clients detect a restart.
+ * docs/operations.md describes the procedures, and `redlock init` implements them.
+ *
+ * The following rules apply to every function in this header.
+ *
+ * @par Blocking
+ * A call blocks for at most the connect timeout plus four node timeouts. If the operation has to
+ * wait for leases to expire, the call returns REDLOCK_PENDING and sets `*wait_ms`. Repeat the call
+ * with the same client after that time. A failed or interrupted operation can also be repeated.
+ *
+ * @par Thread safety
+ * Any thread may call these functions, but a client runs only one of them at a time.
+ *
+ * @par Common errors
+ * - REDLOCK_NO_QUORUM: a node is unreachable or refused a command. All nodes must be available.
+ * - REDLOCK_ERR_MISCONFIGURED: a node is a replica, a duplicate or otherwise unusable.
+ * - REDLOCK_ERR_STATE: the client uses an external loop, or is running another of these functions.
+ * - REDLOCK_ERR_UNSUPPORTED: `flags` contains an unknown flag.
+ * - REDLOCK_ERR_ARGUMENT, REDLOCK_ERR_MEMORY, REDLOCK_ERR_FORKED.
+ */
+#ifndef REDLOCK_ADMIN_H
+#define REDLOCK_ADMIN_H
+
+#include "redlock.h"
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/**
+ * Flag: skip the wait for earlier leases. The caller guarantees that no client holds or is
+ * acquiring a lock on these nodes. Never use this flag in code that also runs after a crash.
+ */
+#define REDLOCK_NO_LEASES_OUT 1u
+
+/**
+ * Initialize the nodes with the client's `max_ttl_ms` and `quorum`, and set up fencing.
+ *
+ * New nodes are observed for one quarantine first. If some nodes are already initialized, their
+ * settings are kept, and the other nodes serve a full quarantine regardless of `flags`.
+ *
+ * @param client A client for all nodes.
+ * @param flags 0 or REDLOCK_NO_LEASES_OUT.
+ * @param[out] wait_ms Milliseconds to wait after REDLOCK_PENDING, otherwise 0. May be NULL.
+ * @param[out] error The message and per-node results. May be NULL.
+ * @return REDLOCK_OK, REDLOCK_PENDING or a common error. REDLOCK_ERR_ARGUMENT if the nodes are new
+ *         and the client has no `max_ttl_ms`.
+ */
+REDLOCK_API REDLOCK_MUST_USE int redlock_initialize_nodes(redlock_client *client, unsigned flags,
+                                                          int64_t *wait_ms, redlock_error *error);
+
+/**
+ * Change the nodes' maximum TTL to the client's `max_ttl_ms`. Locks remain available.
+ *
+ * To raise the maximum, reconfigure every client first and then call this function. To lower it,
+ * call this function until it returns REDLOCK_OK and then reconfigure the clients. A lower limit
+ * applies at once, but the operation stays pending for two quarantines of the old length, so that
+ * longer leases can expire. Do not run two different changes at the same time.
+ *
+ * @param client A client for all nodes, created with the new `max_ttl_ms`.
+ * @param flags 0 or REDLOCK_NO_LEASES_OUT.
+ * @param[out] wait_ms Milliseconds to wait after REDLOCK_PENDING, otherwise 0. May be NULL.
+ * @param[out] error The message and per-node results. May be NULL.
+ * @return REDLOCK_OK, REDLOCK_PENDING, REDLOCK_ERR_NOT_INITIALIZED or a common error.
+ */
+REDLOCK_API REDLOCK_MUST_USE int redlock_change_max_ttl(redlock_client *client, unsigned flags,
+                                                        int64_t *wait_ms, redlock_error *error);
+
+/**
+ * Stop a node from voting for any client, as the first step of replacing it.
+ *
+ * @param client A client with the old node list, which must have at least two nodes.
+ * @param index The position of the old node in the list, starting at 0.
+ * @param[out] error The message and per-node results. May be NULL.
+ * @return REDLOCK_OK, REDLOCK_ERR_NOT_INITIALIZED or a common error.
+ */
+REDLOCK_API REDLOCK_MUST_USE int redlock_retire_node(redlock_client *client, size_t index,
+                                                     redlock_error *error);
+
+/**
+ * Initialize a replacement node after one quarantine, or reinstate a retired node.
+ *
+ * Any membership record on that node is overwritten. The quarantine starts when the client
+ * connects, so create the client only after the old node was retired or permanently stopped.
+ *
+ * @param client A client with the new node list, which must have at least two nodes.
+ * @param index The position of the new node in the list, starting at 0.
+ * @param flags 0 or REDLOCK_NO_LEASES_OUT.
+ * @param[out] wait_ms Milliseconds to wait after REDLOCK_PENDING, otherwise 0. May be NULL.
+ * @param[out] error The message and per-node results. May be NULL.
+ * @return REDLOCK_OK, REDLOCK_PENDING, REDLOCK_ERR_NOT_INITIALIZED or a common error.
+ */
+REDLOCK_API REDLOCK_MUST_USE int redlock_replace_node(redlock_client *client, size_t index,
+                                                      unsigned flags, int64_t *wait_ms,
+                                                      redlock_error *error);
+
+/**
+ * Restart fencing when too few nodes have kept their fencing state for automatic recovery.
+ *
+ * The affected nodes continue above the Unix time in microseconds and above every readable
+ * high-water mark. Tokens keep increasing only if no server clock was set back.
+ *
+ * @param client A client for all nodes.
+ * @param[out] wait_ms Milliseconds to wait after REDLOCK_PENDING, otherwise 0. May be NULL.
+ * @param[out] error The message and per-node results. May be NULL.
+ * @return REDLOCK_OK, REDLOCK_PENDING, REDLOCK_ERR_NOT_INITIALIZED or a common error.
+ */
+REDLOCK_API REDLOCK_MUST_USE int redlock_recover_fencing(redlock_client *client, int64_t *wait_ms,
+                                                         redlock_error *error);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

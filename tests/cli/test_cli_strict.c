@@ -1,0 +1,231 @@
+/* Strict mode from the command line. Each test follows the remedy that the CLI prints. */
+#include <check.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "driver.h"
+#include "servers.h"
+#include "worker.h"
+
+enum {
+    N = 3,
+    USAGE = 64,
+    NO_QUORUM = 69,
+    BUSY = 75,
+    MISCONFIGURED = 78
+};
+
+static struct driver driver;
+
+static void set_up(void)
+{
+    servers_start_with_clocks(N);
+    driver_set_nodes(servers_uris(), N);
+}
+
+static void expect_run(int status, const char *text, const char *const *words)
+{
+    int actual = driver_run(&driver, words);
+
+    ck_assert_msg(actual == status, "%s exited with %d:\n%.1500s%.1500s", words[0], actual,
+                  driver.out.bytes, driver.err.bytes);
+    driver_expect_said(&driver, text);
+}
+
+static void expect_no_finding(const char *id)
+{
+    expect_run(0, "\"findings\"", WORDS("doctor", "--json"));
+    ck_assert_ptr_null(strstr(driver.out.bytes, id));
+}
+
+static void initialize_nodes(const char *max_ttl)
+{
+    expect_run(0,
+               "export REDLOCK_MAX_TTL=", WORDS("init", "--no-leases-out", "--max-ttl", max_ttl));
+    setenv("REDLOCK_MAX_TTL", max_ttl, 1);
+}
+
+static void restart_nodes(int count)
+{
+    for (int i = 0; i < count; i++) {
+        servers_kill(i);
+        servers_revive(i);
+    }
+}
+
+static void advance_clocks(int count, int64_t ms)
+{
+    for (int i = 0; i < count; i++)
+        servers_clock_step(i, ms);
+}
+
+START_TEST(init_needs_a_maximum_and_prints_the_client_setting)
+{
+    expect_run(0, "standard mode, no maximum TTL\n", WORDS("show"));
+    expect_no_finding("not_initialized");
+    expect_run(NO_QUORUM, "run 'redlock init --max-ttl 90s'", WORDS("doctor", "--max-ttl", "90s"));
+    expect_run(USAGE, "redlock init --max-ttl", WORDS("init", "--no-leases-out"));
+    expect_run(0, "export REDLOCK_MAX_TTL=90s\n",
+               WORDS("init", "--no-leases-out", "--max-ttl", "90s"));
+    expect_run(0, "strict mode, maximum TTL 90s,", WORDS("show"));
+    expect_run(0, "set REDLOCK_MAX_TTL=90s", WORDS("doctor"));
+    expect_run(0, "max_ttl_too_low", WORDS("doctor", "--json", "--max-ttl", "1m"));
+    setenv("REDLOCK_MAX_TTL", "90s", 1);
+    expect_no_finding("\"id\":\"max_ttl");
+}
+END_TEST
+
+START_TEST(an_invalid_environment_setting_is_refused)
+{
+    setenv("REDLOCK_MAX_TTL", "0", 1);
+    expect_run(USAGE, "REDLOCK_MAX_TTL must be", WORDS("show"));
+    setenv("REDLOCK_MAX_TTL", "long", 1);
+    expect_run(USAGE, "REDLOCK_MAX_TTL: ", WORDS("show"));
+}
+END_TEST
+
+START_TEST(raising_the_maximum_allows_a_longer_ttl)
+{
+    const char *const *job = WORDS("run", "-n", "--ttl", "10m", "k", "--", "true");
+
+    initialize_nodes("1m");
+    expect_run(USAGE, "set --max-ttl 10m on every client", job);
+    setenv("REDLOCK_MAX_TTL", "10m", 1);
+    expect_run(0, "max_ttl_differs", WORDS("doctor", "--json"));
+    expect_run(0, "REDLOCK_MAX_TTL=1m\n", WORDS("init")); /* only the option changes the nodes */
+    expect_run(USAGE, "run 'redlock init --max-ttl 10m'", job);
+
+    /* A change that reaches only some nodes keeps the old limit and can be repeated. */
+    servers_command(1, "ACL", "SETUSER", "default", "-eval", NULL);
+    expect_run(NO_QUORUM, "grant +eval", WORDS("init", "--max-ttl", "10m"));
+    servers_command(1, "ACL", "SETUSER", "default", "+eval", NULL);
+    expect_run(0, "maximum TTL 1m, quarantine 10 m", WORDS("show"));
+    expect_run(0, "REDLOCK_MAX_TTL=10m\n", WORDS("init", "--max-ttl", "10m"));
+    expect_run(0, "", job);
+}
+END_TEST
+
+START_TEST(an_interrupted_reduction_keeps_the_long_quarantine)
+{
+    initialize_nodes("1h");
+    START(&driver, "init", "--max-ttl", "1m");
+    driver_expect(&driver, "for longer leases to expire");
+    kill(driver.pid, SIGKILL);
+    driver_wait(&driver);
+    expect_run(0, "maximum TTL 1m, quarantine 1 h", WORDS("show", "--max-ttl", "1m"));
+    initialize_nodes("1m");
+    expect_run(0, "maximum TTL 1m, quarantine 1 m", WORDS("show"));
+}
+END_TEST
+
+START_TEST(the_maximum_survives_the_loss_of_all_reachable_records)
+{
+    initialize_nodes("1h");
+    expect_run(0, "", WORDS("acquire", "--ttl", "1h", "k"));
+    servers_kill(2);
+    restart_nodes(2);
+    expect_run(NO_QUORUM, "quarantine 1 h", WORDS("show"));
+    advance_clocks(2, 1800000);
+    expect_run(NO_QUORUM, "", WORDS("acquire", "k"));
+    advance_clocks(2, 1900000);
+    expect_run(0, "", WORDS("acquire", "k"));
+}
+END_TEST
+
+START_TEST(eviction_is_a_warning_unless_the_mode_is_strict)
+{
+    servers_command(0, "CONFIG", "SET", "maxmemory", "100mb", NULL);
+    servers_command(0, "CONFIG", "SET", "maxmemory-policy", "volatile-lru", NULL);
+    expect_run(0, "volatile-lru may evict locks", WORDS("doctor"));
+    expect_run(MISCONFIGURED, "volatile-lru", WORDS("init", "--no-leases-out", "--max-ttl", "1m"));
+    expect_run(0, "", WORDS("init", "--no-leases-out", "--max-ttl", "1m", "--allow-eviction"));
+    setenv("REDLOCK_MAX_TTL", "1m", 1);
+    expect_run(MISCONFIGURED, "--allow-eviction", WORDS("show"));
+    expect_run(0, "", WORDS("acquire", "--allow-eviction", "k"));
+    servers_command(0, "CONFIG", "SET", "maxmemory-policy", "noeviction", NULL);
+    expect_no_finding("eviction");
+}
+END_TEST
+
+START_TEST(only_nonblocking_run_waits_for_a_quarantine)
+{
+    initialize_nodes("1h");
+    restart_nodes(2);
+    expect_run(NO_QUORUM, "", WORDS("run", "--wait", "0", "k", "--", "true"));
+    expect_run(NO_QUORUM, "", WORDS("acquire", "-n", "k"));
+
+    /* After a month, the nodes no longer know that a quarantine had started. */
+    advance_clocks(N, INT64_C(31) * 24 * 3600000);
+    START(&driver, "run", "-n", "k", "--", "true");
+    driver_expect(&driver, "for quarantined nodes");
+    kill(driver.pid, SIGTERM);
+    ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
+}
+END_TEST
+
+START_TEST(nonblocking_run_tries_once_after_the_quarantine)
+{
+    int held = _i;
+
+    initialize_nodes("1m");
+    restart_nodes(2);
+    for (int i = 0; i < N && held; i++)
+        servers_command(i, "SET", "k", "other", "EX", "3600", NULL);
+    expect_run(NO_QUORUM, "", WORDS("show"));
+    advance_clocks(N, 61500); /* leaves about one second of the quarantine */
+    expect_run(held ? BUSY : 0, "", WORDS("run", "-n", "--ttl", "1m", "k", "--", "true"));
+}
+END_TEST
+
+START_TEST(doctor_warns_if_fencing_cannot_recover_automatically)
+{
+    servers_stop();
+    servers_start_durable(2);
+    driver_set_nodes(servers_uris(), 1);
+    initialize_nodes("1m");
+    expect_no_finding("manual_fencing_recovery");
+    servers_replicate(1, 0);
+    expect_run(0, "run 'redlock init --recover-fencing' after each restart", WORDS("doctor"));
+}
+END_TEST
+
+START_TEST(fencing_on_a_single_node_is_recovered_by_hand)
+{
+    driver_set_nodes(servers_uris(), 1);
+    initialize_nodes("1m");
+    expect_run(0, "manual_fencing_recovery", WORDS("doctor", "--json"));
+    restart_nodes(1);
+    expect_run(NO_QUORUM, "", WORDS("show"));
+    advance_clocks(1, 70000);
+    expect_run(NO_QUORUM, "--recover-fencing", WORDS("acquire", "--fence", "k"));
+    expect_run(0, "", WORDS("init", "--recover-fencing"));
+    expect_run(0, "", WORDS("acquire", "--fence", "k"));
+}
+END_TEST
+
+static Suite *strict_suite(void)
+{
+    Suite *suite = suite_create("cli strict");
+    TCase *tests = tcase_create("strict");
+
+    tcase_add_checked_fixture(tests, set_up, servers_stop);
+    tcase_set_timeout(tests, 120);
+    tcase_add_test(tests, init_needs_a_maximum_and_prints_the_client_setting);
+    tcase_add_test(tests, an_invalid_environment_setting_is_refused);
+    tcase_add_test(tests, raising_the_maximum_allows_a_longer_ttl);
+    tcase_add_test(tests, an_interrupted_reduction_keeps_the_long_quarantine);
+    tcase_add_test(tests, the_maximum_survives_the_loss_of_all_reachable_records);
+    tcase_add_test(tests, eviction_is_a_warning_unless_the_mode_is_strict);
+    tcase_add_test(tests, only_nonblocking_run_waits_for_a_quarantine);
+    tcase_add_loop_test(tests, nonblocking_run_tries_once_after_the_quarantine, 0, 2);
+    tcase_add_test(tests, doctor_warns_if_fencing_cannot_recover_automatically);
+    tcase_add_test(tests, fencing_on_a_single_node_is_recovered_by_hand);
+    suite_add_tcase(suite, tests);
+    return suite;
+}
+
+int main(int argc, char **argv)
+{
+    return worker_main(argc, argv, REDLOCK_CLI_PATH, strict_suite);
+}
