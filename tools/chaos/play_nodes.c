@@ -363,6 +363,8 @@ static void lose_by_failover(struct scene *scene, struct worker *a, struct worke
     if (!a_takes(scene, &pair))
         return;
     scene_kill(scene, NODE(1));
+    /* A would give up the lock if it connected to the promoted replica. */
+    scene_infect(scene, "A", NODE(1), &refuse);
     scene_failover(scene);
     scene_phase(scene, "failed over");
     b_breaks_in(scene, &pair, 4000);
@@ -374,7 +376,7 @@ void play_failover(struct scene *scene)
     struct worker *a, *b;
 
     scene_phase(scene, "before");
-    a = scene_actor(scene, "a", "P");
+    a = scene_actor(scene, "a", "A");
     b = scene_actor(scene, "b", "P");
     scene_cut_replica(scene);
     lose_by_failover(scene, a, b);
@@ -390,7 +392,7 @@ void play_failover_wait(struct scene *scene)
     if (runtime_replicate(scene_runtime(scene), 3, 1) != 0)
         scene_fail(scene, "second replica: %s", runtime_text(scene_runtime(scene)));
     scene_cut_replica(scene);
-    a = scene_actor(scene, "a", "P");
+    a = scene_actor(scene, "a", "A");
     /* The promoted one has no replica to wait for. */
     spec = scene_spec(scene, "b", "actor", "P");
     json_object_set_new(spec, "replicas", json_integer(0));
