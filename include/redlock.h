@@ -1,82 +1,63 @@
-/*
- * libredlock: a lock with a time limit, held on a majority of independent
- * Redis or Valkey primaries.
+/**
+ * @file
+ * libredlock: distributed locks on one or more independent Redis or Valkey servers.
  *
- * WHAT A LEASE DOES NOT GUARANTEE
+ * The library implements the Redlock algorithm from "Distributed Locks with Redis",
+ * https://redis.io/docs/latest/develop/clients/patterns/distributed-locks/. Each server is called a
+ * node. A lock is held while a quorum of the nodes, normally a majority, stores its key.
  *
- * A lease is a promise about time, made by clocks. It is good for efficiency:
- * it keeps two workers from doing the same work. On its own it is not good
- * enough where two holders at once would destroy data. Read this first:
+ * Most programs need only redlock_client_new(), redlock_acquire(), redlock_release() and
+ * redlock_client_free(). The functions that initialize and replace nodes are in redlock_admin.h.
  *
- *  - It ends by itself. A process that is paused (SIGSTOP, swap, a debugger, a
- *    suspended laptop, a paused virtual machine) can wake up after its lease
- *    ended and go on. The library notices before it touches a key, and
- *    redlock_is_held() says so, but it cannot stop your code in between two
- *    instructions. Ask before every step that matters, and leave a margin.
- *  - Events can be late. REDLOCK_EVENT_LOST becomes due min_validity_ms before
- *    the deadline, and an overloaded machine delivers it later than that. Set
- *    min_validity_ms to the time your work needs to stop plus the longest stall
- *    you expect. Two seconds is a reasonable first allowance for stalls.
- *  - It trusts that clocks run at about the same rate. The drift allowance
- *    (1 % of the ttl and 2 ms, by default, more where more was measured) covers
- *    rates, not steps: Redis and Valkey expire keys by wall clock, and a primary
- *    whose clock is stepped forward forgets the lock early. A client that holds
- *    leases looks at the primaries' clocks once a second and takes such a vote
- *    away; until then, and in a process that lives shorter, a step goes unseen.
- *  - A node that restarts without its data can grant a lock twice. Standard mode, the
- *    default, prevents that only in common cases. Strict mode (see max_ttl_ms)
- *    quarantines the node. Neither mode can prevent eviction or deletion of a key.
- *  - It is not a fence. Writes already on their way when a lease ends still
- *    arrive. Only the guarded resource can refuse them, by comparing a number
- *    that grows with each holder: redlock_fencing_token() gives one.
- *  - It is not a strict queue. Waiters of one client are served in order; those of
- *    several clients are woken in order where the primaries allow it, but whoever
- *    asks at the right moment may come in between.
- *  - It is not reentrant, and it protects nothing from code that does not ask.
+ * @par Guarantee
+ * While redlock_is_held() returns 1, no other client can acquire the lock, provided that no node
+ * loses the key early, no node's clock jumps, and clock rates stay within the drift allowance.
+ * docs/safety.md has the full argument.
  *
- * docs/safety.md has the assumptions and the argument in full.
+ * @par Limits
+ * - A lock expires even if its holder is paused, for example by SIGSTOP, swapping or a VM
+ *   migration. The library cannot stop your code. Check redlock_is_held() before important steps,
+ *   and set `min_validity_ms` to the time that your work needs to stop plus the longest likely
+ * stall.
+ * - A write that is in flight when the lock expires still arrives. If two holders could corrupt
+ *   data, have the resource check redlock_fencing_token().
+ * - A node that restarts without its data can grant a lock twice. Standard mode, the default,
+ *   prevents that only in common cases. Strict mode (see `max_ttl_ms`) quarantines the node.
+ *   Neither mode can prevent the eviction or deletion of a key.
+ * - Servers expire keys by their wall clock, so a forward jump ends a lock early. A client that
+ *   holds locks samples the clocks once a second where permitted, and notices a jump only then.
+ * - Locks are advisory and not reentrant. Waiters of one client are served in order. Between
+ *   clients, the order is best effort.
  *
- * WHAT IT DOES GUARANTEE
+ * @par Results
+ * Unless stated otherwise, a function that returns `int` returns REDLOCK_OK (0) or a negative
+ * ::redlock_result. Any such function may return REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
+ * A ::redlock_error receives the details. Other outputs are unchanged after a failure.
  *
- * While redlock_is_held() is true, at least quorum primaries, a majority of the
- * configured list, were seen to keep this lock's key, and by their own clocks
- * will keep it at least until redlock_deadline_ns(), provided no clock stepped,
- * no rate differed by more than the drift allowance and no primary forgot.
+ * @par Threads
+ * Any thread may use a client and its locks. Do not release or detach a lock while another thread
+ * uses it, other than its own callback. No function is async-signal-safe. The library's threads
+ * block all signals.
  *
- * RESULTS
+ * @par Blocking
+ * "Does not block" means that a function waits neither for the network nor for a callback. Stated
+ * bounds exclude time during which the process is not scheduled. The node timeout is
+ * `node_timeout_ms` if set, and otherwise the lock's TTL / 20, limited to 20..500 ms. Calls without
+ * a lock use the maximum TTL, or 500 ms in standard mode. With `replicas`, an acquire without a
+ * wait, an extend and a detach may take one more node timeout plus `replica_timeout_ms`.
  *
- * Functions that return int: 0 is the only value that means "you hold it" (or
- * extended, released, done). Everything else is negative: outcomes, which are a
- * normal part of locking, and errors; redlock_is_outcome() tells them apart.
- * A call that writes an output struct writes every field. Array entries beyond the
- * number of nodes are untouched, as are outputs after an error unless stated otherwise.
+ * @par Units
+ * Names end in their unit: `_ms`, `_us`, `_ns` or `_ppm` (parts per million). Absolute times use
+ * CLOCK_BOOTTIME on Linux, which includes suspend, and CLOCK_MONOTONIC elsewhere.
  *
- * THREADS
+ * @par Fork
+ * A client belongs to the process that created it. In a child, its locks read as not held and calls
+ * return REDLOCK_ERR_FORKED. Freeing it there closes the descriptors and sends nothing.
  *
- * Any thread may use a client and its locks. A lock must not be released or
- * detached while another thread still uses it, except for the lock's own callback
- * (see redlock_event_fn). The library's threads block all signals.
- *
- * BLOCKING
- *
- * Each function states how long it can block, not counting time during which the
- * operating system does not run the process. "Node timeout" is node_timeout_ms if
- * set, otherwise TTL / 20 limited to 20..500 ms. That TTL is the one in the lock's
- * options, or of its last successful extend. redlock_inspect() and redlock_initialize_nodes()
- * use the maximum TTL. With options.replicas, acquire without a wait, extend and
- * detach may take one more node timeout plus replica_timeout_ms.
- *
- * UNITS
- *
- * Durations are int64_t milliseconds and say so in their names (_ms).
- * Absolute times are nanoseconds (_ns) of the clock that counts suspend:
- * CLOCK_BOOTTIME on Linux, CLOCK_MONOTONIC elsewhere.
- *
- * FORK
- *
- * A client belongs to the process that made it. In a child process every call
- * returns REDLOCK_ERR_FORKED; freeing there closes descriptors, sends nothing.
- * What a child still has open keeps no connection of the parent's alive.
+ * @par Compatibility
+ * Later versions may append fields to any struct and add values to any enum. The library learns the
+ * size of your structs from their `size` field, or from the inline functions in this header, which
+ * call the exported `*_sized` functions. Only bindings for other languages call those directly.
  */
 #ifndef REDLOCK_H
 #define REDLOCK_H
@@ -96,136 +77,195 @@ extern "C" {
 #define REDLOCK_MUST_USE
 #endif
 
+/* ---- Version ------------------------------------------------------------- */
+
 #define REDLOCK_VERSION_MAJOR 0
 #define REDLOCK_VERSION_MINOR 1
 #define REDLOCK_VERSION_PATCH 0
 #define REDLOCK_VERSION_STRING "0.1.0"
+
+/** The version of this header for use in `#if`. Version 1.2.3 is 10203. */
 #define REDLOCK_VERSION_NUMBER                                                                     \
     (REDLOCK_VERSION_MAJOR * 10000 + REDLOCK_VERSION_MINOR * 100 + REDLOCK_VERSION_PATCH)
 
-/* ---- limits: each has an error of its own ------------------------------- */
-
-#define REDLOCK_MAX_NODES 31            /* primaries of one client */
-#define REDLOCK_MAX_KEY_LEN 4096        /* bytes of a lock name, prefix included */
-#define REDLOCK_MAX_PASSWORD_LEN 16384  /* bytes of a password or a user name */
-#define REDLOCK_MAX_PREFIX_LEN 256      /* bytes of the key prefix */
-#define REDLOCK_MAX_TTL_MS 31536000000  /* 365 days: upper bound of max_ttl_ms */
-#define REDLOCK_MAX_WAIT_MS 31536000000 /* longer waits: REDLOCK_WAIT_FOREVER */
-#define REDLOCK_MAX_DRIFT_PPM 500000    /* half the ttl */
-#define REDLOCK_MAX_LOCKS 1048576       /* locks, and keys still being removed, of one client */
-#define REDLOCK_TEXT_LEN 256            /* bytes of a node's text, final NUL included */
-#define REDLOCK_ADDRESS_LEN 256         /* bytes of a node's address, final NUL included */
-#define REDLOCK_OWNER_LEN 80            /* bytes of an inspected value, final NUL included */
-#define REDLOCK_TOKEN_LEN 384           /* bytes of a token text, final NUL included */
-#define REDLOCK_RUN_ID_LEN 41           /* bytes of a primary's run id, final NUL included */
-#define REDLOCK_SERVER_LEN 32           /* bytes of a server's name and version, NUL included */
-#define REDLOCK_POLICY_LEN 32           /* bytes of an eviction policy name, NUL included */
-
-#define REDLOCK_WAIT_FOREVER INT64_C(-1)
-
-#define REDLOCK_MESSAGE_LEN 4096 /* bytes of an error message, final NUL included */
-
-/* ---- results ------------------------------------------------------------ */
-
-typedef enum redlock_result {
-    REDLOCK_OK = 0, /* you hold it; extended; released; done */
-
-    /* Outcomes: what locking is about. */
-    REDLOCK_PENDING = -1,     /* started with redlock_start_*, no verdict yet */
-    REDLOCK_BUSY = -2,        /* somebody else holds it, or a split vote */
-    REDLOCK_NO_QUORUM = -3,   /* fewer than quorum primaries gave a lock answer */
-    REDLOCK_TIMED_OUT = -4,   /* the wait ended before any attempt had a verdict */
-    REDLOCK_EXPIRED = -5,     /* the lease reached its deadline */
-    REDLOCK_LOST = -6,        /* the nodes lost the key before the deadline */
-    REDLOCK_CANCELLED = -7,   /* redlock_cancel() was called */
-    REDLOCK_QUARANTINED = -8, /* a quorum needs nodes that are in quarantine */
-
-    /* Errors: something to repair. */
-    REDLOCK_ERR_ARGUMENT = -20,       /* an argument or option is out of its range */
-    REDLOCK_ERR_URI = -21,            /* an endpoint cannot be understood */
-    REDLOCK_ERR_DUPLICATE = -22,      /* an endpoint is listed twice */
-    REDLOCK_ERR_QUORUM = -23,         /* a quorum under a majority, or over N */
-    REDLOCK_ERR_TTL = -24,            /* ttl < 1, not above its own drift, or > max_ttl_ms */
-    REDLOCK_ERR_KEY = -25,            /* empty, too long, or starts with "libredlock:" */
-    REDLOCK_ERR_TOKEN = -26,          /* a token text cannot be understood */
-    REDLOCK_ERR_NODE_LIST = -27,      /* a token from another list of primaries */
-    REDLOCK_ERR_STATE = -28,          /* not now: an operation is running, or no loop/thread */
-    REDLOCK_ERR_LIMIT = -29,          /* over REDLOCK_MAX_LOCKS or another named limit */
-    REDLOCK_ERR_MEMORY = -30,         /* out of memory */
-    REDLOCK_ERR_SYSTEM = -31,         /* threads, descriptors, clock or entropy failed: errno */
-    REDLOCK_ERR_FORKED = -32,         /* the client belongs to the parent process */
-    REDLOCK_ERR_UNSUPPORTED = -33,    /* not in this build or on this system */
-    REDLOCK_ERR_MISCONFIGURED = -34,  /* the nodes are misconfigured */
-    REDLOCK_ERR_AUTH = -35,           /* the nodes rejected the credentials */
-    REDLOCK_ERR_TTL_TOO_LONG = -36,   /* the TTL exceeds the maximum TTL */
-    REDLOCK_ERR_NOT_INITIALIZED = -37 /* the operation needs initialized nodes */
-} redlock_result;
-
-/* A short English text for a result; never NULL, static, no newline.
- * Threads: any. Blocks: never. */
-REDLOCK_API const char *redlock_strerror(int rc);
-
-/* 1 for outcomes (and for REDLOCK_OK), 0 for errors. Threads: any. */
-REDLOCK_API int redlock_is_outcome(int rc);
-
-/* "major.minor.patch" of the library in use. Threads: any. */
+/**
+ * Get the version of the library that is loaded, which may differ from that of this header.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @return A static string of the form "major.minor.patch".
+ */
 REDLOCK_API const char *redlock_version(void);
 
-/* 1 if this build understands rediss:// endpoints. Threads: any. */
+/**
+ * Check whether this build supports `rediss://` URIs.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @return 1 if it does, otherwise 0.
+ */
 REDLOCK_API int redlock_has_tls(void);
 
-/* ---- what each primary said --------------------------------------------- */
+/* ---- Limits -------------------------------------------------------------- */
 
+#define REDLOCK_MAX_NODES 31            /**< Nodes per client. */
+#define REDLOCK_MAX_KEY_LEN 4096        /**< Bytes in a key, including the prefix. */
+#define REDLOCK_MAX_PREFIX_LEN 256      /**< Bytes in the key prefix. */
+#define REDLOCK_MAX_PASSWORD_LEN 16384  /**< Bytes in a password or user name. */
+#define REDLOCK_MAX_TTL_MS 31536000000  /**< Longest TTL: 365 days. */
+#define REDLOCK_MAX_WAIT_MS 31536000000 /**< Longest finite wait: 365 days. */
+#define REDLOCK_MAX_DRIFT_PPM 500000    /**< Largest drift allowance: half the TTL. */
+#define REDLOCK_MAX_LOCKS 1048576       /**< Locks per client, including pending deletions. */
+
+/* Buffer sizes in bytes, including the terminating NUL. */
+#define REDLOCK_MESSAGE_LEN 4096 /**< An error message. */
+#define REDLOCK_TEXT_LEN 256     /**< A reason given for one node. */
+#define REDLOCK_ADDRESS_LEN 256  /**< A node's address. */
+#define REDLOCK_OWNER_LEN 80     /**< The value stored at a lock's key. */
+#define REDLOCK_TOKEN_LEN 384    /**< An exported lock. */
+#define REDLOCK_RUN_ID_LEN 41    /**< A server's run ID. */
+#define REDLOCK_SERVER_LEN 32    /**< A server's name and version. */
+#define REDLOCK_POLICY_LEN 32    /**< The name of an eviction policy. */
+
+/** A wait without a timeout. */
+#define REDLOCK_WAIT_FOREVER INT64_C(-1)
+
+/* ---- Results and errors -------------------------------------------------- */
+
+/** Result codes. Those without `ERR` are outcomes, which a correct program must expect. */
+typedef enum redlock_result {
+    REDLOCK_OK = 0,           /**< The call succeeded. */
+    REDLOCK_PENDING = -1,     /**< The operation is still in progress. */
+    REDLOCK_BUSY = -2,        /**< Another owner holds the lock, or the vote was split. */
+    REDLOCK_NO_QUORUM = -3,   /**< Too few nodes gave a usable reply. */
+    REDLOCK_TIMED_OUT = -4,   /**< The wait ended. redlock_error::cause gives the reason. */
+    REDLOCK_EXPIRED = -5,     /**< The lock reached its deadline. */
+    REDLOCK_LOST = -6,        /**< The nodes lost the key before the deadline. */
+    REDLOCK_CANCELLED = -7,   /**< The operation was cancelled. */
+    REDLOCK_QUARANTINED = -8, /**< A quorum needs nodes that are still in quarantine. */
+
+    REDLOCK_ERR_ARGUMENT = -20,       /**< An argument or option is invalid. */
+    REDLOCK_ERR_URI = -21,            /**< A node URI is malformed. */
+    REDLOCK_ERR_DUPLICATE = -22,      /**< A node is listed twice. */
+    REDLOCK_ERR_QUORUM = -23,         /**< The quorum option is out of range. */
+    REDLOCK_ERR_TTL = -24,            /**< The TTL is too short to leave any validity. */
+    REDLOCK_ERR_KEY = -25,            /**< The key is empty, too long or reserved. */
+    REDLOCK_ERR_TOKEN = -26,          /**< The exported token is malformed. */
+    REDLOCK_ERR_NODE_LIST = -27,      /**< The token was exported for different nodes. */
+    REDLOCK_ERR_STATE = -28,          /**< The call is not allowed in the current state. */
+    REDLOCK_ERR_LIMIT = -29,          /**< A limit such as REDLOCK_MAX_LOCKS was exceeded. */
+    REDLOCK_ERR_MEMORY = -30,         /**< Memory allocation failed. */
+    REDLOCK_ERR_SYSTEM = -31,         /**< A system call failed. */
+    REDLOCK_ERR_FORKED = -32,         /**< The client belongs to the parent process. */
+    REDLOCK_ERR_UNSUPPORTED = -33,    /**< The feature is not available. */
+    REDLOCK_ERR_MISCONFIGURED = -34,  /**< The nodes cannot be used together. */
+    REDLOCK_ERR_AUTH = -35,           /**< Rejected credentials prevent a quorum. */
+    REDLOCK_ERR_TTL_TOO_LONG = -36,   /**< The TTL exceeds the maximum TTL. */
+    REDLOCK_ERR_NOT_INITIALIZED = -37 /**< The operation requires initialized nodes. */
+} redlock_result;
+
+/** One node's response to a request. */
 typedef enum redlock_vote {
-    REDLOCK_VOTE_NONE = 0,        /* not asked, or no answer before the verdict: see text */
-    REDLOCK_VOTE_OURS = 1,        /* granted, extended or removed: the key was ours */
-    REDLOCK_VOTE_FREE = 2,        /* there was no key */
-    REDLOCK_VOTE_OTHER_OWNER = 3, /* the key is another owner's */
-    REDLOCK_VOTE_ERROR = 4,       /* the primary answered with an error: see text */
-    REDLOCK_VOTE_TIMEOUT = 5,     /* no answer within the node timeout */
-    REDLOCK_VOTE_DOWN = 6,        /* no connection: see text */
-    REDLOCK_VOTE_INELIGIBLE = 7   /* not asked, since its vote doesn't count now: see text */
+    REDLOCK_VOTE_NONE = 0,        /**< No request was sent, or the call ended before the reply. */
+    REDLOCK_VOTE_OURS = 1,        /**< The node granted, extended or released this lock. */
+    REDLOCK_VOTE_FREE = 2,        /**< The key did not exist. */
+    REDLOCK_VOTE_OTHER_OWNER = 3, /**< The key belongs to another owner. */
+    REDLOCK_VOTE_ERROR = 4,       /**< The node replied with an error. */
+    REDLOCK_VOTE_TIMEOUT = 5,     /**< No reply arrived within the node timeout. */
+    REDLOCK_VOTE_DOWN = 6,        /**< The node is not connected. */
+    REDLOCK_VOTE_INELIGIBLE = 7   /**< The node cannot vote. See ::redlock_eligibility. */
 } redlock_vote;
 
+/** The result of an operation on one node. */
 typedef struct redlock_node_result {
-    char address[REDLOCK_ADDRESS_LEN]; /* as configured, without user and password */
-    redlock_vote vote;
-    int64_t elapsed_us;            /* from the round's start to this answer; -1: no answer */
-    char text[REDLOCK_TEXT_LEN];   /* the reason in words; "" where the vote says it all */
-    int64_t remaining_ms;          /* redlock_inspect(): TTL of the key, or -1 for none */
-    char owner[REDLOCK_OWNER_LEN]; /* redlock_inspect(): start of the value */
+    char address[REDLOCK_ADDRESS_LEN]; /**< The configured address, without credentials. */
+    redlock_vote vote;                 /**< The node's response. */
+    int64_t elapsed_us;                /**< Time until the reply, or -1 if there was none. */
+    char text[REDLOCK_TEXT_LEN];       /**< The server's error or another reason. May be empty. */
+    int64_t remaining_ms;          /**< redlock_inspect() only: the key's TTL, or -1 for none. */
+    char owner[REDLOCK_OWNER_LEN]; /**< redlock_inspect() only: the start of the key's value. */
 } redlock_node_result;
 
-/* Details of one call. Initialize it with REDLOCK_ERROR_INIT or REDLOCK_ERROR_WITH_NODES. */
+/**
+ * The details of one call.
+ *
+ * Initialize it with REDLOCK_ERROR_INIT or REDLOCK_ERROR_WITH_NODES(). Every call that receives it
+ * overwrites the results, also on success, and keeps no pointer to it. It needs no cleanup and can
+ * be reused, but not by two threads at once.
+ */
 typedef struct redlock_error {
+    /** Set by the initializer. */
     size_t size;
-    int code;  /* the result of the call */
-    int cause; /* after TIMED_OUT, the result of the last attempt; otherwise equal to code */
-    char message[REDLOCK_MESSAGE_LEN]; /* empty after success */
-    redlock_node_result *nodes; /* optional array for per-node results, also filled on success */
+    /** The result of the call. */
+    int code;
+    /**
+     * After REDLOCK_TIMED_OUT, the result of the last attempt, such as REDLOCK_BUSY or
+     * REDLOCK_NO_QUORUM. Otherwise equal to `code`.
+     */
+    int cause;
+    /**
+     * One printable line with the cause and per-node reasons. It is empty on success and never
+     * contains a password. The wording may change between versions.
+     */
+    char message[REDLOCK_MESSAGE_LEN];
+    /**
+     * Optional array, owned by the caller, that receives per-node results in the order of the node
+     * list. After REDLOCK_CANCELLED or REDLOCK_PENDING, every vote is REDLOCK_VOTE_NONE.
+     */
+    redlock_node_result *nodes;
+    /** Number of entries in `nodes`. */
     size_t node_capacity;
+    /** Set by the initializer. */
     size_t node_size;
-    size_t node_count; /* entries that the call wrote */
+    /** Number of entries written. It may be 0 if the call involved no node. */
+    size_t node_count;
 } redlock_error;
 
+/** Initializer for a ::redlock_error that also stores up to `capacity` results in `array`. */
 #define REDLOCK_ERROR_WITH_NODES(array, capacity)                                                  \
     {                                                                                              \
         sizeof(redlock_error), 0, 0, "", (array), (capacity), sizeof(redlock_node_result), 0       \
     }
+
+/** Initializer for a ::redlock_error. */
 #define REDLOCK_ERROR_INIT REDLOCK_ERROR_WITH_NODES(NULL, 0)
 
-/* ---- client ------------------------------------------------------------- */
-
-/* Connections to N nodes, a background thread for renewals and a dispatcher thread for callbacks.
+/**
+ * Describe a result code. redlock_error::message is more specific.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param rc  Any result code, including one that this version does not know.
+ * @return A static English string, never NULL.
  */
+REDLOCK_API const char *redlock_strerror(int rc);
+
+/**
+ * Distinguish the normal outcomes of locking from errors that need a fix.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param rc  A result code.
+ * @return 0 for the `REDLOCK_ERR_*` codes, and 1 for the others.
+ */
+REDLOCK_API int redlock_is_outcome(int rc);
+
+/**
+ * Get the name of a vote, such as "timeout".
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param vote  A vote.
+ * @return A static string, never NULL.
+ */
+REDLOCK_API const char *redlock_vote_name(redlock_vote vote);
+
+/* ---- Clients ------------------------------------------------------------- */
+
+/** The connections to a set of nodes, with one thread for renewals and one for callbacks. */
 typedef struct redlock_client redlock_client;
 
-/* One lock's life: acquiring, held, renewed, then lost or released. */
-typedef struct redlock_lock redlock_lock;
-
-/* Wakes every call that carries it. */
-typedef struct redlock_cancel_handle redlock_cancel_handle;
-
+/** Log levels, from least to most detailed. */
 enum {
     REDLOCK_LOG_ERROR = 0,
     REDLOCK_LOG_WARNING = 1,
@@ -233,121 +273,205 @@ enum {
     REDLOCK_LOG_DEBUG = 3
 };
 
-/* Receives one log line without a newline. Lines never contain a password or a whole token.
- * The threading rules of redlock_event_fn apply. The first call may come before
- * redlock_client_new() returns, and the context must stay valid until redlock_client_free()
- * returns. If the callback falls more than 64 lines behind, the oldest lines are dropped. */
+/**
+ * Receive one log line.
+ *
+ * The threading rules of ::redlock_event_fn apply. The first call may come before
+ * redlock_client_new() returns. If the callback falls more than 64 lines behind, the oldest lines
+ * are dropped.
+ *
+ * @param context  The `log_context` option.
+ * @param level    One of the `REDLOCK_LOG_*` levels.
+ * @param line     Text without a newline, password or complete token. Valid only during the call.
+ */
 typedef void redlock_log_fn(void *context, int level, const char *line);
 
-/*
- * Options of a client. Always start from redlock_options_init(): `size` lets
- * later versions append fields. The struct owns nothing: strings are copied by
- * redlock_client_new() and may be freed after it.
- */
+/** Client options. Call redlock_options_init() before setting any field. */
 typedef struct redlock_options {
-    size_t size; /* set by redlock_options_init() */
+    /** Set by redlock_options_init(). */
+    size_t size;
 
-    /*
-     * Endpoints, one per primary, all independent of each other:
-     *   redis://[user[:password]@]host[:port][/database]
-     *   rediss://...                the same, encrypted: see ca_file below
-     *   redis://[::1]:6379          IPv6 in brackets
-     *   unix:///path/to/socket[?db=n]   (unix://user:password@/path to log in)
-     * Append ?proxy=1 for a proxy such as twemproxy, which forwards only commands with a key.
-     * Percent-escapes are decoded in user, password and path.
-     */
+    /** The node URIs as an array, for use when the `uris` argument is NULL. Default: NULL. */
     const char *const *nodes;
-    size_t node_count;    /* 1 is single-instance mode, through the same path */
-    const char *password; /* used where a URI has none; NULL: no AUTH */
 
-    /*
-     * What all clients of the same primaries have to agree on. Where redlock_initialize_nodes() has
-     * marked the primaries, 0 takes what they are marked with, and any other value must
-     * equal it, else acquire and extend return MISCONFIGURED.
+    /** Number of entries in `nodes`. */
+    size_t node_count;
+
+    /** Password for the nodes whose URI has none. Default: NULL. */
+    const char *password;
+
+    /**
+     * Number of nodes that must grant a lock, from a majority up to all. On initialized nodes it
+     * must match the recorded quorum. The default, 0, selects the recorded quorum or else a
+     * majority.
      */
-    uint32_t quorum; /* 0: as marked, or a majority. Else n/2+1 .. n */
+    uint32_t quorum;
 
-    /*
+    /**
      * A nonzero value turns strict mode on: longer TTLs are refused, and a node that may have lost
-     * its data cannot vote for max_ttl_ms + drift + 1 s. If the nodes were initialized with another
-     * maximum, the smaller one limits TTLs and the larger one sets the quarantine.
-     * 0 selects standard mode, unless the client finds initialized nodes and follows their maximum.
+     * its data cannot vote for `max_ttl_ms` + drift + 1 s. If the nodes were initialized with
+     * another maximum, the smaller one limits TTLs and the larger one sets the quarantine. The
+     * default, 0, selects standard mode, unless the client finds initialized nodes and follows
+     * their maximum.
      */
     int64_t max_ttl_ms;
 
-    uint32_t drift_ppm;          /* summed rate error of client and primary: 10000 (1 %) */
-    int64_t node_timeout_ms;     /* 0: clamp(ttl / 20, 20, 500), per lock */
-    int64_t connect_timeout_ms;  /* 1000: name, connect, TLS and greeting together */
-    int64_t response_timeout_ms; /* 2000: a link with a request pending this long closes */
+    /**
+     * Allowance for the difference in clock rate between the client and a node. This share of the
+     * TTL, plus 2 ms, is subtracted from a lock's validity. Default: 10000 (1%).
+     */
+    uint32_t drift_ppm;
 
-    const char *prefix;      /* put before every key; NULL: none */
-    const char *client_name; /* CLIENT SETNAME; NULL: "libredlock" */
+    /**
+     * Time to wait for one node's reply. The default, 0, selects TTL / 20, limited to 20..500 ms.
+     */
+    int64_t node_timeout_ms;
 
-    redlock_log_fn *log; /* NULL: silent */
+    /** Timeout for name resolution, connecting, TLS and the handshake together. Default: 1000. */
+    int64_t connect_timeout_ms;
+
+    /**
+     * A connection is closed and reopened if a request has had no reply for this long. Default:
+     * 2000.
+     */
+    int64_t response_timeout_ms;
+
+    /** Text to prepend to every lock key. Default: NULL. */
+    const char *prefix;
+
+    /** Name for CLIENT SETNAME. The default, NULL, selects "libredlock". */
+    const char *client_name;
+
+    /** Log callback. The default, NULL, disables logging. */
+    redlock_log_fn *log;
+
+    /** Argument for `log`. It must stay valid until redlock_client_free() returns. */
     void *log_context;
-    int log_level; /* the most detailed level to log; default: REDLOCK_LOG_INFO */
 
-    /*
-     * 1: no background thread; the application's own event loop drives the
-     * client (redlock_fd() below). Host names are resolved on short-lived threads.
+    /** The most detailed level that is passed to `log`. Default: REDLOCK_LOG_INFO. */
+    int log_level;
+
+    /**
+     * Set to 1 to drive the client from your own event loop; see redlock_fd(). The client then
+     * starts threads only to resolve host names. Default: 0.
      */
     int external_loop;
 
-    /* 1 lets a node vote in strict mode although its maxmemory-policy may evict locks. */
+    /**
+     * Set to 1 to let a node vote in strict mode although its `maxmemory-policy` may evict locks.
+     * Default: 0.
+     */
     int allow_eviction;
 
-    /*
-     * For rediss:// nodes; an error if there are none. A node's certificate is always verified.
-     * A server certificate that is itself in ca_file is pinned: it needs neither a trusted issuer
-     * nor a name that matches the URI. All files are in PEM form and read by redlock_client_new().
+    /**
+     * PEM file of trusted CAs. The default, NULL, selects the system trust store. Certificates are
+     * always verified. A server certificate that is itself in this file is pinned: it needs neither
+     * a trusted issuer nor a name that matches the URI. The TLS options require a `rediss://` node.
      */
-    const char *ca_file;   /* CAs or pinned certificates; NULL: the system trust store */
-    const char *cert_file; /* a certificate of our own, with its chain; NULL: none */
-    const char *key_file;  /* its private key, without a passphrase; with cert_file or not at all */
-    const char *server_name; /* the name in all primaries' certificates; NULL: the node's host */
-    uint32_t tls_min;        /* 12: TLS 1.2 and later. 13: 1.3. 0: 12, or what the system demands */
+    const char *ca_file;
 
-    /*
-     * With a single node only: an acquire or extend succeeds only if that many replicas of it have
-     * acknowledged it (WAIT), within replica_timeout_ms; else it is NO_QUORUM, with the number in
-     * the node's text, and the key is removed again. A replica that is promoted then has the lock,
-     * if it is one of those that acknowledged; nothing here sees to that. At most 8 such operations
-     * of a client are under way at a time, each on a connection of its own.
+    /** PEM file with a client certificate and its chain. Requires `key_file`. Default: NULL. */
+    const char *cert_file;
+
+    /** PEM file with the unencrypted private key for `cert_file`. Default: NULL. */
+    const char *key_file;
+
+    /**
+     * Name to expect in every node's certificate. The default, NULL, selects the host in the URI.
      */
-    uint32_t replicas;          /* 0: none is waited for */
-    int64_t replica_timeout_ms; /* 100: of the node's answer, besides its own time limit */
+    const char *server_name;
+
+    /**
+     * Oldest TLS version to accept: 12 or 13. The default, 0, selects TLS 1.2 or the system's
+     * minimum, whichever is newer.
+     */
+    uint32_t tls_min;
+
+    /**
+     * Number of replicas that must acknowledge an acquire or extend (WAIT). Otherwise the call
+     * returns REDLOCK_NO_QUORUM. Requires a single node. A lock survives a failover only if one of
+     * these replicas is promoted. At most 8 such operations run at once, each on its own
+     * connection. Default: 0.
+     */
+    uint32_t replicas;
+
+    /** Time to wait for the replicas, in addition to the node timeout. Default: 100. */
+    int64_t replica_timeout_ms;
 } redlock_options;
 
-/* Threads: any. Blocks: never. */
+/** Implements redlock_options_init(). See "Compatibility" above. */
 REDLOCK_API void redlock_options_init_sized(redlock_options *options, size_t size);
+
+/**
+ * Set client options to their defaults.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param options  The struct to initialize. It needs no cleanup.
+ */
 static inline void redlock_options_init(redlock_options *options)
 {
     redlock_options_init_sized(options, sizeof *options);
 }
 
-/*
- * Makes a client and starts to connect in the background.
- * Threads: any. Blocks: no network is waited for; TLS's files are read.
- * Returns 0 and *client; or an error with *client untouched, and, if text is not
- * NULL, up to text_size bytes saying what is wrong and where (never a password):
- * ARGUMENT, URI, DUPLICATE, QUORUM, UNSUPPORTED, LIMIT, MEMORY, SYSTEM.
+/**
+ * Create a client and start connecting in the background.
+ *
+ * A URI has one of these forms:
+ * - `redis://[[user][:password]@]host[:port][/database]`, with an IPv6 host in brackets
+ * - `rediss://...`, the same with TLS
+ * - `unix://[[user][:password]@]/path[?db=database]`
+ *
+ * Percent-encode special characters, including commas and spaces, in the user, password and path.
+ * Append `?proxy=1` for a proxy such as twemproxy, which forwards only commands with a key.
+ *
+ * Thread-safe. Reads the TLS files, but does not wait for the network.
+ *
+ * @param uris     URIs of independent servers, separated by commas or whitespace. NULL selects the
+ *                 `nodes` option.
+ * @param options  Options, or NULL for the defaults. The struct and all strings are copied.
+ * @param client   Receives the client, which the caller frees with redlock_client_free().
+ * @param error    Receives the details of a failure. May be NULL.
+ * @return REDLOCK_OK, REDLOCK_ERR_URI, REDLOCK_ERR_DUPLICATE, REDLOCK_ERR_QUORUM,
+ *         REDLOCK_ERR_UNSUPPORTED, REDLOCK_ERR_LIMIT, REDLOCK_ERR_MEMORY or REDLOCK_ERR_SYSTEM. An
+ *         unreachable node is not an error here.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
                                                     const redlock_options *options,
                                                     redlock_client **client, redlock_error *error);
 
-/*
- * Frees a client. Removals of keys already under way are flushed first, also to
- * primaries that owe an answer or are being connected to: at most one node timeout
- * (500 ms unless set).
- * Every lock handle must have been released or detached before (what a detached
- * lock left on the primaries stays until its ttl); calls in other threads must
- * have ended. NULL is accepted. In a forked child: closes descriptors, sends nothing.
- * Waits for a running callback and delivers the queued ones, including every outstanding
- * REDLOCK_EVENT_CLOSED, so do not hold a mutex that a callback takes. No callback runs afterwards.
- * Threads: one, and not from a callback. Blocks: for those callbacks, plus one node timeout.
+/**
+ * Finish pending releases, deliver the remaining callbacks and free the client.
+ *
+ * Release or detach every lock first. No other thread may be using the client. Do not call this
+ * from a callback, or while holding a mutex that a callback takes. No callback runs after it
+ * returns.
+ *
+ * Blocks for the callbacks and for releases begun by redlock_start_release(), plus at most one node
+ * timeout (500 ms unless set) for slow nodes.
+ *
+ * @param client  A client, or NULL.
  */
 REDLOCK_API void redlock_client_free(redlock_client *client);
+
+/**
+ * Wait until a quorum of nodes is connected and can vote.
+ *
+ * Use this at start-up or in a readiness check. It is optional, because redlock_acquire() waits for
+ * connections too. In strict mode it also waits out a quarantine. It takes no lock, so it does not
+ * test write permissions or fencing.
+ *
+ * Thread-safe. Blocks for at most `timeout_ms`.
+ *
+ * @param client      A client.
+ * @param timeout_ms  Milliseconds to wait, 0 to check once, or REDLOCK_WAIT_FOREVER. Must be 0 with
+ *                    `external_loop`.
+ * @param error       Receives the reason for each node that cannot vote. May be NULL.
+ * @return REDLOCK_OK; REDLOCK_TIMED_OUT; REDLOCK_ERR_MISCONFIGURED if the nodes cannot be used
+ *         together; REDLOCK_ERR_STATE, REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
+ */
+REDLOCK_API REDLOCK_MUST_USE int redlock_wait_ready(redlock_client *client, int64_t timeout_ms,
+                                                    redlock_error *error);
 
 /** Selects every node in redlock_set_credentials(). */
 #define REDLOCK_ALL_NODES SIZE_MAX
@@ -371,173 +495,412 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_set_credentials(redlock_client *client,
                                                          const char *user, const char *password,
                                                          redlock_error *error);
 
+/* ---- Cancellation -------------------------------------------------------- */
+
+/** Interrupts the operations of all locks that have it as their `cancel` option. */
+typedef struct redlock_cancel_handle redlock_cancel_handle;
+
 /**
- * Wait until a quorum of nodes is connected and can vote.
+ * Create a cancel handle. Locks of different clients may share it.
  *
- * Use this at start-up or in a readiness check. It is optional, because redlock_acquire() waits for
- * connections too. In strict mode it also waits out a quarantine. It takes no lock, so it does not
- * test write permissions or fencing.
+ * Thread-safe. Does not block.
  *
- * Thread-safe. Blocks for at most `timeout_ms`.
- *
- * @param client      A client.
- * @param timeout_ms  Milliseconds to wait, 0 to check once, or REDLOCK_WAIT_FOREVER. Must be 0 with
- *                    `external_loop`.
- * @param error       Receives the reason for each node that cannot vote. May be NULL.
- * @return REDLOCK_OK; REDLOCK_TIMED_OUT; REDLOCK_ERR_MISCONFIGURED if the nodes cannot be used
- *         together; REDLOCK_ERR_STATE, REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
+ * @param cancel  Receives the handle, which the caller frees with redlock_cancel_free().
+ * @return REDLOCK_OK or REDLOCK_ERR_MEMORY.
  */
-REDLOCK_API REDLOCK_MUST_USE int redlock_wait_ready(redlock_client *client, int64_t timeout_ms,
-                                                    redlock_error *error);
-
-/* ---- cancelling --------------------------------------------------------- */
-
-/* Threads: any. Returns 0, ERR_ARGUMENT or ERR_MEMORY. */
 REDLOCK_API REDLOCK_MUST_USE int redlock_cancel_new(redlock_cancel_handle **cancel);
 
-/*
- * Every call that carries this handle, now and later, in any client, returns
- * REDLOCK_CANCELLED at once. What the call already asked of the primaries is
- * still removed in the background.
- * Threads: any, not from a signal handler. Blocks: never on the network.
+/**
+ * Make all current and future operations that use this handle return REDLOCK_CANCELLED.
+ *
+ * The keys of a cancelled acquire or release are still deleted in the background.
+ *
+ * Thread-safe, also with `external_loop`, but not usable in a signal handler. Does not block.
+ *
+ * @param cancel  A cancel handle.
  */
 REDLOCK_API void redlock_cancel(redlock_cancel_handle *cancel);
 
-/* No call and no lock may carry it any more. NULL is accepted. */
+/**
+ * Free a cancel handle.
+ *
+ * No lock or other thread may still be using it. Does not block.
+ *
+ * @param cancel  A cancel handle, or NULL.
+ */
 REDLOCK_API void redlock_cancel_free(redlock_cancel_handle *cancel);
 
-/* ---- locks -------------------------------------------------------------- */
+/* ---- Locks --------------------------------------------------------------- */
 
+/** One acquisition of a lock. Releasing or detaching it frees the handle. */
+typedef struct redlock_lock redlock_lock;
+
+/** Events of a lock. See ::redlock_event_fn and redlock_event_fd(). */
 typedef enum redlock_event {
+    /** There is no unread event. */
     REDLOCK_EVENT_NONE = 0,
-    REDLOCK_EVENT_DONE = 1,            /* an operation begun by redlock_start_* has its result */
-    REDLOCK_EVENT_RENEWED = 2,         /* automatic renewal moved the deadline */
-    REDLOCK_EVENT_RENEWAL_FAILING = 3, /* a renewal failed; tried again while validity lasts */
-    REDLOCK_EVENT_LOST = 4,            /* the lock is no longer held; sent once */
-    /* The deadline moved earlier, for example after a clock jump, a node restart or an extend with
-     * a shorter TTL. Read redlock_deadline_ns() again. Automatic renewal starts immediately. */
+    /** An asynchronous acquire or extend has ended. Call redlock_poll_result(). */
+    REDLOCK_EVENT_DONE = 1,
+    /** Automatic renewal moved the deadline. */
+    REDLOCK_EVENT_RENEWED = 2,
+    /** A renewal failed. It is retried while the lock is valid. */
+    REDLOCK_EVENT_RENEWAL_FAILING = 3,
+    /**
+     * The lock is no longer held. Raised once, and due `min_validity_ms` before the deadline at the
+     * latest. An overloaded machine delivers it late.
+     */
+    REDLOCK_EVENT_LOST = 4,
+    /**
+     * The deadline moved earlier, for example after a clock jump, a node restart or an extend with
+     * a shorter TTL. Read redlock_deadline_ns() again. Automatic renewal starts immediately.
+     */
     REDLOCK_EVENT_SHORTENED = 5,
-    /* The last callback of a handle. Its context may now be freed. */
+    /** The last callback of a handle. Its context may now be freed. */
     REDLOCK_EVENT_CLOSED = 6
 } redlock_event;
 
-/*
- * Receives the events of a lock, starting after the call that creates the handle has set *lock.
+/**
+ * Receive the events of a lock, starting after the call that creates the handle has set `*lock`.
  *
- * Threads. A client's callbacks run one at a time on its dispatcher thread. They may block, and
- * may call any function except redlock_client_free(). A slow callback delays the client's other
- * callbacks, including LOST, but not renewals, other calls or redlock_event_fd(). If an event
- * recurs before it is delivered, only its latest occurrence is reported. With external_loop,
- * callbacks run inside redlock_process() and redlock_client_free(), and must not block.
+ * A client's callbacks run one at a time on its callback thread. They may block, and may call any
+ * function except redlock_client_free(). A slow callback delays the client's other callbacks, but
+ * not renewals, other calls or redlock_event_fd(). If an event recurs before it is delivered, only
+ * its latest occurrence is reported. With `external_loop`, callbacks run inside redlock_process()
+ * and redlock_client_free(), and must not block.
  *
- * Context lifetime. redlock_release() and redlock_detach() discard undelivered events and never
- * wait for a callback, so one callback may still be starting or running when they return.
- * REDLOCK_EVENT_CLOSED follows exactly once, as the last event, and may arrive before they return.
- * Keep the context valid until that event, or until redlock_client_free() returns. A call that
- * fails without returning a handle causes no callback at all.
+ * Releasing or detaching a lock discards its undelivered events and never waits for a callback, so
+ * one callback may still be starting or running afterwards. REDLOCK_EVENT_CLOSED follows exactly
+ * once, possibly before the release returns. A call that returns no handle causes no callback.
  *
- * Handle lifetime. `lock` stays valid until the callback returns, even if another thread releases
- * or detaches it. A release makes a running redlock_extend() return CANCELLED. From then on the
- * lock reads as not held, and attempts to extend, release or detach it return ERR_STATE.
- * A callback may release its own lock, provided that no other thread uses the handle afterwards.
+ * If another thread releases the lock during the callback, a running redlock_extend() returns
+ * REDLOCK_CANCELLED, the lock reads as not held, and further operations return REDLOCK_ERR_STATE. A
+ * callback may release its own lock, provided that no other thread uses the handle afterwards.
+ *
+ * @param context  The `event_context` option.
+ * @param lock     The lock. It stays valid until the callback returns.
+ * @param event    The event.
  */
 typedef void redlock_event_fn(void *context, redlock_lock *lock, redlock_event event);
 
+/** Lock options. Call redlock_lock_options_init() before setting any field. */
 typedef struct redlock_lock_options {
-    size_t size; /* set by redlock_lock_options_init() */
+    /** Set by redlock_lock_options_init(). */
+    size_t size;
 
-    int64_t wait_ms; /* 0: exactly one attempt. D: all over by D. REDLOCK_WAIT_FOREVER */
+    /** Time to keep trying, or REDLOCK_WAIT_FOREVER. The default, 0, makes one attempt. */
+    int64_t wait_ms;
 
-    /* Between two polls of a lock that is busy: an attempt, or a look at enough primaries to know
-     * that one would be in vain. */
-    int64_t retry_base_ms; /* 10: least delay, > 0 */
-    int64_t retry_cap_ms;  /* 150: delays grow up to this, with jitter */
+    /** Initial delay between attempts, at least 1. Default: 10. */
+    int64_t retry_base_ms;
 
-    int64_t min_validity_ms; /* 0: held only while more than this is left */
+    /**
+     * The delay grows up to this value, with jitter. Must be at least `retry_base_ms`. Default:
+     * 150.
+     */
+    int64_t retry_cap_ms;
 
-    /* 1: renew in the background, at a third of the ttl, or of what min_validity_ms leaves of it.
-     * With renewals of others that begin at most 10 ms, and a 64th of the ttl, before: together
-     * with those. */
+    /** The lock counts as held only while more than this time remains. Default: 0. */
+    int64_t min_validity_ms;
+
+    /**
+     * Set to 1 to renew the lock in the background, after a third of (TTL - `min_validity_ms`).
+     * Renewals due within min(10 ms, TTL / 64) of each other are batched. Default: 0.
+     */
     int renew;
-    int64_t max_hold_ms; /* 0: no cap. Else renewal ends and the lock is lost after this */
 
-    redlock_event_fn *on_event; /* NULL: none */
-    void *event_context;        /* must stay valid until REDLOCK_EVENT_CLOSED */
+    /** Renewal stops and the lock is lost after this total time. The default, 0, sets no limit. */
+    int64_t max_hold_ms;
 
-    redlock_cancel_handle *cancel; /* NULL: none. Must outlive the lock */
+    /** Event callback. Default: NULL. */
+    redlock_event_fn *on_event;
 
-    size_t key_len; /* length of a binary key; 0: the key is a C string */
+    /**
+     * Argument for `on_event`. It must stay valid until REDLOCK_EVENT_CLOSED, or until
+     * redlock_client_free() returns.
+     */
+    void *event_context;
 
-    /*
-     * 1: with a fencing token, see redlock_fencing_token(). The primaries must have been marked by
-     * redlock_initialize_nodes(), and allow scripts. Not with options.replicas
-     * (UNSUPPORTED): a replica that is promoted may lack the last numbers.
+    /**
+     * Cancel handle, which must stay valid until the lock is released or detached. Default: NULL.
+     */
+    redlock_cancel_handle *cancel;
+
+    /**
+     * Set to 1 to obtain a fencing token; see redlock_fencing_token(). Requires initialized nodes
+     * that allow scripts, and cannot be combined with `replicas`. Default: 0.
      */
     int fence;
+
+    /** Length of a binary key in bytes. The default, 0, means that the key is a C string. */
+    size_t key_len;
 } redlock_lock_options;
 
-/* Threads: any. Blocks: never. */
+/** Implements redlock_lock_options_init(). See "Compatibility" above. */
 REDLOCK_API void redlock_lock_options_init_sized(redlock_lock_options *options, size_t size);
+
+/**
+ * Set lock options to their defaults.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param options  The struct to initialize. It needs no cleanup.
+ */
 static inline void redlock_lock_options_init(redlock_lock_options *options)
 {
     redlock_lock_options_init_sized(options, sizeof *options);
 }
 
-/*
- * Acquires `key` (key_len bytes, any bytes) on a majority of the primaries, by
- * SET key token NX PX ttl on every one of them in parallel.
- * Source: "Distributed Locks with Redis", redis.io, section "The Redlock algorithm".
+/**
+ * Acquire a lock.
  *
- * options may be NULL for the defaults.
- * Threads: any. Blocks: wait_ms; with wait 0 at most connect timeout + node timeout, and with a
- * fence one node timeout more, where the numbers of the primaries have to be settled.
- * Returns:
- *   0             you hold it; *lock is the handle
- *   BUSY          somebody else holds it, or the votes were split
- *   NO_QUORUM     too few primaries answered; the error says why
- *   WAIT_DEADLINE the wait ended before an attempt had a verdict (queued behind
- *                 another caller of this client)
- *   EXPIRED       the quorum answered only when the validity was used up
- *   CANCELLED     by redlock_cancel()
- *   errors        ARGUMENT, TTL, KEY, LIMIT, MEMORY, SYSTEM, FORKED, STATE, MISCONFIGURED
- *                 (the primaries don't fit together, the error says why: the same
- *                 server twice, a replica, other markers; only until a first lock was held:
- *                 later such a vote is left out)
- * On anything but 0 *lock is untouched and every key this call may have left
- * behind is being removed.
+ * Sends `SET key value NX PX ttl` with a random value to all nodes in parallel, and succeeds once a
+ * quorum has granted it. The lock is valid for the TTL, minus the elapsed time and the drift
+ * allowance. After a failure, any keys that were set are deleted in the background.
+ *
+ * Thread-safe. Blocks for at most `wait_ms`. Without a wait, blocks for at most the connect timeout
+ * plus one node timeout, or two with `fence`. Not available with `external_loop`.
+ *
+ * @param client   A client.
+ * @param key      The key, which is copied. It must not start with "libredlock:". For a binary key,
+ *                 set the `key_len` option.
+ * @param ttl_ms   Milliseconds until the nodes delete the key, unless the lock is extended.
+ * @param options  Options, or NULL for one attempt without renewal. They are copied.
+ * @param lock     Receives the handle on success. The caller must release or detach it.
+ * @param error    Receives the details of a failure. May be NULL.
+ * @retval REDLOCK_OK                   The lock is held.
+ * @retval REDLOCK_BUSY                 Another owner holds the lock.
+ * @retval REDLOCK_NO_QUORUM            Too few nodes gave a usable reply.
+ * @retval REDLOCK_QUARANTINED          A quorum is possible once a quarantine has ended.
+ * @retval REDLOCK_EXPIRED              The quorum replied after the validity was used up.
+ * @retval REDLOCK_ERR_AUTH             The nodes rejected the credentials.
+ * @retval REDLOCK_TIMED_OUT            With a wait, the five failures above are retried, and this
+ *                                      replaces them. redlock_error::cause has the last one.
+ * @retval REDLOCK_CANCELLED            redlock_cancel() was called.
+ * @retval REDLOCK_ERR_TTL_TOO_LONG     The TTL exceeds the maximum TTL of strict mode.
+ * @retval REDLOCK_ERR_NOT_INITIALIZED  `fence` is set, but the nodes are not initialized.
+ * @retval REDLOCK_ERR_MISCONFIGURED    A node is unsuitable, such as a replica or a duplicate. Once
+ *                                      the client has held a lock, such a node only loses its vote.
+ * @return Otherwise REDLOCK_ERR_TTL, REDLOCK_ERR_KEY, REDLOCK_ERR_STATE, REDLOCK_ERR_UNSUPPORTED,
+ *         REDLOCK_ERR_LIMIT, REDLOCK_ERR_MEMORY or REDLOCK_ERR_SYSTEM.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_acquire(redlock_client *client, const char *key,
                                                  int64_t ttl_ms,
                                                  const redlock_lock_options *options,
                                                  redlock_lock **lock, redlock_error *error);
 
-/*
- * Sets the lock's time to ttl_ms from now (0: its last ttl), on the primaries that are
- * counted (docs/safety.md) and where the key is still ours; never creates a key on a
- * failed round, and never shortens what a primary keeps: a shorter ttl lowers this
- * handle's deadline, at once and whatever becomes of the round.
- * The extend succeeds while a quorum of the nodes that granted the lock within the node
- * timeout, or that joined it in a later extend, still has the key.
- * Threads: any, one operation per lock at a time (else ERR_STATE); a renewal
- * under way is waited for. Blocks: at most connect timeout + node timeout.
- * Returns 0 with a new deadline; EXPIRED, LOST, CANCELLED; NO_QUORUM (the deadline
- * stands, but for a shorter ttl_ms; the keys stay); errors TTL, STATE, MEMORY, FORKED,
- * MISCONFIGURED (as redlock_acquire).
+/**
+ * Make a held lock expire `ttl_ms` from now.
+ *
+ * Succeeds if the key is still on a quorum of the nodes that granted the lock in time or joined it
+ * in a later extend. A failed extend never creates a key. A TTL below the remaining time lowers the
+ * handle's deadline at once, even if the call fails.
+ *
+ * Thread-safe, with one operation per lock at a time. Blocks for at most the connect timeout plus
+ * one node timeout. Not available with `external_loop`.
+ *
+ * @param lock    A held or imported lock.
+ * @param ttl_ms  The new TTL in milliseconds, or 0 to reuse the current one.
+ * @param error   Receives the details of a failure. May be NULL.
+ * @return REDLOCK_OK; REDLOCK_EXPIRED or REDLOCK_LOST if the lock has ended; REDLOCK_NO_QUORUM or
+ *         REDLOCK_ERR_AUTH, after which the lock stays valid until its deadline; REDLOCK_ERR_STATE
+ *         if another operation is running; REDLOCK_CANCELLED, REDLOCK_ERR_TTL,
+ *         REDLOCK_ERR_TTL_TOO_LONG, REDLOCK_ERR_MISCONFIGURED or REDLOCK_ERR_MEMORY.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_extend(redlock_lock *lock, int64_t ttl_ms,
                                                 redlock_error *error);
 
-/*
- * Removes the key from every primary it was ever written to, and frees the handle
- * in every case. NULL is accepted (ERR_ARGUMENT).
- * Threads: any, as the last use of the handle. Blocks: at most a node timeout, and one
- * more while connections are being set up (an adopted lock: connect timeout + node timeout);
- * primaries that have not answered by then get the removal in the background.
- * Returns 0 if a majority still had it; else what was found:
- * EXPIRED, LOST, NO_QUORUM, CANCELLED; errors FORKED, STATE (in a callback whose lock is already
- * being released or detached). Never waits for a callback: see redlock_event_fn.
+/**
+ * Release a lock and free its handle, whatever the result.
+ *
+ * Deletes the key wherever it still has this lock's value. Slow nodes are handled in the
+ * background. A running asynchronous operation is cancelled. A lock that has expired or been lost
+ * must also be released.
+ *
+ * Any thread may call this, as the last use of the handle. Blocks for at most one node timeout, or
+ * two while connecting. For an imported lock, the bound is the connect timeout plus one node
+ * timeout. With `external_loop` it does not block, and redlock_process() sends the requests.
+ *
+ * @param lock   A lock handle. NULL is harmless and returns REDLOCK_ERR_ARGUMENT.
+ * @param error  Receives the details of a failure. May be NULL.
+ * @return REDLOCK_OK if a quorum still had the lock; REDLOCK_EXPIRED or REDLOCK_LOST if it had
+ *         ended; REDLOCK_NO_QUORUM, REDLOCK_ERR_AUTH, REDLOCK_CANCELLED or (with `external_loop`)
+ *         REDLOCK_PENDING if that is unknown; REDLOCK_ERR_STATE in the callback of a lock that is
+ *         already being released. If an asynchronous acquire failed, its result is repeated.
  */
 REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
+
+/* ---- State of a lock ----------------------------------------------------- */
+
+/**
+ * Check by the local clock whether a lock is valid. To ask the nodes, use redlock_verify().
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param lock  A lock handle.
+ * @return 1 if the lock is held and more than `min_validity_ms` remains, otherwise 0.
+ */
+REDLOCK_API int redlock_is_held(const redlock_lock *lock);
+
+/**
+ * Get the time until a lock's deadline.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param lock  A lock handle.
+ * @return Milliseconds, rounded down, or 0 if redlock_is_held() would return 0.
+ */
+REDLOCK_API int64_t redlock_remaining_ms(const redlock_lock *lock);
+
+/**
+ * Get the time at which a lock expires. It is meaningful only on this machine.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param lock  A lock handle.
+ * @return Nanoseconds on CLOCK_BOOTTIME (Linux) or CLOCK_MONOTONIC, or 0 if the lock is not
+ *         acquired, lost or being released.
+ */
+REDLOCK_API int64_t redlock_deadline_ns(const redlock_lock *lock);
+
+/**
+ * Get the TTL of the acquire, import or last successful extend. Renewals use this TTL.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param lock  A lock handle.
+ * @return The TTL in milliseconds, or 0 if `lock` is NULL or belongs to a parent process.
+ */
+REDLOCK_API int64_t redlock_ttl_ms(const redlock_lock *lock);
+
+/**
+ * Check that a quorum of the nodes that granted this lock still stores it.
+ *
+ * Unlike redlock_is_held(), this asks the nodes, so it notices a deleted or evicted key. It sends
+ * only GET and PTTL, and changes neither the nodes nor the handle, even if the lock is lost. The
+ * lock can end right after a successful check, so this does not replace a fencing token.
+ *
+ * Thread-safe, but the handle must stay valid until the call returns. Blocks until every node has
+ * replied or timed out, like redlock_inspect(). Not available with `external_loop`.
+ *
+ * @param lock   A held or imported lock.
+ * @param error  Receives the details of a failure and each node's reply. May be NULL.
+ * @return REDLOCK_OK; REDLOCK_LOST if too few nodes store the lock; REDLOCK_EXPIRED if its deadline
+ *         has passed; REDLOCK_NO_QUORUM if too few nodes replied to decide; REDLOCK_ERR_STATE,
+ *         REDLOCK_ERR_ARGUMENT, REDLOCK_ERR_MEMORY or REDLOCK_ERR_FORKED.
+ */
+REDLOCK_API REDLOCK_MUST_USE int redlock_verify(const redlock_lock *lock, redlock_error *error);
+
+/**
+ * Get the fencing token of a lock that was acquired with the `fence` option.
+ *
+ * The token is larger than that of every earlier holder of the key, regardless of clocks, unless a
+ * majority of the nodes loses its data. Send it with each write, and have the resource reject a
+ * token below the largest that it has seen. See Martin Kleppmann, "How to do distributed locking"
+ * (2016).
+ *
+ * Tokens start at the Unix time in microseconds, may have gaps, and never exceed 2^52. A lock keeps
+ * its token when it is extended or lost.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param lock  A lock handle.
+ * @return The positive token, or REDLOCK_ERR_STATE if the lock is not fenced or was never held.
+ */
+REDLOCK_API int64_t redlock_fencing_token(const redlock_lock *lock);
+
+/**
+ * Copy the random value that the nodes store at the lock's key, for example to log it.
+ *
+ * Thread-safe. Does not block, and does not change the lock.
+ *
+ * @param lock        A held or imported lock.
+ * @param owner       Receives a printable, NUL-terminated string.
+ * @param owner_size  Size of `owner` in bytes, at least REDLOCK_OWNER_LEN.
+ * @return REDLOCK_OK; REDLOCK_ERR_STATE if the lock is not acquired, lost or being released;
+ *         REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
+ */
+REDLOCK_API int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size);
+
+/**
+ * Count how many of the nodes that store a lock can fail before it loses its quorum.
+ *
+ * Renewal raises the margin again when nodes come back.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param lock  A lock handle.
+ * @return The number of spare nodes, or -1 if the lock is not held.
+ */
+REDLOCK_API int redlock_margin(const redlock_lock *lock);
+
+/** Implements redlock_node_results(). See "Compatibility" above. */
+REDLOCK_API size_t redlock_node_results_sized(const redlock_lock *lock,
+                                              redlock_node_result *results, size_t count,
+                                              size_t result_size);
+
+/**
+ * Get the per-node results of a lock's latest operation or renewal, including late replies.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param lock     A lock handle.
+ * @param results  Receives one entry per node, in the order of the node list. May be NULL.
+ * @param count    Capacity of `results`.
+ * @return The number of nodes, which may exceed `count`.
+ */
+static inline size_t redlock_node_results(const redlock_lock *lock, redlock_node_result *results,
+                                          size_t count)
+{
+    return redlock_node_results_sized(lock, results, count, sizeof *results);
+}
+
+/**
+ * Get a descriptor that is readable while the lock has an unread event.
+ *
+ * The lock owns the descriptor and closes it on release or detach. Poll it and call
+ * redlock_next_event(), but do not read or close it.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param lock  A lock handle.
+ * @return The descriptor, REDLOCK_ERR_STATE, REDLOCK_ERR_MEMORY or REDLOCK_ERR_SYSTEM.
+ */
+REDLOCK_API int redlock_event_fd(redlock_lock *lock);
+
+/**
+ * Take the oldest unread event. REDLOCK_EVENT_RENEWED and REDLOCK_EVENT_CLOSED go only to the
+ * callback.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param lock  A lock handle.
+ * @return The event, or REDLOCK_EVENT_NONE.
+ */
+REDLOCK_API redlock_event redlock_next_event(redlock_lock *lock);
+
+/* ---- Passing a lock to another process ----------------------------------- */
+
+/**
+ * Share a lock with another process, which passes the token to redlock_import().
+ *
+ * The token carries the owner value, the TTL, the fencing token and the nodes that have granted the
+ * lock so far. Any process with the token can extend and release the lock.
+ *
+ * Exporting changes the lock. If this handle loses it, the keys are left for the other holder, and
+ * in standard mode an extend needs EVAL from now on. Use redlock_owner() to identify a lock, and
+ * redlock_detach() to hand it over completely.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param lock        A held or imported lock. The caller must still release or detach it.
+ * @param token       Receives a printable, NUL-terminated string.
+ * @param token_size  Size of `token` in bytes, at least REDLOCK_TOKEN_LEN.
+ * @param error       Receives the details of a failure. May be NULL.
+ * @return REDLOCK_OK; REDLOCK_ERR_STATE if the lock is not acquired, lost or being released;
+ *         REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
+ */
+REDLOCK_API int redlock_export(redlock_lock *lock, char *token, size_t token_size,
+                               redlock_error *error);
 
 /**
  * Hand a lock over to another process: stop renewal, export the lock and free the handle.
@@ -582,164 +945,170 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_import(redlock_client *client, const ch
                                                 const redlock_lock_options *options,
                                                 redlock_lock **lock, redlock_error *error);
 
-/*
- * 1 while the lease is valid by this machine's clock, read now, with more than
- * min_validity_ms left; else 0. In a forked child 0.
- * Threads: any. Blocks: never on the network.
- */
-REDLOCK_API int redlock_is_held(const redlock_lock *lock);
+/* ---- Asynchronous operations --------------------------------------------- */
 
 /**
- * Check that a quorum of the nodes that granted this lock still stores it.
+ * Start redlock_acquire() without waiting for its result.
  *
- * Unlike redlock_is_held(), this asks the nodes, so it notices a deleted or evicted key. It sends
- * only GET and PTTL, and changes neither the nodes nor the handle, even if the lock is lost. The
- * lock can end right after a successful check, so this does not replace a fencing token.
- *
- * Thread-safe, but the handle must stay valid until the call returns. Blocks until every node has
- * replied or timed out, like redlock_inspect(). Not available with `external_loop`.
- *
- * @param lock   A held or imported lock.
- * @param error  Receives the details of a failure and each node's reply. May be NULL.
- * @return REDLOCK_OK; REDLOCK_LOST if too few nodes store the lock; REDLOCK_EXPIRED if its deadline
- *         has passed; REDLOCK_NO_QUORUM if too few nodes replied to decide; REDLOCK_ERR_STATE,
- *         REDLOCK_ERR_ARGUMENT, REDLOCK_ERR_MEMORY or REDLOCK_ERR_FORKED.
- */
-REDLOCK_API REDLOCK_MUST_USE int redlock_verify(const redlock_lock *lock, redlock_error *error);
-
-/* Milliseconds of validity left, rounded down; 0 if not held (or less than
- * min_validity_ms is left). Threads: any. Blocks: never on the network. */
-REDLOCK_API int64_t redlock_remaining_ms(const redlock_lock *lock);
-
-/* The instant the lease ends, on the clock named above; 0 if it is not held yet, or
- * lost, or its release has begun. Only for comparing with the same clock on the same machine.
- * Threads: any. Blocks: never on the network. */
-REDLOCK_API int64_t redlock_deadline_ns(const redlock_lock *lock);
-
-/**
- * Get the TTL of the acquire, import or last successful extend. Renewals use this TTL.
+ * REDLOCK_EVENT_DONE follows, and redlock_poll_result() then has the result. Release the handle
+ * even if the acquire fails. A connection is closed at 65536 unanswered requests, so start fewer
+ * operations than that at once.
  *
  * Thread-safe. Does not block.
  *
- * @param lock  A lock handle.
- * @return The TTL in milliseconds, or 0 if `lock` is NULL or belongs to a parent process.
+ * @param client   A client.
+ * @param key      The key, which is copied. It must not start with "libredlock:". For a binary key,
+ *                 set the `key_len` option.
+ * @param ttl_ms   Milliseconds until the nodes delete the key, unless the lock is extended.
+ * @param options  Options, or NULL for one attempt without renewal. They are copied.
+ * @param lock     Receives the handle on success. The caller must release or detach it.
+ * @param error    Receives the details of a failure. May be NULL.
+ * @return REDLOCK_OK if the operation has started, which does not mean that the lock is held.
+ *         Otherwise REDLOCK_CANCELLED, or an argument or resource error of redlock_acquire().
  */
-REDLOCK_API int64_t redlock_ttl_ms(const redlock_lock *lock);
+REDLOCK_API REDLOCK_MUST_USE int redlock_start_acquire(redlock_client *client, const char *key,
+                                                       int64_t ttl_ms,
+                                                       const redlock_lock_options *options,
+                                                       redlock_lock **lock, redlock_error *error);
 
 /**
- * Copy the random value that the nodes store at the lock's key, for example to log it.
+ * Start redlock_extend() without waiting for its result.
  *
- * Thread-safe. Does not block, and does not change the lock.
+ * REDLOCK_EVENT_DONE follows, and redlock_poll_result() then has the result.
  *
- * @param lock        A held or imported lock.
- * @param owner       Receives a printable, NUL-terminated string.
- * @param owner_size  Size of `owner` in bytes, at least REDLOCK_OWNER_LEN.
- * @return REDLOCK_OK; REDLOCK_ERR_STATE if the lock is not acquired, lost or being released;
- *         REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
+ * Thread-safe, with one operation per lock at a time. Does not block.
+ *
+ * @param lock    A held or imported lock.
+ * @param ttl_ms  The new TTL in milliseconds, or 0 to reuse the current one.
+ * @param error   Receives the details of a failure. May be NULL.
+ * @return REDLOCK_OK if the operation has started; REDLOCK_CANCELLED, REDLOCK_ERR_STATE,
+ *         REDLOCK_ERR_TTL or REDLOCK_ERR_TTL_TOO_LONG.
  */
-REDLOCK_API int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size);
+REDLOCK_API REDLOCK_MUST_USE int redlock_start_extend(redlock_lock *lock, int64_t ttl_ms,
+                                                      redlock_error *error);
 
 /**
- * Share a lock with another process, which passes the token to redlock_import().
+ * Receive the result of redlock_start_release().
  *
- * The token carries the owner value, the TTL, the fencing token and the nodes that have granted the
- * lock so far. Any process with the token can extend and release the lock.
+ * Called exactly once, before REDLOCK_EVENT_CLOSED. The threading rules of ::redlock_event_fn
+ * apply.
  *
- * Exporting changes the lock. If this handle loses it, the keys are left for the other holder, and
- * in standard mode an extend needs EVAL from now on. Use redlock_owner() to identify a lock, and
- * redlock_detach() to hand it over completely.
+ * @param context  The argument of redlock_start_release().
+ * @param lock     Valid until the callback returns. redlock_poll_result() gives the details of a
+ *                 failure.
+ * @param result   A result of redlock_release().
+ */
+typedef void redlock_release_fn(void *context, const redlock_lock *lock, int result);
+
+/**
+ * Start redlock_release() without waiting for its result.
+ *
+ * The library takes over the handle and frees it when the release has ended. Do not release it
+ * again. The lock's cancel handle no longer applies.
+ *
+ * Any thread may call this, as the last use of the handle. Does not block.
+ *
+ * @param lock         A lock handle.
+ * @param on_released  Receives the result. May be NULL.
+ * @param context      Argument for `on_released`. It must stay valid until that call.
+ * @return REDLOCK_OK; REDLOCK_ERR_STATE in the callback of a lock that is already being released;
+ *         or REDLOCK_ERR_MEMORY, after which the caller still owns the handle.
+ */
+REDLOCK_API int redlock_start_release(redlock_lock *lock, redlock_release_fn *on_released,
+                                      void *context);
+
+/**
+ * Get the result of a lock's latest operation.
  *
  * Thread-safe. Does not block.
  *
- * @param lock        A held or imported lock. The caller must still release or detach it.
- * @param token       Receives a printable, NUL-terminated string.
- * @param token_size  Size of `token` in bytes, at least REDLOCK_TOKEN_LEN.
- * @param error       Receives the details of a failure. May be NULL.
- * @return REDLOCK_OK; REDLOCK_ERR_STATE if the lock is not acquired, lost or being released;
- *         REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
+ * @param lock   A lock handle.
+ * @param error  Receives the details of a failure. May be NULL.
+ * @return REDLOCK_PENDING while the operation runs, and then the result of the corresponding
+ *         blocking function. REDLOCK_ERR_STATE if the handle is closed.
  */
-REDLOCK_API int redlock_export(redlock_lock *lock, char *token, size_t token_size,
-                               redlock_error *error);
+REDLOCK_API int redlock_poll_result(const redlock_lock *lock, redlock_error *error);
 
-/*
- * The fencing token of a lock acquired with options.fence: larger than that of every earlier holder
- * of this name, whatever clocks do, as long as not a majority of the primaries forgot. Give
- * it to the guarded resource with each write, and have that refuse a smaller one than it has
- * seen: UPDATE ... SET ..., fence = f WHERE ... AND fence <= f. It stays the same while the
- * lock is held; numbers may be left out. Tokens start at the Unix time in microseconds and never
- * exceed 2^52, so store them in 64 bits. docs/safety.md has the argument.
- * Threads: any. Blocks: never on the network.
- * Returns the token, > 0, also of a lock that is lost or being released; or a negative error: STATE
- * (not a fenced lock, or one that was never held), ARGUMENT, FORKED.
+/* ---- External event loops ------------------------------------------------ */
+
+/**
+ * Get the descriptor that an event loop polls for a client with `external_loop`.
+ *
+ * Wait until it is readable or redlock_next_timeout_ms() has passed, and then call
+ * redlock_process(). Use the asynchronous operations with such a client. Only one thread at a time
+ * may use the client and its locks, even with functions that are described as thread-safe.
+ *
+ * Does not block.
+ *
+ * @param client  A client.
+ * @return A descriptor that the client owns; REDLOCK_ERR_STATE without `external_loop`; or
+ *         REDLOCK_ERR_UNSUPPORTED if the system has neither epoll nor kqueue.
  */
-REDLOCK_API int64_t redlock_fencing_token(const redlock_lock *lock);
+REDLOCK_API int redlock_fd(const redlock_client *client);
 
-/*
- * How many of the primaries that keep the lock could fail before the quorum is gone; -1 if it is
- * not held. Renewal raises it again when primaries come back. Threads: any. Blocks: never on the
- * network.
+/**
+ * Get the time until redlock_process() must be called.
+ *
+ * One thread at a time. Does not block.
+ *
+ * @param client  A client.
+ * @return Milliseconds, rounded up, or -1 if no timer is set or the client has no `external_loop`.
  */
-REDLOCK_API int redlock_margin(const redlock_lock *lock);
+REDLOCK_API int64_t redlock_next_timeout_ms(const redlock_client *client);
 
-/* A word for a vote: "ours", "free", "foreign", ... Never NULL. Threads: any. */
-REDLOCK_API const char *redlock_vote_name(redlock_vote vote);
-
-/*
- * Copies the newest round's result per primary, in the order configured.
- * Answers that came after the verdict are in it too. Returns the number of
- * primaries; at most `count` are written.
- * Threads: any. Blocks: never on the network.
+/**
+ * Send requests, read replies, and run timers and one batch of callbacks.
+ *
+ * Requests are sent only here, but a lock's validity counts from the call that started it. If more
+ * callbacks are due, redlock_fd() stays readable and redlock_next_timeout_ms() returns 0.
+ *
+ * One thread at a time. Does not block.
+ *
+ * @param client  A client.
+ * @return REDLOCK_OK, or REDLOCK_ERR_STATE in a callback or without `external_loop`.
  */
-REDLOCK_API size_t redlock_node_results_sized(const redlock_lock *lock,
-                                              redlock_node_result *results, size_t count,
-                                              size_t result_size);
-static inline size_t redlock_node_results(const redlock_lock *lock, redlock_node_result *results,
-                                          size_t count)
-{
-    return redlock_node_results_sized(lock, results, count, sizeof *results);
-}
+REDLOCK_API int redlock_process(redlock_client *client);
 
-/* ---- signals as a descriptor -------------------------------------------- */
+/* ---- Monitoring ---------------------------------------------------------- */
 
-/*
- * A descriptor that is readable while an event of this lock is unread:
- * SHORTENED, RENEWAL_FAILING, LOST (and DONE). Made at the first call, closed with the
- * handle. Do not read or close it; call redlock_next_event().
- * Threads: any. Blocks: never. Returns the descriptor, or ARGUMENT, STATE, MEMORY, SYSTEM, FORKED.
- */
-REDLOCK_API int redlock_event_fd(redlock_lock *lock);
-
-/* The oldest unread event, or REDLOCK_EVENT_NONE. RENEWED and CLOSED go only to the callback.
- * Threads: any. Blocks: never. */
-REDLOCK_API redlock_event redlock_next_event(redlock_lock *lock);
-
-/* ---- without a handle --------------------------------------------------- */
-
+/** Whether a key has a holder. */
 typedef enum redlock_holder {
-    REDLOCK_HOLDER_UNKNOWN = 0, /* the nodes that did not reply could complete a quorum */
-    REDLOCK_HOLDER_NONE = 1,    /* no one owner has a majority */
-    REDLOCK_HOLDER_ONE = 2      /* one owner has the key on a majority */
+    REDLOCK_HOLDER_UNKNOWN = 0, /**< The nodes that did not reply could complete a quorum. */
+    REDLOCK_HOLDER_NONE = 1,    /**< No owner has a quorum. */
+    REDLOCK_HOLDER_ONE = 2      /**< One owner has the key on a quorum of the nodes. */
 } redlock_holder;
 
+/** The result of redlock_inspect(). `remaining_ms` and `owner` require REDLOCK_HOLDER_ONE. */
 typedef struct redlock_inspection {
-    redlock_holder holder;
-    int64_t remaining_ms;          /* ONE: until fewer than quorum keys are left, by the primaries'
-                                      own clocks; -1: a key without a ttl */
-    uint32_t votes;                /* primaries that have the majority owner's key */
-    char owner[REDLOCK_OWNER_LEN]; /* ONE: the start of the stored value, printable, cut */
+    redlock_holder holder;         /**< Whether the key has a holder. */
+    int64_t remaining_ms;          /**< Time until the quorum expires, or -1 for no TTL. */
+    uint32_t votes;                /**< Number of nodes that store the most common value. */
+    char owner[REDLOCK_OWNER_LEN]; /**< The start of that value, made printable. */
 } redlock_inspection;
 
-/*
- * Who holds `key`, per primary and by majority. Advisory: it may have changed
- * before this returns. nodes may be NULL; else it has room for node_count.
- * Threads: any. Blocks: at most connect timeout + node timeout.
- * Returns 0 when the question was put, whatever was found; errors KEY, ARGUMENT,
- * MEMORY, STATE (external_loop), FORKED.
- */
+/** Implements redlock_inspect(). See "Compatibility" above. */
 REDLOCK_API int redlock_inspect_sized(redlock_client *client, const void *key, size_t key_len,
                                       redlock_inspection *inspection, redlock_node_result *nodes,
                                       size_t node_count, redlock_error *error,
                                       size_t inspection_size, size_t node_size);
+
+/**
+ * Look up the holder of a key. The result may be out of date by the time the call returns.
+ *
+ * Thread-safe. Blocks for at most the connect timeout plus one node timeout. Not available with
+ * `external_loop`.
+ *
+ * @param client      A client.
+ * @param key         The key, without the client's prefix.
+ * @param key_len     Length of a binary key in bytes, or 0 for a C string.
+ * @param inspection  Receives the summary.
+ * @param nodes       Receives one entry per node. Any existing key is REDLOCK_VOTE_OTHER_OWNER. May
+ *                    be NULL.
+ * @param node_count  Capacity of `nodes`.
+ * @param error       Receives the details of a failure. May be NULL.
+ * @return REDLOCK_OK, even if no node replied; REDLOCK_ERR_KEY, REDLOCK_ERR_STATE or
+ *         REDLOCK_ERR_MEMORY.
+ */
 static inline REDLOCK_MUST_USE int redlock_inspect(redlock_client *client, const void *key,
                                                    size_t key_len, redlock_inspection *inspection,
                                                    redlock_node_result *nodes, size_t node_count,
@@ -749,159 +1118,154 @@ static inline REDLOCK_MUST_USE int redlock_inspect(redlock_client *client, const
                                  sizeof *inspection, sizeof *nodes);
 }
 
+/** The state of the connection to a node. */
 typedef enum redlock_node_state {
-    REDLOCK_NODE_DOWN = 0,       /* waiting to connect again */
-    REDLOCK_NODE_CONNECTING = 1, /* name, connect or greeting under way */
-    REDLOCK_NODE_READY = 2
+    REDLOCK_NODE_DOWN = 0,       /**< Waiting to reconnect. */
+    REDLOCK_NODE_CONNECTING = 1, /**< Resolving the name, connecting or in the handshake. */
+    REDLOCK_NODE_READY = 2       /**< Connected. */
 } redlock_node_state;
 
+/** Whether a node can vote, or why it cannot. */
 typedef enum redlock_eligibility {
-    REDLOCK_ELIGIBILITY_UNKNOWN = 0, /* not connected yet */
-    REDLOCK_ELIGIBILITY_CAN_VOTE = 1,
-    REDLOCK_ELIGIBILITY_QUARANTINED = 2,     /* it may have forgotten a lease */
-    REDLOCK_ELIGIBILITY_CLOCK_JUMP = 3,      /* its clock was: keys set before died early */
-    REDLOCK_ELIGIBILITY_RETIRED = 4,         /* by redlock_retire_node() */
-    REDLOCK_ELIGIBILITY_UNREADABLE = 5,      /* refuses to say what is needed to know */
-    REDLOCK_ELIGIBILITY_REPLICA = 6,         /* from here on: it doesn't belong in the list */
-    REDLOCK_ELIGIBILITY_DUPLICATE = 7,       /* the same server as an earlier one */
-    REDLOCK_ELIGIBILITY_CONFIG_MISMATCH = 8, /* its marker and ours, or the others', differ */
-    REDLOCK_ELIGIBILITY_EVICTING = 9,        /* it may evict locks: maxmemory with such a policy */
-    REDLOCK_ELIGIBILITY_UNSUPPORTED = 10     /* a Redis Cluster node or a Sentinel */
+    REDLOCK_ELIGIBILITY_UNKNOWN = 0,         /**< It has not been connected yet. */
+    REDLOCK_ELIGIBILITY_CAN_VOTE = 1,        /**< It can grant locks. */
+    REDLOCK_ELIGIBILITY_QUARANTINED = 2,     /**< It may have lost a lock that is still valid. */
+    REDLOCK_ELIGIBILITY_CLOCK_JUMP = 3,      /**< Its clock jumped, so keys expired early. */
+    REDLOCK_ELIGIBILITY_RETIRED = 4,         /**< An administrator retired it. */
+    REDLOCK_ELIGIBILITY_UNREADABLE = 5,      /**< It refuses a command that strict mode needs. */
+    REDLOCK_ELIGIBILITY_REPLICA = 6,         /**< It is a replica. */
+    REDLOCK_ELIGIBILITY_DUPLICATE = 7,       /**< It is the same server as an earlier node. */
+    REDLOCK_ELIGIBILITY_CONFIG_MISMATCH = 8, /**< Its membership record does not match. */
+    REDLOCK_ELIGIBILITY_EVICTING = 9,        /**< Its maxmemory-policy may evict locks. */
+    REDLOCK_ELIGIBILITY_UNSUPPORTED = 10     /**< It is a Redis Cluster node or a Sentinel. */
 } redlock_eligibility;
 
+/** The client's view of one node. Clocks are sampled while locks are held or a quarantine runs. */
 typedef struct redlock_node_health {
+    /** The configured address, without credentials. */
     char address[REDLOCK_ADDRESS_LEN];
+    /** The state of the connection. */
     redlock_node_state state;
-    uint32_t pending;            /* requests without an answer */
-    uint64_t connects;           /* connections made */
-    char text[REDLOCK_TEXT_LEN]; /* why it was last down; "" if never */
-
+    /** Number of requests without a reply. */
+    uint32_t pending;
+    /** Number of connections made. */
+    uint64_t connects;
+    /** The last connection error, or empty. */
+    char text[REDLOCK_TEXT_LEN];
+    /** Whether the node can vote, or why it cannot. */
     redlock_eligibility eligibility;
-    int can_vote;           /* 1: its vote counts for new locks, while it is READY */
-    int64_t can_vote_in_ms; /* until it does, if nothing else happens; -1: not by waiting */
-    char eligibility_text[REDLOCK_TEXT_LEN]; /* why it counts, or why not */
-    char run_id[REDLOCK_RUN_ID_LEN];         /* of the server process; "" if not known */
-
-    /* What the server says of itself. */
-    char server[REDLOCK_SERVER_LEN];          /* "redis 7.0.15", "valkey 8.1.1"; "" if not known */
-    char eviction_policy[REDLOCK_POLICY_LEN]; /* "" unless the node may evict keys */
-    int durable;  /* 1: restarted, it has its data and counts at once; 0: not; -1: not known */
-    int replicas; /* that copy from it; -1: not known */
-    int can_wake; /* 0: it has refused what wakes waiters of late, so that they poll */
-
-    /* Its wall clock against this machine's, measured at most once a second while locks are
-     * held or a guard runs. */
-    int64_t offset_us, offset_bound_us; /* its clock - ours, +- ; bound -1: never measured */
-    int64_t clock_jump_us;              /* the last step seen, forward positive; 0: none */
-    int64_t clock_jump_age_ms;          /* how long ago; -1: none */
-    int32_t rate_ppm, rate_bound_ppm;   /* how much faster it runs, +- ; bound -1: not yet */
+    /** 1 if the node can grant new locks while it is connected. */
+    int can_vote;
+    /** Time until it can vote, or -1 if waiting will not help. */
+    int64_t can_vote_in_ms;
+    /** An explanation of `eligibility`. */
+    char eligibility_text[REDLOCK_TEXT_LEN];
+    /** The run ID of the server process, or empty if unknown. */
+    char run_id[REDLOCK_RUN_ID_LEN];
+    /** Name and version, such as "redis 7.0.15", or empty if unknown. */
+    char server[REDLOCK_SERVER_LEN];
+    /** The `maxmemory-policy` if the node may evict keys, otherwise empty. */
+    char eviction_policy[REDLOCK_POLICY_LEN];
+    /** 1 if the node keeps every write across a restart, 0 if not, or -1 if unknown. */
+    int durable;
+    /** Number of replicas, or -1 if unknown. */
+    int replicas;
+    /** 0 if the node recently refused the wake-up commands, so that waiters poll. */
+    int can_wake;
+    /** The node's wall clock minus the local one. */
+    int64_t offset_us;
+    /** Uncertainty of `offset_us`, or -1 if it has not been measured. */
+    int64_t offset_bound_us;
+    /** Size of the last clock jump (positive is forward), or 0 for none. */
+    int64_t clock_jump_us;
+    /** Time since that jump was detected, or -1 for none. */
+    int64_t clock_jump_age_ms;
+    /** How much faster the node's clock runs than the local one. */
+    int32_t rate_ppm;
+    /** Uncertainty of `rate_ppm`, or -1 if it has not been measured. */
+    int32_t rate_bound_ppm;
 } redlock_node_health;
 
-/* State per primary; returns their number, writes at most `count`.
- * Threads: any. Blocks: never on the network. */
+/** Implements redlock_health(). See "Compatibility" above. */
 REDLOCK_API size_t redlock_health_sized(const redlock_client *client, redlock_node_health *nodes,
                                         size_t count, size_t node_size);
+
+/**
+ * Get the last known state of each node.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param client  A client.
+ * @param nodes   Receives one entry per node, in the order of the node list. May be NULL.
+ * @param count   Capacity of `nodes`.
+ * @return The number of nodes, which may exceed `count`.
+ */
 static inline size_t redlock_health(const redlock_client *client, redlock_node_health *nodes,
                                     size_t count)
 {
     return redlock_health_sized(client, nodes, count, sizeof *nodes);
 }
 
-/* What the clients of these primaries have to agree on, as far as this one knows: as marked, or as
- * asked for, or the defaults. Set `size` before the call. */
+/** The settings in effect, combined from the options and the nodes' membership records. */
 typedef struct redlock_membership {
+    /** Set this to `sizeof(redlock_membership)`. */
     size_t size;
-    int initialized; /* some primary is */
+    /** 1 if any node is known to be initialized. */
+    int initialized;
+    /** Number of nodes that must grant a lock. */
     uint32_t quorum;
-    int64_t max_ttl_ms;    /* the TTL limit; 0 in standard mode */
-    int64_t quarantine_ms; /* length of a quarantine; 0 in standard mode */
-    /** The longest TTL that the nodes' records allow for, or 0 if the nodes are not initialized.
-     * The strict guarantee requires at least this `max_ttl_ms` on every client. */
+    /** The TTL limit, or 0 in standard mode. */
+    int64_t max_ttl_ms;
+    /** Length of a quarantine, or 0 in standard mode. */
+    int64_t quarantine_ms;
+    /**
+     * The longest TTL that the membership records allow for, or 0 if the nodes are not initialized.
+     * The strict guarantee requires at least this `max_ttl_ms` on every client.
+     */
     int64_t node_max_ttl_ms;
 } redlock_membership;
 
-/* Threads: any. Blocks: never on the network. Returns 0, ARGUMENT or FORKED. */
-REDLOCK_API int redlock_membership_get(const redlock_client *client, redlock_membership *fleet);
+/**
+ * Get the settings in effect. They can change when a node connects.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param client      A client.
+ * @param membership  Receives the settings. Set its `size` first.
+ * @return REDLOCK_OK.
+ */
+REDLOCK_API int redlock_membership_get(const redlock_client *client,
+                                       redlock_membership *membership);
 
-/* Counters since redlock_client_new(). Set `size` before the call. */
+/** Counters since the client was created. */
 typedef struct redlock_stats {
-    size_t size;
-    uint64_t attempts;      /* acquire attempts sent */
-    uint64_t acquired;      /* that ended held */
-    uint64_t busy;          /* attempts answered busy */
-    uint64_t no_quorum;     /* attempts without a quorum */
-    uint64_t extended;      /* successful extends and renewals */
-    uint64_t extend_failed; /* rounds that were not */
-    uint64_t lost;          /* leases lost */
-    uint64_t released;      /* leases released */
-    uint64_t requests;      /* commands written to primaries */
-    uint64_t late_replies;  /* replies after their node timeout */
-    uint64_t connects;      /* connections made */
-    uint64_t disconnects;   /* connections given up or closed by a primary */
-    uint64_t leases;        /* now: locks known to the client */
-    uint64_t cleanups;      /* now: keys still being removed */
+    size_t size;            /**< Set this to `sizeof(redlock_stats)`. */
+    uint64_t attempts;      /**< Acquire attempts sent. */
+    uint64_t acquired;      /**< Attempts that succeeded. */
+    uint64_t busy;          /**< Attempts that found another owner. */
+    uint64_t no_quorum;     /**< Attempts without a quorum. */
+    uint64_t extended;      /**< Successful extends and renewals. */
+    uint64_t extend_failed; /**< Failed extends and renewals. */
+    uint64_t lost;          /**< Locks lost. */
+    uint64_t released;      /**< Locks released. */
+    uint64_t requests;      /**< Commands sent to nodes. */
+    uint64_t late_replies;  /**< Replies that arrived after the node timeout. */
+    uint64_t connects;      /**< Connections made. */
+    uint64_t disconnects;   /**< Connections closed by either side. */
+    uint64_t leases;        /**< Current number of lock handles. */
+    uint64_t cleanups;      /**< Current number of keys that await deletion. */
 } redlock_stats;
 
-/* Threads: any. Blocks: never on the network. Returns 0, ARGUMENT or FORKED. */
-REDLOCK_API int redlock_stats_get(const redlock_client *client, redlock_stats *stats);
-
-/* ---- an application's own event loop ------------------------------------ */
-
-/*
- * A client made with external_loop has no thread. The application polls
- * redlock_fd() for reading, at most redlock_next_timeout_ms(), and then calls
- * redlock_process(), which sends, receives, runs timers and callbacks, and never
- * blocks. All calls on such a client and its locks come from one thread at a
- * time; redlock_cancel() may come from any.
- */
-
-/* Threads: any. ERR_STATE without external_loop; ERR_UNSUPPORTED where the
- * system has neither epoll nor kqueue. */
-REDLOCK_API int redlock_fd(const redlock_client *client);
-
-/* Until redlock_process() must be called next, rounded up; -1: never (or a client
- * with a thread). Threads: one at a time. Blocks: never. */
-REDLOCK_API int64_t redlock_next_timeout_ms(const redlock_client *client);
-
-/* Sends requests, reads replies, and runs timers and one batch of callbacks. If more callbacks are
- * due, redlock_fd() stays readable and redlock_next_timeout_ms() returns 0.
- * Threads: one at a time, not from a callback (STATE). Blocks: never.
- * Returns 0; errors STATE, FORKED, ARGUMENT. */
-REDLOCK_API int redlock_process(redlock_client *client);
-
-/*
- * As redlock_acquire, redlock_extend and redlock_release, without waiting; they work
- * on a client with a thread too. Threads: any (external_loop: one at a time).
- * Blocks: never. Return
- * 0 when started (redlock_start_acquire sets *lock) or an error. REDLOCK_EVENT_DONE
- * follows; redlock_poll_result() then gives the result. A lock whose acquire
- * failed is still to be released (which sends nothing more). With external_loop a redlock_release()
- * of a lock still held returns REDLOCK_PENDING and frees the handle; the removals go out with the
- * next calls of redlock_process(). So do all requests: what is started in one turn of the loop
- * leaves together, and redlock_fd() is readable until then. A lease's time counts from its start
- * all the same.
+/**
+ * Get the client's counters.
  *
- * A primary that owes 65536 answers takes no more: its connection is given up. Renewals and
- * removals keep well below that by themselves; who starts more locks than that at once has to wait
- * for some of them in between.
+ * Thread-safe. Does not block.
+ *
+ * @param client  A client.
+ * @param stats   Receives the counters. Set its `size` first.
+ * @return REDLOCK_OK.
  */
-REDLOCK_API REDLOCK_MUST_USE int redlock_start_acquire(redlock_client *client, const char *key,
-                                                       int64_t ttl_ms,
-                                                       const redlock_lock_options *options,
-                                                       redlock_lock **lock, redlock_error *error);
-REDLOCK_API REDLOCK_MUST_USE int redlock_start_extend(redlock_lock *lock, int64_t ttl_ms,
-                                                      redlock_error *error);
-
-/* Receives the result of redlock_start_release(). `lock` may be queried until this returns. */
-typedef void redlock_release_fn(void *context, const redlock_lock *lock, int result);
-
-/* Start a release and give up the handle. `on_released` may be NULL. */
-REDLOCK_API int redlock_start_release(redlock_lock *lock, redlock_release_fn *on_released,
-                                      void *context);
-
-/* The result of the operation last started, or REDLOCK_PENDING. Threads: any.
- * Blocks: never on the network. Errors STATE, ARGUMENT, FORKED. */
-REDLOCK_API int redlock_poll_result(const redlock_lock *lock, redlock_error *error);
+REDLOCK_API int redlock_stats_get(const redlock_client *client, redlock_stats *stats);
 
 #ifdef __cplusplus
 }

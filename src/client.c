@@ -268,19 +268,19 @@ size_t redlock_health_sized(const redlock_client *client, redlock_node_health *n
     return client->settings->n;
 }
 
-int redlock_membership_get(const redlock_client *client, redlock_membership *fleet)
+int redlock_membership_get(const redlock_client *client, redlock_membership *membership)
 {
     redlock_client *c = (redlock_client *)(uintptr_t)client;
     redlock_membership all = {.size = sizeof all};
 
-    if (client == NULL || fleet == NULL || fleet->size < sizeof fleet->size)
+    if (client == NULL || membership == NULL || membership->size < sizeof membership->size)
         return REDLOCK_ERR_ARGUMENT;
     if (!redlock__client_here(client))
         return REDLOCK_ERR_FORKED;
     (void)pthread_mutex_lock(&c->mutex);
     redlock__engine_fleet(c->engine, &all);
     (void)pthread_mutex_unlock(&c->mutex);
-    give_versioned(fleet, &all, sizeof all);
+    give_versioned(membership, &all, sizeof all);
     return 0;
 }
 
