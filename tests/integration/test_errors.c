@@ -130,6 +130,8 @@ END_TEST
 
 START_TEST(test_ttl_out_of_range)
 {
+    int64_t wait_ms;
+
     options.max_ttl_ms = TTL_MS;
     connect_client();
     initialize_nodes();
@@ -141,6 +143,11 @@ START_TEST(test_ttl_out_of_range)
     ASSERT_MESSAGE("TTL 60001 ms exceeds the maximum TTL of 60000 ms");
     lock_options.renew = 1;
     ck_assert_int_eq(try_acquire(TTL_MS), 0);
+
+    options.max_ttl_ms = TTL_MS + 1;
+    connect_client();
+    ck_assert_int_eq(redlock_change_max_ttl(client, 0, &wait_ms, &error), 0);
+    ck_assert_int_eq(try_acquire(TTL_MS + 1), 0);
 }
 END_TEST
 

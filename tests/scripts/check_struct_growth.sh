@@ -1,0 +1,44 @@
+#!/bin/sh
+# Appends a field to every public struct, builds that library with AddressSanitizer, and runs a
+# program against it that was compiled with the unchanged headers.
+set -eu
+
+root=${REDLOCK_SOURCE_DIR:-$(cd "$(dirname "$0")/../.." && pwd)}
+# shellcheck source=tests/support/support.sh
+. "$root/tests/support/support.sh"
+require_tier ci
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+program=$root/tests/consumer/all_structs.c
+
+fail() {
+    echo "$*" >&2
+    exit 1
+}
+
+cp -R "$root/CMakeLists.txt" "$root/cmake" "$root/include" "$root/src" "$work"
+for header in "$root"/include/*.h; do
+    awk -v names="$work/structs" '
+        /^typedef struct [a-z_]+ [{]/ { in_struct = 1; print $3 >>names }
+        in_struct && /^[}]/ { in_struct = 0; print "    char added_later[24];" }
+        { print }
+        /^[}] [a-z_]+options;/ { # A new option must not overlap the padding of an older struct.
+            type = substr($2, 1, length($2) - 1)
+            print "_Static_assert(offsetof(" type ", added_later) % _Alignof(" type ") == 0,"
+            print "    \"" type " must not end in padding\");"
+        }' "$header" >"$work/include/${header##*/}"
+done
+
+[ -s "$work/structs" ] || fail "found no struct in the public headers"
+while read -r name; do
+    grep -qw "$name" "$program" || fail "$program does not use $name"
+done <"$work/structs"
+
+cmake -S "$work" -B "$work/build" -DCMAKE_BUILD_TYPE=Debug -DREDLOCK_SANITIZE=address \
+    -DREDLOCK_TLS=OFF -DREDLOCK_BUILD_TOOLS=OFF -DREDLOCK_BUILD_TESTS=OFF >/dev/null
+cmake --build "$work/build" --target redlock --parallel 2 >/dev/null
+"${CC:-cc}" -std=c11 -g -fsanitize=address -I"$root/include" "$program" \
+    -L"$work/build" -lredlock -o "$work/program"
+LD_LIBRARY_PATH=$work/build "$work/program"
+echo "ran with $(wc -l <"$work/structs") grown structs"
