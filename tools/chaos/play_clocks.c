@@ -167,6 +167,8 @@ void play_step_bare(struct scene *scene)
     if (a_lock < 0)
         return;
     act_enter(scene, a, a_lock);
+    /* This attempt samples the clocks, so the jump falls between two of B's samples. */
+    scene_check(scene, SAFETY, "b_waits", act_acquire(scene, b, "job", 0, NULL) < 0);
     scene_clock_step(scene, NODE(3), 10000);
     begin_ns = history_now();
     b_lock = act_poll(scene, b, "job", 1, 500);
