@@ -20,15 +20,28 @@ struct holder {
     int64_t lock;
 };
 
-static struct holder begin(struct scene *scene)
+/* Start the workload, and the scripted client with the connections of `group`. */
+static struct holder begin_in_group(struct scene *scene, const char *group)
 {
     struct holder holder = {.lock = -1};
 
     scene_phase(scene, "before");
     scene_crowd(scene, "P", 6, 4);
-    holder.worker = scene_actor(scene, "holder", "P");
+    holder.worker = scene_actor(scene, "holder", group);
     scene_span(scene, 2000, 1000);
     return holder;
+}
+
+static struct holder begin(struct scene *scene)
+{
+    return begin_in_group(scene, "P");
+}
+
+/* Keep group H away from node 1. A holder that sees the node lose its data withdraws its vote, so
+ * an overlap would otherwise depend on which client reconnects first. */
+static void hide_data_loss_from_holder(struct scene *scene)
+{
+    scene_infect(scene, "H", NODE(1), &(struct toxic){.kind = TOXIC_REFUSE});
 }
 
 /* Acquire one of the contended keys for the scripted client, and write under the lock. */
@@ -95,11 +108,13 @@ static void row_three_down(struct scene *scene)
 
 static void restart(struct scene *scene, enum revival revival)
 {
-    struct holder holder = begin(scene);
+    struct holder holder = begin_in_group(scene, "H");
 
     take(scene, &holder);
     scene_phase(scene, "fault");
     scene_kill(scene, NODE(1));
+    if (revival == REVIVE_EMPTY)
+        hide_data_loss_from_holder(scene);
     scene_revive(scene, NODE(1), revival);
     stay(scene, &holder);
     finish(scene);
@@ -119,13 +134,14 @@ static void row_restart_durable(struct scene *scene)
  * counts only with the replica's word: then it has none that the replica hasn't. */
 static void row_failover(struct scene *scene)
 {
-    struct holder holder = begin(scene);
+    struct holder holder = begin_in_group(scene, "H");
 
     if (scene_mode(scene) != MODE_REPLICA_WAIT)
         scene_cut_replica(scene);
     take(scene, &holder);
     scene_phase(scene, "fault");
     scene_kill(scene, NODE(1));
+    hide_data_loss_from_holder(scene);
     scene_failover(scene);
     stay(scene, &holder);
     finish(scene);
@@ -186,7 +202,7 @@ const struct row rows[] = {
     {.name = "2 down", .title = "two are", .play = row_two_down},
     {.name = "3 down", .title = "three are", .play = row_three_down},
     {.name = "restart empty",
-     .title = "one restarts without its data",
+     .title = "one restarts without its data, unnoticed by the holder",
      .as_used = true,
      .play = row_restart},
     {.name = "restart durable",
@@ -194,7 +210,7 @@ const struct row rows[] = {
      .conditions = {.persistence = PERSIST_ALWAYS},
      .play = row_restart_durable},
     {.name = "failover",
-     .title = "the primary dies, a replica that missed the last writes takes over",
+     .title = "a replica that missed the last writes takes over, unnoticed by the holder",
      .as_used = true,
      .play = row_failover},
     {.name = "partition", .title = "one primary can't be reached", .play = row_partition},
