@@ -21,8 +21,8 @@
 #define REDLOCK__FLOOR_KEY "libredlock:floor"
 #define REDLOCK__COUNTER_MEMBER "n"
 
-#define REDLOCK__FENCE_NEEDS_TIME                                                                  \
-    "fencing starts from the server time: grant +time, then run redlock init again"
+/* The remedy when an ACL rule denies TIME. Fencing tokens start from the server time. */
+#define REDLOCK__FENCE_TIME_PERMISSION "+time for fencing, then run redlock init again"
 
 /* The largest token. Lua numbers and scores represent it exactly. The Unix time in microseconds
  * reaches it in the year 2112. */

@@ -305,7 +305,7 @@ static void write_epochs(struct redlock__engine *engine, struct redlock__init *i
     if (base.number == 0) {
         /* Plain locks work without TIME, so this is an error only if fencing was requested. */
         if (init->config.operation == REDLOCK__RECOVER_FENCING)
-            init->fence_error = REDLOCK__FENCE_NEEDS_TIME;
+            init->fence_error = "fencing starts from the server time, which no node has reported";
         return;
     }
     if (base.number >= REDLOCK__FENCE_MAX) {
@@ -358,8 +358,14 @@ static void write_records(struct redlock__engine *engine, struct redlock__init *
 static void report_epochs(struct redlock__engine *engine, struct redlock__init *init)
 {
     if (init->fence_error != NULL) {
-        for (uint32_t i = 0; i < engine->n; i++)
-            set_result(init, i, REDLOCK_VOTE_ERROR, init->fence_error);
+        for (uint32_t i = 0; i < engine->n; i++) {
+            char error[REDLOCK_TEXT_LEN];
+
+            (void)redlock__explain_error(error,
+                                         engine->members[i].facts.refusal[REDLOCK__FACT_CLOCK],
+                                         REDLOCK__FENCE_TIME_PERMISSION);
+            set_result(init, i, REDLOCK_VOTE_ERROR, error[0] != '\0' ? error : init->fence_error);
+        }
         init->result = REDLOCK_NO_QUORUM;
         return;
     }

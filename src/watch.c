@@ -249,7 +249,7 @@ const char *redlock__watch_oblivion(const struct redlock__engine *engine, uint32
                                       "+eval +zadd +zscore +zrange ~libredlock:*");
     if (!engine->fleet.based && !facts->given[REDLOCK__FACT_CLOCK])
         return redlock__explain_error(text, facts->refusal[REDLOCK__FACT_CLOCK],
-                                      "+time for fencing, then run redlock init again");
+                                      REDLOCK__FENCE_TIME_PERMISSION);
     if (!engine->fleet.based)
         return "not prepared for fencing: redlock init";
     if (facts->recover_error[0] != '\0')

@@ -307,9 +307,9 @@ START_TEST(test_fencing_does_not_start_without_the_time)
     driver_mark();
     ck_assert_int_eq(RUN(&driver, "acquire", "plain"), 0);
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), MISCONFIGURED);
-    driver_expect_said(&driver, "grant +time");
+    driver_expect_said(&driver, "'time' command; grant +time");
     ck_assert_int_eq(RUN(&driver, "init", "--recover-fencing"), NO_QUORUM);
-    driver_expect_said(&driver, "grant +time");
+    driver_expect_said(&driver, "'time' command; grant +time");
     allow_everywhere("+time");
     ck_assert_int_eq(RUN(&driver, "init"), 0);
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);

@@ -151,7 +151,8 @@ static void check_durability(const struct checkup *checkup, size_t i, struct fin
                     "maxmemory-policy %s may evict locks when memory is full",
                     node->eviction_policy);
     if (node->durable < 0)
-        add_finding(findings, FINDING_WARNING, "durability_unknown", i, "grant +config|get",
+        add_finding(findings, FINDING_WARNING, "durability_unknown", i,
+                    "if an ACL rule denies CONFIG, grant +config|get",
                     "the persistence settings cannot be read, so %s", effect);
     else if (node->replicas < 0)
         add_finding(findings, FINDING_WARNING, "durability_unknown", i, NULL,
@@ -241,9 +242,10 @@ static void check_trials(const struct checkup *checkup, size_t i, struct finding
                         result->text);
     }
     if (checkup->cannot_wake[i] && checkup->results[TRIAL_LOCK][i].vote == REDLOCK_VOTE_OURS)
-        add_finding(findings, FINDING_WARNING, "no_wakeups", i,
-                    "grant +blpop +lpush +pexpire +del +set on ~libredlock:*",
-                    "wake-up commands are unavailable, so waiting clients poll");
+        add_finding(
+            findings, FINDING_WARNING, "no_wakeups", i,
+            "if an ACL rule denies them, grant +blpop +lpush +pexpire +del +set on ~libredlock:*",
+            "wake-up commands are unavailable, so waiting clients poll");
 }
 
 static void check_node(const struct checkup *checkup, size_t i, struct findings *findings)
@@ -304,7 +306,8 @@ static void check_clock(const struct checkup *checkup, size_t i, int64_t common_
 
     if (node->offset_bound_us < 0) {
         if (node->eligibility < REDLOCK_ELIGIBILITY_UNREADABLE)
-            add_finding(findings, FINDING_WARNING, "clock_unknown", i, "grant +time",
+            add_finding(findings, FINDING_WARNING, "clock_unknown", i,
+                        "if an ACL rule denies TIME, grant +time",
                         "TIME is unavailable, so clock jumps cannot be detected");
         return;
     }
