@@ -339,7 +339,7 @@ START_TEST(without_preparation_it_is_misconfigured)
         (void)servers_command(i, "DEL", "libredlock:floor", NULL);
     redlock_client_free(client);
     client = fenced_client(servers_uris(), N);
-    assert_rc(try_lock(client, &fenced), REDLOCK_ERR_NOT_INITIALIZED);
+    assert_rc(try_lock(client, &fenced), REDLOCK_ERR_MISCONFIGURED);
     ck_assert_str_eq(results[0].text, "not prepared for fencing: redlock init");
     init_until_done(client, 0);
     for (int i = 0; i < N; i++)
