@@ -69,7 +69,7 @@ static const struct usage_case usage_cases[] = {
     {{"release", "k", "t", "-n"}, "release has no option --nonblock"},
     {{"acquire", "k", "--grace", "1s"}, "acquire has no option --grace"},
     {{"acquire", "k", "--max-hold", "1s"}, "acquire has no option --max-hold"},
-    {{"acquire", "k", "--ttl", "61s", "--max-ttl", "1m"}, "is above --max-ttl"},
+    {{"acquire", "k", "--ttl", "61s", "--max-ttl", "1m"}, "exceeds the maximum TTL"},
     {{"acquire", "k", "--max-ttl", "60"}, "the unit is missing"},
     {{"acquire", "k", "--sample", "1s"}, "acquire has no option --sample"},
     {{"show", "k", "--no-leases-out"}, "show has no option --no-leases-out"},

@@ -278,7 +278,7 @@ START_TEST(test_init_marks_once)
 
     assert_rc(init(client, 1, NULL), REDLOCK_OK);
     for (int i = 0; i < N; i++) {
-        assert_result(i, REDLOCK_VOTE_OURS, "marked");
+        assert_result(i, REDLOCK_VOTE_OURS, "initialized");
         ck_assert(marked_now(i));
         (void)snprintf(before[i], sizeof before[i], "%s", marker(i));
         ck_assert_ptr_nonnull(strstr(before[i], " n=5 quorum=3 max_ttl_ms=1500 durable=0 "));
@@ -1114,7 +1114,7 @@ START_TEST(test_unwritable_marker_is_said)
     client = user_client(SHORT_TTL_MS);
     assert_rc(init(client, 1, NULL), REDLOCK_NO_QUORUM);
     for (int i = 0; i < N; i++) {
-        assert_result(i, REDLOCK_VOTE_ERROR, "refused to be marked");
+        assert_result(i, REDLOCK_VOTE_ERROR, "grant +eval +set +get +del ~libredlock:*");
         ck_assert(bare(i));
     }
     AWAIT(all_count(client)); /* it works without, after a guard */
