@@ -69,62 +69,62 @@ embed_lua(${PROJECT_BINARY_DIR}/generated/lua_scripts.h ${lua_scripts})
 
 add_library(redlock_objects OBJECT
     src/admin.c
+    src/alarm.c
     src/answer.c
-    src/calls.c
     src/cancel.c
+    src/claim_table.c
     src/client.c
     src/clock.c
     src/command.c
+    src/conn_set.c
     src/dispatch.c
     src/drive.c
     src/endpoint.c
     src/engine.c
-    src/engine_state.c
     src/error.c
     src/facts.c
-    src/fleet.c
+    src/fanout.c
     src/fence.c
-    src/fenced.c
+    src/fleet.c
     src/grant.c
     src/greeting.c
     src/handle.c
-    src/health.c
     src/hold.c
-    src/init.c
     src/inspection.c
+    src/inspector.c
     src/io.c
     src/io_link.c
     src/io_watch.c
     src/lease.c
+    src/lease_table.c
     src/load.c
     src/lock.c
+    src/log.c
     src/marker.c
     src/member.c
-    src/native.c
-    src/news.c
+    src/monitor.c
     src/node.c
     src/node_output.c
     src/options.c
     src/outcome.c
-    src/pace.c
     src/pause.c
-    src/probe.c
+    src/provision.c
     src/queue.c
     src/record.c
-    src/replicas.c
+    src/replica_wait.c
     src/replies.c
     src/resolver.c
     src/ring.c
     src/round.c
+    src/scheduler.c
     src/scripts.c
-    src/serve.c
-    src/side.c
+    src/sender.c
     src/system.c
+    src/throttle.c
     src/timers.c
     src/tls_options.c
     src/token.c
-    src/wake.c
-    src/watch.c
+    src/waiter.c
     ${tls_source})
 set_target_properties(redlock_objects PROPERTIES POSITION_INDEPENDENT_CODE ON)
 target_include_directories(redlock_objects PUBLIC include PRIVATE ${PROJECT_BINARY_DIR}/generated)

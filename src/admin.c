@@ -5,7 +5,7 @@
 
 #include "client_state.h"
 #include "error.h"
-#include "init.h"
+#include "provision.h"
 
 static int check_request(const redlock_client *client, const struct redlock__init_config *config,
                          redlock_error *error)

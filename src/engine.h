@@ -21,18 +21,14 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "init.h"
+#include "conn_set.h"
 #include "inspection.h"
 #include "lease.h"
+#include "log.h"
 #include "node.h"
+#include "provision.h"
 #include "redlock.h"
-#include "side.h"
 #include "token.h"
-
-enum {
-    REDLOCK__LOG_LINES = 64, /* kept until pulled; the oldest are dropped */
-    REDLOCK__LOG_LEN = 512
-};
 
 struct redlock__engine_config {
     uint32_t n;
@@ -59,12 +55,6 @@ struct redlock__engine *redlock__engine_new(const struct redlock__engine_config 
 void redlock__engine_free(struct redlock__engine *engine);
 
 /* ---- for the driver ---- */
-
-/* Links: those of the primaries come first, then side links (side.h). How many there can be, and
- * are now. */
-enum {
-    REDLOCK__MAX_LINKS = REDLOCK_MAX_NODES + REDLOCK__SIDE_LINKS
-};
 
 /* Return the nodes whose latest request timed out. The driver writes to them last. */
 uint32_t redlock__engine_slow_nodes(const struct redlock__engine *engine);
@@ -97,7 +87,6 @@ int64_t redlock__engine_next_deadline(const struct redlock__engine *engine);
 /* What gives the driver something to do for nodes, since it was last asked: a mask of primaries for
  * which there are requests to send, and STIRRED if any node may have got other output, or a task.
  */
-#define REDLOCK__STIRRED (UINT32_C(1) << REDLOCK_MAX_NODES)
 uint32_t redlock__engine_stirred(struct redlock__engine *engine);
 /* Some answer is owed. */
 bool redlock__engine_owed(const struct redlock__engine *engine);

@@ -6,7 +6,7 @@
 
 #include "scenario.h"
 #include "validity.h"
-#include "wake.h"
+#include "waiter.h"
 
 enum {
     WAITERS = 3 /* clients 1 to 3 */

@@ -6,8 +6,8 @@
 
 #include "engine.h"
 #include "fence.h"
-#include "init.h"
 #include "marker.h"
+#include "provision.h"
 #include "scenario.h"
 
 enum {

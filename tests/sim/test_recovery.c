@@ -2,7 +2,7 @@
  * A long-lived client follows changes in a node's condition. It recovers from temporary server
  * errors, and it does not rely on outdated server info.
  */
-#include "engine_state.h"
+#include "member.h"
 #include "scenario.h"
 
 #define LENGTH(array) ((int)(sizeof(array) / sizeof((array)[0])))
@@ -136,7 +136,10 @@ static void check_recovery(enum sim_command command, const char *error, enum occ
     ck_assert_msg(run_cycle(sim, "plain", false) == REDLOCK_OK, "no lock after %s", error);
     ck_assert_msg(run_cycle(sim, "fenced", true) == REDLOCK_OK, "no fenced lock after %s", error);
     ck_assert_msg(sim->servers[0].natives > 0, "no native commands after %s", error);
-    ck_assert(redlock__member_is_durable(&sim->clients[0].engine->members[1]));
+    redlock_node_health health;
+    redlock__engine_health(sim->clients[0].engine, 1, &health,
+                           sim_clock(&sim->clients[0], sim->now_ns));
+    ck_assert_int_eq(health.durable, 1);
     scenario_end(sim);
 }
 

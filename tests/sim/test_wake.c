@@ -7,7 +7,7 @@
 #include "facts.h"
 #include "scenario.h"
 #include "validity.h"
-#include "wake.h"
+#include "waiter.h"
 
 enum {
     WAITERS = 6 /* clients 1 to 6 */

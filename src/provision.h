@@ -2,13 +2,15 @@
  * The state of one call from redlock_admin.h. The engine advances it through the stages below as
  * replies arrive.
  */
-#ifndef REDLOCK__INIT_H
-#define REDLOCK__INIT_H
+#ifndef REDLOCK__PROVISION_H
+#define REDLOCK__PROVISION_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "redlock.h"
+#include "alarm.h"
+#include "conn_set.h"
+#include "monitor.h"
 
 enum redlock__admin_operation {
     REDLOCK__INITIALIZE_NODES,
@@ -46,5 +48,22 @@ struct redlock__init {
     uint32_t records_sent, epochs_sent; /* masks of nodes */
     redlock_node_result results[];      /* one for each node */
 };
+
+struct redlock__provision {
+    struct redlock__alarm *alarm;
+    struct redlock__conn_set *conns;
+    struct redlock__monitor *monitor;
+
+    struct redlock__init *init; /* NULL: none runs */
+    int64_t old_leases_end_ns;  /* while this client lowers the maximum TTL, else 0 */
+};
+
+struct redlock__init *redlock__provision_start(struct redlock__provision *provision,
+                                               const struct redlock__init_config *config,
+                                               int64_t now_ns, int *rc);
+
+void redlock__provision_finish(struct redlock__provision *provision, struct redlock__init *init);
+
+void redlock__provision_advance(struct redlock__provision *provision, int64_t now_ns);
 
 #endif

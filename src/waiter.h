@@ -17,15 +17,17 @@
  * A wake-up is a chance to ask, never a lock. Whoever got one and doesn't ask, or couldn't for
  * another reason than that it was busy, pushes it on.
  */
-#ifndef REDLOCK__WAKE_H
-#define REDLOCK__WAKE_H
+#ifndef REDLOCK__WAITER_H
+#define REDLOCK__WAITER_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "command.h"
-#include "queue.h"
-#include "side.h"
+#include "alarm.h"
+#include "conn_set.h"
+#include "lease_table.h"
+#include "log.h"
+#include "monitor.h"
 
 enum {
     REDLOCK__WAKES = 16 /* names of one client that can be woken for; the others only poll */
@@ -48,7 +50,19 @@ struct redlock__wake {
     int64_t idle_until_ns; /* not waiting: forgotten then */
 };
 
-struct redlock__waker {
+/* Somebody waits for the name, or did a moment ago: else there is nothing to settle. */
+static inline bool redlock__wake_concerned(const struct redlock__name *name)
+{
+    return name->last != NULL || redlock__name_known(name)->wake != NULL;
+}
+
+struct redlock__waiter {
+    struct redlock__log *log;
+    struct redlock__alarm *alarm;
+    struct redlock__conn_set *conns;
+    struct redlock__lease_table *leases;
+    struct redlock__monitor *monitor;
+
     struct redlock__wake wakes[REDLOCK__WAKES];
     uint64_t hashes[REDLOCK_MAX_NODES];           /* of the primaries */
     int64_t no_block_until_ns[REDLOCK_MAX_NODES]; /* it was refused */
@@ -58,44 +72,57 @@ struct redlock__waker {
 };
 
 /* A primary's connection is READY: it has told who it is. */
-void redlock__wake_greeted(struct redlock__engine *engine, uint32_t i);
+void redlock__waiter_greeted(struct redlock__waiter *waiter, uint32_t i);
 
-/* A lease begins to acquire. Where others are known to wait, it queues behind them instead of
- * asking first. */
-void redlock__wake_arrive(struct redlock__engine *engine, struct redlock__lease *lease,
-                          int64_t now_ns);
+void redlock__waiter_push(struct redlock__waiter *waiter, struct redlock__name *name,
+                          uint32_t primary, int64_t now_ns);
 
-/* Somebody waits for the name, or did a moment ago: else there is nothing to settle. */
-static inline bool redlock__wake_concerned(const struct redlock__name *name)
-{
-    return name->last != NULL || redlock__name_known(name)->wake != NULL;
-}
-
-/* After anything about the name's queue has changed. */
-void redlock__wake_settle(struct redlock__engine *engine, struct redlock__name *name,
-                          int64_t now_ns);
-
-/* What only others' wake-ups can make better: they came lately, and one is waited for. */
-bool redlock__wake_trusted(const struct redlock__name *name, int64_t now_ns);
+/* An answer to what was pushed. */
+void redlock__waiter_pushed(struct redlock__waiter *waiter, uint32_t node,
+                            const struct redlock__node_event *event, int64_t now_ns);
 
 /* Removals of the grant are about to go to `nodes`. One primary is to be asked whether somebody
  * waits (grant->asked_at), of those that may have the key, since no other gets a removal. Or, where
  * that is known and the removals are the first ones, it is told to wake somebody right behind its
  * own: which one; n: none. */
-uint32_t redlock__wake_removing(const struct redlock__engine *engine, struct redlock__grant *grant,
-                                uint32_t nodes, bool first, int64_t now_ns);
-void redlock__wake_push(struct redlock__engine *engine, struct redlock__name *name,
-                        uint32_t primary, int64_t now_ns);
+uint32_t redlock__waiter_removing(const struct redlock__waiter *waiter,
+                                  struct redlock__grant *grant, uint32_t nodes, bool first,
+                                  int64_t now_ns);
+
 /* A removal of the grant was answered. Where a primary released by a command that can't tell
  * whether somebody waits, or refused, that is not known, and what was known stays. */
-void redlock__wake_released(struct redlock__engine *engine, struct redlock__grant *grant,
-                            uint32_t nodes, enum redlock__waits waits, int64_t now_ns);
-/* An answer to what was pushed. */
-void redlock__wake_pushed(struct redlock__engine *engine, uint32_t node,
-                          const struct redlock__node_event *event, int64_t now_ns);
+void redlock__waiter_released(struct redlock__waiter *waiter, struct redlock__grant *grant,
+                              uint32_t nodes, enum redlock__waits waits, int64_t now_ns);
+
+/* After anything about the name's queue has changed. */
+void redlock__waiter_settle(struct redlock__waiter *waiter, struct redlock__name *name,
+                            int64_t now_ns);
+
+/* A lease begins to acquire. Where others are known to wait, it queues behind them instead of
+ * asking first. */
+void redlock__waiter_arrive(struct redlock__waiter *waiter, struct redlock__lease *lease,
+                            int64_t now_ns);
 
 /* Takes in what the side links of those that wait have to tell; false if nothing. */
-bool redlock__wake_pump(struct redlock__engine *engine, int64_t now_ns);
-void redlock__wake_handle_deadline(struct redlock__engine *engine, int64_t now_ns);
+bool redlock__waiter_pump(struct redlock__waiter *waiter, int64_t now_ns);
+
+void redlock__waiter_handle_deadline(struct redlock__waiter *waiter, int64_t now_ns);
+
+void redlock__waiter_handle_ttl_hint(struct redlock__waiter *waiter,
+                                     const struct redlock__grant *grant,
+                                     const struct redlock__answer *answer, int64_t now_ns);
+
+void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter, struct redlock__grant *grant,
+                                      uint32_t nodes, int64_t now_ns);
+
+bool redlock__waiter_can_wake(const struct redlock__waiter *waiter, uint32_t i, int64_t now_ns);
+
+/* It is the turn of a lease that waits. True: primaries are asked whether an attempt would be in
+ * vain, and it waits on. */
+bool redlock__waiter_probe(struct redlock__waiter *waiter, struct redlock__lease *lease,
+                           int64_t now_ns);
+
+void redlock__waiter_handle_probe_event(struct redlock__waiter *waiter, uint32_t node,
+                                        const struct redlock__node_event *event, int64_t now_ns);
 
 #endif

@@ -15,10 +15,16 @@
  * extends exported locks only by script. grant.c tracks the native extends that were left on closed
  * connections, and docs/safety.md has the argument.
  */
+/*
+ * Sends the GRANT and SETTLE requests of fenced locks. See "Fencing" in docs/safety.md.
+ */
+#include "sender.h"
+
 #include <stdio.h>
 #include <string.h>
 
-#include "engine_state.h"
+#include "fanout.h"
+#include "queue.h"
 #include "validity.h"
 
 enum way {
@@ -32,7 +38,16 @@ enum way {
 
 static const char *const rights[WAYS] = {"+eval", "+eval", "+set +get", "+delifeq", "+delex"};
 
-/* ---- which way ----------------------------------------------------------- */
+/* What is asked for, whichever way. */
+struct question {
+    struct redlock__sender *sender;
+    struct redlock__grant *grant;
+    enum redlock__command command; /* EXTEND or RELEASE */
+    uint32_t round_no;
+    int64_t ttl_ms;
+    int64_t deadline_ns, now_ns;
+    struct redlock__token_text token;
+};
 
 /* The best of `can`; BY_SCRIPT: none is native. */
 static enum way native_way(uint32_t can, enum redlock__command command)
@@ -45,28 +60,28 @@ static enum way native_way(uint32_t can, enum redlock__command command)
 }
 
 /* Return the REDLOCK__CAN_* commands that a server has and that are safe to use for `grant`. */
-static uint32_t safe_commands(const struct redlock__engine *engine,
+static uint32_t safe_commands(const struct redlock__sender *sender,
                               const struct redlock__grant *grant,
                               const struct redlock__facts *facts)
 {
-    if (grant->shared && !engine->fleet.strict)
+    if (grant->shared && !sender->monitor->fleet.strict)
         return facts->native & ~(uint32_t)REDLOCK__CAN_SET_IFEQ;
     return facts->native;
 }
 
 /* Return the longest TTL that any holder of the token may rely on. */
-static int64_t longest(const struct redlock__engine *engine, const struct redlock__grant *grant)
+static int64_t longest(const struct redlock__sender *sender, const struct redlock__grant *grant)
 {
-    return grant->shared ? redlock__max(grant->ttl_ms, engine->fleet.longest_ttl_ms)
+    return grant->shared ? redlock__max(grant->ttl_ms, sender->monitor->fleet.longest_ttl_ms)
                          : grant->ttl_ms;
 }
 
 /* Return true if a native extend would keep the key for longer than the caller requested. */
-static bool script_is_better(const struct redlock__engine *engine,
+static bool script_is_better(const struct redlock__sender *sender,
                              const struct redlock__grant *grant, enum redlock__command command,
                              int64_t ttl_ms)
 {
-    return command == REDLOCK__CMD_EXTEND && ttl_ms < longest(engine, grant);
+    return command == REDLOCK__CMD_EXTEND && ttl_ms < longest(sender, grant);
 }
 
 /* Mask: where the script for a release also tells whether somebody waits. */
@@ -77,27 +92,18 @@ static uint32_t asking(const struct redlock__grant *grant, enum redlock__command
     return UINT32_C(1) << (grant->asked_at - 1);
 }
 
-void redlock__native_greeted(struct redlock__engine *engine, uint32_t i)
-{
-    uint32_t bit = UINT32_C(1) << i;
-
-    engine->native &= ~bit;
-    if (redlock__node_facts(engine->nodes[i])->native != 0)
-        engine->native |= bit;
-}
-
 /* Masks of `nodes`, by way. scripts: they are preferred; where somebody is asked whether others
  * wait they are, too. */
-static void choose(const struct redlock__engine *engine, const struct redlock__grant *grant,
+static void choose(const struct redlock__sender *sender, const struct redlock__grant *grant,
                    enum redlock__command command, uint32_t nodes, bool scripts, uint32_t by[WAYS])
 {
     uint32_t by_script = nodes, ask = asking(grant, command);
 
-    for (nodes &= engine->native; nodes != 0; nodes &= nodes - 1) {
+    for (; nodes != 0; nodes &= nodes - 1) {
         uint32_t i = redlock__first(nodes), bit = UINT32_C(1) << i;
-        const struct redlock__facts *facts = redlock__node_facts(engine->nodes[i]);
+        const struct redlock__facts *facts = redlock__node_facts(sender->conns->nodes[i]);
         enum way native =
-            native_way(safe_commands(engine, grant, facts) & ~facts->refused, command);
+            native_way(safe_commands(sender, grant, facts) & ~facts->refused, command);
 
         if (native == BY_SCRIPT ||
             ((scripts || (ask & bit) != 0) && (facts->refused & REDLOCK__CAN_EVAL) == 0))
@@ -109,23 +115,10 @@ static void choose(const struct redlock__engine *engine, const struct redlock__g
     by[BY_SCRIPT] = by_script & ~ask;
 }
 
-/* ---- sending ------------------------------------------------------------- */
-
-/* What is asked for, whichever way. */
-struct question {
-    struct redlock__engine *engine;
-    struct redlock__grant *grant;
-    enum redlock__command command; /* EXTEND or RELEASE */
-    uint32_t round_no;
-    int64_t ttl_ms;
-    int64_t deadline_ns, now_ns;
-    struct redlock__token_text token;
-};
-
 /* What a native extend asks for. */
 static int64_t native_ttl_ms(const struct question *q)
 {
-    return redlock__max(q->ttl_ms, longest(q->engine, q->grant));
+    return redlock__max(q->ttl_ms, longest(q->sender, q->grant));
 }
 
 static void encode(struct redlock__bytes *bytes, const struct question *q, enum way way)
@@ -157,7 +150,7 @@ static void encode(struct redlock__bytes *bytes, const struct question *q, enum 
 
 /* Return the deadline for a request to `nodes`. A follow-up request shares the deadline of its
  * round. The round must be waiting for all of `nodes` or for none of them. */
-static int64_t deadline_for(const struct redlock__engine *engine,
+static int64_t deadline_for(const struct redlock__sender *sender,
                             const struct redlock__grant *grant, uint32_t nodes, uint32_t round_no,
                             int64_t now_ns)
 {
@@ -165,7 +158,7 @@ static int64_t deadline_for(const struct redlock__engine *engine,
 
     if (lease != NULL && lease->round_no == round_no && (lease->round.owed & nodes) != 0)
         now_ns = lease->round.start_ns;
-    return redlock__engine_request_deadline(engine, grant, now_ns);
+    return redlock__fanout_deadline(sender->conns, grant, now_ns);
 }
 
 /* To `nodes`, all the same bytes; returns those that took it. */
@@ -183,38 +176,14 @@ static uint32_t send_by(const struct question *q, enum way way, uint32_t nodes)
         tag.command = REDLOCK__CMD_RELEASE_NATIVE;
     }
     encode(&bytes, q, way);
-    sent =
-        redlock__engine_send(q->engine, q->grant, &tag, &bytes, nodes, q->deadline_ns, q->now_ns);
+    sent = redlock__fanout_send(q->sender->conns, q->grant, &tag, &bytes, nodes, q->deadline_ns,
+                                q->now_ns);
     if (way == BY_SET_IFEQ)
         redlock__grant_asked(q->grant, sent, q->round_no, tag.ttl_ms, q->now_ns);
     else if (q->command == REDLOCK__CMD_RELEASE)
         redlock__grant_removing(q->grant, sent);
     return sent;
 }
-
-uint32_t redlock__native_send(struct redlock__engine *engine, struct redlock__grant *grant,
-                              enum redlock__command command, uint32_t round_no, uint32_t nodes,
-                              int64_t ttl_ms, int64_t now_ns)
-{
-    struct question q = {.engine = engine,
-                         .grant = grant,
-                         .command = command,
-                         .round_no = round_no,
-                         .ttl_ms = ttl_ms,
-                         .deadline_ns = deadline_for(engine, grant, nodes, round_no, now_ns),
-                         .now_ns = now_ns,
-                         .token = redlock__grant_token(grant)};
-    bool scripts = script_is_better(engine, grant, command, ttl_ms);
-    uint32_t by[WAYS] = {0}, sent = 0;
-
-    choose(engine, grant, command, nodes, scripts, by); /* before sending changes the longest ttl */
-    for (uint32_t way = 0; nodes != 0; nodes &= ~by[way++])
-        if (by[way] != 0)
-            sent |= send_by(&q, (enum way)way, by[way]);
-    return sent;
-}
-
-/* ---- asking once more ---------------------------------------------------- */
 
 /* Nobody waits for an answer any more, but that the key is gone. */
 static bool is_stale(const struct redlock__node_event *event)
@@ -225,18 +194,18 @@ static bool is_stale(const struct redlock__node_event *event)
 }
 
 /* In place of the request whose answer this is. False: it could not be sent. */
-static bool ask_again(struct redlock__engine *engine, uint32_t node, enum way way,
+static bool ask_again(struct redlock__sender *sender, uint32_t node, enum way way,
                       enum redlock__command command, const struct redlock__node_event *event,
                       int64_t now_ns)
 {
     struct redlock__grant *grant = event->tag.owner;
     uint32_t bit = UINT32_C(1) << node;
-    struct question q = {.engine = engine,
+    struct question q = {.sender = sender,
                          .grant = grant,
                          .command = command,
                          .round_no = event->tag.round,
                          .ttl_ms = event->tag.ttl_ms,
-                         .deadline_ns = deadline_for(engine, grant, bit, event->tag.round, now_ns),
+                         .deadline_ns = deadline_for(sender, grant, bit, event->tag.round, now_ns),
                          .now_ns = now_ns,
                          .token = redlock__grant_token(grant)};
     bool sent = send_by(&q, way, bit) != 0;
@@ -245,18 +214,18 @@ static bool ask_again(struct redlock__engine *engine, uint32_t node, enum way wa
     return sent;
 }
 
-static bool ask_owner(struct redlock__engine *engine, uint32_t node,
+static bool ask_owner(struct redlock__sender *sender, uint32_t node,
                       const struct redlock__node_event *event, int64_t now_ns)
 {
     struct redlock__grant *grant = event->tag.owner;
     struct redlock__tag tag = {
         .owner = grant, .command = REDLOCK__CMD_OWNER, .round = event->tag.round};
     uint32_t bit = UINT32_C(1) << node, sent;
-    int64_t deadline_ns = deadline_for(engine, grant, bit, tag.round, now_ns);
+    int64_t deadline_ns = deadline_for(sender, grant, bit, tag.round, now_ns);
     struct redlock__bytes bytes;
 
     redlock__encode_get(&bytes, grant->name->key, grant->name->len);
-    sent = redlock__engine_send(engine, grant, &tag, &bytes, bit, deadline_ns, now_ns);
+    sent = redlock__fanout_send(sender->conns, grant, &tag, &bytes, bit, deadline_ns, now_ns);
     redlock__grant_removing(grant, sent);
     grant->requests -= sent != 0;
     return sent != 0;
@@ -283,11 +252,11 @@ static void append_remedy(const struct redlock__facts *facts, uint32_t safe,
 }
 
 /* A command was refused. True: it was asked the other way. */
-static bool go_round(struct redlock__engine *engine, uint32_t node, enum redlock__command command,
+static bool go_round(struct redlock__sender *sender, uint32_t node, enum redlock__command command,
                      struct redlock__node_event *event, int64_t now_ns)
 {
-    const struct redlock__facts *facts = redlock__node_facts(engine->nodes[node]);
-    uint32_t safe = safe_commands(engine, event->tag.owner, facts);
+    const struct redlock__facts *facts = redlock__node_facts(sender->conns->nodes[node]);
+    uint32_t safe = safe_commands(sender, event->tag.owner, facts);
     enum way way = native_way(safe & ~facts->refused, command);
 
     if (event->answer.vote != REDLOCK_VOTE_ERROR || !redlock__is_refusal(event->answer.text))
@@ -300,10 +269,8 @@ static bool go_round(struct redlock__engine *engine, uint32_t node, enum redlock
         way = BY_ASKING;
     if (command == REDLOCK__CMD_EXTEND && is_stale(event))
         return false;
-    return ask_again(engine, node, way, command, event, now_ns);
+    return ask_again(sender, node, way, command, event, now_ns);
 }
-
-/* ---- news ---------------------------------------------------------------- */
 
 /* What SET with GET gave is what was there before. */
 static void judge_extend(struct redlock__node_event *event)
@@ -333,7 +300,7 @@ static void judge_owner(struct redlock__node_event *event)
                    "there again after it was not there to be removed");
 }
 
-static bool extend_news(struct redlock__engine *engine, uint32_t node,
+static bool extend_news(struct redlock__sender *sender, uint32_t node,
                         struct redlock__node_event *event, bool answered, int64_t now_ns)
 {
     struct redlock__grant *grant = event->tag.owner;
@@ -348,10 +315,10 @@ static bool extend_news(struct redlock__engine *engine, uint32_t node,
         return false;
     redlock__grant_told(grant, node, event->tag.round);
     judge_extend(event);
-    return go_round(engine, node, REDLOCK__CMD_EXTEND, event, now_ns);
+    return go_round(sender, node, REDLOCK__CMD_EXTEND, event, now_ns);
 }
 
-static bool release_news(struct redlock__engine *engine, uint32_t node,
+static bool release_news(struct redlock__sender *sender, uint32_t node,
                          struct redlock__node_event *event, bool answered, int64_t now_ns)
 {
     enum redlock__command command = event->tag.command;
@@ -366,18 +333,40 @@ static bool release_news(struct redlock__engine *engine, uint32_t node,
     if (event->answer.vote == REDLOCK_VOTE_FREE) {
         if (is_stale(event))
             return false;
-        if (ask_owner(engine, node, event, now_ns))
+        if (ask_owner(sender, node, event, now_ns))
             return true;
         event->answer.vote = REDLOCK_VOTE_ERROR;
         (void)snprintf(event->answer.text, sizeof event->answer.text,
                        "not there to be removed, and couldn't be asked whose it is");
         return false;
     }
-    return go_round(engine, node, REDLOCK__CMD_RELEASE, event, now_ns);
+    return go_round(sender, node, REDLOCK__CMD_RELEASE, event, now_ns);
 }
 
-bool redlock__native_news(struct redlock__engine *engine, uint32_t node,
-                          struct redlock__node_event *event, int64_t now_ns)
+uint32_t redlock__sender_send(struct redlock__sender *sender, struct redlock__grant *grant,
+                              enum redlock__command command, uint32_t round_no, uint32_t nodes,
+                              int64_t ttl_ms, int64_t now_ns)
+{
+    struct question q = {.sender = sender,
+                         .grant = grant,
+                         .command = command,
+                         .round_no = round_no,
+                         .ttl_ms = ttl_ms,
+                         .deadline_ns = deadline_for(sender, grant, nodes, round_no, now_ns),
+                         .now_ns = now_ns,
+                         .token = redlock__grant_token(grant)};
+    bool scripts = script_is_better(sender, grant, command, ttl_ms);
+    uint32_t by[WAYS] = {0}, sent = 0;
+
+    choose(sender, grant, command, nodes, scripts, by); /* before sending changes the longest ttl */
+    for (uint32_t way = 0; nodes != 0; nodes &= ~by[way++])
+        if (by[way] != 0)
+            sent |= send_by(&q, (enum way)way, by[way]);
+    return sent;
+}
+
+bool redlock__sender_translate_event(struct redlock__sender *sender, uint32_t node,
+                                     struct redlock__node_event *event, int64_t now_ns)
 {
     bool answered =
         event->result == REDLOCK__RESULT_ANSWER || event->result == REDLOCK__RESULT_LATE;
@@ -386,23 +375,56 @@ bool redlock__native_news(struct redlock__engine *engine, uint32_t node,
     case REDLOCK__CMD_EXTEND:
     case REDLOCK__CMD_RELEASE:
         return event->answer.vote == REDLOCK_VOTE_ERROR && answered &&
-               go_round(engine, node, event->tag.command, event, now_ns);
+               go_round(sender, node, event->tag.command, event, now_ns);
     case REDLOCK__CMD_EXTEND_NATIVE:
-        return extend_news(engine, node, event, answered, now_ns);
+        return extend_news(sender, node, event, answered, now_ns);
     case REDLOCK__CMD_RELEASE_NATIVE:
     case REDLOCK__CMD_OWNER:
-        return release_news(engine, node, event, answered, now_ns);
+        return release_news(sender, node, event, answered, now_ns);
     default: /* as it is */
         return false;
     }
 }
 
-/* ---- tokens given away --------------------------------------------------- */
-
-bool redlock__engine_handing_on(const struct redlock__lease *lease)
+uint32_t redlock__sender_send_fenced(struct redlock__sender *sender, struct redlock__lease *lease,
+                                     enum redlock__command command, uint32_t round_no,
+                                     uint32_t nodes, int64_t now_ns)
 {
-    return lease->state == REDLOCK__LEASE_RENEWING ||
-           (lease->state == REDLOCK__LEASE_HELD && lease->awaited != 0) ||
-           (lease->round_command == REDLOCK__CMD_EXTEND && lease->grant != NULL &&
-            (lease->round.owed & lease->grant->asked) != 0);
+    struct redlock__grant *grant = lease->grant;
+    const struct redlock__name *name = grant->name;
+    struct redlock__token_text token = redlock__grant_token(grant);
+    struct redlock__tag tag = {.owner = grant, .command = command, .round = round_no};
+    int64_t deadline_ns = redlock__conn_set_node_deadline(sender->conns, grant->ttl_ms, now_ns);
+    uint32_t sent = 0;
+    struct redlock__bytes bytes;
+
+    for (uint32_t i = 0; i < sender->conns->n; i++) {
+        const char *base = sender->monitor->members[i].facts.base_text;
+
+        if ((nodes >> i & 1) == 0)
+            continue;
+        if (command == REDLOCK__CMD_GRANT)
+            redlock__encode_grant(&bytes, name->key, name->len, token.hex, grant->ttl_ms,
+                                  redlock__name_known(name)->heard, base);
+        else
+            redlock__encode_settle(&bytes, name->key, name->len, token.hex, lease->fence, base);
+        sent |= redlock__fanout_send(sender->conns, grant, &tag, &bytes, UINT32_C(1) << i,
+                                     deadline_ns, now_ns);
+    }
+    return sent;
+}
+
+/* Records the highest token seen for the key, so that the next GRANT brings lagging nodes up to
+ * date. This only saves a round trip, so an allocation failure is ignored. */
+void redlock__sender_record_fence(const struct redlock__grant *grant,
+                                  const struct redlock__answer *answer)
+{
+    struct redlock__others *others;
+
+    if (answer->vote != REDLOCK_VOTE_OURS ||
+        answer->value <= redlock__name_known(grant->name)->heard)
+        return;
+    others = redlock__name_others(grant->name);
+    if (others != NULL)
+        others->heard = answer->value;
 }

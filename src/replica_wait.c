@@ -3,13 +3,14 @@
  * known at once, since it has to be removed; the lease hears of it as an answer of round 0, which
  * is none.
  */
-#include "replicas.h"
+#include "replica_wait.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "engine_state.h"
+#include "fanout.h"
+#include "queue.h"
 #include "validity.h"
 
 enum {
@@ -17,41 +18,40 @@ enum {
     THE_PRIMARY = 0
 };
 
-/* ---- turns -------------------------------------------------------------- */
-
 static bool is_ready(const struct redlock__turn *turn)
 {
     return turn->side != NULL && redlock__node_phase(turn->side->node) == REDLOCK__NODE_PHASE_READY;
 }
 
-static struct redlock__turn *free_turn(struct redlock__engine *engine)
+static struct redlock__turn *free_turn(struct redlock__replica_wait *replicas)
 {
     for (uint32_t i = 0; i < REDLOCK__TURNS; i++)
-        if (is_ready(&engine->replicas.turns[i]) && !engine->replicas.turns[i].busy)
-            return &engine->replicas.turns[i];
+        if (is_ready(&replicas->turns[i]) && !replicas->turns[i].busy)
+            return &replicas->turns[i];
     return NULL;
 }
 
-static void set_idle(struct redlock__engine *engine, struct redlock__turn *turn, int64_t now_ns)
+static void set_idle(struct redlock__replica_wait *replicas, struct redlock__turn *turn,
+                     int64_t now_ns)
 {
     turn->busy = false;
     turn->idle_until_ns = redlock__add(now_ns, redlock__ms_to_ns(IDLE_MS));
-    redlock__engine_touch(engine, turn->idle_until_ns);
+    redlock__alarm_schedule(replicas->alarm, turn->idle_until_ns);
 }
 
 /* One more connection, unless one is on its way; that one doesn't sit out the pauses of
  * reconnecting. */
-static void open_turn(struct redlock__engine *engine, int64_t now_ns)
+static void open_turn(struct redlock__replica_wait *replicas, int64_t now_ns)
 {
-    int64_t wait_ns = redlock__ms_to_ns(engine->replicas.timeout_ms);
+    int64_t wait_ns = redlock__ms_to_ns(replicas->timeout_ms);
     struct redlock__turn *none = NULL;
 
     for (uint32_t i = 0; i < REDLOCK__TURNS; i++) {
-        struct redlock__turn *turn = &engine->replicas.turns[i];
+        struct redlock__turn *turn = &replicas->turns[i];
 
         if (turn->side != NULL && !turn->busy && !is_ready(turn)) {
             redlock__node_hurry(turn->side->node, now_ns);
-            engine->stirred |= REDLOCK__STIRRED;
+            replicas->conns->stirred |= REDLOCK__STIRRED;
             return;
         }
         if (turn->side == NULL && none == NULL)
@@ -59,27 +59,26 @@ static void open_turn(struct redlock__engine *engine, int64_t now_ns)
     }
     if (none == NULL)
         return;
-    none->side = redlock__side_take(engine, THE_PRIMARY, wait_ns);
+    none->side = redlock__conn_set_open_aux(replicas->conns, THE_PRIMARY, true, wait_ns);
     if (none->side != NULL)
-        set_idle(engine, none, now_ns);
+        set_idle(replicas, none, now_ns);
 }
 
-bool redlock__replicas_gate(struct redlock__engine *engine, struct redlock__lease *lease,
-                            int64_t now_ns)
+bool redlock__replica_wait_gate(struct redlock__replica_wait *replicas,
+                                struct redlock__lease *lease, int64_t now_ns)
 {
-    struct redlock__replicas *replicas = &engine->replicas;
     bool patient = lease->op == REDLOCK__OP_ACQUIRE && !lease->once;
 
-    if (replicas->wanted == 0 || redlock__engine_ready(engine) == 0 || free_turn(engine) != NULL ||
-        (!patient && now_ns >= lease->gate_ns)) {
+    if (replicas->wanted == 0 || redlock__conn_set_ready(replicas->conns) == 0 ||
+        free_turn(replicas) != NULL || (!patient && now_ns >= lease->gate_ns)) {
         lease->turn = 0;
         return true;
     }
-    open_turn(engine, now_ns);
+    open_turn(replicas, now_ns);
     if (lease->turn == 0)
         lease->turn = ++replicas->arrivals != 0 ? replicas->arrivals : ++replicas->arrivals;
     if (!patient)
-        redlock__engine_look(engine, lease->gate_ns);
+        redlock__lease_table_recheck_at(replicas->leases, lease->gate_ns);
     return false;
 }
 
@@ -93,24 +92,22 @@ static bool is_eligible(const struct redlock__lease *lease, int64_t now_ns)
 }
 
 /* A connection is free: whoever has waited longest for one. */
-static void call_next(struct redlock__engine *engine, int64_t now_ns)
+static void call_next(struct redlock__replica_wait *replicas, int64_t now_ns)
 {
     struct redlock__lease *first = NULL, *lease;
 
-    for (uint32_t k = 0; (lease = redlock__engine_lease(engine, k)) != NULL; k++)
+    for (uint32_t k = 0; (lease = redlock__lease_table_at(replicas->leases, k)) != NULL; k++)
         if (is_eligible(lease, now_ns) &&
             (first == NULL || (int32_t)(lease->turn - first->turn) < 0))
             first = lease;
-    redlock__engine_work_on(engine, first);
+    redlock__lease_table_schedule(replicas->leases, first);
 }
 
-/* ---- sending ------------------------------------------------------------ */
-
-uint32_t redlock__replicas_send(struct redlock__engine *engine, struct redlock__grant *grant,
-                                enum redlock__command command, uint32_t round_no, int64_t ttl_ms,
-                                int64_t now_ns)
+uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
+                                    struct redlock__grant *grant, enum redlock__command command,
+                                    uint32_t round_no, int64_t ttl_ms, int64_t now_ns)
 {
-    struct redlock__turn *turn = free_turn(engine);
+    struct redlock__turn *turn = free_turn(replicas);
     const struct redlock__name *name = grant->name;
     struct redlock__tag tag = {.owner = grant, .command = command, .round = round_no};
     struct redlock__bytes bytes;
@@ -123,9 +120,9 @@ uint32_t redlock__replicas_send(struct redlock__engine *engine, struct redlock__
     else
         redlock__encode_extend_writing(&bytes, name->key, name->len,
                                        redlock__grant_token(grant).hex, ttl_ms);
-    sent = bytes.len != 0 &&
-           redlock__side_request(engine, turn->side, &tag, &bytes,
-                                 redlock__engine_request_deadline(engine, grant, now_ns), now_ns);
+    sent = bytes.len != 0 && redlock__conn_set_request_aux(
+                                 replicas->conns, turn->side, &tag, &bytes,
+                                 redlock__fanout_deadline(replicas->conns, grant, now_ns), now_ns);
     redlock__bytes_free(&bytes);
     if (!sent)
         return 0;
@@ -133,39 +130,33 @@ uint32_t redlock__replicas_send(struct redlock__engine *engine, struct redlock__
     turn->command = command;
     turn->round_no = round_no;
     grant->requests++;
-    engine->stats.requests++;
     if (command == REDLOCK__CMD_SET) /* a removal over the other connection may overtake it */
         grant->moved |= UINT32_C(1) << THE_PRIMARY;
     return UINT32_C(1) << THE_PRIMARY;
 }
 
-static bool send_wait(struct redlock__engine *engine, struct redlock__turn *turn,
+static bool send_wait(struct redlock__replica_wait *replicas, struct redlock__turn *turn,
                       struct redlock__grant *grant, int64_t now_ns)
 {
-    struct redlock__replicas *replicas = &engine->replicas;
     struct redlock__tag tag = {
         .owner = grant, .command = REDLOCK__CMD_REPLICAS, .round = turn->round_no};
     struct redlock__bytes bytes;
-    int64_t until_ns = redlock__add(redlock__engine_request_deadline(engine, grant, now_ns),
+    int64_t until_ns = redlock__add(redlock__fanout_deadline(replicas->conns, grant, now_ns),
                                     redlock__ms_to_ns(replicas->timeout_ms));
     bool sent;
 
     redlock__encode_wait(&bytes, replicas->wanted, replicas->timeout_ms);
-    sent =
-        bytes.len != 0 && redlock__side_request(engine, turn->side, &tag, &bytes, until_ns, now_ns);
+    sent = bytes.len != 0 && redlock__conn_set_request_aux(replicas->conns, turn->side, &tag,
+                                                           &bytes, until_ns, now_ns);
     redlock__bytes_free(&bytes);
     grant->requests += sent;
-    engine->stats.requests += sent;
     return sent;
 }
 
-/* ---- news --------------------------------------------------------------- */
-
 /* Of WAIT: the vote that was held back. */
-static void judge(struct redlock__engine *engine, const struct redlock__turn *turn,
+static void judge(struct redlock__replica_wait *replicas, const struct redlock__turn *turn,
                   struct redlock__node_event *event, int64_t now_ns)
 {
-    const struct redlock__replicas *replicas = &engine->replicas;
     struct redlock__grant *grant = event->tag.owner;
     struct redlock__answer *answer = &event->answer;
     struct redlock__lease_news news = {.nodes = UINT32_C(1) << THE_PRIMARY,
@@ -173,7 +164,7 @@ static void judge(struct redlock__engine *engine, const struct redlock__turn *tu
                                        .round_no = event->tag.round,
                                        .vote = answer->vote,
                                        .text = answer->text,
-                                       .random = &engine->random};
+                                       .random = &replicas->leases->random};
 
     if (answer->vote == REDLOCK_VOTE_OURS && answer->value < (int64_t)replicas->wanted) {
         news.vote = REDLOCK_VOTE_ERROR;
@@ -184,10 +175,10 @@ static void judge(struct redlock__engine *engine, const struct redlock__turn *tu
                        replicas->timeout_ms);
     }
     redlock__lease_answer(grant->lease, &news, now_ns);
-    redlock__engine_work_on(engine, grant->lease);
+    redlock__lease_table_schedule(replicas->leases, grant->lease);
 }
 
-static void wait_news(struct redlock__engine *engine, struct redlock__turn *turn,
+static void wait_news(struct redlock__replica_wait *replicas, struct redlock__turn *turn,
                       struct redlock__node_event *event, int64_t now_ns)
 {
     struct redlock__grant *grant = event->tag.owner;
@@ -195,14 +186,14 @@ static void wait_news(struct redlock__engine *engine, struct redlock__turn *turn
 
     if (event->result != REDLOCK__RESULT_TIMEOUT) {
         grant->requests--;
-        set_idle(engine, turn, now_ns);
+        set_idle(replicas, turn, now_ns);
     }
     if (grant->lease != NULL && !told)
-        judge(engine, turn, event, now_ns);
-    redlock__grant_free_if_done(engine, grant);
+        judge(replicas, turn, event, now_ns);
+    redlock__claim_table_free_if_done(replicas->claims, grant);
 }
 
-static void round_news(struct redlock__engine *engine, struct redlock__turn *turn,
+static void round_news(struct redlock__replica_wait *replicas, struct redlock__turn *turn,
                        struct redlock__node_event *event, int64_t now_ns)
 {
     struct redlock__grant *grant = event->tag.owner;
@@ -211,10 +202,10 @@ static void round_news(struct redlock__engine *engine, struct redlock__turn *tur
     bool ours = answered && event->answer.vote == REDLOCK_VOTE_OURS;
 
     if (event->result != REDLOCK__RESULT_TIMEOUT)
-        set_idle(engine, turn, now_ns);
+        set_idle(replicas, turn, now_ns);
     if (ours && grant->lease != NULL && !grant->abandoned &&
         event->result == REDLOCK__RESULT_ANSWER) {
-        if (send_wait(engine, turn, grant, now_ns)) {
+        if (send_wait(replicas, turn, grant, now_ns)) {
             turn->busy = true;
             event->tag.round = 0;
         } else { /* nobody can acknowledge it: no lock */
@@ -223,35 +214,35 @@ static void round_news(struct redlock__engine *engine, struct redlock__turn *tur
         }
     }
     grant->requests++; /* until we are through with it */
-    redlock__engine_deliver(engine, THE_PRIMARY, event, now_ns);
+    redlock__claim_table_handle_event(replicas->claims, THE_PRIMARY, event, now_ns);
     if (ours && grant->abandoned && event->tag.command == REDLOCK__CMD_SET) {
         redlock__grant_landed(grant, THE_PRIMARY);
-        redlock__serve_removals(engine, grant, now_ns);
+        redlock__claim_table_send_due_releases(replicas->claims, grant, now_ns);
     }
     grant->requests--;
-    redlock__grant_free_if_done(engine, grant);
+    redlock__claim_table_free_if_done(replicas->claims, grant);
 }
 
 /* The primary's own connection may still lead to a server that has been replaced or restarted
  * since, and the side link to who is there now, or the other way round. Who was greeted last is
  * right; the other connection is made anew. Until then nothing is sent over either. */
-static void compare(struct redlock__engine *engine, const struct redlock__turn *turn,
+static void compare(struct redlock__replica_wait *replicas, const struct redlock__turn *turn,
                     int64_t now_ns)
 {
-    struct redlock__node *own = engine->nodes[THE_PRIMARY], *side = turn->side->node;
+    struct redlock__node *own = replicas->conns->nodes[THE_PRIMARY], *side = turn->side->node;
     const struct redlock__facts *first = redlock__node_facts(own);
     const struct redlock__facts *second = redlock__node_facts(side);
     bool side_is_newer = first->uptime_read_ns < second->uptime_read_ns;
 
-    if (redlock__engine_ready(engine) == 0 || !is_ready(turn) ||
+    if (redlock__conn_set_ready(replicas->conns) == 0 || !is_ready(turn) ||
         strcmp(first->run_id, second->run_id) == 0)
         return;
     redlock__node_fail(side_is_newer ? own : side, "another server answers there now", now_ns);
-    engine->news |= UINT32_C(1) << THE_PRIMARY;
-    engine->stirred |= REDLOCK__STIRRED;
+    replicas->conns->news |= UINT32_C(1) << THE_PRIMARY;
+    replicas->conns->stirred |= REDLOCK__STIRRED;
 }
 
-static bool pump(struct redlock__engine *engine, struct redlock__turn *turn, int64_t now_ns)
+static bool pump(struct redlock__replica_wait *replicas, struct redlock__turn *turn, int64_t now_ns)
 {
     struct redlock__side *side = turn->side;
     struct redlock__node_event event;
@@ -260,50 +251,50 @@ static bool pump(struct redlock__engine *engine, struct redlock__turn *turn, int
 
     while (redlock__node_pull(side->node, now_ns, &event)) {
         if (event.tag.command == REDLOCK__CMD_REPLICAS)
-            wait_news(engine, turn, &event, now_ns);
+            wait_news(replicas, turn, &event, now_ns);
         else
-            round_news(engine, turn, &event, now_ns);
+            round_news(replicas, turn, &event, now_ns);
         news = true;
     }
-    compare(engine, turn, now_ns);
+    compare(replicas, turn, now_ns);
     phase = redlock__node_phase(side->node);
     news = news || phase != side->phase;
     side->phase = phase;
     if (news && !turn->busy && is_ready(turn))
-        call_next(engine, now_ns);
+        call_next(replicas, now_ns);
     return news;
 }
 
-bool redlock__replicas_pump(struct redlock__engine *engine, int64_t now_ns)
+bool redlock__replica_wait_pump(struct redlock__replica_wait *replicas, int64_t now_ns)
 {
     bool news = false;
 
     for (uint32_t i = 0; i < REDLOCK__TURNS; i++)
-        if (engine->replicas.turns[i].side != NULL)
-            news |= pump(engine, &engine->replicas.turns[i], now_ns);
+        if (replicas->turns[i].side != NULL)
+            news |= pump(replicas, &replicas->turns[i], now_ns);
     return news;
 }
 
-bool redlock__replicas_owed(const struct redlock__engine *engine)
+bool redlock__replica_wait_owed(const struct redlock__replica_wait *replicas)
 {
     for (uint32_t i = 0; i < REDLOCK__TURNS; i++)
-        if (engine->replicas.turns[i].busy)
+        if (replicas->turns[i].busy)
             return true;
     return false;
 }
 
-void redlock__replicas_handle_deadline(struct redlock__engine *engine, int64_t now_ns)
+void redlock__replica_wait_handle_deadline(struct redlock__replica_wait *replicas, int64_t now_ns)
 {
     for (uint32_t i = 0; i < REDLOCK__TURNS; i++) {
-        struct redlock__turn *turn = &engine->replicas.turns[i];
+        struct redlock__turn *turn = &replicas->turns[i];
 
         if (turn->side == NULL || turn->busy)
             continue;
         if (now_ns >= turn->idle_until_ns) {
-            redlock__side_leave(engine, turn->side, now_ns);
+            redlock__conn_set_close_aux(replicas->conns, turn->side, now_ns);
             turn->side = NULL;
         } else {
-            redlock__engine_touch(engine, turn->idle_until_ns);
+            redlock__alarm_schedule(replicas->alarm, turn->idle_until_ns);
         }
     }
 }

@@ -10,14 +10,16 @@
  * WAIT speaks of the last write of its own connection; so both go over the same one, and an extend
  * writes even where it changes nothing.
  */
-#ifndef REDLOCK__REPLICAS_H
-#define REDLOCK__REPLICAS_H
+#ifndef REDLOCK__REPLICA_WAIT_H
+#define REDLOCK__REPLICA_WAIT_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "command.h"
-#include "side.h"
+#include "alarm.h"
+#include "claim_table.h"
+#include "conn_set.h"
+#include "lease_table.h"
 
 enum {
     REDLOCK__TURNS = 8 /* operations of one client that wait for replicas at the same time */
@@ -34,7 +36,12 @@ struct redlock__turn {
     int64_t idle_until_ns;
 };
 
-struct redlock__replicas {
+struct redlock__replica_wait {
+    struct redlock__alarm *alarm;
+    struct redlock__conn_set *conns;
+    struct redlock__lease_table *leases;
+    struct redlock__claim_table *claims;
+
     uint32_t wanted; /* 0: none of this applies */
     int64_t timeout_ms;
     uint32_t arrivals;
@@ -42,16 +49,19 @@ struct redlock__replicas {
 };
 
 /* Whether a round may begin: there is a free connection for it, or no use in waiting for one. */
-bool redlock__replicas_gate(struct redlock__engine *engine, struct redlock__lease *lease,
-                            int64_t now_ns);
+bool redlock__replica_wait_gate(struct redlock__replica_wait *replicas,
+                                struct redlock__lease *lease, int64_t now_ns);
+
 /* Sends SET or EXTEND to the one primary. The mask of those that took it. */
-uint32_t redlock__replicas_send(struct redlock__engine *engine, struct redlock__grant *grant,
-                                enum redlock__command command, uint32_t round_no, int64_t ttl_ms,
-                                int64_t now_ns);
+uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
+                                    struct redlock__grant *grant, enum redlock__command command,
+                                    uint32_t round_no, int64_t ttl_ms, int64_t now_ns);
+
+bool redlock__replica_wait_pump(struct redlock__replica_wait *replicas, int64_t now_ns);
 
 /* Some answer is owed. */
-bool redlock__replicas_owed(const struct redlock__engine *engine);
-bool redlock__replicas_pump(struct redlock__engine *engine, int64_t now_ns);
-void redlock__replicas_handle_deadline(struct redlock__engine *engine, int64_t now_ns);
+bool redlock__replica_wait_owed(const struct redlock__replica_wait *replicas);
+
+void redlock__replica_wait_handle_deadline(struct redlock__replica_wait *replicas, int64_t now_ns);
 
 #endif
