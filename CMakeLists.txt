@@ -87,14 +87,9 @@ add_library(redlock_objects OBJECT
     src/fence.c
     src/fleet.c
     src/grant.c
-    src/greeting.c
     src/handle.c
-    src/hold.c
-    src/inspection.c
     src/inspector.c
     src/io.c
-    src/io_link.c
-    src/io_watch.c
     src/lease.c
     src/lease_table.c
     src/load.c
@@ -104,13 +99,11 @@ add_library(redlock_objects OBJECT
     src/member.c
     src/monitor.c
     src/node.c
-    src/node_output.c
     src/options.c
     src/outcome.c
     src/pause.c
     src/provision.c
     src/queue.c
-    src/record.c
     src/replica_wait.c
     src/replies.c
     src/resolver.c

@@ -22,7 +22,7 @@
 #include <stdint.h>
 
 #include "conn_set.h"
-#include "inspection.h"
+#include "inspector.h"
 #include "lease.h"
 #include "log.h"
 #include "node.h"

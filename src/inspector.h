@@ -6,9 +6,35 @@
 
 #include "alarm.h"
 #include "conn_set.h"
-#include "inspection.h"
 #include "lease_table.h"
 #include "monitor.h"
+
+struct redlock__inspection {
+    struct redlock__inspection *next; /* in the engine's list */
+    struct redlock__name *name;
+    uint32_t n;
+    uint32_t requests; /* on their way, carrying this */
+    uint32_t owed;     /* primaries still to answer */
+    bool started;
+    bool forgotten;  /* nobody will look; freed with the last request */
+    int64_t gate_ns; /* starts no later */
+    int64_t start_ns;
+    redlock_node_result nodes[]; /* n; addresses are the facade's to fill */
+};
+
+/* A primary's answer to GET or PTTL, or SILENT, or DOWN. PTTL goes out behind GET. */
+void redlock__inspection_answer(struct redlock__inspection *inspection, uint32_t node,
+                                enum redlock__command command, const struct redlock__answer *answer,
+                                int64_t now_ns);
+
+/* The majority's verdict. */
+void redlock__inspection_sum_up(const struct redlock__inspection *inspection, uint32_t quorum,
+                                redlock_inspection *sum);
+
+/* Check that `quorum` of the `counted` nodes store `owner`, and mark those that do as OURS.
+ * Returns REDLOCK_OK, REDLOCK_LOST, or REDLOCK_NO_QUORUM if too few replied to decide. */
+int redlock__inspection_verify(struct redlock__inspection *inspection, const char *owner,
+                               uint32_t counted, uint32_t quorum);
 
 struct redlock__inspector {
     struct redlock__alarm *alarm;

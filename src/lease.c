@@ -1,4 +1,10 @@
 /*
+ * See record.h.
+ */
+/*
+ * See hold.h. Each counted primary has an end of its own; the hold ends with the quorum-th latest.
+ */
+/*
  * See lease.h. Source: redis.io, "Distributed Locks with Redis" for acquire and
  * release; the counted set of an extend, which that page leaves open, is our own and
  * argued for in docs/safety.md.
@@ -16,9 +22,211 @@
 #include <string.h>
 
 #include "fence.h"
-#include "hold.h"
 #include "pause.h"
 #include "validity.h"
+
+static void clear_votes(struct redlock__lease *lease)
+{
+    for (uint32_t i = 0; i < lease->n; i++) {
+        struct redlock__lease_node *node = &lease->nodes[i];
+
+        free(node->text);
+        *node = (struct redlock__lease_node){
+            .end_ns = node->end_ns, .elapsed_us = -1, .vote = REDLOCK_VOTE_NONE};
+    }
+}
+
+void redlock__lease_record(struct redlock__lease *lease, uint32_t nodes, redlock_vote vote,
+                           const char *text, int64_t now_ns)
+{
+    int64_t elapsed_us = redlock__min((now_ns - lease->round.start_ns) / 1000, INT32_MAX);
+    bool replied = vote == REDLOCK_VOTE_OURS || vote == REDLOCK_VOTE_FREE ||
+                   vote == REDLOCK_VOTE_OTHER_OWNER || vote == REDLOCK_VOTE_ERROR;
+
+    for (; nodes != 0; nodes &= nodes - 1) {
+        struct redlock__lease_node *node = &lease->nodes[redlock__first(nodes)];
+
+        free(node->text);
+        node->text = text[0] != '\0' ? strndup(text, REDLOCK_TEXT_LEN - 1) : NULL;
+        node->vote = vote;
+        node->elapsed_us = replied ? (int32_t)elapsed_us : -1;
+    }
+}
+
+const char *redlock__lease_text(const struct redlock__lease *lease, uint32_t node)
+{
+    if (lease->nodes[node].text != NULL)
+        return lease->nodes[node].text;
+    if (lease->round_no != 0 && lease->nodes[node].vote == REDLOCK_VOTE_NONE)
+        return "no answer before the verdict";
+    return "";
+}
+
+static bool has(uint32_t nodes, uint32_t i)
+{
+    return (nodes >> i & 1) != 0;
+}
+
+static void finish_operation(struct redlock__lease *lease, int result)
+{
+    if (lease->op == REDLOCK__OP_NONE)
+        return;
+    lease->op = REDLOCK__OP_NONE;
+    lease->result = result;
+    lease->events |= REDLOCK__EVENT_BIT_DONE;
+}
+
+static void lose_lease(struct redlock__lease *lease, int reason)
+{
+    lease->state = REDLOCK__LEASE_LOST;
+    lease->outlived = reason == REDLOCK_EXPIRED;
+    lease->deadline_ns = 0;
+    lease->renew_ns = REDLOCK__NEVER;
+    lease->events &= ~(uint32_t)REDLOCK__EVENT_BIT_SHORTENED; /* LOST supersedes it */
+    /* The application may rely on a deadline that it read earlier, so the keys stay until
+     * promised_ns. An exported token is dropped at once, because dropping it deletes nothing. */
+    lease->wants = lease->grant->shared ? REDLOCK__WANT_ABANDON : 0;
+    lease->events |= REDLOCK__EVENT_BIT_LOST;
+    finish_operation(lease, reason);
+}
+
+static int missing_key_reason(const struct redlock__lease *lease, bool other_owner)
+{
+    return lease->promised_ns != 0 || other_owner ? REDLOCK_LOST : REDLOCK_EXPIRED;
+}
+
+static bool has_counted_set(const struct redlock__lease *lease)
+{
+    return (lease->state == REDLOCK__LEASE_RENEWING || lease->state == REDLOCK__LEASE_HELD ||
+            lease->state == REDLOCK__LEASE_ADOPTED) &&
+           lease->op != REDLOCK__OP_RELEASE;
+}
+
+int64_t redlock__lease_longest_ttl_ms(const struct redlock__lease *lease)
+{
+    return has_counted_set(lease) ? redlock__max(lease->ttl_ms, lease->extend_ttl_ms)
+                                  : lease->ttl_ms;
+}
+
+bool redlock__lease_held(const struct redlock__lease *lease, int64_t now_ns)
+{
+    return redlock__is_held(lease->deadline_ns, now_ns, lease->min_validity_ms);
+}
+
+/* ---- until when --------------------------------------------------------- */
+
+static void set_node_expiry(struct redlock__lease *lease, uint32_t nodes, int64_t ttl_ms)
+{
+    for (; nodes != 0; nodes &= nodes - 1) {
+        uint32_t i = redlock__first(nodes);
+        int64_t end_ns = redlock__deadline(lease->round.start_ns, ttl_ms, lease->node_ppm[i]);
+
+        lease->nodes[i].end_ns = redlock__add(end_ns, -lease->nodes[i].shift_ns);
+    }
+}
+
+/* How many of those counted keep the key until then, or longer. */
+static uint32_t keep_until(const struct redlock__lease *lease, int64_t end_ns)
+{
+    uint32_t keep = 0;
+
+    for (uint32_t rest = lease->counted; rest != 0; rest &= rest - 1)
+        keep += lease->nodes[redlock__first(rest)].end_ns >= end_ns;
+    return keep;
+}
+
+/* Return the latest time at which a quorum of counted nodes still has the key, or 0 if too few
+ * nodes are counted. */
+static int64_t quorum_end(const struct redlock__lease *lease)
+{
+    int64_t best_ns = INT64_MIN;
+
+    if (redlock__count(lease->counted) < lease->quorum)
+        return 0;
+    for (uint32_t rest = lease->counted; rest != 0; rest &= rest - 1) {
+        int64_t end_ns = lease->nodes[redlock__first(rest)].end_ns;
+
+        if (end_ns > best_ns && keep_until(lease, end_ns) >= lease->quorum)
+            best_ns = end_ns;
+    }
+    return best_ns;
+}
+
+/* Change the deadline, and notify the application if it moves earlier. */
+static void move_deadline(struct redlock__lease *lease, int64_t deadline_ns)
+{
+    if (deadline_ns < lease->deadline_ns)
+        lease->events |= REDLOCK__EVENT_BIT_SHORTENED;
+    lease->deadline_ns = deadline_ns;
+}
+
+static void update_deadline(struct redlock__lease *lease)
+{
+    move_deadline(lease, redlock__min(quorum_end(lease), lease->cap_ns));
+    lease->promised_ns = redlock__max(lease->promised_ns, lease->deadline_ns);
+}
+
+static void lower_deadline(struct redlock__lease *lease, int64_t deadline_ns)
+{
+    for (uint32_t i = 0; i < lease->n; i++)
+        lease->nodes[i].end_ns = redlock__min(lease->nodes[i].end_ns, deadline_ns);
+    move_deadline(lease, redlock__min(lease->deadline_ns, deadline_ns));
+}
+
+/* Lower the deadline after a node lost the key or its clock jumped. The scheduled renewal may now
+ * be too late, so renew immediately. A running extend round schedules its own successor. */
+static void recount(struct redlock__lease *lease, int64_t now_ns)
+{
+    int64_t end_ns = quorum_end(lease);
+
+    if (lease->deadline_ns == 0)
+        return;
+    if (end_ns < lease->deadline_ns) {
+        move_deadline(lease, end_ns);
+        if (lease->renews && lease->state == REDLOCK__LEASE_HELD)
+            lease->renew_ns = now_ns;
+    }
+    if (!redlock__lease_held(lease, now_ns))
+        lose_lease(lease, REDLOCK_LOST);
+}
+
+/* ---- what takes primaries away ------------------------------------------ */
+
+/* A lease without a quorum to count on can't ever be extended. */
+static void remove_from_counted_set(struct redlock__lease *lease, uint32_t nodes, int64_t now_ns)
+{
+    lease->counted &= ~nodes;
+    lease->awaited &= ~nodes;
+    if (!has_counted_set(lease))
+        return;
+    lease->may_join &= ~nodes;
+    if (redlock__count(lease->counted) < lease->quorum)
+        lose_lease(lease, missing_key_reason(lease, lease->seen_foreign));
+    else
+        recount(lease, now_ns);
+}
+
+void redlock__lease_stepped(struct redlock__lease *lease, uint32_t node, int64_t step_ns,
+                            int64_t now_ns)
+{
+    if (!has_counted_set(lease) && lease->state != REDLOCK__LEASE_ACQUIRING)
+        return;
+    lease->nodes[node].end_ns = redlock__add(lease->nodes[node].end_ns, -step_ns);
+    lease->nodes[node].shift_ns = redlock__add(lease->nodes[node].shift_ns, step_ns);
+    if (has_counted_set(lease))
+        recount(lease, now_ns);
+}
+
+int redlock__lease_margin(const struct redlock__lease *lease, int64_t now_ns)
+{
+    uint32_t keep = 0;
+
+    if (!redlock__lease_held(lease, now_ns))
+        return -1;
+    for (uint32_t i = 0; i < lease->n; i++)
+        keep += has(lease->counted, i) && lease->nodes[i].end_ns > now_ns;
+    return (int)keep - (int)lease->quorum;
+}
 
 enum {
     JOIN_PARTS = 64 /* of a ttl: a renewal begins one of them early, to leave with another */
@@ -70,7 +278,7 @@ static void begin_round(struct redlock__lease *lease, enum redlock__command comm
     lease->slowed = false;
     lease->round_command = command;
     redlock__round_begin(&lease->round, lease->quorum, counted, all_nodes(lease), now_ns);
-    redlock__lease_begin_record(lease);
+    clear_votes(lease);
 }
 
 /* It goes on with the attempt: by its time, and with what steps took since then. */
@@ -147,7 +355,7 @@ static void give_up_acquire(struct redlock__lease *lease, int reason)
 {
     lease->state = REDLOCK__LEASE_ENDED;
     lease->fence = 0; /* which may not be settled */
-    redlock__hold_finish(lease, reason);
+    finish_operation(lease, reason);
 }
 
 static void pause_or_give_up(struct redlock__lease *lease, int reason, uint64_t *random,
@@ -209,8 +417,8 @@ static void attempt_over(struct redlock__lease *lease, uint64_t *random, int64_t
     start_cap(lease);
     lease->counted = (lease->counted | round->ours) & round->counted;
     lease->awaited &= round->counted;
-    redlock__hold_keep(lease, lease->counted | lease->awaited, lease->ttl_ms);
-    redlock__hold_set_deadline(lease);
+    set_node_expiry(lease, lease->counted | lease->awaited, lease->ttl_ms);
+    update_deadline(lease);
     if (!redlock__is_held(lease->deadline_ns, now_ns, lease->min_validity_ms)) {
         lease->deadline_ns = lease->promised_ns = 0;
         lease->cap_ns = REDLOCK__NEVER;
@@ -219,7 +427,7 @@ static void attempt_over(struct redlock__lease *lease, uint64_t *random, int64_t
     }
     lease->state = REDLOCK__LEASE_HELD;
     schedule_renewal(lease, lease->round.start_ns, part_ns(lease, lease->ttl_ms, 3));
-    redlock__hold_finish(lease, REDLOCK_OK);
+    finish_operation(lease, REDLOCK_OK);
 }
 
 /* ---- extend ------------------------------------------------------------- */
@@ -238,7 +446,7 @@ void redlock__lease_start_extend(struct redlock__lease *lease, int64_t ttl_ms)
     lease->op = REDLOCK__OP_EXTEND;
     lease->result = REDLOCK_PENDING;
     if (lease->state == REDLOCK__LEASE_LOST) {
-        redlock__hold_finish(lease, redlock__lease_lost_reason(lease));
+        finish_operation(lease, redlock__lease_lost_reason(lease));
         return;
     }
     lease->wanted_ttl_ms = ttl_ms;
@@ -249,7 +457,7 @@ void redlock__lease_lower(struct redlock__lease *lease, uint32_t drift_ppm, int6
 {
     int64_t ttl_ms = lease->op == REDLOCK__OP_EXTEND ? lease->wanted_ttl_ms : lease->ttl_ms;
 
-    redlock__hold_lower(lease, redlock__deadline(now_ns, ttl_ms, drift_ppm));
+    lower_deadline(lease, redlock__deadline(now_ns, ttl_ms, drift_ppm));
 }
 
 void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t counting, int64_t now_ns)
@@ -271,8 +479,8 @@ void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t counting
 static void take_in(struct redlock__lease *lease, uint32_t answered)
 {
     lease->counted |= lease->round.ours & lease->may_join & answered;
-    redlock__hold_keep(lease, lease->counted & lease->round.ours & answered, lease->extend_ttl_ms);
-    redlock__hold_set_deadline(lease);
+    set_node_expiry(lease, lease->counted & lease->round.ours & answered, lease->extend_ttl_ms);
+    update_deadline(lease);
     if (lease->adopted)
         return;
     lease->refill |= lease->round.free & answered & ~lease->grant->unanswered;
@@ -290,7 +498,7 @@ static void extend_failed(struct redlock__lease *lease, int64_t now_ns)
     if (was_held)
         schedule_renewal(lease, now_ns, part_ns(lease, ttl_ms, 10));
     if (!lease->automatic) {
-        redlock__hold_finish(lease, REDLOCK_NO_QUORUM);
+        finish_operation(lease, REDLOCK_NO_QUORUM);
         return;
     }
     if (!lease->failing)
@@ -310,7 +518,7 @@ static void extend_over(struct redlock__lease *lease, int64_t now_ns)
     take_in(lease, all_nodes(lease));
     schedule_renewal(lease, lease->round.start_ns, part_ns(lease, lease->ttl_ms, 3));
     if (!redlock__is_held(lease->deadline_ns, now_ns, lease->min_validity_ms)) {
-        redlock__hold_lose(lease, REDLOCK_EXPIRED);
+        lose_lease(lease, REDLOCK_EXPIRED);
         return;
     }
     lease->state = REDLOCK__LEASE_HELD;
@@ -318,7 +526,7 @@ static void extend_over(struct redlock__lease *lease, int64_t now_ns)
     if (lease->automatic)
         lease->events |= REDLOCK__EVENT_BIT_RENEWED;
     else
-        redlock__hold_finish(lease, REDLOCK_OK);
+        finish_operation(lease, REDLOCK_OK);
 }
 
 /* An answer to any extend of this lease, also to an earlier round: a primary answers in
@@ -326,13 +534,13 @@ static void extend_over(struct redlock__lease *lease, int64_t now_ns)
 static void note_extend_answer(struct redlock__lease *lease, uint32_t nodes, redlock_vote vote,
                                int64_t now_ns)
 {
-    if (!redlock__hold_exists(lease))
+    if (!has_counted_set(lease))
         return;
     if (vote == REDLOCK_VOTE_OTHER_OWNER)
         lease->seen_foreign = true;
     if (vote == REDLOCK_VOTE_FREE || vote == REDLOCK_VOTE_OTHER_OWNER ||
         redlock__count(lease->counted) < lease->quorum)
-        redlock__hold_uncount(lease, nodes, now_ns);
+        remove_from_counted_set(lease, nodes, now_ns);
 }
 
 /* ---- release ------------------------------------------------------------ */
@@ -345,7 +553,7 @@ void redlock__lease_start_release(struct redlock__lease *lease)
     if (lease->state == REDLOCK__LEASE_LOST) {
         lease->state = REDLOCK__LEASE_ENDED;
         lease->wants = lease->grant != NULL ? REDLOCK__WANT_ABANDON : 0;
-        redlock__hold_finish(lease, redlock__lease_lost_reason(lease));
+        finish_operation(lease, redlock__lease_lost_reason(lease));
         return;
     }
     lease->wants = REDLOCK__WANT_RELEASE;
@@ -369,12 +577,12 @@ static void release_over(struct redlock__lease *lease)
 
     if (round->verdict == REDLOCK__ROUND_BUSY) {
         if (((round->free | round->foreign) & lease->counted) != 0)
-            result = redlock__hold_missing_reason(lease, round->foreign != 0);
+            result = missing_key_reason(lease, round->foreign != 0);
         else if ((round->owed & lease->counted) != 0)
             return;
     }
     lease->state = REDLOCK__LEASE_ENDED;
-    redlock__hold_finish(lease, result);
+    finish_operation(lease, result);
 }
 
 /* ---- news --------------------------------------------------------------- */
@@ -412,7 +620,7 @@ static void note_number(struct redlock__lease *lease, const struct redlock__leas
     if (news->round_no == lease->round_no) {
         lease->nodes[redlock__first(news->nodes)].fence = news->number;
     }
-    if (!redlock__hold_exists(lease) || lease->fence == 0)
+    if (!has_counted_set(lease) || lease->fence == 0)
         return;
     /* It has the token already, or can't be lowered to it. */
     if (news->number >= lease->fence)
@@ -434,7 +642,7 @@ static void note_acquire_reply(struct redlock__lease *lease, const struct redloc
     lease->awaited &= ~nodes;
     if (news->vote == REDLOCK_VOTE_OURS && now_ns <= lease->grant_timeout_ns) {
         lease->counted |= nodes;
-    } else if (redlock__hold_exists(lease) && lease->state == REDLOCK__LEASE_RENEWING &&
+    } else if (has_counted_set(lease) && lease->state == REDLOCK__LEASE_RENEWING &&
                redlock__round_exclude(&lease->round, nodes)) {
         extend_over(lease, now_ns);
     }
@@ -465,12 +673,12 @@ void redlock__lease_answer(struct redlock__lease *lease, const struct redlock__l
 void redlock__lease_forgotten(struct redlock__lease *lease, uint32_t node, uint64_t *random,
                               int64_t now_ns)
 {
-    if (!redlock__hold_exists(lease) && lease->state != REDLOCK__LEASE_ACQUIRING)
+    if (!has_counted_set(lease) && lease->state != REDLOCK__LEASE_ACQUIRING)
         return;
     if (lease->nodes[node].vote == REDLOCK_VOTE_OURS || (lease->round.owed >> node & 1) != 0)
         redlock__lease_record(lease, UINT32_C(1) << node, REDLOCK_VOTE_DOWN,
                               "it restarted or was flushed since", now_ns);
-    redlock__hold_uncount(lease, UINT32_C(1) << node, now_ns);
+    remove_from_counted_set(lease, UINT32_C(1) << node, now_ns);
     if (redlock__round_answer(&lease->round, UINT32_C(1) << node, REDLOCK_VOTE_DOWN))
         round_over(lease, random, now_ns);
 }
@@ -494,13 +702,13 @@ void redlock__lease_stop(struct redlock__lease *lease, int reason)
             lease->deadline_ns < lease->cap_ns)
             lease->wants |= REDLOCK__WANT_EXTEND;
         lease->automatic = true;
-        redlock__hold_finish(lease, reason);
+        finish_operation(lease, reason);
         break;
     case REDLOCK__OP_RELEASE:
         if (lease->state != REDLOCK__LEASE_RELEASING)
             lease->wants = REDLOCK__WANT_ABANDON;
         lease->state = REDLOCK__LEASE_ENDED;
-        redlock__hold_finish(lease, reason);
+        finish_operation(lease, reason);
         break;
     }
 }
@@ -518,7 +726,7 @@ void redlock__lease_start_detach(struct redlock__lease *lease)
     lease->renews = false;
     if (lease->op != REDLOCK__OP_EXTEND)
         lease->wants &= ~(uint32_t)REDLOCK__WANT_EXTEND;
-    if (!redlock__hold_exists(lease))
+    if (!has_counted_set(lease))
         return;
     lease->renew_ns = REDLOCK__NEVER;
     lease->detaching = true;
@@ -593,7 +801,7 @@ void redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *rand
         return;
     }
     if (now_ns >= hold_end(lease))
-        redlock__hold_lose(lease, REDLOCK_EXPIRED);
+        lose_lease(lease, REDLOCK_EXPIRED);
     if (lease->state == REDLOCK__LEASE_LOST) {
         if (now_ns >= lease->promised_ns)
             lease->wants = REDLOCK__WANT_ABANDON;

@@ -31,7 +31,6 @@
 
 #include "command.h"
 #include "grant.h"
-#include "record.h"
 #include "redlock.h"
 #include "round.h"
 #include "timers.h"
@@ -237,5 +236,12 @@ int64_t redlock__lease_next_deadline(const struct redlock__lease *lease);
 bool redlock__lease_join_renewal(struct redlock__lease *lease, int64_t now_ns);
 /* Loss first, then the wait's end, then renewal. */
 void redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random, int64_t now_ns);
+
+/* Record the vote of `nodes` with a copy of `text`. If out of memory, only the text is lost. */
+void redlock__lease_record(struct redlock__lease *lease, uint32_t nodes, redlock_vote vote,
+                           const char *text, int64_t now_ns);
+
+/* Return the reason for a node's vote, or "". The string is valid until the lease changes. */
+const char *redlock__lease_text(const struct redlock__lease *lease, uint32_t node);
 
 #endif

@@ -1,4 +1,11 @@
 /*
+ * The output buffer of a connection.
+ */
+/*
+ * What is said first on a connection, and what comes of it: who we are, and what is to be known of
+ * the primary before the first vote. See node_state.h.
+ */
+/*
  * One connection as a machine without I/O.
  *
  * Queue. Every request without an answer has an entry in one ring, in the order written, and a
@@ -17,13 +24,185 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <stdarg.h>
+#include <stdbool.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "node_state.h"
 #include "random.h"
+#include "replies.h"
+#include "ring.h"
 #include "validity.h"
+
+struct redlock__node {
+    enum redlock__node_phase phase;
+    uint32_t changes;                /* number of phase changes */
+    enum redlock__node_task closing; /* CLOSE or ABORT until the driver takes it, otherwise NONE */
+    int64_t retry_ns;                /* time of the next connect, while DOWN */
+    int64_t deadline_ns;             /* lower bound of the next deadline */
+    struct redlock__node_config config;
+    char text[REDLOCK_TEXT_LEN];
+
+    struct redlock__ring ring; /* dropped ones included */
+    uint32_t dropped;          /* at the head */
+    uint32_t greeting;         /* greeting commands owed: behind the dropped */
+    bool uneven;        /* requests may be dropped or overdue, which is told before answers */
+    int64_t overdue_ns; /* deadlines up to here are missed: as last told */
+    struct redlock__facts facts;
+    char select_error[REDLOCK_TEXT_LEN];    /* reported at the end of the handshake, or "" */
+    char handshake_error[REDLOCK_TEXT_LEN]; /* the latest handshake reply if it was an error, or ""
+                                             */
+
+    char *out; /* the bytes from out_head to out_tail are unsent */
+    size_t out_size, out_head, out_tail;
+    uint64_t end;  /* bytes of this connection's output so far */
+    uint64_t sent; /* of those, taken by the driver */
+
+    struct redlock__replies replies; /* of this connection */
+    int64_t received_ns;             /* when the last byte came */
+
+    int64_t connecting_since_ns; /* of the present or last connect */
+    bool securing;               /* in it: only the handshake of TLS is missing */
+    int64_t lookup_deadline_ns;  /* REDLOCK__NEVER unless the lookup timer is running */
+    int64_t ready_since_ns;
+    int64_t pause_ms; /* before the connect after the next failure; 0: at once */
+    uint64_t random;
+    uint64_t connects, disconnects;
+};
+
+#define FIRST_OUT ((size_t)4096)
+
+/* Make room for `len` more bytes. Returns false if out of memory. */
+static bool reserve_output(struct redlock__node *node, size_t len)
+{
+    size_t size = node->out_size == 0 ? FIRST_OUT : node->out_size;
+    char *out;
+
+    while (size - node->out_tail < len)
+        size *= 2;
+    if (size == node->out_size)
+        return true;
+    out = realloc(node->out, size);
+    if (out == NULL)
+        return false;
+    node->out = out;
+    node->out_size = size;
+    return true;
+}
+
+static bool append_request(struct redlock__node *node, const struct redlock__tag *tag,
+                           const struct redlock__bytes *bytes, int64_t deadline_ns, int64_t now_ns)
+{
+    struct redlock__pending *pending;
+
+    if (bytes->len == 0 || !redlock__ring_reserve(&node->ring) || !reserve_output(node, bytes->len))
+        return false;
+    pending = redlock__ring_push(&node->ring, deadline_ns);
+    pending->tag = *tag;
+    pending->queued_ns = now_ns;
+    pending->begin = node->end;
+    memcpy(node->out + node->out_tail, bytes->data, bytes->len);
+    node->out_tail += bytes->len;
+    node->end += bytes->len;
+    return true;
+}
+
+const char *redlock__node_output(const struct redlock__node *node, size_t *len)
+{
+    *len = node->out_tail - node->out_head;
+    return *len > 0 ? node->out + node->out_head : "";
+}
+
+void redlock__node_sent(struct redlock__node *node, size_t len)
+{
+    size_t rest = node->out_tail - node->out_head - len;
+
+    assert(len <= node->out_tail - node->out_head);
+    node->sent += len;
+    node->out_head += len;
+    /* Compact only after more than half has been sent, so that copying takes linear time. */
+    if (rest >= node->out_head)
+        return;
+    memcpy(node->out, node->out + node->out_head, rest);
+    node->out_head = 0;
+    node->out_tail = rest;
+}
+
+/* Queue a handshake command if the node supports it, and free `bytes`. Return false if out of
+ * memory. */
+static bool greet(struct redlock__node *node, enum redlock__command command,
+                  struct redlock__bytes *bytes, int64_t now_ns)
+{
+    struct redlock__tag tag = {.command = command};
+    bool queued;
+
+    if (!redlock__node_supports(node, command)) {
+        redlock__facts_skip(&node->facts, command, "disabled by ?proxy=1");
+        redlock__bytes_free(bytes);
+        return true;
+    }
+    queued = append_request(node, &tag, bytes, REDLOCK__NEVER, now_ns);
+    node->greeting += queued ? 1 : 0;
+    redlock__bytes_free(bytes);
+    return queued;
+}
+
+/* What we want to know before the first vote. The clock comes last: nothing slow in between. */
+static const enum redlock__command introduction[] = {
+    REDLOCK__CMD_INFO_SERVER, REDLOCK__CMD_INFO_REPLICATION, REDLOCK__CMD_INFO_MEMORY,
+    REDLOCK__CMD_SETTINGS,    REDLOCK__CMD_MARKER,           REDLOCK__CMD_FLOOR,
+    REDLOCK__CMD_TIME};
+
+static bool send_handshake(struct redlock__node *node, int64_t now_ns)
+{
+    const struct redlock__node_config *c = &node->config;
+    const char *name = c->client_name != NULL ? c->client_name : "";
+    struct redlock__bytes bytes;
+    if (c->password != NULL &&
+        !greet(node, REDLOCK__CMD_AUTH, redlock__encode_auth(&bytes, c->user, c->password), now_ns))
+        return false;
+    if (c->database != 0 &&
+        !greet(node, REDLOCK__CMD_SELECT, redlock__encode_select(&bytes, c->database), now_ns))
+        return false;
+    if (!greet(node, REDLOCK__CMD_SETNAME, redlock__encode_setname(&bytes, name), now_ns))
+        return false;
+    for (size_t i = 0; !c->plain && i < sizeof(introduction) / sizeof(introduction[0]); i++)
+        if (!greet(node, introduction[i], redlock__encode_fact(&bytes, introduction[i]), now_ns))
+            return false;
+    return true;
+}
+
+static bool read_handshake_reply(struct redlock__node *node, const struct redisReply *reply,
+                                 int64_t now_ns, struct redlock__answer *answer)
+{
+    const struct redlock__pending asked = *redlock__ring_at(&node->ring, 0);
+
+    redlock__ring_pop(&node->ring);
+    redlock__decode(asked.tag.command, reply, answer);
+    redlock__facts_take(&node->facts, asked.tag.command, reply, asked.queued_ns, now_ns);
+    node->handshake_error[0] = '\0';
+    if (reply->type == REDIS_REPLY_ERROR) {
+        redlock__printable(node->handshake_error, sizeof node->handshake_error, reply->str,
+                           reply->len);
+        redlock__conceal(node->handshake_error, sizeof node->handshake_error,
+                         node->config.password);
+    }
+    node->greeting--;
+    /* Cluster nodes and Sentinels have no SELECT. Let INFO identify them, so that they are reported
+     * as misconfigured rather than unreachable. They never vote. */
+    if (asked.tag.command == REDLOCK__CMD_SELECT &&
+        (redlock__error_is_from_cluster(answer->text) || redlock__is_refusal(answer->text))) {
+        memcpy(node->select_error, answer->text, sizeof node->select_error);
+        return true;
+    }
+    if (node->greeting == 0 && node->select_error[0] != '\0' &&
+        node->facts.mode == REDLOCK__SERVER_STANDALONE) {
+        memcpy(answer->text, node->select_error, sizeof answer->text);
+        return false;
+    }
+    return answer->vote == REDLOCK_VOTE_OURS;
+}
 
 /* ---- queue and output --------------------------------------------------- */
 
@@ -192,7 +371,7 @@ static void greeting_answered(struct redlock__node *node, const struct redisRepl
 {
     struct redlock__answer answer;
 
-    if (!redlock__greeting_answered(node, reply, now_ns, &answer))
+    if (!read_handshake_reply(node, reply, now_ns, &answer))
         fail_refused(node, &answer, now_ns);
     else if (node->greeting == 0)
         enter(node, REDLOCK__NODE_PHASE_READY, now_ns);
@@ -415,7 +594,7 @@ bool redlock__node_request(struct redlock__node *node, const struct redlock__tag
         fail(node, now_ns, "more than %d bytes waiting to be sent", REDLOCK__NODE_MAX_OUT);
         return false;
     }
-    if (!redlock__node_append(node, tag, bytes, deadline_ns, now_ns))
+    if (!append_request(node, tag, bytes, deadline_ns, now_ns))
         return false;
     set_deadline(node, next_deadline(node));
     return true;
@@ -527,7 +706,7 @@ void redlock__node_connected(struct redlock__node *node, int64_t now_ns)
         return;
     enter(node, REDLOCK__NODE_PHASE_GREETING, now_ns);
     node->facts = (struct redlock__facts){0};
-    if (!redlock__replies_open(&node->replies) || !redlock__greeting_send(node, now_ns))
+    if (!redlock__replies_open(&node->replies) || !send_handshake(node, now_ns))
         fail(node, now_ns, "out of memory");
 }
 
