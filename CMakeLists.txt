@@ -36,11 +36,11 @@ find_package(Threads REQUIRED)
 include(cmake/Hiredis.cmake)
 if(REDLOCK_TLS)
     find_package(OpenSSL 1.1.1 REQUIRED)
-    set(tls_source src/tls.c)
+    set(tls_source src/os/tls.c)
     set(tls_libraries OpenSSL::SSL OpenSSL::Crypto)
     set(pc_requires_tls ", openssl >= 1.1.1")
 else()
-    set(tls_source src/tls_none.c)
+    set(tls_source src/os/tls_none.c)
     set(tls_libraries "")
 endif()
 
@@ -64,63 +64,63 @@ endif()
 # ---- the library: compiled once, linked three ways ------------------------
 
 include(cmake/EmbedLua.cmake)
-file(GLOB lua_scripts CONFIGURE_DEPENDS src/scripts/*.lua)
+file(GLOB lua_scripts CONFIGURE_DEPENDS src/proto/scripts/*.lua)
 embed_lua(${PROJECT_BINARY_DIR}/generated/lua_scripts.h ${lua_scripts})
 
 add_library(redlock_objects OBJECT
-    src/admin.c
-    src/alarm.c
-    src/answer.c
-    src/cancel.c
-    src/claim_table.c
-    src/client.c
-    src/clock.c
-    src/command.c
-    src/conn_set.c
-    src/dispatch.c
-    src/drive.c
-    src/endpoint.c
-    src/engine.c
-    src/error.c
-    src/facts.c
-    src/fanout.c
-    src/fence.c
-    src/fleet.c
-    src/grant.c
-    src/handle.c
-    src/inspector.c
-    src/io.c
-    src/lease.c
-    src/lease_table.c
-    src/load.c
-    src/lock.c
-    src/log.c
-    src/marker.c
-    src/member.c
-    src/monitor.c
-    src/node.c
-    src/options.c
-    src/outcome.c
-    src/pause.c
-    src/provision.c
-    src/queue.c
-    src/replica_wait.c
-    src/replies.c
-    src/resolver.c
-    src/ring.c
-    src/round.c
-    src/scheduler.c
-    src/scripts.c
-    src/sender.c
-    src/system.c
-    src/throttle.c
-    src/timers.c
-    src/tls_options.c
-    src/token.c
-    src/waiter.c
+    src/api/admin.c
+    src/api/batch.c
+    src/api/cancel.c
+    src/api/client.c
+    src/api/dispatch.c
+    src/api/driver.c
+    src/api/handle.c
+    src/api/lock.c
+    src/api/outcome.c
+    src/config/options.c
+    src/config/tls_options.c
+    src/config/uri.c
+    src/conn/conn.c
+    src/conn/conn_set.c
+    src/conn/pending.c
+    src/engine/claim_table.c
+    src/engine/engine.c
+    src/engine/inspector.c
+    src/engine/replica_wait.c
+    src/engine/scheduler.c
+    src/engine/sender.c
+    src/engine/throttle.c
+    src/engine/waiter.c
+    src/lock/backoff.c
+    src/lock/claim.c
+    src/lock/fanout.c
+    src/lock/key_table.c
+    src/lock/lease.c
+    src/lock/lease_table.c
+    src/lock/round.c
+    src/lock/token.c
+    src/membership/drift.c
+    src/membership/member.c
+    src/membership/membership.c
+    src/membership/monitor.c
+    src/membership/provision.c
+    src/os/io.c
+    src/os/resolver.c
+    src/os/system.c
+    src/proto/command.c
+    src/proto/fence.c
+    src/proto/reader.c
+    src/proto/record.c
+    src/proto/reply.c
+    src/proto/scripts.c
+    src/proto/server_info.c
+    src/util/alarm.c
+    src/util/error.c
+    src/util/log.c
+    src/util/timers.c
     ${tls_source})
 set_target_properties(redlock_objects PROPERTIES POSITION_INDEPENDENT_CODE ON)
-target_include_directories(redlock_objects PUBLIC include PRIVATE ${PROJECT_BINARY_DIR}/generated)
+target_include_directories(redlock_objects PUBLIC include PRIVATE src ${PROJECT_BINARY_DIR}/generated)
 target_link_libraries(redlock_objects PUBLIC ${hiredis_target} ${tls_libraries} Threads::Threads)
 
 # redlock follows BUILD_SHARED_LIBS. redlock_static always links statically.

@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "fence.h"
 #include "locking.h"
+#include "proto/fence.h"
 #include "redlock_admin.h"
 #include "servers.h"
 

@@ -13,8 +13,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "api/client_state.h"
 #include "async.h"
-#include "client_state.h"
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"

@@ -3,7 +3,7 @@
  */
 #include <pthread.h>
 
-#include "client_state.h"
+#include "api/client_state.h"
 #include "locking.h"
 #include "servers.h"
 #include "support.h"

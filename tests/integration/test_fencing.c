@@ -9,10 +9,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "command.h"
-#include "fence.h"
 #include "fenced.h"
 #include "locking.h"
+#include "proto/command.h"
+#include "proto/fence.h"
 #include "proxy.h"
 #include "servers.h"
 #include "support.h"

@@ -7,11 +7,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "command.h"
-#include "fence.h"
 #include "fenced.h"
 #include "locking.h"
-#include "marker.h"
+#include "proto/command.h"
+#include "proto/fence.h"
+#include "proto/record.h"
 #include "redlock_admin.h"
 #include "servers.h"
 #include "support.h"

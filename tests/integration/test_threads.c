@@ -18,8 +18,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "api/client_state.h"
 #include "async.h"
-#include "client_state.h"
 #include "redlock.h"
 #include "servers.h"
 #include "support.h"

@@ -16,7 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client_state.h"
+#include "api/client_state.h"
 #include "locking.h"
 #include "proxy.h"
 #include "redlock.h"

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "facts.h"
+#include "proto/server_info.h"
 #include "server.h"
 
 static const char *version_of(const struct sim_server *server)

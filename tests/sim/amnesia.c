@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "marker.h"
+#include "proto/record.h"
 
 enum {
     LONG_LIVED = 2,

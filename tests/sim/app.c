@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lock/validity.h"
 #include "sim.h"
-#include "validity.h"
 
 static int64_t clock_of(const struct sim *sim, uint32_t client)
 {

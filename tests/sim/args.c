@@ -5,9 +5,9 @@
 #include <string.h>
 #include <strings.h>
 
-#include "command.h"
-#include "facts.h"
-#include "marker.h"
+#include "proto/command.h"
+#include "proto/record.h"
+#include "proto/server_info.h"
 #include "server.h"
 
 /* "<mark>number\r\n"; returns bytes, 0: not whole, SIZE_MAX: wrong. */

@@ -9,8 +9,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lock/validity.h"
 #include "sim.h"
-#include "validity.h"
 
 enum {
     SLACK_MS = 2

@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lock/validity.h"
 #include "sim.h"
-#include "validity.h"
 
 enum {
     MAX_TURNS = 1000,

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "amnesia.h"
-#include "fence.h"
+#include "proto/fence.h"
 
 enum {
     CLIENTS = 4,

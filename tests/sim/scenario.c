@@ -5,8 +5,8 @@
 
 #include <stdlib.h>
 
+#include "lock/validity.h"
 #include "support.h"
-#include "validity.h"
 
 uint64_t scenario_seed(uint64_t otherwise)
 {

@@ -11,8 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "command.h"
-#include "facts.h"
+#include "proto/command.h"
+#include "proto/server_info.h"
 
 /* ---- clock -------------------------------------------------------------- */
 

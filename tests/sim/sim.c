@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "validity.h"
+#include "lock/validity.h"
 
 /* ---- making one --------------------------------------------------------- */
 

@@ -1,7 +1,7 @@
 /*
  * A simulator of clients, network and primaries in virtual time.
  *
- * Each client is one real engine (src/engine.h), driven as the library's driver does it;
+ * Each client is one real engine (src/engine/engine.h), driven as the library's driver does it;
  * each primary is a model with its own wall clock (server.h); between them are links with
  * latency, that can hold, swallow, refuse or cut. Time is true time in nanoseconds from 0,
  * known to nobody in there: clients and primaries have clocks with offsets and rates of
@@ -20,7 +20,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "engine.h"
+#include "engine/engine.h"
 #include "server.h"
 
 enum {

@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "facts.h"
-#include "validity.h"
+#include "lock/validity.h"
+#include "proto/server_info.h"
 
 enum {
     MAX_WORKERS = 8,

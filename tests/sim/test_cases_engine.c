@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lock/validity.h"
 #include "scenario.h"
-#include "validity.h"
 
 enum {
     MAX_N = SIM_MAX_NODES

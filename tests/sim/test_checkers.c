@@ -4,9 +4,9 @@
  */
 #include <string.h>
 
+#include "lock/validity.h"
 #include "scenario.h"
 #include "swarm.h"
-#include "validity.h"
 
 static void unheard(struct sim *sim, void *context)
 {

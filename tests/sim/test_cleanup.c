@@ -3,8 +3,8 @@
  */
 #include <string.h>
 
+#include "lock/validity.h"
 #include "scenario.h"
-#include "validity.h"
 
 START_TEST(a_set_whose_reply_was_lost_is_removed_and_foreign_keys_stay)
 {

@@ -5,9 +5,9 @@
  * Primaries here are marked, so that all of them count from the start.
  */
 #include "amnesia.h"
-#include "member.h"
+#include "lock/validity.h"
+#include "membership/member.h"
 #include "scenario.h"
-#include "validity.h"
 
 enum {
     MAX_TTL_MS = 30000

@@ -4,8 +4,8 @@
  */
 #include <string.h>
 
+#include "lock/validity.h"
 #include "scenario.h"
-#include "validity.h"
 
 /* How many primaries said one of the two to the newest extend, all told: what a client would
  * go by that takes any quorum of them. */

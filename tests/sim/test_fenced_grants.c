@@ -3,8 +3,8 @@
  */
 #include <string.h>
 
-#include "fence.h"
 #include "fencing.h"
+#include "proto/fence.h"
 #include "scenario.h"
 
 enum {

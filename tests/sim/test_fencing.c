@@ -6,11 +6,11 @@
  */
 #include <stdlib.h>
 
-#include "fence.h"
 #include "fencing.h"
+#include "lock/validity.h"
+#include "proto/fence.h"
 #include "scenario.h"
 #include "support.h"
-#include "validity.h"
 
 enum {
     PARTS = 20,

@@ -4,9 +4,9 @@
  */
 #include <string.h>
 
+#include "engine/waiter.h"
+#include "lock/validity.h"
 #include "scenario.h"
-#include "validity.h"
-#include "waiter.h"
 
 enum {
     WAITERS = 3 /* clients 1 to 3 */

@@ -4,10 +4,10 @@
  */
 #include <string.h>
 
-#include "engine.h"
-#include "fence.h"
-#include "marker.h"
-#include "provision.h"
+#include "engine/engine.h"
+#include "membership/provision.h"
+#include "proto/fence.h"
+#include "proto/record.h"
 #include "scenario.h"
 
 enum {

@@ -3,9 +3,9 @@
  * node timeout, so a lock that all nodes granted survives the loss of any minority.
  */
 #include "amnesia.h"
-#include "fence.h"
+#include "lock/validity.h"
+#include "proto/fence.h"
 #include "scenario.h"
-#include "validity.h"
 
 enum {
     NODES = 5,

@@ -6,8 +6,8 @@
  */
 #include <string.h>
 
+#include "lock/validity.h"
 #include "scenario.h"
-#include "validity.h"
 
 enum {
     N = 5,

@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "amnesia.h"
-#include "facts.h"
+#include "lock/validity.h"
+#include "proto/server_info.h"
 #include "scenario.h"
-#include "validity.h"
 
 enum {
     KINDS = 4, /* 0: without native commands */

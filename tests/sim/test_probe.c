@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lock/validity.h"
 #include "scenario.h"
-#include "validity.h"
 
 static struct sim_lock *wait_for(struct sim *sim, uint32_t client, int64_t wait_ms, int64_t cap_ms)
 {

@@ -2,7 +2,7 @@
  * A long-lived client follows changes in a node's condition. It recovers from temporary server
  * errors, and it does not rely on outdated server info.
  */
-#include "member.h"
+#include "membership/member.h"
 #include "scenario.h"
 
 #define LENGTH(array) ((int)(sizeof(array) / sizeof((array)[0])))

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "amnesia.h"
+#include "lock/validity.h"
 #include "scenario.h"
-#include "validity.h"
 
 static void freeze_three(struct sim *sim)
 {

@@ -10,11 +10,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine.h"
+#include "engine/engine.h"
+#include "lock/validity.h"
 #include "server.h"
 #include "sim.h"
 #include "support.h"
-#include "validity.h"
 
 enum {
     N = 3,

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "command.h"
+#include "proto/command.h"
 #include "scenario.h"
 
 /* Tokens. */

@@ -3,8 +3,8 @@
  */
 #include <string.h>
 
+#include "lock/validity.h"
 #include "scenario.h"
-#include "validity.h"
 
 static struct sim_lock *wait_for(struct sim *sim, uint32_t client, const char *key, int64_t wait_ms)
 {

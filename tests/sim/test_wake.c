@@ -4,10 +4,10 @@
  */
 #include <string.h>
 
-#include "facts.h"
+#include "engine/waiter.h"
+#include "lock/validity.h"
+#include "proto/server_info.h"
 #include "scenario.h"
-#include "validity.h"
-#include "waiter.h"
 
 enum {
     WAITERS = 6 /* clients 1 to 6 */

@@ -10,9 +10,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "member.h"
+#include "lock/validity.h"
+#include "membership/member.h"
 #include "support.h"
-#include "validity.h"
 
 #define S(n) ((n)*INT64_C(1000) * REDLOCK__MS)
 

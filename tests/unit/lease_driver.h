@@ -9,11 +9,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "command.h"
-#include "lease.h"
-#include "pause.h"
+#include "lock/backoff.h"
+#include "lock/lease.h"
+#include "lock/validity.h"
+#include "proto/command.h"
 #include "support.h"
-#include "validity.h"
 
 enum {
     NODE_TIMEOUT_MS = 1,

@@ -1,6 +1,6 @@
 /*
  * A node driven by hand: the test is driver, engine and clock. For the test programs of
- * src/node.c, each of which includes it once.
+ * src/conn/conn.c, each of which includes it once.
  */
 #ifndef NODE_DRIVER_H
 #define NODE_DRIVER_H
@@ -9,8 +9,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "node.h"
-#include "validity.h"
+#include "conn/conn.h"
+#include "lock/validity.h"
 
 #define MS(n) ((n)*REDLOCK__MS)
 

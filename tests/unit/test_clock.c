@@ -3,14 +3,14 @@
  * rate and steps answers at some moment between question and answer. What is said of it must
  * contain the truth, and must not be wider than delays and rounding make it.
  */
-#include "clock.h"
+#include "membership/drift.h"
 
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "lock/validity.h"
 #include "support.h"
-#include "validity.h"
 
 #define MS(n) ((n)*REDLOCK__MS)
 

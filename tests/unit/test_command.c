@@ -1,5 +1,5 @@
 /* What is sent, byte by byte, and what each kind of answer counts as. */
-#include "command.h"
+#include "proto/command.h"
 
 #include <check.h>
 #include <hiredis/hiredis.h>

@@ -2,7 +2,7 @@
  * What primaries say about themselves, as they say it: Redis and Valkey, proxies, and those that
  * refuse. Texts of INFO are cut to a few of their lines.
  */
-#include "facts.h"
+#include "proto/server_info.h"
 
 #include <check.h>
 #include <hiredis/hiredis.h>

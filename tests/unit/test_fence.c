@@ -1,6 +1,6 @@
 /* Texts of the base, each that somebody else wrote; the number a grant asks for; and what a set of
  * grants makes of a token. */
-#include "fence.h"
+#include "proto/fence.h"
 
 #include <check.h>
 #include <inttypes.h>
@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "command.h"
+#include "proto/command.h"
 #include "support.h"
 
 #define RUN "89457ccbecf70183a277a64fa256ad1ff9713a15"

@@ -5,9 +5,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "grant.h"
+#include "lock/claim.h"
+#include "lock/validity.h"
 #include "support.h"
-#include "validity.h"
 
 enum {
     TTL_MS = 1000,

@@ -1,7 +1,7 @@
 /*
  * How busy the machine is, from what requests take: a distance is no load, a queue is.
  */
-#include "load.h"
+#include "api/batch.h"
 
 #include <check.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* The marker's text: what is written is read back, and nothing else is. */
-#include "marker.h"
+#include "proto/record.h"
 
 #include <check.h>
 #include <stdio.h>

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "facts.h"
+#include "proto/server_info.h"
 #include "support.h"
 
 enum {

@@ -1,5 +1,5 @@
 /* One connection: greeting, requests, answers and timeouts, in chunks of any size. */
-#include "node.h"
+#include "conn/conn.h"
 
 #include <check.h>
 #include <stdlib.h>

@@ -4,17 +4,17 @@
  * Allocation failures need the linker's --wrap=malloc --wrap=calloc --wrap=realloc; a
  * program linked without them fails that test.
  */
-#include "node.h"
+#include "conn/conn.h"
 
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "lock/validity.h"
 #include "node_driver.h"
-#include "replies.h"
+#include "proto/reader.h"
 #include "support.h"
-#include "validity.h"
 
 enum {
     SECONDS = 60

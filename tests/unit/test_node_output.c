@@ -1,12 +1,12 @@
 /* The output buffer of a connection. */
-#include "node.h"
+#include "conn/conn.h"
 
 #include <check.h>
 #include <stdlib.h>
 
 #include "node_driver.h"
-#include "random.h"
 #include "support.h"
+#include "util/random.h"
 
 enum {
     SECONDS = 60,

@@ -2,14 +2,14 @@
  * The ring of requests without an answer: order, growth, and who is late. A seeded run compares
  * it with a plain list.
  */
-#include "ring.h"
+#include "conn/pending.h"
 
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "lock/validity.h"
 #include "support.h"
-#include "validity.h"
 
 static struct redlock__ring ring;
 

@@ -6,9 +6,9 @@
 #include <check.h>
 #include <stdlib.h>
 
-#include "round.h"
+#include "lock/round.h"
+#include "lock/validity.h"
 #include "support.h"
-#include "validity.h"
 
 static const redlock_vote answers[] = {REDLOCK_VOTE_OURS, REDLOCK_VOTE_FREE,
                                        REDLOCK_VOTE_OTHER_OWNER, REDLOCK_VOTE_ERROR};

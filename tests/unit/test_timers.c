@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "queue.h"
+#include "lock/key_table.h"
+#include "lock/validity.h"
 #include "support.h"
-#include "timers.h"
-#include "validity.h"
+#include "util/timers.h"
 
 enum {
     TIMERS = 500,

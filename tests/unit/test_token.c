@@ -4,9 +4,9 @@
 #include <check.h>
 #include <string.h>
 
-#include "fence.h"
+#include "lock/token.h"
+#include "proto/fence.h"
 #include "support.h"
-#include "token.h"
 
 #define VALUE "0123456789abcdef0123456789abcdef"
 

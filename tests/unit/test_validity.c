@@ -7,9 +7,9 @@
 #include <check.h>
 #include <stdlib.h>
 
+#include "lock/validity.h"
 #include "redlock.h"
 #include "support.h"
-#include "validity.h"
 
 static const uint32_t ppms[] = {0,     1,     7,     500,    999,    1000,   1001,  9999,
                                 10000, 10001, 83333, 100000, 333333, 499999, 500000};

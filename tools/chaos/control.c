@@ -15,13 +15,13 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 
-#include "command.h"
-#include "facts.h"
-#include "fence.h"
-#include "grant.h"
-#include "lease.h"
-#include "member.h"
-#include "system.h"
+#include "lock/claim.h"
+#include "lock/lease.h"
+#include "membership/member.h"
+#include "os/system.h"
+#include "proto/command.h"
+#include "proto/fence.h"
+#include "proto/server_info.h"
 #include "worker.h"
 
 enum {

@@ -1,0 +1,134 @@
+/* The functions of redlock_admin.h: argument checks and error reports around init.c. */
+#include "redlock_admin.h"
+
+#include <stdio.h>
+
+#include "api/client_state.h"
+#include "membership/provision.h"
+#include "util/error.h"
+
+static int check_request(const redlock_client *client, const struct redlock__init_config *config,
+                         redlock_error *error)
+{
+    if (client == NULL)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "the client is NULL");
+    if (!redlock__client_here(client))
+        return redlock__result(error, REDLOCK_ERR_FORKED);
+    if (!client->threaded)
+        return redlock__fail(error, REDLOCK_ERR_STATE,
+                             "administration needs a client without external_loop");
+    if (config->operation == REDLOCK__CHANGE_MAX_TTL && client->settings->max_ttl_ms == 0)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "the client has no max_ttl_ms; set it to the new maximum TTL");
+    if (config->operation != REDLOCK__RETIRE_NODE && config->operation != REDLOCK__REPLACE_NODE)
+        return REDLOCK_OK;
+    if (config->node >= client->settings->n)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "node index %zu is not in the range 0 to %u", config->node,
+                             (unsigned)client->settings->n - 1);
+    /* A replacement learns the maximum TTL and the fencing state from the other nodes. */
+    if (client->settings->n == 1)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "cannot retire or replace the only node; see docs/operations.md");
+    return REDLOCK_OK;
+}
+
+static const char *describe_result(int code)
+{
+    switch (code) {
+    case REDLOCK_OK:
+        return "";
+    case REDLOCK_PENDING:
+        return "waiting for earlier leases to expire";
+    case REDLOCK_NO_QUORUM:
+        return "the operation needs all nodes";
+    case REDLOCK_ERR_ARGUMENT:
+        return "new nodes need a maximum TTL; set max_ttl_ms";
+    default:
+        return redlock_strerror(code);
+    }
+}
+
+/* Copy the outcome of a finished operation to `error`, and return its result code. */
+static int report_outcome(const redlock_client *client, const struct redlock__init *init,
+                          redlock_error *error)
+{
+    char reasons[REDLOCK_MESSAGE_LEN] = "";
+    size_t used = 0;
+
+    for (uint32_t i = 0; i < client->settings->n && used < sizeof reasons; i++) {
+        const redlock_node_result *node = &init->results[i];
+
+        if (node->vote != REDLOCK_VOTE_NONE && node->vote != REDLOCK_VOTE_OURS)
+            used += (size_t)snprintf(reasons + used, sizeof reasons - used, "; %s: %s",
+                                     node->address, node->text);
+    }
+    (void)redlock__fail(error, init->result, "%s%s", describe_result(init->result), reasons);
+    for (uint32_t i = 0; i < client->settings->n; i++)
+        redlock__error_add_node(error, &init->results[i]);
+    return init->result;
+}
+
+static int run_operation(redlock_client *client, enum redlock__admin_operation operation,
+                         size_t node, unsigned flags, int64_t *wait_ms, redlock_error *error)
+{
+    struct redlock__init_config config = {.operation = operation,
+                                          .node = node,
+                                          .no_leases_out = (flags & REDLOCK_NO_LEASES_OUT) != 0};
+    struct redlock__init *init;
+    int cancel_state, rc;
+
+    if (wait_ms != NULL)
+        *wait_ms = 0;
+    if ((flags & ~REDLOCK_NO_LEASES_OUT) != 0)
+        return redlock__fail(error, REDLOCK_ERR_UNSUPPORTED, "unknown flag in 0x%x", flags);
+    rc = check_request(client, &config, error);
+    if (rc != REDLOCK_OK)
+        return rc;
+
+    cancel_state = redlock__enter(client);
+    init = redlock__engine_init(client->engine, &config, redlock__clock_ns(), &rc);
+    if (init == NULL) {
+        rc = redlock__result(error, rc);
+    } else {
+        struct redlock__call call = {.init = init};
+
+        client->unannounced++;
+        redlock__wait_locked(client, &call);
+        client->unannounced--;
+        rc = report_outcome(client, init, error);
+        if (rc == REDLOCK_PENDING && wait_ms != NULL)
+            *wait_ms = init->wait_ms;
+        redlock__engine_forget_init(client->engine, init);
+    }
+    redlock__leave(client, cancel_state);
+    return rc;
+}
+
+int redlock_initialize_nodes(redlock_client *client, unsigned flags, int64_t *wait_ms,
+                             redlock_error *error)
+{
+    return run_operation(client, REDLOCK__INITIALIZE_NODES, 0, flags, wait_ms, error);
+}
+
+int redlock_change_max_ttl(redlock_client *client, unsigned flags, int64_t *wait_ms,
+                           redlock_error *error)
+{
+    return run_operation(client, REDLOCK__CHANGE_MAX_TTL, 0, flags, wait_ms, error);
+}
+
+int redlock_retire_node(redlock_client *client, size_t index, redlock_error *error)
+{
+    return run_operation(client, REDLOCK__RETIRE_NODE, index, 0, NULL, error);
+}
+
+int redlock_replace_node(redlock_client *client, size_t index, unsigned flags, int64_t *wait_ms,
+                         redlock_error *error)
+{
+    return run_operation(client, REDLOCK__REPLACE_NODE, index, flags, wait_ms, error);
+}
+
+int redlock_recover_fencing(redlock_client *client, int64_t *wait_ms, redlock_error *error)
+{
+    return run_operation(client, REDLOCK__RECOVER_FENCING, 0, 0, wait_ms, error);
+}

@@ -1,0 +1,181 @@
+/*
+ * See outcome.h.
+ */
+#include "api/outcome.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "util/error.h"
+
+int redlock__fail_ttl(redlock_error *error, int64_t ttl_ms, int64_t max_ttl_ms)
+{
+    if (ttl_ms > REDLOCK_MAX_TTL_MS)
+        return redlock__fail(
+            error, REDLOCK_ERR_TTL_TOO_LONG,
+            "TTL %" PRId64
+            " ms exceeds the limit of 365 days. Use a shorter TTL with automatic renewal.",
+            ttl_ms);
+    if (max_ttl_ms != 0 && ttl_ms > max_ttl_ms)
+        return redlock__fail(error, REDLOCK_ERR_TTL_TOO_LONG,
+                             "TTL %" PRId64 " ms exceeds the maximum TTL of %" PRId64
+                             " ms. Use a shorter TTL with automatic renewal, or raise max_ttl_ms "
+                             "on every client and then run `redlock init --max-ttl %" PRId64 "ms`.",
+                             ttl_ms, max_ttl_ms, ttl_ms);
+    return redlock__fail(error, REDLOCK_ERR_TTL,
+                         "TTL %" PRId64 " ms leaves no validity after the clock drift allowance "
+                         "and min_validity_ms. Use a longer TTL.",
+                         ttl_ms);
+}
+
+static bool failed_authentication(const redlock_node_result *result)
+{
+    static const char *const replies[] = {"NOAUTH", "WRONGPASS", "ERR AUTH", "ERR invalid password",
+                                          "ERR Client sent AUTH"};
+
+    for (size_t i = 0; i < sizeof replies / sizeof replies[0]; i++)
+        if (strstr(result->text, replies[i]) != NULL)
+            return true;
+    return false;
+}
+
+/* Return true unless the node is known to have failed. A round ends as soon as a quorum is
+ * impossible, so some healthy nodes may not have replied. */
+static bool may_be_healthy(const struct redlock__node_outcome *node)
+{
+    switch (node->result.vote) {
+    case REDLOCK_VOTE_DOWN:
+        return node->connecting;
+    case REDLOCK_VOTE_ERROR:
+    case REDLOCK_VOTE_TIMEOUT:
+    case REDLOCK_VOTE_INELIGIBLE:
+        return false;
+    default:
+        return true;
+    }
+}
+
+/* Blame quarantine or authentication only if removing that obstacle could produce a quorum. */
+static int classify_no_quorum(const struct redlock__outcome *outcome)
+{
+    uint32_t healthy = 0, quarantined = 0, unauthenticated = 0;
+
+    for (uint32_t i = 0; i < outcome->node_count; i++) {
+        const struct redlock__node_outcome *node = &outcome->nodes[i];
+
+        if (failed_authentication(&node->result))
+            unauthenticated++;
+        else if (node->quarantine_ms > 0)
+            quarantined++;
+        else if (may_be_healthy(node))
+            healthy++;
+    }
+    if (quarantined > 0 && healthy + quarantined >= outcome->membership.quorum)
+        return REDLOCK_QUARANTINED;
+    if (unauthenticated > 0 &&
+        healthy + quarantined + unauthenticated >= outcome->membership.quorum)
+        return REDLOCK_ERR_AUTH;
+    return REDLOCK_NO_QUORUM;
+}
+
+static int find_cause(const struct redlock__outcome *outcome)
+{
+    if (outcome->code == REDLOCK_TIMED_OUT && outcome->waited)
+        return REDLOCK_BUSY; /* It made no attempt, being queued behind a lock of this client. */
+    if (outcome->code == REDLOCK_NO_QUORUM || outcome->code == REDLOCK_TIMED_OUT)
+        return classify_no_quorum(outcome);
+    if (outcome->code == REDLOCK_ERR_MISCONFIGURED && outcome->fenced &&
+        !outcome->membership.initialized)
+        return REDLOCK_ERR_NOT_INITIALIZED;
+    return outcome->code;
+}
+
+/* A waiting acquire retries after these results, so it returns one only when its time is up. */
+static bool wait_timed_out(const struct redlock__outcome *outcome)
+{
+    int code = outcome->code;
+
+    if (code == REDLOCK_TIMED_OUT)
+        return true;
+    return outcome->waited &&
+           (code == REDLOCK_BUSY || code == REDLOCK_NO_QUORUM || code == REDLOCK_EXPIRED);
+}
+
+static int64_t longest_quarantine_ms(const struct redlock__outcome *outcome)
+{
+    int64_t longest_ms = 0;
+
+    for (uint32_t i = 0; i < outcome->node_count; i++)
+        if (outcome->nodes[i].quarantine_ms > longest_ms)
+            longest_ms = outcome->nodes[i].quarantine_ms;
+    return longest_ms;
+}
+
+static void append_advice(const struct redlock__outcome *outcome, int cause, redlock_error *error)
+{
+    switch (cause) {
+    case REDLOCK_NO_QUORUM:
+        redlock__error_append(error, " (%" PRIu32 " of %" PRIu32 " required)",
+                              outcome->membership.quorum, outcome->node_count);
+        break;
+    case REDLOCK_QUARANTINED:
+        redlock__error_append(error,
+                              ". Retry with this client in %" PRId64 " ms, or set a longer wait_ms",
+                              longest_quarantine_ms(outcome));
+        break;
+    case REDLOCK_ERR_AUTH:
+        redlock__error_append(
+            error, ". Check the user and password in the node URIs, or the password option");
+        break;
+    case REDLOCK_ERR_NOT_INITIALIZED:
+        redlock__error_append(
+            error, ". Fencing requires initialized nodes: run `redlock init --max-ttl DURATION`");
+        break;
+    default:
+        break;
+    }
+}
+
+static bool same_reason(const redlock_node_result *a, const redlock_node_result *b)
+{
+    return a->vote == b->vote && strcmp(a->text, b->text) == 0;
+}
+
+/* List the nodes that failed. Adjacent nodes with the same reason share one entry. */
+static void append_nodes(const struct redlock__outcome *outcome, redlock_error *error)
+{
+    const char *separator = ". Nodes: ";
+
+    for (uint32_t i = 0; i < outcome->node_count; i++) {
+        const redlock_node_result *node = &outcome->nodes[i].result;
+
+        if (node->vote == REDLOCK_VOTE_NONE || node->vote == REDLOCK_VOTE_OURS)
+            continue;
+        redlock__error_append(error, "%s%s", separator, node->address);
+        separator = ", ";
+        if (i + 1 == outcome->node_count || !same_reason(node, &outcome->nodes[i + 1].result))
+            redlock__error_append(
+                error, " (%s)", node->text[0] != '\0' ? node->text : redlock_vote_name(node->vote));
+    }
+}
+
+int redlock__outcome_report(const struct redlock__outcome *outcome, redlock_error *error)
+{
+    int cause = find_cause(outcome);
+    int code = wait_timed_out(outcome) ? REDLOCK_TIMED_OUT : cause;
+
+    if (code == REDLOCK_ERR_TTL)
+        return redlock__fail_ttl(error, outcome->ttl_ms, outcome->membership.max_ttl_ms);
+    if (error == NULL)
+        return code;
+    redlock__result(error, code);
+    error->cause = cause;
+    if (cause != code)
+        redlock__error_append(error, ": %s", redlock_strerror(cause));
+    append_advice(outcome, cause, error);
+    if (code != REDLOCK_OK)
+        append_nodes(outcome, error);
+    for (uint32_t i = 0; i < outcome->node_count; i++)
+        redlock__error_add_node(error, &outcome->nodes[i].result);
+    return code;
+}

@@ -1,0 +1,449 @@
+/*
+ * See options.h. The database is left out where duplicates are looked for: two databases of one
+ * server have one vote between them.
+ */
+#include "config/options.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lock/validity.h"
+#include "util/error.h"
+
+static const char reserved[] = "libredlock:";
+
+/* ---- texts -------------------------------------------------------------- */
+
+static char *copy_text(const char *from, size_t len)
+{
+    char *to = malloc(len + 1);
+    if (to == NULL)
+        return NULL;
+    memcpy(to, from, len);
+    to[len] = '\0';
+    return to;
+}
+
+__attribute__((format(printf, 3, 4))) static void say(char *text, size_t text_size,
+                                                      const char *format, ...)
+{
+    va_list arguments;
+
+    if (text == NULL || text_size == 0)
+        return;
+    va_start(arguments, format);
+    (void)vsnprintf(text, text_size, format, arguments);
+    va_end(arguments);
+}
+
+static bool same_server(const struct redlock__endpoint *a, const struct redlock__endpoint *b)
+{
+    return a->local == b->local && a->port == b->port && strcmp(a->host, b->host) == 0;
+}
+
+static void init_token_list(struct redlock__settings *settings)
+{
+    const char *addresses[REDLOCK_MAX_NODES] = {0};
+
+    for (uint32_t i = 0; i < settings->n; i++)
+        addresses[i] = settings->endpoints[i].address;
+    redlock__token_list_init(&settings->token_list, addresses, settings->n);
+}
+
+/* ---- client options ----------------------------------------------------- */
+
+/* The caller's struct, of whatever version, over the defaults in *full. */
+static int copy_versioned(void *full, size_t full_size, const void *from, size_t size, size_t least)
+{
+    const unsigned char *bytes = from;
+
+    if (size < least || size > 65536)
+        return REDLOCK_ERR_ARGUMENT;
+    for (size_t i = full_size; i < size; i++)
+        if (bytes[i] != 0)
+            return REDLOCK_ERR_UNSUPPORTED;
+    memcpy(full, from, size < full_size ? size : full_size);
+    return 0;
+}
+
+/* Describe an error of copy_versioned() in `text`, and return it. */
+static int explain_version_error(int rc, const char *initializer, char *text, size_t size)
+{
+    if (rc == REDLOCK_ERR_UNSUPPORTED)
+        say(text, size, "an option is set that libredlock %s does not know", redlock_version());
+    else
+        say(text, size, "the options are not initialized. Call %s() first.", initializer);
+    return rc;
+}
+
+void redlock_options_init_sized(redlock_options *options, size_t size)
+{
+    redlock_options defaults;
+
+    if (options == NULL)
+        return;
+    memset(&defaults, 0, sizeof defaults);
+    defaults.size = size;
+    defaults.drift_ppm = 10000;
+    defaults.log_level = REDLOCK_LOG_INFO;
+    defaults.connect_timeout_ms = 1000;
+    defaults.response_timeout_ms = 2000;
+    defaults.replica_timeout_ms = 100;
+    redlock__copy_out(options, size, &defaults, sizeof defaults);
+}
+
+static bool in_range(const char *name, int64_t value, int64_t least, int64_t most, char *text,
+                     size_t text_size)
+{
+    if (value >= least && value <= most)
+        return true;
+    say(text, text_size, "%s is %lld; it must be from %lld to %lld", name, (long long)value,
+        (long long)least, (long long)most);
+    return false;
+}
+
+static int check_numbers(const redlock_options *o, char *text, size_t size)
+{
+    uint32_t n = (uint32_t)o->node_count;
+
+    if (!in_range("drift_ppm", o->drift_ppm, 0, REDLOCK_MAX_DRIFT_PPM, text, size) ||
+        !in_range("max_ttl_ms", o->max_ttl_ms, 0, REDLOCK_MAX_TTL_MS, text, size) ||
+        !in_range("node_timeout_ms", o->node_timeout_ms, 0, REDLOCK__MAX_TIMEOUT_MS, text, size) ||
+        !in_range("connect_timeout_ms", o->connect_timeout_ms, 1, REDLOCK__MAX_TIMEOUT_MS, text,
+                  size) ||
+        !in_range("log_level", o->log_level, REDLOCK_LOG_ERROR, REDLOCK_LOG_DEBUG, text, size) ||
+        !in_range("replicas", o->replicas, 0, REDLOCK__MAX_REPLICAS, text, size) ||
+        !in_range("replica_timeout_ms", o->replica_timeout_ms, 1, REDLOCK__MAX_TIMEOUT_MS, text,
+                  size) ||
+        !in_range("response_timeout_ms", o->response_timeout_ms, 1, REDLOCK__MAX_TIMEOUT_MS, text,
+                  size))
+        return REDLOCK_ERR_ARGUMENT;
+    if (o->replicas != 0 && n != 1) {
+        say(text, size, "replicas requires a single node, but %u are configured", (unsigned)n);
+        return REDLOCK_ERR_ARGUMENT;
+    }
+    if (o->quorum != 0 && !in_range("quorum", o->quorum, redlock__majority(n), n, text, size))
+        return REDLOCK_ERR_QUORUM;
+    return 0;
+}
+
+static int check_strings(const redlock_options *o, char *text, size_t size)
+{
+    const char *name = o->client_name == NULL ? "" : o->client_name;
+
+    if (o->prefix != NULL && strlen(o->prefix) > REDLOCK_MAX_PREFIX_LEN) {
+        say(text, size, "prefix has %zu bytes; it may have at most %d", strlen(o->prefix),
+            REDLOCK_MAX_PREFIX_LEN);
+        return REDLOCK_ERR_LIMIT;
+    }
+    if (o->prefix != NULL && strncmp(o->prefix, reserved, sizeof reserved - 1) == 0) {
+        say(text, size, "prefix must not start with %s", reserved);
+        return REDLOCK_ERR_ARGUMENT;
+    }
+    if (o->password != NULL && strlen(o->password) > REDLOCK_MAX_PASSWORD_LEN) {
+        say(text, size, "password may have at most %d bytes", REDLOCK_MAX_PASSWORD_LEN);
+        return REDLOCK_ERR_LIMIT;
+    }
+    if (strlen(name) > REDLOCK__MAX_NAME_LEN) {
+        say(text, size, "client_name may have at most %d bytes", REDLOCK__MAX_NAME_LEN);
+        return REDLOCK_ERR_LIMIT;
+    }
+    for (; *name != '\0'; name++)
+        if (*name <= ' ' || *name > '~') {
+            say(text, size, "client_name must be printable ASCII without spaces");
+            return REDLOCK_ERR_ARGUMENT;
+        }
+    return 0;
+}
+
+static int check_node(struct redlock__settings *settings, uint32_t i, const redlock_options *o,
+                      char *text, size_t size)
+{
+    struct redlock__endpoint *endpoint = &settings->endpoints[i];
+    const char *reason = "it is NULL";
+    int rc = o->nodes[i] == NULL ? REDLOCK_ERR_URI
+                                 : redlock__endpoint_parse(o->nodes[i], endpoint, &reason);
+
+    settings->n = i + 1;
+    if (rc != 0) {
+        say(text, size, "node %u: %s", (unsigned)i + 1, reason);
+        return rc;
+    }
+    if (endpoint->password == NULL && o->password != NULL) {
+        endpoint->password = copy_text(o->password, strlen(o->password));
+        if (endpoint->password == NULL)
+            return REDLOCK_ERR_MEMORY;
+    }
+    if (endpoint->user != NULL && endpoint->password == NULL) {
+        say(text, size,
+            "node %u, %s: a user needs a password; write user:password@host, or :password@host for "
+            "the default user",
+            (unsigned)i + 1, endpoint->address);
+        return REDLOCK_ERR_URI;
+    }
+    if (endpoint->proxy && (endpoint->database != 0 || o->replicas != 0)) {
+        say(text, size, "node %u, %s: ?proxy=1 disables %s", (unsigned)i + 1, endpoint->address,
+            endpoint->database != 0 ? "SELECT; remove the database from the URI"
+                                    : "WAIT; remove the replicas option");
+        return REDLOCK_ERR_URI;
+    }
+    for (uint32_t j = 0; j < i; j++)
+        if (same_server(&settings->endpoints[j], endpoint)) {
+            say(text, size, "nodes %u (%s) and %u (%s) are one server. List each server only once.",
+                (unsigned)j + 1, settings->endpoints[j].address, (unsigned)i + 1,
+                endpoint->address);
+            return REDLOCK_ERR_DUPLICATE;
+        }
+    return 0;
+}
+
+/* Return true if `uri` looks like the end of a URI that was split inside its password. */
+static bool is_uri_tail(const char *uri)
+{
+    return uri != NULL && strchr(uri, '@') != NULL && strstr(uri, "://") == NULL;
+}
+
+static int check_nodes(struct redlock__settings *settings, const redlock_options *o, char *text,
+                       size_t size)
+{
+    int rc = 0;
+
+    /* Check this first, because the other part would be reported as a bad host or port. */
+    for (uint32_t i = 1; i < o->node_count; i++)
+        if (is_uri_tail(o->nodes[i])) {
+            say(text, size,
+                "node %u: the URI has no scheme. If the list was split inside a password, write a "
+                "comma as %%2C and a space as %%20",
+                (unsigned)i + 1);
+            return REDLOCK_ERR_URI;
+        }
+
+    for (uint32_t i = 0; rc == 0 && i < o->node_count; i++)
+        rc = check_node(settings, i, o, text, size);
+    return rc;
+}
+
+/* If any node wants it. */
+static int fill_tls(struct redlock__settings *settings, const redlock_options *o, char *text,
+                    size_t size)
+{
+    bool wanted = false;
+
+    for (uint32_t i = 0; i < settings->n; i++)
+        wanted = wanted || settings->endpoints[i].tls;
+    return redlock__tls_settings_fill(o, wanted, &settings->tls, text, size);
+}
+
+static int fill_settings(struct redlock__settings *settings, const redlock_options *o)
+{
+    const char *prefix = o->prefix == NULL ? "" : o->prefix;
+    const char *name = o->client_name == NULL ? "libredlock" : o->client_name;
+
+    settings->quorum = o->quorum;
+    settings->allow_eviction = o->allow_eviction != 0;
+    settings->drift_ppm = o->drift_ppm;
+    settings->max_ttl_ms = o->max_ttl_ms;
+    settings->node_timeout_ms = o->node_timeout_ms;
+    settings->connect_timeout_ms = o->connect_timeout_ms;
+    settings->response_timeout_ms = o->response_timeout_ms;
+    settings->replicas = o->replicas;
+    settings->replica_timeout_ms = o->replica_timeout_ms;
+    settings->log = o->log;
+    settings->log_level = o->log_level;
+    settings->log_context = o->log_context;
+    settings->external_loop = o->external_loop != 0;
+    init_token_list(settings);
+    settings->prefix_len = strlen(prefix);
+    settings->prefix = copy_text(prefix, settings->prefix_len);
+    settings->client_name = copy_text(name, strlen(name));
+    return settings->prefix == NULL || settings->client_name == NULL ? REDLOCK_ERR_MEMORY : 0;
+}
+
+/* Copy the caller's options, which may be NULL, over the defaults. */
+static int read_options(const redlock_options *options, redlock_options *full, char *text,
+                        size_t text_size)
+{
+    int rc = 0;
+
+    redlock_options_init(full);
+    if (options != NULL)
+        rc = copy_versioned(full, sizeof *full, options, options->size,
+                            offsetof(redlock_options, password));
+    full->size = sizeof *full;
+    return rc == 0 ? 0 : explain_version_error(rc, "redlock_options_init", text, text_size);
+}
+
+int redlock__settings_new(const redlock_options *options, struct redlock__settings **settings,
+                          char *text, size_t text_size)
+{
+    struct redlock__settings *made;
+    redlock_options full;
+    int rc = read_options(options, &full, text, text_size);
+
+    if (rc != 0)
+        return rc;
+    if (full.nodes == NULL || full.node_count == 0 || full.node_count > REDLOCK_MAX_NODES) {
+        say(text, text_size, "the number of nodes is %zu; it must be from 1 to %d",
+            full.nodes == NULL ? 0 : full.node_count, REDLOCK_MAX_NODES);
+        return full.node_count > REDLOCK_MAX_NODES ? REDLOCK_ERR_LIMIT : REDLOCK_ERR_ARGUMENT;
+    }
+    made = calloc(1, sizeof *made);
+    rc = made == NULL ? REDLOCK_ERR_MEMORY : check_numbers(&full, text, text_size);
+    if (rc == 0)
+        rc = check_strings(&full, text, text_size);
+    if (rc == 0)
+        rc = check_nodes(made, &full, text, text_size);
+    if (rc == 0)
+        rc = fill_tls(made, &full, text, text_size);
+    if (rc == 0)
+        rc = fill_settings(made, &full);
+    if (rc == REDLOCK_ERR_MEMORY)
+        say(text, text_size, "out of memory");
+    if (rc != 0)
+        redlock__settings_free(made);
+    else
+        *settings = made;
+    return rc;
+}
+
+/* Split `list` in place and return the number of URIs, which may exceed the number stored. */
+static size_t split_uris(char *list, const char *uris[REDLOCK_MAX_NODES])
+{
+    static const char separators[] = ", \t\r\n";
+    size_t count = 0;
+    char *rest;
+
+    for (char *uri = strtok_r(list, separators, &rest); uri != NULL;
+         uri = strtok_r(NULL, separators, &rest)) {
+        if (count < REDLOCK_MAX_NODES)
+            uris[count] = uri;
+        count++;
+    }
+    return count;
+}
+
+int redlock__settings_parse(const char *uris, const redlock_options *options,
+                            struct redlock__settings **settings, char *text, size_t text_size)
+{
+    const char *nodes[REDLOCK_MAX_NODES];
+    redlock_options full;
+    char *list;
+    int rc;
+
+    if (uris == NULL)
+        return redlock__settings_new(options, settings, text, text_size);
+    rc = read_options(options, &full, text, text_size);
+    if (rc != 0)
+        return rc;
+    if (full.nodes != NULL) {
+        say(text, text_size, "uris and options.nodes are both set. Pass only one of them.");
+        return REDLOCK_ERR_ARGUMENT;
+    }
+    list = copy_text(uris, strlen(uris));
+    if (list == NULL) {
+        say(text, text_size, "out of memory");
+        return REDLOCK_ERR_MEMORY;
+    }
+    full.nodes = nodes;
+    full.node_count = split_uris(list, nodes);
+    rc = redlock__settings_new(&full, settings, text, text_size);
+    explicit_bzero(list, strlen(uris)); /* The list may contain passwords. */
+    free(list);
+    return rc;
+}
+
+void redlock__settings_free(struct redlock__settings *settings)
+{
+    if (settings == NULL)
+        return;
+    for (uint32_t i = 0; i < settings->n; i++)
+        redlock__endpoint_clear(&settings->endpoints[i]);
+    free(settings->prefix);
+    free(settings->client_name);
+    redlock__tls_settings_clear(&settings->tls);
+    free(settings);
+}
+
+/* ---- lock options ------------------------------------------------------- */
+
+void redlock_lock_options_init_sized(redlock_lock_options *options, size_t size)
+{
+    redlock_lock_options defaults;
+
+    if (options == NULL)
+        return;
+    memset(&defaults, 0, sizeof defaults);
+    defaults.size = size;
+    defaults.retry_base_ms = 10;
+    defaults.retry_cap_ms = 150;
+    redlock__copy_out(options, size, &defaults, sizeof defaults);
+}
+
+int redlock__ttl_check(const struct redlock__settings *settings, int64_t ttl_ms,
+                       int64_t min_validity_ms)
+{
+    int64_t most_ms = settings->max_ttl_ms != 0 ? settings->max_ttl_ms : REDLOCK_MAX_TTL_MS;
+
+    if (ttl_ms < 1 || ttl_ms > most_ms)
+        return REDLOCK_ERR_TTL;
+    if (redlock__usable_ms(ttl_ms, settings->drift_ppm) <= min_validity_ms)
+        return REDLOCK_ERR_TTL;
+    return 0;
+}
+
+int redlock__lock_options_check(const struct redlock__settings *settings,
+                                const redlock_lock_options *options, redlock_lock_options *checked,
+                                char *text, size_t size)
+{
+    redlock_lock_options *o = checked;
+    int rc = 0;
+
+    redlock_lock_options_init(o);
+    if (options != NULL)
+        rc = copy_versioned(o, sizeof *o, options, options->size,
+                            offsetof(redlock_lock_options, retry_base_ms));
+    if (rc != 0)
+        return explain_version_error(rc, "redlock_lock_options_init", text, size);
+    o->size = sizeof *o;
+    if (!in_range("wait_ms", o->wait_ms, REDLOCK_WAIT_FOREVER, REDLOCK_MAX_WAIT_MS, text, size) ||
+        !in_range("retry_base_ms", o->retry_base_ms, 1, REDLOCK_MAX_WAIT_MS, text, size) ||
+        !in_range("retry_cap_ms", o->retry_cap_ms, o->retry_base_ms, REDLOCK_MAX_WAIT_MS, text,
+                  size) ||
+        !in_range("min_validity_ms", o->min_validity_ms, 0, REDLOCK_MAX_TTL_MS, text, size) ||
+        !in_range("max_hold_ms", o->max_hold_ms, 0, REDLOCK_MAX_WAIT_MS, text, size))
+        return REDLOCK_ERR_ARGUMENT;
+    if (o->fence && settings->replicas != 0) {
+        say(text, size,
+            "fence cannot be combined with replicas, because a promoted replica may lack the "
+            "latest fencing tokens");
+        return REDLOCK_ERR_UNSUPPORTED;
+    }
+    return 0;
+}
+
+/* ---- keys --------------------------------------------------------------- */
+
+static bool is_reserved(const char *key, size_t len)
+{
+    return len >= sizeof reserved - 1 && memcmp(key, reserved, sizeof reserved - 1) == 0;
+}
+
+int redlock__full_key(const struct redlock__settings *settings, const void *key, size_t key_len,
+                      struct redlock__full_key *full)
+{
+    size_t prefix_len = settings->prefix_len;
+
+    if (key_len == 0 || key_len > REDLOCK_MAX_KEY_LEN - prefix_len || is_reserved(key, key_len))
+        return REDLOCK_ERR_KEY;
+    full->text = key;
+    full->len = prefix_len + key_len;
+    if (prefix_len == 0)
+        return 0;
+    memcpy(full->room, settings->prefix, prefix_len);
+    memcpy(full->room + prefix_len, key, key_len);
+    full->text = full->room;
+    return is_reserved(full->text, full->len) ? REDLOCK_ERR_KEY : 0;
+}

@@ -1,0 +1,111 @@
+/*
+ * Validation of TLS options. The most general problem is reported first: a build without TLS, then
+ * a node list without TLS, then an invalid value.
+ */
+#include "config/tls_options.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "config/uri.h"
+
+static int reject_option(int rc, char *text, size_t text_size, const char *option, const char *why)
+{
+    if (text != NULL)
+        (void)snprintf(text, text_size, "%s%s", option, why);
+    return rc;
+}
+
+/* Return the name of the first TLS option that is set, or NULL. */
+static const char *first_option_set(const redlock_options *o)
+{
+    if (o->ca_file != NULL)
+        return "ca_file";
+    if (o->cert_file != NULL)
+        return "cert_file";
+    if (o->key_file != NULL)
+        return "key_file";
+    if (o->server_name != NULL)
+        return "server_name";
+    return o->tls_min != 0 ? "tls_min" : NULL;
+}
+
+static int check_name(const char *name, char *text, size_t text_size)
+{
+    if (name[0] == '\0')
+        return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size, "server_name", " is empty");
+    if (strlen(name) > REDLOCK__MAX_HOST_LEN)
+        return reject_option(REDLOCK_ERR_LIMIT, text, text_size, "server_name",
+                             " is longer than 238 characters");
+    for (; *name != '\0'; name++)
+        if (*name <= ' ' || *name > '~' || *name == '/' || *name == '@')
+            return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size, "server_name",
+                                 " contains an invalid character");
+    return 0;
+}
+
+static bool is_uri(const char *value)
+{
+    return value != NULL && strstr(value, "://") != NULL;
+}
+
+static int check_options(const redlock_options *o, bool wanted, char *text, size_t text_size)
+{
+    const char *given = first_option_set(o);
+
+    if (given != NULL && !redlock_has_tls())
+        return reject_option(REDLOCK_ERR_UNSUPPORTED, text, text_size, given,
+                             ": libredlock was built without TLS support");
+    if (given != NULL && !wanted)
+        return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size, given,
+                             " requires at least one rediss:// node");
+    if ((o->cert_file == NULL) != (o->key_file == NULL))
+        return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size, "cert_file and key_file",
+                             " must be set together");
+    /* Later errors quote these values, and a misplaced URI may contain a password. */
+    if (is_uri(o->ca_file) || is_uri(o->cert_file) || is_uri(o->key_file))
+        return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size,
+                             "ca_file, cert_file and key_file", " must be file paths, not URIs");
+    if (o->tls_min != 0 && o->tls_min != 12 && o->tls_min != 13)
+        return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size, "tls_min",
+                             " must be 12 (TLS 1.2), 13 (TLS 1.3) or 0");
+    return o->server_name == NULL ? 0 : check_name(o->server_name, text, text_size);
+}
+
+/* Duplicate a string that may be NULL. Return false if out of memory. */
+static bool copy_string(char **to, const char *from)
+{
+    size_t size = from == NULL ? 0 : strlen(from) + 1;
+
+    *to = from == NULL ? NULL : malloc(size);
+    if (*to != NULL)
+        memcpy(*to, from, size);
+    return from == NULL || *to != NULL;
+}
+
+int redlock__tls_settings_fill(const redlock_options *options, bool wanted,
+                               struct redlock__tls_settings *settings, char *text, size_t text_size)
+{
+    int rc = check_options(options, wanted, text, text_size);
+
+    if (rc != 0)
+        return rc;
+    *settings = (struct redlock__tls_settings){.wanted = wanted, .min_version = options->tls_min};
+    if (copy_string(&settings->ca_file, options->ca_file) &&
+        copy_string(&settings->cert_file, options->cert_file) &&
+        copy_string(&settings->key_file, options->key_file) &&
+        copy_string(&settings->server_name, options->server_name))
+        return 0;
+    redlock__tls_settings_clear(settings);
+    return REDLOCK_ERR_MEMORY;
+}
+
+void redlock__tls_settings_clear(struct redlock__tls_settings *settings)
+{
+    free(settings->ca_file);
+    free(settings->cert_file);
+    free(settings->key_file);
+    free(settings->server_name);
+    *settings = (struct redlock__tls_settings){0};
+}

@@ -1,0 +1,352 @@
+/*
+ * Parser for node URIs:
+ *
+ *   "redis[s]://"  [user [":" password] "@"]  host [":" port] ["/" database]
+ *   "unix://"      [user [":" password] "@"]  "/" path ["?db=" database]
+ *
+ * The credentials end at the last "@" before the first "/", so a password may contain an unescaped
+ * "@". Error messages never quote the input, because any part of a malformed URI may be a password.
+ *
+ * Each endpoint gets a canonical address: the lower-case host, the port, and the database unless
+ * it is 0. The scheme is left out, so that enabling TLS does not change a node's identity.
+ */
+#include "config/uri.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+static const char whitespace[] = " \t\r\n\f\v";
+static const char unescaped_slash[] = "the user name or password contains a slash; write it as %2F";
+
+/* ---- characters --------------------------------------------------------- */
+
+static char to_lower(char c)
+{
+    return c >= 'A' && c <= 'Z' ? (char)(c - 'A' + 'a') : c;
+}
+
+static bool is_digit(char c)
+{
+    return c >= '0' && c <= '9';
+}
+
+static int hex_digit(char c)
+{
+    if (is_digit(c))
+        return c - '0';
+    c = to_lower(c);
+    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
+}
+
+/* Parse text[0..len) as a decimal number. Return false if it is malformed or exceeds `max`. */
+static bool parse_number(const char *text, size_t len, uint32_t max, uint32_t *number)
+{
+    uint64_t sum = 0;
+
+    if (len == 0 || len > 10)
+        return false;
+    for (size_t i = 0; i < len; i++) {
+        if (!is_digit(text[i]))
+            return false;
+        sum = sum * 10 + (uint64_t)(text[i] - '0');
+    }
+    if (sum > max)
+        return false;
+    *number = (uint32_t)sum;
+    return true;
+}
+
+/* Return a copy with percent-escapes decoded, which the caller frees. Return NULL if an escape is
+ * invalid or allocation fails. */
+static char *percent_decode(const char *from, size_t len, bool *out_of_memory)
+{
+    char *to = malloc(len + 1);
+    size_t n = 0;
+
+    *out_of_memory = to == NULL;
+    for (size_t i = 0; to != NULL && i < len; i++) {
+        int high = 0, low = 0;
+        if (from[i] != '%') {
+            to[n++] = from[i];
+            continue;
+        }
+        if (i + 2 >= len || (high = hex_digit(from[i + 1])) < 0 ||
+            (low = hex_digit(from[i + 2])) < 0 || (high | low) == 0) {
+            free(to);
+            return NULL;
+        }
+        to[n++] = (char)(high * 16 + low);
+        i += 2;
+    }
+    if (to != NULL)
+        to[n] = '\0';
+    return to;
+}
+
+/* If text[0..*len) ends with `suffix`, shorten *len to exclude it and return true. */
+static bool strip_suffix(const char *text, size_t *len, const char *suffix)
+{
+    size_t suffix_len = strlen(suffix);
+
+    if (*len < suffix_len || memcmp(text + *len - suffix_len, suffix, suffix_len) != 0)
+        return false;
+    *len -= suffix_len;
+    return true;
+}
+
+/* ---- hosts -------------------------------------------------------------- */
+
+/* Recognize a dotted quad. Leading zeros are excluded because some systems read them as octal. */
+static bool is_ipv4(const char *text, size_t len)
+{
+    size_t at = 0;
+
+    for (int part = 0; part < 4; part++) {
+        uint32_t octet;
+        size_t digits = 0;
+        while (at + digits < len && is_digit(text[at + digits]))
+            digits++;
+        if (!parse_number(text + at, digits, 255, &octet) || (digits > 1 && text[at] == '0'))
+            return false;
+        at += digits;
+        if (part < 3 && (at >= len || text[at++] != '.'))
+            return false;
+    }
+    return at == len;
+}
+
+/* Check only the characters and length. The I/O layer validates the address itself. */
+static bool looks_like_ipv6(const char *text, size_t len)
+{
+    size_t colons = 0;
+
+    for (size_t i = 0; i < len; i++) {
+        if (text[i] == ':')
+            colons++;
+        else if (text[i] != '.' && hex_digit(text[i]) < 0)
+            return false;
+    }
+    return colons >= 2 && len <= REDLOCK__MAX_IPV6_LEN;
+}
+
+/* Parse a host name or IP address and set *at to its end. Return an error message or NULL. */
+static const char *parse_host(const char *text, size_t len, size_t *at,
+                              struct redlock__endpoint *endpoint)
+{
+    size_t n = 0;
+
+    if (len > 0 && text[0] == '[') {
+        const char *end = memchr(text, ']', len);
+        size_t inside = end == NULL ? 0 : (size_t)(end - text) - 1;
+        if (!looks_like_ipv6(text + 1, inside))
+            return "invalid IPv6 address: expected a form such as [::1], without a zone ID";
+        for (size_t i = 0; i < inside; i++)
+            endpoint->host[i] = to_lower(text[i + 1]);
+        endpoint->numeric = true;
+        *at = inside + 2;
+        return NULL;
+    }
+    if (looks_like_ipv6(text, len))
+        return "an IPv6 address must be in brackets, as in redis://[::1]:6379";
+    while (n < len && text[n] != ':') {
+        if (n == REDLOCK__MAX_HOST_LEN)
+            return "the host name is longer than 238 characters";
+        if (text[n] <= ' ' || text[n] > '~' ||
+            strchr("!$&()*+=?#@[]%\\\"'<>^`{|}", text[n]) != NULL)
+            return "the host name contains an invalid character";
+        endpoint->host[n] = to_lower(text[n]);
+        n++;
+    }
+    endpoint->host[n] = '\0';
+    endpoint->numeric = is_ipv4(endpoint->host, n);
+    *at = n;
+    return n == 0 ? "the URI has no host" : NULL;
+}
+
+/* ---- endpoints ---------------------------------------------------------- */
+
+/* Parse and decode user[:password]. Return an error message or NULL. */
+static const char *parse_user(const char *text, size_t len, struct redlock__endpoint *endpoint,
+                              bool *out_of_memory)
+{
+    const char *colon = memchr(text, ':', len);
+    size_t user_len = colon == NULL ? len : (size_t)(colon - text);
+    size_t password_len = colon == NULL ? 0 : len - user_len - 1;
+
+    if (user_len > 0) {
+        endpoint->user = percent_decode(text, user_len, out_of_memory);
+        if (endpoint->user == NULL)
+            return "invalid percent-escape in the user name; write a literal % as %25";
+        if (strlen(endpoint->user) > REDLOCK_MAX_PASSWORD_LEN)
+            return "the user name is longer than 16384 bytes";
+    }
+    if (colon != NULL && (password_len > 0 || user_len > 0)) {
+        endpoint->password = percent_decode(colon + 1, password_len, out_of_memory);
+        if (endpoint->password == NULL)
+            return "invalid percent-escape in the password; write a literal % as %25";
+        if (strlen(endpoint->password) > REDLOCK_MAX_PASSWORD_LEN)
+            return "the password is longer than 16384 bytes";
+    }
+    return NULL;
+}
+
+/* Diagnose common mistakes in the text after the credentials, which would otherwise be reported as
+ * a bad host, port or database. Return an error message or NULL. */
+static const char *diagnose_address(const char *text, size_t len)
+{
+    if (strstr(text, "://") != NULL)
+        return "the URI contains a second ://; each URI must name one node";
+    if (strcspn(text, "@") < len)
+        return unescaped_slash;
+    if (strcspn(text, whitespace) < len)
+        return "the URI contains whitespace";
+    if (strcspn(text, "?") < len)
+        return "unsupported query parameter; use the form redis://user:password@host:port/database";
+    if (strcspn(text, "#") < len)
+        return "a fragment (#...) is not supported";
+    if (strcspn(text, ",;") < len)
+        return "the address contains a comma or semicolon; each URI must name one node";
+    if (text[0] == '/')
+        return "the URI has no host; for a Unix socket, use unix:///path";
+    return NULL;
+}
+
+/* Parse host[:port][/database]. Return an error message or NULL. */
+static const char *parse_redis(const char *text, size_t len, struct redlock__endpoint *endpoint)
+{
+    const char *slash = memchr(text, '/', len);
+    size_t authority = slash == NULL ? len : (size_t)(slash - text);
+    size_t at = 0;
+    uint32_t port = REDLOCK__DEFAULT_PORT;
+    const char *reason = diagnose_address(text, len);
+    const char *brackets = text[0] == '[' ? "[]" : "";
+
+    if (reason == NULL)
+        reason = parse_host(text, authority, &at, endpoint);
+    if (reason != NULL)
+        return reason;
+    if (at < authority &&
+        (text[at] != ':' || !parse_number(text + at + 1, authority - at - 1, UINT16_MAX, &port) ||
+         port == 0))
+        return "the port must be a number from 1 to 65535";
+    endpoint->port = (uint16_t)port;
+    if (slash != NULL && authority + 1 < len &&
+        !parse_number(slash + 1, len - authority - 1, INT32_MAX, &endpoint->database))
+        return "the database must be a number from 0 to 2147483647";
+    (void)snprintf(endpoint->address, sizeof endpoint->address, "%.1s%s%s:%u", brackets,
+                   endpoint->host, brackets[0] != '\0' ? "]" : "", (unsigned)port);
+    return NULL;
+}
+
+/* Parse /path[?db=n]. Return an error message or NULL. */
+static const char *parse_unix(const char *text, size_t len, struct redlock__endpoint *endpoint,
+                              bool *out_of_memory)
+{
+    const char *query = memchr(text, '?', len);
+    size_t path_len = query == NULL ? len : (size_t)(query - text);
+    char *path;
+
+    if (text[0] != '/' && strstr(text, "@/") != NULL)
+        return unescaped_slash;
+    if (path_len < 2 || text[0] != '/')
+        return "the socket path must be absolute, as in unix:///run/redis.sock";
+    if (query != NULL &&
+        (len - path_len < 4 || memcmp(query, "?db=", 4) != 0 ||
+         !parse_number(query + 4, len - path_len - 4, INT32_MAX, &endpoint->database)))
+        return "invalid query after the socket path: expected ?db=NUMBER";
+    path = percent_decode(text, path_len, out_of_memory);
+    if (path == NULL)
+        return "invalid percent-escape in the socket path; write a literal % as %25";
+    path_len = strlen(path);
+    if (path_len > REDLOCK__MAX_PATH_LEN) {
+        free(path);
+        return "the socket path is longer than 103 bytes";
+    }
+    memcpy(endpoint->host, path, path_len + 1);
+    memcpy(endpoint->address, path, path_len + 1);
+    free(path);
+    endpoint->local = true;
+    endpoint->numeric = true;
+    return NULL;
+}
+
+static bool skip_scheme(const char **text, const char *scheme)
+{
+    size_t len = strlen(scheme);
+
+    for (size_t i = 0; i < len; i++)
+        if (to_lower((*text)[i]) != scheme[i])
+            return false;
+    *text += len;
+    return true;
+}
+
+static const char *diagnose_scheme(const char *uri)
+{
+    if (strspn(uri, whitespace) > 0)
+        return "the URI starts with whitespace";
+    if (uri[0] == '"' || uri[0] == '\'')
+        return "the URI starts with a quotation mark";
+    return "the URI must start with redis://, rediss:// or unix://";
+}
+
+/* Parse the text after the scheme. Return an error message or NULL. */
+static const char *parse_rest(const char *text, bool local, struct redlock__endpoint *endpoint,
+                              bool *out_of_memory)
+{
+    size_t len = strlen(text);
+    size_t authority = strcspn(text, "/");
+    const char *reason = NULL;
+    size_t user_end = authority;
+
+    endpoint->proxy = strip_suffix(text, &len, "?proxy=1");
+    while (user_end > 0 && text[user_end - 1] != '@')
+        user_end--;
+    if (user_end > 0)
+        reason = parse_user(text, user_end - 1, endpoint, out_of_memory);
+    if (reason == NULL)
+        reason = local ? parse_unix(text + user_end, len - user_end, endpoint, out_of_memory)
+                       : parse_redis(text + user_end, len - user_end, endpoint);
+    return reason;
+}
+
+int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
+                            const char **reason)
+{
+    bool out_of_memory = false, local = false;
+    size_t used;
+
+    memset(endpoint, 0, sizeof *endpoint);
+    endpoint->tls = skip_scheme(&uri, "rediss://");
+    if (endpoint->tls && !redlock_has_tls()) {
+        *reason = "libredlock was built without TLS support";
+        return REDLOCK_ERR_UNSUPPORTED;
+    }
+    if (!endpoint->tls && skip_scheme(&uri, "unix://")) {
+        local = true;
+    } else if (!endpoint->tls && !skip_scheme(&uri, "redis://")) {
+        *reason = diagnose_scheme(uri);
+        return REDLOCK_ERR_URI;
+    }
+    *reason = parse_rest(uri, local, endpoint, &out_of_memory);
+    if (*reason != NULL) {
+        redlock__endpoint_clear(endpoint);
+        return out_of_memory ? REDLOCK_ERR_MEMORY : REDLOCK_ERR_URI;
+    }
+    used = strlen(endpoint->address);
+    if (endpoint->database != 0)
+        (void)snprintf(endpoint->address + used, sizeof endpoint->address - used,
+                       local ? "?db=%u" : "/%u", (unsigned)endpoint->database);
+    return 0;
+}
+
+void redlock__endpoint_clear(struct redlock__endpoint *endpoint)
+{
+    if (endpoint->password != NULL)
+        explicit_bzero(endpoint->password, strlen(endpoint->password));
+    free(endpoint->user);
+    free(endpoint->password);
+    endpoint->user = NULL;
+    endpoint->password = NULL;
+}

@@ -1,0 +1,41 @@
+/*
+ * A node's address and credentials, parsed from a URI. This module does no I/O.
+ */
+#ifndef REDLOCK__URI_H
+#define REDLOCK__URI_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "redlock.h"
+
+enum {
+    REDLOCK__DEFAULT_PORT = 6379,
+    REDLOCK__MAX_HOST_LEN = 238, /* so that host, port and database fit into an address text */
+    REDLOCK__MAX_IPV6_LEN = 45,
+    REDLOCK__MAX_PATH_LEN = 103, /* fits sun_path on every platform */
+};
+
+struct redlock__endpoint {
+    /* Canonical address without credentials: host:port, [v6]:port or the socket path, followed by
+     * the database unless it is 0. */
+    char address[REDLOCK_ADDRESS_LEN];
+    char host[REDLOCK__MAX_HOST_LEN + 1]; /* lower case; without brackets; or the path */
+    bool local;                           /* host is the path of a unix socket */
+    bool numeric;                         /* host is an IPv4 or IPv6 address */
+    bool tls;                             /* rediss:// */
+    bool proxy;                           /* the URI ends with ?proxy=1 */
+    uint16_t port;
+    uint32_t database;
+    char *user;     /* NULL: none */
+    char *password; /* NULL: no AUTH */
+};
+
+/* Parse one URI. Return 0, after which the caller must clear *endpoint. On failure, return
+ * ERR_URI, ERR_UNSUPPORTED or ERR_MEMORY and set *reason to a static message. */
+int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
+                            const char **reason);
+/* Wipe and free the credentials. */
+void redlock__endpoint_clear(struct redlock__endpoint *endpoint);
+
+#endif

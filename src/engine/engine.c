@@ -1,0 +1,732 @@
+/*
+ * See engine.h. Every call ends the same way: pull each node's results, give them to their
+ * owners, and serve the leases on the work list, until nothing is left to do. Serving
+ * a lease can queue requests, fail a node, or hand a name to the next waiter, and never
+ * recurses: it only puts more on the lists.
+ *
+ * Timers. Leases and grants have one each, in heaps; only what is due is looked at. A lease's is
+ * set in one place, whenever it has been served, and everything that changes a lease has it served:
+ * it is then never later than the lease's own deadline, nor than the time at which what it waits
+ * for may be there. Of all else there are few: earliest_ns is a lower bound of their next deadline,
+ * all.deadline_ns that of the nodes', and once it is reached all of them are asked.
+ */
+#include "engine/engine.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "conn/conn_set.h"
+#include "engine/claim_table.h"
+#include "engine/inspector.h"
+#include "engine/replica_wait.h"
+#include "engine/scheduler.h"
+#include "engine/sender.h"
+#include "engine/throttle.h"
+#include "engine/waiter.h"
+#include "lock/key_table.h"
+#include "lock/lease_table.h"
+#include "lock/token.h"
+#include "membership/monitor.h"
+#include "membership/provision.h"
+#include "util/alarm.h"
+#include "util/arith.h"
+#include "util/log.h"
+
+struct redlock__engine {
+    struct redlock__log log;
+    struct redlock__alarm alarm;
+    struct redlock__conn_set conns;
+    struct redlock__lease_table leases;
+    struct redlock__monitor monitor;
+    struct redlock__provision provision;
+    struct redlock__sender sender;
+    struct redlock__waiter waiter;
+    struct redlock__throttle throttle;
+    struct redlock__claim_table claims;
+    struct redlock__replica_wait replicas;
+    struct redlock__inspector inspector;
+    struct redlock__scheduler scheduler;
+
+    enum redlock__node_phase phases[REDLOCK_MAX_NODES]; /* as last seen */
+    uint32_t changes[REDLOCK_MAX_NODES];                /* of phases, as last seen */
+};
+
+void redlock__engine_free(struct redlock__engine *engine)
+{
+    if (engine == NULL)
+        return;
+    redlock__inspector_destroy(&engine->inspector);
+    redlock__claim_table_destroy(&engine->claims);
+    redlock__throttle_destroy(&engine->throttle);
+    redlock__provision_finish(&engine->provision, engine->provision.init);
+    redlock__monitor_destroy(&engine->monitor);
+    redlock__lease_table_destroy(&engine->leases);
+    redlock__conn_set_destroy(&engine->conns);
+    free(engine);
+}
+
+static void handle_monitor_event(struct redlock__engine *engine, uint32_t i,
+                                 const struct redlock__node_event *event, int64_t now_ns)
+{
+    if (event->tag.command == REDLOCK__CMD_INFO_SERVER)
+        redlock__waiter_greeted(&engine->waiter, i);
+    redlock__monitor_news(&engine->monitor, i, event, now_ns);
+    redlock__provision_advance(&engine->provision, now_ns);
+}
+
+/* A node became ready or went down: rounds that waited for it, removals it was owed. */
+static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
+{
+    struct redlock__node *node = engine->conns.nodes[i];
+    enum redlock__node_phase was = engine->phases[i], is = redlock__node_phase(node);
+
+    engine->phases[i] = is;
+    engine->conns.stirred |= REDLOCK__STIRRED;
+    engine->changes[i] = redlock__node_changes(node);
+    if (is == REDLOCK__NODE_PHASE_READY) {
+        engine->conns.behind &= ~(UINT32_C(1) << i);
+        redlock__waiter_greeted(&engine->waiter, i);
+        redlock__monitor_greeted(&engine->monitor, i, now_ns);
+    } else if (was == REDLOCK__NODE_PHASE_READY) {
+        redlock__monitor_settle(&engine->monitor, now_ns);
+    }
+    if (is == REDLOCK__NODE_PHASE_READY) {
+        redlock__log_write(&engine->log, REDLOCK_LOG_INFO, redlock__node_address(node),
+                           "connected");
+        redlock__claim_table_retry_releases(&engine->claims, now_ns);
+    } else if (is == REDLOCK__NODE_PHASE_DOWN || was == REDLOCK__NODE_PHASE_READY) {
+        redlock__log_write(&engine->log, REDLOCK_LOG_WARNING, redlock__node_address(node),
+                           redlock__node_text(node));
+    }
+    redlock__scheduler_start_grace(&engine->scheduler, now_ns);
+    redlock__lease_table_schedule_waiting(&engine->leases);
+    redlock__inspector_start_waiting(&engine->inspector, now_ns);
+    redlock__provision_advance(&engine->provision, now_ns);
+}
+
+/* Deliver all events of node i. Returns false if there were none. */
+static bool pump(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
+{
+    struct redlock__node *node = engine->conns.nodes[i];
+    struct redlock__node_event event;
+    bool news = false;
+
+    engine->conns.news &= ~(UINT32_C(1) << i);
+    while (redlock__conn_set_pull(&engine->conns, i, now_ns, &event)) {
+        news = true;
+        if (event.tag.command >= REDLOCK__CMD_INFO_SERVER)
+            handle_monitor_event(engine, i, &event, now_ns);
+        else if (event.tag.command == REDLOCK__CMD_GET || event.tag.command == REDLOCK__CMD_PTTL)
+            redlock__inspector_handle_event(&engine->inspector, i, &event, now_ns);
+        else if (event.tag.command == REDLOCK__CMD_PUSH || event.tag.command == REDLOCK__CMD_PUSHED)
+            redlock__waiter_pushed(&engine->waiter, i, &event, now_ns);
+        else if (event.tag.command == REDLOCK__CMD_PROBE)
+            redlock__waiter_handle_probe_event(&engine->waiter, i, &event, now_ns);
+        else if (!redlock__sender_translate_event(&engine->sender, i, &event, now_ns))
+            redlock__claim_table_handle_event(&engine->claims, i, &event, now_ns);
+    }
+    if (redlock__node_changes(node) != engine->changes[i]) {
+        handle_phase_change(engine, i, now_ns);
+        news = true;
+    }
+    return news;
+}
+
+/* What side links have to tell; true if anything. */
+static bool pump_sides(struct redlock__engine *engine, int64_t now_ns)
+{
+    bool more = redlock__replica_wait_pump(&engine->replicas, now_ns);
+
+    return redlock__waiter_pump(&engine->waiter, now_ns) || more;
+}
+
+uint32_t redlock__engine_links(const struct redlock__engine *engine)
+{
+    return engine->conns.links;
+}
+
+struct redlock__node *redlock__engine_node(const struct redlock__engine *engine, uint32_t i)
+{
+    return engine->conns.nodes[i];
+}
+
+uint32_t redlock__engine_slow_nodes(const struct redlock__engine *engine)
+{
+    return engine->conns.behind;
+}
+
+uint32_t redlock__engine_open_rounds(const struct redlock__engine *engine)
+{
+    return engine->leases.rounds;
+}
+
+uint32_t redlock__engine_primary(const struct redlock__engine *engine, uint32_t i)
+{
+    return i < engine->conns.n ? i : engine->conns.sides[i - engine->conns.n].primary;
+}
+
+static int64_t next_own_deadline(const struct redlock__engine *engine)
+{
+    return redlock__min(engine->alarm.deadline_ns,
+                        redlock__min(redlock__timers_next(&engine->leases.timers),
+                                     redlock__timers_next(&engine->claims.timers)));
+}
+
+int64_t redlock__engine_next_deadline(const struct redlock__engine *engine)
+{
+    return redlock__min(next_own_deadline(engine), engine->conns.all.deadline_ns);
+}
+
+/* Of leases, grants and inspections; true if any was due. */
+static bool handle_own_deadlines(struct redlock__engine *engine, int64_t now_ns)
+{
+    if (now_ns < next_own_deadline(engine))
+        return false;
+    engine->alarm.deadline_ns = REDLOCK__NEVER;
+    redlock__monitor_handle_deadline(&engine->monitor, now_ns);
+    redlock__waiter_handle_deadline(&engine->waiter, now_ns);
+    redlock__replica_wait_handle_deadline(&engine->replicas, now_ns);
+    redlock__scheduler_handle_deadline(&engine->scheduler, now_ns);
+    redlock__claim_table_handle_deadline(&engine->claims, now_ns);
+    redlock__inspector_start_waiting(&engine->inspector, now_ns);
+    redlock__provision_advance(&engine->provision, now_ns);
+    return true;
+}
+
+/* Deliver the events of the nodes in `news`. Returns false if there were none. */
+static bool dispatch_events(struct redlock__engine *engine, int64_t now_ns)
+{
+    bool any = false;
+
+    while (engine->conns.news != 0)
+        any |= pump(engine, redlock__first(engine->conns.news), now_ns);
+    return any;
+}
+
+/* Takes in what the nodes have to tell and serves the work list, until both are empty. */
+static void run_until_idle(struct redlock__engine *engine, int64_t now_ns)
+{
+    bool more;
+
+    do {
+        struct redlock__lease *lease;
+
+        more = dispatch_events(engine, now_ns);
+        if (redlock__conn_set_has_aux(&engine->conns))
+            more |= pump_sides(engine, now_ns);
+        while ((lease = redlock__lease_table_next_runnable(&engine->leases)) != NULL) {
+            redlock__scheduler_run_lease(&engine->scheduler, lease, now_ns);
+            more = true;
+        }
+    } while (engine->conns.news != 0 || (more && redlock__conn_set_has_aux(&engine->conns)));
+}
+
+/* Expire leases first, so that a reply cannot revive one. Check request timeouts last, because a
+ * reply may have been waiting in its socket. */
+void redlock__engine_handle_deadline(struct redlock__engine *engine, int64_t now_ns)
+{
+    bool due = handle_own_deadlines(engine, now_ns);
+
+    if (engine->conns.news != 0 || redlock__conn_set_has_aux(&engine->conns))
+        run_until_idle(engine, now_ns);
+    if (now_ns >= engine->conns.all.deadline_ns)
+        due |= redlock__conn_set_handle_deadline(&engine->conns, now_ns);
+    if (due)
+        run_until_idle(engine, now_ns);
+}
+
+void redlock__engine_connected(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
+{
+    redlock__engine_handle_deadline(engine, now_ns);
+    redlock__node_connected(engine->conns.nodes[i], now_ns);
+    redlock__conn_set_mark_readable(&engine->conns, i);
+    engine->conns.stirred |= REDLOCK__STIRRED;
+    run_until_idle(engine, now_ns);
+}
+
+void redlock__engine_node_failed(struct redlock__engine *engine, uint32_t i, const char *text,
+                                 int64_t now_ns)
+{
+    redlock__engine_handle_deadline(engine, now_ns);
+    redlock__node_fail(engine->conns.nodes[i], text, now_ns);
+    redlock__conn_set_mark_readable(&engine->conns, i);
+    engine->conns.stirred |= REDLOCK__STIRRED;
+    run_until_idle(engine, now_ns);
+}
+
+void redlock__engine_receive(struct redlock__engine *engine, uint32_t i, const char *data,
+                             size_t len, int64_t now_ns)
+{
+    redlock__node_receive(engine->conns.nodes[i], data, len, now_ns);
+    redlock__conn_set_mark_readable(&engine->conns, i);
+}
+
+uint32_t redlock__engine_stirred(struct redlock__engine *engine)
+{
+    uint32_t stirred = engine->conns.stirred;
+
+    engine->conns.stirred = 0;
+    return stirred;
+}
+
+#ifndef NDEBUG
+/* As the nodes have it. */
+static uint32_t count_owed(const struct redlock__engine *engine)
+{
+    uint32_t owed = 0;
+
+    for (uint32_t i = 0; i < engine->conns.n; i++)
+        owed += redlock__node_pending(engine->conns.nodes[i]);
+    return owed;
+}
+#endif
+
+bool redlock__engine_owed(const struct redlock__engine *engine)
+{
+    assert(engine->conns.news != 0 || engine->conns.owed == count_owed(engine));
+    if (engine->conns.owed > 0)
+        return true;
+    for (uint32_t i = 0;
+         redlock__conn_set_ready(&engine->conns) != engine->conns.every && i < engine->conns.n; i++)
+        if (redlock__node_owes(engine->conns.nodes[i])) /* a greeting */
+            return true;
+    return engine->replicas.wanted != 0 && redlock__replica_wait_owed(&engine->replicas);
+}
+
+bool redlock__engine_flushing(const struct redlock__engine *engine)
+{
+    uint32_t owed = redlock__claim_table_unreleased_nodes(&engine->claims);
+
+    for (uint32_t i = 0; i < engine->conns.n; i++) {
+        enum redlock__node_phase phase = redlock__node_phase(engine->conns.nodes[i]);
+        size_t unsent;
+
+        (void)redlock__node_output(engine->conns.nodes[i], &unsent);
+        if (phase == REDLOCK__NODE_PHASE_READY) {
+            if (unsent > 0 || redlock__node_pending(engine->conns.nodes[i]) > 0)
+                return true;
+        } else if (phase != REDLOCK__NODE_PHASE_DOWN && (owed & UINT32_C(1) << i) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void connect_modules(struct redlock__engine *engine)
+{
+    engine->monitor.log = &engine->log;
+    engine->monitor.alarm = &engine->alarm;
+    engine->monitor.conns = &engine->conns;
+    engine->monitor.leases = &engine->leases;
+
+    engine->provision.alarm = &engine->alarm;
+    engine->provision.conns = &engine->conns;
+    engine->provision.monitor = &engine->monitor;
+
+    engine->sender.conns = &engine->conns;
+    engine->sender.monitor = &engine->monitor;
+
+    engine->waiter.log = &engine->log;
+    engine->waiter.alarm = &engine->alarm;
+    engine->waiter.conns = &engine->conns;
+    engine->waiter.leases = &engine->leases;
+    engine->waiter.monitor = &engine->monitor;
+
+    engine->throttle.conns = &engine->conns;
+    engine->throttle.leases = &engine->leases;
+
+    engine->claims.conns = &engine->conns;
+    engine->claims.leases = &engine->leases;
+    engine->claims.monitor = &engine->monitor;
+    engine->claims.sender = &engine->sender;
+    engine->claims.waiter = &engine->waiter;
+    engine->claims.throttle = &engine->throttle;
+
+    engine->replicas.alarm = &engine->alarm;
+    engine->replicas.conns = &engine->conns;
+    engine->replicas.leases = &engine->leases;
+    engine->replicas.claims = &engine->claims;
+
+    engine->inspector.alarm = &engine->alarm;
+    engine->inspector.conns = &engine->conns;
+    engine->inspector.leases = &engine->leases;
+    engine->inspector.monitor = &engine->monitor;
+
+    engine->scheduler.conns = &engine->conns;
+    engine->scheduler.leases = &engine->leases;
+    engine->scheduler.monitor = &engine->monitor;
+    engine->scheduler.sender = &engine->sender;
+    engine->scheduler.waiter = &engine->waiter;
+    engine->scheduler.throttle = &engine->throttle;
+    engine->scheduler.claims = &engine->claims;
+    engine->scheduler.replicas = &engine->replicas;
+}
+
+struct redlock__engine *redlock__engine_new(const struct redlock__engine_config *config,
+                                            int64_t now_ns)
+{
+    struct redlock__fleet settings = {.n = config->n,
+                                      .drift_ppm = config->drift_ppm,
+                                      .asked_quorum = config->quorum,
+                                      .asked_max_ttl_ms = config->max_ttl_ms,
+                                      .allow_eviction = config->allow_eviction};
+    struct redlock__engine *engine = calloc(1, sizeof *engine);
+
+    if (engine == NULL)
+        return NULL;
+    connect_modules(engine);
+    engine->log.muted_levels = config->muted_log_levels;
+    engine->alarm.deadline_ns = REDLOCK__NEVER;
+    config->entropy(config->entropy_context, &engine->leases.random, sizeof engine->leases.random);
+    engine->leases.max_locks = config->max_locks != 0 ? config->max_locks : REDLOCK_MAX_LOCKS;
+    engine->claims.entropy = config->entropy;
+    engine->claims.entropy_context = config->entropy_context;
+    engine->replicas.wanted = config->replicas;
+    engine->replicas.timeout_ms = config->replica_timeout_ms;
+    engine->scheduler.created_ns = now_ns;
+    engine->scheduler.grace_ns = REDLOCK__NEVER;
+    if (!redlock__conn_set_init(&engine->conns, config->nodes, config->n,
+                                config->node_timeout_ms) ||
+        !redlock__monitor_init(&engine->monitor, &settings)) {
+        redlock__engine_free(engine);
+        return NULL;
+    }
+    return engine;
+}
+
+/* A wait shorter than the connect timeout still ends with an attempt, and so with a reason
+ * per primary: the last moment to begin it. */
+static int64_t last_start(const struct redlock__engine *engine, const struct redlock__lease *lease,
+                          int64_t now_ns)
+{
+    int64_t round_ns =
+        redlock__conn_set_node_deadline(&engine->conns, lease->ttl_ms, now_ns) - now_ns;
+
+    if (lease->wait_until_ns == REDLOCK__NEVER)
+        return REDLOCK__NEVER;
+    return lease->wait_until_ns - redlock__min(round_ns, (lease->wait_until_ns - now_ns) / 4);
+}
+
+static int lease_new(struct redlock__engine *engine, const void *key, size_t key_len,
+                     const struct redlock__lease_config *config, int64_t now_ns,
+                     struct redlock__lease **created)
+{
+    int rc = redlock__lease_table_add(&engine->leases, key, key_len, config, engine->conns.n,
+                                      engine->monitor.node_ppm, created);
+
+    if (rc != REDLOCK_OK)
+        return rc;
+    (*created)->quorum = engine->monitor.fleet.quorum;
+    (*created)->gate_ns = redlock__add(now_ns, engine->conns.connect_timeout_ns);
+    return REDLOCK_OK;
+}
+
+int redlock__engine_acquire(struct redlock__engine *engine, const void *key, size_t key_len,
+                            const struct redlock__lease_config *config, int64_t now_ns,
+                            struct redlock__lease **created)
+{
+    struct redlock__lease *lease;
+    int rc;
+
+    redlock__engine_handle_deadline(engine, now_ns);
+    rc = lease_new(engine, key, key_len, config, now_ns, &lease);
+    if (rc != REDLOCK_OK)
+        return rc;
+    redlock__monitor_reconnect_for_quorum(&engine->monitor, engine->conns.every, now_ns);
+    redlock__lease_start_acquire(lease, config->wait_ms, now_ns);
+    redlock__waiter_arrive(&engine->waiter, lease, now_ns);
+    lease->gate_ns = redlock__min(lease->gate_ns, last_start(engine, lease, now_ns));
+    if (config->wait_ms == 0 && (lease->name->owner != NULL || lease->name->last != NULL))
+        redlock__lease_stop(lease, REDLOCK_BUSY);
+    redlock__lease_table_schedule(&engine->leases, lease);
+    run_until_idle(engine, now_ns);
+    *created = lease;
+    return REDLOCK_OK;
+}
+
+int redlock__engine_adopt(struct redlock__engine *engine, const void *key, size_t key_len,
+                          const struct redlock__token *token,
+                          const struct redlock__lease_config *config, int64_t now_ns,
+                          struct redlock__lease **created)
+{
+    struct redlock__lease_config imported = *config;
+    struct redlock__lease *lease;
+    int rc;
+
+    imported.fence = token->fence != 0;
+    redlock__engine_handle_deadline(engine, now_ns);
+    imported.ttl_ms = redlock__min(config->ttl_ms, engine->monitor.fleet.max_ttl_ms);
+    rc = lease_new(engine, key, key_len, &imported, now_ns, &lease);
+    if (rc != REDLOCK_OK)
+        return rc;
+    lease->fence = token->fence;
+    redlock__timers_set(&engine->leases.timers, &lease->timer, REDLOCK__NEVER);
+    redlock__lease_start_adopted(lease, token->counted);
+    lease->counted_state = lease->state;
+    lease->grant = redlock__claim_table_add(&engine->claims, lease, token->value, now_ns);
+    lease->adopted_runs = malloc(sizeof token->runs);
+    if (lease->grant == NULL || lease->adopted_runs == NULL) {
+        redlock__engine_forget(engine, lease, true, now_ns);
+        return REDLOCK_ERR_MEMORY;
+    }
+    memcpy(lease->adopted_runs, token->runs, sizeof token->runs);
+    lease->grant->distrusted = token->distrusted;
+    redlock__grant_warn(lease->grant, token->cut, token->cut_ms);
+    /* Nobody here knows where the other process wrote to: remove everywhere. */
+    lease->grant->written = engine->conns.every;
+    redlock__grant_extended(lease->grant, redlock__fleet_cleanup_ms(&engine->monitor.fleet),
+                            now_ns);
+    lease->grant->shared = true; /* for as long as anybody may have promised: native.c */
+    *created = lease;
+    return REDLOCK_OK;
+}
+
+void redlock__engine_export(const struct redlock__engine *engine,
+                            const struct redlock__lease *lease, struct redlock__token *token)
+{
+    int64_t cut_ms;
+    uint32_t cut = redlock__grant_share(lease->grant, &cut_ms);
+
+    *token = (struct redlock__token){.ttl_ms = lease->ttl_ms,
+                                     .fence = lease->fence,
+                                     .counted = lease->counted,
+                                     .distrusted = lease->grant->distrusted};
+    memcpy(token->value, redlock__grant_token(lease->grant).hex, sizeof token->value);
+    if (cut != 0) {
+        token->cut = cut;
+        token->cut_ms = cut_ms;
+    }
+    for (uint32_t i = 0; i < engine->conns.n; i++)
+        token->runs[i] = lease->adopted
+                             ? lease->adopted_runs[i]
+                             : redlock__token_run(engine->monitor.members[i].facts.run_id);
+}
+
+int redlock__engine_extend(struct redlock__engine *engine, struct redlock__lease *lease,
+                           int64_t ttl_ms, int64_t now_ns)
+{
+    redlock__engine_handle_deadline(engine, now_ns);
+    if (lease->op != REDLOCK__OP_NONE || lease->state == REDLOCK__LEASE_ENDED ||
+        lease->state == REDLOCK__LEASE_RELEASING)
+        return REDLOCK_ERR_STATE;
+    if (ttl_ms == 0)
+        ttl_ms = lease->ttl_ms;
+    redlock__monitor_reconnect_for_quorum(&engine->monitor, lease->counted, now_ns);
+    lease->gate_ns = redlock__add(now_ns, engine->conns.connect_timeout_ns);
+    redlock__lease_start_extend(lease, ttl_ms);
+    redlock__lease_table_schedule(&engine->leases, lease);
+    run_until_idle(engine, now_ns);
+    return REDLOCK_OK;
+}
+
+int redlock__engine_release(struct redlock__engine *engine, struct redlock__lease *lease,
+                            int64_t now_ns)
+{
+    redlock__engine_handle_deadline(engine, now_ns);
+    if (lease->op != REDLOCK__OP_NONE)
+        redlock__lease_stop(lease, REDLOCK_CANCELLED);
+    if (lease->state == REDLOCK__LEASE_ENDED || lease->state == REDLOCK__LEASE_RELEASING)
+        return REDLOCK_ERR_STATE;
+    redlock__monitor_reconnect_for_quorum(&engine->monitor, engine->conns.every, now_ns);
+    lease->gate_ns = redlock__conn_set_node_deadline(&engine->conns, lease->ttl_ms, now_ns);
+    if (lease->state == REDLOCK__LEASE_ADOPTED)
+        lease->gate_ns = redlock__add(now_ns, engine->conns.connect_timeout_ns);
+    redlock__lease_start_release(lease);
+    redlock__lease_table_schedule(&engine->leases, lease);
+    run_until_idle(engine, now_ns);
+    return REDLOCK_OK;
+}
+
+void redlock__engine_stop(struct redlock__engine *engine, struct redlock__lease *lease, int reason,
+                          int64_t now_ns)
+{
+    redlock__engine_handle_deadline(engine, now_ns);
+    redlock__lease_stop(lease, reason);
+    redlock__lease_table_schedule(&engine->leases, lease);
+    run_until_idle(engine, now_ns);
+}
+
+bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__lease *lease,
+                            int64_t now_ns)
+{
+    redlock__lease_start_detach(lease); /* First, so that an overdue renewal does not start. */
+    redlock__engine_handle_deadline(engine, now_ns);
+    redlock__lease_table_schedule(&engine->leases, lease);
+    run_until_idle(engine, now_ns);
+    return !redlock__engine_handing_on(lease);
+}
+
+void redlock__engine_forget(struct redlock__engine *engine, struct redlock__lease *lease,
+                            bool leave_keys, int64_t now_ns)
+{
+    struct redlock__grant *grant;
+
+    redlock__engine_handle_deadline(engine, now_ns);
+    if (!leave_keys && lease->op != REDLOCK__OP_NONE)
+        redlock__engine_stop(engine, lease, REDLOCK_CANCELLED, now_ns);
+    grant = lease->grant;
+    if (grant != NULL) {
+        grant->lease = NULL;
+        if (!leave_keys && !grant->abandoned) {
+            redlock__claim_table_abandon(&engine->claims, grant);
+            redlock__claim_table_send_due_releases(&engine->claims, grant, now_ns);
+        }
+        redlock__claim_table_free_if_done(&engine->claims, grant);
+    }
+    lease->grant = NULL;
+    redlock__queue_leave(lease);
+    redlock__queue_yield(lease, now_ns);
+    redlock__lease_table_schedule(&engine->leases, redlock__queue_head(lease->name));
+    redlock__throttle_cancel(&engine->throttle, lease);
+    redlock__lease_table_remove(&engine->leases, lease);
+    if (redlock__wake_concerned(lease->name))
+        redlock__waiter_settle(&engine->waiter, lease->name, now_ns);
+    redlock__name_unref(&engine->leases.names, lease->name);
+    redlock__lease_free(lease);
+    redlock__throttle_next(&engine->throttle, now_ns);
+    run_until_idle(engine, now_ns);
+}
+
+void redlock__engine_stats(const struct redlock__engine *engine, redlock_stats *stats)
+{
+    const struct redlock__grant *grant;
+    size_t size = stats->size;
+
+    *stats = engine->leases.stats;
+    stats->size = size;
+    stats->requests = engine->conns.requests;
+    stats->late_replies = engine->conns.late_replies;
+    stats->leases = engine->leases.count;
+    for (uint32_t k = 0; (grant = redlock__claim_table_releasing_at(&engine->claims, k)) != NULL;
+         k++)
+        stats->cleanups += grant->owed != 0;
+    for (uint32_t i = 0; i < engine->conns.n; i++) {
+        stats->connects += redlock__node_connects(engine->conns.nodes[i]);
+        stats->disconnects += redlock__node_disconnects(engine->conns.nodes[i]);
+    }
+}
+
+uint32_t redlock__engine_quorum(const struct redlock__engine *engine)
+{
+    return engine->monitor.fleet.quorum;
+}
+
+void redlock__engine_forget_inspection(struct redlock__engine *engine,
+                                       struct redlock__inspection *inspection)
+{
+    inspection->forgotten = true;
+    redlock__inspector_free_if_done(&engine->inspector, inspection);
+}
+
+int redlock__engine_verify(const struct redlock__engine *engine, const struct redlock__lease *lease,
+                           struct redlock__inspection *inspection)
+{
+    uint32_t counted = lease->counted & ~lease->grant->distrusted;
+
+    if (lease->adopted)
+        counted &= ~redlock__monitor_restarted_nodes(&engine->monitor, lease);
+    return redlock__inspection_verify(inspection, redlock__grant_token(lease->grant).hex, counted,
+                                      engine->monitor.fleet.quorum);
+}
+
+int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns, int64_t now_ns)
+{
+    if (engine->monitor.misfit && !engine->leases.began)
+        return REDLOCK_ERR_MISCONFIGURED;
+    if (redlock__count(redlock__monitor_voters(&engine->monitor)) >= engine->monitor.fleet.quorum)
+        return REDLOCK_OK;
+    if (now_ns >= until_ns)
+        return REDLOCK_TIMED_OUT;
+    redlock__alarm_schedule(&engine->alarm, until_ns);
+    return REDLOCK_PENDING;
+}
+
+redlock_node_result redlock__engine_readiness(const struct redlock__engine *engine, uint32_t i)
+{
+    redlock_node_result result = {.vote = REDLOCK_VOTE_NONE, .elapsed_us = -1};
+    const char *reason = "";
+
+    if ((redlock__conn_set_ready(&engine->conns) >> i & 1) == 0) {
+        result.vote = REDLOCK_VOTE_DOWN;
+        reason = redlock__conn_set_down_reason(engine->conns.nodes[i]);
+    } else if ((engine->monitor.counting >> i & 1) == 0) {
+        result.vote = REDLOCK_VOTE_INELIGIBLE;
+        reason = engine->monitor.standings[i].text;
+    }
+    (void)snprintf(result.text, sizeof result.text, "%s", reason);
+    return result;
+}
+
+void redlock__engine_set_credentials(struct redlock__engine *engine, uint32_t i, const char *user,
+                                     const char *password, int64_t now_ns)
+{
+    redlock__conn_set_set_credentials(&engine->conns, i, user, password, now_ns);
+    run_until_idle(engine, now_ns);
+}
+
+int redlock__engine_inspect(struct redlock__engine *engine, const void *key, size_t key_len,
+                            int64_t now_ns, struct redlock__inspection **created)
+{
+    int rc;
+
+    redlock__engine_handle_deadline(engine, now_ns);
+    rc = redlock__inspector_add(&engine->inspector, key, key_len, now_ns, created);
+    run_until_idle(engine, now_ns);
+    return rc;
+}
+
+struct redlock__init *redlock__engine_init(struct redlock__engine *engine,
+                                           const struct redlock__init_config *config,
+                                           int64_t now_ns, int *rc)
+{
+    struct redlock__init *init;
+
+    redlock__engine_handle_deadline(engine, now_ns);
+    init = redlock__provision_start(&engine->provision, config, now_ns, rc);
+    run_until_idle(engine, now_ns);
+    return init;
+}
+
+void redlock__engine_forget_init(struct redlock__engine *engine, struct redlock__init *init)
+{
+    redlock__provision_finish(&engine->provision, init);
+}
+
+struct redlock__lease *redlock__engine_lease(const struct redlock__engine *engine, uint32_t i)
+{
+    return redlock__lease_table_at(&engine->leases, i);
+}
+
+redlock_event redlock__engine_pull_event(struct redlock__engine *engine,
+                                         struct redlock__lease **lease)
+{
+    return redlock__lease_table_pull_event(&engine->leases, lease);
+}
+
+bool redlock__engine_pull_log(struct redlock__engine *engine, int *level,
+                              char line[REDLOCK__LOG_LEN])
+{
+    return redlock__log_pull(&engine->log, level, line);
+}
+
+void redlock__engine_fleet(const struct redlock__engine *engine, redlock_membership *membership)
+{
+    redlock__monitor_describe_membership(&engine->monitor, membership);
+}
+
+void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
+                            redlock_node_health *health, int64_t now_ns)
+{
+    redlock__monitor_describe_node(&engine->monitor, i, health, now_ns);
+    health->can_wake = redlock__waiter_can_wake(&engine->waiter, i, now_ns);
+}
+
+bool redlock__engine_handing_on(const struct redlock__lease *lease)
+{
+    return lease->state == REDLOCK__LEASE_RENEWING ||
+           (lease->state == REDLOCK__LEASE_HELD && lease->awaited != 0) ||
+           (lease->round_command == REDLOCK__CMD_EXTEND && lease->grant != NULL &&
+            (lease->round.owed & lease->grant->asked) != 0);
+}

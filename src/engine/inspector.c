@@ -1,0 +1,266 @@
+/*
+ * See inspection.h. A primary's entry is FOREIGN where GET found a value, whoever owns
+ * it; the sum groups entries by that value.
+ */
+#include "engine/inspector.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lock/key_table.h"
+#include "util/arith.h"
+
+static void settle(struct redlock__inspection *inspection, uint32_t node,
+                   const struct redlock__answer *answer, int64_t now_ns)
+{
+    redlock_node_result *result = &inspection->nodes[node];
+
+    inspection->nodes[node].owner[0] = '\0'; /* The PTTL reply may overrule the GET reply. */
+    result->vote = answer->vote;
+    result->elapsed_us = -1;
+    if (answer->vote != REDLOCK_VOTE_DOWN && answer->vote != REDLOCK_VOTE_TIMEOUT)
+        result->elapsed_us = (now_ns - inspection->start_ns) / 1000;
+    if (answer->vote == REDLOCK_VOTE_OTHER_OWNER)
+        redlock__printable(inspection->nodes[node].owner, sizeof inspection->nodes[node].owner,
+                           answer->text, strlen(answer->text));
+    else
+        redlock__printable(result->text, sizeof result->text, answer->text, strlen(answer->text));
+}
+
+void redlock__inspection_answer(struct redlock__inspection *inspection, uint32_t node,
+                                enum redlock__command command, const struct redlock__answer *answer,
+                                int64_t now_ns)
+{
+    redlock_node_result *entry = &inspection->nodes[node];
+    uint32_t bit = UINT32_C(1) << node;
+
+    if ((inspection->owed & bit) == 0)
+        return;
+    if (command == REDLOCK__CMD_GET) {
+        settle(inspection, node, answer, now_ns);
+        if (answer->vote == REDLOCK_VOTE_DOWN || answer->vote == REDLOCK_VOTE_TIMEOUT)
+            inspection->owed &= ~bit;
+        return;
+    }
+    inspection->owed &= ~bit;
+    if (entry->vote != REDLOCK_VOTE_OTHER_OWNER)
+        return;
+    if (answer->vote == REDLOCK_VOTE_OTHER_OWNER)
+        entry->remaining_ms = answer->value;
+    else
+        settle(inspection, node, answer, now_ns);
+}
+
+static bool same_owner(const redlock_node_result *a, const redlock_node_result *b)
+{
+    return b->vote == REDLOCK_VOTE_OTHER_OWNER && strcmp(a->owner, b->owner) == 0;
+}
+
+/* Until fewer than quorum of the owner's keys are left: the quorum-th longest life. */
+static int64_t remaining(const struct redlock__inspection *inspection, uint32_t owner,
+                         uint32_t quorum)
+{
+    const redlock_node_result *nodes = inspection->nodes;
+    int64_t best = 0;
+
+    for (uint32_t i = 0; i < inspection->n; i++) {
+        int64_t life = nodes[i].remaining_ms < 0 ? INT64_MAX : nodes[i].remaining_ms;
+        uint32_t longer = 0;
+
+        if (!same_owner(&nodes[owner], &nodes[i]))
+            continue;
+        for (uint32_t j = 0; j < inspection->n; j++)
+            longer += same_owner(&nodes[owner], &nodes[j]) &&
+                      (nodes[j].remaining_ms < 0 || nodes[j].remaining_ms >= life);
+        if (longer >= quorum)
+            best = redlock__max(best, life);
+    }
+    return best == INT64_MAX ? -1 : best;
+}
+
+/* Of all owners: the one with the most votes. */
+static uint32_t most_votes(const struct redlock__inspection *inspection, uint32_t *owner)
+{
+    uint32_t most = 0;
+
+    for (uint32_t i = 0; i < inspection->n; i++) {
+        uint32_t votes = 0;
+
+        for (uint32_t j = 0; j < inspection->n; j++)
+            votes += inspection->nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER &&
+                     same_owner(&inspection->nodes[i], &inspection->nodes[j]);
+        if (votes > most) {
+            most = votes;
+            *owner = i;
+        }
+    }
+    return most;
+}
+
+/* "Nobody" only if those that gave no answer could not make anybody's majority. */
+void redlock__inspection_sum_up(const struct redlock__inspection *inspection, uint32_t quorum,
+                                redlock_inspection *sum)
+{
+    uint32_t silent = inspection->n, owner = 0, votes = most_votes(inspection, &owner);
+
+    memset(sum, 0, sizeof *sum);
+    for (uint32_t i = 0; i < inspection->n; i++)
+        silent -= inspection->nodes[i].vote == REDLOCK_VOTE_FREE ||
+                  inspection->nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER;
+    if (votes >= quorum) {
+        sum->holder = REDLOCK_HOLDER_ONE;
+        sum->votes = votes;
+        memcpy(sum->owner, inspection->nodes[owner].owner, sizeof sum->owner);
+        sum->remaining_ms = remaining(inspection, owner, quorum);
+    } else if (votes + silent < quorum) {
+        sum->holder = REDLOCK_HOLDER_NONE;
+    }
+}
+
+int redlock__inspection_verify(struct redlock__inspection *inspection, const char *owner,
+                               uint32_t counted, uint32_t quorum)
+{
+    uint32_t confirmed = 0, unknown = 0;
+
+    for (uint32_t i = 0; i < inspection->n; i++) {
+        redlock_node_result *node = &inspection->nodes[i];
+        bool counts = (counted >> i & 1) != 0;
+        bool has_key = node->vote == REDLOCK_VOTE_OTHER_OWNER;
+        bool matches = has_key && strcmp(node->owner, owner) == 0;
+
+        if (matches && counts) {
+            node->vote = REDLOCK_VOTE_OURS;
+            confirmed++;
+        } else if (matches) {
+            node->vote = REDLOCK_VOTE_INELIGIBLE;
+            (void)snprintf(node->text, sizeof node->text,
+                           "the node stored the key too late, or has restarted since");
+        } else if (counts && !has_key && node->vote != REDLOCK_VOTE_FREE) {
+            unknown++;
+        }
+    }
+    if (confirmed >= quorum)
+        return REDLOCK_OK;
+    return confirmed + unknown >= quorum ? REDLOCK_NO_QUORUM : REDLOCK_LOST;
+}
+
+void redlock__inspector_destroy(struct redlock__inspector *inspector)
+{
+    while (inspector->inspections != NULL) {
+        struct redlock__inspection *inspection = inspector->inspections;
+
+        inspector->inspections = inspection->next;
+        free(inspection);
+    }
+}
+
+static void ask(struct redlock__inspector *inspector, struct redlock__inspection *inspection,
+                uint32_t node, int64_t now_ns)
+{
+    const struct redlock__name *name = inspection->name;
+    struct redlock__tag tag = {.owner = inspection, .command = REDLOCK__CMD_GET};
+    struct redlock__bytes get, pttl;
+    int64_t deadline = redlock__conn_set_node_deadline(
+        inspector->conns, inspector->monitor->fleet.max_ttl_ms, now_ns);
+
+    redlock__encode_get(&get, name->key, name->len);
+    redlock__encode_pttl(&pttl, name->key, name->len);
+    if (get.len != 0 && pttl.len != 0 &&
+        redlock__conn_set_request(inspector->conns, node, &tag, &get, deadline, now_ns)) {
+        inspection->requests++;
+        inspection->owed |= UINT32_C(1) << node;
+        tag.command = REDLOCK__CMD_PTTL;
+        if (redlock__conn_set_request(inspector->conns, node, &tag, &pttl, deadline, now_ns))
+            inspection->requests++;
+    }
+    redlock__bytes_free(&get);
+    redlock__bytes_free(&pttl);
+}
+
+static void start_inspection(struct redlock__inspector *inspector,
+                             struct redlock__inspection *inspection, int64_t now_ns)
+{
+    uint32_t ready = redlock__conn_set_ready(inspector->conns);
+
+    if (inspection->started || inspection->forgotten)
+        return;
+    if (now_ns < inspection->gate_ns &&
+        !redlock__monitor_handshakes_done(inspector->monitor, now_ns)) {
+        redlock__alarm_schedule(inspector->alarm, inspection->gate_ns); /* all are wanted */
+        return;
+    }
+    inspection->started = true;
+    inspection->start_ns = now_ns;
+    for (uint32_t i = 0; i < inspector->conns->n; i++) {
+        redlock_node_result *result = &inspection->nodes[i];
+
+        if ((ready & (UINT32_C(1) << i)) != 0)
+            ask(inspector, inspection, i, now_ns);
+        if ((inspection->owed & (UINT32_C(1) << i)) != 0)
+            continue;
+        result->vote = REDLOCK_VOTE_DOWN;
+        result->elapsed_us = -1;
+        (void)snprintf(result->text, sizeof result->text, "%s",
+                       redlock__conn_set_down_reason(inspector->conns->nodes[i]));
+    }
+}
+
+void redlock__inspector_free_if_done(struct redlock__inspector *inspector,
+                                     struct redlock__inspection *inspection)
+{
+    struct redlock__inspection **link = &inspector->inspections;
+
+    if (!inspection->forgotten || inspection->requests > 0)
+        return;
+    while (*link != inspection)
+        link = &(*link)->next;
+    *link = inspection->next;
+    redlock__name_unref(&inspector->leases->names, inspection->name);
+    free(inspection);
+}
+
+int redlock__inspector_add(struct redlock__inspector *inspector, const void *key, size_t key_len,
+                           int64_t now_ns, struct redlock__inspection **created)
+{
+    struct redlock__inspection *inspection;
+
+    inspection = calloc(1, sizeof *inspection + inspector->conns->n * sizeof inspection->nodes[0]);
+    if (inspection == NULL)
+        return REDLOCK_ERR_MEMORY;
+    inspection->name = redlock__name_ref(&inspector->leases->names, key, key_len);
+    if (inspection->name == NULL) {
+        free(inspection);
+        return REDLOCK_ERR_MEMORY;
+    }
+    redlock__monitor_reconnect_for_quorum(inspector->monitor, inspector->conns->every, now_ns);
+    inspection->n = inspector->conns->n;
+    inspection->gate_ns =
+        redlock__min(redlock__conn_set_node_deadline(inspector->conns,
+                                                     inspector->monitor->fleet.max_ttl_ms, now_ns),
+                     redlock__add(now_ns, inspector->conns->connect_timeout_ns));
+    inspection->next = inspector->inspections;
+    inspector->inspections = inspection;
+    start_inspection(inspector, inspection, now_ns);
+    *created = inspection;
+    return REDLOCK_OK;
+}
+
+void redlock__inspector_start_waiting(struct redlock__inspector *inspector, int64_t now_ns)
+{
+    for (struct redlock__inspection *at = inspector->inspections; at != NULL; at = at->next)
+        start_inspection(inspector, at, now_ns);
+}
+
+void redlock__inspector_handle_event(struct redlock__inspector *inspector, uint32_t node,
+                                     const struct redlock__node_event *event, int64_t now_ns)
+{
+    struct redlock__inspection *inspection = event->tag.owner;
+
+    if (event->result != REDLOCK__RESULT_TIMEOUT)
+        inspection->requests--;
+    if (event->tag.command == REDLOCK__CMD_PTTL)
+        redlock__monitor_check_foreign_ttl(inspector->monitor, node, &event->answer);
+    redlock__inspection_answer(inspection, node, event->tag.command, &event->answer, now_ns);
+    redlock__inspector_free_if_done(inspector, inspection);
+}

@@ -1,0 +1,188 @@
+#include "lock/lease_table.h"
+
+#include <assert.h>
+
+#include "util/arith.h"
+
+void redlock__lease_table_destroy(struct redlock__lease_table *leases)
+{
+    struct redlock__lease *lease;
+
+    for (uint32_t k = 0; (lease = redlock__lease_table_at(leases, k)) != NULL; k++)
+        redlock__lease_free(lease);
+    redlock__names_free(&leases->names);
+    redlock__timers_destroy(&leases->timers);
+}
+
+int redlock__lease_table_add(struct redlock__lease_table *leases, const void *key, size_t key_len,
+                             const struct redlock__lease_config *config, uint32_t node_count,
+                             const uint32_t *node_ppm, struct redlock__lease **created)
+{
+    struct redlock__lease *lease;
+
+    if (leases->count >= leases->max_locks)
+        return REDLOCK_ERR_LIMIT;
+    if (!redlock__timers_reserve(&leases->timers, leases->count + 1))
+        return REDLOCK_ERR_MEMORY;
+    lease = redlock__lease_new(node_count, config, node_ppm);
+    if (lease == NULL)
+        return REDLOCK_ERR_MEMORY;
+    lease->name = redlock__name_ref(&leases->names, key, key_len);
+    if (lease->name == NULL) {
+        redlock__lease_free(lease);
+        return REDLOCK_ERR_MEMORY;
+    }
+    leases->count++;
+    *created = lease;
+    return REDLOCK_OK;
+}
+
+/* Out of the engine's timers, and out of the work and event lists, which are short. */
+void redlock__lease_table_remove(struct redlock__lease_table *leases, struct redlock__lease *lease)
+{
+    struct redlock__lease **link, *last = NULL;
+
+    for (link = &leases->work_head; lease->in_work && *link != lease; link = &(*link)->next_work)
+        last = *link;
+    if (lease->in_work) {
+        *link = lease->next_work;
+        if (leases->work_tail == lease)
+            leases->work_tail = last;
+    }
+    last = NULL;
+    for (link = &leases->events_head; lease->in_events && *link != lease;
+         link = &(*link)->next_event)
+        last = *link;
+    if (lease->in_events) {
+        *link = lease->next_event;
+        if (leases->events_tail == lease)
+            leases->events_tail = last;
+    }
+    redlock__timers_stop(&leases->timers, &lease->timer);
+    leases->renewing -= lease->counted_state == REDLOCK__LEASE_RENEWING;
+    leases->rounds -= redlock__lease_in_round(lease->counted_state);
+    leases->count--;
+    assert(leases->count > 0 || leases->rounds == 0);
+}
+
+struct redlock__lease *redlock__lease_table_at(const struct redlock__lease_table *leases,
+                                               uint32_t i)
+{
+    return (struct redlock__lease *)redlock__timers_at(&leases->timers, i);
+}
+
+void redlock__lease_table_schedule(struct redlock__lease_table *leases,
+                                   struct redlock__lease *lease)
+{
+    if (lease == NULL || lease->in_work)
+        return;
+    lease->in_work = true;
+    lease->next_work = NULL;
+    if (leases->work_head == NULL)
+        leases->work_head = lease;
+    else
+        leases->work_tail->next_work = lease;
+    leases->work_tail = lease;
+}
+
+struct redlock__lease *redlock__lease_table_next_runnable(struct redlock__lease_table *leases)
+{
+    struct redlock__lease *lease = leases->work_head;
+    if (lease != NULL) {
+        leases->work_head = lease->next_work;
+        lease->in_work = false;
+    }
+    return lease;
+}
+
+void redlock__lease_table_schedule_waiting(struct redlock__lease_table *leases)
+{
+    struct redlock__lease *lease;
+
+    for (uint32_t k = 0; (lease = redlock__lease_table_at(leases, k)) != NULL; k++)
+        if (lease->state == REDLOCK__LEASE_WAITING || lease->wants != 0)
+            redlock__lease_table_schedule(leases, lease);
+}
+
+/* The lease being served is looked at again then. */
+void redlock__lease_table_recheck_at(struct redlock__lease_table *leases, int64_t then_ns)
+{
+    if (then_ns < leases->look_ns)
+        leases->look_ns = then_ns;
+}
+
+void redlock__lease_table_post_events(struct redlock__lease_table *leases,
+                                      struct redlock__lease *lease)
+{
+    if (lease->events == 0 || lease->in_events)
+        return;
+    lease->in_events = true;
+    lease->next_event = NULL;
+    if (leases->events_head == NULL)
+        leases->events_head = lease;
+    else
+        leases->events_tail->next_event = lease;
+    leases->events_tail = lease;
+}
+
+redlock_event redlock__lease_table_pull_event(struct redlock__lease_table *leases,
+                                              struct redlock__lease **which)
+{
+    static const redlock_event events[] = {REDLOCK_EVENT_SHORTENED, REDLOCK_EVENT_RENEWAL_FAILING,
+                                           REDLOCK_EVENT_RENEWED, REDLOCK_EVENT_LOST,
+                                           REDLOCK_EVENT_DONE};
+    struct redlock__lease *lease;
+
+    while ((lease = leases->events_head) != NULL) {
+        if (lease->events != 0) {
+            uint32_t first = redlock__first(lease->events);
+
+            lease->events &= lease->events - 1;
+            *which = lease;
+            return events[first];
+        }
+        leases->events_head = lease->next_event;
+        lease->in_events = false;
+    }
+    return REDLOCK_EVENT_NONE;
+}
+
+static void count_attempt(struct redlock__lease_table *leases, const struct redlock__lease *lease)
+{
+    if (lease->round.verdict == REDLOCK__ROUND_BUSY)
+        leases->stats.busy++;
+    else if (lease->round.verdict == REDLOCK__ROUND_NO_QUORUM)
+        leases->stats.no_quorum++;
+}
+
+static void count_change(struct redlock__lease_table *leases, struct redlock__lease *lease)
+{
+    enum redlock__lease_state was = lease->counted_state, is = lease->state;
+
+    lease->counted_state = is;
+    leases->rounds += redlock__lease_in_round(is) - redlock__lease_in_round(was);
+    if (was == REDLOCK__LEASE_ACQUIRING && is == REDLOCK__LEASE_HELD) {
+        leases->stats.acquired++, leases->began = lease->grant->held = true;
+    } else if (was == REDLOCK__LEASE_ACQUIRING) {
+        count_attempt(leases, lease);
+    } else if (was == REDLOCK__LEASE_RENEWING) {
+        leases->renewing--;
+        if (lease->round.verdict == REDLOCK__ROUND_WON && is == REDLOCK__LEASE_HELD)
+            leases->stats.extended++, leases->began = true;
+        else
+            leases->stats.extend_failed++;
+    }
+    if (is == REDLOCK__LEASE_RENEWING)
+        leases->renewing++;
+    else if (is == REDLOCK__LEASE_LOST)
+        leases->stats.lost++;
+    else if (is == REDLOCK__LEASE_RELEASING)
+        leases->stats.released++;
+}
+
+void redlock__lease_table_update_counters(struct redlock__lease_table *leases,
+                                          struct redlock__lease *lease)
+{
+    if (lease->counted_state != lease->state)
+        count_change(leases, lease);
+}

@@ -1,0 +1,149 @@
+#include "lock/token.h"
+
+#include <inttypes.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "proto/fence.h"
+#include "util/hash.h"
+
+enum {
+    FLAG_COUNTED = 1,
+    FLAG_DISTRUSTED = 2,
+    FLAG_CUT = 4,
+    ALL_FLAGS = 7,
+
+    LIST_DIGITS = 8,
+    MAX_NUMBER_DIGITS = 14,
+    NODE_DIGITS = 9
+};
+
+_Static_assert(REDLOCK__TOKEN_VALUE_LEN + LIST_DIGITS + 3 * MAX_NUMBER_DIGITS + sizeof ":----" +
+                       REDLOCK_MAX_NODES * NODE_DIGITS <=
+                   REDLOCK_TOKEN_LEN,
+               "the longest token must fit");
+
+static const char hex_digits[] = "0123456789abcdef";
+
+void redlock__token_list_init(struct redlock__token_list *list, const char *const *addresses,
+                              uint32_t count)
+{
+    uint64_t hash = REDLOCK__HASH_INIT;
+
+    *list = (struct redlock__token_list){.count = count};
+    for (uint32_t i = 0; i < count; i++) { /* insertion sort */
+        uint32_t rank = i;
+
+        for (; rank > 0 && strcmp(addresses[list->order[rank - 1]], addresses[i]) > 0; rank--)
+            list->order[rank] = list->order[rank - 1];
+        list->order[rank] = (uint8_t)i;
+    }
+    for (uint32_t rank = 0; rank < count; rank++) {
+        const char *address = addresses[list->order[rank]];
+
+        hash = redlock__hash_add(hash, address, strlen(address) + 1);
+    }
+    list->fingerprint = redlock__hash_fold(hash);
+}
+
+uint32_t redlock__token_run(const char *run_id)
+{
+    uint32_t hash = redlock__hash_fold(redlock__hash_text(run_id));
+
+    if (run_id[0] == '\0')
+        return 0;
+    return hash != 0 ? hash : 1;
+}
+
+void redlock__token_format(const struct redlock__token *token,
+                           const struct redlock__token_list *list, char text[REDLOCK_TOKEN_LEN])
+{
+    int used =
+        snprintf(text, REDLOCK_TOKEN_LEN, "%s:%08" PRIx32 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-",
+                 token->value, list->fingerprint, (uint64_t)token->ttl_ms, (uint64_t)token->fence,
+                 (uint64_t)token->cut_ms);
+
+    for (uint32_t rank = 0; rank < list->count; rank++) {
+        uint32_t i = list->order[rank];
+        uint32_t flags = (token->counted >> i & 1) * FLAG_COUNTED |
+                         (token->distrusted >> i & 1) * FLAG_DISTRUSTED |
+                         (token->cut >> i & 1) * FLAG_CUT;
+
+        used += snprintf(text + used, REDLOCK_TOKEN_LEN - (size_t)used, "%" PRIx32 "%08" PRIx32,
+                         flags, token->runs[i]);
+    }
+}
+
+/* Read `min` to `max` hexadecimal digits and advance `*text`. Returns false if there are too few.
+ */
+static bool read_hex(const char **text, size_t min, size_t max, uint64_t *number)
+{
+    char digits[MAX_NUMBER_DIGITS + 1] = "";
+    size_t count = strspn(*text, hex_digits);
+
+    if (count < min)
+        return false;
+    if (count > max)
+        count = max;
+    memcpy(digits, *text, count);
+    *number = strtoull(digits, NULL, 16);
+    *text += count;
+    return true;
+}
+
+/* Read a number and the dash that ends it. Returns false if it is malformed or above `max`. */
+static bool read_field(const char **text, int64_t max, int64_t *field)
+{
+    uint64_t number;
+
+    if (!read_hex(text, 1, MAX_NUMBER_DIGITS, &number) || number > (uint64_t)max || **text != '-')
+        return false;
+    *field = (int64_t)number;
+    (*text)++;
+    return true;
+}
+
+/* Read the NODES field. Returns false unless it has exactly one valid entry for each node. */
+static bool read_nodes(const char *text, const struct redlock__token_list *list,
+                       struct redlock__token *token)
+{
+    for (uint32_t rank = 0; rank < list->count; rank++) {
+        uint32_t i = list->order[rank];
+        uint32_t bit = UINT32_C(1) << i;
+        uint64_t flags, run;
+
+        if (!read_hex(&text, 1, 1, &flags) || flags > ALL_FLAGS || !read_hex(&text, 8, 8, &run))
+            return false;
+        token->counted |= (flags & FLAG_COUNTED) != 0 ? bit : 0;
+        token->distrusted |= (flags & FLAG_DISTRUSTED) != 0 ? bit : 0;
+        token->cut |= (flags & FLAG_CUT) != 0 ? bit : 0;
+        token->runs[i] = (uint32_t)run;
+    }
+    return *text == '\0';
+}
+
+int redlock__token_parse(const char *text, const struct redlock__token_list *list,
+                         struct redlock__token *token)
+{
+    struct redlock__token parsed = {0};
+    int64_t fingerprint;
+
+    if (strspn(text, hex_digits) != REDLOCK__TOKEN_VALUE_LEN)
+        return REDLOCK_ERR_TOKEN;
+    memcpy(parsed.value, text, REDLOCK__TOKEN_VALUE_LEN);
+    text += REDLOCK__TOKEN_VALUE_LEN;
+    if (*text++ != ':' || !read_field(&text, UINT32_MAX, &fingerprint) ||
+        !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.ttl_ms) ||
+        !read_field(&text, REDLOCK__FENCE_MAX, &parsed.fence) ||
+        !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.cut_ms))
+        return REDLOCK_ERR_TOKEN;
+    if (fingerprint != list->fingerprint)
+        return REDLOCK_ERR_NODE_LIST;
+    if (!read_nodes(text, list, &parsed) || parsed.counted == 0 || parsed.ttl_ms == 0 ||
+        (parsed.cut == 0) != (parsed.cut_ms == 0))
+        return REDLOCK_ERR_TOKEN;
+    *token = parsed;
+    return 0;
+}

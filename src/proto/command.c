@@ -1,0 +1,455 @@
+/*
+ * Builds the argument list of each request. hiredis encodes the list, and answer.c decodes replies.
+ *
+ * Scripts are sent with EVAL rather than EVALSHA. They are short, and a node that has restarted or
+ * flushed its script cache then needs no retry.
+ */
+#include "proto/command.h"
+
+#include <assert.h>
+#include <hiredis/hiredis.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "proto/fence.h"
+#include "proto/record.h"
+
+enum {
+    MAX_ARGS = 12,
+    MAX_NUMBER_LEN = 24,
+    MAX_AFFIX_LEN = 32, /* prefix and suffix of a derived key */
+    MAX_RUN_ID_LEN = 40
+};
+
+#define WAKE_PREFIX "libredlock:wake:"
+
+/* ---- argument lists ----------------------------------------------------- */
+
+struct args {
+    int count;
+    const char *values[MAX_ARGS];
+    size_t lengths[MAX_ARGS];
+    char numbers[MAX_ARGS][MAX_NUMBER_LEN];
+    char derived_key[REDLOCK_MAX_KEY_LEN + MAX_AFFIX_LEN];
+    bool invalid; /* the request must not be sent */
+};
+
+/* Append an argument without copying it. */
+static void add_bytes(struct args *args, const void *data, size_t len)
+{
+    assert(args->count < MAX_ARGS);
+    args->values[args->count] = data;
+    args->lengths[args->count] = len;
+    args->count++;
+}
+
+static void add_text(struct args *args, const char *text)
+{
+    add_bytes(args, text, strlen(text));
+}
+
+static void add_number(struct args *args, int64_t value)
+{
+    assert(args->count < MAX_ARGS && value >= 0);
+    (void)snprintf(args->numbers[args->count], MAX_NUMBER_LEN, "%" PRId64, value);
+    add_text(args, args->numbers[args->count]);
+}
+
+/* Append prefix + key + suffix as one argument. A request can have only one derived key. */
+static void add_derived_key(struct args *args, const char *prefix, const void *key, size_t key_len,
+                            const char *suffix)
+{
+    size_t prefix_len = strlen(prefix), suffix_len = strlen(suffix);
+
+    assert(prefix_len + suffix_len <= MAX_AFFIX_LEN);
+    if (key_len > REDLOCK_MAX_KEY_LEN) {
+        args->invalid = true;
+        return;
+    }
+    memcpy(args->derived_key, prefix, prefix_len);
+    memcpy(args->derived_key + prefix_len, key, key_len);
+    memcpy(args->derived_key + prefix_len + key_len, suffix, suffix_len);
+    add_bytes(args, args->derived_key, prefix_len + key_len + suffix_len);
+}
+
+static void begin_command(struct args *args, const char *name)
+{
+    args->count = 0;
+    args->invalid = false;
+    add_text(args, name);
+}
+
+static void begin_script(struct args *args, const char *script, int key_count)
+{
+    begin_command(args, "EVAL");
+    add_text(args, script);
+    add_number(args, key_count);
+}
+
+/* Encode `args` into `bytes` and return `bytes`, which is empty on failure. */
+static struct redlock__bytes *encode_args(struct redlock__bytes *bytes, struct args *args)
+{
+    char *data;
+    long long len;
+
+    *bytes = (struct redlock__bytes){0};
+    if (args->invalid)
+        return bytes;
+    len = redisFormatCommandArgv(&data, args->count, args->values, args->lengths);
+    if (len > 0)
+        *bytes = (struct redlock__bytes){.data = data, .len = (size_t)len};
+    return bytes;
+}
+
+void redlock__bytes_free(struct redlock__bytes *bytes)
+{
+    redisFreeCommand(bytes->data);
+    *bytes = (struct redlock__bytes){0};
+}
+
+/* ---- requests ----------------------------------------------------------- */
+
+struct redlock__bytes *redlock__encode_auth(struct redlock__bytes *bytes, const char *user,
+                                            const char *password)
+{
+    struct args args;
+
+    begin_command(&args, "AUTH");
+    if (user != NULL)
+        add_text(&args, user);
+    add_text(&args, password);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_select(struct redlock__bytes *bytes, uint32_t database)
+{
+    struct args args;
+
+    begin_command(&args, "SELECT");
+    add_number(&args, database);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_setname(struct redlock__bytes *bytes, const char *name)
+{
+    struct args args;
+
+    begin_command(&args, "CLIENT");
+    add_text(&args, "SETNAME");
+    add_text(&args, name);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_set(struct redlock__bytes *bytes, const void *key,
+                                           size_t key_len, const char *token, int64_t ttl_ms)
+{
+    struct args args;
+
+    begin_command(&args, "SET");
+    add_bytes(&args, key, key_len);
+    add_text(&args, token);
+    add_text(&args, "NX");
+    add_text(&args, "PX");
+    add_number(&args, ttl_ms);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_extend(struct redlock__bytes *bytes, const void *key,
+                                              size_t key_len, const char *token, int64_t ttl_ms)
+{
+    struct args args;
+
+    begin_script(&args, redlock__extend_script, 1);
+    add_bytes(&args, key, key_len);
+    add_text(&args, token);
+    add_number(&args, ttl_ms);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_extend_writing(struct redlock__bytes *bytes, const void *key,
+                                                      size_t key_len, const char *token,
+                                                      int64_t ttl_ms)
+{
+    struct args args;
+
+    begin_script(&args, redlock__extend_script, 1);
+    add_bytes(&args, key, key_len);
+    add_text(&args, token);
+    add_number(&args, ttl_ms);
+    add_text(&args, "write");
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_wait(struct redlock__bytes *bytes, uint32_t replicas,
+                                            int64_t timeout_ms)
+{
+    struct args args;
+
+    begin_command(&args, "WAIT");
+    add_number(&args, replicas);
+    add_number(&args, timeout_ms);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_release(struct redlock__bytes *bytes, const void *key,
+                                               size_t key_len, const char *token)
+{
+    struct args args;
+
+    begin_script(&args, redlock__release_script, 1);
+    add_bytes(&args, key, key_len);
+    add_text(&args, token);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_extend_native(struct redlock__bytes *bytes, const void *key,
+                                                     size_t key_len, const char *token,
+                                                     int64_t ttl_ms)
+{
+    struct args args;
+
+    begin_command(&args, "SET");
+    add_bytes(&args, key, key_len);
+    add_text(&args, token);
+    add_text(&args, "IFEQ");
+    add_text(&args, token);
+    add_text(&args, "GET");
+    add_text(&args, "PX");
+    add_number(&args, ttl_ms);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_delifeq(struct redlock__bytes *bytes, const void *key,
+                                               size_t key_len, const char *token)
+{
+    struct args args;
+
+    begin_command(&args, "DELIFEQ");
+    add_bytes(&args, key, key_len);
+    add_text(&args, token);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_delex(struct redlock__bytes *bytes, const void *key,
+                                             size_t key_len, const char *token)
+{
+    struct args args;
+
+    begin_command(&args, "DELEX");
+    add_bytes(&args, key, key_len);
+    add_text(&args, "IFEQ");
+    add_text(&args, token);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_release_asking(struct redlock__bytes *bytes, const void *key,
+                                                      size_t key_len, const char *token)
+{
+    struct args args;
+
+    begin_script(&args, redlock__release_asking_script, 1);
+    add_bytes(&args, key, key_len);
+    add_text(&args, token);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_waiting(struct redlock__bytes *bytes, const void *key,
+                                               size_t key_len, int64_t life_ms)
+{
+    struct args args;
+
+    begin_command(&args, "SET");
+    add_derived_key(&args, REDLOCK__WAITING_PREFIX, key, key_len, "");
+    add_text(&args, "1");
+    add_text(&args, "PX");
+    add_number(&args, life_ms);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_block(struct redlock__bytes *bytes, const void *key,
+                                             size_t key_len, int64_t seconds)
+{
+    struct args args;
+
+    begin_command(&args, "BLPOP");
+    add_derived_key(&args, WAKE_PREFIX, key, key_len, "");
+    add_number(&args, seconds);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_push(struct redlock__bytes *bytes, const void *key,
+                                            size_t key_len, uint32_t part, int64_t life_ms)
+{
+    static const char *const names[] = {"DEL", "LPUSH", "PEXPIRE"};
+    struct args args;
+
+    begin_command(&args, names[part]);
+    add_derived_key(&args, WAKE_PREFIX, key, key_len, "");
+    if (part == 1)
+        add_text(&args, "1");
+    if (part == 2)
+        add_number(&args, life_ms);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_pttl(struct redlock__bytes *bytes, const void *key,
+                                            size_t key_len)
+{
+    struct args args;
+
+    begin_command(&args, "PTTL");
+    add_bytes(&args, key, key_len);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_get(struct redlock__bytes *bytes, const void *key,
+                                           size_t key_len)
+{
+    struct args args;
+
+    begin_command(&args, "GET");
+    add_bytes(&args, key, key_len);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_fact(struct redlock__bytes *bytes,
+                                            enum redlock__command command)
+{
+    static const struct {
+        enum redlock__command command;
+        unsigned count;
+        const char *words[5];
+    } texts[] = {{REDLOCK__CMD_INFO_SERVER, 2, {"INFO", "server"}},
+                 {REDLOCK__CMD_INFO_REPLICATION, 2, {"INFO", "replication"}},
+                 {REDLOCK__CMD_INFO_MEMORY, 2, {"INFO", "memory"}},
+                 {REDLOCK__CMD_SETTINGS, 3, {"CONFIG", "GET", REDLOCK__SETTINGS_PATTERN}},
+                 {REDLOCK__CMD_MARKER, 2, {"GET", REDLOCK__MARKER_KEY}},
+                 {REDLOCK__CMD_TIME, 1, {"TIME"}},
+                 {REDLOCK__CMD_FLOOR, 5, {"ZRANGE", REDLOCK__FLOOR_KEY, "0", "-1", "WITHSCORES"}}};
+    struct args args;
+    size_t row = 0;
+
+    while (texts[row].command != command && row + 1 < sizeof texts / sizeof texts[0])
+        row++;
+    assert(texts[row].command == command);
+    begin_command(&args, texts[row].words[0]);
+    for (unsigned i = 1; i < texts[row].count; i++)
+        add_text(&args, texts[row].words[i]);
+    return encode_args(bytes, &args);
+}
+
+/* Append the keys of a fenced lock: the lock, its counter and the high-water mark. */
+static void add_fencing_keys(struct args *args, const void *key, size_t key_len)
+{
+    add_bytes(args, key, key_len);
+    add_derived_key(args, "libredlock:fence:{", key, key_len, "}");
+    add_text(args, REDLOCK__FLOOR_KEY);
+}
+
+/* The number a base's text ends with; -1: none that we would write. */
+static int64_t base_number(const char *base)
+{
+    size_t end = strlen(base), at = end;
+    int64_t number = 0;
+
+    while (at > 0 && base[at - 1] >= '0' && base[at - 1] <= '9')
+        at--;
+    if (at == end)
+        return -1;
+    for (; at < end; at++) {
+        number = number * 10 + (base[at] - '0');
+        if (number > REDLOCK__FENCE_MAX)
+            return -1;
+    }
+    return number;
+}
+
+/* Returns the lowest token that a GRANT may issue, or 0 if `base` is malformed. */
+static int64_t min_token(int64_t heard, const char *base)
+{
+    int64_t number = base_number(base);
+
+    if (number < 0)
+        return 0;
+    return (heard > number ? heard : number) + 1;
+}
+
+struct redlock__bytes *redlock__encode_grant(struct redlock__bytes *bytes, const void *key,
+                                             size_t key_len, const char *token, int64_t ttl_ms,
+                                             int64_t heard, const char *base)
+{
+    int64_t number = min_token(heard, base);
+    struct args args;
+
+    begin_script(&args, redlock__grant_script, 3);
+    add_fencing_keys(&args, key, key_len);
+    add_text(&args, token);
+    add_number(&args, ttl_ms);
+    add_number(&args, number);
+    add_text(&args, base);
+    if (number == 0)
+        args.invalid = true;
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_settle(struct redlock__bytes *bytes, const void *key,
+                                              size_t key_len, const char *token, int64_t fence,
+                                              const char *base)
+{
+    struct args args;
+
+    begin_script(&args, redlock__settle_script, 3);
+    add_fencing_keys(&args, key, key_len);
+    add_text(&args, token);
+    add_number(&args, fence);
+    add_text(&args, base);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_recover(struct redlock__bytes *bytes, const char *old,
+                                               const char *base, int64_t number, const char *marker)
+{
+    struct args args;
+
+    begin_script(&args, redlock__recover_script, 2);
+    add_text(&args, REDLOCK__FLOOR_KEY);
+    add_text(&args, REDLOCK__MARKER_KEY);
+    add_text(&args, old);
+    add_text(&args, base);
+    add_number(&args, number);
+    add_text(&args, marker);
+    return encode_args(bytes, &args);
+}
+
+/* Append the key that records when a server run was first seen. */
+static void add_seen_key(struct args *args, const char *run_id)
+{
+    add_derived_key(args, "libredlock:seen:", run_id, strnlen(run_id, MAX_RUN_ID_LEN), "");
+}
+
+struct redlock__bytes *redlock__encode_seen(struct redlock__bytes *bytes, const char *run_id,
+                                            int64_t life_ms, int64_t stepped_us)
+{
+    struct args args;
+
+    begin_script(&args, redlock__seen_script, 1);
+    add_seen_key(&args, run_id);
+    add_number(&args, life_ms);
+    add_number(&args, stepped_us);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_mark(struct redlock__bytes *bytes, const char *run_id,
+                                            const char *old, const char *seen, const char *marker)
+{
+    struct args args;
+
+    begin_script(&args, redlock__mark_script, 2);
+    add_text(&args, REDLOCK__MARKER_KEY);
+    add_seen_key(&args, run_id);
+    add_text(&args, old);
+    add_text(&args, seen);
+    add_text(&args, marker);
+    return encode_args(bytes, &args);
+}

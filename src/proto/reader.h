@@ -1,0 +1,46 @@
+/*
+ * A hiredis reader with limits against hostile servers. Performs no I/O.
+ *
+ * Only RESP2 replies are accepted. Arrays must be short and flat, because hiredis allocates as many
+ * elements as the server announces. A very long string is truncated rather than rejected, because
+ * another application may store any value under a lock's key.
+ */
+#ifndef REDLOCK__READER_H
+#define REDLOCK__READER_H
+
+#include <hiredis/hiredis.h>
+#include <stdbool.h>
+#include <stddef.h>
+
+enum {
+    REDLOCK__MAX_REPLY = 1024 * 1024 /* buffered bytes of an incomplete reply */
+};
+
+/* The number of elements is an int up to hiredis 0.14. */
+#if HIREDIS_MAJOR >= 1
+typedef size_t redlock__array_size;
+#else
+typedef int redlock__array_size;
+#endif
+
+struct redlock__replies {
+    redisReader *reader; /* NULL while closed */
+    size_t discard;      /* bytes of a truncated string that have not arrived yet */
+    redisReplyObjectFunctions functions;
+    void *(*make_array)(const redisReadTask *task, redlock__array_size elements);
+    bool array_refused;
+    char problem[160];
+};
+
+/* Start reading a new connection. A zeroed struct is closed. Returns false if out of memory. */
+bool redlock__replies_open(struct redlock__replies *replies);
+void redlock__replies_close(struct redlock__replies *replies);
+
+/* Buffer received bytes, or ignore them while closed. Returns false if out of memory. */
+bool redlock__replies_feed(struct redlock__replies *replies, const char *data, size_t len);
+
+/* Return the next reply, which the caller frees with freeReplyObject(), or NULL if none is
+ * complete. If *problem is not NULL afterwards, the connection must be closed. */
+redisReply *redlock__replies_next(struct redlock__replies *replies, const char **problem);
+
+#endif

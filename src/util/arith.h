@@ -1,0 +1,52 @@
+/*
+ * Saturating time arithmetic, and helpers for sets of nodes.
+ */
+#ifndef REDLOCK__ARITH_H
+#define REDLOCK__ARITH_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* No deadline. Compares greater than every time. */
+#define REDLOCK__NEVER INT64_MAX
+
+#define REDLOCK__MS INT64_C(1000000) /* nanoseconds in a millisecond */
+
+static inline int64_t redlock__add(int64_t a, int64_t b)
+{
+    int64_t sum;
+
+    if (__builtin_add_overflow(a, b, &sum))
+        return b > 0 ? INT64_MAX : INT64_MIN;
+    return sum;
+}
+
+/* a >= 0 */
+static inline int64_t redlock__ms_to_ns(int64_t ms)
+{
+    return ms > INT64_MAX / REDLOCK__MS ? INT64_MAX : ms * REDLOCK__MS;
+}
+
+/* Return the number of nodes in a mask. */
+static inline uint32_t redlock__count(uint32_t mask)
+{
+    return (uint32_t)__builtin_popcount(mask);
+}
+
+/* The lowest that is in the mask, which has one. */
+static inline uint32_t redlock__first(uint32_t mask)
+{
+    return (uint32_t)__builtin_ctz(mask);
+}
+
+static inline int64_t redlock__min(int64_t a, int64_t b)
+{
+    return a < b ? a : b;
+}
+
+static inline int64_t redlock__max(int64_t a, int64_t b)
+{
+    return a > b ? a : b;
+}
+
+#endif
