@@ -7,7 +7,7 @@
 #include "membership/provision.h"
 #include "util/error.h"
 
-static int check_request(const redlock_client *client, const struct redlock__init_config *config,
+static int check_request(const redlock_client *client, const struct redlock__admin_config *config,
                          redlock_error *error)
 {
     if (client == NULL)
@@ -50,7 +50,7 @@ static const char *describe_result(int code)
 }
 
 /* Copy the outcome of a finished operation to `error`, and return its result code. */
-static int report_outcome(const redlock_client *client, const struct redlock__init *init,
+static int report_outcome(const redlock_client *client, const struct redlock__admin_call *init,
                           redlock_error *error)
 {
     char reasons[REDLOCK_MESSAGE_LEN] = "";
@@ -72,10 +72,10 @@ static int report_outcome(const redlock_client *client, const struct redlock__in
 static int run_operation(redlock_client *client, enum redlock__admin_operation operation,
                          size_t node, unsigned flags, int64_t *wait_ms, redlock_error *error)
 {
-    struct redlock__init_config config = {.operation = operation,
-                                          .node = node,
-                                          .no_leases_out = (flags & REDLOCK_NO_LEASES_OUT) != 0};
-    struct redlock__init *init;
+    struct redlock__admin_config config = {.operation = operation,
+                                           .node = node,
+                                           .no_leases_out = (flags & REDLOCK_NO_LEASES_OUT) != 0};
+    struct redlock__admin_call *init;
     int cancel_state, rc;
 
     if (wait_ms != NULL)

@@ -17,7 +17,7 @@ enum {
 static struct redlock__engine *make_engine(const redlock_client *client)
 {
     const struct redlock__settings *settings = client->settings;
-    struct redlock__node_config nodes[REDLOCK_MAX_NODES] = {0};
+    struct redlock__conn_config nodes[REDLOCK_MAX_NODES] = {0};
     struct redlock__engine_config config = {.n = settings->n,
                                             .nodes = nodes,
                                             .quorum = settings->quorum,
@@ -248,18 +248,18 @@ size_t redlock_health_sized(const redlock_client *client, redlock_node_health *n
     now_ns = redlock__clock_ns(); /* Read under the mutex, so that no age is negative. */
     wall_ns = redlock__wall_ns();
     for (uint32_t i = 0; i < c->settings->n && i < count; i++) {
-        const struct redlock__node *node = redlock__engine_node(c->engine, i);
-        enum redlock__node_phase phase = redlock__node_phase(node);
+        const struct redlock__conn *node = redlock__engine_node(c->engine, i);
+        enum redlock__conn_phase phase = redlock__conn_phase(node);
         redlock_node_health health;
 
         redlock__engine_health(c->engine, i, &health, now_ns);
-        health.state = phase == REDLOCK__NODE_PHASE_DOWN    ? REDLOCK_NODE_DOWN
-                       : phase == REDLOCK__NODE_PHASE_READY ? REDLOCK_NODE_READY
-                                                            : REDLOCK_NODE_CONNECTING;
-        health.pending = redlock__node_pending(node);
-        health.connects = redlock__node_connects(node);
+        health.state = phase == REDLOCK__CONN_DOWN    ? REDLOCK_NODE_DOWN
+                       : phase == REDLOCK__CONN_READY ? REDLOCK_NODE_READY
+                                                      : REDLOCK_NODE_CONNECTING;
+        health.pending = redlock__conn_pending(node);
+        health.connects = redlock__conn_connects(node);
         memcpy(health.address, c->settings->endpoints[i].address, sizeof health.address);
-        say(health.text, sizeof health.text, redlock__node_text(node));
+        say(health.text, sizeof health.text, redlock__conn_text(node));
         if (health.offset_bound_us >= 0)
             health.offset_us -= (wall_ns - now_ns) / 1000;
         redlock__copy_out((char *)nodes + i * node_size, node_size, &health, sizeof health);

@@ -33,7 +33,7 @@ enum {
 /* Where a caller sleeps. The client keeps it: it may be signalled a moment after the call. */
 struct redlock__seat {
     struct redlock__seat *next; /* of those that are free */
-    struct redlock__bell verdict;
+    struct redlock__semaphore verdict;
     bool rung; /* and who sleeps there hasn't come yet */
 };
 
@@ -41,7 +41,7 @@ struct redlock__seat {
 struct redlock__call {
     const struct redlock__lease *lease;           /* may be freed once `over` is set */
     const struct redlock__inspection *inspection; /* if lease is NULL */
-    const struct redlock__init *init;             /* if both are NULL */
+    const struct redlock__admin_call *init;       /* if both are NULL */
     int64_t ready_by_ns;                          /* if all are NULL: deadline for a quorum */
     bool detaching;                               /* waits for a renewal to end */
     bool over;                                    /* of an operation of a lease: it has ended... */
@@ -167,7 +167,7 @@ void redlock__settle_locked(redlock_client *client);
 void redlock__wait_locked(redlock_client *client, struct redlock__call *call);
 
 /* Wakes a party that is in poll and would miss something, or wake after until_ns. */
-void redlock__wake_party_locked(redlock_client *client, enum redlock__party party,
+void redlock__wake_party_locked(redlock_client *client, enum redlock__poller party,
                                 int64_t until_ns);
 
 void redlock__end_start_locked(redlock_lock *lock);

@@ -42,7 +42,8 @@ enum {
 
 /* ---- events ------------------------------------------------------------- */
 
-void redlock__wake_party_locked(redlock_client *client, enum redlock__party party, int64_t until_ns)
+void redlock__wake_party_locked(redlock_client *client, enum redlock__poller party,
+                                int64_t until_ns)
 {
     if (redlock__io_stale(client->io, party, until_ns))
         redlock__io_wake(client->io, party);
@@ -51,7 +52,7 @@ void redlock__wake_party_locked(redlock_client *client, enum redlock__party part
 void redlock__signal_locked(redlock_client *client)
 {
     while (client->signals > 0)
-        redlock__bell_ring(&client->to_signal[--client->signals]->verdict);
+        redlock__semaphore_post(&client->to_signal[--client->signals]->verdict);
 }
 
 static void unlock_and_signal(redlock_client *client)
@@ -64,7 +65,7 @@ static void unlock_and_signal(redlock_client *client)
     client->signals = 0;
     (void)pthread_mutex_unlock(&client->mutex);
     for (uint32_t i = 0; i < count; i++)
-        redlock__bell_ring(&seats[i]->verdict);
+        redlock__semaphore_post(&seats[i]->verdict);
 }
 
 void redlock__unlock(redlock_client *client)
@@ -329,7 +330,7 @@ static struct redlock__seat *take_seat_locked(redlock_client *client)
     }
     seat = calloc(1, sizeof *seat);
     if (seat != NULL)
-        redlock__bell_init(&seat->verdict);
+        redlock__semaphore_init(&seat->verdict);
     return seat;
 }
 
@@ -339,7 +340,7 @@ void redlock__free_seats(redlock_client *client)
         struct redlock__seat *seat = client->seats;
 
         client->seats = seat->next;
-        redlock__bell_free(&seat->verdict);
+        redlock__semaphore_destroy(&seat->verdict);
         free(seat);
     }
 }
@@ -361,7 +362,7 @@ static void sleep_locked(redlock_client *client, struct redlock__call *call)
     *(call->prev != NULL ? &call->prev->next : &client->asleep_head) = call;
     client->asleep_tail = call;
     (void)pthread_mutex_unlock(&client->mutex);
-    redlock__bell_await(&call->seat->verdict);
+    redlock__semaphore_wait(&call->seat->verdict);
     (void)pthread_mutex_lock(&client->mutex);
     client->now_ns = redlock__clock_ns();
     *(call->prev != NULL ? &call->prev->next : &client->asleep_head) = call->next;

@@ -129,7 +129,7 @@ int redlock__report_locked(const redlock_client *client, struct redlock__outcome
     struct redlock__node_outcome nodes[REDLOCK_MAX_NODES];
 
     for (uint32_t i = 0; i < client->settings->n; i++) {
-        const char *last_failure = redlock__node_text(redlock__engine_node(client->engine, i));
+        const char *last_failure = redlock__conn_text(redlock__engine_node(client->engine, i));
 
         nodes[i] = (struct redlock__node_outcome){.result = results[i],
                                                   .connecting = last_failure[0] == '\0'};

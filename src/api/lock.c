@@ -536,7 +536,7 @@ static bool may_be_held(const struct redlock__lease *lease)
 {
     return lease->op != REDLOCK__OP_RELEASE &&
            (lease->state == REDLOCK__LEASE_HELD || lease->state == REDLOCK__LEASE_RENEWING ||
-            lease->state == REDLOCK__LEASE_ADOPTED);
+            lease->state == REDLOCK__LEASE_IMPORTED);
 }
 
 int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size)
@@ -552,7 +552,7 @@ int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size)
     if (lease == NULL)
         return rc;
     if (may_be_held(lease)) {
-        (void)snprintf(owner, owner_size, "%s", redlock__grant_token(lease->grant).hex);
+        (void)snprintf(owner, owner_size, "%s", redlock__claim_token(lease->grant).hex);
         rc = REDLOCK_OK;
     }
     (void)pthread_mutex_unlock(&lock->client->mutex);

@@ -9,22 +9,22 @@
 #include "util/arith.h"
 
 bool redlock__conn_set_init(struct redlock__conn_set *conns,
-                            const struct redlock__node_config *configs, uint32_t count,
+                            const struct redlock__conn_config *configs, uint32_t count,
                             int64_t node_timeout_ms)
 {
     conns->n = conns->links = count;
     conns->node_timeout_ms = node_timeout_ms;
-    conns->stirred = REDLOCK__STIRRED;
+    conns->stirred = REDLOCK__ALL_DIRTY;
     conns->configs = calloc(count, sizeof conns->configs[0]);
     if (conns->configs == NULL)
         return false;
     for (uint32_t i = 0; i < count; i++) {
-        struct redlock__node_config *config = &conns->configs[i];
+        struct redlock__conn_config *config = &conns->configs[i];
 
         *config = configs[i];
         config->all = &conns->all;
         config->bit = UINT32_C(1) << i;
-        conns->nodes[i] = redlock__node_new(config);
+        conns->nodes[i] = redlock__conn_new(config);
         if (conns->nodes[i] == NULL)
             return false;
         conns->every |= config->bit;
@@ -37,22 +37,22 @@ bool redlock__conn_set_init(struct redlock__conn_set *conns,
 void redlock__conn_set_destroy(struct redlock__conn_set *conns)
 {
     for (uint32_t i = 0; i < conns->links; i++)
-        redlock__node_free(conns->nodes[i]);
+        redlock__conn_free(conns->nodes[i]);
     free(conns->configs);
 }
 
 /* Frees a node that was left and that nothing is to be done for. */
-static void tidy(struct redlock__side *side, int64_t now_ns)
+static void tidy(struct redlock__aux_conn *side, int64_t now_ns)
 {
-    struct redlock__node_event event;
+    struct redlock__conn_event event;
 
     if (side->node == NULL || !side->left)
         return;
-    while (redlock__node_pull(side->node, now_ns, &event))
+    while (redlock__conn_pull(side->node, now_ns, &event))
         continue;
-    if (redlock__node_has_task(side->node, now_ns))
+    if (redlock__conn_has_task(side->node, now_ns))
         return;
-    redlock__node_free(side->node);
+    redlock__conn_free(side->node);
     side->node = NULL;
 }
 
@@ -65,8 +65,8 @@ uint32_t redlock__conn_set_ready(const struct redlock__conn_set *conns)
 void redlock__conn_set_reconnect_now(struct redlock__conn_set *conns, int64_t now_ns)
 {
     for (uint32_t i = 0; i < conns->n; i++)
-        redlock__node_hurry(conns->nodes[i], now_ns);
-    conns->stirred |= REDLOCK__STIRRED;
+        redlock__conn_hurry(conns->nodes[i], now_ns);
+    conns->stirred |= REDLOCK__ALL_DIRTY;
 }
 
 /* Where it fails, the link may have, which is news. */
@@ -74,7 +74,7 @@ bool redlock__conn_set_request(struct redlock__conn_set *conns, uint32_t i,
                                const struct redlock__tag *tag, const struct redlock__bytes *bytes,
                                int64_t deadline_ns, int64_t now_ns)
 {
-    bool sent = redlock__node_request(conns->nodes[i], tag, bytes, deadline_ns, now_ns);
+    bool sent = redlock__conn_request(conns->nodes[i], tag, bytes, deadline_ns, now_ns);
 
     conns->stirred |= (uint32_t)sent << i;
     conns->owed += sent;
@@ -84,15 +84,14 @@ bool redlock__conn_set_request(struct redlock__conn_set *conns, uint32_t i,
     return sent;
 }
 
-const char *redlock__conn_set_down_reason(const struct redlock__node *node)
+const char *redlock__conn_set_down_reason(const struct redlock__conn *node)
 {
-    const char *text = redlock__node_text(node);
+    const char *text = redlock__conn_text(node);
 
     if (text[0] != '\0')
         return text;
-    return redlock__node_phase(node) == REDLOCK__NODE_PHASE_GREETING
-               ? "connected, but no answer yet"
-               : "no connection yet";
+    return redlock__conn_phase(node) == REDLOCK__CONN_HANDSHAKE ? "connected, but no answer yet"
+                                                                : "no connection yet";
 }
 
 static int64_t node_timeout_ms(const struct redlock__conn_set *conns, int64_t ttl_ms)
@@ -127,37 +126,37 @@ bool redlock__conn_set_handle_deadline(struct redlock__conn_set *conns, int64_t 
 
     conns->all.deadline_ns = REDLOCK__NEVER;
     for (uint32_t i = 0; i < conns->links; i++) {
-        struct redlock__node *node = conns->nodes[i];
+        struct redlock__conn *node = conns->nodes[i];
 
         if (node == NULL)
             continue;
-        if (now_ns >= redlock__node_next_deadline(node)) {
-            redlock__node_handle_deadline(node, now_ns);
+        if (now_ns >= redlock__conn_next_deadline(node)) {
+            redlock__conn_handle_deadline(node, now_ns);
             redlock__conn_set_mark_readable(conns, i);
-            conns->stirred |= REDLOCK__STIRRED;
+            conns->stirred |= REDLOCK__ALL_DIRTY;
             due = true;
         }
         conns->all.deadline_ns =
-            redlock__min(conns->all.deadline_ns, redlock__node_next_deadline(node));
+            redlock__min(conns->all.deadline_ns, redlock__conn_next_deadline(node));
     }
     return due;
 }
 
 static void track_slow_node(struct redlock__conn_set *conns, uint32_t i,
-                            enum redlock__node_result result)
+                            enum redlock__conn_result result)
 {
     uint32_t bit = UINT32_C(1) << i;
 
     if (result == REDLOCK__RESULT_TIMEOUT)
         conns->behind |= bit;
-    else if (result == REDLOCK__RESULT_ANSWER)
+    else if (result == REDLOCK__RESULT_REPLY)
         conns->behind &= ~bit;
 }
 
 bool redlock__conn_set_pull(struct redlock__conn_set *conns, uint32_t i, int64_t now_ns,
-                            struct redlock__node_event *event)
+                            struct redlock__conn_event *event)
 {
-    if (!redlock__node_pull(conns->nodes[i], now_ns, event))
+    if (!redlock__conn_pull(conns->nodes[i], now_ns, event))
         return false;
     conns->owed -= event->result != REDLOCK__RESULT_TIMEOUT;
     conns->late_replies += event->result == REDLOCK__RESULT_LATE;
@@ -170,13 +169,13 @@ void redlock__conn_set_set_credentials(struct redlock__conn_set *conns, uint32_t
 {
     conns->configs[i].user = user;
     conns->configs[i].password = password;
-    redlock__node_set_credentials(conns->nodes[i], user, password, now_ns);
-    for (uint32_t j = 0; j < REDLOCK__SIDE_LINKS; j++)
+    redlock__conn_set_credentials(conns->nodes[i], user, password, now_ns);
+    for (uint32_t j = 0; j < REDLOCK__MAX_AUX_CONNS; j++)
         if (conns->sides[j].node != NULL && conns->sides[j].primary == i)
-            redlock__node_set_credentials(conns->sides[j].node, user, password, now_ns);
-    redlock__node_hurry(conns->nodes[i], now_ns);
+            redlock__conn_set_credentials(conns->sides[j].node, user, password, now_ns);
+    redlock__conn_hurry(conns->nodes[i], now_ns);
     redlock__conn_set_mark_readable(conns, i);
-    conns->stirred |= REDLOCK__STIRRED;
+    conns->stirred |= REDLOCK__ALL_DIRTY;
 }
 
 void redlock__conn_set_reap_aux(struct redlock__conn_set *conns, int64_t now_ns)
@@ -189,12 +188,13 @@ void redlock__conn_set_reap_aux(struct redlock__conn_set *conns, int64_t now_ns)
         conns->links--;
 }
 
-struct redlock__side *redlock__conn_set_open_aux(struct redlock__conn_set *conns, uint32_t primary,
-                                                 bool votes, int64_t more_silence_ns)
+struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *conns,
+                                                     uint32_t primary, bool votes,
+                                                     int64_t more_silence_ns)
 {
-    for (uint32_t i = 0; i < REDLOCK__SIDE_LINKS; i++) {
-        struct redlock__side *side = &conns->sides[i];
-        struct redlock__node_config config = conns->configs[primary];
+    for (uint32_t i = 0; i < REDLOCK__MAX_AUX_CONNS; i++) {
+        struct redlock__aux_conn *side = &conns->sides[i];
+        struct redlock__conn_config config = conns->configs[primary];
 
         if (side->node != NULL)
             continue;
@@ -203,10 +203,10 @@ struct redlock__side *redlock__conn_set_open_aux(struct redlock__conn_set *conns
         config.bit = 0; /* it is no primary's */
         config.silence_limit_ns = redlock__add(config.silence_limit_ns, more_silence_ns);
         config.seed += ++conns->sides_taken * UINT64_C(0xd1342543de82ef95);
-        *side = (struct redlock__side){.node = redlock__node_new(&config), .primary = primary};
+        *side = (struct redlock__aux_conn){.node = redlock__conn_new(&config), .primary = primary};
         if (side->node == NULL)
             return NULL;
-        conns->stirred |= REDLOCK__STIRRED;
+        conns->stirred |= REDLOCK__ALL_DIRTY;
         conns->nodes[conns->n + i] = side->node;
         if (conns->links <= conns->n + i)
             conns->links = conns->n + i + 1;
@@ -215,22 +215,22 @@ struct redlock__side *redlock__conn_set_open_aux(struct redlock__conn_set *conns
     return NULL;
 }
 
-void redlock__conn_set_close_aux(struct redlock__conn_set *conns, struct redlock__side *side,
+void redlock__conn_set_close_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *side,
                                  int64_t now_ns)
 {
     side->left = true;
-    redlock__node_rest(side->node, now_ns);
-    conns->stirred |= REDLOCK__STIRRED;
+    redlock__conn_rest(side->node, now_ns);
+    conns->stirred |= REDLOCK__ALL_DIRTY;
 }
 
-bool redlock__conn_set_request_aux(struct redlock__conn_set *conns, struct redlock__side *side,
+bool redlock__conn_set_request_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *side,
                                    const struct redlock__tag *tag,
                                    const struct redlock__bytes *bytes, int64_t deadline_ns,
                                    int64_t now_ns)
 {
-    bool sent = redlock__node_request(side->node, tag, bytes, deadline_ns, now_ns);
+    bool sent = redlock__conn_request(side->node, tag, bytes, deadline_ns, now_ns);
 
-    conns->stirred |= REDLOCK__STIRRED;
+    conns->stirred |= REDLOCK__ALL_DIRTY;
     conns->requests += sent;
     return sent;
 }

@@ -17,23 +17,23 @@
 #include "conn/conn.h"
 
 enum {
-    REDLOCK__SIDE_LINKS = 24 /* of one client, those that are just being closed included */
+    REDLOCK__MAX_AUX_CONNS = 24 /* of one client, those that are just being closed included */
 };
 
-struct redlock__side {
-    struct redlock__node *node; /* NULL: not in use */
+struct redlock__aux_conn {
+    struct redlock__conn *node; /* NULL: not in use */
     uint32_t primary;
-    enum redlock__node_phase phase; /* as last seen by the owner */
+    enum redlock__conn_phase phase; /* as last seen by the owner */
     bool left;                      /* nobody's; closed as soon as the driver comes to it */
 };
 
 /* Links: those of the primaries come first, then side links (side.h). How many there can be, and
  * are now. */
 enum {
-    REDLOCK__MAX_LINKS = REDLOCK_MAX_NODES + REDLOCK__SIDE_LINKS
+    REDLOCK__MAX_CONNS = REDLOCK_MAX_NODES + REDLOCK__MAX_AUX_CONNS
 };
 
-#define REDLOCK__STIRRED (UINT32_C(1) << REDLOCK_MAX_NODES)
+#define REDLOCK__ALL_DIRTY (UINT32_C(1) << REDLOCK_MAX_NODES)
 
 struct redlock__conn_set {
     uint32_t n;
@@ -44,18 +44,18 @@ struct redlock__conn_set {
     uint32_t owed;    /* requests to them whose last result wasn't pulled yet */
     uint32_t stirred; /* see redlock__engine_stirred() */
     uint32_t behind;  /* see redlock__engine_slow_nodes() */
-    struct redlock__node *nodes[REDLOCK__MAX_LINKS]; /* n main connections, then auxiliary ones */
+    struct redlock__conn *nodes[REDLOCK__MAX_CONNS]; /* n main connections, then auxiliary ones */
     uint32_t links;                                  /* slots of `nodes` in use */
-    struct redlock__nodes all;
-    struct redlock__node_config *configs; /* n: of the nodes, for side links */
-    struct redlock__side sides[REDLOCK__SIDE_LINKS];
+    struct redlock__conn_summary all;
+    struct redlock__conn_config *configs; /* n: of the nodes, for side links */
+    struct redlock__aux_conn sides[REDLOCK__MAX_AUX_CONNS];
     uint64_t sides_taken;
     uint64_t requests;
     uint64_t late_replies;
 };
 
 bool redlock__conn_set_init(struct redlock__conn_set *conns,
-                            const struct redlock__node_config *configs, uint32_t count,
+                            const struct redlock__conn_config *configs, uint32_t count,
                             int64_t node_timeout_ms);
 
 void redlock__conn_set_destroy(struct redlock__conn_set *conns);
@@ -63,16 +63,16 @@ void redlock__conn_set_destroy(struct redlock__conn_set *conns);
 /* Primaries whose nodes are READY. */
 uint32_t redlock__conn_set_ready(const struct redlock__conn_set *conns);
 
-/* redlock__node_hurry() for all. */
+/* redlock__conn_hurry() for all. */
 void redlock__conn_set_reconnect_now(struct redlock__conn_set *conns, int64_t now_ns);
 
-/* redlock__node_request() to a primary. */
+/* redlock__conn_request() to a primary. */
 bool redlock__conn_set_request(struct redlock__conn_set *conns, uint32_t i,
                                const struct redlock__tag *tag, const struct redlock__bytes *bytes,
                                int64_t deadline_ns, int64_t now_ns);
 
 /* Why nothing can be sent to a node that is not ready. */
-const char *redlock__conn_set_down_reason(const struct redlock__node *node);
+const char *redlock__conn_set_down_reason(const struct redlock__conn *node);
 
 int64_t redlock__conn_set_node_deadline(const struct redlock__conn_set *conns, int64_t ttl_ms,
                                         int64_t now_ns);
@@ -84,7 +84,7 @@ bool redlock__conn_set_has_aux(const struct redlock__conn_set *conns);
 bool redlock__conn_set_handle_deadline(struct redlock__conn_set *conns, int64_t now_ns);
 
 bool redlock__conn_set_pull(struct redlock__conn_set *conns, uint32_t i, int64_t now_ns,
-                            struct redlock__node_event *event);
+                            struct redlock__conn_event *event);
 
 void redlock__conn_set_set_credentials(struct redlock__conn_set *conns, uint32_t i,
                                        const char *user, const char *password, int64_t now_ns);
@@ -94,14 +94,15 @@ void redlock__conn_set_reap_aux(struct redlock__conn_set *conns, int64_t now_ns)
 
 /* Begins to connect. more_silence_ns: how much longer than others it may be silent. NULL: all are
  * in use, or out of memory. */
-struct redlock__side *redlock__conn_set_open_aux(struct redlock__conn_set *conns, uint32_t primary,
-                                                 bool votes, int64_t more_silence_ns);
+struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *conns,
+                                                     uint32_t primary, bool votes,
+                                                     int64_t more_silence_ns);
 
-void redlock__conn_set_close_aux(struct redlock__conn_set *conns, struct redlock__side *side,
+void redlock__conn_set_close_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *side,
                                  int64_t now_ns);
 
-/* redlock__node_request() to it. */
-bool redlock__conn_set_request_aux(struct redlock__conn_set *conns, struct redlock__side *side,
+/* redlock__conn_request() to it. */
+bool redlock__conn_set_request_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *side,
                                    const struct redlock__tag *tag,
                                    const struct redlock__bytes *bytes, int64_t deadline_ns,
                                    int64_t now_ns);

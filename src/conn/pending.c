@@ -9,38 +9,38 @@
 
 #define FIRST_SIZE 16u /* a power of two, as all sizes */
 
-void redlock__ring_init(struct redlock__ring *ring)
+void redlock__pending_init(struct redlock__pending_queue *ring)
 {
-    *ring = (struct redlock__ring){.min_deadline_ns = REDLOCK__NEVER};
+    *ring = (struct redlock__pending_queue){.min_deadline_ns = REDLOCK__NEVER};
 }
 
-void redlock__ring_destroy(struct redlock__ring *ring)
+void redlock__pending_destroy(struct redlock__pending_queue *ring)
 {
     free(ring->entries);
-    redlock__ring_init(ring);
+    redlock__pending_init(ring);
 }
 
-bool redlock__ring_grow(struct redlock__ring *ring)
+bool redlock__pending_grow(struct redlock__pending_queue *ring)
 {
     uint32_t size = ring->size == 0 ? FIRST_SIZE : ring->size * 2;
     struct redlock__pending *entries = calloc(size, sizeof(*entries));
     if (entries == NULL)
         return false;
     for (uint32_t i = 0; i < ring->count; i++)
-        entries[(ring->head + i) & (size - 1)] = *redlock__ring_at(ring, i);
+        entries[(ring->head + i) & (size - 1)] = *redlock__pending_at(ring, i);
     free(ring->entries);
     ring->entries = entries;
     ring->size = size;
     return true;
 }
 
-void redlock__ring_disarm(struct redlock__ring *ring)
+void redlock__pending_disarm(struct redlock__pending_queue *ring)
 {
     ring->min_deadline_ns = REDLOCK__NEVER;
     ring->sweeping = false;
 }
 
-static void begin_sweep(struct redlock__ring *ring)
+static void begin_sweep(struct redlock__pending_queue *ring)
 {
     if (ring->late < ring->head) /* they were answered since */
         ring->late = ring->head;
@@ -50,10 +50,11 @@ static void begin_sweep(struct redlock__ring *ring)
 }
 
 /* The next entry that is due, marked; NULL: there is none behind. */
-static struct redlock__pending *sweep_on(struct redlock__ring *ring, int64_t now_ns)
+static struct redlock__pending *sweep_on(struct redlock__pending_queue *ring, int64_t now_ns)
 {
     while (ring->sweep < ring->head + ring->count) {
-        struct redlock__pending *e = redlock__ring_at(ring, (uint32_t)(ring->sweep - ring->head));
+        struct redlock__pending *e =
+            redlock__pending_at(ring, (uint32_t)(ring->sweep - ring->head));
         bool due = !e->timed_out && e->deadline_ns <= now_ns;
 
         e->timed_out |= due;
@@ -71,7 +72,8 @@ static struct redlock__pending *sweep_on(struct redlock__ring *ring, int64_t now
     return NULL;
 }
 
-struct redlock__pending *redlock__ring_overdue(struct redlock__ring *ring, int64_t now_ns)
+struct redlock__pending *redlock__pending_overdue(struct redlock__pending_queue *ring,
+                                                  int64_t now_ns)
 {
     /* Once more if time went on during a sweep. */
     while (ring->min_deadline_ns <= now_ns) {

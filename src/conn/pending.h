@@ -34,7 +34,7 @@ struct redlock__pending {
     bool written; /* of a dropped entry */
 };
 
-struct redlock__ring {
+struct redlock__pending_queue {
     struct redlock__pending *entries; /* size of them, a power of two */
     uint32_t size, count;
     uint64_t head;           /* the oldest one's number; all are numbered as they come */
@@ -47,28 +47,28 @@ struct redlock__ring {
     int64_t sweep_min_ns; /* earliest deadline among those looked at */
 };
 
-void redlock__ring_init(struct redlock__ring *ring);
-void redlock__ring_destroy(struct redlock__ring *ring);
+void redlock__pending_init(struct redlock__pending_queue *ring);
+void redlock__pending_destroy(struct redlock__pending_queue *ring);
 
 /* i < count, 0: the oldest */
-static inline struct redlock__pending *redlock__ring_at(const struct redlock__ring *ring,
-                                                        uint32_t i)
+static inline struct redlock__pending *
+redlock__pending_at(const struct redlock__pending_queue *ring, uint32_t i)
 {
     return &ring->entries[(ring->head + i) & (ring->size - 1)];
 }
 
 /* Makes room for one more; false: out of memory. */
-bool redlock__ring_grow(struct redlock__ring *ring);
-static inline bool redlock__ring_reserve(struct redlock__ring *ring)
+bool redlock__pending_grow(struct redlock__pending_queue *ring);
+static inline bool redlock__pending_reserve(struct redlock__pending_queue *ring)
 {
-    return ring->count < ring->size || redlock__ring_grow(ring);
+    return ring->count < ring->size || redlock__pending_grow(ring);
 }
 
 /* The new last one, with that deadline; the rest of it is the caller's to fill in. */
-static inline struct redlock__pending *redlock__ring_push(struct redlock__ring *ring,
-                                                          int64_t deadline_ns)
+static inline struct redlock__pending *redlock__pending_push(struct redlock__pending_queue *ring,
+                                                             int64_t deadline_ns)
 {
-    struct redlock__pending *pending = redlock__ring_at(ring, ring->count);
+    struct redlock__pending *pending = redlock__pending_at(ring, ring->count);
 
     if (deadline_ns < ring->newest_ns)
         ring->ordered = ring->head + ring->count;
@@ -81,17 +81,18 @@ static inline struct redlock__pending *redlock__ring_push(struct redlock__ring *
 }
 
 /* Drops the oldest; what it pointed to stays readable until the next push. */
-static inline void redlock__ring_pop(struct redlock__ring *ring)
+static inline void redlock__pending_pop(struct redlock__pending_queue *ring)
 {
     ring->head++;
     ring->count--;
 }
 
 /* No entry is due any more: their connection is gone. */
-void redlock__ring_disarm(struct redlock__ring *ring);
+void redlock__pending_disarm(struct redlock__pending_queue *ring);
 
 /* The next entry that was due at now_ns and isn't marked timed_out; it is marked now. NULL: none.
  */
-struct redlock__pending *redlock__ring_overdue(struct redlock__ring *ring, int64_t now_ns);
+struct redlock__pending *redlock__pending_overdue(struct redlock__pending_queue *ring,
+                                                  int64_t now_ns);
 
 #endif

@@ -9,7 +9,7 @@
 void redlock__claim_table_destroy(struct redlock__claim_table *claims)
 {
     while (claims->list != NULL) {
-        struct redlock__grant *grant = claims->list;
+        struct redlock__claim *grant = claims->list;
 
         claims->list = grant->next;
         free(grant);
@@ -19,7 +19,7 @@ void redlock__claim_table_destroy(struct redlock__claim_table *claims)
 
 /* A copy of the whole process, from a snapshot of its machine, goes on with the same entropy; not
  * at the same nanosecond. */
-static void make_token(struct redlock__claim_table *claims, struct redlock__grant *grant,
+static void make_token(struct redlock__claim_table *claims, struct redlock__claim *grant,
                        int64_t now_ns)
 {
     uint64_t part;
@@ -30,18 +30,18 @@ static void make_token(struct redlock__claim_table *claims, struct redlock__gran
     memcpy(grant->token, &part, sizeof part);
 }
 
-struct redlock__grant *redlock__claim_table_add(struct redlock__claim_table *claims,
+struct redlock__claim *redlock__claim_table_add(struct redlock__claim_table *claims,
                                                 struct redlock__lease *lease, const char *value,
                                                 int64_t now_ns)
 {
-    struct redlock__grant *grant = NULL;
+    struct redlock__claim *grant = NULL;
 
     if (redlock__timers_reserve(&claims->timers, claims->count + 1))
         grant = calloc(1, sizeof *grant);
     if (grant == NULL)
         return NULL;
     if (value != NULL)
-        redlock__grant_take_token(grant, value);
+        redlock__claim_take_token(grant, value);
     else
         make_token(claims, grant, now_ns);
     grant->name = lease->name;
@@ -56,9 +56,9 @@ struct redlock__grant *redlock__claim_table_add(struct redlock__claim_table *cla
 }
 
 void redlock__claim_table_free_if_done(struct redlock__claim_table *claims,
-                                       struct redlock__grant *grant)
+                                       struct redlock__claim *grant)
 {
-    if (grant->requests > 0 || !redlock__grant_done(grant))
+    if (grant->requests > 0 || !redlock__claim_done(grant))
         return;
     if (grant->prev != NULL)
         grant->prev->next = grant->next;
@@ -68,20 +68,20 @@ void redlock__claim_table_free_if_done(struct redlock__claim_table *claims,
         grant->next->prev = grant->prev;
     claims->count--;
     redlock__timers_stop(&claims->timers, &grant->timer);
-    redlock__name_unref(&claims->leases->names, grant->name);
+    redlock__key_unref(&claims->leases->names, grant->name);
     free(grant);
 }
 
 /* Of the grants of which something is left to remove. */
-struct redlock__grant *redlock__claim_table_releasing_at(const struct redlock__claim_table *claims,
+struct redlock__claim *redlock__claim_table_releasing_at(const struct redlock__claim_table *claims,
                                                          uint32_t i)
 {
-    return (struct redlock__grant *)redlock__timers_at(&claims->timers, i);
+    return (struct redlock__claim *)redlock__timers_at(&claims->timers, i);
 }
 
 /* What should be on its way and isn't, since there was no memory, is tried again. */
 void redlock__claim_table_arm_timer(struct redlock__claim_table *claims,
-                                    struct redlock__grant *grant, int64_t now_ns)
+                                    struct redlock__claim *grant, int64_t now_ns)
 {
     int64_t due_ns;
 
@@ -89,26 +89,26 @@ void redlock__claim_table_arm_timer(struct redlock__claim_table *claims,
         redlock__timers_stop(&claims->timers, &grant->timer);
         return;
     }
-    due_ns = redlock__grant_next_deadline(grant);
-    if ((redlock__grant_to_remove(grant, now_ns) & redlock__conn_set_ready(claims->conns)) != 0)
+    due_ns = redlock__claim_next_deadline(grant);
+    if ((redlock__claim_to_remove(grant, now_ns) & redlock__conn_set_ready(claims->conns)) != 0)
         due_ns = redlock__min(
             due_ns, redlock__conn_set_node_deadline(claims->conns, grant->ttl_ms, now_ns));
     redlock__timers_set(&claims->timers, &grant->timer, due_ns);
 }
 
 /* Start removing a grant's keys. Another process may have extended an exported lock. */
-void redlock__claim_table_abandon(struct redlock__claim_table *claims, struct redlock__grant *grant)
+void redlock__claim_table_abandon(struct redlock__claim_table *claims, struct redlock__claim *grant)
 {
-    int64_t cleanup_ms = redlock__fleet_cleanup_ms(&claims->monitor->fleet);
+    int64_t cleanup_ms = redlock__membership_cleanup_ms(&claims->monitor->fleet);
 
     if (grant->shared)
         grant->ttl_ms = redlock__max(grant->ttl_ms, cleanup_ms);
-    redlock__grant_abandon(grant, cleanup_ms);
+    redlock__claim_abandon(grant, cleanup_ms);
 }
 
 /* round_no 0: of no round. */
 uint32_t redlock__claim_table_send_release(struct redlock__claim_table *claims,
-                                           struct redlock__grant *grant, uint32_t round_no,
+                                           struct redlock__claim *grant, uint32_t round_no,
                                            uint32_t nodes, int64_t now_ns)
 {
     uint32_t woken, sent;
@@ -124,10 +124,10 @@ uint32_t redlock__claim_table_send_release(struct redlock__claim_table *claims,
 }
 
 void redlock__claim_table_send_due_releases(struct redlock__claim_table *claims,
-                                            struct redlock__grant *grant, int64_t now_ns)
+                                            struct redlock__claim *grant, int64_t now_ns)
 {
     uint32_t nodes =
-        redlock__grant_to_remove(grant, now_ns) & redlock__throttle_removals(claims->throttle);
+        redlock__claim_to_remove(grant, now_ns) & redlock__throttle_removals(claims->throttle);
 
     (void)redlock__claim_table_send_release(claims, grant, 0, nodes, now_ns);
     redlock__claim_table_arm_timer(claims, grant, now_ns);
@@ -138,9 +138,9 @@ void redlock__claim_table_handle_deadline(struct redlock__claim_table *claims, i
     struct redlock__timer *timer;
 
     while ((timer = redlock__timers_take(&claims->timers, now_ns)) != NULL) {
-        struct redlock__grant *grant = (struct redlock__grant *)timer;
+        struct redlock__claim *grant = (struct redlock__claim *)timer;
 
-        redlock__grant_handle_deadline(grant, now_ns);
+        redlock__claim_handle_deadline(grant, now_ns);
         if (grant->abandoned)
             redlock__claim_table_send_due_releases(claims, grant, now_ns);
         redlock__claim_table_free_if_done(claims, grant);
@@ -156,7 +156,7 @@ void redlock__claim_table_retry_releases(struct redlock__claim_table *claims, in
 /* Primaries that were not reached yet and are owed a removal. */
 uint32_t redlock__claim_table_unreleased_nodes(const struct redlock__claim_table *claims)
 {
-    const struct redlock__grant *grant;
+    const struct redlock__claim *grant;
     uint32_t owed = 0;
 
     for (uint32_t k = 0; (grant = redlock__claim_table_releasing_at(claims, k)) != NULL; k++)
@@ -164,20 +164,20 @@ uint32_t redlock__claim_table_unreleased_nodes(const struct redlock__claim_table
     return owed;
 }
 
-static void removal_news(struct redlock__claim_table *claims, struct redlock__grant *grant,
-                         uint32_t nodes, const struct redlock__node_event *event, int64_t now_ns)
+static void removal_news(struct redlock__claim_table *claims, struct redlock__claim *grant,
+                         uint32_t nodes, const struct redlock__conn_event *event, int64_t now_ns)
 {
     bool passes =
         event->answer.vote == REDLOCK_VOTE_ERROR && redlock__error_is_transient(event->answer.text);
 
-    if (redlock__grant_removed(grant, nodes, event->answer.vote, passes) != 0)
+    if (redlock__claim_removed(grant, nodes, event->answer.vote, passes) != 0)
         grant->again_ns = redlock__conn_set_node_deadline(claims->conns, grant->ttl_ms, now_ns);
     if (grant->asked_at != 0)
         redlock__waiter_released(claims->waiter, grant, nodes, event->answer.waits, now_ns);
 }
 
-static void grant_answer(struct redlock__claim_table *claims, struct redlock__grant *grant,
-                         uint32_t nodes, const struct redlock__node_event *event, int64_t now_ns)
+static void grant_answer(struct redlock__claim_table *claims, struct redlock__claim *grant,
+                         uint32_t nodes, const struct redlock__conn_event *event, int64_t now_ns)
 {
     redlock_vote vote = event->answer.vote;
 
@@ -186,16 +186,16 @@ static void grant_answer(struct redlock__claim_table *claims, struct redlock__gr
         redlock__sender_record_fence(grant, &event->answer);
         if (event->answer.value == REDLOCK__GRANT_FORGOT)
             redlock__monitor_doubt(claims->monitor, redlock__first(nodes), now_ns);
-        redlock__grant_set_answer(grant, nodes, vote);
+        redlock__claim_set_answer(grant, nodes, vote);
         break;
     case REDLOCK__CMD_SET:
-        redlock__grant_set_answer(grant, nodes, vote);
+        redlock__claim_set_answer(grant, nodes, vote);
         break;
     case REDLOCK__CMD_SETTLE:
-        redlock__grant_settle_answer(grant, nodes, vote);
+        redlock__claim_settle_answer(grant, nodes, vote);
         break;
     case REDLOCK__CMD_EXTEND:
-        redlock__grant_extend_answer(grant, nodes, vote);
+        redlock__claim_extend_answer(grant, nodes, vote);
         break;
     default:
         removal_news(claims, grant, nodes, event, now_ns);
@@ -206,18 +206,18 @@ static void grant_answer(struct redlock__claim_table *claims, struct redlock__gr
         redlock__claim_table_arm_timer(claims, grant, now_ns);
 }
 
-static void grant_news(struct redlock__claim_table *claims, struct redlock__grant *grant,
-                       uint32_t nodes, const struct redlock__node_event *event, int64_t now_ns)
+static void grant_news(struct redlock__claim_table *claims, struct redlock__claim *grant,
+                       uint32_t nodes, const struct redlock__conn_event *event, int64_t now_ns)
 {
     bool set = event->tag.command == REDLOCK__CMD_SET || event->tag.command == REDLOCK__CMD_GRANT;
 
     switch (event->result) {
-    case REDLOCK__RESULT_ANSWER:
+    case REDLOCK__RESULT_REPLY:
     case REDLOCK__RESULT_LATE:
         grant_answer(claims, grant, nodes, event, now_ns);
         break;
     case REDLOCK__RESULT_DROPPED:
-        redlock__grant_dropped(grant, redlock__first(nodes), set, event->written);
+        redlock__claim_dropped(grant, redlock__first(nodes), set, event->written);
         break;
     case REDLOCK__RESULT_TIMEOUT:
         break;
@@ -227,7 +227,7 @@ static void grant_news(struct redlock__claim_table *claims, struct redlock__gran
 /* Pass a reply to a lease. Reject the grant of a node that lost its vote after the request was
  * sent, which usually happens because of the sample queued just before it. */
 static void report_vote(const struct redlock__claim_table *claims, struct redlock__lease *lease,
-                        struct redlock__lease_news news, int64_t now_ns)
+                        struct redlock__lease_vote news, int64_t now_ns)
 {
     bool granted = news.vote == REDLOCK_VOTE_OURS &&
                    (news.command == REDLOCK__CMD_SET || news.command == REDLOCK__CMD_GRANT);
@@ -246,9 +246,9 @@ static void report_vote(const struct redlock__claim_table *claims, struct redloc
 }
 
 void redlock__claim_table_handle_event(struct redlock__claim_table *claims, uint32_t node,
-                                       const struct redlock__node_event *event, int64_t now_ns)
+                                       const struct redlock__conn_event *event, int64_t now_ns)
 {
-    struct redlock__grant *grant = event->tag.owner;
+    struct redlock__claim *grant = event->tag.owner;
     struct redlock__lease *lease = grant->lease;
     uint32_t nodes = UINT32_C(1) << node;
     bool told = event->result == REDLOCK__RESULT_DROPPED && event->timed_out;
@@ -261,7 +261,7 @@ void redlock__claim_table_handle_event(struct redlock__claim_table *claims, uint
     } else {
         grant_news(claims, grant, nodes, event, now_ns);
         if (lease != NULL && !told) {
-            struct redlock__lease_news news = {.nodes = nodes,
+            struct redlock__lease_vote news = {.nodes = nodes,
                                                .command = event->tag.command,
                                                .round_no = event->tag.round,
                                                .vote = event->answer.vote,

@@ -49,7 +49,7 @@ struct redlock__engine {
     struct redlock__inspector inspector;
     struct redlock__scheduler scheduler;
 
-    enum redlock__node_phase phases[REDLOCK_MAX_NODES]; /* as last seen */
+    enum redlock__conn_phase phases[REDLOCK_MAX_NODES]; /* as last seen */
     uint32_t changes[REDLOCK_MAX_NODES];                /* of phases, as last seen */
 };
 
@@ -68,7 +68,7 @@ void redlock__engine_free(struct redlock__engine *engine)
 }
 
 static void handle_monitor_event(struct redlock__engine *engine, uint32_t i,
-                                 const struct redlock__node_event *event, int64_t now_ns)
+                                 const struct redlock__conn_event *event, int64_t now_ns)
 {
     if (event->tag.command == REDLOCK__CMD_INFO_SERVER)
         redlock__waiter_greeted(&engine->waiter, i);
@@ -79,26 +79,26 @@ static void handle_monitor_event(struct redlock__engine *engine, uint32_t i,
 /* A node became ready or went down: rounds that waited for it, removals it was owed. */
 static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
-    struct redlock__node *node = engine->conns.nodes[i];
-    enum redlock__node_phase was = engine->phases[i], is = redlock__node_phase(node);
+    struct redlock__conn *node = engine->conns.nodes[i];
+    enum redlock__conn_phase was = engine->phases[i], is = redlock__conn_phase(node);
 
     engine->phases[i] = is;
-    engine->conns.stirred |= REDLOCK__STIRRED;
-    engine->changes[i] = redlock__node_changes(node);
-    if (is == REDLOCK__NODE_PHASE_READY) {
+    engine->conns.stirred |= REDLOCK__ALL_DIRTY;
+    engine->changes[i] = redlock__conn_changes(node);
+    if (is == REDLOCK__CONN_READY) {
         engine->conns.behind &= ~(UINT32_C(1) << i);
         redlock__waiter_greeted(&engine->waiter, i);
         redlock__monitor_greeted(&engine->monitor, i, now_ns);
-    } else if (was == REDLOCK__NODE_PHASE_READY) {
+    } else if (was == REDLOCK__CONN_READY) {
         redlock__monitor_settle(&engine->monitor, now_ns);
     }
-    if (is == REDLOCK__NODE_PHASE_READY) {
-        redlock__log_write(&engine->log, REDLOCK_LOG_INFO, redlock__node_address(node),
+    if (is == REDLOCK__CONN_READY) {
+        redlock__log_write(&engine->log, REDLOCK_LOG_INFO, redlock__conn_address(node),
                            "connected");
         redlock__claim_table_retry_releases(&engine->claims, now_ns);
-    } else if (is == REDLOCK__NODE_PHASE_DOWN || was == REDLOCK__NODE_PHASE_READY) {
-        redlock__log_write(&engine->log, REDLOCK_LOG_WARNING, redlock__node_address(node),
-                           redlock__node_text(node));
+    } else if (is == REDLOCK__CONN_DOWN || was == REDLOCK__CONN_READY) {
+        redlock__log_write(&engine->log, REDLOCK_LOG_WARNING, redlock__conn_address(node),
+                           redlock__conn_text(node));
     }
     redlock__scheduler_start_grace(&engine->scheduler, now_ns);
     redlock__lease_table_schedule_waiting(&engine->leases);
@@ -109,8 +109,8 @@ static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int6
 /* Deliver all events of node i. Returns false if there were none. */
 static bool pump(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
-    struct redlock__node *node = engine->conns.nodes[i];
-    struct redlock__node_event event;
+    struct redlock__conn *node = engine->conns.nodes[i];
+    struct redlock__conn_event event;
     bool news = false;
 
     engine->conns.news &= ~(UINT32_C(1) << i);
@@ -127,7 +127,7 @@ static bool pump(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
         else if (!redlock__sender_translate_event(&engine->sender, i, &event, now_ns))
             redlock__claim_table_handle_event(&engine->claims, i, &event, now_ns);
     }
-    if (redlock__node_changes(node) != engine->changes[i]) {
+    if (redlock__conn_changes(node) != engine->changes[i]) {
         handle_phase_change(engine, i, now_ns);
         news = true;
     }
@@ -147,7 +147,7 @@ uint32_t redlock__engine_links(const struct redlock__engine *engine)
     return engine->conns.links;
 }
 
-struct redlock__node *redlock__engine_node(const struct redlock__engine *engine, uint32_t i)
+struct redlock__conn *redlock__engine_node(const struct redlock__engine *engine, uint32_t i)
 {
     return engine->conns.nodes[i];
 }
@@ -240,9 +240,9 @@ void redlock__engine_handle_deadline(struct redlock__engine *engine, int64_t now
 void redlock__engine_connected(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
     redlock__engine_handle_deadline(engine, now_ns);
-    redlock__node_connected(engine->conns.nodes[i], now_ns);
+    redlock__conn_connected(engine->conns.nodes[i], now_ns);
     redlock__conn_set_mark_readable(&engine->conns, i);
-    engine->conns.stirred |= REDLOCK__STIRRED;
+    engine->conns.stirred |= REDLOCK__ALL_DIRTY;
     run_until_idle(engine, now_ns);
 }
 
@@ -250,16 +250,16 @@ void redlock__engine_node_failed(struct redlock__engine *engine, uint32_t i, con
                                  int64_t now_ns)
 {
     redlock__engine_handle_deadline(engine, now_ns);
-    redlock__node_fail(engine->conns.nodes[i], text, now_ns);
+    redlock__conn_fail(engine->conns.nodes[i], text, now_ns);
     redlock__conn_set_mark_readable(&engine->conns, i);
-    engine->conns.stirred |= REDLOCK__STIRRED;
+    engine->conns.stirred |= REDLOCK__ALL_DIRTY;
     run_until_idle(engine, now_ns);
 }
 
 void redlock__engine_receive(struct redlock__engine *engine, uint32_t i, const char *data,
                              size_t len, int64_t now_ns)
 {
-    redlock__node_receive(engine->conns.nodes[i], data, len, now_ns);
+    redlock__conn_receive(engine->conns.nodes[i], data, len, now_ns);
     redlock__conn_set_mark_readable(&engine->conns, i);
 }
 
@@ -278,7 +278,7 @@ static uint32_t count_owed(const struct redlock__engine *engine)
     uint32_t owed = 0;
 
     for (uint32_t i = 0; i < engine->conns.n; i++)
-        owed += redlock__node_pending(engine->conns.nodes[i]);
+        owed += redlock__conn_pending(engine->conns.nodes[i]);
     return owed;
 }
 #endif
@@ -290,7 +290,7 @@ bool redlock__engine_owed(const struct redlock__engine *engine)
         return true;
     for (uint32_t i = 0;
          redlock__conn_set_ready(&engine->conns) != engine->conns.every && i < engine->conns.n; i++)
-        if (redlock__node_owes(engine->conns.nodes[i])) /* a greeting */
+        if (redlock__conn_owes(engine->conns.nodes[i])) /* a greeting */
             return true;
     return engine->replicas.wanted != 0 && redlock__replica_wait_owed(&engine->replicas);
 }
@@ -300,14 +300,14 @@ bool redlock__engine_flushing(const struct redlock__engine *engine)
     uint32_t owed = redlock__claim_table_unreleased_nodes(&engine->claims);
 
     for (uint32_t i = 0; i < engine->conns.n; i++) {
-        enum redlock__node_phase phase = redlock__node_phase(engine->conns.nodes[i]);
+        enum redlock__conn_phase phase = redlock__conn_phase(engine->conns.nodes[i]);
         size_t unsent;
 
-        (void)redlock__node_output(engine->conns.nodes[i], &unsent);
-        if (phase == REDLOCK__NODE_PHASE_READY) {
-            if (unsent > 0 || redlock__node_pending(engine->conns.nodes[i]) > 0)
+        (void)redlock__conn_output(engine->conns.nodes[i], &unsent);
+        if (phase == REDLOCK__CONN_READY) {
+            if (unsent > 0 || redlock__conn_pending(engine->conns.nodes[i]) > 0)
                 return true;
-        } else if (phase != REDLOCK__NODE_PHASE_DOWN && (owed & UINT32_C(1) << i) != 0) {
+        } else if (phase != REDLOCK__CONN_DOWN && (owed & UINT32_C(1) << i) != 0) {
             return true;
         }
     }
@@ -367,11 +367,11 @@ static void connect_modules(struct redlock__engine *engine)
 struct redlock__engine *redlock__engine_new(const struct redlock__engine_config *config,
                                             int64_t now_ns)
 {
-    struct redlock__fleet settings = {.n = config->n,
-                                      .drift_ppm = config->drift_ppm,
-                                      .asked_quorum = config->quorum,
-                                      .asked_max_ttl_ms = config->max_ttl_ms,
-                                      .allow_eviction = config->allow_eviction};
+    struct redlock__membership settings = {.n = config->n,
+                                           .drift_ppm = config->drift_ppm,
+                                           .asked_quorum = config->quorum,
+                                           .asked_max_ttl_ms = config->max_ttl_ms,
+                                           .allow_eviction = config->allow_eviction};
     struct redlock__engine *engine = calloc(1, sizeof *engine);
 
     if (engine == NULL)
@@ -473,10 +473,10 @@ int redlock__engine_adopt(struct redlock__engine *engine, const void *key, size_
     }
     memcpy(lease->adopted_runs, token->runs, sizeof token->runs);
     lease->grant->distrusted = token->distrusted;
-    redlock__grant_warn(lease->grant, token->cut, token->cut_ms);
+    redlock__claim_warn(lease->grant, token->cut, token->cut_ms);
     /* Nobody here knows where the other process wrote to: remove everywhere. */
     lease->grant->written = engine->conns.every;
-    redlock__grant_extended(lease->grant, redlock__fleet_cleanup_ms(&engine->monitor.fleet),
+    redlock__claim_extended(lease->grant, redlock__membership_cleanup_ms(&engine->monitor.fleet),
                             now_ns);
     lease->grant->shared = true; /* for as long as anybody may have promised: native.c */
     *created = lease;
@@ -487,13 +487,13 @@ void redlock__engine_export(const struct redlock__engine *engine,
                             const struct redlock__lease *lease, struct redlock__token *token)
 {
     int64_t cut_ms;
-    uint32_t cut = redlock__grant_share(lease->grant, &cut_ms);
+    uint32_t cut = redlock__claim_share(lease->grant, &cut_ms);
 
     *token = (struct redlock__token){.ttl_ms = lease->ttl_ms,
                                      .fence = lease->fence,
                                      .counted = lease->counted,
                                      .distrusted = lease->grant->distrusted};
-    memcpy(token->value, redlock__grant_token(lease->grant).hex, sizeof token->value);
+    memcpy(token->value, redlock__claim_token(lease->grant).hex, sizeof token->value);
     if (cut != 0) {
         token->cut = cut;
         token->cut_ms = cut_ms;
@@ -531,7 +531,7 @@ int redlock__engine_release(struct redlock__engine *engine, struct redlock__leas
         return REDLOCK_ERR_STATE;
     redlock__monitor_reconnect_for_quorum(&engine->monitor, engine->conns.every, now_ns);
     lease->gate_ns = redlock__conn_set_node_deadline(&engine->conns, lease->ttl_ms, now_ns);
-    if (lease->state == REDLOCK__LEASE_ADOPTED)
+    if (lease->state == REDLOCK__LEASE_IMPORTED)
         lease->gate_ns = redlock__add(now_ns, engine->conns.connect_timeout_ns);
     redlock__lease_start_release(lease);
     redlock__lease_table_schedule(&engine->leases, lease);
@@ -561,7 +561,7 @@ bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__leas
 void redlock__engine_forget(struct redlock__engine *engine, struct redlock__lease *lease,
                             bool leave_keys, int64_t now_ns)
 {
-    struct redlock__grant *grant;
+    struct redlock__claim *grant;
 
     redlock__engine_handle_deadline(engine, now_ns);
     if (!leave_keys && lease->op != REDLOCK__OP_NONE)
@@ -583,7 +583,7 @@ void redlock__engine_forget(struct redlock__engine *engine, struct redlock__leas
     redlock__lease_table_remove(&engine->leases, lease);
     if (redlock__wake_concerned(lease->name))
         redlock__waiter_settle(&engine->waiter, lease->name, now_ns);
-    redlock__name_unref(&engine->leases.names, lease->name);
+    redlock__key_unref(&engine->leases.names, lease->name);
     redlock__lease_free(lease);
     redlock__throttle_next(&engine->throttle, now_ns);
     run_until_idle(engine, now_ns);
@@ -591,7 +591,7 @@ void redlock__engine_forget(struct redlock__engine *engine, struct redlock__leas
 
 void redlock__engine_stats(const struct redlock__engine *engine, redlock_stats *stats)
 {
-    const struct redlock__grant *grant;
+    const struct redlock__claim *grant;
     size_t size = stats->size;
 
     *stats = engine->leases.stats;
@@ -603,8 +603,8 @@ void redlock__engine_stats(const struct redlock__engine *engine, redlock_stats *
          k++)
         stats->cleanups += grant->owed != 0;
     for (uint32_t i = 0; i < engine->conns.n; i++) {
-        stats->connects += redlock__node_connects(engine->conns.nodes[i]);
-        stats->disconnects += redlock__node_disconnects(engine->conns.nodes[i]);
+        stats->connects += redlock__conn_connects(engine->conns.nodes[i]);
+        stats->disconnects += redlock__conn_disconnects(engine->conns.nodes[i]);
     }
 }
 
@@ -627,7 +627,7 @@ int redlock__engine_verify(const struct redlock__engine *engine, const struct re
 
     if (lease->adopted)
         counted &= ~redlock__monitor_restarted_nodes(&engine->monitor, lease);
-    return redlock__inspection_verify(inspection, redlock__grant_token(lease->grant).hex, counted,
+    return redlock__inspection_verify(inspection, redlock__claim_token(lease->grant).hex, counted,
                                       engine->monitor.fleet.quorum);
 }
 
@@ -677,11 +677,11 @@ int redlock__engine_inspect(struct redlock__engine *engine, const void *key, siz
     return rc;
 }
 
-struct redlock__init *redlock__engine_init(struct redlock__engine *engine,
-                                           const struct redlock__init_config *config,
-                                           int64_t now_ns, int *rc)
+struct redlock__admin_call *redlock__engine_init(struct redlock__engine *engine,
+                                                 const struct redlock__admin_config *config,
+                                                 int64_t now_ns, int *rc)
 {
-    struct redlock__init *init;
+    struct redlock__admin_call *init;
 
     redlock__engine_handle_deadline(engine, now_ns);
     init = redlock__provision_start(&engine->provision, config, now_ns, rc);
@@ -689,7 +689,7 @@ struct redlock__init *redlock__engine_init(struct redlock__engine *engine,
     return init;
 }
 
-void redlock__engine_forget_init(struct redlock__engine *engine, struct redlock__init *init)
+void redlock__engine_forget_init(struct redlock__engine *engine, struct redlock__admin_call *init)
 {
     redlock__provision_finish(&engine->provision, init);
 }

@@ -5,7 +5,7 @@
  * Data flow of one acquire. redlock__engine_acquire() makes a lease; when it is its
  * turn and enough connections are settled, an attempt begins: a new token, one SET
  * encoded once and queued on every ready node. The driver sends what
- * redlock__node_output() holds and hands back what it received with
+ * redlock__conn_output() holds and hands back what it received with
  * redlock__engine_receive(); the engine pulls the node's answers, gives each to its
  * grant and lease, and then serves what the lease wants next. The result is pulled as an
  * event.
@@ -32,7 +32,7 @@
 
 struct redlock__engine_config {
     uint32_t n;
-    const struct redlock__node_config *nodes; /* n; strings must outlive the engine */
+    const struct redlock__conn_config *nodes; /* n; strings must outlive the engine */
     uint32_t quorum;                          /* 0: as marked, or a majority */
     uint32_t drift_ppm;
     int64_t max_ttl_ms; /* nonzero turns strict mode on */
@@ -68,7 +68,7 @@ uint32_t redlock__engine_primary(const struct redlock__engine *engine, uint32_t 
 /* Of a link; NULL where a side link isn't in use.
  * For tasks and output (node.h, "for the driver"); anything that brings news goes through
  * the four calls below instead of the node's own. */
-struct redlock__node *redlock__engine_node(const struct redlock__engine *engine, uint32_t i);
+struct redlock__conn *redlock__engine_node(const struct redlock__engine *engine, uint32_t i);
 
 /* Replace the credentials of every connection to node `i`. The strings are borrowed. */
 void redlock__engine_set_credentials(struct redlock__engine *engine, uint32_t i, const char *user,
@@ -156,10 +156,10 @@ int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns,
 redlock_node_result redlock__engine_readiness(const struct redlock__engine *engine, uint32_t i);
 
 /* Done when init->done. NULL: out of memory; one at a time, else STATE in *rc. */
-struct redlock__init *redlock__engine_init(struct redlock__engine *engine,
-                                           const struct redlock__init_config *config,
-                                           int64_t now_ns, int *rc);
-void redlock__engine_forget_init(struct redlock__engine *engine, struct redlock__init *init);
+struct redlock__admin_call *redlock__engine_init(struct redlock__engine *engine,
+                                                 const struct redlock__admin_config *config,
+                                                 int64_t now_ns, int *rc);
+void redlock__engine_forget_init(struct redlock__engine *engine, struct redlock__admin_call *init);
 
 void redlock__engine_fleet(const struct redlock__engine *engine, redlock_membership *fleet);
 

@@ -12,7 +12,7 @@
 #include "util/arith.h"
 
 static void settle(struct redlock__inspection *inspection, uint32_t node,
-                   const struct redlock__answer *answer, int64_t now_ns)
+                   const struct redlock__reply *answer, int64_t now_ns)
 {
     redlock_node_result *result = &inspection->nodes[node];
 
@@ -29,7 +29,7 @@ static void settle(struct redlock__inspection *inspection, uint32_t node,
 }
 
 void redlock__inspection_answer(struct redlock__inspection *inspection, uint32_t node,
-                                enum redlock__command command, const struct redlock__answer *answer,
+                                enum redlock__command command, const struct redlock__reply *answer,
                                 int64_t now_ns)
 {
     redlock_node_result *entry = &inspection->nodes[node];
@@ -158,7 +158,7 @@ void redlock__inspector_destroy(struct redlock__inspector *inspector)
 static void ask(struct redlock__inspector *inspector, struct redlock__inspection *inspection,
                 uint32_t node, int64_t now_ns)
 {
-    const struct redlock__name *name = inspection->name;
+    const struct redlock__key *name = inspection->name;
     struct redlock__tag tag = {.owner = inspection, .command = REDLOCK__CMD_GET};
     struct redlock__bytes get, pttl;
     int64_t deadline = redlock__conn_set_node_deadline(
@@ -216,7 +216,7 @@ void redlock__inspector_free_if_done(struct redlock__inspector *inspector,
     while (*link != inspection)
         link = &(*link)->next;
     *link = inspection->next;
-    redlock__name_unref(&inspector->leases->names, inspection->name);
+    redlock__key_unref(&inspector->leases->names, inspection->name);
     free(inspection);
 }
 
@@ -228,7 +228,7 @@ int redlock__inspector_add(struct redlock__inspector *inspector, const void *key
     inspection = calloc(1, sizeof *inspection + inspector->conns->n * sizeof inspection->nodes[0]);
     if (inspection == NULL)
         return REDLOCK_ERR_MEMORY;
-    inspection->name = redlock__name_ref(&inspector->leases->names, key, key_len);
+    inspection->name = redlock__key_ref(&inspector->leases->names, key, key_len);
     if (inspection->name == NULL) {
         free(inspection);
         return REDLOCK_ERR_MEMORY;
@@ -253,7 +253,7 @@ void redlock__inspector_start_waiting(struct redlock__inspector *inspector, int6
 }
 
 void redlock__inspector_handle_event(struct redlock__inspector *inspector, uint32_t node,
-                                     const struct redlock__node_event *event, int64_t now_ns)
+                                     const struct redlock__conn_event *event, int64_t now_ns)
 {
     struct redlock__inspection *inspection = event->tag.owner;
 

@@ -11,7 +11,7 @@
 
 struct redlock__inspection {
     struct redlock__inspection *next; /* in the engine's list */
-    struct redlock__name *name;
+    struct redlock__key *name;
     uint32_t n;
     uint32_t requests; /* on their way, carrying this */
     uint32_t owed;     /* primaries still to answer */
@@ -24,7 +24,7 @@ struct redlock__inspection {
 
 /* A primary's answer to GET or PTTL, or SILENT, or DOWN. PTTL goes out behind GET. */
 void redlock__inspection_answer(struct redlock__inspection *inspection, uint32_t node,
-                                enum redlock__command command, const struct redlock__answer *answer,
+                                enum redlock__command command, const struct redlock__reply *answer,
                                 int64_t now_ns);
 
 /* The majority's verdict. */
@@ -56,6 +56,6 @@ int redlock__inspector_add(struct redlock__inspector *inspector, const void *key
 void redlock__inspector_start_waiting(struct redlock__inspector *inspector, int64_t now_ns);
 
 void redlock__inspector_handle_event(struct redlock__inspector *inspector, uint32_t node,
-                                     const struct redlock__node_event *event, int64_t now_ns);
+                                     const struct redlock__conn_event *event, int64_t now_ns);
 
 #endif

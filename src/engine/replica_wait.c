@@ -18,12 +18,12 @@ enum {
     THE_PRIMARY = 0
 };
 
-static bool is_ready(const struct redlock__turn *turn)
+static bool is_ready(const struct redlock__replica_slot *turn)
 {
-    return turn->side != NULL && redlock__node_phase(turn->side->node) == REDLOCK__NODE_PHASE_READY;
+    return turn->side != NULL && redlock__conn_phase(turn->side->node) == REDLOCK__CONN_READY;
 }
 
-static struct redlock__turn *free_turn(struct redlock__replica_wait *replicas)
+static struct redlock__replica_slot *free_turn(struct redlock__replica_wait *replicas)
 {
     for (uint32_t i = 0; i < REDLOCK__TURNS; i++)
         if (is_ready(&replicas->turns[i]) && !replicas->turns[i].busy)
@@ -31,7 +31,7 @@ static struct redlock__turn *free_turn(struct redlock__replica_wait *replicas)
     return NULL;
 }
 
-static void set_idle(struct redlock__replica_wait *replicas, struct redlock__turn *turn,
+static void set_idle(struct redlock__replica_wait *replicas, struct redlock__replica_slot *turn,
                      int64_t now_ns)
 {
     turn->busy = false;
@@ -44,14 +44,14 @@ static void set_idle(struct redlock__replica_wait *replicas, struct redlock__tur
 static void open_turn(struct redlock__replica_wait *replicas, int64_t now_ns)
 {
     int64_t wait_ns = redlock__ms_to_ns(replicas->timeout_ms);
-    struct redlock__turn *none = NULL;
+    struct redlock__replica_slot *none = NULL;
 
     for (uint32_t i = 0; i < REDLOCK__TURNS; i++) {
-        struct redlock__turn *turn = &replicas->turns[i];
+        struct redlock__replica_slot *turn = &replicas->turns[i];
 
         if (turn->side != NULL && !turn->busy && !is_ready(turn)) {
-            redlock__node_hurry(turn->side->node, now_ns);
-            replicas->conns->stirred |= REDLOCK__STIRRED;
+            redlock__conn_hurry(turn->side->node, now_ns);
+            replicas->conns->stirred |= REDLOCK__ALL_DIRTY;
             return;
         }
         if (turn->side == NULL && none == NULL)
@@ -104,11 +104,11 @@ static void call_next(struct redlock__replica_wait *replicas, int64_t now_ns)
 }
 
 uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
-                                    struct redlock__grant *grant, enum redlock__command command,
+                                    struct redlock__claim *grant, enum redlock__command command,
                                     uint32_t round_no, int64_t ttl_ms, int64_t now_ns)
 {
-    struct redlock__turn *turn = free_turn(replicas);
-    const struct redlock__name *name = grant->name;
+    struct redlock__replica_slot *turn = free_turn(replicas);
+    const struct redlock__key *name = grant->name;
     struct redlock__tag tag = {.owner = grant, .command = command, .round = round_no};
     struct redlock__bytes bytes;
     bool sent;
@@ -116,10 +116,10 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
     if (turn == NULL)
         return 0;
     if (command == REDLOCK__CMD_SET)
-        redlock__encode_set(&bytes, name->key, name->len, redlock__grant_token(grant).hex, ttl_ms);
+        redlock__encode_set(&bytes, name->key, name->len, redlock__claim_token(grant).hex, ttl_ms);
     else
         redlock__encode_extend_writing(&bytes, name->key, name->len,
-                                       redlock__grant_token(grant).hex, ttl_ms);
+                                       redlock__claim_token(grant).hex, ttl_ms);
     sent = bytes.len != 0 && redlock__conn_set_request_aux(
                                  replicas->conns, turn->side, &tag, &bytes,
                                  redlock__fanout_deadline(replicas->conns, grant, now_ns), now_ns);
@@ -135,8 +135,8 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
     return UINT32_C(1) << THE_PRIMARY;
 }
 
-static bool send_wait(struct redlock__replica_wait *replicas, struct redlock__turn *turn,
-                      struct redlock__grant *grant, int64_t now_ns)
+static bool send_wait(struct redlock__replica_wait *replicas, struct redlock__replica_slot *turn,
+                      struct redlock__claim *grant, int64_t now_ns)
 {
     struct redlock__tag tag = {
         .owner = grant, .command = REDLOCK__CMD_REPLICAS, .round = turn->round_no};
@@ -154,12 +154,12 @@ static bool send_wait(struct redlock__replica_wait *replicas, struct redlock__tu
 }
 
 /* Of WAIT: the vote that was held back. */
-static void judge(struct redlock__replica_wait *replicas, const struct redlock__turn *turn,
-                  struct redlock__node_event *event, int64_t now_ns)
+static void judge(struct redlock__replica_wait *replicas, const struct redlock__replica_slot *turn,
+                  struct redlock__conn_event *event, int64_t now_ns)
 {
-    struct redlock__grant *grant = event->tag.owner;
-    struct redlock__answer *answer = &event->answer;
-    struct redlock__lease_news news = {.nodes = UINT32_C(1) << THE_PRIMARY,
+    struct redlock__claim *grant = event->tag.owner;
+    struct redlock__reply *answer = &event->answer;
+    struct redlock__lease_vote news = {.nodes = UINT32_C(1) << THE_PRIMARY,
                                        .command = turn->command,
                                        .round_no = event->tag.round,
                                        .vote = answer->vote,
@@ -178,10 +178,10 @@ static void judge(struct redlock__replica_wait *replicas, const struct redlock__
     redlock__lease_table_schedule(replicas->leases, grant->lease);
 }
 
-static void wait_news(struct redlock__replica_wait *replicas, struct redlock__turn *turn,
-                      struct redlock__node_event *event, int64_t now_ns)
+static void wait_news(struct redlock__replica_wait *replicas, struct redlock__replica_slot *turn,
+                      struct redlock__conn_event *event, int64_t now_ns)
 {
-    struct redlock__grant *grant = event->tag.owner;
+    struct redlock__claim *grant = event->tag.owner;
     bool told = event->result == REDLOCK__RESULT_LATE || event->timed_out;
 
     if (event->result != REDLOCK__RESULT_TIMEOUT) {
@@ -193,18 +193,17 @@ static void wait_news(struct redlock__replica_wait *replicas, struct redlock__tu
     redlock__claim_table_free_if_done(replicas->claims, grant);
 }
 
-static void round_news(struct redlock__replica_wait *replicas, struct redlock__turn *turn,
-                       struct redlock__node_event *event, int64_t now_ns)
+static void round_news(struct redlock__replica_wait *replicas, struct redlock__replica_slot *turn,
+                       struct redlock__conn_event *event, int64_t now_ns)
 {
-    struct redlock__grant *grant = event->tag.owner;
-    bool answered =
-        event->result == REDLOCK__RESULT_ANSWER || event->result == REDLOCK__RESULT_LATE;
+    struct redlock__claim *grant = event->tag.owner;
+    bool answered = event->result == REDLOCK__RESULT_REPLY || event->result == REDLOCK__RESULT_LATE;
     bool ours = answered && event->answer.vote == REDLOCK_VOTE_OURS;
 
     if (event->result != REDLOCK__RESULT_TIMEOUT)
         set_idle(replicas, turn, now_ns);
     if (ours && grant->lease != NULL && !grant->abandoned &&
-        event->result == REDLOCK__RESULT_ANSWER) {
+        event->result == REDLOCK__RESULT_REPLY) {
         if (send_wait(replicas, turn, grant, now_ns)) {
             turn->busy = true;
             event->tag.round = 0;
@@ -216,7 +215,7 @@ static void round_news(struct redlock__replica_wait *replicas, struct redlock__t
     grant->requests++; /* until we are through with it */
     redlock__claim_table_handle_event(replicas->claims, THE_PRIMARY, event, now_ns);
     if (ours && grant->abandoned && event->tag.command == REDLOCK__CMD_SET) {
-        redlock__grant_landed(grant, THE_PRIMARY);
+        redlock__claim_landed(grant, THE_PRIMARY);
         redlock__claim_table_send_due_releases(replicas->claims, grant, now_ns);
     }
     grant->requests--;
@@ -226,30 +225,31 @@ static void round_news(struct redlock__replica_wait *replicas, struct redlock__t
 /* The primary's own connection may still lead to a server that has been replaced or restarted
  * since, and the side link to who is there now, or the other way round. Who was greeted last is
  * right; the other connection is made anew. Until then nothing is sent over either. */
-static void compare(struct redlock__replica_wait *replicas, const struct redlock__turn *turn,
-                    int64_t now_ns)
+static void compare(struct redlock__replica_wait *replicas,
+                    const struct redlock__replica_slot *turn, int64_t now_ns)
 {
-    struct redlock__node *own = replicas->conns->nodes[THE_PRIMARY], *side = turn->side->node;
-    const struct redlock__facts *first = redlock__node_facts(own);
-    const struct redlock__facts *second = redlock__node_facts(side);
+    struct redlock__conn *own = replicas->conns->nodes[THE_PRIMARY], *side = turn->side->node;
+    const struct redlock__server_info *first = redlock__conn_server_info(own);
+    const struct redlock__server_info *second = redlock__conn_server_info(side);
     bool side_is_newer = first->uptime_read_ns < second->uptime_read_ns;
 
     if (redlock__conn_set_ready(replicas->conns) == 0 || !is_ready(turn) ||
         strcmp(first->run_id, second->run_id) == 0)
         return;
-    redlock__node_fail(side_is_newer ? own : side, "another server answers there now", now_ns);
+    redlock__conn_fail(side_is_newer ? own : side, "another server answers there now", now_ns);
     replicas->conns->news |= UINT32_C(1) << THE_PRIMARY;
-    replicas->conns->stirred |= REDLOCK__STIRRED;
+    replicas->conns->stirred |= REDLOCK__ALL_DIRTY;
 }
 
-static bool pump(struct redlock__replica_wait *replicas, struct redlock__turn *turn, int64_t now_ns)
+static bool pump(struct redlock__replica_wait *replicas, struct redlock__replica_slot *turn,
+                 int64_t now_ns)
 {
-    struct redlock__side *side = turn->side;
-    struct redlock__node_event event;
-    enum redlock__node_phase phase;
+    struct redlock__aux_conn *side = turn->side;
+    struct redlock__conn_event event;
+    enum redlock__conn_phase phase;
     bool news = false;
 
-    while (redlock__node_pull(side->node, now_ns, &event)) {
+    while (redlock__conn_pull(side->node, now_ns, &event)) {
         if (event.tag.command == REDLOCK__CMD_REPLICAS)
             wait_news(replicas, turn, &event, now_ns);
         else
@@ -257,7 +257,7 @@ static bool pump(struct redlock__replica_wait *replicas, struct redlock__turn *t
         news = true;
     }
     compare(replicas, turn, now_ns);
-    phase = redlock__node_phase(side->node);
+    phase = redlock__conn_phase(side->node);
     news = news || phase != side->phase;
     side->phase = phase;
     if (news && !turn->busy && is_ready(turn))
@@ -286,7 +286,7 @@ bool redlock__replica_wait_owed(const struct redlock__replica_wait *replicas)
 void redlock__replica_wait_handle_deadline(struct redlock__replica_wait *replicas, int64_t now_ns)
 {
     for (uint32_t i = 0; i < REDLOCK__TURNS; i++) {
-        struct redlock__turn *turn = &replicas->turns[i];
+        struct redlock__replica_slot *turn = &replicas->turns[i];
 
         if (turn->side == NULL || turn->busy)
             continue;

@@ -25,11 +25,11 @@ enum {
     REDLOCK__TURNS = 8 /* operations of one client that wait for replicas at the same time */
 };
 
-struct redlock__grant;
+struct redlock__claim;
 struct redlock__lease;
 
-struct redlock__turn {
-    struct redlock__side *side; /* NULL: none */
+struct redlock__replica_slot {
+    struct redlock__aux_conn *side; /* NULL: none */
     bool busy;
     enum redlock__command command; /* of the round: SET or EXTEND */
     uint32_t round_no;
@@ -45,7 +45,7 @@ struct redlock__replica_wait {
     uint32_t wanted; /* 0: none of this applies */
     int64_t timeout_ms;
     uint32_t arrivals;
-    struct redlock__turn turns[REDLOCK__TURNS];
+    struct redlock__replica_slot turns[REDLOCK__TURNS];
 };
 
 /* Whether a round may begin: there is a free connection for it, or no use in waiting for one. */
@@ -54,7 +54,7 @@ bool redlock__replica_wait_gate(struct redlock__replica_wait *replicas,
 
 /* Sends SET or EXTEND to the one primary. The mask of those that took it. */
 uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
-                                    struct redlock__grant *grant, enum redlock__command command,
+                                    struct redlock__claim *grant, enum redlock__command command,
                                     uint32_t round_no, int64_t ttl_ms, int64_t now_ns);
 
 bool redlock__replica_wait_pump(struct redlock__replica_wait *replicas, int64_t now_ns);

@@ -24,10 +24,10 @@ enum {
 };
 
 _Static_assert(offsetof(struct redlock__lease, timer) == 0 &&
-                   offsetof(struct redlock__grant, timer) == 0,
+                   offsetof(struct redlock__claim, timer) == 0,
                "a timer is found by its owner's address");
 
-static uint32_t send_set(struct redlock__scheduler *scheduler, struct redlock__grant *grant,
+static uint32_t send_set(struct redlock__scheduler *scheduler, struct redlock__claim *grant,
                          uint32_t round_no, uint32_t nodes, int64_t ttl_ms, int64_t now_ns)
 {
     if (nodes == 0)
@@ -38,7 +38,7 @@ static uint32_t send_set(struct redlock__scheduler *scheduler, struct redlock__g
     return redlock__fanout_set(scheduler->conns, grant, round_no, nodes, ttl_ms, now_ns);
 }
 
-static uint32_t send_extend(struct redlock__scheduler *scheduler, struct redlock__grant *grant,
+static uint32_t send_extend(struct redlock__scheduler *scheduler, struct redlock__claim *grant,
                             uint32_t round_no, uint32_t nodes, int64_t ttl_ms, int64_t now_ns)
 {
     if (nodes == 0)
@@ -74,7 +74,7 @@ static const char *unsent_text(const struct redlock__scheduler *scheduler, uint3
 static redlock_vote unsent_vote(const struct redlock__scheduler *scheduler, uint32_t i,
                                 enum redlock__command command)
 {
-    if (redlock__node_phase(scheduler->conns->nodes[i]) != REDLOCK__NODE_PHASE_READY)
+    if (redlock__conn_phase(scheduler->conns->nodes[i]) != REDLOCK__CONN_READY)
         return REDLOCK_VOTE_DOWN;
     if ((command == REDLOCK__CMD_SET || command == REDLOCK__CMD_GRANT) &&
         (scheduler->monitor->counting >> i & 1) == 0)
@@ -92,13 +92,13 @@ static void report_unsent(struct redlock__scheduler *scheduler, struct redlock__
 
     if (unsent == 0)
         return;
-    struct redlock__lease_news news = {.command = lease->round_command,
+    struct redlock__lease_vote news = {.command = lease->round_command,
                                        .round_no = lease->round_no,
                                        .random = &scheduler->leases->random};
     uint32_t cut = 0; /* asked of the grant now: an answer may end the lease */
 
     if (news.command == REDLOCK__CMD_EXTEND)
-        cut = redlock__grant_cut(lease->grant, lease->extend_ttl_ms);
+        cut = redlock__claim_cut(lease->grant, lease->extend_ttl_ms);
     for (; unsent != 0; unsent &= unsent - 1) {
         uint32_t i = redlock__first(unsent);
         char text[REDLOCK_TEXT_LEN];
@@ -155,7 +155,7 @@ static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__
                           int64_t now_ns)
 {
     uint32_t counting, sent;
-    struct redlock__grant *grant = NULL;
+    struct redlock__claim *grant = NULL;
 
     if (!may_begin(scheduler, lease, lease->ttl_ms))
         return;
@@ -184,7 +184,7 @@ static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__
                ? redlock__sender_send_fenced(scheduler->sender, lease, REDLOCK__CMD_GRANT,
                                              lease->round_no, counting, now_ns)
                : send_set(scheduler, grant, lease->round_no, counting, lease->ttl_ms, now_ns);
-    redlock__grant_set(grant, sent, lease->ttl_ms, now_ns);
+    redlock__claim_set(grant, sent, lease->ttl_ms, now_ns);
     report_unsent(scheduler, lease, sent, now_ns);
 }
 
@@ -192,7 +192,7 @@ static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__
 static void report_distrusted(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                               int64_t now_ns)
 {
-    struct redlock__lease_news news = {.nodes = lease->grant->distrusted,
+    struct redlock__lease_vote news = {.nodes = lease->grant->distrusted,
                                        .command = REDLOCK__CMD_EXTEND,
                                        .round_no = lease->round_no,
                                        .vote = REDLOCK_VOTE_FREE,
@@ -221,14 +221,14 @@ static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__l
     if (lease->adopted)
         lease->grant->distrusted |= redlock__monitor_restarted_nodes(scheduler->monitor, lease);
     ready &= ~lease->grant->distrusted;
-    ready &= ~redlock__grant_cut(lease->grant, lease->extend_ttl_ms);
+    ready &= ~redlock__claim_cut(lease->grant, lease->extend_ttl_ms);
     if (redlock__count(ready & lease->round.counted) < scheduler->monitor->fleet.quorum)
         ready = 0;
     sent =
         send_extend(scheduler, lease->grant, lease->round_no, ready, lease->extend_ttl_ms, now_ns);
     redlock__monitor_round(scheduler->monitor, now_ns);
     if (sent != 0)
-        redlock__grant_extended(lease->grant, lease->extend_ttl_ms, now_ns);
+        redlock__claim_extended(lease->grant, lease->extend_ttl_ms, now_ns);
     report_distrusted(scheduler, lease, now_ns);
     report_unsent(scheduler, lease, sent | lease->grant->distrusted, now_ns);
 }
@@ -236,7 +236,7 @@ static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__l
 static void begin_release(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                           int64_t now_ns)
 {
-    struct redlock__grant *grant = lease->grant;
+    struct redlock__claim *grant = lease->grant;
     uint32_t sent;
 
     lease->wants = 0;
@@ -244,7 +244,7 @@ static void begin_release(struct redlock__scheduler *scheduler, struct redlock__
     redlock__lease_table_update_counters(scheduler->leases, lease);
     redlock__claim_table_abandon(scheduler->claims, grant);
     sent = redlock__claim_table_send_release(scheduler->claims, grant, lease->round_no,
-                                             redlock__grant_to_remove(grant, now_ns) &
+                                             redlock__claim_to_remove(grant, now_ns) &
                                                  redlock__conn_set_ready(scheduler->conns),
                                              now_ns);
     redlock__claim_table_arm_timer(scheduler->claims, grant, now_ns);
@@ -253,7 +253,7 @@ static void begin_release(struct redlock__scheduler *scheduler, struct redlock__
 
 /* Whoever has the same token may have extended, or counts other primaries: that this hold is over
  * says nothing of theirs. Only a release is meant for all of them. */
-static bool others_may_hold(const struct redlock__lease *lease, const struct redlock__grant *grant)
+static bool others_may_hold(const struct redlock__lease *lease, const struct redlock__claim *grant)
 {
     return grant->shared && lease->state == REDLOCK__LEASE_LOST;
 }
@@ -261,7 +261,7 @@ static bool others_may_hold(const struct redlock__lease *lease, const struct red
 static void abandon(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                     int64_t now_ns)
 {
-    struct redlock__grant *grant = lease->grant;
+    struct redlock__claim *grant = lease->grant;
 
     lease->grant = NULL;
     if (grant == NULL)
@@ -285,7 +285,7 @@ static void refill(struct redlock__scheduler *scheduler, struct redlock__lease *
     uint32_t nodes =
         lease->refill & redlock__monitor_voters(scheduler->monitor) & ~lease->grant->unanswered;
     uint32_t sent = send_set(scheduler, lease->grant, 0, nodes, lease->ttl_ms, now_ns);
-    redlock__grant_set(lease->grant, sent, lease->ttl_ms, now_ns);
+    redlock__claim_set(lease->grant, sent, lease->ttl_ms, now_ns);
     lease->refill = 0;
 }
 
@@ -339,7 +339,7 @@ static bool serve_round(struct redlock__scheduler *scheduler, struct redlock__le
 {
     bool release = (lease->wants & REDLOCK__WANT_RELEASE) != 0;
     bool extend = (lease->wants & REDLOCK__WANT_EXTEND) != 0 &&
-                  (lease->state == REDLOCK__LEASE_HELD || lease->state == REDLOCK__LEASE_ADOPTED);
+                  (lease->state == REDLOCK__LEASE_HELD || lease->state == REDLOCK__LEASE_IMPORTED);
 
     uint32_t counted = release ? UINT32_MAX : lease->counted | lease->awaited;
 
@@ -439,7 +439,7 @@ static void queue_up(struct redlock__scheduler *scheduler, struct redlock__lease
         break;
     case REDLOCK__LEASE_ACQUIRING:
     case REDLOCK__LEASE_HELD:
-    case REDLOCK__LEASE_ADOPTED:
+    case REDLOCK__LEASE_IMPORTED:
     case REDLOCK__LEASE_RENEWING:
         break;
     }

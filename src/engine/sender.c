@@ -41,7 +41,7 @@ static const char *const rights[WAYS] = {"+eval", "+eval", "+set +get", "+delife
 /* What is asked for, whichever way. */
 struct question {
     struct redlock__sender *sender;
-    struct redlock__grant *grant;
+    struct redlock__claim *grant;
     enum redlock__command command; /* EXTEND or RELEASE */
     uint32_t round_no;
     int64_t ttl_ms;
@@ -61,8 +61,8 @@ static enum way native_way(uint32_t can, enum redlock__command command)
 
 /* Return the REDLOCK__CAN_* commands that a server has and that are safe to use for `grant`. */
 static uint32_t safe_commands(const struct redlock__sender *sender,
-                              const struct redlock__grant *grant,
-                              const struct redlock__facts *facts)
+                              const struct redlock__claim *grant,
+                              const struct redlock__server_info *facts)
 {
     if (grant->shared && !sender->monitor->fleet.strict)
         return facts->native & ~(uint32_t)REDLOCK__CAN_SET_IFEQ;
@@ -70,7 +70,7 @@ static uint32_t safe_commands(const struct redlock__sender *sender,
 }
 
 /* Return the longest TTL that any holder of the token may rely on. */
-static int64_t longest(const struct redlock__sender *sender, const struct redlock__grant *grant)
+static int64_t longest(const struct redlock__sender *sender, const struct redlock__claim *grant)
 {
     return grant->shared ? redlock__max(grant->ttl_ms, sender->monitor->fleet.longest_ttl_ms)
                          : grant->ttl_ms;
@@ -78,14 +78,14 @@ static int64_t longest(const struct redlock__sender *sender, const struct redloc
 
 /* Return true if a native extend would keep the key for longer than the caller requested. */
 static bool script_is_better(const struct redlock__sender *sender,
-                             const struct redlock__grant *grant, enum redlock__command command,
+                             const struct redlock__claim *grant, enum redlock__command command,
                              int64_t ttl_ms)
 {
     return command == REDLOCK__CMD_EXTEND && ttl_ms < longest(sender, grant);
 }
 
 /* Mask: where the script for a release also tells whether somebody waits. */
-static uint32_t asking(const struct redlock__grant *grant, enum redlock__command command)
+static uint32_t asking(const struct redlock__claim *grant, enum redlock__command command)
 {
     if (command != REDLOCK__CMD_RELEASE || grant->asked_at == 0)
         return 0;
@@ -94,14 +94,15 @@ static uint32_t asking(const struct redlock__grant *grant, enum redlock__command
 
 /* Masks of `nodes`, by way. scripts: they are preferred; where somebody is asked whether others
  * wait they are, too. */
-static void choose(const struct redlock__sender *sender, const struct redlock__grant *grant,
+static void choose(const struct redlock__sender *sender, const struct redlock__claim *grant,
                    enum redlock__command command, uint32_t nodes, bool scripts, uint32_t by[WAYS])
 {
     uint32_t by_script = nodes, ask = asking(grant, command);
 
     for (; nodes != 0; nodes &= nodes - 1) {
         uint32_t i = redlock__first(nodes), bit = UINT32_C(1) << i;
-        const struct redlock__facts *facts = redlock__node_facts(sender->conns->nodes[i]);
+        const struct redlock__server_info *facts =
+            redlock__conn_server_info(sender->conns->nodes[i]);
         enum way native =
             native_way(safe_commands(sender, grant, facts) & ~facts->refused, command);
 
@@ -123,7 +124,7 @@ static int64_t native_ttl_ms(const struct question *q)
 
 static void encode(struct redlock__bytes *bytes, const struct question *q, enum way way)
 {
-    const struct redlock__name *name = q->grant->name;
+    const struct redlock__key *name = q->grant->name;
     const char *token = q->token.hex;
 
     switch (way) {
@@ -151,7 +152,7 @@ static void encode(struct redlock__bytes *bytes, const struct question *q, enum 
 /* Return the deadline for a request to `nodes`. A follow-up request shares the deadline of its
  * round. The round must be waiting for all of `nodes` or for none of them. */
 static int64_t deadline_for(const struct redlock__sender *sender,
-                            const struct redlock__grant *grant, uint32_t nodes, uint32_t round_no,
+                            const struct redlock__claim *grant, uint32_t nodes, uint32_t round_no,
                             int64_t now_ns)
 {
     const struct redlock__lease *lease = grant->lease;
@@ -179,26 +180,26 @@ static uint32_t send_by(const struct question *q, enum way way, uint32_t nodes)
     sent = redlock__fanout_send(q->sender->conns, q->grant, &tag, &bytes, nodes, q->deadline_ns,
                                 q->now_ns);
     if (way == BY_SET_IFEQ)
-        redlock__grant_asked(q->grant, sent, q->round_no, tag.ttl_ms, q->now_ns);
+        redlock__claim_asked(q->grant, sent, q->round_no, tag.ttl_ms, q->now_ns);
     else if (q->command == REDLOCK__CMD_RELEASE)
-        redlock__grant_removing(q->grant, sent);
+        redlock__claim_removing(q->grant, sent);
     return sent;
 }
 
 /* Nobody waits for an answer any more, but that the key is gone. */
-static bool is_stale(const struct redlock__node_event *event)
+static bool is_stale(const struct redlock__conn_event *event)
 {
-    const struct redlock__grant *grant = event->tag.owner;
+    const struct redlock__claim *grant = event->tag.owner;
 
     return grant->lease == NULL || grant->lease->round_no != event->tag.round;
 }
 
 /* In place of the request whose answer this is. False: it could not be sent. */
 static bool ask_again(struct redlock__sender *sender, uint32_t node, enum way way,
-                      enum redlock__command command, const struct redlock__node_event *event,
+                      enum redlock__command command, const struct redlock__conn_event *event,
                       int64_t now_ns)
 {
-    struct redlock__grant *grant = event->tag.owner;
+    struct redlock__claim *grant = event->tag.owner;
     uint32_t bit = UINT32_C(1) << node;
     struct question q = {.sender = sender,
                          .grant = grant,
@@ -207,7 +208,7 @@ static bool ask_again(struct redlock__sender *sender, uint32_t node, enum way wa
                          .ttl_ms = event->tag.ttl_ms,
                          .deadline_ns = deadline_for(sender, grant, bit, event->tag.round, now_ns),
                          .now_ns = now_ns,
-                         .token = redlock__grant_token(grant)};
+                         .token = redlock__claim_token(grant)};
     bool sent = send_by(&q, way, bit) != 0;
 
     grant->requests -= sent; /* that of the event */
@@ -215,9 +216,9 @@ static bool ask_again(struct redlock__sender *sender, uint32_t node, enum way wa
 }
 
 static bool ask_owner(struct redlock__sender *sender, uint32_t node,
-                      const struct redlock__node_event *event, int64_t now_ns)
+                      const struct redlock__conn_event *event, int64_t now_ns)
 {
-    struct redlock__grant *grant = event->tag.owner;
+    struct redlock__claim *grant = event->tag.owner;
     struct redlock__tag tag = {
         .owner = grant, .command = REDLOCK__CMD_OWNER, .round = event->tag.round};
     uint32_t bit = UINT32_C(1) << node, sent;
@@ -226,14 +227,14 @@ static bool ask_owner(struct redlock__sender *sender, uint32_t node,
 
     redlock__encode_get(&bytes, grant->name->key, grant->name->len);
     sent = redlock__fanout_send(sender->conns, grant, &tag, &bytes, bit, deadline_ns, now_ns);
-    redlock__grant_removing(grant, sent);
+    redlock__claim_removing(grant, sent);
     grant->requests -= sent != 0;
     return sent != 0;
 }
 
 /* Append a remedy to the server's error when scripts and all `safe` native commands are refused. */
-static void append_remedy(const struct redlock__facts *facts, uint32_t safe,
-                          enum redlock__command command, struct redlock__answer *answer)
+static void append_remedy(const struct redlock__server_info *facts, uint32_t safe,
+                          enum redlock__command command, struct redlock__reply *answer)
 {
     enum way native = native_way(facts->native, command);
     const char *script =
@@ -253,9 +254,10 @@ static void append_remedy(const struct redlock__facts *facts, uint32_t safe,
 
 /* A command was refused. True: it was asked the other way. */
 static bool go_round(struct redlock__sender *sender, uint32_t node, enum redlock__command command,
-                     struct redlock__node_event *event, int64_t now_ns)
+                     struct redlock__conn_event *event, int64_t now_ns)
 {
-    const struct redlock__facts *facts = redlock__node_facts(sender->conns->nodes[node]);
+    const struct redlock__server_info *facts =
+        redlock__conn_server_info(sender->conns->nodes[node]);
     uint32_t safe = safe_commands(sender, event->tag.owner, facts);
     enum way way = native_way(safe & ~facts->refused, command);
 
@@ -273,25 +275,25 @@ static bool go_round(struct redlock__sender *sender, uint32_t node, enum redlock
 }
 
 /* What SET with GET gave is what was there before. */
-static void judge_extend(struct redlock__node_event *event)
+static void judge_extend(struct redlock__conn_event *event)
 {
-    const struct redlock__grant *grant = event->tag.owner;
+    const struct redlock__claim *grant = event->tag.owner;
 
     if (event->answer.vote != REDLOCK_VOTE_OTHER_OWNER)
         return;
-    if (strcmp(event->answer.text, redlock__grant_token(grant).hex) == 0)
+    if (strcmp(event->answer.text, redlock__claim_token(grant).hex) == 0)
         event->answer.vote = REDLOCK_VOTE_OURS;
     event->answer.text[0] = '\0'; /* as a script says it */
 }
 
 /* An earlier SET of ours may have arrived in between: it is removed once more, later. */
-static void judge_owner(struct redlock__node_event *event)
+static void judge_owner(struct redlock__conn_event *event)
 {
-    const struct redlock__grant *grant = event->tag.owner;
+    const struct redlock__claim *grant = event->tag.owner;
 
     if (event->answer.vote != REDLOCK_VOTE_OTHER_OWNER)
         return;
-    if (strcmp(event->answer.text, redlock__grant_token(grant).hex) != 0) {
+    if (strcmp(event->answer.text, redlock__claim_token(grant).hex) != 0) {
         event->answer.text[0] = '\0';
         return;
     }
@@ -301,25 +303,25 @@ static void judge_owner(struct redlock__node_event *event)
 }
 
 static bool extend_news(struct redlock__sender *sender, uint32_t node,
-                        struct redlock__node_event *event, bool answered, int64_t now_ns)
+                        struct redlock__conn_event *event, bool answered, int64_t now_ns)
 {
-    struct redlock__grant *grant = event->tag.owner;
+    struct redlock__claim *grant = event->tag.owner;
 
     event->tag.command = REDLOCK__CMD_EXTEND;
     if (event->result == REDLOCK__RESULT_DROPPED) {
         grant->asked &= ~(UINT32_C(1) << node);
         if (event->written)
-            redlock__grant_left(grant, node, event->tag.ttl_ms);
+            redlock__claim_left(grant, node, event->tag.ttl_ms);
     }
     if (!answered)
         return false;
-    redlock__grant_told(grant, node, event->tag.round);
+    redlock__claim_told(grant, node, event->tag.round);
     judge_extend(event);
     return go_round(sender, node, REDLOCK__CMD_EXTEND, event, now_ns);
 }
 
 static bool release_news(struct redlock__sender *sender, uint32_t node,
-                         struct redlock__node_event *event, bool answered, int64_t now_ns)
+                         struct redlock__conn_event *event, bool answered, int64_t now_ns)
 {
     enum redlock__command command = event->tag.command;
 
@@ -343,7 +345,7 @@ static bool release_news(struct redlock__sender *sender, uint32_t node,
     return go_round(sender, node, REDLOCK__CMD_RELEASE, event, now_ns);
 }
 
-uint32_t redlock__sender_send(struct redlock__sender *sender, struct redlock__grant *grant,
+uint32_t redlock__sender_send(struct redlock__sender *sender, struct redlock__claim *grant,
                               enum redlock__command command, uint32_t round_no, uint32_t nodes,
                               int64_t ttl_ms, int64_t now_ns)
 {
@@ -354,7 +356,7 @@ uint32_t redlock__sender_send(struct redlock__sender *sender, struct redlock__gr
                          .ttl_ms = ttl_ms,
                          .deadline_ns = deadline_for(sender, grant, nodes, round_no, now_ns),
                          .now_ns = now_ns,
-                         .token = redlock__grant_token(grant)};
+                         .token = redlock__claim_token(grant)};
     bool scripts = script_is_better(sender, grant, command, ttl_ms);
     uint32_t by[WAYS] = {0}, sent = 0;
 
@@ -366,10 +368,9 @@ uint32_t redlock__sender_send(struct redlock__sender *sender, struct redlock__gr
 }
 
 bool redlock__sender_translate_event(struct redlock__sender *sender, uint32_t node,
-                                     struct redlock__node_event *event, int64_t now_ns)
+                                     struct redlock__conn_event *event, int64_t now_ns)
 {
-    bool answered =
-        event->result == REDLOCK__RESULT_ANSWER || event->result == REDLOCK__RESULT_LATE;
+    bool answered = event->result == REDLOCK__RESULT_REPLY || event->result == REDLOCK__RESULT_LATE;
 
     switch (event->tag.command) {
     case REDLOCK__CMD_EXTEND:
@@ -390,9 +391,9 @@ uint32_t redlock__sender_send_fenced(struct redlock__sender *sender, struct redl
                                      enum redlock__command command, uint32_t round_no,
                                      uint32_t nodes, int64_t now_ns)
 {
-    struct redlock__grant *grant = lease->grant;
-    const struct redlock__name *name = grant->name;
-    struct redlock__token_text token = redlock__grant_token(grant);
+    struct redlock__claim *grant = lease->grant;
+    const struct redlock__key *name = grant->name;
+    struct redlock__token_text token = redlock__claim_token(grant);
     struct redlock__tag tag = {.owner = grant, .command = command, .round = round_no};
     int64_t deadline_ns = redlock__conn_set_node_deadline(sender->conns, grant->ttl_ms, now_ns);
     uint32_t sent = 0;
@@ -405,7 +406,7 @@ uint32_t redlock__sender_send_fenced(struct redlock__sender *sender, struct redl
             continue;
         if (command == REDLOCK__CMD_GRANT)
             redlock__encode_grant(&bytes, name->key, name->len, token.hex, grant->ttl_ms,
-                                  redlock__name_known(name)->heard, base);
+                                  redlock__key_contention(name)->heard, base);
         else
             redlock__encode_settle(&bytes, name->key, name->len, token.hex, lease->fence, base);
         sent |= redlock__fanout_send(sender->conns, grant, &tag, &bytes, UINT32_C(1) << i,
@@ -416,15 +417,15 @@ uint32_t redlock__sender_send_fenced(struct redlock__sender *sender, struct redl
 
 /* Records the highest token seen for the key, so that the next GRANT brings lagging nodes up to
  * date. This only saves a round trip, so an allocation failure is ignored. */
-void redlock__sender_record_fence(const struct redlock__grant *grant,
-                                  const struct redlock__answer *answer)
+void redlock__sender_record_fence(const struct redlock__claim *grant,
+                                  const struct redlock__reply *answer)
 {
-    struct redlock__others *others;
+    struct redlock__contention *others;
 
     if (answer->vote != REDLOCK_VOTE_OURS ||
-        answer->value <= redlock__name_known(grant->name)->heard)
+        answer->value <= redlock__key_contention(grant->name)->heard)
         return;
-    others = redlock__name_others(grant->name);
+    others = redlock__key_ensure_contention(grant->name);
     if (others != NULL)
         others->heard = answer->value;
 }

@@ -70,7 +70,7 @@ uint32_t redlock__throttle_removals(const struct redlock__throttle *throttle)
     uint32_t nodes = redlock__conn_set_ready(throttle->conns);
 
     for (uint32_t i = 0; i < throttle->conns->n; i++)
-        if (redlock__node_pending(throttle->conns->nodes[i]) >= REMOVALS)
+        if (redlock__conn_pending(throttle->conns->nodes[i]) >= REMOVALS)
             nodes &= ~(UINT32_C(1) << i);
     return nodes;
 }

@@ -50,24 +50,24 @@ enum {
     PARTS = 3           /* of a push */
 };
 
-static bool is_free(const struct redlock__wake *wake)
+static bool is_free(const struct redlock__wait_slot *wake)
 {
     return wake->name == NULL;
 }
 
 void redlock__waiter_greeted(struct redlock__waiter *waiter, uint32_t i)
 {
-    const char *id = redlock__node_facts(waiter->conns->nodes[i])->run_id;
+    const char *id = redlock__conn_server_info(waiter->conns->nodes[i])->run_id;
 
     if (id[0] == '\0')
-        id = redlock__node_address(waiter->conns->nodes[i]);
+        id = redlock__conn_address(waiter->conns->nodes[i]);
     waiter->hashes[i] = redlock__hash_text(id);
-    if (!redlock__node_supports(waiter->conns->nodes[i], REDLOCK__CMD_BLOCK))
+    if (!redlock__conn_supports(waiter->conns->nodes[i], REDLOCK__CMD_BLOCK))
         waiter->no_block_until_ns[i] = REDLOCK__NEVER;
 }
 
 /* The first of `nodes`; n: none. */
-static uint32_t first_of(const struct redlock__waiter *waiter, const struct redlock__name *name,
+static uint32_t first_of(const struct redlock__waiter *waiter, const struct redlock__key *name,
                          uint32_t nodes)
 {
     uint32_t best = waiter->conns->n;
@@ -84,7 +84,7 @@ static uint32_t first_of(const struct redlock__waiter *waiter, const struct redl
     return best;
 }
 
-static uint32_t primary_of(const struct redlock__waiter *waiter, const struct redlock__name *name)
+static uint32_t primary_of(const struct redlock__waiter *waiter, const struct redlock__key *name)
 {
     return first_of(waiter, name, redlock__conn_set_ready(waiter->conns));
 }
@@ -106,7 +106,7 @@ static void back_off(struct redlock__waiter *waiter, int64_t until_ns[], uint32_
         text, sizeof text, "wake-ups failed, so waiters poll: %s",
         redlock__explain_error(error, why, "+blpop +lpush +pexpire +del +set on ~libredlock:*"));
     redlock__log_write(waiter->log, REDLOCK_LOG_WARNING,
-                       redlock__node_address(waiter->conns->nodes[primary]), text);
+                       redlock__conn_address(waiter->conns->nodes[primary]), text);
 }
 
 /* The list never holds more than one: a second would be a wake-up from a release long past. The
@@ -114,13 +114,13 @@ static void back_off(struct redlock__waiter *waiter, int64_t until_ns[], uint32_
  * stays without a ttl until somebody waits for the name again, who then asks once in vain. To have
  * it go by itself would take a script, and with that nobody could be told from the one who was
  * woken. */
-void redlock__waiter_push(struct redlock__waiter *waiter, struct redlock__name *name,
+void redlock__waiter_push(struct redlock__waiter *waiter, struct redlock__key *name,
                           uint32_t primary, int64_t now_ns)
 {
     int64_t deadline_ns =
         redlock__conn_set_node_deadline(waiter->conns, waiter->monitor->fleet.max_ttl_ms, now_ns);
 
-    const struct redlock__wake *wake = redlock__name_known(name)->wake;
+    const struct redlock__wait_slot *wake = redlock__key_contention(name)->wake;
     uint32_t in_line = wake != NULL && wake->blocked; /* so it may be ours */
 
     if (now_ns < waiter->no_push_until_ns[primary])
@@ -144,18 +144,18 @@ void redlock__waiter_push(struct redlock__waiter *waiter, struct redlock__name *
 }
 
 /* The struct is for this name; `others` are the name's. */
-static void set_up(struct redlock__wake *wake, struct redlock__name *name,
-                   struct redlock__others *others)
+static void set_up(struct redlock__wait_slot *wake, struct redlock__key *name,
+                   struct redlock__contention *others)
 {
-    *wake = (struct redlock__wake){.name = name};
+    *wake = (struct redlock__wait_slot){.name = name};
     name->refs++;
     others->wake = wake;
 }
 
 /* Others stand in line. What is known of the name outlives the present call, in a free struct. */
-static void note_crowd(struct redlock__waiter *waiter, struct redlock__name *name, int64_t now_ns)
+static void note_crowd(struct redlock__waiter *waiter, struct redlock__key *name, int64_t now_ns)
 {
-    struct redlock__others *others = redlock__name_others(name);
+    struct redlock__contention *others = redlock__key_ensure_contention(name);
     int64_t until_ns = redlock__add(now_ns, redlock__ms_to_ns(CROWDED_MS));
 
     if (others == NULL)
@@ -164,7 +164,7 @@ static void note_crowd(struct redlock__waiter *waiter, struct redlock__name *nam
     if (others->wake != NULL)
         return;
     for (uint32_t i = 0; i < REDLOCK__WAKES; i++) {
-        struct redlock__wake *wake = &waiter->wakes[i];
+        struct redlock__wait_slot *wake = &waiter->wakes[i];
 
         if (!is_free(wake))
             continue;
@@ -177,7 +177,7 @@ static void note_crowd(struct redlock__waiter *waiter, struct redlock__name *nam
 
 /* When the gap for others that has begun is over, if nobody stands in line: those who can't, other
  * clients and users without the rights, still get one now and then, and not a long one. */
-static int64_t gap_end(struct redlock__name *name, int64_t now_ns)
+static int64_t gap_end(struct redlock__key *name, int64_t now_ns)
 {
     const struct redlock__lease *head = redlock__queue_head(name);
     int64_t gap_ns, end_ns = name->others->not_before_ns;
@@ -189,7 +189,7 @@ static int64_t gap_end(struct redlock__name *name, int64_t now_ns)
 }
 
 /* Nobody does: who stood back for them needs not. */
-static void no_crowd(struct redlock__waiter *waiter, struct redlock__name *name, int64_t now_ns)
+static void no_crowd(struct redlock__waiter *waiter, struct redlock__key *name, int64_t now_ns)
 {
     struct redlock__lease *head = redlock__queue_head(name);
 
@@ -203,9 +203,9 @@ static void no_crowd(struct redlock__waiter *waiter, struct redlock__name *name,
 }
 
 void redlock__waiter_pushed(struct redlock__waiter *waiter, uint32_t node,
-                            const struct redlock__node_event *event, int64_t now_ns)
+                            const struct redlock__conn_event *event, int64_t now_ns)
 {
-    struct redlock__name *name = event->tag.owner;
+    struct redlock__key *name = event->tag.owner;
 
     if (event->result == REDLOCK__RESULT_TIMEOUT)
         return;
@@ -213,29 +213,30 @@ void redlock__waiter_pushed(struct redlock__waiter *waiter, uint32_t node,
         back_off(waiter, waiter->no_push_until_ns, node, event->answer.text, now_ns);
     if (name == NULL)
         return;
-    if (event->result == REDLOCK__RESULT_ANSWER && event->answer.vote == REDLOCK_VOTE_OURS) {
+    if (event->result == REDLOCK__RESULT_REPLY && event->answer.vote == REDLOCK_VOTE_OURS) {
         if (event->answer.value != 0)
             no_crowd(waiter, name, now_ns);
         else if (event->tag.round == 0)
             note_crowd(waiter, name, now_ns);
         redlock__waiter_settle(waiter, name, now_ns);
     }
-    redlock__name_unref(&waiter->leases->names, name);
+    redlock__key_unref(&waiter->leases->names, name);
 }
 
 /* Others stand in line at that primary, as far as is known, and with these removals it is free. */
-static bool has_line(const struct redlock__waiter *waiter, const struct redlock__grant *grant,
+static bool has_line(const struct redlock__waiter *waiter, const struct redlock__claim *grant,
                      uint32_t primary, uint32_t nodes, int64_t now_ns)
 {
     uint32_t left = grant->owed & ~nodes;
 
-    return now_ns < redlock__name_known(grant->name)->crowded_ns && (nodes >> primary & 1) != 0 &&
+    return now_ns < redlock__key_contention(grant->name)->crowded_ns &&
+           (nodes >> primary & 1) != 0 &&
            waiter->conns->n - redlock__count(left) >= waiter->monitor->fleet.quorum &&
            primary_of(waiter, grant->name) == primary;
 }
 
 uint32_t redlock__waiter_removing(const struct redlock__waiter *waiter,
-                                  struct redlock__grant *grant, uint32_t nodes, bool first,
+                                  struct redlock__claim *grant, uint32_t nodes, bool first,
                                   int64_t now_ns)
 {
     uint32_t primary;
@@ -253,7 +254,7 @@ uint32_t redlock__waiter_removing(const struct redlock__waiter *waiter,
 }
 
 /* Where that is not the first connected one, those who wait may be at the first. */
-void redlock__waiter_released(struct redlock__waiter *waiter, struct redlock__grant *grant,
+void redlock__waiter_released(struct redlock__waiter *waiter, struct redlock__claim *grant,
                               uint32_t nodes, enum redlock__waits waits, int64_t now_ns)
 {
     bool asked = grant->asked_at != 0 && (nodes >> (grant->asked_at - 1) & 1) != 0;
@@ -272,17 +273,17 @@ void redlock__waiter_released(struct redlock__waiter *waiter, struct redlock__gr
 }
 
 /* What only others' wake-ups can make better: they came lately, and one is waited for. */
-static bool trusted(const struct redlock__name *name, int64_t now_ns)
+static bool trusted(const struct redlock__key *name, int64_t now_ns)
 {
-    const struct redlock__others *others = redlock__name_known(name);
+    const struct redlock__contention *others = redlock__key_contention(name);
 
     return now_ns < others->crowded_ns && others->wake != NULL && others->wake->blocked &&
            !others->wake->eager;
 }
 
-static bool is_wanted(const struct redlock__name *name, int64_t now_ns)
+static bool is_wanted(const struct redlock__key *name, int64_t now_ns)
 {
-    const struct redlock__others *others = redlock__name_known(name);
+    const struct redlock__contention *others = redlock__key_contention(name);
     const struct redlock__lease *head = redlock__queue_head(name);
     bool already = others->wake != NULL && others->wake->waiting;
 
@@ -294,7 +295,8 @@ static bool is_wanted(const struct redlock__name *name, int64_t now_ns)
            (head->last_reason == REDLOCK_PENDING && (already || now_ns < others->crowded_ns));
 }
 
-static void leave_side(struct redlock__waiter *waiter, struct redlock__wake *wake, int64_t now_ns)
+static void leave_side(struct redlock__waiter *waiter, struct redlock__wait_slot *wake,
+                       int64_t now_ns)
 {
     if (wake->side != NULL)
         redlock__conn_set_close_aux(waiter->conns, wake->side, now_ns);
@@ -303,25 +305,25 @@ static void leave_side(struct redlock__waiter *waiter, struct redlock__wake *wak
     wake->said_ns = 0;
 }
 
-static void forget(struct redlock__waiter *waiter, struct redlock__wake *wake, int64_t now_ns)
+static void forget(struct redlock__waiter *waiter, struct redlock__wait_slot *wake, int64_t now_ns)
 {
-    struct redlock__name *name = wake->name;
+    struct redlock__key *name = wake->name;
 
     leave_side(waiter, wake, now_ns);
-    *wake = (struct redlock__wake){0};
+    *wake = (struct redlock__wait_slot){0};
     name->others->wake = NULL;
-    redlock__name_unref(&waiter->leases->names, name);
+    redlock__key_unref(&waiter->leases->names, name);
 }
 
 /* A struct for the name: a free one, or that of the name whose wait is over longest. */
-static struct redlock__wake *take(struct redlock__waiter *waiter, struct redlock__name *name,
-                                  int64_t now_ns)
+static struct redlock__wait_slot *take(struct redlock__waiter *waiter, struct redlock__key *name,
+                                       int64_t now_ns)
 {
-    struct redlock__others *others = redlock__name_others(name);
-    struct redlock__wake *best = NULL;
+    struct redlock__contention *others = redlock__key_ensure_contention(name);
+    struct redlock__wait_slot *best = NULL;
 
     for (uint32_t i = 0; i < REDLOCK__WAKES; i++) {
-        struct redlock__wake *wake = &waiter->wakes[i];
+        struct redlock__wait_slot *wake = &waiter->wakes[i];
 
         if (is_free(wake)) {
             best = wake;
@@ -339,16 +341,17 @@ static struct redlock__wake *take(struct redlock__waiter *waiter, struct redlock
 }
 
 /* A wake-up the name's waiters had no use for is somebody else's. */
-static void end_wait(struct redlock__waiter *waiter, struct redlock__wake *wake, int64_t now_ns)
+static void end_wait(struct redlock__waiter *waiter, struct redlock__wait_slot *wake,
+                     int64_t now_ns)
 {
-    struct redlock__name *name = wake->name;
+    struct redlock__key *name = wake->name;
     bool used = name->owner != NULL && name->owner->state != REDLOCK__LEASE_ACQUIRING;
 
     if (wake->got && !used && wake->side != NULL)
         redlock__waiter_push(waiter, name, wake->side->primary, now_ns);
     wake->waiting = wake->got = wake->eager = false;
     if (wake->side != NULL &&
-        (wake->blocked || redlock__node_phase(wake->side->node) != REDLOCK__NODE_PHASE_READY))
+        (wake->blocked || redlock__conn_phase(wake->side->node) != REDLOCK__CONN_READY))
         leave_side(waiter, wake, now_ns);
     wake->idle_until_ns = redlock__add(now_ns, redlock__ms_to_ns(IDLE_MS));
     redlock__alarm_schedule(waiter->alarm, wake->idle_until_ns);
@@ -357,7 +360,8 @@ static void end_wait(struct redlock__waiter *waiter, struct redlock__wake *wake,
 /* A wake-up may have been sent along with the removals (redlock__wake_removing()), and have
  * overtaken some of them. So the pauses begin anew; as long as they are short nothing else makes
  * them longer, nor is what was found free by a look somebody else's. */
-static void begin_anew(struct redlock__waiter *waiter, struct redlock__wake *wake, int64_t now_ns)
+static void begin_anew(struct redlock__waiter *waiter, struct redlock__wait_slot *wake,
+                       int64_t now_ns)
 {
     struct redlock__lease *head = redlock__queue_head(wake->name);
     int64_t before_ns = head->retry_ns;
@@ -365,15 +369,15 @@ static void begin_anew(struct redlock__waiter *waiter, struct redlock__wake *wak
     wake->got = false;
     wake->eager = true;
     head->tries = 0;
-    redlock__pause_prolong(head, false, &waiter->leases->random, now_ns);
+    redlock__backoff_prolong(head, false, &waiter->leases->random, now_ns);
     head->retry_ns = redlock__min(head->retry_ns, before_ns);
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
 /* The head asks at once. An attempt that began later and found it busy has used the wake-up. */
-static void use(struct redlock__waiter *waiter, struct redlock__wake *wake, int64_t now_ns)
+static void use(struct redlock__waiter *waiter, struct redlock__wait_slot *wake, int64_t now_ns)
 {
-    struct redlock__name *name = wake->name;
+    struct redlock__key *name = wake->name;
     struct redlock__lease *head = redlock__queue_head(name);
 
     if (!wake->got || name->owner != NULL)
@@ -389,7 +393,7 @@ static void use(struct redlock__waiter *waiter, struct redlock__wake *wake, int6
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
-static bool ask_side(struct redlock__waiter *waiter, struct redlock__wake *wake,
+static bool ask_side(struct redlock__waiter *waiter, struct redlock__wait_slot *wake,
                      enum redlock__command command, struct redlock__bytes *bytes,
                      int64_t deadline_ns, int64_t now_ns)
 {
@@ -402,9 +406,9 @@ static bool ask_side(struct redlock__waiter *waiter, struct redlock__wake *wake,
 }
 
 /* Asks the server to wake us; behind the key that says so, which must be there first. */
-static void block(struct redlock__waiter *waiter, struct redlock__wake *wake, int64_t now_ns)
+static void block(struct redlock__waiter *waiter, struct redlock__wait_slot *wake, int64_t now_ns)
 {
-    struct redlock__name *name = wake->name;
+    struct redlock__key *name = wake->name;
     int64_t deadline_ns =
         redlock__conn_set_node_deadline(waiter->conns, waiter->monitor->fleet.max_ttl_ms, now_ns);
     struct redlock__bytes bytes;
@@ -421,7 +425,7 @@ static void block(struct redlock__waiter *waiter, struct redlock__wake *wake, in
 }
 
 /* A connection to the right primary, and blocked there, unless it is our turn to ask. */
-static void stand_in_line(struct redlock__waiter *waiter, struct redlock__wake *wake,
+static void stand_in_line(struct redlock__waiter *waiter, struct redlock__wait_slot *wake,
                           int64_t now_ns)
 {
     uint32_t primary = primary_of(waiter, wake->name);
@@ -434,18 +438,19 @@ static void stand_in_line(struct redlock__waiter *waiter, struct redlock__wake *
     if (wake->side == NULL)
         wake->side = redlock__conn_set_open_aux(waiter->conns, primary, false, block_ns);
     if (wake->side != NULL && !wake->blocked && !wake->got && wake->name->owner == NULL &&
-        redlock__node_phase(wake->side->node) == REDLOCK__NODE_PHASE_READY)
+        redlock__conn_phase(wake->side->node) == REDLOCK__CONN_READY)
         block(waiter, wake, now_ns);
 }
 
 /* Lengthen the backoff while wake-ups arrive, because polling only has to cover a lost one. */
-static void poll_less(struct redlock__waiter *waiter, struct redlock__wake *wake, int64_t now_ns)
+static void poll_less(struct redlock__waiter *waiter, struct redlock__wait_slot *wake,
+                      int64_t now_ns)
 {
     struct redlock__lease *head = redlock__queue_head(wake->name);
     int64_t part_ms, last_ns, next_ns;
 
     part_ms = redlock__max(head->retry_cap_ms / 2, head->retry_base_ms);
-    if (redlock__pause_longest_ms(head) > part_ms)
+    if (redlock__backoff_longest_ms(head) > part_ms)
         wake->eager = false;
     if (!trusted(wake->name, now_ns) || wake->got || head->retry_ns <= now_ns || head->slowed)
         return;
@@ -460,10 +465,10 @@ static void poll_less(struct redlock__waiter *waiter, struct redlock__wake *wake
     head->retry_ns = redlock__max(head->retry_ns, next_ns);
 }
 
-void redlock__waiter_settle(struct redlock__waiter *waiter, struct redlock__name *name,
+void redlock__waiter_settle(struct redlock__waiter *waiter, struct redlock__key *name,
                             int64_t now_ns)
 {
-    struct redlock__wake *wake = redlock__name_known(name)->wake;
+    struct redlock__wait_slot *wake = redlock__key_contention(name)->wake;
 
     if (!is_wanted(name, now_ns)) {
         if (wake != NULL && wake->waiting)
@@ -484,8 +489,8 @@ void redlock__waiter_settle(struct redlock__waiter *waiter, struct redlock__name
 void redlock__waiter_arrive(struct redlock__waiter *waiter, struct redlock__lease *lease,
                             int64_t now_ns)
 {
-    const struct redlock__name *name = lease->name;
-    const struct redlock__others *others = redlock__name_known(name);
+    const struct redlock__key *name = lease->name;
+    const struct redlock__contention *others = redlock__key_contention(name);
 
     if (lease->once || now_ns >= others->crowded_ns || others->wake == NULL ||
         name->owner != NULL || name->last != NULL)
@@ -497,11 +502,10 @@ void redlock__waiter_arrive(struct redlock__waiter *waiter, struct redlock__leas
     redlock__alarm_schedule(waiter->alarm, lease->retry_ns);
 }
 
-static void take_news(struct redlock__waiter *waiter, struct redlock__wake *wake,
-                      const struct redlock__node_event *event, int64_t now_ns)
+static void take_news(struct redlock__waiter *waiter, struct redlock__wait_slot *wake,
+                      const struct redlock__conn_event *event, int64_t now_ns)
 {
-    bool answered =
-        event->result == REDLOCK__RESULT_ANSWER || event->result == REDLOCK__RESULT_LATE;
+    bool answered = event->result == REDLOCK__RESULT_REPLY || event->result == REDLOCK__RESULT_LATE;
 
     if (answered && event->answer.vote == REDLOCK_VOTE_ERROR)
         back_off(waiter, waiter->no_block_until_ns, wake->side->primary, event->answer.text,
@@ -515,25 +519,25 @@ static void take_news(struct redlock__waiter *waiter, struct redlock__wake *wake
     }
 }
 
-static bool pump(struct redlock__waiter *waiter, struct redlock__wake *wake, int64_t now_ns)
+static bool pump(struct redlock__waiter *waiter, struct redlock__wait_slot *wake, int64_t now_ns)
 {
-    struct redlock__side *side = wake->side;
-    struct redlock__node_event event;
-    enum redlock__node_phase phase;
+    struct redlock__aux_conn *side = wake->side;
+    struct redlock__conn_event event;
+    enum redlock__conn_phase phase;
     bool news = false;
 
-    while (redlock__node_pull(side->node, now_ns, &event)) {
+    while (redlock__conn_pull(side->node, now_ns, &event)) {
         take_news(waiter, wake, &event, now_ns);
         news = true;
     }
-    phase = redlock__node_phase(side->node);
+    phase = redlock__conn_phase(side->node);
     news = news || phase != side->phase;
     side->phase = phase;
     if (!news)
         return false;
     if (wake->waiting)
         redlock__waiter_settle(waiter, wake->name, now_ns);
-    else if (phase != REDLOCK__NODE_PHASE_READY)
+    else if (phase != REDLOCK__CONN_READY)
         leave_side(waiter, wake, now_ns);
     return true;
 }
@@ -552,7 +556,7 @@ bool redlock__waiter_pump(struct redlock__waiter *waiter, int64_t now_ns)
 void redlock__waiter_handle_deadline(struct redlock__waiter *waiter, int64_t now_ns)
 {
     for (uint32_t i = 0; i < REDLOCK__WAKES; i++) {
-        struct redlock__wake *wake = &waiter->wakes[i];
+        struct redlock__wait_slot *wake = &waiter->wakes[i];
 
         if (is_free(wake) || wake->waiting)
             continue;
@@ -570,7 +574,7 @@ static bool ends_soon(const struct redlock__lease *lease, int64_t now_ns)
            lease->wait_until_ns - now_ns < 2 * redlock__ms_to_ns(lease->retry_cap_ms);
 }
 
-static uint32_t nth(const struct redlock__waiter *waiter, const struct redlock__name *name,
+static uint32_t nth(const struct redlock__waiter *waiter, const struct redlock__key *name,
                     uint32_t k)
 {
     return (uint32_t)((name->hash + k) % waiter->conns->n);
@@ -598,8 +602,8 @@ static uint32_t choose(const struct redlock__waiter *waiter, const struct redloc
 static bool ask(struct redlock__waiter *waiter, struct redlock__lease *lease, uint32_t nodes,
                 int64_t now_ns)
 {
-    struct redlock__name *name = lease->name;
-    struct redlock__wake *wake = name->others->wake;
+    struct redlock__key *name = lease->name;
+    struct redlock__wait_slot *wake = name->others->wake;
     struct redlock__tag tag = {
         .owner = name, .command = REDLOCK__CMD_PROBE, .round = wake->probe_no};
     struct redlock__bytes bytes;
@@ -619,14 +623,14 @@ static bool ask(struct redlock__waiter *waiter, struct redlock__lease *lease, ui
 
 /* Where it isn't there, or won't be before the pause is over, it is asked for then. */
 static void take_in(struct redlock__waiter *waiter, struct redlock__lease *head,
-                    const struct redlock__node_event *event, int64_t now_ns)
+                    const struct redlock__conn_event *event, int64_t now_ns)
 {
     int64_t planned_ns = head->retry_ns;
     bool there =
-        event->result == REDLOCK__RESULT_ANSWER && event->answer.vote == REDLOCK_VOTE_OTHER_OWNER;
+        event->result == REDLOCK__RESULT_REPLY && event->answer.vote == REDLOCK_VOTE_OTHER_OWNER;
 
     if (there)
-        redlock__pause_cut(head, event->answer.value, &waiter->leases->random, now_ns);
+        redlock__backoff_cut(head, event->answer.value, &waiter->leases->random, now_ns);
     else
         head->retry_ns = redlock__min(head->retry_ns, now_ns);
     if (!there || head->retry_ns < planned_ns)
@@ -635,8 +639,8 @@ static void take_in(struct redlock__waiter *waiter, struct redlock__lease *head,
 }
 
 void redlock__waiter_handle_ttl_hint(struct redlock__waiter *waiter,
-                                     const struct redlock__grant *grant,
-                                     const struct redlock__answer *answer, int64_t now_ns)
+                                     const struct redlock__claim *grant,
+                                     const struct redlock__reply *answer, int64_t now_ns)
 {
     struct redlock__lease *head = redlock__queue_head(grant->name);
 
@@ -645,12 +649,12 @@ void redlock__waiter_handle_ttl_hint(struct redlock__waiter *waiter,
     if (head == NULL ||
         (answer->vote != REDLOCK_VOTE_FREE && answer->vote != REDLOCK_VOTE_OTHER_OWNER))
         return;
-    redlock__pause_cut(head, answer->vote == REDLOCK_VOTE_FREE ? 0 : answer->value,
-                       &waiter->leases->random, now_ns);
+    redlock__backoff_cut(head, answer->vote == REDLOCK_VOTE_FREE ? 0 : answer->value,
+                         &waiter->leases->random, now_ns);
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
-void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter, struct redlock__grant *grant,
+void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter, struct redlock__claim *grant,
                                       uint32_t nodes, int64_t now_ns)
 {
     struct redlock__tag tag = {.owner = grant, .command = REDLOCK__CMD_HINT};
@@ -669,7 +673,7 @@ bool redlock__waiter_can_wake(const struct redlock__waiter *waiter, uint32_t i, 
 bool redlock__waiter_probe(struct redlock__waiter *waiter, struct redlock__lease *lease,
                            int64_t now_ns)
 {
-    struct redlock__wake *wake = redlock__name_known(lease->name)->wake;
+    struct redlock__wait_slot *wake = redlock__key_contention(lease->name)->wake;
     bool attempt;
 
     if (wake == NULL)
@@ -682,16 +686,16 @@ bool redlock__waiter_probe(struct redlock__waiter *waiter, struct redlock__lease
     if (attempt || !ask(waiter, lease, choose(waiter, lease), now_ns))
         return false;
     lease->slowed = false;
-    redlock__pause_prolong(lease, wake->blocked, &waiter->leases->random, now_ns);
+    redlock__backoff_prolong(lease, wake->blocked, &waiter->leases->random, now_ns);
     return true;
 }
 
 void redlock__waiter_handle_probe_event(struct redlock__waiter *waiter, uint32_t node,
-                                        const struct redlock__node_event *event, int64_t now_ns)
+                                        const struct redlock__conn_event *event, int64_t now_ns)
 {
-    struct redlock__name *name = event->tag.owner;
+    struct redlock__key *name = event->tag.owner;
     struct redlock__lease *head = redlock__queue_head(name);
-    struct redlock__wake *wake = redlock__name_known(name)->wake;
+    struct redlock__wait_slot *wake = redlock__key_contention(name)->wake;
     uint32_t bit = UINT32_C(1) << node;
 
     if (wake != NULL && wake->probe_no == event->tag.round && (wake->probing & bit) != 0) {
@@ -700,5 +704,5 @@ void redlock__waiter_handle_probe_event(struct redlock__waiter *waiter, uint32_t
             take_in(waiter, head, event, now_ns);
     }
     if (event->result != REDLOCK__RESULT_TIMEOUT)
-        redlock__name_unref(&waiter->leases->names, name);
+        redlock__key_unref(&waiter->leases->names, name);
 }

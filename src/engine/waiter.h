@@ -33,16 +33,16 @@ enum {
     REDLOCK__WAKES = 16 /* names of one client that can be woken for; the others only poll */
 };
 
-struct redlock__node_event;
+struct redlock__conn_event;
 
 /* A name this client waits for, or did a moment ago. */
-struct redlock__wake {
-    struct redlock__name *name; /* referenced; NULL: free */
-    struct redlock__side *side; /* NULL: none could be had, or none is needed */
-    bool waiting;               /* somebody of this client waits */
-    bool blocked;               /* BLPOP is unanswered */
-    bool got;                   /* a wake-up that hasn't been used */
-    bool eager;                 /* one came, and it was busy still: asks again soon */
+struct redlock__wait_slot {
+    struct redlock__key *name;      /* referenced; NULL: free */
+    struct redlock__aux_conn *side; /* NULL: none could be had, or none is needed */
+    bool waiting;                   /* somebody of this client waits */
+    bool blocked;                   /* BLPOP is unanswered */
+    bool got;                       /* a wake-up that hasn't been used */
+    bool eager;                     /* one came, and it was busy still: asks again soon */
     bool doubted; /* it may be free: no more looking before the next attempt (probe.c) */
     uint32_t probing, probe_no; /* primaries that owe an answer to the newest look */
     int64_t got_ns;
@@ -51,9 +51,9 @@ struct redlock__wake {
 };
 
 /* Somebody waits for the name, or did a moment ago: else there is nothing to settle. */
-static inline bool redlock__wake_concerned(const struct redlock__name *name)
+static inline bool redlock__wake_concerned(const struct redlock__key *name)
 {
-    return name->last != NULL || redlock__name_known(name)->wake != NULL;
+    return name->last != NULL || redlock__key_contention(name)->wake != NULL;
 }
 
 struct redlock__waiter {
@@ -63,7 +63,7 @@ struct redlock__waiter {
     struct redlock__lease_table *leases;
     struct redlock__monitor *monitor;
 
-    struct redlock__wake wakes[REDLOCK__WAKES];
+    struct redlock__wait_slot wakes[REDLOCK__WAKES];
     uint64_t hashes[REDLOCK_MAX_NODES];           /* of the primaries */
     int64_t no_block_until_ns[REDLOCK_MAX_NODES]; /* it was refused */
     int64_t no_push_until_ns[REDLOCK_MAX_NODES];
@@ -74,28 +74,28 @@ struct redlock__waiter {
 /* A primary's connection is READY: it has told who it is. */
 void redlock__waiter_greeted(struct redlock__waiter *waiter, uint32_t i);
 
-void redlock__waiter_push(struct redlock__waiter *waiter, struct redlock__name *name,
+void redlock__waiter_push(struct redlock__waiter *waiter, struct redlock__key *name,
                           uint32_t primary, int64_t now_ns);
 
 /* An answer to what was pushed. */
 void redlock__waiter_pushed(struct redlock__waiter *waiter, uint32_t node,
-                            const struct redlock__node_event *event, int64_t now_ns);
+                            const struct redlock__conn_event *event, int64_t now_ns);
 
 /* Removals of the grant are about to go to `nodes`. One primary is to be asked whether somebody
  * waits (grant->asked_at), of those that may have the key, since no other gets a removal. Or, where
  * that is known and the removals are the first ones, it is told to wake somebody right behind its
  * own: which one; n: none. */
 uint32_t redlock__waiter_removing(const struct redlock__waiter *waiter,
-                                  struct redlock__grant *grant, uint32_t nodes, bool first,
+                                  struct redlock__claim *grant, uint32_t nodes, bool first,
                                   int64_t now_ns);
 
 /* A removal of the grant was answered. Where a primary released by a command that can't tell
  * whether somebody waits, or refused, that is not known, and what was known stays. */
-void redlock__waiter_released(struct redlock__waiter *waiter, struct redlock__grant *grant,
+void redlock__waiter_released(struct redlock__waiter *waiter, struct redlock__claim *grant,
                               uint32_t nodes, enum redlock__waits waits, int64_t now_ns);
 
 /* After anything about the name's queue has changed. */
-void redlock__waiter_settle(struct redlock__waiter *waiter, struct redlock__name *name,
+void redlock__waiter_settle(struct redlock__waiter *waiter, struct redlock__key *name,
                             int64_t now_ns);
 
 /* A lease begins to acquire. Where others are known to wait, it queues behind them instead of
@@ -109,10 +109,10 @@ bool redlock__waiter_pump(struct redlock__waiter *waiter, int64_t now_ns);
 void redlock__waiter_handle_deadline(struct redlock__waiter *waiter, int64_t now_ns);
 
 void redlock__waiter_handle_ttl_hint(struct redlock__waiter *waiter,
-                                     const struct redlock__grant *grant,
-                                     const struct redlock__answer *answer, int64_t now_ns);
+                                     const struct redlock__claim *grant,
+                                     const struct redlock__reply *answer, int64_t now_ns);
 
-void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter, struct redlock__grant *grant,
+void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter, struct redlock__claim *grant,
                                       uint32_t nodes, int64_t now_ns);
 
 bool redlock__waiter_can_wake(const struct redlock__waiter *waiter, uint32_t i, int64_t now_ns);
@@ -123,6 +123,6 @@ bool redlock__waiter_probe(struct redlock__waiter *waiter, struct redlock__lease
                            int64_t now_ns);
 
 void redlock__waiter_handle_probe_event(struct redlock__waiter *waiter, uint32_t node,
-                                        const struct redlock__node_event *event, int64_t now_ns);
+                                        const struct redlock__conn_event *event, int64_t now_ns);
 
 #endif

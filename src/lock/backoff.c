@@ -13,7 +13,7 @@ enum {
     MOST_TRIES = 40     /* that make pauses longer: from a millisecond to the longest cap */
 };
 
-int64_t redlock__pause_longest_ms(const struct redlock__lease *lease)
+int64_t redlock__backoff_longest_ms(const struct redlock__lease *lease)
 {
     int64_t cap = lease->retry_cap_ms, pause_ms = lease->retry_base_ms;
 
@@ -25,7 +25,7 @@ int64_t redlock__pause_longest_ms(const struct redlock__lease *lease)
 /* base <= pause <= cap, drawn anew each time, and not below least_ms; the upper end doubles. */
 static int64_t draw(const struct redlock__lease *lease, int64_t least_ms, uint64_t *random)
 {
-    int64_t spread = redlock__max(redlock__pause_longest_ms(lease) - least_ms, 0) + 1;
+    int64_t spread = redlock__max(redlock__backoff_longest_ms(lease) - least_ms, 0) + 1;
 
     return redlock__ms_to_ns(least_ms + (int64_t)(redlock__random(random) % (uint64_t)spread));
 }
@@ -36,7 +36,7 @@ static void grow(struct redlock__lease *lease)
         lease->tries++;
 }
 
-bool redlock__pause_begin(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
+bool redlock__backoff_begin(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
 {
     int64_t base = lease->retry_base_ms;
     int64_t round_trip = redlock__add(now_ns, -lease->round.start_ns);
@@ -53,20 +53,20 @@ bool redlock__pause_begin(struct redlock__lease *lease, uint64_t *random, int64_
     return true;
 }
 
-void redlock__pause_prolong(struct redlock__lease *lease, bool upper_half, uint64_t *random,
-                            int64_t now_ns)
+void redlock__backoff_prolong(struct redlock__lease *lease, bool upper_half, uint64_t *random,
+                              int64_t now_ns)
 {
     int64_t least = lease->retry_base_ms;
 
     assert(lease->state == REDLOCK__LEASE_WAITING);
     grow(lease);
     if (upper_half)
-        least = redlock__max(least, redlock__pause_longest_ms(lease) / 2);
+        least = redlock__max(least, redlock__backoff_longest_ms(lease) / 2);
     lease->retry_ns = redlock__add(now_ns, draw(lease, least, random));
 }
 
-void redlock__pause_cut(struct redlock__lease *lease, int64_t pttl_ms, uint64_t *random,
-                        int64_t now_ns)
+void redlock__backoff_cut(struct redlock__lease *lease, int64_t pttl_ms, uint64_t *random,
+                          int64_t now_ns)
 {
     uint64_t base = (uint64_t)lease->retry_base_ms;
     int64_t wake;

@@ -11,19 +11,19 @@
 #include "lock/lease.h"
 
 /* The upper end, now. */
-int64_t redlock__pause_longest_ms(const struct redlock__lease *lease);
+int64_t redlock__backoff_longest_ms(const struct redlock__lease *lease);
 
 /* Schedule a retry after a failed attempt. The backoff is cut short so that a final attempt can
  * finish just before the wait ends. Returns false if there is no time for another attempt. */
-bool redlock__pause_begin(struct redlock__lease *lease, uint64_t *random, int64_t now_ns);
+bool redlock__backoff_begin(struct redlock__lease *lease, uint64_t *random, int64_t now_ns);
 
 /* WAITING, and an attempt now would be in vain: the next pause, as after one; upper_half: of those
  * it could be. */
-void redlock__pause_prolong(struct redlock__lease *lease, bool upper_half, uint64_t *random,
-                            int64_t now_ns);
+void redlock__backoff_prolong(struct redlock__lease *lease, bool upper_half, uint64_t *random,
+                              int64_t now_ns);
 
 /* A foreign key on a primary lives for pttl_ms more (-1: for ever): don't sleep beyond that. */
-void redlock__pause_cut(struct redlock__lease *lease, int64_t pttl_ms, uint64_t *random,
-                        int64_t now_ns);
+void redlock__backoff_cut(struct redlock__lease *lease, int64_t pttl_ms, uint64_t *random,
+                          int64_t now_ns);
 
 #endif

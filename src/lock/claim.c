@@ -22,7 +22,7 @@ static uint8_t digit_of(uint8_t value)
     return (uint8_t)(value + (value > 9 ? 'a' - 10 : '0'));
 }
 
-struct redlock__token_text redlock__grant_token(const struct redlock__grant *grant)
+struct redlock__token_text redlock__claim_token(const struct redlock__claim *grant)
 {
     struct redlock__token_text text;
 
@@ -40,7 +40,7 @@ static uint8_t value_of(char digit)
     return (uint8_t)(digit <= '9' ? digit - '0' : digit - 'a' + 10);
 }
 
-void redlock__grant_take_token(struct redlock__grant *grant, const char *hex)
+void redlock__claim_take_token(struct redlock__claim *grant, const char *hex)
 {
     for (size_t i = 0; i < sizeof grant->token; i++)
         grant->token[i] = (uint8_t)(value_of(hex[2 * i]) << 4 | value_of(hex[2 * i + 1]));
@@ -49,7 +49,7 @@ void redlock__grant_take_token(struct redlock__grant *grant, const char *hex)
 /* ---- what may exist ----------------------------------------------------- */
 
 /* What was the longest so far, and may still arrive, would cut a longer one. */
-static void reach(struct redlock__grant *grant, int64_t ttl_ms)
+static void reach(struct redlock__claim *grant, int64_t ttl_ms)
 {
     if (ttl_ms <= grant->ttl_ms)
         return;
@@ -60,7 +60,7 @@ static void reach(struct redlock__grant *grant, int64_t ttl_ms)
     grant->ttl_ms = ttl_ms;
 }
 
-void redlock__grant_set(struct redlock__grant *grant, uint32_t nodes, int64_t ttl_ms,
+void redlock__claim_set(struct redlock__claim *grant, uint32_t nodes, int64_t ttl_ms,
                         int64_t now_ns)
 {
     assert(!grant->abandoned);
@@ -70,14 +70,14 @@ void redlock__grant_set(struct redlock__grant *grant, uint32_t nodes, int64_t tt
     grant->last_write_ns = now_ns;
 }
 
-void redlock__grant_extended(struct redlock__grant *grant, int64_t ttl_ms, int64_t now_ns)
+void redlock__claim_extended(struct redlock__claim *grant, int64_t ttl_ms, int64_t now_ns)
 {
     assert(!grant->abandoned);
     reach(grant, ttl_ms);
     grant->last_write_ns = now_ns;
 }
 
-void redlock__grant_set_answer(struct redlock__grant *grant, uint32_t nodes, redlock_vote vote)
+void redlock__claim_set_answer(struct redlock__claim *grant, uint32_t nodes, redlock_vote vote)
 {
     grant->unanswered &= ~nodes;
     grant->distrusted &= ~nodes;
@@ -85,7 +85,7 @@ void redlock__grant_set_answer(struct redlock__grant *grant, uint32_t nodes, red
         grant->known |= nodes;
 }
 
-void redlock__grant_extend_answer(struct redlock__grant *grant, uint32_t nodes, redlock_vote vote)
+void redlock__claim_extend_answer(struct redlock__claim *grant, uint32_t nodes, redlock_vote vote)
 {
     switch (vote) {
     case REDLOCK_VOTE_OURS:
@@ -108,12 +108,12 @@ void redlock__grant_extend_answer(struct redlock__grant *grant, uint32_t nodes, 
 
 /* ---- native extends ----------------------------------------------------- */
 
-void redlock__grant_asked(struct redlock__grant *grant, uint32_t nodes, uint32_t round_no,
+void redlock__claim_asked(struct redlock__claim *grant, uint32_t nodes, uint32_t round_no,
                           int64_t ttl_ms, int64_t now_ns)
 {
     if (nodes == 0)
         return;
-    redlock__grant_extended(grant, ttl_ms, now_ns);
+    redlock__claim_extended(grant, ttl_ms, now_ns);
     if (grant->asked == 0 || ttl_ms < grant->asked_ms)
         grant->asked_ms = ttl_ms;
     grant->asked |= nodes;
@@ -121,13 +121,13 @@ void redlock__grant_asked(struct redlock__grant *grant, uint32_t nodes, uint32_t
 }
 
 /* A primary answers in order: the newest answer is the last one owed. */
-void redlock__grant_told(struct redlock__grant *grant, uint32_t node, uint32_t round_no)
+void redlock__claim_told(struct redlock__claim *grant, uint32_t node, uint32_t round_no)
 {
     if (!grant->abandoned && round_no == grant->asked_round)
         grant->asked &= ~bit_of(node);
 }
 
-void redlock__grant_left(struct redlock__grant *grant, uint32_t node, int64_t ttl_ms)
+void redlock__claim_left(struct redlock__claim *grant, uint32_t node, int64_t ttl_ms)
 {
     if (grant->abandoned) /* nobody extends it any more */
         return;
@@ -140,7 +140,7 @@ void redlock__grant_left(struct redlock__grant *grant, uint32_t node, int64_t tt
     grant->cut |= bit_of(node);
 }
 
-uint32_t redlock__grant_cut(const struct redlock__grant *grant, int64_t ttl_ms)
+uint32_t redlock__claim_cut(const struct redlock__claim *grant, int64_t ttl_ms)
 {
     uint32_t nodes = ttl_ms > grant->ttl_ms ? grant->late : 0;
 
@@ -148,7 +148,7 @@ uint32_t redlock__grant_cut(const struct redlock__grant *grant, int64_t ttl_ms)
     return nodes | (ttl_ms > grant->cut_ms ? grant->cut : 0);
 }
 
-uint32_t redlock__grant_share(struct redlock__grant *grant, int64_t *cut_ms)
+uint32_t redlock__claim_share(struct redlock__claim *grant, int64_t *cut_ms)
 {
     uint32_t nodes = grant->asked | grant->late | grant->cut;
 
@@ -162,19 +162,19 @@ uint32_t redlock__grant_share(struct redlock__grant *grant, int64_t *cut_ms)
     return nodes;
 }
 
-void redlock__grant_warn(struct redlock__grant *grant, uint32_t nodes, int64_t cut_ms)
+void redlock__claim_warn(struct redlock__claim *grant, uint32_t nodes, int64_t cut_ms)
 {
     grant->cut = nodes;
     grant->cut_ms = cut_ms;
 }
 
-void redlock__grant_settle_answer(struct redlock__grant *grant, uint32_t nodes, redlock_vote vote)
+void redlock__claim_settle_answer(struct redlock__claim *grant, uint32_t nodes, redlock_vote vote)
 {
     if (vote == REDLOCK_VOTE_OURS)
         grant->known |= nodes;
 }
 
-void redlock__grant_landed(struct redlock__grant *grant, uint32_t node)
+void redlock__claim_landed(struct redlock__claim *grant, uint32_t node)
 {
     assert(grant->abandoned);
     grant->owed |= bit_of(node);
@@ -182,14 +182,14 @@ void redlock__grant_landed(struct redlock__grant *grant, uint32_t node)
     grant->again &= ~bit_of(node);
 }
 
-void redlock__grant_forgotten(struct redlock__grant *grant, uint32_t node)
+void redlock__claim_forgotten(struct redlock__claim *grant, uint32_t node)
 {
     grant->known &= ~bit_of(node);
     /* A restored key would look like the result of the abandoned SET, which may still arrive. */
     grant->distrusted |= grant->unanswered & grant->moved & bit_of(node);
 }
 
-void redlock__grant_dropped(struct redlock__grant *grant, uint32_t node, bool set, bool written)
+void redlock__claim_dropped(struct redlock__claim *grant, uint32_t node, bool set, bool written)
 {
     if (grant->abandoned)
         grant->in_flight &= ~bit_of(node);
@@ -199,7 +199,7 @@ void redlock__grant_dropped(struct redlock__grant *grant, uint32_t node, bool se
         grant->moved |= bit_of(node);
 }
 
-void redlock__grant_abandon(struct redlock__grant *grant, int64_t orphan_ms)
+void redlock__claim_abandon(struct redlock__claim *grant, int64_t orphan_ms)
 {
     int64_t life_ms = redlock__add(grant->ttl_ms, redlock__drift_ms(grant->ttl_ms, 10000));
 
@@ -211,7 +211,7 @@ void redlock__grant_abandon(struct redlock__grant *grant, int64_t orphan_ms)
     grant->gone_ns = redlock__add(grant->last_write_ns, redlock__ms_to_ns(life_ms));
 }
 
-uint32_t redlock__grant_to_remove(const struct redlock__grant *grant, int64_t now_ns)
+uint32_t redlock__claim_to_remove(const struct redlock__claim *grant, int64_t now_ns)
 {
     uint32_t waiting;
 
@@ -221,14 +221,14 @@ uint32_t redlock__grant_to_remove(const struct redlock__grant *grant, int64_t no
     return grant->owed & ~grant->in_flight & ~waiting;
 }
 
-void redlock__grant_removing(struct redlock__grant *grant, uint32_t nodes)
+void redlock__claim_removing(struct redlock__claim *grant, uint32_t nodes)
 {
     assert(grant->abandoned);
     grant->in_flight |= nodes;
     grant->again &= ~nodes;
 }
 
-uint32_t redlock__grant_removed(struct redlock__grant *grant, uint32_t nodes, redlock_vote vote,
+uint32_t redlock__claim_removed(struct redlock__claim *grant, uint32_t nodes, redlock_vote vote,
                                 bool passes)
 {
     uint32_t overtaking = grant->moved & grant->unanswered;
@@ -243,7 +243,7 @@ uint32_t redlock__grant_removed(struct redlock__grant *grant, uint32_t nodes, re
     return again;
 }
 
-int64_t redlock__grant_next_deadline(const struct redlock__grant *grant)
+int64_t redlock__claim_next_deadline(const struct redlock__claim *grant)
 {
     if (!grant->abandoned || grant->owed == 0)
         return REDLOCK__NEVER;
@@ -252,7 +252,7 @@ int64_t redlock__grant_next_deadline(const struct redlock__grant *grant)
     return grant->gone_ns;
 }
 
-void redlock__grant_handle_deadline(struct redlock__grant *grant, int64_t now_ns)
+void redlock__claim_handle_deadline(struct redlock__claim *grant, int64_t now_ns)
 {
     if (!grant->abandoned)
         return;
@@ -262,7 +262,7 @@ void redlock__grant_handle_deadline(struct redlock__grant *grant, int64_t now_ns
         grant->again = 0;
 }
 
-bool redlock__grant_done(const struct redlock__grant *grant)
+bool redlock__claim_done(const struct redlock__claim *grant)
 {
     return grant->lease == NULL && grant->requests == 0 && (!grant->abandoned || grant->owed == 0);
 }

@@ -29,13 +29,13 @@
 #include "util/timers.h"
 
 struct redlock__lease;
-struct redlock__name;
+struct redlock__key;
 
-struct redlock__grant {
+struct redlock__claim {
     struct redlock__timer timer;        /* the engine's: while something is left to remove */
     uint32_t requests;                  /* on their way, carrying this grant */
-    struct redlock__grant *prev, *next; /* in the engine's list */
-    struct redlock__name *name;
+    struct redlock__claim *prev, *next; /* in the engine's list */
+    struct redlock__key *name;
     struct redlock__lease *lease; /* whose answers these are; NULL once nobody asks */
     uint32_t written, unanswered, known;
     uint32_t distrusted; /* nodes whose key may come from a snapshot; extends skip them */
@@ -66,62 +66,62 @@ struct redlock__grant {
 struct redlock__token_text {
     char hex[REDLOCK__TOKEN_HEX + 1];
 };
-struct redlock__token_text redlock__grant_token(const struct redlock__grant *grant);
+struct redlock__token_text redlock__claim_token(const struct redlock__claim *grant);
 /* The token of another process. */
-void redlock__grant_take_token(struct redlock__grant *grant, const char *hex);
+void redlock__claim_take_token(struct redlock__claim *grant, const char *hex);
 
 /* A SET (or a removal's target) was handed to the connection of `nodes`. */
-void redlock__grant_set(struct redlock__grant *grant, uint32_t nodes, int64_t ttl_ms,
+void redlock__claim_set(struct redlock__claim *grant, uint32_t nodes, int64_t ttl_ms,
                         int64_t now_ns);
-void redlock__grant_extended(struct redlock__grant *grant, int64_t ttl_ms, int64_t now_ns);
+void redlock__claim_extended(struct redlock__claim *grant, int64_t ttl_ms, int64_t now_ns);
 
 /* Answers of some primaries to SET and EXTEND. */
-void redlock__grant_set_answer(struct redlock__grant *grant, uint32_t nodes, redlock_vote vote);
-void redlock__grant_extend_answer(struct redlock__grant *grant, uint32_t nodes, redlock_vote vote);
+void redlock__claim_set_answer(struct redlock__claim *grant, uint32_t nodes, redlock_vote vote);
+void redlock__claim_extend_answer(struct redlock__claim *grant, uint32_t nodes, redlock_vote vote);
 
 /* A native extend for ttl_ms went out; was answered; was left behind by its connection. */
-void redlock__grant_asked(struct redlock__grant *grant, uint32_t nodes, uint32_t round_no,
+void redlock__claim_asked(struct redlock__claim *grant, uint32_t nodes, uint32_t round_no,
                           int64_t ttl_ms, int64_t now_ns);
-void redlock__grant_told(struct redlock__grant *grant, uint32_t node, uint32_t round_no);
-void redlock__grant_left(struct redlock__grant *grant, uint32_t node, int64_t ttl_ms);
+void redlock__claim_told(struct redlock__claim *grant, uint32_t node, uint32_t round_no);
+void redlock__claim_left(struct redlock__claim *grant, uint32_t node, int64_t ttl_ms);
 
 /* Where an extend to ttl_ms could be cut: it must not be sent there. */
-uint32_t redlock__grant_cut(const struct redlock__grant *grant, int64_t ttl_ms);
+uint32_t redlock__claim_cut(const struct redlock__claim *grant, int64_t ttl_ms);
 /* The token is given to others: what they have to know is the primaries where an extend to more
  * than *cut_ms could be cut. */
-uint32_t redlock__grant_share(struct redlock__grant *grant, int64_t *cut_ms);
+uint32_t redlock__claim_share(struct redlock__claim *grant, int64_t *cut_ms);
 /* That, on the other side. */
-void redlock__grant_warn(struct redlock__grant *grant, uint32_t nodes, int64_t cut_ms);
+void redlock__claim_warn(struct redlock__claim *grant, uint32_t nodes, int64_t cut_ms);
 /* To SETTLE: ours, or not known (its counter may just have been higher). */
-void redlock__grant_settle_answer(struct redlock__grant *grant, uint32_t nodes, redlock_vote vote);
+void redlock__claim_settle_answer(struct redlock__claim *grant, uint32_t nodes, redlock_vote vote);
 /* A SET that a removal may have overtaken has arrived: one more is owed. */
-void redlock__grant_landed(struct redlock__grant *grant, uint32_t node);
+void redlock__claim_landed(struct redlock__claim *grant, uint32_t node);
 
 /* The primary lost its keys, or is another one now. */
-void redlock__grant_forgotten(struct redlock__grant *grant, uint32_t node);
+void redlock__claim_forgotten(struct redlock__claim *grant, uint32_t node);
 
 /* The connection with a request of this grant on it is gone. written: it may have
  * reached the primary. */
-void redlock__grant_dropped(struct redlock__grant *grant, uint32_t node, bool set, bool written);
+void redlock__claim_dropped(struct redlock__claim *grant, uint32_t node, bool set, bool written);
 
 /* From here on all that is left is to remove. orphan_ms bounds how long a SET
  * without an answer can stay on its way (TCP_USER_TIMEOUT of the connections). */
-void redlock__grant_abandon(struct redlock__grant *grant, int64_t orphan_ms);
+void redlock__claim_abandon(struct redlock__claim *grant, int64_t orphan_ms);
 
 /* Primaries that need a removal sent now; the caller sends, then tells. */
-uint32_t redlock__grant_to_remove(const struct redlock__grant *grant, int64_t now_ns);
-void redlock__grant_removing(struct redlock__grant *grant, uint32_t nodes);
+uint32_t redlock__claim_to_remove(const struct redlock__claim *grant, int64_t now_ns);
+void redlock__claim_removing(struct redlock__claim *grant, uint32_t nodes);
 /* Those it returns are to be sent another, not before again_ns, which is the caller's to set.
  * passes: of an ERROR, that it will (redlock__error_is_transient()); any other is believed the
  * second time. */
-uint32_t redlock__grant_removed(struct redlock__grant *grant, uint32_t nodes, redlock_vote vote,
+uint32_t redlock__claim_removed(struct redlock__claim *grant, uint32_t nodes, redlock_vote vote,
                                 bool passes);
 
 /* `again` and `gone`. */
-int64_t redlock__grant_next_deadline(const struct redlock__grant *grant);
-void redlock__grant_handle_deadline(struct redlock__grant *grant, int64_t now_ns);
+int64_t redlock__claim_next_deadline(const struct redlock__claim *grant);
+void redlock__claim_handle_deadline(struct redlock__claim *grant, int64_t now_ns);
 
 /* Nothing refers to it and nothing is owed: it can be freed. */
-bool redlock__grant_done(const struct redlock__grant *grant);
+bool redlock__claim_done(const struct redlock__claim *grant);
 
 #endif

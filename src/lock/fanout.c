@@ -3,7 +3,7 @@
 #include "lock/key_table.h"
 #include "util/arith.h"
 
-uint32_t redlock__fanout_send(struct redlock__conn_set *conns, struct redlock__grant *grant,
+uint32_t redlock__fanout_send(struct redlock__conn_set *conns, struct redlock__claim *grant,
                               const struct redlock__tag *tag, struct redlock__bytes *bytes,
                               uint32_t nodes, int64_t deadline_ns, int64_t now_ns)
 {
@@ -20,20 +20,20 @@ uint32_t redlock__fanout_send(struct redlock__conn_set *conns, struct redlock__g
     return sent;
 }
 
-uint32_t redlock__fanout_set(struct redlock__conn_set *conns, struct redlock__grant *grant,
+uint32_t redlock__fanout_set(struct redlock__conn_set *conns, struct redlock__claim *grant,
                              uint32_t round_no, uint32_t nodes, int64_t ttl_ms, int64_t now_ns)
 {
-    const struct redlock__name *name = grant->name;
+    const struct redlock__key *name = grant->name;
     struct redlock__tag tag = {.owner = grant, .command = REDLOCK__CMD_SET, .round = round_no};
     int64_t deadline_ns = redlock__conn_set_node_deadline(conns, grant->ttl_ms, now_ns);
     struct redlock__bytes bytes;
 
-    redlock__encode_set(&bytes, name->key, name->len, redlock__grant_token(grant).hex, ttl_ms);
+    redlock__encode_set(&bytes, name->key, name->len, redlock__claim_token(grant).hex, ttl_ms);
     return redlock__fanout_send(conns, grant, &tag, &bytes, nodes, deadline_ns, now_ns);
 }
 
 int64_t redlock__fanout_deadline(const struct redlock__conn_set *conns,
-                                 const struct redlock__grant *grant, int64_t start_ns)
+                                 const struct redlock__claim *grant, int64_t start_ns)
 {
     const struct redlock__lease *lease = grant->lease;
 

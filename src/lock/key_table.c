@@ -19,17 +19,17 @@ enum {
 
 /* More than half of the buckets there is room for are in use; what belongs in one that isn't yet is
  * in the one it will split. */
-static struct redlock__name **bucket_of(const struct redlock__names *names, uint64_t hash)
+static struct redlock__key **bucket_of(const struct redlock__key_table *names, uint64_t hash)
 {
     uint32_t i = redlock__hash_fold(hash) & (names->size - 1);
 
     return &names->buckets[i < names->used ? i : i - names->size / 2];
 }
 
-static bool make_room(struct redlock__names *names)
+static bool make_room(struct redlock__key_table *names)
 {
     uint32_t size = names->size == 0 ? FIRST_BUCKETS : 2 * names->size;
-    struct redlock__name **buckets = realloc(names->buckets, size * sizeof(*buckets));
+    struct redlock__key **buckets = realloc(names->buckets, size * sizeof(*buckets));
 
     if (buckets == NULL)
         return false;
@@ -39,14 +39,14 @@ static bool make_room(struct redlock__names *names)
 }
 
 /* One bucket more: what belongs there leaves the one it was in till now. */
-static void split(struct redlock__names *names)
+static void split(struct redlock__key_table *names)
 {
     uint32_t half = names->size / 2;
-    struct redlock__name **from = &names->buckets[names->used - half], *name;
+    struct redlock__key **from = &names->buckets[names->used - half], *name;
 
     names->buckets[names->used++] = NULL;
     while ((name = *from) != NULL) {
-        struct redlock__name **to = bucket_of(names, name->hash);
+        struct redlock__key **to = bucket_of(names, name->hash);
 
         if (to == &names->buckets[names->used - 1]) {
             *from = name->next;
@@ -58,7 +58,7 @@ static void split(struct redlock__names *names)
     }
 }
 
-static bool grow(struct redlock__names *names)
+static bool grow(struct redlock__key_table *names)
 {
     if (names->used == 0) {
         if (!make_room(names))
@@ -71,8 +71,8 @@ static bool grow(struct redlock__names *names)
     return true;
 }
 
-static struct redlock__name *find(struct redlock__name *name, uint64_t hash, const void *key,
-                                  size_t len)
+static struct redlock__key *find(struct redlock__key *name, uint64_t hash, const void *key,
+                                 size_t len)
 {
     while (name != NULL &&
            (name->hash != hash || name->len != len || memcmp(name->key, key, len) != 0))
@@ -80,16 +80,16 @@ static struct redlock__name *find(struct redlock__name *name, uint64_t hash, con
     return name;
 }
 
-static void name_free(struct redlock__name *name)
+static void name_free(struct redlock__key *name)
 {
     free(name->others);
     free(name);
 }
 
-struct redlock__name *redlock__name_ref(struct redlock__names *names, const void *key, size_t len)
+struct redlock__key *redlock__key_ref(struct redlock__key_table *names, const void *key, size_t len)
 {
     uint64_t hash = redlock__hash_add(REDLOCK__HASH_INIT, key, len);
-    struct redlock__name *name, **bucket;
+    struct redlock__key *name, **bucket;
 
     if (!grow(names))
         return NULL;
@@ -110,9 +110,9 @@ struct redlock__name *redlock__name_ref(struct redlock__names *names, const void
     return name;
 }
 
-void redlock__name_unref(struct redlock__names *names, struct redlock__name *name)
+void redlock__key_unref(struct redlock__key_table *names, struct redlock__key *name)
 {
-    struct redlock__name **link;
+    struct redlock__key **link;
 
     if (--name->refs > 0)
         return;
@@ -123,23 +123,23 @@ void redlock__name_unref(struct redlock__names *names, struct redlock__name *nam
     name_free(name);
 }
 
-void redlock__names_free(struct redlock__names *names)
+void redlock__key_table_destroy(struct redlock__key_table *names)
 {
     for (uint32_t i = 0; i < names->used; i++)
         while (names->buckets[i] != NULL) {
-            struct redlock__name *name = names->buckets[i];
+            struct redlock__key *name = names->buckets[i];
             names->buckets[i] = name->next;
             name_free(name);
         }
     free(names->buckets);
-    *names = (struct redlock__names){0};
+    *names = (struct redlock__key_table){0};
 }
 
 /* ---- others --------------------------------------------------------------- */
 
-const struct redlock__others redlock__no_others = {0};
+const struct redlock__contention redlock__no_contention = {0};
 
-struct redlock__others *redlock__name_others(struct redlock__name *name)
+struct redlock__contention *redlock__key_ensure_contention(struct redlock__key *name)
 {
     if (name->others == NULL)
         name->others = calloc(1, sizeof *name->others);
@@ -150,7 +150,7 @@ struct redlock__others *redlock__name_others(struct redlock__name *name)
 
 static void insert(struct redlock__lease *lease, bool first)
 {
-    struct redlock__name *name = lease->name;
+    struct redlock__key *name = lease->name;
 
     lease->queued = true;
     if (name->last == NULL) {
@@ -165,7 +165,7 @@ static void insert(struct redlock__lease *lease, bool first)
 
 void redlock__queue_leave(struct redlock__lease *lease)
 {
-    struct redlock__name *name = lease->name;
+    struct redlock__key *name = lease->name;
     struct redlock__lease *before = name->last;
 
     if (!lease->queued)
@@ -188,10 +188,10 @@ void redlock__queue_take(struct redlock__lease *lease)
 }
 
 /* The name is left alone for this lease's base delay. */
-static void leave_alone(struct redlock__name *name, const struct redlock__lease *lease,
+static void leave_alone(struct redlock__key *name, const struct redlock__lease *lease,
                         int64_t now_ns)
 {
-    struct redlock__others *others = redlock__name_others(name);
+    struct redlock__contention *others = redlock__key_ensure_contention(name);
 
     if (others != NULL)
         others->not_before_ns = redlock__add(now_ns, redlock__ms_to_ns(lease->retry_base_ms));
@@ -199,14 +199,14 @@ static void leave_alone(struct redlock__name *name, const struct redlock__lease 
 
 void redlock__queue_yield(struct redlock__lease *lease, int64_t now_ns)
 {
-    struct redlock__name *name = lease->name;
+    struct redlock__key *name = lease->name;
 
     if (name->owner != lease)
         return;
     name->owner = NULL;
     if (name->last == NULL) {
         name->handovers = 0;
-        if (now_ns < redlock__name_known(name)->crowded_ns)
+        if (now_ns < redlock__key_contention(name)->crowded_ns)
             leave_alone(name, lease, now_ns); /* whoever comes next finds others before it */
         return;
     }
@@ -216,7 +216,7 @@ void redlock__queue_yield(struct redlock__lease *lease, int64_t now_ns)
     leave_alone(name, redlock__queue_head(name), now_ns);
 }
 
-bool redlock__queue_follows(const struct redlock__name *name, const struct redlock__lease *lease,
+bool redlock__queue_follows(const struct redlock__key *name, const struct redlock__lease *lease,
                             int64_t now_ns)
 {
     const struct redlock__lease *head = redlock__queue_head(name);
@@ -224,7 +224,7 @@ bool redlock__queue_follows(const struct redlock__name *name, const struct redlo
     if (name->owner != NULL && name->owner != lease)
         return true;
     return head != NULL && head != lease && head->retry_ns <= now_ns &&
-           (name->owner == NULL ? redlock__name_known(name)->not_before_ns <= now_ns
+           (name->owner == NULL ? redlock__key_contention(name)->not_before_ns <= now_ns
                                 : name->handovers + 1 < REDLOCK__HANDOVERS);
 }
 
@@ -236,10 +236,10 @@ void redlock__queue_rejoin(struct redlock__lease *lease, bool first)
         insert(lease, first);
 }
 
-int64_t redlock__queue_due(const struct redlock__name *name)
+int64_t redlock__queue_due(const struct redlock__key *name)
 {
     if (name->owner != NULL || name->last == NULL)
         return REDLOCK__NEVER;
     return redlock__max(redlock__queue_head(name)->retry_ns,
-                        redlock__name_known(name)->not_before_ns);
+                        redlock__key_contention(name)->not_before_ns);
 }

@@ -21,20 +21,20 @@ enum {
 };
 
 /* What there is to know of others who want a name: few names have any. */
-struct redlock__others {
-    int64_t not_before_ns;      /* the head asks no earlier */
-    int64_t crowded_ns;         /* until then clients elsewhere are taken to wait in order */
-    int64_t heard;              /* the largest fencing number seen of it; 0: none */
-    struct redlock__wake *wake; /* NULL: none (wake.h) */
+struct redlock__contention {
+    int64_t not_before_ns;           /* the head asks no earlier */
+    int64_t crowded_ns;              /* until then clients elsewhere are taken to wait in order */
+    int64_t heard;                   /* the largest fencing number seen of it; 0: none */
+    struct redlock__wait_slot *wake; /* NULL: none (wake.h) */
 };
 
 /* A lock's name as the primaries know it, shared by leases, grants and inspections. */
-struct redlock__name {
-    struct redlock__name *next; /* in its bucket */
+struct redlock__key {
+    struct redlock__key *next; /* in its bucket */
     uint64_t hash;
     struct redlock__lease *owner;
-    struct redlock__lease *last;    /* that waits; NULL: nobody does */
-    struct redlock__others *others; /* NULL: nothing is known of any */
+    struct redlock__lease *last;        /* that waits; NULL: nobody does */
+    struct redlock__contention *others; /* NULL: nothing is known of any */
     uint32_t refs;
     uint16_t len;
     uint8_t handovers; /* since another process could get its turn */
@@ -43,30 +43,32 @@ struct redlock__name {
 };
 
 /* A hash table that grows by one bucket, which takes its names from one other, as names come. */
-struct redlock__names {
-    struct redlock__name **buckets; /* room for `size`, a power of two; `used` of them in use */
+struct redlock__key_table {
+    struct redlock__key **buckets; /* room for `size`, a power of two; `used` of them in use */
     uint32_t size, used, count;
 };
 
 /* The name, with one more reference; NULL: out of memory. Where only the table can't grow, it gets
  * slower. */
-struct redlock__name *redlock__name_ref(struct redlock__names *names, const void *key, size_t len);
-void redlock__name_unref(struct redlock__names *names, struct redlock__name *name);
+struct redlock__key *redlock__key_ref(struct redlock__key_table *names, const void *key,
+                                      size_t len);
+void redlock__key_unref(struct redlock__key_table *names, struct redlock__key *name);
 /* All of them, whoever still refers to them. */
-void redlock__names_free(struct redlock__names *names);
+void redlock__key_table_destroy(struct redlock__key_table *names);
 
 /* For what is to be kept of others; NULL: out of memory, and then nothing is. */
-struct redlock__others *redlock__name_others(struct redlock__name *name);
-extern const struct redlock__others redlock__no_others;
+struct redlock__contention *redlock__key_ensure_contention(struct redlock__key *name);
+extern const struct redlock__contention redlock__no_contention;
 
 /* What is known of others, or that nothing is. */
-static inline const struct redlock__others *redlock__name_known(const struct redlock__name *name)
+static inline const struct redlock__contention *
+redlock__key_contention(const struct redlock__key *name)
 {
-    return name->others != NULL ? name->others : &redlock__no_others;
+    return name->others != NULL ? name->others : &redlock__no_contention;
 }
 
 /* Whoever waits longest; NULL: nobody. */
-static inline struct redlock__lease *redlock__queue_head(const struct redlock__name *name)
+static inline struct redlock__lease *redlock__queue_head(const struct redlock__key *name)
 {
     return name->last == NULL ? NULL : name->last->next_waiting;
 }
@@ -79,7 +81,7 @@ void redlock__queue_take(struct redlock__lease *lease);
 void redlock__queue_yield(struct redlock__lease *lease, int64_t now_ns);
 
 /* This lease lets go, or has: somebody of this client follows at once. */
-bool redlock__queue_follows(const struct redlock__name *name, const struct redlock__lease *lease,
+bool redlock__queue_follows(const struct redlock__key *name, const struct redlock__lease *lease,
                             int64_t now_ns);
 
 /* An attempt failed and the lease waits on: a busy one stays first, any other
@@ -87,6 +89,6 @@ bool redlock__queue_follows(const struct redlock__name *name, const struct redlo
 void redlock__queue_rejoin(struct redlock__lease *lease, bool first);
 
 /* When the head may ask: NEVER if there is an owner or nobody waits. */
-int64_t redlock__queue_due(const struct redlock__name *name);
+int64_t redlock__queue_due(const struct redlock__key *name);
 
 #endif

@@ -98,7 +98,7 @@ static int missing_key_reason(const struct redlock__lease *lease, bool other_own
 static bool has_counted_set(const struct redlock__lease *lease)
 {
     return (lease->state == REDLOCK__LEASE_RENEWING || lease->state == REDLOCK__LEASE_HELD ||
-            lease->state == REDLOCK__LEASE_ADOPTED) &&
+            lease->state == REDLOCK__LEASE_IMPORTED) &&
            lease->op != REDLOCK__OP_RELEASE;
 }
 
@@ -337,7 +337,7 @@ void redlock__lease_start_acquire(struct redlock__lease *lease, int64_t wait_ms,
         lease->wait_until_ns = redlock__add(now_ns, redlock__ms_to_ns(wait_ms));
 }
 
-void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__grant *grant,
+void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__claim *grant,
                                   int64_t grant_timeout_ns, int64_t now_ns)
 {
     assert(lease->state == REDLOCK__LEASE_WAITING && lease->grant == NULL);
@@ -362,7 +362,7 @@ static void pause_or_give_up(struct redlock__lease *lease, int reason, uint64_t 
                              int64_t now_ns)
 {
     lease->last_reason = reason;
-    if (!redlock__pause_begin(lease, random, now_ns))
+    if (!redlock__backoff_begin(lease, random, now_ns))
         give_up_acquire(lease, reason);
 }
 
@@ -434,7 +434,7 @@ static void attempt_over(struct redlock__lease *lease, uint64_t *random, int64_t
 
 void redlock__lease_start_adopted(struct redlock__lease *lease, uint32_t counted)
 {
-    lease->state = REDLOCK__LEASE_ADOPTED;
+    lease->state = REDLOCK__LEASE_IMPORTED;
     lease->adopted = true;
     lease->result = REDLOCK_OK;
     lease->counted = counted;
@@ -462,7 +462,7 @@ void redlock__lease_lower(struct redlock__lease *lease, uint32_t drift_ppm, int6
 
 void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t counting, int64_t now_ns)
 {
-    assert(lease->state == REDLOCK__LEASE_HELD || lease->state == REDLOCK__LEASE_ADOPTED);
+    assert(lease->state == REDLOCK__LEASE_HELD || lease->state == REDLOCK__LEASE_IMPORTED);
     assert(lease->grant != NULL);
     lease->automatic = lease->op != REDLOCK__OP_EXTEND;
     lease->extend_ttl_ms = lease->automatic ? lease->ttl_ms : lease->wanted_ttl_ms;
@@ -494,7 +494,7 @@ static void extend_failed(struct redlock__lease *lease, int64_t now_ns)
     /* What was asked for in vain may be longer than what there is. */
     int64_t ttl_ms = redlock__min(lease->extend_ttl_ms, lease->ttl_ms);
 
-    lease->state = was_held ? REDLOCK__LEASE_HELD : REDLOCK__LEASE_ADOPTED;
+    lease->state = was_held ? REDLOCK__LEASE_HELD : REDLOCK__LEASE_IMPORTED;
     if (was_held)
         schedule_renewal(lease, now_ns, part_ns(lease, ttl_ms, 10));
     if (!lease->automatic) {
@@ -601,7 +601,7 @@ static void round_over(struct redlock__lease *lease, uint64_t *random, int64_t n
         break;
     case REDLOCK__LEASE_WAITING:
     case REDLOCK__LEASE_HELD:
-    case REDLOCK__LEASE_ADOPTED:
+    case REDLOCK__LEASE_IMPORTED:
     case REDLOCK__LEASE_LOST:
     case REDLOCK__LEASE_ENDED:
         break;
@@ -609,7 +609,7 @@ static void round_over(struct redlock__lease *lease, uint64_t *random, int64_t n
 }
 
 /* Also of a round that is over: what is left to settle is settled in the background. */
-static void note_number(struct redlock__lease *lease, const struct redlock__lease_news *news)
+static void note_number(struct redlock__lease *lease, const struct redlock__lease_vote *news)
 {
     if (news->command != REDLOCK__CMD_SETTLE && news->command != REDLOCK__CMD_GRANT)
         return;
@@ -632,7 +632,7 @@ static void note_number(struct redlock__lease *lease, const struct redlock__leas
 /* Count the grants of the acquire that are read within the node timeout, even after the verdict.
  * The clock is checked here because a paused process reads replies before it sees their timeouts.
  */
-static void note_acquire_reply(struct redlock__lease *lease, const struct redlock__lease_news *news,
+static void note_acquire_reply(struct redlock__lease *lease, const struct redlock__lease_vote *news,
                                int64_t now_ns)
 {
     uint32_t nodes = news->nodes & lease->awaited;
@@ -648,7 +648,7 @@ static void note_acquire_reply(struct redlock__lease *lease, const struct redloc
     }
 }
 
-void redlock__lease_answer(struct redlock__lease *lease, const struct redlock__lease_news *news,
+void redlock__lease_answer(struct redlock__lease *lease, const struct redlock__lease_vote *news,
                            int64_t now_ns)
 {
     if (news->vote == REDLOCK_VOTE_OURS && lease->fenced)
@@ -754,7 +754,7 @@ int64_t redlock__lease_next_deadline(const struct redlock__lease *lease)
         return hold_end(lease);
     case REDLOCK__LEASE_LOST:
         return lease->grant != NULL ? lease->promised_ns : REDLOCK__NEVER;
-    case REDLOCK__LEASE_ADOPTED:
+    case REDLOCK__LEASE_IMPORTED:
     case REDLOCK__LEASE_RELEASING:
     case REDLOCK__LEASE_ENDED:
         break;

@@ -39,7 +39,7 @@ enum redlock__lease_state {
     REDLOCK__LEASE_WAITING,   /* for its turn, its retry time, or connections */
     REDLOCK__LEASE_ACQUIRING, /* a SET round is open */
     REDLOCK__LEASE_HELD,
-    REDLOCK__LEASE_ADOPTED,   /* validity unknown, so 0 */
+    REDLOCK__LEASE_IMPORTED,  /* validity unknown, so 0 */
     REDLOCK__LEASE_RENEWING,  /* an extend round is open; held as before, or adopted */
     REDLOCK__LEASE_RELEASING, /* a release round is open */
     REDLOCK__LEASE_LOST,      /* was held, isn't any more */
@@ -96,8 +96,8 @@ struct redlock__lease {
     struct redlock__timer pace;        /* the engine's: its renewal waits for others */
     struct redlock__lease *next_event; /* in the engine's event list */
     struct redlock__lease *next_work;  /* in the engine's work list */
-    struct redlock__name *name;
-    struct redlock__grant *grant; /* NULL between attempts and after the end */
+    struct redlock__key *name;
+    struct redlock__claim *grant; /* NULL between attempts and after the end */
     const uint32_t *node_ppm;     /* drift allowance of each node; owned by the engine */
     uint32_t *adopted_runs;       /* each node's run according to the token; NULL unless adopted */
     void *user;                   /* the facade's handle */
@@ -194,7 +194,7 @@ void redlock__lease_start_detach(struct redlock__lease *lease);
  * The engine is about to send to some primaries, and reports every one it can't send to
  * with redlock__lease_answer(): DOWN. now_ns was read before anything is queued.
  */
-void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__grant *grant,
+void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__claim *grant,
                                   int64_t grant_timeout_ns, int64_t now_ns);
 /* The second round of a fenced attempt. */
 void redlock__lease_begin_settle(struct redlock__lease *lease);
@@ -207,7 +207,7 @@ void redlock__lease_begin_release(struct redlock__lease *lease, int64_t now_ns);
 
 /* News of a request, the same of some primaries: an answer, a missed deadline (SILENT), a lost
  * connection (DOWN). */
-struct redlock__lease_news {
+struct redlock__lease_vote {
     uint32_t nodes;                /* whose; just one to GRANT and SETTLE */
     enum redlock__command command; /* SET, GRANT, SETTLE, EXTEND or RELEASE */
     uint32_t round_no;
@@ -216,7 +216,7 @@ struct redlock__lease_news {
     const char *text;
     uint64_t *random; /* random.h: taken from if this ends an attempt */
 };
-void redlock__lease_answer(struct redlock__lease *lease, const struct redlock__lease_news *news,
+void redlock__lease_answer(struct redlock__lease *lease, const struct redlock__lease_vote *news,
                            int64_t now_ns);
 
 /* A primary's clock jumped forward by step_ns (or ran that much faster than was allowed for)

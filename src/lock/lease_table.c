@@ -10,7 +10,7 @@ void redlock__lease_table_destroy(struct redlock__lease_table *leases)
 
     for (uint32_t k = 0; (lease = redlock__lease_table_at(leases, k)) != NULL; k++)
         redlock__lease_free(lease);
-    redlock__names_free(&leases->names);
+    redlock__key_table_destroy(&leases->names);
     redlock__timers_destroy(&leases->timers);
 }
 
@@ -27,7 +27,7 @@ int redlock__lease_table_add(struct redlock__lease_table *leases, const void *ke
     lease = redlock__lease_new(node_count, config, node_ppm);
     if (lease == NULL)
         return REDLOCK_ERR_MEMORY;
-    lease->name = redlock__name_ref(&leases->names, key, key_len);
+    lease->name = redlock__key_ref(&leases->names, key, key_len);
     if (lease->name == NULL) {
         redlock__lease_free(lease);
         return REDLOCK_ERR_MEMORY;

@@ -10,7 +10,7 @@
 
 struct redlock__lease_table {
     struct redlock__timers timers; /* of all leases */
-    struct redlock__names names;
+    struct redlock__key_table names;
     uint32_t count;
     uint32_t max_locks;
     struct redlock__lease *events_head;

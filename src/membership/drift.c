@@ -9,9 +9,9 @@
 
 static const int64_t window_ns = REDLOCK__CLOCK_WINDOW_MS * REDLOCK__MS;
 
-void redlock__clock_reset(struct redlock__clock *clock)
+void redlock__drift_reset(struct redlock__drift *clock)
 {
-    *clock = (struct redlock__clock){0};
+    *clock = (struct redlock__drift){0};
 }
 
 /* What a rate of REDLOCK__CLOCK_MAX_PPM moves between two samples, at most. */
@@ -36,7 +36,7 @@ static int32_t ppm_of(int64_t moved_ns, int64_t over_ns, bool up)
 
 /* The offsets hold at some moment of their samples, which may be as far apart as the outer ends
  * or as near as the inner ones: whatever makes the interval wider is taken. */
-static void rate(struct redlock__clock *clock, const struct redlock__offset *from,
+static void rate(struct redlock__drift *clock, const struct redlock__offset *from,
                  const struct redlock__offset *to)
 {
     int64_t longest = to->read_ns - from->asked_ns, shortest = to->asked_ns - from->read_ns;
@@ -49,13 +49,13 @@ static void rate(struct redlock__clock *clock, const struct redlock__offset *fro
     clock->rated = true;
 }
 
-static void restart(struct redlock__clock *clock, const struct redlock__offset *offset)
+static void restart(struct redlock__drift *clock, const struct redlock__offset *offset)
 {
     clock->older = clock->newer = *offset;
     clock->rated = false;
 }
 
-static void measure(struct redlock__clock *clock, const struct redlock__offset *offset)
+static void measure(struct redlock__drift *clock, const struct redlock__offset *offset)
 {
     if (offset->asked_ns - clock->older.read_ns >= window_ns)
         rate(clock, &clock->older, offset);
@@ -65,7 +65,7 @@ static void measure(struct redlock__clock *clock, const struct redlock__offset *
     }
 }
 
-bool redlock__clock_sample(struct redlock__clock *clock, const struct redlock__sample *sample)
+bool redlock__drift_add_sample(struct redlock__drift *clock, const struct redlock__sample *sample)
 {
     struct redlock__offset now = {.least_ns = sample->server_us * 1000 - sample->read_ns,
                                   .most_ns = sample->server_us * 1000 + 1000 - sample->asked_ns,
@@ -89,7 +89,7 @@ bool redlock__clock_sample(struct redlock__clock *clock, const struct redlock__s
     return stepped;
 }
 
-uint32_t redlock__clock_proven_ppm(const struct redlock__clock *clock)
+uint32_t redlock__drift_proven_ppm(const struct redlock__drift *clock)
 {
     return clock->rated && clock->slowest_ppm > 0 ? (uint32_t)clock->slowest_ppm : 0;
 }

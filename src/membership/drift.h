@@ -25,7 +25,7 @@ struct redlock__offset {
     int64_t asked_ns, read_ns;
 };
 
-struct redlock__clock {
+struct redlock__drift {
     uint32_t samples; /* saturates; 0: never measured */
     struct redlock__offset last;
     struct redlock__offset older, newer; /* where two overlapping windows begin */
@@ -35,12 +35,12 @@ struct redlock__clock {
 };
 
 /* Forgets everything: another server process. */
-void redlock__clock_reset(struct redlock__clock *clock);
+void redlock__drift_reset(struct redlock__drift *clock);
 
 /* True if the clock was stepped since the last sample: see step_*. */
-bool redlock__clock_sample(struct redlock__clock *clock, const struct redlock__sample *sample);
+bool redlock__drift_add_sample(struct redlock__drift *clock, const struct redlock__sample *sample);
 
 /* How much faster than ours it is proven to run; 0 if nothing is proven. */
-uint32_t redlock__clock_proven_ppm(const struct redlock__clock *clock);
+uint32_t redlock__drift_proven_ppm(const struct redlock__drift *clock);
 
 #endif

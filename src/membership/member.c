@@ -34,7 +34,7 @@ static void begin_anew(struct redlock__member *member, int64_t now_ns)
 /* A primary that was a replica for a while keeps its run id, and has the other's data: its
  * second_repl_offset is another one from then on. -1 is none: it was no replica, or has had none of
  * its own for repl-backlog-ttl since. By then what it forgot is over. */
-static bool has_others_data(const struct redlock__facts *facts, int64_t second_offset)
+static bool has_others_data(const struct redlock__server_info *facts, int64_t second_offset)
 {
     return facts->second_offset != -1 && facts->second_offset != second_offset;
 }
@@ -51,7 +51,7 @@ bool redlock__member_is_marked(const struct redlock__member *member)
  * lost when it restarts; so replicas seen earlier count as well, and the marker keeps that. */
 bool redlock__member_is_durable(const struct redlock__member *member)
 {
-    const struct redlock__facts *facts = &member->facts;
+    const struct redlock__server_info *facts = &member->facts;
 
     return (!member->parsed || member->marker.durable) && facts->given[REDLOCK__FACT_SETTINGS] &&
            facts->durable && facts->given[REDLOCK__FACT_REPLICATION] && !facts->replica &&
@@ -65,14 +65,14 @@ bool redlock__member_is_lapsed(const struct redlock__member *member)
 }
 
 bool redlock__member_kept_data(const struct redlock__member *member,
-                               const struct redlock__fleet *fleet)
+                               const struct redlock__membership *fleet)
 {
     return fleet->strict ? member->waived : member->started_durable;
 }
 
 bool redlock__member_is_young(const struct redlock__member *member, int64_t ttl_ms, int64_t now_ns)
 {
-    const struct redlock__facts *facts = &member->facts;
+    const struct redlock__server_info *facts = &member->facts;
 
     if (!facts->given[REDLOCK__FACT_SERVER] || facts->uptime_s < 0)
         return false;
@@ -82,7 +82,7 @@ bool redlock__member_is_young(const struct redlock__member *member, int64_t ttl_
 static void take_marker(struct redlock__member *member)
 {
     member->parsed = member->facts.given[REDLOCK__FACT_MARKER] && member->facts.marked &&
-                     redlock__marker_parse(member->facts.marker_text, &member->marker);
+                     redlock__record_parse(member->facts.marker_text, &member->marker);
     if (!redlock__member_is_marked(member))
         return;
     member->seen[0] = '\0'; /* that key went when the marker was written */
@@ -92,14 +92,14 @@ static void take_marker(struct redlock__member *member)
 static void take_base(struct redlock__member *member)
 {
     member->based = member->facts.given[REDLOCK__FACT_FLOOR] &&
-                    redlock__base_parse(member->facts.base_text, &member->base);
+                    redlock__epoch_parse(member->facts.base_text, &member->base);
 }
 
 /* True if it is, or since `before` was, another server's replica: its data were exchanged. */
-static bool take_replication(struct redlock__member *member, const struct redlock__facts *before,
-                             int64_t now_ns)
+static bool take_replication(struct redlock__member *member,
+                             const struct redlock__server_info *before, int64_t now_ns)
 {
-    const struct redlock__facts *facts = &member->facts;
+    const struct redlock__server_info *facts = &member->facts;
 
     if (!facts->given[REDLOCK__FACT_REPLICATION])
         return false;
@@ -118,7 +118,7 @@ static bool take_replication(struct redlock__member *member, const struct redloc
  * exchanged as well. */
 static bool lost_marker(struct redlock__member *member, const char *before, int64_t now_ns)
 {
-    const struct redlock__facts *facts = &member->facts;
+    const struct redlock__server_info *facts = &member->facts;
 
     if (!facts->given[REDLOCK__FACT_MARKER] || strcmp(before, facts->marker_text) == 0 ||
         redlock__member_is_marked(member))
@@ -128,12 +128,12 @@ static bool lost_marker(struct redlock__member *member, const char *before, int6
     return true;
 }
 
-bool redlock__member_greeted(struct redlock__member *member, const struct redlock__facts *facts,
-                             int64_t now_ns)
+bool redlock__member_greeted(struct redlock__member *member,
+                             const struct redlock__server_info *facts, int64_t now_ns)
 {
     bool another = strcmp(member->facts.run_id, facts->run_id) != 0;
     bool again = member->greeted;
-    struct redlock__facts before = member->facts;
+    struct redlock__server_info before = member->facts;
     bool remembered = redlock__member_remembers(member);
     bool was_volatile = before.given[REDLOCK__FACT_SETTINGS] && !before.durable;
     bool exchanged;
@@ -153,7 +153,7 @@ bool redlock__member_greeted(struct redlock__member *member, const struct redloc
         member->waived = member->started_durable && member->parsed;
         /* Keys that survive a restart are affected by a clock jump during it. */
         if (!member->started_durable) {
-            redlock__clock_reset(&member->clock);
+            redlock__drift_reset(&member->clock);
             redlock__member_unbar(member);
         }
         begin_anew(member, now_ns);
@@ -174,7 +174,7 @@ static bool is_same_key(const char *a, const char *b)
 /* The primary's own key for this run: gone or another one means that it was flushed. */
 static bool take_seen(struct redlock__member *member, int64_t now_ns)
 {
-    const struct redlock__facts *facts = &member->facts;
+    const struct redlock__server_info *facts = &member->facts;
     int64_t age_ns = redlock__max(facts->seen_age_us, 0);
 
     bool flushed = member->seen[0] != '\0' && !is_same_key(member->seen, facts->seen);
@@ -196,12 +196,12 @@ static bool take_seen(struct redlock__member *member, int64_t now_ns)
 }
 
 static bool take_in(struct redlock__member *member, enum redlock__command command,
-                    const struct redlock__facts *facts, int64_t now_ns)
+                    const struct redlock__server_info *facts, int64_t now_ns)
 {
-    struct redlock__facts before = member->facts;
+    struct redlock__server_info before = member->facts;
 
     member->facts = *facts;
-    switch (redlock__fact_of(command)) {
+    switch (redlock__info_kind_of(command)) {
     case REDLOCK__FACT_MARKER:
         take_marker(member);
         if (facts->refusal[REDLOCK__FACT_SEEN][0] != '\0') /* the marker is all there is */
@@ -225,7 +225,7 @@ static bool take_in(struct redlock__member *member, enum redlock__command comman
 }
 
 bool redlock__member_told(struct redlock__member *member, enum redlock__command command,
-                          const struct redlock__facts *facts, int64_t now_ns)
+                          const struct redlock__server_info *facts, int64_t now_ns)
 {
     bool remembered = redlock__member_remembers(member), forgot;
 
@@ -253,10 +253,10 @@ void redlock__member_unbar(struct redlock__member *member)
 
 /* ---- standing ----------------------------------------------------------- */
 
-__attribute__((format(printf, 4, 5))) static struct redlock__standing
+__attribute__((format(printf, 4, 5))) static struct redlock__eligibility
 stand(redlock_eligibility kind, bool counts, int64_t counts_at_ns, const char *format, ...)
 {
-    struct redlock__standing standing = {
+    struct redlock__eligibility standing = {
         .kind = kind, .counts = counts, .counts_at_ns = counts_at_ns};
     va_list arguments;
 
@@ -275,7 +275,7 @@ static int64_t seconds(int64_t ns)
 /* When it will count in a fleet with markers, if its evidence doesn't break. The primary's own key
  * is a second worse, since what it is compared with is what another process saw. */
 static int64_t probation_end(const struct redlock__member *member,
-                             const struct redlock__fleet *fleet)
+                             const struct redlock__membership *fleet)
 {
     int64_t end = redlock__add(member->watched_ns, fleet->guard_ns);
 
@@ -286,8 +286,8 @@ static int64_t probation_end(const struct redlock__member *member,
 }
 
 /* Describe a quarantine whose start cannot be stored on the node, so each client times its own. */
-static struct redlock__standing stand_untimed(const struct redlock__member *member, int64_t end_ns,
-                                              int64_t now_ns)
+static struct redlock__eligibility stand_untimed(const struct redlock__member *member,
+                                                 int64_t end_ns, int64_t now_ns)
 {
     const char *why = member->facts.refusal[REDLOCK__FACT_SEEN];
     char error[REDLOCK_TEXT_LEN];
@@ -299,8 +299,9 @@ static struct redlock__standing stand_untimed(const struct redlock__member *memb
 }
 
 /* Apply the restart rules of strict mode. */
-static struct redlock__standing check_quarantine(const struct redlock__member *member,
-                                                 const struct redlock__fleet *fleet, int64_t now_ns)
+static struct redlock__eligibility check_quarantine(const struct redlock__member *member,
+                                                    const struct redlock__membership *fleet,
+                                                    int64_t now_ns)
 {
     int64_t end_ns = probation_end(member, fleet);
 
@@ -336,10 +337,10 @@ static struct redlock__standing check_quarantine(const struct redlock__member *m
 }
 
 /* Decide on a node whose `fact` could not be read. Only strict mode needs it. */
-static struct redlock__standing stand_refused(const struct redlock__member *member,
-                                              const struct redlock__fleet *fleet,
-                                              enum redlock__fact fact, const char *right,
-                                              int64_t now_ns)
+static struct redlock__eligibility stand_refused(const struct redlock__member *member,
+                                                 const struct redlock__membership *fleet,
+                                                 enum redlock__info_kind fact, const char *right,
+                                                 int64_t now_ns)
 {
     char error[REDLOCK_TEXT_LEN];
 
@@ -351,10 +352,11 @@ static struct redlock__standing stand_refused(const struct redlock__member *memb
                  error);
 }
 
-static struct redlock__standing stand_stepped(const struct redlock__member *member,
-                                              const struct redlock__fleet *fleet, int64_t now_ns)
+static struct redlock__eligibility stand_stepped(const struct redlock__member *member,
+                                                 const struct redlock__membership *fleet,
+                                                 int64_t now_ns)
 {
-    const struct redlock__clock *clock = &member->clock;
+    const struct redlock__drift *clock = &member->clock;
     int64_t end_ns = redlock__add(member->barred_since_ns, fleet->guard_ns);
     int64_t middle_ms = (clock->step_least_ns / 2 + clock->step_most_ns / 2) / REDLOCK__MS;
 
@@ -365,11 +367,12 @@ static struct redlock__standing stand_stepped(const struct redlock__member *memb
 }
 
 /* Check the role, identity and settings of a node. Return true if they decide *standing. */
-static bool stand_apart(const struct redlock__member *member, const struct redlock__fleet *fleet,
-                        int64_t now_ns, struct redlock__standing *standing)
+static bool stand_apart(const struct redlock__member *member,
+                        const struct redlock__membership *fleet, int64_t now_ns,
+                        struct redlock__eligibility *standing)
 {
-    const struct redlock__facts *facts = &member->facts;
-    const char *cluster_error = redlock__facts_cluster_error(facts);
+    const struct redlock__server_info *facts = &member->facts;
+    const char *cluster_error = redlock__server_info_cluster_error(facts);
 
     if (!member->greeted)
         *standing = stand(REDLOCK_ELIGIBILITY_UNKNOWN, false, REDLOCK__NEVER, "not connected yet");
@@ -416,11 +419,11 @@ static bool stand_apart(const struct redlock__member *member, const struct redlo
     return true;
 }
 
-struct redlock__standing redlock__member_standing(const struct redlock__member *member,
-                                                  const struct redlock__fleet *fleet,
-                                                  int64_t now_ns)
+struct redlock__eligibility redlock__member_standing(const struct redlock__member *member,
+                                                     const struct redlock__membership *fleet,
+                                                     int64_t now_ns)
 {
-    struct redlock__standing standing;
+    struct redlock__eligibility standing;
 
     if (stand_apart(member, fleet, now_ns, &standing))
         return standing;
@@ -433,9 +436,9 @@ struct redlock__standing redlock__member_standing(const struct redlock__member *
 }
 
 bool redlock__member_on_probation(const struct redlock__member *member,
-                                  const struct redlock__fleet *fleet, int64_t now_ns)
+                                  const struct redlock__membership *fleet, int64_t now_ns)
 {
-    struct redlock__standing standing;
+    struct redlock__eligibility standing;
 
     if (!fleet->strict || member->waived || redlock__member_is_marked(member) ||
         stand_apart(member, fleet, now_ns, &standing))
@@ -445,8 +448,8 @@ bool redlock__member_on_probation(const struct redlock__member *member,
 }
 
 bool redlock__member_wants_mark(const struct redlock__member *member,
-                                const struct redlock__fleet *fleet, int64_t now_ns,
-                                struct redlock__marker *marker)
+                                const struct redlock__membership *fleet, int64_t now_ns,
+                                struct redlock__record *marker)
 {
     bool demote = member->parsed && member->marker.durable &&
                   (member->replicas_seen ||
@@ -475,7 +478,7 @@ bool redlock__member_remembers(const struct redlock__member *member)
 
 /* The largest number known to those others that remember, if a quorum of them was asked since. */
 static bool recover_from(const struct redlock__member *members, uint32_t i,
-                         const struct redlock__fleet *fleet, uint32_t ready, int64_t *number)
+                         const struct redlock__membership *fleet, uint32_t ready, int64_t *number)
 {
     int64_t since_ns = redlock__max(members[i].counts_since_ns, members[i].forgot_ns);
     uint32_t heard = 0;
@@ -494,8 +497,8 @@ static bool recover_from(const struct redlock__member *members, uint32_t i,
 }
 
 bool redlock__member_wants_base(const struct redlock__member *members, uint32_t i,
-                                const struct redlock__fleet *fleet, uint32_t ready,
-                                struct redlock__base *base)
+                                const struct redlock__membership *fleet, uint32_t ready,
+                                struct redlock__epoch *base)
 {
     const struct redlock__member *member = &members[i];
 

@@ -22,7 +22,7 @@
 #include "redlock.h"
 
 /* What all members share. */
-struct redlock__fleet {
+struct redlock__membership {
     uint32_t n, drift_ppm;
     uint32_t asked_quorum;    /* 0: as marked, or a majority */
     int64_t asked_max_ttl_ms; /* 0 if the client states no maximum TTL */
@@ -31,7 +31,7 @@ struct redlock__fleet {
     /* Some member has, or had, a marker: fleet, n, quorum and max_ttl_ms that most of them share.
      */
     bool marked;
-    struct redlock__marker marker;
+    struct redlock__record marker;
     bool based; /* some member has, or had, a base of fencing numbers */
     uint32_t quorum;
 
@@ -42,7 +42,7 @@ struct redlock__fleet {
     int64_t guard_ns;        /* length of a quarantine; 0 in standard mode */
 };
 
-struct redlock__standing {
+struct redlock__eligibility {
     redlock_eligibility kind;
     bool counts;
     int64_t counts_at_ns; /* NEVER: not by waiting */
@@ -63,13 +63,13 @@ struct redlock__member {
     bool started_durable;         /* the settings say that this run kept the previous run's data */
     bool waived;                  /* the membership record confirms started_durable */
     bool parsed;                  /* there is a marker, and it is understood: see marker */
-    struct redlock__marker marker;
+    struct redlock__record marker;
     bool based; /* there is a base, and it is understood: see base */
-    struct redlock__base base;
-    int64_t counts_since_ns;     /* counted without a break; NEVER: doesn't */
-    int64_t forgot_ns;           /* when its numbers were last seen to be gone */
-    struct redlock__facts facts; /* the newest */
-    struct redlock__clock clock;
+    struct redlock__epoch base;
+    int64_t counts_since_ns;           /* counted without a break; NEVER: doesn't */
+    int64_t forgot_ns;                 /* when its numbers were last seen to be gone */
+    struct redlock__server_info facts; /* the newest */
+    struct redlock__drift clock;
     int64_t barred_since_ns; /* its clock was stepped then; NEVER: it counts */
     int64_t stepped_us;      /* the same on its clock, as that was after it; 0: it counts */
     const struct redlock__member *twin;
@@ -79,11 +79,11 @@ struct redlock__member {
 void redlock__member_init(struct redlock__member *member, uint32_t number, const char *address);
 
 /* A new connection is READY. True if what the primary granted before may be forgotten. */
-bool redlock__member_greeted(struct redlock__member *member, const struct redlock__facts *facts,
-                             int64_t now_ns);
+bool redlock__member_greeted(struct redlock__member *member,
+                             const struct redlock__server_info *facts, int64_t now_ns);
 /* An answer on this connection to a command that asks for a fact. True as above. */
 bool redlock__member_told(struct redlock__member *member, enum redlock__command command,
-                          const struct redlock__facts *facts, int64_t now_ns);
+                          const struct redlock__server_info *facts, int64_t now_ns);
 
 /* Its clock was stepped, or turned out not to have been. */
 void redlock__member_bar(struct redlock__member *member, int64_t now_ns);
@@ -95,7 +95,7 @@ bool redlock__member_is_durable(const struct redlock__member *member);
 
 /* Return true if the node is trusted to have kept its locks across its last restart. */
 bool redlock__member_kept_data(const struct redlock__member *member,
-                               const struct redlock__fleet *fleet);
+                               const struct redlock__membership *fleet);
 
 /* Return true if the node's uptime is known and shorter than ttl_ms. */
 bool redlock__member_is_young(const struct redlock__member *member, int64_t ttl_ms, int64_t now_ns);
@@ -107,17 +107,17 @@ bool redlock__member_is_lapsed(const struct redlock__member *member);
 /* Its marker names the run it is in, with the data it was written to. */
 bool redlock__member_is_marked(const struct redlock__member *member);
 
-struct redlock__standing redlock__member_standing(const struct redlock__member *member,
-                                                  const struct redlock__fleet *fleet,
-                                                  int64_t now_ns);
+struct redlock__eligibility redlock__member_standing(const struct redlock__member *member,
+                                                     const struct redlock__membership *fleet,
+                                                     int64_t now_ns);
 
 /* Return true if the node must be sampled to time its quarantine. Always false in standard mode. */
 bool redlock__member_on_probation(const struct redlock__member *member,
-                                  const struct redlock__fleet *fleet, int64_t now_ns);
+                                  const struct redlock__membership *fleet, int64_t now_ns);
 /* Its marker should say something else: see *marker. */
 bool redlock__member_wants_mark(const struct redlock__member *member,
-                                const struct redlock__fleet *fleet, int64_t now_ns,
-                                struct redlock__marker *marker);
+                                const struct redlock__membership *fleet, int64_t now_ns,
+                                struct redlock__record *marker);
 
 /* It has all numbers it ever gave, as far as this client knows: it may grant fenced locks. */
 bool redlock__member_remembers(const struct redlock__member *member);
@@ -128,24 +128,24 @@ bool redlock__member_remembers(const struct redlock__member *member);
  * asked after that. False: nothing to do, or not yet.
  */
 bool redlock__member_wants_base(const struct redlock__member *members, uint32_t i,
-                                const struct redlock__fleet *fleet, uint32_t ready,
-                                struct redlock__base *base);
+                                const struct redlock__membership *fleet, uint32_t ready,
+                                struct redlock__epoch *base);
 
 /* Everything the members have in common, or not: fleet's lower half, twins and misfits.
  * ready: mask of those connected. */
-void redlock__fleet_settle(struct redlock__fleet *fleet, struct redlock__member *members,
-                           uint32_t ready);
+void redlock__membership_update(struct redlock__membership *fleet, struct redlock__member *members,
+                                uint32_t ready);
 
 /* Return how long to keep trying to remove a key whose lifetime this client does not know. */
-int64_t redlock__fleet_cleanup_ms(const struct redlock__fleet *fleet);
+int64_t redlock__membership_cleanup_ms(const struct redlock__membership *fleet);
 
 /*
  * Of those whose clocks stepped forward in the last `recent_ns`: true if all that are connected and
  * measured did, at least a quorum, by the same amount within bounds. Then it is ours that stood
  * still, and no primary forgot anything early by its own doing.
  */
-bool redlock__fleet_stood_still(const struct redlock__fleet *fleet,
-                                const struct redlock__member *members, uint32_t ready,
-                                int64_t recent_ns, int64_t now_ns);
+bool redlock__membership_local_clock_stalled(const struct redlock__membership *fleet,
+                                             const struct redlock__member *members, uint32_t ready,
+                                             int64_t recent_ns, int64_t now_ns);
 
 #endif

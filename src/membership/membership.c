@@ -18,7 +18,7 @@ enum {
 };
 
 /* Compare two membership records. Their maximum TTLs may differ while a change is rolled out. */
-static bool agree(const struct redlock__marker *a, const struct redlock__marker *b)
+static bool agree(const struct redlock__record *a, const struct redlock__record *b)
 {
     return a->fleet == b->fleet && a->n == b->n && a->quorum == b->quorum;
 }
@@ -61,9 +61,10 @@ __attribute__((format(printf, 2, 3))) static void misfit(struct redlock__member 
 }
 
 /* Against what this client was told to use. */
-static void compare_with_options(const struct redlock__fleet *fleet, struct redlock__member *member)
+static void compare_with_options(const struct redlock__membership *fleet,
+                                 struct redlock__member *member)
 {
-    const struct redlock__marker *marker = &member->marker;
+    const struct redlock__record *marker = &member->marker;
 
     if (marker->n != fleet->n)
         misfit(member, "marked as one of %" PRIu32 " primaries, but this list has %" PRIu32,
@@ -79,7 +80,7 @@ static void compare_with_options(const struct redlock__fleet *fleet, struct redl
 static void compare_with_reference(struct redlock__member *member,
                                    const struct redlock__member *reference)
 {
-    const struct redlock__marker *ours = &reference->marker, *its = &member->marker;
+    const struct redlock__record *ours = &reference->marker, *its = &member->marker;
 
     if (its->fleet != ours->fleet)
         misfit(member, "of fleet %08" PRIx64 ", but %.48s is of fleet %08" PRIx64, its->fleet >> 32,
@@ -92,7 +93,7 @@ static void compare_with_reference(struct redlock__member *member,
                reference->address, ours->quorum);
 }
 
-static void find_misfits(struct redlock__fleet *fleet, struct redlock__member *members,
+static void find_misfits(struct redlock__membership *fleet, struct redlock__member *members,
                          const struct redlock__member *reference)
 {
     for (uint32_t i = 0; i < fleet->n; i++) {
@@ -110,7 +111,7 @@ static void find_misfits(struct redlock__fleet *fleet, struct redlock__member *m
 }
 
 /* One vote for one server: the first of those connected that say they are the same run. */
-static void find_twins(struct redlock__fleet *fleet, struct redlock__member *members,
+static void find_twins(struct redlock__membership *fleet, struct redlock__member *members,
                        uint32_t ready)
 {
     for (uint32_t i = 0; i < fleet->n; i++) {
@@ -125,7 +126,7 @@ static void find_twins(struct redlock__fleet *fleet, struct redlock__member *mem
 }
 
 /* Return the longest TTL plus drift plus 1 s. Other clients may allow for the default drift. */
-static int64_t quarantine_ms(const struct redlock__fleet *fleet)
+static int64_t quarantine_ms(const struct redlock__membership *fleet)
 {
     uint32_t ppm = fleet->drift_ppm > DEFAULT_DRIFT_PPM ? fleet->drift_ppm : DEFAULT_DRIFT_PPM;
     int64_t ttl_ms = fleet->longest_ttl_ms;
@@ -133,7 +134,7 @@ static int64_t quarantine_ms(const struct redlock__fleet *fleet)
     return redlock__add(redlock__add(ttl_ms, redlock__drift_ms(ttl_ms, ppm)), 1000);
 }
 
-static void include_record(struct redlock__fleet *fleet, const struct redlock__marker *record)
+static void include_record(struct redlock__membership *fleet, const struct redlock__record *record)
 {
     int64_t longest_ms = redlock__max(record->max_ttl_ms, record->previous_max_ttl_ms);
 
@@ -142,7 +143,7 @@ static void include_record(struct redlock__fleet *fleet, const struct redlock__m
 }
 
 /* Derive the mode, the TTL limit and the quarantine from every stated maximum TTL. */
-static void choose_mode(struct redlock__fleet *fleet, const struct redlock__member *members)
+static void choose_mode(struct redlock__membership *fleet, const struct redlock__member *members)
 {
     fleet->max_ttl_ms = REDLOCK_MAX_TTL_MS;
     fleet->recorded_ttl_ms = 0;
@@ -158,13 +159,13 @@ static void choose_mode(struct redlock__fleet *fleet, const struct redlock__memb
     fleet->guard_ns = fleet->strict ? redlock__ms_to_ns(quarantine_ms(fleet)) : 0;
 }
 
-int64_t redlock__fleet_cleanup_ms(const struct redlock__fleet *fleet)
+int64_t redlock__membership_cleanup_ms(const struct redlock__membership *fleet)
 {
     return fleet->strict ? fleet->longest_ttl_ms : STANDARD_CLEANUP_MS;
 }
 
-void redlock__fleet_settle(struct redlock__fleet *fleet, struct redlock__member *members,
-                           uint32_t ready)
+void redlock__membership_update(struct redlock__membership *fleet, struct redlock__member *members,
+                                uint32_t ready)
 {
     const struct redlock__member *reference = find_reference(members, fleet->n);
 
@@ -185,15 +186,15 @@ void redlock__fleet_settle(struct redlock__fleet *fleet, struct redlock__member 
     choose_mode(fleet, members);
 }
 
-bool redlock__fleet_stood_still(const struct redlock__fleet *fleet,
-                                const struct redlock__member *members, uint32_t ready,
-                                int64_t recent_ns, int64_t now_ns)
+bool redlock__membership_local_clock_stalled(const struct redlock__membership *fleet,
+                                             const struct redlock__member *members, uint32_t ready,
+                                             int64_t recent_ns, int64_t now_ns)
 {
     int64_t least = INT64_MIN, most = INT64_MAX;
     uint32_t stepped = 0;
 
     for (uint32_t i = 0; i < fleet->n; i++) {
-        const struct redlock__clock *clock = &members[i].clock;
+        const struct redlock__drift *clock = &members[i].clock;
 
         if ((ready >> i & 1) == 0 || clock->samples < 2)
             continue;

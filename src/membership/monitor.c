@@ -26,7 +26,8 @@ enum {
     RECENT_MS = 5000,    /* steps this far apart may be one stop of our own clock */
 };
 
-bool redlock__monitor_init(struct redlock__monitor *monitor, const struct redlock__fleet *settings)
+bool redlock__monitor_init(struct redlock__monitor *monitor,
+                           const struct redlock__membership *settings)
 {
     monitor->fleet = *settings;
     monitor->sample_ns = monitor->standing_ns = REDLOCK__NEVER;
@@ -36,10 +37,10 @@ bool redlock__monitor_init(struct redlock__monitor *monitor, const struct redloc
         return false;
     for (uint32_t i = 0; i < monitor->conns->n; i++) {
         redlock__member_init(&monitor->members[i], i + 1,
-                             redlock__node_address(monitor->conns->nodes[i]));
+                             redlock__conn_address(monitor->conns->nodes[i]));
         monitor->node_ppm[i] = settings->drift_ppm;
     }
-    redlock__fleet_settle(&monitor->fleet, monitor->members, 0);
+    redlock__membership_update(&monitor->fleet, monitor->members, 0);
     return true;
 }
 
@@ -61,7 +62,7 @@ static bool ask(struct redlock__monitor *monitor, uint32_t i, enum redlock__comm
     struct redlock__tag tag = {.command = command};
     int64_t deadline_ns =
         redlock__conn_set_node_deadline(monitor->conns, monitor->fleet.max_ttl_ms, now_ns);
-    bool sent = bytes->len != 0 && redlock__node_supports(monitor->conns->nodes[i], command) &&
+    bool sent = bytes->len != 0 && redlock__conn_supports(monitor->conns->nodes[i], command) &&
                 redlock__conn_set_request(monitor->conns, i, &tag, bytes, deadline_ns, now_ns);
 
     redlock__bytes_free(bytes);
@@ -93,7 +94,7 @@ static bool request_info(struct redlock__monitor *monitor, uint32_t i,
 }
 
 /* Return true if the last attempt to read `fact` failed and another attempt may succeed. */
-static bool should_retry(const struct redlock__facts *facts, enum redlock__fact fact)
+static bool should_retry(const struct redlock__server_info *facts, enum redlock__info_kind fact)
 {
     return !facts->given[fact] && !redlock__error_is_permanent(facts->refusal[fact]);
 }
@@ -132,13 +133,13 @@ static void sample(struct redlock__monitor *monitor, uint32_t forced, int64_t no
 }
 
 bool redlock__monitor_mark(struct redlock__monitor *monitor, uint32_t i,
-                           const struct redlock__marker *marker, const char *seen, int64_t now_ns)
+                           const struct redlock__record *marker, const char *seen, int64_t now_ns)
 {
-    const struct redlock__facts *facts = &monitor->members[i].facts;
-    char text[REDLOCK__MARKER_LEN];
+    const struct redlock__server_info *facts = &monitor->members[i].facts;
+    char text[REDLOCK__RECORD_LEN];
     struct redlock__bytes bytes;
 
-    redlock__marker_format(marker, text);
+    redlock__record_format(marker, text);
     if (!ask(monitor, i, REDLOCK__CMD_MARK,
              redlock__encode_mark(&bytes, facts->run_id, facts->marker_text, seen, text), now_ns))
         return false;
@@ -162,7 +163,7 @@ static void forget(struct redlock__monitor *monitor, uint32_t i, int64_t now_ns)
         return;
     for (uint32_t k = 0; (lease = redlock__lease_table_at(monitor->leases, k)) != NULL; k++) {
         if (lease->grant != NULL)
-            redlock__grant_forgotten(lease->grant, i);
+            redlock__claim_forgotten(lease->grant, i);
         redlock__lease_forgotten(lease, i, &monitor->leases->random, now_ns);
         redlock__lease_table_schedule(monitor->leases, lease);
     }
@@ -181,7 +182,7 @@ static void shorten(struct redlock__monitor *monitor, uint32_t i, int64_t by_ns,
 /* A primary is proven to run faster than what was allowed for. */
 static void allow(struct redlock__monitor *monitor, uint32_t i, int64_t now_ns)
 {
-    uint32_t ppm = redlock__clock_proven_ppm(&monitor->members[i].clock);
+    uint32_t ppm = redlock__drift_proven_ppm(&monitor->members[i].clock);
     uint32_t was = monitor->node_ppm[i];
     struct redlock__lease *lease;
 
@@ -203,9 +204,9 @@ static void excuse(struct redlock__monitor *monitor, int64_t now_ns)
 {
     int64_t recent_ns = redlock__ms_to_ns(RECENT_MS);
 
-    if (monitor->times_owed != 0 ||
-        !redlock__fleet_stood_still(&monitor->fleet, monitor->members,
-                                    redlock__conn_set_ready(monitor->conns), recent_ns, now_ns))
+    if (monitor->times_owed != 0 || !redlock__membership_local_clock_stalled(
+                                        &monitor->fleet, monitor->members,
+                                        redlock__conn_set_ready(monitor->conns), recent_ns, now_ns))
         return;
     for (uint32_t i = 0; i < monitor->conns->n; i++)
         if (now_ns - monitor->members[i].barred_since_ns <= recent_ns)
@@ -216,7 +217,7 @@ static void take_sample(struct redlock__monitor *monitor, uint32_t i, int64_t no
 {
     struct redlock__member *member = &monitor->members[i];
 
-    if (redlock__clock_sample(&member->clock, &member->facts.sample)) {
+    if (redlock__drift_add_sample(&member->clock, &member->facts.sample)) {
         if (member->clock.step_least_ns > 0) {
             redlock__member_bar(member, now_ns);
             ask_since_when(monitor, i, now_ns); /* its key seems older than it is, to everybody */
@@ -237,7 +238,7 @@ bool redlock__monitor_remembers(const struct redlock__monitor *monitor, uint32_t
 const char *redlock__monitor_oblivion(const struct redlock__monitor *monitor, uint32_t i,
                                       char text[REDLOCK_TEXT_LEN])
 {
-    const struct redlock__facts *facts = &monitor->members[i].facts;
+    const struct redlock__server_info *facts = &monitor->members[i].facts;
     uint32_t knowing = 0;
 
     if (!monitor->fleet.marked)
@@ -293,13 +294,13 @@ void redlock__monitor_read_clock(struct redlock__monitor *monitor, uint32_t i, i
 }
 
 bool redlock__monitor_base(struct redlock__monitor *monitor, uint32_t i,
-                           const struct redlock__base *base, int64_t now_ns)
+                           const struct redlock__epoch *base, int64_t now_ns)
 {
-    const struct redlock__facts *facts = &monitor->members[i].facts;
-    char text[REDLOCK__BASE_LEN];
+    const struct redlock__server_info *facts = &monitor->members[i].facts;
+    char text[REDLOCK__EPOCH_LEN];
     struct redlock__bytes bytes;
 
-    redlock__base_format(base, text);
+    redlock__epoch_format(base, text);
     if (!ask(monitor, i, REDLOCK__CMD_RECOVER,
              redlock__encode_recover(&bytes, facts->base_text, text, base->number,
                                      facts->marker_text),
@@ -316,7 +317,7 @@ static bool rebase(struct redlock__monitor *monitor, uint32_t ready, int64_t now
 
     for (uint32_t i = 0; i < monitor->conns->n; i++) {
         const struct redlock__member *member = &monitor->members[i];
-        struct redlock__base base;
+        struct redlock__epoch base;
 
         if ((ready & bit_of(i)) == 0 || member->counts_since_ns == REDLOCK__NEVER ||
             (monitor->bases_owed & bit_of(i)) != 0 || !monitor->fleet.based ||
@@ -351,9 +352,9 @@ static bool needs_samples(const struct redlock__monitor *monitor, uint32_t i, in
 }
 
 static void note_standing(struct redlock__monitor *monitor, uint32_t i,
-                          const struct redlock__standing *is, bool ready)
+                          const struct redlock__eligibility *is, bool ready)
 {
-    struct redlock__standing *was = &monitor->standings[i];
+    struct redlock__eligibility *was = &monitor->standings[i];
     bool changed = was->kind != is->kind;
 
     *was = *is;
@@ -367,7 +368,7 @@ static void note_standing(struct redlock__monitor *monitor, uint32_t i,
 
 /* A standing that changes by time alone; or with an answer that is due, and there is one a second.
  */
-static void note_time(struct redlock__monitor *monitor, const struct redlock__standing *standing,
+static void note_time(struct redlock__monitor *monitor, const struct redlock__eligibility *standing,
                       int64_t now_ns)
 {
     int64_t then_ns = standing->counts_at_ns;
@@ -398,7 +399,7 @@ static void drop_votes(struct redlock__monitor *monitor, uint32_t of, int64_t no
 static void remark(struct redlock__monitor *monitor, uint32_t i, int64_t now_ns)
 {
     struct redlock__member *member = &monitor->members[i];
-    struct redlock__marker marker;
+    struct redlock__record marker;
 
     if ((monitor->marks_owed & bit_of(i)) != 0 || now_ns < monitor->mark_ns[i] ||
         !redlock__member_wants_mark(member, &monitor->fleet, now_ns, &marker))
@@ -446,12 +447,12 @@ void redlock__monitor_settle(struct redlock__monitor *monitor, int64_t now_ns)
     uint32_t demoted = 0;
     bool was_strict = monitor->fleet.strict, sampling = false, oblivion;
 
-    redlock__fleet_settle(&monitor->fleet, monitor->members, ready);
+    redlock__membership_update(&monitor->fleet, monitor->members, ready);
     warn_about_missing_max_ttl(monitor);
     monitor->standing_ns = REDLOCK__NEVER;
     for (uint32_t i = 0; i < monitor->conns->n; i++) {
         struct redlock__member *member = &monitor->members[i];
-        struct redlock__standing standing =
+        struct redlock__eligibility standing =
             redlock__member_standing(member, &monitor->fleet, now_ns);
         bool is_ready = (ready & bit_of(i)) != 0;
 
@@ -493,7 +494,7 @@ void redlock__monitor_settle(struct redlock__monitor *monitor, int64_t now_ns)
 void redlock__monitor_greeted(struct redlock__monitor *monitor, uint32_t i, int64_t now_ns)
 {
     struct redlock__member *member = &monitor->members[i];
-    const struct redlock__facts *facts = redlock__node_facts(monitor->conns->nodes[i]);
+    const struct redlock__server_info *facts = redlock__conn_server_info(monitor->conns->nodes[i]);
 
     monitor->probes[i] = 0;
     monitor->times_owed &= ~bit_of(i);
@@ -511,11 +512,11 @@ void redlock__monitor_greeted(struct redlock__monitor *monitor, uint32_t i, int6
 }
 
 void redlock__monitor_news(struct redlock__monitor *monitor, uint32_t i,
-                           const struct redlock__node_event *event, int64_t now_ns)
+                           const struct redlock__conn_event *event, int64_t now_ns)
 {
     struct redlock__member *member = &monitor->members[i];
     enum redlock__command command = event->tag.command;
-    const struct redlock__facts *facts = redlock__node_facts(monitor->conns->nodes[i]);
+    const struct redlock__server_info *facts = redlock__conn_server_info(monitor->conns->nodes[i]);
 
     if (command == REDLOCK__CMD_TIME)
         monitor->times_owed &= ~bit_of(i);
@@ -539,7 +540,7 @@ void redlock__monitor_news(struct redlock__monitor *monitor, uint32_t i,
     if (command == REDLOCK__CMD_TIME && facts->given[REDLOCK__FACT_CLOCK])
         take_sample(monitor, i, now_ns);
     redlock__monitor_settle(monitor, now_ns);
-    if (command == REDLOCK__CMD_SEEN || redlock__fact_of(command) == REDLOCK__FACT_FLOOR)
+    if (command == REDLOCK__CMD_SEEN || redlock__info_kind_of(command) == REDLOCK__FACT_FLOOR)
         redlock__lease_table_schedule_waiting(monitor->leases);
 }
 
@@ -606,7 +607,7 @@ static int64_t middle_us(int64_t least_ns, int64_t most_ns)
     return (least_ns / 2 + most_ns / 2) / 1000;
 }
 
-static void describe_clock(const struct redlock__clock *clock, redlock_node_health *health,
+static void describe_clock(const struct redlock__drift *clock, redlock_node_health *health,
                            int64_t now_ns)
 {
     health->offset_bound_us = health->rate_bound_ppm = -1;
@@ -629,8 +630,9 @@ void redlock__monitor_describe_node(const struct redlock__monitor *monitor, uint
                                     redlock_node_health *health, int64_t now_ns)
 {
     const struct redlock__member *member = &monitor->members[i];
-    const struct redlock__facts *facts = &member->facts;
-    struct redlock__standing standing = redlock__member_standing(member, &monitor->fleet, now_ns);
+    const struct redlock__server_info *facts = &member->facts;
+    struct redlock__eligibility standing =
+        redlock__member_standing(member, &monitor->fleet, now_ns);
 
     memset(health, 0, sizeof *health);
     health->eligibility = standing.kind;
@@ -669,18 +671,18 @@ void redlock__monitor_reconnect_for_quorum(struct redlock__monitor *monitor, uin
 bool redlock__monitor_handshakes_done(const struct redlock__monitor *monitor, int64_t now_ns)
 {
     for (uint32_t i = 0; i < monitor->conns->n; i++) {
-        switch (redlock__node_phase(monitor->conns->nodes[i])) {
-        case REDLOCK__NODE_PHASE_READY:
+        switch (redlock__conn_phase(monitor->conns->nodes[i])) {
+        case REDLOCK__CONN_READY:
             if (monitor->members[i].seen_owed)
                 return false;
             break;
-        case REDLOCK__NODE_PHASE_DOWN:
+        case REDLOCK__CONN_DOWN:
             /* Wait only for a reconnect that is due, not for the old socket to be closed. */
-            if (redlock__node_retry_due(monitor->conns->nodes[i], now_ns))
+            if (redlock__conn_retry_due(monitor->conns->nodes[i], now_ns))
                 return false;
             break;
-        case REDLOCK__NODE_PHASE_CONNECTING:
-        case REDLOCK__NODE_PHASE_GREETING:
+        case REDLOCK__CONN_CONNECTING:
+        case REDLOCK__CONN_HANDSHAKE:
             return false;
         }
     }
@@ -689,7 +691,7 @@ bool redlock__monitor_handshakes_done(const struct redlock__monitor *monitor, in
 
 /* Warn once if another client's lock would outlast a quarantine. */
 void redlock__monitor_check_foreign_ttl(struct redlock__monitor *monitor, uint32_t node,
-                                        const struct redlock__answer *answer)
+                                        const struct redlock__reply *answer)
 {
     if (answer->vote != REDLOCK_VOTE_OTHER_OWNER ||
         answer->value <= monitor->fleet.longest_ttl_ms || monitor->longer_told ||
@@ -697,7 +699,7 @@ void redlock__monitor_check_foreign_ttl(struct redlock__monitor *monitor, uint32
         return;
     monitor->longer_told = true;
     redlock__log_write(monitor->log, REDLOCK_LOG_WARNING,
-                       redlock__node_address(monitor->conns->nodes[node]),
+                       redlock__conn_address(monitor->conns->nodes[node]),
                        "somebody's lease is longer than max_ttl: the restart guard does not cover "
                        "it. Use one max_ttl everywhere, see 'redlock init'");
 }

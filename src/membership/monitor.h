@@ -16,10 +16,10 @@ struct redlock__monitor {
     struct redlock__conn_set *conns;
     struct redlock__lease_table *leases;
 
-    struct redlock__fleet fleet;         /* quorum and max_ttl_ms are here */
-    struct redlock__member *members;     /* n */
-    struct redlock__standing *standings; /* n: as last computed */
-    uint32_t counting;                   /* whose votes count, if they are READY */
+    struct redlock__membership fleet;       /* quorum and max_ttl_ms are here */
+    struct redlock__member *members;        /* n */
+    struct redlock__eligibility *standings; /* n: as last computed */
+    uint32_t counting;                      /* whose votes count, if they are READY */
     uint32_t node_ppm[REDLOCK_MAX_NODES];
     int64_t mark_ns[REDLOCK_MAX_NODES];    /* not marked again before */
     int64_t base_ns[REDLOCK_MAX_NODES];    /* nor its base written */
@@ -38,13 +38,14 @@ struct redlock__monitor {
     int64_t standing_ns;                   /* some standing changes then by itself */
 };
 
-bool redlock__monitor_init(struct redlock__monitor *monitor, const struct redlock__fleet *settings);
+bool redlock__monitor_init(struct redlock__monitor *monitor,
+                           const struct redlock__membership *settings);
 
 void redlock__monitor_destroy(struct redlock__monitor *monitor);
 
 /* Writes a marker. False: it could not be sent. */
 bool redlock__monitor_mark(struct redlock__monitor *monitor, uint32_t i,
-                           const struct redlock__marker *marker, const char *seen, int64_t now_ns);
+                           const struct redlock__record *marker, const char *seen, int64_t now_ns);
 
 /* Whether it may grant fenced locks; if not, why. */
 bool redlock__monitor_remembers(const struct redlock__monitor *monitor, uint32_t i);
@@ -64,7 +65,7 @@ void redlock__monitor_read_clock(struct redlock__monitor *monitor, uint32_t i, i
 
 /* Writes a base. */
 bool redlock__monitor_base(struct redlock__monitor *monitor, uint32_t i,
-                           const struct redlock__base *base, int64_t now_ns);
+                           const struct redlock__epoch *base, int64_t now_ns);
 
 /* Standings, and all that follows from them: after anything about a member has changed. */
 void redlock__monitor_settle(struct redlock__monitor *monitor, int64_t now_ns);
@@ -74,7 +75,7 @@ void redlock__monitor_greeted(struct redlock__monitor *monitor, uint32_t i, int6
 
 /* News of a request that asks for a fact. */
 void redlock__monitor_news(struct redlock__monitor *monitor, uint32_t i,
-                           const struct redlock__node_event *event, int64_t now_ns);
+                           const struct redlock__conn_event *event, int64_t now_ns);
 
 /* Queue a sample if one is overdue. Call this before queuing an acquire: replies arrive in order,
  * so a flushed node loses its vote before its grant is read. */
@@ -102,7 +103,7 @@ void redlock__monitor_reconnect_for_quorum(struct redlock__monitor *monitor, uin
 bool redlock__monitor_handshakes_done(const struct redlock__monitor *monitor, int64_t now_ns);
 
 void redlock__monitor_check_foreign_ttl(struct redlock__monitor *monitor, uint32_t node,
-                                        const struct redlock__answer *answer);
+                                        const struct redlock__reply *answer);
 
 bool redlock__monitor_supports_fencing(const struct redlock__monitor *monitor);
 

@@ -30,13 +30,14 @@ static bool has_node(uint32_t nodes, uint32_t i)
     return (nodes >> i & 1) != 0;
 }
 
-static void set_result(struct redlock__init *init, uint32_t i, redlock_vote vote, const char *text)
+static void set_result(struct redlock__admin_call *init, uint32_t i, redlock_vote vote,
+                       const char *text)
 {
     init->results[i].vote = vote;
     (void)snprintf(init->results[i].text, sizeof init->results[i].text, "%s", text);
 }
 
-static void report_write_error(struct redlock__init *init, uint32_t i, const char *error)
+static void report_write_error(struct redlock__admin_call *init, uint32_t i, const char *error)
 {
     init->results[i].vote = REDLOCK_VOTE_ERROR;
     (void)redlock__explain_error(init->results[i].text, error,
@@ -44,8 +45,8 @@ static void report_write_error(struct redlock__init *init, uint32_t i, const cha
 }
 
 /* Return true if this call applies `operation` to node i. */
-static bool is_target(const struct redlock__init *init, enum redlock__admin_operation operation,
-                      uint32_t i)
+static bool is_target(const struct redlock__admin_call *init,
+                      enum redlock__admin_operation operation, uint32_t i)
 {
     return init->config.operation == operation && init->config.node == i;
 }
@@ -60,14 +61,14 @@ static uint64_t derive_membership_id(const struct redlock__provision *provision)
     return id;
 }
 
-static struct redlock__marker make_record(const struct redlock__provision *provision, uint32_t i)
+static struct redlock__record make_record(const struct redlock__provision *provision, uint32_t i)
 {
     const struct redlock__member *member = &provision->monitor->members[i];
-    const struct redlock__facts *facts = &member->facts;
-    struct redlock__marker marker = provision->monitor->fleet.marker;
+    const struct redlock__server_info *facts = &member->facts;
+    struct redlock__record marker = provision->monitor->fleet.marker;
 
     if (!provision->monitor->fleet.marked)
-        marker = (struct redlock__marker){.fleet = derive_membership_id(provision),
+        marker = (struct redlock__record){.fleet = derive_membership_id(provision),
                                           .n = provision->conns->n,
                                           .quorum = provision->monitor->fleet.quorum,
                                           .max_ttl_ms = provision->monitor->fleet.max_ttl_ms};
@@ -80,7 +81,7 @@ static struct redlock__marker make_record(const struct redlock__provision *provi
 }
 
 /* Reads the state of every connected node again, because it may date from the handshake. */
-static void read_nodes(struct redlock__provision *provision, struct redlock__init *init,
+static void read_nodes(struct redlock__provision *provision, struct redlock__admin_call *init,
                        int64_t now_ns)
 {
     uint32_t ready = redlock__conn_set_ready(provision->conns);
@@ -97,13 +98,13 @@ static void read_nodes(struct redlock__provision *provision, struct redlock__ini
 
 /* Return true if node i has replied to read_nodes(), whose last request is the high-water mark. */
 static bool has_replied(const struct redlock__provision *provision,
-                        const struct redlock__init *init, uint32_t i)
+                        const struct redlock__admin_call *init, uint32_t i)
 {
     return provision->monitor->members[i].facts.floor_asked_ns >= init->read_started_ns;
 }
 
-static bool read_is_complete(struct redlock__provision *provision, const struct redlock__init *init,
-                             int64_t now_ns)
+static bool read_is_complete(struct redlock__provision *provision,
+                             const struct redlock__admin_call *init, int64_t now_ns)
 {
     uint32_t ready = redlock__conn_set_ready(provision->conns);
 
@@ -116,7 +117,7 @@ static bool read_is_complete(struct redlock__provision *provision, const struct 
 }
 
 /* Return 0 if every node is usable. Otherwise record the reasons and return an error code. */
-static int check_nodes(struct redlock__provision *provision, struct redlock__init *init)
+static int check_nodes(struct redlock__provision *provision, struct redlock__admin_call *init)
 {
     uint32_t ready = redlock__conn_set_ready(provision->conns);
     int rc = 0;
@@ -153,7 +154,8 @@ static int check_nodes(struct redlock__provision *provision, struct redlock__ini
 }
 
 /* Return 0 unless the operation needs membership records or a maximum TTL that are missing. */
-static int check_mode(const struct redlock__fleet *fleet, const struct redlock__init *init)
+static int check_mode(const struct redlock__membership *fleet,
+                      const struct redlock__admin_call *init)
 {
     if (fleet->marked)
         return 0;
@@ -164,18 +166,18 @@ static int check_mode(const struct redlock__fleet *fleet, const struct redlock__
 }
 
 /* Make the call return REDLOCK_PENDING with a waiting time of at least `wait_ns`. */
-static void require_wait(struct redlock__init *init, int64_t wait_ns)
+static void require_wait(struct redlock__admin_call *init, int64_t wait_ns)
 {
     init->result = REDLOCK_PENDING;
     init->wait_ms = redlock__max(init->wait_ms, (wait_ns - 1) / REDLOCK__MS + 1);
 }
 
 /* Set the provisional result of node i. Return true if its record can be written now. */
-static bool plan_node(const struct redlock__provision *provision, struct redlock__init *init,
+static bool plan_node(const struct redlock__provision *provision, struct redlock__admin_call *init,
                       uint32_t i, int64_t now_ns)
 {
     const struct redlock__member *member = &provision->monitor->members[i];
-    struct redlock__standing standing =
+    struct redlock__eligibility standing =
         redlock__member_standing(member, &provision->monitor->fleet, now_ns);
     int64_t quarantine_end_ns =
         redlock__add(member->watched_ns, provision->monitor->fleet.guard_ns);
@@ -202,8 +204,8 @@ static bool plan_node(const struct redlock__provision *provision, struct redlock
     return false;
 }
 
-static void write_record(struct redlock__provision *provision, struct redlock__init *init,
-                         uint32_t i, const struct redlock__marker *record, int64_t now_ns)
+static void write_record(struct redlock__provision *provision, struct redlock__admin_call *init,
+                         uint32_t i, const struct redlock__record *record, int64_t now_ns)
 {
     if (redlock__monitor_mark(provision->monitor, i, record, "", now_ns)) {
         init->records_sent |= UINT32_C(1) << i;
@@ -217,7 +219,7 @@ static void write_record(struct redlock__provision *provision, struct redlock__i
 /* Return how long leases that exceed the new maximum TTL may still run, or 0 if none can. */
 static int64_t time_old_leases(struct redlock__provision *provision, int64_t now_ns)
 {
-    const struct redlock__fleet *fleet = &provision->monitor->fleet;
+    const struct redlock__membership *fleet = &provision->monitor->fleet;
     /* A holder that was paused can extend its lease once more before it reads the new limit. */
     int64_t drain_ns = redlock__add(fleet->guard_ns, fleet->guard_ns);
 
@@ -225,7 +227,7 @@ static int64_t time_old_leases(struct redlock__provision *provision, int64_t now
         return 0;
     /* The wait starts only after the new limit has been read back from every node. */
     for (uint32_t i = 0; i < provision->conns->n; i++) {
-        const struct redlock__marker *record = &provision->monitor->members[i].marker;
+        const struct redlock__record *record = &provision->monitor->members[i].marker;
 
         if (!record->retired && record->max_ttl_ms > fleet->asked_max_ttl_ms) {
             provision->old_leases_end_ns = 0;
@@ -238,7 +240,7 @@ static int64_t time_old_leases(struct redlock__provision *provision, int64_t now
 }
 
 static bool has_new_max_ttl(const struct redlock__provision *provision,
-                            const struct redlock__init *init, uint32_t i)
+                            const struct redlock__admin_call *init, uint32_t i)
 {
     const struct redlock__member *member = &provision->monitor->members[i];
 
@@ -249,7 +251,7 @@ static bool has_new_max_ttl(const struct redlock__provision *provision,
 
 /* Write the client's maximum TTL to every record. While longer leases may be running, the records
  * also keep the previous maximum, so an interrupted change never shortens a quarantine. */
-static void change_max_ttl(struct redlock__provision *provision, struct redlock__init *init,
+static void change_max_ttl(struct redlock__provision *provision, struct redlock__admin_call *init,
                            int64_t now_ns)
 {
     int64_t wait_ns = init->config.no_leases_out ? 0 : time_old_leases(provision, now_ns);
@@ -261,7 +263,7 @@ static void change_max_ttl(struct redlock__provision *provision, struct redlock_
         provision->old_leases_end_ns = 0;
     }
     for (uint32_t i = 0; i < provision->conns->n; i++) {
-        struct redlock__marker record = provision->monitor->members[i].marker;
+        struct redlock__record record = provision->monitor->members[i].marker;
 
         if (record.retired || has_new_max_ttl(provision, init, i))
             continue;
@@ -278,7 +280,7 @@ static int64_t choose_epoch(const struct redlock__provision *provision)
     int64_t time_us = 0, high_water = 0;
 
     for (uint32_t i = 0; i < provision->conns->n; i++) {
-        const struct redlock__facts *facts = &provision->monitor->members[i].facts;
+        const struct redlock__server_info *facts = &provision->monitor->members[i].facts;
 
         if (facts->given[REDLOCK__FACT_CLOCK])
             time_us = redlock__max(time_us, facts->sample.server_us);
@@ -290,10 +292,10 @@ static int64_t choose_epoch(const struct redlock__provision *provision)
 
 /* Write a new epoch to the nodes that lack fencing state, if all nodes lack it or recovery was
  * requested. Otherwise such nodes recover from a quorum of the others (watch.c). */
-static void write_epochs(struct redlock__provision *provision, struct redlock__init *init,
+static void write_epochs(struct redlock__provision *provision, struct redlock__admin_call *init,
                          int64_t now_ns)
 {
-    struct redlock__base base = {.number = choose_epoch(provision)};
+    struct redlock__epoch base = {.number = choose_epoch(provision)};
 
     if (provision->monitor->fleet.based && init->config.operation != REDLOCK__RECOVER_FENCING)
         return;
@@ -323,7 +325,7 @@ static void write_epochs(struct redlock__provision *provision, struct redlock__i
     }
 }
 
-static void write_records(struct redlock__provision *provision, struct redlock__init *init,
+static void write_records(struct redlock__provision *provision, struct redlock__admin_call *init,
                           int64_t now_ns)
 {
     uint32_t writable = 0;
@@ -339,7 +341,7 @@ static void write_records(struct redlock__provision *provision, struct redlock__
     if (init->result == REDLOCK_PENDING && !provision->monitor->fleet.marked)
         return; /* new nodes are initialized together */
     for (uint32_t i = 0; i < provision->conns->n; i++) {
-        struct redlock__marker record = make_record(provision, i);
+        struct redlock__record record = make_record(provision, i);
 
         record.retired = is_target(init, REDLOCK__RETIRE_NODE, i);
         if (has_node(writable, i))
@@ -352,7 +354,7 @@ static void write_records(struct redlock__provision *provision, struct redlock__
 
 /* Add the outcome of write_epochs() to the results. A node that refused the write still serves
  * plain locks, so the refusal is an error only in an explicit recovery. */
-static void report_epochs(struct redlock__provision *provision, struct redlock__init *init)
+static void report_epochs(struct redlock__provision *provision, struct redlock__admin_call *init)
 {
     if (init->fence_error != NULL) {
         for (uint32_t i = 0; i < provision->conns->n; i++) {
@@ -386,7 +388,7 @@ static void report_epochs(struct redlock__provision *provision, struct redlock__
     }
 }
 
-static void report_records(struct redlock__provision *provision, struct redlock__init *init)
+static void report_records(struct redlock__provision *provision, struct redlock__admin_call *init)
 {
     for (uint32_t i = 0; i < provision->conns->n; i++) {
         const struct redlock__member *member = &provision->monitor->members[i];
@@ -397,7 +399,7 @@ static void report_records(struct redlock__provision *provision, struct redlock_
             continue;
         if (member->facts.mark_error[0] != '\0')
             report_write_error(init, i, member->facts.mark_error);
-        else if (redlock__node_phase(provision->conns->nodes[i]) != REDLOCK__NODE_PHASE_READY)
+        else if (redlock__conn_phase(provision->conns->nodes[i]) != REDLOCK__CONN_READY)
             set_result(init, i, REDLOCK_VOTE_DOWN,
                        redlock__conn_set_down_reason(provision->conns->nodes[i]));
         else if (change && has_new_max_ttl(provision, init, i))
@@ -422,7 +424,7 @@ static void report_records(struct redlock__provision *provision, struct redlock_
 }
 
 /* Advance to the next stage. Return false if the operation has to wait or has finished. */
-static bool advance_stage(struct redlock__provision *provision, struct redlock__init *init,
+static bool advance_stage(struct redlock__provision *provision, struct redlock__admin_call *init,
                           int64_t now_ns)
 {
     switch (init->stage) {
@@ -463,11 +465,11 @@ static bool advance_stage(struct redlock__provision *provision, struct redlock__
     return true;
 }
 
-struct redlock__init *redlock__provision_start(struct redlock__provision *provision,
-                                               const struct redlock__init_config *config,
-                                               int64_t now_ns, int *rc)
+struct redlock__admin_call *redlock__provision_start(struct redlock__provision *provision,
+                                                     const struct redlock__admin_config *config,
+                                                     int64_t now_ns, int *rc)
 {
-    struct redlock__init *init;
+    struct redlock__admin_call *init;
 
     *rc = provision->init != NULL ? REDLOCK_ERR_STATE : REDLOCK_ERR_MEMORY;
     if (provision->init != NULL)
@@ -490,7 +492,8 @@ struct redlock__init *redlock__provision_start(struct redlock__provision *provis
     return init;
 }
 
-void redlock__provision_finish(struct redlock__provision *provision, struct redlock__init *init)
+void redlock__provision_finish(struct redlock__provision *provision,
+                               struct redlock__admin_call *init)
 {
     if (provision->init == init)
         provision->init = NULL;
@@ -499,7 +502,7 @@ void redlock__provision_finish(struct redlock__provision *provision, struct redl
 
 void redlock__provision_advance(struct redlock__provision *provision, int64_t now_ns)
 {
-    struct redlock__init *init = provision->init;
+    struct redlock__admin_call *init = provision->init;
 
     while (init != NULL && !init->done && advance_stage(provision, init, now_ns))
         continue;

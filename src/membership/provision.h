@@ -20,13 +20,13 @@ enum redlock__admin_operation {
     REDLOCK__RECOVER_FENCING
 };
 
-struct redlock__init_config {
+struct redlock__admin_config {
     enum redlock__admin_operation operation;
     size_t node; /* index of the node to retire or replace */
     bool no_leases_out;
 };
 
-enum redlock__init_stage {
+enum redlock__admin_stage {
     REDLOCK__INIT_CONNECTING,
     REDLOCK__INIT_READING,
     REDLOCK__INIT_WRITING_RECORDS,
@@ -34,9 +34,9 @@ enum redlock__init_stage {
     REDLOCK__INIT_WRITING_EPOCHS
 };
 
-struct redlock__init {
-    struct redlock__init_config config;
-    enum redlock__init_stage stage;
+struct redlock__admin_call {
+    struct redlock__admin_config config;
+    enum redlock__admin_stage stage;
     bool done;
     bool set_up_fencing;
     int64_t connect_deadline_ns;
@@ -54,15 +54,16 @@ struct redlock__provision {
     struct redlock__conn_set *conns;
     struct redlock__monitor *monitor;
 
-    struct redlock__init *init; /* NULL: none runs */
-    int64_t old_leases_end_ns;  /* while this client lowers the maximum TTL, else 0 */
+    struct redlock__admin_call *init; /* NULL: none runs */
+    int64_t old_leases_end_ns;        /* while this client lowers the maximum TTL, else 0 */
 };
 
-struct redlock__init *redlock__provision_start(struct redlock__provision *provision,
-                                               const struct redlock__init_config *config,
-                                               int64_t now_ns, int *rc);
+struct redlock__admin_call *redlock__provision_start(struct redlock__provision *provision,
+                                                     const struct redlock__admin_config *config,
+                                                     int64_t now_ns, int *rc);
 
-void redlock__provision_finish(struct redlock__provision *provision, struct redlock__init *init);
+void redlock__provision_finish(struct redlock__provision *provision,
+                               struct redlock__admin_call *init);
 
 void redlock__provision_advance(struct redlock__provision *provision, int64_t now_ns);
 

@@ -89,8 +89,8 @@ struct watch {
     uint32_t changes; /* of links, as far as it knows */
     struct redlock__signal signal;
     uint32_t count;                            /* of links */
-    struct pollfd fds[1 + REDLOCK__MAX_LINKS]; /* the signal, then the links */
-    uint32_t generation[REDLOCK__MAX_LINKS];
+    struct pollfd fds[1 + REDLOCK__MAX_CONNS]; /* the signal, then the links */
+    uint32_t generation[REDLOCK__MAX_CONNS];
 };
 
 struct redlock__io {
@@ -105,7 +105,7 @@ struct redlock__io {
     /* As redlock__engine_stirred(), and STIRRED if something happened to a link but that it was
      * read: there may be more to do, also for others. */
     uint32_t news;
-    struct link links[REDLOCK__MAX_LINKS];
+    struct link links[REDLOCK__MAX_CONNS];
     struct watch watches[REDLOCK__PARTIES];
     char buffer[REDLOCK__IO_BUFFER]; /* receives from every socket */
 };
@@ -138,15 +138,15 @@ static void break_socket(struct redlock__io *io, uint32_t i, const char *what, c
         why = redlock__errno_text(number, room);
     (void)snprintf(text, sizeof text, "%s%s", what, why);
     set_state(io, &io->links[i], LINK_BROKEN);
-    io->news |= REDLOCK__STIRRED;
+    io->news |= REDLOCK__ALL_DIRTY;
     redlock__engine_node_failed(io->engine, i, text, redlock__clock_ns());
 }
 
 static void report_disconnect(struct redlock__io *io, uint32_t i, const char *what, int number)
 {
     const struct link *link = &io->links[i];
-    const struct redlock__node *node = redlock__engine_node(io->engine, i);
-    bool greeting = redlock__node_phase(node) == REDLOCK__NODE_PHASE_GREETING;
+    const struct redlock__conn *node = redlock__engine_node(io->engine, i);
+    bool greeting = redlock__conn_phase(node) == REDLOCK__CONN_HANDSHAKE;
     bool ended = number == 0 || number == ECONNRESET || number == EPIPE;
     const char *guess = link->tls != NULL ? redlock__tls_guess(link->tls) : NULL;
 
@@ -167,7 +167,7 @@ static void report_connected(struct redlock__io *io, uint32_t i)
 
     link->first = (link->first + link->tried - 1) % link->addresses.count;
     set_state(io, link, LINK_OPEN);
-    io->news |= REDLOCK__STIRRED;
+    io->news |= REDLOCK__ALL_DIRTY;
     redlock__engine_connected(io->engine, i, redlock__clock_ns());
 }
 
@@ -253,7 +253,7 @@ static void start_connect(struct redlock__io *io, uint32_t i)
         return;
     }
     set_state(io, link, LINK_RESOLVING);
-    redlock__node_start_lookup_timer(redlock__engine_node(io->engine, i));
+    redlock__conn_start_lookup_timer(redlock__engine_node(io->engine, i));
 }
 
 /* Apply the result of the running lookup, or stop waiting for it if it is overdue. */
@@ -265,7 +265,7 @@ static void check_lookup(struct redlock__io *io, uint32_t i)
 
     if (!redlock__lookup_result(link->lookup, &found, &error)) {
         if (link->state == LINK_RESOLVING && link->addresses.count != 0 &&
-            redlock__node_lookup_is_overdue(redlock__engine_node(io->engine, i)))
+            redlock__conn_lookup_is_overdue(redlock__engine_node(io->engine, i)))
             try_addresses(io, i);
         return;
     }
@@ -290,7 +290,7 @@ static void start_tls(struct redlock__io *io, uint32_t i)
         break_socket(io, i, "TLS: ", "out of memory", 0);
     else
         set_state(io, link, LINK_SECURING);
-    redlock__node_securing(redlock__engine_node(io->engine, i));
+    redlock__conn_securing(redlock__engine_node(io->engine, i));
 }
 
 static void finish_connect(struct redlock__io *io, uint32_t i)
@@ -326,10 +326,10 @@ static void reset_connection(int fd)
 
 static bool leads_to_replica(const struct redlock__io *io, const struct link *link)
 {
-    const struct redlock__node *node =
+    const struct redlock__conn *node =
         redlock__engine_node(io->engine, (uint32_t)(link - io->links));
 
-    return redlock__node_facts(node)->demotion[0] != '\0';
+    return redlock__conn_server_info(node)->demotion[0] != '\0';
 }
 
 static void close_connection(struct redlock__io *io, struct link *link, bool abort_it)
@@ -356,12 +356,12 @@ static void close_connection(struct redlock__io *io, struct link *link, bool abo
 
 static void run_tasks(struct redlock__io *io, uint32_t i)
 {
-    struct redlock__node *node = redlock__engine_node(io->engine, i);
+    struct redlock__conn *node = redlock__engine_node(io->engine, i);
     int64_t now_ns = redlock__clock_ns();
-    enum redlock__node_task task;
+    enum redlock__conn_task task;
 
-    while (redlock__node_has_task(node, now_ns)) {
-        task = redlock__node_take_task(node, now_ns);
+    while (redlock__conn_has_task(node, now_ns)) {
+        task = redlock__conn_take_task(node, now_ns);
         if (task == REDLOCK__TASK_CONNECT)
             start_connect(io, i);
         else
@@ -381,13 +381,13 @@ static bool is_unsettled(const struct redlock__io *io, uint32_t i)
     const struct link *link = &io->links[i];
 
     if (link->state == LINK_OPEN)
-        return link->blocked || redlock__node_phase(redlock__engine_node(io->engine, i)) !=
-                                    REDLOCK__NODE_PHASE_READY;
+        return link->blocked ||
+               redlock__conn_phase(redlock__engine_node(io->engine, i)) != REDLOCK__CONN_READY;
     return link->state == LINK_CONNECTING || link->state == LINK_SECURING;
 }
 
-void redlock__io_watch(struct redlock__io *io, enum redlock__party party, enum redlock__scope scope,
-                       int64_t until_ns, int64_t now_ns)
+void redlock__io_watch(struct redlock__io *io, enum redlock__poller party,
+                       enum redlock__scope scope, int64_t until_ns, int64_t now_ns)
 {
     struct watch *watch = &io->watches[party];
     int64_t longest_ns = redlock__ms_to_ns(LONGEST_POLL_MS);
@@ -416,7 +416,7 @@ void redlock__io_watch(struct redlock__io *io, enum redlock__party party, enum r
     }
 }
 
-void redlock__io_poll(struct redlock__io *io, enum redlock__party party)
+void redlock__io_poll(struct redlock__io *io, enum redlock__poller party)
 {
     redlock__poll(io->watches[party].fds, 1 + io->watches[party].count,
                   io->watches[party].timeout_ns);
@@ -434,12 +434,12 @@ int64_t redlock__io_looked_ns(const struct redlock__io *io)
     return io->looked_ns;
 }
 
-bool redlock__io_in_poll(const struct redlock__io *io, enum redlock__party party)
+bool redlock__io_in_poll(const struct redlock__io *io, enum redlock__poller party)
 {
     return io->watches[party].in_poll;
 }
 
-bool redlock__io_stale(const struct redlock__io *io, enum redlock__party party, int64_t until_ns)
+bool redlock__io_stale(const struct redlock__io *io, enum redlock__poller party, int64_t until_ns)
 {
     const struct watch *watch = &io->watches[party];
 
@@ -460,7 +460,7 @@ bool redlock__io_stale(const struct redlock__io *io, enum redlock__party party, 
     return false;
 }
 
-void redlock__io_wake(struct redlock__io *io, enum redlock__party party)
+void redlock__io_wake(struct redlock__io *io, enum redlock__poller party)
 {
     redlock__signal_raise(&io->watches[party].signal);
 }
@@ -526,15 +526,15 @@ static void check_receive(struct redlock__io *io, uint32_t i, int status)
 }
 
 /* Ciphertext that waits, or if there is none, the node's next output as such. */
-static const char *encrypt_output(struct redlock__node *node, struct redlock__tls_stream *tls,
+static const char *encrypt_output(struct redlock__conn *node, struct redlock__tls_stream *tls,
                                   size_t *len)
 {
     const char *data = redlock__tls_output(tls, len);
 
     if (*len > 0)
         return data;
-    data = redlock__node_output(node, len);
-    redlock__node_sent(node, redlock__tls_write(tls, data, *len));
+    data = redlock__conn_output(node, len);
+    redlock__conn_sent(node, redlock__tls_write(tls, data, *len));
     return redlock__tls_output(tls, len);
 }
 
@@ -558,14 +558,14 @@ static void not_sent(struct redlock__io *io, uint32_t i, int number)
 /* Write the output of connection i until it is empty or the socket is full. */
 static void send_output(struct redlock__io *io, uint32_t i)
 {
-    struct redlock__node *node = redlock__engine_node(io->engine, i);
+    struct redlock__conn *node = redlock__engine_node(io->engine, i);
     struct link *link = &io->links[i];
 
     while ((link->state == LINK_OPEN || link->state == LINK_SECURING) && !link->blocked) {
         struct redlock__tls_stream *tls = link->tls;
         size_t len;
         const char *data =
-            tls != NULL ? encrypt_output(node, tls, &len) : redlock__node_output(node, &len);
+            tls != NULL ? encrypt_output(node, tls, &len) : redlock__conn_output(node, &len);
         ssize_t sent;
         if (len == 0) {
             if (tls != NULL)
@@ -578,7 +578,7 @@ static void send_output(struct redlock__io *io, uint32_t i)
         } else if (tls != NULL) {
             redlock__tls_sent(tls, (size_t)sent);
         } else {
-            redlock__node_sent(node, (size_t)sent);
+            redlock__conn_sent(node, (size_t)sent);
         }
     }
 }
@@ -599,7 +599,7 @@ static void send_all(struct redlock__io *io, uint32_t primaries)
 static void register_links(struct redlock__io *io)
 {
     io->registered = io->changes;
-    for (uint32_t i = 0; i < REDLOCK__MAX_LINKS; i++) {
+    for (uint32_t i = 0; i < REDLOCK__MAX_CONNS; i++) {
         struct link *link = &io->links[i];
         uint32_t wanted = poll_events(link);
 
@@ -614,9 +614,9 @@ static void register_links(struct redlock__io *io)
 /* Whatever nodes and links want: connections, closing them, and output that had to wait. */
 static void serve_links(struct redlock__io *io)
 {
-    io->news &= ~REDLOCK__STIRRED;
+    io->news &= ~REDLOCK__ALL_DIRTY;
     for (uint32_t i = 0; i < redlock__engine_links(io->engine); i++) {
-        struct redlock__node *node = redlock__engine_node(io->engine, i);
+        struct redlock__conn *node = redlock__engine_node(io->engine, i);
 
         if (node == NULL)
             continue;
@@ -634,9 +634,9 @@ bool redlock__io_has_news(struct redlock__io *io)
 void redlock__io_flush(struct redlock__io *io)
 {
     for (int pass = 0; pass < PASSES && redlock__io_has_news(io); pass++) {
-        uint32_t primaries = io->news & ~REDLOCK__STIRRED;
+        uint32_t primaries = io->news & ~REDLOCK__ALL_DIRTY;
 
-        io->news &= REDLOCK__STIRRED;
+        io->news &= REDLOCK__ALL_DIRTY;
         send_all(io, primaries);
         if (io->news != 0)
             serve_links(io);
@@ -654,7 +654,7 @@ static int current_events(const struct redlock__io *io, const struct watch *watc
     int events = watch->fds[1 + i].revents;
 
     if (events == 0 || watch->generation[i] != io->links[i].generation ||
-        redlock__node_has_task(redlock__engine_node(io->engine, i), now_ns))
+        redlock__conn_has_task(redlock__engine_node(io->engine, i), now_ns))
         return 0;
     return events;
 }
@@ -668,7 +668,7 @@ static void handle_link(struct redlock__io *io, uint32_t i, int ready, int statu
     if (ready == 0)
         return;
     if ((ready & POLLOUT) != 0 || link->state != LINK_OPEN || link->tls != NULL)
-        io->news |= REDLOCK__STIRRED;
+        io->news |= REDLOCK__ALL_DIRTY;
     if ((ready & POLLOUT) != 0 && link->blocked)
         link->blocked = false, io->changes++;
     if (link->state == LINK_CONNECTING)
@@ -677,16 +677,16 @@ static void handle_link(struct redlock__io *io, uint32_t i, int ready, int statu
         check_receive(io, i, link->state == LINK_OPEN ? status : receive(io, i, now_ns));
 }
 
-int64_t redlock__io_read(struct redlock__io *io, enum redlock__party party)
+int64_t redlock__io_read(struct redlock__io *io, enum redlock__poller party)
 {
     struct watch *watch = &io->watches[party];
     int64_t now_ns = redlock__clock_ns();
-    int status[REDLOCK__MAX_LINKS] = {0};
+    int status[REDLOCK__MAX_CONNS] = {0};
 
     watch->in_poll = false;
     if (watch->signal.raised || watch->fds[0].revents != 0) {
         redlock__signal_lower(&watch->signal);
-        io->news |= REDLOCK__STIRRED; /* a lookup may have ended */
+        io->news |= REDLOCK__ALL_DIRTY; /* a lookup may have ended */
     }
     if (watch->scope == REDLOCK__WATCH_ALL)
         io->looked_ns = now_ns;
@@ -741,8 +741,8 @@ int redlock__io_new(const struct redlock__settings *settings, struct redlock__en
     made->user_timeout_ms = settings->max_ttl_ms != 0 ? settings->max_ttl_ms : USER_TIMEOUT_MS;
     made->looked_ns = redlock__clock_ns();
     made->loop_fd = -1;
-    made->news = REDLOCK__STIRRED;
-    for (uint32_t i = 0; i < REDLOCK__MAX_LINKS; i++)
+    made->news = REDLOCK__ALL_DIRTY;
+    for (uint32_t i = 0; i < REDLOCK__MAX_CONNS; i++)
         made->links[i].fd = -1;
     for (int i = 0; i < REDLOCK__PARTIES; i++)
         made->watches[i].signal = (struct redlock__signal){.fds = {-1, -1}};
@@ -766,13 +766,13 @@ int redlock__io_new(const struct redlock__settings *settings, struct redlock__en
 static void shut_links(struct redlock__io *io)
 {
     for (uint32_t i = 0; i < redlock__engine_links(io->engine); i++) {
-        struct redlock__node *node = redlock__engine_node(io->engine, i);
+        struct redlock__conn *node = redlock__engine_node(io->engine, i);
         int64_t now_ns = redlock__clock_ns();
-        enum redlock__node_task task;
+        enum redlock__conn_task task;
         if (node == NULL)
             continue;
         redlock__engine_node_failed(io->engine, i, "the client is closed", now_ns);
-        task = redlock__node_take_task(node, now_ns);
+        task = redlock__conn_take_task(node, now_ns);
         if (task == REDLOCK__TASK_CLOSE || task == REDLOCK__TASK_ABORT)
             close_connection(io, &io->links[i], task == REDLOCK__TASK_ABORT);
     }
@@ -784,7 +784,7 @@ void redlock__io_free(struct redlock__io *io, bool here)
         return;
     if (here)
         shut_links(io);
-    for (uint32_t i = 0; i < REDLOCK__MAX_LINKS; i++) {
+    for (uint32_t i = 0; i < REDLOCK__MAX_CONNS; i++) {
         struct link *link = &io->links[i];
         if (link->fd >= 0)
             (void)close(link->fd);

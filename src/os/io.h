@@ -30,7 +30,7 @@
 #include "engine/engine.h"
 #include "os/system.h"
 
-enum redlock__party {
+enum redlock__poller {
     REDLOCK__DRIVER,
     REDLOCK__BACKGROUND,
     REDLOCK__LOOK,
@@ -59,13 +59,13 @@ void redlock__io_flush(struct redlock__io *io);
 
 /* until_ns: poll no longer, 0: not at all. now_ns: by then, and not much earlier. The party counts
  * as in poll until redlock__io_read(). */
-void redlock__io_watch(struct redlock__io *io, enum redlock__party party, enum redlock__scope scope,
-                       int64_t until_ns, int64_t now_ns);
+void redlock__io_watch(struct redlock__io *io, enum redlock__poller party,
+                       enum redlock__scope scope, int64_t until_ns, int64_t now_ns);
 /* Without the mutex. A clock that stood still (suspend) makes it return late, by a second at most.
  */
-void redlock__io_poll(struct redlock__io *io, enum redlock__party party);
+void redlock__io_poll(struct redlock__io *io, enum redlock__poller party);
 /* Returns when it had read, before it took in what that was. */
-int64_t redlock__io_read(struct redlock__io *io, enum redlock__party party);
+int64_t redlock__io_read(struct redlock__io *io, enum redlock__poller party);
 /* All three at once, without waiting. */
 void redlock__io_look(struct redlock__io *io);
 /* When all sockets were last looked at. */
@@ -73,10 +73,10 @@ int64_t redlock__io_looked_ns(const struct redlock__io *io);
 
 /* redlock__io_flush() has something to do. */
 bool redlock__io_has_news(struct redlock__io *io);
-bool redlock__io_in_poll(const struct redlock__io *io, enum redlock__party party);
+bool redlock__io_in_poll(const struct redlock__io *io, enum redlock__poller party);
 /* The party is in poll and would miss something, or wake after until_ns. */
-bool redlock__io_stale(const struct redlock__io *io, enum redlock__party party, int64_t until_ns);
-void redlock__io_wake(struct redlock__io *io, enum redlock__party party);
+bool redlock__io_stale(const struct redlock__io *io, enum redlock__poller party, int64_t until_ns);
+void redlock__io_wake(struct redlock__io *io, enum redlock__poller party);
 
 /* Of an external loop: the descriptor to poll, readable when there is something to do or BACKGROUND
  * was woken. Negative: ERR_UNSUPPORTED. */

@@ -229,20 +229,20 @@ uint32_t redlock__loop_change(int loop_fd, int fd, uint32_t before, uint32_t wan
 /* ---- threads, descriptors, errors --------------------------------------- */
 
 #if defined(__APPLE__)
-void redlock__bell_init(struct redlock__bell *bell)
+void redlock__semaphore_init(struct redlock__semaphore *bell)
 {
     (void)pthread_mutex_init(&bell->mutex, NULL);
     (void)pthread_cond_init(&bell->cond, NULL);
     bell->rung = false;
 }
 
-void redlock__bell_free(struct redlock__bell *bell)
+void redlock__semaphore_destroy(struct redlock__semaphore *bell)
 {
     (void)pthread_cond_destroy(&bell->cond);
     (void)pthread_mutex_destroy(&bell->mutex);
 }
 
-void redlock__bell_ring(struct redlock__bell *bell)
+void redlock__semaphore_post(struct redlock__semaphore *bell)
 {
     (void)pthread_mutex_lock(&bell->mutex);
     bell->rung = true;
@@ -250,7 +250,7 @@ void redlock__bell_ring(struct redlock__bell *bell)
     (void)pthread_mutex_unlock(&bell->mutex);
 }
 
-void redlock__bell_await(struct redlock__bell *bell)
+void redlock__semaphore_wait(struct redlock__semaphore *bell)
 {
     (void)pthread_mutex_lock(&bell->mutex);
     while (!bell->rung)
@@ -259,22 +259,22 @@ void redlock__bell_await(struct redlock__bell *bell)
     (void)pthread_mutex_unlock(&bell->mutex);
 }
 #else
-void redlock__bell_init(struct redlock__bell *bell)
+void redlock__semaphore_init(struct redlock__semaphore *bell)
 {
     (void)sem_init(&bell->rings, 0, 0);
 }
 
-void redlock__bell_free(struct redlock__bell *bell)
+void redlock__semaphore_destroy(struct redlock__semaphore *bell)
 {
     (void)sem_destroy(&bell->rings);
 }
 
-void redlock__bell_ring(struct redlock__bell *bell)
+void redlock__semaphore_post(struct redlock__semaphore *bell)
 {
     (void)sem_post(&bell->rings);
 }
 
-void redlock__bell_await(struct redlock__bell *bell)
+void redlock__semaphore_wait(struct redlock__semaphore *bell)
 {
     while (sem_wait(&bell->rings) != 0 && errno == EINTR)
         ;

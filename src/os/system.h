@@ -69,7 +69,7 @@ uint32_t redlock__loop_change(int loop_fd, int fd, uint32_t before, uint32_t wan
 
 /* Where one thread sleeps until another rings. A ring that comes first is kept, one too many wakes
  * for nothing. A condition would do, but asks the kernel twice for each that it wakes (glibc). */
-struct redlock__bell {
+struct redlock__semaphore {
 #if defined(__APPLE__) /* has semaphores by name only */
     pthread_mutex_t mutex;
     pthread_cond_t cond;
@@ -79,10 +79,10 @@ struct redlock__bell {
 #endif
 };
 
-void redlock__bell_init(struct redlock__bell *bell);
-void redlock__bell_free(struct redlock__bell *bell);
-void redlock__bell_ring(struct redlock__bell *bell);
-void redlock__bell_await(struct redlock__bell *bell);
+void redlock__semaphore_init(struct redlock__semaphore *bell);
+void redlock__semaphore_destroy(struct redlock__semaphore *bell);
+void redlock__semaphore_post(struct redlock__semaphore *bell);
+void redlock__semaphore_wait(struct redlock__semaphore *bell);
 
 /* A thread with all signals blocked, so that it never takes the application's. 0 or an errno. */
 int redlock__start_thread(pthread_t *thread, bool detached, void *(*run)(void *), void *argument);

@@ -324,7 +324,7 @@ struct redlock__bytes *redlock__encode_fact(struct redlock__bytes *bytes,
                  {REDLOCK__CMD_INFO_REPLICATION, 2, {"INFO", "replication"}},
                  {REDLOCK__CMD_INFO_MEMORY, 2, {"INFO", "memory"}},
                  {REDLOCK__CMD_SETTINGS, 3, {"CONFIG", "GET", REDLOCK__SETTINGS_PATTERN}},
-                 {REDLOCK__CMD_MARKER, 2, {"GET", REDLOCK__MARKER_KEY}},
+                 {REDLOCK__CMD_MARKER, 2, {"GET", REDLOCK__RECORD_KEY}},
                  {REDLOCK__CMD_TIME, 1, {"TIME"}},
                  {REDLOCK__CMD_FLOOR, 5, {"ZRANGE", REDLOCK__FLOOR_KEY, "0", "-1", "WITHSCORES"}}};
     struct args args;
@@ -414,7 +414,7 @@ struct redlock__bytes *redlock__encode_recover(struct redlock__bytes *bytes, con
 
     begin_script(&args, redlock__recover_script, 2);
     add_text(&args, REDLOCK__FLOOR_KEY);
-    add_text(&args, REDLOCK__MARKER_KEY);
+    add_text(&args, REDLOCK__RECORD_KEY);
     add_text(&args, old);
     add_text(&args, base);
     add_number(&args, number);
@@ -446,7 +446,7 @@ struct redlock__bytes *redlock__encode_mark(struct redlock__bytes *bytes, const 
     struct args args;
 
     begin_script(&args, redlock__mark_script, 2);
-    add_text(&args, REDLOCK__MARKER_KEY);
+    add_text(&args, REDLOCK__RECORD_KEY);
     add_seen_key(&args, run_id);
     add_text(&args, old);
     add_text(&args, seen);

@@ -155,7 +155,7 @@ enum redlock__waits {
  * key), or that of GRANT, PUSHED and REPLICAS; `waits` is RELEASE's, if that was asked; `text` is
  * an error's text, or GET's value, made printable and cut.
  */
-struct redlock__answer {
+struct redlock__reply {
     redlock_vote vote; /* OURS, FREE, FOREIGN, ERROR */
     int64_t value;
     enum redlock__waits waits;
@@ -181,7 +181,7 @@ struct redlock__answer {
  * its text. Never asserts on what a peer sent.
  */
 void redlock__decode(enum redlock__command command, const struct redisReply *reply,
-                     struct redlock__answer *answer);
+                     struct redlock__reply *answer);
 
 /* An error's text that says: this command is not for you, or not known here. Not one about the key
  * it was for. */
@@ -210,6 +210,6 @@ void redlock__printable(char *to, size_t size, const char *from, size_t len);
 
 /* Cuts a printable text, in a buffer of size bytes, before the first occurrence of the
  * secret, or, if the text fills its buffer, before a beginning of the secret at its end. */
-void redlock__conceal(char *text, size_t size, const char *secret);
+void redlock__redact(char *text, size_t size, const char *secret);
 
 #endif

@@ -9,19 +9,19 @@
 
 #include "util/arith.h"
 
-void redlock__base_format(const struct redlock__base *base, char text[REDLOCK__BASE_LEN])
+void redlock__epoch_format(const struct redlock__epoch *base, char text[REDLOCK__EPOCH_LEN])
 {
-    (void)snprintf(text, REDLOCK__BASE_LEN, "run=%.40s base=%" PRId64, base->run_id, base->number);
+    (void)snprintf(text, REDLOCK__EPOCH_LEN, "run=%.40s base=%" PRId64, base->run_id, base->number);
 }
 
-bool redlock__base_parse(const char *text, struct redlock__base *base)
+bool redlock__epoch_parse(const char *text, struct redlock__epoch *base)
 {
-    struct redlock__base read = {0};
-    char again[REDLOCK__BASE_LEN];
+    struct redlock__epoch read = {0};
+    char again[REDLOCK__EPOCH_LEN];
 
     if (sscanf(text, "run=%40[0-9a-zA-Z] base=%16" SCNd64, read.run_id, &read.number) != 2)
         return false;
-    redlock__base_format(&read, again);
+    redlock__epoch_format(&read, again);
     if (strcmp(again, text) != 0 || read.number < 0 || read.number > REDLOCK__FENCE_MAX)
         return false;
     *base = read;

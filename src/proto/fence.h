@@ -5,7 +5,7 @@
  *
  *   libredlock:fence:{KEY}  The score is the counter of one lock key. It expires.
  *   libredlock:floor        The score is the high-water mark of all counters. The member is the
- *                           epoch record (struct redlock__base): the number above which the node
+ *                           epoch record (struct redlock__epoch): the number above which the node
  *                           issues tokens, and the run ID of the server process that stored it.
  *
  * A node without an epoch record for its current run ID may have lost its fencing state.
@@ -29,16 +29,16 @@
 #define REDLOCK__FENCE_MAX (INT64_C(1) << 52)
 
 enum {
-    REDLOCK__BASE_LEN = 80 /* bytes of its text, final NUL included */
+    REDLOCK__EPOCH_LEN = 80 /* bytes of its text, final NUL included */
 };
 
-struct redlock__base {
+struct redlock__epoch {
     int64_t number;
     char run_id[REDLOCK_RUN_ID_LEN];
 };
 
-void redlock__base_format(const struct redlock__base *base, char text[REDLOCK__BASE_LEN]);
-bool redlock__base_parse(const char *text, struct redlock__base *base);
+void redlock__epoch_format(const struct redlock__epoch *base, char text[REDLOCK__EPOCH_LEN]);
+bool redlock__epoch_parse(const char *text, struct redlock__epoch *base);
 
 /* A score as servers write it: digits or, some of them, "1.7e+12". False: it isn't a whole number
  * from 0 to REDLOCK__FENCE_MAX. */

@@ -16,7 +16,7 @@ enum {
 /* Let hiredis create an array unless it is long or nested. */
 static void *make_array(const redisReadTask *task, redlock__array_size elements)
 {
-    struct redlock__replies *replies = task->privdata;
+    struct redlock__reader *replies = task->privdata;
 
     if (task->parent != NULL || elements > MAX_ELEMENTS) {
         replies->array_refused = true;
@@ -25,7 +25,7 @@ static void *make_array(const redisReadTask *task, redlock__array_size elements)
     return replies->make_array(task, elements);
 }
 
-bool redlock__replies_open(struct redlock__replies *replies)
+bool redlock__reader_open(struct redlock__reader *replies)
 {
     redisReader *reader = redisReaderCreate();
 
@@ -41,7 +41,7 @@ bool redlock__replies_open(struct redlock__replies *replies)
     return true;
 }
 
-void redlock__replies_close(struct redlock__replies *replies)
+void redlock__reader_close(struct redlock__reader *replies)
 {
     if (replies->reader != NULL)
         redisReaderFree(replies->reader);
@@ -49,7 +49,7 @@ void redlock__replies_close(struct redlock__replies *replies)
     replies->discard = 0;
 }
 
-bool redlock__replies_feed(struct redlock__replies *replies, const char *data, size_t len)
+bool redlock__reader_feed(struct redlock__reader *replies, const char *data, size_t len)
 {
     size_t skipped = len < replies->discard ? len : replies->discard;
 
@@ -59,14 +59,14 @@ bool redlock__replies_feed(struct redlock__replies *replies, const char *data, s
     return redisReaderFeed(replies->reader, data + skipped, len - skipped) == REDIS_OK;
 }
 
-static redisReply *fail(struct redlock__replies *replies, const char **problem, const char *what)
+static redisReply *fail(struct redlock__reader *replies, const char **problem, const char *what)
 {
     (void)snprintf(replies->problem, sizeof replies->problem, "protocol error: %s", what);
     *problem = replies->problem;
     return NULL;
 }
 
-static redisReply *fail_first(struct redlock__replies *replies, const char **problem, char first)
+static redisReply *fail_first(struct redlock__reader *replies, const char **problem, char first)
 {
     char text[64];
 
@@ -78,7 +78,7 @@ static redisReply *fail_first(struct redlock__replies *replies, const char **pro
 
 /* Return the start of the oversized string that the reader is waiting for, and discard the rest.
  * Returns NULL if the incomplete reply is not such a string, or if out of memory. */
-static redisReply *truncate_string(struct redlock__replies *replies)
+static redisReply *truncate_string(struct redlock__reader *replies)
 {
     redisReader *reader = replies->reader;
     redisReadTask task = {.type = REDIS_REPLY_STRING};
@@ -93,7 +93,7 @@ static redisReply *truncate_string(struct redlock__replies *replies)
         return NULL;
     body += 2;
     received = reader->buf + reader->len - body;
-    if (received < TRUNCATED_LEN || received > len + 2 || !redlock__replies_open(replies))
+    if (received < TRUNCATED_LEN || received > len + 2 || !redlock__reader_open(replies))
         return NULL;
     replies->discard = (size_t)(len + 2 - received);
     reply = replies->functions.createString(&task, body, TRUNCATED_LEN);
@@ -101,7 +101,7 @@ static redisReply *truncate_string(struct redlock__replies *replies)
     return reply;
 }
 
-redisReply *redlock__replies_next(struct redlock__replies *replies, const char **problem)
+redisReply *redlock__reader_next(struct redlock__reader *replies, const char **problem)
 {
     redisReader *reader = replies->reader;
     void *reply = NULL;

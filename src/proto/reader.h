@@ -23,7 +23,7 @@ typedef size_t redlock__array_size;
 typedef int redlock__array_size;
 #endif
 
-struct redlock__replies {
+struct redlock__reader {
     redisReader *reader; /* NULL while closed */
     size_t discard;      /* bytes of a truncated string that have not arrived yet */
     redisReplyObjectFunctions functions;
@@ -33,14 +33,14 @@ struct redlock__replies {
 };
 
 /* Start reading a new connection. A zeroed struct is closed. Returns false if out of memory. */
-bool redlock__replies_open(struct redlock__replies *replies);
-void redlock__replies_close(struct redlock__replies *replies);
+bool redlock__reader_open(struct redlock__reader *replies);
+void redlock__reader_close(struct redlock__reader *replies);
 
 /* Buffer received bytes, or ignore them while closed. Returns false if out of memory. */
-bool redlock__replies_feed(struct redlock__replies *replies, const char *data, size_t len);
+bool redlock__reader_feed(struct redlock__reader *replies, const char *data, size_t len);
 
 /* Return the next reply, which the caller frees with freeReplyObject(), or NULL if none is
  * complete. If *problem is not NULL afterwards, the connection must be closed. */
-redisReply *redlock__replies_next(struct redlock__replies *replies, const char **problem);
+redisReply *redlock__reader_next(struct redlock__reader *replies, const char **problem);
 
 #endif

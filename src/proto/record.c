@@ -11,14 +11,14 @@
 
 #define PREVIOUS_FIELD " previous_max_ttl_ms=" /* omitted if the value is 0 */
 
-void redlock__marker_format(const struct redlock__marker *marker, char text[REDLOCK__MARKER_LEN])
+void redlock__record_format(const struct redlock__record *marker, char text[REDLOCK__RECORD_LEN])
 {
     char previous[48] = "";
 
     if (marker->previous_max_ttl_ms > 0)
         (void)snprintf(previous, sizeof previous, PREVIOUS_FIELD "%" PRId64,
                        marker->previous_max_ttl_ms);
-    (void)snprintf(text, REDLOCK__MARKER_LEN,
+    (void)snprintf(text, REDLOCK__RECORD_LEN,
                    "redlock=1 fleet=%016" PRIx64 " member=%" PRIu32 " n=%" PRIu32 " quorum=%" PRIu32
                    " max_ttl_ms=%" PRId64 " durable=%d retired=%d run=%.40s offset=%" PRId64 "%s",
                    marker->fleet, marker->member, marker->n, marker->quorum, marker->max_ttl_ms,
@@ -26,10 +26,10 @@ void redlock__marker_format(const struct redlock__marker *marker, char text[REDL
                    previous);
 }
 
-bool redlock__marker_parse(const char *text, struct redlock__marker *marker)
+bool redlock__record_parse(const char *text, struct redlock__record *marker)
 {
-    struct redlock__marker read = {0};
-    char again[REDLOCK__MARKER_LEN];
+    struct redlock__record read = {0};
+    char again[REDLOCK__RECORD_LEN];
     unsigned durable, retired;
 
     if (sscanf(text,
@@ -42,7 +42,7 @@ bool redlock__marker_parse(const char *text, struct redlock__marker *marker)
         return false;
     read.durable = durable == 1;
     read.retired = retired == 1;
-    redlock__marker_format(&read, again);
+    redlock__record_format(&read, again);
     if (strcmp(again, text) != 0 || read.max_ttl_ms < 1 || read.max_ttl_ms > REDLOCK_MAX_TTL_MS ||
         read.previous_max_ttl_ms > REDLOCK_MAX_TTL_MS)
         return false;

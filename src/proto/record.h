@@ -14,13 +14,13 @@
 
 #include "redlock.h"
 
-#define REDLOCK__MARKER_KEY "libredlock:fleet"
+#define REDLOCK__RECORD_KEY "libredlock:fleet"
 
 enum {
-    REDLOCK__MARKER_LEN = 256 /* bytes of the text, final NUL included */
+    REDLOCK__RECORD_LEN = 256 /* bytes of the text, final NUL included */
 };
 
-struct redlock__marker {
+struct redlock__record {
     uint64_t fleet;  /* random, the same on all members */
     uint32_t member; /* its place in the list of who marked it, from 1: for people */
     uint32_t n, quorum;
@@ -32,9 +32,9 @@ struct redlock__marker {
     int64_t second_offset; /* second_repl_offset: another one, but -1, is another server's data */
 };
 
-void redlock__marker_format(const struct redlock__marker *marker, char text[REDLOCK__MARKER_LEN]);
+void redlock__record_format(const struct redlock__record *marker, char text[REDLOCK__RECORD_LEN]);
 
 /* False: not understood, or of a later version. */
-bool redlock__marker_parse(const char *text, struct redlock__marker *marker);
+bool redlock__record_parse(const char *text, struct redlock__record *marker);
 
 #endif

@@ -25,7 +25,7 @@ void redlock__printable(char *to, size_t size, const char *from, size_t len)
     to[n] = '\0';
 }
 
-void redlock__conceal(char *text, size_t size, const char *secret)
+void redlock__redact(char *text, size_t size, const char *secret)
 {
     char shown[REDLOCK_TEXT_LEN];
     if (secret == NULL || secret[0] == '\0')
@@ -226,7 +226,7 @@ static redlock_vote vote_of(enum redlock__command command, const struct redisRep
     return REDLOCK_VOTE_ERROR;
 }
 
-static void copy_text(struct redlock__answer *answer, const struct redisReply *reply)
+static void copy_text(struct redlock__reply *answer, const struct redisReply *reply)
 {
     if (reply->str != NULL)
         redlock__printable(answer->text, sizeof(answer->text), reply->str, reply->len);
@@ -246,7 +246,7 @@ static const char *type_name(int type)
     }
 }
 
-static void describe_error(struct redlock__answer *answer, const struct redisReply *reply)
+static void describe_error(struct redlock__reply *answer, const struct redisReply *reply)
 {
     char *text = answer->text;
     size_t size = sizeof(answer->text);
@@ -272,14 +272,14 @@ static void describe_error(struct redlock__answer *answer, const struct redisRep
     }
 }
 
-static void forgot(struct redlock__answer *answer)
+static void forgot(struct redlock__reply *answer)
 {
     answer->value = REDLOCK__GRANT_FORGOT;
     snprintf(answer->text, sizeof(answer->text), "it forgot its fencing numbers just now");
 }
 
 static void decode_error(enum redlock__command command, const struct redisReply *reply,
-                         struct redlock__answer *answer)
+                         struct redlock__reply *answer)
 {
     if (command != REDLOCK__CMD_GRANT || reply->type != REDIS_REPLY_INTEGER ||
         reply->integer != REDLOCK__GRANT_FORGOT) {
@@ -290,7 +290,7 @@ static void decode_error(enum redlock__command command, const struct redisReply 
 }
 
 /* Nothing of it is known yet. */
-static void begin_answer(struct redlock__answer *answer)
+static void begin_answer(struct redlock__reply *answer)
 {
     answer->vote = REDLOCK_VOTE_ERROR;
     answer->value = 0;
@@ -299,7 +299,7 @@ static void begin_answer(struct redlock__answer *answer)
 }
 
 void redlock__decode(enum redlock__command command, const struct redisReply *reply,
-                     struct redlock__answer *answer)
+                     struct redlock__reply *answer)
 {
     begin_answer(answer);
     if (reply == NULL) {

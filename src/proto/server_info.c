@@ -11,7 +11,7 @@
 
 #define MAX_SECONDS INT64_C(8000000000) /* year 2223 */
 
-enum redlock__fact redlock__fact_of(enum redlock__command command)
+enum redlock__info_kind redlock__info_kind_of(enum redlock__command command)
 {
     switch (command) {
     case REDLOCK__CMD_INFO_SERVER:
@@ -148,7 +148,7 @@ static enum redlock__server_mode read_mode(const redisReply *reply)
     return REDLOCK__SERVER_STANDALONE;
 }
 
-static void take_product(struct redlock__facts *facts, const redisReply *reply)
+static void take_product(struct redlock__server_info *facts, const redisReply *reply)
 {
     const char *line = other_product(reply), *redis = info_line(reply, "redis_version");
     char text[REDLOCK_SERVER_LEN] = "";
@@ -177,7 +177,8 @@ static uint32_t native_commands(const redisReply *reply)
 }
 
 /* Read INFO server. A missing or malformed field is recorded as unknown. */
-static bool take_server(struct redlock__facts *facts, const redisReply *reply, int64_t read_ns)
+static bool take_server(struct redlock__server_info *facts, const redisReply *reply,
+                        int64_t read_ns)
 {
     const char *run_id;
     size_t len;
@@ -204,7 +205,7 @@ static bool take_server(struct redlock__facts *facts, const redisReply *reply, i
 
 /* Read INFO replication. If a field is missing, the node may have replicas or be a promoted one,
  * which is recorded as an unknown replica count. */
-static bool take_replication(struct redlock__facts *facts, const redisReply *reply)
+static bool take_replication(struct redlock__server_info *facts, const redisReply *reply)
 {
     const char *role = is_string(reply) ? info_line(reply, "role") : NULL;
 
@@ -223,7 +224,7 @@ static bool take_replication(struct redlock__facts *facts, const redisReply *rep
 
 /* Record the eviction policy if the server may evict keys. A server that hides its memory limit
  * is assumed to have one. Return false if the reply names no policy. */
-static bool take_memory(struct redlock__facts *facts, const redisReply *reply)
+static bool take_memory(struct redlock__server_info *facts, const redisReply *reply)
 {
     const char *policy = is_string(reply) ? info_line(reply, "maxmemory_policy") : NULL;
     int64_t limit;
@@ -254,7 +255,7 @@ static bool setting_is(const redisReply *reply, const char *name, const char *va
     return text != NULL && strcmp(text, value) == 0;
 }
 
-static bool take_settings(struct redlock__facts *facts, const redisReply *reply)
+static bool take_settings(struct redlock__server_info *facts, const redisReply *reply)
 {
     if (reply->type != REDIS_REPLY_ARRAY || reply->elements == 0)
         return false;
@@ -265,7 +266,7 @@ static bool take_settings(struct redlock__facts *facts, const redisReply *reply)
     return true;
 }
 
-static bool take_marker(struct redlock__facts *facts, const redisReply *reply)
+static bool take_marker(struct redlock__server_info *facts, const redisReply *reply)
 {
     if (reply->type != REDIS_REPLY_NIL && !is_string(reply))
         return false;
@@ -278,7 +279,7 @@ static bool take_marker(struct redlock__facts *facts, const redisReply *reply)
 
 /* "since now", or "first since now" where its clock was set after it was first seen: all in
  * microseconds of the primary's clock. */
-static bool take_seen(struct redlock__facts *facts, const redisReply *reply, int64_t asked_ns)
+static bool take_seen(struct redlock__server_info *facts, const redisReply *reply, int64_t asked_ns)
 {
     const char *rest;
     int64_t since, now, most = MAX_SECONDS * 1000000;
@@ -296,7 +297,8 @@ static bool take_seen(struct redlock__facts *facts, const redisReply *reply, int
 }
 
 /* The base and its score. Several bases are nobody's we know. */
-static bool take_floor(struct redlock__facts *facts, const redisReply *reply, int64_t asked_ns)
+static bool take_floor(struct redlock__server_info *facts, const redisReply *reply,
+                       int64_t asked_ns)
 {
     facts->floor = -1;
     facts->floor_asked_ns = asked_ns;
@@ -313,7 +315,7 @@ static bool take_floor(struct redlock__facts *facts, const redisReply *reply, in
 }
 
 /* Two strings: seconds and microseconds. */
-static bool take_time(struct redlock__facts *facts, const redisReply *reply, int64_t asked_ns,
+static bool take_time(struct redlock__server_info *facts, const redisReply *reply, int64_t asked_ns,
                       int64_t read_ns)
 {
     int64_t seconds, micros;
@@ -328,8 +330,8 @@ static bool take_time(struct redlock__facts *facts, const redisReply *reply, int
     return true;
 }
 
-static bool take(struct redlock__facts *facts, enum redlock__fact fact, const redisReply *reply,
-                 int64_t asked_ns, int64_t read_ns)
+static bool take(struct redlock__server_info *facts, enum redlock__info_kind fact,
+                 const redisReply *reply, int64_t asked_ns, int64_t read_ns)
 {
     switch (fact) {
     case REDLOCK__FACT_SERVER:
@@ -354,7 +356,7 @@ static bool take(struct redlock__facts *facts, enum redlock__fact fact, const re
     return false;
 }
 
-static void note_refusal(struct redlock__facts *facts, enum redlock__command command,
+static void note_refusal(struct redlock__server_info *facts, enum redlock__command command,
                          const redisReply *reply)
 {
     char text[REDLOCK_TEXT_LEN];
@@ -388,10 +390,10 @@ static bool keeps_previous_value(enum redlock__command command, const char *erro
     }
 }
 
-void redlock__facts_take(struct redlock__facts *facts, enum redlock__command command,
-                         const struct redisReply *reply, int64_t asked_ns, int64_t read_ns)
+void redlock__server_info_update(struct redlock__server_info *facts, enum redlock__command command,
+                                 const struct redisReply *reply, int64_t asked_ns, int64_t read_ns)
 {
-    enum redlock__fact fact = redlock__fact_of(command);
+    enum redlock__info_kind fact = redlock__info_kind_of(command);
     char error[REDLOCK_TEXT_LEN] = "";
 
     if (reply->type == REDIS_REPLY_ERROR && reply->str != NULL)
@@ -419,16 +421,16 @@ void redlock__facts_take(struct redlock__facts *facts, enum redlock__command com
                        error[0] != '\0' ? error : "an answer that can't be understood");
 }
 
-void redlock__facts_skip(struct redlock__facts *facts, enum redlock__command command,
-                         const char *reason)
+void redlock__server_info_skip(struct redlock__server_info *facts, enum redlock__command command,
+                               const char *reason)
 {
-    enum redlock__fact fact = redlock__fact_of(command);
+    enum redlock__info_kind fact = redlock__info_kind_of(command);
 
     if (fact < REDLOCK__FACTS)
         (void)snprintf(facts->refusal[fact], sizeof facts->refusal[fact], "%s", reason);
 }
 
-const char *redlock__facts_cluster_error(const struct redlock__facts *facts)
+const char *redlock__server_info_cluster_error(const struct redlock__server_info *facts)
 {
     for (int fact = 0; fact < REDLOCK__FACTS; fact++)
         if (redlock__error_is_from_cluster(facts->refusal[fact]))

@@ -15,7 +15,7 @@
 #include "proto/record.h"
 #include "redlock.h"
 
-enum redlock__fact {
+enum redlock__info_kind {
     REDLOCK__FACT_SERVER,      /* INFO server: run_id, uptime */
     REDLOCK__FACT_REPLICATION, /* INFO replication */
     REDLOCK__FACT_MEMORY,      /* INFO memory: eviction policy */
@@ -50,7 +50,7 @@ struct redlock__sample {
     int64_t asked_ns, read_ns; /* on our clock */
 };
 
-struct redlock__facts {
+struct redlock__server_info {
     bool given[REDLOCK__FACTS];
     char refusal[REDLOCK__FACTS][REDLOCK_TEXT_LEN]; /* "": given, or not asked yet */
 
@@ -69,31 +69,31 @@ struct redlock__facts {
     bool unlogged;                   /* appendonly is off */
     char policy[REDLOCK_POLICY_LEN]; /* by which it may evict keys; "": it doesn't */
     bool marked;                     /* there is a marker: see marker_text */
-    char marker_text[REDLOCK__MARKER_LEN];
+    char marker_text[REDLOCK__RECORD_LEN];
     bool mark_refused;                 /* mark_error is permanent */
     char mark_error[REDLOCK_TEXT_LEN]; /* from the last write of the marker, or "" */
     char seen[REDLOCK__SEEN_LEN]; /* the key's value: the primary's time in microseconds, or two */
     int64_t seen_age_us, seen_asked_ns;
     struct redlock__sample sample;
-    char base_text[REDLOCK__BASE_LEN];    /* "": there is none */
+    char base_text[REDLOCK__EPOCH_LEN];   /* "": there is none */
     int64_t floor, floor_asked_ns;        /* -1: there is none, nor a base */
     char recover_error[REDLOCK_TEXT_LEN]; /* from the last write of the base, or "" */
     bool recover_refused;                 /* on this connection */
 };
 
 /* The kind of fact a command asks for; REDLOCK__FACTS: none. */
-enum redlock__fact redlock__fact_of(enum redlock__command command);
+enum redlock__info_kind redlock__info_kind_of(enum redlock__command command);
 
 /* Takes in the reply to a command that asks for a fact, and what any reply shows about commands
  * this primary refuses. asked_ns: before it was queued. */
-void redlock__facts_take(struct redlock__facts *facts, enum redlock__command command,
-                         const struct redisReply *reply, int64_t asked_ns, int64_t read_ns);
+void redlock__server_info_update(struct redlock__server_info *facts, enum redlock__command command,
+                                 const struct redisReply *reply, int64_t asked_ns, int64_t read_ns);
 
 /* Record why `command` was not sent, if it is one that reads server info. */
-void redlock__facts_skip(struct redlock__facts *facts, enum redlock__command command,
-                         const char *reason);
+void redlock__server_info_skip(struct redlock__server_info *facts, enum redlock__command command,
+                               const char *reason);
 
 /* Return the error that identifies a Redis Cluster node when INFO is unavailable, or NULL. */
-const char *redlock__facts_cluster_error(const struct redlock__facts *facts);
+const char *redlock__server_info_cluster_error(const struct redlock__server_info *facts);
 
 #endif

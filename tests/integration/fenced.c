@@ -83,14 +83,14 @@ int64_t fenced_number(int i, const char *key)
 
 int64_t fenced_base(int i)
 {
-    struct redlock__base base;
-    char text[REDLOCK__BASE_LEN];
+    struct redlock__epoch base;
+    char text[REDLOCK__EPOCH_LEN];
     const char *run_id;
 
     (void)snprintf(text, sizeof text, "%s",
                    servers_command(i, "ZRANGE", REDLOCK__FLOOR_KEY, "0", "-1", NULL));
     text[strcspn(text, "\n")] = '\0';
-    if (!redlock__base_parse(text, &base))
+    if (!redlock__epoch_parse(text, &base))
         return -1;
     run_id = strstr(servers_command(i, "INFO", "server", NULL), "run_id:");
     ck_assert_ptr_nonnull(run_id);

@@ -394,7 +394,7 @@ static const char *recover(const char *old, const char *base, const char *number
                            const char *marker)
 {
     return servers_command(0, "EVAL", redlock__recover_script, "2", REDLOCK__FLOOR_KEY,
-                           REDLOCK__MARKER_KEY, old, base, number, marker, NULL);
+                           REDLOCK__RECORD_KEY, old, base, number, marker, NULL);
 }
 
 /* The same, told too late that the marker is gone: the script looks. */
@@ -414,7 +414,7 @@ START_TEST(a_base_is_written_under_the_marker_that_was_read)
 
         (void)servers_command(0, "FLUSHALL", NULL);
         if (cases[i].there != NULL)
-            (void)servers_command(0, "SET", REDLOCK__MARKER_KEY, cases[i].there, NULL);
+            (void)servers_command(0, "SET", REDLOCK__RECORD_KEY, cases[i].there, NULL);
         said = recover("", "new", "7", cases[i].read);
         ck_assert_str_eq(said, cases[i].written ? "new\n7\n" : "");
         ck_assert_int_eq(fenced_number(0, REDLOCK__FLOOR_KEY), cases[i].written ? 7 : -1);

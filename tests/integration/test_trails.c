@@ -33,7 +33,7 @@ enum {
 /* Not by redlock_export(): whoever loses a lock that was shared leaves its keys. */
 static void assert_owner(int i, const redlock_lock *lock)
 {
-    struct redlock__token_text token = redlock__grant_token(lock->lease->grant);
+    struct redlock__token_text token = redlock__claim_token(lock->lease->grant);
     const char *value = servers_command(i, "GET", "job", NULL);
 
     ck_assert_msg(value != NULL && strcmp(value, token.hex) == 0, "server %d has %s, not %s", i,

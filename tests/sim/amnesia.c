@@ -31,18 +31,18 @@ static struct amnesia *current;
 
 void amnesia_mark(struct sim *sim, uint32_t node, bool durable)
 {
-    struct redlock__marker marker = {.fleet = 7,
+    struct redlock__record marker = {.fleet = 7,
                                      .member = node + 1,
                                      .n = sim->config.n,
                                      .quorum = sim->config.n / 2 + 1,
                                      .max_ttl_ms = sim->config.max_ttl_ms,
                                      .durable = durable,
                                      .second_offset = sim->servers[node].second_offset};
-    char text[REDLOCK__MARKER_LEN];
+    char text[REDLOCK__RECORD_LEN];
 
     sim_server_run_id(&sim->servers[node], marker.run_id);
-    redlock__marker_format(&marker, text);
-    (void)sim_server_plant(&sim->servers[node], REDLOCK__MARKER_KEY, text, 0, sim->now_ns);
+    redlock__record_format(&marker, text);
+    (void)sim_server_plant(&sim->servers[node], REDLOCK__RECORD_KEY, text, 0, sim->now_ns);
 }
 
 /* ---- who wants the lock ------------------------------------------------- */

@@ -205,7 +205,7 @@ const char *sim_token(const struct sim_lock *lock)
 
     if (lock->lease->grant == NULL)
         return "";
-    text = redlock__grant_token(lock->lease->grant);
+    text = redlock__claim_token(lock->lease->grant);
     return text.hex;
 }
 

@@ -74,7 +74,7 @@ bool sim_starts_with(const struct sim_args *args, size_t i, const char *text)
 
 static bool is_about_itself(const struct sim_args *args)
 {
-    return sim_text_is(args, 1, REDLOCK__MARKER_KEY) || sim_text_is(args, 1, REDLOCK__FLOOR_KEY);
+    return sim_text_is(args, 1, REDLOCK__RECORD_KEY) || sim_text_is(args, 1, REDLOCK__FLOOR_KEY);
 }
 
 enum sim_command sim_classify(const struct sim_args *args)

@@ -108,9 +108,9 @@ static bool pull_event(struct sim *sim, uint32_t client)
 
 static bool do_task(struct sim *sim, uint32_t client, uint32_t i)
 {
-    struct redlock__node *node = redlock__engine_node(sim->clients[client].engine, i);
-    enum redlock__node_task task =
-        node == NULL ? REDLOCK__TASK_NONE : redlock__node_take_task(node, clock_of(sim, client));
+    struct redlock__conn *node = redlock__engine_node(sim->clients[client].engine, i);
+    enum redlock__conn_task task =
+        node == NULL ? REDLOCK__TASK_NONE : redlock__conn_take_task(node, clock_of(sim, client));
     struct sim_conn *conn = sim_conn_of(sim, client, i);
     if (task == REDLOCK__TASK_NONE)
         return false;
@@ -125,16 +125,16 @@ static bool do_task(struct sim *sim, uint32_t client, uint32_t i)
 
 static bool send_output(struct sim *sim, uint32_t client, uint32_t i)
 {
-    struct redlock__node *node = redlock__engine_node(sim->clients[client].engine, i);
+    struct redlock__conn *node = redlock__engine_node(sim->clients[client].engine, i);
     struct sim_conn *conn = sim_conn_of(sim, client, i);
     size_t len = 0;
-    const char *data = node == NULL ? "" : redlock__node_output(node, &len);
+    const char *data = node == NULL ? "" : redlock__conn_output(node, &len);
     if (len == 0 || conn == NULL || !conn->told || conn->end_at_client)
         return false;
     if (sim->links[client][conn->node].slice)
         len = (size_t)sim_between(&sim->clients[client].random, 1, (int64_t)len);
     sim_net_send(sim, conn, data, len);
-    redlock__node_sent(node, len);
+    redlock__conn_sent(node, len);
     return true;
 }
 
@@ -181,7 +181,7 @@ static void end_client(struct sim *sim, uint32_t client, bool in_order)
     redlock__engine_free(c->engine);
     c->engine = NULL;
     c->closing = false;
-    for (uint32_t i = 0; i < REDLOCK__MAX_LINKS; i++) {
+    for (uint32_t i = 0; i < REDLOCK__MAX_CONNS; i++) {
         struct sim_conn *conn = sim_conn_of(sim, client, i);
         if (conn != NULL)
             sim_net_close(sim, conn, !in_order);
@@ -309,7 +309,7 @@ void sim_thaw_client(struct sim *sim, uint32_t client)
     sim_locks_thawed(sim, client);
     if (sim_chance(&c->random, 50))
         redlock__engine_handle_deadline(c->engine, clock_of(sim, client));
-    for (uint32_t i = 0; i < REDLOCK__MAX_LINKS; i++) {
+    for (uint32_t i = 0; i < REDLOCK__MAX_CONNS; i++) {
         struct sim_conn *conn = sim_conn_of(sim, client, i);
         if (conn == NULL)
             continue;

@@ -39,12 +39,12 @@ static struct fencing *current;
 
 void fencing_mark(struct sim *sim, uint32_t node, int64_t number)
 {
-    struct redlock__base base = {.number = number};
-    char text[REDLOCK__BASE_LEN];
+    struct redlock__epoch base = {.number = number};
+    char text[REDLOCK__EPOCH_LEN];
 
     amnesia_mark(sim, node, false);
     sim_server_run_id(&sim->servers[node], base.run_id);
-    redlock__base_format(&base, text);
+    redlock__epoch_format(&base, text);
     (void)sim_server_plant_score(&sim->servers[node], REDLOCK__FLOOR_KEY, text, number,
                                  sim->now_ns);
 }
@@ -199,11 +199,11 @@ static void upset(struct sim *sim, void *context)
 static bool has_recovered(struct sim *sim, uint32_t node)
 {
     const char *text = sim_value(sim, node, REDLOCK__FLOOR_KEY);
-    struct redlock__base base;
+    struct redlock__epoch base;
     char run_id[41];
 
     sim_server_run_id(&sim->servers[node], run_id);
-    return sim->servers[node].run > 1 && text != NULL && redlock__base_parse(text, &base) &&
+    return sim->servers[node].run > 1 && text != NULL && redlock__epoch_parse(text, &base) &&
            strcmp(base.run_id, run_id) == 0;
 }
 

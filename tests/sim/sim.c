@@ -47,7 +47,7 @@ static void make_client(struct sim *sim, uint32_t c)
     if (client->clock_ns == 0)
         client->clock_ns = sim_between(&sim->random, SIM_S, 1000 * SIM_S);
     for (uint32_t i = 0; i < config->n; i++) {
-        struct redlock__node_config *node = &sim->node_configs[c][i];
+        struct redlock__conn_config *node = &sim->node_configs[c][i];
         snprintf(node->address, sizeof(node->address), "node%u", i);
         node->password = config->password;
         node->client_name = "sim";

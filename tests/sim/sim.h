@@ -221,7 +221,7 @@ enum {
 
 struct sim {
     struct sim_config config;
-    struct redlock__node_config node_configs[SIM_MAX_CLIENTS][SIM_MAX_NODES];
+    struct redlock__conn_config node_configs[SIM_MAX_CLIENTS][SIM_MAX_NODES];
     int64_t now_ns;
     struct sim_heap heap;
     struct sim_random random;

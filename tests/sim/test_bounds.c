@@ -202,9 +202,9 @@ START_TEST(init_with_slow_nodes)
 
     for (int64_t fail_ms = 0; fail_ms < bound_ms; fail_ms += 100) {
         struct sim *sim = new_sim();
-        struct redlock__init_config config = {.no_leases_out = true};
+        struct redlock__admin_config config = {.no_leases_out = true};
         int64_t end_ns = sim->now_ns + bound_ms * SIM_MS;
-        struct redlock__init *init;
+        struct redlock__admin_call *init;
         int rc;
 
         sim_latency(sim, 0, SIM_ALL, 240 * SIM_MS, 245 * SIM_MS);

@@ -237,8 +237,8 @@ END_TEST
 static bool greets_again(struct sim *sim, void *context)
 {
     (void)context;
-    return redlock__node_phase(redlock__engine_node(sim->clients[0].engine, 0)) ==
-               REDLOCK__NODE_PHASE_GREETING &&
+    return redlock__conn_phase(redlock__engine_node(sim->clients[0].engine, 0)) ==
+               REDLOCK__CONN_HANDSHAKE &&
            sim_stats(sim, 0).disconnects > 0;
 }
 

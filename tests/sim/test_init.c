@@ -17,11 +17,11 @@ enum {
     FLUSHED = 0
 };
 
-static struct redlock__init *init_by(struct sim *sim, uint32_t client)
+static struct redlock__admin_call *init_by(struct sim *sim, uint32_t client)
 {
-    struct redlock__init_config config = {.no_leases_out = true};
+    struct redlock__admin_config config = {.no_leases_out = true};
     int rc;
-    struct redlock__init *init = redlock__engine_init(
+    struct redlock__admin_call *init = redlock__engine_init(
         sim->clients[client].engine, &config, sim_clock(&sim->clients[client], sim->now_ns), &rc);
 
     ck_assert_ptr_nonnull(init);
@@ -29,7 +29,7 @@ static struct redlock__init *init_by(struct sim *sim, uint32_t client)
     return init;
 }
 
-static int end_of(struct sim *sim, uint32_t client, struct redlock__init *init)
+static int end_of(struct sim *sim, uint32_t client, struct redlock__admin_call *init)
 {
     int result = init->result;
 
@@ -41,7 +41,7 @@ static int end_of(struct sim *sim, uint32_t client, struct redlock__init *init)
 /* So that it reads what is there now; nothing is left to do. */
 static void look(struct sim *sim, uint32_t client)
 {
-    struct redlock__init *init = init_by(sim, client);
+    struct redlock__admin_call *init = init_by(sim, client);
 
     sim_run(sim, 20 * SIM_MS);
     ck_assert_int_eq(end_of(sim, client, init), REDLOCK_OK);
@@ -84,26 +84,26 @@ static const char *base_of(struct sim *sim)
 /* In the end it goes on above what was given. */
 static void assert_goes_on(struct sim *sim, int64_t given)
 {
-    struct redlock__base base;
+    struct redlock__epoch base;
     int64_t fence;
 
     sim_run(sim, 4 * SIM_S); /* beyond the guard */
     fence = fenced_cycle(sim, OTHER);
     ck_assert_int_gt(fence, given);
     sim_run(sim, 2 * SIM_S);
-    ck_assert(redlock__base_parse(base_of(sim), &base));
+    ck_assert(redlock__epoch_parse(base_of(sim), &base));
     ck_assert_int_ge(base.number, given);
 }
 
 START_TEST(tokens_start_at_the_time_in_microseconds)
 {
     struct sim *sim = unmarked(_i);
-    struct redlock__init *init = init_by(sim, SLOW);
-    struct redlock__base base;
+    struct redlock__admin_call *init = init_by(sim, SLOW);
+    struct redlock__epoch base;
 
     sim_run(sim, 20 * SIM_MS);
     ck_assert_int_eq(end_of(sim, SLOW, init), REDLOCK_OK);
-    ck_assert(redlock__base_parse(base_of(sim), &base));
+    ck_assert(redlock__epoch_parse(base_of(sim), &base));
     for (int i = 0; i < N; i++)
         ck_assert_int_gt(base.number,
                          sim_server_wall_ms(&sim->servers[i], sim->now_ns - 20 * SIM_MS) * 1000);
@@ -118,7 +118,7 @@ END_TEST
 START_TEST(numbers_given_before_the_marker_arrived)
 {
     struct sim *sim = unmarked(_i);
-    struct redlock__init *slow, *other;
+    struct redlock__admin_call *slow, *other;
     int64_t given = 0;
 
     for (int i = 0; i < N; i++)
@@ -134,7 +134,7 @@ START_TEST(numbers_given_before_the_marker_arrived)
     for (int i = 0; i < N; i++)
         sim_deliver(sim, SLOW, i);
     sim_run(sim, 20 * SIM_MS);
-    ck_assert_ptr_nonnull(sim_value(sim, FLUSHED, REDLOCK__MARKER_KEY));
+    ck_assert_ptr_nonnull(sim_value(sim, FLUSHED, REDLOCK__RECORD_KEY));
     ck_assert_int_eq(end_of(sim, SLOW, slow), REDLOCK_OK);
     assert_goes_on(sim, given);
     scenario_end(sim);
@@ -146,7 +146,7 @@ END_TEST
 START_TEST(numbers_given_before_the_base_arrived)
 {
     struct sim *sim = unmarked(_i);
-    struct redlock__init *slow;
+    struct redlock__admin_call *slow;
     int64_t given = 0;
 
     sim_trigger(sim, SLOW, FLUSHED, SIM_RECOVER, 1, SIM_HOLD_REQUEST);
@@ -171,7 +171,7 @@ END_TEST
 START_TEST(numbers_given_since_it_last_looked)
 {
     struct sim *sim = unmarked(_i);
-    struct redlock__init *slow, *other;
+    struct redlock__admin_call *slow, *other;
     int64_t given;
 
     sim_run(sim, 4 * SIM_S); /* it has seen the guard through and looks no more */
@@ -183,7 +183,7 @@ START_TEST(numbers_given_since_it_last_looked)
     slow = init_by(sim, SLOW);
     sim_run(sim, 20 * SIM_MS);
     ck_assert_int_eq(end_of(sim, SLOW, slow), REDLOCK_PENDING);
-    ck_assert_ptr_null(sim_value(sim, FLUSHED, REDLOCK__MARKER_KEY));
+    ck_assert_ptr_null(sim_value(sim, FLUSHED, REDLOCK__RECORD_KEY));
     ck_assert_str_eq(base_of(sim), "");
     assert_goes_on(sim, given);
     scenario_end(sim);
@@ -194,9 +194,9 @@ END_TEST
 START_TEST(recovery_starts_above_every_high_water_mark)
 {
     const int64_t issued = INT64_C(3000000000000001);
-    struct redlock__init_config config = {.operation = REDLOCK__RECOVER_FENCING};
+    struct redlock__admin_config config = {.operation = REDLOCK__RECOVER_FENCING};
     struct sim *sim = unmarked(0);
-    struct redlock__init *init;
+    struct redlock__admin_call *init;
     int rc;
 
     look(sim, OTHER);
@@ -221,7 +221,7 @@ END_TEST
 START_TEST(a_clock_beyond_the_token_limit_is_refused)
 {
     struct sim *sim = unmarked(0);
-    struct redlock__init *init;
+    struct redlock__admin_call *init;
 
     sim_run(sim, 10 * SIM_S);
     for (int i = 0; i < N; i++)
@@ -239,7 +239,7 @@ END_TEST
 START_TEST(one_that_does_not_answer_is_named)
 {
     struct sim *sim = unmarked(_i);
-    struct redlock__init *slow;
+    struct redlock__admin_call *slow;
 
     sim_black_hole(sim, SLOW, 3, true);
     slow = init_by(sim, SLOW);
@@ -247,7 +247,7 @@ START_TEST(one_that_does_not_answer_is_named)
     ck_assert_int_eq(slow->results[3].vote, REDLOCK_VOTE_DOWN);
     ck_assert_str_eq(slow->results[3].text, "the node did not reply within the node timeout");
     ck_assert_int_eq(end_of(sim, SLOW, slow), REDLOCK_NO_QUORUM);
-    ck_assert_uint_eq(sim_present(sim, REDLOCK__MARKER_KEY), 0);
+    ck_assert_uint_eq(sim_present(sim, REDLOCK__RECORD_KEY), 0);
     scenario_end(sim);
 }
 END_TEST
@@ -267,10 +267,10 @@ static struct sim *prepare_reduction(void)
 
 static int change_max_ttl(struct sim *sim)
 {
-    struct redlock__init_config config = {.operation = REDLOCK__CHANGE_MAX_TTL};
+    struct redlock__admin_config config = {.operation = REDLOCK__CHANGE_MAX_TTL};
     struct sim_client *client = &sim->clients[SLOW];
     int rc;
-    struct redlock__init *init =
+    struct redlock__admin_call *init =
         redlock__engine_init(client->engine, &config, sim_clock(client, sim->now_ns), &rc);
 
     ck_assert_ptr_nonnull(init);
@@ -282,9 +282,9 @@ static int change_max_ttl(struct sim *sim)
 static void assert_records(struct sim *sim, int64_t max_ttl_ms, int64_t previous_ms)
 {
     for (uint32_t i = 0; i < N; i++) {
-        struct redlock__marker record;
+        struct redlock__record record;
 
-        ck_assert(redlock__marker_parse(sim_value(sim, i, REDLOCK__MARKER_KEY), &record));
+        ck_assert(redlock__record_parse(sim_value(sim, i, REDLOCK__RECORD_KEY), &record));
         ck_assert_int_eq(record.max_ttl_ms, max_ttl_ms);
         ck_assert_int_eq(record.previous_max_ttl_ms, previous_ms);
     }

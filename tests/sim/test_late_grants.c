@@ -17,11 +17,11 @@ enum {
 
 static void initialize_fencing(struct sim *sim, uint32_t node, int64_t high_water_mark)
 {
-    struct redlock__base epoch = {0};
-    char text[REDLOCK__BASE_LEN];
+    struct redlock__epoch epoch = {0};
+    char text[REDLOCK__EPOCH_LEN];
 
     sim_server_run_id(&sim->servers[node], epoch.run_id);
-    redlock__base_format(&epoch, text);
+    redlock__epoch_format(&epoch, text);
     sim_server_plant_score(&sim->servers[node], REDLOCK__FLOOR_KEY, text, high_water_mark,
                            sim->now_ns);
 }

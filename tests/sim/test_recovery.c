@@ -24,9 +24,9 @@ static const char *const errors[] = {
 static int run_init(struct sim *sim)
 {
     struct sim_client *client = &sim->clients[0];
-    struct redlock__init_config config = {.no_leases_out = true};
+    struct redlock__admin_config config = {.no_leases_out = true};
     int rc;
-    struct redlock__init *init =
+    struct redlock__admin_call *init =
         redlock__engine_init(client->engine, &config, sim_clock(client, sim->now_ns), &rc);
 
     ck_assert_ptr_nonnull(init);

@@ -46,7 +46,7 @@ static struct {
     struct redlock__engine *engine;
     struct redlock__lease **leases;
     struct primary primaries[N];
-    struct redlock__node_config nodes[N];
+    struct redlock__conn_config nodes[N];
     uint32_t max_leases;
     int64_t now_ns;
     struct sim_random random;
@@ -168,7 +168,7 @@ static void make(uint32_t max_leases, uint32_t max_locks)
     world.leases = calloc(max_leases, sizeof(struct redlock__lease *));
     ck_assert_ptr_nonnull(world.leases);
     for (uint32_t i = 0; i < N; i++) {
-        world.nodes[i] = (struct redlock__node_config){.client_name = "scale",
+        world.nodes[i] = (struct redlock__conn_config){.client_name = "scale",
                                                        .connect_timeout_ns = SIM_S,
                                                        .silence_limit_ns = 10 * SIM_S,
                                                        .seed = i};
@@ -210,21 +210,21 @@ static void pull_events(void)
 static void drive(void)
 {
     for (uint32_t i = 0; i < N; i++) {
-        struct redlock__node *node = redlock__engine_node(world.engine, i);
+        struct redlock__conn *node = redlock__engine_node(world.engine, i);
         struct sim_args args;
         size_t len, used, at = 0;
         const char *data;
 
-        if (redlock__node_take_task(node, world.now_ns) == REDLOCK__TASK_CONNECT)
+        if (redlock__conn_take_task(node, world.now_ns) == REDLOCK__TASK_CONNECT)
             redlock__engine_connected(world.engine, i, world.now_ns);
-        data = redlock__node_output(node, &len);
+        data = redlock__conn_output(node, &len);
         for (; at < len; at += used) {
             used = sim_parse(data + at, len - at, &args);
             if (used == 0) /* each assertion that holds costs a system call */
                 ck_abort_msg("half a command");
             hear(&world.primaries[i], &args);
         }
-        redlock__node_sent(node, len);
+        redlock__conn_sent(node, len);
     }
     pull_events();
 }
@@ -358,7 +358,7 @@ START_TEST(after_a_pause_all_are_renewed_and_none_waits_too_long)
     world.now_ns += pauses_ms[_i] * SIM_MS;
     redlock__engine_handle_deadline(world.engine, world.now_ns);
     drive();
-    ck_assert_uint_le(redlock__node_pending(redlock__engine_node(world.engine, 0)), LEASES / 10);
+    ck_assert_uint_le(redlock__conn_pending(redlock__engine_node(world.engine, 0)), LEASES / 10);
     run(1500);
     ck_assert_uint_eq(held(LEASES), LEASES);
     ck_assert_uint_eq(world.renewed, LEASES);
@@ -377,7 +377,7 @@ START_TEST(after_a_longer_pause_all_are_lost_and_the_connections_stay)
     redlock__engine_handle_deadline(world.engine, world.now_ns);
     drive();
     ck_assert_uint_eq(world.lost, LEASES);
-    ck_assert_uint_lt(redlock__node_pending(redlock__engine_node(world.engine, 0)), LEASES / 2);
+    ck_assert_uint_lt(redlock__conn_pending(redlock__engine_node(world.engine, 0)), LEASES / 2);
     run(20000);
     ck_assert_uint_eq(stats().disconnects, 0);
     ck_assert_uint_eq(stats().cleanups, 0);

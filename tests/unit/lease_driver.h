@@ -31,13 +31,13 @@ static int64_t wait_ms;   /* of an acquire */
 static uint32_t counting; /* in an extend */
 static uint32_t node_ppm[MAX_N];
 static uint64_t random_state; /* of pauses */
-static struct redlock__grant grant;
+static struct redlock__claim grant;
 
 static inline void make(uint32_t n)
 {
     lease = redlock__lease_new(n, &config, node_ppm);
     ck_assert_ptr_nonnull(lease);
-    grant = (struct redlock__grant){.lease = lease};
+    grant = (struct redlock__claim){.lease = lease};
     lease->quorum = redlock__majority(n);
     for (uint32_t i = 0; i < MAX_N; i++)
         node_ppm[i] = DRIFT_PPM;
@@ -63,16 +63,16 @@ static inline int64_t at(int64_t ms)
 
 static inline void answer_round(uint32_t round_no, uint32_t node, redlock_vote vote, int64_t ms)
 {
-    struct redlock__lease_news news = {.nodes = UINT32_C(1) << node,
+    struct redlock__lease_vote news = {.nodes = UINT32_C(1) << node,
                                        .command = lease->round_command,
                                        .round_no = round_no,
                                        .vote = vote,
                                        .text = "",
                                        .random = &random_state};
     if (news.command == REDLOCK__CMD_SET)
-        redlock__grant_set_answer(&grant, UINT32_C(1) << node, vote);
+        redlock__claim_set_answer(&grant, UINT32_C(1) << node, vote);
     if (news.command == REDLOCK__CMD_EXTEND)
-        redlock__grant_extend_answer(&grant, UINT32_C(1) << node, vote);
+        redlock__claim_extend_answer(&grant, UINT32_C(1) << node, vote);
     redlock__lease_answer(lease, &news, at(ms));
 }
 
@@ -112,8 +112,8 @@ static inline void attempt(int64_t ms)
 {
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_WAITING);
     ck_assert_int_le(lease->retry_ns, at(ms));
-    grant = (struct redlock__grant){.lease = lease};
-    redlock__grant_set(&grant, (UINT32_C(1) << lease->n) - 1, lease->ttl_ms, at(ms));
+    grant = (struct redlock__claim){.lease = lease};
+    redlock__claim_set(&grant, (UINT32_C(1) << lease->n) - 1, lease->ttl_ms, at(ms));
     redlock__lease_begin_attempt(lease, &grant, at(ms + NODE_TIMEOUT_MS), at(ms));
 }
 

@@ -31,10 +31,10 @@
 #define GREETED "+OK\r\n" INTRODUCED
 
 static int64_t now;
-static struct redlock__node *node;
+static struct redlock__conn *node;
 static char trace[8192]; /* one letter a result, its round number, its text */
 
-static const struct redlock__node_config plain = {
+static const struct redlock__conn_config plain = {
     .address = "redis://10.0.0.1:6379",
     .client_name = "lib",
     .connect_timeout_ns = MS(1000),
@@ -42,11 +42,11 @@ static const struct redlock__node_config plain = {
     .seed = 7,
 };
 
-static inline void setup_with(const struct redlock__node_config *config)
+static inline void setup_with(const struct redlock__conn_config *config)
 {
     now = MS(1000000);
     trace[0] = '\0';
-    node = redlock__node_new(config);
+    node = redlock__conn_new(config);
     ck_assert_ptr_nonnull(node);
 }
 
@@ -57,10 +57,10 @@ static inline void setup(void)
 
 static inline void teardown(void)
 {
-    redlock__node_free(node);
+    redlock__conn_free(node);
 }
 
-static inline void note_event(const struct redlock__node_event *event)
+static inline void note_event(const struct redlock__conn_event *event)
 {
     char letter = "ALTD"[event->result];
     size_t used = strlen(trace);
@@ -71,9 +71,9 @@ static inline void note_event(const struct redlock__node_event *event)
 
 static inline const char *pull_all(void)
 {
-    struct redlock__node_event event;
+    struct redlock__conn_event event;
     trace[0] = '\0';
-    while (redlock__node_pull(node, now, &event))
+    while (redlock__conn_pull(node, now, &event))
         note_event(&event);
     return trace;
 }
@@ -81,28 +81,28 @@ static inline const char *pull_all(void)
 /* After all that was received has been handed over. */
 static inline const char *pull_due(void)
 {
-    redlock__node_handle_deadline(node, now);
+    redlock__conn_handle_deadline(node, now);
     return pull_all();
 }
 
 static inline size_t sent_all(void)
 {
     size_t len;
-    redlock__node_output(node, &len);
-    redlock__node_sent(node, len);
+    redlock__conn_output(node, &len);
+    redlock__conn_sent(node, len);
     return len;
 }
 
 static inline void receive(const char *text)
 {
-    redlock__node_receive(node, text, strlen(text), now);
+    redlock__conn_receive(node, text, strlen(text), now);
 }
 
 static inline void connect_node(void)
 {
-    ck_assert_int_eq(redlock__node_take_task(node, now), REDLOCK__TASK_CONNECT);
-    redlock__node_connected(node, now);
-    ck_assert_int_eq(redlock__node_phase(node), REDLOCK__NODE_PHASE_GREETING);
+    ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_CONNECT);
+    redlock__conn_connected(node, now);
+    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_HANDSHAKE);
 }
 
 static inline void make_ready(void)
@@ -111,7 +111,7 @@ static inline void make_ready(void)
     sent_all();
     receive(GREETED);
     ck_assert_str_eq(pull_all(), "");
-    ck_assert_int_eq(redlock__node_phase(node), REDLOCK__NODE_PHASE_READY);
+    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_READY);
 }
 
 #define NODE_TOKEN "0123456789abcdef0123456789abcdef"
@@ -126,15 +126,15 @@ static inline bool ask(enum redlock__command command, uint32_t round, int64_t ti
         redlock__encode_set(&bytes, "key", 3, NODE_TOKEN, 1000);
     else
         redlock__encode_release(&bytes, "key", 3, NODE_TOKEN);
-    queued = redlock__node_request(node, &tag, &bytes, now + MS(timeout_ms), now);
+    queued = redlock__conn_request(node, &tag, &bytes, now + MS(timeout_ms), now);
     redlock__bytes_free(&bytes);
     return queued;
 }
 
 static inline void assert_down(const char *text)
 {
-    ck_assert_int_eq(redlock__node_phase(node), REDLOCK__NODE_PHASE_DOWN);
-    ck_assert_str_eq(redlock__node_text(node), text);
+    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_DOWN);
+    ck_assert_str_eq(redlock__conn_text(node), text);
 }
 
 #endif

@@ -14,7 +14,7 @@
 
 #define MS(n) ((n)*REDLOCK__MS)
 
-static struct redlock__clock ours;
+static struct redlock__drift ours;
 
 /* The primary's clock: at now_ns on ours it shows server_ns + (1 + ppm) (now - since). */
 static struct {
@@ -26,7 +26,7 @@ static int64_t now;
 
 static void setup_with(double ppm)
 {
-    redlock__clock_reset(&ours);
+    redlock__drift_reset(&ours);
     now = MS(5000000);
     theirs.server_ns = INT64_C(1795988578600219123);
     theirs.since_ns = now;
@@ -53,7 +53,7 @@ static bool sample(int64_t out_ns, int64_t back_ns)
     struct redlock__sample taken = {.asked_ns = now, .server_us = shown_us(now + out_ns)};
     now += out_ns + back_ns;
     taken.read_ns = now;
-    return redlock__clock_sample(&ours, &taken);
+    return redlock__drift_add_sample(&ours, &taken);
 }
 
 static int64_t true_offset_ns(void)
@@ -80,7 +80,7 @@ START_TEST(the_offset_is_as_wide_as_the_round_trip)
     assert_offset(0);
     ck_assert_uint_eq(ours.samples, 2);
     ck_assert_int_eq(ours.step_seen_ns, 0);
-    ck_assert_uint_eq(redlock__clock_proven_ppm(&ours), 0);
+    ck_assert_uint_eq(redlock__drift_proven_ppm(&ours), 0);
 }
 END_TEST
 
@@ -140,7 +140,7 @@ START_TEST(a_step_begins_the_rate_anew)
     theirs.server_ns += MS(30000);
     ck_assert(sample(MS(1), MS(1)));
     ck_assert(!ours.rated);
-    ck_assert_uint_eq(redlock__clock_proven_ppm(&ours), 0);
+    ck_assert_uint_eq(redlock__drift_proven_ppm(&ours), 0);
     for (int i = 0; i < 12; i++) {
         now += MS(1000);
         ck_assert(!sample(MS(1), MS(1)));
@@ -154,12 +154,12 @@ END_TEST
 
 START_TEST(reset_forgets_all)
 {
-    static const struct redlock__clock none;
+    static const struct redlock__drift none;
     for (int i = 0; i < 15; i++, now += MS(1000))
         sample(0, 0);
     theirs.server_ns += MS(30000);
     sample(0, 0);
-    redlock__clock_reset(&ours);
+    redlock__drift_reset(&ours);
     ck_assert_mem_eq(&ours, &none, sizeof(ours));
     theirs.server_ns -= MS(100000);
     ck_assert(!sample(0, 0)); /* the first of another clock */
@@ -187,13 +187,13 @@ START_TEST(a_rate_is_no_step_and_is_proven_in_ten_seconds)
         now += MS(496);
         ck_assert_int_eq(ours.rated, gone >= MS(REDLOCK__CLOCK_WINDOW_MS + 500));
         if (!ours.rated) {
-            ck_assert_uint_eq(redlock__clock_proven_ppm(&ours), 0);
+            ck_assert_uint_eq(redlock__drift_proven_ppm(&ours), 0);
             continue;
         }
         ck_assert_double_le((double)ours.slowest_ppm, rates[_i]);
         ck_assert_double_ge((double)ours.fastest_ppm, rates[_i]);
         ck_assert_double_le((double)(ours.fastest_ppm - ours.slowest_ppm), widest_ppm(rates[_i]));
-        ck_assert_uint_eq(redlock__clock_proven_ppm(&ours),
+        ck_assert_uint_eq(redlock__drift_proven_ppm(&ours),
                           rates[_i] > 0 ? (uint32_t)ours.slowest_ppm : 0);
     }
 }
@@ -218,11 +218,11 @@ START_TEST(an_old_rate_is_forgotten_after_two_windows)
     setup_with(50000);
     for (int i = 0; i < 30; i++, now += MS(1000))
         sample(0, 0);
-    ck_assert_uint_gt(redlock__clock_proven_ppm(&ours), 49000);
+    ck_assert_uint_gt(redlock__drift_proven_ppm(&ours), 49000);
     theirs.ppm = 0;
     for (int i = 0; i < 23; i++, now += MS(1000))
         sample(0, 0);
-    ck_assert_uint_eq(redlock__clock_proven_ppm(&ours), 0);
+    ck_assert_uint_eq(redlock__drift_proven_ppm(&ours), 0);
     ck_assert_int_le(ours.fastest_ppm, 1);
 }
 END_TEST
@@ -235,7 +235,7 @@ START_TEST(asymmetric_delay_proves_nothing)
     for (int k = 0; k < 200; k++) {
         bool late_there = k % 2 == 0 ? k % 3 != 0 : k >= 100;
         ck_assert(!sample(late_there ? delay : 0, late_there ? 0 : delay));
-        ck_assert_uint_eq(redlock__clock_proven_ppm(&ours), 0);
+        ck_assert_uint_eq(redlock__drift_proven_ppm(&ours), 0);
         if (ours.rated) {
             ck_assert_int_le(ours.slowest_ppm, 0);
             ck_assert_int_ge(ours.fastest_ppm, 0);
@@ -256,12 +256,12 @@ START_TEST(extremes_of_time_do_no_harm)
         {.server_us = 0, .asked_ns = (INT64_C(1) << 60) + 1, .read_ns = (INT64_C(1) << 60) + 2},
         {.server_us = 1, .asked_ns = (INT64_C(1) << 60) + 2, .read_ns = (INT64_C(1) << 60) + 2},
     };
-    ck_assert(!redlock__clock_sample(&ours, &samples[0]));
-    ck_assert(redlock__clock_sample(&ours, &samples[1]));
+    ck_assert(!redlock__drift_add_sample(&ours, &samples[0]));
+    ck_assert(redlock__drift_add_sample(&ours, &samples[1]));
     ck_assert_int_gt(ours.step_least_ns, 0);
-    ck_assert(redlock__clock_sample(&ours, &samples[2]));
+    ck_assert(redlock__drift_add_sample(&ours, &samples[2]));
     ck_assert_int_lt(ours.step_most_ns, 0);
-    ck_assert(!redlock__clock_sample(&ours, &samples[3]));
+    ck_assert(!redlock__drift_add_sample(&ours, &samples[3]));
 }
 END_TEST
 
@@ -308,7 +308,7 @@ START_TEST(whatever_the_delays_the_truth_is_inside)
                           theirs.ppm);
         }
         if (stepped && !seen) /* hidden by a long gap: not a clock with one rate any more */
-            redlock__clock_reset(&ours);
+            redlock__drift_reset(&ours);
         now += draw(5) == 0 ? draw(MS(20000)) : draw(MS(1500));
     }
     ck_assert_int_gt(rated, 20);

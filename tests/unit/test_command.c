@@ -322,9 +322,9 @@ END_TEST
 
 /* ---- answers ------------------------------------------------------------ */
 
-static struct redlock__answer decode(enum redlock__command command, const char *wire)
+static struct redlock__reply decode(enum redlock__command command, const char *wire)
 {
-    struct redlock__answer answer;
+    struct redlock__reply answer;
     redisReader *reader = redisReaderCreate();
     void *reply = NULL;
     ck_assert_int_eq(redisReaderFeed(reader, wire, strlen(wire)), REDIS_OK);
@@ -433,7 +433,7 @@ static const struct {
 
 START_TEST(each_reply_counts_as_the_table_says)
 {
-    struct redlock__answer answer = decode(decoded[_i].command, decoded[_i].wire);
+    struct redlock__reply answer = decode(decoded[_i].command, decoded[_i].wire);
     ck_assert_int_eq(answer.vote, decoded[_i].vote);
     ck_assert_int_eq(answer.value, decoded[_i].value);
     ck_assert_str_eq(answer.text, decoded[_i].text);
@@ -482,7 +482,7 @@ START_TEST(answers_about_facts_are_no_votes)
                                         "ERR max number of clients reached"};
     for (int c = REDLOCK__CMD_INFO_SERVER; c <= REDLOCK__CMD_RECOVER; c++) {
         for (size_t i = 0; i < sizeof(fine) / sizeof(fine[0]); i++) {
-            struct redlock__answer answer = decode((enum redlock__command)c, fine[i]);
+            struct redlock__reply answer = decode((enum redlock__command)c, fine[i]);
             ck_assert_int_eq(answer.vote, REDLOCK_VOTE_OURS);
             ck_assert_str_eq(answer.text, "");
             ck_assert_int_eq(answer.value, 0);
@@ -490,7 +490,7 @@ START_TEST(answers_about_facts_are_no_votes)
         for (size_t i = 0; i < sizeof(fatal) / sizeof(fatal[0]); i++) {
             char wire[256];
             snprintf(wire, sizeof(wire), "-%s\r\n", fatal[i]);
-            struct redlock__answer answer = decode((enum redlock__command)c, wire);
+            struct redlock__reply answer = decode((enum redlock__command)c, wire);
             ck_assert_int_eq(answer.vote, REDLOCK_VOTE_ERROR);
             ck_assert_str_eq(answer.text, fatal[i]);
         }
@@ -519,7 +519,7 @@ START_TEST(an_error_keeps_its_text_and_is_never_a_vote)
     char wire[256];
     snprintf(wire, sizeof(wire), "-%s\r\n", errors[_i]);
     for (size_t c = 0; c < sizeof(commands) / sizeof(commands[0]); c++) {
-        struct redlock__answer answer = decode(commands[c], wire);
+        struct redlock__reply answer = decode(commands[c], wire);
         ck_assert_int_eq(answer.vote, REDLOCK_VOTE_ERROR);
         ck_assert_str_eq(answer.text, errors[_i]);
         ck_assert_int_eq(answer.value, 0);
@@ -552,7 +552,7 @@ START_TEST(a_long_error_is_cut_and_terminated)
     memset(wire, 'x', sizeof(wire));
     wire[0] = '-';
     memcpy(wire + sizeof(wire) - 3, "\r\n", 3);
-    struct redlock__answer answer = decode(REDLOCK__CMD_SET, wire);
+    struct redlock__reply answer = decode(REDLOCK__CMD_SET, wire);
     ck_assert_int_eq(answer.vote, REDLOCK_VOTE_ERROR);
     ck_assert_uint_eq(strlen(answer.text), REDLOCK_TEXT_LEN - 1);
 
@@ -572,7 +572,7 @@ END_TEST
 
 START_TEST(replies_without_content_do_no_harm)
 {
-    struct redlock__answer answer;
+    struct redlock__reply answer;
     for (int command = REDLOCK__CMD_AUTH; command <= REDLOCK__CMD_MARK; command++) {
         redlock__decode((enum redlock__command)command, NULL, &answer);
         ck_assert_int_eq(answer.vote, REDLOCK_VOTE_ERROR);
@@ -608,7 +608,7 @@ static void assert_concealed(const char *text, const char *secret, const char *e
 {
     char buffer[32];
     snprintf(buffer, sizeof(buffer), "%s", text);
-    redlock__conceal(buffer, sizeof(buffer), secret);
+    redlock__redact(buffer, sizeof(buffer), secret);
     ck_assert_str_eq(buffer, expected);
 }
 

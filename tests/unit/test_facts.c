@@ -15,11 +15,11 @@
 #define RUN_ID "89457ccbecf70183a277a64fa256ad1ff9713a15"
 #define NOT_UNDERSTOOD "an answer that can't be understood"
 
-static struct redlock__facts facts;
+static struct redlock__server_info facts;
 
 static void setup(void)
 {
-    facts = (struct redlock__facts){0};
+    facts = (struct redlock__server_info){0};
 }
 
 /* As received: bytes of a reply, from wire to facts. */
@@ -30,7 +30,7 @@ static void told_bytes(enum redlock__command command, const char *wire, size_t l
     ck_assert_int_eq(redisReaderFeed(reader, wire, len), REDIS_OK);
     ck_assert_int_eq(redisReaderGetReply(reader, &reply), REDIS_OK);
     ck_assert_ptr_nonnull(reply);
-    redlock__facts_take(&facts, command, reply, 1000, 2000);
+    redlock__server_info_update(&facts, command, reply, 1000, 2000);
     freeReplyObject(reply);
     redisReaderFree(reader);
 }
@@ -47,13 +47,13 @@ static void told_text(enum redlock__command command, const char *text)
     told_bytes(command, wire, (size_t)len);
 }
 
-static void assert_refused(enum redlock__fact fact, const char *text)
+static void assert_refused(enum redlock__info_kind fact, const char *text)
 {
     ck_assert(!facts.given[fact]);
     ck_assert_str_eq(facts.refusal[fact], text);
 }
 
-static void assert_given(enum redlock__fact fact)
+static void assert_given(enum redlock__info_kind fact)
 {
     ck_assert(facts.given[fact]);
     ck_assert_str_eq(facts.refusal[fact], "");
@@ -301,7 +301,7 @@ START_TEST(a_long_marker_is_cut)
     text[sizeof(text) - 1] = '\0';
     told_text(REDLOCK__CMD_MARKER, text);
     ck_assert(facts.marked);
-    ck_assert_uint_eq(strlen(facts.marker_text), REDLOCK__MARKER_LEN - 1);
+    ck_assert_uint_eq(strlen(facts.marker_text), REDLOCK__RECORD_LEN - 1);
 }
 END_TEST
 
@@ -408,7 +408,7 @@ START_TEST(base_and_floor_are_there_or_not)
     memset(longer, 'x', sizeof(longer));
     longer[sizeof(longer) - 1] = '\0';
     told_floor(REDLOCK__CMD_FLOOR, longer, "7");
-    ck_assert_uint_eq(strlen(facts.base_text), REDLOCK__BASE_LEN - 1);
+    ck_assert_uint_eq(strlen(facts.base_text), REDLOCK__EPOCH_LEN - 1);
     told(REDLOCK__CMD_FLOOR, "*0\r\n");
     ck_assert_str_eq(facts.base_text, "");
     ck_assert_int_eq(facts.floor, -1);
@@ -543,7 +543,7 @@ END_TEST
 
 static const struct {
     enum redlock__command command;
-    enum redlock__fact fact;
+    enum redlock__info_kind fact;
 } questions[] = {
     {REDLOCK__CMD_INFO_SERVER, REDLOCK__FACT_SERVER},
     {REDLOCK__CMD_INFO_REPLICATION, REDLOCK__FACT_REPLICATION},
@@ -597,16 +597,16 @@ END_TEST
 
 START_TEST(other_commands_ask_for_no_fact)
 {
-    static const struct redlock__facts none;
+    static const struct redlock__server_info none;
     for (int command = REDLOCK__CMD_AUTH; command <= REDLOCK__CMD_GET; command++) {
-        ck_assert_int_eq(redlock__fact_of((enum redlock__command)command), REDLOCK__FACTS);
+        ck_assert_int_eq(redlock__info_kind_of((enum redlock__command)command), REDLOCK__FACTS);
         told((enum redlock__command)command, "$1\r\nx\r\n");
         told((enum redlock__command)command, "-ERR x\r\n");
     }
     ck_assert_mem_eq(&facts, &none, sizeof(facts));
-    ck_assert_int_eq(redlock__fact_of(REDLOCK__CMD_MARK), REDLOCK__FACT_MARKER);
+    ck_assert_int_eq(redlock__info_kind_of(REDLOCK__CMD_MARK), REDLOCK__FACT_MARKER);
     for (size_t i = 0; i < sizeof(questions) / sizeof(questions[0]); i++)
-        ck_assert_int_eq(redlock__fact_of(questions[i].command), questions[i].fact);
+        ck_assert_int_eq(redlock__info_kind_of(questions[i].command), questions[i].fact);
 }
 END_TEST
 

@@ -16,13 +16,13 @@
 START_TEST(a_base_comes_back_from_its_text)
 {
     static const int64_t numbers[] = {0, 1, 1767225600000, REDLOCK__FENCE_MAX};
-    struct redlock__base base = {.number = numbers[_i], .run_id = RUN}, read;
-    char text[REDLOCK__BASE_LEN], expected[REDLOCK__BASE_LEN];
+    struct redlock__epoch base = {.number = numbers[_i], .run_id = RUN}, read;
+    char text[REDLOCK__EPOCH_LEN], expected[REDLOCK__EPOCH_LEN];
 
-    redlock__base_format(&base, text);
+    redlock__epoch_format(&base, text);
     snprintf(expected, sizeof(expected), "run=" RUN " base=%" PRId64, numbers[_i]);
     ck_assert_str_eq(text, expected);
-    ck_assert(redlock__base_parse(text, &read));
+    ck_assert(redlock__epoch_parse(text, &read));
     ck_assert_int_eq(read.number, base.number);
     ck_assert_str_eq(read.run_id, RUN);
 }
@@ -61,9 +61,9 @@ static const char *const bad[] = {
 
 START_TEST(a_text_that_is_none_is_refused)
 {
-    struct redlock__base base = {.number = 77, .run_id = "untouched"};
+    struct redlock__epoch base = {.number = 77, .run_id = "untouched"};
 
-    ck_assert(!redlock__base_parse(bad[_i], &base));
+    ck_assert(!redlock__epoch_parse(bad[_i], &base));
     ck_assert_int_eq(base.number, 77);
     ck_assert_str_eq(base.run_id, "untouched");
 }

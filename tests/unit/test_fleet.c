@@ -8,18 +8,18 @@ enum {
     ALL = (1u << MEMBERS) - 1
 };
 
-static void greet_marked(uint32_t i, const struct redlock__marker *marker)
+static void greet_marked(uint32_t i, const struct redlock__record *marker)
 {
-    struct redlock__facts facts = facts_of(i, 'a');
+    struct redlock__server_info facts = facts_of(i, 'a');
     put_marker(&facts, marker);
     greeted(i, &facts);
 }
 
 /* All five, marked; mask: which of them are changed by change(). */
-static void greet_all(uint32_t mask, void (*change)(struct redlock__marker *))
+static void greet_all(uint32_t mask, void (*change)(struct redlock__record *))
 {
     for (uint32_t i = 0; i < MEMBERS; i++) {
-        struct redlock__marker marker = marker_of(i, 'a');
+        struct redlock__record marker = marker_of(i, 'a');
         if ((mask >> i & 1) != 0)
             change(&marker);
         greet_marked(i, &marker);
@@ -27,43 +27,43 @@ static void greet_all(uint32_t mask, void (*change)(struct redlock__marker *))
     settle();
 }
 
-static void nothing(struct redlock__marker *marker)
+static void nothing(struct redlock__record *marker)
 {
     (void)marker;
 }
 
-static void another_fleet(struct redlock__marker *marker)
+static void another_fleet(struct redlock__record *marker)
 {
     marker->fleet = UINT64_C(0x00000bad00000000);
 }
 
-static void another_n(struct redlock__marker *marker)
+static void another_n(struct redlock__record *marker)
 {
     marker->n = 4;
 }
 
-static void another_quorum(struct redlock__marker *marker)
+static void another_quorum(struct redlock__record *marker)
 {
     marker->quorum = 4;
 }
 
-static void another_max_ttl(struct redlock__marker *marker)
+static void another_max_ttl(struct redlock__record *marker)
 {
     marker->max_ttl_ms = 30000;
 }
 
-static void retired(struct redlock__marker *marker)
+static void retired(struct redlock__record *marker)
 {
     another_fleet(marker);
     marker->retired = true;
 }
 
-static void quorum_too_small(struct redlock__marker *marker)
+static void quorum_too_small(struct redlock__record *marker)
 {
     marker->quorum = 2;
 }
 
-static void quorum_too_large(struct redlock__marker *marker)
+static void quorum_too_large(struct redlock__record *marker)
 {
     marker->quorum = 6;
 }
@@ -91,7 +91,7 @@ START_TEST(unmarked_is_as_asked_or_by_default)
 }
 END_TEST
 
-static void four_and_half_a_minute(struct redlock__marker *marker)
+static void four_and_half_a_minute(struct redlock__record *marker)
 {
     another_quorum(marker);
     another_max_ttl(marker);
@@ -124,13 +124,13 @@ END_TEST
 
 START_TEST(one_marker_is_enough_and_is_remembered)
 {
-    struct redlock__marker marker = marker_of(4, 'a');
+    struct redlock__record marker = marker_of(4, 'a');
     four_and_half_a_minute(&marker);
     greet_marked(4, &marker);
     settle();
     ck_assert(fleet.marked);
     assert_common(4, 30000, 31302);
-    struct redlock__facts facts = facts_of(4, 'a');
+    struct redlock__server_info facts = facts_of(4, 'a');
     greeted(4, &facts); /* it is gone */
     settle();
     ck_assert(fleet.marked);
@@ -152,7 +152,7 @@ END_TEST
 /* ---- misfits ------------------------------------------------------------ */
 
 static const struct {
-    void (*change)(struct redlock__marker *);
+    void (*change)(struct redlock__record *);
     uint32_t quorum;
     int64_t max_ttl_ms;
     const char *text;
@@ -177,7 +177,7 @@ START_TEST(all_that_differ_from_what_was_asked_are_misfits)
 END_TEST
 
 static const struct {
-    void (*change)(struct redlock__marker *);
+    void (*change)(struct redlock__record *);
     const char *text;
 } odd[] = {
     {another_fleet, "of fleet 00000bad, but 10.0.0.1:6379 is of fleet fee10000"},
@@ -229,7 +229,7 @@ END_TEST
 START_TEST(of_equals_the_first_is_ours)
 {
     for (uint32_t i = 0; i < 4; i++) {
-        struct redlock__marker marker = marker_of(i, 'a');
+        struct redlock__record marker = marker_of(i, 'a');
         if (i == 0 || i == 3)
             another_fleet(&marker);
         greet_marked(i, &marker);
@@ -246,7 +246,7 @@ START_TEST(a_misfit_that_was_marked_anew_fits)
 {
     greet_all(1u << 3, another_fleet);
     assert_kind(3, REDLOCK_ELIGIBILITY_CONFIG_MISMATCH);
-    struct redlock__marker marker = marker_of(3, 'a');
+    struct redlock__record marker = marker_of(3, 'a');
     greet_marked(3, &marker);
     settle();
     assert_kind(3, REDLOCK_ELIGIBILITY_CAN_VOTE);
@@ -274,7 +274,7 @@ START_TEST(an_unknown_text_is_a_misfit_and_has_no_say)
 {
     greet_all(0, nothing);
     for (uint32_t i = 0; i < 3; i++) {
-        struct redlock__facts facts = facts_of(i, 'a');
+        struct redlock__server_info facts = facts_of(i, 'a');
         facts.marked = true;
         strcpy(facts.marker_text, "redlock=2 of a later version");
         greeted(i, &facts);
@@ -291,7 +291,7 @@ END_TEST
 
 static void greet_run(uint32_t i, uint32_t run_of)
 {
-    struct redlock__facts facts = marked_facts_of(run_of, 'a', 'a');
+    struct redlock__server_info facts = marked_facts_of(run_of, 'a', 'a');
     greeted(i, &facts);
 }
 
@@ -314,9 +314,9 @@ START_TEST(only_the_connected_are_twins)
 {
     greet_all(0, nothing);
     greet_run(3, 1);
-    redlock__fleet_settle(&fleet, members, ALL & ~(1u << 1));
+    redlock__membership_update(&fleet, members, ALL & ~(1u << 1));
     assert_kind(3, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    redlock__fleet_settle(&fleet, members, ALL & ~(1u << 3));
+    redlock__membership_update(&fleet, members, ALL & ~(1u << 3));
     assert_kind(3, REDLOCK_ELIGIBILITY_CAN_VOTE);
     settle();
     assert_kind(3, REDLOCK_ELIGIBILITY_DUPLICATE);
@@ -326,7 +326,7 @@ END_TEST
 START_TEST(those_who_do_not_say_are_no_twins)
 {
     for (uint32_t i = 0; i < MEMBERS; i++) {
-        struct redlock__facts facts = facts_of(i, 'a');
+        struct redlock__server_info facts = facts_of(i, 'a');
         facts.run_id[0] = '\0';
         facts.given[REDLOCK__FACT_SERVER] = false;
         greeted(i, &facts);
@@ -345,7 +345,7 @@ static const int64_t recent_ns = S(5);
 static void all_stepped(void)
 {
     for (uint32_t i = 0; i < MEMBERS; i++) {
-        struct redlock__clock *clock = &members[i].clock;
+        struct redlock__drift *clock = &members[i].clock;
         clock->samples = 2;
         clock->step_least_ns = S(30) - 2 * REDLOCK__MS;
         clock->step_most_ns = S(30) + 2 * REDLOCK__MS;
@@ -355,7 +355,7 @@ static void all_stepped(void)
 
 static bool stood_still(uint32_t ready)
 {
-    return redlock__fleet_stood_still(&fleet, members, ready, recent_ns, now);
+    return redlock__membership_local_clock_stalled(&fleet, members, ready, recent_ns, now);
 }
 
 static void move_step(uint32_t i, int64_t by_ns)

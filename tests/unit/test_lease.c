@@ -64,7 +64,7 @@ START_TEST(a_quorum_that_comes_when_the_validity_is_used_up_is_expired)
         return;
     }
     redlock__lease_answer(lease,
-                          &(struct redlock__lease_news){.nodes = 1,
+                          &(struct redlock__lease_vote){.nodes = 1,
                                                         .command = REDLOCK__CMD_SET,
                                                         .round_no = lease->round_no,
                                                         .vote = REDLOCK_VOTE_OURS,
@@ -118,7 +118,7 @@ START_TEST(pauses_are_within_base_and_cap_and_the_upper_end_doubles)
         wait_ms = REDLOCK_WAIT_FOREVER;
         for (uint32_t i = 0; i < 3; i++)
             redlock__lease_answer(lease,
-                                  &(struct redlock__lease_news){.nodes = UINT32_C(1) << i,
+                                  &(struct redlock__lease_vote){.nodes = UINT32_C(1) << i,
                                                                 .command = REDLOCK__CMD_SET,
                                                                 .round_no = lease->round_no,
                                                                 .vote = REDLOCK_VOTE_OTHER_OWNER,
@@ -193,12 +193,12 @@ START_TEST(a_waiting_attempt_that_was_busy_asks_how_long)
     ck_assert_uint_eq(take_wants(), REDLOCK__WANT_ABANDON | REDLOCK__WANT_PTTL);
     ck_assert_uint_eq(lease->busy_at, 0xe);
     lease->retry_ns = at(100);
-    redlock__pause_cut(lease, 30, &random_state, at(2));
+    redlock__backoff_cut(lease, 30, &random_state, at(2));
     ck_assert_int_le(lease->retry_ns, at(2 + 30 + 10));
     ck_assert_int_ge(lease->retry_ns, at(2 + 30));
-    redlock__pause_cut(lease, 5000, &random_state, at(2)); /* a hint never makes it later */
+    redlock__backoff_cut(lease, 5000, &random_state, at(2)); /* a hint never makes it later */
     ck_assert_int_le(lease->retry_ns, at(42));
-    redlock__pause_cut(lease, -1, &random_state, at(2)); /* no ttl: no news */
+    redlock__backoff_cut(lease, -1, &random_state, at(2)); /* no ttl: no news */
     ck_assert_int_ge(lease->retry_ns, at(32));
 }
 END_TEST

@@ -280,7 +280,7 @@ END_TEST
 
 static void adopt(uint32_t counted)
 {
-    grant = (struct redlock__grant){.lease = lease, .written = 0x1f};
+    grant = (struct redlock__claim){.lease = lease, .written = 0x1f};
     lease->grant = &grant;
     redlock__lease_start_adopted(lease, counted);
 }
@@ -328,7 +328,7 @@ START_TEST(a_failed_first_extend_can_be_tried_again)
     extend(TTL_MS, 10);
     answers("sss", 20);
     ck_assert_int_eq(lease->result, REDLOCK_NO_QUORUM);
-    ck_assert_int_eq(lease->state, REDLOCK__LEASE_ADOPTED);
+    ck_assert_int_eq(lease->state, REDLOCK__LEASE_IMPORTED);
     ck_assert(!redlock__lease_held(lease, at(20)));
     extend(TTL_MS, 30);
     answers("ooo", 31);

@@ -261,11 +261,11 @@ END_TEST
 
 START_TEST(a_step_of_an_adopted_lease_shortens_its_first_extend)
 {
-    grant = (struct redlock__grant){.lease = lease, .written = 0x1f};
+    grant = (struct redlock__claim){.lease = lease, .written = 0x1f};
     lease->grant = &grant;
     redlock__lease_start_adopted(lease, 0x07);
     stepped(0x07, step_ns, 1);
-    ck_assert_int_eq(lease->state, REDLOCK__LEASE_ADOPTED);
+    ck_assert_int_eq(lease->state, REDLOCK__LEASE_IMPORTED);
     extend(TTL_MS, 10);
     stepped(0x07, 2 * step_ns, 11);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_RENEWING);
@@ -455,7 +455,7 @@ END_TEST
 
 START_TEST(an_adopted_lease_forgets_too)
 {
-    grant = (struct redlock__grant){.lease = lease, .written = 0x1f};
+    grant = (struct redlock__claim){.lease = lease, .written = 0x1f};
     lease->grant = &grant;
     redlock__lease_start_adopted(lease, 0x07);
     forgotten(0, 1);

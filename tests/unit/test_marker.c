@@ -13,7 +13,7 @@
     "redlock=1 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 "           \
     "retired=0 run=" RUN_ID " offset=-1"
 
-static const struct redlock__marker good = {.fleet = 0xff,
+static const struct redlock__record good = {.fleet = 0xff,
                                             .member = 2,
                                             .n = 5,
                                             .quorum = 3,
@@ -22,7 +22,7 @@ static const struct redlock__marker good = {.fleet = 0xff,
                                             .run_id = RUN_ID,
                                             .second_offset = -1};
 
-static void assert_same(const struct redlock__marker *a, const struct redlock__marker *b)
+static void assert_same(const struct redlock__record *a, const struct redlock__record *b)
 {
     ck_assert_uint_eq(a->fleet, b->fleet);
     ck_assert_uint_eq(a->member, b->member);
@@ -37,13 +37,13 @@ static void assert_same(const struct redlock__marker *a, const struct redlock__m
 
 START_TEST(the_text_is_for_people_too)
 {
-    char text[REDLOCK__MARKER_LEN];
-    redlock__marker_format(&good, text);
+    char text[REDLOCK__RECORD_LEN];
+    redlock__record_format(&good, text);
     ck_assert_str_eq(text, GOOD);
 }
 END_TEST
 
-static const struct redlock__marker markers[] = {
+static const struct redlock__record markers[] = {
     {.fleet = 1, .member = 1, .n = 1, .quorum = 1, .max_ttl_ms = 1, .run_id = "a"},
     {.fleet = UINT64_MAX,
      .member = 31,
@@ -71,10 +71,10 @@ static const struct redlock__marker markers[] = {
 
 START_TEST(what_is_written_is_read_back)
 {
-    char text[REDLOCK__MARKER_LEN];
-    struct redlock__marker back = good;
-    redlock__marker_format(&markers[_i], text);
-    ck_assert(redlock__marker_parse(text, &back));
+    char text[REDLOCK__RECORD_LEN];
+    struct redlock__record back = good;
+    redlock__record_format(&markers[_i], text);
+    ck_assert(redlock__record_parse(text, &back));
     assert_same(&back, &markers[_i]);
 }
 END_TEST
@@ -151,45 +151,45 @@ static const char *const malformed[] = {
 
 START_TEST(what_is_malformed_is_not_understood)
 {
-    struct redlock__marker marker = markers[1];
-    ck_assert(!redlock__marker_parse(malformed[_i], &marker));
+    struct redlock__record marker = markers[1];
+    ck_assert(!redlock__record_parse(malformed[_i], &marker));
     assert_same(&marker, &markers[1]); /* untouched */
 }
 END_TEST
 
 START_TEST(every_cut_and_every_other_byte_is_not_understood)
 {
-    char text[REDLOCK__MARKER_LEN];
-    struct redlock__marker marker = good;
-    ck_assert(redlock__marker_parse(GOOD, &marker)); /* what follows breaks something */
+    char text[REDLOCK__RECORD_LEN];
+    struct redlock__record marker = good;
+    ck_assert(redlock__record_parse(GOOD, &marker)); /* what follows breaks something */
     for (size_t len = 0; len + 40 < sizeof(GOOD); len++) {
         snprintf(text, sizeof(text), "%.*s", (int)len, GOOD);
-        ck_assert_msg(!redlock__marker_parse(text, &marker), "%s", text);
+        ck_assert_msg(!redlock__record_parse(text, &marker), "%s", text);
     }
     for (size_t i = 0; i < sizeof(GOOD) - 1; i++) {
         strcpy(text, GOOD);
         text[i] = '?';
-        ck_assert_msg(!redlock__marker_parse(text, &marker), "%s", text);
+        ck_assert_msg(!redlock__record_parse(text, &marker), "%s", text);
     }
 }
 END_TEST
 
 START_TEST(a_text_that_fills_its_room_is_not_understood)
 {
-    char text[REDLOCK__MARKER_LEN];
-    struct redlock__marker marker;
+    char text[REDLOCK__RECORD_LEN];
+    struct redlock__record marker;
     memset(text, 'f', sizeof(text));
     memcpy(text, GOOD, sizeof(GOOD) - 1);
     text[sizeof(text) - 1] = '\0';
-    ck_assert(!redlock__marker_parse(text, &marker));
+    ck_assert(!redlock__record_parse(text, &marker));
     memset(text, ' ', sizeof(text) - 1);
-    ck_assert(!redlock__marker_parse(text, &marker));
+    ck_assert(!redlock__record_parse(text, &marker));
 }
 END_TEST
 
 START_TEST(the_longest_text_has_room)
 {
-    struct redlock__marker longest = {.fleet = UINT64_MAX,
+    struct redlock__record longest = {.fleet = UINT64_MAX,
                                       .member = UINT32_MAX,
                                       .n = UINT32_MAX,
                                       .quorum = UINT32_MAX,
@@ -197,9 +197,9 @@ START_TEST(the_longest_text_has_room)
                                       .durable = true,
                                       .retired = true,
                                       .second_offset = INT64_MIN};
-    char text[REDLOCK__MARKER_LEN];
+    char text[REDLOCK__RECORD_LEN];
     memset(longest.run_id, 'f', sizeof(longest.run_id) - 1);
-    redlock__marker_format(&longest, text);
+    redlock__record_format(&longest, text);
     ck_assert_uint_lt(strlen(text), sizeof(text) - 1);
     ck_assert_str_eq(strstr(text, "run="),
                      "run=ffffffffffffffffffffffffffffffffffffffff offset=-9223372036854775808");

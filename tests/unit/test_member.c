@@ -5,7 +5,7 @@
  */
 #include "fleet_driver.h"
 
-static struct redlock__facts facts; /* what member 0 said last */
+static struct redlock__server_info facts; /* what member 0 said last */
 
 static bool told(enum redlock__command command)
 {
@@ -38,13 +38,13 @@ static bool told_no_marker(void)
     return told(REDLOCK__CMD_MARKER);
 }
 
-static bool told_marker(const struct redlock__marker *marker)
+static bool told_marker(const struct redlock__record *marker)
 {
     put_marker(&facts, marker);
     return told(REDLOCK__CMD_MARKER);
 }
 
-static bool wants(struct redlock__marker *marker)
+static bool wants(struct redlock__record *marker)
 {
     return redlock__member_wants_mark(&members[0], &fleet, now, marker);
 }
@@ -73,7 +73,7 @@ static void durable_settings(void)
 /* The same, but its marker says durable and its settings still do. */
 static void came_back_durable(void)
 {
-    struct redlock__marker marker = marker_of(0, 'a');
+    struct redlock__record marker = marker_of(0, 'a');
     mark_others();
     marker.durable = true;
     facts = facts_of(0, 'b');
@@ -105,12 +105,12 @@ static void is_misfit(void)
 
 static void is_retired(void)
 {
-    struct redlock__marker marker = marker_of(0, 'a');
+    struct redlock__record marker = marker_of(0, 'a');
     marker.retired = true;
     put_marker(&facts, &marker);
 }
 
-static void refuse(enum redlock__fact fact)
+static void refuse(enum redlock__info_kind fact)
 {
     facts.given[fact] = false;
     snprintf(facts.refusal[fact], sizeof(facts.refusal[fact]), "NOPERM this user may not");
@@ -168,7 +168,7 @@ static const struct {
 static void become(size_t kind)
 {
     for (uint32_t i = MEMBERS; i-- > 1;) { /* so that the later one is the twin */
-        struct redlock__facts others = marked_facts_of(i, 'a', 'a');
+        struct redlock__server_info others = marked_facts_of(i, 'a', 'a');
         greeted(i, &others);
     }
     facts = marked_facts_of(0, 'a', 'a');
@@ -184,7 +184,7 @@ static void become(size_t kind)
 START_TEST(each_kind_says_what_to_do)
 {
     become((size_t)_i);
-    struct redlock__standing standing = standing_of(0);
+    struct redlock__eligibility standing = standing_of(0);
     assert_kind(0, kinds[_i].kind);
     ck_assert_int_eq(standing.counts_at_ns != REDLOCK__NEVER, kinds[_i].by_waiting);
     assert_says(0, kinds[_i].says);
@@ -204,7 +204,7 @@ START_TEST(in_standard_mode_all_but_strangers_count)
         assert_says(0, "can vote without server info: NOPERM this user may not");
     if (kinds[_i].kind == REDLOCK_ELIGIBILITY_QUARANTINED)
         assert_says(0, "standard mode");
-    struct redlock__marker marker;
+    struct redlock__record marker;
     ck_assert(!wants(&marker));
     ck_assert(!on_probation());
 }
@@ -266,7 +266,7 @@ END_TEST
 START_TEST(what_was_said_before_its_greeting_is_not_taken_in)
 {
     restarted();
-    struct redlock__facts newer = marked_facts_of(0, 'c', 'c');
+    struct redlock__server_info newer = marked_facts_of(0, 'c', 'c');
     ck_assert(!redlock__member_told(&members[0], REDLOCK__CMD_MARKER, &newer, now));
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert_str_eq(members[0].facts.run_id, facts.run_id);
@@ -380,7 +380,7 @@ END_TEST
 /* Without the right to write the key, the marker is all there is to look at. */
 START_TEST(where_the_key_is_refused_the_marker_has_to_stay)
 {
-    struct redlock__marker marker = marker_of(0, 'a');
+    struct redlock__record marker = marker_of(0, 'a');
     restarted();
     now += guard_ns;
     told_marker(&marker);
@@ -422,7 +422,7 @@ END_TEST
 /* As when it became a replica for a moment: the same run, with another server's data. */
 START_TEST(a_marker_of_another_run_in_its_place_is_no_better)
 {
-    struct redlock__marker others = marker_of(0, 'c');
+    struct redlock__record others = marker_of(0, 'c');
     mark_others();
     facts = marked_facts_of(0, 'a', 'a');
     greeted(0, &facts);
@@ -467,7 +467,7 @@ END_TEST
 /* Promoted long ago and marked since: Redis forgets that it was, with its backlog. */
 START_TEST(a_backlog_that_ends_exchanges_nothing)
 {
-    struct redlock__marker marker = marker_of(0, 'a');
+    struct redlock__record marker = marker_of(0, 'a');
     mark_others();
     marker.second_offset = 4711;
     facts = facts_of(0, 'a');
@@ -494,7 +494,7 @@ END_TEST
 /* The key that vouched went when the marker was written: it is no condition for the next one. */
 START_TEST(a_demotion_after_a_probation_has_no_stale_condition)
 {
-    struct redlock__marker marker;
+    struct redlock__record marker;
     restarted();
     facts.durable = true;
     now += guard_ns;
@@ -513,7 +513,7 @@ START_TEST(a_marker_nobody_could_read_did_not_vanish)
     greeted(0, &facts);
     refuse(REDLOCK__FACT_MARKER);
     ck_assert(!told(REDLOCK__CMD_MARKER));
-    struct redlock__marker marker = marker_of(0, 'a');
+    struct redlock__record marker = marker_of(0, 'a');
     facts.refusal[REDLOCK__FACT_MARKER][0] = '\0';
     ck_assert(!told_marker(&marker));
     settle();
@@ -606,7 +606,7 @@ END_TEST
 
 START_TEST(a_durable_restart_that_was_seen_forgets_nothing)
 {
-    struct redlock__marker marker = marker_of(0, 'a');
+    struct redlock__record marker = marker_of(0, 'a');
     mark_others();
     marker.durable = true;
     facts = facts_of(0, 'a');
@@ -627,7 +627,7 @@ END_TEST
 
 static void marker_is_not_durable(void)
 {
-    struct redlock__marker marker = marker_of(0, 'a');
+    struct redlock__record marker = marker_of(0, 'a');
     put_marker(&facts, &marker);
 }
 
@@ -653,7 +653,7 @@ static void was_promoted(void)
 
 static void had_replicas_before(void)
 {
-    struct redlock__facts earlier = facts;
+    struct redlock__server_info earlier = facts;
     name_run(earlier.run_id, 0, 'a');
     greeted(0, &earlier);
     earlier.replicas = 1;
@@ -662,7 +662,7 @@ static void had_replicas_before(void)
 
 static void was_a_replica_before(void)
 {
-    struct redlock__facts earlier = facts;
+    struct redlock__server_info earlier = facts;
     name_run(earlier.run_id, 0, 'a');
     earlier.replica = true;
     greeted(0, &earlier);
@@ -675,7 +675,7 @@ static void marker_is_gone(void)
 
 static void marker_is_retired(void)
 {
-    struct redlock__marker marker = marker_of(0, 'a');
+    struct redlock__record marker = marker_of(0, 'a');
     marker.durable = marker.retired = true;
     put_marker(&facts, &marker);
 }
@@ -710,7 +710,7 @@ END_TEST
 /* Its file would bring back an old state, and a marker that says that nothing is missing. */
 START_TEST(a_durable_one_that_writes_nothing_down_has_no_vote)
 {
-    struct redlock__marker marker = marker_of(0, 'a');
+    struct redlock__record marker = marker_of(0, 'a');
     came_back_durable();
     if (_i == 1) { /* marked in this run */
         marker.durable = true;
@@ -845,7 +845,7 @@ END_TEST
 
 static void assert_wanted(char run, bool durable, uint32_t number)
 {
-    struct redlock__marker marker, expected = marker_of(0, run);
+    struct redlock__record marker, expected = marker_of(0, run);
     ck_assert(wants(&marker));
     ck_assert_uint_eq(marker.fleet, expected.fleet);
     ck_assert_uint_eq(marker.n, expected.n);
@@ -867,7 +867,7 @@ static void end_probation(void)
 
 START_TEST(a_marker_that_says_it_all_is_left)
 {
-    struct redlock__marker marker;
+    struct redlock__record marker;
     become(8);
     ck_assert(!wants(&marker));
 }
@@ -875,7 +875,7 @@ END_TEST
 
 START_TEST(a_fleet_without_markers_is_left_to_init)
 {
-    struct redlock__marker marker;
+    struct redlock__record marker;
     facts = facts_of(0, 'a');
     greeted(0, &facts);
     settle();
@@ -886,7 +886,7 @@ END_TEST
 
 START_TEST(this_run_is_marked_when_probation_is_over)
 {
-    struct redlock__marker marker;
+    struct redlock__record marker;
     restarted();
     ck_assert(!wants(&marker));
     durable_settings();
@@ -897,7 +897,7 @@ END_TEST
 
 START_TEST(a_marker_keeps_its_number)
 {
-    struct redlock__marker marker = marker_of(0, 'a');
+    struct redlock__record marker = marker_of(0, 'a');
     restarted();
     marker.member = 4; /* in the list of who marked it */
     told_marker(&marker);
@@ -941,7 +941,7 @@ END_TEST
 
 START_TEST(durable_with_replicas_is_taken_back)
 {
-    struct redlock__marker marker = marker_of(0, 'a');
+    struct redlock__record marker = marker_of(0, 'a');
     came_back_durable();
     marker.durable = true;
     name_run(facts.run_id, 0, 'a');
@@ -960,7 +960,7 @@ END_TEST
 
 START_TEST(durable_is_taken_back_with_its_settings)
 {
-    struct redlock__marker marker = marker_of(0, 'a');
+    struct redlock__record marker = marker_of(0, 'a');
     came_back_durable();
     name_run(facts.run_id, 0, 'a');
     greeted(0, &facts);
@@ -978,7 +978,7 @@ END_TEST
 
 START_TEST(who_refuses_is_not_asked_again)
 {
-    struct redlock__marker marker;
+    struct redlock__record marker;
     restarted();
     end_probation();
     ck_assert(wants(&marker));
@@ -1009,7 +1009,7 @@ END_TEST
 
 START_TEST(who_does_not_count_is_not_marked)
 {
-    struct redlock__marker marker;
+    struct redlock__record marker;
     become((size_t)_i);
     ck_assert(!wants(&marker));
     ck_assert_int_eq(on_probation(), kinds[_i].kind == REDLOCK_ELIGIBILITY_QUARANTINED);
@@ -1018,7 +1018,7 @@ END_TEST
 
 START_TEST(while_its_clock_bars_it_it_is_not_marked)
 {
-    struct redlock__marker marker;
+    struct redlock__record marker;
     restarted();
     end_probation();
     redlock__member_bar(&members[0], now);

@@ -9,18 +9,18 @@ enum {
     ALL = (1 << MEMBERS) - 1
 };
 
-static struct redlock__base base;
+static struct redlock__epoch base;
 
-static void put_base(struct redlock__facts *facts, uint32_t i, char run, int64_t number)
+static void put_base(struct redlock__server_info *facts, uint32_t i, char run, int64_t number)
 {
-    struct redlock__base is = {.number = number};
+    struct redlock__epoch is = {.number = number};
 
     name_run(is.run_id, i, run);
-    redlock__base_format(&is, facts->base_text);
+    redlock__epoch_format(&is, facts->base_text);
     facts->given[REDLOCK__FACT_FLOOR] = true;
 }
 
-static void put_floor(struct redlock__facts *facts, int64_t floor, int64_t asked_ns)
+static void put_floor(struct redlock__server_info *facts, int64_t floor, int64_t asked_ns)
 {
     facts->floor = floor;
     facts->floor_asked_ns = asked_ns;
@@ -30,7 +30,7 @@ static void put_floor(struct redlock__facts *facts, int64_t floor, int64_t asked
 /* What another says at now: floor 100 * i, and 10 * i its base. */
 static void tell_floor(uint32_t i)
 {
-    struct redlock__facts facts = members[i].facts;
+    struct redlock__server_info facts = members[i].facts;
 
     put_floor(&facts, 100 * i, now);
     (void)redlock__member_told(&members[i], REDLOCK__CMD_FLOOR, &facts, now);
@@ -40,7 +40,8 @@ static void setup_forgot(void)
 {
     setup();
     for (uint32_t i = 0; i < MEMBERS; i++) {
-        struct redlock__facts facts = marked_facts_of(i, i == 0 ? 'b' : 'a', i == 0 ? 'b' : 'a');
+        struct redlock__server_info facts =
+            marked_facts_of(i, i == 0 ? 'b' : 'a', i == 0 ? 'b' : 'a');
 
         put_floor(&facts, i == 0 ? -1 : (int64_t)(50 * i), now);
         if (i != 0)
@@ -66,7 +67,7 @@ START_TEST(it_remembers_with_a_base_of_this_run)
         int64_t floor;
         bool remembers;
     } cases[] = {{'b', 0, true}, {'b', 9, true}, {'a', 9, false}, {0, -1, false}, {'?', 9, false}};
-    struct redlock__facts facts = members[0].facts;
+    struct redlock__server_info facts = members[0].facts;
 
     if (cases[_i].run == '?')
         snprintf(facts.base_text, sizeof(facts.base_text), "run=b base=-7");
@@ -101,7 +102,7 @@ END_TEST
 
 START_TEST(a_larger_base_counts_as_well)
 {
-    struct redlock__facts facts = members[2].facts;
+    struct redlock__server_info facts = members[2].facts;
 
     put_base(&facts, 2, 'a', 7777);
     (void)redlock__member_told(&members[2], REDLOCK__CMD_FLOOR, &facts, now);
@@ -236,7 +237,7 @@ END_TEST
 /* A flush, without a restart. */
 START_TEST(it_is_noted_when_numbers_are_seen_to_be_gone)
 {
-    struct redlock__facts facts = members[1].facts;
+    struct redlock__server_info facts = members[1].facts;
 
     ck_assert_int_eq(members[1].forgot_ns, INT64_MIN);
     facts.base_text[0] = '\0';

@@ -15,19 +15,19 @@ enum {
     EVAL = REDLOCK__CAN_EVAL
 };
 
-static void take(struct redlock__facts *facts, enum redlock__command command, int type,
+static void take(struct redlock__server_info *facts, enum redlock__command command, int type,
                  const char *text)
 {
     char copy[512];
     redisReply reply = {.type = type, .str = copy, .len = strlen(text)};
 
     (void)snprintf(copy, sizeof copy, "%s", text);
-    redlock__facts_take(facts, command, &reply, 1, 2);
+    redlock__server_info_update(facts, command, &reply, 1, 2);
 }
 
 static uint32_t native_of(const char *lines)
 {
-    struct redlock__facts facts = {0};
+    struct redlock__server_info facts = {0};
     char info[400];
 
     (void)snprintf(info, sizeof info,
@@ -75,7 +75,7 @@ END_TEST
 START_TEST(what_is_refused_is_remembered)
 {
     static const char noperm[] = "NOPERM User u has no permissions to run the 'x' command";
-    struct redlock__facts facts = {0};
+    struct redlock__server_info facts = {0};
 
     take(&facts, REDLOCK__CMD_EXTEND, REDIS_REPLY_ERROR, "MISCONF no space left");
     take(&facts, REDLOCK__CMD_EXTEND, REDIS_REPLY_ERROR, "NOPERM No permissions to access a key");

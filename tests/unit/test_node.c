@@ -17,21 +17,21 @@ START_TEST(a_new_node_is_down_and_due)
 {
     size_t len;
     assert_down("");
-    ck_assert(redlock__node_has_task(node, 0));
-    ck_assert_int_le(redlock__node_next_deadline(node), 0);
+    ck_assert(redlock__conn_has_task(node, 0));
+    ck_assert_int_le(redlock__conn_next_deadline(node), 0);
     ck_assert(!ask(REDLOCK__CMD_SET, 1, 50));
-    redlock__node_fail(node, "nothing going on", now);
+    redlock__conn_fail(node, "nothing going on", now);
     receive("+OK\r\n");
-    redlock__node_output(node, &len);
+    redlock__conn_output(node, &len);
     ck_assert_uint_eq(len, 0);
     ck_assert_str_eq(pull_all(), "");
     assert_down("");
-    ck_assert_str_eq(redlock__node_address(node), plain.address);
-    redlock__node_free(NULL);
+    ck_assert_str_eq(redlock__conn_address(node), plain.address);
+    redlock__conn_free(NULL);
 }
 END_TEST
 
-static const struct redlock__node_config guarded = {
+static const struct redlock__conn_config guarded = {
     .user = "me",
     .password = "hunter2",
     .client_name = "lib",
@@ -67,10 +67,10 @@ END_TEST
 START_TEST(test_replaced_password_is_not_echoed)
 {
     setup();
-    redlock__node_set_credentials(node, NULL, "old-secret", now);
+    redlock__conn_set_credentials(node, NULL, "old-secret", now);
     connect_node();
     sent_all();
-    redlock__node_set_credentials(node, NULL, "new-secret", now);
+    redlock__conn_set_credentials(node, NULL, "new-secret", now);
     receive("-ERR unknown command AUTH old-secret\r\n");
     pull_all();
     assert_down("the credentials changed during the handshake");
@@ -87,27 +87,27 @@ START_TEST(greets_with_auth_select_and_name)
     size_t len;
     setup_with(&guarded);
     connect_node();
-    const char *out = redlock__node_output(node, &len);
+    const char *out = redlock__conn_output(node, &len);
     ck_assert_uint_eq(len, sizeof(greeting) - 1);
     ck_assert_mem_eq(out, greeting, len);
-    redlock__node_sent(node, len);
+    redlock__conn_sent(node, len);
 
-    ck_assert(redlock__node_owes(node));
-    ck_assert_uint_eq(redlock__node_pending(node), 0);
+    ck_assert(redlock__conn_owes(node));
+    ck_assert_uint_eq(redlock__conn_pending(node), 0);
     receive("+OK\r\n+OK\r\n-NOPERM no client rights\r");
     ck_assert_str_eq(pull_all(), "");
-    ck_assert_int_eq(redlock__node_phase(node), REDLOCK__NODE_PHASE_GREETING);
+    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_HANDSHAKE);
     ck_assert(!ask(REDLOCK__CMD_SET, 1, 50));
     receive("\n");
-    redlock__node_receive(node, rest, sizeof(rest) - 2, now);
+    redlock__conn_receive(node, rest, sizeof(rest) - 2, now);
     ck_assert_str_eq(pull_all(), "");
-    ck_assert_int_eq(redlock__node_phase(node), REDLOCK__NODE_PHASE_GREETING);
+    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_HANDSHAKE);
     ck_assert(!ask(REDLOCK__CMD_SET, 1, 50));
     receive(rest + sizeof(rest) - 2); /* the last byte of the last answer */
     ck_assert_str_eq(pull_all(), "");
-    ck_assert_int_eq(redlock__node_phase(node), REDLOCK__NODE_PHASE_READY);
-    ck_assert(!redlock__node_owes(node));
-    ck_assert_uint_eq(redlock__node_connects(node), 1);
+    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_READY);
+    ck_assert(!redlock__conn_owes(node));
+    ck_assert_uint_eq(redlock__conn_connects(node), 1);
     teardown();
 }
 END_TEST
@@ -142,10 +142,10 @@ START_TEST(a_refused_greeting_fails_with_the_servers_text)
     receive(refusals[_i].replies);
     ck_assert_str_eq(pull_all(), "");
     assert_down(refusals[_i].text);
-    ck_assert_ptr_null(strstr(redlock__node_text(node), "hunter"));
-    ck_assert_int_eq(redlock__node_take_task(node, now), REDLOCK__TASK_CLOSE);
-    ck_assert_uint_eq(redlock__node_connects(node), 0);
-    ck_assert_uint_eq(redlock__node_disconnects(node), 0);
+    ck_assert_ptr_null(strstr(redlock__conn_text(node), "hunter"));
+    ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_CLOSE);
+    ck_assert_uint_eq(redlock__conn_connects(node), 0);
+    ck_assert_uint_eq(redlock__conn_disconnects(node), 0);
     teardown();
 }
 END_TEST
@@ -156,7 +156,7 @@ START_TEST(the_servers_last_words_beat_its_hanging_up)
     connect_node();
     sent_all();
     receive(refusals[_i].replies);
-    redlock__node_fail(node, "closed by the server", now);
+    redlock__conn_fail(node, "closed by the server", now);
     assert_down(refusals[_i].text);
     teardown();
 }
@@ -166,7 +166,7 @@ START_TEST(a_full_server_may_speak_before_it_is_asked)
 {
     connect_node();
     receive("-ERR max number of clients reached\r\n");
-    redlock__node_fail(node, "closed by the server", now);
+    redlock__conn_fail(node, "closed by the server", now);
     assert_down("ERR max number of clients reached");
 }
 END_TEST
@@ -182,24 +182,24 @@ END_TEST
 
 START_TEST(connect_and_greeting_share_one_timeout)
 {
-    ck_assert_int_eq(redlock__node_take_task(node, now), REDLOCK__TASK_CONNECT);
+    ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_CONNECT);
     int64_t deadline = now + MS(1000);
-    ck_assert_int_eq(redlock__node_next_deadline(node), deadline);
-    redlock__node_handle_deadline(node, deadline - 1);
-    ck_assert_int_eq(redlock__node_phase(node), REDLOCK__NODE_PHASE_CONNECTING);
-    redlock__node_handle_deadline(node, deadline);
+    ck_assert_int_eq(redlock__conn_next_deadline(node), deadline);
+    redlock__conn_handle_deadline(node, deadline - 1);
+    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_CONNECTING);
+    redlock__conn_handle_deadline(node, deadline);
     assert_down("no connection within 1000 ms");
-    redlock__node_connected(node, deadline); /* too late, and told to close */
+    redlock__conn_connected(node, deadline); /* too late, and told to close */
     assert_down("no connection within 1000 ms");
-    ck_assert_int_eq(redlock__node_take_task(node, deadline), REDLOCK__TASK_CLOSE);
+    ck_assert_int_eq(redlock__conn_take_task(node, deadline), REDLOCK__TASK_CLOSE);
 
-    now = redlock__node_next_deadline(node);
-    ck_assert_int_eq(redlock__node_take_task(node, now), REDLOCK__TASK_CONNECT);
+    now = redlock__conn_next_deadline(node);
+    ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_CONNECT);
     deadline = now + MS(1000);
     now += MS(900);
-    redlock__node_connected(node, now);
-    ck_assert_int_eq(redlock__node_next_deadline(node), deadline);
-    redlock__node_handle_deadline(node, deadline);
+    redlock__conn_connected(node, now);
+    ck_assert_int_eq(redlock__conn_next_deadline(node), deadline);
+    redlock__conn_handle_deadline(node, deadline);
     assert_down("no answer to the greeting within 1000 ms");
 }
 END_TEST
@@ -213,7 +213,7 @@ static bool is_asked_later(int fact)
 
 START_TEST(the_greeting_is_kept_as_facts)
 {
-    const struct redlock__facts *facts = redlock__node_facts(node);
+    const struct redlock__server_info *facts = redlock__conn_server_info(node);
     int64_t asked = now;
     connect_node();
     sent_all();
@@ -237,7 +237,7 @@ END_TEST
 /* Users without a right may still lock, as far as the connection goes. */
 static const struct {
     const char *replies;
-    enum redlock__fact refused;
+    enum redlock__info_kind refused;
     const char *text;
 } refused_facts[] = {
     {"+OK\r\n-NOPERM no info\r\n" SAYS_REPLICATION SAYS_MEMORY SAYS_SETTINGS SAYS_MARKER
@@ -265,12 +265,12 @@ static const struct {
 
 START_TEST(a_refused_fact_is_noted_and_the_link_is_ready)
 {
-    const struct redlock__facts *facts = redlock__node_facts(node);
+    const struct redlock__server_info *facts = redlock__conn_server_info(node);
     connect_node();
     sent_all();
     receive(refused_facts[_i].replies);
     ck_assert_str_eq(pull_all(), "");
-    ck_assert_int_eq(redlock__node_phase(node), REDLOCK__NODE_PHASE_READY);
+    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_READY);
     for (int i = 0; i < REDLOCK__FACTS; i++) {
         bool refused = i == (int)refused_facts[_i].refused;
         ck_assert_int_eq(facts->given[i], !refused && !is_asked_later(i));
@@ -282,13 +282,13 @@ END_TEST
 START_TEST(a_new_connection_knows_nothing_of_the_last_ones_facts)
 {
     make_ready();
-    redlock__node_fail(node, "closed by the server", now);
-    ck_assert_int_eq(redlock__node_take_task(node, now), REDLOCK__TASK_CLOSE);
-    now = redlock__node_next_deadline(node);
+    redlock__conn_fail(node, "closed by the server", now);
+    ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_CLOSE);
+    now = redlock__conn_next_deadline(node);
     connect_node();
-    ck_assert_str_eq(redlock__node_facts(node)->run_id, "");
-    ck_assert(!redlock__node_facts(node)->given[REDLOCK__FACT_SERVER]);
-    ck_assert(!redlock__node_facts(node)->given[REDLOCK__FACT_CLOCK]);
+    ck_assert_str_eq(redlock__conn_server_info(node)->run_id, "");
+    ck_assert(!redlock__conn_server_info(node)->given[REDLOCK__FACT_SERVER]);
+    ck_assert(!redlock__conn_server_info(node)->given[REDLOCK__FACT_CLOCK]);
 }
 END_TEST
 
@@ -296,7 +296,7 @@ static void ask_time(uint32_t round)
 {
     struct redlock__bytes bytes;
     struct redlock__tag tag = {.command = REDLOCK__CMD_TIME, .round = round};
-    ck_assert(redlock__node_request(node, &tag, redlock__encode_fact(&bytes, REDLOCK__CMD_TIME),
+    ck_assert(redlock__conn_request(node, &tag, redlock__encode_fact(&bytes, REDLOCK__CMD_TIME),
                                     now + MS(50), now));
     redlock__bytes_free(&bytes);
 }
@@ -306,13 +306,13 @@ static const char later_time[] = "*2\r\n$10\r\n1700000009\r\n$6\r\n000042\r\n";
 
 START_TEST(an_array_may_be_split_at_every_byte)
 {
-    const struct redlock__facts *facts = redlock__node_facts(node);
+    const struct redlock__server_info *facts = redlock__conn_server_info(node);
     size_t first = (size_t)_i;
     make_ready();
     ask_time(1);
     ask(REDLOCK__CMD_SET, 2, 50);
     sent_all();
-    redlock__node_receive(node, later_time, first, now);
+    redlock__conn_receive(node, later_time, first, now);
     ck_assert_str_eq(pull_all(), "");
     ck_assert_int_eq(facts->sample.server_us, INT64_C(1700000000123456));
     now += MS(1);
@@ -335,8 +335,8 @@ START_TEST(a_late_fact_is_a_fact)
     ck_assert_str_eq(pull_due(), "T1no answer within 50 ms;");
     receive(later_time);
     ck_assert_str_eq(pull_all(), "L1+;");
-    ck_assert_int_eq(redlock__node_facts(node)->sample.server_us, INT64_C(1700000009000042));
-    ck_assert_int_eq(redlock__node_facts(node)->sample.asked_ns, now - MS(50));
+    ck_assert_int_eq(redlock__conn_server_info(node)->sample.server_us, INT64_C(1700000009000042));
+    ck_assert_int_eq(redlock__conn_server_info(node)->sample.asked_ns, now - MS(50));
 }
 END_TEST
 
@@ -349,7 +349,7 @@ START_TEST(an_array_is_no_vote)
     sent_all();
     receive("*1\r\n+OK\r\n*0\r\n");
     ck_assert_str_eq(pull_all(), "A1unexpected reply type array;A2unexpected reply type array;");
-    ck_assert_int_eq(redlock__node_phase(node), REDLOCK__NODE_PHASE_READY);
+    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_READY);
 }
 END_TEST
 
@@ -357,21 +357,21 @@ END_TEST
 
 START_TEST(nil_has_no_text_of_an_earlier_reply)
 {
-    struct redlock__node_event event;
+    struct redlock__conn_event event;
     struct redlock__tag tag = {.owner = &trace, .command = REDLOCK__CMD_GET};
     struct redlock__bytes bytes;
 
     make_ready();
     redlock__encode_get(&bytes, "key", 3);
     for (int i = 0; i < 2; i++)
-        ck_assert(redlock__node_request(node, &tag, &bytes, now + MS(100), now));
+        ck_assert(redlock__conn_request(node, &tag, &bytes, now + MS(100), now));
     redlock__bytes_free(&bytes);
     sent_all();
     receive("$5\r\ntoken\r\n");
-    ck_assert(redlock__node_pull(node, now, &event));
+    ck_assert(redlock__conn_pull(node, now, &event));
     ck_assert_str_eq(event.answer.text, "token");
     receive("$-1\r\n");
-    ck_assert(redlock__node_pull(node, now, &event));
+    ck_assert(redlock__conn_pull(node, now, &event));
     ck_assert_int_eq(event.answer.vote, REDLOCK_VOTE_FREE);
     ck_assert_str_eq(event.answer.text, "");
 }
@@ -383,14 +383,14 @@ START_TEST(answers_come_in_the_order_asked)
     ck_assert(ask(REDLOCK__CMD_SET, 1, 50));
     ck_assert(ask(REDLOCK__CMD_RELEASE, 2, 50));
     ck_assert(ask(REDLOCK__CMD_SET, 3, 50));
-    ck_assert_uint_eq(redlock__node_pending(node), 3);
+    ck_assert_uint_eq(redlock__conn_pending(node), 3);
     sent_all();
     receive("+OK\r\n:0\r\n-OOM no memory\r\n");
     ck_assert_str_eq(pull_all(), "A1+;A2;A3OOM no memory;");
-    ck_assert_uint_eq(redlock__node_pending(node), 0);
-    now = redlock__node_next_deadline(node); /* of those, too early at worst */
+    ck_assert_uint_eq(redlock__conn_pending(node), 0);
+    now = redlock__conn_next_deadline(node); /* of those, too early at worst */
     ck_assert_str_eq(pull_due(), "");
-    ck_assert_int_eq(redlock__node_next_deadline(node), REDLOCK__NEVER);
+    ck_assert_int_eq(redlock__conn_next_deadline(node), REDLOCK__NEVER);
 }
 END_TEST
 
@@ -399,9 +399,9 @@ START_TEST(a_late_reply_is_consumed_by_its_own_request)
     make_ready();
     ask(REDLOCK__CMD_SET, 1, 50);
     sent_all();
-    ck_assert_int_eq(redlock__node_next_deadline(node), now + MS(50));
+    ck_assert_int_eq(redlock__conn_next_deadline(node), now + MS(50));
     now += MS(50);
-    redlock__node_handle_deadline(node, now);
+    redlock__conn_handle_deadline(node, now);
     ck_assert_str_eq(pull_all(), "T1no answer within 50 ms;");
     ck_assert_str_eq(pull_all(), ""); /* once */
 
@@ -411,7 +411,7 @@ START_TEST(a_late_reply_is_consumed_by_its_own_request)
     ck_assert_str_eq(pull_all(), "L1+;");
     receive("$-1\r\n");
     ck_assert_str_eq(pull_all(), "A2;");
-    ck_assert_int_eq(redlock__node_phase(node), REDLOCK__NODE_PHASE_READY);
+    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_READY);
 }
 END_TEST
 
@@ -439,7 +439,7 @@ START_TEST(a_usual_answer_waits_for_its_turn)
     ask(REDLOCK__CMD_SET, 2, 100);
     sent_all();
     now += MS(60);
-    redlock__node_handle_deadline(node, now);
+    redlock__conn_handle_deadline(node, now);
     receive("+OK\r\n+OK\r\n");
     ck_assert_str_eq(pull_all(), "T1no answer within 50 ms;L1+;A2+;");
 }
@@ -452,7 +452,7 @@ START_TEST(a_crowds_answers_are_all_read)
         CROWD = 30000 /* 150 kB of them */
     };
     static char answers[CROWD * 5 + 1];
-    struct redlock__node_event event;
+    struct redlock__conn_event event;
     uint32_t pulled = 0;
 
     make_ready();
@@ -462,10 +462,10 @@ START_TEST(a_crowds_answers_are_all_read)
     }
     sent_all();
     receive(answers);
-    for (; redlock__node_pull(node, now, &event); pulled++)
+    for (; redlock__conn_pull(node, now, &event); pulled++)
         ck_assert_uint_eq(event.tag.round, pulled);
     ck_assert_uint_eq(pulled, CROWD);
-    ck_assert(!redlock__node_owes(node));
+    ck_assert(!redlock__conn_owes(node));
 }
 END_TEST
 
@@ -477,19 +477,19 @@ START_TEST(each_request_has_its_own_deadline)
     ask(REDLOCK__CMD_SET, 3, 50);
     sent_all();
     now += MS(20);
-    ck_assert_int_eq(redlock__node_next_deadline(node), now);
+    ck_assert_int_eq(redlock__conn_next_deadline(node), now);
     ck_assert_str_eq(pull_due(), "T2no answer within 20 ms;");
-    ck_assert_int_eq(redlock__node_next_deadline(node), now + MS(30));
+    ck_assert_int_eq(redlock__conn_next_deadline(node), now + MS(30));
     now += MS(60);
     ck_assert_str_eq(pull_due(), "T1no answer within 80 ms;T3no answer within 50 ms;");
-    ck_assert_int_eq(redlock__node_phase(node), REDLOCK__NODE_PHASE_READY);
+    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_READY);
 }
 END_TEST
 
 /* The clock may go on between two pulls: what was found late stays late. */
 START_TEST(time_may_go_on_during_a_sweep)
 {
-    struct redlock__node_event event;
+    struct redlock__conn_event event;
     make_ready();
     ask(REDLOCK__CMD_SET, 1, 30);
     ask(REDLOCK__CMD_SET, 2, 20);
@@ -497,8 +497,8 @@ START_TEST(time_may_go_on_during_a_sweep)
     sent_all();
     receive("+OK\r\n+OK\r\n+OK\r\n");
     now += MS(20);
-    redlock__node_handle_deadline(node, now);
-    ck_assert(redlock__node_pull(node, now, &event));
+    redlock__conn_handle_deadline(node, now);
+    ck_assert(redlock__conn_pull(node, now, &event));
     ck_assert_uint_eq(event.tag.round, 2);
     now += MS(10);
     ck_assert_str_eq(pull_due(), "T3no answer within 20 ms;T1no answer within 30 ms;"
@@ -509,14 +509,14 @@ END_TEST
 /* The engine's clock never goes back; a driver that mixes two of them loses nothing. */
 START_TEST(a_step_back_during_a_sweep_loses_no_timeout)
 {
-    struct redlock__node_event event;
+    struct redlock__conn_event event;
     make_ready();
     for (uint32_t round = 1; round <= 3; round++)
         ask(REDLOCK__CMD_SET, round, 20);
     sent_all();
     receive("+OK\r\n");
-    redlock__node_handle_deadline(node, now + MS(20));
-    ck_assert(redlock__node_pull(node, now + MS(20), &event));
+    redlock__conn_handle_deadline(node, now + MS(20));
+    ck_assert(redlock__conn_pull(node, now + MS(20), &event));
     ck_assert_str_eq(pull_due(), "L1+;");
     now += MS(20);
     ck_assert_str_eq(pull_due(), "T2no answer within 20 ms;T3no answer within 20 ms;");
@@ -545,23 +545,23 @@ static void ask_seven(void)
 static void assert_same_in_chunks(size_t (*next_len)(size_t offset), bool slowly)
 {
     char all[sizeof(trace)] = "";
-    struct redlock__node_event event;
+    struct redlock__conn_event event;
     connect_node();
     sent_all();
     for (size_t at = 0; at < sizeof(stream) - 1;) {
         size_t len = next_len(at);
-        redlock__node_receive(node, stream + at, len, now);
+        redlock__conn_receive(node, stream + at, len, now);
         at += len;
         trace[0] = '\0';
-        while (slowly ? redlock__node_pull(node, now, &event)
-                      : redlock__node_pull(node, now, &event))
+        while (slowly ? redlock__conn_pull(node, now, &event)
+                      : redlock__conn_pull(node, now, &event))
             note_event(&event);
         snprintf(all + strlen(all), sizeof(all) - strlen(all), "%s", trace);
         if (at == GREETED_LEN)
             ask_seven();
     }
     ck_assert_str_eq(all, whole);
-    ck_assert(!redlock__node_owes(node));
+    ck_assert(!redlock__conn_owes(node));
 }
 
 static size_t parameter;

@@ -26,7 +26,7 @@ START_TEST(silence_closes_the_link)
 {
     make_ready();
     now += MS(5000); /* idle is not silent */
-    ck_assert_int_eq(redlock__node_next_deadline(node), REDLOCK__NEVER);
+    ck_assert_int_eq(redlock__conn_next_deadline(node), REDLOCK__NEVER);
     ask(REDLOCK__CMD_SET, 1, 50);
     ask(REDLOCK__CMD_SET, 2, 3000);
     sent_all();
@@ -34,17 +34,17 @@ START_TEST(silence_closes_the_link)
     receive("+"); /* any byte counts */
     ck_assert_str_eq(pull_due(), "T1no answer within 50 ms;");
     int64_t deadline = now + MS(2000);
-    redlock__node_handle_deadline(node, deadline - 1);
-    ck_assert_int_eq(redlock__node_phase(node), REDLOCK__NODE_PHASE_READY);
+    redlock__conn_handle_deadline(node, deadline - 1);
+    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_READY);
     now += MS(1600);
     ck_assert_str_eq(pull_due(), "T2no answer within 3000 ms;");
-    ck_assert_int_eq(redlock__node_next_deadline(node), deadline);
+    ck_assert_int_eq(redlock__conn_next_deadline(node), deadline);
     now = deadline;
-    redlock__node_handle_deadline(node, now);
+    redlock__conn_handle_deadline(node, now);
     assert_down("silent for 2000 ms");
     ck_assert_str_eq(pull_all(), "D1wtsilent for 2000 ms;D2wtsilent for 2000 ms;");
-    ck_assert_int_eq(redlock__node_take_task(node, now), REDLOCK__TASK_ABORT);
-    ck_assert_int_eq(redlock__node_take_task(node, now), REDLOCK__TASK_CONNECT);
+    ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_ABORT);
+    ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_CONNECT);
 }
 END_TEST
 
@@ -53,19 +53,19 @@ START_TEST(dropped_says_exactly_what_was_written)
     size_t len;
     make_ready();
     ask(REDLOCK__CMD_RELEASE, 1, 50);
-    redlock__node_output(node, &len);
+    redlock__conn_output(node, &len);
     ask(REDLOCK__CMD_SET, 2, 50);
     ask(REDLOCK__CMD_RELEASE, 3, 50);
-    redlock__node_sent(node, len + (size_t)_i); /* so many bytes of the SET */
-    redlock__node_fail(node, "reset\n", now);
-    ck_assert_uint_eq(redlock__node_pending(node), 0);
-    ck_assert(!redlock__node_owes(node));
-    redlock__node_output(node, &len);
+    redlock__conn_sent(node, len + (size_t)_i); /* so many bytes of the SET */
+    redlock__conn_fail(node, "reset\n", now);
+    ck_assert_uint_eq(redlock__conn_pending(node), 0);
+    ck_assert(!redlock__conn_owes(node));
+    redlock__conn_output(node, &len);
     ck_assert_uint_eq(len, 0);
     ck_assert_str_eq(pull_all(),
                      _i == 0 ? "D1wreset?;D2reset?;D3reset?;" : "D1wreset?;D2wreset?;D3reset?;");
-    ck_assert(redlock__node_has_task(node, now));
-    ck_assert_int_eq(redlock__node_take_task(node, now),
+    ck_assert(redlock__conn_has_task(node, now));
+    ck_assert_int_eq(redlock__conn_take_task(node, now),
                      _i == 0 ? REDLOCK__TASK_CLOSE : REDLOCK__TASK_ABORT);
 }
 END_TEST
@@ -78,12 +78,12 @@ START_TEST(an_answered_set_needs_no_abort)
     sent_all();
     receive("+OK\r\n:"); /* and dies in the middle of a reply */
     ck_assert_str_eq(pull_all(), "A1+;");
-    redlock__node_fail(node, "closed by the server", now);
-    redlock__node_fail(node, "and once more", now);
+    redlock__conn_fail(node, "closed by the server", now);
+    redlock__conn_fail(node, "and once more", now);
     assert_down("closed by the server");
     ck_assert_str_eq(pull_all(), "D2wclosed by the server;");
-    ck_assert_int_eq(redlock__node_take_task(node, now), REDLOCK__TASK_CLOSE);
-    ck_assert_uint_eq(redlock__node_disconnects(node), 1);
+    ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_CLOSE);
+    ck_assert_uint_eq(redlock__conn_disconnects(node), 1);
     connect_node();
     sent_all();
     receive("1\r\n"); /* the rest of the old reply is not taken up by the new link */
@@ -122,8 +122,8 @@ START_TEST(garbage_fails_the_link)
     sent_all();
     receive(garbage[_i].bytes);
     ck_assert_str_eq(pull_all(), garbage[_i].trace);
-    ck_assert_int_eq(redlock__node_phase(node), REDLOCK__NODE_PHASE_DOWN);
-    ck_assert_int_eq(strncmp(redlock__node_text(node), "protocol error: ", 16), 0);
+    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_DOWN);
+    ck_assert_int_eq(strncmp(redlock__conn_text(node), "protocol error: ", 16), 0);
 }
 END_TEST
 
@@ -152,11 +152,11 @@ START_TEST(a_long_array_takes_no_memory)
 {
     static const struct {
         const char *bytes;
-        enum redlock__node_phase phase;
-    } arrays[] = {{"*64\r\n", REDLOCK__NODE_PHASE_READY}, /* what is allowed, for comparison */
-                  {"*65\r\n", REDLOCK__NODE_PHASE_DOWN},
-                  {"*1000000\r\n", REDLOCK__NODE_PHASE_DOWN},
-                  {"*1\r\n*1000000\r\n", REDLOCK__NODE_PHASE_DOWN}};
+        enum redlock__conn_phase phase;
+    } arrays[] = {{"*64\r\n", REDLOCK__CONN_READY}, /* what is allowed, for comparison */
+                  {"*65\r\n", REDLOCK__CONN_DOWN},
+                  {"*1000000\r\n", REDLOCK__CONN_DOWN},
+                  {"*1\r\n*1000000\r\n", REDLOCK__CONN_DOWN}};
     make_ready();
     ask(REDLOCK__CMD_SET, 1, 50);
     sent_all();
@@ -164,7 +164,7 @@ START_TEST(a_long_array_takes_no_memory)
     receive(arrays[_i].bytes);
     pull_all();
     size_t taken = most_taken;
-    ck_assert_int_eq(redlock__node_phase(node), arrays[_i].phase);
+    ck_assert_int_eq(redlock__conn_phase(node), arrays[_i].phase);
     if (SEES_CALLOC)
         ck_assert((taken >= 64 * sizeof(void *)) == (_i == 0));
 }
@@ -188,10 +188,10 @@ START_TEST(a_giant_reply_fails_the_link)
     sent_all();
     receive("$2000000000\r\n");
     for (size_t fed = 0; fed + sizeof(block) < REDLOCK__MAX_REPLY; fed += sizeof(block)) {
-        redlock__node_receive(node, block, sizeof(block), now);
+        redlock__conn_receive(node, block, sizeof(block), now);
         ck_assert_str_eq(pull_all(), "");
     }
-    redlock__node_receive(node, block, sizeof(block), now);
+    redlock__conn_receive(node, block, sizeof(block), now);
     ck_assert_str_eq(pull_all(), "D1wprotocol error: a reply of more than 1048576 bytes;");
 }
 END_TEST
@@ -210,18 +210,18 @@ START_TEST(of_a_long_value_the_beginning_is_read)
         ask(i < 3 ? REDLOCK__CMD_GET : REDLOCK__CMD_SET, i, 5000);
     sent_all();
     for (uint32_t i = 1; i <= 2; i++) { /* the second one behind the first */
-        struct redlock__node_event event;
+        struct redlock__conn_event event;
         size_t answers = 0, left = rest;
 
         receive(header);
         while (left > 0) {
             size_t len = left < sizeof(block) ? left : sizeof(block);
 
-            redlock__node_receive(node, block, len, now);
+            redlock__conn_receive(node, block, len, now);
             left -= len;
-            while (redlock__node_pull(node, now, &event)) {
+            while (redlock__conn_pull(node, now, &event)) {
                 answers++;
-                ck_assert_int_eq(event.result, REDLOCK__RESULT_ANSWER);
+                ck_assert_int_eq(event.result, REDLOCK__RESULT_REPLY);
                 ck_assert_uint_eq(event.tag.round, i);
                 ck_assert_int_eq(event.answer.vote, REDLOCK_VOTE_OTHER_OWNER);
                 ck_assert_uint_eq(strspn(event.answer.text, "x"), REDLOCK_TEXT_LEN - 1);
@@ -232,31 +232,31 @@ START_TEST(of_a_long_value_the_beginning_is_read)
     }
     receive("\n+OK\r\n");
     ck_assert_str_eq(pull_all(), "A3+;");
-    ck_assert_int_eq(redlock__node_phase(node), REDLOCK__NODE_PHASE_READY);
+    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_READY);
 }
 END_TEST
 
 START_TEST(an_overfull_queue_fails_the_link)
 {
-    struct redlock__node_event event;
+    struct redlock__conn_event event;
     make_ready();
-    for (uint32_t i = 0; i < REDLOCK__NODE_MAX_PENDING; i++)
+    for (uint32_t i = 0; i < REDLOCK__CONN_MAX_PENDING; i++)
         ck_assert(ask(REDLOCK__CMD_RELEASE, i, i % 7 + 1));
     now += MS(7);
-    redlock__node_handle_deadline(node, now);
-    for (uint32_t i = 0; i < REDLOCK__NODE_MAX_PENDING; i++) {
-        ck_assert(redlock__node_pull(node, now, &event));
+    redlock__conn_handle_deadline(node, now);
+    for (uint32_t i = 0; i < REDLOCK__CONN_MAX_PENDING; i++) {
+        ck_assert(redlock__conn_pull(node, now, &event));
         ck_assert_int_eq(event.result, REDLOCK__RESULT_TIMEOUT);
     }
-    ck_assert(!redlock__node_pull(node, now, &event));
+    ck_assert(!redlock__conn_pull(node, now, &event));
     ck_assert(!ask(REDLOCK__CMD_RELEASE, 99, 10));
     assert_down("more than 65536 requests without an answer");
-    for (uint32_t i = 0; i < REDLOCK__NODE_MAX_PENDING; i++) {
-        ck_assert(redlock__node_pull(node, now, &event));
+    for (uint32_t i = 0; i < REDLOCK__CONN_MAX_PENDING; i++) {
+        ck_assert(redlock__conn_pull(node, now, &event));
         ck_assert_int_eq(event.result, REDLOCK__RESULT_DROPPED);
         ck_assert_uint_eq(event.tag.round, i);
     }
-    ck_assert(!redlock__node_pull(node, now, &event));
+    ck_assert(!redlock__conn_pull(node, now, &event));
 }
 END_TEST
 
@@ -267,8 +267,8 @@ START_TEST(too_much_output_fails_the_link)
     struct redlock__tag tag = {.command = REDLOCK__CMD_GET};
     make_ready();
     for (int i = 0; i < 64; i++)
-        ck_assert(redlock__node_request(node, &tag, &bytes, now + MS(50), now));
-    ck_assert(!redlock__node_request(node, &tag, &bytes, now + MS(50), now));
+        ck_assert(redlock__conn_request(node, &tag, &bytes, now + MS(50), now));
+    ck_assert(!redlock__conn_request(node, &tag, &bytes, now + MS(50), now));
     assert_down("more than 67108864 bytes waiting to be sent");
 }
 END_TEST
@@ -283,9 +283,9 @@ START_TEST(too_much_output_fails_a_link_that_took_some)
 
     make_ready();
     for (int i = 0; i < 60; i++)
-        ck_assert(redlock__node_request(node, &tag, &bytes, now + MS(50), now));
-    redlock__node_sent(node, 10 * sizeof(block));
-    while (waiting <= 128 && redlock__node_request(node, &tag, &bytes, now + MS(50), now))
+        ck_assert(redlock__conn_request(node, &tag, &bytes, now + MS(50), now));
+    redlock__conn_sent(node, 10 * sizeof(block));
+    while (waiting <= 128 && redlock__conn_request(node, &tag, &bytes, now + MS(50), now))
         waiting++;
     ck_assert_int_ge(waiting, 64);
     ck_assert_int_le(waiting, 128);
@@ -297,19 +297,19 @@ END_TEST
 
 static void assert_pause(int64_t pause_ms)
 {
-    int64_t pause = redlock__node_next_deadline(node) - now;
+    int64_t pause = redlock__conn_next_deadline(node) - now;
     ck_assert_int_ge(pause, MS(pause_ms) * 3 / 4);
     ck_assert_int_le(pause, MS(pause_ms) * 5 / 4);
-    ck_assert_int_ne(redlock__node_take_task(node, now), REDLOCK__TASK_CONNECT);
-    ck_assert(pause == 0 || !redlock__node_has_task(node, now + pause - 1));
+    ck_assert_int_ne(redlock__conn_take_task(node, now), REDLOCK__TASK_CONNECT);
+    ck_assert(pause == 0 || !redlock__conn_has_task(node, now + pause - 1));
     now += pause;
 }
 
 static void fail_to_connect(int64_t expected_pause_ms)
 {
-    ck_assert_int_eq(redlock__node_take_task(node, now), REDLOCK__TASK_CONNECT);
-    ck_assert_int_eq(redlock__node_take_task(node, now), REDLOCK__TASK_NONE);
-    redlock__node_fail(node, "refused", now);
+    ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_CONNECT);
+    ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_NONE);
+    redlock__conn_fail(node, "refused", now);
     assert_pause(expected_pause_ms);
 }
 
@@ -320,7 +320,7 @@ START_TEST(pauses_grow_to_a_cap)
         fail_to_connect(pauses[i]);
     make_ready();
     now += MS(REDLOCK__BACKOFF_CAP_MS);
-    redlock__node_fail(node, "closed by the server", now);
+    redlock__conn_fail(node, "closed by the server", now);
     assert_pause(0); /* after a link that served, at once; then from the start */
     fail_to_connect(20);
     fail_to_connect(40);
@@ -333,7 +333,7 @@ START_TEST(a_server_that_greets_and_drops_makes_no_tight_loop)
     for (size_t i = 0; i < sizeof(pauses) / sizeof(pauses[0]); i++) {
         make_ready();
         now += MS(REDLOCK__BACKOFF_CAP_MS) - 1;
-        redlock__node_fail(node, "closed by the server", now);
+        redlock__conn_fail(node, "closed by the server", now);
         assert_pause(pauses[i]);
     }
 }
@@ -341,15 +341,15 @@ END_TEST
 
 START_TEST(jitter_differs_by_seed)
 {
-    struct redlock__node_config config = plain;
+    struct redlock__conn_config config = plain;
     int64_t first = 0;
     int equal = 0;
     for (config.seed = 0; config.seed < 20; config.seed++) {
         setup_with(&config);
-        ck_assert_int_eq(redlock__node_take_task(node, now), REDLOCK__TASK_CONNECT);
-        redlock__node_fail(node, "refused", now);
-        equal += redlock__node_next_deadline(node) == first ? 1 : 0;
-        first = redlock__node_next_deadline(node);
+        ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_CONNECT);
+        redlock__conn_fail(node, "refused", now);
+        equal += redlock__conn_next_deadline(node) == first ? 1 : 0;
+        first = redlock__conn_next_deadline(node);
         teardown();
     }
     ck_assert_int_eq(equal, 0);
@@ -360,15 +360,15 @@ START_TEST(hurry_shortens_a_pause_but_not_too_often)
 {
     for (int64_t pause = 20; pause < 1000; pause *= 2)
         fail_to_connect(pause);
-    ck_assert_int_eq(redlock__node_take_task(node, now), REDLOCK__TASK_CONNECT);
-    redlock__node_hurry(node, now); /* no effect while connecting */
-    redlock__node_fail(node, "refused", now);
-    redlock__node_take_task(node, now);
+    ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_CONNECT);
+    redlock__conn_hurry(node, now); /* no effect while connecting */
+    redlock__conn_fail(node, "refused", now);
+    redlock__conn_take_task(node, now);
     now += MS(REDLOCK__HURRY_MS);
-    redlock__node_hurry(node, now);
-    ck_assert(!redlock__node_has_task(node, now));
-    redlock__node_hurry(node, now + 1);
-    ck_assert_int_eq(redlock__node_take_task(node, now + 1), REDLOCK__TASK_CONNECT);
+    redlock__conn_hurry(node, now);
+    ck_assert(!redlock__conn_has_task(node, now));
+    redlock__conn_hurry(node, now + 1);
+    ck_assert_int_eq(redlock__conn_take_task(node, now + 1), REDLOCK__TASK_CONNECT);
 }
 END_TEST
 
@@ -410,32 +410,32 @@ void *__wrap_realloc(void *old, size_t size)
 static bool run_with_failures(long fail_at)
 {
     bool right = true;
-    struct redlock__node_event event;
+    struct redlock__conn_event event;
     uint32_t queued = 0, ended = 0;
     countdown = fail_at;
-    node = redlock__node_new(&plain);
+    node = redlock__conn_new(&plain);
     for (int round = 0; node != NULL && round < 3; round++) {
-        now = redlock__max(now, redlock__node_next_deadline(node)) + MS(2000);
-        redlock__node_take_task(node, now);
-        redlock__node_take_task(node, now);
-        redlock__node_connected(node, now);
+        now = redlock__max(now, redlock__conn_next_deadline(node)) + MS(2000);
+        redlock__conn_take_task(node, now);
+        redlock__conn_take_task(node, now);
+        redlock__conn_connected(node, now);
         sent_all();
         receive(GREETED);
-        while (redlock__node_pull(node, now, &event))
+        while (redlock__conn_pull(node, now, &event))
             ended++;
         for (uint32_t i = 0; i < 200; i++)
             queued += ask(REDLOCK__CMD_SET, i, 50) ? 1 : 0;
         sent_all();
         receive("+OK\r\n$-1\r\n-ERR x\r\n");
-        while (redlock__node_pull(node, now, &event))
+        while (redlock__conn_pull(node, now, &event))
             ended++;
-        redlock__node_fail(node, "closed by the server", now);
-        while (redlock__node_pull(node, now, &event))
+        redlock__conn_fail(node, "closed by the server", now);
+        while (redlock__conn_pull(node, now, &event))
             ended++;
-        right = right && queued == ended && redlock__node_pending(node) == 0 &&
-                redlock__node_phase(node) == REDLOCK__NODE_PHASE_DOWN;
+        right = right && queued == ended && redlock__conn_pending(node) == 0 &&
+                redlock__conn_phase(node) == REDLOCK__CONN_DOWN;
     }
-    redlock__node_free(node);
+    redlock__conn_free(node);
     node = NULL;
     countdown = -1;
     return right && (fail_at > 0 || queued == 600);
@@ -461,7 +461,7 @@ START_TEST(an_error_before_a_close_is_kept)
     connect_node();
     sent_all();
     receive("-ERR no upstream host\r\n");
-    redlock__node_fail(node, "closed", now);
+    redlock__conn_fail(node, "closed", now);
     assert_down("ERR no upstream host; closed");
 }
 END_TEST
@@ -480,17 +480,17 @@ START_TEST(a_replica_is_reconnected_at_a_limited_rate)
     (void)pull_all();
     now += MS(1000) - 1;
     (void)pull_due();
-    ck_assert_int_eq(redlock__node_phase(node), REDLOCK__NODE_PHASE_READY);
+    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_READY);
     now++;
-    ck_assert_int_eq(redlock__node_next_deadline(node), now);
+    ck_assert_int_eq(redlock__conn_next_deadline(node), now);
     (void)pull_due();
-    ck_assert_mem_eq(redlock__node_text(node), replica_errors[_i] + 1,
+    ck_assert_mem_eq(redlock__conn_text(node), replica_errors[_i] + 1,
                      strlen(replica_errors[_i]) - 3);
-    ck_assert_int_eq(redlock__node_take_task(node, now), REDLOCK__TASK_CLOSE);
+    ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_CLOSE);
     make_ready();
     now += MS(5000);
     (void)pull_due();
-    ck_assert_int_eq(redlock__node_phase(node), REDLOCK__NODE_PHASE_READY);
+    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_READY);
 }
 END_TEST
 

@@ -43,19 +43,19 @@ static void expect(const struct redlock__bytes *bytes)
 static void take(size_t len)
 {
     size_t all;
-    const char *out = redlock__node_output(node, &all);
+    const char *out = redlock__conn_output(node, &all);
 
     ck_assert_uint_le(len, all);
     memcpy(sent + sent_len, out, len);
     sent_len += len;
-    redlock__node_sent(node, len);
+    redlock__conn_sent(node, len);
 }
 
 static size_t waiting(void)
 {
     size_t len;
 
-    (void)redlock__node_output(node, &len);
+    (void)redlock__conn_output(node, &len);
     return len;
 }
 
@@ -72,7 +72,7 @@ static bool give(const struct redlock__bytes *bytes)
 {
     struct redlock__tag tag = {.owner = &trace, .command = REDLOCK__CMD_SET};
 
-    return redlock__node_request(node, &tag, bytes, now + MS(50), now);
+    return redlock__conn_request(node, &tag, bytes, now + MS(50), now);
 }
 
 START_TEST(output_is_a_copy_of_the_requests_in_order)
@@ -99,7 +99,7 @@ START_TEST(failure_discards_unsent_output)
 {
     begin(1);
     ask(REDLOCK__CMD_SET, 0, 50);
-    redlock__node_fail(node, "gone", now);
+    redlock__conn_fail(node, "gone", now);
     ck_assert_uint_eq(waiting(), 0);
     ck_assert_str_eq(pull_all(), "D0gone;");
 }

@@ -11,34 +11,34 @@
 #include "lock/validity.h"
 #include "support.h"
 
-static struct redlock__ring ring;
+static struct redlock__pending_queue ring;
 
 static void setup(void)
 {
-    redlock__ring_init(&ring);
+    redlock__pending_init(&ring);
 }
 
 static void teardown(void)
 {
-    redlock__ring_destroy(&ring);
+    redlock__pending_destroy(&ring);
 }
 
 static void push(uint32_t round, int64_t deadline_ns)
 {
-    ck_assert(redlock__ring_reserve(&ring));
-    redlock__ring_push(&ring, deadline_ns)->tag = (struct redlock__tag){.round = round};
+    ck_assert(redlock__pending_reserve(&ring));
+    redlock__pending_push(&ring, deadline_ns)->tag = (struct redlock__tag){.round = round};
 }
 
 static struct redlock__pending pop(void)
 {
-    struct redlock__pending first = *redlock__ring_at(&ring, 0);
-    redlock__ring_pop(&ring);
+    struct redlock__pending first = *redlock__pending_at(&ring, 0);
+    redlock__pending_pop(&ring);
     return first;
 }
 
 static uint32_t overdue(int64_t now_ns)
 {
-    const struct redlock__pending *late = redlock__ring_overdue(&ring, now_ns);
+    const struct redlock__pending *late = redlock__pending_overdue(&ring, now_ns);
     return late == NULL ? 0 : late->tag.round;
 }
 
@@ -47,7 +47,7 @@ START_TEST(an_empty_ring_has_no_deadline)
     ck_assert_uint_eq(ring.count, 0);
     ck_assert_int_eq(ring.min_deadline_ns, REDLOCK__NEVER);
     ck_assert_uint_eq(overdue(INT64_MAX - 1), 0);
-    redlock__ring_destroy(&ring); /* twice is no harm */
+    redlock__pending_destroy(&ring); /* twice is no harm */
     ck_assert_ptr_null(ring.entries);
 }
 END_TEST
@@ -63,7 +63,7 @@ START_TEST(first_in_first_out_whatever_it_grew_to)
         ck_assert_uint_eq(ring.count, in - out);
         ck_assert_uint_eq(ring.size & (ring.size - 1), 0);
         for (uint32_t i = 0; i < ring.count; i++)
-            ck_assert_uint_eq(redlock__ring_at(&ring, i)->tag.round, out + i + 1);
+            ck_assert_uint_eq(redlock__pending_at(&ring, i)->tag.round, out + i + 1);
     }
     ck_assert_uint_ge(ring.size, 200);
 }
@@ -75,7 +75,7 @@ START_TEST(room_that_is_there_is_not_made_again)
     const struct redlock__pending *entries = ring.entries;
     for (uint32_t i = 0; i < 10000; i++) {
         push(i, 5);
-        redlock__ring_pop(&ring);
+        redlock__pending_pop(&ring);
     }
     ck_assert_ptr_eq(ring.entries, entries);
 }
@@ -87,12 +87,12 @@ START_TEST(the_earliest_deadline_is_known)
     push(2, 20);
     push(3, 70);
     ck_assert_int_eq(ring.min_deadline_ns, 20);
-    redlock__ring_pop(&ring);
-    redlock__ring_pop(&ring);
+    redlock__pending_pop(&ring);
+    redlock__pending_pop(&ring);
     ck_assert_int_le(ring.min_deadline_ns, 70); /* too early at worst */
     ck_assert_uint_eq(overdue(69), 0);
     ck_assert_int_eq(ring.min_deadline_ns, 70); /* a sweep that found nobody knows better */
-    redlock__ring_pop(&ring);
+    redlock__pending_pop(&ring);
     ck_assert_uint_eq(overdue(70), 0);
     ck_assert_int_eq(ring.min_deadline_ns, REDLOCK__NEVER);
 }
@@ -134,7 +134,7 @@ START_TEST(a_sweep_survives_what_happens_meanwhile)
         push(round, 20);
     ck_assert_uint_eq(overdue(20), 1);
     ck_assert_uint_eq(overdue(20), 2);
-    redlock__ring_pop(&ring);
+    redlock__pending_pop(&ring);
     ck_assert_uint_eq(overdue(20), 3);
     push(5, 15);
     push(6, 30);
@@ -151,7 +151,7 @@ START_TEST(nobody_is_due_after_disarm)
     push(1, 20);
     push(2, 20);
     ck_assert_uint_eq(overdue(20), 1);
-    redlock__ring_disarm(&ring);
+    redlock__pending_disarm(&ring);
     ck_assert_uint_eq(overdue(INT64_MAX - 1), 0);
     ck_assert_uint_eq(ring.count, 2);
     push(3, 40); /* of the next connection */
@@ -209,7 +209,7 @@ static void step(int64_t now_ns)
         ck_assert_int_eq(pending.timed_out, list[first].late);
         first++;
     } else {
-        const struct redlock__pending *late = redlock__ring_overdue(&ring, now_ns);
+        const struct redlock__pending *late = redlock__pending_overdue(&ring, now_ns);
         if (late != NULL)
             assert_late(late->tag.round, now_ns);
         else
@@ -240,7 +240,7 @@ static uint32_t overdue_until(int64_t now_ns)
 {
     uint32_t count = 0;
 
-    while (redlock__ring_overdue(&ring, now_ns) != NULL)
+    while (redlock__pending_overdue(&ring, now_ns) != NULL)
         count++;
     return count;
 }
@@ -251,10 +251,10 @@ START_TEST(in_order_only_late_ones_are_looked_at)
         push(i, 100 + i / 2);
     for (int64_t now_ns = 100; now_ns < 200; now_ns++) {
         for (int k = 0; k < 2; k++) {
-            ck_assert_ptr_nonnull(redlock__ring_overdue(&ring, now_ns));
+            ck_assert_ptr_nonnull(redlock__pending_overdue(&ring, now_ns));
             ck_assert_uint_le(ring.sweep - ring.late, 1);
         }
-        ck_assert_ptr_null(redlock__ring_overdue(&ring, now_ns));
+        ck_assert_ptr_null(redlock__pending_overdue(&ring, now_ns));
         ck_assert_uint_le(ring.sweep - ring.late, 1);
         ck_assert_int_eq(ring.min_deadline_ns, now_ns + 1);
     }

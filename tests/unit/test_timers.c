@@ -134,14 +134,14 @@ START_TEST(room_is_made_for_more_and_what_is_set_stays)
 }
 END_TEST
 
-static size_t longest_chain(const struct redlock__names *names)
+static size_t longest_chain(const struct redlock__key_table *names)
 {
     size_t longest = 0;
 
     for (uint32_t i = 0; i < names->used; i++) {
         size_t len = 0;
 
-        for (const struct redlock__name *at = names->buckets[i]; at != NULL; at = at->next)
+        for (const struct redlock__key *at = names->buckets[i]; at != NULL; at = at->next)
             len++;
         longest = len > longest ? len : longest;
     }
@@ -150,22 +150,22 @@ static size_t longest_chain(const struct redlock__names *names)
 
 START_TEST(the_table_of_names_grows_with_them)
 {
-    static struct redlock__name *all[NAMES];
-    struct redlock__names names = {0};
+    static struct redlock__key *all[NAMES];
+    struct redlock__key_table names = {0};
 
     for (uint32_t i = 0; i < NAMES; i++) {
-        all[i] = redlock__name_ref(&names, &i, sizeof i);
+        all[i] = redlock__key_ref(&names, &i, sizeof i);
         ck_assert_ptr_nonnull(all[i]);
     }
     for (uint32_t i = 0; i < NAMES; i++)
-        ck_assert_ptr_eq(redlock__name_ref(&names, &i, sizeof i), all[i]);
+        ck_assert_ptr_eq(redlock__key_ref(&names, &i, sizeof i), all[i]);
     ck_assert_uint_eq(names.count, NAMES);
     ck_assert_uint_ge(names.used, NAMES);
     ck_assert_uint_lt(longest_chain(&names), 16);
     for (uint32_t i = 0; i < 2 * NAMES; i++)
-        redlock__name_unref(&names, all[i % NAMES]);
+        redlock__key_unref(&names, all[i % NAMES]);
     ck_assert_uint_eq(names.count, 0);
-    redlock__names_free(&names);
+    redlock__key_table_destroy(&names);
 }
 END_TEST
 

@@ -58,21 +58,21 @@ static enum weakness weakness; /* set once, before the worker begins */
 
 /* ---- whom it trusts ------------------------------------------------------- */
 
-WRAPPED(void, redlock__fleet_settle,
-        (struct redlock__fleet * fleet, struct redlock__member *members, uint32_t ready))
+WRAPPED(void, redlock__membership_update,
+        (struct redlock__membership * fleet, struct redlock__member *members, uint32_t ready))
 {
-    __real_redlock__fleet_settle(fleet, members, ready);
+    __real_redlock__membership_update(fleet, members, ready);
     if (weakness == QUORUM_OF_TWO)
         fleet->quorum = 2;
     for (uint32_t i = 0; i < fleet->n && weakness == TWINS_COUNT; i++)
         members[i].twin = NULL;
 }
 
-WRAPPED(void, redlock__facts_take,
-        (struct redlock__facts * facts, enum redlock__command command,
+WRAPPED(void, redlock__server_info_update,
+        (struct redlock__server_info * facts, enum redlock__command command,
          const struct redisReply *reply, int64_t asked_ns, int64_t read_ns))
 {
-    __real_redlock__facts_take(facts, command, reply, asked_ns, read_ns);
+    __real_redlock__server_info_update(facts, command, reply, asked_ns, read_ns);
     if (weakness == EVICTION_ALLOWED)
         facts->policy[0] = '\0';
 }
@@ -112,9 +112,9 @@ WRAPPED(struct redlock__bytes *, redlock__encode_settle,
 
 /* ---- releasing --------------------------------------------------------------- */
 
-WRAPPED(void, redlock__grant_abandon, (struct redlock__grant * grant, int64_t orphan_ms))
+WRAPPED(void, redlock__claim_abandon, (struct redlock__claim * grant, int64_t orphan_ms))
 {
-    __real_redlock__grant_abandon(grant, orphan_ms);
+    __real_redlock__claim_abandon(grant, orphan_ms);
     if (weakness == RELEASE_WHERE_SEEN)
         grant->owed &= grant->known;
 }
@@ -142,7 +142,7 @@ WRAPPED(int, connect, (int fd, const struct sockaddr *address, socklen_t len))
 
 /* An attempt's start is moved to its first reply. */
 WRAPPED(void, redlock__lease_answer,
-        (struct redlock__lease * lease, const struct redlock__lease_news *news, int64_t now_ns))
+        (struct redlock__lease * lease, const struct redlock__lease_vote *news, int64_t now_ns))
 {
     const struct redlock__round *round = &lease->round;
     bool replied = news->vote == REDLOCK_VOTE_OURS || news->vote == REDLOCK_VOTE_OTHER_OWNER;
