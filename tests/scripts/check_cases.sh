@@ -15,7 +15,7 @@ USAGE
     ;;
 esac
 root=${REDLOCK_SOURCE_DIR:-$(cd "$(dirname "$0")/../.." && pwd)}
-span='`[a-z]*/test_[a-z0-9_]*\.c: [A-Za-z0-9_]*`'
+span='`[a-z/]*/test_[a-z0-9_]*\.c: [A-Za-z0-9_]*`'
 
 complaints() { # complaints PAGE: a line for each mistake in it
     grep -o "$span" "$1" | tr -d '`:' | sort -u | while read -r file name; do

@@ -2,8 +2,8 @@
  * Members of a fleet told by hand what primaries say: facts, time, steps. For the tests of
  * member.c and fleet.c.
  */
-#ifndef FLEET_DRIVER_H
-#define FLEET_DRIVER_H
+#ifndef MEMBERSHIP_FIXTURE_H
+#define MEMBERSHIP_FIXTURE_H
 
 #include <check.h>
 #include <stdio.h>

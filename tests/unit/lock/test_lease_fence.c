@@ -2,7 +2,7 @@
  * A fenced lease: when a second round is needed, what it may find, and that it lives by the time of
  * the first.
  */
-#include "lease_driver.h"
+#include "lease_fixture.h"
 
 static uint32_t grant_round;
 

@@ -2,7 +2,7 @@
  * A lease from its first attempt to its release or its end by the clock; what extends and
  * renewals do to it is in test_lease_extend.c.
  */
-#include "lease_driver.h"
+#include "lease_fixture.h"
 
 /* ---- acquiring ---------------------------------------------------------- */
 

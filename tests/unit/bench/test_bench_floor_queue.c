@@ -9,7 +9,7 @@
 
 #include "support.h"
 
-#include "../../tools/bench/floor_queue.c"
+#include "../../../tools/bench/floor_queue.c"
 
 enum {
     CROWD = 12,

@@ -3,7 +3,7 @@
  * one in question: it restarted into run b, sat out its guard, and counts since 2000 s. The others
  * remember.
  */
-#include "fleet_driver.h"
+#include "membership_fixture.h"
 
 enum {
     ALL = (1 << MEMBERS) - 1

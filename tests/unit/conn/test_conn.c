@@ -4,7 +4,7 @@
 #include <check.h>
 #include <stdlib.h>
 
-#include "node_driver.h"
+#include "conn_fixture.h"
 #include "support.h"
 
 enum {

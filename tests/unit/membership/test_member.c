@@ -3,7 +3,7 @@
  * and when its marker should say something else. Member 0 is the one in question; the others are
  * marked where the fleet is.
  */
-#include "fleet_driver.h"
+#include "membership_fixture.h"
 
 static struct redlock__server_info facts; /* what member 0 said last */
 

@@ -11,8 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "conn_fixture.h"
 #include "lock/validity.h"
-#include "node_driver.h"
 #include "proto/reader.h"
 #include "support.h"
 

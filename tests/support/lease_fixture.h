@@ -2,8 +2,8 @@
  * One lease, told everything by hand: calls, answers and time. What the engine would do is
  * played by a few helpers; the wishes, events and results are what tests look at.
  */
-#ifndef LEASE_DRIVER_H
-#define LEASE_DRIVER_H
+#ifndef LEASE_FIXTURE_H
+#define LEASE_FIXTURE_H
 
 #include <check.h>
 #include <stdlib.h>

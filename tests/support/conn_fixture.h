@@ -2,8 +2,8 @@
  * A node driven by hand: the test is driver, engine and clock. For the test programs of
  * src/conn/conn.c, each of which includes it once.
  */
-#ifndef NODE_DRIVER_H
-#define NODE_DRIVER_H
+#ifndef CONN_FIXTURE_H
+#define CONN_FIXTURE_H
 
 #include <check.h>
 #include <stdio.h>

@@ -2,7 +2,7 @@
  * What primaries take back from a lease: clocks that step or run fast, restarts and flushes; and
  * how much of a hold is left then.
  */
-#include "lease_driver.h"
+#include "lease_fixture.h"
 
 enum {
     DRIFT_MS = 12 /* of TTL_MS at 1 % */

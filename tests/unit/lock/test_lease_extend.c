@@ -2,7 +2,7 @@
  * Extends and renewals: the counted set, the deadline, what is set again, and how a hold
  * ends when they fail; also a lease from another process.
  */
-#include "lease_driver.h"
+#include "lease_fixture.h"
 
 /* ---- extending ---------------------------------------------------------- */
 

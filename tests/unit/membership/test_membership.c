@@ -2,7 +2,7 @@
  * What members have in common and what they have not: quorum, max_ttl and guard, misfits and who
  * is the odd one, twins; and whether it was our clock that stood still.
  */
-#include "fleet_driver.h"
+#include "membership_fixture.h"
 
 enum {
     ALL = (1u << MEMBERS) - 1
