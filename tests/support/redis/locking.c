@@ -72,7 +72,7 @@ struct lock_request lock_request(int64_t ttl_ms, int64_t wait_ms)
 
 void assert_rc(int rc, int wanted)
 {
-    char text[N * 160] = "";
+    char text[N * (REDLOCK_TEXT_LEN + 32)] = "";
     size_t used = 0;
 
     for (int i = 0; i < N; i++)
