@@ -101,7 +101,7 @@ if(TARGET test_unit_conn_failures)
     target_link_options(test_unit_conn_failures PRIVATE
         "LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc")
 endif()
-redlock_tests(sim 1800)
+redlock_tests(sim 1800 support/sim)
 # Lets that test choose fencing tokens in other ways.
 if(TARGET test_sim_fencing)
     target_link_options(test_sim_fencing PRIVATE "LINKER:--wrap=redlock__fence_choose")

@@ -164,7 +164,7 @@ START_TEST(embedding_strips_comments_and_indentation)
 }
 END_TEST
 
-/* The simulator models these scripts in tests/sim/about.c. Change both together. */
+/* The simulator models these scripts in tests/support/sim. Change both together. */
 START_TEST(scripts_are_literally_these)
 {
     ck_assert_str_eq(redlock__seen_script,
