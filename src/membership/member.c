@@ -292,10 +292,10 @@ static struct redlock__eligibility stand_untimed(const struct redlock__member *m
     const char *why = member->facts.refusal[REDLOCK__FACT_SEEN];
     char error[REDLOCK_TEXT_LEN];
 
-    return stand(
-        REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
-        "may have forgotten a lease; counts when watched by this client for %" PRId64 " s more: %s",
-        seconds(end_ns - now_ns), redlock__explain_error(error, why, "+eval +set ~libredlock:*"));
+    return stand(REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
+                 "may have lost a lock; must be observed by this client for %" PRId64 " s more: %s",
+                 seconds(end_ns - now_ns),
+                 redlock__explain_error(error, why, "+eval +set ~libredlock:*"));
 }
 
 /* Apply the restart rules of strict mode. */
@@ -306,33 +306,34 @@ static struct redlock__eligibility check_quarantine(const struct redlock__member
     int64_t end_ns = probation_end(member, fleet);
 
     if (redlock__member_is_lapsed(member))
-        return stand(REDLOCK_ELIGIBILITY_QUARANTINED, false, REDLOCK__NEVER,
-                     "marked as durable, but appendonly is off: it would forget leases; turn it "
-                     "on again");
+        return stand(
+            REDLOCK_ELIGIBILITY_QUARANTINED, false, REDLOCK__NEVER,
+            "initialized as durable, but appendonly is off, so a restart would lose locks; "
+            "set appendonly yes");
     if (redlock__member_is_marked(member))
         return stand(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
-                     "marked: it has not restarted since");
+                     "its membership record is current");
     if (member->waived)
         return stand(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
-                     "restarted, and is durable: it kept its data");
+                     "restarted, but is durable and kept its data");
     if (member->proven_ns >= end_ns)
-        return stand(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
-                     "watched for longer than any lease lasts");
+        return stand(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns, "its quarantine has ended");
     end_ns = redlock__max(end_ns, redlock__add(now_ns, 1));
     if (!fleet->marked)
         return stand(REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
-                     "not initialized, counts in %" PRId64
-                     " s; if no lease can be out: redlock init --no-leases-out --max-ttl %" PRId64
+                     "not initialized, can vote in %" PRId64
+                     " s; if no lock is held, run redlock init --no-leases-out --max-ttl %" PRId64
                      "ms",
                      seconds(end_ns - now_ns), fleet->max_ttl_ms);
     if (member->facts.refusal[REDLOCK__FACT_SEEN][0] != '\0')
         return stand_untimed(member, end_ns, now_ns);
     if (!member->facts.marked)
         return stand(REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
-                     "has no marker: it is new, or lost its data; counts in %" PRId64 " s",
+                     "has no membership record, so it is new or lost its data; can vote in %" PRId64
+                     " s",
                      seconds(end_ns - now_ns));
     return stand(REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
-                 "restarted and may have forgotten a lease: counts in %" PRId64 " s",
+                 "restarted and may have lost a lock; can vote in %" PRId64 " s",
                  seconds(end_ns - now_ns));
 }
 
@@ -361,8 +362,7 @@ static struct redlock__eligibility stand_stepped(const struct redlock__member *m
     int64_t middle_ms = (clock->step_least_ns / 2 + clock->step_most_ns / 2) / REDLOCK__MS;
 
     return stand(REDLOCK_ELIGIBILITY_CLOCK_JUMP, false, end_ns,
-                 "its clock was stepped by %+" PRId64 " ms %" PRId64 " s ago, counts in %" PRId64
-                 " s",
+                 "its clock jumped by %+" PRId64 " ms %" PRId64 " s ago, can vote in %" PRId64 " s",
                  middle_ms, seconds(now_ns - member->barred_since_ns), seconds(end_ns - now_ns));
 }
 
@@ -387,7 +387,7 @@ static bool stand_apart(const struct redlock__member *member,
                   cluster_error != NULL ? cluster_error : "the server is in cluster mode");
     else if (facts->replica)
         *standing = stand(REDLOCK_ELIGIBILITY_REPLICA, false, REDLOCK__NEVER,
-                          "a replica of another server; list that one, and only primaries");
+                          "a replica of another server; list its primary instead");
     else if (member->twin != NULL)
         *standing = stand(REDLOCK_ELIGIBILITY_DUPLICATE, false, REDLOCK__NEVER,
                           "the same server as %.64s (run id %.12s...)", member->twin->address,
@@ -402,7 +402,7 @@ static bool stand_apart(const struct redlock__member *member,
                           facts->policy);
     else if (member->parsed && member->marker.retired)
         *standing = stand(REDLOCK_ELIGIBILITY_RETIRED, false, REDLOCK__NEVER,
-                          "retired by 'redlock init': another primary has its place");
+                          "retired by 'redlock init': list its replacement instead");
     else if (!facts->given[REDLOCK__FACT_SERVER])
         *standing = stand_refused(member, fleet, REDLOCK__FACT_SERVER, "+info", now_ns);
     else if (facts->run_id[0] == '\0' && fleet->strict)

@@ -67,14 +67,14 @@ static void compare_with_options(const struct redlock__membership *fleet,
     const struct redlock__record *marker = &member->marker;
 
     if (marker->n != fleet->n)
-        misfit(member, "marked as one of %" PRIu32 " primaries, but this list has %" PRIu32,
+        misfit(member, "initialized as one of %" PRIu32 " nodes, but this list has %" PRIu32,
                marker->n, fleet->n);
     else if (fleet->asked_quorum != 0 && marker->quorum != fleet->asked_quorum)
-        misfit(member, "marked for a quorum of %" PRIu32 ", but this client asks for %" PRIu32,
+        misfit(member, "initialized for a quorum of %" PRIu32 ", but this client asks for %" PRIu32,
                marker->quorum, fleet->asked_quorum);
     else if (marker->quorum < redlock__majority(marker->n) || marker->quorum > marker->n)
-        misfit(member, "its marker asks for a quorum of %" PRIu32 " of %" PRIu32, marker->quorum,
-               marker->n);
+        misfit(member, "its membership record has an invalid quorum of %" PRIu32 " of %" PRIu32,
+               marker->quorum, marker->n);
 }
 
 static void compare_with_reference(struct redlock__member *member,
@@ -83,13 +83,13 @@ static void compare_with_reference(struct redlock__member *member,
     const struct redlock__record *ours = &reference->marker, *its = &member->marker;
 
     if (its->fleet != ours->fleet)
-        misfit(member, "of fleet %08" PRIx64 ", but %.48s is of fleet %08" PRIx64, its->fleet >> 32,
-               reference->address, ours->fleet >> 32);
+        misfit(member, "belongs to membership %08" PRIx64 ", but %.48s belongs to %08" PRIx64,
+               its->fleet >> 32, reference->address, ours->fleet >> 32);
     else if (its->n != ours->n)
-        misfit(member, "marked as one of %" PRIu32 " primaries, %.48s as one of %" PRIu32, its->n,
+        misfit(member, "initialized as one of %" PRIu32 " nodes, %.48s as one of %" PRIu32, its->n,
                reference->address, ours->n);
     else if (its->quorum != ours->quorum)
-        misfit(member, "marked for a quorum of %" PRIu32 ", %.48s for %" PRIu32, its->quorum,
+        misfit(member, "initialized for a quorum of %" PRIu32 ", %.48s for %" PRIu32, its->quorum,
                reference->address, ours->quorum);
 }
 
@@ -101,7 +101,8 @@ static void find_misfits(struct redlock__membership *fleet, struct redlock__memb
 
         member->misfit[0] = '\0';
         if (member->facts.given[REDLOCK__FACT_MARKER] && member->facts.marked && !member->parsed)
-            misfit(member, "its key libredlock:fleet can't be understood: of a later version?");
+            misfit(member, "its key libredlock:fleet cannot be parsed; a newer libredlock may have "
+                           "written it");
         if (!has_say(member))
             continue;
         compare_with_options(fleet, member);

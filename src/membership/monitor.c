@@ -223,8 +223,7 @@ static void take_sample(struct redlock__monitor *monitor, uint32_t i, int64_t no
             ask_since_when(monitor, i, now_ns); /* its key seems older than it is, to everybody */
             shorten(monitor, i, member->clock.step_most_ns, now_ns);
         }
-        redlock__log_write(monitor->log, REDLOCK_LOG_WARNING, member->address,
-                           "its clock was stepped");
+        redlock__log_write(monitor->log, REDLOCK_LOG_WARNING, member->address, "its clock jumped");
     }
     allow(monitor, i, now_ns);
     excuse(monitor, now_ns);
@@ -250,7 +249,7 @@ const char *redlock__monitor_oblivion(const struct redlock__monitor *monitor, ui
         return redlock__explain_error(text, facts->refusal[REDLOCK__FACT_CLOCK],
                                       REDLOCK__FENCE_TIME_PERMISSION);
     if (!monitor->fleet.based)
-        return "not prepared for fencing: redlock init";
+        return "fencing is not initialized: run 'redlock init'";
     if (facts->recover_error[0] != '\0')
         return redlock__explain_error(text, facts->recover_error,
                                       "+eval +zadd +zrange +get +set +del ~libredlock:*");
@@ -260,9 +259,10 @@ const char *redlock__monitor_oblivion(const struct redlock__monitor *monitor, ui
     for (uint32_t j = 0; j < monitor->conns->n; j++)
         knowing += j != i && redlock__monitor_remembers(monitor, j);
     if (knowing < monitor->fleet.quorum)
-        return "it forgot its fencing numbers, and too few others know them: if that lasts, "
+        return "its fencing state is lost and too few other nodes have theirs; if this persists, "
+               "run "
                "redlock init --recover-fencing";
-    return "it forgot its fencing numbers, and takes them over from the others in a moment";
+    return "its fencing state is lost and is being restored from the other nodes";
 }
 
 /* The marker first: if that is gone as well, it doesn't count before the base is seen to be gone,
@@ -700,8 +700,8 @@ void redlock__monitor_check_foreign_ttl(struct redlock__monitor *monitor, uint32
     monitor->longer_told = true;
     redlock__log_write(monitor->log, REDLOCK_LOG_WARNING,
                        redlock__conn_address(monitor->conns->nodes[node]),
-                       "somebody's lease is longer than max_ttl: the restart guard does not cover "
-                       "it. Use one max_ttl everywhere, see 'redlock init'");
+                       "another client's TTL is longer than max_ttl_ms, so its lock can outlast "
+                       "a quarantine; set the same maximum TTL on every client");
 }
 
 /* Some primary that is connected has been prepared for fencing by `redlock init`. */

@@ -166,7 +166,8 @@ START_TEST(test_marked_primaries_that_are_not_prepared)
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "DEL", "libredlock:floor", NULL);
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), MISCONFIGURED);
-    ck_assert_int_eq(driver_count(driver.err.bytes, "not prepared for fencing: redlock init"), N);
+    ck_assert_int_eq(
+        driver_count(driver.err.bytes, "fencing is not initialized: run 'redlock init'"), N);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
     ck_assert_int_eq(RUN(&driver, "init"), 0);
     expire_lock();

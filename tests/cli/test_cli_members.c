@@ -110,7 +110,7 @@ START_TEST(test_fresh_primaries_do_not_count_and_what_to_type_is_said)
         &driver, "no quorum for 'k': 0 of 5 primaries gave an answer, the votes of 5 do not count");
     for (int i = 0; i < N; i++)
         driver_expect_said(&driver, servers_address(i));
-    driver_expect_said(&driver, "counts in ");
+    driver_expect_said(&driver, "can vote in ");
     driver_expect_said(&driver, "redlock init --no-leases-out");
     driver_expect_said(&driver, "enough of them count in ");
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 69);
@@ -278,9 +278,9 @@ END_TEST
 START_TEST(test_what_clients_have_to_agree_on)
 {
     driver_mark();
-    expect_misfit(WORDS("--quorum", "4"), "marked for a quorum of 3", "asks for 4");
+    expect_misfit(WORDS("--quorum", "4"), "initialized for a quorum of 3", "asks for 4");
     use_list(servers_uris(), 3);
-    expect_misfit(NULL, "marked as one of 5 primaries", "this list has 3");
+    expect_misfit(NULL, "initialized as one of 5 primaries", "this list has 3");
     use_list(servers_uris(), N);
     ck_assert_int_eq(RUN(&driver, "acquire", "--max-ttl", "1m", "--quorum", "3", "k"), 0);
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "2m", "k2"), 64);
@@ -297,7 +297,7 @@ START_TEST(test_primaries_of_another_fleet_are_misconfigured)
     use_list(servers_uris(), 3);
     driver_mark();
     use_list(servers_uris() + 1, 3);
-    expect_misfit(NULL, "of fleet ", servers_address(3));
+    expect_misfit(NULL, "belongs to membership ", servers_address(3));
 }
 END_TEST
 
@@ -311,8 +311,9 @@ START_TEST(test_one_restarted_empty_is_left_out_and_said)
     ck_assert_int_eq(RUN(&driver, "acquire", "-v", "k"), 0);
     ck_assert_ptr_null(servers_command(0, "GET", "k", NULL));
     ck_assert_int_eq(RUN(&driver, "show", "k"), 0);
-    driver_expect_said(&driver,
-                       "cannot vote: has no marker: it is new, or lost its data; counts in ");
+    driver_expect_said(
+        &driver,
+        "cannot vote: has no membership record, so it is new or lost its data; can vote in ");
     ck_assert_int_eq(RUN(&driver, "show"), 0);
     driver_expect_said(&driver, "4 of 5 nodes can vote, quorum is 3\n");
     ck_assert_int_eq(RUN(&driver, "show", "--json", "k"), 0);
@@ -535,7 +536,7 @@ START_TEST(test_replace_with_one_of_another_fleet)
     driver_mark();
     ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "2", servers_uri(SPARE)),
                      78);
-    driver_expect_said(&driver, "marked as one of 1 primaries, but this list has 5");
+    driver_expect_said(&driver, "initialized as one of 1 nodes, but this list has 5");
     driver_expect_said(&driver, "DEL libredlock:fleet on ");
     ck_assert_int_eq(counting(), N);
     use_list_with_spare();

@@ -140,7 +140,7 @@ START_TEST(test_step_forward_costs_a_vote)
     servers_clock_step(0, 30000);
     AWAIT(!health_of(client, 0).can_vote);
     health = health_of(client, 0);
-    ck_assert_msg(strstr(health.eligibility_text, "its clock was stepped by +") != NULL, "%s",
+    ck_assert_msg(strstr(health.eligibility_text, "its clock jumped by +") != NULL, "%s",
                   health.eligibility_text);
     ck_assert_int_gt(health.can_vote_in_ms, 50000); /* a guard */
     ck_assert_int_eq(counting(client), N - 1);
@@ -157,7 +157,7 @@ START_TEST(test_step_forward_costs_a_vote)
     lock = acquire_key(client, "new", &request);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_INELIGIBLE);
     ck_assert_str_eq(results[0].address, strstr(servers_uri(0), "//") + 2);
-    ck_assert_ptr_nonnull(strstr(results[0].text, "its clock was stepped by +"));
+    ck_assert_ptr_nonnull(strstr(results[0].text, "its clock jumped by +"));
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     ck_assert_int_eq(redlock_release(brief, test_error()), REDLOCK_LOST);
     assert_rc(redlock_release(lasting, test_error()), REDLOCK_OK);

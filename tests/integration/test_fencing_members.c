@@ -340,7 +340,7 @@ START_TEST(without_preparation_it_is_misconfigured)
     redlock_client_free(client);
     client = fenced_client(servers_uris(), N);
     assert_rc(try_lock(client, &fenced), REDLOCK_ERR_MISCONFIGURED);
-    ck_assert_str_eq(results[0].text, "not prepared for fencing: redlock init");
+    ck_assert_str_eq(results[0].text, "fencing is not initialized: run 'redlock init'");
     init_until_done(client, 0);
     for (int i = 0; i < N; i++)
         ck_assert_int_gt(fenced_base(i), fenced_last());

@@ -404,19 +404,20 @@ START_TEST(test_other_options_than_marked)
 
     mark_all(SHORT_TTL_MS);
     options.quorum = 4;
-    assert_misfit(&options, 4, "marked for a quorum of 3, but this client asks for 4");
+    assert_misfit(&options, 4, "initialized for a quorum of 3, but this client asks for 4");
     options = guarded(servers_uris(), 3, SHORT_TTL_MS);
-    assert_misfit(&options, 1, "marked as one of 5 primaries, but this list has 3");
+    assert_misfit(&options, 1, "initialized as one of 5 nodes, but this list has 3");
     (void)snprintf(text, sizeof text, "%s", marker(2));
     digit = text + strlen("redlock=1 fleet=");
     *digit = *digit == '1' ? '2' : '1';
     (void)servers_command(2, "SET", "libredlock:fleet", text, NULL);
     options = guarded(servers_uris(), N, SHORT_TTL_MS);
-    assert_misfit(&options, 2, *digit == '1' ? "of fleet 1" : "of fleet 2");
+    assert_misfit(&options, 2,
+                  *digit == '1' ? "belongs to membership 1" : "belongs to membership 2");
     ck_assert_ptr_nonnull(strstr(results[2].text, servers_uri(0) + strlen("redis://")));
     text[strlen("redlock=")] = '2';
     (void)servers_command(2, "SET", "libredlock:fleet", text, NULL);
-    assert_misfit(&options, 2, "can't be understood");
+    assert_misfit(&options, 2, "cannot be parsed");
 }
 END_TEST
 
@@ -544,14 +545,14 @@ START_TEST(test_unmarked_fleet_waits)
 
     assert_rc(try_lock(client, &request), REDLOCK_QUARANTINED);
     for (int i = 0; i < N; i++) {
-        assert_result(i, REDLOCK_VOTE_INELIGIBLE, " s; if no lease can be out: redlock init");
-        ck_assert_ptr_nonnull(strstr(results[i].text, "counts in"));
+        assert_result(i, REDLOCK_VOTE_INELIGIBLE, " s; if no lock is held, run redlock init");
+        ck_assert_ptr_nonnull(strstr(results[i].text, "can vote in"));
         ck_assert(bare(i));
     }
     AWAIT(all_count(client));
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     for (int i = 0; i < N; i++)
-        ck_assert(strstr(health_of(client, i).eligibility_text, "watched") != NULL);
+        ck_assert(strstr(health_of(client, i).eligibility_text, "quarantine has ended") != NULL);
     second = guarded_client(SHORT_TTL_MS);
     AWAIT(all_count(second));
     assert_rc(try_lock(second, &request), REDLOCK_OK);
@@ -603,7 +604,7 @@ START_TEST(test_holder_outlives_two_restarts)
     lock = hold_five(client, contest->holder_ttl_ms);
     start_taker(&taker, lock);
     restart(0);
-    AWAIT(barred(client, 0, "has no marker"));
+    AWAIT(barred(client, 0, "has no membership record"));
     AWAIT(redlock_margin(lock) == 1);
     restart(1);
     AWAIT(redlock_margin(lock) == 0);
@@ -792,7 +793,7 @@ START_TEST(test_copied_over_while_held)
     held = hold_three(holder, TTL_MS);
     servers_replicate(0, 3);
     servers_promote(0);
-    AWAIT(try_key(taker, "other") == 0 && barred(taker, 0, "may have forgotten a lease"));
+    AWAIT(try_key(taker, "other") == 0 && barred(taker, 0, "may have lost a lock"));
     while (redlock_is_held(held)) {
         ck_assert_int_ne(try_lock(taker, &request) == 0 && redlock_is_held(held), 1);
         (void)poll(NULL, 0, 1);
@@ -812,7 +813,7 @@ START_TEST(test_flushed_while_held)
     client = guarded_client(SHORT_TTL_MS);
     lock = hold_five(client, SHORT_TTL_MS);
     (void)servers_command(1, "FLUSHALL", NULL);
-    AWAIT(barred(client, 1, "has no marker"));
+    AWAIT(barred(client, 1, "has no membership record"));
     ck_assert_int_eq(redlock_margin(lock), 1);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     AWAIT(health_of(client, 1).can_vote_in_ms < GUARD_MS / 2);
@@ -853,7 +854,7 @@ START_TEST(test_durable_counts_at_once)
     servers_kill(0);
     servers_empty(0);
     servers_revive(0);
-    AWAIT(barred(client, 0, "has no marker"));
+    AWAIT(barred(client, 0, "has no membership record"));
     ck_assert_int_gt(health_of(client, 0).can_vote_in_ms, LONG_TTL_MS - 10000);
     ck_assert_int_eq(redlock_is_held(lock), 0);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_LOST);
@@ -904,10 +905,10 @@ START_TEST(test_promoted_replica)
     client = guarded_client(LONG_TTL_MS);
     held = hold_three(client, LONG_TTL_MS);
     other = new_client(&options);
-    AWAIT(barred(other, 0, "may have forgotten a lease"));
+    AWAIT(barred(other, 0, "may have lost a lock"));
     ck_assert_int_gt(health_of(other, 0).can_vote_in_ms, LONG_TTL_MS - 10000);
     assert_rc(try_lock(other, &lock), REDLOCK_BUSY);
-    assert_result(0, REDLOCK_VOTE_INELIGIBLE, "may have forgotten a lease");
+    assert_result(0, REDLOCK_VOTE_INELIGIBLE, "may have lost a lock");
     redlock_client_free(other);
     /* Negative control: its marker taken for a memory. */
     (void)snprintf(run, sizeof run, "%.40s",
@@ -942,7 +943,7 @@ START_TEST(test_replicated_is_not_durable)
     ck_assert(counts(client, 0));
     servers_kill(N);
     restart(0);
-    AWAIT(barred(client, 0, "may have forgotten a lease"));
+    AWAIT(barred(client, 0, "may have lost a lock"));
     ck_assert_int_eq(redlock_is_held(lock), 1);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
@@ -985,7 +986,7 @@ START_TEST(test_relaxed_settings_are_not_durable)
     AWAIT(strstr(marker(0), " durable=0 "));
     ck_assert(counts(client, 0));
     restart(0); /* with the old settings */
-    AWAIT(barred(client, 0, "may have forgotten a lease"));
+    AWAIT(barred(client, 0, "may have lost a lock"));
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
@@ -1052,7 +1053,7 @@ START_TEST(test_these_rights_are_enough)
     ck_assert_int_ge(health_of(client, 0).offset_bound_us, 0);
     restart(0);
     grant_rights(0, NULL);
-    AWAIT(barred(client, 0, "has no marker"));
+    AWAIT(barred(client, 0, "has no membership record"));
     AWAIT(counts(client, 0) && marked_now(0));
     AWAIT(redlock_margin(lock) == 2);
     for (int i = 0; i < N; i++) { /* nothing was refused but, for a moment, the user */
@@ -1139,7 +1140,7 @@ START_TEST(test_rights_one_can_do_without)
     ck_assert_int_eq(health_of(client, 0).offset_bound_us == -1, _i == 1);
     restart(0);
     grant_rights(0, rights[_i]);
-    AWAIT(barred(client, 0, "has no marker"));
+    AWAIT(barred(client, 0, "has no membership record"));
     AWAIT(counts(client, 0) && marked_now(0));
     ck_assert_int_eq(redlock_is_held(lock), 1);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
@@ -1158,7 +1159,7 @@ START_TEST(test_unseen_settings_are_not_durable)
         ck_assert_ptr_nonnull(strstr(marker(i), " durable=0 "));
     restart(0);
     grant_rights(0, "+config|get");
-    AWAIT(barred(client, 0, "may have forgotten a lease"));
+    AWAIT(barred(client, 0, "may have lost a lock"));
     ck_assert_int_gt(health_of(client, 0).can_vote_in_ms, LONG_TTL_MS - 10000);
     redlock_client_free(client);
 }
@@ -1223,7 +1224,7 @@ START_TEST(test_set_clock_proves_no_age)
     servers_clock_step(0, 300000);
     AWAIT((value = servers_command(0, "GET", key, NULL)) != NULL && strchr(value, ' ') != NULL);
     later = guarded_client(LONG_TTL_MS);
-    AWAIT(barred(later, 0, "has no marker"));
+    AWAIT(barred(later, 0, "has no membership record"));
     AWAIT(health_of(later, 0).can_vote_in_ms > LONG_TTL_MS - 10000);
     redlock_client_free(later);
     redlock_client_free(client);

@@ -67,7 +67,7 @@ START_TEST(a_step_takes_one_vote_and_leaves_the_lock_held)
     ck_assert_int_eq(lock->lease->deadline_ns, deadline_ns);
     ck_assert_int_eq(margin(sim, lock), 1);
     ck_assert_int_eq(health(sim, 0, 2).can_vote, 0);
-    ck_assert_ptr_nonnull(strstr(health(sim, 0, 2).eligibility_text, "stepped"));
+    ck_assert_ptr_nonnull(strstr(health(sim, 0, 2).eligibility_text, "jumped"));
     ck_assert_uint_eq(counting(sim, 0), 4);
 
     /* Nothing new is asked of it until all that it might have dropped early is over. */

@@ -94,7 +94,7 @@ void play_kill_minority(struct scene *scene)
         scene_check(scene, SAFETY, "waited_for_the_guard",
                     counted_ms < 0 || age_ms >= scene_ttl(scene));
         /* An empty one says that it has no marker, one that was marked since, when it restarted. */
-        scene_expect_reason(scene, NODE(4) | NODE(5), "guard", "counts in");
+        scene_expect_reason(scene, NODE(4) | NODE(5), "guard", "can vote in");
     }
     scene_liveness(scene);
 }

@@ -108,7 +108,7 @@ static void check_eligibility(const struct checkup *checkup, size_t i, struct fi
     case REDLOCK_ELIGIBILITY_QUARANTINED:
         /* Waiting does not help new clients if the node cannot record its quarantine. */
         if (checkup->settings.initialized && node->can_vote_in_ms >= 0 &&
-            !strstr(node->eligibility_text, "watched by this client"))
+            !strstr(node->eligibility_text, "observed by this client"))
             advice = "wait for the quarantine to end";
         break;
     case REDLOCK_ELIGIBILITY_CLOCK_JUMP:

@@ -150,19 +150,19 @@ static const struct {
     const char *says;
 } kinds[] = {
     {is_not_greeted, REDLOCK_ELIGIBILITY_UNKNOWN, false, "not connected yet"},
-    {is_replica, REDLOCK_ELIGIBILITY_REPLICA, false, "list that one, and only primaries"},
+    {is_replica, REDLOCK_ELIGIBILITY_REPLICA, false, "list its primary instead"},
     {is_twin, REDLOCK_ELIGIBILITY_DUPLICATE, false,
      "the same server as 10.0.0.4:6379 (run id 000000000000...)"},
     {is_misfit, REDLOCK_ELIGIBILITY_CONFIG_MISMATCH, false,
-     "can't be understood: of a later version?"},
-    {is_retired, REDLOCK_ELIGIBILITY_RETIRED, false, "another primary has its place"},
+     "cannot be parsed; a newer libredlock may have written it"},
+    {is_retired, REDLOCK_ELIGIBILITY_RETIRED, false, "list its replacement instead"},
     {refuses_server, REDLOCK_ELIGIBILITY_UNREADABLE, false,
      "strict mode needs server info: NOPERM this user may not; grant +info"},
     {refuses_replication, REDLOCK_ELIGIBILITY_UNREADABLE, false, "; grant +info"},
     {refuses_marker, REDLOCK_ELIGIBILITY_UNREADABLE, false, "; grant +get ~libredlock:*"},
-    {is_fine, REDLOCK_ELIGIBILITY_CAN_VOTE, true, "marked: it has not restarted since"},
+    {is_fine, REDLOCK_ELIGIBILITY_CAN_VOTE, true, "its membership record is current"},
     {is_without_marker, REDLOCK_ELIGIBILITY_QUARANTINED, true,
-     "has no marker: it is new, or lost its data; counts in 62 s"},
+     "has no membership record, so it is new or lost its data; can vote in 62 s"},
 };
 
 static void become(size_t kind)
@@ -239,11 +239,11 @@ END_TEST
 START_TEST(a_marker_of_another_run_does_not)
 {
     restarted();
-    assert_says(0, "restarted and may have forgotten a lease: counts in 62 s");
+    assert_says(0, "restarted and may have lost a lock; can vote in 62 s");
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
     ck_assert(on_probation());
     now += S(10);
-    assert_says(0, "restarted and may have forgotten a lease: counts in 52 s");
+    assert_says(0, "restarted and may have lost a lock; can vote in 52 s");
 }
 END_TEST
 
@@ -295,7 +295,7 @@ START_TEST(probation_ends_when_the_key_is_still_there_after_a_guard)
     now = since + guard_ns;
     told_seen("77", (now - since) / S(1));
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    assert_says(0, "watched for longer than any lease lasts");
+    assert_says(0, "its quarantine has ended");
     ck_assert(on_probation()); /* until its marker names this run */
 }
 END_TEST
@@ -368,7 +368,7 @@ START_TEST(a_new_connection_has_to_be_confirmed)
     ck_assert(!greeted(0, &facts));
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED); /* who knows what happened meanwhile */
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + 1);
-    assert_says(0, "counts in 1 s");
+    assert_says(0, "can vote in 1 s");
     told_seen("77", 61);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     greeted(0, &facts);
@@ -393,7 +393,7 @@ START_TEST(where_the_key_is_refused_the_marker_has_to_stay)
     told_no_marker();
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
-    assert_says(0, "may have forgotten a lease; counts when watched by this client for 62 s more: "
+    assert_says(0, "may have lost a lock; must be observed by this client for 62 s more: "
                    "NOPERM this user may not; grant +eval +set ~libredlock:*");
     (void)snprintf(facts.refusal[REDLOCK__FACT_SEEN], REDLOCK_TEXT_LEN, "MISCONF its disk is full");
     told(REDLOCK__CMD_SEEN);
@@ -414,7 +414,7 @@ START_TEST(a_marker_that_vanished_took_the_leases_with_it)
     settle();
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
-    assert_says(0, "has no marker: it is new, or lost its data; counts in 62 s");
+    assert_says(0, "has no membership record, so it is new or lost its data; can vote in 62 s");
     ck_assert(!told_no_marker()); /* once */
 }
 END_TEST
@@ -597,7 +597,7 @@ START_TEST(a_durable_primary_counts_after_a_restart)
     ck_assert(!greeted(0, &facts));
     settle();
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    assert_says(0, "restarted, and is durable: it kept its data");
+    assert_says(0, "restarted, but is durable and kept its data");
     ck_assert(!on_probation());
     greeted(0, &facts); /* the same run again */
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
@@ -726,7 +726,7 @@ START_TEST(a_durable_one_that_writes_nothing_down_has_no_vote)
     ck_assert(redlock__member_is_lapsed(&members[0]));
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert_int_eq(standing_of(0).counts_at_ns, REDLOCK__NEVER);
-    assert_says(0, "appendonly is off: it would forget leases; turn it on again");
+    assert_says(0, "appendonly is off, so a restart would lose locks; set appendonly yes");
     ck_assert(!wants(&marker)); /* that would not get to its disk */
     facts.unlogged = false;
     facts.durable = true;
@@ -771,7 +771,7 @@ START_TEST(strict_mode_does_not_trust_uptime)
     settle();
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
-    assert_says(0, "not initialized, counts in 62 s");
+    assert_says(0, "not initialized, can vote in 62 s");
     ck_assert(on_probation());
     told_seen("77", 63); /* another client has observed it */
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
@@ -807,7 +807,7 @@ START_TEST(a_step_bars_for_a_guard)
     members[0].clock.step_most_ns = S(30) + REDLOCK__MS;
     redlock__member_bar(&members[0], now);
     assert_kind(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP);
-    assert_says(0, "its clock was stepped by +30000 ms 0 s ago, counts in 62 s");
+    assert_says(0, "its clock jumped by +30000 ms 0 s ago, can vote in 62 s");
     ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
     now += guard_ns - 1;
     assert_kind(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP);

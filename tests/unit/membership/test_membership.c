@@ -157,10 +157,10 @@ static const struct {
     int64_t max_ttl_ms;
     const char *text;
 } differences[] = {
-    {another_n, 0, 0, "marked as one of 4 primaries, but this list has 5"},
-    {another_quorum, 3, 0, "marked for a quorum of 4, but this client asks for 3"},
-    {quorum_too_small, 0, 0, "its marker asks for a quorum of 2 of 5"},
-    {quorum_too_large, 0, 0, "its marker asks for a quorum of 6 of 5"},
+    {another_n, 0, 0, "initialized as one of 4 nodes, but this list has 5"},
+    {another_quorum, 3, 0, "initialized for a quorum of 4, but this client asks for 3"},
+    {quorum_too_small, 0, 0, "its membership record has an invalid quorum of 2 of 5"},
+    {quorum_too_large, 0, 0, "its membership record has an invalid quorum of 6 of 5"},
 };
 
 START_TEST(all_that_differ_from_what_was_asked_are_misfits)
@@ -180,8 +180,8 @@ static const struct {
     void (*change)(struct redlock__record *);
     const char *text;
 } odd[] = {
-    {another_fleet, "of fleet 00000bad, but 10.0.0.1:6379 is of fleet fee10000"},
-    {another_quorum, "marked for a quorum of 4, 10.0.0.1:6379 for 3"},
+    {another_fleet, "belongs to membership 00000bad, but 10.0.0.1:6379 belongs to fee10000"},
+    {another_quorum, "initialized for a quorum of 4, 10.0.0.1:6379 for 3"},
 };
 
 START_TEST(the_odd_one_is_the_minority)
@@ -211,7 +211,7 @@ START_TEST(who_fits_this_list_alone_fits_nobody)
     for (uint32_t i = 0; i < MEMBERS; i++)
         assert_kind(i, REDLOCK_ELIGIBILITY_CONFIG_MISMATCH);
     ck_assert_str_eq(standing_of(0).text,
-                     "marked as one of 5 primaries, 10.0.0.2:6379 as one of 4");
+                     "initialized as one of 5 nodes, 10.0.0.2:6379 as one of 4");
     ck_assert_uint_eq(fleet.quorum, 3);
 }
 END_TEST
@@ -282,8 +282,9 @@ START_TEST(an_unknown_text_is_a_misfit_and_has_no_say)
     settle();
     for (uint32_t i = 0; i < MEMBERS; i++)
         assert_kind(i, i < 3 ? REDLOCK_ELIGIBILITY_CONFIG_MISMATCH : REDLOCK_ELIGIBILITY_CAN_VOTE);
-    ck_assert_str_eq(standing_of(0).text,
-                     "its key libredlock:fleet can't be understood: of a later version?");
+    ck_assert_str_eq(
+        standing_of(0).text,
+        "its key libredlock:fleet cannot be parsed; a newer libredlock may have written it");
 }
 END_TEST
 
