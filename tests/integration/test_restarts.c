@@ -1,0 +1,297 @@
+/*
+ * Tests of mutual exclusion when nodes restart empty while a lock is held. Negative controls show
+ * that the same scenario has two holders without strict mode.
+ */
+#include <check.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+
+#include "locking.h"
+#include "proxy.h"
+#include "servers.h"
+#include "strict_mode.h"
+#include "support.h"
+
+/* A thread that tries to acquire "job" every millisecond while another client holds it. */
+struct contender {
+    pthread_t thread;
+    redlock_options options;
+    int64_t ttl_ms;
+    bool short_lived; /* a new client for each attempt */
+    redlock_lock *held;
+    atomic_bool stop;
+    atomic_int attempts, acquired, overlaps; /* `overlaps` counts double holders */
+    atomic_llong first_ms;                   /* time of the first success */
+    int error;                               /* last unexpected error, or 0 */
+};
+
+/* Try to acquire "job" once, release it, and update the contender's counters. */
+static void attempt_acquire(struct contender *contender, redlock_client *client)
+{
+    struct lock_request request;
+    redlock_lock *lock = NULL;
+    int rc;
+
+    redlock_lock_options_init(&request.options);
+    request.ttl_ms = contender->ttl_ms;
+    rc = redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error());
+    if (rc == 0) {
+        /* Our lock was acquired before the first check, so both were held at that moment. */
+        contender->overlaps += redlock_is_held(contender->held) && redlock_is_held(lock);
+        if (contender->acquired++ == 0)
+            contender->first_ms = servers_now_ms();
+        (void)redlock_release(lock, test_error());
+    } else if (!redlock_is_outcome(rc)) {
+        contender->error = rc;
+    }
+    contender->attempts++;
+}
+
+/* Make attempts until `stop` is set. This is the thread's entry point. */
+static void *run_contender(void *argument)
+{
+    struct contender *contender = argument;
+    redlock_client *client = NULL;
+
+    while (!contender->stop) {
+        if (client == NULL && redlock_client_new(NULL, &contender->options, &client, NULL) != 0)
+            break;
+        attempt_acquire(contender, client);
+        if (contender->short_lived) {
+            redlock_client_free(client);
+            client = NULL;
+        }
+        (void)poll(NULL, 0, 1);
+    }
+    redlock_client_free(client);
+    return NULL;
+}
+
+/* Start competing for the lock `held`, and wait for the first two attempts. */
+static void start_contender(struct contender *contender, redlock_lock *held)
+{
+    contender->held = held;
+    ck_assert_int_eq(pthread_create(&contender->thread, NULL, run_contender, contender), 0);
+    AWAIT(contender->attempts >= 2);
+}
+
+/* Join the thread and assert that it saw no unexpected error. */
+static void stop_contender(struct contender *contender)
+{
+    contender->stop = true;
+    ck_assert_int_eq(pthread_join(contender->thread, NULL), 0);
+    ck_assert_msg(contender->error == 0, "%s", redlock_strerror(contender->error));
+}
+
+static const struct contest {
+    int64_t holder_ttl_ms, contender_ttl_ms;
+    bool short_lived;
+} contests[] = {{SHORT_TTL_MS, SHORT_TTL_MS, false},
+                {SHORT_TTL_MS, SHORT_TTL_MS, true},
+                {SHORT_TTL_MS, 300, false},
+                {SHORT_TTL_MS, 300, true}};
+
+enum {
+    CONTESTS = (int)(sizeof contests / sizeof contests[0])
+};
+
+/* Return a contender, not yet started, with the parameters of `contest`. */
+static struct contender make_contender(const struct contest *contest)
+{
+    return (struct contender){.options = strict_options(servers_uris(), N, SHORT_TTL_MS),
+                              .ttl_ms = contest->contender_ttl_ms,
+                              .short_lived = contest->short_lived};
+}
+
+/* Two nodes restart empty in quick succession. The holder keeps renewing on the other three. */
+START_TEST(test_holder_outlives_two_restarts)
+{
+    const struct contest *contest = &contests[_i];
+    struct contender contender = make_contender(contest);
+    redlock_client *client;
+    redlock_lock *lock;
+
+    initialize_all(SHORT_TTL_MS);
+    client = new_strict_client(SHORT_TTL_MS);
+    lock = hold_five(client, contest->holder_ttl_ms);
+    start_contender(&contender, lock);
+    crash_and_restart(0);
+    AWAIT(is_ineligible(client, 0, "has no membership record"));
+    AWAIT(redlock_margin(lock) == 1);
+    crash_and_restart(1);
+    AWAIT(redlock_margin(lock) == 0);
+    AWAIT(all_can_vote(client));
+    AWAIT(record_is_current(0) && record_is_current(1));
+    stop_contender(&contender);
+    ck_assert_int_eq(contender.acquired, 0);
+    ck_assert_int_eq(redlock_is_held(lock), 1);
+    AWAIT(redlock_margin(lock) == 2);
+    ck_assert_int_eq(servers_with_key("job"), N);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    redlock_client_free(client);
+}
+END_TEST
+
+/* With a long TTL, the client always sees the third restart before the deadline. */
+START_TEST(test_three_restarts_are_reported_as_lost)
+{
+    redlock_client *client;
+    redlock_lock *lock;
+
+    initialize_all(LONG_TTL_MS);
+    client = new_strict_client(LONG_TTL_MS);
+    lock = hold_five(client, LONG_TTL_MS);
+    for (int i = 0; i < 3; i++)
+        crash_and_restart(i);
+    AWAIT(redlock_next_event(lock) == REDLOCK_EVENT_LOST);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_LOST);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_LOST);
+    redlock_client_free(client);
+}
+END_TEST
+
+/* No other client acquires before the quarantine ends. The short lease can reach its deadline while
+ * the third node is still down, so either reason is correct, but the reason must not change. */
+START_TEST(test_three_restarts_end_the_lease)
+{
+    const struct contest *contest = &contests[_i];
+    struct contender contender = make_contender(contest);
+    redlock_client *client;
+    redlock_lock *lock;
+    int64_t first_ms;
+
+    initialize_all(SHORT_TTL_MS);
+    client = new_strict_client(SHORT_TTL_MS);
+    lock = hold_five(client, contest->holder_ttl_ms);
+    start_contender(&contender, lock);
+    first_ms = servers_now_ms();
+    for (int i = 0; i < 3; i++)
+        crash_and_restart(i);
+    AWAIT(redlock_next_event(lock) == REDLOCK_EVENT_LOST);
+    ck_assert_int_eq(redlock_is_held(lock), 0);
+    int reason = redlock_extend(lock, 0, NULL);
+    ck_assert(reason == REDLOCK_LOST || reason == REDLOCK_EXPIRED);
+    AWAIT(contender.acquired > 0);
+    stop_contender(&contender);
+    ck_assert_int_eq(contender.overlaps, 0);
+    ck_assert_int_ge(contender.first_ms - first_ms, QUARANTINE_MS);
+    ck_assert_int_eq(redlock_release(lock, test_error()), reason);
+    redlock_client_free(client);
+}
+END_TEST
+
+/* The scenario that requires the quarantine. A lock is held on three nodes and one of them
+ * restarts empty, so three nodes are free. The holder is partitioned from that node and cannot
+ * notice. */
+struct scenario {
+    struct proxy *proxy;
+    redlock_client *client;
+    redlock_lock *lock;
+};
+
+/* Acquire on three nodes, start the contender, then partition node 0 and restart it. A
+ * `max_ttl_ms` of 0 selects standard mode. */
+static void begin_scenario(struct scenario *scenario, struct contender *contender,
+                           int64_t max_ttl_ms, int64_t holder_ttl_ms)
+{
+    const char *uris[N] = {NULL};
+    redlock_options options = strict_options(uris, N, max_ttl_ms);
+
+    if (max_ttl_ms != 0)
+        initialize_all(max_ttl_ms);
+    contender->options.max_ttl_ms = max_ttl_ms;
+    scenario->proxy = proxy_new(servers_port(0));
+    uris[0] = proxy_uri(scenario->proxy);
+    for (int i = 1; i < N; i++)
+        uris[i] = servers_uri(i);
+    scenario->client = new_client(&options);
+    scenario->lock = hold_three(scenario->client, holder_ttl_ms);
+    start_contender(contender, scenario->lock);
+    ck_assert_int_eq(contender->acquired, 0);
+    proxy_refuse(scenario->proxy, 1);
+    crash_and_restart(0);
+}
+
+/* Stop the contender and free the holder and its proxy. */
+static void end_scenario(struct scenario *scenario, struct contender *contender)
+{
+    stop_contender(contender);
+    (void)redlock_release(scenario->lock, test_error());
+    redlock_client_free(scenario->client);
+    proxy_free(scenario->proxy);
+}
+
+START_TEST(test_quarantine_protects_a_minimal_quorum)
+{
+    struct contender contender = make_contender(&contests[_i]);
+    struct scenario scenario;
+    int enough;
+
+    begin_scenario(&scenario, &contender, LONG_TTL_MS, LONG_TTL_MS);
+    enough = contender.attempts + 50;
+    AWAIT(contender.attempts >= enough);
+    ck_assert_int_eq(redlock_is_held(scenario.lock), 1);
+    ck_assert_int_eq(contender.acquired, 0);
+    end_scenario(&scenario, &contender);
+}
+END_TEST
+
+START_TEST(test_no_overlap_when_the_quarantine_ends)
+{
+    struct contender contender = make_contender(&contests[_i]);
+    redlock_options options = strict_options(servers_uris(), N, SHORT_TTL_MS);
+    redlock_client *watcher;
+    struct scenario scenario;
+
+    begin_scenario(&scenario, &contender, SHORT_TTL_MS, contests[_i].holder_ttl_ms);
+    watcher = new_client(&options);
+    AWAIT(contender.acquired > 0);
+    AWAIT(all_can_vote(watcher));
+    end_scenario(&scenario, &contender);
+    ck_assert_int_eq(contender.overlaps, 0);
+    redlock_client_free(watcher);
+}
+END_TEST
+
+/* Negative controls: standard mode protects neither new nodes nor a holder with a longer TTL. */
+START_TEST(test_standard_mode_on_new_nodes_has_two_holders)
+{
+    struct contender contender = make_contender(&contests[_i]);
+    struct scenario scenario;
+
+    contender.ttl_ms = LONG_TTL_MS; /* every node is young */
+    begin_scenario(&scenario, &contender, 0, LONG_TTL_MS);
+    AWAIT(contender.overlaps > 0);
+    end_scenario(&scenario, &contender);
+}
+END_TEST
+
+START_TEST(test_standard_mode_with_a_shorter_ttl_has_two_holders)
+{
+    struct contender contender = make_contender(&contests[_i]);
+    struct scenario scenario;
+
+    contender.ttl_ms = 500;
+    begin_scenario(&scenario, &contender, 0, LONG_TTL_MS);
+    AWAIT(contender.overlaps > 0);
+    end_scenario(&scenario, &contender);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("restarts");
+    TCase *restarts = add_server_case(suite, "restarts", start_five_servers);
+
+    tcase_add_loop_test(restarts, test_holder_outlives_two_restarts, 0, CONTESTS);
+    tcase_add_test(restarts, test_three_restarts_are_reported_as_lost);
+    tcase_add_loop_test(restarts, test_three_restarts_end_the_lease, 0, CONTESTS);
+    tcase_add_loop_test(restarts, test_quarantine_protects_a_minimal_quorum, 0, CONTESTS);
+    tcase_add_loop_test(restarts, test_no_overlap_when_the_quarantine_ends, 0, CONTESTS);
+    tcase_add_loop_test(restarts, test_standard_mode_on_new_nodes_has_two_holders, 0, CONTESTS);
+    tcase_add_loop_test(restarts, test_standard_mode_with_a_shorter_ttl_has_two_holders, 0,
+                        CONTESTS);
+    return test_run_suite(suite);
+}
