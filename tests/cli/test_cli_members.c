@@ -280,7 +280,7 @@ START_TEST(test_what_clients_have_to_agree_on)
     driver_mark();
     expect_misfit(WORDS("--quorum", "4"), "initialized for a quorum of 3", "asks for 4");
     use_list(servers_uris(), 3);
-    expect_misfit(NULL, "initialized as one of 5 primaries", "this list has 3");
+    expect_misfit(NULL, "initialized as one of 5 nodes", "this list has 3");
     use_list(servers_uris(), N);
     ck_assert_int_eq(RUN(&driver, "acquire", "--max-ttl", "1m", "--quorum", "3", "k"), 0);
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "2m", "k2"), 64);
@@ -335,7 +335,7 @@ START_TEST(test_one_restarted_empty_counts_after_the_guard_and_is_marked)
     ck_assert_int_eq(counting(), N);
     ck_assert_int_eq(count_markers(), N);
     ck_assert_int_eq(RUN(&driver, "show"), 0);
-    ck_assert_int_eq(driver_count(driver.out.bytes, "can vote: marked: "), N);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "its membership record is current"), N);
 }
 END_TEST
 
