@@ -1,23 +1,13 @@
 /*
- * The output buffer of a connection.
- */
-/*
- * What is said first on a connection, and what comes of it: who we are, and what is to be known of
- * the primary before the first vote. See node_state.h.
- */
-/*
- * One connection as a machine without I/O.
+ * The connection state machine. See conn.h for its phases.
  *
- * Queue. Every request without an answer has an entry in one ring, in the order written, and a
- * reply belongs to the oldest entry. Greeting commands are entries too, in front, never shown to
- * the caller. When the link fails all its requests become `dropped`: they stay at the head until
- * pulled, and those of the next link queue up behind them. So nothing needs memory then.
+ * Every request has an entry in the pending queue, and each reply belongs to the oldest entry.
+ * Handshake commands have entries too, but produce no events. When the connection fails, its
+ * requests become dropped. They stay at the head of the queue until they are pulled, so handling a
+ * failure needs no memory.
  *
- * Written. Each entry knows at which byte of the connection's output it begins; the driver says how
- * many it took (node_output.c). A reply to a request of which no byte was taken was unasked, and
- * fails the link.
- *
- * Pauses. Each failure but the first after a link that served for a while doubles them.
+ * Each entry records its offset in the output stream. This shows whether a dropped request may have
+ * reached the server, and exposes a reply to a request that has not been sent.
  */
 #include "conn/conn.h"
 
@@ -37,357 +27,392 @@
 
 struct redlock__conn {
     enum redlock__conn_phase phase;
-    uint32_t changes;                /* number of phase changes */
+    uint32_t phase_changes;          /* number of phase changes */
     enum redlock__conn_task closing; /* CLOSE or ABORT until the driver takes it, otherwise NONE */
     int64_t retry_ns;                /* time of the next connect, while DOWN */
     int64_t deadline_ns;             /* lower bound of the next deadline */
     struct redlock__conn_config config;
-    char text[REDLOCK_TEXT_LEN];
+    char last_error[REDLOCK_TEXT_LEN]; /* reason for the last failure, or "" */
 
-    struct redlock__pending_queue ring; /* dropped ones included */
-    uint32_t dropped;                   /* at the head */
-    uint32_t greeting;                  /* greeting commands owed: behind the dropped */
-    bool uneven;        /* requests may be dropped or overdue, which is told before answers */
-    int64_t overdue_ns; /* deadlines up to here are missed: as last told */
-    struct redlock__server_info facts;
+    struct redlock__pending_queue queue; /* dropped requests, then pending ones */
+    uint32_t dropped;                    /* entries left over from a failed connection */
+    uint32_t handshake_pending;          /* handshake commands that await a reply */
+    bool check_failures;                 /* drops or timeouts may need to be reported */
+    int64_t overdue_ns;                  /* deadlines up to this time have been missed */
+    struct redlock__server_info info;
     char select_error[REDLOCK_TEXT_LEN];    /* reported at the end of the handshake, or "" */
-    char handshake_error[REDLOCK_TEXT_LEN]; /* the latest handshake reply if it was an error, or ""
-                                             */
+    char handshake_error[REDLOCK_TEXT_LEN]; /* error in the latest handshake reply, or "" */
 
     char *out; /* the bytes from out_head to out_tail are unsent */
     size_t out_size, out_head, out_tail;
-    uint64_t end;  /* bytes of this connection's output so far */
-    uint64_t sent; /* of those, taken by the driver */
+    uint64_t queued; /* bytes queued since connecting */
+    uint64_t sent;   /* bytes sent since connecting */
 
-    struct redlock__reader replies; /* of this connection */
-    int64_t received_ns;            /* when the last byte came */
+    struct redlock__reader reader;
+    int64_t received_ns; /* time of the last received byte */
 
-    int64_t connecting_since_ns; /* of the present or last connect */
-    bool securing;               /* in it: only the handshake of TLS is missing */
+    int64_t connecting_since_ns; /* start of the latest connection attempt */
+    bool tls_started;            /* that attempt has reached the TLS handshake */
     int64_t lookup_deadline_ns;  /* REDLOCK__NEVER unless the lookup timer is running */
     int64_t ready_since_ns;
-    int64_t pause_ms; /* before the connect after the next failure; 0: at once */
-    uint64_t random;
+    int64_t backoff_ms; /* delay after the next failure; 0 reconnects at once */
+    uint64_t random;    /* generator state for the jitter */
     uint64_t connects, disconnects;
 };
 
-#define FIRST_OUT ((size_t)4096)
+/* ---- output ------------------------------------------------------------- */
 
-/* Make room for `len` more bytes. Returns false if out of memory. */
-static bool reserve_output(struct redlock__conn *node, size_t len)
+#define INITIAL_OUTPUT_SIZE ((size_t)4096)
+
+/* Make room for `len` more bytes in the output buffer. Return false if out of memory. */
+static bool reserve_output(struct redlock__conn *conn, size_t len)
 {
-    size_t size = node->out_size == 0 ? FIRST_OUT : node->out_size;
+    size_t size = conn->out_size == 0 ? INITIAL_OUTPUT_SIZE : conn->out_size;
     char *out;
 
-    while (size - node->out_tail < len)
+    while (size - conn->out_tail < len)
         size *= 2;
-    if (size == node->out_size)
+    if (size == conn->out_size)
         return true;
-    out = realloc(node->out, size);
+    out = realloc(conn->out, size);
     if (out == NULL)
         return false;
-    node->out = out;
-    node->out_size = size;
+    conn->out = out;
+    conn->out_size = size;
     return true;
 }
 
-static bool append_request(struct redlock__conn *node, const struct redlock__tag *tag,
+/* Copy a request to the output buffer and add it to the pending queue. Return false, queuing
+ * nothing, if `bytes` is empty or memory runs out. */
+static bool append_request(struct redlock__conn *conn, const struct redlock__tag *tag,
                            const struct redlock__bytes *bytes, int64_t deadline_ns, int64_t now_ns)
 {
     struct redlock__pending *pending;
 
-    if (bytes->len == 0 || !redlock__pending_reserve(&node->ring) ||
-        !reserve_output(node, bytes->len))
+    if (bytes->len == 0 || !redlock__pending_reserve(&conn->queue) ||
+        !reserve_output(conn, bytes->len))
         return false;
-    pending = redlock__pending_push(&node->ring, deadline_ns);
+    pending = redlock__pending_push(&conn->queue, deadline_ns);
     pending->tag = *tag;
     pending->queued_ns = now_ns;
-    pending->begin = node->end;
-    memcpy(node->out + node->out_tail, bytes->data, bytes->len);
-    node->out_tail += bytes->len;
-    node->end += bytes->len;
+    pending->begin = conn->queued;
+    memcpy(conn->out + conn->out_tail, bytes->data, bytes->len);
+    conn->out_tail += bytes->len;
+    conn->queued += bytes->len;
     return true;
 }
 
-const char *redlock__conn_output(const struct redlock__conn *node, size_t *len)
+const char *redlock__conn_output(const struct redlock__conn *conn, size_t *len)
 {
-    *len = node->out_tail - node->out_head;
-    return *len > 0 ? node->out + node->out_head : "";
+    *len = conn->out_tail - conn->out_head;
+    return *len > 0 ? conn->out + conn->out_head : "";
 }
 
-void redlock__conn_sent(struct redlock__conn *node, size_t len)
+void redlock__conn_sent(struct redlock__conn *conn, size_t len)
 {
-    size_t rest = node->out_tail - node->out_head - len;
+    size_t rest = conn->out_tail - conn->out_head - len;
 
-    assert(len <= node->out_tail - node->out_head);
-    node->sent += len;
-    node->out_head += len;
+    assert(len <= conn->out_tail - conn->out_head);
+    conn->sent += len;
+    conn->out_head += len;
     /* Compact only after more than half has been sent, so that copying takes linear time. */
-    if (rest >= node->out_head)
+    if (rest >= conn->out_head)
         return;
-    memcpy(node->out, node->out + node->out_head, rest);
-    node->out_head = 0;
-    node->out_tail = rest;
+    memcpy(conn->out, conn->out + conn->out_head, rest);
+    conn->out_head = 0;
+    conn->out_tail = rest;
 }
+
+/* ---- handshake ---------------------------------------------------------- */
 
 /* Queue a handshake command if the node supports it, and free `bytes`. Return false if out of
  * memory. */
-static bool greet(struct redlock__conn *node, enum redlock__command command,
-                  struct redlock__bytes *bytes, int64_t now_ns)
+static bool queue_handshake_command(struct redlock__conn *conn, enum redlock__command command,
+                                    struct redlock__bytes *bytes, int64_t now_ns)
 {
     struct redlock__tag tag = {.command = command};
     bool queued;
 
-    if (!redlock__conn_supports(node, command)) {
-        redlock__server_info_skip(&node->facts, command, "disabled by ?proxy=1");
+    if (!redlock__conn_supports(conn, command)) {
+        redlock__server_info_skip(&conn->info, command, "disabled by ?proxy=1");
         redlock__bytes_free(bytes);
         return true;
     }
-    queued = append_request(node, &tag, bytes, REDLOCK__NEVER, now_ns);
-    node->greeting += queued ? 1 : 0;
+    queued = append_request(conn, &tag, bytes, REDLOCK__NEVER, now_ns);
+    conn->handshake_pending += queued ? 1 : 0;
     redlock__bytes_free(bytes);
     return queued;
 }
 
-/* What we want to know before the first vote. The clock comes last: nothing slow in between. */
-static const enum redlock__command introduction[] = {
+/* The server info that a node needs before it can vote. TIME is last so that no slow command
+ * delays its reply. */
+static const enum redlock__command info_queries[] = {
     REDLOCK__CMD_INFO_SERVER, REDLOCK__CMD_INFO_REPLICATION, REDLOCK__CMD_INFO_MEMORY,
     REDLOCK__CMD_SETTINGS,    REDLOCK__CMD_MARKER,           REDLOCK__CMD_FLOOR,
     REDLOCK__CMD_TIME};
 
-static bool send_handshake(struct redlock__conn *node, int64_t now_ns)
+/* Queue AUTH, SELECT, CLIENT SETNAME and the server info queries, as configured. Return false if
+ * out of memory. */
+static bool send_handshake(struct redlock__conn *conn, int64_t now_ns)
 {
-    const struct redlock__conn_config *c = &node->config;
-    const char *name = c->client_name != NULL ? c->client_name : "";
+    const struct redlock__conn_config *config = &conn->config;
+    const char *name = config->client_name != NULL ? config->client_name : "";
     struct redlock__bytes bytes;
-    if (c->password != NULL &&
-        !greet(node, REDLOCK__CMD_AUTH, redlock__encode_auth(&bytes, c->user, c->password), now_ns))
+    if (config->password != NULL &&
+        !queue_handshake_command(conn, REDLOCK__CMD_AUTH,
+                                 redlock__encode_auth(&bytes, config->user, config->password),
+                                 now_ns))
         return false;
-    if (c->database != 0 &&
-        !greet(node, REDLOCK__CMD_SELECT, redlock__encode_select(&bytes, c->database), now_ns))
+    if (config->database != 0 &&
+        !queue_handshake_command(conn, REDLOCK__CMD_SELECT,
+                                 redlock__encode_select(&bytes, config->database), now_ns))
         return false;
-    if (!greet(node, REDLOCK__CMD_SETNAME, redlock__encode_setname(&bytes, name), now_ns))
+    if (!queue_handshake_command(conn, REDLOCK__CMD_SETNAME, redlock__encode_setname(&bytes, name),
+                                 now_ns))
         return false;
-    for (size_t i = 0; !c->plain && i < sizeof(introduction) / sizeof(introduction[0]); i++)
-        if (!greet(node, introduction[i], redlock__encode_fact(&bytes, introduction[i]), now_ns))
+    for (size_t i = 0; !config->plain && i < sizeof(info_queries) / sizeof(info_queries[0]); i++)
+        if (!queue_handshake_command(conn, info_queries[i],
+                                     redlock__encode_fact(&bytes, info_queries[i]), now_ns))
             return false;
     return true;
 }
 
-static bool read_handshake_reply(struct redlock__conn *node, const struct redisReply *reply,
-                                 int64_t now_ns, struct redlock__reply *answer)
+/* Dequeue the oldest handshake command and record its reply. Return false if the handshake has
+ * failed, with the reason in decoded->text. */
+static bool read_handshake_reply(struct redlock__conn *conn, const struct redisReply *reply,
+                                 int64_t now_ns, struct redlock__reply *decoded)
 {
-    const struct redlock__pending asked = *redlock__pending_at(&node->ring, 0);
+    const struct redlock__pending request = *redlock__pending_at(&conn->queue, 0);
 
-    redlock__pending_pop(&node->ring);
-    redlock__decode(asked.tag.command, reply, answer);
-    redlock__server_info_update(&node->facts, asked.tag.command, reply, asked.queued_ns, now_ns);
-    node->handshake_error[0] = '\0';
+    redlock__pending_pop(&conn->queue);
+    redlock__decode(request.tag.command, reply, decoded);
+    redlock__server_info_update(&conn->info, request.tag.command, reply, request.queued_ns, now_ns);
+    conn->handshake_error[0] = '\0';
     if (reply->type == REDIS_REPLY_ERROR) {
-        redlock__printable(node->handshake_error, sizeof node->handshake_error, reply->str,
+        redlock__printable(conn->handshake_error, sizeof conn->handshake_error, reply->str,
                            reply->len);
-        redlock__redact(node->handshake_error, sizeof node->handshake_error, node->config.password);
+        redlock__redact(conn->handshake_error, sizeof conn->handshake_error, conn->config.password);
     }
-    node->greeting--;
+    assert(conn->phase == REDLOCK__CONN_HANDSHAKE && conn->handshake_pending > 0 &&
+           conn->dropped == 0);
+    conn->handshake_pending--;
     /* Cluster nodes and Sentinels have no SELECT. Let INFO identify them, so that they are reported
      * as misconfigured rather than unreachable. They never vote. */
-    if (asked.tag.command == REDLOCK__CMD_SELECT &&
-        (redlock__error_is_from_cluster(answer->text) || redlock__is_refusal(answer->text))) {
-        memcpy(node->select_error, answer->text, sizeof node->select_error);
+    if (request.tag.command == REDLOCK__CMD_SELECT &&
+        (redlock__error_is_from_cluster(decoded->text) || redlock__is_refusal(decoded->text))) {
+        memcpy(conn->select_error, decoded->text, sizeof conn->select_error);
         return true;
     }
-    if (node->greeting == 0 && node->select_error[0] != '\0' &&
-        node->facts.mode == REDLOCK__SERVER_STANDALONE) {
-        memcpy(answer->text, node->select_error, sizeof answer->text);
+    if (conn->handshake_pending == 0 && conn->select_error[0] != '\0' &&
+        conn->info.mode == REDLOCK__SERVER_STANDALONE) {
+        memcpy(decoded->text, conn->select_error, sizeof decoded->text);
         return false;
     }
-    return answer->vote == REDLOCK_VOTE_OURS;
+    return decoded->vote == REDLOCK_VOTE_OURS;
 }
 
-/* ---- queue and output --------------------------------------------------- */
-
-static uint32_t owed(const struct redlock__conn *node)
+/* Return the number of requests that await a reply, including handshake commands. */
+static uint32_t count_pending(const struct redlock__conn *conn)
 {
-    return node->ring.count - node->dropped;
+    assert(conn->dropped + conn->handshake_pending <= conn->queue.count);
+    return conn->queue.count - conn->dropped;
 }
 
 /* ---- deadlines ----------------------------------------------------------- */
 
-static int64_t connect_deadline(const struct redlock__conn *node)
+/* Return the time by which the connection attempt and its handshake must finish. */
+static int64_t connect_deadline(const struct redlock__conn *conn)
 {
-    return redlock__add(node->connecting_since_ns, node->config.connect_timeout_ns);
+    return redlock__add(conn->connecting_since_ns, conn->config.connect_timeout_ns);
 }
 
-static int64_t silence_deadline(const struct redlock__conn *node)
+/* Return when to close the connection if no more bytes arrive, or REDLOCK__NEVER if no request
+ * is pending. */
+static int64_t read_deadline(const struct redlock__conn *conn)
 {
-    if (owed(node) == 0)
+    if (count_pending(conn) == 0)
         return REDLOCK__NEVER;
-    int64_t since_ns =
-        redlock__max(node->received_ns, redlock__pending_at(&node->ring, node->dropped)->queued_ns);
-    return redlock__add(since_ns, node->config.silence_limit_ns);
+    int64_t since_ns = redlock__max(conn->received_ns,
+                                    redlock__pending_at(&conn->queue, conn->dropped)->queued_ns);
+    return redlock__add(since_ns, conn->config.silence_limit_ns);
 }
 
 /* Return when to close a connection to a replica. After a failover, only a new connection follows
  * the DNS name or load balancer to the new primary. */
-static int64_t failover_deadline(const struct redlock__conn *node)
+static int64_t failover_deadline(const struct redlock__conn *conn)
 {
-    if (node->facts.demotion[0] == '\0')
+    if (conn->info.demotion[0] == '\0')
         return REDLOCK__NEVER;
-    return redlock__add(node->ready_since_ns, REDLOCK__REPLICA_RETRY_MS * REDLOCK__MS);
+    return redlock__add(conn->ready_since_ns, REDLOCK__REPLICA_RETRY_MS * REDLOCK__MS);
 }
 
-/* Return the exact next deadline. The published deadline may be earlier. */
-static int64_t next_deadline(const struct redlock__conn *node)
+/* Compute the earliest deadline that applies in the current phase. */
+static int64_t next_deadline(const struct redlock__conn *conn)
 {
-    if (node->phase == REDLOCK__CONN_DOWN)
-        return node->retry_ns;
-    if (node->phase != REDLOCK__CONN_READY)
-        return redlock__min(connect_deadline(node), node->lookup_deadline_ns);
-    return redlock__min(node->ring.min_deadline_ns,
-                        redlock__min(silence_deadline(node), failover_deadline(node)));
+    if (conn->phase == REDLOCK__CONN_DOWN)
+        return conn->retry_ns;
+    if (conn->phase != REDLOCK__CONN_READY)
+        return redlock__min(connect_deadline(conn), conn->lookup_deadline_ns);
+    return redlock__min(conn->queue.min_deadline_ns,
+                        redlock__min(read_deadline(conn), failover_deadline(conn)));
 }
 
-static void set_deadline(struct redlock__conn *node, int64_t deadline_ns)
+/* Store the connection's next deadline, and lower the shared summary's deadline if it is later. */
+static void set_deadline(struct redlock__conn *conn, int64_t deadline_ns)
 {
-    node->deadline_ns = deadline_ns;
-    if (node->config.all != NULL)
-        node->config.all->deadline_ns = redlock__min(node->config.all->deadline_ns, deadline_ns);
+    conn->deadline_ns = deadline_ns;
+    if (conn->config.all != NULL)
+        conn->config.all->deadline_ns = redlock__min(conn->config.all->deadline_ns, deadline_ns);
 }
 
 /* ---- phases ------------------------------------------------------------- */
 
-static void note_ready(struct redlock__conn *node)
+/* Set the node's bit in the shared ready mask if the connection is READY, or else clear it. */
+static void update_ready_mask(struct redlock__conn *conn)
 {
-    struct redlock__conn_summary *all = node->config.all;
+    struct redlock__conn_summary *summary = conn->config.all;
 
-    if (all == NULL)
+    if (summary == NULL)
         return;
-    all->ready &= ~node->config.bit;
-    if (node->phase == REDLOCK__CONN_READY)
-        all->ready |= node->config.bit;
+    summary->ready &= ~conn->config.bit;
+    if (conn->phase == REDLOCK__CONN_READY)
+        summary->ready |= conn->config.bit;
 }
 
-/* A quarter less to a quarter more, so that clients do not come back in step. */
-static int64_t jittered_ns(struct redlock__conn *node, int64_t pause_ms)
+/* Return `backoff_ms` in nanoseconds, randomized by up to 25% either way so that clients do not
+ * reconnect in step. */
+static int64_t add_jitter(struct redlock__conn *conn, int64_t backoff_ms)
 {
-    int64_t pause_ns = redlock__ms_to_ns(pause_ms);
-    uint64_t part = redlock__random(&node->random) % ((uint64_t)pause_ns / 2 + 1);
+    int64_t backoff_ns = redlock__ms_to_ns(backoff_ms);
+    uint64_t jitter_ns = redlock__random(&conn->random) % ((uint64_t)backoff_ns / 2 + 1);
 
-    return pause_ns - pause_ns / 4 + (int64_t)part;
+    return backoff_ns - backoff_ns / 4 + (int64_t)jitter_ns;
 }
 
-static void schedule_retry(struct redlock__conn *node, int64_t now_ns)
+/* Set the time of the next connection attempt, and double the backoff up to its cap. A
+ * connection that was READY for at least the cap resets the backoff and reconnects at once. */
+static void schedule_retry(struct redlock__conn *conn, int64_t now_ns)
 {
-    bool was_ready = node->phase == REDLOCK__CONN_READY;
-    if (was_ready && now_ns - node->ready_since_ns >= REDLOCK__BACKOFF_CAP_MS * REDLOCK__MS)
-        node->pause_ms = 0;
+    bool was_ready = conn->phase == REDLOCK__CONN_READY;
+    if (was_ready && now_ns - conn->ready_since_ns >= REDLOCK__BACKOFF_CAP_MS * REDLOCK__MS)
+        conn->backoff_ms = 0;
     if (!was_ready)
-        node->pause_ms = redlock__max(node->pause_ms, REDLOCK__BACKOFF_BASE_MS);
-    node->retry_ns = redlock__add(now_ns, jittered_ns(node, node->pause_ms));
-    node->pause_ms = redlock__min(redlock__max(node->pause_ms * 2, REDLOCK__BACKOFF_BASE_MS),
-                                  REDLOCK__BACKOFF_CAP_MS);
+        conn->backoff_ms = redlock__max(conn->backoff_ms, REDLOCK__BACKOFF_BASE_MS);
+    conn->retry_ns = redlock__add(now_ns, add_jitter(conn, conn->backoff_ms));
+    conn->backoff_ms = redlock__min(redlock__max(conn->backoff_ms * 2, REDLOCK__BACKOFF_BASE_MS),
+                                    REDLOCK__BACKOFF_CAP_MS);
 }
 
-/* The one place where the phase changes. */
-static void enter(struct redlock__conn *node, enum redlock__conn_phase next, int64_t now_ns)
+/* Move to the phase `next`, initialize its state, and update the ready mask and the deadline.
+ * Every phase change goes through this function. */
+static void enter_phase(struct redlock__conn *conn, enum redlock__conn_phase next, int64_t now_ns)
 {
-    assert(next == REDLOCK__CONN_DOWN ? node->phase != next : node->phase + 1 == next);
+    assert(next == REDLOCK__CONN_DOWN ? conn->phase != next : conn->phase + 1 == next);
+    assert(conn->handshake_pending == 0 && count_pending(conn) == 0);
     switch (next) {
     case REDLOCK__CONN_DOWN:
-        if (node->phase == REDLOCK__CONN_READY)
-            node->disconnects++;
-        schedule_retry(node, now_ns);
+        if (conn->phase == REDLOCK__CONN_READY)
+            conn->disconnects++;
+        schedule_retry(conn, now_ns);
         break;
     case REDLOCK__CONN_CONNECTING:
-        node->connecting_since_ns = now_ns;
-        node->securing = false;
-        node->lookup_deadline_ns = REDLOCK__NEVER;
+        conn->connecting_since_ns = now_ns;
+        conn->tls_started = false;
+        conn->lookup_deadline_ns = REDLOCK__NEVER;
         break;
     case REDLOCK__CONN_HANDSHAKE:
-        node->sent = node->end = 0;
-        node->handshake_error[0] = node->select_error[0] = '\0';
+        conn->sent = conn->queued = 0;
+        conn->handshake_error[0] = conn->select_error[0] = '\0';
         break;
     case REDLOCK__CONN_READY:
-        node->connects++;
-        node->ready_since_ns = now_ns;
-        node->received_ns = now_ns;
+        conn->connects++;
+        conn->ready_since_ns = now_ns;
+        conn->received_ns = now_ns;
         break;
     }
-    node->phase = next;
-    node->changes++;
-    note_ready(node);
-    set_deadline(node, next_deadline(node));
+    conn->phase = next;
+    conn->phase_changes++;
+    update_ready_mask(conn);
+    set_deadline(conn, next_deadline(conn));
 }
 
-/* Marks what the failed link owed, and says whether a SET may still be on its way. */
-static bool drop_requests(struct redlock__conn *node)
+/* Mark all pending requests as dropped and discard the handshake commands. Return true if a
+ * request that sets a lock key was at least partly sent, and so may still reach the server. */
+static bool drop_requests(struct redlock__conn *conn)
 {
     bool set_in_flight = false;
-    node->ring.count -= node->greeting; /* nothing queues behind a greeting */
-    node->greeting = 0;
-    for (uint32_t i = node->dropped; i < node->ring.count; i++) {
-        struct redlock__pending *e = redlock__pending_at(&node->ring, i);
-        e->written = node->sent > e->begin;
-        if (e->written &&
-            (e->tag.command == REDLOCK__CMD_SET || e->tag.command == REDLOCK__CMD_GRANT ||
-             e->tag.command == REDLOCK__CMD_EXTEND_NATIVE))
+    conn->queue.count -=
+        conn->handshake_pending; /* handshake commands are always the newest entries */
+    conn->handshake_pending = 0;
+    for (uint32_t i = conn->dropped; i < conn->queue.count; i++) {
+        struct redlock__pending *request = redlock__pending_at(&conn->queue, i);
+        request->written = conn->sent > request->begin;
+        if (request->written && (request->tag.command == REDLOCK__CMD_SET ||
+                                 request->tag.command == REDLOCK__CMD_GRANT ||
+                                 request->tag.command == REDLOCK__CMD_EXTEND_NATIVE))
             set_in_flight = true;
     }
-    node->dropped = node->ring.count;
-    node->uneven = true;
-    redlock__pending_disarm(&node->ring);
+    conn->dropped = conn->queue.count;
+    conn->check_failures = true;
+    redlock__pending_disarm(&conn->queue);
     return set_in_flight;
 }
 
-/* The one way down. */
-__attribute__((format(printf, 3, 4))) static void fail(struct redlock__conn *node, int64_t now_ns,
-                                                       const char *format, ...)
+/* Move to DOWN with a formatted reason. Drop the pending requests and buffered bytes, give the
+ * driver the task of closing the socket, and schedule a reconnect. */
+__attribute__((format(printf, 3, 4))) static void
+fail_connection(struct redlock__conn *conn, int64_t now_ns, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(node->text, sizeof(node->text), format, arguments);
+    vsnprintf(conn->last_error, sizeof(conn->last_error), format, arguments);
     va_end(arguments);
-    redlock__printable(node->text, sizeof(node->text), node->text, strlen(node->text));
+    redlock__printable(conn->last_error, sizeof(conn->last_error), conn->last_error,
+                       strlen(conn->last_error));
 
-    node->closing = drop_requests(node) ? REDLOCK__TASK_ABORT : REDLOCK__TASK_CLOSE;
-    free(node->out);
-    node->out = NULL;
-    node->out_size = node->out_head = node->out_tail = 0;
-    redlock__reader_close(&node->replies);
-    enter(node, REDLOCK__CONN_DOWN, now_ns);
+    conn->closing = drop_requests(conn) ? REDLOCK__TASK_ABORT : REDLOCK__TASK_CLOSE;
+    free(conn->out);
+    conn->out = NULL;
+    conn->out_size = conn->out_head = conn->out_tail = 0;
+    redlock__reader_close(&conn->reader);
+    enter_phase(conn, REDLOCK__CONN_DOWN, now_ns);
 }
 
-/* ---- greeting ----------------------------------------------------------- */
-
-static void fail_refused(struct redlock__conn *node, struct redlock__reply *answer, int64_t now_ns)
+/* Fail the connection with the server's error as the reason, after redacting the password. */
+static void fail_with_server_error(struct redlock__conn *conn, struct redlock__reply *decoded,
+                                   int64_t now_ns)
 {
     /* Some servers and proxies repeat the arguments of a command they refuse. */
-    redlock__redact(answer->text, sizeof(answer->text), node->config.password);
-    fail(node, now_ns, "%s", answer->text);
+    redlock__redact(decoded->text, sizeof(decoded->text), conn->config.password);
+    fail_connection(conn, now_ns, "%s", decoded->text);
 }
 
-static void greeting_answered(struct redlock__conn *node, const struct redisReply *reply,
-                              int64_t now_ns)
+/* Process one handshake reply. Fail the connection on a fatal error, or enter READY after the
+ * last reply. */
+static void handle_handshake_reply(struct redlock__conn *conn, const struct redisReply *reply,
+                                   int64_t now_ns)
 {
-    struct redlock__reply answer;
+    struct redlock__reply decoded;
 
-    if (!read_handshake_reply(node, reply, now_ns, &answer))
-        fail_refused(node, &answer, now_ns);
-    else if (node->greeting == 0)
-        enter(node, REDLOCK__CONN_READY, now_ns);
+    if (!read_handshake_reply(conn, reply, now_ns, &decoded))
+        fail_with_server_error(conn, &decoded, now_ns);
+    else if (conn->handshake_pending == 0)
+        enter_phase(conn, REDLOCK__CONN_READY, now_ns);
 }
 
 /* ---- replies ------------------------------------------------------------ */
 
-/* A primary that is full says so unasked and hangs up. */
-static void fail_unasked(struct redlock__conn *node, const redisReply *reply, int64_t now_ns)
+/* Fail the connection after an unsolicited reply or NOAUTH. An error reply becomes the reason:
+ * for example, a server at maxclients sends one before it disconnects. */
+static void fail_on_unexpected_reply(struct redlock__conn *conn, const redisReply *reply,
+                                     int64_t now_ns)
 {
-    struct redlock__reply answer;
-    redlock__decode(REDLOCK__CMD_AUTH, reply, &answer);
+    struct redlock__reply decoded;
+    redlock__decode(REDLOCK__CMD_AUTH, reply, &decoded);
     if (reply->type == REDIS_REPLY_ERROR)
-        fail_refused(node, &answer, now_ns);
+        fail_with_server_error(conn, &decoded, now_ns);
     else
-        fail(node, now_ns, "protocol error: an answer to nothing asked");
+        fail_connection(conn, now_ns, "protocol error: an answer to nothing asked");
 }
 
 /* Return true if the server rejects every command until the client logs in again. */
@@ -396,97 +421,107 @@ static bool requires_login(const redisReply *reply)
     return reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, "NOAUTH", 6) == 0;
 }
 
-/* Return the reply to the oldest request, or NULL if there is none or the connection failed. */
-static redisReply *next_reply(struct redlock__conn *node, int64_t now_ns)
+/* Return the reply to the oldest request, which the caller frees, or NULL if none is complete. A
+ * malformed reply, an unsolicited reply or NOAUTH fails the connection and also returns NULL. */
+static redisReply *next_reply(struct redlock__conn *conn, int64_t now_ns)
 {
-    const char *problem;
-    struct redlock__pending *e = node->ring.count > 0 ? redlock__pending_at(&node->ring, 0) : NULL;
-    bool asked = e != NULL && node->sent > e->begin;
-    redisReply *reply = redlock__reader_next(&node->replies, &problem);
-    if (reply == NULL && problem != NULL)
-        fail(node, now_ns, "%s", problem);
+    const char *error;
+    struct redlock__pending *request =
+        conn->queue.count > 0 ? redlock__pending_at(&conn->queue, 0) : NULL;
+    bool expected = request != NULL && conn->sent > request->begin;
+    redisReply *reply = redlock__reader_next(&conn->reader, &error);
+    if (reply == NULL && error != NULL)
+        fail_connection(conn, now_ns, "%s", error);
     if (reply == NULL)
         return NULL;
-    if (!asked || requires_login(reply)) {
-        fail_unasked(node, reply, now_ns);
+    if (!expected || requires_login(reply)) {
+        fail_on_unexpected_reply(conn, reply, now_ns);
         freeReplyObject(reply);
         return NULL;
     }
     return reply;
 }
 
-/* Consumes the greeting's answers received so far, and nothing behind them. */
-static void settle_greeting(struct redlock__conn *node, int64_t now_ns)
+/* Process the buffered handshake replies. Do nothing until all dropped requests have been
+ * pulled. */
+static void process_handshake(struct redlock__conn *conn, int64_t now_ns)
 {
-    while (node->phase == REDLOCK__CONN_HANDSHAKE && node->dropped == 0) {
-        redisReply *reply = next_reply(node, now_ns);
+    while (conn->phase == REDLOCK__CONN_HANDSHAKE && conn->dropped == 0) {
+        redisReply *reply = next_reply(conn, now_ns);
         if (reply == NULL)
             return;
-        greeting_answered(node, reply, now_ns);
+        handle_handshake_reply(conn, reply, now_ns);
         freeReplyObject(reply);
     }
 }
 
-/* Decode the reply to request `e`, record any server info in it, and free the reply. */
-static void take_answer(struct redlock__conn *node, const struct redlock__pending *e,
-                        redisReply *reply, int64_t now_ns, struct redlock__reply *answer)
+/* Decode the reply to `request`, record any server info in it, and free the reply. */
+static void consume_reply(struct redlock__conn *conn, const struct redlock__pending *request,
+                          redisReply *reply, int64_t now_ns, struct redlock__reply *decoded)
 {
-    redlock__decode(e->tag.command, reply, answer);
-    if (reply->type == REDIS_REPLY_ERROR || e->tag.command >= REDLOCK__CMD_INFO_SERVER)
-        redlock__server_info_update(&node->facts, e->tag.command, reply, e->queued_ns, now_ns);
-    if (failover_deadline(node) < node->deadline_ns)
-        set_deadline(node, redlock__max(failover_deadline(node), now_ns));
+    redlock__decode(request->tag.command, reply, decoded);
+    if (reply->type == REDIS_REPLY_ERROR || request->tag.command >= REDLOCK__CMD_INFO_SERVER)
+        redlock__server_info_update(&conn->info, request->tag.command, reply, request->queued_ns,
+                                    now_ns);
+    if (failover_deadline(conn) < conn->deadline_ns)
+        set_deadline(conn, redlock__max(failover_deadline(conn), now_ns));
     freeReplyObject(reply);
 }
 
-static bool pull_answer(struct redlock__conn *node, int64_t now_ns,
-                        struct redlock__conn_event *event)
+/* Dequeue the oldest request and fill a REPLY or LATE event. Return false if no reply is
+ * available. */
+static bool pull_reply(struct redlock__conn *conn, int64_t now_ns,
+                       struct redlock__conn_event *event)
 {
-    const struct redlock__pending *e;
+    const struct redlock__pending *request;
     redisReply *reply;
 
-    if (node->phase != REDLOCK__CONN_READY)
+    if (conn->phase != REDLOCK__CONN_READY)
         return false;
-    reply = next_reply(node, now_ns);
+    reply = next_reply(conn, now_ns);
     if (reply == NULL)
         return false;
-    e = redlock__pending_at(&node->ring, 0);
-    event->result = e->timed_out ? REDLOCK__RESULT_LATE : REDLOCK__RESULT_REPLY;
-    event->tag = e->tag;
+    request = redlock__pending_at(&conn->queue, 0);
+    event->result = request->timed_out ? REDLOCK__RESULT_LATE : REDLOCK__RESULT_REPLY;
+    event->tag = request->tag;
     event->written = event->timed_out = false;
-    take_answer(node, e, reply, now_ns, &event->answer);
-    redlock__pending_pop(&node->ring);
+    consume_reply(conn, request, reply, now_ns, &event->answer);
+    redlock__pending_pop(&conn->queue);
     return true;
 }
 
 /* ---- timeouts and drops ------------------------------------------------- */
 
-static bool pull_timeout(struct redlock__conn *node, struct redlock__conn_event *event)
+/* Fill a TIMEOUT event for the next overdue request, which stays queued. If there is none,
+ * refresh the connection's deadline and return false. */
+static bool pull_timeout(struct redlock__conn *conn, struct redlock__conn_event *event)
 {
-    const struct redlock__pending *e = redlock__pending_overdue(&node->ring, node->overdue_ns);
-    if (e == NULL && node->deadline_ns <= node->overdue_ns)
-        set_deadline(node, next_deadline(node));
-    if (e == NULL)
+    const struct redlock__pending *request =
+        redlock__pending_overdue(&conn->queue, conn->overdue_ns);
+    if (request == NULL && conn->deadline_ns <= conn->overdue_ns)
+        set_deadline(conn, next_deadline(conn));
+    if (request == NULL)
         return false;
-    *event = (struct redlock__conn_event){.result = REDLOCK__RESULT_TIMEOUT, .tag = e->tag};
+    *event = (struct redlock__conn_event){.result = REDLOCK__RESULT_TIMEOUT, .tag = request->tag};
     event->answer.vote = REDLOCK_VOTE_TIMEOUT;
     snprintf(event->answer.text, sizeof(event->answer.text), "no answer within %" PRId64 " ms",
-             redlock__remaining_ms(e->deadline_ns, e->queued_ns));
+             redlock__remaining_ms(request->deadline_ns, request->queued_ns));
     return true;
 }
 
-static bool pull_dropped(struct redlock__conn *node, struct redlock__conn_event *event)
+/* Dequeue the oldest dropped request and fill a DROPPED event. Return false if there is none. */
+static bool pull_dropped(struct redlock__conn *conn, struct redlock__conn_event *event)
 {
-    if (node->dropped == 0)
+    if (conn->dropped == 0)
         return false;
-    node->dropped--;
-    const struct redlock__pending *e = redlock__pending_at(&node->ring, 0);
-    *event = (struct redlock__conn_event){.result = REDLOCK__RESULT_DROPPED, .tag = e->tag};
+    conn->dropped--;
+    const struct redlock__pending *request = redlock__pending_at(&conn->queue, 0);
+    *event = (struct redlock__conn_event){.result = REDLOCK__RESULT_DROPPED, .tag = request->tag};
     event->answer.vote = REDLOCK_VOTE_DOWN;
-    memcpy(event->answer.text, node->text, sizeof(event->answer.text));
-    event->written = e->written;
-    event->timed_out = e->timed_out;
-    redlock__pending_pop(&node->ring);
+    memcpy(event->answer.text, conn->last_error, sizeof(event->answer.text));
+    event->written = request->written;
+    event->timed_out = request->timed_out;
+    redlock__pending_pop(&conn->queue);
     return true;
 }
 
@@ -494,73 +529,73 @@ static bool pull_dropped(struct redlock__conn *node, struct redlock__conn_event 
 
 struct redlock__conn *redlock__conn_new(const struct redlock__conn_config *config)
 {
-    struct redlock__conn *node = calloc(1, sizeof(*node));
-    if (node == NULL)
+    struct redlock__conn *conn = calloc(1, sizeof(*conn));
+    if (conn == NULL)
         return NULL;
-    node->config = *config;
-    node->random = config->seed;
-    node->connecting_since_ns = INT64_MIN;
-    set_deadline(node, next_deadline(node));
-    redlock__pending_init(&node->ring);
-    return node;
+    conn->config = *config;
+    conn->random = config->seed;
+    conn->connecting_since_ns = INT64_MIN;
+    set_deadline(conn, next_deadline(conn));
+    redlock__pending_init(&conn->queue);
+    return conn;
 }
 
-void redlock__conn_free(struct redlock__conn *node)
+void redlock__conn_free(struct redlock__conn *conn)
 {
-    if (node == NULL)
+    if (conn == NULL)
         return;
-    redlock__reader_close(&node->replies);
-    free(node->out);
-    redlock__pending_destroy(&node->ring);
-    free(node);
+    redlock__reader_close(&conn->reader);
+    free(conn->out);
+    redlock__pending_destroy(&conn->queue);
+    free(conn);
 }
 
-enum redlock__conn_phase redlock__conn_phase(const struct redlock__conn *node)
+enum redlock__conn_phase redlock__conn_phase(const struct redlock__conn *conn)
 {
-    return node->phase;
+    return conn->phase;
 }
 
-uint32_t redlock__conn_changes(const struct redlock__conn *node)
+uint32_t redlock__conn_changes(const struct redlock__conn *conn)
 {
-    return node->changes;
+    return conn->phase_changes;
 }
 
-int64_t redlock__conn_next_deadline(const struct redlock__conn *node)
+int64_t redlock__conn_next_deadline(const struct redlock__conn *conn)
 {
-    return node->deadline_ns;
+    return conn->deadline_ns;
 }
 
-const char *redlock__conn_address(const struct redlock__conn *node)
+const char *redlock__conn_address(const struct redlock__conn *conn)
 {
-    return node->config.address;
+    return conn->config.address;
 }
 
-const char *redlock__conn_text(const struct redlock__conn *node)
+const char *redlock__conn_text(const struct redlock__conn *conn)
 {
-    return node->text;
+    return conn->last_error;
 }
 
-uint32_t redlock__conn_pending(const struct redlock__conn *node)
+uint32_t redlock__conn_pending(const struct redlock__conn *conn)
 {
-    return owed(node) - node->greeting;
+    return count_pending(conn) - conn->handshake_pending;
 }
 
-uint64_t redlock__conn_connects(const struct redlock__conn *node)
+uint64_t redlock__conn_connects(const struct redlock__conn *conn)
 {
-    return node->connects;
+    return conn->connects;
 }
 
-uint64_t redlock__conn_disconnects(const struct redlock__conn *node)
+uint64_t redlock__conn_disconnects(const struct redlock__conn *conn)
 {
-    return node->disconnects;
+    return conn->disconnects;
 }
 
-const struct redlock__server_info *redlock__conn_server_info(const struct redlock__conn *node)
+const struct redlock__server_info *redlock__conn_server_info(const struct redlock__conn *conn)
 {
-    return &node->facts;
+    return &conn->info;
 }
 
-bool redlock__conn_supports(const struct redlock__conn *node, enum redlock__command command)
+bool redlock__conn_supports(const struct redlock__conn *conn, enum redlock__command command)
 {
     switch (command) {
     case REDLOCK__CMD_SETNAME:
@@ -570,158 +605,162 @@ bool redlock__conn_supports(const struct redlock__conn *node, enum redlock__comm
     case REDLOCK__CMD_SETTINGS:
     case REDLOCK__CMD_TIME:
     case REDLOCK__CMD_BLOCK:
-        return !node->config.proxy;
+        return !conn->config.proxy;
     default:
         return true;
     }
 }
 
-bool redlock__conn_owes(const struct redlock__conn *node)
+bool redlock__conn_owes(const struct redlock__conn *conn)
 {
-    return owed(node) > 0;
+    return count_pending(conn) > 0;
 }
 
-bool redlock__conn_request(struct redlock__conn *node, const struct redlock__tag *tag,
+bool redlock__conn_request(struct redlock__conn *conn, const struct redlock__tag *tag,
                            const struct redlock__bytes *bytes, int64_t deadline_ns, int64_t now_ns)
 {
-    if (node->phase != REDLOCK__CONN_READY)
+    if (conn->phase != REDLOCK__CONN_READY)
         return false;
-    if (owed(node) >= REDLOCK__CONN_MAX_PENDING) {
-        fail(node, now_ns, "more than %d requests without an answer", REDLOCK__CONN_MAX_PENDING);
-        return false;
-    }
-    if (node->out_tail - node->out_head + bytes->len > REDLOCK__CONN_MAX_OUT) {
-        fail(node, now_ns, "more than %d bytes waiting to be sent", REDLOCK__CONN_MAX_OUT);
+    if (count_pending(conn) >= REDLOCK__CONN_MAX_PENDING) {
+        fail_connection(conn, now_ns, "more than %d requests without an answer",
+                        REDLOCK__CONN_MAX_PENDING);
         return false;
     }
-    if (!append_request(node, tag, bytes, deadline_ns, now_ns))
+    if (conn->out_tail - conn->out_head + bytes->len > REDLOCK__CONN_MAX_OUT) {
+        fail_connection(conn, now_ns, "more than %d bytes waiting to be sent",
+                        REDLOCK__CONN_MAX_OUT);
         return false;
-    set_deadline(node, next_deadline(node));
+    }
+    if (!append_request(conn, tag, bytes, deadline_ns, now_ns))
+        return false;
+    set_deadline(conn, next_deadline(conn));
     return true;
 }
 
-bool redlock__conn_pull(struct redlock__conn *node, int64_t now_ns,
+bool redlock__conn_pull(struct redlock__conn *conn, int64_t now_ns,
                         struct redlock__conn_event *event)
 {
-    if (node->uneven && (pull_dropped(node, event) || pull_timeout(node, event)))
+    if (conn->check_failures && (pull_dropped(conn, event) || pull_timeout(conn, event)))
         return true;
-    node->uneven = false;
-    settle_greeting(node, now_ns);
-    /* Reading may fail the link, and then there is something dropped to tell. */
-    return pull_answer(node, now_ns, event) || pull_dropped(node, event);
+    conn->check_failures = false;
+    process_handshake(conn, now_ns);
+    /* Parsing can fail the connection, which drops its requests. */
+    return pull_reply(conn, now_ns, event) || pull_dropped(conn, event);
 }
 
-void redlock__conn_hurry(struct redlock__conn *node, int64_t now_ns)
+void redlock__conn_hurry(struct redlock__conn *conn, int64_t now_ns)
 {
-    int64_t since_ns = redlock__add(node->connecting_since_ns, REDLOCK__HURRY_MS * REDLOCK__MS);
-    if (node->phase == REDLOCK__CONN_DOWN && now_ns > since_ns) {
-        node->retry_ns = redlock__min(node->retry_ns, now_ns);
-        set_deadline(node, node->retry_ns);
+    int64_t since_ns = redlock__add(conn->connecting_since_ns, REDLOCK__HURRY_MS * REDLOCK__MS);
+    if (conn->phase == REDLOCK__CONN_DOWN && now_ns > since_ns) {
+        conn->retry_ns = redlock__min(conn->retry_ns, now_ns);
+        set_deadline(conn, conn->retry_ns);
     }
 }
 
-bool redlock__conn_retry_due(const struct redlock__conn *node, int64_t now_ns)
+bool redlock__conn_retry_due(const struct redlock__conn *conn, int64_t now_ns)
 {
-    return node->phase == REDLOCK__CONN_DOWN && now_ns >= node->retry_ns;
+    return conn->phase == REDLOCK__CONN_DOWN && now_ns >= conn->retry_ns;
 }
 
-void redlock__conn_set_credentials(struct redlock__conn *node, const char *user,
+void redlock__conn_set_credentials(struct redlock__conn *conn, const char *user,
                                    const char *password, int64_t now_ns)
 {
-    node->config.user = user;
-    node->config.password = password;
+    conn->config.user = user;
+    conn->config.password = password;
     /* The reply to AUTH may quote the old password, which can no longer be redacted. */
-    if (node->phase == REDLOCK__CONN_HANDSHAKE)
-        fail(node, now_ns, "the credentials changed during the handshake");
+    if (conn->phase == REDLOCK__CONN_HANDSHAKE)
+        fail_connection(conn, now_ns, "the credentials changed during the handshake");
 }
 
-void redlock__conn_rest(struct redlock__conn *node, int64_t now_ns)
+void redlock__conn_rest(struct redlock__conn *conn, int64_t now_ns)
 {
-    if (node->phase != REDLOCK__CONN_DOWN)
-        fail(node, now_ns, "not needed any more");
-    node->deadline_ns = node->retry_ns = REDLOCK__NEVER;
+    if (conn->phase != REDLOCK__CONN_DOWN)
+        fail_connection(conn, now_ns, "not needed any more");
+    conn->deadline_ns = conn->retry_ns = REDLOCK__NEVER;
 }
 
-void redlock__conn_handle_deadline(struct redlock__conn *node, int64_t now_ns)
+void redlock__conn_handle_deadline(struct redlock__conn *conn, int64_t now_ns)
 {
-    settle_greeting(node, now_ns);
-    if (now_ns >= node->lookup_deadline_ns)
-        node->lookup_deadline_ns = REDLOCK__NEVER;
-    node->overdue_ns = now_ns;
-    node->uneven = true;
-    bool ready = node->phase == REDLOCK__CONN_READY;
-    bool greeting = node->phase == REDLOCK__CONN_HANDSHAKE;
-    if (ready && now_ns >= failover_deadline(node))
-        fail(node, now_ns, "%s; reconnecting to find the primary", node->facts.demotion);
-    else if (ready && now_ns >= silence_deadline(node))
-        fail(node, now_ns, "silent for %" PRId64 " ms",
-             node->config.silence_limit_ns / REDLOCK__MS);
-    if ((greeting || node->phase == REDLOCK__CONN_CONNECTING) && now_ns >= connect_deadline(node))
-        fail(node, now_ns, "%s within %" PRId64 " ms%s",
-             greeting ? "no answer to the greeting" : "no connection",
-             node->config.connect_timeout_ns / REDLOCK__MS,
-             node->securing && !greeting ? ": no reply to the TLS handshake" : "");
+    process_handshake(conn, now_ns);
+    if (now_ns >= conn->lookup_deadline_ns)
+        conn->lookup_deadline_ns = REDLOCK__NEVER;
+    conn->overdue_ns = now_ns;
+    conn->check_failures = true;
+    bool ready = conn->phase == REDLOCK__CONN_READY;
+    bool in_handshake = conn->phase == REDLOCK__CONN_HANDSHAKE;
+    if (ready && now_ns >= failover_deadline(conn))
+        fail_connection(conn, now_ns, "%s; reconnecting to find the primary", conn->info.demotion);
+    else if (ready && now_ns >= read_deadline(conn))
+        fail_connection(conn, now_ns, "silent for %" PRId64 " ms",
+                        conn->config.silence_limit_ns / REDLOCK__MS);
+    if ((in_handshake || conn->phase == REDLOCK__CONN_CONNECTING) &&
+        now_ns >= connect_deadline(conn))
+        fail_connection(conn, now_ns, "%s within %" PRId64 " ms%s",
+                        in_handshake ? "no answer to the greeting" : "no connection",
+                        conn->config.connect_timeout_ns / REDLOCK__MS,
+                        conn->tls_started && !in_handshake ? ": no reply to the TLS handshake"
+                                                           : "");
 }
 
 /* ---- for the driver ----------------------------------------------------- */
 
-bool redlock__conn_has_task(const struct redlock__conn *node, int64_t now_ns)
+bool redlock__conn_has_task(const struct redlock__conn *conn, int64_t now_ns)
 {
-    return node->closing != REDLOCK__TASK_NONE || redlock__conn_retry_due(node, now_ns);
+    return conn->closing != REDLOCK__TASK_NONE || redlock__conn_retry_due(conn, now_ns);
 }
 
-enum redlock__conn_task redlock__conn_take_task(struct redlock__conn *node, int64_t now_ns)
+enum redlock__conn_task redlock__conn_take_task(struct redlock__conn *conn, int64_t now_ns)
 {
-    enum redlock__conn_task task = node->closing;
-    node->closing = REDLOCK__TASK_NONE;
-    if (task != REDLOCK__TASK_NONE || !redlock__conn_has_task(node, now_ns))
+    enum redlock__conn_task task = conn->closing;
+    conn->closing = REDLOCK__TASK_NONE;
+    if (task != REDLOCK__TASK_NONE || !redlock__conn_has_task(conn, now_ns))
         return task;
-    enter(node, REDLOCK__CONN_CONNECTING, now_ns);
+    enter_phase(conn, REDLOCK__CONN_CONNECTING, now_ns);
     return REDLOCK__TASK_CONNECT;
 }
 
-void redlock__conn_start_lookup_timer(struct redlock__conn *node)
+void redlock__conn_start_lookup_timer(struct redlock__conn *conn)
 {
     int64_t wait_ns =
-        redlock__min(REDLOCK__LOOKUP_WAIT_MS * REDLOCK__MS, node->config.connect_timeout_ns / 2);
+        redlock__min(REDLOCK__LOOKUP_WAIT_MS * REDLOCK__MS, conn->config.connect_timeout_ns / 2);
 
-    node->lookup_deadline_ns = redlock__add(node->connecting_since_ns, wait_ns);
-    set_deadline(node, next_deadline(node));
+    conn->lookup_deadline_ns = redlock__add(conn->connecting_since_ns, wait_ns);
+    set_deadline(conn, next_deadline(conn));
 }
 
-bool redlock__conn_lookup_is_overdue(const struct redlock__conn *node)
+bool redlock__conn_lookup_is_overdue(const struct redlock__conn *conn)
 {
-    return node->lookup_deadline_ns == REDLOCK__NEVER;
+    return conn->lookup_deadline_ns == REDLOCK__NEVER;
 }
 
-void redlock__conn_securing(struct redlock__conn *node)
+void redlock__conn_securing(struct redlock__conn *conn)
 {
-    node->securing = node->phase == REDLOCK__CONN_CONNECTING;
+    conn->tls_started = conn->phase == REDLOCK__CONN_CONNECTING;
 }
 
-void redlock__conn_connected(struct redlock__conn *node, int64_t now_ns)
+void redlock__conn_connected(struct redlock__conn *conn, int64_t now_ns)
 {
-    if (node->phase != REDLOCK__CONN_CONNECTING)
+    if (conn->phase != REDLOCK__CONN_CONNECTING)
         return;
-    enter(node, REDLOCK__CONN_HANDSHAKE, now_ns);
-    node->facts = (struct redlock__server_info){0};
-    if (!redlock__reader_open(&node->replies) || !send_handshake(node, now_ns))
-        fail(node, now_ns, "out of memory");
+    enter_phase(conn, REDLOCK__CONN_HANDSHAKE, now_ns);
+    conn->info = (struct redlock__server_info){0};
+    if (!redlock__reader_open(&conn->reader) || !send_handshake(conn, now_ns))
+        fail_connection(conn, now_ns, "out of memory");
 }
 
-void redlock__conn_fail(struct redlock__conn *node, const char *text, int64_t now_ns)
+void redlock__conn_fail(struct redlock__conn *conn, const char *text, int64_t now_ns)
 {
     /* The server may have sent an error that explains why it closed the connection. */
-    settle_greeting(node, now_ns);
-    if (node->phase == REDLOCK__CONN_HANDSHAKE && node->handshake_error[0] != '\0')
-        fail(node, now_ns, "%s; %s", node->handshake_error, text);
-    else if (node->phase != REDLOCK__CONN_DOWN)
-        fail(node, now_ns, "%s", text);
+    process_handshake(conn, now_ns);
+    if (conn->phase == REDLOCK__CONN_HANDSHAKE && conn->handshake_error[0] != '\0')
+        fail_connection(conn, now_ns, "%s; %s", conn->handshake_error, text);
+    else if (conn->phase != REDLOCK__CONN_DOWN)
+        fail_connection(conn, now_ns, "%s", text);
 }
 
-void redlock__conn_receive(struct redlock__conn *node, const char *data, size_t len, int64_t now_ns)
+void redlock__conn_receive(struct redlock__conn *conn, const char *data, size_t len, int64_t now_ns)
 {
-    node->received_ns = now_ns;
-    if (!redlock__reader_feed(&node->replies, data, len))
-        fail(node, now_ns, "out of memory");
+    conn->received_ns = now_ns;
+    if (!redlock__reader_feed(&conn->reader, data, len))
+        fail_connection(conn, now_ns, "out of memory");
 }

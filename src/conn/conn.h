@@ -1,19 +1,16 @@
 /*
- * One connection to one primary, as a machine without I/O: bytes in, bytes out,
- * time as an argument, results pulled.
+ * The state machine of one connection to a node. It performs no I/O and reads no clock.
  *
- *   DOWN --(retry time)--> CONNECTING --connected--> GREETING --greeted--> READY
- *     ^                        |                        |                    |
- *     +---------- redlock__conn_fail (every failure, one function) ----------+
+ *   DOWN --backoff elapsed--> CONNECTING --connected--> HANDSHAKE --last reply--> READY
+ *     ^                           |                         |                       |
+ *     +---------------------------+------- any failure -----+-----------------------+
  *
- * Requests wait in one queue, in the order written, and the order in which a primary
- * answers. A request that missed its deadline costs a vote, not the connection: it
- * keeps its place, its late answer is consumed there. Only silence (no
- * byte received, with a request pending, for longer than the silence limit), a
- * protocol error, an overfull queue or a server that is a replica closes the link.
+ * Requests are pipelined. A request that misses its deadline loses its vote but stays queued, so
+ * that its late reply is matched correctly. A READY connection closes only after an I/O or protocol
+ * error, a read timeout, a full queue or NOAUTH, or because the server is a replica.
  *
- * The driver (io.c, or a test's simulator) does what redlock__conn_take_task() says,
- * moves bytes, and reports; the engine queues requests and pulls results.
+ * The engine queues requests and pulls events. The driver (the socket layer or the simulator)
+ * performs the tasks from redlock__conn_take_task() and transfers the bytes.
  */
 #ifndef REDLOCK__CONN_H
 #define REDLOCK__CONN_H
@@ -28,34 +25,35 @@
 #include "redlock.h"
 
 enum {
-    REDLOCK__CONN_MAX_PENDING = 65536,        /* requests without an answer */
+    REDLOCK__CONN_MAX_PENDING = 65536,        /* requests that await a reply */
     REDLOCK__CONN_MAX_OUT = 64 * 1024 * 1024, /* bytes waiting to be sent */
-    REDLOCK__BACKOFF_BASE_MS = 20,            /* first pause after a failed connect */
-    REDLOCK__BACKOFF_CAP_MS = 1000,           /* longest, before a jitter of a quarter */
+    REDLOCK__BACKOFF_BASE_MS = 20,            /* backoff after the first failed connect */
+    REDLOCK__BACKOFF_CAP_MS = 1000,           /* maximum backoff, before 25% jitter */
     REDLOCK__LOOKUP_WAIT_MS = 100,            /* before a name's previous addresses are used */
     REDLOCK__REPLICA_RETRY_MS = 1000,         /* minimum lifetime of a connection to a replica */
-    REDLOCK__HURRY_MS = 100                   /* a call may ask for a connect this often */
+    REDLOCK__HURRY_MS = 100                   /* minimum interval between on-demand reconnects */
 };
 
-/* What all nodes of one client keep up to date together. */
+/* State shared by all connections of a client, so that the engine need not poll each one. */
 struct redlock__conn_summary {
-    uint32_t ready;      /* their bits, while they are READY */
-    int64_t deadline_ns; /* no later than the next of any: whoever waits for it begins it anew */
+    uint32_t ready;      /* mask of the nodes whose main connection is READY */
+    int64_t deadline_ns; /* lower bound of all deadlines; the owner resets it when it passes */
 };
 
+/* The settings of a connection. Pointers are borrowed and must outlive the connection. */
 struct redlock__conn_config {
-    char address[REDLOCK_ADDRESS_LEN]; /* for people: no user, no password */
-    const char *user;                  /* NULL: none. Strings live as long as the node */
-    const char *password;              /* NULL: no AUTH */
+    char address[REDLOCK_ADDRESS_LEN]; /* for messages; contains no credentials */
+    const char *user;                  /* NULL for the default user */
+    const char *password;              /* NULL to skip AUTH */
     const char *client_name;
-    uint32_t database; /* 0: no SELECT */
-    bool proxy;        /* see redlock__conn_supports() */
-    int64_t connect_timeout_ns;
-    int64_t silence_limit_ns;
-    uint64_t seed;                     /* for the jitter of the back-off */
-    bool plain;                        /* the greeting asks nothing about the primary */
-    struct redlock__conn_summary *all; /* NULL: it is of none */
-    uint32_t bit;                      /* its own there */
+    uint32_t database;                 /* 0 to skip SELECT */
+    bool proxy;                        /* see redlock__conn_supports() */
+    int64_t connect_timeout_ns;        /* limit for connecting, including the handshake */
+    int64_t silence_limit_ns;          /* maximum time without input while a request is pending */
+    uint64_t seed;                     /* for the backoff jitter */
+    bool plain;                        /* omit the server info queries from the handshake */
+    struct redlock__conn_summary *all; /* may be NULL */
+    uint32_t bit;                      /* bit in summary->ready, or 0 if auxiliary */
 };
 
 enum redlock__conn_phase {
@@ -65,119 +63,147 @@ enum redlock__conn_phase {
     REDLOCK__CONN_READY
 };
 
-/* What the driver has to do for this node now. */
+/* A socket operation that the driver must perform. */
 enum redlock__conn_task {
     REDLOCK__TASK_NONE,
-    REDLOCK__TASK_CONNECT, /* open a connection, then _node_connected() or _node_fail() */
-    REDLOCK__TASK_CLOSE,   /* close it in order */
-    REDLOCK__TASK_ABORT    /* reset it: a SET may be in the send queue */
+    REDLOCK__TASK_CONNECT, /* connect, then call redlock__conn_connected() or _fail() */
+    REDLOCK__TASK_CLOSE,   /* close the socket normally */
+    REDLOCK__TASK_ABORT    /* reset the socket, to discard a SET in its send buffer */
 };
 
 enum redlock__conn_result {
-    REDLOCK__RESULT_REPLY,   /* in time: see answer */
-    REDLOCK__RESULT_LATE,    /* after RESULT_TIMEOUT of the same request: see answer */
-    REDLOCK__RESULT_TIMEOUT, /* deadline missed; ANSWER will not come, LATE or DROPPED will */
-    REDLOCK__RESULT_DROPPED  /* the connection is gone, no answer will come; see answer.text */
+    REDLOCK__RESULT_REPLY,   /* the reply arrived in time */
+    REDLOCK__RESULT_LATE,    /* the reply arrived after TIMEOUT was reported */
+    REDLOCK__RESULT_TIMEOUT, /* the deadline passed; LATE or DROPPED will follow */
+    REDLOCK__RESULT_DROPPED  /* the connection failed; reply.text has the reason */
 };
 
+/* The outcome of a request. Server info is read with redlock__conn_server_info() instead. */
 struct redlock__conn_event {
     enum redlock__conn_result result;
     struct redlock__tag tag;
-    struct redlock__reply answer; /* vote OURS, FREE, FOREIGN, ERROR; SILENT; DOWN. To a command
-                                      that asks for a fact: see redlock__conn_server_info() */
+    struct redlock__reply answer; /* the vote is TIMEOUT or DOWN if there was no reply */
     bool written;                 /* DROPPED: at least one byte had been given to the driver */
     bool timed_out;               /* DROPPED: TIMEOUT was reported before */
 };
 
 struct redlock__conn;
 
-/* NULL: out of memory. Starts DOWN and due at once. */
+/* Create a connection that is DOWN and due to connect. The caller frees it with
+ * redlock__conn_free(). Return NULL if out of memory. */
 struct redlock__conn *redlock__conn_new(const struct redlock__conn_config *config);
-void redlock__conn_free(struct redlock__conn *node); /* NULL accepted; pending is forgotten */
+
+/* Free a connection, which may be NULL. Pending requests produce no events. */
+void redlock__conn_free(struct redlock__conn *conn);
 
 /* --- for the engine --- */
 
-enum redlock__conn_phase redlock__conn_phase(const struct redlock__conn *node);
-uint32_t redlock__conn_changes(const struct redlock__conn *node); /* of the phase */
-const char *redlock__conn_address(const struct redlock__conn *node);
-const char *redlock__conn_text(const struct redlock__conn *node);     /* why last down; "" */
-uint32_t redlock__conn_pending(const struct redlock__conn *node);     /* owed, greeting excluded */
-uint64_t redlock__conn_connects(const struct redlock__conn *node);    /* links that became READY */
-uint64_t redlock__conn_disconnects(const struct redlock__conn *node); /* of those, lost again */
-/* What it said about itself on this connection: complete when READY, renewed by every answer to a
- * command that asks for a fact. */
-const struct redlock__server_info *redlock__conn_server_info(const struct redlock__conn *node);
-bool redlock__conn_owes(const struct redlock__conn *node); /* any answer owed, greeting too */
+/* Return the current phase. */
+enum redlock__conn_phase redlock__conn_phase(const struct redlock__conn *conn);
+
+/* Return the number of phase changes so far, which lets a caller detect a reconnect. */
+uint32_t redlock__conn_changes(const struct redlock__conn *conn);
+
+/* Return the node's address without credentials. The connection owns the string. */
+const char *redlock__conn_address(const struct redlock__conn *conn);
+
+/* Return the reason for the last failure, or "". The connection owns the string. */
+const char *redlock__conn_text(const struct redlock__conn *conn);
+
+/* Return the number of requests that await a reply, excluding handshake commands. */
+uint32_t redlock__conn_pending(const struct redlock__conn *conn);
+
+/* Return how many times the connection has become READY. */
+uint64_t redlock__conn_connects(const struct redlock__conn *conn);
+
+/* Return how many times the connection has gone from READY to DOWN. */
+uint64_t redlock__conn_disconnects(const struct redlock__conn *conn);
+/* Return the server info. Each handshake starts it afresh, and later queries update it. The
+ * connection owns the struct. */
+const struct redlock__server_info *redlock__conn_server_info(const struct redlock__conn *conn);
+
+/* Return true if any request or handshake command awaits a reply. */
+bool redlock__conn_owes(const struct redlock__conn *conn);
 
 /* Return false if `command` must not be sent. A proxy such as twemproxy closes the connection when
  * it receives a command that blocks or has no key. */
-bool redlock__conn_supports(const struct redlock__conn *node, enum redlock__command command);
+bool redlock__conn_supports(const struct redlock__conn *conn, enum redlock__command command);
 
-/*
- * Appends a request to the output. Only in READY. False if it was not queued: out
- * of memory, or a limit was passed (then the link fails, with that text).
- */
-bool redlock__conn_request(struct redlock__conn *node, const struct redlock__tag *tag,
+/* Queue a copy of `bytes`. The request's events will carry `tag`. Return false if the connection
+ * is not READY, memory runs out, or a queue limit is exceeded. Exceeding a limit also fails the
+ * connection. */
+bool redlock__conn_request(struct redlock__conn *conn, const struct redlock__tag *tag,
                            const struct redlock__bytes *bytes, int64_t deadline_ns, int64_t now_ns);
 
 /*
- * The next result. DROPPED results of a failed link come first, in queue order,
- * then TIMEOUT of all that were due at the last _handle_deadline(), then answers read. False:
- * none.
- * A protocol error fails the link from here. Replies are parsed here and nowhere else,
- * the greeting's too: call it after each receive, and before a failure is reported
- * behind bytes received, or answers in them come out as DROPPED.
+ * Fill `event` with the next event, or return false if there is none. Dropped requests come
+ * first, then requests that were overdue at the last redlock__conn_handle_deadline(), then
+ * replies.
+ *
+ * This function parses the input, so it also advances the handshake and fails the connection on
+ * a protocol error. Pull all events before calling redlock__conn_fail(), or requests with a
+ * buffered reply are reported as dropped.
  */
-bool redlock__conn_pull(struct redlock__conn *node, int64_t now_ns,
+bool redlock__conn_pull(struct redlock__conn *conn, int64_t now_ns,
                         struct redlock__conn_event *event);
 
-/* Somebody wants the node: a DOWN node whose last connect began more than
- * REDLOCK__HURRY_MS ago becomes due now. */
-void redlock__conn_hurry(struct redlock__conn *node, int64_t now_ns);
+/* Skip the remaining backoff of a DOWN connection, unless its last attempt began within
+ * REDLOCK__HURRY_MS. */
+void redlock__conn_hurry(struct redlock__conn *conn, int64_t now_ns);
 
 /* Return true if the node is DOWN and its backoff has elapsed. */
-bool redlock__conn_retry_due(const struct redlock__conn *node, int64_t now_ns);
+bool redlock__conn_retry_due(const struct redlock__conn *conn, int64_t now_ns);
 
 /* Use these credentials from the next handshake on. The strings are borrowed. A handshake that is
  * in progress is abandoned. */
-void redlock__conn_set_credentials(struct redlock__conn *node, const char *user,
+void redlock__conn_set_credentials(struct redlock__conn *conn, const char *user,
                                    const char *password, int64_t now_ns);
 
-/* Nobody wants it any more: closes the connection in order, and connects no more. */
-void redlock__conn_rest(struct redlock__conn *node, int64_t now_ns);
+/* Close the connection, drop its pending requests and stop reconnecting. */
+void redlock__conn_rest(struct redlock__conn *conn, int64_t now_ns);
 
-/* Earliest of: retry time, connect deadline, request deadline, silence; or earlier: what a request
- * was waited for until, that has been answered since. */
-int64_t redlock__conn_next_deadline(const struct redlock__conn *node);
-void redlock__conn_handle_deadline(struct redlock__conn *node, int64_t now_ns);
+/* Return when to call redlock__conn_handle_deadline(). The time may be early, because a reply
+ * does not cancel its request's deadline. */
+int64_t redlock__conn_next_deadline(const struct redlock__conn *conn);
+
+/* Make overdue requests available as TIMEOUT events. Fail the connection after a connect timeout
+ * or a read timeout, or when it is time to leave a replica. */
+void redlock__conn_handle_deadline(struct redlock__conn *conn, int64_t now_ns);
 
 /* --- for the driver --- */
 
-/* Reading it takes it: CLOSE and ABORT are told once, CONNECT once per connect. CLOSE
- * or ABORT comes before the CONNECT that follows it. */
-enum redlock__conn_task redlock__conn_take_task(struct redlock__conn *node, int64_t now_ns);
-bool redlock__conn_has_task(const struct redlock__conn *node, int64_t now_ns);
+/* Return the driver's next task, or NONE. Each task is returned once, and a close precedes the
+ * next CONNECT. Taking CONNECT moves the connection to CONNECTING. */
+enum redlock__conn_task redlock__conn_take_task(struct redlock__conn *conn, int64_t now_ns);
+
+/* Return true if redlock__conn_take_task() would return a task. */
+bool redlock__conn_has_task(const struct redlock__conn *conn, int64_t now_ns);
 
 /* Time the name lookup of a CONNECTING node. The lookup is overdue after REDLOCK__LOOKUP_WAIT_MS,
  * or after half the connect timeout if that is shorter. */
-void redlock__conn_start_lookup_timer(struct redlock__conn *node);
-bool redlock__conn_lookup_is_overdue(const struct redlock__conn *node);
+void redlock__conn_start_lookup_timer(struct redlock__conn *conn);
 
-/* While CONNECTING: the peer took the connection, and TLS's handshake has begun. */
-void redlock__conn_securing(struct redlock__conn *node);
-void redlock__conn_connected(struct redlock__conn *node, int64_t now_ns);
+/* Return true if the lookup timer has expired or was not started. */
+bool redlock__conn_lookup_is_overdue(const struct redlock__conn *conn);
 
-/* Failure of whatever was going on: name, connect, send, recv, end of file; nothing when
- * DOWN. After READY the first new connect is due at once, then the pauses grow; a link
- * that was READY for less than BACKOFF_CAP_MS does not start them anew. */
-void redlock__conn_fail(struct redlock__conn *node, const char *text, int64_t now_ns);
+/* Record that the TLS handshake has begun, so that a connect timeout can name that step. */
+void redlock__conn_securing(struct redlock__conn *conn);
+
+/* Report that the socket is open, and queue the handshake. Do nothing unless CONNECTING. */
+void redlock__conn_connected(struct redlock__conn *conn, int64_t now_ns);
+
+/* Report a lookup or socket failure with the reason `text`. Drop the pending requests, move to
+ * DOWN and schedule a reconnect with exponential backoff. Do nothing if already DOWN. */
+void redlock__conn_fail(struct redlock__conn *conn, const char *text, int64_t now_ns);
 
 /* Return the unsent bytes; *len may be 0. Report progress with redlock__conn_sent(). */
-const char *redlock__conn_output(const struct redlock__conn *node, size_t *len);
-void redlock__conn_sent(struct redlock__conn *node, size_t len);
+const char *redlock__conn_output(const struct redlock__conn *conn, size_t *len);
+
+/* Remove the first `len` bytes from the output, after the driver has sent them. */
+void redlock__conn_sent(struct redlock__conn *conn, size_t len);
 
 /* Buffer received bytes. redlock__conn_pull() parses them. */
-void redlock__conn_receive(struct redlock__conn *node, const char *data, size_t len,
+void redlock__conn_receive(struct redlock__conn *conn, const char *data, size_t len,
                            int64_t now_ns);
 
 #endif

@@ -1,9 +1,10 @@
 /*
- * See side.h. A node goes when its link was left, the driver has closed it, and all it had to tell
- * was pulled; so a number never means two connections at once.
+ * Manages a client's main and auxiliary connections. An auxiliary slot is reused only after the
+ * driver has closed its socket, so a slot never refers to two connections at once.
  */
 #include "conn/conn_set.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "util/arith.h"
@@ -12,6 +13,7 @@ bool redlock__conn_set_init(struct redlock__conn_set *conns,
                             const struct redlock__conn_config *configs, uint32_t count,
                             int64_t node_timeout_ms)
 {
+    assert(count <= REDLOCK_MAX_NODES);
     conns->n = conns->links = count;
     conns->node_timeout_ms = node_timeout_ms;
     conns->stirred = REDLOCK__ALL_DIRTY;
@@ -41,22 +43,22 @@ void redlock__conn_set_destroy(struct redlock__conn_set *conns)
     free(conns->configs);
 }
 
-/* Frees a node that was left and that nothing is to be done for. */
-static void tidy(struct redlock__aux_conn *side, int64_t now_ns)
+/* Discard the events of a closing auxiliary connection, and free it once the driver has taken
+ * its close task. Do nothing for any other connection. */
+static void reap_if_closed(struct redlock__aux_conn *aux, int64_t now_ns)
 {
     struct redlock__conn_event event;
 
-    if (side->node == NULL || !side->left)
+    if (aux->node == NULL || !aux->left)
         return;
-    while (redlock__conn_pull(side->node, now_ns, &event))
+    while (redlock__conn_pull(aux->node, now_ns, &event))
         continue;
-    if (redlock__conn_has_task(side->node, now_ns))
+    if (redlock__conn_has_task(aux->node, now_ns))
         return;
-    redlock__conn_free(side->node);
-    side->node = NULL;
+    redlock__conn_free(aux->node);
+    aux->node = NULL;
 }
 
-/* Primaries whose nodes are READY. */
 uint32_t redlock__conn_set_ready(const struct redlock__conn_set *conns)
 {
     return conns->all.ready;
@@ -69,31 +71,31 @@ void redlock__conn_set_reconnect_now(struct redlock__conn_set *conns, int64_t no
     conns->stirred |= REDLOCK__ALL_DIRTY;
 }
 
-/* Where it fails, the link may have, which is news. */
 bool redlock__conn_set_request(struct redlock__conn_set *conns, uint32_t i,
                                const struct redlock__tag *tag, const struct redlock__bytes *bytes,
                                int64_t deadline_ns, int64_t now_ns)
 {
-    bool sent = redlock__conn_request(conns->nodes[i], tag, bytes, deadline_ns, now_ns);
+    bool queued = redlock__conn_request(conns->nodes[i], tag, bytes, deadline_ns, now_ns);
 
-    conns->stirred |= (uint32_t)sent << i;
-    conns->owed += sent;
-    conns->requests += sent;
-    if (!sent)
+    conns->stirred |= (uint32_t)queued << i;
+    conns->owed += queued;
+    conns->requests += queued;
+    if (!queued)
         conns->news |= UINT32_C(1) << i;
-    return sent;
+    return queued;
 }
 
-const char *redlock__conn_set_down_reason(const struct redlock__conn *node)
+const char *redlock__conn_set_down_reason(const struct redlock__conn *conn)
 {
-    const char *text = redlock__conn_text(node);
+    const char *text = redlock__conn_text(conn);
 
     if (text[0] != '\0')
         return text;
-    return redlock__conn_phase(node) == REDLOCK__CONN_HANDSHAKE ? "connected, but no answer yet"
+    return redlock__conn_phase(conn) == REDLOCK__CONN_HANDSHAKE ? "connected, but no answer yet"
                                                                 : "no connection yet";
 }
 
+/* Return the configured per-node timeout, or by default TTL / 20 clamped to 20..500 ms. */
 static int64_t node_timeout_ms(const struct redlock__conn_set *conns, int64_t ttl_ms)
 {
     if (conns->node_timeout_ms > 0)
@@ -107,7 +109,6 @@ int64_t redlock__conn_set_node_deadline(const struct redlock__conn_set *conns, i
     return redlock__add(now_ns, redlock__ms_to_ns(node_timeout_ms(conns, ttl_ms)));
 }
 
-/* The node of a link may have something to tell. */
 void redlock__conn_set_mark_readable(struct redlock__conn_set *conns, uint32_t i)
 {
     if (i < conns->n)
@@ -119,29 +120,29 @@ bool redlock__conn_set_has_aux(const struct redlock__conn_set *conns)
     return conns->links > conns->n;
 }
 
-/* True if any was due. */
 bool redlock__conn_set_handle_deadline(struct redlock__conn_set *conns, int64_t now_ns)
 {
     bool due = false;
 
     conns->all.deadline_ns = REDLOCK__NEVER;
     for (uint32_t i = 0; i < conns->links; i++) {
-        struct redlock__conn *node = conns->nodes[i];
+        struct redlock__conn *conn = conns->nodes[i];
 
-        if (node == NULL)
+        if (conn == NULL)
             continue;
-        if (now_ns >= redlock__conn_next_deadline(node)) {
-            redlock__conn_handle_deadline(node, now_ns);
+        if (now_ns >= redlock__conn_next_deadline(conn)) {
+            redlock__conn_handle_deadline(conn, now_ns);
             redlock__conn_set_mark_readable(conns, i);
             conns->stirred |= REDLOCK__ALL_DIRTY;
             due = true;
         }
         conns->all.deadline_ns =
-            redlock__min(conns->all.deadline_ns, redlock__conn_next_deadline(node));
+            redlock__min(conns->all.deadline_ns, redlock__conn_next_deadline(conn));
     }
     return due;
 }
 
+/* Mark node `i` as slow after a timeout, and clear the mark after a timely reply. */
 static void track_slow_node(struct redlock__conn_set *conns, uint32_t i,
                             enum redlock__conn_result result)
 {
@@ -158,6 +159,7 @@ bool redlock__conn_set_pull(struct redlock__conn_set *conns, uint32_t i, int64_t
 {
     if (!redlock__conn_pull(conns->nodes[i], now_ns, event))
         return false;
+    assert(conns->owed > 0);
     conns->owed -= event->result != REDLOCK__RESULT_TIMEOUT;
     conns->late_replies += event->result == REDLOCK__RESULT_LATE;
     track_slow_node(conns, i, event->result);
@@ -181,56 +183,55 @@ void redlock__conn_set_set_credentials(struct redlock__conn_set *conns, uint32_t
 void redlock__conn_set_reap_aux(struct redlock__conn_set *conns, int64_t now_ns)
 {
     for (uint32_t i = conns->n; i < conns->links; i++) {
-        tidy(&conns->sides[i - conns->n], now_ns);
+        reap_if_closed(&conns->sides[i - conns->n], now_ns);
         conns->nodes[i] = conns->sides[i - conns->n].node;
     }
     while (conns->links > conns->n && conns->nodes[conns->links - 1] == NULL)
         conns->links--;
 }
 
-struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *conns,
-                                                     uint32_t primary, bool votes,
-                                                     int64_t more_silence_ns)
+struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *conns, uint32_t node,
+                                                     bool votes, int64_t extra_timeout_ns)
 {
     for (uint32_t i = 0; i < REDLOCK__MAX_AUX_CONNS; i++) {
-        struct redlock__aux_conn *side = &conns->sides[i];
-        struct redlock__conn_config config = conns->configs[primary];
+        struct redlock__aux_conn *aux = &conns->sides[i];
+        struct redlock__conn_config config = conns->configs[node];
 
-        if (side->node != NULL)
+        if (aux->node != NULL)
             continue;
-        config.plain = !votes; /* who votes says who it is */
+        config.plain = !votes; /* a vote requires the server's identity */
         config.all = &conns->all;
-        config.bit = 0; /* it is no primary's */
-        config.silence_limit_ns = redlock__add(config.silence_limit_ns, more_silence_ns);
+        config.bit = 0; /* the ready mask covers only main connections */
+        config.silence_limit_ns = redlock__add(config.silence_limit_ns, extra_timeout_ns);
         config.seed += ++conns->sides_taken * UINT64_C(0xd1342543de82ef95);
-        *side = (struct redlock__aux_conn){.node = redlock__conn_new(&config), .primary = primary};
-        if (side->node == NULL)
+        *aux = (struct redlock__aux_conn){.node = redlock__conn_new(&config), .primary = node};
+        if (aux->node == NULL)
             return NULL;
         conns->stirred |= REDLOCK__ALL_DIRTY;
-        conns->nodes[conns->n + i] = side->node;
+        conns->nodes[conns->n + i] = aux->node;
         if (conns->links <= conns->n + i)
             conns->links = conns->n + i + 1;
-        return side;
+        return aux;
     }
     return NULL;
 }
 
-void redlock__conn_set_close_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *side,
+void redlock__conn_set_close_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
                                  int64_t now_ns)
 {
-    side->left = true;
-    redlock__conn_rest(side->node, now_ns);
+    aux->left = true;
+    redlock__conn_rest(aux->node, now_ns);
     conns->stirred |= REDLOCK__ALL_DIRTY;
 }
 
-bool redlock__conn_set_request_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *side,
+bool redlock__conn_set_request_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
                                    const struct redlock__tag *tag,
                                    const struct redlock__bytes *bytes, int64_t deadline_ns,
                                    int64_t now_ns)
 {
-    bool sent = redlock__conn_request(side->node, tag, bytes, deadline_ns, now_ns);
+    bool queued = redlock__conn_request(aux->node, tag, bytes, deadline_ns, now_ns);
 
     conns->stirred |= REDLOCK__ALL_DIRTY;
-    conns->requests += sent;
-    return sent;
+    conns->requests += queued;
+    return queued;
 }

@@ -1,12 +1,10 @@
 /*
- * Side links: further connections of a client to one of its primaries, for commands that block
- * their connection and would keep everybody behind them waiting.
+ * All connections of one client.
  *
- * A side link is a node of its own, bound to a primary's endpoint: the same greeting, but for what
- * is asked about the primary where nothing it says is a vote, the same deadlines and pauses. Its
- * owner takes one, uses its node, and leaves it; a connection left is closed, and whatever was on
- * its way is nobody's any more. The driver treats it as any link: those of the primaries are
- * numbered 0 to n - 1, side links from n on.
+ * Each node has one main connection, which all locks share. Blocking commands (BLPOP and WAIT)
+ * would delay the requests behind them, so they use auxiliary connections that are opened on
+ * demand. The driver addresses both kinds by slot. The slot of a main connection is its node index,
+ * and the auxiliary connections follow.
  */
 #ifndef REDLOCK__CONN_SET_H
 #define REDLOCK__CONN_SET_H
@@ -17,92 +15,107 @@
 #include "conn/conn.h"
 
 enum {
-    REDLOCK__MAX_AUX_CONNS = 24 /* of one client, those that are just being closed included */
+    REDLOCK__MAX_AUX_CONNS = 24 /* per client, including connections that are closing */
 };
 
 struct redlock__aux_conn {
-    struct redlock__conn *node; /* NULL: not in use */
-    uint32_t primary;
+    struct redlock__conn *node;     /* NULL if the slot is free */
+    uint32_t primary;               /* index of the node */
     enum redlock__conn_phase phase; /* as last seen by the owner */
-    bool left;                      /* nobody's; closed as soon as the driver comes to it */
+    bool left;                      /* released by its owner, but not yet freed */
 };
 
-/* Links: those of the primaries come first, then side links (side.h). How many there can be, and
- * are now. */
 enum {
     REDLOCK__MAX_CONNS = REDLOCK_MAX_NODES + REDLOCK__MAX_AUX_CONNS
 };
 
+/* A flag in the dirty mask: the driver must check every connection. */
 #define REDLOCK__ALL_DIRTY (UINT32_C(1) << REDLOCK_MAX_NODES)
 
 struct redlock__conn_set {
     uint32_t n;
-    uint32_t every; /* mask: all primaries */
-    int64_t node_timeout_ms;
-    int64_t connect_timeout_ns;
-    uint32_t news;    /* primaries whose nodes may have something to tell */
-    uint32_t owed;    /* requests to them whose last result wasn't pulled yet */
-    uint32_t stirred; /* see redlock__engine_stirred() */
-    uint32_t behind;  /* see redlock__engine_slow_nodes() */
-    struct redlock__conn *nodes[REDLOCK__MAX_CONNS]; /* n main connections, then auxiliary ones */
-    uint32_t links;                                  /* slots of `nodes` in use */
+    uint32_t every;             /* mask with one bit per node */
+    int64_t node_timeout_ms;    /* 0 to derive the timeout from the TTL */
+    int64_t connect_timeout_ns; /* longest connect timeout of any node */
+    uint32_t news;              /* mask of the nodes that may have events to pull */
+    uint32_t owed;    /* requests on main connections whose final event has not been pulled */
+    uint32_t stirred; /* mask of the nodes with new output, and REDLOCK__ALL_DIRTY */
+    uint32_t behind;  /* mask of the nodes with no timely reply since their last timeout */
+    struct redlock__conn *nodes[REDLOCK__MAX_CONNS]; /* main connections, then auxiliary or NULL */
+    uint32_t links;                                  /* highest slot in use + 1 */
     struct redlock__conn_summary all;
-    struct redlock__conn_config *configs; /* n: of the nodes, for side links */
+    struct redlock__conn_config *configs; /* one per node, copied by auxiliary connections */
     struct redlock__aux_conn sides[REDLOCK__MAX_AUX_CONNS];
-    uint64_t sides_taken;
-    uint64_t requests;
-    uint64_t late_replies;
+    uint64_t sides_taken;  /* total so far; varies the jitter seed */
+    uint64_t requests;     /* total queued on all connections */
+    uint64_t late_replies; /* total received on main connections */
 };
 
+/* Create one main connection per config in a zeroed set. Return false if out of memory. The
+ * caller must destroy the set in either case. */
 bool redlock__conn_set_init(struct redlock__conn_set *conns,
                             const struct redlock__conn_config *configs, uint32_t count,
                             int64_t node_timeout_ms);
 
+/* Free all connections of the set. The driver is responsible for their sockets. */
 void redlock__conn_set_destroy(struct redlock__conn_set *conns);
 
-/* Primaries whose nodes are READY. */
+/* Return the mask of the nodes whose main connection is READY. */
 uint32_t redlock__conn_set_ready(const struct redlock__conn_set *conns);
 
-/* redlock__conn_hurry() for all. */
+/* Skip the backoff of every main connection that is DOWN and has not tried to connect recently. */
 void redlock__conn_set_reconnect_now(struct redlock__conn_set *conns, int64_t now_ns);
 
-/* redlock__conn_request() to a primary. */
+/* Queue a copy of `bytes` on the main connection of node `i`, and mark the node dirty. On
+ * failure, return false and mark the node readable, because its requests may have been dropped. */
 bool redlock__conn_set_request(struct redlock__conn_set *conns, uint32_t i,
                                const struct redlock__tag *tag, const struct redlock__bytes *bytes,
                                int64_t deadline_ns, int64_t now_ns);
 
-/* Why nothing can be sent to a node that is not ready. */
-const char *redlock__conn_set_down_reason(const struct redlock__conn *node);
+/* Return a borrowed, non-empty text that explains why a connection is not READY. */
+const char *redlock__conn_set_down_reason(const struct redlock__conn *conn);
 
+/* Return the reply deadline for a request that is sent at `now_ns` for a lock with this TTL. */
 int64_t redlock__conn_set_node_deadline(const struct redlock__conn_set *conns, int64_t ttl_ms,
                                         int64_t now_ns);
 
+/* Record that slot `i` may have events to pull. Auxiliary slots are ignored, because their
+ * owners poll them. */
 void redlock__conn_set_mark_readable(struct redlock__conn_set *conns, uint32_t i);
 
+/* Return true if any auxiliary connection is open or closing. */
 bool redlock__conn_set_has_aux(const struct redlock__conn_set *conns);
 
+/* Handle the timeouts of every connection that is due, and recompute the shared deadline. Return
+ * true if any connection was due. */
 bool redlock__conn_set_handle_deadline(struct redlock__conn_set *conns, int64_t now_ns);
 
+/* Fill `event` with the next event of node `i`'s main connection, and update the counters and
+ * the slow-node mask. Return false if there is no event. */
 bool redlock__conn_set_pull(struct redlock__conn_set *conns, uint32_t i, int64_t now_ns,
                             struct redlock__conn_event *event);
 
+/* Use these borrowed credentials for all future handshakes with node `i`, and skip its backoff.
+ * Connections that are READY stay open. */
 void redlock__conn_set_set_credentials(struct redlock__conn_set *conns, uint32_t i,
                                        const char *user, const char *password, int64_t now_ns);
 
-/* Forgets what links that were left still had to tell. */
+/* Discard the events of closing auxiliary connections, and free each one that the driver has
+ * closed. */
 void redlock__conn_set_reap_aux(struct redlock__conn_set *conns, int64_t now_ns);
 
-/* Begins to connect. more_silence_ns: how much longer than others it may be silent. NULL: all are
- * in use, or out of memory. */
-struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *conns,
-                                                     uint32_t primary, bool votes,
-                                                     int64_t more_silence_ns);
+/* Start an auxiliary connection to `node`. If `votes` is true, its handshake reads the server
+ * info. `extra_timeout_ns` lengthens the read timeout, to allow for blocking. Release the result
+ * with redlock__conn_set_close_aux(). Return NULL if no slot or memory is available. */
+struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *conns, uint32_t node,
+                                                     bool votes, int64_t extra_timeout_ns);
 
-void redlock__conn_set_close_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *side,
+/* Close an auxiliary connection and abandon its requests. The caller must not use `aux` again. */
+void redlock__conn_set_close_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
                                  int64_t now_ns);
 
-/* redlock__conn_request() to it. */
-bool redlock__conn_set_request_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *side,
+/* Queue a copy of `bytes` on an auxiliary connection. Return false if it could not be queued. */
+bool redlock__conn_set_request_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
                                    const struct redlock__tag *tag,
                                    const struct redlock__bytes *bytes, int64_t deadline_ns,
                                    int64_t now_ns);

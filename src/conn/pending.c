@@ -1,5 +1,5 @@
 /*
- * See ring.h.
+ * The ring buffer of pending requests, and the scan that finds overdue ones.
  */
 #include "conn/pending.h"
 
@@ -7,85 +7,87 @@
 
 #include "util/arith.h"
 
-#define FIRST_SIZE 16u /* a power of two, as all sizes */
+#define INITIAL_CAPACITY 16u /* must be a power of two */
 
-void redlock__pending_init(struct redlock__pending_queue *ring)
+void redlock__pending_init(struct redlock__pending_queue *queue)
 {
-    *ring = (struct redlock__pending_queue){.min_deadline_ns = REDLOCK__NEVER};
+    *queue = (struct redlock__pending_queue){.min_deadline_ns = REDLOCK__NEVER};
 }
 
-void redlock__pending_destroy(struct redlock__pending_queue *ring)
+void redlock__pending_destroy(struct redlock__pending_queue *queue)
 {
-    free(ring->entries);
-    redlock__pending_init(ring);
+    free(queue->entries);
+    redlock__pending_init(queue);
 }
 
-bool redlock__pending_grow(struct redlock__pending_queue *ring)
+bool redlock__pending_grow(struct redlock__pending_queue *queue)
 {
-    uint32_t size = ring->size == 0 ? FIRST_SIZE : ring->size * 2;
-    struct redlock__pending *entries = calloc(size, sizeof(*entries));
+    uint32_t capacity = queue->size == 0 ? INITIAL_CAPACITY : queue->size * 2;
+    struct redlock__pending *entries = calloc(capacity, sizeof(*entries));
     if (entries == NULL)
         return false;
-    for (uint32_t i = 0; i < ring->count; i++)
-        entries[(ring->head + i) & (size - 1)] = *redlock__pending_at(ring, i);
-    free(ring->entries);
-    ring->entries = entries;
-    ring->size = size;
+    for (uint32_t i = 0; i < queue->count; i++)
+        entries[(queue->head + i) & (capacity - 1)] = *redlock__pending_at(queue, i);
+    free(queue->entries);
+    queue->entries = entries;
+    queue->size = capacity;
     return true;
 }
 
-void redlock__pending_disarm(struct redlock__pending_queue *ring)
+void redlock__pending_disarm(struct redlock__pending_queue *queue)
 {
-    ring->min_deadline_ns = REDLOCK__NEVER;
-    ring->sweeping = false;
+    queue->min_deadline_ns = REDLOCK__NEVER;
+    queue->sweeping = false;
 }
 
-static void begin_sweep(struct redlock__pending_queue *ring)
+/* Start a scan for overdue requests, skipping the leading entries that have already timed out. */
+static void begin_scan(struct redlock__pending_queue *queue)
 {
-    if (ring->late < ring->head) /* they were answered since */
-        ring->late = ring->head;
-    ring->sweep = ring->late;
-    ring->sweep_min_ns = REDLOCK__NEVER;
-    ring->sweeping = true;
+    if (queue->late < queue->head) /* the timed-out entries have been removed */
+        queue->late = queue->head;
+    queue->sweep = queue->late;
+    queue->sweep_min_ns = REDLOCK__NEVER;
+    queue->sweeping = true;
 }
 
-/* The next entry that is due, marked; NULL: there is none behind. */
-static struct redlock__pending *sweep_on(struct redlock__pending_queue *ring, int64_t now_ns)
+/* Advance the scan to the next overdue request, mark it as timed out and return it. Track the
+ * earliest deadline of the other requests. Return NULL when the scan is complete. */
+static struct redlock__pending *continue_scan(struct redlock__pending_queue *queue, int64_t now_ns)
 {
-    while (ring->sweep < ring->head + ring->count) {
-        struct redlock__pending *e =
-            redlock__pending_at(ring, (uint32_t)(ring->sweep - ring->head));
-        bool due = !e->timed_out && e->deadline_ns <= now_ns;
+    while (queue->sweep < queue->head + queue->count) {
+        struct redlock__pending *request =
+            redlock__pending_at(queue, (uint32_t)(queue->sweep - queue->head));
+        bool due = !request->timed_out && request->deadline_ns <= now_ns;
 
-        e->timed_out |= due;
-        if (e->timed_out && ring->sweep == ring->late)
-            ring->late++;
-        ring->sweep++;
+        request->timed_out |= due;
+        if (request->timed_out && queue->sweep == queue->late)
+            queue->late++;
+        queue->sweep++;
         if (due)
-            return e;
-        if (e->timed_out)
+            return request;
+        if (request->timed_out)
             continue;
-        ring->sweep_min_ns = redlock__min(ring->sweep_min_ns, e->deadline_ns);
-        if (ring->sweep > ring->ordered) /* this one is */
+        queue->sweep_min_ns = redlock__min(queue->sweep_min_ns, request->deadline_ns);
+        if (queue->sweep > queue->ordered) /* no later entry has an earlier deadline */
             break;
     }
     return NULL;
 }
 
-struct redlock__pending *redlock__pending_overdue(struct redlock__pending_queue *ring,
+struct redlock__pending *redlock__pending_overdue(struct redlock__pending_queue *queue,
                                                   int64_t now_ns)
 {
-    /* Once more if time went on during a sweep. */
-    while (ring->min_deadline_ns <= now_ns) {
-        struct redlock__pending *e;
+    /* A second scan is needed if the time advanced during the first. */
+    while (queue->min_deadline_ns <= now_ns) {
+        struct redlock__pending *request;
 
-        if (!ring->sweeping || ring->sweep < ring->head)
-            begin_sweep(ring);
-        e = sweep_on(ring, now_ns);
-        if (e != NULL)
-            return e;
-        ring->min_deadline_ns = ring->sweep_min_ns;
-        ring->sweeping = false;
+        if (!queue->sweeping || queue->sweep < queue->head)
+            begin_scan(queue);
+        request = continue_scan(queue, now_ns);
+        if (request != NULL)
+            return request;
+        queue->min_deadline_ns = queue->sweep_min_ns;
+        queue->sweeping = false;
     }
     return NULL;
 }

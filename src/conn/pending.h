@@ -1,98 +1,107 @@
 /*
- * The requests of one connection that wait for an answer, in the order written. Pure.
+ * The FIFO queue of a connection's requests that await a reply.
  *
- * Deadlines. The earliest deadline is cached and only ever too early (its request may have been
- * answered since). Once it is due, a sweep over the ring finds what is late, one entry a call, and
- * the next earliest on its way. A late entry stays where it is, so that its answer is consumed
- * there and never taken for the next one's. Where requests have as much time as those in front of
- * them, or more, as most have, a sweep looks only at those that are late: of a primary that
- * answers late there are thousands.
+ * The queue caches a lower bound of the earliest deadline. When that time passes, a scan finds the
+ * overdue requests and the new bound. An overdue request stays queued, so that its reply is not
+ * mistaken for the next request's. A slow node can have thousands of entries, so the scan skips the
+ * timed-out prefix and stops early where the deadlines are sorted.
  */
 #ifndef REDLOCK__PENDING_H
 #define REDLOCK__PENDING_H
 
+#include <assert.h>
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/command.h"
 #include "util/arith.h"
 
-/* Carried by a request, given back with each of its results. */
+/* The caller's identification of a request, returned with each of its events. */
 struct redlock__tag {
-    void *owner;
+    void *owner; /* the object that sent the request */
     enum redlock__command command;
-    uint32_t round;
-    int64_t ttl_ms; /* of an extend: what it asks for */
+    uint32_t round; /* lets the owner recognize a reply to an earlier round */
+    int64_t ttl_ms; /* the requested TTL, for an extension */
 };
 
 struct redlock__pending {
     struct redlock__tag tag;
     int64_t queued_ns;
-    int64_t deadline_ns; /* NEVER: greeting */
+    int64_t deadline_ns; /* REDLOCK__NEVER for a handshake command */
     uint64_t begin;      /* offset in the output of its connection */
-    bool timed_out;
-    bool written; /* of a dropped entry */
+    bool timed_out;      /* the timeout has been reported */
+    bool written;        /* at least one byte was sent; set when the request is dropped */
 };
 
+/* Positions in the queue are sequence numbers, which increase with each push. */
 struct redlock__pending_queue {
-    struct redlock__pending *entries; /* size of them, a power of two */
+    struct redlock__pending *entries; /* ring buffer whose capacity is a power of two */
     uint32_t size, count;
-    uint64_t head;           /* the oldest one's number; all are numbered as they come */
-    int64_t min_deadline_ns; /* of those not timed out, or earlier */
-    int64_t newest_ns;       /* deadline of the newest */
-    uint64_t ordered;        /* from here on none is due before the one in front of it */
-    uint64_t late;           /* in front of this all are timed out */
+    uint64_t head;           /* position of the oldest entry */
+    int64_t min_deadline_ns; /* lower bound for the entries that have not timed out */
+    int64_t newest_ns;       /* deadline of the last entry pushed */
+    uint64_t ordered;        /* deadlines do not decrease from this position on */
+    uint64_t late;           /* all entries before this position have timed out */
     bool sweeping;
-    uint64_t sweep;       /* next entry to look at */
-    int64_t sweep_min_ns; /* earliest deadline among those looked at */
+    uint64_t sweep;       /* position at which the scan continues */
+    int64_t sweep_min_ns; /* earliest remaining deadline that the scan has found */
 };
 
-void redlock__pending_init(struct redlock__pending_queue *ring);
-void redlock__pending_destroy(struct redlock__pending_queue *ring);
+/* Initialize an empty queue without allocating. */
+void redlock__pending_init(struct redlock__pending_queue *queue);
 
-/* i < count, 0: the oldest */
+/* Free the queue's memory and leave it empty. */
+void redlock__pending_destroy(struct redlock__pending_queue *queue);
+
+/* Return the entry at index `i`, where 0 is the oldest. Growing the queue invalidates the
+ * pointer. */
 static inline struct redlock__pending *
-redlock__pending_at(const struct redlock__pending_queue *ring, uint32_t i)
+redlock__pending_at(const struct redlock__pending_queue *queue, uint32_t i)
 {
-    return &ring->entries[(ring->head + i) & (ring->size - 1)];
+    return &queue->entries[(queue->head + i) & (queue->size - 1)];
 }
 
-/* Makes room for one more; false: out of memory. */
-bool redlock__pending_grow(struct redlock__pending_queue *ring);
-static inline bool redlock__pending_reserve(struct redlock__pending_queue *ring)
+/* Double the capacity, or allocate the first entries. Return false if out of memory. */
+bool redlock__pending_grow(struct redlock__pending_queue *queue);
+
+/* Make room for one more entry. Return false if out of memory. */
+static inline bool redlock__pending_reserve(struct redlock__pending_queue *queue)
 {
-    return ring->count < ring->size || redlock__pending_grow(ring);
+    return queue->count < queue->size || redlock__pending_grow(queue);
 }
 
-/* The new last one, with that deadline; the rest of it is the caller's to fill in. */
-static inline struct redlock__pending *redlock__pending_push(struct redlock__pending_queue *ring,
+/* Append an entry with this deadline and return it. Room must have been reserved. The caller
+ * sets the tag, queued_ns and offset. */
+static inline struct redlock__pending *redlock__pending_push(struct redlock__pending_queue *queue,
                                                              int64_t deadline_ns)
 {
-    struct redlock__pending *pending = redlock__pending_at(ring, ring->count);
+    struct redlock__pending *pending = redlock__pending_at(queue, queue->count);
 
-    if (deadline_ns < ring->newest_ns)
-        ring->ordered = ring->head + ring->count;
-    ring->newest_ns = deadline_ns;
-    ring->count++;
+    assert(queue->count < queue->size);
+    if (deadline_ns < queue->newest_ns)
+        queue->ordered = queue->head + queue->count;
+    queue->newest_ns = deadline_ns;
+    queue->count++;
     pending->deadline_ns = deadline_ns;
     pending->timed_out = pending->written = false;
-    ring->min_deadline_ns = redlock__min(ring->min_deadline_ns, deadline_ns);
+    queue->min_deadline_ns = redlock__min(queue->min_deadline_ns, deadline_ns);
     return pending;
 }
 
-/* Drops the oldest; what it pointed to stays readable until the next push. */
-static inline void redlock__pending_pop(struct redlock__pending_queue *ring)
+/* Remove the oldest entry. It stays readable until the next reserve or push. */
+static inline void redlock__pending_pop(struct redlock__pending_queue *queue)
 {
-    ring->head++;
-    ring->count--;
+    assert(queue->count > 0);
+    queue->head++;
+    queue->count--;
 }
 
-/* No entry is due any more: their connection is gone. */
-void redlock__pending_disarm(struct redlock__pending_queue *ring);
+/* Clear the cached deadline and stop any scan, after the connection has failed. */
+void redlock__pending_disarm(struct redlock__pending_queue *queue);
 
-/* The next entry that was due at now_ns and isn't marked timed_out; it is marked now. NULL: none.
- */
-struct redlock__pending *redlock__pending_overdue(struct redlock__pending_queue *ring,
+/* Return the next request that is due at `now_ns` and mark it as timed out, or return NULL if
+ * there is none. Each request is returned once and stays queued. */
+struct redlock__pending *redlock__pending_overdue(struct redlock__pending_queue *queue,
                                                   int64_t now_ns);
 
 #endif

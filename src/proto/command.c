@@ -1,5 +1,5 @@
 /*
- * Builds the argument list of each request. hiredis encodes the list, and answer.c decodes replies.
+ * Builds the argument list of each request. hiredis encodes the list, and reply.c decodes replies.
  *
  * Scripts are sent with EVAL rather than EVALSHA. They are short, and a node that has restarted or
  * flushed its script cache then needs no retry.
@@ -26,6 +26,7 @@ enum {
 
 /* ---- argument lists ----------------------------------------------------- */
 
+/* The arguments of one request, with storage for the arguments that are generated. */
 struct args {
     int count;
     const char *values[MAX_ARGS];
@@ -44,11 +45,13 @@ static void add_bytes(struct args *args, const void *data, size_t len)
     args->count++;
 }
 
+/* Append a NUL-terminated argument without copying it. */
 static void add_text(struct args *args, const char *text)
 {
     add_bytes(args, text, strlen(text));
 }
 
+/* Append a non-negative integer argument in decimal. */
 static void add_number(struct args *args, int64_t value)
 {
     assert(args->count < MAX_ARGS && value >= 0);
@@ -73,6 +76,7 @@ static void add_derived_key(struct args *args, const char *prefix, const void *k
     add_bytes(args, args->derived_key, prefix_len + key_len + suffix_len);
 }
 
+/* Initialize `args` with the command name as its only argument. */
 static void begin_command(struct args *args, const char *name)
 {
     args->count = 0;
@@ -80,6 +84,7 @@ static void begin_command(struct args *args, const char *name)
     add_text(args, name);
 }
 
+/* Initialize `args` with "EVAL script key_count". The caller appends the keys and arguments. */
 static void begin_script(struct args *args, const char *script, int key_count)
 {
     begin_command(args, "EVAL");
@@ -142,13 +147,13 @@ struct redlock__bytes *redlock__encode_setname(struct redlock__bytes *bytes, con
 }
 
 struct redlock__bytes *redlock__encode_set(struct redlock__bytes *bytes, const void *key,
-                                           size_t key_len, const char *token, int64_t ttl_ms)
+                                           size_t key_len, const char *value, int64_t ttl_ms)
 {
     struct args args;
 
     begin_command(&args, "SET");
     add_bytes(&args, key, key_len);
-    add_text(&args, token);
+    add_text(&args, value);
     add_text(&args, "NX");
     add_text(&args, "PX");
     add_number(&args, ttl_ms);
@@ -156,26 +161,26 @@ struct redlock__bytes *redlock__encode_set(struct redlock__bytes *bytes, const v
 }
 
 struct redlock__bytes *redlock__encode_extend(struct redlock__bytes *bytes, const void *key,
-                                              size_t key_len, const char *token, int64_t ttl_ms)
+                                              size_t key_len, const char *value, int64_t ttl_ms)
 {
     struct args args;
 
     begin_script(&args, redlock__extend_script, 1);
     add_bytes(&args, key, key_len);
-    add_text(&args, token);
+    add_text(&args, value);
     add_number(&args, ttl_ms);
     return encode_args(bytes, &args);
 }
 
 struct redlock__bytes *redlock__encode_extend_writing(struct redlock__bytes *bytes, const void *key,
-                                                      size_t key_len, const char *token,
+                                                      size_t key_len, const char *value,
                                                       int64_t ttl_ms)
 {
     struct args args;
 
     begin_script(&args, redlock__extend_script, 1);
     add_bytes(&args, key, key_len);
-    add_text(&args, token);
+    add_text(&args, value);
     add_number(&args, ttl_ms);
     add_text(&args, "write");
     return encode_args(bytes, &args);
@@ -193,27 +198,27 @@ struct redlock__bytes *redlock__encode_wait(struct redlock__bytes *bytes, uint32
 }
 
 struct redlock__bytes *redlock__encode_release(struct redlock__bytes *bytes, const void *key,
-                                               size_t key_len, const char *token)
+                                               size_t key_len, const char *value)
 {
     struct args args;
 
     begin_script(&args, redlock__release_script, 1);
     add_bytes(&args, key, key_len);
-    add_text(&args, token);
+    add_text(&args, value);
     return encode_args(bytes, &args);
 }
 
 struct redlock__bytes *redlock__encode_extend_native(struct redlock__bytes *bytes, const void *key,
-                                                     size_t key_len, const char *token,
+                                                     size_t key_len, const char *value,
                                                      int64_t ttl_ms)
 {
     struct args args;
 
     begin_command(&args, "SET");
     add_bytes(&args, key, key_len);
-    add_text(&args, token);
+    add_text(&args, value);
     add_text(&args, "IFEQ");
-    add_text(&args, token);
+    add_text(&args, value);
     add_text(&args, "GET");
     add_text(&args, "PX");
     add_number(&args, ttl_ms);
@@ -221,41 +226,41 @@ struct redlock__bytes *redlock__encode_extend_native(struct redlock__bytes *byte
 }
 
 struct redlock__bytes *redlock__encode_delifeq(struct redlock__bytes *bytes, const void *key,
-                                               size_t key_len, const char *token)
+                                               size_t key_len, const char *value)
 {
     struct args args;
 
     begin_command(&args, "DELIFEQ");
     add_bytes(&args, key, key_len);
-    add_text(&args, token);
+    add_text(&args, value);
     return encode_args(bytes, &args);
 }
 
 struct redlock__bytes *redlock__encode_delex(struct redlock__bytes *bytes, const void *key,
-                                             size_t key_len, const char *token)
+                                             size_t key_len, const char *value)
 {
     struct args args;
 
     begin_command(&args, "DELEX");
     add_bytes(&args, key, key_len);
     add_text(&args, "IFEQ");
-    add_text(&args, token);
+    add_text(&args, value);
     return encode_args(bytes, &args);
 }
 
 struct redlock__bytes *redlock__encode_release_asking(struct redlock__bytes *bytes, const void *key,
-                                                      size_t key_len, const char *token)
+                                                      size_t key_len, const char *value)
 {
     struct args args;
 
     begin_script(&args, redlock__release_asking_script, 1);
     add_bytes(&args, key, key_len);
-    add_text(&args, token);
+    add_text(&args, value);
     return encode_args(bytes, &args);
 }
 
 struct redlock__bytes *redlock__encode_waiting(struct redlock__bytes *bytes, const void *key,
-                                               size_t key_len, int64_t life_ms)
+                                               size_t key_len, int64_t ttl_ms)
 {
     struct args args;
 
@@ -263,7 +268,7 @@ struct redlock__bytes *redlock__encode_waiting(struct redlock__bytes *bytes, con
     add_derived_key(&args, REDLOCK__WAITING_PREFIX, key, key_len, "");
     add_text(&args, "1");
     add_text(&args, "PX");
-    add_number(&args, life_ms);
+    add_number(&args, ttl_ms);
     return encode_args(bytes, &args);
 }
 
@@ -279,7 +284,7 @@ struct redlock__bytes *redlock__encode_block(struct redlock__bytes *bytes, const
 }
 
 struct redlock__bytes *redlock__encode_push(struct redlock__bytes *bytes, const void *key,
-                                            size_t key_len, uint32_t part, int64_t life_ms)
+                                            size_t key_len, uint32_t part, int64_t ttl_ms)
 {
     static const char *const names[] = {"DEL", "LPUSH", "PEXPIRE"};
     struct args args;
@@ -289,7 +294,7 @@ struct redlock__bytes *redlock__encode_push(struct redlock__bytes *bytes, const 
     if (part == 1)
         add_text(&args, "1");
     if (part == 2)
-        add_number(&args, life_ms);
+        add_number(&args, ttl_ms);
     return encode_args(bytes, &args);
 }
 
@@ -320,22 +325,23 @@ struct redlock__bytes *redlock__encode_fact(struct redlock__bytes *bytes,
         enum redlock__command command;
         unsigned count;
         const char *words[5];
-    } texts[] = {{REDLOCK__CMD_INFO_SERVER, 2, {"INFO", "server"}},
-                 {REDLOCK__CMD_INFO_REPLICATION, 2, {"INFO", "replication"}},
-                 {REDLOCK__CMD_INFO_MEMORY, 2, {"INFO", "memory"}},
-                 {REDLOCK__CMD_SETTINGS, 3, {"CONFIG", "GET", REDLOCK__SETTINGS_PATTERN}},
-                 {REDLOCK__CMD_MARKER, 2, {"GET", REDLOCK__RECORD_KEY}},
-                 {REDLOCK__CMD_TIME, 1, {"TIME"}},
-                 {REDLOCK__CMD_FLOOR, 5, {"ZRANGE", REDLOCK__FLOOR_KEY, "0", "-1", "WITHSCORES"}}};
+    } queries[] = {
+        {REDLOCK__CMD_INFO_SERVER, 2, {"INFO", "server"}},
+        {REDLOCK__CMD_INFO_REPLICATION, 2, {"INFO", "replication"}},
+        {REDLOCK__CMD_INFO_MEMORY, 2, {"INFO", "memory"}},
+        {REDLOCK__CMD_SETTINGS, 3, {"CONFIG", "GET", REDLOCK__SETTINGS_PATTERN}},
+        {REDLOCK__CMD_MARKER, 2, {"GET", REDLOCK__RECORD_KEY}},
+        {REDLOCK__CMD_TIME, 1, {"TIME"}},
+        {REDLOCK__CMD_FLOOR, 5, {"ZRANGE", REDLOCK__FLOOR_KEY, "0", "-1", "WITHSCORES"}}};
     struct args args;
     size_t row = 0;
 
-    while (texts[row].command != command && row + 1 < sizeof texts / sizeof texts[0])
+    while (queries[row].command != command && row + 1 < sizeof queries / sizeof queries[0])
         row++;
-    assert(texts[row].command == command);
-    begin_command(&args, texts[row].words[0]);
-    for (unsigned i = 1; i < texts[row].count; i++)
-        add_text(&args, texts[row].words[i]);
+    assert(queries[row].command == command);
+    begin_command(&args, queries[row].words[0]);
+    for (unsigned i = 1; i < queries[row].count; i++)
+        add_text(&args, queries[row].words[i]);
     return encode_args(bytes, &args);
 }
 
@@ -347,109 +353,112 @@ static void add_fencing_keys(struct args *args, const void *key, size_t key_len)
     add_text(args, REDLOCK__FLOOR_KEY);
 }
 
-/* The number a base's text ends with; -1: none that we would write. */
-static int64_t base_number(const char *base)
+/* Return the number at the end of an epoch record, or -1 if it is missing or too large. */
+static int64_t parse_epoch_number(const char *epoch_text)
 {
-    size_t end = strlen(base), at = end;
+    size_t end = strlen(epoch_text), at = end;
     int64_t number = 0;
 
-    while (at > 0 && base[at - 1] >= '0' && base[at - 1] <= '9')
+    while (at > 0 && epoch_text[at - 1] >= '0' && epoch_text[at - 1] <= '9')
         at--;
     if (at == end)
         return -1;
     for (; at < end; at++) {
-        number = number * 10 + (base[at] - '0');
+        number = number * 10 + (epoch_text[at] - '0');
         if (number > REDLOCK__FENCE_MAX)
             return -1;
     }
     return number;
 }
 
-/* Returns the lowest token that a GRANT may issue, or 0 if `base` is malformed. */
-static int64_t min_token(int64_t heard, const char *base)
+/* Return the lowest fencing token that exceeds both `highest_token` and the epoch, or 0 if
+ * `epoch_text` is malformed. */
+static int64_t min_fencing_token(int64_t highest_token, const char *epoch_text)
 {
-    int64_t number = base_number(base);
+    int64_t number = parse_epoch_number(epoch_text);
 
     if (number < 0)
         return 0;
-    return (heard > number ? heard : number) + 1;
+    return (highest_token > number ? highest_token : number) + 1;
 }
 
 struct redlock__bytes *redlock__encode_grant(struct redlock__bytes *bytes, const void *key,
-                                             size_t key_len, const char *token, int64_t ttl_ms,
-                                             int64_t heard, const char *base)
+                                             size_t key_len, const char *value, int64_t ttl_ms,
+                                             int64_t highest_token, const char *epoch_text)
 {
-    int64_t number = min_token(heard, base);
+    int64_t number = min_fencing_token(highest_token, epoch_text);
     struct args args;
 
     begin_script(&args, redlock__grant_script, 3);
     add_fencing_keys(&args, key, key_len);
-    add_text(&args, token);
+    add_text(&args, value);
     add_number(&args, ttl_ms);
     add_number(&args, number);
-    add_text(&args, base);
+    add_text(&args, epoch_text);
     if (number == 0)
         args.invalid = true;
     return encode_args(bytes, &args);
 }
 
 struct redlock__bytes *redlock__encode_settle(struct redlock__bytes *bytes, const void *key,
-                                              size_t key_len, const char *token, int64_t fence,
-                                              const char *base)
+                                              size_t key_len, const char *value, int64_t fence,
+                                              const char *epoch_text)
 {
     struct args args;
 
     begin_script(&args, redlock__settle_script, 3);
     add_fencing_keys(&args, key, key_len);
-    add_text(&args, token);
+    add_text(&args, value);
     add_number(&args, fence);
-    add_text(&args, base);
+    add_text(&args, epoch_text);
     return encode_args(bytes, &args);
 }
 
-struct redlock__bytes *redlock__encode_recover(struct redlock__bytes *bytes, const char *old,
-                                               const char *base, int64_t number, const char *marker)
+struct redlock__bytes *redlock__encode_recover(struct redlock__bytes *bytes, const char *expected,
+                                               const char *epoch_text, int64_t number,
+                                               const char *record)
 {
     struct args args;
 
     begin_script(&args, redlock__recover_script, 2);
     add_text(&args, REDLOCK__FLOOR_KEY);
     add_text(&args, REDLOCK__RECORD_KEY);
-    add_text(&args, old);
-    add_text(&args, base);
+    add_text(&args, expected);
+    add_text(&args, epoch_text);
     add_number(&args, number);
-    add_text(&args, marker);
+    add_text(&args, record);
     return encode_args(bytes, &args);
 }
 
 /* Append the key that records when a server run was first seen. */
-static void add_seen_key(struct args *args, const char *run_id)
+static void add_first_seen_key(struct args *args, const char *run_id)
 {
     add_derived_key(args, "libredlock:seen:", run_id, strnlen(run_id, MAX_RUN_ID_LEN), "");
 }
 
 struct redlock__bytes *redlock__encode_seen(struct redlock__bytes *bytes, const char *run_id,
-                                            int64_t life_ms, int64_t stepped_us)
+                                            int64_t ttl_ms, int64_t clock_jump_us)
 {
     struct args args;
 
     begin_script(&args, redlock__seen_script, 1);
-    add_seen_key(&args, run_id);
-    add_number(&args, life_ms);
-    add_number(&args, stepped_us);
+    add_first_seen_key(&args, run_id);
+    add_number(&args, ttl_ms);
+    add_number(&args, clock_jump_us);
     return encode_args(bytes, &args);
 }
 
 struct redlock__bytes *redlock__encode_mark(struct redlock__bytes *bytes, const char *run_id,
-                                            const char *old, const char *seen, const char *marker)
+                                            const char *expected, const char *first_seen,
+                                            const char *record)
 {
     struct args args;
 
     begin_script(&args, redlock__mark_script, 2);
     add_text(&args, REDLOCK__RECORD_KEY);
-    add_seen_key(&args, run_id);
-    add_text(&args, old);
-    add_text(&args, seen);
-    add_text(&args, marker);
+    add_first_seen_key(&args, run_id);
+    add_text(&args, expected);
+    add_text(&args, first_seen);
+    add_text(&args, record);
     return encode_args(bytes, &args);
 }

@@ -15,46 +15,46 @@ struct redisReply;
 /* Matches the AOF settings. CONFIG GET accepts only one pattern before Redis 7. */
 #define REDLOCK__SETTINGS_PATTERN "*append*"
 
-/* Behind it the name, of a key that is there while somebody waits. */
+/* Prefix of the key that exists while a client waits for a lock. The lock key follows it. */
 #define REDLOCK__WAITING_PREFIX "libredlock:waiting:"
 
+/* The purpose of a request, which determines how its reply is decoded. */
 enum redlock__command {
-    REDLOCK__CMD_AUTH,    /* greeting */
-    REDLOCK__CMD_SELECT,  /* greeting */
-    REDLOCK__CMD_SETNAME, /* greeting */
-    REDLOCK__CMD_SET,     /* SET key token NX PX ttl */
-    REDLOCK__CMD_EXTEND,  /* compare and PEXPIRE; never creates, never shortens */
-    REDLOCK__CMD_RELEASE, /* compare and DEL */
-    REDLOCK__CMD_PTTL,    /* how long a key still lives */
-    REDLOCK__CMD_HINT,    /* the same PTTL, asked by a waiter (see lease.h) */
-    REDLOCK__CMD_GET,     /* who owns it */
-    /* the same without a script, where the server can (native.c) */
-    REDLOCK__CMD_EXTEND_NATIVE,  /* SET key token IFEQ token GET PX ttl: the time as it is told */
-    REDLOCK__CMD_RELEASE_NATIVE, /* DELIFEQ key token, or DELEX key IFEQ token */
-    REDLOCK__CMD_OWNER,          /* GET, after one of those that removed nothing */
-    REDLOCK__CMD_GRANT,          /* SET for a fenced lock: with a number (fence.h) */
-    REDLOCK__CMD_SETTLE,         /* raises the counter to the token while the key is ours */
-    REDLOCK__CMD_WAITING,        /* SET: somebody waits (wake.h) */
-    REDLOCK__CMD_BLOCK,          /* BLPOP: until somebody is woken */
-    REDLOCK__CMD_PUSH,           /* DEL, LPUSH: wakes one */
-    REDLOCK__CMD_REPLICAS,       /* WAIT: how many have it (replicas.h) */
-    REDLOCK__CMD_PUSHED,         /* PEXPIRE behind it: value 0 where one was woken */
-    REDLOCK__CMD_PROBE,          /* PTTL: whether it is still there (probe.c) */
-    /* from here on facts (facts.h), in the greeting and in samples */
+    REDLOCK__CMD_AUTH,           /* handshake */
+    REDLOCK__CMD_SELECT,         /* handshake */
+    REDLOCK__CMD_SETNAME,        /* handshake */
+    REDLOCK__CMD_SET,            /* SET key value NX PX ttl */
+    REDLOCK__CMD_EXTEND,         /* extend.lua */
+    REDLOCK__CMD_RELEASE,        /* release.lua or release_check_waiters.lua */
+    REDLOCK__CMD_PTTL,           /* PTTL, to inspect a lock */
+    REDLOCK__CMD_HINT,           /* PTTL, to time a waiter's next attempt */
+    REDLOCK__CMD_GET,            /* GET, to inspect a lock */
+    REDLOCK__CMD_EXTEND_NATIVE,  /* SET key value IFEQ value GET PX ttl */
+    REDLOCK__CMD_RELEASE_NATIVE, /* DELIFEQ key value, or DELEX key IFEQ value */
+    REDLOCK__CMD_OWNER,          /* GET, after a native release that deleted nothing */
+    REDLOCK__CMD_GRANT,          /* fence_acquire.lua */
+    REDLOCK__CMD_SETTLE,         /* fence_commit.lua */
+    REDLOCK__CMD_WAITING,        /* SET of the waiting key */
+    REDLOCK__CMD_BLOCK,          /* BLPOP on the wake list */
+    REDLOCK__CMD_PUSH,           /* DEL or LPUSH on the wake list */
+    REDLOCK__CMD_REPLICAS,       /* WAIT */
+    REDLOCK__CMD_PUSHED,         /* PEXPIRE on the wake list; 0 if a waiter was woken */
+    REDLOCK__CMD_PROBE,          /* PTTL, to check whether a lock still exists */
+    /* The remaining commands update the server info (server_info.h). They must stay last. */
     REDLOCK__CMD_INFO_SERVER,
     REDLOCK__CMD_INFO_REPLICATION,
     REDLOCK__CMD_INFO_MEMORY,
-    REDLOCK__CMD_SETTINGS, /* CONFIG GET of what is below */
-    REDLOCK__CMD_MARKER,   /* GET of the marker */
+    REDLOCK__CMD_SETTINGS, /* CONFIG GET of the AOF settings */
+    REDLOCK__CMD_MARKER,   /* GET of the membership record */
     REDLOCK__CMD_TIME,
-    REDLOCK__CMD_SEEN,   /* since when this run is known; writes that down the first time */
-    REDLOCK__CMD_MARK,   /* compare and set the marker; gives what is there then */
-    REDLOCK__CMD_FLOOR,  /* ZRANGE of the base and its score */
-    REDLOCK__CMD_RECOVER /* compare and set the base; gives what is there then */
+    REDLOCK__CMD_SEEN,   /* first_seen.lua */
+    REDLOCK__CMD_MARK,   /* write_record.lua */
+    REDLOCK__CMD_FLOOR,  /* ZRANGE of the epoch record and high-water mark */
+    REDLOCK__CMD_RECOVER /* fence_recover.lua */
 };
 
 enum {
-    REDLOCK__TOKEN_HEX = 32 /* digits of a token as the primaries have it: 128 bits */
+    REDLOCK__TOKEN_HEX = 32 /* hexadecimal digits of a lock's random 128-bit value */
 };
 
 /* An encoded request. Free it with redlock__bytes_free(). */
@@ -63,75 +63,115 @@ struct redlock__bytes {
     size_t len; /* 0 if encoding failed */
 };
 
-/* Each encoder overwrites `bytes` and returns it. Keys are binary; other strings end with NUL. */
+/* Each encoder overwrites `bytes` and returns it, and the caller frees it. The result is empty
+ * on failure. Keys are binary; other strings end with NUL. `value` identifies the lock's owner. */
+
+/* Encode AUTH. `user` is NULL for the default user. */
 struct redlock__bytes *redlock__encode_auth(struct redlock__bytes *bytes, const char *user,
                                             const char *password);
+
+/* Encode SELECT, which chooses the connection's database. */
 struct redlock__bytes *redlock__encode_select(struct redlock__bytes *bytes, uint32_t database);
+
+/* Encode CLIENT SETNAME, which labels the connection in CLIENT LIST. */
 struct redlock__bytes *redlock__encode_setname(struct redlock__bytes *bytes, const char *name);
+
+/* Encode SET NX PX, which acquires the lock on one node if the key does not exist. */
 struct redlock__bytes *redlock__encode_set(struct redlock__bytes *bytes, const void *key,
-                                           size_t key_len, const char *token, int64_t ttl_ms);
+                                           size_t key_len, const char *value, int64_t ttl_ms);
+
+/* Encode extend.lua, which raises the key's TTL to at least `ttl_ms` if the key holds `value`. */
 struct redlock__bytes *redlock__encode_extend(struct redlock__bytes *bytes, const void *key,
-                                              size_t key_len, const char *token, int64_t ttl_ms);
-/* The same, and a write also where the key already lives longer, for WAIT to wait for. */
+                                              size_t key_len, const char *value, int64_t ttl_ms);
+/* Encode extend.lua so that it writes even if the TTL is already long enough. A following WAIT
+ * needs a write to wait for. */
 struct redlock__bytes *redlock__encode_extend_writing(struct redlock__bytes *bytes, const void *key,
-                                                      size_t key_len, const char *token,
+                                                      size_t key_len, const char *value,
                                                       int64_t ttl_ms);
+
+/* Encode WAIT, which blocks until `replicas` replicas have the connection's writes or it times
+ * out. */
 struct redlock__bytes *redlock__encode_wait(struct redlock__bytes *bytes, uint32_t replicas,
                                             int64_t timeout_ms);
+
+/* Encode release.lua, which deletes the key if it holds `value`. */
 struct redlock__bytes *redlock__encode_release(struct redlock__bytes *bytes, const void *key,
-                                               size_t key_len, const char *token);
+                                               size_t key_len, const char *value);
+
+/* Encode SET IFEQ, which sets the TTL if the key holds `value`. Unlike extend.lua, it can
+ * shorten the TTL. */
 struct redlock__bytes *redlock__encode_extend_native(struct redlock__bytes *bytes, const void *key,
-                                                     size_t key_len, const char *token,
+                                                     size_t key_len, const char *value,
                                                      int64_t ttl_ms);
+
+/* Encode DELIFEQ (Valkey), which deletes the key if it holds `value`. */
 struct redlock__bytes *redlock__encode_delifeq(struct redlock__bytes *bytes, const void *key,
-                                               size_t key_len, const char *token);
+                                               size_t key_len, const char *value);
+
+/* Encode DELEX IFEQ, which deletes the key if it holds `value`. */
 struct redlock__bytes *redlock__encode_delex(struct redlock__bytes *bytes, const void *key,
-                                             size_t key_len, const char *token);
-/* The same; where somebody waits, what it answers is 3 more. */
+                                             size_t key_len, const char *value);
+/* Encode release_check_waiters.lua, which deletes the key if it holds `value` and reports
+ * whether a client is waiting. */
 struct redlock__bytes *redlock__encode_release_asking(struct redlock__bytes *bytes, const void *key,
-                                                      size_t key_len, const char *token);
-/* SET of the key that says that somebody waits, then BLPOP; they count as two requests. */
+                                                      size_t key_len, const char *value);
+/* Encode the SET that announces, for `ttl_ms`, that a client is waiting for the lock `key`. */
 struct redlock__bytes *redlock__encode_waiting(struct redlock__bytes *bytes, const void *key,
-                                               size_t key_len, int64_t life_ms);
+                                               size_t key_len, int64_t ttl_ms);
+
+/* Encode the BLPOP that waits up to `seconds` for a notification that `key` was released. */
 struct redlock__bytes *redlock__encode_block(struct redlock__bytes *bytes, const void *key,
                                              size_t key_len, int64_t seconds);
-/* Pushes one element where there is none: DEL, LPUSH, PEXPIRE. */
+/* Encode one of the three commands that wake a single waiter for `key`. `part` selects DEL (0),
+ * LPUSH (1) or PEXPIRE (2). Together they leave at most one element in the wake list. */
 struct redlock__bytes *redlock__encode_push(struct redlock__bytes *bytes, const void *key,
-                                            size_t key_len, uint32_t part, int64_t life_ms);
+                                            size_t key_len, uint32_t part, int64_t ttl_ms);
+
+/* Encode PTTL, which reads the key's remaining TTL. */
 struct redlock__bytes *redlock__encode_pttl(struct redlock__bytes *bytes, const void *key,
                                             size_t key_len);
+
+/* Encode GET, which reads the key's value. */
 struct redlock__bytes *redlock__encode_get(struct redlock__bytes *bytes, const void *key,
                                            size_t key_len);
-/* A fenced lock. base: the text the primary's base must have, or it forgot; nothing is made of one
- * that ends with no number. heard: the largest number known of this name, so that those behind
- * catch up. */
+/* Encode fence_acquire.lua, which acquires the lock and proposes a fencing token. The proposal
+ * exceeds `highest_token`, the highest known for this key, so that lagging nodes catch up.
+ * `epoch_text` is the epoch record that the node must have. Encoding fails if it is malformed. */
 struct redlock__bytes *redlock__encode_grant(struct redlock__bytes *bytes, const void *key,
-                                             size_t key_len, const char *token, int64_t ttl_ms,
-                                             int64_t heard, const char *base);
+                                             size_t key_len, const char *value, int64_t ttl_ms,
+                                             int64_t highest_token, const char *epoch_text);
+
+/* Encode fence_commit.lua, which raises the key's counter to `fence` if the key holds `value`
+ * and the node has the epoch record `epoch_text`. */
 struct redlock__bytes *redlock__encode_settle(struct redlock__bytes *bytes, const void *key,
-                                              size_t key_len, const char *token, int64_t fence,
-                                              const char *base);
-/* INFO_SERVER, INFO_REPLICATION, SETTINGS, MARKER, TIME, FLOOR. */
+                                              size_t key_len, const char *value, int64_t fence,
+                                              const char *epoch_text);
+/* Encode a read-only server info query. `command` must select an INFO section, the settings, the
+ * membership record, the time or the fencing state. */
 struct redlock__bytes *redlock__encode_fact(struct redlock__bytes *bytes,
                                             enum redlock__command command);
-/* life_ms: how long the key outlives the question. stepped_us: when the primary's clock was seen to
- * have been set forward, by that clock; 0: it wasn't. */
+/* Encode first_seen.lua, which creates or refreshes the first-seen key of `run_id` for `ttl_ms`.
+ * `clock_jump_us` is the server time of the last detected forward clock jump, or 0. */
 struct redlock__bytes *redlock__encode_seen(struct redlock__bytes *bytes, const char *run_id,
-                                            int64_t life_ms, int64_t stepped_us);
-/* Writes `marker` if the marker is `old` ("": none) and, unless that is "", the key that says since
- * when the run is known has the value `seen`. */
+                                            int64_t ttl_ms, int64_t clock_jump_us);
+/* Encode write_record.lua, which stores the membership record `record` if the current one is
+ * `expected` ("" for none). Unless `first_seen` is "", the first-seen key must have that value
+ * too. */
 struct redlock__bytes *redlock__encode_mark(struct redlock__bytes *bytes, const char *run_id,
-                                            const char *old, const char *seen, const char *marker);
-/* Writes the base `base`, with that number, if it is `old` and the marker is `marker` ("": none);
- * the floor is no less than that then. Where the marker is another one, says that there is no base.
- */
-struct redlock__bytes *redlock__encode_recover(struct redlock__bytes *bytes, const char *old,
-                                               const char *base, int64_t number,
-                                               const char *marker);
+                                            const char *expected, const char *first_seen,
+                                            const char *record);
+/* Encode fence_recover.lua, which stores `epoch_text` and raises the high-water mark to at least
+ * `number`. It writes only if the epoch record is `expected` and the membership record is
+ * `record` ("" for none). */
+struct redlock__bytes *redlock__encode_recover(struct redlock__bytes *bytes, const char *expected,
+                                               const char *epoch_text, int64_t number,
+                                               const char *record);
+
+/* Free an encoded request and leave `bytes` empty. */
 void redlock__bytes_free(struct redlock__bytes *bytes);
 
 enum {
-    REDLOCK__GRANT_FORGOT = -2 /* GRANT's number where there is no such base */
+    REDLOCK__GRANT_FORGOT = -2 /* fence_acquire.lua did not find the epoch record */
 };
 
 /* The scripts in src/proto/scripts/, without comments and indentation. */
@@ -144,47 +184,45 @@ extern const char redlock__grant_script[];
 extern const char redlock__settle_script[];
 extern const char redlock__recover_script[];
 
+/* Whether a release found another client waiting for the lock. */
 enum redlock__waits {
-    REDLOCK__WAITS_UNKNOWN, /* whoever was asked can't tell */
+    REDLOCK__WAITS_UNKNOWN, /* the command does not report waiters */
     REDLOCK__WAITS_NOBODY,
     REDLOCK__WAITS_SOMEBODY
 };
 
-/*
- * An answer as the core sees it. `value` is PTTL's number (-1 no ttl, -2 no
- * key), or that of GRANT, PUSHED and REPLICAS; `waits` is RELEASE's, if that was asked; `text` is
- * an error's text, or GET's value, made printable and cut.
- */
+/* A decoded reply. */
 struct redlock__reply {
-    redlock_vote vote; /* OURS, FREE, FOREIGN, ERROR */
-    int64_t value;
-    enum redlock__waits waits;
-    char text[REDLOCK_TEXT_LEN];
+    redlock_vote vote;           /* OURS, FREE, OTHER_OWNER or ERROR */
+    int64_t value;               /* integer result of PTTL, PEXPIRE, WAIT or fence_acquire.lua */
+    enum redlock__waits waits;   /* set by the release scripts */
+    char text[REDLOCK_TEXT_LEN]; /* error or the key's value, printable and truncated */
 };
 
 /*
- * SET:     +OK ours; nil foreign.
- * EXTEND, RELEASE: 1 ours; 0 free; -1 foreign. RELEASE: 4, 3 and 2 are the same, and somebody
- *          waits.
- * GRANT:   n > 0 ours, value set; -1 foreign; -2 error, value set: it forgot its numbers.
- * SETTLE:  1 ours; 0 free: the key isn't ours; -1 free as well: its counter is above the token.
- * PTTL, HINT, PROBE: -2 free; else foreign, value set.
- * GET:     nil free; else foreign, text set.
- * EXTEND_NATIVE: nil free; a value foreign, text set: the key's owner before, which may be us.
- * RELEASE_NATIVE: 1 ours; 0 free, which may also be foreign.
- * OWNER:   as GET.
- * WAITING: +OK ours. BLOCK: an element ours; nil free. PUSH, PUSHED, REPLICAS: a
- *          number ours.
- * greeting: +OK ours (SETNAME and all that ask for facts: any reply is ours but an error that says
- *          no other command will be served: NOAUTH, LOADING, DENIED, max number of clients).
- * Everything else, every error reply and every reply of a wrong type: ERROR with
- * its text. Never asserts on what a peer sent.
+ * Convert the reply to `command` into a vote and its details. The caller still owns `reply`.
+ *
+ *   Request             OURS         FREE     OTHER_OWNER
+ *   SET NX              +OK                   nil
+ *   extend script       1            0        -1
+ *   release scripts     1, 4         0, 3     -1, 2 (2 to 4: a client is waiting)
+ *   fenced acquire      proposal              -1
+ *   fencing commit      1            0, -1
+ *   PTTL                             -2       any other integer
+ *   GET, native extend               nil      any string (the caller compares it)
+ *   native release      1            0 (the key may also have another owner)
+ *   BLPOP               array        nil
+ *   wake push, WAIT     any integer
+ *   AUTH, SELECT, SET   +OK
+ *
+ * CLIENT SETNAME and server info queries yield OURS unless the error is transient or the server
+ * rejects the client. Any other reply, including NULL, yields ERROR and a description.
  */
 void redlock__decode(enum redlock__command command, const struct redisReply *reply,
-                     struct redlock__reply *answer);
+                     struct redlock__reply *decoded);
 
-/* An error's text that says: this command is not for you, or not known here. Not one about the key
- * it was for. */
+/* Return true if the error means that the server lacks the command or denies it to this user. A
+ * NOPERM error about a key does not count. */
 bool redlock__is_refusal(const char *text);
 /* Return true if the server denies access to the command or its key, or lacks the command.
  * Only such an error may disable a feature for the rest of a connection. */
@@ -204,12 +242,11 @@ bool redlock__error_is_from_cluster(const char *text);
 /* Return true for an error that only a replica sends. */
 bool redlock__error_is_from_replica(const char *text);
 
-/* Copies at most size - 1 bytes, replacing those that are not printable ASCII by
- * '?'. Always terminates. */
+/* Copy at most size - 1 bytes and a final NUL, replacing all but printable ASCII with '?'. */
 void redlock__printable(char *to, size_t size, const char *from, size_t len);
 
-/* Cuts a printable text, in a buffer of size bytes, before the first occurrence of the
- * secret, or, if the text fills its buffer, before a beginning of the secret at its end. */
+/* Replace `text` with "..." from the first occurrence of `secret` onward. If the text fills its
+ * `size`-byte buffer, also redact a truncated secret at its end. `secret` may be NULL. */
 void redlock__redact(char *text, size_t size, const char *secret);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * See fence.h.
+ * Parses fencing state and chooses fencing tokens.
  */
 #include "proto/fence.h"
 
@@ -9,26 +9,28 @@
 
 #include "util/arith.h"
 
-void redlock__epoch_format(const struct redlock__epoch *base, char text[REDLOCK__EPOCH_LEN])
+void redlock__epoch_format(const struct redlock__epoch *epoch, char text[REDLOCK__EPOCH_LEN])
 {
-    (void)snprintf(text, REDLOCK__EPOCH_LEN, "run=%.40s base=%" PRId64, base->run_id, base->number);
+    (void)snprintf(text, REDLOCK__EPOCH_LEN, "run=%.40s base=%" PRId64, epoch->run_id,
+                   epoch->number);
 }
 
-bool redlock__epoch_parse(const char *text, struct redlock__epoch *base)
+bool redlock__epoch_parse(const char *text, struct redlock__epoch *epoch)
 {
-    struct redlock__epoch read = {0};
-    char again[REDLOCK__EPOCH_LEN];
+    struct redlock__epoch parsed = {0};
+    char canonical[REDLOCK__EPOCH_LEN];
 
-    if (sscanf(text, "run=%40[0-9a-zA-Z] base=%16" SCNd64, read.run_id, &read.number) != 2)
+    if (sscanf(text, "run=%40[0-9a-zA-Z] base=%16" SCNd64, parsed.run_id, &parsed.number) != 2)
         return false;
-    redlock__epoch_format(&read, again);
-    if (strcmp(again, text) != 0 || read.number < 0 || read.number > REDLOCK__FENCE_MAX)
+    redlock__epoch_format(&parsed, canonical);
+    if (strcmp(canonical, text) != 0 || parsed.number < 0 || parsed.number > REDLOCK__FENCE_MAX)
         return false;
-    *base = read;
+    *epoch = parsed;
     return true;
 }
 
-/* The digits, with those behind a point counted; false: too many. */
+/* Parse a decimal number at *at and advance past it, so that "1.25" gives `value` 125 and
+ * `decimals` 2. Return false if `value` exceeds REDLOCK__FENCE_MAX. */
 static bool read_digits(const char **at, int64_t *value, int *decimals)
 {
     bool point = false;
@@ -47,7 +49,7 @@ static bool read_digits(const char **at, int64_t *value, int *decimals)
     return true;
 }
 
-/* Not by strtod(), whose decimal point is the locale's. */
+/* strtod() is unsuitable here because its decimal point depends on the locale. */
 bool redlock__fence_parse(const char *text, int64_t *number)
 {
     int decimals, exponent = 0;
@@ -71,16 +73,16 @@ bool redlock__fence_parse(const char *text, int64_t *number)
     return true;
 }
 
-int64_t redlock__fence_choose(const int64_t *numbers, uint32_t granted, uint32_t *settled)
+int64_t redlock__fence_choose(const int64_t *proposals, uint32_t granted, uint32_t *committed)
 {
     int64_t token = 0;
 
     for (uint32_t i = 0; granted >> i != 0; i++)
         if ((granted >> i & 1) != 0)
-            token = redlock__max(token, numbers[i]);
-    *settled = 0;
+            token = redlock__max(token, proposals[i]);
+    *committed = 0;
     for (uint32_t i = 0; granted >> i != 0; i++)
-        if ((granted >> i & 1) != 0 && numbers[i] == token)
-            *settled |= UINT32_C(1) << i;
+        if ((granted >> i & 1) != 0 && proposals[i] == token)
+            *committed |= UINT32_C(1) << i;
     return token;
 }

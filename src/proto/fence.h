@@ -29,25 +29,28 @@
 #define REDLOCK__FENCE_MAX (INT64_C(1) << 52)
 
 enum {
-    REDLOCK__EPOCH_LEN = 80 /* bytes of its text, final NUL included */
+    REDLOCK__EPOCH_LEN = 80 /* size of a formatted epoch record, including the NUL */
 };
 
 struct redlock__epoch {
-    int64_t number;
-    char run_id[REDLOCK_RUN_ID_LEN];
+    int64_t number;                  /* the node issues only fencing tokens above this number */
+    char run_id[REDLOCK_RUN_ID_LEN]; /* the server process that stored the record */
 };
 
-void redlock__epoch_format(const struct redlock__epoch *base, char text[REDLOCK__EPOCH_LEN]);
-bool redlock__epoch_parse(const char *text, struct redlock__epoch *base);
+/* Write an epoch record to `text` in the form that nodes store. */
+void redlock__epoch_format(const struct redlock__epoch *epoch, char text[REDLOCK__EPOCH_LEN]);
 
-/* A score as servers write it: digits or, some of them, "1.7e+12". False: it isn't a whole number
- * from 0 to REDLOCK__FENCE_MAX. */
+/* Parse a stored epoch record. Return false, leaving `epoch` unchanged, if the text is not in
+ * canonical form or the number is out of range. */
+bool redlock__epoch_parse(const char *text, struct redlock__epoch *epoch);
+
+/* Parse a sorted-set score, which some servers write as "1.7e+12". Return false unless it is an
+ * integer from 0 to REDLOCK__FENCE_MAX. */
 bool redlock__fence_parse(const char *text, int64_t *number);
 
-/*
- * The token a set of grants would have, and which of them are settled at it already. numbers has
- * an entry for each primary; of those in `granted` none is below 1.
- */
-int64_t redlock__fence_choose(const int64_t *numbers, uint32_t granted, uint32_t *settled);
+/* Return the fencing token: the highest proposal of the nodes in the mask `granted`, or 0 if the
+ * mask is empty. Set `committed` to the nodes that proposed this token and so need no fencing
+ * commit. `proposals` is indexed by node. */
+int64_t redlock__fence_choose(const int64_t *proposals, uint32_t granted, uint32_t *committed);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * See replies.h.
+ * Wraps the hiredis reply parser and limits the memory that a server can make it allocate.
  */
 #include "proto/reader.h"
 
@@ -14,119 +14,123 @@ enum {
 };
 
 /* Let hiredis create an array unless it is long or nested. */
-static void *make_array(const redisReadTask *task, redlock__array_size elements)
+static void *create_bounded_array(const redisReadTask *task, redlock__array_size elements)
 {
-    struct redlock__reader *replies = task->privdata;
+    struct redlock__reader *reader = task->privdata;
 
     if (task->parent != NULL || elements > MAX_ELEMENTS) {
-        replies->array_refused = true;
+        reader->array_refused = true;
         return NULL;
     }
-    return replies->make_array(task, elements);
+    return reader->make_array(task, elements);
 }
 
-bool redlock__reader_open(struct redlock__reader *replies)
+bool redlock__reader_open(struct redlock__reader *reader)
 {
-    redisReader *reader = redisReaderCreate();
+    redisReader *parser = redisReaderCreate();
 
-    if (reader == NULL)
+    if (parser == NULL)
         return false;
-    replies->functions = *reader->fn;
-    replies->functions.createArray = make_array;
-    replies->make_array = reader->fn->createArray;
-    replies->array_refused = false;
-    reader->fn = &replies->functions;
-    reader->privdata = replies;
-    replies->reader = reader;
+    reader->functions = *parser->fn;
+    reader->functions.createArray = create_bounded_array;
+    reader->make_array = parser->fn->createArray;
+    reader->array_refused = false;
+    parser->fn = &reader->functions;
+    parser->privdata = reader;
+    reader->reader = parser;
     return true;
 }
 
-void redlock__reader_close(struct redlock__reader *replies)
+void redlock__reader_close(struct redlock__reader *reader)
 {
-    if (replies->reader != NULL)
-        redisReaderFree(replies->reader);
-    replies->reader = NULL;
-    replies->discard = 0;
+    if (reader->reader != NULL)
+        redisReaderFree(reader->reader);
+    reader->reader = NULL;
+    reader->discard = 0;
 }
 
-bool redlock__reader_feed(struct redlock__reader *replies, const char *data, size_t len)
+bool redlock__reader_feed(struct redlock__reader *reader, const char *data, size_t len)
 {
-    size_t skipped = len < replies->discard ? len : replies->discard;
+    size_t skipped = len < reader->discard ? len : reader->discard;
 
-    if (replies->reader == NULL)
+    if (reader->reader == NULL)
         return true;
-    replies->discard -= skipped;
-    return redisReaderFeed(replies->reader, data + skipped, len - skipped) == REDIS_OK;
+    reader->discard -= skipped;
+    return redisReaderFeed(reader->reader, data + skipped, len - skipped) == REDIS_OK;
 }
 
-static redisReply *fail(struct redlock__reader *replies, const char **problem, const char *what)
+/* Point *error at "protocol error: `detail`", stored in the reader. Return NULL. */
+static redisReply *report_protocol_error(struct redlock__reader *reader, const char **error,
+                                         const char *detail)
 {
-    (void)snprintf(replies->problem, sizeof replies->problem, "protocol error: %s", what);
-    *problem = replies->problem;
+    (void)snprintf(reader->problem, sizeof reader->problem, "protocol error: %s", detail);
+    *error = reader->problem;
     return NULL;
 }
 
-static redisReply *fail_first(struct redlock__reader *replies, const char **problem, char first)
+/* Report a protocol error for a reply whose first byte is not a RESP2 type. Return NULL. */
+static redisReply *report_invalid_type(struct redlock__reader *reader, const char **error,
+                                       char first)
 {
     char text[64];
 
     (void)snprintf(text, sizeof text, "a reply starts with byte 0x%02x%s",
                    (unsigned)(unsigned char)first,
                    first == 0x15 ? ", as one of a TLS port does" : "");
-    return fail(replies, problem, text);
+    return report_protocol_error(reader, error, text);
 }
 
 /* Return the start of the oversized string that the reader is waiting for, and discard the rest.
- * Returns NULL if the incomplete reply is not such a string, or if out of memory. */
-static redisReply *truncate_string(struct redlock__reader *replies)
+ * Return NULL if the incomplete reply is not such a string, or if out of memory. */
+static redisReply *truncate_string(struct redlock__reader *reader)
 {
-    redisReader *reader = replies->reader;
+    redisReader *parser = reader->reader;
     redisReadTask task = {.type = REDIS_REPLY_STRING};
     redisReply *reply;
     char *body;
     /* hiredis has consumed the type byte, and its buffer ends with NUL. Any other top-level reply
      * would have been complete at the first CRLF. */
-    long long len = strtoll(reader->buf + reader->pos, &body, 10);
+    long long len = strtoll(parser->buf + parser->pos, &body, 10);
     long long received;
 
-    if (reader->ridx != 0 || strncmp(body, "\r\n", 2) != 0 || len > MAX_STRING)
+    if (parser->ridx != 0 || strncmp(body, "\r\n", 2) != 0 || len > MAX_STRING)
         return NULL;
     body += 2;
-    received = reader->buf + reader->len - body;
-    if (received < TRUNCATED_LEN || received > len + 2 || !redlock__reader_open(replies))
+    received = parser->buf + parser->len - body;
+    if (received < TRUNCATED_LEN || received > len + 2 || !redlock__reader_open(reader))
         return NULL;
-    replies->discard = (size_t)(len + 2 - received);
-    reply = replies->functions.createString(&task, body, TRUNCATED_LEN);
-    redisReaderFree(reader);
+    reader->discard = (size_t)(len + 2 - received);
+    reply = reader->functions.createString(&task, body, TRUNCATED_LEN);
+    redisReaderFree(parser);
     return reply;
 }
 
-redisReply *redlock__reader_next(struct redlock__reader *replies, const char **problem)
+redisReply *redlock__reader_next(struct redlock__reader *reader, const char **error)
 {
-    redisReader *reader = replies->reader;
+    redisReader *parser = reader->reader;
     void *reply = NULL;
     char text[64];
 
-    *problem = NULL;
-    if (reader == NULL || reader->len == reader->pos)
+    *error = NULL;
+    if (parser == NULL || parser->len == parser->pos)
         return NULL;
-    char first = reader->buf[reader->pos]; /* of a reply, if ridx is -1 */
-    if (reader->ridx < 0 && memchr("+-:$*", first, 5) == NULL)
-        return fail_first(replies, problem, first);
-    if (redisReaderGetReply(reader, &reply) != REDIS_OK) {
-        if (replies->array_refused)
-            return fail(replies, problem, "a long or nested array");
-        if (reader->err != REDIS_ERR_OOM)
-            return fail(replies, problem, reader->errstr);
-        *problem = reader->errstr;
+    char first = parser->buf[parser->pos]; /* the type byte, if no reply is in progress */
+    if (parser->ridx < 0 && memchr("+-:$*", first, 5) == NULL)
+        return report_invalid_type(reader, error, first);
+    if (redisReaderGetReply(parser, &reply) != REDIS_OK) {
+        if (reader->array_refused)
+            return report_protocol_error(reader, error, "a long or nested array");
+        if (parser->err != REDIS_ERR_OOM)
+            return report_protocol_error(reader, error, parser->errstr);
+        *error = parser->errstr;
         return NULL;
     }
-    if (reply == NULL && reader->len - reader->pos > REDLOCK__MAX_REPLY) {
-        reply = truncate_string(replies);
+    if (reply == NULL && parser->len - parser->pos > REDLOCK__MAX_REPLY) {
+        reply = truncate_string(reader);
         if (reply != NULL)
             return reply;
         (void)snprintf(text, sizeof text, "a reply of more than %d bytes", REDLOCK__MAX_REPLY);
-        return fail(replies, problem, text);
+        return report_protocol_error(reader, error, text);
     }
     return reply;
 }

@@ -24,23 +24,25 @@ typedef int redlock__array_size;
 #endif
 
 struct redlock__reader {
-    redisReader *reader; /* NULL while closed */
-    size_t discard;      /* bytes of a truncated string that have not arrived yet */
-    redisReplyObjectFunctions functions;
+    redisReader *reader;                 /* NULL while closed */
+    size_t discard;                      /* bytes of a truncated string that have not arrived yet */
+    redisReplyObjectFunctions functions; /* hiredis's constructors, with a limit on arrays */
     void *(*make_array)(const redisReadTask *task, redlock__array_size elements);
-    bool array_refused;
-    char problem[160];
+    bool array_refused; /* the parser failed on a long or nested array */
+    char problem[160];  /* text of the last protocol error */
 };
 
-/* Start reading a new connection. A zeroed struct is closed. Returns false if out of memory. */
-bool redlock__reader_open(struct redlock__reader *replies);
-void redlock__reader_close(struct redlock__reader *replies);
+/* Start reading a new connection. A zeroed struct is closed. Return false if out of memory. */
+bool redlock__reader_open(struct redlock__reader *reader);
 
-/* Buffer received bytes, or ignore them while closed. Returns false if out of memory. */
-bool redlock__reader_feed(struct redlock__reader *replies, const char *data, size_t len);
+/* Free the parser and discard buffered input. Do nothing if the reader is closed. */
+void redlock__reader_close(struct redlock__reader *reader);
+
+/* Buffer received bytes, or ignore them while closed. Return false if out of memory. */
+bool redlock__reader_feed(struct redlock__reader *reader, const char *data, size_t len);
 
 /* Return the next reply, which the caller frees with freeReplyObject(), or NULL if none is
- * complete. If *problem is not NULL afterwards, the connection must be closed. */
-redisReply *redlock__reader_next(struct redlock__reader *replies, const char **problem);
+ * complete. If *error is not NULL afterwards, the connection must be closed. */
+redisReply *redlock__reader_next(struct redlock__reader *reader, const char **error);
 
 #endif

@@ -1,7 +1,7 @@
 /*
- * The text is words of the form name=value in a fixed order, readable with redis-cli. It begins
- * with the version of its meaning: a later one is not understood, and then its primary
- * doesn't count.
+ * Formats and parses the membership record. It consists of name=value fields in a fixed order, so
+ * that it is readable in redis-cli. The first field is the format version. A node whose record has
+ * an unknown version cannot vote.
  */
 #include "proto/record.h"
 
@@ -11,25 +11,25 @@
 
 #define PREVIOUS_FIELD " previous_max_ttl_ms=" /* omitted if the value is 0 */
 
-void redlock__record_format(const struct redlock__record *marker, char text[REDLOCK__RECORD_LEN])
+void redlock__record_format(const struct redlock__record *record, char text[REDLOCK__RECORD_LEN])
 {
     char previous[48] = "";
 
-    if (marker->previous_max_ttl_ms > 0)
+    if (record->previous_max_ttl_ms > 0)
         (void)snprintf(previous, sizeof previous, PREVIOUS_FIELD "%" PRId64,
-                       marker->previous_max_ttl_ms);
+                       record->previous_max_ttl_ms);
     (void)snprintf(text, REDLOCK__RECORD_LEN,
                    "redlock=1 fleet=%016" PRIx64 " member=%" PRIu32 " n=%" PRIu32 " quorum=%" PRIu32
                    " max_ttl_ms=%" PRId64 " durable=%d retired=%d run=%.40s offset=%" PRId64 "%s",
-                   marker->fleet, marker->member, marker->n, marker->quorum, marker->max_ttl_ms,
-                   marker->durable, marker->retired, marker->run_id, marker->second_offset,
+                   record->fleet, record->member, record->n, record->quorum, record->max_ttl_ms,
+                   record->durable, record->retired, record->run_id, record->second_offset,
                    previous);
 }
 
-bool redlock__record_parse(const char *text, struct redlock__record *marker)
+bool redlock__record_parse(const char *text, struct redlock__record *record)
 {
-    struct redlock__record read = {0};
-    char again[REDLOCK__RECORD_LEN];
+    struct redlock__record parsed = {0};
+    char canonical[REDLOCK__RECORD_LEN];
     unsigned durable, retired;
 
     if (sscanf(text,
@@ -37,15 +37,16 @@ bool redlock__record_parse(const char *text, struct redlock__record *marker)
                " max_ttl_ms=%15" SCNd64
                " durable=%1u retired=%1u run=%40[0-9a-zA-Z] offset=%19" SCNd64 PREVIOUS_FIELD
                "%15" SCNd64,
-               &read.fleet, &read.member, &read.n, &read.quorum, &read.max_ttl_ms, &durable,
-               &retired, read.run_id, &read.second_offset, &read.previous_max_ttl_ms) < 9)
+               &parsed.fleet, &parsed.member, &parsed.n, &parsed.quorum, &parsed.max_ttl_ms,
+               &durable, &retired, parsed.run_id, &parsed.second_offset,
+               &parsed.previous_max_ttl_ms) < 9)
         return false;
-    read.durable = durable == 1;
-    read.retired = retired == 1;
-    redlock__record_format(&read, again);
-    if (strcmp(again, text) != 0 || read.max_ttl_ms < 1 || read.max_ttl_ms > REDLOCK_MAX_TTL_MS ||
-        read.previous_max_ttl_ms > REDLOCK_MAX_TTL_MS)
+    parsed.durable = durable == 1;
+    parsed.retired = retired == 1;
+    redlock__record_format(&parsed, canonical);
+    if (strcmp(canonical, text) != 0 || parsed.max_ttl_ms < 1 ||
+        parsed.max_ttl_ms > REDLOCK_MAX_TTL_MS || parsed.previous_max_ttl_ms > REDLOCK_MAX_TTL_MS)
         return false;
-    *marker = read;
+    *record = parsed;
     return true;
 }

@@ -1,10 +1,10 @@
 /*
- * The key that marks a primary as a member of a fleet: who belongs together, what all clients
- * have to agree on, and the run of the server process it was written in. Pure.
+ * The membership record, which every initialized node stores. It holds the identity of the node
+ * set, the settings that all clients must share, and the run ID of the server process.
  *
- * A marker that names the run a primary is in proves that it has not restarted since. One that
- * names another run proves only that some server had this data once: a promoted replica and
- * a restored snapshot carry it as well.
+ * A record with the node's current run ID proves that the node has not restarted since the record
+ * was written. Another run ID does not prove that the data is current, because a promoted replica
+ * or a restored snapshot also carries the record.
  */
 #ifndef REDLOCK__RECORD_H
 #define REDLOCK__RECORD_H
@@ -17,24 +17,26 @@
 #define REDLOCK__RECORD_KEY "libredlock:fleet"
 
 enum {
-    REDLOCK__RECORD_LEN = 256 /* bytes of the text, final NUL included */
+    REDLOCK__RECORD_LEN = 256 /* size of a formatted record, including the NUL */
 };
 
 struct redlock__record {
     uint64_t fleet;  /* random, the same on all members */
-    uint32_t member; /* its place in the list of who marked it, from 1: for people */
+    uint32_t member; /* position in the node list at initialization, from 1; for display */
     uint32_t n, quorum;
-    int64_t max_ttl_ms;
+    int64_t max_ttl_ms;          /* longest TTL that a client may request */
     int64_t previous_max_ttl_ms; /* a larger maximum whose leases may still be running, or 0 */
-    bool durable; /* kept on disk before it is acknowledged, and no replicas, as far as seen */
-    bool retired; /* doesn't count any more, for anybody */
-    char run_id[REDLOCK_RUN_ID_LEN];
-    int64_t second_offset; /* second_repl_offset: another one, but -1, is another server's data */
+    bool durable;                /* the node synced every write to disk and had no known replicas */
+    bool retired;                /* the node no longer votes for any client */
+    char run_id[REDLOCK_RUN_ID_LEN]; /* the server process that stored the record */
+    int64_t second_offset; /* second_repl_offset; a new value other than -1 reveals a promotion */
 };
 
-void redlock__record_format(const struct redlock__record *marker, char text[REDLOCK__RECORD_LEN]);
+/* Write a membership record to `text` in the form that nodes store. */
+void redlock__record_format(const struct redlock__record *record, char text[REDLOCK__RECORD_LEN]);
 
-/* False: not understood, or of a later version. */
-bool redlock__record_parse(const char *text, struct redlock__record *marker);
+/* Parse a stored membership record. Return false, leaving `record` unchanged, if the text is
+ * malformed or has an unknown version. */
+bool redlock__record_parse(const char *text, struct redlock__record *record);
 
 #endif

@@ -1,10 +1,8 @@
 /*
- * What a primary's answers mean: see command.h.
+ * Decodes replies and classifies server errors. The functions are declared in command.h.
  *
- * Each command has its rule in vote_of(). What the rule doesn't name is
- * an error: a vote is only ever made from a reply that this file expected. That covers
- * every error reply (MISCONF, OOM, LOADING and so on), a reply of a wrong type and a value out of
- * the script's range.
+ * decode_vote() lists the expected replies to each command. Any other reply is an error, including
+ * a reply of the wrong type and an integer that the script cannot return.
  */
 #include <hiredis/hiredis.h>
 #include <inttypes.h>
@@ -27,36 +25,37 @@ void redlock__printable(char *to, size_t size, const char *from, size_t len)
 
 void redlock__redact(char *text, size_t size, const char *secret)
 {
-    char shown[REDLOCK_TEXT_LEN];
+    char printable[REDLOCK_TEXT_LEN];
     if (secret == NULL || secret[0] == '\0')
         return;
-    redlock__printable(shown, sizeof(shown), secret, strlen(secret));
-    size_t len = strlen(shown);
+    redlock__printable(printable, sizeof(printable), secret, strlen(secret));
+    size_t len = strlen(printable);
     size_t text_len = strlen(text);
     for (size_t i = 0; i < text_len; i++) {
         size_t rest = text_len - i;
         bool cut_off = text_len == size - 1 && rest < len;
-        if (strncmp(text + i, shown, cut_off ? rest : len) == 0) {
+        if (strncmp(text + i, printable, cut_off ? rest : len) == 0) {
             snprintf(text + i, size - i, "...");
             return;
         }
     }
 }
 
-static bool begins_with_one(const char *text, const char *const words[], size_t count)
+/* Return true if `text` starts with one of the `count` prefixes. */
+static bool has_any_prefix(const char *text, const char *const prefixes[], size_t count)
 {
     for (size_t i = 0; i < count; i++)
-        if (strncmp(text, words[i], strlen(words[i])) == 0)
+        if (strncmp(text, prefixes[i], strlen(prefixes[i])) == 0)
             return true;
     return false;
 }
 
 bool redlock__is_refusal(const char *text)
 {
-    static const char *const words[] = {"ERR unknown command", "ERR syntax error",
-                                        "ERR The user executing the script"};
+    static const char *const prefixes[] = {"ERR unknown command", "ERR syntax error",
+                                           "ERR The user executing the script"};
 
-    return begins_with_one(text, words, sizeof words / sizeof words[0]) ||
+    return has_any_prefix(text, prefixes, sizeof prefixes / sizeof prefixes[0]) ||
            (strncmp(text, "NOPERM", 6) == 0 && strstr(text, " to run the ") != NULL);
 }
 
@@ -67,18 +66,18 @@ bool redlock__error_is_permanent(const char *text)
 
 bool redlock__error_is_transient(const char *text)
 {
-    static const char *const words[] = {"BUSY ",       "LOADING ",  "MISCONF ", "MASTERDOWN ",
-                                        "NOREPLICAS ", "READONLY ", "OOM "};
+    static const char *const prefixes[] = {"BUSY ",       "LOADING ",  "MISCONF ", "MASTERDOWN ",
+                                           "NOREPLICAS ", "READONLY ", "OOM "};
 
-    return begins_with_one(text, words, sizeof words / sizeof words[0]);
+    return has_any_prefix(text, prefixes, sizeof prefixes / sizeof prefixes[0]);
 }
 
 bool redlock__error_is_acl(const char *text)
 {
-    static const char *const words[] = {"NOPERM", "ERR The user executing the script",
-                                        "ERR ACL failure in script"};
+    static const char *const prefixes[] = {"NOPERM", "ERR The user executing the script",
+                                           "ERR ACL failure in script"};
 
-    return begins_with_one(text, words, sizeof words / sizeof words[0]);
+    return has_any_prefix(text, prefixes, sizeof prefixes / sizeof prefixes[0]);
 }
 
 const char *redlock__explain_error(char text[REDLOCK_TEXT_LEN], const char *error,
@@ -93,22 +92,23 @@ const char *redlock__explain_error(char text[REDLOCK_TEXT_LEN], const char *erro
 
 bool redlock__error_is_from_cluster(const char *text)
 {
-    static const char *const words[] = {"MOVED ", "ASK ", "CLUSTERDOWN ",
-                                        "ERR SELECT is not allowed in cluster mode"};
+    static const char *const prefixes[] = {"MOVED ", "ASK ", "CLUSTERDOWN ",
+                                           "ERR SELECT is not allowed in cluster mode"};
 
-    return begins_with_one(text, words, sizeof words / sizeof words[0]);
+    return has_any_prefix(text, prefixes, sizeof prefixes / sizeof prefixes[0]);
 }
 
 bool redlock__error_is_from_replica(const char *text)
 {
-    static const char *const words[] = {"READONLY ", "MASTERDOWN "};
+    static const char *const prefixes[] = {"READONLY ", "MASTERDOWN "};
 
     /* Before Redis 7, an error inside a script is wrapped in "ERR Error running script". */
-    return begins_with_one(text, words, sizeof words / sizeof words[0]) ||
+    return has_any_prefix(text, prefixes, sizeof prefixes / sizeof prefixes[0]) ||
            strstr(text, "-READONLY ") != NULL;
 }
 
-static bool starts_with(const struct redisReply *reply, const char *prefix)
+/* Return true if the reply has a text that starts with `prefix`. */
+static bool reply_has_prefix(const struct redisReply *reply, const char *prefix)
 {
     size_t len = strlen(prefix);
     return reply->str != NULL && reply->len >= len && memcmp(reply->str, prefix, len) == 0;
@@ -119,12 +119,13 @@ static bool starts_with(const struct redisReply *reply, const char *prefix)
  * without the server info, the node would look like a restarted one. */
 static bool error_fails_handshake(const struct redisReply *reply)
 {
-    return starts_with(reply, "NOAUTH") || starts_with(reply, "DENIED") ||
-           starts_with(reply, "ERR max number of clients") ||
+    return reply_has_prefix(reply, "NOAUTH") || reply_has_prefix(reply, "DENIED") ||
+           reply_has_prefix(reply, "ERR max number of clients") ||
            (reply->str != NULL && redlock__error_is_transient(reply->str));
 }
 
-static redlock_vote if_ok(const struct redisReply *reply)
+/* Return OURS for the status reply +OK, and ERROR for any other reply. */
+static redlock_vote decode_ok(const struct redisReply *reply)
 {
     bool ok =
         reply->type == REDIS_REPLY_STATUS && reply->len == 2 && memcmp(reply->str, "OK", 2) == 0;
@@ -132,60 +133,64 @@ static redlock_vote if_ok(const struct redisReply *reply)
     return ok ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_ERROR;
 }
 
-/* Of a number: `votes` are for `first` and those behind it. */
-static redlock_vote by_number(const struct redisReply *reply, const redlock_vote *votes,
-                              unsigned long long count, long long first)
+/* Return votes[N - first] for the integer reply N, or ERROR for another type or an N out of
+ * range. */
+static redlock_vote decode_integer(const struct redisReply *reply, const redlock_vote *votes,
+                                   unsigned long long count, long long first)
 {
     unsigned long long i = (unsigned long long)reply->integer - (unsigned long long)first;
 
     return reply->type == REDIS_REPLY_INTEGER && i < count ? votes[i] : REDLOCK_VOTE_ERROR;
 }
 
-static redlock_vote by_grant(const struct redisReply *reply)
+/* Return the vote for a reply from fence_acquire.lua: OURS for a valid proposal, OTHER_OWNER if
+ * the lock is held, and otherwise ERROR. */
+static redlock_vote decode_proposal(const struct redisReply *reply)
 {
-    bool fence = reply->integer > 0 && reply->integer <= REDLOCK__FENCE_MAX;
+    bool in_range = reply->integer > 0 && reply->integer <= REDLOCK__FENCE_MAX;
 
     if (reply->type != REDIS_REPLY_INTEGER)
         return REDLOCK_VOTE_ERROR;
     if (reply->integer == -1)
         return REDLOCK_VOTE_OTHER_OWNER;
-    return fence ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_ERROR;
+    return in_range ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_ERROR;
 }
 
-/* `empty` where the reply has the type `none`, `full` where it has the type `some`. */
-static redlock_vote by_type(const struct redisReply *reply, int none, redlock_vote empty, int some,
-                            redlock_vote full)
+/* Return FREE for a nil reply, `vote` for a reply of the given type, and otherwise ERROR. */
+static redlock_vote decode_nullable(const struct redisReply *reply, int type, redlock_vote vote)
 {
-    if (reply->type == none)
-        return empty;
-    return reply->type == some ? full : REDLOCK_VOTE_ERROR;
+    if (reply->type == REDIS_REPLY_NIL)
+        return REDLOCK_VOTE_FREE;
+    return reply->type == type ? vote : REDLOCK_VOTE_ERROR;
 }
 
-#define BY_NUMBER(votes, first) by_number(reply, votes, sizeof(votes) / sizeof((votes)[0]), first)
+#define DECODE_INTEGER(votes, first)                                                               \
+    decode_integer(reply, votes, sizeof(votes) / sizeof((votes)[0]), first)
 
-static redlock_vote vote_of(enum redlock__command command, const struct redisReply *reply)
+/* Return the vote that `reply` represents for `command`, or ERROR if the reply is unexpected. */
+static redlock_vote decode_vote(enum redlock__command command, const struct redisReply *reply)
 {
     static const redlock_vote release[] = {REDLOCK_VOTE_OTHER_OWNER, REDLOCK_VOTE_FREE,
                                            REDLOCK_VOTE_OURS,        REDLOCK_VOTE_OTHER_OWNER,
                                            REDLOCK_VOTE_FREE,        REDLOCK_VOTE_OURS};
     static const redlock_vote extend[] = {REDLOCK_VOTE_OTHER_OWNER, REDLOCK_VOTE_FREE,
                                           REDLOCK_VOTE_OURS};
-    static const redlock_vote settle[] = {REDLOCK_VOTE_FREE, REDLOCK_VOTE_FREE, REDLOCK_VOTE_OURS};
+    static const redlock_vote commit[] = {REDLOCK_VOTE_FREE, REDLOCK_VOTE_FREE, REDLOCK_VOTE_OURS};
     static const redlock_vote native[] = {REDLOCK_VOTE_FREE, REDLOCK_VOTE_OURS};
 
     switch (command) {
     case REDLOCK__CMD_SET:
-        return reply->type == REDIS_REPLY_NIL ? REDLOCK_VOTE_OTHER_OWNER : if_ok(reply);
+        return reply->type == REDIS_REPLY_NIL ? REDLOCK_VOTE_OTHER_OWNER : decode_ok(reply);
     case REDLOCK__CMD_RELEASE:
-        return BY_NUMBER(release, -1);
+        return DECODE_INTEGER(release, -1);
     case REDLOCK__CMD_EXTEND:
-        return BY_NUMBER(extend, -1);
+        return DECODE_INTEGER(extend, -1);
     case REDLOCK__CMD_GRANT:
-        return by_grant(reply);
+        return decode_proposal(reply);
     case REDLOCK__CMD_SETTLE:
-        return BY_NUMBER(settle, -1);
+        return DECODE_INTEGER(commit, -1);
     case REDLOCK__CMD_RELEASE_NATIVE:
-        return BY_NUMBER(native, 0);
+        return DECODE_INTEGER(native, 0);
     case REDLOCK__CMD_PTTL:
     case REDLOCK__CMD_HINT:
     case REDLOCK__CMD_PROBE:
@@ -195,11 +200,9 @@ static redlock_vote vote_of(enum redlock__command command, const struct redisRep
     case REDLOCK__CMD_GET:
     case REDLOCK__CMD_OWNER:
     case REDLOCK__CMD_EXTEND_NATIVE:
-        return by_type(reply, REDIS_REPLY_NIL, REDLOCK_VOTE_FREE, REDIS_REPLY_STRING,
-                       REDLOCK_VOTE_OTHER_OWNER);
+        return decode_nullable(reply, REDIS_REPLY_STRING, REDLOCK_VOTE_OTHER_OWNER);
     case REDLOCK__CMD_BLOCK:
-        return by_type(reply, REDIS_REPLY_NIL, REDLOCK_VOTE_FREE, REDIS_REPLY_ARRAY,
-                       REDLOCK_VOTE_OURS);
+        return decode_nullable(reply, REDIS_REPLY_ARRAY, REDLOCK_VOTE_OURS);
     case REDLOCK__CMD_PUSH:
     case REDLOCK__CMD_PUSHED:
     case REDLOCK__CMD_REPLICAS:
@@ -207,7 +210,7 @@ static redlock_vote vote_of(enum redlock__command command, const struct redisRep
     case REDLOCK__CMD_AUTH:
     case REDLOCK__CMD_SELECT:
     case REDLOCK__CMD_WAITING:
-        return if_ok(reply);
+        return decode_ok(reply);
     case REDLOCK__CMD_SETNAME:
     case REDLOCK__CMD_INFO_SERVER:
     case REDLOCK__CMD_INFO_REPLICATION:
@@ -226,13 +229,15 @@ static redlock_vote vote_of(enum redlock__command command, const struct redisRep
     return REDLOCK_VOTE_ERROR;
 }
 
-static void copy_text(struct redlock__reply *answer, const struct redisReply *reply)
+/* Copy the reply's string, if it has one, to decoded->text in printable form. */
+static void copy_text(struct redlock__reply *decoded, const struct redisReply *reply)
 {
     if (reply->str != NULL)
-        redlock__printable(answer->text, sizeof(answer->text), reply->str, reply->len);
+        redlock__printable(decoded->text, sizeof(decoded->text), reply->str, reply->len);
 }
 
-static const char *type_name(int type)
+/* Return the name of a hiredis reply type, for error messages. */
+static const char *reply_type_name(int type)
 {
     switch (type) {
     case REDIS_REPLY_STRING:
@@ -246,15 +251,16 @@ static const char *type_name(int type)
     }
 }
 
-static void describe_error(struct redlock__reply *answer, const struct redisReply *reply)
+/* Set decoded->text to the server's error, or to a description of the unexpected reply. */
+static void describe_error(struct redlock__reply *decoded, const struct redisReply *reply)
 {
-    char *text = answer->text;
-    size_t size = sizeof(answer->text);
+    char *text = decoded->text;
+    size_t size = sizeof(decoded->text);
     char status[REDLOCK_TEXT_LEN / 2] = "";
 
     switch (reply->type) {
     case REDIS_REPLY_ERROR:
-        copy_text(answer, reply);
+        copy_text(decoded, reply);
         if (text[0] == '\0')
             snprintf(text, size, "error without a text");
         break;
@@ -267,55 +273,52 @@ static void describe_error(struct redlock__reply *answer, const struct redisRepl
         snprintf(text, size, "unexpected reply integer %lld", reply->integer);
         break;
     default:
-        snprintf(text, size, "unexpected reply type %s", type_name(reply->type));
+        snprintf(text, size, "unexpected reply type %s", reply_type_name(reply->type));
         break;
     }
 }
 
-static void forgot(struct redlock__reply *answer)
-{
-    answer->value = REDLOCK__GRANT_FORGOT;
-    snprintf(answer->text, sizeof(answer->text), "it forgot its fencing numbers just now");
-}
-
+/* Describe a reply whose vote is ERROR. Also set decoded->value if a fenced acquire found no
+ * epoch record. */
 static void decode_error(enum redlock__command command, const struct redisReply *reply,
-                         struct redlock__reply *answer)
+                         struct redlock__reply *decoded)
 {
     if (command != REDLOCK__CMD_GRANT || reply->type != REDIS_REPLY_INTEGER ||
         reply->integer != REDLOCK__GRANT_FORGOT) {
-        describe_error(answer, reply);
+        describe_error(decoded, reply);
         return;
     }
-    forgot(answer);
+    decoded->value = REDLOCK__GRANT_FORGOT;
+    snprintf(decoded->text, sizeof(decoded->text), "it forgot its fencing numbers just now");
 }
 
-/* Nothing of it is known yet. */
-static void begin_answer(struct redlock__reply *answer)
+/* Initialize `decoded` to an ERROR vote without details. */
+static void init_reply(struct redlock__reply *decoded)
 {
-    answer->vote = REDLOCK_VOTE_ERROR;
-    answer->value = 0;
-    answer->waits = REDLOCK__WAITS_UNKNOWN;
-    answer->text[0] = '\0';
+    decoded->vote = REDLOCK_VOTE_ERROR;
+    decoded->value = 0;
+    decoded->waits = REDLOCK__WAITS_UNKNOWN;
+    decoded->text[0] = '\0';
 }
 
 void redlock__decode(enum redlock__command command, const struct redisReply *reply,
-                     struct redlock__reply *answer)
+                     struct redlock__reply *decoded)
 {
-    begin_answer(answer);
+    init_reply(decoded);
     if (reply == NULL) {
-        snprintf(answer->text, sizeof(answer->text), "no reply");
+        snprintf(decoded->text, sizeof(decoded->text), "no reply");
         return;
     }
-    answer->vote = vote_of(command, reply);
-    if (answer->vote == REDLOCK_VOTE_ERROR)
-        decode_error(command, reply, answer);
+    decoded->vote = decode_vote(command, reply);
+    if (decoded->vote == REDLOCK_VOTE_ERROR)
+        decode_error(command, reply, decoded);
     else if (command == REDLOCK__CMD_RELEASE)
-        answer->waits = reply->integer > 1 ? REDLOCK__WAITS_SOMEBODY : REDLOCK__WAITS_NOBODY;
+        decoded->waits = reply->integer > 1 ? REDLOCK__WAITS_SOMEBODY : REDLOCK__WAITS_NOBODY;
     else if (command == REDLOCK__CMD_PTTL || command == REDLOCK__CMD_HINT ||
              command == REDLOCK__CMD_GRANT || command == REDLOCK__CMD_PUSHED ||
              command == REDLOCK__CMD_PROBE || command == REDLOCK__CMD_REPLICAS)
-        answer->value = reply->integer;
+        decoded->value = reply->integer;
     else if (command == REDLOCK__CMD_GET || command == REDLOCK__CMD_OWNER ||
              command == REDLOCK__CMD_EXTEND_NATIVE)
-        copy_text(answer, reply);
+        copy_text(decoded, reply);
 }

@@ -1,6 +1,7 @@
 /*
- * See facts.h. Replies come from many server versions, proxies and managed services. A reply that
- * lacks a required field is treated like an error. A missing optional field is recorded as unknown.
+ * Parses the replies to server info queries. They come from many server versions, proxies and
+ * managed services. A reply that lacks a required field is treated like an error. A missing
+ * optional field is recorded as unknown.
  */
 #include "proto/server_info.h"
 
@@ -57,28 +58,31 @@ enum redlock__info_kind redlock__info_kind_of(enum redlock__command command)
     return REDLOCK__FACTS;
 }
 
-/* ---- reading ------------------------------------------------------------ */
+/* ---- parsing ------------------------------------------------------------ */
 
+/* Return true if the reply is a bulk string without embedded NUL bytes. */
 static bool is_string(const redisReply *reply)
 {
     return reply->type == REDIS_REPLY_STRING && reply->str != NULL &&
            strlen(reply->str) == reply->len;
 }
 
-/* A whole number from least to most, up to `end`. */
-static bool read_number(const char *text, char end, int64_t least, int64_t most, int64_t *number,
-                        const char **rest)
+/* Parse a decimal integer. Return true if it is in [min, max] and the character `end` follows
+ * it. If `rest` is not NULL, point it at the first character after the number. */
+static bool parse_number(const char *text, char end, int64_t min, int64_t max, int64_t *number,
+                         const char **rest)
 {
     char *stop;
 
     *number = strtoll(text, &stop, 10);
     if (rest != NULL)
         *rest = stop;
-    return stop != text && *stop == end && *number >= least && *number <= most;
+    return stop != text && *stop == end && *number >= min && *number <= max;
 }
 
-/* The value of a line "name:value" of INFO, up to its end; NULL: none. */
-static const char *info_line(const redisReply *reply, const char *name)
+/* Return a pointer to the value in the INFO line "name:value", or NULL if there is no such line.
+ * The value ends at the line break. */
+static const char *find_info_field(const redisReply *reply, const char *name)
 {
     size_t len = strlen(name);
 
@@ -90,9 +94,10 @@ static const char *info_line(const redisReply *reply, const char *name)
     return NULL;
 }
 
-static bool info_number(const redisReply *reply, const char *name, int64_t *number)
+/* Parse the integer field `name` of an INFO reply. Return false if it is missing or malformed. */
+static bool parse_info_number(const redisReply *reply, const char *name, int64_t *number)
 {
-    const char *text = info_line(reply, name);
+    const char *text = find_info_field(reply, name);
     char *end;
 
     if (text == NULL)
@@ -101,10 +106,11 @@ static bool info_number(const redisReply *reply, const char *name, int64_t *numb
     return end != text && (*end == '\r' || *end == '\n' || *end == '\0');
 }
 
-/* "8.4.1" as 804; 0: there is no such line, or no such number. */
-static long info_version(const redisReply *reply, const char *name)
+/* Return the INFO version field `name` as 100 * major + minor, or 0 if it is missing or
+ * malformed. */
+static long parse_info_version(const redisReply *reply, const char *name)
 {
-    const char *text = info_line(reply, name);
+    const char *text = find_info_field(reply, name);
     char *end;
     long major, minor;
 
@@ -118,29 +124,31 @@ static long info_version(const redisReply *reply, const char *name)
     return end == text || minor < 0 || minor > 99 ? 0 : 100 * major + minor;
 }
 
-/* A line "product_version:value" of a product that isn't Redis, but speaks of a Redis it is like;
- * NULL: it is Redis. */
-static const char *other_product(const redisReply *reply)
+/* Return the INFO line "PRODUCT_version:value" of a Redis-compatible server such as Valkey, or
+ * NULL for Redis itself. */
+static const char *find_other_product(const redisReply *reply)
 {
     static const char ending[] = "_version";
 
     for (const char *line = reply->str; line != NULL; line = strchr(line, '\n')) {
         size_t len = strcspn(line += *line == '\n', ":\r\n");
-        size_t least = sizeof ending - 1;
+        size_t ending_len = sizeof ending - 1;
 
-        if (line[len] == ':' && len > least && strncmp(line + len - least, ending, least) == 0 &&
+        if (line[len] == ':' && len > ending_len &&
+            strncmp(line + len - ending_len, ending, ending_len) == 0 &&
             strncmp(line, "redis_", 6) != 0 && strncmp(line, "gcc_", 4) != 0)
             return line;
     }
     return NULL;
 }
 
-static enum redlock__server_mode read_mode(const redisReply *reply)
+/* Return the mode that INFO server reports, or STANDALONE if it reports none. */
+static enum redlock__server_mode parse_mode(const redisReply *reply)
 {
-    const char *mode = info_line(reply, "redis_mode");
+    const char *mode = find_info_field(reply, "redis_mode");
 
     if (mode == NULL)
-        mode = info_line(reply, "server_mode"); /* Valkey */
+        mode = find_info_field(reply, "server_mode"); /* Valkey */
     if (mode != NULL && strncmp(mode, "cluster", 7) == 0)
         return REDLOCK__SERVER_CLUSTER;
     if (mode != NULL && strncmp(mode, "sentinel", 8) == 0)
@@ -148,9 +156,10 @@ static enum redlock__server_mode read_mode(const redisReply *reply)
     return REDLOCK__SERVER_STANDALONE;
 }
 
-static void take_product(struct redlock__server_info *facts, const redisReply *reply)
+/* Set info->server to the product name and version from INFO server, or to "" if unknown. */
+static void parse_product(struct redlock__server_info *info, const redisReply *reply)
 {
-    const char *line = other_product(reply), *redis = info_line(reply, "redis_version");
+    const char *line = find_other_product(reply), *redis = find_info_field(reply, "redis_version");
     char text[REDLOCK_SERVER_LEN] = "";
 
     if (line != NULL)
@@ -158,88 +167,91 @@ static void take_product(struct redlock__server_info *facts, const redisReply *r
                        (int)strcspn(strchr(line, ':') + 1, "\r\n"), strchr(line, ':') + 1);
     else if (redis != NULL)
         (void)snprintf(text, sizeof text, "redis %.*s", (int)strcspn(redis, "\r\n"), redis);
-    redlock__printable(facts->server, sizeof facts->server, text, strlen(text));
+    redlock__printable(info->server, sizeof info->server, text, strlen(text));
 }
 
-/* Valkey tells both versions, and means its own by its own. */
-static uint32_t native_commands(const redisReply *reply)
+/* Return the REDLOCK__CAN_* flags of the native commands that this server version has. Valkey
+ * also reports a redis_version, which is ignored. Other products are assumed to have none. */
+static uint32_t detect_native_commands(const redisReply *reply)
 {
-    long valkey = info_version(reply, "valkey_version");
-    long redis = info_version(reply, "redis_version");
+    long valkey = parse_info_version(reply, "valkey_version");
+    long redis = parse_info_version(reply, "redis_version");
 
-    if (info_line(reply, "valkey_version") != NULL)
+    if (find_info_field(reply, "valkey_version") != NULL)
         return (valkey >= 801 ? REDLOCK__CAN_SET_IFEQ : 0u) |
                (valkey >= 900 ? REDLOCK__CAN_DELIFEQ : 0u) |
                (valkey >= 902 ? REDLOCK__CAN_DELEX : 0u);
-    if (redis < 804 || other_product(reply) != NULL)
+    if (redis < 804 || find_other_product(reply) != NULL)
         return 0;
     return REDLOCK__CAN_SET_IFEQ | REDLOCK__CAN_DELEX;
 }
 
-/* Read INFO server. A missing or malformed field is recorded as unknown. */
-static bool take_server(struct redlock__server_info *facts, const redisReply *reply,
-                        int64_t read_ns)
+/* Store the fields of INFO server. A missing or malformed field is recorded as unknown. Return
+ * false if the reply is not a string. */
+static bool parse_server(struct redlock__server_info *info, const redisReply *reply,
+                         int64_t read_ns)
 {
     const char *run_id;
     size_t len;
 
     if (!is_string(reply))
         return false;
-    run_id = info_line(reply, "run_id");
+    run_id = find_info_field(reply, "run_id");
     len = run_id == NULL ? 0 : strcspn(run_id, "\r\n");
-    memset(facts->run_id, 0, sizeof facts->run_id);
-    if (len > 0 && len < sizeof facts->run_id && strspn(run_id, "0123456789abcdefABCDEF") == len)
-        memcpy(facts->run_id, run_id, len);
-    if (!info_number(reply, "uptime_in_seconds", &facts->uptime_s))
-        facts->uptime_s = -1;
-    else if (facts->uptime_s < 0) /* its clock was set back since it started */
-        facts->uptime_s = 0;
-    else if (facts->uptime_s > MAX_SECONDS)
-        facts->uptime_s = MAX_SECONDS;
-    facts->uptime_read_ns = read_ns;
-    facts->native = native_commands(reply);
-    facts->mode = read_mode(reply);
-    take_product(facts, reply);
+    memset(info->run_id, 0, sizeof info->run_id);
+    if (len > 0 && len < sizeof info->run_id && strspn(run_id, "0123456789abcdefABCDEF") == len)
+        memcpy(info->run_id, run_id, len);
+    if (!parse_info_number(reply, "uptime_in_seconds", &info->uptime_s))
+        info->uptime_s = -1;
+    else if (info->uptime_s < 0) /* the clock was set back after the server started */
+        info->uptime_s = 0;
+    else if (info->uptime_s > MAX_SECONDS)
+        info->uptime_s = MAX_SECONDS;
+    info->uptime_read_ns = read_ns;
+    info->native = detect_native_commands(reply);
+    info->mode = parse_mode(reply);
+    parse_product(info, reply);
     return true;
 }
 
-/* Read INFO replication. If a field is missing, the node may have replicas or be a promoted one,
- * which is recorded as an unknown replica count. */
-static bool take_replication(struct redlock__server_info *facts, const redisReply *reply)
+/* Store the fields of INFO replication. If a field is missing, the node may have replicas or be
+ * a promoted one, so the replica count is recorded as unknown. Return false if the reply is not
+ * a string. */
+static bool parse_replication(struct redlock__server_info *info, const redisReply *reply)
 {
-    const char *role = is_string(reply) ? info_line(reply, "role") : NULL;
+    const char *role = is_string(reply) ? find_info_field(reply, "role") : NULL;
 
     if (!is_string(reply))
         return false;
-    if (role == NULL || !info_number(reply, "connected_slaves", &facts->replicas))
-        facts->replicas = -1;
-    if (!info_number(reply, "second_repl_offset", &facts->second_offset))
-        facts->replicas = facts->second_offset = -1;
-    facts->replica = role != NULL && strncmp(role, "master", 6) != 0;
+    if (role == NULL || !parse_info_number(reply, "connected_slaves", &info->replicas))
+        info->replicas = -1;
+    if (!parse_info_number(reply, "second_repl_offset", &info->second_offset))
+        info->replicas = info->second_offset = -1;
+    info->replica = role != NULL && strncmp(role, "master", 6) != 0;
     if (role != NULL)
-        (void)snprintf(facts->demotion, sizeof facts->demotion, "%s",
-                       facts->replica ? "the server is a replica" : "");
+        (void)snprintf(info->demotion, sizeof info->demotion, "%s",
+                       info->replica ? "the server is a replica" : "");
     return true;
 }
 
 /* Record the eviction policy if the server may evict keys. A server that hides its memory limit
  * is assumed to have one. Return false if the reply names no policy. */
-static bool take_memory(struct redlock__server_info *facts, const redisReply *reply)
+static bool parse_memory(struct redlock__server_info *info, const redisReply *reply)
 {
-    const char *policy = is_string(reply) ? info_line(reply, "maxmemory_policy") : NULL;
+    const char *policy = is_string(reply) ? find_info_field(reply, "maxmemory_policy") : NULL;
     int64_t limit;
 
     if (policy == NULL)
         return false;
-    redlock__printable(facts->policy, sizeof facts->policy, policy, strcspn(policy, "\r\n"));
-    if (strcmp(facts->policy, "noeviction") == 0 ||
-        (info_number(reply, "maxmemory", &limit) && limit == 0))
-        facts->policy[0] = '\0';
+    redlock__printable(info->policy, sizeof info->policy, policy, strcspn(policy, "\r\n"));
+    if (strcmp(info->policy, "noeviction") == 0 ||
+        (parse_info_number(reply, "maxmemory", &limit) && limit == 0))
+        info->policy[0] = '\0';
     return true;
 }
 
-/* NULL: it isn't there. */
-static const char *setting(const redisReply *reply, const char *name)
+/* Return the value of `name` in a CONFIG GET reply, or NULL if it is missing. */
+static const char *find_setting(const redisReply *reply, const char *name)
 {
     for (size_t i = 0; i + 1 < reply->elements; i += 2)
         if (is_string(reply->element[i]) && is_string(reply->element[i + 1]) &&
@@ -248,116 +260,127 @@ static const char *setting(const redisReply *reply, const char *name)
     return NULL;
 }
 
+/* Return true if a CONFIG GET reply has the setting `name` with the given value. */
 static bool setting_is(const redisReply *reply, const char *name, const char *value)
 {
-    const char *text = setting(reply, name);
+    const char *text = find_setting(reply, name);
 
     return text != NULL && strcmp(text, value) == 0;
 }
 
-static bool take_settings(struct redlock__server_info *facts, const redisReply *reply)
+/* Record whether the AOF is enabled and synced on every write. Return false if the CONFIG GET
+ * reply has no settings. */
+static bool parse_settings(struct redlock__server_info *info, const redisReply *reply)
 {
     if (reply->type != REDIS_REPLY_ARRAY || reply->elements == 0)
         return false;
-    facts->durable = setting_is(reply, "appendonly", "yes") &&
-                     setting_is(reply, "appendfsync", "always") &&
-                     setting_is(reply, "no-appendfsync-on-rewrite", "no");
-    facts->unlogged = setting_is(reply, "appendonly", "no");
+    info->durable = setting_is(reply, "appendonly", "yes") &&
+                    setting_is(reply, "appendfsync", "always") &&
+                    setting_is(reply, "no-appendfsync-on-rewrite", "no");
+    info->unlogged = setting_is(reply, "appendonly", "no");
     return true;
 }
 
-static bool take_marker(struct redlock__server_info *facts, const redisReply *reply)
+/* Store the unparsed membership record. Nil or "" means that the node has none. Return false if
+ * the reply is neither nil nor a string. */
+static bool store_record_text(struct redlock__server_info *info, const redisReply *reply)
 {
     if (reply->type != REDIS_REPLY_NIL && !is_string(reply))
         return false;
-    facts->marked = is_string(reply) && reply->str[0] != '\0';
-    facts->marker_text[0] = '\0';
-    if (facts->marked)
-        (void)snprintf(facts->marker_text, sizeof facts->marker_text, "%s", reply->str);
+    info->marked = is_string(reply) && reply->str[0] != '\0';
+    info->marker_text[0] = '\0';
+    if (info->marked)
+        (void)snprintf(info->marker_text, sizeof info->marker_text, "%s", reply->str);
     return true;
 }
 
-/* "since now", or "first since now" where its clock was set after it was first seen: all in
- * microseconds of the primary's clock. */
-static bool take_seen(struct redlock__server_info *facts, const redisReply *reply, int64_t asked_ns)
+/* Store the first-seen key's value and age from a reply of first_seen.lua. The age counts from
+ * the last timestamp in the value. Return false if the reply is malformed. */
+static bool parse_first_seen(struct redlock__server_info *info, const redisReply *reply,
+                             int64_t sent_ns)
 {
     const char *rest;
-    int64_t since, now, most = MAX_SECONDS * 1000000;
+    int64_t since, now, max = MAX_SECONDS * 1000000;
 
-    if (!is_string(reply) || !read_number(reply->str, ' ', 1, most, &since, &rest) ||
-        (strchr(rest + 1, ' ') != NULL && !read_number(rest + 1, ' ', 1, most, &since, &rest)) ||
-        (size_t)(rest - reply->str) >= sizeof facts->seen ||
-        !read_number(rest + 1, '\0', 1, most, &now, NULL))
+    if (!is_string(reply) || !parse_number(reply->str, ' ', 1, max, &since, &rest) ||
+        (strchr(rest + 1, ' ') != NULL && !parse_number(rest + 1, ' ', 1, max, &since, &rest)) ||
+        (size_t)(rest - reply->str) >= sizeof info->seen ||
+        !parse_number(rest + 1, '\0', 1, max, &now, NULL))
         return false;
-    memcpy(facts->seen, reply->str, (size_t)(rest - reply->str));
-    facts->seen[rest - reply->str] = '\0';
-    facts->seen_age_us = now - since;
-    facts->seen_asked_ns = asked_ns;
+    memcpy(info->seen, reply->str, (size_t)(rest - reply->str));
+    info->seen[rest - reply->str] = '\0';
+    info->seen_age_us = now - since;
+    info->seen_asked_ns = sent_ns;
     return true;
 }
 
-/* The base and its score. Several bases are nobody's we know. */
-static bool take_floor(struct redlock__server_info *facts, const redisReply *reply,
-                       int64_t asked_ns)
+/* Store the epoch record and high-water mark from a ZRANGE WITHSCORES reply. An empty array
+ * means that the node has neither. Return false if the reply is malformed or has several
+ * members. */
+static bool parse_fence_state(struct redlock__server_info *info, const redisReply *reply,
+                              int64_t sent_ns)
 {
-    facts->floor = -1;
-    facts->floor_asked_ns = asked_ns;
-    facts->base_text[0] = '\0';
+    info->floor = -1;
+    info->floor_asked_ns = sent_ns;
+    info->base_text[0] = '\0';
     if (reply->type != REDIS_REPLY_ARRAY || (reply->elements != 0 && reply->elements != 2))
         return false;
     if (reply->elements == 0)
         return true;
     if (!is_string(reply->element[0]) || !is_string(reply->element[1]) ||
-        !redlock__fence_parse(reply->element[1]->str, &facts->floor))
+        !redlock__fence_parse(reply->element[1]->str, &info->floor))
         return false;
-    (void)snprintf(facts->base_text, sizeof facts->base_text, "%s", reply->element[0]->str);
+    (void)snprintf(info->base_text, sizeof info->base_text, "%s", reply->element[0]->str);
     return true;
 }
 
-/* Two strings: seconds and microseconds. */
-static bool take_time(struct redlock__server_info *facts, const redisReply *reply, int64_t asked_ns,
-                      int64_t read_ns)
+/* Store a TIME reply as a clock sample. Return false if the reply is malformed. */
+static bool parse_time(struct redlock__server_info *info, const redisReply *reply, int64_t sent_ns,
+                       int64_t read_ns)
 {
     int64_t seconds, micros;
 
     if (reply->type != REDIS_REPLY_ARRAY || reply->elements != 2 || !is_string(reply->element[0]) ||
         !is_string(reply->element[1]) ||
-        !read_number(reply->element[0]->str, '\0', 0, MAX_SECONDS, &seconds, NULL) ||
-        !read_number(reply->element[1]->str, '\0', 0, 999999, &micros, NULL))
+        !parse_number(reply->element[0]->str, '\0', 0, MAX_SECONDS, &seconds, NULL) ||
+        !parse_number(reply->element[1]->str, '\0', 0, 999999, &micros, NULL))
         return false;
-    facts->sample = (struct redlock__sample){
-        .server_us = seconds * 1000000 + micros, .asked_ns = asked_ns, .read_ns = read_ns};
+    info->sample = (struct redlock__sample){
+        .server_us = seconds * 1000000 + micros, .asked_ns = sent_ns, .read_ns = read_ns};
     return true;
 }
 
-static bool take(struct redlock__server_info *facts, enum redlock__info_kind fact,
-                 const redisReply *reply, int64_t asked_ns, int64_t read_ns)
+/* Store a reply of the given kind in `info`. Return false if it is an error or malformed. */
+static bool parse_info(struct redlock__server_info *info, enum redlock__info_kind kind,
+                       const redisReply *reply, int64_t sent_ns, int64_t read_ns)
 {
-    switch (fact) {
+    switch (kind) {
     case REDLOCK__FACT_SERVER:
-        return take_server(facts, reply, read_ns);
+        return parse_server(info, reply, read_ns);
     case REDLOCK__FACT_REPLICATION:
-        return take_replication(facts, reply);
+        return parse_replication(info, reply);
     case REDLOCK__FACT_MEMORY:
-        return take_memory(facts, reply);
+        return parse_memory(info, reply);
     case REDLOCK__FACT_SETTINGS:
-        return take_settings(facts, reply);
+        return parse_settings(info, reply);
     case REDLOCK__FACT_MARKER:
-        return take_marker(facts, reply);
+        return store_record_text(info, reply);
     case REDLOCK__FACT_SEEN:
-        return take_seen(facts, reply, asked_ns);
+        return parse_first_seen(info, reply, sent_ns);
     case REDLOCK__FACT_CLOCK:
-        return take_time(facts, reply, asked_ns, read_ns);
+        return parse_time(info, reply, sent_ns, read_ns);
     case REDLOCK__FACT_FLOOR:
-        return take_floor(facts, reply, asked_ns);
+        return parse_fence_state(info, reply, sent_ns);
     case REDLOCK__FACTS:
         break;
     }
     return false;
 }
 
-static void note_refusal(struct redlock__server_info *facts, enum redlock__command command,
-                         const redisReply *reply)
+/* Add an extend or release command to info->rejected_commands if the reply shows that the server
+ * lacks or denies it. */
+static void record_rejected_command(struct redlock__server_info *info,
+                                    enum redlock__command command, const redisReply *reply)
 {
     char text[REDLOCK_TEXT_LEN];
 
@@ -367,11 +390,11 @@ static void note_refusal(struct redlock__server_info *facts, enum redlock__comma
     if (!redlock__is_refusal(text))
         return;
     if (command == REDLOCK__CMD_EXTEND || command == REDLOCK__CMD_RELEASE)
-        facts->refused |= REDLOCK__CAN_EVAL;
+        info->refused |= REDLOCK__CAN_EVAL;
     else if (command == REDLOCK__CMD_EXTEND_NATIVE)
-        facts->refused |= REDLOCK__CAN_SET_IFEQ;
+        info->refused |= REDLOCK__CAN_SET_IFEQ;
     else if (command == REDLOCK__CMD_RELEASE_NATIVE)
-        facts->refused |= REDLOCK__CAN_DELIFEQ | REDLOCK__CAN_DELEX;
+        info->refused |= REDLOCK__CAN_DELIFEQ | REDLOCK__CAN_DELEX;
 }
 
 /* Return true if the last value read stays valid after `command` failed with `error`. */
@@ -390,50 +413,50 @@ static bool keeps_previous_value(enum redlock__command command, const char *erro
     }
 }
 
-void redlock__server_info_update(struct redlock__server_info *facts, enum redlock__command command,
-                                 const struct redisReply *reply, int64_t asked_ns, int64_t read_ns)
+void redlock__server_info_update(struct redlock__server_info *info, enum redlock__command command,
+                                 const struct redisReply *reply, int64_t sent_ns, int64_t read_ns)
 {
-    enum redlock__info_kind fact = redlock__info_kind_of(command);
+    enum redlock__info_kind kind = redlock__info_kind_of(command);
     char error[REDLOCK_TEXT_LEN] = "";
 
     if (reply->type == REDIS_REPLY_ERROR && reply->str != NULL)
         redlock__printable(error, sizeof error, reply->str, reply->len);
     if (redlock__error_is_from_replica(error))
-        memcpy(facts->demotion, error, sizeof facts->demotion);
-    if (fact >= REDLOCK__FACTS) {
-        note_refusal(facts, command, reply);
+        memcpy(info->demotion, error, sizeof info->demotion);
+    if (kind >= REDLOCK__FACTS) {
+        record_rejected_command(info, command, reply);
         return;
     }
     if (command == REDLOCK__CMD_MARK) {
-        facts->mark_refused = redlock__error_is_permanent(error);
-        memcpy(facts->mark_error, error, sizeof facts->mark_error);
+        info->mark_refused = redlock__error_is_permanent(error);
+        memcpy(info->mark_error, error, sizeof info->mark_error);
     }
     if (command == REDLOCK__CMD_RECOVER) {
-        facts->recover_refused = redlock__error_is_permanent(error);
-        memcpy(facts->recover_error, error, sizeof facts->recover_error);
+        info->recover_refused = redlock__error_is_permanent(error);
+        memcpy(info->recover_error, error, sizeof info->recover_error);
     }
     if (reply->type == REDIS_REPLY_ERROR && keeps_previous_value(command, error))
         return;
-    facts->given[fact] = take(facts, fact, reply, asked_ns, read_ns);
-    facts->refusal[fact][0] = '\0';
-    if (!facts->given[fact])
-        (void)snprintf(facts->refusal[fact], sizeof facts->refusal[fact], "%s",
+    info->given[kind] = parse_info(info, kind, reply, sent_ns, read_ns);
+    info->refusal[kind][0] = '\0';
+    if (!info->given[kind])
+        (void)snprintf(info->refusal[kind], sizeof info->refusal[kind], "%s",
                        error[0] != '\0' ? error : "an answer that can't be understood");
 }
 
-void redlock__server_info_skip(struct redlock__server_info *facts, enum redlock__command command,
+void redlock__server_info_skip(struct redlock__server_info *info, enum redlock__command command,
                                const char *reason)
 {
-    enum redlock__info_kind fact = redlock__info_kind_of(command);
+    enum redlock__info_kind kind = redlock__info_kind_of(command);
 
-    if (fact < REDLOCK__FACTS)
-        (void)snprintf(facts->refusal[fact], sizeof facts->refusal[fact], "%s", reason);
+    if (kind < REDLOCK__FACTS)
+        (void)snprintf(info->refusal[kind], sizeof info->refusal[kind], "%s", reason);
 }
 
-const char *redlock__server_info_cluster_error(const struct redlock__server_info *facts)
+const char *redlock__server_info_cluster_error(const struct redlock__server_info *info)
 {
-    for (int fact = 0; fact < REDLOCK__FACTS; fact++)
-        if (redlock__error_is_from_cluster(facts->refusal[fact]))
-            return facts->refusal[fact];
+    for (int kind = 0; kind < REDLOCK__FACTS; kind++)
+        if (redlock__error_is_from_cluster(info->refusal[kind]))
+            return info->refusal[kind];
     return NULL;
 }

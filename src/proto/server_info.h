@@ -1,8 +1,8 @@
 /*
- * What a primary says about itself: the newest of each kind, as read on one connection. Pure.
+ * The latest information that a server has reported about itself on one connection.
  *
- * Asked in the greeting, and in part again in samples. A primary may refuse any of it; the rest
- * still stands, and the refusal's text is kept.
+ * The handshake reads it, and later queries refresh parts of it. Each kind can fail on its own. The
+ * error is then kept, and the other kinds stay valid.
  */
 #ifndef REDLOCK__SERVER_INFO_H
 #define REDLOCK__SERVER_INFO_H
@@ -20,14 +20,14 @@ enum redlock__info_kind {
     REDLOCK__FACT_REPLICATION, /* INFO replication */
     REDLOCK__FACT_MEMORY,      /* INFO memory: eviction policy */
     REDLOCK__FACT_SETTINGS,    /* CONFIG GET: persistence */
-    REDLOCK__FACT_MARKER,      /* GET of the marker, or what is there after writing it */
-    REDLOCK__FACT_SEEN,        /* since when this run is known to run: by the primary's own clock */
+    REDLOCK__FACT_MARKER,      /* membership record */
+    REDLOCK__FACT_SEEN,        /* first-seen key: the age of this server process */
     REDLOCK__FACT_CLOCK,       /* TIME */
-    REDLOCK__FACT_FLOOR,       /* base and floor of fencing numbers (fence.h) */
+    REDLOCK__FACT_FLOOR,       /* epoch record and high-water mark (fence.h) */
     REDLOCK__FACTS
 };
 
-/* What compares and acts without a script; and, to be refused like them, the scripts. */
+/* Flags for the commands that can extend or release a lock atomically. */
 enum {
     REDLOCK__CAN_SET_IFEQ = 1, /* SET with IFEQ and GET */
     REDLOCK__CAN_DELIFEQ = 2,
@@ -45,55 +45,59 @@ enum redlock__server_mode {
     REDLOCK__SERVER_SENTINEL
 };
 
+/* A reading of the server's clock. */
 struct redlock__sample {
-    int64_t server_us;         /* since 1970, rounded down */
-    int64_t asked_ns, read_ns; /* on our clock */
+    int64_t server_us;         /* Unix time, rounded down */
+    int64_t asked_ns, read_ns; /* local times of the request and the reply */
 };
 
 struct redlock__server_info {
-    bool given[REDLOCK__FACTS];
-    char refusal[REDLOCK__FACTS][REDLOCK_TEXT_LEN]; /* "": given, or not asked yet */
+    bool given[REDLOCK__FACTS];                     /* the fields of this kind are valid */
+    char refusal[REDLOCK__FACTS][REDLOCK_TEXT_LEN]; /* "" if known or not yet queried */
 
-    uint32_t native;                 /* REDLOCK__CAN_*: what a server of its version has */
-    uint32_t refused;                /* of that, what it refused on this connection; EVAL as well */
-    char server[REDLOCK_SERVER_LEN]; /* "redis 7.0.15"; "": it doesn't say */
+    uint32_t native;                 /* REDLOCK__CAN_* flags implied by the version */
+    uint32_t refused;                /* REDLOCK__CAN_* flags rejected on this connection */
+    char server[REDLOCK_SERVER_LEN]; /* such as "redis 7.0.15", or "" if unknown */
     enum redlock__server_mode mode;
     char run_id[REDLOCK_RUN_ID_LEN]; /* "" if unknown */
     int64_t uptime_s;                /* -1 if INFO does not report it */
-    int64_t uptime_read_ns;
-    bool replica;
-    char demotion[REDLOCK_TEXT_LEN]; /* latest sign of a replica: an error or its role; or "" */
+    int64_t uptime_read_ns;          /* local time at which uptime_s was received */
+    bool replica;                    /* INFO reports a role other than master */
+    char demotion[REDLOCK_TEXT_LEN]; /* latest evidence of being a replica, or "" */
     int64_t replicas;                /* connected_slaves, or -1 if unknown */
     int64_t second_offset;           /* second_repl_offset, or -1 if none or unknown */
-    bool durable;                    /* on disk before it is acknowledged */
+    bool durable;                    /* writes are synced to disk before the reply */
     bool unlogged;                   /* appendonly is off */
-    char policy[REDLOCK_POLICY_LEN]; /* by which it may evict keys; "": it doesn't */
-    bool marked;                     /* there is a marker: see marker_text */
+    char policy[REDLOCK_POLICY_LEN]; /* "" if the server never evicts keys */
+    bool marked;                     /* record_text holds a membership record */
     char marker_text[REDLOCK__RECORD_LEN];
-    bool mark_refused;                 /* mark_error is permanent */
-    char mark_error[REDLOCK_TEXT_LEN]; /* from the last write of the marker, or "" */
-    char seen[REDLOCK__SEEN_LEN]; /* the key's value: the primary's time in microseconds, or two */
-    int64_t seen_age_us, seen_asked_ns;
+    bool mark_refused;                 /* record_write_error is permanent */
+    char mark_error[REDLOCK_TEXT_LEN]; /* from the last write of the record, or "" */
+    char seen[REDLOCK__SEEN_LEN];      /* value of the first-seen key */
+    int64_t seen_age_us;               /* age of that value on the server's clock */
+    int64_t seen_asked_ns;             /* local time of the query */
     struct redlock__sample sample;
-    char base_text[REDLOCK__EPOCH_LEN];   /* "": there is none */
-    int64_t floor, floor_asked_ns;        /* -1: there is none, nor a base */
-    char recover_error[REDLOCK_TEXT_LEN]; /* from the last write of the base, or "" */
-    bool recover_refused;                 /* on this connection */
+    char base_text[REDLOCK__EPOCH_LEN];   /* epoch record, or "" if there is none */
+    int64_t floor;                        /* -1 if there is no epoch record */
+    int64_t floor_asked_ns;               /* local time of the query */
+    char recover_error[REDLOCK_TEXT_LEN]; /* from the last write of the epoch, or "" */
+    bool recover_refused;                 /* recover_error is permanent */
 };
 
-/* The kind of fact a command asks for; REDLOCK__FACTS: none. */
+/* Return the kind of server info that `command` reads, or REDLOCK__FACTS if it reads none. */
 enum redlock__info_kind redlock__info_kind_of(enum redlock__command command);
 
-/* Takes in the reply to a command that asks for a fact, and what any reply shows about commands
- * this primary refuses. asked_ns: before it was queued. */
-void redlock__server_info_update(struct redlock__server_info *facts, enum redlock__command command,
-                                 const struct redisReply *reply, int64_t asked_ns, int64_t read_ns);
+/* Update `info` from the reply to `command`. Besides the results of queries, record errors that
+ * reveal a replica or a rejected command. `sent_ns` and `read_ns` are the local times at which
+ * the request was queued and the reply was read. */
+void redlock__server_info_update(struct redlock__server_info *info, enum redlock__command command,
+                                 const struct redisReply *reply, int64_t sent_ns, int64_t read_ns);
 
 /* Record why `command` was not sent, if it is one that reads server info. */
-void redlock__server_info_skip(struct redlock__server_info *facts, enum redlock__command command,
+void redlock__server_info_skip(struct redlock__server_info *info, enum redlock__command command,
                                const char *reason);
 
 /* Return the error that identifies a Redis Cluster node when INFO is unavailable, or NULL. */
-const char *redlock__server_info_cluster_error(const struct redlock__server_info *facts);
+const char *redlock__server_info_cluster_error(const struct redlock__server_info *info);
 
 #endif

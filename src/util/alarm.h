@@ -1,3 +1,7 @@
+/*
+ * The timer shared by the periodic handlers. Leases and claims are numerous, so they use the heap
+ * in timers.h instead.
+ */
 #ifndef REDLOCK__ALARM_H
 #define REDLOCK__ALARM_H
 
@@ -5,10 +9,11 @@
 #include <stdint.h>
 
 struct redlock__alarm {
-    int64_t deadline_ns; /* a lower bound of the next deadline of all but leases and grants */
+    int64_t deadline_ns; /* earliest deadline requested since the alarm last fired */
 };
 
-/* Something of which there are few is due then: whoever handles it says so again until it is. */
+/* Run the periodic handlers no later than `deadline_ns`. The alarm resets when it fires, so a
+ * handler that is not yet due must schedule it again. */
 void redlock__alarm_schedule(struct redlock__alarm *alarm, int64_t deadline_ns);
 
 #endif

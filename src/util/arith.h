@@ -12,6 +12,7 @@
 
 #define REDLOCK__MS INT64_C(1000000) /* nanoseconds in a millisecond */
 
+/* Return a + b, clamped to the range of int64_t. */
 static inline int64_t redlock__add(int64_t a, int64_t b)
 {
     int64_t sum;
@@ -21,7 +22,7 @@ static inline int64_t redlock__add(int64_t a, int64_t b)
     return sum;
 }
 
-/* a >= 0 */
+/* Convert non-negative milliseconds to nanoseconds. Return REDLOCK__NEVER on overflow. */
 static inline int64_t redlock__ms_to_ns(int64_t ms)
 {
     return ms > INT64_MAX / REDLOCK__MS ? INT64_MAX : ms * REDLOCK__MS;
@@ -33,17 +34,19 @@ static inline uint32_t redlock__count(uint32_t mask)
     return (uint32_t)__builtin_popcount(mask);
 }
 
-/* The lowest that is in the mask, which has one. */
+/* Return the index of the lowest node in a non-empty mask. */
 static inline uint32_t redlock__first(uint32_t mask)
 {
     return (uint32_t)__builtin_ctz(mask);
 }
 
+/* Return the smaller of two values. */
 static inline int64_t redlock__min(int64_t a, int64_t b)
 {
     return a < b ? a : b;
 }
 
+/* Return the larger of two values. */
 static inline int64_t redlock__max(int64_t a, int64_t b)
 {
     return a > b ? a : b;

@@ -10,7 +10,7 @@
 __attribute__((format(printf, 3, 4))) int redlock__fail(redlock_error *error, int code,
                                                         const char *format, ...);
 
-/* Like redlock__fail(), with the code's generic text, or an empty message for REDLOCK_OK. */
+/* Overwrite the error with `code` and its generic text ("" for REDLOCK_OK). Return `code`. */
 int redlock__result(redlock_error *error, int code);
 
 /* Append to the message. A message that does not fit ends with "...". */

@@ -1,9 +1,13 @@
+/*
+ * A ring buffer of log lines.
+ */
 #include "util/log.h"
 
 #include <stdio.h>
 #include <string.h>
 
-void redlock__log_write(struct redlock__log *log, int level, const char *address, const char *what)
+void redlock__log_write(struct redlock__log *log, int level, const char *address,
+                        const char *message)
 {
     uint32_t slot = (log->first + log->count) % REDLOCK__LOG_LINES;
 
@@ -14,7 +18,7 @@ void redlock__log_write(struct redlock__log *log, int level, const char *address
     else
         log->count++;
     log->lines[slot].level = level;
-    (void)snprintf(log->lines[slot].text, sizeof log->lines[slot].text, "%s: %s", address, what);
+    (void)snprintf(log->lines[slot].text, sizeof log->lines[slot].text, "%s: %s", address, message);
 }
 
 bool redlock__log_pull(struct redlock__log *log, int *level, char line[REDLOCK__LOG_LEN])

@@ -1,3 +1,7 @@
+/*
+ * A bounded queue of log lines. The core never calls the application, so it queues its messages
+ * here and the client passes them to the log callback.
+ */
 #ifndef REDLOCK__LOG_H
 #define REDLOCK__LOG_H
 
@@ -10,20 +14,22 @@ enum {
 };
 
 struct redlock__log_line {
-    int level;
+    int level; /* REDLOCK_LOG_* */
     char text[REDLOCK__LOG_LEN];
 };
 
 struct redlock__log {
     struct redlock__log_line lines[REDLOCK__LOG_LINES];
-    uint32_t first;
-    uint32_t count;
-    uint32_t muted_levels;
+    uint32_t first;        /* index of the oldest line */
+    uint32_t count;        /* number of queued lines */
+    uint32_t muted_levels; /* bit N is set if level N is discarded */
 };
 
-/* Keeps a line for the application's log. */
-void redlock__log_write(struct redlock__log *log, int level, const char *address, const char *what);
+/* Queue "address: message" unless `level` is muted. A full queue drops its oldest line. */
+void redlock__log_write(struct redlock__log *log, int level, const char *address,
+                        const char *message);
 
+/* Remove the oldest line and copy it to `level` and `line`. Return false if the queue is empty. */
 bool redlock__log_pull(struct redlock__log *log, int *level, char line[REDLOCK__LOG_LEN]);
 
 #endif

@@ -1,13 +1,13 @@
 /*
- * Random numbers for pauses and orders, never for tokens: splitmix64 (Steele, Lea, Flood, "Fast
- * splittable pseudorandom number generators", 2014). The state is the caller's.
+ * The splitmix64 generator (Steele, Lea and Flood, "Fast splittable pseudorandom number
+ * generators", 2014), for jitter and ordering. It is predictable, so never use it for lock values.
  */
 #ifndef REDLOCK__RANDOM_H
 #define REDLOCK__RANDOM_H
 
 #include <stdint.h>
 
-/* Numbers that are near to each other become ones that have nothing to do with each other. */
+/* Return `z` with its bits scrambled, so that similar inputs give unrelated outputs. */
 static inline uint64_t redlock__mix(uint64_t z)
 {
     z = (z ^ (z >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
@@ -15,6 +15,7 @@ static inline uint64_t redlock__mix(uint64_t z)
     return z ^ (z >> 31);
 }
 
+/* Advance `state` and return the next pseudorandom number. Any seed is valid. */
 static inline uint64_t redlock__random(uint64_t *state)
 {
     return redlock__mix(*state += UINT64_C(0x9e3779b97f4a7c15));

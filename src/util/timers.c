@@ -1,6 +1,6 @@
 /*
- * See timers.h. Deadlines stand next to each other in the heap, so that comparing four children
- * touches one or two lines of memory and none of their owners.
+ * A 4-ary min-heap of timers. Each entry stores its deadline, so comparisons do not need to access
+ * the timers' owners.
  */
 #include "util/timers.h"
 
@@ -10,7 +10,7 @@
 #include "util/arith.h"
 
 enum {
-    FIRST_SIZE = 64,
+    INITIAL_CAPACITY = 64,
     CHILDREN = 4
 };
 
@@ -21,17 +21,17 @@ struct redlock__timer_entry {
 
 bool redlock__timers_reserve(struct redlock__timers *timers, uint32_t count)
 {
-    uint32_t size = timers->size == 0 ? FIRST_SIZE : timers->size + timers->size / 2;
+    uint32_t capacity = timers->size == 0 ? INITIAL_CAPACITY : timers->size + timers->size / 2;
     struct redlock__timer_entry *entries;
 
     if (count <= timers->size)
         return true;
-    size = size < count ? count : size;
-    entries = realloc(timers->entries, size * sizeof *entries);
+    capacity = capacity < count ? count : capacity;
+    entries = realloc(timers->entries, capacity * sizeof *entries);
     if (entries == NULL)
         return false;
     timers->entries = entries;
-    timers->size = size;
+    timers->size = capacity;
     return true;
 }
 
@@ -41,53 +41,55 @@ void redlock__timers_destroy(struct redlock__timers *timers)
     *timers = (struct redlock__timers){0};
 }
 
-static void put(struct redlock__timers *timers, uint32_t i, struct redlock__timer_entry entry)
+/* Store `entry` at heap index `i` and record that position in its timer. */
+static void store_entry(struct redlock__timers *timers, uint32_t i,
+                        struct redlock__timer_entry entry)
 {
     timers->entries[i] = entry;
     entry.timer->place = i + 1;
 }
 
-/* The entry belongs at i or nearer to the root. */
-static void rise(struct redlock__timers *timers, uint32_t i, struct redlock__timer_entry entry)
+/* Insert `entry` at the vacant index `i` or above it, moving later ancestors down. */
+static void sift_up(struct redlock__timers *timers, uint32_t i, struct redlock__timer_entry entry)
 {
     while (i > 0) {
         uint32_t parent = (i - 1) / CHILDREN;
 
         if (timers->entries[parent].due_ns <= entry.due_ns)
             break;
-        put(timers, i, timers->entries[parent]);
+        store_entry(timers, i, timers->entries[parent]);
         i = parent;
     }
-    put(timers, i, entry);
+    store_entry(timers, i, entry);
 }
 
-/* It belongs at i or further from the root. */
-static void sink(struct redlock__timers *timers, uint32_t i, struct redlock__timer_entry entry)
+/* Insert `entry` at the vacant index `i` or below it, moving earlier descendants up. */
+static void sift_down(struct redlock__timers *timers, uint32_t i, struct redlock__timer_entry entry)
 {
     for (;;) {
-        uint32_t first = i * CHILDREN + 1, least = first;
+        uint32_t first = i * CHILDREN + 1, earliest = first;
 
         if (first >= timers->count)
             break;
         for (uint32_t k = first + 1; k < first + CHILDREN && k < timers->count; k++)
-            if (timers->entries[k].due_ns < timers->entries[least].due_ns)
-                least = k;
-        if (entry.due_ns <= timers->entries[least].due_ns)
+            if (timers->entries[k].due_ns < timers->entries[earliest].due_ns)
+                earliest = k;
+        if (entry.due_ns <= timers->entries[earliest].due_ns)
             break;
-        put(timers, i, timers->entries[least]);
-        i = least;
+        store_entry(timers, i, timers->entries[earliest]);
+        i = earliest;
     }
-    put(timers, i, entry);
+    store_entry(timers, i, entry);
 }
 
-/* In place of what was due at was_ns. */
-static void replace(struct redlock__timers *timers, uint32_t i, struct redlock__timer_entry entry,
-                    int64_t was_ns)
+/* Replace the entry at index `i`, which was due at `old_due_ns`, and restore the heap order. */
+static void replace_entry(struct redlock__timers *timers, uint32_t i,
+                          struct redlock__timer_entry entry, int64_t old_due_ns)
 {
-    if (entry.due_ns < was_ns)
-        rise(timers, i, entry);
+    if (entry.due_ns < old_due_ns)
+        sift_up(timers, i, entry);
     else
-        sink(timers, i, entry);
+        sift_down(timers, i, entry);
 }
 
 void redlock__timers_stop(struct redlock__timers *timers, struct redlock__timer *timer)
@@ -101,7 +103,7 @@ void redlock__timers_stop(struct redlock__timers *timers, struct redlock__timer 
     timer->place = 0;
     last = timers->entries[--timers->count];
     if (i < timers->count)
-        replace(timers, i, last, timers->entries[i].due_ns);
+        replace_entry(timers, i, last, timers->entries[i].due_ns);
 }
 
 void redlock__timers_set(struct redlock__timers *timers, struct redlock__timer *timer,
@@ -113,10 +115,10 @@ void redlock__timers_set(struct redlock__timers *timers, struct redlock__timer *
     if (timer->place != 0) {
         assert(i < timers->count && timers->entries[i].timer == timer);
         if (due_ns != timers->entries[i].due_ns)
-            replace(timers, i, entry, timers->entries[i].due_ns);
+            replace_entry(timers, i, entry, timers->entries[i].due_ns);
     } else {
         assert(timers->count < timers->size);
-        rise(timers, timers->count++, entry);
+        sift_up(timers, timers->count++, entry);
     }
 }
 
@@ -145,9 +147,9 @@ struct redlock__timer *redlock__timers_at(const struct redlock__timers *timers, 
     return i < timers->count ? timers->entries[i].timer : NULL;
 }
 
-/* It stays a heap: no two entries change places. */
 void redlock__timers_hasten(struct redlock__timers *timers, int64_t due_ns)
 {
+    /* Applying one cap to every deadline preserves the heap order. */
     for (uint32_t i = 0; i < timers->count; i++)
         timers->entries[i].due_ns = redlock__min(timers->entries[i].due_ns, due_ns);
 }

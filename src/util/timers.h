@@ -1,9 +1,8 @@
 /*
- * Deadlines in order: a heap, four children to an entry, whose timers know their places. Pure.
+ * A priority queue of timers.
  *
- * Setting, moving and stopping a timer takes O(log n), and needs no memory but what was reserved
- * when its owner was made: so it can't fail. What is due comes in the order of deadlines; which of
- * two equal ones comes first depends on nothing but the calls made before.
+ * Setting and stopping a timer take O(log n) time and cannot fail, because memory is reserved in
+ * advance. Timers expire in deadline order. Ties are broken deterministically.
  */
 #ifndef REDLOCK__TIMERS_H
 #define REDLOCK__TIMERS_H
@@ -11,36 +10,42 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A member of its owner; all zero: not set. */
+/* A timer, embedded in its owner. A zeroed timer is stopped. */
 struct redlock__timer {
-    uint32_t place; /* in the heap, + 1; 0: not set */
+    uint32_t place; /* heap index + 1, or 0 if stopped */
 };
 
+/* The heap. A zeroed struct is empty. */
 struct redlock__timers {
     struct redlock__timer_entry *entries;
     uint32_t count, size;
 };
 
-/* Room for `count` timers in all; false: out of memory. */
+/* Make room for a total of `count` timers. Return false if out of memory. */
 bool redlock__timers_reserve(struct redlock__timers *timers, uint32_t count);
+
+/* Free the heap's memory. The timers belong to their owners and are not changed. */
 void redlock__timers_destroy(struct redlock__timers *timers);
 
-/* One that is due NEVER is in the heap all the same, until it is stopped. There is room. */
+/* Start `timer` or change its deadline. Room must have been reserved. A timer that is set to
+ * REDLOCK__NEVER stays in the heap until it is stopped. */
 void redlock__timers_set(struct redlock__timers *timers, struct redlock__timer *timer,
                          int64_t due_ns);
+
+/* Remove `timer` from the heap. Do nothing if it is already stopped. */
 void redlock__timers_stop(struct redlock__timers *timers, struct redlock__timer *timer);
 
-/* The earliest deadline; NEVER: none. */
+/* Return the earliest deadline, or REDLOCK__NEVER if the heap is empty. */
 int64_t redlock__timers_next(const struct redlock__timers *timers);
-/* The first of those that are due; NULL: none. */
+/* Return the earliest timer without stopping it, or NULL if no timer is due at `now_ns`. */
 struct redlock__timer *redlock__timers_due(const struct redlock__timers *timers, int64_t now_ns);
-/* Stops it too. */
+/* Stop and return the earliest timer, or return NULL if no timer is due at `now_ns`. */
 struct redlock__timer *redlock__timers_take(struct redlock__timers *timers, int64_t now_ns);
 
-/* All of them, in whatever order, for i from 0 on; NULL: there are no more. Not to be gone through
- * while any is set or stopped. */
+/* Return the timer at heap index `i`, or NULL past the end. The order is unspecified and changes
+ * when a timer is set or stopped. */
 struct redlock__timer *redlock__timers_at(const struct redlock__timers *timers, uint32_t i);
-/* All of them are due by then. */
+/* Move every deadline that is later than `due_ns` to `due_ns`. */
 void redlock__timers_hasten(struct redlock__timers *timers, int64_t due_ns);
 
 #endif

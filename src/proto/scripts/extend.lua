@@ -2,7 +2,7 @@
 -- request from a closed connection must not undo a later extension.
 --
 -- KEYS[1]  lock key
--- ARGV[1]  owner token
+-- ARGV[1]  the owner's random value
 -- ARGV[2]  TTL in milliseconds
 -- ARGV[3]  optional: write even if the TTL is long enough, so that WAIT has a write to wait for
 --

@@ -1,7 +1,7 @@
 -- Deletes a lock if the caller owns it.
 --
 -- KEYS[1]  lock key
--- ARGV[1]  owner token
+-- ARGV[1]  the owner's random value
 --
 -- Returns 1 on success, 0 if the key does not exist, or -1 if it has another owner.
 

@@ -1,7 +1,7 @@
 -- Deletes a lock if the caller owns it, and reports whether another client is waiting for it.
 --
 -- KEYS[1]  lock key
--- ARGV[1]  owner token
+-- ARGV[1]  the owner's random value
 --
 -- Returns the result of release.lua, plus 3 if a client is waiting.
 

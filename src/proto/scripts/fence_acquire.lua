@@ -3,9 +3,9 @@
 -- KEYS[1]  lock key
 -- KEYS[2]  counter of the lock key
 -- KEYS[3]  epoch record and high-water mark
--- ARGV[1]  owner token
+-- ARGV[1]  the owner's random value
 -- ARGV[2]  TTL in milliseconds
--- ARGV[3]  lowest number to propose
+-- ARGV[3]  lowest fencing token to propose
 -- ARGV[4]  expected epoch record
 --
 -- Returns the proposal, -1 if the lock is held, or -2 if the node lacks the epoch record.
@@ -18,7 +18,7 @@ end
 local counter = redis.call('ZSCORE', KEYS[2], 'n') or high_water
 local proposal = math.max(counter + 1, tonumber(ARGV[3]))
 
--- A failed attempt must not raise the counter, or the holder's SETTLE could fail.
+-- A failed attempt must not raise the counter, or the holder's fencing commit could fail.
 if not redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2]) then
     return -1
 end

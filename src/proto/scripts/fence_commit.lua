@@ -4,7 +4,7 @@
 -- KEYS[1]  lock key
 -- KEYS[2]  counter of the lock key
 -- KEYS[3]  epoch record and high-water mark
--- ARGV[1]  owner token
+-- ARGV[1]  the owner's random value
 -- ARGV[2]  fencing token
 -- ARGV[3]  expected epoch record
 --
@@ -24,7 +24,7 @@ if tonumber(counter) > token then
 end
 
 redis.call('ZADD', KEYS[2], ARGV[2], 'n')
--- The same expiry as in grant.lua.
+-- The same expiry as in fence_acquire.lua.
 redis.call('PEXPIRE', KEYS[2], '60000')
 if token > tonumber(high_water) then
     redis.call('ZADD', KEYS[3], ARGV[2], ARGV[3])

@@ -12,7 +12,7 @@
 -- or the membership record has changed.
 
 -- A missing epoch record looks the same after a second flush. The membership record reveals that
--- flush, because it stays missing until another restart guard has passed.
+-- flush, because it stays missing until another quarantine has passed.
 if (redis.call('GET', KEYS[2]) or '') ~= ARGV[4] then
     return {}
 end

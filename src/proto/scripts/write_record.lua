@@ -1,7 +1,7 @@
 -- Replaces the membership record, unless the records that the client read have changed.
 --
 -- KEYS[1]  membership record
--- KEYS[2]  libredlock:seen:RUN_ID (see seen.lua), which is deleted on success
+-- KEYS[2]  libredlock:seen:RUN_ID (see first_seen.lua), which is deleted on success
 -- ARGV[1]  expected membership record, or '' for none
 -- ARGV[2]  expected value of KEYS[2], or '' to skip this check
 -- ARGV[3]  new membership record
