@@ -1,7 +1,7 @@
 /*
- * See clock.h. Two windows overlap, each at least REDLOCK__CLOCK_WINDOW_MS long when it is used:
- * when the newer has got that old it becomes the older one and a new one begins. So after the
- * first window there is always a rate over one to two windows. A step begins them anew.
+ * Measures clock drift over two overlapping windows. When the newer window reaches its minimum
+ * length, it replaces the older one and a new window starts. The estimate therefore spans one to
+ * two window lengths. A clock jump restarts both windows.
  */
 #include "membership/drift.h"
 
@@ -14,51 +14,54 @@ void redlock__drift_reset(struct redlock__drift *clock)
     *clock = (struct redlock__drift){0};
 }
 
-/* What a rate of REDLOCK__CLOCK_MAX_PPM moves between two samples, at most. */
-static int64_t explained_ns(const struct redlock__offset *from, const struct redlock__offset *to)
+/* Return the largest change of offset that slewing could cause between two samples. */
+static int64_t max_slew_ns(const struct redlock__offset *from, const struct redlock__offset *to)
 {
     return (to->read_ns - from->asked_ns) / (1000000 / REDLOCK__CLOCK_MAX_PPM);
 }
 
-/* Parts per million, rounded up if up; saturated. */
-static int32_t ppm_of(int64_t moved_ns, int64_t over_ns, bool up)
+/* Return change_ns / period_ns in parts per million, rounded up or down and limited to +-10^9. */
+static int32_t ratio_to_ppm(int64_t change_ns, int64_t period_ns, bool round_up)
 {
-    double ppm = (double)moved_ns * 1e6 / (double)over_ns;
+    double ppm = (double)change_ns * 1e6 / (double)period_ns;
     int32_t whole;
 
     if (ppm > 1e9 || ppm < -1e9)
         return ppm > 0 ? 1000000000 : -1000000000;
     whole = (int32_t)ppm;
-    if (up && (double)whole < ppm)
+    if (round_up && (double)whole < ppm)
         return whole + 1;
-    return !up && (double)whole > ppm ? whole - 1 : whole;
+    return !round_up && (double)whole > ppm ? whole - 1 : whole;
 }
 
-/* The offsets hold at some moment of their samples, which may be as far apart as the outer ends
- * or as near as the inner ones: whatever makes the interval wider is taken. */
-static void rate(struct redlock__drift *clock, const struct redlock__offset *from,
-                 const struct redlock__offset *to)
+/* Store the bounds of the drift between two samples. The time between them is itself uncertain, so
+ * each bound uses the period that widens the interval. */
+static void estimate_rate(struct redlock__drift *clock, const struct redlock__offset *from,
+                          const struct redlock__offset *to)
 {
     int64_t longest = to->read_ns - from->asked_ns, shortest = to->asked_ns - from->read_ns;
-    int64_t least = to->least_ns - from->most_ns, most = to->most_ns - from->least_ns;
+    int64_t min_ns = to->least_ns - from->most_ns, max_ns = to->most_ns - from->least_ns;
 
     if (shortest <= 0)
         return;
-    clock->slowest_ppm = ppm_of(least, least > 0 ? longest : shortest, false);
-    clock->fastest_ppm = ppm_of(most, most > 0 ? shortest : longest, true);
+    clock->slowest_ppm = ratio_to_ppm(min_ns, min_ns > 0 ? longest : shortest, false);
+    clock->fastest_ppm = ratio_to_ppm(max_ns, max_ns > 0 ? shortest : longest, true);
     clock->rated = true;
 }
 
-static void restart(struct redlock__drift *clock, const struct redlock__offset *offset)
+/* Discard the drift estimate and start both windows at the sample `offset`. */
+static void restart_windows(struct redlock__drift *clock, const struct redlock__offset *offset)
 {
     clock->older = clock->newer = *offset;
     clock->rated = false;
 }
 
-static void measure(struct redlock__drift *clock, const struct redlock__offset *offset)
+/* Update the drift estimate if the older window is long enough, and rotate the windows if the newer
+ * one is. */
+static void advance_windows(struct redlock__drift *clock, const struct redlock__offset *offset)
 {
     if (offset->asked_ns - clock->older.read_ns >= window_ns)
-        rate(clock, &clock->older, offset);
+        estimate_rate(clock, &clock->older, offset);
     if (offset->asked_ns - clock->newer.read_ns >= window_ns) {
         clock->older = clock->newer;
         clock->newer = *offset;
@@ -71,22 +74,23 @@ bool redlock__drift_add_sample(struct redlock__drift *clock, const struct redloc
                                   .most_ns = sample->server_us * 1000 + 1000 - sample->asked_ns,
                                   .asked_ns = sample->asked_ns,
                                   .read_ns = sample->read_ns};
-    int64_t least = now.least_ns - clock->last.most_ns, most = now.most_ns - clock->last.least_ns;
-    int64_t explained = explained_ns(&clock->last, &now);
-    bool stepped = clock->samples > 0 && (least > explained || most < -explained);
+    int64_t min_ns = now.least_ns - clock->last.most_ns,
+            max_ns = now.most_ns - clock->last.least_ns;
+    int64_t slew_ns = max_slew_ns(&clock->last, &now);
+    bool jumped = clock->samples > 0 && (min_ns > slew_ns || max_ns < -slew_ns);
 
     clock->last = now;
-    if (clock->samples == 0 || stepped)
-        restart(clock, &now);
+    if (clock->samples == 0 || jumped)
+        restart_windows(clock, &now);
     else
-        measure(clock, &now);
+        advance_windows(clock, &now);
     clock->samples += clock->samples < UINT32_MAX;
-    if (stepped) {
-        clock->step_least_ns = least;
-        clock->step_most_ns = most;
+    if (jumped) {
+        clock->step_least_ns = min_ns;
+        clock->step_most_ns = max_ns;
         clock->step_seen_ns = now.read_ns;
     }
-    return stepped;
+    return jumped;
 }
 
 uint32_t redlock__drift_proven_ppm(const struct redlock__drift *clock)

@@ -1,11 +1,10 @@
 /*
- * A primary's wall clock against ours. Pure.
+ * Compares a node's wall clock with the local clock to measure drift and detect jumps.
  *
- * A sample says what the primary's clock showed (s) between two readings of ours, a before the
- * question was queued and b after the answer was read: the offset lies in [s - b, s - a]. What
- * moves between two samples is a step if no rate a kernel allows explains it, else rate. Of a
- * rate only what is proven counts, the lower end of its interval; so asymmetric delay never
- * makes a primary look faster than it is, and nothing here ever makes a lease longer.
+ * If TIME is queued at local time a, and its reply s is read at b, the offset between the clocks
+ * lies in [s - b, s - a]. A change of offset is a jump if no kernel could slew that fast, and drift
+ * otherwise. Only the lower bound of the drift is used, so asymmetric network delay never makes a
+ * clock look fast.
  */
 #ifndef REDLOCK__DRIFT_H
 #define REDLOCK__DRIFT_H
@@ -16,31 +15,36 @@
 #include "proto/server_info.h"
 
 enum {
-    REDLOCK__CLOCK_MAX_PPM = 100000, /* a faster move is a step: Linux slews by no more */
-    REDLOCK__CLOCK_WINDOW_MS = 10000 /* a rate is estimated over at least this */
+    REDLOCK__CLOCK_MAX_PPM = 100000, /* the fastest slew on Linux; anything faster is a jump */
+    REDLOCK__CLOCK_WINDOW_MS = 10000 /* minimum period over which drift is measured */
 };
 
+/* The clock offset measured by one sample. */
 struct redlock__offset {
-    int64_t least_ns, most_ns;
-    int64_t asked_ns, read_ns;
+    int64_t least_ns, most_ns; /* bounds of server time minus local time */
+    int64_t asked_ns, read_ns; /* local times of the request and the reply */
 };
 
+/* The measurements of one node's clock. */
 struct redlock__drift {
-    uint32_t samples; /* saturates; 0: never measured */
-    struct redlock__offset last;
-    struct redlock__offset older, newer; /* where two overlapping windows begin */
-    bool rated;
-    int32_t slowest_ppm, fastest_ppm;                  /* the proven interval */
-    int64_t step_least_ns, step_most_ns, step_seen_ns; /* the last step; seen 0: none */
+    uint32_t samples;                    /* number of samples, saturating */
+    struct redlock__offset last;         /* the latest sample */
+    struct redlock__offset older, newer; /* first samples of the two overlapping windows */
+    bool rated;                          /* slowest_ppm and fastest_ppm are valid */
+    int32_t slowest_ppm, fastest_ppm;    /* bounds of the drift; positive if the node is fast */
+    int64_t step_least_ns, step_most_ns; /* bounds of the last jump; positive if forward */
+    int64_t step_seen_ns;                /* when the last jump was detected, or 0 */
 };
 
-/* Forgets everything: another server process. */
+/* Discard all measurements. */
 void redlock__drift_reset(struct redlock__drift *clock);
 
-/* True if the clock was stepped since the last sample: see step_*. */
+/* Add a TIME reply to the measurements. Return true, and record the jump, if the node's clock has
+ * jumped in either direction since the previous sample. */
 bool redlock__drift_add_sample(struct redlock__drift *clock, const struct redlock__sample *sample);
 
-/* How much faster than ours it is proven to run; 0 if nothing is proven. */
+/* Return a lower bound of how much faster than the local clock the node's clock runs, in parts per
+ * million. Return 0 if it is not known to be fast. */
 uint32_t redlock__drift_proven_ppm(const struct redlock__drift *clock);
 
 #endif

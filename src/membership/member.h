@@ -1,5 +1,6 @@
 /*
  * The state of one node, and the rules that decide whether it can vote. This module does no I/O.
+ * A run is the lifetime of one server process, identified by the run_id field of INFO.
  *
  * In standard mode, every node votes unless it is a replica, a duplicate or retired. Strict mode
  * also requires evidence that the node has not lost a lock that may still be held:
@@ -21,19 +22,20 @@
 #include "proto/server_info.h"
 #include "redlock.h"
 
-/* What all members share. */
+/* The settings that apply to all nodes. */
 struct redlock__membership {
-    uint32_t n, drift_ppm;
-    uint32_t asked_quorum;    /* 0: as marked, or a majority */
+    /* The client's options. */
+    uint32_t n;
+    uint32_t drift_ppm;
+    uint32_t asked_quorum;    /* 0 to use the recorded quorum, or else a majority */
     int64_t asked_max_ttl_ms; /* 0 if the client states no maximum TTL */
     bool allow_eviction;
 
-    /* Some member has, or had, a marker: fleet, n, quorum and max_ttl_ms that most of them share.
-     */
-    bool marked;
-    struct redlock__record marker;
-    bool based; /* some member has, or had, a base of fencing numbers */
-    uint32_t quorum;
+    /* Derived from the nodes by redlock__membership_update(). */
+    bool marked;                   /* some node has or had a membership record */
+    struct redlock__record marker; /* the record that most nodes agree with */
+    bool based;                    /* some node has or had a fencing epoch */
+    uint32_t quorum;               /* the quorum in effect */
 
     bool strict;             /* the client or a membership record states a maximum TTL */
     int64_t max_ttl_ms;      /* the smallest stated maximum, or REDLOCK_MAX_TTL_MS; limits TTLs */
@@ -42,109 +44,126 @@ struct redlock__membership {
     int64_t guard_ns;        /* length of a quarantine; 0 in standard mode */
 };
 
+/* Whether a node can vote at a given time, and why. */
 struct redlock__eligibility {
     redlock_eligibility kind;
     bool counts;
-    int64_t counts_at_ns; /* NEVER: not by waiting */
-    char text[REDLOCK_TEXT_LEN];
+    int64_t counts_at_ns;        /* REDLOCK__NEVER if waiting will not help */
+    char text[REDLOCK_TEXT_LEN]; /* the reason, for the user */
 };
 
+/* Everything that the client knows about one node. It outlives the node's connections. */
 struct redlock__member {
-    uint32_t number; /* in the list, from 1 */
+    uint32_t number; /* position in the node list, from 1 */
     char address[REDLOCK_ADDRESS_LEN];
-    bool greeted;
-    bool was_primary;             /* this client has seen the node in the primary role */
-    int64_t watched_ns;           /* since when this run and its evidence are seen unbroken */
-    int64_t proven_ns;            /* the last time they were confirmed */
-    int64_t seen_since_ns;        /* by the primary's key, on our clock; NEVER: not known */
-    char seen[REDLOCK__SEEN_LEN]; /* that key's value, "": not known */
-    bool seen_owed;               /* asked for, for the first time on this connection */
-    bool replicas_seen;           /* in this run or an earlier one */
-    bool started_durable;         /* the settings say that this run kept the previous run's data */
-    bool waived;                  /* the membership record confirms started_durable */
-    bool parsed;                  /* there is a marker, and it is understood: see marker */
-    struct redlock__record marker;
-    bool based; /* there is a base, and it is understood: see base */
-    struct redlock__epoch base;
-    int64_t counts_since_ns;           /* counted without a break; NEVER: doesn't */
-    int64_t forgot_ns;                 /* when its numbers were last seen to be gone */
-    struct redlock__server_info facts; /* the newest */
+    struct redlock__server_info facts; /* the latest server info */
+    bool greeted;                      /* at least one handshake has completed */
+    bool was_primary;                  /* the node has been seen in the primary role */
+    int64_t counts_since_ns;           /* when it last gained its vote, or NEVER if it has none */
+
+    /* Membership. */
+    bool parsed;                        /* the node has a valid membership record */
+    struct redlock__record marker;      /* valid if has_record is set */
+    const struct redlock__member *twin; /* an earlier node with the same run ID, or NULL */
+    char misfit[REDLOCK_TEXT_LEN];      /* why the record is incompatible, or "" */
+
+    /* Quarantine. The first-seen key tells all clients when this run was first observed. */
+    int64_t watched_ns;           /* start of the period without a restart or flush */
+    int64_t proven_ns;            /* when that period was last confirmed to continue */
+    int64_t seen_since_ns;        /* the first-seen key as a local time, or NEVER */
+    char seen[REDLOCK__SEEN_LEN]; /* the value of that key, or "" if unknown */
+    bool seen_owed;               /* the first read of that key is pending */
+
+    /* Durability. */
+    bool replicas_seen;   /* it had replicas or was one, in this run or an earlier one */
+    bool started_durable; /* the settings say that this run kept the previous run's data */
+    bool waived;          /* the membership record confirms started_durable */
+
+    /* Fencing. */
+    bool based;                 /* the node has a valid epoch record */
+    struct redlock__epoch base; /* valid if has_epoch is set */
+    int64_t forgot_ns;          /* when its fencing state was found lost, or INT64_MIN */
+
+    /* Clock. */
     struct redlock__drift clock;
-    int64_t barred_since_ns; /* its clock was stepped then; NEVER: it counts */
-    int64_t stepped_us;      /* the same on its clock, as that was after it; 0: it counts */
-    const struct redlock__member *twin;
-    char misfit[REDLOCK_TEXT_LEN]; /* "": it fits */
+    int64_t barred_since_ns; /* when a forward jump was detected, or NEVER */
+    int64_t stepped_us;      /* the node's own time after that jump, or 0 */
 };
 
+/* Initialize a node that has not connected yet. `number` starts at 1. The address is copied. */
 void redlock__member_init(struct redlock__member *member, uint32_t number, const char *address);
 
-/* A new connection is READY. True if what the primary granted before may be forgotten. */
+/* Store the server info from a completed handshake. Return true if the node may have lost locks
+ * since the previous connection, through a restart, a flush or a period as a replica. */
 bool redlock__member_greeted(struct redlock__member *member,
-                             const struct redlock__server_info *facts, int64_t now_ns);
-/* An answer on this connection to a command that asks for a fact. True as above. */
-bool redlock__member_told(struct redlock__member *member, enum redlock__command command,
-                          const struct redlock__server_info *facts, int64_t now_ns);
+                             const struct redlock__server_info *info, int64_t now_ns);
 
-/* Its clock was stepped, or turned out not to have been. */
+/* Store the server info after a reply to the monitoring command `command`. Return true if the reply
+ * shows that the node may have lost locks. */
+bool redlock__member_told(struct redlock__member *member, enum redlock__command command,
+                          const struct redlock__server_info *info, int64_t now_ns);
+
+/* Record a forward clock jump. In strict mode, this quarantines the node from now_ns. */
 void redlock__member_bar(struct redlock__member *member, int64_t now_ns);
+
+/* Cancel the quarantine caused by a clock jump. */
 void redlock__member_unbar(struct redlock__member *member);
 
-/* After a restart it would count at once: it keeps on disk what it acknowledges, is marked as one
- * that does, if it is marked, and has no replicas. */
+/* Return true if a restart would lose no locks: the node syncs every write to disk, has never been
+ * seen to use replication, and its membership record, if any, also says durable. */
 bool redlock__member_is_durable(const struct redlock__member *member);
 
 /* Return true if the node is trusted to have kept its locks across its last restart. */
 bool redlock__member_kept_data(const struct redlock__member *member,
-                               const struct redlock__membership *fleet);
+                               const struct redlock__membership *membership);
 
 /* Return true if the node's uptime is known and shorter than ttl_ms. */
 bool redlock__member_is_young(const struct redlock__member *member, int64_t ttl_ms, int64_t now_ns);
 
-/* Marked as durable, but writes nothing down any more. A restart may bring back what it had before,
- * and the marker that vouches for it: what is granted or extended now is worth nothing. */
+/* Return true if the node's record says durable but appendonly is now off. A restart could then
+ * restore old data together with a record that vouches for it, so the node must not vote. */
 bool redlock__member_is_lapsed(const struct redlock__member *member);
 
-/* Its marker names the run it is in, with the data it was written to. */
+/* Return true if the node has a membership record, is not retired, and has neither restarted nor
+ * been a replica since the record was written. */
 bool redlock__member_is_marked(const struct redlock__member *member);
 
+/* Return whether the node can vote at now_ns, with the reason and the end of any quarantine. */
 struct redlock__eligibility redlock__member_standing(const struct redlock__member *member,
-                                                     const struct redlock__membership *fleet,
+                                                     const struct redlock__membership *membership,
                                                      int64_t now_ns);
 
 /* Return true if the node must be sampled to time its quarantine. Always false in standard mode. */
 bool redlock__member_on_probation(const struct redlock__member *member,
-                                  const struct redlock__membership *fleet, int64_t now_ns);
-/* Its marker should say something else: see *marker. */
-bool redlock__member_wants_mark(const struct redlock__member *member,
-                                const struct redlock__membership *fleet, int64_t now_ns,
-                                struct redlock__record *marker);
+                                  const struct redlock__membership *membership, int64_t now_ns);
 
-/* It has all numbers it ever gave, as far as this client knows: it may grant fenced locks. */
+/* Return true, and fill *record, if the membership record of a voting node should be rewritten
+ * because it is missing, is out of date or wrongly says durable. */
+bool redlock__member_wants_mark(const struct redlock__member *member,
+                                const struct redlock__membership *membership, int64_t now_ns,
+                                struct redlock__record *record);
+
+/* Return true if the node's fencing epoch belongs to its current run, so it can issue tokens. */
 bool redlock__member_remembers(const struct redlock__member *member);
 
-/*
- * Its base should be *base. With the durable waiver it remembers, and only the run is new. Else it
- * counts again after its guard, and gets the largest number that a quorum of the *others* know, all
- * asked after that. False: nothing to do, or not yet.
- */
-bool redlock__member_wants_base(const struct redlock__member *members, uint32_t i,
-                                const struct redlock__membership *fleet, uint32_t ready,
-                                struct redlock__epoch *base);
+/* Return true, and fill *epoch, if members[node] lacks fencing state that can be restored now. A
+ * durable node keeps its epoch under the new run ID. Any other node gets the largest high-water
+ * mark of a quorum of other nodes. `ready` is the mask of connected nodes. */
+bool redlock__member_wants_base(const struct redlock__member *members, uint32_t node,
+                                const struct redlock__membership *membership, uint32_t ready,
+                                struct redlock__epoch *epoch);
 
-/* Everything the members have in common, or not: fleet's lower half, twins and misfits.
- * ready: mask of those connected. */
-void redlock__membership_update(struct redlock__membership *fleet, struct redlock__member *members,
-                                uint32_t ready);
+/* Derive the mode, quorum and TTL limits from the options and the nodes' records, and flag
+ * duplicate and mismatched nodes in `members`. `ready` is the mask of connected nodes. */
+void redlock__membership_update(struct redlock__membership *membership,
+                                struct redlock__member *members, uint32_t ready);
 
 /* Return how long to keep trying to remove a key whose lifetime this client does not know. */
-int64_t redlock__membership_cleanup_ms(const struct redlock__membership *fleet);
+int64_t redlock__membership_cleanup_ms(const struct redlock__membership *membership);
 
-/*
- * Of those whose clocks stepped forward in the last `recent_ns`: true if all that are connected and
- * measured did, at least a quorum, by the same amount within bounds. Then it is ours that stood
- * still, and no primary forgot anything early by its own doing.
- */
-bool redlock__membership_local_clock_stalled(const struct redlock__membership *fleet,
+/* Return true if the local clock must have stalled: every measured node in the mask `ready`, and at
+ * least a quorum, appeared to jump forward by the same amount within the last `recent_ns`. */
+bool redlock__membership_local_clock_stalled(const struct redlock__membership *membership,
                                              const struct redlock__member *members, uint32_t ready,
                                              int64_t recent_ns, int64_t now_ns);
 

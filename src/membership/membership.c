@@ -1,9 +1,11 @@
 /*
- * What the members have in common, and what about them doesn't go together. See member.h.
+ * Derives the settings that apply to all nodes, and finds nodes that conflict with them. The
+ * functions are declared in member.h.
  *
- * The reference is what most of the marked members share, the first of equals; so one primary of
- * another fleet is the odd one, not all others.
+ * Each membership record is compared with the one that most nodes share, so an error names the one
+ * misplaced node instead of all the others.
  */
+#include <assert.h>
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -13,45 +15,50 @@
 #include "membership/member.h"
 
 enum {
-    STANDARD_CLEANUP_MS = 60000,
+    STANDARD_CLEANUP_MS = 60000, /* standard mode has no maximum TTL to bound release retries */
     DEFAULT_DRIFT_PPM = 10000
 };
 
-/* Compare two membership records. Their maximum TTLs may differ while a change is rolled out. */
-static bool agree(const struct redlock__record *a, const struct redlock__record *b)
+/* Return true if two records have the same membership ID, node count and quorum. Their maximum TTLs
+ * may differ while a change is rolled out. */
+static bool records_agree(const struct redlock__record *a, const struct redlock__record *b)
 {
     return a->fleet == b->fleet && a->n == b->n && a->quorum == b->quorum;
 }
 
-static bool has_say(const struct redlock__member *member)
+/* Return true if the node has a valid membership record and is not retired. */
+static bool has_active_record(const struct redlock__member *member)
 {
     return member->parsed && !member->marker.retired;
 }
 
-/* The member whose marker most agree with; NULL: there is none. */
+/* Return the node whose record most nodes agree with, preferring the first in a tie. Return NULL if
+ * no node has an active record. */
 static const struct redlock__member *find_reference(const struct redlock__member *members,
-                                                    uint32_t n)
+                                                    uint32_t node_count)
 {
     const struct redlock__member *best = NULL;
-    uint32_t most = 0;
+    uint32_t best_count = 0;
 
-    for (uint32_t i = 0; i < n; i++) {
-        uint32_t with = 0;
+    for (uint32_t i = 0; i < node_count; i++) {
+        uint32_t count = 0;
 
-        if (!has_say(&members[i]))
+        if (!has_active_record(&members[i]))
             continue;
-        for (uint32_t j = 0; j < n; j++)
-            with += has_say(&members[j]) && agree(&members[i].marker, &members[j].marker);
-        if (with > most) {
-            most = with;
+        for (uint32_t j = 0; j < node_count; j++)
+            count += has_active_record(&members[j]) &&
+                     records_agree(&members[i].marker, &members[j].marker);
+        if (count > best_count) {
+            best_count = count;
             best = &members[i];
         }
     }
     return best;
 }
 
-__attribute__((format(printf, 2, 3))) static void misfit(struct redlock__member *member,
-                                                         const char *format, ...)
+/* Flag the node's record as incompatible, with a printf-style reason. */
+__attribute__((format(printf, 2, 3))) static void set_mismatch(struct redlock__member *member,
+                                                               const char *format, ...)
 {
     va_list arguments;
 
@@ -60,62 +67,70 @@ __attribute__((format(printf, 2, 3))) static void misfit(struct redlock__member 
     va_end(arguments);
 }
 
-/* Against what this client was told to use. */
-static void compare_with_options(const struct redlock__membership *fleet,
+/* Flag a mismatch if the node count or quorum in the node's record is invalid or conflicts with the
+ * client's options. */
+static void compare_with_options(const struct redlock__membership *membership,
                                  struct redlock__member *member)
 {
-    const struct redlock__record *marker = &member->marker;
+    const struct redlock__record *record = &member->marker;
 
-    if (marker->n != fleet->n)
-        misfit(member, "initialized as one of %" PRIu32 " nodes, but this list has %" PRIu32,
-               marker->n, fleet->n);
-    else if (fleet->asked_quorum != 0 && marker->quorum != fleet->asked_quorum)
-        misfit(member, "initialized for a quorum of %" PRIu32 ", but this client asks for %" PRIu32,
-               marker->quorum, fleet->asked_quorum);
-    else if (marker->quorum < redlock__majority(marker->n) || marker->quorum > marker->n)
-        misfit(member, "its membership record has an invalid quorum of %" PRIu32 " of %" PRIu32,
-               marker->quorum, marker->n);
+    if (record->n != membership->n)
+        set_mismatch(member, "initialized as one of %" PRIu32 " nodes, but this list has %" PRIu32,
+                     record->n, membership->n);
+    else if (membership->asked_quorum != 0 && record->quorum != membership->asked_quorum)
+        set_mismatch(member,
+                     "initialized for a quorum of %" PRIu32 ", but this client asks for %" PRIu32,
+                     record->quorum, membership->asked_quorum);
+    else if (record->quorum < redlock__majority(record->n) || record->quorum > record->n)
+        set_mismatch(member,
+                     "its membership record has an invalid quorum of %" PRIu32 " of %" PRIu32,
+                     record->quorum, record->n);
 }
 
+/* Flag a mismatch if the node's membership ID, node count or quorum differs from the reference. */
 static void compare_with_reference(struct redlock__member *member,
                                    const struct redlock__member *reference)
 {
-    const struct redlock__record *ours = &reference->marker, *its = &member->marker;
+    const struct redlock__record *expected = &reference->marker, *actual = &member->marker;
 
-    if (its->fleet != ours->fleet)
-        misfit(member, "belongs to membership %08" PRIx64 ", but %.48s belongs to %08" PRIx64,
-               its->fleet >> 32, reference->address, ours->fleet >> 32);
-    else if (its->n != ours->n)
-        misfit(member, "initialized as one of %" PRIu32 " nodes, %.48s as one of %" PRIu32, its->n,
-               reference->address, ours->n);
-    else if (its->quorum != ours->quorum)
-        misfit(member, "initialized for a quorum of %" PRIu32 ", %.48s for %" PRIu32, its->quorum,
-               reference->address, ours->quorum);
+    if (actual->fleet != expected->fleet)
+        set_mismatch(member, "belongs to membership %08" PRIx64 ", but %.48s belongs to %08" PRIx64,
+                     actual->fleet >> 32, reference->address, expected->fleet >> 32);
+    else if (actual->n != expected->n)
+        set_mismatch(member, "initialized as one of %" PRIu32 " nodes, %.48s as one of %" PRIu32,
+                     actual->n, reference->address, expected->n);
+    else if (actual->quorum != expected->quorum)
+        set_mismatch(member, "initialized for a quorum of %" PRIu32 ", %.48s for %" PRIu32,
+                     actual->quorum, reference->address, expected->quorum);
 }
 
-static void find_misfits(struct redlock__membership *fleet, struct redlock__member *members,
-                         const struct redlock__member *reference)
+/* Set or clear every node's mismatch by checking its record against the client's options and
+ * against the node `reference`, which may be NULL. */
+static void find_mismatches(struct redlock__membership *membership, struct redlock__member *members,
+                            const struct redlock__member *reference)
 {
-    for (uint32_t i = 0; i < fleet->n; i++) {
+    for (uint32_t i = 0; i < membership->n; i++) {
         struct redlock__member *member = &members[i];
 
         member->misfit[0] = '\0';
         if (member->facts.given[REDLOCK__FACT_MARKER] && member->facts.marked && !member->parsed)
-            misfit(member, "its key libredlock:fleet cannot be parsed; a newer libredlock may have "
-                           "written it");
-        if (!has_say(member))
+            set_mismatch(member,
+                         "its key libredlock:fleet cannot be parsed; a newer libredlock may have "
+                         "written it");
+        if (!has_active_record(member))
             continue;
-        compare_with_options(fleet, member);
+        compare_with_options(membership, member);
         if (member->misfit[0] == '\0' && reference != NULL)
             compare_with_reference(member, reference);
     }
 }
 
-/* One vote for one server: the first of those connected that say they are the same run. */
-static void find_twins(struct redlock__membership *fleet, struct redlock__member *members,
-                       uint32_t ready)
+/* Flag each connected node that has the run ID of an earlier connected node as its duplicate, so
+ * that one server gets one vote. */
+static void find_duplicates(struct redlock__membership *membership, struct redlock__member *members,
+                            uint32_t ready)
 {
-    for (uint32_t i = 0; i < fleet->n; i++) {
+    for (uint32_t i = 0; i < membership->n; i++) {
         const char *run_id = members[i].facts.run_id;
 
         members[i].twin = NULL;
@@ -127,83 +142,92 @@ static void find_twins(struct redlock__membership *fleet, struct redlock__member
 }
 
 /* Return the longest TTL plus drift plus 1 s. Other clients may allow for the default drift. */
-static int64_t quarantine_ms(const struct redlock__membership *fleet)
+static int64_t quarantine_ms(const struct redlock__membership *membership)
 {
-    uint32_t ppm = fleet->drift_ppm > DEFAULT_DRIFT_PPM ? fleet->drift_ppm : DEFAULT_DRIFT_PPM;
-    int64_t ttl_ms = fleet->longest_ttl_ms;
+    uint32_t ppm =
+        membership->drift_ppm > DEFAULT_DRIFT_PPM ? membership->drift_ppm : DEFAULT_DRIFT_PPM;
+    int64_t ttl_ms = membership->longest_ttl_ms;
 
     return redlock__add(redlock__add(ttl_ms, redlock__drift_ms(ttl_ms, ppm)), 1000);
 }
 
-static void include_record(struct redlock__membership *fleet, const struct redlock__record *record)
+/* Lower the TTL limit and raise the longest recorded TTL as `record` requires. */
+static void apply_recorded_ttl(struct redlock__membership *membership,
+                               const struct redlock__record *record)
 {
     int64_t longest_ms = redlock__max(record->max_ttl_ms, record->previous_max_ttl_ms);
 
-    fleet->max_ttl_ms = redlock__min(fleet->max_ttl_ms, record->max_ttl_ms);
-    fleet->recorded_ttl_ms = redlock__max(fleet->recorded_ttl_ms, longest_ms);
+    membership->max_ttl_ms = redlock__min(membership->max_ttl_ms, record->max_ttl_ms);
+    membership->recorded_ttl_ms = redlock__max(membership->recorded_ttl_ms, longest_ms);
 }
 
 /* Derive the mode, the TTL limit and the quarantine from every stated maximum TTL. */
-static void choose_mode(struct redlock__membership *fleet, const struct redlock__member *members)
+static void choose_mode(struct redlock__membership *membership,
+                        const struct redlock__member *members)
 {
-    fleet->max_ttl_ms = REDLOCK_MAX_TTL_MS;
-    fleet->recorded_ttl_ms = 0;
-    if (fleet->asked_max_ttl_ms != 0)
-        fleet->max_ttl_ms = fleet->asked_max_ttl_ms;
-    if (fleet->marked) /* This copy remains when every node has lost its record. */
-        include_record(fleet, &fleet->marker);
-    for (uint32_t i = 0; i < fleet->n; i++)
-        if (has_say(&members[i]) && agree(&members[i].marker, &fleet->marker))
-            include_record(fleet, &members[i].marker);
-    fleet->longest_ttl_ms = redlock__max(fleet->asked_max_ttl_ms, fleet->recorded_ttl_ms);
-    fleet->strict = fleet->longest_ttl_ms != 0;
-    fleet->guard_ns = fleet->strict ? redlock__ms_to_ns(quarantine_ms(fleet)) : 0;
+    membership->max_ttl_ms = REDLOCK_MAX_TTL_MS;
+    membership->recorded_ttl_ms = 0;
+    if (membership->asked_max_ttl_ms != 0)
+        membership->max_ttl_ms = membership->asked_max_ttl_ms;
+    if (membership->marked) /* This copy remains when every node has lost its record. */
+        apply_recorded_ttl(membership, &membership->marker);
+    for (uint32_t i = 0; i < membership->n; i++)
+        if (has_active_record(&members[i]) &&
+            records_agree(&members[i].marker, &membership->marker))
+            apply_recorded_ttl(membership, &members[i].marker);
+    membership->longest_ttl_ms =
+        redlock__max(membership->asked_max_ttl_ms, membership->recorded_ttl_ms);
+    membership->strict = membership->longest_ttl_ms != 0;
+    membership->guard_ns = membership->strict ? redlock__ms_to_ns(quarantine_ms(membership)) : 0;
 }
 
-int64_t redlock__membership_cleanup_ms(const struct redlock__membership *fleet)
+int64_t redlock__membership_cleanup_ms(const struct redlock__membership *membership)
 {
-    return fleet->strict ? fleet->longest_ttl_ms : STANDARD_CLEANUP_MS;
+    return membership->strict ? membership->longest_ttl_ms : STANDARD_CLEANUP_MS;
 }
 
-void redlock__membership_update(struct redlock__membership *fleet, struct redlock__member *members,
-                                uint32_t ready)
+void redlock__membership_update(struct redlock__membership *membership,
+                                struct redlock__member *members, uint32_t ready)
 {
-    const struct redlock__member *reference = find_reference(members, fleet->n);
+    const struct redlock__member *reference = find_reference(members, membership->n);
 
     if (reference != NULL) {
-        fleet->marked = true;
-        fleet->marker = reference->marker;
+        membership->marked = true;
+        membership->marker = reference->marker;
     }
-    for (uint32_t i = 0; i < fleet->n; i++)
-        fleet->based = fleet->based || members[i].based;
-    find_misfits(fleet, members, reference);
-    find_twins(fleet, members, ready);
-    fleet->quorum = fleet->asked_quorum;
-    if (fleet->quorum == 0)
-        fleet->quorum = redlock__majority(fleet->n);
-    if (fleet->marked && fleet->marker.n == fleet->n && fleet->asked_quorum == 0 &&
-        fleet->marker.quorum > fleet->quorum && fleet->marker.quorum <= fleet->n)
-        fleet->quorum = fleet->marker.quorum;
-    choose_mode(fleet, members);
+    for (uint32_t i = 0; i < membership->n; i++)
+        membership->based = membership->based || members[i].based;
+    find_mismatches(membership, members, reference);
+    find_duplicates(membership, members, ready);
+    membership->quorum = membership->asked_quorum;
+    if (membership->quorum == 0)
+        membership->quorum = redlock__majority(membership->n);
+    if (membership->marked && membership->marker.n == membership->n &&
+        membership->asked_quorum == 0 && membership->marker.quorum > membership->quorum &&
+        membership->marker.quorum <= membership->n)
+        membership->quorum = membership->marker.quorum;
+    choose_mode(membership, members);
+    assert(membership->quorum >= 1 && membership->quorum <= membership->n);
+    assert(!membership->strict || membership->max_ttl_ms <= membership->longest_ttl_ms);
 }
 
-bool redlock__membership_local_clock_stalled(const struct redlock__membership *fleet,
+bool redlock__membership_local_clock_stalled(const struct redlock__membership *membership,
                                              const struct redlock__member *members, uint32_t ready,
                                              int64_t recent_ns, int64_t now_ns)
 {
-    int64_t least = INT64_MIN, most = INT64_MAX;
-    uint32_t stepped = 0;
+    int64_t min_ns = INT64_MIN, max_ns = INT64_MAX;
+    uint32_t jumped = 0;
 
-    for (uint32_t i = 0; i < fleet->n; i++) {
+    for (uint32_t i = 0; i < membership->n; i++) {
         const struct redlock__drift *clock = &members[i].clock;
 
         if ((ready >> i & 1) == 0 || clock->samples < 2)
             continue;
         if (clock->step_seen_ns == 0 || now_ns - clock->step_seen_ns > recent_ns)
             return false;
-        least = redlock__max(least, clock->step_least_ns);
-        most = redlock__min(most, clock->step_most_ns);
-        stepped++;
+        min_ns = redlock__max(min_ns, clock->step_least_ns);
+        max_ns = redlock__min(max_ns, clock->step_most_ns);
+        jumped++;
     }
-    return stepped >= fleet->quorum && least > 0 && least <= most;
+    return jumped >= membership->quorum && min_ns > 0 && min_ns <= max_ns;
 }

@@ -1,3 +1,10 @@
+/*
+ * Monitors the nodes and decides which of them can vote.
+ *
+ * The monitor sends the requests that read server info and applies the rules in member.h to the
+ * replies. It updates the leases when a node loses data or its clock runs ahead, and it restores
+ * lost membership records and fencing epochs. Sets of nodes are bit masks.
+ */
 #ifndef REDLOCK__MONITOR_H
 #define REDLOCK__MONITOR_H
 
@@ -11,108 +18,140 @@
 #include "util/log.h"
 
 struct redlock__monitor {
+    /* Owned by the engine. */
     struct redlock__log *log;
     struct redlock__alarm *alarm;
     struct redlock__conn_set *conns;
     struct redlock__lease_table *leases;
 
-    struct redlock__membership fleet;       /* quorum and max_ttl_ms are here */
-    struct redlock__member *members;        /* n */
-    struct redlock__eligibility *standings; /* n: as last computed */
-    uint32_t counting;                      /* whose votes count, if they are READY */
-    uint32_t node_ppm[REDLOCK_MAX_NODES];
-    int64_t mark_ns[REDLOCK_MAX_NODES];    /* not marked again before */
-    int64_t base_ns[REDLOCK_MAX_NODES];    /* nor its base written */
-    uint32_t probes[REDLOCK_MAX_NODES];    /* requests of ours on their way */
-    uint32_t bases_owed;                   /* mask: writing the base */
-    uint32_t times_owed;                   /* masks: TIME, and writing the marker */
-    uint32_t marks_owed;                   /* masks: TIME, and writing the marker */
-    uint32_t doubted;                      /* mask: asked anew what it remembers */
-    bool oblivion;                         /* some member that counts forgot its fencing numbers */
-    bool misfit;                           /* some primary doesn't belong in the list */
-    uint32_t eviction_warned;              /* mask: the eviction policy has been logged */
-    bool max_ttl_warned;                   /* the missing max_ttl_ms option has been logged */
-    bool longer_told;                      /* somebody's lease outlives the guard: said once */
+    struct redlock__membership fleet;
+    struct redlock__member *members;        /* one for each node */
+    struct redlock__eligibility *standings; /* one for each node, as of the last update */
+    uint32_t counting;                      /* nodes that can vote when connected */
+    uint32_t node_ppm[REDLOCK_MAX_NODES];   /* drift allowance of each node */
+    bool oblivion;                          /* a voter is waiting for its fencing state */
+    bool misfit;                            /* a connected node does not belong in the list */
+
+    /* Pending requests. */
+    uint32_t probes[REDLOCK_MAX_NODES]; /* number of monitoring requests on each node */
+    uint32_t times_owed;                /* nodes with a pending TIME */
+    uint32_t marks_owed;                /* nodes with a pending record write */
+    uint32_t bases_owed;                /* nodes with a pending epoch write */
+    uint32_t doubted;                   /* nodes whose stored state is being read again */
+
+    /* Timing. */
+    int64_t mark_ns[REDLOCK_MAX_NODES];    /* earliest time to restore each record */
+    int64_t base_ns[REDLOCK_MAX_NODES];    /* earliest time to restore each epoch */
     int64_t sampled_ns[REDLOCK_MAX_NODES]; /* time of each node's last sample */
     int64_t sample_ns;                     /* time of the next periodic sample, or NEVER */
-    int64_t standing_ns;                   /* some standing changes then by itself */
+    int64_t standing_ns;                   /* when a quarantine may next end, or NEVER */
+
+    /* Warnings that have been logged. */
+    uint32_t eviction_warned; /* nodes that may evict locks */
+    bool max_ttl_warned;      /* the max_ttl_ms option is missing */
+    bool longer_told;         /* another client's lock exceeds the maximum TTL */
 };
 
+/* Initialize a zeroed monitor whose log, alarm, conns and leases are set. Return false if memory
+ * runs out. Call redlock__monitor_destroy() in either case. */
 bool redlock__monitor_init(struct redlock__monitor *monitor,
                            const struct redlock__membership *settings);
 
+/* Free the memory that the monitor owns, but not the monitor itself. */
 void redlock__monitor_destroy(struct redlock__monitor *monitor);
 
-/* Writes a marker. False: it could not be sent. */
-bool redlock__monitor_mark(struct redlock__monitor *monitor, uint32_t i,
-                           const struct redlock__record *marker, const char *seen, int64_t now_ns);
+/* Queue a write of the node's membership record. It takes effect only if the stored record is
+ * unchanged and the first-seen key equals `first_seen` ("" skips that check). Return false if the
+ * request was not queued. */
+bool redlock__monitor_mark(struct redlock__monitor *monitor, uint32_t node,
+                           const struct redlock__record *record, const char *first_seen,
+                           int64_t now_ns);
 
-/* Whether it may grant fenced locks; if not, why. */
-bool redlock__monitor_remembers(const struct redlock__monitor *monitor, uint32_t i);
+/* Return true if the node's fencing state is intact, so it can grant fenced locks. */
+bool redlock__monitor_remembers(const struct redlock__monitor *monitor, uint32_t node);
 
-/* Return why node i cannot issue fencing tokens, as a static string or in `text`. */
-const char *redlock__monitor_oblivion(const struct redlock__monitor *monitor, uint32_t i,
+/* Return why the node cannot issue fencing tokens, as a static string or in `text`. */
+const char *redlock__monitor_oblivion(const struct redlock__monitor *monitor, uint32_t node,
                                       char text[REDLOCK_TEXT_LEN]);
 
-/* Asks it for marker and floor, in this order. */
-bool redlock__monitor_reread(struct redlock__monitor *monitor, uint32_t i, int64_t now_ns);
+/* Queue reads of the node's membership record and then its fencing state. Return false if neither
+ * was queued. */
+bool redlock__monitor_reread(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns);
 
-/* It may have forgotten its numbers without a restart: the same, once until answered. */
-void redlock__monitor_doubt(struct redlock__monitor *monitor, uint32_t i, int64_t now_ns);
+/* Read the node's membership record and fencing state again because they may have changed, unless
+ * such a recheck is already pending. */
+void redlock__monitor_doubt(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns);
 
-/* Sends TIME to node i. */
-void redlock__monitor_read_clock(struct redlock__monitor *monitor, uint32_t i, int64_t now_ns);
+/* Queue a TIME request to the node. */
+void redlock__monitor_read_clock(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns);
 
-/* Writes a base. */
-bool redlock__monitor_base(struct redlock__monitor *monitor, uint32_t i,
-                           const struct redlock__epoch *base, int64_t now_ns);
+/* Queue a write of the node's fencing epoch. It takes effect only if the stored epoch and
+ * membership record are unchanged. Return false if the request was not queued. */
+bool redlock__monitor_base(struct redlock__monitor *monitor, uint32_t node,
+                           const struct redlock__epoch *epoch, int64_t now_ns);
 
-/* Standings, and all that follows from them: after anything about a member has changed. */
+/* Recompute the membership and every node's eligibility, and act on the result: log changes,
+ * withdraw votes from leases, wake waiting acquires, restore records and epochs, and schedule
+ * samples. Call this after any change to a node. */
 void redlock__monitor_settle(struct redlock__monitor *monitor, int64_t now_ns);
 
-/* A node became READY. */
-void redlock__monitor_greeted(struct redlock__monitor *monitor, uint32_t i, int64_t now_ns);
+/* Process the server info of a node that has just completed its handshake. If the node may have
+ * lost data, withdraw its vote from every lease. */
+void redlock__monitor_greeted(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns);
 
-/* News of a request that asks for a fact. */
-void redlock__monitor_news(struct redlock__monitor *monitor, uint32_t i,
+/* Process the reply, timeout or loss of a monitoring request, and update eligibility and leases. */
+void redlock__monitor_news(struct redlock__monitor *monitor, uint32_t node,
                            const struct redlock__conn_event *event, int64_t now_ns);
 
 /* Queue a sample if one is overdue. Call this before queuing an acquire: replies arrive in order,
  * so a flushed node loses its vote before its grant is read. */
 void redlock__monitor_round(struct redlock__monitor *monitor, int64_t now_ns);
 
-/* A lease is held: samples are taken once a second. */
+/* Schedule the next periodic sample, unless one is scheduled. Sampling continues once a second
+ * while a lease is held or a node is recovering. */
 void redlock__monitor_hold(struct redlock__monitor *monitor, int64_t now_ns);
 
+/* Run the eligibility update and the periodic sample if they are due, and re-arm the alarm. */
 void redlock__monitor_handle_deadline(struct redlock__monitor *monitor, int64_t now_ns);
 
+/* Fill the public *membership with the quorum, TTL limits and quarantine length in effect. */
 void redlock__monitor_describe_membership(const struct redlock__monitor *monitor,
-                                          redlock_membership *fleet);
+                                          redlock_membership *membership);
 
-void redlock__monitor_describe_node(const struct redlock__monitor *monitor, uint32_t i,
+/* Overwrite *health with the node's eligibility, cached server info and clock measurements. The
+ * other fields are zeroed. */
+void redlock__monitor_describe_node(const struct redlock__monitor *monitor, uint32_t node,
                                     redlock_node_health *health, int64_t now_ns);
 
-/* Of those, the ones whose votes count for new locks. */
+/* Return the nodes that are connected and can vote for new locks. */
 uint32_t redlock__monitor_voters(const struct redlock__monitor *monitor);
 
-/* Somebody wants a quorum of `nodes`: if too few are connected, the same. */
+/* Skip the reconnect backoff of all nodes if fewer than a quorum of `nodes` are connected. */
 void redlock__monitor_reconnect_for_quorum(struct redlock__monitor *monitor, uint32_t nodes,
                                            int64_t now_ns);
 
-/* Every node is ready and has told since when it runs, or is down and not about to connect. */
+/* Return true if no node is connecting, due to reconnect, in its handshake, or waiting for the
+ * first read of its first-seen key. */
 bool redlock__monitor_handshakes_done(const struct redlock__monitor *monitor, int64_t now_ns);
 
+/* Warn once, in strict mode, if `reply` shows that another client's lock exceeds the maximum TTL
+ * and could outlast a quarantine. */
 void redlock__monitor_check_foreign_ttl(struct redlock__monitor *monitor, uint32_t node,
-                                        const struct redlock__reply *answer);
+                                        const struct redlock__reply *reply);
 
+/* Return true if fenced locks may be possible: a connected node has a fencing epoch and the mode is
+ * strict, or none has an epoch but too few are connected to tell. */
 bool redlock__monitor_supports_fencing(const struct redlock__monitor *monitor);
 
+/* Return the connected voters for an acquire. With `fence`, they must also have fencing state. */
 uint32_t redlock__monitor_acquire_voters(const struct redlock__monitor *monitor, bool fence);
 
+/* Return the nodes that started less than ttl_ms ago. Return none in strict mode, which has the
+ * quarantine instead. */
 uint32_t redlock__monitor_young_nodes(const struct redlock__monitor *monitor, int64_t ttl_ms,
                                       int64_t now_ns);
 
-/* Return the connected nodes that have restarted since an adopted lock was exported, except for
+/* Return the connected nodes that have restarted since an imported lock was exported, except for
  * durable nodes. A snapshot may have restored the key there after the lock was released. */
 uint32_t redlock__monitor_restarted_nodes(const struct redlock__monitor *monitor,
                                           const struct redlock__lease *lease);

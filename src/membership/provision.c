@@ -11,6 +11,7 @@
  */
 #include "membership/provision.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,30 +26,33 @@ enum {
 
 static const char timed_out[] = "the node did not reply within the node timeout";
 
-static bool has_node(uint32_t nodes, uint32_t i)
+/* Return true if the mask `nodes` contains `node`. */
+static bool has_node(uint32_t nodes, uint32_t node)
 {
-    return (nodes >> i & 1) != 0;
+    return (nodes >> node & 1) != 0;
 }
 
-static void set_result(struct redlock__admin_call *init, uint32_t i, redlock_vote vote,
+/* Set the vote and text that the call reports for the node. The text is copied. */
+static void set_result(struct redlock__admin_call *call, uint32_t node, redlock_vote vote,
                        const char *text)
 {
-    init->results[i].vote = vote;
-    (void)snprintf(init->results[i].text, sizeof init->results[i].text, "%s", text);
+    call->results[node].vote = vote;
+    (void)snprintf(call->results[node].text, sizeof call->results[node].text, "%s", text);
 }
 
-static void report_write_error(struct redlock__admin_call *init, uint32_t i, const char *error)
+/* Report the server's error for a record write as the node's result, with a remedy if known. */
+static void report_write_error(struct redlock__admin_call *call, uint32_t node, const char *error)
 {
-    init->results[i].vote = REDLOCK_VOTE_ERROR;
-    (void)redlock__explain_error(init->results[i].text, error,
+    call->results[node].vote = REDLOCK_VOTE_ERROR;
+    (void)redlock__explain_error(call->results[node].text, error,
                                  "+eval +set +get +del ~libredlock:*");
 }
 
-/* Return true if this call applies `operation` to node i. */
-static bool is_target(const struct redlock__admin_call *init,
-                      enum redlock__admin_operation operation, uint32_t i)
+/* Return true if this call applies `operation` to the node. */
+static bool is_target(const struct redlock__admin_call *call,
+                      enum redlock__admin_operation operation, uint32_t node)
 {
-    return init->config.operation == operation && init->config.node == i;
+    return call->config.operation == operation && call->config.node == node;
 }
 
 /* Return the sum of the FNV-1a hashes of the run IDs, which is independent of the node order. */
@@ -61,33 +65,35 @@ static uint64_t derive_membership_id(const struct redlock__provision *provision)
     return id;
 }
 
-static struct redlock__record make_record(const struct redlock__provision *provision, uint32_t i)
+/* Return a membership record for the node's current run. It joins the existing membership, or
+ * describes a new one if no node is initialized. */
+static struct redlock__record make_record(const struct redlock__provision *provision, uint32_t node)
 {
-    const struct redlock__member *member = &provision->monitor->members[i];
-    const struct redlock__server_info *facts = &member->facts;
-    struct redlock__record marker = provision->monitor->fleet.marker;
+    const struct redlock__member *member = &provision->monitor->members[node];
+    const struct redlock__server_info *info = &member->facts;
+    struct redlock__record record = provision->monitor->fleet.marker;
 
     if (!provision->monitor->fleet.marked)
-        marker = (struct redlock__record){.fleet = derive_membership_id(provision),
+        record = (struct redlock__record){.fleet = derive_membership_id(provision),
                                           .n = provision->conns->n,
                                           .quorum = provision->monitor->fleet.quorum,
                                           .max_ttl_ms = provision->monitor->fleet.max_ttl_ms};
-    marker.member = i + 1;
-    marker.durable = facts->given[REDLOCK__FACT_SETTINGS] && facts->durable &&
-                     !member->replicas_seen && facts->second_offset == -1;
-    marker.second_offset = facts->second_offset;
-    memcpy(marker.run_id, facts->run_id, sizeof marker.run_id);
-    return marker;
+    record.member = node + 1;
+    record.durable = info->given[REDLOCK__FACT_SETTINGS] && info->durable &&
+                     !member->replicas_seen && info->second_offset == -1;
+    record.second_offset = info->second_offset;
+    memcpy(record.run_id, info->run_id, sizeof record.run_id);
+    return record;
 }
 
-/* Reads the state of every connected node again, because it may date from the handshake. */
-static void read_nodes(struct redlock__provision *provision, struct redlock__admin_call *init,
+/* Read the state of every connected node again, because it may date from the handshake. */
+static void read_nodes(struct redlock__provision *provision, struct redlock__admin_call *call,
                        int64_t now_ns)
 {
     uint32_t ready = redlock__conn_set_ready(provision->conns);
 
-    init->read_started_ns = now_ns;
-    init->read_deadline_ns = redlock__conn_set_node_deadline(
+    call->read_started_ns = now_ns;
+    call->read_deadline_ns = redlock__conn_set_node_deadline(
         provision->conns, provision->monitor->fleet.max_ttl_ms, now_ns);
     for (uint32_t i = 0; i < provision->conns->n; i++)
         if (has_node(ready, i)) {
@@ -96,28 +102,31 @@ static void read_nodes(struct redlock__provision *provision, struct redlock__adm
         }
 }
 
-/* Return true if node i has replied to read_nodes(), whose last request is the high-water mark. */
+/* Return true if the node has replied to read_nodes(), whose last request is the high-water mark.
+ */
 static bool has_replied(const struct redlock__provision *provision,
-                        const struct redlock__admin_call *init, uint32_t i)
+                        const struct redlock__admin_call *call, uint32_t node)
 {
-    return provision->monitor->members[i].facts.floor_asked_ns >= init->read_started_ns;
+    return provision->monitor->members[node].facts.floor_asked_ns >= call->read_started_ns;
 }
 
+/* Return true if every connected node has replied to read_nodes() or the read has timed out.
+ * Otherwise arm the alarm for the timeout. */
 static bool read_is_complete(struct redlock__provision *provision,
-                             const struct redlock__admin_call *init, int64_t now_ns)
+                             const struct redlock__admin_call *call, int64_t now_ns)
 {
     uint32_t ready = redlock__conn_set_ready(provision->conns);
 
-    for (uint32_t i = 0; i < provision->conns->n && now_ns < init->read_deadline_ns; i++)
-        if (has_node(ready, i) && !has_replied(provision, init, i)) {
-            redlock__alarm_schedule(provision->alarm, init->read_deadline_ns);
+    for (uint32_t i = 0; i < provision->conns->n && now_ns < call->read_deadline_ns; i++)
+        if (has_node(ready, i) && !has_replied(provision, call, i)) {
+            redlock__alarm_schedule(provision->alarm, call->read_deadline_ns);
             return false;
         }
     return true;
 }
 
 /* Return 0 if every node is usable. Otherwise record the reasons and return an error code. */
-static int check_nodes(struct redlock__provision *provision, struct redlock__admin_call *init)
+static int check_nodes(struct redlock__provision *provision, struct redlock__admin_call *call)
 {
     uint32_t ready = redlock__conn_set_ready(provision->conns);
     int rc = 0;
@@ -129,24 +138,24 @@ static int check_nodes(struct redlock__provision *provision, struct redlock__adm
                           kind != REDLOCK_ELIGIBILITY_EVICTING &&
                           kind != REDLOCK_ELIGIBILITY_UNSUPPORTED &&
                           (kind != REDLOCK_ELIGIBILITY_CONFIG_MISMATCH ||
-                           is_target(init, REDLOCK__REPLACE_NODE, i));
+                           is_target(call, REDLOCK__REPLACE_NODE, i));
 
         /* The client keeps reconnecting to a replica, so its connection may not be ready. */
         if (kind == REDLOCK_ELIGIBILITY_REPLICA || (has_node(ready, i) && !compatible)) {
-            set_result(init, i, REDLOCK_VOTE_INELIGIBLE, provision->monitor->standings[i].text);
+            set_result(call, i, REDLOCK_VOTE_INELIGIBLE, provision->monitor->standings[i].text);
             rc = REDLOCK_ERR_MISCONFIGURED;
         } else if (!has_node(ready, i)) {
-            set_result(init, i, REDLOCK_VOTE_DOWN,
+            set_result(call, i, REDLOCK_VOTE_DOWN,
                        redlock__conn_set_down_reason(provision->conns->nodes[i]));
             rc = rc == 0 ? REDLOCK_NO_QUORUM : rc;
-        } else if (!has_replied(provision, init, i)) {
-            set_result(init, i, REDLOCK_VOTE_DOWN, timed_out);
+        } else if (!has_replied(provision, call, i)) {
+            set_result(call, i, REDLOCK_VOTE_DOWN, timed_out);
             rc = rc == 0 ? REDLOCK_NO_QUORUM : rc;
         } else if (member->facts.mark_refused) {
-            report_write_error(init, i, member->facts.mark_error);
+            report_write_error(call, i, member->facts.mark_error);
             rc = rc == 0 ? REDLOCK_NO_QUORUM : rc;
         } else if (kind == REDLOCK_ELIGIBILITY_UNREADABLE) {
-            set_result(init, i, REDLOCK_VOTE_ERROR, provision->monitor->standings[i].text);
+            set_result(call, i, REDLOCK_VOTE_ERROR, provision->monitor->standings[i].text);
             rc = rc == 0 ? REDLOCK_NO_QUORUM : rc;
         }
     }
@@ -154,82 +163,86 @@ static int check_nodes(struct redlock__provision *provision, struct redlock__adm
 }
 
 /* Return 0 unless the operation needs membership records or a maximum TTL that are missing. */
-static int check_mode(const struct redlock__membership *fleet,
-                      const struct redlock__admin_call *init)
+static int check_mode(const struct redlock__membership *membership,
+                      const struct redlock__admin_call *call)
 {
-    if (fleet->marked)
+    if (membership->marked)
         return 0;
-    if (init->config.operation != REDLOCK__INITIALIZE_NODES)
+    if (call->config.operation != REDLOCK__INITIALIZE_NODES)
         return REDLOCK_ERR_NOT_INITIALIZED;
     /* A default could be shorter than a lease that these nodes have lost. */
-    return fleet->strict ? 0 : REDLOCK_ERR_ARGUMENT;
+    return membership->strict ? 0 : REDLOCK_ERR_ARGUMENT;
 }
 
 /* Make the call return REDLOCK_PENDING with a waiting time of at least `wait_ns`. */
-static void require_wait(struct redlock__admin_call *init, int64_t wait_ns)
+static void require_wait(struct redlock__admin_call *call, int64_t wait_ns)
 {
-    init->result = REDLOCK_PENDING;
-    init->wait_ms = redlock__max(init->wait_ms, (wait_ns - 1) / REDLOCK__MS + 1);
+    assert(wait_ns > 0);
+    call->result = REDLOCK_PENDING;
+    call->wait_ms = redlock__max(call->wait_ms, (wait_ns - 1) / REDLOCK__MS + 1);
 }
 
-/* Set the provisional result of node i. Return true if its record can be written now. */
-static bool plan_node(const struct redlock__provision *provision, struct redlock__admin_call *init,
-                      uint32_t i, int64_t now_ns)
+/* Set the provisional result of the node. Return true if its record can be written now. */
+static bool plan_node(const struct redlock__provision *provision, struct redlock__admin_call *call,
+                      uint32_t node, int64_t now_ns)
 {
-    const struct redlock__member *member = &provision->monitor->members[i];
-    struct redlock__eligibility standing =
+    const struct redlock__member *member = &provision->monitor->members[node];
+    struct redlock__eligibility eligibility =
         redlock__member_standing(member, &provision->monitor->fleet, now_ns);
     int64_t quarantine_end_ns =
         redlock__add(member->watched_ns, provision->monitor->fleet.guard_ns);
 
-    set_result(init, i, REDLOCK_VOTE_OURS, standing.text);
-    if (init->config.operation == REDLOCK__RETIRE_NODE)
-        return init->config.node == i;
+    set_result(call, node, REDLOCK_VOTE_OURS, eligibility.text);
+    if (call->config.operation == REDLOCK__RETIRE_NODE)
+        return call->config.node == node;
     if (redlock__member_is_marked(member) && member->misfit[0] == '\0') {
-        if (standing.counts)
-            set_result(init, i, REDLOCK_VOTE_OURS, "already initialized");
+        if (eligibility.counts)
+            set_result(call, node, REDLOCK_VOTE_OURS, "already initialized");
         return false;
     }
-    if (!provision->monitor->fleet.marked || is_target(init, REDLOCK__REPLACE_NODE, i)) {
-        if (init->config.no_leases_out || now_ns >= quarantine_end_ns)
+    if (!provision->monitor->fleet.marked || is_target(call, REDLOCK__REPLACE_NODE, node)) {
+        if (call->config.no_leases_out || now_ns >= quarantine_end_ns)
             return true;
-        set_result(init, i, REDLOCK_VOTE_INELIGIBLE,
+        set_result(call, node, REDLOCK_VOTE_INELIGIBLE,
                    "the quarantine of the new node has not ended");
-        require_wait(init, quarantine_end_ns - now_ns);
-    } else if (standing.kind != REDLOCK_ELIGIBILITY_RETIRED) {
-        /* Like any client, this one restores the record after the quarantine (watch.c). */
-        init->results[i].vote = REDLOCK_VOTE_INELIGIBLE;
-        require_wait(init, redlock__max(standing.counts_at_ns - now_ns, MIN_WAIT_MS * REDLOCK__MS));
+        require_wait(call, quarantine_end_ns - now_ns);
+    } else if (eligibility.kind != REDLOCK_ELIGIBILITY_RETIRED) {
+        /* Like any client, this one restores the record after the quarantine (monitor.c). */
+        call->results[node].vote = REDLOCK_VOTE_INELIGIBLE;
+        require_wait(call,
+                     redlock__max(eligibility.counts_at_ns - now_ns, MIN_WAIT_MS * REDLOCK__MS));
     }
     return false;
 }
 
-static void write_record(struct redlock__provision *provision, struct redlock__admin_call *init,
-                         uint32_t i, const struct redlock__record *record, int64_t now_ns)
+/* Queue a write of the node's membership record, or fail the call if it cannot be queued. */
+static void write_record(struct redlock__provision *provision, struct redlock__admin_call *call,
+                         uint32_t node, const struct redlock__record *record, int64_t now_ns)
 {
-    if (redlock__monitor_mark(provision->monitor, i, record, "", now_ns)) {
-        init->records_sent |= UINT32_C(1) << i;
+    assert(call->stage == REDLOCK__INIT_READING);
+    if (redlock__monitor_mark(provision->monitor, node, record, "", now_ns)) {
+        call->records_sent |= UINT32_C(1) << node;
         return;
     }
-    set_result(init, i, REDLOCK_VOTE_DOWN,
-               redlock__conn_set_down_reason(provision->conns->nodes[i]));
-    init->result = REDLOCK_NO_QUORUM;
+    set_result(call, node, REDLOCK_VOTE_DOWN,
+               redlock__conn_set_down_reason(provision->conns->nodes[node]));
+    call->result = REDLOCK_NO_QUORUM;
 }
 
 /* Return how long leases that exceed the new maximum TTL may still run, or 0 if none can. */
 static int64_t time_old_leases(struct redlock__provision *provision, int64_t now_ns)
 {
-    const struct redlock__membership *fleet = &provision->monitor->fleet;
+    const struct redlock__membership *membership = &provision->monitor->fleet;
     /* A holder that was paused can extend its lease once more before it reads the new limit. */
-    int64_t drain_ns = redlock__add(fleet->guard_ns, fleet->guard_ns);
+    int64_t drain_ns = redlock__add(membership->guard_ns, membership->guard_ns);
 
-    if (fleet->recorded_ttl_ms <= fleet->asked_max_ttl_ms)
+    if (membership->recorded_ttl_ms <= membership->asked_max_ttl_ms)
         return 0;
     /* The wait starts only after the new limit has been read back from every node. */
     for (uint32_t i = 0; i < provision->conns->n; i++) {
         const struct redlock__record *record = &provision->monitor->members[i].marker;
 
-        if (!record->retired && record->max_ttl_ms > fleet->asked_max_ttl_ms) {
+        if (!record->retired && record->max_ttl_ms > membership->asked_max_ttl_ms) {
             provision->old_leases_end_ns = 0;
             return MIN_WAIT_MS * REDLOCK__MS;
         }
@@ -239,77 +252,80 @@ static int64_t time_old_leases(struct redlock__provision *provision, int64_t now
     return redlock__max(provision->old_leases_end_ns - now_ns, 0);
 }
 
+/* Return true if the node's record already has the maximum TTLs that this call writes. */
 static bool has_new_max_ttl(const struct redlock__provision *provision,
-                            const struct redlock__admin_call *init, uint32_t i)
+                            const struct redlock__admin_call *call, uint32_t node)
 {
-    const struct redlock__member *member = &provision->monitor->members[i];
+    const struct redlock__member *member = &provision->monitor->members[node];
 
     return member->parsed &&
            member->marker.max_ttl_ms == provision->monitor->fleet.asked_max_ttl_ms &&
-           member->marker.previous_max_ttl_ms == init->previous_max_ttl_ms;
+           member->marker.previous_max_ttl_ms == call->previous_max_ttl_ms;
 }
 
 /* Write the client's maximum TTL to every record. While longer leases may be running, the records
  * also keep the previous maximum, so an interrupted change never shortens a quarantine. */
-static void change_max_ttl(struct redlock__provision *provision, struct redlock__admin_call *init,
+static void change_max_ttl(struct redlock__provision *provision, struct redlock__admin_call *call,
                            int64_t now_ns)
 {
-    int64_t wait_ns = init->config.no_leases_out ? 0 : time_old_leases(provision, now_ns);
+    int64_t wait_ns = call->config.no_leases_out ? 0 : time_old_leases(provision, now_ns);
 
     if (wait_ns > 0) {
-        init->previous_max_ttl_ms = provision->monitor->fleet.recorded_ttl_ms;
-        require_wait(init, wait_ns);
+        call->previous_max_ttl_ms = provision->monitor->fleet.recorded_ttl_ms;
+        require_wait(call, wait_ns);
     } else {
         provision->old_leases_end_ns = 0;
     }
     for (uint32_t i = 0; i < provision->conns->n; i++) {
         struct redlock__record record = provision->monitor->members[i].marker;
 
-        if (record.retired || has_new_max_ttl(provision, init, i))
+        if (record.retired || has_new_max_ttl(provision, call, i))
             continue;
         record.max_ttl_ms = provision->monitor->fleet.asked_max_ttl_ms;
-        record.previous_max_ttl_ms = init->previous_max_ttl_ms;
-        write_record(provision, init, i, &record, now_ns);
+        record.previous_max_ttl_ms = call->previous_max_ttl_ms;
+        write_record(provision, call, i, &record, now_ns);
     }
 }
 
-/* Returns the number above which new fencing tokens start: the maximum of all clocks, in
- * microseconds, and all readable high-water marks. Returns 0 if no clock is readable. */
+/* Return the number above which new fencing tokens start: the maximum of all clocks, in
+ * microseconds, and all readable high-water marks. Return 0 if no clock is readable. */
 static int64_t choose_epoch(const struct redlock__provision *provision)
 {
     int64_t time_us = 0, high_water = 0;
 
     for (uint32_t i = 0; i < provision->conns->n; i++) {
-        const struct redlock__server_info *facts = &provision->monitor->members[i].facts;
+        const struct redlock__server_info *info = &provision->monitor->members[i].facts;
 
-        if (facts->given[REDLOCK__FACT_CLOCK])
-            time_us = redlock__max(time_us, facts->sample.server_us);
-        if (facts->given[REDLOCK__FACT_FLOOR])
-            high_water = redlock__max(high_water, facts->floor);
+        if (info->given[REDLOCK__FACT_CLOCK])
+            time_us = redlock__max(time_us, info->sample.server_us);
+        if (info->given[REDLOCK__FACT_FLOOR])
+            high_water = redlock__max(high_water, info->floor);
     }
     return time_us == 0 ? 0 : redlock__max(time_us, high_water);
 }
 
 /* Write a new epoch to the nodes that lack fencing state, if all nodes lack it or recovery was
- * requested. Otherwise such nodes recover from a quorum of the others (watch.c). */
-static void write_epochs(struct redlock__provision *provision, struct redlock__admin_call *init,
+ * requested. Otherwise such nodes recover from a quorum of the others (monitor.c). */
+static void write_epochs(struct redlock__provision *provision, struct redlock__admin_call *call,
                          int64_t now_ns)
 {
-    struct redlock__epoch base = {.number = choose_epoch(provision)};
+    struct redlock__epoch epoch = {.number = choose_epoch(provision)};
 
-    if (provision->monitor->fleet.based && init->config.operation != REDLOCK__RECOVER_FENCING)
+    assert(call->stage == REDLOCK__INIT_READING_AGAIN);
+    assert(call->result == 0 && call->epochs_sent == 0);
+    if (provision->monitor->fleet.based && call->config.operation != REDLOCK__RECOVER_FENCING)
         return;
     for (uint32_t i = 0; i < provision->conns->n; i++)
-        if (!has_replied(provision, init, i))
+        if (!has_replied(provision, call, i))
             return; /* the node may have fencing state */
-    if (base.number == 0) {
+    if (epoch.number == 0) {
         /* Plain locks work without TIME, so this is an error only if fencing was requested. */
-        if (init->config.operation == REDLOCK__RECOVER_FENCING)
-            init->fence_error = "fencing starts from the server time, which no node has reported";
+        if (call->config.operation == REDLOCK__RECOVER_FENCING)
+            call->fence_error = "fencing starts from the server time, which no node has reported";
         return;
     }
-    if (base.number >= REDLOCK__FENCE_MAX) {
-        init->fence_error =
+    if (epoch.number >= REDLOCK__FENCE_MAX) {
+        call->fence_error =
             "fencing tokens would exceed 2^52: correct any node clock that is past the year 2112";
         return;
     }
@@ -319,62 +335,64 @@ static void write_epochs(struct redlock__provision *provision, struct redlock__a
             redlock__monitor_remembers(provision->monitor, i) ||
             !member->facts.given[REDLOCK__FACT_FLOOR])
             continue;
-        memcpy(base.run_id, member->facts.run_id, sizeof base.run_id);
-        if (redlock__monitor_base(provision->monitor, i, &base, now_ns))
-            init->epochs_sent |= UINT32_C(1) << i;
+        memcpy(epoch.run_id, member->facts.run_id, sizeof epoch.run_id);
+        if (redlock__monitor_base(provision->monitor, i, &epoch, now_ns))
+            call->epochs_sent |= UINT32_C(1) << i;
     }
 }
 
-static void write_records(struct redlock__provision *provision, struct redlock__admin_call *init,
+/* Check that the operation can proceed and queue its membership record writes. Set the provisional
+ * result and decide whether fencing is set up afterwards. */
+static void write_records(struct redlock__provision *provision, struct redlock__admin_call *call,
                           int64_t now_ns)
 {
     uint32_t writable = 0;
 
-    init->result = check_nodes(provision, init);
-    if (init->result == 0)
-        init->result = check_mode(&provision->monitor->fleet, init);
-    if (init->result != 0)
+    call->result = check_nodes(provision, call);
+    if (call->result == 0)
+        call->result = check_mode(&provision->monitor->fleet, call);
+    if (call->result != 0)
         return;
     for (uint32_t i = 0; i < provision->conns->n; i++)
-        if (plan_node(provision, init, i, now_ns))
+        if (plan_node(provision, call, i, now_ns))
             writable |= UINT32_C(1) << i;
-    if (init->result == REDLOCK_PENDING && !provision->monitor->fleet.marked)
+    if (call->result == REDLOCK_PENDING && !provision->monitor->fleet.marked)
         return; /* new nodes are initialized together */
     for (uint32_t i = 0; i < provision->conns->n; i++) {
         struct redlock__record record = make_record(provision, i);
 
-        record.retired = is_target(init, REDLOCK__RETIRE_NODE, i);
+        record.retired = is_target(call, REDLOCK__RETIRE_NODE, i);
         if (has_node(writable, i))
-            write_record(provision, init, i, &record, now_ns);
+            write_record(provision, call, i, &record, now_ns);
     }
-    if (init->result == 0 && init->config.operation == REDLOCK__CHANGE_MAX_TTL)
-        change_max_ttl(provision, init, now_ns);
-    init->set_up_fencing = init->result == 0 && init->config.operation != REDLOCK__RETIRE_NODE;
+    if (call->result == 0 && call->config.operation == REDLOCK__CHANGE_MAX_TTL)
+        change_max_ttl(provision, call, now_ns);
+    call->set_up_fencing = call->result == 0 && call->config.operation != REDLOCK__RETIRE_NODE;
 }
 
 /* Add the outcome of write_epochs() to the results. A node that refused the write still serves
  * plain locks, so the refusal is an error only in an explicit recovery. */
-static void report_epochs(struct redlock__provision *provision, struct redlock__admin_call *init)
+static void report_epochs(struct redlock__provision *provision, struct redlock__admin_call *call)
 {
-    if (init->fence_error != NULL) {
+    if (call->fence_error != NULL) {
         for (uint32_t i = 0; i < provision->conns->n; i++) {
             char error[REDLOCK_TEXT_LEN];
 
             (void)redlock__explain_error(
                 error, provision->monitor->members[i].facts.refusal[REDLOCK__FACT_CLOCK],
                 REDLOCK__FENCE_TIME_PERMISSION);
-            set_result(init, i, REDLOCK_VOTE_ERROR, error[0] != '\0' ? error : init->fence_error);
+            set_result(call, i, REDLOCK_VOTE_ERROR, error[0] != '\0' ? error : call->fence_error);
         }
-        init->result = REDLOCK_NO_QUORUM;
+        call->result = REDLOCK_NO_QUORUM;
         return;
     }
-    if (init->config.operation != REDLOCK__RECOVER_FENCING)
+    if (call->config.operation != REDLOCK__RECOVER_FENCING)
         return;
     for (uint32_t i = 0; i < provision->conns->n; i++) {
-        redlock_node_result *result = &init->results[i];
+        redlock_node_result *result = &call->results[i];
         char text[REDLOCK_TEXT_LEN];
 
-        if (!has_node(init->epochs_sent, i) || result->vote != REDLOCK_VOTE_OURS)
+        if (!has_node(call->epochs_sent, i) || result->vote != REDLOCK_VOTE_OURS)
             continue;
         if (redlock__monitor_remembers(provision->monitor, i)) {
             (void)snprintf(result->text, sizeof result->text,
@@ -382,86 +400,89 @@ static void report_epochs(struct redlock__provision *provision, struct redlock__
                            provision->monitor->members[i].base.number);
             continue;
         }
-        set_result(init, i, REDLOCK_VOTE_ERROR,
+        set_result(call, i, REDLOCK_VOTE_ERROR,
                    redlock__monitor_oblivion(provision->monitor, i, text));
-        init->result = REDLOCK_NO_QUORUM;
+        call->result = REDLOCK_NO_QUORUM;
     }
 }
 
-static void report_records(struct redlock__provision *provision, struct redlock__admin_call *init)
+/* Set the final result of each node whose record was written. Fail the call if a write was not
+ * confirmed, or if a node did not reply to the read that fencing setup needs. */
+static void report_records(struct redlock__provision *provision, struct redlock__admin_call *call)
 {
     for (uint32_t i = 0; i < provision->conns->n; i++) {
         const struct redlock__member *member = &provision->monitor->members[i];
-        bool retire = is_target(init, REDLOCK__RETIRE_NODE, i);
-        bool change = init->config.operation == REDLOCK__CHANGE_MAX_TTL;
+        bool retire = is_target(call, REDLOCK__RETIRE_NODE, i);
+        bool change = call->config.operation == REDLOCK__CHANGE_MAX_TTL;
 
-        if (!has_node(init->records_sent, i))
+        if (!has_node(call->records_sent, i))
             continue;
         if (member->facts.mark_error[0] != '\0')
-            report_write_error(init, i, member->facts.mark_error);
+            report_write_error(call, i, member->facts.mark_error);
         else if (redlock__conn_phase(provision->conns->nodes[i]) != REDLOCK__CONN_READY)
-            set_result(init, i, REDLOCK_VOTE_DOWN,
+            set_result(call, i, REDLOCK_VOTE_DOWN,
                        redlock__conn_set_down_reason(provision->conns->nodes[i]));
-        else if (change && has_new_max_ttl(provision, init, i))
-            set_result(init, i, REDLOCK_VOTE_OURS, "maximum TTL changed");
+        else if (change && has_new_max_ttl(provision, call, i))
+            set_result(call, i, REDLOCK_VOTE_OURS, "maximum TTL changed");
         else if (change)
-            set_result(init, i, REDLOCK_VOTE_ERROR, "the node did not confirm the new maximum TTL");
+            set_result(call, i, REDLOCK_VOTE_ERROR, "the node did not confirm the new maximum TTL");
         else if (retire && member->parsed && member->marker.retired)
-            set_result(init, i, REDLOCK_VOTE_OURS, "retired");
+            set_result(call, i, REDLOCK_VOTE_OURS, "retired");
         else if (!retire && provision->monitor->standings[i].counts)
-            set_result(init, i, REDLOCK_VOTE_OURS, "initialized");
+            set_result(call, i, REDLOCK_VOTE_OURS, "initialized");
         else
-            set_result(init, i, REDLOCK_VOTE_INELIGIBLE, provision->monitor->standings[i].text);
-        if (init->results[i].vote != REDLOCK_VOTE_OURS)
-            init->result = REDLOCK_NO_QUORUM;
+            set_result(call, i, REDLOCK_VOTE_INELIGIBLE, provision->monitor->standings[i].text);
+        if (call->results[i].vote != REDLOCK_VOTE_OURS)
+            call->result = REDLOCK_NO_QUORUM;
     }
-    for (uint32_t i = 0; i < provision->conns->n && init->set_up_fencing; i++) {
-        if (has_replied(provision, init, i) || init->results[i].vote != REDLOCK_VOTE_OURS)
+    for (uint32_t i = 0; i < provision->conns->n && call->set_up_fencing; i++) {
+        if (has_replied(provision, call, i) || call->results[i].vote != REDLOCK_VOTE_OURS)
             continue;
-        set_result(init, i, REDLOCK_VOTE_DOWN, timed_out);
-        init->result = REDLOCK_NO_QUORUM;
+        set_result(call, i, REDLOCK_VOTE_DOWN, timed_out);
+        call->result = REDLOCK_NO_QUORUM;
     }
 }
 
 /* Advance to the next stage. Return false if the operation has to wait or has finished. */
-static bool advance_stage(struct redlock__provision *provision, struct redlock__admin_call *init,
+static bool advance_stage(struct redlock__provision *provision, struct redlock__admin_call *call,
                           int64_t now_ns)
 {
-    switch (init->stage) {
+    assert(!call->done);
+    switch (call->stage) {
     case REDLOCK__INIT_CONNECTING:
-        if (now_ns < init->connect_deadline_ns &&
+        if (now_ns < call->connect_deadline_ns &&
             !redlock__monitor_handshakes_done(provision->monitor, now_ns)) {
-            redlock__alarm_schedule(provision->alarm, init->connect_deadline_ns);
+            redlock__alarm_schedule(provision->alarm, call->connect_deadline_ns);
             return false;
         }
-        read_nodes(provision, init, now_ns);
+        read_nodes(provision, call, now_ns);
         break;
     case REDLOCK__INIT_READING:
-        if (!read_is_complete(provision, init, now_ns))
+        if (!read_is_complete(provision, call, now_ns))
             return false;
-        write_records(provision, init, now_ns);
+        write_records(provision, call, now_ns);
         break;
     case REDLOCK__INIT_WRITING_RECORDS:
-        if ((init->records_sent & provision->monitor->marks_owed) != 0)
+        if ((call->records_sent & provision->monitor->marks_owed) != 0)
             return false;
-        if (init->set_up_fencing && init->records_sent != 0)
-            read_nodes(provision, init, now_ns);
+        if (call->set_up_fencing && call->records_sent != 0)
+            read_nodes(provision, call, now_ns);
         break;
     case REDLOCK__INIT_READING_AGAIN:
-        if (!read_is_complete(provision, init, now_ns))
+        if (!read_is_complete(provision, call, now_ns))
             return false;
-        if (init->set_up_fencing)
-            write_epochs(provision, init, now_ns);
+        if (call->set_up_fencing)
+            write_epochs(provision, call, now_ns);
         break;
     case REDLOCK__INIT_WRITING_EPOCHS:
-        if ((init->epochs_sent & provision->monitor->bases_owed) != 0)
+        if ((call->epochs_sent & provision->monitor->bases_owed) != 0)
             return false;
-        report_records(provision, init);
-        report_epochs(provision, init);
-        init->done = true;
+        report_records(provision, call);
+        report_epochs(provision, call);
+        call->done = true;
         return false;
     }
-    init->stage++;
+    call->stage++;
     return true;
 }
 
@@ -469,41 +490,41 @@ struct redlock__admin_call *redlock__provision_start(struct redlock__provision *
                                                      const struct redlock__admin_config *config,
                                                      int64_t now_ns, int *rc)
 {
-    struct redlock__admin_call *init;
+    struct redlock__admin_call *call;
 
     *rc = provision->init != NULL ? REDLOCK_ERR_STATE : REDLOCK_ERR_MEMORY;
     if (provision->init != NULL)
         return NULL;
-    init = calloc(1, sizeof *init + provision->conns->n * sizeof init->results[0]);
-    if (init == NULL)
+    call = calloc(1, sizeof *call + provision->conns->n * sizeof call->results[0]);
+    if (call == NULL)
         return NULL;
     for (uint32_t i = 0; i < provision->conns->n; i++) {
-        init->results[i].elapsed_us = -1;
-        memcpy(init->results[i].address, provision->monitor->members[i].address,
+        call->results[i].elapsed_us = -1;
+        memcpy(call->results[i].address, provision->monitor->members[i].address,
                REDLOCK_ADDRESS_LEN);
     }
     redlock__conn_set_reconnect_now(provision->conns, now_ns);
     *rc = 0;
-    init->config = *config;
-    init->connect_deadline_ns = redlock__add(now_ns, provision->conns->connect_timeout_ns);
-    provision->init = init;
+    call->config = *config;
+    call->connect_deadline_ns = redlock__add(now_ns, provision->conns->connect_timeout_ns);
+    provision->init = call;
     redlock__monitor_settle(provision->monitor, now_ns);
     redlock__provision_advance(provision, now_ns);
-    return init;
+    return call;
 }
 
 void redlock__provision_finish(struct redlock__provision *provision,
-                               struct redlock__admin_call *init)
+                               struct redlock__admin_call *call)
 {
-    if (provision->init == init)
+    if (provision->init == call)
         provision->init = NULL;
-    free(init);
+    free(call);
 }
 
 void redlock__provision_advance(struct redlock__provision *provision, int64_t now_ns)
 {
-    struct redlock__admin_call *init = provision->init;
+    struct redlock__admin_call *call = provision->init;
 
-    while (init != NULL && !init->done && advance_stage(provision, init, now_ns))
+    while (call != NULL && !call->done && advance_stage(provision, call, now_ns))
         continue;
 }
