@@ -412,7 +412,7 @@ static void fail_on_unexpected_reply(struct redlock__conn *conn, const redisRepl
     if (reply->type == REDIS_REPLY_ERROR)
         fail_with_server_error(conn, &decoded, now_ns);
     else
-        fail_connection(conn, now_ns, "protocol error: an answer to nothing asked");
+        fail_connection(conn, now_ns, "protocol error: unsolicited reply");
 }
 
 /* Return true if the server rejects every command until the client logs in again. */
@@ -504,7 +504,7 @@ static bool pull_timeout(struct redlock__conn *conn, struct redlock__conn_event 
         return false;
     *event = (struct redlock__conn_event){.result = REDLOCK__RESULT_TIMEOUT, .tag = request->tag};
     event->answer.vote = REDLOCK_VOTE_TIMEOUT;
-    snprintf(event->answer.text, sizeof(event->answer.text), "no answer within %" PRId64 " ms",
+    snprintf(event->answer.text, sizeof(event->answer.text), "no reply within %" PRId64 " ms",
              redlock__remaining_ms(request->deadline_ns, request->queued_ns));
     return true;
 }
@@ -622,8 +622,7 @@ bool redlock__conn_request(struct redlock__conn *conn, const struct redlock__tag
     if (conn->phase != REDLOCK__CONN_READY)
         return false;
     if (count_pending(conn) >= REDLOCK__CONN_MAX_PENDING) {
-        fail_connection(conn, now_ns, "more than %d requests without an answer",
-                        REDLOCK__CONN_MAX_PENDING);
+        fail_connection(conn, now_ns, "more than %d pending requests", REDLOCK__CONN_MAX_PENDING);
         return false;
     }
     if (conn->out_tail - conn->out_head + bytes->len > REDLOCK__CONN_MAX_OUT) {
@@ -675,7 +674,7 @@ void redlock__conn_set_credentials(struct redlock__conn *conn, const char *user,
 void redlock__conn_rest(struct redlock__conn *conn, int64_t now_ns)
 {
     if (conn->phase != REDLOCK__CONN_DOWN)
-        fail_connection(conn, now_ns, "not needed any more");
+        fail_connection(conn, now_ns, "closed by the client");
     conn->deadline_ns = conn->retry_ns = REDLOCK__NEVER;
 }
 
@@ -691,12 +690,12 @@ void redlock__conn_handle_deadline(struct redlock__conn *conn, int64_t now_ns)
     if (ready && now_ns >= failover_deadline(conn))
         fail_connection(conn, now_ns, "%s; reconnecting to find the primary", conn->info.demotion);
     else if (ready && now_ns >= read_deadline(conn))
-        fail_connection(conn, now_ns, "silent for %" PRId64 " ms",
+        fail_connection(conn, now_ns, "no data received for %" PRId64 " ms",
                         conn->config.silence_limit_ns / REDLOCK__MS);
     if ((in_handshake || conn->phase == REDLOCK__CONN_CONNECTING) &&
         now_ns >= connect_deadline(conn))
         fail_connection(conn, now_ns, "%s within %" PRId64 " ms%s",
-                        in_handshake ? "no answer to the greeting" : "no connection",
+                        in_handshake ? "no reply to the handshake" : "no connection",
                         conn->config.connect_timeout_ns / REDLOCK__MS,
                         conn->tls_started && !in_handshake ? ": no reply to the TLS handshake"
                                                            : "");

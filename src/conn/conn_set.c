@@ -91,7 +91,7 @@ const char *redlock__conn_set_down_reason(const struct redlock__conn *conn)
 
     if (text[0] != '\0')
         return text;
-    return redlock__conn_phase(conn) == REDLOCK__CONN_HANDSHAKE ? "connected, but no answer yet"
+    return redlock__conn_phase(conn) == REDLOCK__CONN_HANDSHAKE ? "connected, but no reply yet"
                                                                 : "no connection yet";
 }
 

@@ -72,11 +72,11 @@ static redisReply *report_protocol_error(struct redlock__reader *reader, const c
 static redisReply *report_invalid_type(struct redlock__reader *reader, const char **error,
                                        char first)
 {
-    char text[64];
+    char text[128];
 
     (void)snprintf(text, sizeof text, "a reply starts with byte 0x%02x%s",
                    (unsigned)(unsigned char)first,
-                   first == 0x15 ? ", as one of a TLS port does" : "");
+                   first == 0x15 ? "; this looks like a TLS port, so use rediss://" : "");
     return report_protocol_error(reader, error, text);
 }
 

@@ -262,7 +262,7 @@ static void describe_error(struct redlock__reply *decoded, const struct redisRep
     case REDIS_REPLY_ERROR:
         copy_text(decoded, reply);
         if (text[0] == '\0')
-            snprintf(text, size, "error without a text");
+            snprintf(text, size, "empty error reply");
         break;
     case REDIS_REPLY_STATUS:
         if (reply->str != NULL)
@@ -289,7 +289,7 @@ static void decode_error(enum redlock__command command, const struct redisReply 
         return;
     }
     decoded->value = REDLOCK__GRANT_FORGOT;
-    snprintf(decoded->text, sizeof(decoded->text), "it forgot its fencing numbers just now");
+    snprintf(decoded->text, sizeof(decoded->text), "the node has just lost its fencing state");
 }
 
 /* Initialize `decoded` to an ERROR vote without details. */

@@ -441,7 +441,7 @@ void redlock__server_info_update(struct redlock__server_info *info, enum redlock
     info->refusal[kind][0] = '\0';
     if (!info->given[kind])
         (void)snprintf(info->refusal[kind], sizeof info->refusal[kind], "%s",
-                       error[0] != '\0' ? error : "an answer that can't be understood");
+                       error[0] != '\0' ? error : "malformed reply");
 }
 
 void redlock__server_info_skip(struct redlock__server_info *info, enum redlock__command command,

@@ -358,7 +358,7 @@ START_TEST(a_floor_that_is_gone_alone_refuses_as_well)
     AWAIT(is_settled(client, N));
     (void)redlock_node_results(lock, results, N);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_ERROR);
-    ck_assert_str_eq(results[0].text, "it forgot its fencing numbers just now");
+    ck_assert_str_eq(results[0].text, "the node has just lost its fencing state");
     ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     AWAIT(servers_with_key("job") == 0);
     (void)fenced_cycle(client);

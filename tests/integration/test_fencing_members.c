@@ -206,7 +206,7 @@ START_TEST(a_flush_is_seen_by_the_next_grant)
     lock = fenced_take(client);
     token = redlock_fencing_token(lock);
     AWAIT(said_by(lock, 0)->vote != REDLOCK_VOTE_NONE);
-    ck_assert_str_eq(said_by(lock, 0)->text, "it forgot its fencing numbers just now");
+    ck_assert_str_eq(said_by(lock, 0)->text, "the node has just lost its fencing state");
     ck_assert_ptr_null(servers_command(0, "GET", "job", NULL));
     ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     AWAIT(counting() == N - 1);

@@ -176,7 +176,7 @@ START_TEST(nothing_unasked_passes_for_the_greeting)
     connect_node();
     receive("+OK\r\n");
     ck_assert_str_eq(pull_all(), "");
-    assert_down("protocol error: an answer to nothing asked");
+    assert_down("protocol error: unsolicited reply");
 }
 END_TEST
 
@@ -200,7 +200,7 @@ START_TEST(connect_and_greeting_share_one_timeout)
     redlock__conn_connected(node, now);
     ck_assert_int_eq(redlock__conn_next_deadline(node), deadline);
     redlock__conn_handle_deadline(node, deadline);
-    assert_down("no answer to the greeting within 1000 ms");
+    assert_down("no reply to the handshake within 1000 ms");
 }
 END_TEST
 
@@ -260,7 +260,7 @@ static const struct {
      REDLOCK__FACT_CLOCK, "NOPERM no time"},
     {"+OK\r\n" SAYS_SERVER SAYS_REPLICATION SAYS_MEMORY SAYS_SETTINGS SAYS_MARKER SAYS_NUMBERS
      ":1700000000\r\n",
-     REDLOCK__FACT_CLOCK, "an answer that can't be understood"},
+     REDLOCK__FACT_CLOCK, "malformed reply"},
 };
 
 START_TEST(a_refused_fact_is_noted_and_the_link_is_ready)
@@ -332,7 +332,7 @@ START_TEST(a_late_fact_is_a_fact)
     ask_time(1);
     sent_all();
     now += MS(50);
-    ck_assert_str_eq(pull_due(), "T1no answer within 50 ms;");
+    ck_assert_str_eq(pull_due(), "T1no reply within 50 ms;");
     receive(later_time);
     ck_assert_str_eq(pull_all(), "L1+;");
     ck_assert_int_eq(redlock__conn_server_info(node)->sample.server_us, INT64_C(1700000009000042));
@@ -402,7 +402,7 @@ START_TEST(a_late_reply_is_consumed_by_its_own_request)
     ck_assert_int_eq(redlock__conn_next_deadline(node), now + MS(50));
     now += MS(50);
     redlock__conn_handle_deadline(node, now);
-    ck_assert_str_eq(pull_all(), "T1no answer within 50 ms;");
+    ck_assert_str_eq(pull_all(), "T1no reply within 50 ms;");
     ck_assert_str_eq(pull_all(), ""); /* once */
 
     ask(REDLOCK__CMD_SET, 2, 50);
@@ -425,7 +425,7 @@ START_TEST(an_answer_that_waited_in_the_socket_is_in_time)
     now += MS(60);
     receive("+OK\r\n");
     ck_assert_str_eq(pull_all(), "A1+;");
-    ck_assert_str_eq(pull_due(), "T2no answer within 50 ms;");
+    ck_assert_str_eq(pull_due(), "T2no reply within 50 ms;");
     receive("+OK\r\n");
     ck_assert_str_eq(pull_all(), "L2+;");
 }
@@ -441,7 +441,7 @@ START_TEST(a_usual_answer_waits_for_its_turn)
     now += MS(60);
     redlock__conn_handle_deadline(node, now);
     receive("+OK\r\n+OK\r\n");
-    ck_assert_str_eq(pull_all(), "T1no answer within 50 ms;L1+;A2+;");
+    ck_assert_str_eq(pull_all(), "T1no reply within 50 ms;L1+;A2+;");
 }
 END_TEST
 
@@ -478,10 +478,10 @@ START_TEST(each_request_has_its_own_deadline)
     sent_all();
     now += MS(20);
     ck_assert_int_eq(redlock__conn_next_deadline(node), now);
-    ck_assert_str_eq(pull_due(), "T2no answer within 20 ms;");
+    ck_assert_str_eq(pull_due(), "T2no reply within 20 ms;");
     ck_assert_int_eq(redlock__conn_next_deadline(node), now + MS(30));
     now += MS(60);
-    ck_assert_str_eq(pull_due(), "T1no answer within 80 ms;T3no answer within 50 ms;");
+    ck_assert_str_eq(pull_due(), "T1no reply within 80 ms;T3no reply within 50 ms;");
     ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_READY);
 }
 END_TEST
@@ -501,7 +501,7 @@ START_TEST(time_may_go_on_during_a_sweep)
     ck_assert(redlock__conn_pull(node, now, &event));
     ck_assert_uint_eq(event.tag.round, 2);
     now += MS(10);
-    ck_assert_str_eq(pull_due(), "T3no answer within 20 ms;T1no answer within 30 ms;"
+    ck_assert_str_eq(pull_due(), "T3no reply within 20 ms;T1no reply within 30 ms;"
                                  "L1+;L2+;L3+;");
 }
 END_TEST
@@ -519,7 +519,7 @@ START_TEST(a_step_back_during_a_sweep_loses_no_timeout)
     ck_assert(redlock__conn_pull(node, now + MS(20), &event));
     ck_assert_str_eq(pull_due(), "L1+;");
     now += MS(20);
-    ck_assert_str_eq(pull_due(), "T2no answer within 20 ms;T3no answer within 20 ms;");
+    ck_assert_str_eq(pull_due(), "T2no reply within 20 ms;T3no reply within 20 ms;");
 }
 END_TEST
 

@@ -32,17 +32,18 @@ START_TEST(silence_closes_the_link)
     sent_all();
     now += MS(1500);
     receive("+"); /* any byte counts */
-    ck_assert_str_eq(pull_due(), "T1no answer within 50 ms;");
+    ck_assert_str_eq(pull_due(), "T1no reply within 50 ms;");
     int64_t deadline = now + MS(2000);
     redlock__conn_handle_deadline(node, deadline - 1);
     ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_READY);
     now += MS(1600);
-    ck_assert_str_eq(pull_due(), "T2no answer within 3000 ms;");
+    ck_assert_str_eq(pull_due(), "T2no reply within 3000 ms;");
     ck_assert_int_eq(redlock__conn_next_deadline(node), deadline);
     now = deadline;
     redlock__conn_handle_deadline(node, now);
-    assert_down("silent for 2000 ms");
-    ck_assert_str_eq(pull_all(), "D1wtsilent for 2000 ms;D2wtsilent for 2000 ms;");
+    assert_down("no data received for 2000 ms");
+    ck_assert_str_eq(pull_all(),
+                     "D1wtno data received for 2000 ms;D2wtno data received for 2000 ms;");
     ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_ABORT);
     ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_CONNECT);
 }
@@ -175,7 +176,7 @@ START_TEST(a_reply_to_a_request_not_yet_sent_fails_the_link)
     make_ready();
     ask(REDLOCK__CMD_SET, 1, 50);
     receive("+OK\r\n");
-    ck_assert_str_eq(pull_all(), "D1protocol error: an answer to nothing asked;");
+    ck_assert_str_eq(pull_all(), "D1protocol error: unsolicited reply;");
 }
 END_TEST
 
@@ -250,7 +251,7 @@ START_TEST(an_overfull_queue_fails_the_link)
     }
     ck_assert(!redlock__conn_pull(node, now, &event));
     ck_assert(!ask(REDLOCK__CMD_RELEASE, 99, 10));
-    assert_down("more than 65536 requests without an answer");
+    assert_down("more than 65536 pending requests");
     for (uint32_t i = 0; i < REDLOCK__CONN_MAX_PENDING; i++) {
         ck_assert(redlock__conn_pull(node, now, &event));
         ck_assert_int_eq(event.result, REDLOCK__RESULT_DROPPED);

@@ -382,7 +382,7 @@ static const struct {
     {REDLOCK__CMD_GRANT, ":0\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 0"},
     {REDLOCK__CMD_GRANT, ":-1\r\n", REDLOCK_VOTE_OTHER_OWNER, -1, ""},
     {REDLOCK__CMD_GRANT, ":-2\r\n", REDLOCK_VOTE_ERROR, -2,
-     "it forgot its fencing numbers just now"},
+     "the node has just lost its fencing state"},
     {REDLOCK__CMD_GRANT, ":-3\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer -3"},
     {REDLOCK__CMD_GRANT, "$1\r\n7\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply type string"},
     {REDLOCK__CMD_GRANT, "+OK\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply status OK"},
@@ -566,7 +566,7 @@ END_TEST
 START_TEST(a_binary_error_is_made_printable)
 {
     ck_assert_str_eq(decode(REDLOCK__CMD_SET, "-ERR \x01\x7f\xc3\xbc\t.\r\n").text, "ERR ?????.");
-    ck_assert_str_eq(decode(REDLOCK__CMD_SET, "-\r\n").text, "error without a text");
+    ck_assert_str_eq(decode(REDLOCK__CMD_SET, "-\r\n").text, "empty error reply");
 }
 END_TEST
 

@@ -13,7 +13,7 @@
 #include "support.h"
 
 #define RUN_ID "89457ccbecf70183a277a64fa256ad1ff9713a15"
-#define NOT_UNDERSTOOD "an answer that can't be understood"
+#define NOT_UNDERSTOOD "malformed reply"
 
 static struct redlock__server_info facts;
 
