@@ -169,7 +169,7 @@ static void judge(struct redlock__replica_wait *replicas, const struct redlock__
     if (answer->vote == REDLOCK_VOTE_OURS && answer->value < (int64_t)replicas->wanted) {
         news.vote = REDLOCK_VOTE_ERROR;
         (void)snprintf(answer->text, sizeof answer->text,
-                       "%" PRIu32 " replica%s asked for, %" PRId64 " acknowledged within %" PRId64
+                       "%" PRIu32 " replica%s required, %" PRId64 " acknowledged within %" PRId64
                        " ms",
                        replicas->wanted, replicas->wanted == 1 ? "" : "s", answer->value,
                        replicas->timeout_ms);
@@ -236,7 +236,8 @@ static void compare(struct redlock__replica_wait *replicas,
     if (redlock__conn_set_ready(replicas->conns) == 0 || !is_ready(turn) ||
         strcmp(first->run_id, second->run_id) == 0)
         return;
-    redlock__conn_fail(side_is_newer ? own : side, "another server answers there now", now_ns);
+    redlock__conn_fail(side_is_newer ? own : side,
+                       "the server at this address restarted or was replaced", now_ns);
     replicas->conns->news |= UINT32_C(1) << THE_PRIMARY;
     replicas->conns->stirred |= REDLOCK__ALL_DIRTY;
 }

@@ -62,13 +62,14 @@ static const char *unsent_text(const struct redlock__scheduler *scheduler, uint3
                    ? redlock__monitor_oblivion(scheduler->monitor, i, text)
                    : scheduler->monitor->standings[i].text;
     if (command == REDLOCK__CMD_SETTLE)
-        return "not asked: its key can't be ours";
+        return "not asked: the node cannot hold this lock";
     if (scheduler->replicas->wanted != 0 && command != REDLOCK__CMD_RELEASE)
-        return "not asked: no connection to wait for replicas on";
+        return "not asked: no connection was available for WAIT";
     if (command == REDLOCK__CMD_RELEASE)
-        return "not asked: nothing was written there";
-    return command == REDLOCK__CMD_EXTEND ? "not asked: too few of those that count could be"
-                                          : "not asked: too few others could be";
+        return "not asked: the key was never sent to this node";
+    return command == REDLOCK__CMD_EXTEND
+               ? "not asked: too few of the nodes that hold the lock are available"
+               : "not asked: too few nodes are available for a quorum";
 }
 
 static redlock_vote unsent_vote(const struct redlock__scheduler *scheduler, uint32_t i,
@@ -107,7 +108,7 @@ static void report_unsent(struct redlock__scheduler *scheduler, struct redlock__
         news.vote = unsent_vote(scheduler, i, news.command);
         news.text = unsent_text(scheduler, i, news.command, news.vote, text);
         if (news.vote == REDLOCK_VOTE_NONE && (cut >> i & 1) != 0)
-            news.text = "not asked: an extend to less, sent before, may still arrive there";
+            news.text = "not asked: a delayed extend may still shorten the TTL on this node";
         redlock__lease_answer(lease, &news, now_ns);
     }
 }

@@ -299,7 +299,7 @@ static void judge_owner(struct redlock__conn_event *event)
     }
     event->answer.vote = REDLOCK_VOTE_ERROR;
     (void)snprintf(event->answer.text, sizeof event->answer.text,
-                   "there again after it was not there to be removed");
+                   "a late SET recreated the key after the release");
 }
 
 static bool extend_news(struct redlock__sender *sender, uint32_t node,
@@ -339,7 +339,7 @@ static bool release_news(struct redlock__sender *sender, uint32_t node,
             return true;
         event->answer.vote = REDLOCK_VOTE_ERROR;
         (void)snprintf(event->answer.text, sizeof event->answer.text,
-                       "not there to be removed, and couldn't be asked whose it is");
+                       "the release deleted no key, and the owner could not be queried");
         return false;
     }
     return go_round(sender, node, REDLOCK__CMD_RELEASE, event, now_ns);

@@ -58,7 +58,7 @@ const char *redlock__lease_text(const struct redlock__lease *lease, uint32_t nod
     if (lease->nodes[node].text != NULL)
         return lease->nodes[node].text;
     if (lease->round_no != 0 && lease->nodes[node].vote == REDLOCK_VOTE_NONE)
-        return "no answer before the verdict";
+        return "no reply before the result was decided";
     return "";
 }
 
@@ -677,7 +677,7 @@ void redlock__lease_forgotten(struct redlock__lease *lease, uint32_t node, uint6
         return;
     if (lease->nodes[node].vote == REDLOCK_VOTE_OURS || (lease->round.owed >> node & 1) != 0)
         redlock__lease_record(lease, UINT32_C(1) << node, REDLOCK_VOTE_DOWN,
-                              "it restarted or was flushed since", now_ns);
+                              "the node restarted or was flushed after the request", now_ns);
     remove_from_counted_set(lease, UINT32_C(1) << node, now_ns);
     if (redlock__round_answer(&lease->round, UINT32_C(1) << node, REDLOCK_VOTE_DOWN))
         round_over(lease, random, now_ns);

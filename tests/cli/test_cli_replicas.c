@@ -110,7 +110,7 @@ START_TEST(test_too_few_are_no_lock)
     ck_assert_int_eq(RUN(&driver, "acquire", "--replicas", "2", "--replica-timeout", "50ms", "k"),
                      NO_QUORUM);
     ck_assert_str_eq(driver.out.bytes, "");
-    driver_expect_said(&driver, "2 replicas asked for, ");
+    driver_expect_said(&driver, "2 replicas required, ");
     driver_expect_said(&driver, " acknowledged within 50 ms");
     WAIT_UNTIL(value_at(REPLICA, "k")[0] == '\0' && value_at(PRIMARY, "k")[0] == '\0');
     ck_assert_int_eq(

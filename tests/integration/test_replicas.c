@@ -126,7 +126,7 @@ START_TEST(test_with_wait_there_is_no_first_one)
     cut_replication();
     assert_rc(redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
               REDLOCK_NO_QUORUM);
-    ck_assert_str_eq(results[0].text, "1 replica asked for, 0 acknowledged within 50 ms");
+    ck_assert_str_eq(results[0].text, "1 replica required, 0 acknowledged within 50 ms");
     AWAIT(!has_key(PRIMARY));
     redlock_client_free(client);
 }
@@ -194,7 +194,7 @@ START_TEST(test_too_few_replicas)
     assert_rc(redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
               REDLOCK_NO_QUORUM);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_ERROR);
-    ck_assert_str_eq(results[0].text, "2 replicas asked for, 1 acknowledged within 1000 ms");
+    ck_assert_str_eq(results[0].text, "2 replicas required, 1 acknowledged within 1000 ms");
     AWAIT(!has_key(PRIMARY));
     redlock_client_free(client);
 }

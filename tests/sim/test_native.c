@@ -296,7 +296,7 @@ START_TEST(a_raise_does_not_go_where_a_native_extend_may_still_arrive)
     struct sim_lock *lock = leave_behind(sim, 7, 1000);
     ck_assert_int_eq(sim_extend_now(sim, lock, 5000), REDLOCK_NO_QUORUM);
     ck_assert_str_eq(text_of(lock, 0),
-                     "not asked: an extend to less, sent before, may still arrive there");
+                     "not asked: a delayed extend may still shorten the TTL on this node");
     ck_assert_int_eq(sim_extend_now(sim, lock, 1000), REDLOCK_OK); /* what it had, it can have */
     sim_deliver(sim, 0, SIM_ALL);
     sim_run(sim, 900 * SIM_MS);

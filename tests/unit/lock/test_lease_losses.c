@@ -336,7 +336,8 @@ START_TEST(a_grant_is_taken_back)
     acquire("oo");
     forgotten(0, 2);
     ck_assert_int_eq(lease->nodes[0].vote, REDLOCK_VOTE_DOWN);
-    ck_assert_str_eq(redlock__lease_text(lease, 0), "it restarted or was flushed since");
+    ck_assert_str_eq(redlock__lease_text(lease, 0),
+                     "the node restarted or was flushed after the request");
     answers("..o", 3);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ACQUIRING); /* three said so, two stand */
     answers("...o", 4);
