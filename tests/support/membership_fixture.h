@@ -1,6 +1,6 @@
 /*
- * Members of a fleet told by hand what primaries say: facts, time, steps. For the tests of
- * member.c and fleet.c.
+ * A fixture of five nodes for the tests of member.c and membership.c. Tests supply the server info
+ * and advance `now` by hand.
  */
 #ifndef MEMBERSHIP_FIXTURE_H
 #define MEMBERSHIP_FIXTURE_H
@@ -20,123 +20,128 @@ enum {
     MEMBERS = 5
 };
 
-/* For the maximum TTL of marker_of(): 60 s, 1 %, 2 ms, 1 s; 62 s in texts. */
-static const int64_t guard_ns = INT64_C(61602) * REDLOCK__MS;
+/* The quarantine for make_record(): 60 s + 1% + 2 ms + 1 s. Messages round it up to 62 s. */
+static const int64_t quarantine_ns = INT64_C(61602) * REDLOCK__MS;
 
-static struct redlock__membership fleet;
+static struct redlock__membership membership;
 static struct redlock__member members[MEMBERS];
 static int64_t now;
 
-/* Run ids differ in their last letter: runs 'a' and 'b' of primary 2 are 2a and 2b. */
-static inline void name_run(char run_id[REDLOCK_RUN_ID_LEN], uint32_t i, char run)
+/* Write a run ID for node i that ends in the letter `run`. */
+static inline void make_run_id(char run_id[REDLOCK_RUN_ID_LEN], uint32_t i, char run)
 {
     snprintf(run_id, REDLOCK_RUN_ID_LEN, "00000000000000000000000000000000000000%u%c", i + 1, run);
 }
 
-/* Of run `run`, up for long, a plain primary without replicas and without a marker. */
-static inline struct redlock__server_info facts_of(uint32_t i, char run)
+/* Return the server info of a long-running primary without replicas or a membership record. */
+static inline struct redlock__server_info make_info(uint32_t i, char run)
 {
-    struct redlock__server_info facts = {
+    struct redlock__server_info info = {
         .uptime_s = 1000000, .uptime_read_ns = now, .second_offset = -1};
-    name_run(facts.run_id, i, run);
-    facts.given[REDLOCK__FACT_SERVER] = facts.given[REDLOCK__FACT_REPLICATION] = true;
-    facts.given[REDLOCK__FACT_SETTINGS] = facts.given[REDLOCK__FACT_MARKER] = true;
-    return facts;
+    make_run_id(info.run_id, i, run);
+    info.given[REDLOCK__FACT_SERVER] = info.given[REDLOCK__FACT_REPLICATION] = true;
+    info.given[REDLOCK__FACT_SETTINGS] = info.given[REDLOCK__FACT_MARKER] = true;
+    return info;
 }
 
-static inline struct redlock__record marker_of(uint32_t i, char run)
+/* Return the membership record of node i in run `run`, with quorum 3 and a maximum TTL of 60 s. */
+static inline struct redlock__record make_record(uint32_t i, char run)
 {
-    struct redlock__record marker = {.second_offset = -1,
+    struct redlock__record record = {.second_offset = -1,
                                      .fleet = UINT64_C(0xfee1000000000001),
                                      .member = i + 1,
                                      .n = MEMBERS,
                                      .quorum = 3,
                                      .max_ttl_ms = 60000};
-    name_run(marker.run_id, i, run);
-    return marker;
+    make_run_id(record.run_id, i, run);
+    return record;
 }
 
-static inline void put_marker(struct redlock__server_info *facts,
-                              const struct redlock__record *marker)
+/* Store `record` in `info` as if it had been read from the node. */
+static inline void set_record(struct redlock__server_info *info,
+                              const struct redlock__record *record)
 {
-    facts->given[REDLOCK__FACT_MARKER] = true;
-    facts->marked = true;
-    redlock__record_format(marker, facts->marker_text);
+    info->given[REDLOCK__FACT_MARKER] = true;
+    info->marked = true;
+    redlock__record_format(record, info->marker_text);
 }
 
-/* Of run `run`, with the marker of run `marked`. */
-static inline struct redlock__server_info marked_facts_of(uint32_t i, char run, char marked)
+/* Return the server info of run `run`, with a record that was written in run `record_run`. */
+static inline struct redlock__server_info make_initialized_info(uint32_t i, char run,
+                                                                char record_run)
 {
-    struct redlock__server_info facts = facts_of(i, run);
-    struct redlock__record marker = marker_of(i, marked);
-    put_marker(&facts, &marker);
-    return facts;
+    struct redlock__server_info info = make_info(i, run);
+    struct redlock__record record = make_record(i, record_run);
+    set_record(&info, &record);
+    return info;
 }
 
-static inline bool greeted(uint32_t i, const struct redlock__server_info *facts)
+/* Complete a handshake of node i. Return true if the node may have lost locks. */
+static inline bool complete_handshake(uint32_t i, const struct redlock__server_info *info)
 {
-    return redlock__member_greeted(&members[i], facts, now);
+    return redlock__member_greeted(&members[i], info, now);
 }
 
-static inline void settle(void)
+/* Update the membership with all nodes connected. */
+static inline void update_membership(void)
 {
-    redlock__membership_update(&fleet, members, (1u << MEMBERS) - 1);
+    redlock__membership_update(&membership, members, (1u << MEMBERS) - 1);
 }
 
-static inline struct redlock__eligibility standing_of(uint32_t i)
+/* Return the current eligibility of node i. */
+static inline struct redlock__eligibility eligibility_of(uint32_t i)
 {
-    return redlock__member_standing(&members[i], &fleet, now);
+    return redlock__member_standing(&members[i], &membership, now);
 }
 
+/* Assert the kind of node i's eligibility, and that its vote matches. */
 static inline void assert_kind(uint32_t i, redlock_eligibility kind)
 {
-    struct redlock__eligibility standing = standing_of(i);
-    ck_assert_msg(standing.kind == kind, "kind %d, not %d: %s", (int)standing.kind, (int)kind,
-                  standing.text);
-    ck_assert_int_eq(standing.counts, kind == REDLOCK_ELIGIBILITY_CAN_VOTE);
+    struct redlock__eligibility eligibility = eligibility_of(i);
+    ck_assert_msg(eligibility.kind == kind, "kind %d, not %d: %s", (int)eligibility.kind, (int)kind,
+                  eligibility.text);
+    ck_assert_int_eq(eligibility.counts, kind == REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 
-static inline void assert_says(uint32_t i, const char *part)
+/* Assert that the reason for node i's eligibility contains `part`. */
+static inline void assert_reason(uint32_t i, const char *part)
 {
-    struct redlock__eligibility standing = standing_of(i);
-    ck_assert_msg(strstr(standing.text, part) != NULL, "'%s' is not in '%s'", part, standing.text);
+    struct redlock__eligibility eligibility = eligibility_of(i);
+    ck_assert_msg(strstr(eligibility.text, part) != NULL, "'%s' is not in '%s'", part,
+                  eligibility.text);
 }
 
+/* Reset the fixture to standard mode, before any handshake. */
 static inline void setup(void)
 {
     now = S(1000);
-    fleet = (struct redlock__membership){.n = MEMBERS, .drift_ppm = 10000};
+    membership = (struct redlock__membership){.n = MEMBERS, .drift_ppm = 10000};
     for (uint32_t i = 0; i < MEMBERS; i++) {
         char address[32];
         snprintf(address, sizeof(address), "10.0.0.%u:6379", i + 1);
         redlock__member_init(&members[i], i + 1, address);
     }
-    settle();
+    update_membership();
 }
 
-/* Members 1 .. 4 marked, each for the run it is in; 0 is left to the test. */
-static inline void mark_others(void)
+/* Connect nodes 1 to 4 with current records, leaving node 0 to the test. */
+static inline void connect_initialized_others(void)
 {
     for (uint32_t i = 1; i < MEMBERS; i++) {
-        struct redlock__server_info facts = marked_facts_of(i, 'a', 'a');
-        greeted(i, &facts);
+        struct redlock__server_info info = make_initialized_info(i, 'a', 'a');
+        complete_handshake(i, &info);
     }
-    settle();
+    update_membership();
 }
 
-/* The same without markers. */
-static inline void see_others(void)
+/* Connect nodes 1 to 4 without records, leaving node 0 to the test. */
+static inline void connect_uninitialized_others(void)
 {
     for (uint32_t i = 1; i < MEMBERS; i++) {
-        struct redlock__server_info facts = facts_of(i, 'a');
-        greeted(i, &facts);
+        struct redlock__server_info info = make_info(i, 'a');
+        complete_handshake(i, &info);
     }
-    settle();
-}
-
-static inline int run_suite(Suite *suite)
-{
-    return test_run_suite(suite);
+    update_membership();
 }
 
 #endif

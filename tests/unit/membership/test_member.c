@@ -1,1028 +1,1031 @@
 /*
- * Whether a primary's vote counts: each kind of evidence, what breaks it, what it says to people,
- * and when its marker should say something else. Member 0 is the one in question; the others are
- * marked where the fleet is.
+ * Tests when a node can vote, the reason given to the user, and when its membership record is
+ * rewritten. Node 0 is the node under test.
  */
 #include "membership_fixture.h"
 
-static struct redlock__server_info facts; /* what member 0 said last */
+static struct redlock__server_info info; /* the latest server info of node 0 */
 
-static bool told(enum redlock__command command)
+/* Deliver `info` as node 0's reply to `command`. Return true if the node may have lost locks. */
+static bool deliver_reply(enum redlock__command command)
 {
-    return redlock__member_told(&members[0], command, &facts, now);
+    return redlock__member_told(&members[0], command, &info, now);
 }
 
-static bool told_replicas(int64_t replicas)
+static bool reply_replicas(int64_t replicas)
 {
-    facts.replicas = replicas;
-    facts.given[REDLOCK__FACT_REPLICATION] = true;
-    return told(REDLOCK__CMD_INFO_REPLICATION);
+    info.replicas = replicas;
+    info.given[REDLOCK__FACT_REPLICATION] = true;
+    return deliver_reply(REDLOCK__CMD_INFO_REPLICATION);
 }
 
-/* The primary's key says so: written since_s ago. */
-static bool told_seen(const char *value, int64_t since_s)
+/* Deliver a first-seen key that is age_s seconds old. Return true if it reveals a flush. */
+static bool reply_first_seen(const char *value, int64_t age_s)
 {
-    facts.given[REDLOCK__FACT_SEEN] = true;
-    facts.refusal[REDLOCK__FACT_SEEN][0] = '\0';
-    snprintf(facts.seen, sizeof(facts.seen), "%s", value);
-    facts.seen_age_us = since_s * 1000000;
-    facts.seen_asked_ns = now;
-    return told(REDLOCK__CMD_SEEN);
+    info.given[REDLOCK__FACT_SEEN] = true;
+    info.refusal[REDLOCK__FACT_SEEN][0] = '\0';
+    snprintf(info.seen, sizeof(info.seen), "%s", value);
+    info.seen_age_us = age_s * 1000000;
+    info.seen_asked_ns = now;
+    return deliver_reply(REDLOCK__CMD_SEEN);
 }
 
-static bool told_no_marker(void)
+static bool reply_no_record(void)
 {
-    facts.marked = false;
-    facts.marker_text[0] = '\0';
-    facts.given[REDLOCK__FACT_MARKER] = true;
-    return told(REDLOCK__CMD_MARKER);
+    info.marked = false;
+    info.marker_text[0] = '\0';
+    info.given[REDLOCK__FACT_MARKER] = true;
+    return deliver_reply(REDLOCK__CMD_MARKER);
 }
 
-static bool told_marker(const struct redlock__record *marker)
+static bool reply_record(const struct redlock__record *record)
 {
-    put_marker(&facts, marker);
-    return told(REDLOCK__CMD_MARKER);
+    set_record(&info, record);
+    return deliver_reply(REDLOCK__CMD_MARKER);
 }
 
-static bool wants(struct redlock__record *marker)
+static bool needs_record(struct redlock__record *record)
 {
-    return redlock__member_wants_mark(&members[0], &fleet, now, marker);
+    return redlock__member_wants_mark(&members[0], &membership, now, record);
 }
 
-static bool on_probation(void)
+static bool needs_observation(void)
 {
-    return redlock__member_on_probation(&members[0], &fleet, now);
+    return redlock__member_on_probation(&members[0], &membership, now);
 }
 
-/* Member 0 restarted into run b, its marker still names run a. */
-static void restarted(void)
+/* Connect node 0 in run b with a record from run a. */
+static void connect_restarted(void)
 {
-    mark_others();
-    facts = marked_facts_of(0, 'b', 'a');
-    facts.uptime_s = 5;
-    ck_assert(!greeted(0, &facts));
-    settle();
+    connect_initialized_others();
+    info = make_initialized_info(0, 'b', 'a');
+    info.uptime_s = 5;
+    ck_assert(!complete_handshake(0, &info));
+    update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
 }
 
-static void durable_settings(void)
+static void set_durable_settings(void)
 {
-    facts.given[REDLOCK__FACT_SETTINGS] = facts.durable = true;
+    info.given[REDLOCK__FACT_SETTINGS] = info.durable = true;
 }
 
-/* The same, but its marker says durable and its settings still do. */
-static void came_back_durable(void)
+/* Prepare `info` for a durable node 0 in run b with a record from run a, without connecting it. */
+static void prepare_durable_restart(void)
 {
-    struct redlock__record marker = marker_of(0, 'a');
-    mark_others();
-    marker.durable = true;
-    facts = facts_of(0, 'b');
-    durable_settings();
-    put_marker(&facts, &marker);
+    struct redlock__record record = make_record(0, 'a');
+    connect_initialized_others();
+    record.durable = true;
+    info = make_info(0, 'b');
+    set_durable_settings();
+    set_record(&info, &record);
 }
 
-/* ---- what it is --------------------------------------------------------- */
+/* ---- kinds of eligibility ----------------------------------------------- */
 
-static void is_not_greeted(void)
+static void has_no_handshake(void)
 {
     members[0].greeted = false;
 }
 
 static void is_replica(void)
 {
-    facts.replica = true;
+    info.replica = true;
 }
 
-static void is_twin(void)
+static void is_duplicate(void)
 {
-    name_run(facts.run_id, 3, 'a');
+    make_run_id(info.run_id, 3, 'a');
 }
 
-static void is_misfit(void)
+static void has_unknown_record(void)
 {
-    snprintf(facts.marker_text, sizeof(facts.marker_text), "redlock=2 anything");
+    snprintf(info.marker_text, sizeof(info.marker_text), "redlock=2 anything");
 }
 
 static void is_retired(void)
 {
-    struct redlock__record marker = marker_of(0, 'a');
-    marker.retired = true;
-    put_marker(&facts, &marker);
+    struct redlock__record record = make_record(0, 'a');
+    record.retired = true;
+    set_record(&info, &record);
 }
 
-static void refuse(enum redlock__info_kind fact)
+static void refuse_info(enum redlock__info_kind kind)
 {
-    facts.given[fact] = false;
-    snprintf(facts.refusal[fact], sizeof(facts.refusal[fact]), "NOPERM this user may not");
+    info.given[kind] = false;
+    snprintf(info.refusal[kind], sizeof(info.refusal[kind]), "NOPERM this user may not");
 }
 
 static void refuses_server(void)
 {
-    facts.run_id[0] = '\0';
-    refuse(REDLOCK__FACT_SERVER);
+    info.run_id[0] = '\0';
+    refuse_info(REDLOCK__FACT_SERVER);
 }
 
 static void refuses_replication(void)
 {
-    refuse(REDLOCK__FACT_REPLICATION);
+    refuse_info(REDLOCK__FACT_REPLICATION);
 }
 
-static void refuses_marker(void)
+static void refuses_record(void)
 {
-    facts.marked = false;
-    refuse(REDLOCK__FACT_MARKER);
+    info.marked = false;
+    refuse_info(REDLOCK__FACT_MARKER);
 }
 
-static void is_fine(void)
+static void is_healthy(void)
 {
 }
 
-static void is_without_marker(void)
+static void has_no_record(void)
 {
-    facts.marked = false;
-    facts.marker_text[0] = '\0';
+    info.marked = false;
+    info.marker_text[0] = '\0';
 }
 
 static const struct {
     void (*change)(void);
     redlock_eligibility kind;
     bool by_waiting;
-    const char *says;
+    const char *reason;
 } kinds[] = {
-    {is_not_greeted, REDLOCK_ELIGIBILITY_UNKNOWN, false, "not connected yet"},
+    {has_no_handshake, REDLOCK_ELIGIBILITY_UNKNOWN, false, "not connected yet"},
     {is_replica, REDLOCK_ELIGIBILITY_REPLICA, false, "list its primary instead"},
-    {is_twin, REDLOCK_ELIGIBILITY_DUPLICATE, false,
+    {is_duplicate, REDLOCK_ELIGIBILITY_DUPLICATE, false,
      "the same server as 10.0.0.4:6379 (run id 000000000000...)"},
-    {is_misfit, REDLOCK_ELIGIBILITY_CONFIG_MISMATCH, false,
+    {has_unknown_record, REDLOCK_ELIGIBILITY_CONFIG_MISMATCH, false,
      "cannot be parsed; a newer libredlock may have written it"},
     {is_retired, REDLOCK_ELIGIBILITY_RETIRED, false, "list its replacement instead"},
     {refuses_server, REDLOCK_ELIGIBILITY_UNREADABLE, false,
      "strict mode needs server info: NOPERM this user may not; grant +info"},
     {refuses_replication, REDLOCK_ELIGIBILITY_UNREADABLE, false, "; grant +info"},
-    {refuses_marker, REDLOCK_ELIGIBILITY_UNREADABLE, false, "; grant +get ~libredlock:*"},
-    {is_fine, REDLOCK_ELIGIBILITY_CAN_VOTE, true, "its membership record is current"},
-    {is_without_marker, REDLOCK_ELIGIBILITY_QUARANTINED, true,
+    {refuses_record, REDLOCK_ELIGIBILITY_UNREADABLE, false, "; grant +get ~libredlock:*"},
+    {is_healthy, REDLOCK_ELIGIBILITY_CAN_VOTE, true, "its membership record is current"},
+    {has_no_record, REDLOCK_ELIGIBILITY_QUARANTINED, true,
      "has no membership record, so it is new or lost its data; can vote in 62 s"},
 };
 
-static void become(size_t kind)
+enum {
+    HEALTHY = 8 /* index of is_healthy in kinds[] */
+};
+
+/* Connect all nodes, with node 0 in the state kinds[kind]. */
+static void connect_as(size_t kind)
 {
-    for (uint32_t i = MEMBERS; i-- > 1;) { /* so that the later one is the twin */
-        struct redlock__server_info others = marked_facts_of(i, 'a', 'a');
-        greeted(i, &others);
+    for (uint32_t i = MEMBERS; i-- > 1;) {
+        struct redlock__server_info others = make_initialized_info(i, 'a', 'a');
+        complete_handshake(i, &others);
     }
-    facts = marked_facts_of(0, 'a', 'a');
+    info = make_initialized_info(0, 'a', 'a');
     kinds[kind].change();
-    greeted(0, &facts);
-    if (kinds[kind].change == is_not_greeted)
-        is_not_greeted();
-    settle();
-    if (kinds[kind].kind == REDLOCK_ELIGIBILITY_DUPLICATE) /* the first in the list has the vote */
+    complete_handshake(0, &info);
+    if (kinds[kind].change == has_no_handshake)
+        has_no_handshake();
+    update_membership();
+    if (kinds[kind].kind == REDLOCK_ELIGIBILITY_DUPLICATE) /* node 0 is never flagged itself */
         members[0].twin = &members[3];
 }
 
-START_TEST(each_kind_says_what_to_do)
+START_TEST(test_each_eligibility_has_a_reason)
 {
-    become((size_t)_i);
-    struct redlock__eligibility standing = standing_of(0);
+    connect_as((size_t)_i);
+    struct redlock__eligibility eligibility = eligibility_of(0);
     assert_kind(0, kinds[_i].kind);
-    ck_assert_int_eq(standing.counts_at_ns != REDLOCK__NEVER, kinds[_i].by_waiting);
-    assert_says(0, kinds[_i].says);
+    ck_assert_int_eq(eligibility.counts_at_ns != REDLOCK__NEVER, kinds[_i].by_waiting);
+    assert_reason(0, kinds[_i].reason);
 }
 END_TEST
 
-/* It says nothing of what a primary is; only what it may remember is trusted. */
-START_TEST(in_standard_mode_all_but_strangers_count)
+START_TEST(test_standard_mode_needs_no_quarantine_or_server_info)
 {
-    become((size_t)_i);
-    fleet.strict = fleet.marked = false;
+    connect_as((size_t)_i);
+    membership.strict = membership.marked = false;
     redlock_eligibility kind = kinds[_i].kind;
     if (kind == REDLOCK_ELIGIBILITY_UNREADABLE || kind == REDLOCK_ELIGIBILITY_QUARANTINED)
         kind = REDLOCK_ELIGIBILITY_CAN_VOTE;
     assert_kind(0, kind);
     if (kinds[_i].kind == REDLOCK_ELIGIBILITY_UNREADABLE)
-        assert_says(0, "can vote without server info: NOPERM this user may not");
+        assert_reason(0, "can vote without server info: NOPERM this user may not");
     if (kinds[_i].kind == REDLOCK_ELIGIBILITY_QUARANTINED)
-        assert_says(0, "standard mode");
-    struct redlock__record marker;
-    ck_assert(!wants(&marker));
-    ck_assert(!on_probation());
+        assert_reason(0, "standard mode");
+    struct redlock__record record;
+    ck_assert(!needs_record(&record));
+    ck_assert(!needs_observation());
 }
 END_TEST
 
-START_TEST(in_standard_mode_a_step_bars_nobody)
+START_TEST(test_standard_mode_keeps_the_vote_after_a_clock_jump)
 {
-    become(8);
-    fleet.strict = fleet.marked = false;
+    connect_as(HEALTHY);
+    membership.strict = membership.marked = false;
     redlock__member_bar(&members[0], now);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
-/* ---- this run, another run ---------------------------------------------- */
+/* ---- restarts ----------------------------------------------------------- */
 
-START_TEST(a_marker_of_this_run_counts_at_once)
+START_TEST(test_current_record_allows_voting_immediately)
 {
-    mark_others();
-    facts = marked_facts_of(0, 'a', 'a');
-    facts.uptime_s = 0;
-    ck_assert(!greeted(0, &facts)); /* nothing was granted to this client */
-    settle();
+    connect_initialized_others();
+    info = make_initialized_info(0, 'a', 'a');
+    info.uptime_s = 0;
+    ck_assert(!complete_handshake(0, &info)); /* a first handshake reports no loss */
+    update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    ck_assert(!on_probation());
+    ck_assert(!needs_observation());
     now += S(1);
-    ck_assert(!greeted(0, &facts)); /* a new connection to the same run */
+    ck_assert(!complete_handshake(0, &info)); /* a new connection to the same run */
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
-START_TEST(a_marker_of_another_run_does_not)
+START_TEST(test_record_of_another_run_starts_a_quarantine)
 {
-    restarted();
-    assert_says(0, "restarted and may have lost a lock; can vote in 62 s");
-    ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
-    ck_assert(on_probation());
+    connect_restarted();
+    assert_reason(0, "restarted and may have lost a lock; can vote in 62 s");
+    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    ck_assert(needs_observation());
     now += S(10);
-    assert_says(0, "restarted and may have lost a lock; can vote in 52 s");
+    assert_reason(0, "restarted and may have lost a lock; can vote in 52 s");
 }
 END_TEST
 
-START_TEST(a_restart_seen_by_this_client_forgets)
+START_TEST(test_restart_reports_data_loss_once)
 {
-    mark_others();
-    facts = marked_facts_of(0, 'a', 'a');
-    greeted(0, &facts);
-    settle();
+    connect_initialized_others();
+    info = make_initialized_info(0, 'a', 'a');
+    complete_handshake(0, &info);
+    update_membership();
     now += S(1);
-    facts = marked_facts_of(0, 'b', 'a');
-    ck_assert(greeted(0, &facts));
+    info = make_initialized_info(0, 'b', 'a');
+    ck_assert(complete_handshake(0, &info));
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     now += S(1);
-    ck_assert(!greeted(0, &facts)); /* once */
+    ck_assert(!complete_handshake(0, &info)); /* the loss is reported once */
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
 }
 END_TEST
 
-START_TEST(what_was_said_before_its_greeting_is_not_taken_in)
+START_TEST(test_reply_before_its_handshake_is_ignored)
 {
-    restarted();
-    struct redlock__server_info newer = marked_facts_of(0, 'c', 'c');
+    connect_restarted();
+    struct redlock__server_info newer = make_initialized_info(0, 'c', 'c');
     ck_assert(!redlock__member_told(&members[0], REDLOCK__CMD_MARKER, &newer, now));
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_str_eq(members[0].facts.run_id, facts.run_id);
+    ck_assert_str_eq(members[0].facts.run_id, info.run_id);
 }
 END_TEST
 
-/* ---- probation ---------------------------------------------------------- */
+/* ---- quarantine --------------------------------------------------------- */
 
-START_TEST(time_alone_ends_no_probation)
+START_TEST(test_quarantine_does_not_end_without_a_sample)
 {
-    restarted();
-    now += 2 * guard_ns;
+    connect_restarted();
+    now += 2 * quarantine_ns;
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_gt(standing_of(0).counts_at_ns, now);
+    ck_assert_int_gt(eligibility_of(0).counts_at_ns, now);
 }
 END_TEST
 
-START_TEST(probation_ends_when_the_key_is_still_there_after_a_guard)
+START_TEST(test_quarantine_ends_if_the_first_seen_key_survives)
 {
     int64_t since = now;
-    restarted();
-    told_seen("77", 0);
-    now = since + guard_ns - 1;
-    told_seen("77", (now - since) / S(1));
+    connect_restarted();
+    reply_first_seen("77", 0);
+    now = since + quarantine_ns - 1;
+    reply_first_seen("77", (now - since) / S(1));
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    now = since + guard_ns;
-    told_seen("77", (now - since) / S(1));
+    now = since + quarantine_ns;
+    reply_first_seen("77", (now - since) / S(1));
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    assert_says(0, "its quarantine has ended");
-    ck_assert(on_probation()); /* until its marker names this run */
+    assert_reason(0, "its quarantine has ended");
+    ck_assert(needs_observation()); /* until its record is restored */
 }
 END_TEST
 
-/* Another process watched before: what the key says is a second worse. */
-START_TEST(the_primarys_own_key_ends_probation_for_a_new_client)
+/* Another client created the key, so the quarantine is one second longer. */
+START_TEST(test_first_seen_key_shortens_the_wait_of_a_new_client)
 {
-    restarted();
-    told_seen("77", 61);
+    connect_restarted();
+    reply_first_seen("77", 61);
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(standing_of(0).counts_at_ns, now - S(61) + guard_ns + S(1));
+    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now - S(61) + quarantine_ns + S(1));
     now += S(1);
-    told_seen("77", 62);
+    reply_first_seen("77", 62);
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     now += S(1);
-    told_seen("77", 63);
+    reply_first_seen("77", 63);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
-START_TEST(a_key_of_the_future_says_nothing)
+START_TEST(test_extreme_first_seen_ages_are_clamped)
 {
-    restarted();
-    told_seen("77", -1000); /* the primary's clock went back */
-    ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
-    told_seen("77", INT64_MAX / 1000000);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE); /* and nothing wraps */
+    connect_restarted();
+    reply_first_seen("77", -1000); /* the node's clock went back */
+    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    reply_first_seen("77", INT64_MAX / 1000000);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE); /* no overflow */
 }
 END_TEST
 
-START_TEST(another_key_begins_anew)
+START_TEST(test_new_first_seen_key_restarts_the_quarantine)
 {
-    restarted();
-    told_seen("77", 0);
-    now += guard_ns - S(1);
-    told_seen("88", 0); /* flushed, and the script wrote it again */
-    ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
+    connect_restarted();
+    reply_first_seen("77", 0);
+    now += quarantine_ns - S(1);
+    reply_first_seen("88", 0); /* flushed, and the script wrote it again */
+    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
     now += S(2);
-    told_seen("88", 2);
+    reply_first_seen("88", 2);
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    now += guard_ns - S(2);
-    told_seen("99", 0); /* and once more */
+    now += quarantine_ns - S(2);
+    reply_first_seen("99", 0); /* a second flush */
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    now += guard_ns;
-    told_seen("99", 61);
+    now += quarantine_ns;
+    reply_first_seen("99", 61);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
-/* Whoever saw the step had the primary say so: the same key, of a later time. */
-START_TEST(a_key_whose_time_counts_anew_was_not_flushed)
+/* A client that detects a clock jump adds a second field to the key. */
+START_TEST(test_clock_jump_in_first_seen_key_is_not_a_flush)
 {
-    restarted();
-    told_seen("77", 300);
-    ck_assert(!told_seen("77 99", 0));
-    ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
-    ck_assert(!told_seen("77 111", 0)); /* and again */
-    ck_assert(told_seen("78 111", 0));
-    ck_assert(told_seen("7 111", 0));
+    connect_restarted();
+    reply_first_seen("77", 300);
+    ck_assert(!reply_first_seen("77 99", 0));
+    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    ck_assert(!reply_first_seen("77 111", 0)); /* a second jump */
+    ck_assert(reply_first_seen("78 111", 0));
+    ck_assert(reply_first_seen("7 111", 0));
 }
 END_TEST
 
-START_TEST(a_new_connection_has_to_be_confirmed)
+START_TEST(test_reconnect_requires_new_confirmation)
 {
-    restarted();
-    told_seen("77", 0);
-    now += guard_ns;
-    told_seen("77", 61);
+    connect_restarted();
+    reply_first_seen("77", 0);
+    now += quarantine_ns;
+    reply_first_seen("77", 61);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    ck_assert(!greeted(0, &facts));
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED); /* who knows what happened meanwhile */
-    ck_assert_int_eq(standing_of(0).counts_at_ns, now + 1);
-    assert_says(0, "can vote in 1 s");
-    told_seen("77", 61);
+    ck_assert(!complete_handshake(0, &info));
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED); /* it may have been flushed meanwhile */
+    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + 1);
+    assert_reason(0, "can vote in 1 s");
+    reply_first_seen("77", 61);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    greeted(0, &facts);
-    told_seen("88", 0);
+    complete_handshake(0, &info);
+    reply_first_seen("88", 0);
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
 }
 END_TEST
 
-/* Without the right to write the key, the marker is all there is to look at. */
-START_TEST(where_the_key_is_refused_the_marker_has_to_stay)
+START_TEST(test_record_confirms_quarantine_if_first_seen_key_is_refused)
 {
-    struct redlock__record marker = marker_of(0, 'a');
-    restarted();
-    now += guard_ns;
-    told_marker(&marker);
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED); /* no refusal yet: the key will tell */
-    refuse(REDLOCK__FACT_SEEN);
-    told(REDLOCK__CMD_SEEN);
+    struct redlock__record record = make_record(0, 'a');
+    connect_restarted();
+    now += quarantine_ns;
+    reply_record(&record);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED); /* still waiting for the key */
+    refuse_info(REDLOCK__FACT_SEEN);
+    deliver_reply(REDLOCK__CMD_SEEN);
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    told_marker(&marker);
+    reply_record(&record);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    told_no_marker();
+    reply_no_record();
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
-    assert_says(0, "may have lost a lock; must be observed by this client for 62 s more: "
-                   "NOPERM this user may not; grant +eval +set ~libredlock:*");
-    (void)snprintf(facts.refusal[REDLOCK__FACT_SEEN], REDLOCK_TEXT_LEN, "MISCONF its disk is full");
-    told(REDLOCK__CMD_SEEN);
-    assert_says(0, "for 62 s more: MISCONF its disk is full");
+    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    assert_reason(0, "may have lost a lock; must be observed by this client for 62 s more: "
+                     "NOPERM this user may not; grant +eval +set ~libredlock:*");
+    (void)snprintf(info.refusal[REDLOCK__FACT_SEEN], REDLOCK_TEXT_LEN, "MISCONF its disk is full");
+    deliver_reply(REDLOCK__CMD_SEEN);
+    assert_reason(0, "for 62 s more: MISCONF its disk is full");
 }
 END_TEST
 
-/* ---- markers that vanish ------------------------------------------------ */
+/* ---- lost records ------------------------------------------------------- */
 
-START_TEST(a_marker_that_vanished_took_the_leases_with_it)
+START_TEST(test_missing_record_reports_data_loss)
 {
-    mark_others();
-    facts = marked_facts_of(0, 'a', 'a');
-    greeted(0, &facts);
-    settle();
+    connect_initialized_others();
+    info = make_initialized_info(0, 'a', 'a');
+    complete_handshake(0, &info);
+    update_membership();
     now += S(5);
-    ck_assert(_i == 0 ? told_no_marker() : (is_without_marker(), greeted(0, &facts)));
-    settle();
+    ck_assert(_i == 0 ? reply_no_record() : (has_no_record(), complete_handshake(0, &info)));
+    update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
-    assert_says(0, "has no membership record, so it is new or lost its data; can vote in 62 s");
-    ck_assert(!told_no_marker()); /* once */
+    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    assert_reason(0, "has no membership record, so it is new or lost its data; can vote in 62 s");
+    ck_assert(!reply_no_record()); /* the loss is reported once */
 }
 END_TEST
 
-/* As when it became a replica for a moment: the same run, with another server's data. */
-START_TEST(a_marker_of_another_run_in_its_place_is_no_better)
+/* A short period as a replica leaves the same run with another server's record. */
+START_TEST(test_replaced_record_reports_data_loss)
 {
-    struct redlock__record others = marker_of(0, 'c');
-    mark_others();
-    facts = marked_facts_of(0, 'a', 'a');
-    greeted(0, &facts);
-    settle();
+    struct redlock__record others = make_record(0, 'c');
+    connect_initialized_others();
+    info = make_initialized_info(0, 'a', 'a');
+    complete_handshake(0, &info);
+    update_membership();
     now += S(500);
-    ck_assert(told_marker(&others));
-    settle();
+    ck_assert(reply_record(&others));
+    update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
-    ck_assert(!told_marker(&others));
+    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    ck_assert(!reply_record(&others));
 }
 END_TEST
 
-/* Master, replica, master again, in one run: it has the other's data, and the same marker. */
-START_TEST(who_was_a_replica_for_a_while_begins_anew)
+/* The run ID and the record stay the same, but the data has been replaced. */
+START_TEST(test_demotion_and_promotion_start_a_quarantine)
 {
-    mark_others();
-    facts = marked_facts_of(0, 'a', 'a');
-    greeted(0, &facts);
-    settle();
+    connect_initialized_others();
+    info = make_initialized_info(0, 'a', 'a');
+    complete_handshake(0, &info);
+    update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     now += S(500);
-    if (_i == 0) { /* seen as one */
-        facts.replica = true;
-        ck_assert(told(REDLOCK__CMD_INFO_REPLICATION));
-        settle();
+    if (_i == 0) { /* a sample sees the replica role */
+        info.replica = true;
+        ck_assert(deliver_reply(REDLOCK__CMD_INFO_REPLICATION));
+        update_membership();
         assert_kind(0, REDLOCK_ELIGIBILITY_REPLICA);
-        facts.replica = false;
+        info.replica = false;
     }
-    facts.second_offset = 4711;
-    ck_assert(_i == 2 ? greeted(0, &facts) : told(REDLOCK__CMD_INFO_REPLICATION));
-    settle();
+    info.second_offset = 4711;
+    ck_assert(_i == 2 ? complete_handshake(0, &info)
+                      : deliver_reply(REDLOCK__CMD_INFO_REPLICATION));
+    update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
-    now += guard_ns;
-    told_seen("77", 62);
-    told_seen("77", 62);
+    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    now += quarantine_ns;
+    reply_first_seen("77", 62);
+    reply_first_seen("77", 62);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
-/* Promoted long ago and marked since: Redis forgets that it was, with its backlog. */
-START_TEST(a_backlog_that_ends_exchanges_nothing)
+/* Redis resets second_repl_offset to -1 when it frees the replication backlog. */
+START_TEST(test_expired_backlog_is_not_a_promotion)
 {
-    struct redlock__record marker = marker_of(0, 'a');
-    mark_others();
-    marker.second_offset = 4711;
-    facts = facts_of(0, 'a');
-    put_marker(&facts, &marker);
+    struct redlock__record record = make_record(0, 'a');
+    connect_initialized_others();
+    record.second_offset = 4711;
+    info = make_info(0, 'a');
+    set_record(&info, &record);
     if (_i == 0) {
-        facts.second_offset = 4711;
-        greeted(0, &facts);
-        settle();
+        info.second_offset = 4711;
+        complete_handshake(0, &info);
+        update_membership();
         assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-        facts.second_offset = -1;
-        ck_assert(!told(REDLOCK__CMD_INFO_REPLICATION));
+        info.second_offset = -1;
+        ck_assert(!deliver_reply(REDLOCK__CMD_INFO_REPLICATION));
     } else {
-        greeted(0, &facts); /* who comes later knows the marker alone */
-        settle();
+        complete_handshake(0, &info); /* a new client sees the offset only in the record */
+        update_membership();
     }
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    ck_assert(!wants(&marker));
-    facts.second_offset = 5000; /* but this is another promotion */
-    ck_assert(told(REDLOCK__CMD_INFO_REPLICATION));
+    ck_assert(!needs_record(&record));
+    info.second_offset = 5000; /* a new promotion */
+    ck_assert(deliver_reply(REDLOCK__CMD_INFO_REPLICATION));
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
 }
 END_TEST
 
-/* The key that vouched went when the marker was written: it is no condition for the next one. */
-START_TEST(a_demotion_after_a_probation_has_no_stale_condition)
+/* Writing a record deletes the key, so the next compare-and-set must not expect it. */
+START_TEST(test_record_write_discards_the_first_seen_key)
 {
-    struct redlock__record marker;
-    restarted();
-    facts.durable = true;
-    now += guard_ns;
-    told_seen("77", 62);
-    told_seen("77", 62);
-    ck_assert(wants(&marker));
-    told_marker(&marker);
+    struct redlock__record record;
+    connect_restarted();
+    info.durable = true;
+    now += quarantine_ns;
+    reply_first_seen("77", 62);
+    reply_first_seen("77", 62);
+    ck_assert(needs_record(&record));
+    reply_record(&record);
     ck_assert_str_eq(members[0].seen, "");
 }
 END_TEST
 
-START_TEST(a_marker_nobody_could_read_did_not_vanish)
+START_TEST(test_failed_record_read_is_not_data_loss)
 {
-    mark_others();
-    facts = marked_facts_of(0, 'a', 'a');
-    greeted(0, &facts);
-    refuse(REDLOCK__FACT_MARKER);
-    ck_assert(!told(REDLOCK__CMD_MARKER));
-    struct redlock__record marker = marker_of(0, 'a');
-    facts.refusal[REDLOCK__FACT_MARKER][0] = '\0';
-    ck_assert(!told_marker(&marker));
-    settle();
+    connect_initialized_others();
+    info = make_initialized_info(0, 'a', 'a');
+    complete_handshake(0, &info);
+    refuse_info(REDLOCK__FACT_MARKER);
+    ck_assert(!deliver_reply(REDLOCK__CMD_MARKER));
+    struct redlock__record record = make_record(0, 'a');
+    info.refusal[REDLOCK__FACT_MARKER][0] = '\0';
+    ck_assert(!reply_record(&record));
+    update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
-/* -BUSY is an answer to GET as well, while some script runs. */
-START_TEST(a_marker_refused_for_once_makes_no_misfit)
+/* GET fails with -BUSY while a slow script runs. */
+START_TEST(test_failed_record_read_is_not_a_mismatch)
 {
-    mark_others();
-    facts = marked_facts_of(0, 'a', 'a');
-    greeted(0, &facts);
-    settle();
+    connect_initialized_others();
+    info = make_initialized_info(0, 'a', 'a');
+    complete_handshake(0, &info);
+    update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    refuse(REDLOCK__FACT_MARKER);
-    told(REDLOCK__CMD_MARKER);
-    settle();
+    refuse_info(REDLOCK__FACT_MARKER);
+    deliver_reply(REDLOCK__CMD_MARKER);
+    update_membership();
     ck_assert_str_eq(members[0].misfit, "");
     assert_kind(0, REDLOCK_ELIGIBILITY_UNREADABLE);
 }
 END_TEST
 
-/* The last marker of a fleet: that there was one is known still. */
-START_TEST(in_a_known_fleet_uptime_is_not_trusted_any_more)
+START_TEST(test_strict_mode_survives_losing_the_last_record)
 {
-    facts = marked_facts_of(0, 'a', 'a');
-    greeted(0, &facts);
-    settle();
-    told_no_marker();
-    settle();
-    ck_assert(fleet.marked);
+    info = make_initialized_info(0, 'a', 'a');
+    complete_handshake(0, &info);
+    update_membership();
+    reply_no_record();
+    update_membership();
+    ck_assert(membership.marked);
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    now += guard_ns;
-    told_seen("77", 62);
+    now += quarantine_ns;
+    reply_first_seen("77", 62);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
-/* Nobody's fleet yet, but something was there and was flushed. */
-START_TEST(losing_an_unreadable_record_starts_a_quarantine)
+START_TEST(test_losing_an_unreadable_record_starts_a_quarantine)
 {
-    fleet.asked_max_ttl_ms = 60000;
-    facts = facts_of(0, 'a');
-    facts.marked = true;
-    strcpy(facts.marker_text, "redlock=2 of a later version");
-    greeted(0, &facts);
-    settle();
-    ck_assert(!fleet.marked);
+    membership.asked_max_ttl_ms = 60000;
+    info = make_info(0, 'a');
+    info.marked = true;
+    strcpy(info.marker_text, "redlock=2 of a later version");
+    complete_handshake(0, &info);
+    update_membership();
+    ck_assert(!membership.marked);
     assert_kind(0, REDLOCK_ELIGIBILITY_CONFIG_MISMATCH);
-    ck_assert(told_no_marker());
-    settle();
+    ck_assert(reply_no_record());
+    update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
+    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
 }
 END_TEST
 
-START_TEST(two_flushes_are_two)
+START_TEST(test_second_flush_restarts_the_quarantine)
 {
-    restarted();
-    told_seen("77", 0);
-    ck_assert(told_no_marker());
-    told_seen("88", 0);
-    ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
-    now += guard_ns - S(1);
-    told_seen("88", 60);
+    connect_restarted();
+    reply_first_seen("77", 0);
+    ck_assert(reply_no_record());
+    reply_first_seen("88", 0);
+    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    now += quarantine_ns - S(1);
+    reply_first_seen("88", 60);
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    told_seen("99", 0);
-    ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
-    now += guard_ns;
-    told_seen("99", 61);
+    reply_first_seen("99", 0);
+    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    now += quarantine_ns;
+    reply_first_seen("99", 61);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
-/* ---- durable ------------------------------------------------------------ */
+/* ---- durability --------------------------------------------------------- */
 
-START_TEST(a_durable_primary_counts_after_a_restart)
+START_TEST(test_durable_node_votes_after_a_restart)
 {
-    came_back_durable();
-    ck_assert(!greeted(0, &facts));
-    settle();
+    prepare_durable_restart();
+    ck_assert(!complete_handshake(0, &info));
+    update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    assert_says(0, "restarted, but is durable and kept its data");
-    ck_assert(!on_probation());
-    greeted(0, &facts); /* the same run again */
+    assert_reason(0, "restarted, but is durable and kept its data");
+    ck_assert(!needs_observation());
+    complete_handshake(0, &info); /* the same run again */
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
-START_TEST(a_durable_restart_that_was_seen_forgets_nothing)
+START_TEST(test_durable_restart_keeps_locks_and_clock_state)
 {
-    struct redlock__record marker = marker_of(0, 'a');
-    mark_others();
-    marker.durable = true;
-    facts = facts_of(0, 'a');
-    put_marker(&facts, &marker);
-    durable_settings();
-    greeted(0, &facts);
+    struct redlock__record record = make_record(0, 'a');
+    connect_initialized_others();
+    record.durable = true;
+    info = make_info(0, 'a');
+    set_record(&info, &record);
+    set_durable_settings();
+    complete_handshake(0, &info);
     redlock__member_bar(&members[0], now);
     members[0].clock.samples = 7;
-    name_run(facts.run_id, 0, 'b');
-    ck_assert(!greeted(0, &facts));
-    settle();
-    ck_assert_uint_eq(members[0].clock.samples, 7); /* its keys go on by the same clock */
+    make_run_id(info.run_id, 0, 'b');
+    ck_assert(!complete_handshake(0, &info));
+    update_membership();
+    ck_assert_uint_eq(members[0].clock.samples, 7); /* its keys still depend on that clock */
     assert_kind(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP);
-    now += guard_ns;
+    now += quarantine_ns;
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
-static void marker_is_not_durable(void)
+static void record_is_not_durable(void)
 {
-    struct redlock__record marker = marker_of(0, 'a');
-    put_marker(&facts, &marker);
+    struct redlock__record record = make_record(0, 'a');
+    set_record(&info, &record);
 }
 
-static void settings_are_not(void)
+static void settings_are_not_durable(void)
 {
-    facts.durable = false;
+    info.durable = false;
 }
 
 static void settings_are_unknown(void)
 {
-    facts.given[REDLOCK__FACT_SETTINGS] = false;
+    info.given[REDLOCK__FACT_SETTINGS] = false;
 }
 
 static void has_replicas(void)
 {
-    facts.replicas = 1;
+    info.replicas = 1;
 }
 
 static void was_promoted(void)
 {
-    facts.second_offset = 14;
+    info.second_offset = 14;
 }
 
 static void had_replicas_before(void)
 {
-    struct redlock__server_info earlier = facts;
-    name_run(earlier.run_id, 0, 'a');
-    greeted(0, &earlier);
+    struct redlock__server_info earlier = info;
+    make_run_id(earlier.run_id, 0, 'a');
+    complete_handshake(0, &earlier);
     earlier.replicas = 1;
     redlock__member_told(&members[0], REDLOCK__CMD_INFO_REPLICATION, &earlier, now);
 }
 
 static void was_a_replica_before(void)
 {
-    struct redlock__server_info earlier = facts;
-    name_run(earlier.run_id, 0, 'a');
+    struct redlock__server_info earlier = info;
+    make_run_id(earlier.run_id, 0, 'a');
     earlier.replica = true;
-    greeted(0, &earlier);
+    complete_handshake(0, &earlier);
 }
 
-static void marker_is_gone(void)
+static void record_is_missing(void)
 {
-    facts.marked = false;
+    info.marked = false;
 }
 
-static void marker_is_retired(void)
+static void record_is_retired(void)
 {
-    struct redlock__record marker = marker_of(0, 'a');
-    marker.durable = marker.retired = true;
-    put_marker(&facts, &marker);
+    struct redlock__record record = make_record(0, 'a');
+    record.durable = record.retired = true;
+    set_record(&info, &record);
 }
 
 static const struct {
     void (*change)(void);
     redlock_eligibility kind;
 } breaks_durable[] = {
-    {marker_is_not_durable, REDLOCK_ELIGIBILITY_QUARANTINED},
-    {settings_are_not, REDLOCK_ELIGIBILITY_QUARANTINED},
+    {record_is_not_durable, REDLOCK_ELIGIBILITY_QUARANTINED},
+    {settings_are_not_durable, REDLOCK_ELIGIBILITY_QUARANTINED},
     {settings_are_unknown, REDLOCK_ELIGIBILITY_QUARANTINED},
     {has_replicas, REDLOCK_ELIGIBILITY_QUARANTINED},
     {was_promoted, REDLOCK_ELIGIBILITY_QUARANTINED},
     {had_replicas_before, REDLOCK_ELIGIBILITY_QUARANTINED},
     {was_a_replica_before, REDLOCK_ELIGIBILITY_QUARANTINED},
-    {marker_is_gone, REDLOCK_ELIGIBILITY_QUARANTINED},
-    {marker_is_retired, REDLOCK_ELIGIBILITY_RETIRED},
+    {record_is_missing, REDLOCK_ELIGIBILITY_QUARANTINED},
+    {record_is_retired, REDLOCK_ELIGIBILITY_RETIRED},
     {refuses_replication, REDLOCK_ELIGIBILITY_UNREADABLE},
     {is_replica, REDLOCK_ELIGIBILITY_REPLICA},
 };
 
-START_TEST(whatever_breaks_it_no_data_was_kept)
+START_TEST(test_durability_requires_every_condition)
 {
-    came_back_durable();
+    prepare_durable_restart();
     breaks_durable[_i].change();
-    greeted(0, &facts);
-    settle();
+    complete_handshake(0, &info);
+    update_membership();
     assert_kind(0, breaks_durable[_i].kind);
 }
 END_TEST
 
-/* Its file would bring back an old state, and a marker that says that nothing is missing. */
-START_TEST(a_durable_one_that_writes_nothing_down_has_no_vote)
+/* A restart would load an old AOF whose record still says durable. */
+START_TEST(test_durable_node_cannot_vote_with_appendonly_off)
 {
-    struct redlock__record marker = marker_of(0, 'a');
-    came_back_durable();
-    if (_i == 1) { /* marked in this run */
-        marker.durable = true;
-        name_run(facts.run_id, 0, 'a');
-        put_marker(&facts, &marker);
+    struct redlock__record record = make_record(0, 'a');
+    prepare_durable_restart();
+    if (_i == 1) { /* the record is from this run */
+        record.durable = true;
+        make_run_id(info.run_id, 0, 'a');
+        set_record(&info, &record);
     }
-    greeted(0, &facts);
-    settle();
+    complete_handshake(0, &info);
+    update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    facts.durable = false;
-    facts.unlogged = true;
-    ck_assert(!told(REDLOCK__CMD_SETTINGS));
+    info.durable = false;
+    info.unlogged = true;
+    ck_assert(!deliver_reply(REDLOCK__CMD_SETTINGS));
     ck_assert(redlock__member_is_lapsed(&members[0]));
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(standing_of(0).counts_at_ns, REDLOCK__NEVER);
-    assert_says(0, "appendonly is off, so a restart would lose locks; set appendonly yes");
-    ck_assert(!wants(&marker)); /* that would not get to its disk */
-    facts.unlogged = false;
-    facts.durable = true;
-    told(REDLOCK__CMD_SETTINGS);
+    ck_assert_int_eq(eligibility_of(0).counts_at_ns, REDLOCK__NEVER);
+    assert_reason(0, "appendonly is off, so a restart would lose locks; set appendonly yes");
+    ck_assert(!needs_record(&record)); /* the write would not reach the disk */
+    info.unlogged = false;
+    info.durable = true;
+    deliver_reply(REDLOCK__CMD_SETTINGS);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
-START_TEST(a_durable_one_that_was_flushed_has_lost_it_all)
+START_TEST(test_flushed_durable_node_is_quarantined)
 {
-    came_back_durable();
-    greeted(0, &facts);
-    settle();
+    prepare_durable_restart();
+    complete_handshake(0, &info);
+    update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    ck_assert(told_no_marker());
+    ck_assert(reply_no_record());
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
 }
 END_TEST
 
-/* ---- a fleet without markers -------------------------------------------- */
+/* ---- uninitialized nodes ------------------------------------------------ */
 
-START_TEST(only_strict_mode_needs_a_run_id)
+START_TEST(test_only_strict_mode_needs_a_run_id)
 {
-    facts = facts_of(0, 'a');
-    facts.run_id[0] = '\0';
-    greeted(0, &facts);
-    settle();
+    info = make_info(0, 'a');
+    info.run_id[0] = '\0';
+    complete_handshake(0, &info);
+    update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    fleet.asked_max_ttl_ms = 60000;
-    settle();
+    membership.asked_max_ttl_ms = 60000;
+    update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_UNREADABLE);
-    assert_says(0, "no run_id");
+    assert_reason(0, "no run_id");
 }
 END_TEST
 
-START_TEST(strict_mode_does_not_trust_uptime)
+START_TEST(test_strict_mode_does_not_trust_uptime)
 {
-    fleet.asked_max_ttl_ms = 60000;
-    see_others();
-    facts = facts_of(0, 'a');
-    greeted(0, &facts);
-    settle();
+    membership.asked_max_ttl_ms = 60000;
+    connect_uninitialized_others();
+    info = make_info(0, 'a');
+    complete_handshake(0, &info);
+    update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
-    assert_says(0, "not initialized, can vote in 62 s");
-    ck_assert(on_probation());
-    told_seen("77", 63); /* another client has observed it */
+    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    assert_reason(0, "not initialized, can vote in 62 s");
+    ck_assert(needs_observation());
+    reply_first_seen("77", 63); /* another client has observed it */
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    ck_assert(!on_probation());
+    ck_assert(!needs_observation());
 }
 END_TEST
 
-START_TEST(without_markers_a_flush_is_seen_by_the_key)
+START_TEST(test_first_seen_key_reveals_flush_of_uninitialized_node)
 {
-    fleet.asked_max_ttl_ms = 60000;
-    facts = facts_of(0, 'b');
-    facts.uptime_s = 0;
-    greeted(0, &facts);
-    settle();
-    told_seen("77", 0);
-    now += guard_ns - S(1);
-    told_seen("88", 0);
+    membership.asked_max_ttl_ms = 60000;
+    info = make_info(0, 'b');
+    info.uptime_s = 0;
+    complete_handshake(0, &info);
+    update_membership();
+    reply_first_seen("77", 0);
+    now += quarantine_ns - S(1);
+    reply_first_seen("88", 0);
     now += S(1);
-    told_seen("88", 1);
+    reply_first_seen("88", 1);
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    now += guard_ns - S(1);
-    told_seen("88", 61);
+    now += quarantine_ns - S(1);
+    reply_first_seen("88", 61);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
-/* ---- stepped ------------------------------------------------------------ */
+/* ---- clock jumps -------------------------------------------------------- */
 
-START_TEST(a_step_bars_for_a_guard)
+START_TEST(test_clock_jump_starts_a_quarantine)
 {
-    become(8);
+    connect_as(HEALTHY);
     members[0].clock.step_least_ns = S(30) - REDLOCK__MS;
     members[0].clock.step_most_ns = S(30) + REDLOCK__MS;
     redlock__member_bar(&members[0], now);
     assert_kind(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP);
-    assert_says(0, "its clock jumped by +30000 ms 0 s ago, can vote in 62 s");
-    ck_assert_int_eq(standing_of(0).counts_at_ns, now + guard_ns);
-    now += guard_ns - 1;
+    assert_reason(0, "its clock jumped by +30000 ms 0 s ago, can vote in 62 s");
+    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    now += quarantine_ns - 1;
     assert_kind(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP);
     now++;
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
-START_TEST(a_bar_can_be_lifted)
+START_TEST(test_clock_jump_can_be_cleared)
 {
-    become(8);
+    connect_as(HEALTHY);
     redlock__member_bar(&members[0], now);
     redlock__member_unbar(&members[0]);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
-/* What was set before the restart is gone; and it is another clock, maybe. */
-START_TEST(a_restart_lifts_the_bar)
+/* The keys that the jump affected are gone after the restart. */
+START_TEST(test_restart_clears_a_clock_jump)
 {
-    become(8);
+    connect_as(HEALTHY);
     members[0].clock.samples = 7;
     redlock__member_bar(&members[0], now);
-    greeted(0, &facts);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP); /* a new connection doesn't */
+    complete_handshake(0, &info);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP); /* a reconnect is not enough */
     ck_assert_uint_eq(members[0].clock.samples, 7);
-    facts = marked_facts_of(0, 'b', 'b');
-    greeted(0, &facts);
+    info = make_initialized_info(0, 'b', 'b');
+    complete_handshake(0, &info);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     ck_assert_uint_eq(members[0].clock.samples, 0);
 }
 END_TEST
 
-/* ---- what the marker should say ----------------------------------------- */
+/* ---- rewriting records -------------------------------------------------- */
 
-static void assert_wanted(char run, bool durable, uint32_t number)
+/* Assert that node 0 needs a new record with the given run, durable flag and node number. */
+static void assert_needs_record(char run, bool durable, uint32_t number)
 {
-    struct redlock__record marker, expected = marker_of(0, run);
-    ck_assert(wants(&marker));
-    ck_assert_uint_eq(marker.fleet, expected.fleet);
-    ck_assert_uint_eq(marker.n, expected.n);
-    ck_assert_uint_eq(marker.quorum, expected.quorum);
-    ck_assert_int_eq(marker.max_ttl_ms, expected.max_ttl_ms);
-    ck_assert_str_eq(marker.run_id, expected.run_id);
-    ck_assert_uint_eq(marker.member, number);
-    ck_assert_int_eq(marker.durable, durable);
-    ck_assert(!marker.retired);
+    struct redlock__record record, expected = make_record(0, run);
+    ck_assert(needs_record(&record));
+    ck_assert_uint_eq(record.fleet, expected.fleet);
+    ck_assert_uint_eq(record.n, expected.n);
+    ck_assert_uint_eq(record.quorum, expected.quorum);
+    ck_assert_int_eq(record.max_ttl_ms, expected.max_ttl_ms);
+    ck_assert_str_eq(record.run_id, expected.run_id);
+    ck_assert_uint_eq(record.member, number);
+    ck_assert_int_eq(record.durable, durable);
+    ck_assert(!record.retired);
 }
 
-static void end_probation(void)
+static void end_quarantine(void)
 {
-    now += guard_ns;
-    told_seen("77", 62);
-    told_seen("77", 62);
+    now += quarantine_ns;
+    reply_first_seen("77", 62);
+    reply_first_seen("77", 62);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 
-START_TEST(a_marker_that_says_it_all_is_left)
+START_TEST(test_current_record_is_not_rewritten)
 {
-    struct redlock__record marker;
-    become(8);
-    ck_assert(!wants(&marker));
+    struct redlock__record record;
+    connect_as(HEALTHY);
+    ck_assert(!needs_record(&record));
 }
 END_TEST
 
-START_TEST(a_fleet_without_markers_is_left_to_init)
+START_TEST(test_uninitialized_nodes_get_no_record)
 {
-    struct redlock__record marker;
-    facts = facts_of(0, 'a');
-    greeted(0, &facts);
-    settle();
-    end_probation();
-    ck_assert(!wants(&marker));
+    struct redlock__record record;
+    info = make_info(0, 'a');
+    complete_handshake(0, &info);
+    update_membership();
+    end_quarantine();
+    ck_assert(!needs_record(&record));
 }
 END_TEST
 
-START_TEST(this_run_is_marked_when_probation_is_over)
+START_TEST(test_record_is_restored_after_the_quarantine)
 {
-    struct redlock__record marker;
-    restarted();
-    ck_assert(!wants(&marker));
-    durable_settings();
-    end_probation();
-    assert_wanted('b', false, 1); /* init alone says durable again */
+    struct redlock__record record;
+    connect_restarted();
+    ck_assert(!needs_record(&record));
+    set_durable_settings();
+    end_quarantine();
+    assert_needs_record('b', false, 1); /* only initialization sets the durable flag again */
 }
 END_TEST
 
-START_TEST(a_marker_keeps_its_number)
+START_TEST(test_restored_record_keeps_the_node_number)
 {
-    struct redlock__record marker = marker_of(0, 'a');
-    restarted();
-    marker.member = 4; /* in the list of who marked it */
-    told_marker(&marker);
-    end_probation();
-    assert_wanted('b', false, 4);
+    struct redlock__record record = make_record(0, 'a');
+    connect_restarted();
+    record.member = 4; /* its position in the initializing client's list */
+    reply_record(&record);
+    end_quarantine();
+    assert_needs_record('b', false, 4);
 }
 END_TEST
 
-START_TEST(a_new_member_is_marked_as_the_others)
+START_TEST(test_new_node_inherits_the_membership)
 {
-    mark_others();
-    facts = facts_of(0, 'a');
+    connect_initialized_others();
+    info = make_info(0, 'a');
     if (_i == 1)
-        durable_settings();
+        set_durable_settings();
     if (_i == 2) {
-        durable_settings();
-        facts.replicas = 1;
+        set_durable_settings();
+        info.replicas = 1;
     }
     if (_i == 3) {
-        durable_settings();
-        refuse(REDLOCK__FACT_SETTINGS);
+        set_durable_settings();
+        refuse_info(REDLOCK__FACT_SETTINGS);
     }
-    greeted(0, &facts);
-    settle();
-    end_probation();
-    assert_wanted('a', _i == 1, 1);
+    complete_handshake(0, &info);
+    update_membership();
+    end_quarantine();
+    assert_needs_record('a', _i == 1, 1);
 }
 END_TEST
 
-START_TEST(a_durable_one_stays_durable)
+START_TEST(test_restored_record_keeps_the_durable_flag)
 {
-    came_back_durable();
-    greeted(0, &facts);
-    settle();
-    assert_wanted('b', true, 1);
-    told_replicas(1);
+    prepare_durable_restart();
+    complete_handshake(0, &info);
+    update_membership();
+    assert_needs_record('b', true, 1);
+    reply_replicas(1);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    assert_wanted('b', false, 1);
+    assert_needs_record('b', false, 1);
 }
 END_TEST
 
-START_TEST(durable_with_replicas_is_taken_back)
+START_TEST(test_replicas_clear_the_durable_flag)
 {
-    struct redlock__record marker = marker_of(0, 'a');
-    came_back_durable();
-    marker.durable = true;
-    name_run(facts.run_id, 0, 'a');
-    greeted(0, &facts);
-    settle();
-    ck_assert(!wants(&marker));
-    told_replicas(1);
-    assert_wanted('a', false, 1);
-    told_replicas(0); /* they were there */
-    assert_wanted('a', false, 1);
-    marker = marker_of(0, 'a');
-    told_marker(&marker);
-    ck_assert(!wants(&marker)); /* done */
+    struct redlock__record record = make_record(0, 'a');
+    prepare_durable_restart();
+    record.durable = true;
+    make_run_id(info.run_id, 0, 'a');
+    complete_handshake(0, &info);
+    update_membership();
+    ck_assert(!needs_record(&record));
+    reply_replicas(1);
+    assert_needs_record('a', false, 1);
+    reply_replicas(0); /* past replicas still rule out durability */
+    assert_needs_record('a', false, 1);
+    record = make_record(0, 'a');
+    reply_record(&record);
+    ck_assert(!needs_record(&record));
 }
 END_TEST
 
-START_TEST(durable_is_taken_back_with_its_settings)
+START_TEST(test_weaker_settings_clear_the_durable_flag)
 {
-    struct redlock__record marker = marker_of(0, 'a');
-    came_back_durable();
-    name_run(facts.run_id, 0, 'a');
-    greeted(0, &facts);
-    settle();
-    ck_assert(!wants(&marker));
-    facts.durable = false; /* appendfsync everysec, say */
-    told(REDLOCK__CMD_SETTINGS);
+    struct redlock__record record = make_record(0, 'a');
+    prepare_durable_restart();
+    make_run_id(info.run_id, 0, 'a');
+    complete_handshake(0, &info);
+    update_membership();
+    ck_assert(!needs_record(&record));
+    info.durable = false; /* for example, appendfsync everysec */
+    deliver_reply(REDLOCK__CMD_SETTINGS);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    assert_wanted('a', false, 1);
-    refuse(REDLOCK__FACT_SETTINGS); /* for once */
-    told(REDLOCK__CMD_SETTINGS);
-    ck_assert(!wants(&marker));
+    assert_needs_record('a', false, 1);
+    refuse_info(REDLOCK__FACT_SETTINGS); /* a transient error */
+    deliver_reply(REDLOCK__CMD_SETTINGS);
+    ck_assert(!needs_record(&record));
 }
 END_TEST
 
-START_TEST(who_refuses_is_not_asked_again)
+START_TEST(test_refused_record_write_is_retried_only_after_reconnect)
 {
-    struct redlock__record marker;
-    restarted();
-    end_probation();
-    ck_assert(wants(&marker));
-    facts.mark_refused = true;
-    told(REDLOCK__CMD_MARK);
-    ck_assert(!wants(&marker));
-    facts.mark_refused = false; /* on a new connection it may be asked */
-    greeted(0, &facts);
-    told_seen("77", 62);
-    ck_assert(wants(&marker));
+    struct redlock__record record;
+    connect_restarted();
+    end_quarantine();
+    ck_assert(needs_record(&record));
+    info.mark_refused = true;
+    deliver_reply(REDLOCK__CMD_MARK);
+    ck_assert(!needs_record(&record));
+    info.mark_refused = false; /* a new connection clears the refusal */
+    complete_handshake(0, &info);
+    reply_first_seen("77", 62);
+    ck_assert(needs_record(&record));
 }
 END_TEST
 
-START_TEST(who_may_evict_keys_does_not_count)
+START_TEST(test_evicting_node_votes_only_if_allowed)
 {
-    mark_others();
-    facts = marked_facts_of(0, 'a', 'a');
-    (void)snprintf(facts.policy, sizeof(facts.policy), "allkeys-lru");
-    greeted(0, &facts);
-    settle();
+    connect_initialized_others();
+    info = make_initialized_info(0, 'a', 'a');
+    (void)snprintf(info.policy, sizeof(info.policy), "allkeys-lru");
+    complete_handshake(0, &info);
+    update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_EVICTING);
-    assert_says(0, "maxmemory-policy allkeys-lru may evict locks");
-    fleet.allow_eviction = true;
-    settle();
+    assert_reason(0, "maxmemory-policy allkeys-lru may evict locks");
+    membership.allow_eviction = true;
+    update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
-START_TEST(who_does_not_count_is_not_marked)
+START_TEST(test_ineligible_node_gets_no_record)
 {
-    struct redlock__record marker;
-    become((size_t)_i);
-    ck_assert(!wants(&marker));
-    ck_assert_int_eq(on_probation(), kinds[_i].kind == REDLOCK_ELIGIBILITY_QUARANTINED);
+    struct redlock__record record;
+    connect_as((size_t)_i);
+    ck_assert(!needs_record(&record));
+    ck_assert_int_eq(needs_observation(), kinds[_i].kind == REDLOCK_ELIGIBILITY_QUARANTINED);
 }
 END_TEST
 
-START_TEST(while_its_clock_bars_it_it_is_not_marked)
+START_TEST(test_record_is_not_restored_after_a_clock_jump)
 {
-    struct redlock__record marker;
-    restarted();
-    end_probation();
+    struct redlock__record record;
+    connect_restarted();
+    end_quarantine();
     redlock__member_bar(&members[0], now);
-    ck_assert(!wants(&marker));
+    ck_assert(!needs_record(&record));
 }
 END_TEST
 
@@ -1032,70 +1035,70 @@ END_TEST
 
 static void add_runs(TCase *t)
 {
-    tcase_add_loop_test(t, each_kind_says_what_to_do, 0, LENGTH(kinds));
-    tcase_add_loop_test(t, in_standard_mode_all_but_strangers_count, 0, LENGTH(kinds));
-    tcase_add_test(t, in_standard_mode_a_step_bars_nobody);
-    tcase_add_test(t, a_marker_of_this_run_counts_at_once);
-    tcase_add_test(t, a_marker_of_another_run_does_not);
-    tcase_add_test(t, a_restart_seen_by_this_client_forgets);
-    tcase_add_test(t, what_was_said_before_its_greeting_is_not_taken_in);
+    tcase_add_loop_test(t, test_each_eligibility_has_a_reason, 0, LENGTH(kinds));
+    tcase_add_loop_test(t, test_standard_mode_needs_no_quarantine_or_server_info, 0, LENGTH(kinds));
+    tcase_add_test(t, test_standard_mode_keeps_the_vote_after_a_clock_jump);
+    tcase_add_test(t, test_current_record_allows_voting_immediately);
+    tcase_add_test(t, test_record_of_another_run_starts_a_quarantine);
+    tcase_add_test(t, test_restart_reports_data_loss_once);
+    tcase_add_test(t, test_reply_before_its_handshake_is_ignored);
 }
 
-static void add_probation(TCase *t)
+static void add_quarantine(TCase *t)
 {
-    tcase_add_test(t, time_alone_ends_no_probation);
-    tcase_add_test(t, probation_ends_when_the_key_is_still_there_after_a_guard);
-    tcase_add_test(t, the_primarys_own_key_ends_probation_for_a_new_client);
-    tcase_add_test(t, a_key_of_the_future_says_nothing);
-    tcase_add_test(t, another_key_begins_anew);
-    tcase_add_test(t, a_key_whose_time_counts_anew_was_not_flushed);
-    tcase_add_test(t, a_new_connection_has_to_be_confirmed);
-    tcase_add_test(t, where_the_key_is_refused_the_marker_has_to_stay);
-    tcase_add_loop_test(t, a_marker_that_vanished_took_the_leases_with_it, 0, 2);
-    tcase_add_test(t, a_marker_of_another_run_in_its_place_is_no_better);
-    tcase_add_loop_test(t, who_was_a_replica_for_a_while_begins_anew, 0, 3);
-    tcase_add_loop_test(t, a_backlog_that_ends_exchanges_nothing, 0, 2);
-    tcase_add_test(t, a_demotion_after_a_probation_has_no_stale_condition);
-    tcase_add_test(t, a_marker_nobody_could_read_did_not_vanish);
-    tcase_add_test(t, a_marker_refused_for_once_makes_no_misfit);
-    tcase_add_test(t, in_a_known_fleet_uptime_is_not_trusted_any_more);
-    tcase_add_test(t, losing_an_unreadable_record_starts_a_quarantine);
-    tcase_add_test(t, two_flushes_are_two);
+    tcase_add_test(t, test_quarantine_does_not_end_without_a_sample);
+    tcase_add_test(t, test_quarantine_ends_if_the_first_seen_key_survives);
+    tcase_add_test(t, test_first_seen_key_shortens_the_wait_of_a_new_client);
+    tcase_add_test(t, test_extreme_first_seen_ages_are_clamped);
+    tcase_add_test(t, test_new_first_seen_key_restarts_the_quarantine);
+    tcase_add_test(t, test_clock_jump_in_first_seen_key_is_not_a_flush);
+    tcase_add_test(t, test_reconnect_requires_new_confirmation);
+    tcase_add_test(t, test_record_confirms_quarantine_if_first_seen_key_is_refused);
+    tcase_add_loop_test(t, test_missing_record_reports_data_loss, 0, 2);
+    tcase_add_test(t, test_replaced_record_reports_data_loss);
+    tcase_add_loop_test(t, test_demotion_and_promotion_start_a_quarantine, 0, 3);
+    tcase_add_loop_test(t, test_expired_backlog_is_not_a_promotion, 0, 2);
+    tcase_add_test(t, test_record_write_discards_the_first_seen_key);
+    tcase_add_test(t, test_failed_record_read_is_not_data_loss);
+    tcase_add_test(t, test_failed_record_read_is_not_a_mismatch);
+    tcase_add_test(t, test_strict_mode_survives_losing_the_last_record);
+    tcase_add_test(t, test_losing_an_unreadable_record_starts_a_quarantine);
+    tcase_add_test(t, test_second_flush_restarts_the_quarantine);
 }
 
 static void add_durable(TCase *t)
 {
-    tcase_add_test(t, a_durable_primary_counts_after_a_restart);
-    tcase_add_test(t, a_durable_restart_that_was_seen_forgets_nothing);
-    tcase_add_loop_test(t, whatever_breaks_it_no_data_was_kept, 0, LENGTH(breaks_durable));
-    tcase_add_loop_test(t, a_durable_one_that_writes_nothing_down_has_no_vote, 0, 2);
-    tcase_add_test(t, a_durable_one_that_was_flushed_has_lost_it_all);
+    tcase_add_test(t, test_durable_node_votes_after_a_restart);
+    tcase_add_test(t, test_durable_restart_keeps_locks_and_clock_state);
+    tcase_add_loop_test(t, test_durability_requires_every_condition, 0, LENGTH(breaks_durable));
+    tcase_add_loop_test(t, test_durable_node_cannot_vote_with_appendonly_off, 0, 2);
+    tcase_add_test(t, test_flushed_durable_node_is_quarantined);
 }
 
 static void add_others(TCase *t)
 {
-    tcase_add_test(t, only_strict_mode_needs_a_run_id);
-    tcase_add_test(t, strict_mode_does_not_trust_uptime);
-    tcase_add_test(t, without_markers_a_flush_is_seen_by_the_key);
-    tcase_add_test(t, a_step_bars_for_a_guard);
-    tcase_add_test(t, a_bar_can_be_lifted);
-    tcase_add_test(t, a_restart_lifts_the_bar);
+    tcase_add_test(t, test_only_strict_mode_needs_a_run_id);
+    tcase_add_test(t, test_strict_mode_does_not_trust_uptime);
+    tcase_add_test(t, test_first_seen_key_reveals_flush_of_uninitialized_node);
+    tcase_add_test(t, test_clock_jump_starts_a_quarantine);
+    tcase_add_test(t, test_clock_jump_can_be_cleared);
+    tcase_add_test(t, test_restart_clears_a_clock_jump);
 }
 
-static void add_marks(TCase *t)
+static void add_records(TCase *t)
 {
-    tcase_add_test(t, a_marker_that_says_it_all_is_left);
-    tcase_add_test(t, a_fleet_without_markers_is_left_to_init);
-    tcase_add_test(t, this_run_is_marked_when_probation_is_over);
-    tcase_add_test(t, a_marker_keeps_its_number);
-    tcase_add_loop_test(t, a_new_member_is_marked_as_the_others, 0, 4);
-    tcase_add_test(t, a_durable_one_stays_durable);
-    tcase_add_test(t, durable_with_replicas_is_taken_back);
-    tcase_add_test(t, durable_is_taken_back_with_its_settings);
-    tcase_add_test(t, who_may_evict_keys_does_not_count);
-    tcase_add_test(t, who_refuses_is_not_asked_again);
-    tcase_add_loop_test(t, who_does_not_count_is_not_marked, 0, LENGTH(kinds));
-    tcase_add_test(t, while_its_clock_bars_it_it_is_not_marked);
+    tcase_add_test(t, test_current_record_is_not_rewritten);
+    tcase_add_test(t, test_uninitialized_nodes_get_no_record);
+    tcase_add_test(t, test_record_is_restored_after_the_quarantine);
+    tcase_add_test(t, test_restored_record_keeps_the_node_number);
+    tcase_add_loop_test(t, test_new_node_inherits_the_membership, 0, 4);
+    tcase_add_test(t, test_restored_record_keeps_the_durable_flag);
+    tcase_add_test(t, test_replicas_clear_the_durable_flag);
+    tcase_add_test(t, test_weaker_settings_clear_the_durable_flag);
+    tcase_add_test(t, test_evicting_node_votes_only_if_allowed);
+    tcase_add_test(t, test_refused_record_write_is_retried_only_after_reconnect);
+    tcase_add_loop_test(t, test_ineligible_node_gets_no_record, 0, LENGTH(kinds));
+    tcase_add_test(t, test_record_is_not_restored_after_a_clock_jump);
 }
 
 static void add_case(Suite *suite, const char *name, void (*add)(TCase *))
@@ -1110,9 +1113,9 @@ int main(void)
 {
     Suite *suite = suite_create("member");
     add_case(suite, "runs", add_runs);
-    add_case(suite, "probation", add_probation);
+    add_case(suite, "quarantine", add_quarantine);
     add_case(suite, "durable", add_durable);
     add_case(suite, "others", add_others);
-    add_case(suite, "marks", add_marks);
-    return run_suite(suite);
+    add_case(suite, "records", add_records);
+    return test_run_suite(suite);
 }

@@ -1,7 +1,6 @@
 /*
- * Whether a member remembers its fencing numbers, and from whom it takes them over. Member 0 is the
- * one in question: it restarted into run b, sat out its guard, and counts since 2000 s. The others
- * remember.
+ * Tests the detection and recovery of lost fencing state. Node 0 has restarted empty into run b,
+ * and its quarantine ended at 2000 s. The other nodes have their fencing state.
  */
 #include "membership_fixture.h"
 
@@ -9,181 +8,181 @@ enum {
     ALL = (1 << MEMBERS) - 1
 };
 
-static struct redlock__epoch base;
+static struct redlock__epoch epoch;
 
-static void put_base(struct redlock__server_info *facts, uint32_t i, char run, int64_t number)
+static void set_epoch(struct redlock__server_info *info, uint32_t i, char run, int64_t number)
 {
-    struct redlock__epoch is = {.number = number};
+    struct redlock__epoch stored = {.number = number};
 
-    name_run(is.run_id, i, run);
-    redlock__epoch_format(&is, facts->base_text);
-    facts->given[REDLOCK__FACT_FLOOR] = true;
+    make_run_id(stored.run_id, i, run);
+    redlock__epoch_format(&stored, info->base_text);
+    info->given[REDLOCK__FACT_FLOOR] = true;
 }
 
-static void put_floor(struct redlock__server_info *facts, int64_t floor, int64_t asked_ns)
+static void set_high_water(struct redlock__server_info *info, int64_t high_water, int64_t sent_ns)
 {
-    facts->floor = floor;
-    facts->floor_asked_ns = asked_ns;
-    facts->given[REDLOCK__FACT_FLOOR] = true;
+    info->floor = high_water;
+    info->floor_asked_ns = sent_ns;
+    info->given[REDLOCK__FACT_FLOOR] = true;
 }
 
-/* What another says at now: floor 100 * i, and 10 * i its base. */
-static void tell_floor(uint32_t i)
+/* Deliver a high-water mark of 100 * i from node i, read at the current time. */
+static void reply_high_water(uint32_t i)
 {
-    struct redlock__server_info facts = members[i].facts;
+    struct redlock__server_info info = members[i].facts;
 
-    put_floor(&facts, 100 * i, now);
-    (void)redlock__member_told(&members[i], REDLOCK__CMD_FLOOR, &facts, now);
+    set_high_water(&info, 100 * i, now);
+    (void)redlock__member_told(&members[i], REDLOCK__CMD_FLOOR, &info, now);
 }
 
-static void setup_forgot(void)
+static void setup_lost_state(void)
 {
     setup();
     for (uint32_t i = 0; i < MEMBERS; i++) {
-        struct redlock__server_info facts =
-            marked_facts_of(i, i == 0 ? 'b' : 'a', i == 0 ? 'b' : 'a');
+        struct redlock__server_info info =
+            make_initialized_info(i, i == 0 ? 'b' : 'a', i == 0 ? 'b' : 'a');
 
-        put_floor(&facts, i == 0 ? -1 : (int64_t)(50 * i), now);
+        set_high_water(&info, i == 0 ? -1 : (int64_t)(50 * i), now);
         if (i != 0)
-            put_base(&facts, i, 'a', 10 * i);
-        (void)greeted(i, &facts);
+            set_epoch(&info, i, 'a', 10 * i);
+        (void)complete_handshake(i, &info);
         members[i].counts_since_ns = i == 0 ? S(2000) : now;
     }
-    settle();
+    update_membership();
     now = S(2001);
 }
 
-static bool wants(uint32_t ready)
+static bool needs_epoch(uint32_t ready)
 {
-    return redlock__member_wants_base(members, 0, &fleet, ready, &base);
+    return redlock__member_wants_base(members, 0, &membership, ready, &epoch);
 }
 
-/* ---- remembering -------------------------------------------------------- */
+/* ---- detection ---------------------------------------------------------- */
 
-START_TEST(it_remembers_with_a_base_of_this_run)
+START_TEST(test_fencing_state_requires_an_epoch_of_the_current_run)
 {
     static const struct {
-        char run; /* of the base; 0: there is none, '?': nobody understands it */
-        int64_t floor;
-        bool remembers;
+        char run; /* the epoch's run: 0 for no epoch, '?' for a malformed one */
+        int64_t high_water;
+        bool has_state;
     } cases[] = {{'b', 0, true}, {'b', 9, true}, {'a', 9, false}, {0, -1, false}, {'?', 9, false}};
-    struct redlock__server_info facts = members[0].facts;
+    struct redlock__server_info info = members[0].facts;
 
     if (cases[_i].run == '?')
-        snprintf(facts.base_text, sizeof(facts.base_text), "run=b base=-7");
+        snprintf(info.base_text, sizeof(info.base_text), "run=b base=-7");
     else if (cases[_i].run != 0)
-        put_base(&facts, 0, cases[_i].run, 5);
-    put_floor(&facts, cases[_i].floor, now);
-    (void)redlock__member_told(&members[0], REDLOCK__CMD_FLOOR, &facts, now);
-    ck_assert_int_eq(redlock__member_remembers(&members[0]), cases[_i].remembers);
+        set_epoch(&info, 0, cases[_i].run, 5);
+    set_high_water(&info, cases[_i].high_water, now);
+    (void)redlock__member_told(&members[0], REDLOCK__CMD_FLOOR, &info, now);
+    ck_assert_int_eq(redlock__member_remembers(&members[0]), cases[_i].has_state);
     for (uint32_t i = 1; i < MEMBERS; i++)
-        tell_floor(i);
-    /* What nobody understands may be of a later version: left alone. */
-    ck_assert_int_eq(wants(ALL), !cases[_i].remembers && cases[_i].run != '?');
+        reply_high_water(i);
+    /* An epoch that cannot be parsed may have a newer format, so it is not overwritten. */
+    ck_assert_int_eq(needs_epoch(ALL), !cases[_i].has_state && cases[_i].run != '?');
 }
 END_TEST
 
-/* ---- taking over -------------------------------------------------------- */
+/* ---- recovery ----------------------------------------------------------- */
 
-START_TEST(it_takes_the_largest_of_a_quorum_of_the_others)
+START_TEST(test_recovery_takes_the_maximum_of_a_quorum_of_other_nodes)
 {
     for (uint32_t i = 1; i <= 3; i++) {
-        ck_assert(!wants(ALL));
-        tell_floor(i);
+        ck_assert(!needs_epoch(ALL));
+        reply_high_water(i);
     }
-    ck_assert(wants(ALL));
-    ck_assert_int_eq(base.number, 300);
-    ck_assert_str_eq(base.run_id, members[0].facts.run_id);
-    tell_floor(4);
-    ck_assert(wants(ALL));
-    ck_assert_int_eq(base.number, 400);
+    ck_assert(needs_epoch(ALL));
+    ck_assert_int_eq(epoch.number, 300);
+    ck_assert_str_eq(epoch.run_id, members[0].facts.run_id);
+    reply_high_water(4);
+    ck_assert(needs_epoch(ALL));
+    ck_assert_int_eq(epoch.number, 400);
 }
 END_TEST
 
-START_TEST(a_larger_base_counts_as_well)
+START_TEST(test_recovery_includes_existing_epochs)
 {
-    struct redlock__server_info facts = members[2].facts;
+    struct redlock__server_info info = members[2].facts;
 
-    put_base(&facts, 2, 'a', 7777);
-    (void)redlock__member_told(&members[2], REDLOCK__CMD_FLOOR, &facts, now);
+    set_epoch(&info, 2, 'a', 7777);
+    (void)redlock__member_told(&members[2], REDLOCK__CMD_FLOOR, &info, now);
     for (uint32_t i = 1; i < 4; i++)
-        tell_floor(i);
-    ck_assert(wants(ALL));
-    ck_assert_int_eq(base.number, 7777);
-    facts = members[0].facts;
-    put_base(&facts, 0, 'a', 8888); /* its own, of the run before */
-    (void)redlock__member_told(&members[0], REDLOCK__CMD_FLOOR, &facts, now);
-    ck_assert(wants(ALL));
-    ck_assert_int_eq(base.number, 8888);
+        reply_high_water(i);
+    ck_assert(needs_epoch(ALL));
+    ck_assert_int_eq(epoch.number, 7777);
+    info = members[0].facts;
+    set_epoch(&info, 0, 'a', 8888); /* the node's epoch from its previous run */
+    (void)redlock__member_told(&members[0], REDLOCK__CMD_FLOOR, &info, now);
+    ck_assert(needs_epoch(ALL));
+    ck_assert_int_eq(epoch.number, 8888);
 }
 END_TEST
 
-START_TEST(only_those_connected_are_heard)
+START_TEST(test_recovery_ignores_disconnected_nodes)
 {
     for (uint32_t i = 1; i < MEMBERS; i++)
-        tell_floor(i);
+        reply_high_water(i);
     for (uint32_t ready = 0; ready <= ALL; ready++)
-        ck_assert_int_eq(wants(ready), redlock__count(ready & ~1u) >= 3);
+        ck_assert_int_eq(needs_epoch(ready), redlock__count(ready & ~1u) >= 3);
 }
 END_TEST
 
-static void does_not_count(void)
+static void source_cannot_vote(void)
 {
     members[2].counts_since_ns = REDLOCK__NEVER;
 }
 
-static void forgot_its_own(void)
+static void source_has_no_epoch(void)
 {
     members[2].based = false;
 }
 
-static void has_another_base(void)
+static void source_has_stale_epoch(void)
 {
     members[2].base.run_id[0] = 'x';
 }
 
-static void was_asked_before_the_guard_was_over(void)
+static void source_was_read_during_quarantine(void)
 {
     members[2].facts.floor_asked_ns = S(2000) - 1;
 }
 
-static void was_asked_before_it_was_known_to_have_forgotten(void)
+static void source_was_read_before_loss(void)
 {
     members[0].forgot_ns = now + 1;
     members[1].facts.floor_asked_ns = members[3].facts.floor_asked_ns = now + 1;
 }
 
-static void (*const unheard[])(void) = {does_not_count, forgot_its_own, has_another_base,
-                                        was_asked_before_the_guard_was_over,
-                                        was_asked_before_it_was_known_to_have_forgotten};
+static void (*const unusable_sources[])(void) = {
+    source_cannot_vote, source_has_no_epoch, source_has_stale_epoch,
+    source_was_read_during_quarantine, source_was_read_before_loss};
 
-START_TEST(one_that_cannot_vouch_is_not_heard)
+START_TEST(test_recovery_ignores_unusable_sources)
 {
     for (uint32_t i = 1; i < 4; i++)
-        tell_floor(i);
-    ck_assert(wants(ALL));
-    unheard[_i]();
-    ck_assert(!wants(ALL));
+        reply_high_water(i);
+    ck_assert(needs_epoch(ALL));
+    unusable_sources[_i]();
+    ck_assert(!needs_epoch(ALL));
 }
 END_TEST
 
-static void is_not_marked(void)
+static void is_uninitialized(void)
 {
-    fleet.marked = false;
+    membership.marked = false;
 }
 
-static void is_in_its_guard(void)
+static void is_quarantined(void)
 {
     members[0].counts_since_ns = REDLOCK__NEVER;
 }
 
-/* Counted by what this client saw; nobody has written it down yet, or it was flushed since. */
-static void has_no_marker_of_its_own(void)
+/* The quarantine has ended, but the record has not been restored or was flushed again. */
+static void has_no_record(void)
 {
     members[0].parsed = false;
 }
 
-static void refuses_floor(void)
+static void refuses_high_water(void)
 {
     members[0].facts.given[REDLOCK__FACT_FLOOR] = false;
 }
@@ -193,61 +192,61 @@ static void refuses_to_recover(void)
     members[0].facts.recover_refused = true;
 }
 
-static void (*const hindrances[])(void) = {is_not_marked, is_in_its_guard, has_no_marker_of_its_own,
-                                           refuses_floor, refuses_to_recover};
+static void (*const unmet_preconditions[])(void) = {is_uninitialized, is_quarantined, has_no_record,
+                                                    refuses_high_water, refuses_to_recover};
 
-START_TEST(it_takes_nothing_over)
+START_TEST(test_recovery_waits_for_its_preconditions)
 {
     for (uint32_t i = 1; i < MEMBERS; i++)
-        tell_floor(i);
-    ck_assert(wants(ALL));
-    hindrances[_i]();
-    ck_assert(!wants(ALL));
+        reply_high_water(i);
+    ck_assert(needs_epoch(ALL));
+    unmet_preconditions[_i]();
+    ck_assert(!needs_epoch(ALL));
 }
 END_TEST
 
-/* ---- with its data ------------------------------------------------------ */
+/* ---- durable and single nodes ------------------------------------------- */
 
-START_TEST(a_durable_one_needs_nobody)
+START_TEST(test_durable_node_keeps_its_epoch)
 {
-    put_base(&members[0].facts, 0, 'a', 5);
-    put_floor(&members[0].facts, 60, now);
+    set_epoch(&members[0].facts, 0, 'a', 5);
+    set_high_water(&members[0].facts, 60, now);
     ck_assert(!redlock__member_told(&members[0], REDLOCK__CMD_FLOOR, &members[0].facts, now));
-    ck_assert(!wants(1));
+    ck_assert(!needs_epoch(1));
     members[0].waived = true;
-    ck_assert(wants(1));
-    ck_assert_int_eq(base.number, 5); /* the counters are there: only the run is new */
-    ck_assert_str_eq(base.run_id, members[0].facts.run_id);
-    members[0].based = false; /* something is gone all the same */
-    ck_assert(!wants(1));
+    ck_assert(needs_epoch(1));
+    ck_assert_int_eq(epoch.number, 5); /* only the run ID changes */
+    ck_assert_str_eq(epoch.run_id, members[0].facts.run_id);
+    members[0].based = false; /* a durable node can still be flushed */
+    ck_assert(!needs_epoch(1));
 }
 END_TEST
 
-START_TEST(a_single_one_has_nobody_to_ask)
+START_TEST(test_single_node_cannot_recover_automatically)
 {
-    fleet.n = fleet.quorum = 1;
-    ck_assert(!wants(1));
-    put_base(&members[0].facts, 0, 'b', 5);
-    put_floor(&members[0].facts, 60, now);
+    membership.n = membership.quorum = 1;
+    ck_assert(!needs_epoch(1));
+    set_epoch(&members[0].facts, 0, 'b', 5);
+    set_high_water(&members[0].facts, 60, now);
     (void)redlock__member_told(&members[0], REDLOCK__CMD_FLOOR, &members[0].facts, now);
     ck_assert(redlock__member_remembers(&members[0]));
 }
 END_TEST
 
 /* A flush, without a restart. */
-START_TEST(it_is_noted_when_numbers_are_seen_to_be_gone)
+START_TEST(test_time_of_fencing_state_loss_is_recorded)
 {
-    struct redlock__server_info facts = members[1].facts;
+    struct redlock__server_info info = members[1].facts;
 
     ck_assert_int_eq(members[1].forgot_ns, INT64_MIN);
-    facts.base_text[0] = '\0';
-    put_floor(&facts, -1, now);
-    (void)redlock__member_told(&members[1], REDLOCK__CMD_FLOOR, &facts, now);
+    info.base_text[0] = '\0';
+    set_high_water(&info, -1, now);
+    (void)redlock__member_told(&members[1], REDLOCK__CMD_FLOOR, &info, now);
     ck_assert(!redlock__member_remembers(&members[1]));
     ck_assert_int_eq(members[1].forgot_ns, now);
     now = S(2002);
-    (void)redlock__member_told(&members[1], REDLOCK__CMD_FLOOR, &facts, now);
-    ck_assert_int_eq(members[1].forgot_ns, S(2001)); /* once */
+    (void)redlock__member_told(&members[1], REDLOCK__CMD_FLOOR, &info, now);
+    ck_assert_int_eq(members[1].forgot_ns, S(2001)); /* the first detection is kept */
 }
 END_TEST
 
@@ -256,16 +255,16 @@ int main(void)
     Suite *suite = suite_create("member, fencing");
     TCase *t = tcase_create("fencing");
 
-    tcase_add_checked_fixture(t, setup_forgot, NULL);
-    tcase_add_loop_test(t, it_remembers_with_a_base_of_this_run, 0, 5);
-    tcase_add_test(t, it_takes_the_largest_of_a_quorum_of_the_others);
-    tcase_add_test(t, a_larger_base_counts_as_well);
-    tcase_add_test(t, only_those_connected_are_heard);
-    tcase_add_loop_test(t, one_that_cannot_vouch_is_not_heard, 0, 5);
-    tcase_add_loop_test(t, it_takes_nothing_over, 0, 5);
-    tcase_add_test(t, a_durable_one_needs_nobody);
-    tcase_add_test(t, a_single_one_has_nobody_to_ask);
-    tcase_add_test(t, it_is_noted_when_numbers_are_seen_to_be_gone);
+    tcase_add_checked_fixture(t, setup_lost_state, NULL);
+    tcase_add_loop_test(t, test_fencing_state_requires_an_epoch_of_the_current_run, 0, 5);
+    tcase_add_test(t, test_recovery_takes_the_maximum_of_a_quorum_of_other_nodes);
+    tcase_add_test(t, test_recovery_includes_existing_epochs);
+    tcase_add_test(t, test_recovery_ignores_disconnected_nodes);
+    tcase_add_loop_test(t, test_recovery_ignores_unusable_sources, 0, 5);
+    tcase_add_loop_test(t, test_recovery_waits_for_its_preconditions, 0, 5);
+    tcase_add_test(t, test_durable_node_keeps_its_epoch);
+    tcase_add_test(t, test_single_node_cannot_recover_automatically);
+    tcase_add_test(t, test_time_of_fencing_state_loss_is_recorded);
     suite_add_tcase(suite, t);
-    return run_suite(suite);
+    return test_run_suite(suite);
 }
