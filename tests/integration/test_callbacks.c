@@ -32,7 +32,7 @@ enum {
 
 static redlock_client *client;
 
-/* Without results, which several threads would write. */
+/* Return a request without renewal or callbacks. */
 static struct lock_request plain_options(int64_t ttl_ms, int64_t wait_ms)
 {
     struct lock_request request;
@@ -43,7 +43,7 @@ static struct lock_request plain_options(int64_t ttl_ms, int64_t wait_ms)
     return request;
 }
 
-/* Return request that renew every `period_ms` and allow a renewal to be twice that late. */
+/* Return a request that renews every `period_ms` and allows a renewal to be twice that late. */
 static struct lock_request renewing_options(int64_t period_ms)
 {
     struct lock_request request = plain_options(3 * period_ms, 0);
@@ -52,7 +52,7 @@ static struct lock_request renewing_options(int64_t period_ms)
     return request;
 }
 
-static redlock_options patient_options(void)
+static redlock_options long_timeout_options(void)
 {
     redlock_options options = options_for(servers_uris(), N);
 
@@ -67,7 +67,7 @@ static void start(void)
     redlock_options options;
 
     servers_start(N);
-    options = patient_options();
+    options = long_timeout_options();
     client = new_client(&options);
     AWAIT(is_settled(client, N));
 }
@@ -78,7 +78,7 @@ static void stop(void)
     servers_stop();
 }
 
-/* ---- a callback and who gets the lock ------------------------------------ */
+/* ---- callbacks during an acquire ----------------------------------------- */
 
 static atomic_int open_handles;
 
@@ -91,6 +91,7 @@ static void release_if_lost(void *context, redlock_lock *lock, redlock_event eve
         atomic_fetch_sub(&open_handles, 1);
 }
 
+/* Acquire `key` repeatedly with a tiny TTL, and leave each lock for its callback to release. */
 static void *lose_locks(void *key)
 {
     struct lock_request request = plain_options(SHORT_TTL_MS, 0);
@@ -105,6 +106,7 @@ static void *lose_locks(void *key)
     return NULL;
 }
 
+/* Call `run` in CALLERS threads, each with its own key, and join them. */
 static void run_callers(void *(*run)(void *))
 {
     static char keys[CALLERS][16];
@@ -118,7 +120,7 @@ static void run_callers(void *(*run)(void *))
         (void)pthread_join(threads[i], NULL);
 }
 
-/* Many locks are lost before those who took them have come back with them. */
+/* With a tiny TTL, many locks expire before redlock_acquire() has returned them. */
 START_TEST(test_callbacks_wait_until_the_caller_has_the_lock)
 {
     run_callers(lose_locks);
@@ -250,7 +252,7 @@ static void release_other_lock(redlock_lock *lock)
 START_TEST(test_callbacks_release_each_others_locks)
 {
     struct blocker first = {.action = release_other_lock}, second = {.action = release_other_lock};
-    redlock_options options = patient_options();
+    redlock_options options = long_timeout_options();
     redlock_client *other = new_client(&options);
 
     pair[0] = acquire_blocked(client, "first", &first, plain_options(LONG_MS, 0));
@@ -271,7 +273,7 @@ static void block_on_log(void *context, int level, const char *line)
 START_TEST(test_a_blocked_log_callback_does_not_stop_renewal)
 {
     struct blocker blocker = {0};
-    redlock_options options = patient_options();
+    redlock_options options = long_timeout_options();
     struct lock_request renewing = renewing_options(1000);
     redlock_client *logging;
     redlock_lock *lock;
@@ -291,7 +293,7 @@ START_TEST(test_a_blocked_log_callback_does_not_stop_renewal)
 }
 END_TEST
 
-/* ---- several at one lock -------------------------------------------------- */
+/* ---- concurrent calls on one lock ---------------------------------------- */
 
 static void *wait_for_taken(void *cancel)
 {
@@ -305,15 +307,15 @@ static void *wait_for_taken(void *cancel)
     return NULL;
 }
 
-static void *extend_on(void *lock)
+static void *extend_repeatedly(void *lock)
 {
     for (int extended = 0; extended < EXTENDS;)
         extended += redlock_extend(lock, 0, test_error()) == 0;
     return NULL;
 }
 
-/* While somebody waits for another lock, and reads the answers for all. */
-START_TEST(test_each_extend_ends_though_another_follows_at_once)
+/* A third thread waits for another lock and polls the sockets for both extending threads. */
+START_TEST(test_concurrent_extends_all_return)
 {
     struct lock_request request = plain_options(30000, 0);
     redlock_lock *lock = acquire(client, &request), *taken;
@@ -326,7 +328,7 @@ START_TEST(test_each_extend_ends_though_another_follows_at_once)
         0);
     ck_assert_int_eq(pthread_create(&waiter, NULL, wait_for_taken, cancel), 0);
     for (int i = 0; i < 2; i++)
-        ck_assert_int_eq(pthread_create(&extenders[i], NULL, extend_on, lock), 0);
+        ck_assert_int_eq(pthread_create(&extenders[i], NULL, extend_repeatedly, lock), 0);
     for (int i = 0; i < 2; i++)
         (void)pthread_join(extenders[i], NULL);
     redlock_cancel(cancel);
@@ -346,7 +348,7 @@ static void extend_when_renewed(void *context, redlock_lock *lock, redlock_event
 
 static void *detach_when_renewed(void *key)
 {
-    struct lock_request request = renewing_options(20), adopted = plain_options(60, 0);
+    struct lock_request request = renewing_options(20), imported = plain_options(60, 0);
     char token[REDLOCK_TOKEN_LEN];
     redlock_lock *lock;
 
@@ -362,30 +364,30 @@ static void *detach_when_renewed(void *key)
         while ((rc = redlock_detach(lock, token, sizeof token, NULL)) == REDLOCK_ERR_STATE)
             (void)poll(NULL, 0, 1);
         if (rc != 0 ||
-            redlock_import(client, key, token, &adopted.options, &lock, test_error()) == 0)
+            redlock_import(client, key, token, &imported.options, &lock, test_error()) == 0)
             (void)redlock_release(lock, test_error());
     }
     return NULL;
 }
 
-START_TEST(test_detach_beside_a_callback_that_extends)
+START_TEST(test_detach_races_with_extend_in_a_callback)
 {
     run_callers(detach_when_renewed);
 }
 END_TEST
 
-/* ---- a thread of the application that is stopped --------------------------- */
+/* ---- a stalled application thread ---------------------------------------- */
 
-static int held_up[2]; /* a pipe: until somebody writes */
+static int stall_pipe[2]; /* the signal handler blocks reading this pipe */
 static atomic_bool in_handler;
 
-static void hold_up(int number)
+static void stall_in_handler(int number)
 {
     char byte;
 
     (void)number;
     atomic_store(&in_handler, true);
-    (void)!read(held_up[0], &byte, 1);
+    (void)!read(stall_pipe[0], &byte, 1);
 }
 
 /* Stop `thread` in the signal handler if it is the driver. Holding the client's mutex ensures that
@@ -409,18 +411,18 @@ static void count_event(void *context, redlock_lock *lock, redlock_event event)
     atomic_fetch_add(&events[event], 1);
 }
 
-/* It reads the answers for all others, until a signal handler holds it up. */
-START_TEST(test_a_waiter_that_is_held_up_costs_others_no_lock)
+/* A signal handler stalls the thread that polls the sockets for all callers. */
+START_TEST(test_stalled_poller_does_not_block_other_locks)
 {
     static atomic_int events[REDLOCK_EVENT_CLOSED + 1];
-    struct sigaction action = {.sa_handler = hold_up}, usual;
+    struct sigaction action = {.sa_handler = stall_in_handler}, usual;
     struct lock_request request = plain_options(30000, 0);
     redlock_cancel_handle *cancel;
     redlock_lock *taken, *renewed, *other;
     pthread_t waiter;
     int before;
 
-    ck_assert_int_eq(pipe(held_up), 0);
+    ck_assert_int_eq(pipe(stall_pipe), 0);
     (void)sigaction(SIGUSR1, &action, &usual);
     ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
     ck_assert_int_eq(
@@ -437,7 +439,7 @@ START_TEST(test_a_waiter_that_is_held_up_costs_others_no_lock)
     ck_assert_int_eq(redlock_release(other, test_error()), 0);
     AWAIT(atomic_load(&events[REDLOCK_EVENT_RENEWED]) >= before + 2);
     ck_assert_int_eq(atomic_load(&events[REDLOCK_EVENT_LOST]), 0);
-    ck_assert_int_eq(write(held_up[1], "x", 1), 1);
+    ck_assert_int_eq(write(stall_pipe[1], "x", 1), 1);
     redlock_cancel(cancel);
     (void)pthread_join(waiter, NULL);
     redlock_cancel_free(cancel);
@@ -452,7 +454,7 @@ END_TEST
 START_TEST(test_client_free_delivers_every_closed_event)
 {
     atomic_int events[REDLOCK_EVENT_CLOSED + 1] = {0};
-    redlock_options options = patient_options();
+    redlock_options options = long_timeout_options();
     struct lock_request counted = plain_options(LONG_MS, 0);
     redlock_client *owner;
     redlock_lock *lock, *refused_lock;
@@ -481,7 +483,7 @@ END_TEST
 
 static void switch_to_external_loop(void)
 {
-    redlock_options options = patient_options();
+    redlock_options options = long_timeout_options();
 
     options.external_loop = 1;
     redlock_client_free(client);
@@ -575,12 +577,12 @@ static void process_again(void *context, int level, const char *line)
     refused += processed != NULL && redlock_process(processed) == REDLOCK_ERR_STATE;
 }
 
-START_TEST(test_a_log_line_is_no_place_to_process)
+START_TEST(test_process_is_rejected_in_a_log_callback)
 {
     redlock_options options = options_for(servers_uris(), N);
     redlock_error error = REDLOCK_ERROR_INIT;
 
-    servers_kill(0); /* which is worth a line */
+    servers_kill(0); /* causes a log line */
     options.external_loop = 1;
     options.log = process_again;
     ck_assert_int_eq(redlock_client_new(NULL, &options, &processed, &error), 0);
@@ -594,7 +596,7 @@ END_TEST
 START_TEST(test_client_free_finishes_an_asynchronous_release)
 {
     atomic_int events[REDLOCK_EVENT_CLOSED + 1] = {0}, result = REDLOCK_PENDING;
-    redlock_options options = patient_options();
+    redlock_options options = long_timeout_options();
     struct lock_request request = plain_options(LONG_MS, LONG_MS);
     bool waiting = (_i & 2) != 0;
     redlock_client *owner;
@@ -633,12 +635,12 @@ int main(void)
     tcase_add_test(tcase, test_callbacks_release_each_others_locks);
     tcase_add_test(tcase, test_a_blocked_log_callback_does_not_stop_renewal);
     tcase_add_loop_test(tcase, test_client_free_delivers_every_closed_event, 0, 2);
-    tcase_add_test(tcase, test_each_extend_ends_though_another_follows_at_once);
-    tcase_add_test(tcase, test_detach_beside_a_callback_that_extends);
-    tcase_add_test(tcase, test_a_waiter_that_is_held_up_costs_others_no_lock);
+    tcase_add_test(tcase, test_concurrent_extends_all_return);
+    tcase_add_test(tcase, test_detach_races_with_extend_in_a_callback);
+    tcase_add_test(tcase, test_stalled_poller_does_not_block_other_locks);
     tcase_add_test(tcase, test_detach_in_an_external_loop_does_not_wait_for_a_renewal);
     tcase_add_test(tcase, test_process_returns_although_callbacks_keep_raising_events);
-    tcase_add_test(tcase, test_a_log_line_is_no_place_to_process);
+    tcase_add_test(tcase, test_process_is_rejected_in_a_log_callback);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

@@ -1,9 +1,8 @@
 /*
- * The library against real servers: what callers see when all goes well, and when servers die,
- * hang, are silent, or belong to somebody else for a while.
+ * The basic client API on real servers: normal operation, node failures and fork().
  *
- * This program has a getaddrinfo() of its own: names ending in ".hang" never resolve, as with a
- * dead name server; "pair.test" has two addresses, of which nobody listens on the first.
+ * This program replaces getaddrinfo(). Lookups of names that end in ".hang" block forever.
+ * "pair.test" has two addresses, and the first refuses connections.
  */
 #include <check.h>
 #include <dirent.h>
@@ -25,7 +24,7 @@
 #include "support.h"
 
 enum {
-    PATIENCE_MS = 10000
+    WAIT_MS = 10000
 };
 
 int getaddrinfo(const char *restrict name, const char *restrict port,
@@ -46,7 +45,7 @@ int getaddrinfo(const char *restrict name, const char *restrict port,
 
 /* ---- helpers ------------------------------------------------------------ */
 
-static redlock_options patient_options(const char *const *uris, size_t n)
+static redlock_options long_timeout_options(const char *const *uris, size_t n)
 {
     return options_with_timeouts(uris, n, TOLERANT_MS);
 }
@@ -89,12 +88,12 @@ static int ready_nodes(const redlock_client *client)
 
 static redlock_client *client_of_all(void)
 {
-    redlock_options options = patient_options(servers_uris(), N);
+    redlock_options options = long_timeout_options(servers_uris(), N);
     return new_client(&options);
 }
 
-/* For tests that want the key on every server. */
-static redlock_client *settled_client(void)
+/* Create a client and wait until it is connected, so that its locks reach every server. */
+static redlock_client *connected_client(void)
 {
     redlock_client *client = client_of_all();
 
@@ -107,11 +106,11 @@ static void start_five(void)
     servers_start(N);
 }
 
-/* ---- the plain way ------------------------------------------------------ */
+/* ---- normal operation ---------------------------------------------------- */
 
 START_TEST(test_acquire_extend_release)
 {
-    redlock_client *client = settled_client();
+    redlock_client *client = connected_client();
     struct lock_request request = lock_request(5000, 0);
     redlock_lock *lock = acquire_key(client, "job", &request);
     char token[REDLOCK_TOKEN_LEN];
@@ -135,10 +134,10 @@ START_TEST(test_acquire_extend_release)
 }
 END_TEST
 
-/* SET once a server and nothing else; the same for the removal. */
+/* An acquire sends one SET to each server, and a release sends one EVAL. */
 START_TEST(test_one_command_per_server)
 {
-    redlock_client *client = settled_client();
+    redlock_client *client = connected_client();
     struct lock_request request = lock_request(5000, 0);
     redlock_lock *lock;
 
@@ -158,20 +157,19 @@ START_TEST(test_one_command_per_server)
 }
 END_TEST
 
-static uint32_t owed_answers(const redlock_client *client)
+static uint32_t count_pending_replies(const redlock_client *client)
 {
     redlock_node_health health[N];
-    uint32_t owed = 0;
+    uint32_t pending = 0;
 
     ck_assert_uint_eq(redlock_health(client, health, N), N);
     for (int i = 0; i < N; i++)
-        owed += health[i].pending;
-    return owed;
+        pending += health[i].pending;
+    return pending;
 }
 
-/* The background thread reads replies that arrive after the verdict, without waiting for a timeout.
- */
-START_TEST(test_late_answers_are_read)
+/* The background thread reads replies that arrive after a call has returned. */
+START_TEST(test_late_replies_are_read)
 {
     redlock_options slow = options_with_timeouts(servers_uris(), N, UNREACHED_MS);
     struct lock_request request = lock_request(5000, 0);
@@ -180,16 +178,16 @@ START_TEST(test_late_answers_are_read)
     client = new_client(&slow);
     for (int round = 0; round < 30; round++) {
         assert_rc(try_key(client, "job", &request), REDLOCK_OK);
-        AWAIT(owed_answers(client) == 0);
+        AWAIT(count_pending_replies(client) == 0);
     }
     redlock_client_free(client);
 }
 END_TEST
 
-START_TEST(test_names_are_binary_and_prefixed)
+START_TEST(test_keys_are_binary_and_prefixed)
 {
     redlock_lock_options binary;
-    redlock_options options = patient_options(servers_uris(), N);
+    redlock_options options = long_timeout_options(servers_uris(), N);
     redlock_client *client;
     redlock_lock *lock = NULL;
 
@@ -214,7 +212,7 @@ END_TEST
 
 START_TEST(test_descriptors_and_threads_stay_constant)
 {
-    redlock_client *client = settled_client();
+    redlock_client *client = connected_client();
     struct lock_request request = lock_request(5000, 0);
     int before[2] = {0, 0}, after[2] = {0, 0};
     static const char *const folders[] = {"/proc/self/fd", "/proc/self/task"};
@@ -234,7 +232,7 @@ START_TEST(test_descriptors_and_threads_stay_constant)
 }
 END_TEST
 
-START_TEST(test_other_clients_exclude_us_and_we_them)
+START_TEST(test_plain_set_nx_clients_interoperate)
 {
     redlock_client *client = client_of_all();
     struct lock_request request = lock_request(5000, 0);
@@ -242,25 +240,25 @@ START_TEST(test_other_clients_exclude_us_and_we_them)
     int refused = 0;
 
     for (int i = 0; i < 3; i++)
-        (void)servers_command(i, "SET", "job", "somebody", "NX", "PX", "60000", NULL);
+        (void)servers_command(i, "SET", "job", "other owner", "NX", "PX", "60000", NULL);
     assert_rc(try_key(client, "job", &request), REDLOCK_BUSY);
     for (int i = 0; i < 3; i++)
-        ck_assert_str_eq(servers_command(i, "GET", "job", NULL), "somebody");
-    AWAIT(servers_with_key("job") == 3); /* ours on the other two is gone */
+        ck_assert_str_eq(servers_command(i, "GET", "job", NULL), "other owner");
+    AWAIT(servers_with_key("job") == 3); /* the two partial grants are released */
     lock = acquire_key(client, "other", &request);
     for (int i = 0; i < N; i++)
         refused +=
-            servers_command(i, "SET", "other", "somebody", "NX", "PX", "60000", NULL) == NULL;
+            servers_command(i, "SET", "other", "other owner", "NX", "PX", "60000", NULL) == NULL;
     ck_assert_int_ge(refused, 3);
     (void)redlock_release(lock, test_error());
     redlock_client_free(client);
 }
 END_TEST
 
-/* Other locks use the same connections. */
+/* A huge value must not cause a disconnect, because other locks share the connections. */
 START_TEST(test_inspect_a_long_value)
 {
-    redlock_client *client = settled_client();
+    redlock_client *client = connected_client();
     redlock_stats stats = {.size = sizeof stats};
     redlock_inspection sum;
 
@@ -279,9 +277,9 @@ START_TEST(test_inspect_a_long_value)
 }
 END_TEST
 
-START_TEST(test_inspect)
+START_TEST(test_inspect_reports_held_free_and_unknown)
 {
-    redlock_client *client = settled_client();
+    redlock_client *client = connected_client();
     struct lock_request request = lock_request(5000, 0);
     redlock_lock *lock = acquire_key(client, "job", &request);
     redlock_inspection sum;
@@ -320,9 +318,9 @@ static void keep_handle_alive(void *checked, const redlock_lock *lock, int resul
 }
 
 /* The lock reads as not held from the start of its release, before any node has replied. */
-START_TEST(test_a_lock_being_released_is_nobodys)
+START_TEST(test_lock_is_not_held_during_its_release)
 {
-    redlock_client *client = settled_client();
+    redlock_client *client = connected_client();
     struct lock_request request = lock_request(5000, 0);
     redlock_lock *lock = acquire_key(client, "job", &request);
     char token[REDLOCK_TOKEN_LEN] = "untouched";
@@ -332,7 +330,7 @@ START_TEST(test_a_lock_being_released_is_nobodys)
         servers_freeze(i);
     ck_assert_int_eq(redlock_start_release(lock, keep_handle_alive, &checked), 0);
     ck_assert_int_eq(redlock_poll_result(lock, NULL), REDLOCK_PENDING);
-    for (int round = 0; round < 2; round++) { /* the second time it is released */
+    for (int round = 0; round < 2; round++) { /* during and after the release */
         ck_assert_int_eq(redlock_export(lock, token, sizeof token, NULL), REDLOCK_ERR_STATE);
         ck_assert_str_eq(token, "untouched");
         ck_assert_int_eq(redlock_detach(lock, token, sizeof token, NULL), REDLOCK_ERR_STATE);
@@ -350,34 +348,34 @@ START_TEST(test_a_lock_being_released_is_nobodys)
 }
 END_TEST
 
-START_TEST(test_detach_and_adopt)
+START_TEST(test_detached_lock_can_be_imported)
 {
-    redlock_client *client = client_of_all(), *other = client_of_all(), *stranger;
+    redlock_client *client = client_of_all(), *other = client_of_all(), *mismatched;
     struct lock_request request = lock_request(5000, 0);
-    redlock_lock *lock = acquire_key(client, "job", &request), *adopted = NULL;
-    redlock_options fewer_nodes = patient_options(servers_uris(), N - 2);
+    redlock_lock *lock = acquire_key(client, "job", &request), *imported = NULL;
+    redlock_options fewer_nodes = long_timeout_options(servers_uris(), N - 2);
     char token[REDLOCK_TOKEN_LEN], again[REDLOCK_TOKEN_LEN];
 
     ck_assert_int_eq(redlock_detach(lock, token, sizeof token - 1, NULL), REDLOCK_ERR_ARGUMENT);
     ck_assert_int_eq(redlock_detach(lock, token, sizeof token, NULL), 0);
-    stranger = new_client(&fewer_nodes);
+    mismatched = new_client(&fewer_nodes);
     ck_assert_int_eq(
-        redlock_import(stranger, "job", token, &request.options, &adopted, test_error()),
+        redlock_import(mismatched, "job", token, &request.options, &imported, test_error()),
         REDLOCK_ERR_NODE_LIST);
     ck_assert_int_eq(
-        redlock_import(other, "job", "nonsense", &request.options, &adopted, test_error()),
+        redlock_import(other, "job", "nonsense", &request.options, &imported, test_error()),
         REDLOCK_ERR_TOKEN);
-    ck_assert_int_eq(redlock_import(other, "job", token, &request.options, &adopted, test_error()),
+    ck_assert_int_eq(redlock_import(other, "job", token, &request.options, &imported, test_error()),
                      0);
-    ck_assert_int_eq(redlock_is_held(adopted), 0);
+    ck_assert_int_eq(redlock_is_held(imported), 0);
     assert_rc(try_key(client, "job", &request), REDLOCK_BUSY);
-    assert_rc(redlock_extend(adopted, 0, test_error()), REDLOCK_OK);
-    ck_assert_int_eq(redlock_is_held(adopted), 1);
-    ck_assert_int_eq(redlock_export(adopted, again, sizeof again, NULL), 0);
+    assert_rc(redlock_extend(imported, 0, test_error()), REDLOCK_OK);
+    ck_assert_int_eq(redlock_is_held(imported), 1);
+    ck_assert_int_eq(redlock_export(imported, again, sizeof again, NULL), 0);
     ck_assert_mem_eq(again, token, 32);
-    assert_rc(redlock_release(adopted, test_error()), REDLOCK_OK);
+    assert_rc(redlock_release(imported, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
-    redlock_client_free(stranger);
+    redlock_client_free(mismatched);
     redlock_client_free(other);
     redlock_client_free(client);
 }
@@ -385,7 +383,7 @@ END_TEST
 
 /* ---- servers that fail -------------------------------------------------- */
 
-START_TEST(test_two_of_five_down)
+START_TEST(test_locking_works_with_two_of_five_down)
 {
     redlock_client *client = client_of_all();
     struct lock_request request = lock_request(5000, 0);
@@ -406,10 +404,10 @@ START_TEST(test_two_of_five_down)
 }
 END_TEST
 
-START_TEST(test_majority_goes_and_comes_back)
+START_TEST(test_locking_resumes_after_a_majority_outage)
 {
     redlock_client *client = client_of_all();
-    struct lock_request request = lock_request(5000, 0), patient = lock_request(5000, PATIENCE_MS);
+    struct lock_request request = lock_request(5000, 0), patient = lock_request(5000, WAIT_MS);
     redlock_node_health health[N];
 
     assert_rc(try_key(client, "job", &request), REDLOCK_OK);
@@ -431,7 +429,7 @@ START_TEST(test_majority_goes_and_comes_back)
 END_TEST
 
 /* Neither locking nor closing waits for a silent node or a blocked name lookup. */
-START_TEST(test_black_hole_and_hanging_name)
+START_TEST(test_unresponsive_node_and_lookup_block_no_call)
 {
     const char *uris[N] = {servers_uri(0), servers_black_hole(), servers_uri(2), "redis://x.hang",
                            servers_uri(4)};
@@ -445,7 +443,7 @@ START_TEST(test_black_hole_and_hanging_name)
 }
 END_TEST
 
-START_TEST(test_four_kinds_of_silence)
+START_TEST(test_each_unreachable_node_reports_a_reason)
 {
     const char *uris[N] = {servers_uri(0), servers_black_hole(), servers_refused(),
                            "redis://x.hang", "redis://no.such.name.invalid"};
@@ -465,7 +463,7 @@ START_TEST(test_four_kinds_of_silence)
 }
 END_TEST
 
-START_TEST(test_frozen_servers_are_silent)
+START_TEST(test_paused_servers_time_out)
 {
     redlock_client *client = client_of(servers_uris(), N, 2000);
     struct lock_request request = lock_request(5000, 0);
@@ -479,13 +477,13 @@ START_TEST(test_frozen_servers_are_silent)
         ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_TIMEOUT);
         servers_thaw(i);
     }
-    AWAIT(servers_with_key("job") == 0); /* what the frozen ones were sent is removed behind */
+    AWAIT(servers_with_key("job") == 0); /* a release follows each queued SET */
     assert_rc(try_key(client, "job", &request), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
 
-/* A server that closes idle connections costs no vote: the next call finds new ones. */
+/* The client reconnects in the background when servers close its idle connections. */
 START_TEST(test_closed_connections_are_replaced)
 {
     redlock_client *client = client_of_all();
@@ -504,11 +502,11 @@ START_TEST(test_closed_connections_are_replaced)
 }
 END_TEST
 
-START_TEST(test_second_address_of_a_name)
+START_TEST(test_second_address_of_a_host_is_tried)
 {
     char uri[64];
     const char *const uris[] = {uri};
-    redlock_options options = patient_options(uris, 1);
+    redlock_options options = long_timeout_options(uris, 1);
     struct lock_request lock = lock_request(5000, 0);
     redlock_client *client;
 
@@ -517,7 +515,7 @@ START_TEST(test_second_address_of_a_name)
     assert_rc(try_key(client, "job", &lock), REDLOCK_OK);
     servers_kill(0);
     servers_revive(0);
-    lock.options.wait_ms = PATIENCE_MS;
+    lock.options.wait_ms = WAIT_MS;
     assert_rc(try_key(client, "job", &lock), REDLOCK_OK);
     redlock_client_free(client);
 }
@@ -529,7 +527,7 @@ START_TEST(test_unix_socket_password_and_database)
     static const char *const arguments[] = {"--requirepass", "s3cret", "--unixsocket", path, NULL};
     char right[128], wrong[128];
     const char *uris[] = {right};
-    redlock_options options = patient_options(uris, 1);
+    redlock_options options = long_timeout_options(uris, 1);
     struct lock_request lock = lock_request(5000, 0);
     redlock_client *client;
 
@@ -550,8 +548,7 @@ START_TEST(test_unix_socket_password_and_database)
 }
 END_TEST
 
-/* Two silent servers and one without a listener: no spinning, with nobody calling. */
-START_TEST(test_silence_costs_no_cpu)
+START_TEST(test_idle_client_with_unreachable_nodes_does_not_spin)
 {
     const char *uris[N] = {servers_uri(0), servers_black_hole(), servers_refused(),
                            "redis://x.hang", servers_uri(4)};
@@ -574,7 +571,7 @@ END_TEST
 
 /* ---- forked children ---------------------------------------------------- */
 
-/* In the child; gives the number of what went wrong. */
+/* Use inherited handles in a forked child. Returns 0, or the number of the first failed check. */
 static int use_in_child(redlock_client *client, redlock_lock *lock, redlock_cancel_handle *cancel)
 {
     redlock_inspection sum;
@@ -602,9 +599,9 @@ static int use_in_child(redlock_client *client, redlock_lock *lock, redlock_canc
     return 0;
 }
 
-START_TEST(test_child_is_refused_and_harmless)
+START_TEST(test_calls_in_a_child_fail_without_affecting_the_parent)
 {
-    redlock_client *client = settled_client();
+    redlock_client *client = connected_client();
     struct lock_request request = lock_request(5000, 0);
     redlock_cancel_handle *cancel = NULL;
     redlock_lock *lock;
@@ -630,7 +627,7 @@ START_TEST(test_child_is_refused_and_harmless)
 }
 END_TEST
 
-/* A child that has all we have open, and does nothing. */
+/* Fork a child that keeps all inherited descriptors open and sleeps. Returns its PID. */
 static pid_t idle_child(void)
 {
     pid_t child = fork();
@@ -647,7 +644,7 @@ static void end_child(pid_t child)
     ck_assert_int_eq(waitpid(child, NULL, 0), child);
 }
 
-/* Of others than the one who asks. */
+/* Return the number of clients of server `i`, excluding the connection for this query. */
 static long connections_at(int i)
 {
     const char *info = servers_command(i, "INFO", "clients", NULL);
@@ -657,7 +654,7 @@ static long connections_at(int i)
 
 START_TEST(test_child_keeps_no_connection_open)
 {
-    redlock_client *client = settled_client();
+    redlock_client *client = connected_client();
     pid_t child = idle_child();
 
     for (int i = 0; i < N; i++)
@@ -669,7 +666,7 @@ START_TEST(test_child_keeps_no_connection_open)
 }
 END_TEST
 
-/* Bytes that our kernel has for that port, and that the other side's didn't take. */
+/* Return the number of bytes in the kernel's send queues for connections to `port`. */
 static unsigned long unsent_to(int port)
 {
     FILE *file = fopen("/proc/net/tcp", "r");
@@ -684,14 +681,14 @@ static unsigned long unsent_to(int port)
     return sum;
 }
 
-/* Nothing of a connection that is given up is delivered later, when the frozen server is back. */
+/* Closing a connection discards its unsent data, even if a child has inherited the socket. */
 START_TEST(test_child_keeps_no_late_set_alive)
 {
     enum {
         LOCKS = 200
     };
     redlock_lock *locks[LOCKS];
-    redlock_options options = patient_options(servers_uris(), N);
+    redlock_options options = long_timeout_options(servers_uris(), N);
     struct lock_request lock = lock_request(60000, 0);
     char key[REDLOCK_MAX_KEY_LEN + 1];
     redlock_client *client;
@@ -701,7 +698,7 @@ START_TEST(test_child_keeps_no_late_set_alive)
     AWAIT(ready_nodes(client) == N);
     child = idle_child();
     servers_freeze(0);
-    /* Pipeline the requests, so that the socket fills long before the silence limit. */
+    /* Pipeline the requests, so that the socket fills long before the response timeout. */
     for (int i = 0; i < LOCKS; i++) {
         (void)snprintf(key, sizeof key, "%0*d", REDLOCK_MAX_KEY_LEN, i);
         ck_assert_int_eq(
@@ -729,30 +726,30 @@ static Suite *client_suite(void)
     tcase_set_timeout(plain, 60);
     tcase_add_test(plain, test_acquire_extend_release);
     tcase_add_test(plain, test_one_command_per_server);
-    tcase_add_test(plain, test_late_answers_are_read);
-    tcase_add_test(plain, test_names_are_binary_and_prefixed);
+    tcase_add_test(plain, test_late_replies_are_read);
+    tcase_add_test(plain, test_keys_are_binary_and_prefixed);
     tcase_add_test(plain, test_descriptors_and_threads_stay_constant);
-    tcase_add_test(plain, test_other_clients_exclude_us_and_we_them);
-    tcase_add_test(plain, test_inspect);
+    tcase_add_test(plain, test_plain_set_nx_clients_interoperate);
+    tcase_add_test(plain, test_inspect_reports_held_free_and_unknown);
     tcase_add_test(plain, test_inspect_a_long_value);
-    tcase_add_test(plain, test_a_lock_being_released_is_nobodys);
-    tcase_add_test(plain, test_detach_and_adopt);
+    tcase_add_test(plain, test_lock_is_not_held_during_its_release);
+    tcase_add_test(plain, test_detached_lock_can_be_imported);
     suite_add_tcase(suite, plain);
     tcase_add_checked_fixture(failing, start_five, servers_stop);
     tcase_set_timeout(failing, 60);
-    tcase_add_test(failing, test_two_of_five_down);
-    tcase_add_test(failing, test_majority_goes_and_comes_back);
-    tcase_add_test(failing, test_black_hole_and_hanging_name);
-    tcase_add_test(failing, test_four_kinds_of_silence);
-    tcase_add_test(failing, test_frozen_servers_are_silent);
+    tcase_add_test(failing, test_locking_works_with_two_of_five_down);
+    tcase_add_test(failing, test_locking_resumes_after_a_majority_outage);
+    tcase_add_test(failing, test_unresponsive_node_and_lookup_block_no_call);
+    tcase_add_test(failing, test_each_unreachable_node_reports_a_reason);
+    tcase_add_test(failing, test_paused_servers_time_out);
     tcase_add_test(failing, test_closed_connections_are_replaced);
-    tcase_add_test(failing, test_second_address_of_a_name);
+    tcase_add_test(failing, test_second_address_of_a_host_is_tried);
     tcase_add_test(failing, test_unix_socket_password_and_database);
-    tcase_add_test(failing, test_silence_costs_no_cpu);
+    tcase_add_test(failing, test_idle_client_with_unreachable_nodes_does_not_spin);
     suite_add_tcase(suite, failing);
     tcase_add_checked_fixture(child, start_five, servers_stop);
     tcase_set_timeout(child, 60);
-    tcase_add_test(child, test_child_is_refused_and_harmless);
+    tcase_add_test(child, test_calls_in_a_child_fail_without_affecting_the_parent);
     tcase_add_test(child, test_child_keeps_no_connection_open);
     tcase_add_test(child, test_child_keeps_no_late_set_alive);
     suite_add_tcase(suite, child);

@@ -1,10 +1,8 @@
 /*
- * That the servers tests break do break as promised: clocks that jump, stand or run at another
- * rate, durable data, replicas. Other tests rely on it.
+ * Tests of the server fixture itself: clock jumps and rates, persistence and replication.
  *
- * Where time has to pass, a reading of it lies between two of the real clock, one before the
- * question and one after the answer: the bounds hold however long the machine takes. An exact
- * boundary is looked at with the server's clock standing still.
+ * Each reading of a server's clock is bracketed by two readings of the real clock, so the bounds
+ * hold under any load. Exact boundaries are tested with the server's clock stopped.
  */
 #include <check.h>
 #include <dlfcn.h>
@@ -24,7 +22,7 @@ enum {
     STOPPED_PPM = -1000000,
     FAST_PPM = 500000,
     SLOW_PPM = -500000,
-    TICK_US = 2 /* what rounding to microseconds may add at both ends */
+    TICK_US = 2 /* maximum rounding error of two readings */
 };
 
 /* ---- helpers ------------------------------------------------------------ */
@@ -56,7 +54,7 @@ static int64_t real_us(void)
     return clock_real_ns(CLOCK_MONOTONIC) / 1000;
 }
 
-/* What TIME says, and the real time before and after. */
+/* A TIME reply, with the real time before the request and after the reply. */
 struct reading {
     int64_t before_us, shown_us, after_us;
 };
@@ -77,17 +75,17 @@ static int64_t shown_between(const struct reading *from, const struct reading *t
     return to->shown_us - from->shown_us;
 }
 
-static int64_t shortest(const struct reading *from, const struct reading *to)
+static int64_t min_elapsed_us(const struct reading *from, const struct reading *to)
 {
     return to->before_us - from->after_us;
 }
 
-static int64_t longest(const struct reading *from, const struct reading *to)
+static int64_t max_elapsed_us(const struct reading *from, const struct reading *to)
 {
     return to->after_us - from->before_us;
 }
 
-static int64_t scaled(int64_t us, int64_t ppm)
+static int64_t apply_rate(int64_t us, int64_t ppm)
 {
     return us + us * ppm / 1000000;
 }
@@ -99,13 +97,13 @@ static void start_one(void)
     servers_start_with_clocks(1);
 }
 
-START_TEST(test_clock_is_right_at_first)
+START_TEST(test_clock_starts_at_the_real_time)
 {
     int64_t before_us = clock_real_ns(CLOCK_REALTIME) / 1000, after_us;
     struct reading now = read_time(0);
 
     after_us = clock_real_ns(CLOCK_REALTIME) / 1000;
-    /* The plan's point is two readings of real clocks: a pause in between is its error. */
+    /* The plan's origin comes from two clock readings. A delay between them causes an offset. */
     ck_assert_int_gt(now.shown_us, before_us - 1000000);
     ck_assert_int_lt(now.shown_us, after_us + 1000000);
 }
@@ -121,7 +119,7 @@ START_TEST(test_step_forward_expires_at_once)
 }
 END_TEST
 
-START_TEST(test_step_back_lengthens_a_life)
+START_TEST(test_step_back_increases_the_ttl)
 {
     int64_t before_ms = servers_now_ms(), passed_ms;
     long before, after;
@@ -136,7 +134,7 @@ START_TEST(test_step_back_lengthens_a_life)
 }
 END_TEST
 
-START_TEST(test_boundary_on_a_standing_clock)
+START_TEST(test_expiry_boundary_on_a_stopped_clock)
 {
     struct reading from, to;
 
@@ -152,7 +150,7 @@ START_TEST(test_boundary_on_a_standing_clock)
     ck_assert_int_eq(pttl(0), 1);
     ck_assert(has_key(0));
     servers_clock_step(0, 1);
-    ck_assert_int_eq(pttl(0), 0); /* the last millisecond: Redis wants it to be over */
+    ck_assert_int_eq(pttl(0), 0); /* the key still exists during its last millisecond */
     ck_assert(has_key(0));
     servers_clock_step(0, 1);
     ck_assert(!has_key(0));
@@ -168,12 +166,14 @@ START_TEST(test_fast_and_slow_clocks)
     from = read_time(0);
     await_ms(300);
     to = read_time(0);
-    ck_assert_int_ge(shown_between(&from, &to), scaled(shortest(&from, &to), ppm) - TICK_US);
-    ck_assert_int_le(shown_between(&from, &to), scaled(longest(&from, &to), ppm) + TICK_US);
+    ck_assert_int_ge(shown_between(&from, &to),
+                     apply_rate(min_elapsed_us(&from, &to), ppm) - TICK_US);
+    ck_assert_int_le(shown_between(&from, &to),
+                     apply_rate(max_elapsed_us(&from, &to), ppm) + TICK_US);
 }
 END_TEST
 
-/* A change of rate that changed the past would show as a jump of 50 to 100 ms. */
+/* A rate that was applied retroactively would appear as a jump of 50 to 100 ms. */
 START_TEST(test_rate_changes_without_a_jump)
 {
     static const int64_t rates_ppm[] = {FAST_PPM, SLOW_PPM, FAST_PPM, STOPPED_PPM, 0};
@@ -187,7 +187,7 @@ START_TEST(test_rate_changes_without_a_jump)
         to = read_time(0);
         ck_assert_int_ge(shown_between(&from, &to), 0);
         ck_assert_int_le(shown_between(&from, &to),
-                         scaled(longest(&from, &to), FAST_PPM) + TICK_US);
+                         apply_rate(max_elapsed_us(&from, &to), FAST_PPM) + TICK_US);
     }
 }
 END_TEST
@@ -202,14 +202,13 @@ START_TEST(test_clock_outlives_its_server)
     servers_revive(0);
     to = read_time(0);
     ck_assert_int_ge(shown_between(&from, &to),
-                     INT64_C(7200000000) + shortest(&from, &to) - TICK_US);
+                     INT64_C(7200000000) + min_elapsed_us(&from, &to) - TICK_US);
     ck_assert_int_le(shown_between(&from, &to),
-                     INT64_C(7200000000) + longest(&from, &to) + TICK_US);
+                     INT64_C(7200000000) + max_elapsed_us(&from, &to) + TICK_US);
 }
 END_TEST
 
-/* Each has its own. */
-START_TEST(test_clocks_are_apart)
+START_TEST(test_clocks_are_independent)
 {
     servers_start_with_clocks(2);
     set_key(0, "10000");
@@ -222,7 +221,7 @@ START_TEST(test_clocks_are_apart)
 }
 END_TEST
 
-/* ---- the library itself --------------------------------------------------- */
+/* ---- the preload library ------------------------------------------------- */
 
 typedef int clock_function(clockid_t clock, struct timespec *now);
 
@@ -244,7 +243,7 @@ static void assert_offset(clock_function *get, clockid_t clock, int64_t offset_n
     ck_assert_int_le(ns, clock_real_ns(clock) + offset_ns);
 }
 
-/* Asked directly, not by way of a server: the clocks a server does not care about. */
+/* Calls the preload library directly, because servers do not report these clocks. */
 START_TEST(test_other_clocks_have_offsets)
 {
     static const char path[] = "clock_faults.plan";
@@ -282,12 +281,12 @@ START_TEST(test_other_clocks_have_offsets)
 }
 END_TEST
 
-/* ---- what a server keeps --------------------------------------------------- */
+/* ---- persistence and replication ----------------------------------------- */
 
-START_TEST(test_durable_servers_keep_and_empty_ones_do_not)
+START_TEST(test_durable_servers_keep_data_until_erased)
 {
     servers_start_durable(2);
-    /* A killed process cannot show that this is so: the kernel keeps what it wrote. */
+    /* Killing a process does not test fsync, because the page cache survives. */
     ck_assert_str_eq(servers_command(0, "CONFIG", "GET", "appendfsync", NULL),
                      "appendfsync\nalways\n");
     set_key(0, "600000");
@@ -299,7 +298,7 @@ START_TEST(test_durable_servers_keep_and_empty_ones_do_not)
     servers_revive(1);
     ck_assert(has_key(0));
     ck_assert(!has_key(1));
-    set_key(1, "600000"); /* emptied, it is durable as before */
+    set_key(1, "600000"); /* the erased server is still durable */
     servers_kill(1);
     servers_revive(1);
     ck_assert(has_key(1));
@@ -335,8 +334,6 @@ START_TEST(test_promoted_replicas_have_the_key)
 }
 END_TEST
 
-/* ------------------------------------------------------------------------- */
-
 static Suite *clock_faults_suite(void)
 {
     Suite *suite = suite_create("clock_faults");
@@ -345,20 +342,20 @@ static Suite *clock_faults_suite(void)
 
     tcase_add_checked_fixture(clocks, start_one, servers_stop);
     tcase_set_timeout(clocks, 60);
-    tcase_add_test(clocks, test_clock_is_right_at_first);
+    tcase_add_test(clocks, test_clock_starts_at_the_real_time);
     tcase_add_test(clocks, test_step_forward_expires_at_once);
-    tcase_add_test(clocks, test_step_back_lengthens_a_life);
-    tcase_add_test(clocks, test_boundary_on_a_standing_clock);
+    tcase_add_test(clocks, test_step_back_increases_the_ttl);
+    tcase_add_test(clocks, test_expiry_boundary_on_a_stopped_clock);
     tcase_add_loop_test(clocks, test_fast_and_slow_clocks, 0, 2);
     tcase_add_test(clocks, test_rate_changes_without_a_jump);
     tcase_add_test(clocks, test_clock_outlives_its_server);
-    tcase_add_test(clocks, test_clocks_are_apart);
+    tcase_add_test(clocks, test_clocks_are_independent);
     suite_add_tcase(suite, clocks);
     tcase_add_test(library, test_other_clocks_have_offsets);
     suite_add_tcase(suite, library);
     tcase_add_checked_fixture(kept, NULL, servers_stop);
     tcase_set_timeout(kept, 60);
-    tcase_add_test(kept, test_durable_servers_keep_and_empty_ones_do_not);
+    tcase_add_test(kept, test_durable_servers_keep_data_until_erased);
     tcase_add_test(kept, test_plain_servers_keep_nothing);
     tcase_add_loop_test(kept, test_promoted_replicas_have_the_key, 0, 2);
     suite_add_tcase(suite, kept);

@@ -1,9 +1,8 @@
 /*
- * Primaries whose clocks jump or run at another rate, on real servers with clocks of their own:
- * what holders notice, and what it does to their leases.
+ * Detection of server clock jumps and drift, and their effect on leases.
  *
- * Real time is read from CLOCK_BOOTTIME, which is also the library's; a reading lies between two of
- * it, and what is asserted holds at the worse end.
+ * The tests read CLOCK_BOOTTIME, as the library does, before and after each measurement, and
+ * assert against the less favourable reading.
  */
 #include <check.h>
 #include <inttypes.h>
@@ -21,15 +20,15 @@
 #include "support.h"
 
 enum {
-    NODE_MS = 1000,     /* a loaded machine is no silent one */
-    PATIENCE_MS = 30000 /* a rate needs a window of ten seconds */
+    NODE_MS = 1000,      /* node timeout, long enough for a loaded machine */
+    RATE_WAIT_MS = 30000 /* measuring a rate takes at least ten seconds */
 };
 
 static const int64_t ms = 1000000;
 
 /* ---- helpers ------------------------------------------------------------ */
 
-static redlock_client *guarded_client(void)
+static redlock_client *strict_client(void)
 {
     redlock_options options = options_for(servers_uris(), N);
 
@@ -39,13 +38,13 @@ static redlock_client *guarded_client(void)
     return new_client(&options);
 }
 
-static void start_marked(void)
+static void start_initialized(void)
 {
     redlock_client *client;
     int64_t wait_ms;
 
     servers_start_with_clocks(N);
-    client = guarded_client();
+    client = strict_client();
     assert_rc(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error()),
               REDLOCK_OK);
     redlock_client_free(client);
@@ -59,7 +58,7 @@ static redlock_node_health health_of(const redlock_client *client, int i)
     return health[i];
 }
 
-static int counting(const redlock_client *client)
+static int count_voters(const redlock_client *client)
 {
     int count = 0;
 
@@ -68,7 +67,7 @@ static int counting(const redlock_client *client)
     return count;
 }
 
-static int stepped(const redlock_client *client)
+static int count_jumped_clocks(const redlock_client *client)
 {
     int count = 0;
 
@@ -87,7 +86,7 @@ static redlock_lock *acquire_key(redlock_client *client, const char *key,
     return lock;
 }
 
-/* Counted on all five: renewal joins those that were late. */
+/* Acquire `key` with renewal, and wait until all five nodes are in the counted set. */
 static redlock_lock *hold_five(redlock_client *client, const char *key, int64_t ttl_ms)
 {
     struct lock_request request = lock_request(ttl_ms, 0);
@@ -100,7 +99,7 @@ static redlock_lock *hold_five(redlock_client *client, const char *key, int64_t 
     return lock;
 }
 
-/* Counted on all but two of them. */
+/* Acquire `key` on all nodes except `one` and `other`. */
 static redlock_lock *hold_without(redlock_client *client, const char *key, int64_t ttl_ms, int one,
                                   int other)
 {
@@ -123,11 +122,11 @@ static int64_t now_ns(void)
     return now.tv_sec * INT64_C(1000000000) + now.tv_nsec;
 }
 
-/* ---- steps -------------------------------------------------------------- */
+/* ---- clock jumps --------------------------------------------------------- */
 
-START_TEST(test_step_forward_costs_a_vote)
+START_TEST(test_forward_jump_quarantines_the_node)
 {
-    redlock_client *client = guarded_client();
+    redlock_client *client = strict_client();
     struct lock_request request = lock_request(5000, 0);
     redlock_lock *five = hold_five(client, "five", 20000), *lock;
     redlock_lock *brief = hold_without(client, "brief", 20000, 3, 4);
@@ -142,8 +141,8 @@ START_TEST(test_step_forward_costs_a_vote)
     health = health_of(client, 0);
     ck_assert_msg(strstr(health.eligibility_text, "its clock jumped by +") != NULL, "%s",
                   health.eligibility_text);
-    ck_assert_int_gt(health.can_vote_in_ms, 50000); /* a guard */
-    ck_assert_int_eq(counting(client), N - 1);
+    ck_assert_int_gt(health.can_vote_in_ms, 50000); /* a full quarantine */
+    ck_assert_int_eq(count_voters(client), N - 1);
     ck_assert_int_eq(redlock_is_held(five), 1);
     ck_assert_int_ge(redlock_deadline_ns(five), five_ns);
     ck_assert_int_eq(redlock_deadline_ns(aside), aside_ns);
@@ -167,7 +166,8 @@ START_TEST(test_step_forward_costs_a_vote)
 }
 END_TEST
 
-/* The two samples a step lies between. */
+/* Wait for a clock jump on node `i`. Returns the health after it, and the health before in
+ * `was`. */
 static redlock_node_health await_step(const redlock_client *client, int i, redlock_node_health *was)
 {
     redlock_node_health health;
@@ -177,9 +177,9 @@ static redlock_node_health await_step(const redlock_client *client, int i, redlo
     return health;
 }
 
-START_TEST(test_step_back_costs_nothing)
+START_TEST(test_backward_jump_keeps_the_vote)
 {
-    redlock_client *client = guarded_client();
+    redlock_client *client = strict_client();
     redlock_lock *five = hold_five(client, "five", 20000);
     redlock_lock *three = hold_without(client, "three", 20000, 3, 4);
     int64_t deadline_ns = redlock_deadline_ns(three), error_us;
@@ -191,7 +191,7 @@ START_TEST(test_step_back_costs_nothing)
     ck_assert_int_le(error_us, was.offset_bound_us + health.offset_bound_us + 1);
     ck_assert_int_le(llabs(health.offset_us - was.offset_us + 30000000),
                      was.offset_bound_us + health.offset_bound_us + 1);
-    ck_assert_int_eq(counting(client), N);
+    ck_assert_int_eq(count_voters(client), N);
     ck_assert_int_eq(redlock_margin(five), 2);
     ck_assert_int_eq(redlock_deadline_ns(three), deadline_ns);
     ck_assert_int_eq(redlock_is_held(three), 1);
@@ -201,11 +201,10 @@ START_TEST(test_step_back_costs_nothing)
 }
 END_TEST
 
-/* What it looks like when our own clock stood still. They are stopped meanwhile, so that no sample
- * comes in between. */
-START_TEST(test_all_stepped_alike)
+/* The servers are paused during the jumps, so that no sample sees only some of them. */
+START_TEST(test_equal_jumps_are_treated_as_a_local_stall)
 {
-    redlock_client *client = guarded_client();
+    redlock_client *client = strict_client();
     struct lock_request request = lock_request(20000, 0);
     redlock_lock *five = hold_five(client, "five", 20000), *lock;
     redlock_lock *three = hold_without(client, "three", 20000, 3, 4);
@@ -217,8 +216,8 @@ START_TEST(test_all_stepped_alike)
         servers_clock_step(i, 3000);
     for (int i = 0; i < N; i++)
         servers_thaw(i);
-    AWAIT(stepped(client) == N);
-    AWAIT(counting(client) == N);
+    AWAIT(count_jumped_clocks(client) == N);
+    AWAIT(count_voters(client) == N);
     shorter_ns = deadline_ns - redlock_deadline_ns(three);
     ck_assert_int_ge(shorter_ns, 3000 * ms);
     ck_assert_int_le(shorter_ns, 3000 * ms + 2 * NODE_MS * ms);
@@ -234,10 +233,10 @@ START_TEST(test_all_stepped_alike)
 }
 END_TEST
 
-/* Four of five, or all five but each by another time: that is not our clock. */
-START_TEST(test_most_stepped_or_unlike)
+/* A local stall cannot explain jumps on four of five nodes, or jumps of different sizes. */
+START_TEST(test_partial_or_unequal_jumps_cause_quarantine)
 {
-    redlock_client *client = guarded_client();
+    redlock_client *client = strict_client();
     struct lock_request request = lock_request(5000, 0);
     redlock_lock *five = hold_five(client, "five", 20000), *lock = NULL;
     int n = _i == 0 ? N - 1 : N;
@@ -248,9 +247,9 @@ START_TEST(test_most_stepped_or_unlike)
         servers_clock_step(i, _i == 0 ? 3000 : 3000 * (i + 1));
     for (int i = 0; i < n; i++)
         servers_thaw(i);
-    AWAIT(stepped(client) == n);
-    AWAIT(counting(client) == N - n);
-    ck_assert_int_eq(redlock_is_held(five), 1); /* by what is left of their keys */
+    AWAIT(count_jumped_clocks(client) == n);
+    AWAIT(count_voters(client) == N - n);
+    ck_assert_int_eq(redlock_is_held(five), 1); /* the keys have not expired yet */
     assert_rc(redlock_acquire(client, "new", request.ttl_ms, &request.options, &lock, test_error()),
               REDLOCK_QUARANTINED);
     for (int i = 0; i < n; i++)
@@ -264,7 +263,7 @@ END_TEST
 
 static const int64_t rates_ppm[N] = {5000, 20000, 50000, -20000, 0};
 
-/* Each rate is known this well. */
+/* Return whether the uncertainty of every node's clock rate is below `bound_ppm`. */
 static bool rates_within(const redlock_client *client, int bound_ppm)
 {
     for (int i = 0; i < N; i++) {
@@ -278,7 +277,7 @@ static bool rates_within(const redlock_client *client, int bound_ppm)
 
 static void await_rates(const redlock_client *client)
 {
-    int64_t give_up_ms = servers_now_ms() + PATIENCE_MS;
+    int64_t give_up_ms = servers_now_ms() + RATE_WAIT_MS;
 
     while (!rates_within(client, 1000)) {
         ck_assert_int_lt(servers_now_ms(), give_up_ms);
@@ -286,7 +285,7 @@ static void await_rates(const redlock_client *client)
     }
 }
 
-/* The life of a key of ttl_ms, by real time, on a server that runs so fast. */
+/* Return the real lifetime of a key on a server whose clock runs `ppm` fast. */
 static int64_t life_ns(int64_t ttl_ms, int64_t ppm)
 {
     return ttl_ms * ms / (1000000 + ppm) * 1000000;
@@ -298,10 +297,10 @@ static int64_t earliest_end(int i, const char *key, int64_t ppm)
     int64_t best = 0;
 
     for (int k = 0; k < 50; k++) {
-        int64_t asked_ns = now_ns(), end_ns;
+        int64_t sent_ns = now_ns(), end_ns;
         int64_t pttl_ms = strtoll(servers_command(i, "PTTL", key, NULL), NULL, 10);
 
-        end_ns = asked_ns + life_ns(pttl_ms - 1, ppm);
+        end_ns = sent_ns + life_ns(pttl_ms - 1, ppm);
         best = end_ns > best ? end_ns : best;
     }
     return best;
@@ -319,7 +318,7 @@ START_TEST(test_rates_are_measured_and_allowed_for)
     REQUIRE_TIER(TEST_TIER_FULL);
     for (int i = 0; i < N; i++)
         servers_clock_rate(i, rates_ppm[i]);
-    client = guarded_client();
+    client = strict_client();
     five = hold_five(client, "five", 20000);
     await_rates(client);
     for (int i = 0; i < N; i++) {
@@ -330,7 +329,7 @@ START_TEST(test_rates_are_measured_and_allowed_for)
         ck_assert_int_lt(health.rate_bound_ppm, 2000);
         ck_assert_int_eq(health.clock_jump_age_ms, -1);
     }
-    ck_assert_int_eq(counting(client), N);
+    ck_assert_int_eq(count_voters(client), N);
     ck_assert_int_eq(redlock_is_held(five), 1);
 
     ck_assert_str_eq(servers_command(0, "SET", "lock", "foreign", NULL), "OK");
@@ -339,7 +338,7 @@ START_TEST(test_rates_are_measured_and_allowed_for)
     lock = acquire_key(client, "lock", &request);
     acquired_ns = now_ns();
     deadline_ns = redlock_deadline_ns(lock);
-    slack_ns = ttl_ms * 2 * 1000; /* twice the bound: the lower end is taken */
+    slack_ns = ttl_ms * 2 * 1000; /* twice the uncertainty of the rate */
     ck_assert_int_ge(deadline_ns, start_ns + ttl_ms * ms * 95 / 100 - 3 * ms);
     ck_assert_int_le(deadline_ns, acquired_ns + ttl_ms * ms * 95 / 100 - 2 * ms + slack_ns);
     ck_assert_int_le(deadline_ns, earliest_end(2, "lock", rates_ppm[2]));
@@ -360,14 +359,14 @@ static Suite *drift_suite(void)
     Suite *suite = suite_create("drift");
     TCase *steps = tcase_create("steps"), *rates = tcase_create("rates");
 
-    tcase_add_checked_fixture(steps, start_marked, servers_stop);
+    tcase_add_checked_fixture(steps, start_initialized, servers_stop);
     tcase_set_timeout(steps, 60);
-    tcase_add_test(steps, test_step_forward_costs_a_vote);
-    tcase_add_test(steps, test_step_back_costs_nothing);
-    tcase_add_test(steps, test_all_stepped_alike);
-    tcase_add_loop_test(steps, test_most_stepped_or_unlike, 0, 2);
+    tcase_add_test(steps, test_forward_jump_quarantines_the_node);
+    tcase_add_test(steps, test_backward_jump_keeps_the_vote);
+    tcase_add_test(steps, test_equal_jumps_are_treated_as_a_local_stall);
+    tcase_add_loop_test(steps, test_partial_or_unequal_jumps_cause_quarantine, 0, 2);
     suite_add_tcase(suite, steps);
-    tcase_add_checked_fixture(rates, start_marked, servers_stop);
+    tcase_add_checked_fixture(rates, start_initialized, servers_stop);
     tcase_set_timeout(rates, 90);
     tcase_add_test(rates, test_rates_are_measured_and_allowed_for);
     suite_add_tcase(suite, rates);

@@ -27,7 +27,7 @@ static void tear_down(void)
 }
 
 /* Acquire "job" and wait until every node has replied. */
-static redlock_lock *acquire_settled(void)
+static redlock_lock *acquire_on_all_nodes(void)
 {
     struct lock_request request = lock_request(TTL_MS, 0);
     redlock_lock *lock = acquire(client, &request);
@@ -48,7 +48,7 @@ START_TEST(test_import_keeps_the_ttl_and_ignores_the_node_order)
     other = client_of(reversed, N, TOLERANT_MS);
     for (int i = 0; i < N / 2; i++)
         servers_command(i, "SET", "job", "other owner", NULL);
-    assert_rc(redlock_detach(acquire_settled(), token, sizeof token, NULL), REDLOCK_OK);
+    assert_rc(redlock_detach(acquire_on_all_nodes(), token, sizeof token, NULL), REDLOCK_OK);
     assert_rc(redlock_import(other, "job", token, NULL, &lock, NULL), REDLOCK_OK);
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     ck_assert_int_eq(redlock_ttl_ms(lock), TTL_MS);
@@ -59,7 +59,7 @@ END_TEST
 
 START_TEST(test_reading_the_owner_does_not_export_the_lock)
 {
-    redlock_lock *lock = acquire_settled();
+    redlock_lock *lock = acquire_on_all_nodes();
     char owner[REDLOCK_OWNER_LEN], token[REDLOCK_TOKEN_LEN];
 
     assert_rc(redlock_owner(lock, owner, 1), REDLOCK_ERR_ARGUMENT);
@@ -74,7 +74,7 @@ END_TEST
 
 START_TEST(test_verify_notices_missing_keys_and_changes_nothing)
 {
-    redlock_lock *lock = acquire_settled();
+    redlock_lock *lock = acquire_on_all_nodes();
     int64_t deadline_ns = redlock_deadline_ns(lock);
 
     servers_command(0, "DEL", "job", NULL);
@@ -103,7 +103,7 @@ START_TEST(test_verify_ignores_late_and_restored_keys)
 
     for (int i = 0; i < N / 2; i++)
         servers_command(i, "SET", "job", "other owner", NULL);
-    lock = acquire_settled();
+    lock = acquire_on_all_nodes();
     assert_rc(redlock_owner(lock, owner, sizeof owner), REDLOCK_OK);
     assert_rc(redlock_detach(lock, token, sizeof token, NULL), REDLOCK_OK);
     redlock_client_free(client);

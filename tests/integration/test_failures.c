@@ -1,10 +1,7 @@
 /*
- * Servers that refuse, forget, come back, or answer too late, and connections that die at the
- * worst moment: what the caller is told, and that no key of ours stays and none of anybody else's
- * goes.
- *
- * "Foreign" keys are set by a connection of the test's own. Where bytes have to come late, or an
- * answer is lost, a proxy sits before the server.
+ * Server errors, restarts, late or lost replies, and broken connections. The tests check the
+ * result, that the client removes its own keys, and that keys of other owners remain. A proxy
+ * delays or discards traffic where needed.
  */
 #include <check.h>
 #include <poll.h>
@@ -33,12 +30,12 @@ enum {
 
 /* ---- helpers ------------------------------------------------------------ */
 
-static void take_foreign(int i, const char *ttl_ms)
+static void set_other_owner(int i, const char *ttl_ms)
 {
     ck_assert_str_eq(servers_command(i, "SET", "job", "other", "PX", ttl_ms, NULL), "OK");
 }
 
-static void assert_foreign(int i)
+static void assert_other_owner(int i)
 {
     const char *value = servers_command(i, "GET", "job", NULL);
     ck_assert_msg(value != NULL && strcmp(value, "other") == 0, "server %d", i);
@@ -52,8 +49,8 @@ static redlock_stats stats_of(const redlock_client *client)
     return stats;
 }
 
-/* A call in a thread of its own, so that the test can act in between: an acquire, and the release
- * of what it got; or one of a lock. */
+/* A blocking call in its own thread. It extends or releases `lock`. If `lock` is NULL, it
+ * acquires and releases "job". */
 struct call {
     pthread_t thread;
     redlock_client *client;
@@ -86,10 +83,11 @@ static int end_call(struct call *call)
     return call->rc;
 }
 
-/* Proxies before the last n of five servers; the first ones are talked to directly. */
+/* The proxy of each server, or NULL for a direct connection. */
 static struct proxy *proxies[N];
 static const char *uris[N];
 
+/* Create a connected client that reaches the last `n` servers through proxies. */
 static redlock_client *client_through(int n, int64_t node_timeout_ms)
 {
     redlock_client *client;
@@ -115,10 +113,9 @@ static void start_five(void)
     servers_start(N);
 }
 
-/* ---- partial failure, lost and late answers ----------------------------- */
+/* ---- partial failures, and lost or late replies -------------------------- */
 
-/* Quorum is three of the five configured, not of the two that were there at first. */
-START_TEST(test_two_at_start_are_no_quorum)
+START_TEST(test_quorum_is_based_on_configured_nodes)
 {
     struct lock_request request = lock_request(5000, 0);
     redlock_client *client;
@@ -129,25 +126,25 @@ START_TEST(test_two_at_start_are_no_quorum)
     assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     for (int i = 2; i < N; i++) {
         servers_revive(i);
-        take_foreign(i, "60000");
+        set_other_owner(i, "60000");
     }
     AWAIT(is_settled(client, N));
     assert_rc(try_lock(client, &request), REDLOCK_BUSY);
     AWAIT(!has_key(0) && !has_key(1));
     for (int i = 2; i < N; i++)
-        assert_foreign(i);
+        assert_other_owner(i);
     redlock_client_free(client);
 }
 END_TEST
 
-/* C was written and its answer is lost; 0: the connection stays, 1: it dies as well. */
-START_TEST(test_lost_answer_leaves_no_key)
+/* Node 2 executes the SET, but its reply is lost. With _i == 1, the connection also breaks. */
+START_TEST(test_lost_reply_leaves_no_key)
 {
     redlock_client *client = client_through(3, 1500);
     struct lock_request request = lock_request(30000, 0);
 
-    take_foreign(3, "60000");
-    take_foreign(4, "60000");
+    set_other_owner(3, "60000");
+    set_other_owner(4, "60000");
     servers_reset_counts();
     proxy_set_at(proxies[2], "SET", 1, PROXY_REPLIES, PROXY_SWALLOW);
     assert_rc(try_lock(client, &request), REDLOCK_BUSY);
@@ -158,14 +155,14 @@ START_TEST(test_lost_answer_leaves_no_key)
         proxy_cut(proxies[2]);
     for (int i = 0; i < 3; i++)
         AWAIT(!has_key(i));
-    assert_foreign(3);
-    assert_foreign(4);
+    assert_other_owner(3);
+    assert_other_owner(4);
     free_all(client);
 }
 END_TEST
 
-/* SETs that arrive after the attempt has failed are removed, with the removal right behind. */
-START_TEST(test_ghost_grants_are_removed)
+/* The release is pipelined behind each delayed SET. */
+START_TEST(test_late_grants_of_a_failed_attempt_are_released)
 {
     redlock_client *client = client_through(3, 200);
     struct lock_request request = lock_request(30000, 0);
@@ -185,8 +182,7 @@ START_TEST(test_ghost_grants_are_removed)
 }
 END_TEST
 
-/* The answer to the first name's SET must not be taken for that of the second's. */
-START_TEST(test_late_answer_is_not_the_next_ones)
+START_TEST(test_late_reply_is_not_matched_to_the_next_request)
 {
     struct proxy *proxy = proxy_new(servers_port(0));
     const char *uri = proxy_uri(proxy);
@@ -195,29 +191,29 @@ START_TEST(test_late_answer_is_not_the_next_ones)
     struct call call = {.client = client, .request = request};
     redlock_lock *lock = NULL;
 
-    take_foreign(0, "60000");
+    set_other_owner(0, "60000");
     AWAIT(is_settled(client, 1));
     proxy_set(proxy, PROXY_REPLIES, PROXY_HOLD);
     ck_assert_int_eq(
         redlock_acquire(client, "first", request.ttl_ms, &request.options, &lock, test_error()),
         REDLOCK_NO_QUORUM);
     ck_assert_str_eq(servers_command(0, "GET", "job", NULL), "other");
-    start_call(&call); /* "job" is foreign; "first" was granted */
+    start_call(&call); /* "job" has another owner, but "first" was granted */
     proxy_await_command(proxy, "SET", 2);
     proxy_set(proxy, PROXY_REPLIES, PROXY_PASS);
     ck_assert_int_eq(end_call(&call), REDLOCK_BUSY);
     AWAIT(is_settled(client, 1));
     ck_assert_uint_ge(stats_of(client).late_replies, 1);
     ck_assert_str_eq(servers_command(0, "EXISTS", "first", NULL), "0");
-    assert_foreign(0);
+    assert_other_owner(0);
     redlock_client_free(client);
     proxy_free(proxy);
 }
 END_TEST
 
-/* A connection dies with its SET unanswered and still on its way somewhere. The removal overtakes
- * it on a new connection; a second one, a node timeout later, gets the key. */
-START_TEST(test_second_removal_gets_what_was_overtaken)
+/* A connection breaks with a SET in flight, and the release overtakes it on a new connection. A
+ * second release, one node timeout later, deletes the key. */
+START_TEST(test_second_release_deletes_an_overtaken_set)
 {
     redlock_client *client = client_through(1, 1500);
     struct lock_request request = lock_request(30000, 0);
@@ -240,8 +236,8 @@ START_TEST(test_second_removal_gets_what_was_overtaken)
 }
 END_TEST
 
-/* Frozen with SETs in its socket, given up, and thawed long after: it executes them all. */
-START_TEST(test_thawed_server_executes_what_was_queued)
+/* A resumed server executes queued SETs from a connection that the client has already closed. */
+START_TEST(test_sets_queued_at_a_paused_server_are_released)
 {
     redlock_options options = options_with_timeouts(servers_uris(), N, 2000);
     struct lock_request lock = lock_request(30000, 0);
@@ -264,8 +260,8 @@ START_TEST(test_thawed_server_executes_what_was_queued)
 }
 END_TEST
 
-/* 0: cancelled, 1: the wait is over; both after two of five were granted. */
-START_TEST(test_end_after_a_partial_grant)
+/* The acquire is cancelled (_i == 0) or times out (_i == 1) after two of five grants. */
+START_TEST(test_aborted_acquire_releases_partial_grants)
 {
     redlock_client *client = client_through(3, UNREACHED_MS);
     struct call call = {.client = client, .request = lock_request(30000, 0)};
@@ -291,7 +287,7 @@ START_TEST(test_end_after_a_partial_grant)
 }
 END_TEST
 
-/* Says expired at once, after one removal at most from each. */
+/* The release returns REDLOCK_EXPIRED and sends at most one request to each node. */
 START_TEST(test_release_of_an_expired_lease)
 {
     redlock_client *client = client_of(servers_uris(), N, UNREACHED_MS);
@@ -302,18 +298,17 @@ START_TEST(test_release_of_an_expired_lease)
     lock = acquire(client, &request);
     servers_reset_counts();
     AWAIT(!redlock_is_held(lock) && servers_with_key("job") == 0);
-    take_foreign(0, "60000");
+    set_other_owner(0, "60000");
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_EXPIRED);
     AWAIT(is_settled(client, N) && stats_of(client).cleanups == 0);
     for (int i = 0; i < N; i++)
         ck_assert_int_le(servers_count(i, "eval"), 1);
-    assert_foreign(0);
+    assert_other_owner(0);
     redlock_client_free(client);
 }
 END_TEST
 
-/* The answers come when the ttl is over: never held, and no key stays. */
-START_TEST(test_quorum_after_the_ttl)
+START_TEST(test_quorum_after_the_ttl_is_expired)
 {
     redlock_client *client = client_through(3, LONG_MS);
     struct call call = {.client = client, .request = lock_request(1500, 0)};
@@ -332,18 +327,19 @@ START_TEST(test_quorum_after_the_ttl)
 }
 END_TEST
 
-/* ---- every mixture of answers ------------------------------------------- */
+/* ---- every combination of replies ---------------------------------------- */
 
 enum state {
     OURS,
     MISSING,
-    FOREIGN,
-    SILENT,
+    OTHER_OWNER,
+    TIMEOUT,
     STATES
 };
 
-/* The next of the 56 ways to mix four states over five nodes; false after the last. */
-static bool next_mixture(enum state states[N])
+/* Advance to the next of the 56 sorted combinations of node states. Returns false after the
+ * last. */
+static bool next_combination(enum state states[N])
 {
     int i = N - 1;
 
@@ -356,9 +352,9 @@ static bool next_mixture(enum state states[N])
     return i >= 0;
 }
 
-/* Held on all five and all count; then it's as the mixture says, node 0's state at node `turn`. */
-static redlock_lock *hold_mixture(redlock_client *client, const struct lock_request *request,
-                                  const enum state *states, int turn)
+/* Acquire on all five nodes, then put node (i + turn) % N into `states[i]`. Returns the lock. */
+static redlock_lock *hold_combination(redlock_client *client, const struct lock_request *request,
+                                      const enum state *states, int turn)
 {
     redlock_lock *lock = acquire(client, request);
 
@@ -369,27 +365,28 @@ static redlock_lock *hold_mixture(redlock_client *client, const struct lock_requ
         int at = (i + turn) % N;
         if (states[i] == MISSING)
             (void)servers_command(at, "DEL", "job", NULL);
-        if (states[i] == FOREIGN)
-            take_foreign(at, "60000");
-        if (states[i] == SILENT)
+        if (states[i] == OTHER_OWNER)
+            set_other_owner(at, "60000");
+        if (states[i] == TIMEOUT)
             proxy_set(proxies[at], PROXY_REQUESTS, PROXY_HOLD);
     }
     return lock;
 }
 
-static bool is_right(const int *n, bool extending, int rc)
+/* Return whether `rc` is correct for an extend or release. `n` is the node count per state. */
+static bool is_expected_result(const int *n, bool extending, int rc)
 {
     if (n[OURS] >= 3)
         return rc == REDLOCK_OK;
-    if (extending) /* as long as three may have it, nothing is lost */
-        return rc == (n[OURS] + n[SILENT] >= 3 ? REDLOCK_NO_QUORUM : REDLOCK_LOST);
-    if (n[SILENT] >= 3)
+    if (extending) /* the lock is not lost while three nodes may have the key */
+        return rc == (n[OURS] + n[TIMEOUT] >= 3 ? REDLOCK_NO_QUORUM : REDLOCK_LOST);
+    if (n[TIMEOUT] >= 3)
         return rc == REDLOCK_NO_QUORUM;
     return rc == REDLOCK_LOST;
 }
 
-/* Extends or releases in each mixture. Checks the result, and that keys of other owners remain. */
-static void check_mixtures(bool extending, bool with_timeouts)
+/* Extend or release in each combination. Check the result, and that other owners' keys remain. */
+static void check_combinations(bool extending, bool with_timeouts)
 {
     redlock_client *client = client_through(N, with_timeouts ? 1000 : TOLERANT_MS);
     struct lock_request request = lock_request(30000, 0);
@@ -397,17 +394,18 @@ static void check_mixtures(bool extending, bool with_timeouts)
     int turn = 0;
 
     do {
-        if ((states[N - 1] == SILENT) != with_timeouts) /* the states are sorted */
+        if ((states[N - 1] == TIMEOUT) != with_timeouts) /* the states are sorted */
             continue;
 
-        redlock_lock *lock = hold_mixture(client, &request, states, ++turn % N);
+        redlock_lock *lock = hold_combination(client, &request, states, ++turn % N);
         int n[STATES] = {0}, rc = extending ? redlock_extend(lock, 0, test_error())
                                             : redlock_release(lock, test_error());
 
         for (int i = 0; i < N; i++)
             n[states[i]]++;
-        ck_assert_msg(is_right(n, extending, rc), "%d ours, %d missing, %d foreign, %d silent: %s",
-                      n[OURS], n[MISSING], n[FOREIGN], n[SILENT], redlock_strerror(rc));
+        ck_assert_msg(is_expected_result(n, extending, rc),
+                      "%d ours, %d missing, %d other, %d timeout: %s", n[OURS], n[MISSING],
+                      n[OTHER_OWNER], n[TIMEOUT], redlock_strerror(rc));
         if (extending)
             (void)redlock_release(lock, test_error());
         for (int i = 0; i < N; i++)
@@ -415,32 +413,32 @@ static void check_mixtures(bool extending, bool with_timeouts)
         AWAIT(stats_of(client).cleanups == 0 && is_settled(client, N));
         for (int i = 0; i < N; i++) {
             int at = (i + turn) % N;
-            if (states[i] == FOREIGN)
-                assert_foreign(at);
-            ck_assert_int_eq(has_key(at), states[i] == FOREIGN);
+            if (states[i] == OTHER_OWNER)
+                assert_other_owner(at);
+            ck_assert_int_eq(has_key(at), states[i] == OTHER_OWNER);
             (void)servers_command(at, "DEL", "job", NULL);
         }
-    } while (next_mixture(states));
+    } while (next_combination(states));
     free_all(client);
 }
 
-START_TEST(test_every_mixture_of_answers)
+START_TEST(test_every_combination_of_replies)
 {
-    check_mixtures(_i == 0, false);
+    check_combinations(_i == 0, false);
 }
 END_TEST
 
-/* Waits for dozens of real timeouts. sim/test_masks.c covers these mixtures in virtual time. */
-START_TEST(test_every_mixture_with_timeouts)
+/* Waits for dozens of real timeouts. The simulator covers these combinations in virtual time. */
+START_TEST(test_every_combination_with_timeouts)
 {
     REQUIRE_TIER(TEST_TIER_FULL);
-    check_mixtures(_i == 0, true);
+    check_combinations(_i == 0, true);
 }
 END_TEST
 
-/* ---- servers that refuse ------------------------------------------------ */
+/* ---- server errors ------------------------------------------------------- */
 
-/* A connection that stays open and isn't read; `line` is sent, if any. */
+/* Connect to server `i`, send `line` without reading the reply, and return the socket. */
 static int open_connection(int i, const char *line)
 {
     struct sockaddr_in address = {.sin_family = AF_INET,
@@ -453,7 +451,7 @@ static int open_connection(int i, const char *line)
     return fd;
 }
 
-/* Until the server answers anything with this error. */
+/* Wait until server `i` replies to a GET with `error`. */
 static void await_error(int i, const char *error)
 {
     AWAIT(strncmp(servers_command(i, "GET", "job", NULL), error, strlen(error)) == 0);
@@ -462,7 +460,7 @@ static void await_error(int i, const char *error)
 static void refuse_misconf(int i)
 {
     (void)servers_command(i, "CONFIG", "SET", "save", "3600 1000000", NULL);
-    (void)servers_command(i, "BGSAVE", NULL); /* into /proc */
+    (void)servers_command(i, "BGSAVE", NULL); /* fails, because the directory is /proc */
     AWAIT(strstr(servers_command(i, "INFO", "persistence", NULL), "bgsave_status:err") != NULL);
 }
 
@@ -516,7 +514,7 @@ static const struct refusal {
     void (*make)(int i);
     const char *text;
     bool at_connect;     /* only new connections are refused */
-    void (*undo)(int i); /* before the next client comes; NULL: that takes it too */
+    void (*undo)(int i); /* called before the next client connects, unless NULL */
 } refusals[] = {
     {refuse_misconf, "MISCONF", false, NULL},
     {refuse_oom, "OOM command not allowed", false, NULL},
@@ -528,15 +526,15 @@ static const struct refusal {
     {refuse_clients, "max number of clients", true, NULL},
 };
 
-/* The first n nodes say why, and none of them has a vote. */
-static int say_why(const redlock_node_result *nodes, int n, const char *text)
+/* Return whether each of the first `n` nodes failed with a message that contains `text`. */
+static int nodes_failed_with(const redlock_node_result *nodes, int n, const char *text)
 {
-    int saying = 0;
+    int matches = 0;
 
     for (int i = 0; i < n; i++)
-        saying += (nodes[i].vote == REDLOCK_VOTE_ERROR || nodes[i].vote == REDLOCK_VOTE_DOWN) &&
-                  strstr(nodes[i].text, text) != NULL;
-    return saying == n;
+        matches += (nodes[i].vote == REDLOCK_VOTE_ERROR || nodes[i].vote == REDLOCK_VOTE_DOWN) &&
+                   strstr(nodes[i].text, text) != NULL;
+    return matches == n;
 }
 
 /* Return true if the last connection to node i failed with an error that contains `text`. */
@@ -548,8 +546,8 @@ static bool connection_failed_with(const redlock_client *client, int i, const ch
     return strstr(health[i].text, text) != NULL;
 }
 
-/* Up to two such servers: the lock works. Three: no quorum, which isn't "busy". */
-START_TEST(test_refusals_are_errors_of_their_node)
+/* Locking works with up to two failing servers. With three, the result must not be REDLOCK_BUSY. */
+START_TEST(test_server_errors_are_reported_per_node)
 {
     char dir[] = "/tmp/redlock-test-XXXXXX", dump[64];
     const char *arguments[] = {"--enable-debug-command", "local", "--dir", dir, NULL};
@@ -582,10 +580,11 @@ START_TEST(test_refusals_are_errors_of_their_node)
             assert_rc(try_lock(client, &request), strstr(refusal->text, "NOAUTH") != NULL
                                                       ? REDLOCK_ERR_AUTH
                                                       : REDLOCK_NO_QUORUM);
-            ck_assert_msg(say_why(results, 3, refusal->text), "%s", results[0].text);
+            ck_assert_msg(nodes_failed_with(results, 3, refusal->text), "%s", results[0].text);
         } else {
             lock = acquire(client, &request);
-            AWAIT(redlock_node_results(lock, now, N) == N && say_why(now, bad + 1, refusal->text));
+            AWAIT(redlock_node_results(lock, now, N) == N &&
+                  nodes_failed_with(now, bad + 1, refusal->text));
             assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
             assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
         }
@@ -600,8 +599,7 @@ START_TEST(test_refusals_are_errors_of_their_node)
 }
 END_TEST
 
-/* Rights to lock, and none to run scripts: granted, but neither extended nor removed. */
-START_TEST(test_no_right_to_run_scripts)
+START_TEST(test_denied_scripting_fails_extend_and_release)
 {
     redlock_client *client = client_of(servers_uris(), N, 2000);
     struct lock_request request = lock_request(3000, 0);
@@ -613,33 +611,34 @@ START_TEST(test_no_right_to_run_scripts)
     lock = acquire(client, &request);
     AWAIT(is_settled(client, N));
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_NO_QUORUM);
-    ck_assert_msg(say_why(results, 3, "NOPERM"), "%s", results[0].text);
+    ck_assert_msg(nodes_failed_with(results, 3, "NOPERM"), "%s", results[0].text);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_NO_QUORUM);
-    ck_assert_msg(say_why(results, 3, "NOPERM"), "%s", results[0].text);
-    AWAIT(servers_with_key("job") == 0); /* after the ttl, where it can't be removed */
+    ck_assert_msg(nodes_failed_with(results, 3, "NOPERM"), "%s", results[0].text);
+    AWAIT(servers_with_key("job") == 0); /* the remaining keys expire */
     AWAIT(stats_of(client).cleanups == 0);
     redlock_client_free(client);
 }
 END_TEST
 
-/* Somebody made a list of our key: an error of that node, and theirs to keep. */
-START_TEST(test_wrong_type_at_our_key)
+START_TEST(test_key_of_the_wrong_type_is_reported_and_kept)
 {
     redlock_client *client = client_of(servers_uris(), N, 2000);
     struct lock_request request = lock_request(20000, 0);
     redlock_lock *lock = acquire(client, &request);
 
     AWAIT(is_settled(client, N));
-    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* now all five count */
+    /* All five nodes are now counted. */
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     AWAIT(is_settled(client, N));
     for (int i = 0; i < 3; i++) {
         (void)servers_command(i, "DEL", "job", NULL);
         (void)servers_command(i, "RPUSH", "job", "x", NULL);
         assert_rc(redlock_extend(lock, 0, test_error()), i < 2 ? REDLOCK_OK : REDLOCK_NO_QUORUM);
-        AWAIT(redlock_node_results(lock, results, N) == N && say_why(results, i + 1, "WRONGTYPE"));
+        AWAIT(redlock_node_results(lock, results, N) == N &&
+              nodes_failed_with(results, i + 1, "WRONGTYPE"));
     }
-    ck_assert_int_eq(redlock_is_held(lock), 1); /* two still have it, three don't say */
+    ck_assert_int_eq(redlock_is_held(lock), 1); /* two nodes have the key, three are unknown */
     assert_rc(redlock_release(lock, test_error()), REDLOCK_NO_QUORUM);
     AWAIT(!has_key(3) && !has_key(4));
     for (int i = 0; i < 3; i++)
@@ -648,10 +647,10 @@ START_TEST(test_wrong_type_at_our_key)
 }
 END_TEST
 
-/* ---- servers and connections that come and go --------------------------- */
+/* ---- restarts and reconnects --------------------------------------------- */
 
-/* Before acquire, extend and release: scripts flushed everywhere, two of five restarted. */
-START_TEST(test_flush_and_restart_go_unnoticed)
+/* Before each operation, all servers flush their scripts and two of them restart. */
+START_TEST(test_script_flush_and_minority_restart_are_tolerated)
 {
     redlock_client *client = client_of(servers_uris(), N, 2000);
     struct lock_request request = lock_request(20000, 0);
@@ -672,7 +671,7 @@ START_TEST(test_flush_and_restart_go_unnoticed)
             assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
         else
             assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-        for (int i = 0; i < 2 && step < 2; i++) { /* set again, and counted again */
+        for (int i = 0; i < 2 && step < 2; i++) { /* restore the keys, then count them */
             AWAIT(is_settled(client, N));
             assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
         }
@@ -682,10 +681,9 @@ START_TEST(test_flush_and_restart_go_unnoticed)
 }
 END_TEST
 
-/* All connections were closed, by a timeout of the servers or a restart that keeps the keys, and
- * new ones are being set up. As an acquire does, 0: an extend, 1: a release waits for them: an
- * extend for those that count, 1 to 3 here, though three others are there first. */
-START_TEST(test_new_connections_are_waited_for)
+/* All connections are in their handshake when an extend (_i == 0) or release (_i == 1) starts.
+ * The handshakes complete in reverse node order. */
+START_TEST(test_extend_and_release_wait_for_reconnects)
 {
     redlock_client *client = client_through(N, 5000);
     struct lock_request request = lock_request(20000, 0);
@@ -704,7 +702,7 @@ START_TEST(test_new_connections_are_waited_for)
         proxy_refuse(proxies[i], 0);
     }
     for (int i = 0; i < N; i++)
-        proxy_await_held(proxies[i], PROXY_REPLIES, 5); /* "+OK\r\n" to the greeting */
+        proxy_await_held(proxies[i], PROXY_REPLIES, 5); /* "+OK\r\n" in the handshake */
     start_call(&call);
     for (int i = N - 1; i >= 0; i--) {
         (void)poll(NULL, 0, 20);
@@ -736,10 +734,11 @@ START_TEST(test_dead_peers_raise_no_signal)
 }
 END_TEST
 
-/* ---- a holder that stands still ----------------------------------------- */
+/* ---- a paused holder ----------------------------------------------------- */
 
-/* The holder's process; gives the number of what went wrong. It is stopped while it reads. */
-static int hold_and_stand_still(int from_test, int to_test)
+/* Acquire a lock, block in read() while the test pauses this process, and check that the lock
+ * has expired. Returns 0, or the number of the first failed check. */
+static int run_paused_holder(int from_test, int to_test)
 {
     redlock_client *client = client_of(servers_uris(), N, 2000);
     struct lock_request request = lock_request(2000, 0);
@@ -765,7 +764,7 @@ static int hold_and_stand_still(int from_test, int to_test)
 
 /* A holder is stopped until another client has acquired the lock. When it resumes, it reports the
  * lock as expired and leaves the keys of the next owner alone. */
-START_TEST(test_stopped_holder)
+START_TEST(test_paused_holder_sees_expiry)
 {
     redlock_client *client;
     struct lock_request request = lock_request(20000, 10000);
@@ -776,21 +775,21 @@ START_TEST(test_stopped_holder)
     ck_assert(pipe(to_holder) == 0 && pipe(to_test) == 0);
     holder = fork();
     if (holder == 0)
-        _exit(hold_and_stand_still(to_holder[0], to_test[1]));
+        _exit(run_paused_holder(to_holder[0], to_test[1]));
     ck_assert_int_eq(read(to_test[0], &byte, 1), 1);
     ck_assert_int_eq(kill(holder, SIGSTOP), 0);
     ck_assert_int_eq(waitpid(holder, &status, WUNTRACED), holder);
-    ck_assert_int_eq(write(to_holder[1], &byte, 1), 1); /* it goes on as soon as it runs */
+    ck_assert_int_eq(write(to_holder[1], &byte, 1), 1); /* lets the holder continue on SIGCONT */
     client = client_of(servers_uris(), N, 2000);
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     for (int i = 0; i < N; i++)
-        take_foreign(i, "60000");
+        set_other_owner(i, "60000");
     ck_assert_int_eq(kill(holder, SIGCONT), 0);
     ck_assert_int_eq(waitpid(holder, &status, 0), holder);
     ck_assert_int_eq(WIFEXITED(status) ? WEXITSTATUS(status) : -1, 0);
     for (int i = 0; i < N; i++)
-        assert_foreign(i);
+        assert_other_owner(i);
     redlock_client_free(client);
 }
 END_TEST
@@ -803,30 +802,30 @@ static Suite *failures_suite(void)
 
     tcase_add_checked_fixture(partial, start_five, servers_stop);
     tcase_set_timeout(partial, 120);
-    tcase_add_test(partial, test_two_at_start_are_no_quorum);
-    tcase_add_loop_test(partial, test_lost_answer_leaves_no_key, 0, 2);
-    tcase_add_test(partial, test_ghost_grants_are_removed);
-    tcase_add_test(partial, test_late_answer_is_not_the_next_ones);
-    tcase_add_test(partial, test_second_removal_gets_what_was_overtaken);
-    tcase_add_test(partial, test_thawed_server_executes_what_was_queued);
-    tcase_add_loop_test(partial, test_end_after_a_partial_grant, 0, 2);
+    tcase_add_test(partial, test_quorum_is_based_on_configured_nodes);
+    tcase_add_loop_test(partial, test_lost_reply_leaves_no_key, 0, 2);
+    tcase_add_test(partial, test_late_grants_of_a_failed_attempt_are_released);
+    tcase_add_test(partial, test_late_reply_is_not_matched_to_the_next_request);
+    tcase_add_test(partial, test_second_release_deletes_an_overtaken_set);
+    tcase_add_test(partial, test_sets_queued_at_a_paused_server_are_released);
+    tcase_add_loop_test(partial, test_aborted_acquire_releases_partial_grants, 0, 2);
     tcase_add_test(partial, test_release_of_an_expired_lease);
-    tcase_add_test(partial, test_quorum_after_the_ttl);
-    tcase_add_loop_test(partial, test_every_mixture_of_answers, 0, 2);
-    tcase_add_loop_test(partial, test_every_mixture_with_timeouts, 0, 2);
+    tcase_add_test(partial, test_quorum_after_the_ttl_is_expired);
+    tcase_add_loop_test(partial, test_every_combination_of_replies, 0, 2);
+    tcase_add_loop_test(partial, test_every_combination_with_timeouts, 0, 2);
     suite_add_tcase(suite, partial);
     tcase_set_timeout(refusing, 60);
-    tcase_add_loop_test(refusing, test_refusals_are_errors_of_their_node, 0,
+    tcase_add_loop_test(refusing, test_server_errors_are_reported_per_node, 0,
                         (int)(sizeof refusals / sizeof refusals[0]));
     suite_add_tcase(suite, refusing);
     tcase_add_checked_fixture(going, start_five, servers_stop);
     tcase_set_timeout(going, 60);
-    tcase_add_test(going, test_no_right_to_run_scripts);
-    tcase_add_test(going, test_wrong_type_at_our_key);
-    tcase_add_test(going, test_flush_and_restart_go_unnoticed);
-    tcase_add_loop_test(going, test_new_connections_are_waited_for, 0, 2);
+    tcase_add_test(going, test_denied_scripting_fails_extend_and_release);
+    tcase_add_test(going, test_key_of_the_wrong_type_is_reported_and_kept);
+    tcase_add_test(going, test_script_flush_and_minority_restart_are_tolerated);
+    tcase_add_loop_test(going, test_extend_and_release_wait_for_reconnects, 0, 2);
     tcase_add_test(going, test_dead_peers_raise_no_signal);
-    tcase_add_test(going, test_stopped_holder);
+    tcase_add_test(going, test_paused_holder_sees_expiry);
     suite_add_tcase(suite, going);
     return suite;
 }

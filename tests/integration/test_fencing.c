@@ -1,6 +1,6 @@
 /*
- * Fencing tokens on real servers that remember: what they cost, and that they rise whatever becomes
- * of counters, keys and replies. Those that forget are in test_fencing_members.c.
+ * Fencing tokens on real servers: their cost, and their order despite damaged counters, missing
+ * keys and lost replies. test_fencing_recovery.c covers nodes that lose their data.
  */
 #include <check.h>
 #include <poll.h>
@@ -24,7 +24,7 @@ enum {
 static redlock_client *client, *other;
 static struct proxy *proxies[THREE];
 
-static void begin(int n)
+static void start_nodes_and_clients(int n)
 {
     servers_start(n);
     fenced_mark((size_t)n);
@@ -35,15 +35,15 @@ static void begin(int n)
 
 static void set_up_five(void)
 {
-    begin(N);
+    start_nodes_and_clients(N);
 }
 
 static void set_up_one(void)
 {
-    begin(1);
+    start_nodes_and_clients(1);
 }
 
-/* `client` comes by the proxies, `other` doesn't. */
+/* Start three servers. `client` connects through proxies and `other` connects directly. */
 static void set_up_proxies(void)
 {
     const char *uris[THREE];
@@ -97,9 +97,9 @@ static void align_counters(redlock_client *by, int n)
     ck_abort_msg("the counters never agree");
 }
 
-/* ---- what it costs ------------------------------------------------------ */
+/* ---- round trips --------------------------------------------------------- */
 
-START_TEST(in_step_it_is_one_round_trip)
+START_TEST(test_equal_counters_need_one_round_trip)
 {
     align_counters(client, N);
     servers_reset_counts();
@@ -112,12 +112,13 @@ START_TEST(in_step_it_is_one_round_trip)
     assert_requests(N, 2 * 20); /* GRANT and release */
     for (int i = 0; i < N; i++) {
         ck_assert_int_eq(servers_count(i, "set"), 20);
-        ck_assert_int_eq(servers_count(i, "zadd"), 20 * 2); /* counter and floor */
+        ck_assert_int_eq(servers_count(i, "zadd"), 20 * 2); /* counter and high-water mark */
     }
 }
 END_TEST
 
-/* A slow release would make the other's grant busy there, and its counter stay behind. */
+/* Alternate the lock between both clients. Waits for every release, because a node that still
+ * had the key would reject the next acquire and its counter would fall behind. */
 static void take_turns(int rounds)
 {
     for (int k = 0; k < rounds; k++) {
@@ -128,7 +129,7 @@ static void take_turns(int rounds)
     }
 }
 
-START_TEST(clients_that_take_turns_stay_in_step)
+START_TEST(test_alternating_clients_keep_counters_equal)
 {
     take_turns(3);
     for (int k = 0; k < 100 && !fenced_in_step(other, N); k++)
@@ -139,8 +140,8 @@ START_TEST(clients_that_take_turns_stay_in_step)
 }
 END_TEST
 
-/* Raised by hand, or expired. */
-START_TEST(skewed_counters_are_settled_once)
+/* Counters are raised or deleted at random. */
+START_TEST(test_skewed_counters_need_at_most_one_commit)
 {
     unsigned seed = (unsigned)_i;
 
@@ -149,12 +150,12 @@ START_TEST(skewed_counters_are_settled_once)
     for (int k = 0; k < 40; k++) {
         for (int i = 0; i < N; i++) {
             int64_t now = fenced_number(i, FENCED_COUNTER);
-            int what = rand_r(&seed) % 4;
+            int action = rand_r(&seed) % 4;
 
-            if (what < 2)
+            if (action < 2)
                 set_counter(i, (now < 0 ? fenced_number(i, REDLOCK__FLOOR_KEY) : now) +
-                                   rand_r(&seed) % (what == 0 ? 3 : 1000));
-            else if (what == 2)
+                                   rand_r(&seed) % (action == 0 ? 3 : 1000));
+            else if (action == 2)
                 (void)servers_command(i, "DEL", FENCED_COUNTER, NULL);
         }
         servers_reset_counts();
@@ -163,7 +164,7 @@ START_TEST(skewed_counters_are_settled_once)
         for (int i = 0; i < N; i++)
             ck_assert_int_le(servers_count(i, "eval"), 3);
     }
-    /* One whose number comes late, above the token, stays ahead until it is heard in time. */
+    /* A node that replies late with a higher counter stays ahead until it replies in time. */
     for (int k = 0; k < 100 && !fenced_in_step(client, N); k++) {
         (void)fenced_cycle(client);
         AWAIT(is_settled(client, N));
@@ -176,11 +177,11 @@ START_TEST(skewed_counters_are_settled_once)
 }
 END_TEST
 
-/* ---- what went wrong with weaker ways ----------------------------------- */
+/* ---- counterexamples to weaker protocols --------------------------------- */
 
-/* The lost reply is the largest, or as large; each way the others can differ from it by up to two.
- * Then the keys vanish. */
-START_TEST(a_grant_whose_reply_is_lost_gives_no_token_twice)
+/* The reply with the highest counter is lost, and then the keys vanish. The other counters are
+ * lower by every combination of 0 to 2. */
+START_TEST(test_lost_grant_reply_does_not_repeat_a_token)
 {
     int lost = _i % THREE;
 
@@ -207,8 +208,9 @@ START_TEST(a_grant_whose_reply_is_lost_gives_no_token_twice)
 }
 END_TEST
 
-/* A has it on 0 and 1; on 0 it vanishes, and B comes by 0 and 2 and goes. */
-START_TEST(an_extend_after_another_holder_is_lost)
+/* A holds nodes 0 and 1. Its key on node 0 vanishes. B acquires nodes 0 and 2, and releases
+ * them. */
+START_TEST(test_extend_after_another_holder_is_lost)
 {
     redlock_lock *lock;
 
@@ -232,7 +234,7 @@ static void store_fencing_token(void *context, const redlock_lock *lock, int res
     *(_Atomic int64_t *)context = result == 0 ? redlock_fencing_token(lock) : result;
 }
 
-START_TEST(the_token_stays_the_same_through_extends)
+START_TEST(test_extend_keeps_the_token)
 {
     _Atomic int64_t released_token = 0;
     redlock_lock *lock = fenced_take(client);
@@ -249,9 +251,9 @@ START_TEST(the_token_stays_the_same_through_extends)
 }
 END_TEST
 
-/* ---- with others -------------------------------------------------------- */
+/* ---- several clients ----------------------------------------------------- */
 
-START_TEST(fenced_and_plain_locks_exclude_each_other)
+START_TEST(test_fenced_and_plain_locks_exclude_each_other)
 {
     struct lock_request plain = lock_request(FENCED_TTL_MS, 0), fenced = fenced_options(0);
     redlock_lock *lock = fenced_take(client);
@@ -269,49 +271,50 @@ START_TEST(fenced_and_plain_locks_exclude_each_other)
 }
 END_TEST
 
-/* What the lock guards: compares and writes in one step. */
+/* A protected resource that checks the fencing token and writes atomically. */
 struct resource {
     pthread_mutex_t mutex;
     int64_t fence, value;
 };
 
+/* Write `value` unless the resource has seen a token above `fence`. Returns 1 if it was written. */
 static int write_value(struct resource *resource, int64_t fence, int64_t value)
 {
-    int passes;
+    int accepted;
 
     (void)pthread_mutex_lock(&resource->mutex);
-    passes = resource->fence <= fence;
-    if (passes) {
+    accepted = resource->fence <= fence;
+    if (accepted) {
         resource->fence = fence;
         resource->value = value;
     }
     (void)pthread_mutex_unlock(&resource->mutex);
-    return passes;
+    return accepted;
 }
 
-START_TEST(a_resource_that_compares_refuses_a_holder_that_slept)
+START_TEST(test_resource_rejects_a_stale_holder)
 {
     struct resource resource = {.mutex = PTHREAD_MUTEX_INITIALIZER};
     struct lock_request request = fenced_options(5000);
-    redlock_lock *slept, *next;
+    redlock_lock *stale, *next;
     int64_t old;
 
-    slept = acquire(client, &request);
-    old = redlock_fencing_token(slept);
+    stale = acquire(client, &request);
+    old = redlock_fencing_token(stale);
     ck_assert_int_eq(write_value(&resource, old, 1), 1);
-    next = fenced_take(other); /* when the ttl is over */
+    next = fenced_take(other); /* waits for the first lock to expire */
     ck_assert_int_gt(redlock_fencing_token(next), old);
-    ck_assert_int_eq(redlock_fencing_token(slept), old);
+    ck_assert_int_eq(redlock_fencing_token(stale), old);
     ck_assert_int_eq(write_value(&resource, redlock_fencing_token(next), 2), 1);
     ck_assert_int_eq(write_value(&resource, old, 3), 0);
     ck_assert_int_eq(write_value(&resource, redlock_fencing_token(next), 4), 1);
     ck_assert_int_eq(resource.value, 4);
     ck_assert_int_eq(redlock_release(next, test_error()), 0);
-    ck_assert_int_ne(redlock_release(slept, test_error()), 0);
+    ck_assert_int_ne(redlock_release(stale, test_error()), 0);
 }
 END_TEST
 
-START_TEST(a_single_primary_counts_by_itself)
+START_TEST(test_single_node_issues_consecutive_tokens)
 {
     struct lock_request plain = lock_request(FENCED_TTL_MS, 0);
     redlock_lock *lock;
@@ -330,7 +333,7 @@ END_TEST
 
 /* ---- damaged state ------------------------------------------------------ */
 
-START_TEST(a_flush_between_two_grants_is_seen_by_the_second)
+START_TEST(test_flushed_node_does_not_grant)
 {
     redlock_lock *lock;
 
@@ -340,7 +343,7 @@ START_TEST(a_flush_between_two_grants_is_seen_by_the_second)
     AWAIT(is_settled(client, N));
     (void)redlock_node_results(lock, results, N);
     ck_assert_int_ne(results[0].vote, REDLOCK_VOTE_OURS);
-    ck_assert_int_eq(fenced_number(0, FENCED_COUNTER), -1); /* made nothing */
+    ck_assert_int_eq(fenced_number(0, FENCED_COUNTER), -1); /* the script wrote nothing */
     ck_assert_int_eq(fenced_number(0, REDLOCK__FLOOR_KEY), -1);
     ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     AWAIT(servers_with_key("job") == 0);
@@ -348,7 +351,7 @@ START_TEST(a_flush_between_two_grants_is_seen_by_the_second)
 }
 END_TEST
 
-START_TEST(a_floor_that_is_gone_alone_refuses_as_well)
+START_TEST(test_missing_high_water_mark_prevents_a_grant)
 {
     redlock_lock *lock;
 
@@ -365,7 +368,7 @@ START_TEST(a_floor_that_is_gone_alone_refuses_as_well)
 }
 END_TEST
 
-START_TEST(counters_that_expired_are_settled_above_the_floor)
+START_TEST(test_expired_counters_resume_above_the_high_water_mark)
 {
     for (int gone = 1; gone <= N; gone++) {
         int64_t before;
@@ -380,7 +383,7 @@ START_TEST(counters_that_expired_are_settled_above_the_floor)
 }
 END_TEST
 
-START_TEST(a_plain_holder_blocks_fenced_locks)
+START_TEST(test_plain_holder_blocks_fenced_locks)
 {
     struct lock_request plain = lock_request(FENCED_TTL_MS, 0), fenced = fenced_options(0);
     redlock_lock *lock;
@@ -396,7 +399,7 @@ START_TEST(a_plain_holder_blocks_fenced_locks)
 }
 END_TEST
 
-START_TEST(a_counter_of_another_type_is_said)
+START_TEST(test_counter_of_the_wrong_type_is_reported)
 {
     struct lock_request fenced = fenced_options(0);
     redlock_lock *lock;
@@ -415,8 +418,7 @@ START_TEST(a_counter_of_another_type_is_said)
 }
 END_TEST
 
-/* On its own it can't be one: all of the only primary. */
-START_TEST(a_single_primary_with_such_a_counter_grants_nothing)
+START_TEST(test_single_node_with_a_bad_counter_grants_nothing)
 {
     struct lock_request fenced = fenced_options(0);
 
@@ -431,26 +433,26 @@ START_TEST(a_single_primary_with_such_a_counter_grants_nothing)
 }
 END_TEST
 
-/* ---- what the script does ----------------------------------------------- */
+/* ---- the grant script ---------------------------------------------------- */
 
-/* As the library sends it. */
-static const char *grant(const char *number)
+/* Run the grant script on server 0, proposing the token `number`. Returns the reply. */
+static const char *run_grant_script(const char *number)
 {
     return servers_command(0, "EVAL", redlock__grant_script, "3", "job", FENCED_COUNTER,
                            REDLOCK__FLOOR_KEY, "me", "5000", number, "base", NULL);
 }
 
-/* NULL: no such key. */
-static void put(const char *counter, const char *floor, const char *base)
+/* Flush server 0, then set its counter and its high-water mark. NULL omits a key. */
+static void set_fencing_state(const char *counter, const char *high_water, const char *base)
 {
     (void)servers_command(0, "FLUSHALL", NULL);
     if (counter != NULL)
         (void)servers_command(0, "ZADD", FENCED_COUNTER, counter, REDLOCK__COUNTER_MEMBER, NULL);
-    if (floor != NULL)
-        (void)servers_command(0, "ZADD", REDLOCK__FLOOR_KEY, floor, base, NULL);
+    if (high_water != NULL)
+        (void)servers_command(0, "ZADD", REDLOCK__FLOOR_KEY, high_water, base, NULL);
 }
 
-/* NULL: none. */
+/* Assert the score stored in `key` on server 0. NULL expects no score. */
 static void assert_number(const char *key, const char *expected)
 {
     ck_assert_int_eq(fenced_number(0, key), expected == NULL ? -1 : atoll(expected));
@@ -466,22 +468,22 @@ static void assert_text(const char *key, const char *expected)
         ck_assert_str_eq(text, expected);
 }
 
-START_TEST(a_grant_is_above_all_that_is_known)
+START_TEST(test_grant_exceeds_the_stored_counter)
 {
     static const struct {
-        const char *counter, *floor, *number, *granted, *floor_after;
+        const char *counter, *high_water, *number, *granted, *high_water_after;
     } cases[] = {
         {"7", "7", "8", "8", "8"},
         {"7", "7", "1", "8", "8"},
         {"7", "7", "20", "20", "20"},
-        {"7", "30", "8", "8", "30"}, /* another name leads */
+        {"7", "30", "8", "8", "30"}, /* another key raised the high-water mark */
         {"7", "30", "31", "31", "31"},
         {"7", "8", "8", "8", "8"},
-        {"9", "10", "8", "10", "10"}, /* digits are compared as numbers */
+        {"9", "10", "8", "10", "10"}, /* values are compared as numbers */
         {"10", "10", "9", "11", "11"},
         {"99", "99", "100", "100", "100"},
         {NULL, "0", "1", "1", "1"},
-        {NULL, "41", "1", "42", "42"}, /* it had one, perhaps: from the floor */
+        {NULL, "41", "1", "42", "42"}, /* the counter may have expired */
         {"99999999", "99999999", "1", "100000000", "100000000"},
         {"999999999999999", "1", "7", "1000000000000000", "1000000000000000"},
         {NULL, "1798765432109876", "1", "1798765432109877", "1798765432109877"},
@@ -492,10 +494,10 @@ START_TEST(a_grant_is_above_all_that_is_known)
     };
 
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        put(cases[i].counter, cases[i].floor, "base");
-        ck_assert_str_eq(grant(cases[i].number), cases[i].granted);
+        set_fencing_state(cases[i].counter, cases[i].high_water, "base");
+        ck_assert_str_eq(run_grant_script(cases[i].number), cases[i].granted);
         assert_number(FENCED_COUNTER, cases[i].granted);
-        assert_number(REDLOCK__FLOOR_KEY, cases[i].floor_after);
+        assert_number(REDLOCK__FLOOR_KEY, cases[i].high_water_after);
         assert_text("job", "me");
         ck_assert_int_gt(atol(servers_command(0, "PTTL", "job", NULL)), 0);
         ck_assert_int_gt(atol(servers_command(0, "PTTL", FENCED_COUNTER, NULL)), 5000);
@@ -513,15 +515,15 @@ static void assert_only_the_counter_expires(void)
     ck_assert_str_eq(servers_command(0, "PTTL", REDLOCK__FLOOR_KEY, NULL), "-1");
 }
 
-START_TEST(a_counter_expires_within_a_minute)
+START_TEST(test_counter_expires_within_a_minute)
 {
     static const char token[] = "1798765432109879";
 
-    put(NULL, "1798765432109876", "base");
-    ck_assert_str_eq(grant("1"), "1798765432109877");
+    set_fencing_state(NULL, "1798765432109876", "base");
+    ck_assert_str_eq(run_grant_script("1"), "1798765432109877");
     assert_only_the_counter_expires();
 
-    /* SETTLE can also create the counter. */
+    /* The fencing commit can also create the counter. */
     (void)servers_command(0, "SET", "job", "me", NULL);
     (void)servers_command(0, "DEL", FENCED_COUNTER, NULL);
     ck_assert_str_eq(servers_command(0, "EVAL", redlock__settle_script, "3", "job", FENCED_COUNTER,
@@ -533,56 +535,56 @@ START_TEST(a_counter_expires_within_a_minute)
 }
 END_TEST
 
-/* Nothing is written then: least of all a lock without its number. */
-START_TEST(a_grant_that_is_none_writes_nothing)
+/* In particular, the script must never create a lock without a token. */
+START_TEST(test_failed_grant_writes_nothing)
 {
     static const struct {
-        const char *counter, *floor, *base;
+        const char *counter, *high_water, *base;
     } cases[] = {{"7", "7", "another"}, {"7", NULL, NULL}};
 
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        put(cases[i].counter, cases[i].floor, cases[i].base);
-        ck_assert_str_eq(grant("9"), "-2");
+        set_fencing_state(cases[i].counter, cases[i].high_water, cases[i].base);
+        ck_assert_str_eq(run_grant_script("9"), "-2");
         assert_text("job", NULL);
         assert_number(FENCED_COUNTER, cases[i].counter);
-        assert_number(REDLOCK__FLOOR_KEY, cases[i].floor);
+        assert_number(REDLOCK__FLOOR_KEY, cases[i].high_water);
     }
-    put(NULL, "7", "base");
+    set_fencing_state(NULL, "7", "base");
     (void)servers_command(0, "SET", FENCED_COUNTER, "7", NULL);
-    ck_assert_ptr_nonnull(strstr(grant("9"), "WRONGTYPE"));
+    ck_assert_ptr_nonnull(strstr(run_grant_script("9"), "WRONGTYPE"));
     assert_text("job", NULL);
     assert_number(REDLOCK__FLOOR_KEY, "7");
-    put("7", NULL, NULL);
+    set_fencing_state("7", NULL, NULL);
     (void)servers_command(0, "SET", REDLOCK__FLOOR_KEY, "7", NULL);
-    ck_assert_ptr_nonnull(strstr(grant("9"), "WRONGTYPE"));
+    ck_assert_ptr_nonnull(strstr(run_grant_script("9"), "WRONGTYPE"));
     assert_text("job", NULL);
     assert_number(FENCED_COUNTER, "7");
 }
 END_TEST
 
-START_TEST(a_name_that_is_taken_keeps_its_key_and_numbers)
+START_TEST(test_grant_on_a_held_key_changes_nothing)
 {
-    put("7", "7", "base");
+    set_fencing_state("7", "7", "base");
     (void)servers_command(0, "SET", "job", "other", NULL);
-    ck_assert_str_eq(grant("9"), "-1");
+    ck_assert_str_eq(run_grant_script("9"), "-1");
     assert_text("job", "other");
     (void)servers_command(0, "DEL", "job", NULL);
-    (void)servers_command(0, "LPUSH", "job", "an element", NULL); /* as SET NX sees it */
-    ck_assert_str_eq(grant("9"), "-1");
+    /* SET NX treats any type as held. */
+    (void)servers_command(0, "LPUSH", "job", "an element", NULL);
+    ck_assert_str_eq(run_grant_script("9"), "-1");
     ck_assert_str_eq(servers_command(0, "LLEN", "job", NULL), "1");
     assert_number(FENCED_COUNTER, "7");
     assert_number(REDLOCK__FLOOR_KEY, "7");
 }
 END_TEST
 
-/* A user who may read the counters but not write them. */
-START_TEST(without_a_right_to_count_there_is_no_lock)
+START_TEST(test_read_only_counter_prevents_a_grant)
 {
-    put("7", "7", "base");
+    set_fencing_state("7", "7", "base");
     ck_assert_str_eq(servers_command(0, "ACL", "SETUSER", "default", "resetkeys", "~job",
                                      "%R~libredlock:*", NULL),
                      "OK");
-    ck_assert_ptr_nonnull(strstr(grant("9"), "NOPERM"));
+    ck_assert_ptr_nonnull(strstr(run_grant_script("9"), "NOPERM"));
     ck_assert_str_eq(servers_command(0, "ACL", "SETUSER", "default", "~*", NULL), "OK");
     assert_text("job", NULL);
     assert_number(FENCED_COUNTER, "7");
@@ -595,32 +597,32 @@ int main(void)
     TCase *five = tcase_create("five"), *three = tcase_create("three"), *one = tcase_create("one");
 
     tcase_add_checked_fixture(five, set_up_five, tear_down);
-    tcase_add_test(five, in_step_it_is_one_round_trip);
-    tcase_add_test(five, clients_that_take_turns_stay_in_step);
-    tcase_add_loop_test(five, skewed_counters_are_settled_once, 1, 4);
-    tcase_add_test(five, the_token_stays_the_same_through_extends);
-    tcase_add_test(five, fenced_and_plain_locks_exclude_each_other);
-    tcase_add_test(five, a_resource_that_compares_refuses_a_holder_that_slept);
-    tcase_add_test(five, a_flush_between_two_grants_is_seen_by_the_second);
-    tcase_add_test(five, a_floor_that_is_gone_alone_refuses_as_well);
-    tcase_add_test(five, counters_that_expired_are_settled_above_the_floor);
-    tcase_add_test(five, a_plain_holder_blocks_fenced_locks);
-    tcase_add_test(five, a_counter_of_another_type_is_said);
+    tcase_add_test(five, test_equal_counters_need_one_round_trip);
+    tcase_add_test(five, test_alternating_clients_keep_counters_equal);
+    tcase_add_loop_test(five, test_skewed_counters_need_at_most_one_commit, 1, 4);
+    tcase_add_test(five, test_extend_keeps_the_token);
+    tcase_add_test(five, test_fenced_and_plain_locks_exclude_each_other);
+    tcase_add_test(five, test_resource_rejects_a_stale_holder);
+    tcase_add_test(five, test_flushed_node_does_not_grant);
+    tcase_add_test(five, test_missing_high_water_mark_prevents_a_grant);
+    tcase_add_test(five, test_expired_counters_resume_above_the_high_water_mark);
+    tcase_add_test(five, test_plain_holder_blocks_fenced_locks);
+    tcase_add_test(five, test_counter_of_the_wrong_type_is_reported);
     tcase_set_timeout(five, 60);
     suite_add_tcase(suite, five);
     tcase_add_checked_fixture(three, set_up_proxies, tear_down);
-    tcase_add_loop_test(three, a_grant_whose_reply_is_lost_gives_no_token_twice, 0, THREE);
-    tcase_add_test(three, an_extend_after_another_holder_is_lost);
+    tcase_add_loop_test(three, test_lost_grant_reply_does_not_repeat_a_token, 0, THREE);
+    tcase_add_test(three, test_extend_after_another_holder_is_lost);
     tcase_set_timeout(three, 60);
     suite_add_tcase(suite, three);
     tcase_add_checked_fixture(one, set_up_one, tear_down);
-    tcase_add_test(one, a_single_primary_counts_by_itself);
-    tcase_add_test(one, a_single_primary_with_such_a_counter_grants_nothing);
-    tcase_add_test(one, a_grant_is_above_all_that_is_known);
-    tcase_add_test(one, a_grant_that_is_none_writes_nothing);
-    tcase_add_test(one, a_name_that_is_taken_keeps_its_key_and_numbers);
-    tcase_add_test(one, without_a_right_to_count_there_is_no_lock);
-    tcase_add_test(one, a_counter_expires_within_a_minute);
+    tcase_add_test(one, test_single_node_issues_consecutive_tokens);
+    tcase_add_test(one, test_single_node_with_a_bad_counter_grants_nothing);
+    tcase_add_test(one, test_grant_exceeds_the_stored_counter);
+    tcase_add_test(one, test_failed_grant_writes_nothing);
+    tcase_add_test(one, test_grant_on_a_held_key_changes_nothing);
+    tcase_add_test(one, test_read_only_counter_prevents_a_grant);
+    tcase_add_test(one, test_counter_expires_within_a_minute);
     tcase_set_timeout(one, 60);
     suite_add_tcase(suite, one);
     return test_run_suite(suite);

@@ -1,9 +1,8 @@
 /*
- * Bounds: how long calls take when servers or name servers don't answer, how much of anything
- * there may be, and what is refused before a byte is sent. Endpoints of every kind, too.
+ * Timeouts, size limits, argument validation and the supported kinds of endpoint.
  *
- * This program has a getaddrinfo() of its own: names ending in ".hang" never resolve, as with a
- * dead name server; "moving.test" is 127.0.0.1, or an address where nobody listens.
+ * This program replaces getaddrinfo(). Lookups of names that end in ".hang" block forever.
+ * "moving.test" resolves to 127.0.0.1 or to an address that refuses connections.
  */
 #include <arpa/inet.h>
 #include <check.h>
@@ -57,7 +56,7 @@ static redlock_client *tolerant_client(const char *const *uris, size_t n)
     return new_client(&options);
 }
 
-static int try_name(redlock_client *client, const void *key, size_t len)
+static int try_key(redlock_client *client, const void *key, size_t len)
 {
     struct lock_request request = lock_request(10000, 0);
     redlock_lock *lock = NULL;
@@ -100,7 +99,7 @@ static void start_five(void)
     servers_start(N);
 }
 
-/* ---- bounds in time ----------------------------------------------------- */
+/* ---- timeouts ------------------------------------------------------------ */
 
 /* Returns a client whose calls hang if they wait for an unresponsive node. */
 static redlock_client *client_without_timeouts(const char *const *uris)
@@ -119,7 +118,7 @@ static void run_cycles(redlock_client *client)
 }
 
 /* One node accepts connections but never replies, and the name of another never resolves. */
-START_TEST(test_two_that_never_answer_cost_little)
+START_TEST(test_two_unreachable_nodes_do_not_block)
 {
     const char *uris[N] = {servers_uri(0), servers_black_hole(), servers_uri(2), "redis://x.hang",
                            servers_uri(4)};
@@ -131,7 +130,7 @@ START_TEST(test_two_that_never_answer_cost_little)
 END_TEST
 
 /* Two nodes stop replying after the client has connected to them. */
-START_TEST(test_two_that_fall_silent_cost_little)
+START_TEST(test_two_paused_nodes_do_not_block)
 {
     redlock_client *client = client_without_timeouts(servers_uris());
 
@@ -146,7 +145,7 @@ START_TEST(test_two_that_fall_silent_cost_little)
 }
 END_TEST
 
-/* What a TLS port says to somebody who doesn't speak it: a fatal alert, and the end. */
+/* Imitate a TLS port that receives plaintext: send each client a fatal alert and close. */
 static void *serve_tls_alerts(void *argument)
 {
     static const char alert[] = {0x15, 0x03, 0x03, 0x00, 0x02, 0x02, 0x46};
@@ -176,9 +175,8 @@ static int listen_anywhere(char *uri, size_t size)
     return fd;
 }
 
-/* Two black holes, a name that never resolves, a TLS port, one up: all over in time, with a reason
- * for each of the four. */
-START_TEST(test_a_short_wait_is_kept)
+/* Only one node works. Two never reply, one never resolves, and one expects TLS. */
+START_TEST(test_wait_times_out_with_a_reason_per_node)
 {
     struct proxy *hole = proxy_new(servers_port(1));
     char tls_uri[64];
@@ -212,7 +210,7 @@ START_TEST(test_a_short_wait_is_kept)
 }
 END_TEST
 
-/* A ttl of ten hours doesn't make the node timeout half an hour. */
+/* The default node timeout grows with the TTL, but is capped. */
 START_TEST(test_long_ttl_has_a_short_node_timeout)
 {
     redlock_options options = options_for(servers_uris(), N);
@@ -229,7 +227,7 @@ START_TEST(test_long_ttl_has_a_short_node_timeout)
 }
 END_TEST
 
-/* Attempts fail for longer than the ttl; validity counts from the start of the one that won. */
+/* The earlier attempts fail for longer than the TTL. */
 START_TEST(test_validity_counts_from_the_winning_attempt)
 {
     redlock_client *client = tolerant_client(servers_uris(), N);
@@ -268,9 +266,8 @@ START_TEST(test_waiting_is_cheap)
 }
 END_TEST
 
-/* The wait ends in the middle of an attempt, long before any node timeout. Nobody was found silent,
- * and the only verdict there has been is "busy". */
-START_TEST(test_wait_that_ends_in_an_attempt)
+/* No node has timed out when the wait ends, so the cause is REDLOCK_BUSY from the first attempt. */
+START_TEST(test_wait_ending_mid_attempt_reports_the_previous_cause)
 {
     struct proxy *proxies[3];
     const char *uris[N] = {servers_uri(0), servers_uri(1)};
@@ -285,12 +282,12 @@ START_TEST(test_wait_that_ends_in_an_attempt)
         uris[2 + i] = proxy_uri(proxies[i]);
     }
     client = new_client(&slow);
-    AWAIT(is_settled(client, N)); /* or the first attempt may go without a slow connection */
-    for (int i = 0; i < 3; i++)   /* from the removal of the first attempt on */
+    AWAIT(is_settled(client, N)); /* the first attempt must reach every node */
+    for (int i = 0; i < 3; i++)   /* hold replies from the first release onwards */
         proxy_set_at(proxies[i], "EVAL", 1, PROXY_REPLIES, PROXY_HOLD);
     assert_rc(try_lock(client, &request), REDLOCK_TIMED_OUT);
     assert_rc(test_error()->cause, REDLOCK_BUSY);
-    /* One of the primaries is also told, by a SET before a BLPOP, that somebody waits. */
+    /* A waiter also registers on one node, with a SET before each BLPOP. */
     ck_assert_int_eq(proxy_count(proxies[0], "SET") - proxy_count(proxies[0], "BLPOP"), 2);
     for (int i = 0; i < 3; i++)
         proxy_cut(proxies[i]);
@@ -300,7 +297,7 @@ START_TEST(test_wait_that_ends_in_an_attempt)
 }
 END_TEST
 
-START_TEST(test_hold_has_a_cap)
+START_TEST(test_max_hold_ends_renewal)
 {
     redlock_options slow = options_for(servers_uris(), N);
     struct lock_request request = lock_request(3000, 0);
@@ -323,7 +320,7 @@ START_TEST(test_hold_has_a_cap)
 }
 END_TEST
 
-/* ---- bounds in number --------------------------------------------------- */
+/* ---- sizes and counts ---------------------------------------------------- */
 
 START_TEST(test_bad_arguments_are_refused_before_anything_is_sent)
 {
@@ -335,9 +332,9 @@ START_TEST(test_bad_arguments_are_refused_before_anything_is_sent)
 
     AWAIT(ready_nodes(client) == N);
     servers_reset_counts();
-    ck_assert_int_eq(try_name(client, key, sizeof key), REDLOCK_ERR_KEY);
-    ck_assert_int_eq(try_name(client, "", 0), REDLOCK_ERR_KEY);
-    ck_assert_int_eq(try_name(client, "libredlock:seen", 15), REDLOCK_ERR_KEY);
+    ck_assert_int_eq(try_key(client, key, sizeof key), REDLOCK_ERR_KEY);
+    ck_assert_int_eq(try_key(client, "", 0), REDLOCK_ERR_KEY);
+    ck_assert_int_eq(try_key(client, "libredlock:seen", 15), REDLOCK_ERR_KEY);
     for (size_t i = 0; i < sizeof bad_ttls / sizeof bad_ttls[0]; i++) {
         request = lock_request(bad_ttls[i], 0);
         ck_assert_int_eq(
@@ -358,8 +355,7 @@ START_TEST(test_bad_arguments_are_refused_before_anything_is_sent)
 }
 END_TEST
 
-/* Names of one byte and of the longest length, of any bytes, with and without a prefix. */
-START_TEST(test_shortest_and_longest_names)
+START_TEST(test_shortest_and_longest_keys_work)
 {
     static char key[REDLOCK_MAX_KEY_LEN], prefix[REDLOCK_MAX_PREFIX_LEN + 1];
     redlock_options options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
@@ -373,13 +369,13 @@ START_TEST(test_shortest_and_longest_names)
     options.prefix = prefix;
     prefixed = new_client(&options);
     for (size_t len = 1; len <= sizeof key; len += sizeof key - 1)
-        ck_assert_int_eq(try_name(client, key, len), REDLOCK_OK);
-    ck_assert_int_eq(try_name(prefixed, key, sizeof key - sizeof prefix + 1), REDLOCK_OK);
-    ck_assert_int_eq(try_name(prefixed, key, sizeof key - sizeof prefix + 2), REDLOCK_ERR_KEY);
+        ck_assert_int_eq(try_key(client, key, len), REDLOCK_OK);
+    ck_assert_int_eq(try_key(prefixed, key, sizeof key - sizeof prefix + 1), REDLOCK_OK);
+    ck_assert_int_eq(try_key(prefixed, key, sizeof key - sizeof prefix + 2), REDLOCK_ERR_KEY);
     redlock_lock_options_init(&binary);
     binary.key_len = 1;
     ck_assert_int_eq(redlock_acquire(client, key, 10000, &binary, &lock, test_error()), REDLOCK_OK);
-    ck_assert_int_eq(try_name(client, key, 2), REDLOCK_OK); /* not cut at a NUL */
+    ck_assert_int_eq(try_key(client, key, 2), REDLOCK_OK); /* the key is not truncated at a NUL */
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(prefixed);
     redlock_client_free(client);
@@ -400,9 +396,8 @@ START_TEST(test_thousands_of_locks_use_one_connection_each)
 }
 END_TEST
 
-/* Half against half, and a quorum that's set: never hangs, never less than a majority. */
-/* As a process does that puts itself into a sandbox. */
-START_TEST(test_a_lower_limit_of_descriptors_costs_no_lock)
+/* Processes lower this limit when they enter a sandbox. */
+START_TEST(test_lock_survives_a_lowered_descriptor_limit)
 {
     redlock_client *client = settled_five();
     struct lock_request request = lock_request(3000, 0);
@@ -425,7 +420,8 @@ START_TEST(test_a_lower_limit_of_descriptors_costs_no_lock)
 }
 END_TEST
 
-START_TEST(test_quorums)
+/* An even split is not a quorum, and a configured quorum must be at least a majority. */
+START_TEST(test_even_splits_and_explicit_quorums)
 {
     struct lock_request lock = lock_request(10000, 0);
     redlock_options options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
@@ -559,7 +555,7 @@ START_TEST(test_ipv6_and_unix_socket)
 }
 END_TEST
 
-/* A name that moves is looked up again for each connection. */
+/* Each reconnect repeats the lookup, so the client follows a changed address. */
 START_TEST(test_names_are_resolved_again)
 {
     char uri[64];
@@ -592,22 +588,22 @@ static Suite *limits_suite(void)
 
     tcase_add_checked_fixture(time, start_five, servers_stop);
     tcase_set_timeout(time, 60);
-    tcase_add_test(time, test_two_that_never_answer_cost_little);
-    tcase_add_test(time, test_two_that_fall_silent_cost_little);
-    tcase_add_test(time, test_a_short_wait_is_kept);
+    tcase_add_test(time, test_two_unreachable_nodes_do_not_block);
+    tcase_add_test(time, test_two_paused_nodes_do_not_block);
+    tcase_add_test(time, test_wait_times_out_with_a_reason_per_node);
     tcase_add_test(time, test_long_ttl_has_a_short_node_timeout);
     tcase_add_test(time, test_validity_counts_from_the_winning_attempt);
     tcase_add_test(time, test_waiting_is_cheap);
-    tcase_add_test(time, test_wait_that_ends_in_an_attempt);
-    tcase_add_test(time, test_hold_has_a_cap);
+    tcase_add_test(time, test_wait_ending_mid_attempt_reports_the_previous_cause);
+    tcase_add_test(time, test_max_hold_ends_renewal);
     suite_add_tcase(suite, time);
     tcase_add_checked_fixture(number, start_five, servers_stop);
     tcase_set_timeout(number, 120);
     tcase_add_test(number, test_bad_arguments_are_refused_before_anything_is_sent);
-    tcase_add_test(number, test_shortest_and_longest_names);
+    tcase_add_test(number, test_shortest_and_longest_keys_work);
     tcase_add_test(number, test_thousands_of_locks_use_one_connection_each);
-    tcase_add_test(number, test_a_lower_limit_of_descriptors_costs_no_lock);
-    tcase_add_test(number, test_quorums);
+    tcase_add_test(number, test_lock_survives_a_lowered_descriptor_limit);
+    tcase_add_test(number, test_even_splits_and_explicit_quorums);
     tcase_add_test(number, test_release_while_a_renewal_fires);
     suite_add_tcase(suite, number);
     tcase_add_checked_fixture(endpoints, start_five, servers_stop);

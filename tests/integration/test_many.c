@@ -14,12 +14,12 @@
 
 enum {
     MAX_LEASES = 10000,
-    AT_ONCE = 500, /* begun before they are waited for */
+    AT_ONCE = 500, /* batch size */
     THREADS = 1000,
     STACK = 256 * 1024
 };
 
-static redlock_stats counters(const redlock_client *client)
+static redlock_stats stats_of(const redlock_client *client)
 {
     redlock_stats stats = {.size = sizeof stats};
 
@@ -44,17 +44,17 @@ START_TEST(test_many_leases_are_renewed)
     request.options.renew = 1;
     AWAIT(is_settled(client, N));
     acquire_all(client, locks, count, AT_ONCE, &request);
-    AWAIT(counters(client).extended >= count);
-    AWAIT(counters(client).extended >= 2 * (uint64_t)count);
+    AWAIT(stats_of(client).extended >= count);
+    AWAIT(stats_of(client).extended >= 2 * (uint64_t)count);
     for (uint32_t i = 0; i < count; i++)
         held += redlock_is_held(locks[i]) != 0;
     ck_assert_uint_eq(held, count);
-    ck_assert_uint_eq(counters(client).lost, 0);
-    ck_assert_uint_eq(counters(client).disconnects, 0);
+    ck_assert_uint_eq(stats_of(client).lost, 0);
+    ck_assert_uint_eq(stats_of(client).disconnects, 0);
     release_all(locks, count, AT_ONCE);
     for (int i = 0; i < N; i++)
         AWAIT(strcmp(servers_command(i, "DBSIZE", NULL), "0") == 0);
-    ck_assert_uint_eq(counters(client).leases, 0);
+    ck_assert_uint_eq(stats_of(client).leases, 0);
     redlock_client_free(client);
 }
 END_TEST
@@ -64,7 +64,7 @@ END_TEST
 struct thread {
     pthread_t id;
     uint32_t number;
-    int rc; /* the first that was not OK */
+    int rc; /* the first failure, or REDLOCK_OK */
 };
 
 static struct {
@@ -72,7 +72,7 @@ static struct {
     pthread_barrier_t all_hold;
 } threads;
 
-/* Each has its own; nobody lets go before all have theirs. */
+/* Acquire this thread's own key, wait until all threads have done so, and release it. */
 static void *hold_one(void *argument)
 {
     struct thread *thread = argument;
@@ -113,13 +113,13 @@ START_TEST(test_a_thousand_threads_share_a_client)
         ck_assert_int_eq(pthread_join(all[i].id, NULL), 0);
         ck_assert_int_eq(all[i].rc, REDLOCK_OK);
     }
-    ck_assert_uint_eq(counters(threads.client).acquired, THREADS);
-    ck_assert_uint_eq(counters(threads.client).attempts, THREADS);
-    ck_assert_uint_eq(counters(threads.client).disconnects, 0);
+    ck_assert_uint_eq(stats_of(threads.client).acquired, THREADS);
+    ck_assert_uint_eq(stats_of(threads.client).attempts, THREADS);
+    ck_assert_uint_eq(stats_of(threads.client).disconnects, 0);
     for (int i = 0; i < N; i++)
         AWAIT(strcmp(servers_command(i, "DBSIZE", NULL), "0") == 0);
-    ck_assert_uint_eq(counters(threads.client).connects, N); /* one each */
-    ck_assert_uint_eq(counters(threads.client).leases, 0);
+    ck_assert_uint_eq(stats_of(threads.client).connects, N); /* one per node */
+    ck_assert_uint_eq(stats_of(threads.client).leases, 0);
     redlock_client_free(threads.client);
     (void)pthread_attr_destroy(&attributes);
     (void)pthread_barrier_destroy(&threads.all_hold);

@@ -1,7 +1,7 @@
 /*
- * Extending and releasing by the servers' own compare-and-act commands, on real servers of each
- * version that is there: results in every state, who was asked by which command, and what happens
- * where a user lacks a right. Clients use standard mode, because strict mode runs scripts.
+ * Extend and release with native compare-and-set commands, on each installed server version.
+ * Covers every key state, the choice of command, and missing permissions. Clients use standard
+ * mode, because strict mode runs scripts.
  */
 #include <check.h>
 #include <poll.h>
@@ -23,13 +23,13 @@ enum {
 enum {
     OURS,
     MISSING,
-    FOREIGN
+    OTHER_OWNER
 };
 
 static const struct flavour {
-    const char *name; /* NULL: the machine's */
+    const char *name; /* NULL for the system's redis-server */
     bool extend;
-    const char *release; /* NULL: by script */
+    const char *release; /* native release command, or NULL if there is none */
 } flavours[] = {{NULL, false, NULL},
                 {"redis-8.0", false, NULL},
                 {"redis-8.6", true, "delex"},
@@ -66,15 +66,15 @@ static redlock_client *client_at(const char *const *uris)
     return client;
 }
 
-/* Of a user with all rights but `minus`. */
-static redlock_client *client_without(const char *minus)
+/* Create a client whose user has all permissions, modified by the ACL rule `acl_rule`. */
+static redlock_client *client_without(const char *acl_rule)
 {
     static char texts[N][64];
     static const char *uris[N];
 
     for (int i = 0; i < N; i++) {
         ck_assert_pstr_eq(servers_command(i, "ACL", "SETUSER", "u", "reset", "on", ">pw", "~*",
-                                          "+@all", minus, NULL),
+                                          "+@all", acl_rule, NULL),
                           "OK");
         (void)snprintf(texts[i], sizeof texts[i], "redis://u:pw@127.0.0.1:%d", servers_port(i));
         uris[i] = texts[i];
@@ -82,8 +82,8 @@ static redlock_client *client_without(const char *minus)
     return client_at(uris);
 }
 
-/* Held and counted by all five. */
-static redlock_lock *hold(redlock_client *client, int64_t ttl_ms)
+/* Acquire and extend "job", so that all five nodes are in the counted set. */
+static redlock_lock *hold_on_all_nodes(redlock_client *client, int64_t ttl_ms)
 {
     struct lock_request request = lock_request(ttl_ms, 0);
     redlock_lock *lock = acquire(client, &request);
@@ -94,7 +94,7 @@ static redlock_lock *hold(redlock_client *client, int64_t ttl_ms)
     return lock;
 }
 
-static long count(const char *command)
+static long count_calls(const char *command)
 {
     long sum = 0;
 
@@ -105,6 +105,7 @@ static long count(const char *command)
 
 /* ---- every state ----------------------------------------------------------- */
 
+/* Return the key state of node `i`. `mask` has one base-3 digit per node. */
 static int state_of(int mask, int i)
 {
     for (; i > 0; i--)
@@ -126,27 +127,28 @@ static void make_states(int mask)
     for (int i = 0; i < N; i++) {
         if (state_of(mask, i) == MISSING)
             ck_assert_pstr_eq(servers_command(i, "DEL", "job", NULL), "1");
-        if (state_of(mask, i) == FOREIGN)
-            ck_assert_pstr_eq(
-                servers_command(i, "SET", "job", "somebody-else", "PX", "600000", NULL), "OK");
+        if (state_of(mask, i) == OTHER_OWNER)
+            ck_assert_pstr_eq(servers_command(i, "SET", "job", "other-owner", "PX", "600000", NULL),
+                              "OK");
     }
 }
 
-static void check_foreign(int mask)
+/* Assert that the other owner's keys kept their value and TTL, then delete them. */
+static void check_and_clear_other_keys(int mask)
 {
     for (int i = 0; i < N; i++) {
-        if (state_of(mask, i) != FOREIGN)
+        if (state_of(mask, i) != OTHER_OWNER)
             continue;
-        ck_assert_pstr_eq(servers_command(i, "GET", "job", NULL), "somebody-else");
+        ck_assert_pstr_eq(servers_command(i, "GET", "job", NULL), "other-owner");
         ck_assert_int_gt(strtol(servers_command(i, "PTTL", "job", NULL), NULL, 10), 580000);
         ck_assert_pstr_eq(servers_command(i, "DEL", "job", NULL), "1");
     }
 }
 
-/* With everybody reachable, fewer than a quorum ours is lost for good. */
+/* Extend a lock in the key states of `mask`. The lock is lost unless a quorum has its key. */
 static void extend_in(redlock_client *client, int mask)
 {
-    redlock_lock *lock = hold(client, 20000);
+    redlock_lock *lock = hold_on_all_nodes(client, 20000);
     int64_t before_ns = redlock_deadline_ns(lock);
     int rc, ours = in_state(mask, OURS);
 
@@ -160,13 +162,13 @@ static void extend_in(redlock_client *client, int mask)
         ck_assert_int_gt(redlock_deadline_ns(lock), before_ns);
     (void)redlock_release(lock, test_error());
     AWAIT(is_settled(client, N));
-    AWAIT(servers_with_key("job") == in_state(mask, FOREIGN));
-    check_foreign(mask);
+    AWAIT(servers_with_key("job") == in_state(mask, OTHER_OWNER));
+    check_and_clear_other_keys(mask);
 }
 
 static void release_in(redlock_client *client, int mask)
 {
-    redlock_lock *lock = hold(client, 20000);
+    redlock_lock *lock = hold_on_all_nodes(client, 20000);
     int ours = in_state(mask, OURS);
     int rc;
 
@@ -175,8 +177,8 @@ static void release_in(redlock_client *client, int mask)
     if (rc != (ours >= QUORUM ? REDLOCK_OK : REDLOCK_LOST))
         ck_abort_msg("mask %d: %s", mask, redlock_strerror(rc));
     AWAIT(is_settled(client, N));
-    ck_assert_int_eq(servers_with_key("job"), in_state(mask, FOREIGN));
-    check_foreign(mask);
+    ck_assert_int_eq(servers_with_key("job"), in_state(mask, OTHER_OWNER));
+    check_and_clear_other_keys(mask);
 }
 
 START_TEST(test_every_state_has_its_result)
@@ -194,25 +196,25 @@ START_TEST(test_every_state_has_its_result)
         extend_in(client, mask);
         release_in(client, mask);
     }
-    if (flavour->extend && flavour->release != NULL) /* one of N removals asks who waits */
-        ck_assert_int_le(count("eval"), 2 * tested);
+    if (flavour->extend && flavour->release != NULL) /* one node checks for waiters */
+        ck_assert_int_le(count_calls("eval"), 2 * tested);
     else
-        ck_assert_int_gt(count("eval"), N * tested);
+        ck_assert_int_gt(count_calls("eval"), N * tested);
     if (flavour->release != NULL)
-        ck_assert_int_gt(count(flavour->release), (N - 1) * tested);
+        ck_assert_int_gt(count_calls(flavour->release), (N - 1) * tested);
     redlock_client_free(client);
 }
 END_TEST
 
-/* ---- which commands -------------------------------------------------------- */
+/* ---- choice of command --------------------------------------------------- */
 
 static void assert_counts(const char *command, long wanted)
 {
-    if (command != NULL && count(command) != wanted)
-        ck_abort_msg("%s: %ld times, not %ld", command, count(command), wanted);
+    if (command != NULL && count_calls(command) != wanted)
+        ck_abort_msg("%s: %ld times, not %ld", command, count_calls(command), wanted);
 }
 
-START_TEST(test_native_commands_are_used_where_they_are)
+START_TEST(test_native_commands_are_used_when_available)
 {
     const struct flavour *flavour = &flavours[_i];
     redlock_client *client;
@@ -222,12 +224,12 @@ START_TEST(test_native_commands_are_used_where_they_are)
         return;
     client = client_at(servers_uris());
     servers_reset_counts();
-    lock = hold(client, 5000); /* one SET and one extend each */
+    lock = hold_on_all_nodes(client, 5000); /* one SET and one extend each */
     assert_counts("set", flavour->extend ? 2 * N : N);
     assert_counts("eval", flavour->extend ? 0 : N);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(is_settled(client, N));
-    /* One removal asks whether somebody waits, which takes a script. */
+    /* The release on one node checks for waiters, which requires a script. */
     assert_counts(flavour->release, N - 1);
     assert_counts("eval", (flavour->extend ? 0 : N) + (flavour->release != NULL ? 1 : N));
     redlock_client_free(client);
@@ -239,7 +241,7 @@ static long pttl(int i)
     return strtol(servers_command(i, "PTTL", "job", NULL), NULL, 10);
 }
 
-START_TEST(test_time_is_raised_and_never_taken)
+START_TEST(test_extend_never_shortens_the_key_ttl)
 {
     redlock_client *client;
     redlock_lock *lock;
@@ -247,7 +249,7 @@ START_TEST(test_time_is_raised_and_never_taken)
     if (!start(&flavours[_i]))
         return;
     client = client_at(servers_uris());
-    lock = hold(client, 5000);
+    lock = hold_on_all_nodes(client, 5000);
     assert_rc(redlock_extend(lock, 30000, test_error()), REDLOCK_OK);
     ck_assert_int_gt(redlock_remaining_ms(lock), 25000);
     AWAIT(is_settled(client, N));
@@ -265,12 +267,13 @@ START_TEST(test_time_is_raised_and_never_taken)
 }
 END_TEST
 
-/* ---- rights ---------------------------------------------------------------- */
+/* ---- permissions --------------------------------------------------------- */
 
-static void lock_and_keep(redlock_client *client)
+/* Check that acquire, extend, automatic renewal and release all succeed. */
+static void exercise_lock(redlock_client *client)
 {
     struct lock_request request = lock_request(2000, 0);
-    redlock_lock *lock = hold(client, 5000);
+    redlock_lock *lock = hold_on_all_nodes(client, 5000);
 
     assert_rc(redlock_extend(lock, 30000, test_error()), REDLOCK_OK);
     assert_rc(redlock_extend(lock, 2000, test_error()), REDLOCK_OK);
@@ -286,7 +289,7 @@ static void lock_and_keep(redlock_client *client)
     AWAIT(is_settled(client, N) && servers_with_key("job") == 0);
 }
 
-static void assert_names_the_right(void)
+static void assert_errors_name_eval(void)
 {
     int named = 0;
 
@@ -297,7 +300,7 @@ static void assert_names_the_right(void)
     ck_assert_msg(named >= QUORUM, "%s", results[0].text);
 }
 
-START_TEST(test_a_user_without_scripting)
+START_TEST(test_denied_scripting_leaves_only_native_commands)
 {
     const struct flavour *flavour = &flavours[_i];
     struct lock_request request = lock_request(2000, 0);
@@ -308,44 +311,44 @@ START_TEST(test_a_user_without_scripting)
         return;
     client = client_without("-@scripting");
     if (flavour->release != NULL) {
-        lock_and_keep(client);
-        assert_counts("eval", 0); /* refused before they are counted as calls */
+        exercise_lock(client);
+        assert_counts("eval", 0); /* denied commands are not counted as calls */
     } else {
         lock = acquire(client, &request);
         AWAIT(is_settled(client, N));
         assert_rc(redlock_extend(lock, 0, test_error()),
                   flavour->extend ? REDLOCK_OK : REDLOCK_NO_QUORUM);
         if (!flavour->extend)
-            assert_names_the_right();
+            assert_errors_name_eval();
         assert_rc(redlock_release(lock, test_error()), REDLOCK_NO_QUORUM);
-        assert_names_the_right();
+        assert_errors_name_eval();
         AWAIT(servers_with_key("job") == 0);
     }
     redlock_client_free(client);
 }
 END_TEST
 
-START_TEST(test_a_user_without_the_native_command)
+START_TEST(test_denied_native_command_falls_back_to_a_script)
 {
     const struct flavour *flavour = &flavours[_i];
     redlock_client *client;
-    char minus[16];
+    char acl_rule[16];
 
     if (!start(flavour))
         return;
     if (flavour->release == NULL)
         SKIP("this server version has no native release command");
-    (void)snprintf(minus, sizeof minus, "-%s", flavour->release);
-    client = client_without(minus);
+    (void)snprintf(acl_rule, sizeof acl_rule, "-%s", flavour->release);
+    client = client_without(acl_rule);
     servers_reset_counts();
-    lock_and_keep(client);
+    exercise_lock(client);
     assert_counts(flavour->release, 0);
-    ck_assert_int_ge(count("eval"), 2 * N);
+    ck_assert_int_ge(count_calls("eval"), 2 * N);
     redlock_client_free(client);
 }
 END_TEST
 
-/* ---- what it costs ---------------------------------------------------------- */
+/* ---- server CPU time ----------------------------------------------------- */
 
 static double cost_us(const char *command)
 {
@@ -363,10 +366,10 @@ static double cost_us(const char *command)
     return sum;
 }
 
-static double cost_of_releases(const char *minus, const char *command)
+static double cost_of_releases(const char *acl_rule, const char *command)
 {
     struct lock_request request = lock_request(5000, 0);
-    redlock_client *client = client_without(minus);
+    redlock_client *client = client_without(acl_rule);
 
     servers_reset_counts();
     for (int i = 0; i < CALLS; i++) {
@@ -377,11 +380,12 @@ static double cost_of_releases(const char *minus, const char *command)
     return cost_us(command);
 }
 
-/* Less time than before is asked for by script. */
+/* Return the server time of `command` per extend, in microseconds. A TTL below 20 s uses a
+ * script. */
 static double cost_of_extends(int64_t ttl_ms, const char *command)
 {
     redlock_client *client = client_without("+@all");
-    redlock_lock *lock = hold(client, 20000);
+    redlock_lock *lock = hold_on_all_nodes(client, 20000);
 
     servers_reset_counts();
     for (int i = 0; i < CALLS; i++) {
@@ -393,11 +397,11 @@ static double cost_of_extends(int64_t ttl_ms, const char *command)
     return cost_us(command);
 }
 
-/* For people who ask for it with REDLOCK_TEST_COSTS: it asserts nothing. */
-START_TEST(test_what_it_costs)
+/* A measurement without thresholds. It runs only if REDLOCK_TEST_COSTS is set. */
+START_TEST(test_print_server_cpu_time)
 {
     const struct flavour *flavour = &flavours[_i];
-    char minus[16];
+    char acl_rule[16];
     double native, script;
 
     if (!start(flavour) || !flavour->extend)
@@ -408,9 +412,9 @@ START_TEST(test_what_it_costs)
                  flavour->name, native, script, native > 0 ? script / native : 0);
     if (flavour->release == NULL)
         return;
-    (void)snprintf(minus, sizeof minus, "-%s", flavour->release);
+    (void)snprintf(acl_rule, sizeof acl_rule, "-%s", flavour->release);
     native = cost_of_releases("+@all", flavour->release);
-    script = cost_of_releases(minus, "eval");
+    script = cost_of_releases(acl_rule, "eval");
     (void)printf("%s: a release costs the server %.2f us, by script %.2f us: 1 to %.1f\n",
                  flavour->name, native, script, native > 0 ? script / native : 0);
 }
@@ -428,12 +432,12 @@ static Suite *native_suite(void)
 
     tcase_add_checked_fixture(cases, NULL, stop);
     tcase_set_timeout(cases, 60);
-    tcase_add_loop_test(cases, test_native_commands_are_used_where_they_are, 0, FLAVOURS);
-    tcase_add_loop_test(cases, test_time_is_raised_and_never_taken, 0, FLAVOURS);
-    tcase_add_loop_test(cases, test_a_user_without_scripting, 0, FLAVOURS);
-    tcase_add_loop_test(cases, test_a_user_without_the_native_command, 0, FLAVOURS);
+    tcase_add_loop_test(cases, test_native_commands_are_used_when_available, 0, FLAVOURS);
+    tcase_add_loop_test(cases, test_extend_never_shortens_the_key_ttl, 0, FLAVOURS);
+    tcase_add_loop_test(cases, test_denied_scripting_leaves_only_native_commands, 0, FLAVOURS);
+    tcase_add_loop_test(cases, test_denied_native_command_falls_back_to_a_script, 0, FLAVOURS);
     if (getenv("REDLOCK_TEST_COSTS") != NULL)
-        tcase_add_loop_test(cases, test_what_it_costs, 0, FLAVOURS);
+        tcase_add_loop_test(cases, test_print_server_cpu_time, 0, FLAVOURS);
     suite_add_tcase(suite, cases);
     return suite;
 }

@@ -188,7 +188,7 @@ END_TEST
 START_TEST(test_init_and_client_queries)
 {
     redlock_options options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
-    redlock_membership fleet;
+    redlock_membership membership;
     redlock_stats stats;
     int64_t wait_ms;
 
@@ -201,10 +201,10 @@ START_TEST(test_init_and_client_queries)
     ck_assert_int_eq(wait_ms, 0);
     ck_assert_int_eq(take_results(REDLOCK_VOTE_OURS), N);
 
-    FILL(fleet);
-    fleet.size = sizeof fleet;
-    ck_assert_int_eq(redlock_membership_get(client, &fleet), 0);
-    ASSERT_WRITTEN(fleet);
+    FILL(membership);
+    membership.size = sizeof membership;
+    ck_assert_int_eq(redlock_membership_get(client, &membership), 0);
+    ASSERT_WRITTEN(membership);
     FILL(stats);
     stats.size = sizeof stats;
     ck_assert_int_eq(redlock_stats_get(client, &stats), 0);

@@ -1,6 +1,6 @@
 /*
- * One primary and its replicas, on real servers: what survives a failover with WAIT, and what does
- * not without it; what a missing acknowledgement looks like; and that nobody else waits for it.
+ * A single primary with replicas: failover with and without WAIT, missing acknowledgements, and
+ * other calls during a WAIT.
  */
 #include <pthread.h>
 #include <stdatomic.h>
@@ -32,7 +32,7 @@ static void add_replica_of(int i, int of)
     char probe[16];
 
     servers_replicate(i, of);
-    /* What is written reaches it: that begins up to a second after it has all there was. */
+    /* Streaming can start up to a second after the initial sync, so wait for a write to arrive. */
     (void)snprintf(probe, sizeof probe, "%d", i);
     (void)servers_command(of, "SET", "probe", probe, NULL);
     AWAIT(is_text(servers_command(i, "GET", "probe", NULL), probe));
@@ -61,13 +61,13 @@ static redlock_client *client_of_uri(const char *uri, int64_t max_ttl_ms, uint32
     return new_client(&options);
 }
 
-/* A client of one server, which has just started and is no old one. */
+/* Create a standard-mode client of server `i` that waits for `replicas` acknowledgements. */
 static redlock_client *client_at(int i, uint32_t replicas, int64_t timeout_ms)
 {
     return client_of_uri(servers_uri(i), 0, replicas, timeout_ms);
 }
 
-/* It follows somebody else, who isn't there, and keeps what it has. */
+/* Point the replica at a closed port. It keeps its data but receives no more writes. */
 static void cut_replication(void)
 {
     (void)servers_command(REPLICA, "REPLICAOF", "127.0.0.1", "1", NULL);
@@ -96,7 +96,7 @@ START_TEST(test_an_acknowledged_lock_survives)
 }
 END_TEST
 
-/* Not wanted, but so it is: the reason for the option. */
+/* Negative control: the failure that the `replicas` option prevents. */
 START_TEST(test_without_wait_there_are_two_holders)
 {
     redlock_client *client = client_at(PRIMARY, 0, 100), *after;
@@ -117,7 +117,7 @@ START_TEST(test_without_wait_there_are_two_holders)
 }
 END_TEST
 
-START_TEST(test_with_wait_there_is_no_first_one)
+START_TEST(test_unreplicated_acquire_fails)
 {
     redlock_client *client = client_at(PRIMARY, 1, 50);
     struct lock_request request = lock_request(30000, 0);
@@ -132,8 +132,9 @@ START_TEST(test_with_wait_there_is_no_first_one)
 }
 END_TEST
 
-/* The old primary lives on, and so does the client's connection to it; new ones lead to the
- * replica, which was promoted and has one of its own. */
+/* Create a client, then simulate a failover behind its address. The existing connection still
+ * reaches the old primary. New connections reach the promoted replica, which has its own
+ * replica. */
 static redlock_client *client_of_moved_address(struct proxy **proxy, int64_t max_ttl_ms)
 {
     redlock_client *client;
@@ -154,7 +155,7 @@ static redlock_client *client_of_moved_address(struct proxy **proxy, int64_t max
     return client;
 }
 
-START_TEST(test_a_moved_address_is_released_where_it_was_locked)
+START_TEST(test_release_after_failover_reaches_the_granting_server)
 {
     struct proxy *proxy;
     redlock_client *client = client_of_moved_address(&proxy, 0);
@@ -169,8 +170,8 @@ START_TEST(test_a_moved_address_is_released_where_it_was_locked)
 }
 END_TEST
 
-/* It may lack the last locks. */
-START_TEST(test_a_moved_address_has_a_guard_to_sit_out)
+/* The promoted server may lack the most recent locks. */
+START_TEST(test_promoted_server_is_quarantined)
 {
     struct proxy *proxy;
     redlock_client *client = client_of_moved_address(&proxy, 60000);
@@ -183,9 +184,9 @@ START_TEST(test_a_moved_address_has_a_guard_to_sit_out)
 }
 END_TEST
 
-/* ---- too few ------------------------------------------------------------ */
+/* ---- acknowledgements ---------------------------------------------------- */
 
-START_TEST(test_too_few_replicas)
+START_TEST(test_too_few_replicas_fail_the_acquire)
 {
     redlock_client *client = client_at(PRIMARY, 2, 1000);
     struct lock_request request = lock_request(30000, 0);
@@ -200,9 +201,8 @@ START_TEST(test_too_few_replicas)
 }
 END_TEST
 
-/* Three acknowledge it, and one was asked for: that is enough. They do it while the primary stands
- * still, which therefore hears all of them at once. */
-START_TEST(test_more_replicas_than_asked_for)
+/* Three replicas acknowledge while the primary is paused, so WAIT 1 returns more than one. */
+START_TEST(test_extra_acknowledgements_are_accepted)
 {
     redlock_client *client;
     struct lock_request request = lock_request(60000, 0);
@@ -224,7 +224,7 @@ START_TEST(test_more_replicas_than_asked_for)
     for (int i = REPLICA; i < 4; i++) {
         servers_thaw(i);
         AWAIT(has_key(i));
-        (void)servers_command(i, "PING", NULL); /* what it said before that is on its way */
+        (void)servers_command(i, "PING", NULL); /* ensures that the acknowledgement was sent */
     }
     servers_thaw(PRIMARY);
     AWAIT(redlock_poll_result(lock, NULL) != REDLOCK_PENDING);
@@ -234,7 +234,7 @@ START_TEST(test_more_replicas_than_asked_for)
 }
 END_TEST
 
-START_TEST(test_a_server_that_knows_no_wait)
+START_TEST(test_unsupported_wait_is_reported)
 {
     static const char *const arguments[] = {"--rename-command", "WAIT", "NOWAIT", NULL};
     redlock_client *client;
@@ -252,7 +252,7 @@ START_TEST(test_a_server_that_knows_no_wait)
 }
 END_TEST
 
-START_TEST(test_without_the_right_to_wait)
+START_TEST(test_denied_wait_is_reported)
 {
     char uri[64];
     const char *list[] = {uri};
@@ -261,9 +261,9 @@ START_TEST(test_without_the_right_to_wait)
     redlock_lock *lock = NULL;
     redlock_client *client;
 
-    (void)servers_command(PRIMARY, "ACL", "SETUSER", "poor", "on", ">pw", "~*", "+@all", "-wait",
+    (void)servers_command(PRIMARY, "ACL", "SETUSER", "limited", "on", ">pw", "~*", "+@all", "-wait",
                           NULL);
-    (void)snprintf(uri, sizeof uri, "redis://poor:pw@127.0.0.1:%d", servers_port(PRIMARY));
+    (void)snprintf(uri, sizeof uri, "redis://limited:pw@127.0.0.1:%d", servers_port(PRIMARY));
     client_options.replicas = 1;
     client_options.replica_timeout_ms = 5000;
     client = new_client(&client_options);
@@ -275,7 +275,7 @@ START_TEST(test_without_the_right_to_wait)
 }
 END_TEST
 
-START_TEST(test_an_extend_not_acknowledged_moves_nothing)
+START_TEST(test_unacknowledged_extend_keeps_the_deadline)
 {
     redlock_client *client = client_at(PRIMARY, 1, 1500);
     struct lock_request request = lock_request(20000, 0);
@@ -286,7 +286,7 @@ START_TEST(test_an_extend_not_acknowledged_moves_nothing)
     assert_rc(redlock_extend(lock, 40000, test_error()), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(redlock_deadline_ns(lock), deadline_ns);
     ck_assert_int_eq(redlock_is_held(lock), 1);
-    /* The primary keeps it for longer by now, and the replica knows nothing of that. */
+    /* The primary already has a longer TTL, but the replica has not acknowledged it. */
     assert_rc(redlock_extend(lock, 30000, test_error()), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(redlock_deadline_ns(lock), deadline_ns);
     servers_thaw(REPLICA);
@@ -298,7 +298,7 @@ START_TEST(test_an_extend_not_acknowledged_moves_nothing)
 }
 END_TEST
 
-START_TEST(test_only_with_a_single_node)
+START_TEST(test_replica_options_are_validated)
 {
     redlock_options options = options_with_timeouts(servers_uris(), 2, TOLERANT_MS);
     redlock_client *client = NULL;
@@ -313,7 +313,7 @@ START_TEST(test_only_with_a_single_node)
 }
 END_TEST
 
-/* ---- others ------------------------------------------------------------- */
+/* ---- concurrent calls ---------------------------------------------------- */
 
 struct caller {
     redlock_client *client;
@@ -335,8 +335,7 @@ static void *run_caller(void *argument)
     return NULL;
 }
 
-/* While one waits for a replica that stands still, releases and questions go on beside it. */
-START_TEST(test_nobody_waits_behind_a_wait)
+START_TEST(test_wait_does_not_block_release_or_inspect)
 {
     redlock_client *client = client_at(PRIMARY, 1, 3000);
     struct caller caller = {.client = client, .key = "slow", .rc = 1};
@@ -351,7 +350,7 @@ START_TEST(test_nobody_waits_behind_a_wait)
     ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, NULL, 0, NULL), 0);
     ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_ONE);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
-    ck_assert_int_eq(caller.rc, 1); /* still waits */
+    ck_assert_int_eq(caller.rc, 1); /* the acquire is still waiting */
     servers_thaw(REPLICA);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(caller.rc, REDLOCK_OK);
@@ -359,8 +358,7 @@ START_TEST(test_nobody_waits_behind_a_wait)
 }
 END_TEST
 
-/* More than there are connections for it: each gets its turn. */
-START_TEST(test_more_than_eight_at_a_time)
+START_TEST(test_callers_share_eight_auxiliary_connections)
 {
     enum {
         CALLERS = 30
@@ -391,7 +389,7 @@ START_TEST(test_more_than_eight_at_a_time)
                          "total_connections_received:") +
                   27) -
              before;
-    ck_assert_int_le(before, 8 + 4); /* and those of this test */
+    ck_assert_int_le(before, 8 + 4); /* allows for the test's own connections */
     for (int i = 0; i < CALLERS; i++)
         AWAIT(strcmp(servers_command(PRIMARY, "EXISTS", callers[i].key, NULL), "0") == 0);
     servers_thaw(REPLICA);
@@ -399,7 +397,7 @@ START_TEST(test_more_than_eight_at_a_time)
 }
 END_TEST
 
-/* Cancelled while the SET or the WAIT is on its way: nothing is left. */
+/* Releasing while the SET or WAIT is pending leaves no key. */
 START_TEST(test_cancelled_while_waiting_for_a_replica)
 {
     redlock_client *client = client_at(PRIMARY, 1, 5000);
@@ -436,17 +434,17 @@ int main(void)
     tcase_set_timeout(tcase, SECONDS);
     tcase_add_test(tcase, test_an_acknowledged_lock_survives);
     tcase_add_test(tcase, test_without_wait_there_are_two_holders);
-    tcase_add_test(tcase, test_with_wait_there_is_no_first_one);
-    tcase_add_test(tcase, test_a_moved_address_is_released_where_it_was_locked);
-    tcase_add_test(tcase, test_a_moved_address_has_a_guard_to_sit_out);
-    tcase_add_test(tcase, test_too_few_replicas);
-    tcase_add_test(tcase, test_more_replicas_than_asked_for);
-    tcase_add_test(tcase, test_a_server_that_knows_no_wait);
-    tcase_add_test(tcase, test_without_the_right_to_wait);
-    tcase_add_test(tcase, test_an_extend_not_acknowledged_moves_nothing);
-    tcase_add_test(tcase, test_only_with_a_single_node);
-    tcase_add_test(tcase, test_nobody_waits_behind_a_wait);
-    tcase_add_test(tcase, test_more_than_eight_at_a_time);
+    tcase_add_test(tcase, test_unreplicated_acquire_fails);
+    tcase_add_test(tcase, test_release_after_failover_reaches_the_granting_server);
+    tcase_add_test(tcase, test_promoted_server_is_quarantined);
+    tcase_add_test(tcase, test_too_few_replicas_fail_the_acquire);
+    tcase_add_test(tcase, test_extra_acknowledgements_are_accepted);
+    tcase_add_test(tcase, test_unsupported_wait_is_reported);
+    tcase_add_test(tcase, test_denied_wait_is_reported);
+    tcase_add_test(tcase, test_unacknowledged_extend_keeps_the_deadline);
+    tcase_add_test(tcase, test_replica_options_are_validated);
+    tcase_add_test(tcase, test_wait_does_not_block_release_or_inspect);
+    tcase_add_test(tcase, test_callers_share_eight_auxiliary_connections);
     tcase_add_test(tcase, test_cancelled_while_waiting_for_a_replica);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);

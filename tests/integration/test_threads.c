@@ -26,9 +26,9 @@
 
 enum {
     N = 5,
-    PATIENT_MS = 20000,     /* a timeout that an overloaded machine does not reach */
-    RENEWING_TTL_MS = 3000, /* renewed every second, with two seconds to spare */
-    CROWD_MAX = 16
+    LONG_TIMEOUT_MS = 20000, /* a timeout that an overloaded machine does not reach */
+    RENEWING_TTL_MS = 3000,  /* renewed every second, with two seconds to spare */
+    MAX_WORKERS = 16
 };
 
 /* ---- helpers ------------------------------------------------------------ */
@@ -65,8 +65,8 @@ static redlock_client *new_client_of(uint32_t n, int external_loop, int64_t node
     options.node_count = n;
     options.external_loop = external_loop;
     options.node_timeout_ms = node_timeout_ms;
-    options.connect_timeout_ms = PATIENT_MS;
-    options.response_timeout_ms = PATIENT_MS;
+    options.connect_timeout_ms = LONG_TIMEOUT_MS;
+    options.response_timeout_ms = LONG_TIMEOUT_MS;
     rc = redlock_client_new(NULL, &options, &client, &error);
     ck_assert_msg(rc == 0, "%s: %s", redlock_strerror(rc), error.message);
     AWAIT(count_ready(client) == n);
@@ -75,7 +75,7 @@ static redlock_client *new_client_of(uint32_t n, int external_loop, int64_t node
 
 static redlock_client *new_client(int external_loop)
 {
-    return new_client_of(N, external_loop, PATIENT_MS);
+    return new_client_of(N, external_loop, LONG_TIMEOUT_MS);
 }
 
 /* The TTL and options of an acquire. */
@@ -104,7 +104,7 @@ static redlock_lock *acquire(redlock_client *client, const char *key,
     return lock;
 }
 
-static int try(redlock_client *client, const char *key, const struct lock_request *request)
+static int try_key(redlock_client *client, const char *key, const struct lock_request *request)
 {
     redlock_lock *lock = NULL;
     int rc = redlock_acquire(client, key, request->ttl_ms, &request->options, &lock, NULL);
@@ -131,31 +131,32 @@ static bool is_readable(int fd)
     return poll(&poll_fd, 1, 0) == 1;
 }
 
-/* ---- a shaken scheduler ------------------------------------------------- */
+/* ---- random scheduling delays -------------------------------------------- */
 
 /* While set, the library's polls never time out, so a missing wake-up hangs the test. */
 static atomic_bool timers_disabled;
 
-#if !defined(__SANITIZE_THREAD__) /* which has these two functions for itself */
-static atomic_bool shaking;
-static _Atomic uint32_t shakes;
+#if !defined(__SANITIZE_THREAD__) /* ThreadSanitizer intercepts the same functions */
+static atomic_bool delays_enabled;
+static _Atomic uint32_t delay_sequence;
 
-/* A nap, since sched_yield() on a loaded machine can take seconds. */
-static void shake(void)
+/* Sleep briefly at random if delays are enabled. sched_yield() can take seconds under load. */
+static void maybe_delay(void)
 {
-    uint32_t random = (atomic_fetch_add(&shakes, 1) + 1) * 2654435761u;
+    uint32_t random = (atomic_fetch_add(&delay_sequence, 1) + 1) * 2654435761u;
 
-    if (atomic_load(&shaking) && random >> 24 < 32)
+    if (atomic_load(&delays_enabled) && random >> 24 < 32)
         (void)nanosleep(&(struct timespec){.tv_nsec = random >> 24 < 28 ? 1 : 100000}, NULL);
 }
 
-/* A client whose mutex is let go only while somebody sees to what is to be sent: one who is on his
- * way, or a driver who doesn't poll for long. The background thread would find it, but late. */
+/* The client that check_unsent_requests() monitors, or NULL. */
 static _Atomic(redlock_client *) watched;
 static atomic_bool forgotten;
-static atomic_int left; /* how often something was left to others */
+static atomic_int left; /* unlocks that left requests for another thread to send */
 
-static void look_for_forgotten(pthread_mutex_t *mutex)
+/* Set `forgotten` if the monitored client is unlocked with unsent requests and no thread is
+ * about to send them. The background thread would hide this bug by sending them late. */
+static void check_unsent_requests(pthread_mutex_t *mutex)
 {
     redlock_client *client = atomic_load(&watched);
 
@@ -173,7 +174,7 @@ int pthread_mutex_unlock(pthread_mutex_t *mutex)
     static int (*_Atomic real)(pthread_mutex_t *);
     int rc;
 
-    look_for_forgotten(mutex);
+    check_unsent_requests(mutex);
 
     if (real == NULL) {
         void *found = dlsym(RTLD_NEXT, "pthread_mutex_unlock");
@@ -182,7 +183,7 @@ int pthread_mutex_unlock(pthread_mutex_t *mutex)
         real = function;
     }
     rc = real(mutex);
-    shake();
+    maybe_delay();
     return rc;
 }
 
@@ -193,86 +194,88 @@ int ppoll(struct pollfd *fds, nfds_t n, const struct timespec *timeout, const si
     if (atomic_load(&timers_disabled) && timeout != NULL &&
         (timeout->tv_sec > 0 || timeout->tv_nsec > 0))
         timeout = NULL;
-    shake();
+    maybe_delay();
     rc = (int)syscall(SYS_ppoll, fds, n, timeout, mask, _NSIG / 8);
-    shake();
+    maybe_delay();
     return rc;
 }
 #else
-static atomic_bool shaking, forgotten;
+static atomic_bool delays_enabled, forgotten;
 static atomic_int left;
 static _Atomic(redlock_client *) watched;
 #endif
 
-/* ---- a crowd ------------------------------------------------------------ */
+/* ---- contending threads -------------------------------------------------- */
 
-struct crowd {
+struct workload {
     redlock_client *client;
-    int names; /* how many the threads share */
+    int key_count; /* number of keys that the threads share */
     _Atomic long acquired, gave_up;
-    _Atomic int inside[CROWD_MAX]; /* holders, by name */
-    _Atomic int most_inside;
+    _Atomic int holders[MAX_WORKERS]; /* current holders of each key */
+    _Atomic int max_holders;
     atomic_bool wrong_result;
 };
 
-struct member {
-    struct crowd *crowd;
+struct worker {
+    struct workload *workload;
     uint32_t random;
 };
 
-static uint32_t draw(struct member *member, uint32_t below)
+static uint32_t random_below(struct worker *worker, uint32_t below)
 {
-    member->random = member->random * 1664525u + 1013904223u;
-    return (member->random >> 16) % below;
+    worker->random = worker->random * 1664525u + 1013904223u;
+    return (worker->random >> 16) % below;
 }
 
-static void hold(struct crowd *crowd, struct member *member, int name, redlock_lock *lock)
+/* Hold `lock` for a random time, record the number of concurrent holders, and release it. */
+static void hold_and_release(struct workload *workload, struct worker *worker, int key_index,
+                             redlock_lock *lock)
 {
-    int inside = atomic_fetch_add(&crowd->inside[name], 1) + 1;
+    int holders = atomic_fetch_add(&workload->holders[key_index], 1) + 1;
 
-    if (inside > atomic_load(&crowd->most_inside))
-        atomic_store(&crowd->most_inside, inside);
-    if (draw(member, 4) == 0)
-        (void)poll(NULL, 0, (int)draw(member, 3));
+    if (holders > atomic_load(&workload->max_holders))
+        atomic_store(&workload->max_holders, holders);
+    if (random_below(worker, 4) == 0)
+        (void)poll(NULL, 0, (int)random_below(worker, 3));
     if (!redlock_is_held(lock))
-        atomic_store(&crowd->wrong_result, true);
-    atomic_fetch_sub(&crowd->inside[name], 1);
+        atomic_store(&workload->wrong_result, true);
+    atomic_fetch_sub(&workload->holders[key_index], 1);
     if (redlock_release(lock, NULL) != 0)
-        atomic_store(&crowd->wrong_result, true);
+        atomic_store(&workload->wrong_result, true);
 }
 
-static void *run_member(void *argument)
+static void *run_worker(void *argument)
 {
     static const int64_t waits_ms[] = {0, 1, 50, 3000};
-    struct member *member = argument;
-    struct crowd *crowd = member->crowd;
+    struct worker *worker = argument;
+    struct workload *workload = worker->workload;
 
     for (int round = 0; round < scale_rounds(30); round++) {
-        int name = (int)draw(member, (uint32_t)crowd->names);
-        struct lock_request request = lock_request(30000, waits_ms[draw(member, 4)]);
+        int key_index = (int)random_below(worker, (uint32_t)workload->key_count);
+        struct lock_request request = lock_request(30000, waits_ms[random_below(worker, 4)]);
         redlock_lock *lock;
         char key[24];
         int rc;
 
-        (void)snprintf(key, sizeof key, "crowd-%d", name);
-        rc = redlock_acquire(crowd->client, key, request.ttl_ms, &request.options, &lock, NULL);
+        (void)snprintf(key, sizeof key, "key-%d", key_index);
+        rc = redlock_acquire(workload->client, key, request.ttl_ms, &request.options, &lock, NULL);
         if (rc == REDLOCK_NO_QUORUM && request.options.wait_ms == 0) /* A request timed out. */
-            atomic_store(&crowd->wrong_result, true);
+            atomic_store(&workload->wrong_result, true);
         if (rc == 0) {
-            atomic_fetch_add(&crowd->acquired, 1);
-            hold(crowd, member, name, lock);
+            atomic_fetch_add(&workload->acquired, 1);
+            hold_and_release(workload, worker, key_index, lock);
         } else {
-            atomic_fetch_add(&crowd->gave_up, 1);
+            atomic_fetch_add(&workload->gave_up, 1);
             if (rc != REDLOCK_BUSY && rc != REDLOCK_TIMED_OUT && rc != REDLOCK_NO_QUORUM)
-                atomic_store(&crowd->wrong_result, true);
+                atomic_store(&workload->wrong_result, true);
         }
-        if (draw(member, 8) == 0) /* leave for a while */
-            (void)poll(NULL, 0, (int)draw(member, 20));
+        if (random_below(worker, 8) == 0) /* stay idle for a while */
+            (void)poll(NULL, 0, (int)random_below(worker, 20));
     }
     return NULL;
 }
 
-/* Requests seem to have taken no time once: so they always seem to wait for a processor now. */
+/* Set the baseline latency to 1 ns, so that the client considers the machine overloaded. */
 static void make_busy(redlock_client *client)
 {
     (void)pthread_mutex_lock(&client->mutex);
@@ -281,56 +284,57 @@ static void make_busy(redlock_client *client)
     (void)pthread_mutex_unlock(&client->mutex);
 }
 
-static void run_crowd(int threads, int names, bool busy, uint32_t seed)
+/* Run `threads` workers on `key_count` keys. Check mutual exclusion, results and key cleanup. */
+static void run_workers(int threads, int key_count, bool busy, uint32_t seed)
 {
-    struct crowd crowd = {.client = new_client(0), .names = names};
-    struct member members[CROWD_MAX];
-    pthread_t ids[CROWD_MAX];
+    struct workload workload = {.client = new_client(0), .key_count = key_count};
+    struct worker workers[MAX_WORKERS];
+    pthread_t ids[MAX_WORKERS];
 
     if (busy)
-        make_busy(crowd.client);
-    atomic_store(&shaking, true);
-    atomic_store(&watched, crowd.client);
+        make_busy(workload.client);
+    atomic_store(&delays_enabled, true);
+    atomic_store(&watched, workload.client);
     for (int i = 0; i < threads; i++) {
-        members[i] = (struct member){.crowd = &crowd, .random = seed * 7919u + (uint32_t)i};
-        ck_assert_int_eq(pthread_create(&ids[i], NULL, run_member, &members[i]), 0);
+        workers[i] = (struct worker){.workload = &workload, .random = seed * 7919u + (uint32_t)i};
+        ck_assert_int_eq(pthread_create(&ids[i], NULL, run_worker, &workers[i]), 0);
     }
     for (int i = 0; i < threads; i++)
         (void)pthread_join(ids[i], NULL);
-    atomic_store(&shaking, false);
+    atomic_store(&delays_enabled, false);
     atomic_store(&watched, NULL);
-    ck_assert_msg(!atomic_load(&forgotten), "seed %u: requests were left, and nobody to send them",
+    ck_assert_msg(!atomic_load(&forgotten), "seed %u: no thread was due to send queued requests",
                   seed);
-    ck_assert_msg(crowd.most_inside == 1, "seed %u: %d holders", seed, crowd.most_inside);
-    ck_assert_msg(!crowd.wrong_result, "seed %u: a wrong result", seed);
-    ck_assert_int_eq(crowd.acquired + crowd.gave_up, threads * scale_rounds(30));
-    ck_assert_int_gt(crowd.acquired, 0);
-    redlock_client_free(crowd.client);
-    for (int i = 0; i < names; i++) {
+    ck_assert_msg(workload.max_holders == 1, "seed %u: %d holders", seed, workload.max_holders);
+    ck_assert_msg(!workload.wrong_result, "seed %u: a wrong result", seed);
+    ck_assert_int_eq(workload.acquired + workload.gave_up, threads * scale_rounds(30));
+    ck_assert_int_gt(workload.acquired, 0);
+    redlock_client_free(workload.client);
+    for (int i = 0; i < key_count; i++) {
         char key[24];
-        (void)snprintf(key, sizeof key, "crowd-%d", i);
+        (void)snprintf(key, sizeof key, "key-%d", i);
         AWAIT(servers_with_key(key) == 0);
     }
 }
 
-static const int sizes[] = {1, 2, 3, 8, CROWD_MAX};
+static const int sizes[] = {1, 2, 3, 8, MAX_WORKERS};
 
-START_TEST(test_crowd_on_one_name)
+START_TEST(test_threads_contend_for_one_key)
 {
-    run_crowd(sizes[_i], 1, false, (uint32_t)_i);
+    run_workers(sizes[_i], 1, false, (uint32_t)_i);
 }
 END_TEST
 
-START_TEST(test_crowd_on_many_names)
+START_TEST(test_threads_contend_for_many_keys)
 {
-    run_crowd(sizes[_i], CROWD_MAX, false, 100 + (uint32_t)_i);
+    run_workers(sizes[_i], MAX_WORKERS, false, 100 + (uint32_t)_i);
 }
 END_TEST
 
-/* Where requests are left to others to send whenever that may be, none is left for good. */
-START_TEST(test_crowd_on_a_busy_machine)
+/* Under load, threads leave their requests for other threads to send. */
+START_TEST(test_batched_requests_are_always_sent)
 {
-    run_crowd(sizes[_i], CROWD_MAX, true, 200 + (uint32_t)_i);
+    run_workers(sizes[_i], MAX_WORKERS, true, 200 + (uint32_t)_i);
 }
 END_TEST
 
@@ -344,12 +348,12 @@ static void *run_waiter(void *argument)
 {
     struct waiter *waiter = argument;
 
-    waiter->rc = try(waiter->client, "job", &waiter->request);
+    waiter->rc = try_key(waiter->client, "job", &waiter->request);
     return NULL;
 }
 
-/* A caller that waits for a held lock has no answers to come: nobody waits for it. */
-START_TEST(test_who_waits_for_long_holds_up_nobody)
+/* A thread that waits for a held lock expects no replies, so other threads must not defer to it. */
+START_TEST(test_long_waiter_does_not_cause_batching)
 {
     enum {
         TIMES = 80
@@ -365,9 +369,9 @@ START_TEST(test_who_waits_for_long_holds_up_nobody)
     make_busy(client);
     atomic_store(&watched, client);
     for (int i = 0; i < TIMES; i++)
-        ck_assert_int_eq(try(client, "other", &request), 0);
+        ck_assert_int_eq(try_key(client, "other", &request), 0);
     atomic_store(&watched, NULL);
-    ck_assert_int_lt(atomic_load(&left), TIMES / 4); /* where it just asks, too */
+    ck_assert_int_lt(atomic_load(&left), TIMES / 4); /* allows for the waiter's own requests */
     ck_assert_int_eq(redlock_release(lock, NULL), 0);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(waiter.rc, 0);
@@ -375,16 +379,15 @@ START_TEST(test_who_waits_for_long_holds_up_nobody)
 }
 END_TEST
 
-/* While servers come and go under it, every call still returns. */
-START_TEST(test_crowd_with_failing_servers)
+START_TEST(test_calls_return_while_servers_fail)
 {
-    struct crowd crowd = {.client = new_client_of(N, 0, 1000), .names = 4};
-    struct member members[8];
+    struct workload workload = {.client = new_client_of(N, 0, 1000), .key_count = 4};
+    struct worker workers[8];
     pthread_t ids[8];
 
     for (int i = 0; i < 8; i++) {
-        members[i] = (struct member){.crowd = &crowd, .random = (uint32_t)i};
-        ck_assert_int_eq(pthread_create(&ids[i], NULL, run_member, &members[i]), 0);
+        workers[i] = (struct worker){.workload = &workload, .random = (uint32_t)i};
+        ck_assert_int_eq(pthread_create(&ids[i], NULL, run_worker, &workers[i]), 0);
     }
     for (int round = 0; round < 4; round++) {
         servers_kill(round % N);
@@ -395,8 +398,8 @@ START_TEST(test_crowd_with_failing_servers)
     }
     for (int i = 0; i < 8; i++)
         (void)pthread_join(ids[i], NULL);
-    ck_assert_int_gt(crowd.acquired, 0);
-    redlock_client_free(crowd.client);
+    ck_assert_int_gt(workload.acquired, 0);
+    redlock_client_free(workload.client);
 }
 END_TEST
 
@@ -425,7 +428,7 @@ START_TEST(test_cancel_wakes_waiters)
     }
     request.options.cancel = cancel;
     servers_reset_counts();
-    ck_assert_int_eq(try(client, "other", &request), REDLOCK_CANCELLED);
+    ck_assert_int_eq(try_key(client, "other", &request), REDLOCK_CANCELLED);
     for (int i = 0; i < N; i++)
         ck_assert_int_eq(servers_count(i, "set"), 0);
     ck_assert_int_eq(redlock_release(lock, NULL), 0);
@@ -435,8 +438,8 @@ START_TEST(test_cancel_wakes_waiters)
 }
 END_TEST
 
-/* Also the one that sits in poll: no call returns only because its poll has an end. */
-START_TEST(test_cancel_is_prompt)
+/* Poll timeouts are disabled, so only a wake-up can end the call. */
+START_TEST(test_cancel_wakes_the_polling_thread)
 {
     redlock_client *client = new_client(0);
     struct lock_request request = lock_request(60000, 0);
@@ -480,8 +483,7 @@ START_TEST(test_cancelled_release_does_not_wait)
 }
 END_TEST
 
-/* A call without a lock, while another one sits in poll for ever. */
-START_TEST(test_inspect_beside_a_waiter)
+START_TEST(test_inspect_works_while_another_thread_polls)
 {
     redlock_client *client = new_client(0);
     struct lock_request request = lock_request(60000, 0);
@@ -505,8 +507,7 @@ START_TEST(test_inspect_beside_a_waiter)
 }
 END_TEST
 
-/* The key is another client's, and the waiter can't see that without asking for it, which it does
- * again and again. */
+/* Another client holds the key. PTTL is denied, so the waiter has to retry with SET. */
 START_TEST(test_cancel_leaves_no_key)
 {
     redlock_client *client = new_client(0);
@@ -517,7 +518,7 @@ START_TEST(test_cancel_leaves_no_key)
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "ACL", "SETUSER", "default", "-pttl", NULL);
     for (int i = 0; i < 3; i++)
-        (void)servers_command(i, "SET", "job", "somebody", NULL);
+        (void)servers_command(i, "SET", "job", "other", NULL);
     ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
     waiter.request.options.cancel = cancel;
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
@@ -532,7 +533,7 @@ START_TEST(test_cancel_leaves_no_key)
 END_TEST
 
 /* A thread that is cancelled by pthread_cancel() finishes its call first. */
-START_TEST(test_pthread_cancel_is_held_back)
+START_TEST(test_pthread_cancel_is_deferred)
 {
     redlock_client *client = new_client(0);
     struct lock_request request = lock_request(30000, 0);
@@ -545,14 +546,14 @@ START_TEST(test_pthread_cancel_is_held_back)
     (void)pthread_join(id, NULL);
     ck_assert(waiter.rc == 1 || waiter.rc == REDLOCK_BUSY || waiter.rc == REDLOCK_TIMED_OUT);
     ck_assert_int_eq(redlock_release(lock, NULL), 0);
-    ck_assert_int_eq(try(client, "job", &request), 0);
+    ck_assert_int_eq(try_key(client, "job", &request), 0);
     redlock_client_free(client);
 }
 END_TEST
 
 /* ---- renewal and events ------------------------------------------------- */
 
-struct witness {
+struct recorder {
     sem_t entered;
     atomic_int events[REDLOCK_EVENT_CLOSED + 1];
     atomic_int release_result;
@@ -562,56 +563,57 @@ struct witness {
 
 static void on_event(void *context, redlock_lock *lock, redlock_event event)
 {
-    struct witness *witness = context;
+    struct recorder *recorder = context;
     sigset_t blocked;
 
-    ck_assert_int_eq(atomic_load(&witness->events[REDLOCK_EVENT_CLOSED]), 0);
+    ck_assert_int_eq(atomic_load(&recorder->events[REDLOCK_EVENT_CLOSED]), 0);
     (void)pthread_sigmask(SIG_BLOCK, NULL, &blocked);
-    witness->signals_open = !sigismember(&blocked, SIGTERM);
-    atomic_fetch_add(&witness->events[event], 1);
-    if (event != REDLOCK_EVENT_CLOSED && witness->release) {
-        atomic_store(&witness->release_result, redlock_release(lock, NULL));
-        (void)sem_post(&witness->entered);
+    recorder->signals_open = !sigismember(&blocked, SIGTERM);
+    atomic_fetch_add(&recorder->events[event], 1);
+    if (event != REDLOCK_EVENT_CLOSED && recorder->release) {
+        atomic_store(&recorder->release_result, redlock_release(lock, NULL));
+        (void)sem_post(&recorder->entered);
     }
 }
 
-static struct lock_request witnessed(struct witness *witness, int64_t ttl_ms)
+/* Return a renewing request whose events are counted in `recorder`. */
+static struct lock_request recording_request(struct recorder *recorder, int64_t ttl_ms)
 {
     struct lock_request request = lock_request(ttl_ms, 0);
 
     request.options.renew = 1;
     request.options.on_event = on_event;
-    request.options.event_context = witness;
-    (void)sem_init(&witness->entered, 0, 0);
+    request.options.event_context = recorder;
+    (void)sem_init(&recorder->entered, 0, 0);
     return request;
 }
 
 START_TEST(test_renewal_outlives_the_ttl)
 {
     redlock_client *client = new_client(0);
-    struct witness witness = {0};
-    struct lock_request request = witnessed(&witness, RENEWING_TTL_MS);
+    struct recorder recorder = {0};
+    struct lock_request request = recording_request(&recorder, RENEWING_TTL_MS);
     redlock_lock *lock = acquire(client, "job", &request);
     int64_t first_deadline_ns = redlock_deadline_ns(lock);
 
-    AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_RENEWED]) >= 3);
+    AWAIT(atomic_load(&recorder.events[REDLOCK_EVENT_RENEWED]) >= 3);
     AWAIT(redlock__clock_ns() > first_deadline_ns);
     ck_assert_int_eq(redlock_is_held(lock), 1);
-    ck_assert(!witness.signals_open);
+    ck_assert(!recorder.signals_open);
     ck_assert_int_eq(redlock_release(lock, NULL), 0);
-    AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_CLOSED]) == 1);
+    AWAIT(atomic_load(&recorder.events[REDLOCK_EVENT_CLOSED]) == 1);
     AWAIT(servers_with_key("job") == 0);
     ck_assert_uint_eq(leases_of(client), 0);
-    ck_assert_int_eq(atomic_load(&witness.events[REDLOCK_EVENT_LOST]), 0);
+    ck_assert_int_eq(atomic_load(&recorder.events[REDLOCK_EVENT_LOST]), 0);
     redlock_client_free(client);
 }
 END_TEST
 
-START_TEST(test_lost_is_told_by_callback_and_descriptor)
+START_TEST(test_loss_is_reported_by_callback_and_descriptor)
 {
     redlock_client *client = new_client_of(N, 0, RENEWING_TTL_MS / 3);
-    struct witness witness = {0};
-    struct lock_request request = witnessed(&witness, RENEWING_TTL_MS);
+    struct recorder recorder = {0};
+    struct lock_request request = recording_request(&recorder, RENEWING_TTL_MS);
     redlock_lock *lock = acquire(client, "job", &request);
     int fd = redlock_event_fd(lock);
 
@@ -627,23 +629,23 @@ START_TEST(test_lost_is_told_by_callback_and_descriptor)
     ck_assert_int_eq(redlock_next_event(lock), REDLOCK_EVENT_LOST);
     ck_assert(!is_readable(fd));
     ck_assert_int_eq(redlock_next_event(lock), REDLOCK_EVENT_NONE);
-    AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_LOST]) == 1);
-    ck_assert_int_eq(atomic_load(&witness.events[REDLOCK_EVENT_RENEWAL_FAILING]), 1);
+    AWAIT(atomic_load(&recorder.events[REDLOCK_EVENT_LOST]) == 1);
+    ck_assert_int_eq(atomic_load(&recorder.events[REDLOCK_EVENT_RENEWAL_FAILING]), 1);
     for (int i = 0; i < 3; i++)
         servers_thaw(i);
-    ck_assert_int_eq(redlock_extend(lock, 0, NULL), REDLOCK_EXPIRED); /* never taken back */
+    ck_assert_int_eq(redlock_extend(lock, 0, NULL), REDLOCK_EXPIRED); /* a loss is final */
     ck_assert_int_eq(redlock_release(lock, NULL), REDLOCK_EXPIRED);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
 }
 END_TEST
 
-/* It would look a hundred times a second from then on, as for a driver that is stopped. */
+/* If the thread stayed marked as late, it would keep waking a hundred times per second. */
 START_TEST(test_a_background_thread_that_was_late_sleeps_again)
 {
     redlock_client *client = new_client(0);
-    struct witness witness = {0};
-    struct lock_request request = witnessed(&witness, RENEWING_TTL_MS);
+    struct recorder recorder = {0};
+    struct lock_request request = recording_request(&recorder, RENEWING_TTL_MS);
     redlock_lock *lock = acquire(client, "job", &request);
     int64_t deadline_ns;
     bool late;
@@ -665,44 +667,43 @@ END_TEST
 START_TEST(test_release_inside_its_own_callback)
 {
     redlock_client *client = new_client(0);
-    struct witness witness = {.release = true, .release_result = 1};
-    struct lock_request request = witnessed(&witness, RENEWING_TTL_MS);
+    struct recorder recorder = {.release = true, .release_result = 1};
+    struct lock_request request = recording_request(&recorder, RENEWING_TTL_MS);
 
     (void)acquire(client, "job", &request);
-    ck_assert_int_eq(sem_wait(&witness.entered), 0);
-    ck_assert_int_eq(atomic_load(&witness.release_result), 0);
+    ck_assert_int_eq(sem_wait(&recorder.entered), 0);
+    ck_assert_int_eq(atomic_load(&recorder.release_result), 0);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
 }
 END_TEST
 
-/* Releasing at the very moment a renewal fires: no key survives, no false loss. */
-START_TEST(test_release_meets_renewal)
+/* The race must neither leave a key nor report the lock as lost. */
+START_TEST(test_release_races_with_renewal)
 {
     redlock_client *client = new_client(0);
 
     for (int round = 0; round < scale_rounds(30); round++) {
-        struct witness witness = {0};
-        struct lock_request request = witnessed(&witness, 100);
+        struct recorder recorder = {0};
+        struct lock_request request = recording_request(&recorder, 100);
         redlock_lock *lock;
         int rc;
 
-        request.options.wait_ms =
-            PATIENT_MS; /* where it took longer than that to hear of it, again */
+        request.options.wait_ms = LONG_TIMEOUT_MS; /* retry if the short TTL expires */
         lock = acquire(client, "job", &request);
         (void)poll(NULL, 0, 32 + round % 4); /* a third of the ttl */
         rc = redlock_release(lock, NULL);
         ck_assert_msg(rc == 0 || rc == REDLOCK_EXPIRED, "%s", redlock_strerror(rc));
-        AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_CLOSED]) == 1);
+        AWAIT(atomic_load(&recorder.events[REDLOCK_EVENT_CLOSED]) == 1);
     }
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
 }
 END_TEST
 
-/* ---- started operations ------------------------------------------------- */
+/* ---- asynchronous operations --------------------------------------------- */
 
-START_TEST(test_started_operations_with_a_thread)
+START_TEST(test_async_operations_with_a_background_thread)
 {
     redlock_client *client = new_client(0);
     struct lock_request request = lock_request(30000, 0);
@@ -724,7 +725,7 @@ START_TEST(test_started_operations_with_a_thread)
     AWAIT(servers_with_key("job") == 0);
     ck_assert_int_eq(
         redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, NULL), 0);
-    (void)redlock_release(lock, NULL); /* ends it half way */
+    (void)redlock_release(lock, NULL); /* aborts the pending acquire */
     AWAIT(servers_with_key("job") == 0);
     ck_assert_int_eq(redlock_fd(client), REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_process(client), REDLOCK_ERR_STATE);
@@ -733,7 +734,7 @@ START_TEST(test_started_operations_with_a_thread)
 END_TEST
 
 /* The cancelling thread must wake the dispatcher thread. */
-START_TEST(test_cancelled_start_is_told_at_once)
+START_TEST(test_cancelled_async_acquire_is_reported_immediately)
 {
     redlock_client *client = new_client(0);
     struct lock_request plain = lock_request(60000, 0);
@@ -741,8 +742,8 @@ START_TEST(test_cancelled_start_is_told_at_once)
 
     atomic_store(&timers_disabled, true);
     for (int round = 0; round < 20; round++) {
-        struct witness witness = {0};
-        struct lock_request request = witnessed(&witness, 30000);
+        struct recorder recorder = {0};
+        struct lock_request request = recording_request(&recorder, 30000);
         redlock_lock *second = NULL;
         request.options.wait_ms = REDLOCK_WAIT_FOREVER;
         ck_assert_int_eq(redlock_cancel_new(&request.options.cancel), 0);
@@ -751,10 +752,10 @@ START_TEST(test_cancelled_start_is_told_at_once)
             0);
         (void)poll(NULL, 0, 10); /* the background thread falls asleep */
         redlock_cancel(request.options.cancel);
-        AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_DONE]) == 1);
+        AWAIT(atomic_load(&recorder.events[REDLOCK_EVENT_DONE]) == 1);
         ck_assert_int_eq(redlock_release(second, NULL), REDLOCK_CANCELLED);
         redlock_cancel_free(request.options.cancel);
-        AWAIT(atomic_load(&witness.events[REDLOCK_EVENT_CLOSED]) == 1);
+        AWAIT(atomic_load(&recorder.events[REDLOCK_EVENT_CLOSED]) == 1);
     }
     atomic_store(&timers_disabled, false);
     ck_assert_int_eq(redlock_release(lock, NULL), 0);
@@ -762,8 +763,8 @@ START_TEST(test_cancelled_start_is_told_at_once)
 }
 END_TEST
 
-/* One turn of the application's loop. */
-static void turn(redlock_client *client)
+/* Run one iteration of an external event loop. */
+static void run_loop_once(redlock_client *client)
 {
     struct pollfd poll_fd = {.fd = redlock_fd(client), .events = POLLIN};
     int64_t timeout_ms = redlock_next_timeout_ms(client);
@@ -773,13 +774,14 @@ static void turn(redlock_client *client)
     ck_assert_int_eq(redlock_process(client), 0);
 }
 
-static int finish(redlock_client *client, redlock_lock *lock)
+/* Run the external loop until the lock's operation completes, and return its result. */
+static int run_until_done(redlock_client *client, redlock_lock *lock)
 {
     int64_t give_up_ms = servers_now_ms() + 10000;
 
     while (redlock_poll_result(lock, NULL) == REDLOCK_PENDING) {
         ck_assert_int_lt(servers_now_ms(), give_up_ms);
-        turn(client);
+        run_loop_once(client);
     }
     return redlock_poll_result(lock, NULL);
 }
@@ -787,8 +789,8 @@ static int finish(redlock_client *client, redlock_lock *lock)
 START_TEST(test_external_loop)
 {
     redlock_client *client = new_client(1);
-    struct witness witness = {0};
-    struct lock_request request = witnessed(&witness, RENEWING_TTL_MS);
+    struct recorder recorder = {0};
+    struct lock_request request = recording_request(&recorder, RENEWING_TTL_MS);
     redlock_lock *lock = NULL, *second = NULL;
     struct lock_request plain = lock_request(30000, 0);
     redlock_inspection sum;
@@ -798,45 +800,45 @@ START_TEST(test_external_loop)
     ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, NULL, 0, NULL), REDLOCK_ERR_STATE);
     ck_assert_int_eq(
         redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, NULL), 0);
-    ck_assert_int_eq(finish(client, lock), 0);
-    while (atomic_load(&witness.events[REDLOCK_EVENT_RENEWED]) < 1)
-        turn(client);
-    ck_assert_int_eq(atomic_load(&witness.events[REDLOCK_EVENT_DONE]), 1);
+    ck_assert_int_eq(run_until_done(client, lock), 0);
+    while (atomic_load(&recorder.events[REDLOCK_EVENT_RENEWED]) < 1)
+        run_loop_once(client);
+    ck_assert_int_eq(atomic_load(&recorder.events[REDLOCK_EVENT_DONE]), 1);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert_int_eq(
         redlock_start_acquire(client, "job", plain.ttl_ms, &plain.options, &second, NULL), 0);
-    ck_assert_int_eq(finish(client, second), REDLOCK_BUSY);
+    ck_assert_int_eq(run_until_done(client, second), REDLOCK_BUSY);
     ck_assert_int_eq(redlock_release(second, NULL), REDLOCK_BUSY);
     servers_kill(0);
     servers_kill(1);
     ck_assert_int_eq(redlock_start_extend(lock, 0, NULL), 0);
-    ck_assert_int_eq(finish(client, lock), 0);
+    ck_assert_int_eq(run_until_done(client, lock), 0);
     ck_assert_int_eq(release_async(client, lock), 0);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
 }
 END_TEST
 
-/* Callbacks that a turn has run leave nothing to do in another one. Of one primary no answers are
- * left to read; but its clock may have been asked for. */
-START_TEST(test_a_turn_leaves_nothing_to_do)
+/* A single node has no late replies. Only an occasional clock sample makes the descriptor
+ * readable. */
+START_TEST(test_descriptor_is_not_readable_after_processing)
 {
-    redlock_client *client = new_client_of(1, 1, PATIENT_MS);
-    struct witness witness = {0};
-    struct lock_request request = witnessed(&witness, 60000);
+    redlock_client *client = new_client_of(1, 1, LONG_TIMEOUT_MS);
+    struct recorder recorder = {0};
+    struct lock_request request = recording_request(&recorder, 60000);
     redlock_lock *lock = NULL;
     int readable = 0, turns = 20;
 
     ck_assert_int_eq(
         redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, NULL), 0);
-    ck_assert_int_eq(finish(client, lock), 0);
+    ck_assert_int_eq(run_until_done(client, lock), 0);
     for (int i = 0; i < turns; i++) {
         struct pollfd poll_fd = {.fd = redlock_fd(client), .events = POLLIN};
         ck_assert_int_eq(redlock_start_extend(lock, 0, NULL), 0);
-        ck_assert_int_eq(finish(client, lock), 0);
+        ck_assert_int_eq(run_until_done(client, lock), 0);
         readable += poll(&poll_fd, 1, 0);
     }
-    ck_assert_int_eq(atomic_load(&witness.events[REDLOCK_EVENT_DONE]), 1 + turns);
+    ck_assert_int_eq(atomic_load(&recorder.events[REDLOCK_EVENT_DONE]), 1 + turns);
     ck_assert_int_lt(readable, turns / 2);
     ck_assert_int_eq(redlock_release(lock, NULL), REDLOCK_PENDING);
     redlock_client_free(client);
@@ -859,7 +861,7 @@ static bool is_connecting(const redlock_client *client, size_t node)
 
 /* Acquire a lock while the third node refuses connections. If the requests and a reconnect leave in
  * the same turn, stall the loop beyond the node timeout and return true. */
-static bool acquire_behind_a_stop(void)
+static bool acquire_with_a_stalled_loop(void)
 {
     enum {
         TIMEOUT_MS = 1000
@@ -881,8 +883,8 @@ static bool acquire_behind_a_stop(void)
     client_options.log_context = &refusals;
     ck_assert_int_eq(redlock_client_new(NULL, &client_options, &client, NULL), 0);
     while (refusals < 2 || count_ready(client) < 2)
-        turn(client);
-    while (redlock_next_timeout_ms(client) != 0) /* until it is tried again */
+        run_loop_once(client);
+    while (redlock_next_timeout_ms(client) != 0) /* wait until a reconnect is due */
         (void)poll(NULL, 0, 1);
     ck_assert_int_eq(
         redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, NULL), 0);
@@ -891,23 +893,22 @@ static bool acquire_behind_a_stop(void)
     if (stats.attempts == 1 && is_connecting(client, 2)) {
         AWAIT(servers_with_key("job") == 2); /* Both replies have been sent. */
         (void)poll(NULL, 0, TIMEOUT_MS + 10);
-        turn(client);
+        run_loop_once(client);
         met = true;
     }
-    ck_assert_int_eq(finish(client, lock), 0);
+    ck_assert_int_eq(run_until_done(client, lock), 0);
     ck_assert_int_eq(release_async(client, lock), 0);
     redlock_client_free(client);
     return met;
 }
 
-/* Answers that lie in their sockets count, although their time is over, also where something else
- * is found in the same turn. */
-START_TEST(test_answers_count_that_came_while_it_was_stopped)
+/* Buffered replies are read before timeouts fire, even if the same iteration has another event. */
+START_TEST(test_replies_received_during_a_stall_are_counted)
 {
     int64_t give_up_ms = servers_now_ms() + 30000;
 
     servers_kill(2);
-    while (!acquire_behind_a_stop())
+    while (!acquire_with_a_stalled_loop())
         ck_assert_int_lt(servers_now_ms(), give_up_ms);
 }
 END_TEST
@@ -919,7 +920,7 @@ static void *run_cancel(void *argument)
     return NULL;
 }
 
-/* From another thread; the loop sleeps without a time limit of its own. */
+/* Another thread cancels while the loop is blocked in poll(). */
 START_TEST(test_cancel_wakes_an_external_loop)
 {
     redlock_client *client = new_client(1);
@@ -933,16 +934,16 @@ START_TEST(test_cancel_wakes_an_external_loop)
     patient.options.cancel = cancel;
     ck_assert_int_eq(
         redlock_start_acquire(client, "job", plain.ttl_ms, &plain.options, &lock, NULL), 0);
-    ck_assert_int_eq(finish(client, lock), 0);
+    ck_assert_int_eq(run_until_done(client, lock), 0);
     ck_assert_int_eq(
         redlock_start_acquire(client, "job", patient.ttl_ms, &patient.options, &second, NULL), 0);
     ck_assert_int_eq(pthread_create(&id, NULL, run_cancel, cancel), 0);
-    ck_assert_int_eq(finish(client, second), REDLOCK_CANCELLED);
+    ck_assert_int_eq(run_until_done(client, second), REDLOCK_CANCELLED);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(redlock_release(second, NULL), REDLOCK_CANCELLED);
-    ck_assert_int_eq(redlock_release(lock, NULL), REDLOCK_PENDING); /* the loop may do the rest */
+    ck_assert_int_eq(redlock_release(lock, NULL), REDLOCK_PENDING); /* the loop completes it */
     for (int i = 0; i < 100 && servers_with_key("job") > 0; i++)
-        turn(client);
+        run_loop_once(client);
     ck_assert_int_eq(servers_with_key("job"), 0);
     redlock_client_free(client);
     redlock_cancel_free(cancel);
@@ -952,41 +953,41 @@ END_TEST
 static Suite *threads_suite(void)
 {
     Suite *suite = suite_create("threads");
-    TCase *crowds = tcase_create("crowds"), *cancels = tcase_create("cancels");
+    TCase *contention = tcase_create("contention"), *cancels = tcase_create("cancels");
     TCase *events = tcase_create("events"), *loops = tcase_create("loops");
 
-    tcase_add_checked_fixture(crowds, start_five, servers_stop);
-    tcase_set_timeout(crowds, 120);
-    tcase_add_loop_test(crowds, test_crowd_on_one_name, 0, 5);
-    tcase_add_loop_test(crowds, test_crowd_on_many_names, 0, 5);
-    tcase_add_loop_test(crowds, test_crowd_on_a_busy_machine, 0, 5);
-    tcase_add_test(crowds, test_who_waits_for_long_holds_up_nobody);
-    tcase_add_test(crowds, test_crowd_with_failing_servers);
-    suite_add_tcase(suite, crowds);
+    tcase_add_checked_fixture(contention, start_five, servers_stop);
+    tcase_set_timeout(contention, 120);
+    tcase_add_loop_test(contention, test_threads_contend_for_one_key, 0, 5);
+    tcase_add_loop_test(contention, test_threads_contend_for_many_keys, 0, 5);
+    tcase_add_loop_test(contention, test_batched_requests_are_always_sent, 0, 5);
+    tcase_add_test(contention, test_long_waiter_does_not_cause_batching);
+    tcase_add_test(contention, test_calls_return_while_servers_fail);
+    suite_add_tcase(suite, contention);
     tcase_add_checked_fixture(cancels, start_five, servers_stop);
     tcase_set_timeout(cancels, 60);
     tcase_add_test(cancels, test_cancel_wakes_waiters);
-    tcase_add_test(cancels, test_cancel_is_prompt);
+    tcase_add_test(cancels, test_cancel_wakes_the_polling_thread);
     tcase_add_test(cancels, test_cancelled_release_does_not_wait);
-    tcase_add_test(cancels, test_inspect_beside_a_waiter);
+    tcase_add_test(cancels, test_inspect_works_while_another_thread_polls);
     tcase_add_test(cancels, test_cancel_leaves_no_key);
-    tcase_add_test(cancels, test_pthread_cancel_is_held_back);
+    tcase_add_test(cancels, test_pthread_cancel_is_deferred);
     suite_add_tcase(suite, cancels);
     tcase_add_checked_fixture(events, start_five, servers_stop);
     tcase_set_timeout(events, 60);
     tcase_add_test(events, test_renewal_outlives_the_ttl);
-    tcase_add_test(events, test_lost_is_told_by_callback_and_descriptor);
+    tcase_add_test(events, test_loss_is_reported_by_callback_and_descriptor);
     tcase_add_test(events, test_a_background_thread_that_was_late_sleeps_again);
     tcase_add_test(events, test_release_inside_its_own_callback);
-    tcase_add_test(events, test_release_meets_renewal);
+    tcase_add_test(events, test_release_races_with_renewal);
     suite_add_tcase(suite, events);
     tcase_add_checked_fixture(loops, start_five, servers_stop);
     tcase_set_timeout(loops, 60);
-    tcase_add_test(loops, test_started_operations_with_a_thread);
-    tcase_add_test(loops, test_cancelled_start_is_told_at_once);
+    tcase_add_test(loops, test_async_operations_with_a_background_thread);
+    tcase_add_test(loops, test_cancelled_async_acquire_is_reported_immediately);
     tcase_add_test(loops, test_external_loop);
-    tcase_add_test(loops, test_a_turn_leaves_nothing_to_do);
-    tcase_add_test(loops, test_answers_count_that_came_while_it_was_stopped);
+    tcase_add_test(loops, test_descriptor_is_not_readable_after_processing);
+    tcase_add_test(loops, test_replies_received_during_a_stall_are_counted);
     tcase_add_test(loops, test_cancel_wakes_an_external_loop);
     suite_add_tcase(suite, loops);
     return suite;

@@ -1,8 +1,7 @@
 /*
- * rediss:// on real servers: that it locks as without TLS, that nothing but the right peer is
- * spoken to, and that each refusal says what to mend.
+ * TLS on real servers: locking, peer verification, and error messages.
  *
- * The servers' certificate is for localhost and 127.0.0.1; see tls_servers.h for all others.
+ * The default server certificate is for localhost and 127.0.0.1. tls_servers.h lists the others.
  */
 #include <arpa/inet.h>
 #include <check.h>
@@ -25,8 +24,8 @@
 #include "tls_servers.h"
 
 enum {
-    CROWD = 8,
-    LOCKS = 25, /* of each of the crowd, at once */
+    THREADS = 8,
+    LOCKS = 25, /* concurrent locks per thread */
     CPU_WAIT_MS = 1500
 };
 
@@ -100,7 +99,7 @@ START_TEST(test_renewal)
 }
 END_TEST
 
-/* By name, by address, and one without TLS: a list may be mixed. */
+/* A node list may mix host names, IP addresses and plaintext nodes. */
 START_TEST(test_names_and_mixed_lists)
 {
     const char *uris[N] = {tls_uri_by_name(0), tls_uri_by_name(1), tls_uri(2), tls_uri(3),
@@ -119,8 +118,7 @@ START_TEST(test_names_and_mixed_lists)
 }
 END_TEST
 
-/* A connection that holds a lock is lost with its server, and made anew. */
-START_TEST(test_a_server_dies_and_comes_back)
+START_TEST(test_client_reconnects_after_a_restart)
 {
     redlock_client *client = tls_client();
     struct lock_request request = lock_request(10000, 0);
@@ -147,9 +145,9 @@ START_TEST(test_a_server_dies_and_comes_back)
 }
 END_TEST
 
-/* ---- many at once ------------------------------------------------------- */
+/* ---- concurrency --------------------------------------------------------- */
 
-struct member {
+struct worker {
     pthread_t thread;
     redlock_client *client;
     int number, failures;
@@ -157,7 +155,7 @@ struct member {
 
 static void *hold_many(void *argument)
 {
-    struct member *member = argument;
+    struct worker *worker = argument;
     struct lock_request request;
     redlock_lock *locks[LOCKS] = {0};
     char key[32];
@@ -166,26 +164,26 @@ static void *hold_many(void *argument)
     request.ttl_ms = 30000;
     request.options.wait_ms = 10000;
     for (int i = 0; i < LOCKS; i++) {
-        (void)snprintf(key, sizeof key, "job-%d-%d", member->number, i);
-        member->failures += redlock_start_acquire(member->client, key, request.ttl_ms,
+        (void)snprintf(key, sizeof key, "job-%d-%d", worker->number, i);
+        worker->failures += redlock_start_acquire(worker->client, key, request.ttl_ms,
                                                   &request.options, &locks[i], test_error()) != 0;
     }
     for (int i = 0; i < LOCKS; i++)
         AWAIT(redlock_poll_result(locks[i], NULL) != REDLOCK_PENDING);
     for (int i = 0; i < LOCKS; i++)
-        member->failures += redlock_poll_result(locks[i], NULL) != REDLOCK_OK;
+        worker->failures += redlock_poll_result(locks[i], NULL) != REDLOCK_OK;
     for (int i = 0; i < LOCKS; i++)
-        member->failures += redlock_extend(locks[i], 0, test_error()) != REDLOCK_OK;
+        worker->failures += redlock_extend(locks[i], 0, test_error()) != REDLOCK_OK;
     for (int i = 0; i < LOCKS; i++)
-        member->failures += redlock_release(locks[i], test_error()) != REDLOCK_OK;
+        worker->failures += redlock_release(locks[i], test_error()) != REDLOCK_OK;
     return NULL;
 }
 
 /* 200 locks from eight threads on one connection per server. */
-START_TEST(test_a_crowd_on_one_client)
+START_TEST(test_threads_share_tls_connections)
 {
     redlock_options options = tls_options(tls_uris(), N);
-    struct member crowd[CROWD];
+    struct worker workers[THREADS];
     redlock_client *client;
     redlock_stats stats = {.size = sizeof stats};
 
@@ -193,24 +191,23 @@ START_TEST(test_a_crowd_on_one_client)
     options.response_timeout_ms = 60000;
     client = new_client(&options);
     AWAIT(is_settled(client, N));
-    for (int i = 0; i < CROWD; i++) {
-        crowd[i] = (struct member){.client = client, .number = i};
-        ck_assert_int_eq(pthread_create(&crowd[i].thread, NULL, hold_many, &crowd[i]), 0);
+    for (int i = 0; i < THREADS; i++) {
+        workers[i] = (struct worker){.client = client, .number = i};
+        ck_assert_int_eq(pthread_create(&workers[i].thread, NULL, hold_many, &workers[i]), 0);
     }
-    for (int i = 0; i < CROWD; i++) {
-        ck_assert_int_eq(pthread_join(crowd[i].thread, NULL), 0);
-        ck_assert_int_eq(crowd[i].failures, 0);
+    for (int i = 0; i < THREADS; i++) {
+        ck_assert_int_eq(pthread_join(workers[i].thread, NULL), 0);
+        ck_assert_int_eq(workers[i].failures, 0);
     }
     ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
-    ck_assert_uint_eq(stats.acquired, CROWD * LOCKS);
+    ck_assert_uint_eq(stats.acquired, THREADS * LOCKS);
     ck_assert_uint_eq(stats.disconnects, 0);
     redlock_client_free(client);
 }
 END_TEST
 
-/* While a server stands still, more is written than the kernel keeps, so that records are sent in
- * parts; afterwards every answer comes, in order. */
-START_TEST(test_output_that_the_kernel_does_not_take)
+/* The socket buffer fills while the server is paused, so TLS records are written in parts. */
+START_TEST(test_partial_writes_are_resumed)
 {
     enum {
         MANY = 3000
@@ -249,11 +246,11 @@ START_TEST(test_output_that_the_kernel_does_not_take)
 }
 END_TEST
 
-/* ---- refusals ----------------------------------------------------------- */
+/* ---- verification failures ----------------------------------------------- */
 
-/* All of the client's nodes have been down, each for this reason: what it says of itself, since an
- * attempt may meet it on its way to the next connect. */
-static void assert_texts(const redlock_client *client, const char *part)
+/* Assert that each node's last connection error contains `part`. Uses the health report, because
+ * an acquire may find the node in the middle of a reconnect. */
+static void assert_health_contains(const redlock_client *client, const char *part)
 {
     redlock_node_health health[N];
     size_t n = redlock_health(client, health, N);
@@ -265,8 +262,8 @@ static void assert_texts(const redlock_client *client, const char *part)
     }
 }
 
-/* None of the five can be used, and each says why. */
-static void assert_all_say(const redlock_options *options, const char *part)
+/* Assert that a client with `options` cannot use any node, and that each error contains `part`. */
+static void assert_all_fail_with(const redlock_options *options, const char *part)
 {
     struct lock_request lock = lock_request(5000, 0);
     redlock_client *client = new_client(options);
@@ -274,7 +271,7 @@ static void assert_all_say(const redlock_options *options, const char *part)
     assert_rc(try_lock(client, &lock), REDLOCK_NO_QUORUM);
     for (int i = 0; i < N; i++)
         ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_DOWN);
-    assert_texts(client, part);
+    assert_health_contains(client, part);
     ck_assert_int_eq(servers_with_key("job"), 0);
     redlock_client_free(client);
 }
@@ -289,33 +286,33 @@ static void assert_works(const redlock_options *options)
     redlock_client_free(client);
 }
 
-static void use(const char *certificate, const char *ask)
+static void use_certificate(const char *certificate, const char *auth_clients)
 {
     for (int i = 0; i < N; i++)
-        tls_servers_use(i, certificate, ask);
+        tls_servers_use(i, certificate, auth_clients);
 }
 
-START_TEST(test_authorities)
+START_TEST(test_untrusted_and_expired_certificates_are_rejected)
 {
     redlock_options options = tls_options(tls_uris(), N);
 
-    options.ca_file = tls_file("stranger.crt"); /* the servers send theirs, which is no reason */
-    assert_all_say(&options, "TLS: certificate verify failed: self");
-    options.ca_file = NULL; /* the system's don't know ours */
-    assert_all_say(&options, "TLS: certificate verify failed: self");
+    options.ca_file = tls_file("stranger.crt"); /* a CA sent by the server is not trusted */
+    assert_all_fail_with(&options, "TLS: certificate verify failed: self");
+    options.ca_file = NULL; /* the system trust store lacks the test CA */
+    assert_all_fail_with(&options, "TLS: certificate verify failed: self");
     for (int i = 0; i < N; i++)
         tls_servers_use(i, "foreign", "no");
     options.ca_file = tls_file("ca.crt");
-    assert_all_say(&options,
-                   "TLS: certificate verify failed: unable to get local issuer certificate");
+    assert_all_fail_with(&options,
+                         "TLS: certificate verify failed: unable to get local issuer certificate");
     options.ca_file = tls_file("ca.crt");
-    use("own", "no");
-    assert_all_say(&options, "TLS: certificate verify failed: self");
+    use_certificate("own", "no");
+    assert_all_fail_with(&options, "TLS: certificate verify failed: self");
     options.ca_file = tls_file("own.crt");
     assert_works(&options);
-    use("expired", "no");
+    use_certificate("expired", "no");
     options.ca_file = tls_file("ca.crt");
-    assert_all_say(&options, "TLS: certificate verify failed: certificate has expired");
+    assert_all_fail_with(&options, "TLS: certificate verify failed: certificate has expired");
 }
 END_TEST
 
@@ -324,55 +321,58 @@ START_TEST(test_pinned_certificate)
     redlock_options options = tls_options(tls_uris(), N);
 
     /* Neither the issuer nor the name of this certificate is acceptable by itself. */
-    use("other", "no");
+    use_certificate("other", "no");
     options.ca_file = tls_file("other.crt");
     assert_works(&options);
     options.ca_file = NULL;
-    assert_all_say(&options, "--cacert");
+    assert_all_fail_with(&options, "--cacert");
 
     options.ca_file = tls_file("other.crt");
     options.server_name = "another.example";
-    assert_all_say(&options, "hostname mismatch");
+    assert_all_fail_with(&options, "hostname mismatch");
     options.server_name = NULL;
 
     /* A pin does not extend trust to the issuer's other certificates. */
-    use("server", "no");
-    assert_all_say(&options, "certificate verify failed");
+    use_certificate("server", "no");
+    assert_all_fail_with(&options, "certificate verify failed");
 
-    use("expired", "no");
+    use_certificate("expired", "no");
     options.ca_file = tls_file("expired.crt");
-    assert_all_say(&options, "certificate has expired");
+    assert_all_fail_with(&options, "certificate has expired");
 }
 END_TEST
 
-START_TEST(test_names)
+START_TEST(test_server_name_is_verified)
 {
     const char *by_name[N];
     redlock_options options = tls_options(tls_uris(), N);
 
     for (int i = 0; i < N; i++)
         by_name[i] = tls_uri_by_name(i);
-    use("other", "no");
-    assert_all_say(&options, "TLS: certificate verify failed: IP address mismatch for 127.0.0.1");
+    use_certificate("other", "no");
+    assert_all_fail_with(&options,
+                         "TLS: certificate verify failed: IP address mismatch for 127.0.0.1");
     options.nodes = by_name;
-    assert_all_say(&options, "TLS: certificate verify failed: hostname mismatch for localhost");
+    assert_all_fail_with(&options,
+                         "TLS: certificate verify failed: hostname mismatch for localhost");
     options.ca_file = tls_file("other.crt");
     assert_works(&options);
     options.ca_file = tls_file("ca.crt");
     options.server_name = "other.example";
     assert_works(&options);
     options.server_name = "another.example";
-    assert_all_say(&options,
-                   "TLS: certificate verify failed: hostname mismatch for another.example");
-    use("server", "no");
+    assert_all_fail_with(&options,
+                         "TLS: certificate verify failed: hostname mismatch for another.example");
+    use_certificate("server", "no");
     options.server_name = "127.0.0.1";
     assert_works(&options);
     options.server_name = "127.0.0.2";
-    assert_all_say(&options, "IP address mismatch");
+    assert_all_fail_with(&options, "IP address mismatch");
 }
 END_TEST
 
-/* With TLS 1.3 (loop 0) the server looks at it after our handshake is over, with 1.2 before. */
+/* The server rejects a certificate after the client's handshake in TLS 1.3, but during it in
+ * 1.2. */
 START_TEST(test_client_certificates)
 {
     redlock_options options = tls_options(tls_uris(), N);
@@ -381,24 +381,24 @@ START_TEST(test_client_certificates)
         ck_assert_str_eq(servers_command(i, "CONFIG", "SET", "tls-protocols",
                                          _i == 0 ? "TLSv1.3" : "TLSv1.2", NULL),
                          "OK");
-    use("server", "yes");
-    assert_all_say(&options, "requires a client certificate");
+    use_certificate("server", "yes");
+    assert_all_fail_with(&options, "requires a client certificate");
     options.cert_file = tls_file("intruder.crt");
     options.key_file = tls_file("intruder.key");
-    assert_all_say(&options, "TLS: the server rejected the client certificate: unknown CA");
+    assert_all_fail_with(&options, "TLS: the server rejected the client certificate: unknown CA");
     options.cert_file = tls_file("client.crt");
     options.key_file = tls_file("client.key");
     assert_works(&options);
-    use("server", "optional");
+    use_certificate("server", "optional");
     options.cert_file = options.key_file = NULL;
     assert_works(&options);
     options.tls_min = 13;
     if (_i == 1)
-        assert_all_say(&options, "TLS: ");
+        assert_all_fail_with(&options, "TLS: ");
 }
 END_TEST
 
-/* "OPTION FILE: WHY..." */
+/* Assert that creating a client fails with a message that starts with "option file: why". */
 static void assert_no_client(const redlock_options *options, const char *option, const char *file,
                              const char *why)
 {
@@ -412,7 +412,7 @@ static void assert_no_client(const redlock_options *options, const char *option,
                   error.message, wanted);
 }
 
-START_TEST(test_files_that_cannot_be_used)
+START_TEST(test_unusable_files_are_reported)
 {
     const char *const uris[] = {"rediss://127.0.0.1:1"};
     redlock_options options = tls_options(uris, 1);
@@ -441,29 +441,29 @@ START_TEST(test_files_that_cannot_be_used)
 }
 END_TEST
 
-/* ---- peers that are no TLS servers -------------------------------------- */
+/* ---- peers that do not speak TLS ----------------------------------------- */
 
-START_TEST(test_plaintext_meets_tls)
+START_TEST(test_wrong_uri_scheme_is_reported)
 {
     const char *uris[N] = {0};
     redlock_options options = tls_options(uris, N);
 
     for (int i = 0; i < N; i++)
         uris[i] = tls_uri_of(servers_uri(i));
-    options.connect_timeout_ms = 1500; /* they wait for the end of a line */
-    assert_all_say(&options, "no connection within 1500 ms: no reply to the TLS handshake");
-    for (int i = 0; i < N; i++) { /* and the other way round */
+    options.connect_timeout_ms = 1500; /* a plaintext server waits for a newline */
+    assert_all_fail_with(&options, "no connection within 1500 ms: no reply to the TLS handshake");
+    for (int i = 0; i < N; i++) { /* a plaintext client on a TLS port */
         static char plain[N][64];
         (void)snprintf(plain[i], sizeof plain[i], "redis:%s", tls_uri(i) + strlen("rediss:"));
         uris[i] = plain[i];
     }
     options.ca_file = NULL;
     options.connect_timeout_ms = TOLERANT_MS;
-    assert_all_say(&options, "check the URI's scheme");
+    assert_all_fail_with(&options, "check the URI's scheme");
 }
 END_TEST
 
-START_TEST(test_a_silent_peer_is_over_in_time)
+START_TEST(test_stalled_handshake_times_out)
 {
     const char *uris[] = {tls_uri_of(servers_black_hole())};
     redlock_options options = tls_options(uris, 1);
@@ -474,7 +474,7 @@ START_TEST(test_a_silent_peer_is_over_in_time)
     client = new_client(&options);
     assert_rc(try_lock(client, &lock), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_DOWN);
-    assert_texts(client, "no connection within 1500 ms: no reply to the TLS handshake");
+    assert_health_contains(client, "no connection within 1500 ms: no reply to the TLS handshake");
     redlock_client_free(client);
 }
 END_TEST
@@ -488,8 +488,8 @@ static int64_t cpu_us(void)
            used.ru_utime.tv_usec + used.ru_stime.tv_usec;
 }
 
-/* In the middle of a handshake, with nobody calling and with somebody who waits. */
-START_TEST(test_a_silent_peer_costs_no_cpu)
+/* The client is idle (_i == 0) or has a waiting acquire (_i == 1). */
+START_TEST(test_stalled_handshake_does_not_spin)
 {
     const char *uris[] = {tls_uri_of(servers_black_hole())};
     redlock_options options = tls_options(uris, 1);
@@ -514,7 +514,7 @@ START_TEST(test_a_silent_peer_costs_no_cpu)
 }
 END_TEST
 
-START_TEST(test_three_good_ones_are_enough)
+START_TEST(test_two_failed_handshakes_are_tolerated)
 {
     const char *uris[N] = {tls_uri_of(servers_black_hole()), tls_uri(1), tls_uri(2), tls_uri(3),
                            tls_uri_of(servers_uri(4))};
@@ -532,8 +532,8 @@ START_TEST(test_three_good_ones_are_enough)
 }
 END_TEST
 
-/* What a peer says in the place of its handshake, and then the end. */
-static const char *const noises[] = {
+/* Invalid handshake replies. The peer sends one and closes the connection. */
+static const char *const bad_replies[] = {
     "",
     "\x16",
     "\x16\x03\x03\x00\x04\x02\x00\x00\x00",                 /* an empty hello */
@@ -546,7 +546,7 @@ static const char *const noises[] = {
     "HTTP/1.1 400 Bad Request\r\n\r\n",
 };
 
-static const size_t noise_lens[] = {0, 1, 9, 9, 10, 7, 13, 6, 36, 28};
+static const size_t bad_reply_lens[] = {0, 1, 9, 9, 10, 7, 13, 6, 36, 28};
 
 static const char *const reasons[] = {
     "TLS: closed by the server during the handshake",
@@ -561,29 +561,30 @@ static const char *const reasons[] = {
     "TLS: the peer does not speak TLS: its first byte is 0x48",
 };
 
-struct noisy {
+struct bad_peer {
     int listener, which;
 };
 
-static void *make_noise(void *argument)
+static void *serve_bad_reply(void *argument)
 {
-    const struct noisy *noisy = argument;
+    const struct bad_peer *bad_peer = argument;
     char bytes[2048];
     int fd;
 
-    while ((fd = accept(noisy->listener, NULL, NULL)) >= 0) {
+    while ((fd = accept(bad_peer->listener, NULL, NULL)) >= 0) {
         (void)!recv(fd, bytes, sizeof bytes, 0);
-        (void)send(fd, noises[noisy->which], noise_lens[noisy->which], MSG_NOSIGNAL);
+        (void)send(fd, bad_replies[bad_peer->which], bad_reply_lens[bad_peer->which], MSG_NOSIGNAL);
         (void)close(fd);
     }
     return NULL;
 }
 
-START_TEST(test_noise)
+START_TEST(test_invalid_handshake_replies_are_reported)
 {
     struct sockaddr_in address = {.sin_family = AF_INET};
     socklen_t len = sizeof address;
-    struct noisy noisy = {.listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), .which = _i};
+    struct bad_peer bad_peer = {.listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0),
+                                .which = _i};
     char uri[64];
     const char *uris[] = {uri};
     redlock_options options = tls_options(uris, 1);
@@ -592,25 +593,26 @@ START_TEST(test_noise)
     pthread_t thread;
 
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    ck_assert_int_eq(bind(noisy.listener, (struct sockaddr *)&address, sizeof address), 0);
-    ck_assert_int_eq(listen(noisy.listener, 16), 0);
-    ck_assert_int_eq(getsockname(noisy.listener, (struct sockaddr *)&address, &len), 0);
+    ck_assert_int_eq(bind(bad_peer.listener, (struct sockaddr *)&address, sizeof address), 0);
+    ck_assert_int_eq(listen(bad_peer.listener, 16), 0);
+    ck_assert_int_eq(getsockname(bad_peer.listener, (struct sockaddr *)&address, &len), 0);
     (void)snprintf(uri, sizeof uri, "rediss://127.0.0.1:%d", ntohs(address.sin_port));
-    ck_assert_int_eq(pthread_create(&thread, NULL, make_noise, &noisy), 0);
+    ck_assert_int_eq(pthread_create(&thread, NULL, serve_bad_reply, &bad_peer), 0);
     client = new_client(&options);
     assert_rc(try_lock(client, &lock), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_DOWN);
-    assert_texts(client, reasons[_i]);
+    assert_health_contains(client, reasons[_i]);
     redlock_client_free(client);
-    (void)shutdown(noisy.listener, SHUT_RDWR);
+    (void)shutdown(bad_peer.listener, SHUT_RDWR);
     (void)pthread_join(thread, NULL);
-    (void)close(noisy.listener);
+    (void)close(bad_peer.listener);
 }
 END_TEST
 
-/* ---- loops and children ------------------------------------------------- */
+/* ---- external loops and fork --------------------------------------------- */
 
-static int finish(redlock_client *client, redlock_lock *lock)
+/* Run the external loop until the lock's operation completes, and return its result. */
+static int run_until_done(redlock_client *client, redlock_lock *lock)
 {
     int64_t give_up_ms = servers_now_ms() + 10000;
 
@@ -638,17 +640,17 @@ START_TEST(test_external_loop)
     ck_assert_int_eq(
         redlock_start_acquire(client, "job", wanted.ttl_ms, &wanted.options, &lock, test_error()),
         0);
-    assert_rc(finish(client, lock), REDLOCK_OK);
+    assert_rc(run_until_done(client, lock), REDLOCK_OK);
     ck_assert_int_eq(redlock_start_extend(lock, 0, NULL), 0);
-    assert_rc(finish(client, lock), REDLOCK_OK);
+    assert_rc(run_until_done(client, lock), REDLOCK_OK);
     ck_assert_int_eq(release_async(client, lock), 0);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
 }
 END_TEST
 
-/* A child that frees its copy says nothing on the parent's connections. */
-START_TEST(test_a_child_says_no_goodbye)
+/* Freeing an inherited client must not write to the parent's connections. */
+START_TEST(test_child_sends_no_close_notify)
 {
     redlock_client *client = tls_client();
     struct lock_request request = lock_request(5000, 0);
@@ -677,7 +679,7 @@ END_TEST
 static Suite *tls_suite(void)
 {
     Suite *suite = suite_create("tls");
-    TCase *plain = tcase_create("plain"), *crowds = tcase_create("crowds");
+    TCase *plain = tcase_create("plain"), *concurrency = tcase_create("concurrency");
     TCase *refusals = tcase_create("refusals"), *peers = tcase_create("peers");
 
     tcase_add_checked_fixture(plain, start_five, servers_stop);
@@ -685,30 +687,31 @@ static Suite *tls_suite(void)
     tcase_add_test(plain, test_acquire_extend_release);
     tcase_add_test(plain, test_renewal);
     tcase_add_test(plain, test_names_and_mixed_lists);
-    tcase_add_test(plain, test_a_server_dies_and_comes_back);
+    tcase_add_test(plain, test_client_reconnects_after_a_restart);
     tcase_add_test(plain, test_external_loop);
-    tcase_add_test(plain, test_a_child_says_no_goodbye);
+    tcase_add_test(plain, test_child_sends_no_close_notify);
     suite_add_tcase(suite, plain);
-    tcase_add_checked_fixture(crowds, start_five, servers_stop);
-    tcase_set_timeout(crowds, 120);
-    tcase_add_test(crowds, test_a_crowd_on_one_client);
-    tcase_add_test(crowds, test_output_that_the_kernel_does_not_take);
-    suite_add_tcase(suite, crowds);
+    tcase_add_checked_fixture(concurrency, start_five, servers_stop);
+    tcase_set_timeout(concurrency, 120);
+    tcase_add_test(concurrency, test_threads_share_tls_connections);
+    tcase_add_test(concurrency, test_partial_writes_are_resumed);
+    suite_add_tcase(suite, concurrency);
     tcase_add_checked_fixture(refusals, start_five, servers_stop);
     tcase_set_timeout(refusals, 60);
-    tcase_add_test(refusals, test_authorities);
+    tcase_add_test(refusals, test_untrusted_and_expired_certificates_are_rejected);
     tcase_add_test(refusals, test_pinned_certificate);
-    tcase_add_test(refusals, test_names);
+    tcase_add_test(refusals, test_server_name_is_verified);
     tcase_add_loop_test(refusals, test_client_certificates, 0, 2);
-    tcase_add_test(refusals, test_files_that_cannot_be_used);
+    tcase_add_test(refusals, test_unusable_files_are_reported);
     suite_add_tcase(suite, refusals);
     tcase_add_checked_fixture(peers, start_five, servers_stop);
     tcase_set_timeout(peers, 60);
-    tcase_add_test(peers, test_plaintext_meets_tls);
-    tcase_add_test(peers, test_a_silent_peer_is_over_in_time);
-    tcase_add_loop_test(peers, test_a_silent_peer_costs_no_cpu, 0, 2);
-    tcase_add_test(peers, test_three_good_ones_are_enough);
-    tcase_add_loop_test(peers, test_noise, 0, (int)(sizeof noises / sizeof noises[0]));
+    tcase_add_test(peers, test_wrong_uri_scheme_is_reported);
+    tcase_add_test(peers, test_stalled_handshake_times_out);
+    tcase_add_loop_test(peers, test_stalled_handshake_does_not_spin, 0, 2);
+    tcase_add_test(peers, test_two_failed_handshakes_are_tolerated);
+    tcase_add_loop_test(peers, test_invalid_handshake_replies_are_reported, 0,
+                        (int)(sizeof bad_replies / sizeof bad_replies[0]));
     suite_add_tcase(suite, peers);
     return suite;
 }

@@ -1,6 +1,6 @@
 /*
- * Waking across processes, on real servers: how many attempts fail, in what order waiters are
- * served, what a lone waiter gets against a crowd, and that nothing of it is needed.
+ * Wake-up notifications between processes: failed attempts, fairness, and the fallback to
+ * polling when notifications are unavailable.
  */
 #include <pthread.h>
 #include <stdatomic.h>
@@ -26,12 +26,12 @@ enum {
     TURNS = 1200
 };
 
-/* Of all processes of a test. */
+/* Memory shared by all processes of a test. */
 static struct shared {
-    _Atomic int ready, go, stop, inside, most_inside, wrong;
+    _Atomic int ready, go, stop, holders, max_holders, wrong;
     _Atomic long ticket, acquired, failed, overtaken;
-    _Atomic long arrival[PROCESSES]; /* 0: doesn't wait */
-    _Atomic long turns[2];           /* the process's, the threads' */
+    _Atomic long arrival[PROCESSES]; /* ticket of each waiting process, or 0 */
+    _Atomic long turns[2];           /* acquisitions by the child process, and by the threads */
 } * shared;
 
 static void start(void)
@@ -47,9 +47,8 @@ static void stop(void)
     (void)munmap(shared, sizeof *shared);
 }
 
-/* For which a loaded machine is no silent one, and servers that have just started are no old ones.
- */
-static redlock_client *patient_client_of(const char *const *uris, redlock_log_fn *log)
+/* Create a client with long timeouts and wait until it is connected. `log` may be NULL. */
+static redlock_client *connect_client_to(const char *const *uris, redlock_log_fn *log)
 {
     redlock_options options = options_with_timeouts(uris, N, TOLERANT_MS);
     redlock_client *client;
@@ -61,38 +60,40 @@ static redlock_client *patient_client_of(const char *const *uris, redlock_log_fn
     return client;
 }
 
-/* In a thread or process of its own: leaves the results of locking.h alone. */
-static struct lock_request quiet_options(int64_t wait_ms)
+/* Return a request with a long TTL that waits for `wait_ms`. */
+static struct lock_request waiting_request(int64_t wait_ms)
 {
     struct lock_request request = lock_request(30000, wait_ms);
 
     return request;
 }
 
-static redlock_client *patient_client(void)
+static redlock_client *connect_client(void)
 {
-    return patient_client_of(servers_uris(), NULL);
+    return connect_client_to(servers_uris(), NULL);
 }
 
-static void hold(redlock_client *client, const struct lock_request *request)
+/* Hold "job" for a millisecond, recording errors and concurrent holders in `shared`. */
+static void hold_briefly(redlock_client *client, const struct lock_request *request)
 {
     redlock_lock *lock = NULL;
-    int inside;
+    int holders;
 
     if (redlock_acquire(client, "job", request->ttl_ms, &request->options, &lock, test_error()) !=
         0) {
         atomic_store(&shared->wrong, 1);
         return;
     }
-    inside = atomic_fetch_add(&shared->inside, 1) + 1;
-    if (inside > atomic_load(&shared->most_inside))
-        atomic_store(&shared->most_inside, inside);
+    holders = atomic_fetch_add(&shared->holders, 1) + 1;
+    if (holders > atomic_load(&shared->max_holders))
+        atomic_store(&shared->max_holders, holders);
     (void)poll(NULL, 0, 1);
-    atomic_fetch_sub(&shared->inside, 1);
+    atomic_fetch_sub(&shared->holders, 1);
     if (redlock_release(lock, test_error()) != 0)
         atomic_store(&shared->wrong, 1);
 }
 
+/* Wait for `count` children, and assert that there were no errors and no overlapping holders. */
 static void finish_children(int count)
 {
     for (int i = 0; i < count; i++) {
@@ -101,12 +102,12 @@ static void finish_children(int count)
         ck_assert_int_eq(status, 0);
     }
     ck_assert_int_eq(shared->wrong, 0);
-    ck_assert_int_eq(shared->most_inside, 1);
+    ck_assert_int_eq(shared->max_holders, 1);
 }
 
 /* ---- processes ---------------------------------------------------------- */
 
-/* How many that came earlier still wait. */
+/* Return the number of waiting processes whose ticket is older than `mine`. */
 static long overtaken_by(int self, long mine)
 {
     long count = 0;
@@ -118,10 +119,11 @@ static long overtaken_by(int self, long mine)
     return count;
 }
 
-static void contend(int self)
+/* Acquire and release ROUNDS times as process number `self`, and add the statistics to `shared`. */
+static void run_contender(int self)
 {
-    redlock_client *client = patient_client();
-    struct lock_request request = quiet_options(60000);
+    redlock_client *client = connect_client();
+    struct lock_request request = waiting_request(60000);
     redlock_stats stats = {.size = sizeof stats};
 
     AWAIT(is_settled(client, N));
@@ -130,7 +132,7 @@ static void contend(int self)
     for (int round = 0; round < ROUNDS; round++) {
         long mine = atomic_fetch_add(&shared->ticket, 1) + 1;
         redlock_lock *lock = NULL;
-        int rc, inside;
+        int rc, holders;
 
         atomic_store(&shared->arrival[self], mine);
         rc = redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error());
@@ -139,12 +141,12 @@ static void contend(int self)
             atomic_store(&shared->wrong, 1);
             break;
         }
-        inside = atomic_fetch_add(&shared->inside, 1) + 1;
-        if (inside > atomic_load(&shared->most_inside))
-            atomic_store(&shared->most_inside, inside);
+        holders = atomic_fetch_add(&shared->holders, 1) + 1;
+        if (holders > atomic_load(&shared->max_holders))
+            atomic_store(&shared->max_holders, holders);
         atomic_fetch_add(&shared->overtaken, overtaken_by(self, mine));
         (void)poll(NULL, 0, 1);
-        atomic_fetch_sub(&shared->inside, 1);
+        atomic_fetch_sub(&shared->holders, 1);
         if (redlock_release(lock, test_error()) != 0)
             atomic_store(&shared->wrong, 1);
     }
@@ -158,7 +160,7 @@ START_TEST(test_sixteen_processes_take_turns)
 {
     for (int k = 0; k < PROCESSES; k++)
         if (fork() == 0) {
-            contend(k);
+            run_contender(k);
             _exit(0);
         }
     AWAIT(atomic_load(&shared->ready) == PROCESSES);
@@ -169,7 +171,7 @@ START_TEST(test_sixteen_processes_take_turns)
            PROCESSES, shared->acquired, (double)shared->failed / (double)shared->acquired,
            (double)shared->overtaken / (double)shared->acquired, PROCESSES - 1);
     ck_assert_int_le(shared->failed, 4 * shared->acquired);
-    ck_assert_int_le(shared->overtaken, 8 * shared->acquired); /* by lot it would be 7.5 */
+    ck_assert_int_le(shared->overtaken, 8 * shared->acquired); /* a random order averages 7.5 */
     ck_assert_int_gt(servers_count(0, "lpush") + servers_count(1, "lpush") +
                          servers_count(2, "lpush") + servers_count(3, "lpush") +
                          servers_count(4, "lpush"),
@@ -181,10 +183,10 @@ END_TEST
 
 static void *run_thread(void *argument)
 {
-    struct lock_request request = quiet_options(60000);
+    struct lock_request request = waiting_request(60000);
 
     while (atomic_load(&shared->stop) == 0) {
-        hold(argument, &request);
+        hold_briefly(argument, &request);
         if (atomic_fetch_add(&shared->turns[1], 1) + 1 + atomic_load(&shared->turns[0]) >= TURNS)
             atomic_store(&shared->stop, 1);
     }
@@ -198,18 +200,18 @@ START_TEST(test_a_process_gets_its_share_against_sixteen_threads)
     long all;
 
     if (fork() == 0) {
-        struct lock_request request = quiet_options(60000);
-        client = patient_client();
+        struct lock_request request = waiting_request(60000);
+        client = connect_client();
         AWAIT(is_settled(client, N));
         atomic_fetch_add(&shared->ready, 1);
         while (atomic_load(&shared->stop) == 0) {
-            hold(client, &request);
+            hold_briefly(client, &request);
             atomic_fetch_add(&shared->turns[0], 1);
         }
         redlock_client_free(client);
         _exit(0);
     }
-    client = patient_client();
+    client = connect_client();
     AWAIT(is_settled(client, N) && atomic_load(&shared->ready) == 1);
     for (int i = 0; i < THREADS; i++)
         ck_assert_int_eq(pthread_create(&ids[i], NULL, run_thread, client), 0);
@@ -223,14 +225,14 @@ START_TEST(test_a_process_gets_its_share_against_sixteen_threads)
 }
 END_TEST
 
-/* ---- without any of it -------------------------------------------------- */
+/* ---- overhead and fallbacks ---------------------------------------------- */
 
-START_TEST(test_alone_nothing_is_added)
+START_TEST(test_uncontended_lock_sends_no_extra_commands)
 {
     enum {
         CYCLES = 200
     };
-    redlock_client *client = patient_client();
+    redlock_client *client = connect_client();
     struct lock_request request = lock_request(30000, 1000);
 
     AWAIT(is_settled(client, N));
@@ -272,11 +274,11 @@ static long count_all(const char *command)
     return sum;
 }
 
-/* A client of another make: SET NX PX, and DEL when done. */
-START_TEST(test_a_foreign_release_is_found_by_polling)
+/* The other client uses plain SET NX PX and DEL, and sends no notification. */
+START_TEST(test_release_by_another_library_is_found_by_polling)
 {
-    redlock_client *client = patient_client();
-    struct waiter waiter = {client, quiet_options(REDLOCK_WAIT_FOREVER), 1};
+    redlock_client *client = connect_client();
+    struct waiter waiter = {client, waiting_request(REDLOCK_WAIT_FOREVER), 1};
     pthread_t id;
 
     for (int i = 0; i < N; i++)
@@ -291,82 +293,82 @@ START_TEST(test_a_foreign_release_is_found_by_polling)
 }
 END_TEST
 
-static _Atomic int complaints;
+static _Atomic int warnings;
 
 static void on_line(void *context, int level, const char *line)
 {
     (void)context;
     (void)level;
     if (strstr(line, "+blpop") != NULL)
-        atomic_fetch_add(&complaints, 1);
+        atomic_fetch_add(&warnings, 1);
 }
 
-START_TEST(test_without_the_right_to_block)
+START_TEST(test_denied_blpop_warns_once_and_polls)
 {
-    redlock_client *client = patient_client(), *poor = NULL;
+    redlock_client *client = connect_client(), *limited = NULL;
     struct lock_request request = lock_request(30000, 0);
-    struct waiter waiter = {.request = quiet_options(REDLOCK_WAIT_FOREVER), .rc = 1};
+    struct waiter waiter = {.request = waiting_request(REDLOCK_WAIT_FOREVER), .rc = 1};
     char uris[N][64];
     const char *list[N];
     pthread_t id;
 
     for (int i = 0; i < N; i++) {
-        (void)servers_command(i, "ACL", "SETUSER", "poor", "on", ">pw", "~*", "+@all", "-blpop",
+        (void)servers_command(i, "ACL", "SETUSER", "limited", "on", ">pw", "~*", "+@all", "-blpop",
                               NULL);
-        (void)snprintf(uris[i], sizeof uris[i], "redis://poor:pw@127.0.0.1:%d", servers_port(i));
+        (void)snprintf(uris[i], sizeof uris[i], "redis://limited:pw@127.0.0.1:%d", servers_port(i));
         list[i] = uris[i];
     }
-    poor = waiter.client = patient_client_of(list, on_line);
+    limited = waiter.client = connect_client_to(list, on_line);
     for (int round = 0; round < 3; round++) {
         redlock_lock *lock = acquire(client, &request);
         ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-        AWAIT(atomic_load(&complaints) == 1);
+        AWAIT(atomic_load(&warnings) == 1);
         ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
         (void)pthread_join(id, NULL);
         ck_assert_int_eq(waiter.rc, REDLOCK_OK);
     }
-    ck_assert_int_eq(complaints, 1);
-    redlock_client_free(poor);
+    ck_assert_int_eq(warnings, 1);
+    redlock_client_free(limited);
     redlock_client_free(client);
 }
 END_TEST
 
-/* Rights on the names of locks only: the release must not suffer from what it asks. */
-START_TEST(test_without_any_right_on_own_keys)
+/* The release must succeed even though its check for waiters is denied. */
+START_TEST(test_release_works_without_access_to_internal_keys)
 {
     char uris[N][64];
     const char *list[N];
-    redlock_client *poor, *client = patient_client();
-    struct waiter waiter = {client, quiet_options(REDLOCK_WAIT_FOREVER), 1};
+    redlock_client *limited, *client = connect_client();
+    struct waiter waiter = {client, waiting_request(REDLOCK_WAIT_FOREVER), 1};
     struct lock_request plain = lock_request(30000, 0);
     redlock_lock *lock;
     pthread_t id;
 
     for (int i = 0; i < N; i++) {
-        (void)servers_command(i, "ACL", "SETUSER", "poor", "on", ">pw", "~job", "+@all", NULL);
-        (void)snprintf(uris[i], sizeof uris[i], "redis://poor:pw@127.0.0.1:%d", servers_port(i));
+        (void)servers_command(i, "ACL", "SETUSER", "limited", "on", ">pw", "~job", "+@all", NULL);
+        (void)snprintf(uris[i], sizeof uris[i], "redis://limited:pw@127.0.0.1:%d", servers_port(i));
         list[i] = uris[i];
     }
-    poor = patient_client_of(list, NULL);
-    lock = acquire(poor, &plain);
+    limited = connect_client_to(list, NULL);
+    lock = acquire(limited, &plain);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
     AWAIT(count_all("blpop") >= 1);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(waiter.rc, REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
-    redlock_client_free(poor);
+    redlock_client_free(limited);
     redlock_client_free(client);
 }
 END_TEST
 
-/* The set docs/operations.md names is enough; polls are too far apart to help. */
-START_TEST(test_the_documented_rights_are_enough)
+/* Uses the permissions from docs/operations.md. The backoff is too long for polling to succeed. */
+START_TEST(test_documented_permissions_allow_wake_ups)
 {
     char uris[N][64];
     const char *list[N];
     struct lock_request request = lock_request(60000, 0);
-    struct waiter waiter = {.request = quiet_options(REDLOCK_WAIT_FOREVER), .rc = 1};
+    struct waiter waiter = {.request = waiting_request(REDLOCK_WAIT_FOREVER), .rc = 1};
     redlock_client *client;
     redlock_lock *lock;
     pthread_t id;
@@ -378,8 +380,8 @@ START_TEST(test_the_documented_rights_are_enough)
         (void)snprintf(uris[i], sizeof uris[i], "redis://locks:pw@127.0.0.1:%d", servers_port(i));
         list[i] = uris[i];
     }
-    client = patient_client_of(list, NULL);
-    waiter.client = patient_client_of(list, NULL);
+    client = connect_client_to(list, NULL);
+    waiter.client = connect_client_to(list, NULL);
     waiter.request.options.retry_base_ms = waiter.request.options.retry_cap_ms = 600000;
     lock = acquire(client, &request);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
@@ -402,10 +404,10 @@ static int64_t cpu_ms(void)
 
 START_TEST(test_waiting_costs_little)
 {
-    redlock_client *client = patient_client(), *other = patient_client();
+    redlock_client *client = connect_client(), *other = connect_client();
     struct lock_request request = lock_request(60000, 0);
     redlock_lock *lock = acquire(client, &request);
-    struct waiter waiter = {other, quiet_options(REDLOCK_WAIT_FOREVER), 1};
+    struct waiter waiter = {other, waiting_request(REDLOCK_WAIT_FOREVER), 1};
     redlock_stats before = {.size = sizeof before}, after = {.size = sizeof after};
     int64_t cpu;
     pthread_t id;
@@ -414,13 +416,13 @@ START_TEST(test_waiting_costs_little)
     AWAIT(count_all("blpop") >= 1);
     (void)redlock_stats_get(other, &before);
     cpu = cpu_ms();
-    AWAIT(count_all("blpop") >= 3); /* some six seconds */
+    AWAIT(count_all("blpop") >= 3); /* about six seconds */
     cpu = cpu_ms() - cpu;
     (void)redlock_stats_get(other, &after);
-    printf("waiting through two renewals: %lu requests to %d primaries, %ld ms of CPU\n",
+    printf("waiting through two renewals: %lu requests to %d nodes, %ld ms of CPU\n",
            (unsigned long)(after.requests - before.requests), N, (long)cpu);
     ck_assert_uint_le(after.requests - before.requests, 600);
-    ck_assert_int_le(cpu, 3000); /* with the waiting test itself, which asks every millisecond */
+    ck_assert_int_le(cpu, 3000); /* includes the test's own polling */
     ck_assert_uint_eq(after.leases, 1);
     ck_assert_uint_le(after.cleanups, 2);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
@@ -431,13 +433,12 @@ START_TEST(test_waiting_costs_little)
 }
 END_TEST
 
-/* The background thread does the rest of a release nobody waits for. */
-START_TEST(test_a_started_release_wakes_too)
+START_TEST(test_async_release_wakes_a_waiter)
 {
-    redlock_client *client = patient_client(), *other = patient_client();
+    redlock_client *client = connect_client(), *other = connect_client();
     struct lock_request request = lock_request(60000, 0);
     redlock_lock *lock = acquire(client, &request);
-    struct waiter waiter = {other, quiet_options(REDLOCK_WAIT_FOREVER), 1};
+    struct waiter waiter = {other, waiting_request(REDLOCK_WAIT_FOREVER), 1};
     pthread_t id;
 
     waiter.request.options.retry_base_ms = waiter.request.options.retry_cap_ms = 60000;
@@ -446,7 +447,7 @@ START_TEST(test_a_started_release_wakes_too)
     ck_assert_int_eq(release_async(client, lock), 0);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(waiter.rc, REDLOCK_OK);
-    ck_assert_int_ge(count_all("lpush"), 1); /* and one of its own */
+    ck_assert_int_ge(count_all("lpush"), 1); /* the waiter's release may also notify */
     redlock_client_free(other);
     redlock_client_free(client);
 }
@@ -455,22 +456,22 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("wake");
-    TCase *crowds = tcase_create("crowds"), *plain = tcase_create("plain");
+    TCase *contention = tcase_create("contention"), *plain = tcase_create("plain");
 
-    tcase_add_checked_fixture(crowds, start, stop);
-    tcase_set_timeout(crowds, 120);
-    tcase_add_test(crowds, test_sixteen_processes_take_turns);
-    tcase_add_test(crowds, test_a_process_gets_its_share_against_sixteen_threads);
-    suite_add_tcase(suite, crowds);
+    tcase_add_checked_fixture(contention, start, stop);
+    tcase_set_timeout(contention, 120);
+    tcase_add_test(contention, test_sixteen_processes_take_turns);
+    tcase_add_test(contention, test_a_process_gets_its_share_against_sixteen_threads);
+    suite_add_tcase(suite, contention);
     tcase_add_checked_fixture(plain, start, stop);
     tcase_set_timeout(plain, 60);
-    tcase_add_test(plain, test_alone_nothing_is_added);
-    tcase_add_test(plain, test_a_foreign_release_is_found_by_polling);
-    tcase_add_test(plain, test_without_the_right_to_block);
-    tcase_add_test(plain, test_without_any_right_on_own_keys);
-    tcase_add_test(plain, test_the_documented_rights_are_enough);
+    tcase_add_test(plain, test_uncontended_lock_sends_no_extra_commands);
+    tcase_add_test(plain, test_release_by_another_library_is_found_by_polling);
+    tcase_add_test(plain, test_denied_blpop_warns_once_and_polls);
+    tcase_add_test(plain, test_release_works_without_access_to_internal_keys);
+    tcase_add_test(plain, test_documented_permissions_allow_wake_ups);
     tcase_add_test(plain, test_waiting_costs_little);
-    tcase_add_test(plain, test_a_started_release_wakes_too);
+    tcase_add_test(plain, test_async_release_wakes_a_waiter);
     suite_add_tcase(suite, plain);
     return test_run_suite(suite);
 }

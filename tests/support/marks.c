@@ -1,12 +1,12 @@
 /*
- * Check writes down where a test is after each assertion that held, for the case that it crashes
- * next: a system call, which in a loop takes more time than what is tested. Where a line comes
- * again and again one in 256 is enough. Linked into every test (--wrap).
+ * Makes assertions in loops cheap. After each passing assertion, Check records its location with
+ * a system call, for use in crash reports. Every test is linked with this wrapper (--wrap),
+ * which records only one in 256 passes of a frequently executed line.
  */
 enum {
     LINES = 1024,
-    ALWAYS = 16, /* so often, of those that have the same place in the table */
-    SELDOM = 256
+    UNSAMPLED_PASSES = 16, /* passes of a line that are recorded before sampling starts */
+    SAMPLE_INTERVAL = 256
 };
 
 void __real__mark_point(const char *file, int line);
@@ -14,9 +14,9 @@ void __wrap__mark_point(const char *file, int line);
 
 void __wrap__mark_point(const char *file, int line)
 {
-    static _Thread_local unsigned held[LINES];
-    unsigned times = held[(unsigned)line % LINES]++;
+    static _Thread_local unsigned passes[LINES];
+    unsigned times = passes[(unsigned)line % LINES]++;
 
-    if (times < ALWAYS || times % SELDOM == 0)
+    if (times < UNSAMPLED_PASSES || times % SAMPLE_INTERVAL == 0)
         __real__mark_point(file, line);
 }

@@ -1,5 +1,5 @@
 /*
- * See fenced.h.
+ * Fixture for tests of fencing tokens on real servers.
  */
 #include "fenced.h"
 
@@ -12,7 +12,7 @@
 #include "redlock_admin.h"
 #include "servers.h"
 
-static int64_t last;
+static int64_t last_token;
 
 redlock_client *fenced_client(const char *const *uris, size_t n)
 {
@@ -35,7 +35,7 @@ void fenced_mark(size_t n)
     ck_assert_int_eq(
         redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error()), 0);
     redlock_client_free(client);
-    last = fenced_base(0);
+    last_token = fenced_base(0);
 }
 
 struct lock_request fenced_options(int64_t wait_ms)
@@ -52,20 +52,20 @@ redlock_lock *fenced_take(redlock_client *client)
     redlock_lock *lock = acquire(client, &request);
     int64_t token = redlock_fencing_token(lock);
 
-    ck_assert_int_gt(token, last);
-    last = token;
+    ck_assert_int_gt(token, last_token);
+    last_token = token;
     return lock;
 }
 
 int64_t fenced_cycle(redlock_client *client)
 {
     ck_assert_int_eq(redlock_release(fenced_take(client), test_error()), 0);
-    return last;
+    return last_token;
 }
 
 int64_t fenced_last(void)
 {
-    return last;
+    return last_token;
 }
 
 int64_t fenced_number(int i, const char *key)

@@ -1,6 +1,6 @@
 /*
- * What tests of fencing tokens on real servers share: primaries marked for a ttl of a second, so
- * that the restart guard is two; and one memory of all tokens of "job", which only rise.
+ * Fixture for tests of fencing tokens on real servers. The maximum TTL is one second, so a
+ * quarantine lasts about two. The fixture checks that the tokens of the key "job" increase.
  */
 #ifndef TESTS_FENCED_H
 #define TESTS_FENCED_H
@@ -17,21 +17,24 @@ enum {
 
 #define FENCED_COUNTER "libredlock:fence:{job}"
 
-/* Marks the first n servers, on which no lease is out. Tokens begin anew. */
+/* Initialize the first `n` servers immediately, and reset the last token to their epoch. */
 void fenced_mark(size_t n);
+/* Create a strict-mode client for `n` nodes. The caller frees it. */
 redlock_client *fenced_client(const char *const *uris, size_t n);
+/* Return a request for a fenced lock with a TTL of FENCED_TTL_MS. */
 struct lock_request fenced_options(int64_t wait_ms);
-/* "job", with a token above all before. */
+/* Acquire "job" and assert that its fencing token exceeds the last one. The caller releases it. */
 redlock_lock *fenced_take(redlock_client *client);
-/* Takes and releases it; the token. */
+/* Acquire and release "job", checking that the fencing token increased. Returns the token. */
 int64_t fenced_cycle(redlock_client *client);
+/* Return the last fencing token that this fixture obtained. */
 int64_t fenced_last(void);
 
-/* The number in a key of a server, a score of a set, -1: none. */
+/* Return the first score in the sorted set `key` on server `i`, or -1 if there is none. */
 int64_t fenced_number(int i, const char *key);
-/* Of its base, -1: none, or it is of an earlier run of the server. */
+/* Return the fencing epoch of server `i`, or -1 if it is missing or from an earlier run. */
 int64_t fenced_base(int i);
-/* All n have the same counter, and nothing is under way. */
+/* Return whether the counters of `n` servers are equal and the client has no pending requests. */
 int fenced_in_step(const redlock_client *client, size_t n);
 
 #endif

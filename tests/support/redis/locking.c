@@ -1,5 +1,5 @@
 /*
- * See locking.h.
+ * Helpers for tests of a client on five servers.
  */
 #include "locking.h"
 
@@ -138,7 +138,7 @@ void acquire_all(redlock_client *client, redlock_lock **locks, uint32_t count, u
         for (uint32_t i = begun; i < begun + at_once; i++)
             if (redlock_start_acquire(client, (const char *)&i, request->ttl_ms, &options,
                                       &locks[i], test_error()) != 0)
-                ck_abort_msg("not begun");
+                ck_abort_msg("redlock_start_acquire() failed");
         for (uint32_t i = begun; i < begun + at_once; i++) {
             AWAIT(redlock_poll_result(locks[i], NULL) != REDLOCK_PENDING);
             if (redlock_poll_result(locks[i], NULL) != REDLOCK_OK)

@@ -25,32 +25,36 @@ struct lock_request {
 /* Per-node results of this thread's last call that was given test_error(). */
 extern _Thread_local redlock_node_result results[N];
 
-/* Returns this thread's error object, which fills `results`. */
+/* Return this thread's error object, which fills `results`. */
 redlock_error *test_error(void);
 
-/* Returns the default options, which select standard mode. */
+/* Return the default options, which select standard mode. */
 redlock_options options_for(const char *const *uris, size_t n);
-/* Returns options_for() with the node, connect and silence timeouts set to `timeout_ms`. */
+/* Return options_for() with the node, connect and response timeouts set to `timeout_ms`. */
 redlock_options options_with_timeouts(const char *const *uris, size_t n, int64_t timeout_ms);
+/* Create a client or fail the test. The caller frees it. */
 redlock_client *new_client(const redlock_options *options);
-/* With a node timeout of its own; never gives up a silent link. */
+/* Create a client with the given node timeout that keeps unresponsive connections for a minute. */
 redlock_client *client_of(const char *const *uris, size_t n, int64_t node_timeout_ms);
+/* Return a request with the given TTL and wait, and otherwise default options. */
 struct lock_request lock_request(int64_t ttl_ms, int64_t wait_ms);
+/* Assert that `rc` equals `wanted`. A failure prints the per-node `results`. */
 void assert_rc(int rc, int wanted);
-/* "job"; the test fails if it is not held. */
+/* Acquire "job" or fail the test. The caller releases the lock. */
 redlock_lock *acquire(redlock_client *client, const struct lock_request *request);
-/* Acquires "job" and releases it. */
+/* Acquire and release "job". Returns the first failure, or REDLOCK_OK. */
 int try_lock(redlock_client *client, const struct lock_request *request);
+/* Return whether the key "job" exists on server `i`. */
 int has_key(int i);
-/* Locks on as many names, `at_once` of them begun before they are waited for; `count` is a multiple
- * of that. The test fails if one is not held. */
+/* Acquire `count` distinct keys into `locks` in batches of `at_once`, or fail the test. `count`
+ * must be a multiple of `at_once`. */
 void acquire_all(redlock_client *client, redlock_lock **locks, uint32_t count, uint32_t at_once,
                  const struct lock_request *request);
-/* The test fails if one was not held till then. */
+/* Release `count` locks in batches of `at_once`. Fails the test unless every release succeeds. */
 void release_all(redlock_lock **locks, uint32_t count, uint32_t at_once);
-/* Of the five servers, connected to all of them, and patient on a busy machine. */
+/* Create a client with long timeouts and wait until it is connected to all five servers. */
 redlock_client *settled_five(void);
-/* Connected to n, and nothing is owed: every answer so far has been read. */
+/* Return whether the client is connected to exactly `n` nodes and has no pending requests. */
 int is_settled(const redlock_client *client, size_t n);
 
 #endif

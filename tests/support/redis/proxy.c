@@ -1,18 +1,13 @@
 /*
- * See proxy.h. A session is a client's connection and one to the server; each has two flows,
- * buffers in three parts:
+ * A fault-injecting TCP proxy for tests. A session pairs a client connection with a server
+ * connection and has one buffer, called a flow, for each direction.
  *
- *   0 .. open       may be written
- *   open .. whole   held: whole commands, or any replies
- *   whole .. len    the beginning of a command
+ * The proxy thread holds the mutex except while it polls. Only that thread opens, closes or
+ * moves sessions: the test sets a flag and waits for the thread to clear it. Modes change under
+ * the mutex, so a new mode applies to all data received after the call.
  *
- * The thread polls with the mutex free and does all else with it held. Nobody but the thread
- * opens, closes or moves sessions: a test that wants that leaves a wish and waits for it. Modes and
- * counters are changed under the mutex, so a mode is in force for all that is received after
- * the call.
- *
- * A session whose client is gone while requests are held is an orphan: it keeps them until they
- * are to be delivered.
+ * A session whose client disconnects while requests are held is an orphan. It keeps the requests
+ * until proxy_deliver().
  */
 #include "proxy.h"
 
@@ -37,16 +32,17 @@ enum {
     NAMES_MAX = 32,
     NAME_LEN = 16,
     BLOCK = 64 * 1024,
-    PATIENCE_S = 10
+    TIMEOUT_S = 10
 };
 
+/* [0, open) may be sent, [open, whole) is held, and [whole, len) is an incomplete command. */
 struct flow {
     char *data;
     size_t size, open, whole, len;
 };
 
 struct session {
-    int client, server; /* -1: gone */
+    int client, server; /* sockets, or -1 once closed */
     bool delivering;
     struct flow flows[2];
 };
@@ -58,20 +54,20 @@ struct name {
 
 struct trigger {
     char command[NAME_LEN];
-    long left; /* 0: unused */
+    long left; /* commands until the trigger fires, or 0 if it is inactive */
     enum proxy_way way;
     enum proxy_mode mode;
 };
 
 struct proxy {
-    int keeper; /* keeps the port while nobody listens */
+    int port_fd; /* bound socket that reserves the port while the listener is closed */
     int wake, port, server_port;
     char uri[64];
     pthread_t thread;
     atomic_bool stopping;
-    pthread_mutex_t mutex; /* guards all that follows */
+    pthread_mutex_t mutex; /* protects the fields below */
     pthread_cond_t changed;
-    int listener; /* -1: refuses */
+    int listener; /* -1 while connections are refused */
     bool cutting, delivering;
     enum proxy_mode modes[2];
     size_t bytes[2];
@@ -83,7 +79,8 @@ struct proxy {
 
 /* ---- commands ----------------------------------------------------------- */
 
-/* A line "<kind><number>\r\n" at *at. False: not there, or not all of it. */
+/* Parse "<kind><number>\r\n" at `*at` and advance past it. Returns false if invalid or
+ * incomplete. */
 static bool read_number(const char *data, size_t len, size_t *at, char kind, size_t *number)
 {
     const char *end = len > *at ? memchr(data + *at, '\n', len - *at) : NULL;
@@ -95,7 +92,8 @@ static bool read_number(const char *data, size_t len, size_t *at, char kind, siz
     return true;
 }
 
-/* Bytes of the command data begins with, and its name; 0: not all there. */
+/* Return the length of the first command in `data` and store its name, or return 0 if
+ * incomplete. */
 static size_t read_command(const char *data, size_t len, char name[NAME_LEN])
 {
     size_t at = 0, arguments, size;
@@ -112,7 +110,8 @@ static size_t read_command(const char *data, size_t len, char name[NAME_LEN])
     return at;
 }
 
-/* NULL: none such. */
+/* Return the counter for the command `text`, creating it if `add` is set. Returns NULL if
+ * absent. */
 static struct name *find_name(struct proxy *proxy, const char *text, bool add)
 {
     for (int i = 0; i < NAMES_MAX; i++) {
@@ -126,7 +125,8 @@ static struct name *find_name(struct proxy *proxy, const char *text, bool add)
     return NULL;
 }
 
-static void pull_trigger(struct proxy *proxy, const char *command)
+/* Count `command` towards the trigger, and switch the mode when the trigger fires. */
+static void advance_trigger(struct proxy *proxy, const char *command)
 {
     struct trigger *trigger = &proxy->trigger;
 
@@ -136,13 +136,15 @@ static void pull_trigger(struct proxy *proxy, const char *command)
 
 /* ---- flows -------------------------------------------------------------- */
 
-static void drop(struct flow *flow, size_t from, size_t n)
+/* Remove `n` bytes at offset `from` from the buffer. */
+static void remove_bytes(struct flow *flow, size_t from, size_t n)
 {
     memmove(flow->data + from, flow->data + from + n, flow->len - from - n);
     flow->len -= n;
 }
 
-static void take_requests(struct proxy *proxy, struct flow *flow)
+/* Count each newly completed command, then pass, hold or discard it according to the mode. */
+static void filter_requests(struct proxy *proxy, struct flow *flow)
 {
     char name[NAME_LEN];
     size_t n;
@@ -152,9 +154,9 @@ static void take_requests(struct proxy *proxy, struct flow *flow)
 
         if (known != NULL)
             known->count++;
-        pull_trigger(proxy, name);
+        advance_trigger(proxy, name);
         if (proxy->modes[PROXY_REQUESTS] == PROXY_SWALLOW) {
-            drop(flow, flow->whole, n);
+            remove_bytes(flow, flow->whole, n);
             continue;
         }
         flow->whole += n;
@@ -163,7 +165,8 @@ static void take_requests(struct proxy *proxy, struct flow *flow)
     }
 }
 
-static void take_replies(struct proxy *proxy, struct flow *flow)
+/* Pass, hold or discard newly received reply bytes according to the mode. */
+static void filter_replies(struct proxy *proxy, struct flow *flow)
 {
     if (proxy->modes[PROXY_REPLIES] == PROXY_SWALLOW)
         flow->len = flow->whole;
@@ -172,8 +175,8 @@ static void take_replies(struct proxy *proxy, struct flow *flow)
         flow->open = flow->whole;
 }
 
-/* False: nothing more will come. */
-static bool receive(struct proxy *proxy, struct flow *flow, enum proxy_way way, int from)
+/* Read from the socket `from` into `flow`. Returns false on end of file or a fatal error. */
+static bool receive_flow(struct proxy *proxy, struct flow *flow, enum proxy_way way, int from)
 {
     ssize_t n;
 
@@ -189,13 +192,14 @@ static bool receive(struct proxy *proxy, struct flow *flow, enum proxy_way way, 
     flow->len += (size_t)n;
     proxy->bytes[way] += (size_t)n;
     if (way == PROXY_REQUESTS)
-        take_requests(proxy, flow);
+        filter_requests(proxy, flow);
     else
-        take_replies(proxy, flow);
+        filter_replies(proxy, flow);
     return true;
 }
 
-static void transmit(struct flow *flow, int to)
+/* Send the bytes that are not held to the socket `to`, without blocking. */
+static void send_flow(struct flow *flow, int to)
 {
     ssize_t n = 0;
 
@@ -203,14 +207,15 @@ static void transmit(struct flow *flow, int to)
         n = send(to, flow->data, flow->open, MSG_DONTWAIT | MSG_NOSIGNAL);
     if (n <= 0)
         return;
-    drop(flow, 0, (size_t)n);
+    remove_bytes(flow, 0, (size_t)n);
     flow->open -= (size_t)n;
     flow->whole -= (size_t)n;
 }
 
 /* ---- sessions ----------------------------------------------------------- */
 
-static void hang_up(int *fd, bool reset)
+/* Close `*fd` if it is open, with a TCP reset if `reset` is set, and store -1. */
+static void close_socket(int *fd, bool reset)
 {
     struct linger linger = {.l_onoff = 1, .l_linger = 0};
 
@@ -222,13 +227,14 @@ static void hang_up(int *fd, bool reset)
     *fd = -1;
 }
 
-static void empty(struct flow *flow)
+/* Free the buffer and reset the flow. */
+static void clear_flow(struct flow *flow)
 {
     free(flow->data);
     *flow = (struct flow){0};
 }
 
-static struct sockaddr_in loopback(int port)
+static struct sockaddr_in loopback_address(int port)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons((in_port_t)port)};
 
@@ -236,9 +242,10 @@ static struct sockaddr_in loopback(int port)
     return address;
 }
 
+/* Accept a client and connect it to the server. Resets the client's connection on failure. */
 static void open_session(struct proxy *proxy)
 {
-    struct sockaddr_in address = loopback(proxy->server_port);
+    struct sockaddr_in address = loopback_address(proxy->server_port);
     struct session session = {.client = accept4(proxy->listener, NULL, NULL, SOCK_CLOEXEC)};
 
     if (session.client < 0)
@@ -246,61 +253,64 @@ static void open_session(struct proxy *proxy)
     session.server = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (session.server < 0 || proxy->count == SESSIONS_MAX ||
         connect(session.server, (struct sockaddr *)&address, sizeof address) != 0) {
-        hang_up(&session.client, true);
-        hang_up(&session.server, false);
+        close_socket(&session.client, true);
+        close_socket(&session.server, false);
         return;
     }
     proxy->sessions[proxy->count++] = session;
 }
 
-static void lose_client(struct session *session, bool reset)
+/* Close the client's connection. The server's connection stays open while requests remain. */
+static void close_client(struct session *session, bool reset)
 {
     struct flow *requests = &session->flows[PROXY_REQUESTS];
 
-    transmit(requests, session->server);
-    hang_up(&session->client, reset);
-    empty(&session->flows[PROXY_REPLIES]);
+    send_flow(requests, session->server);
+    close_socket(&session->client, reset);
+    clear_flow(&session->flows[PROXY_REPLIES]);
     if (requests->whole == 0)
-        hang_up(&session->server, false);
+        close_socket(&session->server, false);
 }
 
-/* The kept requests go out, the server sees the end behind them, and answers with its own. */
-static void deliver(struct session *session)
+/* Send an orphan's requests and half-close. The server closes its side after executing them. */
+static void deliver_requests(struct session *session)
 {
     struct flow *requests = &session->flows[PROXY_REQUESTS];
 
     session->delivering = true;
     requests->open = requests->whole;
-    transmit(requests, session->server);
+    send_flow(requests, session->server);
     if (requests->open == 0)
         (void)shutdown(session->server, SHUT_WR);
 }
 
+/* Forward data in both directions. `client` and `server` are the poll events of the sockets. */
 static void serve_session(struct proxy *proxy, struct session *session, short client, short server)
 {
     struct flow *requests = &session->flows[PROXY_REQUESTS];
     struct flow *replies = &session->flows[PROXY_REPLIES];
 
-    if (client != 0 && !receive(proxy, requests, PROXY_REQUESTS, session->client))
-        lose_client(session, false);
+    if (client != 0 && !receive_flow(proxy, requests, PROXY_REQUESTS, session->client))
+        close_client(session, false);
     if (server != 0 && session->server >= 0 &&
-        !receive(proxy, replies, PROXY_REPLIES, session->server))
-        hang_up(&session->server, false);
+        !receive_flow(proxy, replies, PROXY_REPLIES, session->server))
+        close_socket(&session->server, false);
     if (proxy->cutting && session->client >= 0)
-        lose_client(session, true);
+        close_client(session, true);
     if (session->client >= 0) {
-        transmit(requests, session->server);
-        transmit(replies, session->client);
+        send_flow(requests, session->server);
+        send_flow(replies, session->client);
     } else if (session->server >= 0) {
         replies->open = replies->whole = replies->len = 0;
         if ((proxy->delivering || session->delivering) && requests->whole > 0)
-            deliver(session);
+            deliver_requests(session);
     }
     if (session->server < 0 && replies->len == 0)
-        hang_up(&session->client, false);
+        close_socket(&session->client, false);
 }
 
-static void forget_ended(struct proxy *proxy)
+/* Free the sessions that have no open socket. */
+static void remove_closed_sessions(struct proxy *proxy)
 {
     int kept = 0;
 
@@ -311,15 +321,16 @@ static void forget_ended(struct proxy *proxy)
             proxy->sessions[kept++] = *session;
             continue;
         }
-        empty(&session->flows[PROXY_REQUESTS]);
-        empty(&session->flows[PROXY_REPLIES]);
+        clear_flow(&session->flows[PROXY_REQUESTS]);
+        clear_flow(&session->flows[PROXY_REPLIES]);
     }
     proxy->count = kept;
 }
 
 /* ---- the thread --------------------------------------------------------- */
 
-static nfds_t fill(const struct proxy *proxy, struct pollfd *fds)
+/* Store the eventfd, the listener and each session's sockets in `fds`. Returns their number. */
+static nfds_t fill_poll_set(const struct proxy *proxy, struct pollfd *fds)
 {
     nfds_t n = 0;
 
@@ -343,7 +354,8 @@ static bool has_orphans(const struct proxy *proxy)
     return any;
 }
 
-static void serve(struct proxy *proxy, const struct pollfd *fds)
+/* Handle the results of one poll, and any pending cut or delivery. */
+static void handle_events(struct proxy *proxy, const struct pollfd *fds)
 {
     int old = proxy->count;
     uint64_t woken;
@@ -354,39 +366,40 @@ static void serve(struct proxy *proxy, const struct pollfd *fds)
         open_session(proxy);
     for (int i = 0; i < old; i++)
         serve_session(proxy, &proxy->sessions[i], fds[2 + 2 * i].revents, fds[3 + 2 * i].revents);
-    forget_ended(proxy);
+    remove_closed_sessions(proxy);
     proxy->cutting = false;
     if (!has_orphans(proxy))
         proxy->delivering = false;
 }
 
-static void *run(void *argument)
+static void *run_proxy_thread(void *argument)
 {
     struct proxy *proxy = argument;
     struct pollfd fds[2 + 2 * SESSIONS_MAX];
 
     (void)pthread_mutex_lock(&proxy->mutex);
     while (!proxy->stopping) {
-        nfds_t n = fill(proxy, fds);
+        nfds_t n = fill_poll_set(proxy, fds);
         (void)pthread_mutex_unlock(&proxy->mutex);
         (void)poll(fds, n, -1);
         (void)pthread_mutex_lock(&proxy->mutex);
-        serve(proxy, fds);
+        handle_events(proxy, fds);
         (void)pthread_cond_broadcast(&proxy->changed);
     }
     (void)pthread_mutex_unlock(&proxy->mutex);
     return NULL;
 }
 
-static void wake(struct proxy *proxy)
+static void wake_thread(struct proxy *proxy)
 {
     uint64_t one = 1;
 
     (void)!write(proxy->wake, &one, sizeof one);
 }
 
-/* ---- life --------------------------------------------------------------- */
+/* ---- creation and destruction -------------------------------------------- */
 
+/* Initialize the mutex and condition variable, and start the thread with all signals blocked. */
 static void start_thread(struct proxy *proxy)
 {
     sigset_t all, before;
@@ -399,15 +412,15 @@ static void start_thread(struct proxy *proxy)
     (void)pthread_condattr_destroy(&monotonic);
     (void)sigfillset(&all);
     (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    if (pthread_create(&proxy->thread, NULL, run, proxy) != 0)
+    if (pthread_create(&proxy->thread, NULL, run_proxy_thread, proxy) != 0)
         ck_abort_msg("no thread");
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
 }
 
-/* A socket on this port; 0: on any. */
+/* Return a socket bound to the loopback `port`, or to any free port if it is 0. */
 static int bind_to(int port)
 {
-    struct sockaddr_in address = loopback(port);
+    struct sockaddr_in address = loopback_address(port);
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), one = 1;
 
     if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one) != 0 ||
@@ -425,8 +438,8 @@ struct proxy *proxy_new(int port)
     ck_assert_ptr_nonnull(proxy);
     proxy->server_port = port;
     proxy->wake = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    proxy->keeper = bind_to(0);
-    ck_assert_int_eq(getsockname(proxy->keeper, (struct sockaddr *)&address, &len), 0);
+    proxy->port_fd = bind_to(0);
+    ck_assert_int_eq(getsockname(proxy->port_fd, (struct sockaddr *)&address, &len), 0);
     proxy->port = ntohs(address.sin_port);
     (void)snprintf(proxy->uri, sizeof proxy->uri, "redis://127.0.0.1:%d", proxy->port);
     proxy->listener = bind_to(proxy->port);
@@ -440,15 +453,15 @@ void proxy_free(struct proxy *proxy)
     if (proxy == NULL)
         return;
     proxy->stopping = true;
-    wake(proxy);
+    wake_thread(proxy);
     (void)pthread_join(proxy->thread, NULL);
     for (int i = 0; i < proxy->count; i++) {
-        hang_up(&proxy->sessions[i].client, true);
-        hang_up(&proxy->sessions[i].server, false);
+        close_socket(&proxy->sessions[i].client, true);
+        close_socket(&proxy->sessions[i].server, false);
     }
-    forget_ended(proxy);
-    hang_up(&proxy->listener, false);
-    (void)close(proxy->keeper);
+    remove_closed_sessions(proxy);
+    close_socket(&proxy->listener, false);
+    (void)close(proxy->port_fd);
     (void)close(proxy->wake);
     (void)pthread_cond_destroy(&proxy->changed);
     (void)pthread_mutex_destroy(&proxy->mutex);
@@ -470,7 +483,7 @@ void proxy_set(struct proxy *proxy, enum proxy_way way, enum proxy_mode mode)
         if (proxy->sessions[i].client >= 0)
             proxy->sessions[i].flows[way].open = proxy->sessions[i].flows[way].whole;
     (void)pthread_mutex_unlock(&proxy->mutex);
-    wake(proxy);
+    wake_thread(proxy);
 }
 
 void proxy_set_at(struct proxy *proxy, const char *command, long k, enum proxy_way way,
@@ -488,38 +501,40 @@ void proxy_refuse(struct proxy *proxy, int refuse)
 
     (void)pthread_mutex_lock(&proxy->mutex);
     if (refuse) {
-        hang_up(&proxy->listener, false);
+        close_socket(&proxy->listener, false);
     } else if (proxy->listener < 0) {
         proxy->listener = bind_to(proxy->port);
         rc = listen(proxy->listener, SESSIONS_MAX);
     }
     (void)pthread_mutex_unlock(&proxy->mutex);
     ck_assert_int_eq(rc, 0);
-    wake(proxy);
+    wake_thread(proxy);
 }
 
 /* ---- counters and waiting ----------------------------------------------- */
 
-/* Waits with the mutex held; false when patience ends. *until begins as zero. */
+/* Wait, with the mutex held, for one iteration of the proxy thread. Returns false on timeout.
+ * Zero `*until` before the first call. */
 static bool wait_locked(struct proxy *proxy, struct timespec *until)
 {
     if (until->tv_sec == 0) {
         (void)clock_gettime(CLOCK_MONOTONIC, until);
-        until->tv_sec += PATIENCE_S;
+        until->tv_sec += TIMEOUT_S;
     }
     return pthread_cond_timedwait(&proxy->changed, &proxy->mutex, until) != ETIMEDOUT;
 }
 
-static void wait_for_wish(struct proxy *proxy, const bool *wish, const char *what)
+/* Wake the proxy thread, wait until it clears `*flag`, and unlock the mutex. */
+static void await_clear_and_unlock(struct proxy *proxy, const bool *flag, const char *action)
 {
     struct timespec until = {0};
     bool in_time = true;
 
-    wake(proxy);
-    while (*wish && in_time)
+    wake_thread(proxy);
+    while (*flag && in_time)
         in_time = wait_locked(proxy, &until);
     (void)pthread_mutex_unlock(&proxy->mutex);
-    ck_assert_msg(in_time, "proxy: %s takes too long", what);
+    ck_assert_msg(in_time, "proxy: %s takes too long", action);
 }
 
 void proxy_cut(struct proxy *proxy)
@@ -528,19 +543,19 @@ void proxy_cut(struct proxy *proxy)
     proxy->modes[PROXY_REQUESTS] = proxy->modes[PROXY_REPLIES] = PROXY_PASS;
     proxy->trigger.left = 0;
     proxy->cutting = true;
-    wait_for_wish(proxy, &proxy->cutting, "cutting");
+    await_clear_and_unlock(proxy, &proxy->cutting, "cutting");
 }
 
 void proxy_deliver(struct proxy *proxy)
 {
     (void)pthread_mutex_lock(&proxy->mutex);
     proxy->delivering = has_orphans(proxy);
-    wait_for_wish(proxy, &proxy->delivering, "delivering");
+    await_clear_and_unlock(proxy, &proxy->delivering, "delivering");
 }
 
-/* What can be counted: commands of a name, bytes received, bytes held. */
+/* Selects a statistic: commands with one name, bytes received, or bytes held. */
 struct counter {
-    const char *command; /* NULL: bytes */
+    const char *command; /* NULL to count bytes */
     enum proxy_way way;
     bool held;
 };
@@ -562,8 +577,8 @@ static size_t count_locked(struct proxy *proxy, const struct counter *counter)
     return sum;
 }
 
-/* Waits until it's at least n, if n > 0. */
-static size_t count(struct proxy *proxy, struct counter counter, size_t n)
+/* Wait until the statistic reaches `n` and return its value. Fails the test on timeout. */
+static size_t await_count(struct proxy *proxy, struct counter counter, size_t n)
 {
     struct timespec until = {0};
     size_t found;
@@ -587,20 +602,20 @@ void proxy_lead(struct proxy *proxy, int port)
 
 long proxy_count(struct proxy *proxy, const char *command)
 {
-    return (long)count(proxy, (struct counter){.command = command}, 0);
+    return (long)await_count(proxy, (struct counter){.command = command}, 0);
 }
 
 void proxy_await_command(struct proxy *proxy, const char *command, long k)
 {
-    (void)count(proxy, (struct counter){.command = command}, (size_t)k);
+    (void)await_count(proxy, (struct counter){.command = command}, (size_t)k);
 }
 
 void proxy_await_bytes(struct proxy *proxy, enum proxy_way way, size_t n)
 {
-    (void)count(proxy, (struct counter){.way = way}, n);
+    (void)await_count(proxy, (struct counter){.way = way}, n);
 }
 
 void proxy_await_held(struct proxy *proxy, enum proxy_way way, size_t n)
 {
-    (void)count(proxy, (struct counter){.way = way, .held = true}, n);
+    (void)await_count(proxy, (struct counter){.way = way, .held = true}, n);
 }

@@ -1,12 +1,11 @@
 /*
- * A TCP proxy between a client and one server, in a thread of the test process.
+ * A TCP proxy between a client and one server, running in a thread of the test process.
  *
- * It passes bytes on until the test says otherwise: hold them, lose them, reset the connection,
- * refuse new ones; now, or from the k-th command of a name on. Of the protocol it knows what
- * a command is and how it's called, so that it never parts one.
+ * The proxy can hold or discard data, reset connections and refuse new ones. It parses requests,
+ * so that it can count commands and never splits one.
  *
- * Everything fails the running test (ck_abort) that can't be done or doesn't come in ten seconds.
- * Only the test's own thread calls these functions.
+ * Call these functions only from the test's main thread. They fail the test on an error or after
+ * waiting for ten seconds.
  */
 #ifndef PROXY_H
 #define PROXY_H
@@ -21,42 +20,44 @@ enum proxy_way {
 };
 
 enum proxy_mode {
-    PROXY_PASS,   /* what was held goes first, in order */
-    PROXY_HOLD,   /* kept until PROXY_PASS */
-    PROXY_SWALLOW /* lost. To be cut before it passes again: replies would be one off */
+    PROXY_PASS,   /* forward data, starting with any held data */
+    PROXY_HOLD,   /* buffer data until PROXY_PASS */
+    PROXY_SWALLOW /* discard data; call proxy_cut() afterwards to resynchronize */
 };
 
-struct proxy *proxy_new(int port); /* to 127.0.0.1:port */
+/* Start a proxy for 127.0.0.1:`port`. Free it with proxy_free(). */
+struct proxy *proxy_new(int port);
 void proxy_free(struct proxy *proxy);
-const char *proxy_uri(const struct proxy *proxy); /* redis://127.0.0.1:port of its own */
+/* Return the redis:// URI of the proxy. The proxy owns the string. */
+const char *proxy_uri(const struct proxy *proxy);
 
-/* From now on. */
+/* Set the mode of one direction immediately. */
 void proxy_set(struct proxy *proxy, enum proxy_way way, enum proxy_mode mode);
 
-/* From the k-th `command` (upper case) that is received after this call: this one itself
- * is held or lost if `way` is requests, whatever is answered after it if it's replies. A
- * later such call replaces one that is still waiting. */
+/* Set the mode when the `k`-th `command` (upper case) after this call arrives. The mode applies
+ * to that command, or to the replies that follow it. Replaces any pending trigger. */
 void proxy_set_at(struct proxy *proxy, const char *command, long k, enum proxy_way way,
                   enum proxy_mode mode);
 
-/* Resets all connections, and passes in new ones. Requests that were held are kept:
- * the client believes them on their way. */
+/* Reset all client connections and restore PROXY_PASS. Keeps held requests for proxy_deliver(). */
 void proxy_cut(struct proxy *proxy);
-/* Now such requests reach the server; returns when it has executed them. */
+/* Deliver the held requests of closed connections, and wait until the server has executed them. */
 void proxy_deliver(struct proxy *proxy);
 
-/* Refuses new connections, or accepts them again. */
+/* Refuse new connections if `refuse` is nonzero, otherwise accept them. */
 void proxy_refuse(struct proxy *proxy, int refuse);
 
-/* New connections go to 127.0.0.1:port; those there are stay where they are. */
+/* Forward new connections to 127.0.0.1:`port`. Existing connections are unaffected. */
 void proxy_lead(struct proxy *proxy, int port);
 
-/* How many commands of that name were received so far, passed or not. */
+/* Return how often `command` was received, including held and discarded commands. */
 long proxy_count(struct proxy *proxy, const char *command);
 
-/* Until k of them were, until n bytes were, until at least n bytes are held. */
+/* Wait until `command` has been received `k` times. */
 void proxy_await_command(struct proxy *proxy, const char *command, long k);
+/* Wait until `n` bytes have been received in one direction. */
 void proxy_await_bytes(struct proxy *proxy, enum proxy_way way, size_t n);
+/* Wait until at least `n` bytes are held in one direction. */
 void proxy_await_held(struct proxy *proxy, enum proxy_way way, size_t n);
 
 #endif

@@ -1,10 +1,9 @@
 /*
- * See servers.h. Each port stays bound by this process until servers_stop(), so a parallel test
- * cannot take it while its server is down. A server has started when it reports the expected
- * process ID and has loaded its data.
+ * Starts and controls redis-server processes. Each port stays bound by this process until
+ * servers_stop(), so a parallel test cannot take it while its server is down.
  *
- * What has to outlive a server's process, a data directory or a clock's plan, is in one temporary
- * directory for them all, which goes with servers_stop(). A test that fails leaves it in /tmp.
+ * Data directories and clock plans are kept in one temporary directory, which servers_stop()
+ * removes. A failed test may leave it behind in /dev/shm or /tmp.
  */
 #include "servers.h"
 
@@ -52,11 +51,11 @@ struct server {
     int port;
     int port_fd; /* bound but not listening; reserves the port */
     char uri[64];
-    char path[PATH_SIZE]; /* of its data directory or its clock's plan */
+    char path[PATH_SIZE]; /* data directory or clock plan file */
     struct clock_plan *clock;
 };
 
-/* Endpoints without a server: the socket that keeps the port. */
+/* An endpoint without a server. The socket reserves its port. */
 struct reserved {
     int fd;
     char uri[64];
@@ -66,7 +65,7 @@ static struct server servers[SERVERS_MAX];
 static const char *uris[SERVERS_MAX];
 static const char *const *more_arguments;
 static enum kind kind;
-static char directory[PATH_SIZE]; /* empty: there is none */
+static char directory[PATH_SIZE]; /* the temporary directory, or "" if there is none */
 static int count;
 static pid_t owner;
 static struct reserved black_hole = {.fd = -1}, refused = {.fd = -1};
@@ -90,17 +89,17 @@ void servers_pause(int64_t *pause_ns)
 
 /* ---- sockets ------------------------------------------------------------ */
 
-static struct sockaddr_in loopback(int port)
+static struct sockaddr_in loopback_address(int port)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons((in_port_t)port)};
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     return address;
 }
 
-/* A socket bound to a port the kernel chose. */
+/* Return a socket bound to a free loopback port, and store the port in `*port`. */
 static int bind_anywhere(int *port)
 {
-    struct sockaddr_in address = loopback(0);
+    struct sockaddr_in address = loopback_address(0);
     socklen_t len = sizeof address;
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
@@ -111,7 +110,8 @@ static int bind_anywhere(int *port)
     return fd;
 }
 
-static const char *reserve(struct reserved *reserved, int listening)
+/* Return the endpoint's URI, binding its socket on first use. */
+static const char *reserve_endpoint(struct reserved *reserved, int listening)
 {
     int port;
 
@@ -126,17 +126,18 @@ static const char *reserve(struct reserved *reserved, int listening)
 
 const char *servers_black_hole(void)
 {
-    return reserve(&black_hole, 1);
+    return reserve_endpoint(&black_hole, 1);
 }
 
 const char *servers_refused(void)
 {
-    return reserve(&refused, 0);
+    return reserve_endpoint(&refused, 0);
 }
 
 /* ---- commands ----------------------------------------------------------- */
 
-static size_t encode(char *to, size_t size, const char *first, va_list rest)
+/* Encode NULL-terminated arguments as a RESP command in `to`. Returns its length. */
+static size_t encode_command(char *to, size_t size, const char *first, va_list rest)
 {
     const char *arguments[ARGUMENTS_MAX];
     size_t used;
@@ -155,7 +156,7 @@ static size_t encode(char *to, size_t size, const char *first, va_list rest)
     return used;
 }
 
-/* One reply, without its type; NULL: nil. */
+/* Read one reply and return it in the text format of servers_command(). `to` is the buffer. */
 static const char *read_reply(FILE *from, char *to, size_t size)
 {
     char line[1024];
@@ -191,10 +192,10 @@ static const char *read_reply(FILE *from, char *to, size_t size)
     return to;
 }
 
-/* NULL in *text and false: no connection. */
-static int ask(int port, const char **text, const char *request, size_t len)
+/* Send `request` on a new connection and store the reply in `*text`. Returns 0 if sending fails. */
+static int send_request(int port, const char **text, const char *request, size_t len)
 {
-    struct sockaddr_in address = loopback(port);
+    struct sockaddr_in address = loopback_address(port);
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     FILE *stream;
 
@@ -220,9 +221,9 @@ const char *servers_command(int i, const char *first, ...)
     size_t len;
 
     va_start(rest, first);
-    len = encode(request, sizeof request, first, rest);
+    len = encode_command(request, sizeof request, first, rest);
     va_end(rest);
-    if (!ask(servers[i].port, &text, request, len))
+    if (!send_request(servers[i].port, &text, request, len))
         ck_abort_msg("server %d does not answer", i);
     return text;
 }
@@ -253,9 +254,9 @@ void servers_reset_counts(void)
         (void)servers_command(i, "CONFIG", "RESETSTAT", NULL);
 }
 
-/* ---- what outlives a process ---------------------------------------------- */
+/* ---- data directories and clocks ----------------------------------------- */
 
-/* Everything but the directory the walk began with. */
+/* Remove a directory entry unless it is the root of the walk. This is an nftw() callback. */
 static int remove_inner(const char *path, const struct stat *status, int type, struct FTW *at)
 {
     (void)status;
@@ -268,8 +269,8 @@ static int empty_directory(const char *path)
     return nftw(path, remove_inner, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS);
 }
 
-/* In memory where that is to be had: what is wanted of a disk here is that it outlives a process.
- */
+/* Create the temporary directory, in memory if possible: it only has to survive process
+ * restarts. */
 static void make_directory(void)
 {
     (void)snprintf(directory, sizeof directory, "/dev/shm/redlock-servers-XXXXXX");
@@ -389,7 +390,7 @@ bool servers_require(const char *flavour)
     return false;
 }
 
-/* In the child's own environment. */
+/* Set the environment so that the next exec uses the clock in the file `plan`. */
 static void preload_clock(const char *plan)
 {
     if (setenv("LD_PRELOAD", SERVERS_CLOCK_PRELOAD, 1) != 0 ||
@@ -397,7 +398,8 @@ static void preload_clock(const char *plan)
         _exit(125);
 }
 
-/* Where an option is given twice, redis-server takes the last one. */
+/* Append `more` to the `n` arguments and return the new count. Later options override earlier
+ * ones. */
 static int add_arguments(char **arguments, int n, const char *const *more)
 {
     for (int i = 0; more != NULL && more[i] != NULL; i++) {
@@ -408,6 +410,7 @@ static int add_arguments(char **arguments, int n, const char *const *more)
     return n;
 }
 
+/* Execute the server in a forked child that is killed when `parent` exits. Does not return. */
 static void run_server(const struct server *server, pid_t parent)
 {
     char port_text[16];
@@ -438,7 +441,7 @@ static void run_server(const struct server *server, pid_t parent)
         _exit(126);
     (void)sigemptyset(&none);
     (void)sigprocmask(SIG_SETMASK, &none, NULL);
-    (void)setpgid(0, 0); /* a terminal's Ctrl-C is the test's business */
+    (void)setpgid(0, 0); /* Ctrl-C should reach only the test */
     (void)dup2(null, 0);
     (void)dup2(null, 1);
     (void)dup2(null, 2);
@@ -446,6 +449,7 @@ static void run_server(const struct server *server, pid_t parent)
     _exit(127);
 }
 
+/* Return whether the server has exited, and reap it if so. */
 static int has_ended(struct server *server)
 {
     if (waitpid(server->pid, NULL, WNOHANG) != server->pid)
@@ -454,7 +458,7 @@ static int has_ended(struct server *server)
     return 1;
 }
 
-/* Return true if the server has loaded its data and, where INFO tells, is the expected process. */
+/* Return whether the server has loaded its data and, if INFO is available, has the expected PID. */
 static int is_up(const struct server *server)
 {
     static const char info[] = "INFO server\r\n", ping[] = "PING\r\n";
@@ -462,11 +466,11 @@ static int is_up(const struct server *server)
     const char *text = NULL;
 
     (void)snprintf(wanted, sizeof wanted, "process_id:%ld\r\n", (long)server->pid);
-    if (!ask(server->port, &text, info, sizeof info - 1) || text == NULL ||
+    if (!send_request(server->port, &text, info, sizeof info - 1) || text == NULL ||
         (strstr(text, wanted) == NULL && strncmp(text, "-NOAUTH", 7) != 0 &&
          strncmp(text, "-ERR unknown", 12) != 0))
         return 0;
-    return ask(server->port, &text, ping, sizeof ping - 1) && text != NULL &&
+    return send_request(server->port, &text, ping, sizeof ping - 1) && text != NULL &&
            strncmp(text, "-LOADING", 8) != 0 && strcmp(text, "-closed") != 0;
 }
 
@@ -477,7 +481,7 @@ static void wait_until_up(struct server *server)
                   program, server->port);
 }
 
-static void launch(struct server *server)
+static void spawn_server(struct server *server)
 {
     pid_t parent = getpid();
 
@@ -488,7 +492,7 @@ static void launch(struct server *server)
         ck_abort_msg("fork");
 }
 
-/* Reserves a free port. SO_REUSEADDR lets the server bind it too. */
+/* Reserve a free port. SO_REUSEADDR lets the server bind it too. */
 static void assign_port(struct server *server)
 {
     int on = 1;
@@ -498,7 +502,8 @@ static void assign_port(struct server *server)
     (void)snprintf(server->uri, sizeof server->uri, "redis://127.0.0.1:%d", server->port);
 }
 
-static void start(int n, enum kind wanted, const char *const *arguments)
+/* Stop any running servers, start `n` of the `wanted` kind, and wait until they are up. */
+static void start_servers(int n, enum kind wanted, const char *const *arguments)
 {
     static int registered;
 
@@ -510,8 +515,8 @@ static void start(int n, enum kind wanted, const char *const *arguments)
     kind = wanted;
     owner = getpid();
     if (kind == WITH_CLOCK && access(SERVERS_CLOCK_PRELOAD, R_OK) != 0)
-        ck_abort_msg("no library for bent clocks: '%s'", SERVERS_CLOCK_PRELOAD);
-    directory[0] = '\0'; /* a parent's is not ours to remove */
+        ck_abort_msg("cannot read the clock preload library: '%s'", SERVERS_CLOCK_PRELOAD);
+    directory[0] = '\0'; /* never remove a directory inherited from the parent */
     make_directory();
     for (count = 0; count < n; count++) {
         struct server *server = &servers[count];
@@ -521,7 +526,7 @@ static void start(int n, enum kind wanted, const char *const *arguments)
         if (kind == WITH_CLOCK)
             make_clock(server, count);
         assign_port(server);
-        launch(server);
+        spawn_server(server);
         uris[count] = server->uri;
     }
     for (int i = 0; i < count; i++)
@@ -530,22 +535,22 @@ static void start(int n, enum kind wanted, const char *const *arguments)
 
 void servers_start(int n)
 {
-    start(n, PLAIN, NULL);
+    start_servers(n, PLAIN, NULL);
 }
 
 void servers_start_with(int n, const char *const *arguments)
 {
-    start(n, PLAIN, arguments);
+    start_servers(n, PLAIN, arguments);
 }
 
 void servers_start_durable(int n)
 {
-    start(n, DURABLE, NULL);
+    start_servers(n, DURABLE, NULL);
 }
 
 void servers_start_with_clocks(int n)
 {
-    start(n, WITH_CLOCK, NULL);
+    start_servers(n, WITH_CLOCK, NULL);
 }
 
 static void release_port(struct reserved *reserved)
@@ -557,7 +562,7 @@ static void release_port(struct reserved *reserved)
 
 void servers_stop(void)
 {
-    if (owner != getpid()) /* a forked child's exit is not the end of the test */
+    if (owner != getpid()) /* a forked child must not stop its parent's servers */
         return;
     for (int i = 0; i < count; i++) {
         servers_kill(i);
@@ -576,8 +581,8 @@ void servers_kill(int i)
 
     if (server->pid == 0)
         return;
-    (void)kill(-server->pid, SIGKILL); /* the group: with the child that copies for a replica */
-    (void)kill(server->pid, SIGKILL);  /* if it is too young to have a group */
+    (void)kill(-server->pid, SIGKILL); /* includes any child that it forked for replication */
+    (void)kill(server->pid, SIGKILL);  /* in case it has not called setpgid() yet */
     (void)waitpid(server->pid, NULL, 0);
     server->pid = 0;
 }
@@ -585,7 +590,7 @@ void servers_kill(int i)
 void servers_revive(int i)
 {
     ck_assert_int_eq(servers[i].pid, 0);
-    launch(&servers[i]);
+    spawn_server(&servers[i]);
     wait_until_up(&servers[i]);
 }
 

@@ -1,6 +1,6 @@
 /*
- * See tls_servers.h. A server is started with a plain port only and gets its TLS port by CONFIG
- * SET, so that a port somebody else was quicker to take is tried again without a new process.
+ * TLS servers and certificates for tests. The TLS port is added to a running server with CONFIG
+ * SET, so a port collision does not require a restart.
  */
 #include "tls_servers.h"
 
@@ -19,7 +19,7 @@ enum {
 };
 
 static char directory[] = "/tmp/redlock-tls-XXXXXX";
-static pid_t maker;
+static pid_t creator_pid;
 
 static struct {
     int port;
@@ -49,7 +49,7 @@ static const char script[] =
     "sign server ca $usual -days 30\n"
     "sign foreign stranger $usual -days 30\n"
     "sign other ca subjectAltName=DNS:other.example -days 30\n"
-    "sign expired ca $usual -days -1 ||\n" /* which newer versions don't take */
+    "sign expired ca $usual -days -1 ||\n" /* newer OpenSSL rejects negative days */
     "    sign expired ca $usual -not_before 20200101000000Z -not_after 20200201000000Z\n"
     "openssl req -x509 $ec -keyout own.key -out own.crt -days 30 -subj /CN=own -addext $usual\n"
     "sign client ca extendedKeyUsage=clientAuth -days 30\n"
@@ -62,7 +62,7 @@ static void remove_files(void)
 {
     char command[64];
 
-    if (maker != getpid()) /* a test's process, which ends before the others begin */
+    if (creator_pid != getpid()) /* later tests still need the files when a forked test exits */
         return;
     (void)snprintf(command, sizeof command, "rm -rf %s", directory);
     (void)!system(command);
@@ -76,13 +76,13 @@ void tls_files_make(void)
         fprintf(stderr, "no temporary directory\n");
         exit(EXIT_FAILURE);
     }
-    maker = getpid();
+    creator_pid = getpid();
     (void)atexit(remove_files);
     (void)snprintf(command, sizeof command, "cd %s\n%s", directory, script);
     if (system(command) != 0) {
         (void)snprintf(command, sizeof command, "cat %s/log >&2", directory);
         (void)!system(command);
-        fprintf(stderr, "the openssl command makes no certificates\n");
+        fprintf(stderr, "openssl failed to create the test certificates\n");
         exit(EXIT_FAILURE);
     }
 }
@@ -116,7 +116,7 @@ static int free_port(void)
     return ntohs(address.sin_port);
 }
 
-void tls_servers_use(int i, const char *certificate, const char *ask)
+void tls_servers_use(int i, const char *certificate, const char *auth_clients)
 {
     char crt[64], key[64];
     const char *reply;
@@ -125,11 +125,11 @@ void tls_servers_use(int i, const char *certificate, const char *ask)
     (void)snprintf(key, sizeof key, "%s/%s.key", directory, certificate);
     reply =
         servers_command(i, "CONFIG", "SET", "tls-ca-cert-file", tls_file("ca.crt"), "tls-cert-file",
-                        crt, "tls-key-file", key, "tls-auth-clients", ask, NULL);
+                        crt, "tls-key-file", key, "tls-auth-clients", auth_clients, NULL);
     ck_assert_msg(strcmp(reply, "OK") == 0, "redis-server without TLS? %s", reply);
 }
 
-/* 0: the port cannot be had. */
+/* Make server `i` accept TLS on `port`. Returns 0 if the port is unavailable. */
 static int listen_with_tls(int i, int port)
 {
     char text[16];
@@ -151,7 +151,7 @@ static void listen_anywhere(int i)
         uris[i] = servers[i].uri;
         return;
     }
-    ck_abort_msg("redis-server gets no TLS port");
+    ck_abort_msg("found no free TLS port for redis-server");
 }
 
 void tls_servers_start(int n)

@@ -1,43 +1,41 @@
 /*
- * Real redis-server processes that listen with TLS, next to the plain ports of servers.h, which
- * tests go on using to look at them; and certificates of all kinds, made with the openssl command.
- *
- * As in servers.h everything that can't be done fails the running test.
+ * Adds TLS ports and certificates to the servers of servers.h. Tests still inspect the servers
+ * through their plaintext ports. Functions fail the running test on errors.
  */
 #ifndef TLS_SERVERS_H
 #define TLS_SERVERS_H
 
 /*
- * Certificates, made anew by tls_files_make() in a directory that is removed when the process ends:
+ * Create these certificates in a temporary directory that is removed at exit:
  *
- *   ca.crt        the authority of the servers and of client.crt
- *   stranger.crt  an authority that signed nothing that counts
+ *   ca.crt        the trusted CA
+ *   stranger.crt  an untrusted CA
  *   server        for localhost and 127.0.0.1
- *   foreign       as server, signed by the stranger
+ *   foreign       like server, but signed by the untrusted CA
  *   other         for other.example
- *   expired       as server, but over
- *   own           as server, signed by itself
- *   client        of a client; intruder: of a client, signed by the stranger
- *   locked        only a key: that of client, with a passphrase
+ *   expired       like server, but expired
+ *   own           like server, but self-signed
+ *   client        a client certificate (intruder is one signed by the untrusted CA)
+ *   locked        the client's key encrypted with a passphrase (no certificate)
  *
  * Each has NAME.crt and NAME.key.
  */
 void tls_files_make(void);
-/* The path of one of them. Valid for ever. */
+/* Return the path of a generated file, such as "ca.crt". The string is valid until exit. */
 const char *tls_file(const char *name);
 
-/* servers_start(n) and a TLS port for each, with the certificate `server`. */
+/* Start `n` servers, each with a TLS port and the certificate "server". */
 void tls_servers_start(int n);
-/* Lets server i show that certificate from now on, and ask for one: "no", "yes" or "optional". */
-void tls_servers_use(int i, const char *certificate, const char *ask);
-/* After servers_kill(): on the same ports, empty. */
+/* Set the certificate of server `i`, and its tls-auth-clients option: "no", "yes" or "optional". */
+void tls_servers_use(int i, const char *certificate, const char *auth_clients);
+/* Restart a killed server, empty and on the same ports. */
 void tls_servers_revive(int i);
 
 const char *tls_uri(int i);         /* rediss://127.0.0.1:port */
 const char *tls_uri_by_name(int i); /* rediss://localhost:port */
-const char *const *tls_uris(void);  /* all of the first kind */
+const char *const *tls_uris(void);  /* tls_uri() of every server */
 
-/* An endpoint of servers.h with "rediss" instead of "redis". Valid until the eighth next call. */
+/* Convert a redis:// URI to rediss://. The result uses one of eight rotating static buffers. */
 const char *tls_uri_of(const char *uri);
 
 #endif

@@ -1,10 +1,8 @@
 /*
- * What users of other lock clients reported, on real servers, as far as no other test has it: parts
- * that are away in several ways, a wall clock that is set, sleeps that must be cut short, threads
- * that must not pile up, and who holds a name.
+ * Problems reported by users of other lock libraries: unreachable nodes, wall clock changes,
+ * uninterruptible backoff, thread leaks, and finding the holder of a key.
  *
- * This program has a clock_gettime() of its own, in which the wall clock can be set; clocks that
- * can't be set are as they are.
+ * This program replaces clock_gettime() so that tests can shift CLOCK_REALTIME.
  */
 #include <check.h>
 #include <dirent.h>
@@ -25,7 +23,7 @@
 enum {
     HOUR_S = 3600,
     HOUR_MS = 3600000,
-    NODE_MS = 2000, /* so that a loaded machine is no silent one */
+    NODE_MS = 2000, /* node timeout, long enough for a loaded machine */
     LOCKS = 200
 };
 
@@ -64,7 +62,7 @@ static redlock_stats stats_of(const redlock_client *client)
     return stats;
 }
 
-static redlock_client *settled_client(void)
+static redlock_client *connected_client(void)
 {
     redlock_client *client = client_of(servers_uris(), N, NODE_MS);
 
@@ -72,9 +70,10 @@ static redlock_client *settled_client(void)
     return client;
 }
 
-/* ---- two of five -------------------------------------------------------- */
+/* ---- unreachable nodes --------------------------------------------------- */
 
-static void assert_away(const redlock_node_result *nodes)
+/* Assert that nodes 3 and 4 are reported as down, each with its own reason. */
+static void assert_last_two_are_down(const redlock_node_result *nodes)
 {
     for (int i = 3; i < N; i++) {
         ck_assert_int_eq(nodes[i].vote, REDLOCK_VOTE_DOWN);
@@ -84,9 +83,7 @@ static void assert_away(const redlock_node_result *nodes)
     ck_assert_str_ne(nodes[3].text, nodes[4].text);
 }
 
-/* The name of one cannot be resolved, the port of another is closed: all works on the other three,
- * and of each it is said why it is away. */
-START_TEST(test_a_wrong_name_and_a_closed_port_are_no_matter)
+START_TEST(test_unresolvable_and_refusing_nodes_are_tolerated)
 {
     const char *uris[N] = {servers_uri(0), servers_uri(1), servers_uri(2),
                            "redis://no.such.name.invalid", servers_refused()};
@@ -95,30 +92,30 @@ START_TEST(test_a_wrong_name_and_a_closed_port_are_no_matter)
     redlock_node_health health[N];
     redlock_lock *lock;
 
-    for (int i = 3; i < N; i++) /* the name server may take its time */
+    for (int i = 3; i < N; i++) /* the DNS lookup may be slow */
         AWAIT(redlock_health(client, health, N) == N && health[i].text[0] != '\0');
     AWAIT(is_settled(client, 3));
     lock = acquire(client, &request);
-    assert_away(results);
+    assert_last_two_are_down(results);
     AWAIT(servers_with_key("job") == 3);
     assert_rc(redlock_extend(lock, 30000, test_error()), REDLOCK_OK);
-    assert_away(results);
+    assert_last_two_are_down(results);
     ck_assert_int_gt(redlock_remaining_ms(lock), 20000);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    assert_away(results);
+    assert_last_two_are_down(results);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
 }
 END_TEST
 
-/* 0: all are dead, 1: all are frozen. A release says so, and the process goes on. With three away
- * there is a verdict, so two may be left without a word. */
-START_TEST(test_a_release_that_reaches_nobody_returns)
+/* All nodes are killed (_i == 0) or paused (_i == 1). Three failures decide the result, so two
+ * nodes may have no vote. */
+START_TEST(test_release_returns_when_all_nodes_are_unreachable)
 {
-    redlock_client *client = settled_client();
+    redlock_client *client = connected_client();
     struct lock_request request = lock_request(20000, 0);
     redlock_lock *lock = acquire(client, &request);
-    int away = 0;
+    int unreachable = 0;
 
     for (int i = 0; i < N; i++) {
         if (_i == 0)
@@ -132,9 +129,9 @@ START_TEST(test_a_release_that_reaches_nobody_returns)
             continue;
         ck_assert(results[i].vote == REDLOCK_VOTE_DOWN || results[i].vote == REDLOCK_VOTE_TIMEOUT);
         ck_assert_str_ne(results[i].text, "");
-        away++;
+        unreachable++;
     }
-    ck_assert_int_ge(away, 3);
+    ck_assert_int_ge(unreachable, 3);
     redlock_client_free(client);
 }
 END_TEST
@@ -154,11 +151,11 @@ static void set_wall_clock(int step_s)
     ck_assert_int_ge(llabs((long long)(after - before)), HOUR_S - 60);
 }
 
-/* The clock of the client's machine is set by an hour while it holds, 0: forward, 1: back. What is
- * renewed stays, what isn't ends when it should, and nobody else comes in. */
+/* The client's wall clock jumps an hour forward (_i == 0) or back (_i == 1). Renewal, expiry and
+ * mutual exclusion are unaffected. */
 START_TEST(test_setting_the_wall_clock_changes_nothing)
 {
-    redlock_client *client = settled_client(), *other = settled_client();
+    redlock_client *client = connected_client(), *other = connected_client();
     struct lock_request renewing = lock_request(6000, 0), options = lock_request(3000, 0);
     redlock_lock *renewed, *lock = NULL;
     int64_t deadline_ns;
@@ -175,12 +172,12 @@ START_TEST(test_setting_the_wall_clock_changes_nothing)
     ck_assert_int_eq(redlock_deadline_ns(lock), deadline_ns);
     ck_assert_int_le(redlock_remaining_ms(lock), 3000);
     ck_assert_int_eq(redlock_is_held(renewed), 1);
-    AWAIT(!redlock_is_held(lock)); /* also back by an hour */
+    AWAIT(!redlock_is_held(lock)); /* expires even if the clock went back */
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_EXPIRED);
     assert_rc(try_lock(other, &options), REDLOCK_BUSY);
     AWAIT(stats_of(client).extended >= extended + 2);
     ck_assert_int_eq(redlock_is_held(renewed), 1);
-    ck_assert_uint_eq(stats_of(client).lost, 1); /* the short one */
+    ck_assert_uint_eq(stats_of(client).lost, 1); /* the lock that was not renewed */
     assert_rc(redlock_release(renewed, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     assert_rc(try_lock(other, &options), REDLOCK_OK);
@@ -189,7 +186,7 @@ START_TEST(test_setting_the_wall_clock_changes_nothing)
 }
 END_TEST
 
-/* ---- sleeping ----------------------------------------------------------- */
+/* ---- backoff ------------------------------------------------------------- */
 
 struct waiter {
     redlock_client *client;
@@ -205,10 +202,9 @@ static void *run_waiter(void *argument)
     return NULL;
 }
 
-/* It would sleep for an hour before it tries again. */
-START_TEST(test_cancel_wakes_a_sleeper)
+START_TEST(test_cancel_interrupts_the_backoff)
 {
-    redlock_client *client = settled_client();
+    redlock_client *client = connected_client();
     struct waiter waiter = {client, lock_request(20000, REDLOCK_WAIT_FOREVER), 0};
     pthread_t id;
 
@@ -230,7 +226,7 @@ END_TEST
 
 /* ---- threads ------------------------------------------------------------ */
 
-static int threads(void)
+static int count_threads(void)
 {
     DIR *folder = opendir("/proc/self/task");
     int count = 0;
@@ -242,13 +238,12 @@ static int threads(void)
     return count;
 }
 
-/* However many locks are renewed, and after all of them were released. */
-START_TEST(test_renewing_takes_no_threads)
+START_TEST(test_renewal_creates_no_threads)
 {
-    redlock_client *client = settled_client();
+    redlock_client *client = connected_client();
     struct lock_request request = lock_request(6000, 0);
     static redlock_lock *locks[LOCKS];
-    int before = threads();
+    int before = count_threads();
 
     request.options.key_len = sizeof(uint32_t);
     request.options.renew = 1;
@@ -256,36 +251,37 @@ START_TEST(test_renewing_takes_no_threads)
         assert_rc(redlock_acquire(client, (const char *)&i, request.ttl_ms, &request.options,
                                   &locks[i], test_error()),
                   REDLOCK_OK);
-    ck_assert_int_eq(threads(), before);
+    ck_assert_int_eq(count_threads(), before);
     AWAIT(stats_of(client).extended >= 2 * LOCKS);
-    ck_assert_int_eq(threads(), before);
+    ck_assert_int_eq(count_threads(), before);
     for (int i = 0; i < LOCKS; i++)
         assert_rc(redlock_release(locks[i], test_error()), REDLOCK_OK);
-    ck_assert_int_eq(threads(), before);
+    ck_assert_int_eq(count_threads(), before);
     ck_assert_uint_eq(stats_of(client).lost, 0);
     redlock_client_free(client);
 }
 END_TEST
 
-/* ---- who holds it ------------------------------------------------------- */
+/* ---- inspection ---------------------------------------------------------- */
 
 static void set_owner(int i, const char *owner, const char *ttl_ms)
 {
     ck_assert_str_eq(servers_command(i, "SET", "job", owner, "PX", ttl_ms, NULL), "OK");
 }
 
-static void assert_left(int64_t left_ms, int64_t ttl_ms)
+static void assert_remaining(int64_t left_ms, int64_t ttl_ms)
 {
     ck_assert_int_le(left_ms, ttl_ms);
-    ck_assert_int_gt(left_ms, ttl_ms - 100000); /* what a loaded machine may take */
+    ck_assert_int_gt(left_ms, ttl_ms - 100000); /* allowance for a loaded machine */
 }
 
-/* One has three of five: until the first of its three goes. Then two against two against one. */
-START_TEST(test_the_holder_is_told_by_node_and_by_majority)
+/* An owner of three keys holds the lock until the first one expires. A 2-2-1 split has no
+ * holder. */
+START_TEST(test_inspect_reports_each_node_and_the_majority)
 {
     static const char *const owners[N] = {"anna", "anna", "ben", "anna", "ben"};
     static const char *const ttls[N] = {"3000000", "1000000", "5000000", "2000000", "4000000"};
-    redlock_client *client = settled_client();
+    redlock_client *client = connected_client();
     redlock_node_result nodes[N];
     redlock_inspection sum;
 
@@ -295,10 +291,10 @@ START_TEST(test_the_holder_is_told_by_node_and_by_majority)
     ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_ONE);
     ck_assert_uint_eq(sum.votes, 3);
     ck_assert_str_eq(sum.owner, "anna");
-    assert_left(sum.remaining_ms, 1000000);
+    assert_remaining(sum.remaining_ms, 1000000);
     for (int i = 0; i < N; i++) {
         ck_assert_str_eq(nodes[i].owner, owners[i]);
-        assert_left(nodes[i].remaining_ms, strtol(ttls[i], NULL, 10));
+        assert_remaining(nodes[i].remaining_ms, strtol(ttls[i], NULL, 10));
     }
     (void)servers_command(3, "SET", "job", "carl", NULL);
     ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, nodes, N, NULL), 0);
@@ -344,7 +340,7 @@ END_TEST
 
 /* ---- eviction ----------------------------------------------------------- */
 
-START_TEST(test_a_primary_that_may_evict_locks_is_refused)
+START_TEST(test_node_that_may_evict_locks_is_rejected)
 {
     redlock_options options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
     struct lock_request lock_options_now = lock_request(1000, 0);
@@ -362,7 +358,7 @@ START_TEST(test_a_primary_that_may_evict_locks_is_refused)
     ck_assert_int_eq(results[2].vote, REDLOCK_VOTE_INELIGIBLE);
     ck_assert_ptr_nonnull(strstr(results[2].text, "volatile-lru may evict locks"));
     redlock_client_free(client);
-    (void)servers_command(2, "CONFIG", "SET", "maxmemory", "0", NULL); /* then it evicts nothing */
+    (void)servers_command(2, "CONFIG", "SET", "maxmemory", "0", NULL); /* disables eviction */
     options.max_ttl_ms = 0;
     client = new_client(&options);
     AWAIT(is_settled(client, N));
@@ -381,13 +377,13 @@ static Suite *cases_suite(void)
 
     tcase_add_checked_fixture(five, start_five, servers_stop);
     tcase_set_timeout(five, 60);
-    tcase_add_test(five, test_a_wrong_name_and_a_closed_port_are_no_matter);
-    tcase_add_loop_test(five, test_a_release_that_reaches_nobody_returns, 0, 2);
+    tcase_add_test(five, test_unresolvable_and_refusing_nodes_are_tolerated);
+    tcase_add_loop_test(five, test_release_returns_when_all_nodes_are_unreachable, 0, 2);
     tcase_add_loop_test(five, test_setting_the_wall_clock_changes_nothing, 0, 2);
-    tcase_add_test(five, test_cancel_wakes_a_sleeper);
-    tcase_add_test(five, test_renewing_takes_no_threads);
-    tcase_add_test(five, test_a_primary_that_may_evict_locks_is_refused);
-    tcase_add_test(five, test_the_holder_is_told_by_node_and_by_majority);
+    tcase_add_test(five, test_cancel_interrupts_the_backoff);
+    tcase_add_test(five, test_renewal_creates_no_threads);
+    tcase_add_test(five, test_node_that_may_evict_locks_is_rejected);
+    tcase_add_test(five, test_inspect_reports_each_node_and_the_majority);
     suite_add_tcase(suite, five);
 
     tcase_add_checked_fixture(recovery, start_five, servers_stop);

@@ -1,6 +1,7 @@
 /*
- * Fencing tokens on real servers that forget: they keep out for the guard, take the numbers over
- * from the others by themselves, and say so where the others don't know them either.
+ * Recovery of fencing state. A node that loses its data is quarantined and then recovers its
+ * high-water mark from the other nodes. If a majority loses its data, an operator must
+ * intervene.
  */
 #include <check.h>
 #include <stdio.h>
@@ -18,7 +19,7 @@
 
 static redlock_client *client;
 
-static void begin(void)
+static void initialize_and_issue_tokens(void)
 {
     fenced_mark(N);
     client = fenced_client(servers_uris(), N);
@@ -31,22 +32,22 @@ static void begin(void)
 static void set_up(void)
 {
     servers_start(N);
-    begin();
+    initialize_and_issue_tokens();
 }
 
-/* Their data survives, but that they are durable is not in their markers. */
+/* Start servers whose data survives a restart, but which are not recorded as durable. */
 static void set_up_with_files(void)
 {
     servers_start_durable(N);
     for (int i = 0; i < N; i++)
         ck_assert_str_eq(servers_command(i, "CONFIG", "SET", "appendfsync", "no", NULL), "OK");
-    begin();
+    initialize_and_issue_tokens();
 }
 
 static void set_up_durable(void)
 {
     servers_start_durable(N);
-    begin();
+    initialize_and_issue_tokens();
 }
 
 static void tear_down(void)
@@ -70,7 +71,8 @@ static void restart_together(int n)
         servers_revive(i);
 }
 
-static int64_t connects(int i)
+/* Return how often the client has connected to node `i`, or 0 if it is not connected now. */
+static int64_t count_connects(int i)
 {
     redlock_node_health health[N];
 
@@ -78,7 +80,7 @@ static int64_t connects(int i)
     return health[i].state == REDLOCK_NODE_READY ? (int64_t)health[i].connects : 0;
 }
 
-static int counting(void)
+static int count_voters(void)
 {
     redlock_node_health health[N];
     int counts = 0;
@@ -89,21 +91,20 @@ static int counting(void)
     return counts;
 }
 
-/* Only these, a bare quorum, are left. */
-static void leave_only(int a, int b, int c)
+static void pause_all_except(int a, int b, int c)
 {
     for (int i = 0; i < N; i++)
         if (i != a && i != b && i != c)
             servers_freeze(i);
 }
 
-static void thaw_all(void)
+static void resume_all(void)
 {
     for (int i = 0; i < N; i++)
         servers_thaw(i);
 }
 
-static const redlock_node_result *said_by(const redlock_lock *lock, int i)
+static const redlock_node_result *node_result_of(const redlock_lock *lock, int i)
 {
     static redlock_node_result now[N];
 
@@ -111,7 +112,7 @@ static const redlock_node_result *said_by(const redlock_lock *lock, int i)
     return &now[i];
 }
 
-/* This client knows that it remembers. */
+/* Acquire and release until node `i` grants a fenced lock to the client `by`. */
 static void await_grant_of(redlock_client *by, int i)
 {
     redlock_vote vote = REDLOCK_VOTE_NONE;
@@ -120,40 +121,41 @@ static void await_grant_of(redlock_client *by, int i)
     while (vote != REDLOCK_VOTE_OURS) {
         redlock_lock *lock = fenced_take(by);
 
-        AWAIT(said_by(lock, i)->vote != REDLOCK_VOTE_NONE);
-        vote = said_by(lock, i)->vote;
+        AWAIT(node_result_of(lock, i)->vote != REDLOCK_VOTE_NONE);
+        vote = node_result_of(lock, i)->vote;
         ck_assert_int_eq(redlock_release(lock, test_error()), 0);
         AWAIT(is_settled(by, N));
         ck_assert_int_lt(servers_now_ms(), give_up_ms);
     }
 }
 
-/* ---- one ---------------------------------------------------------------- */
+/* ---- data loss on a minority --------------------------------------------- */
 
-static void assert_recovers(int i, int64_t least)
+/* Wait until node `i` has an epoch of at least `min_epoch`, then use it in a minimal quorum. */
+static void assert_recovers(int i, int64_t min_epoch)
 {
-    AWAIT(fenced_base(i) >= least && is_settled(client, N));
+    AWAIT(fenced_base(i) >= min_epoch && is_settled(client, N));
     ck_assert_int_ge(fenced_number(i, "libredlock:floor"), 0);
-    leave_only(i, 3, 4);
+    pause_all_except(i, 3, 4);
     for (int k = 0; k < 5; k++)
         (void)fenced_cycle(client);
-    thaw_all();
+    resume_all();
 }
 
-START_TEST(one_that_came_back_empty_takes_over_from_the_others)
+START_TEST(test_empty_node_recovers_from_the_others)
 {
-    int64_t before = connects(0), token;
+    int64_t before = count_connects(0), token;
 
     restart_empty(0);
-    AWAIT(connects(0) > before);
-    token = fenced_cycle(client); /* the others go on */
+    AWAIT(count_connects(0) > before);
+    token = fenced_cycle(client); /* the other nodes form a quorum */
     ck_assert_int_eq(fenced_base(0), -1);
     ck_assert_int_eq(fenced_number(0, FENCED_COUNTER), -1);
     assert_recovers(0, token);
 }
 END_TEST
 
-START_TEST(one_with_older_data_takes_over_from_the_others)
+START_TEST(test_node_with_stale_data_recovers_from_the_others)
 {
     char copy[256], command[1024];
     int64_t old, before, token;
@@ -164,37 +166,37 @@ START_TEST(one_with_older_data_takes_over_from_the_others)
     old = fenced_last();
     for (int k = 0; k < 10; k++)
         (void)fenced_cycle(client);
-    before = connects(0);
+    before = count_connects(0);
     servers_kill(0);
     servers_empty(0);
     (void)snprintf(command, sizeof command, "cp -a '%s'/. '%s'", copy, servers_directory(0));
     ck_assert_int_eq(system(command), 0);
     servers_revive(0);
     ck_assert_int_eq(fenced_number(0, FENCED_COUNTER), old);
-    AWAIT(connects(0) > before);
+    AWAIT(count_connects(0) > before);
     token = fenced_cycle(client);
     ck_assert_int_eq(fenced_base(0), -1);
     assert_recovers(0, token);
 }
 END_TEST
 
-START_TEST(a_durable_one_goes_on_at_once)
+START_TEST(test_durable_node_resumes_immediately)
 {
-    int64_t before = connects(0), epoch = fenced_base(0);
+    int64_t before = count_connects(0), epoch = fenced_base(0);
 
     servers_kill(0);
     servers_revive(0);
-    AWAIT(connects(0) > before);
-    AWAIT(fenced_base(0) == epoch); /* the old number, and the new run */
+    AWAIT(count_connects(0) > before);
+    AWAIT(fenced_base(0) == epoch); /* the same epoch with the new run ID */
     AWAIT(is_settled(client, N));   /* the client has read the reply too */
-    leave_only(0, 1, 2);
+    pause_all_except(0, 1, 2);
     (void)fenced_cycle(client);
-    thaw_all();
+    resume_all();
 }
 END_TEST
 
 /* An idle client does not sample the nodes, so the GRANT script has to detect the flush. */
-START_TEST(a_flush_is_seen_by_the_next_grant)
+START_TEST(test_next_grant_detects_a_flush)
 {
     redlock_lock *lock;
     int64_t token;
@@ -205,56 +207,56 @@ START_TEST(a_flush_is_seen_by_the_next_grant)
     (void)servers_command(0, "FLUSHALL", NULL);
     lock = fenced_take(client);
     token = redlock_fencing_token(lock);
-    AWAIT(said_by(lock, 0)->vote != REDLOCK_VOTE_NONE);
-    ck_assert_str_eq(said_by(lock, 0)->text, "the node has just lost its fencing state");
+    AWAIT(node_result_of(lock, 0)->vote != REDLOCK_VOTE_NONE);
+    ck_assert_str_eq(node_result_of(lock, 0)->text, "the node has just lost its fencing state");
     ck_assert_ptr_null(servers_command(0, "GET", "job", NULL));
     ck_assert_int_eq(redlock_release(lock, test_error()), 0);
-    AWAIT(counting() == N - 1);
+    AWAIT(count_voters() == N - 1);
     assert_recovers(0, token);
 }
 END_TEST
 
-/* While something is held, by the marker. It recovers without a grant that fails first. */
-START_TEST(a_flush_that_a_sample_sees_is_asked_about)
+/* While a lock is held, sampling finds that the record is missing. No grant has to fail first. */
+START_TEST(test_flush_detected_by_a_sample_starts_recovery)
 {
     struct lock_request request = lock_request(FENCED_TTL_MS, 0);
     redlock_lock *lock;
 
     request.options.renew = 1;
     lock = acquire(client, &request);
-    AWAIT(redlock_margin(lock) == 2); /* a bare quorum would be lost, and no sample taken */
+    AWAIT(redlock_margin(lock) == 2); /* losing the lock would stop the sampling */
     (void)servers_command(0, "FLUSHALL", NULL);
-    AWAIT(counting() == N - 1);
+    AWAIT(count_voters() == N - 1);
     ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     assert_recovers(0, fenced_last());
 }
 END_TEST
 
-/* By a client that is at rest meanwhile, and another that recovers it. */
-START_TEST(a_base_that_another_client_wrote_is_found)
+/* One of two clients recovers the node, and both must then be able to use it. */
+START_TEST(test_epoch_written_by_another_client_is_used)
 {
     redlock_client *other = fenced_client(servers_uris(), N);
-    int64_t before = connects(0);
+    int64_t before = count_connects(0);
 
     AWAIT(is_settled(other, N));
     restart_empty(0);
-    AWAIT(connects(0) > before && is_settled(other, N));
+    AWAIT(count_connects(0) > before && is_settled(other, N));
     AWAIT(fenced_base(0) >= fenced_last());
     await_grant_of(client, 0);
     await_grant_of(other, 0);
-    leave_only(0, 3, 4);
+    pause_all_except(0, 3, 4);
     for (int k = 0; k < 4; k++)
         (void)fenced_cycle(k % 2 == 0 ? client : other);
-    thaw_all();
+    resume_all();
     redlock_client_free(other);
 }
 END_TEST
 
-START_TEST(two_that_slept_catch_up)
+START_TEST(test_paused_nodes_catch_up)
 {
     int64_t token;
 
-    leave_only(0, 1, 2);
+    pause_all_except(0, 1, 2);
     for (int k = 0; k < 10; k++)
         (void)fenced_cycle(client);
     token = fenced_last();
@@ -267,11 +269,11 @@ START_TEST(two_that_slept_catch_up)
         (void)fenced_cycle(client);
     ck_assert_int_ge(fenced_number(3, FENCED_COUNTER), token);
     ck_assert_int_ge(fenced_number(4, FENCED_COUNTER), token);
-    thaw_all();
+    resume_all();
 }
 END_TEST
 
-/* ---- a majority --------------------------------------------------------- */
+/* ---- data loss on a majority --------------------------------------------- */
 
 static int64_t now_us(void)
 {
@@ -290,12 +292,12 @@ static void init_until_done(redlock_client *with, int recover)
         AWAIT(redlock_initialize_nodes(with, 0, &wait_ms, test_error()) == 0);
 }
 
-START_TEST(three_that_forgot_together_need_to_be_told)
+START_TEST(test_majority_data_loss_needs_manual_recovery)
 {
     struct lock_request fenced = fenced_options(0), plain = lock_request(FENCED_TTL_MS, 0);
 
     restart_together(3);
-    AWAIT(counting() == N);
+    AWAIT(count_voters() == N);
     assert_rc(try_lock(client, &fenced), REDLOCK_NO_QUORUM);
     for (int i = 0; i < 3; i++) {
         ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_INELIGIBLE);
@@ -309,14 +311,14 @@ START_TEST(three_that_forgot_together_need_to_be_told)
     ck_assert_int_eq(results[4].vote, REDLOCK_VOTE_OURS);
     AWAIT(servers_with_key("job") == 0);
     ck_assert_int_gt(fenced_cycle(client), now_us() - 60000000);
-    leave_only(0, 3, 4);
+    pause_all_except(0, 3, 4);
     (void)fenced_cycle(client);
-    thaw_all();
+    resume_all();
 }
 END_TEST
 
-/* As a new process finds them: nothing says that there ever were numbers. */
-START_TEST(all_that_forgot_go_on_from_the_time_of_day_if_told_to)
+/* A new client cannot distinguish these nodes from nodes that never issued a token. */
+START_TEST(test_init_after_total_data_loss_starts_from_the_clock)
 {
     int64_t wait_ms;
 
@@ -331,7 +333,7 @@ START_TEST(all_that_forgot_go_on_from_the_time_of_day_if_told_to)
 }
 END_TEST
 
-START_TEST(without_preparation_it_is_misconfigured)
+START_TEST(test_missing_fencing_state_is_misconfigured)
 {
     struct lock_request fenced = fenced_options(0);
 
@@ -348,10 +350,10 @@ START_TEST(without_preparation_it_is_misconfigured)
 }
 END_TEST
 
-/* ---- an old client ------------------------------------------------------ */
+/* ---- a client with stale information ------------------------------------- */
 
-/* Connected before the primaries were prepared, it has looked at none since. What it last saw of
- * the one that was flushed is what is there now. */
+/* Create a client before the nodes are initialized. It stays idle, so a node that is flushed
+ * later looks unchanged to it. */
 static redlock_client *old_client(void)
 {
     redlock_options options = options_for(servers_uris(), N);
@@ -370,14 +372,14 @@ static int init_by(redlock_client *by)
     return redlock_initialize_nodes(by, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error());
 }
 
-START_TEST(an_old_client_resets_no_numbers_of_one_that_was_flushed)
+START_TEST(test_stale_client_does_not_reset_a_flushed_node)
 {
     redlock_client *old;
     int64_t token;
 
     servers_start(N);
     old = old_client();
-    begin();
+    initialize_and_issue_tokens();
     token = fenced_cycle(client);
     AWAIT(fenced_in_step(client, N));
     (void)servers_command(0, "FLUSHALL", NULL);
@@ -385,23 +387,22 @@ START_TEST(an_old_client_resets_no_numbers_of_one_that_was_flushed)
     ck_assert_ptr_null(servers_command(0, "GET", "libredlock:fleet", NULL));
     ck_assert_int_eq(fenced_base(0), -1);
     redlock_client_free(old);
-    (void)fenced_cycle(client); /* finds it flushed */
+    (void)fenced_cycle(client); /* detects the flush */
     assert_recovers(0, token);
 }
 END_TEST
 
-static const char *recover(const char *old, const char *base, const char *number,
-                           const char *marker)
+static const char *run_recover_script(const char *old, const char *epoch, const char *number,
+                                      const char *record)
 {
     return servers_command(0, "EVAL", redlock__recover_script, "2", REDLOCK__FLOOR_KEY,
-                           REDLOCK__RECORD_KEY, old, base, number, marker, NULL);
+                           REDLOCK__RECORD_KEY, old, epoch, number, record, NULL);
 }
 
-/* The same, told too late that the marker is gone: the script looks. */
-START_TEST(a_base_is_written_under_the_marker_that_was_read)
+START_TEST(test_recover_script_requires_an_unchanged_record)
 {
     static const struct {
-        const char *there, *read; /* marker; NULL: none */
+        const char *stored, *read; /* membership records; NULL if absent */
         bool written;
     } cases[] = {{"a", "a", true},
                  {NULL, "", true},
@@ -410,23 +411,23 @@ START_TEST(a_base_is_written_under_the_marker_that_was_read)
                  {"a", "", false}};
 
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        const char *said;
+        const char *reply;
 
         (void)servers_command(0, "FLUSHALL", NULL);
-        if (cases[i].there != NULL)
-            (void)servers_command(0, "SET", REDLOCK__RECORD_KEY, cases[i].there, NULL);
-        said = recover("", "new", "7", cases[i].read);
-        ck_assert_str_eq(said, cases[i].written ? "new\n7\n" : "");
+        if (cases[i].stored != NULL)
+            (void)servers_command(0, "SET", REDLOCK__RECORD_KEY, cases[i].stored, NULL);
+        reply = run_recover_script("", "new", "7", cases[i].read);
+        ck_assert_str_eq(reply, cases[i].written ? "new\n7\n" : "");
         ck_assert_int_eq(fenced_number(0, REDLOCK__FLOOR_KEY), cases[i].written ? 7 : -1);
     }
 }
 END_TEST
 
-/* And on the base that was read; the floor never falls. */
-START_TEST(a_base_takes_the_place_of_the_one_that_was_read)
+/* The script also never lowers the high-water mark. */
+START_TEST(test_recover_script_requires_an_unchanged_epoch)
 {
     static const struct {
-        const char *floor, *read, *number, *said;
+        const char *high_water, *read, *number, *reply;
     } cases[] = {{"5", "old", "7", "new\n7\n"},
                  {"9", "old", "7", "new\n9\n"},
                  {"10", "old", "9", "new\n10\n"},
@@ -435,22 +436,24 @@ START_TEST(a_base_takes_the_place_of_the_one_that_was_read)
 
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         (void)servers_command(0, "FLUSHALL", NULL);
-        (void)servers_command(0, "ZADD", REDLOCK__FLOOR_KEY, cases[i].floor, "old", NULL);
-        ck_assert_str_eq(recover(cases[i].read, "new", cases[i].number, ""), cases[i].said);
+        (void)servers_command(0, "ZADD", REDLOCK__FLOOR_KEY, cases[i].high_water, "old", NULL);
+        ck_assert_str_eq(run_recover_script(cases[i].read, "new", cases[i].number, ""),
+                         cases[i].reply);
         ck_assert_str_eq(
             servers_command(0, "ZRANGE", REDLOCK__FLOOR_KEY, "0", "-1", "WITHSCORES", NULL),
-            cases[i].said);
+            cases[i].reply);
     }
     (void)servers_command(0, "ZADD", REDLOCK__FLOOR_KEY, "8", "second", NULL);
-    ck_assert_str_eq(recover("old", "new", "7", ""), "old\n5\nsecond\n8\n");
+    ck_assert_str_eq(run_recover_script("old", "new", "7", ""), "old\n5\nsecond\n8\n");
 }
 END_TEST
 
-static void add(Suite *suite, const char *name, void (*begins)(void), const TTest *const *tests)
+static void add_case(Suite *suite, const char *name, void (*fixture)(void),
+                     const TTest *const *tests)
 {
     TCase *tcase = tcase_create(name);
 
-    tcase_add_checked_fixture(tcase, begins, tear_down);
+    tcase_add_checked_fixture(tcase, fixture, tear_down);
     tcase_set_timeout(tcase, 60);
     for (; *tests != NULL; tests++)
         tcase_add_test(tcase, *tests);
@@ -459,25 +462,25 @@ static void add(Suite *suite, const char *name, void (*begins)(void), const TTes
 
 int main(void)
 {
-    const TTest *const plain[] = {one_that_came_back_empty_takes_over_from_the_others,
-                                  a_flush_is_seen_by_the_next_grant,
-                                  a_flush_that_a_sample_sees_is_asked_about,
-                                  a_base_that_another_client_wrote_is_found,
-                                  two_that_slept_catch_up,
-                                  three_that_forgot_together_need_to_be_told,
-                                  all_that_forgot_go_on_from_the_time_of_day_if_told_to,
-                                  without_preparation_it_is_misconfigured,
-                                  a_base_is_written_under_the_marker_that_was_read,
-                                  a_base_takes_the_place_of_the_one_that_was_read,
+    const TTest *const plain[] = {test_empty_node_recovers_from_the_others,
+                                  test_next_grant_detects_a_flush,
+                                  test_flush_detected_by_a_sample_starts_recovery,
+                                  test_epoch_written_by_another_client_is_used,
+                                  test_paused_nodes_catch_up,
+                                  test_majority_data_loss_needs_manual_recovery,
+                                  test_init_after_total_data_loss_starts_from_the_clock,
+                                  test_missing_fencing_state_is_misconfigured,
+                                  test_recover_script_requires_an_unchanged_record,
+                                  test_recover_script_requires_an_unchanged_epoch,
                                   NULL};
-    const TTest *const bare[] = {an_old_client_resets_no_numbers_of_one_that_was_flushed, NULL};
-    const TTest *const files[] = {one_with_older_data_takes_over_from_the_others, NULL};
-    const TTest *const durable[] = {a_durable_one_goes_on_at_once, NULL};
-    Suite *suite = suite_create("fencing members");
+    const TTest *const bare[] = {test_stale_client_does_not_reset_a_flushed_node, NULL};
+    const TTest *const files[] = {test_node_with_stale_data_recovers_from_the_others, NULL};
+    const TTest *const durable[] = {test_durable_node_resumes_immediately, NULL};
+    Suite *suite = suite_create("fencing_recovery");
 
-    add(suite, "plain", set_up, plain);
-    add(suite, "bare", NULL, bare);
-    add(suite, "files", set_up_with_files, files);
-    add(suite, "durable", set_up_durable, durable);
+    add_case(suite, "plain", set_up, plain);
+    add_case(suite, "bare", NULL, bare);
+    add_case(suite, "files", set_up_with_files, files);
+    add_case(suite, "durable", set_up_durable, durable);
     return test_run_suite(suite);
 }

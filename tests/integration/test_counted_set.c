@@ -1,11 +1,10 @@
 /*
- * Leases over time, on real servers and through the public interface: the two trails of
- * docs/safety.md by which a holder could go on after another one came and went, and what a renewal
- * does when members leave and come back.
+ * The counted set of a lease, on real servers. Covers two scenarios in which a naive extend
+ * would succeed after another client has held the lock (see docs/safety.md), and renewal while
+ * nodes fail and return.
  *
- * "Vanishes" is a DEL by a connection of the test's own. A step that needs a slow network is made
- * by a proxy; each client has its own, so that one's network can be slow while the other's is
- * not. Patient clients have node timeouts so long that only the test decides what comes when.
+ * A key "vanishes" when the test deletes it. Per-client proxies and long node timeouts let the
+ * test control the order of messages. Nodes are numbered from 0.
  */
 #include <check.h>
 #include <poll.h>
@@ -24,13 +23,14 @@
 #include "support.h"
 
 enum {
-    PATIENCE_MS = 10000,
+    WAIT_MS = 10000,
     LONG_MS = 60000
 };
 
 /* ---- helpers ------------------------------------------------------------ */
 
-/* Not by redlock_export(): whoever loses a lock that was shared leaves its keys. */
+/* Assert that server `i` stores the lock's value. Avoids redlock_export(), because an exported
+ * lock keeps its keys when it is lost. */
 static void assert_owner(int i, const redlock_lock *lock)
 {
     struct redlock__token_text token = redlock__claim_token(lock->lease->grant);
@@ -44,16 +44,16 @@ static redlock_event await_event(redlock_lock *lock)
 {
     struct pollfd event = {.fd = redlock_event_fd(lock), .events = POLLIN};
 
-    ck_assert_int_eq(poll(&event, 1, PATIENCE_MS), 1);
+    ck_assert_int_eq(poll(&event, 1, WAIT_MS), 1);
     return redlock_next_event(lock);
 }
 
-/* A call in a thread of its own, so that the test can act in between. */
+/* A blocking call in its own thread, so that the test can act while it is pending. */
 struct call {
     pthread_t thread;
     redlock_client *client;
     struct lock_request request;
-    redlock_lock *lock; /* set: extend, else acquire */
+    redlock_lock *lock; /* the lock to extend, or NULL to acquire one */
     atomic_bool over;
     int rc;
 };
@@ -92,11 +92,11 @@ static void start_five(void)
     servers_start(N);
 }
 
-/* ---- trail (a): five primaries, a vanished key -------------------------- */
+/* ---- a vanished key on five nodes ---------------------------------------- */
 
 static struct proxy *others[2];
 
-/* Held on {1,2,3}; 4 and 5 are reachable again. */
+/* Create `*client`, acquire on nodes {0,1,2} only, and then make nodes 3 and 4 reachable. */
 static redlock_lock *hold_bare_majority(redlock_client **client, struct lock_request *request)
 {
     const char *uris[N] = {servers_uri(0), servers_uri(1), servers_uri(2)};
@@ -123,16 +123,17 @@ static void free_bare_majority(redlock_client *client)
     proxy_free(others[1]);
 }
 
-/* The situation after B: A has keys on 2 and 3, and believes in 1; B was there. */
-static redlock_lock *walk_trail_a(redlock_client **a, struct lock_request *request)
+/* Let client B acquire and release while client A believes that it holds the lock. Returns A's
+ * lock. */
+static redlock_lock *interpose_second_holder(redlock_client **a, struct lock_request *request)
 {
     redlock_client *b = client_of(servers_uris(), N, TOLERANT_MS);
-    /* A holds {1,2,3}: 4 and 5 were out of its reach, and are back. */
+    /* A holds {0,1,2}. */
     redlock_lock *lock_a = hold_bare_majority(a, request), *lock_b;
 
-    /* Its key on 1 vanishes. */
+    /* A's key on node 0 vanishes. */
     ck_assert_str_eq(servers_command(0, "DEL", "job", NULL), "1");
-    /* B takes {1,4,5}, holds, and releases. */
+    /* B acquires {0,3,4} and releases. */
     AWAIT(is_settled(b, N));
     lock_b = acquire(b, request);
     AWAIT(servers_with_key("job") == N);
@@ -144,14 +145,14 @@ static redlock_lock *walk_trail_a(redlock_client **a, struct lock_request *reque
     return lock_a;
 }
 
-START_TEST(test_trail_a_vanished_key)
+START_TEST(test_extend_after_a_vanished_key_is_lost)
 {
     redlock_client *client;
     struct lock_request request = lock_request(30000, 0);
-    redlock_lock *lock = walk_trail_a(&client, &request);
+    redlock_lock *lock = interpose_second_holder(&client, &request);
 
     servers_reset_counts();
-    /* Now A renews: only 2 and 3 of its set are left, whatever 1, 4 and 5 would give it. */
+    /* Only {1,2} remain in A's counted set. The free nodes must not make up the quorum. */
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_LOST);
     ck_assert_int_eq(redlock_is_held(lock), 0);
     ck_assert_int_eq(redlock_deadline_ns(lock), 0);
@@ -164,8 +165,7 @@ START_TEST(test_trail_a_vanished_key)
 }
 END_TEST
 
-/* The same where A renews by itself: told by an event, well before its deadline. */
-START_TEST(test_trail_a_renewing)
+START_TEST(test_renewal_after_a_vanished_key_reports_loss)
 {
     redlock_client *client;
     struct lock_request request = lock_request(9000, 0);
@@ -173,7 +173,7 @@ START_TEST(test_trail_a_renewing)
     int64_t deadline_ms;
 
     request.options.renew = 1;
-    lock = walk_trail_a(&client, &request);
+    lock = interpose_second_holder(&client, &request);
     deadline_ms = servers_now_ms() + redlock_remaining_ms(lock);
     ck_assert_int_eq(await_event(lock), REDLOCK_EVENT_LOST);
     ck_assert_int_lt(servers_now_ms(), deadline_ms);
@@ -184,7 +184,7 @@ START_TEST(test_trail_a_renewing)
 }
 END_TEST
 
-/* ---- trail (b): three primaries, a slow SET ----------------------------- */
+/* ---- a delayed SET on three nodes ---------------------------------------- */
 
 /* Treat the outstanding SETs as timed out, without waiting for the test's long node timeout. */
 static void time_out_grants(redlock_lock *lock)
@@ -194,7 +194,7 @@ static void time_out_grants(redlock_lock *lock)
     pthread_mutex_unlock(&lock->client->mutex);
 }
 
-START_TEST(test_trail_b_slow_set)
+START_TEST(test_delayed_set_does_not_hide_another_holder)
 {
     struct proxy *a1 = proxy_new(servers_port(0)), *a3 = proxy_new(servers_port(2));
     struct proxy *b3 = proxy_new(servers_port(2));
@@ -208,7 +208,7 @@ START_TEST(test_trail_b_slow_set)
     redlock_lock_options_init(&take.request.options);
     take.request.ttl_ms = LONG_MS;
     AWAIT(is_settled(a, 3) && is_settled(b, 3));
-    /* A's SET to 1 is slow. A holds {2,3}. */
+    /* A's SET to node 0 is delayed. A holds {1,2}. */
     proxy_set(a1, PROXY_REQUESTS, PROXY_HOLD);
     extend.lock = acquire(a, &request);
     time_out_grants(extend.lock);
@@ -216,35 +216,34 @@ START_TEST(test_trail_b_slow_set)
     AWAIT(has_key(1) && has_key(2));
     assert_owner(1, extend.lock);
     assert_owner(2, extend.lock);
-    /* B is granted 1 and refused by 2; its SET to 3 is on its way, so its attempt stays open. */
+    /* Node 0 grants B the key and node 1 refuses. B's SET to node 2 is delayed. */
     proxy_set_at(b3, "SET", 1, PROXY_REQUESTS, PROXY_HOLD);
     start_call(&take);
     proxy_await_command(b3, "SET", 1);
     AWAIT(has_key(0));
-    /* A renews. 2 and 3 answer "ours", but 3's answer is on its way: the round stays open. */
+    /* A extends. Nodes 1 and 2 confirm, but the reply from node 2 is delayed. */
     proxy_set_at(a3, "EVAL", 1, PROXY_REPLIES, PROXY_HOLD);
     start_call(&extend);
     proxy_await_held(a3, PROXY_REPLIES, 4); /* ":1\r\n" */
-    /* A's key on 3 vanishes. B takes 3 and holds {1,3}. */
+    /* A's key on node 2 vanishes. B's SET arrives, so B holds {0,2}. */
     ck_assert_str_eq(servers_command(2, "DEL", "job", NULL), "1");
     proxy_set(b3, PROXY_REQUESTS, PROXY_PASS);
     ck_assert_int_eq(end_call(&take), REDLOCK_OK);
     assert_owner(0, take.lock);
     assert_owner(2, take.lock);
-    /* B works, and releases. */
+    /* B releases. */
     ck_assert_int_eq(redlock_release(take.lock, test_error()), REDLOCK_OK);
     AWAIT(!has_key(0) && !has_key(2));
-    /* A's slow SET now lands on 1, and A sees its own key there before its round is over: the
-     * renewal went to 1 behind the SET and is answered "ours" in this very round. */
+    /* A's delayed SET reaches node 0, followed by the extend, which node 0 confirms. */
     proxy_set(a1, PROXY_REQUESTS, PROXY_PASS);
     AWAIT(redlock_node_results(extend.lock, now, 3) == 3 && now[0].vote == REDLOCK_VOTE_OURS);
     assert_owner(0, extend.lock);
     ck_assert_int_eq(atomic_load(&extend.over), false);
-    /* 3's old answer comes: this round is won by {2,3}, as it must be, not by {1,2}. */
+    /* The delayed reply arrives. The extend succeeds through {1,2}, not {0,1}. */
     proxy_set(a3, PROXY_REPLIES, PROXY_PASS);
     assert_rc(end_call(&extend), REDLOCK_OK);
     ck_assert(!has_key(2));
-    /* The next round: 1 and 2 answer "ours", 3 has nothing. 1 doesn't count, so A is told. */
+    /* Nodes 0 and 1 confirm the next extend. Node 0 is not counted, so the lock is lost. */
     assert_rc(redlock_extend(extend.lock, 0, test_error()), REDLOCK_LOST);
     ck_assert_int_eq(redlock_is_held(extend.lock), 0);
     ck_assert_int_eq(redlock_release(extend.lock, test_error()), REDLOCK_LOST);
@@ -257,8 +256,7 @@ START_TEST(test_trail_b_slow_set)
 }
 END_TEST
 
-/* What the rule must not forbid: a late grant known before a round that succeeds without it
- * counts in the one after. */
+/* A grant that arrives after the quorum joins the counted set once it is safe to count. */
 START_TEST(test_late_grant_is_counted)
 {
     struct proxy *slow = proxy_new(servers_port(0));
@@ -289,8 +287,7 @@ START_TEST(test_late_grant_is_counted)
 }
 END_TEST
 
-/* Where a SET is neither answered nor its key seen since, none is sent again: it may still come. */
-START_TEST(test_nothing_is_set_again_behind_an_unanswered_set)
+START_TEST(test_key_is_not_restored_while_a_set_may_be_in_flight)
 {
     struct proxy *slow = proxy_new(servers_port(0));
     const char *uris[] = {proxy_uri(slow), servers_uri(1), servers_uri(2)};
@@ -306,16 +303,17 @@ START_TEST(test_nothing_is_set_again_behind_an_unanswered_set)
     proxy_cut(slow);
     for (int round = 0; round < 3; round++) {
         AWAIT(is_settled(client, 3));
-        assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* 1 is free, all the while */
+        assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* node 0 has no key */
         AWAIT(is_settled(client, 3));
         ck_assert_int_eq(servers_count(0, "set"), 0);
     }
     proxy_deliver(slow);
     assert_owner(0, lock);
-    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* seen */
+    /* Observes that the SET arrived. */
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     AWAIT(is_settled(client, 3));
     (void)servers_command(0, "DEL", "job", NULL);
-    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* so now it is set again */
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* restores the key */
     AWAIT(has_key(0));
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
@@ -324,26 +322,27 @@ START_TEST(test_nothing_is_set_again_behind_an_unanswered_set)
 }
 END_TEST
 
-/* ---- members that leave and come back ----------------------------------- */
+/* ---- restoring keys ------------------------------------------------------ */
 
-START_TEST(test_bare_majority_is_topped_up)
+START_TEST(test_extend_restores_missing_keys)
 {
     redlock_client *client;
     struct lock_request request = lock_request(30000, 0);
     redlock_lock *lock = hold_bare_majority(&client, &request);
 
     ck_assert_int_eq(redlock_margin(lock), 0);
-    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* sets 4 and 5 again */
+    /* Sets the key on nodes 3 and 4. */
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == N);
     for (int i = 3; i < N; i++) {
         assert_owner(i, lock);
         ck_assert_int_gt(strtol(servers_command(i, "PTTL", "job", NULL), NULL, 10), 20000);
     }
     AWAIT(is_settled(client, N));
-    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* finds them ours: they count */
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* adds them to the counted set */
     AWAIT(is_settled(client, N));
     ck_assert_int_eq(redlock_margin(lock), 2);
-    servers_kill(0); /* no loss */
+    servers_kill(0); /* the lease now survives two failures */
     servers_kill(1);
     AWAIT(is_settled(client, 3));
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
@@ -355,7 +354,7 @@ START_TEST(test_bare_majority_is_topped_up)
 }
 END_TEST
 
-START_TEST(test_member_lost_before_the_top_up)
+START_TEST(test_minimal_quorum_expires_after_a_node_failure)
 {
     redlock_client *client;
     struct lock_request request = lock_request(6000, 0);
@@ -368,13 +367,13 @@ START_TEST(test_member_lost_before_the_top_up)
     servers_kill(0);
     deadline_ns = redlock_deadline_ns(lock);
     ck_assert_int_eq(await_event(lock), REDLOCK_EVENT_RENEWAL_FAILING);
-    ck_assert_int_eq(redlock_is_held(lock), 1); /* the old deadline stands */
+    ck_assert_int_eq(redlock_is_held(lock), 1); /* valid until the old deadline */
     ck_assert_int_eq(redlock_deadline_ns(lock), deadline_ns);
     ck_assert_int_eq(await_event(lock), REDLOCK_EVENT_LOST);
     ck_assert_int_eq(redlock_is_held(lock), 0);
     for (int i = 1; i < N; i++) {
         AWAIT(!has_key(i));
-        ck_assert_int_eq(servers_count(i, "set"), 0); /* nothing re-created */
+        ck_assert_int_eq(servers_count(i, "set"), 0); /* no key was restored */
     }
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_EXPIRED);
     free_bare_majority(client);
@@ -397,7 +396,8 @@ static void count_event(void *context, redlock_lock *lock, redlock_event event)
         (void)atomic_fetch_add(&lost, 1);
 }
 
-static struct lock_request renewing(int64_t ttl_ms)
+/* Reset the event counters and return a renewing request that updates them. */
+static struct lock_request renewing_request(int64_t ttl_ms)
 {
     struct lock_request request = lock_request(ttl_ms, 0);
 
@@ -411,10 +411,10 @@ static struct lock_request renewing(int64_t ttl_ms)
 
 /* Three nodes pause beyond the deadline. The lock reports failing renewals and then its loss, and
  * stays lost when the nodes resume. sim/test_renewal.c checks when the events arrive. */
-START_TEST(test_majority_pauses_too_long)
+START_TEST(test_long_majority_pause_loses_the_lock)
 {
     redlock_client *client = client_of(servers_uris(), N, 1000);
-    struct lock_request request = renewing(4500);
+    struct lock_request request = renewing_request(4500);
     redlock_lock *lock = acquire(client, &request);
 
     for (int i = 2; i < N; i++)
@@ -433,10 +433,10 @@ START_TEST(test_majority_pauses_too_long)
 }
 END_TEST
 
-START_TEST(test_majority_pauses_briefly)
+START_TEST(test_lock_survives_a_short_majority_pause)
 {
     redlock_client *client = client_of(servers_uris(), N, 1000);
-    struct lock_request request = renewing(6000);
+    struct lock_request request = renewing_request(6000);
     redlock_lock *lock = acquire(client, &request);
 
     for (int i = 2; i < N; i++)
@@ -445,7 +445,7 @@ START_TEST(test_majority_pauses_briefly)
     for (int i = 2; i < N; i++)
         servers_thaw(i);
     atomic_store(&renewed, 0);
-    AWAIT(atomic_load(&renewed) >= 2); /* the schedule goes on */
+    AWAIT(atomic_load(&renewed) >= 2); /* renewal continues */
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert_int_eq(atomic_load(&lost), 0);
     ck_assert_int_eq(servers_with_key("job"), N);
@@ -454,21 +454,21 @@ START_TEST(test_majority_pauses_briefly)
 }
 END_TEST
 
-/* One after the other restarts empty, with renewals in between: no loss, keys set again. */
-START_TEST(test_members_restart_one_by_one)
+/* Renewals restore the key on each node before the next node restarts empty. */
+START_TEST(test_lock_survives_a_rolling_restart)
 {
     redlock_client *client = client_of(servers_uris(), N, 2000);
-    struct lock_request request = renewing(3000);
+    struct lock_request request = renewing_request(3000);
     redlock_lock *lock = acquire(client, &request);
 
-    /* Before the first renewal only the three that were quickest count. */
+    /* Wait for a renewal, so that every node is in the counted set. */
     AWAIT(atomic_load(&renewed) >= 1 && is_settled(client, N));
     for (int i = 2; i < N; i++) {
         servers_kill(i);
         servers_revive(i);
         AWAIT(has_key(i));
         assert_owner(i, lock);
-        atomic_store(&renewed, 0); /* one round finds it ours, then it counts */
+        atomic_store(&renewed, 0); /* the node is counted after a renewal confirms its key */
         AWAIT(atomic_load(&renewed) >= 2);
     }
     ck_assert_int_eq(redlock_is_held(lock), 1);
@@ -479,7 +479,7 @@ START_TEST(test_members_restart_one_by_one)
 }
 END_TEST
 
-/* A failed extend takes nothing away, except that a shorter ttl is shorter at once. */
+/* A failed extend keeps the deadline, unless it requested a shorter TTL. */
 START_TEST(test_failed_extend_keeps_the_lease)
 {
     redlock_client *client = client_of(servers_uris(), N, 1500);
@@ -510,26 +510,26 @@ START_TEST(test_failed_extend_keeps_the_lease)
 }
 END_TEST
 
-static Suite *trails_suite(void)
+static Suite *counted_set_suite(void)
 {
-    Suite *suite = suite_create("trails");
+    Suite *suite = suite_create("counted_set");
     TCase *three = tcase_create("three"), *five = tcase_create("five");
 
     tcase_add_checked_fixture(three, start_three, servers_stop);
     tcase_set_timeout(three, 60);
-    tcase_add_test(three, test_trail_b_slow_set);
+    tcase_add_test(three, test_delayed_set_does_not_hide_another_holder);
     tcase_add_loop_test(three, test_late_grant_is_counted, 0, 2);
-    tcase_add_test(three, test_nothing_is_set_again_behind_an_unanswered_set);
+    tcase_add_test(three, test_key_is_not_restored_while_a_set_may_be_in_flight);
     suite_add_tcase(suite, three);
     tcase_add_checked_fixture(five, start_five, servers_stop);
     tcase_set_timeout(five, 60);
-    tcase_add_test(five, test_trail_a_vanished_key);
-    tcase_add_test(five, test_trail_a_renewing);
-    tcase_add_test(five, test_bare_majority_is_topped_up);
-    tcase_add_test(five, test_member_lost_before_the_top_up);
-    tcase_add_test(five, test_majority_pauses_too_long);
-    tcase_add_test(five, test_majority_pauses_briefly);
-    tcase_add_test(five, test_members_restart_one_by_one);
+    tcase_add_test(five, test_extend_after_a_vanished_key_is_lost);
+    tcase_add_test(five, test_renewal_after_a_vanished_key_reports_loss);
+    tcase_add_test(five, test_extend_restores_missing_keys);
+    tcase_add_test(five, test_minimal_quorum_expires_after_a_node_failure);
+    tcase_add_test(five, test_long_majority_pause_loses_the_lock);
+    tcase_add_test(five, test_lock_survives_a_short_majority_pause);
+    tcase_add_test(five, test_lock_survives_a_rolling_restart);
     tcase_add_test(five, test_failed_extend_keeps_the_lease);
     suite_add_tcase(suite, five);
     return suite;
@@ -537,5 +537,5 @@ static Suite *trails_suite(void)
 
 int main(void)
 {
-    return test_run_suite(trails_suite());
+    return test_run_suite(counted_set_suite());
 }

@@ -1,8 +1,8 @@
 /*
- * Many acquisitions by several clients while durable primaries die and come back: each token is
- * larger than all that were told before its acquisition began, and none is told twice.
+ * Soak test: several clients acquire a fenced lock while durable nodes crash and restart. Each
+ * token must be unique and exceed every token issued before its acquire started.
  *
- * REDLOCK_TEST_FENCED says how many; the default is small enough for every day.
+ * REDLOCK_TEST_FENCED sets the number of acquisitions.
  */
 #include <check.h>
 #include <pthread.h>
@@ -17,8 +17,8 @@
 enum {
     THREADS = 4,
     DEFAULT = 3000,
-    LIFE = 100, /* acquisitions between two deaths */
-    DEATH = 20  /* and while one is dead */
+    UP_ACQUISITIONS = 100, /* acquisitions with all nodes up */
+    DOWN_ACQUISITIONS = 20 /* acquisitions with one node down */
 };
 
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
@@ -27,14 +27,16 @@ static size_t count;
 static int failed;
 static char failure[256];
 
-static void say(const char *what, int64_t token, int64_t before)
+/* Count a failure, and keep the message of the first one. The caller holds the mutex. */
+static void record_failure(const char *reason, int64_t token, int64_t before)
 {
     if (failed++ == 0)
-        (void)snprintf(failure, sizeof failure, "%s: %lld after %lld", what, (long long)token,
+        (void)snprintf(failure, sizeof failure, "%s: %lld after %lld", reason, (long long)token,
                        (long long)before);
 }
 
-static size_t done(void)
+/* Return the number of acquisitions so far. After a failure, returns the target to end the run. */
+static size_t get_progress(void)
 {
     size_t so_far;
 
@@ -44,16 +46,17 @@ static size_t done(void)
     return so_far;
 }
 
-/* What is guarded takes what is not below all it has seen; a holder that is held is never late. */
-static void note(const redlock_lock *lock, int64_t before)
+/* Record the lock's token. It must exceed `before`, and a resource must accept it while the lock
+ * has ample validity left. */
+static void record_token(const redlock_lock *lock, int64_t before)
 {
     int64_t token = redlock_fencing_token(lock);
 
     (void)pthread_mutex_lock(&mutex);
     if (token <= before)
-        say("a token fell", token, before);
+        record_failure("a token did not increase", token, before);
     if (token < stored && redlock_remaining_ms(lock) > FENCED_TTL_MS / 2)
-        say("a holder was refused", token, stored);
+        record_failure("a holder was refused", token, stored);
     stored = token > stored ? token : stored;
     largest = token > largest ? token : largest;
     if (count < (size_t)wanted)
@@ -61,14 +64,14 @@ static void note(const redlock_lock *lock, int64_t before)
     (void)pthread_mutex_unlock(&mutex);
 }
 
-static void *work(void *context)
+static void *run_worker(void *context)
 {
     redlock_client *client = context;
     struct lock_request request = fenced_options(10000);
 
     request.options.retry_base_ms = 1;
     request.options.retry_cap_ms = 5;
-    while (done() < (size_t)wanted) {
+    while (get_progress() < (size_t)wanted) {
         redlock_lock *lock = NULL;
         int64_t before;
         int rc;
@@ -78,8 +81,8 @@ static void *work(void *context)
         (void)pthread_mutex_unlock(&mutex);
         rc = redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error());
         if (rc != 0)
-            continue; /* two dead at once, and the like: nothing is promised then */
-        note(lock, before);
+            continue; /* this test does not check availability */
+        record_token(lock, before);
         (void)redlock_release(lock, test_error());
     }
     return NULL;
@@ -87,11 +90,12 @@ static void *work(void *context)
 
 static void await_more(size_t more)
 {
-    size_t from = done();
+    size_t from = get_progress();
     int64_t give_up_ms = servers_now_ms() + 60000;
 
-    while (done() < from + more && done() < (size_t)wanted) {
-        ck_assert_msg(servers_now_ms() < give_up_ms, "it stands at %zu", done());
+    while (get_progress() < from + more && get_progress() < (size_t)wanted) {
+        ck_assert_msg(servers_now_ms() < give_up_ms, "stalled after %zu acquisitions",
+                      get_progress());
         (void)poll(NULL, 0, 1);
     }
 }
@@ -103,12 +107,12 @@ static int by_value(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-START_TEST(tokens_rise_while_primaries_die)
+START_TEST(test_tokens_increase_while_nodes_crash)
 {
     pthread_t threads[THREADS];
     redlock_client *clients[THREADS];
     unsigned seed = 1;
-    int deaths = 0;
+    int crashes = 0;
 
     tokens = calloc((size_t)wanted, sizeof *tokens);
     ck_assert_ptr_nonnull(tokens);
@@ -116,14 +120,14 @@ START_TEST(tokens_rise_while_primaries_die)
     fenced_mark(N);
     for (int i = 0; i < THREADS; i++) {
         clients[i] = fenced_client(servers_uris(), N);
-        ck_assert_int_eq(pthread_create(&threads[i], NULL, work, clients[i]), 0);
+        ck_assert_int_eq(pthread_create(&threads[i], NULL, run_worker, clients[i]), 0);
     }
-    for (; done() < (size_t)wanted; deaths++) {
+    for (; get_progress() < (size_t)wanted; crashes++) {
         int victim = rand_r(&seed) % N;
 
-        await_more(LIFE);
+        await_more(UP_ACQUISITIONS);
         servers_kill(victim);
-        await_more(DEATH);
+        await_more(DOWN_ACQUISITIONS);
         servers_revive(victim);
     }
     for (int i = 0; i < THREADS; i++) {
@@ -132,11 +136,11 @@ START_TEST(tokens_rise_while_primaries_die)
     }
     servers_stop();
     ck_assert_msg(failed == 0, "%d times, first %s", failed, failure);
-    ck_assert_int_gt(deaths, (int)(wanted / (LIFE + DEATH) / 10));
+    ck_assert_int_gt(crashes, (int)(wanted / (UP_ACQUISITIONS + DOWN_ACQUISITIONS) / 10));
     qsort(tokens, count, sizeof *tokens, by_value);
     for (size_t i = 1; i < count; i++)
         ck_assert_msg(tokens[i] > tokens[i - 1], "%lld twice", (long long)tokens[i]);
-    (void)fprintf(stderr, "%zu acquisitions, %d deaths, tokens up to %lld\n", count, deaths,
+    (void)fprintf(stderr, "%zu acquisitions, %d crashes, tokens up to %lld\n", count, crashes,
                   (long long)tokens[count - 1]);
     free(tokens);
 }
@@ -145,12 +149,12 @@ END_TEST
 int main(void)
 {
     const char *text = getenv("REDLOCK_TEST_FENCED");
-    Suite *suite = suite_create("fencing, long");
+    Suite *suite = suite_create("fencing_soak");
     TCase *tcase = tcase_create("long");
 
     wanted = text != NULL ? strtoll(text, NULL, 10) : DEFAULT;
     tcase_set_timeout(tcase, (double)(240 + wanted / 50));
-    tcase_add_test(tcase, tokens_rise_while_primaries_die);
+    tcase_add_test(tcase, test_tokens_increase_while_nodes_crash);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

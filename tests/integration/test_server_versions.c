@@ -1,6 +1,6 @@
 /*
- * Servers of other versions than the machine's, from tools/servers.sh: that they are what their
- * name says, which compare-and-set commands they know, and that the library works on them.
+ * Tests on the Redis and Valkey versions from tools/servers.sh: the reported version, the
+ * available compare-and-set commands, and basic locking.
  */
 #include <check.h>
 #include <stdbool.h>
@@ -20,7 +20,7 @@ enum {
 
 struct flavour {
     const char *name;
-    const char *version; /* as INFO begins to tell it */
+    const char *version; /* prefix of the version line in INFO */
     bool set_ifeq, delex, delifeq;
 };
 
@@ -48,14 +48,14 @@ static void stop(void)
     (void)servers_use(NULL);
 }
 
-/* A reply that says the server doesn't know the command, or not with these words. */
+/* Return whether `reply` rejects a command or its syntax as unknown. */
 static bool is_unknown(const char *reply)
 {
     return reply != NULL && (strncmp(reply, "-ERR unknown command", 20) == 0 ||
                              strcmp(reply, "-ERR syntax error") == 0);
 }
 
-static bool knows_set_ifeq(int i)
+static bool supports_set_ifeq(int i)
 {
     const char *reply;
 
@@ -69,8 +69,8 @@ static bool knows_set_ifeq(int i)
     return true;
 }
 
-/* COMMAND k VALUE, with `word` before the value if there is one. */
-static bool knows_removal(int i, const char *command, const char *word)
+/* Return whether server `i` supports "command key [word] value", and check its behaviour if so. */
+static bool supports_conditional_delete(int i, const char *command, const char *word)
 {
     static const char *const values[] = {"other", "x"};
     char kept[2][256];
@@ -89,7 +89,7 @@ static bool knows_removal(int i, const char *command, const char *word)
     return true;
 }
 
-START_TEST(test_is_what_its_name_says)
+START_TEST(test_version_and_commands_match)
 {
     const struct flavour *flavour = &flavours[_i];
     bool set_ifeq, delex, delifeq;
@@ -100,13 +100,13 @@ START_TEST(test_is_what_its_name_says)
         const char *info = servers_command(i, "INFO", "server", NULL);
         const char *at = strstr(info, flavour->version);
 
-        ck_assert_msg(at != NULL, "%s says it is:\n%s", flavour->name, info);
+        ck_assert_msg(at != NULL, "%s reports:\n%s", flavour->name, info);
         if (i == 0)
             (void)printf("%s: %.*s", flavour->name, (int)strcspn(at + 1, "\r\n"), at + 1);
     }
-    set_ifeq = knows_set_ifeq(0);
-    delex = knows_removal(0, "DELEX", "IFEQ");
-    delifeq = knows_removal(0, "DELIFEQ", NULL);
+    set_ifeq = supports_set_ifeq(0);
+    delex = supports_conditional_delete(0, "DELEX", "IFEQ");
+    delifeq = supports_conditional_delete(0, "DELIFEQ", NULL);
     (void)printf("; SET IFEQ %s, DELEX %s, DELIFEQ %s\n", set_ifeq ? "yes" : "no",
                  delex ? "yes" : "no", delifeq ? "yes" : "no");
     ck_assert_int_eq(set_ifeq, flavour->set_ifeq);
@@ -141,8 +141,7 @@ START_TEST(test_acquire_extend_release)
 }
 END_TEST
 
-/* A flavour nobody knows leaves the machine's server in use; so does the way back to it. */
-START_TEST(test_unknown_flavour)
+START_TEST(test_unknown_version_keeps_the_system_server)
 {
     ck_assert(!servers_use("redis-0.0"));
     servers_start(1);
@@ -153,14 +152,14 @@ END_TEST
 
 static Suite *flavours_suite(void)
 {
-    Suite *suite = suite_create("flavours");
+    Suite *suite = suite_create("server_versions");
     TCase *cases = tcase_create("cases");
 
     tcase_add_checked_fixture(cases, NULL, stop);
     tcase_set_timeout(cases, 60);
-    tcase_add_loop_test(cases, test_is_what_its_name_says, 0, FLAVOURS);
+    tcase_add_loop_test(cases, test_version_and_commands_match, 0, FLAVOURS);
     tcase_add_loop_test(cases, test_acquire_extend_release, 0, FLAVOURS);
-    tcase_add_test(cases, test_unknown_flavour);
+    tcase_add_test(cases, test_unknown_version_keeps_the_system_server);
     suite_add_tcase(suite, cases);
     return suite;
 }
