@@ -1,7 +1,7 @@
 # tests/<label>/test_*.c   one Check program each
-# tests/<label>/*.c        all others: helpers, linked into each program of that label
-# tests/support/*.c        linked into all of them
-# tests/scripts/*.sh       run as they are
+# tests/<label>/*.c        helpers, linked into each program with that label
+# tests/support/*.c        linked into every program
+# tests/scripts/*.sh       one test each
 #
 # Most tests spend their time waiting, so the presets run many more tests at once than there are
 # cores. The simulations are CPU-bound and run one at a time beside the others. CTest starts tests
@@ -17,17 +17,17 @@ set(environment
     "ASAN_OPTIONS=halt_on_error=1:detect_leaks=1:detect_stack_use_after_return=1"
     "UBSAN_OPTIONS=halt_on_error=1:print_stacktrace=1"
     "TSAN_OPTIONS=halt_on_error=1:second_deadlock_stack=1")
-if(REDLOCK_SANITIZE) # whether promises are kept is found out without; here it is memory and threads
+if(REDLOCK_SANITIZE) # sanitizers look for memory errors and races, which needs fewer seeds
     list(APPEND environment "REDLOCK_SIM_SEEDS=40")
 endif()
 if(REDLOCK_SANITIZE MATCHES "thread")
     list(APPEND environment "CK_FORK=no") # a forked child of a threaded parent confuses TSan
 endif()
 
-# redlock_tests(label seconds [folders with more helpers...])
+# redlock_tests(label timeout_seconds [helper folders...]) adds the test programs in <label>/.
 function(redlock_tests label seconds)
-    # ThreadSanitizer has nothing to find where there is one thread: in the simulator, and in the
-    # command line, whose threads are the library's.
+    # Skip these under ThreadSanitizer: the simulator is single-threaded, and the CLI has only
+    # the library's threads, which the integration tests cover.
     if(REDLOCK_SANITIZE MATCHES "thread" AND label MATCHES "^(sim|cli)$")
         return()
     endif()
@@ -39,7 +39,7 @@ function(redlock_tests label seconds)
     endforeach()
     set(with_servers OFF)
     if("support/redis" IN_LIST ARGN)
-        set(with_servers ON) # and with what bends their clocks
+        set(with_servers ON) # the server fixture needs clock plans to skew clocks
         list(APPEND helpers ${PROJECT_SOURCE_DIR}/tools/chaos/clock_plan.c)
     endif()
     if(helpers)
@@ -96,21 +96,21 @@ function(redlock_tests label seconds)
 endfunction()
 
 redlock_tests(unit 600)
-# Lets that test make any allocation fail.
+# Inject allocation failures.
 if(TARGET test_unit_conn_failures)
     target_link_options(test_unit_conn_failures PRIVATE
         "LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc")
 endif()
 redlock_tests(sim 1800 support/sim)
-# Lets that test choose fencing tokens in other ways.
+# Substitute other ways of choosing fencing tokens.
 if(TARGET test_sim_fencing)
     target_link_options(test_sim_fencing PRIVATE "LINKER:--wrap=redlock__fence_choose")
 endif()
-# Lets that test count how often a lease is looked at.
+# Count how often lease deadlines are handled.
 if(TARGET test_sim_scale)
     target_link_options(test_sim_scale PRIVATE "LINKER:--wrap=redlock__lease_handle_deadline")
 endif()
-# Lets that test count the bytes in use.
+# Count allocated bytes.
 if(TARGET test_sim_cases_engine)
     target_link_options(test_sim_cases_engine PRIVATE
         "LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=free")
@@ -132,7 +132,7 @@ if(TARGET redlock_cli)
         VIRTUAL_CLOCK_LIBRARY="$<TARGET_FILE:test_virtual_clock>")
 endif()
 
-# Of the harness: its parts, with the libraries and the folder they are in.
+# Tests of the fault-injection harness.
 if(TARGET redlock_chaos_objects)
     file(GLOB helpers CONFIGURE_DEPENDS chaos/*.c)
     list(FILTER helpers EXCLUDE REGEX "/test_[^/]*$")
@@ -142,7 +142,7 @@ if(TARGET redlock_chaos_objects)
         SERVERS_CLOCK_PRELOAD="$<TARGET_FILE:redlock_clock_preload>")
     target_link_libraries(test_chaos_helpers PUBLIC redlock_chaos_objects PkgConfig::check)
     file(GLOB tests CONFIGURE_DEPENDS chaos/test_*.c)
-    if(REDLOCK_SANITIZE MATCHES "thread") # where there are some
+    if(REDLOCK_SANITIZE MATCHES "thread") # only these use threads
         list(FILTER tests INCLUDE REGEX "/test_(proxy|proxy_flows|proxy_triggers|shared|worker)[.]c$")
     endif()
     foreach(source IN LISTS tests)
@@ -163,7 +163,7 @@ if(TARGET redlock_chaos_objects)
         set_tests_properties(chaos.${name} PROPERTIES
             LABELS chaos TIMEOUT 300 SKIP_RETURN_CODE 77 ENVIRONMENT "${environment}")
     endforeach()
-    if(NOT REDLOCK_SANITIZE) # a browser's memory is not ours
+    if(NOT REDLOCK_SANITIZE) # sanitizers do not apply to the browser
         add_test(NAME chaos.browser COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/chaos/check_browser.sh)
         set_tests_properties(chaos.browser PROPERTIES LABELS chaos TIMEOUT 300 SKIP_RETURN_CODE 77
             ENVIRONMENT "CHAOS_REPORT_TEST=$<TARGET_FILE:test_chaos_report>")
@@ -191,7 +191,7 @@ if(TARGET redlock_chaos_objects)
     endif()
 endif()
 
-# The scripts look at sources and the installed package: once is enough, not per sanitizer.
+# The scripts check the sources and the installed package, so sanitizer builds skip them.
 if(NOT REDLOCK_SANITIZE)
     file(GLOB scripts CONFIGURE_DEPENDS scripts/*.sh)
     foreach(script IN LISTS scripts)

@@ -142,7 +142,7 @@ int try_lock_key(redlock_client *client, const char *key)
 
 void set_other_owner(int i)
 {
-    ck_assert_str_eq(servers_command(i, "SET", "job", "foreign", NULL), "OK");
+    ck_assert_str_eq(servers_command(i, "SET", "job", "other", NULL), "OK");
 }
 
 void clear_other_owner(int i)

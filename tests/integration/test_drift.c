@@ -107,8 +107,8 @@ static redlock_lock *hold_without(redlock_client *client, const char *key, int64
     redlock_lock *lock;
 
     AWAIT(is_settled(client, N));
-    ck_assert_str_eq(servers_command(one, "SET", key, "foreign", NULL), "OK");
-    ck_assert_str_eq(servers_command(other, "SET", key, "foreign", NULL), "OK");
+    ck_assert_str_eq(servers_command(one, "SET", key, "other", NULL), "OK");
+    ck_assert_str_eq(servers_command(other, "SET", key, "other", NULL), "OK");
     lock = acquire_key(client, key, &request);
     ck_assert_int_eq(redlock_margin(lock), 0);
     return lock;
@@ -291,7 +291,7 @@ static int64_t life_ns(int64_t ttl_ms, int64_t ppm)
     return ttl_ms * ms / (1000000 + ppm) * 1000000;
 }
 
-/* Returns a lower bound on the expiry time of the key. Redis 8 may be 1 ms early. */
+/* Return a lower bound on the expiry time of the key. Redis 8 may be 1 ms early. */
 static int64_t earliest_end(int i, const char *key, int64_t ppm)
 {
     int64_t best = 0;
@@ -332,8 +332,8 @@ START_TEST(test_rates_are_measured_and_allowed_for)
     ck_assert_int_eq(count_voters(client), N);
     ck_assert_int_eq(redlock_is_held(five), 1);
 
-    ck_assert_str_eq(servers_command(0, "SET", "lock", "foreign", NULL), "OK");
-    ck_assert_str_eq(servers_command(3, "SET", "lock", "foreign", NULL), "OK");
+    ck_assert_str_eq(servers_command(0, "SET", "lock", "other", NULL), "OK");
+    ck_assert_str_eq(servers_command(3, "SET", "lock", "other", NULL), "OK");
     start_ns = now_ns();
     lock = acquire_key(client, "lock", &request);
     acquired_ns = now_ns();

@@ -78,14 +78,14 @@ static void set_counter(int i, int64_t number)
     (void)servers_command(i, "ZADD", FENCED_COUNTER, text, REDLOCK__COUNTER_MEMBER, NULL);
 }
 
-/* Asserts that every node ran `each` scripts. */
+/* Assert that every node ran `each` scripts. */
 static void assert_requests(int n, long each)
 {
     for (int i = 0; i < n; i++)
         ck_assert_int_eq(servers_count(i, "eval"), each);
 }
 
-/* Acquires and releases the lock until the counters of all n nodes agree. */
+/* Acquire and release the lock until the counters of all n nodes agree. */
 static void align_counters(redlock_client *by, int n)
 {
     for (int k = 0; k < 100; k++) {

@@ -62,7 +62,7 @@ static void restart_empty(int i)
     servers_revive(i);
 }
 
-/* Kills the first n nodes before restarting any, so that none can recover from the others. */
+/* Kill the first n nodes before restarting any, so that none can recover from the others. */
 static void restart_together(int n)
 {
     for (int i = 0; i < n; i++)

@@ -101,7 +101,7 @@ static void start_five(void)
 
 /* ---- timeouts ------------------------------------------------------------ */
 
-/* Returns a client whose calls hang if they wait for an unresponsive node. */
+/* Return a client whose calls hang if they wait for an unresponsive node. */
 static redlock_client *client_without_timeouts(const char *const *uris)
 {
     redlock_options options = options_with_timeouts(uris, N, UNREACHED_MS);

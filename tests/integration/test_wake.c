@@ -282,7 +282,7 @@ START_TEST(test_release_by_another_library_is_found_by_polling)
     pthread_t id;
 
     for (int i = 0; i < N; i++)
-        (void)servers_command(i, "SET", "job", "foreign", "NX", "PX", "60000", NULL);
+        (void)servers_command(i, "SET", "job", "other", "NX", "PX", "60000", NULL);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
     AWAIT(count_all("blpop") >= 1);
     for (int i = 0; i < N; i++)

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Installs the build into an empty prefix and uses it as a stranger would: pkg-config, static
-# linking, CMake, C++, the README's example. Looks at what the shared library exports.
+# Installs the build into an empty prefix and uses it from an application: pkg-config, static
+# linking, CMake, C++, the README's example. Also checks the exported symbols.
 set -eu
 
 case ${1-} in
@@ -107,7 +107,7 @@ fi
 
 say "exported symbols"
 nm -D --defined-only "$libdir/libredlock.so" | awk '$2 != "A" { sub(/@.*/, "", $3); print $3 }' | sort -u >"$work/exported"
-# Declarations end in ; and carry the attribute; comments and macros are gone after cpp.
+# Preprocess the headers to remove comments and macros, then find the exported declarations.
 $cc -E -P "$prefix/include/redlock_admin.h" | tr '\n' ' ' | tr ';' '\n' | grep 'visibility("default")' |
     grep -oE 'redlock_[a-z0-9_]+ *\(' | tr -d ' (' | sort -u >"$work/declared"
 [ -s "$work/declared" ] || fail "found no declaration in redlock.h"

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# tools/primaries with local processes, on free ports and in a directory of its own: idempotent,
-# keeps data over a kill, ends only its own processes, leaves nothing behind.
+# Tests tools/primaries with local processes: start is idempotent, data survives a kill,
+# unrelated processes are never signalled, and stop removes all files.
 set -euo pipefail
 
 case ${1-} in
 -h | --help)
     echo "usage: check_primaries.sh"
-    echo "Tests tools/primaries with --runtime process. Exit 0: all well. Needs redis-server."
+    echo "Tests tools/primaries with --runtime process. Needs redis-server."
     exit 0
     ;;
 esac
@@ -27,11 +27,11 @@ finish() {
 }
 trap finish EXIT
 step=setup
-say() {
+begin_step() {
     step=$*
     echo "check_primaries: $step"
 }
-said() { grep -qF "$*" "$work/stderr"; }
+expect_stderr() { grep -qF "$*" "$work/stderr"; }
 exits() { # exits STATUS COMMAND...
     local wanted=$1 status=0
     shift
@@ -39,26 +39,26 @@ exits() { # exits STATUS COMMAND...
     [ "$status" -eq "$wanted" ]
 }
 states() { (primaries status || :) | awk '{ printf "%s ", $3 }'; }
-ask() { # ask N COMMAND: one line of answer
-    local answer
+query() { # query N COMMAND: print the one-line reply of node N
+    local reply
     exec 3<>"/dev/tcp/127.0.0.1/$((port + $1 - 1))"
     printf '%s\r\n' "$2" >&3
-    read -r -t 5 answer <&3
+    read -r -t 5 reply <&3
     exec 3>&-
-    printf '%s' "${answer%$'\r'}"
+    printf '%s' "${reply%$'\r'}"
 }
-lines() { # lines N COMMAND: an array of two values
-    local answer values=() i
+query_pair() { # query_pair N COMMAND: print a two-element array reply
+    local reply values=() i
     exec 3<>"/dev/tcp/127.0.0.1/$((port + $1 - 1))"
     printf '%s\r\n' "$2" >&3
     for ((i = 0; i < 5; i++)); do # *2 $length value $length value
-        read -r -t 5 answer <&3
-        case $i in 2 | 4) values+=("${answer%$'\r'}") ;; esac
+        read -r -t 5 reply <&3
+        case $i in 2 | 4) values+=("${reply%$'\r'}") ;; esac
     done
     exec 3>&-
     printf '%s' "${values[*]}"
 }
-free() { # free PORT: six ports from it on are free
+free() { # free PORT: succeed if six consecutive ports are free
     local i
     for ((i = 0; i < 6; i++)); do
         ! (exec 2>/dev/null 3<>"/dev/tcp/127.0.0.1/$(($1 + i))") || return 1
@@ -70,7 +70,7 @@ for ((tries = 0; ; tries++)); do
     [ "$tries" -lt 20 ]
 done
 
-say "usage errors"
+begin_step "usage errors"
 exits 64 primaries
 exits 64 primaries begin
 exits 64 primaries start --port x
@@ -78,73 +78,73 @@ exits 64 primaries kill
 exits 69 primaries status
 exits 69 primaries nodes
 
-say "start, and start again"
+begin_step "start, and start again"
 primaries start --runtime process --port "$port"
-for n in 1 2 3 4 5; do [ "$(ask $n DBSIZE)" = ":0" ]; done
+for n in 1 2 3 4 5; do [ "$(query $n DBSIZE)" = ":0" ]; done
 REDLOCK_NODES=$(primaries nodes) "$REDLOCK_CLI" run -n --ttl 1h \
     --connect-timeout 30s --node-timeout 30s first-lock -- true
 primaries start --runtime process --port "$port"
-said "already up"
+expect_stderr "already up"
 [ "$(states)" = "up up up up up " ]
 [ "$(stat -c %a "$dir")" = 700 ]
 [ "$(primaries nodes | wc -w)" -eq 5 ]
 exits 64 primaries start --count 3
-said "first: tools/primaries stop --dir $dir"
+expect_stderr "first: tools/primaries stop --dir $dir"
 
-say "kill keeps the data"
-[ "$(ask 2 'SET here still')" = "+OK" ]
+begin_step "kill keeps the data"
+[ "$(query 2 'SET here still')" = "+OK" ]
 primaries kill 2 3
 [ "$(states)" = "up down down up up " ]
 exits 69 primaries status
 primaries revive 2
-[ "$(ask 2 'STRLEN here')" = ":5" ]
+[ "$(query 2 'STRLEN here')" = ":5" ]
 primaries start
 [ "$(states)" = "up up up up up " ]
 
-say "a node without its data directory starts again"
+begin_step "a node without its data directory starts again"
 primaries kill 3
 rm -rf "$dir/n3/data"
 primaries start
-said "up again: n3"
+expect_stderr "up again: n3"
 
-say "they are durable"
+begin_step "nodes are durable"
 for setting in 'appendonly yes' 'appendfsync always' 'no-appendfsync-on-rewrite no'; do
-    [ "$(lines 1 "CONFIG GET ${setting% *}")" = "$setting" ]
+    [ "$(query_pair 1 "CONFIG GET ${setting% *}")" = "$setting" ]
 done
 
-say "freeze and thaw"
+begin_step "freeze and thaw"
 primaries freeze 4
 [ "$(states)" = "up up up frozen up " ]
 primaries thaw 4
-[ "$(ask 4 PING)" = "+PONG" ]
+[ "$(query 4 PING)" = "+PONG" ]
 primaries freeze 5
 
-say "a taken port is named"
+begin_step "a taken port is named"
 exits 69 "$root/tools/primaries" start --runtime process --port "$((port + 4))" --dir "$work/other" 2>"$work/stderr"
-said "port $((port + 4)) is taken"
+expect_stderr "port $((port + 4)) is taken"
 [ ! -e "$work/other" ]
 
-say "stop --keep-data"
+begin_step "stop --keep-data"
 primaries stop --keep-data
 [ "$(states)" = "down down down down down " ]
 primaries start
-[ "$(ask 2 'STRLEN here')" = ":5" ]
+[ "$(query 2 'STRLEN here')" = ":5" ]
 
-say "a process that is not its own is left alone"
+begin_step "an unrelated process is left alone"
 read -r pid _ <"$dir/n1/pid"
 kill -KILL "$pid"
 tail -f /dev/null &
 bystander=$!
 echo "$bystander 1" >"$dir/n1/pid"
 primaries kill 1
-said "n1 is down"
+expect_stderr "n1 is down"
 
-say "stop removes everything"
+begin_step "stop removes everything"
 pids=$(cat "$dir"/n[2-5]/pid | cut -d' ' -f1)
 primaries stop
 for pid in $pids; do [ ! -d "/proc/$pid" ] || grep -q '^State:.Z' "/proc/$pid/status"; done
 kill -0 "$bystander"
 [ ! -e "$dir" ]
 primaries stop
-said "none were up"
-echo "check_primaries: all well"
+expect_stderr "none were up"
+echo "check_primaries: passed"

@@ -16,7 +16,7 @@ static inline void store_release_result(void *context, const redlock_lock *lock,
     atomic_store((atomic_int *)context, result);
 }
 
-/* Releases asynchronously and returns the result. Runs the client's loop if it is external. */
+/* Release asynchronously and return the result. Runs the client's loop if it is external. */
 static inline int release_async(redlock_client *client, redlock_lock *lock)
 {
     atomic_int result = REDLOCK_PENDING;

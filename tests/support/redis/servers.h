@@ -36,7 +36,7 @@ void servers_pause(int64_t *pause_ns);
  * system's redis-server (the default). Returns false if the version is not installed. */
 bool servers_use(const char *flavour);
 /*
- * Calls servers_use() and returns true on success. Reports the test as skipped and returns false
+ * Call servers_use() and return true on success. Reports the test as skipped and returns false
  * if the version is not installed, or if a version is named outside the full tier.
  */
 bool servers_require(const char *flavour);
