@@ -402,6 +402,33 @@ START_TEST(an_extension_let_go_before_it_was_seen_is_no_measure)
 }
 END_TEST
 
+/* The observer records an extension on nodes 1 and 2 only. The other three nodes are killed. */
+START_TEST(a_kill_can_hide_an_extension_from_the_observer)
+{
+    static const struct {
+        double killed_ms, claimed_ms;
+        bool violation;
+    } cases[] = {
+        {1006, 2978, false},
+        {900, 2978, true},  /* The nodes were down before the extension. */
+        {1006, 3100, true}, /* The claim lasts for more than one TTL after the kill. */
+        {2500, 2978, true}, /* The keys expired before the kill. */
+    };
+    struct analysis *analysis;
+
+    begin_held(ALL_NODES);
+    extend("w1", 1, 1000, "ok", cases[_i].claimed_ms);
+    keys(0x3, "w1-1", 1005, cases[_i].claimed_ms + 23);
+    for (int number = 3; number <= 5; number++)
+        node(number, "down", cases[_i].killed_ms, false);
+    analysis = end_at(9000);
+    ck_assert_uint_eq(found(analysis, 3), cases[_i].violation);
+    if (!cases[_i].violation)
+        assert_absent(analysis, "c3.min_ms");
+    analysis_free(analysis);
+}
+END_TEST
+
 START_TEST(a_node_may_join_again)
 {
     begin_held(ALL_NODES);
@@ -514,6 +541,7 @@ int main(void)
     tcase_add_test(truth, an_extension_moves_both_ends);
     tcase_add_test(truth, an_extension_that_reached_two_nodes_is_no_extension);
     tcase_add_test(truth, an_extension_let_go_before_it_was_seen_is_no_measure);
+    tcase_add_loop_test(truth, a_kill_can_hide_an_extension_from_the_observer, 0, 4);
     tcase_add_test(truth, a_node_may_join_again);
     tcase_add_test(truth, keys_never_seen_are_not_measured);
     tcase_add_test(truth, a_client_without_owners_is_not_measured);

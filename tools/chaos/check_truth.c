@@ -81,11 +81,31 @@ static bool is_granted(const struct holding *holding, unsigned node)
     return (holding->granted >> (node - 1) & 1) != 0;
 }
 
+/* Return the latest expiry that a key can have, in milliseconds of its node's clock. A node that is
+ * killed just after an extension dies before the observer has read the new expiry. */
+static int64_t latest_expiry_ms(const struct book *book, const struct holding *holding,
+                                const struct life *life)
+{
+    int64_t expiry_ms = life->when_ms;
+
+    for (size_t i = 0; i < book->changes.count; i++) {
+        const struct change *change = &book->changes.row[i];
+        int64_t killed_ms;
+
+        if (change->node != life->node || change->state != STATE_DOWN)
+            continue;
+        killed_ms = clock_shows(book, life->node, change->t) / MS;
+        if (killed_ms < life->when_ms && killed_ms + holding->ttl_ms > expiry_ms)
+            expiry_ms = killed_ms + holding->ttl_ms;
+    }
+    return expiry_ms;
+}
+
 static int64_t death_of(const struct book *book, const struct holding *holding,
-                        const struct life *life)
+                        const struct life *life, int64_t expiry_ms)
 {
     int64_t until_ns = holding->lease.until_ns, gone_ns = life->gone_ns;
-    int64_t death_ns = clock_reaches(book, life->node, life->seen_ns, life->when_ms, until_ns);
+    int64_t death_ns = clock_reaches(book, life->node, life->seen_ns, expiry_ms, until_ns);
     /* The word that the key before it is gone may come late, up to the node's own word that it
      * has granted this one. */
     bool found = (holding->found >> (life->node - 1) & 1) != 0; /* its own release found it */
@@ -131,7 +151,7 @@ struct census {
 };
 
 static struct census take_census(struct truth *truth, const struct holding *holding, size_t first,
-                                 size_t end)
+                                 size_t end, bool unobserved_extensions)
 {
     const struct book *book = truth->book;
     struct census census = {0};
@@ -139,7 +159,9 @@ static struct census take_census(struct truth *truth, const struct holding *hold
     for (size_t i = first; i < end; i++) {
         const struct life *life = &book->lives.row[truth->order[i]];
         const struct life *next = i + 1 < end ? &book->lives.row[truth->order[i + 1]] : NULL;
-        int64_t death_ns = death_of(book, holding, life);
+        int64_t expiry_ms =
+            unobserved_extensions ? latest_expiry_ms(book, holding, life) : life->when_ms;
+        int64_t death_ns = death_of(book, holding, life, expiry_ms);
         uint64_t bit = UINT64_C(1) << (life->node - 1);
         bool from_start = (census.seen & bit) == 0 && was_there(book, holding, life);
 
@@ -239,9 +261,9 @@ static bool has_quorum(struct truth *truth, const struct holding *holding)
 
 static void find_truth(struct truth *truth, struct holding *holding, size_t first, size_t end)
 {
-    struct census census = take_census(truth, holding, first, end);
+    struct census census = take_census(truth, holding, first, end, false);
     int unseen = bits_of(holding->granted & ~census.seen);
-    int64_t end_ns;
+    int64_t observed_end_ns, end_ns;
 
     if (!has_quorum(truth, holding)) {
         truth->unmeasured++;
@@ -254,13 +276,17 @@ static void find_truth(struct truth *truth, struct holding *holding, size_t firs
         truth->unmeasured++;
         return;
     }
-    end_ns = end_of_majority(truth, &census, unseen, holding->lease.held_ns);
+    end_ns = observed_end_ns = end_of_majority(truth, &census, unseen, holding->lease.held_ns);
+    if (holding->extended && end_ns < holding->lease.claimed_ns) {
+        census = take_census(truth, holding, first, end, true);
+        end_ns = end_of_majority(truth, &census, unseen, holding->lease.held_ns);
+    }
     if (end_ns == NEVER) {
         truth->unmeasured++;
         return;
     }
     holding->lease.true_ns = end_ns;
-    judge_lease(truth, holding, unseen == 0);
+    judge_lease(truth, holding, unseen == 0 && end_ns == observed_end_ns);
 }
 
 /* Of a phase, or group 0: of all. */
