@@ -207,6 +207,7 @@ int redlock_import(redlock_client *client, const char *key, const char *token,
 {
     struct redlock__request request;
     struct redlock__token parsed;
+    int64_t ttl_ms;
     redlock_lock *made;
     int cancel_state, rc;
 
@@ -215,10 +216,11 @@ int redlock_import(redlock_client *client, const char *key, const char *token,
     rc = redlock__token_parse(token, &client->settings->token_list, &parsed);
     if (rc != 0)
         return redlock__result(error, rc);
+    ttl_ms = parsed.ttl_ms;
     /* A client with a lower maximum TTL must still be able to release the lock. */
     if (client->settings->max_ttl_ms != 0)
-        parsed.ttl_ms = redlock__min(parsed.ttl_ms, client->settings->max_ttl_ms);
-    rc = redlock__request_check(client, key, parsed.ttl_ms, options, lock, &request, error);
+        ttl_ms = redlock__min(ttl_ms, client->settings->max_ttl_ms);
+    rc = redlock__request_check(client, key, ttl_ms, options, lock, &request, error);
     if (rc != 0)
         return rc;
     made = redlock__enter_with_lock(client, &request.options, &cancel_state);

@@ -476,8 +476,10 @@ int redlock__engine_adopt(struct redlock__engine *engine, const void *key, size_
     redlock__claim_warn(lease->grant, token->cut, token->cut_ms);
     /* Nobody here knows where the other process wrote to: remove everywhere. */
     lease->grant->written = engine->conns.every;
-    redlock__claim_extended(lease->grant, redlock__membership_cleanup_ms(&engine->monitor.fleet),
-                            now_ns);
+    redlock__claim_extended(
+        lease->grant,
+        redlock__max(token->ttl_ms, redlock__membership_cleanup_ms(&engine->monitor.fleet)),
+        now_ns);
     lease->grant->shared = true; /* for as long as anybody may have promised: native.c */
     *created = lease;
     return REDLOCK_OK;

@@ -76,12 +76,12 @@ static int64_t longest(const struct redlock__sender *sender, const struct redloc
                          : grant->ttl_ms;
 }
 
-/* Return true if a native extend would keep the key for longer than the caller requested. */
-static bool script_is_better(const struct redlock__sender *sender,
-                             const struct redlock__claim *grant, enum redlock__command command,
+/* Return true if a native extend would keep the key for longer than the caller requested, or could
+ * shorten it for another holder that has a larger maximum TTL. */
+static bool script_is_better(const struct redlock__claim *grant, enum redlock__command command,
                              int64_t ttl_ms)
 {
-    return command == REDLOCK__CMD_EXTEND && ttl_ms < longest(sender, grant);
+    return command == REDLOCK__CMD_EXTEND && (grant->shared || ttl_ms < grant->ttl_ms);
 }
 
 /* Mask: where the script for a release also tells whether somebody waits. */
@@ -357,7 +357,7 @@ uint32_t redlock__sender_send(struct redlock__sender *sender, struct redlock__cl
                          .deadline_ns = deadline_for(sender, grant, nodes, round_no, now_ns),
                          .now_ns = now_ns,
                          .token = redlock__claim_token(grant)};
-    bool scripts = script_is_better(sender, grant, command, ttl_ms);
+    bool scripts = script_is_better(grant, command, ttl_ms);
     uint32_t by[WAYS] = {0}, sent = 0;
 
     choose(sender, grant, command, nodes, scripts, by); /* before sending changes the longest ttl */

@@ -308,6 +308,32 @@ START_TEST(test_idle_client_sees_a_raised_maximum)
 }
 END_TEST
 
+START_TEST(test_importer_with_a_lower_maximum_does_not_shorten_the_lock)
+{
+    struct sim *sim = create_nodes(ALL, _i);
+    struct redlock__token token;
+    struct sim_lock *lock;
+    bool scripts = _i == 0;
+
+    sim->checks &= ~(uint32_t)SIM_CHECK_EXCLUSIVE; /* both clients have the token */
+    for (uint32_t i = 0; i < NODES; i++) {
+        sim->servers[i].native = REDLOCK__CAN_SET_IFEQ | REDLOCK__CAN_DELIFEQ;
+        sim->servers[i].forbidden = scripts ? 0 : REDLOCK__CAN_EVAL;
+    }
+    lock = scenario_hold_all(sim, scripts ? TTL_MS : HOUR_MS);
+    token = sim_export(sim, lock);
+    if (scripts) /* The token does not reveal this longer TTL. */
+        ck_assert_int_eq(sim_extend_now(sim, lock, HOUR_MS), REDLOCK_OK);
+    sim->config.max_ttl_ms = TTL_MS;
+    sim_start_client(sim, 1);
+    ck_assert_int_eq(sim_extend_now(sim, sim_adopt(sim, 1, "k", &token, TTL_MS), 0), REDLOCK_OK);
+    sim_run(sim, SIM_S);
+    for (uint32_t i = 0; i < NODES; i++)
+        ck_assert_int_gt(sim_pttl(sim, i, "k"), HOUR_MS - 5000);
+    finish(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("modes");
@@ -327,5 +353,6 @@ int main(void)
     tcase_add_loop_test(tcase, test_new_client_waits_for_the_handshake_of_initialized_nodes, 0,
                         REPLY_ORDERS);
     tcase_add_test(tcase, test_idle_client_sees_a_raised_maximum);
+    tcase_add_loop_test(tcase, test_importer_with_a_lower_maximum_does_not_shorten_the_lock, 0, 2);
     return scenario_main(suite);
 }
