@@ -6,15 +6,13 @@ set -euo pipefail
 usage() {
     cat <<'USAGE'
 usage: tools/quickstart.sh [--keep] [--runtime auto|docker|process]
-Installs what is missing to build, builds the library and its tools into build/release, brings up
-five local primaries, and shows what a lock does while two of them die. Takes the primaries down
-at the end (also on Ctrl-C), unless they were up before.
-Last, the fault-injection harness plays four scenarios, in about a minute, on servers of its own
-of the same kind; its report is build/quickstart-report/report.html.
-  --keep      leave them up, and say how to use and stop them
-  --runtime   what the primaries run in; see tools/primaries --help
-Exit 0: all went as told. 1, 2, 3: the harness did not find what it should, see the report. 64:
-usage. 69: something is missing; what to do is said.
+Install missing build dependencies, build into build/release, start five local nodes, and
+demonstrate locking while two of them fail. Then run four fault-injection scenarios, which take
+about a minute, and write build/quickstart-report/report.html. Nodes that this script started are
+stopped on exit.
+  --keep      leave the nodes running
+  --runtime   run the nodes in Docker or as processes; see tools/primaries --help
+Exit status: 0 success, 1 to 3 a scenario failed, 64 usage error, 69 setup failed.
 USAGE
 }
 
@@ -83,7 +81,7 @@ trap finish EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
 
-tell "Five independent primaries:"
+tell "Start five independent nodes:"
 if tools/primaries nodes >/dev/null 2>&1; then
     keep=1 # somebody else's
 else
@@ -99,39 +97,39 @@ if [ "$at_end" != stop ] && ! "$redlock" show; then
     exit 69
 fi
 
-tell "A lock for 30 seconds. Its token is the key to extend or release it:"
+tell "Acquire a lock for 30 seconds. The token is needed to extend or release it:"
 acquire --ttl 30s demo
 first=$token
 
-tell "Anybody may look who has it:"
+tell "Show the owner of the lock:"
 show "$redlock" show demo
 
-tell "Nobody else gets it (exit status 75 means busy):"
+tell "A second client is refused (exit status 75 means busy):"
 printf '  $ %s\n' "$(printed "$redlock" acquire demo)"
 status=0
 "$redlock" acquire demo >/dev/null 2>&1 || status=$?
 printf '    exit status %s\n' "$status"
-[ "$status" -eq 75 ] || { echo "quickstart: wanted 75" >&2; exit 70; }
+[ "$status" -eq 75 ] || { echo "quickstart: expected exit status 75, got $status" >&2; exit 70; }
 
-tell "Two of the five primaries die. Three are still a majority, so locking goes on:"
+tell "Kill two nodes. The other three form a majority, so locking still works:"
 show tools/primaries kill 2 4
 acquire --ttl 30s demo2
 show "$redlock" extend --ttl 20s demo2 "$token"
 show "$redlock" release demo2 "$token"
 
-tell "A command under a lock, renewed while it runs and released after it:"
+tell "Run a command under a lock that is renewed and released automatically:"
 # shellcheck disable=SC2016 # the command's own variable
 show "$redlock" run demo2 -- sh -c 'echo "running under the lock as $REDLOCK_KEY"'
 
-tell "The first lock was there all the time. Releasing it, and bringing the dead back:"
+tell "The first lock is still held. Release it and restart the two nodes:"
 show "$redlock" release demo "$first"
-show tools/primaries revive 2 4
+show tools/primaries restart 2 4
 
 kind=process
 case $(tools/primaries status || :) in *' container '*) kind=docker ;; esac
 if [ -n "$keep" ]; then
     at_end=
-    tell "The primaries are still up. To go on with them:"
+    tell "The nodes are still running. To use them and then stop them:"
     echo "  export REDLOCK_NODES=\"\$(tools/primaries nodes)\""
     echo "  $redlock run mylock -- COMMAND..."
     echo "  tools/primaries stop"
@@ -139,17 +137,17 @@ fi
 
 status=0
 if [ -x "$chaos" ]; then
-    tell "And when other things break? The harness plays four scenarios, on servers of its own. In the last two of
-them it takes a protection away: there something has to go wrong, or it could not see that anything does."
+    tell "Run four fault-injection scenarios on temporary servers. The last two are negative controls:
+they disable a protection, and pass only if the harness detects the resulting violation."
     rm -rf "$report"
     set -- "$chaos" run --quick --runtime "$kind" --out "$report" \
         calm kill-minority empty-restart-noguard freeze-holder-blind
     printf '  $ %s\n' "$(printed "$@")"
     # Without what is said every second.
     "$@" 2>&1 </dev/null | { grep --line-buffered -vE '^[a-z-]+ +[0-9]+ s  ' || :; } | sed -u 's/^/    /' || status=$?
-    tell "Done in $((SECONDS - begun)) s. What happened, to look at in a browser: $PWD/$report/report.html"
+    tell "Done in $((SECONDS - begun)) s. Open the report in a browser: $PWD/$report/report.html"
 else
-    tell "Done in $((SECONDS - begun)) s. (redlock-chaos is not built: that needs jansson.)"
+    tell "Done in $((SECONDS - begun)) s. The scenarios were skipped because redlock-chaos needs Jansson."
 fi
 if [ "$status" -ne 0 ]; then
     tell "A scenario failed (exit status $status). The output above names the failed expectation, and the histories are in $report."

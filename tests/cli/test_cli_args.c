@@ -51,11 +51,11 @@ static const struct usage_case usage_cases[] = {
     {{"--json"}, "the command is missing"},
     {{"acquire"}, "the KEY is missing"},
     {{"acquire", ""}, "1 to 4096 bytes"},
-    {{"acquire", "k", "more"}, "too many words"},
-    {{"show", "k", "more"}, "too many words"},
+    {{"acquire", "k", "more"}, "too many arguments"},
+    {{"show", "k", "more"}, "too many arguments"},
     {{"extend", "k"}, "the TOKEN is missing"},
     {{"release", "k"}, "the TOKEN is missing"},
-    {{"extend", "k", "t", "more"}, "too many words"},
+    {{"extend", "k", "t", "more"}, "too many arguments"},
     {{"run"}, "the KEY is missing"},
     {{"run", "k"}, "the command to run is missing"},
     {{"run", "k", "--"}, "the command to run is missing"},
@@ -77,18 +77,18 @@ static const struct usage_case usage_cases[] = {
     {{"show", "libredlock:k"}, "is reserved"},
     {{"show", ""}, "1 to 4096 bytes"},
     {{"init", "redis://user:Xyzzy@h"}, "--replace N"},
-    {{"init", "--replace", "2"}, "there are 1 primaries"},
+    {{"init", "--replace", "2"}, "the last node is number 1"},
     {{"init", "--replace", "0"}, "whole number"},
-    {{"init", "--replace", "1", "redis://h", "more"}, "too many words"},
+    {{"init", "--replace", "1", "redis://h", "more"}, "too many arguments"},
     {{"init", "--ttl", "1s"}, "init has no option --ttl"},
-    {{"run", "k", "--grace", "6s", "true"}, "at most half of the ttl"},
-    {{"run", "k", "--max-hold", "2s", "true"}, "longer than the grace"},
-    {{"run", "k", "--drift-ppm", "500000", "true"}, "shorten --grace"},
-    {{"run", "k", "--ttl", "4ms", "true"}, "lengthen --ttl"},
+    {{"run", "k", "--grace", "6s", "true"}, "at most half of the TTL"},
+    {{"run", "k", "--max-hold", "2s", "true"}, "longer than the grace period"},
+    {{"run", "k", "--drift-ppm", "500000", "true"}, "lower --grace"},
+    {{"run", "k", "--ttl", "4ms", "true"}, "raise --ttl"},
     {{"acquire", "libredlock:k"}, "is reserved"},
     {{"acquire", "-q", "libredlock:k"}, "is reserved"},
-    {{"acquire", "k", "--ttl", "1ms"}, "below the least, 4 ms"},
-    {{"acquire", "k", "--ttl", "5ms", "--drift-ppm", "500000"}, "below the least, 6 ms"},
+    {{"acquire", "k", "--ttl", "1ms"}, "raise --ttl to at least 4 ms"},
+    {{"acquire", "k", "--ttl", "5ms", "--drift-ppm", "500000"}, "raise --ttl to at least 6 ms"},
     {{"extend", "k", "not-a-token"}, "token"},
     {{"acquire", "k", "--node", "http://127.0.0.1"}, "node 1"},
     {{"acquire", "k", "--node", NOBODY, "--node", "nonsense"}, "node 2"},
@@ -100,7 +100,7 @@ static const struct usage_case usage_cases[] = {
     {{"acquire", "k", "--nodes-file", "/dev/zero"}, "neither a file nor a pipe"},
     {{"acquire", "k", "--quorum", "2"}, "--quorum is 2"},
     {{"show", "--replicas", "1", "--node", NOBODY, "--node", "redis://h"},
-     "--replicas is for a single primary; there are 2"},
+     "--replicas requires a single node, but the list has 2"},
 };
 
 START_TEST(test_mistakes_are_named)
@@ -228,7 +228,7 @@ START_TEST(test_waits)
     expect(NO_QUORUM, "", WORDS("acquire", "k", "--wait", "0"));
     expect(NO_QUORUM, "", WORDS("acquire", "k", "--wait", "20ms"));
     expect(USAGE, "written 1s", WORDS("acquire", "k", "-w", "1"));
-    expect(USAGE, "or write forever", WORDS("acquire", "k", "--wait", "100000h"));
+    expect(USAGE, "or use 'forever'", WORDS("acquire", "k", "--wait", "100000h"));
     expect(USAGE, "a number and a unit", WORDS("acquire", "k", "--wait", "Forever"));
 }
 END_TEST
@@ -283,8 +283,8 @@ START_TEST(test_nodes_file)
     with_file("# three\n\n  " NOBODY "\t\n" NOBODY "1 # the second\r\nredis://127.0.0.1:12",
               NO_QUORUM, "");
     ck_assert_int_eq(driver_count(driver.out.bytes, "127.0.0.1:1"), 3);
-    with_file("# none\n\n", USAGE, "names no primary");
-    with_file("", USAGE, "names no primary");
+    with_file("# none\n\n", USAGE, "lists no nodes");
+    with_file("", USAGE, "lists no nodes");
     with_file(NOBODY "\n" NOBODY " " NOBODY "\n", USAGE, "line 2: more than one");
     with_file("# three\n" NOBODY "\n\nhttp://h\n", USAGE, ", line 4: ");
     with_file("# three\n" NOBODY "\n\n" NOBODY "\n", 78, ", line 4: ");
@@ -299,7 +299,7 @@ START_TEST(test_nodes_from_a_pipe)
     driver_set_nodes(NULL, 0);
     unlink(driver_file("", path));
     ck_assert_int_eq(mkfifo(path, 0600), 0);
-    expect(USAGE, "names no primary", WORDS("show", "k", "--nodes-file", path)); /* no waiting */
+    expect(USAGE, "lists no nodes", WORDS("show", "k", "--nodes-file", path)); /* no waiting */
     unlink(path);
     snprintf(script, sizeof script, "echo %s | %s show k --nodes-file /dev/stdin", NOBODY,
              REDLOCK_CLI_PATH);

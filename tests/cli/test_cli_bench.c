@@ -54,11 +54,11 @@ START_TEST(figures_of_named_primaries)
 
     named();
     ck_assert_int_eq(RUN_BENCH("--json", MOMENT, "cycle"), 0);
-    expect_out("\"primaries\":5");
-    expect_out("\"own_servers\":0");
+    expect_out("\"nodes\":5");
+    expect_out("\"temporary_servers\":0");
     expect_out("\"workers\":16");
     for (size_t i = 0; i < sizeof figures / sizeof figures[0]; i++) {
-        snprintf(text, sizeof text, "{\"work\":\"cycle\",\"figure\":\"%s\",\"unit\":\"us\"",
+        snprintf(text, sizeof text, "{\"workload\":\"cycle\",\"metric\":\"%s\",\"unit\":\"us\"",
                  figures[i]);
         expect_out(text);
     }
@@ -71,8 +71,8 @@ START_TEST(servers_of_its_own)
 {
     driver_set_nodes(NULL, 0);
     ck_assert_int_eq(RUN_BENCH(MOMENT, "cycle"), 0);
-    expect_err("starting servers of its own");
-    expect_out("5 primaries of its own on loopback");
+    expect_err("starting temporary servers");
+    expect_out("5 nodes (temporary, on loopback)");
     expect_out("cycle p50");
 }
 END_TEST
@@ -85,7 +85,7 @@ START_TEST(works_are_listed)
     expect_out("one-key-processes ");
     expect_out("broken ");
     ck_assert_int_eq(RUN_BENCH("--list", "--json"), 0);
-    expect_out("{\"works\":[{\"name\":\"cycle\"");
+    expect_out("{\"workloads\":[{\"name\":\"cycle\"");
 }
 END_TEST
 
@@ -93,9 +93,9 @@ START_TEST(what_is_no_work_is_refused)
 {
     driver_set_nodes(NULL, 0);
     ck_assert_int_eq(RUN_BENCH("cycle", "sprint"), 64);
-    expect_err("there is no work 'sprint'; redlock bench --list names them");
+    expect_err("unknown workload 'sprint'; see 'redlock bench --list'");
     ck_assert_int_eq(RUN_BENCH("cycle", "extend", "cycle"), 64);
-    expect_err("the work cycle is named twice");
+    expect_err("the workload cycle is listed twice");
     ck_assert_int_eq(RUN_BENCH("--rounds", "0", "cycle"), 64);
     ck_assert_int_eq(RUN_BENCH("--seconds", "0", "cycle"), 64);
 }
@@ -120,11 +120,11 @@ START_TEST(a_crowd_of_processes_has_at_most_64)
 {
     driver_set_nodes((const char *const[]){"redis://127.0.0.1:1"}, 1);
     ck_assert_int_eq(RUN_BENCH("--workers", "65", "cycle", "one-key-processes"), 64);
-    expect_err(
-        "--workers 65: the work one-key-processes takes at most 64: take fewer, or leave it out");
+    expect_err("--workers 65: the workload one-key-processes takes at most 64 workers; lower "
+               "--workers, or omit that workload");
     ck_assert_int_eq(RUN_BENCH("--workers", "65"), 64);
-    expect_err("--workers 65: the work one-key-processes takes at most 64: take fewer, or name "
-               "other works");
+    expect_err("--workers 65: the workload one-key-processes takes at most 64 workers; lower "
+               "--workers, or select other workloads");
     ck_assert_int_eq(RUN_BENCH("--workers", "64", "one-key-processes"), 69);
     ck_assert_int_eq(RUN_BENCH("--workers", "65", "one-key"), 69);
     ck_assert_int_eq(RUN_BENCH("--workers", "65", "--compare"), 69);
@@ -135,10 +135,10 @@ START_TEST(primaries_that_cant_be_measured)
 {
     driver_set_nodes((const char *const[]){"redis://127.0.0.1:1"}, 1);
     ck_assert_int_eq(RUN_BENCH(MOMENT, "cycle"), 69);
-    expect_err("primary 1 of 1: Connection refused");
+    expect_err("node 1 of 1: Connection refused");
     driver_set_nodes((const char *const[]){"rediss://127.0.0.1:1"}, 1);
     ck_assert_int_eq(RUN_BENCH(MOMENT, "cycle"), 64);
-    expect_err("bench doesn't measure encryption");
+    expect_err("bench does not support TLS");
 }
 END_TEST
 
@@ -150,7 +150,7 @@ START_TEST(one_that_wants_a_password_is_no_table)
     expect_err("NOAUTH");
     ck_assert_str_eq(driver.out.bytes, "");
     ck_assert_int_eq(RUN_BENCH("--json", MOMENT, "cycle"), 69);
-    expect_out("\"figures\":[]}");
+    expect_out("\"metrics\":[]}");
     servers_stop();
 }
 END_TEST
@@ -218,7 +218,7 @@ START_TEST(interrupted_it_shows_what_it_has)
     driver_expect(&driver, "redlock: held: ");
     ck_assert_int_eq(kill(driver.pid, SIGINT), 0);
     ck_assert_int_eq(driver_wait(&driver), 130);
-    expect_out("primaries of its own on loopback");
+    expect_out("nodes (temporary, on loopback)");
     expect_out("cycle p50");
 }
 END_TEST
@@ -250,9 +250,9 @@ START_TEST(a_moment_is_enough_for_a_look)
     named();
     ck_assert_int_eq(RUN_BENCH("--json", MOMENT, "--leases", "20", "held"), 0);
     expect_err("redlock: held: round 1 of 1: 20 leases held for 0 of 0.1 s");
-    expect_out("{\"work\":\"held\",\"figure\":\"leases kept for a moment\",\"unit\":\"\","
-               "\"ours\":20,\"base\":20,");
-    expect_out("\"figure\":\"memory per lease, but its name\"");
+    expect_out("{\"workload\":\"held\",\"metric\":\"leases kept for a "
+               "moment\",\"unit\":\"\",\"value\":20,\"baseline\":20,");
+    expect_out("\"metric\":\"memory per lease, but its name\"");
     AWAIT(no_key_is_left());
     ck_assert_int_eq(RUN_BENCH("--quiet", MOMENT, "--leases", "1", "held"), 0);
     ck_assert_str_eq(driver.err.bytes, "");
@@ -292,7 +292,8 @@ static void expect_native(const char *figure, bool there)
 {
     char text[160];
 
-    snprintf(text, sizeof text, "{\"work\":\"native\",\"figure\":\"server's time per %s\"", figure);
+    snprintf(text, sizeof text, "{\"workload\":\"native\",\"metric\":\"server's time per %s\"",
+             figure);
     ck_assert_int_eq(driver_count(driver.out.bytes, text), there);
 }
 

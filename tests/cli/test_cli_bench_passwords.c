@@ -88,7 +88,7 @@ START_TEST(a_wrong_one)
 {
     name_with(PASSWORD "-not");
     ck_assert_int_eq(RUN(&driver, "bench", MOMENT, "-vv", EVERYTHING), 69);
-    expect_err("primary 1 of 5: WRONGPASS");
+    expect_err("node 1 of 5: WRONGPASS");
     expect_secret_kept();
     ck_assert_int_eq(RUN(&driver, "bench", MOMENT, "-vv", "--json", EVERYTHING), 69);
     expect_secret_kept();
@@ -102,7 +102,7 @@ START_TEST(one_that_is_repeated)
     servers_start_with(N, WORDS("--rename-command", "AUTH", ""));
     name_with(PASSWORD);
     ck_assert_int_eq(RUN(&driver, "bench", MOMENT, "-vv", "cycle"), 69);
-    expect_err("primary 1 of 5: AUTH is refused");
+    expect_err("node 1 of 5: AUTH is refused");
     expect_secret_kept();
 }
 END_TEST

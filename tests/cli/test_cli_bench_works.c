@@ -61,7 +61,7 @@ static void expect_figure(const char *work, const char *figure)
 {
     char text[256];
 
-    snprintf(text, sizeof text, "{\"work\":\"%s\",\"figure\":\"%s\",\"unit\":\"", work, figure);
+    snprintf(text, sizeof text, "{\"workload\":\"%s\",\"metric\":\"%s\",\"unit\":\"", work, figure);
     ck_assert_msg(driver_count(driver.out.bytes, text) == 1, "not once %s in:\n%s%s", text,
                   driver.out.bytes, driver.err.bytes);
 }
@@ -71,7 +71,7 @@ static void run_work(const char *work)
     int status = RUN(&driver, "bench", "--json", MOMENT, work);
 
     ck_assert_msg(status == 0, "%d: %s", status, driver.err.bytes);
-    ck_assert_int_eq(driver_count(driver.out.bytes, "\"ours\":null"), 0);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "\"value\":null"), 0);
     AWAIT(no_key_is_left());
 }
 
@@ -106,7 +106,7 @@ START_TEST(the_base_comes_first_in_every_second_round)
     status = RUN(&driver, "bench", "--json", "--rounds", "2", "--seconds", "400ms", "one-key",
                  "one-key-processes");
     ck_assert_msg(status == 0, "%d: %s", status, driver.err.bytes);
-    ck_assert_int_eq(driver_count(driver.out.bytes, "\"ours\":null"), 0);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "\"value\":null"), 0);
     AWAIT(no_key_is_left());
 }
 END_TEST
@@ -119,14 +119,15 @@ static const char *const crowds[] = {"threads", "loop", "one-key", "one-key-proc
 START_TEST(a_smaller_crowd)
 {
     int status = RUN(&driver, "bench", "--json", MOMENT, "--workers", "3", crowds[_i]);
-    int figures = driver_count(driver.out.bytes, "\"figure\":");
+    int figures = driver_count(driver.out.bytes, "\"metric\":");
 
     ck_assert_msg(status == 0, "%d: %s", status, driver.err.bytes);
     ck_assert_int_eq(driver_count(driver.out.bytes, "\"workers\":3,"), 1);
     ck_assert_int_ge(figures, 2);
-    ck_assert_int_eq(driver_count(driver.out.bytes, "\"ours\":null"), 0);
-    ck_assert_int_eq(driver_count(driver.out.bytes, "\"limit\":null,\"verdict\":\"\""), figures);
-    ck_assert_int_eq(driver_count(driver.out.bytes, "\"base_name\":\"target\""), 0);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "\"value\":null"), 0);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "\"threshold\":null,\"verdict\":\"\""),
+                     figures);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "\"baseline_name\":\"target\""), 0);
     AWAIT(no_key_is_left());
 }
 END_TEST
@@ -147,7 +148,7 @@ START_TEST(a_table_says_the_size)
 {
     REQUIRE_TIER(TEST_TIER_FULL);
     ck_assert_int_eq(RUN(&driver, "bench", MOMENT, "--workers", "3", "threads"), 0);
-    ck_assert_ptr_nonnull(strstr(driver.out.bytes, " a side, crowds of 3\n"));
+    ck_assert_ptr_nonnull(strstr(driver.out.bytes, " each, 3 workers\n"));
 }
 END_TEST
 

@@ -258,7 +258,7 @@ START_TEST(test_run_that_waits_through_an_outage_says_so)
     for (int i = 2; i < N; i++)
         servers_kill(i);
     START(&driver, "run", "k", "--", "sh", "-c", "exit 8");
-    driver_expect(&driver, "too few primaries answer");
+    driver_expect(&driver, "too few nodes replied");
     servers_revive(2);
     ck_assert_int_eq(driver_wait(&driver), 8);
 }
@@ -270,7 +270,7 @@ START_TEST(test_a_wait_that_cannot_succeed_says_what_the_primaries_say)
     for (int i = 0; i < 3; i++)
         servers_command(i, "ACL", "SETUSER", "default", "-set", NULL);
     START(&driver, "run", "k", "--", "sh", "-c", "exit 8");
-    driver_expect(&driver, "too few primaries answer (");
+    driver_expect(&driver, "too few nodes replied (");
     driver_expect(&driver, "NOPERM");
     for (int i = 0; i < 3; i++)
         servers_command(i, "ACL", "SETUSER", "default", "+set", NULL);
@@ -299,7 +299,7 @@ START_TEST(test_waiting_for_an_outer_run_is_refused)
     ck_assert_int_eq(driver_count(driver.err.bytes, "\n"), 1);
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", tool, "acquire", "-w", "forever", "k"), 75);
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", tool, "run", "-n", "k", "--", "true"), 75);
-    ck_assert_ptr_nonnull(strstr(driver.err.bytes, "held by somebody else"));
+    ck_assert_ptr_nonnull(strstr(driver.err.bytes, "held by another client"));
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", tool, "run", "k2", "--", tool, "run", "k3",
                          "--", tool, "run", "k", "--", "true"),
                      75);

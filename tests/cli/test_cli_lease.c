@@ -508,7 +508,7 @@ START_TEST(test_guardian_has_a_name_of_its_own)
     ck_assert_ptr_nonnull(file);
     ck_assert_ptr_nonnull(fgets(name, sizeof name, file));
     fclose(file);
-    ck_assert_str_eq(name, "rlk-guardian\n");
+    ck_assert_str_eq(name, "rlk-watchdog\n");
     board->stop = 1;
     ck_assert_int_eq(driver_wait(&driver), 0);
 }

@@ -106,19 +106,18 @@ START_TEST(test_fresh_primaries_do_not_count_and_what_to_type_is_said)
 {
     setenv("REDLOCK_MAX_TTL", "1m", 1);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 69);
-    driver_expect_said(
-        &driver, "no quorum for 'k': 0 of 5 primaries gave an answer, the votes of 5 do not count");
+    driver_expect_said(&driver, "no quorum for 'k': 0 of 5 nodes voted, 5 cannot vote");
     for (int i = 0; i < N; i++)
         driver_expect_said(&driver, servers_address(i));
     driver_expect_said(&driver, "can vote in ");
     driver_expect_said(&driver, "redlock init --no-leases-out");
-    driver_expect_said(&driver, "enough of them count in ");
+    driver_expect_said(&driver, "a quorum can vote in ");
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 69);
     driver_expect_said(&driver, "\"vote\":\"ineligible\"");
     ck_assert_int_eq(RUN(&driver, "show"), 69);
     driver_expect_said(&driver, "0 of 5 nodes can vote, quorum is 3; a quorum can vote in ");
     START(&driver, "run", "k", "--", "true");
-    driver_expect(&driver, "waiting for 'k': too few primaries count (");
+    driver_expect(&driver, "waiting for 'k': too few nodes can vote (");
     kill(driver.pid, SIGTERM);
     ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
 }
@@ -346,7 +345,7 @@ START_TEST(test_three_restarted_empty_are_an_outage_for_a_guard)
     for (int i = 0; i < 3; i++)
         restart_empty(i);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 69);
-    driver_expect_said(&driver, "0 of 5 primaries gave an answer, the votes of 3 do not count");
+    driver_expect_said(&driver, "0 of 5 nodes voted, 3 cannot vote");
     ck_assert_int_eq(counting(), N - 3);
     skip_quarantine();
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);

@@ -401,7 +401,7 @@ START_TEST(test_acquire_waits_as_long_as_told)
     driver_expect(&driver, "waiting for 'k': held by ");
     virtual_time_advance(MINUTE_NS);
     ck_assert_int_eq(driver_wait(&driver), 5);
-    driver_expect_said(&driver, "still held by somebody else after 50");
+    driver_expect_said(&driver, "still held by another client after 50");
 
     START(&driver, "acquire", "-v", "--wait", "forever", "k");
     driver_expect(&driver, "waiting for 'k': held by ");
@@ -415,7 +415,7 @@ START_TEST(test_busy_is_75_or_what_was_asked_for)
 {
     start_worker("-", NULL);
     ck_assert_int_eq(RUN(&other, "run", "-n", "k", "--", "true"), 75);
-    ck_assert_ptr_nonnull(strstr(other.err.bytes, "'k' is held by somebody else"));
+    ck_assert_ptr_nonnull(strstr(other.err.bytes, "'k' is held by another client"));
     ck_assert_int_eq(RUN(&other, "run", "-n", "-E", "0", "k", "--", "false"), 0);
     START(&other, "run", "-v", "--wait", "1m", "--conflict-exit-code=9", "k", "true");
     driver_expect(&other, "waiting for 'k': held by ");

@@ -228,7 +228,7 @@ END_TEST
 
 START_TEST(test_ctrl_z_stops_the_job_and_fg_continues_it)
 {
-    static const char left[] = "the command is ended in ";
+    static const char left[] = "the command will be terminated in ";
     char run[1024];
 
     snprintf(run, sizeof run, "%s run --ttl 60s --grace 20s k -- ", REDLOCK_CLI_PATH);
@@ -236,7 +236,7 @@ START_TEST(test_ctrl_z_stops_the_job_and_fg_continues_it)
     type_worker(run, "-");
     driver_type(&driver, CTRL_Z);
     driver_expect(&driver, "Stopped");
-    driver_expect(&driver, "the lease on 'k' is not renewed meanwhile");
+    driver_expect(&driver, "the lease on 'k' is not being renewed");
     driver_expect(&driver, left);
     expect_status(128 + SIGTSTP);
     ck_assert_double_lt(strtod(strstr(driver.out.bytes, left) + strlen(left), NULL), 40);
@@ -321,7 +321,7 @@ START_TEST(test_terminal_modes_come_back_from_a_killed_command)
     type_line(line);
     driver_expect(&driver, "[2]");
     virtual_time_advance(5 * MINUTE_NS);
-    driver_expect(&driver, "--max-hold: the command is ended");
+    driver_expect(&driver, "--max-hold: terminating the command");
     type_line("stty -a; echo [$((1000+1))]\n");
     driver_expect(&driver, "[1001]");
     ck_assert_ptr_nonnull(strstr(driver.out.bytes, " icanon"));

@@ -89,14 +89,14 @@ expect_stderr "already up"
 [ "$(stat -c %a "$dir")" = 700 ]
 [ "$(primaries nodes | wc -w)" -eq 5 ]
 exits 64 primaries start --count 3
-expect_stderr "first: tools/primaries stop --dir $dir"
+expect_stderr "first run: tools/primaries stop --dir $dir"
 
 begin_step "kill keeps the data"
 [ "$(query 2 'SET here still')" = "+OK" ]
 primaries kill 2 3
 [ "$(states)" = "up down down up up " ]
 exits 69 primaries status
-primaries revive 2
+primaries restart 2
 [ "$(query 2 'STRLEN here')" = ":5" ]
 primaries start
 [ "$(states)" = "up up up up up " ]
@@ -105,23 +105,23 @@ begin_step "a node without its data directory starts again"
 primaries kill 3
 rm -rf "$dir/n3/data"
 primaries start
-expect_stderr "up again: n3"
+expect_stderr "restarted: n3"
 
 begin_step "nodes are durable"
 for setting in 'appendonly yes' 'appendfsync always' 'no-appendfsync-on-rewrite no'; do
     [ "$(query_pair 1 "CONFIG GET ${setting% *}")" = "$setting" ]
 done
 
-begin_step "freeze and thaw"
-primaries freeze 4
-[ "$(states)" = "up up up frozen up " ]
-primaries thaw 4
+begin_step "pause and resume"
+primaries pause 4
+[ "$(states)" = "up up up paused up " ]
+primaries resume 4
 [ "$(query 4 PING)" = "+PONG" ]
-primaries freeze 5
+primaries pause 5
 
 begin_step "a taken port is named"
 exits 69 "$root/tools/primaries" start --runtime process --port "$((port + 4))" --dir "$work/other" 2>"$work/stderr"
-expect_stderr "port $((port + 4)) is taken"
+expect_stderr "port $((port + 4)) is in use"
 [ ! -e "$work/other" ]
 
 begin_step "stop --keep-data"
@@ -146,5 +146,5 @@ for pid in $pids; do [ ! -d "/proc/$pid" ] || grep -q '^State:.Z' "/proc/$pid/st
 kill -0 "$bystander"
 [ ! -e "$dir" ]
 primaries stop
-expect_stderr "none were up"
+expect_stderr "no nodes were running"
 echo "check_primaries: passed"

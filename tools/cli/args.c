@@ -108,10 +108,10 @@ static const struct command_word commands[] = {
     {"acquire", COMMAND_ACQUIRE, 1, 1, "a KEY"},
     {"extend", COMMAND_EXTEND, 2, 2, "a KEY and a TOKEN"},
     {"release", COMMAND_RELEASE, 2, 2, "a KEY and a TOKEN"},
-    {"show", COMMAND_SHOW, 0, 1, "a KEY, or nothing"},
-    {"init", COMMAND_INIT, 0, 1, "nothing, or --replace N and a URI"},
-    {"doctor", COMMAND_DOCTOR, 0, 0, "no word"},
-    {"bench", COMMAND_BENCH, 0, BENCH_WORKS_MAX, "names of works"},
+    {"show", COMMAND_SHOW, 0, 1, "an optional KEY"},
+    {"init", COMMAND_INIT, 0, 1, "only a URI, with --replace N"},
+    {"doctor", COMMAND_DOCTOR, 0, 0, "no arguments"},
+    {"bench", COMMAND_BENCH, 0, BENCH_WORKS_MAX, "workload names"},
 };
 
 struct parser {
@@ -187,7 +187,7 @@ static int store_duration(const struct parser *parser, const struct option *opti
     if (*ms > option->max)
         return usage(parser, "--%s%s: it must be at most %s%s", option->name, shown(value, text),
                      duration_text(option->max, limit),
-                     option->kind == VALUE_WAIT ? "; or write forever" : "");
+                     option->kind == VALUE_WAIT ? "; or use 'forever'" : "");
     return CLI_CONTINUE;
 }
 
@@ -297,8 +297,8 @@ static int take_command(struct parser *parser, const char *word)
             return CLI_CONTINUE;
         }
     }
-    return usage(parser, "unknown command; known are run, acquire, extend, release, show, init, "
-                         "doctor, bench");
+    return usage(parser, "unknown command; expected one of run, acquire, extend, release, show, "
+                         "init, doctor, bench");
 }
 
 static int take_word(struct parser *parser, char *word)
@@ -306,7 +306,7 @@ static int take_word(struct parser *parser, char *word)
     if (!parser->command)
         return take_command(parser, word);
     if (parser->word_count == parser->command->most)
-        return usage(parser, "too many words: %s takes %s", parser->command->name,
+        return usage(parser, "too many arguments: %s takes %s", parser->command->name,
                      parser->command->takes);
     parser->words[parser->word_count++] = word;
     return CLI_CONTINUE;
@@ -405,16 +405,17 @@ static int check_times(const struct parser *parser)
     }
     if (args->ttl_ms <= drift_ms(args, args->ttl_ms))
         return usage(
-            parser, "the ttl, %s, is below the least, %s: the allowance for clocks would use it up",
+            parser,
+            "TTL %s leaves no validity after the drift allowance; raise --ttl to at least %s",
             duration_text(args->ttl_ms, ttl), duration_text(least_ttl_ms(args), limit));
     if (args->fence && args->replicas > 0)
-        return usage(parser, "--fence and --replicas don't go together: a replica that is promoted "
-                             "may lack the last numbers");
+        return usage(parser, "--fence cannot be combined with --replicas, because a promoted "
+                             "replica may lack the latest fencing token; remove one of them");
     if (args->grace_ms > args->ttl_ms / 2)
-        return usage(parser, "--grace must be at most half of the ttl, %s",
+        return usage(parser, "--grace must be at most half of the TTL, %s",
                      duration_text(args->ttl_ms / 2, limit));
     if (args->max_hold_ms > 0 && args->max_hold_ms <= args->grace_ms)
-        return usage(parser, "--max-hold must be longer than the grace, %s",
+        return usage(parser, "--max-hold must be longer than the grace period, %s",
                      duration_text(args->grace_ms, limit));
     return CLI_CONTINUE;
 }
@@ -425,9 +426,9 @@ static int check_grace(const struct parser *parser)
     const struct cli_args *args = parser->args;
     if (args->command == COMMAND_RUN &&
         args->ttl_ms - drift_ms(args, args->ttl_ms) - 1 - args->grace_ms <= args->ttl_ms / 3)
-        return usage(parser,
-                     "nothing is left between the first renewal and the grace: shorten --grace, "
-                     "or lengthen --ttl");
+        return usage(
+            parser,
+            "the grace period would start before the first renewal; lower --grace, or raise --ttl");
     return CLI_CONTINUE;
 }
 
@@ -437,7 +438,7 @@ static int check_key(const struct parser *parser, const char *key)
         return usage(parser, "the KEY must have 1 to %d bytes", REDLOCK_MAX_KEY_LEN);
     if (strncmp(key, RESERVED, strlen(RESERVED)) == 0)
         return usage(parser, "the KEY begins with \"" RESERVED
-                             "\", which is reserved for redlock itself: use another name");
+                             "\", which is reserved for internal keys; use another key");
     return CLI_CONTINUE;
 }
 
@@ -446,15 +447,16 @@ static int check_init(const struct parser *parser)
     if (parser->args->replace > 0 && parser->args->recover_fencing)
         return usage(parser, "run --replace and --recover-fencing as separate commands");
     if (parser->word_count > 0 && parser->args->replace == 0)
-        return usage(parser, "init takes no word but the URI of a new primary, and then --replace "
-                             "N says whose place it takes");
+        return usage(parser,
+                     "init accepts a URI only with --replace N; pass the node list with --node");
     return CLI_CONTINUE;
 }
 
 static int check_bench(const struct parser *parser)
 {
     if (parser->args->compare && parser->word_count > 0)
-        return usage(parser, "--compare is a work of its own: leave the others out");
+        return usage(parser,
+                     "--compare cannot be combined with workloads; remove the workload names");
     return CLI_CONTINUE;
 }
 
@@ -471,7 +473,7 @@ static int check(const struct parser *parser)
     if (parser->word_count < parser->command->least)
         return usage(parser, parser->word_count == 0
                                  ? "the KEY is missing"
-                                 : "the TOKEN is missing: it is what acquire printed");
+                                 : "the TOKEN is missing; pass the token that acquire printed");
     if (args->command == COMMAND_INIT)
         return check_init(parser);
     if (args->command == COMMAND_BENCH)
@@ -488,9 +490,9 @@ static int check(const struct parser *parser)
 static int no_nodes(const struct cli_args *args)
 {
     fprintf(stderr,
-            "redlock: it is not said which primaries to use. Name all of them, for example:\n"
+            "redlock: no nodes are configured. List all nodes, for example:\n"
             "  export REDLOCK_NODES=\"redis://redis-a redis://redis-b redis://redis-c\"\n"
-            "or with --node for each, or --nodes-file. Try 'redlock %s --help'.\n",
+            "You can also use --node or --nodes-file. Try 'redlock %s --help'.\n",
             args->name);
     return CLI_USAGE;
 }
@@ -502,17 +504,17 @@ static int collect_nodes(const struct parser *parser)
     char problem[NODES_PROBLEM_LEN];
 
     if (args->nodes_file && args->nodes.count > 0)
-        return usage(parser, "give --node or --nodes-file, not both");
+        return usage(parser, "pass --node or --nodes-file, not both");
     if (args->nodes_file) {
         if (nodes_add_file(&args->nodes, args->nodes_file, problem) != 0)
             return usage(parser, "--nodes-file: %s", problem);
         if (args->nodes.count == 0)
-            return usage(parser, "--nodes-file: %.300s names no primary", args->nodes_file);
+            return usage(parser, "--nodes-file: %.300s lists no nodes", args->nodes_file);
     } else if (args->nodes.count == 0 && list && nodes_add_list(&args->nodes, list, problem) != 0) {
         return usage(parser, "REDLOCK_NODES: %s", problem);
     }
     if (args->replicas > 0 && args->nodes.count > 1)
-        return usage(parser, "--replicas is for a single primary; there are %zu",
+        return usage(parser, "--replicas requires a single node, but the list has %zu",
                      args->nodes.count);
     return args->nodes.count == 0 && args->command != COMMAND_BENCH ? no_nodes(args) : CLI_CONTINUE;
 }
@@ -523,7 +525,7 @@ static int collect_replacement(const struct parser *parser)
     char problem[NODES_PROBLEM_LEN];
 
     if (args->replace > (int64_t)args->nodes.count)
-        return usage(parser, "--replace %" PRId64 ": there are %zu primaries", args->replace,
+        return usage(parser, "--replace %" PRId64 ": the last node is number %zu", args->replace,
                      args->nodes.count);
     if (args->replace > 0 && args->nodes.count == 1)
         return usage(

@@ -74,9 +74,9 @@ static bool is_selected(const struct selection *selection, const char *name)
 static int no_work(const char *word)
 {
     if (word[strspn(word, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_0123456789")] == 0)
-        report_always("there is no work '%.64s'; redlock bench --list names them", word);
+        report_always("unknown workload '%.64s'; see 'redlock bench --list'", word);
     else
-        report_always("that is no work; redlock bench --list names them, --node a primary");
+        report_always("unknown workload; see 'redlock bench --list', and pass URIs with --node");
     return CLI_USAGE;
 }
 
@@ -88,7 +88,7 @@ static int select_named(struct selection *selection, const struct cli_args *args
         if (!work)
             return no_work(args->works[i]);
         if (is_selected(selection, work->name)) {
-            report_always("the work %s is named twice", work->name);
+            report_always("the workload %s is listed twice", work->name);
             return CLI_USAGE;
         }
         selection->works[selection->count++] = work;
@@ -108,9 +108,10 @@ static int check_workers(const struct selection *selection, const struct cli_arg
 
     if (args->workers <= CROWD_PROCESSES_MAX || !is_selected(selection, processes))
         return CLI_CONTINUE;
-    report_always("--workers %" PRId64 ": the work %s takes at most %d: take fewer, or %s",
+    report_always("--workers %" PRId64
+                  ": the workload %s takes at most %d workers; lower --workers, or %s",
                   args->workers, processes, CROWD_PROCESSES_MAX,
-                  args->work_count > 0 ? "leave it out" : "name other works");
+                  args->work_count > 0 ? "omit that workload" : "select other workloads");
     return CLI_USAGE;
 }
 
@@ -139,8 +140,7 @@ static int check_named(const struct cli_args *args)
 
     for (size_t i = 0; i < args->nodes.count; i++)
         if (strncmp(args->nodes.uris[i], "rediss://", strlen("rediss://")) == 0) {
-            report_always(
-                "bench doesn't measure encryption: name primaries by redis:// or unix://");
+            report_always("bench does not support TLS; use redis:// or unix:// nodes");
             return CLI_USAGE;
         }
     status = session_open(&session, args);
@@ -167,7 +167,7 @@ static int use_named(struct bench *bench, const struct cli_args *args)
             reached++;
             redisFree(context);
         } else if (!args->quiet) {
-            report_always("primary %u of %u: %s", i + 1, bench->n, problem);
+            report_always("node %u of %u: %s", i + 1, bench->n, problem);
         }
     }
     return reached > bench->n / 2 ? CLI_CONTINUE : CLI_NO_QUORUM;
@@ -179,12 +179,11 @@ static int use_own(struct bench *bench, struct servers *servers, const struct cl
     char problem[512];
 
     if (servers_find(servers) != 0) {
-        report_always("no primaries are named, and there is no redis-server or valkey-server to "
-                      "start some of its own: name primaries with --node or REDLOCK_NODES, or "
-                      "install one of them");
+        report_always("no nodes are configured, and there is no redis-server or valkey-server in "
+                      "PATH; install one, or list nodes with --node or REDLOCK_NODES");
         return CLI_NOT_FOUND;
     }
-    report_say(args, "starting servers of its own: %s", servers->program);
+    report_say(args, "starting temporary servers: %s", servers->program);
     if (servers_start(servers, vary ? SERVERS_MOST : OWN_PRIMARIES, problem, sizeof problem) != 0) {
         if (interrupted == 0)
             report_always("%s", problem);

@@ -56,15 +56,15 @@ static void show_table(const struct bench *bench)
     const struct bench_results *results = bench->results;
     const char *work = "";
 
-    printf("%u primaries%s, medians of %u rounds of %g s a side", bench->n,
-           bench->own ? " of its own on loopback" : "", bench->rounds, bench->seconds);
+    printf("%u nodes%s, medians of %u rounds of %g s each", bench->n,
+           bench->own ? " (temporary, on loopback)" : "", bench->rounds, bench->seconds);
     if (bench->workers != BENCH_WORKERS)
-        printf(", crowds of %u", bench->workers);
+        printf(", %u workers", bench->workers);
     putchar('\n');
     for (unsigned i = 0; i < results->count; i++) {
         if (strcmp(results->figures[i].work, work) != 0) {
             work = results->figures[i].work;
-            printf("%s\n  %-30s %12s %12s %-11s  %s\n", work, "", "ours", "base", "", "ratio");
+            printf("%s\n  %-30s %12s %12s %-11s  %s\n", work, "", "value", "baseline", "", "ratio");
         }
         show_figure(&results->figures[i]);
     }
@@ -80,22 +80,22 @@ static void put_figure(struct json *json, const struct bench_figure *figure)
     bench_medians_of(figure, &medians);
     verdict = bench_verdict(figure, &medians);
     json_begin_object(json);
-    json_text(json, "work", figure->work);
-    json_text(json, "figure", figure->name);
+    json_text(json, "workload", figure->work);
+    json_text(json, "metric", figure->name);
     json_text(json, "unit", figure->unit);
-    json_real(json, "ours", medians.ours);
-    json_real(json, "base", medians.base);
-    json_text(json, "base_name", figure->base_name);
+    json_real(json, "value", medians.ours);
+    json_real(json, "baseline", medians.base);
+    json_text(json, "baseline_name", figure->base_name);
     json_real(json, "ratio", medians.ratio);
-    json_real(json, "ratio_least", medians.ratio_least);
-    json_real(json, "ratio_most", medians.ratio_most);
-    json_real(json, "limit", figure->limit == 0 ? NAN : figure->limit);
+    json_real(json, "ratio_min", medians.ratio_least);
+    json_real(json, "ratio_max", medians.ratio_most);
+    json_real(json, "threshold", figure->limit == 0 ? NAN : figure->limit);
     json_text(json, "verdict", verdict ? verdict : "");
     json_begin_array(json, "samples");
     for (unsigned i = 0; i < figure->count; i++) {
         json_begin_object(json);
-        json_real(json, "ours", figure->samples[i].ours);
-        json_real(json, "base", figure->samples[i].base);
+        json_real(json, "value", figure->samples[i].ours);
+        json_real(json, "baseline", figure->samples[i].base);
         json_end_object(json);
     }
     json_end_array(json);
@@ -108,13 +108,13 @@ static void show_object(const struct bench *bench, int interrupted)
 
     json_begin(&json);
     json_text(&json, "version", redlock_version());
-    json_integer(&json, "primaries", bench->n);
-    json_integer(&json, "own_servers", bench->own);
+    json_integer(&json, "nodes", bench->n);
+    json_integer(&json, "temporary_servers", bench->own);
     json_integer(&json, "rounds", bench->rounds);
     json_real(&json, "seconds", bench->seconds);
     json_integer(&json, "workers", bench->workers);
     json_integer(&json, "interrupted", interrupted);
-    json_begin_array(&json, "figures");
+    json_begin_array(&json, "metrics");
     for (unsigned i = 0; i < bench->results->count; i++)
         put_figure(&json, &bench->results->figures[i]);
     json_end_array(&json);
@@ -143,11 +143,11 @@ void bench_show_list(const struct bench_work *const *works, unsigned count,
     if (!args->json)
         return;
     json_begin(&json);
-    json_begin_array(&json, "works");
+    json_begin_array(&json, "workloads");
     for (unsigned i = 0; i < count; i++) {
         json_begin_object(&json);
         json_text(&json, "name", works[i]->name);
-        json_text(&json, "what", works[i]->what);
+        json_text(&json, "description", works[i]->what);
         json_end_object(&json);
     }
     json_end_array(&json);

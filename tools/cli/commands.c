@@ -121,14 +121,14 @@ static int hand_out(struct session *session, redlock_lock *lock)
         return status;
     }
     if (print_grant(session, &grant) != 0) {
-        report_output_failed(session->args, "the lock is released again");
+        report_output_failed(session->args, "releasing the lock");
         redlock_release(lock, NULL);
         return CLI_INTERNAL;
     }
     say_grant(session, "acquired", &grant);
     rc = redlock_detach(lock, grant.token, sizeof grant.token, NULL);
     if (rc != REDLOCK_OK) {
-        report_detail(session->args, "the lock ended meanwhile: %s", redlock_strerror(rc));
+        report_detail(session->args, "the lock is no longer held: %s", redlock_strerror(rc));
         redlock_release(lock, NULL);
     }
     return session_status(session, rc);
@@ -144,7 +144,7 @@ int command_acquire(const struct cli_args *args)
     int number = 0, rc, status;
 
     if (notes_open(&notes) != 0) {
-        report_say(args, "out of descriptors");
+        report_say(args, "out of file descriptors");
         return CLI_INTERNAL;
     }
     signals_save(&signals);

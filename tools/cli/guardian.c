@@ -295,7 +295,7 @@ static void guard(struct guardian *guardian)
 static void take_name(void)
 {
 #ifdef __linux__
-    prctl(PR_SET_NAME, "rlk-guardian");
+    prctl(PR_SET_NAME, "rlk-watchdog");
 #endif
 }
 

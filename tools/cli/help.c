@@ -1,190 +1,188 @@
-/*
- * The pages of --help: one general, one a command. Each has what redlock(1) says in short and
- * examples to copy. Options that several commands share are one text, so that they cannot differ.
- */
+/* The --help text: an overview, one page per command, and the options that commands share. */
 #include "help.h"
 
 static const char general_page[] =
-    "Usage: redlock COMMAND [OPTION...] [KEY] ...\n"
-    "Locks with a time limit, held on a majority of independent Redis or Valkey primaries.\n"
+    "Usage: redlock COMMAND [OPTION...] [ARG...]\n"
+    "Manage distributed locks on independent Redis or Valkey nodes.\n"
     "\n"
-    "  redlock run KEY -- CMD [ARG...]  hold the lock while a command runs\n"
-    "  redlock acquire KEY              take the lock, print its token, leave it to its ttl\n"
-    "  redlock extend KEY TOKEN         give it a new ttl\n"
-    "  redlock release KEY TOKEN        give it back\n"
-    "  redlock show [KEY]               say who holds it, and which primaries' votes count\n"
-    "  redlock init                     initialize the nodes for strict mode and fencing\n"
-    "  redlock doctor                   say what is wrong with them, and what to do\n"
-    "  redlock bench [WORK...]          measure it against the least that could do the same\n"
+    "  redlock run KEY -- CMD [ARG...]  hold a lock while a command runs\n"
+    "  redlock acquire KEY              acquire a lock and print its token\n"
+    "  redlock extend KEY TOKEN         reset the TTL of a lock\n"
+    "  redlock release KEY TOKEN        release a lock\n"
+    "  redlock show [KEY]               show the state of a lock or of the nodes\n"
+    "  redlock init                     initialize nodes for strict mode and fencing\n"
+    "  redlock doctor                   diagnose the nodes and suggest fixes\n"
+    "  redlock bench [WORKLOAD...]      benchmark against a raw-socket baseline\n"
     "\n"
-    "  redlock COMMAND --help           options and examples of a command\n"
-    "  redlock --version                the library's version\n"
+    "  redlock COMMAND --help           show the options and examples of a command\n"
+    "  redlock --version                show the version\n"
     "\n"
-    "Which primaries, all of them, in one of these ways:\n"
+    "List all nodes with --node, with --nodes-file or in the environment:\n"
     "  export REDLOCK_NODES=\"redis://redis-a redis://redis-b redis://redis-c\"\n"
-    "  --node URI (once for each)       --nodes-file FILE (one a line)\n"
     "\n"
-    "Exit status: run gives its command's, 128+n for a signal. Otherwise 0 done, 64 usage,\n"
-    "69 no quorum, 70 internal, 73 lease expired or lost, 75 held by somebody else (-E changes\n"
-    "it), 78 primaries misconfigured, 126 and 127 as in the shell. show KEY: 0 held, 1 free,\n"
-    "69 unknown. show: 0 enough primaries count, 69 too few, 78. doctor: 1 something is\n"
-    "wrong. bench: 130 by Ctrl-C.\n";
+    "Exit status (run otherwise returns the status of CMD):\n"
+    "   0  success          70  internal error          78  misconfigured nodes\n"
+    "  64  usage error      73  lock expired or lost   126  CMD is not executable\n"
+    "  69  no quorum        75  lock is busy           127  CMD was not found\n"
+    "See redlock(1) for details.\n";
 
 static const char run_page[] =
     "Usage: redlock run [OPTION...] KEY [--] CMD [ARG...]\n"
-    "Runs CMD while the lock KEY is held. Waits for the lock, renews it, gives it back when CMD\n"
-    "has ended. If it cannot be kept, CMD and its descendants are terminated. An overloaded\n"
-    "machine can do that late: set --grace to the shutdown time of CMD plus the longest stall.\n"
+    "Acquire the lock KEY, renew it while CMD runs, and release it when CMD exits.\n"
+    "If the lock cannot be kept, terminate CMD and its descendants. An overloaded\n"
+    "machine can do that late, so set --grace to the shutdown time of CMD plus the\n"
+    "longest stall you expect.\n"
     "\n"
     "  redlock run nightly-report -- ./report.sh\n"
-    "  redlock run -n -E 0 cleanup -- ./cleanup.sh    nothing to do if another host does it\n"
+    "  redlock run -n -E 0 cleanup -- ./cleanup.sh    # skip if the lock is busy\n"
     "  redlock run --ttl 30s --max-hold 1h import -- ./import --all\n"
-    "  redlock run maintenance -- bash                a shell that holds the lock\n"
     "\n"
-    "  -w, --wait DUR          wait at most DUR for the lock; forever is the default\n"
-    "  -n, --nonblock          never wait for a holder; in strict mode, wait out one quarantine\n"
-    "  -E, --conflict-exit-code N   exit status if it is held by somebody else: 75\n"
-    "      --ttl DUR           how long the primaries keep it without renewal: 10s\n"
-    "      --grace DUR         TERM comes this long before the lease ends: a fifth of the ttl\n"
-    "      --max-hold DUR      end CMD when the lock was held this long\n"
-    "      --fence             CMD finds a number in REDLOCK_FENCE that is larger than that of\n"
-    "                          every holder before: the guarded resource is to refuse smaller "
-    "ones\n";
+    "  -w, --wait DUR           maximum time to wait for the lock (default: forever)\n"
+    "  -n, --nonblock           fail if the lock is busy; in strict mode, still wait\n"
+    "                           for one quarantine\n"
+    "  -E, --conflict-exit-code N\n"
+    "                           exit status if the lock is busy (default: 75)\n"
+    "      --ttl DUR            lifetime of the lock without renewal (default: 10s)\n"
+    "      --grace DUR          send SIGTERM this long before the lock expires\n"
+    "                           (default: TTL / 5)\n"
+    "      --max-hold DUR       terminate CMD to limit how long the lock is held\n"
+    "      --fence              pass a fencing token to CMD in REDLOCK_FENCE;\n"
+    "                           requires 'redlock init'\n";
 
 static const char acquire_page[] =
     "Usage: redlock acquire [OPTION...] KEY\n"
-    "Takes the lock KEY and prints its token. Nothing renews it: it ends with its ttl, unless\n"
-    "extend or release is given the token before.\n"
+    "Acquire the lock KEY and print the token that extend and release need.\n"
+    "The lock is not renewed, and expires after its TTL.\n"
     "\n"
     "  token=$(redlock acquire --ttl 30s deploy) || exit\n"
-    "  ...\n"
     "  redlock release deploy \"$token\"\n"
     "\n"
-    "  { read -r token && read -r fence; } <<EOF\n"
-    "  $(redlock acquire --fence deploy)\n"
-    "  EOF\n"
-    "\n"
-    "  -w, --wait DUR          wait at most DUR for the lock, or forever: 0, one attempt\n"
-    "  -n, --nonblock          the same as --wait 0\n"
-    "  -E, --conflict-exit-code N   exit status if it is held by somebody else: 75\n"
-    "      --ttl DUR           how long the primaries keep it: 10s\n"
-    "      --fence             print a second line: a number larger than that of every holder\n"
-    "                          before, for the guarded resource to refuse smaller ones\n";
+    "  -w, --wait DUR           maximum time to wait for the lock, or 'forever'\n"
+    "                           (default: 0, a single attempt)\n"
+    "  -n, --nonblock           same as --wait 0\n"
+    "  -E, --conflict-exit-code N\n"
+    "                           exit status if the lock is busy (default: 75)\n"
+    "      --ttl DUR            lifetime of the lock (default: 10s)\n"
+    "      --fence              print a fencing token on a second line; requires\n"
+    "                           'redlock init'\n";
 
 static const char extend_page[] =
     "Usage: redlock extend [OPTION...] KEY TOKEN\n"
-    "Gives the lock a new ttl, from now on, and prints its token: use that one from then on.\n"
-    "A lock that ran out is not taken back. A shorter ttl than what is left does not free it\n"
-    "sooner for others: release does.\n"
+    "Reset the TTL of a lock and print a token that replaces TOKEN. An expired lock\n"
+    "cannot be extended. A shorter TTL does not free the lock earlier.\n"
     "\n"
     "  token=$(redlock extend --ttl 30s deploy \"$token\") || exit\n"
     "\n"
-    "      --ttl DUR           new TTL, counted from now (default: the TTL in the token)\n";
+    "      --ttl DUR            new TTL, counted from now (default: the token's TTL)\n";
 
 static const char release_page[] = "Usage: redlock release [OPTION...] KEY TOKEN\n"
-                                   "Gives the lock back. Another owner's lock is never touched.\n"
+                                   "Release the lock KEY if TOKEN still owns it.\n"
                                    "\n"
-                                   "  redlock release deploy \"$token\"\n"
-                                   "\n";
+                                   "  redlock release deploy \"$token\"\n";
 
 static const char show_page[] =
     "Usage: redlock show [OPTION...] [KEY]\n"
-    "Says who holds the lock KEY, on which primaries, and for how long still, and of each primary\n"
-    "whether its vote counts and how its clock runs. Exit status with KEY: 0 held, 1 free,\n"
-    "69 too few primaries answered. Without: 0 enough primaries count, 69 too few, 78 they do\n"
-    "not fit together.\n"
+    "Show the owner and remaining TTL of the lock KEY, and the state of each node.\n"
+    "Exit status with KEY: 0 held, 1 free, 69 too few nodes replied.\n"
+    "Without KEY: 0 a quorum can vote, 69 no quorum, 78 misconfigured nodes.\n"
     "\n"
     "  redlock show\n"
     "  redlock show deploy\n"
     "  while redlock show -q deploy; do sleep 1; done\n"
-    "  redlock show --sample 15s       measures also how fast their clocks run\n"
     "\n"
-    "      --sample DUR        look at their clocks for that long, holding a lock of its own\n";
+    "      --sample DUR         hold a temporary lock this long to measure clock\n"
+    "                           rates (needs at least 10s)\n";
 
 static const char init_page[] =
     "Usage: redlock init [OPTION...] [--replace N [URI]]\n"
-    "Initialize the nodes for strict mode and fencing, and print the setting for clients.\n"
-    "Standard mode does not need this command. All nodes must be up. It is safe to repeat.\n"
-    "Exit status: 0 success, 69 a node is unavailable, 78 the nodes are misconfigured.\n"
+    "Initialize the nodes for strict mode and fencing, and print the client setting.\n"
+    "Standard mode does not need this. All nodes must be up. It is safe to repeat.\n"
+    "Exit status: 0 success, 69 a node is unavailable, 78 misconfigured nodes.\n"
     "\n"
-    "  redlock init --max-ttl 1m --no-leases-out   initialize unused nodes immediately\n"
-    "  redlock init --max-ttl 5m                   initialize nodes, or change their maximum TTL\n"
-    "  redlock init --replace 3 redis://redis-f    replace the third node\n"
+    "  redlock init --max-ttl 1m --no-leases-out   # initialize unused nodes now\n"
+    "  redlock init --max-ttl 5m                   # set or change the maximum TTL\n"
+    "  redlock init --replace 3 redis://redis-f    # replace the third node\n"
     "\n"
-    "To raise the maximum TTL, reconfigure all clients first. To lower it, run init first.\n"
+    "To raise the maximum TTL, reconfigure all clients first. To lower it, run init\n"
+    "first.\n"
     "\n"
-    "      --no-leases-out     skip the wait for earlier leases; no client may hold a lock\n"
-    "      --replace N         retire node N and initialize URI in its place. Without URI,\n"
-    "                          initialize or reinstate node N. Needs at least two nodes\n"
-    "      --recover-fencing   restart fencing after a majority of the nodes lost their data;\n"
-    "                          assumes that no server clock was set back\n";
+    "      --no-leases-out      skip the wait for earlier leases; no client may hold\n"
+    "                           a lock\n"
+    "      --replace N          retire node N and initialize URI in its place;\n"
+    "                           without URI, initialize or reinstate node N (needs at\n"
+    "                           least two nodes)\n"
+    "      --recover-fencing    restart fencing after a majority lost its data;\n"
+    "                           assumes that no server clock was set back\n";
 
 static const char doctor_page[] =
     "Usage: redlock doctor [OPTION...]\n"
-    "Says what is wrong with the primaries, and what to do about it: whether they are reachable,\n"
-    "distinct, durable, and allow all that a lock needs; how fast they answer, and what\n"
-    "their clocks show. For that it takes locks on names of its own. Exit status: 0 nothing is\n"
-    "wrong, 1 something is, 69 too few of them count for a lock, 78 they do not fit together.\n"
+    "Check the connectivity, settings, permissions, latency and clock of each node,\n"
+    "and suggest fixes. The checks acquire temporary locks.\n"
+    "Exit status: 0 no errors, 1 errors found, 69 no quorum, 78 misconfigured nodes.\n"
     "\n"
     "  redlock doctor\n"
-    "  redlock doctor --sample 15s     measures also how fast their clocks run\n"
+    "  redlock doctor --sample 15s\n"
     "\n"
-    "      --sample DUR        look at their clocks for that long: 10s at least for their rate\n";
+    "      --sample DUR         measure clock rates this long (needs at least 10s)\n";
 
 static const char bench_page[] =
-    "Usage: redlock bench [OPTION...] [WORK...]\n"
-    "Measures the library in turns with a floor: raw sockets that send the same commands to the\n"
-    "same primaries, so that each figure is also a ratio. Without primaries it starts servers of\n"
-    "its own on this machine, and ends them. Without WORK it does them all, which takes minutes.\n"
+    "Usage: redlock bench [OPTION...] [WORKLOAD...]\n"
+    "Benchmark the library against raw sockets that send the same commands. If no\n"
+    "nodes are configured, start temporary local servers. Never use production nodes.\n"
+    "By default all workloads run, which takes several minutes.\n"
     "\n"
     "  redlock bench cycle threads\n"
-    "  redlock bench --compare         five primaries against one\n"
-    "  redlock bench --json > figures.json\n"
+    "  redlock bench --json > results.json\n"
     "\n"
-    "      --list              name the works\n"
-    "      --rounds N          of which medians are taken: 5\n"
-    "      --seconds DUR       of each side in each round: 1s\n"
-    "      --leases N          how many the work \"held\" holds: 10000\n"
-    "      --workers N         the size of a crowd, 2 to 1000: 16, which limits are for\n"
-    "      --compare           all primaries against the first alone\n"
-    "      --check             exit with 1 if a limit was missed\n"
-    "      --node URI          a primary, once for each: redis:// or unix://, on no account one\n"
-    "                          that is in use\n"
-    "      --nodes-file FILE   one URI a line, # begins a comment\n"
-    "      --password-file FILE   its first line logs in where a URI has no password\n"
-    "      --json              one JSON object\n"
-    "  -q, --quiet             no progress and no reasons; -v, --verbose\n"
-    "  -h, --help              -V, --version\n"
-    "\n"
-    "DUR is a number and ms, s, m or h: 500ms, 1.5s. REDLOCK_NODES and REDLOCK_PASSWORD are\n"
-    "used where no option says otherwise.\n";
+    "      --list               list the workloads\n"
+    "      --rounds N           report the median of N rounds (default: 5)\n"
+    "      --seconds DUR        duration of each measurement (default: 1s)\n"
+    "      --leases N           locks in the 'held' workload (default: 10000)\n"
+    "      --workers N          concurrent workers, 2 to 1000 (default: 16); their\n"
+    "                           thresholds apply only to the default\n"
+    "      --compare            compare all nodes with the first node alone\n"
+    "      --check              exit with status 1 if a metric misses its threshold\n";
 
 static const char replicas_page[] =
-    "      --replicas N        with a single primary: N of its replicas must have it, too\n"
-    "      --replica-timeout DUR   and say so within: 100ms\n";
+    "      --replicas N         with a single node, require N replicas to acknowledge\n"
+    "      --replica-timeout DUR\n"
+    "                           timeout for acknowledgments (default: 100ms)\n";
+
+static const char client_page[] =
+    "\n"
+    "Client options:\n"
+    "      --cacert FILE        CA bundle for TLS (default: system trust store)\n"
+    "      --cert FILE          client certificate for TLS\n"
+    "      --key-file FILE      private key for --cert\n"
+    "      --sni NAME           TLS server name (default: the host in the URI)\n"
+    "      --prefix TEXT        prepend TEXT to KEY\n"
+    "      --quorum N           nodes that must agree (default: the value stored by\n"
+    "                           init, or a majority)\n"
+    "      --node-timeout DUR   timeout per reply (default: TTL / 20, 20ms to 500ms)\n"
+    "      --connect-timeout DUR\n"
+    "                           timeout for DNS, connect and handshake (default: 1s)\n"
+    "      --drift-ppm N        clock drift allowance (default: 10000, or 1%)\n"
+    "      --max-ttl DUR        use strict mode with this maximum TTL (default:\n"
+    "                           REDLOCK_MAX_TTL)\n"
+    "      --allow-eviction     in strict mode, accept nodes that may evict locks\n";
 
 static const char common_page[] =
-    "      --node URI          a primary, once for each: "
-    "redis://[user[:password]@]host[:port][/db],\n"
-    "                          rediss:// with TLS, unix:///path[?db=n]; IPv6 in brackets\n"
-    "      --nodes-file FILE   one URI a line, # begins a comment\n"
-    "      --password-file FILE   its first line logs in where a URI has no password\n"
-    "      --cacert FILE       authorities that rediss:// primaries may have: the system's\n"
-    "      --cert FILE, --key-file FILE   our own certificate for them, and its key\n"
-    "      --sni NAME          the name in their certificates: the host of the URI\n"
-    "      --prefix TEXT       put before KEY on the primaries\n"
-    "      --quorum N          more than a majority must agree: as marked by init\n"
-    "      --node-timeout DUR  for one answer: a twentieth of the ttl, 20ms to 500ms\n"
-    "      --connect-timeout DUR   for name, connection and greeting: 1s\n"
-    "      --drift-ppm N       allowance for clocks that run at different rates: 10000\n"
-    "      --max-ttl DUR       use strict mode with this maximum TTL (default: REDLOCK_MAX_TTL)\n"
-    "      --allow-eviction    in strict mode, accept nodes that may evict locks\n"
-    "      --json              one JSON object a line (run: on standard error)\n"
-    "  -q, --quiet             say nothing; -v, --verbose: say more, twice: everything\n"
-    "  -h, --help              -V, --version\n"
     "\n"
-    "DUR is a number and ms, s, m or h: 500ms, 1.5s. REDLOCK_NODES and REDLOCK_PASSWORD are\n"
-    "used where no option says otherwise.\n";
+    "Common options:\n"
+    "      --node URI           add a node; repeat for each (default: REDLOCK_NODES)\n"
+    "      --nodes-file FILE    read one URI per line; # starts a comment\n"
+    "      --password-file FILE\n"
+    "                           read the password for URIs that have none (default:\n"
+    "                           the value of REDLOCK_PASSWORD)\n"
+    "      --json               print one JSON object per line (run: to stderr)\n"
+    "  -q, --quiet              suppress messages other than usage errors\n"
+    "  -v, --verbose            print details; repeat for debug logging\n"
+    "  -h, --help               show this help\n"
+    "  -V, --version            show the version\n"
+    "\n"
+    "URI is redis://[user[:password]@]host[:port][/db] or unix:///path[?db=N].\n"
+    "Use rediss:// for TLS (except with bench), and brackets around IPv6 addresses.\n"
+    "DUR is a number with the unit ms, s, m or h, such as 500ms or 1.5s.\n";
 
 void help_print(FILE *stream, enum cli_command command)
 {
@@ -220,9 +218,11 @@ void help_print(FILE *stream, enum cli_command command)
         break;
     }
     fputs(page, stream);
-    if (page == general_page || page == bench_page)
+    if (page == general_page)
         return;
-    if (command != COMMAND_INIT)
+    if (command != COMMAND_BENCH)
+        fputs(client_page, stream);
+    if (command != COMMAND_BENCH && command != COMMAND_INIT)
         fputs(replicas_page, stream);
     fputs(common_page, stream);
 }

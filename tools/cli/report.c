@@ -37,7 +37,7 @@ static const struct result_name result_names[] = {
     {REDLOCK_LOST, "lost"},
     {REDLOCK_CANCELLED, "cancelled"},
     {REDLOCK_ERR_MISCONFIGURED, "misconfigured"},
-    {REDLOCK_ERR_NODE_LIST, "members"},
+    {REDLOCK_ERR_NODE_LIST, "node_list"},
     {REDLOCK_ERR_TOKEN, "token"},
 };
 
@@ -72,7 +72,7 @@ static int say_dropped(int patient)
     if (lines == 0)
         return 0;
     length = snprintf(text, sizeof text,
-                      "redlock: nobody read standard error: %" PRId64 " lines left out\n", lines);
+                      "redlock: standard error was full: %" PRId64 " lines dropped\n", lines);
     return output_report(text, (size_t)length, patient);
 }
 
@@ -233,16 +233,14 @@ static void say_no_quorum(const struct session *session, const char *key)
     int64_t ms;
 
     if (barred > 0)
-        snprintf(more, sizeof more, ", the votes of %zu do not count", barred);
-    report_say(session->args,
-               "no quorum for %s: %zu of %zu primaries gave an answer%s, %zu are needed", key,
+        snprintf(more, sizeof more, ", %zu cannot vote", barred);
+    report_say(session->args, "no quorum for %s: %zu of %zu nodes voted%s, quorum is %zu", key,
                count_answers(session), session->node_count, more, quorum);
     say_nodes(session, report_say);
     members_read(session, &members);
     ms = barred > 0 ? members_wait_ms(&members, quorum) : -1;
     if (ms > 0)
-        report_say(session->args, "enough of them count in %s, if nothing else happens",
-                   duration_text(ms, left));
+        report_say(session->args, "a quorum can vote in %s", duration_text(ms, left));
 }
 
 static void say_misconfigured(const struct session *session, const char *key)
@@ -277,13 +275,13 @@ void report_failure(const struct session *session, int rc)
     switch (rc) {
     case REDLOCK_BUSY:
         if (session->nested)
-            report_say(args, "an outer 'redlock run' already holds %s; this would wait for ever",
+            report_say(args, "an outer 'redlock run' already holds %s; waiting would deadlock",
                        key);
         else if (args->wait_ms > 0)
-            report_say(args, "%s is still held by somebody else after %s", key,
+            report_say(args, "%s is still held by another client after %s", key,
                        duration_text(args->wait_ms, duration));
         else
-            report_say(args, "%s is held by somebody else", key);
+            report_say(args, "%s is held by another client", key);
         report_votes(session);
         break;
     case REDLOCK_NO_QUORUM:
@@ -295,12 +293,11 @@ void report_failure(const struct session *session, int rc)
         if (args->command == COMMAND_EXTEND || args->command == COMMAND_RELEASE)
             report_say(args, "the lease on %s has expired", key);
         else
-            report_say(args, "the primaries answered too late for %s: nothing is left of its ttl",
-                       key);
+            report_say(args, "the TTL of %s expired before a quorum replied", key);
         say_nodes(session, report_say);
         break;
     case REDLOCK_LOST:
-        report_say(args, "the lock %s is lost: removed, or another owner's", key);
+        report_say(args, "the lock %s is lost: the key was deleted or has another owner", key);
         say_nodes(session, report_say);
         break;
     case REDLOCK_ERR_NOT_INITIALIZED:

@@ -60,7 +60,7 @@ static int prepare(struct wrapper *wrapper, const struct cli_args *args, struct 
         wrapper->guardian_failed = 1;
     signals_unblock(&old);
     if (wrapper->guardian_failed || pthread_mutex_init(&wrapper->mutex, NULL) != 0) {
-        report_say(args, "cannot begin: %s", strerror(errno));
+        report_say(args, "cannot start the watchdog: %s", strerror(errno));
         return CLI_INTERNAL;
     }
     return CLI_CONTINUE;
@@ -158,7 +158,7 @@ static void say_kept(const struct wrapper *wrapper, const char *key)
     char reason[SUPERVISE_REASON_LEN], ttl[DURATION_TEXT_LEN];
 
     report_summary(session->results, session->node_count, reason, sizeof reason);
-    report_say(wrapper->args, "%s could not be released, and may stay held for its ttl, %s (%s)",
+    report_say(wrapper->args, "%s could not be released, and may stay held for its TTL, %s (%s)",
                key, duration_text(wrapper->args->ttl_ms, ttl), reason);
 }
 

@@ -354,10 +354,9 @@ static void say_holder(const struct session *session, const redlock_inspection *
                    found->owner, (unsigned)found->votes, session->node_count,
                    duration_text(found->remaining_ms, left));
     else if (found->holder == REDLOCK_HOLDER_ONE)
-        report_say(session->args, "waiting for %s: held by %.8s... without an end", key,
-                   found->owner);
+        report_say(session->args, "waiting for %s: held by %.8s..., no expiry", key, found->owner);
     else
-        report_say(session->args, "waiting for %s: several are trying to get it", key);
+        report_say(session->args, "waiting for %s: other clients are competing for it", key);
 }
 
 /* `results` is changed: an answer is no reason. */
@@ -370,8 +369,8 @@ static void say_outage(const struct session *session, redlock_node_result *resul
             results[i].vote = REDLOCK_VOTE_NONE;
     text_quote(session->args->key, session->key_len, key);
     report_summary(results, session->node_count, summary, sizeof summary);
-    report_say(session->args, "waiting for %s: too few primaries %s (%s)", key,
-               report_barred(results, session->node_count) > 0 ? "count" : "answer", summary);
+    report_say(session->args, "waiting for %s: too few nodes %s (%s)", key,
+               report_barred(results, session->node_count) > 0 ? "can vote" : "replied", summary);
 }
 
 static void say_waiting(const struct session *session, const redlock_inspection *found,

@@ -163,8 +163,8 @@ static void say_margin(struct wrapper *wrapper)
         return;
     wrapper->margin = margin;
     event_with(wrapper, "margin", "margin", margin);
-    report_detail(wrapper->args, "%s is kept while no more than %d of its primaries fail",
-                  quoted_key(wrapper, key), margin);
+    report_detail(wrapper->args, "%s can tolerate %d more node failures", quoted_key(wrapper, key),
+                  margin);
 }
 
 /* One line, the first time the command is made to end. */
@@ -177,12 +177,12 @@ static void say_why(struct wrapper *wrapper, int64_t deadline_ns)
     wrapper->lease_ended = 1;
     quoted_key(wrapper, key);
     if (deadline_ns == wrapper->hold_until_ns) {
-        report_say(wrapper->args, "%s reaches the limit of --max-hold: the command is ended", key);
+        report_say(wrapper->args, "%s reached --max-hold: terminating the command", key);
         return;
     }
     if (!wrapper->reason[0])
         note_reason(wrapper);
-    report_say(wrapper->args, "the lease on %s %s (%s): the command is ended", key,
+    report_say(wrapper->args, "the lease on %s %s (%s): terminating the command", key,
                redlock_is_held(wrapper->lock) ? "cannot be renewed" : "is lost",
                wrapper->reason[0] ? wrapper->reason : "this process was stopped, or too slow");
 }
@@ -219,9 +219,10 @@ static void on_stopped(struct wrapper *wrapper, int number)
     if (wrapper->terminal.fd < 0) /* nobody is there who could continue us: go on renewing */
         return;
     terminal_take(&wrapper->terminal, 0);
-    report_say(wrapper->args,
-               "stopped: the lease on %s is not renewed meanwhile, the command is ended in %s",
-               quoted_key(wrapper, key), duration_text(command_left_ms(wrapper), left));
+    report_say(
+        wrapper->args,
+        "stopped: the lease on %s is not being renewed, the command will be terminated in %s",
+        quoted_key(wrapper, key), duration_text(command_left_ms(wrapper), left));
     signals_stop(number, whole_group);
     resume(wrapper);
 }
@@ -431,7 +432,7 @@ static void start(struct wrapper *wrapper)
     wrapper->armed = 1;
     pthread_mutex_unlock(&wrapper->mutex);
     if (rc != 0) {
-        report_say(wrapper->args, "the guardian process died: the command is not started");
+        report_say(wrapper->args, "the watchdog process died: the command was not started");
         take_over(wrapper);
     }
 }
@@ -447,7 +448,7 @@ static void hear_guardian(struct wrapper *wrapper)
             handle_notes(wrapper); /* report the cause before the reaction of the watchdog */
             on_message(wrapper, &message);
         } else {
-            report_say(wrapper->args, "the guardian process died: the command is killed");
+            report_say(wrapper->args, "the watchdog process died: killing the command");
             take_over(wrapper);
         }
     }
