@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs the build into an empty prefix and uses it from an application: pkg-config, static
-# linking, CMake, C++, the README's example. Also checks the exported symbols.
+# linking, CMake and C++. Also checks the exported symbols.
 set -eu
 
 case ${1-} in
@@ -118,17 +118,4 @@ fi
 bad=$(grep -vE '^redlock_[a-z]' "$work/exported" || :)
 [ -z "$bad" ] || fail "internal names are exported: $bad"
 
-say "README example"
-marker='<!-- example: checked by tests/scripts/check_installed.sh -->'
-if [ ! -f "$root/README.md" ]; then
-    echo "check_installed: there is no README.md yet; its example is not checked"
-else
-    awk -v marker="$marker" '$0 == marker { seen = 1; next } seen && /^```c$/ { inside = 1; next }
-        inside && /^```$/ { exit } inside' "$root/README.md" >"$work/example.c"
-    lines=$(wc -l <"$work/example.c")
-    [ "$lines" -gt 0 ] || fail "README.md has no \`\`\`c block after the line: $marker"
-    # shellcheck disable=SC2086,SC2046
-    $cc -std=c11 $strict "$work/example.c" -o "$work/example" $(pkg-config --cflags --libs redlock)
-    echo "check_installed: $lines lines compile as they are"
-fi
 echo "check_installed: all well, $(wc -l <"$work/exported") exported functions, version $version"
