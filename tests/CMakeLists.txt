@@ -111,8 +111,8 @@ if(TARGET test_sim_scale)
     target_link_options(test_sim_scale PRIVATE "LINKER:--wrap=redlock__lease_handle_deadline")
 endif()
 # Count allocated bytes.
-if(TARGET test_sim_cases_engine)
-    target_link_options(test_sim_cases_engine PRIVATE
+if(TARGET test_sim_reported_cases)
+    target_link_options(test_sim_reported_cases PRIVATE
         "LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=free")
 endif()
 redlock_tests(integration 900 support/redis)

@@ -185,7 +185,7 @@ START_TEST(test_every_state_has_its_result)
 {
     const struct flavour *flavour = &flavours[_i];
     redlock_client *client;
-    /* Lower tiers sample the states. sim/test_masks.c covers all of them. */
+    /* Lower tiers sample the states. sim/test_node_states.c covers all of them. */
     int stride = test_tier() == TEST_TIER_FULL ? 1 : 7, tested = 0;
 
     if (!start(flavour))

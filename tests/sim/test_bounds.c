@@ -39,7 +39,7 @@ static int64_t client_clock(const struct sim *sim)
 static int64_t fail_majority(struct sim *sim, int fault)
 {
     for (int i = 0; i < QUORUM; i++) {
-        sim_freeze_server(sim, (uint32_t)i);
+        sim_pause_server(sim, (uint32_t)i);
         if (fault == RECONNECTING)
             sim_cut(sim, 0, i, false);
     }
@@ -47,6 +47,7 @@ static int64_t fail_majority(struct sim *sim, int fault)
     return sim->now_ns;
 }
 
+/* Assert that no checker fired and free the simulation. Orphaned keys are allowed. */
 static void finish(struct sim *sim)
 {
     ck_assert_pstr_eq(sim_violation(sim), NULL);
@@ -61,7 +62,7 @@ static void assert_release_is_bounded(struct sim *sim, struct sim_lock *lock, in
     ASSERT_WITHIN(sim, start_ns, fault == PAUSED ? NODE_MS : 2 * NODE_MS);
 }
 
-START_TEST(acquire_with_and_without_a_wait)
+START_TEST(test_acquire_is_bounded_with_and_without_a_wait)
 {
     struct sim *sim = new_sim();
     struct redlock__lease_config config = sim_lock_config(TTL_MS);
@@ -79,7 +80,7 @@ START_TEST(acquire_with_and_without_a_wait)
 END_TEST
 
 /* After several local handovers, a client leaves the key to other clients for retry_base_ms. */
-START_TEST(single_attempt_during_a_long_fairness_delay)
+START_TEST(test_single_attempt_is_bounded_during_a_fairness_delay)
 {
     struct sim *sim = new_sim();
     struct redlock__lease_config config = sim_lock_config(TTL_MS);
@@ -103,7 +104,7 @@ START_TEST(single_attempt_during_a_long_fairness_delay)
 }
 END_TEST
 
-START_TEST(release_after_the_token_was_exported)
+START_TEST(test_release_is_bounded_after_an_export)
 {
     struct sim *sim = new_sim();
     struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
@@ -114,7 +115,7 @@ START_TEST(release_after_the_token_was_exported)
 }
 END_TEST
 
-START_TEST(release_after_the_ttl_was_shortened)
+START_TEST(test_release_is_bounded_after_the_ttl_was_shortened)
 {
     struct sim *sim = new_sim();
     struct sim_lock *lock = scenario_hold_all(sim, 4 * TTL_MS);
@@ -125,7 +126,7 @@ START_TEST(release_after_the_ttl_was_shortened)
 }
 END_TEST
 
-START_TEST(extend_before_during_and_after_a_renewal)
+START_TEST(test_extend_is_bounded_around_a_renewal)
 {
     for (int64_t offset_ms = -NODE_MS; offset_ms <= 2 * NODE_MS; offset_ms += 25) {
         struct sim *sim = new_sim();
@@ -143,7 +144,7 @@ START_TEST(extend_before_during_and_after_a_renewal)
 }
 END_TEST
 
-START_TEST(detach_waits_only_for_the_renewal_in_flight)
+START_TEST(test_detach_waits_only_for_the_renewal_in_flight)
 {
     struct sim *sim = new_sim();
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, TTL_MS);
@@ -158,13 +159,13 @@ START_TEST(detach_waits_only_for_the_renewal_in_flight)
 }
 END_TEST
 
-START_TEST(detach_does_not_start_an_overdue_renewal)
+START_TEST(test_detach_does_not_start_an_overdue_renewal)
 {
     struct sim *sim = new_sim();
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, TTL_MS);
 
     sim_run(sim, 10 * SIM_MS);
-    sim_freeze_client(sim, 0);
+    sim_pause_client(sim, 0);
     sim_run(sim, TTL_MS / 2 * SIM_MS);
     ck_assert(redlock__engine_detach(sim->clients[0].engine, lock->lease, client_clock(sim)));
     finish(sim);
@@ -172,7 +173,7 @@ START_TEST(detach_does_not_start_an_overdue_renewal)
 END_TEST
 
 /* Two nodes fail to connect, out of step with each other, so one is nearly always connecting. */
-START_TEST(inspect_while_nodes_reconnect)
+START_TEST(test_inspect_is_bounded_while_nodes_reconnect)
 {
     for (int64_t offset_ms = 0; offset_ms < CONNECT_MS; offset_ms += 10) {
         struct sim *sim = new_sim();
@@ -196,7 +197,7 @@ START_TEST(inspect_while_nodes_reconnect)
 END_TEST
 
 /* The nodes reply just within their timeout, and fail at each stage in turn. */
-START_TEST(init_with_slow_nodes)
+START_TEST(test_init_is_bounded_with_slow_nodes)
 {
     const int64_t bound_ms = CONNECT_MS + 4 * MAX_NODE_MS;
 
@@ -224,14 +225,14 @@ int main(void)
     Suite *suite = suite_create("bounds");
     TCase *t = scenario_case(suite, "bounds", 60);
 
-    tcase_add_loop_test(t, acquire_with_and_without_a_wait, 0, FAULTS);
-    tcase_add_test(t, single_attempt_during_a_long_fairness_delay);
-    tcase_add_loop_test(t, release_after_the_token_was_exported, 0, FAULTS);
-    tcase_add_loop_test(t, release_after_the_ttl_was_shortened, 0, FAULTS);
-    tcase_add_loop_test(t, extend_before_during_and_after_a_renewal, 0, FAULTS);
-    tcase_add_test(t, detach_waits_only_for_the_renewal_in_flight);
-    tcase_add_test(t, detach_does_not_start_an_overdue_renewal);
-    tcase_add_test(t, inspect_while_nodes_reconnect);
-    tcase_add_loop_test(t, init_with_slow_nodes, 0, FAULTS);
+    tcase_add_loop_test(t, test_acquire_is_bounded_with_and_without_a_wait, 0, FAULTS);
+    tcase_add_test(t, test_single_attempt_is_bounded_during_a_fairness_delay);
+    tcase_add_loop_test(t, test_release_is_bounded_after_an_export, 0, FAULTS);
+    tcase_add_loop_test(t, test_release_is_bounded_after_the_ttl_was_shortened, 0, FAULTS);
+    tcase_add_loop_test(t, test_extend_is_bounded_around_a_renewal, 0, FAULTS);
+    tcase_add_test(t, test_detach_waits_only_for_the_renewal_in_flight);
+    tcase_add_test(t, test_detach_does_not_start_an_overdue_renewal);
+    tcase_add_test(t, test_inspect_is_bounded_while_nodes_reconnect);
+    tcase_add_loop_test(t, test_init_is_bounded_with_slow_nodes, 0, FAULTS);
     return scenario_main(suite);
 }

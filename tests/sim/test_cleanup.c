@@ -1,74 +1,75 @@
 /*
- * Keys are removed wherever a SET may have gone, however an attempt or a lease ended.
+ * Keys are released on every node that a SET may have reached, however the attempt or lease
+ * ends.
  */
 #include <string.h>
 
 #include "lock/validity.h"
 #include "scenario.h"
 
-START_TEST(a_set_whose_reply_was_lost_is_removed_and_foreign_keys_stay)
+START_TEST(test_set_with_a_lost_reply_is_released)
 {
     struct sim *sim = scenario_new(5, 1, 900 + (uint64_t)_i);
-    sim_trigger(sim, 0, 2, SIM_SET, 1, _i % 2 == 0 ? SIM_SWALLOW_REPLY : SIM_CUT_AT_REPLY);
-    sim_set_foreign(sim, 3, "k", 60000);
-    sim_set_foreign(sim, 4, "k", 60000);
+    sim_trigger(sim, 0, 2, SIM_SET, 1, _i % 2 == 0 ? SIM_DROP_REPLY : SIM_CUT_AT_REPLY);
+    sim_set_other_owner(sim, 3, "k", 60000);
+    sim_set_other_owner(sim, 4, "k", 60000);
     ck_assert_int_eq(sim_try(sim, 0, "k", 20000), REDLOCK_BUSY);
     sim_run(sim, 1500 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0x18);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0x18);
     for (uint32_t i = 3; i < 5; i++) {
-        ck_assert_str_eq(sim_value(sim, i, "k"), "somebody-else");
+        ck_assert_str_eq(sim_value(sim, i, "k"), "other-owner");
         ck_assert_int_ge(sim_pttl(sim, i, "k"), 58000 - 1000);
     }
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_cancelled_acquire_removes_what_it_was_granted)
+START_TEST(test_cancelled_acquire_releases_its_grants)
 {
     struct sim *sim = scenario_new(5, 1, 920 + (uint64_t)_i);
     struct redlock__lease_config config = sim_lock_config(20000);
     config.wait_ms = REDLOCK_WAIT_FOREVER;
     for (int i = 2; i < 5; i++)
-        sim_hold(sim, 0, i, _i % 2 == 0 ? SIM_UP : SIM_DOWN);
+        sim_delay(sim, 0, i, _i % 2 == 0 ? SIM_UP : SIM_DOWN);
     struct sim_lock *lock = sim_acquire(sim, 0, "k", &config, NULL);
     sim_run(sim, 5 * SIM_MS);
     ck_assert(lock->running);
-    ck_assert_uint_ne(sim_present(sim, "k"), 0);
+    ck_assert_uint_ne(sim_key_nodes(sim, "k"), 0);
     sim_cancel(sim, lock);
-    ck_assert(!lock->running); /* at once */
+    ck_assert(!lock->running); /* cancellation is immediate */
     ck_assert_int_eq(lock->result, REDLOCK_CANCELLED);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k") & 0x3, 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k") & 0x3, 0);
     sim_deliver(sim, 0, SIM_ALL);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
-    sim_forget(sim, lock, false);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
+    sim_free_lock(sim, lock, false);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_wait_that_ends_after_a_partial_grant_removes_it)
+START_TEST(test_wait_timeout_releases_partial_grants)
 {
     struct sim *sim = scenario_new(5, 1, 940 + (uint64_t)_i);
     struct redlock__lease_config config = sim_lock_config(20000);
     config.wait_ms = 30 + 10 * _i;
     for (int i = 2; i < 5; i++)
-        sim_hold(sim, 0, i, SIM_BOTH);
+        sim_delay(sim, 0, i, SIM_BOTH);
     struct sim_lock *lock = sim_acquire(sim, 0, "k", &config, NULL);
     int64_t start_ns = sim->now_ns;
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_NO_QUORUM);
     ck_assert_int_le(sim->now_ns - start_ns, config.wait_ms * SIM_MS + SIM_MS);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     sim_deliver(sim, 0, SIM_ALL);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
-    sim_forget(sim, lock, false);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
+    sim_free_lock(sim, lock, false);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_wait_is_over_in_time_with_black_holes_and_refusals)
+START_TEST(test_wait_ends_on_time_with_unreachable_nodes)
 {
     struct sim_config sim_config = sim_defaults(5, 1, scenario_seed(955 + (uint64_t)_i));
     struct sim *sim = sim_new(&sim_config);
@@ -85,32 +86,32 @@ START_TEST(a_wait_is_over_in_time_with_black_holes_and_refusals)
         ck_assert_int_eq(lock->lease->nodes[i].vote, REDLOCK_VOTE_DOWN);
         ck_assert_str_ne(redlock__lease_text(lock->lease, i), "");
     }
-    sim_forget(sim, lock, false);
+    sim_free_lock(sim, lock, false);
     sim_run(sim, 100 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_frozen_primary_that_runs_its_queue_when_thawed_keeps_no_key)
+START_TEST(test_resumed_node_keeps_no_key)
 {
     struct sim *sim = scenario_new(5, 1, 960 + (uint64_t)_i);
-    sim_freeze_server(sim, 0);
+    sim_pause_server(sim, 0);
     struct sim_lock *lock = sim_lock_now(sim, 0, "k", 60000);
     ck_assert_int_eq(lock->result, REDLOCK_OK);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    /* Within the silence limit, or after the link was given up and made anew. */
+    /* Resume before the response timeout, or after the client has reconnected. */
     sim_run(sim, _i % 2 == 0 ? 500 * SIM_MS : 5 * SIM_S);
-    sim_thaw_server(sim, 0);
+    sim_resume_server(sim, 0);
     sim_run(sim, 2 * SIM_S);
-    ck_assert_uint_ge(sim_count(sim, 0, SIM_SET), 1); /* it did run */
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_ge(sim_count(sim, 0, SIM_SET), 1); /* the queued SET ran */
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     ck_assert_uint_eq(sim_stats(sim, 0).cleanups, 0);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_set_that_lands_after_its_connection_died_is_removed_the_second_time)
+START_TEST(test_late_set_is_deleted_by_the_second_release)
 {
     struct sim *sim = scenario_new(5, 1, 980 + (uint64_t)_i);
     sim->links[0][0].proxy = true;
@@ -120,54 +121,54 @@ START_TEST(a_set_that_lands_after_its_connection_died_is_removed_the_second_time
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     while (sim_count(sim, 0, SIM_RELEASE) == 0)
         sim_run(sim, SIM_MS);
-    sim_run(sim, SIM_MS); /* the first removal found nothing */
+    sim_run(sim, SIM_MS); /* the first release found no key */
     ck_assert_uint_eq(sim_count(sim, 0, SIM_SET), 0);
     ck_assert_uint_eq(sim_stats(sim, 0).cleanups, 1);
     sim_deliver(sim, 0, 0);
     sim_run(sim, 2 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0x1);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0x1);
     sim_run(sim, 600 * SIM_MS); /* a node timeout later */
     ck_assert_uint_eq(sim_count(sim, 0, SIM_RELEASE), 2);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     ck_assert_uint_eq(sim_stats(sim, 0).cleanups, 0);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_link_given_up_with_a_set_unanswered_takes_the_set_with_it)
+START_TEST(test_aborted_connection_discards_its_pending_set)
 {
     struct sim *sim = scenario_new(5, 1, 990 + (uint64_t)_i);
-    sim_hold(sim, 0, 0, SIM_UP);
+    sim_delay(sim, 0, 0, SIM_UP);
     struct sim_lock *lock = sim_lock_now(sim, 0, "k", 60000);
     ck_assert_int_eq(lock->result, REDLOCK_OK);
-    sim_run(sim, 3 * SIM_S); /* longer than the silence limit: aborted, not closed in order */
+    sim_run(sim, 3 * SIM_S); /* the response timeout aborts the connection */
     sim_deliver(sim, 0, 0);
     sim_run(sim, 2 * SIM_S);
     ck_assert_uint_eq(sim_count(sim, 0, SIM_SET), 0);
-    ck_assert_uint_eq(sim_where(sim, lock), 0x1e);
+    ck_assert_uint_eq(sim_lock_nodes(sim, lock), 0x1e);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, SIM_S);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_primary_that_was_down_hears_of_the_removal_when_it_is_back)
+START_TEST(test_release_reaches_a_node_after_it_restarts)
 {
     struct sim *sim = scenario_new(5, 1, 1000 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_all(sim, 60000);
     sim_stop_server(sim, 4);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 10 * SIM_S);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0x10);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0x10);
     ck_assert_uint_eq(sim_stats(sim, 0).cleanups, 1);
     sim_start_server(sim, 4, true);
-    sim_run(sim, 1500 * SIM_MS); /* at most the longest pause between connects */
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    sim_run(sim, 1500 * SIM_MS); /* covers the maximum reconnect backoff */
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_primary_that_stays_away_is_given_up_when_no_key_can_be_left)
+START_TEST(test_release_is_abandoned_once_the_key_has_expired)
 {
     struct sim *sim = scenario_new(5, 1, 1010);
     struct sim_lock *lock = scenario_hold_all(sim, 3000);
@@ -181,23 +182,23 @@ START_TEST(a_primary_that_stays_away_is_given_up_when_no_key_can_be_left)
 }
 END_TEST
 
-START_TEST(forgetting_a_lock_without_release_removes_its_keys)
+START_TEST(test_freeing_a_lock_releases_its_keys)
 {
     struct sim *sim = scenario_new(5, 1, 1020 + (uint64_t)_i);
     struct redlock__lease_config config = sim_lock_config(20000);
     struct sim_lock *lock = sim_acquire(sim, 0, "k", &config, NULL);
     if (_i % 2 == 0)
         sim_wait(sim, lock);
-    sim_forget(sim, lock, false);
+    sim_free_lock(sim, lock, false);
     sim_run(sim, 20 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     ck_assert_uint_eq(sim_stats(sim, 0).leases, 0);
     ck_assert_uint_eq(sim_stats(sim, 0).cleanups, 0);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_client_that_closes_flushes_its_removals_first)
+START_TEST(test_close_flushes_pending_releases)
 {
     struct sim *sim = scenario_new(5, 2, 1040 + (uint64_t)_i);
     sim_latency(sim, 0, SIM_ALL, 20 * SIM_MS, 60 * SIM_MS);
@@ -208,18 +209,18 @@ START_TEST(a_client_that_closes_flushes_its_removals_first)
     ck_assert_ptr_nonnull(sim->clients[0].engine);
     sim_run(sim, 500 * SIM_MS);
     ck_assert_ptr_null(sim->clients[0].engine);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     ck_assert_int_eq(sim_try(sim, 1, "k", 1000), REDLOCK_OK);
     sim_run(sim, 10 * SIM_MS);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_client_that_closes_waits_at_most_a_node_timeout)
+START_TEST(test_close_waits_at_most_one_node_timeout)
 {
     struct sim *sim = scenario_new(5, 1, 1060);
     struct sim_lock *lock = scenario_hold_all(sim, 20000);
-    sim_freeze_server(sim, 0);
+    sim_pause_server(sim, 0);
     sim_release(sim, lock);
     int64_t start_ns = sim->now_ns;
     sim_close_client(sim, 0);
@@ -227,14 +228,14 @@ START_TEST(a_client_that_closes_waits_at_most_a_node_timeout)
         sim_run(sim, SIM_MS);
     ck_assert_int_le(sim->now_ns - start_ns, 502 * SIM_MS);
     ck_assert_int_ge(sim->now_ns - start_ns, 400 * SIM_MS);
-    sim_thaw_server(sim, 0); /* the removal was written, and closing kept it */
+    sim_resume_server(sim, 0); /* the graceful close preserved the release */
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     scenario_end(sim);
 }
 END_TEST
 
-static bool greets_again(struct sim *sim, void *context)
+static bool is_reconnecting(struct sim *sim, void *context)
 {
     (void)context;
     return redlock__conn_phase(redlock__engine_node(sim->clients[0].engine, 0)) ==
@@ -242,28 +243,28 @@ static bool greets_again(struct sim *sim, void *context)
            sim_stats(sim, 0).disconnects > 0;
 }
 
-START_TEST(a_client_that_closes_waits_for_a_link_that_comes_up)
+START_TEST(test_close_waits_for_a_handshake_in_progress)
 {
     struct sim *sim = scenario_new(5, 1, 1065 + (uint64_t)_i);
     struct sim_lock *lock;
 
-    sim_freeze_server(sim, 0);
+    sim_pause_server(sim, 0);
     lock = sim_lock_now(sim, 0, "k", 60000);
     ck_assert_int_eq(lock->result, REDLOCK_OK);
-    ck_assert(sim_run_until(sim, greets_again, NULL, 5 * SIM_S));
+    ck_assert(sim_run_until(sim, is_reconnecting, NULL, 5 * SIM_S));
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_close_client(sim, 0);
     sim_run(sim, 100 * SIM_MS);
-    sim_thaw_server(sim, 0);
+    sim_resume_server(sim, 0);
     sim_run(sim, 20 * SIM_MS);
     ck_assert_ptr_null(sim->clients[0].engine);
     ck_assert_uint_ge(sim_count(sim, 0, SIM_SET), 1);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_lost_lease_is_removed_everywhere)
+START_TEST(test_lost_lease_is_released_on_all_nodes)
 {
     struct sim *sim = scenario_new(5, 1, 1070 + (uint64_t)_i);
     struct redlock__lease_config config = sim_lock_config(20000);
@@ -272,13 +273,13 @@ START_TEST(a_lost_lease_is_removed_everywhere)
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     sim_run(sim, 19900 * SIM_MS); /* after the deadline, before the TTL ends */
     ck_assert_uint_eq(lock->lost, 1);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
-    sim_forget(sim, lock, false);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
+    sim_free_lock(sim, lock, false);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(releasing_an_expired_lease_is_one_answer_at_once)
+START_TEST(test_release_of_an_expired_lease_sends_nothing)
 {
     struct sim *sim = scenario_new(5, 1, 1080);
     struct sim_lock *lock = sim_lock_now(sim, 0, "k", 200);
@@ -293,24 +294,24 @@ START_TEST(releasing_an_expired_lease_is_one_answer_at_once)
 }
 END_TEST
 
-START_TEST(a_release_with_silent_primaries_ends_after_a_node_timeout)
+START_TEST(test_release_with_a_paused_majority_ends_at_the_node_timeout)
 {
     struct sim *sim = scenario_new(5, 1, 1090 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_all(sim, 10000);
     for (uint32_t i = 0; i < 3; i++)
-        sim_freeze_server(sim, i);
+        sim_pause_server(sim, i);
     int64_t start_ns = sim->now_ns;
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_NO_QUORUM);
     ck_assert_int_le(sim->now_ns - start_ns, 501 * SIM_MS);
     for (uint32_t i = 0; i < 3; i++)
-        sim_thaw_server(sim, i);
+        sim_resume_server(sim, i);
     sim_run(sim, 10 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_detached_lock_keeps_its_keys_and_is_not_renewed)
+START_TEST(test_detached_lock_keeps_its_keys_and_is_not_renewed)
 {
     struct sim *sim = scenario_new(5, 1, 1100);
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 900);
@@ -318,38 +319,38 @@ START_TEST(a_detached_lock_keeps_its_keys_and_is_not_renewed)
     uint64_t extends = sim_count(sim, SIM_ALL, SIM_EXTEND);
     ck_assert(redlock__engine_detach(sim->clients[0].engine, lock->lease,
                                      sim_clock(&sim->clients[0], sim->now_ns)));
-    sim_forget(sim, lock, true);
+    sim_free_lock(sim, lock, true);
     sim_run(sim, 800 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0x1f);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0x1f);
     ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_EXTEND), extends);
     ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_RELEASE), 0);
     sim_run(sim, 200 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     scenario_end(sim);
 }
 END_TEST
 
-/* ---- handed on to another process --------------------------------------- */
+/* ---- exported locks ----------------------------------------------------- */
 
-/* Client 0 acquires and detaches; client 1 has the token and the counted set. */
-static struct sim_lock *hand_on(struct sim *sim, int64_t ttl_ms, uint32_t *counted)
+/* Acquire and detach a lock with client 0. Return it as imported by client 1. */
+static struct sim_lock *transfer_lock(struct sim *sim, int64_t ttl_ms, uint32_t *counted)
 {
     struct sim_lock *lock = sim_lock_now(sim, 0, "k", ttl_ms);
     ck_assert_int_eq(lock->result, REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     struct redlock__token token = sim_export(sim, lock);
     *counted = lock->lease->counted;
-    sim_forget(sim, lock, true);
-    lock = sim_adopt(sim, 1, "k", &token, ttl_ms);
+    sim_free_lock(sim, lock, true);
+    lock = sim_import(sim, 1, "k", &token, ttl_ms);
     ck_assert_ptr_nonnull(lock);
     return lock;
 }
 
-START_TEST(an_adopted_lock_is_held_only_after_its_first_extend)
+START_TEST(test_imported_lock_is_held_only_after_an_extend)
 {
     struct sim *sim = scenario_new(5, 2, 1110 + (uint64_t)_i);
     uint32_t counted = 0;
-    struct sim_lock *lock = hand_on(sim, 5000, &counted);
+    struct sim_lock *lock = transfer_lock(sim, 5000, &counted);
     ck_assert_uint_eq(redlock__count(counted), 5);
     ck_assert(!sim_held(sim, lock));
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
@@ -357,58 +358,58 @@ START_TEST(an_adopted_lock_is_held_only_after_its_first_extend)
     ck_assert_int_eq(sim_try(sim, 0, "k", 1000), REDLOCK_BUSY);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 10 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(an_adopted_lock_sets_nothing_again)
+START_TEST(test_imported_lock_does_not_restore_missing_keys)
 {
     struct sim *sim = scenario_new(5, 2, 1130 + (uint64_t)_i);
     uint32_t counted = 0;
-    struct sim_lock *lock = hand_on(sim, 5000, &counted);
-    sim_vanish(sim, 3, "k");
-    sim_vanish(sim, 4, "k");
+    struct sim_lock *lock = transfer_lock(sim, 5000, &counted);
+    sim_delete_key(sim, 3, "k");
+    sim_delete_key(sim, 4, "k");
     uint64_t sets = sim_count(sim, SIM_ALL, SIM_SET);
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     sim_run(sim, 10 * SIM_MS);
     ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_SET), sets);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0x07);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0x07);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 10 * SIM_MS);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(an_adopted_lock_that_is_gone_says_which_way_and_touches_nothing)
+START_TEST(test_stale_import_reports_lost_or_expired)
 {
     struct sim *sim = scenario_new(5, 2, 1150 + (uint64_t)_i);
     uint32_t counted = 0;
-    struct sim_lock *lock = hand_on(sim, 500, &counted);
+    struct sim_lock *lock = transfer_lock(sim, 500, &counted);
     sim_run(sim, SIM_S);
     bool taken = _i % 2 == 0;
     for (uint32_t i = 0; i < 5 && taken; i++)
-        sim_set_foreign(sim, i, "k", 60000);
+        sim_set_other_owner(sim, i, "k", 60000);
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), taken ? REDLOCK_LOST : REDLOCK_EXPIRED);
     ck_assert(!sim_held(sim, lock));
     (void)sim_release_now(sim, lock);
     sim_run(sim, 10 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), taken ? 0x1f : 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), taken ? 0x1f : 0);
     scenario_end(sim);
 }
 END_TEST
 
-/* The first holder's time is over; the other one has extended. */
-START_TEST(who_runs_out_leaves_the_keys_to_others_with_the_same_token)
+/* The exporter's lease expires after the importer has extended the lock. */
+START_TEST(test_expiring_exporter_leaves_the_keys_to_the_importer)
 {
     struct sim *sim = scenario_new(5, 3, 1170 + (uint64_t)_i);
     struct sim_lock *first = sim_lock_now(sim, 0, "k", 500), *other;
     struct redlock__token token;
 
-    sim->checks &= ~(uint32_t)SIM_CHECK_EXCLUSIVE; /* both may say so */
+    sim->checks &= ~(uint32_t)SIM_CHECK_EXCLUSIVE; /* both clients have the token */
     token = sim_export(sim, first);
-    other = sim_adopt(sim, 1, "k", &token, 5000);
+    other = sim_import(sim, 1, "k", &token, 5000);
     ck_assert_int_eq(sim_extend_now(sim, other, 0), REDLOCK_OK);
     sim_run(sim, SIM_S);
     ck_assert_uint_eq(first->lost, 1);
@@ -417,13 +418,13 @@ START_TEST(who_runs_out_leaves_the_keys_to_others_with_the_same_token)
     ck_assert_int_eq(sim_release_now(sim, first), REDLOCK_EXPIRED);
     ck_assert_int_eq(sim_release_now(sim, other), REDLOCK_OK);
     sim_run(sim, 10 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     scenario_end(sim);
 }
 END_TEST
 
-/* The token names the primaries that were first; the holder counts all of them by now. */
-START_TEST(who_can_not_take_over_leaves_the_keys_to_the_holder)
+/* The token names only three nodes, while the holder counts all five. */
+START_TEST(test_failed_import_leaves_the_keys_to_the_holder)
 {
     struct sim *sim = scenario_new(5, 3, 1190 + (uint64_t)_i);
     struct sim_lock *holder = scenario_hold_renewed(sim, 0, 10000), *other;
@@ -433,9 +434,9 @@ START_TEST(who_can_not_take_over_leaves_the_keys_to_the_holder)
     token = sim_export(sim, holder);
     sim_run(sim, 100 * SIM_MS);
     ck_assert_uint_eq(holder->lease->counted, 0x1f);
-    sim_vanish(sim, (uint32_t)_i % 3, "k");
+    sim_delete_key(sim, (uint32_t)_i % 3, "k");
     token.counted = first_three;
-    other = sim_adopt(sim, 1, "k", &token, 10000);
+    other = sim_import(sim, 1, "k", &token, 10000);
     ck_assert_int_ne(sim_extend_now(sim, other, 0), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     ck_assert(sim_held(sim, holder));
@@ -447,26 +448,26 @@ START_TEST(who_can_not_take_over_leaves_the_keys_to_the_holder)
 }
 END_TEST
 
-/* Somebody's script runs for four seconds: far longer than a second try takes. */
-START_TEST(a_removal_is_sent_until_a_busy_primary_takes_it)
+/* Another client's script blocks the nodes for four seconds, which outlasts a single retry. */
+START_TEST(test_release_is_retried_until_a_busy_node_accepts_it)
 {
     struct sim *sim = scenario_new(3, 2, 1210 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_all(sim, 60000);
 
     for (uint32_t i = 0; i < 3; i++)
-        sim_error(sim, i, SIM_RELEASE, "BUSY Redis is busy running a script.");
+        sim_set_error(sim, i, SIM_RELEASE, "BUSY Redis is busy running a script.");
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_NO_QUORUM);
     sim_run(sim, 4 * SIM_S);
     for (uint32_t i = 0; i < 3; i++)
-        sim_error(sim, i, SIM_RELEASE, NULL);
+        sim_set_error(sim, i, SIM_RELEASE, NULL);
     sim_run(sim, SIM_S);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     scenario_end(sim);
 }
 END_TEST
 
-/* Two processes from one snapshot of a machine go on with the same entropy. */
-START_TEST(a_copied_process_has_tokens_of_its_own)
+/* Two processes restored from one VM snapshot read the same entropy. */
+START_TEST(test_cloned_processes_use_different_values)
 {
     struct sim *sim = scenario_new(3, 3, 1230 + (uint64_t)_i);
     struct sim_lock *lock;
@@ -484,16 +485,15 @@ END_TEST
 
 static void add_attempts(TCase *t)
 {
-    tcase_add_loop_test(t, a_removal_is_sent_until_a_busy_primary_takes_it, 0, 5);
-    tcase_add_loop_test(t, a_copied_process_has_tokens_of_its_own, 0, 5);
-    tcase_add_loop_test(t, a_set_whose_reply_was_lost_is_removed_and_foreign_keys_stay, 0, 10);
-    tcase_add_loop_test(t, a_cancelled_acquire_removes_what_it_was_granted, 0, 10);
-    tcase_add_loop_test(t, a_wait_that_ends_after_a_partial_grant_removes_it, 0, 10);
-    tcase_add_loop_test(t, a_wait_is_over_in_time_with_black_holes_and_refusals, 0, 10);
-    tcase_add_loop_test(t, a_frozen_primary_that_runs_its_queue_when_thawed_keeps_no_key, 0, 10);
-    tcase_add_loop_test(t, a_link_given_up_with_a_set_unanswered_takes_the_set_with_it, 0, 5);
-    tcase_add_loop_test(t, a_set_that_lands_after_its_connection_died_is_removed_the_second_time, 0,
-                        10);
+    tcase_add_loop_test(t, test_release_is_retried_until_a_busy_node_accepts_it, 0, 5);
+    tcase_add_loop_test(t, test_cloned_processes_use_different_values, 0, 5);
+    tcase_add_loop_test(t, test_set_with_a_lost_reply_is_released, 0, 10);
+    tcase_add_loop_test(t, test_cancelled_acquire_releases_its_grants, 0, 10);
+    tcase_add_loop_test(t, test_wait_timeout_releases_partial_grants, 0, 10);
+    tcase_add_loop_test(t, test_wait_ends_on_time_with_unreachable_nodes, 0, 10);
+    tcase_add_loop_test(t, test_resumed_node_keeps_no_key, 0, 10);
+    tcase_add_loop_test(t, test_aborted_connection_discards_its_pending_set, 0, 5);
+    tcase_add_loop_test(t, test_late_set_is_deleted_by_the_second_release, 0, 10);
 }
 
 int main(void)
@@ -502,22 +502,22 @@ int main(void)
     add_attempts(scenario_case(suite, "attempts", 20));
 
     TCase *t = scenario_case(suite, "leases", 20);
-    tcase_add_loop_test(t, a_primary_that_was_down_hears_of_the_removal_when_it_is_back, 0, 10);
-    tcase_add_test(t, a_primary_that_stays_away_is_given_up_when_no_key_can_be_left);
-    tcase_add_loop_test(t, forgetting_a_lock_without_release_removes_its_keys, 0, 10);
-    tcase_add_loop_test(t, a_client_that_closes_flushes_its_removals_first, 0, 10);
-    tcase_add_loop_test(t, a_client_that_closes_waits_for_a_link_that_comes_up, 0, 10);
-    tcase_add_test(t, a_client_that_closes_waits_at_most_a_node_timeout);
-    tcase_add_loop_test(t, a_lost_lease_is_removed_everywhere, 0, 5);
-    tcase_add_test(t, releasing_an_expired_lease_is_one_answer_at_once);
-    tcase_add_loop_test(t, a_release_with_silent_primaries_ends_after_a_node_timeout, 0, 5);
-    tcase_add_test(t, a_detached_lock_keeps_its_keys_and_is_not_renewed);
+    tcase_add_loop_test(t, test_release_reaches_a_node_after_it_restarts, 0, 10);
+    tcase_add_test(t, test_release_is_abandoned_once_the_key_has_expired);
+    tcase_add_loop_test(t, test_freeing_a_lock_releases_its_keys, 0, 10);
+    tcase_add_loop_test(t, test_close_flushes_pending_releases, 0, 10);
+    tcase_add_loop_test(t, test_close_waits_for_a_handshake_in_progress, 0, 10);
+    tcase_add_test(t, test_close_waits_at_most_one_node_timeout);
+    tcase_add_loop_test(t, test_lost_lease_is_released_on_all_nodes, 0, 5);
+    tcase_add_test(t, test_release_of_an_expired_lease_sends_nothing);
+    tcase_add_loop_test(t, test_release_with_a_paused_majority_ends_at_the_node_timeout, 0, 5);
+    tcase_add_test(t, test_detached_lock_keeps_its_keys_and_is_not_renewed);
 
-    t = scenario_case(suite, "handed on", 20);
-    tcase_add_loop_test(t, an_adopted_lock_is_held_only_after_its_first_extend, 0, 10);
-    tcase_add_loop_test(t, an_adopted_lock_sets_nothing_again, 0, 10);
-    tcase_add_loop_test(t, an_adopted_lock_that_is_gone_says_which_way_and_touches_nothing, 0, 10);
-    tcase_add_loop_test(t, who_runs_out_leaves_the_keys_to_others_with_the_same_token, 0, 10);
-    tcase_add_loop_test(t, who_can_not_take_over_leaves_the_keys_to_the_holder, 0, 9);
+    t = scenario_case(suite, "exported", 20);
+    tcase_add_loop_test(t, test_imported_lock_is_held_only_after_an_extend, 0, 10);
+    tcase_add_loop_test(t, test_imported_lock_does_not_restore_missing_keys, 0, 10);
+    tcase_add_loop_test(t, test_stale_import_reports_lost_or_expired, 0, 10);
+    tcase_add_loop_test(t, test_expiring_exporter_leaves_the_keys_to_the_importer, 0, 10);
+    tcase_add_loop_test(t, test_failed_import_leaves_the_keys_to_the_holder, 0, 9);
     return scenario_main(suite);
 }

@@ -1,28 +1,29 @@
 /*
- * Acquiring and extending: what a client may believe. The engine is the real one, the world
- * is scripted; the checkers of the simulator run along in every test.
+ * Acquire and extend in scripted scenarios: the counted set, quorums and node errors.
  */
 #include <string.h>
 
 #include "lock/validity.h"
 #include "scenario.h"
 
-/* How many primaries said one of the two to the newest extend, all told: what a client would
- * go by that takes any quorum of them. */
-static uint32_t naive_count(const struct sim *sim, int64_t said, int64_t or_said)
+/*
+ * Count the nodes whose last extend returned `reply` or `other_reply`. A naive client without a
+ * counted set would compare this number with the quorum.
+ */
+static uint32_t naive_count(const struct sim *sim, int64_t reply, int64_t other_reply)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < sim->config.n; i++)
-        count += sim->servers[i].last_extend == said || sim->servers[i].last_extend == or_said;
+        count += sim->servers[i].last_extend == reply || sim->servers[i].last_extend == other_reply;
     return count;
 }
 
 /* ---- the counted set ---------------------------------------------------- */
 
-START_TEST(a_holder_is_told_lost_after_another_came_and_went)
+START_TEST(test_extend_reports_lost_after_an_intervening_holder)
 {
     struct sim *sim = scenario_new(5, 2, 100 + (uint64_t)_i);
-    sim->checks &= ~(uint32_t)SIM_CHECK_EXCLUSIVE; /* a primary forgets in here */
+    sim->checks &= ~(uint32_t)SIM_CHECK_EXCLUSIVE; /* a node loses the key */
     for (int i = 3; i < 5; i++) {
         sim_cut(sim, 0, i, false);
         sim_refuse(sim, 0, i, true);
@@ -31,13 +32,13 @@ START_TEST(a_holder_is_told_lost_after_another_came_and_went)
     struct sim_lock *a = sim_lock_now(sim, 0, "k", 2000);
     ck_assert_int_eq(a->result, REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(sim_where(sim, a), 0x07);
-    sim_vanish(sim, 0, "k");
+    ck_assert_uint_eq(sim_lock_nodes(sim, a), 0x07);
+    sim_delete_key(sim, 0, "k");
     sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY;
     struct sim_lock *b = sim_lock_now(sim, 1, "k", 2000);
     ck_assert_int_eq(b->result, REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(sim_where(sim, b), 0x19);
+    ck_assert_uint_eq(sim_lock_nodes(sim, b), 0x19);
     ck_assert_int_eq(sim_release_now(sim, b), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     sim_refuse(sim, 0, SIM_ALL, false);
@@ -47,51 +48,51 @@ START_TEST(a_holder_is_told_lost_after_another_came_and_went)
     ck_assert(!sim_held(sim, a));
     ck_assert_uint_eq(a->lost, 1);
     sim_run(sim, 20 * SIM_MS);
-    /* Setting the missing ones again and counting them would have gone on. */
+    /* A client that restored the missing keys and counted them would have kept the lock. */
     ck_assert_uint_ge(naive_count(sim, 1, 0), 3);
-    sim_forget(sim, a, false);
+    sim_free_lock(sim, a, false);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_late_grant_seen_before_a_verdict_does_not_carry_the_next_round)
+START_TEST(test_grant_discovered_during_a_round_is_not_counted)
 {
     struct sim *sim = scenario_new(3, 2, 200 + (uint64_t)_i);
     struct redlock__lease_config config = sim_lock_config(2000);
     sim->checks &= ~(uint32_t)(SIM_CHECK_EXCLUSIVE | SIM_CHECK_VALIDITY);
-    sim_trigger(sim, 0, 0, SIM_SET, 1, SIM_HOLD_REQUEST);
+    sim_trigger(sim, 0, 0, SIM_SET, 1, SIM_DELAY_REQUEST);
     struct sim_lock *a = sim_lock_now(sim, 0, "k", 2000);
     ck_assert_int_eq(a->result, REDLOCK_OK);
     ck_assert_uint_eq(a->lease->counted, 0x6);
     sim_run(sim, 101 * SIM_MS); /* the SET to node 0 times out */
 
-    sim_hold(sim, 1, 2, SIM_UP); /* B's SET is slow on the way to 2 */
+    sim_delay(sim, 1, 2, SIM_UP); /* delay B's SET to node 2 */
     struct sim_lock *b = sim_acquire(sim, 1, "k", &config, NULL);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(sim_where(sim, b), 0x1);
-    sim_trigger(sim, 0, 2, SIM_EXTEND, 1, SIM_HOLD_REPLY);
+    ck_assert_uint_eq(sim_lock_nodes(sim, b), 0x1);
+    sim_trigger(sim, 0, 2, SIM_EXTEND, 1, SIM_DELAY_REPLY);
     ck_assert_int_eq(sim_extend(sim, a, 0), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     ck_assert(a->running);
-    sim_vanish(sim, 2, "k");
+    sim_delete_key(sim, 2, "k");
     sim_deliver(sim, 1, 2);
     ck_assert_int_eq(sim_wait(sim, b), REDLOCK_OK);
-    ck_assert_uint_eq(sim_where(sim, b), 0x5);
-    sim_hold(sim, 1, 2, SIM_UP);
+    ck_assert_uint_eq(sim_lock_nodes(sim, b), 0x5);
+    sim_delay(sim, 1, 2, SIM_UP);
     ck_assert_int_eq(sim_release(sim, b), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0x6);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0x6);
 
-    sim_deliver(sim, 0, 0); /* A's SET lands at last, its EXTEND behind it */
+    sim_deliver(sim, 0, 0); /* A's SET arrives, followed by its extend */
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(sim_where(sim, a), 0x3);
+    ck_assert_uint_eq(sim_lock_nodes(sim, a), 0x3);
     ck_assert(a->running);
     ck_assert_uint_eq(a->lease->grant->known & 0x1, 0x1);
     sim_deliver(sim, 0, 2);
     ck_assert_int_eq(sim_wait(sim, a), REDLOCK_OK);
-    ck_assert_uint_eq(a->lease->counted, 0x6); /* not 0: not known before that round */
+    ck_assert_uint_eq(a->lease->counted, 0x6); /* node 0's grant was unknown at the start */
 
     ck_assert_int_eq(sim_extend_now(sim, a, 0), REDLOCK_LOST);
     sim_run(sim, 5 * SIM_MS);
@@ -99,15 +100,15 @@ START_TEST(a_late_grant_seen_before_a_verdict_does_not_carry_the_next_round)
     ck_assert(!sim_held(sim, a));
     sim_deliver(sim, 1, 2);
     sim_run(sim, 300 * SIM_MS);
-    sim_forget(sim, a, false);
+    sim_free_lock(sim, a, false);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
-    sim_forget(sim, b, false);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
+    sim_free_lock(sim, b, false);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_primary_whose_set_may_still_arrive_is_not_set_again)
+START_TEST(test_key_is_not_restored_while_a_set_may_still_arrive)
 {
     struct sim *sim = scenario_new(5, 1, 220 + (uint64_t)_i);
     sim_trigger(sim, 0, 0, SIM_SET, 1, SIM_CUT_LATE);
@@ -122,23 +123,23 @@ START_TEST(a_primary_whose_set_may_still_arrive_is_not_set_again)
     }
     sim_deliver(sim, 0, 0);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(sim_where(sim, lock), 0x1f);
+    ck_assert_uint_eq(sim_lock_nodes(sim, lock), 0x1f);
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(lock->lease->counted & 0x1, 0); /* seen, and counted only by the next */
+    ck_assert_uint_eq(lock->lease->counted & 0x1, 0); /* counted from the next round on */
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     ck_assert_uint_eq(lock->lease->counted & 0x1, 1);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 500 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     scenario_end(sim);
 }
 END_TEST
 
 /* ---- acquiring ---------------------------------------------------------- */
 
-START_TEST(an_uncontended_acquire_is_one_set_per_primary)
+START_TEST(test_uncontended_acquire_sends_one_set_per_node)
 {
     struct sim *sim = scenario_new(5, 1, 300 + (uint64_t)_i);
     uint64_t before = sim_count(sim, SIM_ALL, SIM_ANY);
@@ -156,7 +157,7 @@ START_TEST(an_uncontended_acquire_is_one_set_per_primary)
 }
 END_TEST
 
-START_TEST(the_first_lock_after_start_does_not_fail_for_connecting)
+START_TEST(test_first_acquire_waits_for_connections)
 {
     struct sim_config config = sim_defaults(5, 1, scenario_seed(320 + (uint64_t)_i));
     config.latency_max_ns = 40 * SIM_MS;
@@ -169,7 +170,7 @@ START_TEST(the_first_lock_after_start_does_not_fail_for_connecting)
 }
 END_TEST
 
-START_TEST(two_of_five_at_start_are_no_quorum_whatever_comes_back)
+START_TEST(test_quorum_includes_nodes_that_were_down_at_startup)
 {
     struct sim_config config = sim_defaults(5, 1, scenario_seed(340));
     struct sim *sim = sim_new(&config);
@@ -177,7 +178,7 @@ START_TEST(two_of_five_at_start_are_no_quorum_whatever_comes_back)
     lock_config.wait_ms = 3000;
     for (uint32_t i = 2; i < 5; i++) {
         sim_stop_server(sim, i);
-        sim_set_foreign(sim, i, "k", 60000);
+        sim_set_other_owner(sim, i, "k", 60000);
     }
     struct sim_lock *lock = sim_acquire(sim, 0, "k", &lock_config, NULL);
     sim_run(sim, 500 * SIM_MS);
@@ -186,15 +187,15 @@ START_TEST(two_of_five_at_start_are_no_quorum_whatever_comes_back)
         sim_start_server(sim, i, true);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_BUSY);
     sim_run(sim, 50 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0x1c);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0x1c);
     for (uint32_t i = 2; i < 5; i++)
-        ck_assert_str_eq(sim_value(sim, i, "k"), "somebody-else");
-    sim_forget(sim, lock, false);
+        ck_assert_str_eq(sim_value(sim, i, "k"), "other-owner");
+    sim_free_lock(sim, lock, false);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(nothing_is_sent_where_no_quorum_can_answer)
+START_TEST(test_nothing_is_sent_without_a_reachable_quorum)
 {
     struct sim_config config = sim_defaults(5, 1, scenario_seed(345));
     struct sim *sim = sim_new(&config);
@@ -210,7 +211,7 @@ START_TEST(nothing_is_sent_where_no_quorum_can_answer)
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_NO_QUORUM);
     sim_run(sim, 100 * SIM_MS);
     ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_ANY), before);
-    ck_assert_uint_eq(sim_present(sim, "another"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "another"), 0);
     for (uint32_t i = 2; i < 5; i++)
         sim_start_server(sim, i, true);
     sim_run(sim, 1500 * SIM_MS);
@@ -220,7 +221,7 @@ START_TEST(nothing_is_sent_where_no_quorum_can_answer)
 }
 END_TEST
 
-START_TEST(two_primaries_gone_are_no_matter_and_their_reasons_are_told)
+START_TEST(test_two_failed_nodes_are_tolerated_and_reported)
 {
     struct sim *sim = scenario_new(5, 1, 350 + (uint64_t)_i);
     sim_stop_server(sim, 3);
@@ -235,13 +236,13 @@ START_TEST(two_primaries_gone_are_no_matter_and_their_reasons_are_told)
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 50 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k") & 0x7, 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k") & 0x7, 0);
     scenario_end(sim);
 }
 END_TEST
 
-/* It is sent requests after the others, until it has answered one in time. */
-START_TEST(one_that_takes_too_long_is_behind_until_it_doesnt)
+/* A slow node gets its requests after the other nodes. */
+START_TEST(test_node_is_slow_until_it_replies_in_time)
 {
     struct sim *sim = scenario_new(5, 1, 360 + (uint64_t)_i);
     const struct redlock__engine *engine;
@@ -253,10 +254,10 @@ START_TEST(one_that_takes_too_long_is_behind_until_it_doesnt)
     ck_assert_uint_eq(redlock__engine_slow_nodes(engine), 0);
     sim_latency(sim, 0, 3, 400 * SIM_MS, 400 * SIM_MS);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    ck_assert_uint_eq(redlock__engine_slow_nodes(engine), 0); /* it still has time */
+    ck_assert_uint_eq(redlock__engine_slow_nodes(engine), 0); /* not timed out yet */
     sim_run(sim, 100 * SIM_MS);
     ck_assert_uint_eq(redlock__engine_slow_nodes(engine), 1 << 3);
-    sim_run(sim, SIM_S); /* an answer that comes late changes nothing */
+    sim_run(sim, SIM_S); /* a late reply does not clear the flag */
     ck_assert_uint_eq(redlock__engine_slow_nodes(engine), 1 << 3);
     sim_latency(sim, 0, 3, SIM_MS / 10, SIM_MS / 2);
     lock = sim_lock_now(sim, 0, "k", 1000);
@@ -268,7 +269,7 @@ START_TEST(one_that_takes_too_long_is_behind_until_it_doesnt)
 }
 END_TEST
 
-START_TEST(a_quorum_that_answers_after_the_ttl_is_never_held_and_its_keys_go)
+START_TEST(test_quorum_after_the_ttl_expires_and_is_released)
 {
     struct sim_config config = sim_defaults(5, 1, scenario_seed(360 + (uint64_t)_i));
     config.node_timeout_ms = 1000;
@@ -283,20 +284,20 @@ START_TEST(a_quorum_that_answers_after_the_ttl_is_never_held_and_its_keys_go)
     }
     ck_assert_int_eq(lock->result, REDLOCK_EXPIRED);
     sim_run(sim, 100 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_RELEASE), 5);
-    sim_forget(sim, lock, false);
+    sim_free_lock(sim, lock, false);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(validity_counts_from_the_winning_attempt)
+START_TEST(test_validity_counts_from_the_winning_attempt)
 {
     struct sim *sim = scenario_new(5, 1, 370 + (uint64_t)_i);
     struct redlock__lease_config config = sim_lock_config(300);
     config.wait_ms = 5000;
     for (uint32_t i = 0; i < 5; i++)
-        sim_set_foreign(sim, i, "k", 1000);
+        sim_set_other_owner(sim, i, "k", 1000);
     struct sim_lock *lock = sim_acquire(sim, 0, "k", &config, NULL);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     ck_assert_int_ge(sim->now_ns, SIM_S);
@@ -311,73 +312,73 @@ START_TEST(validity_counts_from_the_winning_attempt)
 }
 END_TEST
 
-START_TEST(own_keys_of_a_failed_attempt_do_not_block_the_next)
+START_TEST(test_failed_attempt_does_not_block_the_next)
 {
     struct sim *sim = scenario_new(5, 1, 380 + (uint64_t)_i);
     struct redlock__lease_config config = sim_lock_config(20000);
     config.wait_ms = 2000;
     for (uint32_t i = 2; i < 5; i++)
-        sim_error(sim, i, SIM_SET, "OOM command not allowed when used memory > 'maxmemory'.");
+        sim_set_error(sim, i, SIM_SET, "OOM command not allowed when used memory > 'maxmemory'.");
     struct sim_lock *lock = sim_acquire(sim, 0, "k", &config, NULL);
     sim_run(sim, 100 * SIM_MS);
     ck_assert(lock->running);
     ck_assert_int_eq(lock->lease->last_reason, REDLOCK_NO_QUORUM);
     for (uint32_t i = 2; i < 5; i++)
-        sim_error(sim, i, SIM_SET, NULL);
+        sim_set_error(sim, i, SIM_SET, NULL);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(sim_where(sim, lock) & 0x3, 0x3);
+    ck_assert_uint_eq(sim_lock_nodes(sim, lock) & 0x3, 0x3);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 10 * SIM_MS);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_late_reply_is_never_taken_for_the_next_commands)
+START_TEST(test_late_reply_is_not_matched_to_the_next_command)
 {
     struct sim *sim = scenario_new(1, 1, 390 + (uint64_t)_i);
-    sim_trigger(sim, 0, 0, SIM_SET, 1, SIM_HOLD_REPLY);
-    ck_assert_int_eq(sim_try(sim, 0, "k", 1000), REDLOCK_NO_QUORUM); /* its OK is on its way */
+    sim_trigger(sim, 0, 0, SIM_SET, 1, SIM_DELAY_REPLY);
+    ck_assert_int_eq(sim_try(sim, 0, "k", 1000), REDLOCK_NO_QUORUM); /* the +OK is delayed */
     sim_run(sim, 5 * SIM_MS);
-    sim_set_foreign(sim, 0, "k", 60000);
+    sim_set_other_owner(sim, 0, "k", 60000);
     struct redlock__lease_config config = sim_lock_config(1000);
     struct sim_lock *lock = sim_acquire(sim, 0, "k", &config, NULL);
     sim_run(sim, 10 * SIM_MS);
     ck_assert(lock->running);
-    sim_deliver(sim, 0, 0); /* OK, the removal's answer, then nil */
+    sim_deliver(sim, 0, 0); /* +OK, the reply to the release, then nil */
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_BUSY);
     ck_assert_uint_eq(sim_stats(sim, 0).late_replies,
                       1 + (uint64_t)(sim_count(sim, 0, SIM_RELEASE) > 2));
-    sim_forget(sim, lock, false);
+    sim_free_lock(sim, lock, false);
     sim_run(sim, 10 * SIM_MS);
-    ck_assert_str_eq(sim_value(sim, 0, "k"), "somebody-else");
+    ck_assert_str_eq(sim_value(sim, 0, "k"), "other-owner");
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(even_fleets_split_in_half_are_busy_and_leave_nothing)
+START_TEST(test_even_split_is_busy_and_leaves_no_keys)
 {
     uint32_t n = _i % 2 == 0 ? 2 : 4;
     struct sim *sim = scenario_new(n, 1, 400 + (uint64_t)_i);
     for (uint32_t i = 0; i < n / 2; i++)
-        sim_set_foreign(sim, i, "k", 60000);
+        sim_set_other_owner(sim, i, "k", 60000);
     ck_assert_int_eq(sim_try(sim, 0, "k", 1000), REDLOCK_BUSY);
     sim_run(sim, 10 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), (UINT32_C(1) << (n / 2)) - 1);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), (UINT32_C(1) << (n / 2)) - 1);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_higher_quorum_is_honoured)
+START_TEST(test_higher_quorum_is_honoured)
 {
     struct sim_config config = sim_defaults(5, 1, scenario_seed(410));
     config.quorum = 4;
     struct sim *sim = scenario_with(&config);
-    sim_set_foreign(sim, 0, "k", 60000);
+    sim_set_other_owner(sim, 0, "k", 60000);
     struct sim_lock *lock = sim_lock_now(sim, 0, "k", 1000);
     ck_assert_int_eq(lock->result, REDLOCK_OK);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_set_foreign(sim, 1, "k", 60000);
+    sim_set_other_owner(sim, 1, "k", 60000);
     ck_assert_int_eq(sim_try(sim, 0, "k", 1000), REDLOCK_BUSY);
     sim_run(sim, 50 * SIM_MS);
     scenario_end(sim);
@@ -386,7 +387,7 @@ END_TEST
 
 /* ---- node errors -------------------------------------------------------- */
 
-static const char *const error_words[] = {
+static const char *const error_replies[] = {
     "MISCONF Errors writing to the AOF file: No space left on device",
     "OOM command not allowed when used memory > 'maxmemory'.",
     "LOADING Redis is loading the dataset in memory",
@@ -399,72 +400,72 @@ static const char *const error_words[] = {
     "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
     "NOREPLICAS Not enough good replicas to write.",
     "ERR max number of clients reached",
-    "OK", /* an error that says OK is an error */
+    "OK", /* "-OK" is still an error */
 };
 enum {
-    WORDS = sizeof(error_words) / sizeof(error_words[0])
+    ERROR_REPLIES = sizeof(error_replies) / sizeof(error_replies[0])
 };
 
-START_TEST(an_error_is_never_a_vote_and_two_such_primaries_are_no_matter)
+START_TEST(test_errors_from_a_minority_are_tolerated_and_reported)
 {
     struct sim *sim = scenario_new(5, 1, 500 + (uint64_t)_i);
     for (uint32_t i = 0; i < 2; i++)
         for (int c = (int)SIM_SET; c <= (int)SIM_RELEASE; c++)
-            sim_error(sim, i, (enum sim_command)c, error_words[_i]);
+            sim_set_error(sim, i, (enum sim_command)c, error_replies[_i]);
     struct sim_lock *lock = sim_lock_now(sim, 0, "k", 1000);
     ck_assert_int_eq(lock->result, REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     for (uint32_t i = 0; i < 2; i++) {
-        bool reconnects = strncmp(error_words[_i], "NOAUTH", 6) == 0;
+        bool reconnects = strncmp(error_replies[_i], "NOAUTH", 6) == 0;
 
         ck_assert_int_eq(lock->lease->nodes[i].vote,
                          reconnects ? REDLOCK_VOTE_DOWN : REDLOCK_VOTE_ERROR);
-        ck_assert_str_eq(redlock__lease_text(lock->lease, i), error_words[_i]);
+        ck_assert_str_eq(redlock__lease_text(lock->lease, i), error_replies[_i]);
     }
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 10 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(three_primaries_with_errors_are_no_quorum)
+START_TEST(test_errors_from_a_majority_give_no_quorum)
 {
     struct sim *sim = scenario_new(5, 1, 520 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_all(sim, 2000);
     for (uint32_t i = 0; i < 3; i++)
         for (int c = (int)SIM_SET; c <= (int)SIM_RELEASE; c++)
-            sim_error(sim, i, (enum sim_command)c, error_words[_i]);
+            sim_set_error(sim, i, (enum sim_command)c, error_replies[_i]);
     ck_assert_int_eq(sim_try(sim, 0, "other", 1000), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_NO_QUORUM);
     ck_assert(sim_held(sim, lock));
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_NO_QUORUM);
     for (uint32_t i = 0; i < 3; i++)
-        sim_error(sim, i, SIM_ANY, NULL);
-    sim_run(sim, 500 * SIM_MS); /* a refused removal is sent once more */
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+        sim_set_error(sim, i, SIM_ANY, NULL);
+    sim_run(sim, 500 * SIM_MS); /* the refused release is retried */
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_primary_that_refuses_the_greeting_is_down_with_its_words)
+START_TEST(test_handshake_error_is_reported_with_the_server_text)
 {
     struct sim_config config = sim_defaults(3, 1, scenario_seed(540));
     struct sim *sim = sim_new(&config);
-    sim_error(sim, 0, SIM_ANY, "ERR max number of clients reached");
+    sim_set_error(sim, 0, SIM_ANY, "ERR max number of clients reached");
     struct sim_lock *lock = sim_lock_now(sim, 0, "k", 1000);
     ck_assert_int_eq(lock->result, REDLOCK_OK);
     ck_assert_int_eq(lock->lease->nodes[0].vote, REDLOCK_VOTE_DOWN);
     ck_assert_ptr_nonnull(strstr(redlock__lease_text(lock->lease, 0), "max number of clients"));
     sim_run(sim, 700 * SIM_MS);
-    ck_assert_uint_lt(sim_count(sim, 0, SIM_SETNAME), 12); /* it backs off */
+    ck_assert_uint_lt(sim_count(sim, 0, SIM_SETNAME), 12); /* reconnects back off */
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_wrong_password_is_no_quorum_with_the_reason)
+START_TEST(test_wrong_password_is_reported_for_each_node)
 {
     struct sim_config config = sim_defaults(3, 1, scenario_seed(550));
     config.password = "secret";
@@ -476,27 +477,28 @@ START_TEST(a_wrong_password_is_no_quorum_with_the_reason)
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_NO_QUORUM);
     for (uint32_t i = 0; i < 3; i++)
         ck_assert_ptr_nonnull(strstr(redlock__lease_text(lock->lease, i), "WRONGPASS"));
-    sim_forget(sim, lock, false);
+    sim_free_lock(sim, lock, false);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_key_of_another_type_is_somebody_elses)
+START_TEST(test_key_of_another_type_is_busy)
 {
     struct sim *sim = scenario_new(5, 1, 560);
     for (uint32_t i = 0; i < 5; i++)
-        sim_server_plant(&sim->servers[i], "k", "list", 0, sim->now_ns)->other_type = true;
+        sim_server_set(&sim->servers[i], "k", "list", 0, sim->now_ns)->other_type = true;
     ck_assert_int_eq(sim_try(sim, 0, "k", 1000), REDLOCK_BUSY);
     sim_run(sim, 200 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0x1f);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0x1f);
     scenario_end(sim);
 }
 END_TEST
 
-/* Trail (c): an extend with a short ttl reaches nobody in time and its connections die. A later,
- * longer one succeeds over new connections. Then the old bytes arrive everywhere: they must not
- * cut what the later one promised. The checkers watch; so does another client. */
-START_TEST(a_late_shorter_extend_cuts_nothing)
+/*
+ * An extend with a short TTL is delayed and its connections fail. A longer extend succeeds on
+ * new connections. When the first extend finally arrives, it must not shorten the keys' TTL.
+ */
+START_TEST(test_late_extend_does_not_shorten_the_ttl)
 {
     struct sim *sim = scenario_new(3, 2, (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_all(sim, 5000), *other;
@@ -510,7 +512,7 @@ START_TEST(a_late_shorter_extend_cuts_nothing)
     sim_deliver(sim, 0, SIM_ALL);
     sim_run(sim, SIM_S);
     for (uint32_t i = 0; i < 3; i++)
-        ck_assert_int_eq(sim->servers[i].last_extend, 1); /* it did arrive, at our key */
+        ck_assert_int_eq(sim->servers[i].last_extend, 1); /* the late extend found the key */
     ck_assert(sim_held(sim, lock));
     other = sim_lock_now(sim, 1, "k", 1000);
     ck_assert_int_eq(other->result, REDLOCK_BUSY);
@@ -522,32 +524,32 @@ int main(void)
 {
     Suite *suite = suite_create("engine");
     TCase *t = scenario_case(suite, "counted set", 20);
-    tcase_add_loop_test(t, a_holder_is_told_lost_after_another_came_and_went, 0, 20);
-    tcase_add_loop_test(t, a_late_grant_seen_before_a_verdict_does_not_carry_the_next_round, 0, 20);
+    tcase_add_loop_test(t, test_extend_reports_lost_after_an_intervening_holder, 0, 20);
+    tcase_add_loop_test(t, test_grant_discovered_during_a_round_is_not_counted, 0, 20);
 
-    tcase_add_loop_test(t, a_late_shorter_extend_cuts_nothing, 0, 10);
-    tcase_add_loop_test(t, a_primary_whose_set_may_still_arrive_is_not_set_again, 0, 10);
+    tcase_add_loop_test(t, test_late_extend_does_not_shorten_the_ttl, 0, 10);
+    tcase_add_loop_test(t, test_key_is_not_restored_while_a_set_may_still_arrive, 0, 10);
 
     t = scenario_case(suite, "acquiring", 20);
-    tcase_add_loop_test(t, an_uncontended_acquire_is_one_set_per_primary, 0, 10);
-    tcase_add_loop_test(t, the_first_lock_after_start_does_not_fail_for_connecting, 0, 20);
-    tcase_add_test(t, two_of_five_at_start_are_no_quorum_whatever_comes_back);
-    tcase_add_test(t, nothing_is_sent_where_no_quorum_can_answer);
-    tcase_add_loop_test(t, two_primaries_gone_are_no_matter_and_their_reasons_are_told, 0, 10);
-    tcase_add_loop_test(t, one_that_takes_too_long_is_behind_until_it_doesnt, 0, 10);
-    tcase_add_loop_test(t, a_quorum_that_answers_after_the_ttl_is_never_held_and_its_keys_go, 0,
-                        10);
-    tcase_add_loop_test(t, validity_counts_from_the_winning_attempt, 0, 10);
-    tcase_add_loop_test(t, own_keys_of_a_failed_attempt_do_not_block_the_next, 0, 10);
-    tcase_add_loop_test(t, a_late_reply_is_never_taken_for_the_next_commands, 0, 10);
-    tcase_add_loop_test(t, even_fleets_split_in_half_are_busy_and_leave_nothing, 0, 10);
-    tcase_add_test(t, a_higher_quorum_is_honoured);
+    tcase_add_loop_test(t, test_uncontended_acquire_sends_one_set_per_node, 0, 10);
+    tcase_add_loop_test(t, test_first_acquire_waits_for_connections, 0, 20);
+    tcase_add_test(t, test_quorum_includes_nodes_that_were_down_at_startup);
+    tcase_add_test(t, test_nothing_is_sent_without_a_reachable_quorum);
+    tcase_add_loop_test(t, test_two_failed_nodes_are_tolerated_and_reported, 0, 10);
+    tcase_add_loop_test(t, test_node_is_slow_until_it_replies_in_time, 0, 10);
+    tcase_add_loop_test(t, test_quorum_after_the_ttl_expires_and_is_released, 0, 10);
+    tcase_add_loop_test(t, test_validity_counts_from_the_winning_attempt, 0, 10);
+    tcase_add_loop_test(t, test_failed_attempt_does_not_block_the_next, 0, 10);
+    tcase_add_loop_test(t, test_late_reply_is_not_matched_to_the_next_command, 0, 10);
+    tcase_add_loop_test(t, test_even_split_is_busy_and_leaves_no_keys, 0, 10);
+    tcase_add_test(t, test_higher_quorum_is_honoured);
 
     t = scenario_case(suite, "node errors", 20);
-    tcase_add_loop_test(t, an_error_is_never_a_vote_and_two_such_primaries_are_no_matter, 0, WORDS);
-    tcase_add_loop_test(t, three_primaries_with_errors_are_no_quorum, 0, WORDS);
-    tcase_add_test(t, a_primary_that_refuses_the_greeting_is_down_with_its_words);
-    tcase_add_test(t, a_wrong_password_is_no_quorum_with_the_reason);
-    tcase_add_test(t, a_key_of_another_type_is_somebody_elses);
+    tcase_add_loop_test(t, test_errors_from_a_minority_are_tolerated_and_reported, 0,
+                        ERROR_REPLIES);
+    tcase_add_loop_test(t, test_errors_from_a_majority_give_no_quorum, 0, ERROR_REPLIES);
+    tcase_add_test(t, test_handshake_error_is_reported_with_the_server_text);
+    tcase_add_test(t, test_wrong_password_is_reported_for_each_node);
+    tcase_add_test(t, test_key_of_another_type_is_busy);
     return scenario_main(suite);
 }

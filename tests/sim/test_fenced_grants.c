@@ -24,7 +24,7 @@ static void setup(void)
     config.node_timeout_ms = 400;
     sim = sim_new(&config);
     for (uint32_t i = 0; i < N; i++)
-        fencing_mark(sim, i, 0);
+        sim_init_fencing(sim, i, 0);
     scenario_connect(sim);
 }
 
@@ -33,7 +33,7 @@ static void teardown(void)
     scenario_end(sim);
 }
 
-static struct sim_lock *start(uint32_t client)
+static struct sim_lock *start_acquire(uint32_t client)
 {
     struct redlock__lease_config config = sim_lock_config(500);
 
@@ -46,19 +46,21 @@ static int64_t token_of(const struct sim_lock *lock)
     return lock->lease->fence;
 }
 
-static int64_t cycle(uint32_t client)
+/* Acquire and release a fenced lock. Return its fencing token. */
+static int64_t run_cycle(uint32_t client)
 {
-    struct sim_lock *lock = start(client);
+    struct sim_lock *lock = start_acquire(client);
     int64_t token;
 
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    sim_run(sim, 5 * SIM_MS); /* the last answers */
+    sim_run(sim, 5 * SIM_MS); /* wait for the remaining replies */
     token = token_of(lock);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     return token;
 }
 
+/* Return a node's fencing counter for "k", or -1 if it is missing. */
 static int64_t counter_of(uint32_t node)
 {
     const struct sim_entry *counter =
@@ -67,94 +69,94 @@ static int64_t counter_of(uint32_t node)
     return counter == NULL ? -1 : counter->score;
 }
 
-START_TEST(a_counter_that_expired_goes_on_from_the_floor)
+START_TEST(test_expired_counter_resumes_from_the_high_water_mark)
 {
     int64_t token;
 
-    (void)cycle(CLIENT);
-    token = cycle(CLIENT);
+    (void)run_cycle(CLIENT);
+    token = run_cycle(CLIENT);
     for (uint32_t i = 0; i < N; i++)
         if (i >= (uint32_t)_i)
-            (void)sim_server_vanish(&sim->servers[i], COUNTER);
-    ck_assert_int_eq(cycle(CLIENT), token + 1);
+            (void)sim_server_delete(&sim->servers[i], COUNTER);
+    ck_assert_int_eq(run_cycle(CLIENT), token + 1);
     for (uint32_t i = 0; i < N; i++)
         ck_assert_int_eq(counter_of(i), token + 1);
-    ck_assert_int_eq(cycle(CLIENT), token + 2);
+    ck_assert_int_eq(run_cycle(CLIENT), token + 2);
 }
 END_TEST
 
-START_TEST(a_flushed_node_refuses_the_grant)
+START_TEST(test_flushed_node_refuses_the_grant)
 {
     struct sim_lock *lock;
 
-    (void)cycle(CLIENT);
+    (void)run_cycle(CLIENT);
     sim_server_flush(&sim->servers[0]);
-    lock = start(CLIENT);
+    lock = start_acquire(CLIENT);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     ck_assert_int_ne(lock->lease->nodes[0].vote, REDLOCK_VOTE_OURS);
     ck_assert_uint_eq(lock->lease->counted & 1, 0);
-    ck_assert_int_eq(counter_of(0), -1); /* nothing was made */
+    ck_assert_int_eq(counter_of(0), -1); /* no counter was created */
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
 }
 END_TEST
 
-START_TEST(a_plain_holder_keeps_it_busy)
+START_TEST(test_unfenced_holder_blocks_a_fenced_acquire)
 {
     struct sim_lock *lock;
 
-    (void)cycle(CLIENT);
+    (void)run_cycle(CLIENT);
     for (uint32_t i = 0; i < N; i++)
-        (void)sim_server_plant(&sim->servers[i], "k", "somebody", 300, sim->now_ns);
-    lock = start(CLIENT);
+        (void)sim_server_set(&sim->servers[i], "k", "other-owner", 300, sim->now_ns);
+    lock = start_acquire(CLIENT);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_BUSY);
-    sim_forget(sim, lock, false);
+    sim_free_lock(sim, lock, false);
     for (uint32_t i = 0; i < N; i++)
-        ck_assert_str_eq(sim_value(sim, i, "k"), "somebody");
+        ck_assert_str_eq(sim_value(sim, i, "k"), "other-owner");
     sim_run(sim, 400 * SIM_MS);
-    (void)cycle(CLIENT);
+    (void)run_cycle(CLIENT);
 }
 END_TEST
 
-START_TEST(an_error_reply_costs_one_vote)
+START_TEST(test_error_reply_costs_one_vote)
 {
     struct sim_lock *lock;
 
-    (void)cycle(CLIENT);
-    sim_error(sim, 0, SIM_GRANT, "MISCONF Errors writing to the AOF file");
-    lock = start(CLIENT);
+    (void)run_cycle(CLIENT);
+    sim_set_error(sim, 0, SIM_GRANT, "MISCONF Errors writing to the AOF file");
+    lock = start_acquire(CLIENT);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     ck_assert_str_eq(redlock__lease_text(lock->lease, 0), "MISCONF Errors writing to the AOF file");
-    ck_assert(!sim_has(sim, 0, lock));
+    ck_assert(!sim_node_has_lock(sim, 0, lock));
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
 }
 END_TEST
 
-static const enum sim_action losses[] = {SIM_SWALLOW_REPLY, SIM_CUT_AT_REPLY, SIM_HOLD_REPLY,
-                                         SIM_HOLD_REQUEST, SIM_CUT_AT_REQUEST};
+static const enum sim_action losses[] = {SIM_DROP_REPLY, SIM_CUT_AT_REPLY, SIM_DELAY_REPLY,
+                                         SIM_DELAY_REQUEST, SIM_CUT_AT_REQUEST};
 
 /* The other nodes form the quorum, and no key is left behind. */
-START_TEST(a_lost_request_or_reply_costs_one_vote)
+START_TEST(test_lost_request_or_reply_costs_one_vote)
 {
     enum sim_action action = losses[_i];
     int64_t token, before;
 
-    (void)cycle(CLIENT);
-    before = cycle(CLIENT);
+    (void)run_cycle(CLIENT);
+    before = run_cycle(CLIENT);
     sim_trigger(sim, CLIENT, 0, SIM_GRANT, 1, action);
-    token = cycle(CLIENT);
+    token = run_cycle(CLIENT);
     ck_assert_int_eq(token, before + 1);
     sim_run(sim, 500 * SIM_MS);
     sim_deliver(sim, SIM_ALL, SIM_ALL);
     sim_run(sim, 3000 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     for (int k = 0; k < 5; k++) {
         before = token;
-        token = cycle(CLIENT);
+        token = run_cycle(CLIENT);
         ck_assert_int_gt(token, before);
     }
     ck_assert_int_eq(counter_of(0), token);
@@ -167,10 +169,10 @@ int main(void)
     TCase *t = scenario_case(suite, "fenced_grants", 20);
 
     tcase_add_checked_fixture(t, setup, teardown);
-    tcase_add_loop_test(t, a_counter_that_expired_goes_on_from_the_floor, 0, N);
-    tcase_add_test(t, a_flushed_node_refuses_the_grant);
-    tcase_add_test(t, a_plain_holder_keeps_it_busy);
-    tcase_add_test(t, an_error_reply_costs_one_vote);
-    tcase_add_loop_test(t, a_lost_request_or_reply_costs_one_vote, 0, 5);
+    tcase_add_loop_test(t, test_expired_counter_resumes_from_the_high_water_mark, 0, N);
+    tcase_add_test(t, test_flushed_node_refuses_the_grant);
+    tcase_add_test(t, test_unfenced_holder_blocks_a_fenced_acquire);
+    tcase_add_test(t, test_error_reply_costs_one_vote);
+    tcase_add_loop_test(t, test_lost_request_or_reply_costs_one_vote, 0, 5);
     return scenario_main(suite);
 }

@@ -1,6 +1,6 @@
 /*
- * Marking primaries while others do the same, and while one of them is flushed: the numbers of
- * fenced locks never begin anew. On each trail what was read is out of date when it is acted on.
+ * Node initialization and changes to the maximum TTL. Fencing tokens must keep increasing when
+ * initialization races with another client and with a flush.
  */
 #include <string.h>
 
@@ -12,12 +12,12 @@
 
 enum {
     N = 5,
-    SLOW = 0, /* client 0 is slow, client 1 does the same meanwhile, and has locks */
+    SLOW = 0, /* client 0 is delayed while client 1 initializes and locks */
     OTHER = 1,
     FLUSHED = 0
 };
 
-static struct redlock__admin_call *init_by(struct sim *sim, uint32_t client)
+static struct redlock__admin_call *start_init(struct sim *sim, uint32_t client)
 {
     struct redlock__admin_config config = {.no_leases_out = true};
     int rc;
@@ -29,7 +29,8 @@ static struct redlock__admin_call *init_by(struct sim *sim, uint32_t client)
     return init;
 }
 
-static int end_of(struct sim *sim, uint32_t client, struct redlock__admin_call *init)
+/* Assert that an initialization is done, free it, and return its result. */
+static int finish_init(struct sim *sim, uint32_t client, struct redlock__admin_call *init)
 {
     int result = init->result;
 
@@ -38,15 +39,16 @@ static int end_of(struct sim *sim, uint32_t client, struct redlock__admin_call *
     return result;
 }
 
-/* So that it reads what is there now; nothing is left to do. */
-static void look(struct sim *sim, uint32_t client)
+/* Run an initialization to completion, which also refreshes the client's view of the nodes. */
+static void run_init(struct sim *sim, uint32_t client)
 {
-    struct redlock__admin_call *init = init_by(sim, client);
+    struct redlock__admin_call *init = start_init(sim, client);
 
     sim_run(sim, 20 * SIM_MS);
-    ck_assert_int_eq(end_of(sim, client, init), REDLOCK_OK);
+    ck_assert_int_eq(finish_init(sim, client, init), REDLOCK_OK);
 }
 
+/* Acquire and release a fenced lock. Return its fencing token. */
 static int64_t fenced_cycle(struct sim *sim, uint32_t client)
 {
     struct redlock__lease_config config = sim_lock_config(500);
@@ -64,7 +66,7 @@ static int64_t fenced_cycle(struct sim *sim, uint32_t client)
     return fence;
 }
 
-static struct sim *unmarked(int i)
+static struct sim *create_uninitialized(int i)
 {
     struct sim_config config = sim_defaults(N, 2, scenario_seed(1700 + (uint64_t)i));
 
@@ -73,133 +75,137 @@ static struct sim *unmarked(int i)
     return scenario_with(&config);
 }
 
-/* What the flushed one has now; "": nothing. */
-static const char *base_of(struct sim *sim)
+/* Return the epoch text on node FLUSHED, or "" if it has none. */
+static const char *flushed_epoch(struct sim *sim)
 {
     const char *text = sim_value(sim, FLUSHED, REDLOCK__FLOOR_KEY);
 
     return text != NULL ? text : "";
 }
 
-/* In the end it goes on above what was given. */
-static void assert_goes_on(struct sim *sim, int64_t given)
+/* Assert that tokens continue above `issued` and that the flushed node recovers its epoch. */
+static void assert_tokens_continue(struct sim *sim, int64_t issued)
 {
-    struct redlock__epoch base;
+    struct redlock__epoch epoch;
     int64_t fence;
 
-    sim_run(sim, 4 * SIM_S); /* beyond the guard */
+    sim_run(sim, 4 * SIM_S); /* longer than the quarantine */
     fence = fenced_cycle(sim, OTHER);
-    ck_assert_int_gt(fence, given);
+    ck_assert_int_gt(fence, issued);
     sim_run(sim, 2 * SIM_S);
-    ck_assert(redlock__epoch_parse(base_of(sim), &base));
-    ck_assert_int_ge(base.number, given);
+    ck_assert(redlock__epoch_parse(flushed_epoch(sim), &epoch));
+    ck_assert_int_ge(epoch.number, issued);
 }
 
-START_TEST(tokens_start_at_the_time_in_microseconds)
+START_TEST(test_tokens_start_at_the_time_in_microseconds)
 {
-    struct sim *sim = unmarked(_i);
-    struct redlock__admin_call *init = init_by(sim, SLOW);
-    struct redlock__epoch base;
+    struct sim *sim = create_uninitialized(_i);
+    struct redlock__admin_call *init = start_init(sim, SLOW);
+    struct redlock__epoch epoch;
 
     sim_run(sim, 20 * SIM_MS);
-    ck_assert_int_eq(end_of(sim, SLOW, init), REDLOCK_OK);
-    ck_assert(redlock__epoch_parse(base_of(sim), &base));
+    ck_assert_int_eq(finish_init(sim, SLOW, init), REDLOCK_OK);
+    ck_assert(redlock__epoch_parse(flushed_epoch(sim), &epoch));
     for (int i = 0; i < N; i++)
-        ck_assert_int_gt(base.number,
+        ck_assert_int_gt(epoch.number,
                          sim_server_wall_ms(&sim->servers[i], sim->now_ns - 20 * SIM_MS) * 1000);
-    look(sim, OTHER);
-    ck_assert_int_eq(fenced_cycle(sim, OTHER), base.number + 1);
+    run_init(sim, OTHER);
+    ck_assert_int_eq(fenced_cycle(sim, OTHER), epoch.number + 1);
     scenario_end(sim);
 }
 END_TEST
 
-/* Its markers are on their way while the other's were written, with locks given, and a flush. The
- * flushed one takes the marker: what is there afterwards tells that it is not new. */
-START_TEST(numbers_given_before_the_marker_arrived)
+/*
+ * One client's membership records are delayed while another client initializes the nodes and
+ * takes locks. A flushed node then accepts the delayed record, but must not be treated as new.
+ */
+START_TEST(test_delayed_record_does_not_reset_tokens)
 {
-    struct sim *sim = unmarked(_i);
+    struct sim *sim = create_uninitialized(_i);
     struct redlock__admin_call *slow, *other;
-    int64_t given = 0;
+    int64_t issued = 0;
 
     for (int i = 0; i < N; i++)
-        sim_trigger(sim, SLOW, i, SIM_MARK, 1, SIM_HOLD_REQUEST);
-    slow = init_by(sim, SLOW);
+        sim_trigger(sim, SLOW, i, SIM_WRITE_RECORD, 1, SIM_DELAY_REQUEST);
+    slow = start_init(sim, SLOW);
     sim_run(sim, 10 * SIM_MS);
-    other = init_by(sim, OTHER);
+    other = start_init(sim, OTHER);
     sim_run(sim, 20 * SIM_MS);
-    ck_assert_int_eq(end_of(sim, OTHER, other), REDLOCK_OK);
+    ck_assert_int_eq(finish_init(sim, OTHER, other), REDLOCK_OK);
     for (int k = 0; k < 3; k++)
-        given = fenced_cycle(sim, OTHER);
+        issued = fenced_cycle(sim, OTHER);
     sim_server_flush(&sim->servers[FLUSHED]);
     for (int i = 0; i < N; i++)
         sim_deliver(sim, SLOW, i);
     sim_run(sim, 20 * SIM_MS);
     ck_assert_ptr_nonnull(sim_value(sim, FLUSHED, REDLOCK__RECORD_KEY));
-    ck_assert_int_eq(end_of(sim, SLOW, slow), REDLOCK_OK);
-    assert_goes_on(sim, given);
+    ck_assert_int_eq(finish_init(sim, SLOW, slow), REDLOCK_OK);
+    assert_tokens_continue(sim, issued);
     scenario_end(sim);
 }
 END_TEST
 
-/* Its last base is on its way while the others are used, and a flush takes the marker: the script
- * sees that. */
-START_TEST(numbers_given_before_the_base_arrived)
+/*
+ * An epoch is delayed while tokens are issued and its node is flushed. The script must refuse
+ * it, because the membership record is gone.
+ */
+START_TEST(test_delayed_epoch_does_not_reset_tokens)
 {
-    struct sim *sim = unmarked(_i);
+    struct sim *sim = create_uninitialized(_i);
     struct redlock__admin_call *slow;
-    int64_t given = 0;
+    int64_t issued = 0;
 
-    sim_trigger(sim, SLOW, FLUSHED, SIM_RECOVER, 1, SIM_HOLD_REQUEST);
-    slow = init_by(sim, SLOW);
+    sim_trigger(sim, SLOW, FLUSHED, SIM_RECOVER, 1, SIM_DELAY_REQUEST);
+    slow = start_init(sim, SLOW);
     sim_run(sim, 20 * SIM_MS);
-    look(sim, OTHER);
+    run_init(sim, OTHER);
     for (int k = 0; k < 3; k++)
-        given = fenced_cycle(sim, OTHER);
+        issued = fenced_cycle(sim, OTHER);
     sim_server_flush(&sim->servers[FLUSHED]);
     sim_deliver(sim, SLOW, FLUSHED);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_str_eq(base_of(sim), "");
+    ck_assert_str_eq(flushed_epoch(sim), "");
     ck_assert_ptr_null(sim_value(sim, FLUSHED, REDLOCK__FLOOR_KEY));
     sim_run(sim, 500 * SIM_MS);
-    (void)end_of(sim, SLOW, slow);
-    assert_goes_on(sim, given);
+    (void)finish_init(sim, SLOW, slow);
+    assert_tokens_continue(sim, issued);
     scenario_end(sim);
 }
 END_TEST
 
-/* What it knows is from before all of it. */
-START_TEST(numbers_given_since_it_last_looked)
+/* The slow client last read the nodes before they were initialized. */
+START_TEST(test_stale_view_does_not_reset_tokens)
 {
-    struct sim *sim = unmarked(_i);
+    struct sim *sim = create_uninitialized(_i);
     struct redlock__admin_call *slow, *other;
-    int64_t given;
+    int64_t issued;
 
-    sim_run(sim, 4 * SIM_S); /* it has seen the guard through and looks no more */
-    other = init_by(sim, OTHER);
+    sim_run(sim, 4 * SIM_S); /* the quarantine ends and the client stops polling */
+    other = start_init(sim, OTHER);
     sim_run(sim, 20 * SIM_MS);
-    ck_assert_int_eq(end_of(sim, OTHER, other), REDLOCK_OK);
-    given = fenced_cycle(sim, OTHER);
+    ck_assert_int_eq(finish_init(sim, OTHER, other), REDLOCK_OK);
+    issued = fenced_cycle(sim, OTHER);
     sim_server_flush(&sim->servers[FLUSHED]);
-    slow = init_by(sim, SLOW);
+    slow = start_init(sim, SLOW);
     sim_run(sim, 20 * SIM_MS);
-    ck_assert_int_eq(end_of(sim, SLOW, slow), REDLOCK_PENDING);
+    ck_assert_int_eq(finish_init(sim, SLOW, slow), REDLOCK_PENDING);
     ck_assert_ptr_null(sim_value(sim, FLUSHED, REDLOCK__RECORD_KEY));
-    ck_assert_str_eq(base_of(sim), "");
-    assert_goes_on(sim, given);
+    ck_assert_str_eq(flushed_epoch(sim), "");
+    assert_tokens_continue(sim, issued);
     scenario_end(sim);
 }
 END_TEST
 
 /* A survivor's high-water mark is ahead of every clock, and the next quorum excludes it. */
-START_TEST(recovery_starts_above_every_high_water_mark)
+START_TEST(test_recovery_starts_above_every_high_water_mark)
 {
     const int64_t issued = INT64_C(3000000000000001);
     struct redlock__admin_config config = {.operation = REDLOCK__RECOVER_FENCING};
-    struct sim *sim = unmarked(0);
+    struct sim *sim = create_uninitialized(0);
     struct redlock__admin_call *init;
     int rc;
 
-    look(sim, OTHER);
+    run_init(sim, OTHER);
     sim_server_find(&sim->servers[4], 0, REDLOCK__FLOOR_KEY, strlen(REDLOCK__FLOOR_KEY),
                     sim->now_ns)
         ->score = issued;
@@ -210,7 +216,7 @@ START_TEST(recovery_starts_above_every_high_water_mark)
                                 sim_clock(&sim->clients[OTHER], sim->now_ns), &rc);
     sim_drive(sim, OTHER);
     sim_run(sim, 20 * SIM_MS);
-    ck_assert_int_eq(end_of(sim, OTHER, init), REDLOCK_OK);
+    ck_assert_int_eq(finish_init(sim, OTHER, init), REDLOCK_OK);
     sim_black_hole(sim, OTHER, 4, true);
     ck_assert_int_eq(fenced_cycle(sim, OTHER), issued + 1);
     scenario_end(sim);
@@ -218,36 +224,35 @@ START_TEST(recovery_starts_above_every_high_water_mark)
 END_TEST
 
 /* The clock jumps after the client has connected, so init also has to read the time again. */
-START_TEST(a_clock_beyond_the_token_limit_is_refused)
+START_TEST(test_clock_beyond_the_token_limit_is_refused)
 {
-    struct sim *sim = unmarked(0);
+    struct sim *sim = create_uninitialized(0);
     struct redlock__admin_call *init;
 
     sim_run(sim, 10 * SIM_S);
     for (int i = 0; i < N; i++)
-        sim_server_step(&sim->servers[i], REDLOCK__FENCE_MAX * 1000);
-    init = init_by(sim, OTHER);
+        sim_server_jump_clock(&sim->servers[i], REDLOCK__FENCE_MAX * 1000);
+    init = start_init(sim, OTHER);
     sim_run(sim, 20 * SIM_MS);
     ck_assert_ptr_nonnull(strstr(init->results[0].text, "2^52"));
-    ck_assert_int_eq(end_of(sim, OTHER, init), REDLOCK_NO_QUORUM);
-    ck_assert_uint_eq(sim_present(sim, REDLOCK__FLOOR_KEY), 0);
+    ck_assert_int_eq(finish_init(sim, OTHER, init), REDLOCK_NO_QUORUM);
+    ck_assert_uint_eq(sim_key_nodes(sim, REDLOCK__FLOOR_KEY), 0);
     scenario_end(sim);
 }
 END_TEST
 
-/* It says so, and marks none. */
-START_TEST(one_that_does_not_answer_is_named)
+START_TEST(test_unresponsive_node_is_reported_and_nothing_is_written)
 {
-    struct sim *sim = unmarked(_i);
+    struct sim *sim = create_uninitialized(_i);
     struct redlock__admin_call *slow;
 
     sim_black_hole(sim, SLOW, 3, true);
-    slow = init_by(sim, SLOW);
+    slow = start_init(sim, SLOW);
     sim_run(sim, 500 * SIM_MS);
     ck_assert_int_eq(slow->results[3].vote, REDLOCK_VOTE_DOWN);
     ck_assert_str_eq(slow->results[3].text, "the node did not reply within the node timeout");
-    ck_assert_int_eq(end_of(sim, SLOW, slow), REDLOCK_NO_QUORUM);
-    ck_assert_uint_eq(sim_present(sim, REDLOCK__RECORD_KEY), 0);
+    ck_assert_int_eq(finish_init(sim, SLOW, slow), REDLOCK_NO_QUORUM);
+    ck_assert_uint_eq(sim_key_nodes(sim, REDLOCK__RECORD_KEY), 0);
     scenario_end(sim);
 }
 END_TEST
@@ -255,9 +260,9 @@ END_TEST
 /* Initialize the nodes for 600 ms, and give client SLOW a maximum TTL of 100 ms. */
 static struct sim *prepare_reduction(void)
 {
-    struct sim *sim = unmarked(0);
+    struct sim *sim = create_uninitialized(0);
 
-    look(sim, OTHER);
+    run_init(sim, OTHER);
     sim_kill_client(sim, SLOW);
     sim->config.max_ttl_ms = 100;
     sim_start_client(sim, SLOW);
@@ -276,7 +281,7 @@ static int change_max_ttl(struct sim *sim)
     ck_assert_ptr_nonnull(init);
     sim_drive(sim, SLOW);
     sim_run(sim, 20 * SIM_MS);
-    return end_of(sim, SLOW, init);
+    return finish_init(sim, SLOW, init);
 }
 
 static void assert_records(struct sim *sim, int64_t max_ttl_ms, int64_t previous_ms)
@@ -290,7 +295,7 @@ static void assert_records(struct sim *sim, int64_t max_ttl_ms, int64_t previous
     }
 }
 
-START_TEST(lowering_keeps_the_previous_maximum_for_two_quarantines)
+START_TEST(test_lowering_keeps_the_previous_maximum_for_two_quarantines)
 {
     struct sim *sim = prepare_reduction();
 
@@ -307,7 +312,7 @@ START_TEST(lowering_keeps_the_previous_maximum_for_two_quarantines)
 }
 END_TEST
 
-START_TEST(an_idle_client_gets_no_lease_above_a_lowered_maximum)
+START_TEST(test_idle_client_gets_no_lease_above_a_lowered_maximum)
 {
     struct sim *sim = prepare_reduction();
 
@@ -325,14 +330,14 @@ int main(void)
     Suite *suite = suite_create("init");
     TCase *t = scenario_case(suite, "init", 60);
 
-    tcase_add_loop_test(t, tokens_start_at_the_time_in_microseconds, 0, 5);
-    tcase_add_loop_test(t, numbers_given_before_the_marker_arrived, 0, 10);
-    tcase_add_loop_test(t, numbers_given_before_the_base_arrived, 0, 10);
-    tcase_add_loop_test(t, numbers_given_since_it_last_looked, 0, 10);
-    tcase_add_loop_test(t, one_that_does_not_answer_is_named, 0, 5);
-    tcase_add_test(t, recovery_starts_above_every_high_water_mark);
-    tcase_add_test(t, a_clock_beyond_the_token_limit_is_refused);
-    tcase_add_test(t, lowering_keeps_the_previous_maximum_for_two_quarantines);
-    tcase_add_test(t, an_idle_client_gets_no_lease_above_a_lowered_maximum);
+    tcase_add_loop_test(t, test_tokens_start_at_the_time_in_microseconds, 0, 5);
+    tcase_add_loop_test(t, test_delayed_record_does_not_reset_tokens, 0, 10);
+    tcase_add_loop_test(t, test_delayed_epoch_does_not_reset_tokens, 0, 10);
+    tcase_add_loop_test(t, test_stale_view_does_not_reset_tokens, 0, 10);
+    tcase_add_loop_test(t, test_unresponsive_node_is_reported_and_nothing_is_written, 0, 5);
+    tcase_add_test(t, test_recovery_starts_above_every_high_water_mark);
+    tcase_add_test(t, test_clock_beyond_the_token_limit_is_refused);
+    tcase_add_test(t, test_lowering_keeps_the_previous_maximum_for_two_quarantines);
+    tcase_add_test(t, test_idle_client_gets_no_lease_above_a_lowered_maximum);
     return scenario_main(suite);
 }

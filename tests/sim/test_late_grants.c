@@ -2,7 +2,7 @@
  * Grants that arrive after an acquire has returned. They count if the client reads them within the
  * node timeout, so a lock that all nodes granted survives the loss of any minority.
  */
-#include "amnesia.h"
+#include "data_loss.h"
 #include "lock/validity.h"
 #include "proto/fence.h"
 #include "scenario.h"
@@ -22,8 +22,8 @@ static void initialize_fencing(struct sim *sim, uint32_t node, int64_t high_wate
 
     sim_server_run_id(&sim->servers[node], epoch.run_id);
     redlock__epoch_format(&epoch, text);
-    sim_server_plant_score(&sim->servers[node], REDLOCK__FLOOR_KEY, text, high_water_mark,
-                           sim->now_ns);
+    sim_server_set_score(&sim->servers[node], REDLOCK__FLOOR_KEY, text, high_water_mark,
+                         sim->now_ns);
 }
 
 /* Create nodes with round-trip times of 1, 2, 5, 10 and 20 ms. Their fencing counters differ by
@@ -41,13 +41,14 @@ static struct sim *create_unequal_nodes(int64_t counter_step)
         int64_t one_way_ns = round_trip_ms[i] * SIM_MS / 2;
 
         sim_latency(sim, SIM_ALL, (int)i, one_way_ns, one_way_ns);
-        amnesia_mark(sim, i, false);
+        sim_write_record(sim, i, false);
         initialize_fencing(sim, i, i * counter_step);
     }
     sim_run(sim, 100 * SIM_MS);
     return sim;
 }
 
+/* Acquire, stop the nodes in `dead` after `delay_ms`, and assert that an extend succeeds. */
 static void extend_after_failure(uint32_t dead, bool fence, int64_t counter_step, int64_t delay_ms)
 {
     struct sim *sim = create_unequal_nodes(counter_step);
@@ -85,17 +86,17 @@ START_TEST(test_grant_after_the_node_timeout_is_not_counted)
     struct sim *sim = create_unequal_nodes(0);
     struct sim_lock *lock;
 
-    sim_hold(sim, 0, SLOWEST, SIM_UP);
+    sim_delay(sim, 0, SLOWEST, SIM_UP);
     lock = sim_lock_now(sim, 0, "k", TTL_MS);
     sim_run(sim, 100 * SIM_MS);
     if (_i == 1) /* A paused client reads the grant before it notices the timeout. */
-        sim_freeze_client(sim, 0);
+        sim_pause_client(sim, 0);
     sim_run(sim, NODE_TIMEOUT_MS * SIM_MS);
     sim_deliver(sim, 0, SLOWEST);
     sim_run(sim, 100 * SIM_MS);
-    sim_thaw_client(sim, 0);
+    sim_resume_client(sim, 0);
     sim_run(sim, SIM_MS);
-    ck_assert_uint_eq(sim_where(sim, lock), ALL_NODES);
+    ck_assert_uint_eq(sim_lock_nodes(sim, lock), ALL_NODES);
     ck_assert_uint_eq(lock->lease->counted, ALL_NODES & ~(1u << SLOWEST));
     scenario_end(sim);
 }
@@ -106,7 +107,7 @@ START_TEST(test_open_extend_does_not_count_a_grant_that_times_out)
     struct sim *sim = create_unequal_nodes(0);
     struct sim_lock *lock;
 
-    sim_hold(sim, 0, SLOWEST, SIM_UP);
+    sim_delay(sim, 0, SLOWEST, SIM_UP);
     lock = sim_lock_now(sim, 0, "k", TTL_MS);
     sim_stop_server(sim, 0);
     sim_stop_server(sim, 1);
@@ -147,7 +148,7 @@ START_TEST(test_detach_waits_for_late_grants)
 
     config.fence = _i == 1;
     sim_latency(sim, SIM_ALL, SLOWEST - 1, 50 * SIM_MS, 50 * SIM_MS);
-    sim_hold(sim, 0, SLOWEST, SIM_UP); /* This node delays the detach by one node timeout. */
+    sim_delay(sim, 0, SLOWEST, SIM_UP); /* This node delays the detach by one node timeout. */
     lock = sim_acquire(sim, 0, "k", &config, NULL);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     ck_assert(sim_run_until(sim, can_detach, lock, NODE_TIMEOUT_MS * SIM_MS));
@@ -181,12 +182,12 @@ START_TEST(test_detach_waits_for_outstanding_grants)
 END_TEST
 
 /* The wait ends at the node timeout, or after half of the TTL if that is sooner. */
-START_TEST(test_detach_gives_up_on_a_frozen_node)
+START_TEST(test_detach_gives_up_on_a_paused_node)
 {
     struct sim *sim = create_unequal_nodes(0);
     int64_t ttl_ms = _i == 0 ? TTL_MS : NODE_TIMEOUT_MS / 2;
 
-    sim_freeze_server(sim, SLOWEST);
+    sim_pause_server(sim, SLOWEST);
     check_detach(sim, ttl_ms, redlock__min(NODE_TIMEOUT_MS, ttl_ms / 2),
                  ALL_NODES & ~(1 << SLOWEST));
 }
@@ -201,7 +202,7 @@ int main(void)
     tcase_add_loop_test(tcase, test_grant_after_the_node_timeout_is_not_counted, 0, 2);
     tcase_add_test(tcase, test_open_extend_does_not_count_a_grant_that_times_out);
     tcase_add_test(tcase, test_detach_waits_for_outstanding_grants);
-    tcase_add_loop_test(tcase, test_detach_gives_up_on_a_frozen_node, 0, 2);
+    tcase_add_loop_test(tcase, test_detach_gives_up_on_a_paused_node, 0, 2);
     tcase_add_test(tcase, test_late_grants_need_no_confirmation_round);
     tcase_add_loop_test(tcase, test_detach_waits_for_late_grants, 0, 2);
     return scenario_main(suite);

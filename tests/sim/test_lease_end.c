@@ -27,15 +27,15 @@ static struct sim_lock *run_below_min_validity(struct sim *sim)
 static void assert_deleted_at_deadline(struct sim *sim, const struct sim_lock *lock, uint32_t nodes)
 {
     sim_run(sim, sim_instant(&sim->clients[0], lock->deadline_ns) - sim->now_ns);
-    ck_assert_uint_eq(sim_present(sim, "k"), nodes);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), nodes);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
 }
 
 static void delete_key_on_majority(struct sim *sim)
 {
     for (uint32_t i = 0; i < 3; i++)
-        sim_vanish(sim, i, "k");
+        sim_delete_key(sim, i, "k");
 }
 
 START_TEST(test_keys_outlive_the_minimum_validity)
@@ -102,7 +102,7 @@ START_TEST(test_missing_key_is_lost_even_if_expired_nodes_are_counted)
     sim_stop_server(sim, 0);
     sim_stop_server(sim, 1);
     sim_run(sim, 2 * TTL_MS * SIM_MS);
-    sim_vanish(sim, 2, "k");
+    sim_delete_key(sim, 2, "k");
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_LOST);
     sim_run(sim, 2 * TTL_MS * SIM_MS);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_LOST);
@@ -117,8 +117,8 @@ START_TEST(test_release_reports_a_loss_only_if_a_granted_key_is_missing)
     struct sim *sim = scenario_new(5, 1, 1);
     struct sim_lock *lock;
 
-    sim_set_foreign(sim, 3, "k", 1000);
-    sim_set_foreign(sim, 4, "k", 1000);
+    sim_set_other_owner(sim, 3, "k", 1000);
+    sim_set_other_owner(sim, 4, "k", 1000);
     lock = sim_lock_now(sim, 0, "k", 5000);
     ck_assert_int_eq(lock->result, REDLOCK_OK);
     sim_run(sim, 10 * SIM_MS);
@@ -127,7 +127,7 @@ START_TEST(test_release_reports_a_loss_only_if_a_granted_key_is_missing)
     sim_latency(sim, 0, 2, 10 * SIM_MS, 10 * SIM_MS);
     ck_assert_int_eq(sim_release(sim, lock), REDLOCK_OK);
     if (key_is_missing)
-        sim_vanish(sim, 2, "k");
+        sim_delete_key(sim, 2, "k");
     ck_assert_int_eq(sim_wait(sim, lock), key_is_missing ? REDLOCK_LOST : REDLOCK_NO_QUORUM);
     scenario_end(sim);
 }

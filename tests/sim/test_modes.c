@@ -1,7 +1,7 @@
 /*
  * Standard mode, its best-effort restart protection, and the switch to strict mode.
  */
-#include "amnesia.h"
+#include "data_loss.h"
 #include "scenario.h"
 
 enum {
@@ -30,7 +30,7 @@ static void initialize_nodes(struct sim *sim, int64_t max_ttl_ms)
     sim->config.max_ttl_ms = max_ttl_ms;
     for (uint32_t i = 0; i < NODES; i++) {
         sim_server_flush(&sim->servers[i]);
-        amnesia_mark(sim, i, false);
+        sim_write_record(sim, i, false);
     }
     sim->config.max_ttl_ms = 0;
 }
@@ -41,7 +41,7 @@ static void hold_three_and_restart_one(struct sim *sim)
     sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY; /* the holder loses its majority */
     sim_refuse(sim, 0, 3, true);
     sim_refuse(sim, 0, 4, true);
-    ck_assert_uint_eq(sim_where(sim, sim_lock_now(sim, 0, "k", TTL_MS)), 0x7);
+    ck_assert_uint_eq(sim_lock_nodes(sim, sim_lock_now(sim, 0, "k", TTL_MS)), 0x7);
     sim_refuse(sim, 0, 2, true);
     sim_restart_server(sim, 2, false);
 }
@@ -53,6 +53,7 @@ static void delay_first_two_nodes(struct sim *sim, int64_t one_way_ms)
         sim_latency(sim, 1, i, one_way_ms * SIM_MS, one_way_ms * SIM_MS);
 }
 
+/* Let pending releases complete, then check and free the simulation. */
 static void finish(struct sim *sim)
 {
     sim_run(sim, SIM_S);
@@ -77,10 +78,10 @@ START_TEST(test_eviction_policy_is_logged_once)
     struct sim *sim = create_nodes(0, 0);
 
     sim->servers[1].evicting = true;
-    sim->log_wanted = "node1: maxmemory-policy volatile-lru";
+    sim->log_pattern = "node1: maxmemory-policy volatile-lru";
     (void)scenario_hold_all(sim, TTL_MS);
     sim_run(sim, 5 * SIM_S);
-    ck_assert_uint_eq(sim->log_seen, sim->config.clients);
+    ck_assert_uint_eq(sim->log_matches, sim->config.clients);
     finish(sim);
 }
 END_TEST
@@ -114,7 +115,7 @@ START_TEST(test_exported_lock_is_extended_only_by_script)
         sim->servers[i].forbidden = scripts ? 0 : REDLOCK__CAN_EVAL;
     }
     token = sim_export(sim, scenario_hold_all(sim, HOUR_MS));
-    imported = sim_adopt(sim, 1, "k", &token, HOUR_MS / 2);
+    imported = sim_import(sim, 1, "k", &token, HOUR_MS / 2);
     for (int attempt = 0; attempt < 2; attempt++) /* before and after EVAL is known to fail */
         ck_assert_int_eq(sim_extend_now(sim, imported, HOUR_MS / 2),
                          scripts ? REDLOCK_OK : REDLOCK_NO_QUORUM);
@@ -214,13 +215,13 @@ START_TEST(test_result_and_duration_of_an_attempt)
 
     for (uint32_t i = 0; i < NODES; i++)
         if ((attempts[row].without_info >> i & 1) != 0)
-            sim_error(sim, i, SIM_INFO_SERVER, "ERR unknown command 'INFO'");
+            sim_set_error(sim, i, SIM_INFO_SERVER, "ERR unknown command 'INFO'");
     scenario_connect(sim);
     for (uint32_t i = 0; i < NODES; i++) {
         if ((attempts[row].other_owner >> i & 1) != 0)
-            sim_set_foreign(sim, i, "k", 1000);
+            sim_set_other_owner(sim, i, "k", 1000);
         if ((attempts[row].paused >> i & 1) != 0)
-            sim_freeze_server(sim, i);
+            sim_pause_server(sim, i);
         if ((attempts[row].down >> i & 1) != 0)
             sim_stop_server(sim, i);
     }
@@ -240,8 +241,8 @@ START_TEST(test_young_nodes_count_once_the_lock_is_held)
     struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
 
     for (uint32_t i = 0; i < 2; i++) {
-        sim_vanish(sim, i, "k");
-        sim_set_foreign(sim, i, "k", 500);
+        sim_delete_key(sim, i, "k");
+        sim_set_other_owner(sim, i, "k", 500);
     }
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
@@ -256,21 +257,21 @@ START_TEST(test_client_follows_initialized_nodes_and_logs_once)
     struct sim *sim = create_nodes(0x07, 0);
 
     initialize_nodes(sim, TTL_MS);
-    sim->log_wanted = "set max_ttl_ms (--max-ttl) to 10000 ms";
-    sim_set_foreign(sim, 0, "k", 500); /* A record is better evidence than the uptime. */
+    sim->log_pattern = "set max_ttl_ms (--max-ttl) to 10000 ms";
+    sim_set_other_owner(sim, 0, "k", 500); /* A record is better evidence than the uptime. */
     ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), REDLOCK_OK);
     ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS + 1), REDLOCK_ERR_TTL);
     for (uint32_t i = 0; i < NODES; i++)
         sim_restart_server(sim, i, false);
     sim_run(sim, 3 * SIM_S);
     ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), REDLOCK_NO_QUORUM);
-    ck_assert_uint_eq(sim->log_seen, sim->config.clients);
+    ck_assert_uint_eq(sim->log_matches, sim->config.clients);
 
     /* A new process needs the setting, because no record is left. */
     sim->config.max_ttl_ms = TTL_MS;
     sim_start_client(sim, 1);
     ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_NO_QUORUM);
-    ck_assert_uint_eq(sim->log_seen, sim->config.clients);
+    ck_assert_uint_eq(sim->log_matches, sim->config.clients);
     finish(sim);
 }
 END_TEST

@@ -21,7 +21,7 @@ static struct sim *create_held_lock(uint64_t seed)
     config.lateness_ns = 2 * SIM_MS;
     sim = scenario_with(&config);
     for (uint32_t i = 0; i < NODES; i++)
-        sim_set_foreign(sim, i, "k", TTL_MS);
+        sim_set_other_owner(sim, i, "k", TTL_MS);
     return sim;
 }
 
@@ -47,7 +47,7 @@ static int64_t measure_handover(uint64_t seed, const struct redlock__lease_confi
 
     sim_run(sim, hold_ms * SIM_MS);
     for (uint32_t i = 0; i < NODES; i++)
-        sim_vanish(sim, i, "k");
+        sim_delete_key(sim, i, "k");
     released_ns = sim->now_ns;
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     delay_ns = sim->now_ns - released_ns;

@@ -38,7 +38,7 @@ static int run_init(struct sim *sim)
     return rc;
 }
 
-/* Create durable nodes with native commands, and two clients that use the restart guard. */
+/* Create durable nodes with native commands, and two clients in strict mode. */
 static struct sim *create_uninitialized(void)
 {
     struct sim_config config = sim_defaults(NODES, 2, scenario_seed(1));
@@ -67,7 +67,7 @@ static struct sim *create_initialized(void)
 static void set_error(struct sim *sim, enum sim_command command, const char *error)
 {
     for (uint32_t i = 0; i < sim->config.n; i++)
-        sim_error(sim, i, command, error);
+        sim_set_error(sim, i, command, error);
 }
 
 /* Acquire, extend and release a lock with client 0. Return the first failure, or REDLOCK_OK. */
@@ -83,7 +83,7 @@ static int run_cycle(struct sim *sim, const char *key, bool fence)
         return rc;
     rc = sim_wait(sim, lock);
     if (rc != REDLOCK_OK) {
-        sim_forget(sim, lock, false);
+        sim_free_lock(sim, lock, false);
         return rc;
     }
     rc = sim_extend_now(sim, lock, 0);
@@ -103,6 +103,7 @@ enum occasion {
     OCCASIONS
 };
 
+/* Restart the client, its connections or node 0, as `occasion` requires. */
 static void start_occasion(struct sim *sim, enum occasion occasion)
 {
     if (occasion == AT_FIRST_HANDSHAKE)
@@ -113,6 +114,7 @@ static void start_occasion(struct sim *sim, enum occasion occasion)
         sim_restart_server(sim, 0, occasion == AFTER_DURABLE_RESTART);
 }
 
+/* Fail `command` with `error` for a while, then assert that the client fully recovers. */
 static void check_recovery(enum sim_command command, const char *error, enum occasion occasion)
 {
     struct sim *sim = create_initialized();
@@ -143,7 +145,7 @@ static void check_recovery(enum sim_command command, const char *error, enum occ
     scenario_end(sim);
 }
 
-START_TEST(client_recovers_from_an_error_at_any_command)
+START_TEST(test_client_recovers_from_an_error_at_any_command)
 {
     for (int i = 0; i < LENGTH(errors); i++)
         check_recovery((enum sim_command)(_i / OCCASIONS), errors[i],
@@ -151,7 +153,7 @@ START_TEST(client_recovers_from_an_error_at_any_command)
 }
 END_TEST
 
-START_TEST(client_using_wait_recovers_from_an_error_at_any_command)
+START_TEST(test_client_using_wait_recovers_from_an_error_at_any_command)
 {
     struct sim_config config = sim_defaults(1, 1, scenario_seed(2));
     struct sim *sim;
@@ -167,7 +169,7 @@ START_TEST(client_using_wait_recovers_from_an_error_at_any_command)
 }
 END_TEST
 
-START_TEST(lease_survives_busy_nodes)
+START_TEST(test_lease_survives_busy_nodes)
 {
     struct sim *sim = create_initialized();
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, TTL_MS);
@@ -183,13 +185,13 @@ START_TEST(lease_survives_busy_nodes)
 }
 END_TEST
 
-START_TEST(init_can_be_repeated_after_an_error)
+START_TEST(test_init_can_be_repeated_after_an_error)
 {
     struct sim *sim = create_uninitialized();
 
-    set_error(sim, SIM_MARK, errors[_i]);
+    set_error(sim, SIM_WRITE_RECORD, errors[_i]);
     ck_assert_int_eq(run_init(sim), REDLOCK_NO_QUORUM);
-    set_error(sim, SIM_MARK, NULL);
+    set_error(sim, SIM_WRITE_RECORD, NULL);
     ck_assert_int_eq(run_init(sim), REDLOCK_OK);
     scenario_end(sim);
 }
@@ -219,7 +221,7 @@ static int64_t measure_handover_ns(struct sim *sim, const char *key)
 static const enum sim_command wake_commands[] = {SIM_WAITING, SIM_BLPOP, SIM_DEL, SIM_LPUSH,
                                                  SIM_PEXPIRE};
 
-START_TEST(wake_ups_resume_after_an_error)
+START_TEST(test_wake_ups_resume_after_an_error)
 {
     struct sim *sim = scenario_new(1, 2, 3);
 
@@ -244,14 +246,14 @@ enum flush_variant {
     FLUSH_VARIANTS
 };
 
-START_TEST(idle_client_gets_no_quorum_from_flushed_nodes)
+START_TEST(test_idle_client_gets_no_quorum_from_flushed_nodes)
 {
     struct sim *sim = create_initialized();
     struct redlock__lease_config config = sim_lock_config(TTL_MS);
     struct sim_lock *lock;
 
     if (_i == OLD_SAMPLE_UNANSWERED)
-        sim_hold(sim, 0, SIM_ALL, SIM_DOWN);
+        sim_delay(sim, 0, SIM_ALL, SIM_DOWN);
     (void)sim_try(sim, 0, "takes a sample", 1000);
     sim_run(sim, (_i == OLD_SAMPLE_UNANSWERED ? 10 : 1010) * SIM_MS);
     sim_server_flush(&sim->servers[0]);
@@ -265,24 +267,24 @@ START_TEST(idle_client_gets_no_quorum_from_flushed_nodes)
         scenario_connect(sim);
     }
     if (_i == CHECK_FAILS)
-        set_error(sim, SIM_MARKER, busy);
+        set_error(sim, SIM_READ_RECORD, busy);
 
     config.fence = _i == FENCED;
     lock = sim_acquire(sim, 0, "k", &config, NULL);
     sim_deliver(sim, 0, SIM_ALL);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_NO_QUORUM);
-    sim_forget(sim, lock, false);
+    sim_free_lock(sim, lock, false);
     sim_run(sim, 10 * SIM_MS);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(idle_client_gets_no_quorum_after_a_clock_jump)
+START_TEST(test_idle_client_gets_no_quorum_after_a_clock_jump)
 {
     struct sim *sim = create_initialized();
 
-    sim_server_step(&sim->servers[0], 5 * SIM_S);
-    sim_server_step(&sim->servers[1], 5 * SIM_S);
+    sim_server_jump_clock(&sim->servers[0], 5 * SIM_S);
+    sim_server_jump_clock(&sim->servers[1], 5 * SIM_S);
     sim_run(sim, SIM_S);
     ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), REDLOCK_NO_QUORUM);
     sim_run(sim, 10 * SIM_MS);
@@ -290,15 +292,15 @@ START_TEST(idle_client_gets_no_quorum_after_a_clock_jump)
 }
 END_TEST
 
-START_TEST(membership_check_adds_no_round_trip)
+START_TEST(test_membership_check_adds_no_round_trip)
 {
     struct sim *sim = create_initialized();
     int64_t start_ns = sim->now_ns;
-    uint64_t checks = sim_count(sim, 0, SIM_MARKER);
+    uint64_t checks = sim_count(sim, 0, SIM_READ_RECORD);
 
     sim_latency(sim, 0, SIM_ALL, 5 * SIM_MS, 5 * SIM_MS);
     ck_assert_int_eq(sim_lock_now(sim, 0, "k", TTL_MS)->result, REDLOCK_OK);
-    ck_assert_uint_eq(sim_count(sim, 0, SIM_MARKER), checks + 1);
+    ck_assert_uint_eq(sim_count(sim, 0, SIM_READ_RECORD), checks + 1);
     ck_assert_int_lt(sim->now_ns - start_ns, 11 * SIM_MS);
     scenario_end(sim);
 }
@@ -312,12 +314,12 @@ static void set_majority_evicting(struct sim *sim, bool evicting)
     sim_run(sim, RECOVERY_NS);
 }
 
-START_TEST(eviction_policy_changes_are_noticed_without_config)
+START_TEST(test_eviction_policy_changes_are_noticed_without_config)
 {
     struct sim *sim = create_initialized();
     bool new_client = _i == 1;
 
-    set_error(sim, SIM_SETTINGS, "ERR unknown command 'CONFIG'");
+    set_error(sim, SIM_CONFIG_GET, "ERR unknown command 'CONFIG'");
     ck_assert_int_eq(run_cycle(sim, "k", false), REDLOCK_OK);
     set_majority_evicting(sim, true);
     if (new_client)
@@ -332,7 +334,7 @@ END_TEST
 
 /* ---- incomplete INFO ---------------------------------------------------- */
 
-START_TEST(node_that_hides_its_replicas_votes_but_is_not_durable)
+START_TEST(test_node_that_hides_its_replicas_votes_but_is_not_durable)
 {
     struct sim *sim = create_uninitialized();
 
@@ -357,18 +359,19 @@ int main(void)
     Suite *suite = suite_create("recovery");
     TCase *t = scenario_case(suite, "errors", 60);
 
-    tcase_add_loop_test(t, client_recovers_from_an_error_at_any_command, 0,
+    tcase_add_loop_test(t, test_client_recovers_from_an_error_at_any_command, 0,
                         (SIM_ANY + 1) * OCCASIONS);
-    tcase_add_loop_test(t, client_using_wait_recovers_from_an_error_at_any_command, 0, SIM_ANY + 1);
-    tcase_add_loop_test(t, lease_survives_busy_nodes, 0, 2);
-    tcase_add_loop_test(t, init_can_be_repeated_after_an_error, 0, LENGTH(errors));
-    tcase_add_loop_test(t, wake_ups_resume_after_an_error, 0, LENGTH(wake_commands));
+    tcase_add_loop_test(t, test_client_using_wait_recovers_from_an_error_at_any_command, 0,
+                        SIM_ANY + 1);
+    tcase_add_loop_test(t, test_lease_survives_busy_nodes, 0, 2);
+    tcase_add_loop_test(t, test_init_can_be_repeated_after_an_error, 0, LENGTH(errors));
+    tcase_add_loop_test(t, test_wake_ups_resume_after_an_error, 0, LENGTH(wake_commands));
 
     t = scenario_case(suite, "changes", 60);
-    tcase_add_loop_test(t, idle_client_gets_no_quorum_from_flushed_nodes, 0, FLUSH_VARIANTS);
-    tcase_add_test(t, idle_client_gets_no_quorum_after_a_clock_jump);
-    tcase_add_test(t, membership_check_adds_no_round_trip);
-    tcase_add_loop_test(t, eviction_policy_changes_are_noticed_without_config, 0, 2);
-    tcase_add_test(t, node_that_hides_its_replicas_votes_but_is_not_durable);
+    tcase_add_loop_test(t, test_idle_client_gets_no_quorum_from_flushed_nodes, 0, FLUSH_VARIANTS);
+    tcase_add_test(t, test_idle_client_gets_no_quorum_after_a_clock_jump);
+    tcase_add_test(t, test_membership_check_adds_no_round_trip);
+    tcase_add_loop_test(t, test_eviction_policy_changes_are_noticed_without_config, 0, 2);
+    tcase_add_test(t, test_node_that_hides_its_replicas_votes_but_is_not_durable);
     return scenario_main(suite);
 }

@@ -1,25 +1,25 @@
 /*
- * Renewal, loss and the end of holds: what a holder is told, and when.
+ * Automatic renewal and loss of a lock: the events that the holder receives, and their timing.
  */
 #include <string.h>
 
-#include "amnesia.h"
+#include "data_loss.h"
 #include "lock/validity.h"
 #include "scenario.h"
 
-static void freeze_three(struct sim *sim)
+static void pause_majority(struct sim *sim)
 {
     for (uint32_t i = 2; i < 5; i++)
-        sim_freeze_server(sim, i);
+        sim_pause_server(sim, i);
 }
 
-static void thaw_three(struct sim *sim)
+static void resume_majority(struct sim *sim)
 {
     for (uint32_t i = 2; i < 5; i++)
-        sim_thaw_server(sim, i);
+        sim_resume_server(sim, i);
 }
 
-START_TEST(renewal_is_never_on_unless_asked_for)
+START_TEST(test_renewal_is_off_by_default)
 {
     struct sim *sim = scenario_new(5, 1, 600);
     struct sim_lock *lock = sim_lock_now(sim, 0, "k", 300);
@@ -34,8 +34,8 @@ START_TEST(renewal_is_never_on_unless_asked_for)
 }
 END_TEST
 
-/* The second's renewal would be due 5 ms, or 20 ms, after the first's. */
-START_TEST(a_renewal_leaves_with_another_that_is_due_soon_before)
+/* The second renewal is due 5 ms or 20 ms after the first. */
+START_TEST(test_renewals_due_close_together_are_batched)
 {
     struct sim *sim = scenario_new(5, 1, 608 + (uint64_t)_i);
     struct redlock__lease_config config = sim_lock_config(3000);
@@ -58,7 +58,7 @@ START_TEST(a_renewal_leaves_with_another_that_is_due_soon_before)
 }
 END_TEST
 
-START_TEST(renewal_keeps_a_lease_with_one_command_a_primary_each_third_of_the_ttl)
+START_TEST(test_renewal_sends_one_command_per_node_every_third_of_the_ttl)
 {
     struct sim *sim = scenario_new(5, 1, 610 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 900);
@@ -72,17 +72,17 @@ START_TEST(renewal_keeps_a_lease_with_one_command_a_primary_each_third_of_the_tt
     ck_assert_uint_eq(lock->failing, 0);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 10 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(three_frozen_for_two_ttls_is_failing_early_and_lost_in_time)
+START_TEST(test_long_outage_reports_failing_then_lost)
 {
     struct sim *sim = scenario_new(5, 1, 620 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 1000);
     sim_run(sim, 500 * SIM_MS + _i * SIM_MS * 17);
-    freeze_three(sim);
+    pause_majority(sim);
     int64_t deadline_ns = lock->deadline_ns;
     sim_run(sim, 2 * SIM_S);
     ck_assert_uint_eq(lock->failing, 1);
@@ -91,24 +91,24 @@ START_TEST(three_frozen_for_two_ttls_is_failing_early_and_lost_in_time)
     ck_assert_int_le(lock->lost_ns, deadline_ns);
     ck_assert_int_le(lock->failing_ns, deadline_ns - 200 * SIM_MS);
     ck_assert(!sim_held(sim, lock));
-    thaw_three(sim);
+    resume_majority(sim);
     sim_run(sim, 100 * SIM_MS);
-    ck_assert(!sim_held(sim, lock)); /* what they answer now takes nothing back */
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert(!sim_held(sim, lock)); /* late replies do not undo the loss */
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_EXPIRED);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_EXPIRED);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(three_frozen_for_less_is_no_loss)
+START_TEST(test_lock_survives_a_short_outage)
 {
     struct sim *sim = scenario_new(5, 1, 640 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 1000);
     sim_run(sim, 500 * SIM_MS + _i * SIM_MS * 17);
-    freeze_three(sim);
+    pause_majority(sim);
     sim_run(sim, 300 * SIM_MS);
-    thaw_three(sim);
+    resume_majority(sim);
     sim_run(sim, 5 * SIM_S);
     ck_assert_uint_le(lock->failing, 1);
     ck_assert_uint_eq(lock->lost, 0);
@@ -119,7 +119,7 @@ START_TEST(three_frozen_for_less_is_no_loss)
 }
 END_TEST
 
-START_TEST(primaries_restarted_empty_one_by_one_are_set_again)
+START_TEST(test_renewal_restores_keys_during_a_rolling_restart)
 {
     struct sim *sim = scenario_new(5, 1, 660 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 900);
@@ -127,7 +127,7 @@ START_TEST(primaries_restarted_empty_one_by_one_are_set_again)
     for (uint32_t i = 0; i < 10; i++) {
         sim_restart_server(sim, i % 5, false);
         sim_run(sim, SIM_S);
-        ck_assert_uint_eq(sim_where(sim, lock), 0x1f);
+        ck_assert_uint_eq(sim_lock_nodes(sim, lock), 0x1f);
     }
     ck_assert_uint_eq(lock->lost, 0);
     ck_assert_uint_eq(lock->failing, 0);
@@ -137,7 +137,7 @@ START_TEST(primaries_restarted_empty_one_by_one_are_set_again)
 }
 END_TEST
 
-/* Held on 0, 1 and 2 only; the others come back at once. */
+/* Acquire a renewed lock while nodes 3 and 4 are down, then start them. */
 static struct sim_lock *hold_bare_majority(struct sim *sim)
 {
     sim_stop_server(sim, 3);
@@ -146,19 +146,19 @@ static struct sim_lock *hold_bare_majority(struct sim *sim)
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 900);
     sim_start_server(sim, 3, true);
     sim_start_server(sim, 4, true);
-    ck_assert_uint_eq(sim_where(sim, lock), 0x07);
+    ck_assert_uint_eq(sim_lock_nodes(sim, lock), 0x07);
     return lock;
 }
 
-START_TEST(a_renewal_tops_up_a_bare_majority_and_then_a_primary_may_go)
+START_TEST(test_renewal_widens_a_bare_majority)
 {
     struct sim *sim = scenario_new(5, 1, 680 + (uint64_t)_i);
     struct sim_lock *lock = hold_bare_majority(sim);
     sim_run(sim, 250 * SIM_MS);
-    ck_assert_uint_eq(sim_where(sim, lock), 0x07);
+    ck_assert_uint_eq(sim_lock_nodes(sim, lock), 0x07);
     sim_run(sim, 100 * SIM_MS); /* the next renewal */
-    ck_assert_uint_eq(sim_where(sim, lock), 0x1f);
-    sim_run(sim, 300 * SIM_MS); /* and the one that counts them */
+    ck_assert_uint_eq(sim_lock_nodes(sim, lock), 0x1f);
+    sim_run(sim, 300 * SIM_MS); /* the following renewal counts the new keys */
     ck_assert_uint_eq(lock->lease->counted, 0x1f);
     sim_restart_server(sim, 0, false);
     sim_stop_server(sim, 1);
@@ -172,14 +172,14 @@ START_TEST(a_renewal_tops_up_a_bare_majority_and_then_a_primary_may_go)
 }
 END_TEST
 
-START_TEST(a_primary_lost_before_the_top_up_is_the_end_and_nothing_is_created)
+START_TEST(test_bare_majority_is_lost_if_a_node_fails_before_renewal)
 {
     struct sim *sim = scenario_new(5, 1, 700 + (uint64_t)_i);
     struct sim_lock *lock = hold_bare_majority(sim);
     uint64_t sets = sim_count(sim, SIM_ALL, SIM_SET);
     int64_t deadline_ns = lock->deadline_ns;
-    bool forgets = _i % 2 == 0;
-    if (forgets) {
+    bool loses_data = _i % 2 == 0;
+    if (loses_data) {
         sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY;
         sim_restart_server(sim, 0, false);
     } else {
@@ -188,20 +188,20 @@ START_TEST(a_primary_lost_before_the_top_up_is_the_end_and_nothing_is_created)
     sim_run(sim, SIM_S);
     ck_assert_uint_eq(lock->lost, 1);
     ck_assert_int_le(lock->lost_ns, deadline_ns);
-    ck_assert_uint_eq(lock->failing, forgets ? 0 : 1);
+    ck_assert_uint_eq(lock->failing, loses_data ? 0 : 1);
     ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_SET), sets);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
-    ck_assert_int_eq(sim_release_now(sim, lock), forgets ? REDLOCK_LOST : REDLOCK_EXPIRED);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
+    ck_assert_int_eq(sim_release_now(sim, lock), loses_data ? REDLOCK_LOST : REDLOCK_EXPIRED);
     scenario_end(sim);
 }
 END_TEST
 
 enum {
     RELEASES = 10000,
-    PART = 100 /* of them in one test */
+    PART = 100 /* releases per test iteration */
 };
 
-START_TEST(releasing_while_a_renewal_fires_leaves_no_key_and_tells_no_loss)
+START_TEST(test_release_during_a_renewal_leaves_no_key_and_reports_no_loss)
 {
     for (uint64_t k = 0; k < PART; k++) {
         struct sim *sim = scenario_new(5, 1, 100000 + PART * (uint64_t)_i + k);
@@ -213,15 +213,15 @@ START_TEST(releasing_while_a_renewal_fires_leaves_no_key_and_tells_no_loss)
         sim_run(sim, renew_ns + near_ns - sim->now_ns);
         ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
         sim_run(sim, 20 * SIM_MS);
-        if (sim_present(sim, "k") != 0 || sim_stats(sim, 0).lost != 0)
+        if (sim_key_nodes(sim, "k") != 0 || sim_stats(sim, 0).lost != 0)
             ck_abort_msg("seed %llu: keys %#x, lost %llu", (unsigned long long)sim->config.seed,
-                         sim_present(sim, "k"), (unsigned long long)sim_stats(sim, 0).lost);
+                         sim_key_nodes(sim, "k"), (unsigned long long)sim_stats(sim, 0).lost);
         scenario_end(sim);
     }
 }
 END_TEST
 
-START_TEST(the_cap_on_the_hold_ends_it_for_the_primaries_too)
+START_TEST(test_max_hold_ends_the_lock_and_deletes_its_keys)
 {
     struct sim *sim = scenario_new(5, 1, 720);
     struct redlock__lease_config config = sim_lock_config(900);
@@ -236,13 +236,13 @@ START_TEST(the_cap_on_the_hold_ends_it_for_the_primaries_too)
     ck_assert(!sim_held(sim, lock));
     ck_assert_uint_eq(lock->lost, 1);
     ck_assert_uint_eq(lock->failing, 0);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0); /* removed, not left to the ttl */
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0); /* deleted before the TTL ends */
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_EXPIRED);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(min_validity_ends_the_hold_early)
+START_TEST(test_min_validity_ends_the_hold_early)
 {
     struct sim *sim = scenario_new(5, 1, 725);
     struct redlock__lease_config config = sim_lock_config(1000);
@@ -254,27 +254,27 @@ START_TEST(min_validity_ends_the_hold_early)
     sim_run(sim, 20 * SIM_MS);
     ck_assert(!sim_held(sim, lock));
     ck_assert_uint_eq(lock->lost, 1);
-    sim_forget(sim, lock, false);
+    sim_free_lock(sim, lock, false);
     sim_run(sim, 5 * SIM_MS);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_shorter_ttl_counts_at_once_even_if_the_round_fails)
+START_TEST(test_shorter_ttl_applies_even_if_the_extend_fails)
 {
     struct sim *sim = scenario_new(5, 2, 730 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_all(sim, 5000);
-    for (uint32_t i = 0; i < 5; i++) /* all shorten, three of their answers are lost */
+    for (uint32_t i = 0; i < 5; i++) /* all nodes extend, but three replies are lost */
         if (i > 1)
-            sim_trigger(sim, 0, (int)i, SIM_EXTEND, 1, SIM_SWALLOW_REPLY);
+            sim_trigger(sim, 0, (int)i, SIM_EXTEND, 1, SIM_DROP_REPLY);
     ck_assert_int_eq(sim_extend_now(sim, lock, 300), REDLOCK_NO_QUORUM);
-    /* The node timeout of 250 is over: little is left of 300. */
+    /* The node timeout has used 250 ms of the 300 ms. */
     ck_assert_int_le(
         redlock__remaining_ms(lock->deadline_ns, sim_clock(&sim->clients[0], sim->now_ns)), 50);
     sim_run(sim, 60 * SIM_MS);
     ck_assert_uint_eq(lock->lost, 1);
     ck_assert_int_eq(sim_try(sim, 1, "k", 1000), REDLOCK_BUSY);
-    sim_forget(sim, lock, false);
+    sim_free_lock(sim, lock, false);
     sim_run(sim, 10 * SIM_MS);
     ck_assert_int_eq(sim_lock_now(sim, 1, "k", 1000)->result, REDLOCK_OK);
     scenario_end(sim);
@@ -293,17 +293,17 @@ static struct sim_lock *hold_with_renewal(struct sim *sim,
     return lock;
 }
 
-/* The next try comes as fast as the lease needs it, not as what was asked for would. */
-START_TEST(a_failed_extend_to_far_more_does_not_put_renewals_off)
+/* The retry interval depends on the lock's current TTL, not on the requested TTL. */
+START_TEST(test_failed_long_extend_does_not_delay_renewal)
 {
     struct sim *sim = scenario_new(5, 1, 745 + (uint64_t)_i);
     struct redlock__lease_config config = sim_lock_config(5000);
     struct sim_lock *lock = hold_with_renewal(sim, &config);
 
     sim_run(sim, SIM_S);
-    freeze_three(sim);
+    pause_majority(sim);
     ck_assert_int_eq(sim_extend_now(sim, lock, 60000), REDLOCK_NO_QUORUM);
-    thaw_three(sim);
+    resume_majority(sim);
     sim_run(sim, 10 * SIM_S);
     ck_assert(sim_held(sim, lock));
     ck_assert_uint_eq(lock->lost, 0);
@@ -313,7 +313,7 @@ START_TEST(a_failed_extend_to_far_more_does_not_put_renewals_off)
 }
 END_TEST
 
-START_TEST(renewals_come_before_what_min_validity_takes_away)
+START_TEST(test_renewal_precedes_the_minimum_validity)
 {
     struct sim *sim = scenario_new(5, 1, 755 + (uint64_t)_i);
     struct redlock__lease_config config = sim_lock_config(10000);
@@ -330,23 +330,23 @@ START_TEST(renewals_come_before_what_min_validity_takes_away)
 }
 END_TEST
 
-/* The guard covers leases up to what the primaries are marked for: longer ones must not go on. */
-START_TEST(renewals_keep_to_what_was_marked_since)
+/* The quarantine covers only the recorded maximum TTL, so renewals must not exceed it. */
+START_TEST(test_renewal_obeys_a_newly_recorded_maximum_ttl)
 {
-    struct sim_config world = sim_defaults(3, 1, 765 + (uint64_t)_i);
+    struct sim_config sim_config = sim_defaults(3, 1, 765 + (uint64_t)_i);
     struct redlock__lease_config config = sim_lock_config(30000);
     struct sim_lock *lock;
     struct sim *sim;
 
-    world.max_ttl_ms = 0; /* as marked */
-    sim = sim_new(&world);
+    sim_config.max_ttl_ms = 0; /* follow the membership records */
+    sim = sim_new(&sim_config);
     for (uint32_t i = 0; i < 3; i++)
         sim->servers[i].started_wall_s -= 100000;
     scenario_connect(sim);
     lock = hold_with_renewal(sim, &config);
     sim->config.max_ttl_ms = 5000;
     for (uint32_t i = 0; i < 3; i++)
-        amnesia_mark(sim, i, false);
+        sim_write_record(sim, i, false);
     sim_run(sim, 15 * SIM_S);
     ck_assert(sim_held(sim, lock));
     ck_assert_int_le(
@@ -357,69 +357,69 @@ START_TEST(renewals_keep_to_what_was_marked_since)
 }
 END_TEST
 
-static void cut_three(struct sim *sim)
+static void disconnect_majority(struct sim *sim)
 {
     for (int i = 2; i < 5; i++) {
         sim_cut(sim, 0, i, false);
-        sim_black_hole(sim, 0, i, true); /* it goes on connecting */
+        sim_black_hole(sim, 0, i, true); /* reconnects hang */
     }
     sim_run(sim, 10 * SIM_MS);
 }
 
-/* Its round waits for connections, or for the renewal under way. */
-START_TEST(a_shorter_ttl_counts_before_its_round_begins)
+/* The extend has to wait for connections or for a renewal in flight. */
+START_TEST(test_shorter_ttl_applies_before_the_round_begins)
 {
     struct sim *sim = scenario_new(5, 1, 740 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 9000);
     const struct sim_client *client = &sim->clients[0];
     bool renewing = _i % 2 == 1;
 
-    sim_run(sim, 50 * SIM_MS); /* the first renewal, for those who granted after the verdict */
+    sim_run(sim, 50 * SIM_MS); /* let the remaining grants arrive */
     if (renewing)
         sim_run(sim, sim_instant(client, lock->lease->renew_ns) + 10 * SIM_US - sim->now_ns);
     else
-        cut_three(sim);
+        disconnect_majority(sim);
     ck_assert_int_eq(lock->lease->state, renewing ? REDLOCK__LEASE_RENEWING : REDLOCK__LEASE_HELD);
     ck_assert_int_eq(sim_extend(sim, lock, 50), REDLOCK_OK);
     ck_assert_int_le(lock->lease->deadline_ns, sim_clock(client, sim->now_ns) + 50 * SIM_MS);
     ck_assert(sim_held(sim, lock));
-    sim_run(sim, 5 * SIM_MS); /* that renewal is over, and gave it a longer time */
+    sim_run(sim, 5 * SIM_MS); /* the renewal completes with the old, longer TTL */
     ck_assert_int_le(lock->lease->deadline_ns, sim_clock(client, sim->now_ns) + 50 * SIM_MS);
     ck_assert_int_eq(sim_wait(sim, lock), renewing ? REDLOCK_OK : REDLOCK_EXPIRED);
-    sim_forget(sim, lock, false);
+    sim_free_lock(sim, lock, false);
     sim_heal(sim);
     sim_run(sim, SIM_S);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_release_ends_the_hold_before_its_round_begins)
+START_TEST(test_release_ends_the_hold_before_its_round_begins)
 {
     struct sim *sim = scenario_new(5, 1, 748 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 9000);
 
     sim_run(sim, 50 * SIM_MS);
-    cut_three(sim);
+    disconnect_majority(sim);
     ck_assert_int_eq(sim_release(sim, lock), REDLOCK_OK);
     ck_assert_int_eq(lock->lease->deadline_ns, 0);
-    ck_assert_uint_eq(sim_where(sim, lock), 0x1f);
+    ck_assert_uint_eq(sim_lock_nodes(sim, lock), 0x1f);
     sim_heal(sim);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_NO_QUORUM);
-    sim_forget(sim, lock, false);
-    sim_run(sim, 2 * SIM_S); /* the others are told when they are there again */
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    sim_free_lock(sim, lock, false);
+    sim_run(sim, 2 * SIM_S); /* the release reaches the nodes that reconnect */
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     scenario_end(sim);
 }
 END_TEST
 
-/* The lock's own ttl counts again, but its next renewal would have been due later. */
-START_TEST(a_cancelled_extend_to_a_shorter_ttl_is_followed_by_a_renewal)
+/* The original TTL applies again, but its renewal was due after the shortened deadline. */
+START_TEST(test_cancelled_shorter_extend_reschedules_renewal)
 {
     struct sim *sim = scenario_new(5, 1, 745 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 9000);
 
     sim_run(sim, 50 * SIM_MS);
-    cut_three(sim);
+    disconnect_majority(sim);
     ck_assert_int_eq(sim_extend(sim, lock, 2000), REDLOCK_OK);
     sim_run(sim, 50 * SIM_MS);
     sim_cancel(sim, lock);
@@ -432,16 +432,16 @@ START_TEST(a_cancelled_extend_to_a_shorter_ttl_is_followed_by_a_renewal)
 }
 END_TEST
 
-START_TEST(a_failed_extend_does_not_release_a_valid_lease)
+START_TEST(test_failed_extend_does_not_release_a_valid_lease)
 {
     struct sim *sim = scenario_new(5, 1, 750 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_all(sim, 1000);
-    freeze_three(sim);
+    pause_majority(sim);
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_NO_QUORUM);
     ck_assert(sim_held(sim, lock));
-    ck_assert_uint_eq(sim_where(sim, lock), 0x1f);
-    ck_assert_uint_eq(lock->failing, 0); /* the caller was told */
-    thaw_three(sim);
+    ck_assert_uint_eq(sim_lock_nodes(sim, lock), 0x1f);
+    ck_assert_uint_eq(lock->failing, 0); /* the extend's result reported the failure */
+    resume_majority(sim);
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 100 * SIM_MS);
@@ -449,54 +449,54 @@ START_TEST(a_failed_extend_does_not_release_a_valid_lease)
 }
 END_TEST
 
-/* ---- pauses of the holder ----------------------------------------------- */
+/* ---- paused holders ----------------------------------------------------- */
 
-START_TEST(a_frozen_holder_knows_at_once_and_touches_nothing)
+START_TEST(test_resumed_holder_sees_the_expiry_and_leaves_other_keys_intact)
 {
     struct sim *sim = scenario_new(5, 2, 760 + (uint64_t)_i);
     struct redlock__lease_config config = sim_lock_config(20000);
     struct sim_lock *a = scenario_hold_renewed(sim, 0, 1000);
     config.wait_ms = 3000;
     sim_run(sim, 100 * SIM_MS + _i * 31 * SIM_MS);
-    sim_freeze_client(sim, 0);
+    sim_pause_client(sim, 0);
     struct sim_lock *b = sim_acquire(sim, 1, "k", &config, NULL);
     ck_assert_int_eq(sim_wait(sim, b), REDLOCK_OK);
     bool still_there = _i % 2 == 0;
     if (!still_there)
         ck_assert_int_eq(sim_release(sim, b), REDLOCK_OK);
     sim_run(sim, 2 * SIM_S - sim->now_ns % SIM_S);
-    ck_assert(!sim_held(sim, a)); /* by the clock, before anything was processed */
-    uint32_t where = still_there ? sim_where(sim, b) : 0;
-    sim_thaw_client(sim, 0);
+    ck_assert(!sim_held(sim, a)); /* the clock alone shows the expiry */
+    uint32_t where = still_there ? sim_lock_nodes(sim, b) : 0;
+    sim_resume_client(sim, 0);
     ck_assert(!sim_held(sim, a));
     ck_assert_int_eq(sim_extend_now(sim, a, 0), REDLOCK_EXPIRED);
     ck_assert_int_eq(sim_release_now(sim, a), REDLOCK_EXPIRED);
     sim_run(sim, 20 * SIM_MS);
     if (still_there) {
         ck_assert(sim_held(sim, b));
-        ck_assert_uint_eq(sim_where(sim, b), where);
+        ck_assert_uint_eq(sim_lock_nodes(sim, b), where);
         ck_assert_uint_ge(redlock__count(where), 3);
         ck_assert_int_ge(sim_pttl(sim, (uint32_t)redlock__first(where), "k"), 17000);
         ck_assert_int_eq(sim_release(sim, b), REDLOCK_OK);
     }
     sim_run(sim, 20 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
-    sim_forget(sim, b, false);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
+    sim_free_lock(sim, b, false);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_renewal_answered_during_a_pause_is_not_taken_after_the_deadline)
+START_TEST(test_renewal_reply_read_after_a_long_pause_is_ignored)
 {
     struct sim *sim = scenario_new(5, 1, 780 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 1000);
-    sim_run(sim, 50 * SIM_MS); /* the first renewal, for those who granted after the verdict */
+    sim_run(sim, 50 * SIM_MS); /* let the remaining grants arrive */
     uint32_t renewed = (uint32_t)lock->renewed;
     sim_run(sim, sim_instant(&sim->clients[0], lock->lease->renew_ns) + 10 * SIM_US - sim->now_ns);
     ck_assert_int_eq(lock->lease->state, REDLOCK__LEASE_RENEWING);
-    sim_freeze_client(sim, 0);
+    sim_pause_client(sim, 0);
     sim_run(sim, 1200 * SIM_MS);
-    sim_thaw_client(sim, 0); /* five times "ours" waits in its sockets */
+    sim_resume_client(sim, 0); /* five successful replies are waiting */
     ck_assert(!sim_held(sim, lock));
     ck_assert_uint_eq(lock->lost, 1);
     ck_assert_uint_eq(lock->renewed, renewed);
@@ -506,73 +506,71 @@ START_TEST(a_renewal_answered_during_a_pause_is_not_taken_after_the_deadline)
 }
 END_TEST
 
-START_TEST(a_renewal_heard_after_the_old_deadline_takes_nothing_back)
+START_TEST(test_renewal_reply_after_the_old_deadline_does_not_undo_the_loss)
 {
     struct sim_config config = sim_defaults(5, 1, scenario_seed(790 + (uint64_t)_i));
-    config.node_timeout_ms = 2000; /* the answers are not late, only the lease is over */
+    config.node_timeout_ms = 2000; /* the lease ends before the replies time out */
     struct sim *sim = scenario_with(&config);
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 1000);
-    sim_run(sim, 50 * SIM_MS); /* the first renewal, for those who granted after the verdict */
+    sim_run(sim, 50 * SIM_MS); /* let the remaining grants arrive */
     uint32_t renewed = (uint32_t)lock->renewed;
     sim_run(sim, sim_instant(&sim->clients[0], lock->lease->renew_ns) + 10 * SIM_US - sim->now_ns);
-    sim_freeze_client(sim, 0);
-    sim_run(sim, 660 * SIM_MS + _i * 10 * SIM_MS); /* the renewed keys live on, 1320 in all */
-    ck_assert_uint_eq(sim_where(sim, lock), 0x1f);
-    sim_thaw_client(sim, 0);
+    sim_pause_client(sim, 0);
+    sim_run(sim, 660 * SIM_MS + _i * 10 * SIM_MS); /* the renewed keys have not expired */
+    ck_assert_uint_eq(sim_lock_nodes(sim, lock), 0x1f);
+    sim_resume_client(sim, 0);
     ck_assert(!sim_held(sim, lock));
     ck_assert_uint_eq(lock->lost, 1);
     ck_assert_uint_eq(lock->renewed, renewed);
     sim_run(sim, 50 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_EXPIRED);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_client_frozen_within_an_acquire_returns_expired)
+START_TEST(test_acquire_fails_if_the_client_pauses_beyond_the_ttl)
 {
     struct sim *sim = scenario_new(5, 1, 800 + (uint64_t)_i);
     struct redlock__lease_config config = sim_lock_config(1000);
     struct sim_lock *lock = sim_acquire(sim, 0, "k", &config, NULL);
-    sim_freeze_client(sim, 0);
+    sim_pause_client(sim, 0);
     sim_run(sim, 1500 * SIM_MS);
-    sim_thaw_client(sim, 0);
+    sim_resume_client(sim, 0);
     sim_wait(sim, lock);
     ck_assert_int_ne(lock->result, REDLOCK_OK);
     ck_assert(!sim_held(sim, lock));
     sim_run(sim, 50 * SIM_MS);
-    ck_assert_uint_eq(sim_present(sim, "k"), 0);
-    sim_forget(sim, lock, false);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
+    sim_free_lock(sim, lock, false);
     scenario_end(sim);
 }
 END_TEST
 
 static void add_holds(TCase *t)
 {
-    tcase_add_test(t, renewal_is_never_on_unless_asked_for);
-    tcase_add_loop_test(t, a_renewal_leaves_with_another_that_is_due_soon_before, 0, 2);
-    tcase_add_loop_test(t, renewal_keeps_a_lease_with_one_command_a_primary_each_third_of_the_ttl,
-                        0, 4);
-    tcase_add_loop_test(t, three_frozen_for_two_ttls_is_failing_early_and_lost_in_time, 0, 20);
-    tcase_add_loop_test(t, three_frozen_for_less_is_no_loss, 0, 20);
-    tcase_add_loop_test(t, primaries_restarted_empty_one_by_one_are_set_again, 0, 10);
-    tcase_add_loop_test(t, a_renewal_tops_up_a_bare_majority_and_then_a_primary_may_go, 0, 10);
-    tcase_add_loop_test(t, a_primary_lost_before_the_top_up_is_the_end_and_nothing_is_created, 0,
-                        10);
-    tcase_add_test(t, the_cap_on_the_hold_ends_it_for_the_primaries_too);
-    tcase_add_test(t, min_validity_ends_the_hold_early);
-    tcase_add_loop_test(t, a_shorter_ttl_counts_at_once_even_if_the_round_fails, 0, 10);
-    tcase_add_loop_test(t, a_shorter_ttl_counts_before_its_round_begins, 0, 10);
-    tcase_add_loop_test(t, a_release_ends_the_hold_before_its_round_begins, 0, 5);
-    tcase_add_loop_test(t, a_cancelled_extend_to_a_shorter_ttl_is_followed_by_a_renewal, 0, 5);
-    tcase_add_loop_test(t, a_failed_extend_does_not_release_a_valid_lease, 0, 10);
-    tcase_add_loop_test(t, a_failed_extend_to_far_more_does_not_put_renewals_off, 0, 10);
-    tcase_add_loop_test(t, renewals_come_before_what_min_validity_takes_away, 0, 10);
-    tcase_add_loop_test(t, renewals_keep_to_what_was_marked_since, 0, 10);
+    tcase_add_test(t, test_renewal_is_off_by_default);
+    tcase_add_loop_test(t, test_renewals_due_close_together_are_batched, 0, 2);
+    tcase_add_loop_test(t, test_renewal_sends_one_command_per_node_every_third_of_the_ttl, 0, 4);
+    tcase_add_loop_test(t, test_long_outage_reports_failing_then_lost, 0, 20);
+    tcase_add_loop_test(t, test_lock_survives_a_short_outage, 0, 20);
+    tcase_add_loop_test(t, test_renewal_restores_keys_during_a_rolling_restart, 0, 10);
+    tcase_add_loop_test(t, test_renewal_widens_a_bare_majority, 0, 10);
+    tcase_add_loop_test(t, test_bare_majority_is_lost_if_a_node_fails_before_renewal, 0, 10);
+    tcase_add_test(t, test_max_hold_ends_the_lock_and_deletes_its_keys);
+    tcase_add_test(t, test_min_validity_ends_the_hold_early);
+    tcase_add_loop_test(t, test_shorter_ttl_applies_even_if_the_extend_fails, 0, 10);
+    tcase_add_loop_test(t, test_shorter_ttl_applies_before_the_round_begins, 0, 10);
+    tcase_add_loop_test(t, test_release_ends_the_hold_before_its_round_begins, 0, 5);
+    tcase_add_loop_test(t, test_cancelled_shorter_extend_reschedules_renewal, 0, 5);
+    tcase_add_loop_test(t, test_failed_extend_does_not_release_a_valid_lease, 0, 10);
+    tcase_add_loop_test(t, test_failed_long_extend_does_not_delay_renewal, 0, 10);
+    tcase_add_loop_test(t, test_renewal_precedes_the_minimum_validity, 0, 10);
+    tcase_add_loop_test(t, test_renewal_obeys_a_newly_recorded_maximum_ttl, 0, 10);
 }
 
-/* The renewal that came due while the extend waited had joined it. */
-START_TEST(a_cancelled_extend_takes_no_renewal_along)
+/* A renewal that becomes due during an extend is merged into it. */
+START_TEST(test_cancelling_an_extend_does_not_cancel_renewal)
 {
     struct sim *sim = scenario_new(3, 1, 990 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 3000);
@@ -580,11 +578,11 @@ START_TEST(a_cancelled_extend_takes_no_renewal_along)
     sim_run(sim, 500 * SIM_MS);
     for (int i = 0; i < 3; i++) {
         sim_cut(sim, 0, i, false);
-        sim_black_hole(sim, 0, i, true); /* it goes on connecting */
+        sim_black_hole(sim, 0, i, true); /* reconnects hang */
     }
     sim_run(sim, 450 * SIM_MS);
     (void)sim_extend(sim, lock, 0);
-    sim_run(sim, 100 * SIM_MS); /* the renewal is due in here */
+    sim_run(sim, 100 * SIM_MS); /* the renewal becomes due */
     sim_cancel(sim, lock);
     sim_heal(sim);
     sim_run(sim, 6 * SIM_S);
@@ -595,9 +593,8 @@ START_TEST(a_cancelled_extend_takes_no_renewal_along)
 }
 END_TEST
 
-/* Each time the pause before the next connect grows, and the lease has less than the longest left.
- */
-START_TEST(links_that_flap_cost_no_lease)
+/* Each failure increases the reconnect backoff, whose maximum exceeds the remaining validity. */
+START_TEST(test_lock_survives_flapping_connections)
 {
     struct sim *sim = scenario_new(3, 1, 1010 + (uint64_t)_i);
 
@@ -611,18 +608,17 @@ int main(void)
     add_holds(scenario_case(suite, "holds", 20));
 
     TCase *t = scenario_case(suite, "pauses", 20);
-    tcase_add_loop_test(t, a_frozen_holder_knows_at_once_and_touches_nothing, 0, 20);
-    tcase_add_loop_test(t, a_renewal_answered_during_a_pause_is_not_taken_after_the_deadline, 0,
-                        20);
-    tcase_add_loop_test(t, a_renewal_heard_after_the_old_deadline_takes_nothing_back, 0, 20);
-    tcase_add_loop_test(t, a_client_frozen_within_an_acquire_returns_expired, 0, 20);
+    tcase_add_loop_test(t, test_resumed_holder_sees_the_expiry_and_leaves_other_keys_intact, 0, 20);
+    tcase_add_loop_test(t, test_renewal_reply_read_after_a_long_pause_is_ignored, 0, 20);
+    tcase_add_loop_test(t, test_renewal_reply_after_the_old_deadline_does_not_undo_the_loss, 0, 20);
+    tcase_add_loop_test(t, test_acquire_fails_if_the_client_pauses_beyond_the_ttl, 0, 20);
 
     t = scenario_case(suite, "flaps", 20);
-    tcase_add_loop_test(t, links_that_flap_cost_no_lease, 0, 60);
+    tcase_add_loop_test(t, test_lock_survives_flapping_connections, 0, 60);
 
     t = scenario_case(suite, "ten thousand releases", 60);
-    tcase_add_loop_test(t, releasing_while_a_renewal_fires_leaves_no_key_and_tells_no_loss, 0,
+    tcase_add_loop_test(t, test_release_during_a_renewal_leaves_no_key_and_reports_no_loss, 0,
                         (int)(scenario_seeds(RELEASES) + PART - 1) / PART);
-    tcase_add_loop_test(t, a_cancelled_extend_takes_no_renewal_along, 0, 20);
+    tcase_add_loop_test(t, test_cancelling_an_extend_does_not_cancel_renewal, 0, 20);
     return scenario_main(suite);
 }

@@ -1,11 +1,11 @@
 /*
- * One primary with a replica, where connections fail: votes go over side links, all else over the
- * primary's own.
+ * Connection failures on a single node with a replica. Commands that wait for the replica use
+ * auxiliary connections, and all other commands use the main connection.
  */
-#include "amnesia.h"
+#include "data_loss.h"
 #include "scenario.h"
 
-static struct sim *one_with_a_replica(uint32_t clients, int64_t max_ttl_ms, uint64_t seed)
+static struct sim *create_replicated_node(uint32_t clients, int64_t max_ttl_ms, uint64_t seed)
 {
     struct sim_config config = sim_defaults(1, clients, scenario_seed(seed));
 
@@ -14,9 +14,9 @@ static struct sim *one_with_a_replica(uint32_t clients, int64_t max_ttl_ms, uint
     return scenario_with(&config);
 }
 
-START_TEST(a_lock_is_held_renewed_and_released)
+START_TEST(test_lock_is_held_renewed_and_released)
 {
-    struct sim *sim = one_with_a_replica(2, 0, 1 + (uint64_t)_i);
+    struct sim *sim = create_replicated_node(2, 0, 1 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 900);
 
     sim_run(sim, 10 * SIM_S);
@@ -29,15 +29,14 @@ START_TEST(a_lock_is_held_renewed_and_released)
 }
 END_TEST
 
-/* Nobody hears that the connections there are have died, and new ones find a primary that forgot
- * the lock. */
-START_TEST(an_unnoticed_restart_has_its_guard_to_sit_out)
+/* The existing connections fail silently, and new ones reach a node that has lost the lock. */
+START_TEST(test_unnoticed_restart_is_quarantined)
 {
-    struct sim *sim = one_with_a_replica(2, 60000, 20 + (uint64_t)_i);
+    struct sim *sim = create_replicated_node(2, 60000, 20 + (uint64_t)_i);
     struct sim_lock *lock;
 
-    sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY; /* the holder doesn't know either */
-    amnesia_mark(sim, 0, false);
+    sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY; /* the holder cannot see the restart */
+    sim_write_record(sim, 0, false);
     sim_run(sim, 2 * SIM_S);
     lock = sim_lock_now(sim, 0, "k", 30000);
     ck_assert_int_eq(lock->result, REDLOCK_OK);
@@ -52,10 +51,10 @@ START_TEST(an_unnoticed_restart_has_its_guard_to_sit_out)
 }
 END_TEST
 
-/* Each time the pause before the next connect grows, that of side links as well. */
-START_TEST(links_that_flap_cost_no_lease)
+/* Each failure increases the reconnect backoff, including that of auxiliary connections. */
+START_TEST(test_lock_survives_flapping_connections)
 {
-    struct sim *sim = one_with_a_replica(1, 0, 40 + (uint64_t)_i);
+    struct sim *sim = create_replicated_node(1, 0, 40 + (uint64_t)_i);
 
     scenario_outlive_flaps(sim);
 }
@@ -66,8 +65,8 @@ int main(void)
     Suite *suite = suite_create("replicas");
     TCase *t = scenario_case(suite, "replicas", 20);
 
-    tcase_add_loop_test(t, a_lock_is_held_renewed_and_released, 0, 10);
-    tcase_add_loop_test(t, an_unnoticed_restart_has_its_guard_to_sit_out, 0, 10);
-    tcase_add_loop_test(t, links_that_flap_cost_no_lease, 0, 60);
+    tcase_add_loop_test(t, test_lock_is_held_renewed_and_released, 0, 10);
+    tcase_add_loop_test(t, test_unnoticed_restart_is_quarantined, 0, 10);
+    tcase_add_loop_test(t, test_lock_survives_flapping_connections, 0, 60);
     return scenario_main(suite);
 }

@@ -1,10 +1,10 @@
 /*
- * Very many leases in one client. The checkers of the simulator look at every lock after every
- * event, so this has a world of its own: one engine, and primaries that keep when each key ends,
- * take some microseconds for a command, and answer in order.
+ * One client with up to 100,000 leases.
  *
- * That no work is done for leases of which nothing is due is counted, not measured: this program
- * is linked with a wrapper around the function that looks at a lease's deadlines.
+ * The simulator checks every lock after every event, which is too slow here. These tests use
+ * simpler nodes that store only expiry times and reply in order after a fixed service time. A
+ * linker wrapper counts the calls to the lease deadline handler, to show that idle leases cost
+ * no work.
  */
 #include <check.h>
 #include <stdlib.h>
@@ -25,37 +25,37 @@ enum {
     SERVICE_US = 5
 };
 
-struct answer {
+struct queued_reply {
     int64_t due_ns;
     size_t len;
 };
 
-struct primary {
-    struct sim_server server; /* for what it is asked about itself */
+struct model {
+    struct sim_server server; /* handles all commands other than lock commands */
     struct sim_peer peer;
     int64_t busy_ns;
-    char *data; /* answers on their way */
+    char *data; /* replies in flight */
     size_t begin, end, size;
-    struct answer *answers;
-    size_t first, count, room;
-    int64_t *until_ns; /* of each key; 0: there is none */
-    uint64_t late;     /* extends that came when there was none any more */
+    struct queued_reply *replies;
+    size_t first, count, capacity;
+    int64_t *until_ns; /* expiry of each key, or 0 if it is missing */
+    uint64_t late;     /* extends that found the key expired */
 };
 
 static struct {
     struct redlock__engine *engine;
     struct redlock__lease **leases;
-    struct primary primaries[N];
+    struct model models[N];
     struct redlock__conn_config nodes[N];
     uint32_t max_leases;
     int64_t now_ns;
     struct sim_random random;
-    uint64_t dones, renewed, failing, lost;
+    uint64_t done_events, renewed, failing, lost;
 } world;
 
 /* ---- counting ----------------------------------------------------------- */
 
-static uint64_t looks;
+static uint64_t deadline_calls;
 
 /* The linker's names. NOLINTBEGIN(bugprone-reserved-identifier) */
 void __real_redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random,
@@ -66,14 +66,14 @@ void __wrap_redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_
 void __wrap_redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random,
                                            int64_t now_ns)
 {
-    looks++;
+    deadline_calls++;
     __real_redlock__lease_handle_deadline(lease, random, now_ns);
 }
 /* NOLINTEND(bugprone-reserved-identifier) */
 
-/* ---- primaries ---------------------------------------------------------- */
+/* ---- nodes -------------------------------------------------------------- */
 
-static void *grown(void *data, size_t size)
+static void *checked_realloc(void *data, size_t size)
 {
     void *more = realloc(data, size);
 
@@ -81,44 +81,44 @@ static void *grown(void *data, size_t size)
     return more;
 }
 
-static void say(struct primary *primary, int64_t due_ns, const char *data, size_t len)
+static void queue_reply(struct model *model, int64_t due_ns, const char *data, size_t len)
 {
-    if (primary->first == primary->count)
-        primary->first = primary->count = primary->begin = primary->end = 0;
-    if (primary->end + len > primary->size) {
-        primary->size = 2 * (primary->end + len);
-        primary->data = grown(primary->data, primary->size);
+    if (model->first == model->count)
+        model->first = model->count = model->begin = model->end = 0;
+    if (model->end + len > model->size) {
+        model->size = 2 * (model->end + len);
+        model->data = checked_realloc(model->data, model->size);
     }
-    if (primary->count == primary->room) {
-        primary->room = 2 * primary->room + 1024;
-        primary->answers = grown(primary->answers, primary->room * sizeof(*primary->answers));
+    if (model->count == model->capacity) {
+        model->capacity = 2 * model->capacity + 1024;
+        model->replies = checked_realloc(model->replies, model->capacity * sizeof(*model->replies));
     }
-    memcpy(primary->data + primary->end, data, len);
-    primary->end += len;
-    primary->answers[primary->count++] = (struct answer){.due_ns = due_ns, .len = len};
+    memcpy(model->data + model->end, data, len);
+    model->end += len;
+    model->replies[model->count++] = (struct queued_reply){.due_ns = due_ns, .len = len};
 }
 
-/* SET, extends and releases, of keys whose names are numbers. */
-static const char *execute(struct primary *primary, const struct sim_args *args,
-                           enum sim_command command, int64_t now_ns)
+/* Execute a SET, extend or release whose key is a binary lease index. Return the reply. */
+static const char *execute_lock_command(struct model *model, const struct sim_args *args,
+                                        enum sim_command command, int64_t now_ns)
 {
     size_t key_at = command == SIM_SET ? 1 : 3;
     int64_t *until_ns, ttl_ns;
     uint32_t number;
 
     if (args->len[key_at] != sizeof number)
-        ck_abort_msg("a key that is no number");
+        ck_abort_msg("the key is not a lease index");
     memcpy(&number, args->data[key_at], sizeof number);
     if (number >= world.max_leases)
-        ck_abort_msg("a key of nobody");
-    until_ns = &primary->until_ns[number];
-    ttl_ns = command == SIM_RELEASE ? 0 : sim_number(args, 5) * SIM_MS;
+        ck_abort_msg("the lease index is out of range");
+    until_ns = &model->until_ns[number];
+    ttl_ns = command == SIM_RELEASE ? 0 : sim_arg_integer(args, 5) * SIM_MS;
     if (command == SIM_SET) {
         *until_ns = now_ns + ttl_ns;
         return "+OK\r\n";
     }
     if (*until_ns <= now_ns) {
-        primary->late += command == SIM_EXTEND;
+        model->late += command == SIM_EXTEND;
         *until_ns = 0;
         return ":0\r\n";
     }
@@ -126,24 +126,24 @@ static const char *execute(struct primary *primary, const struct sim_args *args,
     return ":1\r\n";
 }
 
-static void hear(struct primary *primary, const struct sim_args *args)
+static void handle_command(struct model *model, const struct sim_args *args)
 {
     enum sim_command command = sim_classify(args);
     int64_t arrived_ns = world.now_ns + LATENCY_US * SIM_US;
-    const char *word;
+    const char *text;
     struct sim_reply reply;
 
-    primary->busy_ns = redlock__max(primary->busy_ns, arrived_ns) + SERVICE_US * SIM_US;
+    model->busy_ns = redlock__max(model->busy_ns, arrived_ns) + SERVICE_US * SIM_US;
     if (command == SIM_SET || command == SIM_EXTEND || command == SIM_RELEASE) {
-        word = execute(primary, args, command, primary->busy_ns);
-        say(primary, primary->busy_ns + LATENCY_US * SIM_US, word, strlen(word));
+        text = execute_lock_command(model, args, command, model->busy_ns);
+        queue_reply(model, model->busy_ns + LATENCY_US * SIM_US, text, strlen(text));
         return;
     }
-    sim_server_execute(&primary->server, &primary->peer, args, primary->busy_ns, &reply);
-    say(primary, primary->busy_ns + LATENCY_US * SIM_US, reply.data, reply.len);
+    sim_server_execute(&model->server, &model->peer, args, model->busy_ns, &reply);
+    queue_reply(model, model->busy_ns + LATENCY_US * SIM_US, reply.data, reply.len);
 }
 
-/* ---- the world ---------------------------------------------------------- */
+/* ---- driver ------------------------------------------------------------- */
 
 static void entropy(void *context, void *buf, size_t len)
 {
@@ -153,7 +153,7 @@ static void entropy(void *context, void *buf, size_t len)
         bytes[i] = (unsigned char)sim_random(context);
 }
 
-static void make(uint32_t max_leases, uint32_t max_locks)
+static void create_world(uint32_t max_leases, uint32_t max_locks)
 {
     struct redlock__engine_config config = {.n = N,
                                             .nodes = world.nodes,
@@ -172,23 +172,23 @@ static void make(uint32_t max_leases, uint32_t max_locks)
                                                        .connect_timeout_ns = SIM_S,
                                                        .silence_limit_ns = 10 * SIM_S,
                                                        .seed = i};
-        sim_server_init(&world.primaries[i].server, i);
-        world.primaries[i].until_ns = calloc(max_leases, sizeof(int64_t));
-        ck_assert_ptr_nonnull(world.primaries[i].until_ns);
+        sim_server_init(&world.models[i].server, i);
+        world.models[i].until_ns = calloc(max_leases, sizeof(int64_t));
+        ck_assert_ptr_nonnull(world.models[i].until_ns);
     }
     world.engine = redlock__engine_new(&config, world.now_ns);
     ck_assert_ptr_nonnull(world.engine);
-    looks = 0;
+    deadline_calls = 0;
 }
 
-static void end(void)
+static void destroy_world(void)
 {
     redlock__engine_free(world.engine);
     for (uint32_t i = 0; i < N; i++) {
-        sim_server_destroy(&world.primaries[i].server);
-        free(world.primaries[i].until_ns);
-        free(world.primaries[i].answers);
-        free(world.primaries[i].data);
+        sim_server_destroy(&world.models[i].server);
+        free(world.models[i].until_ns);
+        free(world.models[i].replies);
+        free(world.models[i].data);
     }
     free(world.leases);
 }
@@ -199,15 +199,15 @@ static void pull_events(void)
     redlock_event event;
 
     while ((event = redlock__engine_pull_event(world.engine, &lease)) != REDLOCK_EVENT_NONE) {
-        world.dones += event == REDLOCK_EVENT_DONE;
+        world.done_events += event == REDLOCK_EVENT_DONE;
         world.renewed += event == REDLOCK_EVENT_RENEWED;
         world.failing += event == REDLOCK_EVENT_RENEWAL_FAILING;
         world.lost += event == REDLOCK_EVENT_LOST;
     }
 }
 
-/* Connects at once, and hands over all that is to be sent. */
-static void drive(void)
+/* Complete connection attempts, send all output to the nodes, and count the engine's events. */
+static void drive_engine(void)
 {
     for (uint32_t i = 0; i < N; i++) {
         struct redlock__conn *node = redlock__engine_node(world.engine, i);
@@ -220,40 +220,41 @@ static void drive(void)
         data = redlock__conn_output(node, &len);
         for (; at < len; at += used) {
             used = sim_parse(data + at, len - at, &args);
-            if (used == 0) /* each assertion that holds costs a system call */
-                ck_abort_msg("half a command");
-            hear(&world.primaries[i], &args);
+            if (used == 0) /* ck_assert() would cost a system call per command */
+                ck_abort_msg("incomplete command");
+            handle_command(&world.models[i], &args);
         }
         redlock__conn_sent(node, len);
     }
     pull_events();
 }
 
-static void deliver(uint32_t i)
+static void deliver_replies(uint32_t i)
 {
-    struct primary *primary = &world.primaries[i];
+    struct model *model = &world.models[i];
     size_t len = 0;
 
-    for (; primary->first < primary->count; primary->first++) {
-        if (primary->answers[primary->first].due_ns > world.now_ns)
+    for (; model->first < model->count; model->first++) {
+        if (model->replies[model->first].due_ns > world.now_ns)
             break;
-        len += primary->answers[primary->first].len;
+        len += model->replies[model->first].len;
     }
     if (len > 0)
-        redlock__engine_receive(world.engine, i, primary->data + primary->begin, len, world.now_ns);
-    primary->begin += len;
+        redlock__engine_receive(world.engine, i, model->data + model->begin, len, world.now_ns);
+    model->begin += len;
 }
 
+/* Return true if no reply is in flight. */
 static bool is_quiet(void)
 {
     for (uint32_t i = 0; i < N; i++)
-        if (world.primaries[i].first < world.primaries[i].count)
+        if (world.models[i].first < world.models[i].count)
             return false;
     return true;
 }
 
-/* By milliseconds while answers are on their way, else from deadline to deadline. */
-static void run(int64_t for_ms)
+/* Advance time from deadline to deadline, or by at most 1 ms while replies are in flight. */
+static void run_for(int64_t for_ms)
 {
     int64_t end_ns = world.now_ns + for_ms * SIM_MS;
 
@@ -264,21 +265,22 @@ static void run(int64_t for_ms)
             next_ns = redlock__min(next_ns, world.now_ns + SIM_MS);
         world.now_ns = redlock__min(redlock__max(next_ns, world.now_ns + SIM_US), end_ns);
         for (uint32_t i = 0; i < N; i++)
-            deliver(i);
+            deliver_replies(i);
         redlock__engine_handle_deadline(world.engine, world.now_ns);
-        drive();
+        drive_engine();
     }
 }
 
 /* ---- applications ------------------------------------------------------- */
 
-static int acquire(uint32_t i, const struct redlock__lease_config *config)
+/* Start acquiring lease `i`, whose key is its index. */
+static int start_acquire(uint32_t i, const struct redlock__lease_config *config)
 {
     return redlock__engine_acquire(world.engine, &i, sizeof i, config, world.now_ns,
                                    &world.leases[i]);
 }
 
-static uint32_t held(uint32_t count)
+static uint32_t count_held(uint32_t count)
 {
     uint32_t sum = 0;
 
@@ -287,27 +289,28 @@ static uint32_t held(uint32_t count)
     return sum;
 }
 
+/* Acquire `count` renewed leases in batches, then reset the renewal counters. */
 static void hold_all(uint32_t count)
 {
     struct redlock__lease_config config = sim_lock_config(TTL_MS);
 
     config.renew = true;
-    drive();
-    run(100);
+    drive_engine();
+    run_for(100);
     for (uint32_t i = 0; i < count; i++) {
-        if (acquire(i, &config) != REDLOCK_OK)
-            ck_abort_msg("not begun");
+        if (start_acquire(i, &config) != REDLOCK_OK)
+            ck_abort_msg("the acquire did not start");
         if ((i + 1) % BATCH != 0 && i + 1 < count)
             continue;
-        drive();
-        run(200);
+        drive_engine();
+        run_for(200);
     }
-    ck_assert_uint_eq(held(count), count);
+    ck_assert_uint_eq(count_held(count), count);
     ck_assert_uint_eq(world.lost + world.failing, 0);
-    world.renewed = looks = 0;
+    world.renewed = deadline_calls = 0;
 }
 
-static redlock_stats stats(void)
+static redlock_stats engine_stats(void)
 {
     redlock_stats all = {.size = sizeof all};
 
@@ -321,154 +324,154 @@ static void forget_all(uint32_t count)
         redlock__engine_forget(world.engine, world.leases[i], true, world.now_ns);
 }
 
+/* Return the number of extends that arrived after their key had expired. */
 static uint64_t late_extends(void)
 {
     uint64_t sum = 0;
 
     for (uint32_t i = 0; i < N; i++)
-        sum += world.primaries[i].late;
+        sum += world.models[i].late;
     return sum;
 }
 
 /* ---- tests -------------------------------------------------------------- */
 
-START_TEST(a_hundred_thousand_are_kept_and_only_those_due_are_looked_at)
+START_TEST(test_renewing_100000_leases_visits_only_due_leases)
 {
-    make(LEASES, 0);
+    create_world(LEASES, 0);
     hold_all(LEASES);
-    run(3 * TTL_MS);
-    ck_assert_uint_eq(held(LEASES), LEASES);
+    run_for(3 * TTL_MS);
+    ck_assert_uint_eq(count_held(LEASES), LEASES);
     ck_assert_uint_eq(world.lost + world.failing + late_extends(), 0);
     ck_assert_uint_ge(world.renewed, 8 * (uint64_t)LEASES);
     ck_assert_uint_le(world.renewed, 10 * (uint64_t)LEASES);
-    ck_assert_uint_le(looks, world.renewed + LEASES);
-    ck_assert_uint_eq(stats().disconnects, 0);
+    ck_assert_uint_le(deadline_calls, world.renewed + LEASES);
+    ck_assert_uint_eq(engine_stats().disconnects, 0);
     forget_all(LEASES);
-    end();
+    destroy_world();
 }
 END_TEST
 
-/* All are due when it goes on, more than primaries answer within a node timeout. */
-START_TEST(after_a_pause_all_are_renewed_and_none_waits_too_long)
+/* After the pause, more renewals are due than the nodes can serve within a node timeout. */
+START_TEST(test_renewal_backlog_after_a_pause_is_throttled)
 {
     static const int64_t pauses_ms[] = {12000, 20000, 26000};
 
-    make(LEASES, 0);
+    create_world(LEASES, 0);
     hold_all(LEASES);
     world.now_ns += pauses_ms[_i] * SIM_MS;
     redlock__engine_handle_deadline(world.engine, world.now_ns);
-    drive();
+    drive_engine();
     ck_assert_uint_le(redlock__conn_pending(redlock__engine_node(world.engine, 0)), LEASES / 10);
-    run(1500);
-    ck_assert_uint_eq(held(LEASES), LEASES);
+    run_for(1500);
+    ck_assert_uint_eq(count_held(LEASES), LEASES);
     ck_assert_uint_eq(world.renewed, LEASES);
     ck_assert_uint_eq(world.lost + world.failing + late_extends(), 0);
     forget_all(LEASES);
-    end();
+    destroy_world();
 }
 END_TEST
 
-/* All are lost at once. */
-START_TEST(after_a_longer_pause_all_are_lost_and_the_connections_stay)
+START_TEST(test_mass_expiry_keeps_the_connections_open)
 {
-    make(LEASES, 0);
+    create_world(LEASES, 0);
     hold_all(LEASES);
     world.now_ns += TTL_MS * SIM_MS;
     redlock__engine_handle_deadline(world.engine, world.now_ns);
-    drive();
+    drive_engine();
     ck_assert_uint_eq(world.lost, LEASES);
     ck_assert_uint_lt(redlock__conn_pending(redlock__engine_node(world.engine, 0)), LEASES / 2);
-    run(20000);
-    ck_assert_uint_eq(stats().disconnects, 0);
-    ck_assert_uint_eq(stats().cleanups, 0);
+    run_for(20000);
+    ck_assert_uint_eq(engine_stats().disconnects, 0);
+    ck_assert_uint_eq(engine_stats().cleanups, 0);
     forget_all(LEASES);
-    end();
+    destroy_world();
 }
 END_TEST
 
-/* Not just the quorum that decided: whoever is read in the same turn. */
-START_TEST(what_one_turn_brings_counts_together)
+/* This includes the replies that follow the deciding one. */
+START_TEST(test_all_grants_read_in_one_iteration_are_counted)
 {
     struct redlock__lease_config config = sim_lock_config(TTL_MS);
     const struct redlock__lease *lease;
 
-    make(1, 0);
-    drive();
-    run(100);
-    ck_assert_int_eq(acquire(0, &config), REDLOCK_OK);
+    create_world(1, 0);
+    drive_engine();
+    run_for(100);
+    ck_assert_int_eq(start_acquire(0, &config), REDLOCK_OK);
     lease = world.leases[0];
-    drive();
-    run(10);
-    ck_assert_uint_eq(held(1), 1);
+    drive_engine();
+    run_for(10);
+    ck_assert_uint_eq(count_held(1), 1);
     ck_assert_uint_eq(lease->counted, (1 << N) - 1);
     ck_assert_uint_eq(lease->round.owed, 0);
     for (uint32_t i = 0; i < N; i++)
         ck_assert_int_eq(lease->nodes[i].vote, REDLOCK_VOTE_OURS);
     forget_all(1);
-    end();
+    destroy_world();
 }
 END_TEST
 
-/* The same turn brings a yes to the SET and one to its removal, of each. */
-START_TEST(answers_to_two_requests_stay_apart)
+/* Each node's replies to the SET and to the release arrive in a single read. */
+START_TEST(test_batched_replies_are_matched_to_their_requests)
 {
     struct redlock__lease_config config = sim_lock_config(TTL_MS);
 
-    make(1, 0);
-    drive();
-    run(100);
-    ck_assert_int_eq(acquire(0, &config), REDLOCK_OK);
+    create_world(1, 0);
+    drive_engine();
+    run_for(100);
+    ck_assert_int_eq(start_acquire(0, &config), REDLOCK_OK);
     redlock__engine_forget(world.engine, world.leases[0], false, world.now_ns);
-    drive();
-    ck_assert_uint_eq(stats().cleanups, 1);
-    run(10);
-    ck_assert_uint_eq(stats().cleanups, 0);
+    drive_engine();
+    ck_assert_uint_eq(engine_stats().cleanups, 1);
+    run_for(10);
+    ck_assert_uint_eq(engine_stats().cleanups, 0);
     for (uint32_t i = 0; i < N; i++)
-        ck_assert_int_eq(world.primaries[i].until_ns[0], 0);
-    end();
+        ck_assert_int_eq(world.models[i].until_ns[0], 0);
+    destroy_world();
 }
 END_TEST
 
 /* Each release sends a different script to the node that is checked for waiters. */
-START_TEST(releases_go_out_as_they_were_made)
+START_TEST(test_batched_releases_delete_every_key)
 {
     enum {
         SOME = 50
     };
-    make(SOME, 0);
+    create_world(SOME, 0);
     hold_all(SOME);
     for (uint32_t k = 0; k < SOME; k++)
         ck_assert_int_eq(redlock__engine_release(world.engine, world.leases[k], world.now_ns),
                          REDLOCK_OK);
-    drive();
-    run(10);
+    drive_engine();
+    run_for(10);
     for (uint32_t i = 0; i < N; i++)
         for (uint32_t k = 0; k < SOME; k++)
-            ck_assert_int_eq(world.primaries[i].until_ns[k], 0);
+            ck_assert_int_eq(world.models[i].until_ns[k], 0);
     forget_all(SOME);
-    end();
+    destroy_world();
 }
 END_TEST
 
-START_TEST(there_is_a_limit)
+START_TEST(test_max_locks_is_enforced)
 {
     enum {
         LIMIT = 1000
     };
     struct redlock__lease_config config = sim_lock_config(TTL_MS);
 
-    make(LIMIT + 1, LIMIT);
+    create_world(LIMIT + 1, LIMIT);
     config.wait_ms = REDLOCK_WAIT_FOREVER;
     for (uint32_t i = 0; i < LIMIT; i++)
-        ck_assert_int_eq(acquire(i, &config), REDLOCK_OK);
-    ck_assert_int_eq(acquire(LIMIT, &config), REDLOCK_ERR_LIMIT);
-    ck_assert_uint_eq(stats().leases, LIMIT);
+        ck_assert_int_eq(start_acquire(i, &config), REDLOCK_OK);
+    ck_assert_int_eq(start_acquire(LIMIT, &config), REDLOCK_ERR_LIMIT);
+    ck_assert_uint_eq(engine_stats().leases, LIMIT);
     redlock__engine_forget(world.engine, world.leases[LIMIT - 1], false, world.now_ns);
-    ck_assert_int_eq(acquire(LIMIT, &config), REDLOCK_OK);
+    ck_assert_int_eq(start_acquire(LIMIT, &config), REDLOCK_OK);
     world.leases[LIMIT - 1] = world.leases[LIMIT];
     forget_all(LIMIT);
-    ck_assert_uint_eq(stats().leases, 0);
-    end();
+    ck_assert_uint_eq(engine_stats().leases, 0);
+    destroy_world();
 }
 END_TEST
 
@@ -478,13 +481,13 @@ int main(void)
     TCase *tcase = tcase_create("scale");
 
     tcase_set_timeout(tcase, 240);
-    tcase_add_test(tcase, a_hundred_thousand_are_kept_and_only_those_due_are_looked_at);
-    tcase_add_loop_test(tcase, after_a_pause_all_are_renewed_and_none_waits_too_long, 0, 3);
-    tcase_add_test(tcase, after_a_longer_pause_all_are_lost_and_the_connections_stay);
-    tcase_add_test(tcase, what_one_turn_brings_counts_together);
-    tcase_add_test(tcase, answers_to_two_requests_stay_apart);
-    tcase_add_test(tcase, releases_go_out_as_they_were_made);
-    tcase_add_test(tcase, there_is_a_limit);
+    tcase_add_test(tcase, test_renewing_100000_leases_visits_only_due_leases);
+    tcase_add_loop_test(tcase, test_renewal_backlog_after_a_pause_is_throttled, 0, 3);
+    tcase_add_test(tcase, test_mass_expiry_keeps_the_connections_open);
+    tcase_add_test(tcase, test_all_grants_read_in_one_iteration_are_counted);
+    tcase_add_test(tcase, test_batched_replies_are_matched_to_their_requests);
+    tcase_add_test(tcase, test_batched_releases_delete_every_key);
+    tcase_add_test(tcase, test_max_locks_is_enforced);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

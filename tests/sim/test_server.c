@@ -1,6 +1,5 @@
 /*
- * The model primary does what Redis does: expiry to the millisecond, commands by their
- * bytes, errors in their own words.
+ * The server model matches Redis in command parsing, key expiry and error replies.
  */
 #include <stdio.h>
 #include <string.h>
@@ -8,9 +7,9 @@
 #include "proto/command.h"
 #include "scenario.h"
 
-/* Tokens. */
-#define ME "0123456789abcdef0123456789abcdef"
-#define YOU "fedcba9876543210fedcba9876543210"
+/* Lock values of two owners. */
+#define OURS "0123456789abcdef0123456789abcdef"
+#define THEIRS "fedcba9876543210fedcba9876543210"
 
 static struct sim_server server;
 static struct sim_peer peer;
@@ -28,7 +27,8 @@ static void teardown(void)
     sim_server_destroy(&server);
 }
 
-static const char *ask(struct redlock__bytes *bytes, int64_t now_ns)
+/* Execute and free an encoded command. Return the reply without its final CRLF. */
+static const char *run_command(struct redlock__bytes *bytes, int64_t now_ns)
 {
     struct sim_args args;
     size_t used = sim_parse(bytes->data, bytes->len, &args);
@@ -42,18 +42,18 @@ static const char *ask(struct redlock__bytes *bytes, int64_t now_ns)
 
 static const char *set(const char *token, int64_t ttl_ms, int64_t now_ns)
 {
-    return ask(redlock__encode_set(&wire, "k", 1, token, ttl_ms), now_ns);
+    return run_command(redlock__encode_set(&wire, "k", 1, token, ttl_ms), now_ns);
 }
 
 static const char *get(int64_t now_ns)
 {
-    return ask(redlock__encode_get(&wire, "k", 1), now_ns);
+    return run_command(redlock__encode_get(&wire, "k", 1), now_ns);
 }
 
-START_TEST(a_command_is_whole_or_it_waits)
+START_TEST(test_parser_waits_for_a_complete_command)
 {
     struct sim_args args;
-    redlock__encode_set(&wire, "a\r\n\0b", 5, ME, 1000);
+    redlock__encode_set(&wire, "a\r\n\0b", 5, OURS, 1000);
     for (size_t len = 0; len < wire.len; len++)
         ck_assert_uint_eq(sim_parse(wire.data, len, &args), 0);
     ck_assert_uint_eq(sim_parse(wire.data, wire.len, &args), wire.len);
@@ -64,7 +64,7 @@ START_TEST(a_command_is_whole_or_it_waits)
 }
 END_TEST
 
-START_TEST(bytes_that_are_no_command_are_refused)
+START_TEST(test_parser_rejects_malformed_commands)
 {
     static const char *const wrong[] = {"PING\r\n",
                                         "*0\r\n",
@@ -79,89 +79,91 @@ START_TEST(bytes_that_are_no_command_are_refused)
 }
 END_TEST
 
-START_TEST(a_key_lives_its_ttl_by_the_wall_clock)
+START_TEST(test_key_expires_by_the_wall_clock)
 {
-    int64_t odd_ns = 300 * SIM_US; /* within a millisecond of the wall clock */
+    int64_t odd_ns = 300 * SIM_US; /* not on a millisecond boundary */
     server.early = _i == 1;
-    ck_assert_str_eq(set(ME, 50, odd_ns), "+OK");
-    ck_assert_str_eq(set(YOU, 50, odd_ns), "$-1");
+    ck_assert_str_eq(set(OURS, 50, odd_ns), "+OK");
+    ck_assert_str_eq(set(THEIRS, 50, odd_ns), "$-1");
     int64_t last_ns = server.early ? 50 * SIM_MS - 1 : 51 * SIM_MS - 1;
-    ck_assert_str_eq(get(last_ns), "$32\r\n" ME);
+    ck_assert_str_eq(get(last_ns), "$32\r\n" OURS);
     ck_assert_str_eq(get(last_ns + 1), "$-1");
-    ck_assert_str_eq(set(YOU, 50, last_ns + 1), "+OK");
+    ck_assert_str_eq(set(THEIRS, 50, last_ns + 1), "+OK");
 }
 END_TEST
 
-START_TEST(steps_and_rates_move_the_end_of_keys)
+START_TEST(test_clock_jumps_and_drift_affect_expiry)
 {
-    ck_assert_str_eq(set(ME, 1000, 0), "+OK");
-    sim_server_step(&server, 500 * SIM_MS);
-    ck_assert_str_eq(ask(redlock__encode_pttl(&wire, "k", 1), 0), ":500");
-    sim_server_step(&server, -SIM_S);
-    ck_assert_str_eq(ask(redlock__encode_pttl(&wire, "k", 1), 0), ":1500");
-    sim_server_rate(&server, 500000, 0);
-    ck_assert_str_eq(ask(redlock__encode_pttl(&wire, "k", 1), SIM_S), ":0");
+    ck_assert_str_eq(set(OURS, 1000, 0), "+OK");
+    sim_server_jump_clock(&server, 500 * SIM_MS);
+    ck_assert_str_eq(run_command(redlock__encode_pttl(&wire, "k", 1), 0), ":500");
+    sim_server_jump_clock(&server, -SIM_S);
+    ck_assert_str_eq(run_command(redlock__encode_pttl(&wire, "k", 1), 0), ":1500");
+    sim_server_set_rate(&server, 500000, 0);
+    ck_assert_str_eq(run_command(redlock__encode_pttl(&wire, "k", 1), SIM_S), ":0");
     ck_assert_str_eq(get(SIM_S + SIM_MS), "$-1");
-    ck_assert_str_eq(ask(redlock__encode_pttl(&wire, "k", 1), SIM_S + SIM_MS), ":-2");
+    ck_assert_str_eq(run_command(redlock__encode_pttl(&wire, "k", 1), SIM_S + SIM_MS), ":-2");
 }
 END_TEST
 
-START_TEST(the_scripts_compare_before_they_act)
+START_TEST(test_scripts_check_the_owner)
 {
-    ck_assert_str_eq(ask(redlock__encode_extend(&wire, "k", 1, ME, 500), 0), ":0");
-    ck_assert_str_eq(set(ME, 100, 0), "+OK");
-    ck_assert_str_eq(ask(redlock__encode_extend(&wire, "k", 1, YOU, 500), 0), ":-1");
-    ck_assert_str_eq(ask(redlock__encode_extend(&wire, "k", 1, ME, 500), 50 * SIM_MS), ":1");
-    ck_assert_str_eq(ask(redlock__encode_pttl(&wire, "k", 1), 50 * SIM_MS), ":500");
-    ck_assert_str_eq(ask(redlock__encode_release(&wire, "k", 1, YOU), 0), ":-1");
-    ck_assert_str_eq(ask(redlock__encode_release(&wire, "k", 1, ME), 0), ":1");
-    ck_assert_str_eq(ask(redlock__encode_release(&wire, "k", 1, ME), 0), ":0");
+    ck_assert_str_eq(run_command(redlock__encode_extend(&wire, "k", 1, OURS, 500), 0), ":0");
+    ck_assert_str_eq(set(OURS, 100, 0), "+OK");
+    ck_assert_str_eq(run_command(redlock__encode_extend(&wire, "k", 1, THEIRS, 500), 0), ":-1");
+    ck_assert_str_eq(run_command(redlock__encode_extend(&wire, "k", 1, OURS, 500), 50 * SIM_MS),
+                     ":1");
+    ck_assert_str_eq(run_command(redlock__encode_pttl(&wire, "k", 1), 50 * SIM_MS), ":500");
+    ck_assert_str_eq(run_command(redlock__encode_release(&wire, "k", 1, THEIRS), 0), ":-1");
+    ck_assert_str_eq(run_command(redlock__encode_release(&wire, "k", 1, OURS), 0), ":1");
+    ck_assert_str_eq(run_command(redlock__encode_release(&wire, "k", 1, OURS), 0), ":0");
 }
 END_TEST
 
-START_TEST(databases_are_apart)
+START_TEST(test_databases_are_separate)
 {
-    ck_assert_str_eq(set(ME, 100, 0), "+OK");
-    ck_assert_str_eq(ask(redlock__encode_select(&wire, 3), 0), "+OK");
-    ck_assert_str_eq(set(YOU, 100, 0), "+OK");
-    ck_assert_str_eq(get(0), "$32\r\n" YOU);
+    ck_assert_str_eq(set(OURS, 100, 0), "+OK");
+    ck_assert_str_eq(run_command(redlock__encode_select(&wire, 3), 0), "+OK");
+    ck_assert_str_eq(set(THEIRS, 100, 0), "+OK");
+    ck_assert_str_eq(get(0), "$32\r\n" THEIRS);
 }
 END_TEST
 
-START_TEST(a_password_is_wanted_first)
+START_TEST(test_commands_require_authentication)
 {
     server.password = "secret";
-    ck_assert_int_eq(strncmp(set(ME, 100, 0), "-NOAUTH", 7), 0);
-    ck_assert_int_eq(strncmp(ask(redlock__encode_auth(&wire, NULL, "wrong"), 0), "-WRONGPASS", 10),
-                     0);
-    ck_assert_int_eq(strncmp(set(ME, 100, 0), "-NOAUTH", 7), 0);
-    ck_assert_str_eq(ask(redlock__encode_auth(&wire, "default", "secret"), 0), "+OK");
-    ck_assert_str_eq(set(ME, 100, 0), "+OK");
-}
-END_TEST
-
-START_TEST(a_key_of_another_type_is_an_error_for_scripts_and_taken_for_set)
-{
-    sim_server_plant(&server, "k", "", 0, 0)->other_type = true;
-    ck_assert_str_eq(set(ME, 100, 0), "$-1");
+    ck_assert_int_eq(strncmp(set(OURS, 100, 0), "-NOAUTH", 7), 0);
     ck_assert_int_eq(
-        strncmp(ask(redlock__encode_extend(&wire, "k", 1, ME, 5), 0), "-WRONGTYPE", 10), 0);
-    ck_assert_int_eq(strncmp(get(0), "-WRONGTYPE", 10), 0);
-    ck_assert_str_eq(ask(redlock__encode_pttl(&wire, "k", 1), 0), ":-1");
+        strncmp(run_command(redlock__encode_auth(&wire, NULL, "wrong"), 0), "-WRONGPASS", 10), 0);
+    ck_assert_int_eq(strncmp(set(OURS, 100, 0), "-NOAUTH", 7), 0);
+    ck_assert_str_eq(run_command(redlock__encode_auth(&wire, "default", "secret"), 0), "+OK");
+    ck_assert_str_eq(set(OURS, 100, 0), "+OK");
 }
 END_TEST
 
-START_TEST(chosen_commands_are_refused_in_chosen_words)
+START_TEST(test_key_of_another_type_fails_scripts_and_blocks_set)
+{
+    sim_server_set(&server, "k", "", 0, 0)->other_type = true;
+    ck_assert_str_eq(set(OURS, 100, 0), "$-1");
+    ck_assert_int_eq(
+        strncmp(run_command(redlock__encode_extend(&wire, "k", 1, OURS, 5), 0), "-WRONGTYPE", 10),
+        0);
+    ck_assert_int_eq(strncmp(get(0), "-WRONGTYPE", 10), 0);
+    ck_assert_str_eq(run_command(redlock__encode_pttl(&wire, "k", 1), 0), ":-1");
+}
+END_TEST
+
+START_TEST(test_injected_error_affects_only_its_command)
 {
     server.error[SIM_SET] = "MISCONF Errors writing to the AOF file";
-    ck_assert_str_eq(set(ME, 100, 0), "-MISCONF Errors writing to the AOF file");
+    ck_assert_str_eq(set(OURS, 100, 0), "-MISCONF Errors writing to the AOF file");
     ck_assert_str_eq(get(0), "$-1");
     ck_assert_uint_eq(server.count[SIM_SET], 1);
     ck_assert_uint_eq(server.entry_count, 0);
 }
 END_TEST
 
-START_TEST(expired_keys_do_not_pile_up)
+START_TEST(test_expired_keys_are_freed)
 {
     char token[32];
     for (int k = 0; k < 10 * (int)SIM_MAX_ENTRIES; k++) {
@@ -174,18 +176,18 @@ END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("model of a primary");
+    Suite *suite = suite_create("server model");
     TCase *t = scenario_case(suite, "server", 10);
     tcase_add_checked_fixture(t, setup, teardown);
-    tcase_add_test(t, a_command_is_whole_or_it_waits);
-    tcase_add_loop_test(t, bytes_that_are_no_command_are_refused, 0, 8);
-    tcase_add_loop_test(t, a_key_lives_its_ttl_by_the_wall_clock, 0, 2);
-    tcase_add_test(t, steps_and_rates_move_the_end_of_keys);
-    tcase_add_test(t, the_scripts_compare_before_they_act);
-    tcase_add_test(t, databases_are_apart);
-    tcase_add_test(t, a_password_is_wanted_first);
-    tcase_add_test(t, a_key_of_another_type_is_an_error_for_scripts_and_taken_for_set);
-    tcase_add_test(t, chosen_commands_are_refused_in_chosen_words);
-    tcase_add_test(t, expired_keys_do_not_pile_up);
+    tcase_add_test(t, test_parser_waits_for_a_complete_command);
+    tcase_add_loop_test(t, test_parser_rejects_malformed_commands, 0, 8);
+    tcase_add_loop_test(t, test_key_expires_by_the_wall_clock, 0, 2);
+    tcase_add_test(t, test_clock_jumps_and_drift_affect_expiry);
+    tcase_add_test(t, test_scripts_check_the_owner);
+    tcase_add_test(t, test_databases_are_separate);
+    tcase_add_test(t, test_commands_require_authentication);
+    tcase_add_test(t, test_key_of_another_type_fails_scripts_and_blocks_set);
+    tcase_add_test(t, test_injected_error_affects_only_its_command);
+    tcase_add_test(t, test_expired_keys_are_freed);
     return scenario_main(suite);
 }

@@ -1,8 +1,8 @@
 /*
- * Nodes that restart from a snapshot. A restored key says nothing about the time in between, so it
- * must not support an extend.
+ * Nodes that restart from a snapshot. Another client may have held the lock since the snapshot
+ * was taken, so a restored key must not support an extend.
  */
-#include "amnesia.h"
+#include "data_loss.h"
 #include "scenario.h"
 
 enum {
@@ -29,7 +29,7 @@ static struct sim *create_nodes(bool durable)
     for (uint32_t i = 0; i < NODES; i++) {
         sim->servers[i].durable = durable;
         if (strict)
-            amnesia_mark(sim, i, durable);
+            sim_write_record(sim, i, durable);
     }
     scenario_connect(sim);
     return sim;
@@ -39,7 +39,7 @@ static struct sim *create_nodes(bool durable)
 static void restore_snapshot(struct sim *sim, uint32_t node, const char *value)
 {
     sim_restart_server(sim, node, true);
-    sim_server_plant(&sim->servers[node], "k", value, 60000, sim->now_ns);
+    sim_server_set(&sim->servers[node], "k", value, 60000, sim->now_ns);
 }
 
 START_TEST(test_released_token_stays_invalid_after_a_restore)
@@ -55,11 +55,11 @@ START_TEST(test_released_token_stays_invalid_after_a_restore)
     restore_snapshot(sim, 1, token.value);
     sim_run(sim, (_i == 1 ? QUARANTINE_MS : 1) * SIM_MS);
     sim_start_client(sim, 2);
-    lock = sim_adopt(sim, 2, "k", &token, TTL_MS);
+    lock = sim_import(sim, 2, "k", &token, TTL_MS);
     if (_i == 2) { /* Exporting the lock again must not adopt the new runs. */
         scenario_connect(sim);
         token = sim_export(sim, lock);
-        lock = sim_adopt(sim, 2, "k", &token, TTL_MS);
+        lock = sim_import(sim, 2, "k", &token, TTL_MS);
     }
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_EXPIRED);
     scenario_end(sim);
@@ -73,11 +73,11 @@ START_TEST(test_token_survives_restarts_of_a_minority_or_of_durable_nodes)
     struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
     struct redlock__token token = sim_export(sim, lock);
 
-    sim_forget(sim, lock, true);
+    sim_free_lock(sim, lock, true);
     for (uint32_t i = 0; i < (durable ? NODES : 1); i++)
         sim_restart_server(sim, i, true);
     sim_start_client(sim, 2);
-    lock = sim_adopt(sim, 2, "k", &token, TTL_MS);
+    lock = sim_import(sim, 2, "k", &token, TTL_MS);
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     ck_assert_uint_eq(lock->lease->counted, durable ? 0x7 : 0x6);
@@ -93,20 +93,20 @@ START_TEST(test_restored_key_is_not_taken_for_an_abandoned_set)
     sim->checks &= ~(uint32_t)(SIM_CHECK_EXCLUSIVE | SIM_CHECK_VALIDITY); /* keys disappear */
     sim_run(sim, 5 * SIM_MS);
     /* The holder sets a missing key again, and the connection dies before the SET arrives. */
-    sim_vanish(sim, 0, "k");
+    sim_delete_key(sim, 0, "k");
     sim_trigger(sim, 0, 0, SIM_SET, 1, SIM_CUT_AT_REQUEST);
     sim_run(sim, SIM_S);
     ck_assert_uint_eq(lock->lease->grant->unanswered, 0x1);
-    restore_snapshot(sim, 0, sim_token(lock));
+    restore_snapshot(sim, 0, sim_lock_value(lock));
     sim_run(sim, QUARANTINE_MS * SIM_MS);
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
 
     /* Another client holds the lock for a moment, and a proxy then delivers the abandoned SET. */
-    sim_vanish(sim, 0, "k");
-    sim_vanish(sim, 1, "k");
+    sim_delete_key(sim, 0, "k");
+    sim_delete_key(sim, 1, "k");
     ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_OK);
-    sim_server_plant(&sim->servers[0], "k", sim_token(lock), TTL_MS, sim->now_ns);
+    sim_server_set(&sim->servers[0], "k", sim_lock_value(lock), TTL_MS, sim->now_ns);
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_LOST);
     scenario_end(sim);
 }

@@ -1,9 +1,8 @@
 /*
- * Random applications under random faults (swarm.c), thousands of seeds. No clock steps, no
- * rate beyond the allowance, no primary forgets: no checker may fire.
+ * Random operations under random faults (see swarm.h). No checker may fire.
  *
- * REDLOCK_SIM_SEED=s runs that seed alone. REDLOCK_SIM_SEEDS=n sets how many each test
- * takes. A failure prints its seed; with REDLOCK_SIM_TRACE=1 as well, all that happened.
+ * A failure prints its seed. REDLOCK_SIM_SEED runs that seed alone, and REDLOCK_SIM_TRACE=1
+ * prints its events. REDLOCK_SIM_SEEDS sets the number of seeds per test.
  */
 #include <stdlib.h>
 
@@ -15,7 +14,7 @@ enum {
     SEEDS = 1000
 };
 
-/* Of `seeds` those of part `part`, under `faults`; what was seen in all of them. */
+/* Run one part of the seeds under `faults`. Assert that no checker fires, and return the totals. */
 static struct swarm_result run_part(int part, uint64_t seeds, uint32_t faults, uint64_t base)
 {
     uint64_t count = seeds / PARTS + (seeds % PARTS > (uint64_t)part);
@@ -34,32 +33,32 @@ static struct swarm_result run_part(int part, uint64_t seeds, uint32_t faults, u
     return sum;
 }
 
-START_TEST(a_swarm_without_faults_keeps_every_promise)
+START_TEST(test_invariants_hold_without_faults)
 {
     (void)run_part(_i, scenario_seeds(SEEDS) / 5, 0, 1000000);
 }
 END_TEST
 
-START_TEST(a_swarm_with_all_faults_keeps_every_promise)
+START_TEST(test_invariants_hold_under_mixed_faults)
 {
     struct swarm_result sum = run_part(_i, scenario_seeds(SEEDS), SWARM_ALL, 2000000);
     if (scenario_seeds(SEEDS) < SEEDS || getenv("REDLOCK_SIM_SEED") != NULL)
         return;
-    /* A swarm in which nothing happens proves nothing. */
+    /* Check that the workload acquired, extended and lost locks. */
     ck_assert_uint_gt(sum.acquired, 300);
     ck_assert_uint_gt(sum.extended, 150);
     ck_assert_uint_gt(sum.lost, 15);
 }
 END_TEST
 
-START_TEST(a_swarm_with_one_kind_of_fault_keeps_every_promise)
+START_TEST(test_invariants_hold_under_each_kind_of_fault)
 {
     for (uint32_t kind = 1; kind < SWARM_ALL; kind *= 2)
         (void)run_part(_i, scenario_seeds(SEEDS) / 20, kind, 3000000 + 100000 * kind);
 }
 END_TEST
 
-START_TEST(the_same_seed_is_the_same_story)
+START_TEST(test_same_seed_gives_the_same_run)
 {
     for (uint64_t k = 0; k < 10; k++) {
         uint64_t seed = scenario_seed(4000000 + 10 * (uint64_t)_i + k);
@@ -76,12 +75,12 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("swarm");
-    TCase *t = scenario_case(suite, "promises", 250);
-    tcase_add_loop_test(t, a_swarm_without_faults_keeps_every_promise, 0, PARTS);
-    tcase_add_loop_test(t, a_swarm_with_all_faults_keeps_every_promise, 0, PARTS);
-    tcase_add_loop_test(t, a_swarm_with_one_kind_of_fault_keeps_every_promise, 0, PARTS);
+    TCase *t = scenario_case(suite, "invariants", 250);
+    tcase_add_loop_test(t, test_invariants_hold_without_faults, 0, PARTS);
+    tcase_add_loop_test(t, test_invariants_hold_under_mixed_faults, 0, PARTS);
+    tcase_add_loop_test(t, test_invariants_hold_under_each_kind_of_fault, 0, PARTS);
 
     t = scenario_case(suite, "determinism", 60);
-    tcase_add_loop_test(t, the_same_seed_is_the_same_story, 0, 5);
+    tcase_add_loop_test(t, test_same_seed_gives_the_same_run, 0, 5);
     return scenario_main(suite);
 }

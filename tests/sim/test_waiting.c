@@ -1,12 +1,13 @@
 /*
- * Waiting: within one client in order, between clients fairly, and never at a high price.
+ * Waiting for a lock: order within a client, fairness between clients, and the cost of polling.
  */
 #include <string.h>
 
 #include "lock/validity.h"
 #include "scenario.h"
 
-static struct sim_lock *wait_for(struct sim *sim, uint32_t client, const char *key, int64_t wait_ms)
+static struct sim_lock *start_waiter(struct sim *sim, uint32_t client, const char *key,
+                                     int64_t wait_ms)
 {
     struct redlock__lease_config config = sim_lock_config(10000);
     config.wait_ms = wait_ms;
@@ -15,7 +16,7 @@ static struct sim_lock *wait_for(struct sim *sim, uint32_t client, const char *k
     return lock;
 }
 
-START_TEST(waiters_of_one_client_are_served_in_order)
+START_TEST(test_waiters_of_one_client_are_served_in_order)
 {
     enum {
         WAITERS = 6
@@ -23,7 +24,7 @@ START_TEST(waiters_of_one_client_are_served_in_order)
     struct sim *sim = scenario_new(5, 1, 1200 + (uint64_t)_i);
     struct sim_lock *locks[WAITERS];
     for (int k = 0; k < WAITERS; k++) {
-        locks[k] = wait_for(sim, 0, "k", REDLOCK_WAIT_FOREVER);
+        locks[k] = start_waiter(sim, 0, "k", REDLOCK_WAIT_FOREVER);
         sim_run(sim, SIM_MS);
     }
     for (int k = 0; k < WAITERS; k++) {
@@ -33,26 +34,27 @@ START_TEST(waiters_of_one_client_are_served_in_order)
         sim_run(sim, 100 * SIM_MS);
         ck_assert_int_eq(sim_release_now(sim, locks[k]), REDLOCK_OK);
     }
-    ck_assert_uint_eq(sim_stats(sim, 0).attempts, WAITERS); /* no attempt was in vain */
+    ck_assert_uint_eq(sim_stats(sim, 0).attempts, WAITERS); /* every attempt succeeded */
     sim_run(sim, 20 * SIM_MS);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(wait_zero_behind_a_local_holder_or_waiter_is_busy_at_once)
+START_TEST(test_single_attempt_behind_a_local_holder_is_busy_immediately)
 {
     struct sim *sim = scenario_new(5, 1, 1220);
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 10000);
-    sim_run(sim, 20 * SIM_MS); /* it reaches the slowest primary, too */
+    sim_run(sim, 20 * SIM_MS); /* let the SET reach every node */
     uint64_t before = sim_count(sim, SIM_ALL, SIM_ANY);
     int64_t start_ns = sim->now_ns;
     ck_assert_int_eq(sim_try(sim, 0, "k", 1000), REDLOCK_BUSY);
     ck_assert_int_eq(sim->now_ns, start_ns);
-    struct sim_lock *waiter = wait_for(sim, 0, "k", REDLOCK_WAIT_FOREVER);
+    struct sim_lock *waiter = start_waiter(sim, 0, "k", REDLOCK_WAIT_FOREVER);
     ck_assert_int_eq(sim_try(sim, 0, "k", 1000), REDLOCK_BUSY);
     ck_assert_int_eq(sim_try(sim, 0, "another", 1000), REDLOCK_OK);
     sim_run(sim, SIM_S);
-    ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_ANY), before + 10); /* of "another" */
+    ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_ANY),
+                      before + 10); /* only the cycle on "another" */
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     ck_assert_int_eq(sim_wait(sim, waiter), REDLOCK_OK);
     ck_assert_int_eq(sim_release_now(sim, waiter), REDLOCK_OK);
@@ -61,41 +63,41 @@ START_TEST(wait_zero_behind_a_local_holder_or_waiter_is_busy_at_once)
 }
 END_TEST
 
-START_TEST(a_wait_behind_a_local_holder_ends_with_wait_deadline)
+START_TEST(test_wait_behind_a_local_holder_times_out)
 {
     struct sim *sim = scenario_new(5, 1, 1230);
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 10000);
     int64_t start_ns = sim->now_ns;
-    struct sim_lock *waiter = wait_for(sim, 0, "k", 300);
+    struct sim_lock *waiter = start_waiter(sim, 0, "k", 300);
     ck_assert_int_eq(sim_wait(sim, waiter), REDLOCK_TIMED_OUT);
     ck_assert_int_le(sim->now_ns - start_ns, 301 * SIM_MS);
-    sim_forget(sim, waiter, false);
+    sim_free_lock(sim, waiter, false);
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     sim_run(sim, 20 * SIM_MS);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_waiter_that_is_cancelled_leaves_the_queue)
+START_TEST(test_cancelled_waiter_leaves_the_queue)
 {
     struct sim *sim = scenario_new(5, 1, 1240);
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 10000);
-    struct sim_lock *first = wait_for(sim, 0, "k", REDLOCK_WAIT_FOREVER);
-    struct sim_lock *second = wait_for(sim, 0, "k", REDLOCK_WAIT_FOREVER);
-    struct sim_lock *third = wait_for(sim, 0, "k", REDLOCK_WAIT_FOREVER);
+    struct sim_lock *first = start_waiter(sim, 0, "k", REDLOCK_WAIT_FOREVER);
+    struct sim_lock *second = start_waiter(sim, 0, "k", REDLOCK_WAIT_FOREVER);
+    struct sim_lock *third = start_waiter(sim, 0, "k", REDLOCK_WAIT_FOREVER);
     sim_cancel(sim, second);
     ck_assert_int_eq(second->result, REDLOCK_CANCELLED);
-    sim_forget(sim, first, false);
+    sim_free_lock(sim, first, false);
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     ck_assert_int_eq(sim_wait(sim, third), REDLOCK_OK);
-    sim_forget(sim, second, false);
+    sim_free_lock(sim, second, false);
     ck_assert_int_eq(sim_release_now(sim, third), REDLOCK_OK);
     sim_run(sim, 20 * SIM_MS);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(after_eight_hand_overs_another_client_gets_its_turn)
+START_TEST(test_local_handovers_yield_to_another_client)
 {
     enum {
         WAITERS = 30
@@ -104,7 +106,7 @@ START_TEST(after_eight_hand_overs_another_client_gets_its_turn)
     struct sim_lock *locks[WAITERS];
     struct sim_lock *other = NULL;
     for (int k = 0; k < WAITERS; k++)
-        locks[k] = wait_for(sim, 0, "k", REDLOCK_WAIT_FOREVER);
+        locks[k] = start_waiter(sim, 0, "k", REDLOCK_WAIT_FOREVER);
     ck_assert_int_eq(sim_wait(sim, locks[0]), REDLOCK_OK);
     struct redlock__lease_config config = sim_lock_config(10000);
     config.wait_ms = REDLOCK_WAIT_FOREVER;
@@ -120,7 +122,7 @@ START_TEST(after_eight_hand_overs_another_client_gets_its_turn)
             ck_assert_int_eq(sim_release_now(sim, locks[turns]), REDLOCK_OK);
     }
     ck_assert_int_eq(other->result, REDLOCK_OK);
-    ck_assert_int_le(turns, 3 * 8 + 1); /* one of the first gaps is long enough */
+    ck_assert_int_le(turns, 3 * 8 + 1); /* within the first three fairness delays */
     ck_assert_int_eq(sim_release_now(sim, other), REDLOCK_OK);
     for (; turns < WAITERS; turns++) {
         ck_assert_int_eq(sim_wait(sim, locks[turns]), REDLOCK_OK);
@@ -131,19 +133,19 @@ START_TEST(after_eight_hand_overs_another_client_gets_its_turn)
 }
 END_TEST
 
-START_TEST(a_head_that_fails_without_a_quorum_goes_to_the_tail)
+START_TEST(test_first_waiter_moves_to_the_back_after_no_quorum)
 {
     struct sim *sim = scenario_new(5, 1, 1270 + (uint64_t)_i);
     for (uint32_t i = 0; i < 3; i++)
-        sim_error(sim, i, SIM_SET, "LOADING Redis is loading the dataset in memory");
-    struct sim_lock *first = wait_for(sim, 0, "k", REDLOCK_WAIT_FOREVER);
-    struct sim_lock *second = wait_for(sim, 0, "k", REDLOCK_WAIT_FOREVER);
+        sim_set_error(sim, i, SIM_SET, "LOADING Redis is loading the dataset in memory");
+    struct sim_lock *first = start_waiter(sim, 0, "k", REDLOCK_WAIT_FOREVER);
+    struct sim_lock *second = start_waiter(sim, 0, "k", REDLOCK_WAIT_FOREVER);
     while (first->lease->last_reason == REDLOCK_PENDING)
         sim_run(sim, 100 * SIM_US);
     ck_assert_int_eq(first->lease->last_reason, REDLOCK_NO_QUORUM);
     ck_assert_int_eq(second->lease->last_reason, REDLOCK_PENDING);
-    sim_error(sim, 0, SIM_SET, NULL);
-    sim_error(sim, 1, SIM_SET, NULL);
+    sim_set_error(sim, 0, SIM_SET, NULL);
+    sim_set_error(sim, 1, SIM_SET, NULL);
     for (int k = 0; k < 2000 && first->running && second->running; k++)
         sim_run(sim, 100 * SIM_US);
     ck_assert(first->running);
@@ -156,23 +158,23 @@ START_TEST(a_head_that_fails_without_a_quorum_goes_to_the_tail)
 }
 END_TEST
 
-START_TEST(a_head_that_finds_it_busy_stays_first)
+START_TEST(test_first_waiter_stays_first_after_busy)
 {
     struct sim *sim = scenario_new(5, 1, 1280 + (uint64_t)_i);
     for (uint32_t i = 0; i < 5; i++)
-        sim_set_foreign(sim, i, "k", 0);
-    struct sim_lock *first = wait_for(sim, 0, "k", REDLOCK_WAIT_FOREVER);
-    struct sim_lock *second = wait_for(sim, 0, "k", REDLOCK_WAIT_FOREVER);
-    for (int k = 0; k < 20; k++) { /* attempts fail, whatever the looks say */
+        sim_set_other_owner(sim, i, "k", 0);
+    struct sim_lock *first = start_waiter(sim, 0, "k", REDLOCK_WAIT_FOREVER);
+    struct sim_lock *second = start_waiter(sim, 0, "k", REDLOCK_WAIT_FOREVER);
+    for (int k = 0; k < 20; k++) { /* probes find a free node, but the attempts fail */
         sim_run(sim, 100 * SIM_MS);
-        sim_vanish(sim, (uint32_t)k % 5, "k");
+        sim_delete_key(sim, (uint32_t)k % 5, "k");
         sim_run(sim, 100 * SIM_MS);
-        sim_set_foreign(sim, (uint32_t)k % 5, "k", 0);
+        sim_set_other_owner(sim, (uint32_t)k % 5, "k", 0);
     }
     ck_assert_uint_gt(sim_stats(sim, 0).busy, 3);
     ck_assert_int_eq(second->lease->last_reason, REDLOCK_PENDING);
     for (uint32_t i = 0; i < 5; i++)
-        sim_vanish(sim, i, "k");
+        sim_delete_key(sim, i, "k");
     ck_assert_int_eq(sim_wait(sim, first), REDLOCK_OK);
     ck_assert(second->running);
     ck_assert_int_eq(sim_release_now(sim, first), REDLOCK_OK);
@@ -183,14 +185,14 @@ START_TEST(a_head_that_finds_it_busy_stays_first)
 }
 END_TEST
 
-START_TEST(endless_waiting_costs_little_and_grows_nothing)
+START_TEST(test_unlimited_wait_has_bounded_traffic_and_state)
 {
     struct sim *sim = scenario_new(5, 1, 1290);
     struct redlock__lease_config config = sim_lock_config(10000);
     config.wait_ms = REDLOCK_WAIT_FOREVER;
     config.retry_cap_ms = 1000;
     for (uint32_t i = 0; i < 5; i++)
-        sim_set_foreign(sim, i, "k", 0); /* for ever */
+        sim_set_other_owner(sim, i, "k", 0); /* no expiry */
     struct sim_lock *lock = sim_acquire(sim, 0, "k", &config, NULL);
     sim_run(sim, 10 * SIM_S);
     uint64_t before = sim_count(sim, 0, SIM_ANY);
@@ -201,9 +203,9 @@ START_TEST(endless_waiting_costs_little_and_grows_nothing)
     }
     ck_assert(lock->running);
     ck_assert_uint_le(sim_count(sim, 0, SIM_ANY) - before, 600 * 9);
-    ck_assert_uint_ge(sim_count(sim, SIM_ALL, SIM_PTTL), 3 * 600); /* looks */
+    ck_assert_uint_ge(sim_count(sim, SIM_ALL, SIM_PTTL), 3 * 600); /* probes */
     for (uint32_t i = 0; i < 5; i++)
-        sim_vanish(sim, i, "k");
+        sim_delete_key(sim, i, "k");
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 20 * SIM_MS);
@@ -211,7 +213,7 @@ START_TEST(endless_waiting_costs_little_and_grows_nothing)
 }
 END_TEST
 
-START_TEST(a_dead_holders_lock_is_free_right_after_its_ttl)
+START_TEST(test_lock_of_a_dead_holder_is_acquired_at_its_expiry)
 {
     struct sim *sim = scenario_new(5, 2, 1300 + (uint64_t)_i);
     ck_assert_int_eq(sim_lock_now(sim, 0, "k", 3000)->result, REDLOCK_OK);
@@ -219,7 +221,7 @@ START_TEST(a_dead_holders_lock_is_free_right_after_its_ttl)
     sim_kill_client(sim, 0);
     struct redlock__lease_config config = sim_lock_config(1000);
     config.wait_ms = REDLOCK_WAIT_FOREVER;
-    config.retry_cap_ms = 5000; /* only what the primaries say makes it wake in time */
+    config.retry_cap_ms = 5000; /* the waiter must use PTTL to retry on time */
     struct sim_lock *lock = sim_acquire(sim, 1, "k", &config, NULL);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     ck_assert_int_ge(sim->now_ns - granted_ns, 2990 * SIM_MS);
@@ -230,11 +232,11 @@ START_TEST(a_dead_holders_lock_is_free_right_after_its_ttl)
 }
 END_TEST
 
-START_TEST(wait_zero_asks_nobody_how_long)
+START_TEST(test_single_attempt_sends_no_pttl)
 {
     struct sim *sim = scenario_new(5, 1, 1320);
     for (uint32_t i = 0; i < 5; i++)
-        sim_set_foreign(sim, i, "k", 5000);
+        sim_set_other_owner(sim, i, "k", 5000);
     ck_assert_int_eq(sim_try(sim, 0, "k", 1000), REDLOCK_BUSY);
     sim_run(sim, SIM_S);
     ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_PTTL), 0);
@@ -243,48 +245,49 @@ START_TEST(wait_zero_asks_nobody_how_long)
 }
 END_TEST
 
-/* Each of a crowd wants the lock for a moment, some 35 times a second. */
+/* Each worker takes the lock briefly, about 35 times per second. */
 enum {
-    CROWD = 6
+    WORKERS = 6
 };
 
-struct crowd {
+struct workers {
     struct sim_random random;
-    struct sim_lock *locks[CROWD];
-    int64_t rest_until_ns[CROWD];
-    uint32_t turns[CROWD];
+    struct sim_lock *locks[WORKERS];
+    int64_t rest_until_ns[WORKERS];
+    uint32_t turns[WORKERS];
 };
 
-static void crowd_turn(struct sim *sim, void *context)
+/* Start an acquire for each rested worker and free each acquired lock. Repeat every 1 ms. */
+static void step_workers(struct sim *sim, void *context)
 {
-    struct crowd *crowd = context;
-    for (uint32_t c = 0; c < CROWD; c++) {
-        struct sim_lock *lock = crowd->locks[c];
-        if (lock == NULL && sim->now_ns >= crowd->rest_until_ns[c])
-            crowd->locks[c] = wait_for(sim, c, "k", REDLOCK_WAIT_FOREVER);
+    struct workers *workers = context;
+    for (uint32_t c = 0; c < WORKERS; c++) {
+        struct sim_lock *lock = workers->locks[c];
+        if (lock == NULL && sim->now_ns >= workers->rest_until_ns[c])
+            workers->locks[c] = start_waiter(sim, c, "k", REDLOCK_WAIT_FOREVER);
         if (lock == NULL || lock->running)
             continue;
-        crowd->turns[c] += lock->result == REDLOCK_OK;
-        sim_forget(sim, lock, false);
-        crowd->locks[c] = NULL;
-        crowd->rest_until_ns[c] = sim->now_ns + sim_between(&crowd->random, 0, 50 * SIM_MS);
+        workers->turns[c] += lock->result == REDLOCK_OK;
+        sim_free_lock(sim, lock, false);
+        workers->locks[c] = NULL;
+        workers->rest_until_ns[c] = sim->now_ns + sim_between(&workers->random, 0, 50 * SIM_MS);
     }
-    sim_at(sim, SIM_MS, crowd_turn, crowd);
+    sim_at(sim, SIM_MS, step_workers, workers);
 }
 
-START_TEST(in_a_crowd_of_clients_nobody_starves)
+START_TEST(test_no_client_starves_under_contention)
 {
-    struct sim *sim = scenario_new(5, CROWD, 1330 + (uint64_t)_i);
-    struct crowd crowd = {.random = {.state = sim->config.seed}};
-    uint32_t sum = 0, least = UINT32_MAX;
-    sim_at(sim, 0, crowd_turn, &crowd);
+    struct sim *sim = scenario_new(5, WORKERS, 1330 + (uint64_t)_i);
+    struct workers workers = {.random = {.state = sim->config.seed}};
+    uint32_t sum = 0, min = UINT32_MAX;
+    sim_at(sim, 0, step_workers, &workers);
     sim_run(sim, 30 * SIM_S);
-    for (uint32_t c = 0; c < CROWD; c++) {
-        sum += crowd.turns[c];
-        least = crowd.turns[c] < least ? crowd.turns[c] : least;
+    for (uint32_t c = 0; c < WORKERS; c++) {
+        sum += workers.turns[c];
+        min = workers.turns[c] < min ? workers.turns[c] : min;
     }
-    ck_assert_uint_ge(sum, 30 * 30); /* somebody always wins */
-    ck_assert_uint_ge(least, sum / CROWD / 2);
+    ck_assert_uint_ge(sum, 30 * 30); /* overall progress */
+    ck_assert_uint_ge(min, sum / WORKERS / 2);
     ck_assert_ptr_null(sim_violation(sim));
     sim_free(sim);
 }
@@ -294,18 +297,18 @@ int main(void)
 {
     Suite *suite = suite_create("waiting");
     TCase *t = scenario_case(suite, "one client", 20);
-    tcase_add_loop_test(t, waiters_of_one_client_are_served_in_order, 0, 10);
-    tcase_add_test(t, wait_zero_behind_a_local_holder_or_waiter_is_busy_at_once);
-    tcase_add_test(t, a_wait_behind_a_local_holder_ends_with_wait_deadline);
-    tcase_add_test(t, a_waiter_that_is_cancelled_leaves_the_queue);
-    tcase_add_loop_test(t, a_head_that_fails_without_a_quorum_goes_to_the_tail, 0, 10);
-    tcase_add_loop_test(t, a_head_that_finds_it_busy_stays_first, 0, 10);
+    tcase_add_loop_test(t, test_waiters_of_one_client_are_served_in_order, 0, 10);
+    tcase_add_test(t, test_single_attempt_behind_a_local_holder_is_busy_immediately);
+    tcase_add_test(t, test_wait_behind_a_local_holder_times_out);
+    tcase_add_test(t, test_cancelled_waiter_leaves_the_queue);
+    tcase_add_loop_test(t, test_first_waiter_moves_to_the_back_after_no_quorum, 0, 10);
+    tcase_add_loop_test(t, test_first_waiter_stays_first_after_busy, 0, 10);
 
     t = scenario_case(suite, "many clients", 30);
-    tcase_add_loop_test(t, after_eight_hand_overs_another_client_gets_its_turn, 0, 20);
-    tcase_add_test(t, endless_waiting_costs_little_and_grows_nothing);
-    tcase_add_loop_test(t, a_dead_holders_lock_is_free_right_after_its_ttl, 0, 10);
-    tcase_add_test(t, wait_zero_asks_nobody_how_long);
-    tcase_add_loop_test(t, in_a_crowd_of_clients_nobody_starves, 0, 5);
+    tcase_add_loop_test(t, test_local_handovers_yield_to_another_client, 0, 20);
+    tcase_add_test(t, test_unlimited_wait_has_bounded_traffic_and_state);
+    tcase_add_loop_test(t, test_lock_of_a_dead_holder_is_acquired_at_its_expiry, 0, 10);
+    tcase_add_test(t, test_single_attempt_sends_no_pttl);
+    tcase_add_loop_test(t, test_no_client_starves_under_contention, 0, 5);
     return scenario_main(suite);
 }

@@ -1,6 +1,6 @@
 /*
- * Waking across clients: in order, at once, passed on by whoever has no use for it, and never more
- * than a help: without it the lock is found by polling.
+ * Wake-ups between clients. Waiters are woken promptly and in order, and pass on a wake-up that
+ * they no longer need. If wake-ups fail, waiters still acquire the lock by polling.
  */
 #include <string.h>
 
@@ -13,8 +13,8 @@ enum {
     WAITERS = 6 /* clients 1 to 6 */
 };
 
-/* Polls so seldom that only a wake-up can come in time. */
-static struct sim_lock *wait_long(struct sim *sim, uint32_t client, int64_t wait_ms)
+/* Start a waiter with a backoff of 3 to 6 s, so that a prompt acquire proves a wake-up. */
+static struct sim_lock *start_slow_waiter(struct sim *sim, uint32_t client, int64_t wait_ms)
 {
     struct redlock__lease_config config = sim_lock_config(30000);
     config.wait_ms = wait_ms;
@@ -25,7 +25,7 @@ static struct sim_lock *wait_long(struct sim *sim, uint32_t client, int64_t wait
     return lock;
 }
 
-static struct sim_lock *wait_short(struct sim *sim, uint32_t client)
+static struct sim_lock *start_waiter(struct sim *sim, uint32_t client)
 {
     struct redlock__lease_config config = sim_lock_config(30000);
     config.wait_ms = REDLOCK_WAIT_FOREVER;
@@ -34,10 +34,10 @@ static struct sim_lock *wait_short(struct sim *sim, uint32_t client)
     return lock;
 }
 
-/* The primary on which "k" is waited for: where the key is. */
+/* Return the node on which the waiters for "k" block. */
 static uint32_t wake_node(struct sim *sim)
 {
-    uint32_t mask = sim_present(sim, "libredlock:waiting:k");
+    uint32_t mask = sim_key_nodes(sim, "libredlock:waiting:k");
     ck_assert_uint_eq(redlock__count(mask), 1);
     for (uint32_t i = 0; i < sim->config.n; i++)
         if (mask == UINT32_C(1) << i)
@@ -45,7 +45,7 @@ static uint32_t wake_node(struct sim *sim)
     return 0;
 }
 
-static uint32_t blocked(const struct sim *sim)
+static uint32_t count_blocked(const struct sim *sim)
 {
     uint32_t count = 0;
     for (const struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
@@ -53,14 +53,14 @@ static uint32_t blocked(const struct sim *sim)
     return count;
 }
 
-START_TEST(waiters_of_many_clients_are_served_in_order)
+START_TEST(test_waiters_of_many_clients_are_served_in_order)
 {
     struct sim *sim = scenario_new(5, 1 + WAITERS, 1400 + (uint64_t)_i);
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000), *locks[WAITERS];
     for (uint32_t k = 0; k < WAITERS; k++) {
-        locks[k] = wait_long(sim, k + 1, REDLOCK_WAIT_FOREVER);
+        locks[k] = start_slow_waiter(sim, k + 1, REDLOCK_WAIT_FOREVER);
         sim_run(sim, 10 * SIM_MS);
-        ck_assert_uint_eq(blocked(sim), k + 1);
+        ck_assert_uint_eq(count_blocked(sim), k + 1);
     }
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     for (uint32_t k = 0; k < WAITERS; k++) {
@@ -69,21 +69,21 @@ START_TEST(waiters_of_many_clients_are_served_in_order)
         ck_assert_int_le(sim->now_ns - since_ns, 10 * SIM_MS);
         for (uint32_t j = k + 1; j < WAITERS; j++)
             ck_assert(locks[j]->running);
-        ck_assert_uint_eq(sim_stats(sim, k + 1).attempts, 2); /* it was busy, then woken */
+        ck_assert_uint_eq(sim_stats(sim, k + 1).attempts, 2); /* one busy, one after the wake-up */
         sim_run(sim, 2 * SIM_MS);
         ck_assert_int_eq(sim_release_now(sim, locks[k]), REDLOCK_OK);
     }
-    sim_run(sim, 10 * SIM_S); /* beyond its ttl no trace is left */
-    ck_assert_uint_eq(sim_present(sim, "libredlock:waiting:k"), 0);
-    ck_assert_uint_eq(sim_present(sim, "libredlock:wake:k"), 0);
-    ck_assert_uint_eq(blocked(sim), 0);
+    sim_run(sim, 10 * SIM_S); /* the wake-up keys expire */
+    ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:waiting:k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:wake:k"), 0);
+    ck_assert_uint_eq(count_blocked(sim), 0);
     for (const struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
         ck_assert_uint_lt(conn->link, sim->config.n);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(alone_a_cycle_is_two_commands_a_primary)
+START_TEST(test_uncontended_cycle_sends_two_commands_per_node)
 {
     struct sim *sim = scenario_new(5, 1, 1420);
     uint64_t before = sim_count(sim, SIM_ALL, SIM_ANY);
@@ -96,14 +96,14 @@ START_TEST(alone_a_cycle_is_two_commands_a_primary)
 }
 END_TEST
 
-START_TEST(a_lost_wake_up_costs_a_poll)
+START_TEST(test_lost_wake_up_costs_one_backoff)
 {
     struct sim *sim = scenario_new(5, 2, 1430 + (uint64_t)_i);
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000);
-    struct sim_lock *lock = wait_long(sim, 1, REDLOCK_WAIT_FOREVER);
+    struct sim_lock *lock = start_slow_waiter(sim, 1, REDLOCK_WAIT_FOREVER);
     sim_run(sim, 100 * SIM_MS);
     for (uint32_t i = 0; i < 5; i++)
-        sim_error(sim, i, SIM_LPUSH, "OOM command not allowed when used memory > 'maxmemory'.");
+        sim_set_error(sim, i, SIM_LPUSH, "OOM command not allowed when used memory > 'maxmemory'.");
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     sim_run(sim, SIM_S);
     ck_assert(lock->running);
@@ -116,27 +116,27 @@ START_TEST(a_lost_wake_up_costs_a_poll)
 }
 END_TEST
 
-START_TEST(when_the_primary_of_the_waiters_dies_they_move)
+START_TEST(test_waiters_move_when_the_wake_node_fails)
 {
     struct sim *sim = scenario_new(5, 3, 1450 + (uint64_t)_i);
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000);
-    struct sim_lock *first = wait_long(sim, 1, REDLOCK_WAIT_FOREVER);
+    struct sim_lock *first = start_slow_waiter(sim, 1, REDLOCK_WAIT_FOREVER);
     sim_run(sim, 50 * SIM_MS);
-    struct sim_lock *second = wait_long(sim, 2, REDLOCK_WAIT_FOREVER);
+    struct sim_lock *second = start_slow_waiter(sim, 2, REDLOCK_WAIT_FOREVER);
     sim_run(sim, 50 * SIM_MS);
     uint32_t node = wake_node(sim);
     sim_stop_server(sim, node);
     sim_run(sim, 100 * SIM_MS);
-    ck_assert_uint_eq(blocked(sim), 2);
-    ck_assert_uint_eq(redlock__count(sim_present(sim, "libredlock:waiting:k")),
-                      2); /* one on a dead */
+    ck_assert_uint_eq(count_blocked(sim), 2);
+    ck_assert_uint_eq(redlock__count(sim_key_nodes(sim, "libredlock:waiting:k")),
+                      2); /* old and new */
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     sim_run(sim, 20 * SIM_MS);
-    struct sim_lock *next = first->running ? second : first; /* both moved at the same time */
+    struct sim_lock *next = first->running ? second : first; /* either may be first */
     ck_assert(!next->running);
     ck_assert_int_eq(next->result, REDLOCK_OK);
     sim_start_server(sim, node, false);
-    sim_run(sim, 5 * SIM_S); /* back to the first choice */
+    sim_run(sim, 5 * SIM_S); /* the waiter returns to the preferred node */
     ck_assert_int_eq(sim_release_now(sim, next), REDLOCK_OK);
     sim_run(sim, 20 * SIM_MS);
     next = next == first ? second : first;
@@ -149,14 +149,14 @@ END_TEST
 
 static const enum sim_command refused[] = {SIM_WAITING, SIM_BLPOP, SIM_LPUSH, SIM_PEXPIRE, SIM_DEL};
 
-START_TEST(without_the_rights_there_is_polling)
+START_TEST(test_waiter_polls_without_wake_up_permissions)
 {
     struct sim *sim = scenario_new(5, 2, 1470 + (uint64_t)_i);
     for (uint32_t i = 0; i < 5; i++)
-        sim_error(sim, i, refused[_i], "NOPERM this user has no permissions to run it");
+        sim_set_error(sim, i, refused[_i], "NOPERM this user has no permissions to run it");
     for (int round = 0; round < 10; round++) {
         struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000);
-        struct sim_lock *lock = wait_short(sim, 1);
+        struct sim_lock *lock = start_waiter(sim, 1);
         sim_run(sim, 300 * SIM_MS);
         ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
         int64_t since_ns = sim->now_ns;
@@ -165,17 +165,17 @@ START_TEST(without_the_rights_there_is_polling)
         ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
         sim_run(sim, 5 * SIM_MS);
     }
-    ck_assert_uint_le(sim_count(sim, SIM_ALL, refused[_i]), 10); /* not asked again and again */
+    ck_assert_uint_le(sim_count(sim, SIM_ALL, refused[_i]), 10); /* the refusal is remembered */
     scenario_end(sim);
 }
 END_TEST
 
-/* The first one was out of reach when the lock was taken, and is back for its owner alone. */
-START_TEST(one_that_never_had_the_key_is_not_asked)
+/* The preferred wake node is unreachable during the acquire, and only the holder reconnects. */
+START_TEST(test_waiter_check_skips_a_node_that_never_granted)
 {
     struct sim *sim = scenario_new(5, 2, 1560 + (uint64_t)_i);
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000);
-    struct sim_lock *lock = wait_long(sim, 1, REDLOCK_WAIT_FOREVER);
+    struct sim_lock *lock = start_slow_waiter(sim, 1, REDLOCK_WAIT_FOREVER);
     sim_run(sim, 100 * SIM_MS);
     uint32_t first = wake_node(sim);
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
@@ -185,10 +185,10 @@ START_TEST(one_that_never_had_the_key_is_not_asked)
         sim_refuse(sim, client, (int)first, true);
         sim_cut(sim, client, (int)first, false);
     }
-    (void)sim_server_vanish(&sim->servers[first], "libredlock:waiting:k");
+    (void)sim_server_delete(&sim->servers[first], "libredlock:waiting:k");
     sim_run(sim, 5 * SIM_S);
     held = sim_lock_now(sim, 0, "k", 30000);
-    lock = wait_long(sim, 1, REDLOCK_WAIT_FOREVER);
+    lock = start_slow_waiter(sim, 1, REDLOCK_WAIT_FOREVER);
     sim_refuse(sim, 0, (int)first, false);
     sim_run(sim, 6 * SIM_S);
     ck_assert_ptr_nonnull(sim_conn_of(sim, 0, first));
@@ -203,35 +203,37 @@ START_TEST(one_that_never_had_the_key_is_not_asked)
 }
 END_TEST
 
-/* Who releases without a script can't ask, and hears it from what it pushes. Where it can't do that
- * either, which is no answer, it goes on believing what it knows of others, and stands in line
- * behind them. */
-START_TEST(without_scripts_what_is_known_of_others_stays)
+/*
+ * A native release cannot check for waiters, so the client infers them from the wake-up that it
+ * pushes. If it cannot push either, it must still treat the key as contended.
+ */
+START_TEST(test_contention_is_kept_if_waiters_cannot_be_checked)
 {
     struct sim_config config = sim_defaults(5, 2, scenario_seed(1480 + (uint64_t)_i / 3));
     bool scripts = _i % 3 == 0, pushes = _i % 3 == 1;
     config.native = sim_server_kind(3);
     struct sim *sim = scenario_with(&config);
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000);
-    struct sim_lock *lock = wait_long(sim, 1, REDLOCK_WAIT_FOREVER);
+    struct sim_lock *lock = start_slow_waiter(sim, 1, REDLOCK_WAIT_FOREVER);
     sim_run(sim, 100 * SIM_MS);
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
-    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK); /* client 0 knows that it woke it */
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK); /* client 0 has seen contention */
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 10 * SIM_MS);
     held = sim_lock_now(sim, 0, "k", 30000);
     for (uint32_t i = 0; i < 5; i++) {
         sim->servers[i].forbidden = scripts ? 0 : REDLOCK__CAN_EVAL;
         for (int k = 0; k < 2 && !scripts && !pushes; k++)
-            sim_error(sim, i, k == 0 ? SIM_LPUSH : SIM_PEXPIRE, "NOPERM no permissions to run it");
-        (void)sim_server_vanish(&sim->servers[i], "libredlock:waiting:k");
-        (void)sim_server_vanish(&sim->servers[i], "libredlock:wake:k"); /* left by client 1 */
+            sim_set_error(sim, i, k == 0 ? SIM_LPUSH : SIM_PEXPIRE,
+                          "NOPERM no permissions to run it");
+        (void)sim_server_delete(&sim->servers[i], "libredlock:waiting:k");
+        (void)sim_server_delete(&sim->servers[i], "libredlock:wake:k"); /* left by client 1 */
     }
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     sim_run(sim, 10 * SIM_MS);
-    lock = wait_long(sim, 0, REDLOCK_WAIT_FOREVER);
+    lock = start_slow_waiter(sim, 0, REDLOCK_WAIT_FOREVER);
     sim_run(sim, 100 * SIM_MS);
-    ck_assert_int_eq(lock->running, !scripts && !pushes); /* told that nobody waits, it asked */
+    ck_assert_int_eq(lock->running, !scripts && !pushes); /* the fairness delay */
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 20 * SIM_MS);
@@ -239,93 +241,92 @@ START_TEST(without_scripts_what_is_known_of_others_stays)
 }
 END_TEST
 
-/* The wake-up arrives, and at the same moment its waiter is gone. */
-START_TEST(a_wake_up_nobody_needs_is_passed_on)
+/* The waiter gives up just after it has consumed the wake-up. */
+START_TEST(test_unneeded_wake_up_is_passed_on)
 {
     struct sim *sim = scenario_new(5, 3, 1490 + (uint64_t)_i);
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000);
-    struct sim_lock *first = wait_long(sim, 1, REDLOCK_WAIT_FOREVER);
+    struct sim_lock *first = start_slow_waiter(sim, 1, REDLOCK_WAIT_FOREVER);
     sim_run(sim, 50 * SIM_MS);
-    struct sim_lock *second = wait_long(sim, 2, REDLOCK_WAIT_FOREVER);
+    struct sim_lock *second = start_slow_waiter(sim, 2, REDLOCK_WAIT_FOREVER);
     sim_run(sim, 50 * SIM_MS);
     uint64_t attempts = sim_stats(sim, 1).attempts;
     ck_assert_int_eq(sim_release(sim, held), REDLOCK_OK);
-    while (sim_stats(sim, 1).attempts == attempts) /* popped, and asking */
+    while (sim_stats(sim, 1).attempts == attempts) /* until its attempt starts */
         ck_assert(sim_step(sim, sim->now_ns + SIM_S));
     if (_i % 2 == 0) {
         sim_cancel(sim, first);
         ck_assert_int_eq(first->result, REDLOCK_CANCELLED);
     }
-    sim_forget(sim, first, false);
+    sim_free_lock(sim, first, false);
     int64_t since_ns = sim->now_ns;
     ck_assert_int_eq(sim_wait(sim, second), REDLOCK_OK);
     ck_assert_int_le(sim->now_ns - since_ns, 20 * SIM_MS);
     ck_assert_int_eq(sim_release_now(sim, second), REDLOCK_OK);
-    sim_forget(sim, held, false);
+    sim_free_lock(sim, held, false);
     sim_run(sim, 20 * SIM_MS);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_waiter_that_left_steals_no_wake_up)
+START_TEST(test_timed_out_waiter_consumes_no_wake_up)
 {
     struct sim *sim = scenario_new(5, 3, 1510 + (uint64_t)_i);
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000);
-    struct sim_lock *first =
-        wait_long(sim, 1, 4000); /* longer than a pause, or it would not wait */
+    struct sim_lock *first = start_slow_waiter(sim, 1, 4000); /* longer than the minimum backoff */
     sim_run(sim, 50 * SIM_MS);
-    struct sim_lock *second = wait_long(sim, 2, REDLOCK_WAIT_FOREVER);
+    struct sim_lock *second = start_slow_waiter(sim, 2, REDLOCK_WAIT_FOREVER);
     ck_assert_int_eq(sim_wait(sim, first), REDLOCK_BUSY);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(blocked(sim), 1);
+    ck_assert_uint_eq(count_blocked(sim), 1);
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     int64_t since_ns = sim->now_ns;
     ck_assert_int_eq(sim_wait(sim, second), REDLOCK_OK);
     ck_assert_int_le(sim->now_ns - since_ns, 10 * SIM_MS);
     ck_assert_int_eq(sim_release_now(sim, second), REDLOCK_OK);
-    sim_forget(sim, first, false);
+    sim_free_lock(sim, first, false);
     sim_run(sim, 20 * SIM_MS);
     scenario_end(sim);
 }
 END_TEST
 
-/* Woken earlier, it would find it busy. */
-START_TEST(nobody_is_woken_before_a_quorum_is_free)
+/* An earlier wake-up would only cause a failed attempt. */
+START_TEST(test_wake_up_waits_until_a_quorum_is_free)
 {
     struct sim *sim = scenario_new(5, 2, 1580 + (uint64_t)_i);
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000);
-    struct sim_lock *lock = wait_long(sim, 1, REDLOCK_WAIT_FOREVER);
+    struct sim_lock *lock = start_slow_waiter(sim, 1, REDLOCK_WAIT_FOREVER);
     sim_run(sim, 50 * SIM_MS);
     uint32_t node = wake_node(sim);
     for (uint32_t i = 0, holds = 0; i < 5 && holds < 3; i++)
         if (i != node) {
-            sim_trigger(sim, 0, (int)i, SIM_RELEASE, 1, SIM_HOLD_REQUEST);
+            sim_trigger(sim, 0, (int)i, SIM_RELEASE, 1, SIM_DELAY_REQUEST);
             holds++;
         }
     ck_assert_int_eq(sim_release(sim, held), REDLOCK_OK);
     sim_run(sim, 10 * SIM_MS);
-    ck_assert_uint_eq(sim_count(sim, (int)node, SIM_RELEASE), 2); /* of the first attempt, too */
+    ck_assert_uint_eq(sim_count(sim, (int)node, SIM_RELEASE), 2); /* holder and failed attempt */
     ck_assert_uint_eq(sim_count(sim, (int)node, SIM_LPUSH), 0);
     sim_deliver(sim, 0, SIM_ALL);
     int64_t since_ns = sim->now_ns;
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     ck_assert_int_le(sim->now_ns - since_ns, 10 * SIM_MS);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_forget(sim, held, false);
+    sim_free_lock(sim, held, false);
     sim_run(sim, 20 * SIM_MS);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(a_foreign_release_is_noticed_by_polling)
+START_TEST(test_release_without_a_wake_up_is_found_by_polling)
 {
     struct sim *sim = scenario_new(5, 1, 1530 + (uint64_t)_i);
     for (uint32_t i = 0; i < 5; i++)
-        sim_set_foreign(sim, i, "k", 60000);
-    struct sim_lock *lock = wait_short(sim, 0);
+        sim_set_other_owner(sim, i, "k", 60000);
+    struct sim_lock *lock = start_waiter(sim, 0);
     sim_run(sim, SIM_S);
     for (uint32_t i = 0; i < 5; i++)
-        sim_vanish(sim, i, "k");
+        sim_delete_key(sim, i, "k");
     int64_t since_ns = sim->now_ns;
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     ck_assert_int_le(sim->now_ns - since_ns, 110 * SIM_MS);
@@ -335,18 +336,18 @@ START_TEST(a_foreign_release_is_noticed_by_polling)
 }
 END_TEST
 
-START_TEST(waiting_costs_a_command_or_two_a_second)
+START_TEST(test_blocked_waiter_sends_few_commands)
 {
     struct sim *sim = scenario_new(5, 2, 1550);
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 60000);
-    struct sim_lock *lock = wait_long(sim, 1, REDLOCK_WAIT_FOREVER);
+    struct sim_lock *lock = start_slow_waiter(sim, 1, REDLOCK_WAIT_FOREVER);
     sim_run(sim, 3 * SIM_S);
     uint32_t node = wake_node(sim);
     uint64_t blocks = sim_count(sim, SIM_ALL, SIM_BLPOP);
     sim_run(sim, 30 * SIM_S);
     ck_assert_uint_le(sim_count(sim, SIM_ALL, SIM_BLPOP) - blocks, 11);
     ck_assert_uint_ge(sim_count(sim, SIM_ALL, SIM_BLPOP) - blocks, 9);
-    ck_assert_int_gt(sim_pttl(sim, node, "libredlock:waiting:k"), 1500); /* renewed in time */
+    ck_assert_int_gt(sim_pttl(sim, node, "libredlock:waiting:k"), 1500); /* refreshed in time */
     ck_assert_uint_eq(sim_count(sim, (int)node, SIM_LPUSH), 0);
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
@@ -356,23 +357,23 @@ START_TEST(waiting_costs_a_command_or_two_a_second)
 }
 END_TEST
 
-START_TEST(no_more_names_than_there_are_links)
+START_TEST(test_keys_beyond_the_connection_limit_are_polled)
 {
     enum {
-        NAMES = 24
+        KEYS = 24
     };
     struct sim *sim = scenario_new(5, 2, 1560);
-    struct sim_lock *held[NAMES], *locks[NAMES];
+    struct sim_lock *held[KEYS], *locks[KEYS];
     struct redlock__lease_config config = sim_lock_config(30000);
     config.wait_ms = REDLOCK_WAIT_FOREVER;
-    for (int k = 0; k < NAMES; k++) {
+    for (int k = 0; k < KEYS; k++) {
         char key[8] = {'n', (char)('a' + k)};
         held[k] = sim_lock_now(sim, 0, key, 30000);
         locks[k] = sim_acquire(sim, 1, key, &config, NULL);
     }
     sim_run(sim, SIM_S);
-    ck_assert_uint_eq(blocked(sim), REDLOCK__WAKES);
-    for (int k = 0; k < NAMES; k++) {
+    ck_assert_uint_eq(count_blocked(sim), REDLOCK__WAKES);
+    for (int k = 0; k < KEYS; k++) {
         ck_assert_int_eq(sim_release_now(sim, held[k]), REDLOCK_OK);
         ck_assert_int_eq(sim_wait(sim, locks[k]), REDLOCK_OK);
         ck_assert_int_eq(sim_release_now(sim, locks[k]), REDLOCK_OK);
@@ -382,88 +383,88 @@ START_TEST(no_more_names_than_there_are_links)
 }
 END_TEST
 
-/* ---- a crowd ------------------------------------------------------------ */
+/* ---- contention --------------------------------------------------------- */
 
-struct crowd {
-    uint32_t clients, threads; /* of client 0; the others have one */
+struct workers {
+    uint32_t clients, threads; /* threads in client 0; other clients have one */
     struct sim_lock *locks[24];
     int64_t hold_until_ns[24];
     uint32_t turns[SIM_MAX_CLIENTS];
-    uint32_t late; /* free for longer than it should */
 };
 
-static void crowd_turn(struct sim *sim, void *context)
+/* Advance each worker through its cycle of acquire, hold for 1 ms and release. */
+static void step_workers(struct sim *sim, void *context)
 {
-    struct crowd *crowd = context;
-    uint32_t count = crowd->threads + crowd->clients - 1;
+    struct workers *workers = context;
+    uint32_t count = workers->threads + workers->clients - 1;
     for (uint32_t k = 0; k < count; k++) {
-        uint32_t client = k < crowd->threads ? 0 : k - crowd->threads + 1;
-        struct sim_lock *lock = crowd->locks[k];
+        uint32_t client = k < workers->threads ? 0 : k - workers->threads + 1;
+        struct sim_lock *lock = workers->locks[k];
         if (lock == NULL) {
-            crowd->locks[k] = wait_short(sim, client);
+            workers->locks[k] = start_waiter(sim, client);
         } else if (!lock->running && lock->result == REDLOCK_OK && !lock->releasing &&
-                   crowd->hold_until_ns[k] == 0) {
-            crowd->hold_until_ns[k] = sim->now_ns + SIM_MS;
-            crowd->turns[client]++;
-        } else if (!lock->running && !lock->releasing && sim->now_ns >= crowd->hold_until_ns[k]) {
+                   workers->hold_until_ns[k] == 0) {
+            workers->hold_until_ns[k] = sim->now_ns + SIM_MS;
+            workers->turns[client]++;
+        } else if (!lock->running && !lock->releasing && sim->now_ns >= workers->hold_until_ns[k]) {
             ck_assert_int_eq(sim_release(sim, lock), REDLOCK_OK);
         } else if (!lock->running && lock->releasing) {
-            sim_forget(sim, lock, false);
-            crowd->locks[k] = NULL;
-            crowd->hold_until_ns[k] = 0;
+            sim_free_lock(sim, lock, false);
+            workers->locks[k] = NULL;
+            workers->hold_until_ns[k] = 0;
         }
     }
-    sim_at(sim, 100 * SIM_US, crowd_turn, crowd);
+    sim_at(sim, 100 * SIM_US, step_workers, workers);
 }
 
-static struct sim *run_crowd(struct crowd *crowd, uint64_t seed)
+static struct sim *run_workers(struct workers *workers, uint64_t seed)
 {
-    struct sim *sim = scenario_new(5, crowd->clients, seed);
-    sim_at(sim, 0, crowd_turn, crowd);
+    struct sim *sim = scenario_new(5, workers->clients, seed);
+    sim_at(sim, 0, step_workers, workers);
     sim_run(sim, 10 * SIM_S);
     return sim;
 }
 
-START_TEST(a_lone_waiter_gets_its_share_against_sixteen_threads)
+START_TEST(test_single_waiter_gets_a_share_against_sixteen_threads)
 {
-    struct crowd crowd = {.clients = 2, .threads = 16};
-    struct sim *sim = run_crowd(&crowd, 1600 + (uint64_t)_i);
-    uint32_t all = crowd.turns[0] + crowd.turns[1];
+    struct workers workers = {.clients = 2, .threads = 16};
+    struct sim *sim = run_workers(&workers, 1600 + (uint64_t)_i);
+    uint32_t all = workers.turns[0] + workers.turns[1];
     ck_assert_uint_ge(all, 1500);
-    ck_assert_uint_ge(crowd.turns[1], all / 40);
+    ck_assert_uint_ge(workers.turns[1], all / 40);
     ck_assert_ptr_null(sim_violation(sim));
     sim_free(sim);
 }
 END_TEST
 
-/* Nobody can stand in line, so the sixteen hear that nobody waits. */
-START_TEST(one_that_polls_gets_its_turn_against_sixteen_threads)
+/* The waiting key cannot be written, so the busy client never learns of the other one. */
+START_TEST(test_polling_waiter_gets_a_share_against_sixteen_threads)
 {
-    struct crowd crowd = {.clients = 2, .threads = 16};
-    struct sim *sim = scenario_new(5, crowd.clients, 1640 + (uint64_t)_i);
+    struct workers workers = {.clients = 2, .threads = 16};
+    struct sim *sim = scenario_new(5, workers.clients, 1640 + (uint64_t)_i);
     for (uint32_t i = 0; i < 5; i++)
-        sim_error(sim, i, SIM_WAITING, "NOPERM this user has no permissions to run it");
-    sim_at(sim, 0, crowd_turn, &crowd);
+        sim_set_error(sim, i, SIM_WAITING, "NOPERM this user has no permissions to run it");
+    sim_at(sim, 0, step_workers, &workers);
     sim_run(sim, 30 * SIM_S);
-    ck_assert_uint_ge(crowd.turns[0], 10000);
-    ck_assert_uint_ge(crowd.turns[1], crowd.turns[0] / 40);
+    ck_assert_uint_ge(workers.turns[0], 10000);
+    ck_assert_uint_ge(workers.turns[1], workers.turns[0] / 40);
     ck_assert_ptr_null(sim_violation(sim));
     sim_free(sim);
 }
 END_TEST
 
-START_TEST(eight_clients_take_turns)
+START_TEST(test_eight_clients_take_turns)
 {
-    struct crowd crowd = {.clients = 8, .threads = 1};
-    struct sim *sim = run_crowd(&crowd, 1620 + (uint64_t)_i);
-    uint32_t all = 0, least = UINT32_MAX;
+    struct workers workers = {.clients = 8, .threads = 1};
+    struct sim *sim = run_workers(&workers, 1620 + (uint64_t)_i);
+    uint32_t all = 0, min = UINT32_MAX;
     uint64_t attempts = 0;
     for (uint32_t c = 0; c < 8; c++) {
-        all += crowd.turns[c];
-        least = crowd.turns[c] < least ? crowd.turns[c] : least;
+        all += workers.turns[c];
+        min = workers.turns[c] < min ? workers.turns[c] : min;
         attempts += sim_stats(sim, c).attempts;
     }
-    ck_assert_uint_ge(least, all / 8 / 2);
+    ck_assert_uint_ge(min, all / 8 / 2);
     ck_assert_msg(attempts <= 2 * all, "%u turns, %u attempts", all, (unsigned)attempts);
     ck_assert_uint_ge(all, 1500);
     ck_assert_ptr_null(sim_violation(sim));
@@ -471,12 +472,12 @@ START_TEST(eight_clients_take_turns)
 }
 END_TEST
 
-START_TEST(the_same_seed_is_the_same_story)
+START_TEST(test_same_seed_gives_the_same_run)
 {
     uint64_t hash[2];
     for (int k = 0; k < 2; k++) {
-        struct crowd crowd = {.clients = 4, .threads = 3};
-        struct sim *sim = run_crowd(&crowd, 1640);
+        struct workers workers = {.clients = 4, .threads = 3};
+        struct sim *sim = run_workers(&workers, 1640);
         hash[k] = sim->hash;
         sim_free(sim);
     }
@@ -488,27 +489,27 @@ int main(void)
 {
     Suite *suite = suite_create("wake");
     TCase *t = scenario_case(suite, "waking", 30);
-    tcase_add_loop_test(t, waiters_of_many_clients_are_served_in_order, 0, 20);
-    tcase_add_test(t, alone_a_cycle_is_two_commands_a_primary);
-    tcase_add_loop_test(t, a_wake_up_nobody_needs_is_passed_on, 0, 20);
-    tcase_add_loop_test(t, a_waiter_that_left_steals_no_wake_up, 0, 20);
-    tcase_add_loop_test(t, nobody_is_woken_before_a_quorum_is_free, 0, 10);
-    tcase_add_test(t, waiting_costs_a_command_or_two_a_second);
-    tcase_add_test(t, no_more_names_than_there_are_links);
+    tcase_add_loop_test(t, test_waiters_of_many_clients_are_served_in_order, 0, 20);
+    tcase_add_test(t, test_uncontended_cycle_sends_two_commands_per_node);
+    tcase_add_loop_test(t, test_unneeded_wake_up_is_passed_on, 0, 20);
+    tcase_add_loop_test(t, test_timed_out_waiter_consumes_no_wake_up, 0, 20);
+    tcase_add_loop_test(t, test_wake_up_waits_until_a_quorum_is_free, 0, 10);
+    tcase_add_test(t, test_blocked_waiter_sends_few_commands);
+    tcase_add_test(t, test_keys_beyond_the_connection_limit_are_polled);
 
     t = scenario_case(suite, "polling", 30);
-    tcase_add_loop_test(t, a_lost_wake_up_costs_a_poll, 0, 10);
-    tcase_add_loop_test(t, when_the_primary_of_the_waiters_dies_they_move, 0, 20);
-    tcase_add_loop_test(t, one_that_never_had_the_key_is_not_asked, 0, 10);
-    tcase_add_loop_test(t, without_scripts_what_is_known_of_others_stays, 0, 9);
-    tcase_add_loop_test(t, without_the_rights_there_is_polling, 0,
+    tcase_add_loop_test(t, test_lost_wake_up_costs_one_backoff, 0, 10);
+    tcase_add_loop_test(t, test_waiters_move_when_the_wake_node_fails, 0, 20);
+    tcase_add_loop_test(t, test_waiter_check_skips_a_node_that_never_granted, 0, 10);
+    tcase_add_loop_test(t, test_contention_is_kept_if_waiters_cannot_be_checked, 0, 9);
+    tcase_add_loop_test(t, test_waiter_polls_without_wake_up_permissions, 0,
                         (int)(sizeof(refused) / sizeof(refused[0])));
-    tcase_add_loop_test(t, a_foreign_release_is_noticed_by_polling, 0, 10);
+    tcase_add_loop_test(t, test_release_without_a_wake_up_is_found_by_polling, 0, 10);
 
-    t = scenario_case(suite, "crowds", 60);
-    tcase_add_loop_test(t, one_that_polls_gets_its_turn_against_sixteen_threads, 0, 5);
-    tcase_add_loop_test(t, a_lone_waiter_gets_its_share_against_sixteen_threads, 0, 5);
-    tcase_add_loop_test(t, eight_clients_take_turns, 0, 5);
-    tcase_add_test(t, the_same_seed_is_the_same_story);
+    t = scenario_case(suite, "contention", 60);
+    tcase_add_loop_test(t, test_polling_waiter_gets_a_share_against_sixteen_threads, 0, 5);
+    tcase_add_loop_test(t, test_single_waiter_gets_a_share_against_sixteen_threads, 0, 5);
+    tcase_add_loop_test(t, test_eight_clients_take_turns, 0, 5);
+    tcase_add_test(t, test_same_seed_gives_the_same_run);
     return scenario_main(suite);
 }

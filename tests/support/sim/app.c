@@ -1,7 +1,6 @@
 /*
- * The application: what a program does with the library's calls, one struct sim_lock for
- * each handle. What it was told (results, events) and what it may believe by its own
- * clock is kept here; the checkers hold that against the truth.
+ * The simulated application. Each struct sim_lock records the results and events of one lock
+ * handle, which the checkers compare with the state of the nodes.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -9,11 +8,13 @@
 #include "lock/validity.h"
 #include "sim.h"
 
+/* Return the current time on a client's clock. */
 static int64_t clock_of(const struct sim *sim, uint32_t client)
 {
     return sim_clock(&sim->clients[client], sim->now_ns);
 }
 
+/* Return the documented node timeout for a TTL, computed independently of the engine. */
 static int64_t node_timeout_ms(const struct sim *sim, int64_t ttl_ms)
 {
     if (sim->config.node_timeout_ms > 0)
@@ -27,9 +28,8 @@ struct redlock__lease_config sim_lock_config(int64_t ttl_ms)
         .ttl_ms = ttl_ms, .retry_base_ms = 10, .retry_cap_ms = 100};
 }
 
-/* A round that a frozen client had not begun is begun late, and has its time all the same;
- * only a wait is over when it is over. */
-void sim_locks_thawed(struct sim *sim, uint32_t client)
+/* A round that starts late after a pause gets its full timeout. Wait deadlines do not move. */
+void sim_locks_resumed(struct sim *sim, uint32_t client)
 {
     for (struct sim_lock *lock = sim->locks; lock != NULL; lock = lock->next) {
         int64_t round_ns = node_timeout_ms(sim, lock->longest_ttl_ms) * SIM_MS;
@@ -38,7 +38,7 @@ void sim_locks_thawed(struct sim *sim, uint32_t client)
     }
 }
 
-void sim_locks_settle(struct sim *sim, uint32_t client)
+void sim_locks_update(struct sim *sim, uint32_t client)
 {
     for (struct sim_lock *lock = sim->locks; lock != NULL; lock = lock->next) {
         if (lock->client != client)
@@ -47,10 +47,10 @@ void sim_locks_settle(struct sim *sim, uint32_t client)
             lock->running = false;
             lock->result = lock->lease->result;
             lock->acquired = lock->acquired || lock->result == REDLOCK_OK;
-            sim_note(sim, 200, client, (uint64_t)lock->result);
+            sim_hash_event(sim, 200, client, (uint64_t)lock->result);
             if (sim->trace)
-                sim_tell(sim, "client %u %s: result %d (%p)", client, lock->key, lock->result,
-                         (void *)lock);
+                sim_trace(sim, "client %u %s: result %d (%p)", client, lock->key, lock->result,
+                          (void *)lock);
             if (lock->awaits_done)
                 sim_violate(sim, SIM_CHECK_EVENTS, "a result without DONE");
         }
@@ -59,19 +59,21 @@ void sim_locks_settle(struct sim *sim, uint32_t client)
     }
 }
 
-static void started(struct sim *sim, struct sim_lock *lock, int64_t budget_ms)
+/* Record the start of an operation that must end within `budget_ms` (negative: no limit). */
+static void track_operation(struct sim *sim, struct sim_lock *lock, int64_t budget_ms)
 {
     lock->running = true;
     lock->awaits_done = true;
     lock->result = REDLOCK_PENDING;
     if (sim->trace)
-        sim_tell(sim, "client %u %s: begins op %d, budget %lld ms (%p)", lock->client, lock->key,
-                 (int)lock->lease->op, (long long)budget_ms, (void *)lock);
+        sim_trace(sim, "client %u %s: begins op %d, budget %lld ms (%p)", lock->client, lock->key,
+                  (int)lock->lease->op, (long long)budget_ms, (void *)lock);
     lock->due_ns = REDLOCK__NEVER;
     if (budget_ms >= 0)
         lock->due_ns = clock_of(sim, lock->client) + budget_ms * SIM_MS;
 }
 
+/* Create the application's handle for `lease` and add it to the simulation. */
 static struct sim_lock *lock_new(struct sim *sim, uint32_t client, const char *key,
                                  const struct redlock__lease_config *config,
                                  struct redlock__lease *lease)
@@ -101,11 +103,11 @@ struct sim_lock *sim_acquire(struct sim *sim, uint32_t client, const char *key,
         return NULL;
     struct sim_lock *lock = lock_new(sim, client, key, config, lease);
     lock->waits = config->wait_ms != 0;
-    started(sim, lock,
-            config->wait_ms == REDLOCK_WAIT_FOREVER ? -1
-            : config->wait_ms > 0
-                ? config->wait_ms
-                : sim->config.connect_timeout_ms + node_timeout_ms(sim, config->ttl_ms));
+    track_operation(sim, lock,
+                    config->wait_ms == REDLOCK_WAIT_FOREVER ? -1
+                    : config->wait_ms > 0
+                        ? config->wait_ms
+                        : sim->config.connect_timeout_ms + node_timeout_ms(sim, config->ttl_ms));
     sim_drive(sim, client);
     return lock;
 }
@@ -118,8 +120,8 @@ struct redlock__token sim_export(struct sim *sim, const struct sim_lock *lock)
     return token;
 }
 
-struct sim_lock *sim_adopt(struct sim *sim, uint32_t client, const char *key,
-                           const struct redlock__token *token, int64_t ttl_ms)
+struct sim_lock *sim_import(struct sim *sim, uint32_t client, const char *key,
+                            const struct redlock__token *token, int64_t ttl_ms)
 {
     struct redlock__lease_config config = sim_lock_config(ttl_ms);
     struct redlock__lease *lease = NULL;
@@ -138,7 +140,8 @@ int sim_extend(struct sim *sim, struct sim_lock *lock, int64_t ttl_ms)
         return rc;
     lock->waits = false;
     lock->longest_ttl_ms = redlock__max(lock->longest_ttl_ms, ttl_ms);
-    started(sim, lock, sim->config.connect_timeout_ms + node_timeout_ms(sim, lock->longest_ttl_ms));
+    track_operation(sim, lock,
+                    sim->config.connect_timeout_ms + node_timeout_ms(sim, lock->longest_ttl_ms));
     sim_drive(sim, lock->client);
     return REDLOCK_OK;
 }
@@ -154,7 +157,7 @@ int sim_release(struct sim *sim, struct sim_lock *lock)
     int rc = redlock__engine_release(engine, lock->lease, clock_of(sim, lock->client));
     if (rc != REDLOCK_OK)
         return rc;
-    started(sim, lock, 2 * timeout_ms);
+    track_operation(sim, lock, 2 * timeout_ms);
     sim_drive(sim, lock->client);
     return REDLOCK_OK;
 }
@@ -166,7 +169,7 @@ void sim_cancel(struct sim *sim, struct sim_lock *lock)
     sim_drive(sim, lock->client);
 }
 
-void sim_forget(struct sim *sim, struct sim_lock *lock, bool leave_keys)
+void sim_free_lock(struct sim *sim, struct sim_lock *lock, bool leave_keys)
 {
     uint32_t client = lock->client;
     struct sim_lock **at = &sim->locks;
@@ -179,7 +182,7 @@ void sim_forget(struct sim *sim, struct sim_lock *lock, bool leave_keys)
     sim_drive(sim, client);
 }
 
-static bool ended(struct sim *sim, void *context)
+static bool operation_has_ended(struct sim *sim, void *context)
 {
     const struct sim_lock *lock = context;
     (void)sim;
@@ -188,7 +191,7 @@ static bool ended(struct sim *sim, void *context)
 
 int sim_wait(struct sim *sim, struct sim_lock *lock)
 {
-    if (!sim_run_until(sim, ended, lock, 3600 * SIM_S))
+    if (!sim_run_until(sim, operation_has_ended, lock, 3600 * SIM_S))
         sim_violate(sim, SIM_CHECK_BOUNDS, "an operation did not end within an hour");
     return lock->result;
 }
@@ -199,9 +202,9 @@ bool sim_held(const struct sim *sim, const struct sim_lock *lock)
            redlock__lease_held(lock->lease, clock_of(sim, lock->client));
 }
 
-const char *sim_token(const struct sim_lock *lock)
+const char *sim_lock_value(const struct sim_lock *lock)
 {
-    static struct redlock__token_text text; /* until it is asked again */
+    static struct redlock__token_text text;
 
     if (lock->lease->grant == NULL)
         return "";
@@ -229,7 +232,7 @@ int sim_try(struct sim *sim, uint32_t client, const char *key, int64_t ttl_ms)
     if (result == REDLOCK_OK)
         (void)sim_release_now(sim, lock);
     else
-        sim_forget(sim, lock, false);
+        sim_free_lock(sim, lock, false);
     return result;
 }
 
@@ -244,6 +247,6 @@ int sim_release_now(struct sim *sim, struct sim_lock *lock)
     int rc = sim_release(sim, lock);
     if (rc == REDLOCK_OK)
         rc = sim_wait(sim, lock);
-    sim_forget(sim, lock, false);
+    sim_free_lock(sim, lock, false);
     return rc;
 }

@@ -1,5 +1,5 @@
 /*
- * A command's words: cut out of its bytes, and what it is. See server.h.
+ * Parsing and classification of the commands that the server model receives.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -10,7 +10,7 @@
 #include "proto/server_info.h"
 #include "server.h"
 
-/* "<mark>number\r\n"; returns bytes, 0: not whole, SIZE_MAX: wrong. */
+/* Parse "<mark>number\r\n". Return its length, 0 if incomplete, or SIZE_MAX if malformed. */
 static size_t parse_number(const char *data, size_t len, char mark, size_t *number)
 {
     size_t i = 1;
@@ -54,27 +54,29 @@ size_t sim_parse(const char *data, size_t len, struct sim_args *args)
     return at;
 }
 
-bool sim_word(const struct sim_args *args, size_t i, const char *text)
+bool sim_arg_is_keyword(const struct sim_args *args, size_t i, const char *text)
 {
     return i < args->count && args->len[i] == strlen(text) &&
            strncasecmp(args->data[i], text, args->len[i]) == 0;
 }
 
-bool sim_text_is(const struct sim_args *args, size_t i, const char *text)
+bool sim_arg_equals(const struct sim_args *args, size_t i, const char *text)
 {
     return i < args->count && args->len[i] == strlen(text) &&
            memcmp(args->data[i], text, args->len[i]) == 0;
 }
 
-bool sim_starts_with(const struct sim_args *args, size_t i, const char *text)
+bool sim_arg_starts_with(const struct sim_args *args, size_t i, const char *text)
 {
     return i < args->count && args->len[i] >= strlen(text) &&
            memcmp(args->data[i], text, strlen(text)) == 0;
 }
 
-static bool is_about_itself(const struct sim_args *args)
+/* Return true if the command's key is the membership record or the high-water mark. */
+static bool has_membership_key(const struct sim_args *args)
 {
-    return sim_text_is(args, 1, REDLOCK__RECORD_KEY) || sim_text_is(args, 1, REDLOCK__FLOOR_KEY);
+    return sim_arg_equals(args, 1, REDLOCK__RECORD_KEY) ||
+           sim_arg_equals(args, 1, REDLOCK__FLOOR_KEY);
 }
 
 enum sim_command sim_classify(const struct sim_args *args)
@@ -89,52 +91,56 @@ enum sim_command sim_classify(const struct sim_args *args)
         {"BLPOP", SIM_BLPOP}, {"LPUSH", SIM_LPUSH},       {"PEXPIRE", SIM_PEXPIRE},
         {"WAIT", SIM_WAIT},
     };
-    if (sim_word(args, 0, "ZRANGE") && is_about_itself(args) && args->count == 5)
-        return SIM_MARKER;
-    if (sim_word(args, 0, "SET") && sim_starts_with(args, 1, "libredlock:waiting:"))
+    if (sim_arg_is_keyword(args, 0, "ZRANGE") && has_membership_key(args) && args->count == 5)
+        return SIM_READ_RECORD;
+    if (sim_arg_is_keyword(args, 0, "SET") && sim_arg_starts_with(args, 1, "libredlock:waiting:"))
         return SIM_WAITING;
-    if (sim_word(args, 0, "SET") && sim_word(args, 3, "IFEQ"))
+    if (sim_arg_is_keyword(args, 0, "SET") && sim_arg_is_keyword(args, 3, "IFEQ"))
         return SIM_EXTEND;
-    if (sim_word(args, 0, "DELIFEQ") || sim_word(args, 0, "DELEX"))
+    if (sim_arg_is_keyword(args, 0, "DELIFEQ") || sim_arg_is_keyword(args, 0, "DELEX"))
         return SIM_RELEASE;
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
-        if (sim_word(args, 0, names[i].name))
-            return names[i].command == SIM_GET && is_about_itself(args) ? SIM_MARKER
-                                                                        : names[i].command;
-    if (sim_word(args, 0, "CLIENT") && sim_word(args, 1, "SETNAME") && args->count == 3)
+        if (sim_arg_is_keyword(args, 0, names[i].name))
+            return names[i].command == SIM_GET && has_membership_key(args) ? SIM_READ_RECORD
+                                                                           : names[i].command;
+    if (sim_arg_is_keyword(args, 0, "CLIENT") && sim_arg_is_keyword(args, 1, "SETNAME") &&
+        args->count == 3)
         return SIM_SETNAME;
-    if (sim_word(args, 0, "INFO") && args->count == 2)
-        return sim_word(args, 1, "server")   ? SIM_INFO_SERVER
-               : sim_word(args, 1, "memory") ? SIM_INFO_MEMORY
-                                             : SIM_INFO_REPLICATION;
-    if (sim_word(args, 0, "CONFIG") && sim_word(args, 1, "GET") && args->count == 3)
-        return SIM_SETTINGS;
-    if (sim_word(args, 0, "EVAL") && sim_text_is(args, 1, redlock__seen_script) && args->count == 6)
-        return SIM_SEEN;
-    if (sim_word(args, 0, "EVAL") && sim_text_is(args, 1, redlock__mark_script) && args->count == 8)
-        return SIM_MARK;
-    if (sim_word(args, 0, "EVAL") && sim_text_is(args, 1, redlock__recover_script) &&
+    if (sim_arg_is_keyword(args, 0, "INFO") && args->count == 2)
+        return sim_arg_is_keyword(args, 1, "server")   ? SIM_INFO_SERVER
+               : sim_arg_is_keyword(args, 1, "memory") ? SIM_INFO_MEMORY
+                                                       : SIM_INFO_REPLICATION;
+    if (sim_arg_is_keyword(args, 0, "CONFIG") && sim_arg_is_keyword(args, 1, "GET") &&
+        args->count == 3)
+        return SIM_CONFIG_GET;
+    if (sim_arg_is_keyword(args, 0, "EVAL") && sim_arg_equals(args, 1, redlock__seen_script) &&
+        args->count == 6)
+        return SIM_FIRST_SEEN;
+    if (sim_arg_is_keyword(args, 0, "EVAL") && sim_arg_equals(args, 1, redlock__mark_script) &&
+        args->count == 8)
+        return SIM_WRITE_RECORD;
+    if (sim_arg_is_keyword(args, 0, "EVAL") && sim_arg_equals(args, 1, redlock__recover_script) &&
         args->count == 9)
         return SIM_RECOVER;
-    if (sim_word(args, 0, "EVAL") && sim_text_is(args, 1, redlock__grant_script) &&
+    if (sim_arg_is_keyword(args, 0, "EVAL") && sim_arg_equals(args, 1, redlock__grant_script) &&
         args->count == 10)
         return SIM_GRANT;
-    if (sim_word(args, 0, "EVAL") && sim_text_is(args, 1, redlock__settle_script) &&
+    if (sim_arg_is_keyword(args, 0, "EVAL") && sim_arg_equals(args, 1, redlock__settle_script) &&
         args->count == 9)
-        return SIM_SETTLE;
-    if (sim_word(args, 0, "EVAL") && sim_text_is(args, 2, "1") && args->count >= 5) {
-        if (sim_text_is(args, 1, redlock__extend_script) &&
-            (args->count == 6 || (args->count == 7 && sim_text_is(args, 6, "write"))))
+        return SIM_COMMIT;
+    if (sim_arg_is_keyword(args, 0, "EVAL") && sim_arg_equals(args, 2, "1") && args->count >= 5) {
+        if (sim_arg_equals(args, 1, redlock__extend_script) &&
+            (args->count == 6 || (args->count == 7 && sim_arg_equals(args, 6, "write"))))
             return SIM_EXTEND;
-        if (sim_text_is(args, 1, redlock__release_script) && args->count == 5)
+        if (sim_arg_equals(args, 1, redlock__release_script) && args->count == 5)
             return SIM_RELEASE;
-        if (sim_text_is(args, 1, redlock__release_asking_script) && args->count == 5)
+        if (sim_arg_equals(args, 1, redlock__release_asking_script) && args->count == 5)
             return SIM_RELEASE;
     }
     return SIM_UNKNOWN;
 }
 
-int64_t sim_number(const struct sim_args *args, size_t i)
+int64_t sim_arg_integer(const struct sim_args *args, size_t i)
 {
     char text[24] = "";
     if (i < args->count && args->len[i] < sizeof(text))
@@ -142,20 +148,18 @@ int64_t sim_number(const struct sim_args *args, size_t i)
     return strtoll(text, NULL, 10);
 }
 
-/* Which of REDLOCK__CAN_* a command needs. */
-uint32_t sim_need(const struct sim_args *args)
+uint32_t sim_required_capability(const struct sim_args *args)
 {
-    if (sim_word(args, 0, "EVAL"))
+    if (sim_arg_is_keyword(args, 0, "EVAL"))
         return REDLOCK__CAN_EVAL;
-    if (sim_word(args, 0, "SET") && sim_word(args, 3, "IFEQ"))
+    if (sim_arg_is_keyword(args, 0, "SET") && sim_arg_is_keyword(args, 3, "IFEQ"))
         return REDLOCK__CAN_SET_IFEQ;
-    if (sim_word(args, 0, "DELIFEQ"))
+    if (sim_arg_is_keyword(args, 0, "DELIFEQ"))
         return REDLOCK__CAN_DELIFEQ;
-    return sim_word(args, 0, "DELEX") ? REDLOCK__CAN_DELEX : 0;
+    return sim_arg_is_keyword(args, 0, "DELEX") ? REDLOCK__CAN_DELEX : 0;
 }
 
-/* Of extends and releases: which argument is the key; the token is the next one. */
-size_t sim_key_at(const struct sim_args *args)
+size_t sim_key_index(const struct sim_args *args)
 {
-    return sim_word(args, 0, "EVAL") ? 3 : 1;
+    return sim_arg_is_keyword(args, 0, "EVAL") ? 3 : 1;
 }

@@ -1,9 +1,8 @@
 /*
- * What must hold, held against the truth that only the simulator knows.
+ * Checkers that compare each client's view with the actual state of the simulation.
  *
- * Between two events a claim can only end and a key can only expire: so it is enough to
- * look after each event, and once more at the last instant before the next one, or at
- * the last instant of a claim if that comes first.
+ * Between two events, locks and keys can only expire. It is therefore enough to check after each
+ * event, and again just before the next event or the end of the lock, whichever comes first.
  */
 #include <stdarg.h>
 #include <stdio.h>
@@ -29,7 +28,7 @@ void sim_violate(struct sim *sim, uint32_t check, const char *format, ...)
     vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
     if (sim->trace)
-        sim_tell(sim, "VIOLATION: %s", text);
+        sim_trace(sim, "VIOLATION: %s", text);
     if (sim->first_violation[0] != '\0')
         return;
     snprintf(sim->first_violation, sizeof(sim->first_violation),
@@ -51,36 +50,38 @@ const char *sim_violation(const struct sim *sim)
     return sim->first_violation[0] != '\0' ? sim->first_violation : NULL;
 }
 
-static uint32_t holders(struct sim *sim, const struct sim_lock *lock, int64_t at_ns)
+/* Count the nodes that store the lock's value at time `at_ns`. */
+static uint32_t count_keys(struct sim *sim, const struct sim_lock *lock, int64_t at_ns)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < sim->config.n; i++) {
         const struct sim_entry *e = sim_server_find(&sim->servers[i], sim->config.database,
                                                     lock->key, strlen(lock->key), at_ns);
-        if (e != NULL && strcmp(e->value, sim_token(lock)) == 0)
+        if (e != NULL && strcmp(e->value, sim_lock_value(lock)) == 0)
             count++;
     }
     return count;
 }
 
-/* N - quorum of the rules, whatever quorum the clients were told. */
-static uint32_t spare(const struct sim *sim)
+/* Return N - quorum, using at least a majority even if the clients are misconfigured. */
+static uint32_t spare_nodes(const struct sim *sim)
 {
     uint32_t quorum = redlock__majority(sim->config.n);
     return sim->config.n - (sim->config.quorum > quorum ? sim->config.quorum : quorum);
 }
 
+/* Report a held lock that has too few keys to prevent another quorum. */
 static void check_validity(struct sim *sim, const struct sim_lock *lock, int64_t at_ns)
 {
-    uint32_t count = holders(sim, lock, at_ns);
-    if (count <= spare(sim))
+    uint32_t count = count_keys(sim, lock, at_ns);
+    if (count <= spare_nodes(sim))
         sim_violate(sim, SIM_CHECK_VALIDITY,
-                    "client %u claims %s with its key on %u of %u primaries (seen at %lld us)",
+                    "client %u claims %s with its key on %u of %u nodes (seen at %lld us)",
                     lock->client, lock->key, count, sim->config.n, (long long)(at_ns / 1000));
 }
 
-/* The last instant at which the lock's owner, left alone, will believe that it holds it. */
-static int64_t claim_end(const struct sim *sim, const struct sim_lock *lock)
+/* Return the last simulation time at which the owner considers the lock held, unless it extends. */
+static int64_t last_held_time(const struct sim *sim, const struct sim_lock *lock)
 {
     int64_t until_ns = redlock__held_until(lock->lease->deadline_ns, lock->min_validity_ms);
     return sim_instant(&sim->clients[lock->client], until_ns) - 1;
@@ -92,9 +93,10 @@ void sim_check_before(struct sim *sim, int64_t until_ns)
         return;
     for (const struct sim_lock *lock = sim->locks; lock != NULL; lock = lock->next)
         if (sim_held(sim, lock))
-            check_validity(sim, lock, redlock__min(until_ns - 1, claim_end(sim, lock)));
+            check_validity(sim, lock, redlock__min(until_ns - 1, last_held_time(sim, lock)));
 }
 
+/* Report other holders of the same key. */
 static void check_exclusive(struct sim *sim, const struct sim_lock *lock)
 {
     for (const struct sim_lock *other = lock->next; other != NULL; other = other->next)
@@ -103,10 +105,11 @@ static void check_exclusive(struct sim *sim, const struct sim_lock *lock)
                         other->client, lock->key);
 }
 
+/* Report an operation that has overrun its deadline. */
 static void check_bounds(struct sim *sim, struct sim_lock *lock, int64_t now_ns)
 {
     const struct sim_client *c = &sim->clients[lock->client];
-    if (!lock->running || c->frozen || lock->due_ns == REDLOCK__NEVER)
+    if (!lock->running || c->paused || lock->due_ns == REDLOCK__NEVER)
         return;
     if (now_ns > lock->due_ns + 2 * c->lateness_ns + SLACK_MS * SIM_MS) {
         sim_violate(sim, SIM_CHECK_BOUNDS,
@@ -116,19 +119,20 @@ static void check_bounds(struct sim *sim, struct sim_lock *lock, int64_t now_ns)
     }
 }
 
+/* Report a missing LOST event, or a lock that is held again after it ended. */
 static void check_lost(struct sim *sim, struct sim_lock *lock, int64_t now_ns)
 {
     const struct sim_client *c = &sim->clients[lock->client];
     if (lock->over && sim_held(sim, lock))
-        sim_violate(sim, SIM_CHECK_LOST, "client %u took %s back after its end", lock->client,
+        sim_violate(sim, SIM_CHECK_LOST, "client %u holds %s again after it ended", lock->client,
                     lock->key);
     lock->over = lock->over || (lock->acquired && !sim_held(sim, lock));
-    if (!lock->acquired || lock->releasing || c->frozen)
+    if (!lock->acquired || lock->releasing || c->paused)
         return;
     if (lock->lost > 0 && sim_held(sim, lock))
         sim_violate(sim, SIM_CHECK_LOST, "client %u holds %s after LOST", lock->client, lock->key);
     if (lock->lost == 0 && now_ns > lock->deadline_ns + 2 * c->lateness_ns)
-        sim_violate(sim, SIM_CHECK_LOST, "client %u was not told that %s is lost", lock->client,
+        sim_violate(sim, SIM_CHECK_LOST, "client %u got no LOST event for %s", lock->client,
                     lock->key);
 }
 
@@ -146,10 +150,11 @@ void sim_check_now(struct sim *sim)
     }
 }
 
+/* Return true if an existing lock uses `value`. */
 static bool has_owner(struct sim *sim, const char *value)
 {
     for (const struct sim_lock *lock = sim->locks; lock != NULL; lock = lock->next)
-        if (strcmp(sim_token(lock), value) == 0)
+        if (strcmp(sim_lock_value(lock), value) == 0)
             return true;
     return false;
 }
@@ -162,9 +167,9 @@ void sim_check_orphans(struct sim *sim)
             const struct sim_entry *e = &server->entries[k];
             bool alive = sim_server_find(server, e->database, e->key, e->key_len, sim->now_ns) == e;
             bool own = e->key_len > 11 && memcmp(e->key, "libredlock:", 11) == 0;
-            if (alive && !own && !e->planted && !e->late && !e->refused &&
+            if (alive && !own && !e->set_by_test && !e->late && !e->refused &&
                 !has_owner(sim, e->value))
-                sim_violate(sim, SIM_CHECK_ORPHANS, "%s of %.8s is left on primary %u", e->key,
+                sim_violate(sim, SIM_CHECK_ORPHANS, "%s of %.8s is left on node %u", e->key,
                             e->value, i);
         }
     }

@@ -1,8 +1,9 @@
 /*
- * Drives one engine as the library's driver does: does its nodes' tasks, moves their bytes,
- * hands over what arrived and what is due, pulls events; all at the client's own time. A
- * frozen client does nothing at all: what arrives waits in its sockets, and after the thaw
- * the first thing looked at is, at random, a socket or the clock.
+ * The simulated driver. It connects an engine to the simulated network and timers, using the
+ * client's own clock.
+ *
+ * Input for a paused client waits in its sockets. When it resumes, it handles either the input
+ * or its timers first, at random.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -36,13 +37,15 @@ int64_t sim_instant(const struct sim_client *client, int64_t clock_ns)
     return guess;
 }
 
+/* Return the current time on a client's clock. */
 static int64_t clock_of(const struct sim *sim, uint32_t client)
 {
     return sim_clock(&sim->clients[client], sim->now_ns);
 }
 
-/* ---- events of locks ---------------------------------------------------- */
+/* ---- lock events -------------------------------------------------------- */
 
+/* Return the lock that wraps `lease`, or NULL. */
 static struct sim_lock *lock_of(struct sim *sim, const struct redlock__lease *lease)
 {
     struct sim_lock *lock = sim->locks;
@@ -51,15 +54,16 @@ static struct sim_lock *lock_of(struct sim *sim, const struct redlock__lease *le
     return lock;
 }
 
-static void note_event(struct sim *sim, struct sim_lock *lock, redlock_event event)
+/* Count a lock event and check that it is allowed in the lock's state. */
+static void record_event(struct sim *sim, struct sim_lock *lock, redlock_event event)
 {
     int64_t now_ns = clock_of(sim, lock->client);
     switch (event) {
     case REDLOCK_EVENT_DONE:
-        lock->dones++;
+        lock->done_events++;
         if (!lock->awaits_done && !lock->interrupted)
             sim_violate(sim, SIM_CHECK_EVENTS, "DONE without an operation");
-        /* The operation a release interrupted is done, too: one event for it or for both. */
+        /* A release and the operation that it interrupted may share one DONE event. */
         lock->awaits_done = lock->interrupted && lock->lease->op != REDLOCK__OP_NONE;
         lock->interrupted = false;
         break;
@@ -73,9 +77,9 @@ static void note_event(struct sim *sim, struct sim_lock *lock, redlock_event eve
     case REDLOCK_EVENT_LOST:
         lock->lost_ns = now_ns;
         if (++lock->lost > 1)
-            sim_violate(sim, SIM_CHECK_LOST, "LOST was told twice");
+            sim_violate(sim, SIM_CHECK_LOST, "LOST was reported twice");
         if (lock->released_in_time)
-            sim_violate(sim, SIM_CHECK_LOST, "LOST was told after the release began");
+            sim_violate(sim, SIM_CHECK_LOST, "LOST was reported after the release began");
         break;
     case REDLOCK_EVENT_SHORTENED:
     case REDLOCK_EVENT_CLOSED:
@@ -84,6 +88,7 @@ static void note_event(struct sim *sim, struct sim_lock *lock, redlock_event eve
     }
 }
 
+/* Dispatch the engine's next event. Return false if there is none. */
 static bool pull_event(struct sim *sim, uint32_t client)
 {
     struct redlock__lease *lease = NULL;
@@ -91,14 +96,14 @@ static bool pull_event(struct sim *sim, uint32_t client)
     if (event == REDLOCK_EVENT_NONE)
         return false;
     struct sim_lock *lock = lock_of(sim, lease);
-    sim_note(sim, 100 + (uint64_t)event, client, 0);
+    sim_hash_event(sim, 100 + (uint64_t)event, client, 0);
     if (lock == NULL) {
         sim_violate(sim, SIM_CHECK_EVENTS, "an event of a forgotten lock");
         return true;
     }
     if (sim->trace)
-        sim_tell(sim, "client %u %s: event %d", client, lock->key, (int)event);
-    note_event(sim, lock, event);
+        sim_trace(sim, "client %u %s: event %d", client, lock->key, (int)event);
+    record_event(sim, lock, event);
     if (sim->on_event != NULL)
         sim->on_event(sim, lock, event);
     return true;
@@ -106,7 +111,8 @@ static bool pull_event(struct sim *sim, uint32_t client)
 
 /* ---- driving ------------------------------------------------------------ */
 
-static bool do_task(struct sim *sim, uint32_t client, uint32_t i)
+/* Open or close connection `i` as the engine requests. Return false if there is no request. */
+static bool run_conn_task(struct sim *sim, uint32_t client, uint32_t i)
 {
     struct redlock__conn *node = redlock__engine_node(sim->clients[client].engine, i);
     enum redlock__conn_task task =
@@ -115,7 +121,7 @@ static bool do_task(struct sim *sim, uint32_t client, uint32_t i)
     if (task == REDLOCK__TASK_NONE)
         return false;
     if (task == REDLOCK__TASK_CONNECT && conn != NULL)
-        sim_violate(sim, SIM_CHECK_WIRE, "a second connection to one primary");
+        sim_violate(sim, SIM_CHECK_WIRE, "a second connection to one node");
     else if (task == REDLOCK__TASK_CONNECT)
         sim_net_connect(sim, client, i);
     else if (conn != NULL)
@@ -123,13 +129,14 @@ static bool do_task(struct sim *sim, uint32_t client, uint32_t i)
     return true;
 }
 
+/* Send some of the output of connection `i`. Return false if nothing was sent. */
 static bool send_output(struct sim *sim, uint32_t client, uint32_t i)
 {
     struct redlock__conn *node = redlock__engine_node(sim->clients[client].engine, i);
     struct sim_conn *conn = sim_conn_of(sim, client, i);
     size_t len = 0;
     const char *data = node == NULL ? "" : redlock__conn_output(node, &len);
-    if (len == 0 || conn == NULL || !conn->told || conn->end_at_client)
+    if (len == 0 || conn == NULL || !conn->reported || conn->end_at_client)
         return false;
     if (sim->links[client][conn->node].slice)
         len = (size_t)sim_between(&sim->clients[client].random, 1, (int64_t)len);
@@ -138,18 +145,20 @@ static bool send_output(struct sim *sim, uint32_t client, uint32_t i)
     return true;
 }
 
+/* Drain the engine's log and count the lines that contain `log_pattern`. */
 static void pull_log(struct sim *sim, uint32_t client)
 {
     char line[REDLOCK__LOG_LEN];
     int level = 0;
     while (redlock__engine_pull_log(sim->clients[client].engine, &level, line)) {
-        sim->log_seen += sim->log_wanted != NULL && strstr(line, sim->log_wanted) != NULL;
+        sim->log_matches += sim->log_pattern != NULL && strstr(line, sim->log_pattern) != NULL;
         if (sim->trace)
-            sim_tell(sim, "client %u log %d: %s", client, level, line);
+            sim_trace(sim, "client %u log %d: %s", client, level, line);
     }
 }
 
-static void arm_wake(struct sim *sim, uint32_t client)
+/* Schedule the client's timer for the engine's next deadline, and detect busy loops. */
+static void arm_timer(struct sim *sim, uint32_t client)
 {
     struct sim_client *c = &sim->clients[client];
     int64_t at_ns = sim_instant(c, redlock__engine_next_deadline(c->engine));
@@ -175,7 +184,8 @@ static void arm_wake(struct sim *sim, uint32_t client)
                           .at_ns = at_ns, .kind = SIM_EV_WAKE, .id = c->wake, .client = client});
 }
 
-static void end_client(struct sim *sim, uint32_t client, bool in_order)
+/* Free a client's engine and locks, and close or abort its connections. */
+static void end_client(struct sim *sim, uint32_t client, bool graceful)
 {
     struct sim_client *c = &sim->clients[client];
     redlock__engine_free(c->engine);
@@ -184,7 +194,7 @@ static void end_client(struct sim *sim, uint32_t client, bool in_order)
     for (uint32_t i = 0; i < REDLOCK__MAX_CONNS; i++) {
         struct sim_conn *conn = sim_conn_of(sim, client, i);
         if (conn != NULL)
-            sim_net_close(sim, conn, !in_order);
+            sim_net_close(sim, conn, !graceful);
     }
     struct sim_lock **at = &sim->locks;
     while (*at != NULL) {
@@ -198,6 +208,7 @@ static void end_client(struct sim *sim, uint32_t client, bool in_order)
     }
 }
 
+/* End a closing client once it has flushed its releases or run out of time. */
 static void close_if_flushed(struct sim *sim, uint32_t client)
 {
     struct sim_client *c = &sim->clients[client];
@@ -210,35 +221,36 @@ void sim_drive(struct sim *sim, uint32_t client)
 {
     struct sim_client *c = &sim->clients[client];
     bool more = true;
-    if (c->engine == NULL || c->frozen || c->driving)
+    if (c->engine == NULL || c->paused || c->driving)
         return;
     c->driving = true;
     for (uint32_t turns = 0; more; turns++) {
         more = false;
         for (uint32_t i = 0; i < redlock__engine_links(c->engine); i++)
-            more = do_task(sim, client, i) || send_output(sim, client, i) || more;
+            more = run_conn_task(sim, client, i) || send_output(sim, client, i) || more;
         more = pull_event(sim, client) || more;
         if (turns == MAX_TURNS) {
-            sim_violate(sim, SIM_CHECK_SPIN, "client %u goes round in circles", client);
+            sim_violate(sim, SIM_CHECK_SPIN, "client %u is in a busy loop", client);
             break;
         }
     }
     pull_log(sim, client);
     c->driving = false;
-    sim_locks_settle(sim, client);
-    arm_wake(sim, client);
+    sim_locks_update(sim, client);
+    arm_timer(sim, client);
     close_if_flushed(sim, client);
 }
 
-/* ---- what arrives ------------------------------------------------------- */
+/* ---- input -------------------------------------------------------------- */
 
-static void hear_connected(struct sim *sim, struct sim_conn *conn)
+/* Report a finished connection attempt to the engine. */
+static void report_connect_result(struct sim *sim, struct sim_conn *conn)
 {
     struct sim_client *c = &sim->clients[conn->client];
-    if (conn->told || c->engine == NULL)
+    if (conn->reported || c->engine == NULL)
         return;
     if (conn->connected) {
-        conn->told = true;
+        conn->reported = true;
         redlock__engine_connected(c->engine, conn->link, clock_of(sim, conn->client));
     } else if (conn->end_at_client) {
         redlock__engine_node_failed(c->engine, conn->link, "connection refused",
@@ -246,7 +258,8 @@ static void hear_connected(struct sim *sim, struct sim_conn *conn)
     }
 }
 
-static void hear_bytes(struct sim *sim, struct sim_conn *conn)
+/* Pass received bytes to the engine, followed by end-of-file if the connection has ended. */
+static void deliver_input(struct sim *sim, struct sim_conn *conn)
 {
     struct sim_client *c = &sim->clients[conn->client];
     int64_t now_ns = clock_of(sim, conn->client);
@@ -261,22 +274,22 @@ static void hear_bytes(struct sim *sim, struct sim_conn *conn)
         at += part;
     }
     conn->at_client.len = 0;
-    if (conn->end_at_client && conn->told)
+    if (conn->end_at_client && conn->reported)
         redlock__engine_node_failed(c->engine, conn->link, "connection closed", now_ns);
 }
 
 void sim_client_connected(struct sim *sim, struct sim_conn *conn)
 {
     uint32_t client = conn->client;
-    hear_connected(sim, conn);
+    report_connect_result(sim, conn);
     sim_drive(sim, client);
 }
 
 void sim_client_readable(struct sim *sim, struct sim_conn *conn)
 {
     uint32_t client = conn->client;
-    hear_connected(sim, conn);
-    hear_bytes(sim, conn);
+    report_connect_result(sim, conn);
+    deliver_input(sim, conn);
     if (sim->clients[client].engine != NULL)
         redlock__engine_handle_deadline(sim->clients[client].engine, clock_of(sim, client));
     sim_drive(sim, client);
@@ -285,36 +298,36 @@ void sim_client_readable(struct sim *sim, struct sim_conn *conn)
 void sim_client_wake(struct sim *sim, uint32_t client, uint64_t id)
 {
     struct sim_client *c = &sim->clients[client];
-    if (c->engine == NULL || c->frozen || c->wake != id)
+    if (c->engine == NULL || c->paused || c->wake != id)
         return;
     c->wake = 0;
     redlock__engine_handle_deadline(c->engine, clock_of(sim, client));
     sim_drive(sim, client);
 }
 
-/* ---- a client's life ---------------------------------------------------- */
+/* ---- lifecycle ---------------------------------------------------------- */
 
-void sim_freeze_client(struct sim *sim, uint32_t client)
+void sim_pause_client(struct sim *sim, uint32_t client)
 {
-    sim->clients[client].frozen = true;
+    sim->clients[client].paused = true;
 }
 
-void sim_thaw_client(struct sim *sim, uint32_t client)
+void sim_resume_client(struct sim *sim, uint32_t client)
 {
     struct sim_client *c = &sim->clients[client];
-    if (!c->frozen || c->engine == NULL)
+    if (!c->paused || c->engine == NULL)
         return;
-    c->frozen = false;
+    c->paused = false;
     c->wake = 0;
-    sim_locks_thawed(sim, client);
+    sim_locks_resumed(sim, client);
     if (sim_chance(&c->random, 50))
         redlock__engine_handle_deadline(c->engine, clock_of(sim, client));
     for (uint32_t i = 0; i < REDLOCK__MAX_CONNS; i++) {
         struct sim_conn *conn = sim_conn_of(sim, client, i);
         if (conn == NULL)
             continue;
-        hear_connected(sim, conn);
-        hear_bytes(sim, conn);
+        report_connect_result(sim, conn);
+        deliver_input(sim, conn);
     }
     redlock__engine_handle_deadline(c->engine, clock_of(sim, client));
     sim_drive(sim, client);
@@ -322,7 +335,7 @@ void sim_thaw_client(struct sim *sim, uint32_t client)
 
 void sim_kill_client(struct sim *sim, uint32_t client)
 {
-    sim->clients[client].frozen = false;
+    sim->clients[client].paused = false;
     end_client(sim, client, false);
 }
 

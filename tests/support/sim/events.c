@@ -1,7 +1,8 @@
 /*
- * What will happen when: a binary heap by time, then by the order of scheduling, so that
- * equal instants are served the same way in each run. And the random numbers: splitmix64,
- * one state for each purpose, all from the one seed (S. Vigna, public domain algorithm).
+ * The event queue and the random number generator.
+ *
+ * The queue is a binary heap ordered by time and then by insertion, which keeps runs
+ * deterministic. The generator is splitmix64 (S. Vigna, public domain algorithm).
  */
 #include <stdlib.h>
 
@@ -27,7 +28,7 @@ bool sim_chance(struct sim_random *random, uint32_t percent)
     return sim_random(random) % 100 < percent;
 }
 
-static bool before(const struct sim_event *a, const struct sim_event *b)
+static bool is_earlier(const struct sim_event *a, const struct sim_event *b)
 {
     return a->at_ns != b->at_ns ? a->at_ns < b->at_ns : a->order < b->order;
 }
@@ -42,7 +43,7 @@ void sim_heap_push(struct sim_heap *heap, struct sim_event event)
     }
     event.order = heap->order++;
     size_t i = heap->count++;
-    for (; i > 0 && before(&event, &heap->events[(i - 1) / 2]); i = (i - 1) / 2)
+    for (; i > 0 && is_earlier(&event, &heap->events[(i - 1) / 2]); i = (i - 1) / 2)
         heap->events[i] = heap->events[(i - 1) / 2];
     heap->events[i] = event;
 }
@@ -56,9 +57,9 @@ struct sim_event sim_heap_pop(struct sim_heap *heap)
         size_t child = 2 * i + 1;
         if (child >= heap->count)
             break;
-        if (child + 1 < heap->count && before(&heap->events[child + 1], &heap->events[child]))
+        if (child + 1 < heap->count && is_earlier(&heap->events[child + 1], &heap->events[child]))
             child++;
-        if (!before(&heap->events[child], &last))
+        if (!is_earlier(&heap->events[child], &last))
             break;
         heap->events[i] = heap->events[child];
         i = child;

@@ -1,6 +1,5 @@
 /*
- * What can go wrong with primaries and links, in the words tests and swarms use. All of it
- * takes effect at once on what is on its way; nothing here decides when.
+ * Fault injection for nodes and links. The caller decides when each fault starts and ends.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -8,16 +7,16 @@
 #include "net.h"
 #include "sim.h"
 
-/* ---- faults of primaries ------------------------------------------------ */
+/* ---- node faults -------------------------------------------------------- */
 
-void sim_freeze_server(struct sim *sim, uint32_t node)
+void sim_pause_server(struct sim *sim, uint32_t node)
 {
-    sim->servers[node].frozen = true;
+    sim->servers[node].paused = true;
 }
 
-void sim_thaw_server(struct sim *sim, uint32_t node)
+void sim_resume_server(struct sim *sim, uint32_t node)
 {
-    sim->servers[node].frozen = false;
+    sim->servers[node].paused = false;
     for (struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
         if (conn->node == node)
             sim_net_serve(sim, conn);
@@ -27,7 +26,7 @@ void sim_thaw_server(struct sim *sim, uint32_t node)
 void sim_stop_server(struct sim *sim, uint32_t node)
 {
     sim->servers[node].down = true;
-    sim->servers[node].frozen = false;
+    sim->servers[node].paused = false;
     for (struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
         if (conn->node == node)
             sim_net_end_server_side(sim, conn);
@@ -48,15 +47,16 @@ void sim_restart_server(struct sim *sim, uint32_t node, bool keep_data)
     sim_start_server(sim, node, keep_data);
 }
 
-void sim_error(struct sim *sim, uint32_t node, enum sim_command command, const char *text)
+void sim_set_error(struct sim *sim, uint32_t node, enum sim_command command, const char *text)
 {
     for (int i = 0; i < (int)SIM_COMMANDS; i++)
         if (command == SIM_ANY || (int)command == i)
             sim->servers[node].error[i] = text;
 }
 
-/* ---- faults of links ---------------------------------------------------- */
+/* ---- link faults -------------------------------------------------------- */
 
+/* Return true if `conn` matches `client` and `node`, either of which may be SIM_ALL. */
 static bool on_link(const struct sim_conn *conn, int client, int node)
 {
     return (client == SIM_ALL || (uint32_t)client == conn->client) &&
@@ -65,6 +65,7 @@ static bool on_link(const struct sim_conn *conn, int client, int node)
 
 typedef void link_fn(struct sim_link *link, int64_t a, int64_t b);
 
+/* Call `fn` with `a` and `b` for each link that matches `client` and `node`. */
 static void for_links(struct sim *sim, int client, int node, link_fn *fn, int64_t a, int64_t b)
 {
     for (uint32_t c = 0; c < sim->config.clients; c++)
@@ -80,7 +81,7 @@ static void link_hold(struct sim_link *link, int64_t up, int64_t down)
     link->hold_down = down != 0;
 }
 
-void sim_hold(struct sim *sim, int client, int node, int directions)
+void sim_delay(struct sim *sim, int client, int node, int directions)
 {
     int64_t up = directions & SIM_UP, down = directions & SIM_DOWN;
     for_links(sim, client, node, link_hold, up, down);
@@ -112,7 +113,7 @@ void sim_black_hole(struct sim *sim, int client, int node, bool on)
     for_links(sim, client, node, link_black_hole, on, 0);
     for (struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next) {
         if (on && on_link(conn, client, node))
-            sim_net_swallow(conn);
+            sim_net_drop_traffic(conn);
     }
     sim_net_reap(sim);
 }
@@ -201,10 +202,10 @@ void sim_heal(struct sim *sim)
     sim_accept_silent(sim, SIM_ALL, SIM_ALL, false);
     sim_deliver(sim, SIM_ALL, SIM_ALL);
     for (uint32_t i = 0; i < sim->config.n; i++) {
-        sim_error(sim, i, SIM_ANY, NULL);
+        sim_set_error(sim, i, SIM_ANY, NULL);
         if (sim->servers[i].down)
             sim_start_server(sim, i, true);
-        if (sim->servers[i].frozen)
-            sim_thaw_server(sim, i);
+        if (sim->servers[i].paused)
+            sim_resume_server(sim, i);
     }
 }

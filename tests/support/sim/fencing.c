@@ -1,14 +1,13 @@
 /*
- * See fencing.h. The order of two acquisitions is certain where one had its result before the other
- * began: then the later one must have the larger token, whatever clocks, keys and the network did
- * in between. No two tokens are ever the same.
+ * The fencing workload. If one acquire returns before another begins, the later one must get the
+ * larger token, regardless of faults. No token may be issued twice.
  */
 #include "fencing.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#include "amnesia.h"
+#include "data_loss.h"
 #include "proto/fence.h"
 
 enum {
@@ -18,7 +17,7 @@ enum {
     MAX_TOKENS = 2000
 };
 
-struct tenure {
+struct acquisition {
     int64_t token, held_ns;
 };
 
@@ -28,216 +27,230 @@ struct fencing {
     struct sim_random random;
     struct sim_lock *locks[CLIENTS];
     int64_t begun_ns[CLIENTS];
-    bool noted[CLIENTS];
-    struct tenure tenures[MAX_TOKENS];
+    bool recorded[CLIENTS];
+    struct acquisition history[MAX_TOKENS];
     size_t count;
     struct fencing_result result;
 };
 
-/* One simulation at a time. */
+/* The running workload, for callbacks. */
 static struct fencing *current;
 
-void fencing_mark(struct sim *sim, uint32_t node, int64_t number)
+void sim_init_fencing(struct sim *sim, uint32_t node, int64_t number)
 {
-    struct redlock__epoch base = {.number = number};
+    struct redlock__epoch epoch = {.number = number};
     char text[REDLOCK__EPOCH_LEN];
 
-    amnesia_mark(sim, node, false);
-    sim_server_run_id(&sim->servers[node], base.run_id);
-    redlock__epoch_format(&base, text);
-    (void)sim_server_plant_score(&sim->servers[node], REDLOCK__FLOOR_KEY, text, number,
-                                 sim->now_ns);
+    sim_write_record(sim, node, false);
+    sim_server_run_id(&sim->servers[node], epoch.run_id);
+    redlock__epoch_format(&epoch, text);
+    (void)sim_server_set_score(&sim->servers[node], REDLOCK__FLOOR_KEY, text, number, sim->now_ns);
 }
 
-/* ---- who wants the lock ------------------------------------------------- */
+/* ---- clients ------------------------------------------------------------ */
 
-static void note(struct fencing *story, uint32_t client)
+/* Check a client's new token against the history, then append it. */
+static void record_token(struct fencing *workload, uint32_t client)
 {
-    struct tenure is = {.token = story->locks[client]->lease->fence, .held_ns = story->sim->now_ns};
+    struct acquisition latest = {.token = workload->locks[client]->lease->fence,
+                                 .held_ns = workload->sim->now_ns};
 
-    if (is.token <= 0 && story->result.violation[0] == '\0')
-        (void)snprintf(story->result.violation, sizeof(story->result.violation),
+    if (latest.token <= 0 && workload->result.violation[0] == '\0')
+        (void)snprintf(workload->result.violation, sizeof(workload->result.violation),
                        "held without a token");
-    for (size_t i = 0; i < story->count && story->result.violation[0] == '\0'; i++) {
-        const struct tenure *was = &story->tenures[i];
-        bool before = was->held_ns <= story->begun_ns[client];
+    for (size_t i = 0; i < workload->count && workload->result.violation[0] == '\0'; i++) {
+        const struct acquisition *earlier = &workload->history[i];
+        bool before = earlier->held_ns <= workload->begun_ns[client];
 
-        if (was->token == is.token || (before && was->token > is.token))
-            (void)snprintf(story->result.violation, sizeof(story->result.violation),
+        if (earlier->token == latest.token || (before && earlier->token > latest.token))
+            (void)snprintf(workload->result.violation, sizeof(workload->result.violation),
                            "seed %#llx: token %lld after %lld",
-                           (unsigned long long)story->sim->config.seed, (long long)is.token,
-                           (long long)was->token);
+                           (unsigned long long)workload->sim->config.seed, (long long)latest.token,
+                           (long long)earlier->token);
     }
-    if (story->count < MAX_TOKENS)
-        story->tenures[story->count++] = is;
-    story->result.acquired++;
-    story->result.settled += story->locks[client]->lease->round_command == REDLOCK__CMD_SETTLE;
+    if (workload->count < MAX_TOKENS)
+        workload->history[workload->count++] = latest;
+    workload->result.acquired++;
+    workload->result.committed +=
+        workload->locks[client]->lease->round_command == REDLOCK__CMD_SETTLE;
 }
 
-static void take(struct fencing *story, uint32_t client)
+/* Start a fenced acquire with random options and record its start time. */
+static void start_acquire(struct fencing *workload, uint32_t client)
 {
     struct redlock__lease_config config =
-        sim_lock_config(sim_between(&story->random, 40, MAX_TTL_MS));
+        sim_lock_config(sim_between(&workload->random, 40, MAX_TTL_MS));
 
     config.fence = true;
-    config.wait_ms = sim_chance(&story->random, 50) ? 0 : 100;
-    story->begun_ns[client] = story->sim->now_ns;
-    story->noted[client] = false;
-    story->locks[client] = sim_acquire(story->sim, client, "k", &config, NULL);
+    config.wait_ms = sim_chance(&workload->random, 50) ? 0 : 100;
+    workload->begun_ns[client] = workload->sim->now_ns;
+    workload->recorded[client] = false;
+    workload->locks[client] = sim_acquire(workload->sim, client, "k", &config, NULL);
 }
 
-static void finish(struct fencing *story, uint32_t client)
+/* Free a client's lock, sometimes leaving its keys to expire. */
+static void drop_lock(struct fencing *workload, uint32_t client)
 {
-    sim_forget(story->sim, story->locks[client], sim_chance(&story->random, 20));
-    story->locks[client] = NULL;
+    sim_free_lock(workload->sim, workload->locks[client], sim_chance(&workload->random, 20));
+    workload->locks[client] = NULL;
 }
 
-/* A token counts from the moment the caller is told. */
+/* Check each token at the moment when the application receives it. */
 static void on_event(struct sim *sim, struct sim_lock *lock, redlock_event event)
 {
-    struct fencing *story = current;
+    struct fencing *workload = current;
     uint32_t client = lock->client;
 
     (void)sim;
-    if (event == REDLOCK_EVENT_DONE && story->locks[client] == lock && !story->noted[client] &&
-        lock->lease->op == REDLOCK__OP_NONE && lock->lease->result == REDLOCK_OK) {
-        story->noted[client] = true;
-        note(story, client);
+    if (event == REDLOCK_EVENT_DONE && workload->locks[client] == lock &&
+        !workload->recorded[client] && lock->lease->op == REDLOCK__OP_NONE &&
+        lock->lease->result == REDLOCK_OK) {
+        workload->recorded[client] = true;
+        record_token(workload, client);
     }
 }
 
-static void work(struct sim *sim, void *context)
+/* Perform a client's next action and schedule the following one. */
+static void step_client(struct sim *sim, void *context)
 {
-    struct fencing *story = current;
+    struct fencing *workload = current;
     uint32_t client = (uint32_t)(uintptr_t)context;
-    struct sim_lock *lock = story->locks[client];
+    struct sim_lock *lock = workload->locks[client];
 
     if (lock == NULL)
-        take(story, client);
-    else if (!lock->running && (!sim_held(sim, lock) || sim_chance(&story->random, 40)))
-        finish(story, client);
-    else if (!lock->running && sim_chance(&story->random, 20))
+        start_acquire(workload, client);
+    else if (!lock->running && (!sim_held(sim, lock) || sim_chance(&workload->random, 40)))
+        drop_lock(workload, client);
+    else if (!lock->running && sim_chance(&workload->random, 20))
         (void)sim_extend(sim, lock, 0);
-    sim_at(sim, sim_between(&story->random, 0, 12) * SIM_MS, work, context);
+    sim_at(sim, sim_between(&workload->random, 0, 12) * SIM_MS, step_client, context);
 }
 
-/* ---- what goes wrong ---------------------------------------------------- */
+/* ---- faults ------------------------------------------------------------- */
 
-static void lose_reply(struct fencing *story)
+/* Arrange for a grant or commit on a random link to be delayed or lost. */
+static void disrupt_message(struct fencing *workload)
 {
-    static const enum sim_action actions[] = {SIM_SWALLOW_REPLY, SIM_CUT_AT_REPLY, SIM_HOLD_REPLY,
-                                              SIM_HOLD_REQUEST, SIM_CUT_AT_REQUEST};
-    int client = (int)sim_between(&story->random, 0, CLIENTS - 1);
-    int node = (int)sim_between(&story->random, 0, story->sim->config.n - 1);
+    static const enum sim_action actions[] = {SIM_DROP_REPLY, SIM_CUT_AT_REPLY, SIM_DELAY_REPLY,
+                                              SIM_DELAY_REQUEST, SIM_CUT_AT_REQUEST};
+    int client = (int)sim_between(&workload->random, 0, CLIENTS - 1);
+    int node = (int)sim_between(&workload->random, 0, workload->sim->config.n - 1);
 
-    sim_disarm(story->sim, client, node);
-    sim_trigger(story->sim, client, node, sim_chance(&story->random, 30) ? SIM_SETTLE : SIM_GRANT,
-                (uint32_t)sim_between(&story->random, 1, 2),
-                actions[sim_between(&story->random, 0, 4)]);
+    sim_disarm(workload->sim, client, node);
+    sim_trigger(workload->sim, client, node,
+                sim_chance(&workload->random, 30) ? SIM_COMMIT : SIM_GRANT,
+                (uint32_t)sim_between(&workload->random, 1, 2),
+                actions[sim_between(&workload->random, 0, 4)]);
 }
 
-static void forget(struct fencing *story, uint32_t node)
+/* Restart a node empty. With `unsafe_recovery`, reset its fencing state but let it vote. */
+static void restart_with_data_loss(struct fencing *workload, uint32_t node)
 {
-    struct sim *sim = story->sim;
+    struct sim *sim = workload->sim;
 
-    sim_restart_server(sim, node, story->config->unguarded_recovery);
-    story->result.forgot++;
-    if (!story->config->unguarded_recovery)
+    sim_restart_server(sim, node, workload->config->unsafe_recovery);
+    workload->result.restarts++;
+    if (!workload->config->unsafe_recovery)
         return;
-    (void)sim_server_vanish(&sim->servers[node], "libredlock:fence:{k}");
-    fencing_mark(sim, node, 0);
+    (void)sim_server_delete(&sim->servers[node], "libredlock:fence:{k}");
+    sim_init_fencing(sim, node, 0);
 }
 
-/* As `redlock init --recover-fencing` does. What counters it kept may be far below. */
-static void rebase(struct fencing *story, uint32_t node)
+/*
+ * Restart a node with an epoch at or above every high-water mark, as `redlock init
+ * --recover-fencing` does. Its counters may be far below the new epoch.
+ */
+static void restart_with_new_epoch(struct fencing *workload, uint32_t node)
 {
-    struct sim *sim = story->sim;
+    struct sim *sim = workload->sim;
     int64_t number = 0;
 
     for (uint32_t i = 0; i < sim->config.n; i++) {
-        const struct sim_entry *floor = sim_server_find(&sim->servers[i], 0, REDLOCK__FLOOR_KEY,
-                                                        strlen(REDLOCK__FLOOR_KEY), sim->now_ns);
-        if (floor != NULL && floor->score > number)
-            number = floor->score;
+        const struct sim_entry *high_water = sim_server_find(
+            &sim->servers[i], 0, REDLOCK__FLOOR_KEY, strlen(REDLOCK__FLOOR_KEY), sim->now_ns);
+        if (high_water != NULL && high_water->score > number)
+            number = high_water->score;
     }
     sim_restart_server(sim, node, true);
-    fencing_mark(sim, node, number + sim_between(&story->random, 0, 5));
+    sim_init_fencing(sim, node, number + sim_between(&workload->random, 0, 5));
 }
 
-static void upset(struct sim *sim, void *context)
+/* Inject a random fault and schedule the next one. */
+static void inject_fault(struct sim *sim, void *context)
 {
-    struct fencing *story = context;
-    uint32_t node = (uint32_t)sim_between(&story->random, 0, sim->config.n - 1);
+    struct fencing *workload = context;
+    uint32_t node = (uint32_t)sim_between(&workload->random, 0, sim->config.n - 1);
 
-    sim_at(sim, sim_between(&story->random, 0, 30) * SIM_MS, upset, story);
-    switch (sim_between(&story->random, 0, 5)) {
+    sim_at(sim, sim_between(&workload->random, 0, 30) * SIM_MS, inject_fault, workload);
+    switch (sim_between(&workload->random, 0, 5)) {
     case 0:
     case 1:
-        (void)sim_server_vanish(&sim->servers[node], "k");
-        if (story->config->settle == SIM_SETTLE_FORGETS)
-            (void)sim_server_vanish(&sim->servers[node], "libredlock:fence:{k}");
+        (void)sim_server_delete(&sim->servers[node], "k");
+        if (workload->config->commit_mode == SIM_COMMIT_NO_HIGH_WATER)
+            (void)sim_server_delete(&sim->servers[node], "libredlock:fence:{k}");
         break;
     case 2:
     case 3:
-        lose_reply(story);
+        disrupt_message(workload);
         break;
     case 4:
-        if (sim_chance(&story->random, 20))
-            (void)sim_server_vanish(&sim->servers[node], "libredlock:fence:{k}");
-        else if (story->config->rebase && sim_chance(&story->random, 10))
-            rebase(story, node);
+        if (sim_chance(&workload->random, 20))
+            (void)sim_server_delete(&sim->servers[node], "libredlock:fence:{k}");
+        else if (workload->config->rebase && sim_chance(&workload->random, 10))
+            restart_with_new_epoch(workload, node);
         break;
     default:
-        if (sim_chance(&story->random, 30))
+        if (sim_chance(&workload->random, 30))
             sim_deliver(sim, SIM_ALL, SIM_ALL);
-        else if (story->config->forget && sim_chance(&story->random, 5))
-            forget(story, node);
+        else if (workload->config->lose_data && sim_chance(&workload->random, 5))
+            restart_with_data_loss(workload, node);
         break;
     }
 }
 
+/* Return true if a node has restarted and has an epoch for its current run. */
 static bool has_recovered(struct sim *sim, uint32_t node)
 {
     const char *text = sim_value(sim, node, REDLOCK__FLOOR_KEY);
-    struct redlock__epoch base;
+    struct redlock__epoch epoch;
     char run_id[41];
 
     sim_server_run_id(&sim->servers[node], run_id);
-    return sim->servers[node].run > 1 && text != NULL && redlock__epoch_parse(text, &base) &&
-           strcmp(base.run_id, run_id) == 0;
+    return sim->servers[node].run > 1 && text != NULL && redlock__epoch_parse(text, &epoch) &&
+           strcmp(epoch.run_id, run_id) == 0;
 }
 
-/* ---- one run ------------------------------------------------------------ */
+/* ---- entry point -------------------------------------------------------- */
 
 struct fencing_result fencing_run(uint64_t seed, const struct fencing_config *config)
 {
-    static struct fencing story;
+    static struct fencing workload;
     struct sim_config simulation;
 
-    story = (struct fencing){.config = config, .random = {.state = seed ^ UINT64_C(0xfe9ce)}};
-    simulation = sim_defaults(sim_chance(&story.random, 60) ? 3 : 5, CLIENTS, seed);
+    workload = (struct fencing){.config = config, .random = {.state = seed ^ UINT64_C(0xfe9ce)}};
+    simulation = sim_defaults(sim_chance(&workload.random, 60) ? 3 : 5, CLIENTS, seed);
     simulation.max_ttl_ms = MAX_TTL_MS;
     simulation.node_timeout_ms = 20;
     simulation.lateness_ns = 0;
     simulation.latency_max_ns = 2 * SIM_MS;
-    story.sim = sim_new(&simulation);
-    /* Keys vanish: two may believe to hold it. Tokens are all that is looked at. */
-    story.sim->checks = SIM_CHECK_SPIN;
-    story.sim->on_event = on_event;
-    current = &story;
+    workload.sim = sim_new(&simulation);
+    /* Deleted keys can break mutual exclusion, so the lock checkers are disabled. */
+    workload.sim->checks = SIM_CHECK_SPIN;
+    workload.sim->on_event = on_event;
+    current = &workload;
     for (uint32_t i = 0; i < simulation.n; i++) {
-        story.sim->servers[i].settle = config->settle;
-        fencing_mark(story.sim, i, 0);
+        workload.sim->servers[i].commit_mode = config->commit_mode;
+        sim_init_fencing(workload.sim, i, 0);
     }
     for (uint32_t c = 0; c < CLIENTS; c++)
-        sim_at(story.sim, (20 + c) * SIM_MS, work, (void *)(uintptr_t)c);
-    sim_at(story.sim, 30 * SIM_MS, upset, &story);
-    sim_run(story.sim, (config->forget ? 6 : 1) * SPAN_MS * SIM_MS);
-    if (story.result.violation[0] == '\0' && sim_violation(story.sim) != NULL)
-        (void)snprintf(story.result.violation, sizeof(story.result.violation), "%s",
-                       sim_violation(story.sim));
+        sim_at(workload.sim, (20 + c) * SIM_MS, step_client, (void *)(uintptr_t)c);
+    sim_at(workload.sim, 30 * SIM_MS, inject_fault, &workload);
+    sim_run(workload.sim, (config->lose_data ? 6 : 1) * SPAN_MS * SIM_MS);
+    if (workload.result.violation[0] == '\0' && sim_violation(workload.sim) != NULL)
+        (void)snprintf(workload.result.violation, sizeof(workload.result.violation), "%s",
+                       sim_violation(workload.sim));
     for (uint32_t i = 0; i < simulation.n; i++)
-        story.result.recovered += has_recovered(story.sim, i);
-    sim_free(story.sim);
-    return story.result;
+        workload.result.recovered += has_recovered(workload.sim, i);
+    sim_free(workload.sim);
+    return workload.result;
 }

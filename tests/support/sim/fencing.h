@@ -1,7 +1,6 @@
 /*
- * Fenced locks on one name, taken by several clients while replies get lost, bytes wait, and lock
- * keys and counters vanish at any moment; all from one seed. What is looked for is a token that
- * doesn't rise.
+ * A seeded workload that checks that fencing tokens increase. Several clients take fenced locks
+ * on one key while messages are lost or delayed and lock keys and counters disappear.
  */
 #ifndef SIM_FENCING_H
 #define SIM_FENCING_H
@@ -9,22 +8,22 @@
 #include "sim.h"
 
 struct fencing_config {
-    enum sim_settle settle;  /* of the primaries */
-    bool forget;             /* primaries restart empty, too */
-    bool rebase;             /* restart with all they had, and a base above all floors */
-    bool unguarded_recovery; /* what forgot is trusted at once, with the numbers it has */
+    enum sim_commit_mode commit_mode; /* how the nodes commit a token */
+    bool lose_data;                   /* nodes also restart empty */
+    bool rebase;                      /* nodes restart with their data and a higher epoch */
+    bool unsafe_recovery;             /* negative control: trust a node that lost its counters */
 };
 
 struct fencing_result {
-    char violation[256]; /* "": none */
-    uint64_t acquired, settled;
-    uint64_t forgot, recovered; /* restarts; primaries that have a base of a later run at the end */
+    char violation[256]; /* empty if no checker fired */
+    uint64_t acquired, committed;
+    uint64_t restarts, recovered; /* restarts; restarted nodes that got a new epoch */
 };
 
+/* Run the workload with one seed. */
 struct fencing_result fencing_run(uint64_t seed, const struct fencing_config *config);
 
-/* Markers, bases and floors on a primary, as redlock_initialize_nodes() makes them; the number of
- * its base. */
-void fencing_mark(struct sim *sim, uint32_t node, int64_t number);
+/* Write a node's membership record and epoch `number`, as redlock_initialize_nodes() does. */
+void sim_init_fencing(struct sim *sim, uint32_t node, int64_t number);
 
 #endif

@@ -1,13 +1,12 @@
 /*
- * Connections as TCP gives them: bytes arrive in order and none is lost while the
- * connection lives. What goes wrong is that they are late, held, cut off by the end of the
- * connection, or fall into a black hole until it ends.
+ * Simulated TCP connections. Bytes arrive in order, but they can be delayed, cut off by a reset,
+ * or dropped for the rest of the connection.
  *
- * Upwards the stream is cut into whole commands when it enters the network, which is
- * where triggers match; downwards each reply is a segment (two, if the link slices).
- * A connection has two ends. When the client closes its end, what it sent is still
- * delivered, late if held: that is how a SET reaches a primary after its connection died.
- * When the client aborts, what was on its way is lost unless a proxy has it already.
+ * Requests are split into whole commands so that triggers can match them. Each reply is one
+ * segment, or two if the link has `slice` set.
+ *
+ * After a graceful close, the client's requests are still delivered, so a SET can reach a node
+ * after its connection has ended. An abort discards them unless the link models a proxy.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -18,7 +17,7 @@
 struct sim_segment {
     struct sim_segment *next;
     int64_t due_ns;
-    bool barrier; /* nothing from here on is delivered until sim_deliver() */
+    bool barrier; /* delivery stops here until sim_deliver() */
     bool end;     /* the peer closed or died */
     size_t len;
     char data[];
@@ -51,7 +50,7 @@ static struct sim_link *link_of(struct sim *sim, const struct sim_conn *conn)
     return &sim->links[conn->client][conn->node];
 }
 
-static int64_t latency(struct sim *sim, const struct sim_conn *conn)
+static int64_t random_latency(struct sim *sim, const struct sim_conn *conn)
 {
     const struct sim_link *link = link_of(sim, conn);
     return sim_between(&sim->random, link->min_ns, link->max_ns);
@@ -67,21 +66,22 @@ static void drop_segments(struct sim_pipe *pipe)
     pipe->last = NULL;
 }
 
-static void schedule(struct sim *sim, const struct sim_conn *conn, enum sim_event_kind kind,
-                     int64_t at_ns)
+static void schedule_event(struct sim *sim, const struct sim_conn *conn, enum sim_event_kind kind,
+                           int64_t at_ns)
 {
     sim_heap_push(&sim->heap, (struct sim_event){.at_ns = at_ns, .kind = kind, .id = conn->id});
 }
 
-static struct sim_segment *put(struct sim *sim, struct sim_conn *conn, struct sim_pipe *pipe,
-                               const char *data, size_t len)
+/* Queue bytes for delivery after the link latency. Return NULL if the pipe drops them. */
+static struct sim_segment *queue_segment(struct sim *sim, struct sim_conn *conn,
+                                         struct sim_pipe *pipe, const char *data, size_t len)
 {
-    if (pipe->swallowed)
+    if (pipe->dropping)
         return NULL;
     struct sim_segment *segment = malloc(sizeof(*segment) + len);
     if (segment == NULL)
         abort();
-    *segment = (struct sim_segment){.len = len, .due_ns = sim->now_ns + latency(sim, conn)};
+    *segment = (struct sim_segment){.len = len, .due_ns = sim->now_ns + random_latency(sim, conn)};
     if (segment->due_ns < pipe->last_due_ns)
         segment->due_ns = pipe->last_due_ns;
     pipe->last_due_ns = segment->due_ns;
@@ -92,11 +92,11 @@ static struct sim_segment *put(struct sim *sim, struct sim_conn *conn, struct si
     else
         pipe->first = segment;
     pipe->last = segment;
-    schedule(sim, conn, pipe == &conn->up ? SIM_EV_UP : SIM_EV_DOWN, segment->due_ns);
+    schedule_event(sim, conn, pipe == &conn->up ? SIM_EV_UP : SIM_EV_DOWN, segment->due_ns);
     return segment;
 }
 
-/* Takes what is due; the bytes go to `to`. True if the end was among it. */
+/* Move the bytes that are due into `to`. Return true at end-of-file. */
 static bool take_due(struct sim *sim, struct sim_pipe *pipe, struct sim_buffer *to)
 {
     bool end = false;
@@ -116,7 +116,7 @@ static bool take_due(struct sim *sim, struct sim_pipe *pipe, struct sim_buffer *
     return end;
 }
 
-/* ---- ends --------------------------------------------------------------- */
+/* ---- opening and closing ------------------------------------------------ */
 
 void sim_net_reap(struct sim *sim)
 {
@@ -171,19 +171,21 @@ void sim_net_connect(struct sim *sim, uint32_t client, uint32_t link_no)
     conn->client_open = true;
     conn->up.held = link->hold_up;
     conn->down.held = link->hold_down;
-    conn->up.swallowed = conn->down.swallowed = link->black_hole || link->accept_silent;
+    conn->up.dropping = conn->down.dropping = link->black_hole || link->accept_silent;
     conn->next = sim->conns;
     sim->conns = conn;
     if (!link->black_hole)
-        schedule(sim, conn, SIM_EV_CONNECT, sim->now_ns + latency(sim, conn) + latency(sim, conn));
+        schedule_event(sim, conn, SIM_EV_CONNECT,
+                       sim->now_ns + random_latency(sim, conn) + random_latency(sim, conn));
 }
 
-static void connect_arrived(struct sim *sim, struct sim_conn *conn)
+/* Accept or refuse a connection attempt, unless the link delays traffic. */
+static void complete_connect(struct sim *sim, struct sim_conn *conn)
 {
     struct sim_link *link = link_of(sim, conn);
     if (!conn->client_open || conn->connected || conn->server_open || conn->end_at_client)
         return;
-    if (link->hold_up || link->hold_down) /* the handshake waits, too */
+    if (link->hold_up || link->hold_down) /* the TCP handshake is delayed too */
         return;
     if (sim->servers[conn->node].down || link->refuse) {
         conn->end_at_client = true;
@@ -191,7 +193,7 @@ static void connect_arrived(struct sim *sim, struct sim_conn *conn)
         conn->server_open = true;
         conn->connected = true;
     }
-    if (!sim->clients[conn->client].frozen)
+    if (!sim->clients[conn->client].paused)
         sim_client_connected(sim, conn);
 }
 
@@ -204,19 +206,19 @@ void sim_net_end_server_side(struct sim *sim, struct sim_conn *conn)
     conn->at_server.len = 0;
     if (!conn->client_open)
         return;
-    struct sim_segment *segment = put(sim, conn, &conn->down, NULL, 0);
+    struct sim_segment *segment = queue_segment(sim, conn, &conn->down, NULL, 0);
     if (segment != NULL)
         segment->end = true;
 }
 
-/* The client's end dies at once, as after a reset. */
+/* Reset the client's end immediately, discarding replies in flight. */
 static void reset_client_side(struct sim *sim, struct sim_conn *conn)
 {
     if (!conn->client_open || conn->end_at_client)
         return;
     drop_segments(&conn->down);
     conn->end_at_client = true;
-    if (!sim->clients[conn->client].frozen)
+    if (!sim->clients[conn->client].paused)
         sim_client_readable(sim, conn);
 }
 
@@ -232,12 +234,12 @@ void sim_net_close(struct sim *sim, struct sim_conn *conn, bool abort_it)
 
 /* ---- triggers ----------------------------------------------------------- */
 
-/* 0: no trigger; else action + 1 */
-static int fires(struct sim_link *link, enum sim_command command, bool reply)
+/* Match a request or reply against the triggers. Return the action plus 1, or 0 if none fires. */
+static int match_trigger(struct sim_link *link, enum sim_command command, bool reply)
 {
     for (size_t i = 0; i < SIM_MAX_TRIGGERS; i++) {
         struct sim_trigger *t = &link->triggers[i];
-        bool at_reply = t->action == SIM_HOLD_REPLY || t->action == SIM_SWALLOW_REPLY ||
+        bool at_reply = t->action == SIM_DELAY_REPLY || t->action == SIM_DROP_REPLY ||
                         t->action == SIM_CUT_AT_REPLY;
         if (!t->armed || at_reply != reply || (t->command != SIM_ANY && t->command != command))
             continue;
@@ -251,7 +253,8 @@ static int fires(struct sim_link *link, enum sim_command command, bool reply)
     return 0;
 }
 
-static void cut_later(struct sim *sim, void *context)
+/* Reset the client's end of the connection whose ID is `context`. */
+static void on_client_reset(struct sim *sim, void *context)
 {
     struct sim_conn *conn = conn_by_id(sim, (uint64_t)(uintptr_t)context);
     if (conn != NULL)
@@ -266,33 +269,36 @@ void sim_net_lose_requests(struct sim_conn *conn)
     drop_segments(&conn->up);
 }
 
-static void cut_both_later(struct sim *sim, void *context)
+/* Reset both ends of the connection whose ID is `context`. */
+static void on_full_reset(struct sim *sim, void *context)
 {
     struct sim_conn *conn = conn_by_id(sim, (uint64_t)(uintptr_t)context);
     if (conn != NULL)
         sim_net_lose_requests(conn);
-    cut_later(sim, context);
+    on_client_reset(sim, context);
 }
 
 void sim_net_reset_soon(struct sim *sim, const struct sim_conn *conn)
 {
-    sim_at(sim, 0, cut_later, (void *)(uintptr_t)conn->id);
+    sim_at(sim, 0, on_client_reset, (void *)(uintptr_t)conn->id);
 }
 
-void sim_net_swallow(struct sim_conn *conn)
+void sim_net_drop_traffic(struct sim_conn *conn)
 {
-    conn->up.swallowed = conn->down.swallowed = true;
+    conn->up.dropping = conn->down.dropping = true;
     drop_segments(&conn->up);
     drop_segments(&conn->down);
 }
 
+/* Resume a delayed pipe and schedule the delivery of its segments. */
 static void open_pipe(struct sim *sim, struct sim_conn *conn, struct sim_pipe *pipe,
                       enum sim_event_kind kind)
 {
     pipe->held = false;
     for (struct sim_segment *segment = pipe->first; segment != NULL; segment = segment->next) {
         segment->barrier = false;
-        schedule(sim, conn, kind, segment->due_ns > sim->now_ns ? segment->due_ns : sim->now_ns);
+        schedule_event(sim, conn, kind,
+                       segment->due_ns > sim->now_ns ? segment->due_ns : sim->now_ns);
     }
 }
 
@@ -301,51 +307,54 @@ void sim_net_open(struct sim *sim, struct sim_conn *conn)
     open_pipe(sim, conn, &conn->up, SIM_EV_UP);
     open_pipe(sim, conn, &conn->down, SIM_EV_DOWN);
     if (!conn->connected && conn->client_open && !link_of(sim, conn)->black_hole)
-        schedule(sim, conn, SIM_EV_CONNECT, sim->now_ns + latency(sim, conn));
+        schedule_event(sim, conn, SIM_EV_CONNECT, sim->now_ns + random_latency(sim, conn));
 }
 
-static void put_command(struct sim *sim, struct sim_conn *conn, const char *data, size_t len,
-                        enum sim_command command)
+/* Queue a request and apply a matching trigger. */
+static void queue_command(struct sim *sim, struct sim_conn *conn, const char *data, size_t len,
+                          enum sim_command command)
 {
-    int action = fires(link_of(sim, conn), command, false) - 1;
+    int action = match_trigger(link_of(sim, conn), command, false) - 1;
     void *id = (void *)(uintptr_t)conn->id;
-    if (action == (int)SIM_SWALLOW_REQUEST)
-        conn->up.swallowed = true;
-    struct sim_segment *segment = put(sim, conn, &conn->up, data, len);
+    if (action == (int)SIM_DROP_REQUEST)
+        conn->up.dropping = true;
+    struct sim_segment *segment = queue_segment(sim, conn, &conn->up, data, len);
     if (segment == NULL)
         return;
-    if (action == (int)SIM_HOLD_REQUEST || action == (int)SIM_CUT_LATE)
+    if (action == (int)SIM_DELAY_REQUEST || action == (int)SIM_CUT_LATE)
         segment->barrier = true;
     if (action == (int)SIM_CUT_LATE) {
         conn->survives = true;
-        sim_at(sim, 0, cut_later, id);
+        sim_at(sim, 0, on_client_reset, id);
     }
     if (action == (int)SIM_CUT_AT_REQUEST)
-        sim_at(sim, 0, cut_both_later, id);
+        sim_at(sim, 0, on_full_reset, id);
 }
 
-static void put_reply(struct sim *sim, struct sim_conn *conn, const struct sim_reply *reply,
-                      enum sim_command command)
+/* Queue a reply and apply a matching trigger. */
+static void queue_reply(struct sim *sim, struct sim_conn *conn, const struct sim_reply *reply,
+                        enum sim_command command)
 {
     struct sim_link *link = link_of(sim, conn);
-    int action = fires(link, command, true) - 1;
+    int action = match_trigger(link, command, true) - 1;
     size_t cut = 0;
     if (!conn->client_open)
         return;
-    if (action == (int)SIM_SWALLOW_REPLY)
-        conn->down.swallowed = true;
+    if (action == (int)SIM_DROP_REPLY)
+        conn->down.dropping = true;
     if (action == (int)SIM_CUT_AT_REPLY) {
-        sim_at(sim, 0, cut_both_later, (void *)(uintptr_t)conn->id);
+        sim_at(sim, 0, on_full_reset, (void *)(uintptr_t)conn->id);
         return;
     }
     if (link->slice)
         cut = (size_t)sim_between(&sim->random, 0, (int64_t)reply->len - 1);
     struct sim_segment *head = NULL;
     if (cut > 0)
-        head = put(sim, conn, &conn->down, reply->data, cut);
-    struct sim_segment *tail = put(sim, conn, &conn->down, reply->data + cut, reply->len - cut);
+        head = queue_segment(sim, conn, &conn->down, reply->data, cut);
+    struct sim_segment *tail =
+        queue_segment(sim, conn, &conn->down, reply->data + cut, reply->len - cut);
     head = head != NULL ? head : tail;
-    if (head != NULL && action == (int)SIM_HOLD_REPLY)
+    if (head != NULL && action == (int)SIM_DELAY_REPLY)
         head->barrier = true;
 }
 
@@ -358,44 +367,47 @@ void sim_net_send(struct sim *sim, struct sim_conn *conn, const char *data, size
     for (;;) {
         size_t used = sim_parse(conn->entering.data, conn->entering.len, &args);
         if (used == SIZE_MAX)
-            sim_violate(sim, SIM_CHECK_WIRE, "client %u sent what is no command", conn->client);
+            sim_violate(sim, SIM_CHECK_WIRE, "client %u sent a malformed command", conn->client);
         if (used == 0 || used == SIZE_MAX)
             return;
-        put_command(sim, conn, conn->entering.data, used, sim_classify(&args));
+        queue_command(sim, conn, conn->entering.data, used, sim_classify(&args));
         sim_buffer_drop(&conn->entering, used);
     }
 }
 
 /* ---- blocked connections ------------------------------------------------ */
 
-static void unblock(struct sim *sim, struct sim_conn *conn, const struct sim_reply *reply)
+/* Reply to a blocked BLPOP and execute the commands queued behind it. */
+static void unblock_conn(struct sim *sim, struct sim_conn *conn, const struct sim_reply *reply)
 {
     conn->blocked = 0;
-    put_reply(sim, conn, reply, SIM_BLPOP);
+    queue_reply(sim, conn, reply, SIM_BLPOP);
     sim_net_serve(sim, conn);
 }
 
-static void block_ends(struct sim *sim, void *context)
+/* Reply with nil to the BLPOP whose ID is `context`, if it is still blocked. */
+static void on_block_timeout(struct sim *sim, void *context)
 {
     struct sim_reply nothing = {.len = 5, .data = "*-1\r\n"};
     for (struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
         if (conn->server_open && conn->blocked == (uint64_t)(uintptr_t)context) {
-            unblock(sim, conn, &nothing);
+            unblock_conn(sim, conn, &nothing);
             break;
         }
     sim_net_reap(sim);
 }
 
-static void block(struct sim *sim, struct sim_conn *conn, const struct sim_args *args,
-                  int64_t for_ms)
+/* Block a connection in BLPOP for at most `for_ms`. */
+static void block_conn(struct sim *sim, struct sim_conn *conn, const struct sim_args *args,
+                       int64_t for_ms)
 {
     conn->blocked = ++sim->next_id;
     conn->blocked_on.len = 0;
     sim_buffer_add(&conn->blocked_on, args->data[1], args->len[1]);
-    sim_at(sim, for_ms * SIM_MS, block_ends, (void *)(uintptr_t)conn->blocked);
+    sim_at(sim, for_ms * SIM_MS, on_block_timeout, (void *)(uintptr_t)conn->blocked);
 }
 
-/* Who has been blocked longest gets the first element. */
+/* Give list elements to blocked connections, longest-waiting first. */
 static void serve_blocked(struct sim *sim, uint32_t node)
 {
     struct sim_server *server = &sim->servers[node];
@@ -411,14 +423,14 @@ static void serve_blocked(struct sim *sim, uint32_t node)
         if (first == NULL || !sim_server_pop(server, first->peer.database, first->blocked_on.data,
                                              first->blocked_on.len, sim->now_ns, &reply))
             return;
-        unblock(sim, first, &reply);
+        unblock_conn(sim, first, &reply);
     }
 }
 
 void sim_net_serve(struct sim *sim, struct sim_conn *conn)
 {
     struct sim_server *server = &sim->servers[conn->node];
-    while (conn->server_open && !server->frozen && conn->blocked == 0 && conn->at_server.len > 0) {
+    while (conn->server_open && !server->paused && conn->blocked == 0 && conn->at_server.len > 0) {
         struct sim_args args;
         struct sim_reply reply = {0};
         size_t used = sim_parse(conn->at_server.data, conn->at_server.len, &args);
@@ -426,28 +438,28 @@ void sim_net_serve(struct sim *sim, struct sim_conn *conn)
             return;
         enum sim_command command = sim_classify(&args);
         sim_server_execute(server, &conn->peer, &args, sim->now_ns, &reply);
-        sim_note(sim, (uint64_t)command, conn->node, (uint64_t)(unsigned char)reply.data[1]);
+        sim_hash_event(sim, (uint64_t)command, conn->node, (uint64_t)(unsigned char)reply.data[1]);
         if (sim->trace)
-            sim_tell(sim, "client %u node %u: %.*s %.*s -> %.*s", conn->client, conn->node,
-                     (int)(command == SIM_EXTEND || command == SIM_RELEASE ? 0 : args.len[0]),
-                     args.data[0],
-                     command == SIM_EXTEND    ? 6
-                     : command == SIM_RELEASE ? 7
-                                              : 0,
-                     command == SIM_EXTEND ? "EXTEND" : "RELEASE", (int)reply.len - 2, reply.data);
-        if (server->foul != NULL)
-            sim_violate(sim, SIM_CHECK_WIRE, "client %u: %s", conn->client, server->foul);
+            sim_trace(sim, "client %u node %u: %.*s %.*s -> %.*s", conn->client, conn->node,
+                      (int)(command == SIM_EXTEND || command == SIM_RELEASE ? 0 : args.len[0]),
+                      args.data[0],
+                      command == SIM_EXTEND    ? 6
+                      : command == SIM_RELEASE ? 7
+                                               : 0,
+                      command == SIM_EXTEND ? "EXTEND" : "RELEASE", (int)reply.len - 2, reply.data);
+        if (server->violation != NULL)
+            sim_violate(sim, SIM_CHECK_WIRE, "client %u: %s", conn->client, server->violation);
         if (reply.blocks)
-            block(sim, conn, &args, reply.block_ms);
+            block_conn(sim, conn, &args, reply.block_ms);
         sim_buffer_drop(&conn->at_server, used);
         if (!reply.blocks)
-            put_reply(sim, conn, &reply, command);
+            queue_reply(sim, conn, &reply, command);
         if (command == SIM_LPUSH)
             serve_blocked(sim, conn->node);
     }
 }
 
-static void arrived_up(struct sim *sim, struct sim_conn *conn)
+static void deliver_requests(struct sim *sim, struct sim_conn *conn)
 {
     if (!conn->server_open)
         return;
@@ -456,13 +468,13 @@ static void arrived_up(struct sim *sim, struct sim_conn *conn)
     sim_net_reap(sim);
 }
 
-static void arrived_down(struct sim *sim, struct sim_conn *conn)
+static void deliver_replies(struct sim *sim, struct sim_conn *conn)
 {
     if (!conn->client_open)
         return;
     if (take_due(sim, &conn->down, &conn->at_client))
         conn->end_at_client = true;
-    if (!sim->clients[conn->client].frozen && (conn->at_client.len > 0 || conn->end_at_client))
+    if (!sim->clients[conn->client].paused && (conn->at_client.len > 0 || conn->end_at_client))
         sim_client_readable(sim, conn);
 }
 
@@ -472,11 +484,11 @@ void sim_net_event(struct sim *sim, const struct sim_event *event)
     if (conn == NULL)
         return;
     if (event->kind == SIM_EV_CONNECT)
-        connect_arrived(sim, conn);
+        complete_connect(sim, conn);
     else if (event->kind == SIM_EV_UP)
-        arrived_up(sim, conn);
+        deliver_requests(sim, conn);
     else
-        arrived_down(sim, conn);
+        deliver_replies(sim, conn);
 }
 
 void sim_net_free(struct sim *sim)

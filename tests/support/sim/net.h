@@ -1,23 +1,30 @@
 /*
- * What net.c shows to faults.c.
+ * Operations on simulated connections, for fault injection.
  */
 #ifndef SIM_NET_H
 #define SIM_NET_H
 
 #include "sim.h"
 
-/* Runs what the connection's server has received. */
+/* Execute the commands that the server has received on `conn`. */
 void sim_net_serve(struct sim *sim, struct sim_conn *conn);
-/* The server's end is gone; the client will see that. */
+
+/* Close the server's end. The client reads end-of-file after the link latency. */
 void sim_net_end_server_side(struct sim *sim, struct sim_conn *conn);
-/* Nothing the client sent and nobody has read will ever be read. */
+
+/* Close the server's end silently and discard its unread requests. */
 void sim_net_lose_requests(struct sim_conn *conn);
-void sim_net_swallow(struct sim_conn *conn);
-/* The client's end dies at once, when the running event is over. */
+
+/* Discard all current and future traffic on `conn`. */
+void sim_net_drop_traffic(struct sim_conn *conn);
+
+/* Reset the client's end after the current event. */
 void sim_net_reset_soon(struct sim *sim, const struct sim_conn *conn);
-/* What is held is delivered, and a connect that waits goes on. */
+
+/* Resume the delivery of held bytes and of a held connection attempt. */
 void sim_net_open(struct sim *sim, struct sim_conn *conn);
-/* Frees connections of which both ends are closed. */
+
+/* Free the connections whose ends are both closed. */
 void sim_net_reap(struct sim *sim);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * See scenario.h.
+ * Fixtures for simulation tests.
  */
 #include "scenario.h"
 

@@ -1,7 +1,7 @@
 /*
- * What every scenario test needs: a small world, the check that no checker fired, and a
- * main program. REDLOCK_SIM_SEED sets the seed of all worlds (latencies and jitter differ),
- * REDLOCK_SIM_TRACE prints what happens.
+ * Fixtures for simulation tests.
+ *
+ * REDLOCK_SIM_SEED overrides the seed of every simulation. REDLOCK_SIM_TRACE prints each event.
  */
 #ifndef SIM_SCENARIO_H
 #define SIM_SCENARIO_H
@@ -10,27 +10,37 @@
 
 #include "sim.h"
 
+/* Return REDLOCK_SIM_SEED if it is set, else `otherwise`. */
 uint64_t scenario_seed(uint64_t otherwise);
-/* Returns the seed count: REDLOCK_SIM_SEEDS if set, else `usual` (times ten in the full tier). */
+
+/* Return the seed count: REDLOCK_SIM_SEEDS if set, else `usual` (times ten in the full tier). */
 uint64_t scenario_seeds(uint64_t usual);
 
-/* n primaries, ready clients; checkers on. */
+/* Create a simulation with `n` nodes and connected clients. Free it with scenario_end(). */
 struct sim *scenario_new(uint32_t n, uint32_t clients, uint64_t seed);
+
+/* Create a simulation from `config` and let its clients connect. */
 struct sim *scenario_with(const struct sim_config *config);
-/* Lets the clients connect. */
+
+/* Run long enough for the clients to connect. */
 void scenario_connect(struct sim *sim);
-/* No checker fired, and no key of a forgotten lock is left; then it is freed. */
+
+/* Assert that no checker fired and that no orphaned key is left, then free the simulation. */
 void scenario_end(struct sim *sim);
 
-/* A lock of client 0 on "k" that all primaries granted and all count. */
+/* Acquire "k" with client 0 and assert that every node is in the counted set. */
 struct sim_lock *scenario_hold_all(struct sim *sim, int64_t ttl_ms);
+
+/* Acquire "k" with automatic renewal and assert success. */
 struct sim_lock *scenario_hold_renewed(struct sim *sim, uint32_t client, int64_t ttl_ms);
 
-/* All links fail eight times for a moment, and a lease of client 0 that is renewed lives on; then
- * the world ends. */
+/* Assert that a renewed lock survives eight brief outages of all links, then free `sim`. */
 void scenario_outlive_flaps(struct sim *sim);
 
+/* Add a test case with a timeout of `seconds` to `suite`. */
 TCase *scenario_case(Suite *suite, const char *name, double seconds);
+
+/* Run `suite` and return the exit status. */
 int scenario_main(Suite *suite);
 
 #endif

@@ -1,8 +1,6 @@
 /*
- * See server.h. Commands are looked up by their words; the two scripts are recognized
- * by their text and run as what they mean. To extend or release natively is the same command to
- * tests: SIM_EXTEND, SIM_RELEASE. Expired keys are dropped when something
- * looks at them. Nothing here knows of connections or of the network.
+ * The keyspace, clock and lock commands of the server model. Scripts are reimplemented in C. The
+ * native and scripted forms of a command both count as SIM_EXTEND or SIM_RELEASE.
  */
 #include "server.h"
 
@@ -26,12 +24,12 @@ int64_t sim_server_wall_ms(const struct sim_server *server, int64_t now_ns)
     return (server->wall_ns + sim_scale(now_ns, server->rate_ppm)) / 1000000;
 }
 
-void sim_server_step(struct sim_server *server, int64_t step_ns)
+void sim_server_jump_clock(struct sim_server *server, int64_t step_ns)
 {
     server->wall_ns += step_ns;
 }
 
-void sim_server_rate(struct sim_server *server, int64_t ppm, int64_t now_ns)
+void sim_server_set_rate(struct sim_server *server, int64_t ppm, int64_t now_ns)
 {
     int64_t before_ns = sim_scale(now_ns, server->rate_ppm);
     server->rate_ppm = ppm;
@@ -53,7 +51,8 @@ void sim_server_flush(struct sim_server *server)
         drop_entry(server, 0);
 }
 
-static bool expired(const struct sim_server *server, const struct sim_entry *entry, int64_t wall_ms)
+static bool is_expired(const struct sim_server *server, const struct sim_entry *entry,
+                       int64_t wall_ms)
 {
     if (entry->when_ms == INT64_MAX)
         return false;
@@ -68,7 +67,7 @@ struct sim_entry *sim_server_find(struct sim_server *server, uint32_t database, 
         struct sim_entry *e = &server->entries[i];
         if (e->database != database || e->key_len != key_len || memcmp(e->key, key, key_len) != 0)
             continue;
-        return expired(server, e, wall_ms) ? NULL : e;
+        return is_expired(server, e, wall_ms) ? NULL : e;
     }
     return NULL;
 }
@@ -89,7 +88,7 @@ struct sim_entry *sim_server_add(struct sim_server *server, uint32_t database, c
 {
     int64_t wall_ms = sim_server_wall_ms(server, now_ns);
     for (size_t i = server->entry_count; i-- > 0;)
-        if (expired(server, &server->entries[i], wall_ms))
+        if (is_expired(server, &server->entries[i], wall_ms))
             drop_entry(server, i);
     if (server->entry_count == SIM_MAX_ENTRIES)
         abort();
@@ -110,7 +109,7 @@ void sim_server_remove(struct sim_server *server, const char *key, size_t len)
             drop_entry(server, i);
 }
 
-bool sim_server_vanish(struct sim_server *server, const char *key)
+bool sim_server_delete(struct sim_server *server, const char *key)
 {
     for (size_t i = 0; i < server->entry_count; i++)
         if (server->entries[i].key_len == strlen(key) &&
@@ -121,21 +120,21 @@ bool sim_server_vanish(struct sim_server *server, const char *key)
     return false;
 }
 
-struct sim_entry *sim_server_plant(struct sim_server *server, const char *key, const char *value,
-                                   int64_t ttl_ms, int64_t now_ns)
+struct sim_entry *sim_server_set(struct sim_server *server, const char *key, const char *value,
+                                 int64_t ttl_ms, int64_t now_ns)
 {
-    sim_server_vanish(server, key);
+    sim_server_delete(server, key);
     struct sim_entry *e = sim_server_add(server, 0, key, strlen(key), value, strlen(value), now_ns);
     if (ttl_ms > 0)
         e->when_ms = sim_server_wall_ms(server, now_ns) + ttl_ms;
-    e->planted = true;
+    e->set_by_test = true;
     return e;
 }
 
-struct sim_entry *sim_server_plant_score(struct sim_server *server, const char *key,
-                                         const char *member, int64_t score, int64_t now_ns)
+struct sim_entry *sim_server_set_score(struct sim_server *server, const char *key,
+                                       const char *member, int64_t score, int64_t now_ns)
 {
-    struct sim_entry *e = sim_server_plant(server, key, member, 0, now_ns);
+    struct sim_entry *e = sim_server_set(server, key, member, 0, now_ns);
     e->other_type = e->sorted = true;
     e->score = score;
     return e;
@@ -168,17 +167,17 @@ void sim_server_destroy(struct sim_server *server)
 
 /* ---- commands ----------------------------------------------------------- */
 
-static void say(struct sim_reply *reply, const char *text)
+static void reply_line(struct sim_reply *reply, const char *text)
 {
     reply->len = (size_t)snprintf(reply->data, sizeof(reply->data), "%s\r\n", text);
 }
 
-void sim_say_integer(struct sim_reply *reply, int64_t value)
+void sim_reply_integer(struct sim_reply *reply, int64_t value)
 {
     reply->len = (size_t)snprintf(reply->data, sizeof(reply->data), ":%" PRId64 "\r\n", value);
 }
 
-void sim_say_bulk(struct sim_reply *reply, const char *text)
+void sim_reply_bulk(struct sim_reply *reply, const char *text)
 {
     reply->len =
         (size_t)snprintf(reply->data, sizeof(reply->data), "$%zu\r\n%s\r\n", strlen(text), text);
@@ -188,48 +187,50 @@ static void execute_auth(struct sim_server *server, struct sim_peer *peer,
                          const struct sim_args *args, struct sim_reply *reply)
 {
     if (server->password == NULL) {
-        say(reply, "-ERR AUTH <password> called without any password configured");
-    } else if (sim_text_is(args, args->count - 1, server->password)) {
+        reply_line(reply, "-ERR AUTH <password> called without any password configured");
+    } else if (sim_arg_equals(args, args->count - 1, server->password)) {
         peer->authenticated = true;
-        say(reply, "+OK");
+        reply_line(reply, "+OK");
     } else {
-        say(reply, "-WRONGPASS invalid username-password pair or user is disabled.");
+        reply_line(reply, "-WRONGPASS invalid username-password pair or user is disabled.");
     }
 }
 
+/* Execute SET NX PX. Any other form is a violation. */
 static void execute_set(struct sim_server *server, struct sim_peer *peer,
                         const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
 {
-    int64_t ttl_ms = sim_number(args, 5);
-    if (args->count != 6 || !sim_word(args, 3, "NX") || !sim_word(args, 4, "PX")) {
-        server->foul = "SET without NX PX";
-        say(reply, "-ERR syntax error");
+    int64_t ttl_ms = sim_arg_integer(args, 5);
+    if (args->count != 6 || !sim_arg_is_keyword(args, 3, "NX") ||
+        !sim_arg_is_keyword(args, 4, "PX")) {
+        server->violation = "SET without NX PX";
+        reply_line(reply, "-ERR syntax error");
         return;
     }
     if (ttl_ms <= 0) {
-        server->foul = "SET with a ttl of 0 or less";
-        say(reply, "-ERR invalid expire time in 'set' command");
+        server->violation = "SET with a ttl of 0 or less";
+        reply_line(reply, "-ERR invalid expire time in 'set' command");
         return;
     }
     if (sim_server_find(server, peer->database, args->data[1], args->len[1], now_ns) != NULL) {
-        say(reply, "$-1");
+        reply_line(reply, "$-1");
         return;
     }
     struct sim_entry *e = sim_server_add(server, peer->database, args->data[1], args->len[1],
                                          args->data[2], args->len[2], now_ns);
     e->when_ms = sim_server_wall_ms(server, now_ns) + ttl_ms;
     e->late = peer->late;
-    say(reply, "+OK");
+    reply_line(reply, "+OK");
 }
 
-/* Only ever longer, as the script does it. */
+/* Set an entry's expiry without shortening an existing TTL, as the extend script does. */
 static void extend_entry(struct sim_entry *entry, int64_t when_ms)
 {
     if (entry->when_ms == INT64_MAX || when_ms > entry->when_ms)
         entry->when_ms = when_ms;
 }
 
-/* ---- extend and release, natively ---------------------------------------- */
+/* ---- native extend and release ------------------------------------------ */
 
 uint32_t sim_server_kind(uint32_t kind)
 {
@@ -239,13 +240,14 @@ uint32_t sim_server_kind(uint32_t kind)
     return kinds[kind % (sizeof(kinds) / sizeof(kinds[0]))];
 }
 
-static bool is_forbidden(struct sim_server *server, const struct sim_args *args,
-                         struct sim_reply *reply)
+/* Write an error reply and return true if the user may not run the command. */
+static bool reject_if_forbidden(struct sim_server *server, const struct sim_args *args,
+                                struct sim_reply *reply)
 {
-    uint32_t need = sim_need(args);
+    uint32_t need = sim_required_capability(args);
 
     if ((need & (server->native | REDLOCK__CAN_EVAL)) != need)
-        server->foul = "a command its version doesn't have";
+        server->violation = "a command its version doesn't have";
     if ((need & server->forbidden) == 0)
         return false;
     reply->len =
@@ -257,68 +259,72 @@ static bool is_forbidden(struct sim_server *server, const struct sim_args *args,
     return true;
 }
 
+/* Return true if a native extend or release has the expected arguments. */
 static bool is_well_formed(const struct sim_args *args)
 {
-    if (sim_word(args, 0, "SET"))
+    if (sim_arg_is_keyword(args, 0, "SET"))
         return args->count == 8 && args->len[2] == args->len[4] &&
                memcmp(args->data[2], args->data[4], args->len[2]) == 0 &&
-               sim_word(args, 5, "GET") && sim_word(args, 6, "PX");
-    return sim_word(args, 0, "DELEX") ? args->count == 4 && sim_word(args, 2, "IFEQ")
-                                      : args->count == 3;
+               sim_arg_is_keyword(args, 5, "GET") && sim_arg_is_keyword(args, 6, "PX");
+    return sim_arg_is_keyword(args, 0, "DELEX")
+               ? args->count == 4 && sim_arg_is_keyword(args, 2, "IFEQ")
+               : args->count == 3;
 }
 
+/* Execute SET IFEQ, DELIFEQ or DELEX. Unlike the script, SET can shorten the TTL. */
 static void execute_native(struct sim_server *server, struct sim_peer *peer,
                            enum sim_command command, const struct sim_args *args, int64_t now_ns,
                            struct sim_reply *reply)
 {
     struct sim_entry *e =
         sim_server_find(server, peer->database, args->data[1], args->len[1], now_ns);
-    size_t token = sim_word(args, 0, "DELEX") ? 3 : 2;
+    size_t token = sim_arg_is_keyword(args, 0, "DELEX") ? 3 : 2;
     bool ours;
 
     if (!is_well_formed(args)) {
-        server->foul = "a native command of another form";
-        say(reply, "-ERR syntax error");
+        server->violation = "a native command of another form";
+        reply_line(reply, "-ERR syntax error");
         return;
     }
-    ours = e != NULL && !e->other_type && sim_text_is(args, token, e->value);
+    ours = e != NULL && !e->other_type && sim_arg_equals(args, token, e->value);
     if (command == SIM_EXTEND)
         server->last_extend = e == NULL ? 0 : ours ? 1 : -1;
     if (e != NULL && e->other_type) {
-        say(reply, "-WRONGTYPE Operation against a key holding the wrong kind of value");
+        reply_line(reply, "-WRONGTYPE Operation against a key holding the wrong kind of value");
     } else if (command == SIM_EXTEND) {
         if (e == NULL)
-            say(reply, "$-1");
+            reply_line(reply, "$-1");
         else
             reply->len = (size_t)snprintf(reply->data, sizeof(reply->data), "$%zu\r\n%.400s\r\n",
                                           strlen(e->value), e->value);
         if (ours)
-            e->when_ms = sim_server_wall_ms(server, now_ns) + sim_number(args, 7);
+            e->when_ms = sim_server_wall_ms(server, now_ns) + sim_arg_integer(args, 7);
     } else {
         if (ours)
             drop_entry(server, (size_t)(e - server->entries));
-        sim_say_integer(reply, ours);
+        sim_reply_integer(reply, ours);
     }
 }
 
-/* ---- the same by script -------------------------------------------------- */
+/* ---- scripted extend and release ---------------------------------------- */
 
-/* What the release script adds where it is asked whether somebody waits. */
+/* Return the release script's reply: `status`, plus 3 if it checks for waiters and finds any. */
 static int64_t release_result(struct sim_server *server, struct sim_peer *peer,
-                              const struct sim_args *args, int64_t gone, int64_t now_ns)
+                              const struct sim_args *args, int64_t status, int64_t now_ns)
 {
     char key[sizeof REDLOCK__WAITING_PREFIX + REDLOCK_MAX_KEY_LEN];
     size_t prefix = strlen(REDLOCK__WAITING_PREFIX), len = args->len[3];
 
-    if (!sim_text_is(args, 1, redlock__release_asking_script) ||
+    if (!sim_arg_equals(args, 1, redlock__release_asking_script) ||
         server->error[SIM_WAITING] != NULL || len > sizeof key - prefix)
-        return gone;
+        return status;
     memcpy(key, REDLOCK__WAITING_PREFIX, prefix);
     memcpy(key + prefix, args->data[3], len);
-    return sim_server_find(server, peer->database, key, prefix + len, now_ns) == NULL ? gone
-                                                                                      : gone + 3;
+    return sim_server_find(server, peer->database, key, prefix + len, now_ns) == NULL ? status
+                                                                                      : status + 3;
 }
 
+/* Execute the extend or release script. */
 static void execute_script(struct sim_server *server, struct sim_peer *peer,
                            enum sim_command command, const struct sim_args *args, int64_t now_ns,
                            struct sim_reply *reply)
@@ -326,38 +332,39 @@ static void execute_script(struct sim_server *server, struct sim_peer *peer,
     struct sim_entry *e =
         sim_server_find(server, peer->database, args->data[3], args->len[3], now_ns);
     if (command == SIM_EXTEND)
-        server->last_extend = e == NULL ? 0 : sim_text_is(args, 4, e->value) ? 1 : -1;
+        server->last_extend = e == NULL ? 0 : sim_arg_equals(args, 4, e->value) ? 1 : -1;
     bool release = command == SIM_RELEASE;
     if (e == NULL) {
-        sim_say_integer(reply, release ? release_result(server, peer, args, 0, now_ns) : 0);
+        sim_reply_integer(reply, release ? release_result(server, peer, args, 0, now_ns) : 0);
         return;
     }
     if (e->other_type) {
-        say(reply, "-WRONGTYPE Operation against a key holding the wrong kind of value "
-                   "script: f, on @user_script:1.");
+        reply_line(reply, "-WRONGTYPE Operation against a key holding the wrong kind of value "
+                          "script: f, on @user_script:1.");
         return;
     }
-    if (!sim_text_is(args, 4, e->value)) {
-        sim_say_integer(reply, release ? release_result(server, peer, args, -1, now_ns) : -1);
+    if (!sim_arg_equals(args, 4, e->value)) {
+        sim_reply_integer(reply, release ? release_result(server, peer, args, -1, now_ns) : -1);
         return;
     }
     if (release)
         drop_entry(server, (size_t)(e - server->entries));
-    else if (server->cutting)
-        e->when_ms = sim_server_wall_ms(server, now_ns) + sim_number(args, 5);
+    else if (server->script_lowers_ttl)
+        e->when_ms = sim_server_wall_ms(server, now_ns) + sim_arg_integer(args, 5);
     else
-        extend_entry(e, sim_server_wall_ms(server, now_ns) + sim_number(args, 5));
-    sim_say_integer(reply, release ? release_result(server, peer, args, 1, now_ns) : 1);
+        extend_entry(e, sim_server_wall_ms(server, now_ns) + sim_arg_integer(args, 5));
+    sim_reply_integer(reply, release ? release_result(server, peer, args, 1, now_ns) : 1);
 }
 
+/* Execute GET, PTTL or ZRANGE. */
 static void execute_read(struct sim_server *server, struct sim_peer *peer, enum sim_command command,
                          const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
 {
     struct sim_entry *e = args->count < 2 ? NULL
                                           : sim_server_find(server, peer->database, args->data[1],
                                                             args->len[1], now_ns);
-    if (sim_word(args, 0, "ZRANGE")) {
-        sim_say_scores(e, reply);
+    if (sim_arg_is_keyword(args, 0, "ZRANGE")) {
+        sim_reply_scores(e, reply);
         return;
     }
     if (command == SIM_PTTL) {
@@ -365,18 +372,18 @@ static void execute_read(struct sim_server *server, struct sim_peer *peer, enum 
                           : e->when_ms == INT64_MAX
                               ? -1
                               : e->when_ms - sim_server_wall_ms(server, now_ns);
-        sim_say_integer(reply, left_ms);
+        sim_reply_integer(reply, left_ms);
     } else if (e == NULL) {
-        say(reply, "$-1");
+        reply_line(reply, "$-1");
     } else if (e->other_type) {
-        say(reply, "-WRONGTYPE Operation against a key holding the wrong kind of value");
+        reply_line(reply, "-WRONGTYPE Operation against a key holding the wrong kind of value");
     } else {
         reply->len = (size_t)snprintf(reply->data, sizeof(reply->data), "$%zu\r\n%.400s\r\n",
                                       strlen(e->value), e->value);
     }
 }
 
-/* ---- waking ------------------------------------------------------------- */
+/* ---- wake-ups ----------------------------------------------------------- */
 
 bool sim_server_pop(struct sim_server *server, uint32_t database, const char *key, size_t key_len,
                     int64_t now_ns, struct sim_reply *reply)
@@ -392,53 +399,56 @@ bool sim_server_pop(struct sim_server *server, uint32_t database, const char *ke
     return true;
 }
 
-/* Only keys of the library's own: anything else is foul. */
+/* Execute a wake-up command. It is a violation to use one on any other kind of key. */
 static void execute_wake(struct sim_server *server, struct sim_peer *peer, enum sim_command command,
                          const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
 {
     struct sim_entry *e =
         sim_server_find(server, peer->database, args->data[1], args->len[1], now_ns);
-    bool own = sim_starts_with(args, 1, "libredlock:w");
+    bool own = sim_arg_starts_with(args, 1, "libredlock:w");
 
     if (!own)
-        server->foul = "a command that could touch another owner's key";
+        server->violation = "a command that could touch another owner's key";
     if (command == SIM_BLPOP &&
         !sim_server_pop(server, peer->database, args->data[1], args->len[1], now_ns, reply)) {
         reply->blocks = true;
-        reply->block_ms = sim_number(args, 2) * 1000;
+        reply->block_ms = sim_arg_integer(args, 2) * 1000;
     } else if (command == SIM_LPUSH) {
         if (e == NULL)
             e = sim_server_add(server, peer->database, args->data[1], args->len[1], "", 0, now_ns);
         e->other_type = true;
-        sim_say_integer(reply, ++e->elements);
+        sim_reply_integer(reply, ++e->elements);
     } else if (command == SIM_PEXPIRE) {
         if (e != NULL)
-            e->when_ms = sim_server_wall_ms(server, now_ns) + sim_number(args, 2);
-        sim_say_integer(reply, e != NULL);
+            e->when_ms = sim_server_wall_ms(server, now_ns) + sim_arg_integer(args, 2);
+        sim_reply_integer(reply, e != NULL);
     } else if (command == SIM_DEL) {
         sim_server_remove(server, args->data[1], args->len[1]);
-        sim_say_integer(reply, e != NULL);
+        sim_reply_integer(reply, e != NULL);
     } else if (command == SIM_WAITING) {
         sim_server_remove(server, args->data[1], args->len[1]);
         e = sim_server_add(server, peer->database, args->data[1], args->len[1], "1", 1, now_ns);
-        e->when_ms = sim_server_wall_ms(server, now_ns) + sim_number(args, 4);
-        say(reply, "+OK");
+        e->when_ms = sim_server_wall_ms(server, now_ns) + sim_arg_integer(args, 4);
+        reply_line(reply, "+OK");
     }
 }
 
-/* A removal that was refused leaves its key, and that is not the client's fault. */
+/* Exempt a key from the orphan check because the server refused its release. */
 static void mark_refused(struct sim_server *server, struct sim_peer *peer,
                          const struct sim_args *args, int64_t now_ns)
 {
-    size_t key = sim_key_at(args);
+    size_t key = sim_key_index(args);
     struct sim_entry *e =
         sim_server_find(server, peer->database, args->data[key], args->len[key], now_ns);
-    if (e != NULL && sim_text_is(args, sim_word(args, 0, "DELEX") ? 3 : key + 1, e->value))
+    if (e != NULL &&
+        sim_arg_equals(args, sim_arg_is_keyword(args, 0, "DELEX") ? 3 : key + 1, e->value))
         e->refused = true;
 }
 
-static bool refuse(struct sim_server *server, struct sim_peer *peer, enum sim_command command,
-                   const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
+/* Reply with an injected error or NOAUTH and return true, if either applies. */
+static bool reject_command(struct sim_server *server, struct sim_peer *peer,
+                           enum sim_command command, const struct sim_args *args, int64_t now_ns,
+                           struct sim_reply *reply)
 {
     if (server->error[command] != NULL) {
         reply->len =
@@ -448,19 +458,19 @@ static bool refuse(struct sim_server *server, struct sim_peer *peer, enum sim_co
         return true;
     }
     if (server->password != NULL && !peer->authenticated && command != SIM_AUTH) {
-        say(reply, "-NOAUTH Authentication required.");
+        reply_line(reply, "-NOAUTH Authentication required.");
         return true;
     }
     return false;
 }
 
-static void execute_change(struct sim_server *server, struct sim_peer *peer,
-                           enum sim_command command, const struct sim_args *args, int64_t now_ns,
-                           struct sim_reply *reply)
+static void execute_extend_or_release(struct sim_server *server, struct sim_peer *peer,
+                                      enum sim_command command, const struct sim_args *args,
+                                      int64_t now_ns, struct sim_reply *reply)
 {
-    bool native = !sim_word(args, 0, "EVAL");
+    bool native = !sim_arg_is_keyword(args, 0, "EVAL");
 
-    if (is_forbidden(server, args, reply))
+    if (reject_if_forbidden(server, args, reply))
         return;
     server->natives += native;
     server->scripts += !native;
@@ -479,43 +489,43 @@ static void execute_command(struct sim_server *server, struct sim_peer *peer,
         execute_auth(server, peer, args, reply);
         break;
     case SIM_SELECT:
-        peer->database = (uint32_t)sim_number(args, 1);
-        say(reply, "+OK");
+        peer->database = (uint32_t)sim_arg_integer(args, 1);
+        reply_line(reply, "+OK");
         break;
     case SIM_SETNAME:
-        say(reply, "+OK");
+        reply_line(reply, "+OK");
         break;
     case SIM_PING:
-        say(reply, "+PONG");
+        reply_line(reply, "+PONG");
         break;
     case SIM_SET:
         execute_set(server, peer, args, now_ns, reply);
         break;
     case SIM_GET:
-    case SIM_MARKER:
+    case SIM_READ_RECORD:
     case SIM_PTTL:
         execute_read(server, peer, command, args, now_ns, reply);
         break;
     case SIM_EXTEND:
     case SIM_RELEASE:
-        execute_change(server, peer, command, args, now_ns, reply);
+        execute_extend_or_release(server, peer, command, args, now_ns, reply);
         break;
     case SIM_INFO_SERVER:
     case SIM_INFO_REPLICATION:
     case SIM_INFO_MEMORY:
-        sim_say_info(server, command, now_ns, reply);
+        sim_reply_info(server, command, now_ns, reply);
         break;
-    case SIM_SETTINGS:
-        sim_say_settings(server, reply);
+    case SIM_CONFIG_GET:
+        sim_reply_config(server, reply);
         break;
     case SIM_TIME:
-        sim_say_time(server, now_ns, reply);
+        sim_reply_time(server, now_ns, reply);
         break;
-    case SIM_SEEN:
-        sim_execute_seen(server, peer, args, now_ns, reply);
+    case SIM_FIRST_SEEN:
+        sim_execute_first_seen(server, peer, args, now_ns, reply);
         break;
-    case SIM_MARK:
-        sim_execute_mark(server, peer, args, now_ns, reply);
+    case SIM_WRITE_RECORD:
+        sim_execute_write_record(server, peer, args, now_ns, reply);
         break;
     case SIM_RECOVER:
         sim_execute_recover(server, peer, args, now_ns, reply);
@@ -523,8 +533,8 @@ static void execute_command(struct sim_server *server, struct sim_peer *peer,
     case SIM_GRANT:
         sim_execute_grant(server, peer, args, now_ns, reply);
         break;
-    case SIM_SETTLE:
-        sim_execute_settle(server, peer, args, now_ns, reply);
+    case SIM_COMMIT:
+        sim_execute_commit(server, peer, args, now_ns, reply);
         break;
     case SIM_DEL:
     case SIM_WAITING:
@@ -534,13 +544,13 @@ static void execute_command(struct sim_server *server, struct sim_peer *peer,
         execute_wake(server, peer, command, args, now_ns, reply);
         break;
     case SIM_WAIT:
-        sim_say_integer(reply, server->replicas);
+        sim_reply_integer(reply, server->replicas);
         break;
     case SIM_FLUSHALL:
     case SIM_UNKNOWN:
     case SIM_COMMANDS:
-        server->foul = "a command that could touch another owner's key, or an unknown one";
-        say(reply, "-ERR unknown command");
+        server->violation = "a command that could touch another owner's key, or an unknown one";
+        reply_line(reply, "-ERR unknown command");
         break;
     }
 }
@@ -550,8 +560,8 @@ void sim_server_execute(struct sim_server *server, struct sim_peer *peer,
 {
     enum sim_command command = sim_classify(args);
     server->count[command]++;
-    if (command < SIM_INFO_SERVER || command > SIM_RECOVER) /* those of locks */
+    if (command < SIM_INFO_SERVER || command > SIM_RECOVER) /* lock traffic only */
         server->commands++;
-    if (!refuse(server, peer, command, args, now_ns, reply))
+    if (!reject_command(server, peer, command, args, now_ns, reply))
         execute_command(server, peer, command, args, now_ns, reply);
 }

@@ -1,11 +1,10 @@
 /*
- * A model primary: what Redis does with the few commands this library sends, executed
- * from their real bytes, with a wall clock of its own.
+ * A model of a Redis server. It executes the RESP commands that the library sends, and has its
+ * own wall clock.
  *
- * Expiry is by that clock, in whole milliseconds, as in Redis: a key set with PX t at
- * wall instant u dies at ms floor(u / 1 ms) + t. Up to 7.4 it is readable throughout that
- * millisecond; from 8.0 on the active cycle may delete it when that millisecond begins, up
- * to 1 ms before t is over: `early`.
+ * Keys expire in whole milliseconds, as in Redis: a key set with PX t at time u expires in
+ * millisecond floor(u / 1 ms) + t. Up to Redis 7.4 it is readable throughout that millisecond.
+ * Redis 8.0 may delete it when that millisecond begins, which `early` models.
  */
 #ifndef SIM_SERVER_H
 #define SIM_SERVER_H
@@ -31,22 +30,22 @@ enum sim_command {
     SIM_EXTEND,
     SIM_RELEASE,
     SIM_GRANT,
-    SIM_SETTLE,
+    SIM_COMMIT,
     SIM_FLUSHALL,
     SIM_INFO_SERVER,
     SIM_INFO_REPLICATION,
     SIM_INFO_MEMORY,
-    SIM_SETTINGS,
-    SIM_MARKER,
+    SIM_CONFIG_GET,
+    SIM_READ_RECORD,
     SIM_TIME,
-    SIM_SEEN,
-    SIM_MARK,
+    SIM_FIRST_SEEN,
+    SIM_WRITE_RECORD,
     SIM_RECOVER,
     SIM_WAITING, /* SET of libredlock:waiting:... */
     SIM_BLPOP,
     SIM_LPUSH,
     SIM_PEXPIRE,
-    SIM_WAIT, /* for replicas: all have acknowledged everything */
+    SIM_WAIT, /* replicas acknowledge every write immediately */
     SIM_UNKNOWN,
     SIM_COMMANDS,
     SIM_ANY = SIM_COMMANDS
@@ -58,70 +57,85 @@ struct sim_args {
     size_t len[SIM_MAX_ARGS];
 };
 
-/* Bytes of the first whole command in data; 0: not whole yet; SIZE_MAX: no command. */
+/*
+ * Parse the first command in `data`, which `args` then points into. Return its length, 0 if it
+ * is incomplete, or SIZE_MAX if it is malformed.
+ */
 size_t sim_parse(const char *data, size_t len, struct sim_args *args);
+
+/* Identify a command. Scripts are recognized by their text. */
 enum sim_command sim_classify(const struct sim_args *args);
-/* Whether argument i is this, in any case or exactly; its number. */
-bool sim_word(const struct sim_args *args, size_t i, const char *text);
-bool sim_starts_with(const struct sim_args *args, size_t i, const char *text);
-bool sim_text_is(const struct sim_args *args, size_t i, const char *text);
-int64_t sim_number(const struct sim_args *args, size_t i);
-/* Which of REDLOCK__CAN_* it needs; of extends and releases, which argument is the key. */
-uint32_t sim_need(const struct sim_args *args);
-size_t sim_key_at(const struct sim_args *args);
+
+/* Return true if argument `i` equals `text`, ignoring case. */
+bool sim_arg_is_keyword(const struct sim_args *args, size_t i, const char *text);
+
+/* Return true if argument `i` starts with `text`. */
+bool sim_arg_starts_with(const struct sim_args *args, size_t i, const char *text);
+
+/* Return true if argument `i` equals `text`. */
+bool sim_arg_equals(const struct sim_args *args, size_t i, const char *text);
+
+/* Return argument `i` as an integer, or 0 if it is missing. */
+int64_t sim_arg_integer(const struct sim_args *args, size_t i);
+
+/* Return the REDLOCK__CAN_* capability that a command requires, or 0. */
+uint32_t sim_required_capability(const struct sim_args *args);
+
+/* Return the index of the key argument of an extend or release. */
+size_t sim_key_index(const struct sim_args *args);
 
 struct sim_entry {
-    char *key, *value; /* value: NUL-terminated; keys are binary */
+    char *key, *value; /* keys are binary; values are NUL-terminated */
     size_t key_len;
     uint32_t database;
-    int64_t when_ms; /* on the wall clock; INT64_MAX: no ttl */
+    int64_t when_ms; /* expiry by the wall clock, or INT64_MAX */
     int64_t written_ns;
-    bool other_type;   /* a list or sorted set: GET says WRONGTYPE */
-    bool sorted;       /* a set of one member, its value */
-    int64_t score;     /* of that */
-    uint32_t elements; /* of it */
-    bool planted;      /* by the test, not by a client */
-    bool late;         /* by a connection its client had given up */
-    bool refused;      /* a removal of it got an error reply */
+    bool other_type;   /* a list or sorted set: GET fails with WRONGTYPE */
+    bool sorted;       /* a sorted set whose only member is `value` */
+    int64_t score;     /* score of the sorted set's member */
+    uint32_t elements; /* length of the list */
+    bool set_by_test;  /* written by the test instead of a client */
+    bool late;         /* written on a connection that the client had closed */
+    bool refused;      /* a release of this key got an error reply */
 };
 
-enum sim_settle {
-    SIM_SETTLE_SOUND,
-    SIM_SETTLE_NOTHING, /* says yes and leaves the counter: no settling, or after the answer */
-    SIM_SETTLE_BLIND,   /* writes without a look at the lock */
-    SIM_SETTLE_LOWERS,  /* writes below a counter that is higher */
-    SIM_SETTLE_FORGETS  /* the counter is lost with the lock: a ttl, or evicted */
+enum sim_commit_mode {
+    SIM_COMMIT_CORRECT,
+    SIM_COMMIT_NO_WRITE,       /* reports success without updating the counter */
+    SIM_COMMIT_NO_OWNER_CHECK, /* does not check the owner of the lock */
+    SIM_COMMIT_LOWERS,         /* overwrites a higher counter */
+    SIM_COMMIT_NO_HIGH_WATER   /* restarts a missing counter from zero */
 };
 
 struct sim_server {
-    int64_t wall_ns; /* of the clock at instant 0 */
+    int64_t wall_ns; /* wall clock at simulation time 0 */
     int64_t rate_ppm;
     bool early;
-    bool frozen, down;
-    uint32_t number, run;   /* make the run id; run counts its starts */
-    int64_t started_wall_s; /* what INFO's uptime is counted from */
-    bool durable;           /* what its settings say; data is kept by who restarts it */
+    bool paused, down;
+    uint32_t number, run;   /* node index and start count, which form the run ID */
+    int64_t started_wall_s; /* start time, for the uptime in INFO */
+    bool durable;           /* reports durable settings; does not affect restarts */
     bool evicting;          /* reports an eviction policy, but never evicts */
     bool role_only;         /* INFO replication has no other field */
     bool replica;
-    int64_t replicas, second_offset; /* what INFO says */
-    uint32_t native;                 /* REDLOCK__CAN_*: what it has, as its version says */
-    uint32_t forbidden;              /* REDLOCK__CAN_*: what its user may not */
-    bool unknown;                    /* what is forbidden it doesn't even know */
-    bool cutting;                    /* its scripts set the time as SET does: a naive client's */
-    uint64_t natives, scripts;       /* extends and releases it executed, each way */
-    enum sim_settle settle;          /* how it settles: as it should, or a variant that must fail */
-    const char *password;            /* NULL: none */
-    const char *error[SIM_COMMANDS]; /* "-MISCONF ..." without the dash; NULL: none */
-    uint64_t count[SIM_COMMANDS];    /* executed, refused ones included */
-    uint64_t commands;               /* but those that ask who it is and what its clock shows */
-    int64_t last_extend;             /* what it said to the newest one */
-    const char *foul;                /* a command no client of ours may send; NULL: none */
+    int64_t replicas, second_offset;  /* reported by INFO replication */
+    uint32_t native;                  /* REDLOCK__CAN_* commands that this version has */
+    uint32_t forbidden;               /* REDLOCK__CAN_* commands that the user may not run */
+    bool unknown;                     /* report forbidden commands as unknown */
+    bool script_lowers_ttl;           /* negative control: the extend script can lower a TTL */
+    uint64_t natives, scripts;        /* extends and releases executed, by method */
+    enum sim_commit_mode commit_mode; /* correct, or a negative control */
+    const char *password;             /* NULL if none is required */
+    const char *error[SIM_COMMANDS];  /* injected error without the "-", or NULL */
+    uint64_t count[SIM_COMMANDS];     /* commands received, including refused ones */
+    uint64_t commands;                /* total without server info and membership commands */
+    int64_t last_extend;              /* last extend: 1 extended, 0 missing, -1 other owner */
+    const char *violation;            /* describes an illegal command received, or NULL */
     size_t entry_count;
     struct sim_entry entries[SIM_MAX_ENTRIES];
 };
 
-/* One connection, as the server sees it. */
+/* The server's state for one connection. */
 struct sim_peer {
     bool authenticated;
     bool late;
@@ -130,70 +144,111 @@ struct sim_peer {
 
 struct sim_reply {
     size_t len;
-    bool blocks; /* no reply yet: BLPOP of an empty list, for so long */
+    bool blocks; /* BLPOP found no element and blocks for block_ms */
     int64_t block_ms;
     char data[512];
 };
 
-/* number: another for each server of a simulation. It starts at now_ns. */
+/* Initialize a server and start it at time 0. `number` must be unique in the simulation. */
 void sim_server_init(struct sim_server *server, uint32_t number);
-/* A new run of the process. */
+
+/* Start a new run, which changes the run ID and resets the uptime. */
 void sim_server_start(struct sim_server *server, int64_t now_ns);
-/* What may be in `native`: nothing, and what each version since has. */
+
+/* Return the native commands of Redis 7 (0), Valkey 8.1 (1), Valkey 9 (2) or Redis 8.4 (3). */
 uint32_t sim_server_kind(uint32_t kind);
+
+/* Format the current run ID. */
 void sim_server_run_id(const struct sim_server *server, char run_id[41]);
+
+/* Free the server's keys. */
 void sim_server_destroy(struct sim_server *server);
 
+/* Return the server's wall clock at simulation time `now_ns`. */
 int64_t sim_server_wall_ms(const struct sim_server *server, int64_t now_ns);
-void sim_server_step(struct sim_server *server, int64_t step_ns);
-/* From now on; the clock doesn't jump. */
-void sim_server_rate(struct sim_server *server, int64_t ppm, int64_t now_ns);
 
+/* Make the wall clock jump by `step_ns`. */
+void sim_server_jump_clock(struct sim_server *server, int64_t step_ns);
+
+/* Change the rate error of the wall clock without making it jump. */
+void sim_server_set_rate(struct sim_server *server, int64_t ppm, int64_t now_ns);
+
+/* Count and execute a command, and write its reply. */
 void sim_server_execute(struct sim_server *server, struct sim_peer *peer,
                         const struct sim_args *args, int64_t now_ns, struct sim_reply *reply);
 
-/* One element for a BLPOP that waits; false: there is none. */
+/* Pop a list element and write the BLPOP reply. Return false if the list is empty. */
 bool sim_server_pop(struct sim_server *server, uint32_t database, const char *key, size_t key_len,
                     int64_t now_ns, struct sim_reply *reply);
 
-/* NULL: no such key at that instant. */
+/* Return the entry of `key`, valid until the next write, or NULL if it is missing or expired. */
 struct sim_entry *sim_server_find(struct sim_server *server, uint32_t database, const char *key,
                                   size_t key_len, int64_t now_ns);
-struct sim_entry *sim_server_plant(struct sim_server *server, const char *key, const char *value,
-                                   int64_t ttl_ms, int64_t now_ns);
-/* A sorted set of that one member. */
-struct sim_entry *sim_server_plant_score(struct sim_server *server, const char *key,
-                                         const char *member, int64_t score, int64_t now_ns);
-bool sim_server_vanish(struct sim_server *server, const char *key);
+
+/* Set `key` in database 0 on behalf of the test. A TTL of 0 means no expiry. */
+struct sim_entry *sim_server_set(struct sim_server *server, const char *key, const char *value,
+                                 int64_t ttl_ms, int64_t now_ns);
+
+/* Replace `key` in database 0 with a sorted set of one member. */
+struct sim_entry *sim_server_set_score(struct sim_server *server, const char *key,
+                                       const char *member, int64_t score, int64_t now_ns);
+
+/* Delete `key`. Return false if it has no entry. */
+bool sim_server_delete(struct sim_server *server, const char *key);
+
+/* Delete all keys. */
 void sim_server_flush(struct sim_server *server);
 
-/* ---- between server.c, about.c and numbers.c ----------------------------- */
+/* ---- internal to the server model --------------------------------------- */
 
+/* Drop expired keys, then add a key without a TTL. The key must not exist. */
 struct sim_entry *sim_server_add(struct sim_server *server, uint32_t database, const char *key,
                                  size_t key_len, const char *value, size_t value_len,
                                  int64_t now_ns);
-void sim_server_remove(struct sim_server *server, const char *key, size_t len);
-void sim_say_integer(struct sim_reply *reply, int64_t value);
-void sim_say_bulk(struct sim_reply *reply, const char *text);
-/* Its member and that one's score; NULL: no such set. */
-void sim_say_scores(const struct sim_entry *entry, struct sim_reply *reply);
 
-void sim_say_info(const struct sim_server *server, enum sim_command command, int64_t now_ns,
-                  struct sim_reply *reply);
-void sim_say_time(const struct sim_server *server, int64_t now_ns, struct sim_reply *reply);
-void sim_say_settings(const struct sim_server *server, struct sim_reply *reply);
-void sim_execute_seen(struct sim_server *server, struct sim_peer *peer, const struct sim_args *args,
-                      int64_t now_ns, struct sim_reply *reply);
-void sim_execute_mark(struct sim_server *server, struct sim_peer *peer, const struct sim_args *args,
-                      int64_t now_ns, struct sim_reply *reply);
+/* Delete `key` from every database. */
+void sim_server_remove(struct sim_server *server, const char *key, size_t len);
+
+/* Reply with an integer. */
+void sim_reply_integer(struct sim_reply *reply, int64_t value);
+
+/* Reply with a bulk string. */
+void sim_reply_bulk(struct sim_reply *reply, const char *text);
+
+/* Reply with the member and score of a sorted set, or with an empty array if `entry` is NULL. */
+void sim_reply_scores(const struct sim_entry *entry, struct sim_reply *reply);
+
+/* Reply with the INFO section that `command` requests. */
+void sim_reply_info(const struct sim_server *server, enum sim_command command, int64_t now_ns,
+                    struct sim_reply *reply);
+
+/* Reply to TIME. */
+void sim_reply_time(const struct sim_server *server, int64_t now_ns, struct sim_reply *reply);
+
+/* Reply to CONFIG GET with the persistence settings. */
+void sim_reply_config(const struct sim_server *server, struct sim_reply *reply);
+
+/* Create or refresh the first-seen key. Reply with its value and the current time. */
+void sim_execute_first_seen(struct sim_server *server, struct sim_peer *peer,
+                            const struct sim_args *args, int64_t now_ns, struct sim_reply *reply);
+
+/* Write the membership record unless it or the first-seen key changed. Reply with the record. */
+void sim_execute_write_record(struct sim_server *server, struct sim_peer *peer,
+                              const struct sim_args *args, int64_t now_ns, struct sim_reply *reply);
+
+/* Write a new epoch unless the epoch or the membership record changed. */
 void sim_execute_recover(struct sim_server *server, struct sim_peer *peer,
                          const struct sim_args *args, int64_t now_ns, struct sim_reply *reply);
+
+/* Set a lock key and reply with a proposed fencing token, -1 if busy, or -2 for a wrong epoch. */
 void sim_execute_grant(struct sim_server *server, struct sim_peer *peer,
                        const struct sim_args *args, int64_t now_ns, struct sim_reply *reply);
-void sim_execute_settle(struct sim_server *server, struct sim_peer *peer,
+
+/* Commit a fencing token. Reply with 1, 0 for a wrong owner or epoch, or -1 if it is too low. */
+void sim_execute_commit(struct sim_server *server, struct sim_peer *peer,
                         const struct sim_args *args, int64_t now_ns, struct sim_reply *reply);
 
-/* T + T * ppm / 10^6, without overflow. */
+/* Return duration_ns * (1 + ppm / 10^6) without intermediate overflow. */
 int64_t sim_scale(int64_t duration_ns, int64_t ppm);
 
 #endif

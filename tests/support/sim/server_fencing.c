@@ -1,6 +1,5 @@
 /*
- * Fencing numbers of a model primary: the scripts, as what they mean, and variants that must fail.
- * See server.h.
+ * Models of the fencing scripts, including faulty variants for negative controls.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -8,13 +7,14 @@
 
 #include "server.h"
 
+/* Return the entry whose key is argument `i`, or NULL. */
 static struct sim_entry *arg_entry(struct sim_server *server, const struct sim_peer *peer,
                                    const struct sim_args *args, size_t i, int64_t now_ns)
 {
     return sim_server_find(server, peer->database, args->data[i], args->len[i], now_ns);
 }
 
-/* The only member of a set, which is made where it isn't. A set keeps its ttl. */
+/* Set the score of the sorted set named by argument `i`. Create it with `member` if missing. */
 static void write_score(struct sim_server *server, const struct sim_peer *peer,
                         const struct sim_args *args, size_t i, const char *member, int64_t score,
                         int64_t now_ns)
@@ -30,13 +30,13 @@ static void write_score(struct sim_server *server, const struct sim_peer *peer,
     set->score = score;
 }
 
-/* Its score under the name in argument `member`; -1: there is no such. */
+/* Return the score of argument `member` in the sorted set named by argument `i`, or -1. */
 static int64_t score_of(struct sim_server *server, const struct sim_peer *peer,
                         const struct sim_args *args, size_t i, size_t member, int64_t now_ns)
 {
     struct sim_entry *set = arg_entry(server, peer, args, i, now_ns);
 
-    return set != NULL && set->sorted && sim_text_is(args, member, set->value) ? set->score : -1;
+    return set != NULL && set->sorted && sim_arg_equals(args, member, set->value) ? set->score : -1;
 }
 
 static int64_t max_of(int64_t a, int64_t b)
@@ -44,7 +44,7 @@ static int64_t max_of(int64_t a, int64_t b)
     return a > b ? a : b;
 }
 
-void sim_say_scores(const struct sim_entry *entry, struct sim_reply *reply)
+void sim_reply_scores(const struct sim_entry *entry, struct sim_reply *reply)
 {
     char score[24];
 
@@ -58,83 +58,88 @@ void sim_say_scores(const struct sim_entry *entry, struct sim_reply *reply)
                          strlen(entry->value), entry->value, strlen(score), score);
 }
 
-/* Keys: 3 lock, 4 counter, 5 floor. Arguments: 6 value, 7 ttl, 8 a number above what was heard of,
- * and the base, 9 base. */
+/*
+ * Keys: 3 lock, 4 counter, 5 high-water mark. Arguments: 6 value, 7 TTL, 8 minimum token, 9
+ * epoch.
+ */
 void sim_execute_grant(struct sim_server *server, struct sim_peer *peer,
                        const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
 {
     struct sim_entry *counter = arg_entry(server, peer, args, 4, now_ns), *lock;
     int64_t top = score_of(server, peer, args, 5, 9, now_ns), number;
-    char base[100];
+    char epoch[100];
 
     if (top < 0) {
-        sim_say_integer(reply, -2);
+        sim_reply_integer(reply, -2);
         return;
     }
     if (arg_entry(server, peer, args, 3, now_ns) != NULL) {
-        sim_say_integer(reply, -1);
+        sim_reply_integer(reply, -1);
         return;
     }
-    number = server->settle == SIM_SETTLE_FORGETS ? 0 : top;
+    number = server->commit_mode == SIM_COMMIT_NO_HIGH_WATER ? 0 : top;
     if (counter != NULL)
         number = counter->score;
-    number = max_of(number + 1, sim_number(args, 8));
-    (void)snprintf(base, sizeof(base), "%.*s", (int)args->len[9], args->data[9]);
+    number = max_of(number + 1, sim_arg_integer(args, 8));
+    (void)snprintf(epoch, sizeof(epoch), "%.*s", (int)args->len[9], args->data[9]);
     sim_server_remove(server, args->data[3], args->len[3]);
     lock = sim_server_add(server, peer->database, args->data[3], args->len[3], args->data[6],
                           args->len[6], now_ns);
-    lock->when_ms = sim_server_wall_ms(server, now_ns) + sim_number(args, 7);
+    lock->when_ms = sim_server_wall_ms(server, now_ns) + sim_arg_integer(args, 7);
     lock->late = peer->late;
     write_score(server, peer, args, 4, "n", number, now_ns);
-    write_score(server, peer, args, 5, base, max_of(top, number), now_ns);
-    sim_say_integer(reply, number);
+    write_score(server, peer, args, 5, epoch, max_of(top, number), now_ns);
+    sim_reply_integer(reply, number);
 }
 
-/* Keys as above. Arguments: 6 value, 7 token, 8 base. */
-void sim_execute_settle(struct sim_server *server, struct sim_peer *peer,
+/* Keys: 3 lock, 4 counter, 5 high-water mark. Arguments: 6 value, 7 token, 8 epoch. */
+void sim_execute_commit(struct sim_server *server, struct sim_peer *peer,
                         const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
 {
     struct sim_entry *counter = arg_entry(server, peer, args, 4, now_ns);
     struct sim_entry *lock = arg_entry(server, peer, args, 3, now_ns);
     int64_t top = score_of(server, peer, args, 5, 8, now_ns);
-    int64_t token = sim_number(args, 7), number;
-    bool ours = lock != NULL && sim_text_is(args, 6, lock->value);
+    int64_t token = sim_arg_integer(args, 7), number;
+    bool ours = lock != NULL && sim_arg_equals(args, 6, lock->value);
 
-    if (top < 0 || (!ours && server->settle != SIM_SETTLE_BLIND)) {
-        sim_say_integer(reply, 0);
+    if (top < 0 || (!ours && server->commit_mode != SIM_COMMIT_NO_OWNER_CHECK)) {
+        sim_reply_integer(reply, 0);
         return;
     }
     number = counter != NULL ? counter->score : top;
-    if (number > token && server->settle != SIM_SETTLE_LOWERS &&
-        server->settle != SIM_SETTLE_NOTHING) {
-        sim_say_integer(reply, -1);
+    if (number > token && server->commit_mode != SIM_COMMIT_LOWERS &&
+        server->commit_mode != SIM_COMMIT_NO_WRITE) {
+        sim_reply_integer(reply, -1);
         return;
     }
-    if (server->settle != SIM_SETTLE_NOTHING) {
+    if (server->commit_mode != SIM_COMMIT_NO_WRITE) {
         write_score(server, peer, args, 4, "n", token, now_ns);
-        write_score(server, peer, args, 5, "", max_of(top, token), now_ns); /* it is there */
+        write_score(server, peer, args, 5, "", max_of(top, token), now_ns); /* the set exists */
     }
-    sim_say_integer(reply, 1);
+    sim_reply_integer(reply, 1);
 }
 
-/* Keys: 3 floor, 4 marker. Arguments: 5 base that was read, 6 new base, 7 number, 8 marker. */
+/*
+ * Keys: 3 high-water mark, 4 membership record. Arguments: 5 expected epoch, 6 new epoch, 7
+ * minimum high-water mark, 8 expected record.
+ */
 void sim_execute_recover(struct sim_server *server, struct sim_peer *peer,
                          const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
 {
-    struct sim_entry *there = arg_entry(server, peer, args, 3, now_ns);
-    struct sim_entry *marker = arg_entry(server, peer, args, 4, now_ns);
-    int64_t floor = max_of(there == NULL ? 0 : there->score, sim_number(args, 7));
-    char base[100];
+    struct sim_entry *stored = arg_entry(server, peer, args, 3, now_ns);
+    struct sim_entry *record = arg_entry(server, peer, args, 4, now_ns);
+    int64_t high_water = max_of(stored == NULL ? 0 : stored->score, sim_arg_integer(args, 7));
+    char epoch[100];
 
-    if (!sim_text_is(args, 8, marker == NULL ? "" : marker->value)) {
-        sim_say_scores(NULL, reply);
+    if (!sim_arg_equals(args, 8, record == NULL ? "" : record->value)) {
+        sim_reply_scores(NULL, reply);
         return;
     }
-    if (sim_text_is(args, 5, there == NULL ? "" : there->value)) {
-        (void)snprintf(base, sizeof(base), "%.*s", (int)args->len[6], args->data[6]);
+    if (sim_arg_equals(args, 5, stored == NULL ? "" : stored->value)) {
+        (void)snprintf(epoch, sizeof(epoch), "%.*s", (int)args->len[6], args->data[6]);
         sim_server_remove(server, args->data[3], args->len[3]);
-        write_score(server, peer, args, 3, base, floor, now_ns);
-        there = arg_entry(server, peer, args, 3, now_ns);
+        write_score(server, peer, args, 3, epoch, high_water, now_ns);
+        stored = arg_entry(server, peer, args, 3, now_ns);
     }
-    sim_say_scores(there, reply);
+    sim_reply_scores(stored, reply);
 }

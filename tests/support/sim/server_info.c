@@ -1,5 +1,5 @@
 /*
- * What a model primary says about itself. See server.h.
+ * Models of INFO, TIME, CONFIG GET and the membership scripts.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -9,6 +9,7 @@
 #include "proto/server_info.h"
 #include "server.h"
 
+/* Return the INFO version lines that match the server's native commands. */
 static const char *version_of(const struct sim_server *server)
 {
     if ((server->native & REDLOCK__CAN_DELIFEQ) != 0)
@@ -20,8 +21,8 @@ static const char *version_of(const struct sim_server *server)
     return "redis_version:7.0.15\r\n";
 }
 
-void sim_say_info(const struct sim_server *server, enum sim_command command, int64_t now_ns,
-                  struct sim_reply *reply)
+void sim_reply_info(const struct sim_server *server, enum sim_command command, int64_t now_ns,
+                    struct sim_reply *reply)
 {
     char text[256], run_id[41];
 
@@ -43,7 +44,7 @@ void sim_say_info(const struct sim_server *server, enum sim_command command, int
                        "\r\nsecond_repl_offset:%" PRId64 "\r\n",
                        server->replica ? "slave" : "master", server->replicas,
                        server->second_offset);
-    sim_say_bulk(reply, text);
+    sim_reply_bulk(reply, text);
 }
 
 static int64_t wall_us(const struct sim_server *server, int64_t now_ns)
@@ -51,7 +52,7 @@ static int64_t wall_us(const struct sim_server *server, int64_t now_ns)
     return (server->wall_ns + sim_scale(now_ns, server->rate_ppm)) / 1000;
 }
 
-void sim_say_time(const struct sim_server *server, int64_t now_ns, struct sim_reply *reply)
+void sim_reply_time(const struct sim_server *server, int64_t now_ns, struct sim_reply *reply)
 {
     char seconds[24], micros[24];
     int64_t us = wall_us(server, now_ns);
@@ -63,7 +64,7 @@ void sim_say_time(const struct sim_server *server, int64_t now_ns, struct sim_re
                          strlen(seconds), seconds, strlen(micros), micros);
 }
 
-void sim_say_settings(const struct sim_server *server, struct sim_reply *reply)
+void sim_reply_config(const struct sim_server *server, struct sim_reply *reply)
 {
     const char *aof = server->durable ? "$3\r\nyes" : "$2\r\nno";
 
@@ -74,8 +75,8 @@ void sim_say_settings(const struct sim_server *server, struct sim_reply *reply)
                          aof);
 }
 
-void sim_execute_seen(struct sim_server *server, struct sim_peer *peer, const struct sim_args *args,
-                      int64_t now_ns, struct sim_reply *reply)
+void sim_execute_first_seen(struct sim_server *server, struct sim_peer *peer,
+                            const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
 {
     char now[24], text[80];
     const char *since;
@@ -87,34 +88,35 @@ void sim_execute_seen(struct sim_server *server, struct sim_peer *peer, const st
         e = sim_server_add(server, peer->database, args->data[3], args->len[3], now, strlen(now),
                            now_ns);
     since = strrchr(e->value, ' ');
-    if (strtoll(since == NULL ? e->value : since, NULL, 10) < sim_number(args, 5)) {
+    if (strtoll(since == NULL ? e->value : since, NULL, 10) < sim_arg_integer(args, 5)) {
         (void)snprintf(text, sizeof(text), "%.*s %s", (int)strcspn(e->value, " "), e->value, now);
         sim_server_remove(server, args->data[3], args->len[3]);
         e = sim_server_add(server, peer->database, args->data[3], args->len[3], text, strlen(text),
                            now_ns);
     }
-    e->when_ms = sim_server_wall_ms(server, now_ns) + sim_number(args, 4);
+    e->when_ms = sim_server_wall_ms(server, now_ns) + sim_arg_integer(args, 4);
     (void)snprintf(text, sizeof(text), "%.40s %s", e->value, now);
-    sim_say_bulk(reply, text);
+    sim_reply_bulk(reply, text);
 }
 
-void sim_execute_mark(struct sim_server *server, struct sim_peer *peer, const struct sim_args *args,
-                      int64_t now_ns, struct sim_reply *reply)
+void sim_execute_write_record(struct sim_server *server, struct sim_peer *peer,
+                              const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
 {
-    struct sim_entry *marker =
+    struct sim_entry *record =
         sim_server_find(server, peer->database, args->data[3], args->len[3], now_ns);
-    struct sim_entry *seen =
+    struct sim_entry *first_seen =
         sim_server_find(server, peer->database, args->data[4], args->len[4], now_ns);
-    const char *there = marker == NULL ? "" : marker->value;
+    const char *stored = record == NULL ? "" : record->value;
 
-    if (!sim_text_is(args, 5, there) ||
-        (args->len[6] != 0 && (seen == NULL || !sim_text_is(args, 6, seen->value)))) {
-        sim_say_bulk(reply, there);
+    if (!sim_arg_equals(args, 5, stored) ||
+        (args->len[6] != 0 &&
+         (first_seen == NULL || !sim_arg_equals(args, 6, first_seen->value)))) {
+        sim_reply_bulk(reply, stored);
         return;
     }
     sim_server_remove(server, args->data[3], args->len[3]);
     sim_server_remove(server, args->data[4], args->len[4]);
-    marker = sim_server_add(server, peer->database, args->data[3], args->len[3], args->data[7],
+    record = sim_server_add(server, peer->database, args->data[3], args->len[3], args->data[7],
                             args->len[7], now_ns);
-    sim_say_bulk(reply, marker->value);
+    sim_reply_bulk(reply, record->value);
 }

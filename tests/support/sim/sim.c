@@ -1,7 +1,6 @@
 /*
- * The clock of the simulated world and its one loop: the checkers look at the instants up
- * to the next event, time jumps there, the event happens, the checkers look again. All
- * else is called from here.
+ * Setup, main loop and inspection of a simulation. Each step checks the interval up to the next
+ * event, advances time, runs the event and checks again.
  */
 #include "sim.h"
 
@@ -12,7 +11,7 @@
 
 #include "lock/validity.h"
 
-/* ---- making one --------------------------------------------------------- */
+/* ---- setup -------------------------------------------------------------- */
 
 struct sim_config sim_defaults(uint32_t n, uint32_t clients, uint64_t seed)
 {
@@ -29,7 +28,7 @@ struct sim_config sim_defaults(uint32_t n, uint32_t clients, uint64_t seed)
                                .seed = seed};
 }
 
-static void entropy(void *context, void *buf, size_t len)
+static void fill_entropy(void *context, void *buf, size_t len)
 {
     struct sim_client *client = context;
     unsigned char *to = buf;
@@ -37,6 +36,7 @@ static void entropy(void *context, void *buf, size_t len)
         to[i] = (unsigned char)(sim_random(&client->entropy) >> 24);
 }
 
+/* Create the engine of client `c`. A restarted client keeps its clock. */
 static void make_client(struct sim *sim, uint32_t c)
 {
     const struct sim_config *config = &sim->config;
@@ -64,13 +64,14 @@ static void make_client(struct sim *sim, uint32_t c)
                                             .node_timeout_ms = config->node_timeout_ms,
                                             .replicas = config->replicas,
                                             .replica_timeout_ms = 100,
-                                            .entropy = entropy,
+                                            .entropy = fill_entropy,
                                             .entropy_context = client};
     client->engine = redlock__engine_new(&engine, sim_clock(client, sim->now_ns));
     if (client->engine == NULL)
         abort();
 }
 
+/* Drive a client for the first time, which starts its connections. */
 static void begin_client(struct sim *sim, void *context)
 {
     sim_drive(sim, (uint32_t)(uintptr_t)context);
@@ -137,7 +138,7 @@ void sim_at(struct sim *sim, int64_t in_ns, sim_call_fn *call, void *context)
                                                  .context = context});
 }
 
-static void dispatch(struct sim *sim, const struct sim_event *event)
+static void dispatch_event(struct sim *sim, const struct sim_event *event)
 {
     switch (event->kind) {
     case SIM_EV_CONNECT:
@@ -167,8 +168,8 @@ bool sim_step(struct sim *sim, int64_t until_ns)
     if (event.at_ns > sim->now_ns)
         sim->now_ns = event.at_ns;
     sim->steps++;
-    sim_note(sim, (uint64_t)event.kind, event.id, (uint64_t)event.at_ns);
-    dispatch(sim, &event);
+    sim_hash_event(sim, (uint64_t)event.kind, event.id, (uint64_t)event.at_ns);
+    dispatch_event(sim, &event);
     sim_check_now(sim);
     return true;
 }
@@ -189,14 +190,14 @@ bool sim_run_until(struct sim *sim, sim_condition_fn *cond, void *context, int64
     return true;
 }
 
-void sim_note(struct sim *sim, uint64_t what, uint64_t a, uint64_t b)
+void sim_hash_event(struct sim *sim, uint64_t kind, uint64_t a, uint64_t b)
 {
-    uint64_t values[3] = {what, a, b};
+    uint64_t values[3] = {kind, a, b};
     for (size_t i = 0; i < 3; i++)
         sim->hash = (sim->hash ^ values[i]) * UINT64_C(1099511628211);
 }
 
-void sim_tell(struct sim *sim, const char *format, ...)
+void sim_trace(struct sim *sim, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -206,9 +207,9 @@ void sim_tell(struct sim *sim, const char *format, ...)
     va_end(arguments);
 }
 
-/* ---- what is where ------------------------------------------------------ */
+/* ---- inspection --------------------------------------------------------- */
 
-static struct sim_entry *find(struct sim *sim, uint32_t node, const char *key)
+static struct sim_entry *find_entry(struct sim *sim, uint32_t node, const char *key)
 {
     return sim_server_find(&sim->servers[node], sim->config.database, key, strlen(key),
                            sim->now_ns);
@@ -216,26 +217,26 @@ static struct sim_entry *find(struct sim *sim, uint32_t node, const char *key)
 
 const char *sim_value(struct sim *sim, uint32_t node, const char *key)
 {
-    const struct sim_entry *e = find(sim, node, key);
+    const struct sim_entry *e = find_entry(sim, node, key);
     return e != NULL ? e->value : NULL;
 }
 
-bool sim_has(struct sim *sim, uint32_t node, const struct sim_lock *lock)
+bool sim_node_has_lock(struct sim *sim, uint32_t node, const struct sim_lock *lock)
 {
     const char *value = sim_value(sim, node, lock->key);
-    return value != NULL && strcmp(value, sim_token(lock)) == 0;
+    return value != NULL && strcmp(value, sim_lock_value(lock)) == 0;
 }
 
-uint32_t sim_where(struct sim *sim, const struct sim_lock *lock)
+uint32_t sim_lock_nodes(struct sim *sim, const struct sim_lock *lock)
 {
     uint32_t mask = 0;
     for (uint32_t i = 0; i < sim->config.n; i++)
-        if (sim_has(sim, i, lock))
+        if (sim_node_has_lock(sim, i, lock))
             mask |= UINT32_C(1) << i;
     return mask;
 }
 
-uint32_t sim_present(struct sim *sim, const char *key)
+uint32_t sim_key_nodes(struct sim *sim, const char *key)
 {
     uint32_t mask = 0;
     for (uint32_t i = 0; i < sim->config.n; i++)
@@ -246,18 +247,18 @@ uint32_t sim_present(struct sim *sim, const char *key)
 
 int64_t sim_pttl(struct sim *sim, uint32_t node, const char *key)
 {
-    const struct sim_entry *e = find(sim, node, key);
+    const struct sim_entry *e = find_entry(sim, node, key);
     return e == NULL ? -2 : e->when_ms - sim_server_wall_ms(&sim->servers[node], sim->now_ns);
 }
 
-void sim_vanish(struct sim *sim, uint32_t node, const char *key)
+void sim_delete_key(struct sim *sim, uint32_t node, const char *key)
 {
-    sim_server_vanish(&sim->servers[node], key);
+    sim_server_delete(&sim->servers[node], key);
 }
 
-void sim_set_foreign(struct sim *sim, uint32_t node, const char *key, int64_t ttl_ms)
+void sim_set_other_owner(struct sim *sim, uint32_t node, const char *key, int64_t ttl_ms)
 {
-    sim_server_plant(&sim->servers[node], key, "somebody-else", ttl_ms, sim->now_ns);
+    sim_server_set(&sim->servers[node], key, "other-owner", ttl_ms, sim->now_ns);
 }
 
 uint64_t sim_count(const struct sim *sim, int node, enum sim_command command)

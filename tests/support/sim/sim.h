@@ -1,17 +1,14 @@
 /*
- * A simulator of clients, network and primaries in virtual time.
+ * A deterministic simulator of clients, network and Redis nodes in virtual time.
  *
- * Each client is one real engine (src/engine/engine.h), driven as the library's driver does it;
- * each primary is a model with its own wall clock (server.h); between them are links with
- * latency, that can hold, swallow, refuse or cut. Time is true time in nanoseconds from 0,
- * known to nobody in there: clients and primaries have clocks with offsets and rates of
- * their own. Everything comes from one seed; `hash` is over everything that happened.
+ * Each client is a real engine (src/engine/engine.h) and each node is a model (server.h). The
+ * links between them have latency and can delay or drop traffic and refuse or reset connections.
+ * Simulation time counts nanoseconds from 0. Clients and nodes see only their own clocks, which
+ * have offsets and rate errors. One seed determines the whole run.
  *
- * Checkers run at every instant at which something can have changed (check.c) and count
- * what they find; a test asks for it with sim_violation().
- *
- * Tests call sim_acquire() and friends for a client as an application would, between
- * the events, and let time pass with sim_run() or sim_wait().
+ * A test calls sim_acquire() and the related functions as an application would, and advances
+ * time with sim_run() or sim_wait(). The checkers (check.c) run around every event, and
+ * sim_violation() returns their first finding.
  */
 #ifndef SIM_H
 #define SIM_H
@@ -35,15 +32,19 @@ enum {
 
 struct sim;
 
-/* ---- random numbers (random.c) ------------------------------------------ */
+/* ---- random numbers (events.c) ------------------------------------------ */
 
 struct sim_random {
     uint64_t state;
 };
 
+/* Return 64 random bits. */
 uint64_t sim_random(struct sim_random *random);
-/* low <= result <= high */
+
+/* Return a random number from `low` to `high`, inclusive. */
 int64_t sim_between(struct sim_random *random, int64_t low, int64_t high);
+
+/* Return true with a probability of `percent`. */
 bool sim_chance(struct sim_random *random, uint32_t percent);
 
 /* ---- events (events.c) -------------------------------------------------- */
@@ -60,9 +61,9 @@ enum sim_event_kind {
 
 struct sim_event {
     int64_t at_ns;
-    uint64_t order; /* first scheduled, first served */
+    uint64_t order; /* orders events that have the same time */
     enum sim_event_kind kind;
-    uint64_t id; /* of a connection, or a client's wake */
+    uint64_t id; /* connection ID or timer ID */
     uint32_t client;
     sim_call_fn *call;
     void *context;
@@ -74,7 +75,10 @@ struct sim_heap {
     uint64_t order;
 };
 
+/* Add an event to the queue. */
 void sim_heap_push(struct sim_heap *heap, struct sim_event event);
+
+/* Remove and return the earliest event. The queue must not be empty. */
 struct sim_event sim_heap_pop(struct sim_heap *heap);
 
 /* ---- links and connections (net.c) -------------------------------------- */
@@ -90,8 +94,8 @@ struct sim_segment;
 struct sim_pipe {
     struct sim_segment *first, *last;
     int64_t last_due_ns;
-    bool held;      /* nothing is delivered; it waits */
-    bool swallowed; /* bytes vanish until the connection ends */
+    bool held;     /* delivery is suspended */
+    bool dropping; /* bytes are dropped until the connection ends */
 };
 
 struct sim_buffer {
@@ -102,34 +106,34 @@ struct sim_buffer {
 struct sim_conn {
     struct sim_conn *next;
     uint64_t id;
-    uint32_t client, link, node;  /* links beyond the primaries' are side links */
-    uint64_t blocked;             /* in BLPOP: when it came there, among others; 0: not */
-    struct sim_buffer blocked_on; /* the key */
+    uint32_t client, link, node;  /* `link` is the engine's connection index */
+    uint64_t blocked;             /* arrival order of a blocked BLPOP, or 0 */
+    struct sim_buffer blocked_on; /* key of the blocked BLPOP */
     bool connected;
     bool client_open, server_open;
-    bool told;     /* the client's engine knows that it is connected */
-    bool survives; /* what was sent arrives, although the client aborts */
+    bool reported; /* the engine knows that the connection is open */
+    bool survives; /* sent bytes arrive even if the client aborts */
     struct sim_pipe up, down;
-    struct sim_buffer entering;             /* sent by the client, not yet a whole command */
-    struct sim_buffer at_server, at_client; /* arrived, not yet read */
+    struct sim_buffer entering;             /* incomplete command sent by the client */
+    struct sim_buffer at_server, at_client; /* received but unread bytes */
     bool end_at_client;
     struct sim_peer peer;
 };
 
 enum sim_action {
-    SIM_HOLD_REQUEST, /* it and all behind it waits for sim_deliver() */
-    SIM_HOLD_REPLY,
-    SIM_SWALLOW_REQUEST, /* from it on the connection is a black hole upwards */
-    SIM_SWALLOW_REPLY,
-    SIM_CUT_AT_REQUEST, /* the connection dies before it arrives */
-    SIM_CUT_AT_REPLY,   /* it is executed, then the connection dies */
-    SIM_CUT_LATE        /* the client sees the connection die, the bytes wait as held */
+    SIM_DELAY_REQUEST, /* delay this and later requests until sim_deliver() */
+    SIM_DELAY_REPLY,
+    SIM_DROP_REQUEST, /* drop this and all later requests */
+    SIM_DROP_REPLY,
+    SIM_CUT_AT_REQUEST, /* reset the connection before the request arrives */
+    SIM_CUT_AT_REPLY,   /* execute the request, then reset the connection */
+    SIM_CUT_LATE        /* reset the connection, but keep the request for sim_deliver() */
 };
 
 struct sim_trigger {
     bool armed;
     enum sim_command command;
-    uint32_t skip; /* so many of that command first */
+    uint32_t skip; /* matching commands to let through first */
     enum sim_action action;
 };
 
@@ -137,15 +141,15 @@ enum {
     SIM_MAX_TRIGGERS = 4
 };
 
-/* Between one client and one primary. */
+/* The network path between one client and one node. */
 struct sim_link {
-    int64_t min_ns, max_ns; /* one way */
+    int64_t min_ns, max_ns; /* one-way latency */
     bool hold_up, hold_down;
-    bool black_hole;    /* connects get no answer, connections swallow */
-    bool accept_silent; /* connects succeed, and then nothing */
+    bool black_hole;    /* drop all traffic, including connection attempts */
+    bool accept_silent; /* accept connections, then drop their traffic */
     bool refuse;
     bool slice;
-    bool proxy; /* bytes sent survive the client's abort, and may land late */
+    bool proxy; /* sent bytes survive an abort and may arrive late */
     struct sim_trigger triggers[SIM_MAX_TRIGGERS];
 };
 
@@ -157,65 +161,65 @@ struct sim_lock {
     uint32_t client;
     char key[32];
     struct redlock__lease *lease;
-    bool running;     /* an operation, and its result is not there yet */
-    bool interrupted; /* by a release, and its DONE event is not there yet */
-    bool awaits_done; /* its DONE event is not there yet */
+    bool running;     /* an operation is in progress */
+    bool interrupted; /* an operation interrupted by a release awaits DONE */
+    bool awaits_done; /* the current operation awaits its DONE event */
     int result;
-    int64_t due_ns;      /* of the operation, on the client's clock */
+    int64_t due_ns;      /* operation deadline, on the client's clock */
     bool waits;          /* the operation is an acquire with a wait */
-    bool acquired;       /* was told 0 */
-    bool releasing;      /* or released, or cancelled: claims nothing any more */
-    int64_t deadline_ns; /* the newest known, on the client's clock */
+    bool acquired;       /* an operation has succeeded */
+    bool releasing;      /* a release has started or finished */
+    int64_t deadline_ns; /* last known end of validity, on the client's clock */
     int64_t min_validity_ms, longest_ttl_ms;
-    bool over;             /* acquired, and then not held any more */
-    bool released_in_time; /* while it was held */
-    uint32_t dones, renewed, failing, lost;
+    bool over;             /* acquired, but no longer held */
+    bool released_in_time; /* the release began while the lock was held */
+    uint32_t done_events, renewed, failing, lost;
     int64_t lost_ns, failing_ns; /* on the client's clock */
     void *user;
 };
 
 struct sim_client {
-    struct redlock__engine *engine; /* NULL: gone */
-    int64_t clock_ns, rate_ppm;     /* of its clock: at instant 0, and how it runs */
-    bool frozen, closing;
+    struct redlock__engine *engine; /* NULL after the client has exited */
+    int64_t clock_ns, rate_ppm;     /* clock at simulation time 0, and its rate error */
+    bool paused, closing;
     int64_t close_by_ns;
     struct sim_random entropy, random;
-    uint64_t wake; /* id of the wake-up that counts */
+    uint64_t wake; /* ID of the armed timer, or 0 */
     int64_t wake_ns;
-    int64_t lateness_ns; /* of its timers, at most */
+    int64_t lateness_ns; /* maximum timer delay */
     int64_t spin_ns;
     uint32_t spins;
     bool driving;
 };
 
-/* ---- the whole ---------------------------------------------------------- */
+/* ---- simulation (sim.c) ------------------------------------------------- */
 
 struct sim_config {
     uint32_t n, clients;
-    uint32_t quorum; /* 0: majority; may be too small, for checks of the checkers */
+    uint32_t quorum; /* 0 for a majority; negative controls use less */
     uint32_t drift_ppm;
     int64_t node_timeout_ms, connect_timeout_ms, response_timeout_ms;
     int64_t max_ttl_ms; /* 0: standard mode */
-    uint32_t replicas;  /* that each primary has, and that clients wait for */
+    uint32_t replicas;  /* replicas per node; clients wait for all of them */
     int64_t latency_min_ns, latency_max_ns;
     const char *password;
     uint32_t database;
-    bool early;      /* primaries expire as Redis 8 */
-    uint32_t native; /* REDLOCK__CAN_*: what primaries have, at first; see sim_server_kind() */
+    bool early;      /* keys expire as in Redis 8 */
+    uint32_t native; /* initial native commands; see sim_server_kind() */
     bool slice;
     int64_t lateness_ns;
     uint64_t seed;
 };
 
 enum {
-    SIM_CHECK_EXCLUSIVE = 1, /* no two hold one name at the same instant */
-    SIM_CHECK_VALIDITY = 2,  /* who holds has its key on more than N - quorum primaries */
-    SIM_CHECK_ORPHANS = 4,   /* after quiescence no key is left (sim_check_orphans) */
+    SIM_CHECK_EXCLUSIVE = 1, /* a key has at most one holder at a time */
+    SIM_CHECK_VALIDITY = 2,  /* a holder's key exists on more than N - quorum nodes */
+    SIM_CHECK_ORPHANS = 4,   /* no key outlives its lock (sim_check_orphans) */
     SIM_CHECK_BOUNDS = 8,    /* each operation ends by its deadline */
-    SIM_CHECK_EVENTS = 16,   /* DONE once an operation; nothing after forget */
-    SIM_CHECK_LOST = 32,     /* told once, no later than the deadline, never taken back */
-    SIM_CHECK_WIRE = 64,     /* nothing is sent that could touch another's key */
-    SIM_CHECK_SPIN = 128,    /* no timer stays due, nothing goes round in circles */
+    SIM_CHECK_EVENTS = 16,   /* one DONE per operation, and no event after sim_free_lock() */
+    SIM_CHECK_LOST = 32,     /* a loss is final and is reported once, by the deadline */
+    SIM_CHECK_WIRE = 64,     /* no command can modify another owner's key */
+    SIM_CHECK_SPIN = 128,    /* the engine never busy-loops */
     SIM_CHECK_ALL = 255
 };
 
@@ -232,139 +236,267 @@ struct sim {
     uint64_t next_id;
     struct sim_lock *locks;
     uint32_t checks;
-    uint32_t violations[8]; /* by bit of SIM_CHECK_* */
+    uint32_t violations[8]; /* counts, indexed by SIM_CHECK_* bit number */
     char first_violation[256];
     uint64_t hash;
     uint64_t steps;
-    const char *log_wanted; /* counted in log_seen; NULL: nothing */
-    uint32_t log_seen;
-    bool trace; /* REDLOCK_SIM_TRACE: print what happens */
+    const char *log_pattern; /* log_matches counts log lines with this text; may be NULL */
+    uint32_t log_matches;
+    bool trace; /* print each event (REDLOCK_SIM_TRACE) */
     /* Called for each event of each lock, outside the engine; may be NULL. */
     void (*on_event)(struct sim *sim, struct sim_lock *lock, redlock_event event);
 };
 
-/* n primaries with one-way latency 0.1 to 0.5 ms, true clocks; of the kind that the environment
- * variable REDLOCK_SIM_NATIVE says (sim_server_kind()), else without native commands. */
+/*
+ * Return a configuration with `n` nodes and a one-way latency of 0.1 to 0.5 ms. The nodes have
+ * no native commands unless REDLOCK_SIM_NATIVE selects a sim_server_kind().
+ */
 struct sim_config sim_defaults(uint32_t n, uint32_t clients, uint64_t seed);
+
+/* Create a simulation with all checkers enabled. The clients connect once it runs. */
 struct sim *sim_new(const struct sim_config *config);
+
+/* Free a simulation and all its locks. */
 void sim_free(struct sim *sim);
 
-/* One event; false: none left before until_ns (then now is until_ns). */
+/* Run the next event. If none is due by `until_ns`, advance to that time and return false. */
 bool sim_step(struct sim *sim, int64_t until_ns);
+
+/* Advance time by `for_ns`, running all events that become due. */
 void sim_run(struct sim *sim, int64_t for_ns);
-/* Until cond() holds after an event; false: it didn't for so long. */
 typedef bool sim_condition_fn(struct sim *sim, void *context);
+
+/* Run until `cond` is true. Return false if it is still false after `for_ns`. */
 bool sim_run_until(struct sim *sim, sim_condition_fn *cond, void *context, int64_t for_ns);
+
+/* Schedule `call` to run after `in_ns`. */
 void sim_at(struct sim *sim, int64_t in_ns, sim_call_fn *call, void *context);
 
-void sim_note(struct sim *sim, uint64_t what, uint64_t a, uint64_t b);
-void sim_tell(struct sim *sim, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Mix an event into `hash`, which tests compare to check determinism. */
+void sim_hash_event(struct sim *sim, uint64_t kind, uint64_t a, uint64_t b);
+
+/* Print a timestamped line to stderr. */
+void sim_trace(struct sim *sim, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* ---- applications ------------------------------------------------------- */
 
-/* ttl, wait 0, base 10, cap 100, no renewal */
+/* Return the options for a single attempt without renewal. The backoff is 10 to 100 ms. */
 struct redlock__lease_config sim_lock_config(int64_t ttl_ms);
-/* *rc, if not NULL: what the engine said; NULL returned unless 0. */
+
+/*
+ * Start an acquire. Return a lock owned by `sim`, or NULL if the engine rejects the call. Store
+ * the engine's return code in `rc` unless it is NULL.
+ */
 struct sim_lock *sim_acquire(struct sim *sim, uint32_t client, const char *key,
                              const struct redlock__lease_config *config, int *rc);
-/* Export a lock, and adopt it in another client. */
+
+/* Export a lock and return its token. */
 struct redlock__token sim_export(struct sim *sim, const struct sim_lock *lock);
-struct sim_lock *sim_adopt(struct sim *sim, uint32_t client, const char *key,
-                           const struct redlock__token *token, int64_t ttl_ms);
+
+/* Import a token into a client. Return NULL on failure. */
+struct sim_lock *sim_import(struct sim *sim, uint32_t client, const char *key,
+                            const struct redlock__token *token, int64_t ttl_ms);
+
+/* Start an extend and return the engine's code. A TTL of 0 means the lock's current TTL. */
 int sim_extend(struct sim *sim, struct sim_lock *lock, int64_t ttl_ms);
+
+/* Start a release and return the engine's code. */
 int sim_release(struct sim *sim, struct sim_lock *lock);
+
+/* Cancel the lock's current operation. */
 void sim_cancel(struct sim *sim, struct sim_lock *lock);
-/* The handle is gone after this. */
-void sim_forget(struct sim *sim, struct sim_lock *lock, bool leave_keys);
-/* Lets time pass until the running operation has its result. */
+
+/* Free a lock. Its keys are released in the background unless `leave_keys` is set. */
+void sim_free_lock(struct sim *sim, struct sim_lock *lock, bool leave_keys);
+
+/* Run until the lock's operation completes, and return its result. */
 int sim_wait(struct sim *sim, struct sim_lock *lock);
+
+/* Return true if the application believes that it holds the lock. */
 bool sim_held(const struct sim *sim, const struct sim_lock *lock);
-const char *sim_token(const struct sim_lock *lock);
 
-/* Short forms: start and wait. */
+/* Return the lock's random value in a static buffer, or "" if it has none. */
+const char *sim_lock_value(const struct sim_lock *lock);
+
+/* Make one acquire attempt and wait for it. The outcome is in the lock's `result`. */
 struct sim_lock *sim_lock_now(struct sim *sim, uint32_t client, const char *key, int64_t ttl_ms);
-int sim_try(struct sim *sim, uint32_t client, const char *key, int64_t ttl_ms);
-int sim_extend_now(struct sim *sim, struct sim_lock *lock, int64_t ttl_ms);
-int sim_release_now(struct sim *sim, struct sim_lock *lock); /* forgets it, too */
 
+/* Make one acquire attempt, release the lock, and return the result of the attempt. */
+int sim_try(struct sim *sim, uint32_t client, const char *key, int64_t ttl_ms);
+
+/* Extend a lock, wait, and return the result. */
+int sim_extend_now(struct sim *sim, struct sim_lock *lock, int64_t ttl_ms);
+
+/* Release a lock, wait, free it, and return the result. */
+int sim_release_now(struct sim *sim, struct sim_lock *lock);
+
+/* Return the client's clock at simulation time `now_ns`. */
 int64_t sim_clock(const struct sim_client *client, int64_t now_ns);
-/* The first instant at which the client's clock shows at least clock_ns. */
+
+/* Return the first simulation time at which the client's clock reaches `clock_ns`. */
 int64_t sim_instant(const struct sim_client *client, int64_t clock_ns);
 
 /* ---- faults ------------------------------------------------------------- */
 
-void sim_freeze_client(struct sim *sim, uint32_t client);
-void sim_thaw_client(struct sim *sim, uint32_t client);
+/* Pause a client, like SIGSTOP. Its clock keeps running. */
+void sim_pause_client(struct sim *sim, uint32_t client);
+
+/* Resume a client and process its waiting input and timers. */
+void sim_resume_client(struct sim *sim, uint32_t client);
+
+/* Abort a client's connections and free its locks without releasing them. */
 void sim_kill_client(struct sim *sim, uint32_t client);
-/* As redlock_client_free(): flushes at most a node timeout, then closes in order. */
+
+/* Close a client as redlock_client_free() does, after flushing for at most one node timeout. */
 void sim_close_client(struct sim *sim, uint32_t client);
-/* A new process with a new engine; what ran there before is killed. */
+
+/* Start a client with a new engine. Kill the previous one if it is still running. */
 void sim_start_client(struct sim *sim, uint32_t client);
+
+/* Process the engine's connection tasks, output and events, then arm its timer. */
 void sim_drive(struct sim *sim, uint32_t client);
 
-void sim_freeze_server(struct sim *sim, uint32_t node);
-void sim_thaw_server(struct sim *sim, uint32_t node);
-void sim_stop_server(struct sim *sim, uint32_t node);
-void sim_start_server(struct sim *sim, uint32_t node, bool keep_data);
-void sim_restart_server(struct sim *sim, uint32_t node, bool keep_data);
-void sim_error(struct sim *sim, uint32_t node, enum sim_command command, const char *text);
+/* Pause a node. It accepts connections and queues their commands. */
+void sim_pause_server(struct sim *sim, uint32_t node);
 
-/* client, node: SIM_ALL for all */
-void sim_hold(struct sim *sim, int client, int node, int directions);
+/* Resume a node and execute its queued commands. */
+void sim_resume_server(struct sim *sim, uint32_t node);
+
+/* Stop a node. It closes its connections and refuses new ones. */
+void sim_stop_server(struct sim *sim, uint32_t node);
+
+/* Start a node with a new run ID. */
+void sim_start_server(struct sim *sim, uint32_t node, bool keep_data);
+
+/* Stop a node and start it again immediately. */
+void sim_restart_server(struct sim *sim, uint32_t node, bool keep_data);
+
+/* Make a node fail `command` with `text`, which is not copied. NULL clears the error. */
+void sim_set_error(struct sim *sim, uint32_t node, enum sim_command command, const char *text);
+
+/* Delay traffic until sim_deliver(). In all link faults, `client` and `node` may be SIM_ALL. */
+void sim_delay(struct sim *sim, int client, int node, int directions);
+
+/* Resume the delivery of delayed traffic. */
 void sim_deliver(struct sim *sim, int client, int node);
+
+/* Start or stop dropping all traffic. Affected connections never recover. */
 void sim_black_hole(struct sim *sim, int client, int node, bool on);
+
+/* Reset the open connections. Requests in flight still arrive if `bytes_survive` is set. */
 void sim_cut(struct sim *sim, int client, int node, bool bytes_survive);
+
+/* Start or stop refusing new connections. */
 void sim_refuse(struct sim *sim, int client, int node, bool on);
+
+/* Start or stop dropping the traffic of new connections after accepting them. */
 void sim_accept_silent(struct sim *sim, int client, int node, bool on);
+
+/* Set the range of the one-way latency. */
 void sim_latency(struct sim *sim, int client, int node, int64_t min_ns, int64_t max_ns);
-/* The k-th (1: next) such command between the two. */
+
+/* Apply `action` once, to the k-th matching command on the link. The next one has k = 1. */
 void sim_trigger(struct sim *sim, int client, int node, enum sim_command command, uint32_t k,
                  enum sim_action action);
+
+/* Remove the triggers that have not fired. */
 void sim_disarm(struct sim *sim, int client, int node);
-void sim_heal(struct sim *sim); /* all links and primaries; latencies stay */
 
-/* ---- what is where ------------------------------------------------------ */
+/* Clear all link and node faults except latency changes. */
+void sim_heal(struct sim *sim);
 
-/* NULL: not there */
+/* ---- inspection --------------------------------------------------------- */
+
+/* Return the value of `key` on a node, or NULL if it is missing. */
 const char *sim_value(struct sim *sim, uint32_t node, const char *key);
-bool sim_has(struct sim *sim, uint32_t node, const struct sim_lock *lock);
-uint32_t sim_where(struct sim *sim, const struct sim_lock *lock); /* mask of nodes */
-uint32_t sim_present(struct sim *sim, const char *key);           /* mask of nodes with any owner */
+
+/* Return true if a node stores the lock's value at its key. */
+bool sim_node_has_lock(struct sim *sim, uint32_t node, const struct sim_lock *lock);
+
+/* Return the mask of nodes that store the lock's value at its key. */
+uint32_t sim_lock_nodes(struct sim *sim, const struct sim_lock *lock);
+
+/* Return the mask of nodes on which `key` exists with any value. */
+uint32_t sim_key_nodes(struct sim *sim, const char *key);
+
+/* Return the remaining TTL of `key` in milliseconds, or -2 if it is missing. */
 int64_t sim_pttl(struct sim *sim, uint32_t node, const char *key);
-void sim_vanish(struct sim *sim, uint32_t node, const char *key);
-void sim_set_foreign(struct sim *sim, uint32_t node, const char *key, int64_t ttl_ms);
+
+/* Delete `key` from a node without notifying any client. */
+void sim_delete_key(struct sim *sim, uint32_t node, const char *key);
+
+/* Set `key` to "other-owner" on a node. A TTL of 0 means no expiry. */
+void sim_set_other_owner(struct sim *sim, uint32_t node, const char *key, int64_t ttl_ms);
+
+/* Return how often a node, or SIM_ALL nodes, received `command`. */
 uint64_t sim_count(const struct sim *sim, int node, enum sim_command command);
+
+/* Return a client's statistics. */
 redlock_stats sim_stats(const struct sim *sim, uint32_t client);
 
 /* ---- checkers (check.c) ------------------------------------------------- */
 
+/* Record a violation of `check` if that checker is enabled. */
 void sim_violate(struct sim *sim, uint32_t check, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+
+/* Return the number of violations of the checkers in the mask `checks`. */
 uint32_t sim_violations(const struct sim *sim, uint32_t checks);
-/* NULL: none */
+
+/* Return the description of the first violation, or NULL. */
 const char *sim_violation(const struct sim *sim);
-void sim_check_before(struct sim *sim, int64_t until_ns); /* the instants up to it */
+
+/* Check that held locks keep enough keys until just before `until_ns`. */
+void sim_check_before(struct sim *sim, int64_t until_ns);
+
+/* Check all locks at the current time. */
 void sim_check_now(struct sim *sim);
-/* Keys of ours that nobody holds: call when all locks are gone and things are quiet. */
+
+/* Report keys that belong to no lock. Call this after pending releases have completed. */
 void sim_check_orphans(struct sim *sim);
 
-/* ---- between net.c and client.c ----------------------------------------- */
+/* ---- internal to the simulator ------------------------------------------ */
 
-struct sim_conn *sim_conn_of(struct sim *sim, uint32_t client, uint32_t link); /* the open one */
+/* Return the client's open connection with index `link`, or NULL. */
+struct sim_conn *sim_conn_of(struct sim *sim, uint32_t client, uint32_t link);
+
+/* Start a connection attempt. */
 void sim_net_connect(struct sim *sim, uint32_t client, uint32_t link);
+
+/* Send bytes to the server, applying triggers to each complete command. */
 void sim_net_send(struct sim *sim, struct sim_conn *conn, const char *data, size_t len);
+
+/* Close the client's end, which may free `conn`. An abort can discard requests in flight. */
 void sim_net_close(struct sim *sim, struct sim_conn *conn, bool abort);
+
+/* Complete a connection attempt or deliver the bytes that are due. */
 void sim_net_event(struct sim *sim, const struct sim_event *event);
+
+/* Free all connections. */
 void sim_net_free(struct sim *sim);
-/* After the engine has been heard: operations that ended, deadlines that moved (app.c). */
-void sim_locks_thawed(struct sim *sim, uint32_t client);
-void sim_locks_settle(struct sim *sim, uint32_t client);
+
+/* Move the operation deadlines of a client that has just resumed. */
+void sim_locks_resumed(struct sim *sim, uint32_t client);
+
+/* Copy new results and deadlines from a client's leases to its locks. */
+void sim_locks_update(struct sim *sim, uint32_t client);
+
+/* Report the outcome of a connection attempt to the engine, and drive it. */
 void sim_client_connected(struct sim *sim, struct sim_conn *conn);
+
+/* Pass received bytes or end-of-file to the engine, and drive it. */
 void sim_client_readable(struct sim *sim, struct sim_conn *conn);
+
+/* Fire timer `id` unless it was replaced or the client is paused. */
 void sim_client_wake(struct sim *sim, uint32_t client, uint64_t id);
+
+/* Free all engines and locks. */
 void sim_clients_free(struct sim *sim);
 
+/* Append bytes to a buffer. */
 void sim_buffer_add(struct sim_buffer *buffer, const char *data, size_t len);
+
+/* Remove the first `len` bytes from a buffer. */
 void sim_buffer_drop(struct sim_buffer *buffer, size_t len);
 
 #endif

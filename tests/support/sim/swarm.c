@@ -1,6 +1,6 @@
 /*
- * See swarm.h. Clock rates stay within the drift allowance, no clock steps and no primary
- * forgets: then no checker may find anything, whatever else happens.
+ * The swarm workload. Clocks stay within the drift allowance and never jump, and nodes keep
+ * their data. Under these assumptions no fault may cause a violation.
  */
 #include "swarm.h"
 
@@ -33,27 +33,28 @@ struct swarm {
     int64_t fault_pause_ns, think_ns;
 };
 
-/* One simulation at a time: callbacks find their swarm here. */
+/* The running workload, for callbacks. */
 static struct swarm *current;
 
+/* Return true with a probability of 1 / n. */
 static bool one_in(struct swarm *swarm, int64_t n)
 {
     return sim_between(&swarm->random, 1, n) == 1;
 }
 
-static uint32_t any_client(struct swarm *swarm)
+static uint32_t random_client(struct swarm *swarm)
 {
     return (uint32_t)sim_between(&swarm->random, 0, swarm->sim->config.clients - 1);
 }
 
-static uint32_t any_node(struct swarm *swarm)
+static uint32_t random_node(struct swarm *swarm)
 {
     return (uint32_t)sim_between(&swarm->random, 0, swarm->sim->config.n - 1);
 }
 
 /* ---- workers ------------------------------------------------------------ */
 
-static int64_t any_ttl(struct swarm *swarm)
+static int64_t random_ttl(struct swarm *swarm)
 {
     if (swarm->long_ttl)
         return sim_between(&swarm->random, 15000, 30000);
@@ -61,9 +62,9 @@ static int64_t any_ttl(struct swarm *swarm)
                             : sim_between(&swarm->random, 100, 1000);
 }
 
-static void begin(struct swarm *swarm, struct worker *worker)
+static void start_acquire(struct swarm *swarm, struct worker *worker)
 {
-    struct redlock__lease_config config = sim_lock_config(any_ttl(swarm));
+    struct redlock__lease_config config = sim_lock_config(random_ttl(swarm));
     config.retry_base_ms = sim_between(&swarm->random, 1, 20);
     config.retry_cap_ms = sim_between(&swarm->random, config.retry_base_ms, 200);
     config.renew = one_in(swarm, 2);
@@ -78,48 +79,50 @@ static void begin(struct swarm *swarm, struct worker *worker)
     worker->lock = sim_acquire(swarm->sim, worker->client, worker->key, &config, NULL);
 }
 
-static void drop(struct swarm *swarm, struct worker *worker)
+static void drop_lock(struct swarm *swarm, struct worker *worker)
 {
-    sim_forget(swarm->sim, worker->lock, false);
+    sim_free_lock(swarm->sim, worker->lock, false);
     worker->lock = NULL;
 }
 
-static void use(struct swarm *swarm, struct worker *worker)
+/* Cancel, extend, release, free or keep the worker's lock, at random. */
+static void use_lock(struct swarm *swarm, struct worker *worker)
 {
     struct sim_lock *lock = worker->lock;
-    int64_t what = sim_between(&swarm->random, 0, 9);
+    int64_t choice = sim_between(&swarm->random, 0, 9);
     if (lock->running) {
-        if (what == 0)
+        if (choice == 0)
             sim_cancel(swarm->sim, lock);
-        else if (what == 1 && one_in(swarm, 3))
-            drop(swarm, worker);
-        else if (what == 2 && lock->acquired && !lock->releasing)
+        else if (choice == 1 && one_in(swarm, 3))
+            drop_lock(swarm, worker);
+        else if (choice == 2 && lock->acquired && !lock->releasing)
             (void)sim_release(swarm->sim, lock);
-    } else if (!lock->acquired || lock->releasing || what == 0) {
-        drop(swarm, worker);
-    } else if (what <= 3) {
-        (void)sim_extend(swarm->sim, lock, one_in(swarm, 2) ? 0 : any_ttl(swarm));
-    } else if (what <= 6) {
+    } else if (!lock->acquired || lock->releasing || choice == 0) {
+        drop_lock(swarm, worker);
+    } else if (choice <= 3) {
+        (void)sim_extend(swarm->sim, lock, one_in(swarm, 2) ? 0 : random_ttl(swarm));
+    } else if (choice <= 6) {
         (void)sim_release(swarm->sim, lock);
     }
 }
 
-static void work(struct sim *sim, void *context)
+/* Perform a worker's next action and schedule the following one. */
+static void step_worker(struct sim *sim, void *context)
 {
     struct worker *worker = context;
     struct swarm *swarm = current;
     if (swarm->quiet || sim->clients[worker->client].engine == NULL)
         return;
-    if (!sim->clients[worker->client].frozen) {
+    if (!sim->clients[worker->client].paused) {
         if (worker->lock == NULL)
-            begin(swarm, worker);
+            start_acquire(swarm, worker);
         else
-            use(swarm, worker);
+            use_lock(swarm, worker);
     }
-    sim_at(sim, sim_between(&swarm->random, 0, swarm->think_ns), work, worker);
+    sim_at(sim, sim_between(&swarm->random, 0, swarm->think_ns), step_worker, worker);
 }
 
-/* Now and then a callback acts at once. */
+/* Occasionally operate on a lock from within its event callback. */
 static void on_event(struct sim *sim, struct sim_lock *lock, redlock_event event)
 {
     struct swarm *swarm = current;
@@ -128,7 +131,7 @@ static void on_event(struct sim *sim, struct sim_lock *lock, redlock_event event
         return;
     for (uint32_t i = 0; i < swarm->worker_count; i++)
         if (swarm->workers[i].lock == lock && !lock->running)
-            use(swarm, &swarm->workers[i]);
+            use_lock(swarm, &swarm->workers[i]);
 }
 
 /* ---- faults ------------------------------------------------------------- */
@@ -138,6 +141,7 @@ struct fault {
     uint32_t client, node;
 };
 
+/* Undo and free the fault in `context`. */
 static void end_fault(struct sim *sim, void *context)
 {
     struct fault *fault = context;
@@ -146,10 +150,10 @@ static void end_fault(struct sim *sim, void *context)
     case SWARM_CUTS:
         sim_refuse(sim, c, i, false);
         break;
-    case SWARM_HOLES:
+    case SWARM_BLACK_HOLES:
         sim_black_hole(sim, c, i, false);
         break;
-    case SWARM_HOLDS:
+    case SWARM_DELAYS:
     case SWARM_LATE:
         sim_disarm(sim, c, i);
         sim_deliver(sim, c, i);
@@ -157,13 +161,13 @@ static void end_fault(struct sim *sim, void *context)
     case SWARM_SERVERS:
         if (sim->servers[i].down)
             sim_start_server(sim, fault->node, true);
-        sim_thaw_server(sim, fault->node);
+        sim_resume_server(sim, fault->node);
         break;
     case SWARM_CLIENTS:
-        sim_thaw_client(sim, fault->client);
+        sim_resume_client(sim, fault->client);
         break;
     case SWARM_ERRORS:
-        sim_error(sim, fault->node, SIM_ANY, NULL);
+        sim_set_error(sim, fault->node, SIM_ANY, NULL);
         break;
     case SWARM_SLOW:
         sim_latency(sim, c, i, sim->config.latency_min_ns, sim->config.latency_max_ns);
@@ -174,34 +178,34 @@ static void end_fault(struct sim *sim, void *context)
     free(fault);
 }
 
-static enum sim_command any_command(struct swarm *swarm)
+static enum sim_command random_command(struct swarm *swarm)
 {
     static const enum sim_command commands[] = {SIM_SET, SIM_EXTEND, SIM_RELEASE, SIM_ANY};
     return commands[sim_between(&swarm->random, 0, 3)];
 }
 
-static void hold(struct swarm *swarm, const struct fault *fault)
+static void delay_traffic(struct swarm *swarm, const struct fault *fault)
 {
     struct sim *sim = swarm->sim;
     if (one_in(swarm, 2)) {
-        sim_hold(sim, (int)fault->client, (int)fault->node,
-                 (int)sim_between(&swarm->random, SIM_UP, SIM_BOTH));
+        sim_delay(sim, (int)fault->client, (int)fault->node,
+                  (int)sim_between(&swarm->random, SIM_UP, SIM_BOTH));
         return;
     }
     sim_disarm(sim, (int)fault->client, (int)fault->node);
-    sim_trigger(sim, (int)fault->client, (int)fault->node, any_command(swarm),
+    sim_trigger(sim, (int)fault->client, (int)fault->node, random_command(swarm),
                 (uint32_t)sim_between(&swarm->random, 1, 3),
-                one_in(swarm, 2) ? SIM_HOLD_REQUEST : SIM_HOLD_REPLY);
+                one_in(swarm, 2) ? SIM_DELAY_REQUEST : SIM_DELAY_REPLY);
 }
 
-static void cut(struct swarm *swarm, const struct fault *fault)
+static void break_connection(struct swarm *swarm, const struct fault *fault)
 {
     struct sim *sim = swarm->sim;
     if (one_in(swarm, 4)) {
         sim_refuse(sim, (int)fault->client, (int)fault->node, true);
     } else if (one_in(swarm, 2)) {
         sim_disarm(sim, (int)fault->client, (int)fault->node);
-        sim_trigger(sim, (int)fault->client, (int)fault->node, any_command(swarm),
+        sim_trigger(sim, (int)fault->client, (int)fault->node, random_command(swarm),
                     (uint32_t)sim_between(&swarm->random, 1, 3),
                     one_in(swarm, 2) ? SIM_CUT_AT_REQUEST : SIM_CUT_AT_REPLY);
         return;
@@ -209,14 +213,15 @@ static void cut(struct swarm *swarm, const struct fault *fault)
     sim_cut(sim, (int)fault->client, (int)fault->node, false);
 }
 
-static void upset_server(struct swarm *swarm, const struct fault *fault)
+static void pause_or_stop_node(struct swarm *swarm, const struct fault *fault)
 {
     if (one_in(swarm, 2))
-        sim_freeze_server(swarm->sim, fault->node);
+        sim_pause_server(swarm->sim, fault->node);
     else
         sim_stop_server(swarm->sim, fault->node);
 }
 
+/* Make a node fail a random command with a temporary error. */
 static void refuse_commands(struct swarm *swarm, const struct fault *fault)
 {
     static const char *const texts[] = {"MISCONF Errors writing to the AOF file: No space left",
@@ -224,9 +229,9 @@ static void refuse_commands(struct swarm *swarm, const struct fault *fault)
                                         "LOADING Redis is loading the dataset in memory",
                                         "BUSY Redis is busy running a script."};
     struct sim_server *server = &swarm->sim->servers[fault->node];
-    sim_error(swarm->sim, fault->node, any_command(swarm),
-              texts[sim_between(&swarm->random, 0, 3)]);
-    if (server->forbidden != 0) /* who doesn't learn its version would have nothing but scripts */
+    sim_set_error(swarm->sim, fault->node, random_command(swarm),
+                  texts[sim_between(&swarm->random, 0, 3)]);
+    if (server->forbidden != 0) /* the client needs the version to find native commands */
         server->error[SIM_INFO_SERVER] = NULL;
 }
 
@@ -236,26 +241,26 @@ static void begin_fault(struct swarm *swarm, const struct fault *fault)
     int c = (int)fault->client, i = (int)fault->node;
     switch (fault->kind) {
     case SWARM_CUTS:
-        cut(swarm, fault);
+        break_connection(swarm, fault);
         break;
-    case SWARM_HOLDS:
-        hold(swarm, fault);
+    case SWARM_DELAYS:
+        delay_traffic(swarm, fault);
         break;
-    case SWARM_HOLES:
+    case SWARM_BLACK_HOLES:
         sim_black_hole(sim, c, i, true);
         break;
     case SWARM_SERVERS:
-        upset_server(swarm, fault);
+        pause_or_stop_node(swarm, fault);
         break;
     case SWARM_CLIENTS:
-        sim_freeze_client(sim, fault->client);
+        sim_pause_client(sim, fault->client);
         break;
     case SWARM_ERRORS:
         refuse_commands(swarm, fault);
         break;
     case SWARM_LATE:
         sim_disarm(sim, c, i);
-        sim_trigger(sim, c, i, any_command(swarm), 1, SIM_CUT_LATE);
+        sim_trigger(sim, c, i, random_command(swarm), 1, SIM_CUT_LATE);
         break;
     case SWARM_SLOW:
         sim_latency(sim, c, i, 0, sim_between(&swarm->random, SIM_MS, 600 * SIM_MS));
@@ -265,28 +270,30 @@ static void begin_fault(struct swarm *swarm, const struct fault *fault)
     }
 }
 
-static void upset(struct sim *sim, void *context)
+/* Start a random fault, and schedule its end and the next fault. */
+static void inject_fault(struct sim *sim, void *context)
 {
     struct swarm *swarm = context;
     uint32_t kind = UINT32_C(1) << sim_between(&swarm->random, 0, 7);
     if (swarm->quiet)
         return;
-    sim_at(sim, sim_between(&swarm->random, 0, swarm->fault_pause_ns), upset, swarm);
+    sim_at(sim, sim_between(&swarm->random, 0, swarm->fault_pause_ns), inject_fault, swarm);
     if ((swarm->faults & kind) == 0)
         return;
     struct fault *fault = malloc(sizeof(*fault));
     if (fault == NULL)
         abort();
-    *fault = (struct fault){.kind = kind, .client = any_client(swarm), .node = any_node(swarm)};
+    *fault =
+        (struct fault){.kind = kind, .client = random_client(swarm), .node = random_node(swarm)};
     begin_fault(swarm, fault);
     sim_at(sim, sim_between(&swarm->random, SIM_MS, 800 * SIM_MS), end_fault, fault);
 }
 
-/* One dies, and leaves its keys to their ttl. */
-static void kill_one(struct sim *sim, void *context)
+/* Kill a random client, leaving its keys to expire. */
+static void kill_random_client(struct sim *sim, void *context)
 {
     struct swarm *swarm = context;
-    uint32_t client = any_client(swarm);
+    uint32_t client = random_client(swarm);
     for (uint32_t i = 0; i < swarm->worker_count; i++)
         if (swarm->workers[i].client == client)
             swarm->workers[i].lock = NULL;
@@ -294,9 +301,9 @@ static void kill_one(struct sim *sim, void *context)
     swarm->killed = true;
 }
 
-/* ---- one run ------------------------------------------------------------ */
+/* ---- entry point -------------------------------------------------------- */
 
-static struct sim_config any_config(struct swarm *swarm, uint64_t seed)
+static struct sim_config random_config(struct swarm *swarm, uint64_t seed)
 {
     static const uint32_t sizes[] = {1, 2, 3, 3, 3, 4, 5, 5, 5, 7};
     uint32_t n = sizes[sim_between(&swarm->random, 0, 9)];
@@ -306,7 +313,7 @@ static struct sim_config any_config(struct swarm *swarm, uint64_t seed)
     config.connect_timeout_ms = sim_between(&swarm->random, 50, 300);
     config.response_timeout_ms = sim_between(&swarm->random, 150, 500);
     config.latency_max_ns = sim_between(&swarm->random, 200 * SIM_US, 10 * SIM_MS);
-    if (one_in(swarm, 2)) /* a round trip fits in, or nothing ever works */
+    if (one_in(swarm, 2)) /* the timeout must exceed a round trip */
         config.node_timeout_ms =
             sim_between(&swarm->random, 3 + 2 * config.latency_max_ns / SIM_MS, 100);
     config.lateness_ns = one_in(swarm, 2) ? 0 : sim_between(&swarm->random, 0, 2 * SIM_MS);
@@ -317,8 +324,10 @@ static struct sim_config any_config(struct swarm *swarm, uint64_t seed)
     return config;
 }
 
-/* Servers of several versions, and users without some rights. Where scripts are refused, native
- * commands are there: else nothing could be extended or removed. */
+/*
+ * Give the nodes random versions and permissions. Scripts are forbidden only on nodes that can
+ * extend and release natively.
+ */
 static void mix_servers(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
@@ -337,7 +346,7 @@ static void mix_servers(struct swarm *swarm)
     }
 }
 
-/* Each clock runs as wrong as the allowance permits, or less. */
+/* Give the clocks random rate errors within the drift allowance. */
 static void set_clocks(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
@@ -360,33 +369,34 @@ static void start_workers(struct swarm *swarm)
         worker->client = i % clients;
         snprintf(worker->key, sizeof(worker->key), "k%d",
                  one_in(swarm, 3) ? 1 : (int)sim_between(&swarm->random, 0, KEYS - 1));
-        sim_at(swarm->sim, 0, work, worker);
+        sim_at(swarm->sim, 0, step_worker, worker);
     }
 }
 
-static void be_quiet(struct swarm *swarm)
+/* End all faults, free all locks and check for orphaned keys. */
+static void quiesce(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
     swarm->quiet = true;
     sim_heal(sim);
     sim_latency(sim, SIM_ALL, SIM_ALL, sim->config.latency_min_ns, sim->config.latency_max_ns);
     for (uint32_t c = 0; c < sim->config.clients; c++)
-        sim_thaw_client(sim, c);
+        sim_resume_client(sim, c);
     for (uint32_t i = 0; i < swarm->worker_count; i++) {
         struct worker *worker = &swarm->workers[i];
         if (worker->lock == NULL)
             continue;
         if (one_in(swarm, 2))
             (void)sim_release(sim, worker->lock);
-        drop(swarm, worker);
+        drop_lock(swarm, worker);
     }
     sim_run(sim, 5 * SIM_S);
     if (!swarm->killed)
         sim_check_orphans(sim);
 }
 
-/* Everybody can lock again. */
-static void check_alive(struct swarm *swarm)
+/* Check that every surviving client can acquire a lock and has leaked no leases. */
+static void check_liveness(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
     for (uint32_t c = 0; c < sim->config.clients; c++) {
@@ -396,13 +406,13 @@ static void check_alive(struct swarm *swarm)
         config.wait_ms = 3000;
         struct sim_lock *lock = sim_acquire(sim, c, "probe", &config, NULL);
         if (lock == NULL || sim_wait(sim, lock) != REDLOCK_OK || !sim_held(sim, lock))
-            sim_violate(sim, SIM_CHECK_BOUNDS, "client %u can't lock when all is well again", c);
+            sim_violate(sim, SIM_CHECK_BOUNDS, "client %u cannot lock after the faults ended", c);
         if (lock != NULL)
             (void)sim_release_now(sim, lock);
         if (redlock__engine_flushing(sim->clients[c].engine))
             sim_run(sim, 100 * SIM_MS);
         if (sim_stats(sim, c).leases != 0)
-            sim_violate(sim, SIM_CHECK_BOUNDS, "client %u still knows forgotten locks", c);
+            sim_violate(sim, SIM_CHECK_BOUNDS, "client %u has leaked leases", c);
     }
 }
 
@@ -410,7 +420,7 @@ struct swarm_result swarm_run(uint64_t seed, uint32_t faults)
 {
     struct swarm swarm = {.random = {.state = seed ^ UINT64_C(0x5eed)}};
     struct swarm_result result = {.violation = ""};
-    struct sim_config config = any_config(&swarm, seed);
+    struct sim_config config = random_config(&swarm, seed);
     swarm.long_ttl = one_in(&swarm, 3);
     swarm.faults = faults & (uint32_t)sim_random(&swarm.random);
     swarm.fault_pause_ns = sim_between(&swarm.random, 2 * SIM_MS, 200 * SIM_MS);
@@ -421,12 +431,12 @@ struct swarm_result swarm_run(uint64_t seed, uint32_t faults)
     mix_servers(&swarm);
     swarm.sim->on_event = on_event;
     start_workers(&swarm);
-    upset(swarm.sim, &swarm);
+    inject_fault(swarm.sim, &swarm);
     if ((swarm.faults & SWARM_KILLS) != 0)
-        sim_at(swarm.sim, sim_between(&swarm.random, 0, 3 * SIM_S), kill_one, &swarm);
+        sim_at(swarm.sim, sim_between(&swarm.random, 0, 3 * SIM_S), kill_random_client, &swarm);
     sim_run(swarm.sim, 3 * SIM_S);
-    be_quiet(&swarm);
-    check_alive(&swarm);
+    quiesce(&swarm);
+    check_liveness(&swarm);
     if (sim_violation(swarm.sim) != NULL)
         memcpy(result.violation, swarm.sim->first_violation, sizeof(result.violation));
     result.hash = swarm.sim->hash;

@@ -1,6 +1,6 @@
 /*
- * Random applications under random faults, all from one seed, then a quiet phase in which
- * everything must work again and nothing may be left.
+ * A seeded workload of random operations under random faults. After the faults end, no orphaned
+ * key may remain and every client must be able to acquire a lock.
  */
 #ifndef SIM_SWARM_H
 #define SIM_SWARM_H
@@ -8,26 +8,26 @@
 #include "sim.h"
 
 enum {
-    SWARM_CUTS = 1,     /* connections die, connects are refused */
-    SWARM_HOLDS = 2,    /* bytes wait */
-    SWARM_HOLES = 4,    /* bytes vanish, connects get no answer */
-    SWARM_SERVERS = 8,  /* primaries freeze, and restart with their data */
-    SWARM_CLIENTS = 16, /* clients freeze */
-    SWARM_ERRORS = 32,  /* primaries refuse commands */
-    SWARM_LATE = 64,    /* requests land after their connection's end */
-    SWARM_SLOW = 128,   /* latencies up to the ttl */
-    SWARM_KILLS = 256,  /* one client dies */
+    SWARM_CUTS = 1,        /* connections are reset or refused */
+    SWARM_DELAYS = 2,      /* traffic is delayed */
+    SWARM_BLACK_HOLES = 4, /* traffic and connection attempts are dropped */
+    SWARM_SERVERS = 8,     /* nodes pause, or restart with their data */
+    SWARM_CLIENTS = 16,    /* clients pause */
+    SWARM_ERRORS = 32,     /* nodes reply with errors */
+    SWARM_LATE = 64,       /* requests arrive after their connection has closed */
+    SWARM_SLOW = 128,      /* latencies rise to as much as 600 ms */
+    SWARM_KILLS = 256,     /* one client dies */
     SWARM_ALL = 511
 };
 
 struct swarm_result {
-    char violation[256]; /* "": none */
+    char violation[256]; /* empty if no checker fired */
     uint64_t hash;
     uint64_t steps;
-    uint64_t acquired, extended, lost, released; /* of all clients */
+    uint64_t acquired, extended, lost, released; /* totals of the surviving clients */
 };
 
-/* faults: which kinds may happen; a seed uses a random subset. */
+/* Run the workload with one seed, which selects a subset of the SWARM_* mask `faults`. */
 struct swarm_result swarm_run(uint64_t seed, uint32_t faults);
 
 #endif
