@@ -246,12 +246,15 @@ static int extend(redlock_lock *lock, int64_t ttl_ms, bool wait, redlock_error *
     if (!redlock__client_here(client))
         return redlock__result(error, REDLOCK_ERR_FORKED);
     cancel_state = redlock__enter(client);
-    if (ttl_ms != 0)
-        lock->requested_ttl_ms = ttl_ms;
-    if (lock->phase != REDLOCK__HANDLE_OPEN) {
-        rc = REDLOCK_ERR_STATE;
-    } else if (ttl_ms != 0 &&
-               redlock__ttl_check(client->settings, ttl_ms, lock->lease->min_validity_ms) != 0) {
+    /* The previous operation counts as running until its result has been delivered. Otherwise its
+     * DONE event would be attributed to this one. */
+    if (lock->phase != REDLOCK__HANDLE_OPEN || lock->started || lock->call != NULL) {
+        redlock__leave(client, cancel_state);
+        return redlock__result(error, REDLOCK_ERR_STATE);
+    }
+    lock->requested_ttl_ms = ttl_ms != 0 ? ttl_ms : lock->lease->ttl_ms;
+    if (ttl_ms != 0 &&
+        redlock__ttl_check(client->settings, ttl_ms, lock->lease->min_validity_ms) != 0) {
         rc = REDLOCK_ERR_TTL;
     } else if (wait && !client->threaded) {
         rc = REDLOCK_ERR_STATE;

@@ -2,6 +2,7 @@
  * Result codes and messages of the public API. Where a message suggests a remedy, the test follows
  * it.
  */
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -203,6 +204,62 @@ START_TEST(test_invalid_lock_options_are_named)
 }
 END_TEST
 
+/* Run the external loop until the lock raises REDLOCK_EVENT_DONE, and return the result. */
+static int process_until_done(redlock_lock *lock)
+{
+    struct pollfd ready = {.fd = redlock_fd(client), .events = POLLIN};
+
+    while (redlock_next_event(lock) != REDLOCK_EVENT_DONE) {
+        (void)poll(&ready, 1, (int)redlock_next_timeout_ms(client));
+        ck_assert_int_eq(redlock_process(client), 0);
+    }
+    return redlock_poll_result(lock, &error);
+}
+
+START_TEST(test_extend_reports_its_own_ttl)
+{
+    char token[REDLOCK_TOKEN_LEN];
+    redlock_lock *lock;
+
+    connect_client();
+    ck_assert_int_eq(redlock_acquire(client, "job", 2 * TTL_MS, NULL, &lock, NULL), 0);
+    ck_assert_int_eq(redlock_detach(lock, token, sizeof token, NULL), 0);
+    options.max_ttl_ms = TTL_MS;
+    connect_client();
+    initialize_nodes();
+
+    /* With an external loop, the client cannot learn the maximum TTL before the import. */
+    options.max_ttl_ms = 0;
+    options.external_loop = 1;
+    connect_client();
+    ck_assert_int_eq(redlock_import(client, "job", token, NULL, &lock, NULL), 0);
+    ck_assert_int_eq(redlock_start_extend(lock, 1, NULL), REDLOCK_ERR_TTL);
+    ck_assert_int_eq(redlock_start_extend(lock, 0, NULL), 0);
+    ck_assert_int_eq(process_until_done(lock), REDLOCK_ERR_TTL_TOO_LONG);
+    ASSERT_MESSAGE("TTL 120000 ms");
+    ck_assert_int_eq(redlock_start_release(lock, NULL, NULL), 0);
+}
+END_TEST
+
+/* An extend reads the sockets first, which must not let it overtake the previous result. */
+START_TEST(test_extend_is_refused_until_the_previous_result_is_delivered)
+{
+    redlock_lock *lock;
+
+    options.external_loop = 1;
+    connect_client();
+    ck_assert_int_eq(redlock_start_acquire(client, "job", TTL_MS, NULL, &lock, NULL), 0);
+    ck_assert_int_eq(process_until_done(lock), 0);
+    ck_assert_int_eq(redlock_start_extend(lock, 0, NULL), 0);
+    ck_assert_int_eq(redlock_process(client), 0);
+    for (int i = 0; i < 2 * NODES; i++) /* After two round trips, a node has sent its reply. */
+        (void)servers_command(i % NODES, "PING", NULL);
+    ck_assert_int_eq(redlock_start_extend(lock, 0, NULL), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(process_until_done(lock), 0);
+    ck_assert_int_eq(redlock_start_release(lock, NULL, NULL), 0);
+}
+END_TEST
+
 static void count_line(void *counts, int level, const char *line)
 {
     (void)line;
@@ -243,6 +300,8 @@ int main(void)
     tcase_add_test(tcase, test_every_wait_times_out_with_one_code);
     tcase_add_test(tcase, test_invalid_lock_options_are_named);
     tcase_add_loop_test(tcase, test_log_level_filters_lines, REDLOCK_LOG_ERROR, REDLOCK_LOG_INFO);
+    tcase_add_test(tcase, test_extend_reports_its_own_ttl);
+    tcase_add_test(tcase, test_extend_is_refused_until_the_previous_result_is_delivered);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }
