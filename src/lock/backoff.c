@@ -1,5 +1,5 @@
 /*
- * See pause.h.
+ * Retry delays for acquires.
  */
 #include "lock/backoff.h"
 
@@ -10,29 +10,30 @@
 
 enum {
     TIMER_SLACK_MS = 5, /* allowance for a timer that fires late */
-    MOST_TRIES = 40     /* that make pauses longer: from a millisecond to the longest cap */
+    MAX_TRIES = 40      /* enough doublings to reach any cap from 1 ms */
 };
 
 int64_t redlock__backoff_longest_ms(const struct redlock__lease *lease)
 {
-    int64_t cap = lease->retry_cap_ms, pause_ms = lease->retry_base_ms;
+    int64_t cap = lease->retry_cap_ms, delay_ms = lease->retry_base_ms;
 
-    for (uint32_t i = 0; i < lease->tries && pause_ms < cap; i++)
-        pause_ms = redlock__min(cap, pause_ms > cap / 2 ? cap : 2 * pause_ms);
-    return pause_ms;
+    for (uint32_t i = 0; i < lease->tries && delay_ms < cap; i++)
+        delay_ms = redlock__min(cap, delay_ms > cap / 2 ? cap : 2 * delay_ms);
+    return delay_ms;
 }
 
-/* base <= pause <= cap, drawn anew each time, and not below least_ms; the upper end doubles. */
-static int64_t draw(const struct redlock__lease *lease, int64_t least_ms, uint64_t *random)
+/* Return a random delay between min_ms and the lease's current upper bound. */
+static int64_t draw_delay_ns(const struct redlock__lease *lease, int64_t min_ms, uint64_t *random)
 {
-    int64_t spread = redlock__max(redlock__backoff_longest_ms(lease) - least_ms, 0) + 1;
+    int64_t spread = redlock__max(redlock__backoff_longest_ms(lease) - min_ms, 0) + 1;
 
-    return redlock__ms_to_ns(least_ms + (int64_t)(redlock__random(random) % (uint64_t)spread));
+    return redlock__ms_to_ns(min_ms + (int64_t)(redlock__random(random) % (uint64_t)spread));
 }
 
-static void grow(struct redlock__lease *lease)
+/* Count a failed attempt, which doubles the upper bound of the delay. */
+static void increase_backoff(struct redlock__lease *lease)
 {
-    if (lease->tries < MOST_TRIES)
+    if (lease->tries < MAX_TRIES)
         lease->tries++;
 }
 
@@ -40,40 +41,40 @@ bool redlock__backoff_begin(struct redlock__lease *lease, uint64_t *random, int6
 {
     int64_t base = lease->retry_base_ms;
     int64_t round_trip = redlock__add(now_ns, -lease->round.start_ns);
-    int64_t last = lease->wait_until_ns;
+    int64_t last_start_ns = lease->wait_until_ns;
 
-    if (last != REDLOCK__NEVER)
-        last -= 2 * round_trip + redlock__ms_to_ns(TIMER_SLACK_MS);
-    if (lease->once || last <= now_ns)
+    if (last_start_ns != REDLOCK__NEVER)
+        last_start_ns -= 2 * round_trip + redlock__ms_to_ns(TIMER_SLACK_MS);
+    if (lease->once || last_start_ns <= now_ns)
         return false;
-    grow(lease);
+    increase_backoff(lease);
     lease->state = REDLOCK__LEASE_WAITING;
-    lease->retry_ns = redlock__add(now_ns, draw(lease, base, random));
-    lease->retry_ns = redlock__min(lease->retry_ns, last);
+    lease->retry_ns = redlock__add(now_ns, draw_delay_ns(lease, base, random));
+    lease->retry_ns = redlock__min(lease->retry_ns, last_start_ns);
     return true;
 }
 
 void redlock__backoff_prolong(struct redlock__lease *lease, bool upper_half, uint64_t *random,
                               int64_t now_ns)
 {
-    int64_t least = lease->retry_base_ms;
+    int64_t min_ms = lease->retry_base_ms;
 
     assert(lease->state == REDLOCK__LEASE_WAITING);
-    grow(lease);
+    increase_backoff(lease);
     if (upper_half)
-        least = redlock__max(least, redlock__backoff_longest_ms(lease) / 2);
-    lease->retry_ns = redlock__add(now_ns, draw(lease, least, random));
+        min_ms = redlock__max(min_ms, redlock__backoff_longest_ms(lease) / 2);
+    lease->retry_ns = redlock__add(now_ns, draw_delay_ns(lease, min_ms, random));
 }
 
 void redlock__backoff_cut(struct redlock__lease *lease, int64_t pttl_ms, uint64_t *random,
                           int64_t now_ns)
 {
     uint64_t base = (uint64_t)lease->retry_base_ms;
-    int64_t wake;
+    int64_t retry;
 
     if (lease->state != REDLOCK__LEASE_WAITING || pttl_ms == -1)
         return;
-    wake = redlock__add(redlock__max(pttl_ms, 0), 1 + (int64_t)(redlock__random(random) % base));
-    wake = redlock__add(now_ns, redlock__ms_to_ns(wake));
-    lease->retry_ns = redlock__min(lease->retry_ns, wake);
+    retry = redlock__add(redlock__max(pttl_ms, 0), 1 + (int64_t)(redlock__random(random) % base));
+    retry = redlock__add(now_ns, redlock__ms_to_ns(retry));
+    lease->retry_ns = redlock__min(lease->retry_ns, retry);
 }

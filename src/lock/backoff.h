@@ -1,6 +1,10 @@
 /*
- * When a lease that waits asks again: pauses of random length, whose upper end doubles with each
- * attempt, from the base to the cap.
+ * Randomized exponential backoff between the attempts of an acquire.
+ *
+ * Random delays keep competing clients from splitting the vote repeatedly ("Distributed Locks with
+ * Redis", section "Retry on Failure"). The upper bound of the delay starts at retry_base_ms and
+ * doubles with each attempt, up to retry_cap_ms. `random` is the state of the generator in
+ * util/random.h.
  */
 #ifndef REDLOCK__BACKOFF_H
 #define REDLOCK__BACKOFF_H
@@ -10,19 +14,20 @@
 
 #include "lock/lease.h"
 
-/* The upper end, now. */
+/* Return the current upper bound of the lease's retry delay. */
 int64_t redlock__backoff_longest_ms(const struct redlock__lease *lease);
 
 /* Schedule a retry after a failed attempt. The backoff is cut short so that a final attempt can
  * finish just before the wait ends. Returns false if there is no time for another attempt. */
 bool redlock__backoff_begin(struct redlock__lease *lease, uint64_t *random, int64_t now_ns);
 
-/* WAITING, and an attempt now would be in vain: the next pause, as after one; upper_half: of those
- * it could be. */
+/* Postpone the next attempt of a WAITING lease as if another attempt had failed. If `upper_half` is
+ * true, draw the delay from the upper half of its range. */
 void redlock__backoff_prolong(struct redlock__lease *lease, bool upper_half, uint64_t *random,
                               int64_t now_ns);
 
-/* A foreign key on a primary lives for pttl_ms more (-1: for ever): don't sleep beyond that. */
+/* Move a WAITING lease's retry earlier, to just after another owner's key expires in pttl_ms. Does
+ * nothing if the retry is already earlier or pttl_ms is -1 (no expiry). */
 void redlock__backoff_cut(struct redlock__lease *lease, int64_t pttl_ms, uint64_t *random,
                           int64_t now_ns);
 

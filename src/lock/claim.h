@@ -1,22 +1,20 @@
 /*
- * What may exist on the primaries under one token, and how it goes away again.
+ * A claim tracks the keys that may exist on the nodes under one random value.
  *
- * A lease lives with the caller; a grant lives with the servers, and often longer:
- * each attempt has a token, and so a grant, of its own, and every primary to which
- * a SET was ever written has to be told to remove it, also those that never
- * answered. Until that is done, or until the key's time is over, the grant stays.
+ * Redlock step 5 (release on failure): a client that fails to acquire the lock must release it even
+ * on nodes that did not grant it, because a reply may have been lost. Each attempt has its own
+ * value and therefore its own claim. The lease abandons the claim when the attempt fails or the
+ * lock ends. The claim then lives on until every node that was sent a SET has confirmed the
+ * release, or until the keys must have expired.
  *
- * Per primary (masks): `written` a SET went out; `unanswered` no answer to it, and the
- * key not seen since: it may still arrive late, so it is never set again there;
- * `known` the key was seen to be ours. After abandon(): `owed` a removal has not
- * been confirmed; `in_flight` one is on its way; `moved` the connection
- * the SET went out on is gone, so a removal might overtake it (a proxy in between):
- * it is sent once more, a node timeout after it was answered.
+ * A request on a closed connection may still reach the server, for example through a proxy. This
+ * has two consequences:
  *
- * A native extend sets the time whatever it is (native.c), so one left behind by a dead connection
- * may cut what a later one promised. `late`: one for ttl_ms may still arrive; `cut`: one for less,
- * cut_ms at the least. `asked` one is unanswered, on a connection that lives: it can't be
- * overtaken.
+ * - A release may overtake its SET, so that release is repeated after one node timeout.
+ * - A native extend (SET IFEQ) overwrites the TTL, so an orphaned one could undo a later, longer
+ *   extend. The node is then "capped": it is never sent an extend with a longer TTL.
+ *
+ * This module only keeps records. engine/claim_table.c sends the releases.
  */
 #ifndef REDLOCK__CLAIM_H
 #define REDLOCK__CLAIM_H
@@ -32,96 +30,133 @@ struct redlock__lease;
 struct redlock__key;
 
 struct redlock__claim {
-    struct redlock__timer timer;        /* the engine's: while something is left to remove */
-    uint32_t requests;                  /* on their way, carrying this grant */
-    struct redlock__claim *prev, *next; /* in the engine's list */
-    struct redlock__key *name;
-    struct redlock__lease *lease; /* whose answers these are; NULL once nobody asks */
-    uint32_t written, unanswered, known;
-    uint32_t distrusted; /* nodes whose key may come from a snapshot; extends skip them */
-    uint32_t moved, asked;
-    uint32_t asked_round; /* of the newest native extend */
+    struct redlock__timer timer;        /* armed while releases are outstanding; must be first */
+    uint32_t requests;                  /* number of pending requests that refer to this claim */
+    struct redlock__claim *prev, *next; /* links in the claim table */
+    struct redlock__key *name;          /* holds a reference */
+    struct redlock__lease *lease;       /* receives the votes; NULL after it drops the claim */
 
-    /* Used until the grant is abandoned. */
-    uint32_t late, cut;
-    int64_t asked_ms; /* the least of those in `asked` */
-    int64_t cut_ms;
-    int64_t last_write_ns;
+    /* Node masks. */
+    uint32_t written;    /* the key may exist, so the node needs a release */
+    uint32_t unanswered; /* a SET may still arrive, so the key must not be set again */
+    uint32_t known;      /* the node reported that it stores this value */
+    uint32_t distrusted; /* the key may come from a snapshot, so extends skip the node */
+    uint32_t moved;      /* a release would use another connection and may overtake the SET */
 
-    /* Used after the grant is abandoned. */
-    uint32_t owed, in_flight, again, repeated;
-    int64_t again_ns; /* when `again` is to be sent */
-    int64_t gone_ns;  /* no key of this token can exist from then on */
+    /* Used until the claim is abandoned. */
+    uint32_t asked;        /* nodes with a native extend pending on an open connection */
+    uint32_t asked_round;  /* round of the newest native extend */
+    uint32_t late;         /* nodes where an orphaned native extend for ttl_ms may arrive */
+    uint32_t cut;          /* nodes where an orphaned native extend for a shorter TTL may arrive */
+    int64_t asked_ms;      /* shortest TTL of the pending native extends */
+    int64_t cut_ms;        /* longest TTL that is safe to request on the capped nodes */
+    int64_t last_write_ns; /* time of the latest SET or extend */
 
-    int64_t ttl_ms; /* the longest asked for */
-    uint8_t token[REDLOCK__TOKEN_HEX / 2];
-    uint8_t asked_at; /* primary + 1 that is to tell whether somebody waits; 0: none */
-    uint8_t waits_at; /* primary + 1 that said somebody waits, who hasn't been woken; 0: none */
-    bool shared;      /* other processes may have the token, and extend */
-    bool abandoned;
-    bool held; /* the lock was held by it: others may be woken once it is gone */
+    /* Used after the claim is abandoned. */
+    uint32_t owed;      /* nodes that have not confirmed the release */
+    uint32_t in_flight; /* nodes with a pending release */
+    uint32_t again;     /* nodes that need another release at retry_ns */
+    uint32_t repeated;  /* nodes for which a retry has ever been scheduled */
+    int64_t again_ns;   /* time of the next retry */
+    int64_t gone_ns;    /* time by which all keys have expired */
+
+    int64_t ttl_ms;                        /* longest TTL requested so far */
+    uint8_t token[REDLOCK__TOKEN_HEX / 2]; /* the random value in binary form */
+    uint8_t asked_at; /* 1 + the node whose release also checks for waiters, or 0 */
+    uint8_t waits_at; /* 1 + the node with a waiter that still needs a wake-up, or 0 */
+    bool shared;      /* other processes may know the value and extend the lock */
+    bool abandoned;   /* the keys are being released */
+    bool held;        /* the attempt succeeded, so the release should wake a waiter */
 };
 
-/* Its token as the primaries have it. */
+/* A claim's value as the nodes store it: lower-case hexadecimal, NUL-terminated. */
 struct redlock__token_text {
     char hex[REDLOCK__TOKEN_HEX + 1];
 };
-struct redlock__token_text redlock__claim_token(const struct redlock__claim *grant);
-/* The token of another process. */
-void redlock__claim_take_token(struct redlock__claim *grant, const char *hex);
 
-/* A SET (or a removal's target) was handed to the connection of `nodes`. */
-void redlock__claim_set(struct redlock__claim *grant, uint32_t nodes, int64_t ttl_ms,
+/* Return the claim's value as text. */
+struct redlock__token_text redlock__claim_token(const struct redlock__claim *claim);
+
+/* Set the claim's value from the validated hexadecimal text of an imported lock. */
+void redlock__claim_take_token(struct redlock__claim *claim, const char *hex);
+
+/* Record that a SET with ttl_ms was queued on `nodes`, which now need a release. */
+void redlock__claim_set(struct redlock__claim *claim, uint32_t nodes, int64_t ttl_ms,
                         int64_t now_ns);
-void redlock__claim_extended(struct redlock__claim *grant, int64_t ttl_ms, int64_t now_ns);
 
-/* Answers of some primaries to SET and EXTEND. */
-void redlock__claim_set_answer(struct redlock__claim *grant, uint32_t nodes, redlock_vote vote);
-void redlock__claim_extend_answer(struct redlock__claim *grant, uint32_t nodes, redlock_vote vote);
+/* Record that an extend to ttl_ms was queued, which prolongs the possible lifetime of the keys. */
+void redlock__claim_extended(struct redlock__claim *claim, int64_t ttl_ms, int64_t now_ns);
 
-/* A native extend for ttl_ms went out; was answered; was left behind by its connection. */
-void redlock__claim_asked(struct redlock__claim *grant, uint32_t nodes, uint32_t round_no,
+/* Record the reply of `nodes` to a SET. The SET can no longer arrive late, and a grant confirms the
+ * key. */
+void redlock__claim_set_answer(struct redlock__claim *claim, uint32_t nodes, redlock_vote vote);
+
+/* Record from an extend reply whether `nodes` store the claim's value. Errors are ignored. */
+void redlock__claim_extend_answer(struct redlock__claim *claim, uint32_t nodes, redlock_vote vote);
+
+/* Record that a native extend to ttl_ms is pending on `nodes` for round round_no. */
+void redlock__claim_asked(struct redlock__claim *claim, uint32_t nodes, uint32_t round_no,
                           int64_t ttl_ms, int64_t now_ns);
-void redlock__claim_told(struct redlock__claim *grant, uint32_t node, uint32_t round_no);
-void redlock__claim_left(struct redlock__claim *grant, uint32_t node, int64_t ttl_ms);
 
-/* Where an extend to ttl_ms could be cut: it must not be sent there. */
-uint32_t redlock__claim_cut(const struct redlock__claim *grant, int64_t ttl_ms);
-/* The token is given to others: what they have to know is the primaries where an extend to more
- * than *cut_ms could be cut. */
-uint32_t redlock__claim_share(struct redlock__claim *grant, int64_t *cut_ms);
-/* That, on the other side. */
-void redlock__claim_warn(struct redlock__claim *grant, uint32_t nodes, int64_t cut_ms);
-/* To SETTLE: ours, or not known (its counter may just have been higher). */
-void redlock__claim_settle_answer(struct redlock__claim *grant, uint32_t nodes, redlock_vote vote);
-/* A SET that a removal may have overtaken has arrived: one more is owed. */
-void redlock__claim_landed(struct redlock__claim *grant, uint32_t node);
+/* Record a node's reply to a native extend. Replies arrive in order, so the node has none pending
+ * once it replies to the newest round. */
+void redlock__claim_told(struct redlock__claim *claim, uint32_t node, uint32_t round_no);
 
-/* The primary lost its keys, or is another one now. */
-void redlock__claim_forgotten(struct redlock__claim *grant, uint32_t node);
+/* Record that the connection to `node` closed during a native extend to ttl_ms. The command may
+ * still arrive, so longer extends must skip the node. */
+void redlock__claim_left(struct redlock__claim *claim, uint32_t node, int64_t ttl_ms);
 
-/* The connection with a request of this grant on it is gone. written: it may have
- * reached the primary. */
-void redlock__claim_dropped(struct redlock__claim *grant, uint32_t node, bool set, bool written);
+/* Return the nodes that an extend to ttl_ms must skip, because an orphaned native extend could
+ * shorten the TTL afterwards. */
+uint32_t redlock__claim_cut(const struct redlock__claim *claim, int64_t ttl_ms);
 
-/* From here on all that is left is to remove. orphan_ms bounds how long a SET
- * without an answer can stay on its way (TCP_USER_TIMEOUT of the connections). */
-void redlock__claim_abandon(struct redlock__claim *grant, int64_t orphan_ms);
+/* Mark the claim as exported. Returns the nodes on which the importer must not request a TTL above
+ * *ttl_cap_ms, because a native extend from this process may still arrive. */
+uint32_t redlock__claim_share(struct redlock__claim *claim, int64_t *ttl_cap_ms);
 
-/* Primaries that need a removal sent now; the caller sends, then tells. */
-uint32_t redlock__claim_to_remove(const struct redlock__claim *grant, int64_t now_ns);
-void redlock__claim_removing(struct redlock__claim *grant, uint32_t nodes);
-/* Those it returns are to be sent another, not before again_ns, which is the caller's to set.
- * passes: of an ERROR, that it will (redlock__error_is_transient()); any other is believed the
- * second time. */
-uint32_t redlock__claim_removed(struct redlock__claim *grant, uint32_t nodes, redlock_vote vote,
-                                bool passes);
+/* Apply the TTL cap from an imported token: extends above ttl_cap_ms must skip `nodes`. */
+void redlock__claim_warn(struct redlock__claim *claim, uint32_t nodes, int64_t ttl_cap_ms);
 
-/* `again` and `gone`. */
-int64_t redlock__claim_next_deadline(const struct redlock__claim *grant);
-void redlock__claim_handle_deadline(struct redlock__claim *grant, int64_t now_ns);
+/* Record the reply of `nodes` to a fencing commit. Success confirms the key. Failure is ignored,
+ * because the node's counter may simply be higher. */
+void redlock__claim_settle_answer(struct redlock__claim *claim, uint32_t nodes, redlock_vote vote);
 
-/* Nothing refers to it and nothing is owed: it can be freed. */
-bool redlock__claim_done(const struct redlock__claim *grant);
+/* Record that a SET succeeded on `node` after the claim was abandoned, so that the node needs
+ * another release. */
+void redlock__claim_landed(struct redlock__claim *claim, uint32_t node);
+
+/* Record that `node` restarted, was flushed or was replaced, so its key is no longer confirmed. */
+void redlock__claim_forgotten(struct redlock__claim *claim, uint32_t node);
+
+/* Record that the connection to `node` closed with a request pending. `is_set` is true if the
+ * request sets the key, and `written` is true if it may have reached the server. */
+void redlock__claim_dropped(struct redlock__claim *claim, uint32_t node, bool is_set, bool written);
+
+/* Mark every node that may have the key as needing a release (Redlock step 5), and compute when the
+ * keys expire. orphan_ms bounds the time that an unanswered SET can spend in transit. */
+void redlock__claim_abandon(struct redlock__claim *claim, int64_t orphan_ms);
+
+/* Return the nodes that should be sent a release now, or 0 if the claim is not abandoned. */
+uint32_t redlock__claim_to_remove(const struct redlock__claim *claim, int64_t now_ns);
+
+/* Record that a release is in flight to `nodes`. */
+void redlock__claim_removing(struct redlock__claim *claim, uint32_t nodes);
+
+/* Record the reply of `nodes` to a release. Returns the nodes that need another release, for which
+ * the caller must set retry_ns. A `transient` error is always retried. Any other error, or a
+ * release that may have overtaken its SET, is retried once. */
+uint32_t redlock__claim_removed(struct redlock__claim *claim, uint32_t nodes, redlock_vote vote,
+                                bool transient);
+
+/* Return the time of the next release retry or of the keys' expiry, whichever is first. Returns
+ * REDLOCK__NEVER if no release is outstanding. */
+int64_t redlock__claim_next_deadline(const struct redlock__claim *claim);
+
+/* Make the retries that are due ready to send, and stop releasing once the keys have expired. */
+void redlock__claim_handle_deadline(struct redlock__claim *claim, int64_t now_ns);
+
+/* Return true if the claim can be freed: it has no lease, pending request or outstanding
+ * release. */
+bool redlock__claim_done(const struct redlock__claim *claim);
 
 #endif

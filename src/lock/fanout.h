@@ -1,3 +1,10 @@
+/*
+ * Redlock step 2 (fan-out): send the same key and random value to all nodes, each with a timeout
+ * that is short compared with the TTL.
+ *
+ * Requests are queued on all connections before any reply is read, so the nodes work in parallel.
+ * Extends and releases use the same path.
+ */
 #ifndef REDLOCK__FANOUT_H
 #define REDLOCK__FANOUT_H
 
@@ -7,19 +14,21 @@
 #include "conn/conn_set.h"
 #include "lock/claim.h"
 
-/* Queue a request about `grant` on every node in `nodes`, then free `bytes`. Returns the nodes that
+/* Queue a request about `claim` on every node in `nodes`, then free `bytes`. Returns the nodes that
  * accepted the request. */
-uint32_t redlock__fanout_send(struct redlock__conn_set *conns, struct redlock__claim *grant,
+uint32_t redlock__fanout_send(struct redlock__conn_set *conns, struct redlock__claim *claim,
                               const struct redlock__tag *tag, struct redlock__bytes *bytes,
                               uint32_t nodes, int64_t deadline_ns, int64_t now_ns);
 
-uint32_t redlock__fanout_set(struct redlock__conn_set *conns, struct redlock__claim *grant,
+/* Queue "SET key value NX PX ttl_ms" on `nodes`, with one node timeout for the reply. round_no is 0
+ * if the replies do not vote. Returns the nodes that accepted the request. */
+uint32_t redlock__fanout_set(struct redlock__conn_set *conns, struct redlock__claim *claim,
                              uint32_t round_no, uint32_t nodes, int64_t ttl_ms, int64_t now_ns);
 
-/* Return the deadline for a request about `grant` whose round began at start_ns. The node timeout
+/* Return the deadline for a request about `claim` whose round began at start_ns. The node timeout
  * follows the lock's current TTL. A manual extend that begins late, behind a renewal, gets only the
  * rest of its blocking bound. */
 int64_t redlock__fanout_deadline(const struct redlock__conn_set *conns,
-                                 const struct redlock__claim *grant, int64_t start_ns);
+                                 const struct redlock__claim *claim, int64_t start_ns);
 
 #endif

@@ -1,9 +1,9 @@
 /*
- * See queue.h. A hash table of names, each with a circle of leases that wait: the last one knows
- * the first.
+ * The key table and its wait queues. A queue is a circular list whose tail points to its head.
  */
 #include "lock/key_table.h"
 
+#include <assert.h>
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,234 +12,245 @@
 #include "util/hash.h"
 
 enum {
-    FIRST_BUCKETS = 256 /* a power of two, as all sizes */
+    INITIAL_BUCKETS = 256 /* must be a power of two */
 };
 
-/* ---- the table ---------------------------------------------------------- */
+/* ---- Hash table ---- */
 
-/* More than half of the buckets there is room for are in use; what belongs in one that isn't yet is
- * in the one it will split. */
-static struct redlock__key **bucket_of(const struct redlock__key_table *names, uint64_t hash)
+/* Return the bucket for a hash. If that bucket is not in use yet, return the one from which it will
+ * be split. */
+static struct redlock__key **find_bucket(const struct redlock__key_table *keys, uint64_t hash)
 {
-    uint32_t i = redlock__hash_fold(hash) & (names->size - 1);
+    uint32_t i = redlock__hash_fold(hash) & (keys->size - 1);
 
-    return &names->buckets[i < names->used ? i : i - names->size / 2];
+    return &keys->buckets[i < keys->used ? i : i - keys->size / 2];
 }
 
-static bool make_room(struct redlock__key_table *names)
+/* Allocate or double the bucket array, leaving new entries uninitialized. Returns false if out of
+ * memory. */
+static bool grow_bucket_array(struct redlock__key_table *keys)
 {
-    uint32_t size = names->size == 0 ? FIRST_BUCKETS : 2 * names->size;
-    struct redlock__key **buckets = realloc(names->buckets, size * sizeof(*buckets));
+    uint32_t size = keys->size == 0 ? INITIAL_BUCKETS : 2 * keys->size;
+    struct redlock__key **buckets = realloc(keys->buckets, size * sizeof(*buckets));
 
     if (buckets == NULL)
         return false;
-    names->buckets = buckets;
-    names->size = size;
+    keys->buckets = buckets;
+    keys->size = size;
     return true;
 }
 
-/* One bucket more: what belongs there leaves the one it was in till now. */
-static void split(struct redlock__key_table *names)
+/* Put one more bucket into use, and move its keys over from the bucket that held them so far. */
+static void split_bucket(struct redlock__key_table *keys)
 {
-    uint32_t half = names->size / 2;
-    struct redlock__key **from = &names->buckets[names->used - half], *name;
+    uint32_t half = keys->size / 2;
+    struct redlock__key **from = &keys->buckets[keys->used - half], *key;
 
-    names->buckets[names->used++] = NULL;
-    while ((name = *from) != NULL) {
-        struct redlock__key **to = bucket_of(names, name->hash);
+    keys->buckets[keys->used++] = NULL;
+    while ((key = *from) != NULL) {
+        struct redlock__key **to = find_bucket(keys, key->hash);
 
-        if (to == &names->buckets[names->used - 1]) {
-            *from = name->next;
-            name->next = *to;
-            *to = name;
+        if (to == &keys->buckets[keys->used - 1]) {
+            *from = key->next;
+            key->next = *to;
+            *to = key;
         } else {
-            from = &name->next;
+            from = &key->next;
         }
     }
 }
 
-static bool grow(struct redlock__key_table *names)
+/* Make room for one more key, splitting a bucket if the table is full. Returns false only if the
+ * first allocation fails. Later failures just lengthen the chains. */
+static bool prepare_insert(struct redlock__key_table *keys)
 {
-    if (names->used == 0) {
-        if (!make_room(names))
+    if (keys->used == 0) {
+        if (!grow_bucket_array(keys))
             return false;
-        while (names->used < names->size)
-            names->buckets[names->used++] = NULL;
+        while (keys->used < keys->size)
+            keys->buckets[keys->used++] = NULL;
     }
-    if (names->count >= names->used && (names->used < names->size || make_room(names)))
-        split(names);
+    if (keys->count >= keys->used && (keys->used < keys->size || grow_bucket_array(keys)))
+        split_bucket(keys);
     return true;
 }
 
-static struct redlock__key *find(struct redlock__key *name, uint64_t hash, const void *key,
-                                 size_t len)
+/* Return the entry with these bytes in the chain that starts at `key`, or NULL. */
+static struct redlock__key *find_in_chain(struct redlock__key *key, uint64_t hash,
+                                          const void *bytes, size_t len)
 {
-    while (name != NULL &&
-           (name->hash != hash || name->len != len || memcmp(name->key, key, len) != 0))
-        name = name->next;
-    return name;
+    while (key != NULL &&
+           (key->hash != hash || key->len != len || memcmp(key->key, bytes, len) != 0))
+        key = key->next;
+    return key;
 }
 
-static void name_free(struct redlock__key *name)
+/* Free a key and its contention state. */
+static void free_key(struct redlock__key *key)
 {
-    free(name->others);
-    free(name);
+    free(key->others);
+    free(key);
 }
 
-struct redlock__key *redlock__key_ref(struct redlock__key_table *names, const void *key, size_t len)
+struct redlock__key *redlock__key_ref(struct redlock__key_table *keys, const void *bytes,
+                                      size_t len)
 {
-    uint64_t hash = redlock__hash_add(REDLOCK__HASH_INIT, key, len);
-    struct redlock__key *name, **bucket;
+    uint64_t hash = redlock__hash_add(REDLOCK__HASH_INIT, bytes, len);
+    struct redlock__key *key, **bucket;
 
-    if (!grow(names))
+    if (!prepare_insert(keys))
         return NULL;
-    bucket = bucket_of(names, hash);
-    name = find(*bucket, hash, key, len);
-    if (name == NULL) {
-        name = calloc(1, sizeof *name + len);
-        if (name == NULL)
+    bucket = find_bucket(keys, hash);
+    key = find_in_chain(*bucket, hash, bytes, len);
+    if (key == NULL) {
+        key = calloc(1, sizeof *key + len);
+        if (key == NULL)
             return NULL;
-        name->hash = hash;
-        name->len = (uint16_t)len;
-        memcpy(name->key, key, len);
-        name->next = *bucket;
-        *bucket = name;
-        names->count++;
+        key->hash = hash;
+        key->len = (uint16_t)len;
+        memcpy(key->key, bytes, len);
+        key->next = *bucket;
+        *bucket = key;
+        keys->count++;
     }
-    name->refs++;
-    return name;
+    key->refs++;
+    return key;
 }
 
-void redlock__key_unref(struct redlock__key_table *names, struct redlock__key *name)
+void redlock__key_unref(struct redlock__key_table *keys, struct redlock__key *key)
 {
     struct redlock__key **link;
 
-    if (--name->refs > 0)
+    assert(key->refs > 0);
+    if (--key->refs > 0)
         return;
-    for (link = bucket_of(names, name->hash); *link != name;)
+    for (link = find_bucket(keys, key->hash); *link != key;)
         link = &(*link)->next;
-    *link = name->next;
-    names->count--;
-    name_free(name);
+    *link = key->next;
+    keys->count--;
+    free_key(key);
 }
 
-void redlock__key_table_destroy(struct redlock__key_table *names)
+void redlock__key_table_destroy(struct redlock__key_table *keys)
 {
-    for (uint32_t i = 0; i < names->used; i++)
-        while (names->buckets[i] != NULL) {
-            struct redlock__key *name = names->buckets[i];
-            names->buckets[i] = name->next;
-            name_free(name);
+    for (uint32_t i = 0; i < keys->used; i++)
+        while (keys->buckets[i] != NULL) {
+            struct redlock__key *key = keys->buckets[i];
+            keys->buckets[i] = key->next;
+            free_key(key);
         }
-    free(names->buckets);
-    *names = (struct redlock__key_table){0};
+    free(keys->buckets);
+    *keys = (struct redlock__key_table){0};
 }
 
-/* ---- others --------------------------------------------------------------- */
+/* ---- Contention ---- */
 
 const struct redlock__contention redlock__no_contention = {0};
 
-struct redlock__contention *redlock__key_ensure_contention(struct redlock__key *name)
+struct redlock__contention *redlock__key_ensure_contention(struct redlock__key *key)
 {
-    if (name->others == NULL)
-        name->others = calloc(1, sizeof *name->others);
-    return name->others;
+    if (key->others == NULL)
+        key->others = calloc(1, sizeof *key->others);
+    return key->others;
 }
 
-/* ---- the queue of a name ------------------------------------------------ */
+/* ---- Wait queues ---- */
 
-static void insert(struct redlock__lease *lease, bool first)
+/* Insert a lease at the head or tail of its key's queue. */
+static void enqueue_lease(struct redlock__lease *lease, bool at_head)
 {
-    struct redlock__key *name = lease->name;
+    struct redlock__key *key = lease->name;
 
+    assert(!lease->queued);
     lease->queued = true;
-    if (name->last == NULL) {
-        lease->next_waiting = name->last = lease;
+    if (key->last == NULL) {
+        lease->next_waiting = key->last = lease;
         return;
     }
-    lease->next_waiting = name->last->next_waiting;
-    name->last->next_waiting = lease;
-    if (!first)
-        name->last = lease;
+    lease->next_waiting = key->last->next_waiting;
+    key->last->next_waiting = lease;
+    if (!at_head)
+        key->last = lease;
 }
 
 void redlock__queue_leave(struct redlock__lease *lease)
 {
-    struct redlock__key *name = lease->name;
-    struct redlock__lease *before = name->last;
+    struct redlock__key *key = lease->name;
+    struct redlock__lease *previous = key->last;
 
     if (!lease->queued)
         return;
-    while (before->next_waiting != lease)
-        before = before->next_waiting;
-    before->next_waiting = lease->next_waiting;
-    if (before == lease)
-        name->last = NULL;
-    else if (name->last == lease)
-        name->last = before;
+    while (previous->next_waiting != lease)
+        previous = previous->next_waiting;
+    previous->next_waiting = lease->next_waiting;
+    if (previous == lease)
+        key->last = NULL;
+    else if (key->last == lease)
+        key->last = previous;
     lease->queued = false;
     lease->next_waiting = NULL;
 }
 
 void redlock__queue_take(struct redlock__lease *lease)
 {
+    assert(lease->name->owner == NULL);
     redlock__queue_leave(lease);
     lease->name->owner = lease;
 }
 
-/* The name is left alone for this lease's base delay. */
-static void leave_alone(struct redlock__key *name, const struct redlock__lease *lease,
-                        int64_t now_ns)
+/* Block local attempts on the key for the lease's retry_base_ms. Does nothing if out of memory. */
+static void start_fairness_delay(struct redlock__key *key, const struct redlock__lease *lease,
+                                 int64_t now_ns)
 {
-    struct redlock__contention *others = redlock__key_ensure_contention(name);
+    struct redlock__contention *contention = redlock__key_ensure_contention(key);
 
-    if (others != NULL)
-        others->not_before_ns = redlock__add(now_ns, redlock__ms_to_ns(lease->retry_base_ms));
+    if (contention != NULL)
+        contention->not_before_ns = redlock__add(now_ns, redlock__ms_to_ns(lease->retry_base_ms));
 }
 
 void redlock__queue_yield(struct redlock__lease *lease, int64_t now_ns)
 {
-    struct redlock__key *name = lease->name;
+    struct redlock__key *key = lease->name;
 
-    if (name->owner != lease)
+    if (key->owner != lease)
         return;
-    name->owner = NULL;
-    if (name->last == NULL) {
-        name->handovers = 0;
-        if (now_ns < redlock__key_contention(name)->crowded_ns)
-            leave_alone(name, lease, now_ns); /* whoever comes next finds others before it */
+    key->owner = NULL;
+    if (key->last == NULL) {
+        key->handovers = 0;
+        if (now_ns < redlock__key_contention(key)->crowded_ns)
+            start_fairness_delay(key, lease, now_ns); /* Other clients were waiting first. */
         return;
     }
-    if (++name->handovers < REDLOCK__HANDOVERS)
+    if (++key->handovers < REDLOCK__HANDOVERS)
         return;
-    name->handovers = 0;
-    leave_alone(name, redlock__queue_head(name), now_ns);
+    key->handovers = 0;
+    start_fairness_delay(key, redlock__queue_head(key), now_ns);
 }
 
-bool redlock__queue_follows(const struct redlock__key *name, const struct redlock__lease *lease,
+bool redlock__queue_follows(const struct redlock__key *key, const struct redlock__lease *lease,
                             int64_t now_ns)
 {
-    const struct redlock__lease *head = redlock__queue_head(name);
+    const struct redlock__lease *head = redlock__queue_head(key);
 
-    if (name->owner != NULL && name->owner != lease)
+    if (key->owner != NULL && key->owner != lease)
         return true;
     return head != NULL && head != lease && head->retry_ns <= now_ns &&
-           (name->owner == NULL ? redlock__key_contention(name)->not_before_ns <= now_ns
-                                : name->handovers + 1 < REDLOCK__HANDOVERS);
+           (key->owner == NULL ? redlock__key_contention(key)->not_before_ns <= now_ns
+                               : key->handovers + 1 < REDLOCK__HANDOVERS);
 }
 
-void redlock__queue_rejoin(struct redlock__lease *lease, bool first)
+void redlock__queue_rejoin(struct redlock__lease *lease, bool at_head)
 {
     if (lease->name->owner == lease)
         lease->name->owner = NULL;
     if (!lease->queued)
-        insert(lease, first);
+        enqueue_lease(lease, at_head);
 }
 
-int64_t redlock__queue_due(const struct redlock__key *name)
+int64_t redlock__queue_due(const struct redlock__key *key)
 {
-    if (name->owner != NULL || name->last == NULL)
+    if (key->owner != NULL || key->last == NULL)
         return REDLOCK__NEVER;
-    return redlock__max(redlock__queue_head(name)->retry_ns,
-                        redlock__key_contention(name)->not_before_ns);
+    return redlock__max(redlock__queue_head(key)->retry_ns,
+                        redlock__key_contention(key)->not_before_ns);
 }

@@ -1,11 +1,10 @@
 /*
- * Who of this client wants which name: first come, first served.
+ * The keys that a client uses, each with a FIFO queue of the leases that wait for it.
  *
- * Callers of one client that wait for the same name queue here, and only the head asks
- * the primaries; the rest would only make split votes. A name's owner is this
- * client's lease that acquires, holds or renews it: while there is one, nobody asks.
- * After REDLOCK__HANDOVERS hand-overs from owner to head the name is left alone for a
- * base delay, so that another process gets its turn.
+ * Only the head of a queue contacts the nodes, because parallel attempts would split the vote. The
+ * owner of a key is the local lease that is acquiring or holding it. The head waits while the key
+ * has an owner. After REDLOCK__HANDOVERS consecutive local handovers, the head waits for
+ * retry_base_ms so that other clients get a chance. This is the fairness delay.
  */
 #ifndef REDLOCK__KEY_TABLE_H
 #define REDLOCK__KEY_TABLE_H
@@ -20,75 +19,87 @@ enum {
     REDLOCK__HANDOVERS = 8
 };
 
-/* What there is to know of others who want a name: few names have any. */
+/* State related to other clients of a key. It is allocated on demand, since most keys need none. */
 struct redlock__contention {
-    int64_t not_before_ns;           /* the head asks no earlier */
-    int64_t crowded_ns;              /* until then clients elsewhere are taken to wait in order */
-    int64_t heard;                   /* the largest fencing number seen of it; 0: none */
-    struct redlock__wait_slot *wake; /* NULL: none (wake.h) */
+    int64_t not_before_ns;           /* end of the fairness delay */
+    int64_t crowded_ns;              /* other clients are assumed to be waiting until this time */
+    int64_t heard;                   /* highest fencing token seen for the key, or 0 */
+    struct redlock__wait_slot *wake; /* wake-up state (engine/waiter.h), or NULL */
 };
 
-/* A lock's name as the primaries know it, shared by leases, grants and inspections. */
+/* A reference-counted Redis key, shared by leases, claims and inspections. */
 struct redlock__key {
-    struct redlock__key *next; /* in its bucket */
+    struct redlock__key *next; /* next key in the hash bucket */
     uint64_t hash;
-    struct redlock__lease *owner;
-    struct redlock__lease *last;        /* that waits; NULL: nobody does */
-    struct redlock__contention *others; /* NULL: nothing is known of any */
+    struct redlock__lease *owner;       /* local lease that is acquiring or holding, or NULL */
+    struct redlock__lease *last;        /* tail of the circular queue, or NULL if it is empty */
+    struct redlock__contention *others; /* owned; NULL until needed */
     uint32_t refs;
     uint16_t len;
-    uint8_t handovers; /* since another process could get its turn */
-    uint8_t spared;    /* gaps for others, since nobody stood in line (wake.c) */
-    char key[];        /* len bytes */
+    uint8_t handovers; /* local handovers since the last fairness delay */
+    uint8_t spared;    /* fairness delays that found no waiter; wraps around */
+    char key[];        /* len bytes, not NUL-terminated */
 };
 
-/* A hash table that grows by one bucket, which takes its names from one other, as names come. */
+/* A hash table that grows by one bucket at a time (linear hashing). A zeroed table is empty. */
 struct redlock__key_table {
-    struct redlock__key **buckets; /* room for `size`, a power of two; `used` of them in use */
-    uint32_t size, used, count;
+    struct redlock__key **buckets;
+    uint32_t size;  /* buckets allocated; a power of two */
+    uint32_t used;  /* buckets in use */
+    uint32_t count; /* keys stored */
 };
 
-/* The name, with one more reference; NULL: out of memory. Where only the table can't grow, it gets
- * slower. */
-struct redlock__key *redlock__key_ref(struct redlock__key_table *names, const void *key,
+/* Find or create the key with these bytes, and take a reference to it. Returns NULL if out of
+ * memory. */
+struct redlock__key *redlock__key_ref(struct redlock__key_table *keys, const void *bytes,
                                       size_t len);
-void redlock__key_unref(struct redlock__key_table *names, struct redlock__key *name);
-/* All of them, whoever still refers to them. */
-void redlock__key_table_destroy(struct redlock__key_table *names);
 
-/* For what is to be kept of others; NULL: out of memory, and then nothing is. */
-struct redlock__contention *redlock__key_ensure_contention(struct redlock__key *name);
+/* Drop a reference to a key, and free the key if it was the last. */
+void redlock__key_unref(struct redlock__key_table *keys, struct redlock__key *key);
+
+/* Free the buckets and all keys, regardless of their reference counts. */
+void redlock__key_table_destroy(struct redlock__key_table *keys);
+
+/* Return the key's contention state, allocating it if necessary. Returns NULL if out of memory. */
+struct redlock__contention *redlock__key_ensure_contention(struct redlock__key *key);
+
+/* The all-zero state of a key without contention. */
 extern const struct redlock__contention redlock__no_contention;
 
-/* What is known of others, or that nothing is. */
+/* Return the key's contention state for reading. Never returns NULL. */
 static inline const struct redlock__contention *
-redlock__key_contention(const struct redlock__key *name)
+redlock__key_contention(const struct redlock__key *key)
 {
-    return name->others != NULL ? name->others : &redlock__no_contention;
+    return key->others != NULL ? key->others : &redlock__no_contention;
 }
 
-/* Whoever waits longest; NULL: nobody. */
-static inline struct redlock__lease *redlock__queue_head(const struct redlock__key *name)
+/* Return the first lease in the key's queue, or NULL if the queue is empty. */
+static inline struct redlock__lease *redlock__queue_head(const struct redlock__key *key)
 {
-    return name->last == NULL ? NULL : name->last->next_waiting;
+    return key->last == NULL ? NULL : key->last->next_waiting;
 }
 
-void redlock__queue_leave(struct redlock__lease *lease); /* NULL-safe: only if queued */
+/* Remove a lease from its key's queue. Does nothing if it is not queued. */
+void redlock__queue_leave(struct redlock__lease *lease);
 
-/* The lease starts an attempt: it leaves the queue and owns the name. */
+/* Remove a lease from the queue and make it the owner of its key, at the start of an attempt. */
 void redlock__queue_take(struct redlock__lease *lease);
-/* The owner lets go; the next head may ask, unless enough hand-overs went by. */
+
+/* Give up ownership of the key, if the lease has it. Starts the fairness delay if other clients
+ * should go next. */
 void redlock__queue_yield(struct redlock__lease *lease, int64_t now_ns);
 
-/* This lease lets go, or has: somebody of this client follows at once. */
-bool redlock__queue_follows(const struct redlock__key *name, const struct redlock__lease *lease,
+/* Return true if another local lease has taken over the key from `lease`, or will do so without
+ * delay. `lease` may be NULL. */
+bool redlock__queue_follows(const struct redlock__key *key, const struct redlock__lease *lease,
                             int64_t now_ns);
 
-/* An attempt failed and the lease waits on: a busy one stays first, any other
- * reason sends it to the tail. */
-void redlock__queue_rejoin(struct redlock__lease *lease, bool first);
+/* Add a lease to the head or tail of its key's queue, unless it is already queued. The lease gives
+ * up ownership of the key. */
+void redlock__queue_rejoin(struct redlock__lease *lease, bool at_head);
 
-/* When the head may ask: NEVER if there is an owner or nobody waits. */
-int64_t redlock__queue_due(const struct redlock__key *name);
+/* Return the earliest time at which the head of the queue may start an attempt. Returns
+ * REDLOCK__NEVER if the key has an owner or the queue is empty. */
+int64_t redlock__queue_due(const struct redlock__key *key);
 
 #endif

@@ -1,18 +1,11 @@
 /*
- * See record.h.
- */
-/*
- * See hold.h. Each counted primary has an end of its own; the hold ends with the quorum-th latest.
- */
-/*
- * See lease.h. Source: redis.io, "Distributed Locks with Redis" for acquire and
- * release; the counted set of an extend, which that page leaves open, is our own and
- * argued for in docs/safety.md.
+ * The lease state machine. lease.h has the overview and the state diagram.
  *
- * Three kinds of function: start_* takes a call, begin_* opens a round the engine is
- * about to send, the rest takes news. A round that ends goes through one function per
- * kind: attempt_over(), extend_over(), release_over(). Whatever ends the hold goes
- * through lose().
+ * Acquire and release follow "Distributed Locks with Redis". That description leaves the details of
+ * extends open. The counted set fills this gap, and docs/safety.md explains why it is safe.
+ *
+ * Every round ends in finish_attempt(), finish_extend() or finish_release(). Every loss goes
+ * through lose_lease().
  */
 #include "lock/lease.h"
 
@@ -25,6 +18,22 @@
 #include "lock/validity.h"
 #include "proto/fence.h"
 
+/* Intervals, as fractions of the TTL. */
+enum {
+    RENEW_DIVISOR = 3,  /* from a successful round to the next renewal */
+    RETRY_DIVISOR = 10, /* from a failed extend to the next renewal */
+    BATCH_DIVISOR = 64  /* how early a renewal may start in order to join a batch */
+};
+
+/* Return the mask of all nodes. */
+static uint32_t all_nodes(const struct redlock__lease *lease)
+{
+    return (UINT32_C(1) << lease->n) - 1;
+}
+
+/* ---- Per-node results ---- */
+
+/* Reset the per-node results for a new round, keeping each node's expiry time. */
 static void clear_votes(struct redlock__lease *lease)
 {
     for (uint32_t i = 0; i < lease->n; i++) {
@@ -62,11 +71,9 @@ const char *redlock__lease_text(const struct redlock__lease *lease, uint32_t nod
     return "";
 }
 
-static bool has(uint32_t nodes, uint32_t i)
-{
-    return (nodes >> i & 1) != 0;
-}
+/* ---- State ---- */
 
+/* Complete the application's operation, if any, with `result`, and raise the DONE event. */
 static void finish_operation(struct redlock__lease *lease, int result)
 {
     if (lease->op == REDLOCK__OP_NONE)
@@ -76,25 +83,33 @@ static void finish_operation(struct redlock__lease *lease, int result)
     lease->events |= REDLOCK__EVENT_BIT_DONE;
 }
 
+/* Enter LOST, raise the LOST event and fail any operation with `reason` (REDLOCK_LOST or
+ * REDLOCK_EXPIRED). */
 static void lose_lease(struct redlock__lease *lease, int reason)
 {
+    assert(lease->grant != NULL);
+    assert(reason == REDLOCK_LOST || reason == REDLOCK_EXPIRED);
     lease->state = REDLOCK__LEASE_LOST;
     lease->outlived = reason == REDLOCK_EXPIRED;
     lease->deadline_ns = 0;
     lease->renew_ns = REDLOCK__NEVER;
     lease->events &= ~(uint32_t)REDLOCK__EVENT_BIT_SHORTENED; /* LOST supersedes it */
     /* The application may rely on a deadline that it read earlier, so the keys stay until
-     * promised_ns. An exported token is dropped at once, because dropping it deletes nothing. */
+     * promised_ns. An exported claim is dropped at once, because dropping it deletes nothing. */
     lease->wants = lease->grant->shared ? REDLOCK__WANT_ABANDON : 0;
     lease->events |= REDLOCK__EVENT_BIT_LOST;
     finish_operation(lease, reason);
 }
 
+/* Return the result for a lease whose keys are gone. It is REDLOCK_LOST if this process ever held
+ * the lock or saw another owner, and REDLOCK_EXPIRED otherwise. */
 static int missing_key_reason(const struct redlock__lease *lease, bool other_owner)
 {
     return lease->promised_ns != 0 || other_owner ? REDLOCK_LOST : REDLOCK_EXPIRED;
 }
 
+/* Return true if the counted set is in effect: the lease is held, renewing or imported, and no
+ * release has started. */
 static bool has_counted_set(const struct redlock__lease *lease)
 {
     return (lease->state == REDLOCK__LEASE_RENEWING || lease->state == REDLOCK__LEASE_HELD ||
@@ -113,41 +128,43 @@ bool redlock__lease_held(const struct redlock__lease *lease, int64_t now_ns)
     return redlock__is_held(lease->deadline_ns, now_ns, lease->min_validity_ms);
 }
 
-/* ---- until when --------------------------------------------------------- */
+/* ---- Validity (Redlock step 4) ---- */
 
+/* Set the expiry time of `nodes` to the start of the round plus ttl_ms, minus drift and clock
+ * jumps. */
 static void set_node_expiry(struct redlock__lease *lease, uint32_t nodes, int64_t ttl_ms)
 {
     for (; nodes != 0; nodes &= nodes - 1) {
         uint32_t i = redlock__first(nodes);
-        int64_t end_ns = redlock__deadline(lease->round.start_ns, ttl_ms, lease->node_ppm[i]);
+        int64_t expiry_ns = redlock__deadline(lease->round.start_ns, ttl_ms, lease->node_ppm[i]);
 
-        lease->nodes[i].end_ns = redlock__add(end_ns, -lease->nodes[i].shift_ns);
+        lease->nodes[i].end_ns = redlock__add(expiry_ns, -lease->nodes[i].shift_ns);
     }
 }
 
-/* How many of those counted keep the key until then, or longer. */
-static uint32_t keep_until(const struct redlock__lease *lease, int64_t end_ns)
+/* Return the number of counted nodes that keep the key at least until expiry_ns. */
+static uint32_t count_nodes_valid_until(const struct redlock__lease *lease, int64_t expiry_ns)
 {
-    uint32_t keep = 0;
+    uint32_t count = 0;
 
     for (uint32_t rest = lease->counted; rest != 0; rest &= rest - 1)
-        keep += lease->nodes[redlock__first(rest)].end_ns >= end_ns;
-    return keep;
+        count += lease->nodes[redlock__first(rest)].end_ns >= expiry_ns;
+    return count;
 }
 
 /* Return the latest time at which a quorum of counted nodes still has the key, or 0 if too few
  * nodes are counted. */
-static int64_t quorum_end(const struct redlock__lease *lease)
+static int64_t quorum_expiry(const struct redlock__lease *lease)
 {
     int64_t best_ns = INT64_MIN;
 
     if (redlock__count(lease->counted) < lease->quorum)
         return 0;
     for (uint32_t rest = lease->counted; rest != 0; rest &= rest - 1) {
-        int64_t end_ns = lease->nodes[redlock__first(rest)].end_ns;
+        int64_t expiry_ns = lease->nodes[redlock__first(rest)].end_ns;
 
-        if (end_ns > best_ns && keep_until(lease, end_ns) >= lease->quorum)
-            best_ns = end_ns;
+        if (expiry_ns > best_ns && count_nodes_valid_until(lease, expiry_ns) >= lease->quorum)
+            best_ns = expiry_ns;
     }
     return best_ns;
 }
@@ -160,12 +177,15 @@ static void move_deadline(struct redlock__lease *lease, int64_t deadline_ns)
     lease->deadline_ns = deadline_ns;
 }
 
+/* Set the deadline to the time until which a quorum has the key (Redlock step 4), limited by the
+ * maximum hold time. Record it as promised to the application. */
 static void update_deadline(struct redlock__lease *lease)
 {
-    move_deadline(lease, redlock__min(quorum_end(lease), lease->cap_ns));
+    move_deadline(lease, redlock__min(quorum_expiry(lease), lease->cap_ns));
     lease->promised_ns = redlock__max(lease->promised_ns, lease->deadline_ns);
 }
 
+/* Limit the lease's deadline and every node's expiry time to deadline_ns. */
 static void lower_deadline(struct redlock__lease *lease, int64_t deadline_ns)
 {
     for (uint32_t i = 0; i < lease->n; i++)
@@ -173,16 +193,17 @@ static void lower_deadline(struct redlock__lease *lease, int64_t deadline_ns)
     move_deadline(lease, redlock__min(lease->deadline_ns, deadline_ns));
 }
 
-/* Lower the deadline after a node lost the key or its clock jumped. The scheduled renewal may now
- * be too late, so renew immediately. A running extend round schedules its own successor. */
-static void recount(struct redlock__lease *lease, int64_t now_ns)
+/* Lower the deadline after a node lost the key or its clock jumped, and lose the lease if no
+ * validity remains. A shortened lease renews immediately, unless an extend round is already
+ * open. */
+static void recheck_validity(struct redlock__lease *lease, int64_t now_ns)
 {
-    int64_t end_ns = quorum_end(lease);
+    int64_t expiry_ns = quorum_expiry(lease);
 
     if (lease->deadline_ns == 0)
         return;
-    if (end_ns < lease->deadline_ns) {
-        move_deadline(lease, end_ns);
+    if (expiry_ns < lease->deadline_ns) {
+        move_deadline(lease, expiry_ns);
         if (lease->renews && lease->state == REDLOCK__LEASE_HELD)
             lease->renew_ns = now_ns;
     }
@@ -190,9 +211,10 @@ static void recount(struct redlock__lease *lease, int64_t now_ns)
         lose_lease(lease, REDLOCK_LOST);
 }
 
-/* ---- what takes primaries away ------------------------------------------ */
+/* ---- Node failures ---- */
 
-/* A lease without a quorum to count on can't ever be extended. */
+/* Stop counting `nodes` and recompute the deadline. Lose the lease if less than a quorum remains,
+ * because no extend could succeed. */
 static void remove_from_counted_set(struct redlock__lease *lease, uint32_t nodes, int64_t now_ns)
 {
     lease->counted &= ~nodes;
@@ -203,50 +225,42 @@ static void remove_from_counted_set(struct redlock__lease *lease, uint32_t nodes
     if (redlock__count(lease->counted) < lease->quorum)
         lose_lease(lease, missing_key_reason(lease, lease->seen_foreign));
     else
-        recount(lease, now_ns);
+        recheck_validity(lease, now_ns);
 }
 
-void redlock__lease_stepped(struct redlock__lease *lease, uint32_t node, int64_t step_ns,
+void redlock__lease_stepped(struct redlock__lease *lease, uint32_t node, int64_t jump_ns,
                             int64_t now_ns)
 {
     if (!has_counted_set(lease) && lease->state != REDLOCK__LEASE_ACQUIRING)
         return;
-    lease->nodes[node].end_ns = redlock__add(lease->nodes[node].end_ns, -step_ns);
-    lease->nodes[node].shift_ns = redlock__add(lease->nodes[node].shift_ns, step_ns);
+    lease->nodes[node].end_ns = redlock__add(lease->nodes[node].end_ns, -jump_ns);
+    lease->nodes[node].shift_ns = redlock__add(lease->nodes[node].shift_ns, jump_ns);
     if (has_counted_set(lease))
-        recount(lease, now_ns);
+        recheck_validity(lease, now_ns);
 }
 
 int redlock__lease_margin(const struct redlock__lease *lease, int64_t now_ns)
 {
-    uint32_t keep = 0;
+    uint32_t count = 0;
 
     if (!redlock__lease_held(lease, now_ns))
         return -1;
     for (uint32_t i = 0; i < lease->n; i++)
-        keep += has(lease->counted, i) && lease->nodes[i].end_ns > now_ns;
-    return (int)keep - (int)lease->quorum;
+        count += (lease->counted >> i & 1) != 0 && lease->nodes[i].end_ns > now_ns;
+    return (int)count - (int)lease->quorum;
 }
 
-enum {
-    JOIN_PARTS = 64 /* of a ttl: a renewal begins one of them early, to leave with another */
-};
+/* ---- Allocation ---- */
 
-static uint32_t all_nodes(const struct redlock__lease *lease)
-{
-    return (UINT32_C(1) << lease->n) - 1; /* n < 32 */
-}
-
-/* ---- memory ------------------------------------------------------------- */
-
-struct redlock__lease *redlock__lease_new(uint32_t n, const struct redlock__lease_config *config,
+struct redlock__lease *redlock__lease_new(uint32_t node_count,
+                                          const struct redlock__lease_config *config,
                                           const uint32_t *node_ppm)
 {
-    struct redlock__lease *lease = calloc(1, sizeof *lease + n * sizeof lease->nodes[0]);
+    struct redlock__lease *lease = calloc(1, sizeof *lease + node_count * sizeof lease->nodes[0]);
 
     if (lease == NULL)
         return NULL;
-    lease->n = n;
+    lease->n = node_count;
     lease->node_ppm = node_ppm;
     lease->min_validity_ms = config->min_validity_ms;
     lease->max_hold_ms = config->max_hold_ms;
@@ -256,7 +270,7 @@ struct redlock__lease *redlock__lease_new(uint32_t n, const struct redlock__leas
     lease->ttl_ms = config->ttl_ms;
     lease->renews = config->renew;
     lease->fenced = config->fence;
-    for (uint32_t i = 0; i < n; i++)
+    for (uint32_t i = 0; i < node_count; i++)
         lease->nodes[i].elapsed_us = -1;
     return lease;
 }
@@ -269,8 +283,10 @@ void redlock__lease_free(struct redlock__lease *lease)
     free(lease);
 }
 
-/* ---- rounds ------------------------------------------------------------- */
+/* ---- Rounds ---- */
 
+/* Open a new round for `command` in which the `counted` nodes can form the quorum, and clear the
+ * previous votes. */
 static void begin_round(struct redlock__lease *lease, enum redlock__command command,
                         uint32_t counted, int64_t now_ns)
 {
@@ -281,27 +297,27 @@ static void begin_round(struct redlock__lease *lease, enum redlock__command comm
     clear_votes(lease);
 }
 
-/* It goes on with the attempt: by its time, and with what steps took since then. */
 void redlock__lease_begin_settle(struct redlock__lease *lease)
 {
     uint32_t granted = lease->round.ours;
-    uint32_t settled = granted & ~lease->unsettled;
+    uint32_t committed = granted & ~lease->unsettled;
 
+    assert(lease->state == REDLOCK__LEASE_ACQUIRING && lease->fenced);
     lease->wants &= ~(uint32_t)REDLOCK__WANT_SETTLE;
     lease->round_no++;
     lease->round_command = REDLOCK__CMD_SETTLE;
     redlock__round_begin(&lease->round, lease->quorum, lease->round.counted, all_nodes(lease),
                          lease->round.start_ns);
-    (void)redlock__round_answer(&lease->round, settled, REDLOCK_VOTE_OURS);
+    (void)redlock__round_answer(&lease->round, committed, REDLOCK_VOTE_OURS);
 }
 
-/* A part of the time for which a lease of that ttl counts as held: not of what min_validity_ms
- * takes away from its end. */
-static int64_t part_ns(const struct redlock__lease *lease, int64_t ttl_ms, int64_t parts)
+/* Return (ttl_ms - min_validity_ms) / divisor in nanoseconds: a fraction of the time for which the
+ * lock is held. */
+static int64_t ttl_fraction_ns(const struct redlock__lease *lease, int64_t ttl_ms, int64_t divisor)
 {
     int64_t held_ms = redlock__max(ttl_ms - lease->min_validity_ms, 1);
 
-    return redlock__ms_to_ns(held_ms) / parts;
+    return redlock__ms_to_ns(held_ms) / divisor;
 }
 
 /* Return true if a counted node's clock has jumped since the current round began. */
@@ -322,7 +338,7 @@ static void schedule_renewal(struct redlock__lease *lease, int64_t from_ns, int6
         lease->renew_ns = redlock__add(from_ns, clock_jumped_in_round(lease) ? 0 : delay_ns);
 }
 
-/* ---- acquire ------------------------------------------------------------ */
+/* ---- Acquire (Redlock steps 1 to 5) ---- */
 
 void redlock__lease_start_acquire(struct redlock__lease *lease, int64_t wait_ms, int64_t now_ns)
 {
@@ -337,11 +353,11 @@ void redlock__lease_start_acquire(struct redlock__lease *lease, int64_t wait_ms,
         lease->wait_until_ns = redlock__add(now_ns, redlock__ms_to_ns(wait_ms));
 }
 
-void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__claim *grant,
+void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__claim *claim,
                                   int64_t grant_timeout_ns, int64_t now_ns)
 {
     assert(lease->state == REDLOCK__LEASE_WAITING && lease->grant == NULL);
-    lease->grant = grant;
+    lease->grant = claim;
     lease->state = REDLOCK__LEASE_ACQUIRING;
     lease->counted = 0;
     lease->awaited = all_nodes(lease);
@@ -351,14 +367,17 @@ void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__
                 now_ns);
 }
 
+/* End the lease and fail its acquire with `reason`. */
 static void give_up_acquire(struct redlock__lease *lease, int reason)
 {
     lease->state = REDLOCK__LEASE_ENDED;
-    lease->fence = 0; /* which may not be settled */
+    lease->fence = 0; /* The fencing token may be uncommitted. */
     finish_operation(lease, reason);
 }
 
-static void pause_or_give_up(struct redlock__lease *lease, int reason, uint64_t *random,
+/* Schedule another attempt after a backoff, or fail the acquire with `reason` if the wait allows no
+ * more. */
+static void retry_or_give_up(struct redlock__lease *lease, int reason, uint64_t *random,
                              int64_t now_ns)
 {
     lease->last_reason = reason;
@@ -366,35 +385,37 @@ static void pause_or_give_up(struct redlock__lease *lease, int reason, uint64_t 
         give_up_acquire(lease, reason);
 }
 
-static void attempt_failed(struct redlock__lease *lease, int reason, uint64_t *random,
-                           int64_t now_ns)
+/* Request the release of a failed attempt's keys (Redlock step 5), then retry or fail the acquire
+ * with `reason`. */
+static void fail_attempt(struct redlock__lease *lease, int reason, uint64_t *random, int64_t now_ns)
 {
     lease->busy_at = lease->round.foreign;
     lease->counted = lease->awaited = 0;
     lease->fence = 0;
     lease->wants &= ~(uint32_t)REDLOCK__WANT_SETTLE;
     lease->wants |= REDLOCK__WANT_ABANDON;
-    pause_or_give_up(lease, reason, random, now_ns);
+    retry_or_give_up(lease, reason, random, now_ns);
     if (lease->state == REDLOCK__LEASE_WAITING && lease->busy_at != 0)
         lease->wants |= REDLOCK__WANT_PTTL;
 }
 
-/* A quorum of grants has been read. False: the token is still to be settled. */
+/* Choose the highest proposed fencing token, and request its commit on the nodes that lack it.
+ * Returns true if a quorum already has it. */
 static bool choose_fence(struct redlock__lease *lease)
 {
-    int64_t numbers[REDLOCK_MAX_NODES] = {0};
-    uint32_t settled;
+    int64_t proposals[REDLOCK_MAX_NODES] = {0};
+    uint32_t committed;
 
     for (uint32_t i = 0; i < lease->n; i++)
-        numbers[i] = lease->nodes[i].fence;
-    lease->fence = redlock__fence_choose(numbers, lease->round.ours, &settled);
-    lease->unsettled = all_nodes(lease) & ~settled;
+        proposals[i] = lease->nodes[i].fence;
+    lease->fence = redlock__fence_choose(proposals, lease->round.ours, &committed);
+    lease->unsettled = all_nodes(lease) & ~committed;
     lease->wants |= REDLOCK__WANT_SETTLE;
-    return redlock__count(settled) >= lease->quorum;
+    return redlock__count(committed) >= lease->quorum;
 }
 
-/* The hold begins with the round. */
-static void start_cap(struct redlock__lease *lease)
+/* Start the maximum hold time, if there is one, from the beginning of the current round. */
+static void set_hold_limit(struct redlock__lease *lease)
 {
     int64_t max_hold_ns = redlock__ms_to_ns(lease->max_hold_ms);
 
@@ -402,35 +423,46 @@ static void start_cap(struct redlock__lease *lease)
         max_hold_ns > 0 ? redlock__add(lease->round.start_ns, max_hold_ns) : REDLOCK__NEVER;
 }
 
-static void attempt_over(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
+/* Act on the verdict of an acquire round (Redlock steps 3 and 4): enter HELD, wait for a fencing
+ * commit, or fail the attempt. */
+static void finish_attempt(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
 {
     const struct redlock__round *round = &lease->round;
 
+    assert(lease->state == REDLOCK__LEASE_ACQUIRING && round->verdict != REDLOCK__ROUND_OPEN);
+
+    /* Step 3, first condition: a quorum granted the lock. */
     if (round->verdict != REDLOCK__ROUND_WON) {
-        attempt_failed(lease,
-                       round->verdict == REDLOCK__ROUND_BUSY ? REDLOCK_BUSY : REDLOCK_NO_QUORUM,
-                       random, now_ns);
+        fail_attempt(lease,
+                     round->verdict == REDLOCK__ROUND_BUSY ? REDLOCK_BUSY : REDLOCK_NO_QUORUM,
+                     random, now_ns);
         return;
     }
     if (lease->round_command == REDLOCK__CMD_GRANT && !choose_fence(lease))
-        return; /* still acquiring */
-    start_cap(lease);
+        return; /* The fencing commit round follows. */
+
+    /* Step 4: the validity counts from the start of the attempt. */
+    set_hold_limit(lease);
     lease->counted = (lease->counted | round->ours) & round->counted;
     lease->awaited &= round->counted;
     set_node_expiry(lease, lease->counted | lease->awaited, lease->ttl_ms);
     update_deadline(lease);
+
+    /* Step 3, second condition: the attempt did not use up the validity. */
     if (!redlock__is_held(lease->deadline_ns, now_ns, lease->min_validity_ms)) {
         lease->deadline_ns = lease->promised_ns = 0;
         lease->cap_ns = REDLOCK__NEVER;
-        attempt_failed(lease, REDLOCK_EXPIRED, random, now_ns);
+        fail_attempt(lease, REDLOCK_EXPIRED, random, now_ns);
         return;
     }
+    assert(redlock__count(lease->counted) >= lease->quorum);
     lease->state = REDLOCK__LEASE_HELD;
-    schedule_renewal(lease, lease->round.start_ns, part_ns(lease, lease->ttl_ms, 3));
+    schedule_renewal(lease, lease->round.start_ns,
+                     ttl_fraction_ns(lease, lease->ttl_ms, RENEW_DIVISOR));
     finish_operation(lease, REDLOCK_OK);
 }
 
-/* ---- extend ------------------------------------------------------------- */
+/* ---- Extend ---- */
 
 void redlock__lease_start_adopted(struct redlock__lease *lease, uint32_t counted)
 {
@@ -460,43 +492,46 @@ void redlock__lease_lower(struct redlock__lease *lease, uint32_t drift_ppm, int6
     lower_deadline(lease, redlock__deadline(now_ns, ttl_ms, drift_ppm));
 }
 
-void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t counting, int64_t now_ns)
+void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t voters, int64_t now_ns)
 {
     assert(lease->state == REDLOCK__LEASE_HELD || lease->state == REDLOCK__LEASE_IMPORTED);
     assert(lease->grant != NULL);
     lease->automatic = lease->op != REDLOCK__OP_EXTEND;
     lease->extend_ttl_ms = lease->automatic ? lease->ttl_ms : lease->wanted_ttl_ms;
-    lease->may_join = lease->grant->known & counting;
+    lease->may_join = lease->grant->known & voters;
     lease->renew_ns = REDLOCK__NEVER;
     lease->state = REDLOCK__LEASE_RENEWING;
     /* A node replies in order, so an awaited grant is decided before the node's vote arrives. */
     begin_round(lease, REDLOCK__CMD_EXTEND, lease->counted | lease->awaited, now_ns);
 }
 
-/* After a successful round, of the primaries that answered in it: who joins the set, and
- * who is to be set again. Not where an earlier SET may still arrive, and not by a process
- * that got the lease from another one, which may know of such a SET. */
-static void take_in(struct redlock__lease *lease, uint32_t answered)
+/* Apply the votes of the `replied` nodes in a successful extend round. Grow the counted set,
+ * advance the deadline, and request a new SET on nodes that lack the key. */
+static void apply_extend_replies(struct redlock__lease *lease, uint32_t replied)
 {
-    lease->counted |= lease->round.ours & lease->may_join & answered;
-    set_node_expiry(lease, lease->counted & lease->round.ours & answered, lease->extend_ttl_ms);
+    lease->counted |= lease->round.ours & lease->may_join & replied;
+    set_node_expiry(lease, lease->counted & lease->round.ours & replied, lease->extend_ttl_ms);
     update_deadline(lease);
+    /* Never set the key again where an earlier SET may still arrive. An importer cannot know
+     * which nodes are affected. */
     if (lease->adopted)
         return;
-    lease->refill |= lease->round.free & answered & ~lease->grant->unanswered;
+    lease->refill |= lease->round.free & replied & ~lease->grant->unanswered;
     if (lease->refill != 0)
         lease->wants |= REDLOCK__WANT_REFILL;
 }
 
-static void extend_failed(struct redlock__lease *lease, int64_t now_ns)
+/* Return to HELD or IMPORTED after a failed extend round, and schedule an early renewal. A manual
+ * extend fails with REDLOCK_NO_QUORUM. The first failed renewal raises the FAILING event. */
+static void fail_extend(struct redlock__lease *lease, int64_t now_ns)
 {
     bool was_held = lease->deadline_ns != 0;
-    /* What was asked for in vain may be longer than what there is. */
+    /* The requested TTL may be longer than the one in effect. */
     int64_t ttl_ms = redlock__min(lease->extend_ttl_ms, lease->ttl_ms);
 
     lease->state = was_held ? REDLOCK__LEASE_HELD : REDLOCK__LEASE_IMPORTED;
     if (was_held)
-        schedule_renewal(lease, now_ns, part_ns(lease, ttl_ms, 10));
+        schedule_renewal(lease, now_ns, ttl_fraction_ns(lease, ttl_ms, RETRY_DIVISOR));
     if (!lease->automatic) {
         finish_operation(lease, REDLOCK_NO_QUORUM);
         return;
@@ -506,21 +541,26 @@ static void extend_failed(struct redlock__lease *lease, int64_t now_ns)
     lease->failing = true;
 }
 
-static void extend_over(struct redlock__lease *lease, int64_t now_ns)
+/* Act on the verdict of an extend round. On success, advance the deadline, schedule the next
+ * renewal and notify the application. */
+static void finish_extend(struct redlock__lease *lease, int64_t now_ns)
 {
+    assert(lease->state == REDLOCK__LEASE_RENEWING && lease->round.verdict != REDLOCK__ROUND_OPEN);
     if (lease->round.verdict != REDLOCK__ROUND_WON) {
-        extend_failed(lease, now_ns);
+        fail_extend(lease, now_ns);
         return;
     }
     if (lease->deadline_ns == 0)
-        start_cap(lease);
+        set_hold_limit(lease);
     lease->ttl_ms = lease->extend_ttl_ms;
-    take_in(lease, all_nodes(lease));
-    schedule_renewal(lease, lease->round.start_ns, part_ns(lease, lease->ttl_ms, 3));
+    apply_extend_replies(lease, all_nodes(lease));
+    schedule_renewal(lease, lease->round.start_ns,
+                     ttl_fraction_ns(lease, lease->ttl_ms, RENEW_DIVISOR));
     if (!redlock__is_held(lease->deadline_ns, now_ns, lease->min_validity_ms)) {
         lose_lease(lease, REDLOCK_EXPIRED);
         return;
     }
+    assert(redlock__count(lease->counted) >= lease->quorum);
     lease->state = REDLOCK__LEASE_HELD;
     lease->failing = false;
     if (lease->automatic)
@@ -529,10 +569,10 @@ static void extend_over(struct redlock__lease *lease, int64_t now_ns)
         finish_operation(lease, REDLOCK_OK);
 }
 
-/* An answer to any extend of this lease, also to an earlier round: a primary answers in
- * order, so what it says is newer than all it said before. */
-static void note_extend_answer(struct redlock__lease *lease, uint32_t nodes, redlock_vote vote,
-                               int64_t now_ns)
+/* Remove `nodes` from the counted set if their extend reply shows that the key is gone. This also
+ * applies to replies from earlier rounds, because a node replies in order. */
+static void check_key_loss(struct redlock__lease *lease, uint32_t nodes, redlock_vote vote,
+                           int64_t now_ns)
 {
     if (!has_counted_set(lease))
         return;
@@ -543,7 +583,7 @@ static void note_extend_answer(struct redlock__lease *lease, uint32_t nodes, red
         remove_from_counted_set(lease, nodes, now_ns);
 }
 
-/* ---- release ------------------------------------------------------------ */
+/* ---- Release ---- */
 
 void redlock__lease_start_release(struct redlock__lease *lease)
 {
@@ -557,24 +597,27 @@ void redlock__lease_start_release(struct redlock__lease *lease)
         return;
     }
     lease->wants = REDLOCK__WANT_RELEASE;
-    /* The hold is over, though the round may have to wait; nothing said before brings it back. */
+    /* The release round may have to wait. Change the round number now, so that a reply to an
+     * earlier extend cannot restore the validity. */
     lease->deadline_ns = 0;
     lease->round_no++;
 }
 
 void redlock__lease_begin_release(struct redlock__lease *lease, int64_t now_ns)
 {
+    assert(lease->op == REDLOCK__OP_RELEASE && lease->deadline_ns == 0);
     lease->state = REDLOCK__LEASE_RELEASING;
     begin_round(lease, REDLOCK__CMD_RELEASE, all_nodes(lease), now_ns);
 }
 
 /* Finish a release whose round has a verdict, unless a pending reply could still reveal a loss.
  * A missing key is evidence of a loss only on a node that the lease counted. */
-static void release_over(struct redlock__lease *lease)
+static void finish_release(struct redlock__lease *lease)
 {
     const struct redlock__round *round = &lease->round;
     int result = round->verdict == REDLOCK__ROUND_WON ? REDLOCK_OK : REDLOCK_NO_QUORUM;
 
+    assert(lease->state == REDLOCK__LEASE_RELEASING && round->verdict != REDLOCK__ROUND_OPEN);
     if (round->verdict == REDLOCK__ROUND_BUSY) {
         if (((round->free | round->foreign) & lease->counted) != 0)
             result = missing_key_reason(lease, round->foreign != 0);
@@ -585,19 +628,20 @@ static void release_over(struct redlock__lease *lease)
     finish_operation(lease, result);
 }
 
-/* ---- news --------------------------------------------------------------- */
+/* ---- Votes ---- */
 
-static void round_over(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
+/* Pass the verdict of the current round to the handler for the lease's state. */
+static void finish_round(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
 {
     switch (lease->state) {
     case REDLOCK__LEASE_ACQUIRING:
-        attempt_over(lease, random, now_ns);
+        finish_attempt(lease, random, now_ns);
         break;
     case REDLOCK__LEASE_RENEWING:
-        extend_over(lease, now_ns);
+        finish_extend(lease, now_ns);
         break;
     case REDLOCK__LEASE_RELEASING:
-        release_over(lease);
+        finish_release(lease);
         break;
     case REDLOCK__LEASE_WAITING:
     case REDLOCK__LEASE_HELD:
@@ -608,23 +652,25 @@ static void round_over(struct redlock__lease *lease, uint64_t *random, int64_t n
     }
 }
 
-/* Also of a round that is over: what is left to settle is settled in the background. */
-static void note_number(struct redlock__lease *lease, const struct redlock__lease_vote *news)
+/* Record the fencing token that a node proposed or committed. Request a background commit if a late
+ * grant proposed less than the chosen token. */
+static void record_fencing_reply(struct redlock__lease *lease,
+                                 const struct redlock__lease_vote *vote)
 {
-    if (news->command != REDLOCK__CMD_SETTLE && news->command != REDLOCK__CMD_GRANT)
+    if (vote->command != REDLOCK__CMD_SETTLE && vote->command != REDLOCK__CMD_GRANT)
         return;
-    if (news->command == REDLOCK__CMD_SETTLE) {
-        lease->unsettled &= ~news->nodes;
+    if (vote->command == REDLOCK__CMD_SETTLE) {
+        lease->unsettled &= ~vote->nodes;
         return;
     }
-    if (news->round_no == lease->round_no) {
-        lease->nodes[redlock__first(news->nodes)].fence = news->number;
+    if (vote->round_no == lease->round_no) {
+        lease->nodes[redlock__first(vote->nodes)].fence = vote->number;
     }
     if (!has_counted_set(lease) || lease->fence == 0)
         return;
-    /* It has the token already, or can't be lowered to it. */
-    if (news->number >= lease->fence)
-        lease->unsettled &= ~news->nodes;
+    /* A counter at or above the fencing token needs no commit. */
+    if (vote->number >= lease->fence)
+        lease->unsettled &= ~vote->nodes;
     else
         lease->wants |= REDLOCK__WANT_SETTLE;
 }
@@ -632,42 +678,42 @@ static void note_number(struct redlock__lease *lease, const struct redlock__leas
 /* Count the grants of the acquire that are read within the node timeout, even after the verdict.
  * The clock is checked here because a paused process reads replies before it sees their timeouts.
  */
-static void note_acquire_reply(struct redlock__lease *lease, const struct redlock__lease_vote *news,
+static void count_timely_grant(struct redlock__lease *lease, const struct redlock__lease_vote *vote,
                                int64_t now_ns)
 {
-    uint32_t nodes = news->nodes & lease->awaited;
+    uint32_t nodes = vote->nodes & lease->awaited;
 
     if (nodes == 0)
         return;
     lease->awaited &= ~nodes;
-    if (news->vote == REDLOCK_VOTE_OURS && now_ns <= lease->grant_timeout_ns) {
+    if (vote->vote == REDLOCK_VOTE_OURS && now_ns <= lease->grant_timeout_ns) {
         lease->counted |= nodes;
     } else if (has_counted_set(lease) && lease->state == REDLOCK__LEASE_RENEWING &&
                redlock__round_exclude(&lease->round, nodes)) {
-        extend_over(lease, now_ns);
+        finish_extend(lease, now_ns);
     }
 }
 
-void redlock__lease_answer(struct redlock__lease *lease, const struct redlock__lease_vote *news,
+void redlock__lease_answer(struct redlock__lease *lease, const struct redlock__lease_vote *vote,
                            int64_t now_ns)
 {
-    if (news->vote == REDLOCK_VOTE_OURS && lease->fenced)
-        note_number(lease, news);
-    if (news->command == REDLOCK__CMD_SET || news->command == REDLOCK__CMD_GRANT)
-        note_acquire_reply(lease, news, now_ns);
-    if (news->command == REDLOCK__CMD_EXTEND)
-        note_extend_answer(lease, news->nodes, news->vote, now_ns);
-    if (news->round_no != lease->round_no)
+    if (vote->vote == REDLOCK_VOTE_OURS && lease->fenced)
+        record_fencing_reply(lease, vote);
+    if (vote->command == REDLOCK__CMD_SET || vote->command == REDLOCK__CMD_GRANT)
+        count_timely_grant(lease, vote, now_ns);
+    if (vote->command == REDLOCK__CMD_EXTEND)
+        check_key_loss(lease, vote->nodes, vote->vote, now_ns);
+    if (vote->round_no != lease->round_no)
         return;
-    redlock__lease_record(lease, news->nodes, news->vote, news->text, now_ns);
-    if (redlock__round_answer(&lease->round, news->nodes, news->vote))
-        round_over(lease, news->random, now_ns);
+    redlock__lease_record(lease, vote->nodes, vote->vote, vote->text, now_ns);
+    if (redlock__round_answer(&lease->round, vote->nodes, vote->vote))
+        finish_round(lease, vote->random, now_ns);
     else if (lease->state == REDLOCK__LEASE_RELEASING &&
              lease->round.verdict == REDLOCK__ROUND_BUSY)
-        release_over(lease);
+        finish_release(lease);
     else if (lease->state == REDLOCK__LEASE_HELD && lease->round.verdict == REDLOCK__ROUND_WON &&
-             news->command == REDLOCK__CMD_EXTEND)
-        take_in(lease, news->nodes);
+             vote->command == REDLOCK__CMD_EXTEND)
+        apply_extend_replies(lease, vote->nodes);
 }
 
 void redlock__lease_forgotten(struct redlock__lease *lease, uint32_t node, uint64_t *random,
@@ -680,10 +726,10 @@ void redlock__lease_forgotten(struct redlock__lease *lease, uint32_t node, uint6
                               "the node restarted or was flushed after the request", now_ns);
     remove_from_counted_set(lease, UINT32_C(1) << node, now_ns);
     if (redlock__round_answer(&lease->round, UINT32_C(1) << node, REDLOCK_VOTE_DOWN))
-        round_over(lease, random, now_ns);
+        finish_round(lease, random, now_ns);
 }
 
-/* ---- ends and timers ---------------------------------------------------- */
+/* ---- Cancellation and timers ---- */
 
 void redlock__lease_stop(struct redlock__lease *lease, int reason)
 {
@@ -696,8 +742,8 @@ void redlock__lease_stop(struct redlock__lease *lease, int reason)
         break;
     case REDLOCK__OP_EXTEND:
         lease->wants &= ~(uint32_t)REDLOCK__WANT_EXTEND;
-        /* A renewal that came due while it waited had joined it; and if its ttl was shorter, the
-         * next one would come too late. */
+        /* Renew now. A due renewal may have merged with the cancelled extend, or the extend may
+         * have shortened the deadline. */
         if (lease->renews && lease->state == REDLOCK__LEASE_HELD &&
             lease->deadline_ns < lease->cap_ns)
             lease->wants |= REDLOCK__WANT_EXTEND;
@@ -713,8 +759,9 @@ void redlock__lease_stop(struct redlock__lease *lease, int reason)
     }
 }
 
-/* When the hold ends by the clock; NEVER where there is none. */
-static int64_t hold_end(const struct redlock__lease *lease)
+/* Return the time at which the lock stops being held, allowing for min_validity_ms. Returns
+ * REDLOCK__NEVER if it is not held. */
+static int64_t held_until(const struct redlock__lease *lease)
 {
     if (lease->deadline_ns == 0)
         return REDLOCK__NEVER;
@@ -730,8 +777,8 @@ void redlock__lease_start_detach(struct redlock__lease *lease)
         return;
     lease->renew_ns = REDLOCK__NEVER;
     lease->detaching = true;
-    lease->grant_timeout_ns =
-        redlock__min(lease->grant_timeout_ns, hold_end(lease) - part_ns(lease, lease->ttl_ms, 2));
+    lease->grant_timeout_ns = redlock__min(
+        lease->grant_timeout_ns, held_until(lease) - ttl_fraction_ns(lease, lease->ttl_ms, 2));
 }
 
 /* Return the time at which a detach stops waiting for outstanding grants, or NEVER. */
@@ -749,9 +796,10 @@ int64_t redlock__lease_next_deadline(const struct redlock__lease *lease)
     case REDLOCK__LEASE_ACQUIRING:
         return lease->wait_until_ns;
     case REDLOCK__LEASE_HELD:
-        return redlock__min(hold_end(lease), redlock__min(lease->renew_ns, detach_deadline(lease)));
+        return redlock__min(held_until(lease),
+                            redlock__min(lease->renew_ns, detach_deadline(lease)));
     case REDLOCK__LEASE_RENEWING:
-        return hold_end(lease);
+        return held_until(lease);
     case REDLOCK__LEASE_LOST:
         return lease->grant != NULL ? lease->promised_ns : REDLOCK__NEVER;
     case REDLOCK__LEASE_IMPORTED:
@@ -762,16 +810,17 @@ int64_t redlock__lease_next_deadline(const struct redlock__lease *lease)
     return REDLOCK__NEVER;
 }
 
-/* An attempt that is cut short says less than the one before it. */
-static void wait_is_over(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
+/* Fail an acquire whose wait has ended. Prefer the reason of the last complete attempt, which is
+ * more informative than an interrupted one. */
+static void time_out_acquire(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
 {
-    int before = lease->last_reason;
+    int previous_reason = lease->last_reason;
 
     if (lease->state == REDLOCK__LEASE_ACQUIRING) {
         if (redlock__round_give_up(&lease->round))
-            attempt_over(lease, random, now_ns);
-        if (before != REDLOCK_PENDING)
-            lease->result = before;
+            finish_attempt(lease, random, now_ns);
+        if (previous_reason != REDLOCK_PENDING)
+            lease->result = previous_reason;
         return;
     }
     give_up_acquire(lease,
@@ -780,7 +829,7 @@ static void wait_is_over(struct redlock__lease *lease, uint64_t *random, int64_t
 
 bool redlock__lease_join_renewal(struct redlock__lease *lease, int64_t now_ns)
 {
-    int64_t early_ns = redlock__ms_to_ns(lease->ttl_ms) / JOIN_PARTS;
+    int64_t early_ns = redlock__ms_to_ns(lease->ttl_ms) / BATCH_DIVISOR;
 
     if (lease->state != REDLOCK__LEASE_HELD || lease->renew_ns == REDLOCK__NEVER ||
         redlock__add(lease->renew_ns, -early_ns) > now_ns)
@@ -797,10 +846,10 @@ void redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *rand
     if (now_ns < redlock__lease_next_deadline(lease))
         return;
     if (lease->state == REDLOCK__LEASE_WAITING || lease->state == REDLOCK__LEASE_ACQUIRING) {
-        wait_is_over(lease, random, now_ns);
+        time_out_acquire(lease, random, now_ns);
         return;
     }
-    if (now_ns >= hold_end(lease))
+    if (now_ns >= held_until(lease))
         lose_lease(lease, REDLOCK_EXPIRED);
     if (lease->state == REDLOCK__LEASE_LOST) {
         if (now_ns >= lease->promised_ns)

@@ -1,26 +1,47 @@
 /*
- * One lock's life: WAITING -> ACQUIRING -> HELD <-> RENEWING -> LOST or RELEASING -> ENDED.
- * ADOPTED is a lease from another process before its first extend.
+ * The lease: the state machine of one lock. Start here to read the algorithm.
  *
- * Pure: it gets calls, answers and time, and leaves what it wants in `wants` for
- * the engine to pull, events in `events`, and the result of the running operation in
- * `result`. It knows nothing of connections.
+ * The steps are numbered as in "Distributed Locks with Redis" (redis.io), section "The Redlock
+ * Algorithm":
  *
- * The counted set. A lease counts the nodes whose grant was read within the node
- * timeout. A renewal succeeds with quorum primaries OF THAT SET where the key is
- * still ours. A primary seen as ours in a successful renewal joins the set only if it
- * was known ours before that renewal began; one that answered free or foreign leaves
- * it. Otherwise a holder could go on after another client came and went
- * (docs/safety.md has the two trails). When fewer than quorum are left in the set no
- * renewal can ever succeed: the lease is lost at once, not only at its deadline.
+ *   1. Read the clock.                                    redlock__lease_begin_attempt()
+ *   2. Fan-out: SET the key on all nodes, with timeouts.  fanout.h
+ *   3. Quorum: require a majority before the TTL ends.    round.h, finish_attempt()
+ *   4. Validity: subtract elapsed time and clock drift.   validity.h, update_deadline()
+ *   5. On failure, release the key on all nodes.          claim.h, fail_attempt()
  *
- * The deadline. Each counted primary has an end of its own: start + ttl - drift of the last
- * round in which it was ours, less what its clock was seen to jump. The hold ends with the
- * quorum-th latest of them.
+ * backoff.h computes the delay before the next attempt.
  *
- * Fencing. A fenced lock's attempt asks for grants with numbers; the token is the largest of them
- * (fence.h). If not a quorum has it already, a second round settles it, and only then the lock
- * is held, by the time of the first. The rest is settled in the background.
+ *    acquire                                                          import
+ *       |                                                                |
+ *       v    attempt             quorum        extend                    v
+ *    WAITING -------> ACQUIRING -------> HELD -------> RENEWING <---> IMPORTED
+ *       |    <-------     |               |   <-------    |              |
+ *       |      retry      |               |    verdict    |              |
+ *       |                 |               +-------+-------+------+-------+
+ *       | give up         | give up               | release      | expiry, or too few
+ *       |                 |                       v              v counted nodes
+ *       |                 |                   RELEASING         LOST
+ *       |                 v                       | verdict      | release
+ *       +-------------> ENDED <-------------------+--------------+
+ *
+ * A lease performs no I/O. Its inputs are calls, votes and the time. Its outputs are `wants`
+ * (actions for engine/scheduler.c), `events` and `result`. A start_* function accepts an operation
+ * from the application. A begin_* function opens a round that the scheduler is about to send.
+ *
+ * The counted set contains the nodes whose grant was read within the node timeout. An extend needs
+ * a quorum of this set. A node leaves the set when it reports a missing key or another owner. It
+ * joins after a successful extend, provided that it was known to have the key before that extend
+ * began. Without this rule, a holder could continue after another client had acquired and released
+ * the lock (docs/safety.md). The lease is lost as soon as the set is smaller than the quorum.
+ *
+ * Each counted node has its own expiry time: the start of its last successful round, plus the TTL,
+ * minus drift and observed clock jumps. The deadline of the lease is the latest time at which a
+ * quorum of these nodes still has the key.
+ *
+ * With fencing, each grant proposes a fencing token and the highest is chosen (proto/fence.h).
+ * Unless a quorum proposed that token, a second round commits it before the lock is held. Validity
+ * still counts from the first round. The remaining nodes are updated in the background.
  */
 #ifndef REDLOCK__LEASE_H
 #define REDLOCK__LEASE_H
@@ -36,16 +57,17 @@
 #include "util/timers.h"
 
 enum redlock__lease_state {
-    REDLOCK__LEASE_WAITING,   /* for its turn, its retry time, or connections */
-    REDLOCK__LEASE_ACQUIRING, /* a SET round is open */
-    REDLOCK__LEASE_HELD,
-    REDLOCK__LEASE_IMPORTED,  /* validity unknown, so 0 */
-    REDLOCK__LEASE_RENEWING,  /* an extend round is open; held as before, or adopted */
+    REDLOCK__LEASE_WAITING,   /* queued, backing off, or waiting for connections */
+    REDLOCK__LEASE_ACQUIRING, /* a SET or fencing commit round is open */
+    REDLOCK__LEASE_HELD,      /* valid until deadline_ns */
+    REDLOCK__LEASE_IMPORTED,  /* created from a token; not valid until an extend succeeds */
+    REDLOCK__LEASE_RENEWING,  /* an extend round is open; the previous deadline still applies */
     REDLOCK__LEASE_RELEASING, /* a release round is open */
-    REDLOCK__LEASE_LOST,      /* was held, isn't any more */
-    REDLOCK__LEASE_ENDED      /* never held, or released */
+    REDLOCK__LEASE_LOST,      /* expired, or too few nodes still have the key */
+    REDLOCK__LEASE_ENDED      /* released, or never acquired */
 };
 
+/* The application's operation in progress. Automatic renewal is not an operation. */
 enum redlock__lease_op {
     REDLOCK__OP_NONE,
     REDLOCK__OP_ACQUIRE,
@@ -53,17 +75,18 @@ enum redlock__lease_op {
     REDLOCK__OP_RELEASE
 };
 
-/* What the lease wants the engine to do; pulled and cleared there. */
+/* Bits of `wants`: actions that the scheduler performs and then clears. */
 enum {
-    REDLOCK__WANT_ABANDON = 1, /* remove the grant's keys everywhere */
-    REDLOCK__WANT_EXTEND = 2,  /* begin an extend round (redlock__lease_begin_extend) */
+    REDLOCK__WANT_ABANDON = 1, /* drop the claim and release its keys */
+    REDLOCK__WANT_EXTEND = 2,  /* begin an extend round */
     REDLOCK__WANT_RELEASE = 4, /* begin a release round */
-    REDLOCK__WANT_REFILL = 8,  /* set the key again on `refill` */
-    REDLOCK__WANT_PTTL = 16,   /* ask `busy_at` how long the foreign keys live */
-    REDLOCK__WANT_SETTLE = 32  /* raise the counters of `unsettled` to the fencing token */
+    REDLOCK__WANT_REFILL = 8,  /* set the key again on the `refill` nodes */
+    REDLOCK__WANT_PTTL = 16,   /* read the other owner's TTL from `busy_nodes` */
+    REDLOCK__WANT_SETTLE = 32  /* commit the fencing token on the `uncommitted` nodes */
 };
 
-enum { /* the first is told first */
+/* Bits of `events`. Lower bits are delivered first. */
+enum {
     REDLOCK__EVENT_BIT_SHORTENED = 1,
     REDLOCK__EVENT_BIT_FAILING = 2,
     REDLOCK__EVENT_BIT_RENEWED = 4,
@@ -71,14 +94,15 @@ enum { /* the first is told first */
     REDLOCK__EVENT_BIT_DONE = 16
 };
 
+/* The validated options of one lock. */
 struct redlock__lease_config {
     int64_t ttl_ms;
-    int64_t wait_ms; /* 0: one attempt; REDLOCK_WAIT_FOREVER */
+    int64_t wait_ms; /* 0 for a single attempt, or REDLOCK_WAIT_FOREVER for no limit */
     int64_t retry_base_ms, retry_cap_ms;
-    int64_t min_validity_ms;
-    int64_t max_hold_ms; /* 0: no cap */
-    bool renew;
-    bool fence; /* with a fencing token */
+    int64_t min_validity_ms; /* the lock is held only while more than this remains */
+    int64_t max_hold_ms;     /* limit on the total hold time, or 0 for none */
+    bool renew;              /* renew automatically */
+    bool fence;              /* obtain a fencing token */
 };
 
 /* The state of a lease on one node. */
@@ -92,96 +116,112 @@ struct redlock__lease_node {
 };
 
 struct redlock__lease {
-    struct redlock__timer timer;       /* the engine's: set whenever it has served the lease */
-    struct redlock__timer pace;        /* the engine's: its renewal waits for others */
-    struct redlock__lease *next_event; /* in the engine's event list */
-    struct redlock__lease *next_work;  /* in the engine's work list */
-    struct redlock__key *name;
-    struct redlock__claim *grant; /* NULL between attempts and after the end */
-    const uint32_t *node_ppm;     /* drift allowance of each node; owned by the engine */
-    uint32_t *adopted_runs;       /* each node's run according to the token; NULL unless adopted */
-    void *user;                   /* the facade's handle */
-    struct redlock__round round;
+    struct redlock__timer timer;       /* next run by the scheduler; must be first */
+    struct redlock__timer pace;        /* armed while the throttle defers a renewal */
+    struct redlock__lease *next_event; /* link in the lease table's event list */
+    struct redlock__lease *next_work;  /* link in the lease table's work list */
+    struct redlock__key *name;         /* holds a reference */
+    struct redlock__claim *grant;      /* NULL before an attempt and once it is dropped */
+    const uint32_t *node_ppm;          /* drift allowance of each node; borrowed */
+    uint32_t *adopted_runs;      /* owned run ID digests from the token; NULL unless imported */
+    void *user;                  /* the public lock handle */
+    struct redlock__round round; /* the current or most recent round */
 
-    int64_t ttl_ms;
+    int64_t ttl_ms; /* TTL of the acquire or of the last successful extend */
     int64_t min_validity_ms, max_hold_ms;
     int64_t retry_base_ms, retry_cap_ms;
     int64_t gate_ns;     /* a round that waits for connections begins no later than this */
-    int64_t deadline_ns; /* 0: not held */
+    int64_t deadline_ns; /* end of the validity, or 0 if the lock is not held */
     int64_t promised_ns; /* the latest deadline ever reported; 0 if the lock was never held */
-    int64_t cap_ns;      /* of the hold; NEVER */
+    int64_t cap_ns;      /* latest deadline that max_hold_ms allows, or REDLOCK__NEVER */
 
     /* Used while acquiring. */
-    struct redlock__lease *next_waiting; /* in its name's queue */
-    int64_t wait_until_ns;               /* the wait is over: NEVER for one attempt and for ever */
-    int64_t retry_ns;                    /* no attempt before this */
-    uint32_t busy_at;
-    uint8_t tries; /* attempts that failed, as far as delays grow with them */
+    struct redlock__lease *next_waiting; /* link in the key's queue */
+    int64_t wait_until_ns;               /* end of a timed wait, or REDLOCK__NEVER */
+    int64_t retry_ns;                    /* earliest time of the next attempt */
+    uint32_t busy_at;                    /* nodes with another owner in the last attempt */
+    uint8_t tries;                       /* backoff exponent */
 
     /* Used while held or imported. */
-    int64_t renew_ns;      /* next renewal; NEVER */
-    int64_t wanted_ttl_ms; /* of the extend that was asked for: kept if it succeeds */
-    int64_t extend_ttl_ms; /* of the running extend round */
-    uint32_t may_join;     /* they count, and had the key before the current round began */
-    uint32_t refill;
+    int64_t renew_ns;      /* time of the next renewal, or REDLOCK__NEVER */
+    int64_t wanted_ttl_ms; /* TTL requested by a manual extend */
+    int64_t extend_ttl_ms; /* TTL of the current extend round */
+    uint32_t may_join;     /* voters known to have the key before the current round began */
+    uint32_t refill;       /* nodes that lack the key and should be sent a new SET */
 
     int64_t grant_timeout_ns; /* a grant that is read after this time does not count */
-    uint32_t counted;
+    uint32_t counted;         /* the counted set */
     uint32_t awaited;  /* nodes whose reply to the acquire is outstanding and would still count */
-    uint32_t round_no; /* from 1; answers of other rounds don't vote */
-    uint32_t turn;     /* waits for a connection of its own, since (replicas.c); 0: no */
+    uint32_t round_no; /* current round, from 1; replies to other rounds do not vote */
+    uint32_t turn;     /* position in the queue for a WAIT connection, or 0 if not queued */
 
-    int result;      /* of op, or of the last one */
-    int last_reason; /* of the last attempt; PENDING: none yet */
+    int result;      /* result of the last operation, or REDLOCK_PENDING during one */
+    int last_reason; /* why the last attempt failed, or REDLOCK_PENDING if none has */
     uint32_t n, quorum;
-    uint32_t wants, events;
+    uint32_t wants, events; /* REDLOCK__WANT_* and REDLOCK__EVENT_BIT_* flags */
     enum redlock__command round_command;
     enum redlock__lease_state state;
-    enum redlock__lease_state counted_state; /* what the engine's counters have seen */
+    enum redlock__lease_state counted_state; /* state at the last update of the statistics */
     enum redlock__lease_op op;
-    bool in_events, in_work;
-    bool queued;       /* in its name's queue */
-    bool reread;       /* the membership records were read again for this acquire */
-    bool once;         /* one attempt, no wait */
-    bool slowed;       /* since its last round it polls less (wake.c) */
-    bool renews;       /* by itself */
-    bool fenced;       /* with a fencing token */
-    bool automatic;    /* the running extend round is the lease's own */
-    bool failing;      /* the last renewal failed: said once */
-    bool adopted;      /* from another process: sets nothing again */
-    bool detaching;    /* a detach has begun */
-    bool seen_foreign; /* an extend met another owner's key */
-    bool outlived;     /* LOST, since its time was over */
+    bool in_events, in_work; /* linked into the event list, the work list */
+    bool queued;             /* linked into the key's queue */
+    bool reread;             /* the membership records were read again for this acquire */
+    bool once;               /* the acquire does not retry */
+    bool slowed;             /* the current retry delay was lengthened to rely on a wake-up */
+    bool renews;             /* automatic renewal is on */
+    bool fenced;             /* the lock has or needs a fencing token */
+    bool automatic;          /* the current extend round is a renewal, not a manual extend */
+    bool failing;            /* renewals are failing and the event has been raised */
+    bool adopted;            /* created from a token; never sets a missing key again */
+    bool detaching;          /* a detach has begun */
+    bool seen_foreign;       /* an extend found another owner's key */
+    bool outlived;           /* the lease was lost because its deadline passed */
 
     uint32_t unsettled; /* nodes whose counter may be below `fence` */
     int64_t fence;      /* the fencing token, or 0 until one is chosen */
 
-    struct redlock__lease_node nodes[]; /* n entries */
+    struct redlock__lease_node nodes[]; /* node_count entries */
 };
 
-/* Create a lease on n nodes. `node_ppm` must outlive it. Returns NULL if out of memory. */
-struct redlock__lease *redlock__lease_new(uint32_t n, const struct redlock__lease_config *config,
+/* Create a lease, which the caller owns. `node_ppm` must outlive it. Returns NULL if out of
+ * memory. */
+struct redlock__lease *redlock__lease_new(uint32_t node_count,
+                                          const struct redlock__lease_config *config,
                                           const uint32_t *node_ppm);
+
+/* Free a lease. The caller is responsible for its key reference, claim and timers. */
 void redlock__lease_free(struct redlock__lease *lease);
 
-/* LOST: EXPIRED or LOST. */
+/* Return why a LOST lease ended: REDLOCK_EXPIRED if its deadline passed, otherwise REDLOCK_LOST. */
 static inline int redlock__lease_lost_reason(const struct redlock__lease *lease)
 {
     return lease->outlived ? REDLOCK_EXPIRED : REDLOCK_LOST;
 }
 
-/* The longest time it may have asked primaries for. */
+/* Return the lease's TTL, or the TTL of its latest extend round if that is longer. */
 int64_t redlock__lease_longest_ttl_ms(const struct redlock__lease *lease);
 
-/* Begins to wait for the first attempt: for wait_ms, as in the config. */
+/* Start an acquire and enter WAITING. wait_ms is the timeout, 0 for a single attempt, or
+ * REDLOCK_WAIT_FOREVER. */
 void redlock__lease_start_acquire(struct redlock__lease *lease, int64_t wait_ms, int64_t now_ns);
-/* From another process: counted set and grant are given. */
+
+/* Put a new lease into the IMPORTED state, with the counted set from its token. */
 void redlock__lease_start_adopted(struct redlock__lease *lease, uint32_t counted);
+
+/* Start a manual extend to ttl_ms by requesting an extend round. Fails at once if the lease is
+ * LOST. */
 void redlock__lease_start_extend(struct redlock__lease *lease, int64_t ttl_ms);
+
+/* End the validity immediately and request a release round. A LOST lease skips the round, abandons
+ * its claim and finishes with the reason for the loss. */
 void redlock__lease_start_release(struct redlock__lease *lease);
-/* Ends the running operation with `reason`: CANCELLED, or an error. */
+
+/* Abort the operation in progress, if any, with `reason` as its result. Aborting an acquire or
+ * release ends the lease and releases its keys in the background. Aborting an extend keeps the
+ * lock. */
 void redlock__lease_stop(struct redlock__lease *lease, int reason);
-/* 1 for an attempt and a release that are under way. */
+
+/* Return 1 if `state` has an open acquire or release round, otherwise 0. */
 static inline uint32_t redlock__lease_in_round(enum redlock__lease_state state)
 {
     return state == REDLOCK__LEASE_ACQUIRING || state == REDLOCK__LEASE_RELEASING;
@@ -190,51 +230,68 @@ static inline uint32_t redlock__lease_in_round(enum redlock__lease_state state)
 /* Stop renewal, and wait for outstanding grants only while half of the TTL remains. */
 void redlock__lease_start_detach(struct redlock__lease *lease);
 
-/*
- * The engine is about to send to some primaries, and reports every one it can't send to
- * with redlock__lease_answer(): DOWN. now_ns was read before anything is queued.
- */
-void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__claim *grant,
+/* Open an acquire round for `claim` and enter ACQUIRING. Validity counts from now_ns, which must be
+ * read before any request is queued (Redlock step 1). As in every round, the caller must report a
+ * vote for each node, including the nodes that it skips. */
+void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__claim *claim,
                                   int64_t grant_timeout_ns, int64_t now_ns);
-/* The second round of a fenced attempt. */
+
+/* Open the second round of a fenced attempt, which commits the chosen fencing token. It keeps the
+ * start time and clock jumps of the first round. */
 void redlock__lease_begin_settle(struct redlock__lease *lease);
-/* WANT_EXTEND: a shorter ttl counts for the holder before any primary hears of it, whatever becomes
- * of the round. A longer one lowers nothing. drift_ppm: what every clock is allowed to drift. */
+
+/* Lower the deadline if the requested extend has a TTL shorter than the remaining validity. This
+ * takes effect before the request is sent, regardless of its outcome. */
 void redlock__lease_lower(struct redlock__lease *lease, uint32_t drift_ppm, int64_t now_ns);
-/* counting: the primaries whose votes count. */
-void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t counting, int64_t now_ns);
+
+/* Open an extend round and enter RENEWING. Only nodes in `voters` may join the counted set. */
+void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t voters, int64_t now_ns);
+
+/* Open a release round and enter RELEASING. */
 void redlock__lease_begin_release(struct redlock__lease *lease, int64_t now_ns);
 
-/* News of a request, the same of some primaries: an answer, a missed deadline (SILENT), a lost
- * connection (DOWN). */
+/* The outcome of a request on one or more nodes: a reply, a timeout or a lost connection. */
 struct redlock__lease_vote {
-    uint32_t nodes;                /* whose; just one to GRANT and SETTLE */
-    enum redlock__command command; /* SET, GRANT, SETTLE, EXTEND or RELEASE */
-    uint32_t round_no;
+    uint32_t nodes;                /* mask; exactly one node for the fencing commands */
+    enum redlock__command command; /* the command of the request's round */
+    uint32_t round_no;             /* 0 for a background request */
     redlock_vote vote;
-    int64_t number; /* of a GRANT that is OURS */
-    const char *text;
-    uint64_t *random; /* random.h: taken from if this ends an attempt */
+    int64_t number;   /* fencing token proposed by a fenced grant */
+    const char *text; /* reason for the vote, or ""; borrowed */
+    uint64_t *random; /* generator state for the backoff, in case the attempt fails */
 };
-void redlock__lease_answer(struct redlock__lease *lease, const struct redlock__lease_vote *news,
+
+/* Apply a vote to the lease, and finish the round if the vote decides it. A vote from an earlier
+ * round can still change the counted set. */
+void redlock__lease_answer(struct redlock__lease *lease, const struct redlock__lease_vote *vote,
                            int64_t now_ns);
 
-/* A primary's clock jumped forward by step_ns (or ran that much faster than was allowed for)
- * since the present round, or the one before, began. */
-void redlock__lease_stepped(struct redlock__lease *lease, uint32_t node, int64_t step_ns,
+/* Move a node's expiry time earlier because its clock jumped forward by jump_ns. This may shorten
+ * or lose the lease. */
+void redlock__lease_stepped(struct redlock__lease *lease, uint32_t node, int64_t jump_ns,
                             int64_t now_ns);
-/* A primary forgot what it said. May seal the round that is open. */
+
+/* Withdraw the vote of a node that restarted or was flushed, and remove it from the counted set.
+ * This may decide the open round or lose the lease. */
 void redlock__lease_forgotten(struct redlock__lease *lease, uint32_t node, uint64_t *random,
                               int64_t now_ns);
-/* How many counted primaries could go before the quorum is gone; -1: not held. */
+
+/* Return how many counted nodes can lose the key without breaking the quorum, or -1 if the lock is
+ * not held. */
 int redlock__lease_margin(const struct redlock__lease *lease, int64_t now_ns);
 
+/* Return true if more than min_validity_ms of validity remains at now_ns. */
 bool redlock__lease_held(const struct redlock__lease *lease, int64_t now_ns);
 
+/* Return when redlock__lease_handle_deadline() must next be called, or REDLOCK__NEVER. */
 int64_t redlock__lease_next_deadline(const struct redlock__lease *lease);
-/* A renewal of another lease begins: this one's does as well if it is due soon. */
+
+/* Request the next renewal early if it is due within TTL / 64, so that it can be batched with
+ * others. Returns true if it was requested. */
 bool redlock__lease_join_renewal(struct redlock__lease *lease, int64_t now_ns);
-/* Loss first, then the wait's end, then renewal. */
+
+/* Perform the timed transition that is due, if any: end the wait, expire the lease, abandon a lost
+ * lease's claim or request a renewal. Expiry takes precedence over renewal. */
 void redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random, int64_t now_ns);
 
 /* Record the vote of `nodes` with a copy of `text`. If out of memory, only the text is lost. */

@@ -1,3 +1,6 @@
+/*
+ * Storage, work list, event list and statistics for the leases of a client.
+ */
 #include "lock/lease_table.h"
 
 #include <assert.h>
@@ -8,7 +11,7 @@ void redlock__lease_table_destroy(struct redlock__lease_table *leases)
 {
     struct redlock__lease *lease;
 
-    for (uint32_t k = 0; (lease = redlock__lease_table_at(leases, k)) != NULL; k++)
+    for (uint32_t i = 0; (lease = redlock__lease_table_at(leases, i)) != NULL; i++)
         redlock__lease_free(lease);
     redlock__key_table_destroy(&leases->names);
     redlock__timers_destroy(&leases->timers);
@@ -37,26 +40,25 @@ int redlock__lease_table_add(struct redlock__lease_table *leases, const void *ke
     return REDLOCK_OK;
 }
 
-/* Out of the engine's timers, and out of the work and event lists, which are short. */
 void redlock__lease_table_remove(struct redlock__lease_table *leases, struct redlock__lease *lease)
 {
-    struct redlock__lease **link, *last = NULL;
+    struct redlock__lease **link, *previous = NULL;
 
     for (link = &leases->work_head; lease->in_work && *link != lease; link = &(*link)->next_work)
-        last = *link;
+        previous = *link;
     if (lease->in_work) {
         *link = lease->next_work;
         if (leases->work_tail == lease)
-            leases->work_tail = last;
+            leases->work_tail = previous;
     }
-    last = NULL;
+    previous = NULL;
     for (link = &leases->events_head; lease->in_events && *link != lease;
          link = &(*link)->next_event)
-        last = *link;
+        previous = *link;
     if (lease->in_events) {
         *link = lease->next_event;
         if (leases->events_tail == lease)
-            leases->events_tail = last;
+            leases->events_tail = previous;
     }
     redlock__timers_stop(&leases->timers, &lease->timer);
     leases->renewing -= lease->counted_state == REDLOCK__LEASE_RENEWING;
@@ -66,9 +68,9 @@ void redlock__lease_table_remove(struct redlock__lease_table *leases, struct red
 }
 
 struct redlock__lease *redlock__lease_table_at(const struct redlock__lease_table *leases,
-                                               uint32_t i)
+                                               uint32_t index)
 {
-    return (struct redlock__lease *)redlock__timers_at(&leases->timers, i);
+    return (struct redlock__lease *)redlock__timers_at(&leases->timers, index);
 }
 
 void redlock__lease_table_schedule(struct redlock__lease_table *leases,
@@ -99,16 +101,15 @@ void redlock__lease_table_schedule_waiting(struct redlock__lease_table *leases)
 {
     struct redlock__lease *lease;
 
-    for (uint32_t k = 0; (lease = redlock__lease_table_at(leases, k)) != NULL; k++)
+    for (uint32_t i = 0; (lease = redlock__lease_table_at(leases, i)) != NULL; i++)
         if (lease->state == REDLOCK__LEASE_WAITING || lease->wants != 0)
             redlock__lease_table_schedule(leases, lease);
 }
 
-/* The lease being served is looked at again then. */
-void redlock__lease_table_recheck_at(struct redlock__lease_table *leases, int64_t then_ns)
+void redlock__lease_table_recheck_at(struct redlock__lease_table *leases, int64_t time_ns)
 {
-    if (then_ns < leases->look_ns)
-        leases->look_ns = then_ns;
+    if (time_ns < leases->look_ns)
+        leases->look_ns = time_ns;
 }
 
 void redlock__lease_table_post_events(struct redlock__lease_table *leases,
@@ -126,7 +127,7 @@ void redlock__lease_table_post_events(struct redlock__lease_table *leases,
 }
 
 redlock_event redlock__lease_table_pull_event(struct redlock__lease_table *leases,
-                                              struct redlock__lease **which)
+                                              struct redlock__lease **source)
 {
     static const redlock_event events[] = {REDLOCK_EVENT_SHORTENED, REDLOCK_EVENT_RENEWAL_FAILING,
                                            REDLOCK_EVENT_RENEWED, REDLOCK_EVENT_LOST,
@@ -138,7 +139,7 @@ redlock_event redlock__lease_table_pull_event(struct redlock__lease_table *lease
             uint32_t first = redlock__first(lease->events);
 
             lease->events &= lease->events - 1;
-            *which = lease;
+            *source = lease;
             return events[first];
         }
         leases->events_head = lease->next_event;
@@ -147,7 +148,9 @@ redlock_event redlock__lease_table_pull_event(struct redlock__lease_table *lease
     return REDLOCK_EVENT_NONE;
 }
 
-static void count_attempt(struct redlock__lease_table *leases, const struct redlock__lease *lease)
+/* Add a failed attempt to the `busy` or `no_quorum` statistic, according to its verdict. */
+static void count_failed_attempt(struct redlock__lease_table *leases,
+                                 const struct redlock__lease *lease)
 {
     if (lease->round.verdict == REDLOCK__ROUND_BUSY)
         leases->stats.busy++;
@@ -155,28 +158,35 @@ static void count_attempt(struct redlock__lease_table *leases, const struct redl
         leases->stats.no_quorum++;
 }
 
-static void count_change(struct redlock__lease_table *leases, struct redlock__lease *lease)
+/* Update the statistics and the counts of open rounds for a lease's state change. After a
+ * successful acquire, also mark the claim as held. */
+static void count_state_change(struct redlock__lease_table *leases, struct redlock__lease *lease)
 {
-    enum redlock__lease_state was = lease->counted_state, is = lease->state;
+    enum redlock__lease_state old_state = lease->counted_state, new_state = lease->state;
 
-    lease->counted_state = is;
-    leases->rounds += redlock__lease_in_round(is) - redlock__lease_in_round(was);
-    if (was == REDLOCK__LEASE_ACQUIRING && is == REDLOCK__LEASE_HELD) {
-        leases->stats.acquired++, leases->began = lease->grant->held = true;
-    } else if (was == REDLOCK__LEASE_ACQUIRING) {
-        count_attempt(leases, lease);
-    } else if (was == REDLOCK__LEASE_RENEWING) {
+    lease->counted_state = new_state;
+    leases->rounds += redlock__lease_in_round(new_state) - redlock__lease_in_round(old_state);
+    if (old_state == REDLOCK__LEASE_ACQUIRING && new_state == REDLOCK__LEASE_HELD) {
+        leases->stats.acquired++;
+        leases->began = true;
+        lease->grant->held = true;
+    } else if (old_state == REDLOCK__LEASE_ACQUIRING) {
+        count_failed_attempt(leases, lease);
+    } else if (old_state == REDLOCK__LEASE_RENEWING) {
+        assert(leases->renewing > 0);
         leases->renewing--;
-        if (lease->round.verdict == REDLOCK__ROUND_WON && is == REDLOCK__LEASE_HELD)
-            leases->stats.extended++, leases->began = true;
-        else
+        if (lease->round.verdict == REDLOCK__ROUND_WON && new_state == REDLOCK__LEASE_HELD) {
+            leases->stats.extended++;
+            leases->began = true;
+        } else {
             leases->stats.extend_failed++;
+        }
     }
-    if (is == REDLOCK__LEASE_RENEWING)
+    if (new_state == REDLOCK__LEASE_RENEWING)
         leases->renewing++;
-    else if (is == REDLOCK__LEASE_LOST)
+    else if (new_state == REDLOCK__LEASE_LOST)
         leases->stats.lost++;
-    else if (is == REDLOCK__LEASE_RELEASING)
+    else if (new_state == REDLOCK__LEASE_RELEASING)
         leases->stats.released++;
 }
 
@@ -184,5 +194,5 @@ void redlock__lease_table_update_counters(struct redlock__lease_table *leases,
                                           struct redlock__lease *lease)
 {
     if (lease->counted_state != lease->state)
-        count_change(leases, lease);
+        count_state_change(leases, lease);
 }

@@ -1,3 +1,9 @@
+/*
+ * All leases of a client, with their timers and statistics.
+ *
+ * The work list holds the leases that the scheduler must run. The event list holds the leases with
+ * events for the application. Both are FIFO, and a lease appears at most once in each.
+ */
 #ifndef REDLOCK__LEASE_TABLE_H
 #define REDLOCK__LEASE_TABLE_H
 
@@ -9,50 +15,63 @@
 #include "util/timers.h"
 
 struct redlock__lease_table {
-    struct redlock__timers timers; /* of all leases */
+    struct redlock__timers timers; /* one per lease; also used to enumerate the leases */
     struct redlock__key_table names;
     uint32_t count;
-    uint32_t max_locks;
+    uint32_t max_locks; /* limit on `count` */
     struct redlock__lease *events_head;
     struct redlock__lease *events_tail;
     struct redlock__lease *work_head;
     struct redlock__lease *work_tail;
-    int64_t look_ns;   /* of the lease being served: what it waits for may be there then */
-    uint32_t rounds;   /* see redlock__engine_open_rounds() */
-    uint32_t renewing; /* extends under way */
+    int64_t look_ns;   /* when to run the scheduler's current lease again */
+    uint32_t rounds;   /* open acquire and release rounds */
+    uint32_t renewing; /* open extend rounds */
     redlock_stats stats;
-    bool began;      /* a lock was held: from then on a misfit only loses its vote */
+    bool began;      /* a lock was held, so a config mismatch now only costs the node its vote */
     uint64_t random; /* state of random.h's generator */
 };
 
+/* Free all leases, keys and timers without sending any request. */
 void redlock__lease_table_destroy(struct redlock__lease_table *leases);
 
+/* Create a lease for `key` and store it in *created. The caller must arm its timer or schedule it.
+ * Returns REDLOCK_OK, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */
 int redlock__lease_table_add(struct redlock__lease_table *leases, const void *key, size_t key_len,
                              const struct redlock__lease_config *config, uint32_t node_count,
                              const uint32_t *node_ppm, struct redlock__lease **created);
 
+/* Remove a lease from the lists, timers and counters. The caller frees it and drops its key
+ * reference. */
 void redlock__lease_table_remove(struct redlock__lease_table *leases, struct redlock__lease *lease);
 
+/* Return the lease at `index`, or NULL after the last one. Changing a timer changes the order. */
 struct redlock__lease *redlock__lease_table_at(const struct redlock__lease_table *leases,
-                                               uint32_t i);
+                                               uint32_t index);
 
-/* Puts a lease on the work list, once. NULL is accepted. */
+/* Append a lease to the work list, unless it is NULL or already listed. */
 void redlock__lease_table_schedule(struct redlock__lease_table *leases,
                                    struct redlock__lease *lease);
 
+/* Remove and return the first lease of the work list, or NULL if the list is empty. */
 struct redlock__lease *redlock__lease_table_next_runnable(struct redlock__lease_table *leases);
 
+/* Schedule every lease that waits to start an attempt or has a pending action. */
 void redlock__lease_table_schedule_waiting(struct redlock__lease_table *leases);
 
-/* The lease being served is looked at again then. */
-void redlock__lease_table_recheck_at(struct redlock__lease_table *leases, int64_t then_ns);
+/* Request that the scheduler run its current lease again no later than time_ns. */
+void redlock__lease_table_recheck_at(struct redlock__lease_table *leases, int64_t time_ns);
 
+/* Append a lease to the event list if it has events and is not listed yet. */
 void redlock__lease_table_post_events(struct redlock__lease_table *leases,
                                       struct redlock__lease *lease);
 
+/* Remove and return the next event, and store its lease in *source. Returns REDLOCK_EVENT_NONE if
+ * there is none. */
 redlock_event redlock__lease_table_pull_event(struct redlock__lease_table *leases,
-                                              struct redlock__lease **which);
+                                              struct redlock__lease **source);
 
+/* Update the statistics and the counts of open rounds if the lease changed state since the last
+ * call. */
 void redlock__lease_table_update_counters(struct redlock__lease_table *leases,
                                           struct redlock__lease *lease);
 

@@ -1,57 +1,64 @@
 /*
- * See round.h. Everything is derived from four disjoint masks; the only state that
- * is kept besides is the sealed verdict.
+ * Quorum counting: step 3 of "Distributed Locks with Redis". The verdict is derived from four
+ * disjoint node masks: pending, ours, free and other_owner.
  */
 #include "lock/round.h"
 
+#include <assert.h>
+
 #include "util/arith.h"
 
-/* Decide a round that has a majority, which may depend on young nodes. */
+/* Return the verdict of a round that has a majority. If the majority depends on recently started
+ * nodes, a quorum of older nodes can overrule it by reporting another owner. */
 static enum redlock__verdict check_majority(const struct redlock__round *round)
 {
     uint32_t older = round->counted & ~round->young;
-    uint32_t answered = (round->ours | round->foreign) & older;
+    uint32_t replied = (round->ours | round->foreign) & older;
 
     if (redlock__count(round->ours & older) >= round->quorum ||
-        redlock__count(answered | (round->owed & older)) < round->quorum)
+        redlock__count(replied | (round->owed & older)) < round->quorum)
         return REDLOCK__ROUND_WON;
     /* The older nodes may still form a majority by themselves, or too few of them may answer. */
     if (redlock__count((round->ours | round->owed) & older) >= round->quorum ||
-        redlock__count(answered) < round->quorum)
+        redlock__count(replied) < round->quorum)
         return REDLOCK__ROUND_OPEN;
     return REDLOCK__ROUND_BUSY;
 }
 
-static enum redlock__verdict verdict(const struct redlock__round *round)
+/* Return the verdict for the votes so far, or OPEN if pending replies could change it. */
+static enum redlock__verdict compute_verdict(const struct redlock__round *round)
 {
-    uint32_t answers;
+    uint32_t replies;
 
     if (redlock__count(round->ours & round->counted) >= round->quorum)
         return check_majority(round);
     if (redlock__count((round->ours | round->owed) & round->counted) >= round->quorum)
         return REDLOCK__ROUND_OPEN;
-    answers = redlock__count(round->ours | round->free | round->foreign);
-    if (answers >= round->quorum)
+    replies = redlock__count(round->ours | round->free | round->foreign);
+    if (replies >= round->quorum)
         return REDLOCK__ROUND_BUSY;
-    if (answers + redlock__count(round->owed) < round->quorum)
+    if (replies + redlock__count(round->owed) < round->quorum)
         return REDLOCK__ROUND_NO_QUORUM;
     return REDLOCK__ROUND_OPEN;
 }
 
-static bool seal(struct redlock__round *round)
+/* Store the verdict of an open round if the votes decide it. Returns true only if this call decided
+ * it. */
+static bool seal_verdict(struct redlock__round *round)
 {
+    assert((round->owed & (round->ours | round->free | round->foreign)) == 0);
     if (round->verdict != REDLOCK__ROUND_OPEN)
         return false;
-    round->verdict = verdict(round);
+    round->verdict = compute_verdict(round);
     return round->verdict != REDLOCK__ROUND_OPEN;
 }
 
 void redlock__round_begin(struct redlock__round *round, uint32_t quorum, uint32_t counted,
-                          uint32_t asked, int64_t start_ns)
+                          uint32_t pending, int64_t start_ns)
 {
     *round = (struct redlock__round){
-        .quorum = quorum, .counted = counted, .owed = asked, .start_ns = start_ns};
-    round->verdict = verdict(round);
+        .quorum = quorum, .counted = counted, .owed = pending, .start_ns = start_ns};
+    round->verdict = compute_verdict(round);
 }
 
 bool redlock__round_answer(struct redlock__round *round, uint32_t nodes, redlock_vote vote)
@@ -77,19 +84,19 @@ bool redlock__round_answer(struct redlock__round *round, uint32_t nodes, redlock
     case REDLOCK_VOTE_INELIGIBLE:
         break;
     }
-    return seal(round);
+    return seal_verdict(round);
 }
 
 bool redlock__round_exclude(struct redlock__round *round, uint32_t nodes)
 {
     round->counted &= ~nodes;
-    return seal(round);
+    return seal_verdict(round);
 }
 
 bool redlock__round_give_up(struct redlock__round *round)
 {
     round->owed = 0;
-    if (!seal(round))
+    if (!seal_verdict(round))
         return false;
     if (round->verdict == REDLOCK__ROUND_WON) /* The older nodes had too little time to answer. */
         round->verdict = REDLOCK__ROUND_NO_QUORUM;

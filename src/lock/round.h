@@ -1,5 +1,5 @@
 /*
- * One quorum round: a command sent to all nodes, and one verdict.
+ * Redlock step 3 (quorum): count the votes on one command sent to all nodes, and reach a verdict.
  *
  * Votes are masks over the nodes. The verdict is WON if a quorum of counted nodes succeeds. If that
  * is impossible, it is BUSY if a quorum reports the state of the key, and NO_QUORUM otherwise.
@@ -25,21 +25,22 @@ enum redlock__verdict {
 };
 
 struct redlock__round {
-    int64_t start_ns;
-    uint32_t counted;             /* whose "ours" counts */
+    int64_t start_ns;             /* time before the first request was queued (Redlock step 1) */
+    uint32_t counted;             /* nodes whose success counts towards the quorum */
     uint32_t young;               /* may have lost the key in a restart; set before any vote */
-    uint32_t owed;                /* asked, not answered, not given up */
-    uint32_t ours, free, foreign; /* all others have failed */
+    uint32_t owed;                /* nodes that have not voted yet */
+    uint32_t ours, free, foreign; /* nodes by vote; a node in none of the masks failed */
     uint32_t quorum;
     enum redlock__verdict verdict;
 };
 
-/* asked: to whom the command goes; everybody else is recorded by _answer. */
+/* Open a round that expects votes from the `pending` nodes and needs success on `quorum` of the
+ * `counted` nodes. */
 void redlock__round_begin(struct redlock__round *round, uint32_t quorum, uint32_t counted,
-                          uint32_t asked, int64_t start_ns);
+                          uint32_t pending, int64_t start_ns);
 
-/* The vote of some primaries: the first, a late one after SILENT, or DOWN after any, where they
- * forgot what they said. True if it sealed the verdict. */
+/* Record the vote of `nodes`, replacing any earlier vote. Returns true if this seals the
+ * verdict. */
 bool redlock__round_answer(struct redlock__round *round, uint32_t nodes, redlock_vote vote);
 
 /* Stop counting the votes of `nodes` in this round. Returns true if that decides the verdict. */

@@ -1,3 +1,6 @@
+/*
+ * Formatting and parsing of exported locks. token.h describes the format.
+ */
 #include "lock/token.h"
 
 #include <inttypes.h>

@@ -1,11 +1,11 @@
 /*
- * The arithmetic of a lease. Pure; every rounding goes against the holder, and
- * every sum saturates, so that no ttl, however large, wraps into a longer lease.
+ * Redlock step 4 (validity), from "Distributed Locks with Redis":
  *
- * Source of the formula: redis.io, "Distributed Locks with Redis": validity =
- * ttl - elapsed - clock drift. The allowance of 2 ms on top of the rate: one for
- * a server that deletes a key up to 1 ms early (Redis 8 and newer), one for
- * rounding on our side.
+ *     validity = TTL - elapsed time - clock drift
+ *
+ * The result is kept as a deadline relative to the start of the round, which accounts for the
+ * elapsed time. Rounding always shortens the validity. Sums saturate, so a large TTL cannot
+ * overflow.
  */
 #ifndef REDLOCK__VALIDITY_H
 #define REDLOCK__VALIDITY_H
@@ -15,48 +15,50 @@
 
 #include "util/arith.h"
 
-static inline uint32_t redlock__majority(uint32_t n)
+/* Return the smallest majority of node_count nodes (Redlock step 3). */
+static inline uint32_t redlock__majority(uint32_t node_count)
 {
-    return n / 2 + 1;
+    return node_count / 2 + 1;
 }
 
-/* Of a ttl >= 0: the part that clocks running at different rates may eat. */
+/* Return the drift allowance for a non-negative TTL: `ppm` parts per million, rounded up, plus 2
+ * ms. One millisecond covers early expiry in Redis 8 and later, and one covers local rounding. */
 static inline int64_t redlock__drift_ms(int64_t ttl_ms, uint32_t ppm)
 {
-    const int64_t most = INT64_MAX - 999999;
+    const int64_t max_product = INT64_MAX - 999999;
 
-    if (ppm != 0 && ttl_ms > most / (int64_t)ppm)
+    if (ppm != 0 && ttl_ms > max_product / (int64_t)ppm)
         return ttl_ms;
     return redlock__add((ttl_ms * (int64_t)ppm + 999999) / 1000000, 2);
 }
 
-/* Of a ttl >= 0: what drift leaves; it may leave less than nothing. */
+/* Return a non-negative TTL minus its drift allowance. The result may be negative. */
 static inline int64_t redlock__usable_ms(int64_t ttl_ms, uint32_t ppm)
 {
     return ttl_ms - redlock__drift_ms(ttl_ms, ppm);
 }
 
-/* The instant a lease that started at start_ns ends; start_ns itself if drift
- * eats it all. */
+/* Return the end of the validity for a round that began at start_ns. Returns start_ns if drift
+ * consumes the whole TTL. */
 static inline int64_t redlock__deadline(int64_t start_ns, int64_t ttl_ms, uint32_t ppm)
 {
     int64_t usable = redlock__usable_ms(ttl_ms, ppm);
     return usable <= 0 ? start_ns : redlock__add(start_ns, redlock__ms_to_ns(usable));
 }
 
-/* Whole milliseconds left, never negative. */
+/* Return the whole milliseconds until deadline_ns, or 0 if it has passed. */
 static inline int64_t redlock__remaining_ms(int64_t deadline_ns, int64_t now_ns)
 {
     return deadline_ns <= now_ns ? 0 : redlock__add(deadline_ns, -now_ns) / REDLOCK__MS;
 }
 
-/* Held only while more than min_validity_ms is left: 0 ms left is not held. */
+/* Return true if more than min_validity_ms whole milliseconds remain until deadline_ns. */
 static inline bool redlock__is_held(int64_t deadline_ns, int64_t now_ns, int64_t min_validity_ms)
 {
     return redlock__remaining_ms(deadline_ns, now_ns) > min_validity_ms;
 }
 
-/* The first instant at which redlock__is_held() is false. */
+/* Return the first time at which redlock__is_held() is false. */
 static inline int64_t redlock__held_until(int64_t deadline_ns, int64_t min_validity_ms)
 {
     int64_t margin = redlock__ms_to_ns(redlock__add(min_validity_ms, 1));
