@@ -1,5 +1,9 @@
+/*
+ * Claim ownership, reply routing and background releases.
+ */
 #include "engine/claim_table.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,128 +13,124 @@
 void redlock__claim_table_destroy(struct redlock__claim_table *claims)
 {
     while (claims->list != NULL) {
-        struct redlock__claim *grant = claims->list;
+        struct redlock__claim *claim = claims->list;
 
-        claims->list = grant->next;
-        free(grant);
+        claims->list = claim->next;
+        free(claim);
     }
     redlock__timers_destroy(&claims->timers);
 }
 
-/* A copy of the whole process, from a snapshot of its machine, goes on with the same entropy; not
- * at the same nanosecond. */
-static void make_token(struct redlock__claim_table *claims, struct redlock__claim *grant,
-                       int64_t now_ns)
+/* Give a claim a random value. The time is mixed in because clones of a virtual machine snapshot
+ * may produce the same random bytes. */
+static void generate_value(struct redlock__claim_table *claims, struct redlock__claim *claim,
+                           int64_t now_ns)
 {
-    uint64_t part;
+    uint64_t prefix;
 
-    claims->entropy(claims->entropy_context, grant->token, sizeof grant->token);
-    memcpy(&part, grant->token, sizeof part);
-    part ^= (uint64_t)now_ns;
-    memcpy(grant->token, &part, sizeof part);
+    claims->entropy(claims->entropy_context, claim->token, sizeof claim->token);
+    memcpy(&prefix, claim->token, sizeof prefix);
+    prefix ^= (uint64_t)now_ns;
+    memcpy(claim->token, &prefix, sizeof prefix);
 }
 
 struct redlock__claim *redlock__claim_table_add(struct redlock__claim_table *claims,
                                                 struct redlock__lease *lease, const char *value,
                                                 int64_t now_ns)
 {
-    struct redlock__claim *grant = NULL;
+    struct redlock__claim *claim = NULL;
 
     if (redlock__timers_reserve(&claims->timers, claims->count + 1))
-        grant = calloc(1, sizeof *grant);
-    if (grant == NULL)
+        claim = calloc(1, sizeof *claim);
+    if (claim == NULL)
         return NULL;
     if (value != NULL)
-        redlock__claim_take_token(grant, value);
+        redlock__claim_take_token(claim, value);
     else
-        make_token(claims, grant, now_ns);
-    grant->name = lease->name;
-    grant->name->refs++;
-    grant->lease = lease;
-    grant->next = claims->list;
-    if (grant->next != NULL)
-        grant->next->prev = grant;
-    claims->list = grant;
+        generate_value(claims, claim, now_ns);
+    claim->name = lease->name;
+    claim->name->refs++;
+    claim->lease = lease;
+    claim->next = claims->list;
+    if (claim->next != NULL)
+        claim->next->prev = claim;
+    claims->list = claim;
     claims->count++;
-    return grant;
+    return claim;
 }
 
 void redlock__claim_table_free_if_done(struct redlock__claim_table *claims,
-                                       struct redlock__claim *grant)
+                                       struct redlock__claim *claim)
 {
-    if (grant->requests > 0 || !redlock__claim_done(grant))
+    if (!redlock__claim_done(claim))
         return;
-    if (grant->prev != NULL)
-        grant->prev->next = grant->next;
+    if (claim->prev != NULL)
+        claim->prev->next = claim->next;
     else
-        claims->list = grant->next;
-    if (grant->next != NULL)
-        grant->next->prev = grant->prev;
+        claims->list = claim->next;
+    if (claim->next != NULL)
+        claim->next->prev = claim->prev;
     claims->count--;
-    redlock__timers_stop(&claims->timers, &grant->timer);
-    redlock__key_unref(&claims->leases->names, grant->name);
-    free(grant);
+    redlock__timers_stop(&claims->timers, &claim->timer);
+    redlock__key_unref(&claims->leases->names, claim->name);
+    free(claim);
 }
 
-/* Of the grants of which something is left to remove. */
 struct redlock__claim *redlock__claim_table_releasing_at(const struct redlock__claim_table *claims,
-                                                         uint32_t i)
+                                                         uint32_t index)
 {
-    return (struct redlock__claim *)redlock__timers_at(&claims->timers, i);
+    return (struct redlock__claim *)redlock__timers_at(&claims->timers, index);
 }
 
-/* What should be on its way and isn't, since there was no memory, is tried again. */
 void redlock__claim_table_arm_timer(struct redlock__claim_table *claims,
-                                    struct redlock__claim *grant, int64_t now_ns)
+                                    struct redlock__claim *claim, int64_t now_ns)
 {
     int64_t due_ns;
 
-    if (!grant->abandoned || grant->owed == 0) {
-        redlock__timers_stop(&claims->timers, &grant->timer);
+    if (!claim->abandoned || claim->owed == 0) {
+        redlock__timers_stop(&claims->timers, &claim->timer);
         return;
     }
-    due_ns = redlock__claim_next_deadline(grant);
-    if ((redlock__claim_to_remove(grant, now_ns) & redlock__conn_set_ready(claims->conns)) != 0)
+    due_ns = redlock__claim_next_deadline(claim);
+    if ((redlock__claim_to_remove(claim, now_ns) & redlock__conn_set_ready(claims->conns)) != 0)
         due_ns = redlock__min(
-            due_ns, redlock__conn_set_node_deadline(claims->conns, grant->ttl_ms, now_ns));
-    redlock__timers_set(&claims->timers, &grant->timer, due_ns);
+            due_ns, redlock__conn_set_node_deadline(claims->conns, claim->ttl_ms, now_ns));
+    redlock__timers_set(&claims->timers, &claim->timer, due_ns);
 }
 
-/* Start removing a grant's keys. Another process may have extended an exported lock. */
-void redlock__claim_table_abandon(struct redlock__claim_table *claims, struct redlock__claim *grant)
+void redlock__claim_table_abandon(struct redlock__claim_table *claims, struct redlock__claim *claim)
 {
     int64_t cleanup_ms = redlock__membership_cleanup_ms(&claims->monitor->fleet);
 
-    if (grant->shared)
-        grant->ttl_ms = redlock__max(grant->ttl_ms, cleanup_ms);
-    redlock__claim_abandon(grant, cleanup_ms);
+    if (claim->shared)
+        claim->ttl_ms = redlock__max(claim->ttl_ms, cleanup_ms);
+    redlock__claim_abandon(claim, cleanup_ms);
 }
 
-/* round_no 0: of no round. */
 uint32_t redlock__claim_table_send_release(struct redlock__claim_table *claims,
-                                           struct redlock__claim *grant, uint32_t round_no,
+                                           struct redlock__claim *claim, uint32_t round_no,
                                            uint32_t nodes, int64_t now_ns)
 {
-    uint32_t woken, sent;
+    uint32_t wakeup_node, sent;
 
     if (nodes == 0)
         return 0;
-    woken = redlock__waiter_removing(claims->waiter, grant, nodes, round_no != 0, now_ns);
-    sent = redlock__sender_send(claims->sender, grant, REDLOCK__CMD_RELEASE, round_no, nodes, 0,
+    wakeup_node = redlock__waiter_removing(claims->waiter, claim, nodes, round_no != 0, now_ns);
+    sent = redlock__sender_send(claims->sender, claim, REDLOCK__CMD_RELEASE, round_no, nodes, 0,
                                 now_ns);
-    if (woken < claims->conns->n && (sent >> woken & 1) != 0)
-        redlock__waiter_push(claims->waiter, grant->name, woken, now_ns);
+    if (wakeup_node < claims->conns->n && (sent >> wakeup_node & 1) != 0)
+        redlock__waiter_push(claims->waiter, claim->name, wakeup_node, now_ns);
     return sent;
 }
 
 void redlock__claim_table_send_due_releases(struct redlock__claim_table *claims,
-                                            struct redlock__claim *grant, int64_t now_ns)
+                                            struct redlock__claim *claim, int64_t now_ns)
 {
     uint32_t nodes =
-        redlock__claim_to_remove(grant, now_ns) & redlock__throttle_removals(claims->throttle);
+        redlock__claim_to_remove(claim, now_ns) & redlock__throttle_removals(claims->throttle);
 
-    (void)redlock__claim_table_send_release(claims, grant, 0, nodes, now_ns);
-    redlock__claim_table_arm_timer(claims, grant, now_ns);
+    (void)redlock__claim_table_send_release(claims, claim, 0, nodes, now_ns);
+    redlock__claim_table_arm_timer(claims, claim, now_ns);
 }
 
 void redlock__claim_table_handle_deadline(struct redlock__claim_table *claims, int64_t now_ns)
@@ -138,12 +138,12 @@ void redlock__claim_table_handle_deadline(struct redlock__claim_table *claims, i
     struct redlock__timer *timer;
 
     while ((timer = redlock__timers_take(&claims->timers, now_ns)) != NULL) {
-        struct redlock__claim *grant = (struct redlock__claim *)timer;
+        struct redlock__claim *claim = (struct redlock__claim *)timer;
 
-        redlock__claim_handle_deadline(grant, now_ns);
-        if (grant->abandoned)
-            redlock__claim_table_send_due_releases(claims, grant, now_ns);
-        redlock__claim_table_free_if_done(claims, grant);
+        redlock__claim_handle_deadline(claim, now_ns);
+        if (claim->abandoned)
+            redlock__claim_table_send_due_releases(claims, claim, now_ns);
+        redlock__claim_table_free_if_done(claims, claim);
     }
 }
 
@@ -153,71 +153,78 @@ void redlock__claim_table_retry_releases(struct redlock__claim_table *claims, in
     redlock__claim_table_handle_deadline(claims, now_ns);
 }
 
-/* Primaries that were not reached yet and are owed a removal. */
 uint32_t redlock__claim_table_unreleased_nodes(const struct redlock__claim_table *claims)
 {
-    const struct redlock__claim *grant;
-    uint32_t owed = 0;
+    const struct redlock__claim *claim;
+    uint32_t unreleased = 0;
 
-    for (uint32_t k = 0; (grant = redlock__claim_table_releasing_at(claims, k)) != NULL; k++)
-        owed |= grant->owed & ~grant->again;
-    return owed;
+    for (uint32_t i = 0; (claim = redlock__claim_table_releasing_at(claims, i)) != NULL; i++)
+        unreleased |= claim->owed & ~claim->again;
+    return unreleased;
 }
 
-static void removal_news(struct redlock__claim_table *claims, struct redlock__claim *grant,
-                         uint32_t nodes, const struct redlock__conn_event *event, int64_t now_ns)
+/* Record a reply to a release, set the retry time if one is needed, and let the waiter module send
+ * a wake-up. */
+static void handle_release_reply(struct redlock__claim_table *claims, struct redlock__claim *claim,
+                                 uint32_t nodes, const struct redlock__conn_event *event,
+                                 int64_t now_ns)
 {
-    bool passes =
+    bool transient =
         event->answer.vote == REDLOCK_VOTE_ERROR && redlock__error_is_transient(event->answer.text);
 
-    if (redlock__claim_removed(grant, nodes, event->answer.vote, passes) != 0)
-        grant->again_ns = redlock__conn_set_node_deadline(claims->conns, grant->ttl_ms, now_ns);
-    if (grant->asked_at != 0)
-        redlock__waiter_released(claims->waiter, grant, nodes, event->answer.waits, now_ns);
+    if (redlock__claim_removed(claim, nodes, event->answer.vote, transient) != 0)
+        claim->again_ns = redlock__conn_set_node_deadline(claims->conns, claim->ttl_ms, now_ns);
+    if (claim->asked_at != 0)
+        redlock__waiter_released(claims->waiter, claim, nodes, event->answer.waits, now_ns);
 }
 
-static void grant_answer(struct redlock__claim_table *claims, struct redlock__claim *grant,
-                         uint32_t nodes, const struct redlock__conn_event *event, int64_t now_ns)
+/* Update a claim from a reply to a SET, fencing, extend or release command. */
+static void apply_reply_to_claim(struct redlock__claim_table *claims, struct redlock__claim *claim,
+                                 uint32_t nodes, const struct redlock__conn_event *event,
+                                 int64_t now_ns)
 {
     redlock_vote vote = event->answer.vote;
 
     switch (event->tag.command) {
     case REDLOCK__CMD_GRANT:
-        redlock__sender_record_fence(grant, &event->answer);
+        redlock__sender_record_fence(claim, &event->answer);
         if (event->answer.value == REDLOCK__GRANT_FORGOT)
             redlock__monitor_doubt(claims->monitor, redlock__first(nodes), now_ns);
-        redlock__claim_set_answer(grant, nodes, vote);
+        redlock__claim_set_answer(claim, nodes, vote);
         break;
     case REDLOCK__CMD_SET:
-        redlock__claim_set_answer(grant, nodes, vote);
+        redlock__claim_set_answer(claim, nodes, vote);
         break;
     case REDLOCK__CMD_SETTLE:
-        redlock__claim_settle_answer(grant, nodes, vote);
+        redlock__claim_settle_answer(claim, nodes, vote);
         break;
     case REDLOCK__CMD_EXTEND:
-        redlock__claim_extend_answer(grant, nodes, vote);
+        redlock__claim_extend_answer(claim, nodes, vote);
         break;
     default:
-        removal_news(claims, grant, nodes, event, now_ns);
+        handle_release_reply(claims, claim, nodes, event, now_ns);
         break;
     }
-    /* Of an answer that removed it there and is not the last, the timer needs not know. */
-    if (grant->abandoned && (grant->owed == 0 || grant->again != 0))
-        redlock__claim_table_arm_timer(claims, grant, now_ns);
+    /* Only the last confirmation or a retry changes the timer. */
+    if (claim->abandoned && (claim->owed == 0 || claim->again != 0))
+        redlock__claim_table_arm_timer(claims, claim, now_ns);
 }
 
-static void grant_news(struct redlock__claim_table *claims, struct redlock__claim *grant,
-                       uint32_t nodes, const struct redlock__conn_event *event, int64_t now_ns)
+/* Update a claim from a reply or a disconnect. A timeout leaves the claim unchanged. */
+static void apply_event_to_claim(struct redlock__claim_table *claims, struct redlock__claim *claim,
+                                 uint32_t nodes, const struct redlock__conn_event *event,
+                                 int64_t now_ns)
 {
-    bool set = event->tag.command == REDLOCK__CMD_SET || event->tag.command == REDLOCK__CMD_GRANT;
+    bool is_set =
+        event->tag.command == REDLOCK__CMD_SET || event->tag.command == REDLOCK__CMD_GRANT;
 
     switch (event->result) {
     case REDLOCK__RESULT_REPLY:
     case REDLOCK__RESULT_LATE:
-        grant_answer(claims, grant, nodes, event, now_ns);
+        apply_reply_to_claim(claims, claim, nodes, event, now_ns);
         break;
     case REDLOCK__RESULT_DROPPED:
-        redlock__claim_dropped(grant, redlock__first(nodes), set, event->written);
+        redlock__claim_dropped(claim, redlock__first(nodes), is_set, event->written);
         break;
     case REDLOCK__RESULT_TIMEOUT:
         break;
@@ -227,10 +234,10 @@ static void grant_news(struct redlock__claim_table *claims, struct redlock__clai
 /* Pass a reply to a lease. Reject the grant of a node that lost its vote after the request was
  * sent, which usually happens because of the sample queued just before it. */
 static void report_vote(const struct redlock__claim_table *claims, struct redlock__lease *lease,
-                        struct redlock__lease_vote news, int64_t now_ns)
+                        struct redlock__lease_vote vote, int64_t now_ns)
 {
-    bool granted = news.vote == REDLOCK_VOTE_OURS &&
-                   (news.command == REDLOCK__CMD_SET || news.command == REDLOCK__CMD_GRANT);
+    bool granted = vote.vote == REDLOCK_VOTE_OURS &&
+                   (vote.command == REDLOCK__CMD_SET || vote.command == REDLOCK__CMD_GRANT);
 
     /* The same sample may have revealed that the maximum TTL was lowered. */
     if (granted && lease->op == REDLOCK__OP_ACQUIRE &&
@@ -238,39 +245,41 @@ static void report_vote(const struct redlock__claim_table *claims, struct redloc
         redlock__lease_stop(lease, REDLOCK_ERR_TTL);
         return;
     }
-    if (granted && (news.nodes & claims->monitor->counting) == 0) {
-        news.vote = REDLOCK_VOTE_INELIGIBLE;
-        news.text = claims->monitor->standings[redlock__first(news.nodes)].text;
+    if (granted && (vote.nodes & claims->monitor->counting) == 0) {
+        vote.vote = REDLOCK_VOTE_INELIGIBLE;
+        vote.text = claims->monitor->standings[redlock__first(vote.nodes)].text;
     }
-    redlock__lease_answer(lease, &news, now_ns);
+    redlock__lease_answer(lease, &vote, now_ns);
 }
 
 void redlock__claim_table_handle_event(struct redlock__claim_table *claims, uint32_t node,
                                        const struct redlock__conn_event *event, int64_t now_ns)
 {
-    struct redlock__claim *grant = event->tag.owner;
-    struct redlock__lease *lease = grant->lease;
+    struct redlock__claim *claim = event->tag.owner;
+    struct redlock__lease *lease = claim->lease;
     uint32_t nodes = UINT32_C(1) << node;
-    bool told = event->result == REDLOCK__RESULT_DROPPED && event->timed_out;
+    bool already_reported = event->result == REDLOCK__RESULT_DROPPED && event->timed_out;
 
+    /* A request stays pending after a timeout, until its late reply or a disconnect. */
+    assert(claim->requests > 0);
     if (event->result != REDLOCK__RESULT_TIMEOUT)
-        grant->requests--;
+        claim->requests--;
     if (event->tag.command == REDLOCK__CMD_HINT) {
         redlock__monitor_check_foreign_ttl(claims->monitor, node, &event->answer);
-        redlock__waiter_handle_ttl_hint(claims->waiter, grant, &event->answer, now_ns);
+        redlock__waiter_handle_ttl_hint(claims->waiter, claim, &event->answer, now_ns);
     } else {
-        grant_news(claims, grant, nodes, event, now_ns);
-        if (lease != NULL && !told) {
-            struct redlock__lease_vote news = {.nodes = nodes,
+        apply_event_to_claim(claims, claim, nodes, event, now_ns);
+        if (lease != NULL && !already_reported) {
+            struct redlock__lease_vote vote = {.nodes = nodes,
                                                .command = event->tag.command,
                                                .round_no = event->tag.round,
                                                .vote = event->answer.vote,
                                                .number = event->answer.value,
                                                .text = event->answer.text,
                                                .random = &claims->leases->random};
-            report_vote(claims, lease, news, now_ns);
+            report_vote(claims, lease, vote, now_ns);
             redlock__lease_table_schedule(claims->leases, lease);
         }
     }
-    redlock__claim_table_free_if_done(claims, grant);
+    redlock__claim_table_free_if_done(claims, claim);
 }

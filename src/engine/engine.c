@@ -1,14 +1,13 @@
 /*
- * See engine.h. Every call ends the same way: pull each node's results, give them to their
- * owners, and serve the leases on the work list, until nothing is left to do. Serving
- * a lease can queue requests, fail a node, or hand a name to the next waiter, and never
- * recurses: it only puts more on the lists.
+ * The engine owns its modules, connects them and routes events between them.
  *
- * Timers. Leases and grants have one each, in heaps; only what is due is looked at. A lease's is
- * set in one place, whenever it has been served, and everything that changes a lease has it served:
- * it is then never later than the lease's own deadline, nor than the time at which what it waits
- * for may be there. Of all else there are few: earliest_ns is a lower bound of their next deadline,
- * all.deadline_ns that of the nodes', and once it is reached all of them are asked.
+ * Calls that change state end in run_until_idle(), which delivers connection events and runs the
+ * leases on the work list. Handlers never recurse into this loop. They only add work to it.
+ *
+ * Each lease and each abandoned claim has a timer in a heap. Code that changes a lease must
+ * schedule it, so that the scheduler re-arms its timer. The other modules share one alarm, and the
+ * connections share one deadline. When a shared timer fires, all of its users are checked and must
+ * re-arm it.
  */
 #include "engine/engine.h"
 
@@ -49,8 +48,8 @@ struct redlock__engine {
     struct redlock__inspector inspector;
     struct redlock__scheduler scheduler;
 
-    enum redlock__conn_phase phases[REDLOCK_MAX_NODES]; /* as last seen */
-    uint32_t changes[REDLOCK_MAX_NODES];                /* of phases, as last seen */
+    enum redlock__conn_phase phases[REDLOCK_MAX_NODES]; /* last handled phase of each node */
+    uint32_t changes[REDLOCK_MAX_NODES];                /* last handled count of phase changes */
 };
 
 void redlock__engine_free(struct redlock__engine *engine)
@@ -67,6 +66,8 @@ void redlock__engine_free(struct redlock__engine *engine)
     free(engine);
 }
 
+/* Pass an event for a server info or membership request on node i to the monitor, and advance any
+ * administrative call. */
 static void handle_monitor_event(struct redlock__engine *engine, uint32_t i,
                                  const struct redlock__conn_event *event, int64_t now_ns)
 {
@@ -76,29 +77,30 @@ static void handle_monitor_event(struct redlock__engine *engine, uint32_t i,
     redlock__provision_advance(&engine->provision, now_ns);
 }
 
-/* A node became ready or went down: rounds that waited for it, removals it was owed. */
+/* React to a change in node i's connection phase: log it, update eligibility, and resume the
+ * releases, leases and inspections that waited for it. */
 static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
-    struct redlock__conn *node = engine->conns.nodes[i];
-    enum redlock__conn_phase was = engine->phases[i], is = redlock__conn_phase(node);
+    struct redlock__conn *conn = engine->conns.nodes[i];
+    enum redlock__conn_phase old_phase = engine->phases[i], new_phase = redlock__conn_phase(conn);
 
-    engine->phases[i] = is;
+    engine->phases[i] = new_phase;
     engine->conns.stirred |= REDLOCK__ALL_DIRTY;
-    engine->changes[i] = redlock__conn_changes(node);
-    if (is == REDLOCK__CONN_READY) {
+    engine->changes[i] = redlock__conn_changes(conn);
+    if (new_phase == REDLOCK__CONN_READY) {
         engine->conns.behind &= ~(UINT32_C(1) << i);
         redlock__waiter_greeted(&engine->waiter, i);
         redlock__monitor_greeted(&engine->monitor, i, now_ns);
-    } else if (was == REDLOCK__CONN_READY) {
+    } else if (old_phase == REDLOCK__CONN_READY) {
         redlock__monitor_settle(&engine->monitor, now_ns);
     }
-    if (is == REDLOCK__CONN_READY) {
-        redlock__log_write(&engine->log, REDLOCK_LOG_INFO, redlock__conn_address(node),
+    if (new_phase == REDLOCK__CONN_READY) {
+        redlock__log_write(&engine->log, REDLOCK_LOG_INFO, redlock__conn_address(conn),
                            "connected");
         redlock__claim_table_retry_releases(&engine->claims, now_ns);
-    } else if (is == REDLOCK__CONN_DOWN || was == REDLOCK__CONN_READY) {
-        redlock__log_write(&engine->log, REDLOCK_LOG_WARNING, redlock__conn_address(node),
-                           redlock__conn_text(node));
+    } else if (new_phase == REDLOCK__CONN_DOWN || old_phase == REDLOCK__CONN_READY) {
+        redlock__log_write(&engine->log, REDLOCK_LOG_WARNING, redlock__conn_address(conn),
+                           redlock__conn_text(conn));
     }
     redlock__scheduler_start_grace(&engine->scheduler, now_ns);
     redlock__lease_table_schedule_waiting(&engine->leases);
@@ -106,16 +108,17 @@ static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int6
     redlock__provision_advance(&engine->provision, now_ns);
 }
 
-/* Deliver all events of node i. Returns false if there were none. */
-static bool pump(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
+/* Route each event of node i to the module that sent the request, then handle any phase change.
+ * Returns false if there was neither. */
+static bool dispatch_node_events(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
-    struct redlock__conn *node = engine->conns.nodes[i];
+    struct redlock__conn *conn = engine->conns.nodes[i];
     struct redlock__conn_event event;
-    bool news = false;
+    bool progress = false;
 
     engine->conns.news &= ~(UINT32_C(1) << i);
     while (redlock__conn_set_pull(&engine->conns, i, now_ns, &event)) {
-        news = true;
+        progress = true;
         if (event.tag.command >= REDLOCK__CMD_INFO_SERVER)
             handle_monitor_event(engine, i, &event, now_ns);
         else if (event.tag.command == REDLOCK__CMD_GET || event.tag.command == REDLOCK__CMD_PTTL)
@@ -127,15 +130,15 @@ static bool pump(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
         else if (!redlock__sender_translate_event(&engine->sender, i, &event, now_ns))
             redlock__claim_table_handle_event(&engine->claims, i, &event, now_ns);
     }
-    if (redlock__conn_changes(node) != engine->changes[i]) {
+    if (redlock__conn_changes(conn) != engine->changes[i]) {
         handle_phase_change(engine, i, now_ns);
-        news = true;
+        progress = true;
     }
-    return news;
+    return progress;
 }
 
-/* What side links have to tell; true if anything. */
-static bool pump_sides(struct redlock__engine *engine, int64_t now_ns)
+/* Deliver the events of all auxiliary connections. Returns false if there were none. */
+static bool dispatch_aux_events(struct redlock__engine *engine, int64_t now_ns)
 {
     bool more = redlock__replica_wait_pump(&engine->replicas, now_ns);
 
@@ -167,7 +170,9 @@ uint32_t redlock__engine_primary(const struct redlock__engine *engine, uint32_t 
     return i < engine->conns.n ? i : engine->conns.sides[i - engine->conns.n].primary;
 }
 
-static int64_t next_own_deadline(const struct redlock__engine *engine)
+/* Return the earliest time among the alarm, the lease timers and the claim timers. Connection
+ * deadlines are excluded. */
+static int64_t next_timer(const struct redlock__engine *engine)
 {
     return redlock__min(engine->alarm.deadline_ns,
                         redlock__min(redlock__timers_next(&engine->leases.timers),
@@ -176,13 +181,14 @@ static int64_t next_own_deadline(const struct redlock__engine *engine)
 
 int64_t redlock__engine_next_deadline(const struct redlock__engine *engine)
 {
-    return redlock__min(next_own_deadline(engine), engine->conns.all.deadline_ns);
+    return redlock__min(next_timer(engine), engine->conns.all.deadline_ns);
 }
 
-/* Of leases, grants and inspections; true if any was due. */
-static bool handle_own_deadlines(struct redlock__engine *engine, int64_t now_ns)
+/* Run the timer handlers of all modules except the connections. Returns false if no timer was
+ * due. */
+static bool run_due_timers(struct redlock__engine *engine, int64_t now_ns)
 {
-    if (now_ns < next_own_deadline(engine))
+    if (now_ns < next_timer(engine))
         return false;
     engine->alarm.deadline_ns = REDLOCK__NEVER;
     redlock__monitor_handle_deadline(&engine->monitor, now_ns);
@@ -195,17 +201,17 @@ static bool handle_own_deadlines(struct redlock__engine *engine, int64_t now_ns)
     return true;
 }
 
-/* Deliver the events of the nodes in `news`. Returns false if there were none. */
+/* Deliver the events of all main connections. Returns false if there were none. */
 static bool dispatch_events(struct redlock__engine *engine, int64_t now_ns)
 {
     bool any = false;
 
     while (engine->conns.news != 0)
-        any |= pump(engine, redlock__first(engine->conns.news), now_ns);
+        any |= dispatch_node_events(engine, redlock__first(engine->conns.news), now_ns);
     return any;
 }
 
-/* Takes in what the nodes have to tell and serves the work list, until both are empty. */
+/* Deliver connection events and run scheduled leases until neither remain. */
 static void run_until_idle(struct redlock__engine *engine, int64_t now_ns)
 {
     bool more;
@@ -215,7 +221,7 @@ static void run_until_idle(struct redlock__engine *engine, int64_t now_ns)
 
         more = dispatch_events(engine, now_ns);
         if (redlock__conn_set_has_aux(&engine->conns))
-            more |= pump_sides(engine, now_ns);
+            more |= dispatch_aux_events(engine, now_ns);
         while ((lease = redlock__lease_table_next_runnable(&engine->leases)) != NULL) {
             redlock__scheduler_run_lease(&engine->scheduler, lease, now_ns);
             more = true;
@@ -223,11 +229,9 @@ static void run_until_idle(struct redlock__engine *engine, int64_t now_ns)
     } while (engine->conns.news != 0 || (more && redlock__conn_set_has_aux(&engine->conns)));
 }
 
-/* Expire leases first, so that a reply cannot revive one. Check request timeouts last, because a
- * reply may have been waiting in its socket. */
 void redlock__engine_handle_deadline(struct redlock__engine *engine, int64_t now_ns)
 {
-    bool due = handle_own_deadlines(engine, now_ns);
+    bool due = run_due_timers(engine, now_ns);
 
     if (engine->conns.news != 0 || redlock__conn_set_has_aux(&engine->conns))
         run_until_idle(engine, now_ns);
@@ -265,39 +269,39 @@ void redlock__engine_receive(struct redlock__engine *engine, uint32_t i, const c
 
 uint32_t redlock__engine_stirred(struct redlock__engine *engine)
 {
-    uint32_t stirred = engine->conns.stirred;
+    uint32_t dirty = engine->conns.stirred;
 
     engine->conns.stirred = 0;
-    return stirred;
+    return dirty;
 }
 
 #ifndef NDEBUG
-/* As the nodes have it. */
-static uint32_t count_owed(const struct redlock__engine *engine)
+/* Sum the pending requests of the main connections, to check the cached total. */
+static uint32_t count_pending_requests(const struct redlock__engine *engine)
 {
-    uint32_t owed = 0;
+    uint32_t pending = 0;
 
     for (uint32_t i = 0; i < engine->conns.n; i++)
-        owed += redlock__conn_pending(engine->conns.nodes[i]);
-    return owed;
+        pending += redlock__conn_pending(engine->conns.nodes[i]);
+    return pending;
 }
 #endif
 
 bool redlock__engine_owed(const struct redlock__engine *engine)
 {
-    assert(engine->conns.news != 0 || engine->conns.owed == count_owed(engine));
+    assert(engine->conns.news != 0 || engine->conns.owed == count_pending_requests(engine));
     if (engine->conns.owed > 0)
         return true;
     for (uint32_t i = 0;
          redlock__conn_set_ready(&engine->conns) != engine->conns.every && i < engine->conns.n; i++)
-        if (redlock__conn_owes(engine->conns.nodes[i])) /* a greeting */
+        if (redlock__conn_owes(engine->conns.nodes[i])) /* A handshake is in progress. */
             return true;
     return engine->replicas.wanted != 0 && redlock__replica_wait_owed(&engine->replicas);
 }
 
 bool redlock__engine_flushing(const struct redlock__engine *engine)
 {
-    uint32_t owed = redlock__claim_table_unreleased_nodes(&engine->claims);
+    uint32_t pending = redlock__claim_table_unreleased_nodes(&engine->claims);
 
     for (uint32_t i = 0; i < engine->conns.n; i++) {
         enum redlock__conn_phase phase = redlock__conn_phase(engine->conns.nodes[i]);
@@ -307,13 +311,14 @@ bool redlock__engine_flushing(const struct redlock__engine *engine)
         if (phase == REDLOCK__CONN_READY) {
             if (unsent > 0 || redlock__conn_pending(engine->conns.nodes[i]) > 0)
                 return true;
-        } else if (phase != REDLOCK__CONN_DOWN && (owed & UINT32_C(1) << i) != 0) {
+        } else if (phase != REDLOCK__CONN_DOWN && (pending & UINT32_C(1) << i) != 0) {
             return true;
         }
     }
     return false;
 }
 
+/* Give each module its pointers to the modules that it uses. */
 static void connect_modules(struct redlock__engine *engine)
 {
     engine->monitor.log = &engine->log;
@@ -396,10 +401,10 @@ struct redlock__engine *redlock__engine_new(const struct redlock__engine_config 
     return engine;
 }
 
-/* A wait shorter than the connect timeout still ends with an attempt, and so with a reason
- * per primary: the last moment to begin it. */
-static int64_t last_start(const struct redlock__engine *engine, const struct redlock__lease *lease,
-                          int64_t now_ns)
+/* Return the latest time to start the first attempt of a timed wait, or REDLOCK__NEVER for other
+ * acquires. Even a wait shorter than the connect timeout thus gets per-node results. */
+static int64_t latest_attempt_start(const struct redlock__engine *engine,
+                                    const struct redlock__lease *lease, int64_t now_ns)
 {
     int64_t round_ns =
         redlock__conn_set_node_deadline(&engine->conns, lease->ttl_ms, now_ns) - now_ns;
@@ -409,9 +414,11 @@ static int64_t last_start(const struct redlock__engine *engine, const struct red
     return lease->wait_until_ns - redlock__min(round_ns, (lease->wait_until_ns - now_ns) / 4);
 }
 
-static int lease_new(struct redlock__engine *engine, const void *key, size_t key_len,
-                     const struct redlock__lease_config *config, int64_t now_ns,
-                     struct redlock__lease **created)
+/* Add a lease with the current quorum, allowing it one connect timeout to start. Returns
+ * REDLOCK_OK, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */
+static int create_lease(struct redlock__engine *engine, const void *key, size_t key_len,
+                        const struct redlock__lease_config *config, int64_t now_ns,
+                        struct redlock__lease **created)
 {
     int rc = redlock__lease_table_add(&engine->leases, key, key_len, config, engine->conns.n,
                                       engine->monitor.node_ppm, created);
@@ -431,13 +438,13 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
     int rc;
 
     redlock__engine_handle_deadline(engine, now_ns);
-    rc = lease_new(engine, key, key_len, config, now_ns, &lease);
+    rc = create_lease(engine, key, key_len, config, now_ns, &lease);
     if (rc != REDLOCK_OK)
         return rc;
     redlock__monitor_reconnect_for_quorum(&engine->monitor, engine->conns.every, now_ns);
     redlock__lease_start_acquire(lease, config->wait_ms, now_ns);
     redlock__waiter_arrive(&engine->waiter, lease, now_ns);
-    lease->gate_ns = redlock__min(lease->gate_ns, last_start(engine, lease, now_ns));
+    lease->gate_ns = redlock__min(lease->gate_ns, latest_attempt_start(engine, lease, now_ns));
     if (config->wait_ms == 0 && (lease->name->owner != NULL || lease->name->last != NULL))
         redlock__lease_stop(lease, REDLOCK_BUSY);
     redlock__lease_table_schedule(&engine->leases, lease);
@@ -458,7 +465,7 @@ int redlock__engine_adopt(struct redlock__engine *engine, const void *key, size_
     imported.fence = token->fence != 0;
     redlock__engine_handle_deadline(engine, now_ns);
     imported.ttl_ms = redlock__min(config->ttl_ms, engine->monitor.fleet.max_ttl_ms);
-    rc = lease_new(engine, key, key_len, &imported, now_ns, &lease);
+    rc = create_lease(engine, key, key_len, &imported, now_ns, &lease);
     if (rc != REDLOCK_OK)
         return rc;
     lease->fence = token->fence;
@@ -474,13 +481,13 @@ int redlock__engine_adopt(struct redlock__engine *engine, const void *key, size_
     memcpy(lease->adopted_runs, token->runs, sizeof token->runs);
     lease->grant->distrusted = token->distrusted;
     redlock__claim_warn(lease->grant, token->cut, token->cut_ms);
-    /* Nobody here knows where the other process wrote to: remove everywhere. */
+    /* The exporter may have written to any node, so all nodes need a release. */
     lease->grant->written = engine->conns.every;
     redlock__claim_extended(
         lease->grant,
         redlock__max(token->ttl_ms, redlock__membership_cleanup_ms(&engine->monitor.fleet)),
         now_ns);
-    lease->grant->shared = true; /* for as long as anybody may have promised: native.c */
+    lease->grant->shared = true; /* Extends must not shorten another holder's TTL. */
     *created = lease;
     return REDLOCK_OK;
 }
@@ -488,17 +495,17 @@ int redlock__engine_adopt(struct redlock__engine *engine, const void *key, size_
 void redlock__engine_export(const struct redlock__engine *engine,
                             const struct redlock__lease *lease, struct redlock__token *token)
 {
-    int64_t cut_ms;
-    uint32_t cut = redlock__claim_share(lease->grant, &cut_ms);
+    int64_t ttl_cap_ms;
+    uint32_t capped = redlock__claim_share(lease->grant, &ttl_cap_ms);
 
     *token = (struct redlock__token){.ttl_ms = lease->ttl_ms,
                                      .fence = lease->fence,
                                      .counted = lease->counted,
                                      .distrusted = lease->grant->distrusted};
     memcpy(token->value, redlock__claim_token(lease->grant).hex, sizeof token->value);
-    if (cut != 0) {
-        token->cut = cut;
-        token->cut_ms = cut_ms;
+    if (capped != 0) {
+        token->cut = capped;
+        token->cut_ms = ttl_cap_ms;
     }
     for (uint32_t i = 0; i < engine->conns.n; i++)
         token->runs[i] = lease->adopted
@@ -563,19 +570,19 @@ bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__leas
 void redlock__engine_forget(struct redlock__engine *engine, struct redlock__lease *lease,
                             bool leave_keys, int64_t now_ns)
 {
-    struct redlock__claim *grant;
+    struct redlock__claim *claim;
 
     redlock__engine_handle_deadline(engine, now_ns);
     if (!leave_keys && lease->op != REDLOCK__OP_NONE)
         redlock__engine_stop(engine, lease, REDLOCK_CANCELLED, now_ns);
-    grant = lease->grant;
-    if (grant != NULL) {
-        grant->lease = NULL;
-        if (!leave_keys && !grant->abandoned) {
-            redlock__claim_table_abandon(&engine->claims, grant);
-            redlock__claim_table_send_due_releases(&engine->claims, grant, now_ns);
+    claim = lease->grant;
+    if (claim != NULL) {
+        claim->lease = NULL;
+        if (!leave_keys && !claim->abandoned) {
+            redlock__claim_table_abandon(&engine->claims, claim);
+            redlock__claim_table_send_due_releases(&engine->claims, claim, now_ns);
         }
-        redlock__claim_table_free_if_done(&engine->claims, grant);
+        redlock__claim_table_free_if_done(&engine->claims, claim);
     }
     lease->grant = NULL;
     redlock__queue_leave(lease);
@@ -593,7 +600,7 @@ void redlock__engine_forget(struct redlock__engine *engine, struct redlock__leas
 
 void redlock__engine_stats(const struct redlock__engine *engine, redlock_stats *stats)
 {
-    const struct redlock__claim *grant;
+    const struct redlock__claim *claim;
     size_t size = stats->size;
 
     *stats = engine->leases.stats;
@@ -601,9 +608,9 @@ void redlock__engine_stats(const struct redlock__engine *engine, redlock_stats *
     stats->requests = engine->conns.requests;
     stats->late_replies = engine->conns.late_replies;
     stats->leases = engine->leases.count;
-    for (uint32_t k = 0; (grant = redlock__claim_table_releasing_at(&engine->claims, k)) != NULL;
+    for (uint32_t k = 0; (claim = redlock__claim_table_releasing_at(&engine->claims, k)) != NULL;
          k++)
-        stats->cleanups += grant->owed != 0;
+        stats->cleanups += claim->owed != 0;
     for (uint32_t i = 0; i < engine->conns.n; i++) {
         stats->connects += redlock__conn_connects(engine->conns.nodes[i]);
         stats->disconnects += redlock__conn_disconnects(engine->conns.nodes[i]);
@@ -683,17 +690,17 @@ struct redlock__admin_call *redlock__engine_init(struct redlock__engine *engine,
                                                  const struct redlock__admin_config *config,
                                                  int64_t now_ns, int *rc)
 {
-    struct redlock__admin_call *init;
+    struct redlock__admin_call *call;
 
     redlock__engine_handle_deadline(engine, now_ns);
-    init = redlock__provision_start(&engine->provision, config, now_ns, rc);
+    call = redlock__provision_start(&engine->provision, config, now_ns, rc);
     run_until_idle(engine, now_ns);
-    return init;
+    return call;
 }
 
-void redlock__engine_forget_init(struct redlock__engine *engine, struct redlock__admin_call *init)
+void redlock__engine_forget_init(struct redlock__engine *engine, struct redlock__admin_call *call)
 {
-    redlock__provision_finish(&engine->provision, init);
+    redlock__provision_finish(&engine->provision, call);
 }
 
 struct redlock__lease *redlock__engine_lease(const struct redlock__engine *engine, uint32_t i)

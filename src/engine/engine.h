@@ -1,18 +1,18 @@
 /*
- * Nodes, leases, grants, timers and counters: the machine that both io.c and the
- * simulator drive.
+ * The engine combines connections, membership and leases into one state machine without I/O. A
+ * driver (the I/O layer or the simulator) supplies bytes, time and entropy. The engine is not
+ * thread-safe and never blocks.
  *
- * Data flow of one acquire. redlock__engine_acquire() makes a lease; when it is its
- * turn and enough connections are settled, an attempt begins: a new token, one SET
- * encoded once and queued on every ready node. The driver sends what
- * redlock__conn_output() holds and hands back what it received with
- * redlock__engine_receive(); the engine pulls the node's answers, gives each to its
- * grant and lease, and then serves what the lease wants next. The result is pulled as an
- * event.
+ * An acquire proceeds as follows:
  *
- * Time and entropy are arguments. Calls that take `now_ns` look at every lease's deadline up to
- * it before anything else, so a long pause is seen before any answer that was waiting behind it.
- * The engine calls nobody.
+ * 1. redlock__engine_acquire() creates a lease and queues it on its key.
+ * 2. The scheduler creates a claim and queues a SET on every node that can vote.
+ * 3. The driver writes redlock__conn_output() and passes replies to redlock__engine_receive().
+ * 4. redlock__engine_handle_deadline() routes each reply to the claim and the lease.
+ * 5. The API layer collects the result with redlock__engine_pull_event().
+ *
+ * Lease deadlines are checked before replies are processed, so a reply that was buffered during a
+ * process pause cannot revive an expired lease.
  */
 #ifndef REDLOCK__ENGINE_H
 #define REDLOCK__ENGINE_H
@@ -32,29 +32,31 @@
 
 struct redlock__engine_config {
     uint32_t n;
-    const struct redlock__conn_config *nodes; /* n; strings must outlive the engine */
-    uint32_t quorum;                          /* 0: as marked, or a majority */
+    const struct redlock__conn_config *nodes; /* node_count entries; strings are borrowed */
+    uint32_t quorum;                          /* 0 for the recorded quorum, or else a majority */
     uint32_t drift_ppm;
     int64_t max_ttl_ms; /* nonzero turns strict mode on */
     bool allow_eviction;
-    int64_t node_timeout_ms; /* 0: by ttl */
-    uint32_t replicas;       /* of the one primary that must acknowledge; 0: none */
+    int64_t node_timeout_ms; /* 0 to derive it from each lock's TTL */
+    uint32_t replicas;       /* acknowledgements required from a single node's replicas, or 0 */
     int64_t replica_timeout_ms;
     uint32_t muted_log_levels; /* bit i discards lines of level i */
-    uint32_t max_locks;        /* 0: REDLOCK_MAX_LOCKS */
-    /* Fills buf; never fails (the driver has checked its source). */
+    uint32_t max_locks;        /* 0 for REDLOCK_MAX_LOCKS */
+    /* Fill `buf` with random bytes. Must not fail. */
     void (*entropy)(void *context, void *buf, size_t len);
     void *entropy_context;
 };
 
 struct redlock__engine;
 
-/* NULL: out of memory. */
+/* Create an engine, which the caller owns. Returns NULL if out of memory. */
 struct redlock__engine *redlock__engine_new(const struct redlock__engine_config *config,
                                             int64_t now_ns);
+
+/* Free an engine and all of its leases without releasing any key. Accepts NULL. */
 void redlock__engine_free(struct redlock__engine *engine);
 
-/* ---- for the driver ---- */
+/* ---- Driver interface ---- */
 
 /* Return the nodes whose latest request timed out. The driver writes to them last. */
 uint32_t redlock__engine_slow_nodes(const struct redlock__engine *engine);
@@ -62,56 +64,78 @@ uint32_t redlock__engine_slow_nodes(const struct redlock__engine *engine);
 uint32_t redlock__engine_open_rounds(const struct redlock__engine *engine);
 /* Return the number of connection slots in use, including auxiliary connections. */
 uint32_t redlock__engine_links(const struct redlock__engine *engine);
-/* Which primary's endpoint a link is to. */
+
+/* Return the node that connection i leads to. Main connections have the same index as their nodes,
+ * and auxiliary connections follow them. */
 uint32_t redlock__engine_primary(const struct redlock__engine *engine, uint32_t i);
 
-/* Of a link; NULL where a side link isn't in use.
- * For tasks and output (node.h, "for the driver"); anything that brings news goes through
- * the four calls below instead of the node's own. */
+/* Return connection i, or NULL for an unused auxiliary slot. The driver takes tasks and output from
+ * the connection, but must report input and failures through the engine. */
 struct redlock__conn *redlock__engine_node(const struct redlock__engine *engine, uint32_t i);
 
 /* Replace the credentials of every connection to node `i`. The strings are borrowed. */
 void redlock__engine_set_credentials(struct redlock__engine *engine, uint32_t i, const char *user,
                                      const char *password, int64_t now_ns);
 
+/* Report that the transport of connection i is established, which starts the handshake. */
 void redlock__engine_connected(struct redlock__engine *engine, uint32_t i, int64_t now_ns);
+
+/* Report that connection i failed with the reason `text`, which fails its pending requests. */
 void redlock__engine_node_failed(struct redlock__engine *engine, uint32_t i, const char *text,
                                  int64_t now_ns);
 /* Buffer bytes received on connection i. After reading all connections, read the clock again and
  * call redlock__engine_handle_deadline(), which expires leases before it processes replies. */
 void redlock__engine_receive(struct redlock__engine *engine, uint32_t i, const char *data,
                              size_t len, int64_t now_ns);
+
+/* Run the timers that are due and process buffered replies. Leases expire first, so that a reply
+ * cannot revive one. Requests time out last, because their replies may be buffered. */
 void redlock__engine_handle_deadline(struct redlock__engine *engine, int64_t now_ns);
-/* No later than the next, but maybe earlier: that of a request that has been answered since. */
+
+/* Return when redlock__engine_handle_deadline() must next be called, or REDLOCK__NEVER. The time
+ * may be early, but is never late. */
 int64_t redlock__engine_next_deadline(const struct redlock__engine *engine);
-/* What gives the driver something to do for nodes, since it was last asked: a mask of primaries for
- * which there are requests to send, and STIRRED if any node may have got other output, or a task.
- */
+
+/* Return and clear the mask of nodes with new output. REDLOCK__ALL_DIRTY is set if the driver must
+ * check every connection for output and tasks. */
 uint32_t redlock__engine_stirred(struct redlock__engine *engine);
-/* Some answer is owed. */
+
+/* Return true if a request or handshake awaits a reply. Blocking waits for wake-ups are
+ * excluded. */
 bool redlock__engine_owed(const struct redlock__engine *engine);
-/* Requests to READY nodes are on their way, or removals wait for a connection that is being made:
- * worth waiting for before the connections are closed. */
+
+/* Return true if closing the connections now would lose work: a connected node has pending
+ * requests, or a connecting node needs a release. */
 bool redlock__engine_flushing(const struct redlock__engine *engine);
 
-/* ---- for the facade ---- */
+/* ---- Interface for the API layer ---- */
 
 /* Start an acquire. The caller has validated the key and the TTL (options.h). Returns 0,
  * REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. The outcome appears in lease->result. */
 int redlock__engine_acquire(struct redlock__engine *engine, const void *key, size_t key_len,
                             const struct redlock__lease_config *config, int64_t now_ns,
                             struct redlock__lease **lease);
+
+/* Create an IMPORTED lease from a parsed token without contacting the nodes. Returns 0,
+ * REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */
 int redlock__engine_adopt(struct redlock__engine *engine, const void *key, size_t key_len,
                           const struct redlock__token *token,
                           const struct redlock__lease_config *config, int64_t now_ns,
                           struct redlock__lease **lease);
-/* ttl_ms 0: the last one. STATE if an operation runs. */
+
+/* Start an extend to ttl_ms, or to the current TTL if ttl_ms is 0. The outcome appears in
+ * lease->result. Returns 0, or REDLOCK_ERR_STATE if the lease has ended or has an operation in
+ * progress. */
 int redlock__engine_extend(struct redlock__engine *engine, struct redlock__lease *lease,
                            int64_t ttl_ms, int64_t now_ns);
+
+/* Cancel any operation in progress and start a release. The outcome appears in lease->result.
+ * Returns 0, or REDLOCK_ERR_STATE if the lease has ended. */
 int redlock__engine_release(struct redlock__engine *engine, struct redlock__lease *lease,
                             int64_t now_ns);
-/* Ends the running operation with reason (CANCELLED); its keys are removed where it was
- * an acquire or a release. */
+
+/* Abort the lease's operation with `reason` as its result. The keys of an aborted acquire or
+ * release are released in the background. */
 void redlock__engine_stop(struct redlock__engine *engine, struct redlock__lease *lease, int reason,
                           int64_t now_ns);
 /* Stop renewal. Returns true if the lease can be exported without waiting for replies. */
@@ -120,30 +144,40 @@ bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__leas
 /* Return true while a detach must wait: for a renewal, for grants that would still count, or for
  * a native extend that the importer must not overtake. */
 bool redlock__engine_handing_on(const struct redlock__lease *lease);
-/* Describe the lease for another process, and record that the lock is now shared. */
+
+/* Fill `token` with the state that another process needs to import the lease, and mark the claim as
+ * exported. */
 void redlock__engine_export(const struct redlock__engine *engine,
                             const struct redlock__lease *lease, struct redlock__token *token);
-/* The handle is going away. leave_keys: after detach, or at client_free; else
- * whatever is left is removed. */
+
+/* Free a lease and let the next local waiter proceed. Its keys are released in the background
+ * unless leave_keys is true. */
 void redlock__engine_forget(struct redlock__engine *engine, struct redlock__lease *lease,
                             bool leave_keys, int64_t now_ns);
 
 /* Return lease i, in no particular order, or NULL after the last one. */
 struct redlock__lease *redlock__engine_lease(const struct redlock__engine *engine, uint32_t i);
 
-/* The next event of any lease; NONE when there are no more. */
+/* Remove and return the next event, and store its lease in *lease. Returns REDLOCK_EVENT_NONE if
+ * there is none. */
 redlock_event redlock__engine_pull_event(struct redlock__engine *engine,
                                          struct redlock__lease **lease);
-/* The next log line; false: none. */
+
+/* Remove the oldest log message and copy it to `level` and `line`. Returns false if there is
+ * none. */
 bool redlock__engine_pull_log(struct redlock__engine *engine, int *level,
                               char line[REDLOCK__LOG_LEN]);
 
-/* Done when inspection->owed is 0 and it has started. */
+/* Start reading a key's owner and TTL from all nodes. The inspection is complete when it has
+ * started and no node is pending. Free it with redlock__engine_forget_inspection(). Returns 0 or
+ * REDLOCK_ERR_MEMORY. */
 int redlock__engine_inspect(struct redlock__engine *engine, const void *key, size_t key_len,
                             int64_t now_ns, struct redlock__inspection **inspection);
+
+/* Give up an inspection. It is freed as soon as no pending request refers to it. */
 void redlock__engine_forget_inspection(struct redlock__engine *engine,
                                        struct redlock__inspection *inspection);
-/* Judge a finished inspection of a held or imported lease's key. Marks the nodes that store the
+/* Check a finished inspection of a held or imported lease's key. Marks the nodes that store the
  * lease's value in inspection->nodes. Returns REDLOCK_OK, REDLOCK_LOST or REDLOCK_NO_QUORUM. */
 int redlock__engine_verify(const struct redlock__engine *engine, const struct redlock__lease *lease,
                            struct redlock__inspection *inspection);
@@ -155,19 +189,27 @@ int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns,
 /* Return the reason why node i cannot vote, or REDLOCK_VOTE_NONE. The address is left empty. */
 redlock_node_result redlock__engine_readiness(const struct redlock__engine *engine, uint32_t i);
 
-/* Done when init->done. NULL: out of memory; one at a time, else STATE in *rc. */
+/* Start an administrative call, which is complete when its `done` field is set. On failure, returns
+ * NULL and sets *rc to REDLOCK_ERR_MEMORY, or to REDLOCK_ERR_STATE if another call is running. */
 struct redlock__admin_call *redlock__engine_init(struct redlock__engine *engine,
                                                  const struct redlock__admin_config *config,
                                                  int64_t now_ns, int *rc);
-void redlock__engine_forget_init(struct redlock__engine *engine, struct redlock__admin_call *init);
 
-void redlock__engine_fleet(const struct redlock__engine *engine, redlock_membership *fleet);
+/* End and free an administrative call, whether or not it is complete. */
+void redlock__engine_forget_init(struct redlock__engine *engine, struct redlock__admin_call *call);
+
+/* Fill *membership with the quorum, TTL limit and other membership settings in effect. */
+void redlock__engine_fleet(const struct redlock__engine *engine, redlock_membership *membership);
 
 /* Overwrite *health with the state of node i, leaving the connection fields zero. The clock offset
  * is relative to the engine's clock, not to the time of day. */
 void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
                             redlock_node_health *health, int64_t now_ns);
+
+/* Fill *stats with the client's counters, preserving its `size` field. */
 void redlock__engine_stats(const struct redlock__engine *engine, redlock_stats *stats);
+
+/* Return the number of votes that a round currently needs. */
 uint32_t redlock__engine_quorum(const struct redlock__engine *engine);
 
 #endif

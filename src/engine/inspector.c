@@ -1,6 +1,6 @@
 /*
- * See inspection.h. A primary's entry is FOREIGN where GET found a value, whoever owns
- * it; the sum groups entries by that value.
+ * Key inspection. A node that stores any value votes REDLOCK_VOTE_OTHER_OWNER, and the summary
+ * groups these nodes by value.
  */
 #include "engine/inspector.h"
 
@@ -11,26 +11,29 @@
 #include "lock/key_table.h"
 #include "util/arith.h"
 
-static void settle(struct redlock__inspection *inspection, uint32_t node,
-                   const struct redlock__reply *answer, int64_t now_ns)
+/* Store a reply's vote, latency, and owner or error text as the node's result. */
+static void set_node_result(struct redlock__inspection *inspection, uint32_t node,
+                            const struct redlock__reply *reply, int64_t now_ns)
 {
     redlock_node_result *result = &inspection->nodes[node];
 
     inspection->nodes[node].owner[0] = '\0'; /* The PTTL reply may overrule the GET reply. */
-    result->vote = answer->vote;
+    result->vote = reply->vote;
     result->elapsed_us = -1;
-    if (answer->vote != REDLOCK_VOTE_DOWN && answer->vote != REDLOCK_VOTE_TIMEOUT)
+    if (reply->vote != REDLOCK_VOTE_DOWN && reply->vote != REDLOCK_VOTE_TIMEOUT)
         result->elapsed_us = (now_ns - inspection->start_ns) / 1000;
-    if (answer->vote == REDLOCK_VOTE_OTHER_OWNER)
+    if (reply->vote == REDLOCK_VOTE_OTHER_OWNER)
         redlock__printable(inspection->nodes[node].owner, sizeof inspection->nodes[node].owner,
-                           answer->text, strlen(answer->text));
+                           reply->text, strlen(reply->text));
     else
-        redlock__printable(result->text, sizeof result->text, answer->text, strlen(answer->text));
+        redlock__printable(result->text, sizeof result->text, reply->text, strlen(reply->text));
 }
 
-void redlock__inspection_answer(struct redlock__inspection *inspection, uint32_t node,
-                                enum redlock__command command, const struct redlock__reply *answer,
-                                int64_t now_ns)
+/* Merge a GET or PTTL outcome into the node's result. The node is complete after PTTL, which is
+ * sent second, or after a timeout or disconnect. */
+static void record_reply(struct redlock__inspection *inspection, uint32_t node,
+                         enum redlock__command command, const struct redlock__reply *reply,
+                         int64_t now_ns)
 {
     redlock_node_result *entry = &inspection->nodes[node];
     uint32_t bit = UINT32_C(1) << node;
@@ -38,83 +41,85 @@ void redlock__inspection_answer(struct redlock__inspection *inspection, uint32_t
     if ((inspection->owed & bit) == 0)
         return;
     if (command == REDLOCK__CMD_GET) {
-        settle(inspection, node, answer, now_ns);
-        if (answer->vote == REDLOCK_VOTE_DOWN || answer->vote == REDLOCK_VOTE_TIMEOUT)
+        set_node_result(inspection, node, reply, now_ns);
+        if (reply->vote == REDLOCK_VOTE_DOWN || reply->vote == REDLOCK_VOTE_TIMEOUT)
             inspection->owed &= ~bit;
         return;
     }
     inspection->owed &= ~bit;
     if (entry->vote != REDLOCK_VOTE_OTHER_OWNER)
         return;
-    if (answer->vote == REDLOCK_VOTE_OTHER_OWNER)
-        entry->remaining_ms = answer->value;
+    if (reply->vote == REDLOCK_VOTE_OTHER_OWNER)
+        entry->remaining_ms = reply->value;
     else
-        settle(inspection, node, answer, now_ns);
+        set_node_result(inspection, node, reply, now_ns);
 }
 
-static bool same_owner(const redlock_node_result *a, const redlock_node_result *b)
+/* Return true if node result `b` has the key with the same value as `a`. */
+static bool has_same_owner(const redlock_node_result *a, const redlock_node_result *b)
 {
     return b->vote == REDLOCK_VOTE_OTHER_OWNER && strcmp(a->owner, b->owner) == 0;
 }
 
-/* Until fewer than quorum of the owner's keys are left: the quorum-th longest life. */
-static int64_t remaining(const struct redlock__inspection *inspection, uint32_t owner,
-                         uint32_t quorum)
+/* Return how long a quorum of nodes keeps the value found on node `owner`, or -1 if it never
+ * expires. */
+static int64_t quorum_remaining_ms(const struct redlock__inspection *inspection, uint32_t owner,
+                                   uint32_t quorum)
 {
     const redlock_node_result *nodes = inspection->nodes;
     int64_t best = 0;
 
     for (uint32_t i = 0; i < inspection->n; i++) {
-        int64_t life = nodes[i].remaining_ms < 0 ? INT64_MAX : nodes[i].remaining_ms;
+        int64_t ttl_ms = nodes[i].remaining_ms < 0 ? INT64_MAX : nodes[i].remaining_ms;
         uint32_t longer = 0;
 
-        if (!same_owner(&nodes[owner], &nodes[i]))
+        if (!has_same_owner(&nodes[owner], &nodes[i]))
             continue;
         for (uint32_t j = 0; j < inspection->n; j++)
-            longer += same_owner(&nodes[owner], &nodes[j]) &&
-                      (nodes[j].remaining_ms < 0 || nodes[j].remaining_ms >= life);
+            longer += has_same_owner(&nodes[owner], &nodes[j]) &&
+                      (nodes[j].remaining_ms < 0 || nodes[j].remaining_ms >= ttl_ms);
         if (longer >= quorum)
-            best = redlock__max(best, life);
+            best = redlock__max(best, ttl_ms);
     }
     return best == INT64_MAX ? -1 : best;
 }
 
-/* Of all owners: the one with the most votes. */
-static uint32_t most_votes(const struct redlock__inspection *inspection, uint32_t *owner)
+/* Find the value stored on the most nodes. Returns their number, and sets *owner to one of them
+ * unless the number is 0. */
+static uint32_t find_leading_owner(const struct redlock__inspection *inspection, uint32_t *owner)
 {
-    uint32_t most = 0;
+    uint32_t max_votes = 0;
 
     for (uint32_t i = 0; i < inspection->n; i++) {
         uint32_t votes = 0;
 
         for (uint32_t j = 0; j < inspection->n; j++)
             votes += inspection->nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER &&
-                     same_owner(&inspection->nodes[i], &inspection->nodes[j]);
-        if (votes > most) {
-            most = votes;
+                     has_same_owner(&inspection->nodes[i], &inspection->nodes[j]);
+        if (votes > max_votes) {
+            max_votes = votes;
             *owner = i;
         }
     }
-    return most;
+    return max_votes;
 }
 
-/* "Nobody" only if those that gave no answer could not make anybody's majority. */
 void redlock__inspection_sum_up(const struct redlock__inspection *inspection, uint32_t quorum,
-                                redlock_inspection *sum)
+                                redlock_inspection *summary)
 {
-    uint32_t silent = inspection->n, owner = 0, votes = most_votes(inspection, &owner);
+    uint32_t unknown = inspection->n, owner = 0, votes = find_leading_owner(inspection, &owner);
 
-    memset(sum, 0, sizeof *sum);
+    memset(summary, 0, sizeof *summary);
     for (uint32_t i = 0; i < inspection->n; i++)
-        silent -= inspection->nodes[i].vote == REDLOCK_VOTE_FREE ||
-                  inspection->nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER;
+        unknown -= inspection->nodes[i].vote == REDLOCK_VOTE_FREE ||
+                   inspection->nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER;
     if (votes >= quorum) {
-        sum->holder = REDLOCK_HOLDER_ONE;
-        sum->votes = votes;
-        memcpy(sum->owner, inspection->nodes[owner].owner, sizeof sum->owner);
-        sum->remaining_ms = remaining(inspection, owner, quorum);
-    } else if (votes + silent < quorum) {
-        sum->holder = REDLOCK_HOLDER_NONE;
+        summary->holder = REDLOCK_HOLDER_ONE;
+        summary->votes = votes;
+        memcpy(summary->owner, inspection->nodes[owner].owner, sizeof summary->owner);
+        summary->remaining_ms = quorum_remaining_ms(inspection, owner, quorum);
+    } else if (votes + unknown < quorum) {
+        summary->holder = REDLOCK_HOLDER_NONE;
     }
 }
 
@@ -155,17 +160,19 @@ void redlock__inspector_destroy(struct redlock__inspector *inspector)
     }
 }
 
-static void ask(struct redlock__inspector *inspector, struct redlock__inspection *inspection,
-                uint32_t node, int64_t now_ns)
+/* Queue GET and PTTL for the inspected key on `node`, and mark the node as pending if it accepts
+ * the GET. */
+static void query_node(struct redlock__inspector *inspector, struct redlock__inspection *inspection,
+                       uint32_t node, int64_t now_ns)
 {
-    const struct redlock__key *name = inspection->name;
+    const struct redlock__key *key = inspection->name;
     struct redlock__tag tag = {.owner = inspection, .command = REDLOCK__CMD_GET};
     struct redlock__bytes get, pttl;
     int64_t deadline = redlock__conn_set_node_deadline(
         inspector->conns, inspector->monitor->fleet.max_ttl_ms, now_ns);
 
-    redlock__encode_get(&get, name->key, name->len);
-    redlock__encode_pttl(&pttl, name->key, name->len);
+    redlock__encode_get(&get, key->key, key->len);
+    redlock__encode_pttl(&pttl, key->key, key->len);
     if (get.len != 0 && pttl.len != 0 &&
         redlock__conn_set_request(inspector->conns, node, &tag, &get, deadline, now_ns)) {
         inspection->requests++;
@@ -178,6 +185,8 @@ static void ask(struct redlock__inspector *inspector, struct redlock__inspection
     redlock__bytes_free(&pttl);
 }
 
+/* Query all connected nodes and report the others as down. Does nothing if the inspection has
+ * started, and postpones it until its start deadline while handshakes are in progress. */
 static void start_inspection(struct redlock__inspector *inspector,
                              struct redlock__inspection *inspection, int64_t now_ns)
 {
@@ -187,7 +196,7 @@ static void start_inspection(struct redlock__inspector *inspector,
         return;
     if (now_ns < inspection->gate_ns &&
         !redlock__monitor_handshakes_done(inspector->monitor, now_ns)) {
-        redlock__alarm_schedule(inspector->alarm, inspection->gate_ns); /* all are wanted */
+        redlock__alarm_schedule(inspector->alarm, inspection->gate_ns);
         return;
     }
     inspection->started = true;
@@ -196,7 +205,7 @@ static void start_inspection(struct redlock__inspector *inspector,
         redlock_node_result *result = &inspection->nodes[i];
 
         if ((ready & (UINT32_C(1) << i)) != 0)
-            ask(inspector, inspection, i, now_ns);
+            query_node(inspector, inspection, i, now_ns);
         if ((inspection->owed & (UINT32_C(1) << i)) != 0)
             continue;
         result->vote = REDLOCK_VOTE_DOWN;
@@ -261,6 +270,6 @@ void redlock__inspector_handle_event(struct redlock__inspector *inspector, uint3
         inspection->requests--;
     if (event->tag.command == REDLOCK__CMD_PTTL)
         redlock__monitor_check_foreign_ttl(inspector->monitor, node, &event->answer);
-    redlock__inspection_answer(inspection, node, event->tag.command, &event->answer, now_ns);
+    record_reply(inspection, node, event->tag.command, &event->answer, now_ns);
     redlock__inspector_free_if_done(inspector, inspection);
 }

@@ -1,3 +1,7 @@
+/*
+ * Read-only inspection of a key: send GET and PTTL to every node, and determine whether one owner
+ * has a quorum.
+ */
 #ifndef REDLOCK__INSPECTOR_H
 #define REDLOCK__INSPECTOR_H
 
@@ -10,28 +14,24 @@
 #include "util/alarm.h"
 
 struct redlock__inspection {
-    struct redlock__inspection *next; /* in the engine's list */
+    struct redlock__inspection *next; /* link in the inspector's list */
     struct redlock__key *name;
     uint32_t n;
-    uint32_t requests; /* on their way, carrying this */
-    uint32_t owed;     /* primaries still to answer */
-    bool started;
-    bool forgotten;  /* nobody will look; freed with the last request */
-    int64_t gate_ns; /* starts no later */
+    uint32_t requests; /* number of pending requests that refer to this inspection */
+    uint32_t owed;     /* nodes without a complete result */
+    bool started;      /* the requests have been queued */
+    bool forgotten;    /* the caller gave it up; freed after the last request */
+    int64_t gate_ns;   /* latest start, even if nodes are still connecting */
     int64_t start_ns;
-    redlock_node_result nodes[]; /* n; addresses are the facade's to fill */
+    redlock_node_result nodes[]; /* node_count entries; the API layer fills in the addresses */
 };
 
-/* A primary's answer to GET or PTTL, or SILENT, or DOWN. PTTL goes out behind GET. */
-void redlock__inspection_answer(struct redlock__inspection *inspection, uint32_t node,
-                                enum redlock__command command, const struct redlock__reply *answer,
-                                int64_t now_ns);
-
-/* The majority's verdict. */
+/* Fill *summary with the owner that has a quorum and its remaining time. The lock is reported as
+ * free only if the nodes that did not reply could not complete any owner's quorum. */
 void redlock__inspection_sum_up(const struct redlock__inspection *inspection, uint32_t quorum,
-                                redlock_inspection *sum);
+                                redlock_inspection *summary);
 
-/* Check that `quorum` of the `counted` nodes store `owner`, and mark those that do as OURS.
+/* Check that `quorum` of the `counted` nodes store `owner`, and mark these nodes as OURS.
  * Returns REDLOCK_OK, REDLOCK_LOST, or REDLOCK_NO_QUORUM if too few replied to decide. */
 int redlock__inspection_verify(struct redlock__inspection *inspection, const char *owner,
                                uint32_t counted, uint32_t quorum);
@@ -45,16 +45,22 @@ struct redlock__inspector {
     struct redlock__inspection *inspections;
 };
 
+/* Free all inspections, including unfinished ones. */
 void redlock__inspector_destroy(struct redlock__inspector *inspector);
 
+/* Free an inspection if the caller has abandoned it and none of its requests is pending. */
 void redlock__inspector_free_if_done(struct redlock__inspector *inspector,
                                      struct redlock__inspection *inspection);
 
+/* Create an inspection of `key`, which starts once the handshakes finish or its start deadline
+ * passes. Returns REDLOCK_OK or REDLOCK_ERR_MEMORY. */
 int redlock__inspector_add(struct redlock__inspector *inspector, const void *key, size_t key_len,
                            int64_t now_ns, struct redlock__inspection **created);
 
+/* Start the inspections that no longer need to wait for connections. */
 void redlock__inspector_start_waiting(struct redlock__inspector *inspector, int64_t now_ns);
 
+/* Record the outcome of an inspection's GET or PTTL on `node`. May free an abandoned inspection. */
 void redlock__inspector_handle_event(struct redlock__inspector *inspector, uint32_t node,
                                      const struct redlock__conn_event *event, int64_t now_ns);
 

@@ -1,14 +1,11 @@
 /*
- * One primary with replicas: a lock is one, and an extend counts, only when enough replicas have
- * acknowledged it.
+ * Replica acknowledgement for a single node: an acquire or extend succeeds only after WAIT reports
+ * enough replicas.
  *
- * WAIT blocks its connection, and with it everybody behind. So a SET or an extend and the WAIT
- * behind it go over a side link, REDLOCK__TURNS of them at a time; who finds them all in use waits
- * its turn. Everything else, removals too, goes over the primary's own connection. A removal that
- * may overtake a SET is what it is for a SET whose connection died: sent once more.
- *
- * WAIT speaks of the last write of its own connection; so both go over the same one, and an extend
- * writes even where it changes nothing.
+ * WAIT blocks its connection and covers only that connection's writes. Each SET or extend therefore
+ * runs with its WAIT on an auxiliary connection, and an extend always writes. Leases queue when all
+ * slots are busy. Releases use the main connection, so they can overtake a SET and may be repeated
+ * (lock/claim.h).
  */
 #ifndef REDLOCK__REPLICA_WAIT_H
 #define REDLOCK__REPLICA_WAIT_H
@@ -22,18 +19,16 @@
 #include "util/alarm.h"
 
 enum {
-    REDLOCK__TURNS = 8 /* operations of one client that wait for replicas at the same time */
+    REDLOCK__TURNS = 8 /* maximum concurrent WAIT commands per client */
 };
 
-struct redlock__claim;
-struct redlock__lease;
-
+/* An auxiliary connection that serves one round at a time. */
 struct redlock__replica_slot {
-    struct redlock__aux_conn *side; /* NULL: none */
-    bool busy;
-    enum redlock__command command; /* of the round: SET or EXTEND */
+    struct redlock__aux_conn *side; /* NULL if the slot is unused */
+    bool busy;                      /* a write or its WAIT is pending */
+    enum redlock__command command;  /* SET or EXTEND */
     uint32_t round_no;
-    int64_t idle_until_ns;
+    int64_t idle_until_ns; /* time at which an idle connection is closed */
 };
 
 struct redlock__replica_wait {
@@ -42,26 +37,31 @@ struct redlock__replica_wait {
     struct redlock__lease_table *leases;
     struct redlock__claim_table *claims;
 
-    uint32_t wanted; /* 0: none of this applies */
-    int64_t timeout_ms;
-    uint32_t arrivals;
+    uint32_t wanted;    /* replicas that must acknowledge; 0 disables this module */
+    int64_t timeout_ms; /* timeout argument of WAIT */
+    uint32_t arrivals;  /* last queue position given to a lease */
     struct redlock__replica_slot turns[REDLOCK__TURNS];
 };
 
-/* Whether a round may begin: there is a free connection for it, or no use in waiting for one. */
+/* Return true if the lease may begin its round: a slot is free, the node is down, or the lease
+ * cannot wait any longer. Otherwise queue the lease and try to open another connection. */
 bool redlock__replica_wait_gate(struct redlock__replica_wait *replicas,
                                 struct redlock__lease *lease, int64_t now_ns);
 
-/* Sends SET or EXTEND to the one primary. The mask of those that took it. */
+/* Queue a SET or EXTEND on a free slot. WAIT follows if it succeeds. Returns the node's mask, or 0
+ * if the request could not be queued. */
 uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
-                                    struct redlock__claim *grant, enum redlock__command command,
+                                    struct redlock__claim *claim, enum redlock__command command,
                                     uint32_t round_no, int64_t ttl_ms, int64_t now_ns);
 
+/* Process the events of all slots' connections. Returns false if there were none. */
 bool redlock__replica_wait_pump(struct redlock__replica_wait *replicas, int64_t now_ns);
 
-/* Some answer is owed. */
+/* Return true if any slot awaits the reply to a write or to WAIT. */
 bool redlock__replica_wait_owed(const struct redlock__replica_wait *replicas);
 
+/* Close the connections that have been idle for too long, and re-arm the alarm for the other idle
+ * ones. */
 void redlock__replica_wait_handle_deadline(struct redlock__replica_wait *replicas, int64_t now_ns);
 
 #endif

@@ -1,13 +1,12 @@
 /*
- * What leases and grants want sent. See engine_state.h.
+ * Turns the `wants` of leases into requests.
  *
- * A lease leaves its wishes in `wants`; redlock__serve_lease() grants them one after the
- * other until none is left that can be granted now. Each round goes out the same
- * way: encode once, queue on every primary it is for, and tell the lease at once about those
- * it could not be sent to.
+ * Every round follows the same pattern: open it on the lease, queue the command on the suitable
+ * nodes, and report a vote at once for each node that was skipped.
  */
 #include "engine/scheduler.h"
 
+#include <assert.h>
 #include <stddef.h>
 
 #include "lock/fanout.h"
@@ -15,52 +14,54 @@
 #include "util/arith.h"
 
 enum {
-    LOOK_MS = 1000
-};
-
-enum {
-    GRACE_LEAST_MS = 25,
-    TOGETHER_MS = 10 /* renewals due within it begin together */
+    RECHECK_MS = 1000,   /* longest interval between runs of a blocked lease */
+    MIN_GRACE_MS = 25,   /* allows for scheduling delays on a busy machine */
+    BATCH_WINDOW_MS = 10 /* renewals due within this time are batched */
 };
 
 _Static_assert(offsetof(struct redlock__lease, timer) == 0 &&
                    offsetof(struct redlock__claim, timer) == 0,
-               "a timer is found by its owner's address");
+               "timers are cast to their owners, so they must be the first member");
 
-static uint32_t send_set(struct redlock__scheduler *scheduler, struct redlock__claim *grant,
+/* Queue a SET on `nodes`, with replica acknowledgement if configured. Returns the nodes that
+ * accepted it. */
+static uint32_t send_set(struct redlock__scheduler *scheduler, struct redlock__claim *claim,
                          uint32_t round_no, uint32_t nodes, int64_t ttl_ms, int64_t now_ns)
 {
     if (nodes == 0)
         return 0;
     if (scheduler->replicas->wanted != 0)
-        return redlock__replica_wait_send(scheduler->replicas, grant, REDLOCK__CMD_SET, round_no,
+        return redlock__replica_wait_send(scheduler->replicas, claim, REDLOCK__CMD_SET, round_no,
                                           ttl_ms, now_ns);
-    return redlock__fanout_set(scheduler->conns, grant, round_no, nodes, ttl_ms, now_ns);
+    return redlock__fanout_set(scheduler->conns, claim, round_no, nodes, ttl_ms, now_ns);
 }
 
-static uint32_t send_extend(struct redlock__scheduler *scheduler, struct redlock__claim *grant,
+/* Queue an extend on `nodes`, with replica acknowledgement if configured. Returns the nodes that
+ * accepted it. */
+static uint32_t send_extend(struct redlock__scheduler *scheduler, struct redlock__claim *claim,
                             uint32_t round_no, uint32_t nodes, int64_t ttl_ms, int64_t now_ns)
 {
     if (nodes == 0)
         return 0;
     return scheduler->replicas->wanted != 0
-               ? redlock__replica_wait_send(scheduler->replicas, grant, REDLOCK__CMD_EXTEND,
+               ? redlock__replica_wait_send(scheduler->replicas, claim, REDLOCK__CMD_EXTEND,
                                             round_no, ttl_ms, now_ns)
-               : redlock__sender_send(scheduler->sender, grant, REDLOCK__CMD_EXTEND, round_no,
+               : redlock__sender_send(scheduler->sender, claim, REDLOCK__CMD_EXTEND, round_no,
                                       nodes, ttl_ms, now_ns);
 }
 
-/* Return why a round's command was not sent to node i. The result may be stored in `text`. */
-static const char *unsent_text(const struct redlock__scheduler *scheduler, uint32_t i,
+/* Return why a round's command was not sent to `node`. The result may be stored in `text`. The CLI
+ * recognizes the prefix "not asked". */
+static const char *unsent_text(const struct redlock__scheduler *scheduler, uint32_t node,
                                enum redlock__command command, redlock_vote vote,
                                char text[REDLOCK_TEXT_LEN])
 {
     if (vote == REDLOCK_VOTE_DOWN)
-        return redlock__conn_set_down_reason(scheduler->conns->nodes[i]);
+        return redlock__conn_set_down_reason(scheduler->conns->nodes[node]);
     if (vote == REDLOCK_VOTE_INELIGIBLE)
-        return (scheduler->monitor->counting >> i & 1) != 0
-                   ? redlock__monitor_oblivion(scheduler->monitor, i, text)
-                   : scheduler->monitor->standings[i].text;
+        return (scheduler->monitor->counting >> node & 1) != 0
+                   ? redlock__monitor_oblivion(scheduler->monitor, node, text)
+                   : scheduler->monitor->standings[node].text;
     if (command == REDLOCK__CMD_SETTLE)
         return "not asked: the node cannot hold this lock";
     if (scheduler->replicas->wanted != 0 && command != REDLOCK__CMD_RELEASE)
@@ -72,20 +73,23 @@ static const char *unsent_text(const struct redlock__scheduler *scheduler, uint3
                : "not asked: too few nodes are available for a quorum";
 }
 
-static redlock_vote unsent_vote(const struct redlock__scheduler *scheduler, uint32_t i,
+/* Return the vote of a node that was not sent `command`: DOWN, INELIGIBLE, or NONE if the node is
+ * not at fault. */
+static redlock_vote unsent_vote(const struct redlock__scheduler *scheduler, uint32_t node,
                                 enum redlock__command command)
 {
-    if (redlock__conn_phase(scheduler->conns->nodes[i]) != REDLOCK__CONN_READY)
+    if (redlock__conn_phase(scheduler->conns->nodes[node]) != REDLOCK__CONN_READY)
         return REDLOCK_VOTE_DOWN;
     if ((command == REDLOCK__CMD_SET || command == REDLOCK__CMD_GRANT) &&
-        (scheduler->monitor->counting >> i & 1) == 0)
+        (scheduler->monitor->counting >> node & 1) == 0)
         return REDLOCK_VOTE_INELIGIBLE;
-    if (command == REDLOCK__CMD_GRANT && !redlock__monitor_remembers(scheduler->monitor, i))
+    if (command == REDLOCK__CMD_GRANT && !redlock__monitor_remembers(scheduler->monitor, node))
         return REDLOCK_VOTE_INELIGIBLE;
     return REDLOCK_VOTE_NONE;
 }
 
-/* Tells the lease of every node the round's command was not sent to. */
+/* Cast a vote with a reason for every node outside `sent`, so that the round does not wait for it.
+ * This may decide the round. */
 static void report_unsent(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                           uint32_t sent, int64_t now_ns)
 {
@@ -93,54 +97,56 @@ static void report_unsent(struct redlock__scheduler *scheduler, struct redlock__
 
     if (unsent == 0)
         return;
-    struct redlock__lease_vote news = {.command = lease->round_command,
+    struct redlock__lease_vote vote = {.command = lease->round_command,
                                        .round_no = lease->round_no,
                                        .random = &scheduler->leases->random};
-    uint32_t cut = 0; /* asked of the grant now: an answer may end the lease */
+    uint32_t capped = 0; /* Read before voting, because a vote may end the lease. */
 
-    if (news.command == REDLOCK__CMD_EXTEND)
-        cut = redlock__claim_cut(lease->grant, lease->extend_ttl_ms);
+    if (vote.command == REDLOCK__CMD_EXTEND)
+        capped = redlock__claim_cut(lease->grant, lease->extend_ttl_ms);
     for (; unsent != 0; unsent &= unsent - 1) {
-        uint32_t i = redlock__first(unsent);
+        uint32_t node = redlock__first(unsent);
         char text[REDLOCK_TEXT_LEN];
 
-        news.nodes = UINT32_C(1) << i;
-        news.vote = unsent_vote(scheduler, i, news.command);
-        news.text = unsent_text(scheduler, i, news.command, news.vote, text);
-        if (news.vote == REDLOCK_VOTE_NONE && (cut >> i & 1) != 0)
-            news.text = "not asked: a delayed extend may still shorten the TTL on this node";
-        redlock__lease_answer(lease, &news, now_ns);
+        vote.nodes = UINT32_C(1) << node;
+        vote.vote = unsent_vote(scheduler, node, vote.command);
+        vote.text = unsent_text(scheduler, node, vote.command, vote.vote, text);
+        if (vote.vote == REDLOCK_VOTE_NONE && (capped >> node & 1) != 0)
+            vote.text = "not asked: a delayed extend may still shorten the TTL on this node";
+        redlock__lease_answer(lease, &vote, now_ns);
     }
 }
 
-/* Why a command wasn't sent to those not in `sent`, into the lease's votes. */
-static void explain_unsent(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
-                           enum redlock__command command, uint32_t sent)
+/* Store in the lease's per-node results why the nodes outside `sent` were skipped, without voting
+ * in a round. */
+static void record_unsent_reasons(struct redlock__scheduler *scheduler,
+                                  struct redlock__lease *lease, enum redlock__command command,
+                                  uint32_t sent)
 {
-    for (uint32_t i = 0; i < scheduler->conns->n; i++) {
-        redlock_vote vote = unsent_vote(scheduler, i, command);
+    for (uint32_t node = 0; node < scheduler->conns->n; node++) {
+        redlock_vote vote = unsent_vote(scheduler, node, command);
         char text[REDLOCK_TEXT_LEN];
 
-        if ((sent >> i & 1) == 0)
-            redlock__lease_record(lease, UINT32_C(1) << i, vote,
-                                  unsent_text(scheduler, i, command, vote, text), 0);
+        if ((sent >> node & 1) == 0)
+            redlock__lease_record(lease, UINT32_C(1) << node, vote,
+                                  unsent_text(scheduler, node, command, vote, text), 0);
     }
 }
 
-/* What only the primaries could tell: whether they go together, and how long a ttl may be. False:
- * the operation has ended with what is wrong. */
-static bool may_begin(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
-                      int64_t ttl_ms)
+/* Refresh the lease's quorum and check its operation against the nodes' configuration. On a config
+ * mismatch, unavailable fencing or excessive TTL, fail the operation and return false. */
+static bool check_membership(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
+                             int64_t ttl_ms)
 {
     lease->quorum = scheduler->monitor->fleet.quorum;
     if (scheduler->monitor->misfit && !scheduler->leases->began) {
-        explain_unsent(scheduler, lease, REDLOCK__CMD_SET, 0);
+        record_unsent_reasons(scheduler, lease, REDLOCK__CMD_SET, 0);
         redlock__lease_stop(lease, REDLOCK_ERR_MISCONFIGURED);
         return false;
     }
     if (lease->fenced && lease->op == REDLOCK__OP_ACQUIRE &&
         !redlock__monitor_supports_fencing(scheduler->monitor)) {
-        explain_unsent(scheduler, lease, REDLOCK__CMD_GRANT, 0);
+        record_unsent_reasons(scheduler, lease, REDLOCK__CMD_GRANT, 0);
         redlock__lease_stop(lease, REDLOCK_ERR_MISCONFIGURED);
         return false;
     }
@@ -151,18 +157,19 @@ static bool may_begin(struct redlock__scheduler *scheduler, struct redlock__leas
     return true;
 }
 
-/* Send a new token to every node that can vote. */
+/* Create a claim with a new value and send it to every node that can vote (Redlock steps 1 and 2).
+ * Fails the acquire if the configuration or a resource limit prevents this. */
 static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                           int64_t now_ns)
 {
-    uint32_t counting, sent;
-    struct redlock__claim *grant = NULL;
+    uint32_t voters, sent;
+    struct redlock__claim *claim = NULL;
 
-    if (!may_begin(scheduler, lease, lease->ttl_ms))
+    if (!check_membership(scheduler, lease, lease->ttl_ms))
         return;
     if (scheduler->claims->count < scheduler->leases->max_locks)
-        grant = redlock__claim_table_add(scheduler->claims, lease, NULL, now_ns);
-    if (grant == NULL) {
+        claim = redlock__claim_table_add(scheduler->claims, lease, NULL, now_ns);
+    if (claim == NULL) {
         redlock__lease_stop(lease, scheduler->claims->count < scheduler->leases->max_locks
                                        ? REDLOCK_ERR_MEMORY
                                        : REDLOCK_ERR_LIMIT);
@@ -171,21 +178,21 @@ static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__
     scheduler->leases->stats.attempts++;
     redlock__queue_take(lease);
     redlock__lease_begin_attempt(
-        lease, grant, redlock__conn_set_node_deadline(scheduler->conns, lease->ttl_ms, now_ns),
+        lease, claim, redlock__conn_set_node_deadline(scheduler->conns, lease->ttl_ms, now_ns),
         now_ns);
     lease->round.young = redlock__monitor_young_nodes(scheduler->monitor, lease->ttl_ms, now_ns);
     redlock__lease_table_update_counters(scheduler->leases, lease);
-    grant->ttl_ms = lease->ttl_ms;
+    claim->ttl_ms = lease->ttl_ms;
     redlock__monitor_round(scheduler->monitor, now_ns);
-    counting = redlock__monitor_acquire_voters(scheduler->monitor, lease->fenced);
-    /* Where no quorum can answer, no key is left behind either. */
-    if (redlock__count(counting) < scheduler->monitor->fleet.quorum)
-        counting = 0;
+    voters = redlock__monitor_acquire_voters(scheduler->monitor, lease->fenced);
+    /* Do not write keys for an attempt that cannot succeed. */
+    if (redlock__count(voters) < scheduler->monitor->fleet.quorum)
+        voters = 0;
     sent = lease->fenced
                ? redlock__sender_send_fenced(scheduler->sender, lease, REDLOCK__CMD_GRANT,
-                                             lease->round_no, counting, now_ns)
-               : send_set(scheduler, grant, lease->round_no, counting, lease->ttl_ms, now_ns);
-    redlock__claim_set(grant, sent, lease->ttl_ms, now_ns);
+                                             lease->round_no, voters, now_ns)
+               : send_set(scheduler, claim, lease->round_no, voters, lease->ttl_ms, now_ns);
+    redlock__claim_set(claim, sent, lease->ttl_ms, now_ns);
     report_unsent(scheduler, lease, sent, now_ns);
 }
 
@@ -193,27 +200,30 @@ static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__
 static void report_distrusted(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                               int64_t now_ns)
 {
-    struct redlock__lease_vote news = {.nodes = lease->grant->distrusted,
+    struct redlock__lease_vote vote = {.nodes = lease->grant->distrusted,
                                        .command = REDLOCK__CMD_EXTEND,
                                        .round_no = lease->round_no,
                                        .vote = REDLOCK_VOTE_FREE,
                                        .text = "the node restarted after it granted the lock",
                                        .random = &scheduler->leases->random};
 
-    if (news.nodes != 0)
-        redlock__lease_answer(lease, &news, now_ns);
+    if (vote.nodes != 0)
+        redlock__lease_answer(lease, &vote, now_ns);
 }
 
+/* Open an extend round and send it to the connected nodes that are neither distrusted nor capped.
+ * Sends nothing if they cannot form a quorum. */
 static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                          int64_t now_ns)
 {
     uint32_t ready = redlock__conn_set_ready(scheduler->conns), sent;
 
     lease->wants &= ~(uint32_t)REDLOCK__WANT_EXTEND;
-    if (lease->op == REDLOCK__OP_EXTEND && !may_begin(scheduler, lease, lease->wanted_ttl_ms))
+    if (lease->op == REDLOCK__OP_EXTEND &&
+        !check_membership(scheduler, lease, lease->wanted_ttl_ms))
         return;
-    if (lease->ttl_ms >
-        scheduler->monitor->fleet.max_ttl_ms) { /* the primaries were marked since, for less */
+    /* The maximum TTL may have been lowered since the lock was acquired. */
+    if (lease->ttl_ms > scheduler->monitor->fleet.max_ttl_ms) {
         lease->ttl_ms = scheduler->monitor->fleet.max_ttl_ms;
         redlock__lease_lower(lease, scheduler->monitor->fleet.drift_ppm, now_ns);
     }
@@ -234,54 +244,60 @@ static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__l
     report_unsent(scheduler, lease, sent | lease->grant->distrusted, now_ns);
 }
 
+/* Open a release round, abandon the claim and send the release to the connected nodes that may have
+ * the key. */
 static void begin_release(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                           int64_t now_ns)
 {
-    struct redlock__claim *grant = lease->grant;
+    struct redlock__claim *claim = lease->grant;
     uint32_t sent;
 
+    assert(claim != NULL && claim->lease == lease);
     lease->wants = 0;
     redlock__lease_begin_release(lease, now_ns);
     redlock__lease_table_update_counters(scheduler->leases, lease);
-    redlock__claim_table_abandon(scheduler->claims, grant);
-    sent = redlock__claim_table_send_release(scheduler->claims, grant, lease->round_no,
-                                             redlock__claim_to_remove(grant, now_ns) &
+    redlock__claim_table_abandon(scheduler->claims, claim);
+    sent = redlock__claim_table_send_release(scheduler->claims, claim, lease->round_no,
+                                             redlock__claim_to_remove(claim, now_ns) &
                                                  redlock__conn_set_ready(scheduler->conns),
                                              now_ns);
-    redlock__claim_table_arm_timer(scheduler->claims, grant, now_ns);
+    redlock__claim_table_arm_timer(scheduler->claims, claim, now_ns);
     report_unsent(scheduler, lease, sent, now_ns);
 }
 
-/* Whoever has the same token may have extended, or counts other primaries: that this hold is over
- * says nothing of theirs. Only a release is meant for all of them. */
-static bool others_may_hold(const struct redlock__lease *lease, const struct redlock__claim *grant)
+/* Return true if the lease is lost but its lock was exported. Another process may still hold the
+ * lock, so the keys must stay. */
+static bool others_may_hold(const struct redlock__lease *lease, const struct redlock__claim *claim)
 {
-    return grant->shared && lease->state == REDLOCK__LEASE_LOST;
+    return claim->shared && lease->state == REDLOCK__LEASE_LOST;
 }
 
-static void abandon(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
-                    int64_t now_ns)
+/* Separate a lease from its claim and release the keys in the background (Redlock step 5), unless
+ * another process may hold them. Also query the other owner's TTL if the lease requested it. */
+static void drop_claim(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
+                       int64_t now_ns)
 {
-    struct redlock__claim *grant = lease->grant;
+    struct redlock__claim *claim = lease->grant;
 
     lease->grant = NULL;
-    if (grant == NULL)
+    if (claim == NULL)
         return;
-    grant->lease = NULL;
-    if (!others_may_hold(lease, grant)) {
-        if (!grant->abandoned)
-            redlock__claim_table_abandon(scheduler->claims, grant);
-        redlock__claim_table_send_due_releases(scheduler->claims, grant, now_ns);
+    claim->lease = NULL;
+    if (!others_may_hold(lease, claim)) {
+        if (!claim->abandoned)
+            redlock__claim_table_abandon(scheduler->claims, claim);
+        redlock__claim_table_send_due_releases(scheduler->claims, claim, now_ns);
     }
     if ((lease->wants & REDLOCK__WANT_PTTL) != 0)
-        redlock__waiter_request_ttl_hint(scheduler->waiter, grant,
+        redlock__waiter_request_ttl_hint(scheduler->waiter, claim,
                                          lease->busy_at & redlock__conn_set_ready(scheduler->conns),
                                          now_ns);
-    redlock__claim_table_free_if_done(scheduler->claims, grant);
+    redlock__claim_table_free_if_done(scheduler->claims, claim);
 }
 
-static void refill(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
-                   int64_t now_ns)
+/* Set a held lock's key again, in the background, on the voters that reported it missing. */
+static void refill_missing_keys(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
+                                int64_t now_ns)
 {
     uint32_t nodes =
         lease->refill & redlock__monitor_voters(scheduler->monitor) & ~lease->grant->unanswered;
@@ -290,9 +306,10 @@ static void refill(struct redlock__scheduler *scheduler, struct redlock__lease *
     lease->refill = 0;
 }
 
-/* The second round of an attempt; or, for a lock that is held, whatever is left to settle. */
-static void settle(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
-                   int64_t now_ns)
+/* Send the chosen fencing token to the nodes that may lack it. This opens the second round of an
+ * attempt, or runs in the background if the lock is already held. */
+static void send_fencing_commit(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
+                                int64_t now_ns)
 {
     bool acquiring = lease->state == REDLOCK__LEASE_ACQUIRING;
     uint32_t may_be_ours = acquiring ? lease->grant->written : lease->grant->known;
@@ -305,38 +322,39 @@ static void settle(struct redlock__scheduler *scheduler, struct redlock__lease *
                                        acquiring ? lease->round_no : 0, nodes, now_ns);
     if (acquiring)
         report_unsent(scheduler, lease, sent | ~lease->unsettled, now_ns);
-    lease->unsettled &= ~sent; /* one try each: afterwards it is a help, not a promise */
+    lease->unsettled &= ~sent; /* Each node gets one try. Only a quorum is required. */
 }
 
-/* Where replicas are to acknowledge, a round needs a connection of its own. */
-static bool has_link(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
-                     int64_t now_ns)
+/* Return true if the round must wait for a WAIT connection, and queue the lease for one. */
+static bool await_replica_slot(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
+                               int64_t now_ns)
 {
-    return scheduler->replicas->wanted == 0 ||
-           redlock__replica_wait_gate(scheduler->replicas, lease, now_ns);
+    return scheduler->replicas->wanted != 0 &&
+           !redlock__replica_wait_gate(scheduler->replicas, lease, now_ns);
 }
 
-/* Whether a round of the lease being served, which waits for connections, may begin, at gate_ns at
- * the latest: a quorum of those that count is ready and the slower ones had their time, or no
- * connection is being set up any more. If not, the engine looks again when a connection changes its
- * phase, or in time. */
-static bool can_start_round(struct redlock__scheduler *scheduler, uint32_t counted, int64_t gate_ns,
-                            int64_t now_ns)
+/* Return true if a round should stop waiting for connections: the start deadline has passed, no
+ * handshake is in progress, or a quorum of `counted` is connected after the grace period. Otherwise
+ * schedule a recheck. */
+static bool can_start_round(struct redlock__scheduler *scheduler, uint32_t counted,
+                            int64_t start_deadline_ns, int64_t now_ns)
 {
-    bool quorum = redlock__count(redlock__conn_set_ready(scheduler->conns) & counted) >=
-                  scheduler->monitor->fleet.quorum;
+    bool has_quorum = redlock__count(redlock__conn_set_ready(scheduler->conns) & counted) >=
+                      scheduler->monitor->fleet.quorum;
 
-    if (now_ns >= gate_ns || (quorum && now_ns >= scheduler->grace_ns) ||
+    if (now_ns >= start_deadline_ns || (has_quorum && now_ns >= scheduler->grace_ns) ||
         redlock__monitor_handshakes_done(scheduler->monitor, now_ns))
         return true;
-    redlock__lease_table_recheck_at(scheduler->leases,
-                                    quorum ? redlock__min(gate_ns, scheduler->grace_ns) : gate_ns);
+    redlock__lease_table_recheck_at(
+        scheduler->leases,
+        has_quorum ? redlock__min(start_deadline_ns, scheduler->grace_ns) : start_deadline_ns);
     return false;
 }
 
-/* The rounds a lease wishes wait, as its first attempt does, for connections being set up. */
-static bool serve_round(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
-                        int64_t now_ns)
+/* Begin the release or extend round that the lease requested. Returns false if there is none, or if
+ * it must wait for connections or the throttle. */
+static bool try_begin_round(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
+                            int64_t now_ns)
 {
     bool release = (lease->wants & REDLOCK__WANT_RELEASE) != 0;
     bool extend = (lease->wants & REDLOCK__WANT_EXTEND) != 0 &&
@@ -344,11 +362,11 @@ static bool serve_round(struct redlock__scheduler *scheduler, struct redlock__le
 
     uint32_t counted = release ? UINT32_MAX : lease->counted | lease->awaited;
 
-    if ((lease->wants & REDLOCK__WANT_EXTEND) != 0) /* also before it may begin */
+    if ((lease->wants & REDLOCK__WANT_EXTEND) != 0) /* This applies even if the round must wait. */
         redlock__lease_lower(lease, scheduler->monitor->fleet.drift_ppm, now_ns);
     if ((!release && !extend) || !can_start_round(scheduler, counted, lease->gate_ns, now_ns) ||
         (extend && !release &&
-         (!has_link(scheduler, lease, now_ns) ||
+         (await_replica_slot(scheduler, lease, now_ns) ||
           !redlock__throttle_renewal(scheduler->throttle, lease, now_ns))))
         return false;
     if (release)
@@ -358,28 +376,28 @@ static bool serve_round(struct redlock__scheduler *scheduler, struct redlock__le
     return true;
 }
 
-/* One wish of the lease; false: none can be granted now. */
-static bool serve_wish(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
-                       int64_t now_ns)
+/* Perform one action from the lease's `wants`. Returns false if none can be performed now. */
+static bool perform_next_action(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
+                                int64_t now_ns)
 {
     if (lease->wants == 0)
         return false;
     if ((lease->wants & (REDLOCK__WANT_ABANDON | REDLOCK__WANT_PTTL)) != 0) {
-        abandon(scheduler, lease, now_ns);
+        drop_claim(scheduler, lease, now_ns);
         lease->wants &= ~(uint32_t)(REDLOCK__WANT_ABANDON | REDLOCK__WANT_PTTL);
         return true;
     }
     if ((lease->wants & REDLOCK__WANT_REFILL) != 0) {
         lease->wants &= ~(uint32_t)REDLOCK__WANT_REFILL;
-        refill(scheduler, lease, now_ns);
+        refill_missing_keys(scheduler, lease, now_ns);
         return true;
     }
     if ((lease->wants & REDLOCK__WANT_SETTLE) != 0) {
         lease->wants &= ~(uint32_t)REDLOCK__WANT_SETTLE;
-        settle(scheduler, lease, now_ns);
+        send_fencing_commit(scheduler, lease, now_ns);
         return true;
     }
-    return serve_round(scheduler, lease, now_ns);
+    return try_begin_round(scheduler, lease, now_ns);
 }
 
 /* Before an acquire is refused because of the membership records, read them again: an idle client
@@ -402,7 +420,8 @@ static bool await_fresh_records(struct redlock__scheduler *scheduler, struct red
     return true;
 }
 
-/* True if a waiting lease's turn has come. */
+/* Return true if a waiting lease can begin an attempt: it heads its queue, its delay is over and
+ * the connections are ready. Schedules a recheck if it must wait for a known time. */
 static bool may_attempt(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                         int64_t now_ns)
 {
@@ -419,11 +438,14 @@ static bool may_attempt(struct redlock__scheduler *scheduler, struct redlock__le
         return false;
     }
     return can_start_round(scheduler, scheduler->monitor->counting, lease->gate_ns, now_ns) &&
-           !await_fresh_records(scheduler, lease, now_ns) && has_link(scheduler, lease, now_ns);
+           !await_fresh_records(scheduler, lease, now_ns) &&
+           !await_replica_slot(scheduler, lease, now_ns);
 }
 
-static void queue_up(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
-                     int64_t now_ns)
+/* Add the lease to its key's queue or remove it, according to its state, and schedule the head. A
+ * lease that found the lock busy stays at the head. */
+static void update_key_queue(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
+                             int64_t now_ns)
 {
     struct redlock__lease *head;
 
@@ -449,25 +471,24 @@ static void queue_up(struct redlock__scheduler *scheduler, struct redlock__lease
         redlock__lease_table_schedule(scheduler->leases, head);
 }
 
-/* Who waits for something else than time, a side link that another name uses, say, isn't always
- * told when it is there, and looks every now and then. */
-static void arm(struct redlock__scheduler *scheduler, struct redlock__lease *lease, int64_t now_ns)
+/* Set the lease's timer to its next deadline or recheck. A blocked lease also runs every
+ * RECHECK_MS, because it is not always notified when a resource becomes free. */
+static void arm_lease_timer(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
+                            int64_t now_ns)
 {
-    bool waits =
+    bool is_head =
         lease->state == REDLOCK__LEASE_WAITING && redlock__queue_head(lease->name) == lease;
     int64_t due_ns = redlock__min(redlock__lease_next_deadline(lease), scheduler->leases->look_ns);
 
-    if (waits || lease->wants != 0)
-        due_ns = redlock__min(due_ns, redlock__add(now_ns, redlock__ms_to_ns(LOOK_MS)));
+    if (is_head || lease->wants != 0)
+        due_ns = redlock__min(due_ns, redlock__add(now_ns, redlock__ms_to_ns(RECHECK_MS)));
     redlock__timers_set(&scheduler->leases->timers, &lease->timer, due_ns);
 }
 
-/* The first quorum is there: slower primaries get as much time again as it took, and not less
- * than GRACE_LEAST_MS, since a busy machine may just not have run them yet. */
 void redlock__scheduler_start_grace(struct redlock__scheduler *scheduler, int64_t now_ns)
 {
     int64_t grace_ns =
-        redlock__max(now_ns - scheduler->created_ns, redlock__ms_to_ns(GRACE_LEAST_MS));
+        redlock__max(now_ns - scheduler->created_ns, redlock__ms_to_ns(MIN_GRACE_MS));
 
     if (scheduler->grace_ns == REDLOCK__NEVER &&
         redlock__count(redlock__conn_set_ready(scheduler->conns)) >=
@@ -478,24 +499,25 @@ void redlock__scheduler_start_grace(struct redlock__scheduler *scheduler, int64_
                              scheduler->conns, scheduler->monitor->fleet.max_ttl_ms, now_ns));
 }
 
-/* The wait of a lease is over that only waited for connections: that is no quorum, and
- * each primary has its reason. */
-static void explain_wait(struct redlock__scheduler *scheduler, struct redlock__lease *lease)
+/* Record REDLOCK_NO_QUORUM and per-node reasons if a wait ends before its first attempt because too
+ * few nodes can vote. */
+static void explain_wait_timeout(struct redlock__scheduler *scheduler, struct redlock__lease *lease)
 {
-    uint32_t counting = redlock__monitor_voters(scheduler->monitor);
+    uint32_t voters = redlock__monitor_voters(scheduler->monitor);
 
     if (lease->state != REDLOCK__LEASE_WAITING || lease->last_reason != REDLOCK_PENDING ||
         lease->name->owner != NULL || redlock__queue_head(lease->name) != lease ||
-        redlock__count(counting) >= scheduler->monitor->fleet.quorum)
+        redlock__count(voters) >= scheduler->monitor->fleet.quorum)
         return;
     lease->last_reason = REDLOCK_NO_QUORUM;
-    explain_unsent(scheduler, lease, REDLOCK__CMD_SET, 0);
+    record_unsent_reasons(scheduler, lease, REDLOCK__CMD_SET, 0);
 }
 
-/* Renewals that are due at nearly the same time begin at the same, and leave together. */
-static void join_renewals(struct redlock__scheduler *scheduler, int64_t now_ns)
+/* Start the renewals that are due within BATCH_WINDOW_MS now, so that their requests share socket
+ * writes. */
+static void batch_renewals(struct redlock__scheduler *scheduler, int64_t now_ns)
 {
-    int64_t soon_ns = redlock__add(now_ns, redlock__ms_to_ns(TOGETHER_MS));
+    int64_t soon_ns = redlock__add(now_ns, redlock__ms_to_ns(BATCH_WINDOW_MS));
     struct redlock__timer *timer;
     bool joined = true;
 
@@ -519,7 +541,6 @@ static void set_renewal_start_deadline(const struct redlock__scheduler *schedule
         lease->gate_ns = start_by_ns;
 }
 
-/* Handle the lease timers that are due. Each timer is re-armed when its lease is served. */
 void redlock__scheduler_handle_deadline(struct redlock__scheduler *scheduler, int64_t now_ns)
 {
     struct redlock__timer *timer;
@@ -530,7 +551,7 @@ void redlock__scheduler_handle_deadline(struct redlock__scheduler *scheduler, in
 
         redlock__timers_set(&scheduler->leases->timers, timer, REDLOCK__NEVER);
         if (now_ns >= redlock__lease_next_deadline(lease)) {
-            explain_wait(scheduler, lease);
+            explain_wait_timeout(scheduler, lease);
             set_renewal_start_deadline(scheduler, lease, now_ns);
         }
         redlock__lease_handle_deadline(lease, &scheduler->leases->random, now_ns);
@@ -541,7 +562,7 @@ void redlock__scheduler_handle_deadline(struct redlock__scheduler *scheduler, in
         }
     }
     if (renewals > 0)
-        join_renewals(scheduler, now_ns);
+        batch_renewals(scheduler, now_ns);
 }
 
 void redlock__scheduler_run_lease(struct redlock__scheduler *scheduler,
@@ -551,9 +572,9 @@ void redlock__scheduler_run_lease(struct redlock__scheduler *scheduler,
     redlock__throttle_cancel(scheduler->throttle, lease);
     for (;;) {
         redlock__lease_table_update_counters(scheduler->leases, lease);
-        if (serve_wish(scheduler, lease, now_ns))
+        if (perform_next_action(scheduler, lease, now_ns))
             continue;
-        queue_up(scheduler, lease, now_ns);
+        update_key_queue(scheduler, lease, now_ns);
         if (!may_attempt(scheduler, lease, now_ns))
             break;
         if (redlock__waiter_probe(scheduler->waiter, lease, now_ns))
@@ -565,6 +586,6 @@ void redlock__scheduler_run_lease(struct redlock__scheduler *scheduler,
     redlock__lease_table_post_events(scheduler->leases, lease);
     if (lease->deadline_ns != 0)
         redlock__monitor_hold(scheduler->monitor, now_ns);
-    arm(scheduler, lease, now_ns);
+    arm_lease_timer(scheduler, lease, now_ns);
     redlock__throttle_next(scheduler->throttle, now_ns);
 }

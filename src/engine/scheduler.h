@@ -1,3 +1,7 @@
+/*
+ * The scheduler performs the actions that leases request. It decides when a round can begin and
+ * which nodes receive it. lock/lease.h describes the algorithm.
+ */
 #ifndef REDLOCK__SCHEDULER_H
 #define REDLOCK__SCHEDULER_H
 
@@ -23,16 +27,21 @@ struct redlock__scheduler {
     struct redlock__claim_table *claims;
     struct redlock__replica_wait *replicas;
 
-    int64_t created_ns;
-    int64_t grace_ns; /* late connections are waited for until then; NEVER: no quorum yet */
+    int64_t created_ns; /* creation time of the client */
+    int64_t grace_ns;   /* end of the grace period; REDLOCK__NEVER until a quorum connects */
 };
 
+/* Start the grace period if a quorum has connected for the first time. Rounds wait for the slower
+ * nodes during this period. It lasts as long as the quorum took to connect, with a small minimum,
+ * and at most one node timeout. */
 void redlock__scheduler_start_grace(struct redlock__scheduler *scheduler, int64_t now_ns);
 
+/* Handle the lease timers that are due and put their leases on the work list, together with
+ * renewals that are almost due. */
 void redlock__scheduler_handle_deadline(struct redlock__scheduler *scheduler, int64_t now_ns);
 
-/* Does what the lease wants, begins its attempt if it is its turn, posts its events, sets its
- * timer. */
+/* Advance a lease as far as possible: perform its requested actions, begin an attempt if one is
+ * due, post its events and re-arm its timer. */
 void redlock__scheduler_run_lease(struct redlock__scheduler *scheduler,
                                   struct redlock__lease *lease, int64_t now_ns);
 

@@ -1,3 +1,7 @@
+/*
+ * Chooses the command for an extend, release or fencing request on each node. The rest of the
+ * engine does not see the difference between scripts and native commands.
+ */
 #ifndef REDLOCK__SENDER_H
 #define REDLOCK__SENDER_H
 
@@ -12,25 +16,26 @@ struct redlock__sender {
     struct redlock__monitor *monitor;
 };
 
-/* Sends EXTEND or RELEASE to every node in `nodes`, to each as it suits that server; returns those
- * that took it. */
-uint32_t redlock__sender_send(struct redlock__sender *sender, struct redlock__claim *grant,
+/* Queue an EXTEND or RELEASE on `nodes`, as a native command or a script depending on the server.
+ * ttl_ms applies only to extends. Returns the nodes that accepted the request. */
+uint32_t redlock__sender_send(struct redlock__sender *sender, struct redlock__claim *claim,
                               enum redlock__command command, uint32_t round_no, uint32_t nodes,
                               int64_t ttl_ms, int64_t now_ns);
 
-/* News of a grant's request, made into news of a plain EXTEND or RELEASE. True: it is none yet, the
- * node was asked once more. */
+/* Rewrite the event of a native command as a plain EXTEND or RELEASE event. Returns true if a
+ * fallback or follow-up request was sent, in which case the caller must discard the event. */
 bool redlock__sender_translate_event(struct redlock__sender *sender, uint32_t node,
                                      struct redlock__conn_event *event, int64_t now_ns);
 
-/* GRANT or SETTLE, to every node in `nodes`, each with what it is to remember; returns those that
- * took it. */
+/* Queue a fenced acquire or a fencing commit on `nodes`, each with the epoch expected on that node.
+ * Returns the nodes that accepted the request. */
 uint32_t redlock__sender_send_fenced(struct redlock__sender *sender, struct redlock__lease *lease,
                                      enum redlock__command command, uint32_t round_no,
                                      uint32_t nodes, int64_t now_ns);
 
-/* An answer to GRANT. */
-void redlock__sender_record_fence(const struct redlock__claim *grant,
-                                  const struct redlock__reply *answer);
+/* Remember the highest fencing token granted for the key, so that the next attempt brings lagging
+ * nodes up to date. This only saves a round trip, so an allocation failure is ignored. */
+void redlock__sender_record_fence(const struct redlock__claim *claim,
+                                  const struct redlock__reply *reply);
 
 #endif

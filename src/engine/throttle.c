@@ -1,13 +1,6 @@
 /*
- * How much a client sends by itself at once. See engine_state.h.
- *
- * A process that was stopped for a while finds all its renewals due, or all its leases lost.
- * Thousands of requests at once would wait behind each other for longer than their time, here and
- * at the primaries, and no connection takes any number of them. So of the renewals only some are
- * under way at a time, enough for all to be renewed within a third of their ttl over round trips of
- * a 48th of it. The others wait, the one whose hold ends first is the next; and where
- * there is time for two more rounds only, it waits no longer. Removals are put off while a
- * connection has many requests on their way already.
+ * Throttling of renewals and releases. With 1/16 of the leases renewing at a time, all are renewed
+ * within TTL / 3 as long as a round trip takes at most TTL / 48.
  */
 #include "engine/throttle.h"
 
@@ -16,10 +9,10 @@
 #include "lock/validity.h"
 
 enum {
-    LEAST = 4096,
-    MOST = 32768,
-    SHARE = 16, /* a part of all leases */
-    REMOVALS = 16384
+    MIN_RENEWAL_LIMIT = 4096,
+    MAX_RENEWAL_LIMIT = 32768,
+    RENEWAL_DIVISOR = 16, /* the limit is the number of leases divided by this */
+    MAX_BACKLOG = 16384   /* pending requests at which background releases are deferred */
 };
 
 void redlock__throttle_destroy(struct redlock__throttle *throttle)
@@ -27,12 +20,13 @@ void redlock__throttle_destroy(struct redlock__throttle *throttle)
     redlock__timers_destroy(&throttle->deferred);
 }
 
-static bool has_room(const struct redlock__throttle *throttle)
+/* Return true if the number of open extend rounds is below the limit. */
+static bool has_renewal_capacity(const struct redlock__throttle *throttle)
 {
-    uint32_t share = throttle->leases->count / SHARE;
+    uint32_t share = throttle->leases->count / RENEWAL_DIVISOR;
 
-    return throttle->leases->renewing < LEAST ||
-           (throttle->leases->renewing < share && throttle->leases->renewing < MOST);
+    return throttle->leases->renewing < MIN_RENEWAL_LIMIT ||
+           (throttle->leases->renewing < share && throttle->leases->renewing < MAX_RENEWAL_LIMIT);
 }
 
 bool redlock__throttle_renewal(struct redlock__throttle *throttle, struct redlock__lease *lease,
@@ -41,23 +35,23 @@ bool redlock__throttle_renewal(struct redlock__throttle *throttle, struct redloc
     int64_t round_ns =
         redlock__conn_set_node_deadline(throttle->conns, lease->ttl_ms, now_ns) - now_ns;
     int64_t end_ns = redlock__held_until(lease->deadline_ns, lease->min_validity_ms);
-    int64_t last_ns = redlock__add(end_ns, -2 * round_ns);
+    int64_t last_start_ns = redlock__add(end_ns, -2 * round_ns);
 
-    if (lease->op == REDLOCK__OP_EXTEND || has_room(throttle) || now_ns >= last_ns ||
+    if (lease->op == REDLOCK__OP_EXTEND || has_renewal_capacity(throttle) ||
+        now_ns >= last_start_ns ||
         !redlock__timers_reserve(&throttle->deferred, throttle->deferred.count + 1))
         return true;
     redlock__timers_set(&throttle->deferred, &lease->pace, end_ns);
-    redlock__lease_table_recheck_at(throttle->leases, last_ns);
+    redlock__lease_table_recheck_at(throttle->leases, last_start_ns);
     return false;
 }
 
-/* It hasn't waited for connections yet: as when it came due. */
 void redlock__throttle_next(struct redlock__throttle *throttle, int64_t now_ns)
 {
     struct redlock__timer *timer;
     struct redlock__lease *lease;
 
-    if (throttle->deferred.count == 0 || !has_room(throttle))
+    if (throttle->deferred.count == 0 || !has_renewal_capacity(throttle))
         return;
     timer = redlock__timers_take(&throttle->deferred, REDLOCK__NEVER);
     lease = (struct redlock__lease *)((char *)timer - offsetof(struct redlock__lease, pace));
@@ -70,7 +64,7 @@ uint32_t redlock__throttle_removals(const struct redlock__throttle *throttle)
     uint32_t nodes = redlock__conn_set_ready(throttle->conns);
 
     for (uint32_t i = 0; i < throttle->conns->n; i++)
-        if (redlock__conn_pending(throttle->conns->nodes[i]) >= REMOVALS)
+        if (redlock__conn_pending(throttle->conns->nodes[i]) >= MAX_BACKLOG)
             nodes &= ~(UINT32_C(1) << i);
     return nodes;
 }

@@ -1,3 +1,11 @@
+/*
+ * Limits the number of concurrent renewals and background releases.
+ *
+ * After a process pause, all renewals or releases can be due together. Sent at once, they would
+ * overflow the request queues or time out behind each other. Excess renewals are deferred and
+ * resume in order of expiry. Background releases are deferred while a connection has a long
+ * backlog.
+ */
 #ifndef REDLOCK__THROTTLE_H
 #define REDLOCK__THROTTLE_H
 
@@ -11,22 +19,25 @@ struct redlock__throttle {
     struct redlock__conn_set *conns;
     struct redlock__lease_table *leases;
 
-    struct redlock__timers deferred; /* renewals that wait, by the ends of their holds (pace.c) */
+    struct redlock__timers deferred; /* deferred renewals, ordered by lease expiry */
 };
 
+/* Free the queue of deferred renewals, but not their leases. */
 void redlock__throttle_destroy(struct redlock__throttle *throttle);
 
-/* Whether the lease being served may begin its renewal now. If not, it is put to work when it
- * may. */
+/* Return true if the lease may begin its extend round now. Otherwise defer it until there is
+ * capacity or only two node timeouts of validity remain. Manual extends are never deferred. */
 bool redlock__throttle_renewal(struct redlock__throttle *throttle, struct redlock__lease *lease,
                                int64_t now_ns);
 
-/* Puts the next renewal that waits to work, if it may begin. */
+/* Schedule the most urgent deferred renewal, with a new start deadline, if there is capacity for
+ * it. */
 void redlock__throttle_next(struct redlock__throttle *throttle, int64_t now_ns);
 
-/* Ready primaries that take more removals now. */
+/* Return the connected nodes whose backlog allows more background releases. */
 uint32_t redlock__throttle_removals(const struct redlock__throttle *throttle);
 
+/* Remove a lease from the deferred renewals, if it is among them. */
 void redlock__throttle_cancel(struct redlock__throttle *throttle, struct redlock__lease *lease);
 
 #endif

@@ -1,32 +1,23 @@
 /*
- * See wake.h. One struct for each name waited for:
+ * Wake-ups and probes. waiter.h describes the protocol. A wait slot passes through these states:
  *
- *   free -> waiting: connecting -> blocked -> (popped: the head asks) -> blocked ... -> idle ->
- * free
+ *   free -> connecting -> blocked <-> woken -> idle -> free
  *
- * redlock__wake_settle() looks at the name's queue and brings its struct in line; everything that
- * changes a queue ends there. A wait that ends while the connection is blocked closes it, so that
- * the server gives the next element to somebody else; else it is kept for a while, and so is what
- * is known of the name.
+ * A wait that ends during BLPOP closes its connection, so that the server gives the next element to
+ * another client. Otherwise the idle slot keeps the connection for reuse.
  *
- * Crowded. PEXPIRE behind the push finds no list where the element went to somebody who was
- * blocked. So a client knows that others stand in line; for a second it leaves the name to them
- * after a release, stands in line itself before it asks, and polls at long intervals.
- */
-/*
- * Looking whether a name that was busy may be free, before it is asked for again. See
- * engine_state.h.
+ * Contention: if the PEXPIRE after a push finds no list, a blocked client took the element. The key
+ * then counts as contended for CONTENDED_MS. During that time this client yields after a release,
+ * queues before its first attempt and polls less often.
  *
- * An attempt writes, and what it wrote has to be removed: two requests to each primary, in which
- * others' attempts may get entangled. So a poll begins with a look: how long the key still lives,
- * on just so many primaries that the answer is as good as an attempt's. Of c that are connected and
- * count, q would have to be free. If it is there on c - q + 1 of them, then at most q - 1 are, and
- * an attempt would be in vain. Anything else, a silent primary or an error too, leads to one at
- * once. So a lock that was given back is found as soon as by attempts alone, and what they say of
- * each primary stays as it is only while nothing has changed.
+ * Probes: a failed attempt costs two writes per node and can split the vote, so a retry first
+ * checks the key with PTTL. With v voters and quorum q, an attempt must fail if v - q + 1 nodes
+ * have the key, so only that many are probed. A missing key, error or timeout triggers an attempt
+ * at once.
  */
 #include "engine/waiter.h"
 
+#include <assert.h>
 #include <stdio.h>
 
 #include "lock/backoff.h"
@@ -37,165 +28,172 @@
 #include "util/random.h"
 
 enum {
-    BLOCK_S = 3,        /* then the key is renewed */
-    WAITING_MS = 5000,  /* how long that key outlives a waiter */
-    SAID_MS = 1000,     /* who blocks again so soon after, does so without renewing it */
-    PUSHED_MS = 1000,   /* how long an element waits for somebody between two attempts */
-    IDLE_MS = 3000,     /* a connection is kept after its wait */
-    SPARED = 8,         /* of so many gaps for others one is kept where nobody is known to wait */
-    SHORTER = 4,        /* and that one takes this part of the time */
-    CROWDED_MS = 1000,  /* what is known of others is believed */
-    REFUSED_MS = 10000, /* backoff after a permanent error */
-    RETRY_MS = 1000,    /* backoff after any other error */
-    PARTS = 3           /* of a push */
+    BLOCK_S = 3,           /* BLPOP timeout */
+    WAITING_TTL_MS = 5000, /* TTL of the waiting key */
+    ANNOUNCE_MS = 1000,    /* minimum interval between refreshes of the waiting key */
+    WAKEUP_TTL_MS = 1000,  /* TTL of a wake-up that no client has taken */
+    IDLE_MS = 3000,        /* how long a slot and its connection outlive the wait */
+    FAIRNESS_PERIOD = 8,   /* without known waiters, one in this many fairness delays is kept */
+    FAIRNESS_DIVISOR = 4,  /* a delay that is kept is divided by this */
+    CONTENDED_MS = 1000,   /* how long a key counts as contended */
+    REFUSED_MS = 10000,    /* backoff after a permanent error */
+    RETRY_MS = 1000,       /* backoff after any other error */
+    PUSH_COMMANDS = 3      /* commands in one wake-up */
 };
 
-static bool is_free(const struct redlock__wait_slot *wake)
+/* Return true if the slot is not assigned to a key. */
+static bool slot_is_free(const struct redlock__wait_slot *slot)
 {
-    return wake->name == NULL;
+    return slot->name == NULL;
 }
 
-void redlock__waiter_greeted(struct redlock__waiter *waiter, uint32_t i)
+void redlock__waiter_greeted(struct redlock__waiter *waiter, uint32_t node)
 {
-    const char *id = redlock__conn_server_info(waiter->conns->nodes[i])->run_id;
+    const char *id = redlock__conn_server_info(waiter->conns->nodes[node])->run_id;
 
     if (id[0] == '\0')
-        id = redlock__conn_address(waiter->conns->nodes[i]);
-    waiter->hashes[i] = redlock__hash_text(id);
-    if (!redlock__conn_supports(waiter->conns->nodes[i], REDLOCK__CMD_BLOCK))
-        waiter->no_block_until_ns[i] = REDLOCK__NEVER;
+        id = redlock__conn_address(waiter->conns->nodes[node]);
+    waiter->hashes[node] = redlock__hash_text(id);
+    if (!redlock__conn_supports(waiter->conns->nodes[node], REDLOCK__CMD_BLOCK))
+        waiter->no_block_until_ns[node] = REDLOCK__NEVER;
 }
 
-/* The first of `nodes`; n: none. */
-static uint32_t first_of(const struct redlock__waiter *waiter, const struct redlock__key *name,
-                         uint32_t nodes)
+/* Return the member of `nodes` with the highest rendezvous hash for the key, or the node count if
+ * `nodes` is empty. */
+static uint32_t highest_ranked_node(const struct redlock__waiter *waiter,
+                                    const struct redlock__key *key, uint32_t nodes)
 {
     uint32_t best = waiter->conns->n;
-    uint64_t most = 0;
+    uint64_t max_weight = 0;
 
     for (uint32_t i = 0; i < waiter->conns->n; i++) {
-        uint64_t weight = (name->hash ^ waiter->hashes[i]) * UINT64_C(0x9e3779b97f4a7c15);
+        uint64_t weight = (key->hash ^ waiter->hashes[i]) * UINT64_C(0x9e3779b97f4a7c15);
 
-        if (weight >= most && (nodes >> i & 1) != 0) {
+        if (weight >= max_weight && (nodes >> i & 1) != 0) {
             best = i;
-            most = weight;
+            max_weight = weight;
         }
     }
     return best;
 }
 
-static uint32_t primary_of(const struct redlock__waiter *waiter, const struct redlock__key *name)
+/* Return the connected node that carries the key's wake-ups, or the node count if none is
+ * connected. */
+static uint32_t find_wakeup_node(const struct redlock__waiter *waiter,
+                                 const struct redlock__key *key)
 {
-    return first_of(waiter, name, redlock__conn_set_ready(waiter->conns));
+    return highest_ranked_node(waiter, key, redlock__conn_set_ready(waiter->conns));
 }
 
-/* Suspend a wake-up command on a node after the error `why`. Waiters poll in the meantime.
+/* Suspend a wake-up command on a node after the error `server_error`. Waiters poll in the meantime.
  * Log the first permanent error and the first other error. */
-static void back_off(struct redlock__waiter *waiter, int64_t until_ns[], uint32_t primary,
-                     const char *why, int64_t now_ns)
+static void suspend_wakeups(struct redlock__waiter *waiter, int64_t until_ns[], uint32_t node,
+                            const char *server_error, int64_t now_ns)
 {
     char error[REDLOCK_TEXT_LEN], text[2 * REDLOCK_TEXT_LEN];
-    bool permanent = redlock__error_is_permanent(why);
+    bool permanent = redlock__error_is_permanent(server_error);
     bool *logged = permanent ? &waiter->logged_permanent : &waiter->logged_other;
 
-    until_ns[primary] = redlock__add(now_ns, redlock__ms_to_ns(permanent ? REFUSED_MS : RETRY_MS));
+    until_ns[node] = redlock__add(now_ns, redlock__ms_to_ns(permanent ? REFUSED_MS : RETRY_MS));
     if (*logged)
         return;
     *logged = true;
-    (void)snprintf(
-        text, sizeof text, "wake-ups failed, so waiters poll: %s",
-        redlock__explain_error(error, why, "+blpop +lpush +pexpire +del +set on ~libredlock:*"));
+    (void)snprintf(text, sizeof text, "wake-ups failed, so waiters poll: %s",
+                   redlock__explain_error(error, server_error,
+                                          "+blpop +lpush +pexpire +del +set on ~libredlock:*"));
     redlock__log_write(waiter->log, REDLOCK_LOG_WARNING,
-                       redlock__conn_address(waiter->conns->nodes[primary]), text);
+                       redlock__conn_address(waiter->conns->nodes[node]), text);
 }
 
-/* The list never holds more than one: a second would be a wake-up from a release long past. The
- * three commands leave in one buffer. Where the last doesn't arrive, or is refused, an element
- * stays without a ttl until somebody waits for the name again, who then asks once in vain. To have
- * it go by itself would take a script, and with that nobody could be told from the one who was
- * woken. */
-void redlock__waiter_push(struct redlock__waiter *waiter, struct redlock__key *name,
-                          uint32_t primary, int64_t now_ns)
+void redlock__waiter_push(struct redlock__waiter *waiter, struct redlock__key *key, uint32_t node,
+                          int64_t now_ns)
 {
     int64_t deadline_ns =
         redlock__conn_set_node_deadline(waiter->conns, waiter->monitor->fleet.max_ttl_ms, now_ns);
 
-    const struct redlock__wait_slot *wake = redlock__key_contention(name)->wake;
-    uint32_t in_line = wake != NULL && wake->blocked; /* so it may be ours */
+    const struct redlock__wait_slot *slot = redlock__key_contention(key)->wake;
+    uint32_t self_blocked = slot != NULL && slot->blocked; /* This client may take the element. */
 
-    if (now_ns < waiter->no_push_until_ns[primary])
+    if (now_ns < waiter->no_push_until_ns[node])
         return;
-    for (uint32_t part = 0; part < PARTS; part++) {
-        bool last = part + 1 == PARTS;
-        struct redlock__tag tag = {.owner = last ? name : NULL,
+    /* DEL, LPUSH and PEXPIRE keep at most one element in the list. If PEXPIRE is lost, the stale
+     * element costs a later waiter one extra attempt. A script would be atomic, but could not
+     * observe whether a blocked client took the element. */
+    for (uint32_t part = 0; part < PUSH_COMMANDS; part++) {
+        bool last = part + 1 == PUSH_COMMANDS;
+        struct redlock__tag tag = {.owner = last ? key : NULL,
                                    .command = last ? REDLOCK__CMD_PUSHED : REDLOCK__CMD_PUSH,
-                                   .round = in_line};
+                                   .round = self_blocked};
         struct redlock__bytes bytes;
         bool sent = redlock__conn_set_request(
-            waiter->conns, primary, &tag,
-            redlock__encode_push(&bytes, name->key, name->len, part, PUSHED_MS), deadline_ns,
+            waiter->conns, node, &tag,
+            redlock__encode_push(&bytes, key->key, key->len, part, WAKEUP_TTL_MS), deadline_ns,
             now_ns);
 
         redlock__bytes_free(&bytes);
         if (!sent)
             return;
-        name->refs += last;
+        key->refs += last;
     }
 }
 
-/* The struct is for this name; `others` are the name's. */
-static void set_up(struct redlock__wait_slot *wake, struct redlock__key *name,
-                   struct redlock__contention *others)
+/* Assign a free slot to a key, and take a reference to the key. */
+static void assign_slot(struct redlock__wait_slot *slot, struct redlock__key *key,
+                        struct redlock__contention *contention)
 {
-    *wake = (struct redlock__wait_slot){.name = name};
-    name->refs++;
-    others->wake = wake;
+    assert(slot_is_free(slot) && contention->wake == NULL);
+    *slot = (struct redlock__wait_slot){.name = key};
+    key->refs++;
+    contention->wake = slot;
 }
 
-/* Others stand in line. What is known of the name outlives the present call, in a free struct. */
-static void note_crowd(struct redlock__waiter *waiter, struct redlock__key *name, int64_t now_ns)
+/* Record that other clients wait for the key. If a slot is free, use it to keep the key and this
+ * state alive for CONTENDED_MS. */
+static void mark_contended(struct redlock__waiter *waiter, struct redlock__key *key, int64_t now_ns)
 {
-    struct redlock__contention *others = redlock__key_ensure_contention(name);
-    int64_t until_ns = redlock__add(now_ns, redlock__ms_to_ns(CROWDED_MS));
+    struct redlock__contention *contention = redlock__key_ensure_contention(key);
+    int64_t until_ns = redlock__add(now_ns, redlock__ms_to_ns(CONTENDED_MS));
 
-    if (others == NULL)
+    if (contention == NULL)
         return;
-    others->crowded_ns = until_ns;
-    if (others->wake != NULL)
+    contention->crowded_ns = until_ns;
+    if (contention->wake != NULL)
         return;
     for (uint32_t i = 0; i < REDLOCK__WAKES; i++) {
-        struct redlock__wait_slot *wake = &waiter->wakes[i];
+        struct redlock__wait_slot *slot = &waiter->wakes[i];
 
-        if (!is_free(wake))
+        if (!slot_is_free(slot))
             continue;
-        set_up(wake, name, others);
-        wake->idle_until_ns = until_ns;
+        assign_slot(slot, key, contention);
+        slot->idle_until_ns = until_ns;
         redlock__alarm_schedule(waiter->alarm, until_ns);
         return;
     }
 }
 
-/* When the gap for others that has begun is over, if nobody stands in line: those who can't, other
- * clients and users without the rights, still get one now and then, and not a long one. */
-static int64_t gap_end(struct redlock__key *name, int64_t now_ns)
+/* Return the new end of the fairness delay when no waiter is known, or 0 to cancel it. One delay in
+ * FAIRNESS_PERIOD is kept in shortened form, for clients that can only poll. */
+static int64_t shorten_fairness_delay(struct redlock__key *key, int64_t now_ns)
 {
-    const struct redlock__lease *head = redlock__queue_head(name);
-    int64_t gap_ns, end_ns = name->others->not_before_ns;
+    const struct redlock__lease *head = redlock__queue_head(key);
+    int64_t delay_ns, end_ns = key->others->not_before_ns;
 
-    if (head == NULL || end_ns <= now_ns || ++name->spared % SPARED != 0)
+    if (head == NULL || end_ns <= now_ns || ++key->spared % FAIRNESS_PERIOD != 0)
         return 0;
-    gap_ns = redlock__ms_to_ns(head->retry_base_ms) / SHORTER;
-    return redlock__min(end_ns, redlock__add(now_ns, gap_ns));
+    delay_ns = redlock__ms_to_ns(head->retry_base_ms) / FAIRNESS_DIVISOR;
+    return redlock__min(end_ns, redlock__add(now_ns, delay_ns));
 }
 
-/* Nobody does: who stood back for them needs not. */
-static void no_crowd(struct redlock__waiter *waiter, struct redlock__key *name, int64_t now_ns)
+/* Record that no other client waits for the key, cancel or shorten the fairness delay, and schedule
+ * the head of the queue. */
+static void clear_contention(struct redlock__waiter *waiter, struct redlock__key *key,
+                             int64_t now_ns)
 {
-    struct redlock__lease *head = redlock__queue_head(name);
+    struct redlock__lease *head = redlock__queue_head(key);
 
-    if (name->others != NULL) {
-        name->others->crowded_ns = 0;
-        name->others->not_before_ns = gap_end(name, now_ns);
+    if (key->others != NULL) {
+        key->others->crowded_ns = 0;
+        key->others->not_before_ns = shorten_fairness_delay(key, now_ns);
     }
     if (head != NULL && head->last_reason == REDLOCK_PENDING)
         head->retry_ns = redlock__min(head->retry_ns, now_ns);
@@ -205,295 +203,309 @@ static void no_crowd(struct redlock__waiter *waiter, struct redlock__key *name, 
 void redlock__waiter_pushed(struct redlock__waiter *waiter, uint32_t node,
                             const struct redlock__conn_event *event, int64_t now_ns)
 {
-    struct redlock__key *name = event->tag.owner;
+    struct redlock__key *key = event->tag.owner;
 
     if (event->result == REDLOCK__RESULT_TIMEOUT)
         return;
     if (event->result != REDLOCK__RESULT_DROPPED && event->answer.vote == REDLOCK_VOTE_ERROR)
-        back_off(waiter, waiter->no_push_until_ns, node, event->answer.text, now_ns);
-    if (name == NULL)
+        suspend_wakeups(waiter, waiter->no_push_until_ns, node, event->answer.text, now_ns);
+    if (key == NULL)
         return;
     if (event->result == REDLOCK__RESULT_REPLY && event->answer.vote == REDLOCK_VOTE_OURS) {
         if (event->answer.value != 0)
-            no_crowd(waiter, name, now_ns);
+            clear_contention(waiter, key, now_ns);
         else if (event->tag.round == 0)
-            note_crowd(waiter, name, now_ns);
-        redlock__waiter_settle(waiter, name, now_ns);
+            mark_contended(waiter, key, now_ns);
+        redlock__waiter_settle(waiter, key, now_ns);
     }
-    redlock__key_unref(&waiter->leases->names, name);
+    redlock__key_unref(&waiter->leases->names, key);
 }
 
-/* Others stand in line at that primary, as far as is known, and with these removals it is free. */
-static bool has_line(const struct redlock__waiter *waiter, const struct redlock__claim *grant,
-                     uint32_t primary, uint32_t nodes, int64_t now_ns)
+/* Return true if a wake-up on `node` can directly follow a release on `nodes`: the key is
+ * contended, `node` is its wake-up node, and the release frees a quorum. */
+static bool can_wake_immediately(const struct redlock__waiter *waiter,
+                                 const struct redlock__claim *claim, uint32_t node, uint32_t nodes,
+                                 int64_t now_ns)
 {
-    uint32_t left = grant->owed & ~nodes;
+    uint32_t unreleased = claim->owed & ~nodes;
 
-    return now_ns < redlock__key_contention(grant->name)->crowded_ns &&
-           (nodes >> primary & 1) != 0 &&
-           waiter->conns->n - redlock__count(left) >= waiter->monitor->fleet.quorum &&
-           primary_of(waiter, grant->name) == primary;
+    return now_ns < redlock__key_contention(claim->name)->crowded_ns && (nodes >> node & 1) != 0 &&
+           waiter->conns->n - redlock__count(unreleased) >= waiter->monitor->fleet.quorum &&
+           find_wakeup_node(waiter, claim->name) == node;
 }
 
 uint32_t redlock__waiter_removing(const struct redlock__waiter *waiter,
-                                  struct redlock__claim *grant, uint32_t nodes, bool first,
+                                  struct redlock__claim *claim, uint32_t nodes, bool in_round,
                                   int64_t now_ns)
 {
-    uint32_t primary;
+    uint32_t node;
 
-    if (!grant->held || redlock__queue_follows(grant->name, grant->lease, now_ns))
+    if (!claim->held || redlock__queue_follows(claim->name, claim->lease, now_ns))
         return waiter->conns->n;
-    primary =
-        first_of(waiter, grant->name, grant->written & redlock__conn_set_ready(waiter->conns));
-    if (primary == waiter->conns->n)
+    node = highest_ranked_node(waiter, claim->name,
+                               claim->written & redlock__conn_set_ready(waiter->conns));
+    if (node == waiter->conns->n)
         return waiter->conns->n;
-    if (first && has_line(waiter, grant, primary, nodes, now_ns))
-        return primary;
-    grant->asked_at = (uint8_t)(primary + 1);
+    if (in_round && can_wake_immediately(waiter, claim, node, nodes, now_ns))
+        return node;
+    claim->asked_at = (uint8_t)(node + 1);
     return waiter->conns->n;
 }
 
-/* Where that is not the first connected one, those who wait may be at the first. */
-void redlock__waiter_released(struct redlock__waiter *waiter, struct redlock__claim *grant,
+void redlock__waiter_released(struct redlock__waiter *waiter, struct redlock__claim *claim,
                               uint32_t nodes, enum redlock__waits waits, int64_t now_ns)
 {
-    bool asked = grant->asked_at != 0 && (nodes >> (grant->asked_at - 1) & 1) != 0;
+    bool checked = claim->asked_at != 0 && (nodes >> (claim->asked_at - 1) & 1) != 0;
 
     if (waits == REDLOCK__WAITS_SOMEBODY)
-        grant->waits_at = (uint8_t)(redlock__first(nodes) + 1);
-    else if (waits == REDLOCK__WAITS_NOBODY && asked &&
-             (grant->name->others != NULL || grant->name->last != NULL) &&
-             primary_of(waiter, grant->name) + 1 == grant->asked_at)
-        no_crowd(waiter, grant->name, now_ns);
-    if (grant->waits_at == 0 ||
-        redlock__count(waiter->conns->every & ~grant->owed) < waiter->monitor->fleet.quorum)
+        claim->waits_at = (uint8_t)(redlock__first(nodes) + 1);
+    else if (waits == REDLOCK__WAITS_NOBODY && checked &&
+             (claim->name->others != NULL || claim->name->last != NULL) &&
+             find_wakeup_node(waiter, claim->name) + 1 == claim->asked_at)
+        clear_contention(waiter, claim->name, now_ns);
+    if (claim->waits_at == 0 ||
+        redlock__count(waiter->conns->every & ~claim->owed) < waiter->monitor->fleet.quorum)
         return;
-    redlock__waiter_push(waiter, grant->name, grant->waits_at - 1, now_ns);
-    grant->waits_at = 0;
+    redlock__waiter_push(waiter, claim->name, claim->waits_at - 1, now_ns);
+    claim->waits_at = 0;
 }
 
-/* What only others' wake-ups can make better: they came lately, and one is waited for. */
-static bool trusted(const struct redlock__key *name, int64_t now_ns)
+/* Return true if the client can rely on a wake-up instead of frequent polling: the key is
+ * contended, BLPOP is pending, and no recent wake-up found the lock busy. */
+static bool expects_wakeup(const struct redlock__key *key, int64_t now_ns)
 {
-    const struct redlock__contention *others = redlock__key_contention(name);
+    const struct redlock__contention *contention = redlock__key_contention(key);
 
-    return now_ns < others->crowded_ns && others->wake != NULL && others->wake->blocked &&
-           !others->wake->eager;
+    return now_ns < contention->crowded_ns && contention->wake != NULL &&
+           contention->wake->blocked && !contention->wake->eager;
 }
 
-static bool is_wanted(const struct redlock__key *name, int64_t now_ns)
+/* Return true if a local acquire is waiting for another client to release the key. */
+static bool needs_wakeups(const struct redlock__key *key, int64_t now_ns)
 {
-    const struct redlock__contention *others = redlock__key_contention(name);
-    const struct redlock__lease *head = redlock__queue_head(name);
-    bool already = others->wake != NULL && others->wake->waiting;
+    const struct redlock__contention *contention = redlock__key_contention(key);
+    const struct redlock__lease *head = redlock__queue_head(key);
+    bool was_waiting = contention->wake != NULL && contention->wake->waiting;
 
-    if (name->owner != NULL)
-        return already && name->owner->state == REDLOCK__LEASE_ACQUIRING;
+    if (key->owner != NULL)
+        return was_waiting && key->owner->state == REDLOCK__LEASE_ACQUIRING;
     if (head == NULL || head->state != REDLOCK__LEASE_WAITING || head->once)
         return false;
-    return head->last_reason == REDLOCK_BUSY ||
-           (head->last_reason == REDLOCK_PENDING && (already || now_ns < others->crowded_ns));
+    return head->last_reason == REDLOCK_BUSY || (head->last_reason == REDLOCK_PENDING &&
+                                                 (was_waiting || now_ns < contention->crowded_ns));
 }
 
-static void leave_side(struct redlock__waiter *waiter, struct redlock__wait_slot *wake,
-                       int64_t now_ns)
+/* Close the slot's auxiliary connection, if any, which cancels its BLPOP. */
+static void close_slot_connection(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
+                                  int64_t now_ns)
 {
-    if (wake->side != NULL)
-        redlock__conn_set_close_aux(waiter->conns, wake->side, now_ns);
-    wake->side = NULL;
-    wake->blocked = false;
-    wake->said_ns = 0;
+    if (slot->side != NULL)
+        redlock__conn_set_close_aux(waiter->conns, slot->side, now_ns);
+    slot->side = NULL;
+    slot->blocked = false;
+    slot->said_ns = 0;
 }
 
-static void forget(struct redlock__waiter *waiter, struct redlock__wait_slot *wake, int64_t now_ns)
+/* Close an idle slot's connection, drop its key reference and mark it as free. */
+static void free_slot(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
+                      int64_t now_ns)
 {
-    struct redlock__key *name = wake->name;
+    struct redlock__key *key = slot->name;
 
-    leave_side(waiter, wake, now_ns);
-    *wake = (struct redlock__wait_slot){0};
-    name->others->wake = NULL;
-    redlock__key_unref(&waiter->leases->names, name);
+    assert(!slot->waiting && key->others->wake == slot);
+    close_slot_connection(waiter, slot, now_ns);
+    *slot = (struct redlock__wait_slot){0};
+    key->others->wake = NULL;
+    redlock__key_unref(&waiter->leases->names, key);
 }
 
-/* A struct for the name: a free one, or that of the name whose wait is over longest. */
-static struct redlock__wait_slot *take(struct redlock__waiter *waiter, struct redlock__key *name,
-                                       int64_t now_ns)
+/* Assign a slot to the key, evicting the idle slot that expires first if none is free. Returns NULL
+ * if all slots are waiting or memory runs out. */
+static struct redlock__wait_slot *allocate_slot(struct redlock__waiter *waiter,
+                                                struct redlock__key *key, int64_t now_ns)
 {
-    struct redlock__contention *others = redlock__key_ensure_contention(name);
+    struct redlock__contention *contention = redlock__key_ensure_contention(key);
     struct redlock__wait_slot *best = NULL;
 
     for (uint32_t i = 0; i < REDLOCK__WAKES; i++) {
-        struct redlock__wait_slot *wake = &waiter->wakes[i];
+        struct redlock__wait_slot *slot = &waiter->wakes[i];
 
-        if (is_free(wake)) {
-            best = wake;
+        if (slot_is_free(slot)) {
+            best = slot;
             break;
         }
-        if (!wake->waiting && (best == NULL || wake->idle_until_ns < best->idle_until_ns))
-            best = wake;
+        if (!slot->waiting && (best == NULL || slot->idle_until_ns < best->idle_until_ns))
+            best = slot;
     }
-    if (best == NULL || others == NULL)
+    if (best == NULL || contention == NULL)
         return NULL;
-    if (!is_free(best))
-        forget(waiter, best, now_ns);
-    set_up(best, name, others);
+    if (!slot_is_free(best))
+        free_slot(waiter, best, now_ns);
+    assign_slot(best, key, contention);
     return best;
 }
 
-/* A wake-up the name's waiters had no use for is somebody else's. */
-static void end_wait(struct redlock__waiter *waiter, struct redlock__wait_slot *wake,
+/* Make a slot idle, cancel its BLPOP and pass an unused wake-up on to another client. */
+static void end_wait(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                      int64_t now_ns)
 {
-    struct redlock__key *name = wake->name;
-    bool used = name->owner != NULL && name->owner->state != REDLOCK__LEASE_ACQUIRING;
+    struct redlock__key *key = slot->name;
+    bool used = key->owner != NULL && key->owner->state != REDLOCK__LEASE_ACQUIRING;
 
-    if (wake->got && !used && wake->side != NULL)
-        redlock__waiter_push(waiter, name, wake->side->primary, now_ns);
-    wake->waiting = wake->got = wake->eager = false;
-    if (wake->side != NULL &&
-        (wake->blocked || redlock__conn_phase(wake->side->node) != REDLOCK__CONN_READY))
-        leave_side(waiter, wake, now_ns);
-    wake->idle_until_ns = redlock__add(now_ns, redlock__ms_to_ns(IDLE_MS));
-    redlock__alarm_schedule(waiter->alarm, wake->idle_until_ns);
+    if (slot->got && !used && slot->side != NULL)
+        redlock__waiter_push(waiter, key, slot->side->primary, now_ns);
+    slot->waiting = slot->got = slot->eager = false;
+    if (slot->side != NULL &&
+        (slot->blocked || redlock__conn_phase(slot->side->node) != REDLOCK__CONN_READY))
+        close_slot_connection(waiter, slot, now_ns);
+    slot->idle_until_ns = redlock__add(now_ns, redlock__ms_to_ns(IDLE_MS));
+    redlock__alarm_schedule(waiter->alarm, slot->idle_until_ns);
 }
 
-/* A wake-up may have been sent along with the removals (redlock__wake_removing()), and have
- * overtaken some of them. So the pauses begin anew; as long as they are short nothing else makes
- * them longer, nor is what was found free by a look somebody else's. */
-static void begin_anew(struct redlock__waiter *waiter, struct redlock__wait_slot *wake,
-                       int64_t now_ns)
+/* Consume a wake-up whose attempt found the lock busy, and restart the backoff from its shortest
+ * delay. The wake-up may have overtaken the release on other nodes. */
+static void restart_backoff(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
+                            int64_t now_ns)
 {
-    struct redlock__lease *head = redlock__queue_head(wake->name);
+    struct redlock__lease *head = redlock__queue_head(slot->name);
     int64_t before_ns = head->retry_ns;
 
-    wake->got = false;
-    wake->eager = true;
+    slot->got = false;
+    slot->eager = true;
     head->tries = 0;
     redlock__backoff_prolong(head, false, &waiter->leases->random, now_ns);
     head->retry_ns = redlock__min(head->retry_ns, before_ns);
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
-/* The head asks at once. An attempt that began later and found it busy has used the wake-up. */
-static void use(struct redlock__waiter *waiter, struct redlock__wait_slot *wake, int64_t now_ns)
+/* Act on an unused wake-up, if any: let the head of the queue attempt at once, or restart its
+ * backoff if it has already tried and found the lock busy. */
+static void apply_wakeup(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
+                         int64_t now_ns)
 {
-    struct redlock__key *name = wake->name;
-    struct redlock__lease *head = redlock__queue_head(name);
+    struct redlock__key *key = slot->name;
+    struct redlock__lease *head = redlock__queue_head(key);
 
-    if (!wake->got || name->owner != NULL)
+    if (!slot->got || key->owner != NULL)
         return;
-    if (head->last_reason == REDLOCK_BUSY && head->round.start_ns >= wake->got_ns) {
-        begin_anew(waiter, wake, now_ns);
+    if (head->last_reason == REDLOCK_BUSY && head->round.start_ns >= slot->got_ns) {
+        restart_backoff(waiter, slot, now_ns);
         return;
     }
-    if (redlock__queue_due(name) <= now_ns)
+    if (redlock__queue_due(key) <= now_ns)
         return;
-    name->others->not_before_ns = redlock__min(name->others->not_before_ns, now_ns);
+    key->others->not_before_ns = redlock__min(key->others->not_before_ns, now_ns);
     head->retry_ns = redlock__min(head->retry_ns, now_ns);
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
-static bool ask_side(struct redlock__waiter *waiter, struct redlock__wait_slot *wake,
-                     enum redlock__command command, struct redlock__bytes *bytes,
-                     int64_t deadline_ns, int64_t now_ns)
+/* Queue a request on the slot's connection and free `bytes`. Returns false if it could not be
+ * queued. */
+static bool send_on_slot(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
+                         enum redlock__command command, struct redlock__bytes *bytes,
+                         int64_t deadline_ns, int64_t now_ns)
 {
     struct redlock__tag tag = {.command = command};
-    bool sent = bytes->len != 0 && redlock__conn_set_request_aux(waiter->conns, wake->side, &tag,
+    bool sent = bytes->len != 0 && redlock__conn_set_request_aux(waiter->conns, slot->side, &tag,
                                                                  bytes, deadline_ns, now_ns);
 
     redlock__bytes_free(bytes);
     return sent;
 }
 
-/* Asks the server to wake us; behind the key that says so, which must be there first. */
-static void block(struct redlock__waiter *waiter, struct redlock__wait_slot *wake, int64_t now_ns)
+/* Queue BLPOP on the slot's connection. First refresh the waiting key if that is due, so that
+ * releasers know of this waiter. */
+static void send_blpop(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
+                       int64_t now_ns)
 {
-    struct redlock__key *name = wake->name;
+    struct redlock__key *key = slot->name;
     int64_t deadline_ns =
         redlock__conn_set_node_deadline(waiter->conns, waiter->monitor->fleet.max_ttl_ms, now_ns);
     struct redlock__bytes bytes;
 
-    if (now_ns >= wake->said_ns) {
-        redlock__encode_waiting(&bytes, name->key, name->len, WAITING_MS);
-        if (!ask_side(waiter, wake, REDLOCK__CMD_WAITING, &bytes, deadline_ns, now_ns))
+    if (now_ns >= slot->said_ns) {
+        redlock__encode_waiting(&bytes, key->key, key->len, WAITING_TTL_MS);
+        if (!send_on_slot(waiter, slot, REDLOCK__CMD_WAITING, &bytes, deadline_ns, now_ns))
             return;
-        wake->said_ns = redlock__add(now_ns, redlock__ms_to_ns(SAID_MS));
+        slot->said_ns = redlock__add(now_ns, redlock__ms_to_ns(ANNOUNCE_MS));
     }
-    wake->blocked = ask_side(waiter, wake, REDLOCK__CMD_BLOCK,
-                             redlock__encode_block(&bytes, name->key, name->len, BLOCK_S),
-                             REDLOCK__NEVER, now_ns);
+    slot->blocked = send_on_slot(waiter, slot, REDLOCK__CMD_BLOCK,
+                                 redlock__encode_block(&bytes, key->key, key->len, BLOCK_S),
+                                 REDLOCK__NEVER, now_ns);
 }
 
-/* A connection to the right primary, and blocked there, unless it is our turn to ask. */
-static void stand_in_line(struct redlock__waiter *waiter, struct redlock__wait_slot *wake,
-                          int64_t now_ns)
+/* Connect the slot to the key's wake-up node and block there, unless a wake-up is unused or an
+ * attempt is in progress. */
+static void listen_for_wakeup(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
+                              int64_t now_ns)
 {
-    uint32_t primary = primary_of(waiter, wake->name);
+    uint32_t node = find_wakeup_node(waiter, slot->name);
     int64_t block_ns = redlock__ms_to_ns(INT64_C(1000) * BLOCK_S);
 
-    if (wake->side != NULL && wake->side->primary != primary)
-        leave_side(waiter, wake, now_ns);
-    if (primary == waiter->conns->n || now_ns < waiter->no_block_until_ns[primary])
+    if (slot->side != NULL && slot->side->primary != node)
+        close_slot_connection(waiter, slot, now_ns);
+    if (node == waiter->conns->n || now_ns < waiter->no_block_until_ns[node])
         return;
-    if (wake->side == NULL)
-        wake->side = redlock__conn_set_open_aux(waiter->conns, primary, false, block_ns);
-    if (wake->side != NULL && !wake->blocked && !wake->got && wake->name->owner == NULL &&
-        redlock__conn_phase(wake->side->node) == REDLOCK__CONN_READY)
-        block(waiter, wake, now_ns);
+    if (slot->side == NULL)
+        slot->side = redlock__conn_set_open_aux(waiter->conns, node, false, block_ns);
+    if (slot->side != NULL && !slot->blocked && !slot->got && slot->name->owner == NULL &&
+        redlock__conn_phase(slot->side->node) == REDLOCK__CONN_READY)
+        send_blpop(waiter, slot, now_ns);
 }
 
 /* Lengthen the backoff while wake-ups arrive, because polling only has to cover a lost one. */
-static void poll_less(struct redlock__waiter *waiter, struct redlock__wait_slot *wake,
-                      int64_t now_ns)
+static void slow_polling(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
+                         int64_t now_ns)
 {
-    struct redlock__lease *head = redlock__queue_head(wake->name);
-    int64_t part_ms, last_ns, next_ns;
+    struct redlock__lease *head = redlock__queue_head(slot->name);
+    int64_t min_delay_ms, earliest_ns, next_ns;
 
-    part_ms = redlock__max(head->retry_cap_ms / 2, head->retry_base_ms);
-    if (redlock__backoff_longest_ms(head) > part_ms)
-        wake->eager = false;
-    if (!trusted(wake->name, now_ns) || wake->got || head->retry_ns <= now_ns || head->slowed)
+    min_delay_ms = redlock__max(head->retry_cap_ms / 2, head->retry_base_ms);
+    if (redlock__backoff_longest_ms(head) > min_delay_ms)
+        slot->eager = false;
+    if (!expects_wakeup(slot->name, now_ns) || slot->got || head->retry_ns <= now_ns ||
+        head->slowed)
         return;
-    head->slowed = true; /* once a round, or news would put it off for ever */
-    last_ns = redlock__add(now_ns, redlock__ms_to_ns(part_ms));
-    if (head->retry_ns >= last_ns)
+    head->slowed = true; /* Once per retry, or frequent events would postpone it forever. */
+    earliest_ns = redlock__add(now_ns, redlock__ms_to_ns(min_delay_ms));
+    if (head->retry_ns >= earliest_ns)
         return;
-    next_ns = redlock__add(last_ns, (int64_t)(redlock__random(&waiter->leases->random) %
-                                              (uint64_t)redlock__ms_to_ns(part_ms)));
+    next_ns = redlock__add(earliest_ns, (int64_t)(redlock__random(&waiter->leases->random) %
+                                                  (uint64_t)redlock__ms_to_ns(min_delay_ms)));
     if (head->wait_until_ns != REDLOCK__NEVER)
         next_ns = redlock__min(next_ns, head->wait_until_ns - (head->wait_until_ns - now_ns) / 4);
     head->retry_ns = redlock__max(head->retry_ns, next_ns);
 }
 
-void redlock__waiter_settle(struct redlock__waiter *waiter, struct redlock__key *name,
+void redlock__waiter_settle(struct redlock__waiter *waiter, struct redlock__key *key,
                             int64_t now_ns)
 {
-    struct redlock__wait_slot *wake = redlock__key_contention(name)->wake;
+    struct redlock__wait_slot *slot = redlock__key_contention(key)->wake;
 
-    if (!is_wanted(name, now_ns)) {
-        if (wake != NULL && wake->waiting)
-            end_wait(waiter, wake, now_ns);
+    if (!needs_wakeups(key, now_ns)) {
+        if (slot != NULL && slot->waiting)
+            end_wait(waiter, slot, now_ns);
         return;
     }
-    if (wake == NULL)
-        wake = take(waiter, name, now_ns);
-    if (wake == NULL)
+    if (slot == NULL)
+        slot = allocate_slot(waiter, key, now_ns);
+    if (slot == NULL)
         return;
-    wake->waiting = true;
-    use(waiter, wake, now_ns);
-    stand_in_line(waiter, wake, now_ns);
-    if (name->owner == NULL)
-        poll_less(waiter, wake, now_ns);
+    slot->waiting = true;
+    apply_wakeup(waiter, slot, now_ns);
+    listen_for_wakeup(waiter, slot, now_ns);
+    if (key->owner == NULL)
+        slow_polling(waiter, slot, now_ns);
 }
 
 void redlock__waiter_arrive(struct redlock__waiter *waiter, struct redlock__lease *lease,
                             int64_t now_ns)
 {
-    const struct redlock__key *name = lease->name;
-    const struct redlock__contention *others = redlock__key_contention(name);
+    const struct redlock__key *key = lease->name;
+    const struct redlock__contention *contention = redlock__key_contention(key);
 
-    if (lease->once || now_ns >= others->crowded_ns || others->wake == NULL ||
-        name->owner != NULL || name->last != NULL)
+    if (lease->once || now_ns >= contention->crowded_ns || contention->wake == NULL ||
+        key->owner != NULL || key->last != NULL)
         return;
     lease->retry_ns = redlock__add(now_ns, redlock__ms_to_ns(lease->retry_base_ms));
     if (lease->wait_until_ns != REDLOCK__NEVER)
@@ -502,207 +514,219 @@ void redlock__waiter_arrive(struct redlock__waiter *waiter, struct redlock__leas
     redlock__alarm_schedule(waiter->alarm, lease->retry_ns);
 }
 
-static void take_news(struct redlock__waiter *waiter, struct redlock__wait_slot *wake,
-                      const struct redlock__conn_event *event, int64_t now_ns)
+/* Record the end of a BLPOP and any wake-up that it delivered. After an error reply, suspend
+ * blocking on the node. */
+static void handle_slot_event(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
+                              const struct redlock__conn_event *event, int64_t now_ns)
 {
-    bool answered = event->result == REDLOCK__RESULT_REPLY || event->result == REDLOCK__RESULT_LATE;
+    bool replied = event->result == REDLOCK__RESULT_REPLY || event->result == REDLOCK__RESULT_LATE;
 
-    if (answered && event->answer.vote == REDLOCK_VOTE_ERROR)
-        back_off(waiter, waiter->no_block_until_ns, wake->side->primary, event->answer.text,
-                 now_ns);
+    if (replied && event->answer.vote == REDLOCK_VOTE_ERROR)
+        suspend_wakeups(waiter, waiter->no_block_until_ns, slot->side->primary, event->answer.text,
+                        now_ns);
     if (event->tag.command != REDLOCK__CMD_BLOCK || event->result == REDLOCK__RESULT_TIMEOUT)
         return;
-    wake->blocked = false;
-    if (answered && event->answer.vote == REDLOCK_VOTE_OURS) {
-        wake->got = true;
-        wake->got_ns = now_ns;
+    slot->blocked = false;
+    if (replied && event->answer.vote == REDLOCK_VOTE_OURS) {
+        slot->got = true;
+        slot->got_ns = now_ns;
     }
 }
 
-static bool pump(struct redlock__waiter *waiter, struct redlock__wait_slot *wake, int64_t now_ns)
+/* Process the events of a slot's connection, then continue the wait or close a broken idle
+ * connection. Returns true after any event or phase change. */
+static bool dispatch_slot_events(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
+                                 int64_t now_ns)
 {
-    struct redlock__aux_conn *side = wake->side;
+    struct redlock__aux_conn *aux = slot->side;
     struct redlock__conn_event event;
     enum redlock__conn_phase phase;
-    bool news = false;
+    bool progress = false;
 
-    while (redlock__conn_pull(side->node, now_ns, &event)) {
-        take_news(waiter, wake, &event, now_ns);
-        news = true;
+    while (redlock__conn_pull(aux->node, now_ns, &event)) {
+        handle_slot_event(waiter, slot, &event, now_ns);
+        progress = true;
     }
-    phase = redlock__conn_phase(side->node);
-    news = news || phase != side->phase;
-    side->phase = phase;
-    if (!news)
+    phase = redlock__conn_phase(aux->node);
+    progress = progress || phase != aux->phase;
+    aux->phase = phase;
+    if (!progress)
         return false;
-    if (wake->waiting)
-        redlock__waiter_settle(waiter, wake->name, now_ns);
+    if (slot->waiting)
+        redlock__waiter_settle(waiter, slot->name, now_ns);
     else if (phase != REDLOCK__CONN_READY)
-        leave_side(waiter, wake, now_ns);
+        close_slot_connection(waiter, slot, now_ns);
     return true;
 }
 
 bool redlock__waiter_pump(struct redlock__waiter *waiter, int64_t now_ns)
 {
-    bool news = false;
+    bool progress = false;
 
     for (uint32_t i = 0; i < REDLOCK__WAKES; i++)
         if (waiter->wakes[i].side != NULL)
-            news |= pump(waiter, &waiter->wakes[i], now_ns);
+            progress |= dispatch_slot_events(waiter, &waiter->wakes[i], now_ns);
     redlock__conn_set_reap_aux(waiter->conns, now_ns);
-    return news;
+    return progress;
 }
 
 void redlock__waiter_handle_deadline(struct redlock__waiter *waiter, int64_t now_ns)
 {
     for (uint32_t i = 0; i < REDLOCK__WAKES; i++) {
-        struct redlock__wait_slot *wake = &waiter->wakes[i];
+        struct redlock__wait_slot *slot = &waiter->wakes[i];
 
-        if (is_free(wake) || wake->waiting)
+        if (slot_is_free(slot) || slot->waiting)
             continue;
-        if (now_ns >= wake->idle_until_ns)
-            forget(waiter, wake, now_ns);
+        if (now_ns >= slot->idle_until_ns)
+            free_slot(waiter, slot, now_ns);
         else
-            redlock__alarm_schedule(waiter->alarm, wake->idle_until_ns);
+            redlock__alarm_schedule(waiter->alarm, slot->idle_until_ns);
     }
 }
 
-/* So few pauses before the wait ends each poll is an attempt, whose reason is the wait's result. */
-static bool ends_soon(const struct redlock__lease *lease, int64_t now_ns)
+/* Return true if the wait ends within two maximum retry delays. Probes then give way to attempts,
+ * so that the final result is up to date. */
+static bool wait_ends_soon(const struct redlock__lease *lease, int64_t now_ns)
 {
     return lease->wait_until_ns != REDLOCK__NEVER &&
            lease->wait_until_ns - now_ns < 2 * redlock__ms_to_ns(lease->retry_cap_ms);
 }
 
-static uint32_t nth(const struct redlock__waiter *waiter, const struct redlock__key *name,
-                    uint32_t k)
+/* Return the k-th node in the key's probe order, which is rotated by the key's hash to spread the
+ * load. */
+static uint32_t nth_probe_node(const struct redlock__waiter *waiter, const struct redlock__key *key,
+                               uint32_t k)
 {
-    return (uint32_t)((name->hash + k) % waiter->conns->n);
+    return (uint32_t)((key->hash + k) % waiter->conns->n);
 }
 
-/* Those that were seen to have the key come first: others may never have got it. */
-static uint32_t choose(const struct redlock__waiter *waiter, const struct redlock__lease *lease)
+/* Return just enough voters to prove that the lock is busy, preferring nodes that had the key in
+ * the last attempt. Returns 0 if less than a quorum can vote. */
+static uint32_t choose_probe_nodes(const struct redlock__waiter *waiter,
+                                   const struct redlock__lease *lease)
 {
-    uint32_t able = redlock__monitor_voters(waiter->monitor), chosen = 0;
-    uint32_t count = redlock__count(able), wanted;
+    uint32_t voters = redlock__monitor_voters(waiter->monitor), chosen = 0;
+    uint32_t count = redlock__count(voters), wanted;
 
     if (count < waiter->monitor->fleet.quorum)
-        return 0; /* an attempt will say so */
+        return 0; /* An attempt will report the missing quorum. */
     wanted = count - waiter->monitor->fleet.quorum + 1;
     for (uint32_t k = 0; k < 2 * waiter->conns->n && redlock__count(chosen) < wanted; k++) {
-        uint32_t i = nth(waiter, lease->name, k),
-                 from = k < waiter->conns->n ? able & lease->busy_at : able;
+        uint32_t i = nth_probe_node(waiter, lease->name, k),
+                 from = k < waiter->conns->n ? voters & lease->busy_at : voters;
 
         chosen |= from & UINT32_C(1) << i;
     }
     return chosen;
 }
 
-/* False: not all of them could be asked. */
-static bool ask(struct redlock__waiter *waiter, struct redlock__lease *lease, uint32_t nodes,
-                int64_t now_ns)
+/* Queue PTTL for the lease's key on `nodes`. Returns false if `nodes` is empty or any request could
+ * not be queued. */
+static bool send_probe(struct redlock__waiter *waiter, struct redlock__lease *lease, uint32_t nodes,
+                       int64_t now_ns)
 {
-    struct redlock__key *name = lease->name;
-    struct redlock__wait_slot *wake = name->others->wake;
+    struct redlock__key *key = lease->name;
+    struct redlock__wait_slot *slot = key->others->wake;
     struct redlock__tag tag = {
-        .owner = name, .command = REDLOCK__CMD_PROBE, .round = wake->probe_no};
+        .owner = key, .command = REDLOCK__CMD_PROBE, .round = slot->probe_no};
     struct redlock__bytes bytes;
     int64_t deadline_ns = redlock__conn_set_node_deadline(waiter->conns, lease->ttl_ms, now_ns);
 
-    redlock__encode_pttl(&bytes, name->key, name->len);
+    redlock__encode_pttl(&bytes, key->key, key->len);
     for (uint32_t i = 0; i < waiter->conns->n && bytes.len != 0; i++) {
         if ((nodes >> i & 1) == 0 ||
             !redlock__conn_set_request(waiter->conns, i, &tag, &bytes, deadline_ns, now_ns))
             continue;
-        wake->probing |= UINT32_C(1) << i;
-        name->refs++;
+        slot->probing |= UINT32_C(1) << i;
+        key->refs++;
     }
     redlock__bytes_free(&bytes);
-    return nodes != 0 && wake->probing == nodes;
+    return nodes != 0 && slot->probing == nodes;
 }
 
-/* Where it isn't there, or won't be before the pause is over, it is asked for then. */
-static void take_in(struct redlock__waiter *waiter, struct redlock__lease *head,
-                    const struct redlock__conn_event *event, int64_t now_ns)
+/* Move the head's next attempt earlier after a probe: to the key's expiry if the key exists,
+ * otherwise to now. */
+static void apply_probe_result(struct redlock__waiter *waiter, struct redlock__lease *head,
+                               const struct redlock__conn_event *event, int64_t now_ns)
 {
     int64_t planned_ns = head->retry_ns;
-    bool there =
+    bool exists =
         event->result == REDLOCK__RESULT_REPLY && event->answer.vote == REDLOCK_VOTE_OTHER_OWNER;
 
-    if (there)
+    if (exists)
         redlock__backoff_cut(head, event->answer.value, &waiter->leases->random, now_ns);
     else
         head->retry_ns = redlock__min(head->retry_ns, now_ns);
-    if (!there || head->retry_ns < planned_ns)
+    if (!exists || head->retry_ns < planned_ns)
         head->name->others->wake->doubted = true;
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
 void redlock__waiter_handle_ttl_hint(struct redlock__waiter *waiter,
-                                     const struct redlock__claim *grant,
-                                     const struct redlock__reply *answer, int64_t now_ns)
+                                     const struct redlock__claim *claim,
+                                     const struct redlock__reply *reply, int64_t now_ns)
 {
-    struct redlock__lease *head = redlock__queue_head(grant->name);
+    struct redlock__lease *head = redlock__queue_head(claim->name);
 
-    if (answer->vote == REDLOCK_VOTE_FREE && trusted(grant->name, now_ns))
-        return; /* it is somebody else's turn */
+    if (reply->vote == REDLOCK_VOTE_FREE && expects_wakeup(claim->name, now_ns))
+        return; /* The release woke another client. */
     if (head == NULL ||
-        (answer->vote != REDLOCK_VOTE_FREE && answer->vote != REDLOCK_VOTE_OTHER_OWNER))
+        (reply->vote != REDLOCK_VOTE_FREE && reply->vote != REDLOCK_VOTE_OTHER_OWNER))
         return;
-    redlock__backoff_cut(head, answer->vote == REDLOCK_VOTE_FREE ? 0 : answer->value,
+    redlock__backoff_cut(head, reply->vote == REDLOCK_VOTE_FREE ? 0 : reply->value,
                          &waiter->leases->random, now_ns);
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
-void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter, struct redlock__claim *grant,
+void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter, struct redlock__claim *claim,
                                       uint32_t nodes, int64_t now_ns)
 {
-    struct redlock__tag tag = {.owner = grant, .command = REDLOCK__CMD_HINT};
-    int64_t deadline_ns = redlock__conn_set_node_deadline(waiter->conns, grant->ttl_ms, now_ns);
+    struct redlock__tag tag = {.owner = claim, .command = REDLOCK__CMD_HINT};
+    int64_t deadline_ns = redlock__conn_set_node_deadline(waiter->conns, claim->ttl_ms, now_ns);
     struct redlock__bytes bytes;
 
-    redlock__encode_pttl(&bytes, grant->name->key, grant->name->len);
-    (void)redlock__fanout_send(waiter->conns, grant, &tag, &bytes, nodes, deadline_ns, now_ns);
+    redlock__encode_pttl(&bytes, claim->name->key, claim->name->len);
+    (void)redlock__fanout_send(waiter->conns, claim, &tag, &bytes, nodes, deadline_ns, now_ns);
 }
 
-bool redlock__waiter_can_wake(const struct redlock__waiter *waiter, uint32_t i, int64_t now_ns)
+bool redlock__waiter_can_wake(const struct redlock__waiter *waiter, uint32_t node, int64_t now_ns)
 {
-    return now_ns >= waiter->no_push_until_ns[i] && now_ns >= waiter->no_block_until_ns[i];
+    return now_ns >= waiter->no_push_until_ns[node] && now_ns >= waiter->no_block_until_ns[node];
 }
 
 bool redlock__waiter_probe(struct redlock__waiter *waiter, struct redlock__lease *lease,
                            int64_t now_ns)
 {
-    struct redlock__wait_slot *wake = redlock__key_contention(lease->name)->wake;
+    struct redlock__wait_slot *slot = redlock__key_contention(lease->name)->wake;
     bool attempt;
 
-    if (wake == NULL)
+    if (slot == NULL)
         return false;
-    attempt = !wake->waiting || wake->got || wake->doubted || wake->probing != 0 ||
-              lease->last_reason != REDLOCK_BUSY || ends_soon(lease, now_ns);
-    wake->probe_no = ++waiter->probes;
-    wake->probing = 0;
-    wake->doubted = false;
-    if (attempt || !ask(waiter, lease, choose(waiter, lease), now_ns))
+    attempt = !slot->waiting || slot->got || slot->doubted || slot->probing != 0 ||
+              lease->last_reason != REDLOCK_BUSY || wait_ends_soon(lease, now_ns);
+    slot->probe_no = ++waiter->probes;
+    slot->probing = 0;
+    slot->doubted = false;
+    if (attempt || !send_probe(waiter, lease, choose_probe_nodes(waiter, lease), now_ns))
         return false;
     lease->slowed = false;
-    redlock__backoff_prolong(lease, wake->blocked, &waiter->leases->random, now_ns);
+    redlock__backoff_prolong(lease, slot->blocked, &waiter->leases->random, now_ns);
     return true;
 }
 
 void redlock__waiter_handle_probe_event(struct redlock__waiter *waiter, uint32_t node,
                                         const struct redlock__conn_event *event, int64_t now_ns)
 {
-    struct redlock__key *name = event->tag.owner;
-    struct redlock__lease *head = redlock__queue_head(name);
-    struct redlock__wait_slot *wake = redlock__key_contention(name)->wake;
+    struct redlock__key *key = event->tag.owner;
+    struct redlock__lease *head = redlock__queue_head(key);
+    struct redlock__wait_slot *slot = redlock__key_contention(key)->wake;
     uint32_t bit = UINT32_C(1) << node;
 
-    if (wake != NULL && wake->probe_no == event->tag.round && (wake->probing & bit) != 0) {
-        wake->probing &= ~bit;
+    if (slot != NULL && slot->probe_no == event->tag.round && (slot->probing & bit) != 0) {
+        slot->probing &= ~bit;
         if (head != NULL && head->state == REDLOCK__LEASE_WAITING)
-            take_in(waiter, head, event, now_ns);
+            apply_probe_result(waiter, head, event, now_ns);
     }
     if (event->result != REDLOCK__RESULT_TIMEOUT)
-        redlock__key_unref(&waiter->leases->names, name);
+        redlock__key_unref(&waiter->leases->names, key);
 }

@@ -1,21 +1,18 @@
 /*
- * Waking those who wait elsewhere: what a client does so that a lock that was released goes to the
- * next who waits for it, in any process, at once and in order.
+ * Wake-ups and probes, which pass a released lock to the next waiting client quickly and in order.
  *
- * Polling stays: each head of a queue asks the primaries again after growing pauses, and whatever
- * of what follows is lost costs no more than such a pause. But while it waits, having found the
- * lock busy, its client also sits in BLPOP libredlock:wake:NAME on one primary, over a side link,
- * and keeps libredlock:waiting:NAME there. The script that releases tells whether that key exists;
- * if so, and once a quorum of the removals is confirmed, the releaser pushes one element. The
- * server gives it to whoever has been blocked longest. So nobody pushes where nobody waits. Where
- * others are known to stand in line the element goes right behind the removal, and a round trip is
- * saved; it may then overtake removals on other primaries.
+ * Waiters always poll with backoff, so a lost wake-up costs at most one retry delay. A client that
+ * finds a lock busy also sets libredlock:waiting:KEY on one node and blocks in BLPOP
+ * libredlock:wake:KEY on an auxiliary connection. The release script reports whether the waiting
+ * key exists. If it does, the releaser pushes one element once a quorum has confirmed the release.
+ * The server gives it to the client that has been blocked longest. If waiters are already known,
+ * the push directly follows the release. This saves a round trip, but may overtake the release on
+ * other nodes.
  *
- * The primary is the first connected one in an order that all clients share: by a hash of the name
- * and of the primary's run id (its address where it doesn't tell).
+ * Clients agree on a key's wake-up node by rendezvous hashing over the connected nodes.
  *
- * A wake-up is a chance to ask, never a lock. Whoever got one and doesn't ask, or couldn't for
- * another reason than that it was busy, pushes it on.
+ * A wake-up only triggers an attempt and never grants the lock. A client that stops waiting without
+ * using its wake-up passes it on.
  */
 #ifndef REDLOCK__WAITER_H
 #define REDLOCK__WAITER_H
@@ -30,30 +27,30 @@
 #include "util/log.h"
 
 enum {
-    REDLOCK__WAKES = 16 /* names of one client that can be woken for; the others only poll */
+    REDLOCK__WAKES = 16 /* keys per client that can receive wake-ups; the rest only poll */
 };
 
-struct redlock__conn_event;
-
-/* A name this client waits for, or did a moment ago. */
+/* The wake-up state of a key that this client waits for, or recently waited for. */
 struct redlock__wait_slot {
-    struct redlock__key *name;      /* referenced; NULL: free */
-    struct redlock__aux_conn *side; /* NULL: none could be had, or none is needed */
-    bool waiting;                   /* somebody of this client waits */
-    bool blocked;                   /* BLPOP is unanswered */
-    bool got;                       /* a wake-up that hasn't been used */
-    bool eager;                     /* one came, and it was busy still: asks again soon */
-    bool doubted; /* it may be free: no more looking before the next attempt (probe.c) */
-    uint32_t probing, probe_no; /* primaries that owe an answer to the newest look */
-    int64_t got_ns;
-    int64_t said_ns;       /* that somebody waits: until then it need not be said again */
-    int64_t idle_until_ns; /* not waiting: forgotten then */
+    struct redlock__key *name;      /* holds a reference; NULL if the slot is free */
+    struct redlock__aux_conn *side; /* connection for BLPOP, or NULL */
+    bool waiting;                   /* a local lease waits for the key */
+    bool blocked;                   /* a BLPOP is pending */
+    bool got;                       /* a wake-up has arrived and is still unused */
+    bool eager;                     /* the lock was still busy after a wake-up, so poll quickly */
+    bool doubted;                   /* a probe suggests a free lock, so make an attempt next */
+    uint32_t probing;               /* nodes that have not replied to the latest probe */
+    uint32_t probe_no;              /* sequence number of the latest probe */
+    int64_t got_ns;                 /* arrival time of the wake-up */
+    int64_t said_ns;                /* earliest time to refresh the waiting key */
+    int64_t idle_until_ns;          /* time at which an idle slot is freed */
 };
 
-/* Somebody waits for the name, or did a moment ago: else there is nothing to settle. */
-static inline bool redlock__wake_concerned(const struct redlock__key *name)
+/* Return true if the key has a queued lease or a wait slot, so that its wake-up state may need an
+ * update. */
+static inline bool redlock__wake_concerned(const struct redlock__key *key)
 {
-    return name->last != NULL || redlock__key_contention(name)->wake != NULL;
+    return key->last != NULL || redlock__key_contention(key)->wake != NULL;
 }
 
 struct redlock__waiter {
@@ -64,64 +61,75 @@ struct redlock__waiter {
     struct redlock__monitor *monitor;
 
     struct redlock__wait_slot wakes[REDLOCK__WAKES];
-    uint64_t hashes[REDLOCK_MAX_NODES];           /* of the primaries */
-    int64_t no_block_until_ns[REDLOCK_MAX_NODES]; /* it was refused */
-    int64_t no_push_until_ns[REDLOCK_MAX_NODES];
-    uint32_t probes;                     /* looks so far (probe.c) */
-    bool logged_permanent, logged_other; /* kinds of error already logged */
+    uint64_t hashes[REDLOCK_MAX_NODES];           /* hash of each node's identity */
+    int64_t no_block_until_ns[REDLOCK_MAX_NODES]; /* end of the backoff after a BLPOP error */
+    int64_t no_push_until_ns[REDLOCK_MAX_NODES];  /* end of the backoff after a push error */
+    uint32_t probes;                              /* last probe sequence number */
+    bool logged_permanent, logged_other;          /* kinds of error already logged */
 };
 
-/* A primary's connection is READY: it has told who it is. */
-void redlock__waiter_greeted(struct redlock__waiter *waiter, uint32_t i);
+/* Record a node's identity for rendezvous hashing: its run ID, or else its address. Disable BLPOP
+ * on the node if it is unsupported. */
+void redlock__waiter_greeted(struct redlock__waiter *waiter, uint32_t node);
 
-void redlock__waiter_push(struct redlock__waiter *waiter, struct redlock__key *name,
-                          uint32_t primary, int64_t now_ns);
+/* Wake one client that waits for `key` by pushing an element on `node`. This is best effort, and is
+ * skipped after a recent push error. */
+void redlock__waiter_push(struct redlock__waiter *waiter, struct redlock__key *key, uint32_t node,
+                          int64_t now_ns);
 
-/* An answer to what was pushed. */
+/* Handle the outcome of a wake-up push. Back off after an error. Otherwise mark the key as
+ * contended or not, depending on whether another client took the element. */
 void redlock__waiter_pushed(struct redlock__waiter *waiter, uint32_t node,
                             const struct redlock__conn_event *event, int64_t now_ns);
 
-/* Removals of the grant are about to go to `nodes`. One primary is to be asked whether somebody
- * waits (grant->asked_at), of those that may have the key, since no other gets a removal. Or, where
- * that is known and the removals are the first ones, it is told to wake somebody right behind its
- * own: which one; n: none. */
+/* Plan the wake-up for a release that is about to go to `nodes`. If waiters are known and the
+ * release is part of a round, return the node on which to push right after it. Otherwise return the
+ * node count, after choosing claim->waiter_check_node if a wake-up may be needed. */
 uint32_t redlock__waiter_removing(const struct redlock__waiter *waiter,
-                                  struct redlock__claim *grant, uint32_t nodes, bool first,
+                                  struct redlock__claim *claim, uint32_t nodes, bool in_round,
                                   int64_t now_ns);
 
-/* A removal of the grant was answered. Where a primary released by a command that can't tell
- * whether somebody waits, or refused, that is not known, and what was known stays. */
-void redlock__waiter_released(struct redlock__waiter *waiter, struct redlock__claim *grant,
+/* Record whether a release reply reported waiters, and send the wake-up once a quorum of nodes no
+ * longer has the key. */
+void redlock__waiter_released(struct redlock__waiter *waiter, struct redlock__claim *claim,
                               uint32_t nodes, enum redlock__waits waits, int64_t now_ns);
 
-/* After anything about the name's queue has changed. */
-void redlock__waiter_settle(struct redlock__waiter *waiter, struct redlock__key *name,
+/* Start, continue or end the wait for wake-ups on a key, to match its queue. Call this after every
+ * change to the queue. */
+void redlock__waiter_settle(struct redlock__waiter *waiter, struct redlock__key *key,
                             int64_t now_ns);
 
-/* A lease begins to acquire. Where others are known to wait, it queues behind them instead of
- * asking first. */
+/* Delay the first attempt of a new waiting acquire if other clients are known to wait, so that it
+ * queues behind them. */
 void redlock__waiter_arrive(struct redlock__waiter *waiter, struct redlock__lease *lease,
                             int64_t now_ns);
 
-/* Takes in what the side links of those that wait have to tell; false if nothing. */
+/* Process the events of all BLPOP connections. Returns false if there were none. */
 bool redlock__waiter_pump(struct redlock__waiter *waiter, int64_t now_ns);
 
+/* Free the wait slots whose idle time is over, and re-arm the alarm for the other idle slots. */
 void redlock__waiter_handle_deadline(struct redlock__waiter *waiter, int64_t now_ns);
 
+/* Use a PTTL reply to move the next local attempt earlier, to the expiry of the other owner's
+ * key. */
 void redlock__waiter_handle_ttl_hint(struct redlock__waiter *waiter,
-                                     const struct redlock__claim *grant,
-                                     const struct redlock__reply *answer, int64_t now_ns);
+                                     const struct redlock__claim *claim,
+                                     const struct redlock__reply *reply, int64_t now_ns);
 
-void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter, struct redlock__claim *grant,
+/* Send PTTL to `nodes` after a failed attempt, to learn when the other owner's key expires. */
+void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter, struct redlock__claim *claim,
                                       uint32_t nodes, int64_t now_ns);
 
-bool redlock__waiter_can_wake(const struct redlock__waiter *waiter, uint32_t i, int64_t now_ns);
+/* Return true if wake-ups on `node` are supported and not suspended after an error. */
+bool redlock__waiter_can_wake(const struct redlock__waiter *waiter, uint32_t node, int64_t now_ns);
 
-/* It is the turn of a lease that waits. True: primaries are asked whether an attempt would be in
- * vain, and it waits on. */
+/* Try to replace a lease's due attempt with a cheaper PTTL probe. Returns true if the probe was
+ * sent and the retry postponed, or false if the caller should make the attempt. */
 bool redlock__waiter_probe(struct redlock__waiter *waiter, struct redlock__lease *lease,
                            int64_t now_ns);
 
+/* Handle the outcome of a probe on `node`, and move the next attempt earlier if the lock may be
+ * free. Outdated probes are ignored. */
 void redlock__waiter_handle_probe_event(struct redlock__waiter *waiter, uint32_t node,
                                         const struct redlock__conn_event *event, int64_t now_ns);
 
