@@ -1,6 +1,7 @@
 /*
- * One lease, told everything by hand: calls, answers and time. What the engine would do is
- * played by a few helpers; the wishes, events and results are what tests look at.
+ * A single lease driven without an engine. The helpers supply calls, votes and time, and the tests
+ * check the lease's requested actions, events and results. `ms` arguments are milliseconds since
+ * t0.
  */
 #ifndef LEASE_FIXTURE_H
 #define LEASE_FIXTURE_H
@@ -22,33 +23,34 @@ enum {
     DRIFT_PPM = 10000
 };
 
-static const int64_t t0 = 1000 * REDLOCK__MS; /* when everything begins */
+static const int64_t t0 = 1000 * REDLOCK__MS; /* start time of every test */
 
 static const struct redlock__lease_config config = {
     .ttl_ms = TTL_MS, .retry_base_ms = 10, .retry_cap_ms = 100};
 static struct redlock__lease *lease;
-static int64_t wait_ms;   /* of an acquire */
-static uint32_t counting; /* in an extend */
+static int64_t wait_ms; /* acquire timeout */
+static uint32_t voters; /* nodes that can vote in an extend */
 static uint32_t node_ppm[MAX_N];
-static uint64_t random_state; /* of pauses */
-static struct redlock__claim grant;
+static uint64_t random_state; /* backoff generator */
+static struct redlock__claim claim;
 
-static inline void make(uint32_t n)
+/* Create the lease on n nodes and reset the fixture. */
+static inline void create_lease(uint32_t n)
 {
     lease = redlock__lease_new(n, &config, node_ppm);
     ck_assert_ptr_nonnull(lease);
-    grant = (struct redlock__claim){.lease = lease};
+    claim = (struct redlock__claim){.lease = lease};
     lease->quorum = redlock__majority(n);
     for (uint32_t i = 0; i < MAX_N; i++)
         node_ppm[i] = DRIFT_PPM;
     wait_ms = 0;
     random_state = 0;
-    counting = UINT32_MAX;
+    voters = UINT32_MAX;
 }
 
 static inline void setup(void)
 {
-    make(MAX_N);
+    create_lease(MAX_N);
 }
 
 static inline void teardown(void)
@@ -56,44 +58,50 @@ static inline void teardown(void)
     redlock__lease_free(lease);
 }
 
+/* Convert milliseconds since t0 to an absolute time in nanoseconds. */
 static inline int64_t at(int64_t ms)
 {
     return t0 + ms * REDLOCK__MS;
 }
 
-static inline void answer_round(uint32_t round_no, uint32_t node, redlock_vote vote, int64_t ms)
+/* Deliver a node's vote for round round_no to the claim and the lease. */
+static inline void reply_in_round(uint32_t round_no, uint32_t node, redlock_vote vote, int64_t ms)
 {
-    struct redlock__lease_vote news = {.nodes = UINT32_C(1) << node,
-                                       .command = lease->round_command,
-                                       .round_no = round_no,
-                                       .vote = vote,
-                                       .text = "",
-                                       .random = &random_state};
-    if (news.command == REDLOCK__CMD_SET)
-        redlock__claim_set_answer(&grant, UINT32_C(1) << node, vote);
-    if (news.command == REDLOCK__CMD_EXTEND)
-        redlock__claim_extend_answer(&grant, UINT32_C(1) << node, vote);
-    redlock__lease_answer(lease, &news, at(ms));
+    struct redlock__lease_vote outcome = {.nodes = UINT32_C(1) << node,
+                                          .command = lease->round_command,
+                                          .round_no = round_no,
+                                          .vote = vote,
+                                          .text = "",
+                                          .random = &random_state};
+    if (outcome.command == REDLOCK__CMD_SET)
+        redlock__claim_set_answer(&claim, UINT32_C(1) << node, vote);
+    if (outcome.command == REDLOCK__CMD_EXTEND)
+        redlock__claim_extend_answer(&claim, UINT32_C(1) << node, vote);
+    redlock__lease_answer(lease, &outcome, at(ms));
 }
 
-static inline void answer(uint32_t node, redlock_vote vote, int64_t ms)
+/* Deliver a node's vote for the current round. */
+static inline void reply(uint32_t node, redlock_vote vote, int64_t ms)
 {
-    answer_round(lease->round_no, node, vote, ms);
+    reply_in_round(lease->round_no, node, vote, ms);
 }
 
-static inline void answers(const char *votes, int64_t ms)
+/* Deliver one vote per node: 'o' ours, 'f' free, 'x' other owner, 'e' error, 's' timeout, or '.' to
+ * skip the node. */
+static inline void replies(const char *votes, int64_t ms)
 {
     for (uint32_t i = 0; votes[i] != '\0'; i++)
         if (votes[i] != '.')
-            answer(i,
-                   votes[i] == 'o'   ? REDLOCK_VOTE_OURS
-                   : votes[i] == 'f' ? REDLOCK_VOTE_FREE
-                   : votes[i] == 'x' ? REDLOCK_VOTE_OTHER_OWNER
-                   : votes[i] == 'e' ? REDLOCK_VOTE_ERROR
-                                     : REDLOCK_VOTE_TIMEOUT,
-                   ms);
+            reply(i,
+                  votes[i] == 'o'   ? REDLOCK_VOTE_OURS
+                  : votes[i] == 'f' ? REDLOCK_VOTE_FREE
+                  : votes[i] == 'x' ? REDLOCK_VOTE_OTHER_OWNER
+                  : votes[i] == 'e' ? REDLOCK_VOTE_ERROR
+                                    : REDLOCK_VOTE_TIMEOUT,
+                  ms);
 }
 
+/* Return and clear the lease's events. */
 static inline uint32_t take_events(void)
 {
     uint32_t events = lease->events;
@@ -101,6 +109,7 @@ static inline uint32_t take_events(void)
     return events;
 }
 
+/* Return and clear the lease's requested actions. */
 static inline uint32_t take_wants(void)
 {
     uint32_t wants = lease->wants;
@@ -108,44 +117,48 @@ static inline uint32_t take_wants(void)
     return wants;
 }
 
+/* Begin an attempt with a new claim that is sent to all nodes. */
 static inline void attempt(int64_t ms)
 {
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_WAITING);
     ck_assert_int_le(lease->retry_ns, at(ms));
-    grant = (struct redlock__claim){.lease = lease};
-    redlock__claim_set(&grant, (UINT32_C(1) << lease->n) - 1, lease->ttl_ms, at(ms));
-    redlock__lease_begin_attempt(lease, &grant, at(ms + NODE_TIMEOUT_MS), at(ms));
+    claim = (struct redlock__claim){.lease = lease};
+    redlock__claim_set(&claim, (UINT32_C(1) << lease->n) - 1, lease->ttl_ms, at(ms));
+    redlock__lease_begin_attempt(lease, &claim, at(ms + NODE_TIMEOUT_MS), at(ms));
 }
 
-/* Held since 0 with the votes given, heard at 1 ms. */
+/* Acquire the lock with an attempt at 0 ms whose `votes` arrive at 1 ms. */
 static inline void hold(const char *votes)
 {
     redlock__lease_start_acquire(lease, wait_ms, at(0));
     attempt(0);
-    answers(votes, 1);
+    replies(votes, 1);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
     ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_DONE);
 }
 
+/* Check that the lease requested an extend round, and begin it. */
 static inline void begin_extend(int64_t ms)
 {
     ck_assert((take_wants() & REDLOCK__WANT_EXTEND) != 0);
     redlock__lease_lower(lease, DRIFT_PPM, at(ms));
-    redlock__lease_begin_extend(lease, counting, at(ms));
+    redlock__lease_begin_extend(lease, voters, at(ms));
 }
 
+/* Start a manual extend and begin its round. */
 static inline void extend(int64_t ttl_ms, int64_t ms)
 {
     redlock__lease_start_extend(lease, ttl_ms);
     begin_extend(ms);
 }
 
+/* Run the lease's timer handler. */
 static inline void tick(int64_t ms)
 {
     redlock__lease_handle_deadline(lease, &random_state, at(ms));
 }
 
-/* A failed attempt's grant is gone before the next one, as in the engine. */
+/* Check that the lease requested the release of its claim, and drop the claim. */
 static inline void abandon(void)
 {
     ck_assert((take_wants() & REDLOCK__WANT_ABANDON) != 0);
@@ -156,13 +169,14 @@ static inline void abandon(void)
 static inline void hold_all(void)
 {
     hold("ooo");
-    answers("...oo", 1);
+    replies("...oo", 1);
     extend(TTL_MS, 2);
-    answers("ooooo", 3);
+    replies("ooooo", 3);
     ck_assert_uint_eq(lease->counted, 0x1f);
     (void)take_events();
 }
 
+/* Add a test case to `suite` and return it. */
 static inline TCase *add_case(Suite *suite, const char *name)
 {
     TCase *tcase = tcase_create(name);
@@ -170,11 +184,6 @@ static inline TCase *add_case(Suite *suite, const char *name)
     tcase_add_checked_fixture(tcase, setup, teardown);
     suite_add_tcase(suite, tcase);
     return tcase;
-}
-
-static inline int run_suite(Suite *suite)
-{
-    return test_run_suite(suite);
 }
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * What is owed to the primaries after an attempt or a lease, told as the engine tells it.
+ * Claims: which nodes need a release, when it is retried, and which nodes an extend must skip.
  */
 #include <check.h>
 #include <stdio.h>
@@ -15,351 +15,355 @@ enum {
 };
 
 static const int64_t now = 5 * REDLOCK__MS;
-static const int64_t again = 55 * REDLOCK__MS;
+static const int64_t retry_time = 55 * REDLOCK__MS;
 
-static struct redlock__lease *const somebody = (struct redlock__lease *)&now;
+static struct redlock__lease *const dummy_lease = (struct redlock__lease *)&now;
 
-static struct redlock__claim granted(uint32_t nodes)
+/* Return a claim whose SET was sent to `nodes`. */
+static struct redlock__claim make_claim(uint32_t nodes)
 {
-    struct redlock__claim grant = {.lease = somebody};
-    redlock__claim_set(&grant, nodes, TTL_MS, now);
-    return grant;
+    struct redlock__claim claim = {.lease = dummy_lease};
+    redlock__claim_set(&claim, nodes, TTL_MS, now);
+    return claim;
 }
 
-static void abandon(struct redlock__claim *grant)
+static void abandon(struct redlock__claim *claim)
 {
-    redlock__claim_abandon(grant, ORPHAN_MS);
-    grant->lease = NULL;
+    redlock__claim_abandon(claim, ORPHAN_MS);
+    claim->lease = NULL;
 }
 
-static void removed(struct redlock__claim *grant, uint32_t node, redlock_vote vote,
-                    int64_t again_ns)
+/* Deliver a node's reply to a release, and schedule any retry for retry_ns. */
+static void reply_to_release(struct redlock__claim *claim, uint32_t node, redlock_vote vote,
+                             int64_t retry_ns)
 {
-    if (redlock__claim_removed(grant, UINT32_C(1) << node, vote, false) != 0)
-        grant->again_ns = again_ns;
+    if (redlock__claim_removed(claim, UINT32_C(1) << node, vote, false) != 0)
+        claim->again_ns = retry_ns;
 }
 
-START_TEST(a_token_is_text_and_back)
+START_TEST(test_value_survives_a_round_trip)
 {
     static const char *const texts[] = {"00000000000000000000000000000000",
                                         "ffffffffffffffffffffffffffffffff",
                                         "0123456789abcdeffedcba9876543210"};
-    struct redlock__claim grant = {.token = {0}};
+    struct redlock__claim claim = {.token = {0}};
 
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
-        redlock__claim_take_token(&grant, texts[i]);
-        ck_assert_str_eq(redlock__claim_token(&grant).hex, texts[i]);
+        redlock__claim_take_token(&claim, texts[i]);
+        ck_assert_str_eq(redlock__claim_token(&claim).hex, texts[i]);
     }
-    for (unsigned byte = 0; byte < 256; byte++) { /* each, in each place of four */
+    for (unsigned byte = 0; byte < 256; byte++) { /* every byte value */
         char text[REDLOCK__TOKEN_HEX + 1] = "";
 
-        for (unsigned i = 0; i < sizeof grant.token; i++) {
-            grant.token[i] = (uint8_t)(i % 4 == byte % 4 ? byte : 255 - byte);
-            (void)snprintf(text + 2 * i, 3, "%02x", grant.token[i]);
+        for (unsigned i = 0; i < sizeof claim.token; i++) {
+            claim.token[i] = (uint8_t)(i % 4 == byte % 4 ? byte : 255 - byte);
+            (void)snprintf(text + 2 * i, 3, "%02x", claim.token[i]);
         }
-        ck_assert_str_eq(redlock__claim_token(&grant).hex, text);
+        ck_assert_str_eq(redlock__claim_token(&claim).hex, text);
     }
 }
 END_TEST
 
-START_TEST(a_grant_owes_a_removal_wherever_a_set_was_written)
+START_TEST(test_every_written_node_needs_a_release)
 {
-    struct redlock__claim grant = granted(0x1f);
-    redlock__claim_set_answer(&grant, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__claim_set_answer(&grant, 1 << 1, REDLOCK_VOTE_OTHER_OWNER);
-    redlock__claim_set_answer(&grant, 1 << 2, REDLOCK_VOTE_ERROR);
-    ck_assert_uint_eq(grant.known, 0x01);
-    ck_assert_uint_eq(grant.unanswered, 0x18);
-    ck_assert_uint_eq(redlock__claim_to_remove(&grant, now), 0); /* not before it is abandoned */
-    abandon(&grant);
-    ck_assert_uint_eq(redlock__claim_to_remove(&grant, now), 0x1f);
-    ck_assert(!redlock__claim_done(&grant));
+    struct redlock__claim claim = make_claim(0x1f);
+    redlock__claim_set_answer(&claim, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__claim_set_answer(&claim, 1 << 1, REDLOCK_VOTE_OTHER_OWNER);
+    redlock__claim_set_answer(&claim, 1 << 2, REDLOCK_VOTE_ERROR);
+    ck_assert_uint_eq(claim.known, 0x01);
+    ck_assert_uint_eq(claim.unanswered, 0x18);
+    ck_assert_uint_eq(redlock__claim_to_remove(&claim, now), 0); /* not before it is abandoned */
+    abandon(&claim);
+    ck_assert_uint_eq(redlock__claim_to_remove(&claim, now), 0x1f);
+    ck_assert(!redlock__claim_done(&claim));
 }
 END_TEST
 
-START_TEST(a_removal_under_way_is_not_sent_twice)
+START_TEST(test_release_in_flight_is_not_repeated)
 {
-    struct redlock__claim grant = granted(0x3);
-    abandon(&grant);
-    redlock__claim_removing(&grant, UINT32_C(1) << 0);
-    ck_assert_uint_eq(redlock__claim_to_remove(&grant, now), 0x2);
-    removed(&grant, 0, REDLOCK_VOTE_OURS, again);
-    ck_assert_uint_eq(redlock__claim_to_remove(&grant, now), 0x2);
+    struct redlock__claim claim = make_claim(0x3);
+    abandon(&claim);
+    redlock__claim_removing(&claim, UINT32_C(1) << 0);
+    ck_assert_uint_eq(redlock__claim_to_remove(&claim, now), 0x2);
+    reply_to_release(&claim, 0, REDLOCK_VOTE_OURS, retry_time);
+    ck_assert_uint_eq(redlock__claim_to_remove(&claim, now), 0x2);
 }
 END_TEST
 
-START_TEST(what_was_forgotten_is_not_known_but_still_owed)
+START_TEST(test_data_loss_still_requires_a_release)
 {
-    struct redlock__claim grant = granted(0x3);
-    redlock__claim_set_answer(&grant, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__claim_set_answer(&grant, 1 << 1, REDLOCK_VOTE_OURS);
-    redlock__claim_forgotten(&grant, 0);
-    ck_assert_uint_eq(grant.known, 0x2);
-    ck_assert_uint_eq(grant.unanswered, 0);
-    abandon(&grant);
-    ck_assert_uint_eq(redlock__claim_to_remove(&grant, now), 0x3);
+    struct redlock__claim claim = make_claim(0x3);
+    redlock__claim_set_answer(&claim, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__claim_set_answer(&claim, 1 << 1, REDLOCK_VOTE_OURS);
+    redlock__claim_forgotten(&claim, 0);
+    ck_assert_uint_eq(claim.known, 0x2);
+    ck_assert_uint_eq(claim.unanswered, 0);
+    abandon(&claim);
+    ck_assert_uint_eq(redlock__claim_to_remove(&claim, now), 0x3);
 }
 END_TEST
 
-START_TEST(any_lock_answer_ends_what_is_owed)
+START_TEST(test_any_non_error_reply_confirms_the_release)
 {
     static const redlock_vote votes[] = {REDLOCK_VOTE_OURS, REDLOCK_VOTE_FREE,
                                          REDLOCK_VOTE_OTHER_OWNER};
-    struct redlock__claim grant = granted(0x7);
+    struct redlock__claim claim = make_claim(0x7);
     for (uint32_t i = 0; i < 3; i++)
-        redlock__claim_set_answer(&grant, UINT32_C(1) << i, REDLOCK_VOTE_OURS);
-    abandon(&grant);
+        redlock__claim_set_answer(&claim, UINT32_C(1) << i, REDLOCK_VOTE_OURS);
+    abandon(&claim);
     for (uint32_t i = 0; i < 3; i++) {
-        ck_assert(!redlock__claim_done(&grant));
-        redlock__claim_removing(&grant, UINT32_C(1) << i);
-        removed(&grant, i, votes[i], again);
+        ck_assert(!redlock__claim_done(&claim));
+        redlock__claim_removing(&claim, UINT32_C(1) << i);
+        reply_to_release(&claim, i, votes[i], retry_time);
     }
-    ck_assert(redlock__claim_done(&grant));
-    ck_assert_int_eq(redlock__claim_next_deadline(&grant), REDLOCK__NEVER);
+    ck_assert(redlock__claim_done(&claim));
+    ck_assert_int_eq(redlock__claim_next_deadline(&claim), REDLOCK__NEVER);
 }
 END_TEST
 
-START_TEST(a_removal_lost_with_its_connection_is_owed_again)
+START_TEST(test_release_is_resent_after_a_disconnect)
 {
-    struct redlock__claim grant = granted(0x1);
-    redlock__claim_set_answer(&grant, 1 << 0, REDLOCK_VOTE_OURS);
-    abandon(&grant);
-    redlock__claim_removing(&grant, UINT32_C(1) << 0);
-    redlock__claim_dropped(&grant, 0, false, true);
-    ck_assert_uint_eq(redlock__claim_to_remove(&grant, now), 0x1);
-    redlock__claim_removing(&grant, UINT32_C(1) << 0);
-    removed(&grant, 0, REDLOCK_VOTE_OURS, again);
-    ck_assert(redlock__claim_done(&grant)); /* the SET was answered: nothing can overtake */
+    struct redlock__claim claim = make_claim(0x1);
+    redlock__claim_set_answer(&claim, 1 << 0, REDLOCK_VOTE_OURS);
+    abandon(&claim);
+    redlock__claim_removing(&claim, UINT32_C(1) << 0);
+    redlock__claim_dropped(&claim, 0, false, true);
+    ck_assert_uint_eq(redlock__claim_to_remove(&claim, now), 0x1);
+    redlock__claim_removing(&claim, UINT32_C(1) << 0);
+    reply_to_release(&claim, 0, REDLOCK_VOTE_OURS, retry_time);
+    ck_assert(redlock__claim_done(&claim)); /* an answered SET cannot be overtaken */
 }
 END_TEST
 
-START_TEST(a_removal_that_may_have_overtaken_its_set_is_sent_once_more_later)
+START_TEST(test_release_that_may_overtake_its_set_is_repeated)
 {
-    struct redlock__claim grant = granted(0x1);
-    redlock__claim_dropped(&grant, 0, true, true);
-    abandon(&grant);
-    redlock__claim_removing(&grant, UINT32_C(1) << 0);
-    removed(&grant, 0, REDLOCK_VOTE_FREE, again);
-    ck_assert_uint_eq(redlock__claim_to_remove(&grant, again - 1), 0);
-    ck_assert_int_eq(redlock__claim_next_deadline(&grant), again);
-    redlock__claim_handle_deadline(&grant, again);
-    ck_assert_uint_eq(redlock__claim_to_remove(&grant, again), 0x1);
-    redlock__claim_removing(&grant, UINT32_C(1) << 0);
-    removed(&grant, 0, REDLOCK_VOTE_FREE, 2 * again);
-    ck_assert(redlock__claim_done(&grant)); /* twice is enough */
+    struct redlock__claim claim = make_claim(0x1);
+    redlock__claim_dropped(&claim, 0, true, true);
+    abandon(&claim);
+    redlock__claim_removing(&claim, UINT32_C(1) << 0);
+    reply_to_release(&claim, 0, REDLOCK_VOTE_FREE, retry_time);
+    ck_assert_uint_eq(redlock__claim_to_remove(&claim, retry_time - 1), 0);
+    ck_assert_int_eq(redlock__claim_next_deadline(&claim), retry_time);
+    redlock__claim_handle_deadline(&claim, retry_time);
+    ck_assert_uint_eq(redlock__claim_to_remove(&claim, retry_time), 0x1);
+    redlock__claim_removing(&claim, UINT32_C(1) << 0);
+    reply_to_release(&claim, 0, REDLOCK_VOTE_FREE, 2 * retry_time);
+    ck_assert(redlock__claim_done(&claim)); /* twice is enough */
 }
 END_TEST
 
-START_TEST(a_set_that_was_never_written_cannot_be_overtaken)
+START_TEST(test_unwritten_set_needs_no_second_release)
 {
-    struct redlock__claim grant = granted(0x1);
-    redlock__claim_dropped(&grant, 0, true, false);
-    ck_assert_uint_eq(grant.unanswered, 0);
-    abandon(&grant);
-    redlock__claim_removing(&grant, UINT32_C(1) << 0);
-    removed(&grant, 0, REDLOCK_VOTE_FREE, again);
-    ck_assert(redlock__claim_done(&grant));
+    struct redlock__claim claim = make_claim(0x1);
+    redlock__claim_dropped(&claim, 0, true, false);
+    ck_assert_uint_eq(claim.unanswered, 0);
+    abandon(&claim);
+    redlock__claim_removing(&claim, UINT32_C(1) << 0);
+    reply_to_release(&claim, 0, REDLOCK_VOTE_FREE, retry_time);
+    ck_assert(redlock__claim_done(&claim));
 }
 END_TEST
 
-START_TEST(a_refused_removal_is_tried_once_more_and_then_left_to_the_ttl)
+START_TEST(test_refused_release_is_retried_once)
 {
-    struct redlock__claim grant = granted(0x1);
-    redlock__claim_set_answer(&grant, 1 << 0, REDLOCK_VOTE_OURS);
-    abandon(&grant);
-    redlock__claim_removing(&grant, UINT32_C(1) << 0);
-    removed(&grant, 0, REDLOCK_VOTE_ERROR, again);
-    ck_assert_uint_eq(redlock__claim_to_remove(&grant, again - 1), 0);
-    redlock__claim_handle_deadline(&grant, again);
-    ck_assert_uint_eq(redlock__claim_to_remove(&grant, again), 0x1);
-    redlock__claim_removing(&grant, UINT32_C(1) << 0);
-    removed(&grant, 0, REDLOCK_VOTE_ERROR, 2 * again);
-    ck_assert(redlock__claim_done(&grant));
+    struct redlock__claim claim = make_claim(0x1);
+    redlock__claim_set_answer(&claim, 1 << 0, REDLOCK_VOTE_OURS);
+    abandon(&claim);
+    redlock__claim_removing(&claim, UINT32_C(1) << 0);
+    reply_to_release(&claim, 0, REDLOCK_VOTE_ERROR, retry_time);
+    ck_assert_uint_eq(redlock__claim_to_remove(&claim, retry_time - 1), 0);
+    redlock__claim_handle_deadline(&claim, retry_time);
+    ck_assert_uint_eq(redlock__claim_to_remove(&claim, retry_time), 0x1);
+    redlock__claim_removing(&claim, UINT32_C(1) << 0);
+    reply_to_release(&claim, 0, REDLOCK_VOTE_ERROR, 2 * retry_time);
+    ck_assert(redlock__claim_done(&claim));
 }
 END_TEST
 
-START_TEST(seeing_the_key_answers_the_set)
+START_TEST(test_successful_extend_resolves_a_pending_set)
 {
-    struct redlock__claim grant = granted(0x3);
-    redlock__claim_dropped(&grant, 0, true, true);
-    redlock__claim_extend_answer(&grant, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__claim_extend_answer(&grant, 1 << 1, REDLOCK_VOTE_TIMEOUT);
-    ck_assert_uint_eq(grant.known, 0x1);
-    ck_assert_uint_eq(grant.unanswered, 0x2);
-    redlock__claim_extend_answer(&grant, 1 << 0, REDLOCK_VOTE_FREE);
-    ck_assert_uint_eq(grant.known, 0);
-    redlock__claim_extend_answer(&grant, 1 << 1, REDLOCK_VOTE_OTHER_OWNER);
-    ck_assert_uint_eq(grant.unanswered, 0x2); /* its SET may still arrive */
+    struct redlock__claim claim = make_claim(0x3);
+    redlock__claim_dropped(&claim, 0, true, true);
+    redlock__claim_extend_answer(&claim, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__claim_extend_answer(&claim, 1 << 1, REDLOCK_VOTE_TIMEOUT);
+    ck_assert_uint_eq(claim.known, 0x1);
+    ck_assert_uint_eq(claim.unanswered, 0x2);
+    redlock__claim_extend_answer(&claim, 1 << 0, REDLOCK_VOTE_FREE);
+    ck_assert_uint_eq(claim.known, 0);
+    redlock__claim_extend_answer(&claim, 1 << 1, REDLOCK_VOTE_OTHER_OWNER);
+    ck_assert_uint_eq(claim.unanswered, 0x2); /* its SET may still arrive */
 }
 END_TEST
 
-/* ---- native extends ------------------------------------------------------- */
+/* ---- native extends ---- */
 
-static void left_behind(struct redlock__claim *grant, uint32_t node, uint32_t round, int64_t ttl_ms)
+/* Send a native extend to `node` and close the connection before the reply. */
+static void orphan_native_extend(struct redlock__claim *claim, uint32_t node, uint32_t round,
+                                 int64_t ttl_ms)
 {
-    redlock__claim_asked(grant, UINT32_C(1) << node, round, ttl_ms, now);
-    redlock__claim_left(grant, node, ttl_ms);
-    grant->asked &= ~(UINT32_C(1) << node);
+    redlock__claim_asked(claim, UINT32_C(1) << node, round, ttl_ms, now);
+    redlock__claim_left(claim, node, ttl_ms);
+    claim->asked &= ~(UINT32_C(1) << node);
 }
 
-START_TEST(what_was_left_behind_cuts_only_what_is_longer)
+START_TEST(test_orphaned_extend_caps_only_longer_ttls)
 {
-    struct redlock__claim grant = granted(0x7);
-    left_behind(&grant, 0, 1, TTL_MS);
-    ck_assert_uint_eq(redlock__claim_cut(&grant, TTL_MS), 0);
-    ck_assert_uint_eq(redlock__claim_cut(&grant, TTL_MS + 1), 0x1);
-    redlock__claim_extended(&grant, 2 * TTL_MS, now); /* raised on the others */
-    ck_assert_uint_eq(redlock__claim_cut(&grant, TTL_MS), 0);
-    ck_assert_uint_eq(redlock__claim_cut(&grant, 2 * TTL_MS), 0x1);
-    left_behind(&grant, 1, 2, 2 * TTL_MS); /* the new time is no less than itself */
-    ck_assert_uint_eq(redlock__claim_cut(&grant, 2 * TTL_MS), 0x1);
-    ck_assert_uint_eq(redlock__claim_cut(&grant, 3 * TTL_MS), 0x3);
-    redlock__claim_extended(&grant, 3 * TTL_MS, now);
-    ck_assert_uint_eq(redlock__claim_cut(&grant, TTL_MS + 1), 0x3); /* the least of all counts */
-    ck_assert_uint_eq(redlock__claim_cut(&grant, TTL_MS), 0);
-}
-END_TEST
-
-START_TEST(what_is_left_behind_after_a_raise_may_be_from_before_it)
-{
-    struct redlock__claim grant = granted(0x7);
-    redlock__claim_asked(&grant, UINT32_C(1) << 0, 1, TTL_MS, now);
-    redlock__claim_asked(&grant, UINT32_C(1) << 0, 2, 2 * TTL_MS, now);
-    redlock__claim_left(&grant, 0, TTL_MS);
-    redlock__claim_left(&grant, 0, 2 * TTL_MS);
-    ck_assert_uint_eq(redlock__claim_cut(&grant, 2 * TTL_MS), 0x1);
+    struct redlock__claim claim = make_claim(0x7);
+    orphan_native_extend(&claim, 0, 1, TTL_MS);
+    ck_assert_uint_eq(redlock__claim_cut(&claim, TTL_MS), 0);
+    ck_assert_uint_eq(redlock__claim_cut(&claim, TTL_MS + 1), 0x1);
+    redlock__claim_extended(&claim, 2 * TTL_MS, now); /* raised on the others */
+    ck_assert_uint_eq(redlock__claim_cut(&claim, TTL_MS), 0);
+    ck_assert_uint_eq(redlock__claim_cut(&claim, 2 * TTL_MS), 0x1);
+    orphan_native_extend(&claim, 1, 2, 2 * TTL_MS); /* does not cap its own TTL */
+    ck_assert_uint_eq(redlock__claim_cut(&claim, 2 * TTL_MS), 0x1);
+    ck_assert_uint_eq(redlock__claim_cut(&claim, 3 * TTL_MS), 0x3);
+    redlock__claim_extended(&claim, 3 * TTL_MS, now);
+    ck_assert_uint_eq(redlock__claim_cut(&claim, TTL_MS + 1), 0x3); /* the lowest cap applies */
+    ck_assert_uint_eq(redlock__claim_cut(&claim, TTL_MS), 0);
 }
 END_TEST
 
-START_TEST(an_answer_to_the_newest_is_one_to_all)
+START_TEST(test_older_orphaned_extend_caps_a_raised_ttl)
 {
-    struct redlock__claim grant = granted(0x7);
-    int64_t cut_ms;
-    redlock__claim_asked(&grant, UINT32_C(1) << 0, 1, TTL_MS, now);
-    redlock__claim_asked(&grant, UINT32_C(1) << 0, 2, TTL_MS, now);
-    redlock__claim_told(&grant, 0, 1);
-    ck_assert_uint_eq(redlock__claim_share(&grant, &cut_ms), 0x1);
-    ck_assert_int_eq(cut_ms, TTL_MS);
-    redlock__claim_told(&grant, 0, 2);
-    ck_assert_uint_eq(redlock__claim_share(&grant, &cut_ms), 0);
-    ck_assert(grant.shared);
+    struct redlock__claim claim = make_claim(0x7);
+    redlock__claim_asked(&claim, UINT32_C(1) << 0, 1, TTL_MS, now);
+    redlock__claim_asked(&claim, UINT32_C(1) << 0, 2, 2 * TTL_MS, now);
+    redlock__claim_left(&claim, 0, TTL_MS);
+    redlock__claim_left(&claim, 0, 2 * TTL_MS);
+    ck_assert_uint_eq(redlock__claim_cut(&claim, 2 * TTL_MS), 0x1);
 }
 END_TEST
 
-START_TEST(who_gets_the_token_is_told_the_least_that_may_arrive)
+START_TEST(test_newest_reply_clears_pending_native_extends)
 {
-    struct redlock__claim grant = granted(0x7), other = {.written = 0x7};
-    int64_t cut_ms;
-    left_behind(&grant, 0, 1, TTL_MS);
-    redlock__claim_asked(&grant, UINT32_C(1) << 1, 2, 3 * TTL_MS, now);
-    ck_assert_uint_eq(redlock__claim_share(&grant, &cut_ms), 0x3);
-    ck_assert_int_eq(cut_ms, TTL_MS);
-    redlock__claim_warn(&other, 0x3, cut_ms);
+    struct redlock__claim claim = make_claim(0x7);
+    int64_t ttl_cap_ms;
+    redlock__claim_asked(&claim, UINT32_C(1) << 0, 1, TTL_MS, now);
+    redlock__claim_asked(&claim, UINT32_C(1) << 0, 2, TTL_MS, now);
+    redlock__claim_told(&claim, 0, 1);
+    ck_assert_uint_eq(redlock__claim_share(&claim, &ttl_cap_ms), 0x1);
+    ck_assert_int_eq(ttl_cap_ms, TTL_MS);
+    redlock__claim_told(&claim, 0, 2);
+    ck_assert_uint_eq(redlock__claim_share(&claim, &ttl_cap_ms), 0);
+    ck_assert(claim.shared);
+}
+END_TEST
+
+START_TEST(test_export_carries_the_lowest_ttl_cap)
+{
+    struct redlock__claim claim = make_claim(0x7), other = {.written = 0x7};
+    int64_t ttl_cap_ms;
+    orphan_native_extend(&claim, 0, 1, TTL_MS);
+    redlock__claim_asked(&claim, UINT32_C(1) << 1, 2, 3 * TTL_MS, now);
+    ck_assert_uint_eq(redlock__claim_share(&claim, &ttl_cap_ms), 0x3);
+    ck_assert_int_eq(ttl_cap_ms, TTL_MS);
+    redlock__claim_warn(&other, 0x3, ttl_cap_ms);
     redlock__claim_extended(&other, 10 * TTL_MS, now);
     ck_assert_uint_eq(redlock__claim_cut(&other, TTL_MS), 0);
     ck_assert_uint_eq(redlock__claim_cut(&other, TTL_MS + 1), 0x3);
 }
 END_TEST
 
-START_TEST(a_primary_seen_to_have_the_key_is_owed_a_removal_though_not_set_by_us)
+START_TEST(test_key_found_by_an_extend_needs_a_release)
 {
-    struct redlock__claim grant = granted(0x1);
-    redlock__claim_extend_answer(&grant, 1 << 3, REDLOCK_VOTE_OURS);
-    abandon(&grant);
-    ck_assert_uint_eq(redlock__claim_to_remove(&grant, now), 0x9);
+    struct redlock__claim claim = make_claim(0x1);
+    redlock__claim_extend_answer(&claim, 1 << 3, REDLOCK_VOTE_OURS);
+    abandon(&claim);
+    ck_assert_uint_eq(redlock__claim_to_remove(&claim, now), 0x9);
 }
 END_TEST
 
-START_TEST(nothing_is_owed_once_no_key_can_be_left)
+START_TEST(test_releases_stop_when_the_keys_expire)
 {
-    struct redlock__claim grant = granted(0x3);
+    struct redlock__claim claim = make_claim(0x3);
     int64_t life_ms = TTL_MS + redlock__drift_ms(TTL_MS, 10000);
-    redlock__claim_set_answer(&grant, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__claim_set_answer(&grant, 1 << 1, REDLOCK_VOTE_OURS);
-    abandon(&grant);
-    ck_assert_int_eq(redlock__claim_next_deadline(&grant), now + life_ms * REDLOCK__MS);
-    redlock__claim_handle_deadline(&grant, grant.gone_ns - 1);
-    ck_assert(!redlock__claim_done(&grant));
-    redlock__claim_handle_deadline(&grant, grant.gone_ns);
-    ck_assert(redlock__claim_done(&grant));
+    redlock__claim_set_answer(&claim, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__claim_set_answer(&claim, 1 << 1, REDLOCK_VOTE_OURS);
+    abandon(&claim);
+    ck_assert_int_eq(redlock__claim_next_deadline(&claim), now + life_ms * REDLOCK__MS);
+    redlock__claim_handle_deadline(&claim, claim.gone_ns - 1);
+    ck_assert(!redlock__claim_done(&claim));
+    redlock__claim_handle_deadline(&claim, claim.gone_ns);
+    ck_assert(redlock__claim_done(&claim));
 }
 END_TEST
 
-START_TEST(a_set_without_answer_may_be_under_way_as_long_as_connections_allow)
+START_TEST(test_unanswered_set_prolongs_the_claim)
 {
-    struct redlock__claim grant = granted(0x1);
+    struct redlock__claim claim = make_claim(0x1);
     int64_t life_ms = TTL_MS + redlock__drift_ms(TTL_MS, 10000) + ORPHAN_MS;
-    abandon(&grant);
-    ck_assert_int_eq(grant.gone_ns, now + life_ms * REDLOCK__MS);
+    abandon(&claim);
+    ck_assert_int_eq(claim.gone_ns, now + life_ms * REDLOCK__MS);
 }
 END_TEST
 
-START_TEST(the_longest_ttl_ever_asked_for_counts)
+START_TEST(test_claim_expiry_uses_the_longest_ttl)
 {
-    struct redlock__claim grant = granted(0x1);
-    redlock__claim_set_answer(&grant, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__claim_extended(&grant, 5 * TTL_MS, now);
-    redlock__claim_extended(&grant, TTL_MS, 2 * now);
-    abandon(&grant);
-    ck_assert_int_eq(grant.gone_ns,
+    struct redlock__claim claim = make_claim(0x1);
+    redlock__claim_set_answer(&claim, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__claim_extended(&claim, 5 * TTL_MS, now);
+    redlock__claim_extended(&claim, TTL_MS, 2 * now);
+    abandon(&claim);
+    ck_assert_int_eq(claim.gone_ns,
                      2 * now + (5 * TTL_MS + redlock__drift_ms(5 * TTL_MS, 10000)) * REDLOCK__MS);
 }
 END_TEST
 
-START_TEST(a_grant_in_use_or_with_requests_on_their_way_is_not_done)
+START_TEST(test_referenced_claim_is_not_done)
 {
-    struct redlock__claim grant = granted(0);
-    grant.requests = 1;
-    ck_assert(!redlock__claim_done(&grant));
-    abandon(&grant);
-    ck_assert(!redlock__claim_done(&grant));
-    grant.requests = 0;
-    ck_assert(redlock__claim_done(&grant));
+    struct redlock__claim claim = make_claim(0);
+    claim.requests = 1;
+    ck_assert(!redlock__claim_done(&claim));
+    abandon(&claim);
+    ck_assert(!redlock__claim_done(&claim));
+    claim.requests = 0;
+    ck_assert(redlock__claim_done(&claim));
 }
 END_TEST
 
-START_TEST(deadlines_saturate)
+START_TEST(test_claim_expiry_saturates)
 {
-    struct redlock__claim grant = {.lease = somebody};
-    redlock__claim_set(&grant, 1, INT64_MAX / REDLOCK__MS, INT64_MAX - 5);
-    abandon(&grant);
-    ck_assert_int_eq(grant.gone_ns, INT64_MAX);
+    struct redlock__claim claim = {.lease = dummy_lease};
+    redlock__claim_set(&claim, 1, INT64_MAX / REDLOCK__MS, INT64_MAX - 5);
+    abandon(&claim);
+    ck_assert_int_eq(claim.gone_ns, INT64_MAX);
 }
 END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("grant");
-    TCase *owed = tcase_create("owed"), *time = tcase_create("time");
+    Suite *suite = suite_create("claim");
+    TCase *releases = tcase_create("releases"), *time = tcase_create("time");
 
-    tcase_set_timeout(owed, 10);
-    tcase_add_test(owed, a_token_is_text_and_back);
-    tcase_add_test(owed, a_grant_owes_a_removal_wherever_a_set_was_written);
-    tcase_add_test(owed, a_removal_under_way_is_not_sent_twice);
-    tcase_add_test(owed, what_was_forgotten_is_not_known_but_still_owed);
-    tcase_add_test(owed, any_lock_answer_ends_what_is_owed);
-    tcase_add_test(owed, a_removal_lost_with_its_connection_is_owed_again);
-    tcase_add_test(owed, a_removal_that_may_have_overtaken_its_set_is_sent_once_more_later);
-    tcase_add_test(owed, a_set_that_was_never_written_cannot_be_overtaken);
-    tcase_add_test(owed, a_refused_removal_is_tried_once_more_and_then_left_to_the_ttl);
-    tcase_add_test(owed, seeing_the_key_answers_the_set);
-    tcase_add_test(owed, a_primary_seen_to_have_the_key_is_owed_a_removal_though_not_set_by_us);
-    tcase_add_test(owed, a_grant_in_use_or_with_requests_on_their_way_is_not_done);
-    suite_add_tcase(suite, owed);
+    tcase_set_timeout(releases, 10);
+    tcase_add_test(releases, test_value_survives_a_round_trip);
+    tcase_add_test(releases, test_every_written_node_needs_a_release);
+    tcase_add_test(releases, test_release_in_flight_is_not_repeated);
+    tcase_add_test(releases, test_data_loss_still_requires_a_release);
+    tcase_add_test(releases, test_any_non_error_reply_confirms_the_release);
+    tcase_add_test(releases, test_release_is_resent_after_a_disconnect);
+    tcase_add_test(releases, test_release_that_may_overtake_its_set_is_repeated);
+    tcase_add_test(releases, test_unwritten_set_needs_no_second_release);
+    tcase_add_test(releases, test_refused_release_is_retried_once);
+    tcase_add_test(releases, test_successful_extend_resolves_a_pending_set);
+    tcase_add_test(releases, test_key_found_by_an_extend_needs_a_release);
+    tcase_add_test(releases, test_referenced_claim_is_not_done);
+    suite_add_tcase(suite, releases);
 
     TCase *native = tcase_create("native extends");
     tcase_set_timeout(native, 10);
-    tcase_add_test(native, what_was_left_behind_cuts_only_what_is_longer);
-    tcase_add_test(native, what_is_left_behind_after_a_raise_may_be_from_before_it);
-    tcase_add_test(native, an_answer_to_the_newest_is_one_to_all);
-    tcase_add_test(native, who_gets_the_token_is_told_the_least_that_may_arrive);
+    tcase_add_test(native, test_orphaned_extend_caps_only_longer_ttls);
+    tcase_add_test(native, test_older_orphaned_extend_caps_a_raised_ttl);
+    tcase_add_test(native, test_newest_reply_clears_pending_native_extends);
+    tcase_add_test(native, test_export_carries_the_lowest_ttl_cap);
     suite_add_tcase(suite, native);
 
     tcase_set_timeout(time, 10);
-    tcase_add_test(time, nothing_is_owed_once_no_key_can_be_left);
-    tcase_add_test(time, a_set_without_answer_may_be_under_way_as_long_as_connections_allow);
-    tcase_add_test(time, the_longest_ttl_ever_asked_for_counts);
-    tcase_add_test(time, deadlines_saturate);
+    tcase_add_test(time, test_releases_stop_when_the_keys_expire);
+    tcase_add_test(time, test_unanswered_set_prolongs_the_claim);
+    tcase_add_test(time, test_claim_expiry_uses_the_longest_ttl);
+    tcase_add_test(time, test_claim_expiry_saturates);
     suite_add_tcase(suite, time);
 
     return test_run_suite(suite);

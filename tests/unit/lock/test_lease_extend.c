@@ -1,39 +1,39 @@
 /*
- * Extends and renewals: the counted set, the deadline, what is set again, and how a hold
- * ends when they fail; also a lease from another process.
+ * Extends and renewals: the counted set, the deadline, refilling missing keys, loss of the lock,
+ * and imported leases.
  */
 #include "lease_fixture.h"
 
-/* ---- extending ---------------------------------------------------------- */
+/* ---- extending ---- */
 
-START_TEST(an_extend_answered_by_a_quorum_of_the_set_moves_the_deadline)
+START_TEST(test_successful_extend_moves_the_deadline)
 {
     hold("ooo");
     extend(2 * TTL_MS, 500);
     ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(0), TTL_MS, 10000));
-    answers("ooo", 501);
+    replies("ooo", 501);
     ck_assert_int_eq(lease->result, REDLOCK_OK);
     ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(500), 2 * TTL_MS, 10000));
     ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_DONE);
 }
 END_TEST
 
-START_TEST(a_shorter_ttl_lowers_the_deadline_before_anything_is_sent)
+START_TEST(test_shorter_ttl_lowers_the_deadline_before_sending)
 {
     hold("ooo");
     extend(100, 10);
     ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(10), 100, 10000));
-    answers("osses", 20);
+    replies("osses", 20);
     ck_assert_int_eq(lease->result, REDLOCK_NO_QUORUM);
     ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(10), 100, 10000)); /* stays low */
 }
 END_TEST
 
-START_TEST(a_failed_extend_leaves_the_old_deadline_and_the_keys)
+START_TEST(test_failed_extend_keeps_the_deadline_and_keys)
 {
     hold("ooooo");
     extend(5 * TTL_MS, 10);
-    answers("ooess", 11);
+    replies("ooess", 11);
     ck_assert_int_eq(lease->result, REDLOCK_NO_QUORUM);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
     ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(0), TTL_MS, 10000));
@@ -42,60 +42,60 @@ START_TEST(a_failed_extend_leaves_the_old_deadline_and_the_keys)
 }
 END_TEST
 
-START_TEST(only_the_counted_set_counts)
+START_TEST(test_extend_needs_a_quorum_of_the_counted_set)
 {
     hold("ooo");
-    answers("...oo", 2); /* granted after the verdict */
+    replies("...oo", 2); /* granted after the node timeout */
     extend(TTL_MS, 10);
-    answers("ooess", 11);
+    replies("ooess", 11);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
     ck_assert_int_eq(lease->result, REDLOCK_NO_QUORUM);
     extend(TTL_MS, 20);
-    answers("oo.oo", 21);
-    ck_assert_int_eq(lease->op, REDLOCK__OP_EXTEND); /* four are ours, two of the set */
-    answers("..o", 22);
+    replies("oo.oo", 21);
+    ck_assert_int_eq(lease->op, REDLOCK__OP_EXTEND); /* four successes, but only two are counted */
+    replies("..o", 22);
     ck_assert_int_eq(lease->result, REDLOCK_OK);
     ck_assert_uint_eq(lease->counted, 0x1f); /* known before the round began: now counted */
 }
 END_TEST
 
-START_TEST(a_primary_first_seen_in_a_round_counts_only_after_the_next)
+START_TEST(test_newly_confirmed_node_joins_in_the_next_round)
 {
     hold("ooo");
-    ck_assert_uint_eq(grant.known, 0x7);
+    ck_assert_uint_eq(claim.known, 0x7);
     extend(TTL_MS, 10);
-    answers("ooo", 11);
-    answers("...o", 12); /* late, and not known when the round began */
+    replies("ooo", 11);
+    replies("...o", 12); /* late, and not known when the round began */
     ck_assert_uint_eq(lease->counted, 0x7);
-    ck_assert_uint_eq(grant.known, 0xf);
+    ck_assert_uint_eq(claim.known, 0xf);
     extend(TTL_MS, 20);
     ck_assert_uint_eq(lease->may_join, 0xf);
-    answers("ooo", 21);
+    replies("ooo", 21);
     ck_assert_uint_eq(lease->counted, 0x7);
-    answers("...o", 22);
+    replies("...o", 22);
     ck_assert_uint_eq(lease->counted, 0xf);
 }
 END_TEST
 
-START_TEST(missing_and_foreign_leave_the_set)
+START_TEST(test_node_without_the_key_leaves_the_counted_set)
 {
     hold_all();
     extend(TTL_MS, 10);
-    answers("fx", 11);
+    replies("fx", 11);
     ck_assert_uint_eq(lease->counted, 0x1c);
-    answers("..ooo", 12);
+    replies("..ooo", 12);
     ck_assert_int_eq(lease->result, REDLOCK_OK);
     ck_assert_uint_eq(lease->counted, 0x1c);
     ck_assert_uint_eq(take_wants(), REDLOCK__WANT_REFILL);
-    ck_assert_uint_eq(lease->refill, 0x1); /* the free one, not the foreign one */
+    ck_assert_uint_eq(lease->refill, 0x1); /* only the node without a key */
 }
 END_TEST
 
-START_TEST(fewer_than_a_quorum_in_the_set_is_lost_at_once)
+START_TEST(test_counted_set_below_quorum_loses_the_lease)
 {
     hold("ooo");
     extend(TTL_MS, 10);
-    answers(_i == 0 ? "f" : "x", 11);
+    replies(_i == 0 ? "f" : "x", 11);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_LOST);
     ck_assert_int_eq(lease->result, REDLOCK_LOST);
     ck_assert(!redlock__lease_held(lease, at(11)));
@@ -104,44 +104,44 @@ START_TEST(fewer_than_a_quorum_in_the_set_is_lost_at_once)
 }
 END_TEST
 
-START_TEST(nothing_is_set_again_after_a_failed_round)
+START_TEST(test_no_refill_after_a_failed_round)
 {
     hold_all();
     extend(TTL_MS, 10);
-    answers("fosss", 11);
+    replies("fosss", 11);
     ck_assert_int_eq(lease->result, REDLOCK_NO_QUORUM);
     ck_assert_uint_eq(take_wants() & REDLOCK__WANT_REFILL, 0);
 }
 END_TEST
 
-START_TEST(nothing_is_set_again_where_an_earlier_set_may_still_arrive)
+START_TEST(test_no_refill_while_a_set_may_arrive)
 {
     hold("ooo"); /* 3 and 4 have not answered their SET */
     extend(TTL_MS, 10);
-    answers("ooo", 11);
-    answers("...ff", 12);
+    replies("ooo", 11);
+    replies("...ff", 12);
     ck_assert_uint_eq(lease->refill, 0);
     ck_assert_uint_eq(take_wants() & REDLOCK__WANT_REFILL, 0);
 }
 END_TEST
 
-START_TEST(an_extend_that_completes_after_the_old_validity_is_expired)
+START_TEST(test_extend_after_the_deadline_fails_as_expired)
 {
     hold("ooo");
     extend(TTL_MS, 900);
-    answers("oo", 950);
+    replies("oo", 950);
     int64_t end = redlock__held_until(lease->deadline_ns, 0);
     redlock__lease_handle_deadline(lease, &random_state, end); /* the engine looks at this first */
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_LOST);
     ck_assert_int_eq(lease->result, REDLOCK_EXPIRED);
-    answers("..o", 990);
+    replies("..o", 990);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_LOST);
-    ck_assert_int_eq(lease->deadline_ns, 0); /* not taken back */
+    ck_assert_int_eq(lease->deadline_ns, 0); /* the loss is final */
     ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_DONE | REDLOCK__EVENT_BIT_LOST);
 }
 END_TEST
 
-START_TEST(extending_a_lost_lease_tells_why_and_sends_nothing)
+START_TEST(test_extend_of_a_lost_lease_returns_the_reason)
 {
     hold("ooo");
     redlock__lease_handle_deadline(lease, &random_state, at(TTL_MS));
@@ -152,9 +152,9 @@ START_TEST(extending_a_lost_lease_tells_why_and_sends_nothing)
 }
 END_TEST
 
-/* ---- renewing ----------------------------------------------------------- */
+/* ---- renewing ---- */
 
-START_TEST(a_renewal_joins_another_if_it_is_due_soon)
+START_TEST(test_renewal_due_soon_joins_a_batch)
 {
     int64_t due_ns = t0 + TTL_MS * REDLOCK__MS / 3, early_ns = TTL_MS * REDLOCK__MS / 64;
 
@@ -170,23 +170,23 @@ START_TEST(a_renewal_joins_another_if_it_is_due_soon)
 }
 END_TEST
 
-START_TEST(renewal_comes_at_a_third_of_the_ttl)
+START_TEST(test_renewal_is_due_after_a_third_of_the_ttl)
 {
     lease->renews = true;
     hold("ooo");
     ck_assert_int_eq(redlock__lease_next_deadline(lease), t0 + TTL_MS * REDLOCK__MS / 3);
     tick(334);
     begin_extend(334);
-    answers("ooo", 335);
+    replies("ooo", 335);
     ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_RENEWED);
     ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(334), TTL_MS, 10000));
     ck_assert_int_eq(lease->renew_ns, at(334) + TTL_MS * REDLOCK__MS / 3);
 }
 END_TEST
 
-START_TEST(failing_is_told_once_and_lost_once)
+START_TEST(test_failing_and_lost_are_each_reported_once)
 {
-    uint32_t seen = 0, failing = 0, lost = 0;
+    uint32_t events = 0, failing = 0, lost = 0;
     lease->renews = true;
     hold("ooo");
     int64_t end = redlock__held_until(lease->deadline_ns, 0);
@@ -195,11 +195,11 @@ START_TEST(failing_is_told_once_and_lost_once)
         redlock__lease_handle_deadline(lease, &random_state, due);
         if (lease->state == REDLOCK__LEASE_HELD) {
             begin_extend((due - t0) / REDLOCK__MS + 1);
-            answers("sssss", (due - t0) / REDLOCK__MS + 2);
+            replies("sssss", (due - t0) / REDLOCK__MS + 2);
         }
-        seen = take_events();
-        failing += (seen & REDLOCK__EVENT_BIT_FAILING) != 0;
-        lost += (seen & REDLOCK__EVENT_BIT_LOST) != 0;
+        events = take_events();
+        failing += (events & REDLOCK__EVENT_BIT_FAILING) != 0;
+        lost += (events & REDLOCK__EVENT_BIT_LOST) != 0;
         ck_assert(lost == 0 || due <= end);
     }
     ck_assert_uint_eq(failing, 1);
@@ -211,36 +211,37 @@ START_TEST(failing_is_told_once_and_lost_once)
 }
 END_TEST
 
-START_TEST(a_renewal_after_a_failed_one_makes_it_well_again)
+START_TEST(test_successful_renewal_clears_the_failure)
 {
     lease->renews = true;
     hold("ooo");
     for (int k = 0; k < 2; k++) {
         tick(400 + 600 * k);
         begin_extend(400 + 600 * k);
-        answers("oosss", 410 + 600 * k);
-        ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_FAILING); /* anew each time */
+        replies("oosss", 410 + 600 * k);
+        ck_assert_uint_eq(take_events(),
+                          REDLOCK__EVENT_BIT_FAILING); /* raised again after a recovery */
         tick(600 + 600 * k);
         begin_extend(600 + 600 * k);
-        answers("ooo", 601 + 600 * k);
+        replies("ooo", 601 + 600 * k);
         ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_RENEWED);
         ck_assert(redlock__lease_held(lease, at(601 + 600 * k)));
     }
 }
 END_TEST
 
-START_TEST(the_cap_ends_renewal_and_then_the_hold)
+START_TEST(test_max_hold_ends_renewal_and_the_lease)
 {
     lease->renews = true;
     lease->max_hold_ms = 1500;
     hold("ooo");
     tick(400);
     begin_extend(400);
-    answers("ooo", 401);
+    replies("ooo", 401);
     ck_assert_int_lt(lease->deadline_ns, at(1500));
     tick(800);
     begin_extend(800);
-    answers("ooo", 801);
+    replies("ooo", 801);
     ck_assert_int_eq(lease->deadline_ns, at(1500));
     ck_assert_int_eq(lease->renew_ns, REDLOCK__NEVER);
     redlock__lease_handle_deadline(lease, &random_state, at(1500));
@@ -248,7 +249,7 @@ START_TEST(the_cap_ends_renewal_and_then_the_hold)
 }
 END_TEST
 
-START_TEST(a_call_waits_for_the_renewal_under_way)
+START_TEST(test_manual_extend_waits_for_the_open_renewal)
 {
     lease->renews = true;
     hold("ooo");
@@ -256,120 +257,121 @@ START_TEST(a_call_waits_for_the_renewal_under_way)
     begin_extend(400);
     redlock__lease_start_extend(lease, 5 * TTL_MS);
     ck_assert_int_eq(lease->extend_ttl_ms, TTL_MS);
-    answers("ooo", 401);
-    ck_assert_int_eq(lease->op, REDLOCK__OP_EXTEND); /* its own round comes now */
+    replies("ooo", 401);
+    ck_assert_int_eq(lease->op, REDLOCK__OP_EXTEND); /* the manual extend still needs a round */
     begin_extend(401);
-    answers("ooo", 402);
+    replies("ooo", 402);
     ck_assert_int_eq(lease->result, REDLOCK_OK);
     ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(401), 5 * TTL_MS, 10000));
 }
 END_TEST
 
-START_TEST(stop_renewing_stops_it)
+START_TEST(test_detach_stops_renewal)
 {
     lease->renews = true;
     hold("ooo");
-    answers("...oo", 1);
+    replies("...oo", 1);
     redlock__lease_start_detach(lease);
     ck_assert_int_eq(redlock__lease_next_deadline(lease),
                      redlock__held_until(lease->deadline_ns, 0));
 }
 END_TEST
 
-/* ---- adopted ------------------------------------------------------------ */
+/* ---- imported ---- */
 
-static void adopt(uint32_t counted)
+/* Turn the lease into an imported one with the given counted set. */
+static void import_lease(uint32_t counted)
 {
-    grant = (struct redlock__claim){.lease = lease, .written = 0x1f};
-    lease->grant = &grant;
+    claim = (struct redlock__claim){.lease = lease, .written = 0x1f};
+    lease->grant = &claim;
     redlock__lease_start_adopted(lease, counted);
 }
 
-START_TEST(an_adopted_lease_is_not_held_before_its_first_extend)
+START_TEST(test_imported_lease_is_held_only_after_an_extend)
 {
     lease->renews = true;
-    adopt(0x7);
+    import_lease(0x7);
     ck_assert(!redlock__lease_held(lease, at(0)));
     ck_assert_int_eq(redlock__lease_next_deadline(lease), REDLOCK__NEVER);
     extend(TTL_MS, 10);
-    answers("ooo", 11);
+    replies("ooo", 11);
     ck_assert_int_eq(lease->result, REDLOCK_OK);
     ck_assert(redlock__lease_held(lease, at(11)));
     ck_assert_int_ne(lease->renew_ns, REDLOCK__NEVER);
 }
 END_TEST
 
-START_TEST(an_adopted_lease_counts_its_set_and_sets_nothing_again)
+START_TEST(test_imported_lease_never_refills)
 {
-    adopt(0xf);
+    import_lease(0xf);
     extend(TTL_MS, 10);
-    answers("ooof", 11);
+    replies("ooof", 11);
     ck_assert_int_eq(lease->result, REDLOCK_OK);
-    answer(3, REDLOCK_VOTE_FREE, 12);
+    reply(3, REDLOCK_VOTE_FREE, 12);
     ck_assert_uint_eq(lease->counted, 0x7);
     ck_assert_uint_eq(take_wants() & REDLOCK__WANT_REFILL, 0);
     ck_assert_uint_eq(lease->refill, 0);
 }
 END_TEST
 
-START_TEST(an_adopted_lease_that_is_gone_says_which_way)
+START_TEST(test_imported_lease_distinguishes_expired_from_lost)
 {
-    adopt(0x7);
+    import_lease(0x7);
     extend(TTL_MS, 10);
-    answers(_i == 0 ? "f" : "x", 11);
+    replies(_i == 0 ? "f" : "x", 11);
     ck_assert_int_eq(lease->result, _i == 0 ? REDLOCK_EXPIRED : REDLOCK_LOST);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_LOST);
 }
 END_TEST
 
-START_TEST(a_failed_first_extend_can_be_tried_again)
+START_TEST(test_imported_lease_survives_a_failed_extend)
 {
-    adopt(0x7);
+    import_lease(0x7);
     extend(TTL_MS, 10);
-    answers("sss", 20);
+    replies("sss", 20);
     ck_assert_int_eq(lease->result, REDLOCK_NO_QUORUM);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_IMPORTED);
     ck_assert(!redlock__lease_held(lease, at(20)));
     extend(TTL_MS, 30);
-    answers("ooo", 31);
+    replies("ooo", 31);
     ck_assert_int_eq(lease->result, REDLOCK_OK);
 }
 END_TEST
 
-/* ---- main --------------------------------------------------------------- */
+/* ---- main ---- */
 
 static void add_extending(TCase *t)
 {
-    tcase_add_test(t, an_extend_answered_by_a_quorum_of_the_set_moves_the_deadline);
-    tcase_add_test(t, a_shorter_ttl_lowers_the_deadline_before_anything_is_sent);
-    tcase_add_test(t, a_failed_extend_leaves_the_old_deadline_and_the_keys);
-    tcase_add_test(t, only_the_counted_set_counts);
-    tcase_add_test(t, a_primary_first_seen_in_a_round_counts_only_after_the_next);
-    tcase_add_test(t, missing_and_foreign_leave_the_set);
-    tcase_add_loop_test(t, fewer_than_a_quorum_in_the_set_is_lost_at_once, 0, 2);
-    tcase_add_test(t, nothing_is_set_again_after_a_failed_round);
-    tcase_add_test(t, nothing_is_set_again_where_an_earlier_set_may_still_arrive);
-    tcase_add_test(t, an_extend_that_completes_after_the_old_validity_is_expired);
-    tcase_add_test(t, extending_a_lost_lease_tells_why_and_sends_nothing);
+    tcase_add_test(t, test_successful_extend_moves_the_deadline);
+    tcase_add_test(t, test_shorter_ttl_lowers_the_deadline_before_sending);
+    tcase_add_test(t, test_failed_extend_keeps_the_deadline_and_keys);
+    tcase_add_test(t, test_extend_needs_a_quorum_of_the_counted_set);
+    tcase_add_test(t, test_newly_confirmed_node_joins_in_the_next_round);
+    tcase_add_test(t, test_node_without_the_key_leaves_the_counted_set);
+    tcase_add_loop_test(t, test_counted_set_below_quorum_loses_the_lease, 0, 2);
+    tcase_add_test(t, test_no_refill_after_a_failed_round);
+    tcase_add_test(t, test_no_refill_while_a_set_may_arrive);
+    tcase_add_test(t, test_extend_after_the_deadline_fails_as_expired);
+    tcase_add_test(t, test_extend_of_a_lost_lease_returns_the_reason);
 }
 
 static void add_renewing(TCase *t)
 {
-    tcase_add_test(t, renewal_comes_at_a_third_of_the_ttl);
-    tcase_add_test(t, a_renewal_joins_another_if_it_is_due_soon);
-    tcase_add_test(t, failing_is_told_once_and_lost_once);
-    tcase_add_test(t, a_renewal_after_a_failed_one_makes_it_well_again);
-    tcase_add_test(t, the_cap_ends_renewal_and_then_the_hold);
-    tcase_add_test(t, a_call_waits_for_the_renewal_under_way);
-    tcase_add_test(t, stop_renewing_stops_it);
+    tcase_add_test(t, test_renewal_is_due_after_a_third_of_the_ttl);
+    tcase_add_test(t, test_renewal_due_soon_joins_a_batch);
+    tcase_add_test(t, test_failing_and_lost_are_each_reported_once);
+    tcase_add_test(t, test_successful_renewal_clears_the_failure);
+    tcase_add_test(t, test_max_hold_ends_renewal_and_the_lease);
+    tcase_add_test(t, test_manual_extend_waits_for_the_open_renewal);
+    tcase_add_test(t, test_detach_stops_renewal);
 }
 
-static void add_adopted(TCase *t)
+static void add_imported(TCase *t)
 {
-    tcase_add_test(t, an_adopted_lease_is_not_held_before_its_first_extend);
-    tcase_add_test(t, an_adopted_lease_counts_its_set_and_sets_nothing_again);
-    tcase_add_loop_test(t, an_adopted_lease_that_is_gone_says_which_way, 0, 2);
-    tcase_add_test(t, a_failed_first_extend_can_be_tried_again);
+    tcase_add_test(t, test_imported_lease_is_held_only_after_an_extend);
+    tcase_add_test(t, test_imported_lease_never_refills);
+    tcase_add_loop_test(t, test_imported_lease_distinguishes_expired_from_lost, 0, 2);
+    tcase_add_test(t, test_imported_lease_survives_a_failed_extend);
 }
 
 int main(void)
@@ -377,6 +379,6 @@ int main(void)
     Suite *suite = suite_create("lease_extend");
     add_extending(add_case(suite, "extending"));
     add_renewing(add_case(suite, "renewing"));
-    add_adopted(add_case(suite, "adopted"));
-    return run_suite(suite);
+    add_imported(add_case(suite, "imported"));
+    return test_run_suite(suite);
 }

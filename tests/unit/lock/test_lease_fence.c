@@ -1,6 +1,5 @@
 /*
- * A fenced lease: when a second round is needed, what it may find, and that it lives by the time of
- * the first.
+ * Fenced leases: when the commit round is needed, how it can fail, and how it affects validity.
  */
 #include "lease_fixture.h"
 
@@ -15,21 +14,21 @@ static void fenced_attempt(void)
     grant_round = lease->round_no;
 }
 
-/* To the first round, whichever is open now. */
-static void granted(uint32_t node, int64_t number, int64_t ms)
+/* Deliver a node's grant for the first round, with its proposed fencing token. */
+static void deliver_grant(uint32_t node, int64_t fence, int64_t ms)
 {
-    struct redlock__lease_vote news = {.nodes = UINT32_C(1) << node,
-                                       .command = REDLOCK__CMD_GRANT,
-                                       .round_no = grant_round,
-                                       .vote = REDLOCK_VOTE_OURS,
-                                       .number = number,
-                                       .text = ""};
-    redlock__claim_set_answer(&grant, UINT32_C(1) << node, REDLOCK_VOTE_OURS);
-    redlock__lease_answer(lease, &news, at(ms));
+    struct redlock__lease_vote outcome = {.nodes = UINT32_C(1) << node,
+                                          .command = REDLOCK__CMD_GRANT,
+                                          .round_no = grant_round,
+                                          .vote = REDLOCK_VOTE_OURS,
+                                          .number = fence,
+                                          .text = ""};
+    redlock__claim_set_answer(&claim, UINT32_C(1) << node, REDLOCK_VOTE_OURS);
+    redlock__lease_answer(lease, &outcome, at(ms));
 }
 
-/* A wish the engine has granted. */
-static void begin_settle(void)
+/* Check that the lease requested a commit round, and begin it. */
+static void begin_commit(void)
 {
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ACQUIRING);
     ck_assert_uint_eq(take_wants(), REDLOCK__WANT_SETTLE);
@@ -37,18 +36,19 @@ static void begin_settle(void)
     ck_assert_int_eq(lease->round_command, REDLOCK__CMD_SETTLE);
 }
 
-/* 7, 7 and 8 at 10 ms: only the third primary has the token. */
-static void uneven(void)
+/* Deliver the proposals 7, 7 and 8 at 10 ms and begin the commit round. Only node 2 has the chosen
+ * token. */
+static void reach_commit_round(void)
 {
     fenced_attempt();
-    granted(0, 7, 10);
-    granted(1, 7, 10);
-    granted(2, 8, 10);
+    deliver_grant(0, 7, 10);
+    deliver_grant(1, 7, 10);
+    deliver_grant(2, 8, 10);
     ck_assert_int_eq(lease->fence, 8);
     ck_assert_uint_eq(lease->unsettled, 0x1b);
     ck_assert_uint_eq(take_events(), 0);
     ck_assert_int_eq(lease->op, REDLOCK__OP_ACQUIRE);
-    begin_settle();
+    begin_commit();
 }
 
 static void assert_failed(int result)
@@ -58,57 +58,58 @@ static void assert_failed(int result)
     ck_assert_uint_eq(take_wants(), REDLOCK__WANT_ABANDON);
     ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_DONE);
     ck_assert_int_eq(lease->deadline_ns, 0);
-    ck_assert_int_eq(lease->fence, 0); /* was never settled, and nobody may have it */
+    ck_assert_int_eq(lease->fence, 0); /* an uncommitted token must not be exposed */
 }
 
-static int64_t end_after(int64_t ms)
+/* Return the deadline for a round that began at `ms`. */
+static int64_t deadline_from(int64_t ms)
 {
     return redlock__deadline(at(ms), TTL_MS, 10000);
 }
 
-/* ---- needed or not ------------------------------------------------------ */
+/* ---- commit round ---- */
 
-START_TEST(a_quorum_with_one_number_needs_no_second_round)
+START_TEST(test_equal_proposals_need_no_commit_round)
 {
     fenced_attempt();
     for (uint32_t i = 0; i < 3; i++)
-        granted(i, 7, 10);
+        deliver_grant(i, 7, 10);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
     ck_assert_int_eq(lease->result, REDLOCK_OK);
     ck_assert_int_eq(lease->fence, 7);
     ck_assert_uint_eq(lease->unsettled, 0x18);
-    ck_assert_int_eq(lease->deadline_ns, end_after(0));
+    ck_assert_int_eq(lease->deadline_ns, deadline_from(0));
 }
 END_TEST
 
-START_TEST(a_second_round_makes_a_quorum_of_the_token)
+START_TEST(test_commit_round_completes_the_acquire)
 {
-    uneven();
-    answers("o", 20);
+    reach_commit_round();
+    replies("o", 20);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ACQUIRING);
-    answers(".o", 30);
+    replies(".o", 30);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
     ck_assert_int_eq(lease->result, REDLOCK_OK);
     ck_assert_int_eq(lease->fence, 8);
     ck_assert_uint_eq(lease->counted, 0x7);
-    ck_assert_int_eq(lease->deadline_ns, end_after(0)); /* by the first round's start */
+    ck_assert_int_eq(lease->deadline_ns, deadline_from(0)); /* by the first round's start */
 }
 END_TEST
 
-/* Those whose answer to GRANT was not read may take the place of those that are above the token. */
-START_TEST(who_is_above_the_token_is_left_out)
+/* Nodes whose grant has not been read can replace nodes whose counter is above the token. */
+START_TEST(test_node_with_a_higher_counter_is_not_counted)
 {
-    uneven();
-    answers("ff", 20);
+    reach_commit_round();
+    replies("ff", 20);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ACQUIRING);
-    answers("...oo", 30);
+    replies("...oo", 30);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
     ck_assert_uint_eq(lease->counted, 0x1c);
     ck_assert_int_eq(lease->fence, 8);
 }
 END_TEST
 
-START_TEST(without_a_quorum_of_the_token_the_attempt_fails)
+START_TEST(test_commit_without_a_quorum_fails_the_attempt)
 {
     static const struct {
         const char *votes;
@@ -117,18 +118,18 @@ START_TEST(without_a_quorum_of_the_token_the_attempt_fails)
                  {"ss.s", REDLOCK_NO_QUORUM},
                  {"ee.e", REDLOCK_NO_QUORUM},
                  {"of.ss", REDLOCK_BUSY}};
-    uneven();
-    answers(cases[_i].votes, 20);
+    reach_commit_round();
+    replies(cases[_i].votes, 20);
     assert_failed(cases[_i].result);
     ck_assert_int_eq(lease->fence, 0);
 }
 END_TEST
 
-START_TEST(the_next_attempt_begins_anew)
+START_TEST(test_retry_discards_earlier_proposals)
 {
     wait_ms = REDLOCK_WAIT_FOREVER;
-    uneven();
-    answers("ff.f", 20);
+    reach_commit_round();
+    replies("ff.f", 20);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_WAITING);
     ck_assert_int_eq(lease->fence, 0);
     abandon();
@@ -137,64 +138,64 @@ START_TEST(the_next_attempt_begins_anew)
     ck_assert_int_eq(lease->round_command, REDLOCK__CMD_GRANT);
     for (uint32_t i = 0; i < 3; i++) {
         ck_assert_int_eq(lease->nodes[i].fence, 0);
-        granted(i, 9, 910);
+        deliver_grant(i, 9, 910);
     }
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
     ck_assert_int_eq(lease->fence, 9);
-    ck_assert_int_eq(lease->deadline_ns, end_after(900));
+    ck_assert_int_eq(lease->deadline_ns, deadline_from(900));
 }
 END_TEST
 
-/* ---- meanwhile ---------------------------------------------------------- */
+/* ---- events during the commit round ---- */
 
-START_TEST(a_late_number_changes_nothing)
+START_TEST(test_late_proposal_does_not_change_the_token)
 {
-    uneven();
-    granted(3, 12, 15);
+    reach_commit_round();
+    deliver_grant(3, 12, 15);
     ck_assert_int_eq(lease->fence, 8);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ACQUIRING);
     ck_assert_uint_eq(take_wants(), 0);
-    answers("o..f", 20);
+    replies("o..f", 20);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ACQUIRING);
-    answers(".o", 20);
+    replies(".o", 20);
     ck_assert_int_eq(lease->fence, 8);
     ck_assert_uint_eq(lease->counted, 0x7);
 }
 END_TEST
 
-START_TEST(a_step_since_the_first_round_counts)
+START_TEST(test_clock_jump_in_either_round_shortens_validity)
 {
     fenced_attempt();
-    granted(0, 7, 10);
+    deliver_grant(0, 7, 10);
     if (_i == 0)
         redlock__lease_stepped(lease, 0, 300 * REDLOCK__MS, at(10));
-    granted(1, 7, 10);
-    granted(2, 8, 10);
-    begin_settle();
+    deliver_grant(1, 7, 10);
+    deliver_grant(2, 8, 10);
+    begin_commit();
     if (_i == 1)
         redlock__lease_stepped(lease, 0, 300 * REDLOCK__MS, at(15));
-    answers("oo", 20);
-    ck_assert_int_eq(lease->deadline_ns, end_after(-300));
+    replies("oo", 20);
+    ck_assert_int_eq(lease->deadline_ns, deadline_from(-300));
 }
 END_TEST
 
-START_TEST(who_forgets_is_not_settled_any_more)
+START_TEST(test_data_loss_withdraws_a_commit)
 {
-    uneven();
+    reach_commit_round();
     redlock__lease_forgotten(lease, 2, &random_state, at(15));
-    answers("oo", 20);
+    replies("oo", 20);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ACQUIRING);
-    answers("...o", 30);
+    replies("...o", 30);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
     ck_assert_uint_eq(lease->counted, 0xb);
 }
 END_TEST
 
-START_TEST(a_second_round_that_uses_the_validity_up_is_expired)
+START_TEST(test_slow_commit_fails_as_expired)
 {
     lease->min_validity_ms = 500;
-    uneven();
-    answers("oo", _i == 0 ? 480 : 500);
+    reach_commit_round();
+    replies("oo", _i == 0 ? 480 : 500);
     if (_i == 0)
         ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
     else
@@ -202,107 +203,107 @@ START_TEST(a_second_round_that_uses_the_validity_up_is_expired)
 }
 END_TEST
 
-START_TEST(cancelling_ends_it)
+START_TEST(test_cancel_aborts_the_commit_round)
 {
-    uneven();
+    reach_commit_round();
     redlock__lease_stop(lease, REDLOCK_CANCELLED);
     assert_failed(REDLOCK_CANCELLED);
-    answers("oo", 20);
+    replies("oo", 20);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ENDED);
     ck_assert_int_eq(lease->result, REDLOCK_CANCELLED);
     ck_assert_uint_eq(take_events(), 0);
 }
 END_TEST
 
-START_TEST(cancelling_before_it_is_sent_sends_nothing)
+START_TEST(test_cancel_before_the_commit_skips_it)
 {
     fenced_attempt();
-    granted(0, 7, 10);
-    granted(1, 7, 10);
-    granted(2, 8, 10);
+    deliver_grant(0, 7, 10);
+    deliver_grant(1, 7, 10);
+    deliver_grant(2, 8, 10);
     redlock__lease_stop(lease, REDLOCK_CANCELLED);
     assert_failed(REDLOCK_CANCELLED);
 }
 END_TEST
 
-START_TEST(the_end_of_the_wait_ends_it)
+START_TEST(test_wait_timeout_aborts_the_commit_round)
 {
     wait_ms = 50;
-    uneven();
-    answers("o", 20);
+    reach_commit_round();
+    replies("o", 20);
     ck_assert_int_eq(redlock__lease_next_deadline(lease), at(50));
     tick(50);
     assert_failed(REDLOCK_NO_QUORUM);
 }
 END_TEST
 
-/* ---- afterwards --------------------------------------------------------- */
+/* ---- after the acquire ---- */
 
-START_TEST(what_comes_late_is_settled_if_that_is_any_use)
+START_TEST(test_only_a_lower_late_proposal_needs_a_commit)
 {
     static const struct {
-        int64_t number;
-        uint32_t wants, unsettled;
+        int64_t fence;
+        uint32_t wants, uncommitted;
     } cases[] = {{6, REDLOCK__WANT_SETTLE, 0x18}, {7, 0, 0x10}, {8, 0, 0x10}};
     fenced_attempt();
     for (uint32_t i = 0; i < 3; i++)
-        granted(i, 7, 10);
+        deliver_grant(i, 7, 10);
     (void)take_wants();
-    granted(3, cases[_i].number, 20);
+    deliver_grant(3, cases[_i].fence, 20);
     ck_assert_uint_eq(take_wants(), cases[_i].wants);
-    ck_assert_uint_eq(lease->unsettled, cases[_i].unsettled);
+    ck_assert_uint_eq(lease->unsettled, cases[_i].uncommitted);
     ck_assert_int_eq(lease->fence, 7);
 }
 END_TEST
 
-START_TEST(a_settled_one_is_remembered_also_after_the_round)
+START_TEST(test_background_commit_is_recorded)
 {
-    struct redlock__lease_vote news = {
+    struct redlock__lease_vote outcome = {
         .nodes = 1 << 3, .command = REDLOCK__CMD_SETTLE, .vote = REDLOCK_VOTE_OURS, .text = ""};
     fenced_attempt();
     for (uint32_t i = 0; i < 3; i++)
-        granted(i, 7, 10);
-    redlock__lease_answer(lease, &news, at(20));
+        deliver_grant(i, 7, 10);
+    redlock__lease_answer(lease, &outcome, at(20));
     ck_assert_uint_eq(lease->unsettled, 0x10);
     ck_assert_uint_eq(lease->counted, 0x7);
 }
 END_TEST
 
-START_TEST(extending_leaves_the_token)
+START_TEST(test_extend_keeps_the_fencing_token)
 {
-    uneven();
-    answers("oo", 20);
+    reach_commit_round();
+    replies("oo", 20);
     (void)take_wants();
     extend(TTL_MS, 100);
-    answers("ooo", 110);
+    replies("ooo", 110);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
     ck_assert_int_eq(lease->fence, 8);
-    ck_assert_int_eq(lease->deadline_ns, end_after(100));
+    ck_assert_int_eq(lease->deadline_ns, deadline_from(100));
 }
 END_TEST
 
 int main(void)
 {
     Suite *suite = suite_create("lease, fenced");
-    TCase *t = add_case(suite, "settling");
-    tcase_add_test(t, a_quorum_with_one_number_needs_no_second_round);
-    tcase_add_test(t, a_second_round_makes_a_quorum_of_the_token);
-    tcase_add_test(t, who_is_above_the_token_is_left_out);
-    tcase_add_loop_test(t, without_a_quorum_of_the_token_the_attempt_fails, 0, 4);
-    tcase_add_test(t, the_next_attempt_begins_anew);
+    TCase *t = add_case(suite, "commit");
+    tcase_add_test(t, test_equal_proposals_need_no_commit_round);
+    tcase_add_test(t, test_commit_round_completes_the_acquire);
+    tcase_add_test(t, test_node_with_a_higher_counter_is_not_counted);
+    tcase_add_loop_test(t, test_commit_without_a_quorum_fails_the_attempt, 0, 4);
+    tcase_add_test(t, test_retry_discards_earlier_proposals);
 
-    t = add_case(suite, "meanwhile");
-    tcase_add_test(t, a_late_number_changes_nothing);
-    tcase_add_loop_test(t, a_step_since_the_first_round_counts, 0, 2);
-    tcase_add_test(t, who_forgets_is_not_settled_any_more);
-    tcase_add_loop_test(t, a_second_round_that_uses_the_validity_up_is_expired, 0, 2);
-    tcase_add_test(t, cancelling_ends_it);
-    tcase_add_test(t, cancelling_before_it_is_sent_sends_nothing);
-    tcase_add_test(t, the_end_of_the_wait_ends_it);
+    t = add_case(suite, "during commit");
+    tcase_add_test(t, test_late_proposal_does_not_change_the_token);
+    tcase_add_loop_test(t, test_clock_jump_in_either_round_shortens_validity, 0, 2);
+    tcase_add_test(t, test_data_loss_withdraws_a_commit);
+    tcase_add_loop_test(t, test_slow_commit_fails_as_expired, 0, 2);
+    tcase_add_test(t, test_cancel_aborts_the_commit_round);
+    tcase_add_test(t, test_cancel_before_the_commit_skips_it);
+    tcase_add_test(t, test_wait_timeout_aborts_the_commit_round);
 
-    t = add_case(suite, "afterwards");
-    tcase_add_loop_test(t, what_comes_late_is_settled_if_that_is_any_use, 0, 3);
-    tcase_add_test(t, a_settled_one_is_remembered_also_after_the_round);
-    tcase_add_test(t, extending_leaves_the_token);
-    return run_suite(suite);
+    t = add_case(suite, "after acquire");
+    tcase_add_loop_test(t, test_only_a_lower_late_proposal_needs_a_commit, 0, 3);
+    tcase_add_test(t, test_background_commit_is_recorded);
+    tcase_add_test(t, test_extend_keeps_the_fencing_token);
+    return test_run_suite(suite);
 }

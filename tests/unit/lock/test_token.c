@@ -79,10 +79,10 @@ START_TEST(test_inconsistent_token_is_refused)
     assert_malformed(VALUE ":1234abcd-0-7-0-10000000a10000000b");               /* no TTL */
     assert_malformed(VALUE ":1234abcd-64-ffffffffffffff-0-10000000a10000000b"); /* huge fence */
     assert_malformed(VALUE ":1234abcd-64-7-0-10000000a10000000b10000000c");     /* a third node */
-    assert_malformed(VALUE ":1234abcd-64-7-0-00000000a00000000b");          /* empty counted set */
-    assert_malformed(VALUE ":1234abcd-64-7-0-10000000a90000000b");          /* unknown flag */
-    assert_malformed(VALUE ":1234abcd-64-7-0-10000000a50000000b");          /* cut without a TTL */
-    assert_malformed(VALUE ":1234abcd-64-7-3e8-10000000a10000000b");        /* TTL without a cut */
+    assert_malformed(VALUE ":1234abcd-64-7-0-00000000a00000000b");   /* empty counted set */
+    assert_malformed(VALUE ":1234abcd-64-7-0-10000000a90000000b");   /* unknown flag */
+    assert_malformed(VALUE ":1234abcd-64-7-0-10000000a50000000b");   /* capped node without a cap */
+    assert_malformed(VALUE ":1234abcd-64-7-3e8-10000000a10000000b"); /* cap without a capped node */
     assert_malformed(VALUE ":1234abcd-64-7-ffffffffff-10000000a50000000b"); /* TTL out of range */
 }
 END_TEST

@@ -1,8 +1,8 @@
 /*
- * The arithmetic of a lease, against exact rational arithmetic and at its ends.
+ * Validity arithmetic, compared with exact results and tested at its limits.
  *
- * With ttl t ms and p ppm a holder may trust at most t * (1 - p / 10^6) - 2 ms. Compared
- * in units of a millionth of a millisecond all of it is whole numbers.
+ * With a TTL of t ms and a drift of p ppm, a holder may rely on at most t * (1 - p / 10^6) - 2 ms.
+ * This is an integer in nanoseconds.
  */
 #include <check.h>
 #include <stdlib.h>
@@ -19,7 +19,7 @@ enum {
 
 static const int64_t day_ms = INT64_C(86400000);
 
-START_TEST(drift_is_the_least_whole_number_that_covers_the_rate_and_two_ms)
+START_TEST(test_drift_is_rounded_up_plus_two_ms)
 {
     int64_t ppm = ppms[_i];
     for (int64_t ttl = 0; ttl <= 5000; ttl++) {
@@ -30,7 +30,7 @@ START_TEST(drift_is_the_least_whole_number_that_covers_the_rate_and_two_ms)
 }
 END_TEST
 
-START_TEST(every_rounding_goes_against_the_holder)
+START_TEST(test_rounding_never_lengthens_validity)
 {
     int64_t ppm = ppms[_i], start = 123456789;
     for (int64_t ttl = 1; ttl <= 5000; ttl++) {
@@ -44,7 +44,7 @@ START_TEST(every_rounding_goes_against_the_holder)
 }
 END_TEST
 
-START_TEST(more_drift_never_gives_a_later_deadline)
+START_TEST(test_more_drift_never_gives_a_later_deadline)
 {
     for (int64_t ttl = 1; ttl <= 5000; ttl += 7)
         for (size_t i = 1; i < PPMS; i++)
@@ -53,7 +53,7 @@ START_TEST(more_drift_never_gives_a_later_deadline)
 }
 END_TEST
 
-START_TEST(a_ttl_within_its_own_drift_is_never_held)
+START_TEST(test_ttl_within_its_own_drift_is_never_held)
 {
     for (int64_t ttl = 0; ttl <= 3; ttl++) {
         int64_t deadline = redlock__deadline(77, ttl, 10000);
@@ -66,7 +66,7 @@ START_TEST(a_ttl_within_its_own_drift_is_never_held)
 }
 END_TEST
 
-START_TEST(a_ttl_of_days_does_not_wrap)
+START_TEST(test_ttl_of_days_does_not_wrap)
 {
     for (int64_t days = 1; days <= 365; days++) {
         int64_t ttl = days * day_ms;
@@ -77,7 +77,7 @@ START_TEST(a_ttl_of_days_does_not_wrap)
 }
 END_TEST
 
-START_TEST(sums_saturate_instead_of_wrapping)
+START_TEST(test_sums_saturate_instead_of_wrapping)
 {
     ck_assert_int_eq(redlock__add(INT64_MAX, 1), INT64_MAX);
     ck_assert_int_eq(redlock__add(1, INT64_MAX), INT64_MAX);
@@ -93,7 +93,7 @@ START_TEST(sums_saturate_instead_of_wrapping)
 }
 END_TEST
 
-START_TEST(absurd_ttls_leave_the_holder_nothing_or_less_than_asked)
+START_TEST(test_extreme_ttls_do_not_overflow)
 {
     ck_assert_int_eq(redlock__drift_ms(INT64_MAX, 10000), INT64_MAX);
     ck_assert_int_eq(redlock__deadline(9, INT64_MAX, 10000), 9);
@@ -105,7 +105,7 @@ START_TEST(absurd_ttls_leave_the_holder_nothing_or_less_than_asked)
 }
 END_TEST
 
-START_TEST(remaining_is_rounded_down_and_never_negative)
+START_TEST(test_remaining_is_rounded_down_and_never_negative)
 {
     ck_assert_int_eq(redlock__remaining_ms(10 * REDLOCK__MS, 0), 10);
     ck_assert_int_eq(redlock__remaining_ms(10 * REDLOCK__MS - 1, 0), 9);
@@ -117,7 +117,7 @@ START_TEST(remaining_is_rounded_down_and_never_negative)
 }
 END_TEST
 
-START_TEST(zero_milliseconds_left_is_not_held)
+START_TEST(test_zero_milliseconds_left_is_not_held)
 {
     ck_assert(!redlock__is_held(REDLOCK__MS, 1, 0));
     ck_assert(redlock__is_held(REDLOCK__MS, 0, 0));
@@ -128,7 +128,7 @@ START_TEST(zero_milliseconds_left_is_not_held)
 }
 END_TEST
 
-START_TEST(held_until_is_the_first_instant_that_is_not_held)
+START_TEST(test_held_until_is_the_first_instant_that_is_not_held)
 {
     static const int64_t margins[] = {0, 1, 2, 10, 999, 1000};
     for (size_t i = 0; i < sizeof(margins) / sizeof(margins[0]); i++)
@@ -142,7 +142,7 @@ START_TEST(held_until_is_the_first_instant_that_is_not_held)
 }
 END_TEST
 
-START_TEST(a_majority_is_more_than_half)
+START_TEST(test_majority_is_more_than_half)
 {
     for (uint32_t n = 1; n <= REDLOCK_MAX_NODES; n++) {
         uint32_t q = redlock__majority(n);
@@ -158,25 +158,24 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("validity");
-    TCase *rounding = tcase_create("rounding"), *ends = tcase_create("ends");
+    TCase *rounding = tcase_create("rounding"), *limits = tcase_create("limits");
 
     tcase_set_timeout(rounding, 20);
-    tcase_add_loop_test(rounding, drift_is_the_least_whole_number_that_covers_the_rate_and_two_ms,
-                        0, PPMS);
-    tcase_add_loop_test(rounding, every_rounding_goes_against_the_holder, 0, PPMS);
-    tcase_add_test(rounding, more_drift_never_gives_a_later_deadline);
-    tcase_add_test(rounding, remaining_is_rounded_down_and_never_negative);
-    tcase_add_test(rounding, zero_milliseconds_left_is_not_held);
-    tcase_add_test(rounding, held_until_is_the_first_instant_that_is_not_held);
+    tcase_add_loop_test(rounding, test_drift_is_rounded_up_plus_two_ms, 0, PPMS);
+    tcase_add_loop_test(rounding, test_rounding_never_lengthens_validity, 0, PPMS);
+    tcase_add_test(rounding, test_more_drift_never_gives_a_later_deadline);
+    tcase_add_test(rounding, test_remaining_is_rounded_down_and_never_negative);
+    tcase_add_test(rounding, test_zero_milliseconds_left_is_not_held);
+    tcase_add_test(rounding, test_held_until_is_the_first_instant_that_is_not_held);
     suite_add_tcase(suite, rounding);
 
-    tcase_set_timeout(ends, 20);
-    tcase_add_test(ends, a_ttl_within_its_own_drift_is_never_held);
-    tcase_add_test(ends, a_ttl_of_days_does_not_wrap);
-    tcase_add_test(ends, sums_saturate_instead_of_wrapping);
-    tcase_add_test(ends, absurd_ttls_leave_the_holder_nothing_or_less_than_asked);
-    tcase_add_test(ends, a_majority_is_more_than_half);
-    suite_add_tcase(suite, ends);
+    tcase_set_timeout(limits, 20);
+    tcase_add_test(limits, test_ttl_within_its_own_drift_is_never_held);
+    tcase_add_test(limits, test_ttl_of_days_does_not_wrap);
+    tcase_add_test(limits, test_sums_saturate_instead_of_wrapping);
+    tcase_add_test(limits, test_extreme_ttls_do_not_overflow);
+    tcase_add_test(limits, test_majority_is_more_than_half);
+    suite_add_tcase(suite, limits);
 
     return test_run_suite(suite);
 }
