@@ -1,20 +1,22 @@
-/* The functions of redlock_admin.h: argument checks and error reports around init.c. */
+/* The functions of redlock_admin.h: argument checks and error reports around provision.c. */
 #include "redlock_admin.h"
 
 #include <stdio.h>
 
-#include "api/client_state.h"
+#include "api/client.h"
 #include "membership/provision.h"
 #include "util/error.h"
 
+/* Check that the client can run an administrative operation. Return 0, or an error that is
+ * explained in `error`. */
 static int check_request(const redlock_client *client, const struct redlock__admin_config *config,
                          redlock_error *error)
 {
     if (client == NULL)
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "the client is NULL");
-    if (!redlock__client_here(client))
+    if (redlock__is_forked(&client->driver))
         return redlock__result(error, REDLOCK_ERR_FORKED);
-    if (!client->threaded)
+    if (!client->driver.threaded)
         return redlock__fail(error, REDLOCK_ERR_STATE,
                              "administration needs a client without external_loop");
     if (config->operation == REDLOCK__CHANGE_MAX_TTL && client->settings->max_ttl_ms == 0)
@@ -33,6 +35,7 @@ static int check_request(const redlock_client *client, const struct redlock__adm
     return REDLOCK_OK;
 }
 
+/* Return the static text that begins the message for an administrative result. */
 static const char *describe_result(int code)
 {
     switch (code) {
@@ -50,32 +53,34 @@ static const char *describe_result(int code)
 }
 
 /* Copy the outcome of a finished operation to `error`, and return its result code. */
-static int report_outcome(const redlock_client *client, const struct redlock__admin_call *init,
+static int report_outcome(const redlock_client *client, const struct redlock__admin_call *admin,
                           redlock_error *error)
 {
     char reasons[REDLOCK_MESSAGE_LEN] = "";
     size_t used = 0;
 
     for (uint32_t i = 0; i < client->settings->n && used < sizeof reasons; i++) {
-        const redlock_node_result *node = &init->results[i];
+        const redlock_node_result *node = &admin->results[i];
 
         if (node->vote != REDLOCK_VOTE_NONE && node->vote != REDLOCK_VOTE_OURS)
             used += (size_t)snprintf(reasons + used, sizeof reasons - used, "; %s: %s",
                                      node->address, node->text);
     }
-    (void)redlock__fail(error, init->result, "%s%s", describe_result(init->result), reasons);
+    (void)redlock__fail(error, admin->result, "%s%s", describe_result(admin->result), reasons);
     for (uint32_t i = 0; i < client->settings->n; i++)
-        redlock__error_add_node(error, &init->results[i]);
-    return init->result;
+        redlock__error_add_node(error, &admin->results[i]);
+    return admin->result;
 }
 
+/* Run an administrative operation and wait for its result. After PENDING, *wait_ms is the time
+ * until it should be repeated. */
 static int run_operation(redlock_client *client, enum redlock__admin_operation operation,
                          size_t node, unsigned flags, int64_t *wait_ms, redlock_error *error)
 {
     struct redlock__admin_config config = {.operation = operation,
                                            .node = node,
                                            .no_leases_out = (flags & REDLOCK_NO_LEASES_OUT) != 0};
-    struct redlock__admin_call *init;
+    struct redlock__admin_call *admin;
     int cancel_state, rc;
 
     if (wait_ms != NULL)
@@ -86,22 +91,20 @@ static int run_operation(redlock_client *client, enum redlock__admin_operation o
     if (rc != REDLOCK_OK)
         return rc;
 
-    cancel_state = redlock__enter(client);
-    init = redlock__engine_init(client->engine, &config, redlock__clock_ns(), &rc);
-    if (init == NULL) {
+    cancel_state = redlock__enter(&client->driver);
+    admin = redlock__engine_init(client->driver.engine, &config, redlock__clock_ns(), &rc);
+    if (admin == NULL) {
         rc = redlock__result(error, rc);
     } else {
-        struct redlock__call call = {.init = init};
+        struct redlock__call call = {.admin = admin};
 
-        client->unannounced++;
-        redlock__wait_locked(client, &call);
-        client->unannounced--;
-        rc = report_outcome(client, init, error);
+        redlock__wait_locked(&client->driver, &call);
+        rc = report_outcome(client, admin, error);
         if (rc == REDLOCK_PENDING && wait_ms != NULL)
-            *wait_ms = init->wait_ms;
-        redlock__engine_forget_init(client->engine, init);
+            *wait_ms = admin->wait_ms;
+        redlock__engine_forget_init(client->driver.engine, admin);
     }
-    redlock__leave(client, cancel_state);
+    redlock__leave(&client->driver, cancel_state);
     return rc;
 }
 

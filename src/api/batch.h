@@ -1,22 +1,71 @@
 /*
- * How busy this machine is, as far as requests tell: what they take now against the least that one
- * took of late. The difference is no distance, since that stays; it is what requests wait for a
- * processor, here or on a primary that shares it. Pure.
+ * Decides when to delay a write so that the requests of several threads share one system call. This
+ * module does no I/O.
+ *
+ * Write coalescing: a thread leaves its output queued if another thread is about to take the
+ * client's mutex. The last thread sends everything.
+ *
+ * Adaptive batching: when latency shows that the CPUs are saturated, output also waits for callers
+ * whose replies are still pending. The wait is at most the measured queueing delay.
  */
 #ifndef REDLOCK__BATCH_H
 #define REDLOCK__BATCH_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
-struct redlock__load {
-    int64_t delay_ns;                            /* what they wait; 0: little of what they take */
-    int64_t usual_ns;                            /* what they take, smoothed */
-    int64_t least_ns, least_before_ns, since_ns; /* of this period and the one before */
+/* Round latency statistics. Initialize with zeros. */
+struct redlock__latency {
+    int64_t delay_ns;   /* estimated queueing delay; 0 if below half of the minimum latency */
+    int64_t average_ns; /* moving average; 0 before the first sample */
+    int64_t min_ns, previous_min_ns; /* in the current and the previous period */
+    int64_t period_start_ns;
 };
 
-/* A request was answered by a quorum, after so long. */
-void redlock__load_took(struct redlock__load *load, int64_t took_ns, int64_t now_ns);
-/* It was no use to count on a delay: there is none until several requests show one again. */
-void redlock__load_doubt(struct redlock__load *load);
+/* Batching state of one client. Initialize with zeros. */
+struct redlock__batch {
+    struct redlock__latency latency;
+    bool deferred;             /* output was left for another thread to send */
+    int64_t deferred_since_ns; /* valid while `deferred` is set */
+    uint32_t deferred_calls;   /* blocked calls whose requests are unsent */
+    int64_t flush_at_ns;       /* when the polling thread sends deferred output; 0 if unset */
+};
+
+/* A snapshot of the threads that use the client. driver.h defines leader and follower. */
+struct redlock__callers {
+    bool arriving; /* a thread is waiting for the mutex */
+    bool waking;   /* a follower has its result but has not resumed */
+    bool followers_asleep;
+    bool leader_polling;
+    bool about_to_wait;   /* the current thread will block on its own request */
+    uint32_t open_rounds; /* rounds that are not decided yet */
+};
+
+/* Record the time that a round took to reach a quorum, and update the queueing delay. */
+void redlock__latency_record(struct redlock__latency *latency, int64_t sample_ns, int64_t now_ns);
+
+/* Set the queueing delay to 0. Several slow samples are needed to raise it again. */
+void redlock__latency_reset(struct redlock__latency *latency);
+
+/* Try to leave queued output for another thread. Return false if it must be sent now. */
+bool redlock__batch_defer(struct redlock__batch *batch, const struct redlock__callers *callers,
+                          int64_t now_ns);
+
+/* Account for a call that is about to block. Return true if its request is deferred. */
+bool redlock__batch_add_call(struct redlock__batch *batch);
+
+/* Record that all deferred output has been sent. */
+void redlock__batch_flushed(struct redlock__batch *batch);
+
+/* Start the flush timer before a poll, unless it is running. Return its deadline, or stop it and
+ * return REDLOCK__NEVER if there is no reason to defer output. */
+int64_t redlock__batch_arm_timer(struct redlock__batch *batch, bool callers_waking, int64_t now_ns);
+
+/* Cancel the flush timer. */
+void redlock__batch_stop_timer(struct redlock__batch *batch);
+
+/* Return true if the flush timer is due, in which case the caller must send. Expiry also stops the
+ * timer and resets the queueing delay, because waiting did not pay off. */
+bool redlock__batch_expire_timer(struct redlock__batch *batch, int64_t now_ns);
 
 #endif

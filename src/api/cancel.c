@@ -1,27 +1,33 @@
 /*
- * Cancelling. A handle knows the locks that carry it. Order of mutexes: the handle's, then the
- * client's; a lock is registered and unregistered while the client's is not held.
+ * Cancel handles. Each one lists the locks that use it, which may belong to different clients.
  */
+#include "api/cancel.h"
+
 #include <stdlib.h>
 
-#include "api/client_state.h"
+struct redlock_cancel_handle {
+    struct redlock__origin *origin; /* fork detection */
+    atomic_bool cancelled;
+    pthread_mutex_t mutex; /* guards the list of targets */
+    struct redlock__cancel_target *targets;
+};
 
 int redlock_cancel_new(redlock_cancel_handle **cancel)
 {
-    redlock_cancel_handle *made;
+    redlock_cancel_handle *created;
 
     if (cancel == NULL)
         return REDLOCK_ERR_ARGUMENT;
-    made = calloc(1, sizeof *made);
-    if (made == NULL)
+    created = calloc(1, sizeof *created);
+    if (created == NULL)
         return REDLOCK_ERR_MEMORY;
-    made->origin = redlock__origin_new();
-    if (made->origin == NULL) {
-        free(made);
+    created->origin = redlock__origin_new();
+    if (created->origin == NULL) {
+        free(created);
         return REDLOCK_ERR_MEMORY;
     }
-    (void)pthread_mutex_init(&made->mutex, NULL);
-    *cancel = made;
+    (void)pthread_mutex_init(&created->mutex, NULL);
+    *cancel = created;
     return 0;
 }
 
@@ -35,30 +41,29 @@ void redlock_cancel_free(redlock_cancel_handle *cancel)
     free(cancel);
 }
 
-bool redlock__is_cancelled(const redlock_lock *lock)
+bool redlock__cancel_requested(const struct redlock__cancel_target *target)
 {
-    const struct redlock__lock_extras *extras = lock->extras;
-
-    return extras != NULL && extras->cancel != NULL && atomic_load(&extras->cancel->cancelled);
+    return target->cancel != NULL && atomic_load(&target->cancel->cancelled);
 }
 
-/* Ends the operation that runs, if its handle was cancelled. */
-void redlock__stop_if_cancelled_locked(redlock_lock *lock)
+void redlock__cancel_apply_locked(const struct redlock__cancel_target *target)
 {
-    if (redlock__is_cancelled(lock) && lock->lease != NULL && lock->lease->op != REDLOCK__OP_NONE)
-        redlock__engine_stop(lock->client->engine, lock->lease, REDLOCK_CANCELLED,
-                             redlock__clock_ns());
+    struct redlock__lease *lease = *target->lease;
+
+    if (redlock__cancel_requested(target) && lease != NULL && lease->op != REDLOCK__OP_NONE)
+        redlock__engine_stop(target->driver->engine, lease, REDLOCK_CANCELLED, redlock__clock_ns());
 }
 
-static void cancel_lock(redlock_lock *lock)
+/* Take the client's mutex and cancel the target's running operation, if any. */
+static void cancel_target(const struct redlock__cancel_target *target)
 {
-    redlock_client *client = lock->client;
-    int cancel_state = redlock__enter(client);
+    struct redlock__driver *driver = target->driver;
+    int cancel_state = redlock__enter(driver);
 
-    redlock__stop_if_cancelled_locked(lock);
-    if (!client->threaded)
-        redlock__io_wake(client->io, REDLOCK__BACKGROUND);
-    redlock__leave(client, cancel_state);
+    redlock__cancel_apply_locked(target);
+    if (!driver->threaded)
+        redlock__io_wake(driver->io, REDLOCK__BACKGROUND);
+    redlock__leave(driver, cancel_state);
 }
 
 void redlock_cancel(redlock_cancel_handle *cancel)
@@ -67,38 +72,38 @@ void redlock_cancel(redlock_cancel_handle *cancel)
         return;
     (void)pthread_mutex_lock(&cancel->mutex);
     atomic_store(&cancel->cancelled, true);
-    for (redlock_lock *lock = cancel->carriers; lock != NULL; lock = lock->extras->next_carrier)
-        cancel_lock(lock);
+    for (struct redlock__cancel_target *target = cancel->targets; target != NULL;
+         target = target->next)
+        cancel_target(target);
     (void)pthread_mutex_unlock(&cancel->mutex);
 }
 
-void redlock__register_carrier(redlock_lock *lock)
+void redlock__cancel_register(struct redlock__cancel_target *target)
 {
-    redlock_cancel_handle *cancel = lock->extras != NULL ? lock->extras->cancel : NULL;
+    redlock_cancel_handle *cancel = target->cancel;
 
     if (cancel == NULL)
         return;
     (void)pthread_mutex_lock(&cancel->mutex);
-    lock->extras->next_carrier = cancel->carriers;
-    if (cancel->carriers != NULL)
-        cancel->carriers->extras->prev_carrier = lock;
-    cancel->carriers = lock;
+    target->next = cancel->targets;
+    if (cancel->targets != NULL)
+        cancel->targets->prev = target;
+    cancel->targets = target;
     (void)pthread_mutex_unlock(&cancel->mutex);
 }
 
-void redlock__unregister_carrier(redlock_lock *lock)
+void redlock__cancel_unregister(struct redlock__cancel_target *target)
 {
-    struct redlock__lock_extras *extras = lock->extras;
-    redlock_cancel_handle *cancel = extras != NULL ? extras->cancel : NULL;
+    redlock_cancel_handle *cancel = target->cancel;
 
     if (cancel == NULL)
         return;
     (void)pthread_mutex_lock(&cancel->mutex);
-    if (extras->prev_carrier != NULL)
-        extras->prev_carrier->extras->next_carrier = extras->next_carrier;
+    if (target->prev != NULL)
+        target->prev->next = target->next;
     else
-        cancel->carriers = extras->next_carrier;
-    if (extras->next_carrier != NULL)
-        extras->next_carrier->extras->prev_carrier = extras->prev_carrier;
+        cancel->targets = target->next;
+    if (target->next != NULL)
+        target->next->prev = target->prev;
     (void)pthread_mutex_unlock(&cancel->mutex);
 }

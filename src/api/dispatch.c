@@ -8,98 +8,143 @@
  * A closed handle that has a callback is freed here, after REDLOCK_EVENT_CLOSED. The handle
  * therefore outlives its callbacks without a reference count.
  */
+#include "api/dispatch.h"
+
 #include <assert.h>
-#include <string.h>
 
-#include "api/client_state.h"
-
-static void remove_event(struct redlock__events *events, unsigned index)
-{
-    events->count--;
-    memmove(&events->kinds[index], &events->kinds[index + 1],
-            (events->count - index) * sizeof events->kinds[0]);
-}
-
-void redlock__push_event(struct redlock__events *events, redlock_event event)
-{
-    for (unsigned i = 0; i < events->count; i++) {
-        if (events->kinds[i] == event) {
-            remove_event(events, i);
-            break;
-        }
-    }
-    assert(events->count < sizeof events->kinds / sizeof events->kinds[0]);
-    events->kinds[events->count++] = (uint8_t)event;
-}
-
-redlock_event redlock__pop_event(struct redlock__events *events)
-{
-    redlock_event oldest;
-
-    if (events->count == 0)
-        return REDLOCK_EVENT_NONE;
-    oldest = (redlock_event)events->kinds[0];
-    remove_event(events, 0);
-    return oldest;
-}
-
+/* Return true if the lock has a callback to run and its phase allows delivery now. */
 static bool has_deliverable_event(const redlock_lock *lock)
 {
     if (lock->phase == REDLOCK__HANDLE_CLOSED)
         return true;
     if (lock->phase == REDLOCK__HANDLE_RELEASING)
-        return !lock->started;
-    return lock->phase == REDLOCK__HANDLE_OPEN && lock->extras->to_call.count > 0;
+        return !lock->async;
+    return lock->phase == REDLOCK__HANDLE_OPEN && lock->extras->undelivered.count > 0;
 }
 
 void redlock__queue_callback_locked(redlock_lock *lock)
 {
-    redlock_client *client = lock->client;
+    struct redlock__dispatcher *dispatcher = lock->dispatcher;
     struct redlock__lock_extras *extras = lock->extras;
 
     if (extras == NULL || extras->queued || !has_deliverable_event(lock))
         return;
     extras->queued = true;
-    extras->next_call = NULL;
-    if (client->to_call_head == NULL)
-        client->to_call_head = lock;
+    extras->next_queued = NULL;
+    if (dispatcher->head == NULL)
+        dispatcher->head = lock;
     else
-        client->to_call_tail->extras->next_call = lock;
-    client->to_call_tail = lock;
+        dispatcher->tail->extras->next_queued = lock;
+    dispatcher->tail = lock;
 }
 
-bool redlock__owes_callback_locked(const redlock_client *client)
+bool redlock__has_callbacks_locked(const struct redlock__dispatcher *dispatcher)
 {
-    return client->to_call_head != NULL || client->line_waits;
+    return dispatcher->head != NULL || dispatcher->has_line;
+}
+
+/* Pass an engine event to the lock's blocked call, event descriptor and callback queue. */
+static void route_event_locked(redlock_lock *lock, redlock_event event)
+{
+    struct redlock__lock_extras *extras = lock->extras;
+
+    if (event == REDLOCK_EVENT_DONE) {
+        if (lock->call != NULL && lock->lease->op == REDLOCK__OP_NONE) {
+            redlock__complete_call_locked(lock->driver, lock->call);
+            lock->call = NULL;
+        }
+        if (!lock->async)
+            return;
+        redlock__end_async_locked(lock);
+    }
+    if (lock->phase == REDLOCK__HANDLE_RELEASING) {
+        redlock__queue_callback_locked(lock);
+        return;
+    }
+    if (event != REDLOCK_EVENT_RENEWED) {
+        redlock__push_event(&lock->unread, event);
+        if (extras != NULL && extras->signal.fds[0] >= 0)
+            redlock__signal_raise(&extras->signal);
+    }
+    if (extras != NULL && extras->on_event != NULL) {
+        redlock__push_event(&extras->undelivered, event);
+        redlock__queue_callback_locked(lock);
+    }
+}
+
+void redlock__collect_events_locked(void *context)
+{
+    struct redlock__dispatcher *dispatcher = context;
+    struct redlock__lease *lease;
+    redlock_event event;
+
+    while ((event = redlock__engine_pull_event(dispatcher->driver->engine, &lease)) !=
+           REDLOCK_EVENT_NONE)
+        route_event_locked(lease->user, event);
+    if (dispatcher->log != NULL && !dispatcher->has_line)
+        dispatcher->has_line = redlock__engine_pull_log(dispatcher->driver->engine,
+                                                        &dispatcher->line_level, dispatcher->line);
+    if (!redlock__has_callbacks_locked(dispatcher))
+        return;
+    if (dispatcher->driver->threaded)
+        (void)pthread_cond_signal(&dispatcher->callback_due);
+    else
+        redlock__wake_loop_locked(dispatcher->driver);
+}
+
+void redlock__close_after_release_locked(redlock_lock *lock)
+{
+    assert(lock->phase == REDLOCK__HANDLE_CLOSING && lock->extras != NULL);
+    lock->phase = REDLOCK__HANDLE_RELEASING;
+    lock->dispatcher->releasing++;
+    redlock__queue_callback_locked(lock);
+}
+
+void redlock__close_handle_and_leave(redlock_lock *lock, int cancel_state)
+{
+    struct redlock__dispatcher *dispatcher = lock->dispatcher;
+    bool has_callback = lock->extras != NULL && lock->extras->on_event != NULL;
+
+    assert(lock->lease == NULL);
+    if (lock->extras != NULL)
+        redlock__close_extras_locked(lock);
+    if (has_callback && lock->phase != REDLOCK__HANDLE_NEW) {
+        lock->phase = REDLOCK__HANDLE_CLOSED;
+        redlock__queue_callback_locked(lock);
+    } else {
+        redlock__handle_free(lock);
+    }
+    redlock__leave(dispatcher->driver, cancel_state);
 }
 
 /* Report the result of an asynchronous release, and close the handle. */
 static void finish_release_locked(redlock_lock *lock)
 {
-    redlock_client *client = lock->client;
+    struct redlock__dispatcher *dispatcher = lock->dispatcher;
     struct redlock__lock_extras *extras = lock->extras;
+    int result = redlock__report_operation_locked(lock, lock->lease->result, NULL);
 
+    assert(dispatcher->releasing > 0 && lock->lease->op == REDLOCK__OP_NONE);
     lock->phase = REDLOCK__HANDLE_CLOSING;
-    redlock__unlock(client);
+    redlock__unlock(dispatcher->driver);
     if (extras->on_released != NULL)
-        extras->on_released(extras->release_context, lock, redlock_poll_result(lock, NULL));
+        extras->on_released(extras->release_context, lock, result);
 
-    int cancel_state = redlock__enter(client);
-    redlock__engine_forget(client->engine, lock->lease, false, client->now_ns);
-    lock->lease = NULL;
-    client->releasing--;
-    redlock__leave_without_lock(lock, cancel_state);
-    (void)pthread_mutex_lock(&client->mutex);
+    int cancel_state = redlock__enter(dispatcher->driver);
+    redlock__drop_lease_locked(lock, false);
+    dispatcher->releasing--;
+    redlock__close_handle_and_leave(lock, cancel_state);
+    (void)pthread_mutex_lock(&dispatcher->driver->mutex);
 }
 
 /* Remove the first lock from the queue and deliver one of its events. */
-static void deliver_event_locked(redlock_client *client)
+static void deliver_event_locked(struct redlock__dispatcher *dispatcher)
 {
-    redlock_lock *lock = client->to_call_head;
+    redlock_lock *lock = dispatcher->head;
     struct redlock__lock_extras *extras = lock->extras;
     redlock_event event = REDLOCK_EVENT_CLOSED;
 
-    client->to_call_head = extras->next_call;
+    dispatcher->head = extras->next_queued;
     extras->queued = false;
     if (!has_deliverable_event(lock))
         return; /* A release or detach is in progress and will queue the lock again. */
@@ -108,57 +153,87 @@ static void deliver_event_locked(redlock_client *client)
         return;
     }
     if (lock->phase == REDLOCK__HANDLE_OPEN)
-        event = redlock__pop_event(&extras->to_call);
+        event = redlock__pop_event(&extras->undelivered);
 
-    redlock__unlock(client);
+    redlock__unlock(dispatcher->driver);
     extras->on_event(extras->event_context, lock, event);
-    (void)pthread_mutex_lock(&client->mutex);
+    (void)pthread_mutex_lock(&dispatcher->driver->mutex);
 
     if (event == REDLOCK_EVENT_CLOSED)
-        redlock__lock_free_locked(lock);
+        redlock__handle_free(lock);
     else
         redlock__queue_callback_locked(lock);
 }
 
-static void deliver_log_line_locked(redlock_client *client)
+/* Call the log callback with the mutex released, then fetch the next line from the engine. */
+static void deliver_log_line_locked(struct redlock__dispatcher *dispatcher)
 {
-    redlock__unlock(client);
-    client->settings->log(client->settings->log_context, client->line_level, client->line);
-    (void)pthread_mutex_lock(&client->mutex);
-    client->line_waits =
-        redlock__engine_pull_log(client->engine, &client->line_level, client->line);
+    redlock__unlock(dispatcher->driver);
+    dispatcher->log(dispatcher->log_context, dispatcher->line_level, dispatcher->line);
+    (void)pthread_mutex_lock(&dispatcher->driver->mutex);
+    dispatcher->has_line = redlock__engine_pull_log(dispatcher->driver->engine,
+                                                    &dispatcher->line_level, dispatcher->line);
 }
 
-void redlock__dispatch_locked(redlock_client *client)
+void redlock__dispatch_locked(struct redlock__dispatcher *dispatcher)
 {
-    const redlock_lock *last = client->to_call_tail;
-    bool done = client->to_call_head == NULL;
+    const redlock_lock *last = dispatcher->tail;
+    bool done = dispatcher->head == NULL;
 
     while (!done) {
-        done = client->to_call_head == last;
-        deliver_event_locked(client);
+        done = dispatcher->head == last;
+        deliver_event_locked(dispatcher);
     }
-    if (client->line_waits)
-        deliver_log_line_locked(client);
+    if (dispatcher->has_line)
+        deliver_log_line_locked(dispatcher);
 }
 
-void redlock__drain_callbacks_locked(redlock_client *client)
+void redlock__drain_callbacks_locked(struct redlock__dispatcher *dispatcher)
 {
-    while (redlock__owes_callback_locked(client))
-        redlock__dispatch_locked(client);
+    while (redlock__has_callbacks_locked(dispatcher))
+        redlock__dispatch_locked(dispatcher);
 }
 
-void *redlock__run_dispatcher(void *argument)
+/* Run the dispatcher thread until it is stopped and all callbacks are delivered. */
+static void *run_dispatcher(void *argument)
 {
-    redlock_client *client = argument;
+    struct redlock__dispatcher *dispatcher = argument;
 
-    (void)pthread_mutex_lock(&client->mutex);
+    (void)pthread_mutex_lock(&dispatcher->driver->mutex);
     for (;;) {
-        redlock__drain_callbacks_locked(client);
-        if (client->closing && client->releasing == 0)
+        redlock__drain_callbacks_locked(dispatcher);
+        if (dispatcher->closing && dispatcher->releasing == 0)
             break;
-        (void)pthread_cond_wait(&client->callback_due, &client->mutex);
+        (void)pthread_cond_wait(&dispatcher->callback_due, &dispatcher->driver->mutex);
     }
-    redlock__unlock(client);
+    redlock__unlock(dispatcher->driver);
     return NULL;
+}
+
+int redlock__dispatcher_start(struct redlock__dispatcher *dispatcher)
+{
+    return redlock__start_thread(&dispatcher->thread, false, run_dispatcher, dispatcher);
+}
+
+void redlock__dispatcher_stop(struct redlock__dispatcher *dispatcher)
+{
+    (void)pthread_mutex_lock(&dispatcher->driver->mutex);
+    dispatcher->closing = true;
+    (void)pthread_cond_signal(&dispatcher->callback_due);
+    (void)pthread_mutex_unlock(&dispatcher->driver->mutex);
+    (void)pthread_join(dispatcher->thread, NULL);
+}
+
+void redlock__dispatcher_init(struct redlock__dispatcher *dispatcher,
+                              struct redlock__driver *driver, redlock_log_fn *log,
+                              void *log_context)
+{
+    *dispatcher =
+        (struct redlock__dispatcher){.driver = driver, .log = log, .log_context = log_context};
+    (void)pthread_cond_init(&dispatcher->callback_due, NULL);
+}
+
+void redlock__dispatcher_destroy(struct redlock__dispatcher *dispatcher)
+{
+    (void)pthread_cond_destroy(&dispatcher->callback_due);
 }

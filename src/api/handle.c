@@ -1,155 +1,153 @@
 /*
- * Creates and frees lock handles, and validates their arguments.
+ * Allocation, event lists and result reporting for lock handles.
  */
+#include "api/handle.h"
+
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/client_state.h"
+#include "api/outcome.h"
 
-int redlock__request_check(redlock_client *client, const char *key, int64_t ttl_ms,
-                           const redlock_lock_options *options, redlock_lock *const *lock,
-                           struct redlock__request *request, redlock_error *error)
+bool redlock__ensure_extras(redlock_lock *lock)
 {
-    char text[REDLOCK_TEXT_LEN];
-    size_t key_len;
-    int rc;
-
-    if (client == NULL || key == NULL || lock == NULL)
-        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "client, key and lock must not be NULL");
-    if (!redlock__client_here(client))
-        return redlock__result(error, REDLOCK_ERR_FORKED);
-    rc = redlock__lock_options_check(client->settings, options, &request->options, text,
-                                     sizeof text);
-    if (rc != 0)
-        return redlock__fail(error, rc, "%s", text);
-    key_len = request->options.key_len != 0 ? request->options.key_len : strlen(key);
-    rc = redlock__full_key(client->settings, key, key_len, &request->key);
-    if (rc != 0)
-        return redlock__fail(error, rc, "%s (it has %zu bytes, and the limit is %zu)",
-                             redlock_strerror(rc), key_len,
-                             REDLOCK_MAX_KEY_LEN - client->settings->prefix_len);
-    if (redlock__ttl_check(client->settings, ttl_ms, request->options.min_validity_ms) != 0)
-        return redlock__fail_ttl(error, ttl_ms, client->settings->max_ttl_ms);
-    request->ttl_ms = ttl_ms;
-    return 0;
+    if (lock->extras != NULL)
+        return true;
+    lock->extras = malloc(sizeof *lock->extras);
+    if (lock->extras == NULL)
+        return false;
+    *lock->extras = (struct redlock__lock_extras){
+        .target = {.driver = lock->driver, .lease = &lock->lease}, .signal = {.fds = {-1, -1}}};
+    return true;
 }
 
-struct redlock__lock_extras *redlock__extras_new(void)
+redlock_lock *redlock__handle_new(const struct redlock__settings *settings,
+                                  struct redlock__driver *driver,
+                                  struct redlock__dispatcher *dispatcher,
+                                  const redlock_lock_options *options)
 {
-    struct redlock__lock_extras *extras = calloc(1, sizeof *extras);
-
-    if (extras != NULL)
-        extras->signal = (struct redlock__signal){.fds = {-1, -1}};
-    return extras;
-}
-
-/* A handle without a lease; NULL: out of memory. */
-static redlock_lock *lock_new(redlock_client *client, const redlock_lock_options *options)
-{
-    redlock_lock *lock = calloc(1, sizeof *lock);
+    redlock_lock *lock = malloc(sizeof *lock);
 
     if (lock == NULL)
         return NULL;
-    lock->client = client;
+    *lock = (redlock_lock){.settings = settings, .driver = driver, .dispatcher = dispatcher};
     if (options->on_event == NULL && options->cancel == NULL)
         return lock;
-    lock->extras = redlock__extras_new();
-    if (lock->extras == NULL) {
+    if (!redlock__ensure_extras(lock)) {
         free(lock);
         return NULL;
     }
     lock->extras->on_event = options->on_event;
     lock->extras->event_context = options->event_context;
-    lock->extras->cancel = options->cancel;
+    lock->extras->target.cancel = options->cancel;
+    redlock__cancel_register(&lock->extras->target);
     return lock;
 }
 
-void redlock__lock_free_locked(redlock_lock *lock)
+void redlock__handle_free(redlock_lock *lock)
 {
     free(lock->extras);
     free(lock);
-}
-
-/* Create a handle and take the client's mutex. The cancel handle's mutex must be taken first. */
-redlock_lock *redlock__enter_with_lock(redlock_client *client, const redlock_lock_options *options,
-                                       int *cancel_state)
-{
-    redlock_lock *lock = lock_new(client, options);
-
-    if (lock != NULL)
-        redlock__register_carrier(lock);
-    *cancel_state = redlock__enter(client);
-    return lock;
 }
 
 void redlock__close_extras_locked(redlock_lock *lock)
 {
     struct redlock__lock_extras *extras = lock->extras;
 
-    if (extras->cancel != NULL) {
+    if (extras->target.cancel != NULL) {
         /* The cancel handle's mutex must be taken before the client's. */
-        redlock__leave(lock->client, PTHREAD_CANCEL_DISABLE);
-        redlock__unregister_carrier(lock);
-        (void)redlock__enter(lock->client);
+        redlock__leave(lock->driver, PTHREAD_CANCEL_DISABLE);
+        redlock__cancel_unregister(&extras->target);
+        (void)redlock__enter(lock->driver);
     }
-    extras->cancel = NULL;
+    extras->target.cancel = NULL;
     redlock__signal_close(&extras->signal);
     lock->unread.count = 0;
 }
 
-void redlock__leave_without_lock(redlock_lock *lock, int cancel_state)
+/* Remove the event at `index`, keeping the order of the others. */
+static void remove_event(struct redlock__events *events, unsigned index)
 {
-    redlock_client *client = lock->client;
-    bool has_callback = lock->extras != NULL && lock->extras->on_event != NULL;
-
-    assert(lock->lease == NULL);
-    if (lock->extras != NULL)
-        redlock__close_extras_locked(lock);
-    if (has_callback && lock->phase != REDLOCK__HANDLE_NEW) {
-        lock->phase = REDLOCK__HANDLE_CLOSED;
-        redlock__queue_callback_locked(lock);
-    } else {
-        redlock__lock_free_locked(lock);
-    }
-    redlock__leave(client, cancel_state);
+    events->count--;
+    memmove(&events->kinds[index], &events->kinds[index + 1],
+            (events->count - index) * sizeof events->kinds[0]);
 }
 
-/* Close a handle's descriptor in a forked child. Its memory may still be linked into lists. */
-int redlock__lock_discard(redlock_lock *lock)
+void redlock__push_event(struct redlock__events *events, redlock_event event)
 {
-    if (lock->extras != NULL)
-        redlock__signal_close(&lock->extras->signal);
-    return REDLOCK_ERR_FORKED;
-}
-
-int redlock__report_locked(const redlock_client *client, struct redlock__outcome outcome,
-                           const redlock_node_result *results, redlock_error *error)
-{
-    struct redlock__node_outcome nodes[REDLOCK_MAX_NODES];
-
-    for (uint32_t i = 0; i < client->settings->n; i++) {
-        const char *last_failure = redlock__conn_text(redlock__engine_node(client->engine, i));
-
-        nodes[i] = (struct redlock__node_outcome){.result = results[i],
-                                                  .connecting = last_failure[0] == '\0'};
-        if (results[i].vote == REDLOCK_VOTE_INELIGIBLE) {
-            redlock_node_health health;
-
-            redlock__engine_health(client->engine, i, &health, client->now_ns);
-            nodes[i].quarantine_ms = health.can_vote_in_ms;
+    for (unsigned i = 0; i < events->count; i++) {
+        if (events->kinds[i] == event) {
+            remove_event(events, i);
+            break;
         }
     }
-    redlock__engine_fleet(client->engine, &outcome.membership);
-    outcome.nodes = nodes;
-    outcome.node_count = client->settings->n;
-    return redlock__outcome_report(&outcome, error);
+    assert(events->count < sizeof events->kinds / sizeof events->kinds[0]);
+    events->kinds[events->count++] = (uint8_t)event;
 }
 
-int redlock__report_nodes(const redlock_client *client, redlock_node_result *nodes, int rc,
-                          redlock_error *error)
+redlock_event redlock__pop_event(struct redlock__events *events)
 {
-    for (uint32_t i = 0; i < client->settings->n; i++)
-        memcpy(nodes[i].address, client->settings->endpoints[i].address, sizeof nodes[i].address);
-    return redlock__report_locked(client, (struct redlock__outcome){.code = rc}, nodes, error);
+    redlock_event oldest;
+
+    if (events->count == 0)
+        return REDLOCK_EVENT_NONE;
+    oldest = (redlock_event)events->kinds[0];
+    remove_event(events, 0);
+    return oldest;
+}
+
+void redlock__end_async_locked(redlock_lock *lock)
+{
+    assert(!lock->async || lock->driver->async_count > 0);
+    if (lock->async)
+        lock->driver->async_count--;
+    lock->async = false;
+}
+
+void redlock__drop_lease_locked(redlock_lock *lock, bool leave_keys)
+{
+    redlock__end_async_locked(lock);
+    if (lock->lease != NULL)
+        redlock__engine_forget(lock->driver->engine, lock->lease, leave_keys, lock->driver->now_ns);
+    lock->lease = NULL;
+}
+
+redlock_node_result redlock__node_result_locked(const redlock_lock *lock,
+                                                const struct redlock__lease *lease, uint32_t i)
+{
+    redlock_node_result result = {.vote = REDLOCK_VOTE_NONE, .elapsed_us = -1};
+
+    memcpy(result.address, lock->settings->endpoints[i].address, sizeof result.address);
+    if (lease == NULL)
+        return result;
+    result.vote = lease->nodes[i].vote;
+    result.elapsed_us = lease->nodes[i].elapsed_us;
+    (void)snprintf(result.text, sizeof result.text, "%s", redlock__lease_text(lease, i));
+    return result;
+}
+
+/* Return true if the nodes' votes explain `rc`. After any other result, the latest round may belong
+ * to an earlier call. */
+static bool result_has_votes(int rc)
+{
+    if (rc == REDLOCK_CANCELLED || rc == REDLOCK_PENDING)
+        return false;
+    return redlock_is_outcome(rc) || rc == REDLOCK_ERR_MISCONFIGURED;
+}
+
+int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_error *error)
+{
+
+    const struct redlock__lease *lease = result_has_votes(rc) ? lock->lease : NULL;
+    redlock_node_result nodes[REDLOCK_MAX_NODES];
+    struct redlock__outcome outcome = {.code = rc,
+                                       .waited = lock->waiting && lease != NULL &&
+                                                 lease->promised_ns == 0,
+                                       .fenced = lease != NULL && lease->fenced,
+                                       .ttl_ms = lock->requested_ttl_ms};
+
+    for (uint32_t i = 0; i < lock->settings->n; i++)
+        nodes[i] = redlock__node_result_locked(lock, lease, i);
+    return redlock__report_locked(lock->driver, lock->settings, outcome, nodes, error);
 }

@@ -1,16 +1,62 @@
 /*
- * Locks: argument checks, and one call after the other into the engine, under the client's
- * mutex. The clock is read right before each, so that what the engine takes for the start lies
- * before the first byte.
+ * The public lock functions. Each validates its arguments and calls the engine under the client's
+ * mutex. The clock is read before a request is queued, so validity is never overestimated.
  */
 #include <stdio.h>
 #include <string.h>
 
-#include "api/client_state.h"
+#include "api/client.h"
+#include "api/handle.h"
+#include "api/outcome.h"
 #include "lock/key_table.h"
 #include "lock/validity.h"
+#include "util/error.h"
 
-/* ---- life -------------------------------------------------------- */
+/* Validated arguments of an acquire or import. */
+struct request {
+    int64_t ttl_ms;
+    redlock_lock_options options;
+    struct redlock__full_key key;
+};
+
+/* Validate the arguments of an acquire or import, and fill `request`. Return 0, or an error that is
+ * explained in `error`. */
+static int check_request(redlock_client *client, const char *key, int64_t ttl_ms,
+                         const redlock_lock_options *options, redlock_lock *const *lock,
+                         struct request *request, redlock_error *error)
+{
+    char text[REDLOCK_TEXT_LEN];
+    size_t key_len;
+    int rc;
+
+    if (client == NULL || key == NULL || lock == NULL)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "client, key and lock must not be NULL");
+    if (redlock__is_forked(&client->driver))
+        return redlock__result(error, REDLOCK_ERR_FORKED);
+    rc = redlock__lock_options_check(client->settings, options, &request->options, text,
+                                     sizeof text);
+    if (rc != 0)
+        return redlock__fail(error, rc, "%s", text);
+    key_len = request->options.key_len != 0 ? request->options.key_len : strlen(key);
+    rc = redlock__full_key(client->settings, key, key_len, &request->key);
+    if (rc != 0)
+        return redlock__fail(error, rc, "%s (it has %zu bytes, and the limit is %zu)",
+                             redlock_strerror(rc), key_len,
+                             REDLOCK_MAX_KEY_LEN - client->settings->prefix_len);
+    if (redlock__ttl_check(client->settings, ttl_ms, request->options.min_validity_ms) != 0)
+        return redlock__fail_ttl(error, ttl_ms, client->settings->max_ttl_ms);
+    request->ttl_ms = ttl_ms;
+    return 0;
+}
+
+/* Close a handle's descriptor in a forked child, and return ERR_FORKED. The memory stays allocated,
+ * because it may still be linked into lists. */
+static int discard_in_child(redlock_lock *lock)
+{
+    if (lock->extras != NULL)
+        redlock__signal_close(&lock->extras->signal);
+    return REDLOCK_ERR_FORKED;
+}
 
 /* Allow operations on the handle, and deliver the events that were held back. */
 static void open_handle_locked(redlock_lock *lock)
@@ -19,56 +65,10 @@ static void open_handle_locked(redlock_lock *lock)
     redlock__queue_callback_locked(lock);
 }
 
-static void forget_locked(redlock_lock *lock, bool leave_keys)
+/* Return true if redlock_cancel() has been called on the lock's cancel handle. */
+static bool is_cancelled(const redlock_lock *lock)
 {
-    redlock__end_start_locked(lock);
-    if (lock->lease != NULL)
-        redlock__engine_forget(lock->client->engine, lock->lease, leave_keys, lock->client->now_ns);
-    lock->lease = NULL;
-}
-
-/* ---- results ----------------------------------------------------- */
-
-/* Return node i's result in the latest round of `lease`, or an empty vote if `lease` is NULL. */
-static redlock_node_result node_result_locked(const redlock_client *client,
-                                              const struct redlock__lease *lease, uint32_t i)
-{
-    redlock_node_result result = {.vote = REDLOCK_VOTE_NONE, .elapsed_us = -1};
-
-    memcpy(result.address, client->settings->endpoints[i].address, sizeof result.address);
-    if (lease == NULL)
-        return result;
-    result.vote = lease->nodes[i].vote;
-    result.elapsed_us = lease->nodes[i].elapsed_us;
-    (void)snprintf(result.text, sizeof result.text, "%s", redlock__lease_text(lease, i));
-    return result;
-}
-
-/* Return true if the nodes' votes explain `rc`. After any other result, the latest round may belong
- * to an earlier call. */
-static bool result_has_votes(int rc)
-{
-    if (rc == REDLOCK_CANCELLED || rc == REDLOCK_PENDING)
-        return false;
-    return redlock_is_outcome(rc) || rc == REDLOCK_ERR_MISCONFIGURED;
-}
-
-/* Fill `error` for the lock's latest operation, which the engine ended with `rc`. Return the result
- * for the application. */
-static int report_locked(const redlock_lock *lock, int rc, redlock_error *error)
-{
-    const redlock_client *client = lock->client;
-    const struct redlock__lease *lease = result_has_votes(rc) ? lock->lease : NULL;
-    redlock_node_result nodes[REDLOCK_MAX_NODES];
-    struct redlock__outcome outcome = {.code = rc,
-                                       .waited = lock->waiting && lease != NULL &&
-                                                 lease->promised_ns == 0,
-                                       .fenced = lease != NULL && lease->fenced,
-                                       .ttl_ms = lock->requested_ttl_ms};
-
-    for (uint32_t i = 0; i < client->settings->n; i++)
-        nodes[i] = node_result_locked(client, lease, i);
-    return redlock__report_locked(client, outcome, nodes, error);
+    return lock->extras != NULL && redlock__cancel_requested(&lock->extras->target);
 }
 
 /* Wait for the running operation and return its result. */
@@ -76,124 +76,132 @@ static int wait_for_operation_locked(redlock_lock *lock)
 {
     struct redlock__call call = {.lease = lock->lease};
 
-    /* cppcheck-suppress autoVariables ; it is gone from there once the operation has ended */
+    /* cppcheck-suppress autoVariables ; the pointer is cleared when the operation ends */
     lock->call = &call;
-    redlock__stop_if_cancelled_locked(lock);
-    redlock__wait_locked(lock->client, &call);
+    if (is_cancelled(lock))
+        redlock__cancel_apply_locked(&lock->extras->target);
+    redlock__wait_locked(lock->driver, &call);
     return call.result;
 }
 
-static void start_operation_locked(redlock_lock *lock)
+/* Mark the running operation as asynchronous, and wake the background thread to read its
+ * replies. */
+static void continue_async_locked(redlock_lock *lock)
 {
-    redlock_client *client = lock->client;
+    struct redlock__driver *driver = lock->driver;
 
-    lock->started = true;
-    client->started++;
-    redlock__stop_if_cancelled_locked(lock);
-    redlock__wake_party_locked(client, REDLOCK__BACKGROUND,
-                               INT64_MIN); /* it is to read the answers */
+    lock->async = true;
+    driver->async_count++;
+    if (is_cancelled(lock))
+        redlock__cancel_apply_locked(&lock->extras->target);
+    redlock__wake_poller_locked(driver, REDLOCK__BACKGROUND, INT64_MIN);
 }
 
 /* ---- operations -------------------------------------------------- */
 
-static struct redlock__lease_config lease_config(const struct redlock__request *request)
+/* Convert a validated request to the engine's lease configuration. */
+static struct redlock__lease_config make_lease_config(const struct request *request)
 {
-    const redlock_lock_options *o = &request->options;
+    const redlock_lock_options *options = &request->options;
 
     return (struct redlock__lease_config){.ttl_ms = request->ttl_ms,
-                                          .wait_ms = o->wait_ms,
-                                          .retry_base_ms = o->retry_base_ms,
-                                          .retry_cap_ms = o->retry_cap_ms,
-                                          .min_validity_ms = o->min_validity_ms,
-                                          .max_hold_ms = o->max_hold_ms,
-                                          .renew = o->renew != 0,
-                                          .fence = o->fence != 0};
+                                          .wait_ms = options->wait_ms,
+                                          .retry_base_ms = options->retry_base_ms,
+                                          .retry_cap_ms = options->retry_cap_ms,
+                                          .min_validity_ms = options->min_validity_ms,
+                                          .max_hold_ms = options->max_hold_ms,
+                                          .renew = options->renew != 0,
+                                          .fence = options->fence != 0};
 }
 
-/* The clock was read when the mutex was taken, before the first byte of the attempt is queued. */
-static int begin_acquire_locked(redlock_lock *lock, const struct redlock__request *request)
+/* Start an acquire in the engine and attach the new lease to `lock`. Return 0 or an error. */
+static int begin_acquire_locked(redlock_lock *lock, const struct request *request)
 {
-    struct redlock__lease_config config = lease_config(request);
-    int rc = redlock__engine_acquire(lock->client->engine, request->key.text, request->key.len,
-                                     &config, lock->client->now_ns, &lock->lease);
+    struct redlock__lease_config config = make_lease_config(request);
+    int rc = redlock__engine_acquire(lock->driver->engine, request->key.text, request->key.len,
+                                     &config, lock->driver->now_ns, &lock->lease);
 
     if (rc == 0)
         lock->lease->user = lock;
     return rc;
 }
 
-static int acquire_locked(redlock_lock *lock, const struct redlock__request *request, bool wait)
+/* Start an acquire on a new handle. Return its result if `wait` is set, or else 0 once it has
+ * started. */
+static int acquire_locked(redlock_lock *lock, const struct request *request, bool wait)
 {
     int rc;
 
     lock->requested_ttl_ms = request->ttl_ms;
     lock->waiting = request->options.wait_ms != 0;
-    if (wait && !lock->client->threaded)
+    if (wait && !lock->driver->threaded)
         return REDLOCK_ERR_STATE;
-    if (redlock__is_cancelled(lock))
+    if (is_cancelled(lock))
         return REDLOCK_CANCELLED;
     rc = begin_acquire_locked(lock, request);
     if (rc == 0 && wait)
         return wait_for_operation_locked(lock);
     if (rc == 0)
-        start_operation_locked(lock);
+        continue_async_locked(lock);
     return rc;
 }
 
-/* A callback may have the lock, and release it, as soon as the mutex is free. */
-static void hand_out_locked(redlock_lock *made, redlock_lock **lock)
+/* Store the new handle in *lock and enable its callbacks, which may release it as soon as the mutex
+ * is free. */
+static void publish_handle_locked(redlock_lock *created, redlock_lock **lock)
 {
-    *lock = made;
-    open_handle_locked(made);
+    *lock = created;
+    open_handle_locked(created);
 }
 
-static int acquire(redlock_client *client, const char *key, int64_t ttl_ms,
-                   const redlock_lock_options *options, redlock_lock **lock, bool wait,
-                   redlock_error *error)
+/* Implement redlock_acquire() if `wait` is set, or else redlock_start_acquire(). */
+static int acquire_lock(redlock_client *client, const char *key, int64_t ttl_ms,
+                        const redlock_lock_options *options, redlock_lock **lock, bool wait,
+                        redlock_error *error)
 {
-    struct redlock__request request;
-    redlock_lock *made;
-    int cancel_state,
-        rc = redlock__request_check(client, key, ttl_ms, options, lock, &request, error);
+    struct request request;
+    redlock_lock *created;
+    int cancel_state, rc = check_request(client, key, ttl_ms, options, lock, &request, error);
 
     if (rc != 0)
         return rc;
-    made = redlock__enter_with_lock(client, &request.options, &cancel_state);
-    rc = made != NULL ? acquire_locked(made, &request, wait) : REDLOCK_ERR_MEMORY;
-    rc = made != NULL ? report_locked(made, rc, error) : redlock__result(error, rc);
-    if (rc != 0 && made != NULL) {
-        forget_locked(made, false);
-        redlock__leave_without_lock(made, cancel_state);
+    created = redlock__handle_new(client->settings, &client->driver, &client->dispatcher,
+                                  &request.options);
+    if (created == NULL)
+        return redlock__result(error, REDLOCK_ERR_MEMORY);
+    cancel_state = redlock__enter(&client->driver);
+    rc = acquire_locked(created, &request, wait);
+    rc = redlock__report_operation_locked(created, rc, error);
+    if (rc != 0) {
+        redlock__drop_lease_locked(created, false);
+        redlock__close_handle_and_leave(created, cancel_state);
         return rc;
     }
-    if (rc == 0)
-        hand_out_locked(made, lock);
-    if (rc == 0 && wait && !redlock__owes_callback_locked(client))
-        redlock__leave_settled(client, cancel_state);
-    else
-        redlock__leave(client, cancel_state);
+    publish_handle_locked(created, lock);
+    redlock__leave(&client->driver, cancel_state);
     return rc;
 }
 
 int redlock_acquire(redlock_client *client, const char *key, int64_t ttl_ms,
                     const redlock_lock_options *options, redlock_lock **lock, redlock_error *error)
 {
-    return acquire(client, key, ttl_ms, options, lock, true, error);
+    return acquire_lock(client, key, ttl_ms, options, lock, true, error);
 }
 
 int redlock_start_acquire(redlock_client *client, const char *key, int64_t ttl_ms,
                           const redlock_lock_options *options, redlock_lock **lock,
                           redlock_error *error)
 {
-    return acquire(client, key, ttl_ms, options, lock, false, error);
+    return acquire_lock(client, key, ttl_ms, options, lock, false, error);
 }
 
-static int adopt_locked(redlock_lock *lock, const struct redlock__request *request,
-                        const struct redlock__token *token)
+/* Create a lease from an exported token and attach it to `lock`. Return 0 or an error. */
+static int import_lease_locked(redlock_lock *lock, const struct request *request,
+                               const struct redlock__token *token)
 {
-    struct redlock__lease_config config = lease_config(request);
-    int rc = redlock__engine_adopt(lock->client->engine, request->key.text, request->key.len, token,
-                                   &config, lock->client->now_ns, &lock->lease);
+    struct redlock__lease_config config = make_lease_config(request);
+    int rc = redlock__engine_adopt(lock->driver->engine, request->key.text, request->key.len, token,
+                                   &config, lock->driver->now_ns, &lock->lease);
 
     if (rc != 0)
         return rc;
@@ -205,10 +213,10 @@ static int adopt_locked(redlock_lock *lock, const struct redlock__request *reque
 int redlock_import(redlock_client *client, const char *key, const char *token,
                    const redlock_lock_options *options, redlock_lock **lock, redlock_error *error)
 {
-    struct redlock__request request;
+    struct request request;
     struct redlock__token parsed;
     int64_t ttl_ms;
-    redlock_lock *made;
+    redlock_lock *created;
     int cancel_state, rc;
 
     if (client == NULL || token == NULL)
@@ -220,114 +228,120 @@ int redlock_import(redlock_client *client, const char *key, const char *token,
     /* A client with a lower maximum TTL must still be able to release the lock. */
     if (client->settings->max_ttl_ms != 0)
         ttl_ms = redlock__min(ttl_ms, client->settings->max_ttl_ms);
-    rc = redlock__request_check(client, key, ttl_ms, options, lock, &request, error);
+    rc = check_request(client, key, ttl_ms, options, lock, &request, error);
     if (rc != 0)
         return rc;
-    made = redlock__enter_with_lock(client, &request.options, &cancel_state);
-    rc = made != NULL ? adopt_locked(made, &request, &parsed) : REDLOCK_ERR_MEMORY;
-    if (rc != 0 && made != NULL) {
-        redlock__leave_without_lock(made, cancel_state);
+    created = redlock__handle_new(client->settings, &client->driver, &client->dispatcher,
+                                  &request.options);
+    if (created == NULL)
+        return redlock__result(error, REDLOCK_ERR_MEMORY);
+    cancel_state = redlock__enter(&client->driver);
+    rc = import_lease_locked(created, &request, &parsed);
+    if (rc != 0) {
+        redlock__close_handle_and_leave(created, cancel_state);
         return redlock__result(error, rc);
     }
-    if (rc == 0)
-        hand_out_locked(made, lock);
-    redlock__leave(client, cancel_state);
+    publish_handle_locked(created, lock);
+    redlock__leave(&client->driver, cancel_state);
     return redlock__result(error, rc);
 }
 
-static int extend(redlock_lock *lock, int64_t ttl_ms, bool wait, redlock_error *error)
+/* Implement redlock_extend() if `wait` is set, or else redlock_start_extend(). */
+static int extend_lock(redlock_lock *lock, int64_t ttl_ms, bool wait, redlock_error *error)
 {
-    redlock_client *client;
+    struct redlock__driver *driver;
     int cancel_state, rc;
 
     if (lock == NULL)
         return redlock__result(error, REDLOCK_ERR_ARGUMENT);
-    client = lock->client;
-    if (!redlock__client_here(client))
+    driver = lock->driver;
+    if (redlock__is_forked(driver))
         return redlock__result(error, REDLOCK_ERR_FORKED);
-    cancel_state = redlock__enter(client);
+    cancel_state = redlock__enter(driver);
     /* The previous operation counts as running until its result has been delivered. Otherwise its
      * DONE event would be attributed to this one. */
-    if (lock->phase != REDLOCK__HANDLE_OPEN || lock->started || lock->call != NULL) {
-        redlock__leave(client, cancel_state);
+    if (lock->phase != REDLOCK__HANDLE_OPEN || lock->async || lock->call != NULL) {
+        redlock__leave(driver, cancel_state);
         return redlock__result(error, REDLOCK_ERR_STATE);
     }
     lock->requested_ttl_ms = ttl_ms != 0 ? ttl_ms : lock->lease->ttl_ms;
     if (ttl_ms != 0 &&
-        redlock__ttl_check(client->settings, ttl_ms, lock->lease->min_validity_ms) != 0) {
+        redlock__ttl_check(lock->settings, ttl_ms, lock->lease->min_validity_ms) != 0) {
         rc = REDLOCK_ERR_TTL;
-    } else if (wait && !client->threaded) {
+    } else if (wait && !driver->threaded) {
         rc = REDLOCK_ERR_STATE;
-    } else if (redlock__is_cancelled(lock)) {
+    } else if (is_cancelled(lock)) {
         rc = REDLOCK_CANCELLED;
     } else {
-        /* What has been answered by now, a grant that came after the verdict, is to count. */
-        if (client->driver == NULL)
-            redlock__io_look(client->io);
-        client->now_ns = redlock__clock_ns();
-        rc = redlock__engine_extend(client->engine, lock->lease, ttl_ms, client->now_ns);
+        /* Read first, so that grants that arrived after the quorum are counted. */
+        if (driver->leader == NULL)
+            redlock__io_look(driver->io);
+        driver->now_ns = redlock__clock_ns();
+        rc = redlock__engine_extend(driver->engine, lock->lease, ttl_ms, driver->now_ns);
         if (rc == 0 && wait)
             rc = wait_for_operation_locked(lock);
         else if (rc == 0)
-            start_operation_locked(lock);
+            continue_async_locked(lock);
     }
-    rc = report_locked(lock, rc, error);
-    redlock__leave(client, cancel_state);
+    rc = redlock__report_operation_locked(lock, rc, error);
+    redlock__leave(driver, cancel_state);
     return rc;
 }
 
 int redlock_extend(redlock_lock *lock, int64_t ttl_ms, redlock_error *error)
 {
-    return extend(lock, ttl_ms, true, error);
+    return extend_lock(lock, ttl_ms, true, error);
 }
 
 int redlock_start_extend(redlock_lock *lock, int64_t ttl_ms, redlock_error *error)
 {
-    return extend(lock, ttl_ms, false, error);
+    return extend_lock(lock, ttl_ms, false, error);
 }
 
 /* Cancel the running operation and begin the release. Return true if it is in progress. Otherwise
  * lease->result is final; a lease that had already ended keeps its last result. */
 static bool begin_release_locked(redlock_lock *lock)
 {
-    redlock_client *client = lock->client;
+    struct redlock__driver *driver = lock->driver;
     struct redlock__lease *lease = lock->lease;
 
     if (lease->op != REDLOCK__OP_NONE)
-        redlock__engine_stop(client->engine, lease, REDLOCK_CANCELLED, client->now_ns);
-    if (lock->call != NULL || lock->started) /* Deliver the result of that operation first. */
-        redlock__settle_locked(client);
-    (void)redlock__engine_release(client->engine, lease, client->now_ns);
+        redlock__engine_stop(driver->engine, lease, REDLOCK_CANCELLED, driver->now_ns);
+    if (lock->call != NULL || lock->async) /* Deliver the result of that operation first. */
+        redlock__update_locked(driver);
+    (void)redlock__engine_release(driver->engine, lease, driver->now_ns);
     return lease->op != REDLOCK__OP_NONE;
 }
 
+/* Release the lease and wait for the result. With an external loop, return PENDING instead of
+ * waiting. */
 static int release_locked(redlock_lock *lock)
 {
     if (!begin_release_locked(lock))
         return lock->lease->result;
-    return lock->client->threaded ? wait_for_operation_locked(lock) : REDLOCK_PENDING;
+    return lock->driver->threaded ? wait_for_operation_locked(lock) : REDLOCK_PENDING;
 }
 
 int redlock_release(redlock_lock *lock, redlock_error *error)
 {
-    redlock_client *client;
+    struct redlock__driver *driver;
     int cancel_state, rc;
 
     if (lock == NULL)
         return redlock__result(error, REDLOCK_ERR_ARGUMENT);
-    client = lock->client;
-    if (!redlock__client_here(client))
-        return redlock__result(error, redlock__lock_discard(lock));
-    cancel_state = redlock__enter(client);
+    driver = lock->driver;
+    if (redlock__is_forked(driver))
+        return redlock__result(error, discard_in_child(lock));
+    cancel_state = redlock__enter(driver);
     if (lock->phase != REDLOCK__HANDLE_OPEN) {
-        redlock__leave(client, cancel_state);
+        redlock__leave(driver, cancel_state);
         return redlock__result(error, REDLOCK_ERR_STATE);
     }
     lock->phase = REDLOCK__HANDLE_CLOSING;
     rc = release_locked(lock);
-    rc = report_locked(lock, rc, error);
-    forget_locked(lock, false);
-    redlock__leave_without_lock(lock, cancel_state);
+    rc = redlock__report_operation_locked(lock, rc, error);
+    redlock__drop_lease_locked(lock, false);
+    redlock__close_handle_and_leave(lock, cancel_state);
     return rc;
 }
 
@@ -336,39 +350,36 @@ static int start_release_locked(redlock_lock *lock, redlock_release_fn *on_relea
 {
     if (lock->phase != REDLOCK__HANDLE_OPEN)
         return REDLOCK_ERR_STATE;
-    if (lock->extras == NULL)
-        lock->extras = redlock__extras_new();
-    if (lock->extras == NULL)
+    if (!redlock__ensure_extras(lock))
         return REDLOCK_ERR_MEMORY;
     lock->phase = REDLOCK__HANDLE_CLOSING;
     lock->extras->on_released = on_released;
     lock->extras->release_context = context;
     redlock__close_extras_locked(lock);
     if (begin_release_locked(lock))
-        start_operation_locked(lock);
-    lock->phase = REDLOCK__HANDLE_RELEASING;
-    lock->client->releasing++;
-    redlock__queue_callback_locked(lock);
+        continue_async_locked(lock);
+    redlock__close_after_release_locked(lock);
     return 0;
 }
 
 int redlock_start_release(redlock_lock *lock, redlock_release_fn *on_released, void *context)
 {
-    redlock_client *client;
+    struct redlock__driver *driver;
     int cancel_state, rc;
 
     if (lock == NULL)
         return REDLOCK_ERR_ARGUMENT;
-    client = lock->client;
-    if (!redlock__client_here(client))
-        return redlock__lock_discard(lock);
-    cancel_state = redlock__enter(client);
+    driver = lock->driver;
+    if (redlock__is_forked(driver))
+        return discard_in_child(lock);
+    cancel_state = redlock__enter(driver);
     rc = start_release_locked(lock, on_released, context);
-    redlock__leave(client, cancel_state);
+    redlock__leave(driver, cancel_state);
     return rc;
 }
 
-/* 0 if the token of this lock is worth something to another process. */
+/* Return 0 if the lock is idle and may still be held, so that another process can take it over.
+ * Otherwise return the reason. */
 static int check_handover(const redlock_lock *lock)
 {
     const struct redlock__lease *lease = lock->lease;
@@ -384,87 +395,88 @@ static int check_handover(const redlock_lock *lock)
     return 0;
 }
 
-static void write_token(const redlock_client *client, const struct redlock__lease *lease,
-                        char *token)
+/* Mark the lease as exported and write its token to a buffer of REDLOCK_TOKEN_LEN bytes. */
+static void write_token(const redlock_lock *lock, char *token)
 {
     struct redlock__token exported;
 
-    redlock__engine_export(client->engine, lease, &exported);
-    redlock__token_format(&exported, &client->settings->token_list, token);
+    redlock__engine_export(lock->driver->engine, lock->lease, &exported);
+    redlock__token_format(&exported, &lock->settings->token_list, token);
 }
 
 /* Stop renewal and wait for the round in flight. Return 0 if the lock can then be handed over, or
  * PENDING if waiting would block an external loop. */
 static int stop_renewal_locked(redlock_lock *lock)
 {
-    redlock_client *client = lock->client;
+    struct redlock__driver *driver = lock->driver;
     struct redlock__call call = {.lease = lock->lease, .detaching = true};
 
-    if (!redlock__engine_detach(client->engine, lock->lease, client->now_ns)) {
-        if (!client->threaded)
+    if (!redlock__engine_detach(driver->engine, lock->lease, driver->now_ns)) {
+        if (!driver->threaded)
             return REDLOCK_PENDING;
-        client->unannounced++;
-        redlock__wait_locked(client, &call);
-        client->unannounced--;
+        redlock__wait_locked(driver, &call);
     }
     return check_handover(lock);
 }
 
+/* Stop renewal, write the token and drop the lease without deleting its keys. Return 0, or an error
+ * with the handle still open. */
 static int detach_locked(redlock_lock *lock, char *token)
 {
-    redlock_client *client = lock->client;
+    struct redlock__driver *driver = lock->driver;
     int rc = lock->phase == REDLOCK__HANDLE_OPEN ? check_handover(lock) : REDLOCK_ERR_STATE;
 
     if (rc != 0)
         return rc;
     lock->phase = REDLOCK__HANDLE_CLOSING;
     if (lock->call != NULL) /* A callback's redlock_extend() has just ended: deliver its result. */
-        redlock__settle_locked(client);
+        redlock__update_locked(driver);
     rc = stop_renewal_locked(lock);
     if (rc != 0) {
         open_handle_locked(lock);
         return rc;
     }
-    write_token(client, lock->lease, token);
-    forget_locked(lock, true);
+    write_token(lock, token);
+    redlock__drop_lease_locked(lock, true);
     return 0;
 }
 
 int redlock_detach(redlock_lock *lock, char *token, size_t token_size, redlock_error *error)
 {
-    redlock_client *client;
+    struct redlock__driver *driver;
     int cancel_state, rc;
 
     if (lock == NULL || token == NULL || token_size < REDLOCK_TOKEN_LEN)
         return redlock__result(error, REDLOCK_ERR_ARGUMENT);
-    client = lock->client;
-    if (!redlock__client_here(client))
+    driver = lock->driver;
+    if (redlock__is_forked(driver))
         return redlock__result(error, REDLOCK_ERR_FORKED);
-    cancel_state = redlock__enter(client);
+    cancel_state = redlock__enter(driver);
     rc = detach_locked(lock, token);
     if (rc == 0)
-        redlock__leave_without_lock(lock, cancel_state);
+        redlock__close_handle_and_leave(lock, cancel_state);
     else
-        redlock__leave(client, cancel_state);
+        redlock__leave(driver, cancel_state);
     return redlock__result(error, rc);
 }
 
-/* ---- questions --------------------------------------------------- */
+/* ---- queries -- --------------------------------------------------- */
 
-/* The lease with the mutex held; NULL without it: none, or a forked child. */
-static const struct redlock__lease *look_at(const redlock_lock *lock)
+/* Take the mutex and return the lock's lease; the caller unlocks. Return NULL, without the mutex,
+ * if there is no lease or the process has forked. */
+static const struct redlock__lease *lock_and_get_lease(const redlock_lock *lock)
 {
-    if (lock == NULL || !redlock__client_here(lock->client))
+    if (lock == NULL || redlock__is_forked(lock->driver))
         return NULL;
-    (void)pthread_mutex_lock(&lock->client->mutex);
+    (void)pthread_mutex_lock(&lock->driver->mutex);
     if (lock->lease == NULL)
-        (void)pthread_mutex_unlock(&lock->client->mutex);
+        (void)pthread_mutex_unlock(&lock->driver->mutex);
     return lock->lease;
 }
 
 int64_t redlock_remaining_ms(const redlock_lock *lock)
 {
-    const struct redlock__lease *lease = look_at(lock);
+    const struct redlock__lease *lease = lock_and_get_lease(lock);
     int64_t now_ns, remaining_ms;
 
     if (lease == NULL)
@@ -473,7 +485,7 @@ int64_t redlock_remaining_ms(const redlock_lock *lock)
     remaining_ms = redlock__remaining_ms(lease->deadline_ns, now_ns);
     if (!redlock__lease_held(lease, now_ns))
         remaining_ms = 0;
-    (void)pthread_mutex_unlock(&lock->client->mutex);
+    (void)pthread_mutex_unlock(&lock->driver->mutex);
     return remaining_ms;
 }
 
@@ -484,13 +496,13 @@ int redlock_is_held(const redlock_lock *lock)
 
 int64_t redlock_deadline_ns(const redlock_lock *lock)
 {
-    const struct redlock__lease *lease = look_at(lock);
+    const struct redlock__lease *lease = lock_and_get_lease(lock);
     int64_t deadline_ns;
 
     if (lease == NULL)
         return 0;
     deadline_ns = lease->deadline_ns;
-    (void)pthread_mutex_unlock(&lock->client->mutex);
+    (void)pthread_mutex_unlock(&lock->driver->mutex);
     return deadline_ns;
 }
 
@@ -501,38 +513,38 @@ int64_t redlock_fencing_token(const redlock_lock *lock)
 
     if (lock == NULL)
         return REDLOCK_ERR_ARGUMENT;
-    if (!redlock__client_here(lock->client))
+    if (redlock__is_forked(lock->driver))
         return REDLOCK_ERR_FORKED;
-    lease = look_at(lock);
+    lease = lock_and_get_lease(lock);
     if (lease == NULL)
         return fence;
     if (lease->fenced && lease->fence != 0 && lease->state != REDLOCK__LEASE_ACQUIRING)
         fence = lease->fence;
-    (void)pthread_mutex_unlock(&lock->client->mutex);
+    (void)pthread_mutex_unlock(&lock->driver->mutex);
     return fence;
 }
 
 int redlock_margin(const redlock_lock *lock)
 {
-    const struct redlock__lease *lease = look_at(lock);
+    const struct redlock__lease *lease = lock_and_get_lease(lock);
     int margin;
 
     if (lease == NULL)
         return -1;
     margin = redlock__lease_margin(lease, redlock__clock_ns());
-    (void)pthread_mutex_unlock(&lock->client->mutex);
+    (void)pthread_mutex_unlock(&lock->driver->mutex);
     return margin;
 }
 
 int64_t redlock_ttl_ms(const redlock_lock *lock)
 {
-    const struct redlock__lease *lease = look_at(lock);
+    const struct redlock__lease *lease = lock_and_get_lease(lock);
     int64_t ttl_ms;
 
     if (lease == NULL)
         return 0;
     ttl_ms = lease->ttl_ms;
-    (void)pthread_mutex_unlock(&lock->client->mutex);
+    (void)pthread_mutex_unlock(&lock->driver->mutex);
     return ttl_ms;
 }
 
@@ -551,16 +563,16 @@ int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size)
 
     if (lock == NULL || owner == NULL || owner_size < REDLOCK_OWNER_LEN)
         return REDLOCK_ERR_ARGUMENT;
-    if (!redlock__client_here(lock->client))
+    if (redlock__is_forked(lock->driver))
         return REDLOCK_ERR_FORKED;
-    lease = look_at(lock);
+    lease = lock_and_get_lease(lock);
     if (lease == NULL)
         return rc;
     if (may_be_held(lease)) {
         (void)snprintf(owner, owner_size, "%s", redlock__claim_token(lease->grant).hex);
         rc = REDLOCK_OK;
     }
-    (void)pthread_mutex_unlock(&lock->client->mutex);
+    (void)pthread_mutex_unlock(&lock->driver->mutex);
     return rc;
 }
 
@@ -569,7 +581,7 @@ static int check_verifiable_locked(const redlock_lock *lock)
 {
     const struct redlock__lease *lease = lock->lease;
 
-    if (lock->phase != REDLOCK__HANDLE_OPEN || !lock->client->threaded)
+    if (lock->phase != REDLOCK__HANDLE_OPEN || !lock->driver->threaded)
         return REDLOCK_ERR_STATE;
     if (lease->state == REDLOCK__LEASE_LOST)
         return redlock__lease_lost_reason(lease);
@@ -580,46 +592,46 @@ static int check_verifiable_locked(const redlock_lock *lock)
     return 0;
 }
 
+/* Read the key from the nodes and wait for the replies. Return 0 if a quorum still stores this
+ * lock's value, and fill `error`. */
 static int verify_locked(const redlock_lock *lock, redlock_error *error)
 {
-    redlock_client *client = lock->client;
+    struct redlock__driver *driver = lock->driver;
     struct redlock__inspection *inspection = NULL;
     struct redlock__call call = {0};
     int rc = check_verifiable_locked(lock);
 
     if (rc == 0)
-        rc = redlock__engine_inspect(client->engine, lock->lease->name->key, lock->lease->name->len,
-                                     client->now_ns, &inspection);
+        rc = redlock__engine_inspect(driver->engine, lock->lease->name->key, lock->lease->name->len,
+                                     driver->now_ns, &inspection);
     if (rc != 0)
         return redlock__result(error, rc);
     call.inspection = inspection;
-    client->unannounced++;
-    redlock__wait_locked(client, &call);
-    client->unannounced--;
+    redlock__wait_locked(driver, &call);
     rc = check_verifiable_locked(lock); /* The lock may have ended during the wait. */
     if (rc == 0) {
-        rc = redlock__engine_verify(client->engine, lock->lease, inspection);
-        rc = redlock__report_nodes(client, inspection->nodes, rc, error);
+        rc = redlock__engine_verify(driver->engine, lock->lease, inspection);
+        rc = redlock__report_nodes(driver, lock->settings, inspection->nodes, rc, error);
     } else {
         rc = redlock__result(error, rc);
     }
-    redlock__engine_forget_inspection(client->engine, inspection);
+    redlock__engine_forget_inspection(driver->engine, inspection);
     return rc;
 }
 
 int redlock_verify(const redlock_lock *lock, redlock_error *error)
 {
-    redlock_client *client;
+    struct redlock__driver *driver;
     int cancel_state, rc;
 
     if (lock == NULL)
         return redlock__result(error, REDLOCK_ERR_ARGUMENT);
-    client = lock->client;
-    if (!redlock__client_here(client))
+    driver = lock->driver;
+    if (redlock__is_forked(driver))
         return redlock__result(error, REDLOCK_ERR_FORKED);
-    cancel_state = redlock__enter(client);
+    cancel_state = redlock__enter(driver);
     rc = verify_locked(lock, error);
-    redlock__leave(client, cancel_state);
+    redlock__leave(driver, cancel_state);
     return rc;
 }
 
@@ -630,32 +642,32 @@ int redlock_export(redlock_lock *lock, char *token, size_t token_size, redlock_e
 
     if (lock == NULL || token == NULL || token_size < REDLOCK_TOKEN_LEN)
         return redlock__result(error, REDLOCK_ERR_ARGUMENT);
-    if (!redlock__client_here(lock->client))
+    if (redlock__is_forked(lock->driver))
         return redlock__result(error, REDLOCK_ERR_FORKED);
-    lease = look_at(lock);
+    lease = lock_and_get_lease(lock);
     if (lease == NULL)
         return redlock__result(error, rc);
     if (may_be_held(lease)) {
-        write_token(lock->client, lease, token);
+        write_token(lock, token);
         rc = 0;
     }
-    (void)pthread_mutex_unlock(&lock->client->mutex);
+    (void)pthread_mutex_unlock(&lock->driver->mutex);
     return redlock__result(error, rc);
 }
 
 size_t redlock_node_results_sized(const redlock_lock *lock, redlock_node_result *results,
                                   size_t count, size_t result_size)
 {
-    if (lock == NULL || !redlock__client_here(lock->client))
+    if (lock == NULL || redlock__is_forked(lock->driver))
         return 0;
-    (void)pthread_mutex_lock(&lock->client->mutex);
-    for (uint32_t i = 0; results != NULL && i < lock->client->settings->n && i < count; i++) {
-        redlock_node_result result = node_result_locked(lock->client, lock->lease, i);
+    (void)pthread_mutex_lock(&lock->driver->mutex);
+    for (uint32_t i = 0; results != NULL && i < lock->settings->n && i < count; i++) {
+        redlock_node_result result = redlock__node_result_locked(lock, lock->lease, i);
 
         redlock__copy_out((char *)results + i * result_size, result_size, &result, sizeof result);
     }
-    (void)pthread_mutex_unlock(&lock->client->mutex);
-    return lock->client->settings->n;
+    (void)pthread_mutex_unlock(&lock->driver->mutex);
+    return lock->settings->n;
 }
 
 int redlock_poll_result(const redlock_lock *lock, redlock_error *error)
@@ -665,14 +677,14 @@ int redlock_poll_result(const redlock_lock *lock, redlock_error *error)
 
     if (lock == NULL)
         return redlock__result(error, REDLOCK_ERR_ARGUMENT);
-    if (!redlock__client_here(lock->client))
+    if (redlock__is_forked(lock->driver))
         return redlock__result(error, REDLOCK_ERR_FORKED);
-    lease = look_at(lock);
+    lease = lock_and_get_lease(lock);
     if (lease == NULL)
         return redlock__result(error, REDLOCK_ERR_STATE);
     rc = lease->op == REDLOCK__OP_NONE ? lease->result : REDLOCK_PENDING;
-    rc = report_locked(lock, rc, error);
-    (void)pthread_mutex_unlock(&lock->client->mutex);
+    rc = redlock__report_operation_locked(lock, rc, error);
+    (void)pthread_mutex_unlock(&lock->driver->mutex);
     return rc;
 }
 
@@ -683,9 +695,7 @@ static int open_event_fd_locked(redlock_lock *lock)
 
     if (lock->phase != REDLOCK__HANDLE_OPEN)
         return REDLOCK_ERR_STATE;
-    if (lock->extras == NULL)
-        lock->extras = redlock__extras_new();
-    if (lock->extras == NULL)
+    if (!redlock__ensure_extras(lock))
         return REDLOCK_ERR_MEMORY;
     signal = &lock->extras->signal;
     if (signal->fds[0] < 0 && !redlock__signal_open(signal))
@@ -701,12 +711,12 @@ int redlock_event_fd(redlock_lock *lock)
 
     if (lock == NULL)
         return REDLOCK_ERR_ARGUMENT;
-    if (!redlock__client_here(lock->client))
+    if (redlock__is_forked(lock->driver))
         return REDLOCK_ERR_FORKED;
     (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state);
-    (void)pthread_mutex_lock(&lock->client->mutex);
+    (void)pthread_mutex_lock(&lock->driver->mutex);
     rc = open_event_fd_locked(lock);
-    (void)pthread_mutex_unlock(&lock->client->mutex);
+    (void)pthread_mutex_unlock(&lock->driver->mutex);
     (void)pthread_setcancelstate(cancel_state, NULL);
     return rc;
 }
@@ -716,14 +726,14 @@ redlock_event redlock_next_event(redlock_lock *lock)
     redlock_event event;
     int cancel_state;
 
-    if (lock == NULL || !redlock__client_here(lock->client))
+    if (lock == NULL || redlock__is_forked(lock->driver))
         return REDLOCK_EVENT_NONE;
     (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state);
-    (void)pthread_mutex_lock(&lock->client->mutex);
+    (void)pthread_mutex_lock(&lock->driver->mutex);
     event = redlock__pop_event(&lock->unread);
     if (lock->unread.count == 0 && lock->extras != NULL && lock->extras->signal.raised)
         redlock__signal_lower(&lock->extras->signal);
-    (void)pthread_mutex_unlock(&lock->client->mutex);
+    (void)pthread_mutex_unlock(&lock->driver->mutex);
     (void)pthread_setcancelstate(cancel_state, NULL);
     return event;
 }

@@ -1,5 +1,5 @@
 /*
- * See outcome.h.
+ * Result codes and error messages for lock operations.
  */
 #include "api/outcome.h"
 
@@ -28,6 +28,7 @@ int redlock__fail_ttl(redlock_error *error, int64_t ttl_ms, int64_t max_ttl_ms)
                          ttl_ms);
 }
 
+/* Return true if the node's error text shows missing or wrong credentials. */
 static bool failed_authentication(const redlock_node_result *result)
 {
     static const char *const replies[] = {"NOAUTH", "WRONGPASS", "ERR AUTH", "ERR invalid password",
@@ -55,7 +56,8 @@ static bool may_be_healthy(const struct redlock__node_outcome *node)
     }
 }
 
-/* Blame quarantine or authentication only if removing that obstacle could produce a quorum. */
+/* Return QUARANTINED or ERR_AUTH if removing that obstacle could produce a quorum, and NO_QUORUM
+ * otherwise. */
 static int classify_no_quorum(const struct redlock__outcome *outcome)
 {
     uint32_t healthy = 0, quarantined = 0, unauthenticated = 0;
@@ -78,6 +80,7 @@ static int classify_no_quorum(const struct redlock__outcome *outcome)
     return REDLOCK_NO_QUORUM;
 }
 
+/* Return the most specific result code that explains the outcome. */
 static int find_cause(const struct redlock__outcome *outcome)
 {
     if (outcome->code == REDLOCK_TIMED_OUT && outcome->waited)
@@ -90,7 +93,8 @@ static int find_cause(const struct redlock__outcome *outcome)
     return outcome->code;
 }
 
-/* A waiting acquire retries after these results, so it returns one only when its time is up. */
+/* Return true if the operation used up its wait. A waiting acquire retries after BUSY, NO_QUORUM
+ * and EXPIRED, so these also mean a timeout. */
 static bool wait_timed_out(const struct redlock__outcome *outcome)
 {
     int code = outcome->code;
@@ -101,6 +105,7 @@ static bool wait_timed_out(const struct redlock__outcome *outcome)
            (code == REDLOCK_BUSY || code == REDLOCK_NO_QUORUM || code == REDLOCK_EXPIRED);
 }
 
+/* Return the longest remaining quarantine of any node, or 0. */
 static int64_t longest_quarantine_ms(const struct redlock__outcome *outcome)
 {
     int64_t longest_ms = 0;
@@ -111,6 +116,7 @@ static int64_t longest_quarantine_ms(const struct redlock__outcome *outcome)
     return longest_ms;
 }
 
+/* Append the details or the remedy for `cause` to the error message. */
 static void append_advice(const struct redlock__outcome *outcome, int cause, redlock_error *error)
 {
     switch (cause) {
@@ -136,7 +142,8 @@ static void append_advice(const struct redlock__outcome *outcome, int cause, red
     }
 }
 
-static bool same_reason(const redlock_node_result *a, const redlock_node_result *b)
+/* Return true if two nodes have the same vote and error text. */
+static bool have_same_reason(const redlock_node_result *a, const redlock_node_result *b)
 {
     return a->vote == b->vote && strcmp(a->text, b->text) == 0;
 }
@@ -153,7 +160,7 @@ static void append_nodes(const struct redlock__outcome *outcome, redlock_error *
             continue;
         redlock__error_append(error, "%s%s", separator, node->address);
         separator = ", ";
-        if (i + 1 == outcome->node_count || !same_reason(node, &outcome->nodes[i + 1].result))
+        if (i + 1 == outcome->node_count || !have_same_reason(node, &outcome->nodes[i + 1].result))
             redlock__error_append(
                 error, " (%s)", node->text[0] != '\0' ? node->text : redlock_vote_name(node->vote));
     }
@@ -178,4 +185,39 @@ int redlock__outcome_report(const struct redlock__outcome *outcome, redlock_erro
     for (uint32_t i = 0; i < outcome->node_count; i++)
         redlock__error_add_node(error, &outcome->nodes[i].result);
     return code;
+}
+
+int redlock__report_locked(const struct redlock__driver *driver,
+                           const struct redlock__settings *settings,
+                           struct redlock__outcome outcome, const redlock_node_result *results,
+                           redlock_error *error)
+{
+    struct redlock__node_outcome nodes[REDLOCK_MAX_NODES];
+
+    for (uint32_t i = 0; i < settings->n; i++) {
+        const char *last_failure = redlock__conn_text(redlock__engine_node(driver->engine, i));
+
+        nodes[i] = (struct redlock__node_outcome){.result = results[i],
+                                                  .connecting = last_failure[0] == '\0'};
+        if (results[i].vote == REDLOCK_VOTE_INELIGIBLE) {
+            redlock_node_health health;
+
+            redlock__engine_health(driver->engine, i, &health, driver->now_ns);
+            nodes[i].quarantine_ms = health.can_vote_in_ms;
+        }
+    }
+    redlock__engine_fleet(driver->engine, &outcome.membership);
+    outcome.nodes = nodes;
+    outcome.node_count = settings->n;
+    return redlock__outcome_report(&outcome, error);
+}
+
+int redlock__report_nodes(const struct redlock__driver *driver,
+                          const struct redlock__settings *settings, redlock_node_result *nodes,
+                          int rc, redlock_error *error)
+{
+    for (uint32_t i = 0; i < settings->n; i++)
+        memcpy(nodes[i].address, settings->endpoints[i].address, sizeof nodes[i].address);
+    return redlock__report_locked(driver, settings, (struct redlock__outcome){.code = rc}, nodes,
+                                  error);
 }

@@ -10,6 +10,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "api/driver.h"
+#include "config/options.h"
 #include "redlock.h"
 
 struct redlock__node_outcome {
@@ -34,5 +36,18 @@ int redlock__outcome_report(const struct redlock__outcome *outcome, redlock_erro
 /* Explain why a TTL was refused, and return ERR_TTL or ERR_TTL_TOO_LONG. `max_ttl_ms` is 0 in
  * standard mode. */
 int redlock__fail_ttl(redlock_error *error, int64_t ttl_ms, int64_t max_ttl_ms);
+
+/* Complete `outcome` with the engine's state and one result per node, and fill `error`. Return the
+ * result for the application. */
+int redlock__report_locked(const struct redlock__driver *driver,
+                           const struct redlock__settings *settings,
+                           struct redlock__outcome outcome, const redlock_node_result *results,
+                           redlock_error *error);
+
+/* Add the addresses to `nodes`, and fill `error` from them and `rc`. Return the result for the
+ * application. The mutex must be held. */
+int redlock__report_nodes(const struct redlock__driver *driver,
+                          const struct redlock__settings *settings, redlock_node_result *nodes,
+                          int rc, redlock_error *error);
 
 #endif

@@ -10,6 +10,11 @@
 
 #include "config/uri.h"
 
+int redlock_has_tls(void)
+{
+    return REDLOCK__HAS_TLS; /* defined by the build */
+}
+
 static int reject_option(int rc, char *text, size_t text_size, const char *option, const char *why)
 {
     if (text != NULL)

@@ -49,11 +49,6 @@ struct redlock__tls_stream {
     char text[REDLOCK_TEXT_LEN];
 };
 
-int redlock_has_tls(void)
-{
-    return 1;
-}
-
 /* ---- error messages ----------------------------------------------------- */
 
 /* Describe the oldest error in OpenSSL's queue. */

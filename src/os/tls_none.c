@@ -6,11 +6,6 @@
 
 #include "os/tls.h"
 
-int redlock_has_tls(void)
-{
-    return 0;
-}
-
 int redlock__tls_new(const struct redlock__tls_settings *settings, struct redlock__tls **tls,
                      char *text, size_t text_size)
 {

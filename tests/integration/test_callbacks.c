@@ -13,7 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "api/client_state.h"
+#include "api/client.h"
 #include "async.h"
 #include "locking.h"
 #include "redlock.h"
@@ -394,12 +394,12 @@ static void stall_in_handler(int number)
  * the thread does not own it at that moment. */
 static bool stop_driver(pthread_t thread)
 {
-    (void)pthread_mutex_lock(&client->mutex);
-    if (client->driver != NULL) {
+    (void)pthread_mutex_lock(&client->driver.mutex);
+    if (client->driver.leader != NULL) {
         (void)pthread_kill(thread, SIGUSR1);
         AWAIT(atomic_load(&in_handler));
     }
-    (void)pthread_mutex_unlock(&client->mutex);
+    (void)pthread_mutex_unlock(&client->driver.mutex);
     return atomic_load(&in_handler);
 }
 

@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/client_state.h"
+#include "api/client.h"
 #include "locking.h"
 #include "proxy.h"
 #include "redlock.h"
@@ -189,9 +189,9 @@ END_TEST
 /* Treat the outstanding SETs as timed out, without waiting for the test's long node timeout. */
 static void time_out_grants(redlock_lock *lock)
 {
-    pthread_mutex_lock(&lock->client->mutex);
+    pthread_mutex_lock(&lock->driver->mutex);
     lock->lease->grant_timeout_ns = 0;
-    pthread_mutex_unlock(&lock->client->mutex);
+    pthread_mutex_unlock(&lock->driver->mutex);
 }
 
 START_TEST(test_delayed_set_does_not_hide_another_holder)

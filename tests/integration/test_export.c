@@ -3,7 +3,7 @@
  */
 #include <pthread.h>
 
-#include "api/client_state.h"
+#include "api/client.h"
 #include "locking.h"
 #include "servers.h"
 #include "support.h"

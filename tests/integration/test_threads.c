@@ -18,7 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "api/client_state.h"
+#include "api/client.h"
 #include "async.h"
 #include "redlock.h"
 #include "servers.h"
@@ -45,7 +45,7 @@ static size_t count_ready(redlock_client *client)
     redlock_node_health health[N];
     size_t count, ready = 0;
 
-    if (!client->threaded)
+    if (!client->driver.threaded)
         ck_assert_int_eq(redlock_process(client), 0);
     count = redlock_health(client, health, N);
     for (size_t i = 0; i < count; i++)
@@ -160,12 +160,14 @@ static void check_unsent_requests(pthread_mutex_t *mutex)
 {
     redlock_client *client = atomic_load(&watched);
 
-    if (client != NULL && mutex == &client->mutex)
-        atomic_fetch_add(&left, client->left);
-    if (client == NULL || mutex != &client->mutex || !redlock__io_has_news(client->io) ||
-        atomic_load(&client->arriving) > 0 || client->woken > 0)
+    if (client != NULL && mutex == &client->driver.mutex)
+        atomic_fetch_add(&left, client->driver.batch.deferred);
+    if (client == NULL || mutex != &client->driver.mutex ||
+        !redlock__io_has_news(client->driver.io) || atomic_load(&client->driver.arriving) > 0 ||
+        client->driver.woken > 0)
         return;
-    if (client->driver != NULL ? !client->brief : client->asleep_head == NULL)
+    if (client->driver.leader != NULL ? client->driver.batch.flush_at_ns == 0
+                                      : client->driver.followers_head == NULL)
         atomic_store(&forgotten, true);
 }
 
@@ -278,10 +280,11 @@ static void *run_worker(void *argument)
 /* Set the baseline latency to 1 ns, so that the client considers the machine overloaded. */
 static void make_busy(redlock_client *client)
 {
-    (void)pthread_mutex_lock(&client->mutex);
-    client->load.usual_ns = client->load.least_ns = client->load.least_before_ns = 1;
-    client->load.since_ns = INT64_MAX / 2;
-    (void)pthread_mutex_unlock(&client->mutex);
+    (void)pthread_mutex_lock(&client->driver.mutex);
+    client->driver.batch.latency.average_ns = client->driver.batch.latency.min_ns =
+        client->driver.batch.latency.previous_min_ns = 1;
+    client->driver.batch.latency.period_start_ns = INT64_MAX / 2;
+    (void)pthread_mutex_unlock(&client->driver.mutex);
 }
 
 /* Run `threads` workers on `key_count` keys. Check mutual exclusion, results and key cleanup. */
@@ -650,14 +653,14 @@ START_TEST(test_a_background_thread_that_was_late_sleeps_again)
     int64_t deadline_ns;
     bool late;
 
-    (void)pthread_mutex_lock(&client->mutex);
+    (void)pthread_mutex_lock(&client->driver.mutex);
     deadline_ns = lock->lease->deadline_ns;
     (void)poll(NULL, 0, RENEWING_TTL_MS / 3 + 50); /* A renewal becomes overdue. */
-    (void)pthread_mutex_unlock(&client->mutex);
+    (void)pthread_mutex_unlock(&client->driver.mutex);
     AWAIT(redlock_deadline_ns(lock) > deadline_ns);
-    (void)pthread_mutex_lock(&client->mutex);
-    late = client->late;
-    (void)pthread_mutex_unlock(&client->mutex);
+    (void)pthread_mutex_lock(&client->driver.mutex);
+    late = client->driver.leader_stalled;
+    (void)pthread_mutex_unlock(&client->driver.mutex);
     ck_assert(!late);
     ck_assert_int_eq(redlock_release(lock, NULL), 0);
     redlock_client_free(client);

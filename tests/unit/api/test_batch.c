@@ -1,5 +1,5 @@
 /*
- * How busy the machine is, from what requests take: a distance is no load, a queue is.
+ * Tests of the queueing delay estimate that controls adaptive batching.
  */
 #include "api/batch.h"
 
@@ -11,89 +11,89 @@
 #define US INT64_C(1000)
 #define SECOND (1000000 * US)
 
-static struct redlock__load load;
+static struct redlock__latency latency;
 static int64_t now_ns;
 
 static void setup(void)
 {
-    load = (struct redlock__load){0};
+    latency = (struct redlock__latency){0};
     now_ns = 1000 * SECOND;
 }
 
-static void take(int64_t took_ns, int times)
+static void record_samples(int64_t sample_ns, int times)
 {
     for (int i = 0; i < times; i++)
-        redlock__load_took(&load, took_ns, now_ns += took_ns);
+        redlock__latency_record(&latency, sample_ns, now_ns += sample_ns);
 }
 
-START_TEST(a_distance_is_no_load)
+START_TEST(test_steady_latency_is_not_queueing_delay)
 {
     static const int64_t distances[] = {50 * US, 300 * US, 9000 * US, 50000 * US};
 
     for (int i = 0; i < 1000; i++)
-        take(distances[_i] + i % 5 * distances[_i] / 10, 1);
-    ck_assert_int_eq(load.delay_ns, 0);
+        record_samples(distances[_i] + i % 5 * distances[_i] / 10, 1);
+    ck_assert_int_eq(latency.delay_ns, 0);
 }
 END_TEST
 
-START_TEST(what_takes_longer_than_it_did_waits)
+START_TEST(test_latency_above_the_minimum_is_queueing_delay)
 {
-    take(100 * US, 10);
-    ck_assert_int_eq(load.delay_ns, 0);
-    take(400 * US, 50);
-    ck_assert_int_gt(load.delay_ns, 290 * US);
-    ck_assert_int_le(load.delay_ns, 300 * US);
-    take(110 * US, 50);
-    ck_assert_int_eq(load.delay_ns, 0);
+    record_samples(100 * US, 10);
+    ck_assert_int_eq(latency.delay_ns, 0);
+    record_samples(400 * US, 50);
+    ck_assert_int_gt(latency.delay_ns, 290 * US);
+    ck_assert_int_le(latency.delay_ns, 300 * US);
+    record_samples(110 * US, 50);
+    ck_assert_int_eq(latency.delay_ns, 0);
 }
 END_TEST
 
-/* Else a client that was moved farther away would seem busy for ever. */
-START_TEST(the_least_is_forgotten_after_two_periods)
+/* Otherwise a lasting rise in network latency would look like CPU load forever. */
+START_TEST(test_minimum_expires_after_two_periods)
 {
-    take(100 * US, 10);
+    record_samples(100 * US, 10);
     now_ns += 11 * SECOND;
-    take(400 * US, 50);
-    ck_assert_int_gt(load.delay_ns, 0);
+    record_samples(400 * US, 50);
+    ck_assert_int_gt(latency.delay_ns, 0);
     now_ns += 11 * SECOND;
-    take(400 * US, 50);
-    ck_assert_int_eq(load.delay_ns, 0);
+    record_samples(400 * US, 50);
+    ck_assert_int_eq(latency.delay_ns, 0);
 }
 END_TEST
 
-START_TEST(a_primary_in_trouble_is_no_load)
+START_TEST(test_very_slow_rounds_are_ignored)
 {
-    take(100 * US, 10);
-    take(500000 * US, 100);
-    ck_assert_int_eq(load.delay_ns, 0);
+    record_samples(100 * US, 10);
+    record_samples(500000 * US, 100);
+    ck_assert_int_eq(latency.delay_ns, 0);
 }
 END_TEST
 
-START_TEST(doubt_takes_several_requests_to_overcome)
+START_TEST(test_delay_returns_several_samples_after_a_reset)
 {
-    take(100 * US, 10);
-    take(250 * US, 50);
-    ck_assert_int_gt(load.delay_ns, 0);
-    redlock__load_doubt(&load);
-    ck_assert_int_eq(load.delay_ns, 0);
-    take(250 * US, 2);
-    ck_assert_int_eq(load.delay_ns, 0);
-    take(250 * US, 8);
-    ck_assert_int_gt(load.delay_ns, 0);
+    record_samples(100 * US, 10);
+    record_samples(250 * US, 50);
+    ck_assert_int_gt(latency.delay_ns, 0);
+    redlock__latency_reset(&latency);
+    ck_assert_int_eq(latency.delay_ns, 0);
+    record_samples(250 * US, 2);
+    ck_assert_int_eq(latency.delay_ns, 0);
+    record_samples(250 * US, 8);
+    ck_assert_int_gt(latency.delay_ns, 0);
 }
 END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("load");
-    TCase *tcase = tcase_create("load");
+    Suite *suite = suite_create("batch");
+    TCase *tcase = tcase_create("batch");
 
     tcase_add_checked_fixture(tcase, setup, NULL);
-    tcase_add_loop_test(tcase, a_distance_is_no_load, 0, 4);
-    tcase_add_test(tcase, what_takes_longer_than_it_did_waits);
-    tcase_add_test(tcase, the_least_is_forgotten_after_two_periods);
-    tcase_add_test(tcase, a_primary_in_trouble_is_no_load);
-    tcase_add_test(tcase, doubt_takes_several_requests_to_overcome);
+    tcase_add_loop_test(tcase, test_steady_latency_is_not_queueing_delay, 0, 4);
+    tcase_add_test(tcase, test_latency_above_the_minimum_is_queueing_delay);
+    tcase_add_test(tcase, test_minimum_expires_after_two_periods);
+    tcase_add_test(tcase, test_very_slow_rounds_are_ignored);
+    tcase_add_test(tcase, test_delay_returns_several_samples_after_a_reset);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }
