@@ -331,8 +331,8 @@ typedef struct redlock_options {
     int64_t connect_timeout_ms;
 
     /**
-     * A connection is closed and reopened if a request has had no reply for this long. Default:
-     * 2000.
+     * A connection is closed and reopened if a request has had no reply for this long. A value below
+     * node_timeout_ms is raised to match it. Default: 2000.
      */
     int64_t response_timeout_ms;
 

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "lock/validity.h"
+#include "util/arith.h"
 #include "util/error.h"
 
 static const char reserved[] = "libredlock:";
@@ -248,7 +249,8 @@ static int fill_settings(struct redlock__settings *settings, const redlock_optio
     settings->max_ttl_ms = o->max_ttl_ms;
     settings->node_timeout_ms = o->node_timeout_ms;
     settings->connect_timeout_ms = o->connect_timeout_ms;
-    settings->response_timeout_ms = o->response_timeout_ms;
+    /* Closing an unresponsive connection sooner would cut the node timeout short. */
+    settings->response_timeout_ms = redlock__max(o->response_timeout_ms, o->node_timeout_ms);
     settings->replicas = o->replicas;
     settings->replica_timeout_ms = o->replica_timeout_ms;
     settings->log = o->log;

@@ -59,9 +59,6 @@ static int make_client(struct session *session)
     options.max_ttl_ms = args->max_ttl_ms;
     options.allow_eviction = args->allow_eviction > 0;
     options.node_timeout_ms = args->node_timeout_ms;
-    /* Closing a silent connection sooner would cut --node-timeout short. */
-    if (options.response_timeout_ms < args->node_timeout_ms)
-        options.response_timeout_ms = args->node_timeout_ms;
     options.connect_timeout_ms = args->connect_timeout_ms;
     options.replicas = (uint32_t)args->replicas;
     options.replica_timeout_ms = args->replica_timeout_ms;

@@ -349,6 +349,22 @@ START_TEST(test_defaults)
 }
 END_TEST
 
+START_TEST(test_response_timeout_is_at_least_the_node_timeout)
+{
+    static const struct {
+        int64_t node_ms, response_ms, expected_ms;
+    } cases[] = {{5000, 2000, 5000}, {500, 2000, 2000}, {0, 100, 100}};
+    redlock_options options = with_nodes(three, 3);
+    struct redlock__settings *settings;
+
+    options.node_timeout_ms = cases[_i].node_ms;
+    options.response_timeout_ms = cases[_i].response_ms;
+    ck_assert_int_eq(redlock__settings_new(&options, &settings, NULL, 0), 0);
+    ck_assert_int_eq(settings->response_timeout_ms, cases[_i].expected_ms);
+    redlock__settings_free(settings);
+}
+END_TEST
+
 START_TEST(test_node_count)
 {
     static char names[REDLOCK_MAX_NODES + 1][32];
@@ -693,6 +709,7 @@ static Suite *options_suite(void)
     tcase_add_loop_test(endpoints, test_random_endpoints, 0, 10);
     suite_add_tcase(suite, endpoints);
     tcase_add_test(client, test_defaults);
+    tcase_add_loop_test(client, test_response_timeout_is_at_least_the_node_timeout, 0, 3);
     tcase_add_test(client, test_node_count);
     tcase_add_test(client, test_quorum_is_at_least_a_majority);
     tcase_add_loop_test(client, test_number_out_of_range, 0, 5);
