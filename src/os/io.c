@@ -158,7 +158,7 @@ static void report_disconnect(struct redlock__io *io, uint32_t i, const char *wh
             link->endpoint->proxy ? "" : ", or append ?proxy=1 to it for a proxy such as twemproxy",
             0);
     else
-        break_socket(io, i, what, number == 0 ? "closed by the primary" : NULL, number);
+        break_socket(io, i, what, number == 0 ? "closed by the server" : NULL, number);
 }
 
 static void report_connected(struct redlock__io *io, uint32_t i)
@@ -720,7 +720,7 @@ static int open_links(struct redlock__io *io, const struct redlock__settings *se
             continue;
         if (!redlock__resolve_directly(link->endpoint, &link->addresses)) {
             if (text != NULL)
-                (void)snprintf(text, text_size, "node %u, %s: not an address", (unsigned)i + 1,
+                (void)snprintf(text, text_size, "node %u, %s: invalid IP address", (unsigned)i + 1,
                                link->endpoint->address);
             return REDLOCK_ERR_URI;
         }

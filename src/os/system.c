@@ -315,7 +315,7 @@ const char *redlock__errno_text(int number, char room[REDLOCK__ERRNO_LEN])
         {ETIMEDOUT, "timed out"},
         {EHOSTUNREACH, "host unreachable"},
         {ENETUNREACH, "network unreachable"},
-        {EPIPE, "closed by the primary"},
+        {EPIPE, "closed by the server"},
         {ENOENT, "no such socket"},
         {EACCES, "permission denied"},
         {EMFILE, "too many open files"},
