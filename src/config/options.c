@@ -1,6 +1,5 @@
 /*
- * See options.h. The database is left out where duplicates are looked for: two databases of one
- * server have one vote between them.
+ * Defaults and validation for client options, lock options and keys.
  */
 #include "config/options.h"
 
@@ -16,20 +15,11 @@
 
 static const char reserved[] = "libredlock:";
 
-/* ---- texts -------------------------------------------------------------- */
+/* ---- helpers ------------------------------------------------------------ */
 
-static char *copy_text(const char *from, size_t len)
-{
-    char *to = malloc(len + 1);
-    if (to == NULL)
-        return NULL;
-    memcpy(to, from, len);
-    to[len] = '\0';
-    return to;
-}
-
-__attribute__((format(printf, 3, 4))) static void say(char *text, size_t text_size,
-                                                      const char *format, ...)
+/* Format a message into the buffer `text`, which may be NULL. */
+__attribute__((format(printf, 3, 4))) static void format_message(char *text, size_t text_size,
+                                                                 const char *format, ...)
 {
     va_list arguments;
 
@@ -40,11 +30,14 @@ __attribute__((format(printf, 3, 4))) static void say(char *text, size_t text_si
     va_end(arguments);
 }
 
-static bool same_server(const struct redlock__endpoint *a, const struct redlock__endpoint *b)
+/* Return true if two endpoints have the same host and port. The database is ignored, because a
+ * server has only one vote. */
+static bool is_same_server(const struct redlock__endpoint *a, const struct redlock__endpoint *b)
 {
     return a->local == b->local && a->port == b->port && strcmp(a->host, b->host) == 0;
 }
 
+/* Record the node addresses in the form that exported tokens use to identify them. */
 static void init_token_list(struct redlock__settings *settings)
 {
     const char *addresses[REDLOCK_MAX_NODES] = {0};
@@ -56,12 +49,13 @@ static void init_token_list(struct redlock__settings *settings)
 
 /* ---- client options ----------------------------------------------------- */
 
-/* The caller's struct, of whatever version, over the defaults in *full. */
-static int copy_versioned(void *full, size_t full_size, const void *from, size_t size, size_t least)
+/* Copy a caller's struct of `size` bytes over the defaults in *full. Return 0, ERR_ARGUMENT for an
+ * implausible size, or ERR_UNSUPPORTED if an unknown field is set. */
+static int copy_versioned(void *full, size_t full_size, const void *from, size_t size, size_t min)
 {
     const unsigned char *bytes = from;
 
-    if (size < least || size > 65536)
+    if (size < min || size > 65536)
         return REDLOCK_ERR_ARGUMENT;
     for (size_t i = full_size; i < size; i++)
         if (bytes[i] != 0)
@@ -74,9 +68,11 @@ static int copy_versioned(void *full, size_t full_size, const void *from, size_t
 static int explain_version_error(int rc, const char *initializer, char *text, size_t size)
 {
     if (rc == REDLOCK_ERR_UNSUPPORTED)
-        say(text, size, "an option is set that libredlock %s does not know", redlock_version());
+        format_message(text, size, "an option is set that libredlock %s does not know",
+                       redlock_version());
     else
-        say(text, size, "the options are not initialized. Call %s() first.", initializer);
+        format_message(text, size, "the options are not initialized. Call %s() first.",
+                       initializer);
     return rc;
 }
 
@@ -96,106 +92,121 @@ void redlock_options_init_sized(redlock_options *options, size_t size)
     redlock__copy_out(options, size, &defaults, sizeof defaults);
 }
 
-static bool in_range(const char *name, int64_t value, int64_t least, int64_t most, char *text,
-                     size_t text_size)
+/* Return true if min <= value <= max. Otherwise describe the problem with option `name` in
+ * `text`. */
+static bool check_range(const char *name, int64_t value, int64_t min, int64_t max, char *text,
+                        size_t text_size)
 {
-    if (value >= least && value <= most)
+    if (value >= min && value <= max)
         return true;
-    say(text, text_size, "%s is %lld; it must be from %lld to %lld", name, (long long)value,
-        (long long)least, (long long)most);
+    format_message(text, text_size, "%s is %lld; it must be from %lld to %lld", name,
+                   (long long)value, (long long)min, (long long)max);
     return false;
 }
 
-static int check_numbers(const redlock_options *o, char *text, size_t size)
+/* Validate the numeric client options. Return 0, or an error that is explained in `text`. */
+static int check_numbers(const redlock_options *options, char *text, size_t size)
 {
-    uint32_t n = (uint32_t)o->node_count;
+    uint32_t n = (uint32_t)options->node_count;
 
-    if (!in_range("drift_ppm", o->drift_ppm, 0, REDLOCK_MAX_DRIFT_PPM, text, size) ||
-        !in_range("max_ttl_ms", o->max_ttl_ms, 0, REDLOCK_MAX_TTL_MS, text, size) ||
-        !in_range("node_timeout_ms", o->node_timeout_ms, 0, REDLOCK__MAX_TIMEOUT_MS, text, size) ||
-        !in_range("connect_timeout_ms", o->connect_timeout_ms, 1, REDLOCK__MAX_TIMEOUT_MS, text,
-                  size) ||
-        !in_range("log_level", o->log_level, REDLOCK_LOG_ERROR, REDLOCK_LOG_DEBUG, text, size) ||
-        !in_range("replicas", o->replicas, 0, REDLOCK__MAX_REPLICAS, text, size) ||
-        !in_range("replica_timeout_ms", o->replica_timeout_ms, 1, REDLOCK__MAX_TIMEOUT_MS, text,
-                  size) ||
-        !in_range("response_timeout_ms", o->response_timeout_ms, 1, REDLOCK__MAX_TIMEOUT_MS, text,
-                  size))
+    if (!check_range("drift_ppm", options->drift_ppm, 0, REDLOCK_MAX_DRIFT_PPM, text, size) ||
+        !check_range("max_ttl_ms", options->max_ttl_ms, 0, REDLOCK_MAX_TTL_MS, text, size) ||
+        !check_range("node_timeout_ms", options->node_timeout_ms, 0, REDLOCK__MAX_TIMEOUT_MS, text,
+                     size) ||
+        !check_range("connect_timeout_ms", options->connect_timeout_ms, 1, REDLOCK__MAX_TIMEOUT_MS,
+                     text, size) ||
+        !check_range("log_level", options->log_level, REDLOCK_LOG_ERROR, REDLOCK_LOG_DEBUG, text,
+                     size) ||
+        !check_range("replicas", options->replicas, 0, REDLOCK__MAX_REPLICAS, text, size) ||
+        !check_range("replica_timeout_ms", options->replica_timeout_ms, 1, REDLOCK__MAX_TIMEOUT_MS,
+                     text, size) ||
+        !check_range("response_timeout_ms", options->response_timeout_ms, 1,
+                     REDLOCK__MAX_TIMEOUT_MS, text, size))
         return REDLOCK_ERR_ARGUMENT;
-    if (o->replicas != 0 && n != 1) {
-        say(text, size, "replicas requires a single node, but %u are configured", (unsigned)n);
+    if (options->replicas != 0 && n != 1) {
+        format_message(text, size, "replicas requires a single node, but %u are configured",
+                       (unsigned)n);
         return REDLOCK_ERR_ARGUMENT;
     }
-    if (o->quorum != 0 && !in_range("quorum", o->quorum, redlock__majority(n), n, text, size))
+    if (options->quorum != 0 &&
+        !check_range("quorum", options->quorum, redlock__majority(n), n, text, size))
         return REDLOCK_ERR_QUORUM;
     return 0;
 }
 
-static int check_strings(const redlock_options *o, char *text, size_t size)
+/* Validate the prefix, password and client name. Return 0, or an error that is explained in
+ * `text`. */
+static int check_strings(const redlock_options *options, char *text, size_t size)
 {
-    const char *name = o->client_name == NULL ? "" : o->client_name;
+    const char *name = options->client_name == NULL ? "" : options->client_name;
 
-    if (o->prefix != NULL && strlen(o->prefix) > REDLOCK_MAX_PREFIX_LEN) {
-        say(text, size, "prefix has %zu bytes; it may have at most %d", strlen(o->prefix),
-            REDLOCK_MAX_PREFIX_LEN);
+    if (options->prefix != NULL && strlen(options->prefix) > REDLOCK_MAX_PREFIX_LEN) {
+        format_message(text, size, "prefix has %zu bytes; it may have at most %d",
+                       strlen(options->prefix), REDLOCK_MAX_PREFIX_LEN);
         return REDLOCK_ERR_LIMIT;
     }
-    if (o->prefix != NULL && strncmp(o->prefix, reserved, sizeof reserved - 1) == 0) {
-        say(text, size, "prefix must not start with %s", reserved);
+    if (options->prefix != NULL && strncmp(options->prefix, reserved, sizeof reserved - 1) == 0) {
+        format_message(text, size, "prefix must not start with %s", reserved);
         return REDLOCK_ERR_ARGUMENT;
     }
-    if (o->password != NULL && strlen(o->password) > REDLOCK_MAX_PASSWORD_LEN) {
-        say(text, size, "password may have at most %d bytes", REDLOCK_MAX_PASSWORD_LEN);
+    if (options->password != NULL && strlen(options->password) > REDLOCK_MAX_PASSWORD_LEN) {
+        format_message(text, size, "password may have at most %d bytes", REDLOCK_MAX_PASSWORD_LEN);
         return REDLOCK_ERR_LIMIT;
     }
     if (strlen(name) > REDLOCK__MAX_NAME_LEN) {
-        say(text, size, "client_name may have at most %d bytes", REDLOCK__MAX_NAME_LEN);
+        format_message(text, size, "client_name may have at most %d bytes", REDLOCK__MAX_NAME_LEN);
         return REDLOCK_ERR_LIMIT;
     }
     for (; *name != '\0'; name++)
         if (*name <= ' ' || *name > '~') {
-            say(text, size, "client_name must be printable ASCII without spaces");
+            format_message(text, size, "client_name must be printable ASCII without spaces");
             return REDLOCK_ERR_ARGUMENT;
         }
     return 0;
 }
 
-static int check_node(struct redlock__settings *settings, uint32_t i, const redlock_options *o,
-                      char *text, size_t size)
+/* Parse node i's URI into `settings`, apply the default password, and reject duplicates. Return 0,
+ * or an error that is explained in `text`. */
+static int add_node(struct redlock__settings *settings, uint32_t i, const redlock_options *options,
+                    char *text, size_t size)
 {
     struct redlock__endpoint *endpoint = &settings->endpoints[i];
     const char *reason = "it is NULL";
-    int rc = o->nodes[i] == NULL ? REDLOCK_ERR_URI
-                                 : redlock__endpoint_parse(o->nodes[i], endpoint, &reason);
+    int rc = options->nodes[i] == NULL
+                 ? REDLOCK_ERR_URI
+                 : redlock__endpoint_parse(options->nodes[i], endpoint, &reason);
 
     settings->n = i + 1;
     if (rc != 0) {
-        say(text, size, "node %u: %s", (unsigned)i + 1, reason);
+        format_message(text, size, "node %u: %s", (unsigned)i + 1, reason);
         return rc;
     }
-    if (endpoint->password == NULL && o->password != NULL) {
-        endpoint->password = copy_text(o->password, strlen(o->password));
+    if (endpoint->password == NULL && options->password != NULL) {
+        endpoint->password = strdup(options->password);
         if (endpoint->password == NULL)
             return REDLOCK_ERR_MEMORY;
     }
     if (endpoint->user != NULL && endpoint->password == NULL) {
-        say(text, size,
+        format_message(
+            text, size,
             "node %u, %s: a user needs a password; write user:password@host, or :password@host for "
             "the default user",
             (unsigned)i + 1, endpoint->address);
         return REDLOCK_ERR_URI;
     }
-    if (endpoint->proxy && (endpoint->database != 0 || o->replicas != 0)) {
-        say(text, size, "node %u, %s: ?proxy=1 disables %s", (unsigned)i + 1, endpoint->address,
-            endpoint->database != 0 ? "SELECT; remove the database from the URI"
-                                    : "WAIT; remove the replicas option");
+    if (endpoint->proxy && (endpoint->database != 0 || options->replicas != 0)) {
+        format_message(text, size, "node %u, %s: ?proxy=1 disables %s", (unsigned)i + 1,
+                       endpoint->address,
+                       endpoint->database != 0 ? "SELECT; remove the database from the URI"
+                                               : "WAIT; remove the replicas option");
         return REDLOCK_ERR_URI;
     }
     for (uint32_t j = 0; j < i; j++)
-        if (same_server(&settings->endpoints[j], endpoint)) {
-            say(text, size, "nodes %u (%s) and %u (%s) are one server. List each server only once.",
-                (unsigned)j + 1, settings->endpoints[j].address, (unsigned)i + 1,
-                endpoint->address);
+        if (is_same_server(&settings->endpoints[j], endpoint)) {
+            format_message(text, size,
+                           "nodes %u (%s) and %u (%s) are one server. List each server only once.",
+                           (unsigned)j + 1, settings->endpoints[j].address, (unsigned)i + 1,
+                           endpoint->address);
             return REDLOCK_ERR_DUPLICATE;
         }
     return 0;
@@ -207,60 +218,65 @@ static bool is_uri_tail(const char *uri)
     return uri != NULL && strchr(uri, '@') != NULL && strstr(uri, "://") == NULL;
 }
 
-static int check_nodes(struct redlock__settings *settings, const redlock_options *o, char *text,
-                       size_t size)
+/* Parse all node URIs into `settings`. Return 0, or an error that is explained in `text`. */
+static int add_nodes(struct redlock__settings *settings, const redlock_options *options, char *text,
+                     size_t size)
 {
     int rc = 0;
 
     /* Check this first, because the other part would be reported as a bad host or port. */
-    for (uint32_t i = 1; i < o->node_count; i++)
-        if (is_uri_tail(o->nodes[i])) {
-            say(text, size,
+    for (uint32_t i = 1; i < options->node_count; i++)
+        if (is_uri_tail(options->nodes[i])) {
+            format_message(
+                text, size,
                 "node %u: the URI has no scheme. If the list was split inside a password, write a "
                 "comma as %%2C and a space as %%20",
                 (unsigned)i + 1);
             return REDLOCK_ERR_URI;
         }
 
-    for (uint32_t i = 0; rc == 0 && i < o->node_count; i++)
-        rc = check_node(settings, i, o, text, size);
+    for (uint32_t i = 0; rc == 0 && i < options->node_count; i++)
+        rc = add_node(settings, i, options, text, size);
     return rc;
 }
 
-/* If any node wants it. */
-static int fill_tls(struct redlock__settings *settings, const redlock_options *o, char *text,
-                    size_t size)
+/* Validate and copy the TLS options. TLS is enabled if any node uses it. Return 0, or an error that
+ * is explained in `text`. */
+static int fill_tls_settings(struct redlock__settings *settings, const redlock_options *options,
+                             char *text, size_t size)
 {
-    bool wanted = false;
+    bool enabled = false;
 
     for (uint32_t i = 0; i < settings->n; i++)
-        wanted = wanted || settings->endpoints[i].tls;
-    return redlock__tls_settings_fill(o, wanted, &settings->tls, text, size);
+        enabled = enabled || settings->endpoints[i].tls;
+    return redlock__tls_settings_fill(options, enabled, &settings->tls, text, size);
 }
 
-static int fill_settings(struct redlock__settings *settings, const redlock_options *o)
+/* Copy the validated options other than nodes and TLS. Return 0 or ERR_MEMORY. */
+static int fill_settings(struct redlock__settings *settings, const redlock_options *options)
 {
-    const char *prefix = o->prefix == NULL ? "" : o->prefix;
-    const char *name = o->client_name == NULL ? "libredlock" : o->client_name;
+    const char *prefix = options->prefix == NULL ? "" : options->prefix;
+    const char *name = options->client_name == NULL ? "libredlock" : options->client_name;
 
-    settings->quorum = o->quorum;
-    settings->allow_eviction = o->allow_eviction != 0;
-    settings->drift_ppm = o->drift_ppm;
-    settings->max_ttl_ms = o->max_ttl_ms;
-    settings->node_timeout_ms = o->node_timeout_ms;
-    settings->connect_timeout_ms = o->connect_timeout_ms;
+    settings->quorum = options->quorum;
+    settings->allow_eviction = options->allow_eviction != 0;
+    settings->drift_ppm = options->drift_ppm;
+    settings->max_ttl_ms = options->max_ttl_ms;
+    settings->node_timeout_ms = options->node_timeout_ms;
+    settings->connect_timeout_ms = options->connect_timeout_ms;
     /* Closing an unresponsive connection sooner would cut the node timeout short. */
-    settings->response_timeout_ms = redlock__max(o->response_timeout_ms, o->node_timeout_ms);
-    settings->replicas = o->replicas;
-    settings->replica_timeout_ms = o->replica_timeout_ms;
-    settings->log = o->log;
-    settings->log_level = o->log_level;
-    settings->log_context = o->log_context;
-    settings->external_loop = o->external_loop != 0;
+    settings->response_timeout_ms =
+        redlock__max(options->response_timeout_ms, options->node_timeout_ms);
+    settings->replicas = options->replicas;
+    settings->replica_timeout_ms = options->replica_timeout_ms;
+    settings->log = options->log;
+    settings->log_level = options->log_level;
+    settings->log_context = options->log_context;
+    settings->external_loop = options->external_loop != 0;
     init_token_list(settings);
     settings->prefix_len = strlen(prefix);
-    settings->prefix = copy_text(prefix, settings->prefix_len);
-    settings->client_name = copy_text(name, strlen(name));
+    settings->prefix = strdup(prefix);
+    settings->client_name = strdup(name);
     return settings->prefix == NULL || settings->client_name == NULL ? REDLOCK_ERR_MEMORY : 0;
 }
 
@@ -281,33 +297,33 @@ static int read_options(const redlock_options *options, redlock_options *full, c
 int redlock__settings_new(const redlock_options *options, struct redlock__settings **settings,
                           char *text, size_t text_size)
 {
-    struct redlock__settings *made;
+    struct redlock__settings *created;
     redlock_options full;
     int rc = read_options(options, &full, text, text_size);
 
     if (rc != 0)
         return rc;
     if (full.nodes == NULL || full.node_count == 0 || full.node_count > REDLOCK_MAX_NODES) {
-        say(text, text_size, "the number of nodes is %zu; it must be from 1 to %d",
-            full.nodes == NULL ? 0 : full.node_count, REDLOCK_MAX_NODES);
+        format_message(text, text_size, "the number of nodes is %zu; it must be from 1 to %d",
+                       full.nodes == NULL ? 0 : full.node_count, REDLOCK_MAX_NODES);
         return full.node_count > REDLOCK_MAX_NODES ? REDLOCK_ERR_LIMIT : REDLOCK_ERR_ARGUMENT;
     }
-    made = calloc(1, sizeof *made);
-    rc = made == NULL ? REDLOCK_ERR_MEMORY : check_numbers(&full, text, text_size);
+    created = calloc(1, sizeof *created);
+    rc = created == NULL ? REDLOCK_ERR_MEMORY : check_numbers(&full, text, text_size);
     if (rc == 0)
         rc = check_strings(&full, text, text_size);
     if (rc == 0)
-        rc = check_nodes(made, &full, text, text_size);
+        rc = add_nodes(created, &full, text, text_size);
     if (rc == 0)
-        rc = fill_tls(made, &full, text, text_size);
+        rc = fill_tls_settings(created, &full, text, text_size);
     if (rc == 0)
-        rc = fill_settings(made, &full);
+        rc = fill_settings(created, &full);
     if (rc == REDLOCK_ERR_MEMORY)
-        say(text, text_size, "out of memory");
+        format_message(text, text_size, "out of memory");
     if (rc != 0)
-        redlock__settings_free(made);
+        redlock__settings_free(created);
     else
-        *settings = made;
+        *settings = created;
     return rc;
 }
 
@@ -341,12 +357,13 @@ int redlock__settings_parse(const char *uris, const redlock_options *options,
     if (rc != 0)
         return rc;
     if (full.nodes != NULL) {
-        say(text, text_size, "uris and options.nodes are both set. Pass only one of them.");
+        format_message(text, text_size,
+                       "uris and options.nodes are both set. Pass only one of them.");
         return REDLOCK_ERR_ARGUMENT;
     }
-    list = copy_text(uris, strlen(uris));
+    list = strdup(uris);
     if (list == NULL) {
-        say(text, text_size, "out of memory");
+        format_message(text, text_size, "out of memory");
         return REDLOCK_ERR_MEMORY;
     }
     full.nodes = nodes;
@@ -387,9 +404,9 @@ void redlock_lock_options_init_sized(redlock_lock_options *options, size_t size)
 int redlock__ttl_check(const struct redlock__settings *settings, int64_t ttl_ms,
                        int64_t min_validity_ms)
 {
-    int64_t most_ms = settings->max_ttl_ms != 0 ? settings->max_ttl_ms : REDLOCK_MAX_TTL_MS;
+    int64_t max_ms = settings->max_ttl_ms != 0 ? settings->max_ttl_ms : REDLOCK_MAX_TTL_MS;
 
-    if (ttl_ms < 1 || ttl_ms > most_ms)
+    if (ttl_ms < 1 || ttl_ms > max_ms)
         return REDLOCK_ERR_TTL;
     if (redlock__usable_ms(ttl_ms, settings->drift_ppm) <= min_validity_ms)
         return REDLOCK_ERR_TTL;
@@ -400,25 +417,27 @@ int redlock__lock_options_check(const struct redlock__settings *settings,
                                 const redlock_lock_options *options, redlock_lock_options *checked,
                                 char *text, size_t size)
 {
-    redlock_lock_options *o = checked;
     int rc = 0;
 
-    redlock_lock_options_init(o);
+    redlock_lock_options_init(checked);
     if (options != NULL)
-        rc = copy_versioned(o, sizeof *o, options, options->size,
+        rc = copy_versioned(checked, sizeof *checked, options, options->size,
                             offsetof(redlock_lock_options, retry_base_ms));
     if (rc != 0)
         return explain_version_error(rc, "redlock_lock_options_init", text, size);
-    o->size = sizeof *o;
-    if (!in_range("wait_ms", o->wait_ms, REDLOCK_WAIT_FOREVER, REDLOCK_MAX_WAIT_MS, text, size) ||
-        !in_range("retry_base_ms", o->retry_base_ms, 1, REDLOCK_MAX_WAIT_MS, text, size) ||
-        !in_range("retry_cap_ms", o->retry_cap_ms, o->retry_base_ms, REDLOCK_MAX_WAIT_MS, text,
-                  size) ||
-        !in_range("min_validity_ms", o->min_validity_ms, 0, REDLOCK_MAX_TTL_MS, text, size) ||
-        !in_range("max_hold_ms", o->max_hold_ms, 0, REDLOCK_MAX_WAIT_MS, text, size))
+    checked->size = sizeof *checked;
+    if (!check_range("wait_ms", checked->wait_ms, REDLOCK_WAIT_FOREVER, REDLOCK_MAX_WAIT_MS, text,
+                     size) ||
+        !check_range("retry_base_ms", checked->retry_base_ms, 1, REDLOCK_MAX_WAIT_MS, text, size) ||
+        !check_range("retry_cap_ms", checked->retry_cap_ms, checked->retry_base_ms,
+                     REDLOCK_MAX_WAIT_MS, text, size) ||
+        !check_range("min_validity_ms", checked->min_validity_ms, 0, REDLOCK_MAX_TTL_MS, text,
+                     size) ||
+        !check_range("max_hold_ms", checked->max_hold_ms, 0, REDLOCK_MAX_WAIT_MS, text, size))
         return REDLOCK_ERR_ARGUMENT;
-    if (o->fence && settings->replicas != 0) {
-        say(text, size,
+    if (checked->fence && settings->replicas != 0) {
+        format_message(
+            text, size,
             "fence cannot be combined with replicas, because a promoted replica may lack the "
             "latest fencing tokens");
         return REDLOCK_ERR_UNSUPPORTED;
@@ -428,6 +447,7 @@ int redlock__lock_options_check(const struct redlock__settings *settings,
 
 /* ---- keys --------------------------------------------------------------- */
 
+/* Return true if `key` starts with the prefix of the library's internal keys. */
 static bool is_reserved(const char *key, size_t len)
 {
     return len >= sizeof reserved - 1 && memcmp(key, reserved, sizeof reserved - 1) == 0;

@@ -1,10 +1,9 @@
 /*
- * What the application asked for, checked, completed and copied. Pure.
+ * Validates and copies the application's options. This module does no I/O.
  *
- * Versions. A struct's `size` is that of the caller's version. What an older (smaller) one
- * doesn't have gets its default; a newer (larger) one is accepted as long as all that
- * this version doesn't know is zero, and refused as UNSUPPORTED otherwise: an option that
- * was asked for is never silently ignored.
+ * An options struct starts with its size as compiled by the caller. Fields missing from an older
+ * struct get their defaults. A newer struct is accepted only if its unknown fields are zero, so an
+ * option is never silently ignored.
  */
 #ifndef REDLOCK__OPTIONS_H
 #define REDLOCK__OPTIONS_H
@@ -19,14 +18,14 @@
 #include "redlock.h"
 
 enum {
-    REDLOCK__MAX_NAME_LEN = 64,       /* of client_name */
-    REDLOCK__MAX_TIMEOUT_MS = 600000, /* of node, connect and silence: ten minutes */
-    REDLOCK__MAX_REPLICAS = 64,       /* that a lock can be made to wait for */
+    REDLOCK__MAX_NAME_LEN = 64,       /* bytes in client_name */
+    REDLOCK__MAX_TIMEOUT_MS = 600000, /* limit for every timeout option: ten minutes */
+    REDLOCK__MAX_REPLICAS = 64,       /* limit for the replicas option */
 };
 
-/* redlock_options, checked; owns all it points to but the log's context. */
+/* A validated copy of redlock_options. It owns its strings, but not log_context. */
 struct redlock__settings {
-    uint32_t n, quorum, drift_ppm; /* quorum 0: as marked, or a majority */
+    uint32_t n, quorum, drift_ppm; /* a quorum of 0 selects the recorded one, or a majority */
     int64_t max_ttl_ms;            /* nonzero turns strict mode on */
     bool allow_eviction;
     int64_t node_timeout_ms, connect_timeout_ms, response_timeout_ms;
@@ -44,16 +43,17 @@ struct redlock__settings {
     struct redlock__endpoint endpoints[REDLOCK_MAX_NODES];
 };
 
-/* 0, or an error with text (if not NULL) saying which option or node, and what is allowed;
- * settings are then untouched. Quotes nothing from an endpoint that was not understood, since
- * that may be a password. */
+/* Validate `options` and create settings that the caller must free. Return 0, or an error that is
+ * explained in `text` (may be NULL). A malformed URI is never quoted, because it may contain a
+ * password. */
 int redlock__settings_new(const redlock_options *options, struct redlock__settings **settings,
                           char *text, size_t text_size);
-/* Like redlock__settings_new(), but `options` may be NULL, and the nodes come from the list `uris`
- * unless that is NULL. */
+/* Create settings as redlock__settings_new() does, but take the nodes from the comma- or
+ * space-separated list `uris` unless it is NULL. `options` may be NULL. */
 int redlock__settings_parse(const char *uris, const redlock_options *options,
                             struct redlock__settings **settings, char *text, size_t text_size);
-void redlock__settings_free(struct redlock__settings *settings); /* NULL accepted */
+/* Wipe the passwords and free the settings, which may be NULL. */
+void redlock__settings_free(struct redlock__settings *settings);
 
 /* Copy the caller's lock options, which may be NULL, over the defaults and validate them. Return 0,
  * or ERR_ARGUMENT or ERR_UNSUPPORTED with an explanation in `text`. */
@@ -61,19 +61,20 @@ int redlock__lock_options_check(const struct redlock__settings *settings,
                                 const redlock_lock_options *options, redlock_lock_options *checked,
                                 char *text, size_t size);
 
-/* ERR_TTL unless 1 <= ttl <= max_ttl (where that is not left to the primaries' markers) and more
- * than min_validity is left after drift. */
+/* Return 0 if the TTL is within the client's maximum and leaves more than `min_validity_ms` after
+ * drift, or else ERR_TTL. The engine checks the nodes' maximum TTL. */
 int redlock__ttl_check(const struct redlock__settings *settings, int64_t ttl_ms,
                        int64_t min_validity_ms);
 
-/* A key as the primaries have it. */
+/* A key as stored on the nodes, including the client's prefix. */
 struct redlock__full_key {
-    const char *text; /* the caller's, or in `room` */
+    const char *text; /* points to the caller's key, or to `buffer` */
     size_t len;
     char room[REDLOCK_MAX_KEY_LEN];
 };
 
-/* prefix + key. ERR_KEY: empty, too long, or reserved. */
+/* Prepend the client's prefix to `key`. Return 0, or ERR_KEY if the key is empty, too long or
+ * reserved. */
 int redlock__full_key(const struct redlock__settings *settings, const void *key, size_t key_len,
                       struct redlock__full_key *full);
 

@@ -15,28 +15,31 @@ int redlock_has_tls(void)
     return REDLOCK__HAS_TLS; /* defined by the build */
 }
 
-static int reject_option(int rc, char *text, size_t text_size, const char *option, const char *why)
+/* Write the option's name followed by `reason` to `text`, which may be NULL, and return `rc`. */
+static int reject_option(int rc, char *text, size_t text_size, const char *option,
+                         const char *reason)
 {
     if (text != NULL)
-        (void)snprintf(text, text_size, "%s%s", option, why);
+        (void)snprintf(text, text_size, "%s%s", option, reason);
     return rc;
 }
 
 /* Return the name of the first TLS option that is set, or NULL. */
-static const char *first_option_set(const redlock_options *o)
+static const char *first_option_set(const redlock_options *options)
 {
-    if (o->ca_file != NULL)
+    if (options->ca_file != NULL)
         return "ca_file";
-    if (o->cert_file != NULL)
+    if (options->cert_file != NULL)
         return "cert_file";
-    if (o->key_file != NULL)
+    if (options->key_file != NULL)
         return "key_file";
-    if (o->server_name != NULL)
+    if (options->server_name != NULL)
         return "server_name";
-    return o->tls_min != 0 ? "tls_min" : NULL;
+    return options->tls_min != 0 ? "tls_min" : NULL;
 }
 
-static int check_name(const char *name, char *text, size_t text_size)
+/* Validate the server_name option. Return 0, or an error that is explained in `text`. */
+static int check_server_name(const char *name, char *text, size_t text_size)
 {
     if (name[0] == '\0')
         return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size, "server_name", " is empty");
@@ -50,32 +53,36 @@ static int check_name(const char *name, char *text, size_t text_size)
     return 0;
 }
 
+/* Return true if `value` is not NULL and contains "://". */
 static bool is_uri(const char *value)
 {
     return value != NULL && strstr(value, "://") != NULL;
 }
 
-static int check_options(const redlock_options *o, bool wanted, char *text, size_t text_size)
+/* Validate the TLS options. `enabled` is true if any node uses TLS. Return 0, or an error that is
+ * explained in `text`. */
+static int check_options(const redlock_options *options, bool enabled, char *text, size_t text_size)
 {
-    const char *given = first_option_set(o);
+    const char *given = first_option_set(options);
 
     if (given != NULL && !redlock_has_tls())
         return reject_option(REDLOCK_ERR_UNSUPPORTED, text, text_size, given,
                              ": libredlock was built without TLS support");
-    if (given != NULL && !wanted)
+    if (given != NULL && !enabled)
         return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size, given,
                              " requires at least one rediss:// node");
-    if ((o->cert_file == NULL) != (o->key_file == NULL))
+    if ((options->cert_file == NULL) != (options->key_file == NULL))
         return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size, "cert_file and key_file",
                              " must be set together");
     /* Later errors quote these values, and a misplaced URI may contain a password. */
-    if (is_uri(o->ca_file) || is_uri(o->cert_file) || is_uri(o->key_file))
+    if (is_uri(options->ca_file) || is_uri(options->cert_file) || is_uri(options->key_file))
         return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size,
                              "ca_file, cert_file and key_file", " must be file paths, not URIs");
-    if (o->tls_min != 0 && o->tls_min != 12 && o->tls_min != 13)
+    if (options->tls_min != 0 && options->tls_min != 12 && options->tls_min != 13)
         return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size, "tls_min",
                              " must be 12 (TLS 1.2), 13 (TLS 1.3) or 0");
-    return o->server_name == NULL ? 0 : check_name(o->server_name, text, text_size);
+    return options->server_name == NULL ? 0
+                                        : check_server_name(options->server_name, text, text_size);
 }
 
 /* Duplicate a string that may be NULL. Return false if out of memory. */
@@ -89,14 +96,14 @@ static bool copy_string(char **to, const char *from)
     return from == NULL || *to != NULL;
 }
 
-int redlock__tls_settings_fill(const redlock_options *options, bool wanted,
+int redlock__tls_settings_fill(const redlock_options *options, bool enabled,
                                struct redlock__tls_settings *settings, char *text, size_t text_size)
 {
-    int rc = check_options(options, wanted, text, text_size);
+    int rc = check_options(options, enabled, text, text_size);
 
     if (rc != 0)
         return rc;
-    *settings = (struct redlock__tls_settings){.wanted = wanted, .min_version = options->tls_min};
+    *settings = (struct redlock__tls_settings){.wanted = enabled, .min_version = options->tls_min};
     if (copy_string(&settings->ca_file, options->ca_file) &&
         copy_string(&settings->cert_file, options->cert_file) &&
         copy_string(&settings->key_file, options->key_file) &&

@@ -1,6 +1,5 @@
 /*
- * The options of encrypted connections, checked and copied. Pure: whether a file is there and good
- * is for tls.c to find out.
+ * Validates and copies the TLS options. The files are opened later, by os/tls.c.
  */
 #ifndef REDLOCK__TLS_OPTIONS_H
 #define REDLOCK__TLS_OPTIONS_H
@@ -11,23 +10,24 @@
 
 #include "redlock.h"
 
-/* Owns its strings. All zero: no TLS. */
+/* Validated TLS options. The struct owns its strings, and is all zero if TLS is unused. */
 struct redlock__tls_settings {
-    bool wanted;          /* some endpoint is rediss:// */
-    uint32_t min_version; /* 12 or 13; 0: 12, or more where the system's configuration says so */
-    char *ca_file;        /* NULL: the system's store */
-    char *cert_file;      /* of our own certificate; NULL: none */
-    char *key_file;       /* NULL exactly if cert_file is */
-    char *server_name;    /* NULL: each endpoint's host */
+    bool wanted;          /* at least one node uses rediss:// */
+    uint32_t min_version; /* 12 or 13; 0 means 12. A higher system minimum is kept. */
+    char *ca_file;        /* NULL for the system trust store */
+    char *cert_file;      /* client certificate, or NULL */
+    char *key_file;       /* set if and only if cert_file is set */
+    char *server_name;    /* NULL to verify each node's own host name */
 };
 
-/* wanted: see above; an option without an endpoint that it is for is refused, since whoever gave it
- * believes that something is encrypted. 0; ERR_ARGUMENT, LIMIT, UNSUPPORTED (not in this build)
- * with the reason in text, if that is not NULL; ERR_MEMORY. On an error nothing needs to be
- * cleared. */
-int redlock__tls_settings_fill(const redlock_options *options, bool wanted,
+/* Validate the TLS options and copy them to `settings`. `enabled` is true if any node uses TLS;
+ * otherwise every TLS option is rejected, because it suggests encryption that would not happen.
+ * Return 0, ERR_MEMORY, or an error that is explained in `text` (may be NULL). After an error,
+ * nothing needs to be cleared. */
+int redlock__tls_settings_fill(const redlock_options *options, bool enabled,
                                struct redlock__tls_settings *settings, char *text,
                                size_t text_size);
+/* Free the strings and zero the settings. */
 void redlock__tls_settings_clear(struct redlock__tls_settings *settings);
 
 #endif

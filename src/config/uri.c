@@ -21,17 +21,20 @@ static const char unescaped_slash[] = "the user name or password contains a slas
 
 /* ---- characters --------------------------------------------------------- */
 
+/* Convert an ASCII letter to lower case, regardless of the locale. */
 static char to_lower(char c)
 {
     return c >= 'A' && c <= 'Z' ? (char)(c - 'A' + 'a') : c;
 }
 
+/* Return true for an ASCII decimal digit. */
 static bool is_digit(char c)
 {
     return c >= '0' && c <= '9';
 }
 
-static int hex_digit(char c)
+/* Return the value of a hexadecimal digit, or -1. */
+static int parse_hex_digit(char c)
 {
     if (is_digit(c))
         return c - '0';
@@ -71,8 +74,8 @@ static char *percent_decode(const char *from, size_t len, bool *out_of_memory)
             to[n++] = from[i];
             continue;
         }
-        if (i + 2 >= len || (high = hex_digit(from[i + 1])) < 0 ||
-            (low = hex_digit(from[i + 2])) < 0 || (high | low) == 0) {
+        if (i + 2 >= len || (high = parse_hex_digit(from[i + 1])) < 0 ||
+            (low = parse_hex_digit(from[i + 2])) < 0 || (high | low) == 0) {
             free(to);
             return NULL;
         }
@@ -116,7 +119,8 @@ static bool is_ipv4(const char *text, size_t len)
     return at == len;
 }
 
-/* Check only the characters and length. The I/O layer validates the address itself. */
+/* Return true if the characters and length fit an IPv6 address. The I/O layer validates it
+ * fully. */
 static bool looks_like_ipv6(const char *text, size_t len)
 {
     size_t colons = 0;
@@ -124,7 +128,7 @@ static bool looks_like_ipv6(const char *text, size_t len)
     for (size_t i = 0; i < len; i++) {
         if (text[i] == ':')
             colons++;
-        else if (text[i] != '.' && hex_digit(text[i]) < 0)
+        else if (text[i] != '.' && parse_hex_digit(text[i]) < 0)
             return false;
     }
     return colons >= 2 && len <= REDLOCK__MAX_IPV6_LEN;
@@ -271,6 +275,7 @@ static const char *parse_unix(const char *text, size_t len, struct redlock__endp
     return NULL;
 }
 
+/* Advance *text past `scheme` and return true if it starts with it, ignoring case. */
 static bool skip_scheme(const char **text, const char *scheme)
 {
     size_t len = strlen(scheme);
@@ -282,6 +287,7 @@ static bool skip_scheme(const char **text, const char *scheme)
     return true;
 }
 
+/* Return a static error message for a URI that does not start with a known scheme. */
 static const char *diagnose_scheme(const char *uri)
 {
     if (strspn(uri, whitespace) > 0)

@@ -1,41 +1,26 @@
 /*
- * How links come and go: the part of io.h that opens and closes. A link is one primary's
- * descriptor:
+ * Socket management. Each of the engine's connections has one transport:
  *
- *   CLOSED -> RESOLVING -> CONNECTING -> [SECURING ->] OPEN
- *     ^           |            |             |          |
- *     +--CLOSE----+---------- BROKEN <-------+----------+
+ *   CLOSED -> RESOLVING -> CONNECTING -> [TLS_HANDSHAKE ->] OPEN
+ *     ^           |            |               |             |
+ *     +-----------+-------- FAILED <-----------+-------------+
  *
- * SECURING is the handshake of a rediss:// endpoint; the node is connected when it is over.
+ * The connection decides when to connect and when to give up, and the transport runs its tasks. A
+ * failed transport is not polled. It stays FAILED until a task closes it, either gracefully or with
+ * a TCP reset. The reset discards any SET in the kernel's send queue, which could otherwise arrive
+ * long after the client gave up. TCP_USER_TIMEOUT bounds that delay in other cases.
  *
- * The node decides when to connect and when to give up; the link only follows its tasks. A failure
- * is reported to the engine and leaves the link BROKEN, neither polled nor read, until the node's
- * task says how to close it: in order, or with a reset where a SET may still lie in the
- * kernel's send queue, which would otherwise be delivered long after its owner gave up.
- * TCP_USER_TIMEOUT bounds that for links nobody gave up.
- *
- * A name's addresses are tried one after the other within the node's connect timeout; if that runs
- * out, the next connect begins with the next one.
+ * A host's addresses are tried in turn within the connect timeout. After a timeout, the next
+ * attempt starts with the next address.
  *
  * A name is resolved for every connection. If the lookup fails or is slow, the previous addresses
  * are used. The connection is replaced if the slow lookup then shows that the name has moved.
- */
-/*
- * Who looks at which descriptors, until when, and whether what they look at is outdated: the part
- * of io.h that reads nothing and sends nothing.
- */
-/*
- * See io.h. What links are, and how they come and go, is in io_link.c; here bytes move over those
- * that are open.
  *
- * A node's output becomes ciphertext only when what was made before is sent: what counts as sent is
- * at most one record ahead of the kernel.
- *
- * Answers are received without a loop, one buffer a turn and link: poll is level-triggered,
- * and no primary can keep the others waiting.
+ * Each socket is read once per poll, so that one node cannot starve the others.
  */
 #include "os/io.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <poll.h>
 #include <stdbool.h>
@@ -50,376 +35,402 @@
 #include "os/tls.h"
 #include "util/arith.h"
 
-#if !defined(MSG_NOSIGNAL) /* SO_NOSIGPIPE does it */
+#if !defined(MSG_NOSIGNAL) /* Such systems use SO_NOSIGPIPE instead. */
 #define MSG_NOSIGNAL 0
 #endif
 
 enum {
-    REDLOCK__IO_BUFFER = 64 * 1024
+    READ_BUFFER_SIZE = 64 * 1024,
+    MAX_POLL_MS = 1000,      /* poll's timer stops during suspend, but the lease clock does not */
+    USER_TIMEOUT_MS = 60000, /* TCP_USER_TIMEOUT of a client without a maximum TTL */
+    MAX_FLUSH_PASSES = 8,    /* a flush repeats because running tasks can create more work */
+    END_OF_STREAM = -1
 };
 
-enum link_state {
-    LINK_CLOSED,
-    LINK_RESOLVING,
-    LINK_CONNECTING,
-    LINK_SECURING,
-    LINK_OPEN,
-    LINK_BROKEN
+enum transport_state {
+    TRANSPORT_CLOSED,
+    TRANSPORT_RESOLVING,
+    TRANSPORT_CONNECTING,
+    TRANSPORT_TLS_HANDSHAKE,
+    TRANSPORT_OPEN,
+    TRANSPORT_FAILED
 };
 
-struct link {
-    enum link_state state;
-    int fd;              /* -1: none */
+/* The socket, TLS stream and addresses of one connection. */
+struct transport {
+    enum transport_state state;
+    int fd;              /* -1 without a socket */
     uint32_t generation; /* changes with fd and with state */
-    bool blocked;        /* the kernel took no more */
-    uint32_t registered; /* with epoll; 0: not */
+    bool blocked;        /* the socket's send buffer is full */
+    uint32_t registered; /* events registered with epoll, or 0 */
     const struct redlock__endpoint *endpoint;
-    struct redlock__tls_stream *tls;     /* NULL: none, or not yet */
-    struct redlock__lookup *lookup;      /* NULL: none running */
-    uint32_t first, tried;               /* addresses: where to begin, how many were tried */
+    struct redlock__tls_stream *tls;     /* NULL until a TLS handshake starts */
+    struct redlock__lookup *lookup;      /* running name lookup, or NULL */
+    uint32_t first, tried;               /* first address to try, and number tried so far */
     struct redlock__addresses addresses; /* from the last successful lookup */
     struct redlock__address peer;        /* of the current or last connection */
     bool skip_lookup;                    /* `addresses` is fresh enough for the next connection */
 };
 
-struct watch {
+/* One poller's snapshot of the sockets. */
+struct poll_set {
     bool in_poll;
     enum redlock__scope scope;
     int64_t until_ns, timeout_ns;
-    uint32_t changes; /* of links, as far as it knows */
-    struct redlock__signal signal;
-    uint32_t count;                            /* of links */
-    struct pollfd fds[1 + REDLOCK__MAX_CONNS]; /* the signal, then the links */
+    uint32_t changes; /* the I/O layer's `changes` when `fds` was built */
+    struct redlock__signal notifier;
+    uint32_t count;                            /* number of sockets */
+    struct pollfd fds[1 + REDLOCK__MAX_CONNS]; /* the notifier, then the sockets */
     uint32_t generation[REDLOCK__MAX_CONNS];
 };
 
 struct redlock__io {
     struct redlock__engine *engine;
-    struct redlock__tls *tls; /* NULL: no endpoint wants it */
-    uint32_t n;
+    struct redlock__tls *tls; /* NULL if no node uses TLS */
+    uint32_t node_count;
     int64_t user_timeout_ms;
-    int64_t looked_ns;
-    int loop_fd;
-    uint32_t changes;    /* of what links are polled for, so far */
-    uint32_t registered; /* those that the external loop knows */
-    /* As redlock__engine_stirred(), and STIRRED if something happened to a link but that it was
-     * read: there may be more to do, also for others. */
-    uint32_t news;
-    struct link links[REDLOCK__MAX_CONNS];
-    struct watch watches[REDLOCK__PARTIES];
-    char buffer[REDLOCK__IO_BUFFER]; /* receives from every socket */
+    int64_t last_read_ns;
+    int loop_fd;         /* epoll descriptor for an external loop, or -1 */
+    uint32_t changes;    /* incremented when the events to poll for change */
+    uint32_t registered; /* `changes` at the last complete epoll update */
+    /* Bit mask of nodes with new output, plus REDLOCK__ALL_DIRTY if tasks must be checked. */
+    uint32_t dirty;
+    struct transport transports[REDLOCK__MAX_CONNS];
+    struct poll_set poll_sets[REDLOCK__PARTIES];
+    char buffer[READ_BUFFER_SIZE]; /* receives from every socket */
 };
 
-/* What poll is asked for. */
-static inline uint32_t poll_events(const struct link *link)
+/* Return the poll events that a transport needs in its current state, or 0. */
+static uint32_t wanted_poll_events(const struct transport *transport)
 {
-    if (link->state == LINK_CONNECTING)
+    if (transport->state == TRANSPORT_CONNECTING)
         return POLLOUT;
-    if (link->state == LINK_OPEN || link->state == LINK_SECURING)
-        return (uint32_t)(POLLIN | (link->blocked ? POLLOUT : 0));
+    if (transport->state == TRANSPORT_OPEN || transport->state == TRANSPORT_TLS_HANDSHAKE)
+        return (uint32_t)(POLLIN | (transport->blocked ? POLLOUT : 0));
     return 0;
 }
 
 /* ---- opening ------------------------------------------------------------ */
 
-static void set_state(struct redlock__io *io, struct link *link, enum link_state state)
+/* Change a transport's state, and invalidate the results of polls that are in progress. */
+static void set_state(struct redlock__io *io, struct transport *transport,
+                      enum transport_state state)
 {
+    assert(state != TRANSPORT_CLOSED || transport->fd < 0);
+    assert(state != TRANSPORT_TLS_HANDSHAKE || transport->state == TRANSPORT_CONNECTING);
+    assert(state != TRANSPORT_OPEN || transport->state == TRANSPORT_CONNECTING ||
+           transport->state == TRANSPORT_TLS_HANDSHAKE);
     io->changes++;
-    link->state = state;
-    link->generation++;
+    transport->state = state;
+    transport->generation++;
 }
 
-static void break_socket(struct redlock__io *io, uint32_t i, const char *what, const char *why,
-                         int number)
+/* Mark transport i as failed and report it to the engine. The message is `prefix` followed by
+ * `reason`, or by the text of `errnum` if `reason` is NULL. */
+static void fail_transport(struct redlock__io *io, uint32_t i, const char *prefix,
+                           const char *reason, int errnum)
 {
-    char text[REDLOCK_TEXT_LEN], room[REDLOCK__ERRNO_LEN];
+    char text[REDLOCK_TEXT_LEN], buffer[REDLOCK__ERRNO_LEN];
 
-    if (why == NULL)
-        why = redlock__errno_text(number, room);
-    (void)snprintf(text, sizeof text, "%s%s", what, why);
-    set_state(io, &io->links[i], LINK_BROKEN);
-    io->news |= REDLOCK__ALL_DIRTY;
+    if (reason == NULL)
+        reason = redlock__errno_text(errnum, buffer);
+    (void)snprintf(text, sizeof text, "%s%s", prefix, reason);
+    set_state(io, &io->transports[i], TRANSPORT_FAILED);
+    io->dirty |= REDLOCK__ALL_DIRTY;
     redlock__engine_node_failed(io->engine, i, text, redlock__clock_ns());
 }
 
-static void report_disconnect(struct redlock__io *io, uint32_t i, const char *what, int number)
+/* Fail transport i with the most likely explanation of a lost connection. `errnum` is 0 at the end
+ * of the stream. */
+static void report_disconnect(struct redlock__io *io, uint32_t i, const char *prefix, int errnum)
 {
-    const struct link *link = &io->links[i];
-    const struct redlock__conn *node = redlock__engine_node(io->engine, i);
-    bool greeting = redlock__conn_phase(node) == REDLOCK__CONN_HANDSHAKE;
-    bool ended = number == 0 || number == ECONNRESET || number == EPIPE;
-    const char *guess = link->tls != NULL ? redlock__tls_guess(link->tls) : NULL;
+    const struct transport *transport = &io->transports[i];
+    const struct redlock__conn *conn = redlock__engine_node(io->engine, i);
+    bool in_handshake = redlock__conn_phase(conn) == REDLOCK__CONN_HANDSHAKE;
+    bool ended = errnum == 0 || errnum == ECONNRESET || errnum == EPIPE;
+    const char *tls_reason = transport->tls != NULL ? redlock__tls_guess(transport->tls) : NULL;
 
-    if (guess != NULL && ended)
-        break_socket(io, i, "TLS: ", guess, 0);
-    else if (ended && greeting)
-        break_socket(
+    if (tls_reason != NULL && ended)
+        fail_transport(io, i, "TLS: ", tls_reason, 0);
+    else if (ended && in_handshake)
+        fail_transport(
             io, i, "connection closed during the handshake; check the URI's scheme and port",
-            link->endpoint->proxy ? "" : ", or append ?proxy=1 to it for a proxy such as twemproxy",
+            transport->endpoint->proxy ? ""
+                                       : ", or append ?proxy=1 to it for a proxy such as twemproxy",
             0);
     else
-        break_socket(io, i, what, number == 0 ? "closed by the server" : NULL, number);
+        fail_transport(io, i, prefix, errnum == 0 ? "closed by the server" : NULL, errnum);
 }
 
+/* Mark transport i as open, remember the address that worked, and notify the engine. */
 static void report_connected(struct redlock__io *io, uint32_t i)
 {
-    struct link *link = &io->links[i];
+    struct transport *transport = &io->transports[i];
 
-    link->first = (link->first + link->tried - 1) % link->addresses.count;
-    set_state(io, link, LINK_OPEN);
-    io->news |= REDLOCK__ALL_DIRTY;
+    transport->first = (transport->first + transport->tried - 1) % transport->addresses.count;
+    set_state(io, transport, TRANSPORT_OPEN);
+    io->dirty |= REDLOCK__ALL_DIRTY;
     redlock__engine_connected(io->engine, i, redlock__clock_ns());
 }
 
-/* A forked child may still have the descriptor: so shutdown() is what ends the connection. */
-static void close_descriptor(struct redlock__io *io, struct link *link)
+/* Close the socket, if any, and free its TLS stream. shutdown() ends the connection even if a
+ * forked child still has the descriptor. */
+static void close_descriptor(struct redlock__io *io, struct transport *transport)
 {
-    if (link->fd < 0)
+    if (transport->fd < 0)
         return;
-    (void)redlock__loop_change(io->loop_fd, link->fd, link->registered, 0);
-    link->registered = 0;
-    redlock__tls_close(link->tls);
-    link->tls = NULL;
-    (void)shutdown(link->fd, SHUT_RDWR);
-    (void)close(link->fd);
-    link->fd = -1;
-    link->blocked = false;
+    (void)redlock__loop_change(io->loop_fd, transport->fd, transport->registered, 0);
+    transport->registered = 0;
+    redlock__tls_close(transport->tls);
+    transport->tls = NULL;
+    (void)shutdown(transport->fd, SHUT_RDWR);
+    (void)close(transport->fd);
+    transport->fd = -1;
+    transport->blocked = false;
 }
 
-/* Connects to the next address that can be tried; the last error breaks the link. */
+/* Start connecting to the next untried address. Fail the transport if none is left. */
 static void try_addresses(struct redlock__io *io, uint32_t i)
 {
-    struct link *link = &io->links[i];
-    int number = ECONNREFUSED;
+    struct transport *transport = &io->transports[i];
+    int errnum = ECONNREFUSED;
 
-    while (link->tried < link->addresses.count) {
+    while (transport->tried < transport->addresses.count) {
         const struct redlock__address *address =
-            &link->addresses.list[(link->first + link->tried++) % link->addresses.count];
-        close_descriptor(io, link);
-        link->peer = *address;
-        link->fd = redlock__open_socket(address->storage.ss_family, io->user_timeout_ms);
-        if (link->fd < 0) {
-            number = errno;
+            &transport->addresses
+                 .list[(transport->first + transport->tried++) % transport->addresses.count];
+        close_descriptor(io, transport);
+        transport->peer = *address;
+        transport->fd = redlock__open_socket(address->storage.ss_family, io->user_timeout_ms);
+        if (transport->fd < 0) {
+            errnum = errno;
             continue;
         }
-        if (connect(link->fd, (const struct sockaddr *)&address->storage, address->len) == 0 ||
+        if (connect(transport->fd, (const struct sockaddr *)&address->storage, address->len) == 0 ||
             errno == EINPROGRESS) {
-            set_state(io, link, LINK_CONNECTING);
+            set_state(io, transport, TRANSPORT_CONNECTING);
             return;
         }
-        number = errno;
+        errnum = errno;
     }
-    break_socket(io, i, "connect: ", NULL, number);
+    fail_transport(io, i, "connect: ", NULL, errnum);
 }
 
 /* Point an auxiliary connection at the address of its node's main connection. */
-static void bind_side(struct redlock__io *io, uint32_t i)
+static void copy_address_to_aux(struct redlock__io *io, uint32_t i)
 {
-    struct link *link = &io->links[i];
-    const struct link *primary = &io->links[redlock__engine_primary(io->engine, i)];
+    struct transport *transport = &io->transports[i];
+    const struct transport *main_transport =
+        &io->transports[redlock__engine_primary(io->engine, i)];
 
-    link->endpoint = primary->endpoint;
-    link->addresses.list[0] = primary->peer;
-    link->addresses.count = 1;
-    link->skip_lookup = true;
+    transport->endpoint = main_transport->endpoint;
+    transport->addresses.list[0] = main_transport->peer;
+    transport->addresses.count = 1;
+    transport->skip_lookup = true;
 }
 
 /* Connect to the known addresses. If there are none, fail with the lookup's `error`. */
 static void finish_resolving(struct redlock__io *io, uint32_t i, const char *error)
 {
-    if (io->links[i].addresses.count == 0)
-        break_socket(io, i, "name: ", error, 0);
+    if (io->transports[i].addresses.count == 0)
+        fail_transport(io, i, "name: ", error, 0);
     else
         try_addresses(io, i);
 }
 
+/* Begin a connection attempt for transport i, starting with a name lookup if one is needed. */
 static void start_connect(struct redlock__io *io, uint32_t i)
 {
-    struct link *link = &io->links[i];
+    struct transport *transport = &io->transports[i];
 
-    if (i >= io->n)
-        bind_side(io, i);
-    link->tried = 0;
-    if (link->endpoint->numeric || link->skip_lookup) {
-        link->skip_lookup = false;
+    if (i >= io->node_count)
+        copy_address_to_aux(io, i);
+    transport->tried = 0;
+    if (transport->endpoint->numeric || transport->skip_lookup) {
+        transport->skip_lookup = false;
         try_addresses(io, i);
         return;
     }
-    if (link->lookup == NULL)
-        link->lookup =
-            redlock__lookup_new(link->endpoint, io->watches[REDLOCK__BACKGROUND].signal.fds[1]);
-    if (link->lookup == NULL) {
+    if (transport->lookup == NULL)
+        transport->lookup = redlock__lookup_new(transport->endpoint,
+                                                io->poll_sets[REDLOCK__BACKGROUND].notifier.fds[1]);
+    if (transport->lookup == NULL) {
         finish_resolving(io, i, "cannot start a resolver thread");
         return;
     }
-    set_state(io, link, LINK_RESOLVING);
+    set_state(io, transport, TRANSPORT_RESOLVING);
     redlock__conn_start_lookup_timer(redlock__engine_node(io->engine, i));
 }
 
 /* Apply the result of the running lookup, or stop waiting for it if it is overdue. */
 static void check_lookup(struct redlock__io *io, uint32_t i)
 {
-    struct link *link = &io->links[i];
+    struct transport *transport = &io->transports[i];
     struct redlock__addresses found;
     const char *error = NULL;
 
-    if (!redlock__lookup_result(link->lookup, &found, &error)) {
-        if (link->state == LINK_RESOLVING && link->addresses.count != 0 &&
+    if (!redlock__lookup_result(transport->lookup, &found, &error)) {
+        if (transport->state == TRANSPORT_RESOLVING && transport->addresses.count != 0 &&
             redlock__conn_lookup_is_overdue(redlock__engine_node(io->engine, i)))
             try_addresses(io, i);
         return;
     }
-    redlock__lookup_free(link->lookup);
-    link->lookup = NULL;
+    redlock__lookup_free(transport->lookup);
+    transport->lookup = NULL;
     if (found.count != 0)
-        link->addresses = found;
-    if (link->state == LINK_RESOLVING) {
+        transport->addresses = found;
+    if (transport->state == TRANSPORT_RESOLVING) {
         finish_resolving(io, i, error);
-    } else if (link->fd >= 0 && !redlock__addresses_contain(&link->addresses, &link->peer)) {
-        link->skip_lookup = true;
-        break_socket(io, i, "", "the host name has a new address; reconnecting", 0);
+    } else if (transport->fd >= 0 &&
+               !redlock__addresses_contain(&transport->addresses, &transport->peer)) {
+        transport->skip_lookup = true;
+        fail_transport(io, i, "", "the host name has a new address; reconnecting", 0);
     }
 }
 
+/* Begin the TLS handshake on the connected socket of transport i. */
 static void start_tls(struct redlock__io *io, uint32_t i)
 {
-    struct link *link = &io->links[i];
+    struct transport *transport = &io->transports[i];
 
-    link->tls = redlock__tls_open(io->tls, link->endpoint->host);
-    if (link->tls == NULL)
-        break_socket(io, i, "TLS: ", "out of memory", 0);
+    transport->tls = redlock__tls_open(io->tls, transport->endpoint->host);
+    if (transport->tls == NULL)
+        fail_transport(io, i, "TLS: ", "out of memory", 0);
     else
-        set_state(io, link, LINK_SECURING);
+        set_state(io, transport, TRANSPORT_TLS_HANDSHAKE);
     redlock__conn_securing(redlock__engine_node(io->engine, i));
 }
 
+/* Handle the result of a non-blocking connect: start TLS, report success, or try the next
+ * address. */
 static void finish_connect(struct redlock__io *io, uint32_t i)
 {
-    struct link *link = &io->links[i];
-    int number = 0;
-    socklen_t len = sizeof number;
+    struct transport *transport = &io->transports[i];
+    int errnum = 0;
+    socklen_t len = sizeof errnum;
 
-    if (getsockopt(link->fd, SOL_SOCKET, SO_ERROR, &number, &len) != 0)
-        number = errno;
-    if (number == 0 && redlock__is_itself(link->fd))
-        number = ELOOP;
-    if (number == 0 && link->endpoint->tls)
+    if (getsockopt(transport->fd, SOL_SOCKET, SO_ERROR, &errnum, &len) != 0)
+        errnum = errno;
+    if (errnum == 0 && redlock__is_itself(transport->fd))
+        errnum = ELOOP;
+    if (errnum == 0 && transport->endpoint->tls)
         start_tls(io, i);
-    else if (number == 0)
+    else if (errnum == 0)
         report_connected(io, i);
-    else if (link->tried < link->addresses.count)
+    else if (transport->tried < transport->addresses.count)
         try_addresses(io, i);
     else
-        break_socket(io, i, "connect: ", NULL, number);
+        fail_transport(io, i, "connect: ", NULL, errnum);
 }
 
-/* What the kernel still has to send is never delivered. Linux resets a TCP connection at once that
- * is told to lead nowhere, whoever else has it open; elsewhere the last close() does. */
+/* Reset a TCP connection to discard its unsent data. On Linux, connecting to AF_UNSPEC does this at
+ * once, even if the socket is shared. Elsewhere the last close() does. */
 static void reset_connection(int fd)
 {
     struct linger linger = {.l_onoff = 1, .l_linger = 0};
-    struct sockaddr nowhere = {.sa_family = AF_UNSPEC};
+    struct sockaddr unspecified = {.sa_family = AF_UNSPEC};
 
     (void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &linger, sizeof linger);
-    (void)connect(fd, &nowhere, sizeof nowhere);
+    (void)connect(fd, &unspecified, sizeof unspecified);
 }
 
-static bool leads_to_replica(const struct redlock__io *io, const struct link *link)
+/* Return true if the server on this transport has reported that it is a replica. */
+static bool is_connected_to_replica(const struct redlock__io *io, const struct transport *transport)
 {
-    const struct redlock__conn *node =
-        redlock__engine_node(io->engine, (uint32_t)(link - io->links));
+    const struct redlock__conn *conn =
+        redlock__engine_node(io->engine, (uint32_t)(transport - io->transports));
 
-    return redlock__conn_server_info(node)->demotion[0] != '\0';
+    return redlock__conn_server_info(conn)->demotion[0] != '\0';
 }
 
-static void close_connection(struct redlock__io *io, struct link *link, bool abort_it)
+/* Close a transport, with a TCP reset if `reset` is set, and choose the address to try next. */
+static void close_connection(struct redlock__io *io, struct transport *transport, bool reset)
 {
-    if (abort_it && link->fd >= 0) {
-        reset_connection(link->fd);
-    } else if (link->tls != NULL && !link->blocked) { /* its last words, if there is room */
+    if (reset && transport->fd >= 0) {
+        reset_connection(transport->fd);
+    } else if (transport->tls != NULL && !transport->blocked) { /* Try to send close_notify. */
         const char *data;
         size_t len;
-        redlock__tls_goodbye(link->tls);
-        data = redlock__tls_output(link->tls, &len);
-        (void)send(link->fd, data, len, MSG_NOSIGNAL);
+        redlock__tls_goodbye(transport->tls);
+        data = redlock__tls_output(transport->tls, &len);
+        (void)send(transport->fd, data, len, MSG_NOSIGNAL);
     }
     /* Start with the next address if this one timed out or led to a replica. */
-    if (link->state == LINK_CONNECTING || link->state == LINK_SECURING)
-        link->first += link->tried;
-    else if (link->state == LINK_OPEN && leads_to_replica(io, link))
-        link->first++;
-    close_descriptor(io, link);
-    set_state(io, link, LINK_CLOSED);
+    if (transport->state == TRANSPORT_CONNECTING || transport->state == TRANSPORT_TLS_HANDSHAKE)
+        transport->first += transport->tried;
+    else if (transport->state == TRANSPORT_OPEN && is_connected_to_replica(io, transport))
+        transport->first++;
+    close_descriptor(io, transport);
+    set_state(io, transport, TRANSPORT_CLOSED);
 }
 
 /* ---- tasks --------------------------------------------------------------- */
 
+/* Run connection i's due connect and close tasks, and check its name lookup. */
 static void run_tasks(struct redlock__io *io, uint32_t i)
 {
-    struct redlock__conn *node = redlock__engine_node(io->engine, i);
+    struct redlock__conn *conn = redlock__engine_node(io->engine, i);
     int64_t now_ns = redlock__clock_ns();
     enum redlock__conn_task task;
 
-    while (redlock__conn_has_task(node, now_ns)) {
-        task = redlock__conn_take_task(node, now_ns);
+    while (redlock__conn_has_task(conn, now_ns)) {
+        task = redlock__conn_take_task(conn, now_ns);
         if (task == REDLOCK__TASK_CONNECT)
             start_connect(io, i);
         else
-            close_connection(io, &io->links[i], task == REDLOCK__TASK_ABORT);
+            close_connection(io, &io->transports[i], task == REDLOCK__TASK_ABORT);
     }
-    if (io->links[i].lookup != NULL)
+    if (io->transports[i].lookup != NULL)
         check_lookup(io, i);
 }
 
-enum {
-    LONGEST_POLL_MS = 1000 /* poll's clock stops in suspend, ours doesn't */
-};
+/* ---- polling ------------------------------------------------------------ */
 
-/* Being set up, or with output that waits. */
-static bool is_unsettled(const struct redlock__io *io, uint32_t i)
+/* Return true if connection i is being established or is waiting for space to write. */
+static bool is_connecting_or_blocked(const struct redlock__io *io, uint32_t i)
 {
-    const struct link *link = &io->links[i];
+    const struct transport *transport = &io->transports[i];
 
-    if (link->state == LINK_OPEN)
-        return link->blocked ||
+    if (transport->state == TRANSPORT_OPEN)
+        return transport->blocked ||
                redlock__conn_phase(redlock__engine_node(io->engine, i)) != REDLOCK__CONN_READY;
-    return link->state == LINK_CONNECTING || link->state == LINK_SECURING;
+    return transport->state == TRANSPORT_CONNECTING || transport->state == TRANSPORT_TLS_HANDSHAKE;
 }
 
-void redlock__io_watch(struct redlock__io *io, enum redlock__poller party,
+void redlock__io_watch(struct redlock__io *io, enum redlock__poller poller,
                        enum redlock__scope scope, int64_t until_ns, int64_t now_ns)
 {
-    struct watch *watch = &io->watches[party];
-    int64_t longest_ns = redlock__ms_to_ns(LONGEST_POLL_MS);
+    struct poll_set *poll_set = &io->poll_sets[poller];
+    int64_t max_ns = redlock__ms_to_ns(MAX_POLL_MS);
 
-    watch->until_ns = until_ns;
-    watch->timeout_ns = until_ns == REDLOCK__NEVER ? -1 : 0;
+    poll_set->until_ns = until_ns;
+    poll_set->timeout_ns = until_ns == REDLOCK__NEVER ? -1 : 0;
     if (until_ns > 0 && until_ns != REDLOCK__NEVER)
-        watch->timeout_ns =
-            redlock__max(0, redlock__min(longest_ns, redlock__add(until_ns, -now_ns)));
-    watch->in_poll = true;
-    if (scope == REDLOCK__WATCH_ALL && watch->scope == scope && watch->changes == io->changes &&
-        watch->count == redlock__engine_links(io->engine))
-        return; /* as last time */
-    watch->scope = scope;
-    watch->changes = io->changes;
-    watch->fds[0] = (struct pollfd){.fd = watch->signal.fds[0], .events = POLLIN};
-    watch->count = redlock__engine_links(io->engine);
-    for (uint32_t i = 0; i < watch->count; i++) {
-        const struct link *link = &io->links[i];
-        uint32_t events = poll_events(link);
-        int fd = events == 0 ? -1 : link->fd;
-        if (scope == REDLOCK__WATCH_UNSETTLED && !is_unsettled(io, i))
+        poll_set->timeout_ns =
+            redlock__max(0, redlock__min(max_ns, redlock__add(until_ns, -now_ns)));
+    poll_set->in_poll = true;
+    if (scope == REDLOCK__WATCH_ALL && poll_set->scope == scope &&
+        poll_set->changes == io->changes && poll_set->count == redlock__engine_links(io->engine))
+        return; /* The poll set is unchanged. */
+    poll_set->scope = scope;
+    poll_set->changes = io->changes;
+    poll_set->fds[0] = (struct pollfd){.fd = poll_set->notifier.fds[0], .events = POLLIN};
+    poll_set->count = redlock__engine_links(io->engine);
+    for (uint32_t i = 0; i < poll_set->count; i++) {
+        const struct transport *transport = &io->transports[i];
+        uint32_t events = wanted_poll_events(transport);
+        int fd = events == 0 ? -1 : transport->fd;
+        if (scope == REDLOCK__WATCH_UNSETTLED && !is_connecting_or_blocked(io, i))
             events = REDLOCK__POLL_CLOSED;
-        watch->fds[1 + i] = (struct pollfd){.fd = fd, .events = (short)events};
-        watch->generation[i] = link->generation;
+        poll_set->fds[1 + i] = (struct pollfd){.fd = fd, .events = (short)events};
+        poll_set->generation[i] = transport->generation;
     }
 }
 
-void redlock__io_poll(struct redlock__io *io, enum redlock__poller party)
+void redlock__io_poll(struct redlock__io *io, enum redlock__poller poller)
 {
-    redlock__poll(io->watches[party].fds, 1 + io->watches[party].count,
-                  io->watches[party].timeout_ns);
+    redlock__poll(io->poll_sets[poller].fds, 1 + io->poll_sets[poller].count,
+                  io->poll_sets[poller].timeout_ns);
 }
 
 void redlock__io_look(struct redlock__io *io)
@@ -431,194 +442,198 @@ void redlock__io_look(struct redlock__io *io)
 
 int64_t redlock__io_looked_ns(const struct redlock__io *io)
 {
-    return io->looked_ns;
+    return io->last_read_ns;
 }
 
-bool redlock__io_in_poll(const struct redlock__io *io, enum redlock__poller party)
+bool redlock__io_in_poll(const struct redlock__io *io, enum redlock__poller poller)
 {
-    return io->watches[party].in_poll;
+    return io->poll_sets[poller].in_poll;
 }
 
-bool redlock__io_stale(const struct redlock__io *io, enum redlock__poller party, int64_t until_ns)
+bool redlock__io_stale(const struct redlock__io *io, enum redlock__poller poller, int64_t until_ns)
 {
-    const struct watch *watch = &io->watches[party];
+    const struct poll_set *poll_set = &io->poll_sets[poller];
 
-    if (!watch->in_poll)
+    if (!poll_set->in_poll)
         return false;
-    if (watch->until_ns > until_ns)
+    if (poll_set->until_ns > until_ns)
         return true;
-    if (watch->changes == io->changes)
+    if (poll_set->changes == io->changes)
         return false;
     for (uint32_t i = 0; i < redlock__engine_links(io->engine); i++) {
-        uint32_t wanted = poll_events(&io->links[i]);
-        bool known = i < watch->count && watch->generation[i] == io->links[i].generation;
-        if (wanted == 0 || (watch->scope == REDLOCK__WATCH_UNSETTLED && !is_unsettled(io, i)))
+        uint32_t wanted = wanted_poll_events(&io->transports[i]);
+        bool known = i < poll_set->count && poll_set->generation[i] == io->transports[i].generation;
+        if (wanted == 0 ||
+            (poll_set->scope == REDLOCK__WATCH_UNSETTLED && !is_connecting_or_blocked(io, i)))
             continue;
-        if (!known || (wanted & ~(uint32_t)watch->fds[1 + i].events) != 0)
+        if (!known || (wanted & ~(uint32_t)poll_set->fds[1 + i].events) != 0)
             return true;
     }
     return false;
 }
 
-void redlock__io_wake(struct redlock__io *io, enum redlock__poller party)
+void redlock__io_wake(struct redlock__io *io, enum redlock__poller poller)
 {
-    redlock__signal_raise(&io->watches[party].signal);
+    redlock__signal_raise(&io->poll_sets[poller].notifier);
 }
-
-enum {
-    USER_TIMEOUT_MS = 60000, /* TCP_USER_TIMEOUT of a client without a maximum TTL */
-    PASSES = 8,              /* of one flush */
-    END_OF_STREAM = -1
-};
 
 /* ---- moving bytes ------------------------------------------------------- */
 
-/* It may have found an end or an error where none is of the socket. */
+/* Fail transport i if its TLS stream has failed or was closed by the server. */
 static void check_tls(struct redlock__io *io, uint32_t i)
 {
-    const struct redlock__tls_stream *tls = io->links[i].tls;
+    const struct redlock__tls_stream *tls = io->transports[i].tls;
     enum redlock__tls_state state = redlock__tls_state(tls);
 
     if (state == REDLOCK__TLS_FAILED)
-        break_socket(io, i, "TLS: ", redlock__tls_text(tls), 0);
+        fail_transport(io, i, "TLS: ", redlock__tls_text(tls), 0);
     else if (state == REDLOCK__TLS_ENDED)
         report_disconnect(io, i, "", 0);
 }
 
 /* Decrypt the first `len` bytes of the buffer and pass the plaintext to the engine. */
-static void decrypt(struct redlock__io *io, uint32_t i, size_t len, int64_t now_ns)
+static void decrypt_input(struct redlock__io *io, uint32_t i, size_t len, int64_t now_ns)
 {
-    struct redlock__tls_stream *tls = io->links[i].tls;
+    struct redlock__tls_stream *tls = io->transports[i].tls;
     size_t n;
 
     redlock__tls_take(tls, io->buffer, len);
-    if (io->links[i].state == LINK_SECURING && redlock__tls_state(tls) == REDLOCK__TLS_OPEN)
+    if (io->transports[i].state == TRANSPORT_TLS_HANDSHAKE &&
+        redlock__tls_state(tls) == REDLOCK__TLS_OPEN)
         report_connected(io, i);
-    while ((n = redlock__tls_read(tls, io->buffer, REDLOCK__IO_BUFFER)) > 0)
+    while ((n = redlock__tls_read(tls, io->buffer, READ_BUFFER_SIZE)) > 0)
         redlock__engine_receive(io->engine, i, io->buffer, n, now_ns);
 }
 
-/* Read from socket i once. Returns 0, END_OF_STREAM or an errno value for check_receive(). */
-static int receive(struct redlock__io *io, uint32_t i, int64_t now_ns)
+/* Read from socket i once and pass the data to the engine. Return 0, END_OF_STREAM or an errno
+ * value. */
+static int read_socket(struct redlock__io *io, uint32_t i, int64_t now_ns)
 {
-    ssize_t len = recv(io->links[i].fd, io->buffer, REDLOCK__IO_BUFFER, 0);
+    ssize_t len = recv(io->transports[i].fd, io->buffer, READ_BUFFER_SIZE, 0);
 
     if (len == 0)
         return END_OF_STREAM;
     if (len < 0)
         return errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR ? 0 : errno;
-    if (io->links[i].tls != NULL)
-        decrypt(io, i, (size_t)len, now_ns);
+    if (io->transports[i].tls != NULL)
+        decrypt_input(io, i, (size_t)len, now_ns);
     else
         redlock__engine_receive(io->engine, i, io->buffer, (size_t)len, now_ns);
     return 0;
 }
 
-/* Fail connection i if receive() met an error or the end of the stream. */
-static void check_receive(struct redlock__io *io, uint32_t i, int status)
+/* Fail connection i if read_socket() met an error or the end of the stream. */
+static void check_read_status(struct redlock__io *io, uint32_t i, int status)
 {
     if (status == END_OF_STREAM)
         report_disconnect(io, i, "", 0);
     else if (status != 0)
         report_disconnect(io, i, "receive: ", status);
-    else if (io->links[i].tls != NULL)
+    else if (io->transports[i].tls != NULL)
         check_tls(io, i);
 }
 
-/* Ciphertext that waits, or if there is none, the node's next output as such. */
-static const char *encrypt_output(struct redlock__conn *node, struct redlock__tls_stream *tls,
+/* Return the ciphertext to send next, and set *len. More output is encrypted only when none is
+ * left, so the connection is at most one record ahead of the socket. */
+static const char *encrypt_output(struct redlock__conn *conn, struct redlock__tls_stream *tls,
                                   size_t *len)
 {
     const char *data = redlock__tls_output(tls, len);
 
     if (*len > 0)
         return data;
-    data = redlock__conn_output(node, len);
-    redlock__conn_sent(node, redlock__tls_write(tls, data, *len));
+    data = redlock__conn_output(conn, len);
+    redlock__conn_sent(conn, redlock__tls_write(tls, data, *len));
     return redlock__tls_output(tls, len);
 }
 
-/* What the peer said before it hung up tells more than that it did. */
-static void end_sending(struct redlock__io *io, uint32_t i, int number)
+/* Fail transport i after a fatal send error. Read first, because the server may have sent an
+ * explanation. */
+static void fail_after_send(struct redlock__io *io, uint32_t i, int errnum)
 {
-    check_receive(io, i, receive(io, i, redlock__clock_ns()));
-    if (io->links[i].state != LINK_BROKEN)
-        report_disconnect(io, i, "send: ", number);
+    check_read_status(io, i, read_socket(io, i, redlock__clock_ns()));
+    if (io->transports[i].state != TRANSPORT_FAILED)
+        report_disconnect(io, i, "send: ", errnum);
 }
 
-/* The kernel took nothing. */
-static void not_sent(struct redlock__io *io, uint32_t i, int number)
+/* Handle a failed send(): wait for space after EAGAIN, ignore EINTR, and otherwise fail the
+ * transport. */
+static void handle_send_error(struct redlock__io *io, uint32_t i, int errnum)
 {
-    if (number == EAGAIN || number == EWOULDBLOCK)
-        io->links[i].blocked = true, io->changes++;
-    else if (number != EINTR)
-        end_sending(io, i, number);
+    if (errnum == EAGAIN || errnum == EWOULDBLOCK) {
+        io->transports[i].blocked = true;
+        io->changes++;
+    } else if (errnum != EINTR) {
+        fail_after_send(io, i, errnum);
+    }
 }
 
 /* Write the output of connection i until it is empty or the socket is full. */
 static void send_output(struct redlock__io *io, uint32_t i)
 {
-    struct redlock__conn *node = redlock__engine_node(io->engine, i);
-    struct link *link = &io->links[i];
+    struct redlock__conn *conn = redlock__engine_node(io->engine, i);
+    struct transport *transport = &io->transports[i];
 
-    while ((link->state == LINK_OPEN || link->state == LINK_SECURING) && !link->blocked) {
-        struct redlock__tls_stream *tls = link->tls;
+    while ((transport->state == TRANSPORT_OPEN || transport->state == TRANSPORT_TLS_HANDSHAKE) &&
+           !transport->blocked) {
+        struct redlock__tls_stream *tls = transport->tls;
         size_t len;
         const char *data =
-            tls != NULL ? encrypt_output(node, tls, &len) : redlock__conn_output(node, &len);
+            tls != NULL ? encrypt_output(conn, tls, &len) : redlock__conn_output(conn, &len);
         ssize_t sent;
         if (len == 0) {
             if (tls != NULL)
                 check_tls(io, i);
             return;
         }
-        sent = send(link->fd, data, len, MSG_NOSIGNAL);
+        sent = send(transport->fd, data, len, MSG_NOSIGNAL);
         if (sent <= 0) {
-            not_sent(io, i, errno);
+            handle_send_error(io, i, errno);
         } else if (tls != NULL) {
             redlock__tls_sent(tls, (size_t)sent);
         } else {
-            redlock__conn_sent(node, (size_t)sent);
+            redlock__conn_sent(conn, (size_t)sent);
         }
     }
 }
 
-/* All that the primaries were given to send, or as much as goes out now. Those that are behind come
- * last: a round ends with the others. */
-static void send_all(struct redlock__io *io, uint32_t primaries)
+/* Write the output of each node in the mask. Slow nodes go last, because the others usually decide
+ * the round. */
+static void send_to_nodes(struct redlock__io *io, uint32_t nodes)
 {
-    uint32_t behind = primaries & redlock__engine_slow_nodes(io->engine);
+    uint32_t slow = nodes & redlock__engine_slow_nodes(io->engine);
 
-    for (uint32_t rest = primaries & ~behind; rest != 0; rest &= rest - 1)
+    for (uint32_t rest = nodes & ~slow; rest != 0; rest &= rest - 1)
         send_output(io, redlock__first(rest));
-    for (; behind != 0; behind &= behind - 1)
-        send_output(io, redlock__first(behind));
+    for (; slow != 0; slow &= slow - 1)
+        send_output(io, redlock__first(slow));
 }
 
-/* Tells the external loop what changed; what it doesn't take is told again. */
-static void register_links(struct redlock__io *io)
+/* Update the external loop's epoll set. A failed update is retried at the next flush. */
+static void update_epoll_set(struct redlock__io *io)
 {
     io->registered = io->changes;
     for (uint32_t i = 0; i < REDLOCK__MAX_CONNS; i++) {
-        struct link *link = &io->links[i];
-        uint32_t wanted = poll_events(link);
+        struct transport *transport = &io->transports[i];
+        uint32_t wanted = wanted_poll_events(transport);
 
-        if (link->fd < 0)
+        if (transport->fd < 0)
             continue;
-        link->registered = redlock__loop_change(io->loop_fd, link->fd, link->registered, wanted);
-        if (link->registered != wanted)
+        transport->registered =
+            redlock__loop_change(io->loop_fd, transport->fd, transport->registered, wanted);
+        if (transport->registered != wanted)
             io->registered = io->changes - 1;
     }
 }
 
-/* Whatever nodes and links want: connections, closing them, and output that had to wait. */
-static void serve_links(struct redlock__io *io)
+/* Run the due tasks and write the pending output of every connection. */
+static void service_all_connections(struct redlock__io *io)
 {
-    io->news &= ~REDLOCK__ALL_DIRTY;
+    io->dirty &= ~REDLOCK__ALL_DIRTY;
     for (uint32_t i = 0; i < redlock__engine_links(io->engine); i++) {
-        struct redlock__conn *node = redlock__engine_node(io->engine, i);
+        struct redlock__conn *conn = redlock__engine_node(io->engine, i);
 
-        if (node == NULL)
+        if (conn == NULL)
             continue;
         run_tasks(io, i);
         send_output(io, i);
@@ -627,33 +642,33 @@ static void serve_links(struct redlock__io *io)
 
 bool redlock__io_has_news(struct redlock__io *io)
 {
-    io->news |= redlock__engine_stirred(io->engine);
-    return io->news != 0;
+    io->dirty |= redlock__engine_stirred(io->engine);
+    return io->dirty != 0;
 }
 
 void redlock__io_flush(struct redlock__io *io)
 {
-    for (int pass = 0; pass < PASSES && redlock__io_has_news(io); pass++) {
-        uint32_t primaries = io->news & ~REDLOCK__ALL_DIRTY;
+    for (int pass = 0; pass < MAX_FLUSH_PASSES && redlock__io_has_news(io); pass++) {
+        uint32_t nodes = io->dirty & ~REDLOCK__ALL_DIRTY;
 
-        io->news &= REDLOCK__ALL_DIRTY;
-        send_all(io, primaries);
-        if (io->news != 0)
-            serve_links(io);
+        io->dirty &= REDLOCK__ALL_DIRTY;
+        send_to_nodes(io, nodes);
+        if (io->dirty != 0)
+            service_all_connections(io);
     }
     if (io->loop_fd >= 0 && io->registered != io->changes)
-        register_links(io);
+        update_epoll_set(io);
 }
 
 /* ---- reading ------------------------------------------------------------ */
 
 /* Return the poll events of connection i, or 0 if it has changed or failed since the poll began. */
-static int current_events(const struct redlock__io *io, const struct watch *watch, uint32_t i,
+static int current_events(const struct redlock__io *io, const struct poll_set *poll_set, uint32_t i,
                           int64_t now_ns)
 {
-    int events = watch->fds[1 + i].revents;
+    int events = poll_set->fds[1 + i].revents;
 
-    if (events == 0 || watch->generation[i] != io->links[i].generation ||
+    if (events == 0 || poll_set->generation[i] != io->transports[i].generation ||
         redlock__conn_has_task(redlock__engine_node(io->engine, i), now_ns))
         return 0;
     return events;
@@ -661,43 +676,47 @@ static int current_events(const struct redlock__io *io, const struct watch *watc
 
 /* Advance connection i after the poll events `ready`. An open connection has already been read,
  * with the result `status`. */
-static void handle_link(struct redlock__io *io, uint32_t i, int ready, int status, int64_t now_ns)
+static void handle_poll_events(struct redlock__io *io, uint32_t i, int ready, int status,
+                               int64_t now_ns)
 {
-    struct link *link = &io->links[i];
+    struct transport *transport = &io->transports[i];
 
     if (ready == 0)
         return;
-    if ((ready & POLLOUT) != 0 || link->state != LINK_OPEN || link->tls != NULL)
-        io->news |= REDLOCK__ALL_DIRTY;
-    if ((ready & POLLOUT) != 0 && link->blocked)
-        link->blocked = false, io->changes++;
-    if (link->state == LINK_CONNECTING)
+    if ((ready & POLLOUT) != 0 || transport->state != TRANSPORT_OPEN || transport->tls != NULL)
+        io->dirty |= REDLOCK__ALL_DIRTY;
+    if ((ready & POLLOUT) != 0 && transport->blocked) {
+        transport->blocked = false;
+        io->changes++;
+    }
+    if (transport->state == TRANSPORT_CONNECTING)
         finish_connect(io, i);
     else if ((ready & ~POLLOUT) != 0)
-        check_receive(io, i, link->state == LINK_OPEN ? status : receive(io, i, now_ns));
+        check_read_status(io, i,
+                          transport->state == TRANSPORT_OPEN ? status : read_socket(io, i, now_ns));
 }
 
-int64_t redlock__io_read(struct redlock__io *io, enum redlock__poller party)
+int64_t redlock__io_read(struct redlock__io *io, enum redlock__poller poller)
 {
-    struct watch *watch = &io->watches[party];
+    struct poll_set *poll_set = &io->poll_sets[poller];
     int64_t now_ns = redlock__clock_ns();
     int status[REDLOCK__MAX_CONNS] = {0};
 
-    watch->in_poll = false;
-    if (watch->signal.raised || watch->fds[0].revents != 0) {
-        redlock__signal_lower(&watch->signal);
-        io->news |= REDLOCK__ALL_DIRTY; /* a lookup may have ended */
+    poll_set->in_poll = false;
+    if (poll_set->notifier.raised || poll_set->fds[0].revents != 0) {
+        redlock__signal_lower(&poll_set->notifier);
+        io->dirty |= REDLOCK__ALL_DIRTY; /* A name lookup may have finished. */
     }
-    if (watch->scope == REDLOCK__WATCH_ALL)
-        io->looked_ns = now_ns;
+    if (poll_set->scope == REDLOCK__WATCH_ALL)
+        io->last_read_ns = now_ns;
     /* Read all replies first. A connection that changes state makes the engine check its timeouts,
      * and a reply that is waiting in another socket must not count as late. */
-    for (uint32_t i = 0; i < watch->count; i++)
-        if (io->links[i].state == LINK_OPEN &&
-            (current_events(io, watch, i, now_ns) & ~POLLOUT) != 0)
-            status[i] = receive(io, i, now_ns);
-    for (uint32_t i = 0; i < watch->count; i++)
-        handle_link(io, i, current_events(io, watch, i, now_ns), status[i], now_ns);
+    for (uint32_t i = 0; i < poll_set->count; i++)
+        if (io->transports[i].state == TRANSPORT_OPEN &&
+            (current_events(io, poll_set, i, now_ns) & ~POLLOUT) != 0)
+            status[i] = read_socket(io, i, now_ns);
+    for (uint32_t i = 0; i < poll_set->count; i++)
+        handle_poll_events(io, i, current_events(io, poll_set, i, now_ns), status[i], now_ns);
     now_ns = redlock__clock_ns();
     redlock__engine_handle_deadline(io->engine, now_ns);
     return now_ns;
@@ -708,20 +727,22 @@ int redlock__io_loop_fd(const struct redlock__io *io)
     return io->loop_fd >= 0 ? io->loop_fd : REDLOCK_ERR_UNSUPPORTED;
 }
 
-/* ---- life --------------------------------------------------------------- */
+/* ---- lifetime ----------------------------------------------------------- */
 
-static int open_links(struct redlock__io *io, const struct redlock__settings *settings, char *text,
-                      size_t text_size)
+/* Assign each node's endpoint and convert numeric addresses. Return 0, or ERR_URI with a message in
+ * `text`. */
+static int init_transports(struct redlock__io *io, const struct redlock__settings *settings,
+                           char *text, size_t text_size)
 {
-    for (uint32_t i = 0; i < io->n; i++) {
-        struct link *link = &io->links[i];
-        link->endpoint = &settings->endpoints[i];
-        if (!link->endpoint->numeric)
+    for (uint32_t i = 0; i < io->node_count; i++) {
+        struct transport *transport = &io->transports[i];
+        transport->endpoint = &settings->endpoints[i];
+        if (!transport->endpoint->numeric)
             continue;
-        if (!redlock__resolve_directly(link->endpoint, &link->addresses)) {
+        if (!redlock__resolve_directly(transport->endpoint, &transport->addresses)) {
             if (text != NULL)
                 (void)snprintf(text, text_size, "node %u, %s: invalid IP address", (unsigned)i + 1,
-                               link->endpoint->address);
+                               transport->endpoint->address);
             return REDLOCK_ERR_URI;
         }
     }
@@ -731,72 +752,73 @@ static int open_links(struct redlock__io *io, const struct redlock__settings *se
 int redlock__io_new(const struct redlock__settings *settings, struct redlock__engine *engine,
                     struct redlock__io **io, char *text, size_t text_size)
 {
-    struct redlock__io *made = calloc(1, sizeof *made);
+    struct redlock__io *created = calloc(1, sizeof *created);
     int rc;
 
-    if (made == NULL)
+    if (created == NULL)
         return REDLOCK_ERR_MEMORY;
-    made->engine = engine;
-    made->n = settings->n;
-    made->user_timeout_ms = settings->max_ttl_ms != 0 ? settings->max_ttl_ms : USER_TIMEOUT_MS;
-    made->looked_ns = redlock__clock_ns();
-    made->loop_fd = -1;
-    made->news = REDLOCK__ALL_DIRTY;
+    created->engine = engine;
+    created->node_count = settings->n;
+    created->user_timeout_ms = settings->max_ttl_ms != 0 ? settings->max_ttl_ms : USER_TIMEOUT_MS;
+    created->last_read_ns = redlock__clock_ns();
+    created->loop_fd = -1;
+    created->dirty = REDLOCK__ALL_DIRTY;
     for (uint32_t i = 0; i < REDLOCK__MAX_CONNS; i++)
-        made->links[i].fd = -1;
+        created->transports[i].fd = -1;
     for (int i = 0; i < REDLOCK__PARTIES; i++)
-        made->watches[i].signal = (struct redlock__signal){.fds = {-1, -1}};
-    rc = open_links(made, settings, text, text_size);
+        created->poll_sets[i].notifier = (struct redlock__signal){.fds = {-1, -1}};
+    rc = init_transports(created, settings, text, text_size);
     if (rc == 0 && settings->tls.wanted)
-        rc = redlock__tls_new(&settings->tls, &made->tls, text, text_size);
-    if (rc == 0 &&
-        (!redlock__signal_open(&made->watches[REDLOCK__DRIVER].signal) ||
-         !redlock__signal_open(&made->watches[REDLOCK__BACKGROUND].signal) ||
-         (settings->external_loop &&
-          !redlock__loop_open(&made->loop_fd, made->watches[REDLOCK__BACKGROUND].signal.fds[0]))))
+        rc = redlock__tls_new(&settings->tls, &created->tls, text, text_size);
+    if (rc == 0 && (!redlock__signal_open(&created->poll_sets[REDLOCK__DRIVER].notifier) ||
+                    !redlock__signal_open(&created->poll_sets[REDLOCK__BACKGROUND].notifier) ||
+                    (settings->external_loop &&
+                     !redlock__loop_open(&created->loop_fd,
+                                         created->poll_sets[REDLOCK__BACKGROUND].notifier.fds[0]))))
         rc = REDLOCK_ERR_SYSTEM;
     if (rc != 0)
-        redlock__io_free(made, true);
+        redlock__io_free(created, true);
     else
-        *io = made;
+        *io = created;
     return rc;
 }
 
-/* Gives every link up, so that its node says how it is to be closed. */
-static void shut_links(struct redlock__io *io)
+/* Fail and close every connection at shutdown. Each connection decides whether it needs a TCP
+ * reset. */
+static void close_all_connections(struct redlock__io *io)
 {
     for (uint32_t i = 0; i < redlock__engine_links(io->engine); i++) {
-        struct redlock__conn *node = redlock__engine_node(io->engine, i);
+        struct redlock__conn *conn = redlock__engine_node(io->engine, i);
         int64_t now_ns = redlock__clock_ns();
         enum redlock__conn_task task;
-        if (node == NULL)
+        if (conn == NULL)
             continue;
         redlock__engine_node_failed(io->engine, i, "the client is closed", now_ns);
-        task = redlock__conn_take_task(node, now_ns);
+        task = redlock__conn_take_task(conn, now_ns);
         if (task == REDLOCK__TASK_CLOSE || task == REDLOCK__TASK_ABORT)
-            close_connection(io, &io->links[i], task == REDLOCK__TASK_ABORT);
+            close_connection(io, &io->transports[i], task == REDLOCK__TASK_ABORT);
     }
 }
 
-void redlock__io_free(struct redlock__io *io, bool here)
+void redlock__io_free(struct redlock__io *io, bool same_process)
 {
     if (io == NULL)
         return;
-    if (here)
-        shut_links(io);
+    if (same_process)
+        close_all_connections(io);
     for (uint32_t i = 0; i < REDLOCK__MAX_CONNS; i++) {
-        struct link *link = &io->links[i];
-        if (link->fd >= 0)
-            (void)close(link->fd);
-        if (!here)
+        struct transport *transport = &io->transports[i];
+        if (transport->fd >= 0)
+            (void)close(transport->fd);
+        if (!same_process)
             continue;
-        redlock__lookup_free(link->lookup);
-        redlock__tls_close(link->tls);
+        redlock__lookup_free(transport->lookup);
+        redlock__tls_close(transport->tls);
     }
-    if (here)
+    if (same_process)
         redlock__tls_free(io->tls);
     for (int i = 0; i < REDLOCK__PARTIES; i++)
-        redlock__signal_close(&io->watches[i].signal);
+        redlock__signal_close(&io->poll_sets[i].notifier);
     if (io->loop_fd >= 0)
         (void)close(io->loop_fd);
     free(io);

@@ -1,23 +1,14 @@
 /*
- * The border to the operating system: clock, entropy, process, descriptors, sockets, poll.
- * With resolver.c and system.c the only code that makes system calls. It decides nothing: it does
- * the nodes' tasks, moves bytes (through tls.c where an endpoint wants that), and tells the engine
- * what happened and when.
+ * The I/O layer moves bytes between the engine and its sockets, and opens and closes connections
+ * when the engine requests it. One iteration is:
  *
- * One turn of whoever sits in poll, with the client's mutex held but for the middle:
+ *   1. redlock__io_flush()
+ *   2. redlock__io_watch()
+ *   3. redlock__io_poll(), without the client's mutex
+ *   4. redlock__io_read()
  *
- *   redlock__io_flush       tasks, then what is to be sent
- *   redlock__io_watch       which descriptors, until when
- *     (unlock) redlock__io_poll (lock)
- *   redlock__io_read        bytes, each with a clock read after it, then deadlines; the engine
- *                           looks at a lease's own deadline before it takes in an answer
- *
- * Three parties look at the sockets, each with a watch of its own: the DRIVER (a caller that
- * waits for its answer), the BACKGROUND thread, and anybody for a LOOK that doesn't wait. While a
- * party is in poll others go on working under the mutex: they may queue and send, close and open
- * connections. What its watch says may be outdated when it comes back, so each link has a
- * generation, and readiness of an older one is ignored; redlock__io_stale() tells who changed
- * things whether the party has to be woken.
+ * Other threads may open and close sockets during step 3. Each poller therefore has its own
+ * snapshot, and events for a socket that has since changed are ignored.
  */
 #ifndef REDLOCK__IO_H
 #define REDLOCK__IO_H
@@ -31,55 +22,58 @@
 #include "os/system.h"
 
 enum redlock__poller {
-    REDLOCK__DRIVER,
-    REDLOCK__BACKGROUND,
-    REDLOCK__LOOK,
+    REDLOCK__DRIVER,     /* a blocked caller */
+    REDLOCK__BACKGROUND, /* the background thread or an external loop */
+    REDLOCK__LOOK,       /* a non-blocking poll under the mutex */
     REDLOCK__PARTIES
 };
 
 enum redlock__scope {
     REDLOCK__WATCH_ALL,
-    /* Links being set up, links with output that the kernel did not take; of the others only that
-     * they are closed, where poll can tell. So answers don't wake the watcher. */
+    /* Poll connections that are being established or cannot write. Watch the others only for
+     * disconnects, so that replies do not wake the poller. */
     REDLOCK__WATCH_UNSETTLED
 };
 
 struct redlock__io;
 
-/* settings and engine outlive it. 0; ERR_URI or ARGUMENT (TLS's files) with the reason in text;
- * MEMORY; SYSTEM. */
+/* Create the I/O layer. `settings` and `engine` must outlive it. Return 0, ERR_MEMORY or
+ * ERR_SYSTEM, or else ERR_URI or ERR_ARGUMENT (a bad TLS file) with a message in `text`. */
 int redlock__io_new(const struct redlock__settings *settings, struct redlock__engine *engine,
                     struct redlock__io **io, char *text, size_t text_size);
-/* Closes everything. here: false in a forked child, where only descriptors are closed, since
- * another thread may have been at work at the time of the fork. NULL accepted. */
-void redlock__io_free(struct redlock__io *io, bool here);
+/* Close all connections and free `io`, which may be NULL. A forked child passes false, which closes
+ * its descriptors without affecting the parent's connections. */
+void redlock__io_free(struct redlock__io *io, bool same_process);
 
-/* Does all tasks and sends all output, as far as it goes without waiting. */
+/* Run due connection tasks and send as much output as possible without blocking. */
 void redlock__io_flush(struct redlock__io *io);
 
-/* until_ns: poll no longer, 0: not at all. now_ns: by then, and not much earlier. The party counts
- * as in poll until redlock__io_read(). */
-void redlock__io_watch(struct redlock__io *io, enum redlock__poller party,
+/* Record the descriptors and deadline for the next poll. An `until_ns` of 0 does not block. The
+ * poller counts as polling until redlock__io_read(). */
+void redlock__io_watch(struct redlock__io *io, enum redlock__poller poller,
                        enum redlock__scope scope, int64_t until_ns, int64_t now_ns);
-/* Without the mutex. A clock that stood still (suspend) makes it return late, by a second at most.
- */
-void redlock__io_poll(struct redlock__io *io, enum redlock__poller party);
-/* Returns when it had read, before it took in what that was. */
-int64_t redlock__io_read(struct redlock__io *io, enum redlock__poller party);
-/* All three at once, without waiting. */
+/* Run the prepared poll. This needs no mutex. After a system suspend it may return up to one second
+ * late. */
+void redlock__io_poll(struct redlock__io *io, enum redlock__poller poller);
+/* Handle the poll's events, pass replies to the engine, and run its timers. Return the time after
+ * reading. */
+int64_t redlock__io_read(struct redlock__io *io, enum redlock__poller poller);
+/* Poll all sockets without blocking, then process replies and timers. */
 void redlock__io_look(struct redlock__io *io);
-/* When all sockets were last looked at. */
+/* Return the time at which all sockets were last checked for input. */
 int64_t redlock__io_looked_ns(const struct redlock__io *io);
 
-/* redlock__io_flush() has something to do. */
+/* Collect the engine's dirty connections, and return true if redlock__io_flush() has work. */
 bool redlock__io_has_news(struct redlock__io *io);
-bool redlock__io_in_poll(const struct redlock__io *io, enum redlock__poller party);
-/* The party is in poll and would miss something, or wake after until_ns. */
-bool redlock__io_stale(const struct redlock__io *io, enum redlock__poller party, int64_t until_ns);
-void redlock__io_wake(struct redlock__io *io, enum redlock__poller party);
+/* Return true if the poller has prepared a poll and has not yet read its results. */
+bool redlock__io_in_poll(const struct redlock__io *io, enum redlock__poller poller);
+/* Return true if the poller is polling and would miss a socket or wake after `until_ns`. */
+bool redlock__io_stale(const struct redlock__io *io, enum redlock__poller poller, int64_t until_ns);
+/* Make the poller's current or next poll return at once. */
+void redlock__io_wake(struct redlock__io *io, enum redlock__poller poller);
 
-/* Of an external loop: the descriptor to poll, readable when there is something to do or BACKGROUND
- * was woken. Negative: ERR_UNSUPPORTED. */
+/* Return the descriptor for an external loop, or ERR_UNSUPPORTED. It is readable when a socket is
+ * ready or the background poller has been woken. */
 int redlock__io_loop_fd(const struct redlock__io *io);
 
 #endif

@@ -1,7 +1,6 @@
 /*
- * See resolver.h. A lookup's mutex guards its result, its count of owners and the
- * right to write to wake_fd: the thread does so only while the asker still holds on, and the asker
- * lets go under that same mutex before it closes the descriptor.
+ * Socket creation and name lookups. A lookup's mutex guards its result, its reference count and
+ * wake_fd, so the thread cannot write to that descriptor after redlock__lookup_free().
  */
 #include "os/resolver.h"
 
@@ -29,10 +28,10 @@ enum {
 
 struct redlock__lookup {
     pthread_mutex_t mutex;
-    uint32_t owners;
-    bool over;
-    int wake_fd; /* -1: nobody asks any more */
-    const char *text;
+    uint32_t references;
+    bool done;
+    int wake_fd;       /* -1 once the caller has abandoned the lookup */
+    const char *error; /* static message if no address was found */
     struct redlock__addresses addresses;
     char port[8];
     char host[REDLOCK__MAX_HOST_LEN + 1];
@@ -40,6 +39,7 @@ struct redlock__lookup {
 
 /* ---- sockets ------------------------------------------------------------ */
 
+/* Set an integer socket option, ignoring errors. */
 static void set_option(int fd, int level, int option, int value)
 {
     (void)setsockopt(fd, level, option, &value, sizeof value);
@@ -76,18 +76,18 @@ int redlock__open_socket(int family, int64_t user_timeout_ms)
 
 bool redlock__is_itself(int fd)
 {
-    struct sockaddr_storage here, there;
-    socklen_t here_len = sizeof here, there_len = sizeof there;
+    struct sockaddr_storage own, peer;
+    socklen_t own_len = sizeof own, peer_len = sizeof peer;
 
-    if (getsockname(fd, (struct sockaddr *)&here, &here_len) != 0 ||
-        getpeername(fd, (struct sockaddr *)&there, &there_len) != 0)
+    if (getsockname(fd, (struct sockaddr *)&own, &own_len) != 0 ||
+        getpeername(fd, (struct sockaddr *)&peer, &peer_len) != 0)
         return false;
-    return here.ss_family != AF_UNIX && here_len == there_len &&
-           memcmp(&here, &there, here_len) == 0;
+    return own.ss_family != AF_UNIX && own_len == peer_len && memcmp(&own, &peer, own_len) == 0;
 }
 
 /* ---- addresses ---------------------------------------------------------- */
 
+/* Append an address to the list, unless the list is full or the address is too large. */
 static void add_address(struct redlock__addresses *addresses, const void *address, socklen_t len)
 {
     struct redlock__address *to = &addresses->list[addresses->count];
@@ -133,10 +133,10 @@ bool redlock__addresses_contain(const struct redlock__addresses *addresses,
 
 /* ---- lookups ------------------------------------------------------------ */
 
-/* Frees it if this was the last owner; called with the mutex held. */
-static void let_go_locked(struct redlock__lookup *lookup)
+/* Drop one reference and release the lookup's mutex. Free the lookup after the last reference. */
+static void unref_and_unlock(struct redlock__lookup *lookup)
 {
-    bool last = --lookup->owners == 0;
+    bool last = --lookup->references == 0;
 
     (void)pthread_mutex_unlock(&lookup->mutex);
     if (!last)
@@ -145,6 +145,7 @@ static void let_go_locked(struct redlock__lookup *lookup)
     free(lookup);
 }
 
+/* Run a resolver thread: call getaddrinfo(), store the result and wake the caller. */
 static void *run_lookup(void *argument)
 {
     struct redlock__lookup *lookup = argument;
@@ -156,12 +157,12 @@ static void *run_lookup(void *argument)
     for (struct addrinfo *a = rc == 0 ? found : NULL; a != NULL; a = a->ai_next)
         add_address(&lookup->addresses, a->ai_addr, a->ai_addrlen);
     if (lookup->addresses.count == 0)
-        lookup->text = rc == 0 ? "no address" : gai_strerror(rc);
-    lookup->over = true;
+        lookup->error = rc == 0 ? "no address" : gai_strerror(rc);
+    lookup->done = true;
     if (lookup->wake_fd >= 0 && write(lookup->wake_fd, "", 1) < 0) {
         /* The pipe is full: it will wake its reader anyway. */
     }
-    let_go_locked(lookup);
+    unref_and_unlock(lookup);
     if (rc == 0)
         freeaddrinfo(found);
     return NULL;
@@ -178,7 +179,7 @@ struct redlock__lookup *redlock__lookup_new(const struct redlock__endpoint *endp
         free(lookup);
         return NULL;
     }
-    lookup->owners = 2;
+    lookup->references = 2;
     lookup->wake_fd = wake_fd;
     memcpy(lookup->host, endpoint->host, sizeof lookup->host);
     (void)snprintf(lookup->port, sizeof lookup->port, "%u", (unsigned)endpoint->port);
@@ -191,18 +192,18 @@ struct redlock__lookup *redlock__lookup_new(const struct redlock__endpoint *endp
 }
 
 bool redlock__lookup_result(struct redlock__lookup *lookup, struct redlock__addresses *addresses,
-                            const char **text)
+                            const char **error)
 {
-    bool over;
+    bool done;
 
     (void)pthread_mutex_lock(&lookup->mutex);
-    over = lookup->over;
-    if (over) {
+    done = lookup->done;
+    if (done) {
         *addresses = lookup->addresses;
-        *text = lookup->text;
+        *error = lookup->error;
     }
     (void)pthread_mutex_unlock(&lookup->mutex);
-    return over;
+    return done;
 }
 
 void redlock__lookup_free(struct redlock__lookup *lookup)
@@ -211,5 +212,5 @@ void redlock__lookup_free(struct redlock__lookup *lookup)
         return;
     (void)pthread_mutex_lock(&lookup->mutex);
     lookup->wake_fd = -1;
-    let_go_locked(lookup);
+    unref_and_unlock(lookup);
 }

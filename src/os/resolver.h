@@ -1,10 +1,9 @@
 /*
- * From endpoints to sockets, without ever waiting.
+ * Non-blocking address resolution and socket creation.
  *
- * A numeric address and a socket's path are turned on the spot. A name goes to
- * getaddrinfo() in a thread of its own, one per lookup: it knows no time limit and can't be
- * stopped, so a lookup is a job with two owners, the thread and whoever asked. The last one to let
- * go frees it, so a lookup that hangs for ever costs one sleeping thread, and nobody waits for it.
+ * getaddrinfo() has no timeout and cannot be cancelled, so each lookup runs on its own detached
+ * thread. The thread and the caller each hold a reference. A lookup that hangs costs one sleeping
+ * thread and blocks no caller.
  */
 #ifndef REDLOCK__RESOLVER_H
 #define REDLOCK__RESOLVER_H
@@ -17,8 +16,8 @@
 #include "config/uri.h"
 
 enum {
-    REDLOCK__MAX_ADDRESSES = 16
-}; /* of one name; further ones are not tried */
+    REDLOCK__MAX_ADDRESSES = 16 /* per host name; further addresses are ignored */
+};
 
 struct redlock__addresses {
     uint32_t count;
@@ -28,7 +27,7 @@ struct redlock__addresses {
     } list[REDLOCK__MAX_ADDRESSES];
 };
 
-/* Of a numeric or local endpoint. False: the system does not understand it. */
+/* Convert an IP address or Unix socket path without a lookup. Return false if it is invalid. */
 bool redlock__resolve_directly(const struct redlock__endpoint *endpoint,
                                struct redlock__addresses *addresses);
 
@@ -38,24 +37,24 @@ bool redlock__addresses_contain(const struct redlock__addresses *addresses,
 
 struct redlock__lookup;
 
-/* Starts a lookup; wake_fd (a non-blocking pipe) gets one byte when it is over. NULL: no memory
- * or no thread. */
+/* Start resolving the endpoint's host. One byte is written to the non-blocking pipe `wake_fd` on
+ * completion. Return NULL if memory or a thread is unavailable. */
 struct redlock__lookup *redlock__lookup_new(const struct redlock__endpoint *endpoint, int wake_fd);
 
-/* False: still running. True: *addresses is filled; or its count is 0 and *text (static) says why.
- */
+/* Return false if the lookup is still running. Otherwise fill *addresses; if there are none, *error
+ * is a static message. */
 bool redlock__lookup_result(struct redlock__lookup *lookup, struct redlock__addresses *addresses,
-                            const char **text);
+                            const char **error);
 
-/* Whoever asked lets go; wake_fd is not touched after this. NULL accepted. */
+/* Abandon a lookup, which may be NULL, without waiting. Its wake_fd is not used again. */
 void redlock__lookup_free(struct redlock__lookup *lookup);
 
-/* A stream socket that doesn't block and is closed on exec; -1: errno. Bytes that the peer
- * doesn't acknowledge for user_timeout_ms end the connection, where the system can do that. */
+/* Return a non-blocking, close-on-exec stream socket, or -1 with errno set. On Linux, the
+ * connection fails if data stays unacknowledged for `user_timeout_ms`. */
 int redlock__open_socket(int family, int64_t user_timeout_ms);
 
-/* The socket is connected to itself: a port in the range of local ports, that nobody
- * listens on, can be. */
+/* Return true if a TCP socket is connected to itself. This can happen when the target is a local
+ * ephemeral port without a listener. */
 bool redlock__is_itself(int fd);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * See system.h.
+ * Wrappers for system services, with the differences between Linux, macOS and other POSIX systems.
  */
 #include "os/system.h"
 
@@ -25,8 +25,8 @@
 #endif
 
 enum {
-    BLOCK = 256,        /* what getentropy() gives at once */
-    POLL_FAILED_MS = 10 /* don't spin */
+    ENTROPY_BLOCK_SIZE = 256, /* maximum size of one getentropy() call */
+    POLL_FAILED_MS = 10       /* sleep after a failed poll, to avoid a busy loop */
 };
 
 int64_t redlock__clock_ns(void)
@@ -48,13 +48,14 @@ int64_t redlock__wall_ns(void)
 /* ---- this process, and entropy ------------------------------------------ */
 
 struct redlock__origin {
-    bool here; /* wiped in a child */
-    bool by_pid;
+    bool alive;  /* zeroed by the kernel in a forked child */
+    bool by_pid; /* MADV_WIPEONFORK is unavailable */
     pid_t pid;
-    size_t used;
-    unsigned char block[BLOCK];
+    size_t used; /* bytes of `block` already consumed */
+    unsigned char block[ENTROPY_BLOCK_SIZE];
 };
 
+/* Return the system's page size in bytes. */
 static size_t page_size(void)
 {
     long size = sysconf(_SC_PAGESIZE);
@@ -65,107 +66,107 @@ struct redlock__origin *redlock__origin_new(void)
 {
     void *page =
         mmap(NULL, page_size(), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-    struct redlock__origin *origin = page;
+    struct redlock__origin *process = page;
 
     if (page == MAP_FAILED)
         return NULL;
 #if defined(MADV_WIPEONFORK)
-    origin->by_pid = madvise(page, page_size(), MADV_WIPEONFORK) != 0;
+    process->by_pid = madvise(page, page_size(), MADV_WIPEONFORK) != 0;
 #else
-    origin->by_pid = true;
+    process->by_pid = true;
 #endif
-    origin->pid = getpid();
-    origin->here = true;
-    if (getentropy(origin->block, BLOCK) != 0) {
-        redlock__origin_free(origin);
+    process->pid = getpid();
+    process->alive = true;
+    if (getentropy(process->block, ENTROPY_BLOCK_SIZE) != 0) {
+        redlock__origin_free(process);
         return NULL;
     }
-    return origin;
+    return process;
 }
 
-void redlock__origin_free(struct redlock__origin *origin)
+void redlock__origin_free(struct redlock__origin *process)
 {
-    if (origin != NULL)
-        (void)munmap(origin, page_size());
+    if (process != NULL)
+        (void)munmap(process, page_size());
 }
 
-bool redlock__origin_here(const struct redlock__origin *origin)
+bool redlock__origin_here(const struct redlock__origin *process)
 {
-    return origin->here && (!origin->by_pid || getpid() == origin->pid);
+    return process->alive && (!process->by_pid || getpid() == process->pid);
 }
 
-/* A source that worked once and then fails is documented for no system. Should it happen all the
- * same (a sandbox entered later), the last block is stretched: still unlike any other process's. */
-static void refill(struct redlock__origin *origin)
+/* Read a new block of kernel entropy. If that fails, for example inside a sandbox entered later,
+ * mix the previous block with the clock so that values remain unique. */
+static void refill_entropy(struct redlock__origin *process)
 {
-    if (getentropy(origin->block, BLOCK) != 0) {
+    if (getentropy(process->block, ENTROPY_BLOCK_SIZE) != 0) {
         uint64_t state = (uint64_t)redlock__clock_ns();
-        for (size_t i = 0; i < BLOCK; i++) {
-            state = (state ^ origin->block[i]) * UINT64_C(0x9e3779b97f4a7c15);
-            origin->block[(i + 1) % BLOCK] ^= (unsigned char)(state >> 56);
+        for (size_t i = 0; i < ENTROPY_BLOCK_SIZE; i++) {
+            state = (state ^ process->block[i]) * UINT64_C(0x9e3779b97f4a7c15);
+            process->block[(i + 1) % ENTROPY_BLOCK_SIZE] ^= (unsigned char)(state >> 56);
         }
     }
-    origin->used = 0;
+    process->used = 0;
 }
 
-void redlock__origin_entropy(void *origin, void *buf, size_t len)
+void redlock__origin_entropy(void *process, void *buf, size_t len)
 {
-    struct redlock__origin *o = origin;
+    struct redlock__origin *state = process;
     unsigned char *to = buf;
 
     while (len > 0) {
-        size_t n = BLOCK - o->used < len ? BLOCK - o->used : len;
-        memcpy(to, o->block + o->used, n);
-        o->used += n;
+        size_t n = ENTROPY_BLOCK_SIZE - state->used < len ? ENTROPY_BLOCK_SIZE - state->used : len;
+        memcpy(to, state->block + state->used, n);
+        state->used += n;
         to += n;
         len -= n;
-        if (o->used == BLOCK)
-            refill(o);
+        if (state->used == ENTROPY_BLOCK_SIZE)
+            refill_entropy(state);
     }
 }
 
 /* ---- descriptors -------------------------------------------------------- */
 
-bool redlock__signal_open(struct redlock__signal *signal)
+bool redlock__signal_open(struct redlock__signal *notifier)
 {
-    signal->raised = false;
+    notifier->raised = false;
 #if defined(__APPLE__)
-    if (pipe(signal->fds) == 0) {
-        if (redlock__set_up_descriptor(signal->fds[0]) &&
-            redlock__set_up_descriptor(signal->fds[1]))
+    if (pipe(notifier->fds) == 0) {
+        if (redlock__set_up_descriptor(notifier->fds[0]) &&
+            redlock__set_up_descriptor(notifier->fds[1]))
             return true;
-        redlock__signal_close(signal);
+        redlock__signal_close(notifier);
     }
 #else
-    if (pipe2(signal->fds, O_CLOEXEC | O_NONBLOCK) == 0)
+    if (pipe2(notifier->fds, O_CLOEXEC | O_NONBLOCK) == 0)
         return true;
 #endif
-    signal->fds[0] = signal->fds[1] = -1;
+    notifier->fds[0] = notifier->fds[1] = -1;
     return false;
 }
 
-void redlock__signal_close(struct redlock__signal *signal)
+void redlock__signal_close(struct redlock__signal *notifier)
 {
     for (int i = 0; i < 2; i++) {
-        if (signal->fds[i] >= 0)
-            (void)close(signal->fds[i]);
-        signal->fds[i] = -1;
+        if (notifier->fds[i] >= 0)
+            (void)close(notifier->fds[i]);
+        notifier->fds[i] = -1;
     }
-    signal->raised = false;
+    notifier->raised = false;
 }
 
-void redlock__signal_raise(struct redlock__signal *signal)
+void redlock__signal_raise(struct redlock__signal *notifier)
 {
-    if (!signal->raised)
-        signal->raised = write(signal->fds[1], "", 1) == 1 || errno == EAGAIN;
+    if (!notifier->raised)
+        notifier->raised = write(notifier->fds[1], "", 1) == 1 || errno == EAGAIN;
 }
 
-void redlock__signal_lower(struct redlock__signal *signal)
+void redlock__signal_lower(struct redlock__signal *notifier)
 {
     char bytes[64];
 
-    signal->raised = false;
-    while (read(signal->fds[0], bytes, sizeof bytes) == (ssize_t)sizeof bytes) {
+    notifier->raised = false;
+    while (read(notifier->fds[0], bytes, sizeof bytes) == (ssize_t)sizeof bytes) {
     }
 }
 
@@ -174,35 +175,32 @@ void redlock__signal_lower(struct redlock__signal *signal)
 void redlock__poll(struct pollfd *fds, unsigned count, int64_t timeout_ns)
 {
     struct timespec pause = {.tv_nsec = POLL_FAILED_MS * 1000000L};
-    bool refused;
+    bool failed;
     int rc;
 #if defined(__linux__)
-    struct timespec timeout = {.tv_nsec = (long)timeout_ns};
+    struct timespec timeout = {.tv_sec = (time_t)(timeout_ns / 1000000000),
+                               .tv_nsec = (long)(timeout_ns % 1000000000)};
 
-    if (timeout_ns >= 1000000000) { /* seldom: and dividing takes a while */
-        timeout.tv_sec = (time_t)(timeout_ns / 1000000000);
-        timeout.tv_nsec = (long)(timeout_ns % 1000000000);
-    }
     rc = ppoll(fds, count, timeout_ns < 0 ? NULL : &timeout, NULL);
 #else
     rc = poll(fds, count, timeout_ns < 0 ? -1 : (int)((timeout_ns + 999999) / 1000000));
 #endif
-    refused = rc < 0 && errno != EINTR;
-    if (refused)
+    failed = rc < 0 && errno != EINTR;
+    if (failed)
         (void)nanosleep(&pause, NULL);
-    /* So are more than the process may have open, if it lowered that limit: then one at a time. */
+    /* poll() fails if `count` exceeds RLIMIT_NOFILE, so try the descriptors one at a time. */
     for (unsigned i = 0; rc < 0 && i < count; i++)
-        if (!refused || poll(&fds[i], 1, 0) < 0)
-            fds[i].revents = 0; /* as left by an earlier call */
+        if (!failed || poll(&fds[i], 1, 0) < 0)
+            fds[i].revents = 0; /* Clear the result of an earlier call. */
 }
 
-bool redlock__loop_open(int *loop_fd, int first)
+bool redlock__loop_open(int *loop_fd, int wake_fd)
 {
 #if defined(__linux__)
     *loop_fd = epoll_create1(EPOLL_CLOEXEC);
-    return *loop_fd >= 0 && redlock__loop_change(*loop_fd, first, 0, POLLIN) == POLLIN;
+    return *loop_fd >= 0 && redlock__loop_change(*loop_fd, wake_fd, 0, POLLIN) == POLLIN;
 #else
-    (void)first;
+    (void)wake_fd;
     *loop_fd = -1;
     return true;
 #endif
@@ -229,54 +227,54 @@ uint32_t redlock__loop_change(int loop_fd, int fd, uint32_t before, uint32_t wan
 /* ---- threads, descriptors, errors --------------------------------------- */
 
 #if defined(__APPLE__)
-void redlock__semaphore_init(struct redlock__semaphore *bell)
+void redlock__semaphore_init(struct redlock__semaphore *semaphore)
 {
-    (void)pthread_mutex_init(&bell->mutex, NULL);
-    (void)pthread_cond_init(&bell->cond, NULL);
-    bell->rung = false;
+    (void)pthread_mutex_init(&semaphore->mutex, NULL);
+    (void)pthread_cond_init(&semaphore->cond, NULL);
+    semaphore->posted = false;
 }
 
-void redlock__semaphore_destroy(struct redlock__semaphore *bell)
+void redlock__semaphore_destroy(struct redlock__semaphore *semaphore)
 {
-    (void)pthread_cond_destroy(&bell->cond);
-    (void)pthread_mutex_destroy(&bell->mutex);
+    (void)pthread_cond_destroy(&semaphore->cond);
+    (void)pthread_mutex_destroy(&semaphore->mutex);
 }
 
-void redlock__semaphore_post(struct redlock__semaphore *bell)
+void redlock__semaphore_post(struct redlock__semaphore *semaphore)
 {
-    (void)pthread_mutex_lock(&bell->mutex);
-    bell->rung = true;
-    (void)pthread_cond_signal(&bell->cond);
-    (void)pthread_mutex_unlock(&bell->mutex);
+    (void)pthread_mutex_lock(&semaphore->mutex);
+    semaphore->posted = true;
+    (void)pthread_cond_signal(&semaphore->cond);
+    (void)pthread_mutex_unlock(&semaphore->mutex);
 }
 
-void redlock__semaphore_wait(struct redlock__semaphore *bell)
+void redlock__semaphore_wait(struct redlock__semaphore *semaphore)
 {
-    (void)pthread_mutex_lock(&bell->mutex);
-    while (!bell->rung)
-        (void)pthread_cond_wait(&bell->cond, &bell->mutex);
-    bell->rung = false;
-    (void)pthread_mutex_unlock(&bell->mutex);
+    (void)pthread_mutex_lock(&semaphore->mutex);
+    while (!semaphore->posted)
+        (void)pthread_cond_wait(&semaphore->cond, &semaphore->mutex);
+    semaphore->posted = false;
+    (void)pthread_mutex_unlock(&semaphore->mutex);
 }
 #else
-void redlock__semaphore_init(struct redlock__semaphore *bell)
+void redlock__semaphore_init(struct redlock__semaphore *semaphore)
 {
-    (void)sem_init(&bell->rings, 0, 0);
+    (void)sem_init(&semaphore->sem, 0, 0);
 }
 
-void redlock__semaphore_destroy(struct redlock__semaphore *bell)
+void redlock__semaphore_destroy(struct redlock__semaphore *semaphore)
 {
-    (void)sem_destroy(&bell->rings);
+    (void)sem_destroy(&semaphore->sem);
 }
 
-void redlock__semaphore_post(struct redlock__semaphore *bell)
+void redlock__semaphore_post(struct redlock__semaphore *semaphore)
 {
-    (void)sem_post(&bell->rings);
+    (void)sem_post(&semaphore->sem);
 }
 
-void redlock__semaphore_wait(struct redlock__semaphore *bell)
+void redlock__semaphore_wait(struct redlock__semaphore *semaphore)
 {
-    while (sem_wait(&bell->rings) != 0 && errno == EINTR)
+    while (sem_wait(&semaphore->sem) != 0 && errno == EINTR)
         ;
 }
 #endif
@@ -304,10 +302,10 @@ bool redlock__set_up_descriptor(int fd)
            fcntl(fd, F_SETFD, FD_CLOEXEC) == 0;
 }
 
-const char *redlock__errno_text(int number, char room[REDLOCK__ERRNO_LEN])
+const char *redlock__errno_text(int errnum, char buffer[REDLOCK__ERRNO_LEN])
 {
     static const struct {
-        int number;
+        int errnum;
         const char *text;
     } texts[] = {
         {ECONNREFUSED, "connection refused"},
@@ -328,8 +326,8 @@ const char *redlock__errno_text(int number, char room[REDLOCK__ERRNO_LEN])
     };
 
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
-        if (texts[i].number == number)
+        if (texts[i].errnum == errnum)
             return texts[i].text;
-    (void)snprintf(room, REDLOCK__ERRNO_LEN, "error %d", number);
-    return room;
+    (void)snprintf(buffer, REDLOCK__ERRNO_LEN, "error %d", errnum);
+    return buffer;
 }

@@ -1,6 +1,5 @@
 /*
- * What the system gives besides sockets: a clock, entropy, the mark of this process, wake
- * pipes, waiting for descriptors, threads.
+ * System services other than sockets: clocks, entropy, fork detection, polling and threads.
  */
 #ifndef REDLOCK__SYSTEM_H
 #define REDLOCK__SYSTEM_H
@@ -12,23 +11,26 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Nanoseconds of the clock that counts suspend. */
+/* Return the monotonic time in nanoseconds, including time spent in system suspend. */
 int64_t redlock__clock_ns(void);
-/* The time of day, since 1970: for people. */
+/* Return the Unix time in nanoseconds. Use it only for diagnostics. */
 int64_t redlock__wall_ns(void);
 
 /* ---- this process, and entropy ------------------------------------------ */
 
-/* A page that the kernel wipes in a forked child, where it can: telling a child from its
- * parent then costs no system call, and no two processes draw from one block of entropy. */
+/* Fork detection and buffered entropy. Where possible, the kernel zeroes this state in a forked
+ * child, so detection needs no system call and the child cannot reuse the entropy. */
 struct redlock__origin;
 
-struct redlock__origin *redlock__origin_new(void); /* NULL: no memory or no entropy */
-void redlock__origin_free(struct redlock__origin *origin);
-/* False in a forked child. */
-bool redlock__origin_here(const struct redlock__origin *origin);
-/* For redlock__engine_config: kernel entropy, read in blocks. One thread at a time. */
-void redlock__origin_entropy(void *origin, void *buf, size_t len);
+/* Create the state for this process. Return NULL if memory or entropy is unavailable. */
+struct redlock__origin *redlock__origin_new(void);
+/* Free the state, which may be NULL. */
+void redlock__origin_free(struct redlock__origin *process);
+/* Return true in the process that created the state, and false in a forked child. */
+bool redlock__origin_here(const struct redlock__origin *process);
+/* Fill `buf` with random bytes from the kernel. This is the engine's entropy callback, and it is
+ * not thread-safe. */
+void redlock__origin_entropy(void *process, void *buf, size_t len);
 
 /* ---- a descriptor that is readable while raised ------------------------- */
 
@@ -37,65 +39,70 @@ struct redlock__signal {
     bool raised;
 };
 
-bool redlock__signal_open(struct redlock__signal *signal);
-void redlock__signal_close(struct redlock__signal *signal);
-void redlock__signal_raise(struct redlock__signal *signal);
-void redlock__signal_lower(struct redlock__signal *signal);
+/* Create the notifier's pipe. On failure, return false with both descriptors set to -1. */
+bool redlock__signal_open(struct redlock__signal *notifier);
+/* Close the notifier's pipe if it is open. */
+void redlock__signal_close(struct redlock__signal *notifier);
+/* Make the notifier's descriptor readable. */
+void redlock__signal_raise(struct redlock__signal *notifier);
+/* Drain the notifier's pipe, so that it is no longer readable. */
+void redlock__signal_lower(struct redlock__signal *notifier);
 
 /* ---- waiting for descriptors -------------------------------------------- */
 
-/* Of poll(): the peer has closed, told also to who does not ask for input. 0 where there is nothing
- * like that. */
+/* The poll event that reports a disconnect without reporting input, or 0 if unsupported. */
 #if defined(POLLRDHUP)
 #define REDLOCK__POLL_CLOSED POLLRDHUP
 #else
 #define REDLOCK__POLL_CLOSED 0
 #endif
 
-/* poll(), for timeout_ns (rounded up where the system knows only milliseconds; negative: for ever).
- * Its clock may stand still in suspend. Should it not work, it pauses, so that nobody spins, and
- * then looks at each by itself. */
+/* Call poll() with a timeout in nanoseconds; a negative timeout waits forever. If poll() fails,
+ * sleep briefly and check each descriptor separately. */
 void redlock__poll(struct pollfd *fds, unsigned count, int64_t timeout_ns);
 
-/* For an external loop: a descriptor that is readable when one of those in it is ready, of which
- * `first` is one. False: errno. Where the system has nothing like that, true, and *loop_fd is -1.
- */
-bool redlock__loop_open(int *loop_fd, int first);
-/* Waits there for `wanted` (POLLIN, POLLOUT; 0: not at all) of fd instead of `before`; returns what
- * it waits for now. */
+/* Create an epoll descriptor that watches `wake_fd`. Return false with errno set on failure.
+ * Without epoll, set *loop_fd to -1 and return true. */
+bool redlock__loop_open(int *loop_fd, int wake_fd);
+/* Change the events registered for `fd` from `before` to `wanted` (POLLIN, POLLOUT, or 0 for none).
+ * Return the events that are registered afterwards. */
 uint32_t redlock__loop_change(int loop_fd, int fd, uint32_t before, uint32_t wanted);
 
 /* ---- threads, descriptors, errors --------------------------------------- */
 
-/* Where one thread sleeps until another rings. A ring that comes first is kept, one too many wakes
- * for nothing. A condition would do, but asks the kernel twice for each that it wakes (glibc). */
+/* A semaphore for one waiting thread. With glibc, it needs fewer system calls per wakeup than a
+ * condition variable. */
 struct redlock__semaphore {
-#if defined(__APPLE__) /* has semaphores by name only */
+#if defined(__APPLE__) /* macOS has no unnamed semaphores. */
     pthread_mutex_t mutex;
     pthread_cond_t cond;
-    bool rung;
+    bool posted;
 #else
-    sem_t rings;
+    sem_t sem;
 #endif
 };
 
-void redlock__semaphore_init(struct redlock__semaphore *bell);
-void redlock__semaphore_destroy(struct redlock__semaphore *bell);
-void redlock__semaphore_post(struct redlock__semaphore *bell);
-void redlock__semaphore_wait(struct redlock__semaphore *bell);
+/* Initialize a semaphore with the value 0. */
+void redlock__semaphore_init(struct redlock__semaphore *semaphore);
+/* Destroy a semaphore on which no thread is waiting. */
+void redlock__semaphore_destroy(struct redlock__semaphore *semaphore);
+/* Wake the waiting thread, or let the next wait return at once. */
+void redlock__semaphore_post(struct redlock__semaphore *semaphore);
+/* Block until the semaphore is posted. Signals do not end the wait. */
+void redlock__semaphore_wait(struct redlock__semaphore *semaphore);
 
-/* A thread with all signals blocked, so that it never takes the application's. 0 or an errno. */
+/* Start a thread with all signals blocked. Return 0 or an errno value. */
 int redlock__start_thread(pthread_t *thread, bool detached, void *(*run)(void *), void *argument);
 
-/* Not blocking, closed on exec; for descriptors the system can't open like that. */
+/* Make `fd` non-blocking and close-on-exec. Return false on failure. */
 bool redlock__set_up_descriptor(int fd);
 
 enum {
     REDLOCK__ERRNO_LEN = 32
 };
 
-/* The errors a connection meets, in words, the same on all systems; of another one the number,
- * which is written to room. */
-const char *redlock__errno_text(int number, char room[REDLOCK__ERRNO_LEN]);
+/* Return a platform-independent description of a connection error. The result is static, except
+ * that an unknown error is formatted in `buffer`. */
+const char *redlock__errno_text(int errnum, char buffer[REDLOCK__ERRNO_LEN]);
 
 #endif

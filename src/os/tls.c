@@ -25,7 +25,7 @@
 #include "config/uri.h"
 
 enum {
-    RECORD = 16384, /* maximum plaintext bytes per record */
+    MAX_RECORD_SIZE = 16384, /* maximum plaintext bytes per record */
     RECORD_ALERT = 0x15,
     RECORD_HANDSHAKE = 0x16,
     REASON_LEN = 256
@@ -52,7 +52,7 @@ struct redlock__tls_stream {
 /* ---- error messages ----------------------------------------------------- */
 
 /* Describe the oldest error in OpenSSL's queue. */
-static void first_reason(char reason[REASON_LEN])
+static void describe_openssl_error(char reason[REASON_LEN])
 {
     unsigned long code = ERR_peek_error();
     const char *known = code == 0 ? "unknown" : ERR_reason_error_string(code);
@@ -65,7 +65,9 @@ static void first_reason(char reason[REASON_LEN])
     (void)snprintf(reason, REASON_LEN, "%s", known);
 }
 
-static void describe_certificate(struct redlock__tls_stream *stream, long result)
+/* Set the stream's error text from the X509 verification code `result`, with a remedy if one is
+ * known. */
+static void describe_verify_error(struct redlock__tls_stream *stream, long result)
 {
     const char *advice = "";
 
@@ -92,6 +94,7 @@ static void describe_certificate(struct redlock__tls_stream *stream, long result
                    X509_verify_cert_error_string(result), advice);
 }
 
+/* Return true if a TLS alert means that the peer rejected a certificate. */
 static bool is_certificate_alert(int alert)
 {
     return (alert >= SSL_AD_BAD_CERTIFICATE && alert <= SSL_AD_CERTIFICATE_UNKNOWN) ||
@@ -117,6 +120,7 @@ static void describe_alert(struct redlock__tls_stream *stream, int alert)
                        description);
 }
 
+/* Mark the stream as failed, and set its error text from OpenSSL's error queue. */
 static void fail_stream(struct redlock__tls_stream *stream)
 {
     unsigned long code = ERR_peek_error();
@@ -125,11 +129,11 @@ static void fail_stream(struct redlock__tls_stream *stream)
     char text[REASON_LEN];
 
     if (reason == SSL_R_CERTIFICATE_VERIFY_FAILED && result != X509_V_OK) {
-        describe_certificate(stream, result);
+        describe_verify_error(stream, result);
     } else if (reason > SSL_AD_REASON_OFFSET && reason <= SSL_AD_REASON_OFFSET + UCHAR_MAX) {
         describe_alert(stream, reason - SSL_AD_REASON_OFFSET);
     } else {
-        first_reason(text);
+        describe_openssl_error(text);
         (void)snprintf(stream->text, sizeof stream->text, "%.*s", (int)sizeof stream->text - 1,
                        text);
     }
@@ -158,7 +162,7 @@ static int refuse_file(char *text, size_t text_size, const char *option, const c
     bool by_system = ERR_GET_LIB(ERR_peek_error()) == ERR_LIB_SYS;
     char reason[REASON_LEN];
 
-    first_reason(reason);
+    describe_openssl_error(reason);
     if (text != NULL && by_system)
         (void)snprintf(text, text_size, "%s %s: %s", option, file, reason);
     else if (text != NULL)
@@ -166,7 +170,9 @@ static int refuse_file(char *text, size_t text_size, const char *option, const c
     return REDLOCK_ERR_ARGUMENT;
 }
 
-static int load_authorities(SSL_CTX *context, const char *file, char *text, size_t text_size)
+/* Load trusted certificates from `file`, or from the system store if it is NULL. Return 0, or an
+ * error that is explained in `text`. */
+static int load_ca_certificates(SSL_CTX *context, const char *file, char *text, size_t text_size)
 {
     if (file == NULL) {
         if (SSL_CTX_set_default_verify_paths(context) == 1)
@@ -180,7 +186,8 @@ static int load_authorities(SSL_CTX *context, const char *file, char *text, size
     return refuse_file(text, text_size, "ca_file", file, "no PEM certificate found");
 }
 
-/* Replace OpenSSL's default callback, which would prompt on the terminal. */
+/* Record that a key needs a passphrase, and fail. OpenSSL's default callback would prompt on the
+ * terminal. */
 static int refuse_passphrase(char *buffer, int size, int writing, void *context)
 {
     bool *wanted = context;
@@ -192,29 +199,33 @@ static int refuse_passphrase(char *buffer, int size, int writing, void *context)
     return -1;
 }
 
+/* Load the client's private key and check that it matches the certificate. Return 0, or
+ * ERR_ARGUMENT with a message in `text`. */
 static int load_key(SSL_CTX *context, const struct redlock__tls_settings *settings, char *text,
                     size_t text_size)
 {
     const char *file = settings->key_file, *why = "no PEM private key found";
-    bool passphrase = false, good;
+    bool passphrase = false, loaded;
 
     SSL_CTX_set_default_passwd_cb(context, refuse_passphrase);
     SSL_CTX_set_default_passwd_cb_userdata(context, &passphrase);
-    good = SSL_CTX_use_PrivateKey_file(context, file, SSL_FILETYPE_PEM) == 1;
+    loaded = SSL_CTX_use_PrivateKey_file(context, file, SSL_FILETYPE_PEM) == 1;
     SSL_CTX_set_default_passwd_cb_userdata(context, NULL);
-    if (good && SSL_CTX_check_private_key(context) == 1)
+    if (loaded && SSL_CTX_check_private_key(context) == 1)
         return 0;
     if (passphrase)
         why = "encrypted private keys are not supported";
-    else if (good || ERR_GET_LIB(ERR_peek_error()) == ERR_LIB_X509)
+    else if (loaded || ERR_GET_LIB(ERR_peek_error()) == ERR_LIB_X509)
         why = "the key does not match the client certificate";
     return refuse_file(text, text_size, "key_file", file, why);
 }
 
+/* Load the CA certificates and any client certificate and key. Return 0, or an error that is
+ * explained in `text`. */
 static int load_files(SSL_CTX *context, const struct redlock__tls_settings *settings, char *text,
                       size_t text_size)
 {
-    int rc = load_authorities(context, settings->ca_file, text, text_size);
+    int rc = load_ca_certificates(context, settings->ca_file, text, text_size);
 
     if (rc != 0 || settings->cert_file == NULL)
         return rc;
@@ -227,7 +238,7 @@ static int load_files(SSL_CTX *context, const struct redlock__tls_settings *sett
 }
 
 /* Record that the server requested a certificate. OpenSSL calls this only if none is suitable. */
-static int note_request(SSL *ssl, X509 **certificate, EVP_PKEY **key)
+static int on_certificate_request(SSL *ssl, X509 **certificate, EVP_PKEY **key)
 {
     struct redlock__tls_stream *stream = SSL_get_app_data(ssl);
 
@@ -237,6 +248,7 @@ static int note_request(SSL *ssl, X509 **certificate, EVP_PKEY **key)
     return 0;
 }
 
+/* Return true if this exact certificate is in the trust store. */
 static bool store_contains(X509_STORE *store, const X509 *certificate)
 {
     STACK_OF(X509_OBJECT) *objects = X509_STORE_get0_objects(store);
@@ -270,6 +282,7 @@ static int verify_certificate(X509_STORE_CTX *verification, void *argument)
     return X509_verify_cert(verification) == 1;
 }
 
+/* Create an OpenSSL client context that verifies servers. Return NULL on failure. */
 static SSL_CTX *new_context(const struct redlock__tls_settings *settings)
 {
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
@@ -288,14 +301,14 @@ static SSL_CTX *new_context(const struct redlock__tls_settings *settings)
                            SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     (void)SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
-    SSL_CTX_set_client_cert_cb(context, note_request);
+    SSL_CTX_set_client_cert_cb(context, on_certificate_request);
     return context;
 }
 
 int redlock__tls_new(const struct redlock__tls_settings *settings, struct redlock__tls **tls,
                      char *text, size_t text_size)
 {
-    struct redlock__tls *made = calloc(1, sizeof *made);
+    struct redlock__tls *created = calloc(1, sizeof *created);
     uint64_t init_flags = 0;
     int rc = REDLOCK_ERR_MEMORY;
 
@@ -304,18 +317,18 @@ int redlock__tls_new(const struct redlock__tls_settings *settings, struct redloc
     init_flags = OPENSSL_INIT_NO_ATEXIT;
 #endif
     ERR_clear_error();
-    if (made != NULL && OPENSSL_init_ssl(init_flags, NULL) == 1)
-        made->context = new_context(settings);
-    if (made != NULL && made->context != NULL) {
-        made->settings = settings;
-        SSL_CTX_set_cert_verify_callback(made->context, verify_certificate, made);
-        rc = load_files(made->context, settings, text, text_size);
+    if (created != NULL && OPENSSL_init_ssl(init_flags, NULL) == 1)
+        created->context = new_context(settings);
+    if (created != NULL && created->context != NULL) {
+        created->settings = settings;
+        SSL_CTX_set_cert_verify_callback(created->context, verify_certificate, created);
+        rc = load_files(created->context, settings, text, text_size);
     }
     ERR_clear_error();
     if (rc != 0)
-        redlock__tls_free(made);
+        redlock__tls_free(created);
     else
-        *tls = made;
+        *tls = created;
     return rc;
 }
 
@@ -365,6 +378,7 @@ static bool create_ssl(struct redlock__tls_stream *stream, const struct redlock_
     return true;
 }
 
+/* Advance the handshake with the ciphertext received so far, and update the stream's state. */
 static void continue_handshake(struct redlock__tls_stream *stream)
 {
     int rc;
@@ -472,7 +486,7 @@ size_t redlock__tls_write(struct redlock__tls_stream *stream, const char *data, 
     if (stream->state != REDLOCK__TLS_OPEN || len == 0)
         return 0;
     ERR_clear_error();
-    rc = SSL_write_ex(stream->ssl, data, len < RECORD ? len : RECORD, &n);
+    rc = SSL_write_ex(stream->ssl, data, len < MAX_RECORD_SIZE ? len : MAX_RECORD_SIZE, &n);
     if (rc == 1)
         return n;
     handle_result(stream, rc);

@@ -1,19 +1,11 @@
 /*
- * TLS as a transformer of bytes, between io.c's sockets and the nodes:
- *
- *     socket --ciphertext--> redlock__tls_take    redlock__tls_read   --plaintext--> node
- *     socket <-ciphertext--- redlock__tls_output  redlock__tls_write  <-plaintext--- node
- *
- * No socket, no clock and no waiting in it. Whoever moves the bytes waits for the socket to be
- * readable, always, and to be writable only while output is left that it did not take: there is no
- * other state in which a stream waits, so nothing can spin.
+ * TLS streams that convert between plaintext and ciphertext in memory. They never use a socket or
+ * block. The caller always polls for input, and polls for space only while ciphertext is unsent.
  *
  * The server is always verified, either by its certificate chain and name or by a pinned
  * certificate. Verification cannot be disabled.
  *
- * One struct redlock__tls a client; streams of one client are used by one thread at a time.
- * In a build without TLS tls_none.c stands in for tls.c, and nothing but redlock__tls_new() is
- * called.
+ * Only one thread at a time may use a client's streams. A build without TLS uses tls_none.c.
  */
 #ifndef REDLOCK__TLS_H
 #define REDLOCK__TLS_H
@@ -24,46 +16,51 @@
 #include "config/tls_options.h"
 #include "redlock.h"
 
-struct redlock__tls;        /* what the connections of one client have in common */
+struct redlock__tls;        /* context shared by a client's connections */
 struct redlock__tls_stream; /* one connection */
 
 enum redlock__tls_state {
     REDLOCK__TLS_HANDSHAKE,
     REDLOCK__TLS_OPEN,
-    REDLOCK__TLS_ENDED, /* the peer said goodbye; what it sent before has been read */
-    REDLOCK__TLS_FAILED /* see redlock__tls_text(); output may hold what is to be told the peer */
+    REDLOCK__TLS_ENDED, /* close_notify was sent or received */
+    REDLOCK__TLS_FAILED /* see redlock__tls_text(); the output may contain an alert */
 };
 
-/* Reads the files; settings outlive it. 0; ERR_ARGUMENT with the option, the file and the reason in
- * text (NULL: no text); ERR_MEMORY; ERR_UNSUPPORTED. */
+/* Create a context and load its certificate files. `settings` must outlive it. Return 0 or an
+ * error. A bad file gives ERR_ARGUMENT and a message in `text`, which may be NULL. */
 int redlock__tls_new(const struct redlock__tls_settings *settings, struct redlock__tls **tls,
                      char *text, size_t text_size);
-void redlock__tls_free(struct redlock__tls *tls); /* NULL accepted */
+/* Free a context, which may be NULL. */
+void redlock__tls_free(struct redlock__tls *tls);
 
-/* Begins a handshake: its first bytes are in the output. host: an endpoint's. NULL: out of memory.
- */
+/* Create a stream to `host` and queue its ClientHello. Return NULL if out of memory. */
 struct redlock__tls_stream *redlock__tls_open(struct redlock__tls *tls, const char *host);
-void redlock__tls_close(struct redlock__tls_stream *stream); /* frees; NULL accepted */
+/* Free a stream, which may be NULL, without sending anything. */
+void redlock__tls_close(struct redlock__tls_stream *stream);
 
+/* Return the stream's current state. */
 enum redlock__tls_state redlock__tls_state(const struct redlock__tls_stream *stream);
-/* Why it FAILED, in less than REDLOCK_TEXT_LEN bytes. */
+/* Return the error message of a failed stream. The stream owns the string. */
 const char *redlock__tls_text(const struct redlock__tls_stream *stream);
-/* What it means that the connection ended now without a word of TLS; NULL: nothing special. */
+/* Return a static explanation for a disconnect without a TLS alert, or NULL if TLS is not the
+ * likely cause. */
 const char *redlock__tls_guess(const struct redlock__tls_stream *stream);
 
-/* Takes ciphertext received and carries on with the handshake. */
+/* Add received ciphertext to the stream, and advance the handshake. */
 void redlock__tls_take(struct redlock__tls_stream *stream, const char *data, size_t len);
-/* Plaintext; 0: none is left, see the state. To be called until then after each take. */
+/* Decrypt up to `size` bytes and return their number. After adding ciphertext, call this until it
+ * returns 0, then check the state. */
 size_t redlock__tls_read(struct redlock__tls_stream *stream, char *to, size_t size);
-/* How much of the plaintext was taken: one record at most, 0 unless OPEN. To be called when all
- * output was sent, so that a peer that doesn't read makes no heap of ciphertext. */
+/* Encrypt at most one record and return the number of bytes consumed, or 0 if the stream is not
+ * open. Send all earlier output first, so that the buffer stays bounded. */
 size_t redlock__tls_write(struct redlock__tls_stream *stream, const char *data, size_t len);
 
-/* Ciphertext to be sent, valid until the next call but this one and _sent. */
+/* Return the unsent ciphertext and set *len. The pointer is valid until the stream changes. */
 const char *redlock__tls_output(struct redlock__tls_stream *stream, size_t *len);
+/* Remove the first `len` bytes from the unsent ciphertext. */
 void redlock__tls_sent(struct redlock__tls_stream *stream, size_t len);
 
-/* If OPEN, appends a goodbye to the output; nothing can be written any more. */
+/* Queue close_notify and end the stream, if it is open. */
 void redlock__tls_goodbye(struct redlock__tls_stream *stream);
 
 #endif

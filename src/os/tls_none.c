@@ -1,6 +1,6 @@
 /*
- * Stands in for tls.c in a build without TLS. Endpoints that want it are refused before a client is
- * made, so there is never a stream.
+ * Replaces tls.c in a build without TLS. Such a build rejects rediss:// URIs, so no stream is ever
+ * created.
  */
 #include <stdio.h>
 

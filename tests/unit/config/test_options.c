@@ -1,5 +1,5 @@
 /*
- * Options, endpoints and keys: what is accepted and what each refusal says.
+ * Tests of option, URI and key validation, including the error messages.
  */
 #include <check.h>
 #include <stdio.h>
@@ -23,7 +23,7 @@ static redlock_options with_nodes(const char *const *nodes, size_t count)
 
 static const char *const three[] = {"redis://a", "redis://b:7000/2", "unix:///run/c.sock"};
 
-static struct redlock__settings *settings_of(const char *const *nodes, size_t count)
+static struct redlock__settings *create_settings(const char *const *nodes, size_t count)
 {
     redlock_options options = with_nodes(nodes, count);
     struct redlock__settings *settings;
@@ -32,8 +32,8 @@ static struct redlock__settings *settings_of(const char *const *nodes, size_t co
     return settings;
 }
 
-/* What making settings from these options gives; they are freed again. */
-static int try(const redlock_options *options)
+/* Create and free settings from `options`, and return the result code. */
+static int validate_options(const redlock_options *options)
 {
     struct redlock__settings *settings = NULL;
     int rc;
@@ -45,9 +45,9 @@ static int try(const redlock_options *options)
     return rc;
 }
 
-static void assert_refused(const redlock_options *options, int rc, const char *part)
+static void assert_rejected(const redlock_options *options, int rc, const char *part)
 {
-    ck_assert_int_eq(try(options), rc);
+    ck_assert_int_eq(validate_options(options), rc);
     ck_assert_msg(strstr(text, part) != NULL, "'%s' is not in '%s'", part, text);
 }
 
@@ -82,15 +82,15 @@ static const struct good {
     {"unix://:p%2Fw@/s?db=0", "/s", "/s", NULL, "p/w", 0, 0, true, true},
 };
 
-static void assert_text(const char *is, const char *should)
+static void assert_text(const char *actual, const char *expected)
 {
-    if (should == NULL)
-        ck_assert_ptr_null(is);
+    if (expected == NULL)
+        ck_assert_ptr_null(actual);
     else
-        ck_assert_str_eq(is, should);
+        ck_assert_str_eq(actual, expected);
 }
 
-START_TEST(test_endpoint_is_taken_apart)
+START_TEST(test_valid_uri_is_parsed)
 {
     const struct good *g = &good[_i];
     struct redlock__endpoint endpoint;
@@ -160,7 +160,7 @@ static const struct bad {
     {"unix:///s%00", "path"},
 };
 
-START_TEST(test_endpoint_is_refused)
+START_TEST(test_invalid_uri_is_rejected)
 {
     const char *reason = NULL;
     struct redlock__endpoint endpoint;
@@ -204,7 +204,7 @@ START_TEST(test_uri_error_gives_advice_that_works)
 }
 END_TEST
 
-START_TEST(test_endpoint_too_long)
+START_TEST(test_overlong_uri_is_rejected)
 {
     char uri[REDLOCK_MAX_PASSWORD_LEN + 32] = "redis://";
     const char *reason = NULL;
@@ -213,7 +213,7 @@ START_TEST(test_endpoint_too_long)
     memset(uri + 8, 'a', REDLOCK__MAX_HOST_LEN);
     strcpy(uri + 8 + REDLOCK__MAX_HOST_LEN, ":65535/2147483647");
     ck_assert_int_eq(redlock__endpoint_parse(uri, &endpoint, &reason), 0);
-    ck_assert_str_eq(endpoint.address, uri + 8); /* nothing is cut */
+    ck_assert_str_eq(endpoint.address, uri + 8); /* not truncated */
     memset(uri + 8, 'a', REDLOCK__MAX_HOST_LEN + 1);
     ck_assert_int_eq(redlock__endpoint_parse(uri, &endpoint, &reason), REDLOCK_ERR_URI);
 
@@ -231,22 +231,22 @@ START_TEST(test_endpoint_too_long)
 }
 END_TEST
 
-START_TEST(test_tls_may_not_be_in_this_build)
+START_TEST(test_rediss_uri_requires_a_tls_build)
 {
     const char *const nodes[] = {"rediss://:secret@h"};
     redlock_options options = with_nodes(nodes, 1);
 
     if (redlock_has_tls()) {
-        ck_assert_int_eq(try(&options), 0);
+        ck_assert_int_eq(validate_options(&options), 0);
         return;
     }
-    assert_refused(&options, REDLOCK_ERR_UNSUPPORTED, "libredlock was built without TLS support");
-    assert_refused(&options, REDLOCK_ERR_UNSUPPORTED, "node 1");
+    assert_rejected(&options, REDLOCK_ERR_UNSUPPORTED, "libredlock was built without TLS support");
+    assert_rejected(&options, REDLOCK_ERR_UNSUPPORTED, "node 1");
 }
 END_TEST
 
-/* No refusal repeats what may be a password. */
-START_TEST(test_texts_never_show_a_secret)
+/* Any part of a malformed URI may be a password. */
+START_TEST(test_errors_never_quote_a_password)
 {
     static const char *const leaky[] = {
         "redis://user:SECRET",   "redis://:SECRET/@h",      "redis://:pa/SECRET@h",
@@ -258,14 +258,14 @@ START_TEST(test_texts_never_show_a_secret)
     const char *nodes[2] = {leaky[_i], "redis://b"};
     redlock_options options = with_nodes(nodes, 2);
 
-    ck_assert_int_ne(try(&options), 0);
+    ck_assert_int_ne(validate_options(&options), 0);
     ck_assert_ptr_null(strstr(text, "SECRET"));
     ck_assert_ptr_nonnull(strstr(text, "node 1"));
-    ck_assert_int_eq(redlock__settings_new(&options, NULL, NULL, 0), try(&options));
+    ck_assert_int_eq(redlock__settings_new(&options, NULL, NULL, 0), validate_options(&options));
 }
 END_TEST
 
-START_TEST(test_duplicates_are_named)
+START_TEST(test_error_names_duplicate_nodes)
 {
     static const char *const pairs[][2] = {
         {"redis://h", "redis://H:6379"},
@@ -276,7 +276,7 @@ START_TEST(test_duplicates_are_named)
     const char *nodes[3] = {pairs[_i][0], "redis://other", pairs[_i][1]};
     redlock_options options = with_nodes(nodes, 3);
 
-    assert_refused(&options, REDLOCK_ERR_DUPLICATE, "nodes 1 (");
+    assert_rejected(&options, REDLOCK_ERR_DUPLICATE, "nodes 1 (");
     ck_assert_ptr_nonnull(strstr(text, "and 3 ("));
     ck_assert_ptr_null(strstr(text, "SECRET"));
 }
@@ -288,7 +288,7 @@ START_TEST(test_password_option_is_for_nodes_without_one)
     redlock_options options = with_nodes(nodes, 3);
     struct redlock__settings *settings;
 
-    assert_refused(&options, REDLOCK_ERR_URI, "node 3, c:6379: a user needs a password");
+    assert_rejected(&options, REDLOCK_ERR_URI, "node 3, c:6379: a user needs a password");
     options.password = "common";
     ck_assert_int_eq(redlock__settings_new(&options, &settings, NULL, 0), 0);
     ck_assert_str_eq(settings->endpoints[0].password, "common");
@@ -298,8 +298,8 @@ START_TEST(test_password_option_is_for_nodes_without_one)
 }
 END_TEST
 
-/* Pieces of endpoints in random order: nothing crashes, nothing leaks, an address always fits. */
-START_TEST(test_random_endpoints)
+/* Random sequences of URI fragments must not crash, leak or overflow the address. */
+START_TEST(test_random_uris_are_handled_safely)
 {
     static const char *const pieces[] = {
         "redis://", "unix://", "rediss://", "/",    ":",    "@",  "[",    "]",   "::1",       "h",
@@ -332,10 +332,10 @@ END_TEST
 
 START_TEST(test_defaults)
 {
-    struct redlock__settings *settings = settings_of(three, 3);
+    struct redlock__settings *settings = create_settings(three, 3);
 
     ck_assert_uint_eq(settings->n, 3);
-    ck_assert_uint_eq(settings->quorum, 0); /* these two are left to the markers */
+    ck_assert_uint_eq(settings->quorum, 0); /* These two default to the membership record. */
     ck_assert_int_eq(settings->max_ttl_ms, 0);
     ck_assert_uint_eq(settings->drift_ppm, 10000);
     ck_assert(!settings->allow_eviction);
@@ -376,16 +376,16 @@ START_TEST(test_node_count)
         nodes[i] = names[i];
     }
     options = with_nodes(nodes, REDLOCK_MAX_NODES);
-    ck_assert_int_eq(try(&options), 0);
+    ck_assert_int_eq(validate_options(&options), 0);
     options.node_count++;
-    assert_refused(&options, REDLOCK_ERR_LIMIT, "from 1 to 31");
+    assert_rejected(&options, REDLOCK_ERR_LIMIT, "from 1 to 31");
     options.node_count = 0;
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "number of nodes is 0");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "number of nodes is 0");
     options = with_nodes(NULL, 3);
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "number of nodes");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "number of nodes");
     nodes[1] = NULL;
     options = with_nodes(nodes, 3);
-    assert_refused(&options, REDLOCK_ERR_URI, "node 2: it is NULL");
+    assert_rejected(&options, REDLOCK_ERR_URI, "node 2: it is NULL");
 }
 END_TEST
 
@@ -400,9 +400,9 @@ START_TEST(test_quorum_is_at_least_a_majority)
             redlock_options options = with_nodes(nodes, n);
             options.quorum = q;
             if (q == 0 || (q >= n / 2 + 1 && q <= n))
-                ck_assert_int_eq(try(&options), 0);
+                ck_assert_int_eq(validate_options(&options), 0);
             else
-                assert_refused(&options, REDLOCK_ERR_QUORUM, "quorum");
+                assert_rejected(&options, REDLOCK_ERR_QUORUM, "quorum");
         }
 }
 END_TEST
@@ -426,11 +426,11 @@ START_TEST(test_number_out_of_range)
     int64_t *number = (int64_t *)(void *)((char *)&options + numbers[_i].offset);
 
     *number = numbers[_i].good;
-    ck_assert_int_eq(try(&options), 0);
+    ck_assert_int_eq(validate_options(&options), 0);
     *number = numbers[_i].low;
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, numbers[_i].name);
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, numbers[_i].name);
     *number = numbers[_i].high;
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, numbers[_i].name);
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, numbers[_i].name);
     ck_assert_ptr_nonnull(strstr(text, "must be from"));
 }
 END_TEST
@@ -443,24 +443,24 @@ START_TEST(test_strings_out_of_range)
     memset(long_text, 'x', sizeof long_text);
     long_text[REDLOCK_MAX_PREFIX_LEN] = '\0';
     options.prefix = long_text;
-    ck_assert_int_eq(try(&options), 0);
+    ck_assert_int_eq(validate_options(&options), 0);
     long_text[REDLOCK_MAX_PREFIX_LEN] = 'x';
     long_text[REDLOCK_MAX_PREFIX_LEN + 1] = '\0';
-    assert_refused(&options, REDLOCK_ERR_LIMIT, "prefix");
+    assert_rejected(&options, REDLOCK_ERR_LIMIT, "prefix");
     options.client_name = long_text;
     options.prefix = "libredlock:";
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "prefix must not start with libredlock:");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "prefix must not start with libredlock:");
     options.prefix = NULL;
-    assert_refused(&options, REDLOCK_ERR_LIMIT, "client_name");
+    assert_rejected(&options, REDLOCK_ERR_LIMIT, "client_name");
     options.client_name = "two words";
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "client_name");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "client_name");
     options.client_name = NULL;
     options.drift_ppm = REDLOCK_MAX_DRIFT_PPM + 1;
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "drift_ppm");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "drift_ppm");
 }
 END_TEST
 
-START_TEST(test_versions_of_options)
+START_TEST(test_options_struct_is_versioned_by_size)
 {
     struct {
         redlock_options known;
@@ -470,7 +470,7 @@ START_TEST(test_versions_of_options)
     struct redlock__settings *settings;
 
     options.size = offsetof(redlock_options, connect_timeout_ms);
-    options.connect_timeout_ms = -5; /* not there, as far as the caller's version goes */
+    options.connect_timeout_ms = -5; /* beyond the size of the caller's struct */
     options.quorum = 3;
     ck_assert_int_eq(redlock__settings_new(&options, &settings, NULL, 0), 0);
     ck_assert_int_eq(settings->connect_timeout_ms, 1000);
@@ -491,14 +491,14 @@ START_TEST(test_versions_of_options)
     memset(&newer, 0, sizeof newer);
     newer.known = with_nodes(three, 3);
     newer.known.size = sizeof newer;
-    ck_assert_int_eq(try(&newer.known), 0);
+    ck_assert_int_eq(validate_options(&newer.known), 0);
     newer.later[60] = 1;
-    assert_refused(&newer.known, REDLOCK_ERR_UNSUPPORTED, "does not know");
+    assert_rejected(&newer.known, REDLOCK_ERR_UNSUPPORTED, "does not know");
 
     options.size = 0;
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "redlock_options_init()");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "redlock_options_init()");
     options.size = SIZE_MAX;
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "redlock_options_init()");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "redlock_options_init()");
 }
 END_TEST
 
@@ -506,7 +506,7 @@ END_TEST
 
 static int check_lock(const redlock_lock_options *options, redlock_lock_options *checked)
 {
-    struct redlock__settings *settings = settings_of(three, 3);
+    struct redlock__settings *settings = create_settings(three, 3);
     int rc = redlock__lock_options_check(settings, options, checked, text, sizeof text);
 
     redlock__settings_free(settings);
@@ -540,8 +540,7 @@ START_TEST(test_lock_option_out_of_range)
 }
 END_TEST
 
-/* Where it isn't, the engine asks the markers, or takes 60000. */
-START_TEST(test_max_ttl_that_was_asked_for_bounds_the_ttl)
+START_TEST(test_configured_max_ttl_limits_the_ttl)
 {
     redlock_options options = with_nodes(three, 3);
     struct redlock__settings *settings;
@@ -572,7 +571,7 @@ START_TEST(test_ttl_range)
         {10000, 9898, REDLOCK_ERR_TTL},
         {10000, 9897, 0},
     };
-    struct redlock__settings *settings = settings_of(three, 3);
+    struct redlock__settings *settings = create_settings(three, 3);
 
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
         ck_assert_int_eq(redlock__ttl_check(settings, cases[i].ttl_ms, cases[i].min_validity_ms),
@@ -581,7 +580,7 @@ START_TEST(test_ttl_range)
 }
 END_TEST
 
-START_TEST(test_versions_of_lock_options)
+START_TEST(test_lock_options_struct_is_versioned_by_size)
 {
     struct {
         redlock_lock_options known;
@@ -644,14 +643,15 @@ START_TEST(test_full_key)
 }
 END_TEST
 
-START_TEST(test_another_list_has_another_fingerprint)
+START_TEST(test_fingerprint_depends_on_the_node_list)
 {
     static const char *const lists[][3] = {
         {"redis://a", "redis://b:7001/2", "unix:///run/c.sock"}, /* another port */
         {"redis://a", "redis://b:7000/1", "unix:///run/c.sock"}, /* another database */
         {"redis://a", "redis://b:7000/2", "unix:///run/d.sock"},
     };
-    struct redlock__settings *here = settings_of(three, 3), *there = settings_of(lists[_i], 3);
+    struct redlock__settings *here = create_settings(three, 3),
+                             *there = create_settings(lists[_i], 3);
 
     ck_assert_uint_ne(here->token_list.fingerprint, there->token_list.fingerprint);
     redlock__settings_free(here);
@@ -659,11 +659,11 @@ START_TEST(test_another_list_has_another_fingerprint)
 }
 END_TEST
 
-START_TEST(test_same_list_with_other_passwords)
+START_TEST(test_fingerprint_ignores_passwords)
 {
     static const char *const list[] = {"redis://u:p@A:6379/0", "redis://:q@b:7000/2",
                                        "unix://:r@/run/c.sock"};
-    struct redlock__settings *here = settings_of(three, 3), *there = settings_of(list, 3);
+    struct redlock__settings *here = create_settings(three, 3), *there = create_settings(list, 3);
 
     ck_assert_uint_eq(here->token_list.fingerprint, there->token_list.fingerprint);
     redlock__settings_free(here);
@@ -673,7 +673,7 @@ END_TEST
 
 /* ---- texts of results --------------------------------------------------- */
 
-START_TEST(test_every_result_has_a_text)
+START_TEST(test_every_result_code_has_a_message)
 {
     for (int rc = REDLOCK_ERR_NOT_INITIALIZED; rc <= REDLOCK_OK; rc++) {
         bool known = rc >= REDLOCK_QUARANTINED || rc <= REDLOCK_ERR_ARGUMENT;
@@ -697,16 +697,16 @@ static Suite *options_suite(void)
     TCase *endpoints = tcase_create("endpoints"), *client = tcase_create("client");
     TCase *locks = tcase_create("locks"), *results = tcase_create("results");
 
-    tcase_add_loop_test(endpoints, test_endpoint_is_taken_apart, 0, LENGTH(good));
-    tcase_add_loop_test(endpoints, test_endpoint_is_refused, 0, LENGTH(bad));
+    tcase_add_loop_test(endpoints, test_valid_uri_is_parsed, 0, LENGTH(good));
+    tcase_add_loop_test(endpoints, test_invalid_uri_is_rejected, 0, LENGTH(bad));
     tcase_add_loop_test(endpoints, test_uri_error_gives_advice_that_works, 0,
                         (int)(sizeof mistakes / sizeof mistakes[0]));
-    tcase_add_test(endpoints, test_endpoint_too_long);
-    tcase_add_test(endpoints, test_tls_may_not_be_in_this_build);
-    tcase_add_loop_test(endpoints, test_texts_never_show_a_secret, 0, 13);
-    tcase_add_loop_test(endpoints, test_duplicates_are_named, 0, 4);
+    tcase_add_test(endpoints, test_overlong_uri_is_rejected);
+    tcase_add_test(endpoints, test_rediss_uri_requires_a_tls_build);
+    tcase_add_loop_test(endpoints, test_errors_never_quote_a_password, 0, 13);
+    tcase_add_loop_test(endpoints, test_error_names_duplicate_nodes, 0, 4);
     tcase_add_test(endpoints, test_password_option_is_for_nodes_without_one);
-    tcase_add_loop_test(endpoints, test_random_endpoints, 0, 10);
+    tcase_add_loop_test(endpoints, test_random_uris_are_handled_safely, 0, 10);
     suite_add_tcase(suite, endpoints);
     tcase_add_test(client, test_defaults);
     tcase_add_loop_test(client, test_response_timeout_is_at_least_the_node_timeout, 0, 3);
@@ -714,17 +714,17 @@ static Suite *options_suite(void)
     tcase_add_test(client, test_quorum_is_at_least_a_majority);
     tcase_add_loop_test(client, test_number_out_of_range, 0, 5);
     tcase_add_test(client, test_strings_out_of_range);
-    tcase_add_test(client, test_versions_of_options);
+    tcase_add_test(client, test_options_struct_is_versioned_by_size);
     suite_add_tcase(suite, client);
     tcase_add_loop_test(locks, test_lock_option_out_of_range, 0, 11);
-    tcase_add_test(locks, test_max_ttl_that_was_asked_for_bounds_the_ttl);
-    tcase_add_test(locks, test_versions_of_lock_options);
+    tcase_add_test(locks, test_configured_max_ttl_limits_the_ttl);
+    tcase_add_test(locks, test_lock_options_struct_is_versioned_by_size);
     tcase_add_test(locks, test_ttl_range);
     tcase_add_test(locks, test_full_key);
-    tcase_add_loop_test(locks, test_another_list_has_another_fingerprint, 0, 3);
-    tcase_add_test(locks, test_same_list_with_other_passwords);
+    tcase_add_loop_test(locks, test_fingerprint_depends_on_the_node_list, 0, 3);
+    tcase_add_test(locks, test_fingerprint_ignores_passwords);
     suite_add_tcase(suite, locks);
-    tcase_add_test(results, test_every_result_has_a_text);
+    tcase_add_test(results, test_every_result_code_has_a_message);
     suite_add_tcase(suite, results);
     return suite;
 }

@@ -1,6 +1,5 @@
 /*
- * rediss:// endpoints and the options that go with them: what is accepted and what each refusal
- * says. In a build without TLS everything is refused as that.
+ * Tests of rediss:// URIs and TLS options. A build without TLS must reject them all as unsupported.
  */
 #include <check.h>
 #include <stdio.h>
@@ -24,7 +23,7 @@ static redlock_options with_nodes(const char *const *nodes, size_t count)
     return options;
 }
 
-static int try(const redlock_options *options)
+static int validate_options(const redlock_options *options)
 {
     struct redlock__settings *settings = NULL;
     int rc;
@@ -35,14 +34,14 @@ static int try(const redlock_options *options)
     return rc;
 }
 
-static void assert_refused(const redlock_options *options, int rc, const char *part)
+static void assert_rejected(const redlock_options *options, int rc, const char *part)
 {
     if (!redlock_has_tls()) {
-        ck_assert_int_eq(try(options), REDLOCK_ERR_UNSUPPORTED);
+        ck_assert_int_eq(validate_options(options), REDLOCK_ERR_UNSUPPORTED);
         ck_assert_ptr_nonnull(strstr(text, "libredlock was built without TLS support"));
         return;
     }
-    ck_assert_int_eq(try(options), rc);
+    ck_assert_int_eq(validate_options(options), rc);
     ck_assert_msg(strstr(text, part) != NULL, "'%s' is not in '%s'", part, text);
 }
 
@@ -59,7 +58,7 @@ static const struct good {
     {"rediss://u:p%40w@[::1]", "[::1]:6379", "::1", "u", "p@w", 6379, 0, true},
 };
 
-START_TEST(test_endpoint_is_taken_apart)
+START_TEST(test_valid_uri_is_parsed)
 {
     const struct good *g = &good[_i];
     struct redlock__endpoint endpoint;
@@ -84,7 +83,7 @@ START_TEST(test_endpoint_is_taken_apart)
 }
 END_TEST
 
-START_TEST(test_endpoint_is_refused)
+START_TEST(test_invalid_uri_is_rejected)
 {
     static const char *const bad[] = {"rediss:/h",          "rediss://",         "rediss:///run/x",
                                       "rediss://unix:///x", "redissredis://h",   "redisss://h",
@@ -98,7 +97,7 @@ START_TEST(test_endpoint_is_refused)
 }
 END_TEST
 
-START_TEST(test_other_endpoints_are_plain)
+START_TEST(test_other_schemes_do_not_use_tls)
 {
     struct redlock__endpoint endpoint;
     const char *reason = NULL;
@@ -111,15 +110,15 @@ START_TEST(test_other_endpoints_are_plain)
 }
 END_TEST
 
-/* Encrypted or not, a primary has one vote, and a token is of the same list. */
-START_TEST(test_scheme_is_no_part_of_the_address)
+/* Enabling TLS changes neither a node's identity nor the fingerprint in exported tokens. */
+START_TEST(test_address_excludes_the_scheme)
 {
     static const char *const twice[] = {"redis://h:1", "rediss://H:1"};
     static const char *const with[] = {"rediss://h:1"}, *const without[] = {"redis://h:1"};
     redlock_options options = with_nodes(twice, 2);
     struct redlock__settings *a, *b;
 
-    assert_refused(&options, REDLOCK_ERR_DUPLICATE, "one server");
+    assert_rejected(&options, REDLOCK_ERR_DUPLICATE, "one server");
     if (!redlock_has_tls())
         SKIP("built without TLS");
     options = with_nodes(with, 1);
@@ -168,37 +167,38 @@ START_TEST(test_default_is_no_tls)
     ck_assert(!settings->tls.wanted);
     ck_assert_ptr_null(settings->tls.ca_file);
     redlock__settings_free(settings);
-    options.size = offsetof(redlock_options, ca_file); /* an application of before */
+    options.size = offsetof(redlock_options, ca_file); /* a caller built with an older header */
     options.ca_file = "not read";
-    ck_assert_int_eq(try(&options), 0);
+    ck_assert_int_eq(validate_options(&options), 0);
 }
 END_TEST
 
-/* Whoever gives one believes that something is encrypted. */
-START_TEST(test_options_without_an_endpoint_are_refused)
+/* Accepting such an option would suggest that the traffic is encrypted. */
+START_TEST(test_tls_options_require_a_tls_node)
 {
     redlock_options options = with_nodes(plain, 2);
 
     options.ca_file = "x";
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "ca_file requires at least one rediss:// node");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "ca_file requires at least one rediss:// node");
     options.ca_file = NULL;
     options.cert_file = "x";
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT,
-                   "cert_file requires at least one rediss:// node");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT,
+                    "cert_file requires at least one rediss:// node");
     options.cert_file = NULL;
     options.key_file = "x";
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "key_file requires at least one rediss:// node");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT,
+                    "key_file requires at least one rediss:// node");
     options.key_file = NULL;
     options.server_name = "x";
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT,
-                   "server_name requires at least one rediss:// node");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT,
+                    "server_name requires at least one rediss:// node");
     options.server_name = NULL;
     options.tls_min = 12;
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "tls_min requires at least one rediss:// node");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "tls_min requires at least one rediss:// node");
 }
 END_TEST
 
-START_TEST(misplaced_uri_is_refused_without_being_quoted)
+START_TEST(test_misplaced_uri_is_rejected_without_being_quoted)
 {
     redlock_options options = with_nodes(mixed, 3);
     const char **fields[] = {&options.ca_file, &options.cert_file, &options.key_file,
@@ -206,7 +206,7 @@ START_TEST(misplaced_uri_is_refused_without_being_quoted)
 
     options.cert_file = options.key_file = "client.pem";
     *fields[_i] = "redis://user:secret@host";
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, _i < 3 ? "not URIs" : "server_name");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, _i < 3 ? "not URIs" : "server_name");
     ck_assert_ptr_null(strstr(text, "secret"));
 }
 END_TEST
@@ -217,25 +217,25 @@ START_TEST(test_values_are_checked)
     char name[REDLOCK__MAX_HOST_LEN + 2];
 
     options.cert_file = "x";
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "together");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "together");
     options.cert_file = NULL;
     options.key_file = "x";
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "together");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "together");
     options.key_file = NULL;
     options.tls_min = 11;
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "tls_min must be 12 (TLS 1.2), 13");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "tls_min must be 12 (TLS 1.2), 13");
     options.tls_min = 0;
     options.server_name = "";
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "server_name is empty");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "server_name is empty");
     options.server_name = "a b";
-    assert_refused(&options, REDLOCK_ERR_ARGUMENT, "invalid character");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "invalid character");
     memset(name, 'n', sizeof name);
     name[REDLOCK__MAX_HOST_LEN + 1] = '\0';
     options.server_name = name;
-    assert_refused(&options, REDLOCK_ERR_LIMIT, "238");
+    assert_rejected(&options, REDLOCK_ERR_LIMIT, "238");
     name[REDLOCK__MAX_HOST_LEN] = '\0';
     if (redlock_has_tls())
-        ck_assert_int_eq(try(&options), 0);
+        ck_assert_int_eq(validate_options(&options), 0);
 }
 END_TEST
 
@@ -244,16 +244,16 @@ static Suite *tls_options_suite(void)
     Suite *suite = suite_create("tls_options");
     TCase *endpoints = tcase_create("endpoints"), *options = tcase_create("options");
 
-    tcase_add_loop_test(endpoints, test_endpoint_is_taken_apart, 0,
+    tcase_add_loop_test(endpoints, test_valid_uri_is_parsed, 0,
                         (int)(sizeof good / sizeof good[0]));
-    tcase_add_loop_test(endpoints, test_endpoint_is_refused, 0, 8);
-    tcase_add_test(endpoints, test_other_endpoints_are_plain);
-    tcase_add_test(endpoints, test_scheme_is_no_part_of_the_address);
+    tcase_add_loop_test(endpoints, test_invalid_uri_is_rejected, 0, 8);
+    tcase_add_test(endpoints, test_other_schemes_do_not_use_tls);
+    tcase_add_test(endpoints, test_address_excludes_the_scheme);
     suite_add_tcase(suite, endpoints);
     tcase_add_test(options, test_options_are_copied);
     tcase_add_test(options, test_default_is_no_tls);
-    tcase_add_test(options, test_options_without_an_endpoint_are_refused);
-    tcase_add_loop_test(options, misplaced_uri_is_refused_without_being_quoted, 0, 4);
+    tcase_add_test(options, test_tls_options_require_a_tls_node);
+    tcase_add_loop_test(options, test_misplaced_uri_is_rejected_without_being_quoted, 0, 4);
     tcase_add_test(options, test_values_are_checked);
     suite_add_tcase(suite, options);
     return suite;
