@@ -1,0 +1,377 @@
+/*
+ * Runs the Lua scripts on a real server, at and on both sides of each boundary.
+ */
+#include <check.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "proto/command.h"
+#include "servers.h"
+#include "support.h"
+
+#define COMMAND(...) servers_command(0, __VA_ARGS__, NULL)
+#define LENGTH(array) (sizeof(array) / sizeof((array)[0]))
+
+/* Consecutive numbers with 16 digits, like real fencing tokens and timestamps. */
+#define N1 "1700000000000001"
+#define N2 "1700000000000002"
+#define N3 "1700000000000003"
+#define N4 "1700000000000004"
+
+#define HOUR_MS "3600000"
+
+static void start_server(void)
+{
+    servers_start(1);
+}
+
+static long long read_ttl_ms(const char *key)
+{
+    return strtoll(COMMAND("PTTL", key), NULL, 10);
+}
+
+/* Replace `key` with a list, which no script expects. */
+static void set_wrong_type(const char *key)
+{
+    COMMAND("DEL", key);
+    ck_assert_str_eq(COMMAND("LPUSH", key, "x"), "1");
+}
+
+static bool is_type_error(const char *reply)
+{
+    return reply != NULL && reply[0] == '-' && strstr(reply, "WRONGTYPE") != NULL;
+}
+
+/* ---- extend and release ------------------------------------------------- */
+
+/* Run an extend or release script on the key "lock" as the owner "ours". */
+static const char *run_as_owner(const char *script)
+{
+    return COMMAND("EVAL", script, "1", "lock", "ours", HOUR_MS);
+}
+
+START_TEST(test_only_the_owner_can_extend_or_release)
+{
+    const char *const scripts[] = {redlock__extend_script, redlock__release_script,
+                                   redlock__release_asking_script};
+
+    for (size_t i = 0; i < LENGTH(scripts); i++) {
+        COMMAND("FLUSHALL");
+        ck_assert_str_eq(run_as_owner(scripts[i]), "0");
+        ck_assert_str_eq(COMMAND("DBSIZE"), "0");
+
+        COMMAND("SET", "lock", "theirs");
+        ck_assert_str_eq(run_as_owner(scripts[i]), "-1");
+        ck_assert_int_eq(read_ttl_ms("lock"), -1);
+
+        set_wrong_type("lock");
+        ck_assert(is_type_error(run_as_owner(scripts[i])));
+        ck_assert_int_eq(read_ttl_ms("lock"), -1);
+
+        COMMAND("SET", "lock", "ours");
+        ck_assert_str_eq(run_as_owner(scripts[i]), "1");
+        if (scripts[i] == redlock__extend_script)
+            ck_assert_int_gt(read_ttl_ms("lock"), 0);
+        else
+            ck_assert_str_eq(COMMAND("DBSIZE"), "0");
+    }
+}
+END_TEST
+
+START_TEST(test_extend_never_shortens_the_ttl)
+{
+    /* A real TTL keeps falling, so make PTTL return exactly 1000 and PEXPIRE its argument. */
+    char script[1024] = "local server = redis "
+                        "local redis = {call = function(name, key, ttl) "
+                        "if name == 'PTTL' then return 1000 end "
+                        "if name == 'PEXPIRE' then return ttl end "
+                        "return server.call(name, key) end} ";
+
+    strncat(script, redlock__extend_script, sizeof script - strlen(script) - 1);
+    COMMAND("SET", "lock", "ours");
+    ck_assert_str_eq(COMMAND("EVAL", script, "1", "lock", "ours", "999"), "1");
+    ck_assert_str_eq(COMMAND("EVAL", script, "1", "lock", "ours", "1000"), "1");
+    ck_assert_str_eq(COMMAND("EVAL", script, "1", "lock", "ours", "1001"), "1001");
+    ck_assert_str_eq(COMMAND("EVAL", script, "1", "lock", "ours", "999", "write"), "1000");
+    ck_assert_str_eq(COMMAND("EVAL", script, "1", "lock", "ours", "1000", "write"), "1000");
+    ck_assert_str_eq(COMMAND("EVAL", script, "1", "lock", "ours", "1001", "write"), "1001");
+}
+END_TEST
+
+START_TEST(test_release_reports_a_waiter)
+{
+    COMMAND("SET", REDLOCK__WAITING_PREFIX "lock", "1");
+    ck_assert_str_eq(run_as_owner(redlock__release_asking_script), "3");
+    COMMAND("SET", "lock", "theirs");
+    ck_assert_str_eq(run_as_owner(redlock__release_asking_script), "2");
+    COMMAND("SET", "lock", "ours");
+    ck_assert_str_eq(run_as_owner(redlock__release_asking_script), "4");
+
+    set_wrong_type(REDLOCK__WAITING_PREFIX "lock");
+    COMMAND("SET", "lock", "ours");
+    ck_assert_str_eq(run_as_owner(redlock__release_asking_script), "1");
+}
+END_TEST
+
+/* ---- fencing ------------------------------------------------------------ */
+
+struct fence_state {
+    const char *counter; /* NULL if the key does not exist */
+    const char *high_water;
+};
+
+struct fence_case {
+    struct fence_state before;
+    const char *token;
+    const char *reply;
+    struct fence_state after;
+};
+
+static const struct fence_state initial_state = {N1, N1};
+
+/* Empty the server, then store `state` under the epoch record "epoch". */
+static void set_fence_state(struct fence_state state)
+{
+    COMMAND("FLUSHALL");
+    COMMAND("ZADD", "high-water", state.high_water, "epoch");
+    if (state.counter != NULL)
+        COMMAND("ZADD", "counter", state.counter, "n");
+}
+
+static void assert_fence_state(struct fence_state state)
+{
+    ck_assert_pstr_eq(COMMAND("ZSCORE", "counter", "n"), state.counter);
+    ck_assert_pstr_eq(COMMAND("ZSCORE", "high-water", "epoch"), state.high_water);
+}
+
+static const char *run_acquire(const char *min_token, const char *epoch)
+{
+    return COMMAND("EVAL", redlock__grant_script, "3", "lock", "counter", "high-water", "ours",
+                   HOUR_MS, min_token, epoch);
+}
+
+static const char *run_commit(const char *token, const char *epoch)
+{
+    return COMMAND("EVAL", redlock__settle_script, "3", "lock", "counter", "high-water", "ours",
+                   token, epoch);
+}
+
+/* Try to replace the epoch record `expected` with "new". */
+static const char *run_recover(const char *expected, const char *number, const char *record)
+{
+    return COMMAND("EVAL", redlock__recover_script, "2", "high-water", "record", expected, "new",
+                   number, record);
+}
+
+START_TEST(test_acquire_proposes_a_token_above_the_counter)
+{
+    static const struct fence_case cases[] = {
+        {{N1, N3}, N1, N2, {N2, N3}},   /* minimum below counter + 1 */
+        {{N1, N3}, N2, N2, {N2, N3}},   /* minimum equal to counter + 1 */
+        {{N1, N3}, N3, N3, {N3, N3}},   /* minimum above it, and equal to the high-water mark */
+        {{N1, N3}, N4, N4, {N4, N4}},   /* above the high-water mark */
+        {{NULL, N3}, N1, N4, {N4, N4}}, /* the high-water mark replaces a missing counter */
+    };
+
+    for (size_t i = 0; i < LENGTH(cases); i++) {
+        set_fence_state(cases[i].before);
+        ck_assert_str_eq(run_acquire(cases[i].token, "epoch"), cases[i].reply);
+        assert_fence_state(cases[i].after);
+        ck_assert_str_eq(COMMAND("GET", "lock"), "ours");
+        ck_assert_int_gt(read_ttl_ms("lock"), 0);
+        ck_assert_int_gt(read_ttl_ms("counter"), 0);
+    }
+}
+END_TEST
+
+START_TEST(test_failed_acquire_writes_nothing)
+{
+    ck_assert_str_eq(run_acquire(N2, "epoch"), "-2");
+    ck_assert_str_eq(COMMAND("DBSIZE"), "0");
+
+    set_fence_state(initial_state);
+    ck_assert_str_eq(run_acquire(N2, "other epoch"), "-2");
+    ck_assert_str_eq(COMMAND("SET", "lock", "theirs", "NX"), "OK");
+    ck_assert_str_eq(run_acquire(N2, "epoch"), "-1");
+    set_wrong_type("lock");
+    ck_assert_str_eq(run_acquire(N2, "epoch"), "-1");
+    assert_fence_state(initial_state);
+
+    for (int i = 0; i < 2; i++) {
+        set_fence_state(initial_state);
+        set_wrong_type(i == 0 ? "counter" : "high-water");
+        ck_assert(is_type_error(run_acquire(N2, "epoch")));
+        ck_assert_ptr_null(COMMAND("GET", "lock"));
+    }
+}
+END_TEST
+
+START_TEST(test_commit_rejects_only_a_token_below_the_counter)
+{
+    static const struct fence_case cases[] = {
+        {{N2, N3}, N1, "-1", {N2, N3}},     /* below the counter */
+        {{N2, N3}, N2, "1", {N2, N3}},      /* equal to the counter */
+        {{N2, N3}, N3, "1", {N3, N3}},      /* above it, and equal to the high-water mark */
+        {{N2, N3}, N4, "1", {N4, N4}},      /* above the high-water mark */
+        {{NULL, N2}, N1, "-1", {NULL, N2}}, /* no counter: below the high-water mark */
+        {{NULL, N2}, N2, "1", {N2, N2}},    /* no counter: equal to it */
+        {{NULL, N2}, N3, "1", {N3, N3}},    /* no counter: above it */
+    };
+
+    for (size_t i = 0; i < LENGTH(cases); i++) {
+        set_fence_state(cases[i].before);
+        COMMAND("SET", "lock", "ours");
+        ck_assert_str_eq(run_commit(cases[i].token, "epoch"), cases[i].reply);
+        assert_fence_state(cases[i].after);
+        ck_assert_int_eq(read_ttl_ms("counter") > 0, strcmp(cases[i].reply, "1") == 0);
+    }
+}
+END_TEST
+
+START_TEST(test_commit_requires_the_lock_and_the_epoch)
+{
+    set_fence_state(initial_state);
+    ck_assert_str_eq(run_commit(N2, "epoch"), "0");
+    COMMAND("SET", "lock", "theirs");
+    ck_assert_str_eq(run_commit(N2, "epoch"), "0");
+    set_wrong_type("lock");
+    ck_assert(is_type_error(run_commit(N2, "epoch")));
+    COMMAND("SET", "lock", "ours");
+    ck_assert_str_eq(run_commit(N2, "other epoch"), "0");
+    assert_fence_state(initial_state);
+
+    set_wrong_type("counter");
+    ck_assert(is_type_error(run_commit(N2, "epoch")));
+    ck_assert_str_eq(COMMAND("ZSCORE", "high-water", "epoch"), N1);
+}
+END_TEST
+
+START_TEST(test_recovery_never_lowers_the_high_water_mark)
+{
+    static const struct {
+        const char *number, *state;
+    } cases[] = {{N1, "new\n" N2 "\n"}, {N2, "new\n" N2 "\n"}, {N3, "new\n" N3 "\n"}};
+
+    ck_assert_str_eq(run_recover("", N1, ""), "new\n" N1 "\n");
+    for (size_t i = 0; i < LENGTH(cases); i++) {
+        set_fence_state((struct fence_state){.high_water = N2});
+        COMMAND("SET", "record", "current");
+        ck_assert_str_eq(run_recover("epoch", cases[i].number, "current"), cases[i].state);
+        ck_assert_str_eq(COMMAND("ZRANGE", "high-water", "0", "-1", "WITHSCORES"), cases[i].state);
+    }
+}
+END_TEST
+
+START_TEST(test_recovery_requires_unchanged_records)
+{
+    ck_assert_str_eq(run_recover("epoch", N3, ""), "");
+    ck_assert_str_eq(run_recover("", N3, "flushed"), "");
+    ck_assert_str_eq(COMMAND("DBSIZE"), "0");
+
+    set_fence_state(initial_state);
+    COMMAND("SET", "record", "current");
+    ck_assert_str_eq(run_recover("epoch", N3, ""), "");
+    ck_assert_str_eq(run_recover("", N3, "current"), "epoch\n" N1 "\n");
+    COMMAND("ZADD", "high-water", N2, "second");
+    ck_assert_str_eq(run_recover("epoch", N3, "current"), "epoch\n" N1 "\nsecond\n" N2 "\n");
+    assert_fence_state(initial_state);
+
+    set_wrong_type("high-water");
+    ck_assert(is_type_error(run_recover("", N3, "current")));
+}
+END_TEST
+
+/* ---- membership --------------------------------------------------------- */
+
+/* Try to replace the membership record `expected` with `record`. */
+static const char *run_write_record(const char *expected, const char *first_seen,
+                                    const char *record)
+{
+    return COMMAND("EVAL", redlock__mark_script, "2", "record", "first-seen", expected, first_seen,
+                   record);
+}
+
+static const char *run_first_seen(const char *clock_jump_us)
+{
+    return COMMAND("EVAL", redlock__seen_script, "1", "first-seen", HOUR_MS, clock_jump_us);
+}
+
+/* Check that first_seen.lua stores and returns `kept`, followed by the current time if `stamped`.
+ */
+static void check_first_seen(const char *clock_jump_us, const char *kept, bool stamped)
+{
+    char *reply = strdup(run_first_seen(clock_jump_us));
+    char *now;
+
+    ck_assert_ptr_nonnull(reply);
+    now = strrchr(reply, ' ');
+    ck_assert_ptr_nonnull(now);
+    *now++ = '\0';
+    ck_assert_uint_eq(strspn(now, "0123456789"), 16);
+    ck_assert_int_eq(strncmp(reply, kept, strlen(kept)), 0);
+    ck_assert_str_eq(reply + strlen(kept), stamped ? now : "");
+    ck_assert_str_eq(COMMAND("GET", "first-seen"), reply);
+    ck_assert_int_gt(read_ttl_ms("first-seen"), 0);
+    free(reply);
+}
+
+START_TEST(test_record_is_written_only_if_both_keys_match)
+{
+    ck_assert_str_eq(run_write_record("flushed", "", "a"), "");
+    ck_assert_str_eq(run_write_record("", N1, "a"), "");
+    ck_assert_str_eq(run_write_record("", "", "a"), "a");
+
+    COMMAND("SET", "first-seen", N1);
+    ck_assert_str_eq(run_write_record("", N1, "b"), "a");
+    ck_assert_str_eq(run_write_record("a", N2, "b"), "a");
+    ck_assert_str_eq(run_write_record("a", N1, "b"), "b");
+    ck_assert_ptr_null(COMMAND("GET", "first-seen"));
+
+    set_wrong_type("first-seen");
+    ck_assert(is_type_error(run_write_record("b", N1, "c")));
+    ck_assert_str_eq(COMMAND("GET", "record"), "b");
+    set_wrong_type("record");
+    ck_assert(is_type_error(run_write_record("", "", "c")));
+}
+END_TEST
+
+START_TEST(test_only_a_later_clock_jump_restarts_the_quarantine)
+{
+    check_first_seen("0", "", true);
+
+    COMMAND("SET", "first-seen", N2);
+    check_first_seen(N1, N2, false);
+    check_first_seen(N2, N2, false);
+    check_first_seen(N3, N2 " ", true);
+
+    COMMAND("SET", "first-seen", N1 " " N3);
+    check_first_seen(N2, N1 " " N3, false);
+    check_first_seen(N3, N1 " " N3, false);
+    check_first_seen(N4, N1 " ", true);
+
+    set_wrong_type("first-seen");
+    ck_assert(is_type_error(run_first_seen("0")));
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("scripts");
+    TCase *tcase = tcase_create("scripts");
+
+    tcase_add_checked_fixture(tcase, start_server, servers_stop);
+    tcase_set_timeout(tcase, 60);
+    tcase_add_test(tcase, test_only_the_owner_can_extend_or_release);
+    tcase_add_test(tcase, test_extend_never_shortens_the_ttl);
+    tcase_add_test(tcase, test_release_reports_a_waiter);
+    tcase_add_test(tcase, test_acquire_proposes_a_token_above_the_counter);
+    tcase_add_test(tcase, test_failed_acquire_writes_nothing);
+    tcase_add_test(tcase, test_commit_rejects_only_a_token_below_the_counter);
+    tcase_add_test(tcase, test_commit_requires_the_lock_and_the_epoch);
+    tcase_add_test(tcase, test_recovery_never_lowers_the_high_water_mark);
+    tcase_add_test(tcase, test_recovery_requires_unchanged_records);
+    tcase_add_test(tcase, test_record_is_written_only_if_both_keys_match);
+    tcase_add_test(tcase, test_only_a_later_clock_jump_restarts_the_quarantine);
+    suite_add_tcase(suite, tcase);
+    return test_run_suite(suite);
+}
