@@ -1,8 +1,7 @@
 /*
- * One connection: how it fails, what that does to its requests, when it comes back.
+ * Tests how a connection fails, drops its requests and reconnects.
  *
- * Allocation failures need the linker's --wrap=malloc --wrap=calloc --wrap=realloc; a
- * program linked without them fails that test.
+ * The allocation test must be linked with --wrap=malloc, --wrap=calloc and --wrap=realloc.
  */
 #include "conn/conn.h"
 
@@ -17,77 +16,77 @@
 #include "support.h"
 
 enum {
-    SECONDS = 60
+    TIMEOUT_S = 60
 };
 
 /* ---- failures ----------------------------------------------------------- */
 
-START_TEST(silence_closes_the_link)
+START_TEST(test_read_timeout_closes_the_connection)
 {
     make_ready();
-    now += MS(5000); /* idle is not silent */
-    ck_assert_int_eq(redlock__conn_next_deadline(node), REDLOCK__NEVER);
-    ask(REDLOCK__CMD_SET, 1, 50);
-    ask(REDLOCK__CMD_SET, 2, 3000);
-    sent_all();
+    now += MS(5000); /* an idle connection has no read timeout */
+    ck_assert_int_eq(redlock__conn_next_deadline(conn), REDLOCK__NEVER);
+    queue_request(REDLOCK__CMD_SET, 1, 50);
+    queue_request(REDLOCK__CMD_SET, 2, 3000);
+    send_all();
     now += MS(1500);
     receive("+"); /* any byte counts */
     ck_assert_str_eq(pull_due(), "T1no reply within 50 ms;");
     int64_t deadline = now + MS(2000);
-    redlock__conn_handle_deadline(node, deadline - 1);
-    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_READY);
+    redlock__conn_handle_deadline(conn, deadline - 1);
+    ck_assert_int_eq(redlock__conn_phase(conn), REDLOCK__CONN_READY);
     now += MS(1600);
     ck_assert_str_eq(pull_due(), "T2no reply within 3000 ms;");
-    ck_assert_int_eq(redlock__conn_next_deadline(node), deadline);
+    ck_assert_int_eq(redlock__conn_next_deadline(conn), deadline);
     now = deadline;
-    redlock__conn_handle_deadline(node, now);
+    redlock__conn_handle_deadline(conn, now);
     assert_down("no data received for 2000 ms");
     ck_assert_str_eq(pull_all(),
                      "D1wtno data received for 2000 ms;D2wtno data received for 2000 ms;");
-    ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_ABORT);
-    ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_CONNECT);
+    ck_assert_int_eq(redlock__conn_take_task(conn, now), REDLOCK__TASK_ABORT);
+    ck_assert_int_eq(redlock__conn_take_task(conn, now), REDLOCK__TASK_CONNECT);
 }
 END_TEST
 
-START_TEST(dropped_says_exactly_what_was_written)
+START_TEST(test_dropped_request_reports_whether_it_was_sent)
 {
     size_t len;
     make_ready();
-    ask(REDLOCK__CMD_RELEASE, 1, 50);
-    redlock__conn_output(node, &len);
-    ask(REDLOCK__CMD_SET, 2, 50);
-    ask(REDLOCK__CMD_RELEASE, 3, 50);
-    redlock__conn_sent(node, len + (size_t)_i); /* so many bytes of the SET */
-    redlock__conn_fail(node, "reset\n", now);
-    ck_assert_uint_eq(redlock__conn_pending(node), 0);
-    ck_assert(!redlock__conn_owes(node));
-    redlock__conn_output(node, &len);
+    queue_request(REDLOCK__CMD_RELEASE, 1, 50);
+    redlock__conn_output(conn, &len);
+    queue_request(REDLOCK__CMD_SET, 2, 50);
+    queue_request(REDLOCK__CMD_RELEASE, 3, 50);
+    redlock__conn_sent(conn, len + (size_t)_i); /* _i bytes of the SET */
+    redlock__conn_fail(conn, "reset\n", now);
+    ck_assert_uint_eq(redlock__conn_pending(conn), 0);
+    ck_assert(!redlock__conn_owes(conn));
+    redlock__conn_output(conn, &len);
     ck_assert_uint_eq(len, 0);
     ck_assert_str_eq(pull_all(),
                      _i == 0 ? "D1wreset?;D2reset?;D3reset?;" : "D1wreset?;D2wreset?;D3reset?;");
-    ck_assert(redlock__conn_has_task(node, now));
-    ck_assert_int_eq(redlock__conn_take_task(node, now),
+    ck_assert(redlock__conn_has_task(conn, now));
+    ck_assert_int_eq(redlock__conn_take_task(conn, now),
                      _i == 0 ? REDLOCK__TASK_CLOSE : REDLOCK__TASK_ABORT);
 }
 END_TEST
 
-START_TEST(an_answered_set_needs_no_abort)
+START_TEST(test_completed_set_needs_no_abort)
 {
     make_ready();
-    ask(REDLOCK__CMD_SET, 1, 50);
-    ask(REDLOCK__CMD_RELEASE, 2, 50);
-    sent_all();
-    receive("+OK\r\n:"); /* and dies in the middle of a reply */
+    queue_request(REDLOCK__CMD_SET, 1, 50);
+    queue_request(REDLOCK__CMD_RELEASE, 2, 50);
+    send_all();
+    receive("+OK\r\n:"); /* the second reply is incomplete */
     ck_assert_str_eq(pull_all(), "A1+;");
-    redlock__conn_fail(node, "closed by the server", now);
-    redlock__conn_fail(node, "and once more", now);
+    redlock__conn_fail(conn, "closed by the server", now);
+    redlock__conn_fail(conn, "and once more", now);
     assert_down("closed by the server");
     ck_assert_str_eq(pull_all(), "D2wclosed by the server;");
-    ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_CLOSE);
-    ck_assert_uint_eq(redlock__conn_disconnects(node), 1);
-    connect_node();
-    sent_all();
-    receive("1\r\n"); /* the rest of the old reply is not taken up by the new link */
+    ck_assert_int_eq(redlock__conn_take_task(conn, now), REDLOCK__TASK_CLOSE);
+    ck_assert_uint_eq(redlock__conn_disconnects(conn), 1);
+    start_handshake();
+    send_all();
+    receive("1\r\n"); /* must not complete the previous connection's reply */
     pull_all();
     assert_down("protocol error: a reply starts with byte 0x31");
 }
@@ -116,89 +115,88 @@ static const struct {
     {"$-2\r\n", "D1wprotocol error: Bulk string length out of range;"},
 };
 
-START_TEST(garbage_fails_the_link)
+START_TEST(test_malformed_reply_fails_the_connection)
 {
     make_ready();
-    ask(REDLOCK__CMD_SET, 1, 50);
-    sent_all();
+    queue_request(REDLOCK__CMD_SET, 1, 50);
+    send_all();
     receive(garbage[_i].bytes);
     ck_assert_str_eq(pull_all(), garbage[_i].trace);
-    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_DOWN);
-    ck_assert_int_eq(strncmp(redlock__conn_text(node), "protocol error: ", 16), 0);
+    ck_assert_int_eq(redlock__conn_phase(conn), REDLOCK__CONN_DOWN);
+    ck_assert_int_eq(strncmp(redlock__conn_text(conn), "protocol error: ", 16), 0);
 }
 END_TEST
 
-/* Nor does it take memory for what the peer says will come: hiredis' calloc is this one, where
- * nobody else wants its place. */
+/* Interpose calloc() to observe hiredis's allocations, unless a sanitizer already does. */
 #if defined(__GLIBC__) && !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
 #define SEES_CALLOC 1
 #else
 #define SEES_CALLOC 0
 #endif
 
-static size_t most_taken; /* by one calloc */
+static size_t largest_calloc; /* bytes */
 
 #if SEES_CALLOC
 void *__libc_calloc(size_t count, size_t size);
 
 __attribute__((visibility("default"))) void *calloc(size_t count, size_t size)
 {
-    if (count * size > most_taken)
-        most_taken = count * size;
+    if (count * size > largest_calloc)
+        largest_calloc = count * size;
     return __libc_calloc(count, size);
 }
 #endif
 
-START_TEST(a_long_array_takes_no_memory)
+START_TEST(test_long_array_is_rejected_before_allocation)
 {
     static const struct {
         const char *bytes;
         enum redlock__conn_phase phase;
-    } arrays[] = {{"*64\r\n", REDLOCK__CONN_READY}, /* what is allowed, for comparison */
+    } arrays[] = {{"*64\r\n", REDLOCK__CONN_READY}, /* the longest allowed */
                   {"*65\r\n", REDLOCK__CONN_DOWN},
                   {"*1000000\r\n", REDLOCK__CONN_DOWN},
                   {"*1\r\n*1000000\r\n", REDLOCK__CONN_DOWN}};
     make_ready();
-    ask(REDLOCK__CMD_SET, 1, 50);
-    sent_all();
-    most_taken = 0;
+    queue_request(REDLOCK__CMD_SET, 1, 50);
+    send_all();
+    largest_calloc = 0;
     receive(arrays[_i].bytes);
     pull_all();
-    size_t taken = most_taken;
-    ck_assert_int_eq(redlock__conn_phase(node), arrays[_i].phase);
+    size_t taken = largest_calloc;
+    ck_assert_int_eq(redlock__conn_phase(conn), arrays[_i].phase);
     if (SEES_CALLOC)
         ck_assert((taken >= 64 * sizeof(void *)) == (_i == 0));
 }
 END_TEST
 
-START_TEST(a_reply_to_a_request_not_yet_sent_fails_the_link)
+START_TEST(test_reply_to_an_unsent_request_fails_the_connection)
 {
     make_ready();
-    ask(REDLOCK__CMD_SET, 1, 50);
+    queue_request(REDLOCK__CMD_SET, 1, 50);
     receive("+OK\r\n");
     ck_assert_str_eq(pull_all(), "D1protocol error: unsolicited reply;");
 }
 END_TEST
 
-START_TEST(a_giant_reply_fails_the_link)
+START_TEST(test_oversized_reply_fails_the_connection)
 {
     static char block[64 * 1024];
     memset(block, 'x', sizeof(block));
     make_ready();
-    ask(REDLOCK__CMD_RELEASE, 1, 5000);
-    sent_all();
+    queue_request(REDLOCK__CMD_RELEASE, 1, 5000);
+    send_all();
     receive("$2000000000\r\n");
     for (size_t fed = 0; fed + sizeof(block) < REDLOCK__MAX_REPLY; fed += sizeof(block)) {
-        redlock__conn_receive(node, block, sizeof(block), now);
+        redlock__conn_receive(conn, block, sizeof(block), now);
         ck_assert_str_eq(pull_all(), "");
     }
-    redlock__conn_receive(node, block, sizeof(block), now);
+    redlock__conn_receive(conn, block, sizeof(block), now);
     ck_assert_str_eq(pull_all(), "D1wprotocol error: a reply of more than 1048576 bytes;");
 }
 END_TEST
 
-/* What others keep at a key may be of any length. */
-START_TEST(of_a_long_value_the_beginning_is_read)
+/* Another application may store a value of any length at the key. */
+START_TEST(test_long_value_is_truncated)
 {
     static char block[64 * 1024];
     size_t rest = 3 * REDLOCK__MAX_REPLY + 5;
@@ -208,74 +206,74 @@ START_TEST(of_a_long_value_the_beginning_is_read)
     snprintf(header, sizeof(header), "$%zu\r\n", rest);
     make_ready();
     for (uint32_t i = 1; i <= 3; i++)
-        ask(i < 3 ? REDLOCK__CMD_GET : REDLOCK__CMD_SET, i, 5000);
-    sent_all();
-    for (uint32_t i = 1; i <= 2; i++) { /* the second one behind the first */
+        queue_request(i < 3 ? REDLOCK__CMD_GET : REDLOCK__CMD_SET, i, 5000);
+    send_all();
+    for (uint32_t i = 1; i <= 2; i++) { /* two long values in a row */
         struct redlock__conn_event event;
-        size_t answers = 0, left = rest;
+        size_t replies = 0, left = rest;
 
         receive(header);
         while (left > 0) {
             size_t len = left < sizeof(block) ? left : sizeof(block);
 
-            redlock__conn_receive(node, block, len, now);
+            redlock__conn_receive(conn, block, len, now);
             left -= len;
-            while (redlock__conn_pull(node, now, &event)) {
-                answers++;
+            while (redlock__conn_pull(conn, now, &event)) {
+                replies++;
                 ck_assert_int_eq(event.result, REDLOCK__RESULT_REPLY);
                 ck_assert_uint_eq(event.tag.round, i);
                 ck_assert_int_eq(event.answer.vote, REDLOCK_VOTE_OTHER_OWNER);
                 ck_assert_uint_eq(strspn(event.answer.text, "x"), REDLOCK_TEXT_LEN - 1);
             }
         }
-        ck_assert_uint_eq(answers, 1);
-        receive(i == 1 ? "\r\n" : "\r"); /* its end comes in parts */
+        ck_assert_uint_eq(replies, 1);
+        receive(i == 1 ? "\r\n" : "\r"); /* split the last CRLF */
     }
     receive("\n+OK\r\n");
     ck_assert_str_eq(pull_all(), "A3+;");
-    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_READY);
+    ck_assert_int_eq(redlock__conn_phase(conn), REDLOCK__CONN_READY);
 }
 END_TEST
 
-START_TEST(an_overfull_queue_fails_the_link)
+START_TEST(test_full_queue_fails_the_connection)
 {
     struct redlock__conn_event event;
     make_ready();
     for (uint32_t i = 0; i < REDLOCK__CONN_MAX_PENDING; i++)
-        ck_assert(ask(REDLOCK__CMD_RELEASE, i, i % 7 + 1));
+        ck_assert(queue_request(REDLOCK__CMD_RELEASE, i, i % 7 + 1));
     now += MS(7);
-    redlock__conn_handle_deadline(node, now);
+    redlock__conn_handle_deadline(conn, now);
     for (uint32_t i = 0; i < REDLOCK__CONN_MAX_PENDING; i++) {
-        ck_assert(redlock__conn_pull(node, now, &event));
+        ck_assert(redlock__conn_pull(conn, now, &event));
         ck_assert_int_eq(event.result, REDLOCK__RESULT_TIMEOUT);
     }
-    ck_assert(!redlock__conn_pull(node, now, &event));
-    ck_assert(!ask(REDLOCK__CMD_RELEASE, 99, 10));
+    ck_assert(!redlock__conn_pull(conn, now, &event));
+    ck_assert(!queue_request(REDLOCK__CMD_RELEASE, 99, 10));
     assert_down("more than 65536 pending requests");
     for (uint32_t i = 0; i < REDLOCK__CONN_MAX_PENDING; i++) {
-        ck_assert(redlock__conn_pull(node, now, &event));
+        ck_assert(redlock__conn_pull(conn, now, &event));
         ck_assert_int_eq(event.result, REDLOCK__RESULT_DROPPED);
         ck_assert_uint_eq(event.tag.round, i);
     }
-    ck_assert(!redlock__conn_pull(node, now, &event));
+    ck_assert(!redlock__conn_pull(conn, now, &event));
 }
 END_TEST
 
-START_TEST(too_much_output_fails_the_link)
+START_TEST(test_output_limit_fails_the_connection)
 {
     static char block[1024 * 1024];
     struct redlock__bytes bytes = {.len = sizeof(block), .data = block};
     struct redlock__tag tag = {.command = REDLOCK__CMD_GET};
     make_ready();
     for (int i = 0; i < 64; i++)
-        ck_assert(redlock__conn_request(node, &tag, &bytes, now + MS(50), now));
-    ck_assert(!redlock__conn_request(node, &tag, &bytes, now + MS(50), now));
+        ck_assert(redlock__conn_request(conn, &tag, &bytes, now + MS(50), now));
+    ck_assert(!redlock__conn_request(conn, &tag, &bytes, now + MS(50), now));
     assert_down("more than 67108864 bytes waiting to be sent");
 }
 END_TEST
 
-/* Bytes that were sent are not moved out of the way: the room for what waits is larger then. */
-START_TEST(too_much_output_fails_a_link_that_took_some)
+/* Bytes that have been sent do not count toward the limit. */
+START_TEST(test_output_limit_applies_after_a_partial_send)
 {
     static char block[1024 * 1024];
     struct redlock__bytes bytes = {.len = sizeof(block), .data = block};
@@ -284,9 +282,9 @@ START_TEST(too_much_output_fails_a_link_that_took_some)
 
     make_ready();
     for (int i = 0; i < 60; i++)
-        ck_assert(redlock__conn_request(node, &tag, &bytes, now + MS(50), now));
-    redlock__conn_sent(node, 10 * sizeof(block));
-    while (waiting <= 128 && redlock__conn_request(node, &tag, &bytes, now + MS(50), now))
+        ck_assert(redlock__conn_request(conn, &tag, &bytes, now + MS(50), now));
+    redlock__conn_sent(conn, 10 * sizeof(block));
+    while (waiting <= 128 && redlock__conn_request(conn, &tag, &bytes, now + MS(50), now))
         waiting++;
     ck_assert_int_ge(waiting, 64);
     ck_assert_int_le(waiting, 128);
@@ -294,82 +292,82 @@ START_TEST(too_much_output_fails_a_link_that_took_some)
 }
 END_TEST
 
-/* ---- back-off ----------------------------------------------------------- */
+/* ---- backoff ------------------------------------------------------------ */
 
-static void assert_pause(int64_t pause_ms)
+static void assert_backoff(int64_t backoff_ms)
 {
-    int64_t pause = redlock__conn_next_deadline(node) - now;
-    ck_assert_int_ge(pause, MS(pause_ms) * 3 / 4);
-    ck_assert_int_le(pause, MS(pause_ms) * 5 / 4);
-    ck_assert_int_ne(redlock__conn_take_task(node, now), REDLOCK__TASK_CONNECT);
-    ck_assert(pause == 0 || !redlock__conn_has_task(node, now + pause - 1));
-    now += pause;
+    int64_t backoff = redlock__conn_next_deadline(conn) - now;
+    ck_assert_int_ge(backoff, MS(backoff_ms) * 3 / 4);
+    ck_assert_int_le(backoff, MS(backoff_ms) * 5 / 4);
+    ck_assert_int_ne(redlock__conn_take_task(conn, now), REDLOCK__TASK_CONNECT);
+    ck_assert(backoff == 0 || !redlock__conn_has_task(conn, now + backoff - 1));
+    now += backoff;
 }
 
-static void fail_to_connect(int64_t expected_pause_ms)
+static void fail_to_connect(int64_t expected_backoff_ms)
 {
-    ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_CONNECT);
-    ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_NONE);
-    redlock__conn_fail(node, "refused", now);
-    assert_pause(expected_pause_ms);
+    ck_assert_int_eq(redlock__conn_take_task(conn, now), REDLOCK__TASK_CONNECT);
+    ck_assert_int_eq(redlock__conn_take_task(conn, now), REDLOCK__TASK_NONE);
+    redlock__conn_fail(conn, "refused", now);
+    assert_backoff(expected_backoff_ms);
 }
 
-START_TEST(pauses_grow_to_a_cap)
+START_TEST(test_backoff_doubles_up_to_a_cap)
 {
-    static const int64_t pauses[] = {20, 40, 80, 160, 320, 640, 1000, 1000, 1000};
-    for (size_t i = 0; i < sizeof(pauses) / sizeof(pauses[0]); i++)
-        fail_to_connect(pauses[i]);
+    static const int64_t backoffs[] = {20, 40, 80, 160, 320, 640, 1000, 1000, 1000};
+    for (size_t i = 0; i < sizeof(backoffs) / sizeof(backoffs[0]); i++)
+        fail_to_connect(backoffs[i]);
     make_ready();
     now += MS(REDLOCK__BACKOFF_CAP_MS);
-    redlock__conn_fail(node, "closed by the server", now);
-    assert_pause(0); /* after a link that served, at once; then from the start */
+    redlock__conn_fail(conn, "closed by the server", now);
+    assert_backoff(0); /* a stable connection resets the backoff */
     fail_to_connect(20);
     fail_to_connect(40);
 }
 END_TEST
 
-START_TEST(a_server_that_greets_and_drops_makes_no_tight_loop)
+START_TEST(test_short_lived_connection_does_not_reset_backoff)
 {
-    static const int64_t pauses[] = {0, 20, 40, 80, 160, 320, 640, 1000, 1000};
-    for (size_t i = 0; i < sizeof(pauses) / sizeof(pauses[0]); i++) {
+    static const int64_t backoffs[] = {0, 20, 40, 80, 160, 320, 640, 1000, 1000};
+    for (size_t i = 0; i < sizeof(backoffs) / sizeof(backoffs[0]); i++) {
         make_ready();
         now += MS(REDLOCK__BACKOFF_CAP_MS) - 1;
-        redlock__conn_fail(node, "closed by the server", now);
-        assert_pause(pauses[i]);
+        redlock__conn_fail(conn, "closed by the server", now);
+        assert_backoff(backoffs[i]);
     }
 }
 END_TEST
 
-START_TEST(jitter_differs_by_seed)
+START_TEST(test_jitter_differs_by_seed)
 {
-    struct redlock__conn_config config = plain;
+    struct redlock__conn_config config = default_config;
     int64_t first = 0;
     int equal = 0;
     for (config.seed = 0; config.seed < 20; config.seed++) {
         setup_with(&config);
-        ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_CONNECT);
-        redlock__conn_fail(node, "refused", now);
-        equal += redlock__conn_next_deadline(node) == first ? 1 : 0;
-        first = redlock__conn_next_deadline(node);
+        ck_assert_int_eq(redlock__conn_take_task(conn, now), REDLOCK__TASK_CONNECT);
+        redlock__conn_fail(conn, "refused", now);
+        equal += redlock__conn_next_deadline(conn) == first ? 1 : 0;
+        first = redlock__conn_next_deadline(conn);
         teardown();
     }
     ck_assert_int_eq(equal, 0);
 }
 END_TEST
 
-START_TEST(hurry_shortens_a_pause_but_not_too_often)
+START_TEST(test_reconnect_now_is_rate_limited)
 {
-    for (int64_t pause = 20; pause < 1000; pause *= 2)
-        fail_to_connect(pause);
-    ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_CONNECT);
-    redlock__conn_hurry(node, now); /* no effect while connecting */
-    redlock__conn_fail(node, "refused", now);
-    redlock__conn_take_task(node, now);
+    for (int64_t backoff = 20; backoff < 1000; backoff *= 2)
+        fail_to_connect(backoff);
+    ck_assert_int_eq(redlock__conn_take_task(conn, now), REDLOCK__TASK_CONNECT);
+    redlock__conn_hurry(conn, now); /* no effect while connecting */
+    redlock__conn_fail(conn, "refused", now);
+    redlock__conn_take_task(conn, now);
     now += MS(REDLOCK__HURRY_MS);
-    redlock__conn_hurry(node, now);
-    ck_assert(!redlock__conn_has_task(node, now));
-    redlock__conn_hurry(node, now + 1);
-    ck_assert_int_eq(redlock__conn_take_task(node, now + 1), REDLOCK__TASK_CONNECT);
+    redlock__conn_hurry(conn, now);
+    ck_assert(!redlock__conn_has_task(conn, now));
+    redlock__conn_hurry(conn, now + 1);
+    ck_assert_int_eq(redlock__conn_take_task(conn, now + 1), REDLOCK__TASK_CONNECT);
 }
 END_TEST
 
@@ -385,7 +383,7 @@ void *__wrap_realloc(void *old, size_t size);
 static long countdown = -1; /* the allocation that reaches 0 fails; negative: none */
 static long allocations;
 
-static bool fails(void)
+static bool allocation_fails(void)
 {
     allocations++;
     return countdown > 0 && --countdown == 0;
@@ -393,76 +391,77 @@ static bool fails(void)
 
 void *__wrap_malloc(size_t size)
 {
-    return fails() ? NULL : __real_malloc(size);
+    return allocation_fails() ? NULL : __real_malloc(size);
 }
 
 void *__wrap_calloc(size_t count, size_t size)
 {
-    return fails() ? NULL : __real_calloc(count, size);
+    return allocation_fails() ? NULL : __real_calloc(count, size);
 }
 
 void *__wrap_realloc(void *old, size_t size)
 {
-    return fails() ? NULL : __real_realloc(old, size);
+    return allocation_fails() ? NULL : __real_realloc(old, size);
 }
 
-/* What must hold whatever failed: each request queued has one last result, and the link is
- * down in the end. Asserts nothing itself, since Check allocates too. */
+/* Run three connections while allocation number `fail_at` fails. Return true if each queued
+ * request got one final event and each connection ended DOWN. This function cannot assert,
+ * because Check allocates too. */
 static bool run_with_failures(long fail_at)
 {
-    bool right = true;
+    bool ok = true;
     struct redlock__conn_event event;
     uint32_t queued = 0, ended = 0;
     countdown = fail_at;
-    node = redlock__conn_new(&plain);
-    for (int round = 0; node != NULL && round < 3; round++) {
-        now = redlock__max(now, redlock__conn_next_deadline(node)) + MS(2000);
-        redlock__conn_take_task(node, now);
-        redlock__conn_take_task(node, now);
-        redlock__conn_connected(node, now);
-        sent_all();
-        receive(GREETED);
-        while (redlock__conn_pull(node, now, &event))
+    conn = redlock__conn_new(&default_config);
+    for (int round = 0; conn != NULL && round < 3; round++) {
+        now = redlock__max(now, redlock__conn_next_deadline(conn)) + MS(2000);
+        redlock__conn_take_task(conn, now);
+        redlock__conn_take_task(conn, now);
+        redlock__conn_connected(conn, now);
+        send_all();
+        receive(HANDSHAKE_REPLIES);
+        while (redlock__conn_pull(conn, now, &event))
             ended++;
         for (uint32_t i = 0; i < 200; i++)
-            queued += ask(REDLOCK__CMD_SET, i, 50) ? 1 : 0;
-        sent_all();
+            queued += queue_request(REDLOCK__CMD_SET, i, 50) ? 1 : 0;
+        send_all();
         receive("+OK\r\n$-1\r\n-ERR x\r\n");
-        while (redlock__conn_pull(node, now, &event))
+        while (redlock__conn_pull(conn, now, &event))
             ended++;
-        redlock__conn_fail(node, "closed by the server", now);
-        while (redlock__conn_pull(node, now, &event))
+        redlock__conn_fail(conn, "closed by the server", now);
+        while (redlock__conn_pull(conn, now, &event))
             ended++;
-        right = right && queued == ended && redlock__conn_pending(node) == 0 &&
-                redlock__conn_phase(node) == REDLOCK__CONN_DOWN;
+        ok = ok && queued == ended && redlock__conn_pending(conn) == 0 &&
+             redlock__conn_phase(conn) == REDLOCK__CONN_DOWN;
     }
-    redlock__conn_free(node);
-    node = NULL;
+    redlock__conn_free(conn);
+    conn = NULL;
     countdown = -1;
-    return right && (fail_at > 0 || queued == 600);
+    return ok && (fail_at > 0 || queued == 600);
 }
 
-START_TEST(any_allocation_may_fail)
+START_TEST(test_any_allocation_may_fail)
 {
     now = MS(1000);
     allocations = 0;
-    bool right = run_with_failures(-1);
+    bool ok = run_with_failures(-1);
     long total = allocations;
-    ck_assert(right);
+    ck_assert(ok);
     ck_assert_int_gt(total, 0);
     for (long k = 1; k <= total; k++)
         ck_assert_msg(run_with_failures(k), "allocation %ld", k);
 }
 END_TEST
 
-/* ------------------------------------------------------------------------- */
+/* ---- server errors ------------------------------------------------------ */
 
-START_TEST(an_error_before_a_close_is_kept)
+START_TEST(test_error_before_a_close_is_kept)
 {
-    connect_node();
-    sent_all();
+    start_handshake();
+    send_all();
     receive("-ERR no upstream host\r\n");
-    redlock__conn_fail(node, "closed", now);
+    redlock__conn_fail(conn, "closed", now);
     assert_down("ERR no upstream host; closed");
 }
 END_TEST
@@ -472,64 +471,64 @@ static const char *const replica_errors[] = {
     "-ERR Error running script (call to f_1): @user_script:1: -READONLY You can't write\r\n",
     "-MASTERDOWN Link with MASTER is down\r\n"};
 
-START_TEST(a_replica_is_reconnected_at_a_limited_rate)
+START_TEST(test_replica_is_reconnected_at_a_limited_rate)
 {
     make_ready();
-    ck_assert(ask(REDLOCK__CMD_RELEASE, 1, 5000));
-    sent_all();
+    ck_assert(queue_request(REDLOCK__CMD_RELEASE, 1, 5000));
+    send_all();
     receive(replica_errors[_i]);
     (void)pull_all();
     now += MS(1000) - 1;
     (void)pull_due();
-    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_READY);
+    ck_assert_int_eq(redlock__conn_phase(conn), REDLOCK__CONN_READY);
     now++;
-    ck_assert_int_eq(redlock__conn_next_deadline(node), now);
+    ck_assert_int_eq(redlock__conn_next_deadline(conn), now);
     (void)pull_due();
-    ck_assert_mem_eq(redlock__conn_text(node), replica_errors[_i] + 1,
+    ck_assert_mem_eq(redlock__conn_text(conn), replica_errors[_i] + 1,
                      strlen(replica_errors[_i]) - 3);
-    ck_assert_int_eq(redlock__conn_take_task(node, now), REDLOCK__TASK_CLOSE);
+    ck_assert_int_eq(redlock__conn_take_task(conn, now), REDLOCK__TASK_CLOSE);
     make_ready();
     now += MS(5000);
     (void)pull_due();
-    ck_assert_int_eq(redlock__conn_phase(node), REDLOCK__CONN_READY);
+    ck_assert_int_eq(redlock__conn_phase(conn), REDLOCK__CONN_READY);
 }
 END_TEST
 
 static Suite *failures_suite(void)
 {
-    Suite *suite = suite_create("node_failures");
+    Suite *suite = suite_create("conn_failures");
     TCase *failures = tcase_create("failures");
-    tcase_set_timeout(failures, SECONDS);
+    tcase_set_timeout(failures, TIMEOUT_S);
     tcase_add_checked_fixture(failures, setup, teardown);
-    tcase_add_test(failures, silence_closes_the_link);
-    tcase_add_loop_test(failures, dropped_says_exactly_what_was_written, 0, 3);
-    tcase_add_test(failures, an_answered_set_needs_no_abort);
-    tcase_add_loop_test(failures, garbage_fails_the_link, 0,
+    tcase_add_test(failures, test_read_timeout_closes_the_connection);
+    tcase_add_loop_test(failures, test_dropped_request_reports_whether_it_was_sent, 0, 3);
+    tcase_add_test(failures, test_completed_set_needs_no_abort);
+    tcase_add_loop_test(failures, test_malformed_reply_fails_the_connection, 0,
                         (int)(sizeof(garbage) / sizeof(garbage[0])));
-    tcase_add_loop_test(failures, a_long_array_takes_no_memory, 0, 4);
-    tcase_add_test(failures, a_reply_to_a_request_not_yet_sent_fails_the_link);
-    tcase_add_test(failures, a_giant_reply_fails_the_link);
-    tcase_add_test(failures, of_a_long_value_the_beginning_is_read);
-    tcase_add_test(failures, an_overfull_queue_fails_the_link);
-    tcase_add_test(failures, too_much_output_fails_the_link);
-    tcase_add_test(failures, too_much_output_fails_a_link_that_took_some);
-    tcase_add_test(failures, an_error_before_a_close_is_kept);
-    tcase_add_loop_test(failures, a_replica_is_reconnected_at_a_limited_rate, 0, 3);
+    tcase_add_loop_test(failures, test_long_array_is_rejected_before_allocation, 0, 4);
+    tcase_add_test(failures, test_reply_to_an_unsent_request_fails_the_connection);
+    tcase_add_test(failures, test_oversized_reply_fails_the_connection);
+    tcase_add_test(failures, test_long_value_is_truncated);
+    tcase_add_test(failures, test_full_queue_fails_the_connection);
+    tcase_add_test(failures, test_output_limit_fails_the_connection);
+    tcase_add_test(failures, test_output_limit_applies_after_a_partial_send);
+    tcase_add_test(failures, test_error_before_a_close_is_kept);
+    tcase_add_loop_test(failures, test_replica_is_reconnected_at_a_limited_rate, 0, 3);
     suite_add_tcase(suite, failures);
 
-    TCase *pauses = tcase_create("pauses");
-    tcase_set_timeout(pauses, SECONDS);
-    tcase_add_checked_fixture(pauses, setup, teardown);
-    tcase_add_test(pauses, pauses_grow_to_a_cap);
-    tcase_add_test(pauses, a_server_that_greets_and_drops_makes_no_tight_loop);
-    tcase_add_test(pauses, hurry_shortens_a_pause_but_not_too_often);
-    suite_add_tcase(suite, pauses);
+    TCase *backoffs = tcase_create("backoff");
+    tcase_set_timeout(backoffs, TIMEOUT_S);
+    tcase_add_checked_fixture(backoffs, setup, teardown);
+    tcase_add_test(backoffs, test_backoff_doubles_up_to_a_cap);
+    tcase_add_test(backoffs, test_short_lived_connection_does_not_reset_backoff);
+    tcase_add_test(backoffs, test_reconnect_now_is_rate_limited);
+    suite_add_tcase(suite, backoffs);
 
-    TCase *alone = tcase_create("alone");
-    tcase_set_timeout(alone, SECONDS);
-    tcase_add_test(alone, jitter_differs_by_seed);
-    tcase_add_test(alone, any_allocation_may_fail);
-    suite_add_tcase(suite, alone);
+    TCase *no_fixture = tcase_create("no_fixture");
+    tcase_set_timeout(no_fixture, TIMEOUT_S);
+    tcase_add_test(no_fixture, test_jitter_differs_by_seed);
+    tcase_add_test(no_fixture, test_any_allocation_may_fail);
+    suite_add_tcase(suite, no_fixture);
     return suite;
 }
 

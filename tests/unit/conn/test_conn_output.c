@@ -9,129 +9,128 @@
 #include "util/random.h"
 
 enum {
-    SECONDS = 60,
+    TIMEOUT_S = 60,
     STEPS = 300,
-    MOST = 1500 /* bytes of a request */
+    MAX_REQUEST_LEN = 1500 /* bytes of a request */
 };
 
 static uint64_t state;
 
-static uint32_t below(uint32_t n)
+static uint32_t random_below(uint32_t n)
 {
     return (uint32_t)(redlock__random(&state) % n);
 }
 
-/* ---- what went out ------------------------------------------------------- */
+/* ---- sent bytes --------------------------------------------------------- */
 
-static char sent[STEPS * MOST], expected[STEPS * MOST];
+static char sent[STEPS * MAX_REQUEST_LEN], expected[STEPS * MAX_REQUEST_LEN];
 static size_t sent_len, expected_len;
 
-static void begin(uint64_t seed)
+static void begin_test(uint64_t seed)
 {
     state = seed;
     sent_len = expected_len = 0;
     make_ready();
 }
 
-static void expect(const struct redlock__bytes *bytes)
+static void expect_output(const struct redlock__bytes *bytes)
 {
     memcpy(expected + expected_len, bytes->data, bytes->len);
     expected_len += bytes->len;
 }
 
 /* Send `len` bytes, as the driver would. */
-static void take(size_t len)
+static void send_bytes(size_t len)
 {
     size_t all;
-    const char *out = redlock__conn_output(node, &all);
+    const char *out = redlock__conn_output(conn, &all);
 
     ck_assert_uint_le(len, all);
     memcpy(sent + sent_len, out, len);
     sent_len += len;
-    redlock__conn_sent(node, len);
+    redlock__conn_sent(conn, len);
 }
 
-static size_t waiting(void)
+static size_t unsent_len(void)
 {
     size_t len;
 
-    (void)redlock__conn_output(node, &len);
+    (void)redlock__conn_output(conn, &len);
     return len;
 }
 
-static void check_all_is_there(void)
+static void assert_output_matches(void)
 {
-    take(waiting());
+    send_bytes(unsent_len());
     ck_assert_uint_eq(sent_len, expected_len);
     ck_assert_mem_eq(sent, expected, expected_len);
 }
 
 /* ---- requests ------------------------------------------------------------ */
 
-static bool give(const struct redlock__bytes *bytes)
+static bool queue_bytes(const struct redlock__bytes *bytes)
 {
     struct redlock__tag tag = {.owner = &trace, .command = REDLOCK__CMD_SET};
 
-    return redlock__conn_request(node, &tag, bytes, now + MS(50), now);
+    return redlock__conn_request(conn, &tag, bytes, now + MS(50), now);
 }
 
-START_TEST(output_is_a_copy_of_the_requests_in_order)
+START_TEST(test_output_is_a_copy_of_the_requests_in_order)
 {
-    char data[MOST];
+    char data[MAX_REQUEST_LEN];
 
-    begin((uint64_t)_i + 1);
+    begin_test((uint64_t)_i + 1);
     for (int step = 0; step < STEPS; step++) {
-        struct redlock__bytes bytes = {.data = data, .len = 1 + below(MOST)};
+        struct redlock__bytes bytes = {.data = data, .len = 1 + random_below(MAX_REQUEST_LEN)};
 
         for (size_t i = 0; i < bytes.len; i++)
-            data[i] = (char)('a' + below(26));
-        expect(&bytes);
-        ck_assert(give(&bytes));
+            data[i] = (char)('a' + random_below(26));
+        expect_output(&bytes);
+        ck_assert(queue_bytes(&bytes));
         memset(data, '#', sizeof data);
-        if (below(2) == 0)
-            take(below(2) == 0 ? waiting() : below((uint32_t)waiting() + 1));
+        if (random_below(2) == 0)
+            send_bytes(random_below(2) == 0 ? unsent_len()
+                                            : random_below((uint32_t)unsent_len() + 1));
     }
-    check_all_is_there();
+    assert_output_matches();
 }
 END_TEST
 
-START_TEST(failure_discards_unsent_output)
+START_TEST(test_failure_discards_unsent_output)
 {
-    begin(1);
-    ask(REDLOCK__CMD_SET, 0, 50);
-    redlock__conn_fail(node, "gone", now);
-    ck_assert_uint_eq(waiting(), 0);
+    begin_test(1);
+    queue_request(REDLOCK__CMD_SET, 0, 50);
+    redlock__conn_fail(conn, "gone", now);
+    ck_assert_uint_eq(unsent_len(), 0);
     ck_assert_str_eq(pull_all(), "D0gone;");
 }
 END_TEST
 
-START_TEST(output_survives_any_partial_sends)
+START_TEST(test_output_survives_any_partial_sends)
 {
-    begin((uint64_t)_i + 1);
+    begin_test((uint64_t)_i + 1);
     for (uint32_t round = 0; round < 20; round++) {
         struct redlock__bytes bytes;
 
-        expect(redlock__encode_set(&bytes, "key", 3, NODE_TOKEN, 1000));
+        expect_output(redlock__encode_set(&bytes, "key", 3, LOCK_VALUE, 1000));
         redlock__bytes_free(&bytes);
-        ask(REDLOCK__CMD_SET, round, 50);
-        take(below((uint32_t)waiting() + 1));
+        queue_request(REDLOCK__CMD_SET, round, 50);
+        send_bytes(random_below((uint32_t)unsent_len() + 1));
     }
-    check_all_is_there();
+    assert_output_matches();
 }
 END_TEST
 
-/* ------------------------------------------------------------------------- */
-
 int main(void)
 {
-    Suite *suite = suite_create("node_output");
+    Suite *suite = suite_create("conn_output");
     TCase *output = tcase_create("output");
 
-    tcase_set_timeout(output, SECONDS);
+    tcase_set_timeout(output, TIMEOUT_S);
     tcase_add_checked_fixture(output, setup, teardown);
-    tcase_add_loop_test(output, output_is_a_copy_of_the_requests_in_order, 0, 50);
-    tcase_add_test(output, failure_discards_unsent_output);
-    tcase_add_loop_test(output, output_survives_any_partial_sends, 0, 50);
+    tcase_add_loop_test(output, test_output_is_a_copy_of_the_requests_in_order, 0, 50);
+    tcase_add_test(output, test_failure_discards_unsent_output);
+    tcase_add_loop_test(output, test_output_survives_any_partial_sends, 0, 50);
     suite_add_tcase(suite, output);
     return test_run_suite(suite);
 }

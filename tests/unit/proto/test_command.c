@@ -1,4 +1,6 @@
-/* What is sent, byte by byte, and what each kind of answer counts as. */
+/*
+ * Tests the exact encoding of each request and the vote that each reply produces.
+ */
 #include "proto/command.h"
 
 #include <check.h>
@@ -12,11 +14,11 @@
 #include "support.h"
 
 enum {
-    SECONDS = 20
+    TIMEOUT_S = 20
 };
 
-#define TOKEN "0123456789abcdef0123456789abcdef"
-#define WIRE_TOKEN "$32\r\n" TOKEN "\r\n"
+#define VALUE "0123456789abcdef0123456789abcdef"
+#define WIRE_VALUE "$32\r\n" VALUE "\r\n"
 
 static struct redlock__bytes request;
 
@@ -33,25 +35,25 @@ static void assert_wire(struct redlock__bytes *bytes, const char *expected, size
 
 /* ---- requests ----------------------------------------------------------- */
 
-START_TEST(set_is_literally_set_nx_px)
+START_TEST(test_acquire_is_set_nx_px)
 {
-    ASSERT_WIRE(redlock__encode_set(&request, "job", 3, TOKEN, 10000),
-                "*6\r\n$3\r\nSET\r\n$3\r\njob\r\n" WIRE_TOKEN "$2\r\nNX\r\n$2\r\nPX\r\n"
+    ASSERT_WIRE(redlock__encode_set(&request, "job", 3, VALUE, 10000),
+                "*6\r\n$3\r\nSET\r\n$3\r\njob\r\n" WIRE_VALUE "$2\r\nNX\r\n$2\r\nPX\r\n"
                 "$5\r\n10000\r\n");
 }
 END_TEST
 
-START_TEST(keys_may_hold_any_byte)
+START_TEST(test_keys_may_hold_any_byte)
 {
-    ASSERT_WIRE(redlock__encode_set(&request, "a\0\r\n\xff", 5, TOKEN, 31536000000),
-                "*6\r\n$3\r\nSET\r\n$5\r\na\0\r\n\xff\r\n" WIRE_TOKEN "$2\r\nNX\r\n$2\r\nPX\r\n"
+    ASSERT_WIRE(redlock__encode_set(&request, "a\0\r\n\xff", 5, VALUE, 31536000000),
+                "*6\r\n$3\r\nSET\r\n$5\r\na\0\r\n\xff\r\n" WIRE_VALUE "$2\r\nNX\r\n$2\r\nPX\r\n"
                 "$11\r\n31536000000\r\n");
     ASSERT_WIRE(redlock__encode_get(&request, "\0", 1), "*2\r\n$3\r\nGET\r\n$1\r\n\0\r\n");
     ASSERT_WIRE(redlock__encode_pttl(&request, "%s", 2), "*2\r\n$4\r\nPTTL\r\n$2\r\n%s\r\n");
 }
 END_TEST
 
-START_TEST(the_longest_key_is_sent_whole)
+START_TEST(test_longest_key_is_sent_whole)
 {
     char key[REDLOCK_MAX_KEY_LEN];
     memset(key, 'k', sizeof(key));
@@ -62,8 +64,7 @@ START_TEST(the_longest_key_is_sent_whole)
 }
 END_TEST
 
-/* Also where no usual request has one that long. */
-START_TEST(every_length_is_announced)
+START_TEST(test_argument_lengths_are_encoded)
 {
     static const size_t lens[] = {1, 9, 10, 99, 100, 999, 1000, 1010, 9999, 10000, 123456};
     size_t len = lens[_i];
@@ -79,7 +80,7 @@ START_TEST(every_length_is_announced)
 }
 END_TEST
 
-START_TEST(every_number_is_written_whole)
+START_TEST(test_integers_are_not_truncated)
 {
     static const int64_t numbers[] = {0, 9, 10, 99, 100, 31536000000, INT64_MAX};
     char expected[64];
@@ -91,45 +92,45 @@ START_TEST(every_number_is_written_whole)
 }
 END_TEST
 
-START_TEST(scripts_go_out_as_text_with_one_key)
+START_TEST(test_extend_and_release_use_eval_with_one_key)
 {
     char expected[1024];
     int len = snprintf(expected, sizeof(expected),
-                       "*6\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n1\r\n$1\r\nk\r\n" WIRE_TOKEN
+                       "*6\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n1\r\n$1\r\nk\r\n" WIRE_VALUE
                        "$4\r\n5000\r\n",
                        strlen(redlock__extend_script), redlock__extend_script);
-    assert_wire(redlock__encode_extend(&request, "k", 1, TOKEN, 5000), expected, (size_t)len);
+    assert_wire(redlock__encode_extend(&request, "k", 1, VALUE, 5000), expected, (size_t)len);
 
     len = snprintf(expected, sizeof(expected),
-                   "*5\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n1\r\n$1\r\nk\r\n" WIRE_TOKEN,
+                   "*5\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n1\r\n$1\r\nk\r\n" WIRE_VALUE,
                    strlen(redlock__release_script), redlock__release_script);
-    assert_wire(redlock__encode_release(&request, "k", 1, TOKEN), expected, (size_t)len);
+    assert_wire(redlock__encode_release(&request, "k", 1, VALUE), expected, (size_t)len);
 }
 END_TEST
 
-START_TEST(native_commands_compare_first)
+START_TEST(test_native_commands_compare_first)
 {
-    ASSERT_WIRE(redlock__encode_extend_native(&request, "k", 1, TOKEN, 5000),
-                "*8\r\n$3\r\nSET\r\n$1\r\nk\r\n" WIRE_TOKEN "$4\r\nIFEQ\r\n" WIRE_TOKEN
+    ASSERT_WIRE(redlock__encode_extend_native(&request, "k", 1, VALUE, 5000),
+                "*8\r\n$3\r\nSET\r\n$1\r\nk\r\n" WIRE_VALUE "$4\r\nIFEQ\r\n" WIRE_VALUE
                 "$3\r\nGET\r\n$2\r\nPX\r\n$4\r\n5000\r\n");
-    ASSERT_WIRE(redlock__encode_delifeq(&request, "a\0b", 3, TOKEN),
-                "*3\r\n$7\r\nDELIFEQ\r\n$3\r\na\0b\r\n" WIRE_TOKEN);
-    ASSERT_WIRE(redlock__encode_delex(&request, "a\0b", 3, TOKEN),
-                "*4\r\n$5\r\nDELEX\r\n$3\r\na\0b\r\n$4\r\nIFEQ\r\n" WIRE_TOKEN);
+    ASSERT_WIRE(redlock__encode_delifeq(&request, "a\0b", 3, VALUE),
+                "*3\r\n$7\r\nDELIFEQ\r\n$3\r\na\0b\r\n" WIRE_VALUE);
+    ASSERT_WIRE(redlock__encode_delex(&request, "a\0b", 3, VALUE),
+                "*4\r\n$5\r\nDELEX\r\n$3\r\na\0b\r\n$4\r\nIFEQ\r\n" WIRE_VALUE);
 }
 END_TEST
 
-START_TEST(release_asks_whether_somebody_waits)
+START_TEST(test_release_can_check_for_waiters)
 {
     char expected[1024];
     int len = snprintf(expected, sizeof(expected),
-                       "*5\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n1\r\n$1\r\nk\r\n" WIRE_TOKEN,
+                       "*5\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n1\r\n$1\r\nk\r\n" WIRE_VALUE,
                        strlen(redlock__release_asking_script), redlock__release_asking_script);
-    assert_wire(redlock__encode_release_asking(&request, "k", 1, TOKEN), expected, (size_t)len);
+    assert_wire(redlock__encode_release_asking(&request, "k", 1, VALUE), expected, (size_t)len);
 }
 END_TEST
 
-START_TEST(waiting_and_waking)
+START_TEST(test_wake_commands_are_encoded)
 {
     ASSERT_WIRE(redlock__encode_waiting(&request, "k\0", 2, 5000),
                 "*5\r\n$3\r\nSET\r\n$21\r\nlibredlock:waiting:k\0\r\n$1\r\n1\r\n$2\r\nPX\r\n"
@@ -145,7 +146,7 @@ START_TEST(waiting_and_waking)
 }
 END_TEST
 
-START_TEST(no_script_can_create_a_key)
+START_TEST(test_extend_and_release_scripts_never_call_set)
 {
     ck_assert_ptr_null(strstr(redlock__extend_script, "SET"));
     ck_assert_ptr_null(strstr(redlock__release_script, "SET"));
@@ -153,7 +154,7 @@ START_TEST(no_script_can_create_a_key)
 }
 END_TEST
 
-START_TEST(embedding_strips_comments_and_indentation)
+START_TEST(test_embedding_strips_comments_and_indentation)
 {
     ck_assert_str_eq(redlock__release_script,
                      "local owner = redis.call('GET', KEYS[1]) "
@@ -165,7 +166,7 @@ START_TEST(embedding_strips_comments_and_indentation)
 END_TEST
 
 /* The simulator models these scripts in tests/support/sim. Change both together. */
-START_TEST(scripts_are_literally_these)
+START_TEST(test_scripts_match_the_simulated_versions)
 {
     ck_assert_str_eq(redlock__seen_script,
                      "local time = redis.call('TIME') "
@@ -186,7 +187,7 @@ START_TEST(scripts_are_literally_these)
 }
 END_TEST
 
-START_TEST(questions_for_facts)
+START_TEST(test_info_queries_are_encoded)
 {
     ASSERT_WIRE(redlock__encode_fact(&request, REDLOCK__CMD_INFO_SERVER),
                 "*2\r\n$4\r\nINFO\r\n$6\r\nserver\r\n");
@@ -202,7 +203,7 @@ END_TEST
 
 #define RUN_ID "0123456789abcdef0123456789abcdef01234567"
 
-START_TEST(seen_has_one_key_named_after_the_run)
+START_TEST(test_first_seen_key_contains_the_run_id)
 {
     char expected[1024];
     int len = snprintf(expected, sizeof(expected),
@@ -215,7 +216,7 @@ START_TEST(seen_has_one_key_named_after_the_run)
 }
 END_TEST
 
-START_TEST(mark_compares_before_it_writes)
+START_TEST(test_record_write_sends_the_expected_values)
 {
     static const struct {
         const char *old, *seen;
@@ -234,8 +235,8 @@ START_TEST(mark_compares_before_it_writes)
 }
 END_TEST
 
-/* Literally: the order of arguments is what the scripts rely on. */
-START_TEST(fenced_commands_carry_three_keys)
+/* The scripts depend on the order of their arguments. */
+START_TEST(test_fencing_scripts_are_encoded)
 {
     char expected[2048];
     int len = snprintf(expected, sizeof(expected),
@@ -264,7 +265,7 @@ START_TEST(fenced_commands_carry_three_keys)
 }
 END_TEST
 
-START_TEST(a_counter_is_named_after_any_key)
+START_TEST(test_counter_key_embeds_any_lock_key)
 {
     static char key[REDLOCK_MAX_KEY_LEN + 1] = "a\0}\r\n{";
     static const char counter[] = "$25\r\nlibredlock:fence:{a\0}\r\n{}\r\n";
@@ -285,24 +286,23 @@ START_TEST(a_counter_is_named_after_any_key)
 }
 END_TEST
 
-/* No right is needed for it but these. */
-START_TEST(fencing_scripts_need_few_rights)
+START_TEST(test_fencing_scripts_use_only_permitted_commands)
 {
     static const char *const scripts[] = {redlock__grant_script, redlock__settle_script,
                                           redlock__recover_script};
-    static const char *const rights[] = {"('GET'",    "('SET'",    "('DEL'",     "('ZADD'",
-                                         "('ZSCORE'", "('ZRANGE'", "('PEXPIRE'", "('%.0f'"};
+    static const char *const allowed[] = {"('GET'",    "('SET'",    "('DEL'",     "('ZADD'",
+                                          "('ZSCORE'", "('ZRANGE'", "('PEXPIRE'", "('%.0f'"};
     for (size_t i = 0; i < 3; i++)
         for (const char *at = scripts[i]; (at = strstr(at, "('")) != NULL; at++) {
             size_t k = 0;
-            while (k < 8 && strncmp(at, rights[k], strlen(rights[k])) != 0)
+            while (k < 8 && strncmp(at, allowed[k], strlen(allowed[k])) != 0)
                 k++;
             ck_assert_msg(k < 8, "%.20s", at);
         }
 }
 END_TEST
 
-START_TEST(greeting_commands)
+START_TEST(test_handshake_commands_are_encoded)
 {
     ASSERT_WIRE(redlock__encode_auth(&request, NULL, "pw"), "*2\r\n$4\r\nAUTH\r\n$2\r\npw\r\n");
     ASSERT_WIRE(redlock__encode_auth(&request, "me", "pw"),
@@ -313,27 +313,27 @@ START_TEST(greeting_commands)
 }
 END_TEST
 
-START_TEST(freeing_nothing_is_fine)
+START_TEST(test_empty_request_can_be_freed)
 {
     struct redlock__bytes bytes = {.len = 0};
     redlock__bytes_free(&bytes);
 }
 END_TEST
 
-/* ---- answers ------------------------------------------------------------ */
+/* ---- replies ------------------------------------------------------------ */
 
 static struct redlock__reply decode(enum redlock__command command, const char *wire)
 {
-    struct redlock__reply answer;
+    struct redlock__reply decoded;
     redisReader *reader = redisReaderCreate();
     void *reply = NULL;
     ck_assert_int_eq(redisReaderFeed(reader, wire, strlen(wire)), REDIS_OK);
     ck_assert_int_eq(redisReaderGetReply(reader, &reply), REDIS_OK);
     ck_assert_ptr_nonnull(reply);
-    redlock__decode(command, reply, &answer);
+    redlock__decode(command, reply, &decoded);
     freeReplyObject(reply);
     redisReaderFree(reader);
-    return answer;
+    return decoded;
 }
 
 static const struct {
@@ -342,7 +342,7 @@ static const struct {
     redlock_vote vote;
     int64_t value;
     const char *text;
-} decoded[] = {
+} reply_cases[] = {
     {REDLOCK__CMD_SET, "+OK\r\n", REDLOCK_VOTE_OURS, 0, ""},
     {REDLOCK__CMD_SET, "$-1\r\n", REDLOCK_VOTE_OTHER_OWNER, 0, ""},
     {REDLOCK__CMD_SET, ":1\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 1"},
@@ -431,16 +431,16 @@ static const struct {
      "ERR max number of clients reached"},
 };
 
-START_TEST(each_reply_counts_as_the_table_says)
+START_TEST(test_replies_decode_to_the_expected_votes)
 {
-    struct redlock__reply answer = decode(decoded[_i].command, decoded[_i].wire);
-    ck_assert_int_eq(answer.vote, decoded[_i].vote);
-    ck_assert_int_eq(answer.value, decoded[_i].value);
-    ck_assert_str_eq(answer.text, decoded[_i].text);
+    struct redlock__reply decoded = decode(reply_cases[_i].command, reply_cases[_i].wire);
+    ck_assert_int_eq(decoded.vote, reply_cases[_i].vote);
+    ck_assert_int_eq(decoded.value, reply_cases[_i].value);
+    ck_assert_str_eq(decoded.text, reply_cases[_i].text);
 }
 END_TEST
 
-START_TEST(only_a_script_that_ran_tells_who_waits)
+START_TEST(test_only_release_scripts_report_waiters)
 {
     static const struct {
         enum redlock__command command;
@@ -463,17 +463,17 @@ START_TEST(only_a_script_that_ran_tells_who_waits)
 }
 END_TEST
 
-/* facts.c parses these replies. They are errors here only if they fail the handshake. */
-START_TEST(answers_about_facts_are_no_votes)
+/* server_info.c parses these replies. They are errors here only if they fail the handshake. */
+START_TEST(test_info_queries_fail_only_on_fatal_errors)
 {
-    static const char *const fine[] = {"$3\r\nany\r\n",
-                                       "$-1\r\n",
-                                       ":1\r\n",
-                                       "+OK\r\n",
-                                       "*1\r\n$1\r\nx\r\n",
-                                       "*0\r\n",
-                                       "-NOPERM no right\r\n",
-                                       "-ERR unknown command\r\n"};
+    static const char *const tolerated[] = {"$3\r\nany\r\n",
+                                            "$-1\r\n",
+                                            ":1\r\n",
+                                            "+OK\r\n",
+                                            "*1\r\n$1\r\nx\r\n",
+                                            "*0\r\n",
+                                            "-NOPERM no right\r\n",
+                                            "-ERR unknown command\r\n"};
     static const char *const fatal[] = {"NOAUTH Authentication required.",
                                         "BUSY a script",
                                         "OOM no memory",
@@ -481,18 +481,18 @@ START_TEST(answers_about_facts_are_no_votes)
                                         "DENIED protected mode",
                                         "ERR max number of clients reached"};
     for (int c = REDLOCK__CMD_INFO_SERVER; c <= REDLOCK__CMD_RECOVER; c++) {
-        for (size_t i = 0; i < sizeof(fine) / sizeof(fine[0]); i++) {
-            struct redlock__reply answer = decode((enum redlock__command)c, fine[i]);
-            ck_assert_int_eq(answer.vote, REDLOCK_VOTE_OURS);
-            ck_assert_str_eq(answer.text, "");
-            ck_assert_int_eq(answer.value, 0);
+        for (size_t i = 0; i < sizeof(tolerated) / sizeof(tolerated[0]); i++) {
+            struct redlock__reply decoded = decode((enum redlock__command)c, tolerated[i]);
+            ck_assert_int_eq(decoded.vote, REDLOCK_VOTE_OURS);
+            ck_assert_str_eq(decoded.text, "");
+            ck_assert_int_eq(decoded.value, 0);
         }
         for (size_t i = 0; i < sizeof(fatal) / sizeof(fatal[0]); i++) {
             char wire[256];
             snprintf(wire, sizeof(wire), "-%s\r\n", fatal[i]);
-            struct redlock__reply answer = decode((enum redlock__command)c, wire);
-            ck_assert_int_eq(answer.vote, REDLOCK_VOTE_ERROR);
-            ck_assert_str_eq(answer.text, fatal[i]);
+            struct redlock__reply decoded = decode((enum redlock__command)c, wire);
+            ck_assert_int_eq(decoded.vote, REDLOCK_VOTE_ERROR);
+            ck_assert_str_eq(decoded.text, fatal[i]);
         }
     }
 }
@@ -511,7 +511,7 @@ static const char *const errors[] = {
     "ERR max number of clients reached",
 };
 
-START_TEST(an_error_keeps_its_text_and_is_never_a_vote)
+START_TEST(test_error_keeps_its_text_and_is_never_a_vote)
 {
     static const enum redlock__command commands[] = {
         REDLOCK__CMD_SET, REDLOCK__CMD_EXTEND, REDLOCK__CMD_RELEASE, REDLOCK__CMD_PTTL,
@@ -519,17 +519,17 @@ START_TEST(an_error_keeps_its_text_and_is_never_a_vote)
     char wire[256];
     snprintf(wire, sizeof(wire), "-%s\r\n", errors[_i]);
     for (size_t c = 0; c < sizeof(commands) / sizeof(commands[0]); c++) {
-        struct redlock__reply answer = decode(commands[c], wire);
-        ck_assert_int_eq(answer.vote, REDLOCK_VOTE_ERROR);
-        ck_assert_str_eq(answer.text, errors[_i]);
-        ck_assert_int_eq(answer.value, 0);
+        struct redlock__reply decoded = decode(commands[c], wire);
+        ck_assert_int_eq(decoded.vote, REDLOCK_VOTE_ERROR);
+        ck_assert_str_eq(decoded.text, errors[_i]);
+        ck_assert_int_eq(decoded.value, 0);
     }
 }
 END_TEST
 
-START_TEST(a_refusal_is_of_the_command_not_of_the_key)
+START_TEST(test_key_errors_do_not_reject_the_command)
 {
-    static const char *const refusals[] = {
+    static const char *const rejections[] = {
         "NOPERM this user has no permissions to run the 'eval' command",
         "NOPERM User u has no permissions to run the 'delex' command",
         "ERR unknown command 'DELIFEQ', with args beginning with: 'k' 't' ", "ERR syntax error",
@@ -539,49 +539,49 @@ START_TEST(a_refusal_is_of_the_command_not_of_the_key)
         "NOPERM this user has no permissions to access one of the keys used as arguments",
         "WRONGTYPE Operation against a key holding the wrong kind of value",
         "ERR max number of clients reached", ""};
-    for (size_t i = 0; i < sizeof(refusals) / sizeof(refusals[0]); i++)
-        ck_assert(redlock__is_refusal(refusals[i]));
+    for (size_t i = 0; i < sizeof(rejections) / sizeof(rejections[0]); i++)
+        ck_assert(redlock__is_refusal(rejections[i]));
     for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++)
         ck_assert(!redlock__is_refusal(others[i]));
 }
 END_TEST
 
-START_TEST(a_long_error_is_cut_and_terminated)
+START_TEST(test_long_error_is_truncated)
 {
     char wire[4096];
     memset(wire, 'x', sizeof(wire));
     wire[0] = '-';
     memcpy(wire + sizeof(wire) - 3, "\r\n", 3);
-    struct redlock__reply answer = decode(REDLOCK__CMD_SET, wire);
-    ck_assert_int_eq(answer.vote, REDLOCK_VOTE_ERROR);
-    ck_assert_uint_eq(strlen(answer.text), REDLOCK_TEXT_LEN - 1);
+    struct redlock__reply decoded = decode(REDLOCK__CMD_SET, wire);
+    ck_assert_int_eq(decoded.vote, REDLOCK_VOTE_ERROR);
+    ck_assert_uint_eq(strlen(decoded.text), REDLOCK_TEXT_LEN - 1);
 
     wire[0] = '+';
-    answer = decode(REDLOCK__CMD_SET, wire);
-    ck_assert_int_eq(answer.vote, REDLOCK_VOTE_ERROR);
-    ck_assert_uint_lt(strlen(answer.text), REDLOCK_TEXT_LEN);
+    decoded = decode(REDLOCK__CMD_SET, wire);
+    ck_assert_int_eq(decoded.vote, REDLOCK_VOTE_ERROR);
+    ck_assert_uint_lt(strlen(decoded.text), REDLOCK_TEXT_LEN);
 }
 END_TEST
 
-START_TEST(a_binary_error_is_made_printable)
+START_TEST(test_binary_error_is_made_printable)
 {
     ck_assert_str_eq(decode(REDLOCK__CMD_SET, "-ERR \x01\x7f\xc3\xbc\t.\r\n").text, "ERR ?????.");
     ck_assert_str_eq(decode(REDLOCK__CMD_SET, "-\r\n").text, "empty error reply");
 }
 END_TEST
 
-START_TEST(replies_without_content_do_no_harm)
+START_TEST(test_empty_replies_are_decoded_safely)
 {
-    struct redlock__reply answer;
+    struct redlock__reply decoded;
     for (int command = REDLOCK__CMD_AUTH; command <= REDLOCK__CMD_MARK; command++) {
-        redlock__decode((enum redlock__command)command, NULL, &answer);
-        ck_assert_int_eq(answer.vote, REDLOCK_VOTE_ERROR);
-        ck_assert_str_eq(answer.text, "no reply");
+        redlock__decode((enum redlock__command)command, NULL, &decoded);
+        ck_assert_int_eq(decoded.vote, REDLOCK_VOTE_ERROR);
+        ck_assert_str_eq(decoded.text, "no reply");
         for (int type = -1; type <= 20; type++) {
             redisReply reply = {.type = type};
-            redlock__decode((enum redlock__command)command, &reply, &answer);
-            ck_assert(answer.vote == REDLOCK_VOTE_ERROR ? answer.text[0] != '\0'
-                                                        : answer.text[0] == '\0');
+            redlock__decode((enum redlock__command)command, &reply, &decoded);
+            ck_assert(decoded.vote == REDLOCK_VOTE_ERROR ? decoded.text[0] != '\0'
+                                                         : decoded.text[0] == '\0');
         }
     }
 }
@@ -589,7 +589,7 @@ END_TEST
 
 /* ---- texts -------------------------------------------------------------- */
 
-START_TEST(printable_never_writes_past_its_buffer)
+START_TEST(test_printable_never_writes_past_its_buffer)
 {
     char to[4] = {'#', '#', '#', '#'};
     redlock__printable(to, 0, "abc", 3);
@@ -604,7 +604,7 @@ START_TEST(printable_never_writes_past_its_buffer)
 }
 END_TEST
 
-static void assert_concealed(const char *text, const char *secret, const char *expected)
+static void assert_redacted(const char *text, const char *secret, const char *expected)
 {
     char buffer[32];
     snprintf(buffer, sizeof(buffer), "%s", text);
@@ -612,67 +612,65 @@ static void assert_concealed(const char *text, const char *secret, const char *e
     ck_assert_str_eq(buffer, expected);
 }
 
-START_TEST(a_secret_is_cut_out_of_a_text)
+START_TEST(test_secret_is_redacted)
 {
-    assert_concealed("args: 'hunter2'", "hunter2", "args: '...");
-    assert_concealed("hunter2", "hunter2", "...");
-    assert_concealed("x", "x", "...");
-    assert_concealed("t?b", "t\tb", "...");
-    assert_concealed("nothing of it", "hunter2", "nothing of it");
-    assert_concealed("ends with hunt", "hunter2", "ends with hunt");
-    assert_concealed("no secret", NULL, "no secret");
-    assert_concealed("no secret", "", "no secret");
+    assert_redacted("args: 'hunter2'", "hunter2", "args: '...");
+    assert_redacted("hunter2", "hunter2", "...");
+    assert_redacted("x", "x", "...");
+    assert_redacted("t?b", "t\tb", "...");
+    assert_redacted("nothing of it", "hunter2", "nothing of it");
+    assert_redacted("ends with hunt", "hunter2", "ends with hunt");
+    assert_redacted("no secret", NULL, "no secret");
+    assert_redacted("no secret", "", "no secret");
     /* 31 characters: the buffer may have cut the secret. */
-    assert_concealed("a text that fills it all, hunte", "hunter2", "a text that fills it all, ...");
-    assert_concealed("a text that fills it all, to: h", "hunter2",
-                     "a text that fills it all, to: .");
+    assert_redacted("a text that fills it all, hunte", "hunter2", "a text that fills it all, ...");
+    assert_redacted("a text that fills it all, to: h", "hunter2",
+                    "a text that fills it all, to: .");
 }
 END_TEST
-
-/* ------------------------------------------------------------------------- */
 
 static Suite *command_suite(void)
 {
     Suite *suite = suite_create("command");
     TCase *requests = tcase_create("requests");
-    tcase_set_timeout(requests, SECONDS);
-    tcase_add_test(requests, set_is_literally_set_nx_px);
-    tcase_add_test(requests, keys_may_hold_any_byte);
-    tcase_add_test(requests, the_longest_key_is_sent_whole);
-    tcase_add_loop_test(requests, every_length_is_announced, 0, 11);
-    tcase_add_loop_test(requests, every_number_is_written_whole, 0, 7);
-    tcase_add_test(requests, scripts_go_out_as_text_with_one_key);
-    tcase_add_test(requests, native_commands_compare_first);
-    tcase_add_test(requests, release_asks_whether_somebody_waits);
-    tcase_add_test(requests, waiting_and_waking);
-    tcase_add_test(requests, no_script_can_create_a_key);
-    tcase_add_test(requests, greeting_commands);
-    tcase_add_test(requests, scripts_are_literally_these);
-    tcase_add_test(requests, embedding_strips_comments_and_indentation);
-    tcase_add_test(requests, questions_for_facts);
-    tcase_add_test(requests, seen_has_one_key_named_after_the_run);
-    tcase_add_test(requests, mark_compares_before_it_writes);
-    tcase_add_test(requests, fenced_commands_carry_three_keys);
-    tcase_add_test(requests, a_counter_is_named_after_any_key);
-    tcase_add_test(requests, fencing_scripts_need_few_rights);
-    tcase_add_test(requests, freeing_nothing_is_fine);
+    tcase_set_timeout(requests, TIMEOUT_S);
+    tcase_add_test(requests, test_acquire_is_set_nx_px);
+    tcase_add_test(requests, test_keys_may_hold_any_byte);
+    tcase_add_test(requests, test_longest_key_is_sent_whole);
+    tcase_add_loop_test(requests, test_argument_lengths_are_encoded, 0, 11);
+    tcase_add_loop_test(requests, test_integers_are_not_truncated, 0, 7);
+    tcase_add_test(requests, test_extend_and_release_use_eval_with_one_key);
+    tcase_add_test(requests, test_native_commands_compare_first);
+    tcase_add_test(requests, test_release_can_check_for_waiters);
+    tcase_add_test(requests, test_wake_commands_are_encoded);
+    tcase_add_test(requests, test_extend_and_release_scripts_never_call_set);
+    tcase_add_test(requests, test_handshake_commands_are_encoded);
+    tcase_add_test(requests, test_scripts_match_the_simulated_versions);
+    tcase_add_test(requests, test_embedding_strips_comments_and_indentation);
+    tcase_add_test(requests, test_info_queries_are_encoded);
+    tcase_add_test(requests, test_first_seen_key_contains_the_run_id);
+    tcase_add_test(requests, test_record_write_sends_the_expected_values);
+    tcase_add_test(requests, test_fencing_scripts_are_encoded);
+    tcase_add_test(requests, test_counter_key_embeds_any_lock_key);
+    tcase_add_test(requests, test_fencing_scripts_use_only_permitted_commands);
+    tcase_add_test(requests, test_empty_request_can_be_freed);
     suite_add_tcase(suite, requests);
 
-    TCase *answers = tcase_create("answers");
-    tcase_set_timeout(answers, SECONDS);
-    tcase_add_loop_test(answers, each_reply_counts_as_the_table_says, 0,
-                        (int)(sizeof(decoded) / sizeof(decoded[0])));
-    tcase_add_test(answers, only_a_script_that_ran_tells_who_waits);
-    tcase_add_loop_test(answers, an_error_keeps_its_text_and_is_never_a_vote, 0,
+    TCase *replies = tcase_create("replies");
+    tcase_set_timeout(replies, TIMEOUT_S);
+    tcase_add_loop_test(replies, test_replies_decode_to_the_expected_votes, 0,
+                        (int)(sizeof(reply_cases) / sizeof(reply_cases[0])));
+    tcase_add_test(replies, test_only_release_scripts_report_waiters);
+    tcase_add_loop_test(replies, test_error_keeps_its_text_and_is_never_a_vote, 0,
                         (int)(sizeof(errors) / sizeof(errors[0])));
-    tcase_add_test(answers, answers_about_facts_are_no_votes);
-    tcase_add_test(answers, a_refusal_is_of_the_command_not_of_the_key);
-    tcase_add_test(answers, a_long_error_is_cut_and_terminated);
-    tcase_add_test(answers, a_binary_error_is_made_printable);
-    tcase_add_test(answers, replies_without_content_do_no_harm);
-    tcase_add_test(answers, printable_never_writes_past_its_buffer);
-    tcase_add_test(answers, a_secret_is_cut_out_of_a_text);
-    suite_add_tcase(suite, answers);
+    tcase_add_test(replies, test_info_queries_fail_only_on_fatal_errors);
+    tcase_add_test(replies, test_key_errors_do_not_reject_the_command);
+    tcase_add_test(replies, test_long_error_is_truncated);
+    tcase_add_test(replies, test_binary_error_is_made_printable);
+    tcase_add_test(replies, test_empty_replies_are_decoded_safely);
+    tcase_add_test(replies, test_printable_never_writes_past_its_buffer);
+    tcase_add_test(replies, test_secret_is_redacted);
+    suite_add_tcase(suite, replies);
     return suite;
 }
 

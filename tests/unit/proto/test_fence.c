@@ -1,5 +1,6 @@
-/* Texts of the base, each that somebody else wrote; the number a grant asks for; and what a set of
- * grants makes of a token. */
+/*
+ * Tests the parsing of epoch records and scores, and the choice of fencing tokens.
+ */
 #include "proto/fence.h"
 
 #include <check.h>
@@ -13,18 +14,18 @@
 
 #define RUN "89457ccbecf70183a277a64fa256ad1ff9713a15"
 
-START_TEST(a_base_comes_back_from_its_text)
+START_TEST(test_epoch_round_trips)
 {
     static const int64_t numbers[] = {0, 1, 1767225600000, REDLOCK__FENCE_MAX};
-    struct redlock__epoch base = {.number = numbers[_i], .run_id = RUN}, read;
+    struct redlock__epoch epoch = {.number = numbers[_i], .run_id = RUN}, parsed;
     char text[REDLOCK__EPOCH_LEN], expected[REDLOCK__EPOCH_LEN];
 
-    redlock__epoch_format(&base, text);
+    redlock__epoch_format(&epoch, text);
     snprintf(expected, sizeof(expected), "run=" RUN " base=%" PRId64, numbers[_i]);
     ck_assert_str_eq(text, expected);
-    ck_assert(redlock__epoch_parse(text, &read));
-    ck_assert_int_eq(read.number, base.number);
-    ck_assert_str_eq(read.run_id, RUN);
+    ck_assert(redlock__epoch_parse(text, &parsed));
+    ck_assert_int_eq(parsed.number, epoch.number);
+    ck_assert_str_eq(parsed.run_id, RUN);
 }
 END_TEST
 
@@ -59,21 +60,22 @@ static const char *const bad[] = {
     "12",
 };
 
-START_TEST(a_text_that_is_none_is_refused)
+START_TEST(test_malformed_epoch_is_rejected)
 {
-    struct redlock__epoch base = {.number = 77, .run_id = "untouched"};
+    struct redlock__epoch epoch = {.number = 77, .run_id = "untouched"};
 
-    ck_assert(!redlock__epoch_parse(bad[_i], &base));
-    ck_assert_int_eq(base.number, 77);
-    ck_assert_str_eq(base.run_id, "untouched");
+    ck_assert(!redlock__epoch_parse(bad[_i], &epoch));
+    ck_assert_int_eq(epoch.number, 77);
+    ck_assert_str_eq(epoch.run_id, "untouched");
 }
 END_TEST
 
-START_TEST(a_score_is_read_as_servers_write_it)
+START_TEST(test_scores_are_parsed_in_every_server_format)
 {
     static const struct {
         const char *text;
-        int64_t number; /* -1: none */
+        int64_t
+            number; /* ---- 1 if invalid ------------------------------------------------------- */
     } cases[] = {{"0", 0},
                  {"1", 1},
                  {"41", 41},
@@ -117,47 +119,47 @@ START_TEST(a_score_is_read_as_servers_write_it)
 }
 END_TEST
 
-/* All sets of up to five grants with numbers 1 .. 4; of the others any number is ignored. */
-START_TEST(the_token_is_the_largest_and_who_has_it_is_settled)
+/* Cover every subset of five nodes with proposals from 1 to 4. */
+START_TEST(test_token_is_the_highest_proposal)
 {
     int64_t numbers[5];
-    uint32_t settled;
+    uint32_t committed;
 
     for (int code = 0; code < 4 * 4 * 4 * 4 * 4; code++) {
         for (int i = 0, rest = code; i < 5; i++, rest /= 4)
             numbers[i] = rest % 4 + 1;
         for (uint32_t granted = 0; granted < 32; granted++) {
-            int64_t token = redlock__fence_choose(numbers, granted, &settled), largest = 0;
+            int64_t token = redlock__fence_choose(numbers, granted, &committed), largest = 0;
 
             for (int i = 0; i < 5; i++)
                 if ((granted >> i & 1) != 0 && numbers[i] > largest)
                     largest = numbers[i];
             ck_assert_int_eq(token, largest);
             for (int i = 0; i < 5; i++)
-                ck_assert_int_eq(settled >> i & 1, (granted >> i & 1) && numbers[i] == largest);
+                ck_assert_int_eq(committed >> i & 1, (granted >> i & 1) && numbers[i] == largest);
         }
     }
 }
 END_TEST
 
-START_TEST(all_that_there_may_be_are_looked_at)
+START_TEST(test_last_node_is_considered)
 {
     int64_t numbers[REDLOCK_MAX_NODES] = {0};
-    uint32_t settled;
+    uint32_t committed;
 
     numbers[REDLOCK_MAX_NODES - 1] = REDLOCK__FENCE_MAX;
-    ck_assert_int_eq(redlock__fence_choose(numbers, UINT32_C(0x7fffffff), &settled),
+    ck_assert_int_eq(redlock__fence_choose(numbers, UINT32_C(0x7fffffff), &committed),
                      REDLOCK__FENCE_MAX);
-    ck_assert_uint_eq(settled, UINT32_C(1) << (REDLOCK_MAX_NODES - 1));
+    ck_assert_uint_eq(committed, UINT32_C(1) << (REDLOCK_MAX_NODES - 1));
 }
 END_TEST
 
-/* The number before the base's text, and its length. */
-START_TEST(a_grant_asks_for_more_than_was_heard_of_and_the_base)
+/* `wanted` is the encoded minimum token, followed by the length of the epoch record. */
+START_TEST(test_proposal_exceeds_the_known_token_and_the_epoch)
 {
     static const struct {
-        int64_t heard;
-        const char *base, *wanted; /* NULL: nothing is sent */
+        int64_t highest_token;
+        const char *epoch, *wanted; /* NULL if encoding must fail */
     } cases[] = {
         {0, "run=a base=0", "\r\n$1\r\n1\r\n$12\r\n"},
         {0, "run=a base=1764490000000", "\r\n$13\r\n1764490000001\r\n$24\r\n"},
@@ -174,7 +176,7 @@ START_TEST(a_grant_asks_for_more_than_was_heard_of_and_the_base)
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct redlock__bytes bytes;
 
-        redlock__encode_grant(&bytes, "k", 1, "t", 5000, cases[i].heard, cases[i].base);
+        redlock__encode_grant(&bytes, "k", 1, "t", 5000, cases[i].highest_token, cases[i].epoch);
         ck_assert_int_eq(bytes.len != 0, cases[i].wanted != NULL);
         if (cases[i].wanted != NULL)
             ck_assert_ptr_nonnull(
@@ -189,12 +191,13 @@ int main(void)
     Suite *suite = suite_create("fence");
     TCase *t = tcase_create("fence");
 
-    tcase_add_loop_test(t, a_base_comes_back_from_its_text, 0, 4);
-    tcase_add_loop_test(t, a_text_that_is_none_is_refused, 0, (int)(sizeof(bad) / sizeof(bad[0])));
-    tcase_add_test(t, a_score_is_read_as_servers_write_it);
-    tcase_add_test(t, the_token_is_the_largest_and_who_has_it_is_settled);
-    tcase_add_test(t, all_that_there_may_be_are_looked_at);
-    tcase_add_test(t, a_grant_asks_for_more_than_was_heard_of_and_the_base);
+    tcase_add_loop_test(t, test_epoch_round_trips, 0, 4);
+    tcase_add_loop_test(t, test_malformed_epoch_is_rejected, 0,
+                        (int)(sizeof(bad) / sizeof(bad[0])));
+    tcase_add_test(t, test_scores_are_parsed_in_every_server_format);
+    tcase_add_test(t, test_token_is_the_highest_proposal);
+    tcase_add_test(t, test_last_node_is_considered);
+    tcase_add_test(t, test_proposal_exceeds_the_known_token_and_the_epoch);
     suite_add_tcase(suite, t);
     return test_run_suite(suite);
 }

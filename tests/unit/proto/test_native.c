@@ -1,4 +1,6 @@
-/* Which commands a server has, by what it says its version is, and what it refused. */
+/*
+ * Tests the detection of native commands from the server's version and from its errors.
+ */
 #include <check.h>
 #include <hiredis/hiredis.h>
 #include <stdio.h>
@@ -15,27 +17,27 @@ enum {
     EVAL = REDLOCK__CAN_EVAL
 };
 
-static void take(struct redlock__server_info *facts, enum redlock__command command, int type,
-                 const char *text)
+static void feed_reply(struct redlock__server_info *info, enum redlock__command command, int type,
+                       const char *text)
 {
     char copy[512];
     redisReply reply = {.type = type, .str = copy, .len = strlen(text)};
 
     (void)snprintf(copy, sizeof copy, "%s", text);
-    redlock__server_info_update(facts, command, &reply, 1, 2);
+    redlock__server_info_update(info, command, &reply, 1, 2);
 }
 
-static uint32_t native_of(const char *lines)
+static uint32_t detect_commands(const char *lines)
 {
-    struct redlock__server_info facts = {0};
-    char info[400];
+    struct redlock__server_info info = {0};
+    char text[400];
 
-    (void)snprintf(info, sizeof info,
+    (void)snprintf(text, sizeof text,
                    "# Server\r\n%sgcc_version:12.2.0\r\nrun_id:0123abcd\r\nuptime_in_seconds:7\r\n",
                    lines);
-    take(&facts, REDLOCK__CMD_INFO_SERVER, REDIS_REPLY_STRING, info);
-    ck_assert(facts.given[REDLOCK__FACT_SERVER]);
-    return facts.native;
+    feed_reply(&info, REDLOCK__CMD_INFO_SERVER, REDIS_REPLY_STRING, text);
+    ck_assert(info.given[REDLOCK__FACT_SERVER]);
+    return info.native;
 }
 
 static const struct {
@@ -49,7 +51,7 @@ static const struct {
     {"redis_version:8.10.0\r\n", SET_IFEQ | DELEX},
     {"redis_version:9.0.0\r\n", SET_IFEQ | DELEX},
     {"redis_version:10.1.0\r\n", SET_IFEQ | DELEX},
-    {"redis_version:255.255.255\r\n", 0}, /* built from no release: asked by script */
+    {"redis_version:255.255.255\r\n", 0}, /* development build: use scripts */
     {"redis_version:8\r\n", 0},
     {"redis_version:\r\n", 0},
     {"redis_version:eight.four\r\n", 0},
@@ -59,35 +61,37 @@ static const struct {
     {"redis_version:7.2.4\r\nserver_name:valkey\r\nvalkey_version:9.0.0\r\n", SET_IFEQ | DELIFEQ},
     {"redis_version:7.2.4\r\nserver_name:valkey\r\nvalkey_version:9.2.0\r\n",
      SET_IFEQ | DELIFEQ | DELEX},
-    {"redis_version:9.9.9\r\nvalkey_version:7.2.5\r\n", 0}, /* its own version counts */
+    {"redis_version:9.9.9\r\nvalkey_version:7.2.5\r\n", 0}, /* valkey_version takes precedence */
     {"redis_version:9.9.9\r\nvalkey_version:?\r\n", 0},
     {"redis_version:8.4.0\r\ngarnet_version:1.0.50\r\n", 0}, /* another product */
     {"dragonfly_version:df-v1.30\r\nredis_version:8.4.0\r\n", 0},
     {"", 0},
 };
 
-START_TEST(a_version_says_which_commands_there_are)
+START_TEST(test_version_determines_native_commands)
 {
-    ck_assert_uint_eq(native_of(versions[_i].lines), versions[_i].native);
+    ck_assert_uint_eq(detect_commands(versions[_i].lines), versions[_i].native);
 }
 END_TEST
 
-START_TEST(what_is_refused_is_remembered)
+START_TEST(test_rejected_commands_are_recorded)
 {
     static const char noperm[] = "NOPERM User u has no permissions to run the 'x' command";
-    struct redlock__server_info facts = {0};
+    struct redlock__server_info info = {0};
 
-    take(&facts, REDLOCK__CMD_EXTEND, REDIS_REPLY_ERROR, "MISCONF no space left");
-    take(&facts, REDLOCK__CMD_EXTEND, REDIS_REPLY_ERROR, "NOPERM No permissions to access a key");
-    take(&facts, REDLOCK__CMD_GET, REDIS_REPLY_ERROR, noperm);
-    take(&facts, REDLOCK__CMD_EXTEND, REDIS_REPLY_STRING, noperm);
-    ck_assert_uint_eq(facts.refused, 0);
-    take(&facts, REDLOCK__CMD_EXTEND_NATIVE, REDIS_REPLY_ERROR, "ERR syntax error");
-    ck_assert_uint_eq(facts.refused, SET_IFEQ);
-    take(&facts, REDLOCK__CMD_RELEASE_NATIVE, REDIS_REPLY_ERROR, "ERR unknown command 'DELEX'");
-    ck_assert_uint_eq(facts.refused, SET_IFEQ | DELIFEQ | DELEX);
-    take(&facts, REDLOCK__CMD_RELEASE, REDIS_REPLY_ERROR, noperm);
-    ck_assert_uint_eq(facts.refused, SET_IFEQ | DELIFEQ | DELEX | EVAL);
+    feed_reply(&info, REDLOCK__CMD_EXTEND, REDIS_REPLY_ERROR, "MISCONF no space left");
+    feed_reply(&info, REDLOCK__CMD_EXTEND, REDIS_REPLY_ERROR,
+               "NOPERM No permissions to access a key");
+    feed_reply(&info, REDLOCK__CMD_GET, REDIS_REPLY_ERROR, noperm);
+    feed_reply(&info, REDLOCK__CMD_EXTEND, REDIS_REPLY_STRING, noperm);
+    ck_assert_uint_eq(info.refused, 0);
+    feed_reply(&info, REDLOCK__CMD_EXTEND_NATIVE, REDIS_REPLY_ERROR, "ERR syntax error");
+    ck_assert_uint_eq(info.refused, SET_IFEQ);
+    feed_reply(&info, REDLOCK__CMD_RELEASE_NATIVE, REDIS_REPLY_ERROR,
+               "ERR unknown command 'DELEX'");
+    ck_assert_uint_eq(info.refused, SET_IFEQ | DELIFEQ | DELEX);
+    feed_reply(&info, REDLOCK__CMD_RELEASE, REDIS_REPLY_ERROR, noperm);
+    ck_assert_uint_eq(info.refused, SET_IFEQ | DELIFEQ | DELEX | EVAL);
 }
 END_TEST
 
@@ -96,9 +100,9 @@ int main(void)
     Suite *suite = suite_create("native");
     TCase *native = tcase_create("native commands");
 
-    tcase_add_loop_test(native, a_version_says_which_commands_there_are, 0,
+    tcase_add_loop_test(native, test_version_determines_native_commands, 0,
                         (int)(sizeof versions / sizeof versions[0]));
-    tcase_add_test(native, what_is_refused_is_remembered);
+    tcase_add_test(native, test_rejected_commands_are_recorded);
     suite_add_tcase(suite, native);
     return test_run_suite(suite);
 }

@@ -1,4 +1,6 @@
-/* The marker's text: what is written is read back, and nothing else is. */
+/*
+ * Tests the formatting and strict parsing of the membership record.
+ */
 #include "proto/record.h"
 
 #include <check.h>
@@ -35,7 +37,7 @@ static void assert_same(const struct redlock__record *a, const struct redlock__r
     ck_assert_int_eq(a->second_offset, b->second_offset);
 }
 
-START_TEST(the_text_is_for_people_too)
+START_TEST(test_record_has_the_expected_format)
 {
     char text[REDLOCK__RECORD_LEN];
     redlock__record_format(&good, text);
@@ -43,7 +45,7 @@ START_TEST(the_text_is_for_people_too)
 }
 END_TEST
 
-static const struct redlock__record markers[] = {
+static const struct redlock__record records[] = {
     {.fleet = 1, .member = 1, .n = 1, .quorum = 1, .max_ttl_ms = 1, .run_id = "a"},
     {.fleet = UINT64_MAX,
      .member = 31,
@@ -54,7 +56,7 @@ static const struct redlock__record markers[] = {
      .retired = true,
      .run_id = "ffffffffffffffffffffffffffffffffffffffff"},
     {.fleet = 0,
-     .member = 99999, /* five digits are read */
+     .member = 99999, /* the parser accepts five digits */
      .n = 99999,
      .quorum = 99999,
      .max_ttl_ms = 60000,
@@ -69,13 +71,13 @@ static const struct redlock__record markers[] = {
      .second_offset = 123456789012345},
 };
 
-START_TEST(what_is_written_is_read_back)
+START_TEST(test_record_round_trips)
 {
     char text[REDLOCK__RECORD_LEN];
-    struct redlock__record back = good;
-    redlock__record_format(&markers[_i], text);
-    ck_assert(redlock__record_parse(text, &back));
-    assert_same(&back, &markers[_i]);
+    struct redlock__record parsed = good;
+    redlock__record_format(&records[_i], text);
+    ck_assert(redlock__record_parse(text, &parsed));
+    assert_same(&parsed, &records[_i]);
 }
 END_TEST
 
@@ -88,7 +90,7 @@ static const char *const malformed[] = {
     GOOD " ",
     GOOD "\n",
     "redlock=1 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
-    "run=" RUN_ID "8 offset=-1", /* of 41 */
+    "run=" RUN_ID "8 offset=-1", /* 41-character run ID */
     "redlock=1 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
     "run=" RUN_ID,
     GOOD "x",
@@ -149,45 +151,45 @@ static const char *const malformed[] = {
     "run=" RUN_ID " offset=-1",
 };
 
-START_TEST(what_is_malformed_is_not_understood)
+START_TEST(test_malformed_record_is_rejected)
 {
-    struct redlock__record marker = markers[1];
-    ck_assert(!redlock__record_parse(malformed[_i], &marker));
-    assert_same(&marker, &markers[1]); /* untouched */
+    struct redlock__record record = records[1];
+    ck_assert(!redlock__record_parse(malformed[_i], &record));
+    assert_same(&record, &records[1]); /* untouched */
 }
 END_TEST
 
-START_TEST(every_cut_and_every_other_byte_is_not_understood)
+START_TEST(test_truncated_or_corrupted_record_is_rejected)
 {
     char text[REDLOCK__RECORD_LEN];
-    struct redlock__record marker = good;
-    ck_assert(redlock__record_parse(GOOD, &marker)); /* what follows breaks something */
+    struct redlock__record record = good;
+    ck_assert(redlock__record_parse(GOOD, &record)); /* the unmodified text is valid */
     for (size_t len = 0; len + 40 < sizeof(GOOD); len++) {
         snprintf(text, sizeof(text), "%.*s", (int)len, GOOD);
-        ck_assert_msg(!redlock__record_parse(text, &marker), "%s", text);
+        ck_assert_msg(!redlock__record_parse(text, &record), "%s", text);
     }
     for (size_t i = 0; i < sizeof(GOOD) - 1; i++) {
         strcpy(text, GOOD);
         text[i] = '?';
-        ck_assert_msg(!redlock__record_parse(text, &marker), "%s", text);
+        ck_assert_msg(!redlock__record_parse(text, &record), "%s", text);
     }
 }
 END_TEST
 
-START_TEST(a_text_that_fills_its_room_is_not_understood)
+START_TEST(test_padded_record_is_rejected)
 {
     char text[REDLOCK__RECORD_LEN];
-    struct redlock__record marker;
+    struct redlock__record record;
     memset(text, 'f', sizeof(text));
     memcpy(text, GOOD, sizeof(GOOD) - 1);
     text[sizeof(text) - 1] = '\0';
-    ck_assert(!redlock__record_parse(text, &marker));
+    ck_assert(!redlock__record_parse(text, &record));
     memset(text, ' ', sizeof(text) - 1);
-    ck_assert(!redlock__record_parse(text, &marker));
+    ck_assert(!redlock__record_parse(text, &record));
 }
 END_TEST
 
-START_TEST(the_longest_text_has_room)
+START_TEST(test_longest_record_fits_the_buffer)
 {
     struct redlock__record longest = {.fleet = UINT64_MAX,
                                       .member = UINT32_MAX,
@@ -210,14 +212,14 @@ END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("marker");
+    Suite *suite = suite_create("record");
     TCase *texts = tcase_create("texts");
-    tcase_add_test(texts, the_text_is_for_people_too);
-    tcase_add_loop_test(texts, what_is_written_is_read_back, 0, LENGTH(markers));
-    tcase_add_loop_test(texts, what_is_malformed_is_not_understood, 0, LENGTH(malformed));
-    tcase_add_test(texts, every_cut_and_every_other_byte_is_not_understood);
-    tcase_add_test(texts, a_text_that_fills_its_room_is_not_understood);
-    tcase_add_test(texts, the_longest_text_has_room);
+    tcase_add_test(texts, test_record_has_the_expected_format);
+    tcase_add_loop_test(texts, test_record_round_trips, 0, LENGTH(records));
+    tcase_add_loop_test(texts, test_malformed_record_is_rejected, 0, LENGTH(malformed));
+    tcase_add_test(texts, test_truncated_or_corrupted_record_is_rejected);
+    tcase_add_test(texts, test_padded_record_is_rejected);
+    tcase_add_test(texts, test_longest_record_fits_the_buffer);
     suite_add_tcase(suite, texts);
 
     return test_run_suite(suite);

@@ -1,6 +1,5 @@
 /*
- * What primaries say about themselves, as they say it: Redis and Valkey, proxies, and those that
- * refuse. Texts of INFO are cut to a few of their lines.
+ * Tests the parsing of server info from Redis, Valkey and proxies. The INFO replies are abridged.
  */
 #include "proto/server_info.h"
 
@@ -13,50 +12,50 @@
 #include "support.h"
 
 #define RUN_ID "89457ccbecf70183a277a64fa256ad1ff9713a15"
-#define NOT_UNDERSTOOD "malformed reply"
+#define MALFORMED "malformed reply"
 
-static struct redlock__server_info facts;
+static struct redlock__server_info info;
 
 static void setup(void)
 {
-    facts = (struct redlock__server_info){0};
+    info = (struct redlock__server_info){0};
 }
 
-/* As received: bytes of a reply, from wire to facts. */
-static void told_bytes(enum redlock__command command, const char *wire, size_t len)
+/* Parse the RESP bytes in `wire` and update `info` with the reply. */
+static void feed_bytes(enum redlock__command command, const char *wire, size_t len)
 {
     redisReader *reader = redisReaderCreate();
     void *reply = NULL;
     ck_assert_int_eq(redisReaderFeed(reader, wire, len), REDIS_OK);
     ck_assert_int_eq(redisReaderGetReply(reader, &reply), REDIS_OK);
     ck_assert_ptr_nonnull(reply);
-    redlock__server_info_update(&facts, command, reply, 1000, 2000);
+    redlock__server_info_update(&info, command, reply, 1000, 2000);
     freeReplyObject(reply);
     redisReaderFree(reader);
 }
 
-static void told(enum redlock__command command, const char *wire)
+static void feed_reply(enum redlock__command command, const char *wire)
 {
-    told_bytes(command, wire, strlen(wire));
+    feed_bytes(command, wire, strlen(wire));
 }
 
-static void told_text(enum redlock__command command, const char *text)
+static void feed_string(enum redlock__command command, const char *text)
 {
     char wire[4096];
     int len = snprintf(wire, sizeof(wire), "$%zu\r\n%s\r\n", strlen(text), text);
-    told_bytes(command, wire, (size_t)len);
+    feed_bytes(command, wire, (size_t)len);
 }
 
-static void assert_refused(enum redlock__info_kind fact, const char *text)
+static void assert_failed(enum redlock__info_kind kind, const char *text)
 {
-    ck_assert(!facts.given[fact]);
-    ck_assert_str_eq(facts.refusal[fact], text);
+    ck_assert(!info.given[kind]);
+    ck_assert_str_eq(info.refusal[kind], text);
 }
 
-static void assert_given(enum redlock__info_kind fact)
+static void assert_known(enum redlock__info_kind kind)
 {
-    ck_assert(facts.given[fact]);
-    ck_assert_str_eq(facts.refusal[fact], "");
+    ck_assert(info.given[kind]);
+    ck_assert_str_eq(info.refusal[kind], "");
 }
 
 /* ---- INFO server -------------------------------------------------------- */
@@ -75,23 +74,23 @@ static const char valkey8_server[] =
     "uptime_in_seconds:86401\r\nuptime_in_days:1\r\nexecutable:/data/valkey-server\r\n"
     "availability_zone:\r\nlistener0:name=tcp,bind=127.0.0.1,bind=-::1,port=6379\r\n";
 
-/* Another order, other ends of lines, and lines that only look alike. */
+/* Uses a different field order, bare newlines and fields with similar names. */
 static const char proxy_server[] =
     "old_run_id:ffff\nrun_id_2:eeee\nuptime_in_seconds_total:7\nuptime_in_seconds:86401\n"
     "run_id:" RUN_ID;
 
-START_TEST(info_server_is_read)
+START_TEST(test_info_server_is_read)
 {
     static const char *const texts[] = {redis7_server, valkey8_server, proxy_server};
-    told_text(REDLOCK__CMD_INFO_SERVER, texts[_i]);
-    assert_given(REDLOCK__FACT_SERVER);
-    ck_assert_str_eq(facts.run_id, RUN_ID);
-    ck_assert_int_eq(facts.uptime_s, 86401);
-    ck_assert_int_eq(facts.uptime_read_ns, 2000);
+    feed_string(REDLOCK__CMD_INFO_SERVER, texts[_i]);
+    assert_known(REDLOCK__FACT_SERVER);
+    ck_assert_str_eq(info.run_id, RUN_ID);
+    ck_assert_int_eq(info.uptime_s, 86401);
+    ck_assert_int_eq(info.uptime_read_ns, 2000);
 }
 END_TEST
 
-START_TEST(a_server_has_a_name_and_a_version)
+START_TEST(test_product_and_version_are_read)
 {
     static const struct {
         const char *text, *server;
@@ -105,16 +104,16 @@ START_TEST(a_server_has_a_name_and_a_version)
         {"run_id:" RUN_ID "\r\nuptime_in_seconds:1\r\nredis_version:7\x1b[2J\r\n", "redis 7?[2J"},
     };
 
-    told_text(REDLOCK__CMD_INFO_SERVER, cases[_i].text);
-    ck_assert_str_eq(facts.server, cases[_i].server);
+    feed_string(REDLOCK__CMD_INFO_SERVER, cases[_i].text);
+    ck_assert_str_eq(info.server, cases[_i].server);
 }
 END_TEST
 
-START_TEST(a_clock_set_back_since_the_start_is_no_refusal)
+START_TEST(test_negative_uptime_is_zero)
 {
-    told_text(REDLOCK__CMD_INFO_SERVER, "run_id:" RUN_ID "\r\nuptime_in_seconds:-3600\r\n");
-    assert_given(REDLOCK__FACT_SERVER);
-    ck_assert_int_eq(facts.uptime_s, 0);
+    feed_string(REDLOCK__CMD_INFO_SERVER, "run_id:" RUN_ID "\r\nuptime_in_seconds:-3600\r\n");
+    assert_known(REDLOCK__FACT_SERVER);
+    ck_assert_int_eq(info.uptime_s, 0);
 }
 END_TEST
 
@@ -139,12 +138,12 @@ static const struct {
     {"run_id:" RUN_ID " uptime_in_seconds:1\r\n", "", -1},
 };
 
-START_TEST(missing_server_fields_are_unknown)
+START_TEST(test_missing_server_fields_are_unknown)
 {
-    told_text(REDLOCK__CMD_INFO_SERVER, partial_servers[_i].text);
-    assert_given(REDLOCK__FACT_SERVER);
-    ck_assert_str_eq(facts.run_id, partial_servers[_i].run_id);
-    ck_assert_int_eq(facts.uptime_s, partial_servers[_i].uptime_s);
+    feed_string(REDLOCK__CMD_INFO_SERVER, partial_servers[_i].text);
+    assert_known(REDLOCK__FACT_SERVER);
+    ck_assert_str_eq(info.run_id, partial_servers[_i].run_id);
+    ck_assert_int_eq(info.uptime_s, partial_servers[_i].uptime_s);
 }
 END_TEST
 
@@ -160,10 +159,10 @@ static const struct {
     {"used_memory:1024\r\n", ""},
 };
 
-START_TEST(eviction_policy_is_read)
+START_TEST(test_eviction_policy_is_read)
 {
-    told_text(REDLOCK__CMD_INFO_MEMORY, policies[_i].text);
-    ck_assert_str_eq(facts.policy, policies[_i].policy);
+    feed_string(REDLOCK__CMD_INFO_MEMORY, policies[_i].text);
+    ck_assert_str_eq(info.policy, policies[_i].policy);
 }
 END_TEST
 
@@ -203,24 +202,24 @@ static const struct {
     {"role:master\r\nconnected_slaves:0\r\nsecond_repl_offset:\r\n", false, -1, -1},
 };
 
-START_TEST(info_replication_is_read)
+START_TEST(test_info_replication_is_read)
 {
-    told_text(REDLOCK__CMD_INFO_REPLICATION, replications[_i].text);
-    assert_given(REDLOCK__FACT_REPLICATION);
-    ck_assert_int_eq(facts.replica, replications[_i].replica);
-    ck_assert_int_eq(facts.replicas, replications[_i].replicas);
-    ck_assert_int_eq(facts.second_offset, replications[_i].second_offset);
+    feed_string(REDLOCK__CMD_INFO_REPLICATION, replications[_i].text);
+    assert_known(REDLOCK__FACT_REPLICATION);
+    ck_assert_int_eq(info.replica, replications[_i].replica);
+    ck_assert_int_eq(info.replicas, replications[_i].replicas);
+    ck_assert_int_eq(info.second_offset, replications[_i].second_offset);
 }
 END_TEST
 
-START_TEST(who_is_no_master_is_a_replica)
+START_TEST(test_any_role_but_master_is_a_replica)
 {
     static const char *const roles[] = {"slave", "replica", "sentinel", "", "MASTER"};
     char text[128];
     snprintf(text, sizeof(text), "role:%s\r\nconnected_slaves:0\r\nsecond_repl_offset:-1\r\n",
              roles[_i]);
-    told_text(REDLOCK__CMD_INFO_REPLICATION, text);
-    ck_assert(facts.replica);
+    feed_string(REDLOCK__CMD_INFO_REPLICATION, text);
+    ck_assert(info.replica);
 }
 END_TEST
 
@@ -260,171 +259,170 @@ static const struct {
     {":1\r\n", false, false},
 };
 
-START_TEST(settings_are_durable_or_not)
+START_TEST(test_durability_follows_the_aof_settings)
 {
-    told(REDLOCK__CMD_SETTINGS, settings[_i].wire);
-    ck_assert_int_eq(facts.given[REDLOCK__FACT_SETTINGS], settings[_i].given);
-    ck_assert_int_eq(facts.durable, settings[_i].durable);
-    ck_assert_int_eq(facts.unlogged, _i == 2);
-    ck_assert_str_eq(facts.refusal[REDLOCK__FACT_SETTINGS],
-                     settings[_i].given ? "" : NOT_UNDERSTOOD);
+    feed_reply(REDLOCK__CMD_SETTINGS, settings[_i].wire);
+    ck_assert_int_eq(info.given[REDLOCK__FACT_SETTINGS], settings[_i].given);
+    ck_assert_int_eq(info.durable, settings[_i].durable);
+    ck_assert_int_eq(info.unlogged, _i == 2);
+    ck_assert_str_eq(info.refusal[REDLOCK__FACT_SETTINGS], settings[_i].given ? "" : MALFORMED);
 }
 END_TEST
 
-START_TEST(durable_is_what_was_said_last)
+START_TEST(test_latest_settings_replace_earlier_ones)
 {
-    told(REDLOCK__CMD_SETTINGS, settings[0].wire);
-    told(REDLOCK__CMD_SETTINGS, settings[2].wire);
-    ck_assert(!facts.durable);
+    feed_reply(REDLOCK__CMD_SETTINGS, settings[0].wire);
+    feed_reply(REDLOCK__CMD_SETTINGS, settings[2].wire);
+    ck_assert(!info.durable);
 }
 END_TEST
 
-/* ---- the marker --------------------------------------------------------- */
+/* ---- membership record -------------------------------------------------- */
 
-START_TEST(a_marker_is_there_or_not)
+START_TEST(test_record_may_be_present_or_absent)
 {
-    told(REDLOCK__CMD_MARKER, "$9\r\nredlock=1\r\n");
-    assert_given(REDLOCK__FACT_MARKER);
-    ck_assert(facts.marked);
-    ck_assert_str_eq(facts.marker_text, "redlock=1");
-    told(REDLOCK__CMD_MARKER, _i == 0 ? "$-1\r\n" : "$0\r\n\r\n");
-    assert_given(REDLOCK__FACT_MARKER);
-    ck_assert(!facts.marked);
-    ck_assert_str_eq(facts.marker_text, "");
+    feed_reply(REDLOCK__CMD_MARKER, "$9\r\nredlock=1\r\n");
+    assert_known(REDLOCK__FACT_MARKER);
+    ck_assert(info.marked);
+    ck_assert_str_eq(info.marker_text, "redlock=1");
+    feed_reply(REDLOCK__CMD_MARKER, _i == 0 ? "$-1\r\n" : "$0\r\n\r\n");
+    assert_known(REDLOCK__FACT_MARKER);
+    ck_assert(!info.marked);
+    ck_assert_str_eq(info.marker_text, "");
 }
 END_TEST
 
-START_TEST(a_long_marker_is_cut)
+START_TEST(test_long_record_is_truncated)
 {
     char text[1000];
     memset(text, 'm', sizeof(text) - 1);
     text[sizeof(text) - 1] = '\0';
-    told_text(REDLOCK__CMD_MARKER, text);
-    ck_assert(facts.marked);
-    ck_assert_uint_eq(strlen(facts.marker_text), REDLOCK__RECORD_LEN - 1);
+    feed_string(REDLOCK__CMD_MARKER, text);
+    ck_assert(info.marked);
+    ck_assert_uint_eq(strlen(info.marker_text), REDLOCK__RECORD_LEN - 1);
 }
 END_TEST
 
-START_TEST(what_mark_gives_is_the_marker)
+START_TEST(test_record_write_updates_the_record)
 {
-    told(REDLOCK__CMD_MARKER, "$3\r\nold\r\n");
-    told(REDLOCK__CMD_MARK, "$3\r\nnew\r\n");
-    ck_assert_str_eq(facts.marker_text, "new");
-    ck_assert(!facts.mark_refused);
-    told(REDLOCK__CMD_MARK, "$0\r\n\r\n"); /* there was none, and there is none */
-    ck_assert(!facts.marked);
+    feed_reply(REDLOCK__CMD_MARKER, "$3\r\nold\r\n");
+    feed_reply(REDLOCK__CMD_MARK, "$3\r\nnew\r\n");
+    ck_assert_str_eq(info.marker_text, "new");
+    ck_assert(!info.mark_refused);
+    feed_reply(REDLOCK__CMD_MARK, "$0\r\n\r\n"); /* the node has no record */
+    ck_assert(!info.marked);
 }
 END_TEST
 
-START_TEST(a_refused_mark_leaves_the_marker)
+START_TEST(test_denied_write_keeps_the_record)
 {
-    told(REDLOCK__CMD_MARKER, _i == 0 ? "$3\r\nold\r\n" : "$-1\r\n");
-    told(REDLOCK__CMD_MARK, "-NOPERM no eval\r\n");
-    assert_given(REDLOCK__FACT_MARKER);
-    ck_assert_int_eq(facts.marked, _i == 0);
-    ck_assert_str_eq(facts.marker_text, _i == 0 ? "old" : "");
-    ck_assert(facts.mark_refused);
+    feed_reply(REDLOCK__CMD_MARKER, _i == 0 ? "$3\r\nold\r\n" : "$-1\r\n");
+    feed_reply(REDLOCK__CMD_MARK, "-NOPERM no eval\r\n");
+    assert_known(REDLOCK__FACT_MARKER);
+    ck_assert_int_eq(info.marked, _i == 0);
+    ck_assert_str_eq(info.marker_text, _i == 0 ? "old" : "");
+    ck_assert(info.mark_refused);
 }
 END_TEST
 
-START_TEST(a_mark_answered_by_nonsense_is_not_understood)
+START_TEST(test_malformed_write_reply_invalidates_the_record)
 {
-    told(REDLOCK__CMD_MARKER, "$3\r\nold\r\n");
-    told(REDLOCK__CMD_MARK, ":1\r\n");
-    assert_refused(REDLOCK__FACT_MARKER, NOT_UNDERSTOOD);
+    feed_reply(REDLOCK__CMD_MARKER, "$3\r\nold\r\n");
+    feed_reply(REDLOCK__CMD_MARK, ":1\r\n");
+    assert_failed(REDLOCK__FACT_MARKER, MALFORMED);
 }
 END_TEST
 
-/* ---- since when --------------------------------------------------------- */
+/* ---- first-seen key ----------------------------------------------------- */
 
 static const struct {
     const char *text, *seen;
     int64_t age_us;
-} seens[] = {
+} first_seen_cases[] = {
     {"1795988578600219 1795988578600219", "1795988578600219", 0},
     {"1795988578600219 1795988588600220", "1795988578600219", 10000001},
-    {"1795988578600219 1795988578600000", "1795988578600219", -219}, /* its clock went back */
+    {"1795988578600219 1795988578600000", "1795988578600219", -219}, /* clock set back */
     {"1795988578600219 1795988588600220 1795988588600223", "1795988578600219 1795988588600220",
-     3}, /* its clock was set */
+     3}, /* after a clock jump */
     {"000000000000000000000000000000000000005 7", "000000000000000000000000000000000000005",
-     2}, /* 39 characters have room */
+     2}, /* 39 characters still fit */
 };
 
-START_TEST(since_when_is_read)
+START_TEST(test_first_seen_age_is_read)
 {
-    told_text(REDLOCK__CMD_SEEN, seens[_i].text);
-    assert_given(REDLOCK__FACT_SEEN);
-    ck_assert_str_eq(facts.seen, seens[_i].seen);
-    ck_assert_int_eq(facts.seen_age_us, seens[_i].age_us);
-    ck_assert_int_eq(facts.seen_asked_ns, 1000);
+    feed_string(REDLOCK__CMD_SEEN, first_seen_cases[_i].text);
+    assert_known(REDLOCK__FACT_SEEN);
+    ck_assert_str_eq(info.seen, first_seen_cases[_i].seen);
+    ck_assert_int_eq(info.seen_age_us, first_seen_cases[_i].age_us);
+    ck_assert_int_eq(info.seen_asked_ns, 1000);
 }
 END_TEST
 
-static const char *const bad_seens[] = {
+static const char *const bad_first_seen[] = {
     "",        " ",     "5",    "5 ",    " 7",
     "x 7",     "5 x",   "5\t7", "5x 7",  "0 7",
     "-5 7",    "5 0",   "5 -7", "nil 7", "0000000000000000000000000000000000000005 7",
     "5 6 7 8", "5 x 7", "5  7", "5 6 ",
 };
 
-START_TEST(a_bad_since_when_is_refused)
+START_TEST(test_malformed_first_seen_reply_is_rejected)
 {
-    told_text(REDLOCK__CMD_SEEN, seens[1].text);
-    told_text(REDLOCK__CMD_SEEN, bad_seens[_i]);
-    assert_refused(REDLOCK__FACT_SEEN, NOT_UNDERSTOOD);
-    ck_assert_str_eq(facts.seen, seens[1].seen); /* the last that was understood */
+    feed_string(REDLOCK__CMD_SEEN, first_seen_cases[1].text);
+    feed_string(REDLOCK__CMD_SEEN, bad_first_seen[_i]);
+    assert_failed(REDLOCK__FACT_SEEN, MALFORMED);
+    ck_assert_str_eq(info.seen, first_seen_cases[1].seen); /* the last valid value */
 }
 END_TEST
 
-/* ---- fencing numbers ---------------------------------------------------- */
+/* ---- fencing state ------------------------------------------------------ */
 
-static void told_floor(enum redlock__command command, const char *base, const char *score)
+static void feed_fence_state(enum redlock__command command, const char *epoch, const char *score)
 {
     char wire[400];
-    int len = snprintf(wire, sizeof(wire), "*2\r\n$%zu\r\n%s\r\n$%zu\r\n%s\r\n", strlen(base), base,
-                       strlen(score), score);
-    told_bytes(command, wire, (size_t)len);
+    int len = snprintf(wire, sizeof(wire), "*2\r\n$%zu\r\n%s\r\n$%zu\r\n%s\r\n", strlen(epoch),
+                       epoch, strlen(score), score);
+    feed_bytes(command, wire, (size_t)len);
 }
 
-#define BASE "run=" RUN_ID " base=5"
+#define EPOCH "run=" RUN_ID " base=5"
 
-START_TEST(base_and_floor_are_there_or_not)
+START_TEST(test_fencing_state_may_be_present_or_absent)
 {
     char longer[200];
 
-    told(REDLOCK__CMD_FLOOR, "*0\r\n");
-    assert_given(REDLOCK__FACT_FLOOR);
-    ck_assert_str_eq(facts.base_text, "");
-    ck_assert_int_eq(facts.floor, -1);
-    told_floor(REDLOCK__CMD_FLOOR, BASE, "0");
-    assert_given(REDLOCK__FACT_FLOOR);
-    ck_assert_str_eq(facts.base_text, BASE);
-    ck_assert_int_eq(facts.floor, 0);
-    told_floor(REDLOCK__CMD_FLOOR, BASE, "4503599627370496");
-    ck_assert_int_eq(facts.floor, REDLOCK__FENCE_MAX);
-    told_floor(REDLOCK__CMD_FLOOR, BASE, "1.7e+12");
-    ck_assert_int_eq(facts.floor, 1700000000000);
-    ck_assert_int_eq(facts.floor_asked_ns, 1000);
+    feed_reply(REDLOCK__CMD_FLOOR, "*0\r\n");
+    assert_known(REDLOCK__FACT_FLOOR);
+    ck_assert_str_eq(info.base_text, "");
+    ck_assert_int_eq(info.floor, -1);
+    feed_fence_state(REDLOCK__CMD_FLOOR, EPOCH, "0");
+    assert_known(REDLOCK__FACT_FLOOR);
+    ck_assert_str_eq(info.base_text, EPOCH);
+    ck_assert_int_eq(info.floor, 0);
+    feed_fence_state(REDLOCK__CMD_FLOOR, EPOCH, "4503599627370496");
+    ck_assert_int_eq(info.floor, REDLOCK__FENCE_MAX);
+    feed_fence_state(REDLOCK__CMD_FLOOR, EPOCH, "1.7e+12");
+    ck_assert_int_eq(info.floor, 1700000000000);
+    ck_assert_int_eq(info.floor_asked_ns, 1000);
     memset(longer, 'x', sizeof(longer));
     longer[sizeof(longer) - 1] = '\0';
-    told_floor(REDLOCK__CMD_FLOOR, longer, "7");
-    ck_assert_uint_eq(strlen(facts.base_text), REDLOCK__EPOCH_LEN - 1);
-    told(REDLOCK__CMD_FLOOR, "*0\r\n");
-    ck_assert_str_eq(facts.base_text, "");
-    ck_assert_int_eq(facts.floor, -1);
+    feed_fence_state(REDLOCK__CMD_FLOOR, longer, "7");
+    ck_assert_uint_eq(strlen(info.base_text), REDLOCK__EPOCH_LEN - 1);
+    feed_reply(REDLOCK__CMD_FLOOR, "*0\r\n");
+    ck_assert_str_eq(info.base_text, "");
+    ck_assert_int_eq(info.floor, -1);
 }
 END_TEST
 
-static const char *const bad_floors[] = {"",    "x",  "5x", "5 ", "-1", "4503599627370497",
+static const char *const bad_scores[] = {"",    "x",  "5x", "5 ", "-1", "4503599627370497",
                                          "1.5", "inf"};
 
-START_TEST(a_bad_floor_is_none)
+START_TEST(test_invalid_high_water_mark_is_rejected)
 {
-    told_floor(REDLOCK__CMD_FLOOR, BASE, "5");
-    told_floor(REDLOCK__CMD_FLOOR, BASE, bad_floors[_i]);
-    assert_refused(REDLOCK__FACT_FLOOR, NOT_UNDERSTOOD);
-    ck_assert_int_eq(facts.floor, -1);
-    ck_assert_str_eq(facts.base_text, "");
+    feed_fence_state(REDLOCK__CMD_FLOOR, EPOCH, "5");
+    feed_fence_state(REDLOCK__CMD_FLOOR, EPOCH, bad_scores[_i]);
+    assert_failed(REDLOCK__FACT_FLOOR, MALFORMED);
+    ck_assert_int_eq(info.floor, -1);
+    ck_assert_str_eq(info.base_text, "");
 }
 END_TEST
 
@@ -436,53 +434,53 @@ static const char *const bad_sets[] = {
     "*2\r\n:1\r\n$1\r\n5\r\n",
     "*2\r\n$1\r\na\r\n:5\r\n",
     "*2\r\n$3\r\na\0b\r\n$1\r\n5\r\n",
-    "*4\r\n$1\r\na\r\n$1\r\n5\r\n$1\r\nb\r\n$1\r\n6\r\n", /* whose is it? */
+    "*4\r\n$1\r\na\r\n$1\r\n5\r\n$1\r\nb\r\n$1\r\n6\r\n", /* two epoch records */
 };
 
-START_TEST(what_is_no_base_with_its_floor_is_not_understood)
+START_TEST(test_malformed_fencing_state_is_rejected)
 {
-    told_floor(REDLOCK__CMD_FLOOR, BASE, "5");
+    feed_fence_state(REDLOCK__CMD_FLOOR, EPOCH, "5");
     if (_i == 6)
-        told_bytes(REDLOCK__CMD_FLOOR, "*2\r\n$3\r\na\0b\r\n$1\r\n5\r\n", 20);
+        feed_bytes(REDLOCK__CMD_FLOOR, "*2\r\n$3\r\na\0b\r\n$1\r\n5\r\n", 20);
     else
-        told(REDLOCK__CMD_FLOOR, bad_sets[_i]);
-    assert_refused(REDLOCK__FACT_FLOOR, NOT_UNDERSTOOD);
-    ck_assert_int_eq(facts.floor, -1);
-    ck_assert_str_eq(facts.base_text, "");
+        feed_reply(REDLOCK__CMD_FLOOR, bad_sets[_i]);
+    assert_failed(REDLOCK__FACT_FLOOR, MALFORMED);
+    ck_assert_int_eq(info.floor, -1);
+    ck_assert_str_eq(info.base_text, "");
 }
 END_TEST
 
-START_TEST(a_key_of_another_type_is_told_in_its_words)
+START_TEST(test_wrongtype_error_is_kept)
 {
-    told(REDLOCK__CMD_FLOOR, "-WRONGTYPE not a set\r\n");
-    assert_refused(REDLOCK__FACT_FLOOR, "WRONGTYPE not a set");
+    feed_reply(REDLOCK__CMD_FLOOR, "-WRONGTYPE not a set\r\n");
+    assert_failed(REDLOCK__FACT_FLOOR, "WRONGTYPE not a set");
 }
 END_TEST
 
-START_TEST(what_recover_gives_is_what_is_there)
+START_TEST(test_recovery_updates_the_fencing_state)
 {
-    told(REDLOCK__CMD_FLOOR, "*0\r\n");
-    facts.floor_asked_ns = 7;
-    told_floor(REDLOCK__CMD_RECOVER, BASE, "6");
-    assert_given(REDLOCK__FACT_FLOOR);
-    ck_assert_str_eq(facts.base_text, BASE);
-    ck_assert_int_eq(facts.floor, 6);
-    ck_assert_int_eq(facts.floor_asked_ns, 1000);
-    ck_assert(!facts.recover_refused);
-    told(REDLOCK__CMD_RECOVER, "*0\r\n"); /* the marker is another one */
-    ck_assert_str_eq(facts.base_text, "");
-    ck_assert_int_eq(facts.floor, -1);
+    feed_reply(REDLOCK__CMD_FLOOR, "*0\r\n");
+    info.floor_asked_ns = 7;
+    feed_fence_state(REDLOCK__CMD_RECOVER, EPOCH, "6");
+    assert_known(REDLOCK__FACT_FLOOR);
+    ck_assert_str_eq(info.base_text, EPOCH);
+    ck_assert_int_eq(info.floor, 6);
+    ck_assert_int_eq(info.floor_asked_ns, 1000);
+    ck_assert(!info.recover_refused);
+    feed_reply(REDLOCK__CMD_RECOVER, "*0\r\n"); /* the membership record has changed */
+    ck_assert_str_eq(info.base_text, "");
+    ck_assert_int_eq(info.floor, -1);
 }
 END_TEST
 
-START_TEST(a_refused_recovery_leaves_the_base)
+START_TEST(test_denied_recovery_keeps_the_epoch)
 {
-    told_floor(REDLOCK__CMD_FLOOR, BASE, "6");
-    told(REDLOCK__CMD_RECOVER, "-NOPERM no right\r\n");
-    ck_assert(facts.recover_refused);
-    assert_given(REDLOCK__FACT_FLOOR);
-    ck_assert_str_eq(facts.base_text, BASE);
-    ck_assert_int_eq(facts.floor, 6);
+    feed_fence_state(REDLOCK__CMD_FLOOR, EPOCH, "6");
+    feed_reply(REDLOCK__CMD_RECOVER, "-NOPERM no right\r\n");
+    ck_assert(info.recover_refused);
+    assert_known(REDLOCK__FACT_FLOOR);
+    ck_assert_str_eq(info.base_text, EPOCH);
+    ck_assert_int_eq(info.floor, 6);
 }
 END_TEST
 
@@ -498,13 +496,13 @@ static const struct {
     {"*2\r\n$10\r\n8000000000\r\n$6\r\n999999\r\n", INT64_C(8000000000999999)},
 };
 
-START_TEST(time_is_read)
+START_TEST(test_time_is_read)
 {
-    told(REDLOCK__CMD_TIME, times[_i].wire);
-    assert_given(REDLOCK__FACT_CLOCK);
-    ck_assert_int_eq(facts.sample.server_us, times[_i].us);
-    ck_assert_int_eq(facts.sample.asked_ns, 1000);
-    ck_assert_int_eq(facts.sample.read_ns, 2000);
+    feed_reply(REDLOCK__CMD_TIME, times[_i].wire);
+    assert_known(REDLOCK__FACT_CLOCK);
+    ck_assert_int_eq(info.sample.server_us, times[_i].us);
+    ck_assert_int_eq(info.sample.asked_ns, 1000);
+    ck_assert_int_eq(info.sample.read_ns, 2000);
 }
 END_TEST
 
@@ -524,27 +522,27 @@ static const char *const bad_times[] = {
     "$10\r\n1795988578\r\n",
     ":1795988578\r\n",
     "+OK\r\n",
-    /* no numbers */
+    /* not integers */
     "*2\r\n$4\r\nsoon\r\n$1\r\n0\r\n",
     "*2\r\n$10\r\n1795988578\r\n$0\r\n\r\n",
     "*2\r\n$12\r\n1795988578.5\r\n$1\r\n0\r\n",
 };
 
-START_TEST(a_bad_time_is_refused)
+START_TEST(test_malformed_time_is_rejected)
 {
-    told(REDLOCK__CMD_TIME, times[0].wire);
-    told(REDLOCK__CMD_TIME, bad_times[_i]);
-    assert_refused(REDLOCK__FACT_CLOCK, NOT_UNDERSTOOD);
-    ck_assert_int_eq(facts.sample.server_us, times[0].us);
+    feed_reply(REDLOCK__CMD_TIME, times[0].wire);
+    feed_reply(REDLOCK__CMD_TIME, bad_times[_i]);
+    assert_failed(REDLOCK__FACT_CLOCK, MALFORMED);
+    ck_assert_int_eq(info.sample.server_us, times[0].us);
 }
 END_TEST
 
-/* ---- refusals ----------------------------------------------------------- */
+/* ---- errors ------------------------------------------------------------- */
 
 static const struct {
     enum redlock__command command;
-    enum redlock__info_kind fact;
-} questions[] = {
+    enum redlock__info_kind kind;
+} queries[] = {
     {REDLOCK__CMD_INFO_SERVER, REDLOCK__FACT_SERVER},
     {REDLOCK__CMD_INFO_REPLICATION, REDLOCK__FACT_REPLICATION},
     {REDLOCK__CMD_INFO_MEMORY, REDLOCK__FACT_MEMORY},
@@ -554,111 +552,109 @@ static const struct {
     {REDLOCK__CMD_TIME, REDLOCK__FACT_CLOCK},
 };
 
-START_TEST(an_error_is_kept_for_people_and_touches_nothing_else)
+START_TEST(test_error_affects_only_its_own_kind)
 {
-    told(questions[_i].command, "-NOPERM this user has \x01no permissions\r\n");
+    feed_reply(queries[_i].command, "-NOPERM this user has \x01no permissions\r\n");
     for (int i = 0; i < REDLOCK__FACTS; i++) {
-        ck_assert(!facts.given[i]);
-        ck_assert_str_eq(facts.refusal[i], i == (int)questions[_i].fact
-                                               ? "NOPERM this user has ?no permissions"
-                                               : "");
+        ck_assert(!info.given[i]);
+        ck_assert_str_eq(info.refusal[i],
+                         i == (int)queries[_i].kind ? "NOPERM this user has ?no permissions" : "");
     }
-    ck_assert(!facts.mark_refused);
+    ck_assert(!info.mark_refused);
 }
 END_TEST
 
-START_TEST(a_reply_of_another_type_is_not_understood)
+START_TEST(test_wrong_reply_type_is_rejected)
 {
     static const char *const replies[] = {":1\r\n", "+PONG\r\n", "*2\r\n:1\r\n:2\r\n"};
     for (size_t k = 0; k < 3; k++) {
-        if (k == 2 && questions[_i].fact == REDLOCK__FACT_SETTINGS)
-            continue; /* an array without the settings asked for */
-        told(questions[_i].command, replies[k]);
-        assert_refused(questions[_i].fact, NOT_UNDERSTOOD);
+        if (k == 2 && queries[_i].kind == REDLOCK__FACT_SETTINGS)
+            continue; /* valid: an array without the requested settings */
+        feed_reply(queries[_i].command, replies[k]);
+        assert_failed(queries[_i].kind, MALFORMED);
     }
-    if (questions[_i].fact != REDLOCK__FACT_MARKER) {
-        told(questions[_i].command, "$-1\r\n");
-        assert_refused(questions[_i].fact, NOT_UNDERSTOOD);
+    if (queries[_i].kind != REDLOCK__FACT_MARKER) {
+        feed_reply(queries[_i].command, "$-1\r\n");
+        assert_failed(queries[_i].kind, MALFORMED);
     }
 }
 END_TEST
 
-START_TEST(a_refusal_is_over_when_an_answer_comes)
+START_TEST(test_successful_reply_clears_the_error)
 {
-    told(REDLOCK__CMD_INFO_SERVER, "-NOPERM no info\r\n");
-    assert_refused(REDLOCK__FACT_SERVER, "NOPERM no info");
-    told_text(REDLOCK__CMD_INFO_SERVER, redis7_server);
-    assert_given(REDLOCK__FACT_SERVER);
-    told(REDLOCK__CMD_INFO_SERVER, "-NOPERM no more\r\n");
-    assert_refused(REDLOCK__FACT_SERVER, "NOPERM no more");
-    ck_assert_str_eq(facts.run_id, RUN_ID);
+    feed_reply(REDLOCK__CMD_INFO_SERVER, "-NOPERM no info\r\n");
+    assert_failed(REDLOCK__FACT_SERVER, "NOPERM no info");
+    feed_string(REDLOCK__CMD_INFO_SERVER, redis7_server);
+    assert_known(REDLOCK__FACT_SERVER);
+    feed_reply(REDLOCK__CMD_INFO_SERVER, "-NOPERM no more\r\n");
+    assert_failed(REDLOCK__FACT_SERVER, "NOPERM no more");
+    ck_assert_str_eq(info.run_id, RUN_ID);
 }
 END_TEST
 
-START_TEST(other_commands_ask_for_no_fact)
+START_TEST(test_other_commands_leave_the_info_unchanged)
 {
     static const struct redlock__server_info none;
     for (int command = REDLOCK__CMD_AUTH; command <= REDLOCK__CMD_GET; command++) {
         ck_assert_int_eq(redlock__info_kind_of((enum redlock__command)command), REDLOCK__FACTS);
-        told((enum redlock__command)command, "$1\r\nx\r\n");
-        told((enum redlock__command)command, "-ERR x\r\n");
+        feed_reply((enum redlock__command)command, "$1\r\nx\r\n");
+        feed_reply((enum redlock__command)command, "-ERR x\r\n");
     }
-    ck_assert_mem_eq(&facts, &none, sizeof(facts));
+    ck_assert_mem_eq(&info, &none, sizeof(info));
     ck_assert_int_eq(redlock__info_kind_of(REDLOCK__CMD_MARK), REDLOCK__FACT_MARKER);
-    for (size_t i = 0; i < sizeof(questions) / sizeof(questions[0]); i++)
-        ck_assert_int_eq(redlock__info_kind_of(questions[i].command), questions[i].fact);
+    for (size_t i = 0; i < sizeof(queries) / sizeof(queries[0]); i++)
+        ck_assert_int_eq(redlock__info_kind_of(queries[i].command), queries[i].kind);
 }
 END_TEST
 
 #define LENGTH(array) ((int)(sizeof(array) / sizeof(array)[0]))
 
-static void add_answers(TCase *t)
+static void add_reply_tests(TCase *t)
 {
-    tcase_add_loop_test(t, info_server_is_read, 0, 3);
-    tcase_add_loop_test(t, a_server_has_a_name_and_a_version, 0, 5);
-    tcase_add_test(t, a_clock_set_back_since_the_start_is_no_refusal);
-    tcase_add_loop_test(t, missing_server_fields_are_unknown, 0, LENGTH(partial_servers));
-    tcase_add_loop_test(t, eviction_policy_is_read, 0, LENGTH(policies));
-    tcase_add_loop_test(t, info_replication_is_read, 0, LENGTH(replications));
-    tcase_add_loop_test(t, who_is_no_master_is_a_replica, 0, 5);
-    tcase_add_loop_test(t, settings_are_durable_or_not, 0, LENGTH(settings));
-    tcase_add_test(t, durable_is_what_was_said_last);
-    tcase_add_loop_test(t, a_marker_is_there_or_not, 0, 2);
-    tcase_add_test(t, a_long_marker_is_cut);
-    tcase_add_test(t, what_mark_gives_is_the_marker);
-    tcase_add_loop_test(t, a_refused_mark_leaves_the_marker, 0, 2);
-    tcase_add_test(t, a_mark_answered_by_nonsense_is_not_understood);
-    tcase_add_loop_test(t, since_when_is_read, 0, LENGTH(seens));
-    tcase_add_loop_test(t, a_bad_since_when_is_refused, 0, LENGTH(bad_seens));
-    tcase_add_test(t, base_and_floor_are_there_or_not);
-    tcase_add_loop_test(t, a_bad_floor_is_none, 0, LENGTH(bad_floors));
-    tcase_add_loop_test(t, what_is_no_base_with_its_floor_is_not_understood, 0, LENGTH(bad_sets));
-    tcase_add_test(t, a_key_of_another_type_is_told_in_its_words);
-    tcase_add_test(t, what_recover_gives_is_what_is_there);
-    tcase_add_test(t, a_refused_recovery_leaves_the_base);
-    tcase_add_loop_test(t, time_is_read, 0, LENGTH(times));
-    tcase_add_loop_test(t, a_bad_time_is_refused, 0, LENGTH(bad_times));
+    tcase_add_loop_test(t, test_info_server_is_read, 0, 3);
+    tcase_add_loop_test(t, test_product_and_version_are_read, 0, 5);
+    tcase_add_test(t, test_negative_uptime_is_zero);
+    tcase_add_loop_test(t, test_missing_server_fields_are_unknown, 0, LENGTH(partial_servers));
+    tcase_add_loop_test(t, test_eviction_policy_is_read, 0, LENGTH(policies));
+    tcase_add_loop_test(t, test_info_replication_is_read, 0, LENGTH(replications));
+    tcase_add_loop_test(t, test_any_role_but_master_is_a_replica, 0, 5);
+    tcase_add_loop_test(t, test_durability_follows_the_aof_settings, 0, LENGTH(settings));
+    tcase_add_test(t, test_latest_settings_replace_earlier_ones);
+    tcase_add_loop_test(t, test_record_may_be_present_or_absent, 0, 2);
+    tcase_add_test(t, test_long_record_is_truncated);
+    tcase_add_test(t, test_record_write_updates_the_record);
+    tcase_add_loop_test(t, test_denied_write_keeps_the_record, 0, 2);
+    tcase_add_test(t, test_malformed_write_reply_invalidates_the_record);
+    tcase_add_loop_test(t, test_first_seen_age_is_read, 0, LENGTH(first_seen_cases));
+    tcase_add_loop_test(t, test_malformed_first_seen_reply_is_rejected, 0, LENGTH(bad_first_seen));
+    tcase_add_test(t, test_fencing_state_may_be_present_or_absent);
+    tcase_add_loop_test(t, test_invalid_high_water_mark_is_rejected, 0, LENGTH(bad_scores));
+    tcase_add_loop_test(t, test_malformed_fencing_state_is_rejected, 0, LENGTH(bad_sets));
+    tcase_add_test(t, test_wrongtype_error_is_kept);
+    tcase_add_test(t, test_recovery_updates_the_fencing_state);
+    tcase_add_test(t, test_denied_recovery_keeps_the_epoch);
+    tcase_add_loop_test(t, test_time_is_read, 0, LENGTH(times));
+    tcase_add_loop_test(t, test_malformed_time_is_rejected, 0, LENGTH(bad_times));
 }
 
-static void add_refusals(TCase *t)
+static void add_error_tests(TCase *t)
 {
-    tcase_add_loop_test(t, an_error_is_kept_for_people_and_touches_nothing_else, 0,
-                        LENGTH(questions));
-    tcase_add_loop_test(t, a_reply_of_another_type_is_not_understood, 0, LENGTH(questions));
-    tcase_add_test(t, a_refusal_is_over_when_an_answer_comes);
-    tcase_add_test(t, other_commands_ask_for_no_fact);
+    tcase_add_loop_test(t, test_error_affects_only_its_own_kind, 0, LENGTH(queries));
+    tcase_add_loop_test(t, test_wrong_reply_type_is_rejected, 0, LENGTH(queries));
+    tcase_add_test(t, test_successful_reply_clears_the_error);
+    tcase_add_test(t, test_other_commands_leave_the_info_unchanged);
 }
 
 int main(void)
 {
-    Suite *suite = suite_create("facts");
-    TCase *answers = tcase_create("answers"), *refusals = tcase_create("refusals");
-    tcase_add_checked_fixture(answers, setup, NULL);
-    tcase_add_checked_fixture(refusals, setup, NULL);
-    add_answers(answers);
-    add_refusals(refusals);
-    suite_add_tcase(suite, answers);
-    suite_add_tcase(suite, refusals);
+    Suite *suite = suite_create("server_info");
+    TCase *replies = tcase_create("replies"), *errors = tcase_create("errors");
+    tcase_add_checked_fixture(replies, setup, NULL);
+    tcase_add_checked_fixture(errors, setup, NULL);
+    add_reply_tests(replies);
+    add_error_tests(errors);
+    suite_add_tcase(suite, replies);
+    suite_add_tcase(suite, errors);
 
     return test_run_suite(suite);
 }

@@ -1,5 +1,5 @@
 /*
- * The heap of deadlines, against a plain array; and the table of names, which grows.
+ * Compares the timer heap with a simple array, and tests the growth of the key table.
  */
 #include <check.h>
 #include <stdlib.h>
@@ -12,31 +12,31 @@
 
 enum {
     TIMERS = 500,
-    TURNS = 20000,
-    NAMES = 20000
+    STEPS = 20000,
+    KEYS = 20000
 };
 
 static struct redlock__timer timers[TIMERS];
-static int64_t due_ns[TIMERS]; /* NEVER: not set, or set to that */
+static int64_t due_ns[TIMERS]; /* REDLOCK__NEVER for a stopped timer */
 static bool is_set[TIMERS];
 static uint64_t state;
 
-static uint32_t below(uint32_t limit)
+static uint32_t random_below(uint32_t limit)
 {
     state = state * UINT64_C(6364136223846793005) + UINT64_C(1442695040888963407);
     return (uint32_t)(state >> 33) % limit;
 }
 
-static int64_t earliest(void)
+static int64_t earliest_deadline(void)
 {
-    int64_t least = REDLOCK__NEVER;
+    int64_t min_ns = REDLOCK__NEVER;
 
     for (uint32_t i = 0; i < TIMERS; i++)
-        least = redlock__min(least, due_ns[i]);
-    return least;
+        min_ns = redlock__min(min_ns, due_ns[i]);
+    return min_ns;
 }
 
-static void take_all(struct redlock__timers *heap, int64_t now_ns)
+static void pop_all_due(struct redlock__timers *heap, int64_t now_ns)
 {
     struct redlock__timer *timer;
     int64_t last_ns = INT64_MIN;
@@ -52,23 +52,23 @@ static void take_all(struct redlock__timers *heap, int64_t now_ns)
         due_ns[i] = REDLOCK__NEVER;
         is_set[i] = false;
     }
-    ck_assert(earliest() > now_ns || now_ns == REDLOCK__NEVER);
+    ck_assert(earliest_deadline() > now_ns || now_ns == REDLOCK__NEVER);
 }
 
-/* Each once. */
-static void go_through(const struct redlock__timers *heap)
+/* Check that iteration visits every running timer exactly once. */
+static void check_iteration(const struct redlock__timers *heap)
 {
     const struct redlock__timer *timer;
-    bool met[TIMERS] = {false};
+    bool visited[TIMERS] = {false};
 
     for (uint32_t k = 0; (timer = redlock__timers_at(heap, k)) != NULL; k++) {
-        ck_assert(!met[timer - timers]);
-        met[timer - timers] = true;
+        ck_assert(!visited[timer - timers]);
+        visited[timer - timers] = true;
     }
-    ck_assert_mem_eq(met, is_set, sizeof met);
+    ck_assert_mem_eq(visited, is_set, sizeof visited);
 }
 
-static void hasten(struct redlock__timers *heap, int64_t by_ns)
+static void cap_deadlines(struct redlock__timers *heap, int64_t by_ns)
 {
     redlock__timers_hasten(heap, by_ns);
     for (uint32_t i = 0; i < TIMERS; i++)
@@ -76,7 +76,7 @@ static void hasten(struct redlock__timers *heap, int64_t by_ns)
             due_ns[i] = redlock__min(due_ns[i], by_ns);
 }
 
-START_TEST(timers_come_in_the_order_of_their_deadlines_whatever_moves_them)
+START_TEST(test_timers_expire_in_deadline_order)
 {
     struct redlock__timers heap = {0};
 
@@ -88,34 +88,34 @@ START_TEST(timers_come_in_the_order_of_their_deadlines_whatever_moves_them)
     ck_assert_int_eq(redlock__timers_next(&heap), REDLOCK__NEVER);
     ck_assert_ptr_null(redlock__timers_take(&heap, INT64_MAX));
     ck_assert(redlock__timers_reserve(&heap, TIMERS));
-    for (uint32_t turn = 0; turn < TURNS; turn++) {
-        uint32_t i = below(TIMERS);
+    for (uint32_t step = 0; step < STEPS; step++) {
+        uint32_t i = random_below(TIMERS);
 
-        if (below(8) == 0) {
+        if (random_below(8) == 0) {
             redlock__timers_stop(&heap, &timers[i]);
             due_ns[i] = REDLOCK__NEVER;
             is_set[i] = false;
         } else {
-            due_ns[i] = below(16) == 0 ? REDLOCK__NEVER : (int64_t)turn + below(2000);
+            due_ns[i] = random_below(16) == 0 ? REDLOCK__NEVER : (int64_t)step + random_below(2000);
             redlock__timers_set(&heap, &timers[i], due_ns[i]);
             is_set[i] = true;
         }
         ck_assert_uint_eq(timers[i].place != 0, is_set[i]);
-        ck_assert_int_eq(redlock__timers_next(&heap), earliest());
-        if (below(4) == 0)
-            take_all(&heap, (int64_t)turn);
-        if (below(64) == 0)
-            hasten(&heap, (int64_t)turn + below(1000));
-        if (below(64) == 0)
-            go_through(&heap);
+        ck_assert_int_eq(redlock__timers_next(&heap), earliest_deadline());
+        if (random_below(4) == 0)
+            pop_all_due(&heap, (int64_t)step);
+        if (random_below(64) == 0)
+            cap_deadlines(&heap, (int64_t)step + random_below(1000));
+        if (random_below(64) == 0)
+            check_iteration(&heap);
     }
-    take_all(&heap, REDLOCK__NEVER);
+    pop_all_due(&heap, REDLOCK__NEVER);
     ck_assert_uint_eq(heap.count, 0);
     redlock__timers_destroy(&heap);
 }
 END_TEST
 
-START_TEST(room_is_made_for_more_and_what_is_set_stays)
+START_TEST(test_growth_preserves_running_timers)
 {
     struct redlock__timers heap = {0};
     uint32_t size = 0, grown = 0;
@@ -134,38 +134,38 @@ START_TEST(room_is_made_for_more_and_what_is_set_stays)
 }
 END_TEST
 
-static size_t longest_chain(const struct redlock__key_table *names)
+static size_t longest_chain(const struct redlock__key_table *keys)
 {
     size_t longest = 0;
 
-    for (uint32_t i = 0; i < names->used; i++) {
+    for (uint32_t i = 0; i < keys->used; i++) {
         size_t len = 0;
 
-        for (const struct redlock__key *at = names->buckets[i]; at != NULL; at = at->next)
+        for (const struct redlock__key *at = keys->buckets[i]; at != NULL; at = at->next)
             len++;
         longest = len > longest ? len : longest;
     }
     return longest;
 }
 
-START_TEST(the_table_of_names_grows_with_them)
+START_TEST(test_key_table_grows)
 {
-    static struct redlock__key *all[NAMES];
-    struct redlock__key_table names = {0};
+    static struct redlock__key *all[KEYS];
+    struct redlock__key_table keys = {0};
 
-    for (uint32_t i = 0; i < NAMES; i++) {
-        all[i] = redlock__key_ref(&names, &i, sizeof i);
+    for (uint32_t i = 0; i < KEYS; i++) {
+        all[i] = redlock__key_ref(&keys, &i, sizeof i);
         ck_assert_ptr_nonnull(all[i]);
     }
-    for (uint32_t i = 0; i < NAMES; i++)
-        ck_assert_ptr_eq(redlock__key_ref(&names, &i, sizeof i), all[i]);
-    ck_assert_uint_eq(names.count, NAMES);
-    ck_assert_uint_ge(names.used, NAMES);
-    ck_assert_uint_lt(longest_chain(&names), 16);
-    for (uint32_t i = 0; i < 2 * NAMES; i++)
-        redlock__key_unref(&names, all[i % NAMES]);
-    ck_assert_uint_eq(names.count, 0);
-    redlock__key_table_destroy(&names);
+    for (uint32_t i = 0; i < KEYS; i++)
+        ck_assert_ptr_eq(redlock__key_ref(&keys, &i, sizeof i), all[i]);
+    ck_assert_uint_eq(keys.count, KEYS);
+    ck_assert_uint_ge(keys.used, KEYS);
+    ck_assert_uint_lt(longest_chain(&keys), 16);
+    for (uint32_t i = 0; i < 2 * KEYS; i++)
+        redlock__key_unref(&keys, all[i % KEYS]);
+    ck_assert_uint_eq(keys.count, 0);
+    redlock__key_table_destroy(&keys);
 }
 END_TEST
 
@@ -175,10 +175,9 @@ int main(void)
     TCase *tcase = tcase_create("timers");
 
     tcase_set_timeout(tcase, 60);
-    tcase_add_loop_test(tcase, timers_come_in_the_order_of_their_deadlines_whatever_moves_them, 0,
-                        5);
-    tcase_add_test(tcase, room_is_made_for_more_and_what_is_set_stays);
-    tcase_add_test(tcase, the_table_of_names_grows_with_them);
+    tcase_add_loop_test(tcase, test_timers_expire_in_deadline_order, 0, 5);
+    tcase_add_test(tcase, test_growth_preserves_running_timers);
+    tcase_add_test(tcase, test_key_table_grows);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }
