@@ -124,6 +124,8 @@ if(TARGET redlock_cli)
     set(cli_with_long_timeouts ${CMAKE_CURRENT_BINARY_DIR}/redlock-$<CONFIG>)
     file(GENERATE OUTPUT ${cli_with_long_timeouts} INPUT ${CMAKE_CURRENT_SOURCE_DIR}/cli/shim/redlock.in)
     redlock_tests(cli 600 support/redis)
+endif()
+if(TARGET test_cli_helpers)
     # Shells load this library too, and they have no sanitizer runtime.
     add_library(test_virtual_clock MODULE cli/shim/virtual_clock.c)
     target_compile_options(test_virtual_clock PRIVATE -fno-sanitize=all)
