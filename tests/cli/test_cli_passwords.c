@@ -147,6 +147,13 @@ START_TEST(test_misplaced_uri_is_redacted)
         WORDS("show", uri),
         WORDS("show", long_uri),
         WORDS("show", "--json", uri),
+        WORDS("show", "redis:/u:" PASSWORD "@h"),
+        WORDS("show", "REDISS//u:" PASSWORD "@h"),
+        WORDS("show", "redis;//:" PASSWORD "@h"),
+        WORDS("show", "redis:///u:" PASSWORD "@h"),
+        WORDS("show", "redsi://u:" PASSWORD "/x@h"),
+        WORDS("show", "https://u:" PASSWORD "@h"),
+        WORDS("show", "--nodes-file", "redis:/u:" PASSWORD "@h"),
         WORDS("show", "redis://a,rediss://:" PASSWORD "/@" PASSWORD "@b"),
         WORDS("show", "redis://user:" PASSWORD "://x@host"),
         WORDS("show", "unix:///socket?password=" PASSWORD),
@@ -171,6 +178,22 @@ START_TEST(test_misplaced_uri_is_redacted)
     driver_expect_said(&driver, "***@host': held");
     ck_assert_int_eq(RUN(&driver, "show", "user:bob@example.com"), 1);
     driver_expect_said(&driver, "'user:bob@example.com': free");
+}
+END_TEST
+
+START_TEST(test_key_without_credentials_is_printed_unchanged)
+{
+    static const char *const keys[] = {
+        "https://example.com/@alice", "https://example.com:8443/@alice",
+        "https://[::1]/@alice",       "https://example.com?to=bob@example.com",
+        "file:///bob@home",           "redis:user:bob@example.com"};
+
+    setenv("REDLOCK_PASSWORD", PASSWORD, 1);
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+        ck_assert_int_eq(RUN(&driver, "show", "--json", keys[i]), 1);
+        driver_expect_said(&driver, keys[i]);
+        ck_assert_int_eq(RUN(&driver, "show", "--prefix", keys[i], "k"), 1);
+    }
 }
 END_TEST
 
@@ -235,6 +258,7 @@ static Suite *passwords_suite(void)
     tcase_add_test(secret, test_wrong_password_is_not_told_either);
     tcase_add_test(secret, test_password_in_an_argument_is_overwritten);
     tcase_add_test(secret, test_misplaced_uri_is_redacted);
+    tcase_add_test(secret, test_key_without_credentials_is_printed_unchanged);
     tcase_add_test(secret, test_mistakes_do_not_tell_the_password);
     tcase_add_test(secret, test_replace_does_not_print_the_password);
     suite_add_tcase(suite, secret);
