@@ -1,0 +1,220 @@
+/*
+ * Provoke an error, follow the remedy that it suggests, and check that the message goes away.
+ *
+ * Remedies that need TLS, a proxy or several steps of `redlock init` are tested with those
+ * features.
+ */
+#include <check.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "driver.h"
+#include "servers.h"
+#include "worker.h"
+
+/* The scripts run in a shell. $A, $B and $C are the URIs of new servers, the node list is $A, and
+ * `redis` sends a command to $A. */
+struct remedy {
+    const char *provoke; /* script that prints the advice */
+    const char *advice;
+    const char *follow; /* script that must succeed without printing the advice */
+};
+
+#define PRELUDE                                                                                    \
+    "redlock() { \"$CLI\" --node-timeout 10m --connect-timeout 10m \"$@\"; }; "                    \
+    "redis() { redis-cli -u \"$A\" \"$@\" >/dev/null; }; "                                         \
+    "export REDLOCK_NODES=$A; "
+#define LOCK "redlock run -w 0 --ttl 10m k true"
+#define DOCTOR "redlock doctor"
+#define BENCH "\"$CLI\" bench --rounds 1 --seconds 50ms "
+#define INIT "redlock init --max-ttl 10m --no-leases-out; "
+#define THREE_NODES "REDLOCK_NODES=$A,$B,$C; "
+#define ACL(rules) "redis ACL SETUSER default " rules "; "
+#define CONFIG(setting) "redis CONFIG SET " setting "; "
+
+static const struct remedy remedies[] = {
+    /* Usage errors. */
+    {"REDLOCK_NODES=; " LOCK, "export REDLOCK_NODES=", LOCK},
+    {"redlock acquire --ttl 600 k", "written 600s", "redlock acquire --ttl 600s k"},
+    {"redlock acquire --ttl 1d k", "ms, s, m or h", "redlock acquire --ttl 24h k"},
+    {"redlock acquire -w 99999h k", "use 'forever'", "redlock acquire -w forever k"},
+    {"redlock acquire --ttl 1ms k", "raise --ttl", "redlock acquire --ttl 1m k"},
+    {"redlock run --ttl 10m --drift-ppm 200000 --grace 5m k true", "lower --grace",
+     "redlock run --ttl 10m --drift-ppm 200000 --grace 1m k true"},
+    {"redlock run -- -k true", "run -- KEY -- CMD", "redlock run -- -k -- true"},
+    {"redlock acquire libredlock:k", "use another key", LOCK},
+    {"redlock release k", "token that acquire printed",
+     "redlock release k $(redlock acquire --ttl 10m k)"},
+    {INIT "redlock acquire --fence --replicas 1 k", "remove one", "redlock acquire --fence k"},
+    {"redlock show --nodes-file redis://:secret@host", "with --node", "redlock show --node $A"},
+    {"redlock show --node $A --nodes-file f", "not both", "redlock show --node $A"},
+    {"redlock init $A", "with --node", "redlock init --node $A --max-ttl 1m --no-leases-out"},
+    {THREE_NODES INIT "redlock init --replace 1 --recover-fencing", "separate commands",
+     THREE_NODES "redlock init --replace 1; redlock init --recover-fencing"},
+    {"export REDLOCK_MAX_TTL=0; " LOCK, "or unset", LOCK},
+
+    /* Benchmark arguments. */
+    {BENCH "sprint", "bench --list", BENCH "$(\"$CLI\" bench --list | awk 'NR == 1 { print $1 }')"},
+    {BENCH "--compare cycle", "remove the workload", BENCH "--compare"},
+    {BENCH "--workers 65 one-key-processes", "omit that workload", BENCH "--workers 65 cycle"},
+    {BENCH "--node rediss://${A#*//} cycle", "use redis://", BENCH "--node $A cycle"},
+    {"REDLOCK_NODES=; PATH=/nonexistent; " BENCH "cycle", "list nodes",
+     "PATH=/nonexistent; " BENCH "cycle"},
+
+    /* Node lists and credentials. */
+    {"REDLOCK_NODES=$A,$A; " LOCK, "only once", LOCK},
+    {"REDLOCK_NODES=$A,redis://localhost:${A##*:}; " DOCTOR, "only once", DOCTOR},
+    {THREE_NODES INIT DOCTOR " --node $A", "same node list", THREE_NODES DOCTOR},
+    {DOCTOR " --node redis://127.0.0.1:1", "check the URI", DOCTOR},
+    {DOCTOR, "three or five nodes", THREE_NODES DOCTOR},
+    {"REDLOCK_NODES=$A,$B; " DOCTOR, "odd number", THREE_NODES DOCTOR},
+    {"redis REPLICAOF 127.0.0.1 ${B##*:}; " LOCK, "replica", "REDLOCK_NODES=$B; " LOCK},
+    {CONFIG("requirepass 'a,b c'") "REDLOCK_NODES=\"redis://:a,b c@${A#*//}\"; " LOCK, "%2C",
+     "REDLOCK_NODES=redis://:a%2Cb%20c@${A#*//}; " LOCK},
+    {CONFIG("requirepass secret") DOCTOR " --node redis://secret@${A#*//}", ":password@host",
+     DOCTOR " --node redis://:secret@${A#*//}"},
+    {CONFIG("requirepass secret") DOCTOR, "--password-file",
+     "echo secret >$FILE; " DOCTOR " --password-file $FILE"},
+    {CONFIG("requirepass secret") DOCTOR " --node redis://:wrong@${A#*//}", "correct the user",
+     DOCTOR " --node redis://:secret@${A#*//}"},
+    {DOCTOR " --node redis://:secret@${A#*//}", "remove the password", DOCTOR},
+
+    /* Permissions. */
+    {ACL("-set") DOCTOR, "grant ", ACL("+set") DOCTOR},
+    {ACL("-eval") "redlock acquire --ttl 10m k >$FILE; redlock extend k $(cat $FILE)",
+     "grant +eval", ACL("+eval") "redlock extend k $(cat $FILE)"},
+    {ACL("-time") DOCTOR, "grant +time", ACL("+time") DOCTOR},
+    {ACL("-config") DOCTOR, "grant +config|get", ACL("'+config|get'") DOCTOR},
+    {ACL("-blpop") DOCTOR, "grant +blpop", ACL("+blpop") DOCTOR},
+    {INIT ACL("-info") DOCTOR " --max-ttl 10m", "+info", ACL("+info") DOCTOR " --max-ttl 10m"},
+
+    /* Server settings and state. */
+    {CONFIG("maxmemory 1") DOCTOR, "raise maxmemory", CONFIG("maxmemory 1gb") DOCTOR},
+    {CONFIG("maxmemory 1gb") CONFIG("maxmemory-policy volatile-lru") DOCTOR, "noeviction",
+     CONFIG("maxmemory-policy noeviction") DOCTOR},
+    {CONFIG("min-replicas-to-write 1") DOCTOR, "min-replicas-to-write 0",
+     CONFIG("min-replicas-to-write 0") DOCTOR},
+    {CONFIG("appendfsync no") DOCTOR, "appendfsync always", CONFIG("appendfsync always") DOCTOR},
+    {CONFIG("appendfsync no") INIT DOCTOR, "DEL libredlock:fleet",
+     CONFIG("appendfsync always") "redis DEL libredlock:fleet; " INIT DOCTOR},
+    {"redis-cli -u $B REPLICAOF 127.0.0.1 ${A##*:}; until redis-cli -u $A INFO | grep -q "
+     "connected_slaves:1; do sleep 0.01; done; REDLOCK_NODES=$A,$C; " DOCTOR,
+     "remove the replicas",
+     "redis-cli -u $B REPLICAOF NO ONE; redis CLIENT KILL TYPE replica; "
+     "REDLOCK_NODES=$A,$C; " DOCTOR},
+    {CONFIG(
+         "lua-time-limit 1") "redis EVAL 'while true do end' 0 >/dev/null 2>&1 & until redis-cli "
+                             "-u $A PING 2>&1 | grep -q BUSY; do sleep 0.01; done; " DOCTOR,
+     "SCRIPT KILL'",
+     "redis SCRIPT KILL; until redis-cli -u $A PING | grep -q PONG; do sleep 0.01; done; " DOCTOR},
+
+    /* Strict mode. */
+    {INIT CONFIG("appendonly no") "redlock show", "set appendonly yes",
+     CONFIG("appendonly yes") "until redis-cli -u $A INFO | grep -q aof_rewrite_in_progress:0; do "
+                              "sleep 0.01; done; redlock show"},
+    {"redlock acquire --max-ttl 10m k", "--no-leases-out", INIT "redlock acquire --max-ttl 10m k"},
+    {INIT "redlock acquire --ttl 1h k", "shorter --ttl", LOCK},
+    {INIT "redlock acquire -vv k", "full guarantee", "redlock acquire -vv --max-ttl 10m other"},
+    {INIT DOCTOR " --max-ttl 1m", "set REDLOCK_MAX_TTL=10m", "export REDLOCK_MAX_TTL=10m; " DOCTOR},
+    {INIT DOCTOR " --max-ttl 1h", "Changing the maximum TTL",
+     "redlock init --max-ttl 1h; " DOCTOR " --max-ttl 1h"},
+};
+
+static struct driver driver;
+static char scratch_file[64];
+
+static void set_up(void)
+{
+    setenv("CLI", REDLOCK_CLI_PATH, 1);
+    setenv("FILE", driver_file("", scratch_file), 1);
+}
+
+static void tear_down(void)
+{
+    remove(scratch_file);
+    servers_stop();
+}
+
+/* Run a script until its first failing command, and return its exit status. */
+static int run_script(const char *script)
+{
+    char text[1024];
+
+    snprintf(text, sizeof text, "exec 2>&1; " PRELUDE "%s", script);
+    driver_start_program(&driver, WORDS("/bin/sh", "-ec", text), 0);
+    return driver_wait(&driver);
+}
+
+static void expect_advice(const char *script, const char *advice)
+{
+    run_script(script);
+    ck_assert_msg(strstr(driver.out.bytes, advice), "`%s` did not suggest '%s':\n%.1500s", script,
+                  advice, driver.out.bytes);
+}
+
+static void expect_fixed(const char *script, const char *advice)
+{
+    int status = run_script(script);
+
+    ck_assert_msg(status == 0 && !strstr(driver.out.bytes, advice),
+                  "'%s' did not help; `%s` exited with %d:\n%.1500s", advice, script, status,
+                  driver.out.bytes);
+}
+
+/* Set $A, $B and $C to the URIs of the first `count` servers. */
+static void export_uris(int count)
+{
+    static const char *const variables[] = {"A", "B", "C"};
+
+    for (int i = 0; i < count; i++)
+        setenv(variables[i], servers_uri(i), 1);
+}
+
+START_TEST(test_remedy_removes_the_error)
+{
+    const struct remedy *remedy = &remedies[_i];
+    int count = strstr(remedy->provoke, "$B") || strstr(remedy->follow, "$B") ? 3 : 1;
+
+    servers_start_durable(count);
+    export_uris(count);
+    expect_advice(remedy->provoke, remedy->advice);
+    expect_fixed(remedy->follow, remedy->advice);
+}
+END_TEST
+
+/* One wrong server clock is blamed on that node, and three on the local machine. */
+START_TEST(test_synchronizing_clocks_removes_the_finding)
+{
+    const char *advice = _i == 0 ? "synchronize the clock" : "synchronize the local clock";
+    int skewed = _i == 0 ? 1 : 3;
+
+    servers_start_with_clocks(3);
+    export_uris(3);
+    for (int i = 0; i < skewed; i++)
+        servers_clock_step(i, -600000);
+    expect_advice(THREE_NODES DOCTOR, advice);
+    for (int i = 0; i < skewed; i++)
+        servers_clock_step(i, 600000);
+    expect_fixed(THREE_NODES DOCTOR, advice);
+}
+END_TEST
+
+static Suite *remedies_suite(void)
+{
+    Suite *suite = suite_create("cli remedies");
+    TCase *tcase = tcase_create("remedies");
+
+    tcase_add_checked_fixture(tcase, set_up, tear_down);
+    tcase_set_timeout(tcase, 60);
+    tcase_add_loop_test(tcase, test_remedy_removes_the_error, 0,
+                        sizeof remedies / sizeof remedies[0]);
+    tcase_add_loop_test(tcase, test_synchronizing_clocks_removes_the_finding, 0, 2);
+    suite_add_tcase(suite, tcase);
+    return suite;
+}
+
+int main(int argc, char **argv)
+{
+    return worker_main(argc, argv, REDLOCK_CLI_PATH, remedies_suite);
+}
