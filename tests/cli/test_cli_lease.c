@@ -272,6 +272,23 @@ START_TEST(test_no_grace_period_after_expiry)
 }
 END_TEST
 
+START_TEST(test_lock_lost_before_the_command_starts)
+{
+    virtual_time_hold_start();
+    virtual_time_acquire(&driver,
+                         WORDS("run", "--json", "--ttl", VIRTUAL_TTL, "k", "--", "echo", "ran"), N);
+    driver_expect(&driver, "\"event\":\"acquired\"");
+    for (int i = 0; i < QUORUM; i++)
+        servers_command(i, "DEL", "k", NULL);
+    virtual_time_advance(4 * MINUTE_NS);
+
+    ck_assert_int_eq(driver_wait(&driver), 73);
+    driver_expect_said(&driver, "\"event\":\"lost\"");
+    ck_assert_int_eq(driver_count(driver.err.bytes, "\"event\":\"started\""), 0);
+    ck_assert_str_eq(driver.out.bytes, "");
+}
+END_TEST
+
 START_TEST(test_one_line_says_why)
 {
     virtual_time_acquire(&driver,
@@ -547,6 +564,7 @@ static Suite *lease_suite(void)
     tcase_add_test(lost, test_clock_jump_lowers_the_watchdog_deadline);
     tcase_add_test(lost, test_clock_jump_is_repaired_by_renewal);
     tcase_add_test(lost, test_no_grace_period_after_expiry);
+    tcase_add_test(lost, test_lock_lost_before_the_command_starts);
     tcase_add_test(lost, test_one_line_says_why);
     tcase_add_test(lost, test_a_command_that_cleans_up_in_its_grace_is_not_killed);
     tcase_add_test(lost, test_a_stopped_command_is_ended_too);

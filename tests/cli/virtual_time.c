@@ -81,3 +81,8 @@ void virtual_time_renew(void)
     virtual_time_advance(4 * MINUTE_NS);
     WAIT_UNTIL(shared->watchdog_ns > before_ns + 3 * MINUTE_NS);
 }
+
+void virtual_time_hold_start(void)
+{
+    shared->hold_start = 1;
+}

@@ -417,21 +417,36 @@ static void check_guardian(struct wrapper *wrapper)
 
 /* ---- the loop ------------------------------------------------------------ */
 
+/* Report a lock that was lost before the command started, and end the main loop. */
+static void cancel_start(struct wrapper *wrapper)
+{
+    char key[TEXT_QUOTED_LEN];
+
+    wrapper->lease_ended = 1;
+    wrapper->ended = 1;
+    event_with(wrapper, "lost", NULL, 0);
+    report_say(wrapper->args, "the lock %s is lost: the command was not started",
+               quoted_key(wrapper, key));
+}
+
+/* Ask the watchdog to start the command, unless the lock has been lost since it was acquired. */
 static void start(struct wrapper *wrapper)
 {
     struct message message = {.kind = MESSAGE_START};
     int rc = redlock_export(wrapper->lock, message.token, sizeof message.token, NULL);
+    int held;
 
     if (wrapper->args->fence)
         message.fence = redlock_fencing_token(wrapper->lock);
     pthread_mutex_lock(&wrapper->mutex);
     message.deadline_ns = supervise_deadline_ns(wrapper);
     watch_start(&wrapper->backup, message.deadline_ns);
-    if (rc == REDLOCK_OK)
-        rc = channel_send(wrapper->channel, &message);
-    wrapper->armed = 1;
+    held = rc == REDLOCK_OK && redlock_is_held(wrapper->lock);
+    wrapper->armed = held && channel_send(wrapper->channel, &message) == 0;
     pthread_mutex_unlock(&wrapper->mutex);
-    if (rc != 0) {
+    if (!held) {
+        cancel_start(wrapper);
+    } else if (!wrapper->armed) {
         report_say(wrapper->args, "the watchdog process died: the command was not started");
         take_over(wrapper);
     }

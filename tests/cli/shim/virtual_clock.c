@@ -12,10 +12,13 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
+
+#include "../../../tools/cli/notes.h"
 
 #define EXPORTED __attribute__((visibility("default")))
 
@@ -74,6 +77,26 @@ EXPORTED int poll(struct pollfd *fds, nfds_t count, int timeout_ms)
     struct timespec timeout = to_timespec((int64_t)timeout_ms * NS_PER_MS);
 
     return ppoll(fds, count, timeout_ms < 0 ? NULL : &timeout, NULL);
+}
+
+/* On request, block `run --json` after it acquires, until the library reports the lock lost. */
+EXPORTED ssize_t write(int fd, const void *bytes, size_t length)
+{
+    static const char event[] = "{\"event\":\"acquired\"";
+    ssize_t written = syscall(SYS_write, fd, bytes, length);
+    struct note note;
+
+    if (!shared || !shared->hold_start)
+        return written;
+    if (length == sizeof note) {
+        memcpy(&note, bytes, sizeof note);
+        if (note.kind == NOTE_LOST)
+            shared->hold_start = 0;
+    }
+    if (length >= strlen(event) && memcmp(bytes, event, strlen(event)) == 0)
+        while (shared->hold_start)
+            poll(NULL, 0, 1);
+    return written;
 }
 
 /* Publish the timer of the watchdog, so that a test can wait until a deadline has reached it. */

@@ -11,6 +11,7 @@ struct virtual_clock {
     _Atomic int64_t offset_ns;   /* added to CLOCK_BOOTTIME */
     _Atomic int64_t stopped_ns;  /* the time at which the clock is stopped, or 0 if it runs */
     _Atomic int64_t watchdog_ns; /* the time for which the watchdog last set its timer */
+    _Atomic int hold_start;      /* nonzero: block the main thread after the "acquired" event */
 };
 
 static inline int64_t virtual_clock_read(const struct virtual_clock *clock, int64_t real_ns)
