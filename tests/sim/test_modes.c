@@ -327,7 +327,7 @@ START_TEST(test_importer_with_a_lower_maximum_does_not_shorten_the_lock)
         ck_assert_int_eq(sim_extend_now(sim, lock, HOUR_MS), REDLOCK_OK);
     sim->config.max_ttl_ms = TTL_MS;
     sim_start_client(sim, 1);
-    ck_assert_int_eq(sim_extend_now(sim, sim_adopt(sim, 1, "k", &token, TTL_MS), 0), REDLOCK_OK);
+    ck_assert_int_eq(sim_extend_now(sim, sim_import(sim, 1, "k", &token, TTL_MS), 0), REDLOCK_OK);
     sim_run(sim, SIM_S);
     for (uint32_t i = 0; i < NODES; i++)
         ck_assert_int_gt(sim_pttl(sim, i, "k"), HOUR_MS - 5000);
