@@ -2,13 +2,17 @@
 # Compile or run the code blocks of README.md in a copy of the sources, with a temporary HOME.
 #
 # The default tier installs the existing build instead of compiling the library again. The ci tier
-# runs the installation block and Docker Compose, and the full tier also runs the quick start.
+# runs the installation block and Docker Compose. With --quickstart, the full tier also runs
+# tools/quickstart.sh.
 set -euo pipefail
 
 root=${REDLOCK_SOURCE_DIR:-$(cd "$(dirname "$0")/../.." && pwd)}
 build=${REDLOCK_BUILD_DIR:-$root/build/dev}
 # shellcheck source=tests/support/support.sh
 . "$root/tests/support/support.sh"
+
+mode=${1-}
+[ "$mode" != --quickstart ] || require_tier full
 
 work=$(mktemp -d)
 compose=()
@@ -108,7 +112,7 @@ start_nodes 5
 
 # tools/test.sh runs this test, so it can only be asked for its usage.
 while read -r script _; do
-    if [ "$script" != tools/test.sh ] && tier_includes full; then
+    if [ "$script" != tools/test.sh ] && [ "$mode" = --quickstart ]; then
         "$script" </dev/null
     else
         "$script" --help >/dev/null
