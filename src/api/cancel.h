@@ -1,0 +1,29 @@
+/*
+ * Links locks to cancel handles. A cancel handle's mutex is always taken before a client's mutex.
+ */
+#ifndef REDLOCK__CANCEL_H
+#define REDLOCK__CANCEL_H
+
+#include "api/driver.h"
+
+/* One lock's entry in a cancel handle's list. */
+struct redlock__cancel_target {
+    redlock_cancel_handle *cancel; /* NULL if the lock has none */
+    struct redlock__driver *driver;
+    struct redlock__lease *const *lease; /* the lock's lease pointer; read under the mutex */
+    struct redlock__cancel_target *next, *prev;
+};
+
+/* Add `target` to its cancel handle, if any. The client's mutex must not be held. */
+void redlock__cancel_register(struct redlock__cancel_target *target);
+
+/* Remove `target` from its cancel handle, if any. The client's mutex must not be held. */
+void redlock__cancel_unregister(struct redlock__cancel_target *target);
+
+/* Return true if redlock_cancel() has been called on the target's cancel handle. */
+bool redlock__cancel_requested(const struct redlock__cancel_target *target);
+
+/* End the target's running operation with REDLOCK_CANCELLED if cancellation was requested. */
+void redlock__cancel_apply_locked(const struct redlock__cancel_target *target);
+
+#endif

@@ -1,0 +1,17 @@
+/*
+ * The client, which combines the settings, the driver and the dispatcher.
+ */
+#ifndef REDLOCK__CLIENT_H
+#define REDLOCK__CLIENT_H
+
+#include "api/dispatch.h"
+#include "api/driver.h"
+#include "config/options.h"
+
+struct redlock_client {
+    struct redlock__settings *settings; /* constant, except for the credentials */
+    struct redlock__driver driver;
+    struct redlock__dispatcher dispatcher;
+};
+
+#endif

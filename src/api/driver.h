@@ -1,0 +1,124 @@
+/*
+ * Runs the engine and its sockets for several threads, under the client's one mutex.
+ *
+ * The first caller that blocks becomes the leader and polls the sockets, so a single caller needs
+ * no thread switch. Later callers are followers, which sleep until their result arrives or the
+ * leader leaves. A background thread handles timers and I/O between calls.
+ *
+ * The mutex is never held during a blocking poll or an application callback. Throughout src/api,
+ * functions whose names end in _locked require it.
+ */
+#ifndef REDLOCK__DRIVER_H
+#define REDLOCK__DRIVER_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "api/batch.h"
+#include "engine/engine.h"
+#include "os/io.h"
+
+enum {
+    REDLOCK__MAX_WAKEUPS = 32 /* follower wakeups that can be queued */
+};
+
+/* A blocking call, on its thread's stack. Set one of the first four fields to select the wait. */
+struct redlock__call {
+    const struct redlock__lease *lease; /* may be freed once `done` is set */
+    const struct redlock__inspection *inspection;
+    const struct redlock__admin_call *admin;
+    int64_t ready_by_ns; /* deadline for a quorum of nodes to become ready */
+    bool detaching;      /* wait until the lease can be detached, not for its operation */
+
+    bool done;            /* the lease's operation has ended */
+    int result;           /* valid once `done` is set */
+    bool asleep;          /* in the list of followers */
+    bool woken;           /* counted in the driver's `woken` */
+    bool deferred;        /* its request was delayed for batching */
+    int64_t won_round_ns; /* start of the successful round, or 0 */
+    struct redlock__call *next, *prev;
+    struct redlock__waiter *waiter;
+};
+
+struct redlock__driver {
+    struct redlock__origin *origin; /* fork detection and entropy */
+    bool threaded;                  /* false with an external event loop */
+    void (*on_update)(void *context);
+    void *update_context;
+    pthread_t background;
+    atomic_uint arriving; /* threads waiting for the mutex in redlock__enter() */
+
+    pthread_mutex_t mutex; /* guards the fields below, the dispatcher and all lock handles */
+    struct redlock__engine *engine;
+    struct redlock__io *io;
+    int64_t now_ns; /* latest clock reading */
+    struct redlock__batch batch;
+    uint32_t async_count; /* running redlock_start_*() operations */
+    bool processing;      /* inside redlock_process() */
+    bool stopping;        /* the background thread must exit */
+
+    struct redlock__call *leader; /* NULL if no caller is polling */
+    uint32_t term;                /* incremented for each new leader */
+    uint32_t checked_term;        /* `term` at the background thread's last check */
+    bool leader_stalled;          /* the leader missed a deadline and has not run since */
+
+    struct redlock__call *followers_head, *followers_tail;
+    struct redlock__waiter *free_waiters;
+    struct redlock__waiter *wakeups[REDLOCK__MAX_WAKEUPS]; /* posted after unlocking */
+    uint32_t wakeup_count;
+    uint32_t woken;           /* followers that have their result but have not resumed */
+    uint32_t eventless_calls; /* blocked calls that end without an engine event */
+};
+
+/* Initialize a zeroed driver. The caller then sets `origin`, `engine` and `io`, which the driver
+ * owns. `on_update` runs under the mutex after each change and must consume the engine's events. */
+void redlock__driver_init(struct redlock__driver *driver, void (*on_update)(void *), void *context);
+
+/* Close the connections and free the driver's resources. A forked child leaves the engine
+ * allocated, because another thread may have been modifying it. */
+void redlock__driver_destroy(struct redlock__driver *driver, bool forked);
+
+/* Start the background thread. Return 0 or an errno value. */
+int redlock__driver_start(struct redlock__driver *driver);
+
+/* Stop and join the background thread. */
+void redlock__driver_stop(struct redlock__driver *driver);
+
+/* Return true in a forked child of the process that created the driver. */
+bool redlock__is_forked(const struct redlock__driver *driver);
+
+/* Begin an API call: disable thread cancellation, take the mutex, check idle sockets and refresh
+ * `now_ns`. Return the previous cancellation state for redlock__leave(). */
+int redlock__enter(struct redlock__driver *driver);
+
+/* End an API call: propagate its changes, hand polling to another thread, release the mutex and
+ * restore the cancellation state. */
+void redlock__leave(struct redlock__driver *driver, int cancel_state);
+
+/* Release the mutex, then post the queued follower wakeups. */
+void redlock__unlock(struct redlock__driver *driver);
+
+/* Send or defer queued requests, route events, and wake each thread that now has work. Call this
+ * after every change to the engine. */
+void redlock__update_locked(struct redlock__driver *driver);
+
+/* Block as leader or follower until `call` is done. The mutex is released while waiting. */
+void redlock__wait_locked(struct redlock__driver *driver, struct redlock__call *call);
+
+/* Copy the lease's result to `call` and wake its thread. Another thread may start a new operation
+ * or free the lease before that thread resumes. */
+void redlock__complete_call_locked(struct redlock__driver *driver, struct redlock__call *call);
+
+/* Interrupt a poll that has outdated descriptors or would last beyond `until_ns`. */
+void redlock__wake_poller_locked(struct redlock__driver *driver, enum redlock__poller poller,
+                                 int64_t until_ns);
+
+/* Make an external event loop call redlock_process(), unless that is already running. */
+void redlock__wake_loop_locked(struct redlock__driver *driver);
+
+/* Poll all sockets until `until_ns` at most, then process replies and timers. The caller must have
+ * exclusive access to the driver throughout. */
+void redlock__poll_once(struct redlock__driver *driver, enum redlock__poller poller,
+                        int64_t until_ns);
+
+#endif

@@ -1,0 +1,92 @@
+/*
+ * The lock handle: the application's reference to a lease in the engine.
+ */
+#ifndef REDLOCK__HANDLE_H
+#define REDLOCK__HANDLE_H
+
+#include "api/cancel.h"
+#include "api/driver.h"
+#include "config/options.h"
+
+struct redlock__dispatcher;
+
+/* Events of one lock, oldest first. Each kind appears at most once. */
+struct redlock__events {
+    uint8_t count;
+    uint8_t kinds[REDLOCK_EVENT_CLOSED]; /* redlock_event values */
+};
+
+/* State that is allocated only for a lock with a callback, cancel handle or event descriptor. */
+struct redlock__lock_extras {
+    redlock_event_fn *on_event; /* may be NULL */
+    void *event_context;
+    redlock_release_fn *on_released; /* may be NULL */
+    void *release_context;
+    struct redlock__events undelivered; /* events for on_event */
+    bool queued;                        /* in the dispatcher's queue */
+    redlock_lock *next_queued;
+    struct redlock__cancel_target target;
+    struct redlock__signal signal; /* readable while the lock has unread events */
+};
+
+enum redlock__handle_phase {
+    REDLOCK__HANDLE_NEW,       /* not returned to the application yet; events are held back */
+    REDLOCK__HANDLE_OPEN,      /* owned by the application */
+    REDLOCK__HANDLE_CLOSING,   /* inside release or detach; events are held back */
+    REDLOCK__HANDLE_RELEASING, /* owned by the library until its asynchronous release ends */
+    REDLOCK__HANDLE_CLOSED     /* kept only until REDLOCK_EVENT_CLOSED has been delivered */
+};
+
+struct redlock_lock {
+    const struct redlock__settings *settings;
+    struct redlock__driver *driver;
+    struct redlock__dispatcher *dispatcher;
+    struct redlock__lease *lease;        /* NULL before the acquire and after closing */
+    struct redlock__call *call;          /* blocked on the running operation, or NULL */
+    struct redlock__lock_extras *extras; /* may be NULL */
+    int64_t requested_ttl_ms;            /* of the latest acquire or extend, for messages */
+    enum redlock__handle_phase phase;
+    struct redlock__events unread; /* events for redlock_next_event() */
+    bool waiting;                  /* its acquire was allowed to wait */
+    bool async;                    /* a redlock_start_*() operation is running */
+};
+
+/* Create a handle without a lease and register it for cancellation. Return NULL if out of memory.
+ * The mutex must not be held. Close the handle with redlock__close_handle_and_leave(). */
+redlock_lock *redlock__handle_new(const struct redlock__settings *settings,
+                                  struct redlock__driver *driver,
+                                  struct redlock__dispatcher *dispatcher,
+                                  const redlock_lock_options *options);
+
+/* Free the handle's memory. This does not affect its lease. */
+void redlock__handle_free(redlock_lock *lock);
+
+/* Allocate the handle's optional state if it has none. Return false if out of memory. */
+bool redlock__ensure_extras(redlock_lock *lock);
+
+/* Drop the cancel handle and the event descriptor. This may release the mutex temporarily. */
+void redlock__close_extras_locked(redlock_lock *lock);
+
+/* Mark the lock's asynchronous operation, if any, as finished. */
+void redlock__end_async_locked(redlock_lock *lock);
+
+/* Give the lock's lease back to the engine, which deletes any remaining keys from the nodes unless
+ * `leave_keys` is set. */
+void redlock__drop_lease_locked(redlock_lock *lock, bool leave_keys);
+
+/* Append an event. An older event of the same kind is dropped, so the list stays bounded and its
+ * last entry describes the current state. */
+void redlock__push_event(struct redlock__events *events, redlock_event event);
+
+/* Remove and return the oldest event, or return REDLOCK_EVENT_NONE. */
+redlock_event redlock__pop_event(struct redlock__events *events);
+
+/* Return node i's result in the latest round of `lease`, or an empty vote if `lease` is NULL. */
+redlock_node_result redlock__node_result_locked(const redlock_lock *lock,
+                                                const struct redlock__lease *lease, uint32_t i);
+
+/* Fill `error` for the lock's latest operation, which the engine ended with `rc`. Return the result
+ * for the application. */
+int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_error *error);
+
+#endif
