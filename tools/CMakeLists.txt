@@ -47,8 +47,8 @@ if(jansson_FOUND)
         target_include_directories(redlock_chaos_control PRIVATE ${PROJECT_SOURCE_DIR}/src)
         target_link_libraries(redlock_chaos_control PRIVATE redlock_chaos_objects redlock_objects)
         foreach(function
-            redlock__membership_update redlock__server_info_update redlock__fence_choose redlock__encode_settle
-            redlock__claim_abandon redlock__lease_answer redlock__clock_ns setsockopt connect)
+            redlock__membership_update redlock__server_info_update redlock__fence_choose redlock__encode_fence_commit
+            redlock__claim_abandon redlock__lease_handle_vote redlock__clock_ns setsockopt connect)
             target_link_options(redlock_chaos_control PRIVATE "LINKER:--wrap=${function}")
         endforeach()
     endif()

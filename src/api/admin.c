@@ -24,12 +24,12 @@ static int check_request(const redlock_client *client, const struct redlock__adm
                              "the client has no max_ttl_ms; set it to the new maximum TTL");
     if (config->operation != REDLOCK__RETIRE_NODE && config->operation != REDLOCK__REPLACE_NODE)
         return REDLOCK_OK;
-    if (config->node >= client->settings->n)
+    if (config->node >= client->settings->node_count)
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
                              "node index %zu is not in the range 0 to %u", config->node,
-                             (unsigned)client->settings->n - 1);
+                             (unsigned)client->settings->node_count - 1);
     /* A replacement learns the maximum TTL and the fencing state from the other nodes. */
-    if (client->settings->n == 1)
+    if (client->settings->node_count == 1)
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
                              "cannot retire or replace the only node; see docs/operations.md");
     return REDLOCK_OK;
@@ -59,7 +59,7 @@ static int report_outcome(const redlock_client *client, const struct redlock__ad
     char reasons[REDLOCK_MESSAGE_LEN] = "";
     size_t used = 0;
 
-    for (uint32_t i = 0; i < client->settings->n && used < sizeof reasons; i++) {
+    for (uint32_t i = 0; i < client->settings->node_count && used < sizeof reasons; i++) {
         const redlock_node_result *node = &admin->results[i];
 
         if (node->vote != REDLOCK_VOTE_NONE && node->vote != REDLOCK_VOTE_OURS)
@@ -67,7 +67,7 @@ static int report_outcome(const redlock_client *client, const struct redlock__ad
                                      node->address, node->text);
     }
     (void)redlock__fail(error, admin->result, "%s%s", describe_result(admin->result), reasons);
-    for (uint32_t i = 0; i < client->settings->n; i++)
+    for (uint32_t i = 0; i < client->settings->node_count; i++)
         redlock__error_add_node(error, &admin->results[i]);
     return admin->result;
 }
@@ -92,7 +92,7 @@ static int run_operation(redlock_client *client, enum redlock__admin_operation o
         return rc;
 
     cancel_state = redlock__enter(&client->driver);
-    admin = redlock__engine_init(client->driver.engine, &config, redlock__clock_ns(), &rc);
+    admin = redlock__engine_start_admin(client->driver.engine, &config, redlock__clock_ns(), &rc);
     if (admin == NULL) {
         rc = redlock__result(error, rc);
     } else {
@@ -102,7 +102,7 @@ static int run_operation(redlock_client *client, enum redlock__admin_operation o
         rc = report_outcome(client, admin, error);
         if (rc == REDLOCK_PENDING && wait_ms != NULL)
             *wait_ms = admin->wait_ms;
-        redlock__engine_forget_init(client->driver.engine, admin);
+        redlock__engine_free_admin(client->driver.engine, admin);
     }
     redlock__leave(&client->driver, cancel_state);
     return rc;

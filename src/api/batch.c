@@ -104,7 +104,7 @@ int64_t redlock__batch_arm_timer(struct redlock__batch *batch, bool callers_waki
         delay_ns = redlock__min(delay_ns, batch->latency.delay_ns);
     if (batch->flush_at_ns == 0)
         batch->flush_at_ns =
-            redlock__add(batch->deferred ? batch->deferred_since_ns : now_ns, delay_ns);
+            redlock__add_saturating(batch->deferred ? batch->deferred_since_ns : now_ns, delay_ns);
     return batch->flush_at_ns;
 }
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 struct redlock_cancel_handle {
-    struct redlock__origin *origin; /* fork detection */
+    struct redlock__process_state *process; /* fork detection */
     atomic_bool cancelled;
     pthread_mutex_t mutex; /* guards the list of targets */
     struct redlock__cancel_target *targets;
@@ -21,8 +21,8 @@ int redlock_cancel_new(redlock_cancel_handle **cancel)
     created = calloc(1, sizeof *created);
     if (created == NULL)
         return REDLOCK_ERR_MEMORY;
-    created->origin = redlock__origin_new();
-    if (created->origin == NULL) {
+    created->process = redlock__process_state_new();
+    if (created->process == NULL) {
         free(created);
         return REDLOCK_ERR_MEMORY;
     }
@@ -35,9 +35,9 @@ void redlock_cancel_free(redlock_cancel_handle *cancel)
 {
     if (cancel == NULL)
         return;
-    if (redlock__origin_here(cancel->origin))
+    if (redlock__is_same_process(cancel->process))
         (void)pthread_mutex_destroy(&cancel->mutex);
-    redlock__origin_free(cancel->origin);
+    redlock__process_state_free(cancel->process);
     free(cancel);
 }
 
@@ -62,13 +62,13 @@ static void cancel_target(const struct redlock__cancel_target *target)
 
     redlock__cancel_apply_locked(target);
     if (!driver->threaded)
-        redlock__io_wake(driver->io, REDLOCK__BACKGROUND);
+        redlock__io_wake(driver->io, REDLOCK__POLLER_BACKGROUND);
     redlock__leave(driver, cancel_state);
 }
 
 void redlock_cancel(redlock_cancel_handle *cancel)
 {
-    if (cancel == NULL || !redlock__origin_here(cancel->origin))
+    if (cancel == NULL || !redlock__is_same_process(cancel->process))
         return;
     (void)pthread_mutex_lock(&cancel->mutex);
     atomic_store(&cancel->cancelled, true);

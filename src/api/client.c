@@ -22,7 +22,7 @@ static struct redlock__engine *create_engine(const redlock_client *client)
 {
     const struct redlock__settings *settings = client->settings;
     struct redlock__conn_config nodes[REDLOCK_MAX_NODES] = {0};
-    struct redlock__engine_config config = {.n = settings->n,
+    struct redlock__engine_config config = {.node_count = settings->node_count,
                                             .nodes = nodes,
                                             .quorum = settings->quorum,
                                             .drift_ppm = settings->drift_ppm,
@@ -33,10 +33,10 @@ static struct redlock__engine *create_engine(const redlock_client *client)
                                             .replica_timeout_ms = settings->replica_timeout_ms,
                                             .muted_log_levels = UINT32_MAX
                                                                 << (settings->log_level + 1),
-                                            .entropy = redlock__origin_entropy,
-                                            .entropy_context = client->driver.origin};
+                                            .entropy = redlock__read_entropy,
+                                            .entropy_context = client->driver.process};
 
-    for (uint32_t i = 0; i < settings->n; i++) {
+    for (uint32_t i = 0; i < settings->node_count; i++) {
         const struct redlock__endpoint *endpoint = &settings->endpoints[i];
         memcpy(nodes[i].address, endpoint->address, sizeof nodes[i].address);
         nodes[i].user = endpoint->user;
@@ -45,8 +45,8 @@ static struct redlock__engine *create_engine(const redlock_client *client)
         nodes[i].proxy = endpoint->proxy;
         nodes[i].database = endpoint->database;
         nodes[i].connect_timeout_ns = redlock__ms_to_ns(settings->connect_timeout_ms);
-        nodes[i].silence_limit_ns = redlock__ms_to_ns(settings->response_timeout_ms);
-        redlock__origin_entropy(client->driver.origin, &nodes[i].seed, sizeof nodes[i].seed);
+        nodes[i].read_timeout_ns = redlock__ms_to_ns(settings->response_timeout_ms);
+        redlock__read_entropy(client->driver.process, &nodes[i].seed, sizeof nodes[i].seed);
     }
     return redlock__engine_new(&config, redlock__clock_ns());
 }
@@ -95,8 +95,8 @@ static int start_client(redlock_client *client, char *text, size_t text_size)
 {
     int rc;
 
-    client->driver.origin = redlock__origin_new();
-    if (client->driver.origin == NULL) {
+    client->driver.process = redlock__process_state_new();
+    if (client->driver.process == NULL) {
         copy_message(text, text_size, "cannot read random bytes from the operating system");
         return REDLOCK_ERR_SYSTEM;
     }
@@ -160,9 +160,9 @@ static void flush_pending_releases(redlock_client *client)
 
     client->driver.now_ns = redlock__clock_ns();
     redlock__io_flush(client->driver.io);
-    while (redlock__engine_flushing(client->driver.engine) && client->driver.now_ns < end_ns) {
+    while (redlock__engine_is_flushing(client->driver.engine) && client->driver.now_ns < end_ns) {
         int64_t next_ns = redlock__engine_next_deadline(client->driver.engine);
-        redlock__poll_once(&client->driver, REDLOCK__DRIVER, redlock__min(next_ns, end_ns));
+        redlock__poll_once(&client->driver, REDLOCK__POLLER_LEADER, redlock__min(next_ns, end_ns));
         redlock__io_flush(client->driver.io);
     }
 }
@@ -172,7 +172,7 @@ static void finish_releases(redlock_client *client)
 {
     while (client->dispatcher.releasing > 0) {
         if (redlock_next_timeout_ms(client) != 0) {
-            redlock__poll_once(&client->driver, REDLOCK__DRIVER,
+            redlock__poll_once(&client->driver, REDLOCK__POLLER_LEADER,
                                redlock__engine_next_deadline(client->driver.engine));
         }
         (void)redlock_process(client);
@@ -236,8 +236,8 @@ size_t redlock_health_sized(const redlock_client *client, redlock_node_health *n
     (void)pthread_mutex_lock(get_mutex(client));
     now_ns = redlock__clock_ns(); /* Read under the mutex, so that no age is negative. */
     wall_ns = redlock__wall_ns();
-    for (uint32_t i = 0; i < client->settings->n && i < count; i++) {
-        const struct redlock__conn *node = redlock__engine_node(client->driver.engine, i);
+    for (uint32_t i = 0; i < client->settings->node_count && i < count; i++) {
+        const struct redlock__conn *node = redlock__engine_conn(client->driver.engine, i);
         enum redlock__conn_phase phase = redlock__conn_phase(node);
         redlock_node_health health;
 
@@ -245,16 +245,16 @@ size_t redlock_health_sized(const redlock_client *client, redlock_node_health *n
         health.state = phase == REDLOCK__CONN_DOWN    ? REDLOCK_NODE_DOWN
                        : phase == REDLOCK__CONN_READY ? REDLOCK_NODE_READY
                                                       : REDLOCK_NODE_CONNECTING;
-        health.pending = redlock__conn_pending(node);
+        health.pending = redlock__conn_pending_count(node);
         health.connects = redlock__conn_connects(node);
         memcpy(health.address, client->settings->endpoints[i].address, sizeof health.address);
-        copy_message(health.text, sizeof health.text, redlock__conn_text(node));
+        copy_message(health.text, sizeof health.text, redlock__conn_last_error(node));
         if (health.offset_bound_us >= 0)
             health.offset_us -= (wall_ns - now_ns) / 1000;
         redlock__copy_out((char *)nodes + i * node_size, node_size, &health, sizeof health);
     }
     (void)pthread_mutex_unlock(get_mutex(client));
-    return client->settings->n;
+    return client->settings->node_count;
 }
 
 int redlock_membership_get(const redlock_client *client, redlock_membership *membership)
@@ -267,7 +267,7 @@ int redlock_membership_get(const redlock_client *client, redlock_membership *mem
     if (redlock__is_forked(&client->driver))
         return REDLOCK_ERR_FORKED;
     (void)pthread_mutex_lock(get_mutex(client));
-    redlock__engine_fleet(client->driver.engine, &all);
+    redlock__engine_membership(client->driver.engine, &all);
     (void)pthread_mutex_unlock(get_mutex(client));
     copy_out_versioned(membership, &all, sizeof all);
     return 0;
@@ -332,17 +332,17 @@ int redlock_set_credentials(redlock_client *client, size_t node, const char *use
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "client and password must not be NULL");
     if (redlock__is_forked(&client->driver))
         return redlock__result(error, REDLOCK_ERR_FORKED);
-    if (node != REDLOCK_ALL_NODES && node >= client->settings->n)
+    if (node != REDLOCK_ALL_NODES && node >= client->settings->node_count)
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
                              "node index %zu is outside the range 0 to %u", node,
-                             (unsigned)client->settings->n - 1);
+                             (unsigned)client->settings->node_count - 1);
     if (strlen(password) > REDLOCK_MAX_PASSWORD_LEN ||
         (user != NULL && strlen(user) > REDLOCK_MAX_PASSWORD_LEN))
         return redlock__fail(error, REDLOCK_ERR_LIMIT,
                              "the user name or password is longer than %d bytes",
                              REDLOCK_MAX_PASSWORD_LEN);
     cancel_state = redlock__enter(&client->driver);
-    for (uint32_t i = 0; rc == 0 && i < client->settings->n; i++)
+    for (uint32_t i = 0; rc == 0 && i < client->settings->node_count; i++)
         if (node == REDLOCK_ALL_NODES || node == i)
             rc = set_credentials_locked(client, i, user, password);
     redlock__leave(&client->driver, cancel_state);
@@ -356,7 +356,7 @@ static void copy_inspection(const redlock_client *client,
                             const struct redlock__inspection *inspection,
                             redlock_node_result *nodes, size_t count, size_t node_size)
 {
-    for (uint32_t i = 0; i < client->settings->n && i < count; i++) {
+    for (uint32_t i = 0; i < client->settings->node_count && i < count; i++) {
         redlock_node_result node = inspection->nodes[i];
 
         memcpy(node.address, client->settings->endpoints[i].address, sizeof node.address);
@@ -390,10 +390,10 @@ int redlock_inspect_sized(redlock_client *client, const void *key, size_t key_le
 
         redlock__wait_locked(&client->driver, &call);
         copy_inspection(client, inspection, nodes, nodes == NULL ? 0 : node_count, node_size);
-        redlock__inspection_sum_up(inspection, redlock__engine_quorum(client->driver.engine),
-                                   &summary);
+        redlock__inspection_summarize(inspection, redlock__engine_quorum(client->driver.engine),
+                                      &summary);
         redlock__copy_out(result, inspection_size, &summary, sizeof summary);
-        redlock__engine_forget_inspection(client->driver.engine, inspection);
+        redlock__engine_free_inspection(client->driver.engine, inspection);
     }
     redlock__leave(&client->driver, cancel_state);
     return redlock__result(error, rc);
@@ -414,10 +414,11 @@ int redlock_wait_ready(redlock_client *client, int64_t timeout_ms, redlock_error
         return redlock__result(error, REDLOCK_ERR_STATE);
     cancel_state = redlock__enter(&client->driver);
     if (timeout_ms != REDLOCK_WAIT_FOREVER)
-        call.ready_by_ns = redlock__add(client->driver.now_ns, redlock__ms_to_ns(timeout_ms));
+        call.ready_by_ns =
+            redlock__add_saturating(client->driver.now_ns, redlock__ms_to_ns(timeout_ms));
     redlock__wait_locked(&client->driver, &call);
     rc = redlock__engine_poll_ready(client->driver.engine, call.ready_by_ns, client->driver.now_ns);
-    for (uint32_t i = 0; i < client->settings->n; i++)
+    for (uint32_t i = 0; i < client->settings->node_count; i++)
         nodes[i] = redlock__engine_readiness(client->driver.engine, i);
     rc = redlock__report_nodes(&client->driver, client->settings, nodes, rc, error);
     redlock__leave(&client->driver, cancel_state);
@@ -444,12 +445,12 @@ int64_t redlock_next_timeout_ms(const redlock_client *client)
         return -1;
     (void)pthread_mutex_lock(get_mutex(client));
     next_ns = redlock__engine_next_deadline(client->driver.engine);
-    left_ns = redlock__max(0, redlock__add(next_ns, -redlock__clock_ns()));
+    left_ns = redlock__max(0, redlock__add_saturating(next_ns, -redlock__clock_ns()));
     if (redlock__has_callbacks_locked(&client->dispatcher) ||
-        redlock__io_has_news(client->driver.io))
+        redlock__io_needs_flush(client->driver.io))
         timeout_ms = 0;
     else if (next_ns != REDLOCK__NEVER)
-        timeout_ms = redlock__add(left_ns, REDLOCK__MS - 1) / REDLOCK__MS;
+        timeout_ms = redlock__add_saturating(left_ns, REDLOCK__MS - 1) / REDLOCK__MS;
     (void)pthread_mutex_unlock(get_mutex(client));
     return timeout_ms;
 }
@@ -469,7 +470,7 @@ int redlock_process(redlock_client *client)
     if (client->driver.processing) { /* Called from a callback. */
         rc = REDLOCK_ERR_STATE;
     } else {
-        redlock__poll_once(&client->driver, REDLOCK__BACKGROUND, 0);
+        redlock__poll_once(&client->driver, REDLOCK__POLLER_BACKGROUND, 0);
         client->driver.processing = true;
         redlock__io_flush(client->driver.io);
         redlock__update_locked(&client->driver);

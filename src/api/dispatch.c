@@ -63,8 +63,8 @@ static void route_event_locked(redlock_lock *lock, redlock_event event)
     }
     if (event != REDLOCK_EVENT_RENEWED) {
         redlock__push_event(&lock->unread, event);
-        if (extras != NULL && extras->signal.fds[0] >= 0)
-            redlock__signal_raise(&extras->signal);
+        if (extras != NULL && extras->notifier.fds[0] >= 0)
+            redlock__notifier_raise(&extras->notifier);
     }
     if (extras != NULL && extras->on_event != NULL) {
         redlock__push_event(&extras->undelivered, event);

@@ -30,7 +30,7 @@ struct redlock__waiter {
 void redlock__wake_poller_locked(struct redlock__driver *driver, enum redlock__poller poller,
                                  int64_t until_ns)
 {
-    if (redlock__io_stale(driver->io, poller, until_ns))
+    if (redlock__io_poll_is_stale(driver->io, poller, until_ns))
         redlock__io_wake(driver->io, poller);
 }
 
@@ -83,7 +83,7 @@ static void wake_call_locked(struct redlock__driver *driver, struct redlock__cal
         queue_wakeup_locked(driver, call->waiter);
     }
     if (call == driver->leader)
-        redlock__wake_poller_locked(driver, REDLOCK__DRIVER, INT64_MIN);
+        redlock__wake_poller_locked(driver, REDLOCK__POLLER_LEADER, INT64_MIN);
 }
 
 void redlock__complete_call_locked(struct redlock__driver *driver, struct redlock__call *call)
@@ -102,9 +102,9 @@ void redlock__complete_call_locked(struct redlock__driver *driver, struct redloc
 static bool call_is_done(struct redlock__driver *driver, const struct redlock__call *call)
 {
     if (call->lease != NULL)
-        return call->detaching ? !redlock__engine_handing_on(call->lease) : call->done;
+        return call->detaching ? !redlock__engine_detach_pending(call->lease) : call->done;
     if (call->inspection != NULL)
-        return call->inspection->started && call->inspection->owed == 0;
+        return call->inspection->started && call->inspection->pending == 0;
     if (call->admin != NULL)
         return call->admin->done;
     return redlock__engine_poll_ready(driver->engine, call->ready_by_ns, driver->now_ns) !=
@@ -136,7 +136,7 @@ static void flush_or_defer_locked(struct redlock__driver *driver, bool about_to_
         .arriving = atomic_load(&driver->arriving) > 0,
         .waking = driver->woken > 0,
         .followers_asleep = driver->followers_head != NULL,
-        .leader_polling = redlock__io_in_poll(driver->io, REDLOCK__DRIVER),
+        .leader_polling = redlock__io_is_polling(driver->io, REDLOCK__POLLER_LEADER),
         .about_to_wait = about_to_wait,
         .open_rounds = redlock__engine_open_rounds(driver->engine),
     };
@@ -148,14 +148,14 @@ static void flush_or_defer_locked(struct redlock__driver *driver, bool about_to_
 void redlock__wake_loop_locked(struct redlock__driver *driver)
 {
     if (!driver->processing)
-        redlock__io_wake(driver->io, REDLOCK__BACKGROUND);
+        redlock__io_wake(driver->io, REDLOCK__POLLER_BACKGROUND);
 }
 
 /* Send or defer output, route events and wake the threads that have work. `about_to_wait` is true
  * if the current thread will block on a request that it has just queued. */
 static void propagate_changes_locked(struct redlock__driver *driver, bool about_to_wait)
 {
-    if (redlock__io_has_news(driver->io)) {
+    if (redlock__io_needs_flush(driver->io)) {
         if (driver->threaded)
             flush_or_defer_locked(driver, about_to_wait);
         else
@@ -164,8 +164,8 @@ static void propagate_changes_locked(struct redlock__driver *driver, bool about_
     driver->on_update(driver->update_context);
     if (driver->eventless_calls > 0)
         wake_finished_calls_locked(driver);
-    if (redlock__io_in_poll(driver->io, REDLOCK__DRIVER))
-        redlock__wake_poller_locked(driver, REDLOCK__DRIVER,
+    if (redlock__io_is_polling(driver->io, REDLOCK__POLLER_LEADER))
+        redlock__wake_poller_locked(driver, REDLOCK__POLLER_LEADER,
                                     redlock__engine_next_deadline(driver->engine));
 }
 
@@ -182,7 +182,7 @@ static int64_t next_read_ns_locked(const struct redlock__driver *driver)
     int64_t next_ns = redlock__engine_next_deadline(driver->engine);
     int64_t soon_ns = redlock__ms_to_ns(LATE_REPLY_MS);
 
-    if (redlock__engine_owed(driver->engine))
+    if (redlock__engine_has_pending(driver->engine))
         next_ns = redlock__min(next_ns, driver->now_ns + soon_ns);
     return next_ns;
 }
@@ -196,7 +196,8 @@ static void hand_over_polling_locked(struct redlock__driver *driver)
     if (driver->followers_head != NULL)
         queue_wakeup_locked(driver, driver->followers_head->waiter);
     else
-        redlock__wake_poller_locked(driver, REDLOCK__BACKGROUND, next_read_ns_locked(driver));
+        redlock__wake_poller_locked(driver, REDLOCK__POLLER_BACKGROUND,
+                                    next_read_ns_locked(driver));
 }
 
 /* Become the leader and poll for all threads until `call` is done. The mutex is released during
@@ -212,12 +213,12 @@ static void lead_until_done_locked(struct redlock__driver *driver, struct redloc
             redlock__batch_arm_timer(&driver->batch, driver->woken > 0, redlock__clock_ns());
         int64_t until_ns = redlock__min(redlock__engine_next_deadline(driver->engine), flush_ns);
 
-        redlock__io_watch(driver->io, REDLOCK__DRIVER, REDLOCK__WATCH_ALL, until_ns,
-                          driver->now_ns);
+        redlock__io_prepare_poll(driver->io, REDLOCK__POLLER_LEADER, REDLOCK__POLL_ALL, until_ns,
+                                 driver->now_ns);
         redlock__unlock(driver);
-        redlock__io_poll(driver->io, REDLOCK__DRIVER);
+        redlock__io_poll(driver->io, REDLOCK__POLLER_LEADER);
         (void)pthread_mutex_lock(&driver->mutex);
-        driver->now_ns = redlock__io_read(driver->io, REDLOCK__DRIVER);
+        driver->now_ns = redlock__io_read(driver->io, REDLOCK__POLLER_LEADER);
         driver->leader_stalled = false;
         if (redlock__batch_expire_timer(&driver->batch, redlock__clock_ns()))
             flush_output_locked(driver);
@@ -307,8 +308,8 @@ int redlock__enter(struct redlock__driver *driver)
         (void)atomic_fetch_sub(&driver->arriving, 1);
     driver->now_ns = redlock__clock_ns();
     if (driver->leader == NULL &&
-        driver->now_ns - redlock__io_looked_ns(driver->io) >= redlock__ms_to_ns(IDLE_MS)) {
-        redlock__io_look(driver->io);
+        driver->now_ns - redlock__io_last_read_ns(driver->io) >= redlock__ms_to_ns(IDLE_MS)) {
+        redlock__io_read_now(driver->io);
         driver->now_ns = redlock__clock_ns();
     }
     return cancel_state;
@@ -338,9 +339,9 @@ static bool check_leader_locked(struct redlock__driver *driver)
 static int64_t background_deadline_locked(struct redlock__driver *driver)
 {
     if (check_leader_locked(driver) && driver->async_count == 0)
-        return redlock__add(driver->now_ns, redlock__ms_to_ns(CHECK_MS));
+        return redlock__add_saturating(driver->now_ns, redlock__ms_to_ns(CHECK_MS));
     if (driver->leader_stalled) /* Followers now depend on this thread for their replies. */
-        return redlock__add(driver->now_ns, redlock__ms_to_ns(LATE_REPLY_MS));
+        return redlock__add_saturating(driver->now_ns, redlock__ms_to_ns(LATE_REPLY_MS));
     return next_read_ns_locked(driver);
 }
 
@@ -351,20 +352,21 @@ static void poll_in_background_locked(struct redlock__driver *driver)
     bool watch_replies = driver->async_count > 0;
 
     driver->now_ns = redlock__clock_ns();
-    redlock__io_watch(driver->io, REDLOCK__BACKGROUND,
-                      watch_replies ? REDLOCK__WATCH_ALL : REDLOCK__WATCH_UNSETTLED,
-                      background_deadline_locked(driver), driver->now_ns);
+    redlock__io_prepare_poll(driver->io, REDLOCK__POLLER_BACKGROUND,
+                             watch_replies ? REDLOCK__POLL_ALL : REDLOCK__POLL_EXCEPT_REPLIES,
+                             background_deadline_locked(driver), driver->now_ns);
     redlock__unlock(driver);
-    redlock__io_poll(driver->io, REDLOCK__BACKGROUND);
+    redlock__io_poll(driver->io, REDLOCK__POLLER_BACKGROUND);
     (void)pthread_mutex_lock(&driver->mutex);
-    driver->leader_stalled |= driver->leader != NULL &&
-                              redlock__engine_next_deadline(driver->engine) <=
-                                  redlock__add(redlock__clock_ns(), -redlock__ms_to_ns(STALL_MS));
-    driver->now_ns = redlock__io_read(driver->io, REDLOCK__BACKGROUND);
+    driver->leader_stalled |=
+        driver->leader != NULL &&
+        redlock__engine_next_deadline(driver->engine) <=
+            redlock__add_saturating(redlock__clock_ns(), -redlock__ms_to_ns(STALL_MS));
+    driver->now_ns = redlock__io_read(driver->io, REDLOCK__POLLER_BACKGROUND);
     /* Read replies even if a leader exists. This thread has just handled the timers that were due,
      * so a stopped leader does not always appear to be late. */
     if (!watch_replies)
-        redlock__io_look(driver->io);
+        redlock__io_read_now(driver->io);
 }
 
 /* Run the background thread, which handles timers and I/O until the driver is stopped. */
@@ -390,7 +392,7 @@ void redlock__driver_stop(struct redlock__driver *driver)
 {
     (void)pthread_mutex_lock(&driver->mutex);
     driver->stopping = true;
-    redlock__io_wake(driver->io, REDLOCK__BACKGROUND);
+    redlock__io_wake(driver->io, REDLOCK__POLLER_BACKGROUND);
     (void)pthread_mutex_unlock(&driver->mutex);
     (void)pthread_join(driver->background, NULL);
 }
@@ -409,7 +411,7 @@ void redlock__driver_destroy(struct redlock__driver *driver, bool forked)
         redlock__engine_free(driver->engine);
         (void)pthread_mutex_destroy(&driver->mutex);
     }
-    redlock__origin_free(driver->origin);
+    redlock__process_state_free(driver->process);
     while (driver->free_waiters != NULL) {
         struct redlock__waiter *waiter = driver->free_waiters;
 
@@ -421,13 +423,13 @@ void redlock__driver_destroy(struct redlock__driver *driver, bool forked)
 
 bool redlock__is_forked(const struct redlock__driver *driver)
 {
-    return !redlock__origin_here(driver->origin);
+    return !redlock__is_same_process(driver->process);
 }
 
 void redlock__poll_once(struct redlock__driver *driver, enum redlock__poller poller,
                         int64_t until_ns)
 {
-    redlock__io_watch(driver->io, poller, REDLOCK__WATCH_ALL, until_ns, redlock__clock_ns());
+    redlock__io_prepare_poll(driver->io, poller, REDLOCK__POLL_ALL, until_ns, redlock__clock_ns());
     redlock__io_poll(driver->io, poller);
     driver->now_ns = redlock__io_read(driver->io, poller);
 }

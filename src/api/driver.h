@@ -41,8 +41,8 @@ struct redlock__call {
 };
 
 struct redlock__driver {
-    struct redlock__origin *origin; /* fork detection and entropy */
-    bool threaded;                  /* false with an external event loop */
+    struct redlock__process_state *process; /* fork detection and entropy */
+    bool threaded;                          /* false with an external event loop */
     void (*on_update)(void *context);
     void *update_context;
     pthread_t background;

@@ -18,7 +18,7 @@ bool redlock__ensure_extras(redlock_lock *lock)
     if (lock->extras == NULL)
         return false;
     *lock->extras = (struct redlock__lock_extras){
-        .target = {.driver = lock->driver, .lease = &lock->lease}, .signal = {.fds = {-1, -1}}};
+        .target = {.driver = lock->driver, .lease = &lock->lease}, .notifier = {.fds = {-1, -1}}};
     return true;
 }
 
@@ -62,7 +62,7 @@ void redlock__close_extras_locked(redlock_lock *lock)
         (void)redlock__enter(lock->driver);
     }
     extras->target.cancel = NULL;
-    redlock__signal_close(&extras->signal);
+    redlock__notifier_close(&extras->notifier);
     lock->unread.count = 0;
 }
 
@@ -109,7 +109,8 @@ void redlock__drop_lease_locked(redlock_lock *lock, bool leave_keys)
 {
     redlock__end_async_locked(lock);
     if (lock->lease != NULL)
-        redlock__engine_forget(lock->driver->engine, lock->lease, leave_keys, lock->driver->now_ns);
+        redlock__engine_free_lease(lock->driver->engine, lock->lease, leave_keys,
+                                   lock->driver->now_ns);
     lock->lease = NULL;
 }
 
@@ -123,7 +124,7 @@ redlock_node_result redlock__node_result_locked(const redlock_lock *lock,
         return result;
     result.vote = lease->nodes[i].vote;
     result.elapsed_us = lease->nodes[i].elapsed_us;
-    (void)snprintf(result.text, sizeof result.text, "%s", redlock__lease_text(lease, i));
+    (void)snprintf(result.text, sizeof result.text, "%s", redlock__lease_vote_text(lease, i));
     return result;
 }
 
@@ -147,7 +148,7 @@ int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_e
                                        .fenced = lease != NULL && lease->fenced,
                                        .ttl_ms = lock->requested_ttl_ms};
 
-    for (uint32_t i = 0; i < lock->settings->n; i++)
+    for (uint32_t i = 0; i < lock->settings->node_count; i++)
         nodes[i] = redlock__node_result_locked(lock, lease, i);
     return redlock__report_locked(lock->driver, lock->settings, outcome, nodes, error);
 }

@@ -26,7 +26,7 @@ struct redlock__lock_extras {
     bool queued;                        /* in the dispatcher's queue */
     redlock_lock *next_queued;
     struct redlock__cancel_target target;
-    struct redlock__signal signal; /* readable while the lock has unread events */
+    struct redlock__notifier notifier; /* readable while the lock has unread events */
 };
 
 enum redlock__handle_phase {

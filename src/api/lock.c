@@ -54,7 +54,7 @@ static int check_request(redlock_client *client, const char *key, int64_t ttl_ms
 static int discard_in_child(redlock_lock *lock)
 {
     if (lock->extras != NULL)
-        redlock__signal_close(&lock->extras->signal);
+        redlock__notifier_close(&lock->extras->notifier);
     return REDLOCK_ERR_FORKED;
 }
 
@@ -94,7 +94,7 @@ static void continue_async_locked(redlock_lock *lock)
     driver->async_count++;
     if (is_cancelled(lock))
         redlock__cancel_apply_locked(&lock->extras->target);
-    redlock__wake_poller_locked(driver, REDLOCK__BACKGROUND, INT64_MIN);
+    redlock__wake_poller_locked(driver, REDLOCK__POLLER_BACKGROUND, INT64_MIN);
 }
 
 /* ---- operations -------------------------------------------------- */
@@ -200,8 +200,8 @@ static int import_lease_locked(redlock_lock *lock, const struct request *request
                                const struct redlock__token *token)
 {
     struct redlock__lease_config config = make_lease_config(request);
-    int rc = redlock__engine_adopt(lock->driver->engine, request->key.text, request->key.len, token,
-                                   &config, lock->driver->now_ns, &lock->lease);
+    int rc = redlock__engine_import(lock->driver->engine, request->key.text, request->key.len,
+                                    token, &config, lock->driver->now_ns, &lock->lease);
 
     if (rc != 0)
         return rc;
@@ -275,7 +275,7 @@ static int extend_lock(redlock_lock *lock, int64_t ttl_ms, bool wait, redlock_er
     } else {
         /* Read first, so that grants that arrived after the quorum are counted. */
         if (driver->leader == NULL)
-            redlock__io_look(driver->io);
+            redlock__io_read_now(driver->io);
         driver->now_ns = redlock__clock_ns();
         rc = redlock__engine_extend(driver->engine, lock->lease, ttl_ms, driver->now_ns);
         if (rc == 0 && wait)
@@ -388,9 +388,9 @@ static int check_handover(const redlock_lock *lock)
         return REDLOCK_ERR_STATE;
     if (lease->state == REDLOCK__LEASE_LOST)
         return redlock__lease_lost_reason(lease);
-    if (lease->grant == NULL || lease->state == REDLOCK__LEASE_ENDED)
+    if (lease->claim == NULL || lease->state == REDLOCK__LEASE_ENDED)
         return REDLOCK_ERR_STATE;
-    if (lease->deadline_ns != 0 && !redlock__lease_held(lease, redlock__clock_ns()))
+    if (lease->deadline_ns != 0 && !redlock__lease_is_held(lease, redlock__clock_ns()))
         return REDLOCK_EXPIRED;
     return 0;
 }
@@ -483,7 +483,7 @@ int64_t redlock_remaining_ms(const redlock_lock *lock)
         return 0;
     now_ns = redlock__clock_ns();
     remaining_ms = redlock__remaining_ms(lease->deadline_ns, now_ns);
-    if (!redlock__lease_held(lease, now_ns))
+    if (!redlock__lease_is_held(lease, now_ns))
         remaining_ms = 0;
     (void)pthread_mutex_unlock(&lock->driver->mutex);
     return remaining_ms;
@@ -569,7 +569,7 @@ int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size)
     if (lease == NULL)
         return rc;
     if (may_be_held(lease)) {
-        (void)snprintf(owner, owner_size, "%s", redlock__claim_token(lease->grant).hex);
+        (void)snprintf(owner, owner_size, "%s", redlock__claim_value(lease->claim).hex);
         rc = REDLOCK_OK;
     }
     (void)pthread_mutex_unlock(&lock->driver->mutex);
@@ -587,7 +587,7 @@ static int check_verifiable_locked(const redlock_lock *lock)
         return redlock__lease_lost_reason(lease);
     if (!may_be_held(lease))
         return REDLOCK_ERR_STATE;
-    if (lease->deadline_ns != 0 && !redlock__lease_held(lease, redlock__clock_ns()))
+    if (lease->deadline_ns != 0 && !redlock__lease_is_held(lease, redlock__clock_ns()))
         return REDLOCK_EXPIRED;
     return 0;
 }
@@ -602,7 +602,7 @@ static int verify_locked(const redlock_lock *lock, redlock_error *error)
     int rc = check_verifiable_locked(lock);
 
     if (rc == 0)
-        rc = redlock__engine_inspect(driver->engine, lock->lease->name->key, lock->lease->name->len,
+        rc = redlock__engine_inspect(driver->engine, lock->lease->key->bytes, lock->lease->key->len,
                                      driver->now_ns, &inspection);
     if (rc != 0)
         return redlock__result(error, rc);
@@ -615,7 +615,7 @@ static int verify_locked(const redlock_lock *lock, redlock_error *error)
     } else {
         rc = redlock__result(error, rc);
     }
-    redlock__engine_forget_inspection(driver->engine, inspection);
+    redlock__engine_free_inspection(driver->engine, inspection);
     return rc;
 }
 
@@ -661,13 +661,13 @@ size_t redlock_node_results_sized(const redlock_lock *lock, redlock_node_result 
     if (lock == NULL || redlock__is_forked(lock->driver))
         return 0;
     (void)pthread_mutex_lock(&lock->driver->mutex);
-    for (uint32_t i = 0; results != NULL && i < lock->settings->n && i < count; i++) {
+    for (uint32_t i = 0; results != NULL && i < lock->settings->node_count && i < count; i++) {
         redlock_node_result result = redlock__node_result_locked(lock, lock->lease, i);
 
         redlock__copy_out((char *)results + i * result_size, result_size, &result, sizeof result);
     }
     (void)pthread_mutex_unlock(&lock->driver->mutex);
-    return lock->settings->n;
+    return lock->settings->node_count;
 }
 
 int redlock_poll_result(const redlock_lock *lock, redlock_error *error)
@@ -691,17 +691,17 @@ int redlock_poll_result(const redlock_lock *lock, redlock_error *error)
 /* Return the lock's event descriptor, opening it on first use, or return an error. */
 static int open_event_fd_locked(redlock_lock *lock)
 {
-    struct redlock__signal *signal;
+    struct redlock__notifier *signal;
 
     if (lock->phase != REDLOCK__HANDLE_OPEN)
         return REDLOCK_ERR_STATE;
     if (!redlock__ensure_extras(lock))
         return REDLOCK_ERR_MEMORY;
-    signal = &lock->extras->signal;
-    if (signal->fds[0] < 0 && !redlock__signal_open(signal))
+    signal = &lock->extras->notifier;
+    if (signal->fds[0] < 0 && !redlock__notifier_open(signal))
         return REDLOCK_ERR_SYSTEM;
     if (lock->unread.count > 0)
-        redlock__signal_raise(signal);
+        redlock__notifier_raise(signal);
     return signal->fds[0];
 }
 
@@ -731,8 +731,8 @@ redlock_event redlock_next_event(redlock_lock *lock)
     (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state);
     (void)pthread_mutex_lock(&lock->driver->mutex);
     event = redlock__pop_event(&lock->unread);
-    if (lock->unread.count == 0 && lock->extras != NULL && lock->extras->signal.raised)
-        redlock__signal_lower(&lock->extras->signal);
+    if (lock->unread.count == 0 && lock->extras != NULL && lock->extras->notifier.raised)
+        redlock__notifier_clear(&lock->extras->notifier);
     (void)pthread_mutex_unlock(&lock->driver->mutex);
     (void)pthread_setcancelstate(cancel_state, NULL);
     return event;

@@ -194,8 +194,9 @@ int redlock__report_locked(const struct redlock__driver *driver,
 {
     struct redlock__node_outcome nodes[REDLOCK_MAX_NODES];
 
-    for (uint32_t i = 0; i < settings->n; i++) {
-        const char *last_failure = redlock__conn_text(redlock__engine_node(driver->engine, i));
+    for (uint32_t i = 0; i < settings->node_count; i++) {
+        const char *last_failure =
+            redlock__conn_last_error(redlock__engine_conn(driver->engine, i));
 
         nodes[i] = (struct redlock__node_outcome){.result = results[i],
                                                   .connecting = last_failure[0] == '\0'};
@@ -206,9 +207,9 @@ int redlock__report_locked(const struct redlock__driver *driver,
             nodes[i].quarantine_ms = health.can_vote_in_ms;
         }
     }
-    redlock__engine_fleet(driver->engine, &outcome.membership);
+    redlock__engine_membership(driver->engine, &outcome.membership);
     outcome.nodes = nodes;
-    outcome.node_count = settings->n;
+    outcome.node_count = settings->node_count;
     return redlock__outcome_report(&outcome, error);
 }
 
@@ -216,7 +217,7 @@ int redlock__report_nodes(const struct redlock__driver *driver,
                           const struct redlock__settings *settings, redlock_node_result *nodes,
                           int rc, redlock_error *error)
 {
-    for (uint32_t i = 0; i < settings->n; i++)
+    for (uint32_t i = 0; i < settings->node_count; i++)
         memcpy(nodes[i].address, settings->endpoints[i].address, sizeof nodes[i].address);
     return redlock__report_locked(driver, settings, (struct redlock__outcome){.code = rc}, nodes,
                                   error);

@@ -34,7 +34,7 @@ __attribute__((format(printf, 3, 4))) static void format_message(char *text, siz
  * server has only one vote. */
 static bool is_same_server(const struct redlock__endpoint *a, const struct redlock__endpoint *b)
 {
-    return a->local == b->local && a->port == b->port && strcmp(a->host, b->host) == 0;
+    return a->unix_socket == b->unix_socket && a->port == b->port && strcmp(a->host, b->host) == 0;
 }
 
 /* Record the node addresses in the form that exported tokens use to identify them. */
@@ -42,9 +42,9 @@ static void init_token_list(struct redlock__settings *settings)
 {
     const char *addresses[REDLOCK_MAX_NODES] = {0};
 
-    for (uint32_t i = 0; i < settings->n; i++)
+    for (uint32_t i = 0; i < settings->node_count; i++)
         addresses[i] = settings->endpoints[i].address;
-    redlock__token_list_init(&settings->token_list, addresses, settings->n);
+    redlock__token_list_init(&settings->token_list, addresses, settings->node_count);
 }
 
 /* ---- client options ----------------------------------------------------- */
@@ -153,8 +153,9 @@ static int check_strings(const redlock_options *options, char *text, size_t size
         format_message(text, size, "password may have at most %d bytes", REDLOCK_MAX_PASSWORD_LEN);
         return REDLOCK_ERR_LIMIT;
     }
-    if (strlen(name) > REDLOCK__MAX_NAME_LEN) {
-        format_message(text, size, "client_name may have at most %d bytes", REDLOCK__MAX_NAME_LEN);
+    if (strlen(name) > REDLOCK__MAX_CLIENT_NAME_LEN) {
+        format_message(text, size, "client_name may have at most %d bytes",
+                       REDLOCK__MAX_CLIENT_NAME_LEN);
         return REDLOCK_ERR_LIMIT;
     }
     for (; *name != '\0'; name++)
@@ -176,7 +177,7 @@ static int add_node(struct redlock__settings *settings, uint32_t i, const redloc
                  ? REDLOCK_ERR_URI
                  : redlock__endpoint_parse(options->nodes[i], endpoint, &reason);
 
-    settings->n = i + 1;
+    settings->node_count = i + 1;
     if (rc != 0) {
         format_message(text, size, "node %u: %s", (unsigned)i + 1, reason);
         return rc;
@@ -247,7 +248,7 @@ static int fill_tls_settings(struct redlock__settings *settings, const redlock_o
 {
     bool enabled = false;
 
-    for (uint32_t i = 0; i < settings->n; i++)
+    for (uint32_t i = 0; i < settings->node_count; i++)
         enabled = enabled || settings->endpoints[i].tls;
     return redlock__tls_settings_fill(options, enabled, &settings->tls, text, size);
 }
@@ -378,7 +379,7 @@ void redlock__settings_free(struct redlock__settings *settings)
 {
     if (settings == NULL)
         return;
-    for (uint32_t i = 0; i < settings->n; i++)
+    for (uint32_t i = 0; i < settings->node_count; i++)
         redlock__endpoint_clear(&settings->endpoints[i]);
     free(settings->prefix);
     free(settings->client_name);
@@ -464,8 +465,8 @@ int redlock__full_key(const struct redlock__settings *settings, const void *key,
     full->len = prefix_len + key_len;
     if (prefix_len == 0)
         return 0;
-    memcpy(full->room, settings->prefix, prefix_len);
-    memcpy(full->room + prefix_len, key, key_len);
-    full->text = full->room;
+    memcpy(full->buffer, settings->prefix, prefix_len);
+    memcpy(full->buffer + prefix_len, key, key_len);
+    full->text = full->buffer;
     return is_reserved(full->text, full->len) ? REDLOCK_ERR_KEY : 0;
 }

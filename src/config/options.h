@@ -18,15 +18,16 @@
 #include "redlock.h"
 
 enum {
-    REDLOCK__MAX_NAME_LEN = 64,       /* bytes in client_name */
-    REDLOCK__MAX_TIMEOUT_MS = 600000, /* limit for every timeout option: ten minutes */
-    REDLOCK__MAX_REPLICAS = 64,       /* limit for the replicas option */
+    REDLOCK__MAX_CLIENT_NAME_LEN = 64, /* bytes in client_name */
+    REDLOCK__MAX_TIMEOUT_MS = 600000,  /* limit for every timeout option: ten minutes */
+    REDLOCK__MAX_REPLICAS = 64,        /* limit for the replicas option */
 };
 
 /* A validated copy of redlock_options. It owns its strings, but not log_context. */
 struct redlock__settings {
-    uint32_t n, quorum, drift_ppm; /* a quorum of 0 selects the recorded one, or a majority */
-    int64_t max_ttl_ms;            /* nonzero turns strict mode on */
+    uint32_t node_count, quorum,
+        drift_ppm;      /* a quorum of 0 selects the recorded one, or a majority */
+    int64_t max_ttl_ms; /* nonzero turns strict mode on */
     bool allow_eviction;
     int64_t node_timeout_ms, connect_timeout_ms, response_timeout_ms;
     uint32_t replicas;
@@ -70,7 +71,7 @@ int redlock__ttl_check(const struct redlock__settings *settings, int64_t ttl_ms,
 struct redlock__full_key {
     const char *text; /* points to the caller's key, or to `buffer` */
     size_t len;
-    char room[REDLOCK_MAX_KEY_LEN];
+    char buffer[REDLOCK_MAX_KEY_LEN];
 };
 
 /* Prepend the client's prefix to `key`. Return 0, or ERR_KEY if the key is empty, too long or

@@ -12,7 +12,7 @@
 
 /* Validated TLS options. The struct owns its strings, and is all zero if TLS is unused. */
 struct redlock__tls_settings {
-    bool wanted;          /* at least one node uses rediss:// */
+    bool enabled;         /* at least one node uses rediss:// */
     uint32_t min_version; /* 12 or 13; 0 means 12. A higher system minimum is kept. */
     char *ca_file;        /* NULL for the system trust store */
     char *cert_file;      /* client certificate, or NULL */

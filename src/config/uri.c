@@ -270,7 +270,7 @@ static const char *parse_unix(const char *text, size_t len, struct redlock__endp
     memcpy(endpoint->host, path, path_len + 1);
     memcpy(endpoint->address, path, path_len + 1);
     free(path);
-    endpoint->local = true;
+    endpoint->unix_socket = true;
     endpoint->numeric = true;
     return NULL;
 }

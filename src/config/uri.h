@@ -21,7 +21,7 @@ struct redlock__endpoint {
      * the database unless it is 0. */
     char address[REDLOCK_ADDRESS_LEN];
     char host[REDLOCK__MAX_HOST_LEN + 1]; /* lower case; without brackets; or the path */
-    bool local;                           /* host is the path of a unix socket */
+    bool unix_socket;                     /* host is the path of a unix socket */
     bool numeric;                         /* host is an IPv4 or IPv6 address */
     bool tls;                             /* rediss:// */
     bool proxy;                           /* the URI ends with ?proxy=1 */

@@ -95,7 +95,7 @@ static bool append_request(struct redlock__conn *conn, const struct redlock__tag
     pending = redlock__pending_push(&conn->queue, deadline_ns);
     pending->tag = *tag;
     pending->queued_ns = now_ns;
-    pending->begin = conn->queued;
+    pending->offset = conn->queued;
     memcpy(conn->out + conn->out_tail, bytes->data, bytes->len);
     conn->out_tail += bytes->len;
     conn->queued += bytes->len;
@@ -148,7 +148,7 @@ static bool queue_handshake_command(struct redlock__conn *conn, enum redlock__co
  * delays its reply. */
 static const enum redlock__command info_queries[] = {
     REDLOCK__CMD_INFO_SERVER, REDLOCK__CMD_INFO_REPLICATION, REDLOCK__CMD_INFO_MEMORY,
-    REDLOCK__CMD_SETTINGS,    REDLOCK__CMD_MARKER,           REDLOCK__CMD_FLOOR,
+    REDLOCK__CMD_SETTINGS,    REDLOCK__CMD_READ_RECORD,      REDLOCK__CMD_FENCE_STATE,
     REDLOCK__CMD_TIME};
 
 /* Queue AUTH, SELECT, CLIENT SETNAME and the server info queries, as configured. Return false if
@@ -170,9 +170,10 @@ static bool send_handshake(struct redlock__conn *conn, int64_t now_ns)
     if (!queue_handshake_command(conn, REDLOCK__CMD_SETNAME, redlock__encode_setname(&bytes, name),
                                  now_ns))
         return false;
-    for (size_t i = 0; !config->plain && i < sizeof(info_queries) / sizeof(info_queries[0]); i++)
+    for (size_t i = 0;
+         !config->skip_server_info && i < sizeof(info_queries) / sizeof(info_queries[0]); i++)
         if (!queue_handshake_command(conn, info_queries[i],
-                                     redlock__encode_fact(&bytes, info_queries[i]), now_ns))
+                                     redlock__encode_info_query(&bytes, info_queries[i]), now_ns))
             return false;
     return true;
 }
@@ -185,12 +186,12 @@ static bool read_handshake_reply(struct redlock__conn *conn, const struct redisR
     const struct redlock__pending request = *redlock__pending_at(&conn->queue, 0);
 
     redlock__pending_pop(&conn->queue);
-    redlock__decode(request.tag.command, reply, decoded);
+    redlock__decode_reply(request.tag.command, reply, decoded);
     redlock__server_info_update(&conn->info, request.tag.command, reply, request.queued_ns, now_ns);
     conn->handshake_error[0] = '\0';
     if (reply->type == REDIS_REPLY_ERROR) {
-        redlock__printable(conn->handshake_error, sizeof conn->handshake_error, reply->str,
-                           reply->len);
+        redlock__copy_printable(conn->handshake_error, sizeof conn->handshake_error, reply->str,
+                                reply->len);
         redlock__redact(conn->handshake_error, sizeof conn->handshake_error, conn->config.password);
     }
     assert(conn->phase == REDLOCK__CONN_HANDSHAKE && conn->handshake_pending > 0 &&
@@ -199,7 +200,8 @@ static bool read_handshake_reply(struct redlock__conn *conn, const struct redisR
     /* Cluster nodes and Sentinels have no SELECT. Let INFO identify them, so that they are reported
      * as misconfigured rather than unreachable. They never vote. */
     if (request.tag.command == REDLOCK__CMD_SELECT &&
-        (redlock__error_is_from_cluster(decoded->text) || redlock__is_refusal(decoded->text))) {
+        (redlock__error_is_from_cluster(decoded->text) ||
+         redlock__error_rejects_command(decoded->text))) {
         memcpy(conn->select_error, decoded->text, sizeof conn->select_error);
         return true;
     }
@@ -223,7 +225,7 @@ static uint32_t count_pending(const struct redlock__conn *conn)
 /* Return the time by which the connection attempt and its handshake must finish. */
 static int64_t connect_deadline(const struct redlock__conn *conn)
 {
-    return redlock__add(conn->connecting_since_ns, conn->config.connect_timeout_ns);
+    return redlock__add_saturating(conn->connecting_since_ns, conn->config.connect_timeout_ns);
 }
 
 /* Return when to close the connection if no more bytes arrive, or REDLOCK__NEVER if no request
@@ -234,16 +236,16 @@ static int64_t read_deadline(const struct redlock__conn *conn)
         return REDLOCK__NEVER;
     int64_t since_ns = redlock__max(conn->received_ns,
                                     redlock__pending_at(&conn->queue, conn->dropped)->queued_ns);
-    return redlock__add(since_ns, conn->config.silence_limit_ns);
+    return redlock__add_saturating(since_ns, conn->config.read_timeout_ns);
 }
 
 /* Return when to close a connection to a replica. After a failover, only a new connection follows
  * the DNS name or load balancer to the new primary. */
 static int64_t failover_deadline(const struct redlock__conn *conn)
 {
-    if (conn->info.demotion[0] == '\0')
+    if (conn->info.replica_reason[0] == '\0')
         return REDLOCK__NEVER;
-    return redlock__add(conn->ready_since_ns, REDLOCK__REPLICA_RETRY_MS * REDLOCK__MS);
+    return redlock__add_saturating(conn->ready_since_ns, REDLOCK__REPLICA_RETRY_MS * REDLOCK__MS);
 }
 
 /* Compute the earliest deadline that applies in the current phase. */
@@ -261,8 +263,9 @@ static int64_t next_deadline(const struct redlock__conn *conn)
 static void set_deadline(struct redlock__conn *conn, int64_t deadline_ns)
 {
     conn->deadline_ns = deadline_ns;
-    if (conn->config.all != NULL)
-        conn->config.all->deadline_ns = redlock__min(conn->config.all->deadline_ns, deadline_ns);
+    if (conn->config.summary != NULL)
+        conn->config.summary->deadline_ns =
+            redlock__min(conn->config.summary->deadline_ns, deadline_ns);
 }
 
 /* ---- phases ------------------------------------------------------------- */
@@ -270,13 +273,13 @@ static void set_deadline(struct redlock__conn *conn, int64_t deadline_ns)
 /* Set the node's bit in the shared ready mask if the connection is READY, or else clear it. */
 static void update_ready_mask(struct redlock__conn *conn)
 {
-    struct redlock__conn_summary *summary = conn->config.all;
+    struct redlock__conn_summary *summary = conn->config.summary;
 
     if (summary == NULL)
         return;
-    summary->ready &= ~conn->config.bit;
+    summary->ready &= ~conn->config.node_bit;
     if (conn->phase == REDLOCK__CONN_READY)
-        summary->ready |= conn->config.bit;
+        summary->ready |= conn->config.node_bit;
 }
 
 /* Return `backoff_ms` in nanoseconds, randomized by up to 25% either way so that clients do not
@@ -298,7 +301,7 @@ static void schedule_retry(struct redlock__conn *conn, int64_t now_ns)
         conn->backoff_ms = 0;
     if (!was_ready)
         conn->backoff_ms = redlock__max(conn->backoff_ms, REDLOCK__BACKOFF_BASE_MS);
-    conn->retry_ns = redlock__add(now_ns, add_jitter(conn, conn->backoff_ms));
+    conn->retry_ns = redlock__add_saturating(now_ns, add_jitter(conn, conn->backoff_ms));
     conn->backoff_ms = redlock__min(redlock__max(conn->backoff_ms * 2, REDLOCK__BACKOFF_BASE_MS),
                                     REDLOCK__BACKOFF_CAP_MS);
 }
@@ -346,9 +349,9 @@ static bool drop_requests(struct redlock__conn *conn)
     conn->handshake_pending = 0;
     for (uint32_t i = conn->dropped; i < conn->queue.count; i++) {
         struct redlock__pending *request = redlock__pending_at(&conn->queue, i);
-        request->written = conn->sent > request->begin;
+        request->written = conn->sent > request->offset;
         if (request->written && (request->tag.command == REDLOCK__CMD_SET ||
-                                 request->tag.command == REDLOCK__CMD_GRANT ||
+                                 request->tag.command == REDLOCK__CMD_FENCE_ACQUIRE ||
                                  request->tag.command == REDLOCK__CMD_EXTEND_NATIVE))
             set_in_flight = true;
     }
@@ -367,8 +370,8 @@ fail_connection(struct redlock__conn *conn, int64_t now_ns, const char *format, 
     va_start(arguments, format);
     vsnprintf(conn->last_error, sizeof(conn->last_error), format, arguments);
     va_end(arguments);
-    redlock__printable(conn->last_error, sizeof(conn->last_error), conn->last_error,
-                       strlen(conn->last_error));
+    redlock__copy_printable(conn->last_error, sizeof(conn->last_error), conn->last_error,
+                            strlen(conn->last_error));
 
     conn->closing = drop_requests(conn) ? REDLOCK__TASK_ABORT : REDLOCK__TASK_CLOSE;
     free(conn->out);
@@ -408,7 +411,7 @@ static void fail_on_unexpected_reply(struct redlock__conn *conn, const redisRepl
                                      int64_t now_ns)
 {
     struct redlock__reply decoded;
-    redlock__decode(REDLOCK__CMD_AUTH, reply, &decoded);
+    redlock__decode_reply(REDLOCK__CMD_AUTH, reply, &decoded);
     if (reply->type == REDIS_REPLY_ERROR)
         fail_with_server_error(conn, &decoded, now_ns);
     else
@@ -428,7 +431,7 @@ static redisReply *next_reply(struct redlock__conn *conn, int64_t now_ns)
     const char *error;
     struct redlock__pending *request =
         conn->queue.count > 0 ? redlock__pending_at(&conn->queue, 0) : NULL;
-    bool expected = request != NULL && conn->sent > request->begin;
+    bool expected = request != NULL && conn->sent > request->offset;
     redisReply *reply = redlock__reader_next(&conn->reader, &error);
     if (reply == NULL && error != NULL)
         fail_connection(conn, now_ns, "%s", error);
@@ -459,7 +462,7 @@ static void process_handshake(struct redlock__conn *conn, int64_t now_ns)
 static void consume_reply(struct redlock__conn *conn, const struct redlock__pending *request,
                           redisReply *reply, int64_t now_ns, struct redlock__reply *decoded)
 {
-    redlock__decode(request->tag.command, reply, decoded);
+    redlock__decode_reply(request->tag.command, reply, decoded);
     if (reply->type == REDIS_REPLY_ERROR || request->tag.command >= REDLOCK__CMD_INFO_SERVER)
         redlock__server_info_update(&conn->info, request->tag.command, reply, request->queued_ns,
                                     now_ns);
@@ -485,7 +488,7 @@ static bool pull_reply(struct redlock__conn *conn, int64_t now_ns,
     event->result = request->timed_out ? REDLOCK__RESULT_LATE : REDLOCK__RESULT_REPLY;
     event->tag = request->tag;
     event->written = event->timed_out = false;
-    consume_reply(conn, request, reply, now_ns, &event->answer);
+    consume_reply(conn, request, reply, now_ns, &event->reply);
     redlock__pending_pop(&conn->queue);
     return true;
 }
@@ -497,14 +500,14 @@ static bool pull_reply(struct redlock__conn *conn, int64_t now_ns,
 static bool pull_timeout(struct redlock__conn *conn, struct redlock__conn_event *event)
 {
     const struct redlock__pending *request =
-        redlock__pending_overdue(&conn->queue, conn->overdue_ns);
+        redlock__pending_next_overdue(&conn->queue, conn->overdue_ns);
     if (request == NULL && conn->deadline_ns <= conn->overdue_ns)
         set_deadline(conn, next_deadline(conn));
     if (request == NULL)
         return false;
     *event = (struct redlock__conn_event){.result = REDLOCK__RESULT_TIMEOUT, .tag = request->tag};
-    event->answer.vote = REDLOCK_VOTE_TIMEOUT;
-    snprintf(event->answer.text, sizeof(event->answer.text), "no reply within %" PRId64 " ms",
+    event->reply.vote = REDLOCK_VOTE_TIMEOUT;
+    snprintf(event->reply.text, sizeof(event->reply.text), "no reply within %" PRId64 " ms",
              redlock__remaining_ms(request->deadline_ns, request->queued_ns));
     return true;
 }
@@ -517,8 +520,8 @@ static bool pull_dropped(struct redlock__conn *conn, struct redlock__conn_event 
     conn->dropped--;
     const struct redlock__pending *request = redlock__pending_at(&conn->queue, 0);
     *event = (struct redlock__conn_event){.result = REDLOCK__RESULT_DROPPED, .tag = request->tag};
-    event->answer.vote = REDLOCK_VOTE_DOWN;
-    memcpy(event->answer.text, conn->last_error, sizeof(event->answer.text));
+    event->reply.vote = REDLOCK_VOTE_DOWN;
+    memcpy(event->reply.text, conn->last_error, sizeof(event->reply.text));
     event->written = request->written;
     event->timed_out = request->timed_out;
     redlock__pending_pop(&conn->queue);
@@ -555,7 +558,7 @@ enum redlock__conn_phase redlock__conn_phase(const struct redlock__conn *conn)
     return conn->phase;
 }
 
-uint32_t redlock__conn_changes(const struct redlock__conn *conn)
+uint32_t redlock__conn_phase_changes(const struct redlock__conn *conn)
 {
     return conn->phase_changes;
 }
@@ -570,12 +573,12 @@ const char *redlock__conn_address(const struct redlock__conn *conn)
     return conn->config.address;
 }
 
-const char *redlock__conn_text(const struct redlock__conn *conn)
+const char *redlock__conn_last_error(const struct redlock__conn *conn)
 {
     return conn->last_error;
 }
 
-uint32_t redlock__conn_pending(const struct redlock__conn *conn)
+uint32_t redlock__conn_pending_count(const struct redlock__conn *conn)
 {
     return count_pending(conn) - conn->handshake_pending;
 }
@@ -604,14 +607,14 @@ bool redlock__conn_supports(const struct redlock__conn *conn, enum redlock__comm
     case REDLOCK__CMD_INFO_MEMORY:
     case REDLOCK__CMD_SETTINGS:
     case REDLOCK__CMD_TIME:
-    case REDLOCK__CMD_BLOCK:
+    case REDLOCK__CMD_WAKE_POP:
         return !conn->config.proxy;
     default:
         return true;
     }
 }
 
-bool redlock__conn_owes(const struct redlock__conn *conn)
+bool redlock__conn_awaits_reply(const struct redlock__conn *conn)
 {
     return count_pending(conn) > 0;
 }
@@ -647,9 +650,10 @@ bool redlock__conn_pull(struct redlock__conn *conn, int64_t now_ns,
     return pull_reply(conn, now_ns, event) || pull_dropped(conn, event);
 }
 
-void redlock__conn_hurry(struct redlock__conn *conn, int64_t now_ns)
+void redlock__conn_reconnect_now(struct redlock__conn *conn, int64_t now_ns)
 {
-    int64_t since_ns = redlock__add(conn->connecting_since_ns, REDLOCK__HURRY_MS * REDLOCK__MS);
+    int64_t since_ns = redlock__add_saturating(conn->connecting_since_ns,
+                                               REDLOCK__RECONNECT_INTERVAL_MS * REDLOCK__MS);
     if (conn->phase == REDLOCK__CONN_DOWN && now_ns > since_ns) {
         conn->retry_ns = redlock__min(conn->retry_ns, now_ns);
         set_deadline(conn, conn->retry_ns);
@@ -671,7 +675,7 @@ void redlock__conn_set_credentials(struct redlock__conn *conn, const char *user,
         fail_connection(conn, now_ns, "the credentials changed during the handshake");
 }
 
-void redlock__conn_rest(struct redlock__conn *conn, int64_t now_ns)
+void redlock__conn_shut_down(struct redlock__conn *conn, int64_t now_ns)
 {
     if (conn->phase != REDLOCK__CONN_DOWN)
         fail_connection(conn, now_ns, "closed by the client");
@@ -688,10 +692,11 @@ void redlock__conn_handle_deadline(struct redlock__conn *conn, int64_t now_ns)
     bool ready = conn->phase == REDLOCK__CONN_READY;
     bool in_handshake = conn->phase == REDLOCK__CONN_HANDSHAKE;
     if (ready && now_ns >= failover_deadline(conn))
-        fail_connection(conn, now_ns, "%s; reconnecting to find the primary", conn->info.demotion);
+        fail_connection(conn, now_ns, "%s; reconnecting to find the primary",
+                        conn->info.replica_reason);
     else if (ready && now_ns >= read_deadline(conn))
         fail_connection(conn, now_ns, "no data received for %" PRId64 " ms",
-                        conn->config.silence_limit_ns / REDLOCK__MS);
+                        conn->config.read_timeout_ns / REDLOCK__MS);
     if ((in_handshake || conn->phase == REDLOCK__CONN_CONNECTING) &&
         now_ns >= connect_deadline(conn))
         fail_connection(conn, now_ns, "%s within %" PRId64 " ms%s",
@@ -723,7 +728,7 @@ void redlock__conn_start_lookup_timer(struct redlock__conn *conn)
     int64_t wait_ns =
         redlock__min(REDLOCK__LOOKUP_WAIT_MS * REDLOCK__MS, conn->config.connect_timeout_ns / 2);
 
-    conn->lookup_deadline_ns = redlock__add(conn->connecting_since_ns, wait_ns);
+    conn->lookup_deadline_ns = redlock__add_saturating(conn->connecting_since_ns, wait_ns);
     set_deadline(conn, next_deadline(conn));
 }
 
@@ -732,7 +737,7 @@ bool redlock__conn_lookup_is_overdue(const struct redlock__conn *conn)
     return conn->lookup_deadline_ns == REDLOCK__NEVER;
 }
 
-void redlock__conn_securing(struct redlock__conn *conn)
+void redlock__conn_tls_started(struct redlock__conn *conn)
 {
     conn->tls_started = conn->phase == REDLOCK__CONN_CONNECTING;
 }

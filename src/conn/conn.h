@@ -31,7 +31,7 @@ enum {
     REDLOCK__BACKOFF_CAP_MS = 1000,           /* maximum backoff, before 25% jitter */
     REDLOCK__LOOKUP_WAIT_MS = 100,            /* before a name's previous addresses are used */
     REDLOCK__REPLICA_RETRY_MS = 1000,         /* minimum lifetime of a connection to a replica */
-    REDLOCK__HURRY_MS = 100                   /* minimum interval between on-demand reconnects */
+    REDLOCK__RECONNECT_INTERVAL_MS = 100      /* minimum interval between on-demand reconnects */
 };
 
 /* State shared by all connections of a client, so that the engine need not poll each one. */
@@ -46,14 +46,14 @@ struct redlock__conn_config {
     const char *user;                  /* NULL for the default user */
     const char *password;              /* NULL to skip AUTH */
     const char *client_name;
-    uint32_t database;                 /* 0 to skip SELECT */
-    bool proxy;                        /* see redlock__conn_supports() */
-    int64_t connect_timeout_ns;        /* limit for connecting, including the handshake */
-    int64_t silence_limit_ns;          /* maximum time without input while a request is pending */
-    uint64_t seed;                     /* for the backoff jitter */
-    bool plain;                        /* omit the server info queries from the handshake */
-    struct redlock__conn_summary *all; /* may be NULL */
-    uint32_t bit;                      /* bit in summary->ready, or 0 if auxiliary */
+    uint32_t database;          /* 0 to skip SELECT */
+    bool proxy;                 /* see redlock__conn_supports() */
+    int64_t connect_timeout_ns; /* limit for connecting, including the handshake */
+    int64_t read_timeout_ns;    /* maximum time without input while a request is pending */
+    uint64_t seed;              /* for the backoff jitter */
+    bool skip_server_info;      /* omit the server info queries from the handshake */
+    struct redlock__conn_summary *summary; /* may be NULL */
+    uint32_t node_bit;                     /* bit in summary->ready, or 0 if auxiliary */
 };
 
 enum redlock__conn_phase {
@@ -82,9 +82,9 @@ enum redlock__conn_result {
 struct redlock__conn_event {
     enum redlock__conn_result result;
     struct redlock__tag tag;
-    struct redlock__reply answer; /* the vote is TIMEOUT or DOWN if there was no reply */
-    bool written;                 /* DROPPED: at least one byte had been given to the driver */
-    bool timed_out;               /* DROPPED: TIMEOUT was reported before */
+    struct redlock__reply reply; /* the vote is TIMEOUT or DOWN if there was no reply */
+    bool written;                /* DROPPED: at least one byte had been given to the driver */
+    bool timed_out;              /* DROPPED: TIMEOUT was reported before */
 };
 
 struct redlock__conn;
@@ -102,16 +102,16 @@ void redlock__conn_free(struct redlock__conn *conn);
 enum redlock__conn_phase redlock__conn_phase(const struct redlock__conn *conn);
 
 /* Return the number of phase changes so far, which lets a caller detect a reconnect. */
-uint32_t redlock__conn_changes(const struct redlock__conn *conn);
+uint32_t redlock__conn_phase_changes(const struct redlock__conn *conn);
 
 /* Return the node's address without credentials. The connection owns the string. */
 const char *redlock__conn_address(const struct redlock__conn *conn);
 
 /* Return the reason for the last failure, or "". The connection owns the string. */
-const char *redlock__conn_text(const struct redlock__conn *conn);
+const char *redlock__conn_last_error(const struct redlock__conn *conn);
 
 /* Return the number of requests that await a reply, excluding handshake commands. */
-uint32_t redlock__conn_pending(const struct redlock__conn *conn);
+uint32_t redlock__conn_pending_count(const struct redlock__conn *conn);
 
 /* Return how many times the connection has become READY. */
 uint64_t redlock__conn_connects(const struct redlock__conn *conn);
@@ -123,7 +123,7 @@ uint64_t redlock__conn_disconnects(const struct redlock__conn *conn);
 const struct redlock__server_info *redlock__conn_server_info(const struct redlock__conn *conn);
 
 /* Return true if any request or handshake command awaits a reply. */
-bool redlock__conn_owes(const struct redlock__conn *conn);
+bool redlock__conn_awaits_reply(const struct redlock__conn *conn);
 
 /* Return false if `command` must not be sent. A proxy such as twemproxy closes the connection when
  * it receives a command that blocks or has no key. */
@@ -148,8 +148,8 @@ bool redlock__conn_pull(struct redlock__conn *conn, int64_t now_ns,
                         struct redlock__conn_event *event);
 
 /* Skip the remaining backoff of a DOWN connection, unless its last attempt began within
- * REDLOCK__HURRY_MS. */
-void redlock__conn_hurry(struct redlock__conn *conn, int64_t now_ns);
+ * REDLOCK__RECONNECT_INTERVAL_MS. */
+void redlock__conn_reconnect_now(struct redlock__conn *conn, int64_t now_ns);
 
 /* Return true if the node is DOWN and its backoff has elapsed. */
 bool redlock__conn_retry_due(const struct redlock__conn *conn, int64_t now_ns);
@@ -160,7 +160,7 @@ void redlock__conn_set_credentials(struct redlock__conn *conn, const char *user,
                                    const char *password, int64_t now_ns);
 
 /* Close the connection, drop its pending requests and stop reconnecting. */
-void redlock__conn_rest(struct redlock__conn *conn, int64_t now_ns);
+void redlock__conn_shut_down(struct redlock__conn *conn, int64_t now_ns);
 
 /* Return when to call redlock__conn_handle_deadline(). The time may be early, because a reply
  * does not cancel its request's deadline. */
@@ -187,7 +187,7 @@ void redlock__conn_start_lookup_timer(struct redlock__conn *conn);
 bool redlock__conn_lookup_is_overdue(const struct redlock__conn *conn);
 
 /* Record that the TLS handshake has begun, so that a connect timeout can name that step. */
-void redlock__conn_securing(struct redlock__conn *conn);
+void redlock__conn_tls_started(struct redlock__conn *conn);
 
 /* Report that the socket is open, and queue the handshake. Do nothing unless CONNECTING. */
 void redlock__conn_connected(struct redlock__conn *conn, int64_t now_ns);

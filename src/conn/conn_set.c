@@ -14,9 +14,9 @@ bool redlock__conn_set_init(struct redlock__conn_set *conns,
                             int64_t node_timeout_ms)
 {
     assert(count <= REDLOCK_MAX_NODES);
-    conns->n = conns->links = count;
+    conns->node_count = conns->slot_count = count;
     conns->node_timeout_ms = node_timeout_ms;
-    conns->stirred = REDLOCK__ALL_DIRTY;
+    conns->dirty = REDLOCK__ALL_DIRTY;
     conns->configs = calloc(count, sizeof conns->configs[0]);
     if (conns->configs == NULL)
         return false;
@@ -24,12 +24,12 @@ bool redlock__conn_set_init(struct redlock__conn_set *conns,
         struct redlock__conn_config *config = &conns->configs[i];
 
         *config = configs[i];
-        config->all = &conns->all;
-        config->bit = UINT32_C(1) << i;
-        conns->nodes[i] = redlock__conn_new(config);
-        if (conns->nodes[i] == NULL)
+        config->summary = &conns->summary;
+        config->node_bit = UINT32_C(1) << i;
+        conns->slots[i] = redlock__conn_new(config);
+        if (conns->slots[i] == NULL)
             return false;
-        conns->every |= config->bit;
+        conns->all_nodes |= config->node_bit;
         conns->connect_timeout_ns =
             redlock__max(conns->connect_timeout_ns, config->connect_timeout_ns);
     }
@@ -38,8 +38,8 @@ bool redlock__conn_set_init(struct redlock__conn_set *conns,
 
 void redlock__conn_set_destroy(struct redlock__conn_set *conns)
 {
-    for (uint32_t i = 0; i < conns->links; i++)
-        redlock__conn_free(conns->nodes[i]);
+    for (uint32_t i = 0; i < conns->slot_count; i++)
+        redlock__conn_free(conns->slots[i]);
     free(conns->configs);
 }
 
@@ -49,45 +49,45 @@ static void reap_if_closed(struct redlock__aux_conn *aux, int64_t now_ns)
 {
     struct redlock__conn_event event;
 
-    if (aux->node == NULL || !aux->left)
+    if (aux->conn == NULL || !aux->closing)
         return;
-    while (redlock__conn_pull(aux->node, now_ns, &event))
+    while (redlock__conn_pull(aux->conn, now_ns, &event))
         continue;
-    if (redlock__conn_has_task(aux->node, now_ns))
+    if (redlock__conn_has_task(aux->conn, now_ns))
         return;
-    redlock__conn_free(aux->node);
-    aux->node = NULL;
+    redlock__conn_free(aux->conn);
+    aux->conn = NULL;
 }
 
 uint32_t redlock__conn_set_ready(const struct redlock__conn_set *conns)
 {
-    return conns->all.ready;
+    return conns->summary.ready;
 }
 
 void redlock__conn_set_reconnect_now(struct redlock__conn_set *conns, int64_t now_ns)
 {
-    for (uint32_t i = 0; i < conns->n; i++)
-        redlock__conn_hurry(conns->nodes[i], now_ns);
-    conns->stirred |= REDLOCK__ALL_DIRTY;
+    for (uint32_t i = 0; i < conns->node_count; i++)
+        redlock__conn_reconnect_now(conns->slots[i], now_ns);
+    conns->dirty |= REDLOCK__ALL_DIRTY;
 }
 
 bool redlock__conn_set_request(struct redlock__conn_set *conns, uint32_t i,
                                const struct redlock__tag *tag, const struct redlock__bytes *bytes,
                                int64_t deadline_ns, int64_t now_ns)
 {
-    bool queued = redlock__conn_request(conns->nodes[i], tag, bytes, deadline_ns, now_ns);
+    bool queued = redlock__conn_request(conns->slots[i], tag, bytes, deadline_ns, now_ns);
 
-    conns->stirred |= (uint32_t)queued << i;
-    conns->owed += queued;
+    conns->dirty |= (uint32_t)queued << i;
+    conns->pending += queued;
     conns->requests += queued;
     if (!queued)
-        conns->news |= UINT32_C(1) << i;
+        conns->readable |= UINT32_C(1) << i;
     return queued;
 }
 
 const char *redlock__conn_set_down_reason(const struct redlock__conn *conn)
 {
-    const char *text = redlock__conn_text(conn);
+    const char *text = redlock__conn_last_error(conn);
 
     if (text[0] != '\0')
         return text;
@@ -106,38 +106,38 @@ static int64_t node_timeout_ms(const struct redlock__conn_set *conns, int64_t tt
 int64_t redlock__conn_set_node_deadline(const struct redlock__conn_set *conns, int64_t ttl_ms,
                                         int64_t now_ns)
 {
-    return redlock__add(now_ns, redlock__ms_to_ns(node_timeout_ms(conns, ttl_ms)));
+    return redlock__add_saturating(now_ns, redlock__ms_to_ns(node_timeout_ms(conns, ttl_ms)));
 }
 
 void redlock__conn_set_mark_readable(struct redlock__conn_set *conns, uint32_t i)
 {
-    if (i < conns->n)
-        conns->news |= UINT32_C(1) << i;
+    if (i < conns->node_count)
+        conns->readable |= UINT32_C(1) << i;
 }
 
 bool redlock__conn_set_has_aux(const struct redlock__conn_set *conns)
 {
-    return conns->links > conns->n;
+    return conns->slot_count > conns->node_count;
 }
 
 bool redlock__conn_set_handle_deadline(struct redlock__conn_set *conns, int64_t now_ns)
 {
     bool due = false;
 
-    conns->all.deadline_ns = REDLOCK__NEVER;
-    for (uint32_t i = 0; i < conns->links; i++) {
-        struct redlock__conn *conn = conns->nodes[i];
+    conns->summary.deadline_ns = REDLOCK__NEVER;
+    for (uint32_t i = 0; i < conns->slot_count; i++) {
+        struct redlock__conn *conn = conns->slots[i];
 
         if (conn == NULL)
             continue;
         if (now_ns >= redlock__conn_next_deadline(conn)) {
             redlock__conn_handle_deadline(conn, now_ns);
             redlock__conn_set_mark_readable(conns, i);
-            conns->stirred |= REDLOCK__ALL_DIRTY;
+            conns->dirty |= REDLOCK__ALL_DIRTY;
             due = true;
         }
-        conns->all.deadline_ns =
-            redlock__min(conns->all.deadline_ns, redlock__conn_next_deadline(conn));
+        conns->summary.deadline_ns =
+            redlock__min(conns->summary.deadline_ns, redlock__conn_next_deadline(conn));
     }
     return due;
 }
@@ -149,18 +149,18 @@ static void track_slow_node(struct redlock__conn_set *conns, uint32_t i,
     uint32_t bit = UINT32_C(1) << i;
 
     if (result == REDLOCK__RESULT_TIMEOUT)
-        conns->behind |= bit;
+        conns->slow_nodes |= bit;
     else if (result == REDLOCK__RESULT_REPLY)
-        conns->behind &= ~bit;
+        conns->slow_nodes &= ~bit;
 }
 
 bool redlock__conn_set_pull(struct redlock__conn_set *conns, uint32_t i, int64_t now_ns,
                             struct redlock__conn_event *event)
 {
-    if (!redlock__conn_pull(conns->nodes[i], now_ns, event))
+    if (!redlock__conn_pull(conns->slots[i], now_ns, event))
         return false;
-    assert(conns->owed > 0);
-    conns->owed -= event->result != REDLOCK__RESULT_TIMEOUT;
+    assert(conns->pending > 0);
+    conns->pending -= event->result != REDLOCK__RESULT_TIMEOUT;
     conns->late_replies += event->result == REDLOCK__RESULT_LATE;
     track_slow_node(conns, i, event->result);
     return true;
@@ -171,46 +171,46 @@ void redlock__conn_set_set_credentials(struct redlock__conn_set *conns, uint32_t
 {
     conns->configs[i].user = user;
     conns->configs[i].password = password;
-    redlock__conn_set_credentials(conns->nodes[i], user, password, now_ns);
+    redlock__conn_set_credentials(conns->slots[i], user, password, now_ns);
     for (uint32_t j = 0; j < REDLOCK__MAX_AUX_CONNS; j++)
-        if (conns->sides[j].node != NULL && conns->sides[j].primary == i)
-            redlock__conn_set_credentials(conns->sides[j].node, user, password, now_ns);
-    redlock__conn_hurry(conns->nodes[i], now_ns);
+        if (conns->aux[j].conn != NULL && conns->aux[j].node == i)
+            redlock__conn_set_credentials(conns->aux[j].conn, user, password, now_ns);
+    redlock__conn_reconnect_now(conns->slots[i], now_ns);
     redlock__conn_set_mark_readable(conns, i);
-    conns->stirred |= REDLOCK__ALL_DIRTY;
+    conns->dirty |= REDLOCK__ALL_DIRTY;
 }
 
 void redlock__conn_set_reap_aux(struct redlock__conn_set *conns, int64_t now_ns)
 {
-    for (uint32_t i = conns->n; i < conns->links; i++) {
-        reap_if_closed(&conns->sides[i - conns->n], now_ns);
-        conns->nodes[i] = conns->sides[i - conns->n].node;
+    for (uint32_t i = conns->node_count; i < conns->slot_count; i++) {
+        reap_if_closed(&conns->aux[i - conns->node_count], now_ns);
+        conns->slots[i] = conns->aux[i - conns->node_count].conn;
     }
-    while (conns->links > conns->n && conns->nodes[conns->links - 1] == NULL)
-        conns->links--;
+    while (conns->slot_count > conns->node_count && conns->slots[conns->slot_count - 1] == NULL)
+        conns->slot_count--;
 }
 
 struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *conns, uint32_t node,
                                                      bool votes, int64_t extra_timeout_ns)
 {
     for (uint32_t i = 0; i < REDLOCK__MAX_AUX_CONNS; i++) {
-        struct redlock__aux_conn *aux = &conns->sides[i];
+        struct redlock__aux_conn *aux = &conns->aux[i];
         struct redlock__conn_config config = conns->configs[node];
 
-        if (aux->node != NULL)
+        if (aux->conn != NULL)
             continue;
-        config.plain = !votes; /* a vote requires the server's identity */
-        config.all = &conns->all;
-        config.bit = 0; /* the ready mask covers only main connections */
-        config.silence_limit_ns = redlock__add(config.silence_limit_ns, extra_timeout_ns);
-        config.seed += ++conns->sides_taken * UINT64_C(0xd1342543de82ef95);
-        *aux = (struct redlock__aux_conn){.node = redlock__conn_new(&config), .primary = node};
-        if (aux->node == NULL)
+        config.skip_server_info = !votes; /* a vote requires the server's identity */
+        config.summary = &conns->summary;
+        config.node_bit = 0; /* the ready mask covers only main connections */
+        config.read_timeout_ns = redlock__add_saturating(config.read_timeout_ns, extra_timeout_ns);
+        config.seed += ++conns->aux_opened * UINT64_C(0xd1342543de82ef95);
+        *aux = (struct redlock__aux_conn){.conn = redlock__conn_new(&config), .node = node};
+        if (aux->conn == NULL)
             return NULL;
-        conns->stirred |= REDLOCK__ALL_DIRTY;
-        conns->nodes[conns->n + i] = aux->node;
-        if (conns->links <= conns->n + i)
-            conns->links = conns->n + i + 1;
+        conns->dirty |= REDLOCK__ALL_DIRTY;
+        conns->slots[conns->node_count + i] = aux->conn;
+        if (conns->slot_count <= conns->node_count + i)
+            conns->slot_count = conns->node_count + i + 1;
         return aux;
     }
     return NULL;
@@ -219,9 +219,9 @@ struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *c
 void redlock__conn_set_close_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
                                  int64_t now_ns)
 {
-    aux->left = true;
-    redlock__conn_rest(aux->node, now_ns);
-    conns->stirred |= REDLOCK__ALL_DIRTY;
+    aux->closing = true;
+    redlock__conn_shut_down(aux->conn, now_ns);
+    conns->dirty |= REDLOCK__ALL_DIRTY;
 }
 
 bool redlock__conn_set_request_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
@@ -229,9 +229,9 @@ bool redlock__conn_set_request_aux(struct redlock__conn_set *conns, struct redlo
                                    const struct redlock__bytes *bytes, int64_t deadline_ns,
                                    int64_t now_ns)
 {
-    bool queued = redlock__conn_request(aux->node, tag, bytes, deadline_ns, now_ns);
+    bool queued = redlock__conn_request(aux->conn, tag, bytes, deadline_ns, now_ns);
 
-    conns->stirred |= REDLOCK__ALL_DIRTY;
+    conns->dirty |= REDLOCK__ALL_DIRTY;
     conns->requests += queued;
     return queued;
 }

@@ -19,10 +19,10 @@ enum {
 };
 
 struct redlock__aux_conn {
-    struct redlock__conn *node;     /* NULL if the slot is free */
-    uint32_t primary;               /* index of the node */
+    struct redlock__conn *conn;     /* NULL if the slot is free */
+    uint32_t node;                  /* index of the node */
     enum redlock__conn_phase phase; /* as last seen by the owner */
-    bool left;                      /* released by its owner, but not yet freed */
+    bool closing;                   /* released by its owner, but not yet freed */
 };
 
 enum {
@@ -33,20 +33,20 @@ enum {
 #define REDLOCK__ALL_DIRTY (UINT32_C(1) << REDLOCK_MAX_NODES)
 
 struct redlock__conn_set {
-    uint32_t n;
-    uint32_t every;             /* mask with one bit per node */
+    uint32_t node_count;
+    uint32_t all_nodes;         /* mask with one bit per node */
     int64_t node_timeout_ms;    /* 0 to derive the timeout from the TTL */
     int64_t connect_timeout_ns; /* longest connect timeout of any node */
-    uint32_t news;              /* mask of the nodes that may have events to pull */
-    uint32_t owed;    /* requests on main connections whose final event has not been pulled */
-    uint32_t stirred; /* mask of the nodes with new output, and REDLOCK__ALL_DIRTY */
-    uint32_t behind;  /* mask of the nodes with no timely reply since their last timeout */
-    struct redlock__conn *nodes[REDLOCK__MAX_CONNS]; /* main connections, then auxiliary or NULL */
-    uint32_t links;                                  /* highest slot in use + 1 */
-    struct redlock__conn_summary all;
+    uint32_t readable;          /* mask of the nodes that may have events to pull */
+    uint32_t pending;    /* requests on main connections whose final event has not been pulled */
+    uint32_t dirty;      /* mask of the nodes with new output, and REDLOCK__ALL_DIRTY */
+    uint32_t slow_nodes; /* mask of the nodes with no timely reply since their last timeout */
+    struct redlock__conn *slots[REDLOCK__MAX_CONNS]; /* main connections, then auxiliary or NULL */
+    uint32_t slot_count;                             /* highest slot in use + 1 */
+    struct redlock__conn_summary summary;
     struct redlock__conn_config *configs; /* one per node, copied by auxiliary connections */
-    struct redlock__aux_conn sides[REDLOCK__MAX_AUX_CONNS];
-    uint64_t sides_taken;  /* total so far; varies the jitter seed */
+    struct redlock__aux_conn aux[REDLOCK__MAX_AUX_CONNS];
+    uint64_t aux_opened;   /* total so far; varies the jitter seed */
     uint64_t requests;     /* total queued on all connections */
     uint64_t late_replies; /* total received on main connections */
 };

@@ -28,7 +28,7 @@ struct redlock__pending {
     struct redlock__tag tag;
     int64_t queued_ns;
     int64_t deadline_ns; /* REDLOCK__NEVER for a handshake command */
-    uint64_t begin;      /* offset in the output of its connection */
+    uint64_t offset;     /* offset in the output of its connection */
     bool timed_out;      /* the timeout has been reported */
     bool written;        /* at least one byte was sent; set when the request is dropped */
 };
@@ -36,15 +36,15 @@ struct redlock__pending {
 /* Positions in the queue are sequence numbers, which increase with each push. */
 struct redlock__pending_queue {
     struct redlock__pending *entries; /* ring buffer whose capacity is a power of two */
-    uint32_t size, count;
-    uint64_t head;           /* position of the oldest entry */
-    int64_t min_deadline_ns; /* lower bound for the entries that have not timed out */
-    int64_t newest_ns;       /* deadline of the last entry pushed */
-    uint64_t ordered;        /* deadlines do not decrease from this position on */
-    uint64_t late;           /* all entries before this position have timed out */
-    bool sweeping;
-    uint64_t sweep;       /* position at which the scan continues */
-    int64_t sweep_min_ns; /* earliest remaining deadline that the scan has found */
+    uint32_t capacity, count;
+    uint64_t head;              /* position of the oldest entry */
+    int64_t min_deadline_ns;    /* lower bound for the entries that have not timed out */
+    int64_t newest_deadline_ns; /* deadline of the last entry pushed */
+    uint64_t sorted_from;       /* deadlines do not decrease from this position on */
+    uint64_t timed_out_end;     /* all entries before this position have timed out */
+    bool scanning;
+    uint64_t scan_next;  /* position at which the scan continues */
+    int64_t scan_min_ns; /* earliest remaining deadline that the scan has found */
 };
 
 /* Initialize an empty queue without allocating. */
@@ -58,7 +58,7 @@ void redlock__pending_destroy(struct redlock__pending_queue *queue);
 static inline struct redlock__pending *
 redlock__pending_at(const struct redlock__pending_queue *queue, uint32_t i)
 {
-    return &queue->entries[(queue->head + i) & (queue->size - 1)];
+    return &queue->entries[(queue->head + i) & (queue->capacity - 1)];
 }
 
 /* Double the capacity, or allocate the first entries. Return false if out of memory. */
@@ -67,7 +67,7 @@ bool redlock__pending_grow(struct redlock__pending_queue *queue);
 /* Make room for one more entry. Return false if out of memory. */
 static inline bool redlock__pending_reserve(struct redlock__pending_queue *queue)
 {
-    return queue->count < queue->size || redlock__pending_grow(queue);
+    return queue->count < queue->capacity || redlock__pending_grow(queue);
 }
 
 /* Append an entry with this deadline and return it. Room must have been reserved. The caller
@@ -77,10 +77,10 @@ static inline struct redlock__pending *redlock__pending_push(struct redlock__pen
 {
     struct redlock__pending *pending = redlock__pending_at(queue, queue->count);
 
-    assert(queue->count < queue->size);
-    if (deadline_ns < queue->newest_ns)
-        queue->ordered = queue->head + queue->count;
-    queue->newest_ns = deadline_ns;
+    assert(queue->count < queue->capacity);
+    if (deadline_ns < queue->newest_deadline_ns)
+        queue->sorted_from = queue->head + queue->count;
+    queue->newest_deadline_ns = deadline_ns;
     queue->count++;
     pending->deadline_ns = deadline_ns;
     pending->timed_out = pending->written = false;
@@ -101,7 +101,7 @@ void redlock__pending_disarm(struct redlock__pending_queue *queue);
 
 /* Return the next request that is due at `now_ns` and mark it as timed out, or return NULL if
  * there is none. Each request is returned once and stays queued. */
-struct redlock__pending *redlock__pending_overdue(struct redlock__pending_queue *queue,
-                                                  int64_t now_ns);
+struct redlock__pending *redlock__pending_next_overdue(struct redlock__pending_queue *queue,
+                                                       int64_t now_ns);
 
 #endif

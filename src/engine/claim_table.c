@@ -28,10 +28,10 @@ static void generate_value(struct redlock__claim_table *claims, struct redlock__
 {
     uint64_t prefix;
 
-    claims->entropy(claims->entropy_context, claim->token, sizeof claim->token);
-    memcpy(&prefix, claim->token, sizeof prefix);
+    claims->entropy(claims->entropy_context, claim->value, sizeof claim->value);
+    memcpy(&prefix, claim->value, sizeof prefix);
     prefix ^= (uint64_t)now_ns;
-    memcpy(claim->token, &prefix, sizeof prefix);
+    memcpy(claim->value, &prefix, sizeof prefix);
 }
 
 struct redlock__claim *redlock__claim_table_add(struct redlock__claim_table *claims,
@@ -45,11 +45,11 @@ struct redlock__claim *redlock__claim_table_add(struct redlock__claim_table *cla
     if (claim == NULL)
         return NULL;
     if (value != NULL)
-        redlock__claim_take_token(claim, value);
+        redlock__claim_import_value(claim, value);
     else
         generate_value(claims, claim, now_ns);
-    claim->name = lease->name;
-    claim->name->refs++;
+    claim->key = lease->key;
+    claim->key->refs++;
     claim->lease = lease;
     claim->next = claims->list;
     if (claim->next != NULL)
@@ -62,7 +62,7 @@ struct redlock__claim *redlock__claim_table_add(struct redlock__claim_table *cla
 void redlock__claim_table_free_if_done(struct redlock__claim_table *claims,
                                        struct redlock__claim *claim)
 {
-    if (!redlock__claim_done(claim))
+    if (!redlock__claim_is_done(claim))
         return;
     if (claim->prev != NULL)
         claim->prev->next = claim->next;
@@ -72,7 +72,7 @@ void redlock__claim_table_free_if_done(struct redlock__claim_table *claims,
         claim->next->prev = claim->prev;
     claims->count--;
     redlock__timers_stop(&claims->timers, &claim->timer);
-    redlock__key_unref(&claims->leases->names, claim->name);
+    redlock__key_unref(&claims->leases->keys, claim->key);
     free(claim);
 }
 
@@ -87,12 +87,12 @@ void redlock__claim_table_arm_timer(struct redlock__claim_table *claims,
 {
     int64_t due_ns;
 
-    if (!claim->abandoned || claim->owed == 0) {
+    if (!claim->abandoned || claim->unreleased == 0) {
         redlock__timers_stop(&claims->timers, &claim->timer);
         return;
     }
     due_ns = redlock__claim_next_deadline(claim);
-    if ((redlock__claim_to_remove(claim, now_ns) & redlock__conn_set_ready(claims->conns)) != 0)
+    if ((redlock__claim_due_releases(claim, now_ns) & redlock__conn_set_ready(claims->conns)) != 0)
         due_ns = redlock__min(
             due_ns, redlock__conn_set_node_deadline(claims->conns, claim->ttl_ms, now_ns));
     redlock__timers_set(&claims->timers, &claim->timer, due_ns);
@@ -100,9 +100,9 @@ void redlock__claim_table_arm_timer(struct redlock__claim_table *claims,
 
 void redlock__claim_table_abandon(struct redlock__claim_table *claims, struct redlock__claim *claim)
 {
-    int64_t cleanup_ms = redlock__membership_cleanup_ms(&claims->monitor->fleet);
+    int64_t cleanup_ms = redlock__membership_cleanup_ms(&claims->monitor->membership);
 
-    if (claim->shared)
+    if (claim->exported)
         claim->ttl_ms = redlock__max(claim->ttl_ms, cleanup_ms);
     redlock__claim_abandon(claim, cleanup_ms);
 }
@@ -115,19 +115,20 @@ uint32_t redlock__claim_table_send_release(struct redlock__claim_table *claims,
 
     if (nodes == 0)
         return 0;
-    wakeup_node = redlock__waiter_removing(claims->waiter, claim, nodes, round_no != 0, now_ns);
+    wakeup_node =
+        redlock__waiter_prepare_release(claims->waiter, claim, nodes, round_no != 0, now_ns);
     sent = redlock__sender_send(claims->sender, claim, REDLOCK__CMD_RELEASE, round_no, nodes, 0,
                                 now_ns);
-    if (wakeup_node < claims->conns->n && (sent >> wakeup_node & 1) != 0)
-        redlock__waiter_push(claims->waiter, claim->name, wakeup_node, now_ns);
+    if (wakeup_node < claims->conns->node_count && (sent >> wakeup_node & 1) != 0)
+        redlock__waiter_send_wakeup(claims->waiter, claim->key, wakeup_node, now_ns);
     return sent;
 }
 
 void redlock__claim_table_send_due_releases(struct redlock__claim_table *claims,
                                             struct redlock__claim *claim, int64_t now_ns)
 {
-    uint32_t nodes =
-        redlock__claim_to_remove(claim, now_ns) & redlock__throttle_removals(claims->throttle);
+    uint32_t nodes = redlock__claim_due_releases(claim, now_ns) &
+                     redlock__throttle_release_nodes(claims->throttle);
 
     (void)redlock__claim_table_send_release(claims, claim, 0, nodes, now_ns);
     redlock__claim_table_arm_timer(claims, claim, now_ns);
@@ -137,7 +138,7 @@ void redlock__claim_table_handle_deadline(struct redlock__claim_table *claims, i
 {
     struct redlock__timer *timer;
 
-    while ((timer = redlock__timers_take(&claims->timers, now_ns)) != NULL) {
+    while ((timer = redlock__timers_pop_due(&claims->timers, now_ns)) != NULL) {
         struct redlock__claim *claim = (struct redlock__claim *)timer;
 
         redlock__claim_handle_deadline(claim, now_ns);
@@ -149,7 +150,7 @@ void redlock__claim_table_handle_deadline(struct redlock__claim_table *claims, i
 
 void redlock__claim_table_retry_releases(struct redlock__claim_table *claims, int64_t now_ns)
 {
-    redlock__timers_hasten(&claims->timers, now_ns);
+    redlock__timers_cap_deadlines(&claims->timers, now_ns);
     redlock__claim_table_handle_deadline(claims, now_ns);
 }
 
@@ -159,7 +160,7 @@ uint32_t redlock__claim_table_unreleased_nodes(const struct redlock__claim_table
     uint32_t unreleased = 0;
 
     for (uint32_t i = 0; (claim = redlock__claim_table_releasing_at(claims, i)) != NULL; i++)
-        unreleased |= claim->owed & ~claim->again;
+        unreleased |= claim->unreleased & ~claim->retry;
     return unreleased;
 }
 
@@ -170,12 +171,13 @@ static void handle_release_reply(struct redlock__claim_table *claims, struct red
                                  int64_t now_ns)
 {
     bool transient =
-        event->answer.vote == REDLOCK_VOTE_ERROR && redlock__error_is_transient(event->answer.text);
+        event->reply.vote == REDLOCK_VOTE_ERROR && redlock__error_is_transient(event->reply.text);
 
-    if (redlock__claim_removed(claim, nodes, event->answer.vote, transient) != 0)
-        claim->again_ns = redlock__conn_set_node_deadline(claims->conns, claim->ttl_ms, now_ns);
-    if (claim->asked_at != 0)
-        redlock__waiter_released(claims->waiter, claim, nodes, event->answer.waits, now_ns);
+    if (redlock__claim_handle_release_reply(claim, nodes, event->reply.vote, transient) != 0)
+        claim->retry_ns = redlock__conn_set_node_deadline(claims->conns, claim->ttl_ms, now_ns);
+    if (claim->waiter_check_node != 0)
+        redlock__waiter_handle_release_reply(claims->waiter, claim, nodes, event->reply.waiters,
+                                             now_ns);
 }
 
 /* Update a claim from a reply to a SET, fencing, extend or release command. */
@@ -183,30 +185,30 @@ static void apply_reply_to_claim(struct redlock__claim_table *claims, struct red
                                  uint32_t nodes, const struct redlock__conn_event *event,
                                  int64_t now_ns)
 {
-    redlock_vote vote = event->answer.vote;
+    redlock_vote vote = event->reply.vote;
 
     switch (event->tag.command) {
-    case REDLOCK__CMD_GRANT:
-        redlock__sender_record_fence(claim, &event->answer);
-        if (event->answer.value == REDLOCK__GRANT_FORGOT)
-            redlock__monitor_doubt(claims->monitor, redlock__first(nodes), now_ns);
-        redlock__claim_set_answer(claim, nodes, vote);
+    case REDLOCK__CMD_FENCE_ACQUIRE:
+        redlock__sender_record_fence(claim, &event->reply);
+        if (event->reply.value == REDLOCK__FENCE_REPLY_NO_EPOCH)
+            redlock__monitor_recheck_state(claims->monitor, redlock__first_node(nodes), now_ns);
+        redlock__claim_handle_set_reply(claim, nodes, vote);
         break;
     case REDLOCK__CMD_SET:
-        redlock__claim_set_answer(claim, nodes, vote);
+        redlock__claim_handle_set_reply(claim, nodes, vote);
         break;
-    case REDLOCK__CMD_SETTLE:
-        redlock__claim_settle_answer(claim, nodes, vote);
+    case REDLOCK__CMD_FENCE_COMMIT:
+        redlock__claim_handle_commit_reply(claim, nodes, vote);
         break;
     case REDLOCK__CMD_EXTEND:
-        redlock__claim_extend_answer(claim, nodes, vote);
+        redlock__claim_handle_extend_reply(claim, nodes, vote);
         break;
     default:
         handle_release_reply(claims, claim, nodes, event, now_ns);
         break;
     }
     /* Only the last confirmation or a retry changes the timer. */
-    if (claim->abandoned && (claim->owed == 0 || claim->again != 0))
+    if (claim->abandoned && (claim->unreleased == 0 || claim->retry != 0))
         redlock__claim_table_arm_timer(claims, claim, now_ns);
 }
 
@@ -216,7 +218,7 @@ static void apply_event_to_claim(struct redlock__claim_table *claims, struct red
                                  int64_t now_ns)
 {
     bool is_set =
-        event->tag.command == REDLOCK__CMD_SET || event->tag.command == REDLOCK__CMD_GRANT;
+        event->tag.command == REDLOCK__CMD_SET || event->tag.command == REDLOCK__CMD_FENCE_ACQUIRE;
 
     switch (event->result) {
     case REDLOCK__RESULT_REPLY:
@@ -224,7 +226,7 @@ static void apply_event_to_claim(struct redlock__claim_table *claims, struct red
         apply_reply_to_claim(claims, claim, nodes, event, now_ns);
         break;
     case REDLOCK__RESULT_DROPPED:
-        redlock__claim_dropped(claim, redlock__first(nodes), is_set, event->written);
+        redlock__claim_handle_disconnect(claim, redlock__first_node(nodes), is_set, event->written);
         break;
     case REDLOCK__RESULT_TIMEOUT:
         break;
@@ -237,19 +239,19 @@ static void report_vote(const struct redlock__claim_table *claims, struct redloc
                         struct redlock__lease_vote vote, int64_t now_ns)
 {
     bool granted = vote.vote == REDLOCK_VOTE_OURS &&
-                   (vote.command == REDLOCK__CMD_SET || vote.command == REDLOCK__CMD_GRANT);
+                   (vote.command == REDLOCK__CMD_SET || vote.command == REDLOCK__CMD_FENCE_ACQUIRE);
 
     /* The same sample may have revealed that the maximum TTL was lowered. */
     if (granted && lease->op == REDLOCK__OP_ACQUIRE &&
-        lease->ttl_ms > claims->monitor->fleet.max_ttl_ms) {
+        lease->ttl_ms > claims->monitor->membership.max_ttl_ms) {
         redlock__lease_stop(lease, REDLOCK_ERR_TTL);
         return;
     }
-    if (granted && (vote.nodes & claims->monitor->counting) == 0) {
+    if (granted && (vote.nodes & claims->monitor->eligible) == 0) {
         vote.vote = REDLOCK_VOTE_INELIGIBLE;
-        vote.text = claims->monitor->standings[redlock__first(vote.nodes)].text;
+        vote.text = claims->monitor->eligibility[redlock__first_node(vote.nodes)].text;
     }
-    redlock__lease_answer(lease, &vote, now_ns);
+    redlock__lease_handle_vote(lease, &vote, now_ns);
 }
 
 void redlock__claim_table_handle_event(struct redlock__claim_table *claims, uint32_t node,
@@ -264,18 +266,18 @@ void redlock__claim_table_handle_event(struct redlock__claim_table *claims, uint
     assert(claim->requests > 0);
     if (event->result != REDLOCK__RESULT_TIMEOUT)
         claim->requests--;
-    if (event->tag.command == REDLOCK__CMD_HINT) {
-        redlock__monitor_check_foreign_ttl(claims->monitor, node, &event->answer);
-        redlock__waiter_handle_ttl_hint(claims->waiter, claim, &event->answer, now_ns);
+    if (event->tag.command == REDLOCK__CMD_EXPIRY_HINT) {
+        redlock__monitor_check_other_owner_ttl(claims->monitor, node, &event->reply);
+        redlock__waiter_handle_ttl_hint(claims->waiter, claim, &event->reply, now_ns);
     } else {
         apply_event_to_claim(claims, claim, nodes, event, now_ns);
         if (lease != NULL && !already_reported) {
             struct redlock__lease_vote vote = {.nodes = nodes,
                                                .command = event->tag.command,
                                                .round_no = event->tag.round,
-                                               .vote = event->answer.vote,
-                                               .number = event->answer.value,
-                                               .text = event->answer.text,
+                                               .vote = event->reply.vote,
+                                               .fence = event->reply.value,
+                                               .text = event->reply.text,
                                                .random = &claims->leases->random};
             report_vote(claims, lease, vote, now_ns);
             redlock__lease_table_schedule(claims->leases, lease);

@@ -59,7 +59,7 @@ void redlock__engine_free(struct redlock__engine *engine)
     redlock__inspector_destroy(&engine->inspector);
     redlock__claim_table_destroy(&engine->claims);
     redlock__throttle_destroy(&engine->throttle);
-    redlock__provision_finish(&engine->provision, engine->provision.init);
+    redlock__provision_finish(&engine->provision, engine->provision.call);
     redlock__monitor_destroy(&engine->monitor);
     redlock__lease_table_destroy(&engine->leases);
     redlock__conn_set_destroy(&engine->conns);
@@ -72,8 +72,8 @@ static void handle_monitor_event(struct redlock__engine *engine, uint32_t i,
                                  const struct redlock__conn_event *event, int64_t now_ns)
 {
     if (event->tag.command == REDLOCK__CMD_INFO_SERVER)
-        redlock__waiter_greeted(&engine->waiter, i);
-    redlock__monitor_news(&engine->monitor, i, event, now_ns);
+        redlock__waiter_handle_handshake(&engine->waiter, i);
+    redlock__monitor_handle_event(&engine->monitor, i, event, now_ns);
     redlock__provision_advance(&engine->provision, now_ns);
 }
 
@@ -81,18 +81,18 @@ static void handle_monitor_event(struct redlock__engine *engine, uint32_t i,
  * releases, leases and inspections that waited for it. */
 static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
-    struct redlock__conn *conn = engine->conns.nodes[i];
+    struct redlock__conn *conn = engine->conns.slots[i];
     enum redlock__conn_phase old_phase = engine->phases[i], new_phase = redlock__conn_phase(conn);
 
     engine->phases[i] = new_phase;
-    engine->conns.stirred |= REDLOCK__ALL_DIRTY;
-    engine->changes[i] = redlock__conn_changes(conn);
+    engine->conns.dirty |= REDLOCK__ALL_DIRTY;
+    engine->changes[i] = redlock__conn_phase_changes(conn);
     if (new_phase == REDLOCK__CONN_READY) {
-        engine->conns.behind &= ~(UINT32_C(1) << i);
-        redlock__waiter_greeted(&engine->waiter, i);
-        redlock__monitor_greeted(&engine->monitor, i, now_ns);
+        engine->conns.slow_nodes &= ~(UINT32_C(1) << i);
+        redlock__waiter_handle_handshake(&engine->waiter, i);
+        redlock__monitor_handle_handshake(&engine->monitor, i, now_ns);
     } else if (old_phase == REDLOCK__CONN_READY) {
-        redlock__monitor_settle(&engine->monitor, now_ns);
+        redlock__monitor_update(&engine->monitor, now_ns);
     }
     if (new_phase == REDLOCK__CONN_READY) {
         redlock__log_write(&engine->log, REDLOCK_LOG_INFO, redlock__conn_address(conn),
@@ -100,7 +100,7 @@ static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int6
         redlock__claim_table_retry_releases(&engine->claims, now_ns);
     } else if (new_phase == REDLOCK__CONN_DOWN || old_phase == REDLOCK__CONN_READY) {
         redlock__log_write(&engine->log, REDLOCK_LOG_WARNING, redlock__conn_address(conn),
-                           redlock__conn_text(conn));
+                           redlock__conn_last_error(conn));
     }
     redlock__scheduler_start_grace(&engine->scheduler, now_ns);
     redlock__lease_table_schedule_waiting(&engine->leases);
@@ -112,25 +112,26 @@ static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int6
  * Returns false if there was neither. */
 static bool dispatch_node_events(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
-    struct redlock__conn *conn = engine->conns.nodes[i];
+    struct redlock__conn *conn = engine->conns.slots[i];
     struct redlock__conn_event event;
     bool progress = false;
 
-    engine->conns.news &= ~(UINT32_C(1) << i);
+    engine->conns.readable &= ~(UINT32_C(1) << i);
     while (redlock__conn_set_pull(&engine->conns, i, now_ns, &event)) {
         progress = true;
         if (event.tag.command >= REDLOCK__CMD_INFO_SERVER)
             handle_monitor_event(engine, i, &event, now_ns);
         else if (event.tag.command == REDLOCK__CMD_GET || event.tag.command == REDLOCK__CMD_PTTL)
             redlock__inspector_handle_event(&engine->inspector, i, &event, now_ns);
-        else if (event.tag.command == REDLOCK__CMD_PUSH || event.tag.command == REDLOCK__CMD_PUSHED)
-            redlock__waiter_pushed(&engine->waiter, i, &event, now_ns);
+        else if (event.tag.command == REDLOCK__CMD_WAKE_PUSH ||
+                 event.tag.command == REDLOCK__CMD_WAKE_EXPIRE)
+            redlock__waiter_handle_push_event(&engine->waiter, i, &event, now_ns);
         else if (event.tag.command == REDLOCK__CMD_PROBE)
             redlock__waiter_handle_probe_event(&engine->waiter, i, &event, now_ns);
         else if (!redlock__sender_translate_event(&engine->sender, i, &event, now_ns))
             redlock__claim_table_handle_event(&engine->claims, i, &event, now_ns);
     }
-    if (redlock__conn_changes(conn) != engine->changes[i]) {
+    if (redlock__conn_phase_changes(conn) != engine->changes[i]) {
         handle_phase_change(engine, i, now_ns);
         progress = true;
     }
@@ -140,34 +141,34 @@ static bool dispatch_node_events(struct redlock__engine *engine, uint32_t i, int
 /* Deliver the events of all auxiliary connections. Returns false if there were none. */
 static bool dispatch_aux_events(struct redlock__engine *engine, int64_t now_ns)
 {
-    bool more = redlock__replica_wait_pump(&engine->replicas, now_ns);
+    bool more = redlock__replica_wait_dispatch(&engine->replicas, now_ns);
 
-    return redlock__waiter_pump(&engine->waiter, now_ns) || more;
+    return redlock__waiter_dispatch(&engine->waiter, now_ns) || more;
 }
 
-uint32_t redlock__engine_links(const struct redlock__engine *engine)
+uint32_t redlock__engine_conn_count(const struct redlock__engine *engine)
 {
-    return engine->conns.links;
+    return engine->conns.slot_count;
 }
 
-struct redlock__conn *redlock__engine_node(const struct redlock__engine *engine, uint32_t i)
+struct redlock__conn *redlock__engine_conn(const struct redlock__engine *engine, uint32_t i)
 {
-    return engine->conns.nodes[i];
+    return engine->conns.slots[i];
 }
 
 uint32_t redlock__engine_slow_nodes(const struct redlock__engine *engine)
 {
-    return engine->conns.behind;
+    return engine->conns.slow_nodes;
 }
 
 uint32_t redlock__engine_open_rounds(const struct redlock__engine *engine)
 {
-    return engine->leases.rounds;
+    return engine->leases.open_rounds;
 }
 
-uint32_t redlock__engine_primary(const struct redlock__engine *engine, uint32_t i)
+uint32_t redlock__engine_conn_node(const struct redlock__engine *engine, uint32_t i)
 {
-    return i < engine->conns.n ? i : engine->conns.sides[i - engine->conns.n].primary;
+    return i < engine->conns.node_count ? i : engine->conns.aux[i - engine->conns.node_count].node;
 }
 
 /* Return the earliest time among the alarm, the lease timers and the claim timers. Connection
@@ -175,13 +176,13 @@ uint32_t redlock__engine_primary(const struct redlock__engine *engine, uint32_t 
 static int64_t next_timer(const struct redlock__engine *engine)
 {
     return redlock__min(engine->alarm.deadline_ns,
-                        redlock__min(redlock__timers_next(&engine->leases.timers),
-                                     redlock__timers_next(&engine->claims.timers)));
+                        redlock__min(redlock__timers_next_deadline(&engine->leases.timers),
+                                     redlock__timers_next_deadline(&engine->claims.timers)));
 }
 
 int64_t redlock__engine_next_deadline(const struct redlock__engine *engine)
 {
-    return redlock__min(next_timer(engine), engine->conns.all.deadline_ns);
+    return redlock__min(next_timer(engine), engine->conns.summary.deadline_ns);
 }
 
 /* Run the timer handlers of all modules except the connections. Returns false if no timer was
@@ -206,8 +207,8 @@ static bool dispatch_events(struct redlock__engine *engine, int64_t now_ns)
 {
     bool any = false;
 
-    while (engine->conns.news != 0)
-        any |= dispatch_node_events(engine, redlock__first(engine->conns.news), now_ns);
+    while (engine->conns.readable != 0)
+        any |= dispatch_node_events(engine, redlock__first_node(engine->conns.readable), now_ns);
     return any;
 }
 
@@ -226,16 +227,16 @@ static void run_until_idle(struct redlock__engine *engine, int64_t now_ns)
             redlock__scheduler_run_lease(&engine->scheduler, lease, now_ns);
             more = true;
         }
-    } while (engine->conns.news != 0 || (more && redlock__conn_set_has_aux(&engine->conns)));
+    } while (engine->conns.readable != 0 || (more && redlock__conn_set_has_aux(&engine->conns)));
 }
 
 void redlock__engine_handle_deadline(struct redlock__engine *engine, int64_t now_ns)
 {
     bool due = run_due_timers(engine, now_ns);
 
-    if (engine->conns.news != 0 || redlock__conn_set_has_aux(&engine->conns))
+    if (engine->conns.readable != 0 || redlock__conn_set_has_aux(&engine->conns))
         run_until_idle(engine, now_ns);
-    if (now_ns >= engine->conns.all.deadline_ns)
+    if (now_ns >= engine->conns.summary.deadline_ns)
         due |= redlock__conn_set_handle_deadline(&engine->conns, now_ns);
     if (due)
         run_until_idle(engine, now_ns);
@@ -244,34 +245,34 @@ void redlock__engine_handle_deadline(struct redlock__engine *engine, int64_t now
 void redlock__engine_connected(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
     redlock__engine_handle_deadline(engine, now_ns);
-    redlock__conn_connected(engine->conns.nodes[i], now_ns);
+    redlock__conn_connected(engine->conns.slots[i], now_ns);
     redlock__conn_set_mark_readable(&engine->conns, i);
-    engine->conns.stirred |= REDLOCK__ALL_DIRTY;
+    engine->conns.dirty |= REDLOCK__ALL_DIRTY;
     run_until_idle(engine, now_ns);
 }
 
-void redlock__engine_node_failed(struct redlock__engine *engine, uint32_t i, const char *text,
+void redlock__engine_conn_failed(struct redlock__engine *engine, uint32_t i, const char *text,
                                  int64_t now_ns)
 {
     redlock__engine_handle_deadline(engine, now_ns);
-    redlock__conn_fail(engine->conns.nodes[i], text, now_ns);
+    redlock__conn_fail(engine->conns.slots[i], text, now_ns);
     redlock__conn_set_mark_readable(&engine->conns, i);
-    engine->conns.stirred |= REDLOCK__ALL_DIRTY;
+    engine->conns.dirty |= REDLOCK__ALL_DIRTY;
     run_until_idle(engine, now_ns);
 }
 
 void redlock__engine_receive(struct redlock__engine *engine, uint32_t i, const char *data,
                              size_t len, int64_t now_ns)
 {
-    redlock__conn_receive(engine->conns.nodes[i], data, len, now_ns);
+    redlock__conn_receive(engine->conns.slots[i], data, len, now_ns);
     redlock__conn_set_mark_readable(&engine->conns, i);
 }
 
-uint32_t redlock__engine_stirred(struct redlock__engine *engine)
+uint32_t redlock__engine_take_dirty(struct redlock__engine *engine)
 {
-    uint32_t dirty = engine->conns.stirred;
+    uint32_t dirty = engine->conns.dirty;
 
-    engine->conns.stirred = 0;
+    engine->conns.dirty = 0;
     return dirty;
 }
 
@@ -281,35 +282,36 @@ static uint32_t count_pending_requests(const struct redlock__engine *engine)
 {
     uint32_t pending = 0;
 
-    for (uint32_t i = 0; i < engine->conns.n; i++)
-        pending += redlock__conn_pending(engine->conns.nodes[i]);
+    for (uint32_t i = 0; i < engine->conns.node_count; i++)
+        pending += redlock__conn_pending_count(engine->conns.slots[i]);
     return pending;
 }
 #endif
 
-bool redlock__engine_owed(const struct redlock__engine *engine)
+bool redlock__engine_has_pending(const struct redlock__engine *engine)
 {
-    assert(engine->conns.news != 0 || engine->conns.owed == count_pending_requests(engine));
-    if (engine->conns.owed > 0)
+    assert(engine->conns.readable != 0 || engine->conns.pending == count_pending_requests(engine));
+    if (engine->conns.pending > 0)
         return true;
-    for (uint32_t i = 0;
-         redlock__conn_set_ready(&engine->conns) != engine->conns.every && i < engine->conns.n; i++)
-        if (redlock__conn_owes(engine->conns.nodes[i])) /* A handshake is in progress. */
+    for (uint32_t i = 0; redlock__conn_set_ready(&engine->conns) != engine->conns.all_nodes &&
+                         i < engine->conns.node_count;
+         i++)
+        if (redlock__conn_awaits_reply(engine->conns.slots[i])) /* A handshake is in progress. */
             return true;
-    return engine->replicas.wanted != 0 && redlock__replica_wait_owed(&engine->replicas);
+    return engine->replicas.required != 0 && redlock__replica_wait_has_pending(&engine->replicas);
 }
 
-bool redlock__engine_flushing(const struct redlock__engine *engine)
+bool redlock__engine_is_flushing(const struct redlock__engine *engine)
 {
     uint32_t pending = redlock__claim_table_unreleased_nodes(&engine->claims);
 
-    for (uint32_t i = 0; i < engine->conns.n; i++) {
-        enum redlock__conn_phase phase = redlock__conn_phase(engine->conns.nodes[i]);
+    for (uint32_t i = 0; i < engine->conns.node_count; i++) {
+        enum redlock__conn_phase phase = redlock__conn_phase(engine->conns.slots[i]);
         size_t unsent;
 
-        (void)redlock__conn_output(engine->conns.nodes[i], &unsent);
+        (void)redlock__conn_output(engine->conns.slots[i], &unsent);
         if (phase == REDLOCK__CONN_READY) {
-            if (unsent > 0 || redlock__conn_pending(engine->conns.nodes[i]) > 0)
+            if (unsent > 0 || redlock__conn_pending_count(engine->conns.slots[i]) > 0)
                 return true;
         } else if (phase != REDLOCK__CONN_DOWN && (pending & UINT32_C(1) << i) != 0) {
             return true;
@@ -372,10 +374,10 @@ static void connect_modules(struct redlock__engine *engine)
 struct redlock__engine *redlock__engine_new(const struct redlock__engine_config *config,
                                             int64_t now_ns)
 {
-    struct redlock__membership settings = {.n = config->n,
+    struct redlock__membership settings = {.node_count = config->node_count,
                                            .drift_ppm = config->drift_ppm,
-                                           .asked_quorum = config->quorum,
-                                           .asked_max_ttl_ms = config->max_ttl_ms,
+                                           .configured_quorum = config->quorum,
+                                           .configured_max_ttl_ms = config->max_ttl_ms,
                                            .allow_eviction = config->allow_eviction};
     struct redlock__engine *engine = calloc(1, sizeof *engine);
 
@@ -388,11 +390,11 @@ struct redlock__engine *redlock__engine_new(const struct redlock__engine_config 
     engine->leases.max_locks = config->max_locks != 0 ? config->max_locks : REDLOCK_MAX_LOCKS;
     engine->claims.entropy = config->entropy;
     engine->claims.entropy_context = config->entropy_context;
-    engine->replicas.wanted = config->replicas;
+    engine->replicas.required = config->replicas;
     engine->replicas.timeout_ms = config->replica_timeout_ms;
     engine->scheduler.created_ns = now_ns;
     engine->scheduler.grace_ns = REDLOCK__NEVER;
-    if (!redlock__conn_set_init(&engine->conns, config->nodes, config->n,
+    if (!redlock__conn_set_init(&engine->conns, config->nodes, config->node_count,
                                 config->node_timeout_ms) ||
         !redlock__monitor_init(&engine->monitor, &settings)) {
         redlock__engine_free(engine);
@@ -420,13 +422,14 @@ static int create_lease(struct redlock__engine *engine, const void *key, size_t 
                         const struct redlock__lease_config *config, int64_t now_ns,
                         struct redlock__lease **created)
 {
-    int rc = redlock__lease_table_add(&engine->leases, key, key_len, config, engine->conns.n,
-                                      engine->monitor.node_ppm, created);
+    int rc = redlock__lease_table_add(&engine->leases, key, key_len, config,
+                                      engine->conns.node_count, engine->monitor.node_ppm, created);
 
     if (rc != REDLOCK_OK)
         return rc;
-    (*created)->quorum = engine->monitor.fleet.quorum;
-    (*created)->gate_ns = redlock__add(now_ns, engine->conns.connect_timeout_ns);
+    (*created)->quorum = engine->monitor.membership.quorum;
+    (*created)->start_deadline_ns =
+        redlock__add_saturating(now_ns, engine->conns.connect_timeout_ns);
     return REDLOCK_OK;
 }
 
@@ -441,11 +444,12 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
     rc = create_lease(engine, key, key_len, config, now_ns, &lease);
     if (rc != REDLOCK_OK)
         return rc;
-    redlock__monitor_reconnect_for_quorum(&engine->monitor, engine->conns.every, now_ns);
+    redlock__monitor_reconnect_for_quorum(&engine->monitor, engine->conns.all_nodes, now_ns);
     redlock__lease_start_acquire(lease, config->wait_ms, now_ns);
-    redlock__waiter_arrive(&engine->waiter, lease, now_ns);
-    lease->gate_ns = redlock__min(lease->gate_ns, latest_attempt_start(engine, lease, now_ns));
-    if (config->wait_ms == 0 && (lease->name->owner != NULL || lease->name->last != NULL))
+    redlock__waiter_delay_if_contended(&engine->waiter, lease, now_ns);
+    lease->start_deadline_ns =
+        redlock__min(lease->start_deadline_ns, latest_attempt_start(engine, lease, now_ns));
+    if (config->wait_ms == 0 && (lease->key->owner != NULL || lease->key->tail != NULL))
         redlock__lease_stop(lease, REDLOCK_BUSY);
     redlock__lease_table_schedule(&engine->leases, lease);
     run_until_idle(engine, now_ns);
@@ -453,10 +457,10 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
     return REDLOCK_OK;
 }
 
-int redlock__engine_adopt(struct redlock__engine *engine, const void *key, size_t key_len,
-                          const struct redlock__token *token,
-                          const struct redlock__lease_config *config, int64_t now_ns,
-                          struct redlock__lease **created)
+int redlock__engine_import(struct redlock__engine *engine, const void *key, size_t key_len,
+                           const struct redlock__token *token,
+                           const struct redlock__lease_config *config, int64_t now_ns,
+                           struct redlock__lease **created)
 {
     struct redlock__lease_config imported = *config;
     struct redlock__lease *lease;
@@ -464,30 +468,30 @@ int redlock__engine_adopt(struct redlock__engine *engine, const void *key, size_
 
     imported.fence = token->fence != 0;
     redlock__engine_handle_deadline(engine, now_ns);
-    imported.ttl_ms = redlock__min(config->ttl_ms, engine->monitor.fleet.max_ttl_ms);
+    imported.ttl_ms = redlock__min(config->ttl_ms, engine->monitor.membership.max_ttl_ms);
     rc = create_lease(engine, key, key_len, &imported, now_ns, &lease);
     if (rc != REDLOCK_OK)
         return rc;
     lease->fence = token->fence;
     redlock__timers_set(&engine->leases.timers, &lease->timer, REDLOCK__NEVER);
-    redlock__lease_start_adopted(lease, token->counted);
-    lease->counted_state = lease->state;
-    lease->grant = redlock__claim_table_add(&engine->claims, lease, token->value, now_ns);
-    lease->adopted_runs = malloc(sizeof token->runs);
-    if (lease->grant == NULL || lease->adopted_runs == NULL) {
-        redlock__engine_forget(engine, lease, true, now_ns);
+    redlock__lease_start_imported(lease, token->counted);
+    lease->stats_state = lease->state;
+    lease->claim = redlock__claim_table_add(&engine->claims, lease, token->value, now_ns);
+    lease->imported_runs = malloc(sizeof token->runs);
+    if (lease->claim == NULL || lease->imported_runs == NULL) {
+        redlock__engine_free_lease(engine, lease, true, now_ns);
         return REDLOCK_ERR_MEMORY;
     }
-    memcpy(lease->adopted_runs, token->runs, sizeof token->runs);
-    lease->grant->distrusted = token->distrusted;
-    redlock__claim_warn(lease->grant, token->cut, token->cut_ms);
+    memcpy(lease->imported_runs, token->runs, sizeof token->runs);
+    lease->claim->distrusted = token->distrusted;
+    redlock__claim_import_ttl_cap(lease->claim, token->capped, token->ttl_cap_ms);
     /* The exporter may have written to any node, so all nodes need a release. */
-    lease->grant->written = engine->conns.every;
-    redlock__claim_extended(
-        lease->grant,
-        redlock__max(token->ttl_ms, redlock__membership_cleanup_ms(&engine->monitor.fleet)),
+    lease->claim->written = engine->conns.all_nodes;
+    redlock__claim_extend_sent(
+        lease->claim,
+        redlock__max(token->ttl_ms, redlock__membership_cleanup_ms(&engine->monitor.membership)),
         now_ns);
-    lease->grant->shared = true; /* Extends must not shorten another holder's TTL. */
+    lease->claim->exported = true; /* Extends must not shorten another holder's TTL. */
     *created = lease;
     return REDLOCK_OK;
 }
@@ -496,21 +500,21 @@ void redlock__engine_export(const struct redlock__engine *engine,
                             const struct redlock__lease *lease, struct redlock__token *token)
 {
     int64_t ttl_cap_ms;
-    uint32_t capped = redlock__claim_share(lease->grant, &ttl_cap_ms);
+    uint32_t capped = redlock__claim_export(lease->claim, &ttl_cap_ms);
 
     *token = (struct redlock__token){.ttl_ms = lease->ttl_ms,
                                      .fence = lease->fence,
                                      .counted = lease->counted,
-                                     .distrusted = lease->grant->distrusted};
-    memcpy(token->value, redlock__claim_token(lease->grant).hex, sizeof token->value);
+                                     .distrusted = lease->claim->distrusted};
+    memcpy(token->value, redlock__claim_value(lease->claim).hex, sizeof token->value);
     if (capped != 0) {
-        token->cut = capped;
-        token->cut_ms = ttl_cap_ms;
+        token->capped = capped;
+        token->ttl_cap_ms = ttl_cap_ms;
     }
-    for (uint32_t i = 0; i < engine->conns.n; i++)
-        token->runs[i] = lease->adopted
-                             ? lease->adopted_runs[i]
-                             : redlock__token_run(engine->monitor.members[i].facts.run_id);
+    for (uint32_t i = 0; i < engine->conns.node_count; i++)
+        token->runs[i] = lease->imported
+                             ? lease->imported_runs[i]
+                             : redlock__token_run(engine->monitor.members[i].info.run_id);
 }
 
 int redlock__engine_extend(struct redlock__engine *engine, struct redlock__lease *lease,
@@ -523,7 +527,7 @@ int redlock__engine_extend(struct redlock__engine *engine, struct redlock__lease
     if (ttl_ms == 0)
         ttl_ms = lease->ttl_ms;
     redlock__monitor_reconnect_for_quorum(&engine->monitor, lease->counted, now_ns);
-    lease->gate_ns = redlock__add(now_ns, engine->conns.connect_timeout_ns);
+    lease->start_deadline_ns = redlock__add_saturating(now_ns, engine->conns.connect_timeout_ns);
     redlock__lease_start_extend(lease, ttl_ms);
     redlock__lease_table_schedule(&engine->leases, lease);
     run_until_idle(engine, now_ns);
@@ -538,10 +542,12 @@ int redlock__engine_release(struct redlock__engine *engine, struct redlock__leas
         redlock__lease_stop(lease, REDLOCK_CANCELLED);
     if (lease->state == REDLOCK__LEASE_ENDED || lease->state == REDLOCK__LEASE_RELEASING)
         return REDLOCK_ERR_STATE;
-    redlock__monitor_reconnect_for_quorum(&engine->monitor, engine->conns.every, now_ns);
-    lease->gate_ns = redlock__conn_set_node_deadline(&engine->conns, lease->ttl_ms, now_ns);
+    redlock__monitor_reconnect_for_quorum(&engine->monitor, engine->conns.all_nodes, now_ns);
+    lease->start_deadline_ns =
+        redlock__conn_set_node_deadline(&engine->conns, lease->ttl_ms, now_ns);
     if (lease->state == REDLOCK__LEASE_IMPORTED)
-        lease->gate_ns = redlock__add(now_ns, engine->conns.connect_timeout_ns);
+        lease->start_deadline_ns =
+            redlock__add_saturating(now_ns, engine->conns.connect_timeout_ns);
     redlock__lease_start_release(lease);
     redlock__lease_table_schedule(&engine->leases, lease);
     run_until_idle(engine, now_ns);
@@ -564,18 +570,18 @@ bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__leas
     redlock__engine_handle_deadline(engine, now_ns);
     redlock__lease_table_schedule(&engine->leases, lease);
     run_until_idle(engine, now_ns);
-    return !redlock__engine_handing_on(lease);
+    return !redlock__engine_detach_pending(lease);
 }
 
-void redlock__engine_forget(struct redlock__engine *engine, struct redlock__lease *lease,
-                            bool leave_keys, int64_t now_ns)
+void redlock__engine_free_lease(struct redlock__engine *engine, struct redlock__lease *lease,
+                                bool leave_keys, int64_t now_ns)
 {
     struct redlock__claim *claim;
 
     redlock__engine_handle_deadline(engine, now_ns);
     if (!leave_keys && lease->op != REDLOCK__OP_NONE)
         redlock__engine_stop(engine, lease, REDLOCK_CANCELLED, now_ns);
-    claim = lease->grant;
+    claim = lease->claim;
     if (claim != NULL) {
         claim->lease = NULL;
         if (!leave_keys && !claim->abandoned) {
@@ -584,17 +590,17 @@ void redlock__engine_forget(struct redlock__engine *engine, struct redlock__leas
         }
         redlock__claim_table_free_if_done(&engine->claims, claim);
     }
-    lease->grant = NULL;
+    lease->claim = NULL;
     redlock__queue_leave(lease);
     redlock__queue_yield(lease, now_ns);
-    redlock__lease_table_schedule(&engine->leases, redlock__queue_head(lease->name));
+    redlock__lease_table_schedule(&engine->leases, redlock__queue_head(lease->key));
     redlock__throttle_cancel(&engine->throttle, lease);
     redlock__lease_table_remove(&engine->leases, lease);
-    if (redlock__wake_concerned(lease->name))
-        redlock__waiter_settle(&engine->waiter, lease->name, now_ns);
-    redlock__key_unref(&engine->leases.names, lease->name);
+    if (redlock__waiter_needs_update(lease->key))
+        redlock__waiter_update(&engine->waiter, lease->key, now_ns);
+    redlock__key_unref(&engine->leases.keys, lease->key);
     redlock__lease_free(lease);
-    redlock__throttle_next(&engine->throttle, now_ns);
+    redlock__throttle_schedule_next(&engine->throttle, now_ns);
     run_until_idle(engine, now_ns);
 }
 
@@ -610,41 +616,42 @@ void redlock__engine_stats(const struct redlock__engine *engine, redlock_stats *
     stats->leases = engine->leases.count;
     for (uint32_t k = 0; (claim = redlock__claim_table_releasing_at(&engine->claims, k)) != NULL;
          k++)
-        stats->cleanups += claim->owed != 0;
-    for (uint32_t i = 0; i < engine->conns.n; i++) {
-        stats->connects += redlock__conn_connects(engine->conns.nodes[i]);
-        stats->disconnects += redlock__conn_disconnects(engine->conns.nodes[i]);
+        stats->cleanups += claim->unreleased != 0;
+    for (uint32_t i = 0; i < engine->conns.node_count; i++) {
+        stats->connects += redlock__conn_connects(engine->conns.slots[i]);
+        stats->disconnects += redlock__conn_disconnects(engine->conns.slots[i]);
     }
 }
 
 uint32_t redlock__engine_quorum(const struct redlock__engine *engine)
 {
-    return engine->monitor.fleet.quorum;
+    return engine->monitor.membership.quorum;
 }
 
-void redlock__engine_forget_inspection(struct redlock__engine *engine,
-                                       struct redlock__inspection *inspection)
+void redlock__engine_free_inspection(struct redlock__engine *engine,
+                                     struct redlock__inspection *inspection)
 {
-    inspection->forgotten = true;
+    inspection->abandoned = true;
     redlock__inspector_free_if_done(&engine->inspector, inspection);
 }
 
 int redlock__engine_verify(const struct redlock__engine *engine, const struct redlock__lease *lease,
                            struct redlock__inspection *inspection)
 {
-    uint32_t counted = lease->counted & ~lease->grant->distrusted;
+    uint32_t counted = lease->counted & ~lease->claim->distrusted;
 
-    if (lease->adopted)
+    if (lease->imported)
         counted &= ~redlock__monitor_restarted_nodes(&engine->monitor, lease);
-    return redlock__inspection_verify(inspection, redlock__claim_token(lease->grant).hex, counted,
-                                      engine->monitor.fleet.quorum);
+    return redlock__inspection_verify(inspection, redlock__claim_value(lease->claim).hex, counted,
+                                      engine->monitor.membership.quorum);
 }
 
 int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns, int64_t now_ns)
 {
-    if (engine->monitor.misfit && !engine->leases.began)
+    if (engine->monitor.misconfigured && !engine->leases.ever_held)
         return REDLOCK_ERR_MISCONFIGURED;
-    if (redlock__count(redlock__monitor_voters(&engine->monitor)) >= engine->monitor.fleet.quorum)
+    if (redlock__count_nodes(redlock__monitor_voters(&engine->monitor)) >=
+        engine->monitor.membership.quorum)
         return REDLOCK_OK;
     if (now_ns >= until_ns)
         return REDLOCK_TIMED_OUT;
@@ -659,10 +666,10 @@ redlock_node_result redlock__engine_readiness(const struct redlock__engine *engi
 
     if ((redlock__conn_set_ready(&engine->conns) >> i & 1) == 0) {
         result.vote = REDLOCK_VOTE_DOWN;
-        reason = redlock__conn_set_down_reason(engine->conns.nodes[i]);
-    } else if ((engine->monitor.counting >> i & 1) == 0) {
+        reason = redlock__conn_set_down_reason(engine->conns.slots[i]);
+    } else if ((engine->monitor.eligible >> i & 1) == 0) {
         result.vote = REDLOCK_VOTE_INELIGIBLE;
-        reason = engine->monitor.standings[i].text;
+        reason = engine->monitor.eligibility[i].text;
     }
     (void)snprintf(result.text, sizeof result.text, "%s", reason);
     return result;
@@ -686,9 +693,9 @@ int redlock__engine_inspect(struct redlock__engine *engine, const void *key, siz
     return rc;
 }
 
-struct redlock__admin_call *redlock__engine_init(struct redlock__engine *engine,
-                                                 const struct redlock__admin_config *config,
-                                                 int64_t now_ns, int *rc)
+struct redlock__admin_call *redlock__engine_start_admin(struct redlock__engine *engine,
+                                                        const struct redlock__admin_config *config,
+                                                        int64_t now_ns, int *rc)
 {
     struct redlock__admin_call *call;
 
@@ -698,7 +705,7 @@ struct redlock__admin_call *redlock__engine_init(struct redlock__engine *engine,
     return call;
 }
 
-void redlock__engine_forget_init(struct redlock__engine *engine, struct redlock__admin_call *call)
+void redlock__engine_free_admin(struct redlock__engine *engine, struct redlock__admin_call *call)
 {
     redlock__provision_finish(&engine->provision, call);
 }
@@ -720,7 +727,8 @@ bool redlock__engine_pull_log(struct redlock__engine *engine, int *level,
     return redlock__log_pull(&engine->log, level, line);
 }
 
-void redlock__engine_fleet(const struct redlock__engine *engine, redlock_membership *membership)
+void redlock__engine_membership(const struct redlock__engine *engine,
+                                redlock_membership *membership)
 {
     redlock__monitor_describe_membership(&engine->monitor, membership);
 }
@@ -732,10 +740,10 @@ void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
     health->can_wake = redlock__waiter_can_wake(&engine->waiter, i, now_ns);
 }
 
-bool redlock__engine_handing_on(const struct redlock__lease *lease)
+bool redlock__engine_detach_pending(const struct redlock__lease *lease)
 {
     return lease->state == REDLOCK__LEASE_RENEWING ||
            (lease->state == REDLOCK__LEASE_HELD && lease->awaited != 0) ||
-           (lease->round_command == REDLOCK__CMD_EXTEND && lease->grant != NULL &&
-            (lease->round.owed & lease->grant->asked) != 0);
+           (lease->round_command == REDLOCK__CMD_EXTEND && lease->claim != NULL &&
+            (lease->round.pending & lease->claim->native_pending) != 0);
 }

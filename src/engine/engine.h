@@ -31,7 +31,7 @@
 #include "util/log.h"
 
 struct redlock__engine_config {
-    uint32_t n;
+    uint32_t node_count;
     const struct redlock__conn_config *nodes; /* node_count entries; strings are borrowed */
     uint32_t quorum;                          /* 0 for the recorded quorum, or else a majority */
     uint32_t drift_ppm;
@@ -63,15 +63,15 @@ uint32_t redlock__engine_slow_nodes(const struct redlock__engine *engine);
 /* Return the number of acquire and release rounds that have no verdict yet. */
 uint32_t redlock__engine_open_rounds(const struct redlock__engine *engine);
 /* Return the number of connection slots in use, including auxiliary connections. */
-uint32_t redlock__engine_links(const struct redlock__engine *engine);
+uint32_t redlock__engine_conn_count(const struct redlock__engine *engine);
 
 /* Return the node that connection i leads to. Main connections have the same index as their nodes,
  * and auxiliary connections follow them. */
-uint32_t redlock__engine_primary(const struct redlock__engine *engine, uint32_t i);
+uint32_t redlock__engine_conn_node(const struct redlock__engine *engine, uint32_t i);
 
 /* Return connection i, or NULL for an unused auxiliary slot. The driver takes tasks and output from
  * the connection, but must report input and failures through the engine. */
-struct redlock__conn *redlock__engine_node(const struct redlock__engine *engine, uint32_t i);
+struct redlock__conn *redlock__engine_conn(const struct redlock__engine *engine, uint32_t i);
 
 /* Replace the credentials of every connection to node `i`. The strings are borrowed. */
 void redlock__engine_set_credentials(struct redlock__engine *engine, uint32_t i, const char *user,
@@ -81,7 +81,7 @@ void redlock__engine_set_credentials(struct redlock__engine *engine, uint32_t i,
 void redlock__engine_connected(struct redlock__engine *engine, uint32_t i, int64_t now_ns);
 
 /* Report that connection i failed with the reason `text`, which fails its pending requests. */
-void redlock__engine_node_failed(struct redlock__engine *engine, uint32_t i, const char *text,
+void redlock__engine_conn_failed(struct redlock__engine *engine, uint32_t i, const char *text,
                                  int64_t now_ns);
 /* Buffer bytes received on connection i. After reading all connections, read the clock again and
  * call redlock__engine_handle_deadline(), which expires leases before it processes replies. */
@@ -98,15 +98,15 @@ int64_t redlock__engine_next_deadline(const struct redlock__engine *engine);
 
 /* Return and clear the mask of nodes with new output. REDLOCK__ALL_DIRTY is set if the driver must
  * check every connection for output and tasks. */
-uint32_t redlock__engine_stirred(struct redlock__engine *engine);
+uint32_t redlock__engine_take_dirty(struct redlock__engine *engine);
 
 /* Return true if a request or handshake awaits a reply. Blocking waits for wake-ups are
  * excluded. */
-bool redlock__engine_owed(const struct redlock__engine *engine);
+bool redlock__engine_has_pending(const struct redlock__engine *engine);
 
 /* Return true if closing the connections now would lose work: a connected node has pending
  * requests, or a connecting node needs a release. */
-bool redlock__engine_flushing(const struct redlock__engine *engine);
+bool redlock__engine_is_flushing(const struct redlock__engine *engine);
 
 /* ---- Interface for the API layer ---- */
 
@@ -118,10 +118,10 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
 
 /* Create an IMPORTED lease from a parsed token without contacting the nodes. Returns 0,
  * REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */
-int redlock__engine_adopt(struct redlock__engine *engine, const void *key, size_t key_len,
-                          const struct redlock__token *token,
-                          const struct redlock__lease_config *config, int64_t now_ns,
-                          struct redlock__lease **lease);
+int redlock__engine_import(struct redlock__engine *engine, const void *key, size_t key_len,
+                           const struct redlock__token *token,
+                           const struct redlock__lease_config *config, int64_t now_ns,
+                           struct redlock__lease **lease);
 
 /* Start an extend to ttl_ms, or to the current TTL if ttl_ms is 0. The outcome appears in
  * lease->result. Returns 0, or REDLOCK_ERR_STATE if the lease has ended or has an operation in
@@ -143,7 +143,7 @@ bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__leas
                             int64_t now_ns);
 /* Return true while a detach must wait: for a renewal, for grants that would still count, or for
  * a native extend that the importer must not overtake. */
-bool redlock__engine_handing_on(const struct redlock__lease *lease);
+bool redlock__engine_detach_pending(const struct redlock__lease *lease);
 
 /* Fill `token` with the state that another process needs to import the lease, and mark the claim as
  * exported. */
@@ -152,8 +152,8 @@ void redlock__engine_export(const struct redlock__engine *engine,
 
 /* Free a lease and let the next local waiter proceed. Its keys are released in the background
  * unless leave_keys is true. */
-void redlock__engine_forget(struct redlock__engine *engine, struct redlock__lease *lease,
-                            bool leave_keys, int64_t now_ns);
+void redlock__engine_free_lease(struct redlock__engine *engine, struct redlock__lease *lease,
+                                bool leave_keys, int64_t now_ns);
 
 /* Return lease i, in no particular order, or NULL after the last one. */
 struct redlock__lease *redlock__engine_lease(const struct redlock__engine *engine, uint32_t i);
@@ -169,14 +169,14 @@ bool redlock__engine_pull_log(struct redlock__engine *engine, int *level,
                               char line[REDLOCK__LOG_LEN]);
 
 /* Start reading a key's owner and TTL from all nodes. The inspection is complete when it has
- * started and no node is pending. Free it with redlock__engine_forget_inspection(). Returns 0 or
+ * started and no node is pending. Free it with redlock__engine_free_inspection(). Returns 0 or
  * REDLOCK_ERR_MEMORY. */
 int redlock__engine_inspect(struct redlock__engine *engine, const void *key, size_t key_len,
                             int64_t now_ns, struct redlock__inspection **inspection);
 
 /* Give up an inspection. It is freed as soon as no pending request refers to it. */
-void redlock__engine_forget_inspection(struct redlock__engine *engine,
-                                       struct redlock__inspection *inspection);
+void redlock__engine_free_inspection(struct redlock__engine *engine,
+                                     struct redlock__inspection *inspection);
 /* Check a finished inspection of a held or imported lease's key. Marks the nodes that store the
  * lease's value in inspection->nodes. Returns REDLOCK_OK, REDLOCK_LOST or REDLOCK_NO_QUORUM. */
 int redlock__engine_verify(const struct redlock__engine *engine, const struct redlock__lease *lease,
@@ -191,15 +191,16 @@ redlock_node_result redlock__engine_readiness(const struct redlock__engine *engi
 
 /* Start an administrative call, which is complete when its `done` field is set. On failure, returns
  * NULL and sets *rc to REDLOCK_ERR_MEMORY, or to REDLOCK_ERR_STATE if another call is running. */
-struct redlock__admin_call *redlock__engine_init(struct redlock__engine *engine,
-                                                 const struct redlock__admin_config *config,
-                                                 int64_t now_ns, int *rc);
+struct redlock__admin_call *redlock__engine_start_admin(struct redlock__engine *engine,
+                                                        const struct redlock__admin_config *config,
+                                                        int64_t now_ns, int *rc);
 
 /* End and free an administrative call, whether or not it is complete. */
-void redlock__engine_forget_init(struct redlock__engine *engine, struct redlock__admin_call *call);
+void redlock__engine_free_admin(struct redlock__engine *engine, struct redlock__admin_call *call);
 
 /* Fill *membership with the quorum, TTL limit and other membership settings in effect. */
-void redlock__engine_fleet(const struct redlock__engine *engine, redlock_membership *membership);
+void redlock__engine_membership(const struct redlock__engine *engine,
+                                redlock_membership *membership);
 
 /* Overwrite *health with the state of node i, leaving the connection fields zero. The clock offset
  * is relative to the engine's clock, not to the time of day. */

@@ -23,10 +23,11 @@ static void set_node_result(struct redlock__inspection *inspection, uint32_t nod
     if (reply->vote != REDLOCK_VOTE_DOWN && reply->vote != REDLOCK_VOTE_TIMEOUT)
         result->elapsed_us = (now_ns - inspection->start_ns) / 1000;
     if (reply->vote == REDLOCK_VOTE_OTHER_OWNER)
-        redlock__printable(inspection->nodes[node].owner, sizeof inspection->nodes[node].owner,
-                           reply->text, strlen(reply->text));
+        redlock__copy_printable(inspection->nodes[node].owner, sizeof inspection->nodes[node].owner,
+                                reply->text, strlen(reply->text));
     else
-        redlock__printable(result->text, sizeof result->text, reply->text, strlen(reply->text));
+        redlock__copy_printable(result->text, sizeof result->text, reply->text,
+                                strlen(reply->text));
 }
 
 /* Merge a GET or PTTL outcome into the node's result. The node is complete after PTTL, which is
@@ -38,15 +39,15 @@ static void record_reply(struct redlock__inspection *inspection, uint32_t node,
     redlock_node_result *entry = &inspection->nodes[node];
     uint32_t bit = UINT32_C(1) << node;
 
-    if ((inspection->owed & bit) == 0)
+    if ((inspection->pending & bit) == 0)
         return;
     if (command == REDLOCK__CMD_GET) {
         set_node_result(inspection, node, reply, now_ns);
         if (reply->vote == REDLOCK_VOTE_DOWN || reply->vote == REDLOCK_VOTE_TIMEOUT)
-            inspection->owed &= ~bit;
+            inspection->pending &= ~bit;
         return;
     }
-    inspection->owed &= ~bit;
+    inspection->pending &= ~bit;
     if (entry->vote != REDLOCK_VOTE_OTHER_OWNER)
         return;
     if (reply->vote == REDLOCK_VOTE_OTHER_OWNER)
@@ -69,13 +70,13 @@ static int64_t quorum_remaining_ms(const struct redlock__inspection *inspection,
     const redlock_node_result *nodes = inspection->nodes;
     int64_t best = 0;
 
-    for (uint32_t i = 0; i < inspection->n; i++) {
+    for (uint32_t i = 0; i < inspection->node_count; i++) {
         int64_t ttl_ms = nodes[i].remaining_ms < 0 ? INT64_MAX : nodes[i].remaining_ms;
         uint32_t longer = 0;
 
         if (!has_same_owner(&nodes[owner], &nodes[i]))
             continue;
-        for (uint32_t j = 0; j < inspection->n; j++)
+        for (uint32_t j = 0; j < inspection->node_count; j++)
             longer += has_same_owner(&nodes[owner], &nodes[j]) &&
                       (nodes[j].remaining_ms < 0 || nodes[j].remaining_ms >= ttl_ms);
         if (longer >= quorum)
@@ -90,10 +91,10 @@ static uint32_t find_leading_owner(const struct redlock__inspection *inspection,
 {
     uint32_t max_votes = 0;
 
-    for (uint32_t i = 0; i < inspection->n; i++) {
+    for (uint32_t i = 0; i < inspection->node_count; i++) {
         uint32_t votes = 0;
 
-        for (uint32_t j = 0; j < inspection->n; j++)
+        for (uint32_t j = 0; j < inspection->node_count; j++)
             votes += inspection->nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER &&
                      has_same_owner(&inspection->nodes[i], &inspection->nodes[j]);
         if (votes > max_votes) {
@@ -104,13 +105,14 @@ static uint32_t find_leading_owner(const struct redlock__inspection *inspection,
     return max_votes;
 }
 
-void redlock__inspection_sum_up(const struct redlock__inspection *inspection, uint32_t quorum,
-                                redlock_inspection *summary)
+void redlock__inspection_summarize(const struct redlock__inspection *inspection, uint32_t quorum,
+                                   redlock_inspection *summary)
 {
-    uint32_t unknown = inspection->n, owner = 0, votes = find_leading_owner(inspection, &owner);
+    uint32_t unknown = inspection->node_count, owner = 0,
+             votes = find_leading_owner(inspection, &owner);
 
     memset(summary, 0, sizeof *summary);
-    for (uint32_t i = 0; i < inspection->n; i++)
+    for (uint32_t i = 0; i < inspection->node_count; i++)
         unknown -= inspection->nodes[i].vote == REDLOCK_VOTE_FREE ||
                    inspection->nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER;
     if (votes >= quorum) {
@@ -128,7 +130,7 @@ int redlock__inspection_verify(struct redlock__inspection *inspection, const cha
 {
     uint32_t confirmed = 0, unknown = 0;
 
-    for (uint32_t i = 0; i < inspection->n; i++) {
+    for (uint32_t i = 0; i < inspection->node_count; i++) {
         redlock_node_result *node = &inspection->nodes[i];
         bool counts = (counted >> i & 1) != 0;
         bool has_key = node->vote == REDLOCK_VOTE_OTHER_OWNER;
@@ -165,18 +167,18 @@ void redlock__inspector_destroy(struct redlock__inspector *inspector)
 static void query_node(struct redlock__inspector *inspector, struct redlock__inspection *inspection,
                        uint32_t node, int64_t now_ns)
 {
-    const struct redlock__key *key = inspection->name;
+    const struct redlock__key *key = inspection->key;
     struct redlock__tag tag = {.owner = inspection, .command = REDLOCK__CMD_GET};
     struct redlock__bytes get, pttl;
     int64_t deadline = redlock__conn_set_node_deadline(
-        inspector->conns, inspector->monitor->fleet.max_ttl_ms, now_ns);
+        inspector->conns, inspector->monitor->membership.max_ttl_ms, now_ns);
 
-    redlock__encode_get(&get, key->key, key->len);
-    redlock__encode_pttl(&pttl, key->key, key->len);
+    redlock__encode_get(&get, key->bytes, key->len);
+    redlock__encode_pttl(&pttl, key->bytes, key->len);
     if (get.len != 0 && pttl.len != 0 &&
         redlock__conn_set_request(inspector->conns, node, &tag, &get, deadline, now_ns)) {
         inspection->requests++;
-        inspection->owed |= UINT32_C(1) << node;
+        inspection->pending |= UINT32_C(1) << node;
         tag.command = REDLOCK__CMD_PTTL;
         if (redlock__conn_set_request(inspector->conns, node, &tag, &pttl, deadline, now_ns))
             inspection->requests++;
@@ -192,26 +194,26 @@ static void start_inspection(struct redlock__inspector *inspector,
 {
     uint32_t ready = redlock__conn_set_ready(inspector->conns);
 
-    if (inspection->started || inspection->forgotten)
+    if (inspection->started || inspection->abandoned)
         return;
-    if (now_ns < inspection->gate_ns &&
+    if (now_ns < inspection->start_deadline_ns &&
         !redlock__monitor_handshakes_done(inspector->monitor, now_ns)) {
-        redlock__alarm_schedule(inspector->alarm, inspection->gate_ns);
+        redlock__alarm_schedule(inspector->alarm, inspection->start_deadline_ns);
         return;
     }
     inspection->started = true;
     inspection->start_ns = now_ns;
-    for (uint32_t i = 0; i < inspector->conns->n; i++) {
+    for (uint32_t i = 0; i < inspector->conns->node_count; i++) {
         redlock_node_result *result = &inspection->nodes[i];
 
         if ((ready & (UINT32_C(1) << i)) != 0)
             query_node(inspector, inspection, i, now_ns);
-        if ((inspection->owed & (UINT32_C(1) << i)) != 0)
+        if ((inspection->pending & (UINT32_C(1) << i)) != 0)
             continue;
         result->vote = REDLOCK_VOTE_DOWN;
         result->elapsed_us = -1;
         (void)snprintf(result->text, sizeof result->text, "%s",
-                       redlock__conn_set_down_reason(inspector->conns->nodes[i]));
+                       redlock__conn_set_down_reason(inspector->conns->slots[i]));
     }
 }
 
@@ -220,12 +222,12 @@ void redlock__inspector_free_if_done(struct redlock__inspector *inspector,
 {
     struct redlock__inspection **link = &inspector->inspections;
 
-    if (!inspection->forgotten || inspection->requests > 0)
+    if (!inspection->abandoned || inspection->requests > 0)
         return;
     while (*link != inspection)
         link = &(*link)->next;
     *link = inspection->next;
-    redlock__key_unref(&inspector->leases->names, inspection->name);
+    redlock__key_unref(&inspector->leases->keys, inspection->key);
     free(inspection);
 }
 
@@ -234,20 +236,21 @@ int redlock__inspector_add(struct redlock__inspector *inspector, const void *key
 {
     struct redlock__inspection *inspection;
 
-    inspection = calloc(1, sizeof *inspection + inspector->conns->n * sizeof inspection->nodes[0]);
+    inspection =
+        calloc(1, sizeof *inspection + inspector->conns->node_count * sizeof inspection->nodes[0]);
     if (inspection == NULL)
         return REDLOCK_ERR_MEMORY;
-    inspection->name = redlock__key_ref(&inspector->leases->names, key, key_len);
-    if (inspection->name == NULL) {
+    inspection->key = redlock__key_ref(&inspector->leases->keys, key, key_len);
+    if (inspection->key == NULL) {
         free(inspection);
         return REDLOCK_ERR_MEMORY;
     }
-    redlock__monitor_reconnect_for_quorum(inspector->monitor, inspector->conns->every, now_ns);
-    inspection->n = inspector->conns->n;
-    inspection->gate_ns =
-        redlock__min(redlock__conn_set_node_deadline(inspector->conns,
-                                                     inspector->monitor->fleet.max_ttl_ms, now_ns),
-                     redlock__add(now_ns, inspector->conns->connect_timeout_ns));
+    redlock__monitor_reconnect_for_quorum(inspector->monitor, inspector->conns->all_nodes, now_ns);
+    inspection->node_count = inspector->conns->node_count;
+    inspection->start_deadline_ns =
+        redlock__min(redlock__conn_set_node_deadline(
+                         inspector->conns, inspector->monitor->membership.max_ttl_ms, now_ns),
+                     redlock__add_saturating(now_ns, inspector->conns->connect_timeout_ns));
     inspection->next = inspector->inspections;
     inspector->inspections = inspection;
     start_inspection(inspector, inspection, now_ns);
@@ -269,7 +272,7 @@ void redlock__inspector_handle_event(struct redlock__inspector *inspector, uint3
     if (event->result != REDLOCK__RESULT_TIMEOUT)
         inspection->requests--;
     if (event->tag.command == REDLOCK__CMD_PTTL)
-        redlock__monitor_check_foreign_ttl(inspector->monitor, node, &event->answer);
-    record_reply(inspection, node, event->tag.command, &event->answer, now_ns);
+        redlock__monitor_check_other_owner_ttl(inspector->monitor, node, &event->reply);
+    record_reply(inspection, node, event->tag.command, &event->reply, now_ns);
     redlock__inspector_free_if_done(inspector, inspection);
 }

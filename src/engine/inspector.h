@@ -15,21 +15,21 @@
 
 struct redlock__inspection {
     struct redlock__inspection *next; /* link in the inspector's list */
-    struct redlock__key *name;
-    uint32_t n;
-    uint32_t requests; /* number of pending requests that refer to this inspection */
-    uint32_t owed;     /* nodes without a complete result */
-    bool started;      /* the requests have been queued */
-    bool forgotten;    /* the caller gave it up; freed after the last request */
-    int64_t gate_ns;   /* latest start, even if nodes are still connecting */
+    struct redlock__key *key;
+    uint32_t node_count;
+    uint32_t requests;         /* number of pending requests that refer to this inspection */
+    uint32_t pending;          /* nodes without a complete result */
+    bool started;              /* the requests have been queued */
+    bool abandoned;            /* the caller gave it up; freed after the last request */
+    int64_t start_deadline_ns; /* latest start, even if nodes are still connecting */
     int64_t start_ns;
     redlock_node_result nodes[]; /* node_count entries; the API layer fills in the addresses */
 };
 
 /* Fill *summary with the owner that has a quorum and its remaining time. The lock is reported as
  * free only if the nodes that did not reply could not complete any owner's quorum. */
-void redlock__inspection_sum_up(const struct redlock__inspection *inspection, uint32_t quorum,
-                                redlock_inspection *summary);
+void redlock__inspection_summarize(const struct redlock__inspection *inspection, uint32_t quorum,
+                                   redlock_inspection *summary);
 
 /* Check that `quorum` of the `counted` nodes store `owner`, and mark these nodes as OURS.
  * Returns REDLOCK_OK, REDLOCK_LOST, or REDLOCK_NO_QUORUM if too few replied to decide. */

@@ -21,15 +21,15 @@ enum {
 /* Return true if the slot has a connection that has completed its handshake. */
 static bool slot_is_connected(const struct redlock__replica_slot *slot)
 {
-    return slot->side != NULL && redlock__conn_phase(slot->side->node) == REDLOCK__CONN_READY;
+    return slot->aux != NULL && redlock__conn_phase(slot->aux->conn) == REDLOCK__CONN_READY;
 }
 
 /* Return a connected slot that is not busy, or NULL. */
 static struct redlock__replica_slot *find_free_slot(struct redlock__replica_wait *replicas)
 {
-    for (uint32_t i = 0; i < REDLOCK__TURNS; i++)
-        if (slot_is_connected(&replicas->turns[i]) && !replicas->turns[i].busy)
-            return &replicas->turns[i];
+    for (uint32_t i = 0; i < REDLOCK__REPLICA_SLOTS; i++)
+        if (slot_is_connected(&replicas->slots[i]) && !replicas->slots[i].busy)
+            return &replicas->slots[i];
     return NULL;
 }
 
@@ -38,7 +38,7 @@ static void mark_slot_idle(struct redlock__replica_wait *replicas,
                            struct redlock__replica_slot *slot, int64_t now_ns)
 {
     slot->busy = false;
-    slot->idle_until_ns = redlock__add(now_ns, redlock__ms_to_ns(IDLE_MS));
+    slot->idle_until_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(IDLE_MS));
     redlock__alarm_schedule(replicas->alarm, slot->idle_until_ns);
 }
 
@@ -49,50 +49,51 @@ static void open_slot(struct redlock__replica_wait *replicas, int64_t now_ns)
     int64_t wait_ns = redlock__ms_to_ns(replicas->timeout_ms);
     struct redlock__replica_slot *unused = NULL;
 
-    for (uint32_t i = 0; i < REDLOCK__TURNS; i++) {
-        struct redlock__replica_slot *slot = &replicas->turns[i];
+    for (uint32_t i = 0; i < REDLOCK__REPLICA_SLOTS; i++) {
+        struct redlock__replica_slot *slot = &replicas->slots[i];
 
-        if (slot->side != NULL && !slot->busy && !slot_is_connected(slot)) {
-            redlock__conn_hurry(slot->side->node, now_ns);
-            replicas->conns->stirred |= REDLOCK__ALL_DIRTY;
+        if (slot->aux != NULL && !slot->busy && !slot_is_connected(slot)) {
+            redlock__conn_reconnect_now(slot->aux->conn, now_ns);
+            replicas->conns->dirty |= REDLOCK__ALL_DIRTY;
             return;
         }
-        if (slot->side == NULL && unused == NULL)
+        if (slot->aux == NULL && unused == NULL)
             unused = slot;
     }
     if (unused == NULL)
         return;
-    unused->side = redlock__conn_set_open_aux(replicas->conns, ONLY_NODE, true, wait_ns);
-    if (unused->side != NULL)
+    unused->aux = redlock__conn_set_open_aux(replicas->conns, ONLY_NODE, true, wait_ns);
+    if (unused->aux != NULL)
         mark_slot_idle(replicas, unused, now_ns);
 }
 
-bool redlock__replica_wait_gate(struct redlock__replica_wait *replicas,
-                                struct redlock__lease *lease, int64_t now_ns)
+bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
+                                 struct redlock__lease *lease, int64_t now_ns)
 {
-    bool can_wait = lease->op == REDLOCK__OP_ACQUIRE && !lease->once;
+    bool can_wait = lease->op == REDLOCK__OP_ACQUIRE && !lease->single_attempt;
 
-    if (replicas->wanted == 0 || redlock__conn_set_ready(replicas->conns) == 0 ||
-        find_free_slot(replicas) != NULL || (!can_wait && now_ns >= lease->gate_ns)) {
-        lease->turn = 0;
+    if (replicas->required == 0 || redlock__conn_set_ready(replicas->conns) == 0 ||
+        find_free_slot(replicas) != NULL || (!can_wait && now_ns >= lease->start_deadline_ns)) {
+        lease->replica_ticket = 0;
         return true;
     }
     open_slot(replicas, now_ns);
-    if (lease->turn == 0)
-        lease->turn = ++replicas->arrivals != 0 ? replicas->arrivals : ++replicas->arrivals;
+    if (lease->replica_ticket == 0)
+        lease->replica_ticket =
+            ++replicas->last_ticket != 0 ? replicas->last_ticket : ++replicas->last_ticket;
     if (!can_wait)
-        redlock__lease_table_recheck_at(replicas->leases, lease->gate_ns);
+        redlock__lease_table_recheck_at(replicas->leases, lease->start_deadline_ns);
     return false;
 }
 
 /* Return true if the lease is queued for a slot and could begin its round now. */
 static bool is_waiting_for_slot(const struct redlock__lease *lease, int64_t now_ns)
 {
-    if (lease->turn == 0)
+    if (lease->replica_ticket == 0)
         return false;
     return (lease->wants & REDLOCK__WANT_EXTEND) != 0 ||
-           (lease->state == REDLOCK__LEASE_WAITING && redlock__queue_head(lease->name) == lease &&
-            redlock__queue_due(lease->name) <= now_ns);
+           (lease->state == REDLOCK__LEASE_WAITING && redlock__queue_head(lease->key) == lease &&
+            redlock__queue_next_attempt(lease->key) <= now_ns);
 }
 
 /* Schedule the lease that has waited longest for a slot, if any. */
@@ -102,7 +103,7 @@ static void schedule_next_lease(struct redlock__replica_wait *replicas, int64_t 
 
     for (uint32_t k = 0; (lease = redlock__lease_table_at(replicas->leases, k)) != NULL; k++)
         if (is_waiting_for_slot(lease, now_ns) &&
-            (first == NULL || (int32_t)(lease->turn - first->turn) < 0))
+            (first == NULL || (int32_t)(lease->replica_ticket - first->replica_ticket) < 0))
             first = lease;
     redlock__lease_table_schedule(replicas->leases, first);
 }
@@ -112,7 +113,7 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
                                     uint32_t round_no, int64_t ttl_ms, int64_t now_ns)
 {
     struct redlock__replica_slot *slot = find_free_slot(replicas);
-    const struct redlock__key *key = claim->name;
+    const struct redlock__key *key = claim->key;
     struct redlock__tag tag = {.owner = claim, .command = command, .round = round_no};
     struct redlock__bytes bytes;
     bool sent;
@@ -120,12 +121,12 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
     if (slot == NULL)
         return 0;
     if (command == REDLOCK__CMD_SET)
-        redlock__encode_set(&bytes, key->key, key->len, redlock__claim_token(claim).hex, ttl_ms);
+        redlock__encode_set(&bytes, key->bytes, key->len, redlock__claim_value(claim).hex, ttl_ms);
     else
-        redlock__encode_extend_writing(&bytes, key->key, key->len, redlock__claim_token(claim).hex,
-                                       ttl_ms);
+        redlock__encode_extend_for_wait(&bytes, key->bytes, key->len,
+                                        redlock__claim_value(claim).hex, ttl_ms);
     sent = bytes.len != 0 && redlock__conn_set_request_aux(
-                                 replicas->conns, slot->side, &tag, &bytes,
+                                 replicas->conns, slot->aux, &tag, &bytes,
                                  redlock__fanout_deadline(replicas->conns, claim, now_ns), now_ns);
     redlock__bytes_free(&bytes);
     if (!sent)
@@ -135,7 +136,7 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
     slot->round_no = round_no;
     claim->requests++;
     if (command == REDLOCK__CMD_SET) /* A release on the main connection may overtake it. */
-        claim->moved |= UINT32_C(1) << ONLY_NODE;
+        claim->reorderable |= UINT32_C(1) << ONLY_NODE;
     return UINT32_C(1) << ONLY_NODE;
 }
 
@@ -145,15 +146,16 @@ static bool send_wait(struct redlock__replica_wait *replicas, struct redlock__re
                       struct redlock__claim *claim, int64_t now_ns)
 {
     struct redlock__tag tag = {
-        .owner = claim, .command = REDLOCK__CMD_REPLICAS, .round = slot->round_no};
+        .owner = claim, .command = REDLOCK__CMD_WAIT_REPLICAS, .round = slot->round_no};
     struct redlock__bytes bytes;
-    int64_t until_ns = redlock__add(redlock__fanout_deadline(replicas->conns, claim, now_ns),
-                                    redlock__ms_to_ns(replicas->timeout_ms));
+    int64_t until_ns =
+        redlock__add_saturating(redlock__fanout_deadline(replicas->conns, claim, now_ns),
+                                redlock__ms_to_ns(replicas->timeout_ms));
     bool sent;
 
-    redlock__encode_wait(&bytes, replicas->wanted, replicas->timeout_ms);
-    sent = bytes.len != 0 && redlock__conn_set_request_aux(replicas->conns, slot->side, &tag,
-                                                           &bytes, until_ns, now_ns);
+    redlock__encode_wait(&bytes, replicas->required, replicas->timeout_ms);
+    sent = bytes.len != 0 && redlock__conn_set_request_aux(replicas->conns, slot->aux, &tag, &bytes,
+                                                           until_ns, now_ns);
     redlock__bytes_free(&bytes);
     claim->requests += sent;
     return sent;
@@ -166,7 +168,7 @@ static void report_wait_vote(struct redlock__replica_wait *replicas,
                              struct redlock__conn_event *event, int64_t now_ns)
 {
     struct redlock__claim *claim = event->tag.owner;
-    struct redlock__reply *reply = &event->answer;
+    struct redlock__reply *reply = &event->reply;
     struct redlock__lease_vote vote = {.nodes = UINT32_C(1) << ONLY_NODE,
                                        .command = slot->command,
                                        .round_no = event->tag.round,
@@ -174,14 +176,15 @@ static void report_wait_vote(struct redlock__replica_wait *replicas,
                                        .text = reply->text,
                                        .random = &replicas->leases->random};
 
-    if (reply->vote == REDLOCK_VOTE_OURS && reply->value < (int64_t)replicas->wanted) {
+    if (reply->vote == REDLOCK_VOTE_OURS && reply->value < (int64_t)replicas->required) {
         vote.vote = REDLOCK_VOTE_ERROR;
-        (void)snprintf(
-            reply->text, sizeof reply->text,
-            "%" PRIu32 " replica%s required, %" PRId64 " acknowledged within %" PRId64 " ms",
-            replicas->wanted, replicas->wanted == 1 ? "" : "s", reply->value, replicas->timeout_ms);
+        (void)snprintf(reply->text, sizeof reply->text,
+                       "%" PRIu32 " replica%s required, %" PRId64 " acknowledged within %" PRId64
+                       " ms",
+                       replicas->required, replicas->required == 1 ? "" : "s", reply->value,
+                       replicas->timeout_ms);
     }
-    redlock__lease_answer(claim->lease, &vote, now_ns);
+    redlock__lease_handle_vote(claim->lease, &vote, now_ns);
     redlock__lease_table_schedule(replicas->leases, claim->lease);
 }
 
@@ -211,7 +214,7 @@ static void handle_write_event(struct redlock__replica_wait *replicas,
 {
     struct redlock__claim *claim = event->tag.owner;
     bool replied = event->result == REDLOCK__RESULT_REPLY || event->result == REDLOCK__RESULT_LATE;
-    bool ours = replied && event->answer.vote == REDLOCK_VOTE_OURS;
+    bool ours = replied && event->reply.vote == REDLOCK_VOTE_OURS;
 
     if (event->result != REDLOCK__RESULT_TIMEOUT)
         mark_slot_idle(replicas, slot, now_ns);
@@ -221,14 +224,14 @@ static void handle_write_event(struct redlock__replica_wait *replicas,
             slot->busy = true;
             event->tag.round = 0;
         } else { /* The write must not count without WAIT. */
-            event->answer.vote = REDLOCK_VOTE_ERROR;
-            (void)snprintf(event->answer.text, sizeof event->answer.text, "out of memory");
+            event->reply.vote = REDLOCK_VOTE_ERROR;
+            (void)snprintf(event->reply.text, sizeof event->reply.text, "out of memory");
         }
     }
     claim->requests++; /* Keep the claim alive during the calls below. */
     redlock__claim_table_handle_event(replicas->claims, ONLY_NODE, event, now_ns);
     if (ours && claim->abandoned && event->tag.command == REDLOCK__CMD_SET) {
-        redlock__claim_landed(claim, ONLY_NODE);
+        redlock__claim_handle_late_set(claim, ONLY_NODE);
         redlock__claim_table_send_due_releases(replicas->claims, claim, now_ns);
     }
     claim->requests--;
@@ -240,7 +243,7 @@ static void handle_write_event(struct redlock__replica_wait *replicas,
 static void drop_stale_connection(struct redlock__replica_wait *replicas,
                                   const struct redlock__replica_slot *slot, int64_t now_ns)
 {
-    struct redlock__conn *main_conn = replicas->conns->nodes[ONLY_NODE], *aux = slot->side->node;
+    struct redlock__conn *main_conn = replicas->conns->slots[ONLY_NODE], *aux = slot->aux->conn;
     const struct redlock__server_info *main_info = redlock__conn_server_info(main_conn);
     const struct redlock__server_info *aux_info = redlock__conn_server_info(aux);
     bool aux_is_newer = main_info->uptime_read_ns < aux_info->uptime_read_ns;
@@ -250,8 +253,8 @@ static void drop_stale_connection(struct redlock__replica_wait *replicas,
         return;
     redlock__conn_fail(aux_is_newer ? main_conn : aux,
                        "the server at this address restarted or was replaced", now_ns);
-    replicas->conns->news |= UINT32_C(1) << ONLY_NODE;
-    replicas->conns->stirred |= REDLOCK__ALL_DIRTY;
+    replicas->conns->readable |= UINT32_C(1) << ONLY_NODE;
+    replicas->conns->dirty |= REDLOCK__ALL_DIRTY;
 }
 
 /* Process the events of a slot's connection, and schedule the next lease if the slot became free.
@@ -259,20 +262,20 @@ static void drop_stale_connection(struct redlock__replica_wait *replicas,
 static bool dispatch_slot_events(struct redlock__replica_wait *replicas,
                                  struct redlock__replica_slot *slot, int64_t now_ns)
 {
-    struct redlock__aux_conn *aux = slot->side;
+    struct redlock__aux_conn *aux = slot->aux;
     struct redlock__conn_event event;
     enum redlock__conn_phase phase;
     bool progress = false;
 
-    while (redlock__conn_pull(aux->node, now_ns, &event)) {
-        if (event.tag.command == REDLOCK__CMD_REPLICAS)
+    while (redlock__conn_pull(aux->conn, now_ns, &event)) {
+        if (event.tag.command == REDLOCK__CMD_WAIT_REPLICAS)
             handle_wait_event(replicas, slot, &event, now_ns);
         else
             handle_write_event(replicas, slot, &event, now_ns);
         progress = true;
     }
     drop_stale_connection(replicas, slot, now_ns);
-    phase = redlock__conn_phase(aux->node);
+    phase = redlock__conn_phase(aux->conn);
     progress = progress || phase != aux->phase;
     aux->phase = phase;
     if (progress && !slot->busy && slot_is_connected(slot))
@@ -280,34 +283,34 @@ static bool dispatch_slot_events(struct redlock__replica_wait *replicas,
     return progress;
 }
 
-bool redlock__replica_wait_pump(struct redlock__replica_wait *replicas, int64_t now_ns)
+bool redlock__replica_wait_dispatch(struct redlock__replica_wait *replicas, int64_t now_ns)
 {
     bool progress = false;
 
-    for (uint32_t i = 0; i < REDLOCK__TURNS; i++)
-        if (replicas->turns[i].side != NULL)
-            progress |= dispatch_slot_events(replicas, &replicas->turns[i], now_ns);
+    for (uint32_t i = 0; i < REDLOCK__REPLICA_SLOTS; i++)
+        if (replicas->slots[i].aux != NULL)
+            progress |= dispatch_slot_events(replicas, &replicas->slots[i], now_ns);
     return progress;
 }
 
-bool redlock__replica_wait_owed(const struct redlock__replica_wait *replicas)
+bool redlock__replica_wait_has_pending(const struct redlock__replica_wait *replicas)
 {
-    for (uint32_t i = 0; i < REDLOCK__TURNS; i++)
-        if (replicas->turns[i].busy)
+    for (uint32_t i = 0; i < REDLOCK__REPLICA_SLOTS; i++)
+        if (replicas->slots[i].busy)
             return true;
     return false;
 }
 
 void redlock__replica_wait_handle_deadline(struct redlock__replica_wait *replicas, int64_t now_ns)
 {
-    for (uint32_t i = 0; i < REDLOCK__TURNS; i++) {
-        struct redlock__replica_slot *slot = &replicas->turns[i];
+    for (uint32_t i = 0; i < REDLOCK__REPLICA_SLOTS; i++) {
+        struct redlock__replica_slot *slot = &replicas->slots[i];
 
-        if (slot->side == NULL || slot->busy)
+        if (slot->aux == NULL || slot->busy)
             continue;
         if (now_ns >= slot->idle_until_ns) {
-            redlock__conn_set_close_aux(replicas->conns, slot->side, now_ns);
-            slot->side = NULL;
+            redlock__conn_set_close_aux(replicas->conns, slot->aux, now_ns);
+            slot->aux = NULL;
         } else {
             redlock__alarm_schedule(replicas->alarm, slot->idle_until_ns);
         }

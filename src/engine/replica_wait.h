@@ -19,14 +19,14 @@
 #include "util/alarm.h"
 
 enum {
-    REDLOCK__TURNS = 8 /* maximum concurrent WAIT commands per client */
+    REDLOCK__REPLICA_SLOTS = 8 /* maximum concurrent WAIT commands per client */
 };
 
 /* An auxiliary connection that serves one round at a time. */
 struct redlock__replica_slot {
-    struct redlock__aux_conn *side; /* NULL if the slot is unused */
-    bool busy;                      /* a write or its WAIT is pending */
-    enum redlock__command command;  /* SET or EXTEND */
+    struct redlock__aux_conn *aux; /* NULL if the slot is unused */
+    bool busy;                     /* a write or its WAIT is pending */
+    enum redlock__command command; /* SET or EXTEND */
     uint32_t round_no;
     int64_t idle_until_ns; /* time at which an idle connection is closed */
 };
@@ -37,16 +37,16 @@ struct redlock__replica_wait {
     struct redlock__lease_table *leases;
     struct redlock__claim_table *claims;
 
-    uint32_t wanted;    /* replicas that must acknowledge; 0 disables this module */
-    int64_t timeout_ms; /* timeout argument of WAIT */
-    uint32_t arrivals;  /* last queue position given to a lease */
-    struct redlock__replica_slot turns[REDLOCK__TURNS];
+    uint32_t required;    /* replicas that must acknowledge; 0 disables this module */
+    int64_t timeout_ms;   /* timeout argument of WAIT */
+    uint32_t last_ticket; /* last queue position given to a lease */
+    struct redlock__replica_slot slots[REDLOCK__REPLICA_SLOTS];
 };
 
 /* Return true if the lease may begin its round: a slot is free, the node is down, or the lease
  * cannot wait any longer. Otherwise queue the lease and try to open another connection. */
-bool redlock__replica_wait_gate(struct redlock__replica_wait *replicas,
-                                struct redlock__lease *lease, int64_t now_ns);
+bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
+                                 struct redlock__lease *lease, int64_t now_ns);
 
 /* Queue a SET or EXTEND on a free slot. WAIT follows if it succeeds. Returns the node's mask, or 0
  * if the request could not be queued. */
@@ -55,10 +55,10 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
                                     uint32_t round_no, int64_t ttl_ms, int64_t now_ns);
 
 /* Process the events of all slots' connections. Returns false if there were none. */
-bool redlock__replica_wait_pump(struct redlock__replica_wait *replicas, int64_t now_ns);
+bool redlock__replica_wait_dispatch(struct redlock__replica_wait *replicas, int64_t now_ns);
 
 /* Return true if any slot awaits the reply to a write or to WAIT. */
-bool redlock__replica_wait_owed(const struct redlock__replica_wait *replicas);
+bool redlock__replica_wait_has_pending(const struct redlock__replica_wait *replicas);
 
 /* Close the connections that have been idle for too long, and re-arm the alarm for the other idle
  * ones. */

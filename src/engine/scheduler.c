@@ -30,7 +30,7 @@ static uint32_t send_set(struct redlock__scheduler *scheduler, struct redlock__c
 {
     if (nodes == 0)
         return 0;
-    if (scheduler->replicas->wanted != 0)
+    if (scheduler->replicas->required != 0)
         return redlock__replica_wait_send(scheduler->replicas, claim, REDLOCK__CMD_SET, round_no,
                                           ttl_ms, now_ns);
     return redlock__fanout_set(scheduler->conns, claim, round_no, nodes, ttl_ms, now_ns);
@@ -43,7 +43,7 @@ static uint32_t send_extend(struct redlock__scheduler *scheduler, struct redlock
 {
     if (nodes == 0)
         return 0;
-    return scheduler->replicas->wanted != 0
+    return scheduler->replicas->required != 0
                ? redlock__replica_wait_send(scheduler->replicas, claim, REDLOCK__CMD_EXTEND,
                                             round_no, ttl_ms, now_ns)
                : redlock__sender_send(scheduler->sender, claim, REDLOCK__CMD_EXTEND, round_no,
@@ -57,14 +57,14 @@ static const char *unsent_text(const struct redlock__scheduler *scheduler, uint3
                                char text[REDLOCK_TEXT_LEN])
 {
     if (vote == REDLOCK_VOTE_DOWN)
-        return redlock__conn_set_down_reason(scheduler->conns->nodes[node]);
+        return redlock__conn_set_down_reason(scheduler->conns->slots[node]);
     if (vote == REDLOCK_VOTE_INELIGIBLE)
-        return (scheduler->monitor->counting >> node & 1) != 0
-                   ? redlock__monitor_oblivion(scheduler->monitor, node, text)
-                   : scheduler->monitor->standings[node].text;
-    if (command == REDLOCK__CMD_SETTLE)
+        return (scheduler->monitor->eligible >> node & 1) != 0
+                   ? redlock__monitor_explain_fencing_error(scheduler->monitor, node, text)
+                   : scheduler->monitor->eligibility[node].text;
+    if (command == REDLOCK__CMD_FENCE_COMMIT)
         return "not asked: the node cannot hold this lock";
-    if (scheduler->replicas->wanted != 0 && command != REDLOCK__CMD_RELEASE)
+    if (scheduler->replicas->required != 0 && command != REDLOCK__CMD_RELEASE)
         return "not asked: no connection was available for WAIT";
     if (command == REDLOCK__CMD_RELEASE)
         return "not asked: the key was never sent to this node";
@@ -78,12 +78,13 @@ static const char *unsent_text(const struct redlock__scheduler *scheduler, uint3
 static redlock_vote unsent_vote(const struct redlock__scheduler *scheduler, uint32_t node,
                                 enum redlock__command command)
 {
-    if (redlock__conn_phase(scheduler->conns->nodes[node]) != REDLOCK__CONN_READY)
+    if (redlock__conn_phase(scheduler->conns->slots[node]) != REDLOCK__CONN_READY)
         return REDLOCK_VOTE_DOWN;
-    if ((command == REDLOCK__CMD_SET || command == REDLOCK__CMD_GRANT) &&
-        (scheduler->monitor->counting >> node & 1) == 0)
+    if ((command == REDLOCK__CMD_SET || command == REDLOCK__CMD_FENCE_ACQUIRE) &&
+        (scheduler->monitor->eligible >> node & 1) == 0)
         return REDLOCK_VOTE_INELIGIBLE;
-    if (command == REDLOCK__CMD_GRANT && !redlock__monitor_remembers(scheduler->monitor, node))
+    if (command == REDLOCK__CMD_FENCE_ACQUIRE &&
+        !redlock__monitor_has_fencing_state(scheduler->monitor, node))
         return REDLOCK_VOTE_INELIGIBLE;
     return REDLOCK_VOTE_NONE;
 }
@@ -93,7 +94,7 @@ static redlock_vote unsent_vote(const struct redlock__scheduler *scheduler, uint
 static void report_unsent(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                           uint32_t sent, int64_t now_ns)
 {
-    uint32_t unsent = scheduler->conns->every & ~sent;
+    uint32_t unsent = scheduler->conns->all_nodes & ~sent;
 
     if (unsent == 0)
         return;
@@ -103,9 +104,9 @@ static void report_unsent(struct redlock__scheduler *scheduler, struct redlock__
     uint32_t capped = 0; /* Read before voting, because a vote may end the lease. */
 
     if (vote.command == REDLOCK__CMD_EXTEND)
-        capped = redlock__claim_cut(lease->grant, lease->extend_ttl_ms);
+        capped = redlock__claim_capped_nodes(lease->claim, lease->extend_ttl_ms);
     for (; unsent != 0; unsent &= unsent - 1) {
-        uint32_t node = redlock__first(unsent);
+        uint32_t node = redlock__first_node(unsent);
         char text[REDLOCK_TEXT_LEN];
 
         vote.nodes = UINT32_C(1) << node;
@@ -113,7 +114,7 @@ static void report_unsent(struct redlock__scheduler *scheduler, struct redlock__
         vote.text = unsent_text(scheduler, node, vote.command, vote.vote, text);
         if (vote.vote == REDLOCK_VOTE_NONE && (capped >> node & 1) != 0)
             vote.text = "not asked: a delayed extend may still shorten the TTL on this node";
-        redlock__lease_answer(lease, &vote, now_ns);
+        redlock__lease_handle_vote(lease, &vote, now_ns);
     }
 }
 
@@ -123,13 +124,13 @@ static void record_unsent_reasons(struct redlock__scheduler *scheduler,
                                   struct redlock__lease *lease, enum redlock__command command,
                                   uint32_t sent)
 {
-    for (uint32_t node = 0; node < scheduler->conns->n; node++) {
+    for (uint32_t node = 0; node < scheduler->conns->node_count; node++) {
         redlock_vote vote = unsent_vote(scheduler, node, command);
         char text[REDLOCK_TEXT_LEN];
 
         if ((sent >> node & 1) == 0)
-            redlock__lease_record(lease, UINT32_C(1) << node, vote,
-                                  unsent_text(scheduler, node, command, vote, text), 0);
+            redlock__lease_record_vote(lease, UINT32_C(1) << node, vote,
+                                       unsent_text(scheduler, node, command, vote, text), 0);
     }
 }
 
@@ -138,19 +139,19 @@ static void record_unsent_reasons(struct redlock__scheduler *scheduler,
 static bool check_membership(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                              int64_t ttl_ms)
 {
-    lease->quorum = scheduler->monitor->fleet.quorum;
-    if (scheduler->monitor->misfit && !scheduler->leases->began) {
+    lease->quorum = scheduler->monitor->membership.quorum;
+    if (scheduler->monitor->misconfigured && !scheduler->leases->ever_held) {
         record_unsent_reasons(scheduler, lease, REDLOCK__CMD_SET, 0);
         redlock__lease_stop(lease, REDLOCK_ERR_MISCONFIGURED);
         return false;
     }
     if (lease->fenced && lease->op == REDLOCK__OP_ACQUIRE &&
         !redlock__monitor_supports_fencing(scheduler->monitor)) {
-        record_unsent_reasons(scheduler, lease, REDLOCK__CMD_GRANT, 0);
+        record_unsent_reasons(scheduler, lease, REDLOCK__CMD_FENCE_ACQUIRE, 0);
         redlock__lease_stop(lease, REDLOCK_ERR_MISCONFIGURED);
         return false;
     }
-    if (ttl_ms > scheduler->monitor->fleet.max_ttl_ms) {
+    if (ttl_ms > scheduler->monitor->membership.max_ttl_ms) {
         redlock__lease_stop(lease, REDLOCK_ERR_TTL);
         return false;
     }
@@ -176,23 +177,23 @@ static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__
         return;
     }
     scheduler->leases->stats.attempts++;
-    redlock__queue_take(lease);
+    redlock__queue_take_ownership(lease);
     redlock__lease_begin_attempt(
         lease, claim, redlock__conn_set_node_deadline(scheduler->conns, lease->ttl_ms, now_ns),
         now_ns);
     lease->round.young = redlock__monitor_young_nodes(scheduler->monitor, lease->ttl_ms, now_ns);
     redlock__lease_table_update_counters(scheduler->leases, lease);
     claim->ttl_ms = lease->ttl_ms;
-    redlock__monitor_round(scheduler->monitor, now_ns);
+    redlock__monitor_sample_if_overdue(scheduler->monitor, now_ns);
     voters = redlock__monitor_acquire_voters(scheduler->monitor, lease->fenced);
     /* Do not write keys for an attempt that cannot succeed. */
-    if (redlock__count(voters) < scheduler->monitor->fleet.quorum)
+    if (redlock__count_nodes(voters) < scheduler->monitor->membership.quorum)
         voters = 0;
     sent = lease->fenced
-               ? redlock__sender_send_fenced(scheduler->sender, lease, REDLOCK__CMD_GRANT,
+               ? redlock__sender_send_fenced(scheduler->sender, lease, REDLOCK__CMD_FENCE_ACQUIRE,
                                              lease->round_no, voters, now_ns)
                : send_set(scheduler, claim, lease->round_no, voters, lease->ttl_ms, now_ns);
-    redlock__claim_set(claim, sent, lease->ttl_ms, now_ns);
+    redlock__claim_set_sent(claim, sent, lease->ttl_ms, now_ns);
     report_unsent(scheduler, lease, sent, now_ns);
 }
 
@@ -200,7 +201,7 @@ static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__
 static void report_distrusted(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                               int64_t now_ns)
 {
-    struct redlock__lease_vote vote = {.nodes = lease->grant->distrusted,
+    struct redlock__lease_vote vote = {.nodes = lease->claim->distrusted,
                                        .command = REDLOCK__CMD_EXTEND,
                                        .round_no = lease->round_no,
                                        .vote = REDLOCK_VOTE_FREE,
@@ -208,7 +209,7 @@ static void report_distrusted(struct redlock__scheduler *scheduler, struct redlo
                                        .random = &scheduler->leases->random};
 
     if (vote.nodes != 0)
-        redlock__lease_answer(lease, &vote, now_ns);
+        redlock__lease_handle_vote(lease, &vote, now_ns);
 }
 
 /* Open an extend round and send it to the connected nodes that are neither distrusted nor capped.
@@ -223,25 +224,25 @@ static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__l
         !check_membership(scheduler, lease, lease->wanted_ttl_ms))
         return;
     /* The maximum TTL may have been lowered since the lock was acquired. */
-    if (lease->ttl_ms > scheduler->monitor->fleet.max_ttl_ms) {
-        lease->ttl_ms = scheduler->monitor->fleet.max_ttl_ms;
-        redlock__lease_lower(lease, scheduler->monitor->fleet.drift_ppm, now_ns);
+    if (lease->ttl_ms > scheduler->monitor->membership.max_ttl_ms) {
+        lease->ttl_ms = scheduler->monitor->membership.max_ttl_ms;
+        redlock__lease_apply_shorter_ttl(lease, scheduler->monitor->membership.drift_ppm, now_ns);
     }
-    redlock__lease_begin_extend(lease, scheduler->monitor->counting, now_ns);
+    redlock__lease_begin_extend(lease, scheduler->monitor->eligible, now_ns);
     redlock__lease_table_update_counters(scheduler->leases, lease);
-    if (lease->adopted)
-        lease->grant->distrusted |= redlock__monitor_restarted_nodes(scheduler->monitor, lease);
-    ready &= ~lease->grant->distrusted;
-    ready &= ~redlock__claim_cut(lease->grant, lease->extend_ttl_ms);
-    if (redlock__count(ready & lease->round.counted) < scheduler->monitor->fleet.quorum)
+    if (lease->imported)
+        lease->claim->distrusted |= redlock__monitor_restarted_nodes(scheduler->monitor, lease);
+    ready &= ~lease->claim->distrusted;
+    ready &= ~redlock__claim_capped_nodes(lease->claim, lease->extend_ttl_ms);
+    if (redlock__count_nodes(ready & lease->round.counted) < scheduler->monitor->membership.quorum)
         ready = 0;
     sent =
-        send_extend(scheduler, lease->grant, lease->round_no, ready, lease->extend_ttl_ms, now_ns);
-    redlock__monitor_round(scheduler->monitor, now_ns);
+        send_extend(scheduler, lease->claim, lease->round_no, ready, lease->extend_ttl_ms, now_ns);
+    redlock__monitor_sample_if_overdue(scheduler->monitor, now_ns);
     if (sent != 0)
-        redlock__claim_extended(lease->grant, lease->extend_ttl_ms, now_ns);
+        redlock__claim_extend_sent(lease->claim, lease->extend_ttl_ms, now_ns);
     report_distrusted(scheduler, lease, now_ns);
-    report_unsent(scheduler, lease, sent | lease->grant->distrusted, now_ns);
+    report_unsent(scheduler, lease, sent | lease->claim->distrusted, now_ns);
 }
 
 /* Open a release round, abandon the claim and send the release to the connected nodes that may have
@@ -249,7 +250,7 @@ static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__l
 static void begin_release(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                           int64_t now_ns)
 {
-    struct redlock__claim *claim = lease->grant;
+    struct redlock__claim *claim = lease->claim;
     uint32_t sent;
 
     assert(claim != NULL && claim->lease == lease);
@@ -258,7 +259,7 @@ static void begin_release(struct redlock__scheduler *scheduler, struct redlock__
     redlock__lease_table_update_counters(scheduler->leases, lease);
     redlock__claim_table_abandon(scheduler->claims, claim);
     sent = redlock__claim_table_send_release(scheduler->claims, claim, lease->round_no,
-                                             redlock__claim_to_remove(claim, now_ns) &
+                                             redlock__claim_due_releases(claim, now_ns) &
                                                  redlock__conn_set_ready(scheduler->conns),
                                              now_ns);
     redlock__claim_table_arm_timer(scheduler->claims, claim, now_ns);
@@ -269,7 +270,7 @@ static void begin_release(struct redlock__scheduler *scheduler, struct redlock__
  * lock, so the keys must stay. */
 static bool others_may_hold(const struct redlock__lease *lease, const struct redlock__claim *claim)
 {
-    return claim->shared && lease->state == REDLOCK__LEASE_LOST;
+    return claim->exported && lease->state == REDLOCK__LEASE_LOST;
 }
 
 /* Separate a lease from its claim and release the keys in the background (Redlock step 5), unless
@@ -277,9 +278,9 @@ static bool others_may_hold(const struct redlock__lease *lease, const struct red
 static void drop_claim(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                        int64_t now_ns)
 {
-    struct redlock__claim *claim = lease->grant;
+    struct redlock__claim *claim = lease->claim;
 
-    lease->grant = NULL;
+    lease->claim = NULL;
     if (claim == NULL)
         return;
     claim->lease = NULL;
@@ -288,10 +289,10 @@ static void drop_claim(struct redlock__scheduler *scheduler, struct redlock__lea
             redlock__claim_table_abandon(scheduler->claims, claim);
         redlock__claim_table_send_due_releases(scheduler->claims, claim, now_ns);
     }
-    if ((lease->wants & REDLOCK__WANT_PTTL) != 0)
-        redlock__waiter_request_ttl_hint(scheduler->waiter, claim,
-                                         lease->busy_at & redlock__conn_set_ready(scheduler->conns),
-                                         now_ns);
+    if ((lease->wants & REDLOCK__WANT_TTL_HINT) != 0)
+        redlock__waiter_request_ttl_hint(
+            scheduler->waiter, claim, lease->busy_nodes & redlock__conn_set_ready(scheduler->conns),
+            now_ns);
     redlock__claim_table_free_if_done(scheduler->claims, claim);
 }
 
@@ -300,9 +301,9 @@ static void refill_missing_keys(struct redlock__scheduler *scheduler, struct red
                                 int64_t now_ns)
 {
     uint32_t nodes =
-        lease->refill & redlock__monitor_voters(scheduler->monitor) & ~lease->grant->unanswered;
-    uint32_t sent = send_set(scheduler, lease->grant, 0, nodes, lease->ttl_ms, now_ns);
-    redlock__claim_set(lease->grant, sent, lease->ttl_ms, now_ns);
+        lease->refill & redlock__monitor_voters(scheduler->monitor) & ~lease->claim->set_pending;
+    uint32_t sent = send_set(scheduler, lease->claim, 0, nodes, lease->ttl_ms, now_ns);
+    redlock__claim_set_sent(lease->claim, sent, lease->ttl_ms, now_ns);
     lease->refill = 0;
 }
 
@@ -312,25 +313,25 @@ static void send_fencing_commit(struct redlock__scheduler *scheduler, struct red
                                 int64_t now_ns)
 {
     bool acquiring = lease->state == REDLOCK__LEASE_ACQUIRING;
-    uint32_t may_be_ours = acquiring ? lease->grant->written : lease->grant->known;
-    uint32_t nodes = lease->unsettled & may_be_ours & redlock__conn_set_ready(scheduler->conns),
+    uint32_t may_be_ours = acquiring ? lease->claim->written : lease->claim->confirmed;
+    uint32_t nodes = lease->uncommitted & may_be_ours & redlock__conn_set_ready(scheduler->conns),
              sent;
 
     if (acquiring)
-        redlock__lease_begin_settle(lease);
-    sent = redlock__sender_send_fenced(scheduler->sender, lease, REDLOCK__CMD_SETTLE,
+        redlock__lease_begin_commit(lease);
+    sent = redlock__sender_send_fenced(scheduler->sender, lease, REDLOCK__CMD_FENCE_COMMIT,
                                        acquiring ? lease->round_no : 0, nodes, now_ns);
     if (acquiring)
-        report_unsent(scheduler, lease, sent | ~lease->unsettled, now_ns);
-    lease->unsettled &= ~sent; /* Each node gets one try. Only a quorum is required. */
+        report_unsent(scheduler, lease, sent | ~lease->uncommitted, now_ns);
+    lease->uncommitted &= ~sent; /* Each node gets one try. Only a quorum is required. */
 }
 
 /* Return true if the round must wait for a WAIT connection, and queue the lease for one. */
 static bool await_replica_slot(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                                int64_t now_ns)
 {
-    return scheduler->replicas->wanted != 0 &&
-           !redlock__replica_wait_gate(scheduler->replicas, lease, now_ns);
+    return scheduler->replicas->required != 0 &&
+           !redlock__replica_wait_admit(scheduler->replicas, lease, now_ns);
 }
 
 /* Return true if a round should stop waiting for connections: the start deadline has passed, no
@@ -339,8 +340,8 @@ static bool await_replica_slot(struct redlock__scheduler *scheduler, struct redl
 static bool can_start_round(struct redlock__scheduler *scheduler, uint32_t counted,
                             int64_t start_deadline_ns, int64_t now_ns)
 {
-    bool has_quorum = redlock__count(redlock__conn_set_ready(scheduler->conns) & counted) >=
-                      scheduler->monitor->fleet.quorum;
+    bool has_quorum = redlock__count_nodes(redlock__conn_set_ready(scheduler->conns) & counted) >=
+                      scheduler->monitor->membership.quorum;
 
     if (now_ns >= start_deadline_ns || (has_quorum && now_ns >= scheduler->grace_ns) ||
         redlock__monitor_handshakes_done(scheduler->monitor, now_ns))
@@ -363,11 +364,12 @@ static bool try_begin_round(struct redlock__scheduler *scheduler, struct redlock
     uint32_t counted = release ? UINT32_MAX : lease->counted | lease->awaited;
 
     if ((lease->wants & REDLOCK__WANT_EXTEND) != 0) /* This applies even if the round must wait. */
-        redlock__lease_lower(lease, scheduler->monitor->fleet.drift_ppm, now_ns);
-    if ((!release && !extend) || !can_start_round(scheduler, counted, lease->gate_ns, now_ns) ||
+        redlock__lease_apply_shorter_ttl(lease, scheduler->monitor->membership.drift_ppm, now_ns);
+    if ((!release && !extend) ||
+        !can_start_round(scheduler, counted, lease->start_deadline_ns, now_ns) ||
         (extend && !release &&
          (await_replica_slot(scheduler, lease, now_ns) ||
-          !redlock__throttle_renewal(scheduler->throttle, lease, now_ns))))
+          !redlock__throttle_admit_renewal(scheduler->throttle, lease, now_ns))))
         return false;
     if (release)
         begin_release(scheduler, lease, now_ns);
@@ -382,9 +384,9 @@ static bool perform_next_action(struct redlock__scheduler *scheduler, struct red
 {
     if (lease->wants == 0)
         return false;
-    if ((lease->wants & (REDLOCK__WANT_ABANDON | REDLOCK__WANT_PTTL)) != 0) {
+    if ((lease->wants & (REDLOCK__WANT_ABANDON | REDLOCK__WANT_TTL_HINT)) != 0) {
         drop_claim(scheduler, lease, now_ns);
-        lease->wants &= ~(uint32_t)(REDLOCK__WANT_ABANDON | REDLOCK__WANT_PTTL);
+        lease->wants &= ~(uint32_t)(REDLOCK__WANT_ABANDON | REDLOCK__WANT_TTL_HINT);
         return true;
     }
     if ((lease->wants & REDLOCK__WANT_REFILL) != 0) {
@@ -392,8 +394,8 @@ static bool perform_next_action(struct redlock__scheduler *scheduler, struct red
         refill_missing_keys(scheduler, lease, now_ns);
         return true;
     }
-    if ((lease->wants & REDLOCK__WANT_SETTLE) != 0) {
-        lease->wants &= ~(uint32_t)REDLOCK__WANT_SETTLE;
+    if ((lease->wants & REDLOCK__WANT_COMMIT) != 0) {
+        lease->wants &= ~(uint32_t)REDLOCK__WANT_COMMIT;
         send_fencing_commit(scheduler, lease, now_ns);
         return true;
     }
@@ -406,17 +408,18 @@ static bool await_fresh_records(struct redlock__scheduler *scheduler, struct red
                                 int64_t now_ns)
 {
     uint32_t ready = redlock__conn_set_ready(scheduler->conns);
-    bool refused = lease->ttl_ms > scheduler->monitor->fleet.max_ttl_ms ||
+    bool refused = lease->ttl_ms > scheduler->monitor->membership.max_ttl_ms ||
                    (lease->fenced && !redlock__monitor_supports_fencing(scheduler->monitor));
 
     if (refused && !lease->reread) {
         lease->reread = true;
         for (uint32_t rest = ready; rest != 0; rest &= rest - 1)
-            redlock__monitor_doubt(scheduler->monitor, redlock__first(rest), now_ns);
+            redlock__monitor_recheck_state(scheduler->monitor, redlock__first_node(rest), now_ns);
     }
-    if (!lease->reread || (scheduler->monitor->doubted & ready) == 0 || now_ns >= lease->gate_ns)
+    if (!lease->reread || (scheduler->monitor->rechecks_pending & ready) == 0 ||
+        now_ns >= lease->start_deadline_ns)
         return false;
-    redlock__lease_table_recheck_at(scheduler->leases, lease->gate_ns);
+    redlock__lease_table_recheck_at(scheduler->leases, lease->start_deadline_ns);
     return true;
 }
 
@@ -428,16 +431,18 @@ static bool may_attempt(struct redlock__scheduler *scheduler, struct redlock__le
     int64_t due_ns;
 
     if (lease->state != REDLOCK__LEASE_WAITING || lease->wants != 0 ||
-        redlock__queue_head(lease->name) != lease)
+        redlock__queue_head(lease->key) != lease)
         return false;
-    due_ns = redlock__queue_due(lease->name);
-    if (lease->once && due_ns != REDLOCK__NEVER) /* The blocking bound limits the fairness delay. */
-        due_ns = redlock__min(due_ns, lease->gate_ns);
+    due_ns = redlock__queue_next_attempt(lease->key);
+    if (lease->single_attempt &&
+        due_ns != REDLOCK__NEVER) /* The blocking bound limits the fairness delay. */
+        due_ns = redlock__min(due_ns, lease->start_deadline_ns);
     if (due_ns > now_ns) {
         redlock__lease_table_recheck_at(scheduler->leases, due_ns);
         return false;
     }
-    return can_start_round(scheduler, scheduler->monitor->counting, lease->gate_ns, now_ns) &&
+    return can_start_round(scheduler, scheduler->monitor->eligible, lease->start_deadline_ns,
+                           now_ns) &&
            !await_fresh_records(scheduler, lease, now_ns) &&
            !await_replica_slot(scheduler, lease, now_ns);
 }
@@ -451,13 +456,13 @@ static void update_key_queue(struct redlock__scheduler *scheduler, struct redloc
 
     switch (lease->state) {
     case REDLOCK__LEASE_WAITING:
-        redlock__queue_rejoin(lease, lease->last_reason == REDLOCK_BUSY);
+        redlock__queue_join(lease, lease->last_reason == REDLOCK_BUSY);
         break;
     case REDLOCK__LEASE_RELEASING:
     case REDLOCK__LEASE_LOST:
     case REDLOCK__LEASE_ENDED:
         redlock__queue_leave(lease);
-        if (lease->name->owner == lease)
+        if (lease->key->owner == lease)
             redlock__queue_yield(lease, now_ns);
         break;
     case REDLOCK__LEASE_ACQUIRING:
@@ -466,7 +471,7 @@ static void update_key_queue(struct redlock__scheduler *scheduler, struct redloc
     case REDLOCK__LEASE_RENEWING:
         break;
     }
-    head = redlock__queue_head(lease->name);
+    head = redlock__queue_head(lease->key);
     if (head != lease)
         redlock__lease_table_schedule(scheduler->leases, head);
 }
@@ -477,11 +482,13 @@ static void arm_lease_timer(struct redlock__scheduler *scheduler, struct redlock
                             int64_t now_ns)
 {
     bool is_head =
-        lease->state == REDLOCK__LEASE_WAITING && redlock__queue_head(lease->name) == lease;
-    int64_t due_ns = redlock__min(redlock__lease_next_deadline(lease), scheduler->leases->look_ns);
+        lease->state == REDLOCK__LEASE_WAITING && redlock__queue_head(lease->key) == lease;
+    int64_t due_ns =
+        redlock__min(redlock__lease_next_deadline(lease), scheduler->leases->recheck_ns);
 
     if (is_head || lease->wants != 0)
-        due_ns = redlock__min(due_ns, redlock__add(now_ns, redlock__ms_to_ns(RECHECK_MS)));
+        due_ns =
+            redlock__min(due_ns, redlock__add_saturating(now_ns, redlock__ms_to_ns(RECHECK_MS)));
     redlock__timers_set(&scheduler->leases->timers, &lease->timer, due_ns);
 }
 
@@ -491,12 +498,12 @@ void redlock__scheduler_start_grace(struct redlock__scheduler *scheduler, int64_
         redlock__max(now_ns - scheduler->created_ns, redlock__ms_to_ns(MIN_GRACE_MS));
 
     if (scheduler->grace_ns == REDLOCK__NEVER &&
-        redlock__count(redlock__conn_set_ready(scheduler->conns)) >=
-            scheduler->monitor->fleet.quorum)
+        redlock__count_nodes(redlock__conn_set_ready(scheduler->conns)) >=
+            scheduler->monitor->membership.quorum)
         scheduler->grace_ns =
-            redlock__min(redlock__add(now_ns, grace_ns),
+            redlock__min(redlock__add_saturating(now_ns, grace_ns),
                          redlock__conn_set_node_deadline(
-                             scheduler->conns, scheduler->monitor->fleet.max_ttl_ms, now_ns));
+                             scheduler->conns, scheduler->monitor->membership.max_ttl_ms, now_ns));
 }
 
 /* Record REDLOCK_NO_QUORUM and per-node reasons if a wait ends before its first attempt because too
@@ -506,8 +513,8 @@ static void explain_wait_timeout(struct redlock__scheduler *scheduler, struct re
     uint32_t voters = redlock__monitor_voters(scheduler->monitor);
 
     if (lease->state != REDLOCK__LEASE_WAITING || lease->last_reason != REDLOCK_PENDING ||
-        lease->name->owner != NULL || redlock__queue_head(lease->name) != lease ||
-        redlock__count(voters) >= scheduler->monitor->fleet.quorum)
+        lease->key->owner != NULL || redlock__queue_head(lease->key) != lease ||
+        redlock__count_nodes(voters) >= scheduler->monitor->membership.quorum)
         return;
     lease->last_reason = REDLOCK_NO_QUORUM;
     record_unsent_reasons(scheduler, lease, REDLOCK__CMD_SET, 0);
@@ -517,11 +524,12 @@ static void explain_wait_timeout(struct redlock__scheduler *scheduler, struct re
  * writes. */
 static void batch_renewals(struct redlock__scheduler *scheduler, int64_t now_ns)
 {
-    int64_t soon_ns = redlock__add(now_ns, redlock__ms_to_ns(BATCH_WINDOW_MS));
+    int64_t soon_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(BATCH_WINDOW_MS));
     struct redlock__timer *timer;
     bool joined = true;
 
-    while (joined && (timer = redlock__timers_due(&scheduler->leases->timers, soon_ns)) != NULL) {
+    while (joined &&
+           (timer = redlock__timers_peek_due(&scheduler->leases->timers, soon_ns)) != NULL) {
         struct redlock__lease *lease = (struct redlock__lease *)timer;
 
         redlock__timers_set(&scheduler->leases->timers, timer, REDLOCK__NEVER);
@@ -537,8 +545,8 @@ static void set_renewal_start_deadline(const struct redlock__scheduler *schedule
 {
     int64_t start_by_ns = redlock__conn_set_node_deadline(scheduler->conns, lease->ttl_ms, now_ns);
 
-    if (lease->op != REDLOCK__OP_EXTEND || start_by_ns < lease->gate_ns)
-        lease->gate_ns = start_by_ns;
+    if (lease->op != REDLOCK__OP_EXTEND || start_by_ns < lease->start_deadline_ns)
+        lease->start_deadline_ns = start_by_ns;
 }
 
 void redlock__scheduler_handle_deadline(struct redlock__scheduler *scheduler, int64_t now_ns)
@@ -546,7 +554,7 @@ void redlock__scheduler_handle_deadline(struct redlock__scheduler *scheduler, in
     struct redlock__timer *timer;
     uint32_t renewals = 0;
 
-    while ((timer = redlock__timers_due(&scheduler->leases->timers, now_ns)) != NULL) {
+    while ((timer = redlock__timers_peek_due(&scheduler->leases->timers, now_ns)) != NULL) {
         struct redlock__lease *lease = (struct redlock__lease *)timer;
 
         redlock__timers_set(&scheduler->leases->timers, timer, REDLOCK__NEVER);
@@ -568,7 +576,7 @@ void redlock__scheduler_handle_deadline(struct redlock__scheduler *scheduler, in
 void redlock__scheduler_run_lease(struct redlock__scheduler *scheduler,
                                   struct redlock__lease *lease, int64_t now_ns)
 {
-    scheduler->leases->look_ns = REDLOCK__NEVER;
+    scheduler->leases->recheck_ns = REDLOCK__NEVER;
     redlock__throttle_cancel(scheduler->throttle, lease);
     for (;;) {
         redlock__lease_table_update_counters(scheduler->leases, lease);
@@ -581,11 +589,11 @@ void redlock__scheduler_run_lease(struct redlock__scheduler *scheduler,
             continue;
         begin_attempt(scheduler, lease, now_ns);
     }
-    if (redlock__wake_concerned(lease->name))
-        redlock__waiter_settle(scheduler->waiter, lease->name, now_ns);
+    if (redlock__waiter_needs_update(lease->key))
+        redlock__waiter_update(scheduler->waiter, lease->key, now_ns);
     redlock__lease_table_post_events(scheduler->leases, lease);
     if (lease->deadline_ns != 0)
-        redlock__monitor_hold(scheduler->monitor, now_ns);
+        redlock__monitor_schedule_sample(scheduler->monitor, now_ns);
     arm_lease_timer(scheduler, lease, now_ns);
-    redlock__throttle_next(scheduler->throttle, now_ns);
+    redlock__throttle_schedule_next(scheduler->throttle, now_ns);
 }

@@ -45,7 +45,7 @@ struct request {
     uint32_t round_no;
     int64_t ttl_ms;
     int64_t deadline_ns, now_ns;
-    struct redlock__token_text value;
+    struct redlock__claim_value_text value;
 };
 
 /* Return the preferred native method for `command` among the `available` REDLOCK__CAN_* bits, or
@@ -64,17 +64,17 @@ static uint32_t safe_commands(const struct redlock__sender *sender,
                               const struct redlock__claim *claim,
                               const struct redlock__server_info *info)
 {
-    if (claim->shared && !sender->monitor->fleet.strict)
-        return info->native & ~(uint32_t)REDLOCK__CAN_SET_IFEQ;
-    return info->native;
+    if (claim->exported && !sender->monitor->membership.strict)
+        return info->native_commands & ~(uint32_t)REDLOCK__CAN_SET_IFEQ;
+    return info->native_commands;
 }
 
 /* Return the longest TTL that any holder of the lock may rely on. */
 static int64_t longest_promised_ttl_ms(const struct redlock__sender *sender,
                                        const struct redlock__claim *claim)
 {
-    return claim->shared ? redlock__max(claim->ttl_ms, sender->monitor->fleet.longest_ttl_ms)
-                         : claim->ttl_ms;
+    return claim->exported ? redlock__max(claim->ttl_ms, sender->monitor->membership.longest_ttl_ms)
+                           : claim->ttl_ms;
 }
 
 /* Return true if a native extend would keep the key for longer than the caller requested, or could
@@ -82,16 +82,16 @@ static int64_t longest_promised_ttl_ms(const struct redlock__sender *sender,
 static bool script_is_better(const struct redlock__claim *claim, enum redlock__command command,
                              int64_t ttl_ms)
 {
-    return command == REDLOCK__CMD_EXTEND && (claim->shared || ttl_ms < claim->ttl_ms);
+    return command == REDLOCK__CMD_EXTEND && (claim->exported || ttl_ms < claim->ttl_ms);
 }
 
 /* Return the mask of the node whose release must also check for waiters, or 0 if there is none or
  * `command` is not a release. */
 static uint32_t waiter_check_mask(const struct redlock__claim *claim, enum redlock__command command)
 {
-    if (command != REDLOCK__CMD_RELEASE || claim->asked_at == 0)
+    if (command != REDLOCK__CMD_RELEASE || claim->waiter_check_node == 0)
         return 0;
-    return UINT32_C(1) << (claim->asked_at - 1);
+    return UINT32_C(1) << (claim->waiter_check_node - 1);
 }
 
 /* Partition `nodes` into one mask per method in the zeroed array by_method. A native command is
@@ -103,14 +103,14 @@ static void choose_methods(const struct redlock__sender *sender, const struct re
     uint32_t by_script = nodes, check_nodes = waiter_check_mask(claim, command);
 
     for (; nodes != 0; nodes &= nodes - 1) {
-        uint32_t i = redlock__first(nodes), bit = UINT32_C(1) << i;
+        uint32_t i = redlock__first_node(nodes), bit = UINT32_C(1) << i;
         const struct redlock__server_info *info =
-            redlock__conn_server_info(sender->conns->nodes[i]);
+            redlock__conn_server_info(sender->conns->slots[i]);
         enum method native =
-            best_method(safe_commands(sender, claim, info) & ~info->refused, command);
+            best_method(safe_commands(sender, claim, info) & ~info->rejected_commands, command);
 
         if (native == BY_SCRIPT || ((prefer_script || (check_nodes & bit) != 0) &&
-                                    (info->refused & REDLOCK__CAN_EVAL) == 0))
+                                    (info->rejected_commands & REDLOCK__CAN_EVAL) == 0))
             continue;
         by_method[native] |= bit;
         by_script &= ~bit;
@@ -130,27 +130,27 @@ static int64_t native_ttl_ms(const struct request *request)
 static void encode_request(struct redlock__bytes *bytes, const struct request *request,
                            enum method method)
 {
-    const struct redlock__key *key = request->claim->name;
+    const struct redlock__key *key = request->claim->key;
     const char *value = request->value.hex;
 
     switch (method) {
     case BY_WAITER_SCRIPT:
-        redlock__encode_release_asking(bytes, key->key, key->len, value);
+        redlock__encode_release_check_waiters(bytes, key->bytes, key->len, value);
         break;
     case BY_SET_IFEQ:
-        redlock__encode_extend_native(bytes, key->key, key->len, value, native_ttl_ms(request));
+        redlock__encode_extend_native(bytes, key->bytes, key->len, value, native_ttl_ms(request));
         break;
     case BY_DELIFEQ:
-        redlock__encode_delifeq(bytes, key->key, key->len, value);
+        redlock__encode_delifeq(bytes, key->bytes, key->len, value);
         break;
     case BY_DELEX:
-        redlock__encode_delex(bytes, key->key, key->len, value);
+        redlock__encode_delex(bytes, key->bytes, key->len, value);
         break;
     default: /* BY_SCRIPT */
         if (request->command == REDLOCK__CMD_EXTEND)
-            redlock__encode_extend(bytes, key->key, key->len, value, request->ttl_ms);
+            redlock__encode_extend(bytes, key->bytes, key->len, value, request->ttl_ms);
         else
-            redlock__encode_release(bytes, key->key, key->len, value);
+            redlock__encode_release(bytes, key->bytes, key->len, value);
         break;
     }
 }
@@ -163,7 +163,7 @@ static int64_t request_deadline(const struct redlock__sender *sender,
 {
     const struct redlock__lease *lease = claim->lease;
 
-    if (lease != NULL && lease->round_no == round_no && (lease->round.owed & nodes) != 0)
+    if (lease != NULL && lease->round_no == round_no && (lease->round.pending & nodes) != 0)
         now_ns = lease->round.start_ns;
     return redlock__fanout_deadline(sender->conns, claim, now_ns);
 }
@@ -189,9 +189,10 @@ static uint32_t send_with_method(const struct request *request, enum method meth
     sent = redlock__fanout_send(request->sender->conns, request->claim, &tag, &bytes, nodes,
                                 request->deadline_ns, request->now_ns);
     if (method == BY_SET_IFEQ)
-        redlock__claim_asked(request->claim, sent, request->round_no, tag.ttl_ms, request->now_ns);
+        redlock__claim_native_extend_sent(request->claim, sent, request->round_no, tag.ttl_ms,
+                                          request->now_ns);
     else if (request->command == REDLOCK__CMD_RELEASE)
-        redlock__claim_removing(request->claim, sent);
+        redlock__claim_release_sent(request->claim, sent);
     return sent;
 }
 
@@ -219,7 +220,7 @@ static bool resend_request(struct redlock__sender *sender, uint32_t node, enum m
                               .deadline_ns =
                                   request_deadline(sender, claim, bit, event->tag.round, now_ns),
                               .now_ns = now_ns,
-                              .value = redlock__claim_token(claim)};
+                              .value = redlock__claim_value(claim)};
     bool sent = send_with_method(&request, method, bit) != 0;
 
     claim->requests -= sent; /* The event's own request is complete. */
@@ -233,14 +234,14 @@ static bool query_owner(struct redlock__sender *sender, uint32_t node,
 {
     struct redlock__claim *claim = event->tag.owner;
     struct redlock__tag tag = {
-        .owner = claim, .command = REDLOCK__CMD_OWNER, .round = event->tag.round};
+        .owner = claim, .command = REDLOCK__CMD_CHECK_OWNER, .round = event->tag.round};
     uint32_t bit = UINT32_C(1) << node, sent;
     int64_t deadline_ns = request_deadline(sender, claim, bit, tag.round, now_ns);
     struct redlock__bytes bytes;
 
-    redlock__encode_get(&bytes, claim->name->key, claim->name->len);
+    redlock__encode_get(&bytes, claim->key->bytes, claim->key->len);
     sent = redlock__fanout_send(sender->conns, claim, &tag, &bytes, bit, deadline_ns, now_ns);
-    redlock__claim_removing(claim, sent);
+    redlock__claim_release_sent(claim, sent);
     claim->requests -= sent != 0;
     return sent != 0;
 }
@@ -249,7 +250,7 @@ static bool query_owner(struct redlock__sender *sender, uint32_t node,
 static void append_remedy(const struct redlock__server_info *info, uint32_t safe,
                           enum redlock__command command, struct redlock__reply *reply)
 {
-    enum method native = best_method(info->native, command);
+    enum method native = best_method(info->native_commands, command);
     const char *script =
         command == REDLOCK__CMD_EXTEND ? "+eval +get +pttl +pexpire" : "+eval +get +del";
     size_t used = strlen(reply->text), room = sizeof reply->text - used;
@@ -271,14 +272,15 @@ static bool try_fallback(struct redlock__sender *sender, uint32_t node,
                          enum redlock__command command, struct redlock__conn_event *event,
                          int64_t now_ns)
 {
-    const struct redlock__server_info *info = redlock__conn_server_info(sender->conns->nodes[node]);
+    const struct redlock__server_info *info = redlock__conn_server_info(sender->conns->slots[node]);
     uint32_t safe = safe_commands(sender, event->tag.owner, info);
-    enum method method = best_method(safe & ~info->refused, command);
+    enum method method = best_method(safe & ~info->rejected_commands, command);
 
-    if (event->answer.vote != REDLOCK_VOTE_ERROR || !redlock__is_refusal(event->answer.text))
+    if (event->reply.vote != REDLOCK_VOTE_ERROR ||
+        !redlock__error_rejects_command(event->reply.text))
         return false;
-    if (method == BY_SCRIPT && (info->refused & REDLOCK__CAN_EVAL) != 0) {
-        append_remedy(info, safe, command, &event->answer);
+    if (method == BY_SCRIPT && (info->rejected_commands & REDLOCK__CAN_EVAL) != 0) {
+        append_remedy(info, safe, command, &event->reply);
         return false;
     }
     if (method == BY_SCRIPT && (waiter_check_mask(event->tag.owner, command) >> node & 1) != 0)
@@ -294,11 +296,11 @@ static void interpret_extend_reply(struct redlock__conn_event *event)
 {
     const struct redlock__claim *claim = event->tag.owner;
 
-    if (event->answer.vote != REDLOCK_VOTE_OTHER_OWNER)
+    if (event->reply.vote != REDLOCK_VOTE_OTHER_OWNER)
         return;
-    if (strcmp(event->answer.text, redlock__claim_token(claim).hex) == 0)
-        event->answer.vote = REDLOCK_VOTE_OURS;
-    event->answer.text[0] = '\0'; /* Match the script's reply, which has no text. */
+    if (strcmp(event->reply.text, redlock__claim_value(claim).hex) == 0)
+        event->reply.vote = REDLOCK_VOTE_OURS;
+    event->reply.text[0] = '\0'; /* Match the script's reply, which has no text. */
 }
 
 /* Turn the GET that follows a native release into a vote. The claim's own value means that a late
@@ -307,14 +309,14 @@ static void interpret_owner_reply(struct redlock__conn_event *event)
 {
     const struct redlock__claim *claim = event->tag.owner;
 
-    if (event->answer.vote != REDLOCK_VOTE_OTHER_OWNER)
+    if (event->reply.vote != REDLOCK_VOTE_OTHER_OWNER)
         return;
-    if (strcmp(event->answer.text, redlock__claim_token(claim).hex) != 0) {
-        event->answer.text[0] = '\0';
+    if (strcmp(event->reply.text, redlock__claim_value(claim).hex) != 0) {
+        event->reply.text[0] = '\0';
         return;
     }
-    event->answer.vote = REDLOCK_VOTE_ERROR;
-    (void)snprintf(event->answer.text, sizeof event->answer.text,
+    event->reply.vote = REDLOCK_VOTE_ERROR;
+    (void)snprintf(event->reply.text, sizeof event->reply.text,
                    "a late SET recreated the key after the release");
 }
 
@@ -327,13 +329,13 @@ static bool translate_native_extend(struct redlock__sender *sender, uint32_t nod
 
     event->tag.command = REDLOCK__CMD_EXTEND;
     if (event->result == REDLOCK__RESULT_DROPPED) {
-        claim->asked &= ~(UINT32_C(1) << node);
+        claim->native_pending &= ~(UINT32_C(1) << node);
         if (event->written)
-            redlock__claim_left(claim, node, event->tag.ttl_ms);
+            redlock__claim_native_extend_orphaned(claim, node, event->tag.ttl_ms);
     }
     if (!replied)
         return false;
-    redlock__claim_told(claim, node, event->tag.round);
+    redlock__claim_native_extend_replied(claim, node, event->tag.round);
     interpret_extend_reply(event);
     return try_fallback(sender, node, REDLOCK__CMD_EXTEND, event, now_ns);
 }
@@ -349,17 +351,17 @@ static bool translate_native_release(struct redlock__sender *sender, uint32_t no
     event->tag.command = REDLOCK__CMD_RELEASE;
     if (!replied)
         return false;
-    if (command == REDLOCK__CMD_OWNER) {
+    if (command == REDLOCK__CMD_CHECK_OWNER) {
         interpret_owner_reply(event);
         return false;
     }
-    if (event->answer.vote == REDLOCK_VOTE_FREE) {
+    if (event->reply.vote == REDLOCK_VOTE_FREE) {
         if (event_is_stale(event))
             return false;
         if (query_owner(sender, node, event, now_ns))
             return true;
-        event->answer.vote = REDLOCK_VOTE_ERROR;
-        (void)snprintf(event->answer.text, sizeof event->answer.text,
+        event->reply.vote = REDLOCK_VOTE_ERROR;
+        (void)snprintf(event->reply.text, sizeof event->reply.text,
                        "the release deleted no key, and the owner could not be queried");
         return false;
     }
@@ -378,7 +380,7 @@ uint32_t redlock__sender_send(struct redlock__sender *sender, struct redlock__cl
                               .deadline_ns =
                                   request_deadline(sender, claim, nodes, round_no, now_ns),
                               .now_ns = now_ns,
-                              .value = redlock__claim_token(claim)};
+                              .value = redlock__claim_value(claim)};
     bool prefer_script = script_is_better(claim, command, ttl_ms);
     uint32_t by_method[METHOD_COUNT] = {0}, sent = 0;
 
@@ -398,12 +400,12 @@ bool redlock__sender_translate_event(struct redlock__sender *sender, uint32_t no
     switch (event->tag.command) {
     case REDLOCK__CMD_EXTEND:
     case REDLOCK__CMD_RELEASE:
-        return event->answer.vote == REDLOCK_VOTE_ERROR && replied &&
+        return event->reply.vote == REDLOCK_VOTE_ERROR && replied &&
                try_fallback(sender, node, event->tag.command, event, now_ns);
     case REDLOCK__CMD_EXTEND_NATIVE:
         return translate_native_extend(sender, node, event, replied, now_ns);
     case REDLOCK__CMD_RELEASE_NATIVE:
-    case REDLOCK__CMD_OWNER:
+    case REDLOCK__CMD_CHECK_OWNER:
         return translate_native_release(sender, node, event, replied, now_ns);
     default:
         return false;
@@ -414,24 +416,25 @@ uint32_t redlock__sender_send_fenced(struct redlock__sender *sender, struct redl
                                      enum redlock__command command, uint32_t round_no,
                                      uint32_t nodes, int64_t now_ns)
 {
-    struct redlock__claim *claim = lease->grant;
-    const struct redlock__key *key = claim->name;
-    struct redlock__token_text value = redlock__claim_token(claim);
+    struct redlock__claim *claim = lease->claim;
+    const struct redlock__key *key = claim->key;
+    struct redlock__claim_value_text value = redlock__claim_value(claim);
     struct redlock__tag tag = {.owner = claim, .command = command, .round = round_no};
     int64_t deadline_ns = redlock__conn_set_node_deadline(sender->conns, claim->ttl_ms, now_ns);
     uint32_t sent = 0;
     struct redlock__bytes bytes;
 
-    for (uint32_t i = 0; i < sender->conns->n; i++) {
-        const char *epoch = sender->monitor->members[i].facts.base_text;
+    for (uint32_t i = 0; i < sender->conns->node_count; i++) {
+        const char *epoch = sender->monitor->members[i].info.epoch_text;
 
         if ((nodes >> i & 1) == 0)
             continue;
-        if (command == REDLOCK__CMD_GRANT)
-            redlock__encode_grant(&bytes, key->key, key->len, value.hex, claim->ttl_ms,
-                                  redlock__key_contention(key)->heard, epoch);
+        if (command == REDLOCK__CMD_FENCE_ACQUIRE)
+            redlock__encode_fence_acquire(&bytes, key->bytes, key->len, value.hex, claim->ttl_ms,
+                                          redlock__key_contention(key)->max_fence, epoch);
         else
-            redlock__encode_settle(&bytes, key->key, key->len, value.hex, lease->fence, epoch);
+            redlock__encode_fence_commit(&bytes, key->bytes, key->len, value.hex, lease->fence,
+                                         epoch);
         sent |= redlock__fanout_send(sender->conns, claim, &tag, &bytes, UINT32_C(1) << i,
                                      deadline_ns, now_ns);
     }
@@ -444,9 +447,9 @@ void redlock__sender_record_fence(const struct redlock__claim *claim,
     struct redlock__contention *contention;
 
     if (reply->vote != REDLOCK_VOTE_OURS ||
-        reply->value <= redlock__key_contention(claim->name)->heard)
+        reply->value <= redlock__key_contention(claim->key)->max_fence)
         return;
-    contention = redlock__key_ensure_contention(claim->name);
+    contention = redlock__key_ensure_contention(claim->key);
     if (contention != NULL)
-        contention->heard = reply->value;
+        contention->max_fence = reply->value;
 }

@@ -29,47 +29,49 @@ static bool has_renewal_capacity(const struct redlock__throttle *throttle)
            (throttle->leases->renewing < share && throttle->leases->renewing < MAX_RENEWAL_LIMIT);
 }
 
-bool redlock__throttle_renewal(struct redlock__throttle *throttle, struct redlock__lease *lease,
-                               int64_t now_ns)
+bool redlock__throttle_admit_renewal(struct redlock__throttle *throttle,
+                                     struct redlock__lease *lease, int64_t now_ns)
 {
     int64_t round_ns =
         redlock__conn_set_node_deadline(throttle->conns, lease->ttl_ms, now_ns) - now_ns;
     int64_t end_ns = redlock__held_until(lease->deadline_ns, lease->min_validity_ms);
-    int64_t last_start_ns = redlock__add(end_ns, -2 * round_ns);
+    int64_t last_start_ns = redlock__add_saturating(end_ns, -2 * round_ns);
 
     if (lease->op == REDLOCK__OP_EXTEND || has_renewal_capacity(throttle) ||
         now_ns >= last_start_ns ||
         !redlock__timers_reserve(&throttle->deferred, throttle->deferred.count + 1))
         return true;
-    redlock__timers_set(&throttle->deferred, &lease->pace, end_ns);
+    redlock__timers_set(&throttle->deferred, &lease->throttle_timer, end_ns);
     redlock__lease_table_recheck_at(throttle->leases, last_start_ns);
     return false;
 }
 
-void redlock__throttle_next(struct redlock__throttle *throttle, int64_t now_ns)
+void redlock__throttle_schedule_next(struct redlock__throttle *throttle, int64_t now_ns)
 {
     struct redlock__timer *timer;
     struct redlock__lease *lease;
 
     if (throttle->deferred.count == 0 || !has_renewal_capacity(throttle))
         return;
-    timer = redlock__timers_take(&throttle->deferred, REDLOCK__NEVER);
-    lease = (struct redlock__lease *)((char *)timer - offsetof(struct redlock__lease, pace));
-    lease->gate_ns = redlock__conn_set_node_deadline(throttle->conns, lease->ttl_ms, now_ns);
+    timer = redlock__timers_pop_due(&throttle->deferred, REDLOCK__NEVER);
+    lease =
+        (struct redlock__lease *)((char *)timer - offsetof(struct redlock__lease, throttle_timer));
+    lease->start_deadline_ns =
+        redlock__conn_set_node_deadline(throttle->conns, lease->ttl_ms, now_ns);
     redlock__lease_table_schedule(throttle->leases, lease);
 }
 
-uint32_t redlock__throttle_removals(const struct redlock__throttle *throttle)
+uint32_t redlock__throttle_release_nodes(const struct redlock__throttle *throttle)
 {
     uint32_t nodes = redlock__conn_set_ready(throttle->conns);
 
-    for (uint32_t i = 0; i < throttle->conns->n; i++)
-        if (redlock__conn_pending(throttle->conns->nodes[i]) >= MAX_BACKLOG)
+    for (uint32_t i = 0; i < throttle->conns->node_count; i++)
+        if (redlock__conn_pending_count(throttle->conns->slots[i]) >= MAX_BACKLOG)
             nodes &= ~(UINT32_C(1) << i);
     return nodes;
 }
 
 void redlock__throttle_cancel(struct redlock__throttle *throttle, struct redlock__lease *lease)
 {
-    redlock__timers_stop(&throttle->deferred, &lease->pace);
+    redlock__timers_stop(&throttle->deferred, &lease->throttle_timer);
 }

@@ -27,15 +27,15 @@ void redlock__throttle_destroy(struct redlock__throttle *throttle);
 
 /* Return true if the lease may begin its extend round now. Otherwise defer it until there is
  * capacity or only two node timeouts of validity remain. Manual extends are never deferred. */
-bool redlock__throttle_renewal(struct redlock__throttle *throttle, struct redlock__lease *lease,
-                               int64_t now_ns);
+bool redlock__throttle_admit_renewal(struct redlock__throttle *throttle,
+                                     struct redlock__lease *lease, int64_t now_ns);
 
 /* Schedule the most urgent deferred renewal, with a new start deadline, if there is capacity for
  * it. */
-void redlock__throttle_next(struct redlock__throttle *throttle, int64_t now_ns);
+void redlock__throttle_schedule_next(struct redlock__throttle *throttle, int64_t now_ns);
 
 /* Return the connected nodes whose backlog allows more background releases. */
-uint32_t redlock__throttle_removals(const struct redlock__throttle *throttle);
+uint32_t redlock__throttle_release_nodes(const struct redlock__throttle *throttle);
 
 /* Remove a lease from the deferred renewals, if it is among them. */
 void redlock__throttle_cancel(struct redlock__throttle *throttle, struct redlock__lease *lease);

@@ -44,17 +44,17 @@ enum {
 /* Return true if the slot is not assigned to a key. */
 static bool slot_is_free(const struct redlock__wait_slot *slot)
 {
-    return slot->name == NULL;
+    return slot->key == NULL;
 }
 
-void redlock__waiter_greeted(struct redlock__waiter *waiter, uint32_t node)
+void redlock__waiter_handle_handshake(struct redlock__waiter *waiter, uint32_t node)
 {
-    const char *id = redlock__conn_server_info(waiter->conns->nodes[node])->run_id;
+    const char *id = redlock__conn_server_info(waiter->conns->slots[node])->run_id;
 
     if (id[0] == '\0')
-        id = redlock__conn_address(waiter->conns->nodes[node]);
+        id = redlock__conn_address(waiter->conns->slots[node]);
     waiter->hashes[node] = redlock__hash_text(id);
-    if (!redlock__conn_supports(waiter->conns->nodes[node], REDLOCK__CMD_BLOCK))
+    if (!redlock__conn_supports(waiter->conns->slots[node], REDLOCK__CMD_WAKE_POP))
         waiter->no_block_until_ns[node] = REDLOCK__NEVER;
 }
 
@@ -63,10 +63,10 @@ void redlock__waiter_greeted(struct redlock__waiter *waiter, uint32_t node)
 static uint32_t highest_ranked_node(const struct redlock__waiter *waiter,
                                     const struct redlock__key *key, uint32_t nodes)
 {
-    uint32_t best = waiter->conns->n;
+    uint32_t best = waiter->conns->node_count;
     uint64_t max_weight = 0;
 
-    for (uint32_t i = 0; i < waiter->conns->n; i++) {
+    for (uint32_t i = 0; i < waiter->conns->node_count; i++) {
         uint64_t weight = (key->hash ^ waiter->hashes[i]) * UINT64_C(0x9e3779b97f4a7c15);
 
         if (weight >= max_weight && (nodes >> i & 1) != 0) {
@@ -94,7 +94,8 @@ static void suspend_wakeups(struct redlock__waiter *waiter, int64_t until_ns[], 
     bool permanent = redlock__error_is_permanent(server_error);
     bool *logged = permanent ? &waiter->logged_permanent : &waiter->logged_other;
 
-    until_ns[node] = redlock__add(now_ns, redlock__ms_to_ns(permanent ? REFUSED_MS : RETRY_MS));
+    until_ns[node] =
+        redlock__add_saturating(now_ns, redlock__ms_to_ns(permanent ? REFUSED_MS : RETRY_MS));
     if (*logged)
         return;
     *logged = true;
@@ -102,16 +103,16 @@ static void suspend_wakeups(struct redlock__waiter *waiter, int64_t until_ns[], 
                    redlock__explain_error(error, server_error,
                                           "+blpop +lpush +pexpire +del +set on ~libredlock:*"));
     redlock__log_write(waiter->log, REDLOCK_LOG_WARNING,
-                       redlock__conn_address(waiter->conns->nodes[node]), text);
+                       redlock__conn_address(waiter->conns->slots[node]), text);
 }
 
-void redlock__waiter_push(struct redlock__waiter *waiter, struct redlock__key *key, uint32_t node,
-                          int64_t now_ns)
+void redlock__waiter_send_wakeup(struct redlock__waiter *waiter, struct redlock__key *key,
+                                 uint32_t node, int64_t now_ns)
 {
-    int64_t deadline_ns =
-        redlock__conn_set_node_deadline(waiter->conns, waiter->monitor->fleet.max_ttl_ms, now_ns);
+    int64_t deadline_ns = redlock__conn_set_node_deadline(
+        waiter->conns, waiter->monitor->membership.max_ttl_ms, now_ns);
 
-    const struct redlock__wait_slot *slot = redlock__key_contention(key)->wake;
+    const struct redlock__wait_slot *slot = redlock__key_contention(key)->slot;
     uint32_t self_blocked = slot != NULL && slot->blocked; /* This client may take the element. */
 
     if (now_ns < waiter->no_push_until_ns[node])
@@ -122,13 +123,14 @@ void redlock__waiter_push(struct redlock__waiter *waiter, struct redlock__key *k
     for (uint32_t part = 0; part < PUSH_COMMANDS; part++) {
         bool last = part + 1 == PUSH_COMMANDS;
         struct redlock__tag tag = {.owner = last ? key : NULL,
-                                   .command = last ? REDLOCK__CMD_PUSHED : REDLOCK__CMD_PUSH,
+                                   .command =
+                                       last ? REDLOCK__CMD_WAKE_EXPIRE : REDLOCK__CMD_WAKE_PUSH,
                                    .round = self_blocked};
         struct redlock__bytes bytes;
         bool sent = redlock__conn_set_request(
             waiter->conns, node, &tag,
-            redlock__encode_push(&bytes, key->key, key->len, part, WAKEUP_TTL_MS), deadline_ns,
-            now_ns);
+            redlock__encode_wake_push(&bytes, key->bytes, key->len, part, WAKEUP_TTL_MS),
+            deadline_ns, now_ns);
 
         redlock__bytes_free(&bytes);
         if (!sent)
@@ -141,10 +143,10 @@ void redlock__waiter_push(struct redlock__waiter *waiter, struct redlock__key *k
 static void assign_slot(struct redlock__wait_slot *slot, struct redlock__key *key,
                         struct redlock__contention *contention)
 {
-    assert(slot_is_free(slot) && contention->wake == NULL);
-    *slot = (struct redlock__wait_slot){.name = key};
+    assert(slot_is_free(slot) && contention->slot == NULL);
+    *slot = (struct redlock__wait_slot){.key = key};
     key->refs++;
-    contention->wake = slot;
+    contention->slot = slot;
 }
 
 /* Record that other clients wait for the key. If a slot is free, use it to keep the key and this
@@ -152,15 +154,15 @@ static void assign_slot(struct redlock__wait_slot *slot, struct redlock__key *ke
 static void mark_contended(struct redlock__waiter *waiter, struct redlock__key *key, int64_t now_ns)
 {
     struct redlock__contention *contention = redlock__key_ensure_contention(key);
-    int64_t until_ns = redlock__add(now_ns, redlock__ms_to_ns(CONTENDED_MS));
+    int64_t until_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(CONTENDED_MS));
 
     if (contention == NULL)
         return;
-    contention->crowded_ns = until_ns;
-    if (contention->wake != NULL)
+    contention->contended_until_ns = until_ns;
+    if (contention->slot != NULL)
         return;
-    for (uint32_t i = 0; i < REDLOCK__WAKES; i++) {
-        struct redlock__wait_slot *slot = &waiter->wakes[i];
+    for (uint32_t i = 0; i < REDLOCK__WAIT_SLOTS; i++) {
+        struct redlock__wait_slot *slot = &waiter->slots[i];
 
         if (!slot_is_free(slot))
             continue;
@@ -176,12 +178,12 @@ static void mark_contended(struct redlock__waiter *waiter, struct redlock__key *
 static int64_t shorten_fairness_delay(struct redlock__key *key, int64_t now_ns)
 {
     const struct redlock__lease *head = redlock__queue_head(key);
-    int64_t delay_ns, end_ns = key->others->not_before_ns;
+    int64_t delay_ns, end_ns = key->contention->not_before_ns;
 
-    if (head == NULL || end_ns <= now_ns || ++key->spared % FAIRNESS_PERIOD != 0)
+    if (head == NULL || end_ns <= now_ns || ++key->uncontended_delays % FAIRNESS_PERIOD != 0)
         return 0;
     delay_ns = redlock__ms_to_ns(head->retry_base_ms) / FAIRNESS_DIVISOR;
-    return redlock__min(end_ns, redlock__add(now_ns, delay_ns));
+    return redlock__min(end_ns, redlock__add_saturating(now_ns, delay_ns));
 }
 
 /* Record that no other client waits for the key, cancel or shorten the fairness delay, and schedule
@@ -191,34 +193,34 @@ static void clear_contention(struct redlock__waiter *waiter, struct redlock__key
 {
     struct redlock__lease *head = redlock__queue_head(key);
 
-    if (key->others != NULL) {
-        key->others->crowded_ns = 0;
-        key->others->not_before_ns = shorten_fairness_delay(key, now_ns);
+    if (key->contention != NULL) {
+        key->contention->contended_until_ns = 0;
+        key->contention->not_before_ns = shorten_fairness_delay(key, now_ns);
     }
     if (head != NULL && head->last_reason == REDLOCK_PENDING)
         head->retry_ns = redlock__min(head->retry_ns, now_ns);
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
-void redlock__waiter_pushed(struct redlock__waiter *waiter, uint32_t node,
-                            const struct redlock__conn_event *event, int64_t now_ns)
+void redlock__waiter_handle_push_event(struct redlock__waiter *waiter, uint32_t node,
+                                       const struct redlock__conn_event *event, int64_t now_ns)
 {
     struct redlock__key *key = event->tag.owner;
 
     if (event->result == REDLOCK__RESULT_TIMEOUT)
         return;
-    if (event->result != REDLOCK__RESULT_DROPPED && event->answer.vote == REDLOCK_VOTE_ERROR)
-        suspend_wakeups(waiter, waiter->no_push_until_ns, node, event->answer.text, now_ns);
+    if (event->result != REDLOCK__RESULT_DROPPED && event->reply.vote == REDLOCK_VOTE_ERROR)
+        suspend_wakeups(waiter, waiter->no_push_until_ns, node, event->reply.text, now_ns);
     if (key == NULL)
         return;
-    if (event->result == REDLOCK__RESULT_REPLY && event->answer.vote == REDLOCK_VOTE_OURS) {
-        if (event->answer.value != 0)
+    if (event->result == REDLOCK__RESULT_REPLY && event->reply.vote == REDLOCK_VOTE_OURS) {
+        if (event->reply.value != 0)
             clear_contention(waiter, key, now_ns);
         else if (event->tag.round == 0)
             mark_contended(waiter, key, now_ns);
-        redlock__waiter_settle(waiter, key, now_ns);
+        redlock__waiter_update(waiter, key, now_ns);
     }
-    redlock__key_unref(&waiter->leases->names, key);
+    redlock__key_unref(&waiter->leases->keys, key);
 }
 
 /* Return true if a wake-up on `node` can directly follow a release on `nodes`: the key is
@@ -227,47 +229,52 @@ static bool can_wake_immediately(const struct redlock__waiter *waiter,
                                  const struct redlock__claim *claim, uint32_t node, uint32_t nodes,
                                  int64_t now_ns)
 {
-    uint32_t unreleased = claim->owed & ~nodes;
+    uint32_t unreleased = claim->unreleased & ~nodes;
 
-    return now_ns < redlock__key_contention(claim->name)->crowded_ns && (nodes >> node & 1) != 0 &&
-           waiter->conns->n - redlock__count(unreleased) >= waiter->monitor->fleet.quorum &&
-           find_wakeup_node(waiter, claim->name) == node;
+    return now_ns < redlock__key_contention(claim->key)->contended_until_ns &&
+           (nodes >> node & 1) != 0 &&
+           waiter->conns->node_count - redlock__count_nodes(unreleased) >=
+               waiter->monitor->membership.quorum &&
+           find_wakeup_node(waiter, claim->key) == node;
 }
 
-uint32_t redlock__waiter_removing(const struct redlock__waiter *waiter,
-                                  struct redlock__claim *claim, uint32_t nodes, bool in_round,
-                                  int64_t now_ns)
+uint32_t redlock__waiter_prepare_release(const struct redlock__waiter *waiter,
+                                         struct redlock__claim *claim, uint32_t nodes,
+                                         bool in_round, int64_t now_ns)
 {
     uint32_t node;
 
-    if (!claim->held || redlock__queue_follows(claim->name, claim->lease, now_ns))
-        return waiter->conns->n;
-    node = highest_ranked_node(waiter, claim->name,
+    if (!claim->was_held || redlock__queue_has_successor(claim->key, claim->lease, now_ns))
+        return waiter->conns->node_count;
+    node = highest_ranked_node(waiter, claim->key,
                                claim->written & redlock__conn_set_ready(waiter->conns));
-    if (node == waiter->conns->n)
-        return waiter->conns->n;
+    if (node == waiter->conns->node_count)
+        return waiter->conns->node_count;
     if (in_round && can_wake_immediately(waiter, claim, node, nodes, now_ns))
         return node;
-    claim->asked_at = (uint8_t)(node + 1);
-    return waiter->conns->n;
+    claim->waiter_check_node = (uint8_t)(node + 1);
+    return waiter->conns->node_count;
 }
 
-void redlock__waiter_released(struct redlock__waiter *waiter, struct redlock__claim *claim,
-                              uint32_t nodes, enum redlock__waits waits, int64_t now_ns)
+void redlock__waiter_handle_release_reply(struct redlock__waiter *waiter,
+                                          struct redlock__claim *claim, uint32_t nodes,
+                                          enum redlock__waiter_report waits, int64_t now_ns)
 {
-    bool checked = claim->asked_at != 0 && (nodes >> (claim->asked_at - 1) & 1) != 0;
+    bool checked =
+        claim->waiter_check_node != 0 && (nodes >> (claim->waiter_check_node - 1) & 1) != 0;
 
-    if (waits == REDLOCK__WAITS_SOMEBODY)
-        claim->waits_at = (uint8_t)(redlock__first(nodes) + 1);
-    else if (waits == REDLOCK__WAITS_NOBODY && checked &&
-             (claim->name->others != NULL || claim->name->last != NULL) &&
-             find_wakeup_node(waiter, claim->name) + 1 == claim->asked_at)
-        clear_contention(waiter, claim->name, now_ns);
-    if (claim->waits_at == 0 ||
-        redlock__count(waiter->conns->every & ~claim->owed) < waiter->monitor->fleet.quorum)
+    if (waits == REDLOCK__WAITERS_PRESENT)
+        claim->wakeup_node = (uint8_t)(redlock__first_node(nodes) + 1);
+    else if (waits == REDLOCK__WAITERS_NONE && checked &&
+             (claim->key->contention != NULL || claim->key->tail != NULL) &&
+             find_wakeup_node(waiter, claim->key) + 1 == claim->waiter_check_node)
+        clear_contention(waiter, claim->key, now_ns);
+    if (claim->wakeup_node == 0 ||
+        redlock__count_nodes(waiter->conns->all_nodes & ~claim->unreleased) <
+            waiter->monitor->membership.quorum)
         return;
-    redlock__waiter_push(waiter, claim->name, claim->waits_at - 1, now_ns);
-    claim->waits_at = 0;
+    redlock__waiter_send_wakeup(waiter, claim->key, claim->wakeup_node - 1, now_ns);
+    claim->wakeup_node = 0;
 }
 
 /* Return true if the client can rely on a wake-up instead of frequent polling: the key is
@@ -276,8 +283,8 @@ static bool expects_wakeup(const struct redlock__key *key, int64_t now_ns)
 {
     const struct redlock__contention *contention = redlock__key_contention(key);
 
-    return now_ns < contention->crowded_ns && contention->wake != NULL &&
-           contention->wake->blocked && !contention->wake->eager;
+    return now_ns < contention->contended_until_ns && contention->slot != NULL &&
+           contention->slot->blocked && !contention->slot->eager;
 }
 
 /* Return true if a local acquire is waiting for another client to release the key. */
@@ -285,38 +292,39 @@ static bool needs_wakeups(const struct redlock__key *key, int64_t now_ns)
 {
     const struct redlock__contention *contention = redlock__key_contention(key);
     const struct redlock__lease *head = redlock__queue_head(key);
-    bool was_waiting = contention->wake != NULL && contention->wake->waiting;
+    bool was_waiting = contention->slot != NULL && contention->slot->waiting;
 
     if (key->owner != NULL)
         return was_waiting && key->owner->state == REDLOCK__LEASE_ACQUIRING;
-    if (head == NULL || head->state != REDLOCK__LEASE_WAITING || head->once)
+    if (head == NULL || head->state != REDLOCK__LEASE_WAITING || head->single_attempt)
         return false;
-    return head->last_reason == REDLOCK_BUSY || (head->last_reason == REDLOCK_PENDING &&
-                                                 (was_waiting || now_ns < contention->crowded_ns));
+    return head->last_reason == REDLOCK_BUSY ||
+           (head->last_reason == REDLOCK_PENDING &&
+            (was_waiting || now_ns < contention->contended_until_ns));
 }
 
 /* Close the slot's auxiliary connection, if any, which cancels its BLPOP. */
 static void close_slot_connection(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                                   int64_t now_ns)
 {
-    if (slot->side != NULL)
-        redlock__conn_set_close_aux(waiter->conns, slot->side, now_ns);
-    slot->side = NULL;
+    if (slot->aux != NULL)
+        redlock__conn_set_close_aux(waiter->conns, slot->aux, now_ns);
+    slot->aux = NULL;
     slot->blocked = false;
-    slot->said_ns = 0;
+    slot->announce_ns = 0;
 }
 
 /* Close an idle slot's connection, drop its key reference and mark it as free. */
 static void free_slot(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                       int64_t now_ns)
 {
-    struct redlock__key *key = slot->name;
+    struct redlock__key *key = slot->key;
 
-    assert(!slot->waiting && key->others->wake == slot);
+    assert(!slot->waiting && key->contention->slot == slot);
     close_slot_connection(waiter, slot, now_ns);
     *slot = (struct redlock__wait_slot){0};
-    key->others->wake = NULL;
-    redlock__key_unref(&waiter->leases->names, key);
+    key->contention->slot = NULL;
+    redlock__key_unref(&waiter->leases->keys, key);
 }
 
 /* Assign a slot to the key, evicting the idle slot that expires first if none is free. Returns NULL
@@ -327,8 +335,8 @@ static struct redlock__wait_slot *allocate_slot(struct redlock__waiter *waiter,
     struct redlock__contention *contention = redlock__key_ensure_contention(key);
     struct redlock__wait_slot *best = NULL;
 
-    for (uint32_t i = 0; i < REDLOCK__WAKES; i++) {
-        struct redlock__wait_slot *slot = &waiter->wakes[i];
+    for (uint32_t i = 0; i < REDLOCK__WAIT_SLOTS; i++) {
+        struct redlock__wait_slot *slot = &waiter->slots[i];
 
         if (slot_is_free(slot)) {
             best = slot;
@@ -349,16 +357,16 @@ static struct redlock__wait_slot *allocate_slot(struct redlock__waiter *waiter,
 static void end_wait(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                      int64_t now_ns)
 {
-    struct redlock__key *key = slot->name;
+    struct redlock__key *key = slot->key;
     bool used = key->owner != NULL && key->owner->state != REDLOCK__LEASE_ACQUIRING;
 
-    if (slot->got && !used && slot->side != NULL)
-        redlock__waiter_push(waiter, key, slot->side->primary, now_ns);
-    slot->waiting = slot->got = slot->eager = false;
-    if (slot->side != NULL &&
-        (slot->blocked || redlock__conn_phase(slot->side->node) != REDLOCK__CONN_READY))
+    if (slot->woken && !used && slot->aux != NULL)
+        redlock__waiter_send_wakeup(waiter, key, slot->aux->node, now_ns);
+    slot->waiting = slot->woken = slot->eager = false;
+    if (slot->aux != NULL &&
+        (slot->blocked || redlock__conn_phase(slot->aux->conn) != REDLOCK__CONN_READY))
         close_slot_connection(waiter, slot, now_ns);
-    slot->idle_until_ns = redlock__add(now_ns, redlock__ms_to_ns(IDLE_MS));
+    slot->idle_until_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(IDLE_MS));
     redlock__alarm_schedule(waiter->alarm, slot->idle_until_ns);
 }
 
@@ -367,10 +375,10 @@ static void end_wait(struct redlock__waiter *waiter, struct redlock__wait_slot *
 static void restart_backoff(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                             int64_t now_ns)
 {
-    struct redlock__lease *head = redlock__queue_head(slot->name);
+    struct redlock__lease *head = redlock__queue_head(slot->key);
     int64_t before_ns = head->retry_ns;
 
-    slot->got = false;
+    slot->woken = false;
     slot->eager = true;
     head->tries = 0;
     redlock__backoff_prolong(head, false, &waiter->leases->random, now_ns);
@@ -383,18 +391,18 @@ static void restart_backoff(struct redlock__waiter *waiter, struct redlock__wait
 static void apply_wakeup(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                          int64_t now_ns)
 {
-    struct redlock__key *key = slot->name;
+    struct redlock__key *key = slot->key;
     struct redlock__lease *head = redlock__queue_head(key);
 
-    if (!slot->got || key->owner != NULL)
+    if (!slot->woken || key->owner != NULL)
         return;
-    if (head->last_reason == REDLOCK_BUSY && head->round.start_ns >= slot->got_ns) {
+    if (head->last_reason == REDLOCK_BUSY && head->round.start_ns >= slot->woken_ns) {
         restart_backoff(waiter, slot, now_ns);
         return;
     }
-    if (redlock__queue_due(key) <= now_ns)
+    if (redlock__queue_next_attempt(key) <= now_ns)
         return;
-    key->others->not_before_ns = redlock__min(key->others->not_before_ns, now_ns);
+    key->contention->not_before_ns = redlock__min(key->contention->not_before_ns, now_ns);
     head->retry_ns = redlock__min(head->retry_ns, now_ns);
     redlock__lease_table_schedule(waiter->leases, head);
 }
@@ -406,7 +414,7 @@ static bool send_on_slot(struct redlock__waiter *waiter, struct redlock__wait_sl
                          int64_t deadline_ns, int64_t now_ns)
 {
     struct redlock__tag tag = {.command = command};
-    bool sent = bytes->len != 0 && redlock__conn_set_request_aux(waiter->conns, slot->side, &tag,
+    bool sent = bytes->len != 0 && redlock__conn_set_request_aux(waiter->conns, slot->aux, &tag,
                                                                  bytes, deadline_ns, now_ns);
 
     redlock__bytes_free(bytes);
@@ -418,19 +426,19 @@ static bool send_on_slot(struct redlock__waiter *waiter, struct redlock__wait_sl
 static void send_blpop(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                        int64_t now_ns)
 {
-    struct redlock__key *key = slot->name;
-    int64_t deadline_ns =
-        redlock__conn_set_node_deadline(waiter->conns, waiter->monitor->fleet.max_ttl_ms, now_ns);
+    struct redlock__key *key = slot->key;
+    int64_t deadline_ns = redlock__conn_set_node_deadline(
+        waiter->conns, waiter->monitor->membership.max_ttl_ms, now_ns);
     struct redlock__bytes bytes;
 
-    if (now_ns >= slot->said_ns) {
-        redlock__encode_waiting(&bytes, key->key, key->len, WAITING_TTL_MS);
-        if (!send_on_slot(waiter, slot, REDLOCK__CMD_WAITING, &bytes, deadline_ns, now_ns))
+    if (now_ns >= slot->announce_ns) {
+        redlock__encode_set_waiting(&bytes, key->bytes, key->len, WAITING_TTL_MS);
+        if (!send_on_slot(waiter, slot, REDLOCK__CMD_SET_WAITING, &bytes, deadline_ns, now_ns))
             return;
-        slot->said_ns = redlock__add(now_ns, redlock__ms_to_ns(ANNOUNCE_MS));
+        slot->announce_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(ANNOUNCE_MS));
     }
-    slot->blocked = send_on_slot(waiter, slot, REDLOCK__CMD_BLOCK,
-                                 redlock__encode_block(&bytes, key->key, key->len, BLOCK_S),
+    slot->blocked = send_on_slot(waiter, slot, REDLOCK__CMD_WAKE_POP,
+                                 redlock__encode_wake_pop(&bytes, key->bytes, key->len, BLOCK_S),
                                  REDLOCK__NEVER, now_ns);
 }
 
@@ -439,17 +447,17 @@ static void send_blpop(struct redlock__waiter *waiter, struct redlock__wait_slot
 static void listen_for_wakeup(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                               int64_t now_ns)
 {
-    uint32_t node = find_wakeup_node(waiter, slot->name);
+    uint32_t node = find_wakeup_node(waiter, slot->key);
     int64_t block_ns = redlock__ms_to_ns(INT64_C(1000) * BLOCK_S);
 
-    if (slot->side != NULL && slot->side->primary != node)
+    if (slot->aux != NULL && slot->aux->node != node)
         close_slot_connection(waiter, slot, now_ns);
-    if (node == waiter->conns->n || now_ns < waiter->no_block_until_ns[node])
+    if (node == waiter->conns->node_count || now_ns < waiter->no_block_until_ns[node])
         return;
-    if (slot->side == NULL)
-        slot->side = redlock__conn_set_open_aux(waiter->conns, node, false, block_ns);
-    if (slot->side != NULL && !slot->blocked && !slot->got && slot->name->owner == NULL &&
-        redlock__conn_phase(slot->side->node) == REDLOCK__CONN_READY)
+    if (slot->aux == NULL)
+        slot->aux = redlock__conn_set_open_aux(waiter->conns, node, false, block_ns);
+    if (slot->aux != NULL && !slot->blocked && !slot->woken && slot->key->owner == NULL &&
+        redlock__conn_phase(slot->aux->conn) == REDLOCK__CONN_READY)
         send_blpop(waiter, slot, now_ns);
 }
 
@@ -457,30 +465,31 @@ static void listen_for_wakeup(struct redlock__waiter *waiter, struct redlock__wa
 static void slow_polling(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                          int64_t now_ns)
 {
-    struct redlock__lease *head = redlock__queue_head(slot->name);
+    struct redlock__lease *head = redlock__queue_head(slot->key);
     int64_t min_delay_ms, earliest_ns, next_ns;
 
     min_delay_ms = redlock__max(head->retry_cap_ms / 2, head->retry_base_ms);
-    if (redlock__backoff_longest_ms(head) > min_delay_ms)
+    if (redlock__backoff_max_delay_ms(head) > min_delay_ms)
         slot->eager = false;
-    if (!expects_wakeup(slot->name, now_ns) || slot->got || head->retry_ns <= now_ns ||
+    if (!expects_wakeup(slot->key, now_ns) || slot->woken || head->retry_ns <= now_ns ||
         head->slowed)
         return;
     head->slowed = true; /* Once per retry, or frequent events would postpone it forever. */
-    earliest_ns = redlock__add(now_ns, redlock__ms_to_ns(min_delay_ms));
+    earliest_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(min_delay_ms));
     if (head->retry_ns >= earliest_ns)
         return;
-    next_ns = redlock__add(earliest_ns, (int64_t)(redlock__random(&waiter->leases->random) %
-                                                  (uint64_t)redlock__ms_to_ns(min_delay_ms)));
+    next_ns =
+        redlock__add_saturating(earliest_ns, (int64_t)(redlock__random(&waiter->leases->random) %
+                                                       (uint64_t)redlock__ms_to_ns(min_delay_ms)));
     if (head->wait_until_ns != REDLOCK__NEVER)
         next_ns = redlock__min(next_ns, head->wait_until_ns - (head->wait_until_ns - now_ns) / 4);
     head->retry_ns = redlock__max(head->retry_ns, next_ns);
 }
 
-void redlock__waiter_settle(struct redlock__waiter *waiter, struct redlock__key *key,
+void redlock__waiter_update(struct redlock__waiter *waiter, struct redlock__key *key,
                             int64_t now_ns)
 {
-    struct redlock__wait_slot *slot = redlock__key_contention(key)->wake;
+    struct redlock__wait_slot *slot = redlock__key_contention(key)->slot;
 
     if (!needs_wakeups(key, now_ns)) {
         if (slot != NULL && slot->waiting)
@@ -498,16 +507,16 @@ void redlock__waiter_settle(struct redlock__waiter *waiter, struct redlock__key 
         slow_polling(waiter, slot, now_ns);
 }
 
-void redlock__waiter_arrive(struct redlock__waiter *waiter, struct redlock__lease *lease,
-                            int64_t now_ns)
+void redlock__waiter_delay_if_contended(struct redlock__waiter *waiter,
+                                        struct redlock__lease *lease, int64_t now_ns)
 {
-    const struct redlock__key *key = lease->name;
+    const struct redlock__key *key = lease->key;
     const struct redlock__contention *contention = redlock__key_contention(key);
 
-    if (lease->once || now_ns >= contention->crowded_ns || contention->wake == NULL ||
-        key->owner != NULL || key->last != NULL)
+    if (lease->single_attempt || now_ns >= contention->contended_until_ns ||
+        contention->slot == NULL || key->owner != NULL || key->tail != NULL)
         return;
-    lease->retry_ns = redlock__add(now_ns, redlock__ms_to_ns(lease->retry_base_ms));
+    lease->retry_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(lease->retry_base_ms));
     if (lease->wait_until_ns != REDLOCK__NEVER)
         lease->retry_ns = redlock__min(lease->retry_ns,
                                        lease->wait_until_ns - (lease->wait_until_ns - now_ns) / 4);
@@ -521,15 +530,15 @@ static void handle_slot_event(struct redlock__waiter *waiter, struct redlock__wa
 {
     bool replied = event->result == REDLOCK__RESULT_REPLY || event->result == REDLOCK__RESULT_LATE;
 
-    if (replied && event->answer.vote == REDLOCK_VOTE_ERROR)
-        suspend_wakeups(waiter, waiter->no_block_until_ns, slot->side->primary, event->answer.text,
+    if (replied && event->reply.vote == REDLOCK_VOTE_ERROR)
+        suspend_wakeups(waiter, waiter->no_block_until_ns, slot->aux->node, event->reply.text,
                         now_ns);
-    if (event->tag.command != REDLOCK__CMD_BLOCK || event->result == REDLOCK__RESULT_TIMEOUT)
+    if (event->tag.command != REDLOCK__CMD_WAKE_POP || event->result == REDLOCK__RESULT_TIMEOUT)
         return;
     slot->blocked = false;
-    if (replied && event->answer.vote == REDLOCK_VOTE_OURS) {
-        slot->got = true;
-        slot->got_ns = now_ns;
+    if (replied && event->reply.vote == REDLOCK_VOTE_OURS) {
+        slot->woken = true;
+        slot->woken_ns = now_ns;
     }
 }
 
@@ -538,42 +547,42 @@ static void handle_slot_event(struct redlock__waiter *waiter, struct redlock__wa
 static bool dispatch_slot_events(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                                  int64_t now_ns)
 {
-    struct redlock__aux_conn *aux = slot->side;
+    struct redlock__aux_conn *aux = slot->aux;
     struct redlock__conn_event event;
     enum redlock__conn_phase phase;
     bool progress = false;
 
-    while (redlock__conn_pull(aux->node, now_ns, &event)) {
+    while (redlock__conn_pull(aux->conn, now_ns, &event)) {
         handle_slot_event(waiter, slot, &event, now_ns);
         progress = true;
     }
-    phase = redlock__conn_phase(aux->node);
+    phase = redlock__conn_phase(aux->conn);
     progress = progress || phase != aux->phase;
     aux->phase = phase;
     if (!progress)
         return false;
     if (slot->waiting)
-        redlock__waiter_settle(waiter, slot->name, now_ns);
+        redlock__waiter_update(waiter, slot->key, now_ns);
     else if (phase != REDLOCK__CONN_READY)
         close_slot_connection(waiter, slot, now_ns);
     return true;
 }
 
-bool redlock__waiter_pump(struct redlock__waiter *waiter, int64_t now_ns)
+bool redlock__waiter_dispatch(struct redlock__waiter *waiter, int64_t now_ns)
 {
     bool progress = false;
 
-    for (uint32_t i = 0; i < REDLOCK__WAKES; i++)
-        if (waiter->wakes[i].side != NULL)
-            progress |= dispatch_slot_events(waiter, &waiter->wakes[i], now_ns);
+    for (uint32_t i = 0; i < REDLOCK__WAIT_SLOTS; i++)
+        if (waiter->slots[i].aux != NULL)
+            progress |= dispatch_slot_events(waiter, &waiter->slots[i], now_ns);
     redlock__conn_set_reap_aux(waiter->conns, now_ns);
     return progress;
 }
 
 void redlock__waiter_handle_deadline(struct redlock__waiter *waiter, int64_t now_ns)
 {
-    for (uint32_t i = 0; i < REDLOCK__WAKES; i++) {
-        struct redlock__wait_slot *slot = &waiter->wakes[i];
+    for (uint32_t i = 0; i < REDLOCK__WAIT_SLOTS; i++) {
+        struct redlock__wait_slot *slot = &waiter->slots[i];
 
         if (slot_is_free(slot) || slot->waiting)
             continue;
@@ -597,7 +606,7 @@ static bool wait_ends_soon(const struct redlock__lease *lease, int64_t now_ns)
 static uint32_t nth_probe_node(const struct redlock__waiter *waiter, const struct redlock__key *key,
                                uint32_t k)
 {
-    return (uint32_t)((key->hash + k) % waiter->conns->n);
+    return (uint32_t)((key->hash + k) % waiter->conns->node_count);
 }
 
 /* Return just enough voters to prove that the lock is busy, preferring nodes that had the key in
@@ -606,14 +615,15 @@ static uint32_t choose_probe_nodes(const struct redlock__waiter *waiter,
                                    const struct redlock__lease *lease)
 {
     uint32_t voters = redlock__monitor_voters(waiter->monitor), chosen = 0;
-    uint32_t count = redlock__count(voters), wanted;
+    uint32_t count = redlock__count_nodes(voters), wanted;
 
-    if (count < waiter->monitor->fleet.quorum)
+    if (count < waiter->monitor->membership.quorum)
         return 0; /* An attempt will report the missing quorum. */
-    wanted = count - waiter->monitor->fleet.quorum + 1;
-    for (uint32_t k = 0; k < 2 * waiter->conns->n && redlock__count(chosen) < wanted; k++) {
-        uint32_t i = nth_probe_node(waiter, lease->name, k),
-                 from = k < waiter->conns->n ? voters & lease->busy_at : voters;
+    wanted = count - waiter->monitor->membership.quorum + 1;
+    for (uint32_t k = 0; k < 2 * waiter->conns->node_count && redlock__count_nodes(chosen) < wanted;
+         k++) {
+        uint32_t i = nth_probe_node(waiter, lease->key, k),
+                 from = k < waiter->conns->node_count ? voters & lease->busy_nodes : voters;
 
         chosen |= from & UINT32_C(1) << i;
     }
@@ -625,15 +635,15 @@ static uint32_t choose_probe_nodes(const struct redlock__waiter *waiter,
 static bool send_probe(struct redlock__waiter *waiter, struct redlock__lease *lease, uint32_t nodes,
                        int64_t now_ns)
 {
-    struct redlock__key *key = lease->name;
-    struct redlock__wait_slot *slot = key->others->wake;
+    struct redlock__key *key = lease->key;
+    struct redlock__wait_slot *slot = key->contention->slot;
     struct redlock__tag tag = {
         .owner = key, .command = REDLOCK__CMD_PROBE, .round = slot->probe_no};
     struct redlock__bytes bytes;
     int64_t deadline_ns = redlock__conn_set_node_deadline(waiter->conns, lease->ttl_ms, now_ns);
 
-    redlock__encode_pttl(&bytes, key->key, key->len);
-    for (uint32_t i = 0; i < waiter->conns->n && bytes.len != 0; i++) {
+    redlock__encode_pttl(&bytes, key->bytes, key->len);
+    for (uint32_t i = 0; i < waiter->conns->node_count && bytes.len != 0; i++) {
         if ((nodes >> i & 1) == 0 ||
             !redlock__conn_set_request(waiter->conns, i, &tag, &bytes, deadline_ns, now_ns))
             continue;
@@ -651,14 +661,14 @@ static void apply_probe_result(struct redlock__waiter *waiter, struct redlock__l
 {
     int64_t planned_ns = head->retry_ns;
     bool exists =
-        event->result == REDLOCK__RESULT_REPLY && event->answer.vote == REDLOCK_VOTE_OTHER_OWNER;
+        event->result == REDLOCK__RESULT_REPLY && event->reply.vote == REDLOCK_VOTE_OTHER_OWNER;
 
     if (exists)
-        redlock__backoff_cut(head, event->answer.value, &waiter->leases->random, now_ns);
+        redlock__backoff_limit_to_ttl(head, event->reply.value, &waiter->leases->random, now_ns);
     else
         head->retry_ns = redlock__min(head->retry_ns, now_ns);
     if (!exists || head->retry_ns < planned_ns)
-        head->name->others->wake->doubted = true;
+        head->key->contention->slot->maybe_free = true;
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
@@ -666,26 +676,26 @@ void redlock__waiter_handle_ttl_hint(struct redlock__waiter *waiter,
                                      const struct redlock__claim *claim,
                                      const struct redlock__reply *reply, int64_t now_ns)
 {
-    struct redlock__lease *head = redlock__queue_head(claim->name);
+    struct redlock__lease *head = redlock__queue_head(claim->key);
 
-    if (reply->vote == REDLOCK_VOTE_FREE && expects_wakeup(claim->name, now_ns))
+    if (reply->vote == REDLOCK_VOTE_FREE && expects_wakeup(claim->key, now_ns))
         return; /* The release woke another client. */
     if (head == NULL ||
         (reply->vote != REDLOCK_VOTE_FREE && reply->vote != REDLOCK_VOTE_OTHER_OWNER))
         return;
-    redlock__backoff_cut(head, reply->vote == REDLOCK_VOTE_FREE ? 0 : reply->value,
-                         &waiter->leases->random, now_ns);
+    redlock__backoff_limit_to_ttl(head, reply->vote == REDLOCK_VOTE_FREE ? 0 : reply->value,
+                                  &waiter->leases->random, now_ns);
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
 void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter, struct redlock__claim *claim,
                                       uint32_t nodes, int64_t now_ns)
 {
-    struct redlock__tag tag = {.owner = claim, .command = REDLOCK__CMD_HINT};
+    struct redlock__tag tag = {.owner = claim, .command = REDLOCK__CMD_EXPIRY_HINT};
     int64_t deadline_ns = redlock__conn_set_node_deadline(waiter->conns, claim->ttl_ms, now_ns);
     struct redlock__bytes bytes;
 
-    redlock__encode_pttl(&bytes, claim->name->key, claim->name->len);
+    redlock__encode_pttl(&bytes, claim->key->bytes, claim->key->len);
     (void)redlock__fanout_send(waiter->conns, claim, &tag, &bytes, nodes, deadline_ns, now_ns);
 }
 
@@ -697,16 +707,16 @@ bool redlock__waiter_can_wake(const struct redlock__waiter *waiter, uint32_t nod
 bool redlock__waiter_probe(struct redlock__waiter *waiter, struct redlock__lease *lease,
                            int64_t now_ns)
 {
-    struct redlock__wait_slot *slot = redlock__key_contention(lease->name)->wake;
+    struct redlock__wait_slot *slot = redlock__key_contention(lease->key)->slot;
     bool attempt;
 
     if (slot == NULL)
         return false;
-    attempt = !slot->waiting || slot->got || slot->doubted || slot->probing != 0 ||
+    attempt = !slot->waiting || slot->woken || slot->maybe_free || slot->probing != 0 ||
               lease->last_reason != REDLOCK_BUSY || wait_ends_soon(lease, now_ns);
     slot->probe_no = ++waiter->probes;
     slot->probing = 0;
-    slot->doubted = false;
+    slot->maybe_free = false;
     if (attempt || !send_probe(waiter, lease, choose_probe_nodes(waiter, lease), now_ns))
         return false;
     lease->slowed = false;
@@ -719,7 +729,7 @@ void redlock__waiter_handle_probe_event(struct redlock__waiter *waiter, uint32_t
 {
     struct redlock__key *key = event->tag.owner;
     struct redlock__lease *head = redlock__queue_head(key);
-    struct redlock__wait_slot *slot = redlock__key_contention(key)->wake;
+    struct redlock__wait_slot *slot = redlock__key_contention(key)->slot;
     uint32_t bit = UINT32_C(1) << node;
 
     if (slot != NULL && slot->probe_no == event->tag.round && (slot->probing & bit) != 0) {
@@ -728,5 +738,5 @@ void redlock__waiter_handle_probe_event(struct redlock__waiter *waiter, uint32_t
             apply_probe_result(waiter, head, event, now_ns);
     }
     if (event->result != REDLOCK__RESULT_TIMEOUT)
-        redlock__key_unref(&waiter->leases->names, key);
+        redlock__key_unref(&waiter->leases->keys, key);
 }

@@ -27,30 +27,30 @@
 #include "util/log.h"
 
 enum {
-    REDLOCK__WAKES = 16 /* keys per client that can receive wake-ups; the rest only poll */
+    REDLOCK__WAIT_SLOTS = 16 /* keys per client that can receive wake-ups; the rest only poll */
 };
 
 /* The wake-up state of a key that this client waits for, or recently waited for. */
 struct redlock__wait_slot {
-    struct redlock__key *name;      /* holds a reference; NULL if the slot is free */
-    struct redlock__aux_conn *side; /* connection for BLPOP, or NULL */
-    bool waiting;                   /* a local lease waits for the key */
-    bool blocked;                   /* a BLPOP is pending */
-    bool got;                       /* a wake-up has arrived and is still unused */
-    bool eager;                     /* the lock was still busy after a wake-up, so poll quickly */
-    bool doubted;                   /* a probe suggests a free lock, so make an attempt next */
-    uint32_t probing;               /* nodes that have not replied to the latest probe */
-    uint32_t probe_no;              /* sequence number of the latest probe */
-    int64_t got_ns;                 /* arrival time of the wake-up */
-    int64_t said_ns;                /* earliest time to refresh the waiting key */
-    int64_t idle_until_ns;          /* time at which an idle slot is freed */
+    struct redlock__key *key;      /* holds a reference; NULL if the slot is free */
+    struct redlock__aux_conn *aux; /* connection for BLPOP, or NULL */
+    bool waiting;                  /* a local lease waits for the key */
+    bool blocked;                  /* a BLPOP is pending */
+    bool woken;                    /* a wake-up has arrived and is still unused */
+    bool eager;                    /* the lock was still busy after a wake-up, so poll quickly */
+    bool maybe_free;               /* a probe suggests a free lock, so make an attempt next */
+    uint32_t probing;              /* nodes that have not replied to the latest probe */
+    uint32_t probe_no;             /* sequence number of the latest probe */
+    int64_t woken_ns;              /* arrival time of the wake-up */
+    int64_t announce_ns;           /* earliest time to refresh the waiting key */
+    int64_t idle_until_ns;         /* time at which an idle slot is freed */
 };
 
 /* Return true if the key has a queued lease or a wait slot, so that its wake-up state may need an
  * update. */
-static inline bool redlock__wake_concerned(const struct redlock__key *key)
+static inline bool redlock__waiter_needs_update(const struct redlock__key *key)
 {
-    return key->last != NULL || redlock__key_contention(key)->wake != NULL;
+    return key->tail != NULL || redlock__key_contention(key)->slot != NULL;
 }
 
 struct redlock__waiter {
@@ -60,7 +60,7 @@ struct redlock__waiter {
     struct redlock__lease_table *leases;
     struct redlock__monitor *monitor;
 
-    struct redlock__wait_slot wakes[REDLOCK__WAKES];
+    struct redlock__wait_slot slots[REDLOCK__WAIT_SLOTS];
     uint64_t hashes[REDLOCK_MAX_NODES];           /* hash of each node's identity */
     int64_t no_block_until_ns[REDLOCK_MAX_NODES]; /* end of the backoff after a BLPOP error */
     int64_t no_push_until_ns[REDLOCK_MAX_NODES];  /* end of the backoff after a push error */
@@ -70,42 +70,43 @@ struct redlock__waiter {
 
 /* Record a node's identity for rendezvous hashing: its run ID, or else its address. Disable BLPOP
  * on the node if it is unsupported. */
-void redlock__waiter_greeted(struct redlock__waiter *waiter, uint32_t node);
+void redlock__waiter_handle_handshake(struct redlock__waiter *waiter, uint32_t node);
 
 /* Wake one client that waits for `key` by pushing an element on `node`. This is best effort, and is
  * skipped after a recent push error. */
-void redlock__waiter_push(struct redlock__waiter *waiter, struct redlock__key *key, uint32_t node,
-                          int64_t now_ns);
+void redlock__waiter_send_wakeup(struct redlock__waiter *waiter, struct redlock__key *key,
+                                 uint32_t node, int64_t now_ns);
 
 /* Handle the outcome of a wake-up push. Back off after an error. Otherwise mark the key as
  * contended or not, depending on whether another client took the element. */
-void redlock__waiter_pushed(struct redlock__waiter *waiter, uint32_t node,
-                            const struct redlock__conn_event *event, int64_t now_ns);
+void redlock__waiter_handle_push_event(struct redlock__waiter *waiter, uint32_t node,
+                                       const struct redlock__conn_event *event, int64_t now_ns);
 
 /* Plan the wake-up for a release that is about to go to `nodes`. If waiters are known and the
  * release is part of a round, return the node on which to push right after it. Otherwise return the
  * node count, after choosing claim->waiter_check_node if a wake-up may be needed. */
-uint32_t redlock__waiter_removing(const struct redlock__waiter *waiter,
-                                  struct redlock__claim *claim, uint32_t nodes, bool in_round,
-                                  int64_t now_ns);
+uint32_t redlock__waiter_prepare_release(const struct redlock__waiter *waiter,
+                                         struct redlock__claim *claim, uint32_t nodes,
+                                         bool in_round, int64_t now_ns);
 
 /* Record whether a release reply reported waiters, and send the wake-up once a quorum of nodes no
  * longer has the key. */
-void redlock__waiter_released(struct redlock__waiter *waiter, struct redlock__claim *claim,
-                              uint32_t nodes, enum redlock__waits waits, int64_t now_ns);
+void redlock__waiter_handle_release_reply(struct redlock__waiter *waiter,
+                                          struct redlock__claim *claim, uint32_t nodes,
+                                          enum redlock__waiter_report waits, int64_t now_ns);
 
 /* Start, continue or end the wait for wake-ups on a key, to match its queue. Call this after every
  * change to the queue. */
-void redlock__waiter_settle(struct redlock__waiter *waiter, struct redlock__key *key,
+void redlock__waiter_update(struct redlock__waiter *waiter, struct redlock__key *key,
                             int64_t now_ns);
 
 /* Delay the first attempt of a new waiting acquire if other clients are known to wait, so that it
  * queues behind them. */
-void redlock__waiter_arrive(struct redlock__waiter *waiter, struct redlock__lease *lease,
-                            int64_t now_ns);
+void redlock__waiter_delay_if_contended(struct redlock__waiter *waiter,
+                                        struct redlock__lease *lease, int64_t now_ns);
 
 /* Process the events of all BLPOP connections. Returns false if there were none. */
-bool redlock__waiter_pump(struct redlock__waiter *waiter, int64_t now_ns);
+bool redlock__waiter_dispatch(struct redlock__waiter *waiter, int64_t now_ns);
 
 /* Free the wait slots whose idle time is over, and re-arm the alarm for the other idle slots. */
 void redlock__waiter_handle_deadline(struct redlock__waiter *waiter, int64_t now_ns);

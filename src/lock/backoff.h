@@ -15,7 +15,7 @@
 #include "lock/lease.h"
 
 /* Return the current upper bound of the lease's retry delay. */
-int64_t redlock__backoff_longest_ms(const struct redlock__lease *lease);
+int64_t redlock__backoff_max_delay_ms(const struct redlock__lease *lease);
 
 /* Schedule a retry after a failed attempt. The backoff is cut short so that a final attempt can
  * finish just before the wait ends. Returns false if there is no time for another attempt. */
@@ -28,7 +28,7 @@ void redlock__backoff_prolong(struct redlock__lease *lease, bool upper_half, uin
 
 /* Move a WAITING lease's retry earlier, to just after another owner's key expires in pttl_ms. Does
  * nothing if the retry is already earlier or pttl_ms is -1 (no expiry). */
-void redlock__backoff_cut(struct redlock__lease *lease, int64_t pttl_ms, uint64_t *random,
-                          int64_t now_ns);
+void redlock__backoff_limit_to_ttl(struct redlock__lease *lease, int64_t pttl_ms, uint64_t *random,
+                                   int64_t now_ns);
 
 #endif

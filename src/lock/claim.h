@@ -33,120 +33,127 @@ struct redlock__claim {
     struct redlock__timer timer;        /* armed while releases are outstanding; must be first */
     uint32_t requests;                  /* number of pending requests that refer to this claim */
     struct redlock__claim *prev, *next; /* links in the claim table */
-    struct redlock__key *name;          /* holds a reference */
+    struct redlock__key *key;           /* holds a reference */
     struct redlock__lease *lease;       /* receives the votes; NULL after it drops the claim */
 
     /* Node masks. */
-    uint32_t written;    /* the key may exist, so the node needs a release */
-    uint32_t unanswered; /* a SET may still arrive, so the key must not be set again */
-    uint32_t known;      /* the node reported that it stores this value */
-    uint32_t distrusted; /* the key may come from a snapshot, so extends skip the node */
-    uint32_t moved;      /* a release would use another connection and may overtake the SET */
+    uint32_t written;     /* the key may exist, so the node needs a release */
+    uint32_t set_pending; /* a SET may still arrive, so the key must not be set again */
+    uint32_t confirmed;   /* the node reported that it stores this value */
+    uint32_t distrusted;  /* the key may come from a snapshot, so extends skip the node */
+    uint32_t reorderable; /* a release would use another connection and may overtake the SET */
 
     /* Used until the claim is abandoned. */
-    uint32_t asked;        /* nodes with a native extend pending on an open connection */
-    uint32_t asked_round;  /* round of the newest native extend */
-    uint32_t late;         /* nodes where an orphaned native extend for ttl_ms may arrive */
-    uint32_t cut;          /* nodes where an orphaned native extend for a shorter TTL may arrive */
-    int64_t asked_ms;      /* shortest TTL of the pending native extends */
-    int64_t cut_ms;        /* longest TTL that is safe to request on the capped nodes */
-    int64_t last_write_ns; /* time of the latest SET or extend */
+    uint32_t native_pending; /* nodes with a native extend pending on an open connection */
+    uint32_t native_round;   /* round of the newest native extend */
+    uint32_t orphaned;       /* nodes where an orphaned native extend for ttl_ms may arrive */
+    uint32_t capped; /* nodes where an orphaned native extend for a shorter TTL may arrive */
+    int64_t native_min_ttl_ms; /* shortest TTL of the pending native extends */
+    int64_t ttl_cap_ms;        /* longest TTL that is safe to request on the capped nodes */
+    int64_t last_write_ns;     /* time of the latest SET or extend */
 
     /* Used after the claim is abandoned. */
-    uint32_t owed;      /* nodes that have not confirmed the release */
-    uint32_t in_flight; /* nodes with a pending release */
-    uint32_t again;     /* nodes that need another release at retry_ns */
-    uint32_t repeated;  /* nodes for which a retry has ever been scheduled */
-    int64_t again_ns;   /* time of the next retry */
-    int64_t gone_ns;    /* time by which all keys have expired */
+    uint32_t unreleased; /* nodes that have not confirmed the release */
+    uint32_t in_flight;  /* nodes with a pending release */
+    uint32_t retry;      /* nodes that need another release at retry_ns */
+    uint32_t retried;    /* nodes for which a retry has ever been scheduled */
+    int64_t retry_ns;    /* time of the next retry */
+    int64_t expired_ns;  /* time by which all keys have expired */
 
-    int64_t ttl_ms;                        /* longest TTL requested so far */
-    uint8_t token[REDLOCK__TOKEN_HEX / 2]; /* the random value in binary form */
-    uint8_t asked_at; /* 1 + the node whose release also checks for waiters, or 0 */
-    uint8_t waits_at; /* 1 + the node with a waiter that still needs a wake-up, or 0 */
-    bool shared;      /* other processes may know the value and extend the lock */
-    bool abandoned;   /* the keys are being released */
-    bool held;        /* the attempt succeeded, so the release should wake a waiter */
+    int64_t ttl_ms;                           /* longest TTL requested so far */
+    uint8_t value[REDLOCK__VALUE_DIGITS / 2]; /* the random value in binary form */
+    uint8_t waiter_check_node; /* 1 + the node whose release also checks for waiters, or 0 */
+    uint8_t wakeup_node;       /* 1 + the node with a waiter that still needs a wake-up, or 0 */
+    bool exported;             /* other processes may know the value and extend the lock */
+    bool abandoned;            /* the keys are being released */
+    bool was_held;             /* the attempt succeeded, so the release should wake a waiter */
 };
 
 /* A claim's value as the nodes store it: lower-case hexadecimal, NUL-terminated. */
-struct redlock__token_text {
-    char hex[REDLOCK__TOKEN_HEX + 1];
+struct redlock__claim_value_text {
+    char hex[REDLOCK__VALUE_DIGITS + 1];
 };
 
 /* Return the claim's value as text. */
-struct redlock__token_text redlock__claim_token(const struct redlock__claim *claim);
+struct redlock__claim_value_text redlock__claim_value(const struct redlock__claim *claim);
 
 /* Set the claim's value from the validated hexadecimal text of an imported lock. */
-void redlock__claim_take_token(struct redlock__claim *claim, const char *hex);
+void redlock__claim_import_value(struct redlock__claim *claim, const char *hex);
 
 /* Record that a SET with ttl_ms was queued on `nodes`, which now need a release. */
-void redlock__claim_set(struct redlock__claim *claim, uint32_t nodes, int64_t ttl_ms,
-                        int64_t now_ns);
+void redlock__claim_set_sent(struct redlock__claim *claim, uint32_t nodes, int64_t ttl_ms,
+                             int64_t now_ns);
 
 /* Record that an extend to ttl_ms was queued, which prolongs the possible lifetime of the keys. */
-void redlock__claim_extended(struct redlock__claim *claim, int64_t ttl_ms, int64_t now_ns);
+void redlock__claim_extend_sent(struct redlock__claim *claim, int64_t ttl_ms, int64_t now_ns);
 
 /* Record the reply of `nodes` to a SET. The SET can no longer arrive late, and a grant confirms the
  * key. */
-void redlock__claim_set_answer(struct redlock__claim *claim, uint32_t nodes, redlock_vote vote);
+void redlock__claim_handle_set_reply(struct redlock__claim *claim, uint32_t nodes,
+                                     redlock_vote vote);
 
 /* Record from an extend reply whether `nodes` store the claim's value. Errors are ignored. */
-void redlock__claim_extend_answer(struct redlock__claim *claim, uint32_t nodes, redlock_vote vote);
+void redlock__claim_handle_extend_reply(struct redlock__claim *claim, uint32_t nodes,
+                                        redlock_vote vote);
 
 /* Record that a native extend to ttl_ms is pending on `nodes` for round round_no. */
-void redlock__claim_asked(struct redlock__claim *claim, uint32_t nodes, uint32_t round_no,
-                          int64_t ttl_ms, int64_t now_ns);
+void redlock__claim_native_extend_sent(struct redlock__claim *claim, uint32_t nodes,
+                                       uint32_t round_no, int64_t ttl_ms, int64_t now_ns);
 
 /* Record a node's reply to a native extend. Replies arrive in order, so the node has none pending
  * once it replies to the newest round. */
-void redlock__claim_told(struct redlock__claim *claim, uint32_t node, uint32_t round_no);
+void redlock__claim_native_extend_replied(struct redlock__claim *claim, uint32_t node,
+                                          uint32_t round_no);
 
 /* Record that the connection to `node` closed during a native extend to ttl_ms. The command may
  * still arrive, so longer extends must skip the node. */
-void redlock__claim_left(struct redlock__claim *claim, uint32_t node, int64_t ttl_ms);
+void redlock__claim_native_extend_orphaned(struct redlock__claim *claim, uint32_t node,
+                                           int64_t ttl_ms);
 
 /* Return the nodes that an extend to ttl_ms must skip, because an orphaned native extend could
  * shorten the TTL afterwards. */
-uint32_t redlock__claim_cut(const struct redlock__claim *claim, int64_t ttl_ms);
+uint32_t redlock__claim_capped_nodes(const struct redlock__claim *claim, int64_t ttl_ms);
 
 /* Mark the claim as exported. Returns the nodes on which the importer must not request a TTL above
  * *ttl_cap_ms, because a native extend from this process may still arrive. */
-uint32_t redlock__claim_share(struct redlock__claim *claim, int64_t *ttl_cap_ms);
+uint32_t redlock__claim_export(struct redlock__claim *claim, int64_t *ttl_cap_ms);
 
 /* Apply the TTL cap from an imported token: extends above ttl_cap_ms must skip `nodes`. */
-void redlock__claim_warn(struct redlock__claim *claim, uint32_t nodes, int64_t ttl_cap_ms);
+void redlock__claim_import_ttl_cap(struct redlock__claim *claim, uint32_t nodes,
+                                   int64_t ttl_cap_ms);
 
 /* Record the reply of `nodes` to a fencing commit. Success confirms the key. Failure is ignored,
  * because the node's counter may simply be higher. */
-void redlock__claim_settle_answer(struct redlock__claim *claim, uint32_t nodes, redlock_vote vote);
+void redlock__claim_handle_commit_reply(struct redlock__claim *claim, uint32_t nodes,
+                                        redlock_vote vote);
 
 /* Record that a SET succeeded on `node` after the claim was abandoned, so that the node needs
  * another release. */
-void redlock__claim_landed(struct redlock__claim *claim, uint32_t node);
+void redlock__claim_handle_late_set(struct redlock__claim *claim, uint32_t node);
 
 /* Record that `node` restarted, was flushed or was replaced, so its key is no longer confirmed. */
-void redlock__claim_forgotten(struct redlock__claim *claim, uint32_t node);
+void redlock__claim_handle_data_loss(struct redlock__claim *claim, uint32_t node);
 
 /* Record that the connection to `node` closed with a request pending. `is_set` is true if the
  * request sets the key, and `written` is true if it may have reached the server. */
-void redlock__claim_dropped(struct redlock__claim *claim, uint32_t node, bool is_set, bool written);
+void redlock__claim_handle_disconnect(struct redlock__claim *claim, uint32_t node, bool is_set,
+                                      bool written);
 
 /* Mark every node that may have the key as needing a release (Redlock step 5), and compute when the
  * keys expire. orphan_ms bounds the time that an unanswered SET can spend in transit. */
 void redlock__claim_abandon(struct redlock__claim *claim, int64_t orphan_ms);
 
 /* Return the nodes that should be sent a release now, or 0 if the claim is not abandoned. */
-uint32_t redlock__claim_to_remove(const struct redlock__claim *claim, int64_t now_ns);
+uint32_t redlock__claim_due_releases(const struct redlock__claim *claim, int64_t now_ns);
 
 /* Record that a release is in flight to `nodes`. */
-void redlock__claim_removing(struct redlock__claim *claim, uint32_t nodes);
+void redlock__claim_release_sent(struct redlock__claim *claim, uint32_t nodes);
 
 /* Record the reply of `nodes` to a release. Returns the nodes that need another release, for which
  * the caller must set retry_ns. A `transient` error is always retried. Any other error, or a
  * release that may have overtaken its SET, is retried once. */
-uint32_t redlock__claim_removed(struct redlock__claim *claim, uint32_t nodes, redlock_vote vote,
-                                bool transient);
+uint32_t redlock__claim_handle_release_reply(struct redlock__claim *claim, uint32_t nodes,
+                                             redlock_vote vote, bool transient);
 
 /* Return the time of the next release retry or of the keys' expiry, whichever is first. Returns
  * REDLOCK__NEVER if no release is outstanding. */
@@ -157,6 +164,6 @@ void redlock__claim_handle_deadline(struct redlock__claim *claim, int64_t now_ns
 
 /* Return true if the claim can be freed: it has no lease, pending request or outstanding
  * release. */
-bool redlock__claim_done(const struct redlock__claim *claim);
+bool redlock__claim_is_done(const struct redlock__claim *claim);
 
 #endif

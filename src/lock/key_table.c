@@ -80,7 +80,7 @@ static struct redlock__key *find_in_chain(struct redlock__key *key, uint64_t has
                                           const void *bytes, size_t len)
 {
     while (key != NULL &&
-           (key->hash != hash || key->len != len || memcmp(key->key, bytes, len) != 0))
+           (key->hash != hash || key->len != len || memcmp(key->bytes, bytes, len) != 0))
         key = key->next;
     return key;
 }
@@ -88,7 +88,7 @@ static struct redlock__key *find_in_chain(struct redlock__key *key, uint64_t has
 /* Free a key and its contention state. */
 static void free_key(struct redlock__key *key)
 {
-    free(key->others);
+    free(key->contention);
     free(key);
 }
 
@@ -108,7 +108,7 @@ struct redlock__key *redlock__key_ref(struct redlock__key_table *keys, const voi
             return NULL;
         key->hash = hash;
         key->len = (uint16_t)len;
-        memcpy(key->key, bytes, len);
+        memcpy(key->bytes, bytes, len);
         key->next = *bucket;
         *bucket = key;
         keys->count++;
@@ -149,9 +149,9 @@ const struct redlock__contention redlock__no_contention = {0};
 
 struct redlock__contention *redlock__key_ensure_contention(struct redlock__key *key)
 {
-    if (key->others == NULL)
-        key->others = calloc(1, sizeof *key->others);
-    return key->others;
+    if (key->contention == NULL)
+        key->contention = calloc(1, sizeof *key->contention);
+    return key->contention;
 }
 
 /* ---- Wait queues ---- */
@@ -159,24 +159,24 @@ struct redlock__contention *redlock__key_ensure_contention(struct redlock__key *
 /* Insert a lease at the head or tail of its key's queue. */
 static void enqueue_lease(struct redlock__lease *lease, bool at_head)
 {
-    struct redlock__key *key = lease->name;
+    struct redlock__key *key = lease->key;
 
     assert(!lease->queued);
     lease->queued = true;
-    if (key->last == NULL) {
-        lease->next_waiting = key->last = lease;
+    if (key->tail == NULL) {
+        lease->next_waiting = key->tail = lease;
         return;
     }
-    lease->next_waiting = key->last->next_waiting;
-    key->last->next_waiting = lease;
+    lease->next_waiting = key->tail->next_waiting;
+    key->tail->next_waiting = lease;
     if (!at_head)
-        key->last = lease;
+        key->tail = lease;
 }
 
 void redlock__queue_leave(struct redlock__lease *lease)
 {
-    struct redlock__key *key = lease->name;
-    struct redlock__lease *previous = key->last;
+    struct redlock__key *key = lease->key;
+    struct redlock__lease *previous = key->tail;
 
     if (!lease->queued)
         return;
@@ -184,18 +184,18 @@ void redlock__queue_leave(struct redlock__lease *lease)
         previous = previous->next_waiting;
     previous->next_waiting = lease->next_waiting;
     if (previous == lease)
-        key->last = NULL;
-    else if (key->last == lease)
-        key->last = previous;
+        key->tail = NULL;
+    else if (key->tail == lease)
+        key->tail = previous;
     lease->queued = false;
     lease->next_waiting = NULL;
 }
 
-void redlock__queue_take(struct redlock__lease *lease)
+void redlock__queue_take_ownership(struct redlock__lease *lease)
 {
-    assert(lease->name->owner == NULL);
+    assert(lease->key->owner == NULL);
     redlock__queue_leave(lease);
-    lease->name->owner = lease;
+    lease->key->owner = lease;
 }
 
 /* Block local attempts on the key for the lease's retry_base_ms. Does nothing if out of memory. */
@@ -205,30 +205,31 @@ static void start_fairness_delay(struct redlock__key *key, const struct redlock_
     struct redlock__contention *contention = redlock__key_ensure_contention(key);
 
     if (contention != NULL)
-        contention->not_before_ns = redlock__add(now_ns, redlock__ms_to_ns(lease->retry_base_ms));
+        contention->not_before_ns =
+            redlock__add_saturating(now_ns, redlock__ms_to_ns(lease->retry_base_ms));
 }
 
 void redlock__queue_yield(struct redlock__lease *lease, int64_t now_ns)
 {
-    struct redlock__key *key = lease->name;
+    struct redlock__key *key = lease->key;
 
     if (key->owner != lease)
         return;
     key->owner = NULL;
-    if (key->last == NULL) {
+    if (key->tail == NULL) {
         key->handovers = 0;
-        if (now_ns < redlock__key_contention(key)->crowded_ns)
+        if (now_ns < redlock__key_contention(key)->contended_until_ns)
             start_fairness_delay(key, lease, now_ns); /* Other clients were waiting first. */
         return;
     }
-    if (++key->handovers < REDLOCK__HANDOVERS)
+    if (++key->handovers < REDLOCK__MAX_HANDOVERS)
         return;
     key->handovers = 0;
     start_fairness_delay(key, redlock__queue_head(key), now_ns);
 }
 
-bool redlock__queue_follows(const struct redlock__key *key, const struct redlock__lease *lease,
-                            int64_t now_ns)
+bool redlock__queue_has_successor(const struct redlock__key *key,
+                                  const struct redlock__lease *lease, int64_t now_ns)
 {
     const struct redlock__lease *head = redlock__queue_head(key);
 
@@ -236,20 +237,20 @@ bool redlock__queue_follows(const struct redlock__key *key, const struct redlock
         return true;
     return head != NULL && head != lease && head->retry_ns <= now_ns &&
            (key->owner == NULL ? redlock__key_contention(key)->not_before_ns <= now_ns
-                               : key->handovers + 1 < REDLOCK__HANDOVERS);
+                               : key->handovers + 1 < REDLOCK__MAX_HANDOVERS);
 }
 
-void redlock__queue_rejoin(struct redlock__lease *lease, bool at_head)
+void redlock__queue_join(struct redlock__lease *lease, bool at_head)
 {
-    if (lease->name->owner == lease)
-        lease->name->owner = NULL;
+    if (lease->key->owner == lease)
+        lease->key->owner = NULL;
     if (!lease->queued)
         enqueue_lease(lease, at_head);
 }
 
-int64_t redlock__queue_due(const struct redlock__key *key)
+int64_t redlock__queue_next_attempt(const struct redlock__key *key)
 {
-    if (key->owner != NULL || key->last == NULL)
+    if (key->owner != NULL || key->tail == NULL)
         return REDLOCK__NEVER;
     return redlock__max(redlock__queue_head(key)->retry_ns,
                         redlock__key_contention(key)->not_before_ns);

@@ -3,7 +3,7 @@
  *
  * Only the head of a queue contacts the nodes, because parallel attempts would split the vote. The
  * owner of a key is the local lease that is acquiring or holding it. The head waits while the key
- * has an owner. After REDLOCK__HANDOVERS consecutive local handovers, the head waits for
+ * has an owner. After REDLOCK__MAX_HANDOVERS consecutive local handovers, the head waits for
  * retry_base_ms so that other clients get a chance. This is the fairness delay.
  */
 #ifndef REDLOCK__KEY_TABLE_H
@@ -16,29 +16,29 @@
 #include "lock/lease.h"
 
 enum {
-    REDLOCK__HANDOVERS = 8
+    REDLOCK__MAX_HANDOVERS = 8
 };
 
 /* State related to other clients of a key. It is allocated on demand, since most keys need none. */
 struct redlock__contention {
     int64_t not_before_ns;           /* end of the fairness delay */
-    int64_t crowded_ns;              /* other clients are assumed to be waiting until this time */
-    int64_t heard;                   /* highest fencing token seen for the key, or 0 */
-    struct redlock__wait_slot *wake; /* wake-up state (engine/waiter.h), or NULL */
+    int64_t contended_until_ns;      /* other clients are assumed to be waiting until this time */
+    int64_t max_fence;               /* highest fencing token seen for the key, or 0 */
+    struct redlock__wait_slot *slot; /* wake-up state (engine/waiter.h), or NULL */
 };
 
 /* A reference-counted Redis key, shared by leases, claims and inspections. */
 struct redlock__key {
     struct redlock__key *next; /* next key in the hash bucket */
     uint64_t hash;
-    struct redlock__lease *owner;       /* local lease that is acquiring or holding, or NULL */
-    struct redlock__lease *last;        /* tail of the circular queue, or NULL if it is empty */
-    struct redlock__contention *others; /* owned; NULL until needed */
+    struct redlock__lease *owner;           /* local lease that is acquiring or holding, or NULL */
+    struct redlock__lease *tail;            /* tail of the circular queue, or NULL if it is empty */
+    struct redlock__contention *contention; /* owned; NULL until needed */
     uint32_t refs;
     uint16_t len;
-    uint8_t handovers; /* local handovers since the last fairness delay */
-    uint8_t spared;    /* fairness delays that found no waiter; wraps around */
-    char key[];        /* len bytes, not NUL-terminated */
+    uint8_t handovers;          /* local handovers since the last fairness delay */
+    uint8_t uncontended_delays; /* fairness delays that found no waiter; wraps around */
+    char bytes[];               /* len bytes, not NUL-terminated */
 };
 
 /* A hash table that grows by one bucket at a time (linear hashing). A zeroed table is empty. */
@@ -70,20 +70,20 @@ extern const struct redlock__contention redlock__no_contention;
 static inline const struct redlock__contention *
 redlock__key_contention(const struct redlock__key *key)
 {
-    return key->others != NULL ? key->others : &redlock__no_contention;
+    return key->contention != NULL ? key->contention : &redlock__no_contention;
 }
 
 /* Return the first lease in the key's queue, or NULL if the queue is empty. */
 static inline struct redlock__lease *redlock__queue_head(const struct redlock__key *key)
 {
-    return key->last == NULL ? NULL : key->last->next_waiting;
+    return key->tail == NULL ? NULL : key->tail->next_waiting;
 }
 
 /* Remove a lease from its key's queue. Does nothing if it is not queued. */
 void redlock__queue_leave(struct redlock__lease *lease);
 
 /* Remove a lease from the queue and make it the owner of its key, at the start of an attempt. */
-void redlock__queue_take(struct redlock__lease *lease);
+void redlock__queue_take_ownership(struct redlock__lease *lease);
 
 /* Give up ownership of the key, if the lease has it. Starts the fairness delay if other clients
  * should go next. */
@@ -91,15 +91,15 @@ void redlock__queue_yield(struct redlock__lease *lease, int64_t now_ns);
 
 /* Return true if another local lease has taken over the key from `lease`, or will do so without
  * delay. `lease` may be NULL. */
-bool redlock__queue_follows(const struct redlock__key *key, const struct redlock__lease *lease,
-                            int64_t now_ns);
+bool redlock__queue_has_successor(const struct redlock__key *key,
+                                  const struct redlock__lease *lease, int64_t now_ns);
 
 /* Add a lease to the head or tail of its key's queue, unless it is already queued. The lease gives
  * up ownership of the key. */
-void redlock__queue_rejoin(struct redlock__lease *lease, bool at_head);
+void redlock__queue_join(struct redlock__lease *lease, bool at_head);
 
 /* Return the earliest time at which the head of the queue may start an attempt. Returns
  * REDLOCK__NEVER if the key has an owner or the queue is empty. */
-int64_t redlock__queue_due(const struct redlock__key *key);
+int64_t redlock__queue_next_attempt(const struct redlock__key *key);
 
 #endif

@@ -28,7 +28,7 @@ enum {
 /* Return the mask of all nodes. */
 static uint32_t all_nodes(const struct redlock__lease *lease)
 {
-    return (UINT32_C(1) << lease->n) - 1;
+    return (UINT32_C(1) << lease->node_count) - 1;
 }
 
 /* ---- Per-node results ---- */
@@ -36,24 +36,24 @@ static uint32_t all_nodes(const struct redlock__lease *lease)
 /* Reset the per-node results for a new round, keeping each node's expiry time. */
 static void clear_votes(struct redlock__lease *lease)
 {
-    for (uint32_t i = 0; i < lease->n; i++) {
+    for (uint32_t i = 0; i < lease->node_count; i++) {
         struct redlock__lease_node *node = &lease->nodes[i];
 
         free(node->text);
         *node = (struct redlock__lease_node){
-            .end_ns = node->end_ns, .elapsed_us = -1, .vote = REDLOCK_VOTE_NONE};
+            .expiry_ns = node->expiry_ns, .elapsed_us = -1, .vote = REDLOCK_VOTE_NONE};
     }
 }
 
-void redlock__lease_record(struct redlock__lease *lease, uint32_t nodes, redlock_vote vote,
-                           const char *text, int64_t now_ns)
+void redlock__lease_record_vote(struct redlock__lease *lease, uint32_t nodes, redlock_vote vote,
+                                const char *text, int64_t now_ns)
 {
     int64_t elapsed_us = redlock__min((now_ns - lease->round.start_ns) / 1000, INT32_MAX);
     bool replied = vote == REDLOCK_VOTE_OURS || vote == REDLOCK_VOTE_FREE ||
                    vote == REDLOCK_VOTE_OTHER_OWNER || vote == REDLOCK_VOTE_ERROR;
 
     for (; nodes != 0; nodes &= nodes - 1) {
-        struct redlock__lease_node *node = &lease->nodes[redlock__first(nodes)];
+        struct redlock__lease_node *node = &lease->nodes[redlock__first_node(nodes)];
 
         free(node->text);
         node->text = text[0] != '\0' ? strndup(text, REDLOCK_TEXT_LEN - 1) : NULL;
@@ -62,7 +62,7 @@ void redlock__lease_record(struct redlock__lease *lease, uint32_t nodes, redlock
     }
 }
 
-const char *redlock__lease_text(const struct redlock__lease *lease, uint32_t node)
+const char *redlock__lease_vote_text(const struct redlock__lease *lease, uint32_t node)
 {
     if (lease->nodes[node].text != NULL)
         return lease->nodes[node].text;
@@ -87,16 +87,16 @@ static void finish_operation(struct redlock__lease *lease, int result)
  * REDLOCK_EXPIRED). */
 static void lose_lease(struct redlock__lease *lease, int reason)
 {
-    assert(lease->grant != NULL);
+    assert(lease->claim != NULL);
     assert(reason == REDLOCK_LOST || reason == REDLOCK_EXPIRED);
     lease->state = REDLOCK__LEASE_LOST;
-    lease->outlived = reason == REDLOCK_EXPIRED;
+    lease->expired = reason == REDLOCK_EXPIRED;
     lease->deadline_ns = 0;
     lease->renew_ns = REDLOCK__NEVER;
     lease->events &= ~(uint32_t)REDLOCK__EVENT_BIT_SHORTENED; /* LOST supersedes it */
     /* The application may rely on a deadline that it read earlier, so the keys stay until
      * promised_ns. An exported claim is dropped at once, because dropping it deletes nothing. */
-    lease->wants = lease->grant->shared ? REDLOCK__WANT_ABANDON : 0;
+    lease->wants = lease->claim->exported ? REDLOCK__WANT_ABANDON : 0;
     lease->events |= REDLOCK__EVENT_BIT_LOST;
     finish_operation(lease, reason);
 }
@@ -123,7 +123,7 @@ int64_t redlock__lease_longest_ttl_ms(const struct redlock__lease *lease)
                                   : lease->ttl_ms;
 }
 
-bool redlock__lease_held(const struct redlock__lease *lease, int64_t now_ns)
+bool redlock__lease_is_held(const struct redlock__lease *lease, int64_t now_ns)
 {
     return redlock__is_held(lease->deadline_ns, now_ns, lease->min_validity_ms);
 }
@@ -135,10 +135,11 @@ bool redlock__lease_held(const struct redlock__lease *lease, int64_t now_ns)
 static void set_node_expiry(struct redlock__lease *lease, uint32_t nodes, int64_t ttl_ms)
 {
     for (; nodes != 0; nodes &= nodes - 1) {
-        uint32_t i = redlock__first(nodes);
+        uint32_t i = redlock__first_node(nodes);
         int64_t expiry_ns = redlock__deadline(lease->round.start_ns, ttl_ms, lease->node_ppm[i]);
 
-        lease->nodes[i].end_ns = redlock__add(expiry_ns, -lease->nodes[i].shift_ns);
+        lease->nodes[i].expiry_ns =
+            redlock__add_saturating(expiry_ns, -lease->nodes[i].clock_jump_ns);
     }
 }
 
@@ -148,7 +149,7 @@ static uint32_t count_nodes_valid_until(const struct redlock__lease *lease, int6
     uint32_t count = 0;
 
     for (uint32_t rest = lease->counted; rest != 0; rest &= rest - 1)
-        count += lease->nodes[redlock__first(rest)].end_ns >= expiry_ns;
+        count += lease->nodes[redlock__first_node(rest)].expiry_ns >= expiry_ns;
     return count;
 }
 
@@ -158,10 +159,10 @@ static int64_t quorum_expiry(const struct redlock__lease *lease)
 {
     int64_t best_ns = INT64_MIN;
 
-    if (redlock__count(lease->counted) < lease->quorum)
+    if (redlock__count_nodes(lease->counted) < lease->quorum)
         return 0;
     for (uint32_t rest = lease->counted; rest != 0; rest &= rest - 1) {
-        int64_t expiry_ns = lease->nodes[redlock__first(rest)].end_ns;
+        int64_t expiry_ns = lease->nodes[redlock__first_node(rest)].expiry_ns;
 
         if (expiry_ns > best_ns && count_nodes_valid_until(lease, expiry_ns) >= lease->quorum)
             best_ns = expiry_ns;
@@ -181,15 +182,15 @@ static void move_deadline(struct redlock__lease *lease, int64_t deadline_ns)
  * maximum hold time. Record it as promised to the application. */
 static void update_deadline(struct redlock__lease *lease)
 {
-    move_deadline(lease, redlock__min(quorum_expiry(lease), lease->cap_ns));
+    move_deadline(lease, redlock__min(quorum_expiry(lease), lease->hold_limit_ns));
     lease->promised_ns = redlock__max(lease->promised_ns, lease->deadline_ns);
 }
 
 /* Limit the lease's deadline and every node's expiry time to deadline_ns. */
 static void lower_deadline(struct redlock__lease *lease, int64_t deadline_ns)
 {
-    for (uint32_t i = 0; i < lease->n; i++)
-        lease->nodes[i].end_ns = redlock__min(lease->nodes[i].end_ns, deadline_ns);
+    for (uint32_t i = 0; i < lease->node_count; i++)
+        lease->nodes[i].expiry_ns = redlock__min(lease->nodes[i].expiry_ns, deadline_ns);
     move_deadline(lease, redlock__min(lease->deadline_ns, deadline_ns));
 }
 
@@ -207,7 +208,7 @@ static void recheck_validity(struct redlock__lease *lease, int64_t now_ns)
         if (lease->renews && lease->state == REDLOCK__LEASE_HELD)
             lease->renew_ns = now_ns;
     }
-    if (!redlock__lease_held(lease, now_ns))
+    if (!redlock__lease_is_held(lease, now_ns))
         lose_lease(lease, REDLOCK_LOST);
 }
 
@@ -222,19 +223,20 @@ static void remove_from_counted_set(struct redlock__lease *lease, uint32_t nodes
     if (!has_counted_set(lease))
         return;
     lease->may_join &= ~nodes;
-    if (redlock__count(lease->counted) < lease->quorum)
-        lose_lease(lease, missing_key_reason(lease, lease->seen_foreign));
+    if (redlock__count_nodes(lease->counted) < lease->quorum)
+        lose_lease(lease, missing_key_reason(lease, lease->saw_other_owner));
     else
         recheck_validity(lease, now_ns);
 }
 
-void redlock__lease_stepped(struct redlock__lease *lease, uint32_t node, int64_t jump_ns,
-                            int64_t now_ns)
+void redlock__lease_handle_clock_jump(struct redlock__lease *lease, uint32_t node, int64_t jump_ns,
+                                      int64_t now_ns)
 {
     if (!has_counted_set(lease) && lease->state != REDLOCK__LEASE_ACQUIRING)
         return;
-    lease->nodes[node].end_ns = redlock__add(lease->nodes[node].end_ns, -jump_ns);
-    lease->nodes[node].shift_ns = redlock__add(lease->nodes[node].shift_ns, jump_ns);
+    lease->nodes[node].expiry_ns = redlock__add_saturating(lease->nodes[node].expiry_ns, -jump_ns);
+    lease->nodes[node].clock_jump_ns =
+        redlock__add_saturating(lease->nodes[node].clock_jump_ns, jump_ns);
     if (has_counted_set(lease))
         recheck_validity(lease, now_ns);
 }
@@ -243,10 +245,10 @@ int redlock__lease_margin(const struct redlock__lease *lease, int64_t now_ns)
 {
     uint32_t count = 0;
 
-    if (!redlock__lease_held(lease, now_ns))
+    if (!redlock__lease_is_held(lease, now_ns))
         return -1;
-    for (uint32_t i = 0; i < lease->n; i++)
-        count += (lease->counted >> i & 1) != 0 && lease->nodes[i].end_ns > now_ns;
+    for (uint32_t i = 0; i < lease->node_count; i++)
+        count += (lease->counted >> i & 1) != 0 && lease->nodes[i].expiry_ns > now_ns;
     return (int)count - (int)lease->quorum;
 }
 
@@ -260,13 +262,13 @@ struct redlock__lease *redlock__lease_new(uint32_t node_count,
 
     if (lease == NULL)
         return NULL;
-    lease->n = node_count;
+    lease->node_count = node_count;
     lease->node_ppm = node_ppm;
     lease->min_validity_ms = config->min_validity_ms;
     lease->max_hold_ms = config->max_hold_ms;
     lease->retry_base_ms = config->retry_base_ms;
     lease->retry_cap_ms = config->retry_cap_ms;
-    lease->cap_ns = REDLOCK__NEVER;
+    lease->hold_limit_ns = REDLOCK__NEVER;
     lease->ttl_ms = config->ttl_ms;
     lease->renews = config->renew;
     lease->fenced = config->fence;
@@ -277,9 +279,9 @@ struct redlock__lease *redlock__lease_new(uint32_t node_count,
 
 void redlock__lease_free(struct redlock__lease *lease)
 {
-    for (uint32_t i = 0; i < lease->n; i++)
+    for (uint32_t i = 0; i < lease->node_count; i++)
         free(lease->nodes[i].text);
-    free(lease->adopted_runs);
+    free(lease->imported_runs);
     free(lease);
 }
 
@@ -297,18 +299,18 @@ static void begin_round(struct redlock__lease *lease, enum redlock__command comm
     clear_votes(lease);
 }
 
-void redlock__lease_begin_settle(struct redlock__lease *lease)
+void redlock__lease_begin_commit(struct redlock__lease *lease)
 {
     uint32_t granted = lease->round.ours;
-    uint32_t committed = granted & ~lease->unsettled;
+    uint32_t committed = granted & ~lease->uncommitted;
 
     assert(lease->state == REDLOCK__LEASE_ACQUIRING && lease->fenced);
-    lease->wants &= ~(uint32_t)REDLOCK__WANT_SETTLE;
+    lease->wants &= ~(uint32_t)REDLOCK__WANT_COMMIT;
     lease->round_no++;
-    lease->round_command = REDLOCK__CMD_SETTLE;
+    lease->round_command = REDLOCK__CMD_FENCE_COMMIT;
     redlock__round_begin(&lease->round, lease->quorum, lease->round.counted, all_nodes(lease),
                          lease->round.start_ns);
-    (void)redlock__round_answer(&lease->round, committed, REDLOCK_VOTE_OURS);
+    (void)redlock__round_vote(&lease->round, committed, REDLOCK_VOTE_OURS);
 }
 
 /* Return (ttl_ms - min_validity_ms) / divisor in nanoseconds: a fraction of the time for which the
@@ -324,7 +326,7 @@ static int64_t ttl_fraction_ns(const struct redlock__lease *lease, int64_t ttl_m
 static bool clock_jumped_in_round(const struct redlock__lease *lease)
 {
     for (uint32_t rest = lease->counted; rest != 0; rest &= rest - 1)
-        if (lease->nodes[redlock__first(rest)].shift_ns > 0)
+        if (lease->nodes[redlock__first_node(rest)].clock_jump_ns > 0)
             return true;
     return false;
 }
@@ -334,8 +336,9 @@ static bool clock_jumped_in_round(const struct redlock__lease *lease)
 static void schedule_renewal(struct redlock__lease *lease, int64_t from_ns, int64_t delay_ns)
 {
     lease->renew_ns = REDLOCK__NEVER;
-    if (lease->renews && lease->deadline_ns < lease->cap_ns)
-        lease->renew_ns = redlock__add(from_ns, clock_jumped_in_round(lease) ? 0 : delay_ns);
+    if (lease->renews && lease->deadline_ns < lease->hold_limit_ns)
+        lease->renew_ns =
+            redlock__add_saturating(from_ns, clock_jumped_in_round(lease) ? 0 : delay_ns);
 }
 
 /* ---- Acquire (Redlock steps 1 to 5) ---- */
@@ -347,24 +350,24 @@ void redlock__lease_start_acquire(struct redlock__lease *lease, int64_t wait_ms,
     lease->result = REDLOCK_PENDING;
     lease->last_reason = REDLOCK_PENDING;
     lease->retry_ns = now_ns;
-    lease->once = wait_ms == 0;
+    lease->single_attempt = wait_ms == 0;
     lease->wait_until_ns = REDLOCK__NEVER;
     if (wait_ms > 0)
-        lease->wait_until_ns = redlock__add(now_ns, redlock__ms_to_ns(wait_ms));
+        lease->wait_until_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(wait_ms));
 }
 
 void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__claim *claim,
                                   int64_t grant_timeout_ns, int64_t now_ns)
 {
-    assert(lease->state == REDLOCK__LEASE_WAITING && lease->grant == NULL);
-    lease->grant = claim;
+    assert(lease->state == REDLOCK__LEASE_WAITING && lease->claim == NULL);
+    lease->claim = claim;
     lease->state = REDLOCK__LEASE_ACQUIRING;
     lease->counted = 0;
     lease->awaited = all_nodes(lease);
     lease->grant_timeout_ns = grant_timeout_ns;
     lease->fence = 0;
-    begin_round(lease, lease->fenced ? REDLOCK__CMD_GRANT : REDLOCK__CMD_SET, all_nodes(lease),
-                now_ns);
+    begin_round(lease, lease->fenced ? REDLOCK__CMD_FENCE_ACQUIRE : REDLOCK__CMD_SET,
+                all_nodes(lease), now_ns);
 }
 
 /* End the lease and fail its acquire with `reason`. */
@@ -389,14 +392,14 @@ static void retry_or_give_up(struct redlock__lease *lease, int reason, uint64_t 
  * with `reason`. */
 static void fail_attempt(struct redlock__lease *lease, int reason, uint64_t *random, int64_t now_ns)
 {
-    lease->busy_at = lease->round.foreign;
+    lease->busy_nodes = lease->round.other_owner;
     lease->counted = lease->awaited = 0;
     lease->fence = 0;
-    lease->wants &= ~(uint32_t)REDLOCK__WANT_SETTLE;
+    lease->wants &= ~(uint32_t)REDLOCK__WANT_COMMIT;
     lease->wants |= REDLOCK__WANT_ABANDON;
     retry_or_give_up(lease, reason, random, now_ns);
-    if (lease->state == REDLOCK__LEASE_WAITING && lease->busy_at != 0)
-        lease->wants |= REDLOCK__WANT_PTTL;
+    if (lease->state == REDLOCK__LEASE_WAITING && lease->busy_nodes != 0)
+        lease->wants |= REDLOCK__WANT_TTL_HINT;
 }
 
 /* Choose the highest proposed fencing token, and request its commit on the nodes that lack it.
@@ -406,12 +409,12 @@ static bool choose_fence(struct redlock__lease *lease)
     int64_t proposals[REDLOCK_MAX_NODES] = {0};
     uint32_t committed;
 
-    for (uint32_t i = 0; i < lease->n; i++)
+    for (uint32_t i = 0; i < lease->node_count; i++)
         proposals[i] = lease->nodes[i].fence;
     lease->fence = redlock__fence_choose(proposals, lease->round.ours, &committed);
-    lease->unsettled = all_nodes(lease) & ~committed;
-    lease->wants |= REDLOCK__WANT_SETTLE;
-    return redlock__count(committed) >= lease->quorum;
+    lease->uncommitted = all_nodes(lease) & ~committed;
+    lease->wants |= REDLOCK__WANT_COMMIT;
+    return redlock__count_nodes(committed) >= lease->quorum;
 }
 
 /* Start the maximum hold time, if there is one, from the beginning of the current round. */
@@ -419,8 +422,9 @@ static void set_hold_limit(struct redlock__lease *lease)
 {
     int64_t max_hold_ns = redlock__ms_to_ns(lease->max_hold_ms);
 
-    lease->cap_ns =
-        max_hold_ns > 0 ? redlock__add(lease->round.start_ns, max_hold_ns) : REDLOCK__NEVER;
+    lease->hold_limit_ns = max_hold_ns > 0
+                               ? redlock__add_saturating(lease->round.start_ns, max_hold_ns)
+                               : REDLOCK__NEVER;
 }
 
 /* Act on the verdict of an acquire round (Redlock steps 3 and 4): enter HELD, wait for a fencing
@@ -438,7 +442,7 @@ static void finish_attempt(struct redlock__lease *lease, uint64_t *random, int64
                      random, now_ns);
         return;
     }
-    if (lease->round_command == REDLOCK__CMD_GRANT && !choose_fence(lease))
+    if (lease->round_command == REDLOCK__CMD_FENCE_ACQUIRE && !choose_fence(lease))
         return; /* The fencing commit round follows. */
 
     /* Step 4: the validity counts from the start of the attempt. */
@@ -451,11 +455,11 @@ static void finish_attempt(struct redlock__lease *lease, uint64_t *random, int64
     /* Step 3, second condition: the attempt did not use up the validity. */
     if (!redlock__is_held(lease->deadline_ns, now_ns, lease->min_validity_ms)) {
         lease->deadline_ns = lease->promised_ns = 0;
-        lease->cap_ns = REDLOCK__NEVER;
+        lease->hold_limit_ns = REDLOCK__NEVER;
         fail_attempt(lease, REDLOCK_EXPIRED, random, now_ns);
         return;
     }
-    assert(redlock__count(lease->counted) >= lease->quorum);
+    assert(redlock__count_nodes(lease->counted) >= lease->quorum);
     lease->state = REDLOCK__LEASE_HELD;
     schedule_renewal(lease, lease->round.start_ns,
                      ttl_fraction_ns(lease, lease->ttl_ms, RENEW_DIVISOR));
@@ -464,10 +468,10 @@ static void finish_attempt(struct redlock__lease *lease, uint64_t *random, int64
 
 /* ---- Extend ---- */
 
-void redlock__lease_start_adopted(struct redlock__lease *lease, uint32_t counted)
+void redlock__lease_start_imported(struct redlock__lease *lease, uint32_t counted)
 {
     lease->state = REDLOCK__LEASE_IMPORTED;
-    lease->adopted = true;
+    lease->imported = true;
     lease->result = REDLOCK_OK;
     lease->counted = counted;
     lease->renew_ns = REDLOCK__NEVER;
@@ -485,7 +489,8 @@ void redlock__lease_start_extend(struct redlock__lease *lease, int64_t ttl_ms)
     lease->wants |= REDLOCK__WANT_EXTEND;
 }
 
-void redlock__lease_lower(struct redlock__lease *lease, uint32_t drift_ppm, int64_t now_ns)
+void redlock__lease_apply_shorter_ttl(struct redlock__lease *lease, uint32_t drift_ppm,
+                                      int64_t now_ns)
 {
     int64_t ttl_ms = lease->op == REDLOCK__OP_EXTEND ? lease->wanted_ttl_ms : lease->ttl_ms;
 
@@ -495,10 +500,10 @@ void redlock__lease_lower(struct redlock__lease *lease, uint32_t drift_ppm, int6
 void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t voters, int64_t now_ns)
 {
     assert(lease->state == REDLOCK__LEASE_HELD || lease->state == REDLOCK__LEASE_IMPORTED);
-    assert(lease->grant != NULL);
+    assert(lease->claim != NULL);
     lease->automatic = lease->op != REDLOCK__OP_EXTEND;
     lease->extend_ttl_ms = lease->automatic ? lease->ttl_ms : lease->wanted_ttl_ms;
-    lease->may_join = lease->grant->known & voters;
+    lease->may_join = lease->claim->confirmed & voters;
     lease->renew_ns = REDLOCK__NEVER;
     lease->state = REDLOCK__LEASE_RENEWING;
     /* A node replies in order, so an awaited grant is decided before the node's vote arrives. */
@@ -514,9 +519,9 @@ static void apply_extend_replies(struct redlock__lease *lease, uint32_t replied)
     update_deadline(lease);
     /* Never set the key again where an earlier SET may still arrive. An importer cannot know
      * which nodes are affected. */
-    if (lease->adopted)
+    if (lease->imported)
         return;
-    lease->refill |= lease->round.free & replied & ~lease->grant->unanswered;
+    lease->refill |= lease->round.free & replied & ~lease->claim->set_pending;
     if (lease->refill != 0)
         lease->wants |= REDLOCK__WANT_REFILL;
 }
@@ -560,7 +565,7 @@ static void finish_extend(struct redlock__lease *lease, int64_t now_ns)
         lose_lease(lease, REDLOCK_EXPIRED);
         return;
     }
-    assert(redlock__count(lease->counted) >= lease->quorum);
+    assert(redlock__count_nodes(lease->counted) >= lease->quorum);
     lease->state = REDLOCK__LEASE_HELD;
     lease->failing = false;
     if (lease->automatic)
@@ -577,9 +582,9 @@ static void check_key_loss(struct redlock__lease *lease, uint32_t nodes, redlock
     if (!has_counted_set(lease))
         return;
     if (vote == REDLOCK_VOTE_OTHER_OWNER)
-        lease->seen_foreign = true;
+        lease->saw_other_owner = true;
     if (vote == REDLOCK_VOTE_FREE || vote == REDLOCK_VOTE_OTHER_OWNER ||
-        redlock__count(lease->counted) < lease->quorum)
+        redlock__count_nodes(lease->counted) < lease->quorum)
         remove_from_counted_set(lease, nodes, now_ns);
 }
 
@@ -592,7 +597,7 @@ void redlock__lease_start_release(struct redlock__lease *lease)
     lease->renew_ns = REDLOCK__NEVER;
     if (lease->state == REDLOCK__LEASE_LOST) {
         lease->state = REDLOCK__LEASE_ENDED;
-        lease->wants = lease->grant != NULL ? REDLOCK__WANT_ABANDON : 0;
+        lease->wants = lease->claim != NULL ? REDLOCK__WANT_ABANDON : 0;
         finish_operation(lease, redlock__lease_lost_reason(lease));
         return;
     }
@@ -619,9 +624,9 @@ static void finish_release(struct redlock__lease *lease)
 
     assert(lease->state == REDLOCK__LEASE_RELEASING && round->verdict != REDLOCK__ROUND_OPEN);
     if (round->verdict == REDLOCK__ROUND_BUSY) {
-        if (((round->free | round->foreign) & lease->counted) != 0)
-            result = missing_key_reason(lease, round->foreign != 0);
-        else if ((round->owed & lease->counted) != 0)
+        if (((round->free | round->other_owner) & lease->counted) != 0)
+            result = missing_key_reason(lease, round->other_owner != 0);
+        else if ((round->pending & lease->counted) != 0)
             return;
     }
     lease->state = REDLOCK__LEASE_ENDED;
@@ -657,22 +662,22 @@ static void finish_round(struct redlock__lease *lease, uint64_t *random, int64_t
 static void record_fencing_reply(struct redlock__lease *lease,
                                  const struct redlock__lease_vote *vote)
 {
-    if (vote->command != REDLOCK__CMD_SETTLE && vote->command != REDLOCK__CMD_GRANT)
+    if (vote->command != REDLOCK__CMD_FENCE_COMMIT && vote->command != REDLOCK__CMD_FENCE_ACQUIRE)
         return;
-    if (vote->command == REDLOCK__CMD_SETTLE) {
-        lease->unsettled &= ~vote->nodes;
+    if (vote->command == REDLOCK__CMD_FENCE_COMMIT) {
+        lease->uncommitted &= ~vote->nodes;
         return;
     }
     if (vote->round_no == lease->round_no) {
-        lease->nodes[redlock__first(vote->nodes)].fence = vote->number;
+        lease->nodes[redlock__first_node(vote->nodes)].fence = vote->fence;
     }
     if (!has_counted_set(lease) || lease->fence == 0)
         return;
     /* A counter at or above the fencing token needs no commit. */
-    if (vote->number >= lease->fence)
-        lease->unsettled &= ~vote->nodes;
+    if (vote->fence >= lease->fence)
+        lease->uncommitted &= ~vote->nodes;
     else
-        lease->wants |= REDLOCK__WANT_SETTLE;
+        lease->wants |= REDLOCK__WANT_COMMIT;
 }
 
 /* Count the grants of the acquire that are read within the node timeout, even after the verdict.
@@ -694,19 +699,19 @@ static void count_timely_grant(struct redlock__lease *lease, const struct redloc
     }
 }
 
-void redlock__lease_answer(struct redlock__lease *lease, const struct redlock__lease_vote *vote,
-                           int64_t now_ns)
+void redlock__lease_handle_vote(struct redlock__lease *lease,
+                                const struct redlock__lease_vote *vote, int64_t now_ns)
 {
     if (vote->vote == REDLOCK_VOTE_OURS && lease->fenced)
         record_fencing_reply(lease, vote);
-    if (vote->command == REDLOCK__CMD_SET || vote->command == REDLOCK__CMD_GRANT)
+    if (vote->command == REDLOCK__CMD_SET || vote->command == REDLOCK__CMD_FENCE_ACQUIRE)
         count_timely_grant(lease, vote, now_ns);
     if (vote->command == REDLOCK__CMD_EXTEND)
         check_key_loss(lease, vote->nodes, vote->vote, now_ns);
     if (vote->round_no != lease->round_no)
         return;
-    redlock__lease_record(lease, vote->nodes, vote->vote, vote->text, now_ns);
-    if (redlock__round_answer(&lease->round, vote->nodes, vote->vote))
+    redlock__lease_record_vote(lease, vote->nodes, vote->vote, vote->text, now_ns);
+    if (redlock__round_vote(&lease->round, vote->nodes, vote->vote))
         finish_round(lease, vote->random, now_ns);
     else if (lease->state == REDLOCK__LEASE_RELEASING &&
              lease->round.verdict == REDLOCK__ROUND_BUSY)
@@ -716,16 +721,16 @@ void redlock__lease_answer(struct redlock__lease *lease, const struct redlock__l
         apply_extend_replies(lease, vote->nodes);
 }
 
-void redlock__lease_forgotten(struct redlock__lease *lease, uint32_t node, uint64_t *random,
-                              int64_t now_ns)
+void redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node, uint64_t *random,
+                                     int64_t now_ns)
 {
     if (!has_counted_set(lease) && lease->state != REDLOCK__LEASE_ACQUIRING)
         return;
-    if (lease->nodes[node].vote == REDLOCK_VOTE_OURS || (lease->round.owed >> node & 1) != 0)
-        redlock__lease_record(lease, UINT32_C(1) << node, REDLOCK_VOTE_DOWN,
-                              "the node restarted or was flushed after the request", now_ns);
+    if (lease->nodes[node].vote == REDLOCK_VOTE_OURS || (lease->round.pending >> node & 1) != 0)
+        redlock__lease_record_vote(lease, UINT32_C(1) << node, REDLOCK_VOTE_DOWN,
+                                   "the node restarted or was flushed after the request", now_ns);
     remove_from_counted_set(lease, UINT32_C(1) << node, now_ns);
-    if (redlock__round_answer(&lease->round, UINT32_C(1) << node, REDLOCK_VOTE_DOWN))
+    if (redlock__round_vote(&lease->round, UINT32_C(1) << node, REDLOCK_VOTE_DOWN))
         finish_round(lease, random, now_ns);
 }
 
@@ -737,7 +742,7 @@ void redlock__lease_stop(struct redlock__lease *lease, int reason)
     case REDLOCK__OP_NONE:
         break;
     case REDLOCK__OP_ACQUIRE:
-        lease->wants = lease->grant != NULL ? REDLOCK__WANT_ABANDON : 0;
+        lease->wants = lease->claim != NULL ? REDLOCK__WANT_ABANDON : 0;
         give_up_acquire(lease, reason);
         break;
     case REDLOCK__OP_EXTEND:
@@ -745,7 +750,7 @@ void redlock__lease_stop(struct redlock__lease *lease, int reason)
         /* Renew now. A due renewal may have merged with the cancelled extend, or the extend may
          * have shortened the deadline. */
         if (lease->renews && lease->state == REDLOCK__LEASE_HELD &&
-            lease->deadline_ns < lease->cap_ns)
+            lease->deadline_ns < lease->hold_limit_ns)
             lease->wants |= REDLOCK__WANT_EXTEND;
         lease->automatic = true;
         finish_operation(lease, reason);
@@ -801,7 +806,7 @@ int64_t redlock__lease_next_deadline(const struct redlock__lease *lease)
     case REDLOCK__LEASE_RENEWING:
         return held_until(lease);
     case REDLOCK__LEASE_LOST:
-        return lease->grant != NULL ? lease->promised_ns : REDLOCK__NEVER;
+        return lease->claim != NULL ? lease->promised_ns : REDLOCK__NEVER;
     case REDLOCK__LEASE_IMPORTED:
     case REDLOCK__LEASE_RELEASING:
     case REDLOCK__LEASE_ENDED:
@@ -832,7 +837,7 @@ bool redlock__lease_join_renewal(struct redlock__lease *lease, int64_t now_ns)
     int64_t early_ns = redlock__ms_to_ns(lease->ttl_ms) / BATCH_DIVISOR;
 
     if (lease->state != REDLOCK__LEASE_HELD || lease->renew_ns == REDLOCK__NEVER ||
-        redlock__add(lease->renew_ns, -early_ns) > now_ns)
+        redlock__add_saturating(lease->renew_ns, -early_ns) > now_ns)
         return false;
     lease->renew_ns = REDLOCK__NEVER;
     lease->wants |= REDLOCK__WANT_EXTEND;

@@ -77,12 +77,12 @@ enum redlock__lease_op {
 
 /* Bits of `wants`: actions that the scheduler performs and then clears. */
 enum {
-    REDLOCK__WANT_ABANDON = 1, /* drop the claim and release its keys */
-    REDLOCK__WANT_EXTEND = 2,  /* begin an extend round */
-    REDLOCK__WANT_RELEASE = 4, /* begin a release round */
-    REDLOCK__WANT_REFILL = 8,  /* set the key again on the `refill` nodes */
-    REDLOCK__WANT_PTTL = 16,   /* read the other owner's TTL from `busy_nodes` */
-    REDLOCK__WANT_SETTLE = 32  /* commit the fencing token on the `uncommitted` nodes */
+    REDLOCK__WANT_ABANDON = 1,   /* drop the claim and release its keys */
+    REDLOCK__WANT_EXTEND = 2,    /* begin an extend round */
+    REDLOCK__WANT_RELEASE = 4,   /* begin a release round */
+    REDLOCK__WANT_REFILL = 8,    /* set the key again on the `refill` nodes */
+    REDLOCK__WANT_TTL_HINT = 16, /* read the other owner's TTL from `busy_nodes` */
+    REDLOCK__WANT_COMMIT = 32    /* commit the fencing token on the `uncommitted` nodes */
 };
 
 /* Bits of `events`. Lower bits are delivered first. */
@@ -107,39 +107,39 @@ struct redlock__lease_config {
 
 /* The state of a lease on one node. */
 struct redlock__lease_node {
-    int64_t end_ns;     /* local time until which the node keeps the key, if it is counted */
-    int64_t shift_ns;   /* total of the node's clock jumps since the round began */
-    int64_t fence;      /* fencing token that the node proposed in this round, or 0 */
-    char *text;         /* owned reason for the vote, or NULL */
-    int32_t elapsed_us; /* time to the reply in this round (saturating), or -1 without a reply */
+    int64_t expiry_ns;     /* local time until which the node keeps the key, if it is counted */
+    int64_t clock_jump_ns; /* total of the node's clock jumps since the round began */
+    int64_t fence;         /* fencing token that the node proposed in this round, or 0 */
+    char *text;            /* owned reason for the vote, or NULL */
+    int32_t elapsed_us;    /* time to the reply in this round (saturating), or -1 without a reply */
     redlock_vote vote;
 };
 
 struct redlock__lease {
-    struct redlock__timer timer;       /* next run by the scheduler; must be first */
-    struct redlock__timer pace;        /* armed while the throttle defers a renewal */
-    struct redlock__lease *next_event; /* link in the lease table's event list */
-    struct redlock__lease *next_work;  /* link in the lease table's work list */
-    struct redlock__key *name;         /* holds a reference */
-    struct redlock__claim *grant;      /* NULL before an attempt and once it is dropped */
-    const uint32_t *node_ppm;          /* drift allowance of each node; borrowed */
-    uint32_t *adopted_runs;      /* owned run ID digests from the token; NULL unless imported */
+    struct redlock__timer timer;          /* next run by the scheduler; must be first */
+    struct redlock__timer throttle_timer; /* armed while the throttle defers a renewal */
+    struct redlock__lease *next_event;    /* link in the lease table's event list */
+    struct redlock__lease *next_work;     /* link in the lease table's work list */
+    struct redlock__key *key;             /* holds a reference */
+    struct redlock__claim *claim;         /* NULL before an attempt and once it is dropped */
+    const uint32_t *node_ppm;             /* drift allowance of each node; borrowed */
+    uint32_t *imported_runs;     /* owned run ID digests from the token; NULL unless imported */
     void *user;                  /* the public lock handle */
     struct redlock__round round; /* the current or most recent round */
 
     int64_t ttl_ms; /* TTL of the acquire or of the last successful extend */
     int64_t min_validity_ms, max_hold_ms;
     int64_t retry_base_ms, retry_cap_ms;
-    int64_t gate_ns;     /* a round that waits for connections begins no later than this */
-    int64_t deadline_ns; /* end of the validity, or 0 if the lock is not held */
-    int64_t promised_ns; /* the latest deadline ever reported; 0 if the lock was never held */
-    int64_t cap_ns;      /* latest deadline that max_hold_ms allows, or REDLOCK__NEVER */
+    int64_t start_deadline_ns; /* a round that waits for connections begins no later than this */
+    int64_t deadline_ns;       /* end of the validity, or 0 if the lock is not held */
+    int64_t promised_ns;       /* the latest deadline ever reported; 0 if the lock was never held */
+    int64_t hold_limit_ns;     /* latest deadline that max_hold_ms allows, or REDLOCK__NEVER */
 
     /* Used while acquiring. */
     struct redlock__lease *next_waiting; /* link in the key's queue */
     int64_t wait_until_ns;               /* end of a timed wait, or REDLOCK__NEVER */
     int64_t retry_ns;                    /* earliest time of the next attempt */
-    uint32_t busy_at;                    /* nodes with another owner in the last attempt */
+    uint32_t busy_nodes;                 /* nodes with another owner in the last attempt */
     uint8_t tries;                       /* backoff exponent */
 
     /* Used while held or imported. */
@@ -153,32 +153,32 @@ struct redlock__lease {
     uint32_t counted;         /* the counted set */
     uint32_t awaited;  /* nodes whose reply to the acquire is outstanding and would still count */
     uint32_t round_no; /* current round, from 1; replies to other rounds do not vote */
-    uint32_t turn;     /* position in the queue for a WAIT connection, or 0 if not queued */
+    uint32_t replica_ticket; /* position in the queue for a WAIT connection, or 0 if not queued */
 
     int result;      /* result of the last operation, or REDLOCK_PENDING during one */
     int last_reason; /* why the last attempt failed, or REDLOCK_PENDING if none has */
-    uint32_t n, quorum;
+    uint32_t node_count, quorum;
     uint32_t wants, events; /* REDLOCK__WANT_* and REDLOCK__EVENT_BIT_* flags */
     enum redlock__command round_command;
     enum redlock__lease_state state;
-    enum redlock__lease_state counted_state; /* state at the last update of the statistics */
+    enum redlock__lease_state stats_state; /* state at the last update of the statistics */
     enum redlock__lease_op op;
     bool in_events, in_work; /* linked into the event list, the work list */
     bool queued;             /* linked into the key's queue */
     bool reread;             /* the membership records were read again for this acquire */
-    bool once;               /* the acquire does not retry */
+    bool single_attempt;     /* the acquire does not retry */
     bool slowed;             /* the current retry delay was lengthened to rely on a wake-up */
     bool renews;             /* automatic renewal is on */
     bool fenced;             /* the lock has or needs a fencing token */
     bool automatic;          /* the current extend round is a renewal, not a manual extend */
     bool failing;            /* renewals are failing and the event has been raised */
-    bool adopted;            /* created from a token; never sets a missing key again */
+    bool imported;           /* created from a token; never sets a missing key again */
     bool detaching;          /* a detach has begun */
-    bool seen_foreign;       /* an extend found another owner's key */
-    bool outlived;           /* the lease was lost because its deadline passed */
+    bool saw_other_owner;    /* an extend found another owner's key */
+    bool expired;            /* the lease was lost because its deadline passed */
 
-    uint32_t unsettled; /* nodes whose counter may be below `fence` */
-    int64_t fence;      /* the fencing token, or 0 until one is chosen */
+    uint32_t uncommitted; /* nodes whose counter may be below `fence` */
+    int64_t fence;        /* the fencing token, or 0 until one is chosen */
 
     struct redlock__lease_node nodes[]; /* node_count entries */
 };
@@ -195,7 +195,7 @@ void redlock__lease_free(struct redlock__lease *lease);
 /* Return why a LOST lease ended: REDLOCK_EXPIRED if its deadline passed, otherwise REDLOCK_LOST. */
 static inline int redlock__lease_lost_reason(const struct redlock__lease *lease)
 {
-    return lease->outlived ? REDLOCK_EXPIRED : REDLOCK_LOST;
+    return lease->expired ? REDLOCK_EXPIRED : REDLOCK_LOST;
 }
 
 /* Return the lease's TTL, or the TTL of its latest extend round if that is longer. */
@@ -206,7 +206,7 @@ int64_t redlock__lease_longest_ttl_ms(const struct redlock__lease *lease);
 void redlock__lease_start_acquire(struct redlock__lease *lease, int64_t wait_ms, int64_t now_ns);
 
 /* Put a new lease into the IMPORTED state, with the counted set from its token. */
-void redlock__lease_start_adopted(struct redlock__lease *lease, uint32_t counted);
+void redlock__lease_start_imported(struct redlock__lease *lease, uint32_t counted);
 
 /* Start a manual extend to ttl_ms by requesting an extend round. Fails at once if the lease is
  * LOST. */
@@ -238,11 +238,12 @@ void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__
 
 /* Open the second round of a fenced attempt, which commits the chosen fencing token. It keeps the
  * start time and clock jumps of the first round. */
-void redlock__lease_begin_settle(struct redlock__lease *lease);
+void redlock__lease_begin_commit(struct redlock__lease *lease);
 
 /* Lower the deadline if the requested extend has a TTL shorter than the remaining validity. This
  * takes effect before the request is sent, regardless of its outcome. */
-void redlock__lease_lower(struct redlock__lease *lease, uint32_t drift_ppm, int64_t now_ns);
+void redlock__lease_apply_shorter_ttl(struct redlock__lease *lease, uint32_t drift_ppm,
+                                      int64_t now_ns);
 
 /* Open an extend round and enter RENEWING. Only nodes in `voters` may join the counted set. */
 void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t voters, int64_t now_ns);
@@ -256,32 +257,32 @@ struct redlock__lease_vote {
     enum redlock__command command; /* the command of the request's round */
     uint32_t round_no;             /* 0 for a background request */
     redlock_vote vote;
-    int64_t number;   /* fencing token proposed by a fenced grant */
+    int64_t fence;    /* fencing token proposed by a fenced grant */
     const char *text; /* reason for the vote, or ""; borrowed */
     uint64_t *random; /* generator state for the backoff, in case the attempt fails */
 };
 
 /* Apply a vote to the lease, and finish the round if the vote decides it. A vote from an earlier
  * round can still change the counted set. */
-void redlock__lease_answer(struct redlock__lease *lease, const struct redlock__lease_vote *vote,
-                           int64_t now_ns);
+void redlock__lease_handle_vote(struct redlock__lease *lease,
+                                const struct redlock__lease_vote *vote, int64_t now_ns);
 
 /* Move a node's expiry time earlier because its clock jumped forward by jump_ns. This may shorten
  * or lose the lease. */
-void redlock__lease_stepped(struct redlock__lease *lease, uint32_t node, int64_t jump_ns,
-                            int64_t now_ns);
+void redlock__lease_handle_clock_jump(struct redlock__lease *lease, uint32_t node, int64_t jump_ns,
+                                      int64_t now_ns);
 
 /* Withdraw the vote of a node that restarted or was flushed, and remove it from the counted set.
  * This may decide the open round or lose the lease. */
-void redlock__lease_forgotten(struct redlock__lease *lease, uint32_t node, uint64_t *random,
-                              int64_t now_ns);
+void redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node, uint64_t *random,
+                                     int64_t now_ns);
 
 /* Return how many counted nodes can lose the key without breaking the quorum, or -1 if the lock is
  * not held. */
 int redlock__lease_margin(const struct redlock__lease *lease, int64_t now_ns);
 
 /* Return true if more than min_validity_ms of validity remains at now_ns. */
-bool redlock__lease_held(const struct redlock__lease *lease, int64_t now_ns);
+bool redlock__lease_is_held(const struct redlock__lease *lease, int64_t now_ns);
 
 /* Return when redlock__lease_handle_deadline() must next be called, or REDLOCK__NEVER. */
 int64_t redlock__lease_next_deadline(const struct redlock__lease *lease);
@@ -295,10 +296,10 @@ bool redlock__lease_join_renewal(struct redlock__lease *lease, int64_t now_ns);
 void redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random, int64_t now_ns);
 
 /* Record the vote of `nodes` with a copy of `text`. If out of memory, only the text is lost. */
-void redlock__lease_record(struct redlock__lease *lease, uint32_t nodes, redlock_vote vote,
-                           const char *text, int64_t now_ns);
+void redlock__lease_record_vote(struct redlock__lease *lease, uint32_t nodes, redlock_vote vote,
+                                const char *text, int64_t now_ns);
 
 /* Return the reason for a node's vote, or "". The string is valid until the lease changes. */
-const char *redlock__lease_text(const struct redlock__lease *lease, uint32_t node);
+const char *redlock__lease_vote_text(const struct redlock__lease *lease, uint32_t node);
 
 #endif

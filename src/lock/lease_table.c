@@ -13,7 +13,7 @@ void redlock__lease_table_destroy(struct redlock__lease_table *leases)
 
     for (uint32_t i = 0; (lease = redlock__lease_table_at(leases, i)) != NULL; i++)
         redlock__lease_free(lease);
-    redlock__key_table_destroy(&leases->names);
+    redlock__key_table_destroy(&leases->keys);
     redlock__timers_destroy(&leases->timers);
 }
 
@@ -30,8 +30,8 @@ int redlock__lease_table_add(struct redlock__lease_table *leases, const void *ke
     lease = redlock__lease_new(node_count, config, node_ppm);
     if (lease == NULL)
         return REDLOCK_ERR_MEMORY;
-    lease->name = redlock__key_ref(&leases->names, key, key_len);
-    if (lease->name == NULL) {
+    lease->key = redlock__key_ref(&leases->keys, key, key_len);
+    if (lease->key == NULL) {
         redlock__lease_free(lease);
         return REDLOCK_ERR_MEMORY;
     }
@@ -61,10 +61,10 @@ void redlock__lease_table_remove(struct redlock__lease_table *leases, struct red
             leases->events_tail = previous;
     }
     redlock__timers_stop(&leases->timers, &lease->timer);
-    leases->renewing -= lease->counted_state == REDLOCK__LEASE_RENEWING;
-    leases->rounds -= redlock__lease_in_round(lease->counted_state);
+    leases->renewing -= lease->stats_state == REDLOCK__LEASE_RENEWING;
+    leases->open_rounds -= redlock__lease_in_round(lease->stats_state);
     leases->count--;
-    assert(leases->count > 0 || leases->rounds == 0);
+    assert(leases->count > 0 || leases->open_rounds == 0);
 }
 
 struct redlock__lease *redlock__lease_table_at(const struct redlock__lease_table *leases,
@@ -108,8 +108,8 @@ void redlock__lease_table_schedule_waiting(struct redlock__lease_table *leases)
 
 void redlock__lease_table_recheck_at(struct redlock__lease_table *leases, int64_t time_ns)
 {
-    if (time_ns < leases->look_ns)
-        leases->look_ns = time_ns;
+    if (time_ns < leases->recheck_ns)
+        leases->recheck_ns = time_ns;
 }
 
 void redlock__lease_table_post_events(struct redlock__lease_table *leases,
@@ -136,7 +136,7 @@ redlock_event redlock__lease_table_pull_event(struct redlock__lease_table *lease
 
     while ((lease = leases->events_head) != NULL) {
         if (lease->events != 0) {
-            uint32_t first = redlock__first(lease->events);
+            uint32_t first = redlock__first_node(lease->events);
 
             lease->events &= lease->events - 1;
             *source = lease;
@@ -162,14 +162,14 @@ static void count_failed_attempt(struct redlock__lease_table *leases,
  * successful acquire, also mark the claim as held. */
 static void count_state_change(struct redlock__lease_table *leases, struct redlock__lease *lease)
 {
-    enum redlock__lease_state old_state = lease->counted_state, new_state = lease->state;
+    enum redlock__lease_state old_state = lease->stats_state, new_state = lease->state;
 
-    lease->counted_state = new_state;
-    leases->rounds += redlock__lease_in_round(new_state) - redlock__lease_in_round(old_state);
+    lease->stats_state = new_state;
+    leases->open_rounds += redlock__lease_in_round(new_state) - redlock__lease_in_round(old_state);
     if (old_state == REDLOCK__LEASE_ACQUIRING && new_state == REDLOCK__LEASE_HELD) {
         leases->stats.acquired++;
-        leases->began = true;
-        lease->grant->held = true;
+        leases->ever_held = true;
+        lease->claim->was_held = true;
     } else if (old_state == REDLOCK__LEASE_ACQUIRING) {
         count_failed_attempt(leases, lease);
     } else if (old_state == REDLOCK__LEASE_RENEWING) {
@@ -177,7 +177,7 @@ static void count_state_change(struct redlock__lease_table *leases, struct redlo
         leases->renewing--;
         if (lease->round.verdict == REDLOCK__ROUND_WON && new_state == REDLOCK__LEASE_HELD) {
             leases->stats.extended++;
-            leases->began = true;
+            leases->ever_held = true;
         } else {
             leases->stats.extend_failed++;
         }
@@ -193,6 +193,6 @@ static void count_state_change(struct redlock__lease_table *leases, struct redlo
 void redlock__lease_table_update_counters(struct redlock__lease_table *leases,
                                           struct redlock__lease *lease)
 {
-    if (lease->counted_state != lease->state)
+    if (lease->stats_state != lease->state)
         count_state_change(leases, lease);
 }

@@ -16,18 +16,18 @@
 
 struct redlock__lease_table {
     struct redlock__timers timers; /* one per lease; also used to enumerate the leases */
-    struct redlock__key_table names;
+    struct redlock__key_table keys;
     uint32_t count;
     uint32_t max_locks; /* limit on `count` */
     struct redlock__lease *events_head;
     struct redlock__lease *events_tail;
     struct redlock__lease *work_head;
     struct redlock__lease *work_tail;
-    int64_t look_ns;   /* when to run the scheduler's current lease again */
-    uint32_t rounds;   /* open acquire and release rounds */
-    uint32_t renewing; /* open extend rounds */
+    int64_t recheck_ns;   /* when to run the scheduler's current lease again */
+    uint32_t open_rounds; /* open acquire and release rounds */
+    uint32_t renewing;    /* open extend rounds */
     redlock_stats stats;
-    bool began;      /* a lock was held, so a config mismatch now only costs the node its vote */
+    bool ever_held;  /* a lock was held, so a config mismatch now only costs the node its vote */
     uint64_t random; /* state of random.h's generator */
 };
 

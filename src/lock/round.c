@@ -13,14 +13,14 @@
 static enum redlock__verdict check_majority(const struct redlock__round *round)
 {
     uint32_t older = round->counted & ~round->young;
-    uint32_t replied = (round->ours | round->foreign) & older;
+    uint32_t replied = (round->ours | round->other_owner) & older;
 
-    if (redlock__count(round->ours & older) >= round->quorum ||
-        redlock__count(replied | (round->owed & older)) < round->quorum)
+    if (redlock__count_nodes(round->ours & older) >= round->quorum ||
+        redlock__count_nodes(replied | (round->pending & older)) < round->quorum)
         return REDLOCK__ROUND_WON;
     /* The older nodes may still form a majority by themselves, or too few of them may answer. */
-    if (redlock__count((round->ours | round->owed) & older) >= round->quorum ||
-        redlock__count(replied) < round->quorum)
+    if (redlock__count_nodes((round->ours | round->pending) & older) >= round->quorum ||
+        redlock__count_nodes(replied) < round->quorum)
         return REDLOCK__ROUND_OPEN;
     return REDLOCK__ROUND_BUSY;
 }
@@ -30,14 +30,14 @@ static enum redlock__verdict compute_verdict(const struct redlock__round *round)
 {
     uint32_t replies;
 
-    if (redlock__count(round->ours & round->counted) >= round->quorum)
+    if (redlock__count_nodes(round->ours & round->counted) >= round->quorum)
         return check_majority(round);
-    if (redlock__count((round->ours | round->owed) & round->counted) >= round->quorum)
+    if (redlock__count_nodes((round->ours | round->pending) & round->counted) >= round->quorum)
         return REDLOCK__ROUND_OPEN;
-    replies = redlock__count(round->ours | round->free | round->foreign);
+    replies = redlock__count_nodes(round->ours | round->free | round->other_owner);
     if (replies >= round->quorum)
         return REDLOCK__ROUND_BUSY;
-    if (replies + redlock__count(round->owed) < round->quorum)
+    if (replies + redlock__count_nodes(round->pending) < round->quorum)
         return REDLOCK__ROUND_NO_QUORUM;
     return REDLOCK__ROUND_OPEN;
 }
@@ -46,7 +46,7 @@ static enum redlock__verdict compute_verdict(const struct redlock__round *round)
  * it. */
 static bool seal_verdict(struct redlock__round *round)
 {
-    assert((round->owed & (round->ours | round->free | round->foreign)) == 0);
+    assert((round->pending & (round->ours | round->free | round->other_owner)) == 0);
     if (round->verdict != REDLOCK__ROUND_OPEN)
         return false;
     round->verdict = compute_verdict(round);
@@ -57,16 +57,16 @@ void redlock__round_begin(struct redlock__round *round, uint32_t quorum, uint32_
                           uint32_t pending, int64_t start_ns)
 {
     *round = (struct redlock__round){
-        .quorum = quorum, .counted = counted, .owed = pending, .start_ns = start_ns};
+        .quorum = quorum, .counted = counted, .pending = pending, .start_ns = start_ns};
     round->verdict = compute_verdict(round);
 }
 
-bool redlock__round_answer(struct redlock__round *round, uint32_t nodes, redlock_vote vote)
+bool redlock__round_vote(struct redlock__round *round, uint32_t nodes, redlock_vote vote)
 {
-    round->owed &= ~nodes;
+    round->pending &= ~nodes;
     round->ours &= ~nodes;
     round->free &= ~nodes;
-    round->foreign &= ~nodes;
+    round->other_owner &= ~nodes;
     switch (vote) {
     case REDLOCK_VOTE_OURS:
         round->ours |= nodes;
@@ -75,7 +75,7 @@ bool redlock__round_answer(struct redlock__round *round, uint32_t nodes, redlock
         round->free |= nodes;
         break;
     case REDLOCK_VOTE_OTHER_OWNER:
-        round->foreign |= nodes;
+        round->other_owner |= nodes;
         break;
     case REDLOCK_VOTE_NONE:
     case REDLOCK_VOTE_ERROR:
@@ -95,7 +95,7 @@ bool redlock__round_exclude(struct redlock__round *round, uint32_t nodes)
 
 bool redlock__round_give_up(struct redlock__round *round)
 {
-    round->owed = 0;
+    round->pending = 0;
     if (!seal_verdict(round))
         return false;
     if (round->verdict == REDLOCK__ROUND_WON) /* The older nodes had too little time to answer. */

@@ -25,11 +25,11 @@ enum redlock__verdict {
 };
 
 struct redlock__round {
-    int64_t start_ns;             /* time before the first request was queued (Redlock step 1) */
-    uint32_t counted;             /* nodes whose success counts towards the quorum */
-    uint32_t young;               /* may have lost the key in a restart; set before any vote */
-    uint32_t owed;                /* nodes that have not voted yet */
-    uint32_t ours, free, foreign; /* nodes by vote; a node in none of the masks failed */
+    int64_t start_ns; /* time before the first request was queued (Redlock step 1) */
+    uint32_t counted; /* nodes whose success counts towards the quorum */
+    uint32_t young;   /* may have lost the key in a restart; set before any vote */
+    uint32_t pending; /* nodes that have not voted yet */
+    uint32_t ours, free, other_owner; /* nodes by vote; a node in none of the masks failed */
     uint32_t quorum;
     enum redlock__verdict verdict;
 };
@@ -41,7 +41,7 @@ void redlock__round_begin(struct redlock__round *round, uint32_t quorum, uint32_
 
 /* Record the vote of `nodes`, replacing any earlier vote. Returns true if this seals the
  * verdict. */
-bool redlock__round_answer(struct redlock__round *round, uint32_t nodes, redlock_vote vote);
+bool redlock__round_vote(struct redlock__round *round, uint32_t nodes, redlock_vote vote);
 
 /* Stop counting the votes of `nodes` in this round. Returns true if that decides the verdict. */
 bool redlock__round_exclude(struct redlock__round *round, uint32_t nodes);

@@ -66,13 +66,13 @@ void redlock__token_format(const struct redlock__token *token,
     int used =
         snprintf(text, REDLOCK_TOKEN_LEN, "%s:%08" PRIx32 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-",
                  token->value, list->fingerprint, (uint64_t)token->ttl_ms, (uint64_t)token->fence,
-                 (uint64_t)token->cut_ms);
+                 (uint64_t)token->ttl_cap_ms);
 
     for (uint32_t rank = 0; rank < list->count; rank++) {
         uint32_t i = list->order[rank];
         uint32_t flags = (token->counted >> i & 1) * FLAG_COUNTED |
                          (token->distrusted >> i & 1) * FLAG_DISTRUSTED |
-                         (token->cut >> i & 1) * FLAG_CUT;
+                         (token->capped >> i & 1) * FLAG_CUT;
 
         used += snprintf(text + used, REDLOCK_TOKEN_LEN - (size_t)used, "%" PRIx32 "%08" PRIx32,
                          flags, token->runs[i]);
@@ -121,7 +121,7 @@ static bool read_nodes(const char *text, const struct redlock__token_list *list,
             return false;
         token->counted |= (flags & FLAG_COUNTED) != 0 ? bit : 0;
         token->distrusted |= (flags & FLAG_DISTRUSTED) != 0 ? bit : 0;
-        token->cut |= (flags & FLAG_CUT) != 0 ? bit : 0;
+        token->capped |= (flags & FLAG_CUT) != 0 ? bit : 0;
         token->runs[i] = (uint32_t)run;
     }
     return *text == '\0';
@@ -140,12 +140,12 @@ int redlock__token_parse(const char *text, const struct redlock__token_list *lis
     if (*text++ != ':' || !read_field(&text, UINT32_MAX, &fingerprint) ||
         !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.ttl_ms) ||
         !read_field(&text, REDLOCK__FENCE_MAX, &parsed.fence) ||
-        !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.cut_ms))
+        !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.ttl_cap_ms))
         return REDLOCK_ERR_TOKEN;
     if (fingerprint != list->fingerprint)
         return REDLOCK_ERR_NODE_LIST;
     if (!read_nodes(text, list, &parsed) || parsed.counted == 0 || parsed.ttl_ms == 0 ||
-        (parsed.cut == 0) != (parsed.cut_ms == 0))
+        (parsed.capped == 0) != (parsed.ttl_cap_ms == 0))
         return REDLOCK_ERR_TOKEN;
     *token = parsed;
     return 0;

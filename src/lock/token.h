@@ -22,8 +22,8 @@ struct redlock__token {
     int64_t fence;       /* fencing token, or 0 */
     uint32_t counted;    /* the lease's counted set */
     uint32_t distrusted; /* nodes whose copy of the key may come from a snapshot */
-    uint32_t cut;        /* nodes where a delayed extend may still lower the TTL to ttl_cap_ms */
-    int64_t cut_ms;
+    uint32_t capped;     /* nodes where a delayed extend may still lower the TTL to ttl_cap_ms */
+    int64_t ttl_cap_ms;
     uint32_t runs[REDLOCK_MAX_NODES]; /* see redlock__token_run() */
 };
 

@@ -29,7 +29,7 @@ static inline int64_t redlock__drift_ms(int64_t ttl_ms, uint32_t ppm)
 
     if (ppm != 0 && ttl_ms > max_product / (int64_t)ppm)
         return ttl_ms;
-    return redlock__add((ttl_ms * (int64_t)ppm + 999999) / 1000000, 2);
+    return redlock__add_saturating((ttl_ms * (int64_t)ppm + 999999) / 1000000, 2);
 }
 
 /* Return a non-negative TTL minus its drift allowance. The result may be negative. */
@@ -43,13 +43,13 @@ static inline int64_t redlock__usable_ms(int64_t ttl_ms, uint32_t ppm)
 static inline int64_t redlock__deadline(int64_t start_ns, int64_t ttl_ms, uint32_t ppm)
 {
     int64_t usable = redlock__usable_ms(ttl_ms, ppm);
-    return usable <= 0 ? start_ns : redlock__add(start_ns, redlock__ms_to_ns(usable));
+    return usable <= 0 ? start_ns : redlock__add_saturating(start_ns, redlock__ms_to_ns(usable));
 }
 
 /* Return the whole milliseconds until deadline_ns, or 0 if it has passed. */
 static inline int64_t redlock__remaining_ms(int64_t deadline_ns, int64_t now_ns)
 {
-    return deadline_ns <= now_ns ? 0 : redlock__add(deadline_ns, -now_ns) / REDLOCK__MS;
+    return deadline_ns <= now_ns ? 0 : redlock__add_saturating(deadline_ns, -now_ns) / REDLOCK__MS;
 }
 
 /* Return true if more than min_validity_ms whole milliseconds remain until deadline_ns. */
@@ -61,8 +61,8 @@ static inline bool redlock__is_held(int64_t deadline_ns, int64_t now_ns, int64_t
 /* Return the first time at which redlock__is_held() is false. */
 static inline int64_t redlock__held_until(int64_t deadline_ns, int64_t min_validity_ms)
 {
-    int64_t margin = redlock__ms_to_ns(redlock__add(min_validity_ms, 1));
-    return redlock__add(redlock__add(deadline_ns, -margin), 1);
+    int64_t margin = redlock__ms_to_ns(redlock__add_saturating(min_validity_ms, 1));
+    return redlock__add_saturating(redlock__add_saturating(deadline_ns, -margin), 1);
 }
 
 #endif

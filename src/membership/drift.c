@@ -7,7 +7,7 @@
 
 #include "util/arith.h"
 
-static const int64_t window_ns = REDLOCK__CLOCK_WINDOW_MS * REDLOCK__MS;
+static const int64_t window_ns = REDLOCK__DRIFT_WINDOW_MS * REDLOCK__MS;
 
 void redlock__drift_reset(struct redlock__drift *clock)
 {
@@ -17,7 +17,7 @@ void redlock__drift_reset(struct redlock__drift *clock)
 /* Return the largest change of offset that slewing could cause between two samples. */
 static int64_t max_slew_ns(const struct redlock__offset *from, const struct redlock__offset *to)
 {
-    return (to->read_ns - from->asked_ns) / (1000000 / REDLOCK__CLOCK_MAX_PPM);
+    return (to->read_ns - from->sent_ns) / (1000000 / REDLOCK__DRIFT_MAX_SLEW_PPM);
 }
 
 /* Return change_ns / period_ns in parts per million, rounded up or down and limited to +-10^9. */
@@ -39,43 +39,43 @@ static int32_t ratio_to_ppm(int64_t change_ns, int64_t period_ns, bool round_up)
 static void estimate_rate(struct redlock__drift *clock, const struct redlock__offset *from,
                           const struct redlock__offset *to)
 {
-    int64_t longest = to->read_ns - from->asked_ns, shortest = to->asked_ns - from->read_ns;
-    int64_t min_ns = to->least_ns - from->most_ns, max_ns = to->most_ns - from->least_ns;
+    int64_t longest = to->read_ns - from->sent_ns, shortest = to->sent_ns - from->read_ns;
+    int64_t min_ns = to->min_ns - from->max_ns, max_ns = to->max_ns - from->min_ns;
 
     if (shortest <= 0)
         return;
     clock->slowest_ppm = ratio_to_ppm(min_ns, min_ns > 0 ? longest : shortest, false);
     clock->fastest_ppm = ratio_to_ppm(max_ns, max_ns > 0 ? shortest : longest, true);
-    clock->rated = true;
+    clock->has_rate = true;
 }
 
 /* Discard the drift estimate and start both windows at the sample `offset`. */
 static void restart_windows(struct redlock__drift *clock, const struct redlock__offset *offset)
 {
     clock->older = clock->newer = *offset;
-    clock->rated = false;
+    clock->has_rate = false;
 }
 
 /* Update the drift estimate if the older window is long enough, and rotate the windows if the newer
  * one is. */
 static void advance_windows(struct redlock__drift *clock, const struct redlock__offset *offset)
 {
-    if (offset->asked_ns - clock->older.read_ns >= window_ns)
+    if (offset->sent_ns - clock->older.read_ns >= window_ns)
         estimate_rate(clock, &clock->older, offset);
-    if (offset->asked_ns - clock->newer.read_ns >= window_ns) {
+    if (offset->sent_ns - clock->newer.read_ns >= window_ns) {
         clock->older = clock->newer;
         clock->newer = *offset;
     }
 }
 
-bool redlock__drift_add_sample(struct redlock__drift *clock, const struct redlock__sample *sample)
+bool redlock__drift_add_sample(struct redlock__drift *clock,
+                               const struct redlock__clock_sample *sample)
 {
-    struct redlock__offset now = {.least_ns = sample->server_us * 1000 - sample->read_ns,
-                                  .most_ns = sample->server_us * 1000 + 1000 - sample->asked_ns,
-                                  .asked_ns = sample->asked_ns,
+    struct redlock__offset now = {.min_ns = sample->server_us * 1000 - sample->read_ns,
+                                  .max_ns = sample->server_us * 1000 + 1000 - sample->sent_ns,
+                                  .sent_ns = sample->sent_ns,
                                   .read_ns = sample->read_ns};
-    int64_t min_ns = now.least_ns - clock->last.most_ns,
-            max_ns = now.most_ns - clock->last.least_ns;
+    int64_t min_ns = now.min_ns - clock->last.max_ns, max_ns = now.max_ns - clock->last.min_ns;
     int64_t slew_ns = max_slew_ns(&clock->last, &now);
     bool jumped = clock->samples > 0 && (min_ns > slew_ns || max_ns < -slew_ns);
 
@@ -86,14 +86,14 @@ bool redlock__drift_add_sample(struct redlock__drift *clock, const struct redloc
         advance_windows(clock, &now);
     clock->samples += clock->samples < UINT32_MAX;
     if (jumped) {
-        clock->step_least_ns = min_ns;
-        clock->step_most_ns = max_ns;
-        clock->step_seen_ns = now.read_ns;
+        clock->jump_min_ns = min_ns;
+        clock->jump_max_ns = max_ns;
+        clock->jump_detected_ns = now.read_ns;
     }
     return jumped;
 }
 
 uint32_t redlock__drift_proven_ppm(const struct redlock__drift *clock)
 {
-    return clock->rated && clock->slowest_ppm > 0 ? (uint32_t)clock->slowest_ppm : 0;
+    return clock->has_rate && clock->slowest_ppm > 0 ? (uint32_t)clock->slowest_ppm : 0;
 }

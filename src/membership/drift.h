@@ -15,14 +15,14 @@
 #include "proto/server_info.h"
 
 enum {
-    REDLOCK__CLOCK_MAX_PPM = 100000, /* the fastest slew on Linux; anything faster is a jump */
-    REDLOCK__CLOCK_WINDOW_MS = 10000 /* minimum period over which drift is measured */
+    REDLOCK__DRIFT_MAX_SLEW_PPM = 100000, /* the fastest slew on Linux; anything faster is a jump */
+    REDLOCK__DRIFT_WINDOW_MS = 10000      /* minimum period over which drift is measured */
 };
 
 /* The clock offset measured by one sample. */
 struct redlock__offset {
-    int64_t least_ns, most_ns; /* bounds of server time minus local time */
-    int64_t asked_ns, read_ns; /* local times of the request and the reply */
+    int64_t min_ns, max_ns;   /* bounds of server time minus local time */
+    int64_t sent_ns, read_ns; /* local times of the request and the reply */
 };
 
 /* The measurements of one node's clock. */
@@ -30,10 +30,10 @@ struct redlock__drift {
     uint32_t samples;                    /* number of samples, saturating */
     struct redlock__offset last;         /* the latest sample */
     struct redlock__offset older, newer; /* first samples of the two overlapping windows */
-    bool rated;                          /* slowest_ppm and fastest_ppm are valid */
+    bool has_rate;                       /* slowest_ppm and fastest_ppm are valid */
     int32_t slowest_ppm, fastest_ppm;    /* bounds of the drift; positive if the node is fast */
-    int64_t step_least_ns, step_most_ns; /* bounds of the last jump; positive if forward */
-    int64_t step_seen_ns;                /* when the last jump was detected, or 0 */
+    int64_t jump_min_ns, jump_max_ns;    /* bounds of the last jump; positive if forward */
+    int64_t jump_detected_ns;            /* when the last jump was detected, or 0 */
 };
 
 /* Discard all measurements. */
@@ -41,7 +41,8 @@ void redlock__drift_reset(struct redlock__drift *clock);
 
 /* Add a TIME reply to the measurements. Return true, and record the jump, if the node's clock has
  * jumped in either direction since the previous sample. */
-bool redlock__drift_add_sample(struct redlock__drift *clock, const struct redlock__sample *sample);
+bool redlock__drift_add_sample(struct redlock__drift *clock,
+                               const struct redlock__clock_sample *sample);
 
 /* Return a lower bound of how much faster than the local clock the node's clock runs, in parts per
  * million. Return 0 if it is not known to be fast. */

@@ -17,10 +17,10 @@
 void redlock__member_init(struct redlock__member *member, uint32_t number, const char *address)
 {
     *member = (struct redlock__member){.number = number,
-                                       .barred_since_ns = REDLOCK__NEVER,
-                                       .seen_since_ns = REDLOCK__NEVER,
-                                       .counts_since_ns = REDLOCK__NEVER,
-                                       .forgot_ns = INT64_MIN};
+                                       .clock_jump_ns = REDLOCK__NEVER,
+                                       .first_seen_ns = REDLOCK__NEVER,
+                                       .voter_since_ns = REDLOCK__NEVER,
+                                       .fencing_lost_ns = INT64_MIN};
     (void)snprintf(member->address, sizeof member->address, "%s", address);
 }
 
@@ -29,9 +29,9 @@ void redlock__member_init(struct redlock__member *member, uint32_t number, const
 /* Start the node's quarantine period again at now_ns and discard the cached first-seen key. */
 static void restart_observation(struct redlock__member *member, int64_t now_ns)
 {
-    member->watched_ns = member->proven_ns = now_ns;
-    member->seen_since_ns = REDLOCK__NEVER;
-    member->seen[0] = '\0';
+    member->observed_since_ns = member->confirmed_ns = now_ns;
+    member->first_seen_ns = REDLOCK__NEVER;
+    member->first_seen[0] = '\0';
 }
 
 /* Return true if the node was promoted from replica after its second_repl_offset was
@@ -42,42 +42,43 @@ static bool was_promoted_since(const struct redlock__server_info *info, int64_t 
     return info->second_offset != -1 && info->second_offset != second_offset;
 }
 
-bool redlock__member_is_marked(const struct redlock__member *member)
+bool redlock__member_has_current_record(const struct redlock__member *member)
 {
-    return member->parsed && !member->marker.retired &&
-           member->facts.given[REDLOCK__FACT_REPLICATION] &&
-           !was_promoted_since(&member->facts, member->marker.second_offset) &&
-           strcmp(member->marker.run_id, member->facts.run_id) == 0;
+    return member->has_record && !member->record.retired &&
+           member->info.known[REDLOCK__INFO_REPLICATION] &&
+           !was_promoted_since(&member->info, member->record.second_offset) &&
+           strcmp(member->record.run_id, member->info.run_id) == 0;
 }
 
 /* A promoted replica may lack recent locks, and INFO stops showing the promotion after a restart.
  * Replication seen at any earlier time therefore also rules out durability. */
 bool redlock__member_is_durable(const struct redlock__member *member)
 {
-    const struct redlock__server_info *info = &member->facts;
+    const struct redlock__server_info *info = &member->info;
 
-    return (!member->parsed || member->marker.durable) && info->given[REDLOCK__FACT_SETTINGS] &&
-           info->durable && info->given[REDLOCK__FACT_REPLICATION] && !info->replica &&
+    return (!member->has_record || member->record.durable) && info->known[REDLOCK__INFO_SETTINGS] &&
+           info->durable && info->known[REDLOCK__INFO_REPLICATION] && !info->replica &&
            info->replicas == 0 && info->second_offset == -1 && !member->replicas_seen;
 }
 
-bool redlock__member_is_lapsed(const struct redlock__member *member)
+bool redlock__member_lost_durability(const struct redlock__member *member)
 {
-    return (member->waived || redlock__member_is_marked(member)) && member->marker.durable &&
-           member->facts.given[REDLOCK__FACT_SETTINGS] && member->facts.unlogged;
+    return (member->quarantine_waived || redlock__member_has_current_record(member)) &&
+           member->record.durable && member->info.known[REDLOCK__INFO_SETTINGS] &&
+           member->info.aof_disabled;
 }
 
 bool redlock__member_kept_data(const struct redlock__member *member,
                                const struct redlock__membership *membership)
 {
-    return membership->strict ? member->waived : member->started_durable;
+    return membership->strict ? member->quarantine_waived : member->started_durable;
 }
 
 bool redlock__member_is_young(const struct redlock__member *member, int64_t ttl_ms, int64_t now_ns)
 {
-    const struct redlock__server_info *info = &member->facts;
+    const struct redlock__server_info *info = &member->info;
 
-    if (!info->given[REDLOCK__FACT_SERVER] || info->uptime_s < 0)
+    if (!info->known[REDLOCK__INFO_SERVER] || info->uptime_s < 0)
         return false;
     return 1000 * info->uptime_s + (now_ns - info->uptime_read_ns) / REDLOCK__MS < ttl_ms;
 }
@@ -86,19 +87,19 @@ bool redlock__member_is_young(const struct redlock__member *member, int64_t ttl_
  * first-seen key, which the node deletes when a record is written. */
 static void update_record(struct redlock__member *member)
 {
-    member->parsed = member->facts.given[REDLOCK__FACT_MARKER] && member->facts.marked &&
-                     redlock__record_parse(member->facts.marker_text, &member->marker);
-    if (!redlock__member_is_marked(member))
+    member->has_record = member->info.known[REDLOCK__INFO_RECORD] && member->info.has_record &&
+                         redlock__record_parse(member->info.record_text, &member->record);
+    if (!redlock__member_has_current_record(member))
         return;
-    member->seen[0] = '\0';
-    member->seen_since_ns = REDLOCK__NEVER;
+    member->first_seen[0] = '\0';
+    member->first_seen_ns = REDLOCK__NEVER;
 }
 
 /* Parse the fencing epoch record from the server info. */
 static void update_epoch(struct redlock__member *member)
 {
-    member->based = member->facts.given[REDLOCK__FACT_FLOOR] &&
-                    redlock__epoch_parse(member->facts.base_text, &member->base);
+    member->has_epoch = member->info.known[REDLOCK__INFO_FENCE_STATE] &&
+                        redlock__epoch_parse(member->info.epoch_text, &member->epoch);
 }
 
 /* Record the node's role and replicas. If it is a replica, or has been one since `before`, its data
@@ -106,17 +107,17 @@ static void update_epoch(struct redlock__member *member)
 static bool update_replication(struct redlock__member *member,
                                const struct redlock__server_info *before, int64_t now_ns)
 {
-    const struct redlock__server_info *info = &member->facts;
+    const struct redlock__server_info *info = &member->info;
 
-    if (!info->given[REDLOCK__FACT_REPLICATION])
+    if (!info->known[REDLOCK__INFO_REPLICATION])
         return false;
     member->was_primary |= !info->replica;
     if (info->replicas != 0 || info->replica) /* an unknown count may hide replicas */
         member->replicas_seen = true;
-    if (!info->replica && (!before->given[REDLOCK__FACT_REPLICATION] ||
+    if (!info->replica && (!before->known[REDLOCK__INFO_REPLICATION] ||
                            !was_promoted_since(info, before->second_offset)))
         return false;
-    member->started_durable = member->waived = false;
+    member->started_durable = member->quarantine_waived = false;
     restart_observation(member, now_ns);
     return true;
 }
@@ -125,49 +126,49 @@ static bool update_replication(struct redlock__member *member,
  * and is now missing or out of date. The node's locks were then flushed or replaced too. */
 static bool detect_lost_record(struct redlock__member *member, const char *before, int64_t now_ns)
 {
-    const struct redlock__server_info *info = &member->facts;
+    const struct redlock__server_info *info = &member->info;
 
-    if (!info->given[REDLOCK__FACT_MARKER] || strcmp(before, info->marker_text) == 0 ||
-        redlock__member_is_marked(member))
+    if (!info->known[REDLOCK__INFO_RECORD] || strcmp(before, info->record_text) == 0 ||
+        redlock__member_has_current_record(member))
         return false;
-    member->started_durable = member->waived = false;
+    member->started_durable = member->quarantine_waived = false;
     restart_observation(member, now_ns);
     return true;
 }
 
-bool redlock__member_greeted(struct redlock__member *member,
-                             const struct redlock__server_info *info, int64_t now_ns)
+bool redlock__member_handle_handshake(struct redlock__member *member,
+                                      const struct redlock__server_info *info, int64_t now_ns)
 {
-    bool new_run = strcmp(member->facts.run_id, info->run_id) != 0;
-    bool reconnected = member->greeted;
-    struct redlock__server_info before = member->facts;
-    bool had_fencing_state = redlock__member_remembers(member);
-    bool was_volatile = before.given[REDLOCK__FACT_SETTINGS] && !before.durable;
+    bool new_run = strcmp(member->info.run_id, info->run_id) != 0;
+    bool reconnected = member->handshake_done;
+    struct redlock__server_info before = member->info;
+    bool had_fencing_state = redlock__member_has_fencing_state(member);
+    bool was_volatile = before.known[REDLOCK__INFO_SETTINGS] && !before.durable;
     bool data_replaced;
 
-    member->facts = *info;
-    member->greeted = true;
-    member->seen_owed = false;
+    member->info = *info;
+    member->handshake_done = true;
+    member->first_seen_pending = false;
     update_record(member);
     update_epoch(member);
     data_replaced = update_replication(member, &before, now_ns);
-    if (had_fencing_state && !redlock__member_remembers(member))
-        member->forgot_ns = now_ns;
-    member->proven_ns = member->watched_ns;
+    if (had_fencing_state && !redlock__member_has_fencing_state(member))
+        member->fencing_lost_ns = now_ns;
+    member->confirmed_ns = member->observed_since_ns;
     if (new_run || !reconnected) {
         member->started_durable =
-            redlock__member_is_durable(member) && (member->parsed || !was_volatile);
-        member->waived = member->started_durable && member->parsed;
+            redlock__member_is_durable(member) && (member->has_record || !was_volatile);
+        member->quarantine_waived = member->started_durable && member->has_record;
         /* Keys that survive a restart are affected by a clock jump during it. */
         if (!member->started_durable) {
             redlock__drift_reset(&member->clock);
-            redlock__member_unbar(member);
+            redlock__member_clear_clock_jump(member);
         }
         restart_observation(member, now_ns);
-        member->counts_since_ns = REDLOCK__NEVER;
-        return reconnected && !member->waived;
+        member->voter_since_ns = REDLOCK__NEVER;
+        return reconnected && !member->quarantine_waived;
     }
-    return detect_lost_record(member, before.marker_text, now_ns) || data_replaced;
+    return detect_lost_record(member, before.record_text, now_ns) || data_replaced;
 }
 
 /* Return true if two values of the first-seen key have the same first field. A clock jump changes
@@ -183,23 +184,24 @@ static bool is_same_first_seen(const char *a, const char *b)
  * flushed: restart its quarantine and return true. */
 static bool update_first_seen(struct redlock__member *member, int64_t now_ns)
 {
-    const struct redlock__server_info *info = &member->facts;
-    int64_t age_ns = redlock__max(info->seen_age_us, 0);
-    bool flushed = member->seen[0] != '\0' && !is_same_first_seen(member->seen, info->seen);
+    const struct redlock__server_info *info = &member->info;
+    int64_t age_ns = redlock__max(info->first_seen_age_us, 0);
+    bool flushed =
+        member->first_seen[0] != '\0' && !is_same_first_seen(member->first_seen, info->first_seen);
     int64_t since_ns;
 
-    member->seen_owed = false;
-    if (!info->given[REDLOCK__FACT_SEEN])
+    member->first_seen_pending = false;
+    if (!info->known[REDLOCK__INFO_FIRST_SEEN])
         return false;
     if (flushed)
         restart_observation(member, now_ns);
     age_ns = age_ns > INT64_MAX / 1000 ? INT64_MAX : age_ns * 1000;
-    since_ns = redlock__add(info->seen_asked_ns, -age_ns);
-    if (member->seen[0] == '\0') /* A flush before the key was created would go unnoticed. */
-        member->watched_ns = redlock__max(member->watched_ns, since_ns);
-    memcpy(member->seen, info->seen, sizeof member->seen);
-    member->seen_since_ns = since_ns;
-    member->proven_ns = info->seen_asked_ns;
+    since_ns = redlock__add_saturating(info->first_seen_sent_ns, -age_ns);
+    if (member->first_seen[0] == '\0') /* A flush before the key was created would go unnoticed. */
+        member->observed_since_ns = redlock__max(member->observed_since_ns, since_ns);
+    memcpy(member->first_seen, info->first_seen, sizeof member->first_seen);
+    member->first_seen_ns = since_ns;
+    member->confirmed_ns = info->first_seen_sent_ns;
     return flushed;
 }
 
@@ -208,57 +210,57 @@ static bool update_first_seen(struct redlock__member *member, int64_t now_ns)
 static bool update_info(struct redlock__member *member, enum redlock__command command,
                         const struct redlock__server_info *info, int64_t now_ns)
 {
-    struct redlock__server_info before = member->facts;
+    struct redlock__server_info before = member->info;
 
-    member->facts = *info;
+    member->info = *info;
     switch (redlock__info_kind_of(command)) {
-    case REDLOCK__FACT_MARKER:
+    case REDLOCK__INFO_RECORD:
         update_record(member);
-        if (info->refusal[REDLOCK__FACT_SEEN][0] != '\0') /* the only evidence available */
-            member->proven_ns = now_ns;
+        if (info->errors[REDLOCK__INFO_FIRST_SEEN][0] != '\0') /* the only evidence available */
+            member->confirmed_ns = now_ns;
         break;
-    case REDLOCK__FACT_REPLICATION:
+    case REDLOCK__INFO_REPLICATION:
         return update_replication(member, &before, now_ns);
-    case REDLOCK__FACT_SEEN:
+    case REDLOCK__INFO_FIRST_SEEN:
         return update_first_seen(member, now_ns);
-    case REDLOCK__FACT_FLOOR:
+    case REDLOCK__INFO_FENCE_STATE:
         update_epoch(member);
         break;
-    case REDLOCK__FACT_SERVER:
-    case REDLOCK__FACT_MEMORY:
-    case REDLOCK__FACT_SETTINGS:
-    case REDLOCK__FACT_CLOCK:
-    case REDLOCK__FACTS:
+    case REDLOCK__INFO_SERVER:
+    case REDLOCK__INFO_MEMORY:
+    case REDLOCK__INFO_SETTINGS:
+    case REDLOCK__INFO_CLOCK:
+    case REDLOCK__INFO_KINDS:
         break;
     }
-    return detect_lost_record(member, before.marker_text, now_ns);
+    return detect_lost_record(member, before.record_text, now_ns);
 }
 
-bool redlock__member_told(struct redlock__member *member, enum redlock__command command,
-                          const struct redlock__server_info *info, int64_t now_ns)
+bool redlock__member_handle_reply(struct redlock__member *member, enum redlock__command command,
+                                  const struct redlock__server_info *info, int64_t now_ns)
 {
-    bool had_fencing_state = redlock__member_remembers(member), lost_data;
+    bool had_fencing_state = redlock__member_has_fencing_state(member), lost_data;
 
     if (command == REDLOCK__CMD_INFO_SERVER) /* repeated because it failed in the handshake */
-        return redlock__member_greeted(member, info, now_ns);
-    if (strcmp(member->facts.run_id, info->run_id) != 0)
+        return redlock__member_handle_handshake(member, info, now_ns);
+    if (strcmp(member->info.run_id, info->run_id) != 0)
         return false; /* the handshake of this run has not been handled yet */
     lost_data = update_info(member, command, info, now_ns);
-    if (had_fencing_state && !redlock__member_remembers(member))
-        member->forgot_ns = now_ns;
+    if (had_fencing_state && !redlock__member_has_fencing_state(member))
+        member->fencing_lost_ns = now_ns;
     return lost_data;
 }
 
-void redlock__member_bar(struct redlock__member *member, int64_t now_ns)
+void redlock__member_record_clock_jump(struct redlock__member *member, int64_t now_ns)
 {
-    member->barred_since_ns = now_ns;
-    member->stepped_us = member->facts.sample.server_us;
+    member->clock_jump_ns = now_ns;
+    member->clock_jump_server_us = member->info.sample.server_us;
 }
 
-void redlock__member_unbar(struct redlock__member *member)
+void redlock__member_clear_clock_jump(struct redlock__member *member)
 {
-    member->barred_since_ns = REDLOCK__NEVER;
-    member->stepped_us = 0;
+    member->clock_jump_ns = REDLOCK__NEVER;
+    member->clock_jump_server_us = 0;
 }
 
 /* ---- eligibility -------------------------------------------------------- */
@@ -269,7 +271,7 @@ make_eligibility(redlock_eligibility kind, bool can_vote, int64_t can_vote_at_ns
                  const char *format, ...)
 {
     struct redlock__eligibility eligibility = {
-        .kind = kind, .counts = can_vote, .counts_at_ns = can_vote_at_ns};
+        .kind = kind, .can_vote = can_vote, .can_vote_at_ns = can_vote_at_ns};
     va_list arguments;
 
     assert(can_vote == (kind == REDLOCK_ELIGIBILITY_CAN_VOTE));
@@ -290,12 +292,13 @@ static int64_t ceil_seconds(int64_t ns)
 static int64_t quarantine_end_ns(const struct redlock__member *member,
                                  const struct redlock__membership *membership)
 {
-    int64_t end = redlock__add(member->watched_ns, membership->guard_ns);
+    int64_t end = redlock__add_saturating(member->observed_since_ns, membership->quarantine_ns);
 
-    if (member->seen_since_ns != REDLOCK__NEVER)
-        end = redlock__min(end,
-                           redlock__add(redlock__add(member->seen_since_ns, membership->guard_ns),
-                                        1000 * REDLOCK__MS));
+    if (member->first_seen_ns != REDLOCK__NEVER)
+        end = redlock__min(
+            end, redlock__add_saturating(
+                     redlock__add_saturating(member->first_seen_ns, membership->quarantine_ns),
+                     1000 * REDLOCK__MS));
     return end;
 }
 
@@ -303,7 +306,7 @@ static int64_t quarantine_end_ns(const struct redlock__member *member,
 static struct redlock__eligibility describe_local_quarantine(const struct redlock__member *member,
                                                              int64_t end_ns, int64_t now_ns)
 {
-    const char *refusal = member->facts.refusal[REDLOCK__FACT_SEEN];
+    const char *refusal = member->info.errors[REDLOCK__INFO_FIRST_SEEN];
     char error[REDLOCK_TEXT_LEN];
 
     return make_eligibility(REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
@@ -322,31 +325,31 @@ static struct redlock__eligibility check_quarantine(const struct redlock__member
     int64_t end_ns = quarantine_end_ns(member, membership);
 
     assert(membership->strict);
-    assert(!member->waived || member->started_durable);
-    if (redlock__member_is_lapsed(member))
+    assert(!member->quarantine_waived || member->started_durable);
+    if (redlock__member_lost_durability(member))
         return make_eligibility(
             REDLOCK_ELIGIBILITY_QUARANTINED, false, REDLOCK__NEVER,
             "initialized as durable, but appendonly is off, so a restart would lose locks; "
             "set appendonly yes");
-    if (redlock__member_is_marked(member))
+    if (redlock__member_has_current_record(member))
         return make_eligibility(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
                                 "its membership record is current");
-    if (member->waived)
+    if (member->quarantine_waived)
         return make_eligibility(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
                                 "restarted, but is durable and kept its data");
-    if (member->proven_ns >= end_ns)
+    if (member->confirmed_ns >= end_ns)
         return make_eligibility(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
                                 "its quarantine has ended");
-    end_ns = redlock__max(end_ns, redlock__add(now_ns, 1));
-    if (!membership->marked)
+    end_ns = redlock__max(end_ns, redlock__add_saturating(now_ns, 1));
+    if (!membership->initialized)
         return make_eligibility(
             REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
             "not initialized, can vote in %" PRId64
             " s; if no lock is held, run redlock init --no-leases-out --max-ttl %" PRId64 "ms",
             ceil_seconds(end_ns - now_ns), membership->max_ttl_ms);
-    if (member->facts.refusal[REDLOCK__FACT_SEEN][0] != '\0')
+    if (member->info.errors[REDLOCK__INFO_FIRST_SEEN][0] != '\0')
         return describe_local_quarantine(member, end_ns, now_ns);
-    if (!member->facts.marked)
+    if (!member->info.has_record)
         return make_eligibility(
             REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
             "has no membership record, so it is new or lost its data; can vote in %" PRId64 " s",
@@ -365,7 +368,7 @@ static struct redlock__eligibility check_unreadable(const struct redlock__member
 {
     char error[REDLOCK_TEXT_LEN];
 
-    (void)redlock__explain_error(error, member->facts.refusal[kind], permission);
+    (void)redlock__explain_error(error, member->info.errors[kind], permission);
     if (membership->strict)
         return make_eligibility(REDLOCK_ELIGIBILITY_UNREADABLE, false, REDLOCK__NEVER,
                                 "strict mode needs server info: %s", error);
@@ -379,13 +382,13 @@ static struct redlock__eligibility describe_clock_jump(const struct redlock__mem
                                                        int64_t now_ns)
 {
     const struct redlock__drift *clock = &member->clock;
-    int64_t end_ns = redlock__add(member->barred_since_ns, membership->guard_ns);
-    int64_t middle_ms = (clock->step_least_ns / 2 + clock->step_most_ns / 2) / REDLOCK__MS;
+    int64_t end_ns = redlock__add_saturating(member->clock_jump_ns, membership->quarantine_ns);
+    int64_t middle_ms = (clock->jump_min_ns / 2 + clock->jump_max_ns / 2) / REDLOCK__MS;
 
     return make_eligibility(
         REDLOCK_ELIGIBILITY_CLOCK_JUMP, false, end_ns,
         "its clock jumped by %+" PRId64 " ms %" PRId64 " s ago, can vote in %" PRId64 " s",
-        middle_ms, ceil_seconds(now_ns - member->barred_since_ns), ceil_seconds(end_ns - now_ns));
+        middle_ms, ceil_seconds(now_ns - member->clock_jump_ns), ceil_seconds(end_ns - now_ns));
 }
 
 /* Check the node's role, identity and settings. If they alone decide whether it can vote, fill
@@ -394,10 +397,10 @@ static bool check_configuration(const struct redlock__member *member,
                                 const struct redlock__membership *membership, int64_t now_ns,
                                 struct redlock__eligibility *eligibility)
 {
-    const struct redlock__server_info *info = &member->facts;
+    const struct redlock__server_info *info = &member->info;
     const char *cluster_error = redlock__server_info_cluster_error(info);
 
-    if (!member->greeted)
+    if (!member->handshake_done)
         *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_UNKNOWN, false, REDLOCK__NEVER,
                                         "not connected yet");
     else if (info->mode == REDLOCK__SERVER_SENTINEL)
@@ -413,42 +416,42 @@ static bool check_configuration(const struct redlock__member *member,
     else if (info->replica)
         *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_REPLICA, false, REDLOCK__NEVER,
                                         "a replica of another server; list its primary instead");
-    else if (member->twin != NULL)
+    else if (member->duplicate_of != NULL)
         *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_DUPLICATE, false, REDLOCK__NEVER,
                                         "the same server as %.64s (run id %.12s...)",
-                                        member->twin->address, info->run_id);
-    else if (member->misfit[0] != '\0')
+                                        member->duplicate_of->address, info->run_id);
+    else if (member->mismatch[0] != '\0')
         *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_CONFIG_MISMATCH, false, REDLOCK__NEVER,
-                                        "%s", member->misfit);
-    else if (info->policy[0] != '\0' && membership->strict && !membership->allow_eviction)
+                                        "%s", member->mismatch);
+    else if (info->eviction_policy[0] != '\0' && membership->strict && !membership->allow_eviction)
         *eligibility =
             make_eligibility(REDLOCK_ELIGIBILITY_EVICTING, false, REDLOCK__NEVER,
                              "maxmemory-policy %s may evict locks: set noeviction, or use "
                              "allow_eviction (--allow-eviction)",
-                             info->policy);
-    else if (member->parsed && member->marker.retired)
+                             info->eviction_policy);
+    else if (member->has_record && member->record.retired)
         *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_RETIRED, false, REDLOCK__NEVER,
                                         "retired by 'redlock init': list its replacement instead");
-    else if (!info->given[REDLOCK__FACT_SERVER])
-        *eligibility = check_unreadable(member, membership, REDLOCK__FACT_SERVER, "+info", now_ns);
+    else if (!info->known[REDLOCK__INFO_SERVER])
+        *eligibility = check_unreadable(member, membership, REDLOCK__INFO_SERVER, "+info", now_ns);
     else if (info->run_id[0] == '\0' && membership->strict)
         *eligibility = make_eligibility(
             REDLOCK_ELIGIBILITY_UNREADABLE, false, REDLOCK__NEVER,
             "INFO reports no run_id, so restarts cannot be detected; use standard mode");
-    else if (!info->given[REDLOCK__FACT_REPLICATION])
+    else if (!info->known[REDLOCK__INFO_REPLICATION])
         *eligibility =
-            check_unreadable(member, membership, REDLOCK__FACT_REPLICATION, "+info", now_ns);
-    else if (!info->given[REDLOCK__FACT_MARKER])
-        *eligibility = check_unreadable(member, membership, REDLOCK__FACT_MARKER,
+            check_unreadable(member, membership, REDLOCK__INFO_REPLICATION, "+info", now_ns);
+    else if (!info->known[REDLOCK__INFO_RECORD])
+        *eligibility = check_unreadable(member, membership, REDLOCK__INFO_RECORD,
                                         "+get ~libredlock:*", now_ns);
     else
         return false;
     return true;
 }
 
-struct redlock__eligibility redlock__member_standing(const struct redlock__member *member,
-                                                     const struct redlock__membership *membership,
-                                                     int64_t now_ns)
+struct redlock__eligibility
+redlock__member_eligibility(const struct redlock__member *member,
+                            const struct redlock__membership *membership, int64_t now_ns)
 {
     struct redlock__eligibility eligibility;
 
@@ -457,51 +460,55 @@ struct redlock__eligibility redlock__member_standing(const struct redlock__membe
     if (!membership->strict)
         return make_eligibility(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
                                 "can vote (standard mode)");
-    if (member->barred_since_ns != REDLOCK__NEVER &&
-        now_ns < redlock__add(member->barred_since_ns, membership->guard_ns))
+    if (member->clock_jump_ns != REDLOCK__NEVER &&
+        now_ns < redlock__add_saturating(member->clock_jump_ns, membership->quarantine_ns))
         return describe_clock_jump(member, membership, now_ns);
     return check_quarantine(member, membership, now_ns);
 }
 
-bool redlock__member_on_probation(const struct redlock__member *member,
-                                  const struct redlock__membership *membership, int64_t now_ns)
+bool redlock__member_needs_observation(const struct redlock__member *member,
+                                       const struct redlock__membership *membership, int64_t now_ns)
 {
     struct redlock__eligibility eligibility;
 
-    if (!membership->strict || member->waived || redlock__member_is_marked(member) ||
+    if (!membership->strict || member->quarantine_waived ||
+        redlock__member_has_current_record(member) ||
         check_configuration(member, membership, now_ns, &eligibility))
         return false;
-    return membership->marked || redlock__member_standing(member, membership, now_ns).kind !=
-                                     REDLOCK_ELIGIBILITY_CAN_VOTE;
+    return membership->initialized ||
+           redlock__member_eligibility(member, membership, now_ns).kind !=
+               REDLOCK_ELIGIBILITY_CAN_VOTE;
 }
 
-bool redlock__member_wants_mark(const struct redlock__member *member,
-                                const struct redlock__membership *membership, int64_t now_ns,
-                                struct redlock__record *record)
+bool redlock__member_needs_record(const struct redlock__member *member,
+                                  const struct redlock__membership *membership, int64_t now_ns,
+                                  struct redlock__record *record)
 {
-    bool clear_durable = member->parsed && member->marker.durable &&
+    bool clear_durable = member->has_record && member->record.durable &&
                          (member->replicas_seen ||
-                          (member->facts.given[REDLOCK__FACT_SETTINGS] && !member->facts.durable));
+                          (member->info.known[REDLOCK__INFO_SETTINGS] && !member->info.durable));
 
-    if (!membership->marked || !redlock__member_standing(member, membership, now_ns).counts ||
-        member->facts.mark_refused || (redlock__member_is_marked(member) && !clear_durable))
+    if (!membership->initialized ||
+        !redlock__member_eligibility(member, membership, now_ns).can_vote ||
+        member->info.record_write_denied ||
+        (redlock__member_has_current_record(member) && !clear_durable))
         return false;
-    *record = membership->marker;
-    record->member = member->parsed ? member->marker.member : member->number;
-    record->durable = member->facts.given[REDLOCK__FACT_SETTINGS] && member->facts.durable &&
+    *record = membership->record;
+    record->member = member->has_record ? member->record.member : member->number;
+    record->durable = member->info.known[REDLOCK__INFO_SETTINGS] && member->info.durable &&
                       !member->replicas_seen;
-    if (member->parsed && !member->marker.durable && !member->waived)
+    if (member->has_record && !member->record.durable && !member->quarantine_waived)
         record->durable = false; /* only initialization can set this again */
-    record->second_offset = member->facts.second_offset;
-    memcpy(record->run_id, member->facts.run_id, sizeof record->run_id);
+    record->second_offset = member->info.second_offset;
+    memcpy(record->run_id, member->info.run_id, sizeof record->run_id);
     return true;
 }
 
 /* ---- fencing ------------------------------------------------------------ */
 
-bool redlock__member_remembers(const struct redlock__member *member)
+bool redlock__member_has_fencing_state(const struct redlock__member *member)
 {
-    return member->based && strcmp(member->base.run_id, member->facts.run_id) == 0;
+    return member->has_epoch && strcmp(member->epoch.run_id, member->info.run_id) == 0;
 }
 
 /* Set *number to the largest fencing number known to the other connected voters, or to the node's
@@ -511,38 +518,40 @@ static bool find_recovery_epoch(const struct redlock__member *members, uint32_t 
                                 const struct redlock__membership *membership, uint32_t ready,
                                 int64_t *number)
 {
-    int64_t since_ns = redlock__max(members[node].counts_since_ns, members[node].forgot_ns);
+    int64_t since_ns = redlock__max(members[node].voter_since_ns, members[node].fencing_lost_ns);
     uint32_t sources = 0;
 
-    *number = members[node].based ? members[node].base.number : 0;
-    for (uint32_t i = 0; i < membership->n; i++) {
+    *number = members[node].has_epoch ? members[node].epoch.number : 0;
+    for (uint32_t i = 0; i < membership->node_count; i++) {
         const struct redlock__member *other = &members[i];
 
-        if (i == node || (ready >> i & 1) == 0 || other->counts_since_ns == REDLOCK__NEVER ||
-            !redlock__member_remembers(other) || other->facts.floor_asked_ns < since_ns)
+        if (i == node || (ready >> i & 1) == 0 || other->voter_since_ns == REDLOCK__NEVER ||
+            !redlock__member_has_fencing_state(other) || other->info.high_water_sent_ns < since_ns)
             continue;
         sources++;
-        *number = redlock__max(*number, redlock__max(other->facts.floor, other->base.number));
+        *number = redlock__max(*number, redlock__max(other->info.high_water, other->epoch.number));
     }
     return sources >= membership->quorum;
 }
 
-bool redlock__member_wants_base(const struct redlock__member *members, uint32_t node,
-                                const struct redlock__membership *membership, uint32_t ready,
-                                struct redlock__epoch *epoch)
+bool redlock__member_needs_epoch(const struct redlock__member *members, uint32_t node,
+                                 const struct redlock__membership *membership, uint32_t ready,
+                                 struct redlock__epoch *epoch)
 {
     const struct redlock__member *member = &members[node];
 
-    assert(node < membership->n);
-    if (!membership->marked || member->counts_since_ns == REDLOCK__NEVER ||
-        !member->facts.given[REDLOCK__FACT_FLOOR] ||
-        !redlock__member_is_marked(member) || /* the write needs the record to detect a flush */
-        member->facts.recover_refused || redlock__member_remembers(member) ||
-        (member->facts.base_text[0] != '\0' && !member->based)) /* possibly a newer format */
+    assert(node < membership->node_count);
+    if (!membership->initialized || member->voter_since_ns == REDLOCK__NEVER ||
+        !member->info.known[REDLOCK__INFO_FENCE_STATE] ||
+        !redlock__member_has_current_record(
+            member) || /* the write needs the record to detect a flush */
+        member->info.recover_denied ||
+        redlock__member_has_fencing_state(member) ||
+        (member->info.epoch_text[0] != '\0' && !member->has_epoch)) /* possibly a newer format */
         return false;
-    memcpy(epoch->run_id, member->facts.run_id, sizeof epoch->run_id);
-    epoch->number = member->base.number;
-    if (member->waived && member->based)
+    memcpy(epoch->run_id, member->info.run_id, sizeof epoch->run_id);
+    epoch->number = member->epoch.number;
+    if (member->quarantine_waived && member->has_epoch)
         return true;
     return find_recovery_epoch(members, node, membership, ready, &epoch->number);
 }

@@ -25,30 +25,30 @@
 /* The settings that apply to all nodes. */
 struct redlock__membership {
     /* The client's options. */
-    uint32_t n;
+    uint32_t node_count;
     uint32_t drift_ppm;
-    uint32_t asked_quorum;    /* 0 to use the recorded quorum, or else a majority */
-    int64_t asked_max_ttl_ms; /* 0 if the client states no maximum TTL */
+    uint32_t configured_quorum;    /* 0 to use the recorded quorum, or else a majority */
+    int64_t configured_max_ttl_ms; /* 0 if the client states no maximum TTL */
     bool allow_eviction;
 
     /* Derived from the nodes by redlock__membership_update(). */
-    bool marked;                   /* some node has or had a membership record */
-    struct redlock__record marker; /* the record that most nodes agree with */
-    bool based;                    /* some node has or had a fencing epoch */
+    bool initialized;              /* some node has or had a membership record */
+    struct redlock__record record; /* the record that most nodes agree with */
+    bool fencing_initialized;      /* some node has or had a fencing epoch */
     uint32_t quorum;               /* the quorum in effect */
 
     bool strict;             /* the client or a membership record states a maximum TTL */
     int64_t max_ttl_ms;      /* the smallest stated maximum, or REDLOCK_MAX_TTL_MS; limits TTLs */
     int64_t longest_ttl_ms;  /* the largest stated maximum, or 0; bounds other clients' TTLs */
     int64_t recorded_ttl_ms; /* the largest maximum in a membership record, or 0 */
-    int64_t guard_ns;        /* length of a quarantine; 0 in standard mode */
+    int64_t quarantine_ns;   /* length of a quarantine; 0 in standard mode */
 };
 
 /* Whether a node can vote at a given time, and why. */
 struct redlock__eligibility {
     redlock_eligibility kind;
-    bool counts;
-    int64_t counts_at_ns;        /* REDLOCK__NEVER if waiting will not help */
+    bool can_vote;
+    int64_t can_vote_at_ns;      /* REDLOCK__NEVER if waiting will not help */
     char text[REDLOCK_TEXT_LEN]; /* the reason, for the user */
 };
 
@@ -56,38 +56,38 @@ struct redlock__eligibility {
 struct redlock__member {
     uint32_t number; /* position in the node list, from 1 */
     char address[REDLOCK_ADDRESS_LEN];
-    struct redlock__server_info facts; /* the latest server info */
-    bool greeted;                      /* at least one handshake has completed */
-    bool was_primary;                  /* the node has been seen in the primary role */
-    int64_t counts_since_ns;           /* when it last gained its vote, or NEVER if it has none */
+    struct redlock__server_info info; /* the latest server info */
+    bool handshake_done;              /* at least one handshake has completed */
+    bool was_primary;                 /* the node has been seen in the primary role */
+    int64_t voter_since_ns;           /* when it last gained its vote, or NEVER if it has none */
 
     /* Membership. */
-    bool parsed;                        /* the node has a valid membership record */
-    struct redlock__record marker;      /* valid if has_record is set */
-    const struct redlock__member *twin; /* an earlier node with the same run ID, or NULL */
-    char misfit[REDLOCK_TEXT_LEN];      /* why the record is incompatible, or "" */
+    bool has_record;                            /* the node has a valid membership record */
+    struct redlock__record record;              /* valid if has_record is set */
+    const struct redlock__member *duplicate_of; /* an earlier node with the same run ID, or NULL */
+    char mismatch[REDLOCK_TEXT_LEN];            /* why the record is incompatible, or "" */
 
     /* Quarantine. The first-seen key tells all clients when this run was first observed. */
-    int64_t watched_ns;           /* start of the period without a restart or flush */
-    int64_t proven_ns;            /* when that period was last confirmed to continue */
-    int64_t seen_since_ns;        /* the first-seen key as a local time, or NEVER */
-    char seen[REDLOCK__SEEN_LEN]; /* the value of that key, or "" if unknown */
-    bool seen_owed;               /* the first read of that key is pending */
+    int64_t observed_since_ns;                /* start of the period without a restart or flush */
+    int64_t confirmed_ns;                     /* when that period was last confirmed to continue */
+    int64_t first_seen_ns;                    /* the first-seen key as a local time, or NEVER */
+    char first_seen[REDLOCK__FIRST_SEEN_LEN]; /* the value of that key, or "" if unknown */
+    bool first_seen_pending;                  /* the first read of that key is pending */
 
     /* Durability. */
-    bool replicas_seen;   /* it had replicas or was one, in this run or an earlier one */
-    bool started_durable; /* the settings say that this run kept the previous run's data */
-    bool waived;          /* the membership record confirms started_durable */
+    bool replicas_seen;     /* it had replicas or was one, in this run or an earlier one */
+    bool started_durable;   /* the settings say that this run kept the previous run's data */
+    bool quarantine_waived; /* the membership record confirms started_durable */
 
     /* Fencing. */
-    bool based;                 /* the node has a valid epoch record */
-    struct redlock__epoch base; /* valid if has_epoch is set */
-    int64_t forgot_ns;          /* when its fencing state was found lost, or INT64_MIN */
+    bool has_epoch;              /* the node has a valid epoch record */
+    struct redlock__epoch epoch; /* valid if has_epoch is set */
+    int64_t fencing_lost_ns;     /* when its fencing state was found lost, or INT64_MIN */
 
     /* Clock. */
     struct redlock__drift clock;
-    int64_t barred_since_ns; /* when a forward jump was detected, or NEVER */
-    int64_t stepped_us;      /* the node's own time after that jump, or 0 */
+    int64_t clock_jump_ns;        /* when a forward jump was detected, or NEVER */
+    int64_t clock_jump_server_us; /* the node's own time after that jump, or 0 */
 };
 
 /* Initialize a node that has not connected yet. `number` starts at 1. The address is copied. */
@@ -95,19 +95,19 @@ void redlock__member_init(struct redlock__member *member, uint32_t number, const
 
 /* Store the server info from a completed handshake. Return true if the node may have lost locks
  * since the previous connection, through a restart, a flush or a period as a replica. */
-bool redlock__member_greeted(struct redlock__member *member,
-                             const struct redlock__server_info *info, int64_t now_ns);
+bool redlock__member_handle_handshake(struct redlock__member *member,
+                                      const struct redlock__server_info *info, int64_t now_ns);
 
 /* Store the server info after a reply to the monitoring command `command`. Return true if the reply
  * shows that the node may have lost locks. */
-bool redlock__member_told(struct redlock__member *member, enum redlock__command command,
-                          const struct redlock__server_info *info, int64_t now_ns);
+bool redlock__member_handle_reply(struct redlock__member *member, enum redlock__command command,
+                                  const struct redlock__server_info *info, int64_t now_ns);
 
 /* Record a forward clock jump. In strict mode, this quarantines the node from now_ns. */
-void redlock__member_bar(struct redlock__member *member, int64_t now_ns);
+void redlock__member_record_clock_jump(struct redlock__member *member, int64_t now_ns);
 
 /* Cancel the quarantine caused by a clock jump. */
-void redlock__member_unbar(struct redlock__member *member);
+void redlock__member_clear_clock_jump(struct redlock__member *member);
 
 /* Return true if a restart would lose no locks: the node syncs every write to disk, has never been
  * seen to use replication, and its membership record, if any, also says durable. */
@@ -122,36 +122,37 @@ bool redlock__member_is_young(const struct redlock__member *member, int64_t ttl_
 
 /* Return true if the node's record says durable but appendonly is now off. A restart could then
  * restore old data together with a record that vouches for it, so the node must not vote. */
-bool redlock__member_is_lapsed(const struct redlock__member *member);
+bool redlock__member_lost_durability(const struct redlock__member *member);
 
 /* Return true if the node has a membership record, is not retired, and has neither restarted nor
  * been a replica since the record was written. */
-bool redlock__member_is_marked(const struct redlock__member *member);
+bool redlock__member_has_current_record(const struct redlock__member *member);
 
 /* Return whether the node can vote at now_ns, with the reason and the end of any quarantine. */
-struct redlock__eligibility redlock__member_standing(const struct redlock__member *member,
-                                                     const struct redlock__membership *membership,
-                                                     int64_t now_ns);
+struct redlock__eligibility
+redlock__member_eligibility(const struct redlock__member *member,
+                            const struct redlock__membership *membership, int64_t now_ns);
 
 /* Return true if the node must be sampled to time its quarantine. Always false in standard mode. */
-bool redlock__member_on_probation(const struct redlock__member *member,
-                                  const struct redlock__membership *membership, int64_t now_ns);
+bool redlock__member_needs_observation(const struct redlock__member *member,
+                                       const struct redlock__membership *membership,
+                                       int64_t now_ns);
 
 /* Return true, and fill *record, if the membership record of a voting node should be rewritten
  * because it is missing, is out of date or wrongly says durable. */
-bool redlock__member_wants_mark(const struct redlock__member *member,
-                                const struct redlock__membership *membership, int64_t now_ns,
-                                struct redlock__record *record);
+bool redlock__member_needs_record(const struct redlock__member *member,
+                                  const struct redlock__membership *membership, int64_t now_ns,
+                                  struct redlock__record *record);
 
 /* Return true if the node's fencing epoch belongs to its current run, so it can issue tokens. */
-bool redlock__member_remembers(const struct redlock__member *member);
+bool redlock__member_has_fencing_state(const struct redlock__member *member);
 
 /* Return true, and fill *epoch, if members[node] lacks fencing state that can be restored now. A
  * durable node keeps its epoch under the new run ID. Any other node gets the largest high-water
  * mark of a quorum of other nodes. `ready` is the mask of connected nodes. */
-bool redlock__member_wants_base(const struct redlock__member *members, uint32_t node,
-                                const struct redlock__membership *membership, uint32_t ready,
-                                struct redlock__epoch *epoch);
+bool redlock__member_needs_epoch(const struct redlock__member *members, uint32_t node,
+                                 const struct redlock__membership *membership, uint32_t ready,
+                                 struct redlock__epoch *epoch);
 
 /* Derive the mode, quorum and TTL limits from the options and the nodes' records, and flag
  * duplicate and mismatched nodes in `members`. `ready` is the mask of connected nodes. */

@@ -23,13 +23,14 @@ enum {
  * may differ while a change is rolled out. */
 static bool records_agree(const struct redlock__record *a, const struct redlock__record *b)
 {
-    return a->fleet == b->fleet && a->n == b->n && a->quorum == b->quorum;
+    return a->membership_id == b->membership_id && a->node_count == b->node_count &&
+           a->quorum == b->quorum;
 }
 
 /* Return true if the node has a valid membership record and is not retired. */
 static bool has_active_record(const struct redlock__member *member)
 {
-    return member->parsed && !member->marker.retired;
+    return member->has_record && !member->record.retired;
 }
 
 /* Return the node whose record most nodes agree with, preferring the first in a tie. Return NULL if
@@ -47,7 +48,7 @@ static const struct redlock__member *find_reference(const struct redlock__member
             continue;
         for (uint32_t j = 0; j < node_count; j++)
             count += has_active_record(&members[j]) &&
-                     records_agree(&members[i].marker, &members[j].marker);
+                     records_agree(&members[i].record, &members[j].record);
         if (count > best_count) {
             best_count = count;
             best = &members[i];
@@ -63,7 +64,7 @@ __attribute__((format(printf, 2, 3))) static void set_mismatch(struct redlock__m
     va_list arguments;
 
     va_start(arguments, format);
-    (void)vsnprintf(member->misfit, sizeof member->misfit, format, arguments);
+    (void)vsnprintf(member->mismatch, sizeof member->mismatch, format, arguments);
     va_end(arguments);
 }
 
@@ -72,33 +73,35 @@ __attribute__((format(printf, 2, 3))) static void set_mismatch(struct redlock__m
 static void compare_with_options(const struct redlock__membership *membership,
                                  struct redlock__member *member)
 {
-    const struct redlock__record *record = &member->marker;
+    const struct redlock__record *record = &member->record;
 
-    if (record->n != membership->n)
+    if (record->node_count != membership->node_count)
         set_mismatch(member, "initialized as one of %" PRIu32 " nodes, but this list has %" PRIu32,
-                     record->n, membership->n);
-    else if (membership->asked_quorum != 0 && record->quorum != membership->asked_quorum)
+                     record->node_count, membership->node_count);
+    else if (membership->configured_quorum != 0 && record->quorum != membership->configured_quorum)
         set_mismatch(member,
                      "initialized for a quorum of %" PRIu32 ", but this client asks for %" PRIu32,
-                     record->quorum, membership->asked_quorum);
-    else if (record->quorum < redlock__majority(record->n) || record->quorum > record->n)
+                     record->quorum, membership->configured_quorum);
+    else if (record->quorum < redlock__majority(record->node_count) ||
+             record->quorum > record->node_count)
         set_mismatch(member,
                      "its membership record has an invalid quorum of %" PRIu32 " of %" PRIu32,
-                     record->quorum, record->n);
+                     record->quorum, record->node_count);
 }
 
 /* Flag a mismatch if the node's membership ID, node count or quorum differs from the reference. */
 static void compare_with_reference(struct redlock__member *member,
                                    const struct redlock__member *reference)
 {
-    const struct redlock__record *expected = &reference->marker, *actual = &member->marker;
+    const struct redlock__record *expected = &reference->record, *actual = &member->record;
 
-    if (actual->fleet != expected->fleet)
+    if (actual->membership_id != expected->membership_id)
         set_mismatch(member, "belongs to membership %08" PRIx64 ", but %.48s belongs to %08" PRIx64,
-                     actual->fleet >> 32, reference->address, expected->fleet >> 32);
-    else if (actual->n != expected->n)
+                     actual->membership_id >> 32, reference->address,
+                     expected->membership_id >> 32);
+    else if (actual->node_count != expected->node_count)
         set_mismatch(member, "initialized as one of %" PRIu32 " nodes, %.48s as one of %" PRIu32,
-                     actual->n, reference->address, expected->n);
+                     actual->node_count, reference->address, expected->node_count);
     else if (actual->quorum != expected->quorum)
         set_mismatch(member, "initialized for a quorum of %" PRIu32 ", %.48s for %" PRIu32,
                      actual->quorum, reference->address, expected->quorum);
@@ -109,18 +112,19 @@ static void compare_with_reference(struct redlock__member *member,
 static void find_mismatches(struct redlock__membership *membership, struct redlock__member *members,
                             const struct redlock__member *reference)
 {
-    for (uint32_t i = 0; i < membership->n; i++) {
+    for (uint32_t i = 0; i < membership->node_count; i++) {
         struct redlock__member *member = &members[i];
 
-        member->misfit[0] = '\0';
-        if (member->facts.given[REDLOCK__FACT_MARKER] && member->facts.marked && !member->parsed)
+        member->mismatch[0] = '\0';
+        if (member->info.known[REDLOCK__INFO_RECORD] && member->info.has_record &&
+            !member->has_record)
             set_mismatch(member,
                          "its key libredlock:fleet cannot be parsed; a newer libredlock may have "
                          "written it");
         if (!has_active_record(member))
             continue;
         compare_with_options(membership, member);
-        if (member->misfit[0] == '\0' && reference != NULL)
+        if (member->mismatch[0] == '\0' && reference != NULL)
             compare_with_reference(member, reference);
     }
 }
@@ -130,14 +134,14 @@ static void find_mismatches(struct redlock__membership *membership, struct redlo
 static void find_duplicates(struct redlock__membership *membership, struct redlock__member *members,
                             uint32_t ready)
 {
-    for (uint32_t i = 0; i < membership->n; i++) {
-        const char *run_id = members[i].facts.run_id;
+    for (uint32_t i = 0; i < membership->node_count; i++) {
+        const char *run_id = members[i].info.run_id;
 
-        members[i].twin = NULL;
-        for (uint32_t j = 0; j < i && members[i].twin == NULL; j++)
+        members[i].duplicate_of = NULL;
+        for (uint32_t j = 0; j < i && members[i].duplicate_of == NULL; j++)
             if ((ready >> i & ready >> j & 1) != 0 && run_id[0] != '\0' &&
-                strcmp(run_id, members[j].facts.run_id) == 0)
-                members[i].twin = &members[j];
+                strcmp(run_id, members[j].info.run_id) == 0)
+                members[i].duplicate_of = &members[j];
     }
 }
 
@@ -148,7 +152,8 @@ static int64_t quarantine_ms(const struct redlock__membership *membership)
         membership->drift_ppm > DEFAULT_DRIFT_PPM ? membership->drift_ppm : DEFAULT_DRIFT_PPM;
     int64_t ttl_ms = membership->longest_ttl_ms;
 
-    return redlock__add(redlock__add(ttl_ms, redlock__drift_ms(ttl_ms, ppm)), 1000);
+    return redlock__add_saturating(redlock__add_saturating(ttl_ms, redlock__drift_ms(ttl_ms, ppm)),
+                                   1000);
 }
 
 /* Lower the TTL limit and raise the longest recorded TTL as `record` requires. */
@@ -167,18 +172,19 @@ static void choose_mode(struct redlock__membership *membership,
 {
     membership->max_ttl_ms = REDLOCK_MAX_TTL_MS;
     membership->recorded_ttl_ms = 0;
-    if (membership->asked_max_ttl_ms != 0)
-        membership->max_ttl_ms = membership->asked_max_ttl_ms;
-    if (membership->marked) /* This copy remains when every node has lost its record. */
-        apply_recorded_ttl(membership, &membership->marker);
-    for (uint32_t i = 0; i < membership->n; i++)
+    if (membership->configured_max_ttl_ms != 0)
+        membership->max_ttl_ms = membership->configured_max_ttl_ms;
+    if (membership->initialized) /* This copy remains when every node has lost its record. */
+        apply_recorded_ttl(membership, &membership->record);
+    for (uint32_t i = 0; i < membership->node_count; i++)
         if (has_active_record(&members[i]) &&
-            records_agree(&members[i].marker, &membership->marker))
-            apply_recorded_ttl(membership, &members[i].marker);
+            records_agree(&members[i].record, &membership->record))
+            apply_recorded_ttl(membership, &members[i].record);
     membership->longest_ttl_ms =
-        redlock__max(membership->asked_max_ttl_ms, membership->recorded_ttl_ms);
+        redlock__max(membership->configured_max_ttl_ms, membership->recorded_ttl_ms);
     membership->strict = membership->longest_ttl_ms != 0;
-    membership->guard_ns = membership->strict ? redlock__ms_to_ns(quarantine_ms(membership)) : 0;
+    membership->quarantine_ns =
+        membership->strict ? redlock__ms_to_ns(quarantine_ms(membership)) : 0;
 }
 
 int64_t redlock__membership_cleanup_ms(const struct redlock__membership *membership)
@@ -189,25 +195,25 @@ int64_t redlock__membership_cleanup_ms(const struct redlock__membership *members
 void redlock__membership_update(struct redlock__membership *membership,
                                 struct redlock__member *members, uint32_t ready)
 {
-    const struct redlock__member *reference = find_reference(members, membership->n);
+    const struct redlock__member *reference = find_reference(members, membership->node_count);
 
     if (reference != NULL) {
-        membership->marked = true;
-        membership->marker = reference->marker;
+        membership->initialized = true;
+        membership->record = reference->record;
     }
-    for (uint32_t i = 0; i < membership->n; i++)
-        membership->based = membership->based || members[i].based;
+    for (uint32_t i = 0; i < membership->node_count; i++)
+        membership->fencing_initialized = membership->fencing_initialized || members[i].has_epoch;
     find_mismatches(membership, members, reference);
     find_duplicates(membership, members, ready);
-    membership->quorum = membership->asked_quorum;
+    membership->quorum = membership->configured_quorum;
     if (membership->quorum == 0)
-        membership->quorum = redlock__majority(membership->n);
-    if (membership->marked && membership->marker.n == membership->n &&
-        membership->asked_quorum == 0 && membership->marker.quorum > membership->quorum &&
-        membership->marker.quorum <= membership->n)
-        membership->quorum = membership->marker.quorum;
+        membership->quorum = redlock__majority(membership->node_count);
+    if (membership->initialized && membership->record.node_count == membership->node_count &&
+        membership->configured_quorum == 0 && membership->record.quorum > membership->quorum &&
+        membership->record.quorum <= membership->node_count)
+        membership->quorum = membership->record.quorum;
     choose_mode(membership, members);
-    assert(membership->quorum >= 1 && membership->quorum <= membership->n);
+    assert(membership->quorum >= 1 && membership->quorum <= membership->node_count);
     assert(!membership->strict || membership->max_ttl_ms <= membership->longest_ttl_ms);
 }
 
@@ -218,15 +224,15 @@ bool redlock__membership_local_clock_stalled(const struct redlock__membership *m
     int64_t min_ns = INT64_MIN, max_ns = INT64_MAX;
     uint32_t jumped = 0;
 
-    for (uint32_t i = 0; i < membership->n; i++) {
+    for (uint32_t i = 0; i < membership->node_count; i++) {
         const struct redlock__drift *clock = &members[i].clock;
 
         if ((ready >> i & 1) == 0 || clock->samples < 2)
             continue;
-        if (clock->step_seen_ns == 0 || now_ns - clock->step_seen_ns > recent_ns)
+        if (clock->jump_detected_ns == 0 || now_ns - clock->jump_detected_ns > recent_ns)
             return false;
-        min_ns = redlock__max(min_ns, clock->step_least_ns);
-        max_ns = redlock__min(max_ns, clock->step_most_ns);
+        min_ns = redlock__max(min_ns, clock->jump_min_ns);
+        max_ns = redlock__min(max_ns, clock->jump_max_ns);
         jumped++;
     }
     return jumped >= membership->quorum && min_ns > 0 && min_ns <= max_ns;

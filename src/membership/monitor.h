@@ -24,32 +24,32 @@ struct redlock__monitor {
     struct redlock__conn_set *conns;
     struct redlock__lease_table *leases;
 
-    struct redlock__membership fleet;
-    struct redlock__member *members;        /* one for each node */
-    struct redlock__eligibility *standings; /* one for each node, as of the last update */
-    uint32_t counting;                      /* nodes that can vote when connected */
-    uint32_t node_ppm[REDLOCK_MAX_NODES];   /* drift allowance of each node */
-    bool oblivion;                          /* a voter is waiting for its fencing state */
-    bool misfit;                            /* a connected node does not belong in the list */
+    struct redlock__membership membership;
+    struct redlock__member *members;          /* one for each node */
+    struct redlock__eligibility *eligibility; /* one for each node, as of the last update */
+    uint32_t eligible;                        /* nodes that can vote when connected */
+    uint32_t node_ppm[REDLOCK_MAX_NODES];     /* drift allowance of each node */
+    bool recovering_fencing;                  /* a voter is waiting for its fencing state */
+    bool misconfigured;                       /* a connected node does not belong in the list */
 
     /* Pending requests. */
-    uint32_t probes[REDLOCK_MAX_NODES]; /* number of monitoring requests on each node */
-    uint32_t times_owed;                /* nodes with a pending TIME */
-    uint32_t marks_owed;                /* nodes with a pending record write */
-    uint32_t bases_owed;                /* nodes with a pending epoch write */
-    uint32_t doubted;                   /* nodes whose stored state is being read again */
+    uint32_t pending_requests[REDLOCK_MAX_NODES]; /* number of monitoring requests on each node */
+    uint32_t times_pending;                       /* nodes with a pending TIME */
+    uint32_t records_pending;                     /* nodes with a pending record write */
+    uint32_t epochs_pending;                      /* nodes with a pending epoch write */
+    uint32_t rechecks_pending;                    /* nodes whose stored state is being read again */
 
     /* Timing. */
-    int64_t mark_ns[REDLOCK_MAX_NODES];    /* earliest time to restore each record */
-    int64_t base_ns[REDLOCK_MAX_NODES];    /* earliest time to restore each epoch */
-    int64_t sampled_ns[REDLOCK_MAX_NODES]; /* time of each node's last sample */
-    int64_t sample_ns;                     /* time of the next periodic sample, or NEVER */
-    int64_t standing_ns;                   /* when a quarantine may next end, or NEVER */
+    int64_t next_record_write_ns[REDLOCK_MAX_NODES]; /* earliest time to restore each record */
+    int64_t next_epoch_write_ns[REDLOCK_MAX_NODES];  /* earliest time to restore each epoch */
+    int64_t sampled_ns[REDLOCK_MAX_NODES];           /* time of each node's last sample */
+    int64_t next_sample_ns; /* time of the next periodic sample, or NEVER */
+    int64_t next_update_ns; /* when a quarantine may next end, or NEVER */
 
     /* Warnings that have been logged. */
     uint32_t eviction_warned; /* nodes that may evict locks */
     bool max_ttl_warned;      /* the max_ttl_ms option is missing */
-    bool longer_told;         /* another client's lock exceeds the maximum TTL */
+    bool long_ttl_warned;     /* another client's lock exceeds the maximum TTL */
 };
 
 /* Initialize a zeroed monitor whose log, alarm, conns and leases are set. Return false if memory
@@ -63,53 +63,55 @@ void redlock__monitor_destroy(struct redlock__monitor *monitor);
 /* Queue a write of the node's membership record. It takes effect only if the stored record is
  * unchanged and the first-seen key equals `first_seen` ("" skips that check). Return false if the
  * request was not queued. */
-bool redlock__monitor_mark(struct redlock__monitor *monitor, uint32_t node,
-                           const struct redlock__record *record, const char *first_seen,
-                           int64_t now_ns);
+bool redlock__monitor_write_record(struct redlock__monitor *monitor, uint32_t node,
+                                   const struct redlock__record *record, const char *first_seen,
+                                   int64_t now_ns);
 
 /* Return true if the node's fencing state is intact, so it can grant fenced locks. */
-bool redlock__monitor_remembers(const struct redlock__monitor *monitor, uint32_t node);
+bool redlock__monitor_has_fencing_state(const struct redlock__monitor *monitor, uint32_t node);
 
 /* Return why the node cannot issue fencing tokens, as a static string or in `text`. */
-const char *redlock__monitor_oblivion(const struct redlock__monitor *monitor, uint32_t node,
-                                      char text[REDLOCK_TEXT_LEN]);
+const char *redlock__monitor_explain_fencing_error(const struct redlock__monitor *monitor,
+                                                   uint32_t node, char text[REDLOCK_TEXT_LEN]);
 
 /* Queue reads of the node's membership record and then its fencing state. Return false if neither
  * was queued. */
-bool redlock__monitor_reread(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns);
+bool redlock__monitor_read_state(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns);
 
 /* Read the node's membership record and fencing state again because they may have changed, unless
  * such a recheck is already pending. */
-void redlock__monitor_doubt(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns);
+void redlock__monitor_recheck_state(struct redlock__monitor *monitor, uint32_t node,
+                                    int64_t now_ns);
 
 /* Queue a TIME request to the node. */
 void redlock__monitor_read_clock(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns);
 
 /* Queue a write of the node's fencing epoch. It takes effect only if the stored epoch and
  * membership record are unchanged. Return false if the request was not queued. */
-bool redlock__monitor_base(struct redlock__monitor *monitor, uint32_t node,
-                           const struct redlock__epoch *epoch, int64_t now_ns);
+bool redlock__monitor_write_epoch(struct redlock__monitor *monitor, uint32_t node,
+                                  const struct redlock__epoch *epoch, int64_t now_ns);
 
 /* Recompute the membership and every node's eligibility, and act on the result: log changes,
  * withdraw votes from leases, wake waiting acquires, restore records and epochs, and schedule
  * samples. Call this after any change to a node. */
-void redlock__monitor_settle(struct redlock__monitor *monitor, int64_t now_ns);
+void redlock__monitor_update(struct redlock__monitor *monitor, int64_t now_ns);
 
 /* Process the server info of a node that has just completed its handshake. If the node may have
  * lost data, withdraw its vote from every lease. */
-void redlock__monitor_greeted(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns);
+void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_t node,
+                                       int64_t now_ns);
 
 /* Process the reply, timeout or loss of a monitoring request, and update eligibility and leases. */
-void redlock__monitor_news(struct redlock__monitor *monitor, uint32_t node,
-                           const struct redlock__conn_event *event, int64_t now_ns);
+void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t node,
+                                   const struct redlock__conn_event *event, int64_t now_ns);
 
 /* Queue a sample if one is overdue. Call this before queuing an acquire: replies arrive in order,
  * so a flushed node loses its vote before its grant is read. */
-void redlock__monitor_round(struct redlock__monitor *monitor, int64_t now_ns);
+void redlock__monitor_sample_if_overdue(struct redlock__monitor *monitor, int64_t now_ns);
 
 /* Schedule the next periodic sample, unless one is scheduled. Sampling continues once a second
  * while a lease is held or a node is recovering. */
-void redlock__monitor_hold(struct redlock__monitor *monitor, int64_t now_ns);
+void redlock__monitor_schedule_sample(struct redlock__monitor *monitor, int64_t now_ns);
 
 /* Run the eligibility update and the periodic sample if they are due, and re-arm the alarm. */
 void redlock__monitor_handle_deadline(struct redlock__monitor *monitor, int64_t now_ns);
@@ -136,8 +138,8 @@ bool redlock__monitor_handshakes_done(const struct redlock__monitor *monitor, in
 
 /* Warn once, in strict mode, if `reply` shows that another client's lock exceeds the maximum TTL
  * and could outlast a quarantine. */
-void redlock__monitor_check_foreign_ttl(struct redlock__monitor *monitor, uint32_t node,
-                                        const struct redlock__reply *reply);
+void redlock__monitor_check_other_owner_ttl(struct redlock__monitor *monitor, uint32_t node,
+                                            const struct redlock__reply *reply);
 
 /* Return true if fenced locks may be possible: a connected node has a fencing epoch and the mode is
  * strict, or none has an epoch but too few are connected to tell. */

@@ -60,8 +60,8 @@ static uint64_t derive_membership_id(const struct redlock__provision *provision)
 {
     uint64_t id = 0;
 
-    for (uint32_t i = 0; i < provision->conns->n; i++)
-        id += redlock__hash_text(provision->monitor->members[i].facts.run_id);
+    for (uint32_t i = 0; i < provision->conns->node_count; i++)
+        id += redlock__hash_text(provision->monitor->members[i].info.run_id);
     return id;
 }
 
@@ -70,16 +70,16 @@ static uint64_t derive_membership_id(const struct redlock__provision *provision)
 static struct redlock__record make_record(const struct redlock__provision *provision, uint32_t node)
 {
     const struct redlock__member *member = &provision->monitor->members[node];
-    const struct redlock__server_info *info = &member->facts;
-    struct redlock__record record = provision->monitor->fleet.marker;
+    const struct redlock__server_info *info = &member->info;
+    struct redlock__record record = provision->monitor->membership.record;
 
-    if (!provision->monitor->fleet.marked)
-        record = (struct redlock__record){.fleet = derive_membership_id(provision),
-                                          .n = provision->conns->n,
-                                          .quorum = provision->monitor->fleet.quorum,
-                                          .max_ttl_ms = provision->monitor->fleet.max_ttl_ms};
+    if (!provision->monitor->membership.initialized)
+        record = (struct redlock__record){.membership_id = derive_membership_id(provision),
+                                          .node_count = provision->conns->node_count,
+                                          .quorum = provision->monitor->membership.quorum,
+                                          .max_ttl_ms = provision->monitor->membership.max_ttl_ms};
     record.member = node + 1;
-    record.durable = info->given[REDLOCK__FACT_SETTINGS] && info->durable &&
+    record.durable = info->known[REDLOCK__INFO_SETTINGS] && info->durable &&
                      !member->replicas_seen && info->second_offset == -1;
     record.second_offset = info->second_offset;
     memcpy(record.run_id, info->run_id, sizeof record.run_id);
@@ -94,11 +94,11 @@ static void read_nodes(struct redlock__provision *provision, struct redlock__adm
 
     call->read_started_ns = now_ns;
     call->read_deadline_ns = redlock__conn_set_node_deadline(
-        provision->conns, provision->monitor->fleet.max_ttl_ms, now_ns);
-    for (uint32_t i = 0; i < provision->conns->n; i++)
+        provision->conns, provision->monitor->membership.max_ttl_ms, now_ns);
+    for (uint32_t i = 0; i < provision->conns->node_count; i++)
         if (has_node(ready, i)) {
             redlock__monitor_read_clock(provision->monitor, i, now_ns);
-            (void)redlock__monitor_reread(provision->monitor, i, now_ns);
+            (void)redlock__monitor_read_state(provision->monitor, i, now_ns);
         }
 }
 
@@ -107,7 +107,7 @@ static void read_nodes(struct redlock__provision *provision, struct redlock__adm
 static bool has_replied(const struct redlock__provision *provision,
                         const struct redlock__admin_call *call, uint32_t node)
 {
-    return provision->monitor->members[node].facts.floor_asked_ns >= call->read_started_ns;
+    return provision->monitor->members[node].info.high_water_sent_ns >= call->read_started_ns;
 }
 
 /* Return true if every connected node has replied to read_nodes() or the read has timed out.
@@ -117,7 +117,7 @@ static bool read_is_complete(struct redlock__provision *provision,
 {
     uint32_t ready = redlock__conn_set_ready(provision->conns);
 
-    for (uint32_t i = 0; i < provision->conns->n && now_ns < call->read_deadline_ns; i++)
+    for (uint32_t i = 0; i < provision->conns->node_count && now_ns < call->read_deadline_ns; i++)
         if (has_node(ready, i) && !has_replied(provision, call, i)) {
             redlock__alarm_schedule(provision->alarm, call->read_deadline_ns);
             return false;
@@ -131,9 +131,9 @@ static int check_nodes(struct redlock__provision *provision, struct redlock__adm
     uint32_t ready = redlock__conn_set_ready(provision->conns);
     int rc = 0;
 
-    for (uint32_t i = 0; i < provision->conns->n; i++) {
+    for (uint32_t i = 0; i < provision->conns->node_count; i++) {
         const struct redlock__member *member = &provision->monitor->members[i];
-        redlock_eligibility kind = provision->monitor->standings[i].kind;
+        redlock_eligibility kind = provision->monitor->eligibility[i].kind;
         bool compatible = kind != REDLOCK_ELIGIBILITY_DUPLICATE &&
                           kind != REDLOCK_ELIGIBILITY_EVICTING &&
                           kind != REDLOCK_ELIGIBILITY_UNSUPPORTED &&
@@ -142,20 +142,20 @@ static int check_nodes(struct redlock__provision *provision, struct redlock__adm
 
         /* The client keeps reconnecting to a replica, so its connection may not be ready. */
         if (kind == REDLOCK_ELIGIBILITY_REPLICA || (has_node(ready, i) && !compatible)) {
-            set_result(call, i, REDLOCK_VOTE_INELIGIBLE, provision->monitor->standings[i].text);
+            set_result(call, i, REDLOCK_VOTE_INELIGIBLE, provision->monitor->eligibility[i].text);
             rc = REDLOCK_ERR_MISCONFIGURED;
         } else if (!has_node(ready, i)) {
             set_result(call, i, REDLOCK_VOTE_DOWN,
-                       redlock__conn_set_down_reason(provision->conns->nodes[i]));
+                       redlock__conn_set_down_reason(provision->conns->slots[i]));
             rc = rc == 0 ? REDLOCK_NO_QUORUM : rc;
         } else if (!has_replied(provision, call, i)) {
             set_result(call, i, REDLOCK_VOTE_DOWN, timed_out);
             rc = rc == 0 ? REDLOCK_NO_QUORUM : rc;
-        } else if (member->facts.mark_refused) {
-            report_write_error(call, i, member->facts.mark_error);
+        } else if (member->info.record_write_denied) {
+            report_write_error(call, i, member->info.record_write_error);
             rc = rc == 0 ? REDLOCK_NO_QUORUM : rc;
         } else if (kind == REDLOCK_ELIGIBILITY_UNREADABLE) {
-            set_result(call, i, REDLOCK_VOTE_ERROR, provision->monitor->standings[i].text);
+            set_result(call, i, REDLOCK_VOTE_ERROR, provision->monitor->eligibility[i].text);
             rc = rc == 0 ? REDLOCK_NO_QUORUM : rc;
         }
     }
@@ -166,7 +166,7 @@ static int check_nodes(struct redlock__provision *provision, struct redlock__adm
 static int check_mode(const struct redlock__membership *membership,
                       const struct redlock__admin_call *call)
 {
-    if (membership->marked)
+    if (membership->initialized)
         return 0;
     if (call->config.operation != REDLOCK__INITIALIZE_NODES)
         return REDLOCK_ERR_NOT_INITIALIZED;
@@ -188,19 +188,20 @@ static bool plan_node(const struct redlock__provision *provision, struct redlock
 {
     const struct redlock__member *member = &provision->monitor->members[node];
     struct redlock__eligibility eligibility =
-        redlock__member_standing(member, &provision->monitor->fleet, now_ns);
-    int64_t quarantine_end_ns =
-        redlock__add(member->watched_ns, provision->monitor->fleet.guard_ns);
+        redlock__member_eligibility(member, &provision->monitor->membership, now_ns);
+    int64_t quarantine_end_ns = redlock__add_saturating(
+        member->observed_since_ns, provision->monitor->membership.quarantine_ns);
 
     set_result(call, node, REDLOCK_VOTE_OURS, eligibility.text);
     if (call->config.operation == REDLOCK__RETIRE_NODE)
         return call->config.node == node;
-    if (redlock__member_is_marked(member) && member->misfit[0] == '\0') {
-        if (eligibility.counts)
+    if (redlock__member_has_current_record(member) && member->mismatch[0] == '\0') {
+        if (eligibility.can_vote)
             set_result(call, node, REDLOCK_VOTE_OURS, "already initialized");
         return false;
     }
-    if (!provision->monitor->fleet.marked || is_target(call, REDLOCK__REPLACE_NODE, node)) {
+    if (!provision->monitor->membership.initialized ||
+        is_target(call, REDLOCK__REPLACE_NODE, node)) {
         if (call->config.no_leases_out || now_ns >= quarantine_end_ns)
             return true;
         set_result(call, node, REDLOCK_VOTE_INELIGIBLE,
@@ -210,7 +211,7 @@ static bool plan_node(const struct redlock__provision *provision, struct redlock
         /* Like any client, this one restores the record after the quarantine (monitor.c). */
         call->results[node].vote = REDLOCK_VOTE_INELIGIBLE;
         require_wait(call,
-                     redlock__max(eligibility.counts_at_ns - now_ns, MIN_WAIT_MS * REDLOCK__MS));
+                     redlock__max(eligibility.can_vote_at_ns - now_ns, MIN_WAIT_MS * REDLOCK__MS));
     }
     return false;
 }
@@ -219,36 +220,37 @@ static bool plan_node(const struct redlock__provision *provision, struct redlock
 static void write_record(struct redlock__provision *provision, struct redlock__admin_call *call,
                          uint32_t node, const struct redlock__record *record, int64_t now_ns)
 {
-    assert(call->stage == REDLOCK__INIT_READING);
-    if (redlock__monitor_mark(provision->monitor, node, record, "", now_ns)) {
+    assert(call->stage == REDLOCK__ADMIN_READING);
+    if (redlock__monitor_write_record(provision->monitor, node, record, "", now_ns)) {
         call->records_sent |= UINT32_C(1) << node;
         return;
     }
     set_result(call, node, REDLOCK_VOTE_DOWN,
-               redlock__conn_set_down_reason(provision->conns->nodes[node]));
+               redlock__conn_set_down_reason(provision->conns->slots[node]));
     call->result = REDLOCK_NO_QUORUM;
 }
 
 /* Return how long leases that exceed the new maximum TTL may still run, or 0 if none can. */
 static int64_t time_old_leases(struct redlock__provision *provision, int64_t now_ns)
 {
-    const struct redlock__membership *membership = &provision->monitor->fleet;
+    const struct redlock__membership *membership = &provision->monitor->membership;
     /* A holder that was paused can extend its lease once more before it reads the new limit. */
-    int64_t drain_ns = redlock__add(membership->guard_ns, membership->guard_ns);
+    int64_t drain_ns =
+        redlock__add_saturating(membership->quarantine_ns, membership->quarantine_ns);
 
-    if (membership->recorded_ttl_ms <= membership->asked_max_ttl_ms)
+    if (membership->recorded_ttl_ms <= membership->configured_max_ttl_ms)
         return 0;
     /* The wait starts only after the new limit has been read back from every node. */
-    for (uint32_t i = 0; i < provision->conns->n; i++) {
-        const struct redlock__record *record = &provision->monitor->members[i].marker;
+    for (uint32_t i = 0; i < provision->conns->node_count; i++) {
+        const struct redlock__record *record = &provision->monitor->members[i].record;
 
-        if (!record->retired && record->max_ttl_ms > membership->asked_max_ttl_ms) {
+        if (!record->retired && record->max_ttl_ms > membership->configured_max_ttl_ms) {
             provision->old_leases_end_ns = 0;
             return MIN_WAIT_MS * REDLOCK__MS;
         }
     }
     if (provision->old_leases_end_ns == 0)
-        provision->old_leases_end_ns = redlock__add(now_ns, drain_ns);
+        provision->old_leases_end_ns = redlock__add_saturating(now_ns, drain_ns);
     return redlock__max(provision->old_leases_end_ns - now_ns, 0);
 }
 
@@ -258,9 +260,9 @@ static bool has_new_max_ttl(const struct redlock__provision *provision,
 {
     const struct redlock__member *member = &provision->monitor->members[node];
 
-    return member->parsed &&
-           member->marker.max_ttl_ms == provision->monitor->fleet.asked_max_ttl_ms &&
-           member->marker.previous_max_ttl_ms == call->previous_max_ttl_ms;
+    return member->has_record &&
+           member->record.max_ttl_ms == provision->monitor->membership.configured_max_ttl_ms &&
+           member->record.previous_max_ttl_ms == call->previous_max_ttl_ms;
 }
 
 /* Write the client's maximum TTL to every record. While longer leases may be running, the records
@@ -271,17 +273,17 @@ static void change_max_ttl(struct redlock__provision *provision, struct redlock_
     int64_t wait_ns = call->config.no_leases_out ? 0 : time_old_leases(provision, now_ns);
 
     if (wait_ns > 0) {
-        call->previous_max_ttl_ms = provision->monitor->fleet.recorded_ttl_ms;
+        call->previous_max_ttl_ms = provision->monitor->membership.recorded_ttl_ms;
         require_wait(call, wait_ns);
     } else {
         provision->old_leases_end_ns = 0;
     }
-    for (uint32_t i = 0; i < provision->conns->n; i++) {
-        struct redlock__record record = provision->monitor->members[i].marker;
+    for (uint32_t i = 0; i < provision->conns->node_count; i++) {
+        struct redlock__record record = provision->monitor->members[i].record;
 
         if (record.retired || has_new_max_ttl(provision, call, i))
             continue;
-        record.max_ttl_ms = provision->monitor->fleet.asked_max_ttl_ms;
+        record.max_ttl_ms = provision->monitor->membership.configured_max_ttl_ms;
         record.previous_max_ttl_ms = call->previous_max_ttl_ms;
         write_record(provision, call, i, &record, now_ns);
     }
@@ -293,13 +295,13 @@ static int64_t choose_epoch(const struct redlock__provision *provision)
 {
     int64_t time_us = 0, high_water = 0;
 
-    for (uint32_t i = 0; i < provision->conns->n; i++) {
-        const struct redlock__server_info *info = &provision->monitor->members[i].facts;
+    for (uint32_t i = 0; i < provision->conns->node_count; i++) {
+        const struct redlock__server_info *info = &provision->monitor->members[i].info;
 
-        if (info->given[REDLOCK__FACT_CLOCK])
+        if (info->known[REDLOCK__INFO_CLOCK])
             time_us = redlock__max(time_us, info->sample.server_us);
-        if (info->given[REDLOCK__FACT_FLOOR])
-            high_water = redlock__max(high_water, info->floor);
+        if (info->known[REDLOCK__INFO_FENCE_STATE])
+            high_water = redlock__max(high_water, info->high_water);
     }
     return time_us == 0 ? 0 : redlock__max(time_us, high_water);
 }
@@ -311,11 +313,12 @@ static void write_epochs(struct redlock__provision *provision, struct redlock__a
 {
     struct redlock__epoch epoch = {.number = choose_epoch(provision)};
 
-    assert(call->stage == REDLOCK__INIT_READING_AGAIN);
+    assert(call->stage == REDLOCK__ADMIN_READING_AGAIN);
     assert(call->result == 0 && call->epochs_sent == 0);
-    if (provision->monitor->fleet.based && call->config.operation != REDLOCK__RECOVER_FENCING)
+    if (provision->monitor->membership.fencing_initialized &&
+        call->config.operation != REDLOCK__RECOVER_FENCING)
         return;
-    for (uint32_t i = 0; i < provision->conns->n; i++)
+    for (uint32_t i = 0; i < provision->conns->node_count; i++)
         if (!has_replied(provision, call, i))
             return; /* the node may have fencing state */
     if (epoch.number == 0) {
@@ -329,14 +332,15 @@ static void write_epochs(struct redlock__provision *provision, struct redlock__a
             "fencing tokens would exceed 2^52: correct any node clock that is past the year 2112";
         return;
     }
-    for (uint32_t i = 0; i < provision->conns->n; i++) {
+    for (uint32_t i = 0; i < provision->conns->node_count; i++) {
         const struct redlock__member *member = &provision->monitor->members[i];
-        if (!provision->monitor->standings[i].counts || !redlock__member_is_marked(member) ||
-            redlock__monitor_remembers(provision->monitor, i) ||
-            !member->facts.given[REDLOCK__FACT_FLOOR])
+        if (!provision->monitor->eligibility[i].can_vote ||
+            !redlock__member_has_current_record(member) ||
+            redlock__monitor_has_fencing_state(provision->monitor, i) ||
+            !member->info.known[REDLOCK__INFO_FENCE_STATE])
             continue;
-        memcpy(epoch.run_id, member->facts.run_id, sizeof epoch.run_id);
-        if (redlock__monitor_base(provision->monitor, i, &epoch, now_ns))
+        memcpy(epoch.run_id, member->info.run_id, sizeof epoch.run_id);
+        if (redlock__monitor_write_epoch(provision->monitor, i, &epoch, now_ns))
             call->epochs_sent |= UINT32_C(1) << i;
     }
 }
@@ -350,15 +354,15 @@ static void write_records(struct redlock__provision *provision, struct redlock__
 
     call->result = check_nodes(provision, call);
     if (call->result == 0)
-        call->result = check_mode(&provision->monitor->fleet, call);
+        call->result = check_mode(&provision->monitor->membership, call);
     if (call->result != 0)
         return;
-    for (uint32_t i = 0; i < provision->conns->n; i++)
+    for (uint32_t i = 0; i < provision->conns->node_count; i++)
         if (plan_node(provision, call, i, now_ns))
             writable |= UINT32_C(1) << i;
-    if (call->result == REDLOCK_PENDING && !provision->monitor->fleet.marked)
+    if (call->result == REDLOCK_PENDING && !provision->monitor->membership.initialized)
         return; /* new nodes are initialized together */
-    for (uint32_t i = 0; i < provision->conns->n; i++) {
+    for (uint32_t i = 0; i < provision->conns->node_count; i++) {
         struct redlock__record record = make_record(provision, i);
 
         record.retired = is_target(call, REDLOCK__RETIRE_NODE, i);
@@ -375,11 +379,11 @@ static void write_records(struct redlock__provision *provision, struct redlock__
 static void report_epochs(struct redlock__provision *provision, struct redlock__admin_call *call)
 {
     if (call->fence_error != NULL) {
-        for (uint32_t i = 0; i < provision->conns->n; i++) {
+        for (uint32_t i = 0; i < provision->conns->node_count; i++) {
             char error[REDLOCK_TEXT_LEN];
 
             (void)redlock__explain_error(
-                error, provision->monitor->members[i].facts.refusal[REDLOCK__FACT_CLOCK],
+                error, provision->monitor->members[i].info.errors[REDLOCK__INFO_CLOCK],
                 REDLOCK__FENCE_TIME_PERMISSION);
             set_result(call, i, REDLOCK_VOTE_ERROR, error[0] != '\0' ? error : call->fence_error);
         }
@@ -388,20 +392,20 @@ static void report_epochs(struct redlock__provision *provision, struct redlock__
     }
     if (call->config.operation != REDLOCK__RECOVER_FENCING)
         return;
-    for (uint32_t i = 0; i < provision->conns->n; i++) {
+    for (uint32_t i = 0; i < provision->conns->node_count; i++) {
         redlock_node_result *result = &call->results[i];
         char text[REDLOCK_TEXT_LEN];
 
         if (!has_node(call->epochs_sent, i) || result->vote != REDLOCK_VOTE_OURS)
             continue;
-        if (redlock__monitor_remembers(provision->monitor, i)) {
+        if (redlock__monitor_has_fencing_state(provision->monitor, i)) {
             (void)snprintf(result->text, sizeof result->text,
                            "fencing tokens continue above %" PRId64,
-                           provision->monitor->members[i].base.number);
+                           provision->monitor->members[i].epoch.number);
             continue;
         }
         set_result(call, i, REDLOCK_VOTE_ERROR,
-                   redlock__monitor_oblivion(provision->monitor, i, text));
+                   redlock__monitor_explain_fencing_error(provision->monitor, i, text));
         call->result = REDLOCK_NO_QUORUM;
     }
 }
@@ -410,32 +414,32 @@ static void report_epochs(struct redlock__provision *provision, struct redlock__
  * confirmed, or if a node did not reply to the read that fencing setup needs. */
 static void report_records(struct redlock__provision *provision, struct redlock__admin_call *call)
 {
-    for (uint32_t i = 0; i < provision->conns->n; i++) {
+    for (uint32_t i = 0; i < provision->conns->node_count; i++) {
         const struct redlock__member *member = &provision->monitor->members[i];
         bool retire = is_target(call, REDLOCK__RETIRE_NODE, i);
         bool change = call->config.operation == REDLOCK__CHANGE_MAX_TTL;
 
         if (!has_node(call->records_sent, i))
             continue;
-        if (member->facts.mark_error[0] != '\0')
-            report_write_error(call, i, member->facts.mark_error);
-        else if (redlock__conn_phase(provision->conns->nodes[i]) != REDLOCK__CONN_READY)
+        if (member->info.record_write_error[0] != '\0')
+            report_write_error(call, i, member->info.record_write_error);
+        else if (redlock__conn_phase(provision->conns->slots[i]) != REDLOCK__CONN_READY)
             set_result(call, i, REDLOCK_VOTE_DOWN,
-                       redlock__conn_set_down_reason(provision->conns->nodes[i]));
+                       redlock__conn_set_down_reason(provision->conns->slots[i]));
         else if (change && has_new_max_ttl(provision, call, i))
             set_result(call, i, REDLOCK_VOTE_OURS, "maximum TTL changed");
         else if (change)
             set_result(call, i, REDLOCK_VOTE_ERROR, "the node did not confirm the new maximum TTL");
-        else if (retire && member->parsed && member->marker.retired)
+        else if (retire && member->has_record && member->record.retired)
             set_result(call, i, REDLOCK_VOTE_OURS, "retired");
-        else if (!retire && provision->monitor->standings[i].counts)
+        else if (!retire && provision->monitor->eligibility[i].can_vote)
             set_result(call, i, REDLOCK_VOTE_OURS, "initialized");
         else
-            set_result(call, i, REDLOCK_VOTE_INELIGIBLE, provision->monitor->standings[i].text);
+            set_result(call, i, REDLOCK_VOTE_INELIGIBLE, provision->monitor->eligibility[i].text);
         if (call->results[i].vote != REDLOCK_VOTE_OURS)
             call->result = REDLOCK_NO_QUORUM;
     }
-    for (uint32_t i = 0; i < provision->conns->n && call->set_up_fencing; i++) {
+    for (uint32_t i = 0; i < provision->conns->node_count && call->set_up_fencing; i++) {
         if (has_replied(provision, call, i) || call->results[i].vote != REDLOCK_VOTE_OURS)
             continue;
         set_result(call, i, REDLOCK_VOTE_DOWN, timed_out);
@@ -449,7 +453,7 @@ static bool advance_stage(struct redlock__provision *provision, struct redlock__
 {
     assert(!call->done);
     switch (call->stage) {
-    case REDLOCK__INIT_CONNECTING:
+    case REDLOCK__ADMIN_CONNECTING:
         if (now_ns < call->connect_deadline_ns &&
             !redlock__monitor_handshakes_done(provision->monitor, now_ns)) {
             redlock__alarm_schedule(provision->alarm, call->connect_deadline_ns);
@@ -457,25 +461,25 @@ static bool advance_stage(struct redlock__provision *provision, struct redlock__
         }
         read_nodes(provision, call, now_ns);
         break;
-    case REDLOCK__INIT_READING:
+    case REDLOCK__ADMIN_READING:
         if (!read_is_complete(provision, call, now_ns))
             return false;
         write_records(provision, call, now_ns);
         break;
-    case REDLOCK__INIT_WRITING_RECORDS:
-        if ((call->records_sent & provision->monitor->marks_owed) != 0)
+    case REDLOCK__ADMIN_WRITING_RECORDS:
+        if ((call->records_sent & provision->monitor->records_pending) != 0)
             return false;
         if (call->set_up_fencing && call->records_sent != 0)
             read_nodes(provision, call, now_ns);
         break;
-    case REDLOCK__INIT_READING_AGAIN:
+    case REDLOCK__ADMIN_READING_AGAIN:
         if (!read_is_complete(provision, call, now_ns))
             return false;
         if (call->set_up_fencing)
             write_epochs(provision, call, now_ns);
         break;
-    case REDLOCK__INIT_WRITING_EPOCHS:
-        if ((call->epochs_sent & provision->monitor->bases_owed) != 0)
+    case REDLOCK__ADMIN_WRITING_EPOCHS:
+        if ((call->epochs_sent & provision->monitor->epochs_pending) != 0)
             return false;
         report_records(provision, call);
         report_epochs(provision, call);
@@ -492,13 +496,13 @@ struct redlock__admin_call *redlock__provision_start(struct redlock__provision *
 {
     struct redlock__admin_call *call;
 
-    *rc = provision->init != NULL ? REDLOCK_ERR_STATE : REDLOCK_ERR_MEMORY;
-    if (provision->init != NULL)
+    *rc = provision->call != NULL ? REDLOCK_ERR_STATE : REDLOCK_ERR_MEMORY;
+    if (provision->call != NULL)
         return NULL;
-    call = calloc(1, sizeof *call + provision->conns->n * sizeof call->results[0]);
+    call = calloc(1, sizeof *call + provision->conns->node_count * sizeof call->results[0]);
     if (call == NULL)
         return NULL;
-    for (uint32_t i = 0; i < provision->conns->n; i++) {
+    for (uint32_t i = 0; i < provision->conns->node_count; i++) {
         call->results[i].elapsed_us = -1;
         memcpy(call->results[i].address, provision->monitor->members[i].address,
                REDLOCK_ADDRESS_LEN);
@@ -506,9 +510,10 @@ struct redlock__admin_call *redlock__provision_start(struct redlock__provision *
     redlock__conn_set_reconnect_now(provision->conns, now_ns);
     *rc = 0;
     call->config = *config;
-    call->connect_deadline_ns = redlock__add(now_ns, provision->conns->connect_timeout_ns);
-    provision->init = call;
-    redlock__monitor_settle(provision->monitor, now_ns);
+    call->connect_deadline_ns =
+        redlock__add_saturating(now_ns, provision->conns->connect_timeout_ns);
+    provision->call = call;
+    redlock__monitor_update(provision->monitor, now_ns);
     redlock__provision_advance(provision, now_ns);
     return call;
 }
@@ -516,14 +521,14 @@ struct redlock__admin_call *redlock__provision_start(struct redlock__provision *
 void redlock__provision_finish(struct redlock__provision *provision,
                                struct redlock__admin_call *call)
 {
-    if (provision->init == call)
-        provision->init = NULL;
+    if (provision->call == call)
+        provision->call = NULL;
     free(call);
 }
 
 void redlock__provision_advance(struct redlock__provision *provision, int64_t now_ns)
 {
-    struct redlock__admin_call *call = provision->init;
+    struct redlock__admin_call *call = provision->call;
 
     while (call != NULL && !call->done && advance_stage(provision, call, now_ns))
         continue;

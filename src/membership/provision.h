@@ -30,11 +30,11 @@ struct redlock__admin_config {
 
 /* Every call passes through all stages in this order. A stage may have nothing to do. */
 enum redlock__admin_stage {
-    REDLOCK__INIT_CONNECTING,
-    REDLOCK__INIT_READING,
-    REDLOCK__INIT_WRITING_RECORDS,
-    REDLOCK__INIT_READING_AGAIN,
-    REDLOCK__INIT_WRITING_EPOCHS
+    REDLOCK__ADMIN_CONNECTING,
+    REDLOCK__ADMIN_READING,
+    REDLOCK__ADMIN_WRITING_RECORDS,
+    REDLOCK__ADMIN_READING_AGAIN,
+    REDLOCK__ADMIN_WRITING_EPOCHS
 };
 
 /* The progress and outcome of one admin call. */
@@ -59,7 +59,7 @@ struct redlock__provision {
     struct redlock__conn_set *conns;
     struct redlock__monitor *monitor;
 
-    struct redlock__admin_call *init; /* the running call, or NULL */
+    struct redlock__admin_call *call; /* the running call, or NULL */
     int64_t old_leases_end_ns;        /* end of the wait for a lower maximum TTL, or 0 */
 };
 

@@ -75,10 +75,10 @@ struct transport {
 /* One poller's snapshot of the sockets. */
 struct poll_set {
     bool in_poll;
-    enum redlock__scope scope;
+    enum redlock__poll_scope scope;
     int64_t until_ns, timeout_ns;
     uint32_t changes; /* the I/O layer's `changes` when `fds` was built */
-    struct redlock__signal notifier;
+    struct redlock__notifier notifier;
     uint32_t count;                            /* number of sockets */
     struct pollfd fds[1 + REDLOCK__MAX_CONNS]; /* the notifier, then the sockets */
     uint32_t generation[REDLOCK__MAX_CONNS];
@@ -96,7 +96,7 @@ struct redlock__io {
     /* Bit mask of nodes with new output, plus REDLOCK__ALL_DIRTY if tasks must be checked. */
     uint32_t dirty;
     struct transport transports[REDLOCK__MAX_CONNS];
-    struct poll_set poll_sets[REDLOCK__PARTIES];
+    struct poll_set poll_sets[REDLOCK__POLLER_COUNT];
     char buffer[READ_BUFFER_SIZE]; /* receives from every socket */
 };
 
@@ -137,7 +137,7 @@ static void fail_transport(struct redlock__io *io, uint32_t i, const char *prefi
     (void)snprintf(text, sizeof text, "%s%s", prefix, reason);
     set_state(io, &io->transports[i], TRANSPORT_FAILED);
     io->dirty |= REDLOCK__ALL_DIRTY;
-    redlock__engine_node_failed(io->engine, i, text, redlock__clock_ns());
+    redlock__engine_conn_failed(io->engine, i, text, redlock__clock_ns());
 }
 
 /* Fail transport i with the most likely explanation of a lost connection. `errnum` is 0 at the end
@@ -145,10 +145,11 @@ static void fail_transport(struct redlock__io *io, uint32_t i, const char *prefi
 static void report_disconnect(struct redlock__io *io, uint32_t i, const char *prefix, int errnum)
 {
     const struct transport *transport = &io->transports[i];
-    const struct redlock__conn *conn = redlock__engine_node(io->engine, i);
+    const struct redlock__conn *conn = redlock__engine_conn(io->engine, i);
     bool in_handshake = redlock__conn_phase(conn) == REDLOCK__CONN_HANDSHAKE;
     bool ended = errnum == 0 || errnum == ECONNRESET || errnum == EPIPE;
-    const char *tls_reason = transport->tls != NULL ? redlock__tls_guess(transport->tls) : NULL;
+    const char *tls_reason =
+        transport->tls != NULL ? redlock__tls_explain_disconnect(transport->tls) : NULL;
 
     if (tls_reason != NULL && ended)
         fail_transport(io, i, "TLS: ", tls_reason, 0);
@@ -221,7 +222,7 @@ static void copy_address_to_aux(struct redlock__io *io, uint32_t i)
 {
     struct transport *transport = &io->transports[i];
     const struct transport *main_transport =
-        &io->transports[redlock__engine_primary(io->engine, i)];
+        &io->transports[redlock__engine_conn_node(io->engine, i)];
 
     transport->endpoint = main_transport->endpoint;
     transport->addresses.list[0] = main_transport->peer;
@@ -252,14 +253,14 @@ static void start_connect(struct redlock__io *io, uint32_t i)
         return;
     }
     if (transport->lookup == NULL)
-        transport->lookup = redlock__lookup_new(transport->endpoint,
-                                                io->poll_sets[REDLOCK__BACKGROUND].notifier.fds[1]);
+        transport->lookup = redlock__lookup_new(
+            transport->endpoint, io->poll_sets[REDLOCK__POLLER_BACKGROUND].notifier.fds[1]);
     if (transport->lookup == NULL) {
         finish_resolving(io, i, "cannot start a resolver thread");
         return;
     }
     set_state(io, transport, TRANSPORT_RESOLVING);
-    redlock__conn_start_lookup_timer(redlock__engine_node(io->engine, i));
+    redlock__conn_start_lookup_timer(redlock__engine_conn(io->engine, i));
 }
 
 /* Apply the result of the running lookup, or stop waiting for it if it is overdue. */
@@ -271,7 +272,7 @@ static void check_lookup(struct redlock__io *io, uint32_t i)
 
     if (!redlock__lookup_result(transport->lookup, &found, &error)) {
         if (transport->state == TRANSPORT_RESOLVING && transport->addresses.count != 0 &&
-            redlock__conn_lookup_is_overdue(redlock__engine_node(io->engine, i)))
+            redlock__conn_lookup_is_overdue(redlock__engine_conn(io->engine, i)))
             try_addresses(io, i);
         return;
     }
@@ -298,7 +299,7 @@ static void start_tls(struct redlock__io *io, uint32_t i)
         fail_transport(io, i, "TLS: ", "out of memory", 0);
     else
         set_state(io, transport, TRANSPORT_TLS_HANDSHAKE);
-    redlock__conn_securing(redlock__engine_node(io->engine, i));
+    redlock__conn_tls_started(redlock__engine_conn(io->engine, i));
 }
 
 /* Handle the result of a non-blocking connect: start TLS, report success, or try the next
@@ -311,7 +312,7 @@ static void finish_connect(struct redlock__io *io, uint32_t i)
 
     if (getsockopt(transport->fd, SOL_SOCKET, SO_ERROR, &errnum, &len) != 0)
         errnum = errno;
-    if (errnum == 0 && redlock__is_itself(transport->fd))
+    if (errnum == 0 && redlock__is_self_connected(transport->fd))
         errnum = ELOOP;
     if (errnum == 0 && transport->endpoint->tls)
         start_tls(io, i);
@@ -338,9 +339,9 @@ static void reset_connection(int fd)
 static bool is_connected_to_replica(const struct redlock__io *io, const struct transport *transport)
 {
     const struct redlock__conn *conn =
-        redlock__engine_node(io->engine, (uint32_t)(transport - io->transports));
+        redlock__engine_conn(io->engine, (uint32_t)(transport - io->transports));
 
-    return redlock__conn_server_info(conn)->demotion[0] != '\0';
+    return redlock__conn_server_info(conn)->replica_reason[0] != '\0';
 }
 
 /* Close a transport, with a TCP reset if `reset` is set, and choose the address to try next. */
@@ -351,7 +352,7 @@ static void close_connection(struct redlock__io *io, struct transport *transport
     } else if (transport->tls != NULL && !transport->blocked) { /* Try to send close_notify. */
         const char *data;
         size_t len;
-        redlock__tls_goodbye(transport->tls);
+        redlock__tls_shutdown(transport->tls);
         data = redlock__tls_output(transport->tls, &len);
         (void)send(transport->fd, data, len, MSG_NOSIGNAL);
     }
@@ -369,7 +370,7 @@ static void close_connection(struct redlock__io *io, struct transport *transport
 /* Run connection i's due connect and close tasks, and check its name lookup. */
 static void run_tasks(struct redlock__io *io, uint32_t i)
 {
-    struct redlock__conn *conn = redlock__engine_node(io->engine, i);
+    struct redlock__conn *conn = redlock__engine_conn(io->engine, i);
     int64_t now_ns = redlock__clock_ns();
     enum redlock__conn_task task;
 
@@ -393,12 +394,12 @@ static bool is_connecting_or_blocked(const struct redlock__io *io, uint32_t i)
 
     if (transport->state == TRANSPORT_OPEN)
         return transport->blocked ||
-               redlock__conn_phase(redlock__engine_node(io->engine, i)) != REDLOCK__CONN_READY;
+               redlock__conn_phase(redlock__engine_conn(io->engine, i)) != REDLOCK__CONN_READY;
     return transport->state == TRANSPORT_CONNECTING || transport->state == TRANSPORT_TLS_HANDSHAKE;
 }
 
-void redlock__io_watch(struct redlock__io *io, enum redlock__poller poller,
-                       enum redlock__scope scope, int64_t until_ns, int64_t now_ns)
+void redlock__io_prepare_poll(struct redlock__io *io, enum redlock__poller poller,
+                              enum redlock__poll_scope scope, int64_t until_ns, int64_t now_ns)
 {
     struct poll_set *poll_set = &io->poll_sets[poller];
     int64_t max_ns = redlock__ms_to_ns(MAX_POLL_MS);
@@ -407,20 +408,21 @@ void redlock__io_watch(struct redlock__io *io, enum redlock__poller poller,
     poll_set->timeout_ns = until_ns == REDLOCK__NEVER ? -1 : 0;
     if (until_ns > 0 && until_ns != REDLOCK__NEVER)
         poll_set->timeout_ns =
-            redlock__max(0, redlock__min(max_ns, redlock__add(until_ns, -now_ns)));
+            redlock__max(0, redlock__min(max_ns, redlock__add_saturating(until_ns, -now_ns)));
     poll_set->in_poll = true;
-    if (scope == REDLOCK__WATCH_ALL && poll_set->scope == scope &&
-        poll_set->changes == io->changes && poll_set->count == redlock__engine_links(io->engine))
+    if (scope == REDLOCK__POLL_ALL && poll_set->scope == scope &&
+        poll_set->changes == io->changes &&
+        poll_set->count == redlock__engine_conn_count(io->engine))
         return; /* The poll set is unchanged. */
     poll_set->scope = scope;
     poll_set->changes = io->changes;
     poll_set->fds[0] = (struct pollfd){.fd = poll_set->notifier.fds[0], .events = POLLIN};
-    poll_set->count = redlock__engine_links(io->engine);
+    poll_set->count = redlock__engine_conn_count(io->engine);
     for (uint32_t i = 0; i < poll_set->count; i++) {
         const struct transport *transport = &io->transports[i];
         uint32_t events = wanted_poll_events(transport);
         int fd = events == 0 ? -1 : transport->fd;
-        if (scope == REDLOCK__WATCH_UNSETTLED && !is_connecting_or_blocked(io, i))
+        if (scope == REDLOCK__POLL_EXCEPT_REPLIES && !is_connecting_or_blocked(io, i))
             events = REDLOCK__POLL_CLOSED;
         poll_set->fds[1 + i] = (struct pollfd){.fd = fd, .events = (short)events};
         poll_set->generation[i] = transport->generation;
@@ -433,24 +435,25 @@ void redlock__io_poll(struct redlock__io *io, enum redlock__poller poller)
                   io->poll_sets[poller].timeout_ns);
 }
 
-void redlock__io_look(struct redlock__io *io)
+void redlock__io_read_now(struct redlock__io *io)
 {
-    redlock__io_watch(io, REDLOCK__LOOK, REDLOCK__WATCH_ALL, 0, 0);
-    redlock__io_poll(io, REDLOCK__LOOK);
-    (void)redlock__io_read(io, REDLOCK__LOOK);
+    redlock__io_prepare_poll(io, REDLOCK__POLLER_IMMEDIATE, REDLOCK__POLL_ALL, 0, 0);
+    redlock__io_poll(io, REDLOCK__POLLER_IMMEDIATE);
+    (void)redlock__io_read(io, REDLOCK__POLLER_IMMEDIATE);
 }
 
-int64_t redlock__io_looked_ns(const struct redlock__io *io)
+int64_t redlock__io_last_read_ns(const struct redlock__io *io)
 {
     return io->last_read_ns;
 }
 
-bool redlock__io_in_poll(const struct redlock__io *io, enum redlock__poller poller)
+bool redlock__io_is_polling(const struct redlock__io *io, enum redlock__poller poller)
 {
     return io->poll_sets[poller].in_poll;
 }
 
-bool redlock__io_stale(const struct redlock__io *io, enum redlock__poller poller, int64_t until_ns)
+bool redlock__io_poll_is_stale(const struct redlock__io *io, enum redlock__poller poller,
+                               int64_t until_ns)
 {
     const struct poll_set *poll_set = &io->poll_sets[poller];
 
@@ -460,11 +463,11 @@ bool redlock__io_stale(const struct redlock__io *io, enum redlock__poller poller
         return true;
     if (poll_set->changes == io->changes)
         return false;
-    for (uint32_t i = 0; i < redlock__engine_links(io->engine); i++) {
+    for (uint32_t i = 0; i < redlock__engine_conn_count(io->engine); i++) {
         uint32_t wanted = wanted_poll_events(&io->transports[i]);
         bool known = i < poll_set->count && poll_set->generation[i] == io->transports[i].generation;
         if (wanted == 0 ||
-            (poll_set->scope == REDLOCK__WATCH_UNSETTLED && !is_connecting_or_blocked(io, i)))
+            (poll_set->scope == REDLOCK__POLL_EXCEPT_REPLIES && !is_connecting_or_blocked(io, i)))
             continue;
         if (!known || (wanted & ~(uint32_t)poll_set->fds[1 + i].events) != 0)
             return true;
@@ -474,7 +477,7 @@ bool redlock__io_stale(const struct redlock__io *io, enum redlock__poller poller
 
 void redlock__io_wake(struct redlock__io *io, enum redlock__poller poller)
 {
-    redlock__signal_raise(&io->poll_sets[poller].notifier);
+    redlock__notifier_raise(&io->poll_sets[poller].notifier);
 }
 
 /* ---- moving bytes ------------------------------------------------------- */
@@ -486,7 +489,7 @@ static void check_tls(struct redlock__io *io, uint32_t i)
     enum redlock__tls_state state = redlock__tls_state(tls);
 
     if (state == REDLOCK__TLS_FAILED)
-        fail_transport(io, i, "TLS: ", redlock__tls_text(tls), 0);
+        fail_transport(io, i, "TLS: ", redlock__tls_error(tls), 0);
     else if (state == REDLOCK__TLS_ENDED)
         report_disconnect(io, i, "", 0);
 }
@@ -497,7 +500,7 @@ static void decrypt_input(struct redlock__io *io, uint32_t i, size_t len, int64_
     struct redlock__tls_stream *tls = io->transports[i].tls;
     size_t n;
 
-    redlock__tls_take(tls, io->buffer, len);
+    redlock__tls_feed(tls, io->buffer, len);
     if (io->transports[i].state == TRANSPORT_TLS_HANDSHAKE &&
         redlock__tls_state(tls) == REDLOCK__TLS_OPEN)
         report_connected(io, i);
@@ -571,7 +574,7 @@ static void handle_send_error(struct redlock__io *io, uint32_t i, int errnum)
 /* Write the output of connection i until it is empty or the socket is full. */
 static void send_output(struct redlock__io *io, uint32_t i)
 {
-    struct redlock__conn *conn = redlock__engine_node(io->engine, i);
+    struct redlock__conn *conn = redlock__engine_conn(io->engine, i);
     struct transport *transport = &io->transports[i];
 
     while ((transport->state == TRANSPORT_OPEN || transport->state == TRANSPORT_TLS_HANDSHAKE) &&
@@ -604,9 +607,9 @@ static void send_to_nodes(struct redlock__io *io, uint32_t nodes)
     uint32_t slow = nodes & redlock__engine_slow_nodes(io->engine);
 
     for (uint32_t rest = nodes & ~slow; rest != 0; rest &= rest - 1)
-        send_output(io, redlock__first(rest));
+        send_output(io, redlock__first_node(rest));
     for (; slow != 0; slow &= slow - 1)
-        send_output(io, redlock__first(slow));
+        send_output(io, redlock__first_node(slow));
 }
 
 /* Update the external loop's epoll set. A failed update is retried at the next flush. */
@@ -630,8 +633,8 @@ static void update_epoll_set(struct redlock__io *io)
 static void service_all_connections(struct redlock__io *io)
 {
     io->dirty &= ~REDLOCK__ALL_DIRTY;
-    for (uint32_t i = 0; i < redlock__engine_links(io->engine); i++) {
-        struct redlock__conn *conn = redlock__engine_node(io->engine, i);
+    for (uint32_t i = 0; i < redlock__engine_conn_count(io->engine); i++) {
+        struct redlock__conn *conn = redlock__engine_conn(io->engine, i);
 
         if (conn == NULL)
             continue;
@@ -640,15 +643,15 @@ static void service_all_connections(struct redlock__io *io)
     }
 }
 
-bool redlock__io_has_news(struct redlock__io *io)
+bool redlock__io_needs_flush(struct redlock__io *io)
 {
-    io->dirty |= redlock__engine_stirred(io->engine);
+    io->dirty |= redlock__engine_take_dirty(io->engine);
     return io->dirty != 0;
 }
 
 void redlock__io_flush(struct redlock__io *io)
 {
-    for (int pass = 0; pass < MAX_FLUSH_PASSES && redlock__io_has_news(io); pass++) {
+    for (int pass = 0; pass < MAX_FLUSH_PASSES && redlock__io_needs_flush(io); pass++) {
         uint32_t nodes = io->dirty & ~REDLOCK__ALL_DIRTY;
 
         io->dirty &= REDLOCK__ALL_DIRTY;
@@ -669,7 +672,7 @@ static int current_events(const struct redlock__io *io, const struct poll_set *p
     int events = poll_set->fds[1 + i].revents;
 
     if (events == 0 || poll_set->generation[i] != io->transports[i].generation ||
-        redlock__conn_has_task(redlock__engine_node(io->engine, i), now_ns))
+        redlock__conn_has_task(redlock__engine_conn(io->engine, i), now_ns))
         return 0;
     return events;
 }
@@ -704,10 +707,10 @@ int64_t redlock__io_read(struct redlock__io *io, enum redlock__poller poller)
 
     poll_set->in_poll = false;
     if (poll_set->notifier.raised || poll_set->fds[0].revents != 0) {
-        redlock__signal_lower(&poll_set->notifier);
+        redlock__notifier_clear(&poll_set->notifier);
         io->dirty |= REDLOCK__ALL_DIRTY; /* A name lookup may have finished. */
     }
-    if (poll_set->scope == REDLOCK__WATCH_ALL)
+    if (poll_set->scope == REDLOCK__POLL_ALL)
         io->last_read_ns = now_ns;
     /* Read all replies first. A connection that changes state makes the engine check its timeouts,
      * and a reply that is waiting in another socket must not count as late. */
@@ -739,7 +742,7 @@ static int init_transports(struct redlock__io *io, const struct redlock__setting
         transport->endpoint = &settings->endpoints[i];
         if (!transport->endpoint->numeric)
             continue;
-        if (!redlock__resolve_directly(transport->endpoint, &transport->addresses)) {
+        if (!redlock__resolve_numeric(transport->endpoint, &transport->addresses)) {
             if (text != NULL)
                 (void)snprintf(text, text_size, "node %u, %s: invalid IP address", (unsigned)i + 1,
                                transport->endpoint->address);
@@ -758,23 +761,24 @@ int redlock__io_new(const struct redlock__settings *settings, struct redlock__en
     if (created == NULL)
         return REDLOCK_ERR_MEMORY;
     created->engine = engine;
-    created->node_count = settings->n;
+    created->node_count = settings->node_count;
     created->user_timeout_ms = settings->max_ttl_ms != 0 ? settings->max_ttl_ms : USER_TIMEOUT_MS;
     created->last_read_ns = redlock__clock_ns();
     created->loop_fd = -1;
     created->dirty = REDLOCK__ALL_DIRTY;
     for (uint32_t i = 0; i < REDLOCK__MAX_CONNS; i++)
         created->transports[i].fd = -1;
-    for (int i = 0; i < REDLOCK__PARTIES; i++)
-        created->poll_sets[i].notifier = (struct redlock__signal){.fds = {-1, -1}};
+    for (int i = 0; i < REDLOCK__POLLER_COUNT; i++)
+        created->poll_sets[i].notifier = (struct redlock__notifier){.fds = {-1, -1}};
     rc = init_transports(created, settings, text, text_size);
-    if (rc == 0 && settings->tls.wanted)
+    if (rc == 0 && settings->tls.enabled)
         rc = redlock__tls_new(&settings->tls, &created->tls, text, text_size);
-    if (rc == 0 && (!redlock__signal_open(&created->poll_sets[REDLOCK__DRIVER].notifier) ||
-                    !redlock__signal_open(&created->poll_sets[REDLOCK__BACKGROUND].notifier) ||
-                    (settings->external_loop &&
-                     !redlock__loop_open(&created->loop_fd,
-                                         created->poll_sets[REDLOCK__BACKGROUND].notifier.fds[0]))))
+    if (rc == 0 &&
+        (!redlock__notifier_open(&created->poll_sets[REDLOCK__POLLER_LEADER].notifier) ||
+         !redlock__notifier_open(&created->poll_sets[REDLOCK__POLLER_BACKGROUND].notifier) ||
+         (settings->external_loop &&
+          !redlock__loop_open(&created->loop_fd,
+                              created->poll_sets[REDLOCK__POLLER_BACKGROUND].notifier.fds[0]))))
         rc = REDLOCK_ERR_SYSTEM;
     if (rc != 0)
         redlock__io_free(created, true);
@@ -787,13 +791,13 @@ int redlock__io_new(const struct redlock__settings *settings, struct redlock__en
  * reset. */
 static void close_all_connections(struct redlock__io *io)
 {
-    for (uint32_t i = 0; i < redlock__engine_links(io->engine); i++) {
-        struct redlock__conn *conn = redlock__engine_node(io->engine, i);
+    for (uint32_t i = 0; i < redlock__engine_conn_count(io->engine); i++) {
+        struct redlock__conn *conn = redlock__engine_conn(io->engine, i);
         int64_t now_ns = redlock__clock_ns();
         enum redlock__conn_task task;
         if (conn == NULL)
             continue;
-        redlock__engine_node_failed(io->engine, i, "the client is closed", now_ns);
+        redlock__engine_conn_failed(io->engine, i, "the client is closed", now_ns);
         task = redlock__conn_take_task(conn, now_ns);
         if (task == REDLOCK__TASK_CLOSE || task == REDLOCK__TASK_ABORT)
             close_connection(io, &io->transports[i], task == REDLOCK__TASK_ABORT);
@@ -817,8 +821,8 @@ void redlock__io_free(struct redlock__io *io, bool same_process)
     }
     if (same_process)
         redlock__tls_free(io->tls);
-    for (int i = 0; i < REDLOCK__PARTIES; i++)
-        redlock__signal_close(&io->poll_sets[i].notifier);
+    for (int i = 0; i < REDLOCK__POLLER_COUNT; i++)
+        redlock__notifier_close(&io->poll_sets[i].notifier);
     if (io->loop_fd >= 0)
         (void)close(io->loop_fd);
     free(io);

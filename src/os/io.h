@@ -3,7 +3,7 @@
  * when the engine requests it. One iteration is:
  *
  *   1. redlock__io_flush()
- *   2. redlock__io_watch()
+ *   2. redlock__io_prepare_poll()
  *   3. redlock__io_poll(), without the client's mutex
  *   4. redlock__io_read()
  *
@@ -22,17 +22,17 @@
 #include "os/system.h"
 
 enum redlock__poller {
-    REDLOCK__DRIVER,     /* a blocked caller */
-    REDLOCK__BACKGROUND, /* the background thread or an external loop */
-    REDLOCK__LOOK,       /* a non-blocking poll under the mutex */
-    REDLOCK__PARTIES
+    REDLOCK__POLLER_LEADER,     /* a blocked caller */
+    REDLOCK__POLLER_BACKGROUND, /* the background thread or an external loop */
+    REDLOCK__POLLER_IMMEDIATE,  /* a non-blocking poll under the mutex */
+    REDLOCK__POLLER_COUNT
 };
 
-enum redlock__scope {
-    REDLOCK__WATCH_ALL,
+enum redlock__poll_scope {
+    REDLOCK__POLL_ALL,
     /* Poll connections that are being established or cannot write. Watch the others only for
      * disconnects, so that replies do not wake the poller. */
-    REDLOCK__WATCH_UNSETTLED
+    REDLOCK__POLL_EXCEPT_REPLIES
 };
 
 struct redlock__io;
@@ -50,8 +50,8 @@ void redlock__io_flush(struct redlock__io *io);
 
 /* Record the descriptors and deadline for the next poll. An `until_ns` of 0 does not block. The
  * poller counts as polling until redlock__io_read(). */
-void redlock__io_watch(struct redlock__io *io, enum redlock__poller poller,
-                       enum redlock__scope scope, int64_t until_ns, int64_t now_ns);
+void redlock__io_prepare_poll(struct redlock__io *io, enum redlock__poller poller,
+                              enum redlock__poll_scope scope, int64_t until_ns, int64_t now_ns);
 /* Run the prepared poll. This needs no mutex. After a system suspend it may return up to one second
  * late. */
 void redlock__io_poll(struct redlock__io *io, enum redlock__poller poller);
@@ -59,16 +59,17 @@ void redlock__io_poll(struct redlock__io *io, enum redlock__poller poller);
  * reading. */
 int64_t redlock__io_read(struct redlock__io *io, enum redlock__poller poller);
 /* Poll all sockets without blocking, then process replies and timers. */
-void redlock__io_look(struct redlock__io *io);
+void redlock__io_read_now(struct redlock__io *io);
 /* Return the time at which all sockets were last checked for input. */
-int64_t redlock__io_looked_ns(const struct redlock__io *io);
+int64_t redlock__io_last_read_ns(const struct redlock__io *io);
 
 /* Collect the engine's dirty connections, and return true if redlock__io_flush() has work. */
-bool redlock__io_has_news(struct redlock__io *io);
+bool redlock__io_needs_flush(struct redlock__io *io);
 /* Return true if the poller has prepared a poll and has not yet read its results. */
-bool redlock__io_in_poll(const struct redlock__io *io, enum redlock__poller poller);
+bool redlock__io_is_polling(const struct redlock__io *io, enum redlock__poller poller);
 /* Return true if the poller is polling and would miss a socket or wake after `until_ns`. */
-bool redlock__io_stale(const struct redlock__io *io, enum redlock__poller poller, int64_t until_ns);
+bool redlock__io_poll_is_stale(const struct redlock__io *io, enum redlock__poller poller,
+                               int64_t until_ns);
 /* Make the poller's current or next poll return at once. */
 void redlock__io_wake(struct redlock__io *io, enum redlock__poller poller);
 

@@ -51,7 +51,7 @@ int redlock__open_socket(int family, int64_t user_timeout_ms)
     int fd = socket(family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 #else
     int fd = socket(family, SOCK_STREAM, 0);
-    if (fd >= 0 && !redlock__set_up_descriptor(fd)) {
+    if (fd >= 0 && !redlock__set_nonblock_cloexec(fd)) {
         (void)close(fd);
         return -1;
     }
@@ -74,7 +74,7 @@ int redlock__open_socket(int family, int64_t user_timeout_ms)
     return fd;
 }
 
-bool redlock__is_itself(int fd)
+bool redlock__is_self_connected(int fd)
 {
     struct sockaddr_storage own, peer;
     socklen_t own_len = sizeof own, peer_len = sizeof peer;
@@ -99,15 +99,15 @@ static void add_address(struct redlock__addresses *addresses, const void *addres
     addresses->count++;
 }
 
-bool redlock__resolve_directly(const struct redlock__endpoint *endpoint,
-                               struct redlock__addresses *addresses)
+bool redlock__resolve_numeric(const struct redlock__endpoint *endpoint,
+                              struct redlock__addresses *addresses)
 {
     struct sockaddr_un local = {.sun_family = AF_UNIX};
     struct sockaddr_in v4 = {.sin_family = AF_INET, .sin_port = htons(endpoint->port)};
     struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_port = htons(endpoint->port)};
 
     addresses->count = 0;
-    if (endpoint->local) {
+    if (endpoint->unix_socket) {
         size_t len = strlen(endpoint->host) + 1;
         if (len <= sizeof local.sun_path) {
             memcpy(local.sun_path, endpoint->host, len);

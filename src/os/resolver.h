@@ -28,8 +28,8 @@ struct redlock__addresses {
 };
 
 /* Convert an IP address or Unix socket path without a lookup. Return false if it is invalid. */
-bool redlock__resolve_directly(const struct redlock__endpoint *endpoint,
-                               struct redlock__addresses *addresses);
+bool redlock__resolve_numeric(const struct redlock__endpoint *endpoint,
+                              struct redlock__addresses *addresses);
 
 /* Return true if `address` is in the list. */
 bool redlock__addresses_contain(const struct redlock__addresses *addresses,
@@ -55,6 +55,6 @@ int redlock__open_socket(int family, int64_t user_timeout_ms);
 
 /* Return true if a TCP socket is connected to itself. This can happen when the target is a local
  * ephemeral port without a listener. */
-bool redlock__is_itself(int fd);
+bool redlock__is_self_connected(int fd);
 
 #endif

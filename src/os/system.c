@@ -47,7 +47,7 @@ int64_t redlock__wall_ns(void)
 
 /* ---- this process, and entropy ------------------------------------------ */
 
-struct redlock__origin {
+struct redlock__process_state {
     bool alive;  /* zeroed by the kernel in a forked child */
     bool by_pid; /* MADV_WIPEONFORK is unavailable */
     pid_t pid;
@@ -62,11 +62,11 @@ static size_t page_size(void)
     return size > 0 ? (size_t)size : 4096;
 }
 
-struct redlock__origin *redlock__origin_new(void)
+struct redlock__process_state *redlock__process_state_new(void)
 {
     void *page =
         mmap(NULL, page_size(), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-    struct redlock__origin *process = page;
+    struct redlock__process_state *process = page;
 
     if (page == MAP_FAILED)
         return NULL;
@@ -78,26 +78,26 @@ struct redlock__origin *redlock__origin_new(void)
     process->pid = getpid();
     process->alive = true;
     if (getentropy(process->block, ENTROPY_BLOCK_SIZE) != 0) {
-        redlock__origin_free(process);
+        redlock__process_state_free(process);
         return NULL;
     }
     return process;
 }
 
-void redlock__origin_free(struct redlock__origin *process)
+void redlock__process_state_free(struct redlock__process_state *process)
 {
     if (process != NULL)
         (void)munmap(process, page_size());
 }
 
-bool redlock__origin_here(const struct redlock__origin *process)
+bool redlock__is_same_process(const struct redlock__process_state *process)
 {
     return process->alive && (!process->by_pid || getpid() == process->pid);
 }
 
 /* Read a new block of kernel entropy. If that fails, for example inside a sandbox entered later,
  * mix the previous block with the clock so that values remain unique. */
-static void refill_entropy(struct redlock__origin *process)
+static void refill_entropy(struct redlock__process_state *process)
 {
     if (getentropy(process->block, ENTROPY_BLOCK_SIZE) != 0) {
         uint64_t state = (uint64_t)redlock__clock_ns();
@@ -109,9 +109,9 @@ static void refill_entropy(struct redlock__origin *process)
     process->used = 0;
 }
 
-void redlock__origin_entropy(void *process, void *buf, size_t len)
+void redlock__read_entropy(void *process, void *buf, size_t len)
 {
-    struct redlock__origin *state = process;
+    struct redlock__process_state *state = process;
     unsigned char *to = buf;
 
     while (len > 0) {
@@ -127,15 +127,15 @@ void redlock__origin_entropy(void *process, void *buf, size_t len)
 
 /* ---- descriptors -------------------------------------------------------- */
 
-bool redlock__signal_open(struct redlock__signal *notifier)
+bool redlock__notifier_open(struct redlock__notifier *notifier)
 {
     notifier->raised = false;
 #if defined(__APPLE__)
     if (pipe(notifier->fds) == 0) {
-        if (redlock__set_up_descriptor(notifier->fds[0]) &&
-            redlock__set_up_descriptor(notifier->fds[1]))
+        if (redlock__set_nonblock_cloexec(notifier->fds[0]) &&
+            redlock__set_nonblock_cloexec(notifier->fds[1]))
             return true;
-        redlock__signal_close(notifier);
+        redlock__notifier_close(notifier);
     }
 #else
     if (pipe2(notifier->fds, O_CLOEXEC | O_NONBLOCK) == 0)
@@ -145,7 +145,7 @@ bool redlock__signal_open(struct redlock__signal *notifier)
     return false;
 }
 
-void redlock__signal_close(struct redlock__signal *notifier)
+void redlock__notifier_close(struct redlock__notifier *notifier)
 {
     for (int i = 0; i < 2; i++) {
         if (notifier->fds[i] >= 0)
@@ -155,13 +155,13 @@ void redlock__signal_close(struct redlock__signal *notifier)
     notifier->raised = false;
 }
 
-void redlock__signal_raise(struct redlock__signal *notifier)
+void redlock__notifier_raise(struct redlock__notifier *notifier)
 {
     if (!notifier->raised)
         notifier->raised = write(notifier->fds[1], "", 1) == 1 || errno == EAGAIN;
 }
 
-void redlock__signal_lower(struct redlock__signal *notifier)
+void redlock__notifier_clear(struct redlock__notifier *notifier)
 {
     char bytes[64];
 
@@ -295,7 +295,7 @@ int redlock__start_thread(pthread_t *thread, bool detached, void *(*run)(void *)
     return rc;
 }
 
-bool redlock__set_up_descriptor(int fd)
+bool redlock__set_nonblock_cloexec(int fd)
 {
     int flags = fcntl(fd, F_GETFL);
     return flags >= 0 && fcntl(fd, F_SETFL, flags | O_NONBLOCK) == 0 &&

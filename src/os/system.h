@@ -20,33 +20,33 @@ int64_t redlock__wall_ns(void);
 
 /* Fork detection and buffered entropy. Where possible, the kernel zeroes this state in a forked
  * child, so detection needs no system call and the child cannot reuse the entropy. */
-struct redlock__origin;
+struct redlock__process_state;
 
 /* Create the state for this process. Return NULL if memory or entropy is unavailable. */
-struct redlock__origin *redlock__origin_new(void);
+struct redlock__process_state *redlock__process_state_new(void);
 /* Free the state, which may be NULL. */
-void redlock__origin_free(struct redlock__origin *process);
+void redlock__process_state_free(struct redlock__process_state *process);
 /* Return true in the process that created the state, and false in a forked child. */
-bool redlock__origin_here(const struct redlock__origin *process);
+bool redlock__is_same_process(const struct redlock__process_state *process);
 /* Fill `buf` with random bytes from the kernel. This is the engine's entropy callback, and it is
  * not thread-safe. */
-void redlock__origin_entropy(void *process, void *buf, size_t len);
+void redlock__read_entropy(void *process, void *buf, size_t len);
 
 /* ---- a descriptor that is readable while raised ------------------------- */
 
-struct redlock__signal {
+struct redlock__notifier {
     int fds[2]; /* read, write */
     bool raised;
 };
 
 /* Create the notifier's pipe. On failure, return false with both descriptors set to -1. */
-bool redlock__signal_open(struct redlock__signal *notifier);
+bool redlock__notifier_open(struct redlock__notifier *notifier);
 /* Close the notifier's pipe if it is open. */
-void redlock__signal_close(struct redlock__signal *notifier);
+void redlock__notifier_close(struct redlock__notifier *notifier);
 /* Make the notifier's descriptor readable. */
-void redlock__signal_raise(struct redlock__signal *notifier);
+void redlock__notifier_raise(struct redlock__notifier *notifier);
 /* Drain the notifier's pipe, so that it is no longer readable. */
-void redlock__signal_lower(struct redlock__signal *notifier);
+void redlock__notifier_clear(struct redlock__notifier *notifier);
 
 /* ---- waiting for descriptors -------------------------------------------- */
 
@@ -95,7 +95,7 @@ void redlock__semaphore_wait(struct redlock__semaphore *semaphore);
 int redlock__start_thread(pthread_t *thread, bool detached, void *(*run)(void *), void *argument);
 
 /* Make `fd` non-blocking and close-on-exec. Return false on failure. */
-bool redlock__set_up_descriptor(int fd);
+bool redlock__set_nonblock_cloexec(int fd);
 
 enum {
     REDLOCK__ERRNO_LEN = 32

@@ -422,12 +422,12 @@ enum redlock__tls_state redlock__tls_state(const struct redlock__tls_stream *str
     return stream->state;
 }
 
-const char *redlock__tls_text(const struct redlock__tls_stream *stream)
+const char *redlock__tls_error(const struct redlock__tls_stream *stream)
 {
     return stream->text;
 }
 
-const char *redlock__tls_guess(const struct redlock__tls_stream *stream)
+const char *redlock__tls_explain_disconnect(const struct redlock__tls_stream *stream)
 {
     if (stream->certificate_missing && !stream->received_plaintext)
         return stream->has_certificate
@@ -439,7 +439,7 @@ const char *redlock__tls_guess(const struct redlock__tls_stream *stream)
 
 /* ---- bytes -------------------------------------------------------------- */
 
-void redlock__tls_take(struct redlock__tls_stream *stream, const char *data, size_t len)
+void redlock__tls_feed(struct redlock__tls_stream *stream, const char *data, size_t len)
 {
     unsigned char first = len > 0 ? (unsigned char)data[0] : 0;
 
@@ -514,7 +514,7 @@ void redlock__tls_sent(struct redlock__tls_stream *stream, size_t len)
     stream->sent = 0;
 }
 
-void redlock__tls_goodbye(struct redlock__tls_stream *stream)
+void redlock__tls_shutdown(struct redlock__tls_stream *stream)
 {
     if (stream->state != REDLOCK__TLS_OPEN)
         return;

@@ -23,7 +23,7 @@ enum redlock__tls_state {
     REDLOCK__TLS_HANDSHAKE,
     REDLOCK__TLS_OPEN,
     REDLOCK__TLS_ENDED, /* close_notify was sent or received */
-    REDLOCK__TLS_FAILED /* see redlock__tls_text(); the output may contain an alert */
+    REDLOCK__TLS_FAILED /* see redlock__tls_error(); the output may contain an alert */
 };
 
 /* Create a context and load its certificate files. `settings` must outlive it. Return 0 or an
@@ -41,13 +41,13 @@ void redlock__tls_close(struct redlock__tls_stream *stream);
 /* Return the stream's current state. */
 enum redlock__tls_state redlock__tls_state(const struct redlock__tls_stream *stream);
 /* Return the error message of a failed stream. The stream owns the string. */
-const char *redlock__tls_text(const struct redlock__tls_stream *stream);
+const char *redlock__tls_error(const struct redlock__tls_stream *stream);
 /* Return a static explanation for a disconnect without a TLS alert, or NULL if TLS is not the
  * likely cause. */
-const char *redlock__tls_guess(const struct redlock__tls_stream *stream);
+const char *redlock__tls_explain_disconnect(const struct redlock__tls_stream *stream);
 
 /* Add received ciphertext to the stream, and advance the handshake. */
-void redlock__tls_take(struct redlock__tls_stream *stream, const char *data, size_t len);
+void redlock__tls_feed(struct redlock__tls_stream *stream, const char *data, size_t len);
 /* Decrypt up to `size` bytes and return their number. After adding ciphertext, call this until it
  * returns 0, then check the state. */
 size_t redlock__tls_read(struct redlock__tls_stream *stream, char *to, size_t size);
@@ -61,6 +61,6 @@ const char *redlock__tls_output(struct redlock__tls_stream *stream, size_t *len)
 void redlock__tls_sent(struct redlock__tls_stream *stream, size_t len);
 
 /* Queue close_notify and end the stream, if it is open. */
-void redlock__tls_goodbye(struct redlock__tls_stream *stream);
+void redlock__tls_shutdown(struct redlock__tls_stream *stream);
 
 #endif

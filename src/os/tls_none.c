@@ -39,19 +39,19 @@ enum redlock__tls_state redlock__tls_state(const struct redlock__tls_stream *str
     return REDLOCK__TLS_FAILED;
 }
 
-const char *redlock__tls_text(const struct redlock__tls_stream *stream)
+const char *redlock__tls_error(const struct redlock__tls_stream *stream)
 {
     (void)stream;
     return "not in this build";
 }
 
-const char *redlock__tls_guess(const struct redlock__tls_stream *stream)
+const char *redlock__tls_explain_disconnect(const struct redlock__tls_stream *stream)
 {
     (void)stream;
     return NULL;
 }
 
-void redlock__tls_take(struct redlock__tls_stream *stream, const char *data, size_t len)
+void redlock__tls_feed(struct redlock__tls_stream *stream, const char *data, size_t len)
 {
     (void)stream;
     (void)data;
@@ -87,7 +87,7 @@ void redlock__tls_sent(struct redlock__tls_stream *stream, size_t len)
     (void)len;
 }
 
-void redlock__tls_goodbye(struct redlock__tls_stream *stream)
+void redlock__tls_shutdown(struct redlock__tls_stream *stream)
 {
     (void)stream;
 }

@@ -172,9 +172,9 @@ struct redlock__bytes *redlock__encode_extend(struct redlock__bytes *bytes, cons
     return encode_args(bytes, &args);
 }
 
-struct redlock__bytes *redlock__encode_extend_writing(struct redlock__bytes *bytes, const void *key,
-                                                      size_t key_len, const char *value,
-                                                      int64_t ttl_ms)
+struct redlock__bytes *redlock__encode_extend_for_wait(struct redlock__bytes *bytes,
+                                                       const void *key, size_t key_len,
+                                                       const char *value, int64_t ttl_ms)
 {
     struct args args;
 
@@ -248,19 +248,20 @@ struct redlock__bytes *redlock__encode_delex(struct redlock__bytes *bytes, const
     return encode_args(bytes, &args);
 }
 
-struct redlock__bytes *redlock__encode_release_asking(struct redlock__bytes *bytes, const void *key,
-                                                      size_t key_len, const char *value)
+struct redlock__bytes *redlock__encode_release_check_waiters(struct redlock__bytes *bytes,
+                                                             const void *key, size_t key_len,
+                                                             const char *value)
 {
     struct args args;
 
-    begin_script(&args, redlock__release_asking_script, 1);
+    begin_script(&args, redlock__release_check_waiters_script, 1);
     add_bytes(&args, key, key_len);
     add_text(&args, value);
     return encode_args(bytes, &args);
 }
 
-struct redlock__bytes *redlock__encode_waiting(struct redlock__bytes *bytes, const void *key,
-                                               size_t key_len, int64_t ttl_ms)
+struct redlock__bytes *redlock__encode_set_waiting(struct redlock__bytes *bytes, const void *key,
+                                                   size_t key_len, int64_t ttl_ms)
 {
     struct args args;
 
@@ -272,8 +273,8 @@ struct redlock__bytes *redlock__encode_waiting(struct redlock__bytes *bytes, con
     return encode_args(bytes, &args);
 }
 
-struct redlock__bytes *redlock__encode_block(struct redlock__bytes *bytes, const void *key,
-                                             size_t key_len, int64_t seconds)
+struct redlock__bytes *redlock__encode_wake_pop(struct redlock__bytes *bytes, const void *key,
+                                                size_t key_len, int64_t seconds)
 {
     struct args args;
 
@@ -283,8 +284,8 @@ struct redlock__bytes *redlock__encode_block(struct redlock__bytes *bytes, const
     return encode_args(bytes, &args);
 }
 
-struct redlock__bytes *redlock__encode_push(struct redlock__bytes *bytes, const void *key,
-                                            size_t key_len, uint32_t part, int64_t ttl_ms)
+struct redlock__bytes *redlock__encode_wake_push(struct redlock__bytes *bytes, const void *key,
+                                                 size_t key_len, uint32_t part, int64_t ttl_ms)
 {
     static const char *const names[] = {"DEL", "LPUSH", "PEXPIRE"};
     struct args args;
@@ -318,21 +319,22 @@ struct redlock__bytes *redlock__encode_get(struct redlock__bytes *bytes, const v
     return encode_args(bytes, &args);
 }
 
-struct redlock__bytes *redlock__encode_fact(struct redlock__bytes *bytes,
-                                            enum redlock__command command)
+struct redlock__bytes *redlock__encode_info_query(struct redlock__bytes *bytes,
+                                                  enum redlock__command command)
 {
     static const struct {
         enum redlock__command command;
         unsigned count;
         const char *words[5];
-    } queries[] = {
-        {REDLOCK__CMD_INFO_SERVER, 2, {"INFO", "server"}},
-        {REDLOCK__CMD_INFO_REPLICATION, 2, {"INFO", "replication"}},
-        {REDLOCK__CMD_INFO_MEMORY, 2, {"INFO", "memory"}},
-        {REDLOCK__CMD_SETTINGS, 3, {"CONFIG", "GET", REDLOCK__SETTINGS_PATTERN}},
-        {REDLOCK__CMD_MARKER, 2, {"GET", REDLOCK__RECORD_KEY}},
-        {REDLOCK__CMD_TIME, 1, {"TIME"}},
-        {REDLOCK__CMD_FLOOR, 5, {"ZRANGE", REDLOCK__FLOOR_KEY, "0", "-1", "WITHSCORES"}}};
+    } queries[] = {{REDLOCK__CMD_INFO_SERVER, 2, {"INFO", "server"}},
+                   {REDLOCK__CMD_INFO_REPLICATION, 2, {"INFO", "replication"}},
+                   {REDLOCK__CMD_INFO_MEMORY, 2, {"INFO", "memory"}},
+                   {REDLOCK__CMD_SETTINGS, 3, {"CONFIG", "GET", REDLOCK__SETTINGS_PATTERN}},
+                   {REDLOCK__CMD_READ_RECORD, 2, {"GET", REDLOCK__RECORD_KEY}},
+                   {REDLOCK__CMD_TIME, 1, {"TIME"}},
+                   {REDLOCK__CMD_FENCE_STATE,
+                    5,
+                    {"ZRANGE", REDLOCK__HIGH_WATER_KEY, "0", "-1", "WITHSCORES"}}};
     struct args args;
     size_t row = 0;
 
@@ -350,7 +352,7 @@ static void add_fencing_keys(struct args *args, const void *key, size_t key_len)
 {
     add_bytes(args, key, key_len);
     add_derived_key(args, "libredlock:fence:{", key, key_len, "}");
-    add_text(args, REDLOCK__FLOOR_KEY);
+    add_text(args, REDLOCK__HIGH_WATER_KEY);
 }
 
 /* Return the number at the end of an epoch record, or -1 if it is missing or too large. */
@@ -382,14 +384,15 @@ static int64_t min_fencing_token(int64_t highest_token, const char *epoch_text)
     return (highest_token > number ? highest_token : number) + 1;
 }
 
-struct redlock__bytes *redlock__encode_grant(struct redlock__bytes *bytes, const void *key,
-                                             size_t key_len, const char *value, int64_t ttl_ms,
-                                             int64_t highest_token, const char *epoch_text)
+struct redlock__bytes *redlock__encode_fence_acquire(struct redlock__bytes *bytes, const void *key,
+                                                     size_t key_len, const char *value,
+                                                     int64_t ttl_ms, int64_t highest_token,
+                                                     const char *epoch_text)
 {
     int64_t number = min_fencing_token(highest_token, epoch_text);
     struct args args;
 
-    begin_script(&args, redlock__grant_script, 3);
+    begin_script(&args, redlock__fence_acquire_script, 3);
     add_fencing_keys(&args, key, key_len);
     add_text(&args, value);
     add_number(&args, ttl_ms);
@@ -400,13 +403,13 @@ struct redlock__bytes *redlock__encode_grant(struct redlock__bytes *bytes, const
     return encode_args(bytes, &args);
 }
 
-struct redlock__bytes *redlock__encode_settle(struct redlock__bytes *bytes, const void *key,
-                                              size_t key_len, const char *value, int64_t fence,
-                                              const char *epoch_text)
+struct redlock__bytes *redlock__encode_fence_commit(struct redlock__bytes *bytes, const void *key,
+                                                    size_t key_len, const char *value,
+                                                    int64_t fence, const char *epoch_text)
 {
     struct args args;
 
-    begin_script(&args, redlock__settle_script, 3);
+    begin_script(&args, redlock__fence_commit_script, 3);
     add_fencing_keys(&args, key, key_len);
     add_text(&args, value);
     add_number(&args, fence);
@@ -414,14 +417,14 @@ struct redlock__bytes *redlock__encode_settle(struct redlock__bytes *bytes, cons
     return encode_args(bytes, &args);
 }
 
-struct redlock__bytes *redlock__encode_recover(struct redlock__bytes *bytes, const char *expected,
-                                               const char *epoch_text, int64_t number,
-                                               const char *record)
+struct redlock__bytes *redlock__encode_fence_recover(struct redlock__bytes *bytes,
+                                                     const char *expected, const char *epoch_text,
+                                                     int64_t number, const char *record)
 {
     struct args args;
 
-    begin_script(&args, redlock__recover_script, 2);
-    add_text(&args, REDLOCK__FLOOR_KEY);
+    begin_script(&args, redlock__fence_recover_script, 2);
+    add_text(&args, REDLOCK__HIGH_WATER_KEY);
     add_text(&args, REDLOCK__RECORD_KEY);
     add_text(&args, expected);
     add_text(&args, epoch_text);
@@ -436,25 +439,25 @@ static void add_first_seen_key(struct args *args, const char *run_id)
     add_derived_key(args, "libredlock:seen:", run_id, strnlen(run_id, MAX_RUN_ID_LEN), "");
 }
 
-struct redlock__bytes *redlock__encode_seen(struct redlock__bytes *bytes, const char *run_id,
-                                            int64_t ttl_ms, int64_t clock_jump_us)
+struct redlock__bytes *redlock__encode_first_seen(struct redlock__bytes *bytes, const char *run_id,
+                                                  int64_t ttl_ms, int64_t clock_jump_us)
 {
     struct args args;
 
-    begin_script(&args, redlock__seen_script, 1);
+    begin_script(&args, redlock__first_seen_script, 1);
     add_first_seen_key(&args, run_id);
     add_number(&args, ttl_ms);
     add_number(&args, clock_jump_us);
     return encode_args(bytes, &args);
 }
 
-struct redlock__bytes *redlock__encode_mark(struct redlock__bytes *bytes, const char *run_id,
-                                            const char *expected, const char *first_seen,
-                                            const char *record)
+struct redlock__bytes *redlock__encode_write_record(struct redlock__bytes *bytes,
+                                                    const char *run_id, const char *expected,
+                                                    const char *first_seen, const char *record)
 {
     struct args args;
 
-    begin_script(&args, redlock__mark_script, 2);
+    begin_script(&args, redlock__write_record_script, 2);
     add_text(&args, REDLOCK__RECORD_KEY);
     add_first_seen_key(&args, run_id);
     add_text(&args, expected);

@@ -27,34 +27,34 @@ enum redlock__command {
     REDLOCK__CMD_EXTEND,         /* extend.lua */
     REDLOCK__CMD_RELEASE,        /* release.lua or release_check_waiters.lua */
     REDLOCK__CMD_PTTL,           /* PTTL, to inspect a lock */
-    REDLOCK__CMD_HINT,           /* PTTL, to time a waiter's next attempt */
+    REDLOCK__CMD_EXPIRY_HINT,    /* PTTL, to time a waiter's next attempt */
     REDLOCK__CMD_GET,            /* GET, to inspect a lock */
     REDLOCK__CMD_EXTEND_NATIVE,  /* SET key value IFEQ value GET PX ttl */
     REDLOCK__CMD_RELEASE_NATIVE, /* DELIFEQ key value, or DELEX key IFEQ value */
-    REDLOCK__CMD_OWNER,          /* GET, after a native release that deleted nothing */
-    REDLOCK__CMD_GRANT,          /* fence_acquire.lua */
-    REDLOCK__CMD_SETTLE,         /* fence_commit.lua */
-    REDLOCK__CMD_WAITING,        /* SET of the waiting key */
-    REDLOCK__CMD_BLOCK,          /* BLPOP on the wake list */
-    REDLOCK__CMD_PUSH,           /* DEL or LPUSH on the wake list */
-    REDLOCK__CMD_REPLICAS,       /* WAIT */
-    REDLOCK__CMD_PUSHED,         /* PEXPIRE on the wake list; 0 if a waiter was woken */
+    REDLOCK__CMD_CHECK_OWNER,    /* GET, after a native release that deleted nothing */
+    REDLOCK__CMD_FENCE_ACQUIRE,  /* fence_acquire.lua */
+    REDLOCK__CMD_FENCE_COMMIT,   /* fence_commit.lua */
+    REDLOCK__CMD_SET_WAITING,    /* SET of the waiting key */
+    REDLOCK__CMD_WAKE_POP,       /* BLPOP on the wake list */
+    REDLOCK__CMD_WAKE_PUSH,      /* DEL or LPUSH on the wake list */
+    REDLOCK__CMD_WAIT_REPLICAS,  /* WAIT */
+    REDLOCK__CMD_WAKE_EXPIRE,    /* PEXPIRE on the wake list; 0 if a waiter was woken */
     REDLOCK__CMD_PROBE,          /* PTTL, to check whether a lock still exists */
     /* The remaining commands update the server info (server_info.h). They must stay last. */
     REDLOCK__CMD_INFO_SERVER,
     REDLOCK__CMD_INFO_REPLICATION,
     REDLOCK__CMD_INFO_MEMORY,
-    REDLOCK__CMD_SETTINGS, /* CONFIG GET of the AOF settings */
-    REDLOCK__CMD_MARKER,   /* GET of the membership record */
+    REDLOCK__CMD_SETTINGS,    /* CONFIG GET of the AOF settings */
+    REDLOCK__CMD_READ_RECORD, /* GET of the membership record */
     REDLOCK__CMD_TIME,
-    REDLOCK__CMD_SEEN,   /* first_seen.lua */
-    REDLOCK__CMD_MARK,   /* write_record.lua */
-    REDLOCK__CMD_FLOOR,  /* ZRANGE of the epoch record and high-water mark */
-    REDLOCK__CMD_RECOVER /* fence_recover.lua */
+    REDLOCK__CMD_FIRST_SEEN,   /* first_seen.lua */
+    REDLOCK__CMD_WRITE_RECORD, /* write_record.lua */
+    REDLOCK__CMD_FENCE_STATE,  /* ZRANGE of the epoch record and high-water mark */
+    REDLOCK__CMD_FENCE_RECOVER /* fence_recover.lua */
 };
 
 enum {
-    REDLOCK__TOKEN_HEX = 32 /* hexadecimal digits of a lock's random 128-bit value */
+    REDLOCK__VALUE_DIGITS = 32 /* hexadecimal digits of a lock's random 128-bit value */
 };
 
 /* An encoded request. Free it with redlock__bytes_free(). */
@@ -85,9 +85,9 @@ struct redlock__bytes *redlock__encode_extend(struct redlock__bytes *bytes, cons
                                               size_t key_len, const char *value, int64_t ttl_ms);
 /* Encode extend.lua so that it writes even if the TTL is already long enough. A following WAIT
  * needs a write to wait for. */
-struct redlock__bytes *redlock__encode_extend_writing(struct redlock__bytes *bytes, const void *key,
-                                                      size_t key_len, const char *value,
-                                                      int64_t ttl_ms);
+struct redlock__bytes *redlock__encode_extend_for_wait(struct redlock__bytes *bytes,
+                                                       const void *key, size_t key_len,
+                                                       const char *value, int64_t ttl_ms);
 
 /* Encode WAIT, which blocks until `replicas` replicas have the connection's writes or it times
  * out. */
@@ -113,19 +113,20 @@ struct redlock__bytes *redlock__encode_delex(struct redlock__bytes *bytes, const
                                              size_t key_len, const char *value);
 /* Encode release_check_waiters.lua, which deletes the key if it holds `value` and reports
  * whether a client is waiting. */
-struct redlock__bytes *redlock__encode_release_asking(struct redlock__bytes *bytes, const void *key,
-                                                      size_t key_len, const char *value);
+struct redlock__bytes *redlock__encode_release_check_waiters(struct redlock__bytes *bytes,
+                                                             const void *key, size_t key_len,
+                                                             const char *value);
 /* Encode the SET that announces, for `ttl_ms`, that a client is waiting for the lock `key`. */
-struct redlock__bytes *redlock__encode_waiting(struct redlock__bytes *bytes, const void *key,
-                                               size_t key_len, int64_t ttl_ms);
+struct redlock__bytes *redlock__encode_set_waiting(struct redlock__bytes *bytes, const void *key,
+                                                   size_t key_len, int64_t ttl_ms);
 
 /* Encode the BLPOP that waits up to `seconds` for a notification that `key` was released. */
-struct redlock__bytes *redlock__encode_block(struct redlock__bytes *bytes, const void *key,
-                                             size_t key_len, int64_t seconds);
+struct redlock__bytes *redlock__encode_wake_pop(struct redlock__bytes *bytes, const void *key,
+                                                size_t key_len, int64_t seconds);
 /* Encode one of the three commands that wake a single waiter for `key`. `part` selects DEL (0),
  * LPUSH (1) or PEXPIRE (2). Together they leave at most one element in the wake list. */
-struct redlock__bytes *redlock__encode_push(struct redlock__bytes *bytes, const void *key,
-                                            size_t key_len, uint32_t part, int64_t ttl_ms);
+struct redlock__bytes *redlock__encode_wake_push(struct redlock__bytes *bytes, const void *key,
+                                                 size_t key_len, uint32_t part, int64_t ttl_ms);
 
 /* Encode PTTL, which reads the key's remaining TTL. */
 struct redlock__bytes *redlock__encode_pttl(struct redlock__bytes *bytes, const void *key,
@@ -137,66 +138,67 @@ struct redlock__bytes *redlock__encode_get(struct redlock__bytes *bytes, const v
 /* Encode fence_acquire.lua, which acquires the lock and proposes a fencing token. The proposal
  * exceeds `highest_token`, the highest known for this key, so that lagging nodes catch up.
  * `epoch_text` is the epoch record that the node must have. Encoding fails if it is malformed. */
-struct redlock__bytes *redlock__encode_grant(struct redlock__bytes *bytes, const void *key,
-                                             size_t key_len, const char *value, int64_t ttl_ms,
-                                             int64_t highest_token, const char *epoch_text);
+struct redlock__bytes *redlock__encode_fence_acquire(struct redlock__bytes *bytes, const void *key,
+                                                     size_t key_len, const char *value,
+                                                     int64_t ttl_ms, int64_t highest_token,
+                                                     const char *epoch_text);
 
 /* Encode fence_commit.lua, which raises the key's counter to `fence` if the key holds `value`
  * and the node has the epoch record `epoch_text`. */
-struct redlock__bytes *redlock__encode_settle(struct redlock__bytes *bytes, const void *key,
-                                              size_t key_len, const char *value, int64_t fence,
-                                              const char *epoch_text);
+struct redlock__bytes *redlock__encode_fence_commit(struct redlock__bytes *bytes, const void *key,
+                                                    size_t key_len, const char *value,
+                                                    int64_t fence, const char *epoch_text);
 /* Encode a read-only server info query. `command` must select an INFO section, the settings, the
  * membership record, the time or the fencing state. */
-struct redlock__bytes *redlock__encode_fact(struct redlock__bytes *bytes,
-                                            enum redlock__command command);
+struct redlock__bytes *redlock__encode_info_query(struct redlock__bytes *bytes,
+                                                  enum redlock__command command);
 /* Encode first_seen.lua, which creates or refreshes the first-seen key of `run_id` for `ttl_ms`.
  * `clock_jump_us` is the server time of the last detected forward clock jump, or 0. */
-struct redlock__bytes *redlock__encode_seen(struct redlock__bytes *bytes, const char *run_id,
-                                            int64_t ttl_ms, int64_t clock_jump_us);
+struct redlock__bytes *redlock__encode_first_seen(struct redlock__bytes *bytes, const char *run_id,
+                                                  int64_t ttl_ms, int64_t clock_jump_us);
 /* Encode write_record.lua, which stores the membership record `record` if the current one is
  * `expected` ("" for none). Unless `first_seen` is "", the first-seen key must have that value
  * too. */
-struct redlock__bytes *redlock__encode_mark(struct redlock__bytes *bytes, const char *run_id,
-                                            const char *expected, const char *first_seen,
-                                            const char *record);
+struct redlock__bytes *redlock__encode_write_record(struct redlock__bytes *bytes,
+                                                    const char *run_id, const char *expected,
+                                                    const char *first_seen, const char *record);
 /* Encode fence_recover.lua, which stores `epoch_text` and raises the high-water mark to at least
  * `number`. It writes only if the epoch record is `expected` and the membership record is
  * `record` ("" for none). */
-struct redlock__bytes *redlock__encode_recover(struct redlock__bytes *bytes, const char *expected,
-                                               const char *epoch_text, int64_t number,
-                                               const char *record);
+struct redlock__bytes *redlock__encode_fence_recover(struct redlock__bytes *bytes,
+                                                     const char *expected, const char *epoch_text,
+                                                     int64_t number, const char *record);
 
 /* Free an encoded request and leave `bytes` empty. */
 void redlock__bytes_free(struct redlock__bytes *bytes);
 
 enum {
-    REDLOCK__GRANT_FORGOT = -2 /* fence_acquire.lua did not find the epoch record */
+    REDLOCK__FENCE_REPLY_NO_EPOCH = -2 /* fence_acquire.lua did not find the epoch record */
 };
 
 /* The scripts in src/proto/scripts/, without comments and indentation. */
 extern const char redlock__extend_script[];
 extern const char redlock__release_script[];
-extern const char redlock__release_asking_script[];
-extern const char redlock__seen_script[];
-extern const char redlock__mark_script[];
-extern const char redlock__grant_script[];
-extern const char redlock__settle_script[];
-extern const char redlock__recover_script[];
+extern const char redlock__release_check_waiters_script[];
+extern const char redlock__first_seen_script[];
+extern const char redlock__write_record_script[];
+extern const char redlock__fence_acquire_script[];
+extern const char redlock__fence_commit_script[];
+extern const char redlock__fence_recover_script[];
 
 /* Whether a release found another client waiting for the lock. */
-enum redlock__waits {
-    REDLOCK__WAITS_UNKNOWN, /* the command does not report waiters */
-    REDLOCK__WAITS_NOBODY,
-    REDLOCK__WAITS_SOMEBODY
+enum redlock__waiter_report {
+    REDLOCK__WAITERS_UNKNOWN, /* the command does not report waiters */
+    REDLOCK__WAITERS_NONE,
+    REDLOCK__WAITERS_PRESENT
 };
 
 /* A decoded reply. */
 struct redlock__reply {
-    redlock_vote vote;           /* OURS, FREE, OTHER_OWNER or ERROR */
-    int64_t value;               /* integer result of PTTL, PEXPIRE, WAIT or fence_acquire.lua */
-    enum redlock__waits waits;   /* set by the release scripts */
-    char text[REDLOCK_TEXT_LEN]; /* error or the key's value, printable and truncated */
+    redlock_vote vote; /* OURS, FREE, OTHER_OWNER or ERROR */
+    int64_t value;     /* integer result of PTTL, PEXPIRE, WAIT or fence_acquire.lua */
+    enum redlock__waiter_report waiters; /* set by the release scripts */
+    char text[REDLOCK_TEXT_LEN];         /* error or the key's value, printable and truncated */
 };
 
 /*
@@ -218,12 +220,12 @@ struct redlock__reply {
  * CLIENT SETNAME and server info queries yield OURS unless the error is transient or the server
  * rejects the client. Any other reply, including NULL, yields ERROR and a description.
  */
-void redlock__decode(enum redlock__command command, const struct redisReply *reply,
-                     struct redlock__reply *decoded);
+void redlock__decode_reply(enum redlock__command command, const struct redisReply *reply,
+                           struct redlock__reply *decoded);
 
 /* Return true if the error means that the server lacks the command or denies it to this user. A
  * NOPERM error about a key does not count. */
-bool redlock__is_refusal(const char *text);
+bool redlock__error_rejects_command(const char *text);
 /* Return true if the server denies access to the command or its key, or lacks the command.
  * Only such an error may disable a feature for the rest of a connection. */
 bool redlock__error_is_permanent(const char *text);
@@ -243,7 +245,7 @@ bool redlock__error_is_from_cluster(const char *text);
 bool redlock__error_is_from_replica(const char *text);
 
 /* Copy at most size - 1 bytes and a final NUL, replacing all but printable ASCII with '?'. */
-void redlock__printable(char *to, size_t size, const char *from, size_t len);
+void redlock__copy_printable(char *to, size_t size, const char *from, size_t len);
 
 /* Replace `text` with "..." from the first occurrence of `secret` onward. If the text fills its
  * `size`-byte buffer, also redact a truncated secret at its end. `secret` may be NULL. */

@@ -18,7 +18,7 @@
 
 #include "redlock.h"
 
-#define REDLOCK__FLOOR_KEY "libredlock:floor"
+#define REDLOCK__HIGH_WATER_KEY "libredlock:floor"
 #define REDLOCK__COUNTER_MEMBER "n"
 
 /* The remedy when an ACL rule denies TIME. Fencing tokens start from the server time. */

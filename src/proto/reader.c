@@ -22,7 +22,7 @@ static void *create_bounded_array(const redisReadTask *task, redlock__array_size
         reader->array_refused = true;
         return NULL;
     }
-    return reader->make_array(task, elements);
+    return reader->create_array(task, elements);
 }
 
 bool redlock__reader_open(struct redlock__reader *reader)
@@ -33,19 +33,19 @@ bool redlock__reader_open(struct redlock__reader *reader)
         return false;
     reader->functions = *parser->fn;
     reader->functions.createArray = create_bounded_array;
-    reader->make_array = parser->fn->createArray;
+    reader->create_array = parser->fn->createArray;
     reader->array_refused = false;
     parser->fn = &reader->functions;
     parser->privdata = reader;
-    reader->reader = parser;
+    reader->parser = parser;
     return true;
 }
 
 void redlock__reader_close(struct redlock__reader *reader)
 {
-    if (reader->reader != NULL)
-        redisReaderFree(reader->reader);
-    reader->reader = NULL;
+    if (reader->parser != NULL)
+        redisReaderFree(reader->parser);
+    reader->parser = NULL;
     reader->discard = 0;
 }
 
@@ -53,18 +53,18 @@ bool redlock__reader_feed(struct redlock__reader *reader, const char *data, size
 {
     size_t skipped = len < reader->discard ? len : reader->discard;
 
-    if (reader->reader == NULL)
+    if (reader->parser == NULL)
         return true;
     reader->discard -= skipped;
-    return redisReaderFeed(reader->reader, data + skipped, len - skipped) == REDIS_OK;
+    return redisReaderFeed(reader->parser, data + skipped, len - skipped) == REDIS_OK;
 }
 
 /* Point *error at "protocol error: `detail`", stored in the reader. Return NULL. */
 static redisReply *report_protocol_error(struct redlock__reader *reader, const char **error,
                                          const char *detail)
 {
-    (void)snprintf(reader->problem, sizeof reader->problem, "protocol error: %s", detail);
-    *error = reader->problem;
+    (void)snprintf(reader->error, sizeof reader->error, "protocol error: %s", detail);
+    *error = reader->error;
     return NULL;
 }
 
@@ -84,7 +84,7 @@ static redisReply *report_invalid_type(struct redlock__reader *reader, const cha
  * Return NULL if the incomplete reply is not such a string, or if out of memory. */
 static redisReply *truncate_string(struct redlock__reader *reader)
 {
-    redisReader *parser = reader->reader;
+    redisReader *parser = reader->parser;
     redisReadTask task = {.type = REDIS_REPLY_STRING};
     redisReply *reply;
     char *body;
@@ -107,7 +107,7 @@ static redisReply *truncate_string(struct redlock__reader *reader)
 
 redisReply *redlock__reader_next(struct redlock__reader *reader, const char **error)
 {
-    redisReader *parser = reader->reader;
+    redisReader *parser = reader->parser;
     void *reply = NULL;
     char text[64];
 

@@ -24,12 +24,12 @@ typedef int redlock__array_size;
 #endif
 
 struct redlock__reader {
-    redisReader *reader;                 /* NULL while closed */
+    redisReader *parser;                 /* NULL while closed */
     size_t discard;                      /* bytes of a truncated string that have not arrived yet */
     redisReplyObjectFunctions functions; /* hiredis's constructors, with a limit on arrays */
-    void *(*make_array)(const redisReadTask *task, redlock__array_size elements);
+    void *(*create_array)(const redisReadTask *task, redlock__array_size elements);
     bool array_refused; /* the parser failed on a long or nested array */
-    char problem[160];  /* text of the last protocol error */
+    char error[160];    /* text of the last protocol error */
 };
 
 /* Start reading a new connection. A zeroed struct is closed. Return false if out of memory. */

@@ -21,9 +21,9 @@ void redlock__record_format(const struct redlock__record *record, char text[REDL
     (void)snprintf(text, REDLOCK__RECORD_LEN,
                    "redlock=1 fleet=%016" PRIx64 " member=%" PRIu32 " n=%" PRIu32 " quorum=%" PRIu32
                    " max_ttl_ms=%" PRId64 " durable=%d retired=%d run=%.40s offset=%" PRId64 "%s",
-                   record->fleet, record->member, record->n, record->quorum, record->max_ttl_ms,
-                   record->durable, record->retired, record->run_id, record->second_offset,
-                   previous);
+                   record->membership_id, record->member, record->node_count, record->quorum,
+                   record->max_ttl_ms, record->durable, record->retired, record->run_id,
+                   record->second_offset, previous);
 }
 
 bool redlock__record_parse(const char *text, struct redlock__record *record)
@@ -37,8 +37,8 @@ bool redlock__record_parse(const char *text, struct redlock__record *record)
                " max_ttl_ms=%15" SCNd64
                " durable=%1u retired=%1u run=%40[0-9a-zA-Z] offset=%19" SCNd64 PREVIOUS_FIELD
                "%15" SCNd64,
-               &parsed.fleet, &parsed.member, &parsed.n, &parsed.quorum, &parsed.max_ttl_ms,
-               &durable, &retired, parsed.run_id, &parsed.second_offset,
+               &parsed.membership_id, &parsed.member, &parsed.node_count, &parsed.quorum,
+               &parsed.max_ttl_ms, &durable, &retired, parsed.run_id, &parsed.second_offset,
                &parsed.previous_max_ttl_ms) < 9)
         return false;
     parsed.durable = durable == 1;

@@ -21,9 +21,9 @@ enum {
 };
 
 struct redlock__record {
-    uint64_t fleet;  /* random, the same on all members */
-    uint32_t member; /* position in the node list at initialization, from 1; for display */
-    uint32_t n, quorum;
+    uint64_t membership_id; /* random, the same on all members */
+    uint32_t member;        /* position in the node list at initialization, from 1; for display */
+    uint32_t node_count, quorum;
     int64_t max_ttl_ms;          /* longest TTL that a client may request */
     int64_t previous_max_ttl_ms; /* a larger maximum whose leases may still be running, or 0 */
     bool durable;                /* the node synced every write to disk and had no known replicas */

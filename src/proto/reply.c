@@ -13,7 +13,7 @@
 #include "proto/command.h"
 #include "proto/fence.h"
 
-void redlock__printable(char *to, size_t size, const char *from, size_t len)
+void redlock__copy_printable(char *to, size_t size, const char *from, size_t len)
 {
     size_t n = 0;
     if (size == 0)
@@ -28,7 +28,7 @@ void redlock__redact(char *text, size_t size, const char *secret)
     char printable[REDLOCK_TEXT_LEN];
     if (secret == NULL || secret[0] == '\0')
         return;
-    redlock__printable(printable, sizeof(printable), secret, strlen(secret));
+    redlock__copy_printable(printable, sizeof(printable), secret, strlen(secret));
     size_t len = strlen(printable);
     size_t text_len = strlen(text);
     for (size_t i = 0; i < text_len; i++) {
@@ -50,7 +50,7 @@ static bool has_any_prefix(const char *text, const char *const prefixes[], size_
     return false;
 }
 
-bool redlock__is_refusal(const char *text)
+bool redlock__error_rejects_command(const char *text)
 {
     static const char *const prefixes[] = {"ERR unknown command", "ERR syntax error",
                                            "ERR The user executing the script"};
@@ -61,7 +61,7 @@ bool redlock__is_refusal(const char *text)
 
 bool redlock__error_is_permanent(const char *text)
 {
-    return redlock__error_is_acl(text) || redlock__is_refusal(text);
+    return redlock__error_is_acl(text) || redlock__error_rejects_command(text);
 }
 
 bool redlock__error_is_transient(const char *text)
@@ -185,43 +185,43 @@ static redlock_vote decode_vote(enum redlock__command command, const struct redi
         return DECODE_INTEGER(release, -1);
     case REDLOCK__CMD_EXTEND:
         return DECODE_INTEGER(extend, -1);
-    case REDLOCK__CMD_GRANT:
+    case REDLOCK__CMD_FENCE_ACQUIRE:
         return decode_proposal(reply);
-    case REDLOCK__CMD_SETTLE:
+    case REDLOCK__CMD_FENCE_COMMIT:
         return DECODE_INTEGER(commit, -1);
     case REDLOCK__CMD_RELEASE_NATIVE:
         return DECODE_INTEGER(native, 0);
     case REDLOCK__CMD_PTTL:
-    case REDLOCK__CMD_HINT:
+    case REDLOCK__CMD_EXPIRY_HINT:
     case REDLOCK__CMD_PROBE:
         if (reply->type == REDIS_REPLY_INTEGER && reply->integer == -2)
             return REDLOCK_VOTE_FREE;
         return reply->type == REDIS_REPLY_INTEGER ? REDLOCK_VOTE_OTHER_OWNER : REDLOCK_VOTE_ERROR;
     case REDLOCK__CMD_GET:
-    case REDLOCK__CMD_OWNER:
+    case REDLOCK__CMD_CHECK_OWNER:
     case REDLOCK__CMD_EXTEND_NATIVE:
         return decode_nullable(reply, REDIS_REPLY_STRING, REDLOCK_VOTE_OTHER_OWNER);
-    case REDLOCK__CMD_BLOCK:
+    case REDLOCK__CMD_WAKE_POP:
         return decode_nullable(reply, REDIS_REPLY_ARRAY, REDLOCK_VOTE_OURS);
-    case REDLOCK__CMD_PUSH:
-    case REDLOCK__CMD_PUSHED:
-    case REDLOCK__CMD_REPLICAS:
+    case REDLOCK__CMD_WAKE_PUSH:
+    case REDLOCK__CMD_WAKE_EXPIRE:
+    case REDLOCK__CMD_WAIT_REPLICAS:
         return reply->type == REDIS_REPLY_INTEGER ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_ERROR;
     case REDLOCK__CMD_AUTH:
     case REDLOCK__CMD_SELECT:
-    case REDLOCK__CMD_WAITING:
+    case REDLOCK__CMD_SET_WAITING:
         return decode_ok(reply);
     case REDLOCK__CMD_SETNAME:
     case REDLOCK__CMD_INFO_SERVER:
     case REDLOCK__CMD_INFO_REPLICATION:
     case REDLOCK__CMD_INFO_MEMORY:
     case REDLOCK__CMD_SETTINGS:
-    case REDLOCK__CMD_MARKER:
+    case REDLOCK__CMD_READ_RECORD:
     case REDLOCK__CMD_TIME:
-    case REDLOCK__CMD_SEEN:
-    case REDLOCK__CMD_MARK:
-    case REDLOCK__CMD_FLOOR:
-    case REDLOCK__CMD_RECOVER:
+    case REDLOCK__CMD_FIRST_SEEN:
+    case REDLOCK__CMD_WRITE_RECORD:
+    case REDLOCK__CMD_FENCE_STATE:
+    case REDLOCK__CMD_FENCE_RECOVER:
         if (reply->type != REDIS_REPLY_ERROR || !error_fails_handshake(reply))
             return REDLOCK_VOTE_OURS;
         break;
@@ -233,7 +233,7 @@ static redlock_vote decode_vote(enum redlock__command command, const struct redi
 static void copy_text(struct redlock__reply *decoded, const struct redisReply *reply)
 {
     if (reply->str != NULL)
-        redlock__printable(decoded->text, sizeof(decoded->text), reply->str, reply->len);
+        redlock__copy_printable(decoded->text, sizeof(decoded->text), reply->str, reply->len);
 }
 
 /* Return the name of a hiredis reply type, for error messages. */
@@ -266,7 +266,7 @@ static void describe_error(struct redlock__reply *decoded, const struct redisRep
         break;
     case REDIS_REPLY_STATUS:
         if (reply->str != NULL)
-            redlock__printable(status, sizeof(status), reply->str, reply->len);
+            redlock__copy_printable(status, sizeof(status), reply->str, reply->len);
         snprintf(text, size, "unexpected reply status %s", status);
         break;
     case REDIS_REPLY_INTEGER:
@@ -283,12 +283,12 @@ static void describe_error(struct redlock__reply *decoded, const struct redisRep
 static void decode_error(enum redlock__command command, const struct redisReply *reply,
                          struct redlock__reply *decoded)
 {
-    if (command != REDLOCK__CMD_GRANT || reply->type != REDIS_REPLY_INTEGER ||
-        reply->integer != REDLOCK__GRANT_FORGOT) {
+    if (command != REDLOCK__CMD_FENCE_ACQUIRE || reply->type != REDIS_REPLY_INTEGER ||
+        reply->integer != REDLOCK__FENCE_REPLY_NO_EPOCH) {
         describe_error(decoded, reply);
         return;
     }
-    decoded->value = REDLOCK__GRANT_FORGOT;
+    decoded->value = REDLOCK__FENCE_REPLY_NO_EPOCH;
     snprintf(decoded->text, sizeof(decoded->text), "the node has just lost its fencing state");
 }
 
@@ -297,12 +297,12 @@ static void init_reply(struct redlock__reply *decoded)
 {
     decoded->vote = REDLOCK_VOTE_ERROR;
     decoded->value = 0;
-    decoded->waits = REDLOCK__WAITS_UNKNOWN;
+    decoded->waiters = REDLOCK__WAITERS_UNKNOWN;
     decoded->text[0] = '\0';
 }
 
-void redlock__decode(enum redlock__command command, const struct redisReply *reply,
-                     struct redlock__reply *decoded)
+void redlock__decode_reply(enum redlock__command command, const struct redisReply *reply,
+                           struct redlock__reply *decoded)
 {
     init_reply(decoded);
     if (reply == NULL) {
@@ -313,12 +313,12 @@ void redlock__decode(enum redlock__command command, const struct redisReply *rep
     if (decoded->vote == REDLOCK_VOTE_ERROR)
         decode_error(command, reply, decoded);
     else if (command == REDLOCK__CMD_RELEASE)
-        decoded->waits = reply->integer > 1 ? REDLOCK__WAITS_SOMEBODY : REDLOCK__WAITS_NOBODY;
-    else if (command == REDLOCK__CMD_PTTL || command == REDLOCK__CMD_HINT ||
-             command == REDLOCK__CMD_GRANT || command == REDLOCK__CMD_PUSHED ||
-             command == REDLOCK__CMD_PROBE || command == REDLOCK__CMD_REPLICAS)
+        decoded->waiters = reply->integer > 1 ? REDLOCK__WAITERS_PRESENT : REDLOCK__WAITERS_NONE;
+    else if (command == REDLOCK__CMD_PTTL || command == REDLOCK__CMD_EXPIRY_HINT ||
+             command == REDLOCK__CMD_FENCE_ACQUIRE || command == REDLOCK__CMD_WAKE_EXPIRE ||
+             command == REDLOCK__CMD_PROBE || command == REDLOCK__CMD_WAIT_REPLICAS)
         decoded->value = reply->integer;
-    else if (command == REDLOCK__CMD_GET || command == REDLOCK__CMD_OWNER ||
+    else if (command == REDLOCK__CMD_GET || command == REDLOCK__CMD_CHECK_OWNER ||
              command == REDLOCK__CMD_EXTEND_NATIVE)
         copy_text(decoded, reply);
 }

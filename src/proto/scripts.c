@@ -6,9 +6,9 @@
 
 const char redlock__extend_script[] = REDLOCK__LUA_EXTEND;
 const char redlock__release_script[] = REDLOCK__LUA_RELEASE;
-const char redlock__release_asking_script[] = REDLOCK__LUA_RELEASE_CHECK_WAITERS;
-const char redlock__seen_script[] = REDLOCK__LUA_FIRST_SEEN;
-const char redlock__mark_script[] = REDLOCK__LUA_WRITE_RECORD;
-const char redlock__grant_script[] = REDLOCK__LUA_FENCE_ACQUIRE;
-const char redlock__settle_script[] = REDLOCK__LUA_FENCE_COMMIT;
-const char redlock__recover_script[] = REDLOCK__LUA_FENCE_RECOVER;
+const char redlock__release_check_waiters_script[] = REDLOCK__LUA_RELEASE_CHECK_WAITERS;
+const char redlock__first_seen_script[] = REDLOCK__LUA_FIRST_SEEN;
+const char redlock__write_record_script[] = REDLOCK__LUA_WRITE_RECORD;
+const char redlock__fence_acquire_script[] = REDLOCK__LUA_FENCE_ACQUIRE;
+const char redlock__fence_commit_script[] = REDLOCK__LUA_FENCE_COMMIT;
+const char redlock__fence_recover_script[] = REDLOCK__LUA_FENCE_RECOVER;

@@ -16,23 +16,23 @@ enum redlock__info_kind redlock__info_kind_of(enum redlock__command command)
 {
     switch (command) {
     case REDLOCK__CMD_INFO_SERVER:
-        return REDLOCK__FACT_SERVER;
+        return REDLOCK__INFO_SERVER;
     case REDLOCK__CMD_INFO_REPLICATION:
-        return REDLOCK__FACT_REPLICATION;
+        return REDLOCK__INFO_REPLICATION;
     case REDLOCK__CMD_INFO_MEMORY:
-        return REDLOCK__FACT_MEMORY;
+        return REDLOCK__INFO_MEMORY;
     case REDLOCK__CMD_SETTINGS:
-        return REDLOCK__FACT_SETTINGS;
-    case REDLOCK__CMD_MARKER:
-    case REDLOCK__CMD_MARK:
-        return REDLOCK__FACT_MARKER;
-    case REDLOCK__CMD_SEEN:
-        return REDLOCK__FACT_SEEN;
+        return REDLOCK__INFO_SETTINGS;
+    case REDLOCK__CMD_READ_RECORD:
+    case REDLOCK__CMD_WRITE_RECORD:
+        return REDLOCK__INFO_RECORD;
+    case REDLOCK__CMD_FIRST_SEEN:
+        return REDLOCK__INFO_FIRST_SEEN;
     case REDLOCK__CMD_TIME:
-        return REDLOCK__FACT_CLOCK;
-    case REDLOCK__CMD_FLOOR:
-    case REDLOCK__CMD_RECOVER:
-        return REDLOCK__FACT_FLOOR;
+        return REDLOCK__INFO_CLOCK;
+    case REDLOCK__CMD_FENCE_STATE:
+    case REDLOCK__CMD_FENCE_RECOVER:
+        return REDLOCK__INFO_FENCE_STATE;
     case REDLOCK__CMD_AUTH:
     case REDLOCK__CMD_SELECT:
     case REDLOCK__CMD_SETNAME:
@@ -40,22 +40,22 @@ enum redlock__info_kind redlock__info_kind_of(enum redlock__command command)
     case REDLOCK__CMD_EXTEND:
     case REDLOCK__CMD_RELEASE:
     case REDLOCK__CMD_PTTL:
-    case REDLOCK__CMD_HINT:
+    case REDLOCK__CMD_EXPIRY_HINT:
     case REDLOCK__CMD_GET:
     case REDLOCK__CMD_EXTEND_NATIVE:
     case REDLOCK__CMD_RELEASE_NATIVE:
-    case REDLOCK__CMD_OWNER:
-    case REDLOCK__CMD_GRANT:
-    case REDLOCK__CMD_SETTLE:
-    case REDLOCK__CMD_WAITING:
-    case REDLOCK__CMD_BLOCK:
-    case REDLOCK__CMD_PUSH:
-    case REDLOCK__CMD_PUSHED:
+    case REDLOCK__CMD_CHECK_OWNER:
+    case REDLOCK__CMD_FENCE_ACQUIRE:
+    case REDLOCK__CMD_FENCE_COMMIT:
+    case REDLOCK__CMD_SET_WAITING:
+    case REDLOCK__CMD_WAKE_POP:
+    case REDLOCK__CMD_WAKE_PUSH:
+    case REDLOCK__CMD_WAKE_EXPIRE:
     case REDLOCK__CMD_PROBE:
-    case REDLOCK__CMD_REPLICAS:
+    case REDLOCK__CMD_WAIT_REPLICAS:
         break;
     }
-    return REDLOCK__FACTS;
+    return REDLOCK__INFO_KINDS;
 }
 
 /* ---- parsing ------------------------------------------------------------ */
@@ -167,7 +167,7 @@ static void parse_product(struct redlock__server_info *info, const redisReply *r
                        (int)strcspn(strchr(line, ':') + 1, "\r\n"), strchr(line, ':') + 1);
     else if (redis != NULL)
         (void)snprintf(text, sizeof text, "redis %.*s", (int)strcspn(redis, "\r\n"), redis);
-    redlock__printable(info->server, sizeof info->server, text, strlen(text));
+    redlock__copy_printable(info->server, sizeof info->server, text, strlen(text));
 }
 
 /* Return the REDLOCK__CAN_* flags of the native commands that this server version has. Valkey
@@ -208,7 +208,7 @@ static bool parse_server(struct redlock__server_info *info, const redisReply *re
     else if (info->uptime_s > MAX_SECONDS)
         info->uptime_s = MAX_SECONDS;
     info->uptime_read_ns = read_ns;
-    info->native = detect_native_commands(reply);
+    info->native_commands = detect_native_commands(reply);
     info->mode = parse_mode(reply);
     parse_product(info, reply);
     return true;
@@ -229,7 +229,7 @@ static bool parse_replication(struct redlock__server_info *info, const redisRepl
         info->replicas = info->second_offset = -1;
     info->replica = role != NULL && strncmp(role, "master", 6) != 0;
     if (role != NULL)
-        (void)snprintf(info->demotion, sizeof info->demotion, "%s",
+        (void)snprintf(info->replica_reason, sizeof info->replica_reason, "%s",
                        info->replica ? "the server is a replica" : "");
     return true;
 }
@@ -243,10 +243,11 @@ static bool parse_memory(struct redlock__server_info *info, const redisReply *re
 
     if (policy == NULL)
         return false;
-    redlock__printable(info->policy, sizeof info->policy, policy, strcspn(policy, "\r\n"));
-    if (strcmp(info->policy, "noeviction") == 0 ||
+    redlock__copy_printable(info->eviction_policy, sizeof info->eviction_policy, policy,
+                            strcspn(policy, "\r\n"));
+    if (strcmp(info->eviction_policy, "noeviction") == 0 ||
         (parse_info_number(reply, "maxmemory", &limit) && limit == 0))
-        info->policy[0] = '\0';
+        info->eviction_policy[0] = '\0';
     return true;
 }
 
@@ -277,7 +278,7 @@ static bool parse_settings(struct redlock__server_info *info, const redisReply *
     info->durable = setting_is(reply, "appendonly", "yes") &&
                     setting_is(reply, "appendfsync", "always") &&
                     setting_is(reply, "no-appendfsync-on-rewrite", "no");
-    info->unlogged = setting_is(reply, "appendonly", "no");
+    info->aof_disabled = setting_is(reply, "appendonly", "no");
     return true;
 }
 
@@ -287,10 +288,10 @@ static bool store_record_text(struct redlock__server_info *info, const redisRepl
 {
     if (reply->type != REDIS_REPLY_NIL && !is_string(reply))
         return false;
-    info->marked = is_string(reply) && reply->str[0] != '\0';
-    info->marker_text[0] = '\0';
-    if (info->marked)
-        (void)snprintf(info->marker_text, sizeof info->marker_text, "%s", reply->str);
+    info->has_record = is_string(reply) && reply->str[0] != '\0';
+    info->record_text[0] = '\0';
+    if (info->has_record)
+        (void)snprintf(info->record_text, sizeof info->record_text, "%s", reply->str);
     return true;
 }
 
@@ -304,13 +305,13 @@ static bool parse_first_seen(struct redlock__server_info *info, const redisReply
 
     if (!is_string(reply) || !parse_number(reply->str, ' ', 1, max, &since, &rest) ||
         (strchr(rest + 1, ' ') != NULL && !parse_number(rest + 1, ' ', 1, max, &since, &rest)) ||
-        (size_t)(rest - reply->str) >= sizeof info->seen ||
+        (size_t)(rest - reply->str) >= sizeof info->first_seen ||
         !parse_number(rest + 1, '\0', 1, max, &now, NULL))
         return false;
-    memcpy(info->seen, reply->str, (size_t)(rest - reply->str));
-    info->seen[rest - reply->str] = '\0';
-    info->seen_age_us = now - since;
-    info->seen_asked_ns = sent_ns;
+    memcpy(info->first_seen, reply->str, (size_t)(rest - reply->str));
+    info->first_seen[rest - reply->str] = '\0';
+    info->first_seen_age_us = now - since;
+    info->first_seen_sent_ns = sent_ns;
     return true;
 }
 
@@ -320,17 +321,17 @@ static bool parse_first_seen(struct redlock__server_info *info, const redisReply
 static bool parse_fence_state(struct redlock__server_info *info, const redisReply *reply,
                               int64_t sent_ns)
 {
-    info->floor = -1;
-    info->floor_asked_ns = sent_ns;
-    info->base_text[0] = '\0';
+    info->high_water = -1;
+    info->high_water_sent_ns = sent_ns;
+    info->epoch_text[0] = '\0';
     if (reply->type != REDIS_REPLY_ARRAY || (reply->elements != 0 && reply->elements != 2))
         return false;
     if (reply->elements == 0)
         return true;
     if (!is_string(reply->element[0]) || !is_string(reply->element[1]) ||
-        !redlock__fence_parse(reply->element[1]->str, &info->floor))
+        !redlock__fence_parse(reply->element[1]->str, &info->high_water))
         return false;
-    (void)snprintf(info->base_text, sizeof info->base_text, "%s", reply->element[0]->str);
+    (void)snprintf(info->epoch_text, sizeof info->epoch_text, "%s", reply->element[0]->str);
     return true;
 }
 
@@ -345,8 +346,8 @@ static bool parse_time(struct redlock__server_info *info, const redisReply *repl
         !parse_number(reply->element[0]->str, '\0', 0, MAX_SECONDS, &seconds, NULL) ||
         !parse_number(reply->element[1]->str, '\0', 0, 999999, &micros, NULL))
         return false;
-    info->sample = (struct redlock__sample){
-        .server_us = seconds * 1000000 + micros, .asked_ns = sent_ns, .read_ns = read_ns};
+    info->sample = (struct redlock__clock_sample){
+        .server_us = seconds * 1000000 + micros, .sent_ns = sent_ns, .read_ns = read_ns};
     return true;
 }
 
@@ -355,23 +356,23 @@ static bool parse_info(struct redlock__server_info *info, enum redlock__info_kin
                        const redisReply *reply, int64_t sent_ns, int64_t read_ns)
 {
     switch (kind) {
-    case REDLOCK__FACT_SERVER:
+    case REDLOCK__INFO_SERVER:
         return parse_server(info, reply, read_ns);
-    case REDLOCK__FACT_REPLICATION:
+    case REDLOCK__INFO_REPLICATION:
         return parse_replication(info, reply);
-    case REDLOCK__FACT_MEMORY:
+    case REDLOCK__INFO_MEMORY:
         return parse_memory(info, reply);
-    case REDLOCK__FACT_SETTINGS:
+    case REDLOCK__INFO_SETTINGS:
         return parse_settings(info, reply);
-    case REDLOCK__FACT_MARKER:
+    case REDLOCK__INFO_RECORD:
         return store_record_text(info, reply);
-    case REDLOCK__FACT_SEEN:
+    case REDLOCK__INFO_FIRST_SEEN:
         return parse_first_seen(info, reply, sent_ns);
-    case REDLOCK__FACT_CLOCK:
+    case REDLOCK__INFO_CLOCK:
         return parse_time(info, reply, sent_ns, read_ns);
-    case REDLOCK__FACT_FLOOR:
+    case REDLOCK__INFO_FENCE_STATE:
         return parse_fence_state(info, reply, sent_ns);
-    case REDLOCK__FACTS:
+    case REDLOCK__INFO_KINDS:
         break;
     }
     return false;
@@ -386,26 +387,26 @@ static void record_rejected_command(struct redlock__server_info *info,
 
     if (reply->type != REDIS_REPLY_ERROR || reply->str == NULL)
         return;
-    redlock__printable(text, sizeof text, reply->str, reply->len);
-    if (!redlock__is_refusal(text))
+    redlock__copy_printable(text, sizeof text, reply->str, reply->len);
+    if (!redlock__error_rejects_command(text))
         return;
     if (command == REDLOCK__CMD_EXTEND || command == REDLOCK__CMD_RELEASE)
-        info->refused |= REDLOCK__CAN_EVAL;
+        info->rejected_commands |= REDLOCK__CAN_EVAL;
     else if (command == REDLOCK__CMD_EXTEND_NATIVE)
-        info->refused |= REDLOCK__CAN_SET_IFEQ;
+        info->rejected_commands |= REDLOCK__CAN_SET_IFEQ;
     else if (command == REDLOCK__CMD_RELEASE_NATIVE)
-        info->refused |= REDLOCK__CAN_DELIFEQ | REDLOCK__CAN_DELEX;
+        info->rejected_commands |= REDLOCK__CAN_DELIFEQ | REDLOCK__CAN_DELEX;
 }
 
 /* Return true if the last value read stays valid after `command` failed with `error`. */
 static bool keeps_previous_value(enum redlock__command command, const char *error)
 {
     switch (command) {
-    case REDLOCK__CMD_MARK:
-    case REDLOCK__CMD_RECOVER:
+    case REDLOCK__CMD_WRITE_RECORD:
+    case REDLOCK__CMD_FENCE_RECOVER:
         return true; /* a failed write changes nothing */
-    case REDLOCK__CMD_MARKER:
-    case REDLOCK__CMD_SEEN:
+    case REDLOCK__CMD_READ_RECORD:
+    case REDLOCK__CMD_FIRST_SEEN:
     case REDLOCK__CMD_TIME:
         return false; /* only a fresh value rules out a flush or a clock jump */
     default:
@@ -420,27 +421,27 @@ void redlock__server_info_update(struct redlock__server_info *info, enum redlock
     char error[REDLOCK_TEXT_LEN] = "";
 
     if (reply->type == REDIS_REPLY_ERROR && reply->str != NULL)
-        redlock__printable(error, sizeof error, reply->str, reply->len);
+        redlock__copy_printable(error, sizeof error, reply->str, reply->len);
     if (redlock__error_is_from_replica(error))
-        memcpy(info->demotion, error, sizeof info->demotion);
-    if (kind >= REDLOCK__FACTS) {
+        memcpy(info->replica_reason, error, sizeof info->replica_reason);
+    if (kind >= REDLOCK__INFO_KINDS) {
         record_rejected_command(info, command, reply);
         return;
     }
-    if (command == REDLOCK__CMD_MARK) {
-        info->mark_refused = redlock__error_is_permanent(error);
-        memcpy(info->mark_error, error, sizeof info->mark_error);
+    if (command == REDLOCK__CMD_WRITE_RECORD) {
+        info->record_write_denied = redlock__error_is_permanent(error);
+        memcpy(info->record_write_error, error, sizeof info->record_write_error);
     }
-    if (command == REDLOCK__CMD_RECOVER) {
-        info->recover_refused = redlock__error_is_permanent(error);
+    if (command == REDLOCK__CMD_FENCE_RECOVER) {
+        info->recover_denied = redlock__error_is_permanent(error);
         memcpy(info->recover_error, error, sizeof info->recover_error);
     }
     if (reply->type == REDIS_REPLY_ERROR && keeps_previous_value(command, error))
         return;
-    info->given[kind] = parse_info(info, kind, reply, sent_ns, read_ns);
-    info->refusal[kind][0] = '\0';
-    if (!info->given[kind])
-        (void)snprintf(info->refusal[kind], sizeof info->refusal[kind], "%s",
+    info->known[kind] = parse_info(info, kind, reply, sent_ns, read_ns);
+    info->errors[kind][0] = '\0';
+    if (!info->known[kind])
+        (void)snprintf(info->errors[kind], sizeof info->errors[kind], "%s",
                        error[0] != '\0' ? error : "malformed reply");
 }
 
@@ -449,14 +450,14 @@ void redlock__server_info_skip(struct redlock__server_info *info, enum redlock__
 {
     enum redlock__info_kind kind = redlock__info_kind_of(command);
 
-    if (kind < REDLOCK__FACTS)
-        (void)snprintf(info->refusal[kind], sizeof info->refusal[kind], "%s", reason);
+    if (kind < REDLOCK__INFO_KINDS)
+        (void)snprintf(info->errors[kind], sizeof info->errors[kind], "%s", reason);
 }
 
 const char *redlock__server_info_cluster_error(const struct redlock__server_info *info)
 {
-    for (int kind = 0; kind < REDLOCK__FACTS; kind++)
-        if (redlock__error_is_from_cluster(info->refusal[kind]))
-            return info->refusal[kind];
+    for (int kind = 0; kind < REDLOCK__INFO_KINDS; kind++)
+        if (redlock__error_is_from_cluster(info->errors[kind]))
+            return info->errors[kind];
     return NULL;
 }

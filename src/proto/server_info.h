@@ -16,15 +16,15 @@
 #include "redlock.h"
 
 enum redlock__info_kind {
-    REDLOCK__FACT_SERVER,      /* INFO server: run_id, uptime */
-    REDLOCK__FACT_REPLICATION, /* INFO replication */
-    REDLOCK__FACT_MEMORY,      /* INFO memory: eviction policy */
-    REDLOCK__FACT_SETTINGS,    /* CONFIG GET: persistence */
-    REDLOCK__FACT_MARKER,      /* membership record */
-    REDLOCK__FACT_SEEN,        /* first-seen key: the age of this server process */
-    REDLOCK__FACT_CLOCK,       /* TIME */
-    REDLOCK__FACT_FLOOR,       /* epoch record and high-water mark (fence.h) */
-    REDLOCK__FACTS
+    REDLOCK__INFO_SERVER,      /* INFO server: run_id, uptime */
+    REDLOCK__INFO_REPLICATION, /* INFO replication */
+    REDLOCK__INFO_MEMORY,      /* INFO memory: eviction policy */
+    REDLOCK__INFO_SETTINGS,    /* CONFIG GET: persistence */
+    REDLOCK__INFO_RECORD,      /* membership record */
+    REDLOCK__INFO_FIRST_SEEN,  /* first-seen key: the age of this server process */
+    REDLOCK__INFO_CLOCK,       /* TIME */
+    REDLOCK__INFO_FENCE_STATE, /* epoch record and high-water mark (fence.h) */
+    REDLOCK__INFO_KINDS
 };
 
 /* Flags for the commands that can extend or release a lock atomically. */
@@ -36,7 +36,7 @@ enum {
 };
 
 enum {
-    REDLOCK__SEEN_LEN = 40
+    REDLOCK__FIRST_SEEN_LEN = 40
 };
 
 enum redlock__server_mode {
@@ -46,45 +46,45 @@ enum redlock__server_mode {
 };
 
 /* A reading of the server's clock. */
-struct redlock__sample {
-    int64_t server_us;         /* Unix time, rounded down */
-    int64_t asked_ns, read_ns; /* local times of the request and the reply */
+struct redlock__clock_sample {
+    int64_t server_us;        /* Unix time, rounded down */
+    int64_t sent_ns, read_ns; /* local times of the request and the reply */
 };
 
 struct redlock__server_info {
-    bool given[REDLOCK__FACTS];                     /* the fields of this kind are valid */
-    char refusal[REDLOCK__FACTS][REDLOCK_TEXT_LEN]; /* "" if known or not yet queried */
+    bool known[REDLOCK__INFO_KINDS];                    /* the fields of this kind are valid */
+    char errors[REDLOCK__INFO_KINDS][REDLOCK_TEXT_LEN]; /* "" if known or not yet queried */
 
-    uint32_t native;                 /* REDLOCK__CAN_* flags implied by the version */
-    uint32_t refused;                /* REDLOCK__CAN_* flags rejected on this connection */
+    uint32_t native_commands;        /* REDLOCK__CAN_* flags implied by the version */
+    uint32_t rejected_commands;      /* REDLOCK__CAN_* flags rejected on this connection */
     char server[REDLOCK_SERVER_LEN]; /* such as "redis 7.0.15", or "" if unknown */
     enum redlock__server_mode mode;
-    char run_id[REDLOCK_RUN_ID_LEN]; /* "" if unknown */
-    int64_t uptime_s;                /* -1 if INFO does not report it */
-    int64_t uptime_read_ns;          /* local time at which uptime_s was received */
-    bool replica;                    /* INFO reports a role other than master */
-    char demotion[REDLOCK_TEXT_LEN]; /* latest evidence of being a replica, or "" */
-    int64_t replicas;                /* connected_slaves, or -1 if unknown */
-    int64_t second_offset;           /* second_repl_offset, or -1 if none or unknown */
-    bool durable;                    /* writes are synced to disk before the reply */
-    bool unlogged;                   /* appendonly is off */
-    char policy[REDLOCK_POLICY_LEN]; /* "" if the server never evicts keys */
-    bool marked;                     /* record_text holds a membership record */
-    char marker_text[REDLOCK__RECORD_LEN];
-    bool mark_refused;                 /* record_write_error is permanent */
-    char mark_error[REDLOCK_TEXT_LEN]; /* from the last write of the record, or "" */
-    char seen[REDLOCK__SEEN_LEN];      /* value of the first-seen key */
-    int64_t seen_age_us;               /* age of that value on the server's clock */
-    int64_t seen_asked_ns;             /* local time of the query */
-    struct redlock__sample sample;
-    char base_text[REDLOCK__EPOCH_LEN];   /* epoch record, or "" if there is none */
-    int64_t floor;                        /* -1 if there is no epoch record */
-    int64_t floor_asked_ns;               /* local time of the query */
+    char run_id[REDLOCK_RUN_ID_LEN];          /* "" if unknown */
+    int64_t uptime_s;                         /* -1 if INFO does not report it */
+    int64_t uptime_read_ns;                   /* local time at which uptime_s was received */
+    bool replica;                             /* INFO reports a role other than master */
+    char replica_reason[REDLOCK_TEXT_LEN];    /* latest evidence of being a replica, or "" */
+    int64_t replicas;                         /* connected_slaves, or -1 if unknown */
+    int64_t second_offset;                    /* second_repl_offset, or -1 if none or unknown */
+    bool durable;                             /* writes are synced to disk before the reply */
+    bool aof_disabled;                        /* appendonly is off */
+    char eviction_policy[REDLOCK_POLICY_LEN]; /* "" if the server never evicts keys */
+    bool has_record;                          /* record_text holds a membership record */
+    char record_text[REDLOCK__RECORD_LEN];
+    bool record_write_denied;                  /* record_write_error is permanent */
+    char record_write_error[REDLOCK_TEXT_LEN]; /* from the last write of the record, or "" */
+    char first_seen[REDLOCK__FIRST_SEEN_LEN];  /* value of the first-seen key */
+    int64_t first_seen_age_us;                 /* age of that value on the server's clock */
+    int64_t first_seen_sent_ns;                /* local time of the query */
+    struct redlock__clock_sample sample;
+    char epoch_text[REDLOCK__EPOCH_LEN];  /* epoch record, or "" if there is none */
+    int64_t high_water;                   /* -1 if there is no epoch record */
+    int64_t high_water_sent_ns;           /* local time of the query */
     char recover_error[REDLOCK_TEXT_LEN]; /* from the last write of the epoch, or "" */
-    bool recover_refused;                 /* recover_error is permanent */
+    bool recover_denied;                  /* recover_error is permanent */
 };
 
-/* Return the kind of server info that `command` reads, or REDLOCK__FACTS if it reads none. */
+/* Return the kind of server info that `command` reads, or REDLOCK__INFO_KINDS if it reads none. */
 enum redlock__info_kind redlock__info_kind_of(enum redlock__command command);
 
 /* Update `info` from the reply to `command`. Besides the results of queries, record errors that

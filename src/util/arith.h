@@ -13,7 +13,7 @@
 #define REDLOCK__MS INT64_C(1000000) /* nanoseconds in a millisecond */
 
 /* Return a + b, clamped to the range of int64_t. */
-static inline int64_t redlock__add(int64_t a, int64_t b)
+static inline int64_t redlock__add_saturating(int64_t a, int64_t b)
 {
     int64_t sum;
 
@@ -29,13 +29,13 @@ static inline int64_t redlock__ms_to_ns(int64_t ms)
 }
 
 /* Return the number of nodes in a mask. */
-static inline uint32_t redlock__count(uint32_t mask)
+static inline uint32_t redlock__count_nodes(uint32_t mask)
 {
     return (uint32_t)__builtin_popcount(mask);
 }
 
 /* Return the index of the lowest node in a non-empty mask. */
-static inline uint32_t redlock__first(uint32_t mask)
+static inline uint32_t redlock__first_node(uint32_t mask)
 {
     return (uint32_t)__builtin_ctz(mask);
 }

@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 /* Return `z` with its bits scrambled, so that similar inputs give unrelated outputs. */
-static inline uint64_t redlock__mix(uint64_t z)
+static inline uint64_t redlock__mix_bits(uint64_t z)
 {
     z = (z ^ (z >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
     z = (z ^ (z >> 27)) * UINT64_C(0x94d049bb133111eb);
@@ -18,7 +18,7 @@ static inline uint64_t redlock__mix(uint64_t z)
 /* Advance `state` and return the next pseudorandom number. Any seed is valid. */
 static inline uint64_t redlock__random(uint64_t *state)
 {
-    return redlock__mix(*state += UINT64_C(0x9e3779b97f4a7c15));
+    return redlock__mix_bits(*state += UINT64_C(0x9e3779b97f4a7c15));
 }
 
 #endif

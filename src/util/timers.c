@@ -21,17 +21,18 @@ struct redlock__timer_entry {
 
 bool redlock__timers_reserve(struct redlock__timers *timers, uint32_t count)
 {
-    uint32_t capacity = timers->size == 0 ? INITIAL_CAPACITY : timers->size + timers->size / 2;
+    uint32_t capacity =
+        timers->capacity == 0 ? INITIAL_CAPACITY : timers->capacity + timers->capacity / 2;
     struct redlock__timer_entry *entries;
 
-    if (count <= timers->size)
+    if (count <= timers->capacity)
         return true;
     capacity = capacity < count ? count : capacity;
     entries = realloc(timers->entries, capacity * sizeof *entries);
     if (entries == NULL)
         return false;
     timers->entries = entries;
-    timers->size = capacity;
+    timers->capacity = capacity;
     return true;
 }
 
@@ -46,7 +47,7 @@ static void store_entry(struct redlock__timers *timers, uint32_t i,
                         struct redlock__timer_entry entry)
 {
     timers->entries[i] = entry;
-    entry.timer->place = i + 1;
+    entry.timer->position = i + 1;
 }
 
 /* Insert `entry` at the vacant index `i` or above it, moving later ancestors down. */
@@ -94,13 +95,13 @@ static void replace_entry(struct redlock__timers *timers, uint32_t i,
 
 void redlock__timers_stop(struct redlock__timers *timers, struct redlock__timer *timer)
 {
-    uint32_t i = timer->place - 1;
+    uint32_t i = timer->position - 1;
     struct redlock__timer_entry last;
 
-    if (timer->place == 0)
+    if (timer->position == 0)
         return;
     assert(i < timers->count && timers->entries[i].timer == timer);
-    timer->place = 0;
+    timer->position = 0;
     last = timers->entries[--timers->count];
     if (i < timers->count)
         replace_entry(timers, i, last, timers->entries[i].due_ns);
@@ -110,32 +111,33 @@ void redlock__timers_set(struct redlock__timers *timers, struct redlock__timer *
                          int64_t due_ns)
 {
     struct redlock__timer_entry entry = {.due_ns = due_ns, .timer = timer};
-    uint32_t i = timer->place - 1;
+    uint32_t i = timer->position - 1;
 
-    if (timer->place != 0) {
+    if (timer->position != 0) {
         assert(i < timers->count && timers->entries[i].timer == timer);
         if (due_ns != timers->entries[i].due_ns)
             replace_entry(timers, i, entry, timers->entries[i].due_ns);
     } else {
-        assert(timers->count < timers->size);
+        assert(timers->count < timers->capacity);
         sift_up(timers, timers->count++, entry);
     }
 }
 
-int64_t redlock__timers_next(const struct redlock__timers *timers)
+int64_t redlock__timers_next_deadline(const struct redlock__timers *timers)
 {
     return timers->count == 0 ? REDLOCK__NEVER : timers->entries[0].due_ns;
 }
 
-struct redlock__timer *redlock__timers_due(const struct redlock__timers *timers, int64_t now_ns)
+struct redlock__timer *redlock__timers_peek_due(const struct redlock__timers *timers,
+                                                int64_t now_ns)
 {
     return timers->count == 0 || timers->entries[0].due_ns > now_ns ? NULL
                                                                     : timers->entries[0].timer;
 }
 
-struct redlock__timer *redlock__timers_take(struct redlock__timers *timers, int64_t now_ns)
+struct redlock__timer *redlock__timers_pop_due(struct redlock__timers *timers, int64_t now_ns)
 {
-    struct redlock__timer *first = redlock__timers_due(timers, now_ns);
+    struct redlock__timer *first = redlock__timers_peek_due(timers, now_ns);
 
     if (first != NULL)
         redlock__timers_stop(timers, first);
@@ -147,7 +149,7 @@ struct redlock__timer *redlock__timers_at(const struct redlock__timers *timers, 
     return i < timers->count ? timers->entries[i].timer : NULL;
 }
 
-void redlock__timers_hasten(struct redlock__timers *timers, int64_t due_ns)
+void redlock__timers_cap_deadlines(struct redlock__timers *timers, int64_t due_ns)
 {
     /* Applying one cap to every deadline preserves the heap order. */
     for (uint32_t i = 0; i < timers->count; i++)

@@ -12,13 +12,13 @@
 
 /* A timer, embedded in its owner. A zeroed timer is stopped. */
 struct redlock__timer {
-    uint32_t place; /* heap index + 1, or 0 if stopped */
+    uint32_t position; /* heap index + 1, or 0 if stopped */
 };
 
 /* The heap. A zeroed struct is empty. */
 struct redlock__timers {
     struct redlock__timer_entry *entries;
-    uint32_t count, size;
+    uint32_t count, capacity;
 };
 
 /* Make room for a total of `count` timers. Return false if out of memory. */
@@ -36,16 +36,17 @@ void redlock__timers_set(struct redlock__timers *timers, struct redlock__timer *
 void redlock__timers_stop(struct redlock__timers *timers, struct redlock__timer *timer);
 
 /* Return the earliest deadline, or REDLOCK__NEVER if the heap is empty. */
-int64_t redlock__timers_next(const struct redlock__timers *timers);
+int64_t redlock__timers_next_deadline(const struct redlock__timers *timers);
 /* Return the earliest timer without stopping it, or NULL if no timer is due at `now_ns`. */
-struct redlock__timer *redlock__timers_due(const struct redlock__timers *timers, int64_t now_ns);
+struct redlock__timer *redlock__timers_peek_due(const struct redlock__timers *timers,
+                                                int64_t now_ns);
 /* Stop and return the earliest timer, or return NULL if no timer is due at `now_ns`. */
-struct redlock__timer *redlock__timers_take(struct redlock__timers *timers, int64_t now_ns);
+struct redlock__timer *redlock__timers_pop_due(struct redlock__timers *timers, int64_t now_ns);
 
 /* Return the timer at heap index `i`, or NULL past the end. The order is unspecified and changes
  * when a timer is set or stopped. */
 struct redlock__timer *redlock__timers_at(const struct redlock__timers *timers, uint32_t i);
 /* Move every deadline that is later than `due_ns` to `due_ns`. */
-void redlock__timers_hasten(struct redlock__timers *timers, int64_t due_ns);
+void redlock__timers_cap_deadlines(struct redlock__timers *timers, int64_t due_ns);
 
 #endif

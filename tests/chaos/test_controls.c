@@ -126,7 +126,7 @@ START_TEST(k10_goes_back)
 END_TEST
 
 /* The script a client settles with is known to the server afterwards, by its text. */
-extern const char redlock__settle_script[];
+extern const char redlock__fence_commit_script[];
 
 static bool knows_script(int server, const char *script)
 {
@@ -146,7 +146,7 @@ static void expect_script(const char *control, const char *script, const char *o
     (void)servers_command(1, "ZADD", "libredlock:fence:{k}", "4000000000000100", "n", NULL);
     servers_kill(0);
     ck_assert_int_eq(crew_number(worker, acquire_k, "fence"), 4000000000000101);
-    servers_revive(0); /* to hash the text */
+    servers_restart(0); /* to hash the text */
     ck_assert(knows_script(2, script));
     ck_assert(!knows_script(2, other));
     end(worker);
@@ -158,14 +158,14 @@ START_TEST(k11_settles_blindly)
 
     set_up(THREE);
     crew_mark(THREE, "{}");
-    (void)snprintf(blind, sizeof blind, "%s", redlock__settle_script);
+    (void)snprintf(blind, sizeof blind, "%s", redlock__fence_commit_script);
     at = strstr(blind, "return -1");
     ck_assert_ptr_nonnull(at);
     memcpy(at, "return  1", 9);
     if (_i == 0)
-        expect_script("K11", blind, redlock__settle_script);
+        expect_script("K11", blind, redlock__fence_commit_script);
     else
-        expect_script(NULL, redlock__settle_script, blind);
+        expect_script(NULL, redlock__fence_commit_script, blind);
     tear_down();
 }
 END_TEST
@@ -176,11 +176,11 @@ static int left_behind(const char *control)
     struct worker *worker = start(control, servers(THREE), "{" PLAIN "}");
     int left;
 
-    servers_freeze(1);
-    servers_freeze(2);
+    servers_suspend(1);
+    servers_suspend(2);
     ck_assert_str_eq(crew_rc(worker, acquire_k), "no_quorum");
-    servers_thaw(1);
-    servers_thaw(2);
+    servers_resume(1);
+    servers_resume(2);
     end(worker);
     left = servers_with_key("k");
     for (int i = 0; i < THREE; i++)
@@ -206,11 +206,11 @@ static int64_t validity_after_delay(const char *control)
     int64_t validity_ms;
 
     for (int i = 0; i < THREE; i++)
-        servers_freeze(i);
+        servers_suspend(i);
     ck_assert_int_eq(worker_ask(worker, json_loads(acquire_k, 0, NULL)), 0);
     (void)poll(NULL, 0, DELAY_MS);
     for (int i = 0; i < THREE; i++)
-        servers_thaw(i);
+        servers_resume(i);
     answer = worker_answer(worker, STOP_MS);
     validity_ms = json_integer_value(json_object_get(answer, "validity_ms"));
     ck_assert_str_eq(json_string_value(json_object_get(answer, "rc")), "ok");
@@ -331,10 +331,10 @@ static unsigned state_when_given_up(const char *control)
     int port = client_port(control != NULL ? control : "real");
     unsigned state;
 
-    servers_freeze(0);
+    servers_suspend(0);
     ck_assert_str_eq(crew_rc(worker, acquire_k), "no_quorum");
     AWAIT((state = tcp_state(servers_port(0), port)) != ESTABLISHED);
-    servers_thaw(0);
+    servers_resume(0);
     end(worker);
     return state;
 }

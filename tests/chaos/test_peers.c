@@ -104,7 +104,7 @@ START_TEST(without_its_server_it_says_so)
     ck_assert_str_eq(json_string_value(json_object_get(answer, "rc")), "error");
     ck_assert_ptr_nonnull(strstr(json_string_value(json_object_get(answer, "text")), "refused"));
     json_decref(answer);
-    servers_revive(0);
+    servers_restart(0);
     ck_assert_str_eq(crew_rc(worker, acquire_k), "ok");
     ck_assert_int_eq(worker_stop(worker, STOP_MS), 0);
 }

@@ -117,12 +117,12 @@ START_TEST(test_extend_without_a_quorum_leaves_the_keys)
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "50s", "k"), 0);
     take_token(token);
     for (int i = 2; i < N; i++)
-        servers_freeze(i);
+        servers_suspend(i);
     ck_assert_int_eq(
         RUN(&driver, "extend", "--node-timeout", "50ms", "--connect-timeout", "50ms", "k", token),
         69);
     for (int i = 2; i < N; i++)
-        servers_thaw(i);
+        servers_resume(i);
     ck_assert_int_ge(count_keys("k"), 3);
 }
 END_TEST
@@ -259,7 +259,7 @@ START_TEST(test_run_that_waits_through_an_outage_says_so)
         servers_kill(i);
     START(&driver, "run", "k", "--", "sh", "-c", "exit 8");
     driver_expect(&driver, "too few nodes replied");
-    servers_revive(2);
+    servers_restart(2);
     ck_assert_int_eq(driver_wait(&driver), 8);
 }
 END_TEST

@@ -214,8 +214,8 @@ END_TEST
 START_TEST(test_one_that_restarted_without_its_data)
 {
     servers_kill(SICK);
-    servers_empty(SICK);
-    servers_revive(SICK);
+    servers_erase_data(SICK);
+    servers_restart(SICK);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 1);
     expect_finding("error", "cannot_vote", SICK);
     ck_assert_int_eq(count_errors(), 1);

@@ -249,7 +249,7 @@ START_TEST(test_a_majority_that_forgot_is_told_from_where_to_go_on)
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
     for (int i = 0; i < 3; i++) {
         servers_kill(i);
-        servers_revive(i);
+        servers_restart(i);
     }
     skip_quarantine();
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), NO_QUORUM);
@@ -278,7 +278,7 @@ START_TEST(test_one_that_forgot_recovers_by_itself)
     }
     issued = take_fence(NULL);
     servers_kill(0);
-    servers_revive(0);
+    servers_restart(0);
     skip_quarantine();
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
     ck_assert_int_ge(epoch(), issued);
@@ -293,7 +293,7 @@ START_TEST(test_tokens_increase_after_total_data_loss)
     before = take_fence(NULL);
     for (int i = 0; i < N; i++) {
         servers_kill(i);
-        servers_revive(i);
+        servers_restart(i);
     }
     driver_mark();
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);

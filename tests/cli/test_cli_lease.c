@@ -84,13 +84,13 @@ static int count_threads(pid_t pid)
 static void freeze_majority(void)
 {
     for (int i = 0; i < QUORUM; i++)
-        servers_freeze(i);
+        servers_suspend(i);
 }
 
 static void thaw_majority(void)
 {
     for (int i = 0; i < QUORUM; i++)
-        servers_thaw(i);
+        servers_resume(i);
 }
 
 static void steal_lock(void)
@@ -168,7 +168,7 @@ END_TEST
 START_TEST(test_minority_killed_is_no_loss)
 {
     START_FAMILY("s");
-    servers_freeze(0);
+    servers_suspend(0);
     for (int i = 0; i < 3; i++)
         virtual_time_renew();
     servers_kill(0);

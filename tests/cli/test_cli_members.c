@@ -80,7 +80,7 @@ static void skip_quarantine(void)
 static void restart_empty(int i)
 {
     servers_kill(i);
-    servers_revive(i);
+    servers_restart(i);
 }
 
 /* How many count, as a new process sees it. */
@@ -383,12 +383,12 @@ START_TEST(test_a_durable_one_counts_after_a_restart)
 {
     ck_assert_int_eq(marker_has(0, " durable=1 "), 1);
     servers_kill(0);
-    servers_revive(0);
+    servers_restart(0);
     ck_assert_int_eq(RUN(&driver, "show"), 0);
     driver_expect_said(&driver, "5 of 5 nodes can vote");
     servers_kill(0);
-    servers_empty(0);
-    servers_revive(0);
+    servers_erase_data(0);
+    servers_restart(0);
     ck_assert_int_eq(counting(), N - 1);
 }
 END_TEST

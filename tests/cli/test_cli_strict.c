@@ -50,7 +50,7 @@ static void restart_nodes(int count)
 {
     for (int i = 0; i < count; i++) {
         servers_kill(i);
-        servers_revive(i);
+        servers_restart(i);
     }
 }
 

@@ -155,7 +155,7 @@ redlock_lock *hold_three(redlock_client *client, int64_t ttl_ms)
     struct lock_request request = lock_request(ttl_ms, 0);
     redlock_lock *lock;
 
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     set_other_owner(3);
     set_other_owner(4);
     lock = acquire(client, &request);
@@ -171,7 +171,7 @@ redlock_lock *hold_five(redlock_client *client, int64_t ttl_ms)
     struct lock_request request = lock_request(ttl_ms, 0);
     redlock_lock *lock;
 
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     request.options.renew = 1;
     lock = acquire(client, &request);
     AWAIT(redlock_margin(lock) == 2);
@@ -181,5 +181,5 @@ redlock_lock *hold_five(redlock_client *client, int64_t ttl_ms)
 void crash_and_restart(int i)
 {
     servers_kill(i);
-    servers_revive(i);
+    servers_restart(i);
 }

@@ -69,7 +69,7 @@ static void start(void)
     servers_start(N);
     options = long_timeout_options();
     client = new_client(&options);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
 }
 
 static void stop(void)
@@ -222,7 +222,7 @@ static void extend_until_cancelled(redlock_lock *lock)
 {
     ck_assert_int_eq(redlock_extend(lock, 0, test_error()), REDLOCK_CANCELLED);
     for (int i = 0; i < N; i++)
-        servers_thaw(i);
+        servers_resume(i);
 }
 
 START_TEST(test_release_cancels_an_extend_in_a_callback)
@@ -231,7 +231,7 @@ START_TEST(test_release_cancels_an_extend_in_a_callback)
     redlock_lock *lock = acquire_blocked(client, "job", &blocker, plain_options(LONG_MS, 0));
 
     for (int i = 0; i < N; i++)
-        servers_freeze(i);
+        servers_suspend(i);
     atomic_store(&blocker.resume, true);
     AWAIT(redlock_poll_result(lock, NULL) == REDLOCK_PENDING);
     ck_assert_int_eq(redlock_release(lock, test_error()), 0);
@@ -488,7 +488,7 @@ static void switch_to_external_loop(void)
     options.external_loop = 1;
     redlock_client_free(client);
     client = new_client(&options);
-    AWAIT(redlock_process(client) == 0 && is_settled(client, N));
+    AWAIT(redlock_process(client) == 0 && is_idle_with_nodes(client, N));
 }
 
 static bool is_awaiting_reply(const redlock_lock *lock)
@@ -510,13 +510,13 @@ START_TEST(test_detach_in_an_external_loop_does_not_wait_for_a_renewal)
         redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
         0);
     AWAIT(redlock_process(client) == 0 && redlock_poll_result(lock, NULL) == 0);
-    AWAIT(redlock_process(client) == 0 && is_settled(client, N));
+    AWAIT(redlock_process(client) == 0 && is_idle_with_nodes(client, N));
     for (int i = 0; i < N; i++)
-        servers_freeze(i);
+        servers_suspend(i);
     AWAIT(redlock_process(client) == 0 && is_awaiting_reply(lock));
     ck_assert_int_eq(redlock_detach(lock, token, sizeof token, NULL), REDLOCK_PENDING);
     for (int i = 0; i < N; i++)
-        servers_thaw(i);
+        servers_resume(i);
     AWAIT(redlock_process(client) == 0 &&
           (rc = redlock_detach(lock, token, sizeof token, NULL)) != REDLOCK_PENDING);
     ck_assert_int_eq(rc, 0);

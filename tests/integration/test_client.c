@@ -327,7 +327,7 @@ START_TEST(test_lock_is_not_held_during_its_release)
     atomic_bool checked = false;
 
     for (int i = 0; i < 3; i++)
-        servers_freeze(i);
+        servers_suspend(i);
     ck_assert_int_eq(redlock_start_release(lock, keep_handle_alive, &checked), 0);
     ck_assert_int_eq(redlock_poll_result(lock, NULL), REDLOCK_PENDING);
     for (int round = 0; round < 2; round++) { /* during and after the release */
@@ -340,7 +340,7 @@ START_TEST(test_lock_is_not_held_during_its_release)
         ck_assert_int_eq(redlock_margin(lock), -1);
         ck_assert_int_eq(redlock_fencing_token(lock), REDLOCK_ERR_STATE);
         for (int i = 0; i < 3; i++)
-            servers_thaw(i);
+            servers_resume(i);
         AWAIT(redlock_poll_result(lock, NULL) != REDLOCK_PENDING);
     }
     atomic_store(&checked, true);
@@ -422,7 +422,7 @@ START_TEST(test_locking_resumes_after_a_majority_outage)
         ck_assert_ptr_nonnull(strstr(servers_uri(i), results[i].address));
     }
     for (int i = 0; i < 3; i++)
-        servers_revive(i);
+        servers_restart(i);
     assert_rc(try_key(client, "job", &patient), REDLOCK_OK);
     redlock_client_free(client);
 }
@@ -471,11 +471,11 @@ START_TEST(test_paused_servers_time_out)
     assert_rc(try_key(client, "job", &request), REDLOCK_OK);
     AWAIT(ready_nodes(client) == N);
     for (int i = 0; i < 3; i++)
-        servers_freeze(i);
+        servers_suspend(i);
     assert_rc(try_key(client, "job", &request), REDLOCK_NO_QUORUM);
     for (int i = 0; i < 3; i++) {
         ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_TIMEOUT);
-        servers_thaw(i);
+        servers_resume(i);
     }
     AWAIT(servers_with_key("job") == 0); /* a release follows each queued SET */
     assert_rc(try_key(client, "job", &request), REDLOCK_OK);
@@ -514,7 +514,7 @@ START_TEST(test_second_address_of_a_host_is_tried)
     client = new_client(&options);
     assert_rc(try_key(client, "job", &lock), REDLOCK_OK);
     servers_kill(0);
-    servers_revive(0);
+    servers_restart(0);
     lock.options.wait_ms = WAIT_MS;
     assert_rc(try_key(client, "job", &lock), REDLOCK_OK);
     redlock_client_free(client);
@@ -697,7 +697,7 @@ START_TEST(test_child_keeps_no_late_set_alive)
     client = new_client(&options);
     AWAIT(ready_nodes(client) == N);
     child = idle_child();
-    servers_freeze(0);
+    servers_suspend(0);
     /* Pipeline the requests, so that the socket fills long before the response timeout. */
     for (int i = 0; i < LOCKS; i++) {
         (void)snprintf(key, sizeof key, "%0*d", REDLOCK_MAX_KEY_LEN, i);
@@ -708,7 +708,7 @@ START_TEST(test_child_keeps_no_late_set_alive)
     AWAIT(unsent_to(servers_port(0)) > 0);
     AWAIT(state_of(client, 0) != REDLOCK_NODE_READY);
     AWAIT(unsent_to(servers_port(0)) == 0);
-    servers_thaw(0);
+    servers_resume(0);
     AWAIT(ready_nodes(client) == N);
     release_all(locks, LOCKS, LOCKS);
     end_child(child);

@@ -199,7 +199,7 @@ START_TEST(test_clock_outlives_its_server)
     servers_clock_step(0, 3600 * 1000);
     servers_kill(0);
     servers_clock_step(0, 3600 * 1000);
-    servers_revive(0);
+    servers_restart(0);
     to = read_time(0);
     ck_assert_int_ge(shown_between(&from, &to),
                      INT64_C(7200000000) + min_elapsed_us(&from, &to) - TICK_US);
@@ -293,14 +293,14 @@ START_TEST(test_durable_servers_keep_data_until_erased)
     set_key(1, "600000");
     servers_kill(0);
     servers_kill(1);
-    servers_empty(1);
-    servers_revive(0);
-    servers_revive(1);
+    servers_erase_data(1);
+    servers_restart(0);
+    servers_restart(1);
     ck_assert(has_key(0));
     ck_assert(!has_key(1));
     set_key(1, "600000"); /* the erased server is still durable */
     servers_kill(1);
-    servers_revive(1);
+    servers_restart(1);
     ck_assert(has_key(1));
 }
 END_TEST
@@ -310,7 +310,7 @@ START_TEST(test_plain_servers_keep_nothing)
     servers_start(1);
     set_key(0, "600000");
     servers_kill(0);
-    servers_revive(0);
+    servers_restart(0);
     ck_assert(!has_key(0));
 }
 END_TEST

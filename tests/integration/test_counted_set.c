@@ -33,7 +33,7 @@ enum {
  * lock keeps its keys when it is lost. */
 static void assert_owner(int i, const redlock_lock *lock)
 {
-    struct redlock__token_text token = redlock__claim_token(lock->lease->grant);
+    struct redlock__claim_value_text token = redlock__claim_value(lock->lease->claim);
     const char *value = servers_command(i, "GET", "job", NULL);
 
     ck_assert_msg(value != NULL && strcmp(value, token.hex) == 0, "server %d has %s, not %s", i,
@@ -112,7 +112,7 @@ static redlock_lock *hold_bare_majority(redlock_client **client, struct lock_req
     ck_assert_int_eq(servers_with_key("job"), 3);
     for (int i = 0; i < 2; i++)
         proxy_refuse(others[i], 0);
-    AWAIT(is_settled(*client, N));
+    AWAIT(is_idle_with_nodes(*client, N));
     return lock;
 }
 
@@ -134,7 +134,7 @@ static redlock_lock *interpose_second_holder(redlock_client **a, struct lock_req
     /* A's key on node 0 vanishes. */
     ck_assert_str_eq(servers_command(0, "DEL", "job", NULL), "1");
     /* B acquires {0,3,4} and releases. */
-    AWAIT(is_settled(b, N));
+    AWAIT(is_idle_with_nodes(b, N));
     lock_b = acquire(b, request);
     AWAIT(servers_with_key("job") == N);
     for (int i = 0; i < N; i++)
@@ -207,7 +207,7 @@ START_TEST(test_delayed_set_does_not_hide_another_holder)
 
     redlock_lock_options_init(&take.request.options);
     take.request.ttl_ms = LONG_MS;
-    AWAIT(is_settled(a, 3) && is_settled(b, 3));
+    AWAIT(is_idle_with_nodes(a, 3) && is_idle_with_nodes(b, 3));
     /* A's SET to node 0 is delayed. A holds {1,2}. */
     proxy_set(a1, PROXY_REQUESTS, PROXY_HOLD);
     extend.lock = acquire(a, &request);
@@ -265,18 +265,18 @@ START_TEST(test_late_grant_is_counted)
     struct lock_request request = lock_request(LONG_MS, 0);
     redlock_lock *lock;
 
-    AWAIT(is_settled(client, 3));
+    AWAIT(is_idle_with_nodes(client, 3));
     proxy_set(slow, PROXY_REQUESTS, PROXY_HOLD);
     lock = acquire(client, &request);
     if (_i == 1)
         time_out_grants(lock);
     proxy_set(slow, PROXY_REQUESTS, PROXY_PASS);
-    AWAIT(is_settled(client, 3));
+    AWAIT(is_idle_with_nodes(client, 3));
     assert_owner(0, lock);
     ck_assert_int_eq(redlock_margin(lock), _i == 1 ? 0 : 1);
     if (_i == 1) /* A grant that timed out joins only after a successful extend. */
         assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
-    AWAIT(is_settled(client, 3));
+    AWAIT(is_idle_with_nodes(client, 3));
     ck_assert_str_eq(servers_command(2, "DEL", "job", NULL), "1");
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     ck_assert_int_eq(redlock_is_held(lock), 1);
@@ -295,23 +295,23 @@ START_TEST(test_key_is_not_restored_while_a_set_may_be_in_flight)
     struct lock_request request = lock_request(LONG_MS, 0);
     redlock_lock *lock;
 
-    AWAIT(is_settled(client, 3));
+    AWAIT(is_idle_with_nodes(client, 3));
     servers_reset_counts();
     proxy_set(slow, PROXY_REQUESTS, PROXY_HOLD);
     lock = acquire(client, &request);
     proxy_await_command(slow, "SET", 1);
     proxy_cut(slow);
     for (int round = 0; round < 3; round++) {
-        AWAIT(is_settled(client, 3));
+        AWAIT(is_idle_with_nodes(client, 3));
         assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* node 0 has no key */
-        AWAIT(is_settled(client, 3));
+        AWAIT(is_idle_with_nodes(client, 3));
         ck_assert_int_eq(servers_count(0, "set"), 0);
     }
     proxy_deliver(slow);
     assert_owner(0, lock);
     /* Observes that the SET arrived. */
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
-    AWAIT(is_settled(client, 3));
+    AWAIT(is_idle_with_nodes(client, 3));
     (void)servers_command(0, "DEL", "job", NULL);
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* restores the key */
     AWAIT(has_key(0));
@@ -338,13 +338,13 @@ START_TEST(test_extend_restores_missing_keys)
         assert_owner(i, lock);
         ck_assert_int_gt(strtol(servers_command(i, "PTTL", "job", NULL), NULL, 10), 20000);
     }
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* adds them to the counted set */
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     ck_assert_int_eq(redlock_margin(lock), 2);
     servers_kill(0); /* the lease now survives two failures */
     servers_kill(1);
-    AWAIT(is_settled(client, 3));
+    AWAIT(is_idle_with_nodes(client, 3));
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
@@ -418,12 +418,12 @@ START_TEST(test_long_majority_pause_loses_the_lock)
     redlock_lock *lock = acquire(client, &request);
 
     for (int i = 2; i < N; i++)
-        servers_freeze(i);
+        servers_suspend(i);
     AWAIT(atomic_load(&failing) == 1);
     AWAIT(atomic_load(&lost) == 1);
     ck_assert_int_eq(redlock_is_held(lock), 0);
     for (int i = 2; i < N; i++)
-        servers_thaw(i);
+        servers_resume(i);
     AWAIT(servers_with_key("job") == 0);
     ck_assert_int_eq(redlock_is_held(lock), 0);
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_EXPIRED);
@@ -440,10 +440,10 @@ START_TEST(test_lock_survives_a_short_majority_pause)
     redlock_lock *lock = acquire(client, &request);
 
     for (int i = 2; i < N; i++)
-        servers_freeze(i);
+        servers_suspend(i);
     AWAIT(atomic_load(&failing) == 1);
     for (int i = 2; i < N; i++)
-        servers_thaw(i);
+        servers_resume(i);
     atomic_store(&renewed, 0);
     AWAIT(atomic_load(&renewed) >= 2); /* renewal continues */
     ck_assert_int_eq(redlock_is_held(lock), 1);
@@ -462,10 +462,10 @@ START_TEST(test_lock_survives_a_rolling_restart)
     redlock_lock *lock = acquire(client, &request);
 
     /* Wait for a renewal, so that every node is in the counted set. */
-    AWAIT(atomic_load(&renewed) >= 1 && is_settled(client, N));
+    AWAIT(atomic_load(&renewed) >= 1 && is_idle_with_nodes(client, N));
     for (int i = 2; i < N; i++) {
         servers_kill(i);
-        servers_revive(i);
+        servers_restart(i);
         AWAIT(has_key(i));
         assert_owner(i, lock);
         atomic_store(&renewed, 0); /* the node is counted after a renewal confirms its key */
@@ -487,12 +487,12 @@ START_TEST(test_failed_extend_keeps_the_lease)
     redlock_lock *lock;
     int64_t before_ns;
 
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     lock = acquire(client, &request);
     before_ns = redlock_deadline_ns(lock);
     AWAIT(servers_with_key("job") == N);
     for (int i = 2; i < N; i++)
-        servers_freeze(i);
+        servers_suspend(i);
     assert_rc(redlock_extend(lock, 30000, test_error()), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(redlock_deadline_ns(lock), before_ns);
     ck_assert_int_eq(redlock_is_held(lock), 1);
@@ -502,7 +502,7 @@ START_TEST(test_failed_extend_keeps_the_lease)
     ck_assert_int_le(redlock_remaining_ms(lock), 10000 - 102);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     for (int i = 2; i < N; i++)
-        servers_thaw(i);
+        servers_resume(i);
     assert_rc(redlock_extend(lock, 20000, test_error()), REDLOCK_OK);
     ck_assert_int_gt(redlock_remaining_ms(lock), 10000);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);

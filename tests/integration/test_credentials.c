@@ -23,7 +23,7 @@ static void disconnect_clients(int node)
 static void set_up(void)
 {
     servers_start(N);
-    client = settled_five();
+    client = new_connected_client();
 }
 
 static void tear_down(void)
@@ -51,7 +51,7 @@ START_TEST(test_lock_survives_rotation)
     struct lock_request request = lock_request(60000, 0);
     redlock_lock *lock = acquire(client, &request);
 
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     for (int round = 0; round < 2; round++) {
         const char *user = round == 0 ? "alice" : NULL;
 
@@ -60,13 +60,13 @@ START_TEST(test_lock_survives_rotation)
                   REDLOCK_OK);
         /* The servers do not know the new password yet. */
         assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
-        AWAIT(is_settled(client, N));
+        AWAIT(is_idle_with_nodes(client, N));
         for (int i = 0; i < N; i++) {
             set_user(i, "alice", rule);
             disconnect_clients(i);
             AWAIT(is_logged_in(i, "alice"));
         }
-        AWAIT(is_settled(client, N));
+        AWAIT(is_idle_with_nodes(client, N));
         assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     }
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
@@ -81,7 +81,7 @@ START_TEST(test_each_node_has_its_own_credentials)
     assert_rc(redlock_set_credentials(client, 1, "bob", "second", NULL), REDLOCK_OK);
     for (int i = 0; i < N; i++)
         disconnect_clients(i);
-    AWAIT(is_logged_in(0, "alice") && is_logged_in(1, "bob") && is_settled(client, N));
+    AWAIT(is_logged_in(0, "alice") && is_logged_in(1, "bob") && is_idle_with_nodes(client, N));
 }
 END_TEST
 

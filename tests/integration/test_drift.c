@@ -92,7 +92,7 @@ static redlock_lock *hold_five(redlock_client *client, const char *key, int64_t 
     struct lock_request request = lock_request(ttl_ms, 0);
     redlock_lock *lock;
 
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     request.options.renew = 1;
     lock = acquire_key(client, key, &request);
     AWAIT(redlock_margin(lock) == 2);
@@ -106,7 +106,7 @@ static redlock_lock *hold_without(redlock_client *client, const char *key, int64
     struct lock_request request = lock_request(ttl_ms, 0);
     redlock_lock *lock;
 
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     ck_assert_str_eq(servers_command(one, "SET", key, "other", NULL), "OK");
     ck_assert_str_eq(servers_command(other, "SET", key, "other", NULL), "OK");
     lock = acquire_key(client, key, &request);
@@ -211,11 +211,11 @@ START_TEST(test_equal_jumps_are_treated_as_a_local_stall)
     int64_t deadline_ns = redlock_deadline_ns(three), shorter_ns;
 
     for (int i = 0; i < N; i++)
-        servers_freeze(i);
+        servers_suspend(i);
     for (int i = 0; i < N; i++)
         servers_clock_step(i, 3000);
     for (int i = 0; i < N; i++)
-        servers_thaw(i);
+        servers_resume(i);
     AWAIT(count_jumped_clocks(client) == N);
     AWAIT(count_voters(client) == N);
     shorter_ns = deadline_ns - redlock_deadline_ns(three);
@@ -242,11 +242,11 @@ START_TEST(test_partial_or_unequal_jumps_cause_quarantine)
     int n = _i == 0 ? N - 1 : N;
 
     for (int i = 0; i < n; i++)
-        servers_freeze(i);
+        servers_suspend(i);
     for (int i = 0; i < n; i++)
         servers_clock_step(i, _i == 0 ? 3000 : 3000 * (i + 1));
     for (int i = 0; i < n; i++)
-        servers_thaw(i);
+        servers_resume(i);
     AWAIT(count_jumped_clocks(client) == n);
     AWAIT(count_voters(client) == N - n);
     ck_assert_int_eq(redlock_is_held(five), 1); /* the keys have not expired yet */

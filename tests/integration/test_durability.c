@@ -30,8 +30,8 @@ START_TEST(test_durable_node_votes_right_after_restart)
     AWAIT(servers_with_key("job") == 0);
     lock = hold_three(client, LONG_TTL_MS);
     servers_kill(0);
-    servers_empty(0);
-    servers_revive(0);
+    servers_erase_data(0);
+    servers_restart(0);
     AWAIT(is_ineligible(client, 0, "has no membership record"));
     ck_assert_int_gt(node_health(client, 0).can_vote_in_ms, LONG_TTL_MS - 10000);
     ck_assert_int_eq(redlock_is_held(lock), 0);
@@ -52,8 +52,8 @@ START_TEST(test_margin_recovers_after_restarts)
     servers_kill(3);
     AWAIT(redlock_margin(lock) == 0);
     ck_assert_int_eq(redlock_is_held(lock), 1);
-    servers_revive(1);
-    servers_revive(3);
+    servers_restart(1);
+    servers_restart(3);
     AWAIT(redlock_margin(lock) == 2);
     AWAIT(servers_with_key("job") == N);
     ck_assert_int_eq(redlock_is_held(lock), 1);

@@ -17,7 +17,7 @@ static redlock_client *client;
 static void set_up(void)
 {
     servers_start(N);
-    client = settled_five();
+    client = new_connected_client();
 }
 
 static void tear_down(void)
@@ -32,7 +32,7 @@ static redlock_lock *acquire_on_all_nodes(void)
     struct lock_request request = lock_request(TTL_MS, 0);
     redlock_lock *lock = acquire(client, &request);
 
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     return lock;
 }
 
@@ -65,9 +65,9 @@ START_TEST(test_reading_the_owner_does_not_export_the_lock)
     assert_rc(redlock_owner(lock, owner, 1), REDLOCK_ERR_ARGUMENT);
     assert_rc(redlock_owner(lock, owner, sizeof owner), REDLOCK_OK);
     ck_assert_str_eq(servers_command(0, "GET", "job", NULL), owner);
-    ck_assert(!lock->lease->grant->shared);
+    ck_assert(!lock->lease->claim->exported);
     assert_rc(redlock_export(lock, token, sizeof token, NULL), REDLOCK_OK);
-    ck_assert(lock->lease->grant->shared);
+    ck_assert(lock->lease->claim->exported);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
 }
 END_TEST
@@ -108,11 +108,11 @@ START_TEST(test_verify_ignores_late_and_restored_keys)
     assert_rc(redlock_detach(lock, token, sizeof token, NULL), REDLOCK_OK);
     redlock_client_free(client);
     servers_kill(2);
-    servers_revive(2);
+    servers_restart(2);
     for (int i = 0; i <= 2; i++)
         servers_command(i, "SET", "job", owner, NULL);
 
-    client = settled_five();
+    client = new_connected_client();
     assert_rc(redlock_import(client, "job", token, NULL, &lock, NULL), REDLOCK_OK);
     assert_rc(redlock_verify(lock, test_error()), REDLOCK_LOST);
     for (int i = 0; i < N; i++)
@@ -146,7 +146,7 @@ START_TEST(test_wait_ready_needs_a_quorum)
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_DOWN);
     ck_assert_str_eq(results[0].address, servers_address(0));
 
-    servers_revive(0);
+    servers_restart(0);
     ck_assert_int_eq(pthread_join(waiter, NULL), 0);
     assert_rc(result, REDLOCK_OK);
     assert_rc(try_lock(client, &request), REDLOCK_OK);

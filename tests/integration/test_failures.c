@@ -97,7 +97,7 @@ static redlock_client *client_through(int n, int64_t node_timeout_ms)
         uris[i] = proxies[i] == NULL ? servers_uri(i) : proxy_uri(proxies[i]);
     }
     client = client_of(uris, N, node_timeout_ms);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     return client;
 }
 
@@ -125,10 +125,10 @@ START_TEST(test_quorum_is_based_on_configured_nodes)
     client = client_of(servers_uris(), N, 2000);
     assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     for (int i = 2; i < N; i++) {
-        servers_revive(i);
+        servers_restart(i);
         set_other_owner(i, "60000");
     }
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     assert_rc(try_lock(client, &request), REDLOCK_BUSY);
     AWAIT(!has_key(0) && !has_key(1));
     for (int i = 2; i < N; i++)
@@ -192,7 +192,7 @@ START_TEST(test_late_reply_is_not_matched_to_the_next_request)
     redlock_lock *lock = NULL;
 
     set_other_owner(0, "60000");
-    AWAIT(is_settled(client, 1));
+    AWAIT(is_idle_with_nodes(client, 1));
     proxy_set(proxy, PROXY_REPLIES, PROXY_HOLD);
     ck_assert_int_eq(
         redlock_acquire(client, "first", request.ttl_ms, &request.options, &lock, test_error()),
@@ -202,7 +202,7 @@ START_TEST(test_late_reply_is_not_matched_to_the_next_request)
     proxy_await_command(proxy, "SET", 2);
     proxy_set(proxy, PROXY_REPLIES, PROXY_PASS);
     ck_assert_int_eq(end_call(&call), REDLOCK_BUSY);
-    AWAIT(is_settled(client, 1));
+    AWAIT(is_idle_with_nodes(client, 1));
     ck_assert_uint_ge(stats_of(client).late_replies, 1);
     ck_assert_str_eq(servers_command(0, "EXISTS", "first", NULL), "0");
     assert_other_owner(0);
@@ -224,7 +224,7 @@ START_TEST(test_second_release_deletes_an_overtaken_set)
     lock = acquire(client, &request);
     proxy_await_command(proxies[4], "SET", 1);
     proxy_cut(proxies[4]);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(servers_count(4, "eval") == 1);
     ck_assert_int_eq(servers_count(4, "set"), 0);
@@ -244,16 +244,16 @@ START_TEST(test_sets_queued_at_a_paused_server_are_released)
     redlock_client *client;
 
     client = new_client(&options);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     servers_reset_counts();
-    servers_freeze(0);
-    servers_freeze(4);
+    servers_suspend(0);
+    servers_suspend(4);
     for (int round = 0; round < 5; round++)
         assert_rc(try_lock(client, &lock), REDLOCK_OK);
     AWAIT(stats_of(client).disconnects == 2);
-    servers_thaw(0);
-    servers_thaw(4);
-    AWAIT(is_settled(client, N) && stats_of(client).cleanups == 0);
+    servers_resume(0);
+    servers_resume(4);
+    AWAIT(is_idle_with_nodes(client, N) && stats_of(client).cleanups == 0);
     ck_assert_int_ge(servers_count(0, "set"), 1);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
@@ -294,13 +294,13 @@ START_TEST(test_release_of_an_expired_lease)
     struct lock_request request = lock_request(1500, 0);
     redlock_lock *lock;
 
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     lock = acquire(client, &request);
     servers_reset_counts();
     AWAIT(!redlock_is_held(lock) && servers_with_key("job") == 0);
     set_other_owner(0, "60000");
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_EXPIRED);
-    AWAIT(is_settled(client, N) && stats_of(client).cleanups == 0);
+    AWAIT(is_idle_with_nodes(client, N) && stats_of(client).cleanups == 0);
     for (int i = 0; i < N; i++)
         ck_assert_int_le(servers_count(i, "eval"), 1);
     assert_other_owner(0);
@@ -358,9 +358,9 @@ static redlock_lock *hold_combination(redlock_client *client, const struct lock_
 {
     redlock_lock *lock = acquire(client, request);
 
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     for (int i = 0; i < N; i++) {
         int at = (i + turn) % N;
         if (states[i] == MISSING)
@@ -410,7 +410,7 @@ static void check_combinations(bool extending, bool with_timeouts)
             (void)redlock_release(lock, test_error());
         for (int i = 0; i < N; i++)
             proxy_set(proxies[i], PROXY_REQUESTS, PROXY_PASS);
-        AWAIT(stats_of(client).cleanups == 0 && is_settled(client, N));
+        AWAIT(stats_of(client).cleanups == 0 && is_idle_with_nodes(client, N));
         for (int i = 0; i < N; i++) {
             int at = (i + turn) % N;
             if (states[i] == OTHER_OWNER)
@@ -568,7 +568,7 @@ START_TEST(test_server_errors_are_reported_per_node)
             refusal->undo(i);
         if (!refusal->at_connect) {
             client = client_of(servers_uris(), N, 2000);
-            AWAIT(is_settled(client, fails_handshake ? N - (size_t)bad : N));
+            AWAIT(is_idle_with_nodes(client, fails_handshake ? N - (size_t)bad : N));
             for (int i = 0; fails_handshake && i < bad; i++)
                 AWAIT(connection_failed_with(client, i, refusal->text));
         }
@@ -607,9 +607,9 @@ START_TEST(test_denied_scripting_fails_extend_and_release)
 
     for (int i = 0; i < 3; i++)
         (void)servers_command(i, "ACL", "SETUSER", "default", "-@scripting", NULL);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     lock = acquire(client, &request);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_NO_QUORUM);
     ck_assert_msg(nodes_failed_with(results, 3, "NOPERM"), "%s", results[0].text);
     ck_assert_int_eq(redlock_is_held(lock), 1);
@@ -627,10 +627,10 @@ START_TEST(test_key_of_the_wrong_type_is_reported_and_kept)
     struct lock_request request = lock_request(20000, 0);
     redlock_lock *lock = acquire(client, &request);
 
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     /* All five nodes are now counted. */
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     for (int i = 0; i < 3; i++) {
         (void)servers_command(i, "DEL", "job", NULL);
         (void)servers_command(i, "RPUSH", "job", "x", NULL);
@@ -656,14 +656,14 @@ START_TEST(test_script_flush_and_minority_restart_are_tolerated)
     struct lock_request request = lock_request(20000, 0);
     redlock_lock *lock = NULL;
 
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     for (int step = 0; step < 3; step++) {
         for (int i = 0; i < N; i++) {
             ck_assert_str_eq(servers_command(i, "SCRIPT", "FLUSH", NULL), "OK");
             if (i != step && i != 3)
                 continue;
             servers_kill(i);
-            servers_revive(i);
+            servers_restart(i);
         }
         if (step == 0)
             lock = acquire(client, &request);
@@ -672,10 +672,10 @@ START_TEST(test_script_flush_and_minority_restart_are_tolerated)
         else
             assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
         for (int i = 0; i < 2 && step < 2; i++) { /* restore the keys, then count them */
-            AWAIT(is_settled(client, N));
+            AWAIT(is_idle_with_nodes(client, N));
             assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
         }
-        AWAIT(servers_with_key("job") == (step < 2 ? N : 0) && is_settled(client, N));
+        AWAIT(servers_with_key("job") == (step < 2 ? N : 0) && is_idle_with_nodes(client, N));
     }
     redlock_client_free(client);
 }
@@ -694,7 +694,7 @@ START_TEST(test_extend_and_release_wait_for_reconnects)
     call.lock = acquire(client, &request);
     proxy_set(proxies[3], PROXY_REPLIES, PROXY_PASS);
     proxy_set(proxies[4], PROXY_REPLIES, PROXY_PASS);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     for (int i = 0; i < N; i++) {
         proxy_refuse(proxies[i], 1);
         proxy_cut(proxies[i]);

@@ -27,10 +27,10 @@ static struct proxy *proxies[THREE];
 static void start_nodes_and_clients(int n)
 {
     servers_start(n);
-    fenced_mark((size_t)n);
+    fenced_initialize_nodes((size_t)n);
     client = fenced_client(servers_uris(), (size_t)n);
     other = fenced_client(servers_uris(), (size_t)n);
-    AWAIT(is_settled(client, (size_t)n) && is_settled(other, (size_t)n));
+    AWAIT(is_idle_with_nodes(client, (size_t)n) && is_idle_with_nodes(other, (size_t)n));
 }
 
 static void set_up_five(void)
@@ -49,14 +49,14 @@ static void set_up_proxies(void)
     const char *uris[THREE];
 
     servers_start(THREE);
-    fenced_mark(THREE);
+    fenced_initialize_nodes(THREE);
     for (int i = 0; i < THREE; i++) {
         proxies[i] = proxy_new(servers_port(i));
         uris[i] = proxy_uri(proxies[i]);
     }
     client = fenced_client(uris, THREE);
     other = fenced_client(servers_uris(), THREE);
-    AWAIT(is_settled(client, THREE) && is_settled(other, THREE));
+    AWAIT(is_idle_with_nodes(client, THREE) && is_idle_with_nodes(other, THREE));
 }
 
 static void tear_down(void)
@@ -90,8 +90,8 @@ static void align_counters(redlock_client *by, int n)
 {
     for (int k = 0; k < 100; k++) {
         (void)fenced_cycle(by);
-        AWAIT(is_settled(by, (size_t)n));
-        if (fenced_in_step(by, (size_t)n))
+        AWAIT(is_idle_with_nodes(by, (size_t)n));
+        if (fenced_counters_agree(by, (size_t)n))
             return;
     }
     ck_abort_msg("the counters never agree");
@@ -108,7 +108,7 @@ START_TEST(test_equal_counters_need_one_round_trip)
 
         ck_assert_int_eq(fenced_cycle(client), before + 1);
     }
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     assert_requests(N, 2 * 20); /* GRANT and release */
     for (int i = 0; i < N; i++) {
         ck_assert_int_eq(servers_count(i, "set"), 20);
@@ -123,16 +123,16 @@ static void take_turns(int rounds)
 {
     for (int k = 0; k < rounds; k++) {
         (void)fenced_cycle(client);
-        AWAIT(is_settled(client, N));
+        AWAIT(is_idle_with_nodes(client, N));
         (void)fenced_cycle(other);
-        AWAIT(is_settled(other, N));
+        AWAIT(is_idle_with_nodes(other, N));
     }
 }
 
 START_TEST(test_alternating_clients_keep_counters_equal)
 {
     take_turns(3);
-    for (int k = 0; k < 100 && !fenced_in_step(other, N); k++)
+    for (int k = 0; k < 100 && !fenced_counters_agree(other, N); k++)
         take_turns(1);
     servers_reset_counts();
     take_turns(20);
@@ -149,30 +149,30 @@ START_TEST(test_skewed_counters_need_at_most_one_commit)
     align_counters(other, N);
     for (int k = 0; k < 40; k++) {
         for (int i = 0; i < N; i++) {
-            int64_t now = fenced_number(i, FENCED_COUNTER);
+            int64_t now = fenced_score(i, FENCED_COUNTER);
             int action = rand_r(&seed) % 4;
 
             if (action < 2)
-                set_counter(i, (now < 0 ? fenced_number(i, REDLOCK__FLOOR_KEY) : now) +
+                set_counter(i, (now < 0 ? fenced_score(i, REDLOCK__HIGH_WATER_KEY) : now) +
                                    rand_r(&seed) % (action == 0 ? 3 : 1000));
             else if (action == 2)
                 (void)servers_command(i, "DEL", FENCED_COUNTER, NULL);
         }
         servers_reset_counts();
         (void)fenced_cycle(k % 2 == 0 ? client : other);
-        AWAIT(is_settled(client, N) && is_settled(other, N));
+        AWAIT(is_idle_with_nodes(client, N) && is_idle_with_nodes(other, N));
         for (int i = 0; i < N; i++)
             ck_assert_int_le(servers_count(i, "eval"), 3);
     }
     /* A node that replies late with a higher counter stays ahead until it replies in time. */
-    for (int k = 0; k < 100 && !fenced_in_step(client, N); k++) {
+    for (int k = 0; k < 100 && !fenced_counters_agree(client, N); k++) {
         (void)fenced_cycle(client);
-        AWAIT(is_settled(client, N));
+        AWAIT(is_idle_with_nodes(client, N));
     }
-    ck_assert_int_eq(fenced_in_step(client, N), 1);
+    ck_assert_int_eq(fenced_counters_agree(client, N), 1);
     servers_reset_counts();
     (void)fenced_cycle(client);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     assert_requests(N, 2);
 }
 END_TEST
@@ -193,7 +193,7 @@ START_TEST(test_lost_grant_reply_does_not_repeat_a_token)
         set_counter((lost + 1) % THREE, base + k % 3);
         set_counter((lost + 2) % THREE, base + k / 3);
         proxy_set_at(proxies[lost], "EVAL", 1, PROXY_REPLIES, PROXY_SWALLOW);
-        lock = fenced_take(client);
+        lock = fenced_acquire(client);
         for (int i = 0; i < THREE; i++)
             (void)servers_command(i, "DEL", "job", NULL);
         (void)fenced_cycle(other);
@@ -201,9 +201,9 @@ START_TEST(test_lost_grant_reply_does_not_repeat_a_token)
         proxy_cut(proxies[lost]);
         proxy_set(proxies[lost], PROXY_REPLIES, PROXY_PASS);
         (void)redlock_release(lock, test_error());
-        AWAIT(is_settled(client, THREE) && is_settled(other, THREE));
+        AWAIT(is_idle_with_nodes(client, THREE) && is_idle_with_nodes(other, THREE));
         (void)fenced_cycle(client);
-        AWAIT(is_settled(client, THREE));
+        AWAIT(is_idle_with_nodes(client, THREE));
     }
 }
 END_TEST
@@ -216,12 +216,12 @@ START_TEST(test_extend_after_another_holder_is_lost)
 
     proxy_refuse(proxies[2], 1);
     proxy_cut(proxies[2]);
-    AWAIT(is_settled(client, 2));
-    lock = fenced_take(client);
+    AWAIT(is_idle_with_nodes(client, 2));
+    lock = fenced_acquire(client);
     (void)servers_command(0, "DEL", "job", NULL);
     (void)fenced_cycle(other);
     proxy_refuse(proxies[2], 0);
-    AWAIT(is_settled(client, THREE));
+    AWAIT(is_idle_with_nodes(client, THREE));
     ck_assert_int_eq(redlock_extend(lock, 0, test_error()), REDLOCK_LOST);
     ck_assert_int_eq(redlock_is_held(lock), 0);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_LOST);
@@ -237,7 +237,7 @@ static void store_fencing_token(void *context, const redlock_lock *lock, int res
 START_TEST(test_extend_keeps_the_token)
 {
     _Atomic int64_t released_token = 0;
-    redlock_lock *lock = fenced_take(client);
+    redlock_lock *lock = fenced_acquire(client);
     int64_t token = redlock_fencing_token(lock);
 
     for (int k = 0; k < 5; k++) {
@@ -245,7 +245,7 @@ START_TEST(test_extend_keeps_the_token)
         ck_assert_int_eq(redlock_fencing_token(lock), token);
     }
     for (int i = 0; i < N; i++)
-        ck_assert_int_le(fenced_number(i, FENCED_COUNTER), token);
+        ck_assert_int_le(fenced_score(i, FENCED_COUNTER), token);
     ck_assert_int_eq(redlock_start_release(lock, store_fencing_token, &released_token), 0);
     AWAIT(released_token == token);
 }
@@ -256,7 +256,7 @@ END_TEST
 START_TEST(test_fenced_and_plain_locks_exclude_each_other)
 {
     struct lock_request plain = lock_request(FENCED_TTL_MS, 0), fenced = fenced_options(0);
-    redlock_lock *lock = fenced_take(client);
+    redlock_lock *lock = fenced_acquire(client);
 
     assert_rc(try_lock(other, &plain), REDLOCK_BUSY);
     assert_rc(try_lock(other, &fenced), REDLOCK_BUSY);
@@ -302,7 +302,7 @@ START_TEST(test_resource_rejects_a_stale_holder)
     stale = acquire(client, &request);
     old = redlock_fencing_token(stale);
     ck_assert_int_eq(write_value(&resource, old, 1), 1);
-    next = fenced_take(other); /* waits for the first lock to expire */
+    next = fenced_acquire(other); /* waits for the first lock to expire */
     ck_assert_int_gt(redlock_fencing_token(next), old);
     ck_assert_int_eq(redlock_fencing_token(stale), old);
     ck_assert_int_eq(write_value(&resource, redlock_fencing_token(next), 2), 1);
@@ -321,11 +321,11 @@ START_TEST(test_single_node_issues_consecutive_tokens)
 
     servers_reset_counts();
     for (int k = 1; k <= 20; k++)
-        ck_assert_int_eq(fenced_cycle(k % 2 == 0 ? client : other), fenced_base(0) + k);
+        ck_assert_int_eq(fenced_cycle(k % 2 == 0 ? client : other), fenced_epoch(0) + k);
     assert_requests(1, 2 * 20);
     (void)servers_command(0, "DEL", FENCED_COUNTER, NULL);
-    ck_assert_int_eq(fenced_cycle(client), fenced_base(0) + 21);
-    lock = fenced_take(client);
+    ck_assert_int_eq(fenced_cycle(client), fenced_epoch(0) + 21);
+    lock = fenced_acquire(client);
     assert_rc(try_lock(other, &plain), REDLOCK_BUSY);
     ck_assert_int_eq(redlock_release(lock, test_error()), 0);
 }
@@ -339,12 +339,12 @@ START_TEST(test_flushed_node_does_not_grant)
 
     align_counters(client, N);
     (void)servers_command(0, "FLUSHALL", NULL);
-    lock = fenced_take(client);
-    AWAIT(is_settled(client, N));
+    lock = fenced_acquire(client);
+    AWAIT(is_idle_with_nodes(client, N));
     (void)redlock_node_results(lock, results, N);
     ck_assert_int_ne(results[0].vote, REDLOCK_VOTE_OURS);
-    ck_assert_int_eq(fenced_number(0, FENCED_COUNTER), -1); /* the script wrote nothing */
-    ck_assert_int_eq(fenced_number(0, REDLOCK__FLOOR_KEY), -1);
+    ck_assert_int_eq(fenced_score(0, FENCED_COUNTER), -1); /* the script wrote nothing */
+    ck_assert_int_eq(fenced_score(0, REDLOCK__HIGH_WATER_KEY), -1);
     ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     AWAIT(servers_with_key("job") == 0);
     (void)fenced_cycle(client);
@@ -356,9 +356,9 @@ START_TEST(test_missing_high_water_mark_prevents_a_grant)
     redlock_lock *lock;
 
     align_counters(client, N);
-    (void)servers_command(0, "DEL", REDLOCK__FLOOR_KEY, NULL);
-    lock = fenced_take(client);
-    AWAIT(is_settled(client, N));
+    (void)servers_command(0, "DEL", REDLOCK__HIGH_WATER_KEY, NULL);
+    lock = fenced_acquire(client);
+    AWAIT(is_idle_with_nodes(client, N));
     (void)redlock_node_results(lock, results, N);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_ERROR);
     ck_assert_str_eq(results[0].text, "the node has just lost its fencing state");
@@ -406,8 +406,8 @@ START_TEST(test_counter_of_the_wrong_type_is_reported)
 
     align_counters(client, N);
     (void)servers_command(0, "SET", FENCED_COUNTER, "7", NULL);
-    lock = fenced_take(client);
-    AWAIT(is_settled(client, N));
+    lock = fenced_acquire(client);
+    AWAIT(is_idle_with_nodes(client, N));
     (void)redlock_node_results(lock, results, N);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_ERROR);
     ck_assert_ptr_nonnull(strstr(results[0].text, "WRONGTYPE"));
@@ -438,8 +438,8 @@ END_TEST
 /* Run the grant script on server 0, proposing the token `number`. Returns the reply. */
 static const char *run_grant_script(const char *number)
 {
-    return servers_command(0, "EVAL", redlock__grant_script, "3", "job", FENCED_COUNTER,
-                           REDLOCK__FLOOR_KEY, "me", "5000", number, "base", NULL);
+    return servers_command(0, "EVAL", redlock__fence_acquire_script, "3", "job", FENCED_COUNTER,
+                           REDLOCK__HIGH_WATER_KEY, "me", "5000", number, "base", NULL);
 }
 
 /* Flush server 0, then set its counter and its high-water mark. NULL omits a key. */
@@ -449,13 +449,13 @@ static void set_fencing_state(const char *counter, const char *high_water, const
     if (counter != NULL)
         (void)servers_command(0, "ZADD", FENCED_COUNTER, counter, REDLOCK__COUNTER_MEMBER, NULL);
     if (high_water != NULL)
-        (void)servers_command(0, "ZADD", REDLOCK__FLOOR_KEY, high_water, base, NULL);
+        (void)servers_command(0, "ZADD", REDLOCK__HIGH_WATER_KEY, high_water, base, NULL);
 }
 
 /* Assert the score stored in `key` on server 0. NULL expects no score. */
 static void assert_number(const char *key, const char *expected)
 {
-    ck_assert_int_eq(fenced_number(0, key), expected == NULL ? -1 : atoll(expected));
+    ck_assert_int_eq(fenced_score(0, key), expected == NULL ? -1 : atoll(expected));
 }
 
 static void assert_text(const char *key, const char *expected)
@@ -497,11 +497,11 @@ START_TEST(test_grant_exceeds_the_stored_counter)
         set_fencing_state(cases[i].counter, cases[i].high_water, "base");
         ck_assert_str_eq(run_grant_script(cases[i].number), cases[i].granted);
         assert_number(FENCED_COUNTER, cases[i].granted);
-        assert_number(REDLOCK__FLOOR_KEY, cases[i].high_water_after);
+        assert_number(REDLOCK__HIGH_WATER_KEY, cases[i].high_water_after);
         assert_text("job", "me");
         ck_assert_int_gt(atol(servers_command(0, "PTTL", "job", NULL)), 0);
         ck_assert_int_gt(atol(servers_command(0, "PTTL", FENCED_COUNTER, NULL)), 5000);
-        ck_assert_str_eq(servers_command(0, "PTTL", REDLOCK__FLOOR_KEY, NULL), "-1");
+        ck_assert_str_eq(servers_command(0, "PTTL", REDLOCK__HIGH_WATER_KEY, NULL), "-1");
     }
 }
 END_TEST
@@ -512,7 +512,7 @@ static void assert_only_the_counter_expires(void)
 
     ck_assert_int_gt(ttl_ms, 0);
     ck_assert_int_le(ttl_ms, 60000);
-    ck_assert_str_eq(servers_command(0, "PTTL", REDLOCK__FLOOR_KEY, NULL), "-1");
+    ck_assert_str_eq(servers_command(0, "PTTL", REDLOCK__HIGH_WATER_KEY, NULL), "-1");
 }
 
 START_TEST(test_counter_expires_within_a_minute)
@@ -526,12 +526,13 @@ START_TEST(test_counter_expires_within_a_minute)
     /* The fencing commit can also create the counter. */
     (void)servers_command(0, "SET", "job", "me", NULL);
     (void)servers_command(0, "DEL", FENCED_COUNTER, NULL);
-    ck_assert_str_eq(servers_command(0, "EVAL", redlock__settle_script, "3", "job", FENCED_COUNTER,
-                                     REDLOCK__FLOOR_KEY, "me", token, "base", NULL),
+    ck_assert_str_eq(servers_command(0, "EVAL", redlock__fence_commit_script, "3", "job",
+                                     FENCED_COUNTER, REDLOCK__HIGH_WATER_KEY, "me", token, "base",
+                                     NULL),
                      "1");
     assert_only_the_counter_expires();
     assert_number(FENCED_COUNTER, token);
-    assert_number(REDLOCK__FLOOR_KEY, token);
+    assert_number(REDLOCK__HIGH_WATER_KEY, token);
 }
 END_TEST
 
@@ -547,15 +548,15 @@ START_TEST(test_failed_grant_writes_nothing)
         ck_assert_str_eq(run_grant_script("9"), "-2");
         assert_text("job", NULL);
         assert_number(FENCED_COUNTER, cases[i].counter);
-        assert_number(REDLOCK__FLOOR_KEY, cases[i].high_water);
+        assert_number(REDLOCK__HIGH_WATER_KEY, cases[i].high_water);
     }
     set_fencing_state(NULL, "7", "base");
     (void)servers_command(0, "SET", FENCED_COUNTER, "7", NULL);
     ck_assert_ptr_nonnull(strstr(run_grant_script("9"), "WRONGTYPE"));
     assert_text("job", NULL);
-    assert_number(REDLOCK__FLOOR_KEY, "7");
+    assert_number(REDLOCK__HIGH_WATER_KEY, "7");
     set_fencing_state("7", NULL, NULL);
-    (void)servers_command(0, "SET", REDLOCK__FLOOR_KEY, "7", NULL);
+    (void)servers_command(0, "SET", REDLOCK__HIGH_WATER_KEY, "7", NULL);
     ck_assert_ptr_nonnull(strstr(run_grant_script("9"), "WRONGTYPE"));
     assert_text("job", NULL);
     assert_number(FENCED_COUNTER, "7");
@@ -574,7 +575,7 @@ START_TEST(test_grant_on_a_held_key_changes_nothing)
     ck_assert_str_eq(run_grant_script("9"), "-1");
     ck_assert_str_eq(servers_command(0, "LLEN", "job", NULL), "1");
     assert_number(FENCED_COUNTER, "7");
-    assert_number(REDLOCK__FLOOR_KEY, "7");
+    assert_number(REDLOCK__HIGH_WATER_KEY, "7");
 }
 END_TEST
 

@@ -21,12 +21,12 @@ static redlock_client *client;
 
 static void initialize_and_issue_tokens(void)
 {
-    fenced_mark(N);
+    fenced_initialize_nodes(N);
     client = fenced_client(servers_uris(), N);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     for (int k = 0; k < 5; k++)
         (void)fenced_cycle(client);
-    AWAIT(fenced_in_step(client, N));
+    AWAIT(fenced_counters_agree(client, N));
 }
 
 static void set_up(void)
@@ -59,7 +59,7 @@ static void tear_down(void)
 static void restart_empty(int i)
 {
     servers_kill(i);
-    servers_revive(i);
+    servers_restart(i);
 }
 
 /* Kill the first n nodes before restarting any, so that none can recover from the others. */
@@ -68,7 +68,7 @@ static void restart_together(int n)
     for (int i = 0; i < n; i++)
         servers_kill(i);
     for (int i = 0; i < n; i++)
-        servers_revive(i);
+        servers_restart(i);
 }
 
 /* Return how often the client has connected to node `i`, or 0 if it is not connected now. */
@@ -95,13 +95,13 @@ static void pause_all_except(int a, int b, int c)
 {
     for (int i = 0; i < N; i++)
         if (i != a && i != b && i != c)
-            servers_freeze(i);
+            servers_suspend(i);
 }
 
 static void resume_all(void)
 {
     for (int i = 0; i < N; i++)
-        servers_thaw(i);
+        servers_resume(i);
 }
 
 static const redlock_node_result *node_result_of(const redlock_lock *lock, int i)
@@ -119,12 +119,12 @@ static void await_grant_of(redlock_client *by, int i)
     int64_t give_up_ms = servers_now_ms() + 10000;
 
     while (vote != REDLOCK_VOTE_OURS) {
-        redlock_lock *lock = fenced_take(by);
+        redlock_lock *lock = fenced_acquire(by);
 
         AWAIT(node_result_of(lock, i)->vote != REDLOCK_VOTE_NONE);
         vote = node_result_of(lock, i)->vote;
         ck_assert_int_eq(redlock_release(lock, test_error()), 0);
-        AWAIT(is_settled(by, N));
+        AWAIT(is_idle_with_nodes(by, N));
         ck_assert_int_lt(servers_now_ms(), give_up_ms);
     }
 }
@@ -134,8 +134,8 @@ static void await_grant_of(redlock_client *by, int i)
 /* Wait until node `i` has an epoch of at least `min_epoch`, then use it in a minimal quorum. */
 static void assert_recovers(int i, int64_t min_epoch)
 {
-    AWAIT(fenced_base(i) >= min_epoch && is_settled(client, N));
-    ck_assert_int_ge(fenced_number(i, "libredlock:floor"), 0);
+    AWAIT(fenced_epoch(i) >= min_epoch && is_idle_with_nodes(client, N));
+    ck_assert_int_ge(fenced_score(i, "libredlock:floor"), 0);
     pause_all_except(i, 3, 4);
     for (int k = 0; k < 5; k++)
         (void)fenced_cycle(client);
@@ -149,8 +149,8 @@ START_TEST(test_empty_node_recovers_from_the_others)
     restart_empty(0);
     AWAIT(count_connects(0) > before);
     token = fenced_cycle(client); /* the other nodes form a quorum */
-    ck_assert_int_eq(fenced_base(0), -1);
-    ck_assert_int_eq(fenced_number(0, FENCED_COUNTER), -1);
+    ck_assert_int_eq(fenced_epoch(0), -1);
+    ck_assert_int_eq(fenced_score(0, FENCED_COUNTER), -1);
     assert_recovers(0, token);
 }
 END_TEST
@@ -168,27 +168,27 @@ START_TEST(test_node_with_stale_data_recovers_from_the_others)
         (void)fenced_cycle(client);
     before = count_connects(0);
     servers_kill(0);
-    servers_empty(0);
+    servers_erase_data(0);
     (void)snprintf(command, sizeof command, "cp -a '%s'/. '%s'", copy, servers_directory(0));
     ck_assert_int_eq(system(command), 0);
-    servers_revive(0);
-    ck_assert_int_eq(fenced_number(0, FENCED_COUNTER), old);
+    servers_restart(0);
+    ck_assert_int_eq(fenced_score(0, FENCED_COUNTER), old);
     AWAIT(count_connects(0) > before);
     token = fenced_cycle(client);
-    ck_assert_int_eq(fenced_base(0), -1);
+    ck_assert_int_eq(fenced_epoch(0), -1);
     assert_recovers(0, token);
 }
 END_TEST
 
 START_TEST(test_durable_node_resumes_immediately)
 {
-    int64_t before = count_connects(0), epoch = fenced_base(0);
+    int64_t before = count_connects(0), epoch = fenced_epoch(0);
 
     servers_kill(0);
-    servers_revive(0);
+    servers_restart(0);
     AWAIT(count_connects(0) > before);
-    AWAIT(fenced_base(0) == epoch); /* the same epoch with the new run ID */
-    AWAIT(is_settled(client, N));   /* the client has read the reply too */
+    AWAIT(fenced_epoch(0) == epoch);      /* the same epoch with the new run ID */
+    AWAIT(is_idle_with_nodes(client, N)); /* the client has read the reply too */
     pause_all_except(0, 1, 2);
     (void)fenced_cycle(client);
     resume_all();
@@ -203,9 +203,9 @@ START_TEST(test_next_grant_detects_a_flush)
 
     redlock_client_free(client);
     client = fenced_client(servers_uris(), N);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     (void)servers_command(0, "FLUSHALL", NULL);
-    lock = fenced_take(client);
+    lock = fenced_acquire(client);
     token = redlock_fencing_token(lock);
     AWAIT(node_result_of(lock, 0)->vote != REDLOCK_VOTE_NONE);
     ck_assert_str_eq(node_result_of(lock, 0)->text, "the node has just lost its fencing state");
@@ -238,10 +238,10 @@ START_TEST(test_epoch_written_by_another_client_is_used)
     redlock_client *other = fenced_client(servers_uris(), N);
     int64_t before = count_connects(0);
 
-    AWAIT(is_settled(other, N));
+    AWAIT(is_idle_with_nodes(other, N));
     restart_empty(0);
-    AWAIT(count_connects(0) > before && is_settled(other, N));
-    AWAIT(fenced_base(0) >= fenced_last());
+    AWAIT(count_connects(0) > before && is_idle_with_nodes(other, N));
+    AWAIT(fenced_epoch(0) >= fenced_last());
     await_grant_of(client, 0);
     await_grant_of(other, 0);
     pause_all_except(0, 3, 4);
@@ -260,15 +260,15 @@ START_TEST(test_paused_nodes_catch_up)
     for (int k = 0; k < 10; k++)
         (void)fenced_cycle(client);
     token = fenced_last();
-    servers_thaw(3);
-    servers_thaw(4);
-    AWAIT(is_settled(client, N));
-    servers_freeze(0);
-    servers_freeze(1);
+    servers_resume(3);
+    servers_resume(4);
+    AWAIT(is_idle_with_nodes(client, N));
+    servers_suspend(0);
+    servers_suspend(1);
     for (int k = 0; k < 3; k++)
         (void)fenced_cycle(client);
-    ck_assert_int_ge(fenced_number(3, FENCED_COUNTER), token);
-    ck_assert_int_ge(fenced_number(4, FENCED_COUNTER), token);
+    ck_assert_int_ge(fenced_score(3, FENCED_COUNTER), token);
+    ck_assert_int_ge(fenced_score(4, FENCED_COUNTER), token);
     resume_all();
 }
 END_TEST
@@ -328,7 +328,7 @@ START_TEST(test_init_after_total_data_loss_starts_from_the_clock)
     ck_assert_int_eq(
         redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error()), 0);
     for (int i = 0; i < N; i++)
-        ck_assert_int_gt(fenced_base(i), now_us() - 60000000);
+        ck_assert_int_gt(fenced_epoch(i), now_us() - 60000000);
     ck_assert_int_gt(fenced_cycle(client), now_us() - 60000000);
 }
 END_TEST
@@ -345,7 +345,7 @@ START_TEST(test_missing_fencing_state_is_misconfigured)
     ck_assert_str_eq(results[0].text, "fencing is not initialized: run 'redlock init'");
     init_until_done(client, 0);
     for (int i = 0; i < N; i++)
-        ck_assert_int_gt(fenced_base(i), fenced_last());
+        ck_assert_int_gt(fenced_epoch(i), fenced_last());
     (void)fenced_cycle(client);
 }
 END_TEST
@@ -361,7 +361,7 @@ static redlock_client *old_client(void)
 
     options.node_timeout_ms = 500;
     old = new_client(&options);
-    AWAIT(is_settled(old, N));
+    AWAIT(is_idle_with_nodes(old, N));
     return old;
 }
 
@@ -381,11 +381,11 @@ START_TEST(test_stale_client_does_not_reset_a_flushed_node)
     old = old_client();
     initialize_and_issue_tokens();
     token = fenced_cycle(client);
-    AWAIT(fenced_in_step(client, N));
+    AWAIT(fenced_counters_agree(client, N));
     (void)servers_command(0, "FLUSHALL", NULL);
     ck_assert_int_eq(init_by(old), REDLOCK_PENDING);
     ck_assert_ptr_null(servers_command(0, "GET", "libredlock:fleet", NULL));
-    ck_assert_int_eq(fenced_base(0), -1);
+    ck_assert_int_eq(fenced_epoch(0), -1);
     redlock_client_free(old);
     (void)fenced_cycle(client); /* detects the flush */
     assert_recovers(0, token);
@@ -395,7 +395,7 @@ END_TEST
 static const char *run_recover_script(const char *old, const char *epoch, const char *number,
                                       const char *record)
 {
-    return servers_command(0, "EVAL", redlock__recover_script, "2", REDLOCK__FLOOR_KEY,
+    return servers_command(0, "EVAL", redlock__fence_recover_script, "2", REDLOCK__HIGH_WATER_KEY,
                            REDLOCK__RECORD_KEY, old, epoch, number, record, NULL);
 }
 
@@ -418,7 +418,7 @@ START_TEST(test_recover_script_requires_an_unchanged_record)
             (void)servers_command(0, "SET", REDLOCK__RECORD_KEY, cases[i].stored, NULL);
         reply = run_recover_script("", "new", "7", cases[i].read);
         ck_assert_str_eq(reply, cases[i].written ? "new\n7\n" : "");
-        ck_assert_int_eq(fenced_number(0, REDLOCK__FLOOR_KEY), cases[i].written ? 7 : -1);
+        ck_assert_int_eq(fenced_score(0, REDLOCK__HIGH_WATER_KEY), cases[i].written ? 7 : -1);
     }
 }
 END_TEST
@@ -436,14 +436,14 @@ START_TEST(test_recover_script_requires_an_unchanged_epoch)
 
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         (void)servers_command(0, "FLUSHALL", NULL);
-        (void)servers_command(0, "ZADD", REDLOCK__FLOOR_KEY, cases[i].high_water, "old", NULL);
+        (void)servers_command(0, "ZADD", REDLOCK__HIGH_WATER_KEY, cases[i].high_water, "old", NULL);
         ck_assert_str_eq(run_recover_script(cases[i].read, "new", cases[i].number, ""),
                          cases[i].reply);
         ck_assert_str_eq(
-            servers_command(0, "ZRANGE", REDLOCK__FLOOR_KEY, "0", "-1", "WITHSCORES", NULL),
+            servers_command(0, "ZRANGE", REDLOCK__HIGH_WATER_KEY, "0", "-1", "WITHSCORES", NULL),
             cases[i].reply);
     }
-    (void)servers_command(0, "ZADD", REDLOCK__FLOOR_KEY, "8", "second", NULL);
+    (void)servers_command(0, "ZADD", REDLOCK__HIGH_WATER_KEY, "8", "second", NULL);
     ck_assert_str_eq(run_recover_script("old", "new", "7", ""), "old\n5\nsecond\n8\n");
 }
 END_TEST

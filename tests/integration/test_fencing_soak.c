@@ -117,7 +117,7 @@ START_TEST(test_tokens_increase_while_nodes_crash)
     tokens = calloc((size_t)wanted, sizeof *tokens);
     ck_assert_ptr_nonnull(tokens);
     servers_start_durable(N);
-    fenced_mark(N);
+    fenced_initialize_nodes(N);
     for (int i = 0; i < THREADS; i++) {
         clients[i] = fenced_client(servers_uris(), N);
         ck_assert_int_eq(pthread_create(&threads[i], NULL, run_worker, clients[i]), 0);
@@ -128,7 +128,7 @@ START_TEST(test_tokens_increase_while_nodes_crash)
         await_more(UP_ACQUISITIONS);
         servers_kill(victim);
         await_more(DOWN_ACQUISITIONS);
-        servers_revive(victim);
+        servers_restart(victim);
     }
     for (int i = 0; i < THREADS; i++) {
         (void)pthread_join(threads[i], NULL);

@@ -135,11 +135,11 @@ START_TEST(test_two_paused_nodes_do_not_block)
     redlock_client *client = client_without_timeouts(servers_uris());
 
     AWAIT(ready_nodes(client) == N);
-    servers_freeze(1);
-    servers_freeze(3);
+    servers_suspend(1);
+    servers_suspend(3);
     run_cycles(client);
-    servers_thaw(1);
-    servers_thaw(3);
+    servers_resume(1);
+    servers_resume(3);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
 }
@@ -220,7 +220,7 @@ START_TEST(test_long_ttl_has_a_short_node_timeout)
     client = new_client(&options);
     AWAIT(ready_nodes(client) == N);
     for (int i = 0; i < 3; i++)
-        servers_freeze(i);
+        servers_suspend(i);
     assert_rc(try_lock(client, &lock), REDLOCK_NO_QUORUM);
     ck_assert_ptr_nonnull(strstr(results[0].text, "500 ms"));
     redlock_client_free(client);
@@ -282,8 +282,8 @@ START_TEST(test_wait_ending_mid_attempt_reports_the_previous_cause)
         uris[2 + i] = proxy_uri(proxies[i]);
     }
     client = new_client(&slow);
-    AWAIT(is_settled(client, N)); /* the first attempt must reach every node */
-    for (int i = 0; i < 3; i++)   /* hold replies from the first release onwards */
+    AWAIT(is_idle_with_nodes(client, N)); /* the first attempt must reach every node */
+    for (int i = 0; i < 3; i++)           /* hold replies from the first release onwards */
         proxy_set_at(proxies[i], "EVAL", 1, PROXY_REPLIES, PROXY_HOLD);
     assert_rc(try_lock(client, &request), REDLOCK_TIMED_OUT);
     assert_rc(test_error()->cause, REDLOCK_BUSY);
@@ -399,7 +399,7 @@ END_TEST
 /* Processes lower this limit when they enter a sandbox. */
 START_TEST(test_lock_survives_a_lowered_descriptor_limit)
 {
-    redlock_client *client = settled_five();
+    redlock_client *client = new_connected_client();
     struct lock_request request = lock_request(3000, 0);
     struct rlimit before, lowest = {.rlim_cur = 1};
     redlock_lock *lock;

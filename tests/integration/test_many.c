@@ -42,7 +42,7 @@ START_TEST(test_many_leases_are_renewed)
     uint32_t held = 0;
 
     request.options.renew = 1;
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     acquire_all(client, locks, count, AT_ONCE, &request);
     AWAIT(stats_of(client).extended >= count);
     AWAIT(stats_of(client).extended >= 2 * (uint64_t)count);
@@ -101,7 +101,7 @@ START_TEST(test_a_thousand_threads_share_a_client)
     pthread_attr_t attributes;
 
     threads.client = new_client(&slow);
-    AWAIT(is_settled(threads.client, N));
+    AWAIT(is_idle_with_nodes(threads.client, N));
     ck_assert_int_eq(pthread_barrier_init(&threads.all_hold, NULL, THREADS), 0);
     ck_assert_int_eq(pthread_attr_init(&attributes), 0);
     ck_assert_int_eq(pthread_attr_setstacksize(&attributes, STACK), 0);

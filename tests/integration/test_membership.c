@@ -45,7 +45,7 @@ START_TEST(test_init_waits_for_the_quarantine)
     int64_t wait_ms = 0, begun_ms = servers_now_ms(), called_ms;
     redlock_client *client = new_strict_client(SHORT_TTL_MS);
 
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     called_ms = servers_now_ms();
     assert_rc(initialize_nodes(client, 0, &wait_ms), REDLOCK_PENDING);
     ck_assert_int_gt(wait_ms, 0);
@@ -73,8 +73,8 @@ START_TEST(test_init_requires_every_node)
     for (int i = 0; i < N; i++)
         if (i != 2)
             ck_assert(is_untouched(i));
-    servers_revive(2);
-    AWAIT(is_settled(client, N));
+    servers_restart(2);
+    AWAIT(is_idle_with_nodes(client, N));
     assert_rc(initialize_nodes(client, 1, NULL), REDLOCK_OK);
     for (int i = 0; i < N; i++)
         ck_assert(record_is_current(i));
@@ -95,9 +95,9 @@ START_TEST(test_strict_mode_sends_no_extra_commands)
     initialize_all(SHORT_TTL_MS);
     servers_reset_counts();
     client = new_strict_client(SHORT_TTL_MS);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     assert_rc(try_lock(client, &request), REDLOCK_OK);
-    AWAIT(is_settled(client, N) && servers_with_key("job") == 0);
+    AWAIT(is_idle_with_nodes(client, N) && servers_with_key("job") == 0);
     redlock_client_free(client);
     for (int i = 0; i < N; i++) {
         const char *stats = servers_command(i, "INFO", "commandstats", NULL);
@@ -127,7 +127,7 @@ static void assert_misconfigured(const redlock_options *options, int i, const ch
     struct lock_request lock = lock_request(1000, 0);
     redlock_client *client = new_client(options);
 
-    AWAIT(is_settled(client, options->node_count));
+    AWAIT(is_idle_with_nodes(client, options->node_count));
     memset(results, 0, sizeof results);
     assert_rc(try_lock(client, &lock), REDLOCK_ERR_MISCONFIGURED);
     assert_node_result(i, REDLOCK_VOTE_INELIGIBLE, words);
@@ -171,7 +171,7 @@ START_TEST(test_unset_options_come_from_the_record)
     initialize_with(&options);
     options = strict_options(servers_uris(), N, 0);
     client = new_client(&options);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     assert_rc(try_lock(client, &lock), REDLOCK_OK);
     lock.ttl_ms = 120000;
     assert_rc(try_lock(client, &lock), REDLOCK_OK);
@@ -228,7 +228,7 @@ START_TEST(test_demoted_node_loses_its_vote)
 
     initialize_all(SHORT_TTL_MS);
     client = new_strict_client(SHORT_TTL_MS);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     watched_ms = servers_now_ms() + QUARANTINE_MS;
     AWAIT(servers_now_ms() > watched_ms);
     held = hold_five(client, SHORT_TTL_MS);

@@ -18,7 +18,7 @@ static redlock_client *connect_client(const redlock_options *options)
 {
     redlock_client *client = new_client(options);
 
-    AWAIT(is_settled(client, options->node_count));
+    AWAIT(is_idle_with_nodes(client, options->node_count));
     return client;
 }
 
@@ -53,7 +53,7 @@ START_TEST(test_first_attempt_succeeds_on_new_servers_and_leaves_no_keys)
     options = options_with_timeouts(servers_uris(), (size_t)count, TOLERANT_MS);
     client = new_client(&options);
     assert_rc(try_lock(client, &request), REDLOCK_OK);
-    AWAIT(is_settled(client, (size_t)count));
+    AWAIT(is_idle_with_nodes(client, (size_t)count));
     for (int i = 0; i < count; i++)
         ck_assert_str_eq(servers_command(i, "DBSIZE", NULL), "0");
     redlock_client_free(client);
@@ -75,7 +75,7 @@ START_TEST(test_empty_restart_does_not_admit_a_second_holder)
     options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
     client = connect_client(&options);
     assert_rc(redlock_detach(acquire(client, &request), token, sizeof token, NULL), REDLOCK_OK);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     redlock_client_free(client);
     for (int i = 3; i < N; i++)
         (void)servers_command(i, "DEL", "job", NULL);
@@ -84,7 +84,7 @@ START_TEST(test_empty_restart_does_not_admit_a_second_holder)
         AWAIT(uptime_ms(i) > HOUR_MS);
 
     servers_kill(2);
-    servers_revive(2);
+    servers_restart(2);
     client = connect_client(&options);
     assert_rc(try_lock(client, &request), REDLOCK_BUSY);
     redlock_client_free(client);

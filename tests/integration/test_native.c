@@ -62,7 +62,7 @@ static redlock_client *client_at(const char *const *uris)
 
     options.response_timeout_ms = 60000;
     client = new_client(&options);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     return client;
 }
 
@@ -88,9 +88,9 @@ static redlock_lock *hold_on_all_nodes(redlock_client *client, int64_t ttl_ms)
     struct lock_request request = lock_request(ttl_ms, 0);
     redlock_lock *lock = acquire(client, &request);
 
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
-    AWAIT(is_settled(client, N) && redlock_margin(lock) == N - QUORUM);
+    AWAIT(is_idle_with_nodes(client, N) && redlock_margin(lock) == N - QUORUM);
     return lock;
 }
 
@@ -156,12 +156,12 @@ static void extend_in(redlock_client *client, int mask)
     rc = redlock_extend(lock, 0, test_error());
     if (rc != (ours >= QUORUM ? REDLOCK_OK : REDLOCK_LOST))
         ck_abort_msg("mask %d: %s", mask, redlock_strerror(rc));
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     ck_assert_int_eq(redlock_is_held(lock), ours >= QUORUM);
     if (rc == REDLOCK_OK)
         ck_assert_int_gt(redlock_deadline_ns(lock), before_ns);
     (void)redlock_release(lock, test_error());
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     AWAIT(servers_with_key("job") == in_state(mask, OTHER_OWNER));
     check_and_clear_other_keys(mask);
 }
@@ -176,7 +176,7 @@ static void release_in(redlock_client *client, int mask)
     rc = redlock_release(lock, test_error());
     if (rc != (ours >= QUORUM ? REDLOCK_OK : REDLOCK_LOST))
         ck_abort_msg("mask %d: %s", mask, redlock_strerror(rc));
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     ck_assert_int_eq(servers_with_key("job"), in_state(mask, OTHER_OWNER));
     check_and_clear_other_keys(mask);
 }
@@ -228,7 +228,7 @@ START_TEST(test_native_commands_are_used_when_available)
     assert_counts("set", flavour->extend ? 2 * N : N);
     assert_counts("eval", flavour->extend ? 0 : N);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     /* The release on one node checks for waiters, which requires a script. */
     assert_counts(flavour->release, N - 1);
     assert_counts("eval", (flavour->extend ? 0 : N) + (flavour->release != NULL ? 1 : N));
@@ -252,16 +252,16 @@ START_TEST(test_extend_never_shortens_the_key_ttl)
     lock = hold_on_all_nodes(client, 5000);
     assert_rc(redlock_extend(lock, 30000, test_error()), REDLOCK_OK);
     ck_assert_int_gt(redlock_remaining_ms(lock), 25000);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     for (int i = 0; i < N; i++)
         ck_assert_int_gt(pttl(i), 25000);
     assert_rc(redlock_extend(lock, 2000, test_error()), REDLOCK_OK);
     ck_assert_int_le(redlock_remaining_ms(lock), 2000);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     for (int i = 0; i < N; i++)
         ck_assert_int_gt(pttl(i), 20000);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     ck_assert_int_eq(servers_with_key("job"), 0);
     redlock_client_free(client);
 }
@@ -278,7 +278,7 @@ static void exercise_lock(redlock_client *client)
     assert_rc(redlock_extend(lock, 30000, test_error()), REDLOCK_OK);
     assert_rc(redlock_extend(lock, 2000, test_error()), REDLOCK_OK);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    AWAIT(is_settled(client, N) && servers_with_key("job") == 0);
+    AWAIT(is_idle_with_nodes(client, N) && servers_with_key("job") == 0);
     request.options.renew = 1;
     lock = acquire(client, &request);
     for (int64_t until_ms = servers_now_ms() + 2500; servers_now_ms() < until_ms;) {
@@ -286,7 +286,7 @@ static void exercise_lock(redlock_client *client)
         (void)poll(NULL, 0, 1);
     }
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    AWAIT(is_settled(client, N) && servers_with_key("job") == 0);
+    AWAIT(is_idle_with_nodes(client, N) && servers_with_key("job") == 0);
 }
 
 static void assert_errors_name_eval(void)
@@ -315,7 +315,7 @@ START_TEST(test_denied_scripting_leaves_only_native_commands)
         assert_counts("eval", 0); /* denied commands are not counted as calls */
     } else {
         lock = acquire(client, &request);
-        AWAIT(is_settled(client, N));
+        AWAIT(is_idle_with_nodes(client, N));
         assert_rc(redlock_extend(lock, 0, test_error()),
                   flavour->extend ? REDLOCK_OK : REDLOCK_NO_QUORUM);
         if (!flavour->extend)
@@ -374,7 +374,7 @@ static double cost_of_releases(const char *acl_rule, const char *command)
     servers_reset_counts();
     for (int i = 0; i < CALLS; i++) {
         assert_rc(redlock_release(acquire(client, &request), test_error()), REDLOCK_OK);
-        AWAIT(is_settled(client, N));
+        AWAIT(is_idle_with_nodes(client, N));
     }
     redlock_client_free(client);
     return cost_us(command);
@@ -390,7 +390,7 @@ static double cost_of_extends(int64_t ttl_ms, const char *command)
     servers_reset_counts();
     for (int i = 0; i < CALLS; i++) {
         assert_rc(redlock_extend(lock, ttl_ms, test_error()), REDLOCK_OK);
-        AWAIT(is_settled(client, N));
+        AWAIT(is_idle_with_nodes(client, N));
     }
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);

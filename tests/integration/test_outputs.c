@@ -49,7 +49,7 @@ static void start(void)
 {
     servers_start(N);
     client = client_of(servers_uris(), N, LONG_MS);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     FILL(results);
 }
 
@@ -154,7 +154,7 @@ START_TEST(test_results_in_an_external_loop)
                                            test_error()),
                      0);
     AWAIT(redlock_process(external) == 0 && redlock_poll_result(lock, NULL) == 0 &&
-          is_settled(external, N));
+          is_idle_with_nodes(external, N));
     ck_assert_int_eq(redlock_extend(lock, 0, test_error()), REDLOCK_ERR_STATE);
     ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_PENDING);

@@ -92,7 +92,7 @@ START_TEST(test_denied_info_removes_the_vote)
 
     grant_all("+info");
     client = user_client(SHORT_TTL_MS);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     for (int i = 0; i < N; i++)
         assert_node_result(i, REDLOCK_VOTE_INELIGIBLE, "grant +info");
@@ -113,7 +113,7 @@ START_TEST(test_unreadable_record_removes_the_vote)
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "ACL", "SETUSER", "u", "resetkeys", "~app:*", NULL);
     client = user_client(SHORT_TTL_MS);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     for (int i = 0; i < N; i++)
         assert_node_result(i, REDLOCK_VOTE_INELIGIBLE, "+get ~libredlock:*");

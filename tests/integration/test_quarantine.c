@@ -63,7 +63,7 @@ START_TEST(test_brief_demotion_is_detected)
         initialize_all(TTL_MS);
     holder = new_strict_client(TTL_MS);
     contender = new_strict_client(TTL_MS);
-    AWAIT(is_settled(contender, N) && is_settled(holder, N));
+    AWAIT(is_idle_with_nodes(contender, N) && is_idle_with_nodes(holder, N));
     watched_ms = servers_now_ms() + LONG_QUARANTINE_MS;
     AWAIT(servers_now_ms() > watched_ms);
     AWAIT(all_can_vote(contender) && all_can_vote(holder));

@@ -148,10 +148,10 @@ static redlock_client *client_of_moved_address(struct proxy **proxy, int64_t max
     if (max_ttl_ms != 0)
         assert_rc(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error()),
                   REDLOCK_OK);
-    AWAIT(is_settled(client, 1));
+    AWAIT(is_idle_with_nodes(client, 1));
     servers_promote(REPLICA);
     add_replica_of(2, REPLICA);
-    proxy_lead(*proxy, servers_port(REPLICA));
+    proxy_redirect(*proxy, servers_port(REPLICA));
     return client;
 }
 
@@ -213,20 +213,20 @@ START_TEST(test_extra_acknowledgements_are_accepted)
     for (int i = REPLICA; i < 4; i++)
         add_replica(i);
     client = client_at(PRIMARY, 1, 8000);
-    AWAIT(is_settled(client, 1));
+    AWAIT(is_idle_with_nodes(client, 1));
     for (int i = REPLICA; i < 4; i++)
-        servers_freeze(i);
+        servers_suspend(i);
     ck_assert_int_eq(
         redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
         0);
     AWAIT(strstr(servers_command(PRIMARY, "INFO", "clients", NULL), "blocked_clients:1") != NULL);
-    servers_freeze(PRIMARY);
+    servers_suspend(PRIMARY);
     for (int i = REPLICA; i < 4; i++) {
-        servers_thaw(i);
+        servers_resume(i);
         AWAIT(has_key(i));
         (void)servers_command(i, "PING", NULL); /* ensures that the acknowledgement was sent */
     }
-    servers_thaw(PRIMARY);
+    servers_resume(PRIMARY);
     AWAIT(redlock_poll_result(lock, NULL) != REDLOCK_PENDING);
     ck_assert_int_eq(redlock_poll_result(lock, NULL), REDLOCK_OK);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
@@ -282,14 +282,14 @@ START_TEST(test_unacknowledged_extend_keeps_the_deadline)
     redlock_lock *lock = acquire(client, &request);
     int64_t deadline_ns = redlock_deadline_ns(lock);
 
-    servers_freeze(REPLICA);
+    servers_suspend(REPLICA);
     assert_rc(redlock_extend(lock, 40000, test_error()), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(redlock_deadline_ns(lock), deadline_ns);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     /* The primary already has a longer TTL, but the replica has not acknowledged it. */
     assert_rc(redlock_extend(lock, 30000, test_error()), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(redlock_deadline_ns(lock), deadline_ns);
-    servers_thaw(REPLICA);
+    servers_resume(REPLICA);
     assert_rc(redlock_extend(lock, 30000, test_error()), REDLOCK_OK);
     ck_assert_int_gt(redlock_deadline_ns(lock), deadline_ns);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
@@ -344,14 +344,14 @@ START_TEST(test_wait_does_not_block_release_or_inspect)
     redlock_inspection sum;
     pthread_t id;
 
-    servers_freeze(REPLICA);
+    servers_suspend(REPLICA);
     ck_assert_int_eq(pthread_create(&id, NULL, run_caller, &caller), 0);
     AWAIT(strcmp(servers_command(PRIMARY, "EXISTS", "slow", NULL), "1") == 0);
     ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, NULL, 0, NULL), 0);
     ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_ONE);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     ck_assert_int_eq(caller.rc, 1); /* the acquire is still waiting */
-    servers_thaw(REPLICA);
+    servers_resume(REPLICA);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(caller.rc, REDLOCK_OK);
     redlock_client_free(client);
@@ -368,13 +368,13 @@ START_TEST(test_callers_share_eight_auxiliary_connections)
     pthread_t ids[CALLERS];
     long before;
 
-    AWAIT(is_settled(client, 1));
+    AWAIT(is_idle_with_nodes(client, 1));
     before = atol(
         strstr(servers_command(PRIMARY, "INFO", "stats", NULL), "total_connections_received:") +
         27);
     for (int round = 0; round < 2; round++) {
         if (round == 1)
-            servers_freeze(REPLICA);
+            servers_suspend(REPLICA);
         for (int i = 0; i < CALLERS; i++) {
             callers[i] = (struct caller){.client = client, .rc = 1};
             (void)snprintf(callers[i].key, sizeof callers[i].key, "k%d", i);
@@ -392,7 +392,7 @@ START_TEST(test_callers_share_eight_auxiliary_connections)
     ck_assert_int_le(before, 8 + 4); /* allows for the test's own connections */
     for (int i = 0; i < CALLERS; i++)
         AWAIT(strcmp(servers_command(PRIMARY, "EXISTS", callers[i].key, NULL), "0") == 0);
-    servers_thaw(REPLICA);
+    servers_resume(REPLICA);
     redlock_client_free(client);
 }
 END_TEST
@@ -404,22 +404,22 @@ START_TEST(test_cancelled_while_waiting_for_a_replica)
     struct lock_request request = lock_request(60000, 0);
     redlock_lock *lock = NULL;
 
-    AWAIT(is_settled(client, 1));
-    servers_freeze(REPLICA);
+    AWAIT(is_idle_with_nodes(client, 1));
+    servers_suspend(REPLICA);
     ck_assert_int_eq(
         redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
         0);
     AWAIT(has_key(PRIMARY));
     (void)redlock_release(lock, test_error());
     AWAIT(!has_key(PRIMARY));
-    servers_freeze(PRIMARY);
+    servers_suspend(PRIMARY);
     ck_assert_int_eq(
         redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
         0);
     (void)redlock_release(lock, test_error());
-    servers_thaw(PRIMARY);
-    servers_thaw(REPLICA);
-    AWAIT(!has_key(PRIMARY) && is_settled(client, 1));
+    servers_resume(PRIMARY);
+    servers_resume(REPLICA);
+    AWAIT(!has_key(PRIMARY) && is_idle_with_nodes(client, 1));
     redlock_client_free(client);
     ck_assert(!has_key(PRIMARY));
 }

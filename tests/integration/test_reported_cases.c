@@ -66,7 +66,7 @@ static redlock_client *connected_client(void)
 {
     redlock_client *client = client_of(servers_uris(), N, NODE_MS);
 
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     return client;
 }
 
@@ -94,7 +94,7 @@ START_TEST(test_unresolvable_and_refusing_nodes_are_tolerated)
 
     for (int i = 3; i < N; i++) /* the DNS lookup may be slow */
         AWAIT(redlock_health(client, health, N) == N && health[i].text[0] != '\0');
-    AWAIT(is_settled(client, 3));
+    AWAIT(is_idle_with_nodes(client, 3));
     lock = acquire(client, &request);
     assert_last_two_are_down(results);
     AWAIT(servers_with_key("job") == 3);
@@ -121,7 +121,7 @@ START_TEST(test_release_returns_when_all_nodes_are_unreachable)
         if (_i == 0)
             servers_kill(i);
         else
-            servers_freeze(i);
+            servers_suspend(i);
     }
     assert_rc(redlock_release(lock, test_error()), REDLOCK_NO_QUORUM);
     for (int i = 0; i < N; i++) {
@@ -214,7 +214,7 @@ START_TEST(test_cancel_interrupts_the_backoff)
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "SET", "job", "other", NULL);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-    AWAIT(stats_of(client).busy == 1 && is_settled(client, N));
+    AWAIT(stats_of(client).busy == 1 && is_idle_with_nodes(client, N));
     redlock_cancel(waiter.request.options.cancel);
     ck_assert_int_eq(pthread_join(id, NULL), 0);
     ck_assert_int_eq(waiter.rc, REDLOCK_CANCELLED);
@@ -351,7 +351,7 @@ START_TEST(test_node_that_may_evict_locks_is_rejected)
     (void)servers_command(2, "CONFIG", "SET", "maxmemory-policy", "volatile-lru", NULL);
     options.max_ttl_ms = 60000;
     client = new_client(&options);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     assert_rc(redlock_acquire(client, "job", lock_options_now.ttl_ms, &lock_options_now.options,
                               &lock, test_error()),
               REDLOCK_ERR_MISCONFIGURED);
@@ -361,7 +361,7 @@ START_TEST(test_node_that_may_evict_locks_is_rejected)
     (void)servers_command(2, "CONFIG", "SET", "maxmemory", "0", NULL); /* disables eviction */
     options.max_ttl_ms = 0;
     client = new_client(&options);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     lock = acquire(client, &lock_options_now);
     AWAIT(servers_with_key("job") == N);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);

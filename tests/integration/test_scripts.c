@@ -53,7 +53,7 @@ static const char *run_as_owner(const char *script)
 START_TEST(test_only_the_owner_can_extend_or_release)
 {
     const char *const scripts[] = {redlock__extend_script, redlock__release_script,
-                                   redlock__release_asking_script};
+                                   redlock__release_check_waiters_script};
 
     for (size_t i = 0; i < LENGTH(scripts); i++) {
         COMMAND("FLUSHALL");
@@ -101,15 +101,15 @@ END_TEST
 START_TEST(test_release_reports_a_waiter)
 {
     COMMAND("SET", REDLOCK__WAITING_PREFIX "lock", "1");
-    ck_assert_str_eq(run_as_owner(redlock__release_asking_script), "3");
+    ck_assert_str_eq(run_as_owner(redlock__release_check_waiters_script), "3");
     COMMAND("SET", "lock", "theirs");
-    ck_assert_str_eq(run_as_owner(redlock__release_asking_script), "2");
+    ck_assert_str_eq(run_as_owner(redlock__release_check_waiters_script), "2");
     COMMAND("SET", "lock", "ours");
-    ck_assert_str_eq(run_as_owner(redlock__release_asking_script), "4");
+    ck_assert_str_eq(run_as_owner(redlock__release_check_waiters_script), "4");
 
     set_wrong_type(REDLOCK__WAITING_PREFIX "lock");
     COMMAND("SET", "lock", "ours");
-    ck_assert_str_eq(run_as_owner(redlock__release_asking_script), "1");
+    ck_assert_str_eq(run_as_owner(redlock__release_check_waiters_script), "1");
 }
 END_TEST
 
@@ -146,21 +146,21 @@ static void assert_fence_state(struct fence_state state)
 
 static const char *run_acquire(const char *min_token, const char *epoch)
 {
-    return COMMAND("EVAL", redlock__grant_script, "3", "lock", "counter", "high-water", "ours",
-                   HOUR_MS, min_token, epoch);
+    return COMMAND("EVAL", redlock__fence_acquire_script, "3", "lock", "counter", "high-water",
+                   "ours", HOUR_MS, min_token, epoch);
 }
 
 static const char *run_commit(const char *token, const char *epoch)
 {
-    return COMMAND("EVAL", redlock__settle_script, "3", "lock", "counter", "high-water", "ours",
-                   token, epoch);
+    return COMMAND("EVAL", redlock__fence_commit_script, "3", "lock", "counter", "high-water",
+                   "ours", token, epoch);
 }
 
 /* Try to replace the epoch record `expected` with "new". */
 static const char *run_recover(const char *expected, const char *number, const char *record)
 {
-    return COMMAND("EVAL", redlock__recover_script, "2", "high-water", "record", expected, "new",
-                   number, record);
+    return COMMAND("EVAL", redlock__fence_recover_script, "2", "high-water", "record", expected,
+                   "new", number, record);
 }
 
 START_TEST(test_acquire_proposes_a_token_above_the_counter)
@@ -287,13 +287,13 @@ END_TEST
 static const char *run_write_record(const char *expected, const char *first_seen,
                                     const char *record)
 {
-    return COMMAND("EVAL", redlock__mark_script, "2", "record", "first-seen", expected, first_seen,
-                   record);
+    return COMMAND("EVAL", redlock__write_record_script, "2", "record", "first-seen", expected,
+                   first_seen, record);
 }
 
 static const char *run_first_seen(const char *clock_jump_us)
 {
-    return COMMAND("EVAL", redlock__seen_script, "1", "first-seen", HOUR_MS, clock_jump_us);
+    return COMMAND("EVAL", redlock__first_seen_script, "1", "first-seen", HOUR_MS, clock_jump_us);
 }
 
 /* Check that first_seen.lua stores and returns `kept`, followed by the current time if `stamped`.

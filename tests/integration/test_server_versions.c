@@ -125,7 +125,7 @@ START_TEST(test_acquire_extend_release)
         return;
     client = client_of(servers_uris(), THREE, NODE_MS);
     other = client_of(servers_uris(), THREE, NODE_MS);
-    AWAIT(is_settled(client, THREE) && is_settled(other, THREE));
+    AWAIT(is_idle_with_nodes(client, THREE) && is_idle_with_nodes(other, THREE));
     lock = acquire(client, &request);
     AWAIT(servers_with_key("job") == THREE);
     assert_rc(try_lock(other, &request), REDLOCK_BUSY);

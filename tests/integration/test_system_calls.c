@@ -33,7 +33,7 @@ START_TEST(test_each_request_is_one_send_per_node)
     redlock_client *client;
 
     servers_start(N);
-    client = settled_five();
+    client = new_connected_client();
     atomic_store(&sends, 0);
     for (int i = 0; i < CYCLES; i++)
         assert_rc(try_lock(client, &request), REDLOCK_OK);

@@ -163,7 +163,7 @@ static void check_unsent_requests(pthread_mutex_t *mutex)
     if (client != NULL && mutex == &client->driver.mutex)
         atomic_fetch_add(&left, client->driver.batch.deferred);
     if (client == NULL || mutex != &client->driver.mutex ||
-        !redlock__io_has_news(client->driver.io) || atomic_load(&client->driver.arriving) > 0 ||
+        !redlock__io_needs_flush(client->driver.io) || atomic_load(&client->driver.arriving) > 0 ||
         client->driver.woken > 0)
         return;
     if (client->driver.leader != NULL ? client->driver.batch.flush_at_ns == 0
@@ -394,10 +394,10 @@ START_TEST(test_calls_return_while_servers_fail)
     }
     for (int round = 0; round < 4; round++) {
         servers_kill(round % N);
-        servers_freeze((round + 1) % N);
+        servers_suspend((round + 1) % N);
         (void)poll(NULL, 0, 20);
-        servers_thaw((round + 1) % N);
-        servers_revive(round % N);
+        servers_resume((round + 1) % N);
+        servers_restart(round % N);
     }
     for (int i = 0; i < 8; i++)
         (void)pthread_join(ids[i], NULL);
@@ -623,7 +623,7 @@ START_TEST(test_loss_is_reported_by_callback_and_descriptor)
     ck_assert_int_ge(fd, 0);
     ck_assert(!is_readable(fd));
     for (int i = 0; i < 3; i++)
-        servers_freeze(i);
+        servers_suspend(i);
     AWAIT(is_readable(fd));
     ck_assert_int_eq(redlock_next_event(lock), REDLOCK_EVENT_RENEWAL_FAILING);
     AWAIT(is_readable(fd));
@@ -635,7 +635,7 @@ START_TEST(test_loss_is_reported_by_callback_and_descriptor)
     AWAIT(atomic_load(&recorder.events[REDLOCK_EVENT_LOST]) == 1);
     ck_assert_int_eq(atomic_load(&recorder.events[REDLOCK_EVENT_RENEWAL_FAILING]), 1);
     for (int i = 0; i < 3; i++)
-        servers_thaw(i);
+        servers_resume(i);
     ck_assert_int_eq(redlock_extend(lock, 0, NULL), REDLOCK_EXPIRED); /* a loss is final */
     ck_assert_int_eq(redlock_release(lock, NULL), REDLOCK_EXPIRED);
     AWAIT(servers_with_key("job") == 0);

@@ -47,7 +47,7 @@ static redlock_client *tls_client(void)
     redlock_options options = tls_options(tls_uris(), N);
     redlock_client *client = new_client(&options);
 
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     return client;
 }
 
@@ -108,12 +108,12 @@ START_TEST(test_names_and_mixed_lists)
     struct lock_request lock = lock_request(5000, 0);
     redlock_client *client = new_client(&options);
 
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     assert_rc(try_lock(client, &lock), REDLOCK_OK);
     redlock_client_free(client);
     options.tls_min = 13;
     client = new_client(&options);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     redlock_client_free(client);
 }
 END_TEST
@@ -125,7 +125,7 @@ START_TEST(test_client_reconnects_after_a_restart)
     redlock_node_health health[N];
     redlock_lock *lock;
 
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     lock = acquire(client, &request);
     AWAIT(servers_with_key("job") == N);
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
@@ -133,8 +133,8 @@ START_TEST(test_client_reconnects_after_a_restart)
         servers_kill(i);
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     for (int i = 0; i < 2; i++)
-        tls_servers_revive(i);
-    AWAIT(is_settled(client, N));
+        tls_servers_restart(i);
+    AWAIT(is_idle_with_nodes(client, N));
     (void)redlock_health(client, health, N);
     ck_assert_uint_eq(health[0].connects, 2);
     ck_assert_uint_eq(health[2].connects, 1);
@@ -190,7 +190,7 @@ START_TEST(test_threads_share_tls_connections)
     options.node_timeout_ms = 5000;
     options.response_timeout_ms = 60000;
     client = new_client(&options);
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     for (int i = 0; i < THREADS; i++) {
         workers[i] = (struct worker){.client = client, .number = i};
         ck_assert_int_eq(pthread_create(&workers[i].thread, NULL, hold_many, &workers[i]), 0);
@@ -222,17 +222,17 @@ START_TEST(test_partial_writes_are_resumed)
     options.node_timeout_ms = 60000;
     options.response_timeout_ms = 60000;
     client = new_client(&options);
-    AWAIT(is_settled(client, 1));
+    AWAIT(is_idle_with_nodes(client, 1));
     memset(key, 'k', sizeof key);
     lock.options.key_len = sizeof key;
-    servers_freeze(0);
+    servers_suspend(0);
     for (int i = 0; i < MANY; i++) {
         (void)snprintf(key, 16, "%015d", i);
         ck_assert_int_eq(
             redlock_start_acquire(client, key, lock.ttl_ms, &lock.options, &locks[i], test_error()),
             0);
     }
-    servers_thaw(0);
+    servers_resume(0);
     for (int i = 0; i < MANY; i++) {
         AWAIT(redlock_poll_result(locks[i], NULL) != REDLOCK_PENDING);
         ck_assert_int_eq(redlock_poll_result(locks[i], NULL), REDLOCK_OK);
@@ -281,7 +281,7 @@ static void assert_works(const redlock_options *options)
     struct lock_request lock = lock_request(5000, 0);
     redlock_client *client = new_client(options);
 
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     assert_rc(try_lock(client, &lock), REDLOCK_OK);
     redlock_client_free(client);
 }

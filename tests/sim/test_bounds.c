@@ -154,7 +154,7 @@ START_TEST(test_detach_waits_only_for_the_renewal_in_flight)
     sim_run(sim, lock->lease->renew_ns - client_clock(sim) + SIM_MS);
     ck_assert(!redlock__engine_detach(sim->clients[0].engine, lock->lease, client_clock(sim)));
     sim_run(sim, NODE_MS * SIM_MS);
-    ck_assert(!redlock__engine_handing_on(lock->lease));
+    ck_assert(!redlock__engine_detach_pending(lock->lease));
     finish(sim);
 }
 END_TEST
@@ -190,7 +190,7 @@ START_TEST(test_inspect_is_bounded_while_nodes_reconnect)
         sim_drive(sim, 0);
         sim_run(sim, (CONNECT_MS + MAX_NODE_MS) * SIM_MS);
         ck_assert(inspection->started);
-        ck_assert_uint_eq(inspection->owed, 0);
+        ck_assert_uint_eq(inspection->pending, 0);
         finish(sim);
     }
 }
@@ -209,7 +209,7 @@ START_TEST(test_init_is_bounded_with_slow_nodes)
         int rc;
 
         sim_latency(sim, 0, SIM_ALL, 240 * SIM_MS, 245 * SIM_MS);
-        init = redlock__engine_init(sim->clients[0].engine, &config, client_clock(sim), &rc);
+        init = redlock__engine_start_admin(sim->clients[0].engine, &config, client_clock(sim), &rc);
         ck_assert_int_eq(rc, 0);
         sim_drive(sim, 0);
         sim_run(sim, fail_ms * SIM_MS);

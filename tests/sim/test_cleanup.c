@@ -84,7 +84,7 @@ START_TEST(test_wait_ends_on_time_with_unreachable_nodes)
     ck_assert_int_le(sim->now_ns, 202 * SIM_MS);
     for (uint32_t i = 0; i < 4; i++) {
         ck_assert_int_eq(lock->lease->nodes[i].vote, REDLOCK_VOTE_DOWN);
-        ck_assert_str_ne(redlock__lease_text(lock->lease, i), "");
+        ck_assert_str_ne(redlock__lease_vote_text(lock->lease, i), "");
     }
     sim_free_lock(sim, lock, false);
     sim_run(sim, 100 * SIM_MS);
@@ -238,7 +238,7 @@ END_TEST
 static bool is_reconnecting(struct sim *sim, void *context)
 {
     (void)context;
-    return redlock__conn_phase(redlock__engine_node(sim->clients[0].engine, 0)) ==
+    return redlock__conn_phase(redlock__engine_conn(sim->clients[0].engine, 0)) ==
                REDLOCK__CONN_HANDSHAKE &&
            sim_stats(sim, 0).disconnects > 0;
 }
@@ -351,7 +351,7 @@ START_TEST(test_imported_lock_is_held_only_after_an_extend)
     struct sim *sim = scenario_new(5, 2, 1110 + (uint64_t)_i);
     uint32_t counted = 0;
     struct sim_lock *lock = transfer_lock(sim, 5000, &counted);
-    ck_assert_uint_eq(redlock__count(counted), 5);
+    ck_assert_uint_eq(redlock__count_nodes(counted), 5);
     ck_assert(!sim_held(sim, lock));
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     ck_assert(sim_held(sim, lock));

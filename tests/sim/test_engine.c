@@ -89,7 +89,7 @@ START_TEST(test_grant_discovered_during_a_round_is_not_counted)
     sim_run(sim, 5 * SIM_MS);
     ck_assert_uint_eq(sim_lock_nodes(sim, a), 0x3);
     ck_assert(a->running);
-    ck_assert_uint_eq(a->lease->grant->known & 0x1, 0x1);
+    ck_assert_uint_eq(a->lease->claim->confirmed & 0x1, 0x1);
     sim_deliver(sim, 0, 2);
     ck_assert_int_eq(sim_wait(sim, a), REDLOCK_OK);
     ck_assert_uint_eq(a->lease->counted, 0x6); /* node 0's grant was unknown at the start */
@@ -231,7 +231,7 @@ START_TEST(test_two_failed_nodes_are_tolerated_and_reported)
     ck_assert_int_eq(lock->result, REDLOCK_OK);
     sim_run(sim, 60 * SIM_MS);
     ck_assert_int_eq(lock->lease->nodes[3].vote, REDLOCK_VOTE_DOWN);
-    ck_assert_str_ne(redlock__lease_text(lock->lease, 3), "");
+    ck_assert_str_ne(redlock__lease_vote_text(lock->lease, 3), "");
     ck_assert_int_eq(lock->lease->nodes[4].vote, REDLOCK_VOTE_TIMEOUT);
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
@@ -280,7 +280,7 @@ START_TEST(test_quorum_after_the_ttl_expires_and_is_released)
     struct sim_lock *lock = sim_acquire(sim, 0, "k", &lock_config, NULL);
     while (lock->running) {
         sim_run(sim, SIM_MS);
-        ck_assert(!redlock__lease_held(lock->lease, sim_clock(&sim->clients[0], sim->now_ns)));
+        ck_assert(!redlock__lease_is_held(lock->lease, sim_clock(&sim->clients[0], sim->now_ns)));
     }
     ck_assert_int_eq(lock->result, REDLOCK_EXPIRED);
     sim_run(sim, 100 * SIM_MS);
@@ -420,7 +420,7 @@ START_TEST(test_errors_from_a_minority_are_tolerated_and_reported)
 
         ck_assert_int_eq(lock->lease->nodes[i].vote,
                          reconnects ? REDLOCK_VOTE_DOWN : REDLOCK_VOTE_ERROR);
-        ck_assert_str_eq(redlock__lease_text(lock->lease, i), error_replies[_i]);
+        ck_assert_str_eq(redlock__lease_vote_text(lock->lease, i), error_replies[_i]);
     }
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
@@ -457,7 +457,8 @@ START_TEST(test_handshake_error_is_reported_with_the_server_text)
     struct sim_lock *lock = sim_lock_now(sim, 0, "k", 1000);
     ck_assert_int_eq(lock->result, REDLOCK_OK);
     ck_assert_int_eq(lock->lease->nodes[0].vote, REDLOCK_VOTE_DOWN);
-    ck_assert_ptr_nonnull(strstr(redlock__lease_text(lock->lease, 0), "max number of clients"));
+    ck_assert_ptr_nonnull(
+        strstr(redlock__lease_vote_text(lock->lease, 0), "max number of clients"));
     sim_run(sim, 700 * SIM_MS);
     ck_assert_uint_lt(sim_count(sim, 0, SIM_SETNAME), 12); /* reconnects back off */
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
@@ -476,7 +477,7 @@ START_TEST(test_wrong_password_is_reported_for_each_node)
     struct sim_lock *lock = sim_acquire(sim, 0, "k", &lock_config, NULL);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_NO_QUORUM);
     for (uint32_t i = 0; i < 3; i++)
-        ck_assert_ptr_nonnull(strstr(redlock__lease_text(lock->lease, i), "WRONGPASS"));
+        ck_assert_ptr_nonnull(strstr(redlock__lease_vote_text(lock->lease, i), "WRONGPASS"));
     sim_free_lock(sim, lock, false);
     scenario_end(sim);
 }

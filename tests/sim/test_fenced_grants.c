@@ -129,7 +129,8 @@ START_TEST(test_error_reply_costs_one_vote)
     lock = start_acquire(CLIENT);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_str_eq(redlock__lease_text(lock->lease, 0), "MISCONF Errors writing to the AOF file");
+    ck_assert_str_eq(redlock__lease_vote_text(lock->lease, 0),
+                     "MISCONF Errors writing to the AOF file");
     ck_assert(!sim_node_has_lock(sim, 0, lock));
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);

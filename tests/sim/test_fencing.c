@@ -57,7 +57,7 @@ static int64_t choose_middle(const int64_t *numbers, uint32_t granted, uint32_t 
         uint32_t below = 0;
         for (uint32_t j = 0; granted >> j != 0; j++)
             below += (granted >> j & 1) != 0 && numbers[j] <= numbers[i];
-        if ((granted >> i & 1) != 0 && below >= redlock__count(granted) / 2 + 1)
+        if ((granted >> i & 1) != 0 && below >= redlock__count_nodes(granted) / 2 + 1)
             best = redlock__min(best, numbers[i]);
     }
     return best;

@@ -28,7 +28,7 @@ static struct sim_lock *start_waiter(struct sim *sim, uint32_t client, int64_t b
 static uint32_t wake_node(struct sim *sim)
 {
     uint32_t mask = sim_key_nodes(sim, "libredlock:waiting:k"), i = 0;
-    ck_assert_uint_eq(redlock__count(mask), 1);
+    ck_assert_uint_eq(redlock__count_nodes(mask), 1);
     while (mask != UINT32_C(1) << i)
         i++;
     return i;

@@ -21,7 +21,7 @@ static struct redlock__admin_call *start_init(struct sim *sim, uint32_t client)
 {
     struct redlock__admin_config config = {.no_leases_out = true};
     int rc;
-    struct redlock__admin_call *init = redlock__engine_init(
+    struct redlock__admin_call *init = redlock__engine_start_admin(
         sim->clients[client].engine, &config, sim_clock(&sim->clients[client], sim->now_ns), &rc);
 
     ck_assert_ptr_nonnull(init);
@@ -35,7 +35,7 @@ static int finish_init(struct sim *sim, uint32_t client, struct redlock__admin_c
     int result = init->result;
 
     ck_assert(init->done);
-    redlock__engine_forget_init(sim->clients[client].engine, init);
+    redlock__engine_free_admin(sim->clients[client].engine, init);
     return result;
 }
 
@@ -78,7 +78,7 @@ static struct sim *create_uninitialized(int i)
 /* Return the epoch text on node FLUSHED, or "" if it has none. */
 static const char *flushed_epoch(struct sim *sim)
 {
-    const char *text = sim_value(sim, FLUSHED, REDLOCK__FLOOR_KEY);
+    const char *text = sim_value(sim, FLUSHED, REDLOCK__HIGH_WATER_KEY);
 
     return text != NULL ? text : "";
 }
@@ -165,7 +165,7 @@ START_TEST(test_delayed_epoch_does_not_reset_tokens)
     sim_deliver(sim, SLOW, FLUSHED);
     sim_run(sim, 5 * SIM_MS);
     ck_assert_str_eq(flushed_epoch(sim), "");
-    ck_assert_ptr_null(sim_value(sim, FLUSHED, REDLOCK__FLOOR_KEY));
+    ck_assert_ptr_null(sim_value(sim, FLUSHED, REDLOCK__HIGH_WATER_KEY));
     sim_run(sim, 500 * SIM_MS);
     (void)finish_init(sim, SLOW, slow);
     assert_tokens_continue(sim, issued);
@@ -206,14 +206,14 @@ START_TEST(test_recovery_starts_above_every_high_water_mark)
     int rc;
 
     run_init(sim, OTHER);
-    sim_server_find(&sim->servers[4], 0, REDLOCK__FLOOR_KEY, strlen(REDLOCK__FLOOR_KEY),
+    sim_server_find(&sim->servers[4], 0, REDLOCK__HIGH_WATER_KEY, strlen(REDLOCK__HIGH_WATER_KEY),
                     sim->now_ns)
         ->score = issued;
     for (uint32_t i = 0; i < 3; i++)
         sim_restart_server(sim, i, false);
     sim_run(sim, 6 * SIM_S);
-    init = redlock__engine_init(sim->clients[OTHER].engine, &config,
-                                sim_clock(&sim->clients[OTHER], sim->now_ns), &rc);
+    init = redlock__engine_start_admin(sim->clients[OTHER].engine, &config,
+                                       sim_clock(&sim->clients[OTHER], sim->now_ns), &rc);
     sim_drive(sim, OTHER);
     sim_run(sim, 20 * SIM_MS);
     ck_assert_int_eq(finish_init(sim, OTHER, init), REDLOCK_OK);
@@ -236,7 +236,7 @@ START_TEST(test_clock_beyond_the_token_limit_is_refused)
     sim_run(sim, 20 * SIM_MS);
     ck_assert_ptr_nonnull(strstr(init->results[0].text, "2^52"));
     ck_assert_int_eq(finish_init(sim, OTHER, init), REDLOCK_NO_QUORUM);
-    ck_assert_uint_eq(sim_key_nodes(sim, REDLOCK__FLOOR_KEY), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, REDLOCK__HIGH_WATER_KEY), 0);
     scenario_end(sim);
 }
 END_TEST
@@ -276,7 +276,7 @@ static int change_max_ttl(struct sim *sim)
     struct sim_client *client = &sim->clients[SLOW];
     int rc;
     struct redlock__admin_call *init =
-        redlock__engine_init(client->engine, &config, sim_clock(client, sim->now_ns), &rc);
+        redlock__engine_start_admin(client->engine, &config, sim_clock(client, sim->now_ns), &rc);
 
     ck_assert_ptr_nonnull(init);
     sim_drive(sim, SLOW);

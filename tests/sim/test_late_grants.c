@@ -22,7 +22,7 @@ static void initialize_fencing(struct sim *sim, uint32_t node, int64_t high_wate
 
     sim_server_run_id(&sim->servers[node], epoch.run_id);
     redlock__epoch_format(&epoch, text);
-    sim_server_set_score(&sim->servers[node], REDLOCK__FLOOR_KEY, text, high_water_mark,
+    sim_server_set_score(&sim->servers[node], REDLOCK__HIGH_WATER_KEY, text, high_water_mark,
                          sim->now_ns);
 }
 
@@ -72,7 +72,7 @@ START_TEST(test_extend_succeeds_after_any_minority_dies)
     static const int64_t delay_ms[] = {0, 7, 100};
 
     for (uint32_t dead = 0; dead <= ALL_NODES; dead++) {
-        if (redlock__count(dead) > 2)
+        if (redlock__count_nodes(dead) > 2)
             continue;
         extend_after_failure(dead, false, 0, delay_ms[_i]);
         extend_after_failure(dead, true, 0, delay_ms[_i]);
@@ -137,7 +137,7 @@ static bool can_detach(struct sim *sim, void *context)
     const struct sim_lock *lock = context;
 
     (void)sim;
-    return !redlock__engine_handing_on(lock->lease);
+    return !redlock__engine_detach_pending(lock->lease);
 }
 
 START_TEST(test_detach_waits_for_late_grants)

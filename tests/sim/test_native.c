@@ -62,7 +62,7 @@ static uint64_t count_scripts(const struct sim *sim)
 
 static const char *text_of(const struct sim_lock *lock, uint32_t node)
 {
-    return redlock__lease_text(lock->lease, node);
+    return redlock__lease_vote_text(lock->lease, node);
 }
 
 /* ---- command selection -------------------------------------------------- */
@@ -350,9 +350,9 @@ START_TEST(test_control_raise_despite_a_delayed_extend_is_unsafe)
 {
     struct sim *sim = create_standard(3, 2, 3, 180 + (uint64_t)_i);
     struct sim_lock *lock = hold_with_delayed_extend(sim, 7, 1000);
-    lock->lease->grant->late = 0;
+    lock->lease->claim->orphaned = 0;
     if (_i % 2 == 0)
-        lock->lease->grant->ttl_ms = 60000; /* forces the script */
+        lock->lease->claim->ttl_ms = 60000; /* forces the script */
     ck_assert_int_eq(sim_extend_now(sim, lock, 5000), REDLOCK_OK);
     ck_assert((count_scripts(sim) > 0) == (_i % 2 == 0));
     deliver_and_contend(sim);
@@ -369,11 +369,11 @@ static struct sim *raise_after_import(uint64_t seed, bool naive)
     struct sim *sim = create_standard(3, 3, 3, seed);
     struct sim_lock *lock = hold_with_delayed_extend(sim, 7, 1000), *imported;
     struct redlock__token token = sim_export(sim, lock);
-    ck_assert_uint_eq(token.cut, 7);
-    ck_assert_int_eq(token.cut_ms, 1000);
+    ck_assert_uint_eq(token.capped, 7);
+    ck_assert_int_eq(token.ttl_cap_ms, 1000);
     sim_free_lock(sim, lock, true);
     if (naive)
-        token.cut = 0;
+        token.capped = 0;
     imported = sim_import(sim, 2, "k", &token, 1000);
     ck_assert_int_eq(sim_extend_now(sim, imported, 5000), naive ? REDLOCK_OK : REDLOCK_NO_QUORUM);
     if (!naive)
@@ -405,7 +405,7 @@ START_TEST(test_exporter_does_not_shorten_the_ttl_of_the_importer)
     sim->checks &= ~(uint32_t)SIM_CHECK_EXCLUSIVE; /* both clients have the token */
     struct redlock__token token = sim_export(sim, lock);
     imported = sim_import(sim, 2, "k", &token, 1000);
-    ck_assert_uint_eq(token.cut, 0);
+    ck_assert_uint_eq(token.capped, 0);
     ck_assert_int_eq(sim_extend_now(sim, imported, 5000), REDLOCK_OK);
     sim_run(sim, SIM_S); /* the exporter renews, then dies */
     sim_kill_client(sim, 0);

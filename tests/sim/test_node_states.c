@@ -115,8 +115,8 @@ static void assert_other_owner_intact(struct sim *sim, uint32_t mask)
  */
 static int expected_extend(uint32_t mask)
 {
-    uint32_t ours = redlock__count(nodes_in(mask, OURS));
-    uint32_t unknown = redlock__count(nodes_in(mask, UNREACHABLE));
+    uint32_t ours = redlock__count_nodes(nodes_in(mask, OURS));
+    uint32_t unknown = redlock__count_nodes(nodes_in(mask, UNREACHABLE));
     if (ours >= QUORUM)
         return REDLOCK_OK;
     return ours + unknown < QUORUM ? REDLOCK_LOST : REDLOCK_NO_QUORUM;
@@ -180,9 +180,9 @@ END_TEST
 /* Return true if `result` is the correct result of a release in this state. */
 static bool is_release_result(uint32_t mask, int result)
 {
-    uint32_t ours = redlock__count(nodes_in(mask, OURS));
-    uint32_t missing = redlock__count(nodes_in(mask, MISSING));
-    uint32_t other_owner = redlock__count(nodes_in(mask, OTHER_OWNER));
+    uint32_t ours = redlock__count_nodes(nodes_in(mask, OURS));
+    uint32_t missing = redlock__count_nodes(nodes_in(mask, MISSING));
+    uint32_t other_owner = redlock__count_nodes(nodes_in(mask, OTHER_OWNER));
     if (ours >= QUORUM)
         return result == REDLOCK_OK;
     if (ours + missing + other_owner < QUORUM)

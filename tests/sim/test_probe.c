@@ -72,7 +72,7 @@ END_TEST
 START_TEST(test_next_probe_finds_any_free_quorum)
 {
     uint32_t mask = (uint32_t)_i;
-    if (redlock__count(mask) < 3)
+    if (redlock__count_nodes(mask) < 3)
         return;
     struct sim *sim = scenario_new(5, 1, 1720 + (uint64_t)_i);
     set_everywhere(sim, 0);
@@ -89,7 +89,7 @@ END_TEST
 START_TEST(test_free_minority_causes_at_most_one_attempt)
 {
     uint32_t mask = (uint32_t)_i;
-    if (redlock__count(mask) > 2)
+    if (redlock__count_nodes(mask) > 2)
         return;
     struct sim *sim = scenario_new(5, 1, 1760 + (uint64_t)_i);
     set_everywhere(sim, 0);

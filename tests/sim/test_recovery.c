@@ -27,14 +27,14 @@ static int run_init(struct sim *sim)
     struct redlock__admin_config config = {.no_leases_out = true};
     int rc;
     struct redlock__admin_call *init =
-        redlock__engine_init(client->engine, &config, sim_clock(client, sim->now_ns), &rc);
+        redlock__engine_start_admin(client->engine, &config, sim_clock(client, sim->now_ns), &rc);
 
     ck_assert_ptr_nonnull(init);
     sim_drive(sim, 0);
     sim_run(sim, 100 * SIM_MS);
     ck_assert(init->done);
     rc = init->result;
-    redlock__engine_forget_init(client->engine, init);
+    redlock__engine_free_admin(client->engine, init);
     return rc;
 }
 

@@ -475,8 +475,8 @@ START_TEST(test_resumed_holder_sees_the_expiry_and_leaves_other_keys_intact)
     if (still_there) {
         ck_assert(sim_held(sim, b));
         ck_assert_uint_eq(sim_lock_nodes(sim, b), where);
-        ck_assert_uint_ge(redlock__count(where), 3);
-        ck_assert_int_ge(sim_pttl(sim, (uint32_t)redlock__first(where), "k"), 17000);
+        ck_assert_uint_ge(redlock__count_nodes(where), 3);
+        ck_assert_int_ge(sim_pttl(sim, (uint32_t)redlock__first_node(where), "k"), 17000);
         ck_assert_int_eq(sim_release(sim, b), REDLOCK_OK);
     }
     sim_run(sim, 20 * SIM_MS);

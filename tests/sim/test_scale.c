@@ -155,7 +155,7 @@ static void entropy(void *context, void *buf, size_t len)
 
 static void create_world(uint32_t max_leases, uint32_t max_locks)
 {
-    struct redlock__engine_config config = {.n = N,
+    struct redlock__engine_config config = {.node_count = N,
                                             .nodes = world.nodes,
                                             .drift_ppm = 10000,
                                             .max_locks = max_locks,
@@ -170,7 +170,7 @@ static void create_world(uint32_t max_leases, uint32_t max_locks)
     for (uint32_t i = 0; i < N; i++) {
         world.nodes[i] = (struct redlock__conn_config){.client_name = "scale",
                                                        .connect_timeout_ns = SIM_S,
-                                                       .silence_limit_ns = 10 * SIM_S,
+                                                       .read_timeout_ns = 10 * SIM_S,
                                                        .seed = i};
         sim_server_init(&world.models[i].server, i);
         world.models[i].until_ns = calloc(max_leases, sizeof(int64_t));
@@ -210,7 +210,7 @@ static void pull_events(void)
 static void drive_engine(void)
 {
     for (uint32_t i = 0; i < N; i++) {
-        struct redlock__conn *node = redlock__engine_node(world.engine, i);
+        struct redlock__conn *node = redlock__engine_conn(world.engine, i);
         struct sim_args args;
         size_t len, used, at = 0;
         const char *data;
@@ -285,7 +285,7 @@ static uint32_t count_held(uint32_t count)
     uint32_t sum = 0;
 
     for (uint32_t i = 0; i < count; i++)
-        sum += redlock__lease_held(world.leases[i], world.now_ns);
+        sum += redlock__lease_is_held(world.leases[i], world.now_ns);
     return sum;
 }
 
@@ -321,7 +321,7 @@ static redlock_stats engine_stats(void)
 static void forget_all(uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++)
-        redlock__engine_forget(world.engine, world.leases[i], true, world.now_ns);
+        redlock__engine_free_lease(world.engine, world.leases[i], true, world.now_ns);
 }
 
 /* Return the number of extends that arrived after their key had expired. */
@@ -362,7 +362,8 @@ START_TEST(test_renewal_backlog_after_a_pause_is_throttled)
     world.now_ns += pauses_ms[_i] * SIM_MS;
     redlock__engine_handle_deadline(world.engine, world.now_ns);
     drive_engine();
-    ck_assert_uint_le(redlock__conn_pending(redlock__engine_node(world.engine, 0)), LEASES / 10);
+    ck_assert_uint_le(redlock__conn_pending_count(redlock__engine_conn(world.engine, 0)),
+                      LEASES / 10);
     run_for(1500);
     ck_assert_uint_eq(count_held(LEASES), LEASES);
     ck_assert_uint_eq(world.renewed, LEASES);
@@ -380,7 +381,8 @@ START_TEST(test_mass_expiry_keeps_the_connections_open)
     redlock__engine_handle_deadline(world.engine, world.now_ns);
     drive_engine();
     ck_assert_uint_eq(world.lost, LEASES);
-    ck_assert_uint_lt(redlock__conn_pending(redlock__engine_node(world.engine, 0)), LEASES / 2);
+    ck_assert_uint_lt(redlock__conn_pending_count(redlock__engine_conn(world.engine, 0)),
+                      LEASES / 2);
     run_for(20000);
     ck_assert_uint_eq(engine_stats().disconnects, 0);
     ck_assert_uint_eq(engine_stats().cleanups, 0);
@@ -404,7 +406,7 @@ START_TEST(test_all_grants_read_in_one_iteration_are_counted)
     run_for(10);
     ck_assert_uint_eq(count_held(1), 1);
     ck_assert_uint_eq(lease->counted, (1 << N) - 1);
-    ck_assert_uint_eq(lease->round.owed, 0);
+    ck_assert_uint_eq(lease->round.pending, 0);
     for (uint32_t i = 0; i < N; i++)
         ck_assert_int_eq(lease->nodes[i].vote, REDLOCK_VOTE_OURS);
     forget_all(1);
@@ -421,7 +423,7 @@ START_TEST(test_batched_replies_are_matched_to_their_requests)
     drive_engine();
     run_for(100);
     ck_assert_int_eq(start_acquire(0, &config), REDLOCK_OK);
-    redlock__engine_forget(world.engine, world.leases[0], false, world.now_ns);
+    redlock__engine_free_lease(world.engine, world.leases[0], false, world.now_ns);
     drive_engine();
     ck_assert_uint_eq(engine_stats().cleanups, 1);
     run_for(10);
@@ -466,7 +468,7 @@ START_TEST(test_max_locks_is_enforced)
         ck_assert_int_eq(start_acquire(i, &config), REDLOCK_OK);
     ck_assert_int_eq(start_acquire(LIMIT, &config), REDLOCK_ERR_LIMIT);
     ck_assert_uint_eq(engine_stats().leases, LIMIT);
-    redlock__engine_forget(world.engine, world.leases[LIMIT - 1], false, world.now_ns);
+    redlock__engine_free_lease(world.engine, world.leases[LIMIT - 1], false, world.now_ns);
     ck_assert_int_eq(start_acquire(LIMIT, &config), REDLOCK_OK);
     world.leases[LIMIT - 1] = world.leases[LIMIT];
     forget_all(LIMIT);

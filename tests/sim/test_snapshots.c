@@ -96,7 +96,7 @@ START_TEST(test_restored_key_is_not_taken_for_an_abandoned_set)
     sim_delete_key(sim, 0, "k");
     sim_trigger(sim, 0, 0, SIM_SET, 1, SIM_CUT_AT_REQUEST);
     sim_run(sim, SIM_S);
-    ck_assert_uint_eq(lock->lease->grant->unanswered, 0x1);
+    ck_assert_uint_eq(lock->lease->claim->set_pending, 0x1);
     restore_snapshot(sim, 0, sim_lock_value(lock));
     sim_run(sim, QUARANTINE_MS * SIM_MS);
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);

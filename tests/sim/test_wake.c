@@ -38,7 +38,7 @@ static struct sim_lock *start_waiter(struct sim *sim, uint32_t client)
 static uint32_t wake_node(struct sim *sim)
 {
     uint32_t mask = sim_key_nodes(sim, "libredlock:waiting:k");
-    ck_assert_uint_eq(redlock__count(mask), 1);
+    ck_assert_uint_eq(redlock__count_nodes(mask), 1);
     for (uint32_t i = 0; i < sim->config.n; i++)
         if (mask == UINT32_C(1) << i)
             return i;
@@ -128,7 +128,7 @@ START_TEST(test_waiters_move_when_the_wake_node_fails)
     sim_stop_server(sim, node);
     sim_run(sim, 100 * SIM_MS);
     ck_assert_uint_eq(count_blocked(sim), 2);
-    ck_assert_uint_eq(redlock__count(sim_key_nodes(sim, "libredlock:waiting:k")),
+    ck_assert_uint_eq(redlock__count_nodes(sim_key_nodes(sim, "libredlock:waiting:k")),
                       2); /* old and new */
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     sim_run(sim, 20 * SIM_MS);
@@ -372,7 +372,7 @@ START_TEST(test_keys_beyond_the_connection_limit_are_polled)
         locks[k] = sim_acquire(sim, 1, key, &config, NULL);
     }
     sim_run(sim, SIM_S);
-    ck_assert_uint_eq(count_blocked(sim), REDLOCK__WAKES);
+    ck_assert_uint_eq(count_blocked(sim), REDLOCK__WAIT_SLOTS);
     for (int k = 0; k < KEYS; k++) {
         ck_assert_int_eq(sim_release_now(sim, held[k]), REDLOCK_OK);
         ck_assert_int_eq(sim_wait(sim, locks[k]), REDLOCK_OK);

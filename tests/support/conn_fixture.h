@@ -37,7 +37,7 @@ static const struct redlock__conn_config default_config = {
     .address = "redis://10.0.0.1:6379",
     .client_name = "lib",
     .connect_timeout_ns = MS(1000),
-    .silence_limit_ns = MS(2000),
+    .read_timeout_ns = MS(2000),
     .seed = 7,
 };
 
@@ -67,8 +67,8 @@ static inline void trace_event(const struct redlock__conn_event *event)
     char letter = "ALTD"[event->result];
     size_t used = strlen(trace);
     snprintf(trace + used, sizeof(trace) - used, "%c%u%s%s%s%s;", letter, event->tag.round,
-             event->answer.vote == REDLOCK_VOTE_OURS ? "+" : "", event->written ? "w" : "",
-             event->timed_out ? "t" : "", event->answer.text[0] != '\0' ? event->answer.text : "");
+             event->reply.vote == REDLOCK_VOTE_OURS ? "+" : "", event->written ? "w" : "",
+             event->timed_out ? "t" : "", event->reply.text[0] != '\0' ? event->reply.text : "");
 }
 
 /* Pull all events and return their trace. */
@@ -141,7 +141,7 @@ static inline bool queue_request(enum redlock__command command, uint32_t round, 
 static inline void assert_down(const char *text)
 {
     ck_assert_int_eq(redlock__conn_phase(conn), REDLOCK__CONN_DOWN);
-    ck_assert_str_eq(redlock__conn_text(conn), text);
+    ck_assert_str_eq(redlock__conn_last_error(conn), text);
 }
 
 #endif

@@ -74,10 +74,10 @@ static inline void reply_in_round(uint32_t round_no, uint32_t node, redlock_vote
                                           .text = "",
                                           .random = &random_state};
     if (outcome.command == REDLOCK__CMD_SET)
-        redlock__claim_set_answer(&claim, UINT32_C(1) << node, vote);
+        redlock__claim_handle_set_reply(&claim, UINT32_C(1) << node, vote);
     if (outcome.command == REDLOCK__CMD_EXTEND)
-        redlock__claim_extend_answer(&claim, UINT32_C(1) << node, vote);
-    redlock__lease_answer(lease, &outcome, at(ms));
+        redlock__claim_handle_extend_reply(&claim, UINT32_C(1) << node, vote);
+    redlock__lease_handle_vote(lease, &outcome, at(ms));
 }
 
 /* Deliver a node's vote for the current round. */
@@ -123,7 +123,7 @@ static inline void attempt(int64_t ms)
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_WAITING);
     ck_assert_int_le(lease->retry_ns, at(ms));
     claim = (struct redlock__claim){.lease = lease};
-    redlock__claim_set(&claim, (UINT32_C(1) << lease->n) - 1, lease->ttl_ms, at(ms));
+    redlock__claim_set_sent(&claim, (UINT32_C(1) << lease->node_count) - 1, lease->ttl_ms, at(ms));
     redlock__lease_begin_attempt(lease, &claim, at(ms + NODE_TIMEOUT_MS), at(ms));
 }
 
@@ -141,7 +141,7 @@ static inline void hold(const char *votes)
 static inline void begin_extend(int64_t ms)
 {
     ck_assert((take_wants() & REDLOCK__WANT_EXTEND) != 0);
-    redlock__lease_lower(lease, DRIFT_PPM, at(ms));
+    redlock__lease_apply_shorter_ttl(lease, DRIFT_PPM, at(ms));
     redlock__lease_begin_extend(lease, voters, at(ms));
 }
 
@@ -162,7 +162,7 @@ static inline void tick(int64_t ms)
 static inline void abandon(void)
 {
     ck_assert((take_wants() & REDLOCK__WANT_ABANDON) != 0);
-    lease->grant = NULL;
+    lease->claim = NULL;
 }
 
 /* Acquire on all five nodes and extend once, at 2 ms. */

@@ -39,8 +39,8 @@ static inline struct redlock__server_info make_info(uint32_t i, char run)
     struct redlock__server_info info = {
         .uptime_s = 1000000, .uptime_read_ns = now, .second_offset = -1};
     make_run_id(info.run_id, i, run);
-    info.given[REDLOCK__FACT_SERVER] = info.given[REDLOCK__FACT_REPLICATION] = true;
-    info.given[REDLOCK__FACT_SETTINGS] = info.given[REDLOCK__FACT_MARKER] = true;
+    info.known[REDLOCK__INFO_SERVER] = info.known[REDLOCK__INFO_REPLICATION] = true;
+    info.known[REDLOCK__INFO_SETTINGS] = info.known[REDLOCK__INFO_RECORD] = true;
     return info;
 }
 
@@ -48,9 +48,9 @@ static inline struct redlock__server_info make_info(uint32_t i, char run)
 static inline struct redlock__record make_record(uint32_t i, char run)
 {
     struct redlock__record record = {.second_offset = -1,
-                                     .fleet = UINT64_C(0xfee1000000000001),
+                                     .membership_id = UINT64_C(0xfee1000000000001),
                                      .member = i + 1,
-                                     .n = MEMBERS,
+                                     .node_count = MEMBERS,
                                      .quorum = 3,
                                      .max_ttl_ms = 60000};
     make_run_id(record.run_id, i, run);
@@ -61,9 +61,9 @@ static inline struct redlock__record make_record(uint32_t i, char run)
 static inline void set_record(struct redlock__server_info *info,
                               const struct redlock__record *record)
 {
-    info->given[REDLOCK__FACT_MARKER] = true;
-    info->marked = true;
-    redlock__record_format(record, info->marker_text);
+    info->known[REDLOCK__INFO_RECORD] = true;
+    info->has_record = true;
+    redlock__record_format(record, info->record_text);
 }
 
 /* Return the server info of run `run`, with a record that was written in run `record_run`. */
@@ -79,7 +79,7 @@ static inline struct redlock__server_info make_initialized_info(uint32_t i, char
 /* Complete a handshake of node i. Return true if the node may have lost locks. */
 static inline bool complete_handshake(uint32_t i, const struct redlock__server_info *info)
 {
-    return redlock__member_greeted(&members[i], info, now);
+    return redlock__member_handle_handshake(&members[i], info, now);
 }
 
 /* Update the membership with all nodes connected. */
@@ -91,7 +91,7 @@ static inline void update_membership(void)
 /* Return the current eligibility of node i. */
 static inline struct redlock__eligibility eligibility_of(uint32_t i)
 {
-    return redlock__member_standing(&members[i], &membership, now);
+    return redlock__member_eligibility(&members[i], &membership, now);
 }
 
 /* Assert the kind of node i's eligibility, and that its vote matches. */
@@ -100,7 +100,7 @@ static inline void assert_kind(uint32_t i, redlock_eligibility kind)
     struct redlock__eligibility eligibility = eligibility_of(i);
     ck_assert_msg(eligibility.kind == kind, "kind %d, not %d: %s", (int)eligibility.kind, (int)kind,
                   eligibility.text);
-    ck_assert_int_eq(eligibility.counts, kind == REDLOCK_ELIGIBILITY_CAN_VOTE);
+    ck_assert_int_eq(eligibility.can_vote, kind == REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 
 /* Assert that the reason for node i's eligibility contains `part`. */
@@ -115,7 +115,7 @@ static inline void assert_reason(uint32_t i, const char *part)
 static inline void setup(void)
 {
     now = S(1000);
-    membership = (struct redlock__membership){.n = MEMBERS, .drift_ppm = 10000};
+    membership = (struct redlock__membership){.node_count = MEMBERS, .drift_ppm = 10000};
     for (uint32_t i = 0; i < MEMBERS; i++) {
         char address[32];
         snprintf(address, sizeof(address), "10.0.0.%u:6379", i + 1);

@@ -64,8 +64,8 @@ WRAPPED(void, redlock__membership_update,
     __real_redlock__membership_update(fleet, members, ready);
     if (weakness == QUORUM_OF_TWO)
         fleet->quorum = 2;
-    for (uint32_t i = 0; i < fleet->n && weakness == TWINS_COUNT; i++)
-        members[i].twin = NULL;
+    for (uint32_t i = 0; i < fleet->node_count && weakness == TWINS_COUNT; i++)
+        members[i].duplicate_of = NULL;
 }
 
 WRAPPED(void, redlock__server_info_update,
@@ -74,7 +74,7 @@ WRAPPED(void, redlock__server_info_update,
 {
     __real_redlock__server_info_update(facts, command, reply, asked_ns, read_ns);
     if (weakness == EVICTION_ALLOWED)
-        facts->policy[0] = '\0';
+        facts->eviction_policy[0] = '\0';
 }
 
 /* ---- fencing --------------------------------------------------------------- */
@@ -100,11 +100,11 @@ static void answer_yes(struct redlock__bytes *bytes)
         memcpy(at, yes, sizeof yes - 1);
 }
 
-WRAPPED(struct redlock__bytes *, redlock__encode_settle,
+WRAPPED(struct redlock__bytes *, redlock__encode_fence_commit,
         (struct redlock__bytes * bytes, const void *key, size_t key_len, const char *token,
          int64_t fence, const char *base))
 {
-    (void)__real_redlock__encode_settle(bytes, key, key_len, token, fence, base);
+    (void)__real_redlock__encode_fence_commit(bytes, key, key_len, token, fence, base);
     if (weakness == SETTLE_BLIND)
         answer_yes(bytes);
     return bytes;
@@ -116,7 +116,7 @@ WRAPPED(void, redlock__claim_abandon, (struct redlock__claim * grant, int64_t or
 {
     __real_redlock__claim_abandon(grant, orphan_ms);
     if (weakness == RELEASE_WHERE_SEEN)
-        grant->owed &= grant->known;
+        grant->unreleased &= grant->confirmed;
 }
 
 /* What a connection had sent goes on its way, however long that is, whoever gave it up. The timeout
@@ -141,16 +141,16 @@ WRAPPED(int, connect, (int fd, const struct sockaddr *address, socklen_t len))
 /* ---- time -------------------------------------------------------------------- */
 
 /* An attempt's start is moved to its first reply. */
-WRAPPED(void, redlock__lease_answer,
+WRAPPED(void, redlock__lease_handle_vote,
         (struct redlock__lease * lease, const struct redlock__lease_vote *news, int64_t now_ns))
 {
     const struct redlock__round *round = &lease->round;
     bool replied = news->vote == REDLOCK_VOTE_OURS || news->vote == REDLOCK_VOTE_OTHER_OWNER;
 
     if (weakness == START_AT_REPLY && replied && lease->state == REDLOCK__LEASE_ACQUIRING &&
-        news->round_no == lease->round_no && (round->ours | round->foreign) == 0)
+        news->round_no == lease->round_no && (round->ours | round->other_owner) == 0)
         lease->round.start_ns = now_ns;
-    __real_redlock__lease_answer(lease, news, now_ns);
+    __real_redlock__lease_handle_vote(lease, news, now_ns);
 }
 
 WRAPPED(int64_t, redlock__clock_ns, (void))

@@ -24,7 +24,7 @@ redlock_client *fenced_client(const char *const *uris, size_t n)
     return new_client(&options);
 }
 
-void fenced_mark(size_t n)
+void fenced_initialize_nodes(size_t n)
 {
     redlock_options options = options_with_timeouts(servers_uris(), n, TOLERANT_MS);
     int64_t wait_ms;
@@ -35,7 +35,7 @@ void fenced_mark(size_t n)
     ck_assert_int_eq(
         redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error()), 0);
     redlock_client_free(client);
-    last_token = fenced_base(0);
+    last_token = fenced_epoch(0);
 }
 
 struct lock_request fenced_options(int64_t wait_ms)
@@ -46,7 +46,7 @@ struct lock_request fenced_options(int64_t wait_ms)
     return request;
 }
 
-redlock_lock *fenced_take(redlock_client *client)
+redlock_lock *fenced_acquire(redlock_client *client)
 {
     struct lock_request request = fenced_options(5000);
     redlock_lock *lock = acquire(client, &request);
@@ -59,7 +59,7 @@ redlock_lock *fenced_take(redlock_client *client)
 
 int64_t fenced_cycle(redlock_client *client)
 {
-    ck_assert_int_eq(redlock_release(fenced_take(client), test_error()), 0);
+    ck_assert_int_eq(redlock_release(fenced_acquire(client), test_error()), 0);
     return last_token;
 }
 
@@ -68,7 +68,7 @@ int64_t fenced_last(void)
     return last_token;
 }
 
-int64_t fenced_number(int i, const char *key)
+int64_t fenced_score(int i, const char *key)
 {
     char line[200];
     int64_t number;
@@ -81,14 +81,14 @@ int64_t fenced_number(int i, const char *key)
     return redlock__fence_parse(line, &number) ? number : -1;
 }
 
-int64_t fenced_base(int i)
+int64_t fenced_epoch(int i)
 {
     struct redlock__epoch base;
     char text[REDLOCK__EPOCH_LEN];
     const char *run_id;
 
     (void)snprintf(text, sizeof text, "%s",
-                   servers_command(i, "ZRANGE", REDLOCK__FLOOR_KEY, "0", "-1", NULL));
+                   servers_command(i, "ZRANGE", REDLOCK__HIGH_WATER_KEY, "0", "-1", NULL));
     text[strcspn(text, "\n")] = '\0';
     if (!redlock__epoch_parse(text, &base))
         return -1;
@@ -97,10 +97,10 @@ int64_t fenced_base(int i)
     return strncmp(run_id + strlen("run_id:"), base.run_id, 40) == 0 ? base.number : -1;
 }
 
-int fenced_in_step(const redlock_client *client, size_t n)
+int fenced_counters_agree(const redlock_client *client, size_t n)
 {
     for (size_t i = 1; i < n; i++)
-        if (fenced_number((int)i, FENCED_COUNTER) != fenced_number(0, FENCED_COUNTER))
+        if (fenced_score((int)i, FENCED_COUNTER) != fenced_score(0, FENCED_COUNTER))
             return 0;
-    return is_settled(client, n);
+    return is_idle_with_nodes(client, n);
 }

@@ -18,23 +18,23 @@ enum {
 #define FENCED_COUNTER "libredlock:fence:{job}"
 
 /* Initialize the first `n` servers immediately, and reset the last token to their epoch. */
-void fenced_mark(size_t n);
+void fenced_initialize_nodes(size_t n);
 /* Create a strict-mode client for `n` nodes. The caller frees it. */
 redlock_client *fenced_client(const char *const *uris, size_t n);
 /* Return a request for a fenced lock with a TTL of FENCED_TTL_MS. */
 struct lock_request fenced_options(int64_t wait_ms);
 /* Acquire "job" and assert that its fencing token exceeds the last one. The caller releases it. */
-redlock_lock *fenced_take(redlock_client *client);
+redlock_lock *fenced_acquire(redlock_client *client);
 /* Acquire and release "job", checking that the fencing token increased. Returns the token. */
 int64_t fenced_cycle(redlock_client *client);
 /* Return the last fencing token that this fixture obtained. */
 int64_t fenced_last(void);
 
 /* Return the first score in the sorted set `key` on server `i`, or -1 if there is none. */
-int64_t fenced_number(int i, const char *key);
+int64_t fenced_score(int i, const char *key);
 /* Return the fencing epoch of server `i`, or -1 if it is missing or from an earlier run. */
-int64_t fenced_base(int i);
+int64_t fenced_epoch(int i);
 /* Return whether the counters of `n` servers are equal and the client has no pending requests. */
-int fenced_in_step(const redlock_client *client, size_t n);
+int fenced_counters_agree(const redlock_client *client, size_t n);
 
 #endif

@@ -106,7 +106,7 @@ int has_key(int i)
     return strcmp(servers_command(i, "EXISTS", "job", NULL), "1") == 0;
 }
 
-int is_settled(const redlock_client *client, size_t n)
+int is_idle_with_nodes(const redlock_client *client, size_t n)
 {
     redlock_node_health health[N];
     size_t all = redlock_health(client, health, N), ready = 0;
@@ -119,12 +119,12 @@ int is_settled(const redlock_client *client, size_t n)
     return pending == 0 && ready == n;
 }
 
-redlock_client *settled_five(void)
+redlock_client *new_connected_client(void)
 {
     redlock_options options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
     redlock_client *client = new_client(&options);
 
-    AWAIT(is_settled(client, N));
+    AWAIT(is_idle_with_nodes(client, N));
     return client;
 }
 

@@ -53,8 +53,8 @@ void acquire_all(redlock_client *client, redlock_lock **locks, uint32_t count, u
 /* Release `count` locks in batches of `at_once`. Fails the test unless every release succeeds. */
 void release_all(redlock_lock **locks, uint32_t count, uint32_t at_once);
 /* Create a client with long timeouts and wait until it is connected to all five servers. */
-redlock_client *settled_five(void);
+redlock_client *new_connected_client(void);
 /* Return whether the client is connected to exactly `n` nodes and has no pending requests. */
-int is_settled(const redlock_client *client, size_t n);
+int is_idle_with_nodes(const redlock_client *client, size_t n);
 
 #endif

@@ -593,7 +593,7 @@ static size_t await_count(struct proxy *proxy, struct counter counter, size_t n)
     return found;
 }
 
-void proxy_lead(struct proxy *proxy, int port)
+void proxy_redirect(struct proxy *proxy, int port)
 {
     (void)pthread_mutex_lock(&proxy->mutex);
     proxy->server_port = port;

@@ -48,7 +48,7 @@ void proxy_deliver(struct proxy *proxy);
 void proxy_refuse(struct proxy *proxy, int refuse);
 
 /* Forward new connections to 127.0.0.1:`port`. Existing connections are unaffected. */
-void proxy_lead(struct proxy *proxy, int port);
+void proxy_redirect(struct proxy *proxy, int port);
 
 /* Return how often `command` was received, including held and discarded commands. */
 long proxy_count(struct proxy *proxy, const char *command);

@@ -79,7 +79,7 @@ int64_t servers_now_ms(void)
     return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
-void servers_pause(int64_t *pause_ns)
+void servers_backoff(int64_t *pause_ns)
 {
     *pause_ns = *pause_ns == 0 ? FIRST_PAUSE_NS : *pause_ns * 2;
     if (*pause_ns > LONGEST_PAUSE_NS)
@@ -309,7 +309,7 @@ const char *servers_directory(int i)
     return servers[i].path;
 }
 
-void servers_empty(int i)
+void servers_erase_data(int i)
 {
     ck_assert(kind == DURABLE);
     ck_assert_int_eq(servers[i].pid, 0);
@@ -587,14 +587,14 @@ void servers_kill(int i)
     server->pid = 0;
 }
 
-void servers_revive(int i)
+void servers_restart(int i)
 {
     ck_assert_int_eq(servers[i].pid, 0);
     spawn_server(&servers[i]);
     wait_until_up(&servers[i]);
 }
 
-void servers_freeze(int i)
+void servers_suspend(int i)
 {
     int status;
 
@@ -603,7 +603,7 @@ void servers_freeze(int i)
     ck_assert(WIFSTOPPED(status));
 }
 
-void servers_thaw(int i)
+void servers_resume(int i)
 {
     ck_assert_int_eq(kill(servers[i].pid, SIGCONT), 0);
 }

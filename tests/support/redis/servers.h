@@ -23,14 +23,14 @@ enum {
         int64_t pause_ns_ = 0;                                                                     \
         while (!(condition)) {                                                                     \
             ck_assert_msg(servers_now_ms() < give_up_ms_, "never: %s", #condition);                \
-            servers_pause(&pause_ns_);                                                             \
+            servers_backoff(&pause_ns_);                                                           \
         }                                                                                          \
     } while (0)
 
 /* Return the monotonic time in milliseconds. */
 int64_t servers_now_ms(void);
 /* Sleep between two checks of a condition. The pause doubles on each call, up to 5 ms. */
-void servers_pause(int64_t *pause_ns);
+void servers_backoff(int64_t *pause_ns);
 
 /* Select the server version for later starts: a name from tools/servers.sh, or NULL for the
  * system's redis-server (the default). Returns false if the version is not installed. */
@@ -60,15 +60,15 @@ const char *const *servers_uris(void); /* the URIs of all servers, in order */
 void servers_kill(int i);
 /* Restart a killed server on the same port and wait for it. Only durable servers keep their
  * data. */
-void servers_revive(int i);
+void servers_restart(int i);
 /* Pause a server with SIGSTOP. Its connections stay open. */
-void servers_freeze(int i);
+void servers_suspend(int i);
 /* Resume a paused server. */
-void servers_thaw(int i);
+void servers_resume(int i);
 /* Return the data directory of a durable server. */
 const char *servers_directory(int i);
 /* Delete the data of a durable server that is not running. */
-void servers_empty(int i);
+void servers_erase_data(int i);
 
 /* Move a server's clock by `ms`. Requires servers_start_with_clocks(). Clocks survive restarts. */
 void servers_clock_step(int i, int64_t ms);

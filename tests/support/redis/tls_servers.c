@@ -163,9 +163,9 @@ void tls_servers_start(int n)
     }
 }
 
-void tls_servers_revive(int i)
+void tls_servers_restart(int i)
 {
-    servers_revive(i);
+    servers_restart(i);
     tls_servers_use(i, "server", "no");
     AWAIT(listen_with_tls(i, servers[i].port));
 }

@@ -125,8 +125,8 @@ struct sim_lock *sim_import(struct sim *sim, uint32_t client, const char *key,
 {
     struct redlock__lease_config config = sim_lock_config(ttl_ms);
     struct redlock__lease *lease = NULL;
-    if (redlock__engine_adopt(sim->clients[client].engine, key, strlen(key), token, &config,
-                              clock_of(sim, client), &lease) != REDLOCK_OK)
+    if (redlock__engine_import(sim->clients[client].engine, key, strlen(key), token, &config,
+                               clock_of(sim, client), &lease) != REDLOCK_OK)
         return NULL;
     sim_drive(sim, client);
     return lock_new(sim, client, key, &config, lease);
@@ -173,8 +173,8 @@ void sim_free_lock(struct sim *sim, struct sim_lock *lock, bool leave_keys)
 {
     uint32_t client = lock->client;
     struct sim_lock **at = &sim->locks;
-    redlock__engine_forget(sim->clients[client].engine, lock->lease, leave_keys,
-                           clock_of(sim, client));
+    redlock__engine_free_lease(sim->clients[client].engine, lock->lease, leave_keys,
+                               clock_of(sim, client));
     while (*at != lock)
         at = &(*at)->next;
     *at = lock->next;
@@ -199,16 +199,16 @@ int sim_wait(struct sim *sim, struct sim_lock *lock)
 bool sim_held(const struct sim *sim, const struct sim_lock *lock)
 {
     return lock->acquired && !lock->releasing &&
-           redlock__lease_held(lock->lease, clock_of(sim, lock->client));
+           redlock__lease_is_held(lock->lease, clock_of(sim, lock->client));
 }
 
 const char *sim_lock_value(const struct sim_lock *lock)
 {
-    static struct redlock__token_text text;
+    static struct redlock__claim_value_text text;
 
-    if (lock->lease->grant == NULL)
+    if (lock->lease->claim == NULL)
         return "";
-    text = redlock__claim_token(lock->lease->grant);
+    text = redlock__claim_value(lock->lease->claim);
     return text.hex;
 }
 

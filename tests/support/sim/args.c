@@ -76,7 +76,7 @@ bool sim_arg_starts_with(const struct sim_args *args, size_t i, const char *text
 static bool has_membership_key(const struct sim_args *args)
 {
     return sim_arg_equals(args, 1, REDLOCK__RECORD_KEY) ||
-           sim_arg_equals(args, 1, REDLOCK__FLOOR_KEY);
+           sim_arg_equals(args, 1, REDLOCK__HIGH_WATER_KEY);
 }
 
 enum sim_command sim_classify(const struct sim_args *args)
@@ -113,20 +113,20 @@ enum sim_command sim_classify(const struct sim_args *args)
     if (sim_arg_is_keyword(args, 0, "CONFIG") && sim_arg_is_keyword(args, 1, "GET") &&
         args->count == 3)
         return SIM_CONFIG_GET;
-    if (sim_arg_is_keyword(args, 0, "EVAL") && sim_arg_equals(args, 1, redlock__seen_script) &&
-        args->count == 6)
+    if (sim_arg_is_keyword(args, 0, "EVAL") &&
+        sim_arg_equals(args, 1, redlock__first_seen_script) && args->count == 6)
         return SIM_FIRST_SEEN;
-    if (sim_arg_is_keyword(args, 0, "EVAL") && sim_arg_equals(args, 1, redlock__mark_script) &&
-        args->count == 8)
+    if (sim_arg_is_keyword(args, 0, "EVAL") &&
+        sim_arg_equals(args, 1, redlock__write_record_script) && args->count == 8)
         return SIM_WRITE_RECORD;
-    if (sim_arg_is_keyword(args, 0, "EVAL") && sim_arg_equals(args, 1, redlock__recover_script) &&
-        args->count == 9)
+    if (sim_arg_is_keyword(args, 0, "EVAL") &&
+        sim_arg_equals(args, 1, redlock__fence_recover_script) && args->count == 9)
         return SIM_RECOVER;
-    if (sim_arg_is_keyword(args, 0, "EVAL") && sim_arg_equals(args, 1, redlock__grant_script) &&
-        args->count == 10)
+    if (sim_arg_is_keyword(args, 0, "EVAL") &&
+        sim_arg_equals(args, 1, redlock__fence_acquire_script) && args->count == 10)
         return SIM_GRANT;
-    if (sim_arg_is_keyword(args, 0, "EVAL") && sim_arg_equals(args, 1, redlock__settle_script) &&
-        args->count == 9)
+    if (sim_arg_is_keyword(args, 0, "EVAL") &&
+        sim_arg_equals(args, 1, redlock__fence_commit_script) && args->count == 9)
         return SIM_COMMIT;
     if (sim_arg_is_keyword(args, 0, "EVAL") && sim_arg_equals(args, 2, "1") && args->count >= 5) {
         if (sim_arg_equals(args, 1, redlock__extend_script) &&
@@ -134,7 +134,7 @@ enum sim_command sim_classify(const struct sim_args *args)
             return SIM_EXTEND;
         if (sim_arg_equals(args, 1, redlock__release_script) && args->count == 5)
             return SIM_RELEASE;
-        if (sim_arg_equals(args, 1, redlock__release_asking_script) && args->count == 5)
+        if (sim_arg_equals(args, 1, redlock__release_check_waiters_script) && args->count == 5)
             return SIM_RELEASE;
     }
     return SIM_UNKNOWN;

@@ -114,7 +114,7 @@ static bool pull_event(struct sim *sim, uint32_t client)
 /* Open or close connection `i` as the engine requests. Return false if there is no request. */
 static bool run_conn_task(struct sim *sim, uint32_t client, uint32_t i)
 {
-    struct redlock__conn *node = redlock__engine_node(sim->clients[client].engine, i);
+    struct redlock__conn *node = redlock__engine_conn(sim->clients[client].engine, i);
     enum redlock__conn_task task =
         node == NULL ? REDLOCK__TASK_NONE : redlock__conn_take_task(node, clock_of(sim, client));
     struct sim_conn *conn = sim_conn_of(sim, client, i);
@@ -132,7 +132,7 @@ static bool run_conn_task(struct sim *sim, uint32_t client, uint32_t i)
 /* Send some of the output of connection `i`. Return false if nothing was sent. */
 static bool send_output(struct sim *sim, uint32_t client, uint32_t i)
 {
-    struct redlock__conn *node = redlock__engine_node(sim->clients[client].engine, i);
+    struct redlock__conn *node = redlock__engine_conn(sim->clients[client].engine, i);
     struct sim_conn *conn = sim_conn_of(sim, client, i);
     size_t len = 0;
     const char *data = node == NULL ? "" : redlock__conn_output(node, &len);
@@ -213,7 +213,7 @@ static void close_if_flushed(struct sim *sim, uint32_t client)
 {
     struct sim_client *c = &sim->clients[client];
     if (c->closing && !c->driving &&
-        (sim->now_ns >= c->close_by_ns || !redlock__engine_flushing(c->engine)))
+        (sim->now_ns >= c->close_by_ns || !redlock__engine_is_flushing(c->engine)))
         end_client(sim, client, true);
 }
 
@@ -226,7 +226,7 @@ void sim_drive(struct sim *sim, uint32_t client)
     c->driving = true;
     for (uint32_t turns = 0; more; turns++) {
         more = false;
-        for (uint32_t i = 0; i < redlock__engine_links(c->engine); i++)
+        for (uint32_t i = 0; i < redlock__engine_conn_count(c->engine); i++)
             more = run_conn_task(sim, client, i) || send_output(sim, client, i) || more;
         more = pull_event(sim, client) || more;
         if (turns == MAX_TURNS) {
@@ -253,7 +253,7 @@ static void report_connect_result(struct sim *sim, struct sim_conn *conn)
         conn->reported = true;
         redlock__engine_connected(c->engine, conn->link, clock_of(sim, conn->client));
     } else if (conn->end_at_client) {
-        redlock__engine_node_failed(c->engine, conn->link, "connection refused",
+        redlock__engine_conn_failed(c->engine, conn->link, "connection refused",
                                     clock_of(sim, conn->client));
     }
 }
@@ -275,7 +275,7 @@ static void deliver_input(struct sim *sim, struct sim_conn *conn)
     }
     conn->at_client.len = 0;
     if (conn->end_at_client && conn->reported)
-        redlock__engine_node_failed(c->engine, conn->link, "connection closed", now_ns);
+        redlock__engine_conn_failed(c->engine, conn->link, "connection closed", now_ns);
 }
 
 void sim_client_connected(struct sim *sim, struct sim_conn *conn)

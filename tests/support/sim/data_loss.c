@@ -31,9 +31,9 @@ static struct data_loss *current;
 
 void sim_write_record(struct sim *sim, uint32_t node, bool durable)
 {
-    struct redlock__record record = {.fleet = 7,
+    struct redlock__record record = {.membership_id = 7,
                                      .member = node + 1,
-                                     .n = sim->config.n,
+                                     .node_count = sim->config.n,
                                      .quorum = sim->config.n / 2 + 1,
                                      .max_ttl_ms = sim->config.max_ttl_ms,
                                      .durable = durable,

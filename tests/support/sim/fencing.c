@@ -44,7 +44,8 @@ void sim_init_fencing(struct sim *sim, uint32_t node, int64_t number)
     sim_write_record(sim, node, false);
     sim_server_run_id(&sim->servers[node], epoch.run_id);
     redlock__epoch_format(&epoch, text);
-    (void)sim_server_set_score(&sim->servers[node], REDLOCK__FLOOR_KEY, text, number, sim->now_ns);
+    (void)sim_server_set_score(&sim->servers[node], REDLOCK__HIGH_WATER_KEY, text, number,
+                               sim->now_ns);
 }
 
 /* ---- clients ------------------------------------------------------------ */
@@ -72,7 +73,7 @@ static void record_token(struct fencing *workload, uint32_t client)
         workload->history[workload->count++] = latest;
     workload->result.acquired++;
     workload->result.committed +=
-        workload->locks[client]->lease->round_command == REDLOCK__CMD_SETTLE;
+        workload->locks[client]->lease->round_command == REDLOCK__CMD_FENCE_COMMIT;
 }
 
 /* Start a fenced acquire with random options and record its start time. */
@@ -166,8 +167,9 @@ static void restart_with_new_epoch(struct fencing *workload, uint32_t node)
     int64_t number = 0;
 
     for (uint32_t i = 0; i < sim->config.n; i++) {
-        const struct sim_entry *high_water = sim_server_find(
-            &sim->servers[i], 0, REDLOCK__FLOOR_KEY, strlen(REDLOCK__FLOOR_KEY), sim->now_ns);
+        const struct sim_entry *high_water =
+            sim_server_find(&sim->servers[i], 0, REDLOCK__HIGH_WATER_KEY,
+                            strlen(REDLOCK__HIGH_WATER_KEY), sim->now_ns);
         if (high_water != NULL && high_water->score > number)
             number = high_water->score;
     }
@@ -211,7 +213,7 @@ static void inject_fault(struct sim *sim, void *context)
 /* Return true if a node has restarted and has an epoch for its current run. */
 static bool has_recovered(struct sim *sim, uint32_t node)
 {
-    const char *text = sim_value(sim, node, REDLOCK__FLOOR_KEY);
+    const char *text = sim_value(sim, node, REDLOCK__HIGH_WATER_KEY);
     struct redlock__epoch epoch;
     char run_id[41];
 

@@ -159,7 +159,7 @@ static struct sim_conn *conn_by_id(struct sim *sim, uint64_t id)
 
 void sim_net_connect(struct sim *sim, uint32_t client, uint32_t link_no)
 {
-    uint32_t node = redlock__engine_primary(sim->clients[client].engine, link_no);
+    uint32_t node = redlock__engine_conn_node(sim->clients[client].engine, link_no);
     struct sim_conn *conn = calloc(1, sizeof(*conn));
     if (conn == NULL)
         abort();

@@ -56,7 +56,7 @@ struct sim_lock *scenario_hold_all(struct sim *sim, int64_t ttl_ms)
     sim_run(sim, 5 * SIM_MS);
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(redlock__count(lock->lease->counted), sim->config.n);
+    ck_assert_uint_eq(redlock__count_nodes(lock->lease->counted), sim->config.n);
     return lock;
 }
 

@@ -315,7 +315,7 @@ static int64_t release_result(struct sim_server *server, struct sim_peer *peer,
     char key[sizeof REDLOCK__WAITING_PREFIX + REDLOCK_MAX_KEY_LEN];
     size_t prefix = strlen(REDLOCK__WAITING_PREFIX), len = args->len[3];
 
-    if (!sim_arg_equals(args, 1, redlock__release_asking_script) ||
+    if (!sim_arg_equals(args, 1, redlock__release_check_waiters_script) ||
         server->error[SIM_WAITING] != NULL || len > sizeof key - prefix)
         return status;
     memcpy(key, REDLOCK__WAITING_PREFIX, prefix);

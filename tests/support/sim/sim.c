@@ -53,10 +53,10 @@ static void make_client(struct sim *sim, uint32_t c)
         node->client_name = "sim";
         node->database = config->database;
         node->connect_timeout_ns = config->connect_timeout_ms * SIM_MS;
-        node->silence_limit_ns = config->response_timeout_ms * SIM_MS;
+        node->read_timeout_ns = config->response_timeout_ms * SIM_MS;
         node->seed = sim_random(&sim->random);
     }
-    struct redlock__engine_config engine = {.n = config->n,
+    struct redlock__engine_config engine = {.node_count = config->n,
                                             .nodes = sim->node_configs[c],
                                             .quorum = config->quorum,
                                             .drift_ppm = config->drift_ppm,

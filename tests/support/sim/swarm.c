@@ -409,7 +409,7 @@ static void check_liveness(struct swarm *swarm)
             sim_violate(sim, SIM_CHECK_BOUNDS, "client %u cannot lock after the faults ended", c);
         if (lock != NULL)
             (void)sim_release_now(sim, lock);
-        if (redlock__engine_flushing(sim->clients[c].engine))
+        if (redlock__engine_is_flushing(sim->clients[c].engine))
             sim_run(sim, 100 * SIM_MS);
         if (sim_stats(sim, c).leases != 0)
             sim_violate(sim, SIM_CHECK_BOUNDS, "client %u has leaked leases", c);

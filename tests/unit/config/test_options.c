@@ -103,7 +103,7 @@ START_TEST(test_valid_uri_is_parsed)
     assert_text(endpoint.password, g->password);
     ck_assert_uint_eq(endpoint.port, g->port);
     ck_assert_uint_eq(endpoint.database, g->database);
-    ck_assert(endpoint.local == g->local);
+    ck_assert(endpoint.unix_socket == g->local);
     ck_assert(endpoint.numeric == g->numeric);
     redlock__endpoint_clear(&endpoint);
 }
@@ -334,7 +334,7 @@ START_TEST(test_defaults)
 {
     struct redlock__settings *settings = create_settings(three, 3);
 
-    ck_assert_uint_eq(settings->n, 3);
+    ck_assert_uint_eq(settings->node_count, 3);
     ck_assert_uint_eq(settings->quorum, 0); /* These two default to the membership record. */
     ck_assert_int_eq(settings->max_ttl_ms, 0);
     ck_assert_uint_eq(settings->drift_ppm, 10000);

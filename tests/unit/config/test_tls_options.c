@@ -71,7 +71,7 @@ START_TEST(test_valid_uri_is_parsed)
     }
     ck_assert_int_eq(rc, 0);
     ck_assert(endpoint.tls);
-    ck_assert(!endpoint.local);
+    ck_assert(!endpoint.unix_socket);
     ck_assert(endpoint.numeric == g->numeric);
     ck_assert_str_eq(endpoint.address, g->address);
     ck_assert_str_eq(endpoint.host, g->host);
@@ -148,7 +148,7 @@ START_TEST(test_options_are_copied)
     options.tls_min = 13;
     ck_assert_int_eq(redlock__settings_new(&options, &settings, text, sizeof text), 0);
     ca[0] = cert[0] = key[0] = name[0] = 'X';
-    ck_assert(settings->tls.wanted);
+    ck_assert(settings->tls.enabled);
     ck_assert_str_eq(settings->tls.ca_file, "ca");
     ck_assert_str_eq(settings->tls.cert_file, "cert");
     ck_assert_str_eq(settings->tls.key_file, "key");
@@ -164,7 +164,7 @@ START_TEST(test_default_is_no_tls)
     struct redlock__settings *settings;
 
     ck_assert_int_eq(redlock__settings_new(&options, &settings, text, sizeof text), 0);
-    ck_assert(!settings->tls.wanted);
+    ck_assert(!settings->tls.enabled);
     ck_assert_ptr_null(settings->tls.ca_file);
     redlock__settings_free(settings);
     options.size = offsetof(redlock_options, ca_file); /* a caller built with an older header */

@@ -39,7 +39,7 @@ static const struct redlock__conn_config auth_config = {
     .client_name = "lib",
     .database = 3,
     .connect_timeout_ns = MS(1000),
-    .silence_limit_ns = MS(2000),
+    .read_timeout_ns = MS(2000),
 };
 
 /* The server info queries, in handshake order. */
@@ -95,8 +95,8 @@ START_TEST(test_handshake_sends_auth_select_and_name)
     ck_assert_mem_eq(out, handshake, len);
     redlock__conn_sent(conn, len);
 
-    ck_assert(redlock__conn_owes(conn));
-    ck_assert_uint_eq(redlock__conn_pending(conn), 0);
+    ck_assert(redlock__conn_awaits_reply(conn));
+    ck_assert_uint_eq(redlock__conn_pending_count(conn), 0);
     receive("+OK\r\n+OK\r\n-NOPERM no client rights\r");
     ck_assert_str_eq(pull_all(), "");
     ck_assert_int_eq(redlock__conn_phase(conn), REDLOCK__CONN_HANDSHAKE);
@@ -109,7 +109,7 @@ START_TEST(test_handshake_sends_auth_select_and_name)
     receive(rest + sizeof(rest) - 2); /* the last byte of the last reply */
     ck_assert_str_eq(pull_all(), "");
     ck_assert_int_eq(redlock__conn_phase(conn), REDLOCK__CONN_READY);
-    ck_assert(!redlock__conn_owes(conn));
+    ck_assert(!redlock__conn_awaits_reply(conn));
     ck_assert_uint_eq(redlock__conn_connects(conn), 1);
     teardown();
 }
@@ -145,7 +145,7 @@ START_TEST(test_rejected_handshake_reports_the_server_error)
     receive(fatal_replies[_i].replies);
     ck_assert_str_eq(pull_all(), "");
     assert_down(fatal_replies[_i].text);
-    ck_assert_ptr_null(strstr(redlock__conn_text(conn), "hunter"));
+    ck_assert_ptr_null(strstr(redlock__conn_last_error(conn), "hunter"));
     ck_assert_int_eq(redlock__conn_take_task(conn, now), REDLOCK__TASK_CLOSE);
     ck_assert_uint_eq(redlock__conn_connects(conn), 0);
     ck_assert_uint_eq(redlock__conn_disconnects(conn), 0);
@@ -211,7 +211,7 @@ END_TEST
 
 static bool is_queried_later(int kind)
 {
-    return kind == REDLOCK__FACT_SEEN;
+    return kind == REDLOCK__INFO_FIRST_SEEN;
 }
 
 START_TEST(test_handshake_records_server_info)
@@ -223,16 +223,16 @@ START_TEST(test_handshake_records_server_info)
     now += MS(3);
     receive(HANDSHAKE_REPLIES);
     pull_all();
-    for (int i = 0; i < REDLOCK__FACTS; i++) {
-        ck_assert_int_eq(info->given[i], !is_queried_later(i));
-        ck_assert_str_eq(info->refusal[i], "");
+    for (int i = 0; i < REDLOCK__INFO_KINDS; i++) {
+        ck_assert_int_eq(info->known[i], !is_queried_later(i));
+        ck_assert_str_eq(info->errors[i], "");
     }
     ck_assert_str_eq(info->run_id, RUN_ID);
     ck_assert_int_eq(info->uptime_s, 100);
     ck_assert_int_eq(info->uptime_read_ns, now);
-    ck_assert(info->durable && !info->replica && !info->marked);
+    ck_assert(info->durable && !info->replica && !info->has_record);
     ck_assert_int_eq(info->sample.server_us, INT64_C(1700000000123456));
-    ck_assert_int_eq(info->sample.asked_ns, queued_ns); /* the time at which it was queued */
+    ck_assert_int_eq(info->sample.sent_ns, queued_ns); /* the time at which it was queued */
     ck_assert_int_eq(info->sample.read_ns, now);
 }
 END_TEST
@@ -245,25 +245,25 @@ static const struct {
 } failed_queries[] = {
     {"+OK\r\n-NOPERM no info\r\n" REPLICATION_REPLY MEMORY_REPLY SETTINGS_REPLY RECORD_REPLY
          FENCE_REPLY TIME_REPLY,
-     REDLOCK__FACT_SERVER, "NOPERM no info"},
+     REDLOCK__INFO_SERVER, "NOPERM no info"},
     {"+OK\r\n" SERVER_REPLY
      "-NOPERM no info\r\n" MEMORY_REPLY SETTINGS_REPLY RECORD_REPLY FENCE_REPLY TIME_REPLY,
-     REDLOCK__FACT_REPLICATION, "NOPERM no info"},
+     REDLOCK__INFO_REPLICATION, "NOPERM no info"},
     {"+OK\r\n" SERVER_REPLY REPLICATION_REPLY MEMORY_REPLY
      "-ERR unknown command 'CONFIG'\r\n" RECORD_REPLY FENCE_REPLY TIME_REPLY,
-     REDLOCK__FACT_SETTINGS, "ERR unknown command 'CONFIG'"},
+     REDLOCK__INFO_SETTINGS, "ERR unknown command 'CONFIG'"},
     {"+OK\r\n" SERVER_REPLY REPLICATION_REPLY MEMORY_REPLY SETTINGS_REPLY
      "-NOPERM no get\r\n" FENCE_REPLY TIME_REPLY,
-     REDLOCK__FACT_MARKER, "NOPERM no get"},
+     REDLOCK__INFO_RECORD, "NOPERM no get"},
     {"+OK\r\n" SERVER_REPLY REPLICATION_REPLY MEMORY_REPLY SETTINGS_REPLY
      "-WRONGTYPE a hash\r\n" FENCE_REPLY TIME_REPLY,
-     REDLOCK__FACT_MARKER, "WRONGTYPE a hash"},
+     REDLOCK__INFO_RECORD, "WRONGTYPE a hash"},
     {"+OK\r\n" SERVER_REPLY REPLICATION_REPLY MEMORY_REPLY SETTINGS_REPLY RECORD_REPLY FENCE_REPLY
      "-NOPERM no time\r\n",
-     REDLOCK__FACT_CLOCK, "NOPERM no time"},
+     REDLOCK__INFO_CLOCK, "NOPERM no time"},
     {"+OK\r\n" SERVER_REPLY REPLICATION_REPLY MEMORY_REPLY SETTINGS_REPLY RECORD_REPLY FENCE_REPLY
      ":1700000000\r\n",
-     REDLOCK__FACT_CLOCK, "malformed reply"},
+     REDLOCK__INFO_CLOCK, "malformed reply"},
 };
 
 START_TEST(test_failed_query_does_not_fail_the_handshake)
@@ -274,10 +274,10 @@ START_TEST(test_failed_query_does_not_fail_the_handshake)
     receive(failed_queries[_i].replies);
     ck_assert_str_eq(pull_all(), "");
     ck_assert_int_eq(redlock__conn_phase(conn), REDLOCK__CONN_READY);
-    for (int i = 0; i < REDLOCK__FACTS; i++) {
+    for (int i = 0; i < REDLOCK__INFO_KINDS; i++) {
         bool refused = i == (int)failed_queries[_i].refused;
-        ck_assert_int_eq(info->given[i], !refused && !is_queried_later(i));
-        ck_assert_str_eq(info->refusal[i], refused ? failed_queries[_i].text : "");
+        ck_assert_int_eq(info->known[i], !refused && !is_queried_later(i));
+        ck_assert_str_eq(info->errors[i], refused ? failed_queries[_i].text : "");
     }
 }
 END_TEST
@@ -290,8 +290,8 @@ START_TEST(test_reconnect_clears_server_info)
     now = redlock__conn_next_deadline(conn);
     start_handshake();
     ck_assert_str_eq(redlock__conn_server_info(conn)->run_id, "");
-    ck_assert(!redlock__conn_server_info(conn)->given[REDLOCK__FACT_SERVER]);
-    ck_assert(!redlock__conn_server_info(conn)->given[REDLOCK__FACT_CLOCK]);
+    ck_assert(!redlock__conn_server_info(conn)->known[REDLOCK__INFO_SERVER]);
+    ck_assert(!redlock__conn_server_info(conn)->known[REDLOCK__INFO_CLOCK]);
 }
 END_TEST
 
@@ -299,8 +299,8 @@ static void queue_time_query(uint32_t round)
 {
     struct redlock__bytes bytes;
     struct redlock__tag tag = {.command = REDLOCK__CMD_TIME, .round = round};
-    ck_assert(redlock__conn_request(conn, &tag, redlock__encode_fact(&bytes, REDLOCK__CMD_TIME),
-                                    now + MS(50), now));
+    ck_assert(redlock__conn_request(
+        conn, &tag, redlock__encode_info_query(&bytes, REDLOCK__CMD_TIME), now + MS(50), now));
     redlock__bytes_free(&bytes);
 }
 
@@ -321,7 +321,7 @@ START_TEST(test_array_may_be_split_at_every_byte)
     receive(later_time + first);
     ck_assert_str_eq(pull_all(), "A1+;");
     ck_assert_int_eq(info->sample.server_us, INT64_C(1700000009000042));
-    ck_assert_int_eq(info->sample.asked_ns, now - MS(1));
+    ck_assert_int_eq(info->sample.sent_ns, now - MS(1));
     ck_assert_int_eq(info->sample.read_ns, now);
     receive("+OK\r\n");
     ck_assert_str_eq(pull_all(), "A2+;");
@@ -338,7 +338,7 @@ START_TEST(test_late_reply_updates_server_info)
     receive(later_time);
     ck_assert_str_eq(pull_all(), "L1+;");
     ck_assert_int_eq(redlock__conn_server_info(conn)->sample.server_us, INT64_C(1700000009000042));
-    ck_assert_int_eq(redlock__conn_server_info(conn)->sample.asked_ns, now - MS(50));
+    ck_assert_int_eq(redlock__conn_server_info(conn)->sample.sent_ns, now - MS(50));
 }
 END_TEST
 
@@ -370,11 +370,11 @@ START_TEST(test_nil_has_no_text_of_an_earlier_reply)
     send_all();
     receive("$5\r\ntoken\r\n");
     ck_assert(redlock__conn_pull(conn, now, &event));
-    ck_assert_str_eq(event.answer.text, "token");
+    ck_assert_str_eq(event.reply.text, "token");
     receive("$-1\r\n");
     ck_assert(redlock__conn_pull(conn, now, &event));
-    ck_assert_int_eq(event.answer.vote, REDLOCK_VOTE_FREE);
-    ck_assert_str_eq(event.answer.text, "");
+    ck_assert_int_eq(event.reply.vote, REDLOCK_VOTE_FREE);
+    ck_assert_str_eq(event.reply.text, "");
 }
 END_TEST
 
@@ -384,11 +384,11 @@ START_TEST(test_replies_match_requests_in_order)
     ck_assert(queue_request(REDLOCK__CMD_SET, 1, 50));
     ck_assert(queue_request(REDLOCK__CMD_RELEASE, 2, 50));
     ck_assert(queue_request(REDLOCK__CMD_SET, 3, 50));
-    ck_assert_uint_eq(redlock__conn_pending(conn), 3);
+    ck_assert_uint_eq(redlock__conn_pending_count(conn), 3);
     send_all();
     receive("+OK\r\n:0\r\n-OOM no memory\r\n");
     ck_assert_str_eq(pull_all(), "A1+;A2;A3OOM no memory;");
-    ck_assert_uint_eq(redlock__conn_pending(conn), 0);
+    ck_assert_uint_eq(redlock__conn_pending_count(conn), 0);
     now = redlock__conn_next_deadline(conn);
     ck_assert_str_eq(pull_due(), "");
     ck_assert_int_eq(redlock__conn_next_deadline(conn), REDLOCK__NEVER);
@@ -464,7 +464,7 @@ START_TEST(test_large_batch_of_replies_is_read)
     for (; redlock__conn_pull(conn, now, &event); pulled++)
         ck_assert_uint_eq(event.tag.round, pulled);
     ck_assert_uint_eq(pulled, REQUESTS);
-    ck_assert(!redlock__conn_owes(conn));
+    ck_assert(!redlock__conn_awaits_reply(conn));
 }
 END_TEST
 
@@ -560,7 +560,7 @@ static void assert_same_in_chunks(size_t (*next_len)(size_t offset))
             queue_seven_requests();
     }
     ck_assert_str_eq(all, expected_trace);
-    ck_assert(!redlock__conn_owes(conn));
+    ck_assert(!redlock__conn_awaits_reply(conn));
 }
 
 static size_t parameter;

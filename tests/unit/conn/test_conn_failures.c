@@ -58,8 +58,8 @@ START_TEST(test_dropped_request_reports_whether_it_was_sent)
     queue_request(REDLOCK__CMD_RELEASE, 3, 50);
     redlock__conn_sent(conn, len + (size_t)_i); /* _i bytes of the SET */
     redlock__conn_fail(conn, "reset\n", now);
-    ck_assert_uint_eq(redlock__conn_pending(conn), 0);
-    ck_assert(!redlock__conn_owes(conn));
+    ck_assert_uint_eq(redlock__conn_pending_count(conn), 0);
+    ck_assert(!redlock__conn_awaits_reply(conn));
     redlock__conn_output(conn, &len);
     ck_assert_uint_eq(len, 0);
     ck_assert_str_eq(pull_all(),
@@ -123,7 +123,7 @@ START_TEST(test_malformed_reply_fails_the_connection)
     receive(garbage[_i].bytes);
     ck_assert_str_eq(pull_all(), garbage[_i].trace);
     ck_assert_int_eq(redlock__conn_phase(conn), REDLOCK__CONN_DOWN);
-    ck_assert_int_eq(strncmp(redlock__conn_text(conn), "protocol error: ", 16), 0);
+    ck_assert_int_eq(strncmp(redlock__conn_last_error(conn), "protocol error: ", 16), 0);
 }
 END_TEST
 
@@ -222,8 +222,8 @@ START_TEST(test_long_value_is_truncated)
                 replies++;
                 ck_assert_int_eq(event.result, REDLOCK__RESULT_REPLY);
                 ck_assert_uint_eq(event.tag.round, i);
-                ck_assert_int_eq(event.answer.vote, REDLOCK_VOTE_OTHER_OWNER);
-                ck_assert_uint_eq(strspn(event.answer.text, "x"), REDLOCK_TEXT_LEN - 1);
+                ck_assert_int_eq(event.reply.vote, REDLOCK_VOTE_OTHER_OWNER);
+                ck_assert_uint_eq(strspn(event.reply.text, "x"), REDLOCK_TEXT_LEN - 1);
             }
         }
         ck_assert_uint_eq(replies, 1);
@@ -360,13 +360,13 @@ START_TEST(test_reconnect_now_is_rate_limited)
     for (int64_t backoff = 20; backoff < 1000; backoff *= 2)
         fail_to_connect(backoff);
     ck_assert_int_eq(redlock__conn_take_task(conn, now), REDLOCK__TASK_CONNECT);
-    redlock__conn_hurry(conn, now); /* no effect while connecting */
+    redlock__conn_reconnect_now(conn, now); /* no effect while connecting */
     redlock__conn_fail(conn, "refused", now);
     redlock__conn_take_task(conn, now);
-    now += MS(REDLOCK__HURRY_MS);
-    redlock__conn_hurry(conn, now);
+    now += MS(REDLOCK__RECONNECT_INTERVAL_MS);
+    redlock__conn_reconnect_now(conn, now);
     ck_assert(!redlock__conn_has_task(conn, now));
-    redlock__conn_hurry(conn, now + 1);
+    redlock__conn_reconnect_now(conn, now + 1);
     ck_assert_int_eq(redlock__conn_take_task(conn, now + 1), REDLOCK__TASK_CONNECT);
 }
 END_TEST
@@ -432,7 +432,7 @@ static bool run_with_failures(long fail_at)
         redlock__conn_fail(conn, "closed by the server", now);
         while (redlock__conn_pull(conn, now, &event))
             ended++;
-        ok = ok && queued == ended && redlock__conn_pending(conn) == 0 &&
+        ok = ok && queued == ended && redlock__conn_pending_count(conn) == 0 &&
              redlock__conn_phase(conn) == REDLOCK__CONN_DOWN;
     }
     redlock__conn_free(conn);
@@ -484,7 +484,7 @@ START_TEST(test_replica_is_reconnected_at_a_limited_rate)
     now++;
     ck_assert_int_eq(redlock__conn_next_deadline(conn), now);
     (void)pull_due();
-    ck_assert_mem_eq(redlock__conn_text(conn), replica_errors[_i] + 1,
+    ck_assert_mem_eq(redlock__conn_last_error(conn), replica_errors[_i] + 1,
                      strlen(replica_errors[_i]) - 3);
     ck_assert_int_eq(redlock__conn_take_task(conn, now), REDLOCK__TASK_CLOSE);
     make_ready();

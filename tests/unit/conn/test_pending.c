@@ -37,7 +37,7 @@ static struct redlock__pending pop(void)
 
 static uint32_t next_overdue_round(int64_t now_ns)
 {
-    const struct redlock__pending *late = redlock__pending_overdue(&queue, now_ns);
+    const struct redlock__pending *late = redlock__pending_next_overdue(&queue, now_ns);
     return late == NULL ? 0 : late->tag.round;
 }
 
@@ -60,11 +60,11 @@ START_TEST(test_growth_preserves_order)
         for (int k = 0; k < 2; k++)
             ck_assert_uint_eq(pop().tag.round, ++out);
         ck_assert_uint_eq(queue.count, in - out);
-        ck_assert_uint_eq(queue.size & (queue.size - 1), 0);
+        ck_assert_uint_eq(queue.capacity & (queue.capacity - 1), 0);
         for (uint32_t i = 0; i < queue.count; i++)
             ck_assert_uint_eq(redlock__pending_at(&queue, i)->tag.round, out + i + 1);
     }
-    ck_assert_uint_ge(queue.size, 200);
+    ck_assert_uint_ge(queue.capacity, 200);
 }
 END_TEST
 
@@ -209,7 +209,7 @@ static void run_random_step(int64_t now_ns)
         ck_assert_int_eq(pending.timed_out, list[first].late);
         first++;
     } else {
-        const struct redlock__pending *late = redlock__pending_overdue(&queue, now_ns);
+        const struct redlock__pending *late = redlock__pending_next_overdue(&queue, now_ns);
         if (late != NULL)
             assert_late(late->tag.round, now_ns);
         else
@@ -240,7 +240,7 @@ static uint32_t count_overdue(int64_t now_ns)
 {
     uint32_t count = 0;
 
-    while (redlock__pending_overdue(&queue, now_ns) != NULL)
+    while (redlock__pending_next_overdue(&queue, now_ns) != NULL)
         count++;
     return count;
 }
@@ -251,11 +251,11 @@ START_TEST(test_scan_of_sorted_deadlines_stops_early)
         push(i, 100 + i / 2);
     for (int64_t now_ns = 100; now_ns < 200; now_ns++) {
         for (int k = 0; k < 2; k++) {
-            ck_assert_ptr_nonnull(redlock__pending_overdue(&queue, now_ns));
-            ck_assert_uint_le(queue.sweep - queue.late, 1);
+            ck_assert_ptr_nonnull(redlock__pending_next_overdue(&queue, now_ns));
+            ck_assert_uint_le(queue.scan_next - queue.timed_out_end, 1);
         }
-        ck_assert_ptr_null(redlock__pending_overdue(&queue, now_ns));
-        ck_assert_uint_le(queue.sweep - queue.late, 1);
+        ck_assert_ptr_null(redlock__pending_next_overdue(&queue, now_ns));
+        ck_assert_uint_le(queue.scan_next - queue.timed_out_end, 1);
         ck_assert_int_eq(queue.min_deadline_ns, now_ns + 1);
     }
     push(1000, 201); /* out of deadline order */

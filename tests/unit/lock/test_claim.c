@@ -23,7 +23,7 @@ static struct redlock__lease *const dummy_lease = (struct redlock__lease *)&now;
 static struct redlock__claim make_claim(uint32_t nodes)
 {
     struct redlock__claim claim = {.lease = dummy_lease};
-    redlock__claim_set(&claim, nodes, TTL_MS, now);
+    redlock__claim_set_sent(&claim, nodes, TTL_MS, now);
     return claim;
 }
 
@@ -37,8 +37,8 @@ static void abandon(struct redlock__claim *claim)
 static void reply_to_release(struct redlock__claim *claim, uint32_t node, redlock_vote vote,
                              int64_t retry_ns)
 {
-    if (redlock__claim_removed(claim, UINT32_C(1) << node, vote, false) != 0)
-        claim->again_ns = retry_ns;
+    if (redlock__claim_handle_release_reply(claim, UINT32_C(1) << node, vote, false) != 0)
+        claim->retry_ns = retry_ns;
 }
 
 START_TEST(test_value_survives_a_round_trip)
@@ -46,20 +46,20 @@ START_TEST(test_value_survives_a_round_trip)
     static const char *const texts[] = {"00000000000000000000000000000000",
                                         "ffffffffffffffffffffffffffffffff",
                                         "0123456789abcdeffedcba9876543210"};
-    struct redlock__claim claim = {.token = {0}};
+    struct redlock__claim claim = {.value = {0}};
 
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
-        redlock__claim_take_token(&claim, texts[i]);
-        ck_assert_str_eq(redlock__claim_token(&claim).hex, texts[i]);
+        redlock__claim_import_value(&claim, texts[i]);
+        ck_assert_str_eq(redlock__claim_value(&claim).hex, texts[i]);
     }
     for (unsigned byte = 0; byte < 256; byte++) { /* every byte value */
-        char text[REDLOCK__TOKEN_HEX + 1] = "";
+        char text[REDLOCK__VALUE_DIGITS + 1] = "";
 
-        for (unsigned i = 0; i < sizeof claim.token; i++) {
-            claim.token[i] = (uint8_t)(i % 4 == byte % 4 ? byte : 255 - byte);
-            (void)snprintf(text + 2 * i, 3, "%02x", claim.token[i]);
+        for (unsigned i = 0; i < sizeof claim.value; i++) {
+            claim.value[i] = (uint8_t)(i % 4 == byte % 4 ? byte : 255 - byte);
+            (void)snprintf(text + 2 * i, 3, "%02x", claim.value[i]);
         }
-        ck_assert_str_eq(redlock__claim_token(&claim).hex, text);
+        ck_assert_str_eq(redlock__claim_value(&claim).hex, text);
     }
 }
 END_TEST
@@ -67,15 +67,15 @@ END_TEST
 START_TEST(test_every_written_node_needs_a_release)
 {
     struct redlock__claim claim = make_claim(0x1f);
-    redlock__claim_set_answer(&claim, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__claim_set_answer(&claim, 1 << 1, REDLOCK_VOTE_OTHER_OWNER);
-    redlock__claim_set_answer(&claim, 1 << 2, REDLOCK_VOTE_ERROR);
-    ck_assert_uint_eq(claim.known, 0x01);
-    ck_assert_uint_eq(claim.unanswered, 0x18);
-    ck_assert_uint_eq(redlock__claim_to_remove(&claim, now), 0); /* not before it is abandoned */
+    redlock__claim_handle_set_reply(&claim, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__claim_handle_set_reply(&claim, 1 << 1, REDLOCK_VOTE_OTHER_OWNER);
+    redlock__claim_handle_set_reply(&claim, 1 << 2, REDLOCK_VOTE_ERROR);
+    ck_assert_uint_eq(claim.confirmed, 0x01);
+    ck_assert_uint_eq(claim.set_pending, 0x18);
+    ck_assert_uint_eq(redlock__claim_due_releases(&claim, now), 0); /* not before it is abandoned */
     abandon(&claim);
-    ck_assert_uint_eq(redlock__claim_to_remove(&claim, now), 0x1f);
-    ck_assert(!redlock__claim_done(&claim));
+    ck_assert_uint_eq(redlock__claim_due_releases(&claim, now), 0x1f);
+    ck_assert(!redlock__claim_is_done(&claim));
 }
 END_TEST
 
@@ -83,23 +83,23 @@ START_TEST(test_release_in_flight_is_not_repeated)
 {
     struct redlock__claim claim = make_claim(0x3);
     abandon(&claim);
-    redlock__claim_removing(&claim, UINT32_C(1) << 0);
-    ck_assert_uint_eq(redlock__claim_to_remove(&claim, now), 0x2);
+    redlock__claim_release_sent(&claim, UINT32_C(1) << 0);
+    ck_assert_uint_eq(redlock__claim_due_releases(&claim, now), 0x2);
     reply_to_release(&claim, 0, REDLOCK_VOTE_OURS, retry_time);
-    ck_assert_uint_eq(redlock__claim_to_remove(&claim, now), 0x2);
+    ck_assert_uint_eq(redlock__claim_due_releases(&claim, now), 0x2);
 }
 END_TEST
 
 START_TEST(test_data_loss_still_requires_a_release)
 {
     struct redlock__claim claim = make_claim(0x3);
-    redlock__claim_set_answer(&claim, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__claim_set_answer(&claim, 1 << 1, REDLOCK_VOTE_OURS);
-    redlock__claim_forgotten(&claim, 0);
-    ck_assert_uint_eq(claim.known, 0x2);
-    ck_assert_uint_eq(claim.unanswered, 0);
+    redlock__claim_handle_set_reply(&claim, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__claim_handle_set_reply(&claim, 1 << 1, REDLOCK_VOTE_OURS);
+    redlock__claim_handle_data_loss(&claim, 0);
+    ck_assert_uint_eq(claim.confirmed, 0x2);
+    ck_assert_uint_eq(claim.set_pending, 0);
     abandon(&claim);
-    ck_assert_uint_eq(redlock__claim_to_remove(&claim, now), 0x3);
+    ck_assert_uint_eq(redlock__claim_due_releases(&claim, now), 0x3);
 }
 END_TEST
 
@@ -109,14 +109,14 @@ START_TEST(test_any_non_error_reply_confirms_the_release)
                                          REDLOCK_VOTE_OTHER_OWNER};
     struct redlock__claim claim = make_claim(0x7);
     for (uint32_t i = 0; i < 3; i++)
-        redlock__claim_set_answer(&claim, UINT32_C(1) << i, REDLOCK_VOTE_OURS);
+        redlock__claim_handle_set_reply(&claim, UINT32_C(1) << i, REDLOCK_VOTE_OURS);
     abandon(&claim);
     for (uint32_t i = 0; i < 3; i++) {
-        ck_assert(!redlock__claim_done(&claim));
-        redlock__claim_removing(&claim, UINT32_C(1) << i);
+        ck_assert(!redlock__claim_is_done(&claim));
+        redlock__claim_release_sent(&claim, UINT32_C(1) << i);
         reply_to_release(&claim, i, votes[i], retry_time);
     }
-    ck_assert(redlock__claim_done(&claim));
+    ck_assert(redlock__claim_is_done(&claim));
     ck_assert_int_eq(redlock__claim_next_deadline(&claim), REDLOCK__NEVER);
 }
 END_TEST
@@ -124,74 +124,74 @@ END_TEST
 START_TEST(test_release_is_resent_after_a_disconnect)
 {
     struct redlock__claim claim = make_claim(0x1);
-    redlock__claim_set_answer(&claim, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__claim_handle_set_reply(&claim, 1 << 0, REDLOCK_VOTE_OURS);
     abandon(&claim);
-    redlock__claim_removing(&claim, UINT32_C(1) << 0);
-    redlock__claim_dropped(&claim, 0, false, true);
-    ck_assert_uint_eq(redlock__claim_to_remove(&claim, now), 0x1);
-    redlock__claim_removing(&claim, UINT32_C(1) << 0);
+    redlock__claim_release_sent(&claim, UINT32_C(1) << 0);
+    redlock__claim_handle_disconnect(&claim, 0, false, true);
+    ck_assert_uint_eq(redlock__claim_due_releases(&claim, now), 0x1);
+    redlock__claim_release_sent(&claim, UINT32_C(1) << 0);
     reply_to_release(&claim, 0, REDLOCK_VOTE_OURS, retry_time);
-    ck_assert(redlock__claim_done(&claim)); /* an answered SET cannot be overtaken */
+    ck_assert(redlock__claim_is_done(&claim)); /* an answered SET cannot be overtaken */
 }
 END_TEST
 
 START_TEST(test_release_that_may_overtake_its_set_is_repeated)
 {
     struct redlock__claim claim = make_claim(0x1);
-    redlock__claim_dropped(&claim, 0, true, true);
+    redlock__claim_handle_disconnect(&claim, 0, true, true);
     abandon(&claim);
-    redlock__claim_removing(&claim, UINT32_C(1) << 0);
+    redlock__claim_release_sent(&claim, UINT32_C(1) << 0);
     reply_to_release(&claim, 0, REDLOCK_VOTE_FREE, retry_time);
-    ck_assert_uint_eq(redlock__claim_to_remove(&claim, retry_time - 1), 0);
+    ck_assert_uint_eq(redlock__claim_due_releases(&claim, retry_time - 1), 0);
     ck_assert_int_eq(redlock__claim_next_deadline(&claim), retry_time);
     redlock__claim_handle_deadline(&claim, retry_time);
-    ck_assert_uint_eq(redlock__claim_to_remove(&claim, retry_time), 0x1);
-    redlock__claim_removing(&claim, UINT32_C(1) << 0);
+    ck_assert_uint_eq(redlock__claim_due_releases(&claim, retry_time), 0x1);
+    redlock__claim_release_sent(&claim, UINT32_C(1) << 0);
     reply_to_release(&claim, 0, REDLOCK_VOTE_FREE, 2 * retry_time);
-    ck_assert(redlock__claim_done(&claim)); /* twice is enough */
+    ck_assert(redlock__claim_is_done(&claim)); /* twice is enough */
 }
 END_TEST
 
 START_TEST(test_unwritten_set_needs_no_second_release)
 {
     struct redlock__claim claim = make_claim(0x1);
-    redlock__claim_dropped(&claim, 0, true, false);
-    ck_assert_uint_eq(claim.unanswered, 0);
+    redlock__claim_handle_disconnect(&claim, 0, true, false);
+    ck_assert_uint_eq(claim.set_pending, 0);
     abandon(&claim);
-    redlock__claim_removing(&claim, UINT32_C(1) << 0);
+    redlock__claim_release_sent(&claim, UINT32_C(1) << 0);
     reply_to_release(&claim, 0, REDLOCK_VOTE_FREE, retry_time);
-    ck_assert(redlock__claim_done(&claim));
+    ck_assert(redlock__claim_is_done(&claim));
 }
 END_TEST
 
 START_TEST(test_refused_release_is_retried_once)
 {
     struct redlock__claim claim = make_claim(0x1);
-    redlock__claim_set_answer(&claim, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__claim_handle_set_reply(&claim, 1 << 0, REDLOCK_VOTE_OURS);
     abandon(&claim);
-    redlock__claim_removing(&claim, UINT32_C(1) << 0);
+    redlock__claim_release_sent(&claim, UINT32_C(1) << 0);
     reply_to_release(&claim, 0, REDLOCK_VOTE_ERROR, retry_time);
-    ck_assert_uint_eq(redlock__claim_to_remove(&claim, retry_time - 1), 0);
+    ck_assert_uint_eq(redlock__claim_due_releases(&claim, retry_time - 1), 0);
     redlock__claim_handle_deadline(&claim, retry_time);
-    ck_assert_uint_eq(redlock__claim_to_remove(&claim, retry_time), 0x1);
-    redlock__claim_removing(&claim, UINT32_C(1) << 0);
+    ck_assert_uint_eq(redlock__claim_due_releases(&claim, retry_time), 0x1);
+    redlock__claim_release_sent(&claim, UINT32_C(1) << 0);
     reply_to_release(&claim, 0, REDLOCK_VOTE_ERROR, 2 * retry_time);
-    ck_assert(redlock__claim_done(&claim));
+    ck_assert(redlock__claim_is_done(&claim));
 }
 END_TEST
 
 START_TEST(test_successful_extend_resolves_a_pending_set)
 {
     struct redlock__claim claim = make_claim(0x3);
-    redlock__claim_dropped(&claim, 0, true, true);
-    redlock__claim_extend_answer(&claim, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__claim_extend_answer(&claim, 1 << 1, REDLOCK_VOTE_TIMEOUT);
-    ck_assert_uint_eq(claim.known, 0x1);
-    ck_assert_uint_eq(claim.unanswered, 0x2);
-    redlock__claim_extend_answer(&claim, 1 << 0, REDLOCK_VOTE_FREE);
-    ck_assert_uint_eq(claim.known, 0);
-    redlock__claim_extend_answer(&claim, 1 << 1, REDLOCK_VOTE_OTHER_OWNER);
-    ck_assert_uint_eq(claim.unanswered, 0x2); /* its SET may still arrive */
+    redlock__claim_handle_disconnect(&claim, 0, true, true);
+    redlock__claim_handle_extend_reply(&claim, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__claim_handle_extend_reply(&claim, 1 << 1, REDLOCK_VOTE_TIMEOUT);
+    ck_assert_uint_eq(claim.confirmed, 0x1);
+    ck_assert_uint_eq(claim.set_pending, 0x2);
+    redlock__claim_handle_extend_reply(&claim, 1 << 0, REDLOCK_VOTE_FREE);
+    ck_assert_uint_eq(claim.confirmed, 0);
+    redlock__claim_handle_extend_reply(&claim, 1 << 1, REDLOCK_VOTE_OTHER_OWNER);
+    ck_assert_uint_eq(claim.set_pending, 0x2); /* its SET may still arrive */
 }
 END_TEST
 
@@ -201,37 +201,38 @@ END_TEST
 static void orphan_native_extend(struct redlock__claim *claim, uint32_t node, uint32_t round,
                                  int64_t ttl_ms)
 {
-    redlock__claim_asked(claim, UINT32_C(1) << node, round, ttl_ms, now);
-    redlock__claim_left(claim, node, ttl_ms);
-    claim->asked &= ~(UINT32_C(1) << node);
+    redlock__claim_native_extend_sent(claim, UINT32_C(1) << node, round, ttl_ms, now);
+    redlock__claim_native_extend_orphaned(claim, node, ttl_ms);
+    claim->native_pending &= ~(UINT32_C(1) << node);
 }
 
 START_TEST(test_orphaned_extend_caps_only_longer_ttls)
 {
     struct redlock__claim claim = make_claim(0x7);
     orphan_native_extend(&claim, 0, 1, TTL_MS);
-    ck_assert_uint_eq(redlock__claim_cut(&claim, TTL_MS), 0);
-    ck_assert_uint_eq(redlock__claim_cut(&claim, TTL_MS + 1), 0x1);
-    redlock__claim_extended(&claim, 2 * TTL_MS, now); /* raised on the others */
-    ck_assert_uint_eq(redlock__claim_cut(&claim, TTL_MS), 0);
-    ck_assert_uint_eq(redlock__claim_cut(&claim, 2 * TTL_MS), 0x1);
+    ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, TTL_MS), 0);
+    ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, TTL_MS + 1), 0x1);
+    redlock__claim_extend_sent(&claim, 2 * TTL_MS, now); /* raised on the others */
+    ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, TTL_MS), 0);
+    ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, 2 * TTL_MS), 0x1);
     orphan_native_extend(&claim, 1, 2, 2 * TTL_MS); /* does not cap its own TTL */
-    ck_assert_uint_eq(redlock__claim_cut(&claim, 2 * TTL_MS), 0x1);
-    ck_assert_uint_eq(redlock__claim_cut(&claim, 3 * TTL_MS), 0x3);
-    redlock__claim_extended(&claim, 3 * TTL_MS, now);
-    ck_assert_uint_eq(redlock__claim_cut(&claim, TTL_MS + 1), 0x3); /* the lowest cap applies */
-    ck_assert_uint_eq(redlock__claim_cut(&claim, TTL_MS), 0);
+    ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, 2 * TTL_MS), 0x1);
+    ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, 3 * TTL_MS), 0x3);
+    redlock__claim_extend_sent(&claim, 3 * TTL_MS, now);
+    ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, TTL_MS + 1),
+                      0x3); /* the lowest cap applies */
+    ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, TTL_MS), 0);
 }
 END_TEST
 
 START_TEST(test_older_orphaned_extend_caps_a_raised_ttl)
 {
     struct redlock__claim claim = make_claim(0x7);
-    redlock__claim_asked(&claim, UINT32_C(1) << 0, 1, TTL_MS, now);
-    redlock__claim_asked(&claim, UINT32_C(1) << 0, 2, 2 * TTL_MS, now);
-    redlock__claim_left(&claim, 0, TTL_MS);
-    redlock__claim_left(&claim, 0, 2 * TTL_MS);
-    ck_assert_uint_eq(redlock__claim_cut(&claim, 2 * TTL_MS), 0x1);
+    redlock__claim_native_extend_sent(&claim, UINT32_C(1) << 0, 1, TTL_MS, now);
+    redlock__claim_native_extend_sent(&claim, UINT32_C(1) << 0, 2, 2 * TTL_MS, now);
+    redlock__claim_native_extend_orphaned(&claim, 0, TTL_MS);
+    redlock__claim_native_extend_orphaned(&claim, 0, 2 * TTL_MS);
+    ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, 2 * TTL_MS), 0x1);
 }
 END_TEST
 
@@ -239,14 +240,14 @@ START_TEST(test_newest_reply_clears_pending_native_extends)
 {
     struct redlock__claim claim = make_claim(0x7);
     int64_t ttl_cap_ms;
-    redlock__claim_asked(&claim, UINT32_C(1) << 0, 1, TTL_MS, now);
-    redlock__claim_asked(&claim, UINT32_C(1) << 0, 2, TTL_MS, now);
-    redlock__claim_told(&claim, 0, 1);
-    ck_assert_uint_eq(redlock__claim_share(&claim, &ttl_cap_ms), 0x1);
+    redlock__claim_native_extend_sent(&claim, UINT32_C(1) << 0, 1, TTL_MS, now);
+    redlock__claim_native_extend_sent(&claim, UINT32_C(1) << 0, 2, TTL_MS, now);
+    redlock__claim_native_extend_replied(&claim, 0, 1);
+    ck_assert_uint_eq(redlock__claim_export(&claim, &ttl_cap_ms), 0x1);
     ck_assert_int_eq(ttl_cap_ms, TTL_MS);
-    redlock__claim_told(&claim, 0, 2);
-    ck_assert_uint_eq(redlock__claim_share(&claim, &ttl_cap_ms), 0);
-    ck_assert(claim.shared);
+    redlock__claim_native_extend_replied(&claim, 0, 2);
+    ck_assert_uint_eq(redlock__claim_export(&claim, &ttl_cap_ms), 0);
+    ck_assert(claim.exported);
 }
 END_TEST
 
@@ -255,22 +256,22 @@ START_TEST(test_export_carries_the_lowest_ttl_cap)
     struct redlock__claim claim = make_claim(0x7), other = {.written = 0x7};
     int64_t ttl_cap_ms;
     orphan_native_extend(&claim, 0, 1, TTL_MS);
-    redlock__claim_asked(&claim, UINT32_C(1) << 1, 2, 3 * TTL_MS, now);
-    ck_assert_uint_eq(redlock__claim_share(&claim, &ttl_cap_ms), 0x3);
+    redlock__claim_native_extend_sent(&claim, UINT32_C(1) << 1, 2, 3 * TTL_MS, now);
+    ck_assert_uint_eq(redlock__claim_export(&claim, &ttl_cap_ms), 0x3);
     ck_assert_int_eq(ttl_cap_ms, TTL_MS);
-    redlock__claim_warn(&other, 0x3, ttl_cap_ms);
-    redlock__claim_extended(&other, 10 * TTL_MS, now);
-    ck_assert_uint_eq(redlock__claim_cut(&other, TTL_MS), 0);
-    ck_assert_uint_eq(redlock__claim_cut(&other, TTL_MS + 1), 0x3);
+    redlock__claim_import_ttl_cap(&other, 0x3, ttl_cap_ms);
+    redlock__claim_extend_sent(&other, 10 * TTL_MS, now);
+    ck_assert_uint_eq(redlock__claim_capped_nodes(&other, TTL_MS), 0);
+    ck_assert_uint_eq(redlock__claim_capped_nodes(&other, TTL_MS + 1), 0x3);
 }
 END_TEST
 
 START_TEST(test_key_found_by_an_extend_needs_a_release)
 {
     struct redlock__claim claim = make_claim(0x1);
-    redlock__claim_extend_answer(&claim, 1 << 3, REDLOCK_VOTE_OURS);
+    redlock__claim_handle_extend_reply(&claim, 1 << 3, REDLOCK_VOTE_OURS);
     abandon(&claim);
-    ck_assert_uint_eq(redlock__claim_to_remove(&claim, now), 0x9);
+    ck_assert_uint_eq(redlock__claim_due_releases(&claim, now), 0x9);
 }
 END_TEST
 
@@ -278,14 +279,14 @@ START_TEST(test_releases_stop_when_the_keys_expire)
 {
     struct redlock__claim claim = make_claim(0x3);
     int64_t life_ms = TTL_MS + redlock__drift_ms(TTL_MS, 10000);
-    redlock__claim_set_answer(&claim, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__claim_set_answer(&claim, 1 << 1, REDLOCK_VOTE_OURS);
+    redlock__claim_handle_set_reply(&claim, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__claim_handle_set_reply(&claim, 1 << 1, REDLOCK_VOTE_OURS);
     abandon(&claim);
     ck_assert_int_eq(redlock__claim_next_deadline(&claim), now + life_ms * REDLOCK__MS);
-    redlock__claim_handle_deadline(&claim, claim.gone_ns - 1);
-    ck_assert(!redlock__claim_done(&claim));
-    redlock__claim_handle_deadline(&claim, claim.gone_ns);
-    ck_assert(redlock__claim_done(&claim));
+    redlock__claim_handle_deadline(&claim, claim.expired_ns - 1);
+    ck_assert(!redlock__claim_is_done(&claim));
+    redlock__claim_handle_deadline(&claim, claim.expired_ns);
+    ck_assert(redlock__claim_is_done(&claim));
 }
 END_TEST
 
@@ -294,18 +295,18 @@ START_TEST(test_unanswered_set_prolongs_the_claim)
     struct redlock__claim claim = make_claim(0x1);
     int64_t life_ms = TTL_MS + redlock__drift_ms(TTL_MS, 10000) + ORPHAN_MS;
     abandon(&claim);
-    ck_assert_int_eq(claim.gone_ns, now + life_ms * REDLOCK__MS);
+    ck_assert_int_eq(claim.expired_ns, now + life_ms * REDLOCK__MS);
 }
 END_TEST
 
 START_TEST(test_claim_expiry_uses_the_longest_ttl)
 {
     struct redlock__claim claim = make_claim(0x1);
-    redlock__claim_set_answer(&claim, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__claim_extended(&claim, 5 * TTL_MS, now);
-    redlock__claim_extended(&claim, TTL_MS, 2 * now);
+    redlock__claim_handle_set_reply(&claim, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__claim_extend_sent(&claim, 5 * TTL_MS, now);
+    redlock__claim_extend_sent(&claim, TTL_MS, 2 * now);
     abandon(&claim);
-    ck_assert_int_eq(claim.gone_ns,
+    ck_assert_int_eq(claim.expired_ns,
                      2 * now + (5 * TTL_MS + redlock__drift_ms(5 * TTL_MS, 10000)) * REDLOCK__MS);
 }
 END_TEST
@@ -314,20 +315,20 @@ START_TEST(test_referenced_claim_is_not_done)
 {
     struct redlock__claim claim = make_claim(0);
     claim.requests = 1;
-    ck_assert(!redlock__claim_done(&claim));
+    ck_assert(!redlock__claim_is_done(&claim));
     abandon(&claim);
-    ck_assert(!redlock__claim_done(&claim));
+    ck_assert(!redlock__claim_is_done(&claim));
     claim.requests = 0;
-    ck_assert(redlock__claim_done(&claim));
+    ck_assert(redlock__claim_is_done(&claim));
 }
 END_TEST
 
 START_TEST(test_claim_expiry_saturates)
 {
     struct redlock__claim claim = {.lease = dummy_lease};
-    redlock__claim_set(&claim, 1, INT64_MAX / REDLOCK__MS, INT64_MAX - 5);
+    redlock__claim_set_sent(&claim, 1, INT64_MAX / REDLOCK__MS, INT64_MAX - 5);
     abandon(&claim);
-    ck_assert_int_eq(claim.gone_ns, INT64_MAX);
+    ck_assert_int_eq(claim.expired_ns, INT64_MAX);
 }
 END_TEST
 

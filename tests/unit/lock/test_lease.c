@@ -28,7 +28,7 @@ START_TEST(test_grant_after_the_node_timeout_is_not_counted)
     hold("ooo");
     reply(3, REDLOCK_VOTE_OURS, 5);
     ck_assert_uint_eq(lease->counted, 0x7);
-    ck_assert_uint_eq(claim.known, 0xf);
+    ck_assert_uint_eq(claim.confirmed, 0xf);
     ck_assert_int_eq(lease->nodes[3].vote, REDLOCK_VOTE_OURS); /* still reported */
 }
 END_TEST
@@ -48,7 +48,7 @@ START_TEST(test_single_attempt_returns_its_failure_reason)
     ck_assert_int_eq(lease->result, cases[_i].result);
     ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_DONE);
     ck_assert_uint_eq(take_wants(), REDLOCK__WANT_ABANDON);
-    ck_assert(!redlock__lease_held(lease, at(1)));
+    ck_assert(!redlock__lease_is_held(lease, at(1)));
 }
 END_TEST
 
@@ -62,13 +62,13 @@ START_TEST(test_quorum_after_the_validity_fails_as_expired)
         ck_assert_int_eq(lease->result, REDLOCK_OK);
         return;
     }
-    redlock__lease_answer(lease,
-                          &(struct redlock__lease_vote){.nodes = 1,
-                                                        .command = REDLOCK__CMD_SET,
-                                                        .round_no = lease->round_no,
-                                                        .vote = REDLOCK_VOTE_OURS,
-                                                        .text = ""},
-                          at(1));
+    redlock__lease_handle_vote(lease,
+                               &(struct redlock__lease_vote){.nodes = 1,
+                                                             .command = REDLOCK__CMD_SET,
+                                                             .round_no = lease->round_no,
+                                                             .vote = REDLOCK_VOTE_OURS,
+                                                             .text = ""},
+                               at(1));
     replies(".oo", last_ms + 1);
     ck_assert_int_eq(lease->result, REDLOCK_EXPIRED);
     ck_assert_uint_eq(take_wants(), REDLOCK__WANT_ABANDON);
@@ -84,8 +84,8 @@ START_TEST(test_min_validity_ends_the_hold_early)
     replies("ooo", 100);
     ck_assert_int_eq(lease->result, REDLOCK_OK);
     int64_t end = redlock__held_until(lease->deadline_ns, 500);
-    ck_assert(redlock__lease_held(lease, end - 1));
-    ck_assert(!redlock__lease_held(lease, end));
+    ck_assert(redlock__lease_is_held(lease, end - 1));
+    ck_assert(!redlock__lease_is_held(lease, end));
     ck_assert_int_eq(redlock__lease_next_deadline(lease), end);
     redlock__lease_handle_deadline(lease, &random_state, end);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_LOST);
@@ -116,14 +116,15 @@ START_TEST(test_backoff_stays_within_its_doubling_bounds)
         attempt(now_ms);
         wait_ms = REDLOCK_WAIT_FOREVER;
         for (uint32_t i = 0; i < 3; i++)
-            redlock__lease_answer(lease,
-                                  &(struct redlock__lease_vote){.nodes = UINT32_C(1) << i,
-                                                                .command = REDLOCK__CMD_SET,
-                                                                .round_no = lease->round_no,
-                                                                .vote = REDLOCK_VOTE_OTHER_OWNER,
-                                                                .text = "",
-                                                                .random = &random_state},
-                                  at(now_ms));
+            redlock__lease_handle_vote(
+                lease,
+                &(struct redlock__lease_vote){.nodes = UINT32_C(1) << i,
+                                              .command = REDLOCK__CMD_SET,
+                                              .round_no = lease->round_no,
+                                              .vote = REDLOCK_VOTE_OTHER_OWNER,
+                                              .text = "",
+                                              .random = &random_state},
+                at(now_ms));
         ck_assert_int_eq(lease->state, REDLOCK__LEASE_WAITING);
         int64_t delay_ms = (lease->retry_ns - at(now_ms)) / REDLOCK__MS;
         ck_assert_int_ge(delay_ms, 10);
@@ -177,7 +178,7 @@ START_TEST(test_wait_timeout_aborts_the_attempt)
     ck_assert_uint_eq(take_wants(), REDLOCK__WANT_ABANDON);
     replies("..ooo", 51); /* too late */
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ENDED);
-    ck_assert(!redlock__lease_held(lease, at(51)));
+    ck_assert(!redlock__lease_is_held(lease, at(51)));
 }
 END_TEST
 
@@ -189,15 +190,17 @@ START_TEST(test_ttl_hint_shortens_the_backoff)
     replies("oxx", 1);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ACQUIRING); /* nodes 0, 3 and 4 may still win */
     replies("...x", 1);
-    ck_assert_uint_eq(take_wants(), REDLOCK__WANT_ABANDON | REDLOCK__WANT_PTTL);
-    ck_assert_uint_eq(lease->busy_at, 0xe);
+    ck_assert_uint_eq(take_wants(), REDLOCK__WANT_ABANDON | REDLOCK__WANT_TTL_HINT);
+    ck_assert_uint_eq(lease->busy_nodes, 0xe);
     lease->retry_ns = at(100);
-    redlock__backoff_cut(lease, 30, &random_state, at(2));
+    redlock__backoff_limit_to_ttl(lease, 30, &random_state, at(2));
     ck_assert_int_le(lease->retry_ns, at(2 + 30 + 10));
     ck_assert_int_ge(lease->retry_ns, at(2 + 30));
-    redlock__backoff_cut(lease, 5000, &random_state, at(2)); /* a hint never makes it later */
+    redlock__backoff_limit_to_ttl(lease, 5000, &random_state,
+                                  at(2)); /* a hint never makes it later */
     ck_assert_int_le(lease->retry_ns, at(42));
-    redlock__backoff_cut(lease, -1, &random_state, at(2)); /* a key without a TTL changes nothing */
+    redlock__backoff_limit_to_ttl(lease, -1, &random_state,
+                                  at(2)); /* a key without a TTL changes nothing */
     ck_assert_int_ge(lease->retry_ns, at(32));
 }
 END_TEST
@@ -246,7 +249,7 @@ START_TEST(test_release_result_follows_the_votes)
     redlock__lease_start_release(lease);
     ck_assert_uint_eq(take_wants(), REDLOCK__WANT_RELEASE);
     redlock__lease_begin_release(lease, at(10));
-    ck_assert(!redlock__lease_held(lease, at(10)));
+    ck_assert(!redlock__lease_is_held(lease, at(10)));
     replies(cases[_i].votes, 11);
     ck_assert_int_eq(lease->result, cases[_i].result);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ENDED);
@@ -284,12 +287,12 @@ START_TEST(test_validity_ends_before_the_release_round)
     }
     uint32_t before = lease->round_no;
     redlock__lease_start_release(lease);
-    ck_assert(!redlock__lease_held(lease, at(401)));
+    ck_assert(!redlock__lease_is_held(lease, at(401)));
     for (uint32_t i = 0; i < MAX_N; i++)
         reply_in_round(before, i, _i == 1 ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_OTHER_OWNER, 402);
-    redlock__lease_stepped(lease, 0, 2 * TTL_MS * REDLOCK__MS, at(402));
-    redlock__lease_forgotten(lease, 1, &random_state, at(402));
-    ck_assert(!redlock__lease_held(lease, at(402)));
+    redlock__lease_handle_clock_jump(lease, 0, 2 * TTL_MS * REDLOCK__MS, at(402));
+    redlock__lease_handle_data_loss(lease, 1, &random_state, at(402));
+    ck_assert(!redlock__lease_is_held(lease, at(402)));
     ck_assert_int_eq(redlock__lease_next_deadline(lease), REDLOCK__NEVER);
     ck_assert_int_eq(lease->result, REDLOCK_PENDING);
     ck_assert_uint_eq(take_wants(), REDLOCK__WANT_RELEASE);
@@ -323,7 +326,7 @@ START_TEST(test_cancelled_release_continues_in_the_background)
     ck_assert_int_eq(lease->result, REDLOCK_CANCELLED);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ENDED);
     ck_assert_uint_eq(take_wants(), _i == 1 ? 0 : REDLOCK__WANT_ABANDON);
-    ck_assert(!redlock__lease_held(lease, at(11)));
+    ck_assert(!redlock__lease_is_held(lease, at(11)));
 }
 END_TEST
 

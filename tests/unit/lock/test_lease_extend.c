@@ -62,12 +62,12 @@ END_TEST
 START_TEST(test_newly_confirmed_node_joins_in_the_next_round)
 {
     hold("ooo");
-    ck_assert_uint_eq(claim.known, 0x7);
+    ck_assert_uint_eq(claim.confirmed, 0x7);
     extend(TTL_MS, 10);
     replies("ooo", 11);
     replies("...o", 12); /* late, and not known when the round began */
     ck_assert_uint_eq(lease->counted, 0x7);
-    ck_assert_uint_eq(claim.known, 0xf);
+    ck_assert_uint_eq(claim.confirmed, 0xf);
     extend(TTL_MS, 20);
     ck_assert_uint_eq(lease->may_join, 0xf);
     replies("ooo", 21);
@@ -98,7 +98,7 @@ START_TEST(test_counted_set_below_quorum_loses_the_lease)
     replies(_i == 0 ? "f" : "x", 11);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_LOST);
     ck_assert_int_eq(lease->result, REDLOCK_LOST);
-    ck_assert(!redlock__lease_held(lease, at(11)));
+    ck_assert(!redlock__lease_is_held(lease, at(11)));
     ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_DONE | REDLOCK__EVENT_BIT_LOST);
     ck_assert_uint_eq(take_wants(), 0); /* nothing is set again, and nothing is deleted yet */
 }
@@ -225,7 +225,7 @@ START_TEST(test_successful_renewal_clears_the_failure)
         begin_extend(600 + 600 * k);
         replies("ooo", 601 + 600 * k);
         ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_RENEWED);
-        ck_assert(redlock__lease_held(lease, at(601 + 600 * k)));
+        ck_assert(redlock__lease_is_held(lease, at(601 + 600 * k)));
     }
 }
 END_TEST
@@ -283,20 +283,20 @@ END_TEST
 static void import_lease(uint32_t counted)
 {
     claim = (struct redlock__claim){.lease = lease, .written = 0x1f};
-    lease->grant = &claim;
-    redlock__lease_start_adopted(lease, counted);
+    lease->claim = &claim;
+    redlock__lease_start_imported(lease, counted);
 }
 
 START_TEST(test_imported_lease_is_held_only_after_an_extend)
 {
     lease->renews = true;
     import_lease(0x7);
-    ck_assert(!redlock__lease_held(lease, at(0)));
+    ck_assert(!redlock__lease_is_held(lease, at(0)));
     ck_assert_int_eq(redlock__lease_next_deadline(lease), REDLOCK__NEVER);
     extend(TTL_MS, 10);
     replies("ooo", 11);
     ck_assert_int_eq(lease->result, REDLOCK_OK);
-    ck_assert(redlock__lease_held(lease, at(11)));
+    ck_assert(redlock__lease_is_held(lease, at(11)));
     ck_assert_int_ne(lease->renew_ns, REDLOCK__NEVER);
 }
 END_TEST
@@ -331,7 +331,7 @@ START_TEST(test_imported_lease_survives_a_failed_extend)
     replies("sss", 20);
     ck_assert_int_eq(lease->result, REDLOCK_NO_QUORUM);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_IMPORTED);
-    ck_assert(!redlock__lease_held(lease, at(20)));
+    ck_assert(!redlock__lease_is_held(lease, at(20)));
     extend(TTL_MS, 30);
     replies("ooo", 31);
     ck_assert_int_eq(lease->result, REDLOCK_OK);

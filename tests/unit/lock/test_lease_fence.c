@@ -10,7 +10,7 @@ static void fenced_attempt(void)
     lease->fenced = true;
     redlock__lease_start_acquire(lease, wait_ms, at(0));
     attempt(0);
-    ck_assert_int_eq(lease->round_command, REDLOCK__CMD_GRANT);
+    ck_assert_int_eq(lease->round_command, REDLOCK__CMD_FENCE_ACQUIRE);
     grant_round = lease->round_no;
 }
 
@@ -18,22 +18,22 @@ static void fenced_attempt(void)
 static void deliver_grant(uint32_t node, int64_t fence, int64_t ms)
 {
     struct redlock__lease_vote outcome = {.nodes = UINT32_C(1) << node,
-                                          .command = REDLOCK__CMD_GRANT,
+                                          .command = REDLOCK__CMD_FENCE_ACQUIRE,
                                           .round_no = grant_round,
                                           .vote = REDLOCK_VOTE_OURS,
-                                          .number = fence,
+                                          .fence = fence,
                                           .text = ""};
-    redlock__claim_set_answer(&claim, UINT32_C(1) << node, REDLOCK_VOTE_OURS);
-    redlock__lease_answer(lease, &outcome, at(ms));
+    redlock__claim_handle_set_reply(&claim, UINT32_C(1) << node, REDLOCK_VOTE_OURS);
+    redlock__lease_handle_vote(lease, &outcome, at(ms));
 }
 
 /* Check that the lease requested a commit round, and begin it. */
 static void begin_commit(void)
 {
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ACQUIRING);
-    ck_assert_uint_eq(take_wants(), REDLOCK__WANT_SETTLE);
-    redlock__lease_begin_settle(lease);
-    ck_assert_int_eq(lease->round_command, REDLOCK__CMD_SETTLE);
+    ck_assert_uint_eq(take_wants(), REDLOCK__WANT_COMMIT);
+    redlock__lease_begin_commit(lease);
+    ck_assert_int_eq(lease->round_command, REDLOCK__CMD_FENCE_COMMIT);
 }
 
 /* Deliver the proposals 7, 7 and 8 at 10 ms and begin the commit round. Only node 2 has the chosen
@@ -45,7 +45,7 @@ static void reach_commit_round(void)
     deliver_grant(1, 7, 10);
     deliver_grant(2, 8, 10);
     ck_assert_int_eq(lease->fence, 8);
-    ck_assert_uint_eq(lease->unsettled, 0x1b);
+    ck_assert_uint_eq(lease->uncommitted, 0x1b);
     ck_assert_uint_eq(take_events(), 0);
     ck_assert_int_eq(lease->op, REDLOCK__OP_ACQUIRE);
     begin_commit();
@@ -77,7 +77,7 @@ START_TEST(test_equal_proposals_need_no_commit_round)
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
     ck_assert_int_eq(lease->result, REDLOCK_OK);
     ck_assert_int_eq(lease->fence, 7);
-    ck_assert_uint_eq(lease->unsettled, 0x18);
+    ck_assert_uint_eq(lease->uncommitted, 0x18);
     ck_assert_int_eq(lease->deadline_ns, deadline_from(0));
 }
 END_TEST
@@ -135,7 +135,7 @@ START_TEST(test_retry_discards_earlier_proposals)
     abandon();
     attempt(900);
     grant_round = lease->round_no;
-    ck_assert_int_eq(lease->round_command, REDLOCK__CMD_GRANT);
+    ck_assert_int_eq(lease->round_command, REDLOCK__CMD_FENCE_ACQUIRE);
     for (uint32_t i = 0; i < 3; i++) {
         ck_assert_int_eq(lease->nodes[i].fence, 0);
         deliver_grant(i, 9, 910);
@@ -168,12 +168,12 @@ START_TEST(test_clock_jump_in_either_round_shortens_validity)
     fenced_attempt();
     deliver_grant(0, 7, 10);
     if (_i == 0)
-        redlock__lease_stepped(lease, 0, 300 * REDLOCK__MS, at(10));
+        redlock__lease_handle_clock_jump(lease, 0, 300 * REDLOCK__MS, at(10));
     deliver_grant(1, 7, 10);
     deliver_grant(2, 8, 10);
     begin_commit();
     if (_i == 1)
-        redlock__lease_stepped(lease, 0, 300 * REDLOCK__MS, at(15));
+        redlock__lease_handle_clock_jump(lease, 0, 300 * REDLOCK__MS, at(15));
     replies("oo", 20);
     ck_assert_int_eq(lease->deadline_ns, deadline_from(-300));
 }
@@ -182,7 +182,7 @@ END_TEST
 START_TEST(test_data_loss_withdraws_a_commit)
 {
     reach_commit_round();
-    redlock__lease_forgotten(lease, 2, &random_state, at(15));
+    redlock__lease_handle_data_loss(lease, 2, &random_state, at(15));
     replies("oo", 20);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ACQUIRING);
     replies("...o", 30);
@@ -244,27 +244,29 @@ START_TEST(test_only_a_lower_late_proposal_needs_a_commit)
     static const struct {
         int64_t fence;
         uint32_t wants, uncommitted;
-    } cases[] = {{6, REDLOCK__WANT_SETTLE, 0x18}, {7, 0, 0x10}, {8, 0, 0x10}};
+    } cases[] = {{6, REDLOCK__WANT_COMMIT, 0x18}, {7, 0, 0x10}, {8, 0, 0x10}};
     fenced_attempt();
     for (uint32_t i = 0; i < 3; i++)
         deliver_grant(i, 7, 10);
     (void)take_wants();
     deliver_grant(3, cases[_i].fence, 20);
     ck_assert_uint_eq(take_wants(), cases[_i].wants);
-    ck_assert_uint_eq(lease->unsettled, cases[_i].uncommitted);
+    ck_assert_uint_eq(lease->uncommitted, cases[_i].uncommitted);
     ck_assert_int_eq(lease->fence, 7);
 }
 END_TEST
 
 START_TEST(test_background_commit_is_recorded)
 {
-    struct redlock__lease_vote outcome = {
-        .nodes = 1 << 3, .command = REDLOCK__CMD_SETTLE, .vote = REDLOCK_VOTE_OURS, .text = ""};
+    struct redlock__lease_vote outcome = {.nodes = 1 << 3,
+                                          .command = REDLOCK__CMD_FENCE_COMMIT,
+                                          .vote = REDLOCK_VOTE_OURS,
+                                          .text = ""};
     fenced_attempt();
     for (uint32_t i = 0; i < 3; i++)
         deliver_grant(i, 7, 10);
-    redlock__lease_answer(lease, &outcome, at(20));
-    ck_assert_uint_eq(lease->unsettled, 0x10);
+    redlock__lease_handle_vote(lease, &outcome, at(20));
+    ck_assert_uint_eq(lease->uncommitted, 0x10);
     ck_assert_uint_eq(lease->counted, 0x7);
 }
 END_TEST

@@ -18,15 +18,15 @@ static int64_t deadline_from(int64_t start_ms)
 /* Report that the clocks of `nodes` jumped forward by by_ns. */
 static void jump_clocks(uint32_t nodes, int64_t by_ns, int64_t ms)
 {
-    for (uint32_t i = 0; i < lease->n; i++)
+    for (uint32_t i = 0; i < lease->node_count; i++)
         if ((nodes >> i & 1) != 0)
-            redlock__lease_stepped(lease, i, by_ns, at(ms));
+            redlock__lease_handle_clock_jump(lease, i, by_ns, at(ms));
 }
 
 /* Report that `node` restarted or was flushed. */
 static void lose_data(uint32_t node, int64_t ms)
 {
-    redlock__lease_forgotten(lease, node, &random_state, at(ms));
+    redlock__lease_handle_data_loss(lease, node, &random_state, at(ms));
 }
 
 static void acquire(const char *votes)
@@ -141,7 +141,7 @@ START_TEST(test_unequal_clock_jumps_use_the_quorum_expiry)
 {
     hold_all();
     for (uint32_t i = 0; i < MAX_N; i++)
-        redlock__lease_stepped(lease, i, (int64_t)(i + 1) * jump_ns, at(10));
+        redlock__lease_handle_clock_jump(lease, i, (int64_t)(i + 1) * jump_ns, at(10));
     ck_assert_int_eq(lease->deadline_ns, deadline_from(2) - 3 * jump_ns);
 }
 END_TEST
@@ -163,8 +163,8 @@ START_TEST(test_any_clock_jump_shortens_a_bare_quorum)
     jump_clocks(0x02, jump_ns, 10);
     ck_assert_int_eq(lease->deadline_ns, deadline_from(0) - jump_ns);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
-    ck_assert(redlock__lease_held(lease, at(TTL_MS - DRIFT_MS - 101)));
-    ck_assert(!redlock__lease_held(lease, at(TTL_MS - DRIFT_MS - 100)));
+    ck_assert(redlock__lease_is_held(lease, at(TTL_MS - DRIFT_MS - 101)));
+    ck_assert(!redlock__lease_is_held(lease, at(TTL_MS - DRIFT_MS - 100)));
 }
 END_TEST
 
@@ -263,8 +263,8 @@ END_TEST
 START_TEST(test_clock_jump_shortens_the_first_imported_extend)
 {
     claim = (struct redlock__claim){.lease = lease, .written = 0x1f};
-    lease->grant = &claim;
-    redlock__lease_start_adopted(lease, 0x07);
+    lease->claim = &claim;
+    redlock__lease_start_imported(lease, 0x07);
     jump_clocks(0x07, jump_ns, 1);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_IMPORTED);
     extend(TTL_MS, 10);
@@ -337,7 +337,7 @@ START_TEST(test_data_loss_withdraws_a_grant)
     acquire("oo");
     lose_data(0, 2);
     ck_assert_int_eq(lease->nodes[0].vote, REDLOCK_VOTE_DOWN);
-    ck_assert_str_eq(redlock__lease_text(lease, 0),
+    ck_assert_str_eq(redlock__lease_vote_text(lease, 0),
                      "the node restarted or was flushed after the request");
     replies("..o", 3);
     ck_assert_int_eq(lease->state,
@@ -459,8 +459,8 @@ END_TEST
 START_TEST(test_data_loss_ends_an_imported_lease)
 {
     claim = (struct redlock__claim){.lease = lease, .written = 0x1f};
-    lease->grant = &claim;
-    redlock__lease_start_adopted(lease, 0x07);
+    lease->claim = &claim;
+    redlock__lease_start_imported(lease, 0x07);
     lose_data(0, 1);
     assert_lost(REDLOCK_EXPIRED);
 }

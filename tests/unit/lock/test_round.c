@@ -81,7 +81,7 @@ static bool check_round(uint32_t n, uint32_t quorum, uint32_t counted, const red
         seals++;
     for (uint32_t i = 0; i < n; i++) {
         enum redlock__verdict before = round.verdict;
-        seals += redlock__round_answer(&round, UINT32_C(1) << order[i], votes[order[i]]);
+        seals += redlock__round_vote(&round, UINT32_C(1) << order[i], votes[order[i]]);
         kept = kept && (before == REDLOCK__ROUND_OPEN || before == round.verdict);
     }
     return kept && seals == 1 && round.verdict == expected_verdict(n, quorum, counted, votes);
@@ -167,7 +167,7 @@ START_TEST(test_verdict_is_sealed_exactly_when_certain)
             if (sealed != verdict_is_certain(n, quorum, votes, order, given))
                 ck_abort_msg("n %u, quorum %u, sample %d, after %u answers", n, quorum, k, given);
             if (given < n)
-                redlock__round_answer(&round, UINT32_C(1) << order[given], votes[order[given]]);
+                redlock__round_vote(&round, UINT32_C(1) << order[given], votes[order[given]]);
         }
     }
 }
@@ -194,8 +194,8 @@ START_TEST(test_even_split_is_busy)
         struct redlock__round round;
         redlock__round_begin(&round, redlock__majority(n), all_nodes(n), all_nodes(n), 1);
         for (uint32_t i = 0; i < n; i++)
-            redlock__round_answer(&round, UINT32_C(1) << i,
-                                  i % 2 == 0 ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_OTHER_OWNER);
+            redlock__round_vote(&round, UINT32_C(1) << i,
+                                i % 2 == 0 ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_OTHER_OWNER);
         ck_assert_int_eq(round.verdict, REDLOCK__ROUND_BUSY);
     }
 }
@@ -206,10 +206,10 @@ START_TEST(test_late_replies_do_not_change_the_verdict)
     struct redlock__round round;
     redlock__round_begin(&round, 3, all_nodes(5), all_nodes(5), 1);
     for (uint32_t i = 0; i < 3; i++)
-        redlock__round_answer(&round, UINT32_C(1) << i, REDLOCK_VOTE_TIMEOUT);
+        redlock__round_vote(&round, UINT32_C(1) << i, REDLOCK_VOTE_TIMEOUT);
     ck_assert_int_eq(round.verdict, REDLOCK__ROUND_NO_QUORUM);
     for (uint32_t i = 0; i < 5; i++) {
-        ck_assert(!redlock__round_answer(&round, UINT32_C(1) << i, REDLOCK_VOTE_OURS));
+        ck_assert(!redlock__round_vote(&round, UINT32_C(1) << i, REDLOCK_VOTE_OURS));
         ck_assert_int_eq(round.verdict, REDLOCK__ROUND_NO_QUORUM);
     }
     ck_assert_uint_eq(round.ours, all_nodes(5)); /* the votes are still recorded */
@@ -220,10 +220,10 @@ START_TEST(test_reply_after_a_timeout_counts_in_an_open_round)
 {
     struct redlock__round round;
     redlock__round_begin(&round, 2, all_nodes(3), all_nodes(3), 1);
-    redlock__round_answer(&round, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__round_answer(&round, 1 << 1, REDLOCK_VOTE_TIMEOUT);
+    redlock__round_vote(&round, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__round_vote(&round, 1 << 1, REDLOCK_VOTE_TIMEOUT);
     ck_assert_int_eq(round.verdict, REDLOCK__ROUND_OPEN);
-    ck_assert(redlock__round_answer(&round, 1 << 1, REDLOCK_VOTE_OURS));
+    ck_assert(redlock__round_vote(&round, 1 << 1, REDLOCK_VOTE_OURS));
     ck_assert_int_eq(round.verdict, REDLOCK__ROUND_WON);
 }
 END_TEST
@@ -233,14 +233,14 @@ START_TEST(test_withdrawn_vote_does_not_count)
 {
     struct redlock__round round;
     redlock__round_begin(&round, 2, all_nodes(3), all_nodes(3), 1);
-    redlock__round_answer(&round, 1 << 0, REDLOCK_VOTE_OURS);
-    ck_assert(!redlock__round_answer(&round, 1 << 0, REDLOCK_VOTE_DOWN));
+    redlock__round_vote(&round, 1 << 0, REDLOCK_VOTE_OURS);
+    ck_assert(!redlock__round_vote(&round, 1 << 0, REDLOCK_VOTE_DOWN));
     ck_assert_uint_eq(round.ours, 0);
-    ck_assert_uint_eq(round.owed, 0x6);
-    ck_assert(!redlock__round_answer(&round, 1 << 1, REDLOCK_VOTE_OURS));
-    ck_assert(redlock__round_answer(&round, 1 << 2, REDLOCK_VOTE_OURS));
+    ck_assert_uint_eq(round.pending, 0x6);
+    ck_assert(!redlock__round_vote(&round, 1 << 1, REDLOCK_VOTE_OURS));
+    ck_assert(redlock__round_vote(&round, 1 << 2, REDLOCK_VOTE_OURS));
     ck_assert_int_eq(round.verdict, REDLOCK__ROUND_WON);
-    ck_assert(!redlock__round_answer(&round, 1 << 2, REDLOCK_VOTE_DOWN)); /* sealed */
+    ck_assert(!redlock__round_vote(&round, 1 << 2, REDLOCK_VOTE_DOWN)); /* sealed */
     ck_assert_int_eq(round.verdict, REDLOCK__ROUND_WON);
     ck_assert_uint_eq(round.ours, 2);
 }
@@ -252,9 +252,9 @@ START_TEST(test_skipped_nodes_count_as_failed)
     redlock__round_begin(&round, 2, all_nodes(3), 1, 1);
     ck_assert_int_eq(round.verdict, REDLOCK__ROUND_NO_QUORUM);
     redlock__round_begin(&round, 2, all_nodes(3), all_nodes(3), 1);
-    redlock__round_answer(&round, 1 << 0, REDLOCK_VOTE_INELIGIBLE);
-    ck_assert_uint_eq(round.owed, 0x6);
-    ck_assert(redlock__round_answer(&round, 1 << 1, REDLOCK_VOTE_INELIGIBLE));
+    redlock__round_vote(&round, 1 << 0, REDLOCK_VOTE_INELIGIBLE);
+    ck_assert_uint_eq(round.pending, 0x6);
+    ck_assert(redlock__round_vote(&round, 1 << 1, REDLOCK_VOTE_INELIGIBLE));
     ck_assert_int_eq(round.verdict, REDLOCK__ROUND_NO_QUORUM);
 }
 END_TEST
@@ -263,13 +263,13 @@ START_TEST(test_giving_up_seals_an_open_round)
 {
     struct redlock__round round;
     redlock__round_begin(&round, 3, all_nodes(5), all_nodes(5), 1);
-    redlock__round_answer(&round, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__round_answer(&round, 1 << 1, REDLOCK_VOTE_OTHER_OWNER);
+    redlock__round_vote(&round, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__round_vote(&round, 1 << 1, REDLOCK_VOTE_OTHER_OWNER);
     ck_assert_int_eq(round.verdict, REDLOCK__ROUND_OPEN);
     ck_assert(redlock__round_give_up(&round));
     ck_assert_int_eq(round.verdict, REDLOCK__ROUND_NO_QUORUM);
     ck_assert(!redlock__round_give_up(&round));
-    ck_assert_uint_eq(round.owed, 0);
+    ck_assert_uint_eq(round.pending, 0);
 }
 END_TEST
 

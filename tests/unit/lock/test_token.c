@@ -28,8 +28,8 @@ START_TEST(test_longest_token_survives_a_round_trip)
                                            .fence = REDLOCK__FENCE_MAX,
                                            .counted = 0x55555555,
                                            .distrusted = 0x0a,
-                                           .cut = 0x70000003,
-                                           .cut_ms = REDLOCK_MAX_TTL_MS};
+                                           .capped = 0x70000003,
+                                           .ttl_cap_ms = REDLOCK_MAX_TTL_MS};
     struct redlock__token_list list = {.count = REDLOCK_MAX_NODES, .fingerprint = UINT32_MAX};
     char text[REDLOCK_TOKEN_LEN];
 
@@ -44,8 +44,8 @@ START_TEST(test_longest_token_survives_a_round_trip)
     ck_assert_int_eq(parsed.fence, token.fence);
     ck_assert_uint_eq(parsed.counted, token.counted);
     ck_assert_uint_eq(parsed.distrusted, token.distrusted);
-    ck_assert_uint_eq(parsed.cut, token.cut);
-    ck_assert_int_eq(parsed.cut_ms, token.cut_ms);
+    ck_assert_uint_eq(parsed.capped, token.capped);
+    ck_assert_int_eq(parsed.ttl_cap_ms, token.ttl_cap_ms);
     ck_assert_mem_eq(parsed.runs, token.runs, sizeof token.runs);
 }
 END_TEST

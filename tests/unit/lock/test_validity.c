@@ -79,12 +79,12 @@ END_TEST
 
 START_TEST(test_sums_saturate_instead_of_wrapping)
 {
-    ck_assert_int_eq(redlock__add(INT64_MAX, 1), INT64_MAX);
-    ck_assert_int_eq(redlock__add(1, INT64_MAX), INT64_MAX);
-    ck_assert_int_eq(redlock__add(INT64_MAX, INT64_MAX), INT64_MAX);
-    ck_assert_int_eq(redlock__add(INT64_MIN, -1), INT64_MIN);
-    ck_assert_int_eq(redlock__add(INT64_MIN, INT64_MIN), INT64_MIN);
-    ck_assert_int_eq(redlock__add(INT64_MAX, INT64_MIN), -1);
+    ck_assert_int_eq(redlock__add_saturating(INT64_MAX, 1), INT64_MAX);
+    ck_assert_int_eq(redlock__add_saturating(1, INT64_MAX), INT64_MAX);
+    ck_assert_int_eq(redlock__add_saturating(INT64_MAX, INT64_MAX), INT64_MAX);
+    ck_assert_int_eq(redlock__add_saturating(INT64_MIN, -1), INT64_MIN);
+    ck_assert_int_eq(redlock__add_saturating(INT64_MIN, INT64_MIN), INT64_MIN);
+    ck_assert_int_eq(redlock__add_saturating(INT64_MAX, INT64_MIN), -1);
     ck_assert_int_eq(redlock__ms_to_ns(INT64_MAX), INT64_MAX);
     ck_assert_int_eq(redlock__ms_to_ns(INT64_MAX / REDLOCK__MS),
                      INT64_MAX / REDLOCK__MS * REDLOCK__MS);
@@ -149,9 +149,9 @@ START_TEST(test_majority_is_more_than_half)
         ck_assert_uint_gt(2 * q, n);
         ck_assert_uint_le(2 * (q - 1), n);
     }
-    ck_assert_uint_eq(redlock__count(0), 0);
-    ck_assert_uint_eq(redlock__count(UINT32_MAX), 32);
-    ck_assert_uint_eq(redlock__count(UINT32_C(0x80000001)), 2);
+    ck_assert_uint_eq(redlock__count_nodes(0), 0);
+    ck_assert_uint_eq(redlock__count_nodes(UINT32_MAX), 32);
+    ck_assert_uint_eq(redlock__count_nodes(UINT32_C(0x80000001)), 2);
 }
 END_TEST
 

@@ -49,7 +49,8 @@ static int64_t read_server_us(int64_t at_ns)
 /* Take a sample with the given request and reply delays. Return true if it shows a jump. */
 static bool take_sample(int64_t out_ns, int64_t back_ns)
 {
-    struct redlock__sample taken = {.asked_ns = now, .server_us = read_server_us(now + out_ns)};
+    struct redlock__clock_sample taken = {.sent_ns = now,
+                                          .server_us = read_server_us(now + out_ns)};
     now += out_ns + back_ns;
     taken.read_ns = now;
     return redlock__drift_add_sample(&drift, &taken);
@@ -62,9 +63,9 @@ static int64_t true_offset_ns(void)
 
 static void assert_offset(int64_t width_ns)
 {
-    ck_assert_int_le(drift.last.least_ns, true_offset_ns());
-    ck_assert_int_ge(drift.last.most_ns, true_offset_ns());
-    ck_assert_int_eq(drift.last.most_ns - drift.last.least_ns, width_ns + 1000);
+    ck_assert_int_le(drift.last.min_ns, true_offset_ns());
+    ck_assert_int_ge(drift.last.max_ns, true_offset_ns());
+    ck_assert_int_eq(drift.last.max_ns - drift.last.min_ns, width_ns + 1000);
 }
 
 /* ---- offset and jumps --------------------------------------------------- */
@@ -78,17 +79,17 @@ START_TEST(test_offset_interval_is_as_wide_as_the_round_trip)
     ck_assert(!take_sample(0, 0));
     assert_offset(0);
     ck_assert_uint_eq(drift.samples, 2);
-    ck_assert_int_eq(drift.step_seen_ns, 0);
+    ck_assert_int_eq(drift.jump_detected_ns, 0);
     ck_assert_uint_eq(redlock__drift_proven_ppm(&drift), 0);
 }
 END_TEST
 
 static void assert_jump(int64_t true_ns, int64_t width_ns)
 {
-    ck_assert_int_le(drift.step_least_ns, true_ns);
-    ck_assert_int_ge(drift.step_most_ns, true_ns);
-    ck_assert_int_eq(drift.step_most_ns - drift.step_least_ns, width_ns + 2000);
-    ck_assert_int_eq(drift.step_seen_ns, now);
+    ck_assert_int_le(drift.jump_min_ns, true_ns);
+    ck_assert_int_ge(drift.jump_max_ns, true_ns);
+    ck_assert_int_eq(drift.jump_max_ns - drift.jump_min_ns, width_ns + 2000);
+    ck_assert_int_eq(drift.jump_detected_ns, now);
 }
 
 START_TEST(test_jump_is_detected_with_its_size)
@@ -99,10 +100,10 @@ START_TEST(test_jump_is_detected_with_its_size)
     server.server_ns += MS(jumps_ms[_i]);
     ck_assert(take_sample(MS(2), MS(3)));
     assert_jump(MS(jumps_ms[_i]), MS(7));
-    int64_t detected = drift.step_seen_ns;
+    int64_t detected = drift.jump_detected_ns;
     now += MS(1000);
     ck_assert(!take_sample(MS(1), MS(1))); /* the jump is reported once and stays recorded */
-    ck_assert_int_eq(drift.step_seen_ns, detected);
+    ck_assert_int_eq(drift.jump_detected_ns, detected);
 }
 END_TEST
 
@@ -134,16 +135,16 @@ START_TEST(test_jump_restarts_the_drift_estimate)
     setup_with_drift(20000);
     for (int i = 0; i < 15; i++, now += MS(1000))
         ck_assert(!take_sample(MS(1), MS(1)));
-    ck_assert(drift.rated);
+    ck_assert(drift.has_rate);
     server.server_ns += MS(30000);
     ck_assert(take_sample(MS(1), MS(1)));
-    ck_assert(!drift.rated);
+    ck_assert(!drift.has_rate);
     ck_assert_uint_eq(redlock__drift_proven_ppm(&drift), 0);
     for (int i = 0; i < 12; i++) {
         now += MS(1000);
         ck_assert(!take_sample(MS(1), MS(1)));
     }
-    ck_assert(drift.rated);
+    ck_assert(drift.has_rate);
     ck_assert_int_le(drift.slowest_ppm, 20000);
     ck_assert_int_ge(drift.fastest_ppm, 20000);
     ck_assert_int_gt(drift.slowest_ppm, 19000);
@@ -171,7 +172,7 @@ static const double rates[] = {0, 5000, -5000, 20000, -20000, 50000, -50000, 900
 /* Return the widest acceptable drift interval for one window with round trips of 4 ms. */
 static double widest_ppm(double ppm)
 {
-    double over_ns = (double)MS(REDLOCK__CLOCK_WINDOW_MS);
+    double over_ns = (double)MS(REDLOCK__DRIFT_WINDOW_MS);
     double hidden = 2 * ((double)MS(4) + 1000) / over_ns * 1e6;
     return hidden + (ppm < 0 ? -ppm : ppm) * 2 * (double)MS(4) / over_ns * 1.01 + 4 + hidden / 100;
 }
@@ -182,8 +183,8 @@ START_TEST(test_drift_is_measured_after_one_window)
     for (int64_t elapsed_ns = 0; elapsed_ns <= MS(60000); elapsed_ns += MS(500)) {
         ck_assert(!take_sample(MS(1), MS(3)));
         now += MS(496);
-        ck_assert_int_eq(drift.rated, elapsed_ns >= MS(REDLOCK__CLOCK_WINDOW_MS + 500));
-        if (!drift.rated) {
+        ck_assert_int_eq(drift.has_rate, elapsed_ns >= MS(REDLOCK__DRIFT_WINDOW_MS + 500));
+        if (!drift.has_rate) {
             ck_assert_uint_eq(redlock__drift_proven_ppm(&drift), 0);
             continue;
         }
@@ -202,7 +203,7 @@ START_TEST(test_longer_window_narrows_the_estimate)
     setup_with_drift(5000);
     for (int i = 0; i < 20; i++, now += MS(1000)) {
         take_sample(MS(5), MS(5));
-        if (first == 0 && drift.rated)
+        if (first == 0 && drift.has_rate)
             first = drift.fastest_ppm - drift.slowest_ppm;
     }
     ck_assert_int_gt(first, 0);
@@ -233,31 +234,31 @@ START_TEST(test_asymmetric_delay_is_not_drift)
         bool slow_request = k % 2 == 0 ? k % 3 != 0 : k >= 100;
         ck_assert(!take_sample(slow_request ? delay : 0, slow_request ? 0 : delay));
         ck_assert_uint_eq(redlock__drift_proven_ppm(&drift), 0);
-        if (drift.rated) {
+        if (drift.has_rate) {
             ck_assert_int_le(drift.slowest_ppm, 0);
             ck_assert_int_ge(drift.fastest_ppm, 0);
         }
         now += MS(1000);
     }
-    ck_assert(drift.rated);
+    ck_assert(drift.has_rate);
 }
 END_TEST
 
 START_TEST(test_extreme_times_do_not_overflow)
 {
-    static const struct redlock__sample samples[] = {
-        {.server_us = 0, .asked_ns = 0, .read_ns = INT64_C(1) << 60},
+    static const struct redlock__clock_sample samples[] = {
+        {.server_us = 0, .sent_ns = 0, .read_ns = INT64_C(1) << 60},
         {.server_us = INT64_C(8000000000999999),
-         .asked_ns = INT64_C(1) << 60,
+         .sent_ns = INT64_C(1) << 60,
          .read_ns = (INT64_C(1) << 60) + 1},
-        {.server_us = 0, .asked_ns = (INT64_C(1) << 60) + 1, .read_ns = (INT64_C(1) << 60) + 2},
-        {.server_us = 1, .asked_ns = (INT64_C(1) << 60) + 2, .read_ns = (INT64_C(1) << 60) + 2},
+        {.server_us = 0, .sent_ns = (INT64_C(1) << 60) + 1, .read_ns = (INT64_C(1) << 60) + 2},
+        {.server_us = 1, .sent_ns = (INT64_C(1) << 60) + 2, .read_ns = (INT64_C(1) << 60) + 2},
     };
     ck_assert(!redlock__drift_add_sample(&drift, &samples[0]));
     ck_assert(redlock__drift_add_sample(&drift, &samples[1]));
-    ck_assert_int_gt(drift.step_least_ns, 0);
+    ck_assert_int_gt(drift.jump_min_ns, 0);
     ck_assert(redlock__drift_add_sample(&drift, &samples[2]));
-    ck_assert_int_lt(drift.step_most_ns, 0);
+    ck_assert_int_lt(drift.jump_max_ns, 0);
     ck_assert(!redlock__drift_add_sample(&drift, &samples[3]));
 }
 END_TEST
@@ -289,16 +290,16 @@ START_TEST(test_bounds_hold_under_random_delays)
         if (jumped)
             server.server_ns += jump_ns;
         bool detected = take_sample(random_delay_ns(), random_delay_ns());
-        assert_offset(drift.last.read_ns - drift.last.asked_ns);
+        assert_offset(drift.last.read_ns - drift.last.sent_ns);
         if (!jumped)
             ck_assert_msg(k == 0 || !detected, "seed %d: rate %g reported as a jump", _i,
                           server.ppm);
         if (detected) {
-            ck_assert_int_le(drift.step_least_ns, true_offset_ns() - before);
-            ck_assert_int_ge(drift.step_most_ns, true_offset_ns() - before);
-            ck_assert((jump_ns > 0) == (drift.step_least_ns > 0));
+            ck_assert_int_le(drift.jump_min_ns, true_offset_ns() - before);
+            ck_assert_int_ge(drift.jump_max_ns, true_offset_ns() - before);
+            ck_assert((jump_ns > 0) == (drift.jump_min_ns > 0));
         }
-        if (drift.rated && !jumped) {
+        if (drift.has_rate && !jumped) {
             estimates++;
             ck_assert_msg((double)drift.slowest_ppm <= server.ppm + 1 &&
                               (double)drift.fastest_ppm >= server.ppm - 1,

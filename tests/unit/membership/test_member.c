@@ -9,49 +9,49 @@ static struct redlock__server_info info; /* the latest server info of node 0 */
 /* Deliver `info` as node 0's reply to `command`. Return true if the node may have lost locks. */
 static bool deliver_reply(enum redlock__command command)
 {
-    return redlock__member_told(&members[0], command, &info, now);
+    return redlock__member_handle_reply(&members[0], command, &info, now);
 }
 
 static bool reply_replicas(int64_t replicas)
 {
     info.replicas = replicas;
-    info.given[REDLOCK__FACT_REPLICATION] = true;
+    info.known[REDLOCK__INFO_REPLICATION] = true;
     return deliver_reply(REDLOCK__CMD_INFO_REPLICATION);
 }
 
 /* Deliver a first-seen key that is age_s seconds old. Return true if it reveals a flush. */
 static bool reply_first_seen(const char *value, int64_t age_s)
 {
-    info.given[REDLOCK__FACT_SEEN] = true;
-    info.refusal[REDLOCK__FACT_SEEN][0] = '\0';
-    snprintf(info.seen, sizeof(info.seen), "%s", value);
-    info.seen_age_us = age_s * 1000000;
-    info.seen_asked_ns = now;
-    return deliver_reply(REDLOCK__CMD_SEEN);
+    info.known[REDLOCK__INFO_FIRST_SEEN] = true;
+    info.errors[REDLOCK__INFO_FIRST_SEEN][0] = '\0';
+    snprintf(info.first_seen, sizeof(info.first_seen), "%s", value);
+    info.first_seen_age_us = age_s * 1000000;
+    info.first_seen_sent_ns = now;
+    return deliver_reply(REDLOCK__CMD_FIRST_SEEN);
 }
 
 static bool reply_no_record(void)
 {
-    info.marked = false;
-    info.marker_text[0] = '\0';
-    info.given[REDLOCK__FACT_MARKER] = true;
-    return deliver_reply(REDLOCK__CMD_MARKER);
+    info.has_record = false;
+    info.record_text[0] = '\0';
+    info.known[REDLOCK__INFO_RECORD] = true;
+    return deliver_reply(REDLOCK__CMD_READ_RECORD);
 }
 
 static bool reply_record(const struct redlock__record *record)
 {
     set_record(&info, record);
-    return deliver_reply(REDLOCK__CMD_MARKER);
+    return deliver_reply(REDLOCK__CMD_READ_RECORD);
 }
 
 static bool needs_record(struct redlock__record *record)
 {
-    return redlock__member_wants_mark(&members[0], &membership, now, record);
+    return redlock__member_needs_record(&members[0], &membership, now, record);
 }
 
 static bool needs_observation(void)
 {
-    return redlock__member_on_probation(&members[0], &membership, now);
+    return redlock__member_needs_observation(&members[0], &membership, now);
 }
 
 /* Connect node 0 in run b with a record from run a. */
@@ -67,7 +67,7 @@ static void connect_restarted(void)
 
 static void set_durable_settings(void)
 {
-    info.given[REDLOCK__FACT_SETTINGS] = info.durable = true;
+    info.known[REDLOCK__INFO_SETTINGS] = info.durable = true;
 }
 
 /* Prepare `info` for a durable node 0 in run b with a record from run a, without connecting it. */
@@ -85,7 +85,7 @@ static void prepare_durable_restart(void)
 
 static void has_no_handshake(void)
 {
-    members[0].greeted = false;
+    members[0].handshake_done = false;
 }
 
 static void is_replica(void)
@@ -100,7 +100,7 @@ static void is_duplicate(void)
 
 static void has_unknown_record(void)
 {
-    snprintf(info.marker_text, sizeof(info.marker_text), "redlock=2 anything");
+    snprintf(info.record_text, sizeof(info.record_text), "redlock=2 anything");
 }
 
 static void is_retired(void)
@@ -112,25 +112,25 @@ static void is_retired(void)
 
 static void refuse_info(enum redlock__info_kind kind)
 {
-    info.given[kind] = false;
-    snprintf(info.refusal[kind], sizeof(info.refusal[kind]), "NOPERM this user may not");
+    info.known[kind] = false;
+    snprintf(info.errors[kind], sizeof(info.errors[kind]), "NOPERM this user may not");
 }
 
 static void refuses_server(void)
 {
     info.run_id[0] = '\0';
-    refuse_info(REDLOCK__FACT_SERVER);
+    refuse_info(REDLOCK__INFO_SERVER);
 }
 
 static void refuses_replication(void)
 {
-    refuse_info(REDLOCK__FACT_REPLICATION);
+    refuse_info(REDLOCK__INFO_REPLICATION);
 }
 
 static void refuses_record(void)
 {
-    info.marked = false;
-    refuse_info(REDLOCK__FACT_MARKER);
+    info.has_record = false;
+    refuse_info(REDLOCK__INFO_RECORD);
 }
 
 static void is_healthy(void)
@@ -139,8 +139,8 @@ static void is_healthy(void)
 
 static void has_no_record(void)
 {
-    info.marked = false;
-    info.marker_text[0] = '\0';
+    info.has_record = false;
+    info.record_text[0] = '\0';
 }
 
 static const struct {
@@ -183,7 +183,7 @@ static void connect_as(size_t kind)
         has_no_handshake();
     update_membership();
     if (kinds[kind].kind == REDLOCK_ELIGIBILITY_DUPLICATE) /* node 0 is never flagged itself */
-        members[0].twin = &members[3];
+        members[0].duplicate_of = &members[3];
 }
 
 START_TEST(test_each_eligibility_has_a_reason)
@@ -191,7 +191,7 @@ START_TEST(test_each_eligibility_has_a_reason)
     connect_as((size_t)_i);
     struct redlock__eligibility eligibility = eligibility_of(0);
     assert_kind(0, kinds[_i].kind);
-    ck_assert_int_eq(eligibility.counts_at_ns != REDLOCK__NEVER, kinds[_i].by_waiting);
+    ck_assert_int_eq(eligibility.can_vote_at_ns != REDLOCK__NEVER, kinds[_i].by_waiting);
     assert_reason(0, kinds[_i].reason);
 }
 END_TEST
@@ -199,7 +199,7 @@ END_TEST
 START_TEST(test_standard_mode_needs_no_quarantine_or_server_info)
 {
     connect_as((size_t)_i);
-    membership.strict = membership.marked = false;
+    membership.strict = membership.initialized = false;
     redlock_eligibility kind = kinds[_i].kind;
     if (kind == REDLOCK_ELIGIBILITY_UNREADABLE || kind == REDLOCK_ELIGIBILITY_QUARANTINED)
         kind = REDLOCK_ELIGIBILITY_CAN_VOTE;
@@ -217,8 +217,8 @@ END_TEST
 START_TEST(test_standard_mode_keeps_the_vote_after_a_clock_jump)
 {
     connect_as(HEALTHY);
-    membership.strict = membership.marked = false;
-    redlock__member_bar(&members[0], now);
+    membership.strict = membership.initialized = false;
+    redlock__member_record_clock_jump(&members[0], now);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
@@ -244,7 +244,7 @@ START_TEST(test_record_of_another_run_starts_a_quarantine)
 {
     connect_restarted();
     assert_reason(0, "restarted and may have lost a lock; can vote in 62 s");
-    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
     ck_assert(needs_observation());
     now += S(10);
     assert_reason(0, "restarted and may have lost a lock; can vote in 52 s");
@@ -271,9 +271,9 @@ START_TEST(test_reply_before_its_handshake_is_ignored)
 {
     connect_restarted();
     struct redlock__server_info newer = make_initialized_info(0, 'c', 'c');
-    ck_assert(!redlock__member_told(&members[0], REDLOCK__CMD_MARKER, &newer, now));
+    ck_assert(!redlock__member_handle_reply(&members[0], REDLOCK__CMD_READ_RECORD, &newer, now));
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_str_eq(members[0].facts.run_id, info.run_id);
+    ck_assert_str_eq(members[0].info.run_id, info.run_id);
 }
 END_TEST
 
@@ -284,7 +284,7 @@ START_TEST(test_quarantine_does_not_end_without_a_sample)
     connect_restarted();
     now += 2 * quarantine_ns;
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_gt(eligibility_of(0).counts_at_ns, now);
+    ck_assert_int_gt(eligibility_of(0).can_vote_at_ns, now);
 }
 END_TEST
 
@@ -310,7 +310,7 @@ START_TEST(test_first_seen_key_shortens_the_wait_of_a_new_client)
     connect_restarted();
     reply_first_seen("77", 61);
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now - S(61) + quarantine_ns + S(1));
+    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now - S(61) + quarantine_ns + S(1));
     now += S(1);
     reply_first_seen("77", 62);
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
@@ -324,7 +324,7 @@ START_TEST(test_extreme_first_seen_ages_are_clamped)
 {
     connect_restarted();
     reply_first_seen("77", -1000); /* the node's clock went back */
-    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
     reply_first_seen("77", INT64_MAX / 1000000);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE); /* no overflow */
 }
@@ -336,7 +336,7 @@ START_TEST(test_new_first_seen_key_restarts_the_quarantine)
     reply_first_seen("77", 0);
     now += quarantine_ns - S(1);
     reply_first_seen("88", 0); /* flushed, and the script wrote it again */
-    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
     now += S(2);
     reply_first_seen("88", 2);
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
@@ -355,7 +355,7 @@ START_TEST(test_clock_jump_in_first_seen_key_is_not_a_flush)
     connect_restarted();
     reply_first_seen("77", 300);
     ck_assert(!reply_first_seen("77 99", 0));
-    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
     ck_assert(!reply_first_seen("77 111", 0)); /* a second jump */
     ck_assert(reply_first_seen("78 111", 0));
     ck_assert(reply_first_seen("7 111", 0));
@@ -371,7 +371,7 @@ START_TEST(test_reconnect_requires_new_confirmation)
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     ck_assert(!complete_handshake(0, &info));
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED); /* it may have been flushed meanwhile */
-    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + 1);
+    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + 1);
     assert_reason(0, "can vote in 1 s");
     reply_first_seen("77", 61);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
@@ -388,18 +388,19 @@ START_TEST(test_record_confirms_quarantine_if_first_seen_key_is_refused)
     now += quarantine_ns;
     reply_record(&record);
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED); /* still waiting for the key */
-    refuse_info(REDLOCK__FACT_SEEN);
-    deliver_reply(REDLOCK__CMD_SEEN);
+    refuse_info(REDLOCK__INFO_FIRST_SEEN);
+    deliver_reply(REDLOCK__CMD_FIRST_SEEN);
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     reply_record(&record);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     reply_no_record();
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
     assert_reason(0, "may have lost a lock; must be observed by this client for 62 s more: "
                      "NOPERM this user may not; grant +eval +set ~libredlock:*");
-    (void)snprintf(info.refusal[REDLOCK__FACT_SEEN], REDLOCK_TEXT_LEN, "MISCONF its disk is full");
-    deliver_reply(REDLOCK__CMD_SEEN);
+    (void)snprintf(info.errors[REDLOCK__INFO_FIRST_SEEN], REDLOCK_TEXT_LEN,
+                   "MISCONF its disk is full");
+    deliver_reply(REDLOCK__CMD_FIRST_SEEN);
     assert_reason(0, "for 62 s more: MISCONF its disk is full");
 }
 END_TEST
@@ -416,7 +417,7 @@ START_TEST(test_missing_record_reports_data_loss)
     ck_assert(_i == 0 ? reply_no_record() : (has_no_record(), complete_handshake(0, &info)));
     update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
     assert_reason(0, "has no membership record, so it is new or lost its data; can vote in 62 s");
     ck_assert(!reply_no_record()); /* the loss is reported once */
 }
@@ -434,7 +435,7 @@ START_TEST(test_replaced_record_reports_data_loss)
     ck_assert(reply_record(&others));
     update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
     ck_assert(!reply_record(&others));
 }
 END_TEST
@@ -460,7 +461,7 @@ START_TEST(test_demotion_and_promotion_start_a_quarantine)
                       : deliver_reply(REDLOCK__CMD_INFO_REPLICATION));
     update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
     now += quarantine_ns;
     reply_first_seen("77", 62);
     reply_first_seen("77", 62);
@@ -506,7 +507,7 @@ START_TEST(test_record_write_discards_the_first_seen_key)
     reply_first_seen("77", 62);
     ck_assert(needs_record(&record));
     reply_record(&record);
-    ck_assert_str_eq(members[0].seen, "");
+    ck_assert_str_eq(members[0].first_seen, "");
 }
 END_TEST
 
@@ -515,10 +516,10 @@ START_TEST(test_failed_record_read_is_not_data_loss)
     connect_initialized_others();
     info = make_initialized_info(0, 'a', 'a');
     complete_handshake(0, &info);
-    refuse_info(REDLOCK__FACT_MARKER);
-    ck_assert(!deliver_reply(REDLOCK__CMD_MARKER));
+    refuse_info(REDLOCK__INFO_RECORD);
+    ck_assert(!deliver_reply(REDLOCK__CMD_READ_RECORD));
     struct redlock__record record = make_record(0, 'a');
-    info.refusal[REDLOCK__FACT_MARKER][0] = '\0';
+    info.errors[REDLOCK__INFO_RECORD][0] = '\0';
     ck_assert(!reply_record(&record));
     update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
@@ -533,10 +534,10 @@ START_TEST(test_failed_record_read_is_not_a_mismatch)
     complete_handshake(0, &info);
     update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    refuse_info(REDLOCK__FACT_MARKER);
-    deliver_reply(REDLOCK__CMD_MARKER);
+    refuse_info(REDLOCK__INFO_RECORD);
+    deliver_reply(REDLOCK__CMD_READ_RECORD);
     update_membership();
-    ck_assert_str_eq(members[0].misfit, "");
+    ck_assert_str_eq(members[0].mismatch, "");
     assert_kind(0, REDLOCK_ELIGIBILITY_UNREADABLE);
 }
 END_TEST
@@ -548,7 +549,7 @@ START_TEST(test_strict_mode_survives_losing_the_last_record)
     update_membership();
     reply_no_record();
     update_membership();
-    ck_assert(membership.marked);
+    ck_assert(membership.initialized);
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     now += quarantine_ns;
     reply_first_seen("77", 62);
@@ -558,18 +559,18 @@ END_TEST
 
 START_TEST(test_losing_an_unreadable_record_starts_a_quarantine)
 {
-    membership.asked_max_ttl_ms = 60000;
+    membership.configured_max_ttl_ms = 60000;
     info = make_info(0, 'a');
-    info.marked = true;
-    strcpy(info.marker_text, "redlock=2 of a later version");
+    info.has_record = true;
+    strcpy(info.record_text, "redlock=2 of a later version");
     complete_handshake(0, &info);
     update_membership();
-    ck_assert(!membership.marked);
+    ck_assert(!membership.initialized);
     assert_kind(0, REDLOCK_ELIGIBILITY_CONFIG_MISMATCH);
     ck_assert(reply_no_record());
     update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
 }
 END_TEST
 
@@ -579,12 +580,12 @@ START_TEST(test_second_flush_restarts_the_quarantine)
     reply_first_seen("77", 0);
     ck_assert(reply_no_record());
     reply_first_seen("88", 0);
-    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
     now += quarantine_ns - S(1);
     reply_first_seen("88", 60);
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     reply_first_seen("99", 0);
-    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
     now += quarantine_ns;
     reply_first_seen("99", 61);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
@@ -615,7 +616,7 @@ START_TEST(test_durable_restart_keeps_locks_and_clock_state)
     set_record(&info, &record);
     set_durable_settings();
     complete_handshake(0, &info);
-    redlock__member_bar(&members[0], now);
+    redlock__member_record_clock_jump(&members[0], now);
     members[0].clock.samples = 7;
     make_run_id(info.run_id, 0, 'b');
     ck_assert(!complete_handshake(0, &info));
@@ -640,7 +641,7 @@ static void settings_are_not_durable(void)
 
 static void settings_are_unknown(void)
 {
-    info.given[REDLOCK__FACT_SETTINGS] = false;
+    info.known[REDLOCK__INFO_SETTINGS] = false;
 }
 
 static void has_replicas(void)
@@ -659,7 +660,7 @@ static void had_replicas_before(void)
     make_run_id(earlier.run_id, 0, 'a');
     complete_handshake(0, &earlier);
     earlier.replicas = 1;
-    redlock__member_told(&members[0], REDLOCK__CMD_INFO_REPLICATION, &earlier, now);
+    redlock__member_handle_reply(&members[0], REDLOCK__CMD_INFO_REPLICATION, &earlier, now);
 }
 
 static void was_a_replica_before(void)
@@ -672,7 +673,7 @@ static void was_a_replica_before(void)
 
 static void record_is_missing(void)
 {
-    info.marked = false;
+    info.has_record = false;
 }
 
 static void record_is_retired(void)
@@ -723,14 +724,14 @@ START_TEST(test_durable_node_cannot_vote_with_appendonly_off)
     update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     info.durable = false;
-    info.unlogged = true;
+    info.aof_disabled = true;
     ck_assert(!deliver_reply(REDLOCK__CMD_SETTINGS));
-    ck_assert(redlock__member_is_lapsed(&members[0]));
+    ck_assert(redlock__member_lost_durability(&members[0]));
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(eligibility_of(0).counts_at_ns, REDLOCK__NEVER);
+    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, REDLOCK__NEVER);
     assert_reason(0, "appendonly is off, so a restart would lose locks; set appendonly yes");
     ck_assert(!needs_record(&record)); /* the write would not reach the disk */
-    info.unlogged = false;
+    info.aof_disabled = false;
     info.durable = true;
     deliver_reply(REDLOCK__CMD_SETTINGS);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
@@ -757,7 +758,7 @@ START_TEST(test_only_strict_mode_needs_a_run_id)
     complete_handshake(0, &info);
     update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    membership.asked_max_ttl_ms = 60000;
+    membership.configured_max_ttl_ms = 60000;
     update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_UNREADABLE);
     assert_reason(0, "no run_id");
@@ -766,13 +767,13 @@ END_TEST
 
 START_TEST(test_strict_mode_does_not_trust_uptime)
 {
-    membership.asked_max_ttl_ms = 60000;
+    membership.configured_max_ttl_ms = 60000;
     connect_uninitialized_others();
     info = make_info(0, 'a');
     complete_handshake(0, &info);
     update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
     assert_reason(0, "not initialized, can vote in 62 s");
     ck_assert(needs_observation());
     reply_first_seen("77", 63); /* another client has observed it */
@@ -783,7 +784,7 @@ END_TEST
 
 START_TEST(test_first_seen_key_reveals_flush_of_uninitialized_node)
 {
-    membership.asked_max_ttl_ms = 60000;
+    membership.configured_max_ttl_ms = 60000;
     info = make_info(0, 'b');
     info.uptime_s = 0;
     complete_handshake(0, &info);
@@ -805,12 +806,12 @@ END_TEST
 START_TEST(test_clock_jump_starts_a_quarantine)
 {
     connect_as(HEALTHY);
-    members[0].clock.step_least_ns = S(30) - REDLOCK__MS;
-    members[0].clock.step_most_ns = S(30) + REDLOCK__MS;
-    redlock__member_bar(&members[0], now);
+    members[0].clock.jump_min_ns = S(30) - REDLOCK__MS;
+    members[0].clock.jump_max_ns = S(30) + REDLOCK__MS;
+    redlock__member_record_clock_jump(&members[0], now);
     assert_kind(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP);
     assert_reason(0, "its clock jumped by +30000 ms 0 s ago, can vote in 62 s");
-    ck_assert_int_eq(eligibility_of(0).counts_at_ns, now + quarantine_ns);
+    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
     now += quarantine_ns - 1;
     assert_kind(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP);
     now++;
@@ -821,8 +822,8 @@ END_TEST
 START_TEST(test_clock_jump_can_be_cleared)
 {
     connect_as(HEALTHY);
-    redlock__member_bar(&members[0], now);
-    redlock__member_unbar(&members[0]);
+    redlock__member_record_clock_jump(&members[0], now);
+    redlock__member_clear_clock_jump(&members[0]);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
@@ -832,7 +833,7 @@ START_TEST(test_restart_clears_a_clock_jump)
 {
     connect_as(HEALTHY);
     members[0].clock.samples = 7;
-    redlock__member_bar(&members[0], now);
+    redlock__member_record_clock_jump(&members[0], now);
     complete_handshake(0, &info);
     assert_kind(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP); /* a reconnect is not enough */
     ck_assert_uint_eq(members[0].clock.samples, 7);
@@ -850,8 +851,8 @@ static void assert_needs_record(char run, bool durable, uint32_t number)
 {
     struct redlock__record record, expected = make_record(0, run);
     ck_assert(needs_record(&record));
-    ck_assert_uint_eq(record.fleet, expected.fleet);
-    ck_assert_uint_eq(record.n, expected.n);
+    ck_assert_uint_eq(record.membership_id, expected.membership_id);
+    ck_assert_uint_eq(record.node_count, expected.node_count);
     ck_assert_uint_eq(record.quorum, expected.quorum);
     ck_assert_int_eq(record.max_ttl_ms, expected.max_ttl_ms);
     ck_assert_str_eq(record.run_id, expected.run_id);
@@ -921,7 +922,7 @@ START_TEST(test_new_node_inherits_the_membership)
     }
     if (_i == 3) {
         set_durable_settings();
-        refuse_info(REDLOCK__FACT_SETTINGS);
+        refuse_info(REDLOCK__INFO_SETTINGS);
     }
     complete_handshake(0, &info);
     update_membership();
@@ -973,7 +974,7 @@ START_TEST(test_weaker_settings_clear_the_durable_flag)
     deliver_reply(REDLOCK__CMD_SETTINGS);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     assert_needs_record('a', false, 1);
-    refuse_info(REDLOCK__FACT_SETTINGS); /* a transient error */
+    refuse_info(REDLOCK__INFO_SETTINGS); /* a transient error */
     deliver_reply(REDLOCK__CMD_SETTINGS);
     ck_assert(!needs_record(&record));
 }
@@ -985,10 +986,10 @@ START_TEST(test_refused_record_write_is_retried_only_after_reconnect)
     connect_restarted();
     end_quarantine();
     ck_assert(needs_record(&record));
-    info.mark_refused = true;
-    deliver_reply(REDLOCK__CMD_MARK);
+    info.record_write_denied = true;
+    deliver_reply(REDLOCK__CMD_WRITE_RECORD);
     ck_assert(!needs_record(&record));
-    info.mark_refused = false; /* a new connection clears the refusal */
+    info.record_write_denied = false; /* a new connection clears the refusal */
     complete_handshake(0, &info);
     reply_first_seen("77", 62);
     ck_assert(needs_record(&record));
@@ -999,7 +1000,7 @@ START_TEST(test_evicting_node_votes_only_if_allowed)
 {
     connect_initialized_others();
     info = make_initialized_info(0, 'a', 'a');
-    (void)snprintf(info.policy, sizeof(info.policy), "allkeys-lru");
+    (void)snprintf(info.eviction_policy, sizeof(info.eviction_policy), "allkeys-lru");
     complete_handshake(0, &info);
     update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_EVICTING);
@@ -1024,7 +1025,7 @@ START_TEST(test_record_is_not_restored_after_a_clock_jump)
     struct redlock__record record;
     connect_restarted();
     end_quarantine();
-    redlock__member_bar(&members[0], now);
+    redlock__member_record_clock_jump(&members[0], now);
     ck_assert(!needs_record(&record));
 }
 END_TEST

@@ -34,12 +34,12 @@ static void keep_record(struct redlock__record *record)
 
 static void change_id(struct redlock__record *record)
 {
-    record->fleet = UINT64_C(0x00000bad00000000);
+    record->membership_id = UINT64_C(0x00000bad00000000);
 }
 
 static void change_node_count(struct redlock__record *record)
 {
-    record->n = 4;
+    record->node_count = 4;
 }
 
 static void change_quorum(struct redlock__record *record)
@@ -74,20 +74,20 @@ static void assert_settings(uint32_t quorum, int64_t max_ttl_ms, int64_t quarant
 {
     ck_assert_uint_eq(membership.quorum, quorum);
     ck_assert_int_eq(membership.max_ttl_ms, max_ttl_ms);
-    ck_assert_int_eq(membership.guard_ns, quarantine_ms * REDLOCK__MS);
+    ck_assert_int_eq(membership.quarantine_ns, quarantine_ms * REDLOCK__MS);
 }
 
 START_TEST(test_uninitialized_nodes_use_options_or_defaults)
 {
-    ck_assert(!membership.marked && !membership.strict);
+    ck_assert(!membership.initialized && !membership.strict);
     assert_settings(3, REDLOCK_MAX_TTL_MS, 0);
-    membership.asked_quorum = 4;
-    membership.asked_max_ttl_ms = 10000;
+    membership.configured_quorum = 4;
+    membership.configured_max_ttl_ms = 10000;
     update_membership();
     assert_settings(4, 10000, 11102);
-    membership.asked_max_ttl_ms = INT64_MAX; /* no overflow */
+    membership.configured_max_ttl_ms = INT64_MAX; /* no overflow */
     update_membership();
-    ck_assert_int_eq(membership.guard_ns, INT64_MAX);
+    ck_assert_int_eq(membership.quarantine_ns, INT64_MAX);
 }
 END_TEST
 
@@ -100,7 +100,7 @@ static void change_quorum_and_max_ttl(struct redlock__record *record)
 START_TEST(test_unset_options_come_from_the_records)
 {
     connect_all(ALL, change_quorum_and_max_ttl);
-    ck_assert(membership.marked);
+    ck_assert(membership.initialized);
     assert_settings(4, 30000, 31302);
     for (uint32_t i = 0; i < MEMBERS; i++)
         assert_kind(i, REDLOCK_ELIGIBILITY_CAN_VOTE);
@@ -111,10 +111,10 @@ START_TEST(test_smallest_maximum_limits_ttls_and_largest_sets_the_quarantine)
 {
     connect_all(1u << _i, change_max_ttl);
     assert_settings(3, 30000, 61602);
-    membership.asked_max_ttl_ms = 10000;
+    membership.configured_max_ttl_ms = 10000;
     update_membership();
     assert_settings(3, 10000, 61602);
-    membership.asked_max_ttl_ms = 100000;
+    membership.configured_max_ttl_ms = 100000;
     update_membership();
     assert_settings(3, 30000, 102002);
     for (uint32_t i = 0; i < MEMBERS; i++)
@@ -128,20 +128,20 @@ START_TEST(test_settings_of_one_record_outlive_it)
     change_quorum_and_max_ttl(&record);
     connect_with_record(4, &record);
     update_membership();
-    ck_assert(membership.marked);
+    ck_assert(membership.initialized);
     assert_settings(4, 30000, 31302);
     struct redlock__server_info info = make_info(4, 'a');
     complete_handshake(4, &info); /* the record is lost */
     update_membership();
-    ck_assert(membership.marked);
+    ck_assert(membership.initialized);
     assert_settings(4, 30000, 31302);
 }
 END_TEST
 
 START_TEST(test_matching_options_and_records_are_accepted)
 {
-    membership.asked_quorum = 4;
-    membership.asked_max_ttl_ms = 30000;
+    membership.configured_quorum = 4;
+    membership.configured_max_ttl_ms = 30000;
     connect_all(ALL, change_quorum_and_max_ttl);
     assert_settings(4, 30000, 31302);
     for (uint32_t i = 0; i < MEMBERS; i++)
@@ -165,8 +165,8 @@ static const struct {
 
 START_TEST(test_records_that_conflict_with_options_are_mismatches)
 {
-    membership.asked_quorum = differences[_i].quorum;
-    membership.asked_max_ttl_ms = differences[_i].max_ttl_ms;
+    membership.configured_quorum = differences[_i].quorum;
+    membership.configured_max_ttl_ms = differences[_i].max_ttl_ms;
     connect_all(ALL, differences[_i].change);
     for (uint32_t i = 0; i < MEMBERS; i++) {
         assert_kind(i, REDLOCK_ELIGIBILITY_CONFIG_MISMATCH);
@@ -239,7 +239,7 @@ START_TEST(test_first_membership_wins_a_tie)
     for (uint32_t i = 0; i < 4; i++)
         assert_kind(i, i == 0 || i == 3 ? REDLOCK_ELIGIBILITY_CAN_VOTE
                                         : REDLOCK_ELIGIBILITY_CONFIG_MISMATCH);
-    ck_assert_uint_eq(membership.marker.fleet, UINT64_C(0x00000bad00000000));
+    ck_assert_uint_eq(membership.record.membership_id, UINT64_C(0x00000bad00000000));
 }
 END_TEST
 
@@ -260,14 +260,14 @@ START_TEST(test_retired_records_are_ignored)
     for (uint32_t i = 0; i < MEMBERS; i++)
         assert_kind(i, i == 0 || (i < 3 && _i == 0) ? REDLOCK_ELIGIBILITY_RETIRED
                                                     : REDLOCK_ELIGIBILITY_CAN_VOTE);
-    ck_assert_uint_eq(membership.marker.fleet, make_record(0, 'a').fleet);
+    ck_assert_uint_eq(membership.record.membership_id, make_record(0, 'a').membership_id);
 }
 END_TEST
 
 START_TEST(test_retired_nodes_alone_are_uninitialized)
 {
     connect_all(ALL, retire_record);
-    ck_assert(!membership.marked);
+    ck_assert(!membership.initialized);
 }
 END_TEST
 
@@ -276,8 +276,8 @@ START_TEST(test_unparsable_record_is_a_mismatch)
     connect_all(0, keep_record);
     for (uint32_t i = 0; i < 3; i++) {
         struct redlock__server_info info = make_info(i, 'a');
-        info.marked = true;
-        strcpy(info.marker_text, "redlock=2 of a later version");
+        info.has_record = true;
+        strcpy(info.record_text, "redlock=2 of a later version");
         complete_handshake(i, &info);
     }
     update_membership();
@@ -330,7 +330,7 @@ START_TEST(test_nodes_without_run_ids_are_not_duplicates)
     for (uint32_t i = 0; i < MEMBERS; i++) {
         struct redlock__server_info info = make_info(i, 'a');
         info.run_id[0] = '\0';
-        info.given[REDLOCK__FACT_SERVER] = false;
+        info.known[REDLOCK__INFO_SERVER] = false;
         complete_handshake(i, &info);
     }
     update_membership();
@@ -349,9 +349,9 @@ static void jump_all_clocks(void)
     for (uint32_t i = 0; i < MEMBERS; i++) {
         struct redlock__drift *clock = &members[i].clock;
         clock->samples = 2;
-        clock->step_least_ns = S(30) - 2 * REDLOCK__MS;
-        clock->step_most_ns = S(30) + 2 * REDLOCK__MS;
-        clock->step_seen_ns = now - S(1);
+        clock->jump_min_ns = S(30) - 2 * REDLOCK__MS;
+        clock->jump_max_ns = S(30) + 2 * REDLOCK__MS;
+        clock->jump_detected_ns = now - S(1);
     }
 }
 
@@ -362,8 +362,8 @@ static bool clock_stalled(uint32_t ready)
 
 static void shift_jump(uint32_t i, int64_t by_ns)
 {
-    members[i].clock.step_least_ns += by_ns;
-    members[i].clock.step_most_ns += by_ns;
+    members[i].clock.jump_min_ns += by_ns;
+    members[i].clock.jump_max_ns += by_ns;
 }
 
 START_TEST(test_equal_jumps_on_all_nodes_are_a_local_stall)
@@ -378,7 +378,7 @@ END_TEST
 START_TEST(test_one_steady_clock_rules_out_a_stall)
 {
     jump_all_clocks();
-    members[2].clock.step_seen_ns = 0;
+    members[2].clock.jump_detected_ns = 0;
     ck_assert(!clock_stalled(ALL));
     ck_assert(clock_stalled(ALL & ~(1u << 2))); /* disconnected nodes are ignored */
     members[2].clock.samples = 1;               /* so are unmeasured nodes */
@@ -419,7 +419,7 @@ START_TEST(test_old_jumps_are_not_a_stall)
     now++;
     ck_assert(!clock_stalled(ALL));
     for (uint32_t i = 1; i < MEMBERS; i++)
-        members[i].clock.step_seen_ns = now;
+        members[i].clock.jump_detected_ns = now;
     ck_assert(!clock_stalled(ALL)); /* the jump of node 0 is still too old */
 }
 END_TEST
@@ -432,10 +432,10 @@ START_TEST(test_stall_requires_a_forward_jump)
     ck_assert(!clock_stalled(ALL));
     jump_all_clocks();
     shift_jump(3, 2 * REDLOCK__MS - S(30)); /* the lower bound becomes 0 */
-    members[3].clock.step_most_ns = S(31);
+    members[3].clock.jump_max_ns = S(31);
     ck_assert(clock_stalled(ALL));
     for (uint32_t i = 0; i < MEMBERS; i++)
-        members[i].clock.step_least_ns = 0;
+        members[i].clock.jump_min_ns = 0;
     ck_assert(!clock_stalled(ALL));
 }
 END_TEST

@@ -125,23 +125,25 @@ START_TEST(test_release_can_check_for_waiters)
     char expected[1024];
     int len = snprintf(expected, sizeof(expected),
                        "*5\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n1\r\n$1\r\nk\r\n" WIRE_VALUE,
-                       strlen(redlock__release_asking_script), redlock__release_asking_script);
-    assert_wire(redlock__encode_release_asking(&request, "k", 1, VALUE), expected, (size_t)len);
+                       strlen(redlock__release_check_waiters_script),
+                       redlock__release_check_waiters_script);
+    assert_wire(redlock__encode_release_check_waiters(&request, "k", 1, VALUE), expected,
+                (size_t)len);
 }
 END_TEST
 
 START_TEST(test_wake_commands_are_encoded)
 {
-    ASSERT_WIRE(redlock__encode_waiting(&request, "k\0", 2, 5000),
+    ASSERT_WIRE(redlock__encode_set_waiting(&request, "k\0", 2, 5000),
                 "*5\r\n$3\r\nSET\r\n$21\r\nlibredlock:waiting:k\0\r\n$1\r\n1\r\n$2\r\nPX\r\n"
                 "$4\r\n5000\r\n");
-    ASSERT_WIRE(redlock__encode_block(&request, "k", 1, 3),
+    ASSERT_WIRE(redlock__encode_wake_pop(&request, "k", 1, 3),
                 "*3\r\n$5\r\nBLPOP\r\n$17\r\nlibredlock:wake:k\r\n$1\r\n3\r\n");
-    ASSERT_WIRE(redlock__encode_push(&request, "k", 1, 0, 9),
+    ASSERT_WIRE(redlock__encode_wake_push(&request, "k", 1, 0, 9),
                 "*2\r\n$3\r\nDEL\r\n$17\r\nlibredlock:wake:k\r\n");
-    ASSERT_WIRE(redlock__encode_push(&request, "k", 1, 1, 9),
+    ASSERT_WIRE(redlock__encode_wake_push(&request, "k", 1, 1, 9),
                 "*3\r\n$5\r\nLPUSH\r\n$17\r\nlibredlock:wake:k\r\n$1\r\n1\r\n");
-    ASSERT_WIRE(redlock__encode_push(&request, "k", 1, 2, 9),
+    ASSERT_WIRE(redlock__encode_wake_push(&request, "k", 1, 2, 9),
                 "*3\r\n$7\r\nPEXPIRE\r\n$17\r\nlibredlock:wake:k\r\n$1\r\n9\r\n");
 }
 END_TEST
@@ -150,7 +152,7 @@ START_TEST(test_extend_and_release_scripts_never_call_set)
 {
     ck_assert_ptr_null(strstr(redlock__extend_script, "SET"));
     ck_assert_ptr_null(strstr(redlock__release_script, "SET"));
-    ck_assert_ptr_null(strstr(redlock__release_asking_script, "SET"));
+    ck_assert_ptr_null(strstr(redlock__release_check_waiters_script, "SET"));
 }
 END_TEST
 
@@ -160,7 +162,7 @@ START_TEST(test_embedding_strips_comments_and_indentation)
                      "local owner = redis.call('GET', KEYS[1]) "
                      "if owner == ARGV[1] then return redis.call('DEL', KEYS[1]) end "
                      "return owner and -1 or 0");
-    ck_assert_ptr_nonnull(strstr(redlock__release_asking_script,
+    ck_assert_ptr_nonnull(strstr(redlock__release_check_waiters_script,
                                  "end if redis.pcall('GET', '" REDLOCK__WAITING_PREFIX "'"));
 }
 END_TEST
@@ -168,7 +170,7 @@ END_TEST
 /* The simulator models these scripts in tests/support/sim. Change both together. */
 START_TEST(test_scripts_match_the_simulated_versions)
 {
-    ck_assert_str_eq(redlock__seen_script,
+    ck_assert_str_eq(redlock__first_seen_script,
                      "local time = redis.call('TIME') "
                      "local now = string.format('%.0f', time[1] * 1000000 + time[2]) "
                      "local seen = redis.call('GET', KEYS[1]) "
@@ -179,7 +181,7 @@ START_TEST(test_scripts_match_the_simulated_versions)
                      "else redis.call('SET', KEYS[1], now, 'PX', ARGV[1]) seen = now end "
                      "return seen .. ' ' .. now");
     ck_assert_str_eq(
-        redlock__mark_script,
+        redlock__write_record_script,
         "local current = redis.call('GET', KEYS[1]) or '' "
         "if current ~= ARGV[1] then return current end "
         "if ARGV[2] ~= '' and redis.call('GET', KEYS[2]) ~= ARGV[2] then return current end "
@@ -189,15 +191,15 @@ END_TEST
 
 START_TEST(test_info_queries_are_encoded)
 {
-    ASSERT_WIRE(redlock__encode_fact(&request, REDLOCK__CMD_INFO_SERVER),
+    ASSERT_WIRE(redlock__encode_info_query(&request, REDLOCK__CMD_INFO_SERVER),
                 "*2\r\n$4\r\nINFO\r\n$6\r\nserver\r\n");
-    ASSERT_WIRE(redlock__encode_fact(&request, REDLOCK__CMD_INFO_REPLICATION),
+    ASSERT_WIRE(redlock__encode_info_query(&request, REDLOCK__CMD_INFO_REPLICATION),
                 "*2\r\n$4\r\nINFO\r\n$11\r\nreplication\r\n");
-    ASSERT_WIRE(redlock__encode_fact(&request, REDLOCK__CMD_SETTINGS),
+    ASSERT_WIRE(redlock__encode_info_query(&request, REDLOCK__CMD_SETTINGS),
                 "*3\r\n$6\r\nCONFIG\r\n$3\r\nGET\r\n$8\r\n*append*\r\n");
-    ASSERT_WIRE(redlock__encode_fact(&request, REDLOCK__CMD_MARKER),
+    ASSERT_WIRE(redlock__encode_info_query(&request, REDLOCK__CMD_READ_RECORD),
                 "*2\r\n$3\r\nGET\r\n$16\r\nlibredlock:fleet\r\n");
-    ASSERT_WIRE(redlock__encode_fact(&request, REDLOCK__CMD_TIME), "*1\r\n$4\r\nTIME\r\n");
+    ASSERT_WIRE(redlock__encode_info_query(&request, REDLOCK__CMD_TIME), "*1\r\n$4\r\nTIME\r\n");
 }
 END_TEST
 
@@ -210,9 +212,10 @@ START_TEST(test_first_seen_key_contains_the_run_id)
                        "*6\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n1\r\n$56\r\nlibredlock:seen:" RUN_ID
                        "\r\n"
                        "$5\r\n70000\r\n$1\r\n7\r\n",
-                       strlen(redlock__seen_script), redlock__seen_script);
-    assert_wire(redlock__encode_seen(&request, RUN_ID, 70000, 7), expected, (size_t)len);
-    assert_wire(redlock__encode_seen(&request, RUN_ID "beyond", 70000, 7), expected, (size_t)len);
+                       strlen(redlock__first_seen_script), redlock__first_seen_script);
+    assert_wire(redlock__encode_first_seen(&request, RUN_ID, 70000, 7), expected, (size_t)len);
+    assert_wire(redlock__encode_first_seen(&request, RUN_ID "beyond", 70000, 7), expected,
+                (size_t)len);
 }
 END_TEST
 
@@ -227,10 +230,11 @@ START_TEST(test_record_write_sends_the_expected_values)
             expected, sizeof(expected),
             "*8\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n2\r\n$16\r\nlibredlock:fleet\r\n"
             "$56\r\nlibredlock:seen:" RUN_ID "\r\n$%zu\r\n%s\r\n$%zu\r\n%s\r\n$3\r\nnew\r\n",
-            strlen(redlock__mark_script), redlock__mark_script, strlen(cases[i].old), cases[i].old,
-            strlen(cases[i].seen), cases[i].seen);
-        assert_wire(redlock__encode_mark(&request, RUN_ID, cases[i].old, cases[i].seen, "new"),
-                    expected, (size_t)len);
+            strlen(redlock__write_record_script), redlock__write_record_script,
+            strlen(cases[i].old), cases[i].old, strlen(cases[i].seen), cases[i].seen);
+        assert_wire(
+            redlock__encode_write_record(&request, RUN_ID, cases[i].old, cases[i].seen, "new"),
+            expected, (size_t)len);
     }
 }
 END_TEST
@@ -243,16 +247,16 @@ START_TEST(test_fencing_scripts_are_encoded)
                        "*10\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n3\r\n$1\r\nk\r\n"
                        "$20\r\nlibredlock:fence:{k}\r\n$16\r\nlibredlock:floor\r\n"
                        "$1\r\nt\r\n$4\r\n5000\r\n$2\r\n42\r\n$13\r\nrun=a base=40\r\n",
-                       strlen(redlock__grant_script), redlock__grant_script);
-    assert_wire(redlock__encode_grant(&request, "k", 1, "t", 5000, 41, "run=a base=40"), expected,
-                (size_t)len);
+                       strlen(redlock__fence_acquire_script), redlock__fence_acquire_script);
+    assert_wire(redlock__encode_fence_acquire(&request, "k", 1, "t", 5000, 41, "run=a base=40"),
+                expected, (size_t)len);
 
     len = snprintf(expected, sizeof(expected),
                    "*9\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n3\r\n$1\r\nk\r\n"
                    "$20\r\nlibredlock:fence:{k}\r\n$16\r\nlibredlock:floor\r\n"
                    "$1\r\nt\r\n$2\r\n42\r\n$10\r\nrun=a base\r\n",
-                   strlen(redlock__settle_script), redlock__settle_script);
-    assert_wire(redlock__encode_settle(&request, "k", 1, "t", 42, "run=a base"), expected,
+                   strlen(redlock__fence_commit_script), redlock__fence_commit_script);
+    assert_wire(redlock__encode_fence_commit(&request, "k", 1, "t", 42, "run=a base"), expected,
                 (size_t)len);
 
     len =
@@ -260,8 +264,9 @@ START_TEST(test_fencing_scripts_are_encoded)
                  "*9\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n2\r\n"
                  "$16\r\nlibredlock:floor\r\n$16\r\nlibredlock:fleet\r\n$3\r\nold\r\n$3\r\nnew\r\n"
                  "$2\r\n17\r\n$4\r\nmark\r\n",
-                 strlen(redlock__recover_script), redlock__recover_script);
-    assert_wire(redlock__encode_recover(&request, "old", "new", 17, "mark"), expected, (size_t)len);
+                 strlen(redlock__fence_recover_script), redlock__fence_recover_script);
+    assert_wire(redlock__encode_fence_recover(&request, "old", "new", 17, "mark"), expected,
+                (size_t)len);
 }
 END_TEST
 
@@ -271,25 +276,26 @@ START_TEST(test_counter_key_embeds_any_lock_key)
     static const char counter[] = "$25\r\nlibredlock:fence:{a\0}\r\n{}\r\n";
     bool found = false;
 
-    redlock__encode_grant(&request, key, 6, "t", 1, 0, "base=0");
+    redlock__encode_fence_acquire(&request, key, 6, "t", 1, 0, "base=0");
     ck_assert_uint_ne(request.len, 0);
     for (size_t i = 0; i + sizeof(counter) - 1 <= request.len; i++)
         found = found || memcmp(request.data + i, counter, sizeof(counter) - 1) == 0;
     ck_assert(found);
     redlock__bytes_free(&request);
-    redlock__encode_settle(&request, key, REDLOCK_MAX_KEY_LEN, "t", 1, "b");
+    redlock__encode_fence_commit(&request, key, REDLOCK_MAX_KEY_LEN, "t", 1, "b");
     ck_assert_uint_gt(request.len, 2 * REDLOCK_MAX_KEY_LEN);
     redlock__bytes_free(&request);
-    ck_assert_uint_eq(redlock__encode_grant(&request, key, sizeof(key), "t", 1, 0, "base=0")->len,
+    ck_assert_uint_eq(
+        redlock__encode_fence_acquire(&request, key, sizeof(key), "t", 1, 0, "base=0")->len, 0);
+    ck_assert_uint_eq(redlock__encode_fence_commit(&request, key, sizeof(key), "t", 1, "b")->len,
                       0);
-    ck_assert_uint_eq(redlock__encode_settle(&request, key, sizeof(key), "t", 1, "b")->len, 0);
 }
 END_TEST
 
 START_TEST(test_fencing_scripts_use_only_permitted_commands)
 {
-    static const char *const scripts[] = {redlock__grant_script, redlock__settle_script,
-                                          redlock__recover_script};
+    static const char *const scripts[] = {
+        redlock__fence_acquire_script, redlock__fence_commit_script, redlock__fence_recover_script};
     static const char *const allowed[] = {"('GET'",    "('SET'",    "('DEL'",     "('ZADD'",
                                           "('ZSCORE'", "('ZRANGE'", "('PEXPIRE'", "('%.0f'"};
     for (size_t i = 0; i < 3; i++)
@@ -330,7 +336,7 @@ static struct redlock__reply decode(enum redlock__command command, const char *w
     ck_assert_int_eq(redisReaderFeed(reader, wire, strlen(wire)), REDIS_OK);
     ck_assert_int_eq(redisReaderGetReply(reader, &reply), REDIS_OK);
     ck_assert_ptr_nonnull(reply);
-    redlock__decode(command, reply, &decoded);
+    redlock__decode_reply(command, reply, &decoded);
     freeReplyObject(reply);
     redisReaderFree(reader);
     return decoded;
@@ -365,31 +371,32 @@ static const struct {
     {REDLOCK__CMD_RELEASE, ":2\r\n", REDLOCK_VOTE_OTHER_OWNER, 0, ""},
     {REDLOCK__CMD_RELEASE, ":5\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 5"},
     {REDLOCK__CMD_RELEASE, ":-2\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer -2"},
-    {REDLOCK__CMD_WAITING, "+OK\r\n", REDLOCK_VOTE_OURS, 0, ""},
-    {REDLOCK__CMD_WAITING, "$-1\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply type nil"},
-    {REDLOCK__CMD_BLOCK, "*2\r\n$1\r\nw\r\n$1\r\n1\r\n", REDLOCK_VOTE_OURS, 0, ""},
-    {REDLOCK__CMD_BLOCK, "*-1\r\n", REDLOCK_VOTE_FREE, 0, ""},
-    {REDLOCK__CMD_BLOCK, "-NOPERM no\r\n", REDLOCK_VOTE_ERROR, 0, "NOPERM no"},
-    {REDLOCK__CMD_PUSH, ":1\r\n", REDLOCK_VOTE_OURS, 0, ""},
-    {REDLOCK__CMD_PUSH, "+OK\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply status OK"},
-    {REDLOCK__CMD_PUSHED, ":0\r\n", REDLOCK_VOTE_OURS, 0, ""},
-    {REDLOCK__CMD_PUSHED, ":1\r\n", REDLOCK_VOTE_OURS, 1, ""},
+    {REDLOCK__CMD_SET_WAITING, "+OK\r\n", REDLOCK_VOTE_OURS, 0, ""},
+    {REDLOCK__CMD_SET_WAITING, "$-1\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply type nil"},
+    {REDLOCK__CMD_WAKE_POP, "*2\r\n$1\r\nw\r\n$1\r\n1\r\n", REDLOCK_VOTE_OURS, 0, ""},
+    {REDLOCK__CMD_WAKE_POP, "*-1\r\n", REDLOCK_VOTE_FREE, 0, ""},
+    {REDLOCK__CMD_WAKE_POP, "-NOPERM no\r\n", REDLOCK_VOTE_ERROR, 0, "NOPERM no"},
+    {REDLOCK__CMD_WAKE_PUSH, ":1\r\n", REDLOCK_VOTE_OURS, 0, ""},
+    {REDLOCK__CMD_WAKE_PUSH, "+OK\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply status OK"},
+    {REDLOCK__CMD_WAKE_EXPIRE, ":0\r\n", REDLOCK_VOTE_OURS, 0, ""},
+    {REDLOCK__CMD_WAKE_EXPIRE, ":1\r\n", REDLOCK_VOTE_OURS, 1, ""},
     {REDLOCK__CMD_RELEASE, "*-1\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply type nil"},
-    {REDLOCK__CMD_GRANT, ":1\r\n", REDLOCK_VOTE_OURS, 1, ""},
-    {REDLOCK__CMD_GRANT, ":4503599627370496\r\n", REDLOCK_VOTE_OURS, INT64_C(1) << 52, ""},
-    {REDLOCK__CMD_GRANT, ":4503599627370497\r\n", REDLOCK_VOTE_ERROR, 0,
+    {REDLOCK__CMD_FENCE_ACQUIRE, ":1\r\n", REDLOCK_VOTE_OURS, 1, ""},
+    {REDLOCK__CMD_FENCE_ACQUIRE, ":4503599627370496\r\n", REDLOCK_VOTE_OURS, INT64_C(1) << 52, ""},
+    {REDLOCK__CMD_FENCE_ACQUIRE, ":4503599627370497\r\n", REDLOCK_VOTE_ERROR, 0,
      "unexpected reply integer 4503599627370497"},
-    {REDLOCK__CMD_GRANT, ":0\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 0"},
-    {REDLOCK__CMD_GRANT, ":-1\r\n", REDLOCK_VOTE_OTHER_OWNER, -1, ""},
-    {REDLOCK__CMD_GRANT, ":-2\r\n", REDLOCK_VOTE_ERROR, -2,
+    {REDLOCK__CMD_FENCE_ACQUIRE, ":0\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 0"},
+    {REDLOCK__CMD_FENCE_ACQUIRE, ":-1\r\n", REDLOCK_VOTE_OTHER_OWNER, -1, ""},
+    {REDLOCK__CMD_FENCE_ACQUIRE, ":-2\r\n", REDLOCK_VOTE_ERROR, -2,
      "the node has just lost its fencing state"},
-    {REDLOCK__CMD_GRANT, ":-3\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer -3"},
-    {REDLOCK__CMD_GRANT, "$1\r\n7\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply type string"},
-    {REDLOCK__CMD_GRANT, "+OK\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply status OK"},
-    {REDLOCK__CMD_SETTLE, ":1\r\n", REDLOCK_VOTE_OURS, 0, ""},
-    {REDLOCK__CMD_SETTLE, ":0\r\n", REDLOCK_VOTE_FREE, 0, ""},
-    {REDLOCK__CMD_SETTLE, ":-1\r\n", REDLOCK_VOTE_FREE, 0, ""},
-    {REDLOCK__CMD_SETTLE, ":2\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 2"},
+    {REDLOCK__CMD_FENCE_ACQUIRE, ":-3\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer -3"},
+    {REDLOCK__CMD_FENCE_ACQUIRE, "$1\r\n7\r\n", REDLOCK_VOTE_ERROR, 0,
+     "unexpected reply type string"},
+    {REDLOCK__CMD_FENCE_ACQUIRE, "+OK\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply status OK"},
+    {REDLOCK__CMD_FENCE_COMMIT, ":1\r\n", REDLOCK_VOTE_OURS, 0, ""},
+    {REDLOCK__CMD_FENCE_COMMIT, ":0\r\n", REDLOCK_VOTE_FREE, 0, ""},
+    {REDLOCK__CMD_FENCE_COMMIT, ":-1\r\n", REDLOCK_VOTE_FREE, 0, ""},
+    {REDLOCK__CMD_FENCE_COMMIT, ":2\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 2"},
     {REDLOCK__CMD_PTTL, ":1500\r\n", REDLOCK_VOTE_OTHER_OWNER, 1500, ""},
     {REDLOCK__CMD_PTTL, ":0\r\n", REDLOCK_VOTE_OTHER_OWNER, 0, ""},
     {REDLOCK__CMD_PTTL, ":-1\r\n", REDLOCK_VOTE_OTHER_OWNER, -1, ""},
@@ -408,9 +415,9 @@ static const struct {
     {REDLOCK__CMD_RELEASE_NATIVE, ":0\r\n", REDLOCK_VOTE_FREE, 0, ""},
     {REDLOCK__CMD_RELEASE_NATIVE, ":-1\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer -1"},
     {REDLOCK__CMD_RELEASE_NATIVE, ":2\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 2"},
-    {REDLOCK__CMD_OWNER, "$-1\r\n", REDLOCK_VOTE_FREE, 0, ""},
-    {REDLOCK__CMD_OWNER, "$5\r\nowner\r\n", REDLOCK_VOTE_OTHER_OWNER, 0, "owner"},
-    {REDLOCK__CMD_OWNER, ":0\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 0"},
+    {REDLOCK__CMD_CHECK_OWNER, "$-1\r\n", REDLOCK_VOTE_FREE, 0, ""},
+    {REDLOCK__CMD_CHECK_OWNER, "$5\r\nowner\r\n", REDLOCK_VOTE_OTHER_OWNER, 0, "owner"},
+    {REDLOCK__CMD_CHECK_OWNER, ":0\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 0"},
     {REDLOCK__CMD_AUTH, "+OK\r\n", REDLOCK_VOTE_OURS, 0, ""},
     {REDLOCK__CMD_AUTH, "-WRONGPASS invalid\r\n", REDLOCK_VOTE_ERROR, 0, "WRONGPASS invalid"},
     {REDLOCK__CMD_AUTH, ":1\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 1"},
@@ -445,21 +452,21 @@ START_TEST(test_only_release_scripts_report_waiters)
     static const struct {
         enum redlock__command command;
         const char *wire;
-        enum redlock__waits waits;
+        enum redlock__waiter_report waits;
     } cases[] = {
-        {REDLOCK__CMD_RELEASE, ":1\r\n", REDLOCK__WAITS_NOBODY},
-        {REDLOCK__CMD_RELEASE, ":0\r\n", REDLOCK__WAITS_NOBODY},
-        {REDLOCK__CMD_RELEASE, ":-1\r\n", REDLOCK__WAITS_NOBODY},
-        {REDLOCK__CMD_RELEASE, ":2\r\n", REDLOCK__WAITS_SOMEBODY},
-        {REDLOCK__CMD_RELEASE, ":3\r\n", REDLOCK__WAITS_SOMEBODY},
-        {REDLOCK__CMD_RELEASE, ":4\r\n", REDLOCK__WAITS_SOMEBODY},
-        {REDLOCK__CMD_RELEASE, "-NOPERM no right\r\n", REDLOCK__WAITS_UNKNOWN},
-        {REDLOCK__CMD_RELEASE_NATIVE, ":1\r\n", REDLOCK__WAITS_UNKNOWN},
-        {REDLOCK__CMD_RELEASE_NATIVE, ":0\r\n", REDLOCK__WAITS_UNKNOWN},
-        {REDLOCK__CMD_OWNER, "$-1\r\n", REDLOCK__WAITS_UNKNOWN},
+        {REDLOCK__CMD_RELEASE, ":1\r\n", REDLOCK__WAITERS_NONE},
+        {REDLOCK__CMD_RELEASE, ":0\r\n", REDLOCK__WAITERS_NONE},
+        {REDLOCK__CMD_RELEASE, ":-1\r\n", REDLOCK__WAITERS_NONE},
+        {REDLOCK__CMD_RELEASE, ":2\r\n", REDLOCK__WAITERS_PRESENT},
+        {REDLOCK__CMD_RELEASE, ":3\r\n", REDLOCK__WAITERS_PRESENT},
+        {REDLOCK__CMD_RELEASE, ":4\r\n", REDLOCK__WAITERS_PRESENT},
+        {REDLOCK__CMD_RELEASE, "-NOPERM no right\r\n", REDLOCK__WAITERS_UNKNOWN},
+        {REDLOCK__CMD_RELEASE_NATIVE, ":1\r\n", REDLOCK__WAITERS_UNKNOWN},
+        {REDLOCK__CMD_RELEASE_NATIVE, ":0\r\n", REDLOCK__WAITERS_UNKNOWN},
+        {REDLOCK__CMD_CHECK_OWNER, "$-1\r\n", REDLOCK__WAITERS_UNKNOWN},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
-        ck_assert_int_eq(decode(cases[i].command, cases[i].wire).waits, cases[i].waits);
+        ck_assert_int_eq(decode(cases[i].command, cases[i].wire).waiters, cases[i].waits);
 }
 END_TEST
 
@@ -480,7 +487,7 @@ START_TEST(test_info_queries_fail_only_on_fatal_errors)
                                         "LOADING Redis is loading",
                                         "DENIED protected mode",
                                         "ERR max number of clients reached"};
-    for (int c = REDLOCK__CMD_INFO_SERVER; c <= REDLOCK__CMD_RECOVER; c++) {
+    for (int c = REDLOCK__CMD_INFO_SERVER; c <= REDLOCK__CMD_FENCE_RECOVER; c++) {
         for (size_t i = 0; i < sizeof(tolerated) / sizeof(tolerated[0]); i++) {
             struct redlock__reply decoded = decode((enum redlock__command)c, tolerated[i]);
             ck_assert_int_eq(decoded.vote, REDLOCK_VOTE_OURS);
@@ -514,8 +521,8 @@ static const char *const errors[] = {
 START_TEST(test_error_keeps_its_text_and_is_never_a_vote)
 {
     static const enum redlock__command commands[] = {
-        REDLOCK__CMD_SET, REDLOCK__CMD_EXTEND, REDLOCK__CMD_RELEASE, REDLOCK__CMD_PTTL,
-        REDLOCK__CMD_GET, REDLOCK__CMD_GRANT,  REDLOCK__CMD_SETTLE};
+        REDLOCK__CMD_SET, REDLOCK__CMD_EXTEND,        REDLOCK__CMD_RELEASE,     REDLOCK__CMD_PTTL,
+        REDLOCK__CMD_GET, REDLOCK__CMD_FENCE_ACQUIRE, REDLOCK__CMD_FENCE_COMMIT};
     char wire[256];
     snprintf(wire, sizeof(wire), "-%s\r\n", errors[_i]);
     for (size_t c = 0; c < sizeof(commands) / sizeof(commands[0]); c++) {
@@ -540,9 +547,9 @@ START_TEST(test_key_errors_do_not_reject_the_command)
         "WRONGTYPE Operation against a key holding the wrong kind of value",
         "ERR max number of clients reached", ""};
     for (size_t i = 0; i < sizeof(rejections) / sizeof(rejections[0]); i++)
-        ck_assert(redlock__is_refusal(rejections[i]));
+        ck_assert(redlock__error_rejects_command(rejections[i]));
     for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++)
-        ck_assert(!redlock__is_refusal(others[i]));
+        ck_assert(!redlock__error_rejects_command(others[i]));
 }
 END_TEST
 
@@ -573,13 +580,13 @@ END_TEST
 START_TEST(test_empty_replies_are_decoded_safely)
 {
     struct redlock__reply decoded;
-    for (int command = REDLOCK__CMD_AUTH; command <= REDLOCK__CMD_MARK; command++) {
-        redlock__decode((enum redlock__command)command, NULL, &decoded);
+    for (int command = REDLOCK__CMD_AUTH; command <= REDLOCK__CMD_WRITE_RECORD; command++) {
+        redlock__decode_reply((enum redlock__command)command, NULL, &decoded);
         ck_assert_int_eq(decoded.vote, REDLOCK_VOTE_ERROR);
         ck_assert_str_eq(decoded.text, "no reply");
         for (int type = -1; type <= 20; type++) {
             redisReply reply = {.type = type};
-            redlock__decode((enum redlock__command)command, &reply, &decoded);
+            redlock__decode_reply((enum redlock__command)command, &reply, &decoded);
             ck_assert(decoded.vote == REDLOCK_VOTE_ERROR ? decoded.text[0] != '\0'
                                                          : decoded.text[0] == '\0');
         }
@@ -592,14 +599,14 @@ END_TEST
 START_TEST(test_printable_never_writes_past_its_buffer)
 {
     char to[4] = {'#', '#', '#', '#'};
-    redlock__printable(to, 0, "abc", 3);
+    redlock__copy_printable(to, 0, "abc", 3);
     ck_assert_int_eq(to[0], '#');
-    redlock__printable(to, 1, "abc", 3);
+    redlock__copy_printable(to, 1, "abc", 3);
     ck_assert_str_eq(to, "");
-    redlock__printable(to, 3, "abc", 3);
+    redlock__copy_printable(to, 3, "abc", 3);
     ck_assert_str_eq(to, "ab");
     ck_assert_int_eq(to[3], '#');
-    redlock__printable(to, sizeof(to), "a\0c", 3);
+    redlock__copy_printable(to, sizeof(to), "a\0c", 3);
     ck_assert_str_eq(to, "a?c");
 }
 END_TEST

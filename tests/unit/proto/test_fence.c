@@ -176,7 +176,8 @@ START_TEST(test_proposal_exceeds_the_known_token_and_the_epoch)
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct redlock__bytes bytes;
 
-        redlock__encode_grant(&bytes, "k", 1, "t", 5000, cases[i].highest_token, cases[i].epoch);
+        redlock__encode_fence_acquire(&bytes, "k", 1, "t", 5000, cases[i].highest_token,
+                                      cases[i].epoch);
         ck_assert_int_eq(bytes.len != 0, cases[i].wanted != NULL);
         if (cases[i].wanted != NULL)
             ck_assert_ptr_nonnull(

@@ -36,8 +36,8 @@ static uint32_t detect_commands(const char *lines)
                    "# Server\r\n%sgcc_version:12.2.0\r\nrun_id:0123abcd\r\nuptime_in_seconds:7\r\n",
                    lines);
     feed_reply(&info, REDLOCK__CMD_INFO_SERVER, REDIS_REPLY_STRING, text);
-    ck_assert(info.given[REDLOCK__FACT_SERVER]);
-    return info.native;
+    ck_assert(info.known[REDLOCK__INFO_SERVER]);
+    return info.native_commands;
 }
 
 static const struct {
@@ -84,14 +84,14 @@ START_TEST(test_rejected_commands_are_recorded)
                "NOPERM No permissions to access a key");
     feed_reply(&info, REDLOCK__CMD_GET, REDIS_REPLY_ERROR, noperm);
     feed_reply(&info, REDLOCK__CMD_EXTEND, REDIS_REPLY_STRING, noperm);
-    ck_assert_uint_eq(info.refused, 0);
+    ck_assert_uint_eq(info.rejected_commands, 0);
     feed_reply(&info, REDLOCK__CMD_EXTEND_NATIVE, REDIS_REPLY_ERROR, "ERR syntax error");
-    ck_assert_uint_eq(info.refused, SET_IFEQ);
+    ck_assert_uint_eq(info.rejected_commands, SET_IFEQ);
     feed_reply(&info, REDLOCK__CMD_RELEASE_NATIVE, REDIS_REPLY_ERROR,
                "ERR unknown command 'DELEX'");
-    ck_assert_uint_eq(info.refused, SET_IFEQ | DELIFEQ | DELEX);
+    ck_assert_uint_eq(info.rejected_commands, SET_IFEQ | DELIFEQ | DELEX);
     feed_reply(&info, REDLOCK__CMD_RELEASE, REDIS_REPLY_ERROR, noperm);
-    ck_assert_uint_eq(info.refused, SET_IFEQ | DELIFEQ | DELEX | EVAL);
+    ck_assert_uint_eq(info.rejected_commands, SET_IFEQ | DELIFEQ | DELEX | EVAL);
 }
 END_TEST
 

@@ -15,9 +15,9 @@
     "redlock=1 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 "           \
     "retired=0 run=" RUN_ID " offset=-1"
 
-static const struct redlock__record good = {.fleet = 0xff,
+static const struct redlock__record good = {.membership_id = 0xff,
                                             .member = 2,
-                                            .n = 5,
+                                            .node_count = 5,
                                             .quorum = 3,
                                             .max_ttl_ms = 60000,
                                             .durable = true,
@@ -26,9 +26,9 @@ static const struct redlock__record good = {.fleet = 0xff,
 
 static void assert_same(const struct redlock__record *a, const struct redlock__record *b)
 {
-    ck_assert_uint_eq(a->fleet, b->fleet);
+    ck_assert_uint_eq(a->membership_id, b->membership_id);
     ck_assert_uint_eq(a->member, b->member);
-    ck_assert_uint_eq(a->n, b->n);
+    ck_assert_uint_eq(a->node_count, b->node_count);
     ck_assert_uint_eq(a->quorum, b->quorum);
     ck_assert_int_eq(a->max_ttl_ms, b->max_ttl_ms);
     ck_assert_int_eq(a->durable, b->durable);
@@ -46,24 +46,24 @@ START_TEST(test_record_has_the_expected_format)
 END_TEST
 
 static const struct redlock__record records[] = {
-    {.fleet = 1, .member = 1, .n = 1, .quorum = 1, .max_ttl_ms = 1, .run_id = "a"},
-    {.fleet = UINT64_MAX,
+    {.membership_id = 1, .member = 1, .node_count = 1, .quorum = 1, .max_ttl_ms = 1, .run_id = "a"},
+    {.membership_id = UINT64_MAX,
      .member = 31,
-     .n = 31,
+     .node_count = 31,
      .quorum = 31,
      .max_ttl_ms = REDLOCK_MAX_TTL_MS,
      .durable = true,
      .retired = true,
      .run_id = "ffffffffffffffffffffffffffffffffffffffff"},
-    {.fleet = 0,
+    {.membership_id = 0,
      .member = 99999, /* the parser accepts five digits */
-     .n = 99999,
+     .node_count = 99999,
      .quorum = 99999,
      .max_ttl_ms = 60000,
      .retired = true,
      .run_id = "0"},
-    {.fleet = UINT64_C(1) << 63,
-     .n = 5,
+    {.membership_id = UINT64_C(1) << 63,
+     .node_count = 5,
      .quorum = 3,
      .max_ttl_ms = 2,
      .durable = true,
@@ -191,9 +191,9 @@ END_TEST
 
 START_TEST(test_longest_record_fits_the_buffer)
 {
-    struct redlock__record longest = {.fleet = UINT64_MAX,
+    struct redlock__record longest = {.membership_id = UINT64_MAX,
                                       .member = UINT32_MAX,
-                                      .n = UINT32_MAX,
+                                      .node_count = UINT32_MAX,
                                       .quorum = UINT32_MAX,
                                       .max_ttl_ms = INT64_MIN,
                                       .durable = true,

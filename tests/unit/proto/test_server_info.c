@@ -48,14 +48,14 @@ static void feed_string(enum redlock__command command, const char *text)
 
 static void assert_failed(enum redlock__info_kind kind, const char *text)
 {
-    ck_assert(!info.given[kind]);
-    ck_assert_str_eq(info.refusal[kind], text);
+    ck_assert(!info.known[kind]);
+    ck_assert_str_eq(info.errors[kind], text);
 }
 
 static void assert_known(enum redlock__info_kind kind)
 {
-    ck_assert(info.given[kind]);
-    ck_assert_str_eq(info.refusal[kind], "");
+    ck_assert(info.known[kind]);
+    ck_assert_str_eq(info.errors[kind], "");
 }
 
 /* ---- INFO server -------------------------------------------------------- */
@@ -83,7 +83,7 @@ START_TEST(test_info_server_is_read)
 {
     static const char *const texts[] = {redis7_server, valkey8_server, proxy_server};
     feed_string(REDLOCK__CMD_INFO_SERVER, texts[_i]);
-    assert_known(REDLOCK__FACT_SERVER);
+    assert_known(REDLOCK__INFO_SERVER);
     ck_assert_str_eq(info.run_id, RUN_ID);
     ck_assert_int_eq(info.uptime_s, 86401);
     ck_assert_int_eq(info.uptime_read_ns, 2000);
@@ -112,7 +112,7 @@ END_TEST
 START_TEST(test_negative_uptime_is_zero)
 {
     feed_string(REDLOCK__CMD_INFO_SERVER, "run_id:" RUN_ID "\r\nuptime_in_seconds:-3600\r\n");
-    assert_known(REDLOCK__FACT_SERVER);
+    assert_known(REDLOCK__INFO_SERVER);
     ck_assert_int_eq(info.uptime_s, 0);
 }
 END_TEST
@@ -141,7 +141,7 @@ static const struct {
 START_TEST(test_missing_server_fields_are_unknown)
 {
     feed_string(REDLOCK__CMD_INFO_SERVER, partial_servers[_i].text);
-    assert_known(REDLOCK__FACT_SERVER);
+    assert_known(REDLOCK__INFO_SERVER);
     ck_assert_str_eq(info.run_id, partial_servers[_i].run_id);
     ck_assert_int_eq(info.uptime_s, partial_servers[_i].uptime_s);
 }
@@ -162,7 +162,7 @@ static const struct {
 START_TEST(test_eviction_policy_is_read)
 {
     feed_string(REDLOCK__CMD_INFO_MEMORY, policies[_i].text);
-    ck_assert_str_eq(info.policy, policies[_i].policy);
+    ck_assert_str_eq(info.eviction_policy, policies[_i].policy);
 }
 END_TEST
 
@@ -205,7 +205,7 @@ static const struct {
 START_TEST(test_info_replication_is_read)
 {
     feed_string(REDLOCK__CMD_INFO_REPLICATION, replications[_i].text);
-    assert_known(REDLOCK__FACT_REPLICATION);
+    assert_known(REDLOCK__INFO_REPLICATION);
     ck_assert_int_eq(info.replica, replications[_i].replica);
     ck_assert_int_eq(info.replicas, replications[_i].replicas);
     ck_assert_int_eq(info.second_offset, replications[_i].second_offset);
@@ -262,10 +262,10 @@ static const struct {
 START_TEST(test_durability_follows_the_aof_settings)
 {
     feed_reply(REDLOCK__CMD_SETTINGS, settings[_i].wire);
-    ck_assert_int_eq(info.given[REDLOCK__FACT_SETTINGS], settings[_i].given);
+    ck_assert_int_eq(info.known[REDLOCK__INFO_SETTINGS], settings[_i].given);
     ck_assert_int_eq(info.durable, settings[_i].durable);
-    ck_assert_int_eq(info.unlogged, _i == 2);
-    ck_assert_str_eq(info.refusal[REDLOCK__FACT_SETTINGS], settings[_i].given ? "" : MALFORMED);
+    ck_assert_int_eq(info.aof_disabled, _i == 2);
+    ck_assert_str_eq(info.errors[REDLOCK__INFO_SETTINGS], settings[_i].given ? "" : MALFORMED);
 }
 END_TEST
 
@@ -281,14 +281,14 @@ END_TEST
 
 START_TEST(test_record_may_be_present_or_absent)
 {
-    feed_reply(REDLOCK__CMD_MARKER, "$9\r\nredlock=1\r\n");
-    assert_known(REDLOCK__FACT_MARKER);
-    ck_assert(info.marked);
-    ck_assert_str_eq(info.marker_text, "redlock=1");
-    feed_reply(REDLOCK__CMD_MARKER, _i == 0 ? "$-1\r\n" : "$0\r\n\r\n");
-    assert_known(REDLOCK__FACT_MARKER);
-    ck_assert(!info.marked);
-    ck_assert_str_eq(info.marker_text, "");
+    feed_reply(REDLOCK__CMD_READ_RECORD, "$9\r\nredlock=1\r\n");
+    assert_known(REDLOCK__INFO_RECORD);
+    ck_assert(info.has_record);
+    ck_assert_str_eq(info.record_text, "redlock=1");
+    feed_reply(REDLOCK__CMD_READ_RECORD, _i == 0 ? "$-1\r\n" : "$0\r\n\r\n");
+    assert_known(REDLOCK__INFO_RECORD);
+    ck_assert(!info.has_record);
+    ck_assert_str_eq(info.record_text, "");
 }
 END_TEST
 
@@ -297,39 +297,39 @@ START_TEST(test_long_record_is_truncated)
     char text[1000];
     memset(text, 'm', sizeof(text) - 1);
     text[sizeof(text) - 1] = '\0';
-    feed_string(REDLOCK__CMD_MARKER, text);
-    ck_assert(info.marked);
-    ck_assert_uint_eq(strlen(info.marker_text), REDLOCK__RECORD_LEN - 1);
+    feed_string(REDLOCK__CMD_READ_RECORD, text);
+    ck_assert(info.has_record);
+    ck_assert_uint_eq(strlen(info.record_text), REDLOCK__RECORD_LEN - 1);
 }
 END_TEST
 
 START_TEST(test_record_write_updates_the_record)
 {
-    feed_reply(REDLOCK__CMD_MARKER, "$3\r\nold\r\n");
-    feed_reply(REDLOCK__CMD_MARK, "$3\r\nnew\r\n");
-    ck_assert_str_eq(info.marker_text, "new");
-    ck_assert(!info.mark_refused);
-    feed_reply(REDLOCK__CMD_MARK, "$0\r\n\r\n"); /* the node has no record */
-    ck_assert(!info.marked);
+    feed_reply(REDLOCK__CMD_READ_RECORD, "$3\r\nold\r\n");
+    feed_reply(REDLOCK__CMD_WRITE_RECORD, "$3\r\nnew\r\n");
+    ck_assert_str_eq(info.record_text, "new");
+    ck_assert(!info.record_write_denied);
+    feed_reply(REDLOCK__CMD_WRITE_RECORD, "$0\r\n\r\n"); /* the node has no record */
+    ck_assert(!info.has_record);
 }
 END_TEST
 
 START_TEST(test_denied_write_keeps_the_record)
 {
-    feed_reply(REDLOCK__CMD_MARKER, _i == 0 ? "$3\r\nold\r\n" : "$-1\r\n");
-    feed_reply(REDLOCK__CMD_MARK, "-NOPERM no eval\r\n");
-    assert_known(REDLOCK__FACT_MARKER);
-    ck_assert_int_eq(info.marked, _i == 0);
-    ck_assert_str_eq(info.marker_text, _i == 0 ? "old" : "");
-    ck_assert(info.mark_refused);
+    feed_reply(REDLOCK__CMD_READ_RECORD, _i == 0 ? "$3\r\nold\r\n" : "$-1\r\n");
+    feed_reply(REDLOCK__CMD_WRITE_RECORD, "-NOPERM no eval\r\n");
+    assert_known(REDLOCK__INFO_RECORD);
+    ck_assert_int_eq(info.has_record, _i == 0);
+    ck_assert_str_eq(info.record_text, _i == 0 ? "old" : "");
+    ck_assert(info.record_write_denied);
 }
 END_TEST
 
 START_TEST(test_malformed_write_reply_invalidates_the_record)
 {
-    feed_reply(REDLOCK__CMD_MARKER, "$3\r\nold\r\n");
-    feed_reply(REDLOCK__CMD_MARK, ":1\r\n");
-    assert_failed(REDLOCK__FACT_MARKER, MALFORMED);
+    feed_reply(REDLOCK__CMD_READ_RECORD, "$3\r\nold\r\n");
+    feed_reply(REDLOCK__CMD_WRITE_RECORD, ":1\r\n");
+    assert_failed(REDLOCK__INFO_RECORD, MALFORMED);
 }
 END_TEST
 
@@ -350,11 +350,11 @@ static const struct {
 
 START_TEST(test_first_seen_age_is_read)
 {
-    feed_string(REDLOCK__CMD_SEEN, first_seen_cases[_i].text);
-    assert_known(REDLOCK__FACT_SEEN);
-    ck_assert_str_eq(info.seen, first_seen_cases[_i].seen);
-    ck_assert_int_eq(info.seen_age_us, first_seen_cases[_i].age_us);
-    ck_assert_int_eq(info.seen_asked_ns, 1000);
+    feed_string(REDLOCK__CMD_FIRST_SEEN, first_seen_cases[_i].text);
+    assert_known(REDLOCK__INFO_FIRST_SEEN);
+    ck_assert_str_eq(info.first_seen, first_seen_cases[_i].seen);
+    ck_assert_int_eq(info.first_seen_age_us, first_seen_cases[_i].age_us);
+    ck_assert_int_eq(info.first_seen_sent_ns, 1000);
 }
 END_TEST
 
@@ -367,10 +367,10 @@ static const char *const bad_first_seen[] = {
 
 START_TEST(test_malformed_first_seen_reply_is_rejected)
 {
-    feed_string(REDLOCK__CMD_SEEN, first_seen_cases[1].text);
-    feed_string(REDLOCK__CMD_SEEN, bad_first_seen[_i]);
-    assert_failed(REDLOCK__FACT_SEEN, MALFORMED);
-    ck_assert_str_eq(info.seen, first_seen_cases[1].seen); /* the last valid value */
+    feed_string(REDLOCK__CMD_FIRST_SEEN, first_seen_cases[1].text);
+    feed_string(REDLOCK__CMD_FIRST_SEEN, bad_first_seen[_i]);
+    assert_failed(REDLOCK__INFO_FIRST_SEEN, MALFORMED);
+    ck_assert_str_eq(info.first_seen, first_seen_cases[1].seen); /* the last valid value */
 }
 END_TEST
 
@@ -390,26 +390,26 @@ START_TEST(test_fencing_state_may_be_present_or_absent)
 {
     char longer[200];
 
-    feed_reply(REDLOCK__CMD_FLOOR, "*0\r\n");
-    assert_known(REDLOCK__FACT_FLOOR);
-    ck_assert_str_eq(info.base_text, "");
-    ck_assert_int_eq(info.floor, -1);
-    feed_fence_state(REDLOCK__CMD_FLOOR, EPOCH, "0");
-    assert_known(REDLOCK__FACT_FLOOR);
-    ck_assert_str_eq(info.base_text, EPOCH);
-    ck_assert_int_eq(info.floor, 0);
-    feed_fence_state(REDLOCK__CMD_FLOOR, EPOCH, "4503599627370496");
-    ck_assert_int_eq(info.floor, REDLOCK__FENCE_MAX);
-    feed_fence_state(REDLOCK__CMD_FLOOR, EPOCH, "1.7e+12");
-    ck_assert_int_eq(info.floor, 1700000000000);
-    ck_assert_int_eq(info.floor_asked_ns, 1000);
+    feed_reply(REDLOCK__CMD_FENCE_STATE, "*0\r\n");
+    assert_known(REDLOCK__INFO_FENCE_STATE);
+    ck_assert_str_eq(info.epoch_text, "");
+    ck_assert_int_eq(info.high_water, -1);
+    feed_fence_state(REDLOCK__CMD_FENCE_STATE, EPOCH, "0");
+    assert_known(REDLOCK__INFO_FENCE_STATE);
+    ck_assert_str_eq(info.epoch_text, EPOCH);
+    ck_assert_int_eq(info.high_water, 0);
+    feed_fence_state(REDLOCK__CMD_FENCE_STATE, EPOCH, "4503599627370496");
+    ck_assert_int_eq(info.high_water, REDLOCK__FENCE_MAX);
+    feed_fence_state(REDLOCK__CMD_FENCE_STATE, EPOCH, "1.7e+12");
+    ck_assert_int_eq(info.high_water, 1700000000000);
+    ck_assert_int_eq(info.high_water_sent_ns, 1000);
     memset(longer, 'x', sizeof(longer));
     longer[sizeof(longer) - 1] = '\0';
-    feed_fence_state(REDLOCK__CMD_FLOOR, longer, "7");
-    ck_assert_uint_eq(strlen(info.base_text), REDLOCK__EPOCH_LEN - 1);
-    feed_reply(REDLOCK__CMD_FLOOR, "*0\r\n");
-    ck_assert_str_eq(info.base_text, "");
-    ck_assert_int_eq(info.floor, -1);
+    feed_fence_state(REDLOCK__CMD_FENCE_STATE, longer, "7");
+    ck_assert_uint_eq(strlen(info.epoch_text), REDLOCK__EPOCH_LEN - 1);
+    feed_reply(REDLOCK__CMD_FENCE_STATE, "*0\r\n");
+    ck_assert_str_eq(info.epoch_text, "");
+    ck_assert_int_eq(info.high_water, -1);
 }
 END_TEST
 
@@ -418,11 +418,11 @@ static const char *const bad_scores[] = {"",    "x",  "5x", "5 ", "-1", "4503599
 
 START_TEST(test_invalid_high_water_mark_is_rejected)
 {
-    feed_fence_state(REDLOCK__CMD_FLOOR, EPOCH, "5");
-    feed_fence_state(REDLOCK__CMD_FLOOR, EPOCH, bad_scores[_i]);
-    assert_failed(REDLOCK__FACT_FLOOR, MALFORMED);
-    ck_assert_int_eq(info.floor, -1);
-    ck_assert_str_eq(info.base_text, "");
+    feed_fence_state(REDLOCK__CMD_FENCE_STATE, EPOCH, "5");
+    feed_fence_state(REDLOCK__CMD_FENCE_STATE, EPOCH, bad_scores[_i]);
+    assert_failed(REDLOCK__INFO_FENCE_STATE, MALFORMED);
+    ck_assert_int_eq(info.high_water, -1);
+    ck_assert_str_eq(info.epoch_text, "");
 }
 END_TEST
 
@@ -439,48 +439,48 @@ static const char *const bad_sets[] = {
 
 START_TEST(test_malformed_fencing_state_is_rejected)
 {
-    feed_fence_state(REDLOCK__CMD_FLOOR, EPOCH, "5");
+    feed_fence_state(REDLOCK__CMD_FENCE_STATE, EPOCH, "5");
     if (_i == 6)
-        feed_bytes(REDLOCK__CMD_FLOOR, "*2\r\n$3\r\na\0b\r\n$1\r\n5\r\n", 20);
+        feed_bytes(REDLOCK__CMD_FENCE_STATE, "*2\r\n$3\r\na\0b\r\n$1\r\n5\r\n", 20);
     else
-        feed_reply(REDLOCK__CMD_FLOOR, bad_sets[_i]);
-    assert_failed(REDLOCK__FACT_FLOOR, MALFORMED);
-    ck_assert_int_eq(info.floor, -1);
-    ck_assert_str_eq(info.base_text, "");
+        feed_reply(REDLOCK__CMD_FENCE_STATE, bad_sets[_i]);
+    assert_failed(REDLOCK__INFO_FENCE_STATE, MALFORMED);
+    ck_assert_int_eq(info.high_water, -1);
+    ck_assert_str_eq(info.epoch_text, "");
 }
 END_TEST
 
 START_TEST(test_wrongtype_error_is_kept)
 {
-    feed_reply(REDLOCK__CMD_FLOOR, "-WRONGTYPE not a set\r\n");
-    assert_failed(REDLOCK__FACT_FLOOR, "WRONGTYPE not a set");
+    feed_reply(REDLOCK__CMD_FENCE_STATE, "-WRONGTYPE not a set\r\n");
+    assert_failed(REDLOCK__INFO_FENCE_STATE, "WRONGTYPE not a set");
 }
 END_TEST
 
 START_TEST(test_recovery_updates_the_fencing_state)
 {
-    feed_reply(REDLOCK__CMD_FLOOR, "*0\r\n");
-    info.floor_asked_ns = 7;
-    feed_fence_state(REDLOCK__CMD_RECOVER, EPOCH, "6");
-    assert_known(REDLOCK__FACT_FLOOR);
-    ck_assert_str_eq(info.base_text, EPOCH);
-    ck_assert_int_eq(info.floor, 6);
-    ck_assert_int_eq(info.floor_asked_ns, 1000);
-    ck_assert(!info.recover_refused);
-    feed_reply(REDLOCK__CMD_RECOVER, "*0\r\n"); /* the membership record has changed */
-    ck_assert_str_eq(info.base_text, "");
-    ck_assert_int_eq(info.floor, -1);
+    feed_reply(REDLOCK__CMD_FENCE_STATE, "*0\r\n");
+    info.high_water_sent_ns = 7;
+    feed_fence_state(REDLOCK__CMD_FENCE_RECOVER, EPOCH, "6");
+    assert_known(REDLOCK__INFO_FENCE_STATE);
+    ck_assert_str_eq(info.epoch_text, EPOCH);
+    ck_assert_int_eq(info.high_water, 6);
+    ck_assert_int_eq(info.high_water_sent_ns, 1000);
+    ck_assert(!info.recover_denied);
+    feed_reply(REDLOCK__CMD_FENCE_RECOVER, "*0\r\n"); /* the membership record has changed */
+    ck_assert_str_eq(info.epoch_text, "");
+    ck_assert_int_eq(info.high_water, -1);
 }
 END_TEST
 
 START_TEST(test_denied_recovery_keeps_the_epoch)
 {
-    feed_fence_state(REDLOCK__CMD_FLOOR, EPOCH, "6");
-    feed_reply(REDLOCK__CMD_RECOVER, "-NOPERM no right\r\n");
-    ck_assert(info.recover_refused);
-    assert_known(REDLOCK__FACT_FLOOR);
-    ck_assert_str_eq(info.base_text, EPOCH);
-    ck_assert_int_eq(info.floor, 6);
+    feed_fence_state(REDLOCK__CMD_FENCE_STATE, EPOCH, "6");
+    feed_reply(REDLOCK__CMD_FENCE_RECOVER, "-NOPERM no right\r\n");
+    ck_assert(info.recover_denied);
+    assert_known(REDLOCK__INFO_FENCE_STATE);
+    ck_assert_str_eq(info.epoch_text, EPOCH);
+    ck_assert_int_eq(info.high_water, 6);
 }
 END_TEST
 
@@ -499,9 +499,9 @@ static const struct {
 START_TEST(test_time_is_read)
 {
     feed_reply(REDLOCK__CMD_TIME, times[_i].wire);
-    assert_known(REDLOCK__FACT_CLOCK);
+    assert_known(REDLOCK__INFO_CLOCK);
     ck_assert_int_eq(info.sample.server_us, times[_i].us);
-    ck_assert_int_eq(info.sample.asked_ns, 1000);
+    ck_assert_int_eq(info.sample.sent_ns, 1000);
     ck_assert_int_eq(info.sample.read_ns, 2000);
 }
 END_TEST
@@ -532,7 +532,7 @@ START_TEST(test_malformed_time_is_rejected)
 {
     feed_reply(REDLOCK__CMD_TIME, times[0].wire);
     feed_reply(REDLOCK__CMD_TIME, bad_times[_i]);
-    assert_failed(REDLOCK__FACT_CLOCK, MALFORMED);
+    assert_failed(REDLOCK__INFO_CLOCK, MALFORMED);
     ck_assert_int_eq(info.sample.server_us, times[0].us);
 }
 END_TEST
@@ -543,24 +543,24 @@ static const struct {
     enum redlock__command command;
     enum redlock__info_kind kind;
 } queries[] = {
-    {REDLOCK__CMD_INFO_SERVER, REDLOCK__FACT_SERVER},
-    {REDLOCK__CMD_INFO_REPLICATION, REDLOCK__FACT_REPLICATION},
-    {REDLOCK__CMD_INFO_MEMORY, REDLOCK__FACT_MEMORY},
-    {REDLOCK__CMD_SETTINGS, REDLOCK__FACT_SETTINGS},
-    {REDLOCK__CMD_MARKER, REDLOCK__FACT_MARKER},
-    {REDLOCK__CMD_SEEN, REDLOCK__FACT_SEEN},
-    {REDLOCK__CMD_TIME, REDLOCK__FACT_CLOCK},
+    {REDLOCK__CMD_INFO_SERVER, REDLOCK__INFO_SERVER},
+    {REDLOCK__CMD_INFO_REPLICATION, REDLOCK__INFO_REPLICATION},
+    {REDLOCK__CMD_INFO_MEMORY, REDLOCK__INFO_MEMORY},
+    {REDLOCK__CMD_SETTINGS, REDLOCK__INFO_SETTINGS},
+    {REDLOCK__CMD_READ_RECORD, REDLOCK__INFO_RECORD},
+    {REDLOCK__CMD_FIRST_SEEN, REDLOCK__INFO_FIRST_SEEN},
+    {REDLOCK__CMD_TIME, REDLOCK__INFO_CLOCK},
 };
 
 START_TEST(test_error_affects_only_its_own_kind)
 {
     feed_reply(queries[_i].command, "-NOPERM this user has \x01no permissions\r\n");
-    for (int i = 0; i < REDLOCK__FACTS; i++) {
-        ck_assert(!info.given[i]);
-        ck_assert_str_eq(info.refusal[i],
+    for (int i = 0; i < REDLOCK__INFO_KINDS; i++) {
+        ck_assert(!info.known[i]);
+        ck_assert_str_eq(info.errors[i],
                          i == (int)queries[_i].kind ? "NOPERM this user has ?no permissions" : "");
     }
-    ck_assert(!info.mark_refused);
+    ck_assert(!info.record_write_denied);
 }
 END_TEST
 
@@ -568,12 +568,12 @@ START_TEST(test_wrong_reply_type_is_rejected)
 {
     static const char *const replies[] = {":1\r\n", "+PONG\r\n", "*2\r\n:1\r\n:2\r\n"};
     for (size_t k = 0; k < 3; k++) {
-        if (k == 2 && queries[_i].kind == REDLOCK__FACT_SETTINGS)
+        if (k == 2 && queries[_i].kind == REDLOCK__INFO_SETTINGS)
             continue; /* valid: an array without the requested settings */
         feed_reply(queries[_i].command, replies[k]);
         assert_failed(queries[_i].kind, MALFORMED);
     }
-    if (queries[_i].kind != REDLOCK__FACT_MARKER) {
+    if (queries[_i].kind != REDLOCK__INFO_RECORD) {
         feed_reply(queries[_i].command, "$-1\r\n");
         assert_failed(queries[_i].kind, MALFORMED);
     }
@@ -583,11 +583,11 @@ END_TEST
 START_TEST(test_successful_reply_clears_the_error)
 {
     feed_reply(REDLOCK__CMD_INFO_SERVER, "-NOPERM no info\r\n");
-    assert_failed(REDLOCK__FACT_SERVER, "NOPERM no info");
+    assert_failed(REDLOCK__INFO_SERVER, "NOPERM no info");
     feed_string(REDLOCK__CMD_INFO_SERVER, redis7_server);
-    assert_known(REDLOCK__FACT_SERVER);
+    assert_known(REDLOCK__INFO_SERVER);
     feed_reply(REDLOCK__CMD_INFO_SERVER, "-NOPERM no more\r\n");
-    assert_failed(REDLOCK__FACT_SERVER, "NOPERM no more");
+    assert_failed(REDLOCK__INFO_SERVER, "NOPERM no more");
     ck_assert_str_eq(info.run_id, RUN_ID);
 }
 END_TEST
@@ -596,12 +596,13 @@ START_TEST(test_other_commands_leave_the_info_unchanged)
 {
     static const struct redlock__server_info none;
     for (int command = REDLOCK__CMD_AUTH; command <= REDLOCK__CMD_GET; command++) {
-        ck_assert_int_eq(redlock__info_kind_of((enum redlock__command)command), REDLOCK__FACTS);
+        ck_assert_int_eq(redlock__info_kind_of((enum redlock__command)command),
+                         REDLOCK__INFO_KINDS);
         feed_reply((enum redlock__command)command, "$1\r\nx\r\n");
         feed_reply((enum redlock__command)command, "-ERR x\r\n");
     }
     ck_assert_mem_eq(&info, &none, sizeof(info));
-    ck_assert_int_eq(redlock__info_kind_of(REDLOCK__CMD_MARK), REDLOCK__FACT_MARKER);
+    ck_assert_int_eq(redlock__info_kind_of(REDLOCK__CMD_WRITE_RECORD), REDLOCK__INFO_RECORD);
     for (size_t i = 0; i < sizeof(queries) / sizeof(queries[0]); i++)
         ck_assert_int_eq(redlock__info_kind_of(queries[i].command), queries[i].kind);
 }

@@ -41,13 +41,13 @@ static void pop_all_due(struct redlock__timers *heap, int64_t now_ns)
     struct redlock__timer *timer;
     int64_t last_ns = INT64_MIN;
 
-    while ((timer = redlock__timers_take(heap, now_ns)) != NULL) {
+    while ((timer = redlock__timers_pop_due(heap, now_ns)) != NULL) {
         size_t i = (size_t)(timer - timers);
 
         ck_assert(is_set[i]);
         ck_assert_int_ge(due_ns[i], last_ns);
         ck_assert_int_le(due_ns[i], now_ns);
-        ck_assert_uint_eq(timer->place, 0);
+        ck_assert_uint_eq(timer->position, 0);
         last_ns = due_ns[i];
         due_ns[i] = REDLOCK__NEVER;
         is_set[i] = false;
@@ -70,7 +70,7 @@ static void check_iteration(const struct redlock__timers *heap)
 
 static void cap_deadlines(struct redlock__timers *heap, int64_t by_ns)
 {
-    redlock__timers_hasten(heap, by_ns);
+    redlock__timers_cap_deadlines(heap, by_ns);
     for (uint32_t i = 0; i < TIMERS; i++)
         if (is_set[i])
             due_ns[i] = redlock__min(due_ns[i], by_ns);
@@ -85,8 +85,8 @@ START_TEST(test_timers_expire_in_deadline_order)
     memset(is_set, 0, sizeof is_set);
     for (uint32_t i = 0; i < TIMERS; i++)
         due_ns[i] = REDLOCK__NEVER;
-    ck_assert_int_eq(redlock__timers_next(&heap), REDLOCK__NEVER);
-    ck_assert_ptr_null(redlock__timers_take(&heap, INT64_MAX));
+    ck_assert_int_eq(redlock__timers_next_deadline(&heap), REDLOCK__NEVER);
+    ck_assert_ptr_null(redlock__timers_pop_due(&heap, INT64_MAX));
     ck_assert(redlock__timers_reserve(&heap, TIMERS));
     for (uint32_t step = 0; step < STEPS; step++) {
         uint32_t i = random_below(TIMERS);
@@ -100,8 +100,8 @@ START_TEST(test_timers_expire_in_deadline_order)
             redlock__timers_set(&heap, &timers[i], due_ns[i]);
             is_set[i] = true;
         }
-        ck_assert_uint_eq(timers[i].place != 0, is_set[i]);
-        ck_assert_int_eq(redlock__timers_next(&heap), earliest_deadline());
+        ck_assert_uint_eq(timers[i].position != 0, is_set[i]);
+        ck_assert_int_eq(redlock__timers_next_deadline(&heap), earliest_deadline());
         if (random_below(4) == 0)
             pop_all_due(&heap, (int64_t)step);
         if (random_below(64) == 0)
@@ -123,13 +123,13 @@ START_TEST(test_growth_preserves_running_timers)
     memset(timers, 0, sizeof timers);
     for (uint32_t i = 0; i < TIMERS; i++) {
         ck_assert(redlock__timers_reserve(&heap, i + 1));
-        grown += heap.size != size;
-        size = heap.size;
+        grown += heap.capacity != size;
+        size = heap.capacity;
         redlock__timers_set(&heap, &timers[i], TIMERS - (int64_t)i);
     }
     ck_assert_uint_lt(grown, 10);
-    ck_assert_ptr_eq(redlock__timers_take(&heap, TIMERS), &timers[TIMERS - 1]);
-    ck_assert_int_eq(redlock__timers_next(&heap), 2);
+    ck_assert_ptr_eq(redlock__timers_pop_due(&heap, TIMERS), &timers[TIMERS - 1]);
+    ck_assert_int_eq(redlock__timers_next_deadline(&heap), 2);
     redlock__timers_destroy(&heap);
 }
 END_TEST
