@@ -119,7 +119,7 @@ static void find_mismatches(struct redlock__membership *membership, struct redlo
         if (member->info.known[REDLOCK__INFO_RECORD] && member->info.has_record &&
             !member->has_record)
             set_mismatch(member,
-                         "its key libredlock:fleet cannot be parsed; a newer libredlock may have "
+                         "its key libredlock:nodes cannot be parsed; a newer libredlock may have "
                          "written it");
         if (!has_active_record(member))
             continue;

@@ -4,7 +4,7 @@
  * A node stores two kinds of sorted set, each with one member:
  *
  *   libredlock:fence:{KEY}  The score is the counter of one lock key. It expires.
- *   libredlock:floor        The score is the high-water mark of all counters. The member is the
+ *   libredlock:epoch        The score is the high-water mark of all counters. The member is the
  *                           epoch record (struct redlock__epoch): the number above which the node
  *                           issues tokens, and the run ID of the server process that stored it.
  *
@@ -18,7 +18,7 @@
 
 #include "redlock.h"
 
-#define REDLOCK__HIGH_WATER_KEY "libredlock:floor"
+#define REDLOCK__HIGH_WATER_KEY "libredlock:epoch"
 #define REDLOCK__COUNTER_MEMBER "n"
 
 /* The remedy when an ACL rule denies TIME. Fencing tokens start from the server time. */

@@ -19,7 +19,7 @@ void redlock__record_format(const struct redlock__record *record, char text[REDL
         (void)snprintf(previous, sizeof previous, PREVIOUS_FIELD "%" PRId64,
                        record->previous_max_ttl_ms);
     (void)snprintf(text, REDLOCK__RECORD_LEN,
-                   "redlock=1 fleet=%016" PRIx64 " member=%" PRIu32 " n=%" PRIu32 " quorum=%" PRIu32
+                   "redlock=1 group=%016" PRIx64 " member=%" PRIu32 " n=%" PRIu32 " quorum=%" PRIu32
                    " max_ttl_ms=%" PRId64 " durable=%d retired=%d run=%.40s offset=%" PRId64 "%s",
                    record->membership_id, record->member, record->node_count, record->quorum,
                    record->max_ttl_ms, record->durable, record->retired, record->run_id,
@@ -33,7 +33,7 @@ bool redlock__record_parse(const char *text, struct redlock__record *record)
     unsigned durable, retired;
 
     if (sscanf(text,
-               "redlock=1 fleet=%16" SCNx64 " member=%5" SCNu32 " n=%5" SCNu32 " quorum=%5" SCNu32
+               "redlock=1 group=%16" SCNx64 " member=%5" SCNu32 " n=%5" SCNu32 " quorum=%5" SCNu32
                " max_ttl_ms=%15" SCNd64
                " durable=%1u retired=%1u run=%40[0-9a-zA-Z] offset=%19" SCNd64 PREVIOUS_FIELD
                "%15" SCNd64,

@@ -14,7 +14,7 @@
 
 #include "redlock.h"
 
-#define REDLOCK__RECORD_KEY "libredlock:fleet"
+#define REDLOCK__RECORD_KEY "libredlock:nodes"
 
 enum {
     REDLOCK__RECORD_LEN = 256 /* size of a formatted record, including the NUL */

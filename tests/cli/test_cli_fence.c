@@ -67,7 +67,7 @@ static long long number_behind(const char *text, const char *name)
 /* Returns the number above which node 0 issues tokens. */
 static long long epoch(void)
 {
-    return number_behind(servers_command(0, "ZRANGE", "libredlock:floor", "0", "-1", NULL),
+    return number_behind(servers_command(0, "ZRANGE", "libredlock:epoch", "0", "-1", NULL),
                          " base=");
 }
 
@@ -164,7 +164,7 @@ END_TEST
 START_TEST(test_marked_primaries_that_are_not_prepared)
 {
     for (int i = 0; i < N; i++)
-        (void)servers_command(i, "DEL", "libredlock:floor", NULL);
+        (void)servers_command(i, "DEL", "libredlock:epoch", NULL);
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), MISCONFIGURED);
     ck_assert_int_eq(
         driver_count(driver.err.bytes, "fencing is not initialized: run 'redlock init'"), N);
@@ -203,8 +203,8 @@ START_TEST(test_the_smallest_set_of_rights_is_enough)
     for (int i = 0; i < N; i++) {
         ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "locks", "on", ">secret", "~app:*",
                                          "~libredlock:wake:app:*", "~libredlock:waiting:app:*",
-                                         "~libredlock:fence:{app:*", "~libredlock:fleet",
-                                         "~libredlock:floor", "~libredlock:seen:*", RIGHTS, NULL),
+                                         "~libredlock:fence:{app:*", "~libredlock:nodes",
+                                         "~libredlock:epoch", "~libredlock:seen:*", RIGHTS, NULL),
                          "OK");
         (void)snprintf(uris[i], sizeof uris[i], "redis://locks:secret@127.0.0.1:%d",
                        servers_port(i));
@@ -332,7 +332,7 @@ START_TEST(test_replacing_the_only_node)
     ck_assert_str_eq(servers_command(1, "DBSIZE", NULL), "0");
 
     ck_assert_int_eq(
-        number_behind(servers_command(0, "GET", "libredlock:fleet", NULL), "max_ttl_ms="), 2000);
+        number_behind(servers_command(0, "GET", "libredlock:nodes", NULL), "max_ttl_ms="), 2000);
     lease_start_ms = servers_now_ms();
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "2s", "--fence", "k"), 0);
     before = take_fence(NULL);

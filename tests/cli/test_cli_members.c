@@ -20,7 +20,7 @@ enum {
     TEXT_LEN = 256
 };
 
-#define MARKER "libredlock:fleet"
+#define MARKER "libredlock:nodes"
 #define MARKED "2" /* keys: marker, floor */
 #define MARKED_AND_LOCKED "3"
 
@@ -536,12 +536,12 @@ START_TEST(test_replace_with_one_of_another_fleet)
     ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "2", servers_uri(SPARE)),
                      78);
     driver_expect_said(&driver, "initialized as one of 1 nodes, but this list has 5");
-    driver_expect_said(&driver, "DEL libredlock:fleet on ");
+    driver_expect_said(&driver, "DEL libredlock:nodes on ");
     ck_assert_int_eq(counting(), N);
     use_list_with_spare();
     ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1m"), 78);
     ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "2"), 78);
-    driver_expect_said(&driver, "DEL libredlock:fleet on ");
+    driver_expect_said(&driver, "DEL libredlock:nodes on ");
     ck_assert_int_eq(marker_has(SPARE, " n=1 "), 1);
     servers_command(SPARE, "DEL", MARKER, NULL);
     ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "2"), 0);

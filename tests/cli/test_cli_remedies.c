@@ -96,8 +96,8 @@ static const struct remedy remedies[] = {
     {CONFIG("min-replicas-to-write 1") DOCTOR, "min-replicas-to-write 0",
      CONFIG("min-replicas-to-write 0") DOCTOR},
     {CONFIG("appendfsync no") DOCTOR, "appendfsync always", CONFIG("appendfsync always") DOCTOR},
-    {CONFIG("appendfsync no") INIT DOCTOR, "DEL libredlock:fleet",
-     CONFIG("appendfsync always") "redis DEL libredlock:fleet; " INIT DOCTOR},
+    {CONFIG("appendfsync no") INIT DOCTOR, "DEL libredlock:nodes",
+     CONFIG("appendfsync always") "redis DEL libredlock:nodes; " INIT DOCTOR},
     {"redis-cli -u $B REPLICAOF 127.0.0.1 ${A##*:}; until redis-cli -u $A INFO | grep -q "
      "connected_slaves:1; do sleep 0.01; done; REDLOCK_NODES=$A,$C; " DOCTOR,
      "remove the replicas",

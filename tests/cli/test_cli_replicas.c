@@ -79,7 +79,7 @@ START_TEST(test_a_lock_outlives_its_primary)
     servers_kill(PRIMARY);
     servers_promote(REPLICA);
     /* Use standard mode, because strict mode would quarantine the promoted replica. */
-    ck_assert_str_eq(servers_command(REPLICA, "DEL", "libredlock:fleet", NULL), "1");
+    ck_assert_str_eq(servers_command(REPLICA, "DEL", "libredlock:nodes", NULL), "1");
     driver_set_nodes(servers_uris() + REPLICA, 1);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), BUSY);
     ck_assert_int_eq(strncmp(token, value_at(REPLICA, "k"), 32), 0);

@@ -71,7 +71,7 @@ void initialize_all(int64_t max_ttl_ms)
 
 const char *membership_record(int i)
 {
-    const char *text = servers_command(i, "GET", "libredlock:fleet", NULL);
+    const char *text = servers_command(i, "GET", "libredlock:nodes", NULL);
 
     return text != NULL ? text : "";
 }
@@ -89,7 +89,7 @@ bool record_is_current(int i)
 
 bool is_untouched(int i)
 {
-    return strcmp(servers_command(i, "EXISTS", "libredlock:fleet", "job", NULL), "0") == 0;
+    return strcmp(servers_command(i, "EXISTS", "libredlock:nodes", "job", NULL), "0") == 0;
 }
 
 redlock_node_health node_health(const redlock_client *client, int i)

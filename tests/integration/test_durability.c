@@ -94,7 +94,7 @@ START_TEST(test_promoted_replica_is_quarantined)
     memcpy(strstr(text, "run=") + 4, run, 40);
     offset = strstr(servers_command(N, "INFO", "replication", NULL), "second_repl_offset:");
     (void)snprintf(strstr(text, "offset=") + 7, 20, "%ld", strtol(offset + 19, NULL, 10));
-    (void)servers_command(N, "SET", "libredlock:fleet", text, NULL);
+    (void)servers_command(N, "SET", "libredlock:nodes", text, NULL);
     other = new_client(&options);
     AWAIT(all_can_vote(other));
     AWAIT(servers_with_key("job") == 3);

@@ -135,7 +135,7 @@ static void await_grant_of(redlock_client *by, int i)
 static void assert_recovers(int i, int64_t min_epoch)
 {
     AWAIT(fenced_epoch(i) >= min_epoch && is_idle_with_nodes(client, N));
-    ck_assert_int_ge(fenced_score(i, "libredlock:floor"), 0);
+    ck_assert_int_ge(fenced_score(i, "libredlock:epoch"), 0);
     pause_all_except(i, 3, 4);
     for (int k = 0; k < 5; k++)
         (void)fenced_cycle(client);
@@ -338,7 +338,7 @@ START_TEST(test_missing_fencing_state_is_misconfigured)
     struct lock_request fenced = fenced_options(0);
 
     for (int i = 0; i < N; i++)
-        (void)servers_command(i, "DEL", "libredlock:floor", NULL);
+        (void)servers_command(i, "DEL", "libredlock:epoch", NULL);
     redlock_client_free(client);
     client = fenced_client(servers_uris(), N);
     assert_rc(try_lock(client, &fenced), REDLOCK_ERR_MISCONFIGURED);
@@ -384,7 +384,7 @@ START_TEST(test_stale_client_does_not_reset_a_flushed_node)
     AWAIT(fenced_counters_agree(client, N));
     (void)servers_command(0, "FLUSHALL", NULL);
     ck_assert_int_eq(init_by(old), REDLOCK_PENDING);
-    ck_assert_ptr_null(servers_command(0, "GET", "libredlock:fleet", NULL));
+    ck_assert_ptr_null(servers_command(0, "GET", "libredlock:nodes", NULL));
     ck_assert_int_eq(fenced_epoch(0), -1);
     redlock_client_free(old);
     (void)fenced_cycle(client); /* detects the flush */

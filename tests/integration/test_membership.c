@@ -22,7 +22,7 @@ START_TEST(test_init_is_idempotent)
         ck_assert(record_is_current(i));
         (void)snprintf(before[i], sizeof before[i], "%s", membership_record(i));
         ck_assert_ptr_nonnull(strstr(before[i], " n=5 quorum=3 max_ttl_ms=1500 durable=0 "));
-        ck_assert_int_eq(strncmp(before[i], before[0], strlen("redlock=1 fleet=0123456789abcdef")),
+        ck_assert_int_eq(strncmp(before[i], before[0], strlen("redlock=1 group=0123456789abcdef")),
                          0);
         ck_assert(node_can_vote(client, i));
     }
@@ -33,7 +33,7 @@ START_TEST(test_init_is_idempotent)
     assert_rc(initialize_nodes(client, 0, NULL), REDLOCK_OK);
     for (int i = 0; i < N; i++) {
         ck_assert_str_eq(membership_record(i), before[i]);
-        ck_assert_str_eq(servers_command(i, "TTL", "libredlock:fleet", NULL), "-1");
+        ck_assert_str_eq(servers_command(i, "TTL", "libredlock:nodes", NULL), "-1");
         ck_assert_str_eq(servers_command(i, "DBSIZE", NULL), "2"); /* record and high-water mark */
     }
     redlock_client_free(client);
@@ -148,15 +148,15 @@ START_TEST(test_mismatch_with_the_record_is_rejected)
     options = strict_options(servers_uris(), 3, SHORT_TTL_MS);
     assert_misconfigured(&options, 1, "initialized as one of 5 nodes, but this list has 3");
     (void)snprintf(text, sizeof text, "%s", membership_record(2));
-    digit = text + strlen("redlock=1 fleet=");
+    digit = text + strlen("redlock=1 group=");
     *digit = *digit == '1' ? '2' : '1';
-    (void)servers_command(2, "SET", "libredlock:fleet", text, NULL);
+    (void)servers_command(2, "SET", "libredlock:nodes", text, NULL);
     options = strict_options(servers_uris(), N, SHORT_TTL_MS);
     assert_misconfigured(&options, 2,
                          *digit == '1' ? "belongs to membership 1" : "belongs to membership 2");
     ck_assert_ptr_nonnull(strstr(results[2].text, servers_uri(0) + strlen("redis://")));
     text[strlen("redlock=")] = '2';
-    (void)servers_command(2, "SET", "libredlock:fleet", text, NULL);
+    (void)servers_command(2, "SET", "libredlock:nodes", text, NULL);
     assert_misconfigured(&options, 2, "cannot be parsed");
 }
 END_TEST

@@ -43,11 +43,11 @@ static long long read_high_water_mark(struct scene *scene, unsigned node)
 
     if (!scene_goes_on(scene))
         return 0;
-    reply = runtime_command(scene_runtime(scene), node, "ZRANGE libredlock:floor 0 -1 WITHSCORES");
+    reply = runtime_command(scene_runtime(scene), node, "ZRANGE libredlock:epoch 0 -1 WITHSCORES");
     if (reply != NULL && reply->type == REDIS_REPLY_ARRAY && reply->elements == 2)
         mark = (long long)strtod(reply->element[1]->str, NULL);
     else
-        scene_fail(scene, "node %u: cannot read libredlock:floor", node);
+        scene_fail(scene, "node %u: cannot read libredlock:epoch", node);
     freeReplyObject(reply);
     return mark;
 }

@@ -160,7 +160,7 @@ static void check_durability(const struct checkup *checkup, size_t i, struct fin
     else if (node->durable == 0 && node->replicas == 0)
         add_finding(findings, FINDING_WARNING, "not_durable", i,
                     settings->initialized ? DURABLE_SETTINGS
-                        "; then, one node at a time, run 'redis-cli DEL libredlock:fleet' and "
+                        "; then, one node at a time, run 'redis-cli DEL libredlock:nodes' and "
                         "'redlock init'"
                                           : DURABLE_SETTINGS,
                     "writes are not known to be durable, so %s", effect);

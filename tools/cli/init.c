@@ -242,7 +242,7 @@ static void explain_mismatch(const struct session *session)
     if (mismatches == 1 && node->eligibility == REDLOCK_ELIGIBILITY_CONFIG_MISMATCH)
         report_say(session->args,
                    "the new node belongs to another node list; if that list is no longer in use, "
-                   "run DEL libredlock:fleet on %s and try again",
+                   "run DEL libredlock:nodes on %s and try again",
                    node->address);
 }
 

@@ -48,8 +48,8 @@ static const struct redlock__conn_config auth_config = {
     "*2\r\n$4\r\nINFO\r\n$11\r\nreplication\r\n"                                                   \
     "*2\r\n$4\r\nINFO\r\n$6\r\nmemory\r\n"                                                         \
     "*3\r\n$6\r\nCONFIG\r\n$3\r\nGET\r\n$8\r\n*append*\r\n"                                        \
-    "*2\r\n$3\r\nGET\r\n$16\r\nlibredlock:fleet\r\n"                                               \
-    "*5\r\n$6\r\nZRANGE\r\n$16\r\nlibredlock:floor\r\n$1\r\n0\r\n$2\r\n-1\r\n"                     \
+    "*2\r\n$3\r\nGET\r\n$16\r\nlibredlock:nodes\r\n"                                               \
+    "*5\r\n$6\r\nZRANGE\r\n$16\r\nlibredlock:epoch\r\n$1\r\n0\r\n$2\r\n-1\r\n"                     \
     "$10\r\nWITHSCORES\r\n"                                                                        \
     "*1\r\n$4\r\nTIME\r\n"
 

@@ -285,7 +285,7 @@ START_TEST(test_unparsable_record_is_a_mismatch)
         assert_kind(i, i < 3 ? REDLOCK_ELIGIBILITY_CONFIG_MISMATCH : REDLOCK_ELIGIBILITY_CAN_VOTE);
     ck_assert_str_eq(
         eligibility_of(0).text,
-        "its key libredlock:fleet cannot be parsed; a newer libredlock may have written it");
+        "its key libredlock:nodes cannot be parsed; a newer libredlock may have written it");
 }
 END_TEST
 

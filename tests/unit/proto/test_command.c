@@ -198,7 +198,7 @@ START_TEST(test_info_queries_are_encoded)
     ASSERT_WIRE(redlock__encode_info_query(&request, REDLOCK__CMD_SETTINGS),
                 "*3\r\n$6\r\nCONFIG\r\n$3\r\nGET\r\n$8\r\n*append*\r\n");
     ASSERT_WIRE(redlock__encode_info_query(&request, REDLOCK__CMD_READ_RECORD),
-                "*2\r\n$3\r\nGET\r\n$16\r\nlibredlock:fleet\r\n");
+                "*2\r\n$3\r\nGET\r\n$16\r\nlibredlock:nodes\r\n");
     ASSERT_WIRE(redlock__encode_info_query(&request, REDLOCK__CMD_TIME), "*1\r\n$4\r\nTIME\r\n");
 }
 END_TEST
@@ -228,7 +228,7 @@ START_TEST(test_record_write_sends_the_expected_values)
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         int len = snprintf(
             expected, sizeof(expected),
-            "*8\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n2\r\n$16\r\nlibredlock:fleet\r\n"
+            "*8\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n2\r\n$16\r\nlibredlock:nodes\r\n"
             "$56\r\nlibredlock:seen:" RUN_ID "\r\n$%zu\r\n%s\r\n$%zu\r\n%s\r\n$3\r\nnew\r\n",
             strlen(redlock__write_record_script), redlock__write_record_script,
             strlen(cases[i].old), cases[i].old, strlen(cases[i].seen), cases[i].seen);
@@ -245,7 +245,7 @@ START_TEST(test_fencing_scripts_are_encoded)
     char expected[2048];
     int len = snprintf(expected, sizeof(expected),
                        "*10\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n3\r\n$1\r\nk\r\n"
-                       "$20\r\nlibredlock:fence:{k}\r\n$16\r\nlibredlock:floor\r\n"
+                       "$20\r\nlibredlock:fence:{k}\r\n$16\r\nlibredlock:epoch\r\n"
                        "$1\r\nt\r\n$4\r\n5000\r\n$2\r\n42\r\n$13\r\nrun=a base=40\r\n",
                        strlen(redlock__fence_acquire_script), redlock__fence_acquire_script);
     assert_wire(redlock__encode_fence_acquire(&request, "k", 1, "t", 5000, 41, "run=a base=40"),
@@ -253,7 +253,7 @@ START_TEST(test_fencing_scripts_are_encoded)
 
     len = snprintf(expected, sizeof(expected),
                    "*9\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n3\r\n$1\r\nk\r\n"
-                   "$20\r\nlibredlock:fence:{k}\r\n$16\r\nlibredlock:floor\r\n"
+                   "$20\r\nlibredlock:fence:{k}\r\n$16\r\nlibredlock:epoch\r\n"
                    "$1\r\nt\r\n$2\r\n42\r\n$10\r\nrun=a base\r\n",
                    strlen(redlock__fence_commit_script), redlock__fence_commit_script);
     assert_wire(redlock__encode_fence_commit(&request, "k", 1, "t", 42, "run=a base"), expected,
@@ -262,7 +262,7 @@ START_TEST(test_fencing_scripts_are_encoded)
     len =
         snprintf(expected, sizeof(expected),
                  "*9\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n2\r\n"
-                 "$16\r\nlibredlock:floor\r\n$16\r\nlibredlock:fleet\r\n$3\r\nold\r\n$3\r\nnew\r\n"
+                 "$16\r\nlibredlock:epoch\r\n$16\r\nlibredlock:nodes\r\n$3\r\nold\r\n$3\r\nnew\r\n"
                  "$2\r\n17\r\n$4\r\nmark\r\n",
                  strlen(redlock__fence_recover_script), redlock__fence_recover_script);
     assert_wire(redlock__encode_fence_recover(&request, "old", "new", 17, "mark"), expected,

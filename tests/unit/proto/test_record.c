@@ -12,7 +12,7 @@
 
 #define RUN_ID "0123456789abcdef0123456789abcdef01234567"
 #define GOOD                                                                                       \
-    "redlock=1 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 "           \
+    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 "           \
     "retired=0 run=" RUN_ID " offset=-1"
 
 static const struct redlock__record good = {.membership_id = 0xff,
@@ -89,65 +89,65 @@ static const char *const malformed[] = {
     " " GOOD,
     GOOD " ",
     GOOD "\n",
-    "redlock=1 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
+    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
     "run=" RUN_ID "8 offset=-1", /* 41-character run ID */
-    "redlock=1 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
+    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
     "run=" RUN_ID,
     GOOD "x",
     GOOD " shard=1",
-    "redlock=2 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
+    "redlock=2 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
     "run=" RUN_ID " offset=-1",
-    "redlock=10 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
+    "redlock=10 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
     "run=" RUN_ID " offset=-1",
-    "redlock=1  fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
+    "redlock=1  group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
     "run=" RUN_ID " offset=-1",
-    "redlock=1 fleet=ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 run=" RUN_ID
+    "redlock=1 group=ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 run=" RUN_ID
     " offset=-1",
-    "redlock=1 fleet=00000000000000FF member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
+    "redlock=1 group=00000000000000FF member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
     "run=" RUN_ID " offset=-1",
-    "redlock=1 fleet=0x000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
+    "redlock=1 group=0x000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
     "run=" RUN_ID " offset=-1",
-    "redlock=1 fleet=000000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
+    "redlock=1 group=000000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
     "run=" RUN_ID " offset=-1",
-    "redlock=1 fleet=000000000000zzff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
+    "redlock=1 group=000000000000zzff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
     "run=" RUN_ID " offset=-1",
-    "redlock=1 fleet=00000000000000ff member=02 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
+    "redlock=1 group=00000000000000ff member=02 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
     "run=" RUN_ID " offset=-1",
-    "redlock=1 fleet=00000000000000ff member=-2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
+    "redlock=1 group=00000000000000ff member=-2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
     "run=" RUN_ID " offset=-1",
-    "redlock=1 fleet=00000000000000ff member=2 n=+5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
+    "redlock=1 group=00000000000000ff member=2 n=+5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
     "run=" RUN_ID " offset=-1",
-    "redlock=1 fleet=00000000000000ff member=2 n=100000 quorum=3 max_ttl_ms=60000 durable=1 "
+    "redlock=1 group=00000000000000ff member=2 n=100000 quorum=3 max_ttl_ms=60000 durable=1 "
     "retired=0 run=" RUN_ID " offset=-1",
-    "redlock=1 fleet=00000000000000ff member=2 n= quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
+    "redlock=1 group=00000000000000ff member=2 n= quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
     "run=" RUN_ID " offset=-1",
-    "redlock=1 fleet=00000000000000ff member=2 quorum=3 n=5 max_ttl_ms=60000 durable=1 retired=0 "
+    "redlock=1 group=00000000000000ff member=2 quorum=3 n=5 max_ttl_ms=60000 durable=1 retired=0 "
     "run=" RUN_ID " offset=-1",
-    "redlock=1 fleet=00000000000000ff n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
+    "redlock=1 group=00000000000000ff n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
     "run=" RUN_ID " offset=-1",
-    "redlock=1 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=0 durable=1 retired=0 "
+    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=0 durable=1 retired=0 "
     "run=" RUN_ID " offset=-1",
-    "redlock=1 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=-1 durable=1 retired=0 "
+    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=-1 durable=1 retired=0 "
     "run=" RUN_ID " offset=-1",
-    "redlock=1 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=31536000001 durable=1 "
+    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=31536000001 durable=1 "
     "retired=0 run=" RUN_ID " offset=-1",
-    "redlock=1 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=99999999999999999999 "
+    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=99999999999999999999 "
     "durable=1 retired=0 run=" RUN_ID " offset=-1",
-    "redlock=1 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=2 retired=0 "
+    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=2 retired=0 "
     "run=" RUN_ID " offset=-1",
-    "redlock=1 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=2 "
+    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=2 "
     "run=" RUN_ID " offset=-1",
-    "redlock=1 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=01 retired=0 "
+    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=01 retired=0 "
     "run=" RUN_ID " offset=-1",
-    "redlock=1 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=yes "
+    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=yes "
     "retired=0 run=" RUN_ID " offset=-1",
-    "redlock=1 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
+    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
     "run=",
-    "redlock=1 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
+    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
     "run=01234 6789",
-    "redlock=1 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
+    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
     "run=01234\xff",
-    "REDLOCK=1 fleet=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
+    "REDLOCK=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
     "run=" RUN_ID " offset=-1",
 };
 
