@@ -21,8 +21,8 @@
 #include <string.h>
 
 #include "conn/pending.h"
-#include "lock/validity.h"
 #include "proto/reader.h"
+#include "util/arith.h"
 #include "util/random.h"
 
 struct redlock__conn {

@@ -46,12 +46,6 @@ static inline int64_t redlock__deadline(int64_t start_ns, int64_t ttl_ms, uint32
     return usable <= 0 ? start_ns : redlock__add_saturating(start_ns, redlock__ms_to_ns(usable));
 }
 
-/* Return the whole milliseconds until deadline_ns, or 0 if it has passed. */
-static inline int64_t redlock__remaining_ms(int64_t deadline_ns, int64_t now_ns)
-{
-    return deadline_ns <= now_ns ? 0 : redlock__add_saturating(deadline_ns, -now_ns) / REDLOCK__MS;
-}
-
 /* Return true if more than min_validity_ms whole milliseconds remain until deadline_ns. */
 static inline bool redlock__is_held(int64_t deadline_ns, int64_t now_ns, int64_t min_validity_ms)
 {

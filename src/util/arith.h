@@ -52,4 +52,10 @@ static inline int64_t redlock__max(int64_t a, int64_t b)
     return a > b ? a : b;
 }
 
+/* Return the whole milliseconds until deadline_ns, or 0 if it has passed. */
+static inline int64_t redlock__remaining_ms(int64_t deadline_ns, int64_t now_ns)
+{
+    return deadline_ns <= now_ns ? 0 : redlock__add_saturating(deadline_ns, -now_ns) / REDLOCK__MS;
+}
+
 #endif

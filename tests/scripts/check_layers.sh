@@ -39,6 +39,15 @@ symbols=$(for object in */*.c.o; do
     if [ -f "${REDLOCK_SOURCE_DIR:?}/src/${object%.o}" ]; then nm -APg "$object"; fi
 done | sed 's/\.o:/ /')
 
+# Types and inline functions leave no symbols, so check the includes too.
+for layer in ${layers% *}; do
+    higher=${layers#*"$layer "}
+    if grep -rE "#include \"(${higher// /|})/" "$REDLOCK_SOURCE_DIR/src/$layer"; then
+        echo "src/$layer includes a header from a higher layer"
+        exit 1
+    fi
+done
+
 violations=$(find_violations <<<"$symbols")
 [ -z "$violations" ] || { echo "$violations"; exit 1; }
 
