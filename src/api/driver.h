@@ -70,7 +70,7 @@ struct redlock__driver {
     uint32_t eventless_calls; /* blocked calls that end without an engine event */
 };
 
-/* Initialize a zeroed driver. The caller then sets `origin`, `engine` and `io`, which the driver
+/* Initialize a zeroed driver. The caller then sets `process`, `engine` and `io`, which the driver
  * owns. `on_update` runs under the mutex after each change and must consume the engine's events. */
 void redlock__driver_init(struct redlock__driver *driver, void (*on_update)(void *), void *context);
 

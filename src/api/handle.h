@@ -64,14 +64,15 @@ void redlock__handle_free(redlock_lock *lock);
 /* Allocate the handle's optional state if it has none. Return false if out of memory. */
 bool redlock__ensure_extras(redlock_lock *lock);
 
-/* Drop the cancel handle and the event descriptor. This may release the mutex temporarily. */
+/* Drop the cancel handle, the event descriptor and any unread events. This may release the mutex
+ * temporarily. */
 void redlock__close_extras_locked(redlock_lock *lock);
 
 /* Mark the lock's asynchronous operation, if any, as finished. */
 void redlock__end_async_locked(redlock_lock *lock);
 
-/* Give the lock's lease back to the engine, which deletes any remaining keys from the nodes unless
- * `leave_keys` is set. */
+/* End any running operation, free the lock's lease and set lock->lease to NULL. Unless `leave_keys`
+ * is set, the engine deletes the remaining keys from the nodes in the background. */
 void redlock__drop_lease_locked(redlock_lock *lock, bool leave_keys);
 
 /* Append an event. An older event of the same kind is dropped, so the list stays bounded and its

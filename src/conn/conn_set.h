@@ -79,8 +79,8 @@ const char *redlock__conn_set_down_reason(const struct redlock__conn *conn);
 int64_t redlock__conn_set_node_deadline(const struct redlock__conn_set *conns, int64_t ttl_ms,
                                         int64_t now_ns);
 
-/* Record that slot `i` may have events to pull. Auxiliary slots are ignored, because their
- * owners poll them. */
+/* Record that connection slot `i` may have events to pull. Auxiliary slots are ignored, because
+ * their owners poll them. */
 void redlock__conn_set_mark_readable(struct redlock__conn_set *conns, uint32_t i);
 
 /* Return true if any auxiliary connection is open or closing. */
@@ -104,9 +104,9 @@ void redlock__conn_set_set_credentials(struct redlock__conn_set *conns, uint32_t
  * closed. */
 void redlock__conn_set_reap_aux(struct redlock__conn_set *conns, int64_t now_ns);
 
-/* Start an auxiliary connection to `node`. If `votes` is true, its handshake reads the server
- * info. `extra_timeout_ns` lengthens the read timeout, to allow for blocking. Release the result
- * with redlock__conn_set_close_aux(). Return NULL if no slot or memory is available. */
+/* Start an auxiliary connection to `node`. If `votes` is true, its handshake reads the server info.
+ * `extra_timeout_ns` lengthens the read timeout, to allow for blocking. Release the result with
+ * redlock__conn_set_close_aux(). Return NULL if no connection slot or memory is available. */
 struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *conns, uint32_t node,
                                                      bool votes, int64_t extra_timeout_ns);
 

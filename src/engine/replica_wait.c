@@ -18,13 +18,13 @@ enum {
     ONLY_NODE = 0
 };
 
-/* Return true if the slot has a connection that has completed its handshake. */
+/* Return true if the replica slot has a connection that has completed its handshake. */
 static bool slot_is_connected(const struct redlock__replica_slot *slot)
 {
     return slot->aux != NULL && redlock__conn_phase(slot->aux->conn) == REDLOCK__CONN_READY;
 }
 
-/* Return a connected slot that is not busy, or NULL. */
+/* Return a connected replica slot that is not busy, or NULL. */
 static struct redlock__replica_slot *find_free_slot(struct redlock__replica_wait *replicas)
 {
     for (uint32_t i = 0; i < REDLOCK__REPLICA_SLOTS; i++)
@@ -33,7 +33,7 @@ static struct redlock__replica_slot *find_free_slot(struct redlock__replica_wait
     return NULL;
 }
 
-/* Mark a slot as not busy and start its idle timeout. */
+/* Mark a replica slot as not busy and start its idle timeout. */
 static void mark_slot_idle(struct redlock__replica_wait *replicas,
                            struct redlock__replica_slot *slot, int64_t now_ns)
 {
@@ -42,8 +42,8 @@ static void mark_slot_idle(struct redlock__replica_wait *replicas,
     redlock__alarm_schedule(replicas->alarm, slot->idle_until_ns);
 }
 
-/* Open a connection in an unused slot, if there is one. If an idle slot is not connected yet, skip
- * its reconnect backoff instead. */
+/* Open a connection in an unused replica slot, if there is one. If an idle slot is not connected
+ * yet, skip its reconnect backoff instead. */
 static void open_slot(struct redlock__replica_wait *replicas, int64_t now_ns)
 {
     int64_t wait_ns = redlock__ms_to_ns(replicas->timeout_ms);
@@ -86,7 +86,7 @@ bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
     return false;
 }
 
-/* Return true if the lease is queued for a slot and could begin its round now. */
+/* Return true if the lease is queued for a replica slot and could begin its round now. */
 static bool is_waiting_for_slot(const struct redlock__lease *lease, int64_t now_ns)
 {
     if (lease->replica_ticket == 0)
@@ -96,7 +96,7 @@ static bool is_waiting_for_slot(const struct redlock__lease *lease, int64_t now_
             redlock__queue_next_attempt(lease->key) <= now_ns);
 }
 
-/* Schedule the lease that has waited longest for a slot, if any. */
+/* Schedule the lease that has waited longest for a replica slot, if any. */
 static void schedule_next_lease(struct redlock__replica_wait *replicas, int64_t now_ns)
 {
     struct redlock__lease *first = NULL, *lease;
@@ -140,8 +140,8 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
     return UINT32_C(1) << ONLY_NODE;
 }
 
-/* Queue WAIT on the slot's connection after a successful write. Returns false if it could not be
- * queued. */
+/* Queue WAIT on the replica slot's connection after a successful write. Returns false if it could
+ * not be queued. */
 static bool send_wait(struct redlock__replica_wait *replicas, struct redlock__replica_slot *slot,
                       struct redlock__claim *claim, int64_t now_ns)
 {
@@ -188,8 +188,8 @@ static void report_wait_vote(struct redlock__replica_wait *replicas,
     redlock__lease_table_schedule(replicas->leases, claim->lease);
 }
 
-/* Handle a reply, timeout or disconnect for WAIT: vote once, and make the slot idle when the
- * request ends. May free the claim. */
+/* Handle a reply, timeout or disconnect for WAIT: vote once, and make the replica slot idle when
+ * the request ends. May free the claim. */
 static void handle_wait_event(struct redlock__replica_wait *replicas,
                               struct redlock__replica_slot *slot, struct redlock__conn_event *event,
                               int64_t now_ns)
@@ -206,8 +206,8 @@ static void handle_wait_event(struct redlock__replica_wait *replicas,
     redlock__claim_table_free_if_done(replicas->claims, claim);
 }
 
-/* Handle the outcome of a SET or extend on a slot. Send WAIT after a timely success, and release a
- * key that was set after its claim was abandoned. May free the claim. */
+/* Handle the outcome of a SET or extend on a replica slot. Send WAIT after a timely success, and
+ * release a key that was set after its claim was abandoned. May free the claim. */
 static void handle_write_event(struct redlock__replica_wait *replicas,
                                struct redlock__replica_slot *slot,
                                struct redlock__conn_event *event, int64_t now_ns)
@@ -238,8 +238,8 @@ static void handle_write_event(struct redlock__replica_wait *replicas,
     redlock__claim_table_free_if_done(replicas->claims, claim);
 }
 
-/* Check that the main connection and the slot's connection reach the same server process. If the
- * run IDs differ, fail the connection with the older server info. */
+/* Check that the main connection and the replica slot's connection reach the same server process.
+ * If the run IDs differ, fail the connection with the older server info. */
 static void drop_stale_connection(struct redlock__replica_wait *replicas,
                                   const struct redlock__replica_slot *slot, int64_t now_ns)
 {
@@ -257,8 +257,8 @@ static void drop_stale_connection(struct redlock__replica_wait *replicas,
     replicas->conns->dirty |= REDLOCK__ALL_DIRTY;
 }
 
-/* Process the events of a slot's connection, and schedule the next lease if the slot became free.
- * Returns true after any event or phase change. */
+/* Process the events of a replica slot's connection, and schedule the next lease if the slot became
+ * free. Returns true after any event or phase change. */
 static bool dispatch_slot_events(struct redlock__replica_wait *replicas,
                                  struct redlock__replica_slot *slot, int64_t now_ns)
 {

@@ -22,7 +22,7 @@ enum {
     REDLOCK__REPLICA_SLOTS = 8 /* maximum concurrent WAIT commands per client */
 };
 
-/* An auxiliary connection that serves one round at a time. */
+/* A replica slot: an auxiliary connection that runs one write and its WAIT at a time. */
 struct redlock__replica_slot {
     struct redlock__aux_conn *aux; /* NULL if the slot is unused */
     bool busy;                     /* a write or its WAIT is pending */
@@ -43,21 +43,21 @@ struct redlock__replica_wait {
     struct redlock__replica_slot slots[REDLOCK__REPLICA_SLOTS];
 };
 
-/* Return true if the lease may begin its round: a slot is free, the node is down, or the lease
- * cannot wait any longer. Otherwise queue the lease and try to open another connection. */
+/* Return true if the lease may begin its round: a replica slot is free, the node is down, or the
+ * lease cannot wait any longer. Otherwise queue the lease and try to open another connection. */
 bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
                                  struct redlock__lease *lease, int64_t now_ns);
 
-/* Queue a SET or EXTEND on a free slot. WAIT follows if it succeeds. Returns the node's mask, or 0
- * if the request could not be queued. */
+/* Queue a SET or EXTEND on a free replica slot. WAIT follows if it succeeds. Returns the node's
+ * mask, or 0 if the request could not be queued. */
 uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
                                     struct redlock__claim *claim, enum redlock__command command,
                                     uint32_t round_no, int64_t ttl_ms, int64_t now_ns);
 
-/* Process the events of all slots' connections. Returns false if there were none. */
+/* Process the events of all replica slots' connections. Returns false if there were none. */
 bool redlock__replica_wait_dispatch(struct redlock__replica_wait *replicas, int64_t now_ns);
 
-/* Return true if any slot awaits the reply to a write or to WAIT. */
+/* Return true if any replica slot awaits the reply to a write or to WAIT. */
 bool redlock__replica_wait_has_pending(const struct redlock__replica_wait *replicas);
 
 /* Close the connections that have been idle for too long, and re-arm the alarm for the other idle

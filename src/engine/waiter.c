@@ -41,7 +41,7 @@ enum {
     PUSH_COMMANDS = 3      /* commands in one wake-up */
 };
 
-/* Return true if the slot is not assigned to a key. */
+/* Return true if the wait slot is not assigned to a key. */
 static bool slot_is_free(const struct redlock__wait_slot *slot)
 {
     return slot->key == NULL;
@@ -139,7 +139,7 @@ void redlock__waiter_send_wakeup(struct redlock__waiter *waiter, struct redlock_
     }
 }
 
-/* Assign a free slot to a key, and take a reference to the key. */
+/* Assign a free wait slot to a key, and take a reference to the key. */
 static void assign_slot(struct redlock__wait_slot *slot, struct redlock__key *key,
                         struct redlock__contention *contention)
 {
@@ -149,8 +149,8 @@ static void assign_slot(struct redlock__wait_slot *slot, struct redlock__key *ke
     contention->slot = slot;
 }
 
-/* Record that other clients wait for the key. If a slot is free, use it to keep the key and this
- * state alive for CONTENDED_MS. */
+/* Record that other clients wait for the key. If a wait slot is free, use it to keep the key and
+ * this state alive for CONTENDED_MS. */
 static void mark_contended(struct redlock__waiter *waiter, struct redlock__key *key, int64_t now_ns)
 {
     struct redlock__contention *contention = redlock__key_ensure_contention(key);
@@ -303,7 +303,7 @@ static bool needs_wakeups(const struct redlock__key *key, int64_t now_ns)
             (was_waiting || now_ns < contention->contended_until_ns));
 }
 
-/* Close the slot's auxiliary connection, if any, which cancels its BLPOP. */
+/* Close the wait slot's auxiliary connection, if any, which cancels its BLPOP. */
 static void close_slot_connection(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                                   int64_t now_ns)
 {
@@ -314,7 +314,7 @@ static void close_slot_connection(struct redlock__waiter *waiter, struct redlock
     slot->announce_ns = 0;
 }
 
-/* Close an idle slot's connection, drop its key reference and mark it as free. */
+/* Close an idle wait slot's connection, drop its key reference and mark it as free. */
 static void free_slot(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                       int64_t now_ns)
 {
@@ -327,8 +327,8 @@ static void free_slot(struct redlock__waiter *waiter, struct redlock__wait_slot 
     redlock__key_unref(&waiter->leases->keys, key);
 }
 
-/* Assign a slot to the key, evicting the idle slot that expires first if none is free. Returns NULL
- * if all slots are waiting or memory runs out. */
+/* Assign a wait slot to the key, evicting the idle slot that expires first if none is free. Returns
+ * NULL if all slots are waiting or memory runs out. */
 static struct redlock__wait_slot *allocate_slot(struct redlock__waiter *waiter,
                                                 struct redlock__key *key, int64_t now_ns)
 {
@@ -353,7 +353,7 @@ static struct redlock__wait_slot *allocate_slot(struct redlock__waiter *waiter,
     return best;
 }
 
-/* Make a slot idle, cancel its BLPOP and pass an unused wake-up on to another client. */
+/* Make a wait slot idle, cancel its BLPOP and pass an unused wake-up on to another client. */
 static void end_wait(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                      int64_t now_ns)
 {
@@ -407,8 +407,8 @@ static void apply_wakeup(struct redlock__waiter *waiter, struct redlock__wait_sl
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
-/* Queue a request on the slot's connection and free `bytes`. Returns false if it could not be
- * queued. */
+/* Queue a request on the wait slot's BLPOP connection and free `bytes`. Returns false if it could
+ * not be queued. */
 static bool send_on_slot(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                          enum redlock__command command, struct redlock__bytes *bytes,
                          int64_t deadline_ns, int64_t now_ns)
@@ -421,7 +421,7 @@ static bool send_on_slot(struct redlock__waiter *waiter, struct redlock__wait_sl
     return sent;
 }
 
-/* Queue BLPOP on the slot's connection. First refresh the waiting key if that is due, so that
+/* Queue BLPOP on the wait slot's connection. First refresh the waiting key if that is due, so that
  * releasers know of this waiter. */
 static void send_blpop(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                        int64_t now_ns)
@@ -442,7 +442,7 @@ static void send_blpop(struct redlock__waiter *waiter, struct redlock__wait_slot
                                  REDLOCK__NEVER, now_ns);
 }
 
-/* Connect the slot to the key's wake-up node and block there, unless a wake-up is unused or an
+/* Connect the wait slot to the key's wake-up node and block there, unless a wake-up is unused or an
  * attempt is in progress. */
 static void listen_for_wakeup(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                               int64_t now_ns)
@@ -542,7 +542,7 @@ static void handle_slot_event(struct redlock__waiter *waiter, struct redlock__wa
     }
 }
 
-/* Process the events of a slot's connection, then continue the wait or close a broken idle
+/* Process the events of a wait slot's connection, then continue the wait or close a broken idle
  * connection. Returns true after any event or phase change. */
 static bool dispatch_slot_events(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                                  int64_t now_ns)

@@ -30,7 +30,8 @@ enum {
     REDLOCK__WAIT_SLOTS = 16 /* keys per client that can receive wake-ups; the rest only poll */
 };
 
-/* The wake-up state of a key that this client waits for, or recently waited for. */
+/* A wait slot: the BLPOP connection and wake-up state of a key that this client waits for, or
+ * recently waited for. */
 struct redlock__wait_slot {
     struct redlock__key *key;      /* holds a reference; NULL if the slot is free */
     struct redlock__aux_conn *aux; /* connection for BLPOP, or NULL */
@@ -108,7 +109,8 @@ void redlock__waiter_delay_if_contended(struct redlock__waiter *waiter,
 /* Process the events of all BLPOP connections. Returns false if there were none. */
 bool redlock__waiter_dispatch(struct redlock__waiter *waiter, int64_t now_ns);
 
-/* Free the wait slots whose idle time is over, and re-arm the alarm for the other idle slots. */
+/* Free the wait slots (per-key wake-up state) whose idle time is over, closing their BLPOP
+ * connections. Re-arm the alarm for the other idle slots. */
 void redlock__waiter_handle_deadline(struct redlock__waiter *waiter, int64_t now_ns);
 
 /* Use a PTTL reply to move the next local attempt earlier, to the expiry of the other owner's

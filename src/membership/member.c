@@ -316,8 +316,8 @@ static struct redlock__eligibility describe_local_quarantine(const struct redloc
                             redlock__explain_error(error, refusal, "+eval +set ~libredlock:*"));
 }
 
-/* Return the eligibility of a node in strict mode. It can vote if its record is current, it is
- * durable, or it has been observed for a whole quarantine. */
+/* Return the eligibility of a node in strict mode. It can vote if its membership record is current,
+ * it is durable, or it has been observed for a whole quarantine. */
 static struct redlock__eligibility check_quarantine(const struct redlock__member *member,
                                                     const struct redlock__membership *membership,
                                                     int64_t now_ns)

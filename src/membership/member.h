@@ -2,14 +2,15 @@
  * The state of one node, and the rules that decide whether it can vote. This module does no I/O.
  * A run is the lifetime of one server process, identified by the run_id field of INFO.
  *
- * In standard mode, every node votes unless it is a replica, a duplicate or retired. Strict mode
- * also requires evidence that the node has not lost a lock that may still be held:
+ * In standard mode, every node votes unless it is a replica, a duplicate, retired, a Sentinel or
+ * in cluster mode, or has an incompatible membership record. A maximum TTL selects strict mode,
+ * which also requires evidence that the node has not lost a lock that may still be held:
  *   record     the membership record names this run of the server, so it has not restarted
  *   durable    the record and the settings say that it kept its data, and no replica was seen
  *   observed   by this client, or according to a key on the node, for a whole quarantine
  * The quarantine starts again if the evidence disappears, for example after FLUSHALL.
  *
- * Eligibility is computed from the evidence and the time, and is never stored.
+ * Eligibility is computed from the evidence and the time. The monitor caches the result.
  */
 #ifndef REDLOCK__MEMBER_H
 #define REDLOCK__MEMBER_H
@@ -120,8 +121,9 @@ bool redlock__member_kept_data(const struct redlock__member *member,
 /* Return true if the node's uptime is known and shorter than ttl_ms. */
 bool redlock__member_is_young(const struct redlock__member *member, int64_t ttl_ms, int64_t now_ns);
 
-/* Return true if the node's record says durable but appendonly is now off. A restart could then
- * restore old data together with a record that vouches for it, so the node must not vote. */
+/* Return true if the node's membership record says durable but appendonly is now off. A restart
+ * could then restore old data together with a record that vouches for it, so the node must not
+ * vote. */
 bool redlock__member_lost_durability(const struct redlock__member *member);
 
 /* Return true if the node has a membership record, is not retired, and has neither restarted nor
@@ -154,8 +156,9 @@ bool redlock__member_needs_epoch(const struct redlock__member *members, uint32_t
                                  const struct redlock__membership *membership, uint32_t ready,
                                  struct redlock__epoch *epoch);
 
-/* Derive the mode, quorum and TTL limits from the options and the nodes' records, and flag
- * duplicate and mismatched nodes in `members`. `ready` is the mask of connected nodes. */
+/* Derive the mode (standard or strict), quorum and TTL limits from the options and the nodes'
+ * membership records, and flag duplicate and mismatched nodes in `members`. `ready` is the mask of
+ * connected nodes. */
 void redlock__membership_update(struct redlock__membership *membership,
                                 struct redlock__member *members, uint32_t ready);
 

@@ -19,8 +19,8 @@ enum {
     DEFAULT_DRIFT_PPM = 10000
 };
 
-/* Return true if two records have the same membership ID, node count and quorum. Their maximum TTLs
- * may differ while a change is rolled out. */
+/* Return true if two membership records have the same membership ID, node count and quorum. Their
+ * maximum TTLs may differ while a change is rolled out. */
 static bool records_agree(const struct redlock__record *a, const struct redlock__record *b)
 {
     return a->membership_id == b->membership_id && a->node_count == b->node_count &&
@@ -33,8 +33,8 @@ static bool has_active_record(const struct redlock__member *member)
     return member->has_record && !member->record.retired;
 }
 
-/* Return the node whose record most nodes agree with, preferring the first in a tie. Return NULL if
- * no node has an active record. */
+/* Return the node whose membership record most nodes agree with, preferring the first in a tie.
+ * Return NULL if no node has an active record. */
 static const struct redlock__member *find_reference(const struct redlock__member *members,
                                                     uint32_t node_count)
 {
@@ -57,7 +57,8 @@ static const struct redlock__member *find_reference(const struct redlock__member
     return best;
 }
 
-/* Flag the node's record as incompatible, with a printf-style reason. */
+/* Flag the node's membership record as incompatible, with a printf-style reason. The node cannot
+ * vote while it is flagged. */
 __attribute__((format(printf, 2, 3))) static void set_mismatch(struct redlock__member *member,
                                                                const char *format, ...)
 {
@@ -68,8 +69,8 @@ __attribute__((format(printf, 2, 3))) static void set_mismatch(struct redlock__m
     va_end(arguments);
 }
 
-/* Flag a mismatch if the node count or quorum in the node's record is invalid or conflicts with the
- * client's options. */
+/* Flag a mismatch if the node count or quorum in the node's membership record is invalid or
+ * conflicts with the client's options. */
 static void compare_with_options(const struct redlock__membership *membership,
                                  struct redlock__member *member)
 {
@@ -107,8 +108,8 @@ static void compare_with_reference(struct redlock__member *member,
                      actual->quorum, reference->address, expected->quorum);
 }
 
-/* Set or clear every node's mismatch by checking its record against the client's options and
- * against the node `reference`, which may be NULL. */
+/* Set or clear every node's mismatch by checking its membership record against the client's options
+ * and against the node `reference`, which may be NULL. */
 static void find_mismatches(struct redlock__membership *membership, struct redlock__member *members,
                             const struct redlock__member *reference)
 {
@@ -166,7 +167,9 @@ static void apply_recorded_ttl(struct redlock__membership *membership,
     membership->recorded_ttl_ms = redlock__max(membership->recorded_ttl_ms, longest_ms);
 }
 
-/* Derive the mode, the TTL limit and the quarantine from every stated maximum TTL. */
+/* Select strict mode if the client's options or a membership record set a maximum TTL, and standard
+ * mode otherwise. The smallest maximum limits TTLs. The largest determines the quarantine, during
+ * which a node that may have lost keys cannot vote. */
 static void choose_mode(struct redlock__membership *membership,
                         const struct redlock__member *members)
 {

@@ -176,7 +176,7 @@ static void handle_data_loss(struct redlock__monitor *monitor, uint32_t node, in
     }
 }
 
-/* Make the node's vote expire by_ns earlier in every lease. */
+/* Move the node's expiry time by_ns earlier in every lease. This may shorten or end leases. */
 static void shorten_votes(struct redlock__monitor *monitor, uint32_t node, int64_t by_ns,
                           int64_t now_ns)
 {
@@ -225,8 +225,9 @@ static void handle_local_clock_stall(struct redlock__monitor *monitor, int64_t n
             redlock__member_clear_clock_jump(&monitor->members[i]);
 }
 
-/* Process the node's latest TIME reply and update its drift allowance. After a forward jump,
- * shorten its vote in every lease and, in strict mode, quarantine it. */
+/* Process the node's latest TIME reply and update its drift allowance. After a forward jump, move
+ * the node's expiry time earlier in every lease. In strict mode (a maximum TTL is set), also
+ * quarantine the node, unless all nodes jumped equally, which indicates a local clock stall. */
 static void handle_clock_sample(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
     struct redlock__member *member = &monitor->members[node];
@@ -397,7 +398,8 @@ static void schedule_quarantine_end(struct redlock__monitor *monitor,
         monitor->next_update_ns = redlock__min(monitor->next_update_ns, end_ns);
 }
 
-/* Remove `nodes` from every lease that counts them or awaits their grants. */
+/* Remove `nodes` from every lease that counts them or awaits their grants. A lease that is left
+ * without a quorum is lost. */
 static void withdraw_votes(struct redlock__monitor *monitor, uint32_t nodes, int64_t now_ns)
 {
     struct redlock__lease *lease;

@@ -92,8 +92,8 @@ bool redlock__monitor_write_epoch(struct redlock__monitor *monitor, uint32_t nod
                                   const struct redlock__epoch *epoch, int64_t now_ns);
 
 /* Recompute the membership and every node's eligibility, and act on the result: log changes,
- * withdraw votes from leases, wake waiting acquires, restore records and epochs, and schedule
- * samples. Call this after any change to a node. */
+ * withdraw votes from leases, wake waiting acquires, restore membership records and epochs, and
+ * schedule samples. Call this after any change to a node. */
 void redlock__monitor_update(struct redlock__monitor *monitor, int64_t now_ns);
 
 /* Process the server info of a node that has just completed its handshake. If the node may have
@@ -101,7 +101,9 @@ void redlock__monitor_update(struct redlock__monitor *monitor, int64_t now_ns);
 void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_t node,
                                        int64_t now_ns);
 
-/* Process the reply, timeout or loss of a monitoring request, and update eligibility and leases. */
+/* Process the outcome of a monitoring request. A reply updates the nodes' eligibility, and may
+ * shorten or end leases if it reveals data loss or a fast clock. A timeout or disconnect only
+ * updates the tracking of pending requests. */
 void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t node,
                                    const struct redlock__conn_event *event, int64_t now_ns);
 

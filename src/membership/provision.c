@@ -40,7 +40,8 @@ static void set_result(struct redlock__admin_call *call, uint32_t node, redlock_
     (void)snprintf(call->results[node].text, sizeof call->results[node].text, "%s", text);
 }
 
-/* Report the server's error for a record write as the node's result, with a remedy if known. */
+/* Report the server's error for a membership record write as the node's result, with a remedy if
+ * known. */
 static void report_write_error(struct redlock__admin_call *call, uint32_t node, const char *error)
 {
     call->results[node].vote = REDLOCK_VOTE_ERROR;
@@ -86,7 +87,8 @@ static struct redlock__record make_record(const struct redlock__provision *provi
     return record;
 }
 
-/* Read the state of every connected node again, because it may date from the handshake. */
+/* Queue reads of every connected node's clock, membership record and fencing state, and start their
+ * timeout. The cached values may date from the handshake. */
 static void read_nodes(struct redlock__provision *provision, struct redlock__admin_call *call,
                        int64_t now_ns)
 {
@@ -182,7 +184,8 @@ static void require_wait(struct redlock__admin_call *call, int64_t wait_ns)
     call->wait_ms = redlock__max(call->wait_ms, (wait_ns - 1) / REDLOCK__MS + 1);
 }
 
-/* Set the provisional result of the node. Return true if its record can be written now. */
+/* Set the provisional result of the node. Return true if its membership record can be written
+ * now. */
 static bool plan_node(const struct redlock__provision *provision, struct redlock__admin_call *call,
                       uint32_t node, int64_t now_ns)
 {
@@ -230,7 +233,8 @@ static void write_record(struct redlock__provision *provision, struct redlock__a
     call->result = REDLOCK_NO_QUORUM;
 }
 
-/* Return how long leases that exceed the new maximum TTL may still run, or 0 if none can. */
+/* Return how long leases that exceed the new maximum TTL may still run, or 0 if none can. The wait
+ * starts once every node has the new maximum. Until then, return a short retry delay. */
 static int64_t time_old_leases(struct redlock__provision *provision, int64_t now_ns)
 {
     const struct redlock__membership *membership = &provision->monitor->membership;
@@ -254,7 +258,8 @@ static int64_t time_old_leases(struct redlock__provision *provision, int64_t now
     return redlock__max(provision->old_leases_end_ns - now_ns, 0);
 }
 
-/* Return true if the node's record already has the maximum TTLs that this call writes. */
+/* Return true if the node's membership record already has the maximum TTLs that this call
+ * writes. */
 static bool has_new_max_ttl(const struct redlock__provision *provision,
                             const struct redlock__admin_call *call, uint32_t node)
 {
@@ -265,8 +270,9 @@ static bool has_new_max_ttl(const struct redlock__provision *provision,
            member->record.previous_max_ttl_ms == call->previous_max_ttl_ms;
 }
 
-/* Write the client's maximum TTL to every record. While longer leases may be running, the records
- * also keep the previous maximum, so an interrupted change never shortens a quarantine. */
+/* Queue a write of the client's maximum TTL to every membership record that lacks it, except on
+ * retired nodes. While longer leases may be running, the call returns REDLOCK_PENDING and the
+ * records keep the previous maximum, so an interrupted change never shortens a quarantine. */
 static void change_max_ttl(struct redlock__provision *provision, struct redlock__admin_call *call,
                            int64_t now_ns)
 {
@@ -410,8 +416,8 @@ static void report_epochs(struct redlock__provision *provision, struct redlock__
     }
 }
 
-/* Set the final result of each node whose record was written. Fail the call if a write was not
- * confirmed, or if a node did not reply to the read that fencing setup needs. */
+/* Set the final result of each node whose membership record was written. Fail the call if a write
+ * was not confirmed, or if a node did not reply to the read that fencing setup needs. */
 static void report_records(struct redlock__provision *provision, struct redlock__admin_call *call)
 {
     for (uint32_t i = 0; i < provision->conns->node_count; i++) {

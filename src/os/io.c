@@ -344,7 +344,9 @@ static bool is_connected_to_replica(const struct redlock__io *io, const struct t
     return redlock__conn_server_info(conn)->replica_reason[0] != '\0';
 }
 
-/* Close a transport, with a TCP reset if `reset` is set, and choose the address to try next. */
+/* Close a transport, with a TCP reset if `reset` is set, and otherwise with a TLS close_notify
+ * where possible. The next connect starts at the host's next address if this one was still
+ * connecting or led to a replica. */
 static void close_connection(struct redlock__io *io, struct transport *transport, bool reset)
 {
     if (reset && transport->fd >= 0) {

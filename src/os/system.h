@@ -28,8 +28,9 @@ struct redlock__process_state *redlock__process_state_new(void);
 void redlock__process_state_free(struct redlock__process_state *process);
 /* Return true in the process that created the state, and false in a forked child. */
 bool redlock__is_same_process(const struct redlock__process_state *process);
-/* Fill `buf` with random bytes from the kernel. This is the engine's entropy callback, and it is
- * not thread-safe. */
+/* Fill `buf` with kernel entropy that is buffered in `process`, a struct redlock__process_state. If
+ * the kernel refuses a refill, the previous block is mixed with the clock instead. This is the
+ * engine's entropy callback, and it is not thread-safe. */
 void redlock__read_entropy(void *process, void *buf, size_t len);
 
 /* ---- a descriptor that is readable while raised ------------------------- */

@@ -21,7 +21,7 @@ enum {
 };
 
 struct redlock__record {
-    uint64_t membership_id; /* random, the same on all members */
+    uint64_t membership_id; /* hash of the initial run IDs, the same on all members */
     uint32_t member;        /* position in the node list at initialization, from 1; for display */
     uint32_t node_count, quorum;
     int64_t max_ttl_ms;          /* longest TTL that a client may request */

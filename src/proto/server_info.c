@@ -378,8 +378,9 @@ static bool parse_info(struct redlock__server_info *info, enum redlock__info_kin
     return false;
 }
 
-/* Add an extend or release command to info->rejected_commands if the reply shows that the server
- * lacks or denies it. */
+/* If the reply to an extend or release shows that the server lacks or denies the command, flag it
+ * in info->rejected_commands so that later requests prefer another form. A refused script flags
+ * EVAL for both operations. A refused native release flags both DELIFEQ and DELEX. */
 static void record_rejected_command(struct redlock__server_info *info,
                                     enum redlock__command command, const redisReply *reply)
 {
