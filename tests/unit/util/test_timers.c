@@ -1,19 +1,17 @@
 /*
- * Compares the timer heap with a simple array, and tests the growth of the key table.
+ * Compares the timer heap with a simple array.
  */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "lock/key_table.h"
 #include "lock/validity.h"
 #include "support.h"
 #include "util/timers.h"
 
 enum {
     TIMERS = 500,
-    STEPS = 20000,
-    KEYS = 20000
+    STEPS = 20000
 };
 
 static struct redlock__timer timers[TIMERS];
@@ -134,41 +132,6 @@ START_TEST(test_growth_preserves_running_timers)
 }
 END_TEST
 
-static size_t longest_chain(const struct redlock__key_table *keys)
-{
-    size_t longest = 0;
-
-    for (uint32_t i = 0; i < keys->used; i++) {
-        size_t len = 0;
-
-        for (const struct redlock__key *at = keys->buckets[i]; at != NULL; at = at->next)
-            len++;
-        longest = len > longest ? len : longest;
-    }
-    return longest;
-}
-
-START_TEST(test_key_table_grows)
-{
-    static struct redlock__key *all[KEYS];
-    struct redlock__key_table keys = {0};
-
-    for (uint32_t i = 0; i < KEYS; i++) {
-        all[i] = redlock__key_ref(&keys, &i, sizeof i);
-        ck_assert_ptr_nonnull(all[i]);
-    }
-    for (uint32_t i = 0; i < KEYS; i++)
-        ck_assert_ptr_eq(redlock__key_ref(&keys, &i, sizeof i), all[i]);
-    ck_assert_uint_eq(keys.count, KEYS);
-    ck_assert_uint_ge(keys.used, KEYS);
-    ck_assert_uint_lt(longest_chain(&keys), 16);
-    for (uint32_t i = 0; i < 2 * KEYS; i++)
-        redlock__key_unref(&keys, all[i % KEYS]);
-    ck_assert_uint_eq(keys.count, 0);
-    redlock__key_table_destroy(&keys);
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("timers");
@@ -177,7 +140,6 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, test_timers_expire_in_deadline_order, 0, 5);
     tcase_add_test(tcase, test_growth_preserves_running_timers);
-    tcase_add_test(tcase, test_key_table_grows);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

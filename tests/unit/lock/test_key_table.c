@@ -1,0 +1,57 @@
+/*
+ * Tests the growth of the key table.
+ */
+#include <check.h>
+
+#include "lock/key_table.h"
+#include "support.h"
+
+enum {
+    KEYS = 20000
+};
+
+static size_t longest_chain(const struct redlock__key_table *keys)
+{
+    size_t longest = 0;
+
+    for (uint32_t i = 0; i < keys->used; i++) {
+        size_t len = 0;
+
+        for (const struct redlock__key *at = keys->buckets[i]; at != NULL; at = at->next)
+            len++;
+        longest = len > longest ? len : longest;
+    }
+    return longest;
+}
+
+START_TEST(test_key_table_grows)
+{
+    static struct redlock__key *all[KEYS];
+    struct redlock__key_table keys = {0};
+
+    for (uint32_t i = 0; i < KEYS; i++) {
+        all[i] = redlock__key_ref(&keys, &i, sizeof i);
+        ck_assert_ptr_nonnull(all[i]);
+    }
+    for (uint32_t i = 0; i < KEYS; i++)
+        ck_assert_ptr_eq(redlock__key_ref(&keys, &i, sizeof i), all[i]);
+    ck_assert_uint_eq(keys.count, KEYS);
+    ck_assert_uint_ge(keys.used, KEYS);
+    ck_assert_uint_lt(longest_chain(&keys), 16);
+    for (uint32_t i = 0; i < 2 * KEYS; i++)
+        redlock__key_unref(&keys, all[i % KEYS]);
+    ck_assert_uint_eq(keys.count, 0);
+    redlock__key_table_destroy(&keys);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("key table");
+    TCase *tcase = tcase_create("key table");
+
+    tcase_set_timeout(tcase, 60);
+    tcase_add_test(tcase, test_key_table_grows);
+    suite_add_tcase(suite, tcase);
+    return test_run_suite(suite);
+}
