@@ -24,24 +24,6 @@ static struct sim_lock *start_waiter(struct sim *sim, uint32_t client, int64_t b
     return lock;
 }
 
-/* Return the node on which the waiters for "k" block. */
-static uint32_t wake_node(struct sim *sim)
-{
-    uint32_t mask = sim_key_nodes(sim, "libredlock:waiting:k"), i = 0;
-    ck_assert_uint_eq(redlock__count_nodes(mask), 1);
-    while (mask != UINT32_C(1) << i)
-        i++;
-    return i;
-}
-
-static uint32_t count_blocked(const struct sim *sim)
-{
-    uint32_t count = 0;
-    for (const struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
-        count += conn->blocked != 0 && conn->server_open && conn->client_open;
-    return count;
-}
-
 /* Client 0 holds "k" and knows that it is contended. The other clients wait in order. */
 struct queue {
     struct sim *sim;
@@ -58,9 +40,9 @@ static struct queue queue_new(uint64_t seed, int64_t base_ms, int64_t cap_ms)
     for (uint32_t k = 1; k <= WAITERS; k++) {
         queue.locks[k] = start_waiter(sim, k, 3000, 6000);
         sim_run(sim, 5 * SIM_MS);
-        ck_assert_uint_eq(count_blocked(sim), k);
+        ck_assert_uint_eq(scenario_count_blocked(sim), k);
     }
-    queue.node = wake_node(sim);
+    queue.node = scenario_wake_node(sim);
     ck_assert_int_eq(sim_release_now(sim, queue.held), REDLOCK_OK);
     for (uint32_t k = 1; k <= WAITERS; k++) { /* each client takes a turn and queues again */
         ck_assert_int_eq(sim_wait(sim, queue.locks[k]), REDLOCK_OK);
@@ -74,7 +56,7 @@ static struct queue queue_new(uint64_t seed, int64_t base_ms, int64_t cap_ms)
     ck_assert_int_eq(sim_wait(sim, queue.locks[0]), REDLOCK_OK);
     queue.held = queue.locks[0];
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(count_blocked(sim), WAITERS);
+    ck_assert_uint_eq(scenario_count_blocked(sim), WAITERS);
     for (uint32_t k = 1; k <= WAITERS; k++) {
         queue.locks[k]->lease->retry_base_ms = base_ms;
         queue.locks[k]->lease->retry_cap_ms = cap_ms;
@@ -277,7 +259,7 @@ START_TEST(test_unused_wake_up_leaves_no_keys)
     for (uint32_t k = 1; k <= WAITERS; k++)
         queue_leave(&queue, k);
     sim_run(sim, 2 * SIM_MS);
-    ck_assert_uint_eq(count_blocked(sim), 0);
+    ck_assert_uint_eq(scenario_count_blocked(sim), 0);
     ck_assert_int_eq(sim_release_now(sim, queue.held), REDLOCK_OK);
     sim_run(sim, 2 * SIM_MS);
     ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:wake:k"), UINT32_C(1) << queue.node);
@@ -290,7 +272,7 @@ START_TEST(test_unused_wake_up_leaves_no_keys)
         queue.locks[1] = start_waiter(sim, 1, 3000, 6000);
         sim_run(sim, 100 * SIM_MS);
         ck_assert_uint_le(sim_stats(sim, 1).attempts, attempts + 2);
-        ck_assert_uint_eq(count_blocked(sim), 1);
+        ck_assert_uint_eq(scenario_count_blocked(sim), 1);
         ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
         ck_assert_int_eq(sim_wait(sim, queue.locks[1]), REDLOCK_OK);
         ck_assert_int_eq(sim_release_now(sim, queue.locks[1]), REDLOCK_OK);
@@ -311,7 +293,7 @@ START_TEST(test_unused_wake_up_cancels_the_fairness_delay)
     for (uint32_t k = 1; k <= WAITERS; k++)
         queue_leave(&queue, k);
     sim_run(sim, 2 * SIM_MS);
-    ck_assert_uint_eq(count_blocked(sim), 0);
+    ck_assert_uint_eq(scenario_count_blocked(sim), 0);
     for (uint32_t i = 0; i < 5; i++) /* keep the client from consuming its own wake-up */
         sim_set_error(sim, i, SIM_BLPOP, "NOPERM no permissions to run it");
     if (already)

@@ -34,25 +34,6 @@ static struct sim_lock *start_waiter(struct sim *sim, uint32_t client)
     return lock;
 }
 
-/* Return the node on which the waiters for "k" block. */
-static uint32_t wake_node(struct sim *sim)
-{
-    uint32_t mask = sim_key_nodes(sim, "libredlock:waiting:k");
-    ck_assert_uint_eq(redlock__count_nodes(mask), 1);
-    for (uint32_t i = 0; i < sim->config.n; i++)
-        if (mask == UINT32_C(1) << i)
-            return i;
-    return 0;
-}
-
-static uint32_t count_blocked(const struct sim *sim)
-{
-    uint32_t count = 0;
-    for (const struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
-        count += conn->blocked != 0 && conn->server_open && conn->client_open;
-    return count;
-}
-
 START_TEST(test_waiters_of_many_clients_are_served_in_order)
 {
     struct sim *sim = scenario_new(5, 1 + WAITERS, 1400 + (uint64_t)_i);
@@ -60,7 +41,7 @@ START_TEST(test_waiters_of_many_clients_are_served_in_order)
     for (uint32_t k = 0; k < WAITERS; k++) {
         locks[k] = start_slow_waiter(sim, k + 1, REDLOCK_WAIT_FOREVER);
         sim_run(sim, 10 * SIM_MS);
-        ck_assert_uint_eq(count_blocked(sim), k + 1);
+        ck_assert_uint_eq(scenario_count_blocked(sim), k + 1);
     }
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     for (uint32_t k = 0; k < WAITERS; k++) {
@@ -76,7 +57,7 @@ START_TEST(test_waiters_of_many_clients_are_served_in_order)
     sim_run(sim, 10 * SIM_S); /* the wake-up keys expire */
     ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:waiting:k"), 0);
     ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:wake:k"), 0);
-    ck_assert_uint_eq(count_blocked(sim), 0);
+    ck_assert_uint_eq(scenario_count_blocked(sim), 0);
     for (const struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
         ck_assert_uint_lt(conn->link, sim->config.n);
     scenario_end(sim);
@@ -124,10 +105,10 @@ START_TEST(test_waiters_move_when_the_wake_node_fails)
     sim_run(sim, 50 * SIM_MS);
     struct sim_lock *second = start_slow_waiter(sim, 2, REDLOCK_WAIT_FOREVER);
     sim_run(sim, 50 * SIM_MS);
-    uint32_t node = wake_node(sim);
+    uint32_t node = scenario_wake_node(sim);
     sim_stop_server(sim, node);
     sim_run(sim, 100 * SIM_MS);
-    ck_assert_uint_eq(count_blocked(sim), 2);
+    ck_assert_uint_eq(scenario_count_blocked(sim), 2);
     ck_assert_uint_eq(redlock__count_nodes(sim_key_nodes(sim, "libredlock:waiting:k")),
                       2); /* old and new */
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
@@ -177,7 +158,7 @@ START_TEST(test_waiter_check_skips_a_node_that_never_granted)
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000);
     struct sim_lock *lock = start_slow_waiter(sim, 1, REDLOCK_WAIT_FOREVER);
     sim_run(sim, 100 * SIM_MS);
-    uint32_t first = wake_node(sim);
+    uint32_t first = scenario_wake_node(sim);
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
@@ -192,7 +173,7 @@ START_TEST(test_waiter_check_skips_a_node_that_never_granted)
     sim_refuse(sim, 0, (int)first, false);
     sim_run(sim, 6 * SIM_S);
     ck_assert_ptr_nonnull(sim_conn_of(sim, 0, first));
-    ck_assert_uint_ne(wake_node(sim), first);
+    ck_assert_uint_ne(scenario_wake_node(sim), first);
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     int64_t since_ns = sim->now_ns;
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
@@ -278,7 +259,7 @@ START_TEST(test_timed_out_waiter_consumes_no_wake_up)
     struct sim_lock *second = start_slow_waiter(sim, 2, REDLOCK_WAIT_FOREVER);
     ck_assert_int_eq(sim_wait(sim, first), REDLOCK_BUSY);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(count_blocked(sim), 1);
+    ck_assert_uint_eq(scenario_count_blocked(sim), 1);
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     int64_t since_ns = sim->now_ns;
     ck_assert_int_eq(sim_wait(sim, second), REDLOCK_OK);
@@ -297,7 +278,7 @@ START_TEST(test_wake_up_waits_until_a_quorum_is_free)
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000);
     struct sim_lock *lock = start_slow_waiter(sim, 1, REDLOCK_WAIT_FOREVER);
     sim_run(sim, 50 * SIM_MS);
-    uint32_t node = wake_node(sim);
+    uint32_t node = scenario_wake_node(sim);
     for (uint32_t i = 0, holds = 0; i < 5 && holds < 3; i++)
         if (i != node) {
             sim_trigger(sim, 0, (int)i, SIM_RELEASE, 1, SIM_DELAY_REQUEST);
@@ -342,7 +323,7 @@ START_TEST(test_blocked_waiter_sends_few_commands)
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 60000);
     struct sim_lock *lock = start_slow_waiter(sim, 1, REDLOCK_WAIT_FOREVER);
     sim_run(sim, 3 * SIM_S);
-    uint32_t node = wake_node(sim);
+    uint32_t node = scenario_wake_node(sim);
     uint64_t blocks = sim_count(sim, SIM_ALL, SIM_BLPOP);
     sim_run(sim, 30 * SIM_S);
     ck_assert_uint_le(sim_count(sim, SIM_ALL, SIM_BLPOP) - blocks, 11);
@@ -372,7 +353,7 @@ START_TEST(test_keys_beyond_the_connection_limit_are_polled)
         locks[k] = sim_acquire(sim, 1, key, &config, NULL);
     }
     sim_run(sim, SIM_S);
-    ck_assert_uint_eq(count_blocked(sim), REDLOCK__WAIT_SLOTS);
+    ck_assert_uint_eq(scenario_count_blocked(sim), REDLOCK__WAIT_SLOTS);
     for (int k = 0; k < KEYS; k++) {
         ck_assert_int_eq(sim_release_now(sim, held[k]), REDLOCK_OK);
         ck_assert_int_eq(sim_wait(sim, locks[k]), REDLOCK_OK);

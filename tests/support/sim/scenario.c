@@ -89,6 +89,23 @@ void scenario_outlive_flaps(struct sim *sim)
     scenario_end(sim);
 }
 
+uint32_t scenario_wake_node(struct sim *sim)
+{
+    uint32_t mask = sim_key_nodes(sim, "libredlock:waiting:k"), i = 0;
+    ck_assert_uint_eq(redlock__count_nodes(mask), 1);
+    while (mask != UINT32_C(1) << i)
+        i++;
+    return i;
+}
+
+uint32_t scenario_count_blocked(const struct sim *sim)
+{
+    uint32_t count = 0;
+    for (const struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
+        count += conn->blocked != 0 && conn->server_open && conn->client_open;
+    return count;
+}
+
 TCase *scenario_case(Suite *suite, const char *name, double seconds)
 {
     TCase *tcase = tcase_create(name);

@@ -37,6 +37,12 @@ struct sim_lock *scenario_hold_renewed(struct sim *sim, uint32_t client, int64_t
 /* Assert that a renewed lock survives eight brief outages of all links, then free `sim`. */
 void scenario_outlive_flaps(struct sim *sim);
 
+/* Return the node on which the waiters for "k" block. */
+uint32_t scenario_wake_node(struct sim *sim);
+
+/* Return the number of open connections that are blocked on a server. */
+uint32_t scenario_count_blocked(const struct sim *sim);
+
 /* Add a test case with a timeout of `seconds` to `suite`. */
 TCase *scenario_case(Suite *suite, const char *name, double seconds);
 
