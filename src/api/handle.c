@@ -142,9 +142,10 @@ int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_e
 
     const struct redlock__lease *lease = result_has_votes(rc) ? lock->lease : NULL;
     redlock_node_result nodes[REDLOCK_MAX_NODES];
+    bool acquiring = lease != NULL && lease->promised_ns == 0;
     struct redlock__outcome outcome = {.code = rc,
-                                       .waited = lock->waiting && lease != NULL &&
-                                                 lease->promised_ns == 0,
+                                       .acquiring = acquiring,
+                                       .waited = acquiring && lock->waiting,
                                        .fenced = lease != NULL && lease->fenced,
                                        .ttl_ms = lock->requested_ttl_ms};
 

@@ -125,9 +125,10 @@ static void append_advice(const struct redlock__outcome *outcome, int cause, red
                               outcome->membership.quorum, outcome->node_count);
         break;
     case REDLOCK_QUARANTINED:
-        redlock__error_append(error,
-                              ". Retry with this client in %" PRId64 " ms, or set a longer wait_ms",
+        redlock__error_append(error, ". Retry with this client in %" PRId64 " ms",
                               longest_quarantine_ms(outcome));
+        if (outcome->acquiring)
+            redlock__error_append(error, ", or set a longer wait_ms");
         break;
     case REDLOCK_ERR_AUTH:
         redlock__error_append(

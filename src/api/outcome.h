@@ -21,8 +21,9 @@ struct redlock__node_outcome {
 };
 
 struct redlock__outcome {
-    int code;    /* the engine's result */
-    bool waited; /* the operation was an acquire with a wait */
+    int code;       /* the engine's result */
+    bool acquiring; /* the operation was an acquire */
+    bool waited;    /* the operation was an acquire with a wait */
     bool fenced;
     int64_t ttl_ms;
     redlock_membership membership;

@@ -19,7 +19,7 @@ static const struct {
     {REDLOCK_PENDING, "the operation is still in progress"},
     {REDLOCK_BUSY, "the lock is held by another owner"},
     {REDLOCK_NO_QUORUM, "too few nodes are available for a quorum"},
-    {REDLOCK_TIMED_OUT, "timed out waiting for the lock"},
+    {REDLOCK_TIMED_OUT, "the wait timed out"},
     {REDLOCK_EXPIRED, "the lock has expired"},
     {REDLOCK_LOST, "the lock was lost: too few nodes still have its key"},
     {REDLOCK_CANCELLED, "the operation was cancelled"},

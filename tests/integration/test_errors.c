@@ -129,6 +129,18 @@ START_TEST(test_quarantine_ends_by_waiting)
 }
 END_TEST
 
+START_TEST(test_wait_ready_mentions_no_lock_or_lock_option)
+{
+    options.max_ttl_ms = TTL_MS;
+    connect_client();
+    AWAIT(redlock_wait_ready(client, 0, &error) == REDLOCK_TIMED_OUT &&
+          error.cause == REDLOCK_QUARANTINED);
+    ASSERT_MESSAGE("Retry with this client in");
+    ck_assert_ptr_null(strstr(error.message, "wait_ms"));
+    ck_assert_ptr_null(strstr(error.message, "for the lock"));
+}
+END_TEST
+
 START_TEST(test_ttl_out_of_range)
 {
     int64_t wait_ms;
@@ -145,6 +157,10 @@ START_TEST(test_ttl_out_of_range)
     lock_options.renew = 1;
     ck_assert_int_eq(try_acquire(TTL_MS), 0);
 
+    if (options.max_ttl_ms == 0) {
+        ck_assert_int_eq(redlock_change_max_ttl(client, 0, &wait_ms, &error), REDLOCK_ERR_ARGUMENT);
+        ASSERT_MESSAGE("the client has no max_ttl_ms");
+    }
     options.max_ttl_ms = TTL_MS + 1;
     connect_client();
     ck_assert_int_eq(redlock_change_max_ttl(client, 0, &wait_ms, &error), 0);
@@ -295,6 +311,7 @@ int main(void)
     tcase_add_loop_test(tcase, test_missing_or_wrong_password, 0, 2);
     tcase_add_test(tcase, test_outage_is_not_blamed_on_one_password);
     tcase_add_test(tcase, test_quarantine_ends_by_waiting);
+    tcase_add_test(tcase, test_wait_ready_mentions_no_lock_or_lock_option);
     tcase_add_loop_test(tcase, test_ttl_out_of_range, 0, 2);
     tcase_add_test(tcase, test_fencing_requires_initialized_nodes);
     tcase_add_test(tcase, test_every_wait_times_out_with_one_code);
