@@ -373,7 +373,7 @@ static struct redlock__eligibility check_unreadable(const struct redlock__member
         return make_eligibility(REDLOCK_ELIGIBILITY_UNREADABLE, false, REDLOCK__NEVER,
                                 "strict mode needs server info: %s", error);
     return make_eligibility(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
-                            "can vote without server info: %s", error);
+                            "standard mode needs no server info: %s", error);
 }
 
 /* Return the eligibility of a node that is quarantined after a clock jump. */
@@ -459,7 +459,7 @@ redlock__member_eligibility(const struct redlock__member *member,
         return eligibility;
     if (!membership->strict)
         return make_eligibility(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
-                                "can vote (standard mode)");
+                                "standard mode has no quarantine");
     if (member->clock_jump_ns != REDLOCK__NEVER &&
         now_ns < redlock__add_saturating(member->clock_jump_ns, membership->quarantine_ns))
         return describe_clock_jump(member, membership, now_ns);

@@ -205,9 +205,9 @@ START_TEST(test_standard_mode_needs_no_quarantine_or_server_info)
         kind = REDLOCK_ELIGIBILITY_CAN_VOTE;
     assert_kind(0, kind);
     if (kinds[_i].kind == REDLOCK_ELIGIBILITY_UNREADABLE)
-        assert_reason(0, "can vote without server info: NOPERM this user may not");
+        assert_reason(0, "standard mode needs no server info: NOPERM this user may not");
     if (kinds[_i].kind == REDLOCK_ELIGIBILITY_QUARANTINED)
-        assert_reason(0, "standard mode");
+        assert_reason(0, "standard mode has no quarantine");
     struct redlock__record record;
     ck_assert(!needs_record(&record));
     ck_assert(!needs_observation());
@@ -762,6 +762,10 @@ START_TEST(test_only_strict_mode_needs_a_run_id)
     update_membership();
     assert_kind(0, REDLOCK_ELIGIBILITY_UNREADABLE);
     assert_reason(0, "no run_id");
+    assert_reason(0, "use standard mode");
+    membership.configured_max_ttl_ms = 0;
+    update_membership();
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
 }
 END_TEST
 
