@@ -157,32 +157,51 @@ static int64_t quarantine_ms(const struct redlock__membership *membership)
                                    1000);
 }
 
-/* Lower the TTL limit and raise the longest recorded TTL as `record` requires. */
+/* Raise the longest recorded TTL as `record` requires. If `limits`, also lower the TTL limit. */
 static void apply_recorded_ttl(struct redlock__membership *membership,
-                               const struct redlock__record *record)
+                               const struct redlock__record *record, bool limits)
 {
     int64_t longest_ms = redlock__max(record->max_ttl_ms, record->previous_max_ttl_ms);
 
-    membership->max_ttl_ms = redlock__min(membership->max_ttl_ms, record->max_ttl_ms);
+    if (limits)
+        membership->max_ttl_ms = redlock__min(membership->max_ttl_ms, record->max_ttl_ms);
     membership->recorded_ttl_ms = redlock__max(membership->recorded_ttl_ms, longest_ms);
+}
+
+/* Copy the record that most nodes agree with. Take its maximum TTL from a connected node, or keep
+ * the last copy if none is connected. */
+static void adopt_record(struct redlock__membership *membership,
+                         const struct redlock__member *members,
+                         const struct redlock__record *reference, uint32_t ready)
+{
+    if (!membership->initialized || !records_agree(&membership->record, reference))
+        membership->record = *reference;
+    membership->initialized = true;
+    for (uint32_t i = 0; i < membership->node_count; i++)
+        if ((ready >> i & 1) != 0 && has_active_record(&members[i]) &&
+            records_agree(&members[i].record, reference)) {
+            membership->record = members[i].record;
+            return;
+        }
 }
 
 /* Select strict mode if the client's options or a membership record set a maximum TTL, and standard
  * mode otherwise. The smallest maximum limits TTLs. The largest determines the quarantine, during
- * which a node that may have lost keys cannot vote. */
+ * which a node that may have lost keys cannot vote. The record of a disconnected node may predate a
+ * raise, so it only affects the quarantine. */
 static void choose_mode(struct redlock__membership *membership,
-                        const struct redlock__member *members)
+                        const struct redlock__member *members, uint32_t ready)
 {
     membership->max_ttl_ms = REDLOCK_MAX_TTL_MS;
     membership->recorded_ttl_ms = 0;
     if (membership->configured_max_ttl_ms != 0)
         membership->max_ttl_ms = membership->configured_max_ttl_ms;
     if (membership->initialized) /* This copy remains when every node has lost its record. */
-        apply_recorded_ttl(membership, &membership->record);
+        apply_recorded_ttl(membership, &membership->record, true);
     for (uint32_t i = 0; i < membership->node_count; i++)
         if (has_active_record(&members[i]) &&
             records_agree(&members[i].record, &membership->record))
-            apply_recorded_ttl(membership, &members[i].record);
+            apply_recorded_ttl(membership, &members[i].record, (ready >> i & 1) != 0);
     membership->longest_ttl_ms =
         redlock__max(membership->configured_max_ttl_ms, membership->recorded_ttl_ms);
     membership->strict = membership->longest_ttl_ms != 0;
@@ -200,10 +219,8 @@ void redlock__membership_update(struct redlock__membership *membership,
 {
     const struct redlock__member *reference = find_reference(members, membership->node_count);
 
-    if (reference != NULL) {
-        membership->initialized = true;
-        membership->record = reference->record;
-    }
+    if (reference != NULL)
+        adopt_record(membership, members, &reference->record, ready);
     for (uint32_t i = 0; i < membership->node_count; i++)
         membership->fencing_initialized = membership->fencing_initialized || members[i].has_epoch;
     find_mismatches(membership, members, reference);
@@ -215,7 +232,7 @@ void redlock__membership_update(struct redlock__membership *membership,
         membership->configured_quorum == 0 && membership->record.quorum > membership->quorum &&
         membership->record.quorum <= membership->node_count)
         membership->quorum = membership->record.quorum;
-    choose_mode(membership, members);
+    choose_mode(membership, members, ready);
     assert(membership->quorum >= 1 && membership->quorum <= membership->node_count);
     assert(!membership->strict || membership->max_ttl_ms <= membership->longest_ttl_ms);
 }

@@ -107,6 +107,19 @@ START_TEST(test_unset_options_come_from_the_records)
 }
 END_TEST
 
+START_TEST(test_disconnected_node_does_not_keep_an_old_ttl_limit)
+{
+    connect_all(1u << _i, change_max_ttl);
+    redlock__membership_update(&membership, members, ALL & ~(1u << _i));
+    assert_settings(3, 60000, 61602);
+    redlock__membership_update(&membership, members, 0);
+    assert_settings(3, 60000, 61602);
+    /* The records of disconnected nodes still set the quarantine. */
+    redlock__membership_update(&membership, members, 1u << _i);
+    assert_settings(3, 30000, 61602);
+}
+END_TEST
+
 START_TEST(test_smallest_maximum_limits_ttls_and_largest_sets_the_quarantine)
 {
     connect_all(1u << _i, change_max_ttl);
@@ -446,6 +459,7 @@ static void add_settings(TCase *t)
 {
     tcase_add_test(t, test_uninitialized_nodes_use_options_or_defaults);
     tcase_add_test(t, test_unset_options_come_from_the_records);
+    tcase_add_loop_test(t, test_disconnected_node_does_not_keep_an_old_ttl_limit, 0, MEMBERS);
     tcase_add_loop_test(t, test_smallest_maximum_limits_ttls_and_largest_sets_the_quarantine, 0,
                         MEMBERS);
     tcase_add_test(t, test_settings_of_one_record_outlive_it);
