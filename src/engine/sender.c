@@ -246,7 +246,8 @@ static bool query_owner(struct redlock__sender *sender, uint32_t node,
     return sent != 0;
 }
 
-/* Append a remedy to the server's error when scripts and all `safe` native commands are refused. */
+/* Append a remedy to the server's error when scripts and all `safe` native commands are refused.
+ * A connection keeps trying EVAL, but never retries a refused native command. */
 static void append_remedy(const struct redlock__server_info *info, uint32_t safe,
                           enum redlock__command command, struct redlock__reply *reply)
 {
@@ -263,7 +264,8 @@ static void append_remedy(const struct redlock__server_info *info, uint32_t safe
         (void)snprintf(reply->text + used, room,
                        "; grant %s, or use strict mode, to extend an exported lock", script);
     else
-        (void)snprintf(reply->text + used, room, "; grant %s, or %s", script, permissions[native]);
+        (void)snprintf(reply->text + used, room, "; grant %s, or %s and restart the client", script,
+                       permissions[native]);
 }
 
 /* Resend a request with another method if the server refused its command. Returns true if it was
@@ -392,6 +394,18 @@ uint32_t redlock__sender_send(struct redlock__sender *sender, struct redlock__cl
     return sent;
 }
 
+/* Append a remedy to the server's error if it refused a fencing script. */
+static void append_fencing_remedy(struct redlock__reply *reply)
+{
+    size_t used = strlen(reply->text), room = sizeof reply->text - used;
+
+    if (redlock__error_is_acl(reply->text))
+        (void)snprintf(reply->text + used, room,
+                       "; grant +eval +get +set +pexpire +zadd +zscore ~libredlock:*");
+    else if (redlock__error_rejects_command(reply->text))
+        (void)snprintf(reply->text + used, room, "; enable EVAL on the server");
+}
+
 bool redlock__sender_translate_event(struct redlock__sender *sender, uint32_t node,
                                      struct redlock__conn_event *event, int64_t now_ns)
 {
@@ -407,6 +421,11 @@ bool redlock__sender_translate_event(struct redlock__sender *sender, uint32_t no
     case REDLOCK__CMD_RELEASE_NATIVE:
     case REDLOCK__CMD_CHECK_OWNER:
         return translate_native_release(sender, node, event, replied, now_ns);
+    case REDLOCK__CMD_FENCE_ACQUIRE:
+    case REDLOCK__CMD_FENCE_COMMIT:
+        if (replied && event->reply.vote == REDLOCK_VOTE_ERROR)
+            append_fencing_remedy(&event->reply);
+        return false;
     default:
         return false;
     }

@@ -154,6 +154,33 @@ START_TEST(test_refused_native_command_falls_back_to_the_script)
 }
 END_TEST
 
+START_TEST(test_suggested_native_commands_replace_eval)
+{
+    struct sim_config config = sim_defaults(1, 2, scenario_seed(31));
+    struct sim *sim;
+    struct sim_lock *lock;
+
+    config.native = REDLOCK__CAN_SET_IFEQ | (_i == 0 ? REDLOCK__CAN_DELIFEQ : REDLOCK__CAN_DELEX);
+    sim = scenario_with(&config);
+    forbid_commands(sim, REDLOCK__CAN_EVAL | ALL_NATIVE, false);
+    lock = sim_lock_now(sim, 0, "k", 300);
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_NO_QUORUM);
+    ck_assert_ptr_nonnull(strstr(text_of(lock, 0), "or +set +get"));
+    sim_release(sim, lock);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_NO_QUORUM);
+    ck_assert_msg(strstr(text_of(lock, 0), _i == 0 ? "or +delifeq" : "or +delex"), "%s",
+                  text_of(lock, 0));
+    sim_free_lock(sim, lock, false);
+
+    forbid_commands(sim, REDLOCK__CAN_EVAL, false);
+    sim_run(sim, SIM_S);
+    lock = sim_lock_now(sim, 1, "k", 300); /* Client 1 acts as the restarted client. */
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_error_names_the_missing_permissions)
 {
     struct sim *sim = create_standard(3, 1, _i == 0 ? 0 : 3, 30);
@@ -164,9 +191,10 @@ START_TEST(test_error_names_the_missing_permissions)
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_NO_QUORUM);
     sim_run(sim, 5 * SIM_MS); /* node 0 may reply after the round is decided */
     ck_assert_ptr_nonnull(strstr(text_of(lock, 0), "NOPERM User u has no permissions to run the"));
-    ck_assert_pstr_eq(strchr(text_of(lock, 0), ';'),
-                      _i == 0 ? "; grant +eval +get +pttl +pexpire"
-                              : "; grant +eval +get +pttl +pexpire, or +set +get");
+    ck_assert_pstr_eq(
+        strchr(text_of(lock, 0), ';'),
+        _i == 0 ? "; grant +eval +get +pttl +pexpire"
+                : "; grant +eval +get +pttl +pexpire, or +set +get and restart the client");
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_NO_QUORUM);
     sim_run(sim, SIM_S);
     scenario_end(sim);
@@ -429,6 +457,7 @@ int main(void)
 
     t = scenario_case(suite, "refusals", 20);
     tcase_add_loop_test(t, test_refused_native_command_falls_back_to_the_script, 0, 4);
+    tcase_add_loop_test(t, test_suggested_native_commands_replace_eval, 0, 2);
     tcase_add_loop_test(t, test_error_names_the_missing_permissions, 0, 2);
     tcase_add_test(t, test_imported_lock_without_scripts_extends_to_the_maximum_ttl);
     tcase_add_loop_test(t, test_import_by_a_new_client_does_not_shorten_the_ttl, 0, 5);
