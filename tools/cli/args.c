@@ -366,11 +366,19 @@ static int take_all(struct parser *parser)
 
 /* ---- what they mean together ---------------------------------------------- */
 
-/* Those that hang on others. */
+/* Return 10 s, or the configured maximum TTL if that is shorter. */
+static int64_t default_ttl_ms(const struct cli_args *args)
+{
+    const int64_t ttl_ms = 10000;
+
+    return args->max_ttl_ms > 0 && args->max_ttl_ms < ttl_ms ? args->max_ttl_ms : ttl_ms;
+}
+
+/* Set the defaults that depend on the command or on other options. */
 static void set_defaults(struct cli_args *args)
 {
     if (args->ttl_ms == UNSET) /* With 0, extend uses the TTL in the token. */
-        args->ttl_ms = args->command == COMMAND_EXTEND ? 0 : 10000;
+        args->ttl_ms = args->command == COMMAND_EXTEND ? 0 : default_ttl_ms(args);
     if (args->wait_ms == UNSET)
         args->wait_ms = args->command == COMMAND_RUN ? REDLOCK_WAIT_FOREVER : 0;
     if (args->grace_ms == UNSET)
@@ -602,8 +610,8 @@ int args_parse(int argc, char **argv, struct cli_args *args)
         help_print(args->help ? stdout : stderr, args->command);
         return args->help ? CLI_OK : CLI_USAGE;
     }
-    set_defaults(args);
     rc = collect_max_ttl(&parser);
+    set_defaults(args);
     if (rc == CLI_CONTINUE)
         rc = check(&parser);
     if (rc == CLI_CONTINUE)
