@@ -267,10 +267,16 @@ END_TEST
 
 START_TEST(test_a_clock_that_runs_too_fast)
 {
+    struct driver tolerant = {0};
+
     servers_clock_rate(SICK, 50000);
+    /* Follow the remedy in parallel, because measuring a rate is slow. */
+    START(&tolerant, "doctor", "--sample", "12s", "--drift-ppm", "100000");
     ck_assert_int_eq(RUN(&driver, "doctor", "--json", "--sample", "12s"), 1);
     expect_finding("error", "clock_rate", SICK);
     ck_assert_int_eq(count_errors(), 1);
+    driver_expect_said(&driver, "raise --drift-ppm");
+    ck_assert_int_eq(driver_wait(&tolerant), 0);
 }
 END_TEST
 

@@ -5,6 +5,7 @@
  * features.
  */
 #include <check.h>
+#include <hiredis/hiredis.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -32,6 +33,8 @@ struct remedy {
 #define THREE_NODES "REDLOCK_NODES=$A,$B,$C; "
 #define ACL(rules) "redis ACL SETUSER default " rules "; "
 #define CONFIG(setting) "redis CONFIG SET " setting "; "
+#define AWAIT_INFO(text) "until redis-cli -u $A INFO | grep -q " text "; do sleep 0.01; done; "
+#define SNAPSHOT "$(redis-cli -u $A CONFIG GET dir | tail -n 1)/dump.rdb"
 
 static const struct remedy remedies[] = {
     /* Usage errors. */
@@ -84,6 +87,9 @@ static const struct remedy remedies[] = {
     {ACL("-set") DOCTOR, "grant ", ACL("+set") DOCTOR},
     {ACL("-eval") "redlock acquire --ttl 10m k >$FILE; redlock extend k $(cat $FILE)",
      "grant +eval", ACL("+eval") "redlock extend k $(cat $FILE)"},
+    {INIT ACL("-eval") "redlock acquire --fence --ttl 10m k",
+     "grant +eval +get +set +pexpire +zadd +zscore ~libredlock:*",
+     ACL("+eval") "redlock acquire --fence --ttl 10m k"},
     {ACL("-time") DOCTOR, "grant +time", ACL("+time") DOCTOR},
     {ACL("-config") DOCTOR, "grant +config|get", ACL("'+config|get'") DOCTOR},
     {ACL("-blpop") DOCTOR, "grant +blpop", ACL("+blpop") DOCTOR},
@@ -93,6 +99,10 @@ static const struct remedy remedies[] = {
     {CONFIG("maxmemory 1") DOCTOR, "raise maxmemory", CONFIG("maxmemory 1gb") DOCTOR},
     {CONFIG("maxmemory 1gb") CONFIG("maxmemory-policy volatile-lru") DOCTOR, "noeviction",
      CONFIG("maxmemory-policy noeviction") DOCTOR},
+    /* A directory in place of the snapshot file makes BGSAVE fail. */
+    {CONFIG("save '3600 1000000'") "mkdir " SNAPSHOT
+                                   "; redis BGSAVE; " AWAIT_INFO("bgsave_status:err") DOCTOR,
+     "check its log and disk", "rmdir " SNAPSHOT "; redis SAVE; " DOCTOR},
     {CONFIG("min-replicas-to-write 1") DOCTOR, "min-replicas-to-write 0",
      CONFIG("min-replicas-to-write 0") DOCTOR},
     {CONFIG("appendfsync no") DOCTOR, "appendfsync always", CONFIG("appendfsync always") DOCTOR},
@@ -200,6 +210,62 @@ START_TEST(test_synchronizing_clocks_removes_the_finding)
 }
 END_TEST
 
+START_TEST(test_raising_maxclients_removes_the_finding)
+{
+    redisContext *admin;
+
+    servers_start(1);
+    export_uris(1);
+    admin = redisConnect("127.0.0.1", servers_port(0));
+    freeReplyObject(redisCommand(admin, "CONFIG SET maxclients 1"));
+    expect_advice(DOCTOR, "raise maxclients");
+    freeReplyObject(redisCommand(admin, "CONFIG SET maxclients 100"));
+    expect_fixed(DOCTOR, "raise maxclients");
+    redisFree(admin);
+}
+END_TEST
+
+/* Loading takes a minute unless the delay is removed. The server replies after each key. */
+START_TEST(test_waiting_for_a_loading_node_removes_the_finding)
+{
+    static const char *const arguments[] = {"--enable-debug-command", "yes", NULL};
+
+    servers_start_with(1, arguments);
+    export_uris(1);
+    (void)servers_command(0, "DEBUG", "POPULATE", "3000", "key", "1024", NULL);
+    (void)servers_command(0, "CONFIG", "SET", "rdbcompression", "no", "key-load-delay", "20000",
+                          "loading-process-events-interval-bytes", "1024", NULL);
+    expect_advice("redis-cli -u $A DEBUG RELOAD >/dev/null 2>&1 & " AWAIT_INFO("^loading:1") DOCTOR,
+                  "wait until the node has loaded");
+    expect_fixed(CONFIG("key-load-delay 0") AWAIT_INFO("^loading:0") DOCTOR,
+                 "wait until the node has loaded");
+}
+END_TEST
+
+START_TEST(test_raising_the_node_timeout_removes_the_finding)
+{
+    servers_start(1);
+    export_uris(1);
+    expect_advice(
+        "redis CLIENT PAUSE 60000 WRITE; \"$CLI\" doctor --connect-timeout 10m --node-timeout 20ms",
+        "raise --node-timeout");
+    expect_fixed("redis CLIENT UNPAUSE; redis CLIENT PAUSE 200 WRITE; " DOCTOR,
+                 "raise --node-timeout");
+}
+END_TEST
+
+START_TEST(test_default_ttl_respects_the_maximum)
+{
+    servers_start(1);
+    export_uris(1);
+    ck_assert_int_eq(run_script(INIT), 0);
+    run_script("redlock acquire -w 1m --json --max-ttl 9s a");
+    ck_assert_ptr_nonnull(strstr(driver.out.bytes, "\"ttl_ms\":9000"));
+    run_script("export REDLOCK_MAX_TTL=8s; redlock acquire -w 1m --json b");
+    ck_assert_ptr_nonnull(strstr(driver.out.bytes, "\"ttl_ms\":8000"));
+}
+END_TEST
+
 static Suite *remedies_suite(void)
 {
     Suite *suite = suite_create("cli remedies");
@@ -210,6 +276,10 @@ static Suite *remedies_suite(void)
     tcase_add_loop_test(tcase, test_remedy_removes_the_error, 0,
                         sizeof remedies / sizeof remedies[0]);
     tcase_add_loop_test(tcase, test_synchronizing_clocks_removes_the_finding, 0, 2);
+    tcase_add_test(tcase, test_raising_maxclients_removes_the_finding);
+    tcase_add_test(tcase, test_waiting_for_a_loading_node_removes_the_finding);
+    tcase_add_test(tcase, test_raising_the_node_timeout_removes_the_finding);
+    tcase_add_test(tcase, test_default_ttl_respects_the_maximum);
     suite_add_tcase(suite, tcase);
     return suite;
 }

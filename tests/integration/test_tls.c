@@ -460,6 +460,13 @@ START_TEST(test_wrong_uri_scheme_is_reported)
     options.ca_file = NULL;
     options.connect_timeout_ms = TOLERANT_MS;
     assert_all_fail_with(&options, "check the URI's scheme");
+
+    options = tls_options(uris, N);
+    for (int i = 0; i < N; i++)
+        uris[i] = tls_uri(i);
+    redlock_client *client = new_client(&options);
+    ck_assert_int_eq(redlock_wait_ready(client, TOLERANT_MS, NULL), REDLOCK_OK);
+    redlock_client_free(client);
 }
 END_TEST
 

@@ -263,12 +263,13 @@ END_TEST
 
 /* ---- TTLs above the maximum --------------------------------------------- */
 
+/* In iteration 0, the other client follows the advice and keeps to the same maximum. */
 START_TEST(test_key_above_the_maximum_ttl_is_logged_once)
 {
     struct sim *sim = create_initialized(3, 1, 7900 + (uint64_t)_i);
     struct redlock__lease_config config = sim_lock_config(1000);
 
-    sim->log_pattern = "longer than max_ttl";
+    sim->log_pattern = "set the same maximum TTL on every client";
     config.wait_ms = 300;
     for (uint32_t i = 0; i < 3; i++)
         sim_set_other_owner(sim, i, "k", _i == 0 ? MAX_TTL_MS : 2 * MAX_TTL_MS);

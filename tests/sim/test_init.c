@@ -237,6 +237,14 @@ START_TEST(test_clock_beyond_the_token_limit_is_refused)
     ck_assert_ptr_nonnull(strstr(init->results[0].text, "2^52"));
     ck_assert_int_eq(finish_init(sim, OTHER, init), REDLOCK_NO_QUORUM);
     ck_assert_uint_eq(sim_key_nodes(sim, REDLOCK__HIGH_WATER_KEY), 0);
+
+    for (int i = 0; i < N; i++)
+        sim_server_jump_clock(&sim->servers[i], -REDLOCK__FENCE_MAX * 1000);
+    sim_run(sim, 10 * SIM_S);
+    init = start_init(sim, OTHER);
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_int_eq(finish_init(sim, OTHER, init), REDLOCK_OK);
+    ck_assert_int_gt(fenced_cycle(sim, OTHER), 0);
     scenario_end(sim);
 }
 END_TEST
