@@ -125,8 +125,8 @@ void redlock__conn_sent(struct redlock__conn *conn, size_t len)
 
 /* ---- handshake ---------------------------------------------------------- */
 
-/* Queue a handshake command if the node supports it, and free `bytes`. Return false if out of
- * memory. */
+/* Queue a handshake command and free `bytes`. If the node is a proxy that lacks the command, record
+ * it as skipped instead. Return false if out of memory. */
 static bool queue_handshake_command(struct redlock__conn *conn, enum redlock__command command,
                                     struct redlock__bytes *bytes, int64_t now_ns)
 {
@@ -239,8 +239,8 @@ static int64_t read_deadline(const struct redlock__conn *conn)
     return redlock__add_saturating(since_ns, conn->config.read_timeout_ns);
 }
 
-/* Return when to close a connection to a replica. After a failover, only a new connection follows
- * the DNS name or load balancer to the new primary. */
+/* Return when to close a connection to a replica, or REDLOCK__NEVER for any other server. After a
+ * failover, only a new connection follows the DNS name or load balancer to the new primary. */
 static int64_t failover_deadline(const struct redlock__conn *conn)
 {
     if (conn->info.replica_reason[0] == '\0')
@@ -248,7 +248,8 @@ static int64_t failover_deadline(const struct redlock__conn *conn)
     return redlock__add_saturating(conn->ready_since_ns, REDLOCK__REPLICA_RETRY_MS * REDLOCK__MS);
 }
 
-/* Compute the earliest deadline that applies in the current phase. */
+/* Return the connection's next deadline: the reconnect time while DOWN, the connect or DNS timeout
+ * until READY, and then the earliest request timeout, read timeout or time to leave a replica. */
 static int64_t next_deadline(const struct redlock__conn *conn)
 {
     if (conn->phase == REDLOCK__CONN_DOWN)
@@ -259,7 +260,8 @@ static int64_t next_deadline(const struct redlock__conn *conn)
                         redlock__min(read_deadline(conn), failover_deadline(conn)));
 }
 
-/* Store the connection's next deadline, and lower the shared summary's deadline if it is later. */
+/* Store the connection's next deadline, and lower the deadline shared by all of the client's
+ * connections if that is later. */
 static void set_deadline(struct redlock__conn *conn, int64_t deadline_ns)
 {
     conn->deadline_ns = deadline_ns;
@@ -306,8 +308,8 @@ static void schedule_retry(struct redlock__conn *conn, int64_t now_ns)
                                     REDLOCK__BACKOFF_CAP_MS);
 }
 
-/* Move to the phase `next`, initialize its state, and update the ready mask and the deadline.
- * Every phase change goes through this function. */
+/* Move the connection to the phase `next`, initialize its state, and update the ready mask and the
+ * deadline. Entering DOWN schedules a reconnect. Every phase change goes through this function. */
 static void enter_phase(struct redlock__conn *conn, enum redlock__conn_phase next, int64_t now_ns)
 {
     assert(next == REDLOCK__CONN_DOWN ? conn->phase != next : conn->phase + 1 == next);
@@ -339,8 +341,9 @@ static void enter_phase(struct redlock__conn *conn, enum redlock__conn_phase nex
     set_deadline(conn, next_deadline(conn));
 }
 
-/* Mark all pending requests as dropped and discard the handshake commands. Return true if a
- * request that sets a lock key was at least partly sent, and so may still reach the server. */
+/* Mark all pending requests as dropped, to be reported as events later, and discard the handshake
+ * commands. Return true if a request that sets a lock key was at least partly sent, and so may
+ * still reach the server. */
 static bool drop_requests(struct redlock__conn *conn)
 {
     bool set_in_flight = false;
@@ -361,8 +364,9 @@ static bool drop_requests(struct redlock__conn *conn)
     return set_in_flight;
 }
 
-/* Move to DOWN with a formatted reason. Drop the pending requests and buffered bytes, give the
- * driver the task of closing the socket, and schedule a reconnect. */
+/* Move to DOWN with a formatted reason. Drop the pending requests and buffered bytes, ask the
+ * socket layer to close the socket (with a reset if a SET may be in flight), and schedule a
+ * reconnect. */
 __attribute__((format(printf, 3, 4))) static void
 fail_connection(struct redlock__conn *conn, int64_t now_ns, const char *format, ...)
 {
@@ -445,8 +449,8 @@ static redisReply *next_reply(struct redlock__conn *conn, int64_t now_ns)
     return reply;
 }
 
-/* Process the buffered handshake replies. Do nothing until all dropped requests have been
- * pulled. */
+/* Process the buffered handshake replies, which may make the connection READY or fail it. Do
+ * nothing until the requests dropped by the previous connection have been reported. */
 static void process_handshake(struct redlock__conn *conn, int64_t now_ns)
 {
     while (conn->phase == REDLOCK__CONN_HANDSHAKE && conn->dropped == 0) {
@@ -458,7 +462,8 @@ static void process_handshake(struct redlock__conn *conn, int64_t now_ns)
     }
 }
 
-/* Decode the reply to `request`, record any server info in it, and free the reply. */
+/* Decode the reply to `request`, record any server info in it, and free the reply. If the server
+ * turns out to be a replica, schedule a disconnect. */
 static void consume_reply(struct redlock__conn *conn, const struct redlock__pending *request,
                           redisReply *reply, int64_t now_ns, struct redlock__reply *decoded)
 {
@@ -471,8 +476,9 @@ static void consume_reply(struct redlock__conn *conn, const struct redlock__pend
     freeReplyObject(reply);
 }
 
-/* Dequeue the oldest request and fill a REPLY or LATE event. Return false if no reply is
- * available. */
+/* Dequeue the oldest request and fill `event` with its reply, marked LATE if it had timed out.
+ * Return false if the connection is not READY or has no complete reply. A protocol error or NOAUTH
+ * fails the connection. */
 static bool pull_reply(struct redlock__conn *conn, int64_t now_ns,
                        struct redlock__conn_event *event)
 {
@@ -512,7 +518,8 @@ static bool pull_timeout(struct redlock__conn *conn, struct redlock__conn_event 
     return true;
 }
 
-/* Dequeue the oldest dropped request and fill a DROPPED event. Return false if there is none. */
+/* Dequeue the oldest request left over from a failed connection and fill a DROPPED event. Return
+ * false if there is none. */
 static bool pull_dropped(struct redlock__conn *conn, struct redlock__conn_event *event)
 {
     if (conn->dropped == 0)

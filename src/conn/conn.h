@@ -98,7 +98,7 @@ void redlock__conn_free(struct redlock__conn *conn);
 
 /* --- for the engine --- */
 
-/* Return the current phase. */
+/* Return the connection's phase: DOWN, CONNECTING, HANDSHAKE or READY. */
 enum redlock__conn_phase redlock__conn_phase(const struct redlock__conn *conn);
 
 /* Return the number of phase changes so far, which lets a caller detect a reconnect. */
@@ -125,8 +125,8 @@ const struct redlock__server_info *redlock__conn_server_info(const struct redloc
 /* Return true if any request or handshake command awaits a reply. */
 bool redlock__conn_awaits_reply(const struct redlock__conn *conn);
 
-/* Return false if `command` must not be sent. A proxy such as twemproxy closes the connection when
- * it receives a command that blocks or has no key. */
+/* Return false if `command` must not be sent because the node is configured as a proxy. A proxy
+ * such as twemproxy closes the connection when it receives a command that blocks or has no key. */
 bool redlock__conn_supports(const struct redlock__conn *conn, enum redlock__command command);
 
 /* Queue a copy of `bytes`. The request's events will carry `tag`. Return false if the connection
@@ -154,12 +154,12 @@ void redlock__conn_reconnect_now(struct redlock__conn *conn, int64_t now_ns);
 /* Return true if the node is DOWN and its backoff has elapsed. */
 bool redlock__conn_retry_due(const struct redlock__conn *conn, int64_t now_ns);
 
-/* Use these credentials from the next handshake on. The strings are borrowed. A handshake that is
- * in progress is abandoned. */
+/* Use these credentials from the next handshake on. The strings are borrowed. If a handshake is in
+ * progress, the connection fails and reconnects. */
 void redlock__conn_set_credentials(struct redlock__conn *conn, const char *user,
                                    const char *password, int64_t now_ns);
 
-/* Close the connection, drop its pending requests and stop reconnecting. */
+/* Ask the socket layer to close the connection, drop its pending requests and stop reconnecting. */
 void redlock__conn_shut_down(struct redlock__conn *conn, int64_t now_ns);
 
 /* Return when to call redlock__conn_handle_deadline(). The time may be early, because a reply
@@ -172,24 +172,26 @@ void redlock__conn_handle_deadline(struct redlock__conn *conn, int64_t now_ns);
 
 /* --- for the driver --- */
 
-/* Return the driver's next task, or NONE. Each task is returned once, and a close precedes the
- * next CONNECT. Taking CONNECT moves the connection to CONNECTING. */
+/* Return the next socket operation to perform: CONNECT, CLOSE, ABORT or NONE. Each task is returned
+ * once, and a close precedes the next CONNECT. Taking CONNECT moves the connection to
+ * CONNECTING. */
 enum redlock__conn_task redlock__conn_take_task(struct redlock__conn *conn, int64_t now_ns);
 
-/* Return true if redlock__conn_take_task() would return a task. */
+/* Return true if the connection's socket must be closed or a connection attempt is due. */
 bool redlock__conn_has_task(const struct redlock__conn *conn, int64_t now_ns);
 
 /* Time the name lookup of a CONNECTING node. The lookup is overdue after REDLOCK__LOOKUP_WAIT_MS,
  * or after half the connect timeout if that is shorter. */
 void redlock__conn_start_lookup_timer(struct redlock__conn *conn);
 
-/* Return true if the lookup timer has expired or was not started. */
+/* Return true if the DNS lookup timer has expired or was not started. */
 bool redlock__conn_lookup_is_overdue(const struct redlock__conn *conn);
 
 /* Record that the TLS handshake has begun, so that a connect timeout can name that step. */
 void redlock__conn_tls_started(struct redlock__conn *conn);
 
-/* Report that the socket is open, and queue the handshake. Do nothing unless CONNECTING. */
+/* Report that the socket is open, clear the cached server info and queue the handshake. Fail the
+ * connection if out of memory. Do nothing unless CONNECTING. */
 void redlock__conn_connected(struct redlock__conn *conn, int64_t now_ns);
 
 /* Report a lookup or socket failure with the reason `text`. Drop the pending requests, move to
@@ -202,7 +204,8 @@ const char *redlock__conn_output(const struct redlock__conn *conn, size_t *len);
 /* Remove the first `len` bytes from the output, after the driver has sent them. */
 void redlock__conn_sent(struct redlock__conn *conn, size_t len);
 
-/* Buffer received bytes. redlock__conn_pull() parses them. */
+/* Buffer received bytes for redlock__conn_pull() to parse, and restart the read timeout. Fail the
+ * connection if out of memory. */
 void redlock__conn_receive(struct redlock__conn *conn, const char *data, size_t len,
                            int64_t now_ns);
 

@@ -43,8 +43,8 @@ void redlock__conn_set_destroy(struct redlock__conn_set *conns)
     free(conns->configs);
 }
 
-/* Discard the events of a closing auxiliary connection, and free it once the driver has taken
- * its close task. Do nothing for any other connection. */
+/* Discard the events of a closing auxiliary (BLPOP or WAIT) connection, and free it once the socket
+ * layer has taken the request to close it. Do nothing for any other connection. */
 static void reap_if_closed(struct redlock__aux_conn *aux, int64_t now_ns)
 {
     struct redlock__conn_event event;

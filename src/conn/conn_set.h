@@ -57,7 +57,7 @@ bool redlock__conn_set_init(struct redlock__conn_set *conns,
                             const struct redlock__conn_config *configs, uint32_t count,
                             int64_t node_timeout_ms);
 
-/* Free all connections of the set. The driver is responsible for their sockets. */
+/* Free all connections of the set. Their sockets are not closed. */
 void redlock__conn_set_destroy(struct redlock__conn_set *conns);
 
 /* Return the mask of the nodes whose main connection is READY. */
@@ -66,8 +66,9 @@ uint32_t redlock__conn_set_ready(const struct redlock__conn_set *conns);
 /* Skip the backoff of every main connection that is DOWN and has not tried to connect recently. */
 void redlock__conn_set_reconnect_now(struct redlock__conn_set *conns, int64_t now_ns);
 
-/* Queue a copy of `bytes` on the main connection of node `i`, and mark the node dirty. On
- * failure, return false and mark the node readable, because its requests may have been dropped. */
+/* Queue a copy of `bytes` on the main connection of node `i`, and flag it as having output. Return
+ * false if it is not READY, memory runs out or its queue is full. A full queue fails the
+ * connection, so a failure also flags the node as having events. */
 bool redlock__conn_set_request(struct redlock__conn_set *conns, uint32_t i,
                                const struct redlock__tag *tag, const struct redlock__bytes *bytes,
                                int64_t deadline_ns, int64_t now_ns);
@@ -75,19 +76,21 @@ bool redlock__conn_set_request(struct redlock__conn_set *conns, uint32_t i,
 /* Return a borrowed, non-empty text that explains why a connection is not READY. */
 const char *redlock__conn_set_down_reason(const struct redlock__conn *conn);
 
-/* Return the reply deadline for a request that is sent at `now_ns` for a lock with this TTL. */
+/* Return the reply deadline for a request that is sent at `now_ns` for a lock with this TTL. The
+ * timeout is the configured one, or by default TTL / 20 clamped to 20..500 ms. */
 int64_t redlock__conn_set_node_deadline(const struct redlock__conn_set *conns, int64_t ttl_ms,
                                         int64_t now_ns);
 
-/* Record that connection slot `i` may have events to pull. Auxiliary slots are ignored, because
- * their owners poll them. */
+/* Flag the main connection of node `i` as possibly having events to pull. Ignore higher indexes,
+ * which are BLPOP or WAIT connections that their owners poll. */
 void redlock__conn_set_mark_readable(struct redlock__conn_set *conns, uint32_t i);
 
-/* Return true if any auxiliary connection is open or closing. */
+/* Return true if any auxiliary (BLPOP or WAIT) connection is open or closing. */
 bool redlock__conn_set_has_aux(const struct redlock__conn_set *conns);
 
-/* Handle the timeouts of every connection that is due, and recompute the shared deadline. Return
- * true if any connection was due. */
+/* Handle the timeouts of every connection that is due, and recompute the shared deadline. Overdue
+ * requests become events, and a connect or read timeout fails the connection. Return true if any
+ * connection was due. */
 bool redlock__conn_set_handle_deadline(struct redlock__conn_set *conns, int64_t now_ns);
 
 /* Fill `event` with the next event of node `i`'s main connection, and update the counters and
@@ -96,25 +99,28 @@ bool redlock__conn_set_pull(struct redlock__conn_set *conns, uint32_t i, int64_t
                             struct redlock__conn_event *event);
 
 /* Use these borrowed credentials for all future handshakes with node `i`, and skip its backoff.
- * Connections that are READY stay open. */
+ * Connections that are READY stay open, and those in a handshake reconnect. */
 void redlock__conn_set_set_credentials(struct redlock__conn_set *conns, uint32_t i,
                                        const char *user, const char *password, int64_t now_ns);
 
-/* Discard the events of closing auxiliary connections, and free each one that the driver has
- * closed. */
+/* Discard the events of closing auxiliary (BLPOP or WAIT) connections, and free each one that the
+ * socket layer has closed. */
 void redlock__conn_set_reap_aux(struct redlock__conn_set *conns, int64_t now_ns);
 
-/* Start an auxiliary connection to `node`. If `votes` is true, its handshake reads the server info.
- * `extra_timeout_ns` lengthens the read timeout, to allow for blocking. Release the result with
- * redlock__conn_set_close_aux(). Return NULL if no connection slot or memory is available. */
+/* Start an auxiliary connection to `node`, for blocking commands. If `votes` is true, its handshake
+ * reads the server info. `extra_timeout_ns` lengthens the read timeout, to allow for blocking.
+ * Release the result with redlock__conn_set_close_aux(). Return NULL if REDLOCK__MAX_AUX_CONNS are
+ * in use or memory runs out. */
 struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *conns, uint32_t node,
                                                      bool votes, int64_t extra_timeout_ns);
 
-/* Close an auxiliary connection and abandon its requests. The caller must not use `aux` again. */
+/* Start closing an auxiliary (BLPOP or WAIT) connection and abandon its requests. It is freed
+ * later, but the caller must not use `aux` again. */
 void redlock__conn_set_close_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
                                  int64_t now_ns);
 
-/* Queue a copy of `bytes` on an auxiliary connection. Return false if it could not be queued. */
+/* Queue a copy of `bytes` on an auxiliary (BLPOP or WAIT) connection. Return false if it could not
+ * be queued. A full queue also fails the connection. */
 bool redlock__conn_set_request_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
                                    const struct redlock__tag *tag,
                                    const struct redlock__bytes *bytes, int64_t deadline_ns,

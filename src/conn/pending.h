@@ -96,7 +96,8 @@ static inline void redlock__pending_pop(struct redlock__pending_queue *queue)
     queue->count--;
 }
 
-/* Clear the cached deadline and stop any scan, after the connection has failed. */
+/* Clear the request queue's earliest deadline and stop any scan for overdue requests, after the
+ * connection has failed. */
 void redlock__pending_disarm(struct redlock__pending_queue *queue);
 
 /* Return the next request that is due at `now_ns` and mark it as timed out, or return NULL if

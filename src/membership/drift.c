@@ -14,7 +14,8 @@ void redlock__drift_reset(struct redlock__drift *clock)
     *clock = (struct redlock__drift){0};
 }
 
-/* Return the largest change of offset that slewing could cause between two samples. */
+/* Return the largest change of a node's clock offset that slewing could cause between two TIME
+ * samples. */
 static int64_t max_slew_ns(const struct redlock__offset *from, const struct redlock__offset *to)
 {
     return (to->read_ns - from->sent_ns) / (1000000 / REDLOCK__DRIFT_MAX_SLEW_PPM);
@@ -34,8 +35,8 @@ static int32_t ratio_to_ppm(int64_t change_ns, int64_t period_ns, bool round_up)
     return !round_up && (double)whole > ppm ? whole - 1 : whole;
 }
 
-/* Store the bounds of the drift between two samples. The time between them is itself uncertain, so
- * each bound uses the period that widens the interval. */
+/* Store the bounds of a node's clock drift between two TIME samples, unless they overlap. The time
+ * between them is itself uncertain, so each bound uses the period that widens the interval. */
 static void estimate_rate(struct redlock__drift *clock, const struct redlock__offset *from,
                           const struct redlock__offset *to)
 {
@@ -49,15 +50,16 @@ static void estimate_rate(struct redlock__drift *clock, const struct redlock__of
     clock->has_rate = true;
 }
 
-/* Discard the drift estimate and start both windows at the sample `offset`. */
+/* Discard the drift estimate and start both measurement windows at the clock sample `offset`. */
 static void restart_windows(struct redlock__drift *clock, const struct redlock__offset *offset)
 {
     clock->older = clock->newer = *offset;
     clock->has_rate = false;
 }
 
-/* Update the drift estimate if the older window is long enough, and rotate the windows if the newer
- * one is. */
+/* Extend the two overlapping drift measurement windows to the clock sample `offset`. Update the
+ * estimate if the older one spans REDLOCK__DRIFT_WINDOW_MS. Once the newer one does, it replaces
+ * the older one and a new window starts. */
 static void advance_windows(struct redlock__drift *clock, const struct redlock__offset *offset)
 {
     if (offset->sent_ns - clock->older.read_ns >= window_ns)

@@ -36,11 +36,11 @@ struct redlock__drift {
     int64_t jump_detected_ns;            /* when the last jump was detected, or 0 */
 };
 
-/* Discard all measurements. */
+/* Discard all offset, drift and jump measurements of a node's clock. */
 void redlock__drift_reset(struct redlock__drift *clock);
 
 /* Add a TIME reply to the measurements. Return true, and record the jump, if the node's clock has
- * jumped in either direction since the previous sample. */
+ * jumped in either direction since the previous sample. A jump discards the drift estimate. */
 bool redlock__drift_add_sample(struct redlock__drift *clock,
                                const struct redlock__clock_sample *sample);
 

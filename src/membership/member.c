@@ -26,7 +26,8 @@ void redlock__member_init(struct redlock__member *member, uint32_t number, const
 
 /* ---- evidence ----------------------------------------------------------- */
 
-/* Start the node's quarantine period again at now_ns and discard the cached first-seen key. */
+/* Restart, at now_ns, the quarantine during which a node that may have lost locks cannot vote.
+ * Forget the start time that was read from the node. */
 static void restart_observation(struct redlock__member *member, int64_t now_ns)
 {
     member->observed_since_ns = member->confirmed_ns = now_ns;
@@ -83,8 +84,9 @@ bool redlock__member_is_young(const struct redlock__member *member, int64_t ttl_
     return 1000 * info->uptime_s + (now_ns - info->uptime_read_ns) / REDLOCK__MS < ttl_ms;
 }
 
-/* Parse the membership record from the server info. If the record is current, discard the cached
- * first-seen key, which the node deletes when a record is written. */
+/* Parse the node's membership record from the cached server info. If it is valid for the running
+ * server process, forget the cached quarantine start time, which the node deletes when a record is
+ * written. */
 static void update_record(struct redlock__member *member)
 {
     member->has_record = member->info.known[REDLOCK__INFO_RECORD] && member->info.has_record &&
@@ -95,7 +97,8 @@ static void update_record(struct redlock__member *member)
     member->first_seen_ns = REDLOCK__NEVER;
 }
 
-/* Parse the fencing epoch record from the server info. */
+/* Parse the node's fencing epoch (the number above which it issues tokens) from the cached server
+ * info. Clear has_epoch if it is missing or malformed. */
 static void update_epoch(struct redlock__member *member)
 {
     member->has_epoch = member->info.known[REDLOCK__INFO_FENCE_STATE] &&
@@ -103,7 +106,7 @@ static void update_epoch(struct redlock__member *member)
 }
 
 /* Record the node's role and replicas. If it is a replica, or has been one since `before`, its data
- * was replaced: restart its quarantine and return true. */
+ * was replaced: stop trusting its persistence, restart its quarantine and return true. */
 static bool update_replication(struct redlock__member *member,
                                const struct redlock__server_info *before, int64_t now_ns)
 {
@@ -123,7 +126,8 @@ static bool update_replication(struct redlock__member *member,
 }
 
 /* Restart the quarantine and return true if the membership record differs from the text `before`
- * and is now missing or out of date. The node's locks were then flushed or replaced too. */
+ * and is now missing or out of date. The node's locks were then flushed or replaced too, so
+ * durability no longer exempts it. */
 static bool detect_lost_record(struct redlock__member *member, const char *before, int64_t now_ns)
 {
     const struct redlock__server_info *info = &member->info;
@@ -171,8 +175,8 @@ bool redlock__member_handle_handshake(struct redlock__member *member,
     return detect_lost_record(member, before.record_text, now_ns) || data_replaced;
 }
 
-/* Return true if two values of the first-seen key have the same first field. A clock jump changes
- * only the second field. */
+/* Return true if two values of the key that stores a node's quarantine start have the same creation
+ * time (the first field). A clock jump changes only the second field. */
 static bool is_same_first_seen(const char *a, const char *b)
 {
     size_t len = strcspn(a, " ");
@@ -180,7 +184,8 @@ static bool is_same_first_seen(const char *a, const char *b)
     return strcspn(b, " ") == len && memcmp(a, b, len) == 0;
 }
 
-/* Update the quarantine times from the first-seen key. If the key was created again, the node was
+/* Update a node's quarantine times after reading the key that stores when any client first saw this
+ * server process. A failed read changes no times. If the key was created again, the node was
  * flushed: restart its quarantine and return true. */
 static bool update_first_seen(struct redlock__member *member, int64_t now_ns)
 {
@@ -205,8 +210,8 @@ static bool update_first_seen(struct redlock__member *member, int64_t now_ns)
     return flushed;
 }
 
-/* Store `info` and update the state that `command` reads. Return true if the node may have lost
- * locks. */
+/* Cache `info` and update the node state that depends on the reply to `command`. If the node may
+ * have lost locks, restart its quarantine and return true. */
 static bool update_info(struct redlock__member *member, enum redlock__command command,
                         const struct redlock__server_info *info, int64_t now_ns)
 {
@@ -265,7 +270,7 @@ void redlock__member_clear_clock_jump(struct redlock__member *member)
 
 /* ---- eligibility -------------------------------------------------------- */
 
-/* Return an eligibility with a printf-style reason. */
+/* Return a verdict on whether and when a node can vote, with a printf-style reason. */
 __attribute__((format(printf, 4, 5))) static struct redlock__eligibility
 make_eligibility(redlock_eligibility kind, bool can_vote, int64_t can_vote_at_ns,
                  const char *format, ...)
@@ -287,8 +292,9 @@ static int64_t ceil_seconds(int64_t ns)
     return ns <= 0 ? 0 : (ns - 1) / (1000 * REDLOCK__MS) + 1;
 }
 
-/* Return when the node's quarantine ends, timed by this client or by the first-seen key, whichever
- * is earlier. The key relies on the node's clock, so it gets an extra second of margin. */
+/* Return when the node's quarantine (its wait before voting) ends, timed by this client or by a
+ * timestamp key on the node, whichever is earlier. The key relies on the node's clock, so it gets
+ * an extra second of margin. */
 static int64_t quarantine_end_ns(const struct redlock__member *member,
                                  const struct redlock__membership *membership)
 {
@@ -302,7 +308,8 @@ static int64_t quarantine_end_ns(const struct redlock__member *member,
     return end;
 }
 
-/* Describe a quarantine whose start cannot be stored on the node, so each client times its own. */
+/* Return a "cannot vote until end_ns" verdict for a node that refused to store the start of its
+ * quarantine, so that each client times its own. The reason quotes the node's error. */
 static struct redlock__eligibility describe_local_quarantine(const struct redlock__member *member,
                                                              int64_t end_ns, int64_t now_ns)
 {
@@ -316,8 +323,9 @@ static struct redlock__eligibility describe_local_quarantine(const struct redloc
                             redlock__explain_error(error, refusal, "+eval +set ~libredlock:*"));
 }
 
-/* Return the eligibility of a node in strict mode. It can vote if its membership record is current,
- * it is durable, or it has been observed for a whole quarantine. */
+/* Return whether and when a node can vote in strict mode (a maximum TTL is set). It can if its
+ * membership record shows no restart, it restarted with durable data, or it has been observed until
+ * any lost lock has expired. A node recorded as durable cannot vote while appendonly is off. */
 static struct redlock__eligibility check_quarantine(const struct redlock__member *member,
                                                     const struct redlock__membership *membership,
                                                     int64_t now_ns)
@@ -360,7 +368,7 @@ static struct redlock__eligibility check_quarantine(const struct redlock__member
 }
 
 /* Return the eligibility of a node whose server info `kind` could not be read. It can vote only in
- * standard mode. `permission` is the ACL rule to suggest. */
+ * standard mode (no maximum TTL is set). `permission` is the ACL rule to suggest. */
 static struct redlock__eligibility check_unreadable(const struct redlock__member *member,
                                                     const struct redlock__membership *membership,
                                                     enum redlock__info_kind kind,
@@ -376,7 +384,8 @@ static struct redlock__eligibility check_unreadable(const struct redlock__member
                             "standard mode needs no server info: %s", error);
 }
 
-/* Return the eligibility of a node that is quarantined after a clock jump. */
+/* Return a "cannot vote" verdict for a node whose clock jumped, with the size of the jump and the
+ * time at which it can vote again. */
 static struct redlock__eligibility describe_clock_jump(const struct redlock__member *member,
                                                        const struct redlock__membership *membership,
                                                        int64_t now_ns)

@@ -95,19 +95,22 @@ struct redlock__member {
 void redlock__member_init(struct redlock__member *member, uint32_t number, const char *address);
 
 /* Store the server info from a completed handshake. Return true if the node may have lost locks
- * since the previous connection, through a restart, a flush or a period as a replica. */
+ * since the previous connection, through a restart, a flush or a period as a replica. Any of these,
+ * or a first connection, restarts the node's quarantine timer. */
 bool redlock__member_handle_handshake(struct redlock__member *member,
                                       const struct redlock__server_info *info, int64_t now_ns);
 
 /* Store the server info after a reply to the monitoring command `command`. Return true if the reply
- * shows that the node may have lost locks. */
+ * shows that the node may have lost locks, which also restarts its quarantine timer. Ignore a reply
+ * from a server process whose handshake has not been handled. */
 bool redlock__member_handle_reply(struct redlock__member *member, enum redlock__command command,
                                   const struct redlock__server_info *info, int64_t now_ns);
 
-/* Record a forward clock jump. In strict mode, this quarantines the node from now_ns. */
+/* Record that the node's clock jumped forward. If a maximum TTL is set (strict mode), the node
+ * cannot vote for one quarantine period from now_ns. */
 void redlock__member_record_clock_jump(struct redlock__member *member, int64_t now_ns);
 
-/* Cancel the quarantine caused by a clock jump. */
+/* Forget the node's forward clock jump, so that it no longer prevents the node from voting. */
 void redlock__member_clear_clock_jump(struct redlock__member *member);
 
 /* Return true if a restart would lose no locks: the node syncs every write to disk, has never been
@@ -135,34 +138,39 @@ struct redlock__eligibility
 redlock__member_eligibility(const struct redlock__member *member,
                             const struct redlock__membership *membership, int64_t now_ns);
 
-/* Return true if the node must be sampled to time its quarantine. Always false in standard mode. */
+/* Return true if the node must be polled to time its quarantine, because it is otherwise usable but
+ * nothing proves that it kept its locks. Always false if no maximum TTL is set (standard mode). */
 bool redlock__member_needs_observation(const struct redlock__member *member,
                                        const struct redlock__membership *membership,
                                        int64_t now_ns);
 
 /* Return true, and fill *record, if the membership record of a voting node should be rewritten
- * because it is missing, is out of date or wrongly says durable. */
+ * because it is missing, is out of date or wrongly says durable. Return false if the nodes were
+ * never initialized or this node denies the write. */
 bool redlock__member_needs_record(const struct redlock__member *member,
                                   const struct redlock__membership *membership, int64_t now_ns,
                                   struct redlock__record *record);
 
-/* Return true if the node's fencing epoch belongs to its current run, so it can issue tokens. */
+/* Return true if the node's fencing state was stored under its current run ID, so it is intact and
+ * the node can issue fencing tokens. */
 bool redlock__member_has_fencing_state(const struct redlock__member *member);
 
-/* Return true, and fill *epoch, if members[node] lacks fencing state that can be restored now. A
- * durable node keeps its epoch under the new run ID. Any other node gets the largest high-water
- * mark of a quorum of other nodes. `ready` is the mask of connected nodes. */
+/* Return true if the voter members[node] lacks fencing state that can be restored now, and fill
+ * *epoch with the number above which it will issue tokens. A durable node keeps its number. Any
+ * other node gets the highest token known to a quorum of other nodes. `ready` is the mask of
+ * connected nodes. */
 bool redlock__member_needs_epoch(const struct redlock__member *members, uint32_t node,
                                  const struct redlock__membership *membership, uint32_t ready,
                                  struct redlock__epoch *epoch);
 
-/* Derive the mode (standard or strict), quorum and TTL limits from the options and the nodes'
- * membership records, and flag duplicate and mismatched nodes in `members`. `ready` is the mask of
- * connected nodes. */
+/* Derive the mode (strict if a maximum TTL is set, otherwise standard), quorum and TTL limits from
+ * the options and the nodes' membership records, and flag duplicate and mismatched nodes in
+ * `members`. `ready` is the mask of connected nodes. */
 void redlock__membership_update(struct redlock__membership *membership,
                                 struct redlock__member *members, uint32_t ready);
 
-/* Return how long to keep trying to remove a key whose lifetime this client does not know. */
+/* Return how long to keep trying to remove a key whose lifetime this client does not know: the
+ * largest maximum TTL, or one minute if none is set. */
 int64_t redlock__membership_cleanup_ms(const struct redlock__membership *membership);
 
 /* Return true if the local clock must have stalled: every measured node in the mask `ready`, and at

@@ -27,7 +27,8 @@ static bool records_agree(const struct redlock__record *a, const struct redlock_
            a->quorum == b->quorum;
 }
 
-/* Return true if the node has a valid membership record and is not retired. */
+/* Return true if the node has a valid membership record and has not been retired (taken out of
+ * service by an administrator). */
 static bool has_active_record(const struct redlock__member *member)
 {
     return member->has_record && !member->record.retired;
@@ -57,8 +58,8 @@ static const struct redlock__member *find_reference(const struct redlock__member
     return best;
 }
 
-/* Flag the node's membership record as incompatible, with a printf-style reason. The node cannot
- * vote while it is flagged. */
+/* Flag the node's membership record (its stored group ID, node count and quorum) as incompatible,
+ * with a printf-style reason. The node cannot vote while it is flagged. */
 __attribute__((format(printf, 2, 3))) static void set_mismatch(struct redlock__member *member,
                                                                const char *format, ...)
 {
@@ -69,8 +70,8 @@ __attribute__((format(printf, 2, 3))) static void set_mismatch(struct redlock__m
     va_end(arguments);
 }
 
-/* Flag a mismatch if the node count or quorum in the node's membership record is invalid or
- * conflicts with the client's options. */
+/* Flag a mismatch, which prevents voting, if the node count or quorum in the node's membership
+ * record is invalid or conflicts with the client's options. */
 static void compare_with_options(const struct redlock__membership *membership,
                                  struct redlock__member *member)
 {
@@ -90,7 +91,8 @@ static void compare_with_options(const struct redlock__membership *membership,
                      record->quorum, record->node_count);
 }
 
-/* Flag a mismatch if the node's membership ID, node count or quorum differs from the reference. */
+/* Flag a mismatch, which prevents voting, if the node's stored membership ID, node count or quorum
+ * differs from that of the node `reference`. */
 static void compare_with_reference(struct redlock__member *member,
                                    const struct redlock__member *reference)
 {
@@ -109,7 +111,8 @@ static void compare_with_reference(struct redlock__member *member,
 }
 
 /* Set or clear every node's mismatch by checking its membership record against the client's options
- * and against the node `reference`, which may be NULL. */
+ * and against the node `reference`, which may be NULL. An unparsable record is also a mismatch. A
+ * mismatched node cannot vote. */
 static void find_mismatches(struct redlock__membership *membership, struct redlock__member *members,
                             const struct redlock__member *reference)
 {
@@ -146,7 +149,8 @@ static void find_duplicates(struct redlock__membership *membership, struct redlo
     }
 }
 
-/* Return the longest TTL plus drift plus 1 s. Other clients may allow for the default drift. */
+/* Return how long a node that may have lost locks must not vote: the largest maximum TTL plus drift
+ * plus 1 s. The drift is at least the default, which other clients may use. */
 static int64_t quarantine_ms(const struct redlock__membership *membership)
 {
     uint32_t ppm =
@@ -157,7 +161,8 @@ static int64_t quarantine_ms(const struct redlock__membership *membership)
                                    1000);
 }
 
-/* Raise the longest recorded TTL as `record` requires. If `limits`, also lower the TTL limit. */
+/* Raise recorded_ttl_ms to cover the current and previous maximum TTL in a node's membership
+ * record. If `limits`, also lower the client's TTL limit to the record's current maximum. */
 static void apply_recorded_ttl(struct redlock__membership *membership,
                                const struct redlock__record *record, bool limits)
 {
@@ -168,8 +173,9 @@ static void apply_recorded_ttl(struct redlock__membership *membership,
     membership->recorded_ttl_ms = redlock__max(membership->recorded_ttl_ms, longest_ms);
 }
 
-/* Copy the record that most nodes agree with. Take its maximum TTL from a connected node, or keep
- * the last copy if none is connected. */
+/* Mark the nodes as initialized, and cache the membership record of the first connected node that
+ * agrees with `reference`. If there is none, keep a cached record that agrees, or else cache
+ * `reference`. */
 static void adopt_record(struct redlock__membership *membership,
                          const struct redlock__member *members,
                          const struct redlock__record *reference, uint32_t ready)

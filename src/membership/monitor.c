@@ -70,7 +70,8 @@ static bool send_request(struct redlock__monitor *monitor, uint32_t node,
     return sent;
 }
 
-/* Queue the script that creates or reads the first-seen key, if the node's quarantine needs
+/* Queue the script that creates or reads the key holding the start of the node's quarantine, which
+ * all clients share. The script also stores any clock jump. Do nothing unless the quarantine needs
  * timing. */
 static void request_first_seen(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
@@ -97,13 +98,15 @@ static bool request_info(struct redlock__monitor *monitor, uint32_t node,
                         now_ns);
 }
 
-/* Return true if the last attempt to read `kind` failed and another attempt may succeed. */
+/* Return true if the last attempt to read the server info `kind` failed and another attempt may
+ * succeed. */
 static bool should_retry(const struct redlock__server_info *info, enum redlock__info_kind kind)
 {
     return !info->known[kind] && !redlock__error_is_permanent(info->errors[kind]);
 }
 
-/* Request the server info that can change, and any that the handshake failed to read. */
+/* Queue reads of the node's clock, membership record, role and eviction policy. Where needed, also
+ * read its quarantine start, AOF settings, fencing state and identity. */
 static void sample_node(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
     const struct redlock__member *member = &monitor->members[node];
@@ -125,7 +128,8 @@ static void sample_node(struct redlock__monitor *monitor, uint32_t node, int64_t
         (void)request_info(monitor, node, REDLOCK__CMD_INFO_SERVER, now_ns);
 }
 
-/* Sample every connected node that has replied to its previous sample or is in `forced`. */
+/* Queue clock and server info queries on every connected node that has no monitoring request
+ * pending or is in the mask `forced`. */
 static void sample_nodes(struct redlock__monitor *monitor, uint32_t forced, int64_t now_ns)
 {
     uint32_t ready = redlock__conn_set_ready(monitor->conns);
@@ -161,7 +165,8 @@ void redlock__monitor_schedule_sample(struct redlock__monitor *monitor, int64_t 
     redlock__alarm_schedule(monitor->alarm, monitor->next_sample_ns);
 }
 
-/* Withdraw the node's vote from every lease after a restart or flush, unless it kept its data. */
+/* Withdraw the node's vote from every lease after a restart or flush, unless it kept its data. A
+ * lease that is left without a quorum is lost. */
 static void handle_data_loss(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
     struct redlock__lease *lease;
@@ -209,8 +214,9 @@ static void update_drift_allowance(struct redlock__monitor *monitor, uint32_t no
     }
 }
 
-/* Cancel recent clock jump quarantines if all nodes have replied and appear to have jumped equally,
- * which means that the local clock stalled. Leases stay shortened. */
+/* Restore the votes that nodes lost through recent clock jumps if all connected nodes have replied
+ * to TIME and appear to have jumped equally, which means that the local clock stalled. Leases stay
+ * shortened. */
 static void handle_local_clock_stall(struct redlock__monitor *monitor, int64_t now_ns)
 {
     int64_t recent_ns = redlock__ms_to_ns(STALL_WINDOW_MS);
@@ -321,8 +327,9 @@ bool redlock__monitor_write_epoch(struct redlock__monitor *monitor, uint32_t nod
     return true;
 }
 
-/* Write a fencing epoch to each connected voter that lacks one, at most once per sampling period.
- * Return true if a node has to wait for further samples. */
+/* Queue writes that restore the fencing state of connected voters that have lost it, at most once a
+ * second per node. Do nothing if fencing was never set up. Return true if a node has to wait for a
+ * retry or for the other nodes' highest tokens. */
 static bool restore_epochs(struct redlock__monitor *monitor, uint32_t ready, int64_t now_ns)
 {
     bool waiting = false;
@@ -356,7 +363,8 @@ static bool is_misconfigured(redlock_eligibility kind)
            kind == REDLOCK_ELIGIBILITY_UNSUPPORTED;
 }
 
-/* Return true if a connected node needs samples to regain its vote, even on an idle client. */
+/* Return true if a connected node must be polled even on an idle client, because it is unreadable,
+ * misconfigured, no longer durable or being observed after a possible data loss. */
 static bool needs_samples(const struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
     redlock_eligibility kind = monitor->eligibility[node].kind;
@@ -382,8 +390,9 @@ static void set_eligibility(struct redlock__monitor *monitor, uint32_t node,
                            monitor->members[node].address, current->text);
 }
 
-/* Bring the next update forward to the end of the quarantine in `eligibility`, if any. If the time
- * is up but no sample has confirmed it yet, check again after one sampling period. */
+/* Schedule the next check of which nodes can vote no later than the end of the quarantine in
+ * `eligibility`, if any. If the time is up but no reply has confirmed it yet, check again in a
+ * second. */
 static void schedule_quarantine_end(struct redlock__monitor *monitor,
                                     const struct redlock__eligibility *eligibility, int64_t now_ns)
 {
@@ -414,7 +423,8 @@ static void withdraw_votes(struct redlock__monitor *monitor, uint32_t nodes, int
             }
 }
 
-/* Rewrite the node's membership record if it needs that, at most once per sampling period. */
+/* Queue a rewrite of a voting node's membership record if it is missing, predates a restart or
+ * wrongly says durable. Try at most once a second, and not while a write is pending. */
 static void restore_record(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
     struct redlock__member *member = &monitor->members[node];
@@ -431,7 +441,8 @@ static void restore_record(struct redlock__monitor *monitor, uint32_t node, int6
         monitor, node, &record, member->quarantine_waived ? "" : member->first_seen, now_ns);
 }
 
-/* Warn once if strict mode depends on membership records, which the nodes can lose. */
+/* Log a warning once if the nodes store a maximum TTL but the client's options set none. Restart
+ * protection then depends on data that the nodes can lose. */
 static void warn_about_missing_max_ttl(struct redlock__monitor *monitor)
 {
     char text[REDLOCK__LOG_LEN];
@@ -588,7 +599,8 @@ void redlock__monitor_sample_if_overdue(struct redlock__monitor *monitor, int64_
         sample_nodes(monitor, overdue, now_ns);
 }
 
-/* Return true if a lease is held, or a node needs samples to regain its vote or fencing state. */
+/* Return true if periodic polling of the nodes must continue: a lease is held, or a node is waiting
+ * to regain its vote or fencing state. */
 static bool should_keep_sampling(const struct redlock__monitor *monitor, int64_t now_ns)
 {
     uint32_t ready = redlock__conn_set_ready(monitor->conns);

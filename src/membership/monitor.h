@@ -61,8 +61,8 @@ bool redlock__monitor_init(struct redlock__monitor *monitor,
 void redlock__monitor_destroy(struct redlock__monitor *monitor);
 
 /* Queue a write of the node's membership record. It takes effect only if the stored record is
- * unchanged and the first-seen key equals `first_seen` ("" skips that check). Return false if the
- * request was not queued. */
+ * unchanged and the key that holds the node's quarantine start equals `first_seen` ("" skips that
+ * check). Return false if the request was not queued. */
 bool redlock__monitor_write_record(struct redlock__monitor *monitor, uint32_t node,
                                    const struct redlock__record *record, const char *first_seen,
                                    int64_t now_ns);
@@ -78,26 +78,28 @@ const char *redlock__monitor_explain_fencing_error(const struct redlock__monitor
  * was queued. */
 bool redlock__monitor_read_state(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns);
 
-/* Read the node's membership record and fencing state again because they may have changed, unless
- * such a recheck is already pending. */
+/* Queue reads of the node's membership record and fencing state because they may have changed,
+ * unless such a recheck is already pending. */
 void redlock__monitor_recheck_state(struct redlock__monitor *monitor, uint32_t node,
                                     int64_t now_ns);
 
-/* Queue a TIME request to the node. */
+/* Queue a TIME request to the node and mark it as pending. Do nothing if it cannot be queued. */
 void redlock__monitor_read_clock(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns);
 
-/* Queue a write of the node's fencing epoch. It takes effect only if the stored epoch and
- * membership record are unchanged. Return false if the request was not queued. */
+/* Queue a write of the node's fencing epoch, the number above which it issues tokens. It takes
+ * effect only if the stored epoch and membership record are unchanged. Return false if the request
+ * was not queued. */
 bool redlock__monitor_write_epoch(struct redlock__monitor *monitor, uint32_t node,
                                   const struct redlock__epoch *epoch, int64_t now_ns);
 
-/* Recompute the membership and every node's eligibility, and act on the result: log changes,
- * withdraw votes from leases, wake waiting acquires, restore membership records and epochs, and
- * schedule samples. Call this after any change to a node. */
+/* Recompute the quorum, the TTL limits and which nodes can vote, and act on the result: log
+ * changes, withdraw votes from leases, wake waiting acquires, restore membership records and
+ * fencing state, and schedule polling. Call this after any change to a node. */
 void redlock__monitor_update(struct redlock__monitor *monitor, int64_t now_ns);
 
 /* Process the server info of a node that has just completed its handshake. If the node may have
- * lost data, withdraw its vote from every lease. */
+ * lost data, withdraw its vote from every lease. Also reset its request tracking, check its clock,
+ * recompute which nodes can vote and start timing any quarantine. */
 void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_t node,
                                        int64_t now_ns);
 
@@ -107,15 +109,17 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
 void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t node,
                                    const struct redlock__conn_event *event, int64_t now_ns);
 
-/* Queue a sample if one is overdue. Call this before queuing an acquire: replies arrive in order,
- * so a flushed node loses its vote before its grant is read. */
+/* Queue clock and server info queries on the connected nodes if any of them was last polled at
+ * least a second ago. Call this before queuing an acquire: replies arrive in order, so a flushed
+ * node loses its vote before its grant is read. */
 void redlock__monitor_sample_if_overdue(struct redlock__monitor *monitor, int64_t now_ns);
 
-/* Schedule the next periodic sample, unless one is scheduled. Sampling continues once a second
- * while a lease is held or a node is recovering. */
+/* Schedule a poll of the nodes' clocks and server info in one second, unless one is scheduled.
+ * Polling continues once a second while a lease is held or a node is recovering. */
 void redlock__monitor_schedule_sample(struct redlock__monitor *monitor, int64_t now_ns);
 
-/* Run the eligibility update and the periodic sample if they are due, and re-arm the alarm. */
+/* Recompute which nodes can vote if a quarantine may have ended, and queue the periodic server info
+ * queries if they are due and still needed. Schedule the next call. */
 void redlock__monitor_handle_deadline(struct redlock__monitor *monitor, int64_t now_ns);
 
 /* Fill the public *membership with the quorum, TTL limits and quarantine length in effect. */
@@ -135,23 +139,24 @@ void redlock__monitor_reconnect_for_quorum(struct redlock__monitor *monitor, uin
                                            int64_t now_ns);
 
 /* Return true if no node is connecting, due to reconnect, in its handshake, or waiting for the
- * first read of its first-seen key. */
+ * first read of its stored quarantine start time. */
 bool redlock__monitor_handshakes_done(const struct redlock__monitor *monitor, int64_t now_ns);
 
-/* Warn once, in strict mode, if `reply` shows that another client's lock exceeds the maximum TTL
- * and could outlast a quarantine. */
+/* Log a warning once if a maximum TTL is set and the PTTL `reply` shows that another client's lock
+ * exceeds it. That lock could outlast a restarted node's quarantine. */
 void redlock__monitor_check_other_owner_ttl(struct redlock__monitor *monitor, uint32_t node,
                                             const struct redlock__reply *reply);
 
-/* Return true if fenced locks may be possible: a connected node has a fencing epoch and the mode is
- * strict, or none has an epoch but too few are connected to tell. */
+/* Return true if fenced locks may be possible: a connected node has been set up for fencing and a
+ * maximum TTL is set, or none has but fewer than a quorum are connected. */
 bool redlock__monitor_supports_fencing(const struct redlock__monitor *monitor);
 
-/* Return the connected voters for an acquire. With `fence`, they must also have fencing state. */
+/* Return the mask of connected nodes that can vote for a new lock. With `fence`, they must also be
+ * able to issue fencing tokens. */
 uint32_t redlock__monitor_acquire_voters(const struct redlock__monitor *monitor, bool fence);
 
-/* Return the nodes that started less than ttl_ms ago. Return none in strict mode, which has the
- * quarantine instead. */
+/* Return the mask of nodes that started less than ttl_ms ago. Return 0 if a maximum TTL is set
+ * (strict mode), because restarted nodes are then quarantined instead. */
 uint32_t redlock__monitor_young_nodes(const struct redlock__monitor *monitor, int64_t ttl_ms,
                                       int64_t now_ns);
 

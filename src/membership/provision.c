@@ -32,7 +32,7 @@ static bool has_node(uint32_t nodes, uint32_t node)
     return (nodes >> node & 1) != 0;
 }
 
-/* Set the vote and text that the call reports for the node. The text is copied. */
+/* Set the vote and text that the admin call reports for the node. The text is copied. */
 static void set_result(struct redlock__admin_call *call, uint32_t node, redlock_vote vote,
                        const char *text)
 {
@@ -49,14 +49,15 @@ static void report_write_error(struct redlock__admin_call *call, uint32_t node, 
                                  "+eval +set +get +del ~libredlock:*");
 }
 
-/* Return true if this call applies `operation` to the node. */
+/* Return true if the admin call is `operation` (retire or replace) and names this node. */
 static bool is_target(const struct redlock__admin_call *call,
                       enum redlock__admin_operation operation, uint32_t node)
 {
     return call->config.operation == operation && call->config.node == node;
 }
 
-/* Return the sum of the FNV-1a hashes of the run IDs, which is independent of the node order. */
+/* Return an ID for this set of nodes: the sum of the FNV-1a hashes of the run IDs, which is
+ * independent of the node order. */
 static uint64_t derive_membership_id(const struct redlock__provision *provision)
 {
     uint64_t id = 0;
@@ -66,8 +67,9 @@ static uint64_t derive_membership_id(const struct redlock__provision *provision)
     return id;
 }
 
-/* Return a membership record for the node's current run. It joins the existing membership, or
- * describes a new one if no node is initialized. */
+/* Build the membership record to store on the node: its run ID and durability, plus the shared
+ * group ID, node count, quorum and maximum TTL. The shared fields come from the initialized nodes,
+ * or from this client if there are none. */
 static struct redlock__record make_record(const struct redlock__provision *provision, uint32_t node)
 {
     const struct redlock__member *member = &provision->monitor->members[node];
@@ -104,16 +106,16 @@ static void read_nodes(struct redlock__provision *provision, struct redlock__adm
         }
 }
 
-/* Return true if the node has replied to read_nodes(), whose last request is the high-water mark.
- */
+/* Return true if the node has answered the admin call's latest batch of state reads, which ends
+ * with the fencing state. */
 static bool has_replied(const struct redlock__provision *provision,
                         const struct redlock__admin_call *call, uint32_t node)
 {
     return provision->monitor->members[node].info.high_water_sent_ns >= call->read_started_ns;
 }
 
-/* Return true if every connected node has replied to read_nodes() or the read has timed out.
- * Otherwise arm the alarm for the timeout. */
+/* Return true if every connected node has answered the admin call's state reads or they have timed
+ * out. Otherwise schedule a wake-up for the timeout. */
 static bool read_is_complete(struct redlock__provision *provision,
                              const struct redlock__admin_call *call, int64_t now_ns)
 {
@@ -127,7 +129,9 @@ static bool read_is_complete(struct redlock__provision *provision,
     return true;
 }
 
-/* Return 0 if every node is usable. Otherwise record the reasons and return an error code. */
+/* Return 0 if every node is usable for the admin call. Otherwise store per-node reasons and return
+ * REDLOCK_ERR_MISCONFIGURED if a node is misconfigured, or else REDLOCK_NO_QUORUM (down, timed out
+ * or access denied). */
 static int check_nodes(struct redlock__provision *provision, struct redlock__admin_call *call)
 {
     uint32_t ready = redlock__conn_set_ready(provision->conns);
@@ -164,7 +168,9 @@ static int check_nodes(struct redlock__provision *provision, struct redlock__adm
     return rc;
 }
 
-/* Return 0 unless the operation needs membership records or a maximum TTL that are missing. */
+/* Return 0 if the nodes are initialized, or the admin call initializes them with a maximum TTL.
+ * Return REDLOCK_ERR_ARGUMENT if that TTL is missing, and REDLOCK_ERR_NOT_INITIALIZED for any other
+ * operation. */
 static int check_mode(const struct redlock__membership *membership,
                       const struct redlock__admin_call *call)
 {
@@ -176,7 +182,8 @@ static int check_mode(const struct redlock__membership *membership,
     return membership->strict ? 0 : REDLOCK_ERR_ARGUMENT;
 }
 
-/* Make the call return REDLOCK_PENDING with a waiting time of at least `wait_ns`. */
+/* Make the admin call return REDLOCK_PENDING, telling its caller to retry after at least `wait_ns`.
+ * Does not block. */
 static void require_wait(struct redlock__admin_call *call, int64_t wait_ns)
 {
     assert(wait_ns > 0);
@@ -184,8 +191,9 @@ static void require_wait(struct redlock__admin_call *call, int64_t wait_ns)
     call->wait_ms = redlock__max(call->wait_ms, (wait_ns - 1) / REDLOCK__MS + 1);
 }
 
-/* Set the provisional result of the node. Return true if its membership record can be written
- * now. */
+/* Set the admin call's provisional result for the node. Return true if its membership record should
+ * be written now, to initialize, replace or retire it. If the node must first finish its
+ * quarantine, make the call return REDLOCK_PENDING. */
 static bool plan_node(const struct redlock__provision *provision, struct redlock__admin_call *call,
                       uint32_t node, int64_t now_ns)
 {
@@ -219,7 +227,8 @@ static bool plan_node(const struct redlock__provision *provision, struct redlock
     return false;
 }
 
-/* Queue a write of the node's membership record, or fail the call if it cannot be queued. */
+/* Queue a write of the node's membership record, or else report the node as down and fail the admin
+ * call with REDLOCK_NO_QUORUM. */
 static void write_record(struct redlock__provision *provision, struct redlock__admin_call *call,
                          uint32_t node, const struct redlock__record *record, int64_t now_ns)
 {
@@ -258,8 +267,8 @@ static int64_t time_old_leases(struct redlock__provision *provision, int64_t now
     return redlock__max(provision->old_leases_end_ns - now_ns, 0);
 }
 
-/* Return true if the node's membership record already has the maximum TTLs that this call
- * writes. */
+/* Return true if the node's membership record already has the new and previous maximum TTL that the
+ * admin call writes. */
 static bool has_new_max_ttl(const struct redlock__provision *provision,
                             const struct redlock__admin_call *call, uint32_t node)
 {
@@ -296,7 +305,7 @@ static void change_max_ttl(struct redlock__provision *provision, struct redlock_
 }
 
 /* Return the number above which new fencing tokens start: the maximum of all clocks, in
- * microseconds, and all readable high-water marks. Return 0 if no clock is readable. */
+ * microseconds, and the highest token on each readable node. Return 0 if no clock is readable. */
 static int64_t choose_epoch(const struct redlock__provision *provision)
 {
     int64_t time_us = 0, high_water = 0;
@@ -312,8 +321,10 @@ static int64_t choose_epoch(const struct redlock__provision *provision)
     return time_us == 0 ? 0 : redlock__max(time_us, high_water);
 }
 
-/* Write a new epoch to the nodes that lack fencing state, if all nodes lack it or recovery was
- * requested. Otherwise such nodes recover from a quorum of the others (monitor.c). */
+/* Queue writes of a new starting number for fencing tokens to the voters that lack fencing state,
+ * if fencing was never set up or recovery was requested. Write nothing unless every node has
+ * replied. Set call->fence_error if the number is too large, or if a recovery has no server time to
+ * start from. */
 static void write_epochs(struct redlock__provision *provision, struct redlock__admin_call *call,
                          int64_t now_ns)
 {
@@ -351,8 +362,8 @@ static void write_epochs(struct redlock__provision *provision, struct redlock__a
     }
 }
 
-/* Check that the operation can proceed and queue its membership record writes. Set the provisional
- * result and decide whether fencing is set up afterwards. */
+/* Check that the admin operation can proceed and queue its membership record writes. Set the
+ * provisional result and decide whether fencing is set up afterwards. */
 static void write_records(struct redlock__provision *provision, struct redlock__admin_call *call,
                           int64_t now_ns)
 {
@@ -380,8 +391,9 @@ static void write_records(struct redlock__provision *provision, struct redlock__
     call->set_up_fencing = call->result == 0 && call->config.operation != REDLOCK__RETIRE_NODE;
 }
 
-/* Add the outcome of write_epochs() to the results. A node that refused the write still serves
- * plain locks, so the refusal is an error only in an explicit recovery. */
+/* Add the outcome of fencing setup to the admin call's results. Fail the call if call->fence_error
+ * is set. A node that refused the write still serves plain locks, so a refusal fails only an
+ * explicit recovery. */
 static void report_epochs(struct redlock__provision *provision, struct redlock__admin_call *call)
 {
     if (call->fence_error != NULL) {
@@ -453,7 +465,9 @@ static void report_records(struct redlock__provision *provision, struct redlock_
     }
 }
 
-/* Advance to the next stage. Return false if the operation has to wait or has finished. */
+/* Start the admin call's next stage (read the nodes, write membership records, read again, set up
+ * fencing) and return true. Return false if it has to wait, or after storing the final results and
+ * setting call->done. */
 static bool advance_stage(struct redlock__provision *provision, struct redlock__admin_call *call,
                           int64_t now_ns)
 {

@@ -63,14 +63,16 @@ struct redlock__provision {
     int64_t old_leases_end_ns;        /* end of the wait for a lower maximum TTL, or 0 */
 };
 
-/* Start an admin call and return it. The caller waits for `done` and frees the call with
- * redlock__provision_finish(). On failure, return NULL and set *rc to REDLOCK_ERR_STATE if another
- * call is running, or to REDLOCK_ERR_MEMORY. */
+/* Start an operation from redlock_admin.h, skipping any reconnect backoff, and return its state.
+ * The caller waits for `done` and frees the call with redlock__provision_finish(). On failure,
+ * return NULL and set *rc to REDLOCK_ERR_STATE if another call is running, or to
+ * REDLOCK_ERR_MEMORY. */
 struct redlock__admin_call *redlock__provision_start(struct redlock__provision *provision,
                                                      const struct redlock__admin_config *config,
                                                      int64_t now_ns, int *rc);
 
-/* Free `call`, abandoning it if it is not done. Writes that were already queued still execute. */
+/* Free an admin call, abandoning it if it is not done. Writes that were already queued still
+ * execute. */
 void redlock__provision_finish(struct redlock__provision *provision,
                                struct redlock__admin_call *call);
 

@@ -59,7 +59,8 @@ static void add_number(struct args *args, int64_t value)
     add_text(args, args->numbers[args->count]);
 }
 
-/* Append prefix + key + suffix as one argument. A request can have only one derived key. */
+/* Append prefix + key + suffix as one argument. A request can have only one derived key. A key
+ * longer than REDLOCK_MAX_KEY_LEN makes the request fail to encode. */
 static void add_derived_key(struct args *args, const char *prefix, const void *key, size_t key_len,
                             const char *suffix)
 {
@@ -92,7 +93,8 @@ static void begin_script(struct args *args, const char *script, int key_count)
     add_number(args, key_count);
 }
 
-/* Encode `args` into `bytes` and return `bytes`, which is empty on failure. */
+/* Encode `args` as a RESP command into `bytes` and return `bytes`, which the caller frees. It is
+ * empty if the arguments are invalid or memory runs out. */
 static struct redlock__bytes *encode_args(struct redlock__bytes *bytes, struct args *args)
 {
     char *data;
@@ -347,7 +349,8 @@ struct redlock__bytes *redlock__encode_info_query(struct redlock__bytes *bytes,
     return encode_args(bytes, &args);
 }
 
-/* Append the keys of a fenced lock: the lock, its counter and the high-water mark. */
+/* Append the keys of a fenced lock: the lock, its token counter and the key that holds the node's
+ * highest token. */
 static void add_fencing_keys(struct args *args, const void *key, size_t key_len)
 {
     add_bytes(args, key, key_len);
@@ -355,7 +358,8 @@ static void add_fencing_keys(struct args *args, const void *key, size_t key_len)
     add_text(args, REDLOCK__HIGH_WATER_KEY);
 }
 
-/* Return the number at the end of an epoch record, or -1 if it is missing or too large. */
+/* Return N from a node's fencing epoch record, "run=ID base=N", or -1 if it is missing or too
+ * large. The node issues only tokens above N. */
 static int64_t parse_epoch_number(const char *epoch_text)
 {
     size_t end = strlen(epoch_text), at = end;
@@ -373,8 +377,8 @@ static int64_t parse_epoch_number(const char *epoch_text)
     return number;
 }
 
-/* Return the lowest fencing token that exceeds both `highest_token` and the epoch, or 0 if
- * `epoch_text` is malformed. */
+/* Return the lowest fencing token that exceeds both `highest_token` and the base number in
+ * `epoch_text` ("run=ID base=N"), or 0 if that text is malformed. */
 static int64_t min_fencing_token(int64_t highest_token, const char *epoch_text)
 {
     int64_t number = parse_epoch_number(epoch_text);
@@ -433,7 +437,8 @@ struct redlock__bytes *redlock__encode_fence_recover(struct redlock__bytes *byte
     return encode_args(bytes, &args);
 }
 
-/* Append the key that records when a server run was first seen. */
+/* Append the key libredlock:seen:RUN_ID, which stores when any client first saw that server
+ * process. */
 static void add_first_seen_key(struct args *args, const char *run_id)
 {
     add_derived_key(args, "libredlock:seen:", run_id, strnlen(run_id, MAX_RUN_ID_LEN), "");

@@ -137,14 +137,15 @@ struct redlock__bytes *redlock__encode_get(struct redlock__bytes *bytes, const v
                                            size_t key_len);
 /* Encode fence_acquire.lua, which acquires the lock and proposes a fencing token. The proposal
  * exceeds `highest_token`, the highest known for this key, so that lagging nodes catch up.
- * `epoch_text` is the epoch record that the node must have. Encoding fails if it is malformed. */
+ * `epoch_text` is the fencing epoch record that the node must still have, as proof that it kept its
+ * counters. Encoding fails if it is malformed. */
 struct redlock__bytes *redlock__encode_fence_acquire(struct redlock__bytes *bytes, const void *key,
                                                      size_t key_len, const char *value,
                                                      int64_t ttl_ms, int64_t highest_token,
                                                      const char *epoch_text);
 
-/* Encode fence_commit.lua, which raises the key's counter to `fence` if the key holds `value`
- * and the node has the epoch record `epoch_text`. */
+/* Encode fence_commit.lua, which raises the key's fencing counter to `fence` if the key holds
+ * `value` and the node still has `epoch_text`, the record that proves its fencing state intact. */
 struct redlock__bytes *redlock__encode_fence_commit(struct redlock__bytes *bytes, const void *key,
                                                     size_t key_len, const char *value,
                                                     int64_t fence, const char *epoch_text);
@@ -152,19 +153,20 @@ struct redlock__bytes *redlock__encode_fence_commit(struct redlock__bytes *bytes
  * membership record, the time or the fencing state. */
 struct redlock__bytes *redlock__encode_info_query(struct redlock__bytes *bytes,
                                                   enum redlock__command command);
-/* Encode first_seen.lua, which creates or refreshes the first-seen key of `run_id` for `ttl_ms`.
- * `clock_jump_us` is the server time of the last detected forward clock jump, or 0. */
+/* Encode first_seen.lua, which creates or refreshes for `ttl_ms` the key that stores when any
+ * client first saw the server process `run_id`. `clock_jump_us` is the server time of the last
+ * detected forward clock jump, or 0. */
 struct redlock__bytes *redlock__encode_first_seen(struct redlock__bytes *bytes, const char *run_id,
                                                   int64_t ttl_ms, int64_t clock_jump_us);
 /* Encode write_record.lua, which stores the membership record `record` if the current one is
- * `expected` ("" for none). Unless `first_seen` is "", the first-seen key must have that value
- * too. */
+ * `expected` ("" for none). Unless `first_seen` is "", the key that holds the quarantine start of
+ * `run_id` must have that value too. A successful write deletes that key. */
 struct redlock__bytes *redlock__encode_write_record(struct redlock__bytes *bytes,
                                                     const char *run_id, const char *expected,
                                                     const char *first_seen, const char *record);
-/* Encode fence_recover.lua, which stores `epoch_text` and raises the high-water mark to at least
- * `number`. It writes only if the epoch record is `expected` and the membership record is
- * `record` ("" for none). */
+/* Encode fence_recover.lua, which restores a node's fencing state: it stores the epoch record
+ * `epoch_text` and raises the node's highest token to at least `number`. It writes only if the
+ * epoch record is `expected` and the membership record is `record` ("" for none). */
 struct redlock__bytes *redlock__encode_fence_recover(struct redlock__bytes *bytes,
                                                      const char *expected, const char *epoch_text,
                                                      int64_t number, const char *record);

@@ -37,11 +37,13 @@ struct redlock__epoch {
     char run_id[REDLOCK_RUN_ID_LEN]; /* the server process that stored the record */
 };
 
-/* Write an epoch record to `text` in the form that nodes store. */
+/* Write a node's fencing epoch (the number above which it issues tokens) to `text` in its stored
+ * form, "run=ID base=N". */
 void redlock__epoch_format(const struct redlock__epoch *epoch, char text[REDLOCK__EPOCH_LEN]);
 
-/* Parse a stored epoch record. Return false, leaving `epoch` unchanged, if the text is not in
- * canonical form or the number is out of range. */
+/* Parse "run=ID base=N", where N is the number above which a node issues fencing tokens. Return
+ * false, leaving `epoch` unchanged, if the text is not in canonical form or the number is out of
+ * range. */
 bool redlock__epoch_parse(const char *text, struct redlock__epoch *epoch);
 
 /* Parse a sorted-set score, which some servers write as "1.7e+12". Return false unless it is an
@@ -49,8 +51,8 @@ bool redlock__epoch_parse(const char *text, struct redlock__epoch *epoch);
 bool redlock__fence_parse(const char *text, int64_t *number);
 
 /* Return the fencing token: the highest proposal of the nodes in the mask `granted`, or 0 if the
- * mask is empty. Set `committed` to the nodes that proposed this token and so need no fencing
- * commit. `proposals` is indexed by node. */
+ * mask is empty. Set `committed` to the nodes that proposed this token and so need no second
+ * request to store it. `proposals` is indexed by node. */
 int64_t redlock__fence_choose(const int64_t *proposals, uint32_t granted, uint32_t *committed);
 
 #endif

@@ -13,7 +13,8 @@ enum {
     TRUNCATED_LEN = 1024
 };
 
-/* Let hiredis create an array unless it is long or nested. */
+/* Create a hiredis array reply. If it is nested or exceeds MAX_ELEMENTS, flag the refusal and
+ * return NULL, which fails the parser. */
 static void *create_bounded_array(const redisReadTask *task, redlock__array_size elements)
 {
     struct redlock__reader *reader = task->privdata;

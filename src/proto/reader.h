@@ -32,7 +32,8 @@ struct redlock__reader {
     char error[160];    /* text of the last protocol error */
 };
 
-/* Start reading a new connection. A zeroed struct is closed. Return false if out of memory. */
+/* Create the hiredis reply parser for a new connection. A zeroed struct is closed. Return false if
+ * out of memory. */
 bool redlock__reader_open(struct redlock__reader *reader);
 
 /* Free the parser and discard buffered input. Do nothing if the reader is closed. */
@@ -42,7 +43,8 @@ void redlock__reader_close(struct redlock__reader *reader);
 bool redlock__reader_feed(struct redlock__reader *reader, const char *data, size_t len);
 
 /* Return the next reply, which the caller frees with freeReplyObject(), or NULL if none is
- * complete. If *error is not NULL afterwards, the connection must be closed. */
+ * complete. If *error is not NULL afterwards, the connection must be closed. A string that
+ * overflows the REDLOCK__MAX_REPLY buffer limit is returned truncated. */
 redisReply *redlock__reader_next(struct redlock__reader *reader, const char **error);
 
 #endif

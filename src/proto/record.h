@@ -32,11 +32,12 @@ struct redlock__record {
     int64_t second_offset; /* second_repl_offset; a new value other than -1 reveals a promotion */
 };
 
-/* Write a membership record to `text` in the form that nodes store. */
+/* Write a node's membership record (group ID, node count, quorum, maximum TTL, run ID and flags) to
+ * `text` as the name=value fields that the node stores. */
 void redlock__record_format(const struct redlock__record *record, char text[REDLOCK__RECORD_LEN]);
 
-/* Parse a stored membership record. Return false, leaving `record` unchanged, if the text is
- * malformed or has an unknown version. */
+/* Parse a node's membership record, the name=value fields in its key libredlock:nodes. Return
+ * false, leaving `record` unchanged, if the text is malformed or has an unknown version. */
 bool redlock__record_parse(const char *text, struct redlock__record *record);
 
 #endif

@@ -143,8 +143,8 @@ static redlock_vote decode_integer(const struct redisReply *reply, const redlock
     return reply->type == REDIS_REPLY_INTEGER && i < count ? votes[i] : REDLOCK_VOTE_ERROR;
 }
 
-/* Return the vote for a reply from fence_acquire.lua: OURS for a valid proposal, OTHER_OWNER if
- * the lock is held, and otherwise ERROR. */
+/* Return the vote for a reply from fence_acquire.lua: OURS for a grant with a valid proposed
+ * fencing token, OTHER_OWNER if the lock is held, and otherwise ERROR. */
 static redlock_vote decode_proposal(const struct redisReply *reply)
 {
     bool in_range = reply->integer > 0 && reply->integer <= REDLOCK__FENCE_MAX;
@@ -167,7 +167,8 @@ static redlock_vote decode_nullable(const struct redisReply *reply, int type, re
 #define DECODE_INTEGER(votes, first)                                                               \
     decode_integer(reply, votes, sizeof(votes) / sizeof((votes)[0]), first)
 
-/* Return the vote that `reply` represents for `command`, or ERROR if the reply is unexpected. */
+/* Return the vote (OURS for success, FREE or OTHER_OWNER) that `reply` represents for `command`, or
+ * ERROR if the reply is unexpected. */
 static redlock_vote decode_vote(enum redlock__command command, const struct redisReply *reply)
 {
     static const redlock_vote release[] = {REDLOCK_VOTE_OTHER_OWNER, REDLOCK_VOTE_FREE,
@@ -278,8 +279,8 @@ static void describe_error(struct redlock__reply *decoded, const struct redisRep
     }
 }
 
-/* Describe a reply whose vote is ERROR. Also set decoded->value if a fenced acquire found no
- * epoch record. */
+/* Set decoded->text for an error or unexpected reply. If a fenced acquire found the node's fencing
+ * state missing, also set decoded->value to REDLOCK__FENCE_REPLY_NO_EPOCH. */
 static void decode_error(enum redlock__command command, const struct redisReply *reply,
                          struct redlock__reply *decoded)
 {

@@ -142,7 +142,8 @@ static const char *find_other_product(const redisReply *reply)
     return NULL;
 }
 
-/* Return the mode that INFO server reports, or STANDALONE if it reports none. */
+/* Return the server mode (standalone, cluster or Sentinel) that INFO server reports, or STANDALONE
+ * if it reports none. */
 static enum redlock__server_mode parse_mode(const redisReply *reply)
 {
     const char *mode = find_info_field(reply, "redis_mode");
@@ -170,8 +171,9 @@ static void parse_product(struct redlock__server_info *info, const redisReply *r
     redlock__copy_printable(info->server, sizeof info->server, text, strlen(text));
 }
 
-/* Return the REDLOCK__CAN_* flags of the native commands that this server version has. Valkey
- * also reports a redis_version, which is ignored. Other products are assumed to have none. */
+/* Return the REDLOCK__CAN_* flags of the conditional commands (SET IFEQ, DELIFEQ, DELEX) that this
+ * server version has. Valkey also reports a redis_version, which is ignored. Other products are
+ * assumed to have none. */
 static uint32_t detect_native_commands(const redisReply *reply)
 {
     long valkey = parse_info_version(reply, "valkey_version");
@@ -186,8 +188,9 @@ static uint32_t detect_native_commands(const redisReply *reply)
     return REDLOCK__CAN_SET_IFEQ | REDLOCK__CAN_DELEX;
 }
 
-/* Store the fields of INFO server. A missing or malformed field is recorded as unknown. Return
- * false if the reply is not a string. */
+/* Store the run ID, uptime, product, server mode and available conditional commands from INFO
+ * server. A missing or malformed field is recorded as unknown. Return false if the reply is not a
+ * string. */
 static bool parse_server(struct redlock__server_info *info, const redisReply *reply,
                          int64_t read_ns)
 {
@@ -214,9 +217,9 @@ static bool parse_server(struct redlock__server_info *info, const redisReply *re
     return true;
 }
 
-/* Store the fields of INFO replication. If a field is missing, the node may have replicas or be
- * a promoted one, so the replica count is recorded as unknown. Return false if the reply is not
- * a string. */
+/* Store the role, replica count and second_repl_offset from INFO replication. If a field is
+ * missing, the node may have replicas or be a promoted one, so the replica count is recorded as
+ * unknown. Return false if the reply is not a string. */
 static bool parse_replication(struct redlock__server_info *info, const redisReply *reply)
 {
     const char *role = is_string(reply) ? find_info_field(reply, "role") : NULL;
@@ -234,8 +237,9 @@ static bool parse_replication(struct redlock__server_info *info, const redisRepl
     return true;
 }
 
-/* Record the eviction policy if the server may evict keys. A server that hides its memory limit
- * is assumed to have one. Return false if the reply names no policy. */
+/* Record the eviction policy from INFO memory if the server may evict keys, and clear it otherwise.
+ * A server that hides its memory limit is assumed to have one. Return false if the reply names no
+ * policy. */
 static bool parse_memory(struct redlock__server_info *info, const redisReply *reply)
 {
     const char *policy = is_string(reply) ? find_info_field(reply, "maxmemory_policy") : NULL;
@@ -282,8 +286,8 @@ static bool parse_settings(struct redlock__server_info *info, const redisReply *
     return true;
 }
 
-/* Store the unparsed membership record. Nil or "" means that the node has none. Return false if
- * the reply is neither nil nor a string. */
+/* Store the unparsed membership record, the value of libredlock:nodes. Nil or "" means that the
+ * node has none. Return false if the reply is neither nil nor a string. */
 static bool store_record_text(struct redlock__server_info *info, const redisReply *reply)
 {
     if (reply->type != REDIS_REPLY_NIL && !is_string(reply))
@@ -295,8 +299,9 @@ static bool store_record_text(struct redlock__server_info *info, const redisRepl
     return true;
 }
 
-/* Store the first-seen key's value and age from a reply of first_seen.lua. The age counts from
- * the last timestamp in the value. Return false if the reply is malformed. */
+/* Store the value and age of the key that records when any client first saw this server process,
+ * from a reply of first_seen.lua. The age counts from the last timestamp in the value. Return false
+ * if the reply is malformed. */
 static bool parse_first_seen(struct redlock__server_info *info, const redisReply *reply,
                              int64_t sent_ns)
 {
@@ -315,9 +320,9 @@ static bool parse_first_seen(struct redlock__server_info *info, const redisReply
     return true;
 }
 
-/* Store the epoch record and high-water mark from a ZRANGE WITHSCORES reply. An empty array
- * means that the node has neither. Return false if the reply is malformed or has several
- * members. */
+/* Store the node's fencing epoch record (the member) and its highest token (the score) from a
+ * ZRANGE WITHSCORES reply. An empty array means that the node has neither. Return false if the
+ * reply is malformed or has several members. */
 static bool parse_fence_state(struct redlock__server_info *info, const redisReply *reply,
                               int64_t sent_ns)
 {
@@ -399,7 +404,9 @@ static void record_rejected_command(struct redlock__server_info *info,
         info->rejected_commands |= REDLOCK__CAN_DELIFEQ | REDLOCK__CAN_DELEX;
 }
 
-/* Return true if the last value read stays valid after `command` failed with `error`. */
+/* Return true if the cached server info stays valid after `command` failed with `error`. It does
+ * after a failed write or a transient error, except for the reads that detect a flush or clock
+ * jump. */
 static bool keeps_previous_value(enum redlock__command command, const char *error)
 {
     switch (command) {

@@ -88,8 +88,9 @@ struct redlock__server_info {
 enum redlock__info_kind redlock__info_kind_of(enum redlock__command command);
 
 /* Update `info` from the reply to `command`. Besides the results of queries, record errors that
- * reveal a replica or a rejected command. `sent_ns` and `read_ns` are the local times at which
- * the request was queued and the reply was read. */
+ * reveal a replica or a rejected command. A failed query makes its fields unknown, unless the error
+ * is transient and an old value is safe to use. `sent_ns` and `read_ns` are the local times at
+ * which the request was queued and the reply was read. */
 void redlock__server_info_update(struct redlock__server_info *info, enum redlock__command command,
                                  const struct redisReply *reply, int64_t sent_ns, int64_t read_ns);
 
@@ -97,7 +98,8 @@ void redlock__server_info_update(struct redlock__server_info *info, enum redlock
 void redlock__server_info_skip(struct redlock__server_info *info, enum redlock__command command,
                                const char *reason);
 
-/* Return the error that identifies a Redis Cluster node when INFO is unavailable, or NULL. */
+/* Return a stored query error, such as MOVED, that identifies a Redis Cluster node even without
+ * INFO, or NULL if there is none. */
 const char *redlock__server_info_cluster_error(const struct redlock__server_info *info);
 
 #endif

@@ -12,8 +12,8 @@ struct redlock__alarm {
     int64_t deadline_ns; /* earliest deadline requested since the alarm last fired */
 };
 
-/* Run the periodic handlers no later than `deadline_ns`. The alarm resets when it fires, so a
- * handler that is not yet due must schedule it again. */
+/* Make the timer shared by the client's periodic handlers fire no later than `deadline_ns`. It
+ * resets when it fires, so a handler that is not yet due must schedule it again. */
 void redlock__alarm_schedule(struct redlock__alarm *alarm, int64_t deadline_ns);
 
 #endif

@@ -21,7 +21,7 @@ __attribute__((format(printf, 2, 3))) void redlock__error_append(redlock_error *
 void redlock__error_add_node(redlock_error *error, const redlock_node_result *node);
 
 /* Copy a public struct to a caller that may have been compiled with another version of it. Fields
- * that this library does not know are set to zero. */
+ * that this library does not know are set to zero, and fields beyond `to_size` are omitted. */
 void redlock__copy_out(void *to, size_t to_size, const void *from, size_t from_size);
 
 #endif

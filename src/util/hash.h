@@ -20,7 +20,7 @@ static inline uint64_t redlock__hash_add(uint64_t hash, const void *data, size_t
     return hash;
 }
 
-/* Return the hash of a NUL-terminated string. */
+/* Return the 64-bit FNV-1a hash of a NUL-terminated string. */
 static inline uint64_t redlock__hash_text(const char *text)
 {
     return redlock__hash_add(REDLOCK__HASH_INIT, text, strlen(text));

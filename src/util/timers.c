@@ -50,7 +50,7 @@ static void store_entry(struct redlock__timers *timers, uint32_t i,
     entry.timer->position = i + 1;
 }
 
-/* Insert `entry` at the vacant index `i` or above it, moving later ancestors down. */
+/* Insert `entry` at the vacant timer heap index `i` or above it, moving later ancestors down. */
 static void sift_up(struct redlock__timers *timers, uint32_t i, struct redlock__timer_entry entry)
 {
     while (i > 0) {
@@ -64,7 +64,7 @@ static void sift_up(struct redlock__timers *timers, uint32_t i, struct redlock__
     store_entry(timers, i, entry);
 }
 
-/* Insert `entry` at the vacant index `i` or below it, moving earlier descendants up. */
+/* Insert `entry` at the vacant timer heap index `i` or below it, moving earlier descendants up. */
 static void sift_down(struct redlock__timers *timers, uint32_t i, struct redlock__timer_entry entry)
 {
     for (;;) {
