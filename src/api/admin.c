@@ -7,7 +7,8 @@
 #include "membership/provision.h"
 #include "util/error.h"
 
-/* Check that the client can run an administrative operation. Return 0, or an error that is
+/* Check that the client is not forked or driven by an external loop, and that the administrative
+ * operation has the maximum TTL or node index that it needs. Return 0, or an error that is
  * explained in `error`. */
 static int check_request(const redlock_client *client, const struct redlock__admin_config *config,
                          redlock_error *error)
@@ -52,7 +53,8 @@ static const char *describe_result(int code)
     }
 }
 
-/* Copy the outcome of a finished operation to `error`, and return its result code. */
+/* Fill `error` with a finished administrative operation's result, each node's result and the
+ * reasons of the nodes that failed. Return the result code. */
 static int report_outcome(const redlock_client *client, const struct redlock__admin_call *admin,
                           redlock_error *error)
 {
@@ -72,8 +74,9 @@ static int report_outcome(const redlock_client *client, const struct redlock__ad
     return admin->result;
 }
 
-/* Run an administrative operation and wait for its result. After PENDING, *wait_ms is the time
- * until it should be repeated. */
+/* Validate and run an administrative operation, such as initializing the nodes, and block until it
+ * ends. Fill `error` and return the result. After PENDING, *wait_ms is the time until the call
+ * should be repeated; otherwise it is 0. */
 static int run_operation(redlock_client *client, enum redlock__admin_operation operation,
                          size_t node, unsigned flags, int64_t *wait_ms, redlock_error *error)
 {

@@ -13,7 +13,7 @@ enum {
     SMOOTH = 8          /* a sample has the weight 1 / SMOOTH in the average */
 };
 
-/* Return the lowest latency of the current and the previous period. */
+/* Return the lowest quorum latency sampled in the current and the previous window of PERIOD_MS. */
 static int64_t recent_min_ns(const struct redlock__latency *latency)
 {
     return redlock__min(latency->min_ns, latency->previous_min_ns);
@@ -57,7 +57,9 @@ static bool expects_more_requests(const struct redlock__batch *batch,
     return callers->open_rounds > 0 && (callers->followers_asleep || callers->leader_polling);
 }
 
-/* Return true if another thread is certain to reconsider the queued output soon. */
+/* Return true if a write can be delayed for batching. Either another thread is waiting for the
+ * client's mutex, or a timer will bound the delay and a caller is resuming or, under load, awaiting
+ * replies. */
 static bool can_defer(const struct redlock__batch *batch, const struct redlock__callers *callers)
 {
     if (callers->arriving)

@@ -41,27 +41,33 @@ struct redlock__callers {
     uint32_t open_rounds; /* rounds that are not decided yet */
 };
 
-/* Record the time that a round took to reach a quorum, and update the queueing delay. */
+/* Add the time that a request took to reach a quorum to the moving average and the recent minimum.
+ * Their difference, unless small, becomes the estimated queueing delay. Samples of 10 ms or more
+ * are ignored. */
 void redlock__latency_record(struct redlock__latency *latency, int64_t sample_ns, int64_t now_ns);
 
-/* Set the queueing delay to 0. Several slow samples are needed to raise it again. */
+/* Reset the average latency to the recent minimum and the estimated queueing delay to 0. Writes
+ * then stop waiting for other callers' replies until slow samples raise the delay again. */
 void redlock__latency_reset(struct redlock__latency *latency);
 
-/* Try to leave queued output for another thread. Return false if it must be sent now. */
+/* If another thread will soon send the queued output along with its own, mark the output as
+ * deferred and return true. Return false if the caller must send it now. */
 bool redlock__batch_defer(struct redlock__batch *batch, const struct redlock__callers *callers,
                           int64_t now_ns);
 
-/* Account for a call that is about to block. Return true if its request is deferred. */
+/* If output is being held back for batching, count one more blocked call with an unsent request and
+ * return true. Otherwise return false. */
 bool redlock__batch_add_call(struct redlock__batch *batch);
 
 /* Record that all deferred output has been sent. */
 void redlock__batch_flushed(struct redlock__batch *batch);
 
-/* Start the flush timer before a poll, unless it is running. Return its deadline, or stop it and
- * return REDLOCK__NEVER if there is no reason to defer output. */
+/* Start the timer that limits the delay of batched writes to at most 1 ms, unless it is running,
+ * and return its deadline. With no deferred output, resuming caller or queueing delay, stop it and
+ * return REDLOCK__NEVER. */
 int64_t redlock__batch_arm_timer(struct redlock__batch *batch, bool callers_waking, int64_t now_ns);
 
-/* Cancel the flush timer. */
+/* Cancel the timer that limits the delay of batched writes. This sends nothing. */
 void redlock__batch_stop_timer(struct redlock__batch *batch);
 
 /* Return true if the flush timer is due, in which case the caller must send. Expiry also stops the

@@ -14,16 +14,20 @@ struct redlock__cancel_target {
     struct redlock__cancel_target *next, *prev;
 };
 
-/* Add `target` to its cancel handle, if any. The client's mutex must not be held. */
+/* Add a lock to the list of its cancel handle, if it has one, so that redlock_cancel() reaches it.
+ * The client's mutex must not be held. */
 void redlock__cancel_register(struct redlock__cancel_target *target);
 
-/* Remove `target` from its cancel handle, if any. The client's mutex must not be held. */
+/* Remove a lock from the list of its cancel handle, if it has one, so that redlock_cancel() no
+ * longer reaches it. The client's mutex must not be held. */
 void redlock__cancel_unregister(struct redlock__cancel_target *target);
 
-/* Return true if redlock_cancel() has been called on the target's cancel handle. */
+/* Return true if the lock has a cancel handle on which redlock_cancel() has been called. */
 bool redlock__cancel_requested(const struct redlock__cancel_target *target);
 
-/* End the target's running operation with REDLOCK_CANCELLED if cancellation was requested. */
+/* End the lock's running operation, if any, with REDLOCK_CANCELLED if redlock_cancel() has been
+ * called on its cancel handle. An aborted acquire or release has its keys deleted in the
+ * background. */
 void redlock__cancel_apply_locked(const struct redlock__cancel_target *target);
 
 #endif

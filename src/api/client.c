@@ -17,7 +17,8 @@ enum {
     FLUSH_MS = 500 /* wait for pending releases at shutdown, unless a node timeout is set */
 };
 
-/* Create an engine from the client's settings. Return NULL if out of memory. */
+/* Create the engine (the protocol state machine) from the client's settings, without connecting.
+ * Return NULL if out of memory. */
 static struct redlock__engine *create_engine(const redlock_client *client)
 {
     const struct redlock__settings *settings = client->settings;
@@ -58,7 +59,8 @@ static void copy_message(char *text, size_t text_size, const char *message)
         (void)snprintf(text, text_size, "%s", message);
 }
 
-/* Free the lock handles that the application left open. */
+/* Free the memory of the lock handles that the application left open, without releasing their locks
+ * or running callbacks. */
 static void free_open_handles(const struct redlock__engine *engine)
 {
     const struct redlock__lease *lease;
@@ -76,7 +78,8 @@ static void destroy_client(redlock_client *client)
     free(client);
 }
 
-/* Start both threads or neither. Return 0 or an errno value. */
+/* Start the callback thread and the background I/O thread. Return 0, or an errno value with neither
+ * running. */
 static int start_threads(redlock_client *client)
 {
     int error = redlock__dispatcher_start(&client->dispatcher);
@@ -89,8 +92,9 @@ static int start_threads(redlock_client *client)
     return error;
 }
 
-/* Create the engine and the I/O layer, and start the threads unless the loop is external. Return 0,
- * or an error that is explained in `text`. */
+/* Create the client's entropy source, engine and I/O layer, then start its threads or wake its
+ * external event loop. Return 0, or an error that is explained in `text`, after which the caller
+ * must destroy the client. */
 static int start_client(redlock_client *client, char *text, size_t text_size)
 {
     int rc;
@@ -151,7 +155,8 @@ int redlock_client_new(const char *uris, const redlock_options *options, redlock
     return redlock__result(error, REDLOCK_OK);
 }
 
-/* Run I/O at shutdown until pending key deletions finish, for at most one node timeout. */
+/* Run I/O at shutdown until pending key deletions finish, for at most the node timeout, or FLUSH_MS
+ * if none is set. */
 static void flush_pending_releases(redlock_client *client)
 {
     int64_t timeout_ms = client->settings->node_timeout_ms;
@@ -167,7 +172,8 @@ static void flush_pending_releases(redlock_client *client)
     }
 }
 
-/* Run the loop of an external_loop client until its asynchronous releases have ended. */
+/* Block and run the I/O and callbacks of an external_loop client until its asynchronous releases
+ * have ended. */
 static void finish_releases(redlock_client *client)
 {
     while (client->dispatcher.releasing > 0) {
@@ -214,7 +220,8 @@ static pthread_mutex_t *get_mutex(const redlock_client *client)
     return (pthread_mutex_t *)(uintptr_t)&client->driver.mutex;
 }
 
-/* Fill a caller's struct whose first field holds its size. */
+/* Copy `all` to a caller's struct whose first field holds its size, truncating or zero-padding to
+ * that size. The size field is preserved. */
 static void copy_out_versioned(void *to, const void *all, size_t all_size)
 {
     size_t size = *(size_t *)to;
@@ -297,7 +304,9 @@ static bool strings_equal(const char *a, const char *b)
     return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
 }
 
-/* Replace one node's credentials. Return 0, or ERR_MEMORY with the node unchanged. */
+/* Copy new credentials for node i's future handshakes, fail any handshake in progress and wipe the
+ * old password. A NULL `user` keeps the current user, and identical credentials change nothing.
+ * Return 0, or ERR_MEMORY with the node unchanged. */
 static int set_credentials_locked(redlock_client *client, uint32_t i, const char *user,
                                   const char *password)
 {

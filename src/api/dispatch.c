@@ -12,7 +12,8 @@
 
 #include <assert.h>
 
-/* Return true if the lock has a callback to run and its phase allows delivery now. */
+/* Return true if a callback is due for the lock handle: it is closed, its asynchronous release has
+ * ended, or it is open and has undelivered events. */
 static bool has_deliverable_event(const redlock_lock *lock)
 {
     if (lock->phase == REDLOCK__HANDLE_CLOSED)
@@ -43,7 +44,9 @@ bool redlock__has_callbacks_locked(const struct redlock__dispatcher *dispatcher)
     return dispatcher->head != NULL || dispatcher->has_line;
 }
 
-/* Pass an engine event to the lock's blocked call, event descriptor and callback queue. */
+/* Queue a lock's event for its callback and, except for RENEWED, for redlock_next_event() and the
+ * event descriptor. DONE wakes the blocked call, and is queued only if it ends an asynchronous
+ * operation. During an asynchronous release, only its completion is queued. */
 static void route_event_locked(redlock_lock *lock, redlock_event event)
 {
     struct redlock__lock_extras *extras = lock->extras;
@@ -117,7 +120,8 @@ void redlock__close_handle_and_leave(redlock_lock *lock, int cancel_state)
     redlock__leave(dispatcher->driver, cancel_state);
 }
 
-/* Report the result of an asynchronous release, and close the handle. */
+/* Pass the result of a finished asynchronous release to on_released, if set, with the mutex
+ * released. Then free the lease and close the handle, which may free it. */
 static void finish_release_locked(redlock_lock *lock)
 {
     struct redlock__dispatcher *dispatcher = lock->dispatcher;
@@ -137,7 +141,9 @@ static void finish_release_locked(redlock_lock *lock)
     (void)pthread_mutex_lock(&dispatcher->driver->mutex);
 }
 
-/* Remove the first lock from the queue and deliver one of its events. */
+/* Dequeue the first lock and run its due callback, if any, with the mutex released. Requeue the
+ * lock if it has more events. A finished asynchronous release closes the handle, and
+ * REDLOCK_EVENT_CLOSED frees it. */
 static void deliver_event_locked(struct redlock__dispatcher *dispatcher)
 {
     redlock_lock *lock = dispatcher->head;
@@ -194,7 +200,8 @@ void redlock__drain_callbacks_locked(struct redlock__dispatcher *dispatcher)
         redlock__dispatch_locked(dispatcher);
 }
 
-/* Run the dispatcher thread until it is stopped and all callbacks are delivered. */
+/* Run event and log callbacks on this thread as they become due. Exit once a stop is requested and
+ * no callback or asynchronous release remains. */
 static void *run_dispatcher(void *argument)
 {
     struct redlock__dispatcher *dispatcher = argument;

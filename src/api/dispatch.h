@@ -23,25 +23,29 @@ struct redlock__dispatcher {
     bool closing;                /* the thread exits when it has no work left */
 };
 
-/* Initialize a dispatcher without starting its thread. `driver` must outlive it. */
+/* Initialize the dispatcher, which runs the application's event and log callbacks, without starting
+ * its thread. `driver` must outlive it. */
 void redlock__dispatcher_init(struct redlock__dispatcher *dispatcher,
                               struct redlock__driver *driver, redlock_log_fn *log,
                               void *log_context);
 
-/* Free the resources of a dispatcher whose thread is not running. */
+/* Destroy the callback dispatcher's condition variable. Its thread must not be running. */
 void redlock__dispatcher_destroy(struct redlock__dispatcher *dispatcher);
 
-/* Start the dispatcher thread. Return 0 or an errno value. */
+/* Start the thread that runs the application's callbacks. Return 0 or an errno value. */
 int redlock__dispatcher_start(struct redlock__dispatcher *dispatcher);
 
-/* Join the thread, which first finishes the asynchronous releases and queued callbacks. */
+/* Stop and join the callback thread, which first finishes the asynchronous releases and queued
+ * callbacks. The client's mutex must not be held. */
 void redlock__dispatcher_stop(struct redlock__dispatcher *dispatcher);
 
-/* Take the engine's events and next log line, and wake the threads that consume them. This is the
- * driver's update callback, and `context` is the dispatcher. */
+/* Route the engine's pending events to their lock handles and blocked calls, and fetch its next log
+ * line. If a callback is due, wake the callback thread or external event loop. `context` is the
+ * dispatcher. */
 void redlock__collect_events_locked(void *context);
 
-/* Queue the lock if it has an event to deliver. redlock__update_locked() wakes the dispatcher. */
+/* Append the lock to the callback queue if it has a callback due and is not queued already. The
+ * callback thread is woken later, by redlock__update_locked(). */
 void redlock__queue_callback_locked(redlock_lock *lock);
 
 /* Return true if an event or a log line is waiting for delivery. */
@@ -51,14 +55,17 @@ bool redlock__has_callbacks_locked(const struct redlock__dispatcher *dispatcher)
  * callbacks wait for the next call. The mutex is released during each callback. */
 void redlock__dispatch_locked(struct redlock__dispatcher *dispatcher);
 
-/* Deliver events and log lines until none is left. */
+/* Run the application's event and log callbacks until none is due. The mutex is released during
+ * each callback. */
 void redlock__drain_callbacks_locked(struct redlock__dispatcher *dispatcher);
 
-/* Take ownership of a handle, to call on_released and close it when its release ends. */
+/* Give a lock handle to the callback dispatcher, which calls on_released and closes the handle once
+ * its release has ended. This does not block. */
 void redlock__close_after_release_locked(redlock_lock *lock);
 
-/* Close a handle that has no lease, then call redlock__leave(). The handle is freed now, or after
- * its callback has received REDLOCK_EVENT_CLOSED. */
+/* Close a lock handle that has no lease, with its event descriptor and cancel registration, then
+ * end the API call and release the mutex. If the application has received the handle and set an
+ * event callback, it is freed after REDLOCK_EVENT_CLOSED. Otherwise it is freed now. */
 void redlock__close_handle_and_leave(redlock_lock *lock, int cancel_state);
 
 #endif

@@ -34,7 +34,8 @@ void redlock__wake_poller_locked(struct redlock__driver *driver, enum redlock__p
         redlock__io_wake(driver->io, poller);
 }
 
-/* Post all queued follower wakeups now, without releasing the mutex. */
+/* Wake the sleeping callers whose wakeups were postponed until the mutex is released, without
+ * releasing it. */
 static void post_wakeups_locked(struct redlock__driver *driver)
 {
     while (driver->wakeup_count > 0)
@@ -54,7 +55,8 @@ void redlock__unlock(struct redlock__driver *driver)
         redlock__semaphore_post(&waiters[i]->semaphore);
 }
 
-/* Arrange to wake a follower once the mutex is released, so that it does not block on it. */
+/* Arrange to wake a sleeping caller once the mutex is released, unless it is already being woken.
+ * If the wakeup queue is full, first wake the callers in it. */
 static void queue_wakeup_locked(struct redlock__driver *driver, struct redlock__waiter *waiter)
 {
     if (waiter->signaled)
@@ -65,7 +67,8 @@ static void queue_wakeup_locked(struct redlock__driver *driver, struct redlock__
     driver->wakeups[driver->wakeup_count++] = waiter;
 }
 
-/* Give a successful call's latency to the batching estimator, unless its write was deferred. */
+/* Add the time that a call took to reach a quorum to the latency estimate for write batching. Skip
+ * a call that reached no quorum or whose write was delayed. */
 static void record_latency_locked(struct redlock__driver *driver, const struct redlock__call *call)
 {
     if (!call->deferred && call->won_round_ns != 0)
@@ -73,7 +76,8 @@ static void record_latency_locked(struct redlock__driver *driver, const struct r
                                 driver->now_ns);
 }
 
-/* Wake the thread of a finished call, whether it is sleeping or polling. */
+/* Wake the thread of a finished blocking call. If it is polling, interrupt the poll. If it is
+ * asleep, record the call's latency and queue a wakeup for when the mutex is released. */
 static void wake_call_locked(struct redlock__driver *driver, struct redlock__call *call)
 {
     if (call->asleep && !call->woken) {
@@ -98,7 +102,8 @@ void redlock__complete_call_locked(struct redlock__driver *driver, struct redloc
     wake_call_locked(driver, call);
 }
 
-/* Return true if the condition that `call` waits for has been met. */
+/* Return true if a blocking call can return: its lock operation, detach, key inspection or
+ * administrative operation has ended, or its wait for a ready quorum has a result. */
 static bool call_is_done(struct redlock__driver *driver, const struct redlock__call *call)
 {
     if (call->lease != NULL)
@@ -122,7 +127,8 @@ static void wake_finished_calls_locked(struct redlock__driver *driver)
         wake_call_locked(driver, driver->leader);
 }
 
-/* Write all queued output to the sockets, which ends the current batch. */
+/* Send as much queued output as the sockets accept and run due connects and closes, then mark the
+ * current write batch as sent. */
 static void flush_output_locked(struct redlock__driver *driver)
 {
     redlock__io_flush(driver->io);
@@ -151,8 +157,9 @@ void redlock__wake_loop_locked(struct redlock__driver *driver)
         redlock__io_wake(driver->io, REDLOCK__POLLER_BACKGROUND);
 }
 
-/* Send or defer output, route events and wake the threads that have work. `about_to_wait` is true
- * if the current thread will block on a request that it has just queued. */
+/* Send queued output, defer it for batching or leave it to the external event loop. Then route lock
+ * events and wake the threads that have work. `about_to_wait` is true if this thread will block on
+ * a request that it has just queued. */
 static void propagate_changes_locked(struct redlock__driver *driver, bool about_to_wait)
 {
     if (redlock__io_needs_flush(driver->io)) {
@@ -176,7 +183,8 @@ void redlock__update_locked(struct redlock__driver *driver)
 
 /* ---- waiting ------------------------------------------------------------ */
 
-/* Return the time by which the sockets must be read if no caller is polling them. */
+/* Return the time by which the sockets must be read if no caller is polling them: the next timer,
+ * but at most LATE_REPLY_MS from now while replies are outstanding. */
 static int64_t next_read_ns_locked(const struct redlock__driver *driver)
 {
     int64_t next_ns = redlock__engine_next_deadline(driver->engine);
@@ -187,8 +195,8 @@ static int64_t next_read_ns_locked(const struct redlock__driver *driver)
     return next_ns;
 }
 
-/* Ensure that a thread will poll. Without a leader, wake the first follower, or else the background
- * thread if it would sleep too long. */
+/* If no blocked caller is polling the sockets, queue a wakeup for the first sleeping caller to take
+ * over. If there is none, wake the background thread if it would sleep too long. */
 static void hand_over_polling_locked(struct redlock__driver *driver)
 {
     if (driver->leader != NULL)
@@ -200,8 +208,8 @@ static void hand_over_polling_locked(struct redlock__driver *driver)
                                     next_read_ns_locked(driver));
 }
 
-/* Become the leader and poll for all threads until `call` is done. The mutex is released during
- * each poll. */
+/* Poll the sockets on behalf of all blocked callers until `call` is done: process replies and
+ * timers, send batched output and wake finished callers. The mutex is released during each poll. */
 static void lead_until_done_locked(struct redlock__driver *driver, struct redlock__call *call)
 {
     assert(driver->leader == NULL);
@@ -230,7 +238,8 @@ static void lead_until_done_locked(struct redlock__driver *driver, struct redloc
     driver->leader = NULL;
 }
 
-/* Take a waiter from the free list or allocate one. Return NULL if out of memory. */
+/* Return a semaphore for a blocked caller to sleep on, from the free list or newly allocated.
+ * Return NULL if out of memory. */
 static struct redlock__waiter *take_waiter_locked(struct redlock__driver *driver)
 {
     struct redlock__waiter *waiter = driver->free_waiters;
@@ -245,7 +254,9 @@ static struct redlock__waiter *take_waiter_locked(struct redlock__driver *driver
     return waiter;
 }
 
-/* Sleep with the mutex released until `call` is done or a new leader is needed. */
+/* Post queued wakeups, then sleep with the mutex released while another thread polls, until `call`
+ * is done or this thread must take over polling. If out of memory, sleep only briefly. The caller
+ * must check `call` again. */
 static void sleep_as_follower_locked(struct redlock__driver *driver, struct redlock__call *call)
 {
     post_wakeups_locked(driver);
@@ -325,7 +336,8 @@ void redlock__leave(struct redlock__driver *driver, int cancel_state)
 
 /* ---- the background thread ---------------------------------------------- */
 
-/* Return true if the leader is the same as at the previous check and has not stalled. */
+/* Return true if the same blocked call has been polling the sockets since the previous check and is
+ * not late for a timer. Remember the polling call for the next check. */
 static bool check_leader_locked(struct redlock__driver *driver)
 {
     bool unchanged = driver->leader != NULL && driver->term == driver->checked_term;
@@ -334,8 +346,9 @@ static bool check_leader_locked(struct redlock__driver *driver)
     return unchanged && !driver->leader_stalled;
 }
 
-/* Return the time at which the background thread must wake. A long-running leader handles the
- * timers itself, and needs only an occasional check. */
+/* Return the time at which the background thread must wake, normally for the next timer or unread
+ * replies. Wait CHECK_MS instead if one blocked caller has been polling since the last check and no
+ * asynchronous operation runs, or LATE_REPLY_MS if the polling caller has stalled. */
 static int64_t background_deadline_locked(struct redlock__driver *driver)
 {
     if (check_leader_locked(driver) && driver->async_count == 0)
@@ -345,8 +358,9 @@ static int64_t background_deadline_locked(struct redlock__driver *driver)
     return next_read_ns_locked(driver);
 }
 
-/* Poll until the next timer, then read replies. Replies wake this thread only while an asynchronous
- * operation is running, because blocking callers read their own. */
+/* Poll once on the background thread with the mutex released, then process replies and timers. Mark
+ * a polling caller as stalled if a timer is STALL_MS overdue. Replies end the poll only during
+ * asynchronous operations, because blocking callers read their own. */
 static void poll_in_background_locked(struct redlock__driver *driver)
 {
     bool watch_replies = driver->async_count > 0;

@@ -70,15 +70,17 @@ struct redlock__driver {
     uint32_t eventless_calls; /* blocked calls that end without an engine event */
 };
 
-/* Initialize a zeroed driver. The caller then sets `process`, `engine` and `io`, which the driver
- * owns. `on_update` runs under the mutex after each change and must consume the engine's events. */
+/* Initialize the mutex and update callback of a zeroed I/O driver. The caller then sets `process`,
+ * `engine` and `io`, which the driver owns. `on_update` runs under the mutex after each change and
+ * must consume the engine's events. */
 void redlock__driver_init(struct redlock__driver *driver, void (*on_update)(void *), void *context);
 
 /* Close the connections and free the driver's resources. A forked child leaves the engine
  * allocated, because another thread may have been modifying it. */
 void redlock__driver_destroy(struct redlock__driver *driver, bool forked);
 
-/* Start the background thread. Return 0 or an errno value. */
+/* Start the background thread that handles timers and I/O between API calls. Return 0 or an errno
+ * value. */
 int redlock__driver_start(struct redlock__driver *driver);
 
 /* Stop and join the background thread. */
@@ -87,26 +89,28 @@ void redlock__driver_stop(struct redlock__driver *driver);
 /* Return true in a forked child of the process that created the driver. */
 bool redlock__is_forked(const struct redlock__driver *driver);
 
-/* Begin an API call: disable thread cancellation, take the mutex, check idle sockets and refresh
- * `now_ns`. Return the previous cancellation state for redlock__leave(). */
+/* Begin an API call: disable thread cancellation, take the client's mutex and refresh `now_ns`. If
+ * no caller is polling and the sockets were not read recently, process their input and the timers.
+ * Return the previous cancellation state for redlock__leave(). */
 int redlock__enter(struct redlock__driver *driver);
 
-/* End an API call: propagate its changes, hand polling to another thread, release the mutex and
- * restore the cancellation state. */
+/* End an API call: send or defer queued requests, route events and ensure that another thread polls
+ * the sockets. Then release the client's mutex and restore the thread's cancellation state. */
 void redlock__leave(struct redlock__driver *driver, int cancel_state);
 
-/* Release the mutex, then post the queued follower wakeups. */
+/* Release the client's mutex, then wake the sleeping callers whose wakeups were queued under it. */
 void redlock__unlock(struct redlock__driver *driver);
 
 /* Send or defer queued requests, route events, and wake each thread that now has work. Call this
  * after every change to the engine. */
 void redlock__update_locked(struct redlock__driver *driver);
 
-/* Block as leader or follower until `call` is done. The mutex is released while waiting. */
+/* Send or defer queued requests, then block with the mutex released until `call` is done. This
+ * thread polls the sockets for all callers, or sleeps while another caller does. */
 void redlock__wait_locked(struct redlock__driver *driver, struct redlock__call *call);
 
-/* Copy the lease's result to `call` and wake its thread. Another thread may start a new operation
- * or free the lease before that thread resumes. */
+/* Mark a blocking call as done, copy the result of its lock operation to it and wake its thread.
+ * Another thread may start a new operation or free the lease before that thread resumes. */
 void redlock__complete_call_locked(struct redlock__driver *driver, struct redlock__call *call);
 
 /* Interrupt a poll that has outdated descriptors or would last beyond `until_ns`. */

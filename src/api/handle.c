@@ -128,8 +128,9 @@ redlock_node_result redlock__node_result_locked(const redlock_lock *lock,
     return result;
 }
 
-/* Return true if the nodes' votes explain `rc`. After any other result, the latest round may belong
- * to an earlier call. */
+/* Return true if per-node replies explain `rc`: it is success, an ordinary outcome such as BUSY
+ * (but not CANCELLED or PENDING), or ERR_MISCONFIGURED. Otherwise the stored replies may belong to
+ * an earlier call. */
 static bool result_has_votes(int rc)
 {
     if (rc == REDLOCK_CANCELLED || rc == REDLOCK_PENDING)

@@ -61,14 +61,16 @@ redlock_lock *redlock__handle_new(const struct redlock__settings *settings,
 /* Free the handle's memory. This does not affect its lease. */
 void redlock__handle_free(redlock_lock *lock);
 
-/* Allocate the handle's optional state if it has none. Return false if out of memory. */
+/* Allocate the lock handle's state for callbacks, cancellation and the event descriptor, if it has
+ * none. Return false if out of memory. */
 bool redlock__ensure_extras(redlock_lock *lock);
 
-/* Drop the cancel handle, the event descriptor and any unread events. This may release the mutex
- * temporarily. */
+/* Unregister the lock from its cancel handle, close its event descriptor and discard its unread
+ * events. Callbacks stay set. This may release the mutex temporarily. */
 void redlock__close_extras_locked(redlock_lock *lock);
 
-/* Mark the lock's asynchronous operation, if any, as finished. */
+/* If the lock has an asynchronous operation, clear its flag and decrement the client's count of
+ * such operations. This does not stop the operation. */
 void redlock__end_async_locked(redlock_lock *lock);
 
 /* End any running operation, free the lock's lease and set lock->lease to NULL. Unless `leave_keys`
@@ -82,12 +84,14 @@ void redlock__push_event(struct redlock__events *events, redlock_event event);
 /* Remove and return the oldest event, or return REDLOCK_EVENT_NONE. */
 redlock_event redlock__pop_event(struct redlock__events *events);
 
-/* Return node i's result in the latest round of `lease`, or an empty vote if `lease` is NULL. */
+/* Return node i's address with its vote, latency and error text for the lease's latest request. If
+ * `lease` is NULL, the vote is REDLOCK_VOTE_NONE. */
 redlock_node_result redlock__node_result_locked(const redlock_lock *lock,
                                                 const struct redlock__lease *lease, uint32_t i);
 
-/* Fill `error` for the lock's latest operation, which the engine ended with `rc`. Return the result
- * for the application. */
+/* Refine `rc`, the result of the lock's latest operation, to the code for the application (for
+ * example NO_QUORUM to ERR_AUTH) and return it. Fill `error`, which may be NULL, with the message
+ * and per-node results. */
 int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_error *error);
 
 #endif

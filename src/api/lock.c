@@ -19,8 +19,8 @@ struct request {
     struct redlock__full_key key;
 };
 
-/* Validate the arguments of an acquire or import, and fill `request`. Return 0, or an error that is
- * explained in `error`. */
+/* Validate the arguments of an acquire or import, and fill `request` with the TTL, options and
+ * prefixed key. Fail in a forked child. Return 0, or an error that is explained in `error`. */
 static int check_request(redlock_client *client, const char *key, int64_t ttl_ms,
                          const redlock_lock_options *options, redlock_lock *const *lock,
                          struct request *request, redlock_error *error)
@@ -49,8 +49,8 @@ static int check_request(redlock_client *client, const char *key, int64_t ttl_ms
     return 0;
 }
 
-/* Close a handle's descriptor in a forked child, and return ERR_FORKED. The memory stays allocated,
- * because it may still be linked into lists. */
+/* Close a lock handle's event descriptor in a forked child, and return ERR_FORKED. The lock is not
+ * released. The memory stays allocated, because it may still be linked into lists. */
 static int discard_in_child(redlock_lock *lock)
 {
     if (lock->extras != NULL)
@@ -58,7 +58,8 @@ static int discard_in_child(redlock_lock *lock)
     return REDLOCK_ERR_FORKED;
 }
 
-/* Allow operations on the handle, and deliver the events that were held back. */
+/* Allow operations on the lock handle, and queue the callback for any events that were held
+ * back. */
 static void open_handle_locked(redlock_lock *lock)
 {
     lock->phase = REDLOCK__HANDLE_OPEN;
@@ -71,7 +72,8 @@ static bool is_cancelled(const redlock_lock *lock)
     return lock->extras != NULL && redlock__cancel_requested(&lock->extras->target);
 }
 
-/* Wait for the running operation and return its result. */
+/* Block with the mutex released until the lock's running operation ends, and return its result.
+ * Abort the operation first if redlock_cancel() has already been called. */
 static int wait_for_operation_locked(redlock_lock *lock)
 {
     struct redlock__call call = {.lease = lock->lease};
@@ -84,8 +86,8 @@ static int wait_for_operation_locked(redlock_lock *lock)
     return call.result;
 }
 
-/* Mark the running operation as asynchronous, and wake the background thread to read its
- * replies. */
+/* Mark the lock's running operation as asynchronous, and wake the background thread to read its
+ * replies. Abort the operation if redlock_cancel() has already been called. */
 static void continue_async_locked(redlock_lock *lock)
 {
     struct redlock__driver *driver = lock->driver;
@@ -126,8 +128,9 @@ static int begin_acquire_locked(redlock_lock *lock, const struct request *reques
     return rc;
 }
 
-/* Start an acquire on a new handle. Return its result if `wait` is set, or else 0 once it has
- * started. */
+/* Start an acquire on a new handle. Block and return its result if `wait` is set, or else return 0
+ * once it has started. Fail without starting if the lock is already cancelled, or if `wait` is set
+ * with an external event loop. */
 static int acquire_locked(redlock_lock *lock, const struct request *request, bool wait)
 {
     int rc;
@@ -154,7 +157,9 @@ static void publish_handle_locked(redlock_lock *created, redlock_lock **lock)
     open_handle_locked(created);
 }
 
-/* Implement redlock_acquire() if `wait` is set, or else redlock_start_acquire(). */
+/* Validate the arguments, create a handle and acquire the lock. Block for the result if `wait` is
+ * set, or else only start the acquire. Return 0 with the handle in *lock. On failure, free the
+ * handle, delete any written keys in the background and fill `error`. */
 static int acquire_lock(redlock_client *client, const char *key, int64_t ttl_ms,
                         const redlock_lock_options *options, redlock_lock **lock, bool wait,
                         redlock_error *error)
@@ -195,7 +200,8 @@ int redlock_start_acquire(redlock_client *client, const char *key, int64_t ttl_m
     return acquire_lock(client, key, ttl_ms, options, lock, false, error);
 }
 
-/* Create a lease from an exported token and attach it to `lock`. Return 0 or an error. */
+/* Create a lease from an exported token, without contacting the nodes, and attach it to `lock`.
+ * Return 0 or an error. */
 static int import_lease_locked(redlock_lock *lock, const struct request *request,
                                const struct redlock__token *token)
 {
@@ -246,7 +252,9 @@ int redlock_import(redlock_client *client, const char *key, const char *token,
     return redlock__result(error, rc);
 }
 
-/* Implement redlock_extend() if `wait` is set, or else redlock_start_extend(). */
+/* Extend the lock to `ttl_ms`, or to its current TTL if 0. Block for the result if `wait` is set,
+ * or else return 0 once started. Fail if the handle is busy, closing or cancelled, the TTL is
+ * invalid, or an external event loop would block. Fill `error`. */
 static int extend_lock(redlock_lock *lock, int64_t ttl_ms, bool wait, redlock_error *error)
 {
     struct redlock__driver *driver;
@@ -313,8 +321,8 @@ static bool begin_release_locked(redlock_lock *lock)
     return lease->op != REDLOCK__OP_NONE;
 }
 
-/* Release the lease and wait for the result. With an external loop, return PENDING instead of
- * waiting. */
+/* Cancel any running operation, release the lock on the nodes and wait for the result. With an
+ * external event loop, return PENDING instead of waiting. The handle is not freed. */
 static int release_locked(redlock_lock *lock)
 {
     if (!begin_release_locked(lock))
@@ -345,7 +353,9 @@ int redlock_release(redlock_lock *lock, redlock_error *error)
     return rc;
 }
 
-/* Begin the release and pass the handle to the dispatcher, which closes it afterwards. */
+/* Cancel any running operation, drop the event descriptor and cancel registration, and begin
+ * releasing the lock without blocking. When the release ends, `on_released` runs and the handle is
+ * closed. Return 0, ERR_MEMORY, or ERR_STATE if the handle is not open. */
 static int start_release_locked(redlock_lock *lock, redlock_release_fn *on_released, void *context)
 {
     if (lock->phase != REDLOCK__HANDLE_OPEN)
@@ -395,7 +405,8 @@ static int check_handover(const redlock_lock *lock)
     return 0;
 }
 
-/* Mark the lease as exported and write its token to a buffer of REDLOCK_TOKEN_LEN bytes. */
+/* Write the text with which another process can import the lock to `token`, a buffer of
+ * REDLOCK_TOKEN_LEN bytes, and mark the lease as exported. */
 static void write_token(const redlock_lock *lock, char *token)
 {
     struct redlock__token exported;
@@ -404,8 +415,9 @@ static void write_token(const redlock_lock *lock, char *token)
     redlock__token_format(&exported, &lock->settings->token_list, token);
 }
 
-/* Stop renewal and wait for the round in flight. Return 0 if the lock can then be handed over, or
- * PENDING if waiting would block an external loop. */
+/* Stop automatic renewal and wait for any renewal in flight. Return 0 if another process can then
+ * take over the lock, PENDING if waiting would block an external event loop, or else the reason,
+ * such as expiry. */
 static int stop_renewal_locked(redlock_lock *lock)
 {
     struct redlock__driver *driver = lock->driver;
@@ -419,8 +431,9 @@ static int stop_renewal_locked(redlock_lock *lock)
     return check_handover(lock);
 }
 
-/* Stop renewal, write the token and drop the lease without deleting its keys. Return 0, or an error
- * with the handle still open. */
+/* Hand over an idle lock: stop renewal, wait for any renewal in flight, write the token for
+ * redlock_import() and free the lease without deleting its keys. Return 0, or a failure that leaves
+ * the handle open, possibly with renewal stopped. */
 static int detach_locked(redlock_lock *lock, char *token)
 {
     struct redlock__driver *driver = lock->driver;
@@ -576,7 +589,9 @@ int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size)
     return rc;
 }
 
-/* Return 0 unless the client already knows that the lock is not held. */
+/* Return 0 if the lock may still be held, judging by local state only. Otherwise return the reason
+ * for its loss, or EXPIRED. Return ERR_STATE if it is not acquired, its handle is not open, or the
+ * client uses an external event loop. */
 static int check_verifiable_locked(const redlock_lock *lock)
 {
     const struct redlock__lease *lease = lock->lease;
@@ -593,7 +608,8 @@ static int check_verifiable_locked(const redlock_lock *lock)
 }
 
 /* Read the key from the nodes and wait for the replies. Return 0 if a quorum still stores this
- * lock's value, and fill `error`. */
+ * lock's value, or else LOST or the reason for the missing quorum. Also fail if local state shows,
+ * before or after the read, that the lock is not held. Fill `error`. */
 static int verify_locked(const redlock_lock *lock, redlock_error *error)
 {
     struct redlock__driver *driver = lock->driver;
@@ -688,7 +704,8 @@ int redlock_poll_result(const redlock_lock *lock, redlock_error *error)
     return rc;
 }
 
-/* Return the lock's event descriptor, opening it on first use, or return an error. */
+/* Return a descriptor that is readable while the lock has unread events, creating it on first use.
+ * Return a negative error if that fails or the handle is not open. */
 static int open_event_fd_locked(redlock_lock *lock)
 {
     struct redlock__notifier *signal;

@@ -40,8 +40,9 @@ static bool failed_authentication(const redlock_node_result *result)
     return false;
 }
 
-/* Return true unless the node is known to have failed. A round ends as soon as a quorum is
- * impossible, so some healthy nodes may not have replied. */
+/* Return false if the node returned an error, timed out, may not vote, or is down after a
+ * connection failure. A node that has not replied yet counts as healthy, because an attempt ends as
+ * soon as a quorum is impossible. */
 static bool may_be_healthy(const struct redlock__node_outcome *node)
 {
     switch (node->result.vote) {
@@ -56,8 +57,9 @@ static bool may_be_healthy(const struct redlock__node_outcome *node)
     }
 }
 
-/* Return QUARANTINED or ERR_AUTH if removing that obstacle could produce a quorum, and NO_QUORUM
- * otherwise. */
+/* Explain a missed quorum. Return QUARANTINED if nodes that temporarily may not vote, as after a
+ * restart, would complete it. Return ERR_AUTH if nodes that failed authentication are also needed
+ * and would suffice, and NO_QUORUM otherwise. */
 static int classify_no_quorum(const struct redlock__outcome *outcome)
 {
     uint32_t healthy = 0, quarantined = 0, unauthenticated = 0;
@@ -80,7 +82,9 @@ static int classify_no_quorum(const struct redlock__outcome *outcome)
     return REDLOCK_NO_QUORUM;
 }
 
-/* Return the most specific result code that explains the outcome. */
+/* Return the cause of a lock operation's result: BUSY for a waiting acquire that timed out in the
+ * local queue; QUARANTINED, ERR_AUTH or NO_QUORUM for another timeout or a missed quorum;
+ * ERR_NOT_INITIALIZED for fencing on uninitialized nodes; or else the result itself. */
 static int find_cause(const struct redlock__outcome *outcome)
 {
     if (outcome->code == REDLOCK_TIMED_OUT && outcome->waited)
@@ -105,7 +109,8 @@ static bool wait_timed_out(const struct redlock__outcome *outcome)
            (code == REDLOCK_BUSY || code == REDLOCK_NO_QUORUM || code == REDLOCK_EXPIRED);
 }
 
-/* Return the longest remaining quarantine of any node, or 0. */
+/* Return the longest time until a temporarily excluded node, such as a restarted one, may vote
+ * again, or 0 if there is none. */
 static int64_t longest_quarantine_ms(const struct redlock__outcome *outcome)
 {
     int64_t longest_ms = 0;
@@ -116,7 +121,8 @@ static int64_t longest_quarantine_ms(const struct redlock__outcome *outcome)
     return longest_ms;
 }
 
-/* Append the details or the remedy for `cause` to the error message. */
+/* Append the required quorum, the retry time or a remedy to the error message if `cause` is
+ * NO_QUORUM, QUARANTINED, ERR_AUTH or ERR_NOT_INITIALIZED. */
 static void append_advice(const struct redlock__outcome *outcome, int cause, redlock_error *error)
 {
     switch (cause) {
@@ -149,7 +155,8 @@ static bool have_same_reason(const redlock_node_result *a, const redlock_node_re
     return a->vote == b->vote && strcmp(a->text, b->text) == 0;
 }
 
-/* List the nodes that failed. Adjacent nodes with the same reason share one entry. */
+/* Append the address and reason of each node that failed or refused to the error message. Adjacent
+ * nodes with the same reason share one entry. */
 static void append_nodes(const struct redlock__outcome *outcome, redlock_error *error)
 {
     const char *separator = ". Nodes: ";

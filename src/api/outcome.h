@@ -31,22 +31,25 @@ struct redlock__outcome {
     const struct redlock__node_outcome *nodes;
 };
 
-/* Fill `error`, which may be NULL, and return the result for the application. */
+/* Return a lock operation's code for the application: TIMED_OUT if its wait ran out, or else the
+ * most specific cause, such as ERR_AUTH for NO_QUORUM. Fill `error`, which may be NULL, with the
+ * cause, a message with advice and the per-node results. */
 int redlock__outcome_report(const struct redlock__outcome *outcome, redlock_error *error);
 
-/* Explain why a TTL was refused, and return ERR_TTL or ERR_TTL_TOO_LONG. `max_ttl_ms` is 0 in
- * standard mode. */
+/* Explain in `error` why a TTL was refused. Return ERR_TTL_TOO_LONG if it exceeds 365 days or a
+ * nonzero `max_ttl_ms`. Otherwise it is too short: return ERR_TTL. */
 int redlock__fail_ttl(redlock_error *error, int64_t ttl_ms, int64_t max_ttl_ms);
 
-/* Complete `outcome` with the engine's state and one result per node, and fill `error`. Return the
- * result for the application. */
+/* Refine an operation's result code (for example NO_QUORUM to ERR_AUTH) from the per-node `results`
+ * and the nodes' current state, and return it. Fill `error`, which may be NULL, with the message
+ * and per-node results. */
 int redlock__report_locked(const struct redlock__driver *driver,
                            const struct redlock__settings *settings,
                            struct redlock__outcome outcome, const redlock_node_result *results,
                            redlock_error *error);
 
-/* Add the addresses to `nodes`, and fill `error` from them and `rc`. Return the result for the
- * application. The mutex must be held. */
+/* Add the addresses to the per-node results `nodes`, and fill `error` from them. Return `rc` or a
+ * more specific code, such as ERR_AUTH for NO_QUORUM. The client's mutex must be held. */
 int redlock__report_nodes(const struct redlock__driver *driver,
                           const struct redlock__settings *settings, redlock_node_result *nodes,
                           int rc, redlock_error *error);

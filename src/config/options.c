@@ -37,7 +37,8 @@ static bool is_same_server(const struct redlock__endpoint *a, const struct redlo
     return a->unix_socket == b->unix_socket && a->port == b->port && strcmp(a->host, b->host) == 0;
 }
 
-/* Record the node addresses in the form that exported tokens use to identify them. */
+/* Compute the hash and sorted order of the node addresses, with which the token of an exported lock
+ * identifies its nodes. */
 static void init_token_list(struct redlock__settings *settings)
 {
     const char *addresses[REDLOCK_MAX_NODES] = {0};
@@ -64,7 +65,8 @@ static int copy_versioned(void *full, size_t full_size, const void *from, size_t
     return 0;
 }
 
-/* Describe an error of copy_versioned() in `text`, and return it. */
+/* Explain in `text` why an options struct was refused: it sets a field unknown to this version
+ * (ERR_UNSUPPORTED), or else `initializer` was not called. Return `rc`. */
 static int explain_version_error(int rc, const char *initializer, char *text, size_t size)
 {
     if (rc == REDLOCK_ERR_UNSUPPORTED)
@@ -104,7 +106,9 @@ static bool check_range(const char *name, int64_t value, int64_t min, int64_t ma
     return false;
 }
 
-/* Validate the numeric client options. Return 0, or an error that is explained in `text`. */
+/* Check that the numeric client options are in range, that an explicit quorum is at least a
+ * majority, and that `replicas` is used only with one node. Return 0, or an error that is explained
+ * in `text`. */
 static int check_numbers(const redlock_options *options, char *text, size_t size)
 {
     uint32_t n = (uint32_t)options->node_count;
@@ -166,8 +170,9 @@ static int check_strings(const redlock_options *options, char *text, size_t size
     return 0;
 }
 
-/* Parse node i's URI into `settings`, apply the default password, and reject duplicates. Return 0,
- * or an error that is explained in `text`. */
+/* Parse node i's URI into `settings` and apply the default password. Reject a duplicate server, a
+ * user without a password, and a proxy with a database or replicas. Return 0, ERR_MEMORY, or an
+ * error that is explained in `text`. */
 static int add_node(struct redlock__settings *settings, uint32_t i, const redlock_options *options,
                     char *text, size_t size)
 {
@@ -253,7 +258,9 @@ static int fill_tls_settings(struct redlock__settings *settings, const redlock_o
     return redlock__tls_settings_fill(options, enabled, &settings->tls, text, size);
 }
 
-/* Copy the validated options other than nodes and TLS. Return 0 or ERR_MEMORY. */
+/* Copy the validated options other than nodes and TLS, defaulting the prefix and client name and
+ * raising the response timeout to at least the node timeout. Also hash the node list for exported
+ * locks. Return 0 or ERR_MEMORY. */
 static int fill_settings(struct redlock__settings *settings, const redlock_options *options)
 {
     const char *prefix = options->prefix == NULL ? "" : options->prefix;
@@ -281,7 +288,8 @@ static int fill_settings(struct redlock__settings *settings, const redlock_optio
     return settings->prefix == NULL || settings->client_name == NULL ? REDLOCK_ERR_MEMORY : 0;
 }
 
-/* Copy the caller's options, which may be NULL, over the defaults. */
+/* Fill `full` with the defaults, overlaid with the caller's options unless NULL. Return 0, or an
+ * error that is explained in `text` if they are uninitialized or set an unknown field. */
 static int read_options(const redlock_options *options, redlock_options *full, char *text,
                         size_t text_size)
 {
@@ -328,7 +336,8 @@ int redlock__settings_new(const redlock_options *options, struct redlock__settin
     return rc;
 }
 
-/* Split `list` in place and return the number of URIs, which may exceed the number stored. */
+/* Split `list` in place at commas and whitespace, and store up to REDLOCK_MAX_NODES URIs. Return
+ * the number found, which may be larger. */
 static size_t split_uris(char *list, const char *uris[REDLOCK_MAX_NODES])
 {
     static const char separators[] = ", \t\r\n";

@@ -49,8 +49,9 @@ struct redlock__settings {
  * password. */
 int redlock__settings_new(const redlock_options *options, struct redlock__settings **settings,
                           char *text, size_t text_size);
-/* Create settings as redlock__settings_new() does, but take the nodes from the comma- or
- * space-separated list `uris` unless it is NULL. `options` may be NULL. */
+/* Validate `options`, which may be NULL, and create settings that the caller must free. The nodes
+ * come from the comma- or space-separated list `uris` or from options->nodes, but not both. Return
+ * 0, or an error that is explained in `text`. */
 int redlock__settings_parse(const char *uris, const redlock_options *options,
                             struct redlock__settings **settings, char *text, size_t text_size);
 /* Wipe the passwords and free the settings, which may be NULL. */
@@ -74,8 +75,8 @@ struct redlock__full_key {
     char buffer[REDLOCK_MAX_KEY_LEN];
 };
 
-/* Prepend the client's prefix to `key`. Return 0, or ERR_KEY if the key is empty, too long or
- * reserved. */
+/* Set `full` to the client's prefix followed by `key`; without a prefix it borrows `key`. Return 0,
+ * or ERR_KEY if the key is empty, too long or starts with "libredlock:". */
 int redlock__full_key(const struct redlock__settings *settings, const void *key, size_t key_len,
                       struct redlock__full_key *full);
 

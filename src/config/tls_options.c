@@ -38,7 +38,8 @@ static const char *first_option_set(const redlock_options *options)
     return options->tls_min != 0 ? "tls_min" : NULL;
 }
 
-/* Validate the server_name option. Return 0, or an error that is explained in `text`. */
+/* Check that the TLS server_name is nonempty, not too long, and printable ASCII without a space,
+ * slash or @. Return 0, or an error that is explained in `text`. */
 static int check_server_name(const char *name, char *text, size_t text_size)
 {
     if (name[0] == '\0')
@@ -59,8 +60,9 @@ static bool is_uri(const char *value)
     return value != NULL && strstr(value, "://") != NULL;
 }
 
-/* Validate the TLS options. `enabled` is true if any node uses TLS. Return 0, or an error that is
- * explained in `text`. */
+/* Validate the TLS options without opening their files. Any such option requires a build with TLS
+ * and a rediss:// node (`enabled`), and a certificate and key must come together. Return 0, or an
+ * error that is explained in `text`. */
 static int check_options(const redlock_options *options, bool enabled, char *text, size_t text_size)
 {
     const char *given = first_option_set(options);

@@ -61,7 +61,7 @@ static bool parse_number(const char *text, size_t len, uint32_t max, uint32_t *n
 }
 
 /* Return a copy with percent-escapes decoded, which the caller frees. Return NULL if an escape is
- * invalid or allocation fails. */
+ * malformed or %00, or if allocation fails, which sets *out_of_memory. */
 static char *percent_decode(const char *from, size_t len, bool *out_of_memory)
 {
     char *to = malloc(len + 1);
@@ -134,7 +134,8 @@ static bool looks_like_ipv6(const char *text, size_t len)
     return colons >= 2 && len <= REDLOCK__MAX_IPV6_LEN;
 }
 
-/* Parse a host name or IP address and set *at to its end. Return an error message or NULL. */
+/* Store a host name, IPv4 address or bracketed IPv6 address in `endpoint` in lower case, note
+ * whether it is numeric, and set *at to its end. Return an error message or NULL. */
 static const char *parse_host(const char *text, size_t len, size_t *at,
                               struct redlock__endpoint *endpoint)
 {
@@ -170,7 +171,8 @@ static const char *parse_host(const char *text, size_t len, size_t *at,
 
 /* ---- endpoints ---------------------------------------------------------- */
 
-/* Parse and decode user[:password]. Return an error message or NULL. */
+/* Percent-decode user[:password] into strings that `endpoint` owns. An empty user stays NULL.
+ * Return an error message or NULL. */
 static const char *parse_user(const char *text, size_t len, struct redlock__endpoint *endpoint,
                               bool *out_of_memory)
 {
@@ -216,7 +218,8 @@ static const char *diagnose_address(const char *text, size_t len)
     return NULL;
 }
 
-/* Parse host[:port][/database]. Return an error message or NULL. */
+/* Parse host[:port][/database] into `endpoint` and set its host:port address. The port defaults to
+ * 6379. Return an error message or NULL. */
 static const char *parse_redis(const char *text, size_t len, struct redlock__endpoint *endpoint)
 {
     const char *slash = memchr(text, '/', len);
@@ -243,7 +246,8 @@ static const char *parse_redis(const char *text, size_t len, struct redlock__end
     return NULL;
 }
 
-/* Parse /path[?db=n]. Return an error message or NULL. */
+/* Parse a percent-encoded Unix socket address, /path[?db=n], into `endpoint`. Return an error
+ * message or NULL. */
 static const char *parse_unix(const char *text, size_t len, struct redlock__endpoint *endpoint,
                               bool *out_of_memory)
 {
@@ -297,7 +301,8 @@ static const char *diagnose_scheme(const char *uri)
     return "the URI must start with redis://, rediss:// or unix://";
 }
 
-/* Parse the text after the scheme. Return an error message or NULL. */
+/* Parse the text after a URI's scheme into `endpoint`: optional credentials, the TCP address or (if
+ * `local`) socket path, the database and an optional ?proxy=1. Return an error message or NULL. */
 static const char *parse_rest(const char *text, bool local, struct redlock__endpoint *endpoint,
                               bool *out_of_memory)
 {

@@ -31,8 +31,9 @@ struct redlock__endpoint {
     char *password; /* NULL: no AUTH */
 };
 
-/* Parse one URI. Return 0, after which the caller must clear *endpoint. On failure, return
- * ERR_URI, ERR_UNSUPPORTED or ERR_MEMORY and set *reason to a static message. */
+/* Parse a redis://, rediss:// or unix:// URI into its address, database and credentials. Return 0,
+ * after which the caller must clear *endpoint. On failure, return ERR_URI, ERR_UNSUPPORTED or
+ * ERR_MEMORY and set *reason to a static message. */
 int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
                             const char **reason);
 /* Wipe and free the credentials. */

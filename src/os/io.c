@@ -112,7 +112,8 @@ static uint32_t wanted_poll_events(const struct transport *transport)
 
 /* ---- opening ------------------------------------------------------------ */
 
-/* Change a transport's state, and invalidate the results of polls that are in progress. */
+/* Change a socket's connection state, so that polls in progress ignore its events and the poll sets
+ * are rebuilt. */
 static void set_state(struct redlock__io *io, struct transport *transport,
                       enum transport_state state)
 {
@@ -125,8 +126,9 @@ static void set_state(struct redlock__io *io, struct transport *transport,
     transport->generation++;
 }
 
-/* Mark transport i as failed and report it to the engine. The message is `prefix` followed by
- * `reason`, or by the text of `errnum` if `reason` is NULL. */
+/* Mark connection i as failed, stop polling it and report the failure to the engine. A later flush
+ * closes the socket. The message is `prefix` followed by `reason`, or by the text of `errnum` if
+ * `reason` is NULL. */
 static void fail_transport(struct redlock__io *io, uint32_t i, const char *prefix,
                            const char *reason, int errnum)
 {
@@ -190,7 +192,8 @@ static void close_descriptor(struct redlock__io *io, struct transport *transport
     transport->blocked = false;
 }
 
-/* Start connecting to the next untried address. Fail the transport if none is left. */
+/* Close connection i's socket, if any, and start a non-blocking connect to its host's next untried
+ * address, skipping any that fail at once. Fail the connection if none is left. */
 static void try_addresses(struct redlock__io *io, uint32_t i)
 {
     struct transport *transport = &io->transports[i];
@@ -217,7 +220,8 @@ static void try_addresses(struct redlock__io *io, uint32_t i)
     fail_transport(io, i, "connect: ", NULL, errnum);
 }
 
-/* Point an auxiliary connection at the address of its node's main connection. */
+/* Make connection i, an additional connection to a node, use only the address of that node's main
+ * connection and skip the name lookup. */
 static void copy_address_to_aux(struct redlock__io *io, uint32_t i)
 {
     struct transport *transport = &io->transports[i];
@@ -230,7 +234,8 @@ static void copy_address_to_aux(struct redlock__io *io, uint32_t i)
     transport->skip_lookup = true;
 }
 
-/* Connect to the known addresses. If there are none, fail with the lookup's `error`. */
+/* Start connecting to the host's known addresses, which may come from an earlier name lookup. If
+ * there are none, fail connection i with the lookup's `error`. */
 static void finish_resolving(struct redlock__io *io, uint32_t i, const char *error)
 {
     if (io->transports[i].addresses.count == 0)
@@ -239,7 +244,9 @@ static void finish_resolving(struct redlock__io *io, uint32_t i, const char *err
         try_addresses(io, i);
 }
 
-/* Begin a connection attempt for transport i, starting with a name lookup if one is needed. */
+/* Begin a non-blocking connect for connection i. A host name is first resolved in the background
+ * unless its addresses are fresh; if the lookup cannot start, earlier addresses are used. An
+ * additional connection to a node uses the address of the main one. */
 static void start_connect(struct redlock__io *io, uint32_t i)
 {
     struct transport *transport = &io->transports[i];
@@ -263,7 +270,9 @@ static void start_connect(struct redlock__io *io, uint32_t i)
     redlock__conn_start_lookup_timer(redlock__engine_conn(io->engine, i));
 }
 
-/* Apply the result of the running lookup, or stop waiting for it if it is overdue. */
+/* Store the result of connection i's name lookup if it has finished, and start the connect that
+ * awaits it. A failed or overdue lookup falls back on earlier addresses, if any. If a late result
+ * lacks the address in use, fail the connection so that it reconnects. */
 static void check_lookup(struct redlock__io *io, uint32_t i)
 {
     struct transport *transport = &io->transports[i];
@@ -289,7 +298,8 @@ static void check_lookup(struct redlock__io *io, uint32_t i)
     }
 }
 
-/* Begin the TLS handshake on the connected socket of transport i. */
+/* Create the TLS stream for connected socket i and queue its ClientHello. Fail the connection if
+ * out of memory. */
 static void start_tls(struct redlock__io *io, uint32_t i)
 {
     struct transport *transport = &io->transports[i];
@@ -302,8 +312,9 @@ static void start_tls(struct redlock__io *io, uint32_t i)
     redlock__conn_tls_started(redlock__engine_conn(io->engine, i));
 }
 
-/* Handle the result of a non-blocking connect: start TLS, report success, or try the next
- * address. */
+/* Handle the result of a non-blocking connect. On success, start TLS or report the connection as
+ * open. After an error or a connection to itself, try the host's next address, or fail the
+ * connection if none is left. */
 static void finish_connect(struct redlock__io *io, uint32_t i)
 {
     struct transport *transport = &io->transports[i];
@@ -369,7 +380,8 @@ static void close_connection(struct redlock__io *io, struct transport *transport
 
 /* ---- tasks --------------------------------------------------------------- */
 
-/* Run connection i's due connect and close tasks, and check its name lookup. */
+/* Open, close or reset socket i as its connection's state machine requests, and apply the result of
+ * a finished or overdue name lookup. */
 static void run_tasks(struct redlock__io *io, uint32_t i)
 {
     struct redlock__conn *conn = redlock__engine_conn(io->engine, i);
@@ -496,7 +508,8 @@ static void check_tls(struct redlock__io *io, uint32_t i)
         report_disconnect(io, i, "", 0);
 }
 
-/* Decrypt the first `len` bytes of the buffer and pass the plaintext to the engine. */
+/* Feed the first `len` bytes of the receive buffer to connection i's TLS stream, and pass any
+ * plaintext to the engine. Report the connection as open if this completes the TLS handshake. */
 static void decrypt_input(struct redlock__io *io, uint32_t i, size_t len, int64_t now_ns)
 {
     struct redlock__tls_stream *tls = io->transports[i].tls;
@@ -510,8 +523,8 @@ static void decrypt_input(struct redlock__io *io, uint32_t i, size_t len, int64_
         redlock__engine_receive(io->engine, i, io->buffer, n, now_ns);
 }
 
-/* Read from socket i once and pass the data to the engine. Return 0, END_OF_STREAM or an errno
- * value. */
+/* Read from socket i once and pass the data, decrypted if necessary, to the engine. Return 0 (also
+ * if no data is ready), END_OF_STREAM or an errno value. */
 static int read_socket(struct redlock__io *io, uint32_t i, int64_t now_ns)
 {
     ssize_t len = recv(io->transports[i].fd, io->buffer, READ_BUFFER_SIZE, 0);
@@ -527,7 +540,8 @@ static int read_socket(struct redlock__io *io, uint32_t i, int64_t now_ns)
     return 0;
 }
 
-/* Fail connection i if read_socket() met an error or the end of the stream. */
+/* Fail connection i if `status` from read_socket() is an error or the end of the stream, or if its
+ * TLS stream has failed or ended. */
 static void check_read_status(struct redlock__io *io, uint32_t i, int status)
 {
     if (status == END_OF_STREAM)
@@ -538,8 +552,8 @@ static void check_read_status(struct redlock__io *io, uint32_t i, int status)
         check_tls(io, i);
 }
 
-/* Return the ciphertext to send next, and set *len. More output is encrypted only when none is
- * left, so the connection is at most one record ahead of the socket. */
+/* Return the ciphertext to send next, and set *len. If none is left, first move up to one TLS
+ * record of the connection's queued output into the TLS stream. */
 static const char *encrypt_output(struct redlock__conn *conn, struct redlock__tls_stream *tls,
                                   size_t *len)
 {
@@ -573,7 +587,8 @@ static void handle_send_error(struct redlock__io *io, uint32_t i, int errnum)
     }
 }
 
-/* Write the output of connection i until it is empty or the socket is full. */
+/* Write connection i's queued output, encrypted if it uses TLS, until none is left or the socket is
+ * full. Do nothing unless the socket is connected. A send or TLS error fails the connection. */
 static void send_output(struct redlock__io *io, uint32_t i)
 {
     struct redlock__conn *conn = redlock__engine_conn(io->engine, i);
@@ -602,8 +617,8 @@ static void send_output(struct redlock__io *io, uint32_t i)
     }
 }
 
-/* Write the output of each node in the mask. Slow nodes go last, because the others usually decide
- * the round. */
+/* Write the queued output of each node in the bit mask, without blocking. Nodes whose latest
+ * request timed out go last, because the others usually form the quorum. */
 static void send_to_nodes(struct redlock__io *io, uint32_t nodes)
 {
     uint32_t slow = nodes & redlock__engine_slow_nodes(io->engine);
@@ -631,7 +646,8 @@ static void update_epoll_set(struct redlock__io *io)
     }
 }
 
-/* Run the due tasks and write the pending output of every connection. */
+/* For every connection, run due connects and closes, check the name lookup and write queued output
+ * without blocking. */
 static void service_all_connections(struct redlock__io *io)
 {
     io->dirty &= ~REDLOCK__ALL_DIRTY;
@@ -679,8 +695,9 @@ static int current_events(const struct redlock__io *io, const struct poll_set *p
     return events;
 }
 
-/* Advance connection i after the poll events `ready`. An open connection has already been read,
- * with the result `status`. */
+/* Handle connection i's poll events `ready`: finish its connect, let blocked writes resume or read
+ * TLS handshake data. Fail it after a read error or disconnect. An open connection has already been
+ * read, with the result `status`. */
 static void handle_poll_events(struct redlock__io *io, uint32_t i, int ready, int status,
                                int64_t now_ns)
 {

@@ -37,7 +37,8 @@ enum redlock__poll_scope {
 
 struct redlock__io;
 
-/* Create the I/O layer. `settings` and `engine` must outlive it. Return 0, ERR_MEMORY or
+/* Create the state for the client's sockets, with its wakeup pipes and any TLS context and epoll
+ * descriptor, without connecting. `settings` and `engine` must outlive it. Return 0, ERR_MEMORY or
  * ERR_SYSTEM, or else ERR_URI or ERR_ARGUMENT (a bad TLS file) with a message in `text`. */
 int redlock__io_new(const struct redlock__settings *settings, struct redlock__engine *engine,
                     struct redlock__io **io, char *text, size_t text_size);
@@ -45,17 +46,20 @@ int redlock__io_new(const struct redlock__settings *settings, struct redlock__en
  * its descriptors without affecting the parent's connections. */
 void redlock__io_free(struct redlock__io *io, bool same_process);
 
-/* Run due connection tasks and send as much output as possible without blocking. */
+/* Send as much queued output as possible without blocking, run due connects and closes, and update
+ * the external event loop's epoll set, if any. */
 void redlock__io_flush(struct redlock__io *io);
 
 /* Record the descriptors and deadline for the next poll. An `until_ns` of 0 does not block. The
  * poller counts as polling until redlock__io_read(). */
 void redlock__io_prepare_poll(struct redlock__io *io, enum redlock__poller poller,
                               enum redlock__poll_scope scope, int64_t until_ns, int64_t now_ns);
-/* Run the prepared poll. This needs no mutex. After a system suspend it may return up to one second
- * late. */
+/* Block on the descriptors recorded by redlock__io_prepare_poll() until an event, a wakeup or the
+ * deadline. A finite wait lasts at most one second, so that a system suspend is noticed. This needs
+ * no mutex. */
 void redlock__io_poll(struct redlock__io *io, enum redlock__poller poller);
-/* Handle the poll's events, pass replies to the engine, and run its timers. Return the time after
+/* Handle the events of a finished poll: clear its wakeup, pass replies to the engine, complete
+ * connects and report disconnects. Then run the engine's due timers. Return the time after
  * reading. */
 int64_t redlock__io_read(struct redlock__io *io, enum redlock__poller poller);
 /* Poll all sockets without blocking, then process replies and timers. */
@@ -63,7 +67,8 @@ void redlock__io_read_now(struct redlock__io *io);
 /* Return the time at which all sockets were last checked for input. */
 int64_t redlock__io_last_read_ns(const struct redlock__io *io);
 
-/* Collect the engine's dirty connections, and return true if redlock__io_flush() has work. */
+/* Take the engine's set of connections that have new output or may need opening or closing, and
+ * keep it for redlock__io_flush(). Return true if that function has work. */
 bool redlock__io_needs_flush(struct redlock__io *io);
 /* Return true if the poller has prepared a poll and has not yet read its results. */
 bool redlock__io_is_polling(const struct redlock__io *io, enum redlock__poller poller);

@@ -145,7 +145,8 @@ static void unref_and_unlock(struct redlock__lookup *lookup)
     free(lookup);
 }
 
-/* Run a resolver thread: call getaddrinfo(), store the result and wake the caller. */
+/* Run a resolver thread: call getaddrinfo(), store the addresses or the error, and write to the
+ * wakeup pipe. If the caller has abandoned the lookup, free it instead of writing. */
 static void *run_lookup(void *argument)
 {
     struct redlock__lookup *lookup = argument;

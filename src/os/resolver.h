@@ -37,8 +37,9 @@ bool redlock__addresses_contain(const struct redlock__addresses *addresses,
 
 struct redlock__lookup;
 
-/* Start resolving the endpoint's host. One byte is written to the non-blocking pipe `wake_fd` on
- * completion. Return NULL if memory or a thread is unavailable. */
+/* Start resolving the endpoint's host on a detached thread, which writes one byte to the
+ * non-blocking pipe `wake_fd` on completion. Return a lookup for the caller to free, or NULL if
+ * memory or a thread is unavailable. */
 struct redlock__lookup *redlock__lookup_new(const struct redlock__endpoint *endpoint, int wake_fd);
 
 /* Return false if the lookup is still running. Otherwise fill *addresses; if there are none, *error
@@ -46,11 +47,13 @@ struct redlock__lookup *redlock__lookup_new(const struct redlock__endpoint *endp
 bool redlock__lookup_result(struct redlock__lookup *lookup, struct redlock__addresses *addresses,
                             const char **error);
 
-/* Abandon a lookup, which may be NULL, without waiting. Its wake_fd is not used again. */
+/* Free a name lookup, which may be NULL, without waiting. A running lookup is freed by its thread
+ * when it ends, and does not use its wake_fd again. */
 void redlock__lookup_free(struct redlock__lookup *lookup);
 
-/* Return a non-blocking, close-on-exec stream socket, or -1 with errno set. On Linux, the
- * connection fails if data stays unacknowledged for `user_timeout_ms`. */
+/* Return a non-blocking, close-on-exec stream socket, or -1 with errno set. TCP sockets get
+ * TCP_NODELAY and keepalive. On Linux, they fail if data stays unacknowledged for
+ * `user_timeout_ms`. */
 int redlock__open_socket(int family, int64_t user_timeout_ms);
 
 /* Return true if a TCP socket is connected to itself. This can happen when the target is a local

@@ -22,9 +22,10 @@ int64_t redlock__wall_ns(void);
  * child, so detection needs no system call and the child cannot reuse the entropy. */
 struct redlock__process_state;
 
-/* Create the state for this process. Return NULL if memory or entropy is unavailable. */
+/* Allocate the state that detects fork() and buffers kernel entropy. The caller frees it. Return
+ * NULL if memory or entropy is unavailable. */
 struct redlock__process_state *redlock__process_state_new(void);
-/* Free the state, which may be NULL. */
+/* Unmap the fork detection state and entropy buffer. `process` may be NULL. */
 void redlock__process_state_free(struct redlock__process_state *process);
 /* Return true in the process that created the state, and false in a forked child. */
 bool redlock__is_same_process(const struct redlock__process_state *process);
@@ -40,7 +41,8 @@ struct redlock__notifier {
     bool raised;
 };
 
-/* Create the notifier's pipe. On failure, return false with both descriptors set to -1. */
+/* Create a non-blocking, close-on-exec pipe for waking a poll. On failure, return false with both
+ * descriptors set to -1. */
 bool redlock__notifier_open(struct redlock__notifier *notifier);
 /* Close the notifier's pipe if it is open. */
 void redlock__notifier_close(struct redlock__notifier *notifier);
@@ -65,8 +67,9 @@ void redlock__poll(struct pollfd *fds, unsigned count, int64_t timeout_ns);
 /* Create an epoll descriptor that watches `wake_fd`. Return false with errno set on failure.
  * Without epoll, set *loop_fd to -1 and return true. */
 bool redlock__loop_open(int *loop_fd, int wake_fd);
-/* Change the events registered for `fd` from `before` to `wanted` (POLLIN, POLLOUT, or 0 for none).
- * Return the events that are registered afterwards. */
+/* Change the events registered for `fd` in the epoll set `loop_fd` from `before` to `wanted`
+ * (POLLIN, POLLOUT, or 0 for none). Return `wanted`, or `before` on failure. Without epoll, only
+ * return `wanted`. */
 uint32_t redlock__loop_change(int loop_fd, int fd, uint32_t before, uint32_t wanted);
 
 /* ---- threads, descriptors, errors --------------------------------------- */

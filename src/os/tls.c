@@ -101,7 +101,8 @@ static bool is_certificate_alert(int alert)
            alert == SSL_AD_UNKNOWN_CA || alert == SSL_AD_ACCESS_DENIED;
 }
 
-/* Describe a fatal alert from the server. */
+/* Set the stream's error text from the server's fatal TLS alert, pointing out a missing or rejected
+ * client certificate. */
 static void describe_alert(struct redlock__tls_stream *stream, int alert)
 {
     const char *description = SSL_alert_desc_string_long(alert);
@@ -140,7 +141,8 @@ static void fail_stream(struct redlock__tls_stream *stream)
     stream->state = REDLOCK__TLS_FAILED;
 }
 
-/* Update the stream's state after an OpenSSL call returned `rc`. */
+/* Handle the result `rc` of an OpenSSL call: end the stream after close_notify, or fail it with a
+ * message after a fatal error. Clear OpenSSL's error queue. */
 static void handle_result(struct redlock__tls_stream *stream, int rc)
 {
     int error = SSL_get_error(stream->ssl, rc);
@@ -155,7 +157,9 @@ static void handle_result(struct redlock__tls_stream *stream, int rc)
 
 /* ---- client context ----------------------------------------------------- */
 
-/* Report an unusable file and return ERR_ARGUMENT. A system error takes precedence over `why`. */
+/* Explain in `text`, which may be NULL, why the certificate or key file of `option` is unusable,
+ * and return ERR_ARGUMENT. The reason is OpenSSL's queued error, preceded by `why` unless it is a
+ * system error. */
 static int refuse_file(char *text, size_t text_size, const char *option, const char *file,
                        const char *why)
 {
@@ -237,7 +241,8 @@ static int load_files(SSL_CTX *context, const struct redlock__tls_settings *sett
     return load_key(context, settings, text, text_size);
 }
 
-/* Record that the server requested a certificate. OpenSSL calls this only if none is suitable. */
+/* Record that the server requested a client certificate, and return 0 to continue without one.
+ * OpenSSL calls this only if none is suitable. */
 static int on_certificate_request(SSL *ssl, X509 **certificate, EVP_PKEY **key)
 {
     struct redlock__tls_stream *stream = SSL_get_app_data(ssl);
@@ -282,7 +287,8 @@ static int verify_certificate(X509_STORE_CTX *verification, void *argument)
     return X509_verify_cert(verification) == 1;
 }
 
-/* Create an OpenSSL client context that verifies servers. Return NULL on failure. */
+/* Create an OpenSSL client context that verifies servers and enforces the minimum TLS version,
+ * without renegotiation, compression or session caching. Return NULL on failure. */
 static SSL_CTX *new_context(const struct redlock__tls_settings *settings)
 {
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
@@ -342,7 +348,8 @@ void redlock__tls_free(struct redlock__tls *tls)
 
 /* ---- streams ------------------------------------------------------------ */
 
-/* Set the name to verify. A host name is also sent as SNI. Return false on failure. */
+/* Set the host name or IP address that the server's certificate must match, without any trailing
+ * dot. A host name is also sent as SNI. Return false on failure. */
 static bool set_name(struct redlock__tls_stream *stream, const char *name)
 {
     size_t len = strlen(name);

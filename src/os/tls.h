@@ -33,12 +33,14 @@ int redlock__tls_new(const struct redlock__tls_settings *settings, struct redloc
 /* Free a context, which may be NULL. */
 void redlock__tls_free(struct redlock__tls *tls);
 
-/* Create a stream to `host` and queue its ClientHello. Return NULL if out of memory. */
+/* Create an in-memory TLS stream and queue its ClientHello. The certificate is checked against the
+ * server_name option, or else `host`. The caller closes the stream. Return NULL if out of
+ * memory. */
 struct redlock__tls_stream *redlock__tls_open(struct redlock__tls *tls, const char *host);
 /* Free a stream, which may be NULL, without sending anything. */
 void redlock__tls_close(struct redlock__tls_stream *stream);
 
-/* Return the stream's current state. */
+/* Return whether the TLS stream is in its handshake, open, ended or failed. */
 enum redlock__tls_state redlock__tls_state(const struct redlock__tls_stream *stream);
 /* Return the error message of a failed stream. The stream owns the string. */
 const char *redlock__tls_error(const struct redlock__tls_stream *stream);
@@ -46,13 +48,16 @@ const char *redlock__tls_error(const struct redlock__tls_stream *stream);
  * likely cause. */
 const char *redlock__tls_explain_disconnect(const struct redlock__tls_stream *stream);
 
-/* Add received ciphertext to the stream, and advance the handshake. */
+/* Add received ciphertext to the stream, and advance an unfinished handshake. The stream fails if
+ * the peer does not speak TLS, the handshake fails or memory runs out. A failed stream ignores
+ * input. */
 void redlock__tls_feed(struct redlock__tls_stream *stream, const char *data, size_t len);
 /* Decrypt up to `size` bytes and return their number. After adding ciphertext, call this until it
  * returns 0, then check the state. */
 size_t redlock__tls_read(struct redlock__tls_stream *stream, char *to, size_t size);
-/* Encrypt at most one record and return the number of bytes consumed, or 0 if the stream is not
- * open. Send all earlier output first, so that the buffer stays bounded. */
+/* Encrypt at most one TLS record into the stream's output buffer. Return the number of bytes
+ * consumed, or 0 if the stream fails or is not open. Send all earlier output first, so that the
+ * buffer stays bounded. */
 size_t redlock__tls_write(struct redlock__tls_stream *stream, const char *data, size_t len);
 
 /* Return the unsent ciphertext and set *len. The pointer is valid until the stream changes. */
