@@ -21,8 +21,8 @@ void redlock__claim_table_destroy(struct redlock__claim_table *claims)
     redlock__timers_destroy(&claims->timers);
 }
 
-/* Give a claim a random value. The time is mixed in because clones of a virtual machine snapshot
- * may produce the same random bytes. */
+/* Generate the random value that an attempt stores at the lock's key. The time is mixed in because
+ * clones of a virtual machine snapshot may produce the same random bytes. */
 static void generate_value(struct redlock__claim_table *claims, struct redlock__claim *claim,
                            int64_t now_ns)
 {
@@ -164,8 +164,8 @@ uint32_t redlock__claim_table_unreleased_nodes(const struct redlock__claim_table
     return unreleased;
 }
 
-/* Record a reply to a release, set the retry time if one is needed, and let the waiter module send
- * a wake-up. */
+/* Record a reply to a release, and set a retry for one node timeout later if one is needed. If the
+ * release found waiting clients, wake one once a quorum no longer has the key. */
 static void handle_release_reply(struct redlock__claim_table *claims, struct redlock__claim *claim,
                                  uint32_t nodes, const struct redlock__conn_event *event,
                                  int64_t now_ns)
@@ -180,7 +180,9 @@ static void handle_release_reply(struct redlock__claim_table *claims, struct red
                                              now_ns);
 }
 
-/* Update a claim from a reply to a SET, fencing, extend or release command. */
+/* Update which nodes store an attempt's key or need a release, from a reply to a SET, fencing,
+ * extend or release command. A release reply may schedule a retry or wake a waiter. For a fenced
+ * acquire, remember the token, and recheck a node that reports lost fencing state. */
 static void apply_reply_to_claim(struct redlock__claim_table *claims, struct redlock__claim *claim,
                                  uint32_t nodes, const struct redlock__conn_event *event,
                                  int64_t now_ns)
@@ -212,7 +214,9 @@ static void apply_reply_to_claim(struct redlock__claim_table *claims, struct red
         redlock__claim_table_arm_timer(claims, claim, now_ns);
 }
 
-/* Update a claim from a reply or a disconnect. A timeout leaves the claim unchanged. */
+/* Update which nodes may store an attempt's key or need a release, from a reply or a disconnect. A
+ * reply may also trigger a release retry, a wake-up or a recheck of the node. Timeouts are
+ * ignored. */
 static void apply_event_to_claim(struct redlock__claim_table *claims, struct redlock__claim *claim,
                                  uint32_t nodes, const struct redlock__conn_event *event,
                                  int64_t now_ns)
@@ -233,8 +237,9 @@ static void apply_event_to_claim(struct redlock__claim_table *claims, struct red
     }
 }
 
-/* Pass a reply to a lease. Reject the grant of a node that lost its vote after the request was
- * sent, which usually happens because of the sample queued just before it. */
+/* Pass a node's vote to a lease, rejecting the grant of a node that became ineligible after the
+ * request was sent. If a grant arrives after the maximum TTL was lowered below the lease's TTL,
+ * fail the acquire with REDLOCK_ERR_TTL instead. */
 static void report_vote(const struct redlock__claim_table *claims, struct redlock__lease *lease,
                         struct redlock__lease_vote vote, int64_t now_ns)
 {

@@ -30,57 +30,64 @@ struct redlock__claim_table {
     void *entropy_context;
 };
 
-/* Free all claims without releasing their keys. */
+/* Free the state and timers that track the keys of all attempts, without releasing the keys on the
+ * nodes. */
 void redlock__claim_table_destroy(struct redlock__claim_table *claims);
 
-/* Create a claim for a lease with the hexadecimal `value`, or with a random value if that is NULL.
- * The table owns the claim. Returns NULL if out of memory. */
+/* Create a claim, which tracks the keys that a lease writes with one value: the hexadecimal
+ * `value`, or a random one if that is NULL. The table owns the claim. Returns NULL if out of
+ * memory. */
 struct redlock__claim *redlock__claim_table_add(struct redlock__claim_table *claims,
                                                 struct redlock__lease *lease, const char *value,
                                                 int64_t now_ns);
 
-/* Free a claim if it has no lease, pending request or outstanding release. */
+/* Unlink and free the state that tracks an attempt's keys, with its timer and key reference, if it
+ * has no lease, pending request or outstanding release. */
 void redlock__claim_table_free_if_done(struct redlock__claim_table *claims,
                                        struct redlock__claim *claim);
 
-/* Return the claim at `index` among the claims with outstanding releases, or NULL after the last
- * one. */
+/* Enumerate the attempts whose keys are still being released. Returns the state of the one at
+ * `index`, or NULL after the last one. */
 struct redlock__claim *redlock__claim_table_releasing_at(const struct redlock__claim_table *claims,
                                                          uint32_t index);
 
-/* Set a claim's timer for its next release retry or expiry, or stop it if no release is
- * outstanding. A due release that could not be queued is retried after one node timeout. */
+/* Set the timer for the next release retry or the expiry of an attempt's keys, or stop it if no
+ * release is outstanding. A due release that could not be queued on a connected node is retried
+ * after one node timeout. */
 void redlock__claim_table_arm_timer(struct redlock__claim_table *claims,
                                     struct redlock__claim *claim, int64_t now_ns);
 
-/* Mark a claim's keys as needing a release, without sending it. An exported claim is kept for
- * longer, because another process may have extended the lock. */
+/* Mark the keys written by an attempt as needing a release, without sending it. The release of an
+ * exported lock is retried for longer, because another process may have extended it. */
 void redlock__claim_table_abandon(struct redlock__claim_table *claims,
                                   struct redlock__claim *claim);
 
-/* Queue a release on `nodes`, followed by a wake-up if other clients are known to wait. round_no is
- * 0 for a background release. Returns the nodes that accepted the request. */
+/* Queue a release on `nodes`. If the lock was held and no local lease takes over, also wake a
+ * waiting client or make the release check for one. round_no is 0 for a background release. Returns
+ * the nodes on which it was queued. */
 uint32_t redlock__claim_table_send_release(struct redlock__claim_table *claims,
                                            struct redlock__claim *claim, uint32_t round_no,
                                            uint32_t nodes, int64_t now_ns);
 
-/* Send a claim's due releases to the connected nodes that the throttle allows, and re-arm its
- * timer. */
+/* Queue the due background releases of an attempt's keys on the connected nodes without a long
+ * backlog, and re-arm the retry timer. */
 void redlock__claim_table_send_due_releases(struct redlock__claim_table *claims,
                                             struct redlock__claim *claim, int64_t now_ns);
 
-/* Handle the claim timers that are due: retry releases and free expired claims. */
+/* Retry the background releases whose timers are due. Give up on keys that must have expired, and
+ * free their state once nothing refers to it. */
 void redlock__claim_table_handle_deadline(struct redlock__claim_table *claims, int64_t now_ns);
 
-/* Send the due releases of all claims without waiting for their timers. Call this when a node
- * connects. */
+/* Queue all background releases that are ready to send, without waiting for their timers, and give
+ * up on keys that must have expired. Call this when a node connects. */
 void redlock__claim_table_retry_releases(struct redlock__claim_table *claims, int64_t now_ns);
 
 /* Return the nodes that have yet to confirm a release, ignoring delayed retries. */
 uint32_t redlock__claim_table_unreleased_nodes(const struct redlock__claim_table *claims);
 
-/* Apply a reply, timeout or disconnect to the request's claim, and pass the vote to its lease. May
- * free the claim. */
+/* Apply a lock request's reply, timeout or disconnect to the state of the attempt's keys, then pass
+ * the vote to its lease, if any, and schedule the lease. A PTTL reply instead checks the other
+ * owner's TTL and may advance the next retry. Frees the attempt's state once it is unused. */
 void redlock__claim_table_handle_event(struct redlock__claim_table *claims, uint32_t node,
                                        const struct redlock__conn_event *event, int64_t now_ns);
 

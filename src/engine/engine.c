@@ -66,8 +66,9 @@ void redlock__engine_free(struct redlock__engine *engine)
     free(engine);
 }
 
-/* Pass an event for a server info or membership request on node i to the monitor, and advance any
- * administrative call. */
+/* Pass the outcome of a server info or membership request on node i to the monitor, which decides
+ * whether nodes can vote, and advance any administrative call. INFO server also refreshes the
+ * node's identity for routing wake-ups. */
 static void handle_monitor_event(struct redlock__engine *engine, uint32_t i,
                                  const struct redlock__conn_event *event, int64_t now_ns)
 {
@@ -77,8 +78,8 @@ static void handle_monitor_event(struct redlock__engine *engine, uint32_t i,
     redlock__provision_advance(&engine->provision, now_ns);
 }
 
-/* React to a change in node i's connection phase: log it, update eligibility, and resume the
- * releases, leases and inspections that waited for it. */
+/* React when node i's connection changes state: log a connect or failure, update which nodes can
+ * vote, and resume the releases, leases, inspections and administrative call that waited for it. */
 static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
     struct redlock__conn *conn = engine->conns.slots[i];
@@ -108,8 +109,8 @@ static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int6
     redlock__provision_advance(&engine->provision, now_ns);
 }
 
-/* Route each event of node i to the module that sent the request, then handle any phase change.
- * Returns false if there was neither. */
+/* Route each reply, timeout or dropped request of node i to the module that sent it, then handle
+ * any change of connection state. Returns false if there was neither. */
 static bool dispatch_node_events(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
     struct redlock__conn *conn = engine->conns.slots[i];
@@ -138,7 +139,8 @@ static bool dispatch_node_events(struct redlock__engine *engine, uint32_t i, int
     return progress;
 }
 
-/* Deliver the events of all auxiliary connections. Returns false if there were none. */
+/* Process the replies, timeouts and state changes of the connections used for WAIT and BLPOP.
+ * Returns false if there were none. */
 static bool dispatch_aux_events(struct redlock__engine *engine, int64_t now_ns)
 {
     bool more = redlock__replica_wait_dispatch(&engine->replicas, now_ns);
@@ -171,8 +173,8 @@ uint32_t redlock__engine_conn_node(const struct redlock__engine *engine, uint32_
     return i < engine->conns.node_count ? i : engine->conns.aux[i - engine->conns.node_count].node;
 }
 
-/* Return the earliest time among the alarm, the lease timers and the claim timers. Connection
- * deadlines are excluded. */
+/* Return the earliest time among the lease timers, the background release timers and the timer that
+ * the other modules share. Connection deadlines are excluded. */
 static int64_t next_timer(const struct redlock__engine *engine)
 {
     return redlock__min(engine->alarm.deadline_ns,
@@ -202,7 +204,8 @@ static bool run_due_timers(struct redlock__engine *engine, int64_t now_ns)
     return true;
 }
 
-/* Deliver the events of all main connections. Returns false if there were none. */
+/* Process the replies, timeouts and state changes of each node's main connection, which excludes
+ * those for WAIT and BLPOP. Returns false if there were none. */
 static bool dispatch_events(struct redlock__engine *engine, int64_t now_ns)
 {
     bool any = false;
@@ -403,8 +406,9 @@ struct redlock__engine *redlock__engine_new(const struct redlock__engine_config 
     return engine;
 }
 
-/* Return the latest time to start the first attempt of a timed wait, or REDLOCK__NEVER for other
- * acquires. Even a wait shorter than the connect timeout thus gets per-node results. */
+/* Return the latest start for the first attempt of a timed acquire: one node timeout or a quarter
+ * of the wait before its end, whichever is less. Even a wait shorter than the connect timeout thus
+ * gets per-node results. Returns REDLOCK__NEVER for other acquires. */
 static int64_t latest_attempt_start(const struct redlock__engine *engine,
                                     const struct redlock__lease *lease, int64_t now_ns)
 {

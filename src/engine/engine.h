@@ -62,15 +62,17 @@ void redlock__engine_free(struct redlock__engine *engine);
 uint32_t redlock__engine_slow_nodes(const struct redlock__engine *engine);
 /* Return the number of acquire and release rounds that have no verdict yet. */
 uint32_t redlock__engine_open_rounds(const struct redlock__engine *engine);
-/* Return the number of connection slots in use, including auxiliary connections. */
+/* Return the upper bound of the connection indexes: one for each node, followed by those for WAIT
+ * and BLPOP connections, some of which may be unused. */
 uint32_t redlock__engine_conn_count(const struct redlock__engine *engine);
 
 /* Return the node that connection i leads to. Main connections have the same index as their nodes,
  * and auxiliary connections follow them. */
 uint32_t redlock__engine_conn_node(const struct redlock__engine *engine, uint32_t i);
 
-/* Return connection i, or NULL for an unused auxiliary slot. The driver takes tasks and output from
- * the connection, but must report input and failures through the engine. */
+/* Return connection i, or NULL if that index is unused. The I/O driver takes connect and close
+ * requests and output from the connection, but must report input and failures through the
+ * engine. */
 struct redlock__conn *redlock__engine_conn(const struct redlock__engine *engine, uint32_t i);
 
 /* Replace the credentials of every connection to node `i`. The strings are borrowed. */
@@ -96,8 +98,8 @@ void redlock__engine_handle_deadline(struct redlock__engine *engine, int64_t now
  * may be early, but is never late. */
 int64_t redlock__engine_next_deadline(const struct redlock__engine *engine);
 
-/* Return and clear the mask of nodes with new output. REDLOCK__ALL_DIRTY is set if the driver must
- * check every connection for output and tasks. */
+/* Return and clear the mask of nodes with new output. REDLOCK__ALL_DIRTY is set if the I/O driver
+ * must check every connection for output and for connect or close requests. */
 uint32_t redlock__engine_take_dirty(struct redlock__engine *engine);
 
 /* Return true if a request or handshake awaits a reply. Blocking waits for wake-ups are
@@ -110,14 +112,16 @@ bool redlock__engine_is_flushing(const struct redlock__engine *engine);
 
 /* ---- Interface for the API layer ---- */
 
-/* Start an acquire. The caller has validated the key and the TTL (options.h). Returns 0,
- * REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. The outcome appears in lease->result. */
+/* Create a lease in *lease and start its acquire without blocking. The caller has validated the key
+ * and the TTL (options.h). Returns 0, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. The outcome appears
+ * in lease->result. A single attempt is REDLOCK_BUSY at once if another local lease holds or awaits
+ * the key. */
 int redlock__engine_acquire(struct redlock__engine *engine, const void *key, size_t key_len,
                             const struct redlock__lease_config *config, int64_t now_ns,
                             struct redlock__lease **lease);
 
-/* Create an IMPORTED lease from a parsed token without contacting the nodes. Returns 0,
- * REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */
+/* Create a lease in *lease for a lock that another process exported, without contacting the nodes.
+ * It is not valid until an extend succeeds. Returns 0, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */
 int redlock__engine_import(struct redlock__engine *engine, const void *key, size_t key_len,
                            const struct redlock__token *token,
                            const struct redlock__lease_config *config, int64_t now_ns,
@@ -141,17 +145,17 @@ void redlock__engine_stop(struct redlock__engine *engine, struct redlock__lease 
 /* Stop renewal. Returns true if the lease can be exported without waiting for replies. */
 bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__lease *lease,
                             int64_t now_ns);
-/* Return true while a detach must wait: for a renewal, for grants that would still count, or for
- * a native extend that the importer must not overtake. */
+/* Return true while passing the lock to another process must wait: for an extend round, for acquire
+ * replies that would still count, or for a SET IFEQ extend that the importer must not overtake. */
 bool redlock__engine_detach_pending(const struct redlock__lease *lease);
 
-/* Fill `token` with the state that another process needs to import the lease, and mark the claim as
- * exported. */
+/* Fill `token` with the state that another process needs to import the lease. Also mark the lock as
+ * shared, so that this client does not shorten its TTL or delete its keys after a loss. */
 void redlock__engine_export(const struct redlock__engine *engine,
                             const struct redlock__lease *lease, struct redlock__token *token);
 
-/* Free a lease and let the next local waiter proceed. Its keys are released in the background
- * unless leave_keys is true. */
+/* Free a lease and let the next local waiter proceed. Unless leave_keys is true, cancel its
+ * operation and release its keys in the background. */
 void redlock__engine_free_lease(struct redlock__engine *engine, struct redlock__lease *lease,
                                 bool leave_keys, int64_t now_ns);
 
@@ -174,11 +178,13 @@ bool redlock__engine_pull_log(struct redlock__engine *engine, int *level,
 int redlock__engine_inspect(struct redlock__engine *engine, const void *key, size_t key_len,
                             int64_t now_ns, struct redlock__inspection **inspection);
 
-/* Give up an inspection. It is freed as soon as no pending request refers to it. */
+/* Give up a query of a key's owner and TTL. It is freed as soon as no pending request refers to
+ * it. */
 void redlock__engine_free_inspection(struct redlock__engine *engine,
                                      struct redlock__inspection *inspection);
-/* Check a finished inspection of a held or imported lease's key. Marks the nodes that store the
- * lease's value in inspection->nodes. Returns REDLOCK_OK, REDLOCK_LOST or REDLOCK_NO_QUORUM. */
+/* Check from a finished inspection that a quorum still stores a held or imported lease's value, and
+ * mark those nodes in inspection->nodes. Nodes that granted the lock late or have restarted do not
+ * count. Returns REDLOCK_OK, REDLOCK_LOST, or REDLOCK_NO_QUORUM if too few replied to decide. */
 int redlock__engine_verify(const struct redlock__engine *engine, const struct redlock__lease *lease,
                            struct redlock__inspection *inspection);
 
@@ -189,8 +195,9 @@ int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns,
 /* Return the reason why node i cannot vote, or REDLOCK_VOTE_NONE. The address is left empty. */
 redlock_node_result redlock__engine_readiness(const struct redlock__engine *engine, uint32_t i);
 
-/* Start an administrative call, which is complete when its `done` field is set. On failure, returns
- * NULL and sets *rc to REDLOCK_ERR_MEMORY, or to REDLOCK_ERR_STATE if another call is running. */
+/* Start a call from redlock_admin.h, such as initializing or replacing nodes. It is complete when
+ * its `done` field is set. On failure, returns NULL and sets *rc to REDLOCK_ERR_MEMORY, or to
+ * REDLOCK_ERR_STATE if another call is running. */
 struct redlock__admin_call *redlock__engine_start_admin(struct redlock__engine *engine,
                                                         const struct redlock__admin_config *config,
                                                         int64_t now_ns, int *rc);

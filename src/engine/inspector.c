@@ -187,8 +187,9 @@ static void query_node(struct redlock__inspector *inspector, struct redlock__ins
     redlock__bytes_free(&pttl);
 }
 
-/* Query all connected nodes and report the others as down. Does nothing if the inspection has
- * started, and postpones it until its start deadline while handshakes are in progress. */
+/* Queue GET and PTTL for the key on all connected nodes, and report the others as down. Does
+ * nothing if the inspection has started or was given up. While handshakes are in progress,
+ * postpones it until its start deadline at the latest. */
 static void start_inspection(struct redlock__inspector *inspector,
                              struct redlock__inspection *inspection, int64_t now_ns)
 {

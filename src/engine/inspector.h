@@ -31,8 +31,9 @@ struct redlock__inspection {
 void redlock__inspection_summarize(const struct redlock__inspection *inspection, uint32_t quorum,
                                    redlock_inspection *summary);
 
-/* Check that `quorum` of the `counted` nodes store `owner`, and mark these nodes as OURS.
- * Returns REDLOCK_OK, REDLOCK_LOST, or REDLOCK_NO_QUORUM if too few replied to decide. */
+/* Check that `quorum` of the `counted` nodes store `owner`, and mark these nodes as OURS. Returns
+ * REDLOCK_OK, REDLOCK_LOST, or REDLOCK_NO_QUORUM if too few replied to decide. Other nodes that
+ * store `owner` are marked as INELIGIBLE. */
 int redlock__inspection_verify(struct redlock__inspection *inspection, const char *owner,
                                uint32_t counted, uint32_t quorum);
 
@@ -52,15 +53,18 @@ void redlock__inspector_destroy(struct redlock__inspector *inspector);
 void redlock__inspector_free_if_done(struct redlock__inspector *inspector,
                                      struct redlock__inspection *inspection);
 
-/* Create an inspection of `key`, which starts once the handshakes finish or its start deadline
- * passes. Returns REDLOCK_OK or REDLOCK_ERR_MEMORY. */
+/* Create a query of the owner and TTL of `key` in *created, reconnecting at once if a quorum
+ * requires it. The query starts once the handshakes finish or a timeout passes. Returns REDLOCK_OK
+ * or REDLOCK_ERR_MEMORY. */
 int redlock__inspector_add(struct redlock__inspector *inspector, const void *key, size_t key_len,
                            int64_t now_ns, struct redlock__inspection **created);
 
-/* Start the inspections that no longer need to wait for connections. */
+/* Queue GET and PTTL for the key inspections that no longer need to wait for connections, and
+ * re-arm the timer for the others. */
 void redlock__inspector_start_waiting(struct redlock__inspector *inspector, int64_t now_ns);
 
-/* Record the outcome of an inspection's GET or PTTL on `node`. May free an abandoned inspection. */
+/* Record the outcome of an inspection's GET or PTTL on `node`, and warn once about a TTL above the
+ * maximum. Frees the inspection if the caller gave it up and this was its last request. */
 void redlock__inspector_handle_event(struct redlock__inspector *inspector, uint32_t node,
                                      const struct redlock__conn_event *event, int64_t now_ns);
 

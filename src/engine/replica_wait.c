@@ -18,13 +18,14 @@ enum {
     ONLY_NODE = 0
 };
 
-/* Return true if the replica slot has a connection that has completed its handshake. */
+/* Return true if this entry of the WAIT connection pool has a connection that has completed its
+ * handshake. */
 static bool slot_is_connected(const struct redlock__replica_slot *slot)
 {
     return slot->aux != NULL && redlock__conn_phase(slot->aux->conn) == REDLOCK__CONN_READY;
 }
 
-/* Return a connected replica slot that is not busy, or NULL. */
+/* Return an entry of the WAIT connection pool that is connected and not busy, or NULL. */
 static struct redlock__replica_slot *find_free_slot(struct redlock__replica_wait *replicas)
 {
     for (uint32_t i = 0; i < REDLOCK__REPLICA_SLOTS; i++)
@@ -33,7 +34,8 @@ static struct redlock__replica_slot *find_free_slot(struct redlock__replica_wait
     return NULL;
 }
 
-/* Mark a replica slot as not busy and start its idle timeout. */
+/* Mark a pooled WAIT connection as available, and arm the timer that closes it after IDLE_MS
+ * without use. */
 static void mark_slot_idle(struct redlock__replica_wait *replicas,
                            struct redlock__replica_slot *slot, int64_t now_ns)
 {
@@ -42,8 +44,8 @@ static void mark_slot_idle(struct redlock__replica_wait *replicas,
     redlock__alarm_schedule(replicas->alarm, slot->idle_until_ns);
 }
 
-/* Open a connection in an unused replica slot, if there is one. If an idle slot is not connected
- * yet, skip its reconnect backoff instead. */
+/* Open another connection for WAIT, if the pool has room. If an idle one is not connected yet, skip
+ * its reconnect backoff instead. */
 static void open_slot(struct redlock__replica_wait *replicas, int64_t now_ns)
 {
     int64_t wait_ns = redlock__ms_to_ns(replicas->timeout_ms);
@@ -86,7 +88,8 @@ bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
     return false;
 }
 
-/* Return true if the lease is queued for a replica slot and could begin its round now. */
+/* Return true if the lease is queued for a WAIT connection and could otherwise begin its attempt or
+ * extend now. */
 static bool is_waiting_for_slot(const struct redlock__lease *lease, int64_t now_ns)
 {
     if (lease->replica_ticket == 0)
@@ -96,7 +99,8 @@ static bool is_waiting_for_slot(const struct redlock__lease *lease, int64_t now_
             redlock__queue_next_attempt(lease->key) <= now_ns);
 }
 
-/* Schedule the lease that has waited longest for a replica slot, if any. */
+/* Schedule the lease that has waited longest for a WAIT connection and is ready to use it, if
+ * any. */
 static void schedule_next_lease(struct redlock__replica_wait *replicas, int64_t now_ns)
 {
     struct redlock__lease *first = NULL, *lease;
@@ -140,8 +144,8 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
     return UINT32_C(1) << ONLY_NODE;
 }
 
-/* Queue WAIT on the replica slot's connection after a successful write. Returns false if it could
- * not be queued. */
+/* Queue WAIT for the required replicas on the connection on which a SET or extend just succeeded.
+ * Returns false if it could not be queued. */
 static bool send_wait(struct redlock__replica_wait *replicas, struct redlock__replica_slot *slot,
                       struct redlock__claim *claim, int64_t now_ns)
 {
@@ -161,8 +165,8 @@ static bool send_wait(struct redlock__replica_wait *replicas, struct redlock__re
     return sent;
 }
 
-/* Pass the outcome of WAIT to the lease as the node's vote. Too few acknowledgements count as an
- * error. */
+/* Pass the outcome of WAIT to the lease as the node's vote on the preceding write, and schedule the
+ * lease. Too few acknowledgements count as an error. */
 static void report_wait_vote(struct redlock__replica_wait *replicas,
                              const struct redlock__replica_slot *slot,
                              struct redlock__conn_event *event, int64_t now_ns)
@@ -188,8 +192,9 @@ static void report_wait_vote(struct redlock__replica_wait *replicas,
     redlock__lease_table_schedule(replicas->leases, claim->lease);
 }
 
-/* Handle a reply, timeout or disconnect for WAIT: vote once, and make the replica slot idle when
- * the request ends. May free the claim. */
+/* Handle a reply, timeout or disconnect for WAIT: pass the first outcome to the lease as its vote,
+ * and return the connection to the pool when the request ends. Frees the attempt's state if nothing
+ * else refers to it. */
 static void handle_wait_event(struct redlock__replica_wait *replicas,
                               struct redlock__replica_slot *slot, struct redlock__conn_event *event,
                               int64_t now_ns)
@@ -206,8 +211,10 @@ static void handle_wait_event(struct redlock__replica_wait *replicas,
     redlock__claim_table_free_if_done(replicas->claims, claim);
 }
 
-/* Handle the outcome of a SET or extend on a replica slot. Send WAIT after a timely success, and
- * release a key that was set after its claim was abandoned. May free the claim. */
+/* Handle the outcome of a SET or extend that replicas must acknowledge. After a timely success,
+ * queue WAIT, which supplies the vote. Otherwise report the outcome, and return the connection to
+ * the pool when the request ends. A key that was set after its release began is released again. May
+ * free the attempt's state. */
 static void handle_write_event(struct redlock__replica_wait *replicas,
                                struct redlock__replica_slot *slot,
                                struct redlock__conn_event *event, int64_t now_ns)
@@ -238,8 +245,8 @@ static void handle_write_event(struct redlock__replica_wait *replicas,
     redlock__claim_table_free_if_done(replicas->claims, claim);
 }
 
-/* Check that the main connection and the replica slot's connection reach the same server process.
- * If the run IDs differ, fail the connection with the older server info. */
+/* Check that the main connection and a WAIT connection reach the same server process. If both are
+ * connected and the run IDs differ, fail the one with the older server info. */
 static void drop_stale_connection(struct redlock__replica_wait *replicas,
                                   const struct redlock__replica_slot *slot, int64_t now_ns)
 {
@@ -257,8 +264,9 @@ static void drop_stale_connection(struct redlock__replica_wait *replicas,
     replicas->conns->dirty |= REDLOCK__ALL_DIRTY;
 }
 
-/* Process the events of a replica slot's connection, and schedule the next lease if the slot became
- * free. Returns true after any event or phase change. */
+/* Process the events of a pooled WAIT connection, and schedule the next lease if it became
+ * available. If it reaches a different server process than the main connection, fail the older of
+ * the two. Returns true after any event or change of connection state. */
 static bool dispatch_slot_events(struct redlock__replica_wait *replicas,
                                  struct redlock__replica_slot *slot, int64_t now_ns)
 {

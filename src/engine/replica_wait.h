@@ -43,25 +43,28 @@ struct redlock__replica_wait {
     struct redlock__replica_slot slots[REDLOCK__REPLICA_SLOTS];
 };
 
-/* Return true if the lease may begin its round: a replica slot is free, the node is down, or the
- * lease cannot wait any longer. Otherwise queue the lease and try to open another connection. */
+/* Return true if the lease may begin its attempt or extend: no replicas are required, a WAIT
+ * connection is free, the node is down, or the lease cannot wait any longer. Otherwise queue the
+ * lease and try to open another connection. */
 bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
                                  struct redlock__lease *lease, int64_t now_ns);
 
-/* Queue a SET or EXTEND on a free replica slot. WAIT follows if it succeeds. Returns the node's
- * mask, or 0 if the request could not be queued. */
+/* Queue a SET or EXTEND on a free pooled connection and mark that connection as busy. WAIT follows
+ * if the write succeeds. Returns the single node's mask, or 0 if the request could not be
+ * queued. */
 uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
                                     struct redlock__claim *claim, enum redlock__command command,
                                     uint32_t round_no, int64_t ttl_ms, int64_t now_ns);
 
-/* Process the events of all replica slots' connections. Returns false if there were none. */
+/* Process the replies, timeouts and state changes of all WAIT connections, and schedule leases for
+ * those that became free. Returns false if nothing happened. */
 bool redlock__replica_wait_dispatch(struct redlock__replica_wait *replicas, int64_t now_ns);
 
-/* Return true if any replica slot awaits the reply to a write or to WAIT. */
+/* Return true if any pooled WAIT connection awaits the reply to a write or to WAIT. */
 bool redlock__replica_wait_has_pending(const struct redlock__replica_wait *replicas);
 
-/* Close the connections that have been idle for too long, and re-arm the alarm for the other idle
- * ones. */
+/* Close the WAIT connections that have been idle for too long, and re-arm the timer for the other
+ * idle ones. */
 void redlock__replica_wait_handle_deadline(struct redlock__replica_wait *replicas, int64_t now_ns);
 
 #endif

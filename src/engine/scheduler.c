@@ -134,8 +134,9 @@ static void record_unsent_reasons(struct redlock__scheduler *scheduler,
     }
 }
 
-/* Refresh the lease's quorum and check its operation against the nodes' configuration. On a config
- * mismatch, unavailable fencing or excessive TTL, fail the operation and return false. */
+/* Refresh the lease's quorum and check its operation against the nodes' configuration. Fail the
+ * operation and return false if ttl_ms exceeds the maximum, an acquire needs unavailable fencing,
+ * or the nodes are misconfigured and the client has never held a lock. */
 static bool check_membership(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                              int64_t ttl_ms)
 {
@@ -158,8 +159,9 @@ static bool check_membership(struct redlock__scheduler *scheduler, struct redloc
     return true;
 }
 
-/* Create a claim with a new value and send it to every node that can vote (Redlock steps 1 and 2).
- * Fails the acquire if the configuration or a resource limit prevents this. */
+/* Take local ownership of the key, and queue a SET or fenced acquire with a new random value on
+ * every node that can vote (Redlock steps 1 and 2). If they are fewer than a quorum, the attempt
+ * fails without sending it. A configuration error or resource limit fails the whole acquire. */
 static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                           int64_t now_ns)
 {
@@ -197,7 +199,8 @@ static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__
     report_unsent(scheduler, lease, sent, now_ns);
 }
 
-/* Vote for the distrusted nodes in the extend round, as if they had no key. */
+/* Cast a "no key" vote in the extend round for the nodes that restarted and may have restored the
+ * key from a snapshot. This may decide the round or lose the lease. */
 static void report_distrusted(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                               int64_t now_ns)
 {
@@ -212,8 +215,10 @@ static void report_distrusted(struct redlock__scheduler *scheduler, struct redlo
         redlock__lease_handle_vote(lease, &vote, now_ns);
 }
 
-/* Open an extend round and send it to the connected nodes that are neither distrusted nor capped.
- * Sends nothing if they cannot form a quorum. */
+/* Open an extend round and queue it on the connected nodes, except where the key may come from a
+ * snapshot or a delayed extend could shorten it. If the rest cannot form a quorum, the round fails
+ * unsent. A renewal is limited to the maximum TTL. A manual extend fails if it exceeds that or the
+ * nodes are misconfigured. */
 static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                          int64_t now_ns)
 {
@@ -245,8 +250,8 @@ static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__l
     report_unsent(scheduler, lease, sent | lease->claim->distrusted, now_ns);
 }
 
-/* Open a release round, abandon the claim and send the release to the connected nodes that may have
- * the key. */
+/* Open a release round and queue the release on the connected nodes that may have the key. Skipped
+ * nodes count as failures, and are released later in the background if they may have the key. */
 static void begin_release(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                           int64_t now_ns)
 {
@@ -273,8 +278,9 @@ static bool others_may_hold(const struct redlock__lease *lease, const struct red
     return claim->exported && lease->state == REDLOCK__LEASE_LOST;
 }
 
-/* Separate a lease from its claim and release the keys in the background (Redlock step 5), unless
- * another process may hold them. Also query the other owner's TTL if the lease requested it. */
+/* Separate a lease from the keys that it wrote, if any, and release them in the background (Redlock
+ * step 5), unless the lease is lost and another process may hold them. Also query the other owner's
+ * TTL if the lease requested it. */
 static void drop_claim(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                        int64_t now_ns)
 {
@@ -296,7 +302,8 @@ static void drop_claim(struct redlock__scheduler *scheduler, struct redlock__lea
     redlock__claim_table_free_if_done(scheduler->claims, claim);
 }
 
-/* Set a held lock's key again, in the background, on the voters that reported it missing. */
+/* Queue a background SET NX of a held lock's key on the nodes that reported it missing, can vote
+ * and have no SET pending. */
 static void refill_missing_keys(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                                 int64_t now_ns)
 {
@@ -334,9 +341,9 @@ static bool await_replica_slot(struct redlock__scheduler *scheduler, struct redl
            !redlock__replica_wait_admit(scheduler->replicas, lease, now_ns);
 }
 
-/* Return true if a round should stop waiting for connections: the start deadline has passed, no
- * handshake is in progress, or a quorum of `counted` is connected after the grace period. Otherwise
- * schedule a recheck. */
+/* Return true if an operation should stop waiting for connections: start_deadline_ns has passed, no
+ * handshake is in progress, or a quorum of the nodes in `counted` is connected and the initial wait
+ * for slower nodes is over. Otherwise schedule a recheck. */
 static bool can_start_round(struct redlock__scheduler *scheduler, uint32_t counted,
                             int64_t start_deadline_ns, int64_t now_ns)
 {
@@ -352,8 +359,9 @@ static bool can_start_round(struct redlock__scheduler *scheduler, uint32_t count
     return false;
 }
 
-/* Begin the release or extend round that the lease requested. Returns false if there is none, or if
- * it must wait for connections or the throttle. */
+/* Begin the release or extend that the lease requested. Returns false if there is none, or if it
+ * must wait for connections or for other renewals. An extend with a shorter TTL lowers the lease's
+ * deadline even if it must wait. */
 static bool try_begin_round(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                             int64_t now_ns)
 {
@@ -378,7 +386,9 @@ static bool try_begin_round(struct redlock__scheduler *scheduler, struct redlock
     return true;
 }
 
-/* Perform one action from the lease's `wants`. Returns false if none can be performed now. */
+/* Perform the first action that the lease has requested: clean up its keys, set missing keys again,
+ * commit its fencing token, or begin a release or extend. Returns false if none can be performed
+ * now. */
 static bool perform_next_action(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                                 int64_t now_ns)
 {
@@ -402,8 +412,9 @@ static bool perform_next_action(struct redlock__scheduler *scheduler, struct red
     return try_begin_round(scheduler, lease, now_ns);
 }
 
-/* Before an acquire is refused because of the membership records, read them again: an idle client
- * does not notice `redlock init`. Return true while the lease must wait for the replies. */
+/* Before an acquire is refused for an excessive TTL or unavailable fencing, read the configuration
+ * stored on the nodes once more: an idle client does not notice `redlock init`. Returns true while
+ * the lease must wait for the replies, at most until its start deadline. */
 static bool await_fresh_records(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                                 int64_t now_ns)
 {
@@ -423,8 +434,9 @@ static bool await_fresh_records(struct redlock__scheduler *scheduler, struct red
     return true;
 }
 
-/* Return true if a waiting lease can begin an attempt: it heads its queue, its delay is over and
- * the connections are ready. Schedules a recheck if it must wait for a known time. */
+/* Return true if a waiting lease can begin an attempt: it is next in line for its key, its delay is
+ * over and it need not wait for connections. May schedule a recheck, reread the nodes'
+ * configuration or queue the lease for a WAIT connection. */
 static bool may_attempt(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                         int64_t now_ns)
 {
@@ -447,8 +459,9 @@ static bool may_attempt(struct redlock__scheduler *scheduler, struct redlock__le
            !await_replica_slot(scheduler, lease, now_ns);
 }
 
-/* Add the lease to its key's queue or remove it, according to its state, and schedule the head. A
- * lease that found the lock busy stays at the head. */
+/* Add a waiting lease to its key's local queue, at the head if it found the lock busy. Remove a
+ * releasing, lost or ended lease. Either gives up local ownership of the key. Then schedule the
+ * head of the queue if it is another lease. */
 static void update_key_queue(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                              int64_t now_ns)
 {
@@ -520,8 +533,8 @@ static void explain_wait_timeout(struct redlock__scheduler *scheduler, struct re
     record_unsent_reasons(scheduler, lease, REDLOCK__CMD_SET, 0);
 }
 
-/* Start the renewals that are due within BATCH_WINDOW_MS now, so that their requests share socket
- * writes. */
+/* Schedule the renewals that are due within both BATCH_WINDOW_MS and TTL / 64 now, so that their
+ * requests share socket writes. Stops at the first lease timer that is not such a renewal. */
 static void batch_renewals(struct redlock__scheduler *scheduler, int64_t now_ns)
 {
     int64_t soon_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(BATCH_WINDOW_MS));

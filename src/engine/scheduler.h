@@ -36,7 +36,8 @@ struct redlock__scheduler {
  * and at most one node timeout. */
 void redlock__scheduler_start_grace(struct redlock__scheduler *scheduler, int64_t now_ns);
 
-/* Handle the lease timers that are due and put their leases on the work list, together with
+/* Handle the lease timers that are due (acquire timeouts, retries, expiry and renewals), and queue
+ * their leases to run. A due renewal reconnects nodes if its quorum needs them, and brings forward
  * renewals that are almost due. */
 void redlock__scheduler_handle_deadline(struct redlock__scheduler *scheduler, int64_t now_ns);
 

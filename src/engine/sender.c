@@ -48,8 +48,8 @@ struct request {
     struct redlock__claim_value_text value;
 };
 
-/* Return the preferred native method for `command` among the `available` REDLOCK__CAN_* bits, or
- * BY_SCRIPT if there is none. */
+/* Return the preferred way to extend (SET IFEQ) or release (DELIFEQ, then DELEX) among the
+ * `available` REDLOCK__CAN_* bits, or BY_SCRIPT if there is none. */
 static enum method best_method(uint32_t available, enum redlock__command command)
 {
     if (command == REDLOCK__CMD_EXTEND)
@@ -59,7 +59,9 @@ static enum method best_method(uint32_t available, enum redlock__command command
     return (available & REDLOCK__CAN_DELEX) != 0 ? BY_DELEX : BY_SCRIPT;
 }
 
-/* Return the REDLOCK__CAN_* commands that a server has and that are safe to use for `claim`. */
+/* Return a server's compare-and-set commands as REDLOCK__CAN_* bits. SET IFEQ is omitted for an
+ * exported lock if the clients share no maximum TTL, because it could shorten another holder's
+ * TTL. */
 static uint32_t safe_commands(const struct redlock__sender *sender,
                               const struct redlock__claim *claim,
                               const struct redlock__server_info *info)
@@ -77,8 +79,9 @@ static int64_t longest_promised_ttl_ms(const struct redlock__sender *sender,
                            : claim->ttl_ms;
 }
 
-/* Return true if a native extend would keep the key for longer than the caller requested, or could
- * shorten it for another holder that has a larger maximum TTL. */
+/* Return true for an extend that should use the Lua script instead of SET IFEQ: ttl_ms is below an
+ * earlier TTL, which SET would have to repeat, or the lock is exported and SET could shorten
+ * another holder's TTL. */
 static bool script_is_better(const struct redlock__claim *claim, enum redlock__command command,
                              int64_t ttl_ms)
 {
@@ -94,8 +97,9 @@ static uint32_t waiter_check_mask(const struct redlock__claim *claim, enum redlo
     return UINT32_C(1) << (claim->waiter_check_node - 1);
 }
 
-/* Partition `nodes` into one mask per method in the zeroed array by_method. A native command is
- * chosen when possible, unless EVAL is allowed and prefer_script or a waiter check calls for it. */
+/* Partition `nodes` in the zeroed array by_method by the command that will extend or release the
+ * key. SET IFEQ, DELIFEQ or DELEX is chosen when possible, unless EVAL is allowed and prefer_script
+ * or a check for waiting clients calls for a script. */
 static void choose_methods(const struct redlock__sender *sender, const struct redlock__claim *claim,
                            enum redlock__command command, uint32_t nodes, bool prefer_script,
                            uint32_t by_method[METHOD_COUNT])
@@ -119,14 +123,15 @@ static void choose_methods(const struct redlock__sender *sender, const struct re
     by_method[BY_SCRIPT] = by_script & ~check_nodes;
 }
 
-/* Return the TTL for a native extend: the requested TTL, or the longest promised TTL if that is
- * greater. */
+/* Return the TTL for a SET IFEQ extend: the requested TTL, or the longest TTL that any holder may
+ * rely on if that is greater. */
 static int64_t native_ttl_ms(const struct request *request)
 {
     return redlock__max(request->ttl_ms, longest_promised_ttl_ms(request->sender, request->claim));
 }
 
-/* Encode a request with the given method into `bytes`, which the caller must free. */
+/* Encode an extend or release as the script or Redis command that `method` selects. The caller must
+ * free `bytes`. */
 static void encode_request(struct redlock__bytes *bytes, const struct request *request,
                            enum method method)
 {
@@ -155,8 +160,9 @@ static void encode_request(struct redlock__bytes *bytes, const struct request *r
     }
 }
 
-/* Return the deadline for a request to `nodes`. A follow-up request shares the deadline of its
- * round. The round must be waiting for all of `nodes` or for none of them. */
+/* Return the reply deadline for a request to `nodes`: one node timeout from the start of the
+ * lease's current round if it awaits their votes, otherwise from now. The round must be waiting for
+ * all of `nodes` or for none of them. */
 static int64_t request_deadline(const struct redlock__sender *sender,
                                 const struct redlock__claim *claim, uint32_t nodes,
                                 uint32_t round_no, int64_t now_ns)
@@ -168,8 +174,8 @@ static int64_t request_deadline(const struct redlock__sender *sender,
     return redlock__fanout_deadline(sender->conns, claim, now_ns);
 }
 
-/* Queue a request on `nodes` with one method, and record it in the claim. Returns the nodes that
- * accepted it. */
+/* Queue an extend or release on `nodes` as the script or Redis command that `method` selects.
+ * Record a release or SET IFEQ as in flight. Returns the nodes on which it was queued. */
 static uint32_t send_with_method(const struct request *request, enum method method, uint32_t nodes)
 {
     struct redlock__tag tag = {.owner = request->claim,
@@ -204,8 +210,8 @@ static bool event_is_stale(const struct redlock__conn_event *event)
     return claim->lease == NULL || claim->lease->round_no != event->tag.round;
 }
 
-/* Repeat the event's request on `node` with another method. The new request replaces the old one.
- * Returns false if it could not be queued. */
+/* Queue the event's extend or release again on `node`, as the script or Redis command that `method`
+ * selects. The new request replaces the old one. Returns false if it could not be queued. */
 static bool resend_request(struct redlock__sender *sender, uint32_t node, enum method method,
                            enum redlock__command command, const struct redlock__conn_event *event,
                            int64_t now_ns)
@@ -227,8 +233,8 @@ static bool resend_request(struct redlock__sender *sender, uint32_t node, enum m
     return sent;
 }
 
-/* Send GET after a native release deleted nothing, to distinguish a missing key from another owner.
- * The GET replaces the event's request. Returns false if it could not be queued. */
+/* Queue GET after DELIFEQ or DELEX deleted nothing, to distinguish a missing key from another
+ * owner. The GET replaces the event's request. Returns false if it could not be queued. */
 static bool query_owner(struct redlock__sender *sender, uint32_t node,
                         const struct redlock__conn_event *event, int64_t now_ns)
 {
@@ -246,8 +252,9 @@ static bool query_owner(struct redlock__sender *sender, uint32_t node,
     return sent != 0;
 }
 
-/* Append a remedy to the server's error when scripts and all `safe` native commands are refused.
- * A connection keeps trying EVAL, but never retries a refused native command. */
+/* Append a remedy (enable EVAL, or the ACL rules to grant) to the error text when the server
+ * refuses every usable way to extend or release. A connection keeps trying EVAL, but never retries
+ * a refused compare-and-set command. */
 static void append_remedy(const struct redlock__server_info *info, uint32_t safe,
                           enum redlock__command command, struct redlock__reply *reply)
 {
@@ -268,8 +275,9 @@ static void append_remedy(const struct redlock__server_info *info, uint32_t safe
                        permissions[native]);
 }
 
-/* Resend a request with another method if the server refused its command. Returns true if it was
- * resent. If no method remains, append a remedy to the error text. */
+/* Resend an extend or release as another command or script if the server refused its command,
+ * unless it is an outdated extend. Returns true if it was resent. If no alternative remains, append
+ * a remedy to the error text. */
 static bool try_fallback(struct redlock__sender *sender, uint32_t node,
                          enum redlock__command command, struct redlock__conn_event *event,
                          int64_t now_ns)
@@ -292,8 +300,8 @@ static bool try_fallback(struct redlock__sender *sender, uint32_t node,
     return resend_request(sender, node, method, command, event, now_ns);
 }
 
-/* Turn the previous value returned by a native extend into a vote, which is OURS if it equals the
- * claim's value. */
+/* Change the vote of a SET IFEQ GET reply to OURS if the returned value is this lock's, and remove
+ * any value from the reply text. Replies without a value are unchanged. */
 static void interpret_extend_reply(struct redlock__conn_event *event)
 {
     const struct redlock__claim *claim = event->tag.owner;
@@ -305,8 +313,9 @@ static void interpret_extend_reply(struct redlock__conn_event *event)
     event->reply.text[0] = '\0'; /* Match the script's reply, which has no text. */
 }
 
-/* Turn the GET that follows a native release into a vote. The claim's own value means that a late
- * SET arrived. This becomes an error, so that the release is retried. */
+/* Interpret the GET that follows an unsuccessful DELIFEQ or DELEX. This lock's own value means that
+ * a late SET arrived, and becomes an error so that the release is retried. Another owner's value is
+ * removed from the reply text. */
 static void interpret_owner_reply(struct redlock__conn_event *event)
 {
     const struct redlock__claim *claim = event->tag.owner;
@@ -322,8 +331,9 @@ static void interpret_owner_reply(struct redlock__conn_event *event)
                    "a late SET recreated the key after the release");
 }
 
-/* Rewrite a native extend's event as an EXTEND event, and record in the claim whether the command
- * completed or was orphaned. Returns true if a fallback request replaced the event. */
+/* Rewrite the outcome of SET IFEQ as an EXTEND event, and record whether the command completed or
+ * may still arrive from a closed connection. Returns true if the server refused it and a fallback
+ * request replaced the event. */
 static bool translate_native_extend(struct redlock__sender *sender, uint32_t node,
                                     struct redlock__conn_event *event, bool replied, int64_t now_ns)
 {
@@ -342,8 +352,9 @@ static bool translate_native_extend(struct redlock__sender *sender, uint32_t nod
     return try_fallback(sender, node, REDLOCK__CMD_EXTEND, event, now_ns);
 }
 
-/* Rewrite the event of a native release, or of its follow-up GET, as a RELEASE event. Returns true
- * if another request replaced the event. */
+/* Rewrite the outcome of DELIFEQ, DELEX or their follow-up GET as a RELEASE event. Returns true if
+ * another request replaced the event: a GET for the owner if nothing was deleted and a lease needs
+ * the result, or a fallback if the command was refused. */
 static bool translate_native_release(struct redlock__sender *sender, uint32_t node,
                                      struct redlock__conn_event *event, bool replied,
                                      int64_t now_ns)

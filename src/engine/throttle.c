@@ -20,7 +20,8 @@ void redlock__throttle_destroy(struct redlock__throttle *throttle)
     redlock__timers_destroy(&throttle->deferred);
 }
 
-/* Return true if the number of open extend rounds is below the limit. */
+/* Return true if another renewal may start. Concurrent extends are limited to a share of all
+ * leases, clamped between MIN_RENEWAL_LIMIT and MAX_RENEWAL_LIMIT. */
 static bool has_renewal_capacity(const struct redlock__throttle *throttle)
 {
     uint32_t share = throttle->leases->count / RENEWAL_DIVISOR;

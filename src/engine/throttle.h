@@ -30,8 +30,8 @@ void redlock__throttle_destroy(struct redlock__throttle *throttle);
 bool redlock__throttle_admit_renewal(struct redlock__throttle *throttle,
                                      struct redlock__lease *lease, int64_t now_ns);
 
-/* Schedule the most urgent deferred renewal, with a new start deadline, if there is capacity for
- * it. */
+/* If the limit on concurrent renewals allows, dequeue and schedule the deferred renewal whose lock
+ * expires first. It may wait one node timeout for connections. */
 void redlock__throttle_schedule_next(struct redlock__throttle *throttle, int64_t now_ns);
 
 /* Return the connected nodes whose backlog allows more background releases. */

@@ -41,7 +41,7 @@ enum {
     PUSH_COMMANDS = 3      /* commands in one wake-up */
 };
 
-/* Return true if the wait slot is not assigned to a key. */
+/* Return true if this entry of the per-key wake-up table is not assigned to a key. */
 static bool slot_is_free(const struct redlock__wait_slot *slot)
 {
     return slot->key == NULL;
@@ -77,16 +77,17 @@ static uint32_t highest_ranked_node(const struct redlock__waiter *waiter,
     return best;
 }
 
-/* Return the connected node that carries the key's wake-ups, or the node count if none is
- * connected. */
+/* Return the connected node on which clients push and BLPOP the key's wake-ups, chosen by
+ * rendezvous hashing. Returns the node count if none is connected. */
 static uint32_t find_wakeup_node(const struct redlock__waiter *waiter,
                                  const struct redlock__key *key)
 {
     return highest_ranked_node(waiter, key, redlock__conn_set_ready(waiter->conns));
 }
 
-/* Suspend a wake-up command on a node after the error `server_error`. Waiters poll in the meantime.
- * Log the first permanent error and the first other error. */
+/* Suspend wake-up pushes or BLPOP on a node by setting until_ns[node]: for REFUSED_MS if
+ * `server_error` is permanent, otherwise for RETRY_MS. Waiters poll in the meantime. Log the first
+ * error of each kind. */
 static void suspend_wakeups(struct redlock__waiter *waiter, int64_t until_ns[], uint32_t node,
                             const char *server_error, int64_t now_ns)
 {
@@ -139,7 +140,8 @@ void redlock__waiter_send_wakeup(struct redlock__waiter *waiter, struct redlock_
     }
 }
 
-/* Assign a free wait slot to a key, and take a reference to the key. */
+/* Reset a free entry of the per-key wake-up table, link it with `key`, and take a reference to the
+ * key. */
 static void assign_slot(struct redlock__wait_slot *slot, struct redlock__key *key,
                         struct redlock__contention *contention)
 {
@@ -149,8 +151,8 @@ static void assign_slot(struct redlock__wait_slot *slot, struct redlock__key *ke
     contention->slot = slot;
 }
 
-/* Record that other clients wait for the key. If a wait slot is free, use it to keep the key and
- * this state alive for CONTENDED_MS. */
+/* Assume for CONTENDED_MS that other clients wait for the key. If the wake-up table has room, add
+ * the key so that this state outlives its leases. Does nothing if out of memory. */
 static void mark_contended(struct redlock__waiter *waiter, struct redlock__key *key, int64_t now_ns)
 {
     struct redlock__contention *contention = redlock__key_ensure_contention(key);
@@ -173,8 +175,9 @@ static void mark_contended(struct redlock__waiter *waiter, struct redlock__key *
     }
 }
 
-/* Return the new end of the fairness delay when no waiter is known, or 0 to cancel it. One delay in
- * FAIRNESS_PERIOD is kept in shortened form, for clients that can only poll. */
+/* Return the new end of the delay that lets other clients take the key, now that none is known to
+ * wait, or 0 to cancel it. One delay in FAIRNESS_PERIOD is kept in shortened form, for clients that
+ * can only poll. */
 static int64_t shorten_fairness_delay(struct redlock__key *key, int64_t now_ns)
 {
     const struct redlock__lease *head = redlock__queue_head(key);
@@ -186,8 +189,8 @@ static int64_t shorten_fairness_delay(struct redlock__key *key, int64_t now_ns)
     return redlock__min(end_ns, redlock__add_saturating(now_ns, delay_ns));
 }
 
-/* Record that no other client waits for the key, cancel or shorten the fairness delay, and schedule
- * the head of the queue. */
+/* Record that no other client waits for the key, cancel or shorten the delays that let other
+ * clients go first, and schedule the first local waiter. */
 static void clear_contention(struct redlock__waiter *waiter, struct redlock__key *key,
                              int64_t now_ns)
 {
@@ -223,8 +226,9 @@ void redlock__waiter_handle_push_event(struct redlock__waiter *waiter, uint32_t 
     redlock__key_unref(&waiter->leases->keys, key);
 }
 
-/* Return true if a wake-up on `node` can directly follow a release on `nodes`: the key is
- * contended, `node` is its wake-up node, and the release frees a quorum. */
+/* Return true if a wake-up on `node` can directly follow a release on `nodes`: other clients are
+ * known to wait, `node` is in `nodes` and carries the key's wake-ups, and the release frees a
+ * quorum. */
 static bool can_wake_immediately(const struct redlock__waiter *waiter,
                                  const struct redlock__claim *claim, uint32_t node, uint32_t nodes,
                                  int64_t now_ns)
@@ -303,7 +307,8 @@ static bool needs_wakeups(const struct redlock__key *key, int64_t now_ns)
             (was_waiting || now_ns < contention->contended_until_ns));
 }
 
-/* Close the wait slot's auxiliary connection, if any, which cancels its BLPOP. */
+/* Close the connection that waits for a key's wake-ups, if any, which cancels its BLPOP. The next
+ * connection will announce the waiter again. */
 static void close_slot_connection(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                                   int64_t now_ns)
 {
@@ -314,7 +319,8 @@ static void close_slot_connection(struct redlock__waiter *waiter, struct redlock
     slot->announce_ns = 0;
 }
 
-/* Close an idle wait slot's connection, drop its key reference and mark it as free. */
+/* Clear an idle entry of the per-key wake-up table for reuse: close its BLPOP connection, unlink it
+ * from its key and drop the key reference. */
 static void free_slot(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                       int64_t now_ns)
 {
@@ -327,8 +333,9 @@ static void free_slot(struct redlock__waiter *waiter, struct redlock__wait_slot 
     redlock__key_unref(&waiter->leases->keys, key);
 }
 
-/* Assign a wait slot to the key, evicting the idle slot that expires first if none is free. Returns
- * NULL if all slots are waiting or memory runs out. */
+/* Assign an entry of the wake-up table to the key and return it. If none is free, evict the idle
+ * entry that expires first and close its BLPOP connection. Returns NULL if all entries have waiters
+ * or memory runs out. */
 static struct redlock__wait_slot *allocate_slot(struct redlock__waiter *waiter,
                                                 struct redlock__key *key, int64_t now_ns)
 {
@@ -353,7 +360,9 @@ static struct redlock__wait_slot *allocate_slot(struct redlock__waiter *waiter,
     return best;
 }
 
-/* Make a wait slot idle, cancel its BLPOP and pass an unused wake-up on to another client. */
+/* Stop waiting for a key's wake-ups, and pass an unused one on to another client. Close the
+ * connection if it is blocked in BLPOP or not ready. The remaining state is kept for IDLE_MS for
+ * reuse. */
 static void end_wait(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                      int64_t now_ns)
 {
@@ -386,8 +395,9 @@ static void restart_backoff(struct redlock__waiter *waiter, struct redlock__wait
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
-/* Act on an unused wake-up, if any: let the head of the queue attempt at once, or restart its
- * backoff if it has already tried and found the lock busy. */
+/* Act on an unused wake-up, unless a local lease is acquiring or holding the key: let the first
+ * local waiter attempt at once, or restart its backoff if it has found the lock busy since the
+ * wake-up. */
 static void apply_wakeup(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                          int64_t now_ns)
 {
@@ -407,8 +417,8 @@ static void apply_wakeup(struct redlock__waiter *waiter, struct redlock__wait_sl
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
-/* Queue a request on the wait slot's BLPOP connection and free `bytes`. Returns false if it could
- * not be queued. */
+/* Queue a request on the connection that waits in BLPOP for a key's wake-ups, and always free
+ * `bytes`. Returns false if it could not be queued. */
 static bool send_on_slot(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                          enum redlock__command command, struct redlock__bytes *bytes,
                          int64_t deadline_ns, int64_t now_ns)
@@ -421,8 +431,9 @@ static bool send_on_slot(struct redlock__waiter *waiter, struct redlock__wait_sl
     return sent;
 }
 
-/* Queue BLPOP on the wait slot's connection. First refresh the waiting key if that is due, so that
- * releasers know of this waiter. */
+/* Queue BLPOP for the key's wake-up list on its dedicated connection, and record whether it is
+ * pending. First refresh the Redis key that announces waiters to releasers, if that is due, and
+ * skip BLPOP if the refresh cannot be queued. */
 static void send_blpop(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                        int64_t now_ns)
 {
@@ -442,8 +453,9 @@ static void send_blpop(struct redlock__waiter *waiter, struct redlock__wait_slot
                                  REDLOCK__NEVER, now_ns);
 }
 
-/* Connect the wait slot to the key's wake-up node and block there, unless a wake-up is unused or an
- * attempt is in progress. */
+/* Keep a dedicated connection to the node that carries the key's wake-ups, closing one to any other
+ * node. Once it is ready, queue BLPOP unless one is pending, a wake-up is unused or an attempt is
+ * in progress. Opens and sends nothing while BLPOP is suspended on the node. */
 static void listen_for_wakeup(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                               int64_t now_ns)
 {
@@ -461,7 +473,9 @@ static void listen_for_wakeup(struct redlock__waiter *waiter, struct redlock__wa
         send_blpop(waiter, slot, now_ns);
 }
 
-/* Lengthen the backoff while wake-ups arrive, because polling only has to cover a lost one. */
+/* If a BLPOP wake-up is expected, postpone the first local waiter's retry by a random delay of at
+ * least half the maximum, because polling only has to cover a lost wake-up. This applies once per
+ * retry, and leaves time for an attempt before the wait ends. */
 static void slow_polling(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                          int64_t now_ns)
 {
@@ -542,8 +556,8 @@ static void handle_slot_event(struct redlock__waiter *waiter, struct redlock__wa
     }
 }
 
-/* Process the events of a wait slot's connection, then continue the wait or close a broken idle
- * connection. Returns true after any event or phase change. */
+/* Process the events of a key's BLPOP connection, then continue the wait or close a broken idle
+ * connection. Returns true after any event or change of connection state. */
 static bool dispatch_slot_events(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                                  int64_t now_ns)
 {
@@ -593,16 +607,16 @@ void redlock__waiter_handle_deadline(struct redlock__waiter *waiter, int64_t now
     }
 }
 
-/* Return true if the wait ends within two maximum retry delays. Probes then give way to attempts,
- * so that the final result is up to date. */
+/* Return true if the acquire times out within two maximum retry delays. Retries then make real
+ * attempts instead of PTTL checks, so that the final result is up to date. */
 static bool wait_ends_soon(const struct redlock__lease *lease, int64_t now_ns)
 {
     return lease->wait_until_ns != REDLOCK__NEVER &&
            lease->wait_until_ns - now_ns < 2 * redlock__ms_to_ns(lease->retry_cap_ms);
 }
 
-/* Return the k-th node in the key's probe order, which is rotated by the key's hash to spread the
- * load. */
+/* Return the k-th node to consider for a PTTL check of the key. The order is rotated by the key's
+ * hash to spread the load. */
 static uint32_t nth_probe_node(const struct redlock__waiter *waiter, const struct redlock__key *key,
                                uint32_t k)
 {
@@ -631,7 +645,7 @@ static uint32_t choose_probe_nodes(const struct redlock__waiter *waiter,
 }
 
 /* Queue PTTL for the lease's key on `nodes`. Returns false if `nodes` is empty or any request could
- * not be queued. */
+ * not be queued. Each queued request is marked as pending and holds a reference to the key. */
 static bool send_probe(struct redlock__waiter *waiter, struct redlock__lease *lease, uint32_t nodes,
                        int64_t now_ns)
 {
@@ -654,8 +668,9 @@ static bool send_probe(struct redlock__waiter *waiter, struct redlock__lease *le
     return nodes != 0 && slot->probing == nodes;
 }
 
-/* Move the head's next attempt earlier after a probe: to the key's expiry if the key exists,
- * otherwise to now. */
+/* Move the first local waiter's retry earlier after a PTTL check, and schedule the waiter: to the
+ * key's expiry if that is sooner, or to now if the key is missing or the check failed. In these
+ * cases the retry is a real attempt instead of another check. */
 static void apply_probe_result(struct redlock__waiter *waiter, struct redlock__lease *head,
                                const struct redlock__conn_event *event, int64_t now_ns)
 {

@@ -47,8 +47,8 @@ struct redlock__wait_slot {
     int64_t idle_until_ns;         /* time at which an idle slot is freed */
 };
 
-/* Return true if the key has a queued lease or a wait slot, so that its wake-up state may need an
- * update. */
+/* Return true if the key has a queued lease or existing BLPOP wake-up state, so that
+ * redlock__waiter_update() may have work to do. */
 static inline bool redlock__waiter_needs_update(const struct redlock__key *key)
 {
     return key->tail != NULL || redlock__key_contention(key)->slot != NULL;
@@ -78,43 +78,49 @@ void redlock__waiter_handle_handshake(struct redlock__waiter *waiter, uint32_t n
 void redlock__waiter_send_wakeup(struct redlock__waiter *waiter, struct redlock__key *key,
                                  uint32_t node, int64_t now_ns);
 
-/* Handle the outcome of a wake-up push. Back off after an error. Otherwise mark the key as
- * contended or not, depending on whether another client took the element. */
+/* Handle the outcome of a command that pushes a wake-up. An error suspends pushes on the node. The
+ * final PEXPIRE shows whether another client took the element: record whether others wait for the
+ * key, update the local waiters and drop the request's key reference. Timeouts are ignored. */
 void redlock__waiter_handle_push_event(struct redlock__waiter *waiter, uint32_t node,
                                        const struct redlock__conn_event *event, int64_t now_ns);
 
-/* Plan the wake-up for a release that is about to go to `nodes`. If waiters are known and the
- * release is part of a round, return the node on which to push right after it. Otherwise return the
- * node count, after choosing claim->waiter_check_node if a wake-up may be needed. */
+/* Plan how a release on `nodes` wakes another client. Returns the node on which to push right after
+ * the release, if waiters are known and a foreground release (`in_round`) frees a quorum. Otherwise
+ * returns the node count, after choosing a node whose release checks for waiters. No wake-up is
+ * planned if the lock was never held or a local lease takes over. */
 uint32_t redlock__waiter_prepare_release(const struct redlock__waiter *waiter,
                                          struct redlock__claim *claim, uint32_t nodes,
                                          bool in_round, int64_t now_ns);
 
-/* Record whether a release reply reported waiters, and send the wake-up once a quorum of nodes no
- * longer has the key. */
+/* Record whether a release reply reported waiting clients. If so, queue a wake-up once a quorum of
+ * nodes no longer has the key. If the node that carries the wake-ups reports none, stop delaying
+ * local acquires for other clients. */
 void redlock__waiter_handle_release_reply(struct redlock__waiter *waiter,
                                           struct redlock__claim *claim, uint32_t nodes,
                                           enum redlock__waiter_report waits, int64_t now_ns);
 
-/* Start, continue or end the wait for wake-ups on a key, to match its queue. Call this after every
- * change to the queue. */
+/* Start, continue or end the BLPOP wait for a key's release, depending on whether a local acquire
+ * waits for another client. This may open or close a connection and move the next retry. Call it
+ * after every change to the key's queue. */
 void redlock__waiter_update(struct redlock__waiter *waiter, struct redlock__key *key,
                             int64_t now_ns);
 
-/* Delay the first attempt of a new waiting acquire if other clients are known to wait, so that it
- * queues behind them. */
+/* Delay the first attempt of a new acquire by up to retry_base_ms if other clients are known to
+ * wait, so that it queues behind them. Does nothing for a single attempt, or if another local lease
+ * holds or awaits the key. */
 void redlock__waiter_delay_if_contended(struct redlock__waiter *waiter,
                                         struct redlock__lease *lease, int64_t now_ns);
 
-/* Process the events of all BLPOP connections. Returns false if there were none. */
+/* Process the events of all BLPOP connections, and free the auxiliary connections that have closed.
+ * Returns false if there were no events. */
 bool redlock__waiter_dispatch(struct redlock__waiter *waiter, int64_t now_ns);
 
-/* Free the wait slots (per-key wake-up state) whose idle time is over, closing their BLPOP
- * connections. Re-arm the alarm for the other idle slots. */
+/* Free the wake-up state and close the BLPOP connection of each key that has had no local waiter
+ * for its idle timeout. Re-arm the timer for the other idle keys. */
 void redlock__waiter_handle_deadline(struct redlock__waiter *waiter, int64_t now_ns);
 
-/* Use a PTTL reply to move the next local attempt earlier, to the expiry of the other owner's
- * key. */
+/* Use a PTTL reply to move the next local attempt earlier, to the expiry of the other owner's key.
+ * A missing key causes a prompt retry, unless a BLPOP wake-up is expected. Errors are ignored. */
 void redlock__waiter_handle_ttl_hint(struct redlock__waiter *waiter,
                                      const struct redlock__claim *claim,
                                      const struct redlock__reply *reply, int64_t now_ns);
@@ -131,8 +137,9 @@ bool redlock__waiter_can_wake(const struct redlock__waiter *waiter, uint32_t nod
 bool redlock__waiter_probe(struct redlock__waiter *waiter, struct redlock__lease *lease,
                            int64_t now_ns);
 
-/* Handle the outcome of a probe on `node`, and move the next attempt earlier if the lock may be
- * free. Outdated probes are ignored. */
+/* Handle the outcome of a waiter's PTTL check on `node`. Unless the check is outdated, move the
+ * next attempt earlier if the lock may be free or expires sooner. Drops the request's key
+ * reference, except after a timeout. */
 void redlock__waiter_handle_probe_event(struct redlock__waiter *waiter, uint32_t node,
                                         const struct redlock__conn_event *event, int64_t now_ns);
 

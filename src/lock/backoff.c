@@ -22,7 +22,7 @@ int64_t redlock__backoff_max_delay_ms(const struct redlock__lease *lease)
     return delay_ms;
 }
 
-/* Return a random delay between min_ms and the lease's current upper bound. */
+/* Return a random retry delay between min_ms and the lease's current exponential backoff limit. */
 static int64_t draw_delay_ns(const struct redlock__lease *lease, int64_t min_ms, uint64_t *random)
 {
     int64_t spread = redlock__max(redlock__backoff_max_delay_ms(lease) - min_ms, 0) + 1;
@@ -30,7 +30,7 @@ static int64_t draw_delay_ns(const struct redlock__lease *lease, int64_t min_ms,
     return redlock__ms_to_ns(min_ms + (int64_t)(redlock__random(random) % (uint64_t)spread));
 }
 
-/* Count a failed attempt, which doubles the upper bound of the delay. */
+/* Count a failed attempt, which doubles the upper bound of the retry delay up to retry_cap_ms. */
 static void increase_backoff(struct redlock__lease *lease)
 {
     if (lease->tries < MAX_TRIES)

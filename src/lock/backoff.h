@@ -17,8 +17,9 @@
 /* Return the current upper bound of the lease's retry delay. */
 int64_t redlock__backoff_max_delay_ms(const struct redlock__lease *lease);
 
-/* Schedule a retry after a failed attempt. The backoff is cut short so that a final attempt can
- * finish just before the wait ends. Returns false if there is no time for another attempt. */
+/* Enter WAITING after a failed attempt, and set the retry time with randomized exponential backoff.
+ * The delay is cut short so that a final attempt can finish before the wait ends. Returns false,
+ * changing nothing, for a single-attempt acquire or if no time remains. */
 bool redlock__backoff_begin(struct redlock__lease *lease, uint64_t *random, int64_t now_ns);
 
 /* Postpone the next attempt of a WAITING lease as if another attempt had failed. If `upper_half` is

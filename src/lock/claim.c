@@ -53,8 +53,8 @@ void redlock__claim_import_value(struct redlock__claim *claim, const char *hex)
 
 /* ---- SET and extend ---- */
 
-/* Raise the claim's longest TTL to ttl_ms. Nodes with an orphaned native extend become capped at
- * the previous TTL. */
+/* Raise the longest TTL requested for the lock to ttl_ms, if that is greater. Nodes where a SET
+ * IFEQ from a closed connection may still arrive stay limited to the previous TTL. */
 static void raise_longest_ttl(struct redlock__claim *claim, int64_t ttl_ms)
 {
     if (ttl_ms <= claim->ttl_ms)

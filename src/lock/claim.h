@@ -74,48 +74,54 @@ struct redlock__claim_value_text {
     char hex[REDLOCK__VALUE_DIGITS + 1];
 };
 
-/* Return the claim's value as text. */
+/* Return the random value that identifies the lock's owner, as hexadecimal text. */
 struct redlock__claim_value_text redlock__claim_value(const struct redlock__claim *claim);
 
-/* Set the claim's value from the validated hexadecimal text of an imported lock. */
+/* Set the random value that identifies the lock's owner from the validated hexadecimal text of an
+ * imported lock. */
 void redlock__claim_import_value(struct redlock__claim *claim, const char *hex);
 
-/* Record that a SET with ttl_ms was queued on `nodes`, which now need a release. */
+/* Record that a SET with ttl_ms is pending on `nodes`, which will need a release. Also update the
+ * time and TTL that bound the lifetime of the keys. */
 void redlock__claim_set_sent(struct redlock__claim *claim, uint32_t nodes, int64_t ttl_ms,
                              int64_t now_ns);
 
 /* Record that an extend to ttl_ms was queued, which prolongs the possible lifetime of the keys. */
 void redlock__claim_extend_sent(struct redlock__claim *claim, int64_t ttl_ms, int64_t now_ns);
 
-/* Record the reply of `nodes` to a SET. The SET can no longer arrive late, and a grant confirms the
- * key. */
+/* Record the reply of `nodes` to a SET. The SET can no longer arrive late, so extends need not skip
+ * these nodes because of a restart. A grant confirms that they store the key. */
 void redlock__claim_handle_set_reply(struct redlock__claim *claim, uint32_t nodes,
                                      redlock_vote vote);
 
-/* Record from an extend reply whether `nodes` store the claim's value. Errors are ignored. */
+/* Record from an extend reply whether `nodes` store this lock's value. If they do, they will need a
+ * release and their SET is no longer pending. Errors are ignored. */
 void redlock__claim_handle_extend_reply(struct redlock__claim *claim, uint32_t nodes,
                                         redlock_vote vote);
 
-/* Record that a native extend to ttl_ms is pending on `nodes` for round round_no. */
+/* Record that a SET IFEQ extend to ttl_ms is pending on `nodes` for round round_no, which prolongs
+ * the possible lifetime of the keys. Does nothing if `nodes` is empty. */
 void redlock__claim_native_extend_sent(struct redlock__claim *claim, uint32_t nodes,
                                        uint32_t round_no, int64_t ttl_ms, int64_t now_ns);
 
-/* Record a node's reply to a native extend. Replies arrive in order, so the node has none pending
- * once it replies to the newest round. */
+/* Record that `node` has no SET IFEQ extend pending if round_no is the newest one, since replies
+ * arrive in order. Does nothing once the keys are being released. */
 void redlock__claim_native_extend_replied(struct redlock__claim *claim, uint32_t node,
                                           uint32_t round_no);
 
-/* Record that the connection to `node` closed during a native extend to ttl_ms. The command may
- * still arrive, so longer extends must skip the node. */
+/* Record that the connection to `node` closed during a SET IFEQ extend to ttl_ms. The command may
+ * still arrive, so longer extends must skip the node. Does nothing once the keys are being
+ * released. */
 void redlock__claim_native_extend_orphaned(struct redlock__claim *claim, uint32_t node,
                                            int64_t ttl_ms);
 
-/* Return the nodes that an extend to ttl_ms must skip, because an orphaned native extend could
- * shorten the TTL afterwards. */
+/* Return the nodes that an extend to ttl_ms must skip, because a delayed SET IFEQ from a closed
+ * connection or an exporting process could shorten the TTL afterwards. */
 uint32_t redlock__claim_capped_nodes(const struct redlock__claim *claim, int64_t ttl_ms);
 
-/* Mark the claim as exported. Returns the nodes on which the importer must not request a TTL above
- * *ttl_cap_ms, because a native extend from this process may still arrive. */
+/* Mark the lock's value as shared with other processes, and set *ttl_cap_ms. Returns the nodes on
+ * which the importer must not request a longer TTL, because an earlier SET IFEQ extend may still
+ * arrive and shorten it. */
 uint32_t redlock__claim_export(struct redlock__claim *claim, int64_t *ttl_cap_ms);
 
 /* Apply the TTL cap from an imported token: extends above ttl_cap_ms must skip `nodes`. */
@@ -127,15 +133,17 @@ void redlock__claim_import_ttl_cap(struct redlock__claim *claim, uint32_t nodes,
 void redlock__claim_handle_commit_reply(struct redlock__claim *claim, uint32_t nodes,
                                         redlock_vote vote);
 
-/* Record that a SET succeeded on `node` after the claim was abandoned, so that the node needs
- * another release. */
+/* Record that a SET succeeded on `node` after the release of its key began, so that another release
+ * is due at once. Sends nothing. */
 void redlock__claim_handle_late_set(struct redlock__claim *claim, uint32_t node);
 
-/* Record that `node` restarted, was flushed or was replaced, so its key is no longer confirmed. */
+/* Record that `node` restarted, was flushed or was replaced, so its key is no longer confirmed. If
+ * a SET from another connection may still arrive, also make extends skip the node. */
 void redlock__claim_handle_data_loss(struct redlock__claim *claim, uint32_t node);
 
-/* Record that the connection to `node` closed with a request pending. `is_set` is true if the
- * request sets the key, and `written` is true if it may have reached the server. */
+/* Record that the connection to `node` closed with a request pending, so that any release in flight
+ * is due again. A SET (`is_set`) that was never `written` to the socket is forgotten. After any
+ * other request, note that a release may overtake the SET. */
 void redlock__claim_handle_disconnect(struct redlock__claim *claim, uint32_t node, bool is_set,
                                       bool written);
 
@@ -143,7 +151,8 @@ void redlock__claim_handle_disconnect(struct redlock__claim *claim, uint32_t nod
  * keys expire. orphan_ms bounds the time that an unanswered SET can spend in transit. */
 void redlock__claim_abandon(struct redlock__claim *claim, int64_t orphan_ms);
 
-/* Return the nodes that should be sent a release now, or 0 if the claim is not abandoned. */
+/* Return the nodes that still need a release and have neither one in flight nor a retry delay
+ * running. Returns 0 until the keys are marked for release. */
 uint32_t redlock__claim_due_releases(const struct redlock__claim *claim, int64_t now_ns);
 
 /* Record that a release is in flight to `nodes`. */
@@ -159,11 +168,12 @@ uint32_t redlock__claim_handle_release_reply(struct redlock__claim *claim, uint3
  * REDLOCK__NEVER if no release is outstanding. */
 int64_t redlock__claim_next_deadline(const struct redlock__claim *claim);
 
-/* Make the retries that are due ready to send, and stop releasing once the keys have expired. */
+/* Make the release retries that are due ready to send, and stop releasing once the keys must have
+ * expired. Does nothing until the keys are marked for release. */
 void redlock__claim_handle_deadline(struct redlock__claim *claim, int64_t now_ns);
 
-/* Return true if the claim can be freed: it has no lease, pending request or outstanding
- * release. */
+/* Return true if the state that tracks an attempt's keys can be freed: it has no lease, pending
+ * request or outstanding release. */
 bool redlock__claim_is_done(const struct redlock__claim *claim);
 
 #endif

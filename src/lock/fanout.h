@@ -14,8 +14,8 @@
 #include "conn/conn_set.h"
 #include "lock/claim.h"
 
-/* Queue a request about `claim` on every node in `nodes`, then free `bytes`. Returns the nodes that
- * accepted the request. */
+/* Queue the encoded request on every node in `nodes`, then free `bytes`. Each queued request keeps
+ * `claim`, the state of the attempt's keys, alive. Returns the nodes on which it was queued. */
 uint32_t redlock__fanout_send(struct redlock__conn_set *conns, struct redlock__claim *claim,
                               const struct redlock__tag *tag, struct redlock__bytes *bytes,
                               uint32_t nodes, int64_t deadline_ns, int64_t now_ns);
@@ -25,9 +25,9 @@ uint32_t redlock__fanout_send(struct redlock__conn_set *conns, struct redlock__c
 uint32_t redlock__fanout_set(struct redlock__conn_set *conns, struct redlock__claim *claim,
                              uint32_t round_no, uint32_t nodes, int64_t ttl_ms, int64_t now_ns);
 
-/* Return the deadline for a request about `claim` whose round began at start_ns. The node timeout
- * follows the lock's current TTL. A manual extend that begins late, behind a renewal, gets only the
- * rest of its blocking bound. */
+/* Return the reply deadline for a lock request: start_ns plus the node timeout for the lock's
+ * current TTL. If a manual extend begins late, behind a renewal, the timeout counts from the time
+ * by which it should have begun. */
 int64_t redlock__fanout_deadline(const struct redlock__conn_set *conns,
                                  const struct redlock__claim *claim, int64_t start_ns);
 

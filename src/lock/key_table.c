@@ -85,7 +85,7 @@ static struct redlock__key *find_in_chain(struct redlock__key *key, uint64_t has
     return key;
 }
 
-/* Free a key and its contention state. */
+/* Free a key table entry, including its state about competing clients. Does not unlink it. */
 static void free_key(struct redlock__key *key)
 {
     free(key->contention);

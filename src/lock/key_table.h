@@ -60,13 +60,15 @@ void redlock__key_unref(struct redlock__key_table *keys, struct redlock__key *ke
 /* Free the buckets and all keys, regardless of their reference counts. */
 void redlock__key_table_destroy(struct redlock__key_table *keys);
 
-/* Return the key's contention state, allocating it if necessary. Returns NULL if out of memory. */
+/* Return the key's state about competing clients (delays, wake-ups and the highest fencing token),
+ * allocating it zeroed if necessary. The key owns it. Returns NULL if out of memory. */
 struct redlock__contention *redlock__key_ensure_contention(struct redlock__key *key);
 
 /* The all-zero state of a key without contention. */
 extern const struct redlock__contention redlock__no_contention;
 
-/* Return the key's contention state for reading. Never returns NULL. */
+/* Return the key's state about competing clients for reading, or a shared all-zero state if it has
+ * none. */
 static inline const struct redlock__contention *
 redlock__key_contention(const struct redlock__key *key)
 {
@@ -82,11 +84,13 @@ static inline struct redlock__lease *redlock__queue_head(const struct redlock__k
 /* Remove a lease from its key's queue. Does nothing if it is not queued. */
 void redlock__queue_leave(struct redlock__lease *lease);
 
-/* Remove a lease from the queue and make it the owner of its key, at the start of an attempt. */
+/* Remove a lease from its key's wait queue and make it the only local lease that may acquire or
+ * hold the key. The key must have no local owner. */
 void redlock__queue_take_ownership(struct redlock__lease *lease);
 
-/* Give up ownership of the key, if the lease has it. Starts the fairness delay if other clients
- * should go next. */
+/* Give up local ownership of the key, if the lease has it. Delay the next local attempt by
+ * retry_base_ms after REDLOCK__MAX_HANDOVERS consecutive local handovers, or if only other clients
+ * are waiting. */
 void redlock__queue_yield(struct redlock__lease *lease, int64_t now_ns);
 
 /* Return true if another local lease has taken over the key from `lease`, or will do so without

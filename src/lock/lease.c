@@ -83,8 +83,9 @@ static void finish_operation(struct redlock__lease *lease, int result)
     lease->events |= REDLOCK__EVENT_BIT_DONE;
 }
 
-/* Enter LOST, raise the LOST event and fail any operation with `reason` (REDLOCK_LOST or
- * REDLOCK_EXPIRED). */
+/* Enter LOST, end validity and renewal, raise the LOST event and fail any operation with `reason`
+ * (REDLOCK_LOST or REDLOCK_EXPIRED). Pending actions are cancelled. The keys are not released yet,
+ * and those of an exported lock are left to expire. */
 static void lose_lease(struct redlock__lease *lease, int reason)
 {
     assert(lease->claim != NULL);
@@ -108,8 +109,8 @@ static int missing_key_reason(const struct redlock__lease *lease, bool other_own
     return lease->promised_ns != 0 || other_owner ? REDLOCK_LOST : REDLOCK_EXPIRED;
 }
 
-/* Return true if the counted set is in effect: the lease is held, renewing or imported, and no
- * release has started. */
+/* Return true if the lease relies on a quorum of nodes to keep its key: it is held, renewing or
+ * imported, and no release has started. */
 static bool has_counted_set(const struct redlock__lease *lease)
 {
     return (lease->state == REDLOCK__LEASE_RENEWING || lease->state == REDLOCK__LEASE_HELD ||
@@ -143,7 +144,8 @@ static void set_node_expiry(struct redlock__lease *lease, uint32_t nodes, int64_
     }
 }
 
-/* Return the number of counted nodes that keep the key at least until expiry_ns. */
+/* Return how many of the nodes that count towards the lease's quorum keep the key at least until
+ * expiry_ns. */
 static uint32_t count_nodes_valid_until(const struct redlock__lease *lease, int64_t expiry_ns)
 {
     uint32_t count = 0;
@@ -153,8 +155,8 @@ static uint32_t count_nodes_valid_until(const struct redlock__lease *lease, int6
     return count;
 }
 
-/* Return the latest time at which a quorum of counted nodes still has the key, or 0 if too few
- * nodes are counted. */
+/* Return the latest time at which a quorum still has the key, considering only nodes whose grant
+ * counts for the lease. Returns 0 if there are too few of them. */
 static int64_t quorum_expiry(const struct redlock__lease *lease)
 {
     int64_t best_ns = INT64_MIN;
@@ -170,7 +172,7 @@ static int64_t quorum_expiry(const struct redlock__lease *lease)
     return best_ns;
 }
 
-/* Change the deadline, and notify the application if it moves earlier. */
+/* Set the end of the lock's validity, and raise the SHORTENED event if it moves earlier. */
 static void move_deadline(struct redlock__lease *lease, int64_t deadline_ns)
 {
     if (deadline_ns < lease->deadline_ns)
@@ -179,14 +181,16 @@ static void move_deadline(struct redlock__lease *lease, int64_t deadline_ns)
 }
 
 /* Set the deadline to the time until which a quorum has the key (Redlock step 4), limited by the
- * maximum hold time. Record it as promised to the application. */
+ * maximum hold time. Record it as promised to the application. Raises the SHORTENED event if it
+ * moves earlier. */
 static void update_deadline(struct redlock__lease *lease)
 {
     move_deadline(lease, redlock__min(quorum_expiry(lease), lease->hold_limit_ns));
     lease->promised_ns = redlock__max(lease->promised_ns, lease->deadline_ns);
 }
 
-/* Limit the lease's deadline and every node's expiry time to deadline_ns. */
+/* Limit the lease's deadline and every node's expiry time to deadline_ns. Raises the SHORTENED
+ * event if the deadline moves. */
 static void lower_deadline(struct redlock__lease *lease, int64_t deadline_ns)
 {
     for (uint32_t i = 0; i < lease->node_count; i++)
@@ -194,9 +198,9 @@ static void lower_deadline(struct redlock__lease *lease, int64_t deadline_ns)
     move_deadline(lease, redlock__min(lease->deadline_ns, deadline_ns));
 }
 
-/* Lower the deadline after a node lost the key or its clock jumped, and lose the lease if no
- * validity remains. A shortened lease renews immediately, unless an extend round is already
- * open. */
+/* Lower a held lock's deadline after a node lost the key or its clock jumped, and mark the lease as
+ * lost if too little validity remains. If automatic renewal is on and no extend is in progress, a
+ * shortened lease renews immediately. */
 static void recheck_validity(struct redlock__lease *lease, int64_t now_ns)
 {
     int64_t expiry_ns = quorum_expiry(lease);
@@ -214,8 +218,8 @@ static void recheck_validity(struct redlock__lease *lease, int64_t now_ns)
 
 /* ---- Node failures ---- */
 
-/* Stop counting `nodes` and recompute the deadline. Lose the lease if less than a quorum remains,
- * because no extend could succeed. */
+/* Stop counting `nodes` towards the lease's quorum. If the lease is held or imported, recompute its
+ * deadline, and mark it as lost if less than a quorum or too little validity remains. */
 static void remove_from_counted_set(struct redlock__lease *lease, uint32_t nodes, int64_t now_ns)
 {
     lease->counted &= ~nodes;
@@ -287,8 +291,8 @@ void redlock__lease_free(struct redlock__lease *lease)
 
 /* ---- Rounds ---- */
 
-/* Open a new round for `command` in which the `counted` nodes can form the quorum, and clear the
- * previous votes. */
+/* Start collecting the nodes' votes on `command` under a new round number, and clear the previous
+ * votes. Only the nodes in `counted` can form the quorum. Sends nothing. */
 static void begin_round(struct redlock__lease *lease, enum redlock__command command,
                         uint32_t counted, int64_t now_ns)
 {
@@ -322,7 +326,8 @@ static int64_t ttl_fraction_ns(const struct redlock__lease *lease, int64_t ttl_m
     return redlock__ms_to_ns(held_ms) / divisor;
 }
 
-/* Return true if a counted node's clock has jumped since the current round began. */
+/* Return true if the clock of a node that counts towards the lease's quorum has jumped forward
+ * since the latest acquire or extend round began. */
 static bool clock_jumped_in_round(const struct redlock__lease *lease)
 {
     for (uint32_t rest = lease->counted; rest != 0; rest &= rest - 1)
@@ -332,7 +337,8 @@ static bool clock_jumped_in_round(const struct redlock__lease *lease)
 }
 
 /* Schedule the next renewal for delay_ns after from_ns. Skip the delay after a clock jump, which
- * may have consumed most of the validity. */
+ * may have consumed most of the validity. Schedules none if automatic renewal is off or the
+ * validity already reaches the maximum hold time. */
 static void schedule_renewal(struct redlock__lease *lease, int64_t from_ns, int64_t delay_ns)
 {
     lease->renew_ns = REDLOCK__NEVER;
@@ -389,7 +395,7 @@ static void retry_or_give_up(struct redlock__lease *lease, int reason, uint64_t 
 }
 
 /* Request the release of a failed attempt's keys (Redlock step 5), then retry or fail the acquire
- * with `reason`. */
+ * with `reason`. Before a retry, also request the TTL of any other owner's key. */
 static void fail_attempt(struct redlock__lease *lease, int reason, uint64_t *random, int64_t now_ns)
 {
     lease->busy_nodes = lease->round.other_owner;
@@ -427,8 +433,9 @@ static void set_hold_limit(struct redlock__lease *lease)
                                : REDLOCK__NEVER;
 }
 
-/* Act on the verdict of an acquire round (Redlock steps 3 and 4): enter HELD, wait for a fencing
- * commit, or fail the attempt. */
+/* Act on the verdict of an acquire round (Redlock steps 3 and 4). With a quorum and enough
+ * validity, enter HELD, schedule renewal and complete the acquire, unless the fencing token must be
+ * committed first. Otherwise request the release of the keys, and retry or give up. */
 static void finish_attempt(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
 {
     const struct redlock__round *round = &lease->round;
@@ -510,8 +517,10 @@ void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t voters, 
     begin_round(lease, REDLOCK__CMD_EXTEND, lease->counted | lease->awaited, now_ns);
 }
 
-/* Apply the votes of the `replied` nodes in a successful extend round. Grow the counted set,
- * advance the deadline, and request a new SET on nodes that lack the key. */
+/* Apply the votes of the `replied` nodes in a successful extend round, and update the deadline.
+ * Extended nodes that were known to have the key before the round now count towards the quorum.
+ * Unless the lease is imported, request a new SET on nodes that lack the key and have no SET
+ * pending. */
 static void apply_extend_replies(struct redlock__lease *lease, uint32_t replied)
 {
     lease->counted |= lease->round.ours & lease->may_join & replied;
@@ -526,8 +535,9 @@ static void apply_extend_replies(struct redlock__lease *lease, uint32_t replied)
         lease->wants |= REDLOCK__WANT_REFILL;
 }
 
-/* Return to HELD or IMPORTED after a failed extend round, and schedule an early renewal. A manual
- * extend fails with REDLOCK_NO_QUORUM. The first failed renewal raises the FAILING event. */
+/* Return to HELD or IMPORTED after a failed extend round, and schedule an early retry if the lock
+ * is held and renews automatically. A manual extend fails with REDLOCK_NO_QUORUM. The first of
+ * consecutive failed renewals raises the FAILING event. */
 static void fail_extend(struct redlock__lease *lease, int64_t now_ns)
 {
     bool was_held = lease->deadline_ns != 0;
@@ -546,8 +556,9 @@ static void fail_extend(struct redlock__lease *lease, int64_t now_ns)
     lease->failing = true;
 }
 
-/* Act on the verdict of an extend round. On success, advance the deadline, schedule the next
- * renewal and notify the application. */
+/* Act on the verdict of an extend round. On success, adopt the new TTL and deadline, schedule the
+ * next renewal and notify the application, or expire the lease if too little validity remains. On
+ * failure, keep the deadline, report the failure and let automatic renewal retry early. */
 static void finish_extend(struct redlock__lease *lease, int64_t now_ns)
 {
     assert(lease->state == REDLOCK__LEASE_RENEWING && lease->round.verdict != REDLOCK__ROUND_OPEN);
@@ -574,8 +585,9 @@ static void finish_extend(struct redlock__lease *lease, int64_t now_ns)
         finish_operation(lease, REDLOCK_OK);
 }
 
-/* Remove `nodes` from the counted set if their extend reply shows that the key is gone. This also
- * applies to replies from earlier rounds, because a node replies in order. */
+/* Stop counting `nodes` towards a held or imported lease's quorum if their extend reply shows a
+ * missing key or another owner. This may shorten or lose the lease. It also applies to replies from
+ * earlier rounds, because a node replies in order. */
 static void check_key_loss(struct redlock__lease *lease, uint32_t nodes, redlock_vote vote,
                            int64_t now_ns)
 {
@@ -615,8 +627,9 @@ void redlock__lease_begin_release(struct redlock__lease *lease, int64_t now_ns)
     begin_round(lease, REDLOCK__CMD_RELEASE, all_nodes(lease), now_ns);
 }
 
-/* Finish a release whose round has a verdict, unless a pending reply could still reveal a loss.
- * A missing key is evidence of a loss only on a node that the lease counted. */
+/* End the lease and complete its release with REDLOCK_OK, REDLOCK_NO_QUORUM, or the reason for a
+ * loss. A failed release is a loss only if the key was gone from a node that counted towards the
+ * lease's quorum. Does nothing while a pending reply could still reveal such a loss. */
 static void finish_release(struct redlock__lease *lease)
 {
     const struct redlock__round *round = &lease->round;
@@ -635,7 +648,8 @@ static void finish_release(struct redlock__lease *lease)
 
 /* ---- Votes ---- */
 
-/* Pass the verdict of the current round to the handler for the lease's state. */
+/* Conclude the lease's acquire attempt, extend or release once the nodes' votes have decided it.
+ * Does nothing if none is in progress. */
 static void finish_round(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
 {
     switch (lease->state) {
@@ -680,9 +694,10 @@ static void record_fencing_reply(struct redlock__lease *lease,
         lease->wants |= REDLOCK__WANT_COMMIT;
 }
 
-/* Count the grants of the acquire that are read within the node timeout, even after the verdict.
- * The clock is checked here because a paused process reads replies before it sees their timeouts.
- */
+/* Count a node's grant of the acquire towards the lease's quorum if it is read within the node
+ * timeout, even after the verdict. Otherwise exclude the node from any open extend round, which may
+ * finish that round. The clock is checked here because a paused process reads replies before it
+ * sees their timeouts. */
 static void count_timely_grant(struct redlock__lease *lease, const struct redlock__lease_vote *vote,
                                int64_t now_ns)
 {
@@ -786,7 +801,8 @@ void redlock__lease_start_detach(struct redlock__lease *lease)
         lease->grant_timeout_ns, held_until(lease) - ttl_fraction_ns(lease, lease->ttl_ms, 2));
 }
 
-/* Return the time at which a detach stops waiting for outstanding grants, or NEVER. */
+/* Return when a held lease that is being detached for another process stops waiting for the
+ * remaining replies to its acquire. Returns REDLOCK__NEVER if it is not waiting. */
 static int64_t detach_deadline(const struct redlock__lease *lease)
 {
     bool waiting = lease->detaching && lease->state == REDLOCK__LEASE_HELD && lease->awaited != 0;
@@ -815,8 +831,9 @@ int64_t redlock__lease_next_deadline(const struct redlock__lease *lease)
     return REDLOCK__NEVER;
 }
 
-/* Fail an acquire whose wait has ended. Prefer the reason of the last complete attempt, which is
- * more informative than an interrupted one. */
+/* Fail an acquire whose wait has ended, and request the release of an interrupted attempt's keys.
+ * The result is the reason of the last complete attempt, else that of the interrupted one, else
+ * REDLOCK_TIMED_OUT. */
 static void time_out_acquire(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
 {
     int previous_reason = lease->last_reason;

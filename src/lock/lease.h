@@ -189,7 +189,8 @@ struct redlock__lease *redlock__lease_new(uint32_t node_count,
                                           const struct redlock__lease_config *config,
                                           const uint32_t *node_ppm);
 
-/* Free a lease. The caller is responsible for its key reference, claim and timers. */
+/* Free a lease's memory. The caller is responsible for its key table reference, its timers and its
+ * keys on the nodes. */
 void redlock__lease_free(struct redlock__lease *lease);
 
 /* Return why a LOST lease ended: REDLOCK_EXPIRED if its deadline passed, otherwise REDLOCK_LOST. */
@@ -198,22 +199,25 @@ static inline int redlock__lease_lost_reason(const struct redlock__lease *lease)
     return lease->expired ? REDLOCK_EXPIRED : REDLOCK_LOST;
 }
 
-/* Return the lease's TTL, or the TTL of its latest extend round if that is longer. */
+/* Return the lease's TTL. While it is held or imported, return the TTL requested by its latest
+ * extend if that is longer. */
 int64_t redlock__lease_longest_ttl_ms(const struct redlock__lease *lease);
 
 /* Start an acquire and enter WAITING. wait_ms is the timeout, 0 for a single attempt, or
  * REDLOCK_WAIT_FOREVER. */
 void redlock__lease_start_acquire(struct redlock__lease *lease, int64_t wait_ms, int64_t now_ns);
 
-/* Put a new lease into the IMPORTED state, with the counted set from its token. */
+/* Put a new lease into the IMPORTED state, in which it is not valid until an extend succeeds.
+ * `counted` is the mask of nodes that counted towards the exporter's quorum. */
 void redlock__lease_start_imported(struct redlock__lease *lease, uint32_t counted);
 
 /* Start a manual extend to ttl_ms by requesting an extend round. Fails at once if the lease is
  * LOST. */
 void redlock__lease_start_extend(struct redlock__lease *lease, int64_t ttl_ms);
 
-/* End the validity immediately and request a release round. A LOST lease skips the round, abandons
- * its claim and finishes with the reason for the loss. */
+/* End validity and renewal immediately, and request that the scheduler send the release. A LOST
+ * lease instead ends at once with the reason for the loss, and any keys that it still tracks are
+ * released in the background. */
 void redlock__lease_start_release(struct redlock__lease *lease);
 
 /* Abort the operation in progress, if any, with `reason` as its result. Aborting an acquire or
@@ -227,17 +231,19 @@ static inline uint32_t redlock__lease_in_round(enum redlock__lease_state state)
     return state == REDLOCK__LEASE_ACQUIRING || state == REDLOCK__LEASE_RELEASING;
 }
 
-/* Stop renewal, and wait for outstanding grants only while half of the TTL remains. */
+/* Prepare to pass the lock to another process: stop automatic renewal, and wait for outstanding
+ * replies to the acquire only while half of the TTL remains. */
 void redlock__lease_start_detach(struct redlock__lease *lease);
 
-/* Open an acquire round for `claim` and enter ACQUIRING. Validity counts from now_ns, which must be
- * read before any request is queued (Redlock step 1). As in every round, the caller must report a
- * vote for each node, including the nodes that it skips. */
+/* Enter ACQUIRING and start collecting votes for an attempt whose keys `claim` tracks. Validity
+ * counts from now_ns, which must be read before any request is queued (Redlock step 1). The caller
+ * sends the requests and must report a vote for each node, including the nodes that it skips. */
 void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__claim *claim,
                                   int64_t grant_timeout_ns, int64_t now_ns);
 
 /* Open the second round of a fenced attempt, which commits the chosen fencing token. It keeps the
- * start time and clock jumps of the first round. */
+ * start time and clock jumps of the first round. Nodes that granted the lock with that token count
+ * as successes at once. The caller sends the requests. */
 void redlock__lease_begin_commit(struct redlock__lease *lease);
 
 /* Lower the deadline if the requested extend has a TTL shorter than the remaining validity. This
@@ -245,10 +251,12 @@ void redlock__lease_begin_commit(struct redlock__lease *lease);
 void redlock__lease_apply_shorter_ttl(struct redlock__lease *lease, uint32_t drift_ppm,
                                       int64_t now_ns);
 
-/* Open an extend round and enter RENEWING. Only nodes in `voters` may join the counted set. */
+/* Enter RENEWING and start collecting votes for a manual extend or a renewal, which the caller
+ * sends. A node can start to count towards the lease's quorum afterwards only if it is in `voters`
+ * and already known to have the key. */
 void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t voters, int64_t now_ns);
 
-/* Open a release round and enter RELEASING. */
+/* Enter RELEASING and start collecting the nodes' votes on a release, which the caller sends. */
 void redlock__lease_begin_release(struct redlock__lease *lease, int64_t now_ns);
 
 /* The outcome of a request on one or more nodes: a reply, a timeout or a lost connection. */
@@ -262,23 +270,25 @@ struct redlock__lease_vote {
     uint64_t *random; /* generator state for the backoff, in case the attempt fails */
 };
 
-/* Apply a vote to the lease, and finish the round if the vote decides it. A vote from an earlier
- * round can still change the counted set. */
+/* Apply the outcome of a request to the lease, and finish the attempt, extend or release if this
+ * decides it. A late reply can still change the deadline and the nodes that count towards the
+ * quorum, and may lose the lease. */
 void redlock__lease_handle_vote(struct redlock__lease *lease,
                                 const struct redlock__lease_vote *vote, int64_t now_ns);
 
 /* Move a node's expiry time earlier because its clock jumped forward by jump_ns. This may shorten
- * or lose the lease. */
+ * or lose the lease. Does nothing unless the lease is acquiring, held or imported. */
 void redlock__lease_handle_clock_jump(struct redlock__lease *lease, uint32_t node, int64_t jump_ns,
                                       int64_t now_ns);
 
-/* Withdraw the vote of a node that restarted or was flushed, and remove it from the counted set.
- * This may decide the open round or lose the lease. */
+/* Withdraw the vote of a node that restarted or was flushed, and stop counting it towards the
+ * quorum. This may decide the open round, or shorten or lose the lease. Does nothing unless the
+ * lease is acquiring, held or imported. */
 void redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node, uint64_t *random,
                                      int64_t now_ns);
 
-/* Return how many counted nodes can lose the key without breaking the quorum, or -1 if the lock is
- * not held. */
+/* Return how many more nodes can lose the key without breaking the lease's quorum, or -1 if the
+ * lock is not held. */
 int redlock__lease_margin(const struct redlock__lease *lease, int64_t now_ns);
 
 /* Return true if more than min_validity_ms of validity remains at now_ns. */
@@ -291,11 +301,13 @@ int64_t redlock__lease_next_deadline(const struct redlock__lease *lease);
  * others. Returns true if it was requested. */
 bool redlock__lease_join_renewal(struct redlock__lease *lease, int64_t now_ns);
 
-/* Perform the timed transition that is due, if any: end the wait, expire the lease, abandon a lost
- * lease's claim or request a renewal. Expiry takes precedence over renewal. */
+/* Perform the timed transition that is due, if any: time out the acquire, stop a detach's wait for
+ * replies, expire the lease, request the release of a lost lease's keys, or request a renewal.
+ * Expiry takes precedence over renewal. */
 void redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random, int64_t now_ns);
 
-/* Record the vote of `nodes` with a copy of `text`. If out of memory, only the text is lost. */
+/* Store the vote, latency and a copy of `text` as the result of `nodes`, for diagnostics. This does
+ * not affect the quorum. If out of memory, only the text is lost. */
 void redlock__lease_record_vote(struct redlock__lease *lease, uint32_t nodes, redlock_vote vote,
                                 const char *text, int64_t now_ns);
 

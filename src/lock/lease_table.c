@@ -158,8 +158,9 @@ static void count_failed_attempt(struct redlock__lease_table *leases,
         leases->stats.no_quorum++;
 }
 
-/* Update the statistics and the counts of open rounds for a lease's state change. After a
- * successful acquire, also mark the claim as held. */
+/* Update the statistics and the counts of acquires, extends and releases in progress after a
+ * lease's state change. On success, also note that the client has held a lock and, for an acquire,
+ * that its release should wake a waiter. */
 static void count_state_change(struct redlock__lease_table *leases, struct redlock__lease *lease)
 {
     enum redlock__lease_state old_state = lease->stats_state, new_state = lease->state;

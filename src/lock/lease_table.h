@@ -48,11 +48,12 @@ void redlock__lease_table_remove(struct redlock__lease_table *leases, struct red
 struct redlock__lease *redlock__lease_table_at(const struct redlock__lease_table *leases,
                                                uint32_t index);
 
-/* Append a lease to the work list, unless it is NULL or already listed. */
+/* Queue a lease for the scheduler to run, unless it is NULL or already queued. */
 void redlock__lease_table_schedule(struct redlock__lease_table *leases,
                                    struct redlock__lease *lease);
 
-/* Remove and return the first lease of the work list, or NULL if the list is empty. */
+/* Remove and return the first lease that is queued for the scheduler to run, or NULL if there is
+ * none. */
 struct redlock__lease *redlock__lease_table_next_runnable(struct redlock__lease_table *leases);
 
 /* Schedule every lease that waits to start an attempt or has a pending action. */
@@ -61,7 +62,7 @@ void redlock__lease_table_schedule_waiting(struct redlock__lease_table *leases);
 /* Request that the scheduler run its current lease again no later than time_ns. */
 void redlock__lease_table_recheck_at(struct redlock__lease_table *leases, int64_t time_ns);
 
-/* Append a lease to the event list if it has events and is not listed yet. */
+/* Queue a lease for event delivery to the application, if it has events and is not queued yet. */
 void redlock__lease_table_post_events(struct redlock__lease_table *leases,
                                       struct redlock__lease *lease);
 
@@ -70,8 +71,9 @@ void redlock__lease_table_post_events(struct redlock__lease_table *leases,
 redlock_event redlock__lease_table_pull_event(struct redlock__lease_table *leases,
                                               struct redlock__lease **source);
 
-/* Update the statistics and the counts of open rounds if the lease changed state since the last
- * call. */
+/* If the lease changed state since the last call, update the statistics and the counts of acquires,
+ * extends and releases in progress. Also note a successful acquire, so that its release wakes a
+ * waiter. */
 void redlock__lease_table_update_counters(struct redlock__lease_table *leases,
                                           struct redlock__lease *lease);
 

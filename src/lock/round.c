@@ -8,8 +8,9 @@
 
 #include "util/arith.h"
 
-/* Return the verdict of a round that has a majority. If the majority depends on recently started
- * nodes, a quorum of older nodes can overrule it by reporting another owner. */
+/* Return the verdict once a majority has succeeded, which is normally WON. If the majority depends
+ * on recently started nodes, return BUSY if a quorum of older nodes replied and too few can grant
+ * the lock because of another owner, or OPEN while that is undecided. */
 static enum redlock__verdict check_majority(const struct redlock__round *round)
 {
     uint32_t older = round->counted & ~round->young;
@@ -25,7 +26,9 @@ static enum redlock__verdict check_majority(const struct redlock__round *round)
     return REDLOCK__ROUND_BUSY;
 }
 
-/* Return the verdict for the votes so far, or OPEN if pending replies could change it. */
+/* Return the verdict for the votes so far, or OPEN if pending replies could change it. It is WON if
+ * a quorum succeeded and older nodes do not overrule recently started ones, else BUSY if a quorum
+ * reported the key's state, else NO_QUORUM. */
 static enum redlock__verdict compute_verdict(const struct redlock__round *round)
 {
     uint32_t replies;

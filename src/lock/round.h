@@ -46,7 +46,8 @@ bool redlock__round_vote(struct redlock__round *round, uint32_t nodes, redlock_v
 /* Stop counting the votes of `nodes` in this round. Returns true if that decides the verdict. */
 bool redlock__round_exclude(struct redlock__round *round, uint32_t nodes);
 
-/* Stop waiting for replies. This never wins the round. Returns true if it seals the verdict. */
+/* Treat the nodes that have not replied as failed, and decide an open round as BUSY or NO_QUORUM,
+ * never WON. Returns false if it was already decided. */
 bool redlock__round_give_up(struct redlock__round *round);
 
 #endif

@@ -96,7 +96,8 @@ static bool read_hex(const char **text, size_t min, size_t max, uint64_t *number
     return true;
 }
 
-/* Read a number and the dash that ends it. Returns false if it is malformed or above `max`. */
+/* Read a hexadecimal number and the dash that ends it, and advance `*text`. Returns false if it is
+ * malformed or above `max`. */
 static bool read_field(const char **text, int64_t max, int64_t *field)
 {
     uint64_t number;
@@ -108,7 +109,8 @@ static bool read_field(const char **text, int64_t max, int64_t *field)
     return true;
 }
 
-/* Read the NODES field. Returns false unless it has exactly one valid entry for each node. */
+/* Parse the last field of an exported lock into `token`: the flags and run ID digest of each node,
+ * in address order. Returns false unless it has exactly one valid entry for each node. */
 static bool read_nodes(const char *text, const struct redlock__token_list *list,
                        struct redlock__token *token)
 {

@@ -34,20 +34,23 @@ struct redlock__token_list {
     uint8_t order[REDLOCK_MAX_NODES]; /* the client's node indexes, sorted by address */
 };
 
-/* Fill `list` from `count` node addresses. The addresses are not retained. */
+/* Fill `list` with the sort order and a digest of `count` node addresses, so that exported locks do
+ * not depend on the configured order. The addresses are not retained. */
 void redlock__token_list_init(struct redlock__token_list *list, const char *const *addresses,
                               uint32_t count);
 
-/* Return the 32-bit digest that identifies a server's run in a token, or 0 if `run_id` is empty. */
+/* Return a nonzero 32-bit digest of a server's run ID, or 0 if `run_id` is empty. An exported lock
+ * includes it so that the importer can detect a restart. */
 uint32_t redlock__token_run(const char *run_id);
 
-/* Write the text of a token. */
+/* Serialize an exported lock (its value, TTL, fencing token and per-node state) as NUL-terminated
+ * text for another process to import. */
 void redlock__token_format(const struct redlock__token *token,
                            const struct redlock__token_list *list, char text[REDLOCK_TOKEN_LEN]);
 
-/* Parse the text of a token. Returns 0, REDLOCK_ERR_TOKEN if the text is malformed, or
- * REDLOCK_ERR_NODE_LIST if it was made for another node list. `token` is written only on success.
- */
+/* Parse the text of an exported lock. Returns 0, REDLOCK_ERR_TOKEN if the text is malformed, or
+ * REDLOCK_ERR_NODE_LIST if it was made for another node list. `token` is written only on
+ * success. */
 int redlock__token_parse(const char *text, const struct redlock__token_list *list,
                          struct redlock__token *token);
 
