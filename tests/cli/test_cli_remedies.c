@@ -96,6 +96,8 @@ static const struct remedy remedies[] = {
     {INIT ACL("-info") DOCTOR " --max-ttl 10m", "+info", ACL("+info") DOCTOR " --max-ttl 10m"},
 
     /* Server settings and state. */
+    {THREE_NODES "redis SET k other EX 600; redlock show k", "exists on 1 of 3 nodes",
+     THREE_NODES "redis DEL k; redlock show k | grep \"'k': free\""},
     {CONFIG("maxmemory 1") DOCTOR, "raise maxmemory", CONFIG("maxmemory 1gb") DOCTOR},
     {CONFIG("maxmemory 1gb") CONFIG("maxmemory-policy volatile-lru") DOCTOR, "noeviction",
      CONFIG("maxmemory-policy noeviction") DOCTOR},

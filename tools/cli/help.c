@@ -83,7 +83,7 @@ static const char release_page[] = "Usage: redlock release [OPTION...] KEY TOKEN
 static const char show_page[] =
     "Usage: redlock show [OPTION...] [KEY]\n"
     "Show the owner and remaining TTL of the lock KEY, and the state of each node.\n"
-    "Exit status with KEY: 0 held, 1 free, 69 too few nodes replied.\n"
+    "Exit status with KEY: 0 held, 1 not held, 69 too few nodes replied.\n"
     "Without KEY: 0 a quorum can vote, 69 no quorum, 78 misconfigured nodes.\n"
     "\n"
     "  redlock show\n"

@@ -43,10 +43,17 @@ static void print_holder(const struct session *session, const redlock_inspection
                          const redlock_node_result *nodes, const struct members *members)
 {
     char key[TEXT_QUOTED_LEN], left[DURATION_TEXT_LEN];
+    size_t keys = 0;
 
+    for (size_t i = 0; i < session->node_count; i++)
+        keys += nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER;
     text_quote(session->args->key, session->key_len, key);
     if (found->holder == REDLOCK_HOLDER_UNKNOWN)
         printf("%s: unknown, too few nodes replied\n", key);
+    else if (found->holder == REDLOCK_HOLDER_NONE && keys > 0)
+        printf("%s: no owner has a quorum, but the key exists on %zu of %zu nodes and may block an "
+               "acquire\n",
+               key, keys, session->node_count);
     else if (found->holder == REDLOCK_HOLDER_NONE)
         printf("%s: free\n", key);
     else if (found->remaining_ms >= 0)
