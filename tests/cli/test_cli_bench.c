@@ -146,10 +146,10 @@ START_TEST(one_that_wants_a_password_is_no_table)
 {
     servers_start_with(N, (const char *const[]){"--requirepass", "secret", NULL});
     driver_set_nodes(servers_uris(), N);
-    ck_assert_int_eq(RUN_BENCH(MOMENT, "cycle"), 69);
+    ck_assert_int_eq(RUN_BENCH(MOMENT, "cycle"), 78);
     expect_err("NOAUTH");
     ck_assert_str_eq(driver.out.bytes, "");
-    ck_assert_int_eq(RUN_BENCH("--json", MOMENT, "cycle"), 69);
+    ck_assert_int_eq(RUN_BENCH("--json", MOMENT, "cycle"), 78);
     expect_out("\"metrics\":[]}");
     servers_stop();
 }

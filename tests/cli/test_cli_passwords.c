@@ -45,7 +45,7 @@ static void use_everything(const char *option, const char *value, int works)
     const char *at;
 
     ck_assert_int_eq(RUN(&driver, "acquire", "-vv", "--json", more, more_value, "k"),
-                     works ? 0 : 69);
+                     works ? 0 : 78);
     expect_secret_kept();
     at = strstr(driver.out.bytes, "\"token\":\"");
     snprintf(token, sizeof token, "%.*s", at ? (int)strcspn(at + 9, "\"") : 0, at ? at + 9 : "");
@@ -117,8 +117,27 @@ START_TEST(test_wrong_password_is_not_told_either)
 {
     setenv("REDLOCK_PASSWORD", PASSWORD "x", 1);
     use_everything(NULL, NULL, 0);
-    ck_assert_int_eq(RUN(&driver, "acquire", "k"), 69);
+    ck_assert_int_eq(RUN(&driver, "acquire", "k"), 78);
     ck_assert_ptr_nonnull(strstr(driver.err.bytes, "WRONGPASS"));
+}
+END_TEST
+
+START_TEST(test_wrong_password_ends_a_wait_unless_the_file_can_change)
+{
+    static struct driver limited, with_file;
+    char path[64], replacement[64];
+
+    setenv("REDLOCK_PASSWORD", "wrong", 1);
+    START(&with_file, "run", "--ttl", "1m", "--password-file", driver_file("wrong\n", path), "k",
+          "true");
+    driver_expect(&with_file, "waiting for");
+    START(&limited, "run", "--wait", "1h", "k", "true");
+    ck_assert_int_eq(RUN(&driver, "run", "k", "true"), 78);
+    driver_expect_said(&driver, "authentication failed. Check the user and password");
+    ck_assert_int_eq(driver_wait(&limited), 78);
+    ck_assert_int_eq(rename(driver_file(PASSWORD, replacement), path), 0);
+    ck_assert_int_eq(driver_wait(&with_file), 0);
+    unlink(path);
 }
 END_TEST
 
@@ -256,6 +275,7 @@ static Suite *passwords_suite(void)
     tcase_add_test(secret, test_password_file_is_read_again);
     tcase_add_test(secret, test_password_from_a_file);
     tcase_add_test(secret, test_wrong_password_is_not_told_either);
+    tcase_add_test(secret, test_wrong_password_ends_a_wait_unless_the_file_can_change);
     tcase_add_test(secret, test_password_in_an_argument_is_overwritten);
     tcase_add_test(secret, test_misplaced_uri_is_redacted);
     tcase_add_test(secret, test_key_without_credentials_is_printed_unchanged);

@@ -21,7 +21,7 @@ static const char general_page[] =
     "  export REDLOCK_NODES=\"redis://redis-a redis://redis-b redis://redis-c\"\n"
     "\n"
     "Exit status (run otherwise returns the status of CMD):\n"
-    "   0  success          70  internal error          78  misconfigured nodes\n"
+    "   0  success          70  internal error          78  bad config or password\n"
     "  64  usage error      73  lock expired or lost   126  CMD is not executable\n"
     "  69  no quorum        75  lock is busy           127  CMD was not found\n"
     "See redlock(1) for details.\n";

@@ -20,7 +20,15 @@ struct password_file {
     redlock_client *client;
     struct notes stop; /* any note ends the thread */
     pthread_t thread;
+    int is_regular; /* at startup; the file may later be missing while it is replaced */
 };
+
+static int is_regular_file(const char *path)
+{
+    struct stat info;
+
+    return stat(path, &info) == 0 && S_ISREG(info.st_mode);
+}
 
 /* Give the file's password to the nodes that use it. After any failure the previous password stays
  * in use, because the file may be missing or empty while it is being replaced. */
@@ -29,10 +37,9 @@ static void reload_password(const struct password_file *file)
     const struct cli_args *args = file->args;
     char problem[NODES_PROBLEM_LEN];
     struct nodes current;
-    struct stat status;
 
     /* A pipe can be read only once. */
-    if (stat(args->password_file, &status) != 0 || !S_ISREG(status.st_mode))
+    if (!is_regular_file(args->password_file))
         return;
     nodes_init(&current);
     if (nodes_read_password(&current, args->password_file, problem) != 0)
@@ -68,6 +75,7 @@ struct password_file *password_file_watch(const struct cli_args *args, redlock_c
     }
     file->args = args;
     file->client = client;
+    file->is_regular = is_regular_file(args->password_file);
     reload_password(file); /* A command may create a client long after it parsed its arguments. */
     signals_block(&old);
     error = pthread_create(&file->thread, NULL, poll_file, file);
@@ -78,6 +86,16 @@ struct password_file *password_file_watch(const struct cli_args *args, redlock_c
     free(file);
     errno = error;
     return NULL;
+}
+
+int password_file_can_change(const struct password_file *file)
+{
+    if (!file || !file->is_regular)
+        return 0;
+    for (size_t i = 0; i < file->args->nodes.count; i++)
+        if (!nodes_uri_has_password(file->args->nodes.uris[i]))
+            return 1;
+    return 0;
 }
 
 void password_file_close(struct password_file *file)

@@ -286,8 +286,14 @@ void report_failure(const struct session *session, int rc)
         break;
     case REDLOCK_NO_QUORUM:
     case REDLOCK_QUARANTINED:
-    case REDLOCK_ERR_AUTH:
         say_no_quorum(session, key);
+        break;
+    case REDLOCK_ERR_AUTH:
+        report_say(args,
+                   "%s: authentication failed. Check the user and password in the node URIs, "
+                   "--password-file or REDLOCK_PASSWORD.",
+                   key);
+        say_nodes(session, report_say);
         break;
     case REDLOCK_EXPIRED:
         if (args->command == COMMAND_EXTEND || args->command == COMMAND_RELEASE)

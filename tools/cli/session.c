@@ -181,11 +181,11 @@ int session_status(const struct session *session, int rc)
         return (int)session->args->busy_status;
     case REDLOCK_NO_QUORUM:
     case REDLOCK_QUARANTINED:
-    case REDLOCK_ERR_AUTH:
         return CLI_NO_QUORUM;
     case REDLOCK_EXPIRED:
     case REDLOCK_LOST:
         return CLI_LOST;
+    case REDLOCK_ERR_AUTH:
     case REDLOCK_ERR_DUPLICATE:
     case REDLOCK_ERR_NODE_LIST:
     case REDLOCK_ERR_MISCONFIGURED:
@@ -299,9 +299,11 @@ int session_lacks_quorum(int rc)
     return rc == REDLOCK_NO_QUORUM || rc == REDLOCK_QUARANTINED || rc == REDLOCK_ERR_AUTH;
 }
 
-/* 1 if a wait for ever goes on after it. */
-static int is_worth_waiting(int rc)
+/* Return 1 if a later attempt could succeed after this result. */
+static int is_worth_waiting(const struct session *session, int rc)
 {
+    if (rc == REDLOCK_ERR_AUTH)
+        return password_file_can_change(session->password_file);
     return rc == REDLOCK_BUSY || session_lacks_quorum(rc) || rc == REDLOCK_EXPIRED;
 }
 
@@ -316,7 +318,7 @@ static int acquire_for_ever(struct attempt *attempt)
     options.wait_ms = FIRST_SLICE_MS;
     for (;;) {
         rc = acquire_lock(attempt, &options);
-        if (!is_worth_waiting(rc))
+        if (!is_worth_waiting(session, rc))
             return rc;
         if (session_lacks_quorum(rc)) {
             pthread_mutex_lock(&attempt->mutex);
@@ -328,6 +330,24 @@ static int acquire_for_ever(struct attempt *attempt)
     }
 }
 
+/* Wait for a limited time. Check the result of a long wait early, in case it cannot succeed. */
+static int acquire_with_timeout(struct attempt *attempt)
+{
+    redlock_lock_options options = *attempt->options;
+
+    if (options.wait_ms > 2 * FIRST_SLICE_MS) {
+        int64_t start_ns = clock_now_ns();
+        int rc;
+
+        options.wait_ms = FIRST_SLICE_MS;
+        rc = acquire_lock(attempt, &options);
+        options.wait_ms = attempt->options->wait_ms - (clock_now_ns() - start_ns) / CLOCK_NS_PER_MS;
+        if (options.wait_ms <= 0 || !is_worth_waiting(attempt->session, rc))
+            return rc;
+    }
+    return acquire_lock(attempt, &options);
+}
+
 static void *attempt_main(void *context)
 {
     struct attempt *attempt = context;
@@ -336,7 +356,7 @@ static void *attempt_main(void *context)
     if (attempt->options->wait_ms == REDLOCK_WAIT_FOREVER)
         rc = acquire_for_ever(attempt);
     else
-        rc = acquire_lock(attempt, attempt->options);
+        rc = acquire_with_timeout(attempt);
     notes_post_surely(attempt->notes, NOTE_ACQUIRED, rc);
     return NULL;
 }
