@@ -38,6 +38,10 @@ struct remedy {
 
 static const struct remedy remedies[] = {
     /* Usage errors. */
+    {"redlock acquire --ttl 10m k >$FILE; redlock extend typo $(cat $FILE)", "for another key",
+     "redlock extend k $(cat $FILE)"},
+    {"redlock acquire --ttl 10m k >$FILE; redlock release typo $(cat $FILE)", "for another key",
+     "redlock release k $(cat $FILE)"},
     {"REDLOCK_NODES=; " LOCK, "export REDLOCK_NODES=", LOCK},
     {"redlock acquire --ttl 600 k", "written 600s", "redlock acquire --ttl 600s k"},
     {"redlock acquire --ttl 1d k", "ms, s, m or h", "redlock acquire --ttl 24h k"},

@@ -297,7 +297,10 @@ void report_failure(const struct session *session, int rc)
         break;
     case REDLOCK_EXPIRED:
         if (args->command == COMMAND_EXTEND || args->command == COMMAND_RELEASE)
-            report_say(args, "the lease on %s has expired", key);
+            report_say(args,
+                       "the nodes do not have the lock %s: it expired, it was released, or the "
+                       "token is for another key",
+                       key);
         else
             report_say(args, "the TTL of %s expired before a quorum replied", key);
         say_nodes(session, report_say);
