@@ -6,6 +6,7 @@
  */
 #include <check.h>
 #include <hiredis/hiredis.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -272,6 +273,19 @@ START_TEST(test_default_ttl_respects_the_maximum)
 }
 END_TEST
 
+START_TEST(test_waiting_on_uninitialized_nodes_suggests_init)
+{
+    servers_start(1);
+    export_uris(1);
+    START(&driver, "run", "-n", "--max-ttl", "10m", "--node-timeout", "1m", "--connect-timeout",
+          "1m", "--node", servers_uris()[0], "k", "true");
+    driver_expect(&driver, "run 'redlock init --max-ttl 10m'");
+    kill(driver.pid, SIGTERM);
+    driver_wait(&driver);
+    ck_assert_int_eq(run_script(INIT "redlock run -n --max-ttl 10m --ttl 10m k true"), 0);
+}
+END_TEST
+
 static Suite *remedies_suite(void)
 {
     Suite *suite = suite_create("cli remedies");
@@ -286,6 +300,7 @@ static Suite *remedies_suite(void)
     tcase_add_test(tcase, test_waiting_for_a_loading_node_removes_the_finding);
     tcase_add_test(tcase, test_raising_the_node_timeout_removes_the_finding);
     tcase_add_test(tcase, test_default_ttl_respects_the_maximum);
+    tcase_add_test(tcase, test_waiting_on_uninitialized_nodes_suggests_init);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -592,11 +592,16 @@ static int acquire_in_thread(struct session *session, const redlock_lock_options
 
 static void announce_quarantine(const struct session *session, int64_t wait_ms)
 {
-    char left[DURATION_TEXT_LEN];
+    redlock_membership settings = members_settings(session);
+    char left[DURATION_TEXT_LEN], max_ttl[DURATION_TEXT_LEN];
     struct json json;
 
     report_say(session->args, "waiting %s for quarantined nodes; pass --wait 0 to fail instead",
                duration_text(wait_ms, left));
+    if (!settings.initialized && settings.max_ttl_ms > 0)
+        report_say(session->args,
+                   "the nodes are not initialized for strict mode; run 'redlock init --max-ttl %s'",
+                   duration_argument(settings.max_ttl_ms, max_ttl));
     if (session->args->json && !session->args->quiet) {
         json_begin(&json);
         json_text(&json, "event", "quarantined");
