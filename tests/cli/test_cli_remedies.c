@@ -89,6 +89,7 @@ static const struct remedy remedies[] = {
     {DOCTOR " --node redis://:secret@${A#*//}", "remove the password", DOCTOR},
 
     /* Permissions. */
+    {ACL("-info") DOCTOR, "INFO is unavailable", ACL("+info") DOCTOR},
     {ACL("-set") DOCTOR, "grant ", ACL("+set") DOCTOR},
     {ACL("-eval") "redlock acquire --ttl 10m k >$FILE; redlock extend k $(cat $FILE)",
      "grant +eval", ACL("+eval") "redlock extend k $(cat $FILE)"},

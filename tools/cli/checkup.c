@@ -146,6 +146,11 @@ static void check_durability(const struct checkup *checkup, size_t i, struct fin
 
     if (node->eligibility >= REDLOCK_ELIGIBILITY_UNREADABLE)
         return;
+    if (node->run_id[0] == '\0')
+        add_finding(findings, FINDING_WARNING, "info_unavailable", i,
+                    "if an ACL rule denies INFO, grant +info",
+                    "INFO is unavailable or incomplete, so restarts, duplicate nodes and eviction "
+                    "policies may go undetected");
     if (node->eviction_policy[0] != '\0')
         add_finding(findings, FINDING_WARNING, "eviction", i, "set maxmemory-policy noeviction",
                     "maxmemory-policy %s may evict locks when memory is full",
