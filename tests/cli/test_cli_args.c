@@ -87,8 +87,8 @@ static const struct usage_case usage_cases[] = {
     {{"run", "k", "--ttl", "4ms", "true"}, "raise --ttl"},
     {{"acquire", "libredlock:k"}, "is reserved"},
     {{"acquire", "-q", "libredlock:k"}, "is reserved"},
-    {{"acquire", "k", "--ttl", "1ms"}, "raise --ttl to at least 4 ms"},
-    {{"acquire", "k", "--ttl", "5ms", "--drift-ppm", "500000"}, "raise --ttl to at least 6 ms"},
+    {{"acquire", "k", "--ttl", "1ms"}, "raise --ttl, for example to 10s"},
+    {{"acquire", "k", "--ttl", "5ms", "--drift-ppm", "500000"}, "raise --ttl, for example to 10s"},
     {{"extend", "k", "not-a-token"}, "token"},
     {{"acquire", "k", "--node", "http://127.0.0.1"}, "node 1"},
     {{"acquire", "k", "--node", NOBODY, "--node", "nonsense"}, "node 2"},
@@ -179,8 +179,8 @@ static const struct value_case ttls[] = {
     {"1m", NO_QUORUM, ""},
     {"0.01h", NO_QUORUM, ""},
     {"1.0000000000000s", NO_QUORUM, ""},
-    {"10", USAGE, "written 10s"},
-    {"1.5", USAGE, "written 1.5s"},
+    {"10", USAGE, "write 10ms or 10s"},
+    {"1.5", USAGE, "write 1.5s"},
     {"0", USAGE, "at least 1ms"},
     {"0s", USAGE, "at least 1ms"},
     {"-1s", USAGE, "negative"},
@@ -227,7 +227,7 @@ START_TEST(test_waits)
     name_nobody();
     expect(NO_QUORUM, "", WORDS("acquire", "k", "--wait", "0"));
     expect(NO_QUORUM, "", WORDS("acquire", "k", "--wait", "20ms"));
-    expect(USAGE, "written 1s", WORDS("acquire", "k", "-w", "1"));
+    expect(USAGE, "write 1ms or 1s", WORDS("acquire", "k", "-w", "1"));
     expect(USAGE, "or use 'forever'", WORDS("acquire", "k", "--wait", "100000h"));
     expect(USAGE, "a number and a unit", WORDS("acquire", "k", "--wait", "Forever"));
 }

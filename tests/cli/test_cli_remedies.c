@@ -39,12 +39,13 @@ struct remedy {
 
 static const struct remedy remedies[] = {
     /* Usage errors. */
+    {"redlock run --ttl 1ms k true", "for example to 10s", "redlock run --ttl 10s k true"},
     {"redlock acquire --ttl 10m k >$FILE; redlock extend typo $(cat $FILE)", "for another key",
      "redlock extend k $(cat $FILE)"},
     {"redlock acquire --ttl 10m k >$FILE; redlock release typo $(cat $FILE)", "for another key",
      "redlock release k $(cat $FILE)"},
     {"REDLOCK_NODES=; " LOCK, "export REDLOCK_NODES=", LOCK},
-    {"redlock acquire --ttl 600 k", "written 600s", "redlock acquire --ttl 600s k"},
+    {"redlock acquire --ttl 600 k", "write 600ms or 600s", "redlock acquire --ttl 600s k"},
     {"redlock acquire --ttl 1d k", "ms, s, m or h", "redlock acquire --ttl 24h k"},
     {"redlock acquire -w 99999h k", "use 'forever'", "redlock acquire -w forever k"},
     {"redlock acquire --ttl 1ms k", "raise --ttl", "redlock acquire --ttl 1m k"},

@@ -391,15 +391,6 @@ static int64_t drift_ms(const struct cli_args *args, int64_t ttl_ms)
     return (ttl_ms * args->drift_ppm + 999999) / 1000000 + 2;
 }
 
-static int64_t least_ttl_ms(const struct cli_args *args)
-{
-    int64_t ttl_ms = 1;
-
-    while (ttl_ms <= drift_ms(args, ttl_ms)) /* few: at most half of a ttl is allowed for */
-        ttl_ms++;
-    return ttl_ms;
-}
-
 static int check_times(const struct parser *parser)
 {
     const struct cli_args *args = parser->args;
@@ -414,8 +405,8 @@ static int check_times(const struct parser *parser)
     if (args->ttl_ms <= drift_ms(args, args->ttl_ms))
         return usage(
             parser,
-            "TTL %s leaves no validity after the drift allowance; raise --ttl to at least %s",
-            duration_text(args->ttl_ms, ttl), duration_text(least_ttl_ms(args), limit));
+            "TTL %s leaves no validity after the drift allowance; raise --ttl, for example to %s",
+            duration_text(args->ttl_ms, ttl), duration_argument(default_ttl_ms(args), limit));
     if (args->fence && args->replicas > 0)
         return usage(parser, "--fence cannot be combined with --replicas, because a promoted "
                              "replica may lack the latest fencing token; remove one of them");

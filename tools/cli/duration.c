@@ -95,9 +95,13 @@ int duration_parse(const char *text, int64_t *ms, char problem[DURATION_PROBLEM_
     }
     if (!at)
         return refuse(problem, "it is too long");
-    if (*at == '\0' && (whole != 0 || numerator != 0)) {
-        snprintf(problem, DURATION_PROBLEM_LEN, "the unit is missing; seconds are written %.20ss",
-                 text);
+    if (*at == '\0' && numerator != 0) {
+        snprintf(problem, DURATION_PROBLEM_LEN, "the unit is missing; write %.20ss", text);
+        return -1;
+    }
+    if (*at == '\0' && whole != 0) {
+        snprintf(problem, DURATION_PROBLEM_LEN, "the unit is missing; write %.20sms or %.20ss",
+                 text, text);
         return -1;
     }
     unit = *at == '\0' ? &units[0] : find_unit(at);

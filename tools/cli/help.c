@@ -42,7 +42,8 @@ static const char run_page[] =
     "                           for one quarantine\n"
     "  -E, --conflict-exit-code N\n"
     "                           exit status if the lock is busy (default: 75)\n"
-    "      --ttl DUR            lifetime of the lock without renewal (default: 10s)\n"
+    "      --ttl DUR            lifetime of the lock without renewal (default: 10s,\n"
+    "                           or --max-ttl if that is shorter)\n"
     "      --grace DUR          send SIGTERM this long before the lock expires\n"
     "                           (default: TTL / 5)\n"
     "      --max-hold DUR       terminate CMD to limit how long the lock is held\n"
@@ -62,7 +63,8 @@ static const char acquire_page[] =
     "  -n, --nonblock           same as --wait 0\n"
     "  -E, --conflict-exit-code N\n"
     "                           exit status if the lock is busy (default: 75)\n"
-    "      --ttl DUR            lifetime of the lock (default: 10s)\n"
+    "      --ttl DUR            lifetime of the lock (default: 10s,\n"
+    "                           or --max-ttl if that is shorter)\n"
     "      --fence              print a fencing token on a second line; requires\n"
     "                           'redlock init'\n";
 
