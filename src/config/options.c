@@ -312,10 +312,16 @@ int redlock__settings_new(const redlock_options *options, struct redlock__settin
 
     if (rc != 0)
         return rc;
-    if (full.nodes == NULL || full.node_count == 0 || full.node_count > REDLOCK_MAX_NODES) {
+    if (full.nodes == NULL || full.node_count == 0) {
+        format_message(text, text_size,
+                       "no nodes were given; pass a list such as "
+                       "\"redis://a:6379,redis://b:6379,redis://c:6379\"");
+        return REDLOCK_ERR_ARGUMENT;
+    }
+    if (full.node_count > REDLOCK_MAX_NODES) {
         format_message(text, text_size, "the number of nodes is %zu; it must be from 1 to %d",
-                       full.nodes == NULL ? 0 : full.node_count, REDLOCK_MAX_NODES);
-        return full.node_count > REDLOCK_MAX_NODES ? REDLOCK_ERR_LIMIT : REDLOCK_ERR_ARGUMENT;
+                       full.node_count, REDLOCK_MAX_NODES);
+        return REDLOCK_ERR_LIMIT;
     }
     created = calloc(1, sizeof *created);
     rc = created == NULL ? REDLOCK_ERR_MEMORY : check_numbers(&full, text, text_size);

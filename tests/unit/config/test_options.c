@@ -380,9 +380,9 @@ START_TEST(test_node_count)
     options.node_count++;
     assert_rejected(&options, REDLOCK_ERR_LIMIT, "from 1 to 31");
     options.node_count = 0;
-    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "number of nodes is 0");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "no nodes were given");
     options = with_nodes(NULL, 3);
-    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "number of nodes");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "no nodes were given");
     nodes[1] = NULL;
     options = with_nodes(nodes, 3);
     assert_rejected(&options, REDLOCK_ERR_URI, "node 2: it is NULL");
