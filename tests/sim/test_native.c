@@ -201,6 +201,25 @@ START_TEST(test_error_names_the_missing_permissions)
 }
 END_TEST
 
+/* Iteration 0 provokes the error, and iteration 1 follows its remedy. */
+START_TEST(test_suggested_strict_mode_extends_an_exported_lock)
+{
+    bool strict = _i == 1;
+    struct sim *sim = (strict ? create_strict : create_standard)(3, 1, 3, 35);
+    forbid_commands(sim, REDLOCK__CAN_EVAL, false);
+    struct sim_lock *lock = scenario_hold_all(sim, 1000);
+    (void)sim_export(sim, lock);
+    ck_assert_int_eq(sim_extend_now(sim, lock, 1000), strict ? REDLOCK_OK : REDLOCK_NO_QUORUM);
+    sim_run(sim, 5 * SIM_MS);
+    if (!strict)
+        ck_assert_ptr_nonnull(
+            strstr(text_of(lock, 0), "or use strict mode, to extend an exported lock"));
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+    sim_run(sim, 5 * SIM_MS);
+    scenario_end(sim);
+}
+END_TEST
+
 /* A new client does not know the maximum TTL until it has read the membership records. */
 START_TEST(test_import_by_a_new_client_does_not_shorten_the_ttl)
 {
@@ -459,6 +478,7 @@ int main(void)
     tcase_add_loop_test(t, test_refused_native_command_falls_back_to_the_script, 0, 4);
     tcase_add_loop_test(t, test_suggested_native_commands_replace_eval, 0, 2);
     tcase_add_loop_test(t, test_error_names_the_missing_permissions, 0, 2);
+    tcase_add_loop_test(t, test_suggested_strict_mode_extends_an_exported_lock, 0, 2);
     tcase_add_test(t, test_imported_lock_without_scripts_extends_to_the_maximum_ttl);
     tcase_add_loop_test(t, test_import_by_a_new_client_does_not_shorten_the_ttl, 0, 5);
 
