@@ -142,7 +142,10 @@ expect_stderr "n1 is down"
 begin_step "stop removes everything"
 pids=$(cat "$dir"/n[2-5]/pid | cut -d' ' -f1)
 primaries stop
-for pid in $pids; do [ ! -d "/proc/$pid" ] || grep -q '^State:.Z' "/proc/$pid/status"; done
+for pid in $pids; do
+    state=$(grep -s "^State:" "/proc/$pid/status") || continue
+    [ "${state#*zombie}" != "$state" ] || [ "${state#*dead}" != "$state" ]
+done
 kill -0 "$bystander"
 [ ! -e "$dir" ]
 primaries stop
