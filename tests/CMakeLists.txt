@@ -142,6 +142,9 @@ if(TARGET redlock_chaos_objects)
     target_include_directories(test_chaos_helpers PUBLIC chaos support/redis)
     target_compile_definitions(test_chaos_helpers PUBLIC REDLOCK_SOURCE_DIR="${PROJECT_SOURCE_DIR}"
         SERVERS_CLOCK_PRELOAD="$<TARGET_FILE:redlock_clock_preload>")
+    # Bypass wrappers such as pyenv's, which can take many seconds to start on a busy machine.
+    execute_process(COMMAND python3 -c "import sys; print(sys.executable, end='')" OUTPUT_VARIABLE python)
+    target_compile_definitions(test_chaos_helpers PUBLIC PYTHON="${python}")
     target_link_libraries(test_chaos_helpers PUBLIC redlock_chaos_objects PkgConfig::check)
     file(GLOB tests CONFIGURE_DEPENDS chaos/test_*.c)
     if(REDLOCK_SANITIZE MATCHES "thread") # only these use threads

@@ -12,8 +12,8 @@ enum {
 
 #define PEERS REDLOCK_SOURCE_DIR "/tools/chaos/peers/"
 
-static const char single[] = "{\"peer\": [\"python3\", \"" PEERS "single.py\"]}";
-static const char naive[] = "{\"peer\": [\"python3\", \"" PEERS "naive.py\"]}";
+static const char single[] = "{\"peer\": [\"" PYTHON "\", \"" PEERS "single.py\"]}";
+static const char naive[] = "{\"peer\": [\"" PYTHON "\", \"" PEERS "naive.py\"]}";
 static const char acquire_k[] = "{\"do\": \"acquire\", \"name\": \"k\"}";
 static const char release_k[] = "{\"do\": \"release\", \"lock\": 1}";
 static const char check_k[] = "{\"do\": \"check\", \"lock\": 1}";
