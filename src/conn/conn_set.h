@@ -51,8 +51,8 @@ struct redlock__conn_set {
     uint64_t late_replies; /* total received on main connections */
 };
 
-/* Create one main connection per config in a zeroed set. Return false if out of memory. The
- * caller must destroy the set in either case. */
+/* Create one main connection per config in a zeroed set. Return false if out of memory. The caller
+ * must destroy the set in either case. The connections point into the set, so it must not move. */
 bool redlock__conn_set_init(struct redlock__conn_set *conns,
                             const struct redlock__conn_config *configs, uint32_t count,
                             int64_t node_timeout_ms);

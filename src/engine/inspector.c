@@ -189,7 +189,8 @@ static void query_node(struct redlock__inspector *inspector, struct redlock__ins
 
 /* Queue GET and PTTL for the key on all connected nodes, and report the others as down. Does
  * nothing if the inspection has started or was given up. While handshakes are in progress,
- * postpones it until its start deadline at the latest. */
+ * postpones it for at most one node timeout from its creation, and arms a timer for that
+ * deadline. */
 static void start_inspection(struct redlock__inspector *inspector,
                              struct redlock__inspection *inspection, int64_t now_ns)
 {

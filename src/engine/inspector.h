@@ -64,7 +64,8 @@ int redlock__inspector_add(struct redlock__inspector *inspector, const void *key
 void redlock__inspector_start_waiting(struct redlock__inspector *inspector, int64_t now_ns);
 
 /* Record the outcome of an inspection's GET or PTTL on `node`, and warn once about a TTL above the
- * maximum. Frees the inspection if the caller gave it up and this was its last request. */
+ * maximum. Frees the inspection if the caller gave it up and this was its last request. A request
+ * that times out stays pending until its reply or a disconnect. */
 void redlock__inspector_handle_event(struct redlock__inspector *inspector, uint32_t node,
                                      const struct redlock__conn_event *event, int64_t now_ns);
 

@@ -193,8 +193,8 @@ static void report_wait_vote(struct redlock__replica_wait *replicas,
 }
 
 /* Handle a reply, timeout or disconnect for WAIT: pass the first outcome to the lease as its vote,
- * and return the connection to the pool when the request ends. Frees the attempt's state if nothing
- * else refers to it. */
+ * and return the connection to the pool after the reply or a disconnect, but not after a timeout.
+ * Frees the attempt's state if nothing else refers to it. */
 static void handle_wait_event(struct redlock__replica_wait *replicas,
                               struct redlock__replica_slot *slot, struct redlock__conn_event *event,
                               int64_t now_ns)
@@ -213,8 +213,8 @@ static void handle_wait_event(struct redlock__replica_wait *replicas,
 
 /* Handle the outcome of a SET or extend that replicas must acknowledge. After a timely success,
  * queue WAIT, which supplies the vote. Otherwise report the outcome, and return the connection to
- * the pool when the request ends. A key that was set after its release began is released again. May
- * free the attempt's state. */
+ * the pool unless the event is a timeout. A key that was set after its release began is released
+ * again. May free the attempt's state. */
 static void handle_write_event(struct redlock__replica_wait *replicas,
                                struct redlock__replica_slot *slot,
                                struct redlock__conn_event *event, int64_t now_ns)

@@ -45,7 +45,8 @@ struct redlock__replica_wait {
 
 /* Return true if the lease may begin its attempt or extend: no replicas are required, a WAIT
  * connection is free, the node is down, or the lease cannot wait any longer. Otherwise queue the
- * lease and try to open another connection. */
+ * lease and try to open another connection. An extend or single attempt waits only until
+ * lease->start_deadline_ns, for which a recheck is scheduled. */
 bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
                                  struct redlock__lease *lease, int64_t now_ns);
 

@@ -414,7 +414,8 @@ static bool perform_next_action(struct redlock__scheduler *scheduler, struct red
 
 /* Before an acquire is refused for an excessive TTL or unavailable fencing, read the configuration
  * stored on the nodes once more: an idle client does not notice `redlock init`. Returns true while
- * the lease must wait for the replies, at most until its start deadline. */
+ * the lease must wait for the replies, and schedules a recheck for the end of that wait:
+ * lease->start_deadline_ns, which also limits the wait for connections. */
 static bool await_fresh_records(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                                 int64_t now_ns)
 {

@@ -26,7 +26,8 @@ struct redlock__throttle {
 void redlock__throttle_destroy(struct redlock__throttle *throttle);
 
 /* Return true if the lease may begin its extend round now. Otherwise defer it until there is
- * capacity or only two node timeouts of validity remain. Manual extends are never deferred. */
+ * capacity or only two node timeouts of validity remain, and schedule a recheck for that time.
+ * Manual extends are never deferred. */
 bool redlock__throttle_admit_renewal(struct redlock__throttle *throttle,
                                      struct redlock__lease *lease, int64_t now_ns);
 

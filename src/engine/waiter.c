@@ -152,7 +152,8 @@ static void assign_slot(struct redlock__wait_slot *slot, struct redlock__key *ke
 }
 
 /* Assume for CONTENDED_MS that other clients wait for the key. If the wake-up table has room, add
- * the key so that this state outlives its leases. Does nothing if out of memory. */
+ * the key so that this state outlives its leases, and arm the timer that removes it. Does nothing
+ * if out of memory. */
 static void mark_contended(struct redlock__waiter *waiter, struct redlock__key *key, int64_t now_ns)
 {
     struct redlock__contention *contention = redlock__key_ensure_contention(key);
@@ -361,8 +362,8 @@ static struct redlock__wait_slot *allocate_slot(struct redlock__waiter *waiter,
 }
 
 /* Stop waiting for a key's wake-ups, and pass an unused one on to another client. Close the
- * connection if it is blocked in BLPOP or not ready. The remaining state is kept for IDLE_MS for
- * reuse. */
+ * connection if it is blocked in BLPOP or not ready. The remaining state is kept for reuse until a
+ * timer frees it after IDLE_MS. */
 static void end_wait(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                      int64_t now_ns)
 {
@@ -537,8 +538,9 @@ void redlock__waiter_delay_if_contended(struct redlock__waiter *waiter,
     redlock__alarm_schedule(waiter->alarm, lease->retry_ns);
 }
 
-/* Record the end of a BLPOP and any wake-up that it delivered. After an error reply, suspend
- * blocking on the node. */
+/* Handle an event on a key's BLPOP connection. A reply or disconnect ends the BLPOP, and a popped
+ * element is recorded as a wake-up, even if it arrives late. A client-side timeout leaves the BLPOP
+ * pending. An error reply to any command suspends BLPOP on the node. */
 static void handle_slot_event(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                               const struct redlock__conn_event *event, int64_t now_ns)
 {

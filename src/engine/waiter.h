@@ -106,8 +106,8 @@ void redlock__waiter_update(struct redlock__waiter *waiter, struct redlock__key 
                             int64_t now_ns);
 
 /* Delay the first attempt of a new acquire by up to retry_base_ms if other clients are known to
- * wait, so that it queues behind them. Does nothing for a single attempt, or if another local lease
- * holds or awaits the key. */
+ * wait, so that it queues behind them, and arm a timer for the attempt. Does nothing for a single
+ * attempt, or if another local lease holds or awaits the key. */
 void redlock__waiter_delay_if_contended(struct redlock__waiter *waiter,
                                         struct redlock__lease *lease, int64_t now_ns);
 

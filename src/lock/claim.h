@@ -77,8 +77,8 @@ struct redlock__claim_value_text {
 /* Return the random value that identifies the lock's owner, as hexadecimal text. */
 struct redlock__claim_value_text redlock__claim_value(const struct redlock__claim *claim);
 
-/* Set the random value that identifies the lock's owner from the validated hexadecimal text of an
- * imported lock. */
+/* Set the random value that identifies the lock's owner from the validated hexadecimal text of a
+ * token passed to redlock_import(). */
 void redlock__claim_import_value(struct redlock__claim *claim, const char *hex);
 
 /* Record that a SET with ttl_ms is pending on `nodes`, which will need a release. Also update the

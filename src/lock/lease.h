@@ -207,8 +207,8 @@ int64_t redlock__lease_longest_ttl_ms(const struct redlock__lease *lease);
  * REDLOCK_WAIT_FOREVER. */
 void redlock__lease_start_acquire(struct redlock__lease *lease, int64_t wait_ms, int64_t now_ns);
 
-/* Put a new lease into the IMPORTED state, in which it is not valid until an extend succeeds.
- * `counted` is the mask of nodes that counted towards the exporter's quorum. */
+/* Put a lease created by redlock_import() into the IMPORTED state, in which it is not valid until
+ * an extend succeeds. `counted` is the mask of nodes that counted towards the exporter's quorum. */
 void redlock__lease_start_imported(struct redlock__lease *lease, uint32_t counted);
 
 /* Start a manual extend to ttl_ms by requesting an extend round. Fails at once if the lease is
@@ -276,14 +276,15 @@ struct redlock__lease_vote {
 void redlock__lease_handle_vote(struct redlock__lease *lease,
                                 const struct redlock__lease_vote *vote, int64_t now_ns);
 
-/* Move a node's expiry time earlier because its clock jumped forward by jump_ns. This may shorten
- * or lose the lease. Does nothing unless the lease is acquiring, held or imported. */
+/* Move a node's expiry time earlier because its clock jumped forward by jump_ns. The jump is also
+ * deducted from any expiry time that the current round sets later. This may shorten or lose the
+ * lease. Does nothing unless the lease is acquiring, held or imported from another process. */
 void redlock__lease_handle_clock_jump(struct redlock__lease *lease, uint32_t node, int64_t jump_ns,
                                       int64_t now_ns);
 
 /* Withdraw the vote of a node that restarted or was flushed, and stop counting it towards the
  * quorum. This may decide the open round, or shorten or lose the lease. Does nothing unless the
- * lease is acquiring, held or imported. */
+ * lease is acquiring, held or imported from another process. */
 void redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node, uint64_t *random,
                                      int64_t now_ns);
 

@@ -115,7 +115,9 @@ void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t no
 void redlock__monitor_sample_if_overdue(struct redlock__monitor *monitor, int64_t now_ns);
 
 /* Schedule a poll of the nodes' clocks and server info in one second, unless one is scheduled.
- * Polling continues once a second while a lease is held or a node is recovering. */
+ * Polling continues once a second while a lease is held, a voter awaits its fencing state, or a
+ * connected node is unreadable, misconfigured, no longer durable or being observed after a possible
+ * data loss. */
 void redlock__monitor_schedule_sample(struct redlock__monitor *monitor, int64_t now_ns);
 
 /* Recompute which nodes can vote if a quarantine may have ended, and queue the periodic server info

@@ -322,9 +322,9 @@ static int64_t choose_epoch(const struct redlock__provision *provision)
 }
 
 /* Queue writes of a new starting number for fencing tokens to the voters that lack fencing state,
- * if fencing was never set up or recovery was requested. Write nothing unless every node has
- * replied. Set call->fence_error if the number is too large, or if a recovery has no server time to
- * start from. */
+ * if fencing was never set up or the caller asked to recover lost fencing state. Write nothing
+ * unless every node has replied. Set call->fence_error if the number is too large, or if a recovery
+ * has no server time to start from. */
 static void write_epochs(struct redlock__provision *provision, struct redlock__admin_call *call,
                          int64_t now_ns)
 {

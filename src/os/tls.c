@@ -367,7 +367,8 @@ static bool set_name(struct redlock__tls_stream *stream, const char *name)
            SSL_set_tlsext_host_name(stream->ssl, stream->name) == 1;
 }
 
-/* Create the SSL object and its BIOs. Return false if out of memory. */
+/* Create the SSL object and its BIOs. The SSL object keeps a pointer to `stream`. Return false if
+ * out of memory. */
 static bool create_ssl(struct redlock__tls_stream *stream, const struct redlock__tls *tls)
 {
     stream->ssl = SSL_new(tls->context);

@@ -32,8 +32,9 @@ struct redlock__reader {
     char error[160];    /* text of the last protocol error */
 };
 
-/* Create the hiredis reply parser for a new connection. A zeroed struct is closed. Return false if
- * out of memory. */
+/* Create the hiredis reply parser for a new connection, set to reject long or nested arrays. The
+ * parser points into *reader, which must not move until it is closed. A zeroed reader counts as
+ * closed. Return false if out of memory. */
 bool redlock__reader_open(struct redlock__reader *reader);
 
 /* Free the parser and discard buffered input. Do nothing if the reader is closed. */
