@@ -22,13 +22,15 @@ int64_t redlock__backoff_max_delay_ms(const struct redlock__lease *lease);
  * changing nothing, for a single-attempt acquire or if no time remains. */
 bool redlock__backoff_begin(struct redlock__lease *lease, uint64_t *random, int64_t now_ns);
 
-/* Postpone the next attempt of a WAITING lease as if another attempt had failed. If `upper_half` is
- * true, draw the delay from the upper half of its range. */
+/* Double the backoff limit of a WAITING lease, up to retry_cap_ms, and draw a new retry time from
+ * now_ns, which may fall after the acquire's timeout. If `upper_half` is true, the delay is at
+ * least half of the limit. */
 void redlock__backoff_prolong(struct redlock__lease *lease, bool upper_half, uint64_t *random,
                               int64_t now_ns);
 
-/* Move a WAITING lease's retry earlier, to just after another owner's key expires in pttl_ms. Does
- * nothing if the retry is already earlier or pttl_ms is -1 (no expiry). */
+/* Move the retry earlier, to a random 1 to retry_base_ms milliseconds after another owner's key
+ * expires in pttl_ms (at once for -2, no key). Does nothing if the lease is not WAITING, the retry
+ * is already earlier, or pttl_ms is -1 (no expiry). */
 void redlock__backoff_limit_to_ttl(struct redlock__lease *lease, int64_t pttl_ms, uint64_t *random,
                                    int64_t now_ns);
 

@@ -104,8 +104,8 @@ void redlock__claim_handle_extend_reply(struct redlock__claim *claim, uint32_t n
 void redlock__claim_native_extend_sent(struct redlock__claim *claim, uint32_t nodes,
                                        uint32_t round_no, int64_t ttl_ms, int64_t now_ns);
 
-/* Record that `node` has no SET IFEQ extend pending if round_no is the newest one, since replies
- * arrive in order. Does nothing once the keys are being released. */
+/* Record the reply of `node` to the SET IFEQ extend numbered round_no. If that is the newest
+ * extend, the node has none pending any more. Does nothing once the keys are being released. */
 void redlock__claim_native_extend_replied(struct redlock__claim *claim, uint32_t node,
                                           uint32_t round_no);
 
@@ -119,17 +119,17 @@ void redlock__claim_native_extend_orphaned(struct redlock__claim *claim, uint32_
  * connection or an exporting process could shorten the TTL afterwards. */
 uint32_t redlock__claim_capped_nodes(const struct redlock__claim *claim, int64_t ttl_ms);
 
-/* Mark the lock's value as shared with other processes, and set *ttl_cap_ms. Returns the nodes on
- * which the importer must not request a longer TTL, because an earlier SET IFEQ extend may still
- * arrive and shorten it. */
+/* Mark the lock as shared with other processes. Returns the nodes where an earlier SET IFEQ extend
+ * may still arrive and shorten the TTL, and sets *ttl_cap_ms to the longest TTL that the importer
+ * may request on them. */
 uint32_t redlock__claim_export(struct redlock__claim *claim, int64_t *ttl_cap_ms);
 
 /* Apply the TTL cap from an imported token: extends above ttl_cap_ms must skip `nodes`. */
 void redlock__claim_import_ttl_cap(struct redlock__claim *claim, uint32_t nodes,
                                    int64_t ttl_cap_ms);
 
-/* Record the reply of `nodes` to a fencing commit. Success confirms the key. Failure is ignored,
- * because the node's counter may simply be higher. */
+/* Record the reply of `nodes` to a request to store the chosen fencing token. Success confirms that
+ * they have the lock's key. Failure is ignored, because their token may simply be higher. */
 void redlock__claim_handle_commit_reply(struct redlock__claim *claim, uint32_t nodes,
                                         redlock_vote vote);
 
@@ -142,8 +142,8 @@ void redlock__claim_handle_late_set(struct redlock__claim *claim, uint32_t node)
 void redlock__claim_handle_data_loss(struct redlock__claim *claim, uint32_t node);
 
 /* Record that the connection to `node` closed with a request pending, so that any release in flight
- * is due again. A SET (`is_set`) that was never `written` to the socket is forgotten. After any
- * other request, note that a release may overtake the SET. */
+ * is due again. A SET (`is_set`) that was never `written` to the socket is no longer pending. After
+ * any other request, note that a release on a new connection may overtake the SET. */
 void redlock__claim_handle_disconnect(struct redlock__claim *claim, uint32_t node, bool is_set,
                                       bool written);
 
@@ -155,7 +155,8 @@ void redlock__claim_abandon(struct redlock__claim *claim, int64_t orphan_ms);
  * running. Returns 0 until the keys are marked for release. */
 uint32_t redlock__claim_due_releases(const struct redlock__claim *claim, int64_t now_ns);
 
-/* Record that a release is in flight to `nodes`. */
+/* Record that a release is in flight to `nodes`, and cancel their scheduled retries. The keys must
+ * already be marked for release. */
 void redlock__claim_release_sent(struct redlock__claim *claim, uint32_t nodes);
 
 /* Record the reply of `nodes` to a release. Returns the nodes that need another release, for which

@@ -14,14 +14,15 @@
 #include "conn/conn_set.h"
 #include "lock/claim.h"
 
-/* Queue the encoded request on every node in `nodes`, then free `bytes`. Each queued request keeps
- * `claim`, the state of the attempt's keys, alive. Returns the nodes on which it was queued. */
+/* Queue the encoded request on `nodes`, then free `bytes`. Each queued request holds a reference to
+ * `claim`, the state of the attempt's keys. Returns the nodes whose connection accepted it. */
 uint32_t redlock__fanout_send(struct redlock__conn_set *conns, struct redlock__claim *claim,
                               const struct redlock__tag *tag, struct redlock__bytes *bytes,
                               uint32_t nodes, int64_t deadline_ns, int64_t now_ns);
 
-/* Queue "SET key value NX PX ttl_ms" on `nodes`, with one node timeout for the reply. round_no is 0
- * if the replies do not vote. Returns the nodes that accepted the request. */
+/* Queue "SET key value NX PX ttl_ms" on `nodes`, with one node timeout for the reply. Each request
+ * holds a reference to `claim`, which supplies the key and value. round_no identifies the attempt,
+ * or is 0 for a background SET. Returns the nodes that accepted the request. */
 uint32_t redlock__fanout_set(struct redlock__conn_set *conns, struct redlock__claim *claim,
                              uint32_t round_no, uint32_t nodes, int64_t ttl_ms, int64_t now_ns);
 

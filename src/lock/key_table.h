@@ -49,8 +49,8 @@ struct redlock__key_table {
     uint32_t count; /* keys stored */
 };
 
-/* Find or create the key with these bytes, and take a reference to it. Returns NULL if out of
- * memory. */
+/* Find the table entry for a Redis key, or create it with a copy of `bytes`, and return it with a
+ * new reference. Returns NULL if out of memory. */
 struct redlock__key *redlock__key_ref(struct redlock__key_table *keys, const void *bytes,
                                       size_t len);
 
@@ -98,12 +98,13 @@ void redlock__queue_yield(struct redlock__lease *lease, int64_t now_ns);
 bool redlock__queue_has_successor(const struct redlock__key *key,
                                   const struct redlock__lease *lease, int64_t now_ns);
 
-/* Add a lease to the head or tail of its key's queue, unless it is already queued. The lease gives
- * up ownership of the key. */
+/* Add a lease to the head or tail of its key's wait queue, unless it is already queued. If it was
+ * the local lease allowed to acquire or hold the key, it gives up that role. */
 void redlock__queue_join(struct redlock__lease *lease, bool at_head);
 
-/* Return the earliest time at which the head of the queue may start an attempt. Returns
- * REDLOCK__NEVER if the key has an owner or the queue is empty. */
+/* Return when the first lease waiting for the key may start an attempt: after its backoff and any
+ * delay in favour of other clients. Returns REDLOCK__NEVER if none waits, or if a local lease is
+ * acquiring or holding the key. */
 int64_t redlock__queue_next_attempt(const struct redlock__key *key);
 
 #endif

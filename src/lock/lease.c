@@ -33,7 +33,8 @@ static uint32_t all_nodes(const struct redlock__lease *lease)
 
 /* ---- Per-node results ---- */
 
-/* Reset the per-node results for a new round, keeping each node's expiry time. */
+/* Reset each node's vote, text, latency, proposed fencing token and recorded clock jumps before a
+ * new request to all nodes. Only the expiry time is kept. */
 static void clear_votes(struct redlock__lease *lease)
 {
     for (uint32_t i = 0; i < lease->node_count; i++) {
@@ -131,8 +132,8 @@ bool redlock__lease_is_held(const struct redlock__lease *lease, int64_t now_ns)
 
 /* ---- Validity (Redlock step 4) ---- */
 
-/* Set the expiry time of `nodes` to the start of the round plus ttl_ms, minus drift and clock
- * jumps. */
+/* Set the time at which the key expires on `nodes`: the start of the current attempt or extend plus
+ * ttl_ms, minus each node's drift allowance and clock jumps. */
 static void set_node_expiry(struct redlock__lease *lease, uint32_t nodes, int64_t ttl_ms)
 {
     for (; nodes != 0; nodes &= nodes - 1) {
@@ -181,8 +182,8 @@ static void move_deadline(struct redlock__lease *lease, int64_t deadline_ns)
 }
 
 /* Set the deadline to the time until which a quorum has the key (Redlock step 4), limited by the
- * maximum hold time. Record it as promised to the application. Raises the SHORTENED event if it
- * moves earlier. */
+ * maximum hold time. Raises the SHORTENED event if it moves earlier. Also track the latest deadline
+ * ever set, until which a lost lock keeps its keys. */
 static void update_deadline(struct redlock__lease *lease)
 {
     move_deadline(lease, redlock__min(quorum_expiry(lease), lease->hold_limit_ns));
@@ -317,8 +318,8 @@ void redlock__lease_begin_commit(struct redlock__lease *lease)
     (void)redlock__round_vote(&lease->round, committed, REDLOCK_VOTE_OURS);
 }
 
-/* Return (ttl_ms - min_validity_ms) / divisor in nanoseconds: a fraction of the time for which the
- * lock is held. */
+/* Return max(ttl_ms - min_validity_ms, 1) / divisor in nanoseconds: a fraction of the time for
+ * which the lock is held. */
 static int64_t ttl_fraction_ns(const struct redlock__lease *lease, int64_t ttl_ms, int64_t divisor)
 {
     int64_t held_ms = redlock__max(ttl_ms - lease->min_validity_ms, 1);
@@ -376,7 +377,8 @@ void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__
                 all_nodes(lease), now_ns);
 }
 
-/* End the lease and fail its acquire with `reason`. */
+/* End the lease, discard its fencing token and fail its acquire with `reason`. Does not release any
+ * keys. */
 static void give_up_acquire(struct redlock__lease *lease, int reason)
 {
     lease->state = REDLOCK__LEASE_ENDED;
@@ -384,8 +386,8 @@ static void give_up_acquire(struct redlock__lease *lease, int reason)
     finish_operation(lease, reason);
 }
 
-/* Schedule another attempt after a backoff, or fail the acquire with `reason` if the wait allows no
- * more. */
+/* Record `reason` as the last attempt's failure and schedule another attempt after a backoff. If
+ * the wait allows no more, end the lease and fail the acquire with `reason`. */
 static void retry_or_give_up(struct redlock__lease *lease, int reason, uint64_t *random,
                              int64_t now_ns)
 {
@@ -394,8 +396,9 @@ static void retry_or_give_up(struct redlock__lease *lease, int reason, uint64_t 
         give_up_acquire(lease, reason);
 }
 
-/* Request the release of a failed attempt's keys (Redlock step 5), then retry or fail the acquire
- * with `reason`. Before a retry, also request the TTL of any other owner's key. */
+/* Discard a failed attempt's grants and fencing token, request the release of its keys (Redlock
+ * step 5), then retry or fail the acquire with `reason`. Before a retry, also request the TTL of
+ * any other owner's key. */
 static void fail_attempt(struct redlock__lease *lease, int reason, uint64_t *random, int64_t now_ns)
 {
     lease->busy_nodes = lease->round.other_owner;
@@ -408,8 +411,8 @@ static void fail_attempt(struct redlock__lease *lease, int reason, uint64_t *ran
         lease->wants |= REDLOCK__WANT_TTL_HINT;
 }
 
-/* Choose the highest proposed fencing token, and request its commit on the nodes that lack it.
- * Returns true if a quorum already has it. */
+/* Set the lease's fencing token to the highest that the granting nodes proposed, and request that
+ * it be written to the nodes that lack it. Returns true if a quorum already has it. */
 static bool choose_fence(struct redlock__lease *lease)
 {
     int64_t proposals[REDLOCK_MAX_NODES] = {0};
@@ -423,7 +426,8 @@ static bool choose_fence(struct redlock__lease *lease)
     return redlock__count_nodes(committed) >= lease->quorum;
 }
 
-/* Start the maximum hold time, if there is one, from the beginning of the current round. */
+/* Set the time beyond which the lock cannot be extended: max_hold_ms after the current acquire
+ * attempt or extend began, or REDLOCK__NEVER if there is no maximum. */
 static void set_hold_limit(struct redlock__lease *lease)
 {
     int64_t max_hold_ns = redlock__ms_to_ns(lease->max_hold_ms);
@@ -433,9 +437,10 @@ static void set_hold_limit(struct redlock__lease *lease)
                                : REDLOCK__NEVER;
 }
 
-/* Act on the verdict of an acquire round (Redlock steps 3 and 4). With a quorum and enough
- * validity, enter HELD, schedule renewal and complete the acquire, unless the fencing token must be
- * committed first. Otherwise request the release of the keys, and retry or give up. */
+/* Conclude an acquire attempt that the votes have decided (Redlock steps 3 and 4). With a quorum
+ * and enough validity, set the deadline, enter HELD, schedule renewal and complete the acquire.
+ * Otherwise request the release of the keys, and retry or give up. With fencing, a quorum first
+ * leads to the choice of a token, and the lease stays ACQUIRING until a quorum stores it. */
 static void finish_attempt(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
 {
     const struct redlock__round *round = &lease->round;
@@ -556,9 +561,10 @@ static void fail_extend(struct redlock__lease *lease, int64_t now_ns)
     lease->failing = true;
 }
 
-/* Act on the verdict of an extend round. On success, adopt the new TTL and deadline, schedule the
- * next renewal and notify the application, or expire the lease if too little validity remains. On
- * failure, keep the deadline, report the failure and let automatic renewal retry early. */
+/* Conclude an extend that the votes have decided. On success, adopt the new TTL and deadline,
+ * request missing keys to be set again, schedule renewal and notify the application, or expire the
+ * lease if too little validity remains. An imported lock's first success starts its maximum hold
+ * time. On failure, keep the deadline, report it and let automatic renewal retry early. */
 static void finish_extend(struct redlock__lease *lease, int64_t now_ns)
 {
     assert(lease->state == REDLOCK__LEASE_RENEWING && lease->round.verdict != REDLOCK__ROUND_OPEN);
@@ -585,9 +591,10 @@ static void finish_extend(struct redlock__lease *lease, int64_t now_ns)
         finish_operation(lease, REDLOCK_OK);
 }
 
-/* Stop counting `nodes` towards a held or imported lease's quorum if their extend reply shows a
- * missing key or another owner. This may shorten or lose the lease. It also applies to replies from
- * earlier rounds, because a node replies in order. */
+/* Stop counting `nodes` towards a held or imported lease's quorum if their reply to any extend,
+ * even an earlier one, shows a missing key or another owner. This may shorten or lose the lease.
+ * Another owner is remembered for the result. A lease already below its quorum is lost on any
+ * vote. */
 static void check_key_loss(struct redlock__lease *lease, uint32_t nodes, redlock_vote vote,
                            int64_t now_ns)
 {
@@ -671,8 +678,9 @@ static void finish_round(struct redlock__lease *lease, uint64_t *random, int64_t
     }
 }
 
-/* Record the fencing token that a node proposed or committed. Request a background commit if a late
- * grant proposed less than the chosen token. */
+/* Record the fencing token that a node proposed with its grant, or that the node now stores the
+ * chosen one. If the lock is already held and a late grant proposed less, request a background
+ * write of the chosen token. Ignores replies to other commands. */
 static void record_fencing_reply(struct redlock__lease *lease,
                                  const struct redlock__lease_vote *vote)
 {
@@ -833,7 +841,7 @@ int64_t redlock__lease_next_deadline(const struct redlock__lease *lease)
 
 /* Fail an acquire whose wait has ended, and request the release of an interrupted attempt's keys.
  * The result is the reason of the last complete attempt, else that of the interrupted one, else
- * REDLOCK_TIMED_OUT. */
+ * REDLOCK_TIMED_OUT. An attempt that is about to write its fencing token is not ended yet. */
 static void time_out_acquire(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
 {
     int previous_reason = lease->last_reason;

@@ -183,8 +183,8 @@ struct redlock__lease {
     struct redlock__lease_node nodes[]; /* node_count entries */
 };
 
-/* Create a lease, which the caller owns. `node_ppm` must outlive it. Returns NULL if out of
- * memory. */
+/* Allocate a lease, the state of one lock, which the caller owns. It keeps a pointer to `node_ppm`,
+ * each node's clock drift allowance, but not to `config`. Returns NULL if out of memory. */
 struct redlock__lease *redlock__lease_new(uint32_t node_count,
                                           const struct redlock__lease_config *config,
                                           const uint32_t *node_ppm);
@@ -211,21 +211,22 @@ void redlock__lease_start_acquire(struct redlock__lease *lease, int64_t wait_ms,
  * an extend succeeds. `counted` is the mask of nodes that counted towards the exporter's quorum. */
 void redlock__lease_start_imported(struct redlock__lease *lease, uint32_t counted);
 
-/* Start a manual extend to ttl_ms by requesting an extend round. Fails at once if the lease is
- * LOST. */
+/* Start the application's extend to ttl_ms, and request that the scheduler send it. If the lease is
+ * LOST, the operation completes at once with REDLOCK_LOST or REDLOCK_EXPIRED. */
 void redlock__lease_start_extend(struct redlock__lease *lease, int64_t ttl_ms);
 
-/* End validity and renewal immediately, and request that the scheduler send the release. A LOST
- * lease instead ends at once with the reason for the loss, and any keys that it still tracks are
- * released in the background. */
+/* End validity and renewal immediately, cancel pending actions, ignore any extend in flight, and
+ * request that the scheduler send the release. A LOST lease instead ends at once with the reason
+ * for the loss, and any keys that it still tracks are released in the background. */
 void redlock__lease_start_release(struct redlock__lease *lease);
 
 /* Abort the operation in progress, if any, with `reason` as its result. Aborting an acquire or
  * release ends the lease and releases its keys in the background. Aborting an extend keeps the
- * lock. */
+ * lock: one in flight continues as a renewal, and otherwise automatic renewal, if on, runs at
+ * once. */
 void redlock__lease_stop(struct redlock__lease *lease, int reason);
 
-/* Return 1 if `state` has an open acquire or release round, otherwise 0. */
+/* Return 1 if `state` is ACQUIRING or RELEASING, otherwise 0. */
 static inline uint32_t redlock__lease_in_round(enum redlock__lease_state state)
 {
     return state == REDLOCK__LEASE_ACQUIRING || state == REDLOCK__LEASE_RELEASING;
@@ -235,25 +236,28 @@ static inline uint32_t redlock__lease_in_round(enum redlock__lease_state state)
  * replies to the acquire only while half of the TTL remains. */
 void redlock__lease_start_detach(struct redlock__lease *lease);
 
-/* Enter ACQUIRING and start collecting votes for an attempt whose keys `claim` tracks. Validity
- * counts from now_ns, which must be read before any request is queued (Redlock step 1). The caller
- * sends the requests and must report a vote for each node, including the nodes that it skips. */
+/* Enter ACQUIRING and start collecting votes. The lease keeps `claim`, which tracks the attempt's
+ * keys. Validity counts from now_ns, which must be read before any request is queued (Redlock step
+ * 1). Late grants count until grant_timeout_ns. The caller sends the requests and must report a
+ * vote for each node, including the nodes that it skips. */
 void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__claim *claim,
                                   int64_t grant_timeout_ns, int64_t now_ns);
 
-/* Open the second round of a fenced attempt, which commits the chosen fencing token. It keeps the
- * start time and clock jumps of the first round. Nodes that granted the lock with that token count
- * as successes at once. The caller sends the requests. */
+/* Start the second step of an acquire with fencing: collect votes on storing the chosen token on
+ * the nodes. Validity still counts from the first step. Nodes that granted the lock with that token
+ * count as successes at once. Clears the pending commit action; the caller sends the requests. */
 void redlock__lease_begin_commit(struct redlock__lease *lease);
 
-/* Lower the deadline if the requested extend has a TTL shorter than the remaining validity. This
- * takes effect before the request is sent, regardless of its outcome. */
+/* Limit the deadline and every node's expiry time to now_ns plus the next extend's TTL, minus
+ * drift. Raises the SHORTENED event if the deadline moves. Call it before sending the extend, which
+ * may shorten the keys' TTL even if it fails. */
 void redlock__lease_apply_shorter_ttl(struct redlock__lease *lease, uint32_t drift_ppm,
                                       int64_t now_ns);
 
-/* Enter RENEWING and start collecting votes for a manual extend or a renewal, which the caller
- * sends. A node can start to count towards the lease's quorum afterwards only if it is in `voters`
- * and already known to have the key. */
+/* Enter RENEWING, cancel the scheduled renewal and start collecting votes for an extend, which the
+ * caller sends. A manual extend uses its requested TTL, and a renewal the current one. Only nodes
+ * whose grant counts for the lease can form the quorum. Others may count afterwards if they are in
+ * `voters` and already known to have the key. */
 void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t voters, int64_t now_ns);
 
 /* Enter RELEASING and start collecting the nodes' votes on a release, which the caller sends. */
@@ -270,9 +274,9 @@ struct redlock__lease_vote {
     uint64_t *random; /* generator state for the backoff, in case the attempt fails */
 };
 
-/* Apply the outcome of a request to the lease, and finish the attempt, extend or release if this
- * decides it. A late reply can still change the deadline and the nodes that count towards the
- * quorum, and may lose the lease. */
+/* Apply a node's reply, timeout or disconnect to the lease, and finish the attempt, extend or
+ * release if this decides it. A late reply can still change the deadline and the nodes that count
+ * towards the quorum, request a background write of the key or fencing token, or lose the lease. */
 void redlock__lease_handle_vote(struct redlock__lease *lease,
                                 const struct redlock__lease_vote *vote, int64_t now_ns);
 
@@ -295,11 +299,13 @@ int redlock__lease_margin(const struct redlock__lease *lease, int64_t now_ns);
 /* Return true if more than min_validity_ms of validity remains at now_ns. */
 bool redlock__lease_is_held(const struct redlock__lease *lease, int64_t now_ns);
 
-/* Return when redlock__lease_handle_deadline() must next be called, or REDLOCK__NEVER. */
+/* Return when the lease's next timed transition is due (acquire timeout, renewal, expiry, end of a
+ * detach's wait, or release of a lost lock's keys), or REDLOCK__NEVER. Acquire retries are not
+ * included. */
 int64_t redlock__lease_next_deadline(const struct redlock__lease *lease);
 
-/* Request the next renewal early if it is due within TTL / 64, so that it can be batched with
- * others. Returns true if it was requested. */
+/* Request a HELD lease's scheduled renewal now if it is due within TTL / 64, so that it can be
+ * batched with others. Returns true if it was requested. */
 bool redlock__lease_join_renewal(struct redlock__lease *lease, int64_t now_ns);
 
 /* Perform the timed transition that is due, if any: time out the acquire, stop a detach's wait for
@@ -312,7 +318,8 @@ void redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *rand
 void redlock__lease_record_vote(struct redlock__lease *lease, uint32_t nodes, redlock_vote vote,
                                 const char *text, int64_t now_ns);
 
-/* Return the reason for a node's vote, or "". The string is valid until the lease changes. */
+/* Return the diagnostic text of a node's vote, a fixed "no reply" message if the node has not voted
+ * on the latest request, or "". The string is valid until the lease changes. */
 const char *redlock__lease_vote_text(const struct redlock__lease *lease, uint32_t node);
 
 #endif

@@ -34,17 +34,19 @@ struct redlock__lease_table {
 /* Free all leases, keys and timers without sending any request. */
 void redlock__lease_table_destroy(struct redlock__lease_table *leases);
 
-/* Create a lease for `key` and store it in *created. The caller must arm its timer or schedule it.
- * Returns REDLOCK_OK, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */
+/* Create a lease for a copy of `key` and store it in *created. `node_ppm` must outlive it. The
+ * caller must arm its timer or schedule it. Returns REDLOCK_OK, REDLOCK_ERR_LIMIT if max_locks
+ * leases exist, or REDLOCK_ERR_MEMORY. */
 int redlock__lease_table_add(struct redlock__lease_table *leases, const void *key, size_t key_len,
                              const struct redlock__lease_config *config, uint32_t node_count,
                              const uint32_t *node_ppm, struct redlock__lease **created);
 
-/* Remove a lease from the lists, timers and counters. The caller frees it and drops its key
- * reference. */
+/* Remove a lease from the table's run queue, event queue, timers and counters. The caller removes
+ * it from its key's wait queue, drops its key reference and frees it. */
 void redlock__lease_table_remove(struct redlock__lease_table *leases, struct redlock__lease *lease);
 
-/* Return the lease at `index`, or NULL after the last one. Changing a timer changes the order. */
+/* Return the lease at `index` in the timer heap, or NULL after the last one. Leases with a stopped
+ * timer are not included, and changing a timer changes the order. */
 struct redlock__lease *redlock__lease_table_at(const struct redlock__lease_table *leases,
                                                uint32_t index);
 
@@ -59,21 +61,21 @@ struct redlock__lease *redlock__lease_table_next_runnable(struct redlock__lease_
 /* Schedule every lease that waits to start an attempt or has a pending action. */
 void redlock__lease_table_schedule_waiting(struct redlock__lease_table *leases);
 
-/* Request that the scheduler run its current lease again no later than time_ns. */
+/* Request that the lease that the scheduler is processing be run again no later than time_ns. */
 void redlock__lease_table_recheck_at(struct redlock__lease_table *leases, int64_t time_ns);
 
 /* Queue a lease for event delivery to the application, if it has events and is not queued yet. */
 void redlock__lease_table_post_events(struct redlock__lease_table *leases,
                                       struct redlock__lease *lease);
 
-/* Remove and return the next event, and store its lease in *source. Returns REDLOCK_EVENT_NONE if
- * there is none. */
+/* Remove and return the next event for the application, and store its lease in *source. A lease's
+ * events come in a fixed order, with DONE last. Returns REDLOCK_EVENT_NONE if there is none. */
 redlock_event redlock__lease_table_pull_event(struct redlock__lease_table *leases,
                                               struct redlock__lease **source);
 
 /* If the lease changed state since the last call, update the statistics and the counts of acquires,
- * extends and releases in progress. Also note a successful acquire, so that its release wakes a
- * waiter. */
+ * extends and releases in progress. On success, also note that the client has held a lock and, for
+ * an acquire, that its release should wake a waiter. */
 void redlock__lease_table_update_counters(struct redlock__lease_table *leases,
                                           struct redlock__lease *lease);
 

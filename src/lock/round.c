@@ -8,9 +8,9 @@
 
 #include "util/arith.h"
 
-/* Return the verdict once a majority has succeeded, which is normally WON. If the majority depends
- * on recently started nodes, return BUSY if a quorum of older nodes replied and too few can grant
- * the lock because of another owner, or OPEN while that is undecided. */
+/* Decide a vote in which a quorum succeeded, allowing for recently started nodes that may have lost
+ * another owner's key. Returns WON if the older nodes alone grant a quorum or too few of them can
+ * reply, BUSY if a quorum of them replied but too few can grant the lock, and otherwise OPEN. */
 static enum redlock__verdict check_majority(const struct redlock__round *round)
 {
     uint32_t older = round->counted & ~round->young;
@@ -26,9 +26,9 @@ static enum redlock__verdict check_majority(const struct redlock__round *round)
     return REDLOCK__ROUND_BUSY;
 }
 
-/* Return the verdict for the votes so far, or OPEN if pending replies could change it. It is WON if
- * a quorum succeeded and older nodes do not overrule recently started ones, else BUSY if a quorum
- * reported the key's state, else NO_QUORUM. */
+/* Return the outcome of the votes so far: WON if a quorum of eligible nodes succeeded, else BUSY if
+ * a quorum replied without error, else NO_QUORUM. Returns OPEN if pending replies could change it.
+ * A quorum that needs recently started nodes can be BUSY if older nodes report another owner. */
 static enum redlock__verdict compute_verdict(const struct redlock__round *round)
 {
     uint32_t replies;
@@ -45,8 +45,8 @@ static enum redlock__verdict compute_verdict(const struct redlock__round *round)
     return REDLOCK__ROUND_OPEN;
 }
 
-/* Store the verdict of an open round if the votes decide it. Returns true only if this call decided
- * it. */
+/* Store the final outcome of a vote among the nodes if their replies now decide it. Returns true
+ * only if this call decided it. */
 static bool seal_verdict(struct redlock__round *round)
 {
     assert((round->pending & (round->ours | round->free | round->other_owner)) == 0);

@@ -34,16 +34,17 @@ struct redlock__round {
     enum redlock__verdict verdict;
 };
 
-/* Open a round that expects votes from the `pending` nodes and needs success on `quorum` of the
- * `counted` nodes. */
+/* Reset `round` to collect votes from the `pending` nodes on one command, which must succeed on
+ * `quorum` of the `counted` nodes. With too few pending nodes, the outcome is NO_QUORUM at once. */
 void redlock__round_begin(struct redlock__round *round, uint32_t quorum, uint32_t counted,
                           uint32_t pending, int64_t start_ns);
 
-/* Record the vote of `nodes`, replacing any earlier vote. Returns true if this seals the
- * verdict. */
+/* Record the vote of `nodes`, replacing any earlier vote. Returns true only if this call decides
+ * the outcome, which later votes cannot change. */
 bool redlock__round_vote(struct redlock__round *round, uint32_t nodes, redlock_vote vote);
 
-/* Stop counting the votes of `nodes` in this round. Returns true if that decides the verdict. */
+/* Stop counting successes of `nodes` towards the quorum of this vote. Returns true if that decides
+ * the outcome. An outcome that is already decided does not change. */
 bool redlock__round_exclude(struct redlock__round *round, uint32_t nodes);
 
 /* Treat the nodes that have not replied as failed, and decide an open round as BUSY or NO_QUORUM,

@@ -79,8 +79,8 @@ void redlock__token_format(const struct redlock__token *token,
     }
 }
 
-/* Read `min` to `max` hexadecimal digits and advance `*text`. Returns false if there are too few.
- */
+/* Parse `min` to `max` lower-case hexadecimal digits into *number and advance `*text`, leaving any
+ * further digits unread. Returns false if there are too few. */
 static bool read_hex(const char **text, size_t min, size_t max, uint64_t *number)
 {
     char digits[MAX_NUMBER_DIGITS + 1] = "";

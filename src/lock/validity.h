@@ -38,8 +38,8 @@ static inline int64_t redlock__usable_ms(int64_t ttl_ms, uint32_t ppm)
     return ttl_ms - redlock__drift_ms(ttl_ms, ppm);
 }
 
-/* Return the end of the validity for a round that began at start_ns. Returns start_ns if drift
- * consumes the whole TTL. */
+/* Return the end of a lock's validity: start_ns plus the TTL, minus the clock drift allowance.
+ * Returns start_ns if drift consumes the whole TTL. */
 static inline int64_t redlock__deadline(int64_t start_ns, int64_t ttl_ms, uint32_t ppm)
 {
     int64_t usable = redlock__usable_ms(ttl_ms, ppm);
@@ -52,7 +52,8 @@ static inline bool redlock__is_held(int64_t deadline_ns, int64_t now_ns, int64_t
     return redlock__remaining_ms(deadline_ns, now_ns) > min_validity_ms;
 }
 
-/* Return the first time at which redlock__is_held() is false. */
+/* Return the first time at which at most min_validity_ms whole milliseconds remain until
+ * deadline_ns, so that the lock no longer counts as held. */
 static inline int64_t redlock__held_until(int64_t deadline_ns, int64_t min_validity_ms)
 {
     int64_t margin = redlock__ms_to_ns(redlock__add_saturating(min_validity_ms, 1));

@@ -6,18 +6,22 @@
 
 #include "redlock.h"
 
-/* Overwrite the error with `code`, a formatted message and no node results. Return `code`. */
+/* Overwrite `error`, unless it is NULL, with `code` as both code and cause, a formatted message
+ * (truncated to fit) and no node results. Return `code`. */
 __attribute__((format(printf, 3, 4))) int redlock__fail(redlock_error *error, int code,
                                                         const char *format, ...);
 
-/* Overwrite the error with `code` and its generic text ("" for REDLOCK_OK). Return `code`. */
+/* Overwrite `error`, unless it is NULL, with `code`, its generic text ("" for REDLOCK_OK) and no
+ * node results. Return `code`. */
 int redlock__result(redlock_error *error, int code);
 
-/* Append to the message. A message that does not fit ends with "...". */
+/* Append formatted text to the message of `error`, unless `error` is NULL. A message that does not
+ * fit ends with "...". */
 __attribute__((format(printf, 2, 3))) void redlock__error_append(redlock_error *error,
                                                                  const char *format, ...);
 
-/* Add one node's result to the error's array, if it has room. */
+/* Append a copy of one node's result to the caller-supplied array in `error`. Do nothing if `error`
+ * is NULL, or if the array is missing or full. */
 void redlock__error_add_node(redlock_error *error, const redlock_node_result *node);
 
 /* Copy a public struct to a caller that may have been compiled with another version of it. Fields

@@ -25,8 +25,8 @@ struct redlock__log {
     uint32_t muted_levels; /* bit N is set if level N is discarded */
 };
 
-/* Queue "address: message" for the log callback unless `level` is muted. A full queue drops its
- * oldest line. */
+/* Queue a copy of "address: message", truncated to fit REDLOCK__LOG_LEN, for the log callback
+ * unless `level` is muted. A full queue drops its oldest line. */
 void redlock__log_write(struct redlock__log *log, int level, const char *address,
                         const char *message);
 

@@ -15,7 +15,8 @@ static inline uint64_t redlock__mix_bits(uint64_t z)
     return z ^ (z >> 31);
 }
 
-/* Advance `state` and return the next pseudorandom number. Any seed is valid. */
+/* Advance `state` and return the next pseudorandom number, which is not cryptographically secure.
+ * Any seed is valid. */
 static inline uint64_t redlock__random(uint64_t *state)
 {
     return redlock__mix_bits(*state += UINT64_C(0x9e3779b97f4a7c15));

@@ -27,8 +27,8 @@ bool redlock__timers_reserve(struct redlock__timers *timers, uint32_t count);
 /* Free the heap's memory. The timers belong to their owners and are not changed. */
 void redlock__timers_destroy(struct redlock__timers *timers);
 
-/* Start `timer` or change its deadline. Room must have been reserved. A timer that is set to
- * REDLOCK__NEVER stays in the heap until it is stopped. */
+/* Start `timer` or change its deadline. Room must have been reserved. The heap keeps a pointer to
+ * the timer until it is stopped, even if the deadline is REDLOCK__NEVER. */
 void redlock__timers_set(struct redlock__timers *timers, struct redlock__timer *timer,
                          int64_t due_ns);
 
