@@ -331,8 +331,8 @@ typedef struct redlock_options {
     int64_t connect_timeout_ms;
 
     /**
-     * A connection is closed and reopened if a request has had no reply for this long. A value below
-     * node_timeout_ms is raised to match it. Default: 2000.
+     * A connection is closed and reopened if a request has had no reply for this long. A value
+     * below node_timeout_ms is raised to match it. Default: 2000.
      */
     int64_t response_timeout_ms;
 
@@ -399,7 +399,9 @@ typedef struct redlock_options {
     int64_t replica_timeout_ms;
 } redlock_options;
 
-/** Implements redlock_options_init(). See "Compatibility" above. */
+/**
+ * Set client options of `size` bytes to the defaults. C programs call redlock_options_init().
+ */
 REDLOCK_API void redlock_options_init_sized(redlock_options *options, size_t size);
 
 /**
@@ -443,9 +445,9 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
 /**
  * Finish pending releases, deliver the remaining callbacks and free the client.
  *
- * Release or detach every lock first. No other thread may be using the client. Do not call this
- * from a callback, or while holding a mutex that a callback takes. No callback runs after it
- * returns.
+ * Release or detach every lock first: remaining handles are freed, but their keys stay until they
+ * expire. No other thread may be using the client. Do not call this from a callback, or while
+ * holding a mutex that a callback takes. No callback runs after it returns.
  *
  * Blocks for the callbacks and for releases begun by redlock_start_release(), plus at most one node
  * timeout (500 ms unless set) for slow nodes.
@@ -458,8 +460,8 @@ REDLOCK_API void redlock_client_free(redlock_client *client);
  * Wait until a quorum of nodes is connected and can vote.
  *
  * Use this at start-up or in a readiness check. It is optional, because redlock_acquire() waits for
- * connections too. In strict mode it also waits out a quarantine. It takes no lock, so it does not
- * test write permissions or fencing.
+ * connections too. In strict mode it also waits out the quarantine of restarted nodes. It takes no
+ * lock, so it does not test write permissions or fencing.
  *
  * Thread-safe. Blocks for at most `timeout_ms`.
  *
@@ -513,7 +515,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_cancel_new(redlock_cancel_handle **canc
 /**
  * Make all current and future operations that use this handle return REDLOCK_CANCELLED.
  *
- * The keys of a cancelled acquire or release are still deleted in the background.
+ * The keys of a cancelled acquire or release are still deleted in the background. The handle cannot
+ * be reset. In a forked child, the call does nothing.
  *
  * Thread-safe, also with `external_loop`, but not usable in a signal handler. Does not block.
  *
@@ -635,7 +638,9 @@ typedef struct redlock_lock_options {
     size_t key_len;
 } redlock_lock_options;
 
-/** Implements redlock_lock_options_init(). See "Compatibility" above. */
+/**
+ * Set lock options of `size` bytes to the defaults. C programs call redlock_lock_options_init().
+ */
 REDLOCK_API void redlock_lock_options_init_sized(redlock_lock_options *options, size_t size);
 
 /**
@@ -833,7 +838,11 @@ REDLOCK_API int redlock_owner(const redlock_lock *lock, char *owner, size_t owne
  */
 REDLOCK_API int redlock_margin(const redlock_lock *lock);
 
-/** Implements redlock_node_results(). See "Compatibility" above. */
+/**
+ * Copy up to `count` per-node results of a lock's latest request, each of `result_size` bytes.
+ * Return the number of nodes, or 0 for a NULL lock or in a forked child. C programs call
+ * redlock_node_results().
+ */
 REDLOCK_API size_t redlock_node_results_sized(const redlock_lock *lock,
                                               redlock_node_result *results, size_t count,
                                               size_t result_size);
@@ -868,8 +877,8 @@ static inline size_t redlock_node_results(const redlock_lock *lock, redlock_node
 REDLOCK_API int redlock_event_fd(redlock_lock *lock);
 
 /**
- * Take the oldest unread event. REDLOCK_EVENT_RENEWED and REDLOCK_EVENT_CLOSED go only to the
- * callback.
+ * Take a lock's oldest unread event. Taking the last one makes redlock_event_fd() unreadable.
+ * REDLOCK_EVENT_RENEWED and REDLOCK_EVENT_CLOSED go only to the callback.
  *
  * Thread-safe. Does not block.
  *
@@ -905,9 +914,10 @@ REDLOCK_API int redlock_export(redlock_lock *lock, char *token, size_t token_siz
 /**
  * Hand a lock over to another process: stop renewal, export the lock and free the handle.
  *
- * The keys stay on the nodes until their TTL ends. The call first waits for a running renewal and
- * for outstanding replies to the acquire, so that the token names every node that granted the lock
- * in time. It waits for those grants only while half of the TTL remains.
+ * The keys stay on the nodes until their TTL ends. After a failure, renewal may remain stopped. The
+ * call first waits for a running renewal and for outstanding replies to the acquire, so that the
+ * token names every node that granted the lock in time. It waits for those grants only while half
+ * of the TTL remains.
  *
  * Thread safety is as for redlock_release(). Blocks for at most one node timeout. With
  * `external_loop` it returns REDLOCK_PENDING instead: call it again after redlock_process().
@@ -927,7 +937,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *token,
  *
  * The handle has the fencing token and the TTL of the exported lock, limited to the client's
  * maximum TTL. It is not held or renewed until redlock_extend() succeeds, because only the nodes
- * know the remaining time. A node that has restarted since the export counts only if it is durable.
+ * know the remaining time. A node that has restarted since the export counts only if it keeps every
+ * write across a restart.
  *
  * Thread-safe. Does not block and sends nothing.
  *
@@ -1086,7 +1097,11 @@ typedef struct redlock_inspection {
     char owner[REDLOCK_OWNER_LEN]; /**< The start of that value, made printable. */
 } redlock_inspection;
 
-/** Implements redlock_inspect(). See "Compatibility" above. */
+/**
+ * Read a key's owner and TTL from all nodes into structs of the given sizes. Blocks until every
+ * node has replied or timed out, and succeeds even without a quorum. Not available with
+ * `external_loop`. C programs call redlock_inspect().
+ */
 REDLOCK_API int redlock_inspect_sized(redlock_client *client, const void *key, size_t key_len,
                                       redlock_inspection *inspection, redlock_node_result *nodes,
                                       size_t node_count, redlock_error *error,
@@ -1186,7 +1201,11 @@ typedef struct redlock_node_health {
     int32_t rate_bound_ppm;
 } redlock_node_health;
 
-/** Implements redlock_health(). See "Compatibility" above. */
+/**
+ * Copy the known state of up to `count` nodes, each of `node_size` bytes, without contacting them.
+ * Return the number of nodes, or 0 for a NULL client or in a forked child. C programs call
+ * redlock_health().
+ */
 REDLOCK_API size_t redlock_health_sized(const redlock_client *client, redlock_node_health *nodes,
                                         size_t count, size_t node_size);
 
@@ -1226,7 +1245,8 @@ typedef struct redlock_membership {
 } redlock_membership;
 
 /**
- * Get the settings in effect. They can change when a node connects.
+ * Get the quorum, maximum TTL and related settings in effect. Initialized nodes store these, so
+ * they can change when a node connects.
  *
  * Thread-safe. Does not block.
  *

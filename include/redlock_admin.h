@@ -41,8 +41,9 @@ extern "C" {
 /**
  * Initialize the nodes with the client's `max_ttl_ms` and `quorum`, and set up fencing.
  *
- * New nodes are observed for one quarantine first. If some nodes are already initialized, their
- * settings are kept, and the other nodes serve a full quarantine regardless of `flags`.
+ * New nodes are observed first for one quarantine (the maximum TTL plus drift and 1 s), so that
+ * earlier locks expire. If some nodes are already initialized, their settings are kept, and the
+ * other nodes serve a full quarantine regardless of `flags`.
  *
  * @param client A client for all nodes.
  * @param flags 0 or REDLOCK_NO_LEASES_OUT.
@@ -59,8 +60,9 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_initialize_nodes(redlock_client *client
  *
  * To raise the maximum, reconfigure every client first and then call this function. To lower it,
  * call this function until it returns REDLOCK_OK and then reconfigure the clients. A lower limit
- * applies at once, but the operation stays pending for two quarantines of the old length, so that
- * longer leases can expire. Do not run two different changes at the same time.
+ * applies at once, but the operation stays pending for two quarantines (each a little longer than
+ * the old maximum), so that longer leases can expire. Do not run two different changes at the same
+ * time.
  *
  * @param client A client for all nodes, created with the new `max_ttl_ms`.
  * @param flags 0 or REDLOCK_NO_LEASES_OUT.
@@ -85,8 +87,9 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_retire_node(redlock_client *client, siz
 /**
  * Initialize a replacement node after one quarantine, or reinstate a retired node.
  *
- * Any membership record on that node is overwritten. The quarantine starts when the client
- * connects, so create the client only after the old node was retired or permanently stopped.
+ * The settings stored on that node (its membership record) are overwritten. The quarantine lasts a
+ * little longer than the maximum TTL. It starts when the client connects, so create the client only
+ * after the old node was retired or permanently stopped.
  *
  * @param client A client with the new node list, which must have at least two nodes.
  * @param index The position of the new node in the list, starting at 0.
@@ -102,8 +105,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_replace_node(redlock_client *client, si
 /**
  * Restart fencing when too few nodes have kept their fencing state for automatic recovery.
  *
- * The affected nodes continue above the Unix time in microseconds and above every readable
- * high-water mark. Tokens keep increasing only if no server clock was set back.
+ * The affected nodes continue above the Unix time in microseconds and above the highest token
+ * recorded on any readable node. Tokens keep increasing only if no server clock was set back.
  *
  * @param client A client for all nodes.
  * @param[out] wait_ms Milliseconds to wait after REDLOCK_PENDING, otherwise 0. May be NULL.

@@ -58,8 +58,8 @@ static bool expects_more_requests(const struct redlock__batch *batch,
 }
 
 /* Return true if a write can be delayed for batching. Either another thread is waiting for the
- * client's mutex, or a timer will bound the delay and a caller is resuming or, under load, awaiting
- * replies. */
+ * client's mutex, or a timer will bound the delay and another blocked caller is being woken or,
+ * under load, awaits replies. */
 static bool can_defer(const struct redlock__batch *batch, const struct redlock__callers *callers)
 {
     if (callers->arriving)

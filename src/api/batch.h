@@ -42,8 +42,8 @@ struct redlock__callers {
 };
 
 /* Add the time that a request took to reach a quorum to the moving average and the recent minimum.
- * Their difference, unless small, becomes the estimated queueing delay. Samples of 10 ms or more
- * are ignored. */
+ * Their difference, unless small, becomes the estimated queueing delay, which enables write
+ * batching. Samples of 10 ms or more are ignored. */
 void redlock__latency_record(struct redlock__latency *latency, int64_t sample_ns, int64_t now_ns);
 
 /* Reset the average latency to the recent minimum and the estimated queueing delay to 0. Writes
@@ -62,16 +62,17 @@ bool redlock__batch_add_call(struct redlock__batch *batch);
 /* Record that all deferred output has been sent. */
 void redlock__batch_flushed(struct redlock__batch *batch);
 
-/* Start the timer that limits the delay of batched writes to at most 1 ms, unless it is running,
- * and return its deadline. With no deferred output, resuming caller or queueing delay, stop it and
- * return REDLOCK__NEVER. */
+/* Start the timer that limits the delay of batched writes, unless it is running, and return its
+ * deadline: at most 1 ms after the first deferred write, or after now. If no output is deferred, no
+ * caller is being woken and latency shows no load, stop it and return REDLOCK__NEVER. */
 int64_t redlock__batch_arm_timer(struct redlock__batch *batch, bool callers_waking, int64_t now_ns);
 
 /* Cancel the timer that limits the delay of batched writes. This sends nothing. */
 void redlock__batch_stop_timer(struct redlock__batch *batch);
 
-/* Return true if the flush timer is due, in which case the caller must send. Expiry also stops the
- * timer and resets the queueing delay, because waiting did not pay off. */
+/* Return true if the timer for batched writes is due, in which case the caller must send them.
+ * Expiry also stops the timer and resets the latency estimate that enables batching, because
+ * waiting did not pay off. */
 bool redlock__batch_expire_timer(struct redlock__batch *batch, int64_t now_ns);
 
 #endif

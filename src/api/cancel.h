@@ -15,7 +15,7 @@ struct redlock__cancel_target {
 };
 
 /* Add a lock to the list of its cancel handle, if it has one, so that redlock_cancel() reaches it.
- * The client's mutex must not be held. */
+ * `target` must stay valid until it is unregistered. The client's mutex must not be held. */
 void redlock__cancel_register(struct redlock__cancel_target *target);
 
 /* Remove a lock from the list of its cancel handle, if it has one, so that redlock_cancel() no

@@ -17,8 +17,8 @@ enum {
     FLUSH_MS = 500 /* wait for pending releases at shutdown, unless a node timeout is set */
 };
 
-/* Create the engine (the protocol state machine) from the client's settings, without connecting.
- * Return NULL if out of memory. */
+/* Create the engine (the protocol state machine) from the client's settings, without connecting. It
+ * borrows their credentials and client name. Return NULL if out of memory. */
 static struct redlock__engine *create_engine(const redlock_client *client)
 {
     const struct redlock__settings *settings = client->settings;
@@ -360,7 +360,8 @@ int redlock_set_credentials(redlock_client *client, size_t node, const char *use
 
 /* ---- without a handle --------------------------------------------------- */
 
-/* Copy up to `count` per-node results, with their addresses, to the caller's array. */
+/* Copy up to `count` per-node results of redlock_inspect(), with their addresses, to the caller's
+ * array. */
 static void copy_inspection(const redlock_client *client,
                             const struct redlock__inspection *inspection,
                             redlock_node_result *nodes, size_t count, size_t node_size)

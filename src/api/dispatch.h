@@ -24,7 +24,7 @@ struct redlock__dispatcher {
 };
 
 /* Initialize the dispatcher, which runs the application's event and log callbacks, without starting
- * its thread. `driver` must outlive it. */
+ * its thread. `driver` and `log_context` must outlive it. */
 void redlock__dispatcher_init(struct redlock__dispatcher *dispatcher,
                               struct redlock__driver *driver, redlock_log_fn *log,
                               void *log_context);
@@ -51,12 +51,13 @@ void redlock__queue_callback_locked(redlock_lock *lock);
 /* Return true if an event or a log line is waiting for delivery. */
 bool redlock__has_callbacks_locked(const struct redlock__dispatcher *dispatcher);
 
-/* Deliver one event for each lock that is queued now, then one log line. Events raised by these
- * callbacks wait for the next call. The mutex is released during each callback. */
+/* Run one application callback for each lock that is queued now, then the log callback for one
+ * line. Closed handles are freed after their last callback. Events raised by these callbacks wait
+ * for the next call. The mutex is released during each callback. */
 void redlock__dispatch_locked(struct redlock__dispatcher *dispatcher);
 
-/* Run the application's event and log callbacks until none is due. The mutex is released during
- * each callback. */
+/* Run the application's event and log callbacks until none is due, which frees closed handles. The
+ * mutex is released during each callback. */
 void redlock__drain_callbacks_locked(struct redlock__dispatcher *dispatcher);
 
 /* Give a lock handle to the callback dispatcher, which calls on_released and closes the handle once

@@ -103,7 +103,8 @@ void redlock__complete_call_locked(struct redlock__driver *driver, struct redloc
 }
 
 /* Return true if a blocking call can return: its lock operation, detach, key inspection or
- * administrative operation has ended, or its wait for a ready quorum has a result. */
+ * administrative operation has ended, or its wait for a ready quorum has a result. An unfinished
+ * wait for a quorum re-arms its timeout timer. */
 static bool call_is_done(struct redlock__driver *driver, const struct redlock__call *call)
 {
     if (call->lease != NULL)
@@ -116,8 +117,8 @@ static bool call_is_done(struct redlock__driver *driver, const struct redlock__c
            REDLOCK_PENDING;
 }
 
-/* Check every blocked call, and wake the finished ones. This covers calls that end without an
- * event. */
+/* Check every blocked call, and wake the finished ones. This covers calls that end without a lock
+ * event, such as an inspection or a detach. */
 static void wake_finished_calls_locked(struct redlock__driver *driver)
 {
     for (struct redlock__call *call = driver->followers_head; call != NULL; call = call->next)
@@ -127,8 +128,8 @@ static void wake_finished_calls_locked(struct redlock__driver *driver)
         wake_call_locked(driver, driver->leader);
 }
 
-/* Send as much queued output as the sockets accept and run due connects and closes, then mark the
- * current write batch as sent. */
+/* Send as much queued output as the sockets accept and open or close connections as needed, then
+ * mark the current write batch as sent. */
 static void flush_output_locked(struct redlock__driver *driver)
 {
     redlock__io_flush(driver->io);
@@ -209,7 +210,8 @@ static void hand_over_polling_locked(struct redlock__driver *driver)
 }
 
 /* Poll the sockets on behalf of all blocked callers until `call` is done: process replies and
- * timers, send batched output and wake finished callers. The mutex is released during each poll. */
+ * timers, send batched output and wake finished callers. The mutex is released during each poll. On
+ * return, no caller is polling and the batch timer is stopped. */
 static void lead_until_done_locked(struct redlock__driver *driver, struct redlock__call *call)
 {
     assert(driver->leader == NULL);
@@ -348,7 +350,8 @@ static bool check_leader_locked(struct redlock__driver *driver)
 
 /* Return the time at which the background thread must wake, normally for the next timer or unread
  * replies. Wait CHECK_MS instead if one blocked caller has been polling since the last check and no
- * asynchronous operation runs, or LATE_REPLY_MS if the polling caller has stalled. */
+ * asynchronous operation runs, or LATE_REPLY_MS if the polling caller has stalled. Remember the
+ * polling caller for the next check. */
 static int64_t background_deadline_locked(struct redlock__driver *driver)
 {
     if (check_leader_locked(driver) && driver->async_count == 0)

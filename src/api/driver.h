@@ -71,19 +71,20 @@ struct redlock__driver {
 };
 
 /* Initialize the mutex and update callback of a zeroed I/O driver. The caller then sets `process`,
- * `engine` and `io`, which the driver owns. `on_update` runs under the mutex after each change and
- * must consume the engine's events. */
+ * `engine` and `io`, which the driver owns. `on_update` runs with `context` under the mutex after
+ * each change and must consume the engine's events. */
 void redlock__driver_init(struct redlock__driver *driver, void (*on_update)(void *), void *context);
 
-/* Close the connections and free the driver's resources. A forked child leaves the engine
- * allocated, because another thread may have been modifying it. */
+/* Close the connections and free the I/O layer, protocol engine, entropy source and semaphores, but
+ * not `driver` itself. A forked child leaves the engine and the mutex alone, because another thread
+ * may have been using them. */
 void redlock__driver_destroy(struct redlock__driver *driver, bool forked);
 
 /* Start the background thread that handles timers and I/O between API calls. Return 0 or an errno
  * value. */
 int redlock__driver_start(struct redlock__driver *driver);
 
-/* Stop and join the background thread. */
+/* Stop and join the background I/O thread. The client's mutex must not be held. */
 void redlock__driver_stop(struct redlock__driver *driver);
 
 /* Return true in a forked child of the process that created the driver. */
@@ -94,15 +95,16 @@ bool redlock__is_forked(const struct redlock__driver *driver);
  * Return the previous cancellation state for redlock__leave(). */
 int redlock__enter(struct redlock__driver *driver);
 
-/* End an API call: send or defer queued requests, route events and ensure that another thread polls
- * the sockets. Then release the client's mutex and restore the thread's cancellation state. */
+/* End an API call: send or defer queued requests, pass lock events to their handles and ensure that
+ * another thread polls the sockets. Then release the client's mutex and restore the thread's
+ * cancellation state. */
 void redlock__leave(struct redlock__driver *driver, int cancel_state);
 
 /* Release the client's mutex, then wake the sleeping callers whose wakeups were queued under it. */
 void redlock__unlock(struct redlock__driver *driver);
 
-/* Send or defer queued requests, route events, and wake each thread that now has work. Call this
- * after every change to the engine. */
+/* Send or defer queued requests, pass lock events to their handles, and wake each thread that now
+ * has work. Call this after every change to the engine. */
 void redlock__update_locked(struct redlock__driver *driver);
 
 /* Send or defer queued requests, then block with the mutex released until `call` is done. This
@@ -113,7 +115,8 @@ void redlock__wait_locked(struct redlock__driver *driver, struct redlock__call *
  * Another thread may start a new operation or free the lease before that thread resumes. */
 void redlock__complete_call_locked(struct redlock__driver *driver, struct redlock__call *call);
 
-/* Interrupt a poll that has outdated descriptors or would last beyond `until_ns`. */
+/* Wake `poller` (the polling caller or the background thread) if it is in a poll that has outdated
+ * descriptors or would last beyond `until_ns`. */
 void redlock__wake_poller_locked(struct redlock__driver *driver, enum redlock__poller poller,
                                  int64_t until_ns);
 

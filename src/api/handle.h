@@ -51,14 +51,17 @@ struct redlock_lock {
     bool async;                    /* a redlock_start_*() operation is running */
 };
 
-/* Create a handle without a lease and register it for cancellation. Return NULL if out of memory.
- * The mutex must not be held. Close the handle with redlock__close_handle_and_leave(). */
+/* Create a lock handle with the event callback and cancel handle of `options`, and register it for
+ * cancellation. It keeps pointers to `settings`, `driver` and `dispatcher`. Return NULL if out of
+ * memory. The client's mutex must not be held. Close the handle with
+ * redlock__close_handle_and_leave(). */
 redlock_lock *redlock__handle_new(const struct redlock__settings *settings,
                                   struct redlock__driver *driver,
                                   struct redlock__dispatcher *dispatcher,
                                   const redlock_lock_options *options);
 
-/* Free the handle's memory. This does not affect its lease. */
+/* Free a lock handle's memory only. This does not release the lock, close its event descriptor or
+ * unregister it from its cancel handle. */
 void redlock__handle_free(redlock_lock *lock);
 
 /* Allocate the lock handle's state for callbacks, cancellation and the event descriptor, if it has
@@ -66,15 +69,16 @@ void redlock__handle_free(redlock_lock *lock);
 bool redlock__ensure_extras(redlock_lock *lock);
 
 /* Unregister the lock from its cancel handle, close its event descriptor and discard its unread
- * events. Callbacks stay set. This may release the mutex temporarily. */
+ * events. Callbacks stay set. Unregistering releases the mutex temporarily and may run I/O. */
 void redlock__close_extras_locked(redlock_lock *lock);
 
 /* If the lock has an asynchronous operation, clear its flag and decrement the client's count of
  * such operations. This does not stop the operation. */
 void redlock__end_async_locked(redlock_lock *lock);
 
-/* End any running operation, free the lock's lease and set lock->lease to NULL. Unless `leave_keys`
- * is set, the engine deletes the remaining keys from the nodes in the background. */
+/* End any running operation, free the lock's lease (its protocol state) and set lock->lease to
+ * NULL. Unless `leave_keys` is set, the engine deletes the remaining keys from the nodes in the
+ * background. */
 void redlock__drop_lease_locked(redlock_lock *lock, bool leave_keys);
 
 /* Append an event. An older event of the same kind is dropped, so the list stays bounded and its

@@ -101,7 +101,8 @@ static void continue_async_locked(redlock_lock *lock)
 
 /* ---- operations -------------------------------------------------- */
 
-/* Convert a validated request to the engine's lease configuration. */
+/* Return the TTL and the wait, retry, renewal and fencing options of a validated acquire or import,
+ * in the form that the protocol engine takes. */
 static struct redlock__lease_config make_lease_config(const struct request *request)
 {
     const redlock_lock_options *options = &request->options;
@@ -116,7 +117,8 @@ static struct redlock__lease_config make_lease_config(const struct request *requ
                                           .fence = options->fence != 0};
 }
 
-/* Start an acquire in the engine and attach the new lease to `lock`. Return 0 or an error. */
+/* Start an acquire without blocking, and link its new lease (the engine's state for one lock) and
+ * the handle to each other. Return 0, ERR_LIMIT or ERR_MEMORY. */
 static int begin_acquire_locked(redlock_lock *lock, const struct request *request)
 {
     struct redlock__lease_config config = make_lease_config(request);
@@ -200,8 +202,8 @@ int redlock_start_acquire(redlock_client *client, const char *key, int64_t ttl_m
     return acquire_lock(client, key, ttl_ms, options, lock, false, error);
 }
 
-/* Create a lease from an exported token, without contacting the nodes, and attach it to `lock`.
- * Return 0 or an error. */
+/* Create a lease from an exported token, without contacting the nodes, and link it and the handle
+ * to each other. It is not held until an extend succeeds. Return 0, ERR_LIMIT or ERR_MEMORY. */
 static int import_lease_locked(redlock_lock *lock, const struct request *request,
                                const struct redlock__token *token)
 {
@@ -252,9 +254,9 @@ int redlock_import(redlock_client *client, const char *key, const char *token,
     return redlock__result(error, rc);
 }
 
-/* Extend the lock to `ttl_ms`, or to its current TTL if 0. Block for the result if `wait` is set,
- * or else return 0 once started. Fail if the handle is busy, closing or cancelled, the TTL is
- * invalid, or an external event loop would block. Fill `error`. */
+/* Extend the lock to `ttl_ms`, or to its current TTL if 0, after reading any late replies. Block
+ * for the result if `wait` is set, or else return 0 once started. Fail if the handle is busy,
+ * closing or cancelled, the TTL is invalid, or an external event loop would block. Fill `error`. */
 static int extend_lock(redlock_lock *lock, int64_t ttl_ms, bool wait, redlock_error *error)
 {
     struct redlock__driver *driver;
@@ -306,8 +308,9 @@ int redlock_start_extend(redlock_lock *lock, int64_t ttl_ms, redlock_error *erro
     return extend_lock(lock, ttl_ms, false, error);
 }
 
-/* Cancel the running operation and begin the release. Return true if it is in progress. Otherwise
- * lease->result is final; a lease that had already ended keeps its last result. */
+/* Cancel any running operation, pass that result to its caller, and start deleting the lock's keys.
+ * Return true if the release is in progress. Otherwise lease->result is final; a lease that had
+ * already ended keeps its last result. */
 static bool begin_release_locked(redlock_lock *lock)
 {
     struct redlock__driver *driver = lock->driver;
@@ -354,8 +357,9 @@ int redlock_release(redlock_lock *lock, redlock_error *error)
 }
 
 /* Cancel any running operation, drop the event descriptor and cancel registration, and begin
- * releasing the lock without blocking. When the release ends, `on_released` runs and the handle is
- * closed. Return 0, ERR_MEMORY, or ERR_STATE if the handle is not open. */
+ * releasing the lock without blocking. When the release ends, `on_released` runs with `context` and
+ * the handle is closed. Return 0, or with nothing changed ERR_MEMORY or ERR_STATE (the handle is
+ * not open). */
 static int start_release_locked(redlock_lock *lock, redlock_release_fn *on_released, void *context)
 {
     if (lock->phase != REDLOCK__HANDLE_OPEN)
@@ -388,8 +392,9 @@ int redlock_start_release(redlock_lock *lock, redlock_release_fn *on_released, v
     return rc;
 }
 
-/* Return 0 if the lock is idle and may still be held, so that another process can take it over.
- * Otherwise return the reason. */
+/* Return 0 if no operation is running and the lock may still be held, so that another process can
+ * take it over. Otherwise return the reason for its loss, EXPIRED, or ERR_STATE if it is busy, not
+ * acquired or released. */
 static int check_handover(const redlock_lock *lock)
 {
     const struct redlock__lease *lease = lock->lease;
@@ -406,7 +411,8 @@ static int check_handover(const redlock_lock *lock)
 }
 
 /* Write the text with which another process can import the lock to `token`, a buffer of
- * REDLOCK_TOKEN_LEN bytes, and mark the lease as exported. */
+ * REDLOCK_TOKEN_LEN bytes, and mark the lock as shared, so that this client no longer shortens its
+ * TTL or deletes its keys after a loss. */
 static void write_token(const redlock_lock *lock, char *token)
 {
     struct redlock__token exported;
@@ -415,9 +421,9 @@ static void write_token(const redlock_lock *lock, char *token)
     redlock__token_format(&exported, &lock->settings->token_list, token);
 }
 
-/* Stop automatic renewal and wait for any renewal in flight. Return 0 if another process can then
- * take over the lock, PENDING if waiting would block an external event loop, or else the reason,
- * such as expiry. */
+/* Stop automatic renewal and wait, with the mutex released, for outstanding acquire or extend
+ * replies. Return 0 if another process can then take over the lock, PENDING if waiting would block
+ * an external event loop, or else the reason, such as expiry. */
 static int stop_renewal_locked(redlock_lock *lock)
 {
     struct redlock__driver *driver = lock->driver;
@@ -431,9 +437,9 @@ static int stop_renewal_locked(redlock_lock *lock)
     return check_handover(lock);
 }
 
-/* Hand over an idle lock: stop renewal, wait for any renewal in flight, write the token for
- * redlock_import() and free the lease without deleting its keys. Return 0, or a failure that leaves
- * the handle open, possibly with renewal stopped. */
+/* Hand over an idle lock: stop renewal, wait for outstanding replies with the mutex released, write
+ * the token for redlock_import() and free the lease without deleting its keys. Return 0, or a
+ * failure that leaves the handle open, possibly with renewal stopped. */
 static int detach_locked(redlock_lock *lock, char *token)
 {
     struct redlock__driver *driver = lock->driver;
@@ -475,8 +481,8 @@ int redlock_detach(redlock_lock *lock, char *token, size_t token_size, redlock_e
 
 /* ---- queries -- --------------------------------------------------- */
 
-/* Take the mutex and return the lock's lease; the caller unlocks. Return NULL, without the mutex,
- * if there is no lease or the process has forked. */
+/* Take the client's mutex and return the lock's lease (its protocol state); the caller unlocks.
+ * Return NULL, without the mutex, if there is no lease or the process has forked. */
 static const struct redlock__lease *lock_and_get_lease(const redlock_lock *lock)
 {
     if (lock == NULL || redlock__is_forked(lock->driver))

@@ -82,9 +82,9 @@ static int classify_no_quorum(const struct redlock__outcome *outcome)
     return REDLOCK_NO_QUORUM;
 }
 
-/* Return the cause of a lock operation's result: BUSY for a waiting acquire that timed out in the
- * local queue; QUARANTINED, ERR_AUTH or NO_QUORUM for another timeout or a missed quorum;
- * ERR_NOT_INITIALIZED for fencing on uninitialized nodes; or else the result itself. */
+/* Return the cause of a lock operation's result: BUSY for a waiting acquire that timed out behind
+ * another lock of this client; QUARANTINED, ERR_AUTH or NO_QUORUM for another timeout or a missed
+ * quorum; ERR_NOT_INITIALIZED for fencing on uninitialized nodes; or else the result itself. */
 static int find_cause(const struct redlock__outcome *outcome)
 {
     if (outcome->code == REDLOCK_TIMED_OUT && outcome->waited)

@@ -33,7 +33,8 @@ struct redlock__outcome {
 
 /* Return a lock operation's code for the application: TIMED_OUT if its wait ran out, or else the
  * most specific cause, such as ERR_AUTH for NO_QUORUM. Fill `error`, which may be NULL, with the
- * cause, a message with advice and the per-node results. */
+ * cause, a message with advice and the per-node results. A refused TTL gives ERR_TTL or
+ * ERR_TTL_TOO_LONG, with only a message. */
 int redlock__outcome_report(const struct redlock__outcome *outcome, redlock_error *error);
 
 /* Explain in `error` why a TTL was refused. Return ERR_TTL_TOO_LONG if it exceeds 365 days or a

@@ -51,7 +51,8 @@ static void init_token_list(struct redlock__settings *settings)
 /* ---- client options ----------------------------------------------------- */
 
 /* Copy a caller's struct of `size` bytes over the defaults in *full. Return 0, ERR_ARGUMENT for an
- * implausible size, or ERR_UNSUPPORTED if an unknown field is set. */
+ * implausible size, or ERR_UNSUPPORTED if a byte beyond `full_size` is nonzero, which means an
+ * option of a newer version. */
 static int copy_versioned(void *full, size_t full_size, const void *from, size_t size, size_t min)
 {
     const unsigned char *bytes = from;
@@ -138,8 +139,9 @@ static int check_numbers(const redlock_options *options, char *text, size_t size
     return 0;
 }
 
-/* Validate the prefix, password and client name. Return 0, or an error that is explained in
- * `text`. */
+/* Check the lengths of the key prefix, password and client name. The prefix must not start with
+ * "libredlock:", and the name must be printable ASCII without spaces. Return 0, or an error that is
+ * explained in `text`. */
 static int check_strings(const redlock_options *options, char *text, size_t size)
 {
     const char *name = options->client_name == NULL ? "" : options->client_name;
@@ -172,7 +174,8 @@ static int check_strings(const redlock_options *options, char *text, size_t size
 
 /* Parse node i's URI into `settings` and apply the default password. Reject a duplicate server, a
  * user without a password, and a proxy with a database or replicas. Return 0, ERR_MEMORY, or an
- * error that is explained in `text`. */
+ * error that is explained in `text`. The node is counted even after a failure, so that its
+ * credentials are freed with `settings`. */
 static int add_node(struct redlock__settings *settings, uint32_t i, const redlock_options *options,
                     char *text, size_t size)
 {
@@ -218,13 +221,15 @@ static int add_node(struct redlock__settings *settings, uint32_t i, const redloc
     return 0;
 }
 
-/* Return true if `uri` looks like the end of a URI that was split inside its password. */
+/* Return true if `uri` has an "@" but no "://", like the end of a URI that was split inside its
+ * password. */
 static bool is_uri_tail(const char *uri)
 {
     return uri != NULL && strchr(uri, '@') != NULL && strstr(uri, "://") == NULL;
 }
 
-/* Parse all node URIs into `settings`. Return 0, or an error that is explained in `text`. */
+/* Parse all node URIs into `settings`, rejecting duplicates and a list that was split inside a
+ * password. Return 0, or an error that is explained in `text`. */
 static int add_nodes(struct redlock__settings *settings, const redlock_options *options, char *text,
                      size_t size)
 {

@@ -58,7 +58,8 @@ int redlock__settings_parse(const char *uris, const redlock_options *options,
 void redlock__settings_free(struct redlock__settings *settings);
 
 /* Copy the caller's lock options, which may be NULL, over the defaults and validate them. Return 0,
- * or ERR_ARGUMENT or ERR_UNSUPPORTED with an explanation in `text`. */
+ * or ERR_ARGUMENT or ERR_UNSUPPORTED (an unknown field, or `fence` with `replicas`) with an
+ * explanation in `text`. */
 int redlock__lock_options_check(const struct redlock__settings *settings,
                                 const redlock_lock_options *options, redlock_lock_options *checked,
                                 char *text, size_t size);
@@ -76,7 +77,8 @@ struct redlock__full_key {
 };
 
 /* Set `full` to the client's prefix followed by `key`; without a prefix it borrows `key`. Return 0,
- * or ERR_KEY if the key is empty, too long or starts with "libredlock:". */
+ * or ERR_KEY if the key is empty or if, with or without the prefix, it is too long or starts with
+ * "libredlock:". */
 int redlock__full_key(const struct redlock__settings *settings, const void *key, size_t key_len,
                       struct redlock__full_key *full);
 

@@ -27,7 +27,7 @@ struct redlock__tls_settings {
 int redlock__tls_settings_fill(const redlock_options *options, bool enabled,
                                struct redlock__tls_settings *settings, char *text,
                                size_t text_size);
-/* Free the strings and zero the settings. */
+/* Free the TLS file paths and server name, and zero `settings`. */
 void redlock__tls_settings_clear(struct redlock__tls_settings *settings);
 
 #endif

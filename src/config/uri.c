@@ -172,7 +172,8 @@ static const char *parse_host(const char *text, size_t len, size_t *at,
 /* ---- endpoints ---------------------------------------------------------- */
 
 /* Percent-decode user[:password] into strings that `endpoint` owns. An empty user stays NULL.
- * Return an error message or NULL. */
+ * Return an error message for a bad escape, an overlong value or a failed allocation (which sets
+ * *out_of_memory), or else NULL. The caller clears `endpoint` even after a failure. */
 static const char *parse_user(const char *text, size_t len, struct redlock__endpoint *endpoint,
                               bool *out_of_memory)
 {
@@ -197,8 +198,9 @@ static const char *parse_user(const char *text, size_t len, struct redlock__endp
     return NULL;
 }
 
-/* Diagnose common mistakes in the text after the credentials, which would otherwise be reported as
- * a bad host, port or database. Return an error message or NULL. */
+/* Diagnose common mistakes in a URI after its credentials, such as whitespace, a query or a second
+ * URI, which would otherwise be reported as a bad host, port or database. Return an error message
+ * or NULL. */
 static const char *diagnose_address(const char *text, size_t len)
 {
     if (strstr(text, "://") != NULL)
@@ -247,7 +249,7 @@ static const char *parse_redis(const char *text, size_t len, struct redlock__end
 }
 
 /* Parse a percent-encoded Unix socket address, /path[?db=n], into `endpoint`. Return an error
- * message or NULL. */
+ * message or NULL. A failed allocation also sets *out_of_memory. */
 static const char *parse_unix(const char *text, size_t len, struct redlock__endpoint *endpoint,
                               bool *out_of_memory)
 {
@@ -302,7 +304,9 @@ static const char *diagnose_scheme(const char *uri)
 }
 
 /* Parse the text after a URI's scheme into `endpoint`: optional credentials, the TCP address or (if
- * `local`) socket path, the database and an optional ?proxy=1. Return an error message or NULL. */
+ * `local`) socket path, the database and an optional ?proxy=1. Return an error message or NULL. A
+ * failed allocation also sets *out_of_memory. The caller frees the credentials even after a
+ * failure. */
 static const char *parse_rest(const char *text, bool local, struct redlock__endpoint *endpoint,
                               bool *out_of_memory)
 {

@@ -36,7 +36,7 @@ struct redlock__endpoint {
  * ERR_MEMORY and set *reason to a static message. */
 int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
                             const char **reason);
-/* Wipe and free the credentials. */
+/* Wipe the endpoint's password, free it and the user name, and set both to NULL. */
 void redlock__endpoint_clear(struct redlock__endpoint *endpoint);
 
 #endif
