@@ -35,8 +35,8 @@ struct redlock__claim_table {
 void redlock__claim_table_destroy(struct redlock__claim_table *claims);
 
 /* Create a claim, which tracks the keys that a lease writes with one value: the hexadecimal
- * `value`, or a random one if that is NULL. The table owns the claim. Returns NULL if out of
- * memory. */
+ * `value`, or a random one if that is NULL. The table owns the claim, which points to `lease` and
+ * holds a reference to its key. Returns NULL if out of memory. */
 struct redlock__claim *redlock__claim_table_add(struct redlock__claim_table *claims,
                                                 struct redlock__lease *lease, const char *value,
                                                 int64_t now_ns);
@@ -79,10 +79,12 @@ void redlock__claim_table_send_due_releases(struct redlock__claim_table *claims,
 void redlock__claim_table_handle_deadline(struct redlock__claim_table *claims, int64_t now_ns);
 
 /* Queue all background releases that are ready to send, without waiting for their timers, and give
- * up on keys that must have expired. Call this when a node connects. */
+ * up on keys that must have expired, freeing their state if it is unused. Call this when a node
+ * connects. */
 void redlock__claim_table_retry_releases(struct redlock__claim_table *claims, int64_t now_ns);
 
-/* Return the nodes that have yet to confirm a release, ignoring delayed retries. */
+/* Return the nodes that have yet to confirm the release of any lock. A release that is waiting for
+ * its retry delay does not count. */
 uint32_t redlock__claim_table_unreleased_nodes(const struct redlock__claim_table *claims);
 
 /* Apply a lock request's reply, timeout or disconnect to the state of the attempt's keys, then pass

@@ -187,8 +187,8 @@ int64_t redlock__engine_next_deadline(const struct redlock__engine *engine)
     return redlock__min(next_timer(engine), engine->conns.summary.deadline_ns);
 }
 
-/* Run the timer handlers of all modules except the connections. Returns false if no timer was
- * due. */
+/* If any timer is due, clear the shared alarm and run the timer handlers of all modules except the
+ * connections. The handlers re-arm it as needed. Returns false if no timer was due. */
 static bool run_due_timers(struct redlock__engine *engine, int64_t now_ns)
 {
     if (now_ns < next_timer(engine))
@@ -420,8 +420,9 @@ static int64_t latest_attempt_start(const struct redlock__engine *engine,
     return lease->wait_until_ns - redlock__min(round_ns, (lease->wait_until_ns - now_ns) / 4);
 }
 
-/* Add a lease with the current quorum, allowing it one connect timeout to start. Returns
- * REDLOCK_OK, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */
+/* Create an idle lease for `key` in the engine's table and store it in *created. It uses the
+ * current quorum, and may wait one connect timeout for connections. Returns REDLOCK_OK,
+ * REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */
 static int create_lease(struct redlock__engine *engine, const void *key, size_t key_len,
                         const struct redlock__lease_config *config, int64_t now_ns,
                         struct redlock__lease **created)

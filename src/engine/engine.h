@@ -49,18 +49,21 @@ struct redlock__engine_config {
 
 struct redlock__engine;
 
-/* Create an engine, which the caller owns. Returns NULL if out of memory. */
+/* Create the state machine behind a client, which the caller owns. `config` is copied, but its node
+ * strings and entropy context must outlive the engine. Returns NULL if out of memory. */
 struct redlock__engine *redlock__engine_new(const struct redlock__engine_config *config,
                                             int64_t now_ns);
 
-/* Free an engine and all of its leases without releasing any key. Accepts NULL. */
+/* Free an engine with its connections, leases, inspections and administrative call, without
+ * releasing any key on the nodes. Accepts NULL. */
 void redlock__engine_free(struct redlock__engine *engine);
 
 /* ---- Driver interface ---- */
 
 /* Return the nodes whose latest request timed out. The driver writes to them last. */
 uint32_t redlock__engine_slow_nodes(const struct redlock__engine *engine);
-/* Return the number of acquire and release rounds that have no verdict yet. */
+/* Return the number of acquire attempts and releases whose outcome the nodes' replies have not
+ * decided yet. */
 uint32_t redlock__engine_open_rounds(const struct redlock__engine *engine);
 /* Return the upper bound of the connection indexes: one for each node, followed by those for WAIT
  * and BLPOP connections, some of which may be unused. */
@@ -75,14 +78,17 @@ uint32_t redlock__engine_conn_node(const struct redlock__engine *engine, uint32_
  * engine. */
 struct redlock__conn *redlock__engine_conn(const struct redlock__engine *engine, uint32_t i);
 
-/* Replace the credentials of every connection to node `i`. The strings are borrowed. */
+/* Replace the credentials for future handshakes with node `i`. The strings are borrowed. Fails any
+ * handshake in progress, skips the node's reconnect backoff and processes pending events. */
 void redlock__engine_set_credentials(struct redlock__engine *engine, uint32_t i, const char *user,
                                      const char *password, int64_t now_ns);
 
-/* Report that the transport of connection i is established, which starts the handshake. */
+/* Report that the transport of connection i is established, which starts the handshake. Also runs
+ * due timers and processes pending events. */
 void redlock__engine_connected(struct redlock__engine *engine, uint32_t i, int64_t now_ns);
 
-/* Report that connection i failed with the reason `text`, which fails its pending requests. */
+/* Report that connection i failed with the reason `text`, which fails its pending requests. Due
+ * timers and buffered replies are processed first. */
 void redlock__engine_conn_failed(struct redlock__engine *engine, uint32_t i, const char *text,
                                  int64_t now_ns);
 /* Buffer bytes received on connection i. After reading all connections, read the clock again and
@@ -112,37 +118,41 @@ bool redlock__engine_is_flushing(const struct redlock__engine *engine);
 
 /* ---- Interface for the API layer ---- */
 
-/* Create a lease in *lease and start its acquire without blocking. The caller has validated the key
- * and the TTL (options.h). Returns 0, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. The outcome appears
- * in lease->result. A single attempt is REDLOCK_BUSY at once if another local lease holds or awaits
- * the key. */
+/* Run due timers, then create a lease in *lease and start its acquire without blocking,
+ * reconnecting nodes if a quorum needs them. The caller has validated the key and the TTL. Returns
+ * 0, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. The outcome appears in lease->result. With a wait_ms
+ * of 0, it is REDLOCK_BUSY at once if another local lease holds or awaits the key. */
 int redlock__engine_acquire(struct redlock__engine *engine, const void *key, size_t key_len,
                             const struct redlock__lease_config *config, int64_t now_ns,
                             struct redlock__lease **lease);
 
-/* Create a lease in *lease for a lock that another process exported, without contacting the nodes.
- * It is not valid until an extend succeeds. Returns 0, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */
+/* Run due timers, then create a lease in *lease for a lock that another process exported, without
+ * contacting the nodes. Its TTL is limited to the maximum, and it is not valid until an extend
+ * succeeds. Returns 0, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */
 int redlock__engine_import(struct redlock__engine *engine, const void *key, size_t key_len,
                            const struct redlock__token *token,
                            const struct redlock__lease_config *config, int64_t now_ns,
                            struct redlock__lease **lease);
 
-/* Start an extend to ttl_ms, or to the current TTL if ttl_ms is 0. The outcome appears in
- * lease->result. Returns 0, or REDLOCK_ERR_STATE if the lease has ended or has an operation in
- * progress. */
+/* Run due timers, then start an extend to ttl_ms, or to the current TTL if ttl_ms is 0,
+ * reconnecting nodes if a quorum needs them. The outcome appears in lease->result. Returns 0, or
+ * REDLOCK_ERR_STATE if the lease has ended or has an operation in progress. */
 int redlock__engine_extend(struct redlock__engine *engine, struct redlock__lease *lease,
                            int64_t ttl_ms, int64_t now_ns);
 
-/* Cancel any operation in progress and start a release. The outcome appears in lease->result.
- * Returns 0, or REDLOCK_ERR_STATE if the lease has ended. */
+/* Run due timers, cancel any operation in progress and start a release, reconnecting nodes if a
+ * quorum needs them. The outcome appears in lease->result. Returns 0, or REDLOCK_ERR_STATE if the
+ * lease has ended or is being released. The cancellation applies even then. */
 int redlock__engine_release(struct redlock__engine *engine, struct redlock__lease *lease,
                             int64_t now_ns);
 
 /* Abort the lease's operation with `reason` as its result. The keys of an aborted acquire or
- * release are released in the background. */
+ * release are released in the background, and an aborted extend may trigger a renewal. Due timers
+ * and buffered replies are processed first, and may complete the operation instead. */
 void redlock__engine_stop(struct redlock__engine *engine, struct redlock__lease *lease, int reason,
                           int64_t now_ns);
-/* Stop renewal. Returns true if the lease can be exported without waiting for replies. */
+/* Stop renewing a lease in order to pass its lock to another process, then run due timers and
+ * process pending events. Returns true if it can be exported without waiting for replies. */
 bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__lease *lease,
                             int64_t now_ns);
 /* Return true while passing the lock to another process must wait: for an extend round, for acquire
@@ -155,15 +165,16 @@ void redlock__engine_export(const struct redlock__engine *engine,
                             const struct redlock__lease *lease, struct redlock__token *token);
 
 /* Free a lease and let the next local waiter proceed. Unless leave_keys is true, cancel its
- * operation and release its keys in the background. */
+ * operation and release its keys in the background. Also runs due timers and processes pending
+ * events. */
 void redlock__engine_free_lease(struct redlock__engine *engine, struct redlock__lease *lease,
                                 bool leave_keys, int64_t now_ns);
 
 /* Return lease i, in no particular order, or NULL after the last one. */
 struct redlock__lease *redlock__engine_lease(const struct redlock__engine *engine, uint32_t i);
 
-/* Remove and return the next event, and store its lease in *lease. Returns REDLOCK_EVENT_NONE if
- * there is none. */
+/* Remove and return the next notification for the application, such as a completed operation or a
+ * lost lock, and store its lease in *lease. Returns REDLOCK_EVENT_NONE if there is none. */
 redlock_event redlock__engine_pull_event(struct redlock__engine *engine,
                                          struct redlock__lease **lease);
 
@@ -172,9 +183,9 @@ redlock_event redlock__engine_pull_event(struct redlock__engine *engine,
 bool redlock__engine_pull_log(struct redlock__engine *engine, int *level,
                               char line[REDLOCK__LOG_LEN]);
 
-/* Start reading a key's owner and TTL from all nodes. The inspection is complete when it has
- * started and no node is pending. Free it with redlock__engine_free_inspection(). Returns 0 or
- * REDLOCK_ERR_MEMORY. */
+/* Run due timers, then start reading a key's owner and TTL from all nodes. The inspection is
+ * complete when it has started and no node is pending. Free it with
+ * redlock__engine_free_inspection(). Returns 0 or REDLOCK_ERR_MEMORY. */
 int redlock__engine_inspect(struct redlock__engine *engine, const void *key, size_t key_len,
                             int64_t now_ns, struct redlock__inspection **inspection);
 
@@ -188,16 +199,19 @@ void redlock__engine_free_inspection(struct redlock__engine *engine,
 int redlock__engine_verify(const struct redlock__engine *engine, const struct redlock__lease *lease,
                            struct redlock__inspection *inspection);
 
-/* Return REDLOCK_OK if a quorum can vote, REDLOCK_ERR_MISCONFIGURED if an acquire would, or
- * REDLOCK_TIMED_OUT from until_ns on. Otherwise return REDLOCK_PENDING and arm a timer for
- * until_ns. Other timers reset it, so call this again after each turn of the driver. */
+/* Check whether the client can acquire locks. Returns REDLOCK_ERR_MISCONFIGURED if the nodes are
+ * misconfigured and it has never held a lock, REDLOCK_OK if a quorum can vote, or REDLOCK_TIMED_OUT
+ * from until_ns on. Otherwise returns REDLOCK_PENDING and arms a timer for until_ns. Other timers
+ * reset it, so call this on every iteration of the event loop. */
 int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns, int64_t now_ns);
-/* Return the reason why node i cannot vote, or REDLOCK_VOTE_NONE. The address is left empty. */
+/* Return a result that says why node i cannot count towards a quorum: REDLOCK_VOTE_DOWN or
+ * REDLOCK_VOTE_INELIGIBLE with a message, or REDLOCK_VOTE_NONE if it can. The address is not
+ * set. */
 redlock_node_result redlock__engine_readiness(const struct redlock__engine *engine, uint32_t i);
 
-/* Start a call from redlock_admin.h, such as initializing or replacing nodes. It is complete when
- * its `done` field is set. On failure, returns NULL and sets *rc to REDLOCK_ERR_MEMORY, or to
- * REDLOCK_ERR_STATE if another call is running. */
+/* Run due timers, then start a call from redlock_admin.h, such as initializing or replacing nodes.
+ * It is complete when its `done` field is set. On failure, returns NULL and sets *rc to
+ * REDLOCK_ERR_MEMORY, or to REDLOCK_ERR_STATE if another call is running. */
 struct redlock__admin_call *redlock__engine_start_admin(struct redlock__engine *engine,
                                                         const struct redlock__admin_config *config,
                                                         int64_t now_ns, int *rc);
@@ -217,7 +231,7 @@ void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
 /* Fill *stats with the client's counters, preserving its `size` field. */
 void redlock__engine_stats(const struct redlock__engine *engine, redlock_stats *stats);
 
-/* Return the number of votes that a round currently needs. */
+/* Return the number of nodes that must currently agree for a lock operation to succeed. */
 uint32_t redlock__engine_quorum(const struct redlock__engine *engine);
 
 #endif

@@ -30,8 +30,9 @@ static void set_node_result(struct redlock__inspection *inspection, uint32_t nod
                                 strlen(reply->text));
 }
 
-/* Merge a GET or PTTL outcome into the node's result. The node is complete after PTTL, which is
- * sent second, or after a timeout or disconnect. */
+/* Merge a GET or PTTL outcome into the node's result. A PTTL that fails or finds no key overrides
+ * the owner that GET found. The node is complete after PTTL, a timeout or a disconnect, and later
+ * outcomes are ignored. */
 static void record_reply(struct redlock__inspection *inspection, uint32_t node,
                          enum redlock__command command, const struct redlock__reply *reply,
                          int64_t now_ns)
@@ -162,8 +163,8 @@ void redlock__inspector_destroy(struct redlock__inspector *inspector)
     }
 }
 
-/* Queue GET and PTTL for the inspected key on `node`, and mark the node as pending if it accepts
- * the GET. */
+/* Queue GET and PTTL for the inspected key on `node`, and mark the node as pending if the GET was
+ * queued. Each request keeps the inspection alive. Failures are not reported. */
 static void query_node(struct redlock__inspector *inspector, struct redlock__inspection *inspection,
                        uint32_t node, int64_t now_ns)
 {

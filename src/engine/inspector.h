@@ -46,16 +46,18 @@ struct redlock__inspector {
     struct redlock__inspection *inspections;
 };
 
-/* Free all inspections, including unfinished ones. */
+/* Free all queries of a key's owner and TTL, including unfinished ones, without dropping their key
+ * references. */
 void redlock__inspector_destroy(struct redlock__inspector *inspector);
 
-/* Free an inspection if the caller has abandoned it and none of its requests is pending. */
+/* Unlink and free a query of a key's owner and TTL, and drop its key reference, if the caller has
+ * given it up and none of its requests is pending. */
 void redlock__inspector_free_if_done(struct redlock__inspector *inspector,
                                      struct redlock__inspection *inspection);
 
 /* Create a query of the owner and TTL of `key` in *created, reconnecting at once if a quorum
- * requires it. The query starts once the handshakes finish or a timeout passes. Returns REDLOCK_OK
- * or REDLOCK_ERR_MEMORY. */
+ * requires it. The query starts once the handshakes finish or a timeout passes. The inspector owns
+ * it. Returns REDLOCK_OK or REDLOCK_ERR_MEMORY. */
 int redlock__inspector_add(struct redlock__inspector *inspector, const void *key, size_t key_len,
                            int64_t now_ns, struct redlock__inspection **created);
 

@@ -44,8 +44,8 @@ static void mark_slot_idle(struct redlock__replica_wait *replicas,
     redlock__alarm_schedule(replicas->alarm, slot->idle_until_ns);
 }
 
-/* Open another connection for WAIT, if the pool has room. If an idle one is not connected yet, skip
- * its reconnect backoff instead. */
+/* Add a connection to the WAIT pool and start its idle timer, unless the pool is full or allocation
+ * fails. If an idle one is not connected yet, skip its reconnect backoff instead. */
 static void open_slot(struct redlock__replica_wait *replicas, int64_t now_ns)
 {
     int64_t wait_ns = redlock__ms_to_ns(replicas->timeout_ms);
@@ -145,7 +145,7 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
 }
 
 /* Queue WAIT for the required replicas on the connection on which a SET or extend just succeeded.
- * Returns false if it could not be queued. */
+ * The request keeps `claim` alive. Returns false if it could not be queued. */
 static bool send_wait(struct redlock__replica_wait *replicas, struct redlock__replica_slot *slot,
                       struct redlock__claim *claim, int64_t now_ns)
 {
@@ -212,9 +212,9 @@ static void handle_wait_event(struct redlock__replica_wait *replicas,
 }
 
 /* Handle the outcome of a SET or extend that replicas must acknowledge. After a timely success,
- * queue WAIT, which supplies the vote. Otherwise report the outcome, and return the connection to
- * the pool unless the event is a timeout. A key that was set after its release began is released
- * again. May free the attempt's state. */
+ * queue WAIT, which supplies the vote; the write fails if WAIT cannot be queued. Otherwise report
+ * the outcome, and return the connection to the pool unless the event is a timeout. A key that was
+ * set after its release began is released again. May free the attempt's state. */
 static void handle_write_event(struct redlock__replica_wait *replicas,
                                struct redlock__replica_slot *slot,
                                struct redlock__conn_event *event, int64_t now_ns)

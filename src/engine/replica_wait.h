@@ -51,8 +51,8 @@ bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
                                  struct redlock__lease *lease, int64_t now_ns);
 
 /* Queue a SET or EXTEND on a free pooled connection and mark that connection as busy. WAIT follows
- * if the write succeeds. Returns the single node's mask, or 0 if the request could not be
- * queued. */
+ * if the write succeeds. The request keeps `claim` alive, and a SET is recorded as one that a
+ * release may overtake. Returns the single node's mask, or 0 if the request could not be queued. */
 uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
                                     struct redlock__claim *claim, enum redlock__command command,
                                     uint32_t round_no, int64_t ttl_ms, int64_t now_ns);

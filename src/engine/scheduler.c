@@ -23,8 +23,8 @@ _Static_assert(offsetof(struct redlock__lease, timer) == 0 &&
                    offsetof(struct redlock__claim, timer) == 0,
                "timers are cast to their owners, so they must be the first member");
 
-/* Queue a SET on `nodes`, with replica acknowledgement if configured. Returns the nodes that
- * accepted it. */
+/* Queue the lock's SET NX on `nodes`, or on a pooled WAIT connection if replicas must acknowledge
+ * it. Returns the nodes on which it was queued. */
 static uint32_t send_set(struct redlock__scheduler *scheduler, struct redlock__claim *claim,
                          uint32_t round_no, uint32_t nodes, int64_t ttl_ms, int64_t now_ns)
 {
@@ -36,8 +36,8 @@ static uint32_t send_set(struct redlock__scheduler *scheduler, struct redlock__c
     return redlock__fanout_set(scheduler->conns, claim, round_no, nodes, ttl_ms, now_ns);
 }
 
-/* Queue an extend on `nodes`, with replica acknowledgement if configured. Returns the nodes that
- * accepted it. */
+/* Queue an extend on `nodes`, or on a pooled WAIT connection if replicas must acknowledge it.
+ * Returns the nodes on which it was queued. */
 static uint32_t send_extend(struct redlock__scheduler *scheduler, struct redlock__claim *claim,
                             uint32_t round_no, uint32_t nodes, int64_t ttl_ms, int64_t now_ns)
 {
@@ -73,8 +73,8 @@ static const char *unsent_text(const struct redlock__scheduler *scheduler, uint3
                : "not asked: too few nodes are available for a quorum";
 }
 
-/* Return the vote of a node that was not sent `command`: DOWN, INELIGIBLE, or NONE if the node is
- * not at fault. */
+/* Return the result for a node that was not sent `command`: DOWN if it is not connected, INELIGIBLE
+ * if it may not grant an acquire or lacks the fencing state for it, otherwise NONE. */
 static redlock_vote unsent_vote(const struct redlock__scheduler *scheduler, uint32_t node,
                                 enum redlock__command command)
 {
@@ -89,8 +89,8 @@ static redlock_vote unsent_vote(const struct redlock__scheduler *scheduler, uint
     return REDLOCK_VOTE_NONE;
 }
 
-/* Cast a vote with a reason for every node outside `sent`, so that the round does not wait for it.
- * This may decide the round. */
+/* Report every node outside `sent` to the lease as skipped, with a reason, so that its operation
+ * does not wait for their replies. This may decide the operation or end the lease. */
 static void report_unsent(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                           uint32_t sent, int64_t now_ns)
 {
@@ -161,7 +161,8 @@ static bool check_membership(struct redlock__scheduler *scheduler, struct redloc
 
 /* Take local ownership of the key, and queue a SET or fenced acquire with a new random value on
  * every node that can vote (Redlock steps 1 and 2). If they are fewer than a quorum, the attempt
- * fails without sending it. A configuration error or resource limit fails the whole acquire. */
+ * fails without sending it. A configuration error or resource limit fails the whole acquire. Also
+ * refreshes overdue server info. */
 static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                           int64_t now_ns)
 {
@@ -217,8 +218,8 @@ static void report_distrusted(struct redlock__scheduler *scheduler, struct redlo
 
 /* Open an extend round and queue it on the connected nodes, except where the key may come from a
  * snapshot or a delayed extend could shorten it. If the rest cannot form a quorum, the round fails
- * unsent. A renewal is limited to the maximum TTL. A manual extend fails if it exceeds that or the
- * nodes are misconfigured. */
+ * unsent. The lease's TTL and validity are lowered if the TTL exceeds the current maximum. A manual
+ * extend fails if it exceeds that or the nodes are misconfigured. */
 static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                          int64_t now_ns)
 {
@@ -303,7 +304,7 @@ static void drop_claim(struct redlock__scheduler *scheduler, struct redlock__lea
 }
 
 /* Queue a background SET NX of a held lock's key on the nodes that reported it missing, can vote
- * and have no SET pending. */
+ * and have no SET pending. Clears the set of missing nodes, including those that were skipped. */
 static void refill_missing_keys(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                                 int64_t now_ns)
 {
@@ -314,8 +315,9 @@ static void refill_missing_keys(struct redlock__scheduler *scheduler, struct red
     lease->refill = 0;
 }
 
-/* Send the chosen fencing token to the nodes that may lack it. This opens the second round of an
- * attempt, or runs in the background if the lock is already held. */
+/* Queue the chosen fencing token, once per node, on the connected nodes that may have the key but
+ * lack the token. During an acquire this starts a second quorum vote, in which skipped nodes fail
+ * at once. If the lock is already held, it runs in the background. */
 static void send_fencing_commit(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                                 int64_t now_ns)
 {
@@ -333,7 +335,8 @@ static void send_fencing_commit(struct redlock__scheduler *scheduler, struct red
     lease->uncommitted &= ~sent; /* Each node gets one try. Only a quorum is required. */
 }
 
-/* Return true if the round must wait for a WAIT connection, and queue the lease for one. */
+/* Return true if an attempt or extend must wait for a free connection on which to run WAIT for
+ * replicas. In that case, queue the lease and try to open another connection. */
 static bool await_replica_slot(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                                int64_t now_ns)
 {
@@ -520,8 +523,8 @@ void redlock__scheduler_start_grace(struct redlock__scheduler *scheduler, int64_
                              scheduler->conns, scheduler->monitor->membership.max_ttl_ms, now_ns));
 }
 
-/* Record REDLOCK_NO_QUORUM and per-node reasons if a wait ends before its first attempt because too
- * few nodes can vote. */
+/* Record REDLOCK_NO_QUORUM and per-node reasons for an acquire that times out before its first
+ * attempt while too few nodes can vote. Does nothing if it waited behind another local lease. */
 static void explain_wait_timeout(struct redlock__scheduler *scheduler, struct redlock__lease *lease)
 {
     uint32_t voters = redlock__monitor_voters(scheduler->monitor);
@@ -535,7 +538,8 @@ static void explain_wait_timeout(struct redlock__scheduler *scheduler, struct re
 }
 
 /* Schedule the renewals that are due within both BATCH_WINDOW_MS and TTL / 64 now, so that their
- * requests share socket writes. Stops at the first lease timer that is not such a renewal. */
+ * requests share socket writes. Stops at the first lease timer that is not such a renewal, and
+ * schedules that lease too so that its timer is re-armed. */
 static void batch_renewals(struct redlock__scheduler *scheduler, int64_t now_ns)
 {
     int64_t soon_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(BATCH_WINDOW_MS));
@@ -552,8 +556,8 @@ static void batch_renewals(struct redlock__scheduler *scheduler, int64_t now_ns)
     }
 }
 
-/* Let a renewal wait one node timeout for connections. If it merges with a waiting manual extend,
- * it must not postpone that call. */
+/* Let an automatic renewal wait for connections until one node timeout from now. If a manual extend
+ * is pending, keep its deadline when that is earlier. */
 static void set_renewal_start_deadline(const struct redlock__scheduler *scheduler,
                                        struct redlock__lease *lease, int64_t now_ns)
 {

@@ -41,8 +41,9 @@ void redlock__scheduler_start_grace(struct redlock__scheduler *scheduler, int64_
  * renewals that are almost due. */
 void redlock__scheduler_handle_deadline(struct redlock__scheduler *scheduler, int64_t now_ns);
 
-/* Advance a lease as far as possible: perform its requested actions, begin an attempt if one is
- * due, post its events and re-arm its timer. */
+/* Advance a lease as far as possible: queue the requests that it needs, including a due attempt or
+ * PTTL check, post its events and re-arm its timer. Also update the key's local queue and BLPOP
+ * wait, and schedule the next deferred renewal and, if the lock is held, a server info refresh. */
 void redlock__scheduler_run_lease(struct redlock__scheduler *scheduler,
                                   struct redlock__lease *lease, int64_t now_ns);
 

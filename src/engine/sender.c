@@ -88,8 +88,8 @@ static bool script_is_better(const struct redlock__claim *claim, enum redlock__c
     return command == REDLOCK__CMD_EXTEND && (claim->exported || ttl_ms < claim->ttl_ms);
 }
 
-/* Return the mask of the node whose release must also check for waiters, or 0 if there is none or
- * `command` is not a release. */
+/* Return the mask of the node whose release must also check whether other clients wait for the
+ * lock, or 0 if there is none or `command` is not a release. */
 static uint32_t waiter_check_mask(const struct redlock__claim *claim, enum redlock__command command)
 {
     if (command != REDLOCK__CMD_RELEASE || claim->waiter_check_node == 0)
@@ -202,7 +202,8 @@ static uint32_t send_with_method(const struct request *request, enum method meth
     return sent;
 }
 
-/* Return true if the event does not belong to the current round of a lease. */
+/* Return true if the event's request no longer has a lease, or was not sent for the lease's latest
+ * attempt, extend or release. */
 static bool event_is_stale(const struct redlock__conn_event *event)
 {
     const struct redlock__claim *claim = event->tag.owner;
@@ -354,7 +355,8 @@ static bool translate_native_extend(struct redlock__sender *sender, uint32_t nod
 
 /* Rewrite the outcome of DELIFEQ, DELEX or their follow-up GET as a RELEASE event. Returns true if
  * another request replaced the event: a GET for the owner if nothing was deleted and a lease needs
- * the result, or a fallback if the command was refused. */
+ * the result, or a fallback if the command was refused. If the GET cannot be queued or finds this
+ * lock's value, the event becomes an error. */
 static bool translate_native_release(struct redlock__sender *sender, uint32_t node,
                                      struct redlock__conn_event *event, bool replied,
                                      int64_t now_ns)
@@ -405,7 +407,8 @@ uint32_t redlock__sender_send(struct redlock__sender *sender, struct redlock__cl
     return sent;
 }
 
-/* Append a remedy to the server's error if it refused a fencing script. */
+/* If the server refused a fencing script, append advice to its error text: the ACL rules to grant,
+ * or to enable EVAL. */
 static void append_fencing_remedy(struct redlock__reply *reply)
 {
     size_t used = strlen(reply->text), room = sizeof reply->text - used;

@@ -25,9 +25,9 @@ struct redlock__throttle {
 /* Free the queue of deferred renewals, but not their leases. */
 void redlock__throttle_destroy(struct redlock__throttle *throttle);
 
-/* Return true if the lease may begin its extend round now. Otherwise defer it until there is
- * capacity or only two node timeouts of validity remain, and schedule a recheck for that time.
- * Manual extends are never deferred. */
+/* Return true if the limit on concurrent renewals lets the lease extend now. Otherwise defer it
+ * until there is capacity or only two node timeouts of validity remain, and schedule a recheck for
+ * that time. Always returns true for a manual extend, or if out of memory. */
 bool redlock__throttle_admit_renewal(struct redlock__throttle *throttle,
                                      struct redlock__lease *lease, int64_t now_ns);
 

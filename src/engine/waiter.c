@@ -177,8 +177,8 @@ static void mark_contended(struct redlock__waiter *waiter, struct redlock__key *
 }
 
 /* Return the new end of the delay that lets other clients take the key, now that none is known to
- * wait, or 0 to cancel it. One delay in FAIRNESS_PERIOD is kept in shortened form, for clients that
- * can only poll. */
+ * wait, or 0 to cancel it. Counts these delays in the key, and keeps one in FAIRNESS_PERIOD in
+ * shortened form, for clients that can only poll. */
 static int64_t shorten_fairness_delay(struct redlock__key *key, int64_t now_ns)
 {
     const struct redlock__lease *head = redlock__queue_head(key);
@@ -292,7 +292,9 @@ static bool expects_wakeup(const struct redlock__key *key, int64_t now_ns)
            contention->slot->blocked && !contention->slot->eager;
 }
 
-/* Return true if a local acquire is waiting for another client to release the key. */
+/* Return true if the client should listen with BLPOP for the key's release: its first local waiter
+ * can retry and found the lock busy or is queuing behind other clients, or an existing wait is
+ * making an attempt. */
 static bool needs_wakeups(const struct redlock__key *key, int64_t now_ns)
 {
     const struct redlock__contention *contention = redlock__key_contention(key);
@@ -380,8 +382,9 @@ static void end_wait(struct redlock__waiter *waiter, struct redlock__wait_slot *
     redlock__alarm_schedule(waiter->alarm, slot->idle_until_ns);
 }
 
-/* Consume a wake-up whose attempt found the lock busy, and restart the backoff from its shortest
- * delay. The wake-up may have overtaken the release on other nodes. */
+/* Consume a BLPOP wake-up whose attempt found the lock busy, restart the first local waiter's
+ * backoff from its shortest delay, and schedule it. Polling stays frequent for a while, because the
+ * wake-up may have overtaken the release on other nodes. */
 static void restart_backoff(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                             int64_t now_ns)
 {
@@ -396,9 +399,9 @@ static void restart_backoff(struct redlock__waiter *waiter, struct redlock__wait
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
-/* Act on an unused wake-up, unless a local lease is acquiring or holding the key: let the first
- * local waiter attempt at once, or restart its backoff if it has found the lock busy since the
- * wake-up. */
+/* Act on a release notification received by BLPOP, if any, unless a local lease is acquiring or
+ * holding the key: let the first local waiter attempt at once, or restart its backoff if it has
+ * found the lock busy since the wake-up. */
 static void apply_wakeup(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                          int64_t now_ns)
 {
@@ -476,7 +479,8 @@ static void listen_for_wakeup(struct redlock__waiter *waiter, struct redlock__wa
 
 /* If a BLPOP wake-up is expected, postpone the first local waiter's retry by a random delay of at
  * least half the maximum, because polling only has to cover a lost wake-up. This applies once per
- * retry, and leaves time for an attempt before the wait ends. */
+ * retry, and leaves time for an attempt before the wait ends. Also ends the frequent polling that
+ * follows an unsuccessful wake-up once the backoff has grown. */
 static void slow_polling(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                          int64_t now_ns)
 {
@@ -625,8 +629,8 @@ static uint32_t nth_probe_node(const struct redlock__waiter *waiter, const struc
     return (uint32_t)((key->hash + k) % waiter->conns->node_count);
 }
 
-/* Return just enough voters to prove that the lock is busy, preferring nodes that had the key in
- * the last attempt. Returns 0 if less than a quorum can vote. */
+/* Return the nodes for a PTTL check: just enough that no quorum is possible if all have the key,
+ * preferring those that had it in the last attempt. Returns 0 if less than a quorum can vote. */
 static uint32_t choose_probe_nodes(const struct redlock__waiter *waiter,
                                    const struct redlock__lease *lease)
 {

@@ -73,8 +73,9 @@ struct redlock__waiter {
  * on the node if it is unsupported. */
 void redlock__waiter_handle_handshake(struct redlock__waiter *waiter, uint32_t node);
 
-/* Wake one client that waits for `key` by pushing an element on `node`. This is best effort, and is
- * skipped after a recent push error. */
+/* Wake one client that waits for `key` by queuing DEL, LPUSH and PEXPIRE of its wake-up list on
+ * `node`. The PEXPIRE request holds a reference to `key`. This is best effort, and is skipped after
+ * a recent push error. */
 void redlock__waiter_send_wakeup(struct redlock__waiter *waiter, struct redlock__key *key,
                                  uint32_t node, int64_t now_ns);
 
@@ -101,7 +102,7 @@ void redlock__waiter_handle_release_reply(struct redlock__waiter *waiter,
 
 /* Start, continue or end the BLPOP wait for a key's release, depending on whether a local acquire
  * waits for another client. This may open or close a connection and move the next retry. Call it
- * after every change to the key's queue. */
+ * after every change to the key's queue. If the wake-up table is full, the acquire only polls. */
 void redlock__waiter_update(struct redlock__waiter *waiter, struct redlock__key *key,
                             int64_t now_ns);
 
@@ -125,15 +126,19 @@ void redlock__waiter_handle_ttl_hint(struct redlock__waiter *waiter,
                                      const struct redlock__claim *claim,
                                      const struct redlock__reply *reply, int64_t now_ns);
 
-/* Send PTTL to `nodes` after a failed attempt, to learn when the other owner's key expires. */
+/* Send PTTL to `nodes` after a failed attempt, to learn when the other owner's key expires. Each
+ * request keeps `claim` alive. A failure to queue one is ignored. */
 void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter, struct redlock__claim *claim,
                                       uint32_t nodes, int64_t now_ns);
 
-/* Return true if wake-ups on `node` are supported and not suspended after an error. */
+/* Return true if release notifications by LPUSH and BLPOP are supported on `node` and not suspended
+ * after an error. */
 bool redlock__waiter_can_wake(const struct redlock__waiter *waiter, uint32_t node, int64_t now_ns);
 
-/* Try to replace a lease's due attempt with a cheaper PTTL probe. Returns true if the probe was
- * sent and the retry postponed, or false if the caller should make the attempt. */
+/* Try to replace a retry on a busy lock with a cheaper PTTL check, invalidating any earlier check.
+ * Returns true if it was queued and the retry postponed. Returns false if the caller should make
+ * the attempt, such as when the lock may be free, the last check is unanswered or the wait ends
+ * soon. */
 bool redlock__waiter_probe(struct redlock__waiter *waiter, struct redlock__lease *lease,
                            int64_t now_ns);
 
