@@ -178,8 +178,9 @@ static bool send_handshake(struct redlock__conn *conn, int64_t now_ns)
     return true;
 }
 
-/* Dequeue the oldest handshake command and record its reply. Return false if the handshake has
- * failed, with the reason in decoded->text. */
+/* Dequeue the oldest handshake command and record the server info or error in its reply. Return
+ * false if the handshake has failed, with the reason in decoded->text. An unsupported SELECT fails
+ * only at the last reply, and only if the server is not a cluster node or Sentinel. */
 static bool read_handshake_reply(struct redlock__conn *conn, const struct redisReply *reply,
                                  int64_t now_ns, struct redlock__reply *decoded)
 {
@@ -249,7 +250,8 @@ static int64_t failover_deadline(const struct redlock__conn *conn)
 }
 
 /* Return the connection's next deadline: the reconnect time while DOWN, the connect or DNS timeout
- * until READY, and then the earliest request timeout, read timeout or time to leave a replica. */
+ * until READY, and then the earliest request timeout, read timeout or time to disconnect from a
+ * server that is a replica. */
 static int64_t next_deadline(const struct redlock__conn *conn)
 {
     if (conn->phase == REDLOCK__CONN_DOWN)
@@ -294,8 +296,9 @@ static int64_t add_jitter(struct redlock__conn *conn, int64_t backoff_ms)
     return backoff_ns - backoff_ns / 4 + (int64_t)jitter_ns;
 }
 
-/* Set the time of the next connection attempt, and double the backoff up to its cap. A
- * connection that was READY for at least the cap resets the backoff and reconnects at once. */
+/* Schedule the next connection attempt after the backoff with jitter, and double the backoff up to
+ * its cap. A connection that was READY for at least the cap resets the backoff and reconnects at
+ * once. */
 static void schedule_retry(struct redlock__conn *conn, int64_t now_ns)
 {
     bool was_ready = conn->phase == REDLOCK__CONN_READY;
@@ -341,9 +344,9 @@ static void enter_phase(struct redlock__conn *conn, enum redlock__conn_phase nex
     set_deadline(conn, next_deadline(conn));
 }
 
-/* Mark all pending requests as dropped, to be reported as events later, and discard the handshake
- * commands. Return true if a request that sets a lock key was at least partly sent, and so may
- * still reach the server. */
+/* Mark all pending requests as dropped, to be reported as events later, and record which were sent.
+ * Cancel their timeouts and discard the handshake commands. Return true if a request that sets a
+ * lock key was at least partly sent, and so may still reach the server. */
 static bool drop_requests(struct redlock__conn *conn)
 {
     bool set_in_flight = false;
@@ -422,7 +425,7 @@ static void fail_on_unexpected_reply(struct redlock__conn *conn, const redisRepl
         fail_connection(conn, now_ns, "protocol error: unsolicited reply");
 }
 
-/* Return true if the server rejects every command until the client logs in again. */
+/* Return true if `reply` is a NOAUTH error, so the client must authenticate again. */
 static bool requires_login(const redisReply *reply)
 {
     return reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, "NOAUTH", 6) == 0;
@@ -478,7 +481,8 @@ static void consume_reply(struct redlock__conn *conn, const struct redlock__pend
 
 /* Dequeue the oldest request and fill `event` with its reply, marked LATE if it had timed out.
  * Return false if the connection is not READY or has no complete reply. A protocol error or NOAUTH
- * fails the connection. */
+ * fails the connection. Server info in the reply is cached, and finding a replica schedules a
+ * disconnect. */
 static bool pull_reply(struct redlock__conn *conn, int64_t now_ns,
                        struct redlock__conn_event *event)
 {

@@ -89,11 +89,13 @@ struct redlock__conn_event {
 
 struct redlock__conn;
 
-/* Create a connection that is DOWN and due to connect. The caller frees it with
- * redlock__conn_free(). Return NULL if out of memory. */
+/* Create a connection that is DOWN and due to connect, and lower the shared deadline accordingly.
+ * `config` is copied, but the strings and summary that it points to are borrowed. The caller frees
+ * the result with redlock__conn_free(). Return NULL if out of memory. */
 struct redlock__conn *redlock__conn_new(const struct redlock__conn_config *config);
 
-/* Free a connection, which may be NULL. Pending requests produce no events. */
+/* Free a connection, which may be NULL, without closing its socket. Pending requests produce no
+ * events. */
 void redlock__conn_free(struct redlock__conn *conn);
 
 /* --- for the engine --- */
@@ -129,9 +131,9 @@ bool redlock__conn_awaits_reply(const struct redlock__conn *conn);
  * such as twemproxy closes the connection when it receives a command that blocks or has no key. */
 bool redlock__conn_supports(const struct redlock__conn *conn, enum redlock__command command);
 
-/* Queue a copy of `bytes`. The request's events will carry `tag`. Return false if the connection
- * is not READY, memory runs out, or a queue limit is exceeded. Exceeding a limit also fails the
- * connection. */
+/* Queue a copy of `bytes`, which times out at `deadline_ns`. The request's events will carry a copy
+ * of `tag`, even after a timeout. Return false if the connection is not READY, `bytes` is empty,
+ * memory runs out, or a queue limit is exceeded. Exceeding a limit also fails the connection. */
 bool redlock__conn_request(struct redlock__conn *conn, const struct redlock__tag *tag,
                            const struct redlock__bytes *bytes, int64_t deadline_ns, int64_t now_ns);
 
@@ -166,22 +168,24 @@ void redlock__conn_shut_down(struct redlock__conn *conn, int64_t now_ns);
  * does not cancel its request's deadline. */
 int64_t redlock__conn_next_deadline(const struct redlock__conn *conn);
 
-/* Make overdue requests available as TIMEOUT events. Fail the connection after a connect timeout
- * or a read timeout, or when it is time to leave a replica. */
+/* Process buffered handshake replies, expire the DNS lookup timer if due, and make overdue requests
+ * available as TIMEOUT events. Fail the connection after a connect or read timeout, or when it is
+ * due to reconnect because the server is a replica. */
 void redlock__conn_handle_deadline(struct redlock__conn *conn, int64_t now_ns);
 
 /* --- for the driver --- */
 
-/* Return the next socket operation to perform: CONNECT, CLOSE, ABORT or NONE. Each task is returned
- * once, and a close precedes the next CONNECT. Taking CONNECT moves the connection to
- * CONNECTING. */
+/* Return the next socket operation to perform: CONNECT, CLOSE, ABORT (close with a reset) or NONE.
+ * Each task is returned once, and a close precedes the next CONNECT. Taking CONNECT moves the
+ * connection to CONNECTING and starts the connect timeout. */
 enum redlock__conn_task redlock__conn_take_task(struct redlock__conn *conn, int64_t now_ns);
 
 /* Return true if the connection's socket must be closed or a connection attempt is due. */
 bool redlock__conn_has_task(const struct redlock__conn *conn, int64_t now_ns);
 
-/* Time the name lookup of a CONNECTING node. The lookup is overdue after REDLOCK__LOOKUP_WAIT_MS,
- * or after half the connect timeout if that is shorter. */
+/* Time the name lookup of a CONNECTING node. It is overdue REDLOCK__LOOKUP_WAIT_MS after the
+ * attempt began, or after half the connect timeout if that is shorter. An overdue lookup does not
+ * fail the connection. */
 void redlock__conn_start_lookup_timer(struct redlock__conn *conn);
 
 /* Return true if the DNS lookup timer has expired or was not started. */
@@ -194,14 +198,18 @@ void redlock__conn_tls_started(struct redlock__conn *conn);
  * connection if out of memory. Do nothing unless CONNECTING. */
 void redlock__conn_connected(struct redlock__conn *conn, int64_t now_ns);
 
-/* Report a lookup or socket failure with the reason `text`. Drop the pending requests, move to
- * DOWN and schedule a reconnect with exponential backoff. Do nothing if already DOWN. */
+/* Report a lookup or socket failure with the reason `text`. Buffered handshake replies are
+ * processed first, and a server error in them may precede or replace `text`. Drop the pending
+ * requests, ask for the socket to be closed, move to DOWN and schedule a reconnect with backoff. Do
+ * nothing if already DOWN. */
 void redlock__conn_fail(struct redlock__conn *conn, const char *text, int64_t now_ns);
 
-/* Return the unsent bytes; *len may be 0. Report progress with redlock__conn_sent(). */
+/* Return the unsent bytes; *len may be 0. The pointer is valid until the connection is next
+ * modified. Report progress with redlock__conn_sent(). */
 const char *redlock__conn_output(const struct redlock__conn *conn, size_t *len);
 
-/* Remove the first `len` bytes from the output, after the driver has sent them. */
+/* Remove the first `len` bytes from the output after they have been written to the socket. This
+ * invalidates the pointer from redlock__conn_output(). */
 void redlock__conn_sent(struct redlock__conn *conn, size_t len);
 
 /* Buffer received bytes for redlock__conn_pull() to parse, and restart the read timeout. Fail the

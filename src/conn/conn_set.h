@@ -52,7 +52,8 @@ struct redlock__conn_set {
 };
 
 /* Create one main connection per config in a zeroed set. Return false if out of memory. The caller
- * must destroy the set in either case. The connections point into the set, so it must not move. */
+ * must destroy the set in either case. The connections point into the set, so it must not move. The
+ * configs are copied, but the strings that they point to are borrowed. */
 bool redlock__conn_set_init(struct redlock__conn_set *conns,
                             const struct redlock__conn_config *configs, uint32_t count,
                             int64_t node_timeout_ms);
@@ -93,18 +94,20 @@ bool redlock__conn_set_has_aux(const struct redlock__conn_set *conns);
  * connection was due. */
 bool redlock__conn_set_handle_deadline(struct redlock__conn_set *conns, int64_t now_ns);
 
-/* Fill `event` with the next event of node `i`'s main connection, and update the counters and
- * the slow-node mask. Return false if there is no event. */
+/* Fill `event` with the next reply, timeout or dropped request of node `i`'s main connection, and
+ * update the counters and the mask of nodes that are timing out. Return false if there is no event.
+ * Parsing the input may also complete the handshake or fail the connection. */
 bool redlock__conn_set_pull(struct redlock__conn_set *conns, uint32_t i, int64_t now_ns,
                             struct redlock__conn_event *event);
 
-/* Use these borrowed credentials for all future handshakes with node `i`, and skip its backoff.
- * Connections that are READY stay open, and those in a handshake reconnect. */
+/* Use these borrowed credentials for all future handshakes with node `i`, on its main and auxiliary
+ * connections. Connections that are READY stay open, and those in a handshake reconnect. Skip the
+ * main connection's backoff unless it has just tried to connect. */
 void redlock__conn_set_set_credentials(struct redlock__conn_set *conns, uint32_t i,
                                        const char *user, const char *password, int64_t now_ns);
 
-/* Discard the events of closing auxiliary (BLPOP or WAIT) connections, and free each one that the
- * socket layer has closed. */
+/* Discard the events of closing auxiliary (BLPOP or WAIT) connections. Free each one, and release
+ * its slot, once the socket layer has taken the request to close it. */
 void redlock__conn_set_reap_aux(struct redlock__conn_set *conns, int64_t now_ns);
 
 /* Start an auxiliary connection to `node`, for blocking commands. If `votes` is true, its handshake
@@ -119,8 +122,9 @@ struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *c
 void redlock__conn_set_close_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
                                  int64_t now_ns);
 
-/* Queue a copy of `bytes` on an auxiliary (BLPOP or WAIT) connection. Return false if it could not
- * be queued. A full queue also fails the connection. */
+/* Queue a copy of `bytes` on an auxiliary (BLPOP or WAIT) connection, and flag all connections for
+ * the socket layer to check. Return false if it is not READY, memory runs out or its queue is full.
+ * A full queue also fails the connection. */
 bool redlock__conn_set_request_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
                                    const struct redlock__tag *tag,
                                    const struct redlock__bytes *bytes, int64_t deadline_ns,

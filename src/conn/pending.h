@@ -61,17 +61,19 @@ redlock__pending_at(const struct redlock__pending_queue *queue, uint32_t i)
     return &queue->entries[(queue->head + i) & (queue->capacity - 1)];
 }
 
-/* Double the capacity, or allocate the first entries. Return false if out of memory. */
+/* Double the request queue's capacity, or allocate its first entries. This invalidates pointers to
+ * entries. Return false, changing nothing, if out of memory. */
 bool redlock__pending_grow(struct redlock__pending_queue *queue);
 
-/* Make room for one more entry. Return false if out of memory. */
+/* Make room for one more request in the queue, which may invalidate pointers to entries. Return
+ * false if out of memory. */
 static inline bool redlock__pending_reserve(struct redlock__pending_queue *queue)
 {
     return queue->count < queue->capacity || redlock__pending_grow(queue);
 }
 
-/* Append an entry with this deadline and return it. Room must have been reserved. The caller
- * sets the tag, queued_ns and offset. */
+/* Append a request with this deadline, update the queue's earliest deadline and return the entry.
+ * Room must have been reserved. The caller sets the tag, queued_ns and offset. */
 static inline struct redlock__pending *redlock__pending_push(struct redlock__pending_queue *queue,
                                                              int64_t deadline_ns)
 {

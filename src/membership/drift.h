@@ -39,8 +39,9 @@ struct redlock__drift {
 /* Discard all offset, drift and jump measurements of a node's clock. */
 void redlock__drift_reset(struct redlock__drift *clock);
 
-/* Add a TIME reply to the measurements. Return true, and record the jump, if the node's clock has
- * jumped in either direction since the previous sample. A jump discards the drift estimate. */
+/* Update the node's clock offset and drift estimate with a TIME reply. Return true, and record the
+ * jump, if the offset has changed in either direction by more than latency and slewing explain. A
+ * jump discards the drift estimate. */
 bool redlock__drift_add_sample(struct redlock__drift *clock,
                                const struct redlock__clock_sample *sample);
 

@@ -105,8 +105,9 @@ static void update_epoch(struct redlock__member *member)
                         redlock__epoch_parse(member->info.epoch_text, &member->epoch);
 }
 
-/* Record the node's role and replicas. If it is a replica, or has been one since `before`, its data
- * was replaced: stop trusting its persistence, restart its quarantine and return true. */
+/* Record whether the node has ever been a primary or used replication. If it is a replica, or has
+ * been one since `before`, its data was replaced: stop trusting its persistence, restart its
+ * quarantine and return true. Do nothing if its role is unknown. */
 static bool update_replication(struct redlock__member *member,
                                const struct redlock__server_info *before, int64_t now_ns)
 {
@@ -125,9 +126,9 @@ static bool update_replication(struct redlock__member *member,
     return true;
 }
 
-/* Restart the quarantine and return true if the membership record differs from the text `before`
- * and is now missing or out of date. The node's locks were then flushed or replaced too, so
- * durability no longer exempts it. */
+/* Return true if the node's membership record (the key libredlock:nodes) differs from the text
+ * `before` and is now missing, retired or out of date. Its locks may then be gone too, so stop
+ * trusting its persistence and restart its quarantine (the wait before it can vote). */
 static bool detect_lost_record(struct redlock__member *member, const char *before, int64_t now_ns)
 {
     const struct redlock__server_info *info = &member->info;
@@ -184,9 +185,10 @@ static bool is_same_first_seen(const char *a, const char *b)
     return strcspn(b, " ") == len && memcmp(a, b, len) == 0;
 }
 
-/* Update a node's quarantine times after reading the key that stores when any client first saw this
- * server process. A failed read changes no times. If the key was created again, the node was
- * flushed: restart its quarantine and return true. */
+/* Process a read of the key that stores when any client first saw this server process, and clear
+ * the pending flag. On success, update when the node's quarantine (its wait before voting) began
+ * and was last confirmed. If the key was created again, the node was flushed: restart the
+ * quarantine and return true. */
 static bool update_first_seen(struct redlock__member *member, int64_t now_ns)
 {
     const struct redlock__server_info *info = &member->info;
@@ -211,7 +213,9 @@ static bool update_first_seen(struct redlock__member *member, int64_t now_ns)
 }
 
 /* Cache `info` and update the node state that depends on the reply to `command`. If the node may
- * have lost locks, restart its quarantine and return true. */
+ * have lost locks, restart its quarantine and return true. If the node cannot store its quarantine
+ * start, a membership record reply counts as confirmation that it has kept its data until
+ * now_ns. */
 static bool update_info(struct redlock__member *member, enum redlock__command command,
                         const struct redlock__server_info *info, int64_t now_ns)
 {
@@ -400,8 +404,10 @@ static struct redlock__eligibility describe_clock_jump(const struct redlock__mem
         middle_ms, ceil_seconds(now_ns - member->clock_jump_ns), ceil_seconds(end_ns - now_ns));
 }
 
-/* Check the node's role, identity and settings. If they alone decide whether it can vote, fill
- * *eligibility and return true. */
+/* Fill *eligibility and return true if the node has never connected, is a Sentinel, cluster node,
+ * replica or duplicate, has a conflicting or retired membership record, may evict locks without
+ * permission, or has unreadable server info. Such a node cannot vote, except that the last two
+ * conditions are tolerated if no maximum TTL is set. Otherwise return false. */
 static bool check_configuration(const struct redlock__member *member,
                                 const struct redlock__membership *membership, int64_t now_ns,
                                 struct redlock__eligibility *eligibility)

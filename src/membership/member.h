@@ -94,15 +94,18 @@ struct redlock__member {
 /* Initialize a node that has not connected yet. `number` starts at 1. The address is copied. */
 void redlock__member_init(struct redlock__member *member, uint32_t number, const char *address);
 
-/* Store the server info from a completed handshake. Return true if the node may have lost locks
- * since the previous connection, through a restart, a flush or a period as a replica. Any of these,
- * or a first connection, restarts the node's quarantine timer. */
+/* Store the server info from a completed handshake, and record any loss of fencing state. Return
+ * true if the node may have lost locks since the previous connection, through a restart, a flush or
+ * a period as a replica. Any of these, or a first connection, restarts its quarantine timer. A
+ * restarted node that syncs every write and kept its membership record is exempt from quarantine
+ * and returns false. A restart of a non-durable node also discards its clock measurements. */
 bool redlock__member_handle_handshake(struct redlock__member *member,
                                       const struct redlock__server_info *info, int64_t now_ns);
 
-/* Store the server info after a reply to the monitoring command `command`. Return true if the reply
- * shows that the node may have lost locks, which also restarts its quarantine timer. Ignore a reply
- * from a server process whose handshake has not been handled. */
+/* Store the server info after a reply to the monitoring command `command`, and record when fencing
+ * state is lost. Return true if the node may have lost locks, which also restarts its quarantine
+ * timer. Treat an INFO server reply as a new handshake. Ignore any other reply if its run ID
+ * differs from the cached one. */
 bool redlock__member_handle_reply(struct redlock__member *member, enum redlock__command command,
                                   const struct redlock__server_info *info, int64_t now_ns);
 
@@ -117,29 +120,35 @@ void redlock__member_clear_clock_jump(struct redlock__member *member);
  * seen to use replication, and its membership record, if any, also says durable. */
 bool redlock__member_is_durable(const struct redlock__member *member);
 
-/* Return true if the node is trusted to have kept its locks across its last restart. */
+/* Return true if the node is trusted to have kept its locks across its last restart: it synced
+ * every write to disk when this server process was first seen, and no later data loss was detected.
+ * If a maximum TTL is set, it must also have kept its membership record. */
 bool redlock__member_kept_data(const struct redlock__member *member,
                                const struct redlock__membership *membership);
 
 /* Return true if the node's uptime is known and shorter than ttl_ms. */
 bool redlock__member_is_young(const struct redlock__member *member, int64_t ttl_ms, int64_t now_ns);
 
-/* Return true if the node's membership record says durable but appendonly is now off. A restart
- * could then restore old data together with a record that vouches for it, so the node must not
- * vote. */
+/* Return true if the node votes on the basis of a membership record that says it syncs every write
+ * to disk, but appendonly is now off. A restart could then restore old data together with a record
+ * that vouches for it, so the node must stop voting. */
 bool redlock__member_lost_durability(const struct redlock__member *member);
 
 /* Return true if the node has a membership record, is not retired, and has neither restarted nor
- * been a replica since the record was written. */
+ * been a replica since the record was written. Return false if its replication info is unknown. */
 bool redlock__member_has_current_record(const struct redlock__member *member);
 
-/* Return whether the node can vote at now_ns, with the reason and the end of any quarantine. */
+/* Return whether the node can vote at now_ns, with the reason and the end of any wait. Check its
+ * cached role and configuration and, if a maximum TTL is set, clock jumps and possible data loss.
+ * Whether it is still connected is not checked. */
 struct redlock__eligibility
 redlock__member_eligibility(const struct redlock__member *member,
                             const struct redlock__membership *membership, int64_t now_ns);
 
 /* Return true if the node must be polled to time its quarantine, because it is otherwise usable but
- * nothing proves that it kept its locks. Always false if no maximum TTL is set (standard mode). */
+ * nothing proves that it kept its locks. Always false if no maximum TTL is set (standard mode). On
+ * initialized nodes, this stays true after the quarantine until the membership record has been
+ * rewritten. */
 bool redlock__member_needs_observation(const struct redlock__member *member,
                                        const struct redlock__membership *membership,
                                        int64_t now_ns);
@@ -158,14 +167,16 @@ bool redlock__member_has_fencing_state(const struct redlock__member *member);
 /* Return true if the voter members[node] lacks fencing state that can be restored now, and fill
  * *epoch with the number above which it will issue tokens. A durable node keeps its number. Any
  * other node gets the highest token known to a quorum of other nodes. `ready` is the mask of
- * connected nodes. */
+ * connected nodes. Restoring requires a current membership record, write permission, and a stored
+ * epoch that is absent or parsable. *epoch may change even if false is returned. */
 bool redlock__member_needs_epoch(const struct redlock__member *members, uint32_t node,
                                  const struct redlock__membership *membership, uint32_t ready,
                                  struct redlock__epoch *epoch);
 
 /* Derive the mode (strict if a maximum TTL is set, otherwise standard), quorum and TTL limits from
  * the options and the nodes' membership records, and flag duplicate and mismatched nodes in
- * `members`. `ready` is the mask of connected nodes. */
+ * `members`. `ready` is the mask of connected nodes. The cached record, `initialized` and
+ * `fencing_initialized` persist even if every node later loses its data. */
 void redlock__membership_update(struct redlock__membership *membership,
                                 struct redlock__member *members, uint32_t ready);
 

@@ -54,7 +54,9 @@ static uint32_t node_bit(uint32_t node)
     return UINT32_C(1) << node;
 }
 
-/* Queue a monitoring request to the node and free `bytes`. Return false if it was not queued. */
+/* Queue a monitoring request with the per-node timeout and count it as pending. Always free
+ * `bytes`. Return false if the node is not connected, is a proxy that lacks the command, memory
+ * runs out, or its queue is full, which also fails the connection. */
 static bool send_request(struct redlock__monitor *monitor, uint32_t node,
                          enum redlock__command command, struct redlock__bytes *bytes,
                          int64_t now_ns)
@@ -70,9 +72,9 @@ static bool send_request(struct redlock__monitor *monitor, uint32_t node,
     return sent;
 }
 
-/* Queue the script that creates or reads the key holding the start of the node's quarantine, which
- * all clients share. The script also stores any clock jump. Do nothing unless the quarantine needs
- * timing. */
+/* If the node must wait before voting because it may have lost locks, queue the script that creates
+ * or reads the key in which all clients share the start of that wait. The script also stores any
+ * clock jump. Until the first reply, a node that cannot vote counts as still in its handshake. */
 static void request_first_seen(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
     struct redlock__member *member = &monitor->members[node];
@@ -165,8 +167,8 @@ void redlock__monitor_schedule_sample(struct redlock__monitor *monitor, int64_t 
     redlock__alarm_schedule(monitor->alarm, monitor->next_sample_ns);
 }
 
-/* Withdraw the node's vote from every lease after a restart or flush, unless it kept its data. A
- * lease that is left without a quorum is lost. */
+/* Withdraw the node's vote from every lease after a restart or flush, and mark its lock keys as
+ * unconfirmed, unless it kept its data. A lease that is left without a quorum is lost. */
 static void handle_data_loss(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
     struct redlock__lease *lease;
@@ -193,8 +195,9 @@ static void shorten_votes(struct redlock__monitor *monitor, uint32_t node, int64
     }
 }
 
-/* Set the node's drift allowance to the larger of the configured and the measured drift. If it has
- * grown, shorten the node's vote in every lease accordingly. */
+/* Set the node's drift allowance to the larger of the configured and the measured drift, capped at
+ * REDLOCK_MAX_DRIFT_PPM. If the drift exceeds the previous allowance, move the node's expiry time
+ * earlier in every lease, which may end leases. */
 static void update_drift_allowance(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
     uint32_t ppm = redlock__drift_proven_ppm(&monitor->members[node].clock);
@@ -231,9 +234,11 @@ static void handle_local_clock_stall(struct redlock__monitor *monitor, int64_t n
             redlock__member_clear_clock_jump(&monitor->members[i]);
 }
 
-/* Process the node's latest TIME reply and update its drift allowance. After a forward jump, move
- * the node's expiry time earlier in every lease. In strict mode (a maximum TTL is set), also
- * quarantine the node, unless all nodes jumped equally, which indicates a local clock stall. */
+/* Process the node's latest TIME reply, update its drift allowance and log any jump. After a
+ * forward jump or faster drift, move the node's expiry time earlier in every lease. If a maximum
+ * TTL is set, a forward jump also suspends the node's vote and is stored on a quarantined node for
+ * other clients. Equal jumps on all nodes indicate a local clock stall and lift their
+ * suspensions. */
 static void handle_clock_sample(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
     struct redlock__member *member = &monitor->members[node];
@@ -327,9 +332,10 @@ bool redlock__monitor_write_epoch(struct redlock__monitor *monitor, uint32_t nod
     return true;
 }
 
-/* Queue writes that restore the fencing state of connected voters that have lost it, at most once a
- * second per node. Do nothing if fencing was never set up. Return true if a node has to wait for a
- * retry or for the other nodes' highest tokens. */
+/* Queue writes that restore the fencing token state of voting nodes in the mask `ready` that have
+ * lost it, at most once a second per node. Do nothing if fencing was never set up. Return true if
+ * polling is needed because a node awaits a retry, its membership record or the other nodes'
+ * highest tokens. */
 static bool restore_epochs(struct redlock__monitor *monitor, uint32_t ready, int64_t now_ns)
 {
     bool waiting = false;
@@ -374,7 +380,8 @@ static bool needs_samples(const struct redlock__monitor *monitor, uint32_t node,
            redlock__member_needs_observation(&monitor->members[node], &monitor->membership, now_ns);
 }
 
-/* Store the node's eligibility. Log it if its kind has changed and the node is connected. */
+/* Store the verdict on whether the node can vote. Log the reason if its kind has changed and the
+ * node is connected (`ready`). */
 static void set_eligibility(struct redlock__monitor *monitor, uint32_t node,
                             const struct redlock__eligibility *current, bool ready)
 {

@@ -52,8 +52,9 @@ struct redlock__monitor {
     bool long_ttl_warned;     /* another client's lock exceeds the maximum TTL */
 };
 
-/* Initialize a zeroed monitor whose log, alarm, conns and leases are set. Return false if memory
- * runs out. Call redlock__monitor_destroy() in either case. */
+/* Allocate the per-node state, copy `settings` and derive the initial quorum and TTL limits. The
+ * monitor must be zeroed except for its log, alarm, conns and leases. Return false if memory runs
+ * out. Call redlock__monitor_destroy() in either case. */
 bool redlock__monitor_init(struct redlock__monitor *monitor,
                            const struct redlock__membership *settings);
 
@@ -86,9 +87,9 @@ void redlock__monitor_recheck_state(struct redlock__monitor *monitor, uint32_t n
 /* Queue a TIME request to the node and mark it as pending. Do nothing if it cannot be queued. */
 void redlock__monitor_read_clock(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns);
 
-/* Queue a write of the node's fencing epoch, the number above which it issues tokens. It takes
- * effect only if the stored epoch and membership record are unchanged. Return false if the request
- * was not queued. */
+/* Queue a write of the node's fencing epoch, the number above which it issues tokens, and mark it
+ * as pending. It takes effect only if the stored epoch and membership record still match the cached
+ * ones. Return false if the request was not queued. */
 bool redlock__monitor_write_epoch(struct redlock__monitor *monitor, uint32_t node,
                                   const struct redlock__epoch *epoch, int64_t now_ns);
 
@@ -103,9 +104,10 @@ void redlock__monitor_update(struct redlock__monitor *monitor, int64_t now_ns);
 void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_t node,
                                        int64_t now_ns);
 
-/* Process the outcome of a monitoring request. A reply updates the nodes' eligibility, and may
- * shorten or end leases if it reveals data loss or a fast clock. A timeout or disconnect only
- * updates the tracking of pending requests. */
+/* Process the outcome of a monitoring request. A reply updates which nodes can vote, and may queue
+ * further reads or repairs and wake waiting acquires. It may shorten or end leases if it reveals
+ * data loss, misconfiguration or a fast clock. A timeout or disconnect only updates the tracking of
+ * pending requests. */
 void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t node,
                                    const struct redlock__conn_event *event, int64_t now_ns);
 
@@ -133,7 +135,7 @@ void redlock__monitor_describe_membership(const struct redlock__monitor *monitor
 void redlock__monitor_describe_node(const struct redlock__monitor *monitor, uint32_t node,
                                     redlock_node_health *health, int64_t now_ns);
 
-/* Return the nodes that are connected and can vote for new locks. */
+/* Return the mask of nodes that are connected and can vote for new locks. */
 uint32_t redlock__monitor_voters(const struct redlock__monitor *monitor);
 
 /* Skip the reconnect backoff of all nodes if fewer than a quorum of `nodes` are connected. */

@@ -130,8 +130,8 @@ static bool read_is_complete(struct redlock__provision *provision,
 }
 
 /* Return 0 if every node is usable for the admin call. Otherwise store per-node reasons and return
- * REDLOCK_ERR_MISCONFIGURED if a node is misconfigured, or else REDLOCK_NO_QUORUM (down, timed out
- * or access denied). */
+ * REDLOCK_ERR_MISCONFIGURED if a node is misconfigured, or else REDLOCK_NO_QUORUM (down, timed out,
+ * unreadable or access denied). A node being replaced may have a conflicting membership record. */
 static int check_nodes(struct redlock__provision *provision, struct redlock__admin_call *call)
 {
     uint32_t ready = redlock__conn_set_ready(provision->conns);
@@ -192,8 +192,9 @@ static void require_wait(struct redlock__admin_call *call, int64_t wait_ns)
 }
 
 /* Set the admin call's provisional result for the node. Return true if its membership record should
- * be written now, to initialize, replace or retire it. If the node must first finish its
- * quarantine, make the call return REDLOCK_PENDING. */
+ * be written now, to initialize, replace or retire it. If locks that the node may have lost must
+ * expire first, make the call return REDLOCK_PENDING. no_leases_out skips that wait only in a first
+ * initialization or for the node being replaced. */
 static bool plan_node(const struct redlock__provision *provision, struct redlock__admin_call *call,
                       uint32_t node, int64_t now_ns)
 {
@@ -227,8 +228,9 @@ static bool plan_node(const struct redlock__provision *provision, struct redlock
     return false;
 }
 
-/* Queue a write of the node's membership record, or else report the node as down and fail the admin
- * call with REDLOCK_NO_QUORUM. */
+/* Queue a compare-and-set of the node's membership record and add the node to call->records_sent.
+ * If it cannot be queued, report the node as down and fail the admin call with
+ * REDLOCK_NO_QUORUM. */
 static void write_record(struct redlock__provision *provision, struct redlock__admin_call *call,
                          uint32_t node, const struct redlock__record *record, int64_t now_ns)
 {
@@ -242,8 +244,9 @@ static void write_record(struct redlock__provision *provision, struct redlock__a
     call->result = REDLOCK_NO_QUORUM;
 }
 
-/* Return how long leases that exceed the new maximum TTL may still run, or 0 if none can. The wait
- * starts once every node has the new maximum. Until then, return a short retry delay. */
+/* Return the nanoseconds left to wait for leases that exceed a lowered maximum TTL, or 0 if none
+ * can be running. Once every node has the new maximum, start a timer of two quarantine periods,
+ * which persists across admin calls. Until then, reset the timer and return a short retry delay. */
 static int64_t time_old_leases(struct redlock__provision *provision, int64_t now_ns)
 {
     const struct redlock__membership *membership = &provision->monitor->membership;
@@ -281,7 +284,8 @@ static bool has_new_max_ttl(const struct redlock__provision *provision,
 
 /* Queue a write of the client's maximum TTL to every membership record that lacks it, except on
  * retired nodes. While longer leases may be running, the call returns REDLOCK_PENDING and the
- * records keep the previous maximum, so an interrupted change never shortens a quarantine. */
+ * records keep the previous maximum, so an interrupted change never shortens a quarantine.
+ * no_leases_out skips that wait. */
 static void change_max_ttl(struct redlock__provision *provision, struct redlock__admin_call *call,
                            int64_t now_ns)
 {
@@ -362,8 +366,10 @@ static void write_epochs(struct redlock__provision *provision, struct redlock__a
     }
 }
 
-/* Check that the admin operation can proceed and queue its membership record writes. Set the
- * provisional result and decide whether fencing is set up afterwards. */
+/* Queue the membership record writes that initialize, replace or retire nodes or change the maximum
+ * TTL. Write nothing if any node is unusable, the operation is invalid, or a first initialization
+ * must still wait for any node. Set the admin call's provisional results and decide whether fencing
+ * is set up afterwards. */
 static void write_records(struct redlock__provision *provision, struct redlock__admin_call *call,
                           int64_t now_ns)
 {

@@ -76,7 +76,8 @@ struct redlock__admin_call *redlock__provision_start(struct redlock__provision *
 void redlock__provision_finish(struct redlock__provision *provision,
                                struct redlock__admin_call *call);
 
-/* Advance the running admin call, if any, as far as the replies and deadlines allow. */
+/* Advance the running redlock_admin.h operation, if any, without blocking. This may queue reads and
+ * writes on the nodes, schedule a wake-up, or store the results and set `done`. */
 void redlock__provision_advance(struct redlock__provision *provision, int64_t now_ns);
 
 #endif
