@@ -100,7 +100,8 @@ struct redlock__io {
     char buffer[READ_BUFFER_SIZE]; /* receives from every socket */
 };
 
-/* Return the poll events that a transport needs in its current state, or 0. */
+/* Return the poll events that a socket needs: POLLOUT while connecting, POLLIN once connected (plus
+ * POLLOUT if its send buffer is full), and otherwise 0. */
 static uint32_t wanted_poll_events(const struct transport *transport)
 {
     if (transport->state == TRANSPORT_CONNECTING)
@@ -142,8 +143,8 @@ static void fail_transport(struct redlock__io *io, uint32_t i, const char *prefi
     redlock__engine_conn_failed(io->engine, i, text, redlock__clock_ns());
 }
 
-/* Fail transport i with the most likely explanation of a lost connection. `errnum` is 0 at the end
- * of the stream. */
+/* Fail connection i after a disconnect. The message names a likely TLS or URI mistake, or else is
+ * `prefix` and the text of `errnum`, which is 0 at the end of the stream. */
 static void report_disconnect(struct redlock__io *io, uint32_t i, const char *prefix, int errnum)
 {
     const struct transport *transport = &io->transports[i];
@@ -165,7 +166,8 @@ static void report_disconnect(struct redlock__io *io, uint32_t i, const char *pr
         fail_transport(io, i, prefix, errnum == 0 ? "closed by the server" : NULL, errnum);
 }
 
-/* Mark transport i as open, remember the address that worked, and notify the engine. */
+/* Mark connection i as open and notify the engine, which queues the Redis handshake for the next
+ * flush. The next connect tries the same address first. */
 static void report_connected(struct redlock__io *io, uint32_t i)
 {
     struct transport *transport = &io->transports[i];
@@ -176,8 +178,8 @@ static void report_connected(struct redlock__io *io, uint32_t i)
     redlock__engine_connected(io->engine, i, redlock__clock_ns());
 }
 
-/* Close the socket, if any, and free its TLS stream. shutdown() ends the connection even if a
- * forked child still has the descriptor. */
+/* Close the socket, if any, remove it from the epoll set and free its TLS stream. shutdown() ends
+ * the connection even if a forked child still has the descriptor. */
 static void close_descriptor(struct redlock__io *io, struct transport *transport)
 {
     if (transport->fd < 0)
@@ -246,7 +248,8 @@ static void finish_resolving(struct redlock__io *io, uint32_t i, const char *err
 
 /* Begin a non-blocking connect for connection i. A host name is first resolved in the background
  * unless its addresses are fresh; if the lookup cannot start, earlier addresses are used. An
- * additional connection to a node uses the address of the main one. */
+ * additional connection to a node uses the address of the main one. Fail the connection if no
+ * address is usable. */
 static void start_connect(struct redlock__io *io, uint32_t i)
 {
     struct transport *transport = &io->transports[i];
@@ -346,7 +349,8 @@ static void reset_connection(int fd)
     (void)connect(fd, &unspecified, sizeof unspecified);
 }
 
-/* Return true if the server on this transport has reported that it is a replica. */
+/* Return true if the server on this socket has shown that it is a replica, in INFO or with an error
+ * such as READONLY. */
 static bool is_connected_to_replica(const struct redlock__io *io, const struct transport *transport)
 {
     const struct redlock__conn *conn =
@@ -355,9 +359,9 @@ static bool is_connected_to_replica(const struct redlock__io *io, const struct t
     return redlock__conn_server_info(conn)->replica_reason[0] != '\0';
 }
 
-/* Close a transport, with a TCP reset if `reset` is set, and otherwise with a TLS close_notify
- * where possible. The next connect starts at the host's next address if this one was still
- * connecting or led to a replica. */
+/* Close a connection's socket, with a TCP reset if `reset` is set, and otherwise with a TLS
+ * close_notify where possible. The next connect starts at the host's next address if this one was
+ * still connecting or led to a replica. */
 static void close_connection(struct redlock__io *io, struct transport *transport, bool reset)
 {
     if (reset && transport->fd >= 0) {
@@ -401,7 +405,8 @@ static void run_tasks(struct redlock__io *io, uint32_t i)
 
 /* ---- polling ------------------------------------------------------------ */
 
-/* Return true if connection i is being established or is waiting for space to write. */
+/* Return true if connection i is in its TCP, TLS or Redis handshake, or is waiting for space to
+ * write. A name lookup does not count. */
 static bool is_connecting_or_blocked(const struct redlock__io *io, uint32_t i)
 {
     const struct transport *transport = &io->transports[i];
@@ -496,7 +501,7 @@ void redlock__io_wake(struct redlock__io *io, enum redlock__poller poller)
 
 /* ---- moving bytes ------------------------------------------------------- */
 
-/* Fail transport i if its TLS stream has failed or was closed by the server. */
+/* Fail connection i if its TLS stream has failed or was closed by the server. */
 static void check_tls(struct redlock__io *io, uint32_t i)
 {
     const struct redlock__tls_stream *tls = io->transports[i].tls;
@@ -566,8 +571,8 @@ static const char *encrypt_output(struct redlock__conn *conn, struct redlock__tl
     return redlock__tls_output(tls, len);
 }
 
-/* Fail transport i after a fatal send error. Read first, because the server may have sent an
- * explanation. */
+/* Fail connection i after a fatal send error. First read the socket once and process any replies,
+ * because the server may have sent an explanation. */
 static void fail_after_send(struct redlock__io *io, uint32_t i, int errnum)
 {
     check_read_status(io, i, read_socket(io, i, redlock__clock_ns()));
@@ -575,8 +580,8 @@ static void fail_after_send(struct redlock__io *io, uint32_t i, int errnum)
         report_disconnect(io, i, "send: ", errnum);
 }
 
-/* Handle a failed send(): wait for space after EAGAIN, ignore EINTR, and otherwise fail the
- * transport. */
+/* Handle a failed send() on connection i. After EAGAIN, suspend writes until a poll reports space.
+ * Ignore EINTR. Otherwise process any last replies and fail the connection. */
 static void handle_send_error(struct redlock__io *io, uint32_t i, int errnum)
 {
     if (errnum == EAGAIN || errnum == EWOULDBLOCK) {
@@ -629,7 +634,8 @@ static void send_to_nodes(struct redlock__io *io, uint32_t nodes)
         send_output(io, redlock__first_node(slow));
 }
 
-/* Update the external loop's epoll set. A failed update is retried at the next flush. */
+/* Register the events that each socket now needs in the epoll set that the application's event loop
+ * watches. A failed update is retried at the next flush. */
 static void update_epoll_set(struct redlock__io *io)
 {
     io->registered = io->changes;
@@ -683,7 +689,8 @@ void redlock__io_flush(struct redlock__io *io)
 
 /* ---- reading ------------------------------------------------------------ */
 
-/* Return the poll events of connection i, or 0 if it has changed or failed since the poll began. */
+/* Return the events that the poll reported for connection i. Return 0 if its socket or state has
+ * changed since the poll began, or if it is due to be closed or reconnected. */
 static int current_events(const struct redlock__io *io, const struct poll_set *poll_set, uint32_t i,
                           int64_t now_ns)
 {
@@ -751,8 +758,8 @@ int redlock__io_loop_fd(const struct redlock__io *io)
 
 /* ---- lifetime ----------------------------------------------------------- */
 
-/* Assign each node's endpoint and convert numeric addresses. Return 0, or ERR_URI with a message in
- * `text`. */
+/* Point each node's socket state at its endpoint in `settings`, which must outlive `io`, and
+ * convert IP addresses and Unix socket paths. Return 0, or ERR_URI with a message in `text`. */
 static int init_transports(struct redlock__io *io, const struct redlock__settings *settings,
                            char *text, size_t text_size)
 {
@@ -806,8 +813,8 @@ int redlock__io_new(const struct redlock__settings *settings, struct redlock__en
     return rc;
 }
 
-/* Fail and close every connection at shutdown. Each connection decides whether it needs a TCP
- * reset. */
+/* Close every connection at shutdown and fail its pending requests. Use a TCP reset where a SET may
+ * still be in the socket's send buffer. */
 static void close_all_connections(struct redlock__io *io)
 {
     for (uint32_t i = 0; i < redlock__engine_conn_count(io->engine); i++) {

@@ -42,16 +42,18 @@ struct redlock__io;
  * ERR_SYSTEM, or else ERR_URI or ERR_ARGUMENT (a bad TLS file) with a message in `text`. */
 int redlock__io_new(const struct redlock__settings *settings, struct redlock__engine *engine,
                     struct redlock__io **io, char *text, size_t text_size);
-/* Close all connections and free `io`, which may be NULL. A forked child passes false, which closes
- * its descriptors without affecting the parent's connections. */
+/* Close all connections, failing their pending requests, and free `io`, which may be NULL. A forked
+ * child passes false: it closes its descriptors without affecting the parent's connections, and
+ * leaks the TLS and name lookup state. */
 void redlock__io_free(struct redlock__io *io, bool same_process);
 
 /* Send as much queued output as possible without blocking, run due connects and closes, and update
  * the external event loop's epoll set, if any. */
 void redlock__io_flush(struct redlock__io *io);
 
-/* Record the descriptors and deadline for the next poll. An `until_ns` of 0 does not block. The
- * poller counts as polling until redlock__io_read(). */
+/* Record the descriptors and deadline for the next poll by `poller`, the calling thread's role.
+ * `scope` selects whether replies end the wait. An `until_ns` of 0 does not block, and
+ * REDLOCK__NEVER sets no deadline. The poller counts as polling until redlock__io_read(). */
 void redlock__io_prepare_poll(struct redlock__io *io, enum redlock__poller poller,
                               enum redlock__poll_scope scope, int64_t until_ns, int64_t now_ns);
 /* Block on the descriptors recorded by redlock__io_prepare_poll() until an event, a wakeup or the
@@ -62,7 +64,8 @@ void redlock__io_poll(struct redlock__io *io, enum redlock__poller poller);
  * connects and report disconnects. Then run the engine's due timers. Return the time after
  * reading. */
 int64_t redlock__io_read(struct redlock__io *io, enum redlock__poller poller);
-/* Poll all sockets without blocking, then process replies and timers. */
+/* Poll all sockets without blocking, then process replies, finished connects, disconnects and due
+ * timers. */
 void redlock__io_read_now(struct redlock__io *io);
 /* Return the time at which all sockets were last checked for input. */
 int64_t redlock__io_last_read_ns(const struct redlock__io *io);
@@ -70,16 +73,19 @@ int64_t redlock__io_last_read_ns(const struct redlock__io *io);
 /* Take the engine's set of connections that have new output or may need opening or closing, and
  * keep it for redlock__io_flush(). Return true if that function has work. */
 bool redlock__io_needs_flush(struct redlock__io *io);
-/* Return true if the poller has prepared a poll and has not yet read its results. */
+/* Return true if the thread in the role `poller` has prepared a poll and has not yet read its
+ * results. */
 bool redlock__io_is_polling(const struct redlock__io *io, enum redlock__poller poller);
-/* Return true if the poller is polling and would miss a socket or wake after `until_ns`. */
+/* Return true if the thread in the role `poller` is in a poll that must be restarted: its deadline
+ * is later than `until_ns`, or it omits socket events that are now needed. */
 bool redlock__io_poll_is_stale(const struct redlock__io *io, enum redlock__poller poller,
                                int64_t until_ns);
-/* Make the poller's current or next poll return at once. */
+/* Make the current or next poll of the thread in the role `poller` return at once, by writing to
+ * its wakeup pipe. */
 void redlock__io_wake(struct redlock__io *io, enum redlock__poller poller);
 
-/* Return the descriptor for an external loop, or ERR_UNSUPPORTED. It is readable when a socket is
- * ready or the background poller has been woken. */
+/* Return the epoll descriptor for the application's event loop, or ERR_UNSUPPORTED if there is
+ * none. It is readable when a socket is ready or a wakeup is pending. `io` owns it. */
 int redlock__io_loop_fd(const struct redlock__io *io);
 
 #endif

@@ -27,7 +27,8 @@ struct redlock__addresses {
     } list[REDLOCK__MAX_ADDRESSES];
 };
 
-/* Convert an IP address or Unix socket path without a lookup. Return false if it is invalid. */
+/* Replace *addresses with the endpoint's IP address and port or its Unix socket path, without a
+ * lookup. Return false, leaving the list empty, if the address is invalid or the path too long. */
 bool redlock__resolve_numeric(const struct redlock__endpoint *endpoint,
                               struct redlock__addresses *addresses);
 
@@ -42,8 +43,8 @@ struct redlock__lookup;
  * memory or a thread is unavailable. */
 struct redlock__lookup *redlock__lookup_new(const struct redlock__endpoint *endpoint, int wake_fd);
 
-/* Return false if the lookup is still running. Otherwise fill *addresses; if there are none, *error
- * is a static message. */
+/* Return false if the name lookup is still running. Otherwise fill *addresses and return true; if
+ * there are none, *error is a static message. */
 bool redlock__lookup_result(struct redlock__lookup *lookup, struct redlock__addresses *addresses,
                             const char **error);
 

@@ -11,7 +11,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Return the monotonic time in nanoseconds, including time spent in system suspend. */
+/* Return the monotonic time in nanoseconds. Where CLOCK_BOOTTIME exists, use it to include time
+ * spent in system suspend. */
 int64_t redlock__clock_ns(void);
 /* Return the Unix time in nanoseconds. Use it only for diagnostics. */
 int64_t redlock__wall_ns(void);
@@ -46,7 +47,8 @@ struct redlock__notifier {
 bool redlock__notifier_open(struct redlock__notifier *notifier);
 /* Close the notifier's pipe if it is open. */
 void redlock__notifier_close(struct redlock__notifier *notifier);
-/* Make the notifier's descriptor readable. */
+/* Make the wakeup pipe readable by writing one byte, unless an earlier wakeup is still pending.
+ * This does not block and is not thread-safe. */
 void redlock__notifier_raise(struct redlock__notifier *notifier);
 /* Drain the notifier's pipe, so that it is no longer readable. */
 void redlock__notifier_clear(struct redlock__notifier *notifier);
@@ -60,12 +62,14 @@ void redlock__notifier_clear(struct redlock__notifier *notifier);
 #define REDLOCK__POLL_CLOSED 0
 #endif
 
-/* Call poll() with a timeout in nanoseconds; a negative timeout waits forever. If poll() fails,
- * sleep briefly and check each descriptor separately. */
+/* Call poll() with a timeout in nanoseconds; a negative timeout waits forever. A signal ends the
+ * wait with no events. After any other failure, sleep briefly and check each descriptor
+ * separately. */
 void redlock__poll(struct pollfd *fds, unsigned count, int64_t timeout_ns);
 
-/* Create an epoll descriptor that watches `wake_fd`. Return false with errno set on failure.
- * Without epoll, set *loop_fd to -1 and return true. */
+/* Create an epoll descriptor that watches `wake_fd`. Return false with errno set on failure. The
+ * caller closes *loop_fd unless it is -1, even after a failure. Without epoll, set it to -1 and
+ * return true. */
 bool redlock__loop_open(int *loop_fd, int wake_fd);
 /* Change the events registered for `fd` in the epoll set `loop_fd` from `before` to `wanted`
  * (POLLIN, POLLOUT, or 0 for none). Return `wanted`, or `before` on failure. Without epoll, only

@@ -204,7 +204,8 @@ static int refuse_passphrase(char *buffer, int size, int writing, void *context)
 }
 
 /* Load the client's private key and check that it matches the certificate. Return 0, or
- * ERR_ARGUMENT with a message in `text`. */
+ * ERR_ARGUMENT with a message in `text`. An encrypted key is rejected without a passphrase
+ * prompt. */
 static int load_key(SSL_CTX *context, const struct redlock__tls_settings *settings, char *text,
                     size_t text_size)
 {
@@ -367,8 +368,8 @@ static bool set_name(struct redlock__tls_stream *stream, const char *name)
            SSL_set_tlsext_host_name(stream->ssl, stream->name) == 1;
 }
 
-/* Create the SSL object and its BIOs. The SSL object keeps a pointer to `stream`. Return false if
- * out of memory. */
+/* Create the stream's client SSL object and its memory BIOs. The SSL object keeps a pointer to
+ * `stream`. Return false if out of memory; the caller must still close the stream. */
 static bool create_ssl(struct redlock__tls_stream *stream, const struct redlock__tls *tls)
 {
     stream->ssl = SSL_new(tls->context);
@@ -386,7 +387,8 @@ static bool create_ssl(struct redlock__tls_stream *stream, const struct redlock_
     return true;
 }
 
-/* Advance the handshake with the ciphertext received so far, and update the stream's state. */
+/* Advance the TLS handshake with the ciphertext received so far, and queue any response. The stream
+ * opens on completion, or fails with a message after an error. */
 static void continue_handshake(struct redlock__tls_stream *stream)
 {
     int rc;

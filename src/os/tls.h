@@ -26,18 +26,19 @@ enum redlock__tls_state {
     REDLOCK__TLS_FAILED /* see redlock__tls_error(); the output may contain an alert */
 };
 
-/* Create a context and load its certificate files. `settings` must outlive it. Return 0 or an
- * error. A bad file gives ERR_ARGUMENT and a message in `text`, which may be NULL. */
+/* Initialize OpenSSL without its exit handler, create a TLS client context for the caller to free,
+ * and load its certificate files. `settings` must outlive it. Return 0 or an error. A bad file
+ * gives ERR_ARGUMENT and a message in `text`, which may be NULL. */
 int redlock__tls_new(const struct redlock__tls_settings *settings, struct redlock__tls **tls,
                      char *text, size_t text_size);
-/* Free a context, which may be NULL. */
+/* Free a TLS client context, which may be NULL. */
 void redlock__tls_free(struct redlock__tls *tls);
 
 /* Create an in-memory TLS stream and queue its ClientHello. The certificate is checked against the
- * server_name option, or else `host`. The caller closes the stream. Return NULL if out of
- * memory. */
+ * server_name option, or else `host`. The caller closes the stream. Return NULL if out of memory or
+ * the name is unusable. */
 struct redlock__tls_stream *redlock__tls_open(struct redlock__tls *tls, const char *host);
-/* Free a stream, which may be NULL, without sending anything. */
+/* Free a TLS stream, which may be NULL, without sending anything. */
 void redlock__tls_close(struct redlock__tls_stream *stream);
 
 /* Return whether the TLS stream is in its handshake, open, ended or failed. */
@@ -52,8 +53,9 @@ const char *redlock__tls_explain_disconnect(const struct redlock__tls_stream *st
  * the peer does not speak TLS, the handshake fails or memory runs out. A failed stream ignores
  * input. */
 void redlock__tls_feed(struct redlock__tls_stream *stream, const char *data, size_t len);
-/* Decrypt up to `size` bytes and return their number. After adding ciphertext, call this until it
- * returns 0, then check the state. */
+/* Decrypt up to `size` bytes and return their number, or 0 if none are ready or the stream is not
+ * open. A TLS error fails the stream, and close_notify ends it. After adding ciphertext, call this
+ * until it returns 0, then check the state. */
 size_t redlock__tls_read(struct redlock__tls_stream *stream, char *to, size_t size);
 /* Encrypt at most one TLS record into the stream's output buffer. Return the number of bytes
  * consumed, or 0 if the stream fails or is not open. Send all earlier output first, so that the

@@ -59,8 +59,9 @@ static void add_number(struct args *args, int64_t value)
     add_text(args, args->numbers[args->count]);
 }
 
-/* Append prefix + key + suffix as one argument. A request can have only one derived key. A key
- * longer than REDLOCK_MAX_KEY_LEN makes the request fail to encode. */
+/* Append prefix + key + suffix as one argument. Call this at most once per request, because `args`
+ * has one buffer for the result. A key longer than REDLOCK_MAX_KEY_LEN makes the request fail to
+ * encode. */
 static void add_derived_key(struct args *args, const char *prefix, const void *key, size_t key_len,
                             const char *suffix)
 {
@@ -358,8 +359,8 @@ static void add_fencing_keys(struct args *args, const void *key, size_t key_len)
     add_text(args, REDLOCK__HIGH_WATER_KEY);
 }
 
-/* Return N from a node's fencing epoch record, "run=ID base=N", or -1 if it is missing or too
- * large. The node issues only tokens above N. */
+/* Return the trailing number N of a node's fencing record, "run=ID base=N", or -1 if N is missing
+ * or too large. The rest is not checked. The node issues only tokens above N. */
 static int64_t parse_epoch_number(const char *epoch_text)
 {
     size_t end = strlen(epoch_text), at = end;

@@ -83,8 +83,8 @@ struct redlock__bytes *redlock__encode_set(struct redlock__bytes *bytes, const v
 /* Encode extend.lua, which raises the key's TTL to at least `ttl_ms` if the key holds `value`. */
 struct redlock__bytes *redlock__encode_extend(struct redlock__bytes *bytes, const void *key,
                                               size_t key_len, const char *value, int64_t ttl_ms);
-/* Encode extend.lua so that it writes even if the TTL is already long enough. A following WAIT
- * needs a write to wait for. */
+/* Encode extend.lua, which raises the key's TTL to at least `ttl_ms` if the key holds `value`. This
+ * form writes even if the TTL is long enough, so that a following WAIT has a write to wait for. */
 struct redlock__bytes *redlock__encode_extend_for_wait(struct redlock__bytes *bytes,
                                                        const void *key, size_t key_len,
                                                        const char *value, int64_t ttl_ms);
@@ -98,8 +98,8 @@ struct redlock__bytes *redlock__encode_wait(struct redlock__bytes *bytes, uint32
 struct redlock__bytes *redlock__encode_release(struct redlock__bytes *bytes, const void *key,
                                                size_t key_len, const char *value);
 
-/* Encode SET IFEQ, which sets the TTL if the key holds `value`. Unlike extend.lua, it can
- * shorten the TTL. */
+/* Encode SET IFEQ GET PX, which sets the TTL if the key holds `value`, and replies with the key's
+ * value. Unlike extend.lua, it can shorten the TTL. */
 struct redlock__bytes *redlock__encode_extend_native(struct redlock__bytes *bytes, const void *key,
                                                      size_t key_len, const char *value,
                                                      int64_t ttl_ms);
@@ -124,7 +124,8 @@ struct redlock__bytes *redlock__encode_set_waiting(struct redlock__bytes *bytes,
 struct redlock__bytes *redlock__encode_wake_pop(struct redlock__bytes *bytes, const void *key,
                                                 size_t key_len, int64_t seconds);
 /* Encode one of the three commands that wake a single waiter for `key`. `part` selects DEL (0),
- * LPUSH (1) or PEXPIRE (2). Together they leave at most one element in the wake list. */
+ * LPUSH (1) or PEXPIRE (2). Together they leave at most one element in the list on which waiters
+ * call BLPOP. The list expires after `ttl_ms`. */
 struct redlock__bytes *redlock__encode_wake_push(struct redlock__bytes *bytes, const void *key,
                                                  size_t key_len, uint32_t part, int64_t ttl_ms);
 
@@ -145,28 +146,30 @@ struct redlock__bytes *redlock__encode_fence_acquire(struct redlock__bytes *byte
                                                      const char *epoch_text);
 
 /* Encode fence_commit.lua, which raises the key's fencing counter to `fence` if the key holds
- * `value` and the node still has `epoch_text`, the record that proves its fencing state intact. */
+ * `value` and the node still has `epoch_text`, the record that proves its fencing state intact. The
+ * script refuses if the counter is already higher. */
 struct redlock__bytes *redlock__encode_fence_commit(struct redlock__bytes *bytes, const void *key,
                                                     size_t key_len, const char *value,
                                                     int64_t fence, const char *epoch_text);
-/* Encode a read-only server info query. `command` must select an INFO section, the settings, the
- * membership record, the time or the fencing state. */
+/* Encode the read-only query that `command` selects: an INFO section, CONFIG GET of the AOF
+ * settings, GET libredlock:nodes, TIME, or ZRANGE of the fencing state. Any other command fails an
+ * assertion. */
 struct redlock__bytes *redlock__encode_info_query(struct redlock__bytes *bytes,
                                                   enum redlock__command command);
 /* Encode first_seen.lua, which creates or refreshes for `ttl_ms` the key that stores when any
  * client first saw the server process `run_id`. `clock_jump_us` is the server time of the last
- * detected forward clock jump, or 0. */
+ * detected forward clock jump, or 0. A jump after the stored time resets the recorded age. */
 struct redlock__bytes *redlock__encode_first_seen(struct redlock__bytes *bytes, const char *run_id,
                                                   int64_t ttl_ms, int64_t clock_jump_us);
-/* Encode write_record.lua, which stores the membership record `record` if the current one is
- * `expected` ("" for none). Unless `first_seen` is "", the key that holds the quarantine start of
- * `run_id` must have that value too. A successful write deletes that key. */
+/* Encode write_record.lua, which sets libredlock:nodes (the node's membership record) to `record`
+ * if it holds `expected` ("" for none). Unless `first_seen` is "", it must match the key that
+ * stores when the server process `run_id` was first seen. A successful write deletes that key. */
 struct redlock__bytes *redlock__encode_write_record(struct redlock__bytes *bytes,
                                                     const char *run_id, const char *expected,
                                                     const char *first_seen, const char *record);
-/* Encode fence_recover.lua, which restores a node's fencing state: it stores the epoch record
- * `epoch_text` and raises the node's highest token to at least `number`. It writes only if the
- * epoch record is `expected` and the membership record is `record` ("" for none). */
+/* Encode fence_recover.lua, which restores a node's fencing state: it stores `epoch_text`
+ * ("run=ID base=N") and raises the node's highest token to at least `number`. It writes only if the
+ * stored text is `expected` and libredlock:nodes holds `record` ("" for none). */
 struct redlock__bytes *redlock__encode_fence_recover(struct redlock__bytes *bytes,
                                                      const char *expected, const char *epoch_text,
                                                      int64_t number, const char *record);
@@ -225,14 +228,14 @@ struct redlock__reply {
 void redlock__decode_reply(enum redlock__command command, const struct redisReply *reply,
                            struct redlock__reply *decoded);
 
-/* Return true if the error means that the server lacks the command or denies it to this user. A
- * NOPERM error about a key does not count. */
+/* Return true if the error means that the server lacks the command, rejects its syntax or denies it
+ * to this user. A NOPERM error about a key does not count. */
 bool redlock__error_rejects_command(const char *text);
 /* Return true if the server denies access to the command or its key, or lacks the command.
  * Only such an error may disable a feature for the rest of a connection. */
 bool redlock__error_is_permanent(const char *text);
-/* Return true for a known temporary condition, such as a running script or a full disk.
- * An unrecognized error is neither permanent nor transient. */
+/* Return true if a Redis error reports a temporary condition: BUSY, LOADING, MISCONF, MASTERDOWN,
+ * NOREPLICAS, READONLY or OOM. An unrecognized error is neither permanent nor transient. */
 bool redlock__error_is_transient(const char *text);
 
 /* Return true if an ACL rule caused the error. */

@@ -30,7 +30,7 @@ bool redlock__epoch_parse(const char *text, struct redlock__epoch *epoch)
 }
 
 /* Parse a decimal number at *at and advance past it, so that "1.25" gives `value` 125 and
- * `decimals` 2. Return false if `value` exceeds REDLOCK__FENCE_MAX. */
+ * `decimals` 2. Return false if `value` exceeds REDLOCK__FENCE_MAX. Text without digits gives 0. */
 static bool read_digits(const char **at, int64_t *value, int *decimals)
 {
     bool point = false;

@@ -81,8 +81,9 @@ static redisReply *report_invalid_type(struct redlock__reader *reader, const cha
     return report_protocol_error(reader, error, text);
 }
 
-/* Return the start of the oversized string that the reader is waiting for, and discard the rest.
- * Return NULL if the incomplete reply is not such a string, or if out of memory. */
+/* Return the first TRUNCATED_LEN bytes of an oversized, incomplete bulk string as a reply that the
+ * caller frees. Replace reader->parser with a new one, and skip the rest of the string as it
+ * arrives. Return NULL for any other reply, a length above MAX_STRING, or if out of memory. */
 static redisReply *truncate_string(struct redlock__reader *reader)
 {
     redisReader *parser = reader->parser;

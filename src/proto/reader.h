@@ -40,12 +40,14 @@ bool redlock__reader_open(struct redlock__reader *reader);
 /* Free the parser and discard buffered input. Do nothing if the reader is closed. */
 void redlock__reader_close(struct redlock__reader *reader);
 
-/* Buffer received bytes, or ignore them while closed. Return false if out of memory. */
+/* Copy received bytes into the reply parser, skipping the rest of an oversized string that was
+ * returned truncated. A closed reader ignores them. Return false if out of memory. */
 bool redlock__reader_feed(struct redlock__reader *reader, const char *data, size_t len);
 
 /* Return the next reply, which the caller frees with freeReplyObject(), or NULL if none is
- * complete. If *error is not NULL afterwards, the connection must be closed. A string that
- * overflows the REDLOCK__MAX_REPLY buffer limit is returned truncated. */
+ * complete. *error is NULL, or after a protocol or memory error a message that the reader owns; the
+ * connection must then be closed. A string that overflows the REDLOCK__MAX_REPLY buffer limit is
+ * returned truncated. */
 redisReply *redlock__reader_next(struct redlock__reader *reader, const char **error);
 
 #endif

@@ -37,7 +37,8 @@ struct redlock__record {
 void redlock__record_format(const struct redlock__record *record, char text[REDLOCK__RECORD_LEN]);
 
 /* Parse a node's membership record, the name=value fields in its key libredlock:nodes. Return
- * false, leaving `record` unchanged, if the text is malformed or has an unknown version. */
+ * false, leaving `record` unchanged, if the text is not in canonical form, or has an unknown
+ * version or a maximum TTL out of range. */
 bool redlock__record_parse(const char *text, struct redlock__record *record);
 
 #endif

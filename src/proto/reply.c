@@ -114,9 +114,9 @@ static bool reply_has_prefix(const struct redisReply *reply, const char *prefix)
     return reply->str != NULL && reply->len >= len && memcmp(reply->str, prefix, len) == 0;
 }
 
-/* Return true if an error reply makes the handshake fail, so that the client reconnects.
- * Most errors do not, because a user with few permissions can still lock. A transient error does:
- * without the server info, the node would look like a restarted one. */
+/* Return true if an error reply fails the connection's handshake: NOAUTH, DENIED, too many clients,
+ * or a transient error such as LOADING, which would make the node look restarted. Other errors do
+ * not, because a user with few permissions can still lock. */
 static bool error_fails_handshake(const struct redisReply *reply)
 {
     return reply_has_prefix(reply, "NOAUTH") || reply_has_prefix(reply, "DENIED") ||
@@ -124,7 +124,7 @@ static bool error_fails_handshake(const struct redisReply *reply)
            (reply->str != NULL && redlock__error_is_transient(reply->str));
 }
 
-/* Return OURS for the status reply +OK, and ERROR for any other reply. */
+/* Return the vote OURS (success) for the status reply +OK, and ERROR for any other reply. */
 static redlock_vote decode_ok(const struct redisReply *reply)
 {
     bool ok =
@@ -156,7 +156,8 @@ static redlock_vote decode_proposal(const struct redisReply *reply)
     return in_range ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_ERROR;
 }
 
-/* Return FREE for a nil reply, `vote` for a reply of the given type, and otherwise ERROR. */
+/* Return the vote FREE (no such key) for a nil reply, `vote` for a reply of the given type, and
+ * otherwise ERROR. */
 static redlock_vote decode_nullable(const struct redisReply *reply, int type, redlock_vote vote)
 {
     if (reply->type == REDIS_REPLY_NIL)
@@ -167,8 +168,9 @@ static redlock_vote decode_nullable(const struct redisReply *reply, int type, re
 #define DECODE_INTEGER(votes, first)                                                               \
     decode_integer(reply, votes, sizeof(votes) / sizeof((votes)[0]), first)
 
-/* Return the vote (OURS for success, FREE or OTHER_OWNER) that `reply` represents for `command`, or
- * ERROR if the reply is unexpected. */
+/* Classify the reply to `command` as OURS (success), FREE (no key, or no effect), OTHER_OWNER (the
+ * key exists; values are not compared here) or ERROR. For CLIENT SETNAME and server info commands,
+ * even an error yields OURS unless it is transient or rejects the client. */
 static redlock_vote decode_vote(enum redlock__command command, const struct redisReply *reply)
 {
     static const redlock_vote release[] = {REDLOCK_VOTE_OTHER_OWNER, REDLOCK_VOTE_FREE,

@@ -67,8 +67,9 @@ static bool is_string(const redisReply *reply)
            strlen(reply->str) == reply->len;
 }
 
-/* Parse a decimal integer. Return true if it is in [min, max] and the character `end` follows
- * it. If `rest` is not NULL, point it at the first character after the number. */
+/* Parse a decimal integer. Return true if it is in [min, max] and the character `end` follows it.
+ * If `rest` is not NULL, point it at the first character after the number. Both outputs are written
+ * even on failure. */
 static bool parse_number(const char *text, char end, int64_t min, int64_t max, int64_t *number,
                          const char **rest)
 {
@@ -124,8 +125,8 @@ static long parse_info_version(const redisReply *reply, const char *name)
     return end == text || minor < 0 || minor > 99 ? 0 : 100 * major + minor;
 }
 
-/* Return the INFO line "PRODUCT_version:value" of a Redis-compatible server such as Valkey, or
- * NULL for Redis itself. */
+/* Return the first INFO line "PRODUCT_version:value" other than those of Redis and GCC, or NULL if
+ * there is none. It identifies a Redis-compatible server such as Valkey. */
 static const char *find_other_product(const redisReply *reply)
 {
     static const char ending[] = "_version";
@@ -219,7 +220,8 @@ static bool parse_server(struct redlock__server_info *info, const redisReply *re
 
 /* Store the role, replica count and second_repl_offset from INFO replication. If a field is
  * missing, the node may have replicas or be a promoted one, so the replica count is recorded as
- * unknown. Return false if the reply is not a string. */
+ * unknown. A reported role overrides earlier evidence of being a replica, such as READONLY. Return
+ * false if the reply is not a string. */
 static bool parse_replication(struct redlock__server_info *info, const redisReply *reply)
 {
     const char *role = is_string(reply) ? find_info_field(reply, "role") : NULL;
@@ -273,8 +275,8 @@ static bool setting_is(const redisReply *reply, const char *name, const char *va
     return text != NULL && strcmp(text, value) == 0;
 }
 
-/* Record whether the AOF is enabled and synced on every write. Return false if the CONFIG GET
- * reply has no settings. */
+/* Record whether the AOF is enabled and synced on every write, even during a rewrite. Return false
+ * if the CONFIG GET reply has no settings. */
 static bool parse_settings(struct redlock__server_info *info, const redisReply *reply)
 {
     if (reply->type != REDIS_REPLY_ARRAY || reply->elements == 0)
@@ -286,8 +288,8 @@ static bool parse_settings(struct redlock__server_info *info, const redisReply *
     return true;
 }
 
-/* Store the unparsed membership record, the value of libredlock:nodes. Nil or "" means that the
- * node has none. Return false if the reply is neither nil nor a string. */
+/* Store the unparsed membership record, the value of libredlock:nodes, truncated to fit. Nil or ""
+ * means that the node has none. Return false if the reply is neither nil nor a string. */
 static bool store_record_text(struct redlock__server_info *info, const redisReply *reply)
 {
     if (reply->type != REDIS_REPLY_NIL && !is_string(reply))
@@ -320,9 +322,9 @@ static bool parse_first_seen(struct redlock__server_info *info, const redisReply
     return true;
 }
 
-/* Store the node's fencing epoch record (the member) and its highest token (the score) from a
- * ZRANGE WITHSCORES reply. An empty array means that the node has neither. Return false if the
- * reply is malformed or has several members. */
+/* Store the node's fencing record ("run=ID base=N", the member), its highest token (the score) and
+ * the query time from a ZRANGE WITHSCORES reply. An empty array clears the record and token. A
+ * malformed reply or several members also clear them, and return false. */
 static bool parse_fence_state(struct redlock__server_info *info, const redisReply *reply,
                               int64_t sent_ns)
 {
@@ -340,7 +342,8 @@ static bool parse_fence_state(struct redlock__server_info *info, const redisRepl
     return true;
 }
 
-/* Store a TIME reply as a clock sample. Return false if the reply is malformed. */
+/* Store the server time from a TIME reply in info->sample, with the local times of the request and
+ * the reply. Return false if the reply is malformed. */
 static bool parse_time(struct redlock__server_info *info, const redisReply *reply, int64_t sent_ns,
                        int64_t read_ns)
 {
@@ -356,7 +359,8 @@ static bool parse_time(struct redlock__server_info *info, const redisReply *repl
     return true;
 }
 
-/* Store a reply of the given kind in `info`. Return false if it is an error or malformed. */
+/* Parse the reply to the server query `kind`, such as INFO or TIME, into the matching fields of
+ * `info`. Return false if it is an error or malformed. */
 static bool parse_info(struct redlock__server_info *info, enum redlock__info_kind kind,
                        const redisReply *reply, int64_t sent_ns, int64_t read_ns)
 {
@@ -404,9 +408,10 @@ static void record_rejected_command(struct redlock__server_info *info,
         info->rejected_commands |= REDLOCK__CAN_DELIFEQ | REDLOCK__CAN_DELEX;
 }
 
-/* Return true if the cached server info stays valid after `command` failed with `error`. It does
- * after a failed write or a transient error, except for the reads that detect a flush or clock
- * jump. */
+/* Return true if the cached server info stays valid after `command` failed with `error`. It always
+ * does after a failed write of the membership or fencing record. It never does after TIME,
+ * first_seen.lua or a membership read, which must be fresh. Otherwise the error must be
+ * transient. */
 static bool keeps_previous_value(enum redlock__command command, const char *error)
 {
     switch (command) {

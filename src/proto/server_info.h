@@ -84,17 +84,20 @@ struct redlock__server_info {
     bool recover_denied;                  /* recover_error is permanent */
 };
 
-/* Return the kind of server info that `command` reads, or REDLOCK__INFO_KINDS if it reads none. */
+/* Return the part of the cached server info that the reply to `command` updates, or
+ * REDLOCK__INFO_KINDS if there is none. */
 enum redlock__info_kind redlock__info_kind_of(enum redlock__command command);
 
 /* Update `info` from the reply to `command`. Besides the results of queries, record errors that
  * reveal a replica or a rejected command. A failed query makes its fields unknown, unless the error
- * is transient and an old value is safe to use. `sent_ns` and `read_ns` are the local times at
- * which the request was queued and the reply was read. */
+ * is transient and an old value is safe to use. A failed write of the membership or fencing record
+ * keeps the old value, and stores the error and whether it is permanent. `sent_ns` and `read_ns`
+ * are the local times at which the request was queued and the reply was read. */
 void redlock__server_info_update(struct redlock__server_info *info, enum redlock__command command,
                                  const struct redisReply *reply, int64_t sent_ns, int64_t read_ns);
 
-/* Record why `command` was not sent, if it is one that reads server info. */
+/* Store `reason` as the error of a server query, such as INFO, that was not sent. Do nothing if
+ * `command` is not such a query. */
 void redlock__server_info_skip(struct redlock__server_info *info, enum redlock__command command,
                                const char *reason);
 
