@@ -102,6 +102,10 @@ if(TARGET test_unit_conn_failures)
         "LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc")
 endif()
 redlock_tests(sim 1800 support/sim)
+# Refuse to queue a request.
+if(TARGET test_sim_bounds)
+    target_link_options(test_sim_bounds PRIVATE "LINKER:--wrap=redlock__conn_request")
+endif()
 # Substitute other ways of choosing fencing tokens.
 if(TARGET test_sim_fencing)
     target_link_options(test_sim_fencing PRIVATE "LINKER:--wrap=redlock__fence_choose")

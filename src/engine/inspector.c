@@ -163,7 +163,7 @@ void redlock__inspector_destroy(struct redlock__inspector *inspector)
     }
 }
 
-/* Queue GET and PTTL for the inspected key on `node`, and mark the node as pending if the GET was
+/* Queue GET and PTTL for the inspected key on `node`, and mark the node as pending if both were
  * queued. Each request keeps the inspection alive. Failures are not reported. */
 static void query_node(struct redlock__inspector *inspector, struct redlock__inspection *inspection,
                        uint32_t node, int64_t now_ns)
@@ -179,10 +179,11 @@ static void query_node(struct redlock__inspector *inspector, struct redlock__ins
     if (get.len != 0 && pttl.len != 0 &&
         redlock__conn_set_request(inspector->conns, node, &tag, &get, deadline, now_ns)) {
         inspection->requests++;
-        inspection->pending |= UINT32_C(1) << node;
         tag.command = REDLOCK__CMD_PTTL;
-        if (redlock__conn_set_request(inspector->conns, node, &tag, &pttl, deadline, now_ns))
+        if (redlock__conn_set_request(inspector->conns, node, &tag, &pttl, deadline, now_ns)) {
             inspection->requests++;
+            inspection->pending |= UINT32_C(1) << node;
+        }
     }
     redlock__bytes_free(&get);
     redlock__bytes_free(&pttl);

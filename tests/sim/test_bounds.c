@@ -220,6 +220,45 @@ START_TEST(test_init_is_bounded_with_slow_nodes)
 }
 END_TEST
 
+static bool refuse_next_pttl;
+
+bool __real_redlock__conn_request(struct redlock__conn *conn, const struct redlock__tag *tag,
+                                  const struct redlock__bytes *bytes, int64_t deadline_ns,
+                                  int64_t now_ns);
+bool __wrap_redlock__conn_request(struct redlock__conn *conn, const struct redlock__tag *tag,
+                                  const struct redlock__bytes *bytes, int64_t deadline_ns,
+                                  int64_t now_ns);
+
+/* Refuse one PTTL and leave the connection open, as a failed allocation does. */
+bool __wrap_redlock__conn_request(struct redlock__conn *conn, const struct redlock__tag *tag,
+                                  const struct redlock__bytes *bytes, int64_t deadline_ns,
+                                  int64_t now_ns)
+{
+    if (refuse_next_pttl && tag->command == REDLOCK__CMD_PTTL) {
+        refuse_next_pttl = false;
+        return false;
+    }
+    return __real_redlock__conn_request(conn, tag, bytes, deadline_ns, now_ns);
+}
+
+START_TEST(test_inspect_completes_if_pttl_cannot_be_queued)
+{
+    struct sim *sim = new_sim();
+    struct redlock__inspection *inspection;
+
+    refuse_next_pttl = true;
+    ck_assert_int_eq(
+        redlock__engine_inspect(sim->clients[0].engine, "k", 1, client_clock(sim), &inspection), 0);
+    sim_drive(sim, 0);
+    sim_run(sim, MAX_NODE_MS * SIM_MS);
+    ck_assert_uint_eq(inspection->pending, 0);
+    ck_assert_uint_eq(inspection->requests, 0);
+    ck_assert_int_eq(inspection->nodes[0].vote, REDLOCK_VOTE_DOWN);
+    ck_assert_int_eq(inspection->nodes[1].vote, REDLOCK_VOTE_FREE);
+    finish(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("bounds");
@@ -234,5 +273,6 @@ int main(void)
     tcase_add_test(t, test_detach_does_not_start_an_overdue_renewal);
     tcase_add_test(t, test_inspect_is_bounded_while_nodes_reconnect);
     tcase_add_loop_test(t, test_init_is_bounded_with_slow_nodes, 0, FAULTS);
+    tcase_add_test(t, test_inspect_completes_if_pttl_cannot_be_queued);
     return scenario_main(suite);
 }
