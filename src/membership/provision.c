@@ -183,10 +183,12 @@ static int check_mode(const struct redlock__membership *membership,
 }
 
 /* Make the admin call return REDLOCK_PENDING, telling its caller to retry after at least `wait_ns`.
- * Does not block. */
+ * An earlier error takes precedence. Does not block. */
 static void require_wait(struct redlock__admin_call *call, int64_t wait_ns)
 {
     assert(wait_ns > 0);
+    if (call->result != 0 && call->result != REDLOCK_PENDING)
+        return;
     call->result = REDLOCK_PENDING;
     call->wait_ms = redlock__max(call->wait_ms, (wait_ns - 1) / REDLOCK__MS + 1);
 }
@@ -194,7 +196,8 @@ static void require_wait(struct redlock__admin_call *call, int64_t wait_ns)
 /* Set the admin call's provisional result for the node. Return true if its membership record should
  * be written now, to initialize, replace or retire it. If locks that the node may have lost must
  * expire first, make the call return REDLOCK_PENDING. no_leases_out skips that wait only in a first
- * initialization or for the node being replaced. */
+ * initialization or for the node being replaced. If waiting will not help, make the call return
+ * REDLOCK_ERR_MISCONFIGURED. */
 static bool plan_node(const struct redlock__provision *provision, struct redlock__admin_call *call,
                       uint32_t node, int64_t now_ns)
 {
@@ -220,8 +223,13 @@ static bool plan_node(const struct redlock__provision *provision, struct redlock
                    "the quarantine of the new node has not ended");
         require_wait(call, quarantine_end_ns - now_ns);
     } else if (eligibility.kind != REDLOCK_ELIGIBILITY_RETIRED) {
-        /* Like any client, this one restores the record after the quarantine (monitor.c). */
         call->results[node].vote = REDLOCK_VOTE_INELIGIBLE;
+        if (eligibility.can_vote_at_ns == REDLOCK__NEVER) {
+            call->result = REDLOCK_ERR_MISCONFIGURED;
+            call->wait_ms = 0;
+            return false;
+        }
+        /* Like any client, this one restores the record after the quarantine (monitor.c). */
         require_wait(call,
                      redlock__max(eligibility.can_vote_at_ns - now_ns, MIN_WAIT_MS * REDLOCK__MS));
     }
@@ -383,6 +391,8 @@ static void write_records(struct redlock__provision *provision, struct redlock__
     for (uint32_t i = 0; i < provision->conns->node_count; i++)
         if (plan_node(provision, call, i, now_ns))
             writable |= UINT32_C(1) << i;
+    if (call->result == REDLOCK_ERR_MISCONFIGURED)
+        return;
     if (call->result == REDLOCK_PENDING && !provision->monitor->membership.initialized)
         return; /* new nodes are initialized together */
     for (uint32_t i = 0; i < provision->conns->node_count; i++) {

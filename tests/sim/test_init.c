@@ -333,6 +333,35 @@ START_TEST(test_idle_client_gets_no_lease_above_a_lowered_maximum)
 }
 END_TEST
 
+START_TEST(test_restarted_durable_node_without_appendonly_is_misconfigured)
+{
+    struct sim *sim = create_uninitialized(0);
+    struct redlock__admin_call *init;
+
+    sim->servers[1].durable = true;
+    sim_restart_server(sim, 1, true);
+    sim_run(sim, 3 * SIM_S);
+    run_init(sim, SLOW);
+    /* Keep the record of the previous run on node 1. */
+    sim->servers[1].error[SIM_WRITE_RECORD] = "BUSY running a script";
+    sim_restart_server(sim, 1, true);
+    sim_run(sim, 3 * SIM_S);
+    sim->servers[1].durable = false;
+    ck_assert_int_eq(sim_try(sim, SLOW, "k", 500), REDLOCK_OK);
+    sim_run(sim, 3 * SIM_S);
+    /* The quarantines of other nodes must not hide the error. */
+    sim_server_flush(&sim->servers[0]);
+    sim_server_flush(&sim->servers[2]);
+    init = start_init(sim, SLOW);
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_msg(strstr(init->results[1].text, "set appendonly yes") != NULL, "%s",
+                  init->results[1].text);
+    ck_assert_int_eq(init->wait_ms, 0);
+    ck_assert_int_eq(finish_init(sim, SLOW, init), REDLOCK_ERR_MISCONFIGURED);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("init");
@@ -347,5 +376,6 @@ int main(void)
     tcase_add_test(t, test_clock_beyond_the_token_limit_is_refused);
     tcase_add_test(t, test_lowering_keeps_the_previous_maximum_for_two_quarantines);
     tcase_add_test(t, test_idle_client_gets_no_lease_above_a_lowered_maximum);
+    tcase_add_test(t, test_restarted_durable_node_without_appendonly_is_misconfigured);
     return scenario_main(suite);
 }
