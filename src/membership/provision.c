@@ -107,11 +107,32 @@ static void read_nodes(struct redlock__provision *provision, struct redlock__adm
 }
 
 /* Return true if the node has answered the admin call's latest batch of state reads, which ends
- * with the fencing state. */
+ * with the fencing state. A transient error does not count, because it leaves a stale value. */
 static bool has_replied(const struct redlock__provision *provision,
                         const struct redlock__admin_call *call, uint32_t node)
 {
     return provision->monitor->members[node].info.high_water_sent_ns >= call->read_started_ns;
+}
+
+/* Return true if the node answered the admin call's latest fencing state read with an error. */
+static bool has_refused_read(const struct redlock__provision *provision,
+                             const struct redlock__admin_call *call, uint32_t node)
+{
+    const struct redlock__server_info *info = &provision->monitor->members[node].info;
+
+    return info->fence_read_error[0] != '\0' &&
+           info->fence_read_error_sent_ns >= call->read_started_ns;
+}
+
+/* Report why the node's state was not read: the server's error, or else a timeout. */
+static void report_failed_read(const struct redlock__provision *provision,
+                               struct redlock__admin_call *call, uint32_t node)
+{
+    if (has_refused_read(provision, call, node))
+        set_result(call, node, REDLOCK_VOTE_ERROR,
+                   provision->monitor->members[node].info.fence_read_error);
+    else
+        set_result(call, node, REDLOCK_VOTE_DOWN, timed_out);
 }
 
 /* Return true if every connected node has answered the admin call's state reads or they have timed
@@ -122,7 +143,8 @@ static bool read_is_complete(struct redlock__provision *provision,
     uint32_t ready = redlock__conn_set_ready(provision->conns);
 
     for (uint32_t i = 0; i < provision->conns->node_count && now_ns < call->read_deadline_ns; i++)
-        if (has_node(ready, i) && !has_replied(provision, call, i)) {
+        if (has_node(ready, i) && !has_replied(provision, call, i) &&
+            !has_refused_read(provision, call, i)) {
             redlock__alarm_schedule(provision->alarm, call->read_deadline_ns);
             return false;
         }
@@ -155,7 +177,7 @@ static int check_nodes(struct redlock__provision *provision, struct redlock__adm
                        redlock__conn_set_down_reason(provision->conns->slots[i]));
             rc = rc == 0 ? REDLOCK_NO_QUORUM : rc;
         } else if (!has_replied(provision, call, i)) {
-            set_result(call, i, REDLOCK_VOTE_DOWN, timed_out);
+            report_failed_read(provision, call, i);
             rc = rc == 0 ? REDLOCK_NO_QUORUM : rc;
         } else if (member->info.record_write_denied) {
             report_write_error(call, i, member->info.record_write_error);
@@ -476,7 +498,7 @@ static void report_records(struct redlock__provision *provision, struct redlock_
     for (uint32_t i = 0; i < provision->conns->node_count && call->set_up_fencing; i++) {
         if (has_replied(provision, call, i) || call->results[i].vote != REDLOCK_VOTE_OURS)
             continue;
-        set_result(call, i, REDLOCK_VOTE_DOWN, timed_out);
+        report_failed_read(provision, call, i);
         call->result = REDLOCK_NO_QUORUM;
     }
 }

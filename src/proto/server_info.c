@@ -445,6 +445,10 @@ void redlock__server_info_update(struct redlock__server_info *info, enum redlock
         info->record_write_denied = redlock__error_is_permanent(error);
         memcpy(info->record_write_error, error, sizeof info->record_write_error);
     }
+    if (command == REDLOCK__CMD_FENCE_STATE && error[0] != '\0') {
+        info->fence_read_error_sent_ns = sent_ns;
+        memcpy(info->fence_read_error, error, sizeof info->fence_read_error);
+    }
     if (command == REDLOCK__CMD_FENCE_RECOVER) {
         info->recover_denied = redlock__error_is_permanent(error);
         memcpy(info->recover_error, error, sizeof info->recover_error);

@@ -77,11 +77,13 @@ struct redlock__server_info {
     int64_t first_seen_age_us;                 /* age of that value on the server's clock */
     int64_t first_seen_sent_ns;                /* local time of the query */
     struct redlock__clock_sample sample;
-    char epoch_text[REDLOCK__EPOCH_LEN];  /* epoch record, or "" if there is none */
-    int64_t high_water;                   /* -1 if there is no epoch record */
-    int64_t high_water_sent_ns;           /* local time of the query */
-    char recover_error[REDLOCK_TEXT_LEN]; /* from the last write of the epoch, or "" */
-    bool recover_denied;                  /* recover_error is permanent */
+    char epoch_text[REDLOCK__EPOCH_LEN];     /* epoch record, or "" if there is none */
+    int64_t high_water;                      /* -1 if there is no epoch record */
+    int64_t high_water_sent_ns;              /* local time of the query */
+    char fence_read_error[REDLOCK_TEXT_LEN]; /* from the last refused read of the fencing state */
+    int64_t fence_read_error_sent_ns;        /* local time of that query */
+    char recover_error[REDLOCK_TEXT_LEN];    /* from the last write of the epoch, or "" */
+    bool recover_denied;                     /* recover_error is permanent */
 };
 
 /* Return the part of the cached server info that the reply to `command` updates, or

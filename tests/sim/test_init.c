@@ -362,6 +362,24 @@ START_TEST(test_restarted_durable_node_without_appendonly_is_misconfigured)
 }
 END_TEST
 
+START_TEST(test_transient_read_error_is_reported_and_nothing_is_written)
+{
+    struct sim *sim = create_uninitialized(0);
+    struct redlock__admin_call *init;
+
+    sim->servers[1].error[SIM_READ_RECORD] = "BUSY running a script";
+    init = start_init(sim, SLOW);
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_str_eq(init->results[1].text, "BUSY running a script");
+    ck_assert_int_eq(init->results[1].vote, REDLOCK_VOTE_ERROR);
+    ck_assert_uint_eq(init->records_sent | init->epochs_sent, 0);
+    ck_assert_int_eq(finish_init(sim, SLOW, init), REDLOCK_NO_QUORUM);
+    sim->servers[1].error[SIM_READ_RECORD] = NULL;
+    run_init(sim, SLOW);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("init");
@@ -377,5 +395,6 @@ int main(void)
     tcase_add_test(t, test_lowering_keeps_the_previous_maximum_for_two_quarantines);
     tcase_add_test(t, test_idle_client_gets_no_lease_above_a_lowered_maximum);
     tcase_add_test(t, test_restarted_durable_node_without_appendonly_is_misconfigured);
+    tcase_add_test(t, test_transient_read_error_is_reported_and_nothing_is_written);
     return scenario_main(suite);
 }
