@@ -112,6 +112,8 @@ static int start_client(redlock_client *client, char *text, size_t text_size)
     copy_message(text, text_size, "cannot open a file descriptor");
     rc = redlock__io_new(client->settings, client->driver.engine, &client->driver.io, text,
                          text_size);
+    if (rc == REDLOCK_ERR_MEMORY)
+        copy_message(text, text_size, "out of memory");
     if (rc != 0)
         return rc;
     if (client->settings->external_loop) {

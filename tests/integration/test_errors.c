@@ -300,6 +300,33 @@ START_TEST(test_log_level_filters_lines)
 }
 END_TEST
 
+static _Thread_local int callocs_until_failure; /* 0 disables the failure */
+
+void *__real_calloc(size_t count, size_t size);
+void *__wrap_calloc(size_t count, size_t size);
+
+void *__wrap_calloc(size_t count, size_t size)
+{
+    if (callocs_until_failure > 0 && --callocs_until_failure == 0)
+        return NULL;
+    return __real_calloc(count, size);
+}
+
+START_TEST(test_client_creation_reports_out_of_memory)
+{
+    int attempts = 0, rc;
+
+    do {
+        callocs_until_failure = ++attempts;
+        rc = redlock_client_new(servers_uri(0), &options, &client, &error);
+        callocs_until_failure = 0;
+        if (rc == REDLOCK_ERR_MEMORY)
+            ASSERT_MESSAGE("out of memory");
+    } while (rc != 0);
+    ck_assert_int_gt(attempts, 1);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("errors");
@@ -319,6 +346,7 @@ int main(void)
     tcase_add_loop_test(tcase, test_log_level_filters_lines, REDLOCK_LOG_ERROR, REDLOCK_LOG_INFO);
     tcase_add_test(tcase, test_extend_reports_its_own_ttl);
     tcase_add_test(tcase, test_extend_is_refused_until_the_previous_result_is_delivered);
+    tcase_add_test(tcase, test_client_creation_reports_out_of_memory);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }
