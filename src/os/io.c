@@ -321,13 +321,16 @@ static void start_tls(struct redlock__io *io, uint32_t i)
 static void finish_connect(struct redlock__io *io, uint32_t i)
 {
     struct transport *transport = &io->transports[i];
+    const char *reason = NULL;
     int errnum = 0;
     socklen_t len = sizeof errnum;
 
     if (getsockopt(transport->fd, SOL_SOCKET, SO_ERROR, &errnum, &len) != 0)
         errnum = errno;
-    if (errnum == 0 && redlock__is_self_connected(transport->fd))
-        errnum = ELOOP;
+    if (errnum == 0 && redlock__is_self_connected(transport->fd)) {
+        errnum = ECONNREFUSED;
+        reason = "connected to itself";
+    }
     if (errnum == 0 && transport->endpoint->tls)
         start_tls(io, i);
     else if (errnum == 0)
@@ -335,7 +338,7 @@ static void finish_connect(struct redlock__io *io, uint32_t i)
     else if (transport->tried < transport->addresses.count)
         try_addresses(io, i);
     else
-        fail_transport(io, i, "connect: ", NULL, errnum);
+        fail_transport(io, i, "connect: ", reason, errnum);
 }
 
 /* Reset a TCP connection to discard its unsent data. On Linux, connecting to AF_UNSPEC does this at

@@ -322,7 +322,7 @@ const char *redlock__errno_text(int errnum, char buffer[REDLOCK__ERRNO_LEN])
         {EAGAIN, "the listener's queue is full"},
         {EPERM, "not permitted"},
         {EAFNOSUPPORT, "address family not supported"},
-        {ELOOP, "connected to itself"},
+        {ELOOP, "too many levels of symbolic links"},
     };
 
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)

@@ -4,7 +4,9 @@
  */
 #include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "locking.h"
 #include "redlock_admin.h"
@@ -327,6 +329,24 @@ START_TEST(test_client_creation_reports_out_of_memory)
 }
 END_TEST
 
+START_TEST(test_symlink_loop_in_a_socket_path_is_named)
+{
+    char directory[] = "/tmp/redlock-XXXXXX", path[32], uri[64];
+    int rc;
+
+    ck_assert_ptr_nonnull(mkdtemp(directory));
+    (void)snprintf(path, sizeof path, "%s/loop", directory);
+    (void)snprintf(uri, sizeof uri, "unix://%s", path);
+    ck_assert_int_eq(symlink(path, path), 0);
+    ck_assert_int_eq(redlock_client_new(uri, &options, &client, &error), 0);
+    rc = try_acquire(TTL_MS);
+    ck_assert_int_eq(unlink(path), 0);
+    ck_assert_int_eq(rmdir(directory), 0);
+    ck_assert_int_eq(rc, REDLOCK_NO_QUORUM);
+    ASSERT_MESSAGE("too many levels of symbolic links");
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("errors");
@@ -347,6 +367,7 @@ int main(void)
     tcase_add_test(tcase, test_extend_reports_its_own_ttl);
     tcase_add_test(tcase, test_extend_is_refused_until_the_previous_result_is_delivered);
     tcase_add_test(tcase, test_client_creation_reports_out_of_memory);
+    tcase_add_test(tcase, test_symlink_loop_in_a_socket_path_is_named);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }
