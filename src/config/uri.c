@@ -76,6 +76,7 @@ static char *percent_decode(const char *from, size_t len, bool *out_of_memory)
         }
         if (i + 2 >= len || (high = parse_hex_digit(from[i + 1])) < 0 ||
             (low = parse_hex_digit(from[i + 2])) < 0 || (high | low) == 0) {
+            explicit_bzero(to, n); /* The text may be a password. */
             free(to);
             return NULL;
         }
