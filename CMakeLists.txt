@@ -59,6 +59,9 @@ endif()
 if(REDLOCK_SANITIZE)
     add_compile_options(-fsanitize=${REDLOCK_SANITIZE} -fno-sanitize-recover=all -fno-omit-frame-pointer)
     add_link_options(-fsanitize=${REDLOCK_SANITIZE})
+    if(CMAKE_C_COMPILER_ID STREQUAL GNU) # Processes start and exit much faster with static runtimes.
+        string(APPEND CMAKE_EXE_LINKER_FLAGS " -static-libasan -static-libubsan")
+    endif()
 endif()
 
 # ---- the library: compiled once, linked three ways ------------------------

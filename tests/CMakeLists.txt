@@ -88,6 +88,10 @@ function(redlock_tests label seconds)
         add_test(NAME ${label}.${name} COMMAND test_${label}_${name})
         set_tests_properties(${label}.${name} PROPERTIES
             LABELS ${label} TIMEOUT ${seconds} SKIP_RETURN_CODE 77 ENVIRONMENT "${environment}")
+        # LeakSanitizer scans every process at exit, which takes far longer than one of these cases.
+        if(REDLOCK_SANITIZE AND label MATCHES "^(unit|sim)$" AND NOT name MATCHES "^bench_")
+            set_property(TEST ${label}.${name} APPEND PROPERTY ENVIRONMENT CK_FORK=no)
+        endif()
         if(label STREQUAL sim)
             set_tests_properties(${label}.${name} PROPERTIES RESOURCE_LOCK cpu)
             set_property(TEST ${label}.${name} APPEND PROPERTY ENVIRONMENT CK_TIMEOUT_MULTIPLIER=10)

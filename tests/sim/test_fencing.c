@@ -137,7 +137,7 @@ static const struct {
 
 START_TEST(test_simpler_scheme_breaks_token_order)
 {
-    REQUIRE_TIER(TEST_TIER_CI); /* some counterexamples take thousands of seeds */
+    REQUIRE_TIER(TEST_TIER_FULL); /* some counterexamples take thousands of seeds */
     choose = broken[_i].choose;
     for (uint64_t k = 0; k < CONTROL_SEEDS; k++)
         if (strstr(fencing_run(8500000 + k, &broken[_i].config).violation, "after") != NULL)
