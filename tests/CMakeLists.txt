@@ -121,7 +121,7 @@ endif()
 # Count allocated bytes.
 if(TARGET test_sim_reported_cases)
     target_link_options(test_sim_reported_cases PRIVATE
-        "LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=free")
+        "LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strndup,--wrap=free")
 endif()
 redlock_tests(integration 900 support/redis)
 target_link_options(test_integration_errors PRIVATE "LINKER:--wrap=calloc")

@@ -76,10 +76,12 @@ END_TEST
 void *__real_malloc(size_t size);
 void *__real_calloc(size_t count, size_t size);
 void *__real_realloc(void *old, size_t size);
+char *__real_strndup(const char *text, size_t size);
 void __real_free(void *memory);
 void *__wrap_malloc(size_t size);
 void *__wrap_calloc(size_t count, size_t size);
 void *__wrap_realloc(void *old, size_t size);
+char *__wrap_strndup(const char *text, size_t size);
 void __wrap_free(void *memory);
 
 static int64_t bytes; /* currently allocated */
@@ -110,6 +112,13 @@ void *__wrap_realloc(void *old, size_t size)
     if (memory != NULL)
         bytes += size_of(memory) - before;
     return memory;
+}
+
+char *__wrap_strndup(const char *text, size_t size)
+{
+    char *copy = __real_strndup(text, size);
+    bytes += size_of(copy);
+    return copy;
 }
 
 void __wrap_free(void *memory)
