@@ -22,16 +22,13 @@ enum {
 static int interrupted;
 static struct bench bench;
 static char said[256];
-static int64_t clock_ns; /* of workers that run in no time; 0: the machine's */
+/* Each thread has its own virtual clock. It starts when a worker sleeps until its start time, and
+ * stays at 0 in the supervising thread. */
+static _Thread_local int64_t clock_ns;
 
 int64_t bench_now_ns(void)
 {
-    struct timespec now;
-
-    if (clock_ns != 0)
-        return clock_ns;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (int64_t)now.tv_sec * NS_PER_S + now.tv_nsec;
+    return clock_ns;
 }
 
 bool bench_fail(struct bench *failed, const char *format, ...)
@@ -55,8 +52,7 @@ void works_sleep(int64_t ns)
 
 void works_sleep_until(int64_t ns)
 {
-    if (clock_ns != 0)
-        clock_ns = ns;
+    clock_ns = ns;
 }
 
 static void setup(void)
