@@ -46,7 +46,8 @@ extern "C" {
  * other nodes serve a full quarantine regardless of `flags`.
  *
  * @param client A client for all nodes.
- * @param flags 0 or REDLOCK_NO_LEASES_OUT.
+ * @param flags 0 or REDLOCK_NO_LEASES_OUT to skip the wait, which is safe only if no client
+ *              holds or is acquiring a lock.
  * @param[out] wait_ms Milliseconds to wait after REDLOCK_PENDING, otherwise 0. May be NULL.
  * @param[out] error The message and per-node results. May be NULL.
  * @return REDLOCK_OK, REDLOCK_PENDING or a common error. REDLOCK_ERR_ARGUMENT if the nodes are new
@@ -65,7 +66,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_initialize_nodes(redlock_client *client
  * time.
  *
  * @param client A client for all nodes, created with the new `max_ttl_ms`.
- * @param flags 0 or REDLOCK_NO_LEASES_OUT.
+ * @param flags 0 or REDLOCK_NO_LEASES_OUT to skip the wait, which is safe only if no client
+ *              holds or is acquiring a lock.
  * @param[out] wait_ms Milliseconds to wait after REDLOCK_PENDING, otherwise 0. May be NULL.
  * @param[out] error The message and per-node results. May be NULL.
  * @return REDLOCK_OK, REDLOCK_PENDING, REDLOCK_ERR_NOT_INITIALIZED or a common error.
@@ -93,7 +95,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_retire_node(redlock_client *client, siz
  *
  * @param client A client with the new node list, which must have at least two nodes.
  * @param index The position of the new node in the list, starting at 0.
- * @param flags 0 or REDLOCK_NO_LEASES_OUT.
+ * @param flags 0 or REDLOCK_NO_LEASES_OUT to skip the wait, which is safe only if no client
+ *              holds or is acquiring a lock.
  * @param[out] wait_ms Milliseconds to wait after REDLOCK_PENDING, otherwise 0. May be NULL.
  * @param[out] error The message and per-node results. May be NULL.
  * @return REDLOCK_OK, REDLOCK_PENDING, REDLOCK_ERR_NOT_INITIALIZED or a common error.

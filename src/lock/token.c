@@ -15,7 +15,7 @@
 enum {
     FLAG_COUNTED = 1,
     FLAG_DISTRUSTED = 2,
-    FLAG_CUT = 4,
+    FLAG_CAPPED = 4,
     ALL_FLAGS = 7,
 
     LIST_DIGITS = 8,
@@ -72,7 +72,7 @@ void redlock__token_format(const struct redlock__token *token,
         uint32_t i = list->order[rank];
         uint32_t flags = (token->counted >> i & 1) * FLAG_COUNTED |
                          (token->distrusted >> i & 1) * FLAG_DISTRUSTED |
-                         (token->capped >> i & 1) * FLAG_CUT;
+                         (token->capped >> i & 1) * FLAG_CAPPED;
 
         used += snprintf(text + used, REDLOCK_TOKEN_LEN - (size_t)used, "%" PRIx32 "%08" PRIx32,
                          flags, token->runs[i]);
@@ -123,7 +123,7 @@ static bool read_nodes(const char *text, const struct redlock__token_list *list,
             return false;
         token->counted |= (flags & FLAG_COUNTED) != 0 ? bit : 0;
         token->distrusted |= (flags & FLAG_DISTRUSTED) != 0 ? bit : 0;
-        token->capped |= (flags & FLAG_CUT) != 0 ? bit : 0;
+        token->capped |= (flags & FLAG_CAPPED) != 0 ? bit : 0;
         token->runs[i] = (uint32_t)run;
     }
     return *text == '\0';

@@ -1,7 +1,7 @@
 /*
  * The exported form of a lock, which lets another process extend or release it.
  *
- * The text is "VALUE:LIST-TTL-FENCE-CUT-NODES" in lower-case hexadecimal. NODES has nine digits for
+ * The text is "VALUE:LIST-TTL-FENCE-CAP-NODES" in lower-case hexadecimal. NODES has nine digits for
  * each node: one for the node's flags and eight for its run. The nodes are sorted by address, so
  * the text does not depend on the order in which a client lists them.
  */

@@ -111,9 +111,10 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
 void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t node,
                                    const struct redlock__conn_event *event, int64_t now_ns);
 
-/* Queue clock and server info queries on the connected nodes if any of them was last polled at
- * least a second ago. Call this before queuing an acquire: replies arrive in order, so a flushed
- * node loses its vote before its grant is read. */
+/* If any connected node was last sampled at least a second ago, queue reads of the clock,
+ * membership record and server info on each connected node that is overdue or has no query
+ * pending. Call this before queuing an acquire: replies arrive in order, so a node that lost its
+ * record to FLUSHALL loses its vote before its grant is read. */
 void redlock__monitor_sample_if_overdue(struct redlock__monitor *monitor, int64_t now_ns);
 
 /* Schedule a poll of the nodes' clocks and server info in one second, unless one is scheduled.

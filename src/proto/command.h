@@ -66,80 +66,98 @@ struct redlock__bytes {
 /* Each encoder overwrites `bytes` and returns it, and the caller frees it. The result is empty
  * on failure. Keys are binary; other strings end with NUL. `value` identifies the lock's owner. */
 
-/* Encode AUTH. `user` is NULL for the default user. */
+/* Encode AUTH. `user` is NULL for the default user.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_auth(struct redlock__bytes *bytes, const char *user,
                                             const char *password);
 
-/* Encode SELECT, which chooses the connection's database. */
+/* Encode SELECT, which chooses the connection's database.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_select(struct redlock__bytes *bytes, uint32_t database);
 
-/* Encode CLIENT SETNAME, which labels the connection in CLIENT LIST. */
+/* Encode CLIENT SETNAME, which labels the connection in CLIENT LIST.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_setname(struct redlock__bytes *bytes, const char *name);
 
-/* Encode SET NX PX, which acquires the lock on one node if the key does not exist. */
+/* Encode SET NX PX, which acquires the lock on one node if the key does not exist.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_set(struct redlock__bytes *bytes, const void *key,
                                            size_t key_len, const char *value, int64_t ttl_ms);
 
-/* Encode extend.lua, which raises the key's TTL to at least `ttl_ms` if the key holds `value`. */
+/* Encode extend.lua, which raises the key's TTL to at least `ttl_ms` if the key holds `value`.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_extend(struct redlock__bytes *bytes, const void *key,
                                               size_t key_len, const char *value, int64_t ttl_ms);
 /* Encode extend.lua, which raises the key's TTL to at least `ttl_ms` if the key holds `value`. This
- * form writes even if the TTL is long enough, so that a following WAIT has a write to wait for. */
+ * form writes even if the TTL is long enough, so that a following WAIT has a write to wait for.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_extend_for_wait(struct redlock__bytes *bytes,
                                                        const void *key, size_t key_len,
                                                        const char *value, int64_t ttl_ms);
 
 /* Encode WAIT, which blocks until `replicas` replicas have the connection's writes or it times
- * out. */
+ * out.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_wait(struct redlock__bytes *bytes, uint32_t replicas,
                                             int64_t timeout_ms);
 
-/* Encode release.lua, which deletes the key if it holds `value`. */
+/* Encode release.lua, which deletes the key if it holds `value`.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_release(struct redlock__bytes *bytes, const void *key,
                                                size_t key_len, const char *value);
 
 /* Encode SET IFEQ GET PX, which sets the TTL if the key holds `value`, and replies with the key's
- * value. Unlike extend.lua, it can shorten the TTL. */
+ * value. Unlike extend.lua, it can shorten the TTL.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_extend_native(struct redlock__bytes *bytes, const void *key,
                                                      size_t key_len, const char *value,
                                                      int64_t ttl_ms);
 
-/* Encode DELIFEQ (Valkey), which deletes the key if it holds `value`. */
+/* Encode DELIFEQ (Valkey), which deletes the key if it holds `value`.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_delifeq(struct redlock__bytes *bytes, const void *key,
                                                size_t key_len, const char *value);
 
-/* Encode DELEX IFEQ, which deletes the key if it holds `value`. */
+/* Encode DELEX IFEQ, which deletes the key if it holds `value`.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_delex(struct redlock__bytes *bytes, const void *key,
                                              size_t key_len, const char *value);
 /* Encode release_check_waiters.lua, which deletes the key if it holds `value` and reports
- * whether a client is waiting. */
+ * whether a client is waiting.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_release_check_waiters(struct redlock__bytes *bytes,
                                                              const void *key, size_t key_len,
                                                              const char *value);
-/* Encode the SET that announces, for `ttl_ms`, that a client is waiting for the lock `key`. */
+/* Encode the SET that announces, for `ttl_ms`, that a client is waiting for the lock `key`.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_set_waiting(struct redlock__bytes *bytes, const void *key,
                                                    size_t key_len, int64_t ttl_ms);
 
-/* Encode the BLPOP that waits up to `seconds` for a notification that `key` was released. */
+/* Encode the BLPOP that waits up to `seconds` for a notification that `key` was released.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_wake_pop(struct redlock__bytes *bytes, const void *key,
                                                 size_t key_len, int64_t seconds);
 /* Encode one of the three commands that wake a single waiter for `key`. `part` selects DEL (0),
  * LPUSH (1) or PEXPIRE (2). Together they leave at most one element in the list on which waiters
- * call BLPOP. The list expires after `ttl_ms`. */
+ * call BLPOP. The list expires after `ttl_ms`.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_wake_push(struct redlock__bytes *bytes, const void *key,
                                                  size_t key_len, uint32_t part, int64_t ttl_ms);
 
-/* Encode PTTL, which reads the key's remaining TTL. */
+/* Encode PTTL, which reads the key's remaining TTL.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_pttl(struct redlock__bytes *bytes, const void *key,
                                             size_t key_len);
 
-/* Encode GET, which reads the key's value. */
+/* Encode GET, which reads the key's value.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_get(struct redlock__bytes *bytes, const void *key,
                                            size_t key_len);
 /* Encode fence_acquire.lua, which acquires the lock and proposes a fencing token. The proposal
  * exceeds `highest_token`, the highest known for this key, so that lagging nodes catch up.
  * `epoch_text` is the fencing epoch record that the node must still have, as proof that it kept its
- * counters. Encoding fails if it is malformed. */
+ * counters. Encoding fails if it is malformed.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_fence_acquire(struct redlock__bytes *bytes, const void *key,
                                                      size_t key_len, const char *value,
                                                      int64_t ttl_ms, int64_t highest_token,
@@ -147,29 +165,34 @@ struct redlock__bytes *redlock__encode_fence_acquire(struct redlock__bytes *byte
 
 /* Encode fence_commit.lua, which raises the key's fencing counter to `fence` if the key holds
  * `value` and the node still has `epoch_text`, the record that proves its fencing state intact. The
- * script refuses if the counter is already higher. */
+ * script refuses if the counter is already higher.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_fence_commit(struct redlock__bytes *bytes, const void *key,
                                                     size_t key_len, const char *value,
                                                     int64_t fence, const char *epoch_text);
 /* Encode the read-only query that `command` selects: an INFO section, CONFIG GET of the AOF
  * settings, GET libredlock:nodes, TIME, or ZRANGE of the fencing state. Any other command fails an
- * assertion. */
+ * assertion.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_info_query(struct redlock__bytes *bytes,
                                                   enum redlock__command command);
 /* Encode first_seen.lua, which creates or refreshes for `ttl_ms` the key that stores when any
  * client first saw the server process `run_id`. `clock_jump_us` is the server time of the last
- * detected forward clock jump, or 0. A jump after the stored time resets the recorded age. */
+ * detected forward clock jump, or 0. A jump after the stored time resets the recorded age.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_first_seen(struct redlock__bytes *bytes, const char *run_id,
                                                   int64_t ttl_ms, int64_t clock_jump_us);
 /* Encode write_record.lua, which sets libredlock:nodes (the node's membership record) to `record`
  * if it holds `expected` ("" for none). Unless `first_seen` is "", it must match the key that
- * stores when the server process `run_id` was first seen. A successful write deletes that key. */
+ * stores when the server process `run_id` was first seen. A successful write deletes that key.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_write_record(struct redlock__bytes *bytes,
                                                     const char *run_id, const char *expected,
                                                     const char *first_seen, const char *record);
 /* Encode fence_recover.lua, which restores a node's fencing state: it stores `epoch_text`
  * ("run=ID base=N") and raises the node's highest token to at least `number`. It writes only if the
- * stored text is `expected` and libredlock:nodes holds `record` ("" for none). */
+ * stored text is `expected` and libredlock:nodes holds `record` ("" for none).
+ * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_fence_recover(struct redlock__bytes *bytes,
                                                      const char *expected, const char *epoch_text,
                                                      int64_t number, const char *record);
