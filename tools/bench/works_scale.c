@@ -9,8 +9,8 @@
 #include "measure.h"
 #include "works.h"
 
-#define THREADS_LIMIT (-2.3)
-#define LOOP_LIMIT (-0.9)
+#define THREADS_LIMIT (-2.7)
+#define LOOP_LIMIT (-0.7)
 
 /* ---- threads --------------------------------------------------------------------- */
 
