@@ -473,7 +473,10 @@ int redlock__engine_import(struct redlock__engine *engine, const void *key, size
 
     imported.fence = token->fence != 0;
     redlock__engine_handle_deadline(engine, now_ns);
-    imported.ttl_ms = redlock__min(config->ttl_ms, engine->monitor.membership.max_ttl_ms);
+    /* The nodes' maximum may not be known yet, so the first extend checks it. */
+    if (engine->monitor.membership.configured_max_ttl_ms != 0)
+        imported.ttl_ms =
+            redlock__min(config->ttl_ms, engine->monitor.membership.configured_max_ttl_ms);
     rc = create_lease(engine, key, key_len, &imported, now_ns, &lease);
     if (rc != REDLOCK_OK)
         return rc;

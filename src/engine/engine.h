@@ -127,8 +127,8 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
                             struct redlock__lease **lease);
 
 /* Run due timers, then create a lease in *lease for a lock that another process exported, without
- * contacting the nodes. Its TTL is limited to the maximum, and it is not valid until an extend
- * succeeds. Returns 0, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */
+ * contacting the nodes. Its TTL is limited to the client's maximum, and it is not valid until an
+ * extend succeeds. Returns 0, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */
 int redlock__engine_import(struct redlock__engine *engine, const void *key, size_t key_len,
                            const struct redlock__token *token,
                            const struct redlock__lease_config *config, int64_t now_ns,

@@ -335,6 +335,25 @@ START_TEST(test_importer_with_a_lower_maximum_does_not_shorten_the_lock)
 }
 END_TEST
 
+/* The client learns the nodes' maximum TTL in the handshake, which races with the import. */
+START_TEST(test_imported_ttl_does_not_depend_on_the_handshake)
+{
+    struct sim_config config = sim_defaults(3, 1, scenario_seed(1));
+    struct redlock__token token = {.value = "0123456789abcdef0123456789abcdef", .counted = 7};
+    struct sim *sim;
+
+    config.max_ttl_ms = 0;
+    sim = sim_new(&config);
+    sim->config.max_ttl_ms = 1000; /* for the records only */
+    for (uint32_t i = 0; i < 3; i++)
+        sim_write_record(sim, i, false);
+    ck_assert_int_eq(sim_import(sim, 0, "before", &token, 5000)->lease->ttl_ms, 5000);
+    scenario_connect(sim);
+    ck_assert_int_eq(sim_import(sim, 0, "after", &token, 5000)->lease->ttl_ms, 5000);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("modes");
@@ -355,5 +374,7 @@ int main(void)
                         REPLY_ORDERS);
     tcase_add_test(tcase, test_idle_client_sees_a_raised_maximum);
     tcase_add_loop_test(tcase, test_importer_with_a_lower_maximum_does_not_shorten_the_lock, 0, 2);
+    tcase_add_test(scenario_case(suite, "import", 60),
+                   test_imported_ttl_does_not_depend_on_the_handshake);
     return scenario_main(suite);
 }
