@@ -76,7 +76,7 @@ static struct {
 static void *hold_one(void *argument)
 {
     struct thread *thread = argument;
-    struct lock_request request = lock_request(20000, 20000);
+    struct lock_request request = lock_request(600000, 600000); /* outlasts starting all threads */
     redlock_lock *lock = NULL;
     int released;
 
