@@ -6,7 +6,7 @@
 #   docker compose down -v
 #
 # Set REDLOCK_PORT_1 to REDLOCK_PORT_5 to use other ports. The nodes sync every write to disk, so
-# they keep their locks across a restart. tools/primaries starts the same servers without Compose.
+# they keep their locks across a restart. tools/scripts/dev-nodes.sh starts the same servers without Compose.
 
 x-primary: &primary
   image: ${REDLOCK_IMAGE:-redis:8}

@@ -7,7 +7,7 @@
 # cores. The simulations are CPU-bound and run one at a time beside the others. CTest starts tests
 # in the order in which they are added, until it has recorded their durations.
 pkg_check_modules(check REQUIRED IMPORTED_TARGET check)
-include_directories(support)
+include_directories(support ${PROJECT_SOURCE_DIR}/tools)
 add_library(test_support OBJECT support/marks.c support/support.c)
 target_link_libraries(test_support PRIVATE PkgConfig::check)
 target_link_options(test_support INTERFACE "LINKER:--wrap=_mark_point")
@@ -40,7 +40,7 @@ function(redlock_tests label seconds)
     set(with_servers OFF)
     if("support/redis" IN_LIST ARGN)
         set(with_servers ON) # the server fixture needs clock plans to skew clocks
-        list(APPEND helpers ${PROJECT_SOURCE_DIR}/tools/chaos/clock_plan.c)
+        list(APPEND helpers ${PROJECT_SOURCE_DIR}/tools/testkit/faketime/clock_plan.c)
     endif()
     if(helpers)
         add_library(test_${label}_helpers OBJECT ${helpers})
@@ -48,9 +48,6 @@ function(redlock_tests label seconds)
         target_link_libraries(test_${label}_helpers PUBLIC ${hiredis_target} PkgConfig::check Threads::Threads)
         target_include_directories(test_${label}_helpers PUBLIC ${PROJECT_SOURCE_DIR}/include)
         target_compile_definitions(test_${label}_helpers PRIVATE REDLOCK_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
-    endif()
-    if(with_servers)
-        target_include_directories(test_${label}_helpers PUBLIC ${PROJECT_SOURCE_DIR}/tools/chaos)
     endif()
     if(with_servers AND TARGET redlock_clock_preload)
         target_compile_definitions(test_${label}_helpers PUBLIC
@@ -144,7 +141,7 @@ if(TARGET test_cli_helpers)
 endif()
 
 # Tests of the fault-injection harness.
-if(TARGET redlock_chaos_objects)
+if(TARGET chaos)
     file(GLOB helpers CONFIGURE_DEPENDS chaos/*.c)
     list(FILTER helpers EXCLUDE REGEX "/test_[^/]*$")
     add_library(test_chaos_helpers OBJECT ${helpers} support/redis/servers.c)
@@ -154,17 +151,16 @@ if(TARGET redlock_chaos_objects)
     # Bypass wrappers such as pyenv's, which can take many seconds to start on a busy machine.
     execute_process(COMMAND python3 -c "import sys; print(sys.executable, end='')" OUTPUT_VARIABLE python)
     target_compile_definitions(test_chaos_helpers PUBLIC PYTHON="${python}")
-    target_link_libraries(test_chaos_helpers PUBLIC redlock_chaos_objects PkgConfig::check)
-    file(GLOB tests CONFIGURE_DEPENDS chaos/test_*.c)
+    target_link_libraries(test_chaos_helpers PUBLIC chaos PkgConfig::check)
+    file(GLOB tests CONFIGURE_DEPENDS chaos/test_*.c testkit/test_*.c)
     if(REDLOCK_SANITIZE MATCHES "thread") # only these use threads
-        list(FILTER tests INCLUDE REGEX "/test_(proxy|proxy_flows|proxy_triggers|shared|worker)[.]c$")
+        list(FILTER tests INCLUDE REGEX "/test_(proxy|proxy_flows|proxy_triggers|resource|worker)[.]c$")
     endif()
     foreach(source IN LISTS tests)
         get_filename_component(name ${source} NAME_WE)
         string(REGEX REPLACE "^test_" "" name ${name})
         add_executable(test_chaos_${name} ${source})
-        target_include_directories(test_chaos_${name} BEFORE PRIVATE ${PROJECT_SOURCE_DIR}/tools/chaos)
-        target_link_libraries(test_chaos_${name} PRIVATE test_chaos_helpers redlock_chaos_objects redlock_static
+        target_link_libraries(test_chaos_${name} PRIVATE test_chaos_helpers chaos redlock_static
             test_support)
         foreach(program redlock_chaos redlock_chaos_control)
             if(TARGET ${program})
@@ -201,7 +197,7 @@ if(TARGET redlock_chaos_objects)
         # Many of the other scenarios do have such thresholds, and need the machine to themselves.
         set_tests_properties(chaos.all_scenarios PROPERTIES RUN_SERIAL ON TIMEOUT 3600)
         # The first test that needs the Docker image may have to build it.
-        set_tests_properties(chaos.smoke_docker chaos.runtime chaos.cli PROPERTIES RESOURCE_LOCK docker)
+        set_tests_properties(chaos.smoke_docker chaos.db chaos.cli PROPERTIES RESOURCE_LOCK docker)
     endif()
 endif()
 

@@ -11,7 +11,7 @@ demonstrate locking while two of them fail. Then run four fault-injection scenar
 about a minute, and write build/quickstart-report/report.html. Nodes that this script started are
 stopped on exit.
   --keep      leave the nodes running
-  --runtime   run the nodes in Docker or as processes; see tools/primaries --help
+  --runtime   run the nodes in Docker or as processes; see tools/scripts/dev-nodes.sh --help
 Exit status: 0 success, 1 to 3 a scenario failed, 64 usage error, 69 setup failed.
 USAGE
 }
@@ -63,7 +63,7 @@ quietly() { # quietly COMMAND...: its output only if it fails
     fi
 }
 
-tools/install-deps.sh --for build
+tools/scripts/install-deps.sh --for build
 echo "Building into build/release ..."
 quietly cmake --preset release
 quietly cmake --build --preset release
@@ -73,7 +73,7 @@ finish() {
     local status=$?
     trap - EXIT INT TERM
     if [ "$at_end" = stop ]; then
-        tools/primaries stop || :
+        tools/scripts/dev-nodes.sh stop || :
     fi
     exit "$status"
 }
@@ -82,18 +82,18 @@ trap 'exit 130' INT
 trap 'exit 143' TERM
 
 tell "Start five independent nodes:"
-if tools/primaries nodes >/dev/null 2>&1; then
+if tools/scripts/dev-nodes.sh nodes >/dev/null 2>&1; then
     keep=1 # somebody else's
 else
     at_end=stop
 fi
-show tools/primaries start --runtime "$runtime"
-REDLOCK_NODES=$(tools/primaries nodes)
+show tools/scripts/dev-nodes.sh start --runtime "$runtime"
+REDLOCK_NODES=$(tools/scripts/dev-nodes.sh nodes)
 export REDLOCK_NODES
 
 if [ "$at_end" != stop ] && ! "$redlock" show; then
     echo "quickstart: the nodes that were already running have no quorum. To start over, run:" >&2
-    echo "  tools/primaries stop; tools/quickstart.sh" >&2
+    echo "  tools/scripts/dev-nodes.sh stop; tools/quickstart.sh" >&2
     exit 69
 fi
 
@@ -112,7 +112,7 @@ printf '    exit status %s\n' "$status"
 [ "$status" -eq 75 ] || { echo "quickstart: expected exit status 75, got $status" >&2; exit 70; }
 
 tell "Kill two nodes. The other three form a majority, so locking still works:"
-show tools/primaries kill 2 4
+show tools/scripts/dev-nodes.sh kill 2 4
 acquire --ttl 30s demo2
 show "$redlock" extend --ttl 20s demo2 "$token"
 show "$redlock" release demo2 "$token"
@@ -123,16 +123,16 @@ show "$redlock" run demo2 -- sh -c 'echo "running under the lock as $REDLOCK_KEY
 
 tell "The first lock is still held. Release it and restart the two nodes:"
 show "$redlock" release demo "$first"
-show tools/primaries restart 2 4
+show tools/scripts/dev-nodes.sh restart 2 4
 
 kind=process
-case $(tools/primaries status || :) in *' container '*) kind=docker ;; esac
+case $(tools/scripts/dev-nodes.sh status || :) in *' container '*) kind=docker ;; esac
 if [ -n "$keep" ]; then
     at_end=
     tell "The nodes are still running. To use them and then stop them:"
-    echo "  export REDLOCK_NODES=\"\$(tools/primaries nodes)\""
+    echo "  export REDLOCK_NODES=\"\$(tools/scripts/dev-nodes.sh nodes)\""
     echo "  $redlock run mylock -- COMMAND..."
-    echo "  tools/primaries stop"
+    echo "  tools/scripts/dev-nodes.sh stop"
 fi
 
 status=0

@@ -43,12 +43,12 @@ results=build/log/results.tsv # the format is described in tests/support/results
 
 install_dependencies() {
     if [ "$tier" = full ]; then
-        tools/install-deps.sh --for full
-        timeout 300 tools/servers.sh get || echo "test.sh: tests of missing server versions will be skipped" >&2
+        tools/scripts/install-deps.sh --for full
+        timeout 300 tools/scripts/fetch-servers.sh get || echo "test.sh: tests of missing server versions will be skipped" >&2
     elif [[ $steps =~ clang|format|shellcheck|cppcheck ]]; then
-        tools/install-deps.sh --for ci
+        tools/scripts/install-deps.sh --for ci
     else
-        tools/install-deps.sh --for test
+        tools/scripts/install-deps.sh --for test
     fi
 }
 
@@ -101,7 +101,7 @@ step_format() {
 }
 
 step_shellcheck() {
-    find tests tools -name '*.sh' -exec shellcheck .ci/run tools/primaries {} + && record passed
+    find tests tools -name '*.sh' -exec shellcheck .ci/run {} + && record passed
 }
 
 step_cppcheck() {

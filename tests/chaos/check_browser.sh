@@ -20,7 +20,7 @@ browser=
 for name in chromium chromium-browser google-chrome; do
     browser=$(command -v "$name") && break
 done
-[ -n "$browser" ] || skip "Chromium is not installed; run tools/install-deps.sh --for browser"
+[ -n "$browser" ] || skip "Chromium is not installed; run tools/scripts/install-deps.sh --for browser"
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -323,8 +323,8 @@ if have_python "external clients"; then
     say "another client"
     python=$(python3 -c "import sys; print(sys.executable)") # bypass slow wrappers
     # naive.py extends a key without checking its owner. single.py checks the owner.
-    exits 0 play --mode single --out single --peer "$python $root/tools/chaos/peers/single.py" freeze-holder
-    exits 1 play --mode single --out naive --peer "$python $root/tools/chaos/peers/naive.py" freeze-holder
+    exits 0 play --mode single --out single --peer "$python $root/tools/chaos/adapters/single.py" freeze-holder
+    exits 1 play --mode single --out naive --peer "$python $root/tools/chaos/adapters/naive.py" freeze-holder
     said "UNSAFE"
     said "a_cannot_extend = 1: was 0"
     [ -s naive/report.html ]

@@ -11,8 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "analysis.h"
-#include "report.h"
+#include "chaos/checker/analysis.h"
+#include "chaos/report/report.h"
 
 #define SAMPLE_MS INT64_C(1000000)
 #define SAMPLE_BEGIN INT64_C(812345000000000)

@@ -14,7 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "analysis.h"
+#include "chaos/checker/analysis.h"
 #include "support.h"
 
 #define START INT64_C(5000000000000)   /* of the run, monotonic ns */

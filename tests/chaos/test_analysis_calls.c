@@ -1,7 +1,7 @@
 /* C7 to C10, and the numbers that are not a checker's. */
 #include "synthetic.h"
 
-#include "numbers.h"
+#include "common/stats.h"
 
 /* ---- C7 --------------------------------------------------------------------- */
 

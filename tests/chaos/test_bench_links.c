@@ -7,8 +7,8 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
-#include "../../tools/bench/links.c"
-#include "../../tools/bench/reroute.c"
+#include "bench/links.c"
+#include "bench/reroute.c"
 #include "servers.h"
 #include "support.h"
 

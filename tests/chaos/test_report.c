@@ -12,11 +12,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lease_plot.h"
-#include "report_file.h"
+#include "chaos/report/lease_plot.h"
+#include "chaos/report/atomic_file.h"
 #include "report_sample.h"
 #include "support.h"
-#include "words.h"
+#include "chaos/report/format.h"
 
 #define HOSTILE "</title><script>alert(\"1\")</script>&'\x1b[2J\xff"
 

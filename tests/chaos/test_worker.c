@@ -4,10 +4,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "clock_plan.h"
-#include "crew.h"
-#include "history.h"
-#include "shared.h"
+#include "testkit/faketime/clock_plan.h"
+#include "worker_fixture.h"
+#include "chaos/history/history.h"
+#include "chaos/workload/resource.h"
 
 enum {
     SERVERS = 3,

@@ -14,7 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "clock_plan.h"
+#include "testkit/faketime/clock_plan.h"
 #include "servers.h"
 #include "support.h"
 

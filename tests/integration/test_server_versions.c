@@ -1,5 +1,5 @@
 /*
- * Tests on the Redis and Valkey versions from tools/servers.sh: the reported version, the
+ * Tests on the Redis and Valkey versions from tools/scripts/fetch-servers.sh: the reported version, the
  * available compare-and-set commands, and basic locking.
  */
 #include <check.h>

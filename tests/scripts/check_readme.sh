@@ -18,10 +18,10 @@ work=$(mktemp -d)
 compose=()
 clean_up() {
     [ ${#compose[@]} -eq 0 ] || "${compose[@]}" down -v -t 0 || :
-    "$root/tools/primaries" stop || :
+    "$root/tools/scripts/dev-nodes.sh" stop || :
     rm -rf "$work"
 }
-export XDG_RUNTIME_DIR=$work # holds the state of tools/primaries
+export XDG_RUNTIME_DIR=$work # holds the state of tools/scripts/dev-nodes.sh
 trap clean_up EXIT
 unset REDLOCK_MAX_TTL REDLOCK_PASSWORD
 
@@ -45,10 +45,10 @@ choose_ports() {
 
 # start_nodes COUNT: replace the running nodes with new ones.
 start_nodes() {
-    tools/primaries stop
+    tools/scripts/dev-nodes.sh stop
     choose_ports
-    tools/primaries start --runtime process --port "$port" --count "$1"
-    REDLOCK_NODES=$(tools/primaries nodes)
+    tools/scripts/dev-nodes.sh start --runtime process --port "$port" --count "$1"
+    REDLOCK_NODES=$(tools/scripts/dev-nodes.sh nodes)
     export REDLOCK_NODES
 }
 
@@ -69,7 +69,7 @@ check_compose() {
     local i image=${REDLOCK_IMAGE:-redis:8}
     docker image inspect "$image" >/dev/null 2>&1 || image=redlock-redis:local
     if ! docker image inspect "$image" >/dev/null 2>&1; then
-        report_skip "Compose needs Docker and a Redis image; run tools/build-image.sh"
+        report_skip "Compose needs Docker and a Redis image; run tools/scripts/build-image.sh"
         return
     elif docker compose version >/dev/null 2>&1; then
         compose=(docker compose -p "redlock-readme-$$")

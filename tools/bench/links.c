@@ -2,7 +2,7 @@
  * The child is told by records on a socket pair, does what they say, and answers each with a 0.
  * Its first record is the ports of the links. The end of the socket is its end.
  */
-#include "links.h"
+#include "bench/links.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -16,8 +16,8 @@
 #include <sys/prctl.h>
 #endif
 
-#include "../chaos/proxy.h"
-#include "reroute.h"
+#include "testkit/proxy/proxy.h"
+#include "bench/reroute.h"
 
 struct order {
     unsigned link;

@@ -2,7 +2,7 @@
  * See measure.h. The clock is read three times a cycle, for ours as for the base. A process's CPU
  * time includes the library's own thread, if it has something to do.
  */
-#include "measure.h"
+#include "bench/measure.h"
 
 #include <pthread.h>
 #include <signal.h>
@@ -11,7 +11,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "threads.h"
+#include "bench/threads.h"
 
 enum {
     WARM_CYCLES = 300,

@@ -1,5 +1,5 @@
 /* redis://[user[:password]@]host[:port][/database]; the user's part ends at the last "@". */
-#include "reroute.h"
+#include "bench/reroute.h"
 
 #include <stdio.h>
 #include <stdlib.h>

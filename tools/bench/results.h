@@ -2,7 +2,7 @@
 #ifndef BENCH_RESULTS_H
 #define BENCH_RESULTS_H
 
-#include "bench.h"
+#include "bench/bench.h"
 
 struct bench_sample_pair {
     double ours, base; /* base NaN: nothing to compare with */

@@ -5,7 +5,7 @@
  * removed again at once, before the first server is started: nothing can be written there, and
  * nothing is left of it however this process ends.
  */
-#include "servers.h"
+#include "bench/servers.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

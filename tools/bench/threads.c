@@ -2,7 +2,7 @@
  * A stack of the usual 8 MB is only address space, but a thousand of them are 8 GB of it, which a
  * limit may refuse. What runs on these is shallow.
  */
-#include "threads.h"
+#include "bench/threads.h"
 
 enum {
     STACK_BYTES = 256 * 1024

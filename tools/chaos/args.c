@@ -1,4 +1,4 @@
-#include "args.h"
+#include "chaos/args.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "../redact.h"
+#include "common/redact.h"
 
 static const char usage[] =
     "usage: redlock-chaos run [options] SCENARIO... | smoke | all\n"

@@ -5,8 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "runtime.h"
-#include "scene.h"
+#include "testkit/db/db.h"
+#include "chaos/run/run.h"
 
 /* Exit statuses, besides the verdicts of analysis.h. */
 enum {

@@ -3,10 +3,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "args.h"
-#include "scenarios.h"
-#include "series.h"
-#include "worker.h"
+#include "chaos/args.h"
+#include "chaos/scenario/registry.h"
+#include "chaos/suite.h"
+#include "chaos/workload/worker.h"
 
 static int list_json(void)
 {

@@ -6,7 +6,7 @@
  * stored, and which commands know it. Nothing here prints an
  * endpoint or a word that might be one, for there may be a password in it.
  */
-#include "args.h"
+#include "cli/args.h"
 
 #include <inttypes.h>
 #include <limits.h>
@@ -15,12 +15,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "duration.h"
-#include "help.h"
-#include "redact.h"
+#include "common/duration.h"
+#include "cli/help.h"
+#include "common/redact.h"
 #include "redlock.h"
-#include "report.h"
-#include "status.h"
+#include "cli/messages.h"
+#include "cli/exit_codes.h"
 
 #define WORDS_MAX BENCH_WORKS_MAX
 #define LOCKING (COMMAND_ALL & ~COMMAND_BENCH) /* what is measured is the library as it comes */

@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#include "nodes.h"
+#include "cli/nodes.h"
 
 enum cli_command {
     COMMAND_NONE = 0, /* a bit each: options say where they belong */

@@ -1,5 +1,5 @@
 /* The --help text: an overview, one page per command, and the options that commands share. */
-#include "help.h"
+#include "cli/help.h"
 
 static const char general_page[] =
     "Usage: redlock COMMAND [OPTION...] [ARG...]\n"

@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "args.h"
+#include "cli/args.h"
 
 /* The page of one command, or the general one for COMMAND_NONE. */
 void help_print(FILE *stream, enum cli_command command);

@@ -12,10 +12,10 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "args.h"
-#include "commands.h"
-#include "report.h"
-#include "status.h"
+#include "cli/args.h"
+#include "cli/cmd/commands.h"
+#include "cli/messages.h"
+#include "cli/exit_codes.h"
 
 static int dispatch(const struct cli_args *args)
 {

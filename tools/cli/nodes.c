@@ -5,7 +5,7 @@
  * A URI may contain a password, so messages identify it by position and never quote it. Copies are
  * wiped before they are freed, and credentials in argv are overwritten.
  */
-#include "nodes.h"
+#include "cli/nodes.h"
 
 #include <errno.h>
 #include <fcntl.h>

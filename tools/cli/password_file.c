@@ -2,7 +2,7 @@
  * The file is polled by path, which also notices a rename or a swapped symbolic link. Polling has
  * its own thread so that a slow file system cannot delay renewal or the supervision of a command.
  */
-#include "password_file.h"
+#include "cli/password_file.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "notes.h"
-#include "signals.h"
+#include "cli/supervisor/self_pipe.h"
+#include "cli/supervisor/signals.h"
 
 #define POLL_INTERVAL_MS 250
 

@@ -2,7 +2,7 @@
 #ifndef CLI_PASSWORD_FILE_H
 #define CLI_PASSWORD_FILE_H
 
-#include "args.h"
+#include "cli/args.h"
 #include "redlock.h"
 
 struct password_file;

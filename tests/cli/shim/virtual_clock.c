@@ -18,7 +18,7 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
-#include "../../../tools/cli/notes.h"
+#include "cli/supervisor/self_pipe.h"
 
 #define EXPORTED __attribute__((visibility("default")))
 

@@ -7,7 +7,7 @@
  */
 #include "servers.h"
 
-#include "clock_plan.h"
+#include "testkit/faketime/clock_plan.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -366,7 +366,7 @@ bool servers_use(const char *flavour)
     bool found;
 
     if (flavour != NULL) {
-        (void)snprintf(command, sizeof command, "'%s/tools/servers.sh' path %s 2>/dev/null",
+        (void)snprintf(command, sizeof command, "'%s/tools/scripts/fetch-servers.sh' path %s 2>/dev/null",
                        REDLOCK_SOURCE_DIR, flavour);
         from = popen(command, "re");
         if (from == NULL)
@@ -386,7 +386,7 @@ bool servers_require(const char *flavour)
         return false;
     if (servers_use(flavour))
         return true;
-    test_report_skip("%s is not installed; run tools/servers.sh get", flavour);
+    test_report_skip("%s is not installed; run tools/scripts/fetch-servers.sh get", flavour);
     return false;
 }
 

@@ -10,9 +10,9 @@
 
 #include "support.h"
 
-#include "../../../tools/bench/crowd.c"
-#include "../../../tools/bench/hist.c"
-#include "../../../tools/bench/threads.c"
+#include "bench/workloads/workers.c"
+#include "bench/histogram.c"
+#include "bench/threads.c"
 
 enum {
     WORKERS = 16,

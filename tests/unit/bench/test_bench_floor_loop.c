@@ -9,7 +9,7 @@
 
 #include "support.h"
 
-#include "../../../tools/bench/floor_loop.c"
+#include "bench/baseline/event_loop.c"
 
 enum {
     WIRES = 3,

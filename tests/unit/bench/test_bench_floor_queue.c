@@ -9,7 +9,7 @@
 
 #include "support.h"
 
-#include "../../../tools/bench/floor_queue.c"
+#include "bench/baseline/queue.c"
 
 enum {
     CROWD = 12,

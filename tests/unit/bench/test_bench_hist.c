@@ -4,7 +4,7 @@
 
 #include "support.h"
 
-#include "../../../tools/bench/hist.c"
+#include "bench/histogram.c"
 
 static struct hist hist, other;
 

@@ -4,7 +4,7 @@
 
 #include "support.h"
 
-#include "../../../tools/bench/reroute.c"
+#include "bench/reroute.c"
 
 static const struct taken {
     const char *uri;

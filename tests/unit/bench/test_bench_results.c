@@ -5,7 +5,7 @@
 
 #include "support.h"
 
-#include "../../../tools/bench/bench.c"
+#include "bench/results.c"
 
 static const struct bench_work work = {.name = "work"};
 static struct bench_results results;

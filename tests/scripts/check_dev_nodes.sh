@@ -1,0 +1,153 @@
+#!/usr/bin/env bash
+# Tests tools/scripts/dev-nodes.sh with local processes: start is idempotent, data survives a kill,
+# unrelated processes are never signalled, and stop removes all files.
+set -euo pipefail
+
+case ${1-} in
+-h | --help)
+    echo "usage: check_primaries.sh"
+    echo "Tests tools/scripts/dev-nodes.sh with --runtime process. Needs redis-server."
+    exit 0
+    ;;
+esac
+root=${REDLOCK_SOURCE_DIR:-$(cd "$(dirname "$0")/../.." && pwd)}
+work=$(mktemp -d)
+dir=$work/state
+
+REDLOCK_CLI=${REDLOCK_BUILD_DIR:-$root/build/dev}/tools/redlock
+
+primaries() { "$root/tools/scripts/dev-nodes.sh" "$@" --dir "$dir" 2>"$work/stderr"; }
+finish() {
+    local status=$?
+    [ "$status" -eq 0 ] || { echo "check_primaries: failed after: $step"; cat "$work/stderr"; }
+    primaries stop || :
+    [ -z "${bystander-}" ] || kill "$bystander" 2>/dev/null || :
+    rm -rf "$work"
+    exit "$status"
+}
+trap finish EXIT
+step=setup
+begin_step() {
+    step=$*
+    echo "check_primaries: $step"
+}
+expect_stderr() { grep -qF "$*" "$work/stderr"; }
+exits() { # exits STATUS COMMAND...
+    local wanted=$1 status=0
+    shift
+    "$@" || status=$?
+    [ "$status" -eq "$wanted" ]
+}
+states() { (primaries status || :) | awk '{ printf "%s ", $3 }'; }
+query() { # query N COMMAND: print the one-line reply of node N
+    local reply
+    exec 3<>"/dev/tcp/127.0.0.1/$((port + $1 - 1))"
+    printf '%s\r\n' "$2" >&3
+    read -r -t 5 reply <&3
+    exec 3>&-
+    printf '%s' "${reply%$'\r'}"
+}
+query_pair() { # query_pair N COMMAND: print a two-element array reply
+    local reply values=() i
+    exec 3<>"/dev/tcp/127.0.0.1/$((port + $1 - 1))"
+    printf '%s\r\n' "$2" >&3
+    for ((i = 0; i < 5; i++)); do # *2 $length value $length value
+        read -r -t 5 reply <&3
+        case $i in 2 | 4) values+=("${reply%$'\r'}") ;; esac
+    done
+    exec 3>&-
+    printf '%s' "${values[*]}"
+}
+free() { # free PORT: succeed if six consecutive ports are free
+    local i
+    for ((i = 0; i < 6; i++)); do
+        ! (exec 2>/dev/null 3<>"/dev/tcp/127.0.0.1/$(($1 + i))") || return 1
+    done
+}
+for ((tries = 0; ; tries++)); do
+    port=$((20000 + RANDOM % 10000))
+    ! free "$port" || break
+    [ "$tries" -lt 20 ]
+done
+
+begin_step "usage errors"
+exits 64 primaries
+exits 64 primaries begin
+exits 64 primaries start --port x
+exits 64 primaries kill
+exits 69 primaries status
+exits 69 primaries nodes
+
+begin_step "start, and start again"
+primaries start --runtime process --port "$port"
+for n in 1 2 3 4 5; do [ "$(query $n DBSIZE)" = ":0" ]; done
+REDLOCK_NODES=$(primaries nodes) "$REDLOCK_CLI" run -n --ttl 1h \
+    --connect-timeout 30s --node-timeout 30s first-lock -- true
+primaries start --runtime process --port "$port"
+expect_stderr "already up"
+[ "$(states)" = "up up up up up " ]
+[ "$(stat -c %a "$dir")" = 700 ]
+[ "$(primaries nodes | wc -w)" -eq 5 ]
+exits 64 primaries start --count 3
+expect_stderr "first run: tools/scripts/dev-nodes.sh stop --dir $dir"
+
+begin_step "kill keeps the data"
+[ "$(query 2 'SET here still')" = "+OK" ]
+primaries kill 2 3
+[ "$(states)" = "up down down up up " ]
+exits 69 primaries status
+primaries restart 2
+[ "$(query 2 'STRLEN here')" = ":5" ]
+primaries start
+[ "$(states)" = "up up up up up " ]
+
+begin_step "a node without its data directory starts again"
+primaries kill 3
+rm -rf "$dir/n3/data"
+primaries start
+expect_stderr "restarted: n3"
+
+begin_step "nodes are durable"
+for setting in 'appendonly yes' 'appendfsync always' 'no-appendfsync-on-rewrite no'; do
+    [ "$(query_pair 1 "CONFIG GET ${setting% *}")" = "$setting" ]
+done
+
+begin_step "pause and resume"
+primaries pause 4
+[ "$(states)" = "up up up paused up " ]
+primaries resume 4
+[ "$(query 4 PING)" = "+PONG" ]
+primaries pause 5
+
+begin_step "a taken port is named"
+exits 69 "$root/tools/scripts/dev-nodes.sh" start --runtime process --port "$((port + 4))" --dir "$work/other" 2>"$work/stderr"
+expect_stderr "port $((port + 4)) is in use"
+[ ! -e "$work/other" ]
+
+begin_step "stop --keep-data"
+primaries stop --keep-data
+[ "$(states)" = "down down down down down " ]
+primaries start
+[ "$(query 2 'STRLEN here')" = ":5" ]
+
+begin_step "an unrelated process is left alone"
+read -r pid _ <"$dir/n1/pid"
+kill -KILL "$pid"
+tail -f /dev/null &
+bystander=$!
+echo "$bystander 1" >"$dir/n1/pid"
+primaries kill 1
+expect_stderr "n1 is down"
+
+begin_step "stop removes everything"
+pids=$(cat "$dir"/n[2-5]/pid | cut -d' ' -f1)
+primaries stop
+for pid in $pids; do
+    state=$(grep -s "^State:" "/proc/$pid/status") || continue
+    [ "${state#*zombie}" != "$state" ] || [ "${state#*dead}" != "$state" ]
+done
+kill -0 "$bystander"
+[ ! -e "$dir" ]
+primaries stop
+expect_stderr "no nodes were running"
+echo "check_primaries: passed"

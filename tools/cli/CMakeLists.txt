@@ -1,0 +1,34 @@
+# The redlock command.
+add_executable(redlock_cli
+    args.c
+    client.c
+    cmd/doctor.c
+    cmd/doctor_probe.c
+    cmd/doctor_rules.c
+    cmd/init.c
+    cmd/lock.c
+    cmd/run.c
+    cmd/show.c
+    format.c
+    help.c
+    main.c
+    messages.c
+    node_status.c
+    nodes.c
+    password_file.c
+    stderr.c
+    supervisor/ipc.c
+    supervisor/kill_timer.c
+    supervisor/process_tree.c
+    supervisor/self_pipe.c
+    supervisor/signals.c
+    supervisor/spawn.c
+    supervisor/supervise.c
+    supervisor/terminal.c
+    supervisor/watchdog.c)
+set_target_properties(redlock_cli PROPERTIES OUTPUT_NAME redlock)
+target_link_libraries(redlock_cli PRIVATE tools_common redlock_static PkgConfig::jansson)
+
+if(REDLOCK_INSTALL)
+    install(TARGETS redlock_cli)
+endif()

@@ -1,0 +1,506 @@
+/*
+ * Turn the measurements of doctor into findings.
+ *
+ * An error costs a node its vote, makes an operation fail or ends a lease early. A warning is a
+ * risk or a missing optional feature. Text from a server or the library is passed on unchanged.
+ */
+#include "cli/cmd/doctor_rules.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/duration.h"
+
+#define MAX_CLOCK_OFFSET_US 1000000 /* synchronized clocks differ by much less */
+#define DURABLE_SETTINGS "set appendonly yes, appendfsync always and no-appendfsync-on-rewrite no"
+#define ALL_NODES REDLOCK_MAX_NODES
+
+static void add_finding(struct findings *findings, enum finding_level level, const char *id,
+                        size_t node, const char *advice, const char *format, ...)
+    __attribute__((format(printf, 6, 7)));
+
+static void add_finding(struct findings *findings, enum finding_level level, const char *id,
+                        size_t node, const char *advice, const char *format, ...)
+{
+    struct finding *finding = &findings->list[findings->count];
+    va_list list;
+
+    if (findings->count == FINDINGS_MAX)
+        return;
+    *finding = (struct finding){.level = level, .id = id, .node = node, .advice = advice};
+    va_start(list, format);
+    vsnprintf(finding->text, sizeof finding->text, format, list);
+    va_end(list);
+    findings->count++;
+}
+
+size_t findings_count_errors(const struct findings *findings)
+{
+    size_t errors = 0;
+
+    for (size_t i = 0; i < findings->count; i++)
+        errors += findings->list[i].level == FINDING_ERROR;
+    return errors;
+}
+
+static int64_t absolute_value(int64_t number)
+{
+    return number < 0 ? -number : number;
+}
+
+static int is_ready(const struct checkup *checkup, size_t i)
+{
+    return checkup->members.nodes[i].state == REDLOCK_NODE_READY;
+}
+
+/* ---- remedies for server errors ------------------------------------------ */
+
+struct remedy {
+    const char *prefix;
+    const char *advice;
+};
+
+static const char *remedy_for(const char *text)
+{
+    static const struct remedy remedies[] = {
+        {"ERR The user executing the script",
+         "grant the permissions listed under \"Access control\" in docs/operations.md"},
+        {"ERR AUTH", "the node has no password; remove the password from the URI"},
+        {"ERR Client sent AUTH", "the node has no password; remove the password from the URI"},
+        {"NOPERM", "grant the permissions listed under \"Access control\" in docs/operations.md"},
+        {"NOAUTH", "add the user and password to the URI, or pass --password-file"},
+        {"WRONGPASS", "correct the user and password in the URI or the password file"},
+        {"MISCONF", "the node cannot persist its data; check its log and disk"},
+        {"OOM", "raise maxmemory, or delete other data"},
+        {"READONLY", "list the primary instead of its replica"},
+        {"NOREPLICAS", "set min-replicas-to-write 0; lock nodes do not need replicas"},
+        {"BUSY ", "stop the running script with 'redis-cli SCRIPT KILL'"},
+        {"LOADING", "wait until the node has loaded its data"},
+        {"MOVED", "use standalone servers instead of Redis Cluster nodes"},
+        {"ERR max number of clients", "raise maxclients, or close other connections"},
+    };
+
+    if (strstr(text, "grant +")) /* the library has already added a remedy */
+        return NULL;
+    for (size_t i = 0; i < sizeof remedies / sizeof remedies[0]; i++)
+        if (strncmp(text, remedies[i].prefix, strlen(remedies[i].prefix)) == 0)
+            return remedies[i].advice;
+    return NULL;
+}
+
+/* ---- each node ----------------------------------------------------------- */
+
+static void check_eligibility(const struct checkup *checkup, size_t i, struct findings *findings)
+{
+    const redlock_node_health *node = &checkup->members.nodes[i];
+    const char *advice = NULL, *id = "cannot_vote";
+
+    switch (node->eligibility) {
+    case REDLOCK_ELIGIBILITY_CAN_VOTE:
+        return;
+    case REDLOCK_ELIGIBILITY_UNKNOWN:
+    case REDLOCK_ELIGIBILITY_UNREADABLE:
+    case REDLOCK_ELIGIBILITY_EVICTING:
+        break;
+    case REDLOCK_ELIGIBILITY_QUARANTINED:
+        /* Waiting does not help new clients if the node cannot record its quarantine. */
+        if (checkup->settings.initialized && node->can_vote_in_ms >= 0 &&
+            !strstr(node->eligibility_text, "observed by this client"))
+            advice = "wait for the quarantine to end";
+        break;
+    case REDLOCK_ELIGIBILITY_CLOCK_JUMP:
+        advice = "configure the time service to slew the clock (chrony: maxslewrate 5000)";
+        break;
+    case REDLOCK_ELIGIBILITY_RETIRED:
+        advice = "list the replacement node instead, or reinstate this node with 'redlock init "
+                 "--replace N', where N is its position in the list";
+        break;
+    case REDLOCK_ELIGIBILITY_REPLICA:
+        id = "replica";
+        break;
+    case REDLOCK_ELIGIBILITY_UNSUPPORTED:
+        id = "unsupported";
+        break;
+    case REDLOCK_ELIGIBILITY_DUPLICATE:
+        id = "duplicate";
+        advice = "list each server only once";
+        break;
+    case REDLOCK_ELIGIBILITY_CONFIG_MISMATCH:
+        id = "config_mismatch";
+        advice = "use the same node list and quorum on every client; see docs/operations.md";
+        break;
+    }
+    add_finding(findings, FINDING_ERROR, id, i, advice, "%s", node->eligibility_text);
+}
+
+/* Warn about settings that can make node i lose locks or fencing state. */
+static void check_durability(const struct checkup *checkup, size_t i, struct findings *findings)
+{
+    const redlock_node_health *node = &checkup->members.nodes[i];
+    const redlock_membership *settings = &checkup->settings;
+    const char *effect = settings->max_ttl_ms > 0 ? "the node is quarantined after every restart"
+                                                  : "a restart may lose locks";
+
+    if (node->eligibility >= REDLOCK_ELIGIBILITY_UNREADABLE)
+        return;
+    if (node->run_id[0] == '\0')
+        add_finding(findings, FINDING_WARNING, "info_unavailable", i,
+                    "if an ACL rule denies INFO, grant +info",
+                    "INFO is unavailable or incomplete, so restarts, duplicate nodes and eviction "
+                    "policies may go undetected");
+    if (node->eviction_policy[0] != '\0')
+        add_finding(findings, FINDING_WARNING, "eviction", i, "set maxmemory-policy noeviction",
+                    "maxmemory-policy %s may evict locks when memory is full",
+                    node->eviction_policy);
+    if (node->durable < 0)
+        add_finding(findings, FINDING_WARNING, "durability_unknown", i,
+                    "if an ACL rule denies CONFIG, grant +config|get",
+                    "the persistence settings cannot be read, so %s", effect);
+    else if (node->replicas < 0)
+        add_finding(findings, FINDING_WARNING, "durability_unknown", i, NULL,
+                    "INFO replication is unavailable or incomplete, so %s", effect);
+    else if (node->durable == 0 && node->replicas == 0)
+        add_finding(findings, FINDING_WARNING, "not_durable", i,
+                    settings->initialized ? DURABLE_SETTINGS
+                        "; then, one node at a time, run 'redis-cli DEL libredlock:nodes' and "
+                        "'redlock init'"
+                                          : DURABLE_SETTINGS,
+                    "writes are not known to be durable, so %s", effect);
+    if (node->replicas > 0 && checkup->members.count > 1)
+        add_finding(findings, FINDING_WARNING, "replicas", i,
+                    "remove the replicas; lock nodes do not need them",
+                    "the node has replicas, and a failover may lose locks");
+    /* Lost fencing state is recovered from a quorum of the other nodes, if there are that many. */
+    if (settings->initialized && node->durable != 1 && checkup->members.count <= settings->quorum)
+        add_finding(findings, FINDING_WARNING, "manual_fencing_recovery", i,
+                    "run 'redlock init --recover-fencing' after each restart, or use durable nodes "
+                    "without replicas",
+                    "fenced locks will stop working after a restart, because %s",
+                    node->replicas > 0
+                        ? "a restart cannot be distinguished from a failover to a replica"
+                        : "too few other nodes can restore the fencing state");
+}
+
+/* Return the node timeout that the library uses for the test locks. */
+static int64_t node_timeout_ms(const struct checkup *checkup)
+{
+    int64_t max_ttl_ms = checkup->settings.max_ttl_ms;
+    int64_t ttl_ms = max_ttl_ms > 0 && max_ttl_ms < 10000 ? max_ttl_ms : 10000;
+    int64_t ms = ttl_ms / 20;
+
+    if (checkup->args->node_timeout_ms != 0)
+        return checkup->args->node_timeout_ms;
+    return ms < 20 ? 20 : ms > 500 ? 500 : ms;
+}
+
+static int has_timed_out(const struct checkup *checkup, size_t i)
+{
+    int timed_out = 0;
+
+    for (size_t step = 0; step < TRIAL_STEPS; step++)
+        timed_out |= checkup->results[step][i].vote == REDLOCK_VOTE_TIMEOUT;
+    return timed_out;
+}
+
+static void check_latency(const struct checkup *checkup, size_t i, struct findings *findings)
+{
+    static const char advice[] = "raise --node-timeout, or reduce the load on the node";
+    int64_t ms = node_timeout_ms(checkup), us = checkup->latency_us[i];
+
+    if (us > ms * 1000 / 2)
+        add_finding(findings, FINDING_ERROR, "slow", i, advice,
+                    "the latency is %" PRId64 " ms, and the node timeout is %" PRId64 " ms",
+                    us / 1000, ms);
+    else if (us < 0 ? checkup->members.nodes[i].pending > 0 : has_timed_out(checkup, i))
+        add_finding(findings, FINDING_ERROR, "timeout", i, advice, "no reply within %" PRId64 " ms",
+                    ms);
+}
+
+/* Return the remedy for a failed test lock. A key permission error may only mean that doctor was
+ * run without the application's prefix. */
+static const char *remedy_for_trial(const struct checkup *checkup, const char *text)
+{
+    if (!checkup->args->prefix && strncmp(text, "NOPERM", 6) == 0 && strstr(text, " key"))
+        return "pass --prefix if the user is restricted to a key prefix; otherwise see \"Access "
+               "control\" in docs/operations.md";
+    return remedy_for(text);
+}
+
+/* Report each test operation that node i refused. */
+static void check_trials(const struct checkup *checkup, size_t i, struct findings *findings)
+{
+    static const char *const steps[] = {"acquire a lock", "extend a lock", "release a lock",
+                                        "issue a fencing token"};
+
+    for (size_t step = 0; step < TRIAL_STEPS; step++) {
+        const redlock_node_result *result = &checkup->results[step][i];
+        int ineligible = step == TRIAL_FENCE && result->vote == REDLOCK_VOTE_INELIGIBLE &&
+                         checkup->results[TRIAL_LOCK][i].vote == REDLOCK_VOTE_OURS;
+
+        if (result->vote == REDLOCK_VOTE_ERROR || ineligible)
+            add_finding(findings, step == TRIAL_FENCE ? FINDING_WARNING : FINDING_ERROR,
+                        step == TRIAL_FENCE ? "no_fencing" : "command_refused", i,
+                        remedy_for_trial(checkup, result->text), "cannot %s: %s", steps[step],
+                        result->text);
+    }
+    if (checkup->cannot_wake[i] && checkup->results[TRIAL_LOCK][i].vote == REDLOCK_VOTE_OURS)
+        add_finding(
+            findings, FINDING_WARNING, "no_wakeups", i,
+            "if an ACL rule denies them, grant +blpop +lpush +pexpire +del +set on ~libredlock:*",
+            "wake-up commands are unavailable, so waiting clients poll");
+}
+
+static void check_node(const struct checkup *checkup, size_t i, struct findings *findings)
+{
+    const redlock_node_health *node = &checkup->members.nodes[i];
+    const char *remedy = remedy_for(node->text);
+
+    if (!is_ready(checkup, i) && node->eligibility != REDLOCK_ELIGIBILITY_REPLICA) {
+        add_finding(findings, FINDING_ERROR, "unreachable", i,
+                    remedy ? remedy : "check the URI, and that the server is running and reachable",
+                    "no connection: %s", node->text[0] ? node->text : "timed out");
+        return;
+    }
+    check_eligibility(checkup, i, findings);
+    check_durability(checkup, i, findings);
+    check_latency(checkup, i, findings);
+    check_trials(checkup, i, findings);
+}
+
+/* ---- clocks ------------------------------------------------------------------- */
+
+static int compare_int64(const void *left, const void *right)
+{
+    int64_t a = *(const int64_t *)left, b = *(const int64_t *)right;
+
+    return (a > b) - (a < b);
+}
+
+int64_t checkup_median(int64_t *numbers, size_t count)
+{
+    qsort(numbers, count, sizeof numbers[0], compare_int64);
+    return numbers[(count - 1) / 2];
+}
+
+/* Return the median offset of all clocks, including the local one, in microseconds. */
+static int64_t common_offset(const struct checkup *checkup)
+{
+    int64_t offsets[REDLOCK_MAX_NODES + 1] = {0};
+    size_t count = 1;
+
+    for (size_t i = 0; i < checkup->members.count; i++)
+        if (is_ready(checkup, i) && checkup->members.nodes[i].offset_bound_us >= 0)
+            offsets[count++] = checkup->members.nodes[i].offset_us;
+    return checkup_median(offsets, count);
+}
+
+static int offset_is_large(int64_t us, int64_t bound_us)
+{
+    return absolute_value(us) - bound_us > MAX_CLOCK_OFFSET_US;
+}
+
+static void check_clock(const struct checkup *checkup, size_t i, int64_t common_us,
+                        struct findings *findings)
+{
+    const redlock_node_health *node = &checkup->members.nodes[i];
+    int64_t offset_us = node->offset_us - common_us, ppm = absolute_value(node->rate_ppm);
+    char text[DURATION_TEXT_LEN];
+
+    if (node->offset_bound_us < 0) {
+        if (node->eligibility < REDLOCK_ELIGIBILITY_UNREADABLE)
+            add_finding(findings, FINDING_WARNING, "clock_unknown", i,
+                        "if an ACL rule denies TIME, grant +time",
+                        "TIME is unavailable, so clock jumps cannot be detected");
+        return;
+    }
+    if (offset_is_large(offset_us, node->offset_bound_us))
+        add_finding(findings, FINDING_ERROR, "clock_offset", i,
+                    "synchronize the clock while no lock is held, because a forward jump expires "
+                    "locks early",
+                    "the clock is %s %s the others",
+                    duration_text(absolute_value(offset_us) / 1000, text),
+                    offset_us < 0 ? "behind" : "ahead of");
+    if (node->rate_bound_ppm >= 0 && ppm - node->rate_bound_ppm > checkup->args->drift_ppm)
+        add_finding(
+            findings, FINDING_ERROR, "clock_rate", i,
+            "limit the slew rate (chrony: maxslewrate 5000), or raise --drift-ppm on every client",
+            "the clock runs %" PRId64 " ppm %s (+-%" PRId32 "), but the allowed drift is %" PRId64
+            " ppm",
+            ppm, node->rate_ppm < 0 ? "slow" : "fast", node->rate_bound_ppm,
+            checkup->args->drift_ppm);
+    if (node->clock_jump_age_ms >= 0 && node->eligibility != REDLOCK_ELIGIBILITY_CLOCK_JUMP)
+        add_finding(findings, FINDING_WARNING, "clock_jump", i,
+                    "configure the time service to slew the clock (chrony: maxslewrate 5000)",
+                    "the clock jumped %s by %" PRId64 " ms",
+                    node->clock_jump_us < 0 ? "back" : "forward",
+                    absolute_value(node->clock_jump_us) / 1000);
+}
+
+static void check_clocks(const struct checkup *checkup, struct findings *findings)
+{
+    int64_t common_us = common_offset(checkup);
+    char text[DURATION_TEXT_LEN];
+
+    for (size_t i = 0; i < checkup->members.count; i++)
+        if (is_ready(checkup, i))
+            check_clock(checkup, i, common_us, findings);
+    if (offset_is_large(common_us, 0))
+        add_finding(findings, FINDING_WARNING, "local_clock_offset", ALL_NODES,
+                    "synchronize the local clock; locks are not affected",
+                    "this machine's clock is %s %s the nodes",
+                    duration_text(absolute_value(common_us) / 1000, text),
+                    common_us < 0 ? "ahead of" : "behind");
+}
+
+/* ---- the whole deployment ------------------------------------------------ */
+
+size_t checkup_granting(const struct checkup *checkup)
+{
+    size_t granting = 0;
+
+    if (!checkup->tried)
+        return members_count_voters(&checkup->members);
+    for (size_t i = 0; i < checkup->members.count; i++)
+        granting += checkup->results[TRIAL_LOCK][i].vote == REDLOCK_VOTE_OURS;
+    return granting;
+}
+
+static void check_quorum(const struct checkup *checkup, struct findings *findings)
+{
+    size_t granting = checkup_granting(checkup), n = checkup->members.count;
+    unsigned needed = checkup->settings.quorum;
+    int64_t ms = members_wait_ms(&checkup->members, needed);
+    char left[DURATION_TEXT_LEN];
+
+    if (members_misconfigured(&checkup->members))
+        add_finding(findings, FINDING_ERROR, "misconfigured", ALL_NODES, "fix the errors above",
+                    "locks are unavailable because the nodes are misconfigured");
+    else if (granting < needed && !checkup->tried && ms > 0)
+        add_finding(
+            findings, FINDING_ERROR, "no_quorum", ALL_NODES, "wait, or fix the errors above",
+            "%zu of %zu nodes can vote and the quorum is %u, so locks are unavailable for %s",
+            granting, n, needed, duration_text(ms, left));
+    else if (granting < needed)
+        add_finding(findings, FINDING_ERROR, "no_quorum", ALL_NODES, "fix the errors above",
+                    "%zu of %zu nodes %s and the quorum is %u, so locks are unavailable", granting,
+                    n, checkup->tried ? "grant locks" : "can vote", needed);
+}
+
+/* Compare the client's maximum TTL with the nodes' membership records. */
+static void check_mode(const struct checkup *checkup, struct findings *findings)
+{
+    const redlock_membership *settings = &checkup->settings;
+    int64_t client_ms = checkup->args->max_ttl_ms;
+    char client[DURATION_TEXT_LEN], nodes[DURATION_TEXT_LEN], limit[DURATION_TEXT_LEN];
+    size_t readable = 0;
+
+    for (size_t i = 0; i < checkup->members.count; i++)
+        readable += is_ready(checkup, i) &&
+                    checkup->members.nodes[i].eligibility != REDLOCK_ELIGIBILITY_UNREADABLE;
+    if (readable == 0 || settings->max_ttl_ms == 0)
+        return;
+    duration_argument(client_ms, client);
+    duration_argument(settings->node_max_ttl_ms, nodes);
+    duration_argument(settings->max_ttl_ms, limit);
+    if (!settings->initialized)
+        add_finding(findings, FINDING_ERROR, "not_initialized", ALL_NODES, NULL,
+                    "this client uses strict mode, but the nodes are not initialized; run 'redlock "
+                    "init --max-ttl %s'",
+                    client);
+    else if (client_ms == 0)
+        add_finding(findings, FINDING_WARNING, "max_ttl_missing", ALL_NODES, NULL,
+                    "the nodes use strict mode, but this client has no maximum TTL and is "
+                    "unprotected if they lose their data; set REDLOCK_MAX_TTL=%s",
+                    nodes);
+    else if (client_ms < settings->node_max_ttl_ms)
+        add_finding(findings, FINDING_WARNING, "max_ttl_too_low", ALL_NODES, NULL,
+                    "this client's maximum TTL is %s, but other clients may hold longer leases; "
+                    "set REDLOCK_MAX_TTL=%s, or run 'redlock init --max-ttl %s'",
+                    client, nodes, client);
+    else if (client_ms > settings->max_ttl_ms)
+        add_finding(findings, FINDING_WARNING, "max_ttl_differs", ALL_NODES,
+                    "finish the steps under \"Changing the maximum TTL\" in docs/operations.md",
+                    "this client's maximum TTL is %s, but the nodes limit TTLs to %s", client,
+                    limit);
+}
+
+static void check_node_count(const struct checkup *checkup, struct findings *findings)
+{
+    size_t n = checkup->members.count;
+
+    if (n == 1 && checkup->args->replicas == 0)
+        add_finding(findings, FINDING_WARNING, "single_node", ALL_NODES,
+                    "use three or five nodes on separate machines",
+                    "locks are unavailable whenever the only node is down");
+    else if (n > 1 && n % 2 == 0 && checkup->settings.quorum == n / 2 + 1)
+        add_finding(findings, FINDING_WARNING, "even_node_count", ALL_NODES,
+                    "use an odd number of nodes",
+                    "%zu nodes tolerate the loss of %zu, which is no more than %zu would", n,
+                    n / 2 - 1, n - 1);
+}
+
+/* Point *host to the host part of an address and return its length. All local addresses have the
+ * same host. */
+static size_t host_of(const char *address, const char **host)
+{
+    static const char *const local[] = {"/", "localhost:", "127.", "[::1]:"};
+    const char *colon = strrchr(address, ':');
+
+    for (size_t i = 0; i < sizeof local / sizeof local[0]; i++)
+        if (strncmp(address, local[i], strlen(local[i])) == 0)
+            colon = NULL;
+    *host = colon ? address : "this machine";
+    return colon ? (size_t)(colon - address) : strlen(*host);
+}
+
+static size_t count_nodes_on_host(const struct members *members, const char *host, size_t length)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < members->count; i++) {
+        const char *other;
+
+        count += host_of(members->nodes[i].address, &other) == length &&
+                 memcmp(other, host, length) == 0;
+    }
+    return count;
+}
+
+/* Warn if the failure of one machine would prevent a quorum. */
+static void check_machines(const struct checkup *checkup, struct findings *findings)
+{
+    const struct members *members = &checkup->members;
+
+    for (size_t i = 0; i < members->count && members->count > 1; i++) {
+        const char *host;
+        size_t length = host_of(members->nodes[i].address, &host);
+        size_t count = count_nodes_on_host(members, host, length);
+
+        if (count == 1 || members->count - count >= checkup->settings.quorum)
+            continue;
+        add_finding(findings, FINDING_WARNING, "same_machine", ALL_NODES,
+                    "in production, run each node on its own machine",
+                    "%zu of %zu nodes run on %.*s and can fail together", count, members->count,
+                    (int)length, host);
+        return;
+    }
+}
+
+void checkup_evaluate(const struct checkup *checkup, struct findings *findings)
+{
+    findings->count = 0;
+    for (size_t i = 0; i < checkup->members.count; i++)
+        check_node(checkup, i, findings);
+    check_clocks(checkup, findings);
+    check_quorum(checkup, findings);
+    check_mode(checkup, findings);
+    check_node_count(checkup, findings);
+    check_machines(checkup, findings);
+    if (!checkup->tried)
+        add_finding(findings, FINDING_WARNING, "tests_skipped", ALL_NODES,
+                    "fix the errors and run doctor again",
+                    "the test locks were skipped, so permissions were not checked");
+}

@@ -1,0 +1,61 @@
+/* The measurements of `redlock doctor` and the findings derived from them. */
+#ifndef CLI_CMD_DOCTOR_RULES_H
+#define CLI_CMD_DOCTOR_RULES_H
+
+#include "cli/args.h"
+#include "cli/node_status.h"
+#include "redlock.h"
+
+/* The operations that doctor tests. */
+enum trial_step {
+    TRIAL_LOCK,
+    TRIAL_EXTEND,
+    TRIAL_RELEASE,
+    TRIAL_FENCE,
+    TRIAL_STEPS
+};
+
+struct checkup {
+    const struct cli_args *args;
+    struct members members;
+    redlock_membership settings;
+    int64_t latency_us[REDLOCK_MAX_NODES]; /* median, or -1 without a reply */
+    redlock_node_result results[TRIAL_STEPS][REDLOCK_MAX_NODES];
+    int tried;                          /* 0 if the test locks were skipped */
+    int cannot_wake[REDLOCK_MAX_NODES]; /* the node refused a wake-up command */
+};
+
+#define FINDINGS_MAX 512
+#define FINDING_TEXT_LEN (REDLOCK_TEXT_LEN + 64)
+
+enum finding_level {
+    FINDING_WARNING,
+    FINDING_ERROR
+};
+
+struct finding {
+    enum finding_level level;
+    const char *id; /* stable identifier for scripts */
+    size_t node;    /* index, or REDLOCK_MAX_NODES for the whole deployment */
+    char text[FINDING_TEXT_LEN];
+    const char *advice; /* may be NULL */
+};
+
+struct findings {
+    size_t count;
+    struct finding list[FINDINGS_MAX];
+};
+
+/* Sort a non-empty array and return its lower median. */
+int64_t checkup_median(int64_t *numbers, size_t count);
+
+/* Return the number of nodes that granted the test lock, or that can vote if it was skipped. */
+size_t checkup_granting(const struct checkup *checkup);
+
+/* Derive the findings, first for each node and then for the whole deployment. Does no I/O. */
+void checkup_evaluate(const struct checkup *checkup, struct findings *findings);
+
+/* Return the number of findings that are errors. */
+size_t findings_count_errors(const struct findings *findings);
+
+#endif

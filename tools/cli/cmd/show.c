@@ -1,0 +1,229 @@
+/*
+ * The show command: print the holder of a lock, or the mode and the state of the nodes.
+ *
+ * Like any strict client, show may record the start or the end of a quarantine on a node. With
+ * --sample it also holds a temporary lock.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cli/cmd/commands.h"
+#include "common/duration.h"
+#include "cli/node_status.h"
+#include "cli/messages.h"
+#include "cli/exit_codes.h"
+#include "cli/cmd/doctor_probe.h"
+
+#define OWNER_SHOWN 8 /* enough characters to compare owners, but too few to release a lock */
+
+static const int holder_statuses[] = {CLI_NO_QUORUM, CLI_FREE, CLI_OK};
+
+/* ---- with a key ---------------------------------------------------------- */
+
+static void print_key_state(const redlock_node_result *node)
+{
+    char left[DURATION_TEXT_LEN], text[TEXT_QUOTED_LEN];
+
+    printf("  %s: ", node->address);
+    if (node->vote == REDLOCK_VOTE_OTHER_OWNER && node->remaining_ms >= 0)
+        printf("held, %.*s..., %s left\n", OWNER_SHOWN, node->owner,
+               duration_text(node->remaining_ms, left));
+    else if (node->vote == REDLOCK_VOTE_OTHER_OWNER)
+        printf("held, %.*s..., no expiry\n", OWNER_SHOWN, node->owner);
+    else if (node->text[0] != '\0')
+        printf("%s, %s\n", redlock_vote_name(node->vote),
+               text_quote(node->text, strlen(node->text), text));
+    else
+        printf("%s\n", redlock_vote_name(node->vote));
+}
+
+static void print_holder(const struct session *session, const redlock_inspection *found,
+                         const redlock_node_result *nodes, const struct members *members)
+{
+    char key[TEXT_QUOTED_LEN], left[DURATION_TEXT_LEN];
+    size_t keys = 0;
+
+    for (size_t i = 0; i < session->node_count; i++)
+        keys += nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER;
+    text_quote(session->args->key, session->key_len, key);
+    if (found->holder == REDLOCK_HOLDER_UNKNOWN)
+        printf("%s: unknown, too few nodes replied\n", key);
+    else if (found->holder == REDLOCK_HOLDER_NONE && keys > 0)
+        printf("%s: no owner has a quorum, but the key exists on %zu of %zu nodes and may block an "
+               "acquire\n",
+               key, keys, session->node_count);
+    else if (found->holder == REDLOCK_HOLDER_NONE)
+        printf("%s: free\n", key);
+    else if (found->remaining_ms >= 0)
+        printf("%s: held by %.*s... on %u of %zu, %s left\n", key, OWNER_SHOWN, found->owner,
+               (unsigned)found->votes, session->node_count,
+               duration_text(found->remaining_ms, left));
+    else
+        printf("%s: held by %.*s... on %u of %zu, no expiry\n", key, OWNER_SHOWN, found->owner,
+               (unsigned)found->votes, session->node_count);
+    for (size_t i = 0; i < session->node_count; i++) {
+        print_key_state(&nodes[i]);
+        members_print(stdout, session->args, members, i);
+    }
+}
+
+static void add_owner_json(struct json *json, const char *owner, int64_t remaining_ms)
+{
+    char cut[OWNER_SHOWN + 1];
+
+    snprintf(cut, sizeof cut, "%.*s", OWNER_SHOWN, owner);
+    json_text(json, "owner", cut);
+    json_integer(json, "remaining_ms", remaining_ms);
+}
+
+static int print_holder_json(const struct session *session, const redlock_inspection *found,
+                             const redlock_node_result *nodes, const struct members *members)
+{
+    struct json json;
+
+    json_begin(&json);
+    json_text(&json, "command", session->args->name);
+    report_json_key(&json, session);
+    json_text(&json, "holder", report_holder_name(found->holder));
+    json_integer(&json, "status", holder_statuses[found->holder]);
+    json_integer(&json, "votes", found->votes);
+    if (found->holder == REDLOCK_HOLDER_ONE)
+        add_owner_json(&json, found->owner, found->remaining_ms);
+    json_begin_array(&json, "nodes");
+    for (size_t i = 0; i < session->node_count; i++) {
+        json_begin_object(&json);
+        json_text(&json, "address", nodes[i].address);
+        json_text(&json, "vote", redlock_vote_name(nodes[i].vote));
+        if (nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER)
+            add_owner_json(&json, nodes[i].owner, nodes[i].remaining_ms);
+        json_text(&json, "text", nodes[i].text);
+        members_json(&json, &members->nodes[i]);
+        json_end_object(&json);
+    }
+    json_end_array(&json);
+    return json_end(&json, STDOUT_FILENO);
+}
+
+static int show_key(struct session *session)
+{
+    const struct cli_args *args = session->args;
+    redlock_inspection found;
+    redlock_node_result nodes[REDLOCK_MAX_NODES];
+    struct members members;
+    int rc;
+
+    memset(&found, 0, sizeof found);
+    memset(nodes, 0, sizeof nodes);
+    rc = redlock_inspect(session->client, args->key, session->key_len, &found, nodes,
+                         session->node_count, NULL);
+    if (rc != REDLOCK_OK)
+        return command_fail(session, rc);
+    if (args->json || !args->quiet)
+        members_wait(session, &members);
+    if (!args->json && !args->quiet)
+        print_holder(session, &found, nodes, &members);
+    if (args->json && print_holder_json(session, &found, nodes, &members) != 0) {
+        report_output_failed(args, NULL);
+        return CLI_INTERNAL;
+    }
+    return holder_statuses[found.holder];
+}
+
+/* ---- without a key ------------------------------------------------------- */
+
+static void print_nodes(const struct session *session, const struct members *members)
+{
+    redlock_membership settings = members_settings(session);
+    char text[TEXT_QUOTED_LEN], left[DURATION_TEXT_LEN];
+    int64_t ms = members_wait_ms(members, members_quorum(session));
+
+    members_print_mode(stdout, &settings);
+    printf("%zu of %zu nodes can vote, quorum is %zu", members_count_voters(members),
+           members->count, members_quorum(session));
+    if (members_misconfigured(members))
+        printf("; the nodes are misconfigured");
+    else if (ms > 0)
+        printf("; a quorum can vote in %s", duration_text(ms, left));
+    putchar('\n');
+    for (size_t i = 0; i < members->count; i++) {
+        const redlock_node_health *node = &members->nodes[i];
+
+        if (node->state == REDLOCK_NODE_READY)
+            printf("  %s: up\n", node->address);
+        else
+            printf("  %s: down, %s\n", node->address,
+                   node->text[0] ? text_quote(node->text, strlen(node->text), text)
+                                 : "connection timed out");
+        members_print(stdout, session->args, members, i);
+    }
+}
+
+static int print_nodes_json(const struct session *session, const struct members *members,
+                            int status)
+{
+    redlock_membership settings = members_settings(session);
+    struct json json;
+
+    json_begin(&json);
+    json_text(&json, "command", session->args->name);
+    json_integer(&json, "status", status);
+    members_mode_json(&json, &settings);
+    json_integer(&json, "voters", (int64_t)members_count_voters(members));
+    json_integer(&json, "quorum", (int64_t)members_quorum(session));
+    json_begin_array(&json, "nodes");
+    for (size_t i = 0; i < members->count; i++) {
+        json_begin_object(&json);
+        json_text(&json, "address", members->nodes[i].address);
+        json_text(&json, "text", members->nodes[i].text);
+        members_json(&json, &members->nodes[i]);
+        json_end_object(&json);
+    }
+    json_end_array(&json);
+    return json_end(&json, STDOUT_FILENO);
+}
+
+static int show_nodes(const struct session *session)
+{
+    const struct cli_args *args = session->args;
+    struct members members;
+    int status = CLI_OK;
+
+    members_wait(session, &members);
+    if (members_misconfigured(&members))
+        status = CLI_MISCONFIGURED;
+    else if (members_count_voters(&members) < members_quorum(session))
+        status = CLI_NO_QUORUM;
+    if (!args->json && !args->quiet)
+        print_nodes(session, &members);
+    if (args->json && print_nodes_json(session, &members, status) != 0) {
+        report_output_failed(args, NULL);
+        return CLI_INTERNAL;
+    }
+    return status;
+}
+
+static int sample_clocks(struct session *session)
+{
+    struct trial trial;
+    int status = trial_begin(&trial, session);
+
+    if (status != CLI_CONTINUE)
+        return status;
+    trial_sample(&trial);
+    return trial_end(&trial);
+}
+
+int command_show(const struct cli_args *args)
+{
+    struct session session;
+    int status = session_open(&session, args);
+
+    if (status == CLI_CONTINUE && args->sample_ms > 0)
+        status = sample_clocks(&session);
+    if (status == CLI_CONTINUE)
+        status = args->key ? show_key(&session) : show_nodes(&session);
+    session_close(&session);
+    return status;
+}

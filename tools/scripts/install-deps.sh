@@ -1,0 +1,153 @@
+#!/bin/sh
+# Installs what is missing to build or to test, and nothing else.
+set -eu
+
+usage() {
+    cat <<'USAGE'
+usage: tools/scripts/install-deps.sh [--for build|test|ci|full|browser|image]
+Installs what is missing, from the system's packages.
+  --for build   library, command line tool, local primaries (the default)
+  --for test    also the dependencies of tools/test.sh: Check, g++, binutils, openssl and Python
+  --for ci      also those of tools/test.sh --ci: clang, clang-format, cppcheck, shellcheck,
+                twemproxy and HAProxy
+  --for full    also those of tools/test.sh --full: Valgrind and Chromium
+  --for browser only Chromium, which tests the harness's HTML report
+  --for image   only the dependencies of tools/scripts/build-image.sh
+Needs root or sudo without a password on a system with apt. Elsewhere it installs nothing and
+prints the command to type.
+Exit 0: nothing is missing (any more). 64: usage. 69: something is missing; what to do is said.
+USAGE
+}
+
+purpose=build
+while [ $# -gt 0 ]; do
+    case $1 in
+    -h | --help) usage; exit 0 ;;
+    --for) [ $# -ge 2 ] || { usage >&2; exit 64; }; purpose=$2; shift ;;
+    --for=*) purpose=${1#--for=} ;;
+    *) usage >&2; exit 64 ;;
+    esac
+    shift
+done
+case $purpose in build | test | ci | full | browser | image) ;; *) usage >&2; exit 64 ;; esac
+
+missing=
+want() { # want PACKAGES TEST...: PACKAGES are missing if the command TEST fails
+    packages=$1
+    shift
+    "$@" >/dev/null 2>&1 || missing="$missing $packages"
+}
+has_libc() {
+    echo '#include <stdio.h>' | cc -E - 2>/dev/null
+}
+has_daemon() {
+    command -v "$1" || [ -x "/usr/sbin/$1" ]
+}
+has_browser() {
+    command -v chromium || command -v chromium-browser || command -v google-chrome
+}
+
+if [ "$purpose" = image ]; then
+    want debootstrap command -v debootstrap
+elif [ "$purpose" = browser ]; then
+    want chromium has_browser
+else
+    want cmake command -v cmake
+    want ninja-build command -v ninja
+    want pkg-config command -v pkg-config
+    want "gcc libc6-dev" has_libc
+    want libhiredis-dev pkg-config --exists "hiredis >= 0.14.1"
+    want libssl-dev pkg-config --exists "openssl >= 1.1.1"
+    want libjansson-dev pkg-config --exists "jansson >= 2.10"
+    want redis-server command -v redis-server
+    want redis-tools command -v redis-cli
+fi
+case $purpose in test | ci | full)
+    want gcc command -v gcc
+    want g++ command -v c++
+    want binutils command -v readelf
+    want check pkg-config --exists check
+    want openssl command -v openssl
+    want python3 command -v python3
+    ;;
+esac
+case $purpose in ci | full)
+    want clang command -v clang
+    want clang-format command -v clang-format
+    want cppcheck command -v cppcheck
+    want shellcheck command -v shellcheck
+    want nutcracker has_daemon nutcracker
+    want haproxy has_daemon haproxy
+    ;;
+esac
+if [ "$purpose" = full ]; then
+    want valgrind command -v valgrind
+    want chromium has_browser
+fi
+[ -n "$missing" ] || exit 0
+missing=${missing# }
+
+if ! command -v apt-get >/dev/null; then
+    if command -v dnf >/dev/null; then
+        echo "Type: sudo dnf install cmake ninja-build pkgconf-pkg-config gcc gcc-c++ hiredis-devel openssl-devel openssl jansson-devel check-devel redis valgrind clang clang-tools-extra cppcheck ShellCheck"
+    elif command -v pacman >/dev/null; then
+        echo "Type: sudo pacman -S --needed cmake ninja pkgconf gcc hiredis openssl jansson check redis valgrind clang cppcheck shellcheck"
+    elif command -v apk >/dev/null; then
+        echo "Type: sudo apk add cmake ninja pkgconf gcc g++ musl-dev hiredis-dev openssl-dev openssl jansson-dev check-dev redis valgrind clang clang-extra-tools cppcheck shellcheck"
+    else
+        echo "Install these with your package manager (Debian's names): $missing"
+    fi >&2
+    exit 69
+fi
+
+if [ "$(id -u)" -eq 0 ]; then
+    sudo=
+elif sudo -n true 2>/dev/null; then
+    sudo="sudo -n"
+else
+    {
+        echo "Missing: $missing. Type this, then run the same command again:"
+        echo "  sudo apt-get update && sudo apt-get install -y --no-install-recommends $missing"
+    } >&2
+    exit 69
+fi
+
+# Debian starts a package's service on installation. Forbid that with a temporary policy, unless
+# the system has its own.
+policy=/usr/sbin/policy-rc.d
+finish() {
+    status=$?
+    [ -z "${our_policy-}" ] || $sudo rm -f "$policy"
+    exit "$status"
+}
+trap finish EXIT
+trap 'exit 130' INT
+trap 'exit 143' TERM
+if [ ! -e "$policy" ] && [ ! -L "$policy" ]; then
+    our_policy=1
+    printf '#!/bin/sh\nexit 101\n' | $sudo tee "$policy" >/dev/null
+    $sudo chmod 755 "$policy"
+fi
+
+echo "Installing: $missing"
+log=$(mktemp)
+# shellcheck disable=SC2086 # lists of words
+if ! { $sudo apt-get update -q &&
+    $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends $missing; } \
+    >"$log" 2>&1 </dev/null; then
+    tail -n 20 "$log" >&2
+    echo "apt-get could not install: $missing. The whole log: $log" >&2
+    exit 69
+fi
+rm -f "$log"
+
+# Keep the services that this script installed from starting at the next boot.
+for package in $missing; do
+    case $package in redis-server | nutcracker | haproxy)
+        if [ -d /run/systemd/system ]; then
+            $sudo systemctl disable --quiet "$package" 2>/dev/null || :
+        fi
+        ;;
+    esac
+done
+echo "Installed."
