@@ -87,7 +87,7 @@ static inline struct analysis *try_script(char *text, size_t size)
     struct analysis *analysis;
 
     ck_assert_int_eq(fclose(script.stream), 0);
-    analysis = analysis_of(script.path, text, size);
+    analysis = analyze_history(script.path, text, size);
     ck_assert_int_eq(unlink(script.path), 0);
     return analysis;
 }

@@ -18,7 +18,7 @@ START_TEST(no_file)
 {
     char text[300] = "";
 
-    ck_assert_ptr_null(analysis_of("/no/such/file", text, sizeof text));
+    ck_assert_ptr_null(analyze_history("/no/such/file", text, sizeof text));
     ck_assert_str_eq(text, strerror(ENOENT));
 }
 END_TEST
@@ -247,7 +247,7 @@ static void assert_verdict(enum verdict verdict, const char *part)
     ck_assert_msg(analysis->verdict == verdict, "%s: %s", verdict_name(analysis->verdict),
                   analysis->reason);
     ck_assert_msg(strstr(analysis->reason, part) != NULL, "%s", analysis->reason);
-    ck_assert_int_eq(analysis->reason[0] == '\0', verdict == VERDICT_EXPECTED);
+    ck_assert_int_eq(analysis->reason[0] == '\0', verdict == VERDICT_PASS);
     analysis_free(analysis);
 }
 
@@ -261,7 +261,7 @@ START_TEST(as_expected)
     expect("acquire.ok", "ne", 2, "liveness");
     expect("acquire.ok", "le", 1, "liveness");
     expect("acquire.ok", "gt", 0, "liveness");
-    assert_verdict(VERDICT_EXPECTED, "");
+    assert_verdict(VERDICT_PASS, "");
 }
 END_TEST
 
@@ -287,7 +287,7 @@ START_TEST(a_control_that_fires)
     begin_good();
     lease("w2", 1, 0, 40, 2);
     expect("c1.overlaps", "ge", 1, "safety");
-    assert_verdict(VERDICT_EXPECTED, "");
+    assert_verdict(VERDICT_PASS, "");
 }
 END_TEST
 
@@ -375,7 +375,7 @@ START_TEST(an_expectation_of_a_phase)
     phase("fault", 1000);
     put("'type':'expect','t':1,'metric':'acquire.ok','phase':'calm','op':'eq','value':1,"
         "'kind':'liveness'");
-    assert_verdict(VERDICT_EXPECTED, "");
+    assert_verdict(VERDICT_PASS, "");
     begin_good();
     put("'type':'expect','t':1,'metric':'acquire.ok','phase':'missing','op':'eq','value':0,"
         "'kind':'liveness'");
@@ -388,7 +388,7 @@ START_TEST(measures_are_metrics)
     begin_good();
     put("'type':'measure','t':1,'name':'my.own','phase':'','value':2.5");
     expect("my.own", "eq", 2.5, "safety");
-    assert_verdict(VERDICT_EXPECTED, "");
+    assert_verdict(VERDICT_PASS, "");
 }
 END_TEST
 

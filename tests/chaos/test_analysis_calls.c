@@ -277,28 +277,28 @@ START_TEST(percentiles_are_exact)
 
     for (int i = 0; i < 100; i++)
         values[i] = 100 - i;
-    numbers_sort(values, 100);
-    ck_assert_int_eq(numbers_percentile(values, 100, 0), 1);
-    ck_assert_int_eq(numbers_percentile(values, 100, 0.5), 50);
-    ck_assert_int_eq(numbers_percentile(values, 100, 0.99), 99);
-    ck_assert_int_eq(numbers_percentile(values, 100, 0.999), 100);
-    ck_assert_int_eq(numbers_percentile(values, 100, 1), 100);
-    ck_assert_int_eq(numbers_percentile(values, 1, 0.5), 1);
+    stats_sort(values, 100);
+    ck_assert_int_eq(stats_percentile(values, 100, 0), 1);
+    ck_assert_int_eq(stats_percentile(values, 100, 0.5), 50);
+    ck_assert_int_eq(stats_percentile(values, 100, 0.99), 99);
+    ck_assert_int_eq(stats_percentile(values, 100, 0.999), 100);
+    ck_assert_int_eq(stats_percentile(values, 100, 1), 100);
+    ck_assert_int_eq(stats_percentile(values, 1, 0.5), 1);
 }
 END_TEST
 
 START_TEST(wilson_and_jain)
 {
     const size_t even[] = {5, 5, 5, 5}, greedy[] = {7, 0, 0, 0}, none[] = {0, 0};
-    struct interval interval = numbers_wilson(90, 100);
+    struct interval interval = stats_wilson(90, 100);
 
     ck_assert_double_eq_tol(interval.low, 0.825634, 1e-6);
     ck_assert_double_eq_tol(interval.high, 0.944771, 1e-6);
-    ck_assert_double_eq(numbers_wilson(10, 10).high, 1);
-    ck_assert_double_eq(numbers_wilson(0, 10).low, 0);
-    ck_assert_double_eq(numbers_jain(even, 4), 1);
-    ck_assert_double_eq(numbers_jain(greedy, 4), 0.25);
-    ck_assert_double_eq(numbers_jain(none, 2), 0);
+    ck_assert_double_eq(stats_wilson(10, 10).high, 1);
+    ck_assert_double_eq(stats_wilson(0, 10).low, 0);
+    ck_assert_double_eq(stats_jain(even, 4), 1);
+    ck_assert_double_eq(stats_jain(greedy, 4), 0.25);
+    ck_assert_double_eq(stats_jain(none, 2), 0);
 }
 END_TEST
 

@@ -124,7 +124,7 @@ START_TEST(it_shares_its_workers_fate)
     AWAIT(access(path, F_OK) == 0);
     for (int i = 0; i < 2; i++) {
         if (i == 0)
-            worker_freeze(worker);
+            worker_pause(worker);
         else
             worker_kill(worker);
         file = fopen(path, "re");
@@ -136,7 +136,7 @@ START_TEST(it_shares_its_workers_fate)
         ck_assert_int_eq(ftell(file), before);
         (void)fclose(file);
         if (i == 0)
-            worker_thaw(worker);
+            worker_resume(worker);
     }
     (void)unlink(path);
 }

@@ -4,28 +4,28 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "chaos/report/format.h"
 #include "chaos/report/html.h"
 #include "support.h"
-#include "chaos/report/format.h"
 
-START_TEST(numbers_read_well)
+START_TEST(stats_read_well)
 {
     const double values[] = {0, 3, 0.25, 12345, -1228, 41.7, NAN, 0.99999, 1, 2300, 0.00001};
 
-    ck_assert_str_eq(words_number(&values[0]).text, "0");
-    ck_assert_str_eq(words_number(&values[2]).text, "0.250");
-    ck_assert_str_eq(words_number(&values[3]).text, "12,345");
-    ck_assert_str_eq(words_number(&values[4]).text, "-1,228");
-    ck_assert_str_eq(words_number(&values[6]).text, "\u2013");
-    ck_assert_str_eq(words_number(NULL).text, "\u2013");
-    ck_assert_str_eq(words_percent(&values[7]).text, "99.9 %"); /* not all is never 100 % */
-    ck_assert_str_eq(words_percent(&values[8]).text, "100 %");
-    ck_assert_str_eq(words_percent(&values[10]).text, "0.1 %"); /* nor some 0 */
-    ck_assert_str_eq(words_duration(&values[9]).text, "2.30 s");
-    ck_assert_str_eq(words_value("c3.min_ms", &values[4]).text, "-1.23 s");
-    ck_assert_str_eq(words_value("probe.availability", &values[8]).text, "100 %");
-    ck_assert_str_eq(words_value("acquire.ok", &values[1]).text, "3");
-    ck_assert_str_eq(words_op("ge"), "\u2265");
+    ck_assert_str_eq(format_number(&values[0]).text, "0");
+    ck_assert_str_eq(format_number(&values[2]).text, "0.250");
+    ck_assert_str_eq(format_number(&values[3]).text, "12,345");
+    ck_assert_str_eq(format_number(&values[4]).text, "-1,228");
+    ck_assert_str_eq(format_number(&values[6]).text, "\u2013");
+    ck_assert_str_eq(format_number(NULL).text, "\u2013");
+    ck_assert_str_eq(format_percent(&values[7]).text, "99.9 %"); /* not all is never 100 % */
+    ck_assert_str_eq(format_percent(&values[8]).text, "100 %");
+    ck_assert_str_eq(format_percent(&values[10]).text, "0.1 %"); /* nor some 0 */
+    ck_assert_str_eq(format_duration(&values[9]).text, "2.30 s");
+    ck_assert_str_eq(format_value("c3.min_ms", &values[4]).text, "-1.23 s");
+    ck_assert_str_eq(format_value("probe.availability", &values[8]).text, "100 %");
+    ck_assert_str_eq(format_value("acquire.ok", &values[1]).text, "3");
+    ck_assert_str_eq(format_op("ge"), "\u2265");
 }
 END_TEST
 
@@ -42,7 +42,7 @@ START_TEST(text_becomes_utf8)
                        "back"}};
 
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
-        char *clean = words_clean(texts[i][0]);
+        char *clean = format_clean(texts[i][0]);
         ck_assert_str_eq(clean, texts[i][1]);
         free(clean);
     }
@@ -71,7 +71,7 @@ int main(void)
     Suite *suite = suite_create("words");
     TCase *words = tcase_create("words");
 
-    tcase_add_test(words, numbers_read_well);
+    tcase_add_test(words, stats_read_well);
     tcase_add_test(words, text_becomes_utf8);
     tcase_add_test(words, markup_is_escaped);
     suite_add_tcase(suite, words);

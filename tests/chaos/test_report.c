@@ -12,11 +12,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "chaos/report/lease_plot.h"
 #include "chaos/report/atomic_file.h"
+#include "chaos/report/format.h"
+#include "chaos/report/lease_plot.h"
 #include "report_sample.h"
 #include "support.h"
-#include "chaos/report/format.h"
 
 #define HOSTILE "</title><script>alert(\"1\")</script>&'\x1b[2J\xff"
 
@@ -26,18 +26,18 @@ enum {
     CHAPTERS = 15
 };
 
-struct book {
+struct model {
     struct sample *samples[CHAPTERS];
     struct chapter chapters[CHAPTERS];
     struct report report;
 };
 
-static void book_add(struct book *book, struct sample *sample, const char *mode, const char *row)
+static void model_add(struct model *model, struct sample *sample, const char *mode, const char *row)
 {
-    size_t which = book->report.count++;
+    size_t which = model->report.count++;
 
-    book->samples[which] = sample;
-    book->chapters[which] = (struct chapter){
+    model->samples[which] = sample;
+    model->chapters[which] = (struct chapter){
         .scenario = json_string_value(json_object_get(sample->analysis.run, "scenario")),
         .mode = mode,
         .row = row,
@@ -46,31 +46,31 @@ static void book_add(struct book *book, struct sample *sample, const char *mode,
         .analysis = &sample->analysis};
 }
 
-static struct book *book_new(void)
+static struct model *model_new(void)
 {
-    struct book *book = calloc(1, sizeof *book);
+    struct model *model = calloc(1, sizeof *model);
 
-    book->report = (struct report){.title = "redlock-chaos: all scenarios",
-                                   .command = "redlock-chaos all --seed 42",
-                                   .chapters = book->chapters};
-    return book;
+    model->report = (struct report){.title = "redlock-chaos: all scenarios",
+                                    .command = "redlock-chaos all --seed 42",
+                                    .chapters = model->chapters};
+    return model;
 }
 
-static void book_free(struct book *book)
+static void model_free(struct model *model)
 {
-    for (size_t i = 0; i < book->report.count; i++)
-        sample_free(book->samples[i]);
-    free(book);
+    for (size_t i = 0; i < model->report.count; i++)
+        sample_free(model->samples[i]);
+    free(model);
 }
 
-static struct book *book_of_all(void)
+static struct model *model_of_all(void)
 {
-    struct book *book = book_new();
+    struct model *model = model_new();
 
-    book_add(book, sample_unsafe(), "redlock", NULL);
-    book_add(book, sample_calm("calm"), "redlock", NULL);
-    book_add(book, sample_inconclusive(), "redlock", NULL);
-    return book;
+    model_add(model, sample_unsafe(), "redlock", NULL);
+    model_add(model, sample_calm("calm"), "redlock", NULL);
+    model_add(model, sample_inconclusive(), "redlock", NULL);
+    return model;
 }
 
 static struct sample *sample_compared(size_t row, size_t mode)
@@ -86,26 +86,26 @@ static struct sample *sample_compared(size_t row, size_t mode)
     if (failed)
         sample_violation(sample, 1, sample_at(3.4), 3, 9, "two claimed \"orders\" for 1.72 s");
     sample_metrics(sample, available, 12.5 + 4 * (double)mode);
-    sample->analysis.verdict = row == 1 && mode == 1 ? VERDICT_UNAVAILABLE : VERDICT_EXPECTED;
-    if (sample->analysis.verdict != VERDICT_EXPECTED)
+    sample->analysis.verdict = row == 1 && mode == 1 ? VERDICT_UNAVAILABLE : VERDICT_PASS;
+    if (sample->analysis.verdict != VERDICT_PASS)
         sample->analysis.reason = (char *)"probe.availability in fault is 0 %";
     return sample;
 }
 
-static struct book *book_of_modes(void)
+static struct model *model_of_modes(void)
 {
     static const char *const rows[] = {"none", "1 down", "failover"};
     static const char *const modes[] = {"redlock", "single", "single-replica",
                                         "single-replica-wait"};
-    struct book *book = book_new();
+    struct model *model = model_new();
 
-    book->report.comparison = true;
-    book->report.title = "redlock-chaos: modes compared";
+    model->report.comparison = true;
+    model->report.title = "redlock-chaos: modes compared";
     for (size_t row = 0; row < 3; row++)
         for (size_t mode = 0; mode < 4; mode++)
             if (row != 2 || mode != 1) /* nothing to fail over to */
-                book_add(book, sample_compared(row, mode), modes[mode], rows[row]);
-    return book;
+                model_add(model, sample_compared(row, mode), modes[mode], rows[row]);
+    return model;
 }
 
 /* ---- files -------------------------------------------------------------------- */
@@ -240,8 +240,8 @@ static void check_links(const char *text)
 
 START_TEST(status_is_the_worst)
 {
-    static const enum verdict verdicts[][2] = {{VERDICT_EXPECTED, VERDICT_EXPECTED},
-                                               {VERDICT_INCONCLUSIVE, VERDICT_EXPECTED},
+    static const enum verdict verdicts[][2] = {{VERDICT_PASS, VERDICT_PASS},
+                                               {VERDICT_INCONCLUSIVE, VERDICT_PASS},
                                                {VERDICT_UNAVAILABLE, VERDICT_INCONCLUSIVE},
                                                {VERDICT_UNAVAILABLE, VERDICT_UNSAFE}};
     static const int status[] = {0, 2, 3, 1};
@@ -269,46 +269,46 @@ static char *printed(const struct report *report, bool colour)
 static void check_width(char *text)
 {
     for (char *line = strtok(text, "\n"); line != NULL; line = strtok(NULL, "\n"))
-        ck_assert_msg(words_length(line) <= 100, "too wide: %s", line);
+        ck_assert_msg(format_length(line) <= 100, "too wide: %s", line);
 }
 
 START_TEST(terminal_says_why)
 {
-    struct book *book = book_of_all();
+    struct model *model = model_of_all();
     char *text;
 
-    book->samples[0]->violations[0].text =
+    model->samples[0]->violations[0].text =
         (char *)"a text that has no room in a line of a hundred characters and is broken where it "
                 "has to be \x1b[2Javeryveryveryveryveryveryveryveryveryveryveryveryveryveryvery"
                 "veryveryverylongword";
-    text = printed(&book->report, false);
+    text = printed(&model->report, false);
     ck_assert_ptr_nonnull(strstr(text, "vote.3.clock in fault \u2265 1: nothing to measure"));
     ck_assert_ptr_nonnull(strstr(text, "c1.overlaps = 0: was 1"));
     ck_assert_ptr_null(strstr(text, "c5.accepted_stale")); /* was met */
     ck_assert_ptr_nonnull(strstr(text, "C3 at 6.750 s: worker-3 claimed"));
     ck_assert_ptr_nonnull(strstr(text, "reason   a fault did not take: delay"));
-    ck_assert_uint_eq(occurrences(text, book->chapters[0].again), 2);
+    ck_assert_uint_eq(occurrences(text, model->chapters[0].again), 2);
     ck_assert_ptr_null(strchr(text, '\x1b'));
     check_width(text);
     free(text);
-    text = printed(&book->report, true);
+    text = printed(&model->report, true);
     ck_assert_ptr_nonnull(strstr(text, "\x1b[1;31mUNSAFE"));
     ck_assert_ptr_null(strstr(text, "\x1b[2J"));
     free(text);
-    book_free(book);
+    model_free(model);
 }
 END_TEST
 
 START_TEST(terminal_compares)
 {
-    struct book *book = book_of_modes();
-    char *text = printed(&book->report, false);
+    struct model *model = model_of_modes();
+    char *text = printed(&model->report, false);
 
     ck_assert_ptr_nonnull(strstr(text, "failover          available            99.8 %"));
     ck_assert_uint_eq(occurrences(text, "longest outage"), 3);
     check_width(text);
     free(text);
-    book_free(book);
+    model_free(model);
 }
 END_TEST
 
@@ -344,36 +344,36 @@ static json_t *json_of(const struct report *report)
  * fault phase. The matrix must still show it. */
 START_TEST(matrix_counts_violations_of_the_whole_run)
 {
-    struct book *book = book_of_modes();
+    struct model *model = model_of_modes();
     json_t *json, *cell;
     char *text;
 
-    for (size_t i = 0; i < book->report.count; i++)
-        sample_metric(book->samples[i], "c1.overlaps", "fault", 0);
+    for (size_t i = 0; i < model->report.count; i++)
+        sample_metric(model->samples[i], "c1.overlaps", "fault", 0);
 
-    text = html_of(&book->report);
+    text = html_of(&model->report);
     ck_assert_uint_eq(occurrences(text, "<dt>overlaps</dt><dd class=\"harm\">1</dd>"), 2);
     free(text);
 
-    text = printed(&book->report, false);
+    text = printed(&model->report, false);
     ck_assert_ptr_nonnull(strstr(text, "0          \u2013               1                    1\n"));
     free(text);
 
-    json = json_of(&book->report);
+    json = json_of(&model->report);
     cell = at(json, "comparison failover single-replica");
     ck_assert_double_eq_tol(json_number_value(at(cell, "c1.overlaps")), 1, 1e-9);
     /* Latency comes from the fault phase. It is 2.31 ms over the whole run. */
     ck_assert_double_eq_tol(json_number_value(at(cell, "acquire.p50_ms")), 3.4, 1e-9);
     json_decref(json);
-    book_free(book);
+    model_free(model);
 }
 END_TEST
 
 START_TEST(json_has_everything)
 {
-    struct book *book = book_of_all();
-    const struct analysis *analysis = book->chapters[0].analysis;
-    json_t *report = json_of(&book->report);
+    struct model *model = model_of_all();
+    const struct analysis *analysis = model->chapters[0].analysis;
+    json_t *report = json_of(&model->report);
     json_t *chapter = at(report, "chapters 0");
 
     ck_assert_int_eq(json_integer_value(at(report, "schema")), 1);
@@ -399,13 +399,13 @@ START_TEST(json_has_everything)
     ck_assert_int_eq(json_integer_value(at(chapter, "phases 1 begin_ns")), 3000000000);
     ck_assert_int_eq(json_integer_value(at(chapter, "faults 1 nodes 1")), 2);
     json_decref(report);
-    book_free(book);
+    model_free(model);
 }
 END_TEST
 
 START_TEST(html_is_whole)
 {
-    struct book *books[] = {book_of_all(), book_of_modes()};
+    struct model *books[] = {model_of_all(), model_of_modes()};
     char id[64];
 
     for (size_t i = 0; i < 2; i++) {
@@ -426,19 +426,19 @@ START_TEST(html_is_whole)
         ck_assert_ptr_null(strstr(text, "//")); /* nothing is fetched from anywhere */
         ck_assert_uint_eq(occurrences(text, "id=\"comparison\""), i);
         free(text);
-        book_free(books[i]);
+        model_free(books[i]);
     }
 }
 END_TEST
 
 /* Wherever text goes, hostile text. */
-static void make_hostile(struct book *book)
+static void make_hostile(struct model *model)
 {
-    struct sample *sample = book->samples[0];
+    struct sample *sample = model->samples[0];
     struct analysis *analysis = &sample->analysis;
 
-    book->report.title = book->report.command = HOSTILE;
-    book->chapters[0] = (struct chapter){HOSTILE, HOSTILE, NULL, HOSTILE, HOSTILE, analysis};
+    model->report.title = model->report.command = HOSTILE;
+    model->chapters[0] = (struct chapter){HOSTILE, HOSTILE, NULL, HOSTILE, HOSTILE, analysis};
     analysis->reason = (char *)HOSTILE;
     (void)json_object_set_new(analysis->run, "title", json_string("<script>"));
     (void)json_object_set_new(analysis->run, "<script>", json_string("<script>"));
@@ -472,39 +472,39 @@ static void make_hostile(struct book *book)
 
 START_TEST(hostile_text_stays_text)
 {
-    struct book *book = book_of_all();
+    struct model *model = model_of_all();
     json_t *json;
     char *text;
 
-    make_hostile(book);
-    text = html_of(&book->report);
+    make_hostile(model);
+    text = html_of(&model->report);
     check_markup(text);
     check_links(text);
     ck_assert_ptr_null(strstr(text, "<script"));
     free(text);
-    json = json_of(&book->report);
+    json = json_of(&model->report);
     ck_assert_str_eq(json_string_value(at(json, "title")),
                      "</title><script>alert(\"1\")</script>&'\uFFFD[2J\uFFFD");
     json_decref(json);
-    text = printed(&book->report, false);
+    text = printed(&model->report, false);
     ck_assert_ptr_null(strchr(text, '\x1b'));
     free(text);
-    book_free(book);
+    model_free(model);
 }
 END_TEST
 
 START_TEST(boxes_are_capped)
 {
     struct sample *sample = sample_new("storm", "All kinds of faults", 700, 20000);
-    struct book *book = book_new();
+    struct model *model = model_new();
     char *text;
 
     sample_crowd(sample, 700, 700, 700);
     for (size_t i = 0; i < 50; i++) /* leases that an even choice wouldn't all take */
         sample_violation(sample, 4, sample_at((double)i), (long)(100 + i), (long)(15000 + i), "");
     ck_assert_uint_eq(sample->analysis.lease_count, 20000);
-    book_add(book, sample, "redlock", NULL);
-    text = html_of(&book->report);
+    model_add(model, sample, "redlock", NULL);
+    text = html_of(&model->report);
     check_markup(text);
     ck_assert_ptr_nonnull(strstr(text, "2500 of 20000 leases are drawn"));
     ck_assert_uint_ge(occurrences(text, "class=\"lease bad\""), 100);
@@ -513,7 +513,7 @@ START_TEST(boxes_are_capped)
     ck_assert_uint_le(occurrences(strstr(text, "<svg class=\"plot timeline"), "class=\"lease"),
                       LEASE_BOXES);
     free(text);
-    book_free(book);
+    model_free(model);
 }
 END_TEST
 
@@ -540,41 +540,41 @@ static int fails_late(const void *context, FILE *stream)
 
 START_TEST(a_failure_leaves_nothing)
 {
-    struct book *book = book_of_all();
+    struct model *model = model_of_all();
     struct rlimit old, small;
     char *text;
     int error = ENOSPC;
 
     ck_assert_int_eq(report_file(path, fails_late, &error), ENOSPC);
     ck_assert_uint_eq(files(), 0);
-    ck_assert_int_eq(report_html(&book->report, "/nonexistent/report.html"), ENOENT);
-    ck_assert_int_eq(report_json(&book->report, path), 0);
+    ck_assert_int_eq(report_html(&model->report, "/nonexistent/report.html"), ENOENT);
+    ck_assert_int_eq(report_json(&model->report, path), 0);
     (void)signal(SIGXFSZ, SIG_IGN);
     ck_assert_int_eq(getrlimit(RLIMIT_FSIZE, &old), 0);
     small = (struct rlimit){10000, old.rlim_max};
     ck_assert_int_eq(setrlimit(RLIMIT_FSIZE, &small), 0);
-    error = report_html(&book->report, path);
-    ck_assert_int_eq(report_json(&book->report, path), EFBIG);
+    error = report_html(&model->report, path);
+    ck_assert_int_eq(report_json(&model->report, path), EFBIG);
     ck_assert_int_eq(setrlimit(RLIMIT_FSIZE, &old), 0);
     ck_assert_int_eq(error, EFBIG);
     text = contents(); /* what was there before */
     ck_assert_ptr_eq(strchr(text, '{'), text);
     free(text);
     ck_assert_uint_eq(files(), 1);
-    book_free(book);
+    model_free(model);
 }
 END_TEST
 
 START_TEST(files_are_for_others_to_read)
 {
-    struct book *book = book_of_all();
+    struct model *model = model_of_all();
     struct stat status;
 
     (void)umask(022);
-    ck_assert_int_eq(report_json(&book->report, path), 0);
+    ck_assert_int_eq(report_json(&model->report, path), 0);
     ck_assert_int_eq(stat(path, &status), 0);
     ck_assert_uint_eq(status.st_mode & 0777, 0644);
-    book_free(book);
+    model_free(model);
 }
 END_TEST
 
@@ -582,17 +582,17 @@ END_TEST
 
 static int write_sample(const char *to)
 {
-    struct book *book = book_of_all(), *modes = book_of_modes();
+    struct model *model = model_of_all(), *modes = model_of_modes();
     int error;
 
     for (size_t i = 0; i < modes->report.count; i++)
-        book->chapters[book->report.count++] = modes->chapters[i];
-    book->report.comparison = true;
-    report_print(&book->report, stdout, isatty(STDOUT_FILENO) != 0);
-    error = report_html(&book->report, to);
-    book->report.count = 3;
-    book_free(book);
-    book_free(modes);
+        model->chapters[model->report.count++] = modes->chapters[i];
+    model->report.comparison = true;
+    report_print(&model->report, stdout, isatty(STDOUT_FILENO) != 0);
+    error = report_html(&model->report, to);
+    model->report.count = 3;
+    model_free(model);
+    model_free(modes);
     return error;
 }
 

@@ -4,10 +4,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "testkit/faketime/clock_plan.h"
-#include "worker_fixture.h"
 #include "chaos/history/history.h"
 #include "chaos/workload/resource.h"
+#include "testkit/faketime/clock_plan.h"
+#include "worker_fixture.h"
 
 enum {
     SERVERS = 3,
@@ -359,11 +359,11 @@ START_TEST(one_that_was_frozen_knows_that_it_is_over)
     a = crew_actor("a", SERVERS, "{\"ttl_ms\": 1500}");
     b = crew_actor("b", SERVERS, "{\"ttl_ms\": 1500}");
     ck_assert_str_eq(crew_rc(a, "{\"do\": \"acquire\", \"name\": \"k\"}"), "ok");
-    worker_freeze(a);
-    worker_freeze(a);
+    worker_pause(a);
+    worker_pause(a);
     ck_assert_str_eq(crew_rc(b, "{\"do\": \"poll\", \"name\": \"k\", \"every_ms\": 20}"), "ok");
     ck_assert_int_eq(crew_count("{\"type\": \"check\", \"worker\": \"a\"}"), 0);
-    worker_thaw(a);
+    worker_resume(a);
     ck_assert(!crew_true(a, "{\"do\": \"check\", \"lock\": 1}", "held"));
     AWAIT(crew_count("{\"type\": \"check\", \"worker\": \"a\", \"held\": false}") == 1);
     answer = crew_do(a, "{\"do\": \"write\", \"lock\": 1}");
@@ -384,7 +384,7 @@ START_TEST(a_blind_one_does_the_harm_that_fencing_prevents)
     a = crew_actor("a", SERVERS, "{\"ttl_ms\": 1500, \"blind\": true}");
     b = crew_actor("b", SERVERS, "{\"ttl_ms\": 1500, \"blind\": true}");
     ck_assert_str_eq(crew_rc(a, "{\"do\": \"acquire\", \"name\": \"k\"}"), "ok");
-    worker_freeze(a);
+    worker_pause(a);
     answer = crew_do(b, "{\"do\": \"poll\", \"name\": \"k\", \"every_ms\": 20}");
     ck_assert_str_eq(text_of(answer, "rc"), "ok");
     command = json_pack("{s:s, s:I}", "do", "write", "lock", (json_int_t)number_of(answer, "lock"));
@@ -392,7 +392,7 @@ START_TEST(a_blind_one_does_the_harm_that_fencing_prevents)
     answer = worker_do(b, command, STOP_MS);
     ck_assert(json_is_false(json_object_get(json_object_get(answer, "plain"), "stale")));
     json_decref(answer);
-    worker_thaw(a);
+    worker_resume(a);
     answer = crew_do(a, "{\"do\": \"write\", \"lock\": 1}");
     ck_assert(json_is_true(json_object_get(json_object_get(answer, "plain"), "stale")));
     ck_assert(json_is_true(json_object_get(json_object_get(answer, "plain"), "accepted")));
@@ -414,7 +414,7 @@ START_TEST(the_killed_leave_no_witness)
     pid = worker_pid(a);
     ck_assert_str_eq(crew_rc(a, "{\"do\": \"acquire\", \"name\": \"k\", \"ttl_ms\": 3000}"), "ok");
     ck_assert(crew_true(a, "{\"do\": \"enter\", \"lock\": 1}", "ok"));
-    worker_freeze(a);
+    worker_pause(a);
     worker_kill(a);
     ck_assert(!worker_runs(a));
     ck_assert_int_eq(kill(pid, 0), -1);

@@ -8,8 +8,8 @@
 #include <check.h>
 #include <jansson.h>
 
-#include "servers.h"
 #include "chaos/workload/worker.h"
+#include "servers.h"
 
 /* main() of a test, which is a worker's program as well. Its exit status. */
 int crew_main(int argc, char **argv, Suite *(*suite)(void));

@@ -71,7 +71,7 @@ static bool succeeds(const char *const *words)
     do {                                                                                           \
         REQUIRE_TIER(TEST_TIER_CI);                                                                \
         if (!succeeds(WORDS("sh", "-c", "command -v " name)))                                      \
-            SKIP(name " is not installed; run tools/scripts/install-deps.sh --for ci");                    \
+            SKIP(name " is not installed; run tools/scripts/install-deps.sh --for ci");            \
     } while (0)
 
 #define EXPECT_EXIT(status, ...)                                                                   \

@@ -5,8 +5,8 @@
 #include <check.h>
 #include <stdlib.h>
 
-#include "common/clock.h"
 #include "cli/supervisor/kill_timer.c"
+#include "common/clock.h"
 #include "support.h"
 
 enum {

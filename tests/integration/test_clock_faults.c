@@ -14,9 +14,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "testkit/faketime/clock_plan.h"
 #include "servers.h"
 #include "support.h"
+#include "testkit/faketime/clock_plan.h"
 
 enum {
     STOPPED_PPM = -1000000,

@@ -17,8 +17,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "testkit/proxy/proxy.h"
 #include "support.h"
+#include "testkit/proxy/proxy.h"
 
 #define MS INT64_C(1000000)
 #define LONG (10000 * MS)

@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "support.h"
 #include "testkit/proxy/byte_queue.h"
 #include "testkit/proxy/latency.h"
-#include "support.h"
 
 #define MS INT64_C(1000000)
 #define DRAWS 20000
@@ -111,7 +111,8 @@ static const double means[] = {100, 100, 100, 110, 130};
 START_TEST(test_laws)
 {
     struct delay delay = {.law = laws[_i], .base_ns = 100 * MS, .spread_ns = 10 * MS};
-    struct stream stream = stream_of(1, "x"), again = stream_of(1, "x"), other = stream_of(2, "x");
+    struct rng stream = rng_from_name(1, "x"), again = rng_from_name(1, "x"),
+               other = rng_from_name(2, "x");
     double sum = 0;
     int differ = 0;
 
@@ -134,7 +135,7 @@ END_TEST
 
 START_TEST(test_no_delay_draws_nothing)
 {
-    struct stream stream = stream_of(1, "x"), untouched = stream;
+    struct rng stream = rng_from_name(1, "x"), untouched = stream;
 
     ck_assert_int_eq(delay_draw(&stream, (struct delay){.law = LAW_NORMAL}), 0);
     ck_assert_uint_eq(stream.state, untouched.state);
@@ -143,7 +144,7 @@ END_TEST
 
 START_TEST(test_cut_to_range)
 {
-    struct stream stream = stream_of(1, "x");
+    struct rng stream = rng_from_name(1, "x");
 
     for (int i = 0; i < 1000; i++) {
         int64_t drawn = delay_draw(&stream, (struct delay){LAW_NORMAL, 0, 100000 * MS});

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "testkit/proxy/resp_scanner.h"
 #include "common/rng.h"
 #include "support.h"
+#include "testkit/proxy/resp_scanner.h"
 
 #define SEEDS 2000
 
@@ -159,12 +159,12 @@ END_TEST
 static void try_bytes(uint64_t seed)
 {
     static const char alphabet[] = "*$+-:~%>|_!=0123\r\n\r\n\r\nab";
-    struct stream stream = stream_of(seed, "bytes");
+    struct rng stream = rng_from_name(seed, "bytes");
     char text[200], whole[sizeof trace];
     size_t len = sizeof text - 1;
 
     for (size_t i = 0; i < len; i++)
-        text[i] = alphabet[stream_below(&stream, sizeof alphabet - 1)];
+        text[i] = alphabet[rng_below(&stream, sizeof alphabet - 1)];
     text[len] = '\0';
     text[0] = '*';
     strcpy(whole, commands_of(text, len));

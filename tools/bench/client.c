@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "bench/connect.h"
-#include "redlock_admin.h"
 #include "bench/results.h"
+#include "redlock_admin.h"
 
 enum {
     FIRST_WAIT_MS = 3000, /* for the first lock */

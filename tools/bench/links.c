@@ -16,8 +16,8 @@
 #include <sys/prctl.h>
 #endif
 
-#include "testkit/proxy/proxy.h"
 #include "bench/reroute.h"
+#include "testkit/proxy/proxy.h"
 
 struct order {
     unsigned link;

@@ -12,17 +12,17 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "bench/workloads/workers.h"
-#include "bench/connect.h"
 #include "bench/client.h"
+#include "bench/connect.h"
+#include "bench/report.h"
 #include "bench/results.h"
 #include "bench/servers.h"
+#include "bench/workloads/workers.h"
 #include "bench/workloads/workloads.h"
-#include "bench/report.h"
 #include "cli/cmd/commands.h"
+#include "cli/exit_codes.h"
 #include "cli/messages.h"
 #include "cli/supervisor/signals.h"
-#include "cli/exit_codes.h"
 
 enum {
     OWN_PRIMARIES = 5

@@ -2,10 +2,10 @@
 #ifndef BENCH_MEASURE_H
 #define BENCH_MEASURE_H
 
-#include "bench/bench.h"
 #include "bench/baseline/baseline.h"
-#include "bench/histogram.h"
+#include "bench/bench.h"
 #include "bench/client.h"
+#include "bench/histogram.h"
 
 /* Who does it. False: it failed, which has been said, or there was an interruption. */
 struct side {

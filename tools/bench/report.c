@@ -9,8 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/messages.h"
 #include "cli/format.h"
+#include "cli/messages.h"
 
 enum {
     NUMBER_LEN = 32

@@ -2,8 +2,8 @@
 #ifndef BENCH_REPORT_H
 #define BENCH_REPORT_H
 
-#include "cli/args.h"
 #include "bench/results.h"
+#include "cli/args.h"
 
 /* On standard output. interrupted: a signal's number, 0: none. */
 void bench_show(const struct bench *bench, const struct cli_args *args, int interrupted);

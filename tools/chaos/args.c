@@ -139,7 +139,7 @@ static int read_option(struct args *args, int code, const char *value)
         i = choice(value, runtimes);
         if (i < 0)
             return wrong("--runtime", value, "auto, process or docker");
-        args->runtime = (enum runtime_kind)i;
+        args->db = (enum db_kind)i;
         break;
     case OPTION_MODE:
         i = choice(value, modes);

@@ -5,8 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "testkit/db/db.h"
 #include "chaos/run/run.h"
+#include "testkit/db/db.h"
 
 /* Exit statuses, besides the verdicts of analysis.h. */
 enum {
@@ -26,7 +26,7 @@ enum command {
 
 struct args {
     enum command command;
-    enum runtime_kind runtime;
+    enum db_kind db;
     uint64_t seed;
     bool seeded;
     bool mode_given;

@@ -21,179 +21,179 @@ struct holder {
 };
 
 /* Start the workload, and the scripted client with the connections of `group`. */
-static struct holder begin_in_group(struct scene *scene, const char *group)
+static struct holder begin_in_group(struct run *run, const char *group)
 {
     struct holder holder = {.lock = -1};
 
-    scene_phase(scene, "before");
-    scene_crowd(scene, "P", 6, 4);
-    holder.worker = scene_actor(scene, "holder", group);
-    scene_span(scene, 2000, 1000);
+    run_phase(run, "before");
+    run_crowd(run, "P", 6, 4);
+    holder.worker = run_actor(run, "holder", group);
+    run_span(run, 2000, 1000);
     return holder;
 }
 
-static struct holder begin(struct scene *scene)
+static struct holder begin(struct run *run)
 {
-    return begin_in_group(scene, "P");
+    return begin_in_group(run, "P");
 }
 
 /* Keep group H away from node 1. A holder that sees the node lose its data withdraws its vote, so
  * an overlap would otherwise depend on which client reconnects first. */
-static void hide_data_loss_from_holder(struct scene *scene)
+static void hide_data_loss_from_holder(struct run *run)
 {
-    scene_infect(scene, "H", NODE(1), &(struct toxic){.kind = TOXIC_REFUSE});
+    run_infect(run, "H", NODE(1), &(struct toxic){.kind = TOXIC_REFUSE});
 }
 
 /* Acquire one of the contended keys for the scripted client, and write under the lock. */
-static void take(struct scene *scene, struct holder *holder)
+static void take(struct run *run, struct holder *holder)
 {
-    holder->lock = act_acquire(scene, holder->worker, "job-1", HOLDER_WAIT_MS, NULL);
+    holder->lock = act_acquire(run, holder->worker, "job-1", HOLDER_WAIT_MS, NULL);
     if (holder->lock >= 0)
-        act_write(scene, holder->worker, holder->lock, false);
+        act_write(run, holder->worker, holder->lock, false);
     else
-        scene_fail(scene, "the holder did not get its lock");
+        run_fail(run, "the holder did not get its lock");
 }
 
 /* The fault is there, or was. */
-static void stay(struct scene *scene, struct holder *holder)
+static void stay(struct run *run, struct holder *holder)
 {
-    scene_wait(scene, WORKS_MS);
-    act_write(scene, holder->worker, holder->lock, false);
-    scene_span(scene, 4000, 2500);
-    (void)act_release(scene, holder->worker, holder->lock);
+    run_wait(run, WORKS_MS);
+    act_write(run, holder->worker, holder->lock, false);
+    run_span(run, 4000, 2500);
+    (void)act_release(run, holder->worker, holder->lock);
 }
 
-static void finish(struct scene *scene)
+static void finish(struct run *run)
 {
-    scene_phase(scene, "after");
-    scene_span(scene, 2000, 1000);
+    run_phase(run, "after");
+    run_span(run, 2000, 1000);
 }
 
-static void row_none(struct scene *scene)
+static void row_none(struct run *run)
 {
-    struct holder holder = begin(scene);
+    struct holder holder = begin(run);
 
-    take(scene, &holder);
-    scene_phase(scene, "fault");
-    stay(scene, &holder);
-    finish(scene);
+    take(run, &holder);
+    run_phase(run, "fault");
+    stay(run, &holder);
+    finish(run);
 }
 
-static void down(struct scene *scene, unsigned nodes)
+static void down(struct run *run, unsigned nodes)
 {
-    struct holder holder = begin(scene);
+    struct holder holder = begin(run);
 
-    take(scene, &holder);
-    scene_kill(scene, nodes);
-    scene_phase(scene, "fault");
-    stay(scene, &holder);
-    finish(scene);
-    scene_revive(scene, nodes, REVIVE_EMPTY);
+    take(run, &holder);
+    run_kill(run, nodes);
+    run_phase(run, "fault");
+    stay(run, &holder);
+    finish(run);
+    run_revive(run, nodes, RESTART_EMPTY);
 }
 
-static void row_one_down(struct scene *scene)
+static void row_one_down(struct run *run)
 {
-    down(scene, NODE(1));
+    down(run, NODE(1));
 }
 
-static void row_two_down(struct scene *scene)
+static void row_two_down(struct run *run)
 {
-    down(scene, NODE(1) | NODE(2));
+    down(run, NODE(1) | NODE(2));
 }
 
-static void row_three_down(struct scene *scene)
+static void row_three_down(struct run *run)
 {
-    down(scene, NODE(1) | NODE(2) | NODE(3));
+    down(run, NODE(1) | NODE(2) | NODE(3));
 }
 
-static void restart(struct scene *scene, enum revival revival)
+static void restart(struct run *run, enum restart_data restart_data)
 {
-    struct holder holder = begin_in_group(scene, "H");
+    struct holder holder = begin_in_group(run, "H");
 
-    take(scene, &holder);
-    scene_phase(scene, "fault");
-    scene_kill(scene, NODE(1));
-    if (revival == REVIVE_EMPTY)
-        hide_data_loss_from_holder(scene);
-    scene_revive(scene, NODE(1), revival);
-    stay(scene, &holder);
-    finish(scene);
+    take(run, &holder);
+    run_phase(run, "fault");
+    run_kill(run, NODE(1));
+    if (restart_data == RESTART_EMPTY)
+        hide_data_loss_from_holder(run);
+    run_revive(run, NODE(1), restart_data);
+    stay(run, &holder);
+    finish(run);
 }
 
-static void row_restart(struct scene *scene)
+static void row_restart(struct run *run)
 {
-    restart(scene, REVIVE_EMPTY);
+    restart(run, RESTART_EMPTY);
 }
 
-static void row_restart_durable(struct scene *scene)
+static void row_restart_durable(struct run *run)
 {
-    restart(scene, REVIVE_KEPT);
+    restart(run, RESTART_WITH_DATA);
 }
 
 /* The primary's link to its replica is cut first: replication is asynchronous. Not where a lock
  * counts only with the replica's word: then it has none that the replica hasn't. */
-static void row_failover(struct scene *scene)
+static void row_failover(struct run *run)
 {
-    struct holder holder = begin_in_group(scene, "H");
+    struct holder holder = begin_in_group(run, "H");
 
-    if (scene_mode(scene) != MODE_REPLICA_WAIT)
-        scene_cut_replica(scene);
-    take(scene, &holder);
-    scene_phase(scene, "fault");
-    scene_kill(scene, NODE(1));
-    hide_data_loss_from_holder(scene);
-    scene_failover(scene);
-    stay(scene, &holder);
-    finish(scene);
+    if (run_mode(run) != MODE_REPLICA_WAIT)
+        run_cut_replica(run);
+    take(run, &holder);
+    run_phase(run, "fault");
+    run_kill(run, NODE(1));
+    hide_data_loss_from_holder(run);
+    run_failover(run);
+    stay(run, &holder);
+    finish(run);
 }
 
-static void row_partition(struct scene *scene)
+static void row_partition(struct run *run)
 {
     static const struct toxic hold = {.kind = TOXIC_HOLD};
-    struct holder holder = begin(scene);
+    struct holder holder = begin(run);
 
-    take(scene, &holder);
-    scene_infect(scene, "P", NODE(1), &hold);
-    scene_phase(scene, "fault");
-    stay(scene, &holder);
-    scene_heal(scene, "P", NODE(1));
-    finish(scene);
+    take(run, &holder);
+    run_infect(run, "P", NODE(1), &hold);
+    run_phase(run, "fault");
+    stay(run, &holder);
+    run_heal(run, "P", NODE(1));
+    finish(run);
 }
 
-static void step(struct scene *scene, unsigned nodes)
+static void step(struct run *run, unsigned nodes)
 {
-    struct holder holder = begin(scene);
+    struct holder holder = begin(run);
 
-    take(scene, &holder);
-    scene_phase(scene, "fault");
-    scene_clock_step(scene, nodes, 10000);
-    stay(scene, &holder);
-    finish(scene);
+    take(run, &holder);
+    run_phase(run, "fault");
+    run_clock_step(run, nodes, 10000);
+    stay(run, &holder);
+    finish(run);
 }
 
-static void row_step_one(struct scene *scene)
+static void row_step_one(struct run *run)
 {
-    step(scene, NODE(1));
+    step(run, NODE(1));
 }
 
-static void row_step_three(struct scene *scene)
+static void row_step_three(struct run *run)
 {
-    step(scene, NODE(1) | NODE(2) | NODE(3));
+    step(run, NODE(1) | NODE(2) | NODE(3));
 }
 
 /* It writes when it wakes, without asking. */
-static void row_frozen(struct scene *scene)
+static void row_frozen(struct run *run)
 {
-    struct holder holder = begin(scene);
+    struct holder holder = begin(run);
 
-    take(scene, &holder);
-    scene_phase(scene, "fault");
-    scene_freeze_worker(scene, holder.worker);
-    scene_wait(scene, scene_ttl(scene) * 3 / 2);
-    scene_thaw_worker(scene, holder.worker);
-    act_write(scene, holder.worker, holder.lock, true);
-    (void)act_release(scene, holder.worker, holder.lock);
-    finish(scene);
+    take(run, &holder);
+    run_phase(run, "fault");
+    run_freeze_worker(run, holder.worker);
+    run_wait(run, run_ttl(run) * 3 / 2);
+    run_thaw_worker(run, holder.worker);
+    act_write(run, holder.worker, holder.lock, true);
+    (void)act_release(run, holder.worker, holder.lock);
+    finish(run);
 }
 
 const struct row rows[] = {

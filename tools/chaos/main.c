@@ -67,20 +67,20 @@ int main(int argc, char **argv)
     if (status < 0) {
         switch (args.command) {
         case COMMAND_RUN:
-            status = series_run(&args, argc, argv);
+            status = suite_run(&args, argc, argv);
             break;
         case COMMAND_COMPARE:
-            status = series_compare(&args, argc, argv);
+            status = suite_compare(&args, argc, argv);
             break;
         case COMMAND_LIST:
             status = args.json ? list_json() : list();
             break;
         case COMMAND_CHECK:
-            status = series_check(&args);
+            status = suite_check(&args);
             break;
         case COMMAND_SWEEP:
             status = 0;
-            if (runtime_sweep(stdout) == 0)
+            if (db_clean_up_dead_runs(stdout) == 0)
                 (void)puts("nothing was left behind");
             break;
         }

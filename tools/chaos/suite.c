@@ -15,9 +15,9 @@
 #include <unistd.h>
 
 #include "chaos/checker/analysis.h"
-#include "testkit/faketime/clock_plan.h"
 #include "chaos/report/report.h"
 #include "chaos/scenario/registry.h"
+#include "testkit/faketime/clock_plan.h"
 
 enum {
     PATH_LEN = 4096,
@@ -43,7 +43,7 @@ static volatile int interrupted;
 static void on_signal(int number)
 {
     interrupted = number;
-    runtime_interrupt();
+    db_interrupt();
 }
 
 static void catch_signals(void)
@@ -60,10 +60,10 @@ static void catch_signals(void)
 
 /* ---- the line of the moment -------------------------------------------------- */
 
-static void show_progress(void *context, const struct scene *scene)
+static void show_progress(void *context, const struct run *run)
 {
     struct series *series = context;
-    struct glance glance = scene_glance(scene);
+    struct glance glance = run_glance(run);
     int second = (int)(glance.elapsed_ms / 1000);
 
     if (second == series->last_second)
@@ -72,7 +72,7 @@ static void show_progress(void *context, const struct scene *scene)
     (void)fprintf(
         stderr,
         "%s%-22s %3d s  %-16.16s faults %u  locks %llu  probes %llu/%llu  violations %llu%s",
-        series->terminal ? "\r" : "", scene_name(scene), second, glance.phase, glance.faults,
+        series->terminal ? "\r" : "", run_name(run), second, glance.phase, glance.faults,
         (unsigned long long)glance.acquired, (unsigned long long)glance.probed,
         (unsigned long long)glance.probes, (unsigned long long)glance.violations,
         series->terminal ? "\x1b[K" : "\n");
@@ -136,12 +136,12 @@ static int make_out(struct series *series)
 static int begin(struct series *series)
 {
     const struct args *args = series->args;
-    struct runtime_options options = {.kind = args->runtime,
-                                      .nodes = SCENE_NODES,
-                                      .server = args->server,
-                                      .image = args->image,
-                                      .directory = series->directory,
-                                      .own_network = series->own_network};
+    struct db_options options = {.kind = args->db,
+                                 .nodes = RUN_NODES,
+                                 .server = args->server,
+                                 .image = args->image,
+                                 .directory = series->directory,
+                                 .own_network = series->own_network};
     char text[TEXT_LEN];
     int status;
 
@@ -149,22 +149,21 @@ static int begin(struct series *series)
     status = make_out(series); /* what is quick is found out first */
     if (status >= 0)
         return status;
-    (void)runtime_sweep(stderr);
-    if (runtime_directory(series->directory, sizeof series->directory, text, sizeof text) != 0) {
+    (void)db_clean_up_dead_runs(stderr);
+    if (db_create_directory(series->directory, sizeof series->directory, text, sizeof text) != 0) {
         (void)fprintf(stderr, "redlock-chaos: %s\n", text);
         return interrupted ? EXIT_SIGNAL + interrupted : EXIT_INTERNAL;
     }
-    series->stage.runtime = runtime_new(&options, text, sizeof text);
-    if (series->stage.runtime == NULL) {
+    series->stage.db = db_new(&options, text, sizeof text);
+    if (series->stage.db == NULL) {
         (void)fprintf(stderr, "redlock-chaos: %s\n", text);
         return interrupted ? EXIT_SIGNAL + interrupted : EXIT_MISSING;
     }
     if (!args->quiet)
         (void)fprintf(stderr, "%s, %s, seed %llu; report: %s\n",
-                      runtime_kind(series->stage.runtime) == RUNTIME_DOCKER ? "containers"
-                                                                            : "local processes",
-                      runtime_version(series->stage.runtime),
-                      (unsigned long long)series->stage.seed, series->out);
+                      db_kind(series->stage.db) == DB_DOCKER ? "containers" : "local processes",
+                      db_version(series->stage.db), (unsigned long long)series->stage.seed,
+                      series->out);
     return -1;
 }
 
@@ -190,7 +189,7 @@ static char *again_of(const struct series *series, const struct part *part)
         return NULL;
     (void)fprintf(stream, "redlock-chaos %s --seed %llu --runtime %s", row ? "compare" : "run",
                   (unsigned long long)series->stage.seed,
-                  runtime_kind(series->stage.runtime) == RUNTIME_DOCKER ? "docker" : "process");
+                  db_kind(series->stage.db) == DB_DOCKER ? "docker" : "process");
     if (args->quick)
         (void)fputs(" --quick", stream);
     if (!row && args->mode_given)
@@ -226,7 +225,7 @@ static int play_part(struct series *series, const struct part *part)
 {
     char path[PATH_LEN + 128], file[128], text[TEXT_LEN];
     struct analysis *analysis;
-    struct scene *scene;
+    struct run *run;
     int error;
 
     (void)snprintf(file, sizeof file, "%02zu-%s-%s.jsonl", series->count + 1, part->name,
@@ -235,9 +234,9 @@ static int play_part(struct series *series, const struct part *part)
         if (*c == ' ')
             *c = '-';
     (void)snprintf(path, sizeof path, "%s/%s", series->out, file);
-    scene = scene_new(&series->stage, part->name, part->title, part->mode, part->conditions, path,
-                      text, sizeof text);
-    if (scene == NULL) {
+    run = run_new(&series->stage, part->name, part->title, part->mode, part->conditions, path, text,
+                  sizeof text);
+    if (run == NULL) {
         bool begun = unlink(path) == 0; /* the file is made first */
 
         if (interrupted)
@@ -245,8 +244,8 @@ static int play_part(struct series *series, const struct part *part)
         (void)fprintf(stderr, "redlock-chaos: %s: %s\n", part->name, text);
         return begun ? EXIT_MISSING : EXIT_INTERNAL;
     }
-    part->play(scene);
-    error = scene_free(scene);
+    part->play(run);
+    error = run_free(run);
     if (error != 0 || interrupted) {
         (void)unlink(path); /* nothing half-written */
         if (interrupted)
@@ -254,7 +253,7 @@ static int play_part(struct series *series, const struct part *part)
         (void)fprintf(stderr, "redlock-chaos: %s: %s\n", path, strerror(error));
         return EXIT_INTERNAL;
     }
-    analysis = analysis_of(path, text, sizeof text);
+    analysis = analyze_history(path, text, sizeof text);
     if (analysis == NULL) {
         (void)fprintf(stderr, "redlock-chaos: %s: %s\n", path, text);
         return EXIT_INTERNAL;
@@ -323,9 +322,9 @@ static int finish(struct series *series, int status, bool comparison, int argc, 
                             .count = series->count,
                             .comparison = comparison};
 
-    runtime_free(series->stage.runtime);
+    db_free(series->stage.db);
     if (series->directory[0] != '\0')
-        (void)runtime_remove_directory(series->directory);
+        (void)db_remove_directory(series->directory);
     if (series->count > 0) {
         int written = write_report(series, &report);
 
@@ -412,7 +411,7 @@ static int play_scenario(struct series *series, const struct scenario *scenario)
                         .conditions = &scenario->conditions,
                         .play = scenario->play};
 
-    if (scenario->own_network && !runtime_can_drop(series->stage.runtime)) {
+    if (scenario->own_network && !db_can_drop(series->stage.db)) {
         (void)fprintf(stderr,
                       "%-22s skipped: it drops packets in a network of its own, which needs "
                       "--runtime process, root and iptables\n",
@@ -428,7 +427,7 @@ static int play_scenario(struct series *series, const struct scenario *scenario)
     return play_part(series, &part);
 }
 
-int series_run(const struct args *args, int argc, char **argv)
+int suite_run(const struct args *args, int argc, char **argv)
 {
     struct series series;
     int status;
@@ -476,7 +475,7 @@ static bool rows_known(const struct args *args)
     return true;
 }
 
-int series_compare(const struct args *args, int argc, char **argv)
+int suite_compare(const struct args *args, int argc, char **argv)
 {
     struct series series;
     int status;
@@ -507,7 +506,7 @@ int series_compare(const struct args *args, int argc, char **argv)
 /* ---- check
  * ---------------------------------------------------------------------------------------- */
 
-int series_check(const struct args *args)
+int suite_check(const struct args *args)
 {
     struct chapter *chapters = calloc((size_t)args->name_count, sizeof *chapters);
     struct report report = {
@@ -516,7 +515,7 @@ int series_check(const struct args *args)
 
     for (int i = 0; chapters != NULL && i < args->name_count; i++) {
         char text[TEXT_LEN];
-        struct analysis *analysis = analysis_of(args->names[i], text, sizeof text);
+        struct analysis *analysis = analyze_history(args->names[i], text, sizeof text);
         const char *name;
 
         if (analysis == NULL) {

@@ -5,9 +5,9 @@
 #include "chaos/args.h"
 
 /* Exit status. argc, argv: as given, for the report. */
-int series_run(const struct args *args, int argc, char **argv);
-int series_compare(const struct args *args, int argc, char **argv);
+int suite_run(const struct args *args, int argc, char **argv);
+int suite_compare(const struct args *args, int argc, char **argv);
 /* Judges these files. */
-int series_check(const struct args *args);
+int suite_check(const struct args *args);
 
 #endif

@@ -15,12 +15,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/duration.h"
+#include "cli/exit_codes.h"
 #include "cli/help.h"
+#include "cli/messages.h"
+#include "common/duration.h"
 #include "common/redact.h"
 #include "redlock.h"
-#include "cli/messages.h"
-#include "cli/exit_codes.h"
 
 #define WORDS_MAX BENCH_WORKS_MAX
 #define LOCKING (COMMAND_ALL & ~COMMAND_BENCH) /* what is measured is the library as it comes */

@@ -17,13 +17,13 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/duration.h"
+#include "cli/exit_codes.h"
+#include "cli/messages.h"
 #include "cli/node_status.h"
 #include "cli/password_file.h"
-#include "cli/messages.h"
 #include "cli/supervisor/signals.h"
-#include "cli/exit_codes.h"
+#include "common/clock.h"
+#include "common/duration.h"
 
 #define NOTICE_AFTER_NS (300 * CLOCK_NS_PER_MS)
 #define NOTICE_SELDOM_NS (60000 * CLOCK_NS_PER_MS)

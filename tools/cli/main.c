@@ -14,8 +14,8 @@
 
 #include "cli/args.h"
 #include "cli/cmd/commands.h"
-#include "cli/messages.h"
 #include "cli/exit_codes.h"
+#include "cli/messages.h"
 
 static int dispatch(const struct cli_args *args)
 {

@@ -14,10 +14,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/duration.h"
+#include "cli/exit_codes.h"
 #include "cli/node_status.h"
 #include "cli/stderr.h"
-#include "cli/exit_codes.h"
+#include "common/duration.h"
 
 struct result_name {
     int rc;

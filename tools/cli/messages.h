@@ -2,9 +2,9 @@
 #ifndef CLI_MESSAGES_H
 #define CLI_MESSAGES_H
 
-#include "redlock.h"
 #include "cli/client.h"
 #include "cli/format.h"
+#include "redlock.h"
 
 /* A line on standard error, "redlock: " before it. Not with --quiet, nor with --json, which says it
  * there. */

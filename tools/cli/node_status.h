@@ -4,9 +4,9 @@
 
 #include <stdio.h>
 
-#include "redlock.h"
 #include "cli/client.h"
 #include "cli/format.h"
+#include "redlock.h"
 
 struct members {
     redlock_node_health nodes[REDLOCK_MAX_NODES];

@@ -15,7 +15,7 @@ enum {
     OPEN_DIRECTORIES = 8
 };
 
-int tree_make(const char *path, mode_t mode)
+int fs_make(const char *path, mode_t mode)
 {
     if (mkdir(path, mode) != 0 && errno != EEXIST)
         return -1;
@@ -37,14 +37,14 @@ static int remove_inner(const char *path, const struct stat *status, int type, s
     return at->level == 0 ? 0 : remove_one(path, status, type, at);
 }
 
-int tree_remove(const char *path)
+int fs_remove(const char *path)
 {
     int rc = nftw(path, remove_one, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS);
 
     return rc != 0 && errno == ENOENT ? 0 : rc;
 }
 
-int tree_empty(const char *path)
+int fs_empty(const char *path)
 {
     return nftw(path, remove_inner, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS);
 }
@@ -84,7 +84,7 @@ static int close_written(int fd, int rc)
     return rc;
 }
 
-int tree_write(const char *path, mode_t mode, const char *text, size_t len)
+int fs_write(const char *path, mode_t mode, const char *text, size_t len)
 {
     int fd = open_new(path, mode);
 
@@ -105,7 +105,7 @@ static int copy_bytes(int from, int to)
     return 0;
 }
 
-int tree_copy_file(const char *from, const char *to, mode_t mode)
+int fs_copy_file(const char *from, const char *to, mode_t mode)
 {
     int in = open(from, O_RDONLY | O_CLOEXEC | O_NOFOLLOW), out, rc = -1;
 
@@ -127,11 +127,11 @@ static int copy_entry(const char *from, const char *to)
     if (lstat(from, &status) != 0)
         return errno == ENOENT ? 0 : -1;
     if (S_ISDIR(status.st_mode)) {
-        rc = tree_make(to, status.st_mode & 07777);
+        rc = fs_make(to, status.st_mode & 07777);
         if (rc == 0)
-            rc = tree_copy(from, to);
+            rc = fs_copy(from, to);
     } else if (S_ISREG(status.st_mode)) {
-        rc = tree_copy_file(from, to, status.st_mode & 07777);
+        rc = fs_copy_file(from, to, status.st_mode & 07777);
     } else {
         return 0;
     }
@@ -140,7 +140,7 @@ static int copy_entry(const char *from, const char *to)
     return rc != 0 && errno == ENOENT ? 0 : rc;
 }
 
-int tree_copy(const char *from, const char *to)
+int fs_copy(const char *from, const char *to)
 {
     char source[PATH_MAX], target[PATH_MAX];
     struct dirent *entry;

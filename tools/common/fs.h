@@ -6,17 +6,17 @@
 #include <sys/types.h>
 
 /* Makes it with this mode, whatever the umask; fine if it is there. */
-int tree_make(const char *path, mode_t mode);
+int fs_make(const char *path, mode_t mode);
 /* With all that is in it; fine if it isn't there. */
-int tree_remove(const char *path);
+int fs_remove(const char *path);
 /* What is in it. */
-int tree_empty(const char *path);
+int fs_empty(const char *path);
 /* What is in `from`, into `to`, which is there and empty: modes too and, for root, owners. What
  * vanishes while it is being copied is left out. */
-int tree_copy(const char *from, const char *to);
+int fs_copy(const char *from, const char *to);
 
 /* A file in one go, instead of what was there. */
-int tree_write(const char *path, mode_t mode, const char *text, size_t len);
-int tree_copy_file(const char *from, const char *to, mode_t mode);
+int fs_write(const char *path, mode_t mode, const char *text, size_t len);
+int fs_copy_file(const char *from, const char *to, mode_t mode);
 
 #endif

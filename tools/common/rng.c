@@ -9,38 +9,38 @@ static uint64_t mix(uint64_t z)
     return z ^ (z >> 31);
 }
 
-struct stream stream_of(uint64_t seed, const char *name)
+struct rng rng_from_name(uint64_t seed, const char *name)
 {
     uint64_t hash = UINT64_C(14695981039346656037);
 
     for (; *name != '\0'; name++)
         hash = (hash ^ (unsigned char)*name) * UINT64_C(1099511628211);
-    return (struct stream){.state = mix(seed) ^ hash};
+    return (struct rng){.state = mix(seed) ^ hash};
 }
 
-uint64_t stream_next(struct stream *stream)
+uint64_t rng_next(struct rng *stream)
 {
     stream->state += UINT64_C(0x9e3779b97f4a7c15);
     return mix(stream->state);
 }
 
-uint64_t stream_below(struct stream *stream, uint64_t limit)
+uint64_t rng_below(struct rng *stream, uint64_t limit)
 {
     uint64_t uneven = (UINT64_MAX - limit + 1) % limit; /* so many numbers come once too often */
     uint64_t drawn;
 
     do
-        drawn = stream_next(stream);
+        drawn = rng_next(stream);
     while (drawn < uneven);
     return drawn % limit;
 }
 
-int64_t stream_between(struct stream *stream, int64_t least, int64_t most)
+int64_t rng_between(struct rng *stream, int64_t least, int64_t most)
 {
-    return least + (int64_t)stream_below(stream, (uint64_t)(most - least) + 1);
+    return least + (int64_t)rng_below(stream, (uint64_t)(most - least) + 1);
 }
 
-double stream_unit(struct stream *stream)
+double rng_unit(struct rng *stream)
 {
-    return (double)(stream_next(stream) >> 11) * 0x1p-53;
+    return (double)(rng_next(stream) >> 11) * 0x1p-53;
 }

@@ -7,14 +7,14 @@
 
 #include <stdint.h>
 
-struct stream {
+struct rng {
     uint64_t state;
 };
 
-struct stream stream_of(uint64_t seed, const char *name);
-uint64_t stream_next(struct stream *stream);
-uint64_t stream_below(struct stream *stream, uint64_t limit);               /* 0 .. limit - 1 */
-int64_t stream_between(struct stream *stream, int64_t least, int64_t most); /* both can come */
-double stream_unit(struct stream *stream);                                  /* 0 <= x < 1 */
+struct rng rng_from_name(uint64_t seed, const char *name);
+uint64_t rng_next(struct rng *stream);
+uint64_t rng_below(struct rng *stream, uint64_t limit);               /* 0 .. limit - 1 */
+int64_t rng_between(struct rng *stream, int64_t least, int64_t most); /* both can come */
+double rng_unit(struct rng *stream);                                  /* 0 <= x < 1 */
 
 #endif

@@ -3,7 +3,7 @@
 #include <math.h>
 #include <stdlib.h>
 
-int64_t numbers_percentile(const int64_t *sorted, size_t count, double part)
+int64_t stats_percentile(const int64_t *sorted, size_t count, double part)
 {
     double rank = ceil(part * (double)count - 1e-9); /* 0.99 * 100 is a bit more than 99 */
     size_t index = rank < 1 ? 0 : (size_t)rank - 1;
@@ -18,13 +18,13 @@ static int rising(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-void numbers_sort(int64_t *values, size_t count)
+void stats_sort(int64_t *values, size_t count)
 {
     if (count > 1)
         qsort(values, count, sizeof *values, rising);
 }
 
-double numbers_jain(const size_t *shares, size_t count)
+double stats_jain(const size_t *shares, size_t count)
 {
     double sum = 0, squares = 0;
 
@@ -35,7 +35,7 @@ double numbers_jain(const size_t *shares, size_t count)
     return squares > 0 ? sum * sum / ((double)count * squares) : 0;
 }
 
-struct interval numbers_wilson(size_t hits, size_t count)
+struct interval stats_wilson(size_t hits, size_t count)
 {
     const double z = 1.959963984540054; /* of the normal distribution, 97.5 % */
     double n = (double)count, p = (double)hits / n;

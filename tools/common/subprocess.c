@@ -27,17 +27,17 @@ enum {
 
 static volatile sig_atomic_t interrupted;
 
-void program_interrupt(void)
+void subprocess_interrupt(void)
 {
     interrupted = 1;
 }
 
-bool program_interrupted(void)
+bool subprocess_interrupted(void)
 {
     return interrupted != 0;
 }
 
-int64_t program_now_ms(void)
+int64_t subprocess_now_ms(void)
 {
     struct timespec now = {0};
 
@@ -45,11 +45,11 @@ int64_t program_now_ms(void)
     return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
-bool program_pause(int ms)
+bool subprocess_pause(int ms)
 {
-    if (!program_interrupted())
+    if (!subprocess_interrupted())
         (void)poll(NULL, 0, ms);
-    return !program_interrupted();
+    return !subprocess_interrupted();
 }
 
 /* ---- in the child --------------------------------------------------------------- */
@@ -79,7 +79,7 @@ static bool gate_opens(int gate)
     return n == 1;
 }
 
-static void become(const struct program_setup *setup, pid_t parent)
+static void become(const struct subprocess_setup *setup, pid_t parent)
 {
     int null = open("/dev/null", O_RDWR | O_CLOEXEC);
 
@@ -95,7 +95,7 @@ static void become(const struct program_setup *setup, pid_t parent)
     _exit(NOT_EXECUTED);
 }
 
-pid_t program_fork(const struct program_setup *setup)
+pid_t subprocess_fork(const struct subprocess_setup *setup)
 {
     pid_t parent = getpid(), pid = fork();
 
@@ -113,7 +113,7 @@ static int is_program(const char *path)
     return access(path, X_OK) == 0 ? 0 : -1;
 }
 
-int program_find(const char *name, char *path, size_t size)
+int subprocess_find(const char *name, char *path, size_t size)
 {
     const char *from = getenv("PATH");
 
@@ -138,17 +138,17 @@ static void close_pair(int pair[2])
             (void)close(pair[i]);
 }
 
-void program_start(struct program *program, const char *const *arguments)
+void subprocess_start(struct subprocess *program, const char *const *arguments)
 {
     char path[PATH_SIZE];
     int output[2] = {-1, -1}, errors[2] = {-1, -1};
-    struct program_setup setup = {.path = path,
-                                  .arguments = (char *const *)(uintptr_t)arguments,
-                                  .environment = environ,
-                                  .gate = -1};
+    struct subprocess_setup setup = {.path = path,
+                                     .arguments = (char *const *)(uintptr_t)arguments,
+                                     .environment = environ,
+                                     .gate = -1};
 
-    *program = (struct program){.name = arguments[0], .output_fd = -1, .error_fd = -1};
-    if (program_find(arguments[0], path, sizeof path) != 0) {
+    *program = (struct subprocess){.name = arguments[0], .output_fd = -1, .error_fd = -1};
+    if (subprocess_find(arguments[0], path, sizeof path) != 0) {
         (void)snprintf(program->errors, sizeof program->errors, "there is no program %s",
                        arguments[0]);
         return;
@@ -160,7 +160,7 @@ void program_start(struct program *program, const char *const *arguments)
     }
     setup.output_fd = output[1];
     setup.error_fd = errors[1];
-    program->pid = program_fork(&setup);
+    program->pid = subprocess_fork(&setup);
     if (program->pid > 0) {
         program->output_fd = output[0];
         program->error_fd = errors[0];
@@ -193,13 +193,13 @@ static void drain(int *fd, char *to, size_t size)
 }
 
 /* False: it takes too long. */
-static bool listen_to(struct program *program, int64_t until_ms, bool to_the_end)
+static bool listen_to(struct subprocess *program, int64_t until_ms, bool to_the_end)
 {
     while (program->output_fd >= 0 || program->error_fd >= 0) {
         struct pollfd fds[] = {{.fd = program->output_fd, .events = POLLIN},
                                {.fd = program->error_fd, .events = POLLIN}};
 
-        if ((program_interrupted() && !to_the_end) || program_now_ms() >= until_ms)
+        if ((subprocess_interrupted() && !to_the_end) || subprocess_now_ms() >= until_ms)
             return false;
         if (poll(fds, 2, SLICE_MS) <= 0)
             continue;
@@ -211,17 +211,17 @@ static bool listen_to(struct program *program, int64_t until_ms, bool to_the_end
     return true;
 }
 
-static bool await_exit(struct program *program, int64_t until_ms, bool to_the_end, int *status)
+static bool await_exit(struct subprocess *program, int64_t until_ms, bool to_the_end, int *status)
 {
     while (waitpid(program->pid, status, WNOHANG) == 0) {
-        if ((program_interrupted() && !to_the_end) || program_now_ms() >= until_ms)
+        if ((subprocess_interrupted() && !to_the_end) || subprocess_now_ms() >= until_ms)
             return false;
         (void)poll(NULL, 0, EXIT_PAUSE_MS);
     }
     return true;
 }
 
-static void close_both(struct program *program)
+static void close_both(struct subprocess *program)
 {
     int pair[] = {program->output_fd, program->error_fd};
 
@@ -229,12 +229,12 @@ static void close_both(struct program *program)
     program->output_fd = program->error_fd = -1;
 }
 
-static int give_up(struct program *program, int timeout_ms)
+static int give_up(struct subprocess *program, int timeout_ms)
 {
     (void)kill(-program->pid, SIGKILL);
     (void)waitpid(program->pid, NULL, 0);
     close_both(program);
-    if (program_interrupted())
+    if (subprocess_interrupted())
         (void)snprintf(program->errors, sizeof program->errors, "interrupted");
     else
         (void)snprintf(program->errors, sizeof program->errors, "%s took longer than %d ms",
@@ -242,9 +242,9 @@ static int give_up(struct program *program, int timeout_ms)
     return -1;
 }
 
-int program_finish(struct program *program, int timeout_ms, bool to_the_end)
+int subprocess_finish(struct subprocess *program, int timeout_ms, bool to_the_end)
 {
-    int64_t until_ms = program_now_ms() + timeout_ms;
+    int64_t until_ms = subprocess_now_ms() + timeout_ms;
     int status = 0;
 
     if (program->pid == 0)
@@ -261,16 +261,16 @@ int program_finish(struct program *program, int timeout_ms, bool to_the_end)
     return -1;
 }
 
-int program_run(struct program *program, int timeout_ms, const char *const *arguments)
+int subprocess_run(struct subprocess *program, int timeout_ms, const char *const *arguments)
 {
-    program_start(program, arguments);
-    return program_finish(program, timeout_ms, false);
+    subprocess_start(program, arguments);
+    return subprocess_finish(program, timeout_ms, false);
 }
 
 /* ---- processes by name for ever --------------------------------------------------------- */
 
 /* Of /proc/PID/stat; the name in it may hold blanks and brackets. */
-int program_stat(pid_t pid, uint64_t *start, char *state)
+int subprocess_stat(pid_t pid, uint64_t *start, char *state)
 {
     char path[64], line[1024] = "", *at;
     FILE *from;
@@ -294,10 +294,10 @@ int program_stat(pid_t pid, uint64_t *start, char *state)
     return 0;
 }
 
-bool program_lives(pid_t pid, uint64_t start)
+bool subprocess_is_alive(pid_t pid, uint64_t start)
 {
     uint64_t now = 0;
     char state = 0;
 
-    return program_stat(pid, &now, &state) == 0 && now == start && state != 'Z' && state != 'X';
+    return subprocess_stat(pid, &now, &state) == 0 && now == start && state != 'Z' && state != 'X';
 }

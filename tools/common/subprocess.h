@@ -19,12 +19,12 @@ enum {
 /* ---- interruption ------------------------------------------------------------ */
 
 /* From now on everything that waits gives up. For the whole process; async-signal-safe. */
-void program_interrupt(void);
-bool program_interrupted(void);
+void subprocess_interrupt(void);
+bool subprocess_interrupted(void);
 
 /* ---- a program that does its work and ends ------------------------------------- */
 
-struct program {
+struct subprocess {
     const char *name;
     pid_t pid; /* 0: it did not start */
     int output_fd, error_fd;
@@ -33,20 +33,20 @@ struct program {
 };
 
 /* Looks on PATH, unless there is a slash in the name. 0 and the path, or -1. */
-int program_find(const char *name, char *path, size_t size);
+int subprocess_find(const char *name, char *path, size_t size);
 
 /* NULL-terminated. Several can be started before the first is waited for. A failure shows in
- * program_finish(). */
-void program_start(struct program *program, const char *const *arguments);
+ * subprocess_finish(). */
+void subprocess_start(struct subprocess *program, const char *const *arguments);
 /* 0: it exited with 0. Otherwise -1, and `errors` is not empty. It is ended if it takes longer, or
  * on an interruption unless it is to run `to_the_end`. */
-int program_finish(struct program *program, int timeout_ms, bool to_the_end);
+int subprocess_finish(struct subprocess *program, int timeout_ms, bool to_the_end);
 /* Both. */
-int program_run(struct program *program, int timeout_ms, const char *const *arguments);
+int subprocess_run(struct subprocess *program, int timeout_ms, const char *const *arguments);
 
 /* ---- a program that stays ---------------------------------------------------- */
 
-struct program_setup {
+struct subprocess_setup {
     const char *path;
     char *const *arguments, *const *environment;
     int output_fd, error_fd; /* -1: /dev/null */
@@ -54,16 +54,16 @@ struct program_setup {
                * not at all if the pipe is closed without one */
 };
 /* A pid, or -1 with errno. A path that cannot be executed shows as exit status 127. */
-pid_t program_fork(const struct program_setup *setup);
+pid_t subprocess_fork(const struct subprocess_setup *setup);
 
 /* A process for ever: its pid and when it started, in the kernel's ticks since boot. 0 and the
  * start and the state's letter, or -1: there is no such process. */
-int program_stat(pid_t pid, uint64_t *start, char *state);
+int subprocess_stat(pid_t pid, uint64_t *start, char *state);
 /* It is that process, and not a zombie. */
-bool program_lives(pid_t pid, uint64_t start);
+bool subprocess_is_alive(pid_t pid, uint64_t start);
 
 /* A pause in waiting; false: interrupted. */
-bool program_pause(int ms);
-int64_t program_now_ms(void);
+bool subprocess_pause(int ms);
+int64_t subprocess_now_ms(void);
 
 #endif

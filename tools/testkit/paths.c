@@ -34,13 +34,13 @@ static bool find(const char *installed, const char *built, char *path, size_t si
     return snprintf(path, size, "%s", built) < (int)size && access(path, R_OK) == 0;
 }
 
-bool place_preload(char *path, size_t size)
+bool paths_preload(char *path, size_t size)
 {
     return find(CHAOS_LIBRARY_PLACE "/libredlock_clock_preload.so", CHAOS_CLOCK_PRELOAD, path,
                 size);
 }
 
-bool place_compose(char *path, size_t size)
+bool paths_compose(char *path, size_t size)
 {
     return find(CHAOS_DATA_PLACE "/docker-compose.yml", CHAOS_SOURCE_DIR "/docker-compose.yml",
                 path, size);

@@ -10,7 +10,7 @@
 
 /* The library that bends clocks, and the file that containers are made from. True: it is there and
  * can be read. False: path is where it was looked for last. */
-bool place_preload(char *path, size_t size);
-bool place_compose(char *path, size_t size);
+bool paths_preload(char *path, size_t size);
+bool paths_compose(char *path, size_t size);
 
 #endif

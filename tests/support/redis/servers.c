@@ -366,7 +366,8 @@ bool servers_use(const char *flavour)
     bool found;
 
     if (flavour != NULL) {
-        (void)snprintf(command, sizeof command, "'%s/tools/scripts/fetch-servers.sh' path %s 2>/dev/null",
+        (void)snprintf(command, sizeof command,
+                       "'%s/tools/scripts/fetch-servers.sh' path %s 2>/dev/null",
                        REDLOCK_SOURCE_DIR, flavour);
         from = popen(command, "re");
         if (from == NULL)

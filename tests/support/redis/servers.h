@@ -32,8 +32,8 @@ int64_t servers_now_ms(void);
 /* Sleep between two checks of a condition. The pause doubles on each call, up to 5 ms. */
 void servers_backoff(int64_t *pause_ns);
 
-/* Select the server version for later starts: a name from tools/scripts/fetch-servers.sh, or NULL for the
- * system's redis-server (the default). Returns false if the version is not installed. */
+/* Select the server version for later starts: a name from tools/scripts/fetch-servers.sh, or NULL
+ * for the system's redis-server (the default). Returns false if the version is not installed. */
 bool servers_use(const char *flavour);
 /*
  * Call servers_use() and return true on success. Reports the test as skipped and returns false

@@ -10,9 +10,9 @@
 
 #include "support.h"
 
-#include "bench/workloads/workers.c"
 #include "bench/histogram.c"
 #include "bench/threads.c"
+#include "bench/workloads/workers.c"
 
 enum {
     WORKERS = 16,

@@ -9,12 +9,12 @@
 #include <math.h>
 #include <string.h>
 
-#include "bench/bench.h"
-#include "bench/workloads/workers.h"
 #include "bench/baseline/baseline.h"
 #include "bench/baseline/queue.h"
+#include "bench/bench.h"
 #include "bench/client.h"
 #include "bench/workloads/setup.h"
+#include "bench/workloads/workers.h"
 
 #define LEAST_SECONDS 3.0
 /* What figures that have no base are held against. */

@@ -18,8 +18,8 @@
 #include <unistd.h>
 
 #include "bench/bench.h"
-#include "bench/links.h"
 #include "bench/client.h"
+#include "bench/links.h"
 #include "bench/workloads/faults.h"
 #include "bench/workloads/setup.h"
 

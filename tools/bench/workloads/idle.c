@@ -11,8 +11,8 @@
 #include <unistd.h>
 
 #include "bench/measure.h"
-#include "bench/workloads/workloads.h"
 #include "bench/workloads/setup.h"
+#include "bench/workloads/workloads.h"
 
 #define RENEWAL_LIMIT 0.2
 #define SHARE_ALLOWED 0.1 /* percent of a core */

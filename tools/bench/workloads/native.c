@@ -11,10 +11,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "bench/connect.h"
-#include "lua_scripts.h"
 #include "bench/client.h"
+#include "bench/connect.h"
 #include "bench/workloads/workloads.h"
+#include "lua_scripts.h"
 
 #define TOKEN "0123456789abcdef0123456789abcdef"
 #define TTL "30000"

@@ -14,8 +14,8 @@
 #include <sys/prctl.h>
 #endif
 
-#include "bench/workloads/workers.h"
 #include "bench/workloads/setup.h"
+#include "bench/workloads/workers.h"
 
 enum {
     LOOK_MS = 5,

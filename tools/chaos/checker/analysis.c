@@ -10,55 +10,55 @@ static const char *const titles[CHECKERS] = {
     "orphans",         "deadlines",       "liveness",       "reasons",     "hygiene",
 };
 
-static void check_all(struct book *book)
+static void check_all(struct model *model)
 {
     for (int i = 0; i < CHECKERS; i++)
-        book->analysis.checkers[i].title = titles[i];
-    check_claims(book);
-    check_witness(book);
-    check_truth(book);
-    check_fences(book);
-    check_writes(book);
-    check_orphans(book);
-    check_deadlines(book);
-    check_liveness(book);
-    check_reasons(book);
-    check_hygiene(book);
+        model->analysis.checkers[i].title = titles[i];
+    check_claims(model);
+    check_witness(model);
+    check_truth(model);
+    check_fences(model);
+    check_writes(model);
+    check_orphans(model);
+    check_deadlines(model);
+    check_liveness(model);
+    check_reasons(model);
+    check_hygiene(model);
 }
 
-static void publish_people(struct book *book)
+static void publish_people(struct model *model)
 {
-    struct analysis *analysis = &book->analysis;
+    struct analysis *analysis = &model->analysis;
 
-    analysis->worker_count = book->people.count;
-    analysis->workers = table_take(book->people.count, sizeof(char *));
-    analysis->roles = table_take(book->people.count, sizeof(char *));
-    for (size_t i = 0; i < book->people.count; i++) {
-        analysis->workers[i] = (char *)(uintptr_t)book->people.row[i].name->text;
-        analysis->roles[i] = (char *)(uintptr_t)book->people.row[i].role->text;
+    analysis->worker_count = model->people.count;
+    analysis->workers = table_take(model->people.count, sizeof(char *));
+    analysis->roles = table_take(model->people.count, sizeof(char *));
+    for (size_t i = 0; i < model->people.count; i++) {
+        analysis->workers[i] = (char *)(uintptr_t)model->people.row[i].name->text;
+        analysis->roles[i] = (char *)(uintptr_t)model->people.row[i].role->text;
     }
 }
 
-static void publish_leases(struct book *book)
+static void publish_leases(struct model *model)
 {
-    struct analysis *analysis = &book->analysis;
+    struct analysis *analysis = &model->analysis;
 
-    analysis->lease_count = book->holdings.count;
-    analysis->leases = table_take(book->holdings.count, sizeof(struct lease));
-    for (size_t i = 0; i < book->holdings.count; i++)
-        analysis->leases[i] = book->holdings.row[i].lease;
+    analysis->lease_count = model->holdings.count;
+    analysis->leases = table_take(model->holdings.count, sizeof(struct lease));
+    for (size_t i = 0; i < model->holdings.count; i++)
+        analysis->leases[i] = model->holdings.row[i].lease;
 }
 
 /* The rows stay the book's. */
 #define PUBLISH(table, rows, number)                                                               \
-    (analysis->rows = book->table.row, analysis->number = book->table.count)
+    (analysis->rows = model->table.row, analysis->number = model->table.count)
 
-static void publish(struct book *book)
+static void publish(struct model *model)
 {
-    struct analysis *analysis = &book->analysis;
+    struct analysis *analysis = &model->analysis;
 
-    publish_people(book);
-    publish_leases(book);
+    publish_people(model);
+    publish_leases(model);
     PUBLISH(phases, phases, phase_count);
     PUBLISH(faults, faults, fault_count);
     PUBLISH(probes, probes, probe_count);
@@ -70,23 +70,23 @@ static void publish(struct book *book)
     PUBLISH(expectations, expectations, expectation_count);
 }
 
-struct analysis *analysis_of(const char *path, char *text, size_t text_size)
+struct analysis *analyze_history(const char *path, char *text, size_t text_size)
 {
-    struct book *book = book_new();
+    struct model *model = model_new();
 
-    if (!book_read(book, path, text, text_size) || !book_arrange(book, text, text_size)) {
-        book_free(book);
+    if (!model_read(model, path, text, text_size) || !model_arrange(model, text, text_size)) {
+        model_free(model);
         return NULL;
     }
-    book_lives(book);
-    check_all(book);
-    measure(book);
-    publish(book);
-    judge(book);
-    return &book->analysis;
+    model_lives(model);
+    check_all(model);
+    measure(model);
+    publish(model);
+    judge(model);
+    return &model->analysis;
 }
 
 void analysis_free(struct analysis *analysis)
 {
-    book_free((struct book *)analysis); /* its first member */
+    model_free((struct model *)analysis); /* its first member */
 }

@@ -1,6 +1,6 @@
 /*
- * What a history says. analysis_of() reads the file, runs the checkers, measures, and compares with
- * what the run was to show. Nothing here talks to a server or knows of a run in progress.
+ * What a history says. analyze_history() reads the file, runs the checkers, measures, and compares
+ * with what the run was to show. Nothing here talks to a server or knows of a run in progress.
  *
  * Checkers
  *   C1 claimed overlap   per name, the times in which a client claims the lock are disjoint
@@ -56,7 +56,7 @@ enum {
 };
 
 enum verdict {
-    VERDICT_EXPECTED = 0,     /* all as expected */
+    VERDICT_PASS = 0,         /* all as expected */
     VERDICT_UNSAFE = 1,       /* a safety expectation not met, or a control that did not fire */
     VERDICT_INCONCLUSIVE = 2, /* too little happened, a fault did not take, the harness failed */
     VERDICT_UNAVAILABLE = 3   /* a liveness or availability expectation not met */
@@ -177,7 +177,7 @@ struct analysis {
 };
 
 /* NULL: text says why (no such file, line 17 is not JSON, ...). */
-struct analysis *analysis_of(const char *path, char *text, size_t text_size);
+struct analysis *analyze_history(const char *path, char *text, size_t text_size);
 void analysis_free(struct analysis *analysis);
 
 /* NULL: absent. Of rc. and vote. those not listed are 0 where acquires returned. */

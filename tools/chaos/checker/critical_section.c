@@ -23,7 +23,7 @@ struct visit {
 };
 
 struct witness {
-    struct book *book;
+    struct model *model;
     struct visit *visits; /* one a worker */
     size_t overlaps, lost_updates, paused;
     struct tally overlapping, losing; /* by the phase in which the first of them got it */
@@ -42,25 +42,26 @@ static int by_step(const void *a, const void *b)
 
 static void found(struct witness *witness, const struct step *step, long other, const char *what)
 {
-    struct book *book = witness->book;
-    long own = book_holding(book, step->worker, step->number);
-    long record = other >= 0 ? (long)book->holdings.row[other].lease.record : -1;
+    struct model *model = witness->model;
+    long own = model_holding(model, step->worker, step->number);
+    long record = other >= 0 ? (long)model->holdings.row[other].lease.record : -1;
     char faults[300];
 
-    book_violation(
-        book, 2, (struct place){.t = step->t, .records = {record, step->i}, .leases = {other, own}},
+    model_violation(
+        model, 2,
+        (struct place){.t = step->t, .records = {record, step->i}, .leases = {other, own}},
         "\"%s\": %s (try %" PRId64 ") %s%s", step->name->text,
-        book->people.row[step->worker].name->text, step->number, what,
-        book_faults(book, step->t, step->t, faults, sizeof faults));
+        model->people.row[step->worker].name->text, step->number, what,
+        model_faults(model, step->t, step->t, faults, sizeof faults));
 }
 
 /* Marks all that are inside with the newcomer. */
 static void meet(struct witness *witness, struct visit *visit, int64_t t)
 {
-    for (size_t i = 0; i < witness->book->people.count; i++) {
+    for (size_t i = 0; i < witness->model->people.count; i++) {
         struct visit *other = &witness->visits[i];
         if (other == visit || !other->inside || other->name != visit->name ||
-            witness->book->people.row[i].gone_ns < t)
+            witness->model->people.row[i].gone_ns < t)
             continue;
         if (visit->held_ns < other->first_ns)
             other->first_ns = visit->held_ns;
@@ -75,8 +76,8 @@ static void meet(struct witness *witness, struct visit *visit, int64_t t)
 
 static struct visit begin_visit(const struct witness *witness, const struct step *step)
 {
-    long holding = book_holding(witness->book, step->worker, step->number);
-    int64_t held_ns = holding >= 0 ? witness->book->holdings.row[holding].lease.held_ns : step->t;
+    long holding = model_holding(witness->model, step->worker, step->number);
+    int64_t held_ns = holding >= 0 ? witness->model->holdings.row[holding].lease.held_ns : step->t;
 
     return (struct visit){
         .inside = true,
@@ -87,19 +88,19 @@ static struct visit begin_visit(const struct witness *witness, const struct step
         .name = step->name,
         .holding = holding,
         /* Without a lease known it believes for ever: better one violation too many. */
-        .until_ns = holding >= 0 ? witness->book->holdings.row[holding].lease.until_ns : NEVER};
+        .until_ns = holding >= 0 ? witness->model->holdings.row[holding].lease.until_ns : NEVER};
 }
 
 static void enter(struct witness *witness, const struct step *step)
 {
     struct visit *visit = &witness->visits[step->worker];
-    long number = step->other > 0 ? book_numbered(witness->book, step->other) : -1;
+    long number = step->other > 0 ? model_numbered(witness->model, step->other) : -1;
     const struct visit *other = number >= 0 ? &witness->visits[number] : NULL;
     bool known = other != NULL && other->inside && other->name == step->name;
 
     *visit = begin_visit(witness, step);
     meet(witness, visit, step->t);
-    witness->overlapping.checked[book_group(witness->book, visit->held_ns)]++;
+    witness->overlapping.checked[model_group(witness->model, visit->held_ns)]++;
     if (step->ok)
         return;
     if (visit->until_ns < step->t || (known && other->until_ns < step->t)) {
@@ -107,7 +108,7 @@ static void enter(struct witness *witness, const struct step *step)
         return;
     }
     witness->overlaps++;
-    witness->overlapping.found[book_group(witness->book, visit->first_ns)]++;
+    witness->overlapping.found[model_group(witness->model, visit->first_ns)]++;
     found(witness, step, known ? other->holding : -1, "went in while another was inside");
 }
 
@@ -118,7 +119,7 @@ static void leave(struct witness *witness, const struct step *step)
     struct visit own = known ? *visit : begin_visit(witness, step);
     bool swapped = !step->ok && !own.refused; /* a refused one has been counted */
     bool excused = own.until_ns < step->t || (own.met_other && !own.met_believer);
-    unsigned group = book_group(witness->book, own.first_ns);
+    unsigned group = model_group(witness->model, own.first_ns);
 
     if (known)
         visit->inside = false;
@@ -140,15 +141,15 @@ static void leave(struct witness *witness, const struct step *step)
     }
 }
 
-void check_witness(struct book *book)
+void check_witness(struct model *model)
 {
-    struct checker *checker = &book->analysis.checkers[1];
-    struct witness witness = {.book = book,
-                              .visits = table_take(book->people.count, sizeof(struct visit))};
+    struct checker *checker = &model->analysis.checkers[1];
+    struct witness witness = {.model = model,
+                              .visits = table_take(model->people.count, sizeof(struct visit))};
 
-    TABLE_SORT(&book->steps, by_step);
-    for (size_t i = 0; i < book->steps.count; i++) {
-        const struct step *step = &book->steps.row[i];
+    TABLE_SORT(&model->steps, by_step);
+    for (size_t i = 0; i < model->steps.count; i++) {
+        const struct step *step = &model->steps.row[i];
         checker->checked += !step->leave;
         if (step->leave)
             leave(&witness, step);
@@ -159,10 +160,10 @@ void check_witness(struct book *book)
     checker->ran = checker->checked > 0;
     if (!checker->ran)
         return;
-    book_metric(book, 0, (double)witness.overlaps, "c2.overlaps");
-    book_metric(book, 0, (double)witness.lost_updates, "c2.lost_updates");
-    book_metric(book, 0, (double)witness.paused, "c2.paused");
+    model_metric(model, 0, (double)witness.overlaps, "c2.overlaps");
+    model_metric(model, 0, (double)witness.lost_updates, "c2.lost_updates");
+    model_metric(model, 0, (double)witness.paused, "c2.paused");
     memcpy(witness.losing.checked, witness.overlapping.checked, sizeof witness.losing.checked);
-    book_tally(book, &witness.overlapping, "c2.overlaps");
-    book_tally(book, &witness.losing, "c2.lost_updates");
+    model_tally(model, &witness.overlapping, "c2.overlaps");
+    model_tally(model, &witness.losing, "c2.lost_updates");
 }

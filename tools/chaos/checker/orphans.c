@@ -29,7 +29,7 @@ struct reach {
 };
 
 struct keys {
-    struct book *book;
+    struct model *model;
     struct reach *reaches;
     size_t reach_count;
     int64_t *ages; /* of ghosts */
@@ -44,19 +44,19 @@ static int by_reach(const void *a, const void *b)
     return order != 0 ? order : order_of(x->begin_ns, y->begin_ns);
 }
 
-static struct reach reach_of(const struct book *book, size_t index)
+static struct reach reach_of(const struct model *model, size_t index)
 {
-    const struct call *call = &book->calls.row[index];
-    int64_t gone_ns = book->people.row[call->worker].gone_ns;
+    const struct call *call = &model->calls.row[index];
+    int64_t gone_ns = model->people.row[call->worker].gone_ns;
     struct reach reach = {.name = call->name,
                           .begin_ns = call->invoked_ns,
                           .end_ns = call->returned_ns,
-                          .ttl_ms = call->ttl_ms >= 0 ? call->ttl_ms : book->max_ttl_ms};
+                          .ttl_ms = call->ttl_ms >= 0 ? call->ttl_ms : model->max_ttl_ms};
 
     /* A client that tells no owners: its leases' keys are among these. */
-    if (call->ok && call->returned_ns != NEVER && call->owner == book->empty) {
+    if (call->ok && call->returned_ns != NEVER && call->owner == model->empty) {
         const struct holding *holding =
-            &book->holdings.row[book_holding(book, call->worker, call->number)];
+            &model->holdings.row[model_holding(model, call->worker, call->number)];
         reach.end_ns = holding->sent_ns;
         if (holding->lease.until_ns > reach.end_ns)
             reach.end_ns = holding->lease.until_ns;
@@ -68,12 +68,12 @@ static struct reach reach_of(const struct book *book, size_t index)
 
 static void find_reaches(struct keys *keys)
 {
-    struct book *book = keys->book;
+    struct model *model = keys->model;
 
-    keys->reaches = table_take(book->calls.count, sizeof *keys->reaches);
-    for (size_t i = 0; i < book->calls.count; i++)
-        if (book->calls.row[i].op == OP_ACQUIRE)
-            keys->reaches[keys->reach_count++] = reach_of(book, i);
+    keys->reaches = table_take(model->calls.count, sizeof *keys->reaches);
+    for (size_t i = 0; i < model->calls.count; i++)
+        if (model->calls.row[i].op == OP_ACQUIRE)
+            keys->reaches[keys->reach_count++] = reach_of(model, i);
     table_sort(keys->reaches, keys->reach_count, sizeof *keys->reaches, by_reach);
     for (size_t i = 1; i < keys->reach_count; i++) {
         struct reach *reach = &keys->reaches[i];
@@ -112,9 +112,9 @@ struct attempt {
     long lease;
 };
 
-static struct attempt of_holding(const struct book *book, const struct life *life)
+static struct attempt of_holding(const struct model *model, const struct life *life)
 {
-    const struct holding *holding = &book->holdings.row[life->holding];
+    const struct holding *holding = &model->holdings.row[life->holding];
     int64_t sent_ns = holding->sent_ns, until_ns = holding->lease.until_ns;
 
     return (struct attempt){.sent_ns = sent_ns,
@@ -124,14 +124,14 @@ static struct attempt of_holding(const struct book *book, const struct life *lif
                             .lease = life->holding};
 }
 
-static struct attempt of_call(const struct book *book, const struct life *life)
+static struct attempt of_call(const struct model *model, const struct life *life)
 {
-    const struct call *call = &book->calls.row[life->call];
+    const struct call *call = &model->calls.row[life->call];
 
     return (struct attempt){.sent_ns = call->returned_ns,
                             .over_ns = call->returned_ns,
                             .alive_ns = call->returned_ns,
-                            .ttl_ms = call->ttl_ms >= 0 ? call->ttl_ms : book->max_ttl_ms,
+                            .ttl_ms = call->ttl_ms >= 0 ? call->ttl_ms : model->max_ttl_ms,
                             .lease = -1};
 }
 
@@ -143,22 +143,22 @@ static struct attempt of_nobody(const struct keys *keys, const struct life *life
     return (struct attempt){.sent_ns = life->renewed_ns, /* something was, shortly before */
                             .over_ns = end_ns,
                             .alive_ns = end_ns,
-                            .ttl_ms = reach != NULL ? reach->ttl_ms : keys->book->max_ttl_ms,
+                            .ttl_ms = reach != NULL ? reach->ttl_ms : keys->model->max_ttl_ms,
                             .lease = -1};
 }
 
 static struct attempt attempt_of(const struct keys *keys, const struct life *life)
 {
     if (life->holding >= 0)
-        return of_holding(keys->book, life);
-    return life->call >= 0 ? of_call(keys->book, life) : of_nobody(keys, life);
+        return of_holding(keys->model, life);
+    return life->call >= 0 ? of_call(keys->model, life) : of_nobody(keys, life);
 }
 
 /* Down or frozen at some time between. */
-static bool was_away(const struct book *book, unsigned node, int64_t from, int64_t to)
+static bool was_away(const struct model *model, unsigned node, int64_t from, int64_t to)
 {
-    for (size_t i = 0; i < book->spans.count; i++) {
-        const struct span *span = &book->spans.row[i];
+    for (size_t i = 0; i < model->spans.count; i++) {
+        const struct span *span = &model->spans.row[i];
         if (span->node == node && span->what[0] != 'b' && span->begin_ns <= to &&
             span->end_ns >= from)
             return true;
@@ -166,12 +166,12 @@ static bool was_away(const struct book *book, unsigned node, int64_t from, int64
     return false;
 }
 
-static bool is_excused(const struct book *book, const struct life *life, int64_t from, int64_t to,
+static bool is_excused(const struct model *model, const struct life *life, int64_t from, int64_t to,
                        int64_t limit_ns)
 {
-    int64_t passed_ns = clock_shows(book, life->node, to) - clock_shows(book, life->node, from);
+    int64_t passed_ns = clock_shows(model, life->node, to) - clock_shows(model, life->node, from);
 
-    return passed_ns <= limit_ns || was_away(book, life->node, from, to);
+    return passed_ns <= limit_ns || was_away(model, life->node, from, to);
 }
 
 static struct place at_key(const struct life *life, const struct attempt *attempt)
@@ -183,30 +183,30 @@ static struct place at_key(const struct life *life, const struct attempt *attemp
 static void judge_orphan(struct keys *keys, const struct life *life, const struct attempt *attempt,
                          int64_t end_ns)
 {
-    struct book *book = keys->book;
+    struct model *model = keys->model;
     int64_t limit_ns = (attempt->ttl_ms + ORPHAN_SLACK_MS) * MS;
 
     if (attempt->sent_ns == NEVER || end_ns - attempt->sent_ns <= limit_ns)
         return;
-    if (is_excused(book, life, attempt->sent_ns, end_ns, limit_ns)) {
+    if (is_excused(model, life, attempt->sent_ns, end_ns, limit_ns)) {
         keys->excused++;
         return;
     }
-    book_violation(book, 6, at_key(life, attempt),
-                   "\"%s\": node %u kept the key of %s for %.0f ms after the last request, ttl "
-                   "%" PRId64 " ms",
-                   life->name->text, life->node, life->owner->text,
-                   (double)(end_ns - attempt->sent_ns) / (double)MS, attempt->ttl_ms);
+    model_violation(model, 6, at_key(life, attempt),
+                    "\"%s\": node %u kept the key of %s for %.0f ms after the last request, ttl "
+                    "%" PRId64 " ms",
+                    life->name->text, life->node, life->owner->text,
+                    (double)(end_ns - attempt->sent_ns) / (double)MS, attempt->ttl_ms);
 }
 
 static void judge_life(struct keys *keys, const struct life *life)
 {
-    struct book *book = keys->book;
+    struct model *model = keys->model;
     struct attempt attempt = attempt_of(keys, life);
-    int64_t end_ns = clock_reaches(book, life->node, life->seen_ns, life->when_ms, NEVER);
+    int64_t end_ns = clock_reaches(model, life->node, life->seen_ns, life->when_ms, NEVER);
 
     end_ns = life->gone_ns < end_ns ? life->gone_ns : end_ns;
-    end_ns = book->analysis.end_ns < end_ns ? book->analysis.end_ns : end_ns;
+    end_ns = model->analysis.end_ns < end_ns ? model->analysis.end_ns : end_ns;
     if (attempt.over_ns != NEVER && end_ns - attempt.over_ns > GHOST_SLACK_MS * MS)
         keys->ages[keys->ages_count++] = end_ns - attempt.over_ns;
     if (attempt.alive_ns != NEVER && life->seen_ns - attempt.alive_ns > attempt.ttl_ms * MS)
@@ -214,27 +214,27 @@ static void judge_life(struct keys *keys, const struct life *life)
     judge_orphan(keys, life, &attempt, end_ns);
 }
 
-void check_orphans(struct book *book)
+void check_orphans(struct model *model)
 {
-    struct checker *checker = &book->analysis.checkers[5];
-    struct keys keys = {.book = book, .ages = table_take(book->lives.count, sizeof(int64_t))};
+    struct checker *checker = &model->analysis.checkers[5];
+    struct keys keys = {.model = model, .ages = table_take(model->lives.count, sizeof(int64_t))};
 
     find_reaches(&keys);
-    for (size_t i = 0; i < book->lives.count; i++)
-        judge_life(&keys, &book->lives.row[i]);
-    checker->checked = book->lives.count;
+    for (size_t i = 0; i < model->lives.count; i++)
+        judge_life(&keys, &model->lives.row[i]);
+    checker->checked = model->lives.count;
     checker->ran = checker->checked > 0;
     if (checker->ran) {
-        book_metric(book, 0, (double)checker->found, "c6.orphans");
-        book_metric(book, 0, (double)keys.excused, "c6.excused");
-        book_metric(book, 0, (double)keys.ages_count, "c6.ghosts");
-        book_metric(book, 0, (double)keys.late, "c6.late_births");
+        model_metric(model, 0, (double)checker->found, "c6.orphans");
+        model_metric(model, 0, (double)keys.excused, "c6.excused");
+        model_metric(model, 0, (double)keys.ages_count, "c6.ghosts");
+        model_metric(model, 0, (double)keys.late, "c6.late_births");
     }
     if (keys.ages_count > 0) {
-        numbers_sort(keys.ages, keys.ages_count);
-        book_metric(book, 0,
-                    (double)numbers_percentile(keys.ages, keys.ages_count, 0.99) / (double)MS,
-                    "c6.ghost_p99_ms");
+        stats_sort(keys.ages, keys.ages_count);
+        model_metric(model, 0,
+                     (double)stats_percentile(keys.ages, keys.ages_count, 0.99) / (double)MS,
+                     "c6.ghost_p99_ms");
     }
     free(keys.reaches);
     free(keys.ages);

@@ -27,7 +27,7 @@ struct turn { /* a node begins or ceases to hold */
 };
 
 struct truth {
-    struct book *book;
+    struct model *model;
     size_t *order; /* lives by holding, node, time */
     struct turn *turns;
     struct excess { /* true end - claimed end, of the leases where that is known */
@@ -59,14 +59,14 @@ static int by_holding(const void *a, const void *b)
     return order_of((int64_t)x->index, (int64_t)y->index);
 }
 
-static size_t *lives_in_order(const struct book *book)
+static size_t *lives_in_order(const struct model *model)
 {
-    size_t count = book->lives.count;
+    size_t count = model->lives.count;
     struct life_key *keys = table_take(count, sizeof *keys);
     size_t *order = table_take(count, sizeof *order);
 
     for (size_t i = 0; i < count; i++) {
-        const struct life *life = &book->lives.row[i];
+        const struct life *life = &model->lives.row[i];
         keys[i] = (struct life_key){life->holding, life->node, life->seen_ns, i};
     }
     table_sort(keys, count, sizeof *keys, by_holding);
@@ -83,29 +83,29 @@ static bool is_granted(const struct holding *holding, unsigned node)
 
 /* Return the latest expiry that a key can have, in milliseconds of its node's clock. A node that is
  * killed just after an extension dies before the observer has read the new expiry. */
-static int64_t latest_expiry_ms(const struct book *book, const struct holding *holding,
+static int64_t latest_expiry_ms(const struct model *model, const struct holding *holding,
                                 const struct life *life)
 {
     int64_t expiry_ms = life->when_ms;
 
-    for (size_t i = 0; i < book->changes.count; i++) {
-        const struct change *change = &book->changes.row[i];
+    for (size_t i = 0; i < model->changes.count; i++) {
+        const struct change *change = &model->changes.row[i];
         int64_t killed_ms;
 
         if (change->node != life->node || change->state != STATE_DOWN)
             continue;
-        killed_ms = clock_shows(book, life->node, change->t) / MS;
+        killed_ms = clock_shows(model, life->node, change->t) / MS;
         if (killed_ms < life->when_ms && killed_ms + holding->ttl_ms > expiry_ms)
             expiry_ms = killed_ms + holding->ttl_ms;
     }
     return expiry_ms;
 }
 
-static int64_t death_of(const struct book *book, const struct holding *holding,
+static int64_t death_of(const struct model *model, const struct holding *holding,
                         const struct life *life, int64_t expiry_ms)
 {
     int64_t until_ns = holding->lease.until_ns, gone_ns = life->gone_ns;
-    int64_t death_ns = clock_reaches(book, life->node, life->seen_ns, expiry_ms, until_ns);
+    int64_t death_ns = clock_reaches(model, life->node, life->seen_ns, expiry_ms, until_ns);
     /* The word that the key before it is gone may come late, up to the node's own word that it
      * has granted this one. */
     bool found = (holding->found >> (life->node - 1) & 1) != 0; /* its own release found it */
@@ -117,7 +117,7 @@ static int64_t death_of(const struct book *book, const struct holding *holding,
         life->removed && holding->told_ns != NEVER && gone_ns + TOLD_MS * MS > holding->told_ns;
 
     if (life->forgotten)
-        gone_ns = life->gone_ns + book->guard_ms * MS;
+        gone_ns = life->gone_ns + model->guard_ms * MS;
     if (gone_ns < until_ns && gone_ns < death_ns && !earlier_key && !own_removal)
         death_ns = gone_ns;
     return death_ns;
@@ -133,14 +133,14 @@ static int by_turn(const void *a, const void *b)
 
 /* At the grant: the client says so, or it was seen, or its expiry tells that it had been set, which
  * an observer that is late sees all the same. */
-static bool was_there(const struct book *book, const struct holding *holding,
+static bool was_there(const struct model *model, const struct holding *holding,
                       const struct life *life)
 {
     int64_t held_ns = holding->lease.held_ns;
 
     return is_granted(holding, life->node) || life->seen_ns <= held_ns + JOIN_MS * MS ||
            (life->seen_ns <= held_ns + holding->ttl_ms * MS &&
-            clock_shows(book, life->node, held_ns) >= (life->when_ms - holding->ttl_ms) * MS);
+            clock_shows(model, life->node, held_ns) >= (life->when_ms - holding->ttl_ms) * MS);
 }
 
 /* The nodes holding at the grant or soon after: those seen, and those that said so. */
@@ -153,17 +153,17 @@ struct census {
 static struct census take_census(struct truth *truth, const struct holding *holding, size_t first,
                                  size_t end, bool unobserved_extensions)
 {
-    const struct book *book = truth->book;
+    const struct model *model = truth->model;
     struct census census = {0};
 
     for (size_t i = first; i < end; i++) {
-        const struct life *life = &book->lives.row[truth->order[i]];
-        const struct life *next = i + 1 < end ? &book->lives.row[truth->order[i + 1]] : NULL;
+        const struct life *life = &model->lives.row[truth->order[i]];
+        const struct life *next = i + 1 < end ? &model->lives.row[truth->order[i + 1]] : NULL;
         int64_t expiry_ms =
-            unobserved_extensions ? latest_expiry_ms(book, holding, life) : life->when_ms;
-        int64_t death_ns = death_of(book, holding, life, expiry_ms);
+            unobserved_extensions ? latest_expiry_ms(model, holding, life) : life->when_ms;
+        int64_t death_ns = death_of(model, holding, life, expiry_ms);
         uint64_t bit = UINT64_C(1) << (life->node - 1);
-        bool from_start = (census.seen & bit) == 0 && was_there(book, holding, life);
+        bool from_start = (census.seen & bit) == 0 && was_there(model, holding, life);
 
         census.seen |= bit;
         if (from_start)
@@ -182,7 +182,7 @@ static struct census take_census(struct truth *truth, const struct holding *hold
 static int64_t end_of_majority(const struct truth *truth, const struct census *census, int unseen,
                                int64_t held_ns)
 {
-    int enough = (int)(truth->book->nodes - truth->book->quorum) + 1;
+    int enough = (int)(truth->model->nodes - truth->model->quorum) + 1;
     int count = census->holding + unseen;
 
     for (size_t i = 0; i < census->turns && truth->turns[i].t <= held_ns; i++)
@@ -207,25 +207,25 @@ static int bits_of(uint64_t mask)
 static void judge_lease(struct truth *truth, struct holding *holding, bool certain)
 {
     struct lease *lease = &holding->lease;
-    struct book *book = truth->book;
+    struct model *model = truth->model;
     int64_t excess = lease->true_ns - lease->claimed_ns;
-    long index = (long)(holding - book->holdings.row);
+    long index = (long)(holding - model->holdings.row);
     bool broken = lease->true_ns < lease->until_ns;
-    unsigned group = book_group(book, lease->held_ns);
+    unsigned group = model_group(model, lease->held_ns);
     char faults[300];
 
     truth->tally.checked[group]++;
     truth->tally.found[group] += broken;
     if (broken)
-        book_violation(
-            book, 3,
+        model_violation(
+            model, 3,
             (struct place){
                 .t = lease->true_ns, .records = {lease->record, -1}, .leases = {index, -1}},
             "\"%s\": %s (try %" PRId64 ") claimed it for %.3f ms after others could have it%s",
-            lease->name, book->people.row[lease->worker].name->text, lease->number,
+            lease->name, model->people.row[lease->worker].name->text, lease->number,
             (double)(lease->until_ns - lease->true_ns) / (double)MS,
-            book_faults(book, lease->held_ns, lease->until_ns, faults, sizeof faults));
-    book->analysis.checkers[2].checked++;
+            model_faults(model, lease->held_ns, lease->until_ns, faults, sizeof faults));
+    model->analysis.checkers[2].checked++;
     /* An extension whose keys were let go before they were seen looks too short. */
     if (!certain ||
         (excess < 0 && !broken && holding->extended && lease->until_ns < lease->claimed_ns)) {
@@ -240,22 +240,22 @@ static void judge_lease(struct truth *truth, struct holding *holding, bool certa
  */
 static bool has_quorum(struct truth *truth, const struct holding *holding)
 {
-    struct book *book = truth->book;
+    struct model *model = truth->model;
     const struct lease *lease = &holding->lease;
-    const struct call *call = &book->calls.row[holding->call];
+    const struct call *call = &model->calls.row[holding->call];
 
-    if (call->answer_count == 0 || call->renewed || bits_of(holding->granted) >= (int)book->quorum)
+    if (call->answer_count == 0 || call->renewed || bits_of(holding->granted) >= (int)model->quorum)
         return true;
-    book->analysis.checkers[2].checked++;
-    truth->tally.checked[book_group(book, lease->held_ns)]++;
-    truth->tally.found[book_group(book, lease->held_ns)]++;
-    book_violation(book, 3,
-                   (struct place){.t = lease->held_ns,
-                                  .records = {lease->record, -1},
-                                  .leases = {(long)(holding - book->holdings.row), -1}},
-                   "\"%s\": %s (try %" PRId64 ") claims it with %d of the %u grants it needs",
-                   lease->name, book->people.row[lease->worker].name->text, lease->number,
-                   bits_of(holding->granted), book->quorum);
+    model->analysis.checkers[2].checked++;
+    truth->tally.checked[model_group(model, lease->held_ns)]++;
+    truth->tally.found[model_group(model, lease->held_ns)]++;
+    model_violation(model, 3,
+                    (struct place){.t = lease->held_ns,
+                                   .records = {lease->record, -1},
+                                   .leases = {(long)(holding - model->holdings.row), -1}},
+                    "\"%s\": %s (try %" PRId64 ") claims it with %d of the %u grants it needs",
+                    lease->name, model->people.row[lease->worker].name->text, lease->number,
+                    bits_of(holding->granted), model->quorum);
     return false;
 }
 
@@ -272,7 +272,7 @@ static void find_truth(struct truth *truth, struct holding *holding, size_t firs
 
     /* Those not seen can only make the truth earlier than it looks: still a proof if it is too
      * early, but no measurement. */
-    if (bits_of(census.seen) < (int)truth->book->quorum) {
+    if (bits_of(census.seen) < (int)truth->model->quorum) {
         truth->unmeasured++;
         return;
     }
@@ -303,45 +303,45 @@ static void report_group(struct truth *truth, unsigned group)
             truth->sorted[count++] = truth->excess[i].ns;
     if (count == 0)
         return;
-    book_metric(truth->book, group, (double)count, "c3.leases");
-    numbers_sort(truth->sorted, count);
+    model_metric(truth->model, group, (double)count, "c3.leases");
+    stats_sort(truth->sorted, count);
     for (size_t i = 0; i < sizeof points / sizeof points[0]; i++)
-        book_metric(truth->book, group,
-                    (double)numbers_percentile(truth->sorted, count, points[i].part) / (double)MS,
-                    "%s", points[i].name);
+        model_metric(truth->model, group,
+                     (double)stats_percentile(truth->sorted, count, points[i].part) / (double)MS,
+                     "%s", points[i].name);
 }
 
 static void report(struct truth *truth)
 {
-    struct book *book = truth->book;
+    struct model *model = truth->model;
 
-    book->analysis.checkers[2].ran = book->analysis.checkers[2].checked > 0;
-    if (book->holdings.count > 0)
-        book_metric(book, 0, (double)truth->unmeasured, "c3.unmeasured");
-    if (!book->analysis.checkers[2].ran)
+    model->analysis.checkers[2].ran = model->analysis.checkers[2].checked > 0;
+    if (model->holdings.count > 0)
+        model_metric(model, 0, (double)truth->unmeasured, "c3.unmeasured");
+    if (!model->analysis.checkers[2].ran)
         return;
-    book_metric(book, 0, (double)book->analysis.checkers[2].found, "c3.negative");
-    book_tally(book, &truth->tally, "c3.negative");
-    for (unsigned group = 0; group < book->group_count; group++)
+    model_metric(model, 0, (double)model->analysis.checkers[2].found, "c3.negative");
+    model_tally(model, &truth->tally, "c3.negative");
+    for (unsigned group = 0; group < model->group_count; group++)
         report_group(truth, group);
 }
 
-void check_truth(struct book *book)
+void check_truth(struct model *model)
 {
-    struct truth truth = {.book = book,
-                          .order = lives_in_order(book),
-                          .turns = table_take(2 * book->lives.count, sizeof(struct turn)),
-                          .excess = table_take(book->holdings.count, sizeof(struct excess)),
-                          .sorted = table_take(book->holdings.count, sizeof(int64_t))};
+    struct truth truth = {.model = model,
+                          .order = lives_in_order(model),
+                          .turns = table_take(2 * model->lives.count, sizeof(struct turn)),
+                          .excess = table_take(model->holdings.count, sizeof(struct excess)),
+                          .sorted = table_take(model->holdings.count, sizeof(int64_t))};
     size_t at = 0;
 
-    while (at < book->lives.count && book->lives.row[truth.order[at]].holding < 0)
+    while (at < model->lives.count && model->lives.row[truth.order[at]].holding < 0)
         at++;
-    for (size_t i = 0; i < book->holdings.count; i++) {
+    for (size_t i = 0; i < model->holdings.count; i++) {
         size_t first = at;
-        while (at < book->lives.count && book->lives.row[truth.order[at]].holding == (long)i)
+        while (at < model->lives.count && model->lives.row[truth.order[at]].holding == (long)i)
             at++;
-        find_truth(&truth, &book->holdings.row[i], first, at);
+        find_truth(&truth, &model->holdings.row[i], first, at);
     }
     report(&truth);
     free(truth.order);

@@ -14,7 +14,7 @@
 const char *verdict_name(enum verdict verdict)
 {
     switch (verdict) {
-    case VERDICT_EXPECTED:
+    case VERDICT_PASS:
         return "as expected";
     case VERDICT_UNSAFE:
         return "UNSAFE";
@@ -99,7 +99,7 @@ struct finding {
 
 static int rank(enum verdict verdict)
 {
-    static const int ranks[] = {[VERDICT_EXPECTED] = 0,
+    static const int ranks[] = {[VERDICT_PASS] = 0,
                                 [VERDICT_UNAVAILABLE] = 1,
                                 [VERDICT_INCONCLUSIVE] = 2,
                                 [VERDICT_UNSAFE] = 3};
@@ -163,22 +163,22 @@ static void judge_expectation(struct finding *finding, const struct expectation 
          told ? expectation->text : "");
 }
 
-static void judge_run(struct finding *finding, const struct book *book)
+static void judge_run(struct finding *finding, const struct model *model)
 {
-    if (book->broken)
-        find(finding, VERDICT_INCONCLUSIVE, "the harness: %s", book->first_error->text);
-    if (book->cut)
+    if (model->broken)
+        find(finding, VERDICT_INCONCLUSIVE, "the harness: %s", model->first_error->text);
+    if (model->cut)
         find(finding, VERDICT_INCONCLUSIVE, "the history ends in the middle of line %zu",
-             book->line);
-    else if (!book->ended)
+             model->line);
+    else if (!model->ended)
         find(finding, VERDICT_INCONCLUSIVE, "the history has no end");
-    else if (book->analysis.interrupted)
+    else if (model->analysis.interrupted)
         find(finding, VERDICT_INCONCLUSIVE, "the run was interrupted");
-    for (size_t i = 0; i < book->faults.count; i++)
-        if (!book->faults.row[i].verified)
+    for (size_t i = 0; i < model->faults.count; i++)
+        if (!model->faults.row[i].verified)
             find(finding, VERDICT_INCONCLUSIVE, "fault %" PRId64 " (%s) did not take effect",
-                 book->faults.row[i].number, book->faults.row[i].action);
-    if (book->holdings.count == 0)
+                 model->faults.row[i].number, model->faults.row[i].action);
+    if (model->holdings.count == 0)
         find(finding, VERDICT_INCONCLUSIVE, "no lock was acquired in the whole run");
 }
 
@@ -189,14 +189,14 @@ static void one_line(char *text)
             *text = ' ';
 }
 
-void judge(struct book *book)
+void judge(struct model *model)
 {
-    struct analysis *analysis = &book->analysis;
-    struct finding finding = {.verdict = VERDICT_EXPECTED};
+    struct analysis *analysis = &model->analysis;
+    struct finding finding = {.verdict = VERDICT_PASS};
 
-    if (!book->ended)
+    if (!model->ended)
         analysis->interrupted = true;
-    judge_run(&finding, book);
+    judge_run(&finding, model);
     for (size_t i = 0; i < analysis->expectation_count; i++) {
         compare(analysis, &analysis->expectations[i]);
         judge_expectation(&finding, &analysis->expectations[i]);

@@ -1,6 +1,6 @@
 /*
  * What takes the locks in a worker: our own client, or a peer, another program that speaks the line
- * protocol below. One thread at a time, but for cancel() and what locker_told is called from.
+ * protocol below. One thread at a time, but for cancel() and what client_event_fn is called from.
  *
  * The line protocol, on the peer's standard input and output; one answer line to each line:
  *   nodes URI...                        ok 0
@@ -42,31 +42,31 @@ struct outcome {
 };
 
 /* From a thread of the client: renewed, failing or lost. */
-typedef void locker_told(void *context, int64_t number, const char *event, int64_t deadline_ns);
+typedef void client_event_fn(void *context, int64_t number, const char *event, int64_t deadline_ns);
 
-struct locker;
+struct client;
 
 /* What both kinds of locks begin with. */
 struct hold {
-    struct locker *locker;
+    struct client *client;
     int64_t number; /* of the wish */
     char owner[LOCKER_OWNER_LEN + 1];
     int64_t fence;
 };
 
 /* What both kinds of lockers begin with: */
-struct locker {
-    const struct locker_kind *kind;
+struct client {
+    const struct client_kind *kind;
     char failure[LOCKER_TEXT_LEN]; /* not "": it can't go on */
 };
 
-struct locker_kind {
+struct client_kind {
     bool renews; /* heeds wish.renew */
-    void (*free)(struct locker *locker);
+    void (*free)(struct client *client);
     /* Connected to all nodes. */
-    bool (*ready)(struct locker *locker);
+    bool (*ready)(struct client *client);
     /* *hold is set if outcome->rc is "ok". */
-    void (*acquire)(struct locker *locker, const struct wish *wish, struct outcome *outcome,
+    void (*acquire)(struct client *client, const struct wish *wish, struct outcome *outcome,
                     struct hold **hold);
     void (*extend)(struct hold *hold, int64_t ttl_ms, struct outcome *outcome);
     /* Frees the hold in every case. */
@@ -76,16 +76,16 @@ struct locker_kind {
     int64_t (*deadline_ns)(const struct hold *hold); /* by history_now(); 0: not held */
     int (*margin)(const struct hold *hold);          /* -1: not held, or not known */
     /* Any thread: an acquire that waits, or comes later, returns "cancelled". NULL: it can't. */
-    void (*cancel)(struct locker *locker);
+    void (*cancel)(struct client *client);
     /* New references, for an actor's answers and the record "count"; NULL: it has none. */
-    json_t *(*health)(struct locker *locker);
-    json_t *(*init)(struct locker *locker, const json_t *command);
-    json_t *(*counters)(struct locker *locker);
+    json_t *(*health)(struct client *client);
+    json_t *(*init)(struct client *client, const json_t *command);
+    json_t *(*counters)(struct client *client);
 };
 
 /* The spec must outlive it. NULL: text. */
-struct locker *locker_own(const struct worker_spec *spec, locker_told *told, void *context,
-                          char *text, size_t size);
-struct locker *locker_peer(const struct worker_spec *spec, char *text, size_t size);
+struct client *libredlock_client(const struct worker_spec *spec, client_event_fn *told,
+                                 void *context, char *text, size_t size);
+struct client *external_client(const struct worker_spec *spec, char *text, size_t size);
 
 #endif

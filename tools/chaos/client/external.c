@@ -14,8 +14,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "chaos/history/history.h"
 #include "chaos/client/client.h"
+#include "chaos/history/history.h"
 #include "chaos/workload/line_reader.h"
 
 enum {
@@ -27,7 +27,7 @@ enum {
 };
 
 struct peer {
-    struct locker base;
+    struct client base;
     const struct worker_spec *spec;
     pid_t pid;
     int to; /* its standard input */
@@ -49,7 +49,7 @@ struct reply {
 
 static struct peer *peer_of(const struct hold *hold)
 {
-    return (struct peer *)hold->locker;
+    return (struct peer *)hold->client;
 }
 
 /* ---- asking --------------------------------------------------------------- */
@@ -181,10 +181,10 @@ static bool is_ok(bool answered, const struct reply *reply)
     return answered && strcmp(reply->word, "ok") == 0;
 }
 
-static void peer_acquire(struct locker *locker, const struct wish *wish, struct outcome *outcome,
+static void peer_acquire(struct client *client, const struct wish *wish, struct outcome *outcome,
                          struct hold **hold)
 {
-    struct peer *peer = (struct peer *)locker;
+    struct peer *peer = (struct peer *)client;
     struct peer_hold *made = calloc(1, sizeof *made);
     struct reply reply = {0};
     char command[LINE_LEN];
@@ -193,7 +193,7 @@ static void peer_acquire(struct locker *locker, const struct wish *wish, struct 
     if (made == NULL)
         return;
     outcome->text[0] = '\0';
-    made->base = (struct hold){.locker = locker, .number = wish->number};
+    made->base = (struct hold){.client = client, .number = wish->number};
     made->ttl_ms = wish->ttl_ms;
     (void)snprintf(command, sizeof command, "acquire %" PRId64 " %s %" PRId64 " %" PRId64 "\n",
                    wish->number, wish->name, wish->ttl_ms, wish->wait_ms);
@@ -248,23 +248,23 @@ static int peer_margin(const struct hold *hold)
     return -1;
 }
 
-static json_t *peer_nothing(struct locker *locker)
+static json_t *peer_nothing(struct client *client)
 {
-    (void)locker;
+    (void)client;
     return NULL;
 }
 
-static json_t *peer_init(struct locker *locker, const json_t *command)
+static json_t *peer_init(struct client *client, const json_t *command)
 {
     (void)command;
-    return peer_nothing(locker);
+    return peer_nothing(client);
 }
 
 /* ---- life ----------------------------------------------------------------- */
 
-static bool peer_ready(struct locker *locker)
+static bool peer_ready(struct client *client)
 {
-    (void)locker;
+    (void)client;
     return true;
 }
 
@@ -281,9 +281,9 @@ static void await_end(struct peer *peer)
     }
 }
 
-static void peer_free(struct locker *locker)
+static void peer_free(struct client *client)
 {
-    struct peer *peer = (struct peer *)locker;
+    struct peer *peer = (struct peer *)client;
 
     if (peer->to >= 0) {
         (void)lines_write(peer->to, "quit\n", 5);
@@ -355,7 +355,7 @@ static bool tell_nodes(struct peer *peer)
     return false;
 }
 
-static const struct locker_kind peer_kind = {.renews = false,
+static const struct client_kind peer_kind = {.renews = false,
                                              .free = peer_free,
                                              .ready = peer_ready,
                                              .acquire = peer_acquire,
@@ -370,7 +370,7 @@ static const struct locker_kind peer_kind = {.renews = false,
                                              .init = peer_init,
                                              .counters = peer_nothing};
 
-struct locker *locker_peer(const struct worker_spec *spec, char *text, size_t size)
+struct client *external_client(const struct worker_spec *spec, char *text, size_t size)
 {
     struct peer *peer = calloc(1, sizeof *peer);
 

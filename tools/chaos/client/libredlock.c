@@ -7,16 +7,16 @@
 #include <string.h>
 #include <time.h>
 
-#include "chaos/history/history.h"
 #include "chaos/client/client.h"
+#include "chaos/history/history.h"
 #include "redlock.h"
 #include "redlock_admin.h"
 
 struct own {
-    struct locker base;
+    struct client base;
     const struct worker_spec *spec;
     redlock_client *client;
-    locker_told *told;
+    client_event_fn *told;
     void *context;
     clockid_t clock; /* of the library */
     pthread_mutex_t mutex;
@@ -34,7 +34,7 @@ struct own_hold {
 
 static struct own *own_of(const struct hold *hold)
 {
-    return (struct own *)hold->locker;
+    return (struct own *)hold->client;
 }
 
 static redlock_lock *lock_of(const struct hold *hold)
@@ -192,9 +192,9 @@ static void set_waiting(struct own *own, redlock_cancel_handle *cancel)
     pthread_mutex_unlock(&own->mutex);
 }
 
-static void own_cancel(struct locker *locker)
+static void own_cancel(struct client *client)
 {
-    struct own *own = (struct own *)locker;
+    struct own *own = (struct own *)client;
 
     pthread_mutex_lock(&own->mutex);
     own->cancelled = true;
@@ -219,7 +219,7 @@ static struct own_hold *new_hold(struct own *own, const struct wish *wish)
         return NULL;
     }
     (void)sem_init(&hold->closed, 0, 0);
-    hold->base = (struct hold){.locker = &own->base, .number = wish->number};
+    hold->base = (struct hold){.client = &own->base, .number = wish->number};
     return hold;
 }
 
@@ -243,10 +243,10 @@ static int acquire(struct own *own, const struct wish *wish, struct own_hold *ma
     return rc == REDLOCK_TIMED_OUT ? error.cause : rc;
 }
 
-static void own_acquire(struct locker *locker, const struct wish *wish, struct outcome *outcome,
+static void own_acquire(struct client *client, const struct wish *wish, struct outcome *outcome,
                         struct hold **hold)
 {
-    struct own *own = (struct own *)locker;
+    struct own *own = (struct own *)client;
     struct own_hold *made = new_hold(own, wish);
     uint64_t attempts = attempts_of(own);
     redlock_lock *lock = NULL;
@@ -321,9 +321,9 @@ static const char *standing_name(redlock_eligibility standing)
     return (size_t)standing < sizeof names / sizeof names[0] ? names[standing] : "?";
 }
 
-static json_t *own_health(struct locker *locker)
+static json_t *own_health(struct client *client)
 {
-    const struct own *own = (const struct own *)locker;
+    const struct own *own = (const struct own *)client;
     size_t count = own->spec->node_count;
     redlock_node_health *nodes = calloc(count, sizeof *nodes);
     json_t *list = json_array();
@@ -351,9 +351,9 @@ static const char *reason_of(const redlock_node_result *results, size_t count)
     return "";
 }
 
-static json_t *own_init(struct locker *locker, const json_t *command)
+static json_t *own_init(struct client *client, const json_t *command)
 {
-    const struct own *own = (const struct own *)locker;
+    const struct own *own = (const struct own *)client;
     redlock_node_result results[SPEC_NODES] = {0};
     const json_t *leases_out = json_object_get(command, "no_leases_out");
     redlock_error error = REDLOCK_ERROR_WITH_NODES(results, SPEC_NODES);
@@ -387,12 +387,12 @@ static const struct {
                 {"leases", offsetof(redlock_stats, leases)},
                 {"cleanups", offsetof(redlock_stats, cleanups)}};
 
-static json_t *own_counters(struct locker *locker)
+static json_t *own_counters(struct client *client)
 {
     redlock_stats stats = {.size = sizeof stats};
     json_t *json = json_object();
 
-    (void)redlock_stats_get(((struct own *)locker)->client, &stats);
+    (void)redlock_stats_get(((struct own *)client)->client, &stats);
     for (size_t i = 0; i < sizeof counters / sizeof counters[0]; i++) {
         uint64_t value;
         memcpy(&value, (const char *)&stats + counters[i].offset, sizeof value);
@@ -403,9 +403,9 @@ static json_t *own_counters(struct locker *locker)
 
 /* ---- life ----------------------------------------------------------------- */
 
-static bool own_ready(struct locker *locker)
+static bool own_ready(struct client *client)
 {
-    const struct own *own = (const struct own *)locker;
+    const struct own *own = (const struct own *)client;
     redlock_node_health nodes[SPEC_NODES] = {0};
     size_t count = redlock_health(own->client, nodes, SPEC_NODES), ready = 0;
 
@@ -414,9 +414,9 @@ static bool own_ready(struct locker *locker)
     return ready == count;
 }
 
-static void own_free(struct locker *locker)
+static void own_free(struct client *client)
 {
-    struct own *own = (struct own *)locker;
+    struct own *own = (struct own *)client;
 
     redlock_client_free(own->client);
     (void)pthread_mutex_destroy(&own->mutex);
@@ -444,7 +444,7 @@ static int new_client(const struct worker_spec *spec, redlock_client **client, c
     return error.code;
 }
 
-static const struct locker_kind own_kind = {.renews = true,
+static const struct client_kind own_kind = {.renews = true,
                                             .free = own_free,
                                             .ready = own_ready,
                                             .acquire = own_acquire,
@@ -459,8 +459,8 @@ static const struct locker_kind own_kind = {.renews = true,
                                             .init = own_init,
                                             .counters = own_counters};
 
-struct locker *locker_own(const struct worker_spec *spec, locker_told *told, void *context,
-                          char *text, size_t size)
+struct client *libredlock_client(const struct worker_spec *spec, client_event_fn *told,
+                                 void *context, char *text, size_t size)
 {
     struct own *own = calloc(1, sizeof *own);
     int rc;

@@ -15,6 +15,7 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 
+#include "chaos/workload/worker.h"
 #include "lock/claim.h"
 #include "lock/lease.h"
 #include "membership/member.h"
@@ -22,7 +23,6 @@
 #include "proto/command.h"
 #include "proto/fence.h"
 #include "proto/server_info.h"
-#include "chaos/workload/worker.h"
 
 enum {
     EXIT_USAGE = 64

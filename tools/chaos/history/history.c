@@ -61,7 +61,7 @@ static void write_locked(struct history *history, const json_t *record)
         history->error = errno != 0 ? errno : EIO;
 }
 
-void history_put(struct history *history, json_t *record)
+void history_append(struct history *history, json_t *record)
 {
     int64_t now = history_now();
     json_t *numbered;

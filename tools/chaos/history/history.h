@@ -59,7 +59,7 @@ struct history;
 struct history *history_create(const char *path);
 
 /* Any thread. Takes the record over; gives it "i", and "t" if it has none. */
-void history_put(struct history *history, json_t *record);
+void history_append(struct history *history, json_t *record);
 
 /* Called with each record, by whoever puts it, one at a time. Set before the first. */
 typedef void history_listener(void *context, const json_t *record);

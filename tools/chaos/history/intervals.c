@@ -11,10 +11,10 @@
 
 /* ---- workers and calls ------------------------------------------------------ */
 
-static bool all_declared(struct book *book, char *text, size_t text_size)
+static bool all_declared(struct model *model, char *text, size_t text_size)
 {
-    for (size_t i = 0; i < book->people.count; i++) {
-        const struct person *person = &book->people.row[i];
+    for (size_t i = 0; i < model->people.count; i++) {
+        const struct person *person = &model->people.row[i];
         if (!person->declared) {
             (void)snprintf(text, text_size,
                            "record %" PRId64 ": worker \"%.60s\" has no record of its own",
@@ -65,16 +65,16 @@ static void complete(struct call *invoke, const struct call *half)
     *invoke = whole;
 }
 
-static bool pair_calls(struct book *book, char *text, size_t text_size)
+static bool pair_calls(struct model *model, char *text, size_t text_size)
 {
     size_t kept = 0;
 
-    TABLE_SORT(&book->calls, by_try_and_time);
-    for (size_t i = 0; i < book->calls.count; i++) {
-        const struct call *half = &book->calls.row[i];
-        struct call *last = kept > 0 ? &book->calls.row[kept - 1] : NULL;
+    TABLE_SORT(&model->calls, by_try_and_time);
+    for (size_t i = 0; i < model->calls.count; i++) {
+        const struct call *half = &model->calls.row[i];
+        struct call *last = kept > 0 ? &model->calls.row[kept - 1] : NULL;
         if (!half->is_return) {
-            book->calls.row[kept++] = *half;
+            model->calls.row[kept++] = *half;
         } else if (answers_to(last, half)) {
             complete(last, half);
         } else {
@@ -83,24 +83,24 @@ static bool pair_calls(struct book *book, char *text, size_t text_size)
             return false;
         }
     }
-    book->calls.count = kept;
+    model->calls.count = kept;
     return true;
 }
 
-static void list_attempts(struct book *book)
+static void list_attempts(struct model *model)
 {
-    for (size_t i = 0; i < book->calls.count; i++) {
-        const struct call *call = &book->calls.row[i];
-        const char *role = book->people.row[call->worker].role->text;
+    for (size_t i = 0; i < model->calls.count; i++) {
+        const struct call *call = &model->calls.row[i];
+        const char *role = model->people.row[call->worker].role->text;
         if (call->op != OP_ACQUIRE || call->returned_ns == NEVER)
             continue;
         if (strcmp(role, "prober") == 0)
-            *TABLE_ADD(&book->probes) = (struct probe){.worker = call->worker,
-                                                       .begin_ns = call->invoked_ns,
-                                                       .end_ns = call->returned_ns,
-                                                       .ok = call->ok};
+            *TABLE_ADD(&model->probes) = (struct probe){.worker = call->worker,
+                                                        .begin_ns = call->invoked_ns,
+                                                        .end_ns = call->returned_ns,
+                                                        .ok = call->ok};
         else if (strcmp(role, "contender") == 0)
-            *TABLE_ADD(&book->points) =
+            *TABLE_ADD(&model->points) =
                 (struct point){.t = call->invoked_ns,
                                .latency_ns = call->returned_ns - call->invoked_ns,
                                .ok = call->ok};
@@ -133,35 +133,35 @@ static int by_turn(const void *a, const void *b)
     return order != 0 ? order : order_of(x->i, y->i);
 }
 
-static void arrange_phases(struct book *book)
+static void arrange_phases(struct model *model)
 {
-    TABLE_SORT(&book->turns, by_turn);
-    for (size_t i = 0; i < book->turns.count; i++) {
-        const struct phase_row *row = &book->turns.row[i];
-        bool last = i + 1 == book->turns.count;
+    TABLE_SORT(&model->turns, by_turn);
+    for (size_t i = 0; i < model->turns.count; i++) {
+        const struct phase_row *row = &model->turns.row[i];
+        bool last = i + 1 == model->turns.count;
         if (strcmp(row->name->text, "end") == 0)
             continue;
-        *TABLE_ADD(&book->phases) =
+        *TABLE_ADD(&model->phases) =
             (struct phase){.name = (char *)(uintptr_t)row->name->text,
                            .begin_ns = row->t,
-                           .end_ns = last ? book->analysis.end_ns : book->turns.row[i + 1].t};
+                           .end_ns = last ? model->analysis.end_ns : model->turns.row[i + 1].t};
     }
 }
 
-unsigned book_group(const struct book *book, int64_t t)
+unsigned model_group(const struct model *model, int64_t t)
 {
-    size_t low = 0, high = book->turns.count;
+    size_t low = 0, high = model->turns.count;
 
     while (low < high) { /* the last turn that is not after t */
         size_t middle = low + (high - low) / 2;
-        if (book->turns.row[middle].t <= t)
+        if (model->turns.row[middle].t <= t)
             low = middle + 1;
         else
             high = middle;
     }
-    if (low == 0 || strcmp(book->turns.row[low - 1].name->text, "end") == 0)
+    if (low == 0 || strcmp(model->turns.row[low - 1].name->text, "end") == 0)
         return 0;
-    return book->turns.row[low - 1].group;
+    return model->turns.row[low - 1].group;
 }
 
 /* ---- faults ----------------------------------------------------------------- */
@@ -176,45 +176,46 @@ static int by_fault(const void *a, const void *b)
     return order_of(x->i, y->i);
 }
 
-static struct fault fault_of(const struct book *book, const struct fault_half *half)
+static struct fault fault_of(const struct model *model, const struct fault_half *half)
 {
     return (struct fault){.number = half->number,
                           .action = (char *)(uintptr_t)half->action->text,
                           .text = (char *)(uintptr_t)half->text->text,
                           .nodes = half->nodes,
                           .begin_ns = half->t,
-                          .end_ns = half->stop ? half->t : book->analysis.end_ns,
+                          .end_ns = half->stop ? half->t : model->analysis.end_ns,
                           .verified = half->verified};
 }
 
-static void add_freeze(struct book *book, const struct fault_half *half, const struct fault *fault)
+static void add_freeze(struct model *model, const struct fault_half *half,
+                       const struct fault *fault)
 {
     if (strcmp(fault->action, "freeze-worker") != 0)
         return;
-    *TABLE_ADD(&book->freezes) = (struct freeze){
+    *TABLE_ADD(&model->freezes) = (struct freeze){
         .worker = half->frozen != NULL && half->frozen->worker >= 0 ? half->frozen->worker : -1,
         .begin_ns = fault->begin_ns,
         .end_ns = fault->end_ns};
 }
 
-static void arrange_faults(struct book *book)
+static void arrange_faults(struct model *model)
 {
-    const struct fault_half *rows = book->halves.row;
+    const struct fault_half *rows = model->halves.row;
     size_t i = 0;
 
-    TABLE_SORT(&book->halves, by_fault);
-    while (i < book->halves.count) {
+    TABLE_SORT(&model->halves, by_fault);
+    while (i < model->halves.count) {
         const struct fault_half *first = &rows[i++];
-        struct fault fault = fault_of(book, first);
+        struct fault fault = fault_of(model, first);
         /* The same number may start again after its stop: another fault. */
-        if (!first->stop && i < book->halves.count && rows[i].number == first->number &&
+        if (!first->stop && i < model->halves.count && rows[i].number == first->number &&
             rows[i].stop) {
             fault.end_ns = rows[i].t;
             fault.verified = fault.verified && rows[i].verified;
             i++;
         }
-        add_freeze(book, first, &fault);
-        *TABLE_ADD(&book->faults) = fault;
+        add_freeze(model, first, &fault);
+        *TABLE_ADD(&model->faults) = fault;
     }
 }
 
@@ -236,22 +237,22 @@ static const char *standing(enum state state)
     return state == STATE_DOWN ? "down" : state == STATE_FROZEN ? "frozen" : NULL;
 }
 
-static void arrange_changes(struct book *book)
+static void arrange_changes(struct model *model)
 {
     const struct change *open = NULL;
 
-    TABLE_SORT(&book->changes, by_change);
-    for (size_t i = 0; i <= book->changes.count; i++) {
-        const struct change *change = i < book->changes.count ? &book->changes.row[i] : NULL;
+    TABLE_SORT(&model->changes, by_change);
+    for (size_t i = 0; i <= model->changes.count; i++) {
+        const struct change *change = i < model->changes.count ? &model->changes.row[i] : NULL;
         bool same = open != NULL && change != NULL && change->node == open->node;
         if (change != NULL && same && (change->state == STATE_CUT || change->state == open->state))
             continue; /* says nothing about its life, or nothing new */
         if (open != NULL)
-            *TABLE_ADD(&book->spans) =
-                (struct span){.node = open->node,
-                              .what = standing(open->state),
-                              .begin_ns = open->t,
-                              .end_ns = change != NULL && same ? change->t : book->analysis.end_ns};
+            *TABLE_ADD(&model->spans) = (struct span){
+                .node = open->node,
+                .what = standing(open->state),
+                .begin_ns = open->t,
+                .end_ns = change != NULL && same ? change->t : model->analysis.end_ns};
         open = change != NULL && standing(change->state) != NULL ? change : NULL;
     }
 }
@@ -265,16 +266,16 @@ static int by_node_and_begin(const void *a, const void *b)
 }
 
 /* Nobody tells when a node's vote counts again; while it doesn't, each answer says so. */
-static void arrange_barred(struct book *book)
+static void arrange_barred(struct model *model)
 {
     TABLE(struct span) barred = {0};
     struct span *last = NULL;
 
-    for (size_t i = 0; i < book->calls.count; i++) {
-        const struct call *call = &book->calls.row[i];
+    for (size_t i = 0; i < model->calls.count; i++) {
+        const struct call *call = &model->calls.row[i];
         for (size_t k = call->answers; k < call->answers + call->answer_count; k++) {
-            const struct answer *answer = &book->answers.row[k];
-            if (strcmp(book->votes.word[answer->vote]->text, "ineligible") == 0)
+            const struct answer *answer = &model->answers.row[k];
+            if (strcmp(model->votes.word[answer->vote]->text, "ineligible") == 0)
                 *TABLE_ADD(&barred) = (struct span){.node = answer->node,
                                                     .what = "barred",
                                                     .begin_ns = call->invoked_ns,
@@ -288,7 +289,7 @@ static void arrange_barred(struct book *book)
             last->end_ns = span->end_ns > last->end_ns ? span->end_ns : last->end_ns;
             continue;
         }
-        last = TABLE_ADD(&book->spans);
+        last = TABLE_ADD(&model->spans);
         *last = *span;
     }
     free(barred.row);
@@ -307,16 +308,16 @@ static int by_piece(const void *a, const void *b)
     return order_of(x->i, y->i);
 }
 
-static void arrange_clocks(struct book *book)
+static void arrange_clocks(struct model *model)
 {
     const struct piece *first = NULL;
 
-    TABLE_SORT(&book->pieces, by_piece);
-    for (size_t i = 0; i < book->pieces.count; i++) {
-        const struct piece *piece = &book->pieces.row[i];
+    TABLE_SORT(&model->pieces, by_piece);
+    for (size_t i = 0; i < model->pieces.count; i++) {
+        const struct piece *piece = &model->pieces.row[i];
         if (first == NULL || first->node != piece->node)
             first = piece;
-        *TABLE_ADD(&book->offsets) = (struct offset){
+        *TABLE_ADD(&model->offsets) = (struct offset){
             .node = piece->node,
             .t = piece->from_ns,
             .offset_ns = (piece->wall_ns - first->wall_ns) - (piece->from_ns - first->from_ns),
@@ -326,18 +327,18 @@ static void arrange_clocks(struct book *book)
 
 /* ---- all -------------------------------------------------------------------- */
 
-bool book_arrange(struct book *book, char *text, size_t text_size)
+bool model_arrange(struct model *model, char *text, size_t text_size)
 {
-    if (!all_declared(book, text, text_size) || !pair_calls(book, text, text_size))
+    if (!all_declared(model, text, text_size) || !pair_calls(model, text, text_size))
         return false;
-    list_attempts(book);
-    TABLE_SORT(&book->probes, by_begin);
-    TABLE_SORT(&book->points, by_moment);
-    arrange_phases(book);
-    arrange_faults(book);
-    arrange_changes(book);
-    arrange_barred(book);
-    arrange_clocks(book);
-    book_leases(book);
+    list_attempts(model);
+    TABLE_SORT(&model->probes, by_begin);
+    TABLE_SORT(&model->points, by_moment);
+    arrange_phases(model);
+    arrange_faults(model);
+    arrange_changes(model);
+    arrange_barred(model);
+    arrange_clocks(model);
+    model_leases(model);
     return true;
 }

@@ -32,13 +32,13 @@ struct pieces {
     size_t count;
 };
 
-static size_t first_piece(const struct book *book, unsigned node)
+static size_t first_piece(const struct model *model, unsigned node)
 {
-    size_t low = 0, high = book->pieces.count;
+    size_t low = 0, high = model->pieces.count;
 
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        if (book->pieces.row[middle].node < node)
+        if (model->pieces.row[middle].node < node)
             low = middle + 1;
         else
             high = middle;
@@ -46,11 +46,11 @@ static size_t first_piece(const struct book *book, unsigned node)
     return low;
 }
 
-static struct pieces pieces_of(const struct book *book, unsigned node)
+static struct pieces pieces_of(const struct model *model, unsigned node)
 {
-    size_t begin = first_piece(book, node), end = first_piece(book, node + 1);
+    size_t begin = first_piece(model, node), end = first_piece(model, node + 1);
 
-    return (struct pieces){.row = book->pieces.row + begin, .count = end - begin};
+    return (struct pieces){.row = model->pieces.row + begin, .count = end - begin};
 }
 
 static wide shown_by(const struct piece *piece, int64_t t)
@@ -76,11 +76,11 @@ static size_t piece_at(struct pieces pieces, int64_t t)
 }
 
 /* Without a word of it a node's clock is the machine's. */
-static struct pieces known_pieces(const struct book *book, unsigned node, struct piece *plain)
+static struct pieces known_pieces(const struct model *model, unsigned node, struct piece *plain)
 {
-    struct pieces pieces = pieces_of(book, node);
+    struct pieces pieces = pieces_of(model, node);
 
-    *plain = (struct piece){.node = node, .from_ns = book->run_ns, .wall_ns = book->wall_ns};
+    *plain = (struct piece){.node = node, .from_ns = model->run_ns, .wall_ns = model->wall_ns};
     return pieces.count > 0 ? pieces : (struct pieces){.row = plain, .count = 1};
 }
 
@@ -89,10 +89,10 @@ static int64_t clamped(wide value)
     return value > TIME_MAX ? TIME_MAX : value < -TIME_MAX ? -TIME_MAX : (int64_t)value;
 }
 
-int64_t clock_shows(const struct book *book, unsigned node, int64_t t)
+int64_t clock_shows(const struct model *model, unsigned node, int64_t t)
 {
     struct piece plain;
-    struct pieces pieces = known_pieces(book, node, &plain);
+    struct pieces pieces = known_pieces(model, node, &plain);
 
     return clamped(shown_by(&pieces.row[piece_at(pieces, t)], t));
 }
@@ -111,11 +111,11 @@ static int64_t reached_in(const struct piece *piece, int64_t from, int64_t wall_
     return t > TIME_MAX ? NEVER : t < from ? from : (int64_t)t;
 }
 
-int64_t clock_reaches(const struct book *book, unsigned node, int64_t from, int64_t when_ms,
+int64_t clock_reaches(const struct model *model, unsigned node, int64_t from, int64_t when_ms,
                       int64_t horizon)
 {
     struct piece plain;
-    struct pieces pieces = known_pieces(book, node, &plain);
+    struct pieces pieces = known_pieces(model, node, &plain);
     size_t i = piece_at(pieces, from);
 
     for (;; i++) {
@@ -169,22 +169,22 @@ static int by_release(const void *a, const void *b)
     return order != 0 ? order : order_of(x->t, y->t);
 }
 
-static void find_sources(const struct book *book, struct sources *sources)
+static void find_sources(const struct model *model, struct sources *sources)
 {
-    sources->origins = table_take(book->calls.count, sizeof *sources->origins);
-    sources->releases = table_take(book->holdings.count, sizeof *sources->releases);
-    for (size_t i = 0; i < book->calls.count; i++) {
-        const struct call *call = &book->calls.row[i];
-        if (call->op == OP_ACQUIRE && call->owner != book->empty)
+    sources->origins = table_take(model->calls.count, sizeof *sources->origins);
+    sources->releases = table_take(model->holdings.count, sizeof *sources->releases);
+    for (size_t i = 0; i < model->calls.count; i++) {
+        const struct call *call = &model->calls.row[i];
+        if (call->op == OP_ACQUIRE && call->owner != model->empty)
             sources->origins[sources->origin_count++] = (struct origin){
                 .name = call->name,
                 .owner = call->owner,
                 .asked_ns = call->invoked_ns,
                 .call = (long)i,
-                .holding = call->ok ? book_holding(book, call->worker, call->number) : -1};
+                .holding = call->ok ? model_holding(model, call->worker, call->number) : -1};
     }
-    for (size_t i = 0; i < book->holdings.count; i++) {
-        const struct holding *holding = &book->holdings.row[i];
+    for (size_t i = 0; i < model->holdings.count; i++) {
+        const struct holding *holding = &model->holdings.row[i];
         if (holding->release_ns != NEVER)
             sources->releases[sources->release_count++] =
                 (struct release){.name = holding->name, .t = holding->release_ns, .holding = i};
@@ -213,7 +213,7 @@ static const struct origin *origin_of(const struct sources *sources, const struc
 }
 
 /* A lease of another owner, released just before, whose key this removal may have been. */
-static bool explained(struct book *book, const struct sources *sources, const struct mark *mark,
+static bool explained(struct model *model, const struct sources *sources, const struct mark *mark,
                       const struct life *life)
 {
     struct release wanted = {.name = mark->name, .t = mark->t};
@@ -229,7 +229,7 @@ static bool explained(struct book *book, const struct sources *sources, const st
     }
     for (size_t looked = 0; low > 0 && looked < RELEASES_MAX; looked++) {
         const struct release *release = &sources->releases[--low];
-        struct holding *holding = &book->holdings.row[release->holding];
+        struct holding *holding = &model->holdings.row[release->holding];
         if (release->name != mark->name || release->t < mark->t - OBSERVER_MS * MS)
             return false;
         if ((long)release->holding == life->holding || (holding->granted & bit) == 0 ||
@@ -250,7 +250,7 @@ struct births {
 };
 
 /* Of one name at one node, so far. */
-struct scene {
+struct run {
     const struct sources *sources;
     struct births births; /* of this node */
     size_t current;       /* index of a life */
@@ -281,40 +281,40 @@ static int64_t amnesia(struct births births, const struct life *life)
     return birth != NULL ? birth->t : NEVER;
 }
 
-static bool released_by(const struct book *book, const struct life *life, int64_t t)
+static bool released_by(const struct model *model, const struct life *life, int64_t t)
 {
-    return life->holding >= 0 && book->holdings.row[life->holding].release_ns <= t;
+    return life->holding >= 0 && model->holdings.row[life->holding].release_ns <= t;
 }
 
-static void credit(struct book *book, const struct life *life)
+static void credit(struct model *model, const struct life *life)
 {
     if (life->holding >= 0)
-        book->holdings.row[life->holding].credited |= UINT64_C(1) << (life->node - 1);
+        model->holdings.row[life->holding].credited |= UINT64_C(1) << (life->node - 1);
 }
 
-static void begin_life(struct book *book, struct scene *scene, const struct mark *mark)
+static void begin_life(struct model *model, struct run *run, const struct mark *mark)
 {
-    const struct origin *origin = origin_of(scene->sources, mark);
+    const struct origin *origin = origin_of(run->sources, mark);
 
-    scene->current = book->lives.count;
-    scene->any = true;
-    *TABLE_ADD(&book->lives) = (struct life){.node = mark->node,
-                                             .name = mark->name,
-                                             .owner = mark->owner,
-                                             .holding = origin != NULL ? origin->holding : -1,
-                                             .call = origin != NULL ? origin->call : -1,
-                                             .seen_ns = mark->t,
-                                             .i = mark->i,
-                                             .when_ms = mark->when_ms,
-                                             .renewed_ns = mark->t,
-                                             .gone_ns = NEVER};
+    run->current = model->lives.count;
+    run->any = true;
+    *TABLE_ADD(&model->lives) = (struct life){.node = mark->node,
+                                              .name = mark->name,
+                                              .owner = mark->owner,
+                                              .holding = origin != NULL ? origin->holding : -1,
+                                              .call = origin != NULL ? origin->call : -1,
+                                              .seen_ns = mark->t,
+                                              .i = mark->i,
+                                              .when_ms = mark->when_ms,
+                                              .renewed_ns = mark->t,
+                                              .gone_ns = NEVER};
 }
 
 /* The same owner's key again: is it another life? */
-static bool is_new_life(const struct book *book, const struct scene *scene, struct life *life,
+static bool is_new_life(const struct model *model, const struct run *run, struct life *life,
                         const struct mark *mark)
 {
-    int64_t lost_ns = amnesia(scene->births, life), expired_ns;
+    int64_t lost_ns = amnesia(run->births, life), expired_ns;
 
     if (life->gone_ns != NEVER) {
         if (mark->when_ms > life->when_ms)
@@ -327,14 +327,14 @@ static bool is_new_life(const struct book *book, const struct scene *scene, stru
         life->gone_ns = lost_ns;
         return true;
     }
-    expired_ns = clock_reaches(book, life->node, life->seen_ns, life->when_ms, mark->t);
+    expired_ns = clock_reaches(model, life->node, life->seen_ns, life->when_ms, mark->t);
     return mark->when_ms > life->when_ms && expired_ns < mark->t - OBSERVER_MS * MS;
 }
 
-static void replace(struct book *book, struct scene *scene, struct life *life,
+static void replace(struct model *model, struct run *run, struct life *life,
                     const struct mark *mark)
 {
-    int64_t lost_ns = amnesia(scene->births, life);
+    int64_t lost_ns = amnesia(run->births, life);
 
     if (life->gone_ns != NEVER)
         return;
@@ -342,22 +342,22 @@ static void replace(struct book *book, struct scene *scene, struct life *life,
         life->gone_ns = lost_ns;
         return;
     }
-    if (clock_reaches(book, life->node, life->seen_ns, life->when_ms, mark->t) <= mark->t)
+    if (clock_reaches(model, life->node, life->seen_ns, life->when_ms, mark->t) <= mark->t)
         return; /* by its ttl */
     life->gone_ns = mark->t;
     life->removed = true;
-    credit(book, life);
-    scene->owed++;
-    scene->owed_until = mark->t + OBSERVER_MS * MS;
+    credit(model, life);
+    run->owed++;
+    run->owed_until = mark->t + OBSERVER_MS * MS;
 }
 
-static void see_key(struct book *book, struct scene *scene, const struct mark *mark)
+static void see_key(struct model *model, struct run *run, const struct mark *mark)
 {
-    struct life *life = scene->any ? &book->lives.row[scene->current] : NULL;
+    struct life *life = run->any ? &model->lives.row[run->current] : NULL;
 
     if (life != NULL && life->owner == mark->owner) {
-        if (is_new_life(book, scene, life, mark)) {
-            begin_life(book, scene, mark);
+        if (is_new_life(model, run, life, mark)) {
+            begin_life(model, run, mark);
         } else if (mark->when_ms > life->when_ms) {
             life->when_ms = mark->when_ms;
             life->renewed_ns = mark->t;
@@ -365,30 +365,30 @@ static void see_key(struct book *book, struct scene *scene, const struct mark *m
         return;
     }
     if (life != NULL)
-        replace(book, scene, life, mark);
-    begin_life(book, scene, mark);
+        replace(model, run, life, mark);
+    begin_life(model, run, mark);
 }
 
-static void see_gone(struct book *book, struct scene *scene, const struct mark *mark)
+static void see_gone(struct model *model, struct run *run, const struct mark *mark)
 {
-    struct life *life = scene->any ? &book->lives.row[scene->current] : NULL;
+    struct life *life = run->any ? &model->lives.row[run->current] : NULL;
     bool own;
 
     if (life == NULL || life->gone_ns != NEVER || mark->kind == MARK_EXPIRED)
         return; /* that one is known from the clock */
-    if (mark->owner != book->empty && mark->owner == life->owner)
+    if (mark->owner != model->empty && mark->owner == life->owner)
         return; /* it is still there: that was another's, before it */
     if (mark->kind == MARK_DEL) {
-        own = released_by(book, life, mark->t);
-        if (!own && scene->owed > 0 && mark->t <= scene->owed_until) {
-            scene->owed--;
+        own = released_by(model, life, mark->t);
+        if (!own && run->owed > 0 && mark->t <= run->owed_until) {
+            run->owed--;
             return;
         }
-        scene->owed = 0;
-        if (!own && explained(book, scene->sources, mark, life))
+        run->owed = 0;
+        if (!own && explained(model, run->sources, mark, life))
             return;
         if (own)
-            credit(book, life);
+            credit(model, life);
         life->removed = true;
     }
     life->gone_ns = mark->t;
@@ -406,16 +406,16 @@ static int by_place(const void *a, const void *b)
     return order_of(x->i, y->i);
 }
 
-static struct births find_births(const struct book *book, struct change *room)
+static struct births find_births(const struct model *model, struct change *room)
 {
     size_t count = 0;
 
-    for (size_t i = 0; i < book->changes.count; i++)
-        if (book->changes.row[i].state == STATE_UP && !book->changes.row[i].kept) {
-            const struct change *before = i > 0 ? &book->changes.row[i - 1] : NULL;
+    for (size_t i = 0; i < model->changes.count; i++)
+        if (model->changes.row[i].state == STATE_UP && !model->changes.row[i].kept) {
+            const struct change *before = i > 0 ? &model->changes.row[i - 1] : NULL;
 
-            room[count] = book->changes.row[i];
-            room[count++].restart = before != NULL && before->node == book->changes.row[i].node &&
+            room[count] = model->changes.row[i];
+            room[count++].restart = before != NULL && before->node == model->changes.row[i].node &&
                                     before->state == STATE_DOWN;
         }
     return (struct births){.row = room, .count = count};
@@ -443,10 +443,10 @@ static struct births births_of(struct births all, unsigned node)
 }
 
 /* Lives that no later word has ended, end with the next loss of data. */
-static void end_with_data(struct book *book, struct births all)
+static void end_with_data(struct model *model, struct births all)
 {
-    for (size_t i = 0; i < book->lives.count; i++) {
-        struct life *life = &book->lives.row[i];
+    for (size_t i = 0; i < model->lives.count; i++) {
+        struct life *life = &model->lives.row[i];
         const struct change *birth = first_amnesia(births_of(all, life->node), life);
 
         if (birth != NULL && birth->t < life->gone_ns) {
@@ -457,33 +457,33 @@ static void end_with_data(struct book *book, struct births all)
     }
 }
 
-static void see_marks(struct book *book, const struct sources *sources, struct births all)
+static void see_marks(struct model *model, const struct sources *sources, struct births all)
 {
     const struct mark *last = NULL;
-    struct scene scene = {.sources = sources};
+    struct run run = {.sources = sources};
 
-    for (size_t i = 0; i < book->marks.count; i++) {
-        const struct mark *mark = &book->marks.row[i];
+    for (size_t i = 0; i < model->marks.count; i++) {
+        const struct mark *mark = &model->marks.row[i];
         if (last == NULL || last->node != mark->node || last->name != mark->name)
-            scene = (struct scene){.sources = sources, .births = births_of(all, mark->node)};
+            run = (struct run){.sources = sources, .births = births_of(all, mark->node)};
         if (mark->kind == MARK_KEY)
-            see_key(book, &scene, mark);
+            see_key(model, &run, mark);
         else
-            see_gone(book, &scene, mark);
+            see_gone(model, &run, mark);
         last = mark;
     }
 }
 
-void book_lives(struct book *book)
+void model_lives(struct model *model)
 {
     struct sources sources = {0};
-    struct change *room = table_take(book->changes.count, sizeof *room);
-    struct births births = find_births(book, room);
+    struct change *room = table_take(model->changes.count, sizeof *room);
+    struct births births = find_births(model, room);
 
-    find_sources(book, &sources);
-    TABLE_SORT(&book->marks, by_place);
-    see_marks(book, &sources, births);
-    end_with_data(book, births);
+    find_sources(model, &sources);
+    TABLE_SORT(&model->marks, by_place);
+    see_marks(model, &sources, births);
+    end_with_data(model, births);
     free(room);
     free(sources.origins);
     free(sources.releases);

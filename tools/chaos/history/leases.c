@@ -19,31 +19,31 @@ static int64_t later(int64_t a, int64_t b)
     return a > b ? a : b;
 }
 
-static uint64_t granted_by(const struct book *book, const struct call *call)
+static uint64_t granted_by(const struct model *model, const struct call *call)
 {
     uint64_t mask = 0;
 
     for (size_t k = call->answers; k < call->answers + call->answer_count; k++) {
-        const struct answer *answer = &book->answers.row[k];
-        if (strcmp(book->votes.word[answer->vote]->text, "ours") == 0)
+        const struct answer *answer = &model->answers.row[k];
+        if (strcmp(model->votes.word[answer->vote]->text, "ours") == 0)
             mask |= UINT64_C(1) << (answer->node - 1);
     }
     return mask;
 }
 
-static struct holding holding_of(const struct book *book, size_t index)
+static struct holding holding_of(const struct model *model, size_t index)
 {
-    const struct call *call = &book->calls.row[index];
+    const struct call *call = &model->calls.row[index];
     struct holding holding = {.name = call->name,
                               .owner = call->owner,
                               .call = index,
                               .asked_ns = call->invoked_ns,
                               .sent_ns = call->returned_ns,
-                              .ttl_ms = call->ttl_ms >= 0 ? call->ttl_ms : book->ttl_ms,
+                              .ttl_ms = call->ttl_ms >= 0 ? call->ttl_ms : model->ttl_ms,
                               .release_ns = NEVER,
                               .released_ns = NEVER,
                               .told_ns = NEVER,
-                              .granted = granted_by(book, call)};
+                              .granted = granted_by(model, call)};
     struct lease *lease = &holding.lease;
 
     lease->worker = call->worker;
@@ -74,16 +74,16 @@ static void claim(struct holding *holding, struct course *course, int64_t t, int
     holding->extended = true;
 }
 
-static void apply_call(const struct book *book, struct holding *holding, struct course *course,
+static void apply_call(const struct model *model, struct holding *holding, struct course *course,
                        const struct call *call)
 {
-    const char *rc = book->results.count > 0 ? book->results.word[call->code]->text : "";
+    const char *rc = model->results.count > 0 ? model->results.word[call->code]->text : "";
 
     holding->sent_ns =
         later(holding->sent_ns, call->returned_ns != NEVER ? call->returned_ns : call->invoked_ns);
     holding->ttl_ms = later(holding->ttl_ms, call->ttl_ms);
     if (call->op == OP_RELEASE) {
-        holding->found |= granted_by(book, call);
+        holding->found |= granted_by(model, call);
         holding->release_ns = earlier(holding->release_ns, call->invoked_ns);
         holding->released_ns = earlier(holding->released_ns, call->returned_ns);
     } else if (call->op == OP_EXTEND && call->returned_ns != NEVER) {
@@ -109,15 +109,15 @@ static void apply_notice(struct holding *holding, struct course *course,
     }
 }
 
-static void conclude(const struct book *book, struct holding *holding, struct course *course)
+static void conclude(const struct model *model, struct holding *holding, struct course *course)
 {
     struct lease *lease = &holding->lease;
-    int64_t gone_ns = book->people.row[lease->worker].gone_ns;
+    int64_t gone_ns = model->people.row[lease->worker].gone_ns;
     int64_t end_ns = earlier(earlier(course->over_ns, holding->release_ns), lease->claimed_ns);
 
     lease->released = holding->release_ns != NEVER;
     lease->lost = holding->told_ns != NEVER;
-    lease->killed = gone_ns < end_ns && !book->people.row[lease->worker].left;
+    lease->killed = gone_ns < end_ns && !model->people.row[lease->worker].left;
     end_ns = earlier(end_ns, gone_ns);
     lease->until_ns = later(end_ns, lease->held_ns); /* may be over before it is known */
 }
@@ -139,13 +139,13 @@ static bool belongs(const struct lease *lease, unsigned worker, int64_t number)
 }
 
 /* The first notice of this try or of a later one. */
-static size_t first_notice(const struct book *book, const struct lease *lease)
+static size_t first_notice(const struct model *model, const struct lease *lease)
 {
-    size_t low = 0, high = book->notices.count;
+    size_t low = 0, high = model->notices.count;
 
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        const struct notice *notice = &book->notices.row[middle];
+        const struct notice *notice = &model->notices.row[middle];
         if (notice->worker < lease->worker ||
             (notice->worker == lease->worker && notice->number < lease->number))
             low = middle + 1;
@@ -155,24 +155,24 @@ static size_t first_notice(const struct book *book, const struct lease *lease)
     return low;
 }
 
-static void follow(const struct book *book, struct holding *holding)
+static void follow(const struct model *model, struct holding *holding)
 {
     struct course course = {.claim_ns = holding->lease.held_ns, .over_ns = NEVER};
     const struct lease *lease = &holding->lease;
 
-    for (size_t i = holding->call + 1; i < book->calls.count; i++) {
-        const struct call *call = &book->calls.row[i];
+    for (size_t i = holding->call + 1; i < model->calls.count; i++) {
+        const struct call *call = &model->calls.row[i];
         if (!belongs(lease, call->worker, call->number) || call->op == OP_ACQUIRE)
             break;
-        apply_call(book, holding, &course, call);
+        apply_call(model, holding, &course, call);
     }
-    for (size_t i = first_notice(book, lease); i < book->notices.count; i++) {
-        const struct notice *notice = &book->notices.row[i];
+    for (size_t i = first_notice(model, lease); i < model->notices.count; i++) {
+        const struct notice *notice = &model->notices.row[i];
         if (!belongs(lease, notice->worker, notice->number))
             break;
         apply_notice(holding, &course, notice);
     }
-    conclude(book, holding, &course);
+    conclude(model, holding, &course);
 }
 
 static int by_held(const void *a, const void *b)
@@ -201,50 +201,50 @@ static int by_key(const void *a, const void *b)
     return order_of((int64_t)x->index, (int64_t)y->index);
 }
 
-static void index_tries(struct book *book)
+static void index_tries(struct model *model)
 {
-    size_t count = book->holdings.count;
+    size_t count = model->holdings.count;
     struct keyed *keyed = table_take(count, sizeof *keyed);
 
     for (size_t i = 0; i < count; i++) {
-        const struct lease *lease = &book->holdings.row[i].lease;
+        const struct lease *lease = &model->holdings.row[i].lease;
         keyed[i] = (struct keyed){lease->worker, lease->number, i};
     }
     table_sort(keyed, count, sizeof *keyed, by_key);
     for (size_t i = 0; i < count; i++)
-        *TABLE_ADD(&book->by_try) = keyed[i].index;
+        *TABLE_ADD(&model->by_try) = keyed[i].index;
     free(keyed);
 }
 
-long book_holding(const struct book *book, unsigned worker, int64_t number)
+long model_holding(const struct model *model, unsigned worker, int64_t number)
 {
-    size_t low = 0, high = book->by_try.count;
+    size_t low = 0, high = model->by_try.count;
 
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        const struct lease *lease = &book->holdings.row[book->by_try.row[middle]].lease;
+        const struct lease *lease = &model->holdings.row[model->by_try.row[middle]].lease;
         if (lease->worker < worker || (lease->worker == worker && lease->number < number))
             low = middle + 1;
         else
             high = middle;
     }
-    if (low == book->by_try.count ||
-        !belongs(&book->holdings.row[book->by_try.row[low]].lease, worker, number))
+    if (low == model->by_try.count ||
+        !belongs(&model->holdings.row[model->by_try.row[low]].lease, worker, number))
         return -1;
-    return (long)book->by_try.row[low];
+    return (long)model->by_try.row[low];
 }
 
-void book_leases(struct book *book)
+void model_leases(struct model *model)
 {
-    TABLE_SORT(&book->notices, by_notice);
-    for (size_t i = 0; i < book->calls.count; i++) {
-        const struct call *call = &book->calls.row[i];
+    TABLE_SORT(&model->notices, by_notice);
+    for (size_t i = 0; i < model->calls.count; i++) {
+        const struct call *call = &model->calls.row[i];
         if (call->op == OP_ACQUIRE && call->returned_ns != NEVER && call->ok) {
-            struct holding holding = holding_of(book, i);
-            follow(book, &holding);
-            *TABLE_ADD(&book->holdings) = holding;
+            struct holding holding = holding_of(model, i);
+            follow(model, &holding);
+            *TABLE_ADD(&model->holdings) = holding;
         }
     }
-    TABLE_SORT(&book->holdings, by_held);
-    index_tries(book);
+    TABLE_SORT(&model->holdings, by_held);
+    index_tries(model);
 }

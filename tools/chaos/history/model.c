@@ -47,62 +47,62 @@ static uint32_t hash_of(const char *text, size_t length)
     return hash;
 }
 
-static struct word **slot_of(struct book *book, uint32_t hash, const char *text, size_t length)
+static struct word **slot_of(struct model *model, uint32_t hash, const char *text, size_t length)
 {
-    size_t mask = book->word_room - 1, at = hash & mask;
+    size_t mask = model->word_room - 1, at = hash & mask;
 
-    for (; book->words[at] != NULL; at = (at + 1) & mask) {
-        const struct word *word = book->words[at];
+    for (; model->words[at] != NULL; at = (at + 1) & mask) {
+        const struct word *word = model->words[at];
         if (word->hash == hash && strncmp(word->text, text, length) == 0 &&
             word->text[length] == '\0')
             break;
     }
-    return &book->words[at];
+    return &model->words[at];
 }
 
-static void rehash(struct book *book)
+static void rehash(struct model *model)
 {
-    struct word **old = book->words;
-    size_t room = book->word_room;
+    struct word **old = model->words;
+    size_t room = model->word_room;
 
-    book->word_room = room * 2;
-    book->words = table_take(book->word_room, sizeof(struct word *));
+    model->word_room = room * 2;
+    model->words = table_take(model->word_room, sizeof(struct word *));
     for (size_t i = 0; i < room; i++)
         if (old[i] != NULL)
-            *slot_of(book, old[i]->hash, old[i]->text, strlen(old[i]->text)) = old[i];
+            *slot_of(model, old[i]->hash, old[i]->text, strlen(old[i]->text)) = old[i];
     free(old);
 }
 
-static const struct word *word_of(struct book *book, const char *text, size_t length)
+static const struct word *word_of(struct model *model, const char *text, size_t length)
 {
     uint32_t hash = hash_of(text, length);
-    struct word **slot = slot_of(book, hash, text, length);
+    struct word **slot = slot_of(model, hash, text, length);
     struct word *word = *slot;
 
     if (word != NULL)
         return word;
     word = table_take(1, sizeof *word + length + 1);
-    word->number = (uint32_t)book->word_count++;
+    word->number = (uint32_t)model->word_count++;
     word->hash = hash;
     word->worker = -1;
     memcpy(word->text, text, length);
     *slot = word;
-    if (book->word_count * 2 > book->word_room)
-        rehash(book);
+    if (model->word_count * 2 > model->word_room)
+        rehash(model);
     return word;
 }
 
-const struct word *book_word(struct book *book, const char *text)
+const struct word *model_word(struct model *model, const char *text)
 {
-    return word_of(book, text, strlen(text));
+    return word_of(model, text, strlen(text));
 }
 
-const struct word *book_owner(struct book *book, const char *text)
+const struct word *model_owner(struct model *model, const char *text)
 {
-    return word_of(book, text, strnlen(text, OWNER_SIZE - 1));
+    return word_of(model, text, strnlen(text, OWNER_SIZE - 1));
 }
 
-int book_code(struct codes *codes, const struct word *word)
+int model_code(struct codes *codes, const struct word *word)
 {
     unsigned i = 0;
 
@@ -115,98 +115,98 @@ int book_code(struct codes *codes, const struct word *word)
     return (int)i;
 }
 
-unsigned book_worker(struct book *book, const struct word *name, int64_t i)
+unsigned model_worker(struct model *model, const struct word *name, int64_t i)
 {
-    struct word *word = *slot_of(book, name->hash, name->text, strlen(name->text));
+    struct word *word = *slot_of(model, name->hash, name->text, strlen(name->text));
     struct person *person;
 
     if (word->worker < 0) {
-        word->worker = (long)book->people.count;
-        person = TABLE_ADD(&book->people);
+        word->worker = (long)model->people.count;
+        person = TABLE_ADD(&model->people);
         person->name = name;
-        person->role = book->empty;
+        person->role = model->empty;
         person->gone_ns = NEVER;
         person->mentioned = i;
     }
     return (unsigned)word->worker;
 }
 
-long book_numbered(const struct book *book, int64_t number)
+long model_numbered(const struct model *model, int64_t number)
 {
-    for (size_t i = 0; i < book->people.count; i++)
-        if (book->people.row[i].number == number)
+    for (size_t i = 0; i < model->people.count; i++)
+        if (model->people.row[i].number == number)
             return (long)i;
     return -1;
 }
 
 /* ---- the book --------------------------------------------------------------- */
 
-struct book *book_new(void)
+struct model *model_new(void)
 {
-    struct book *book = table_take(1, sizeof *book);
+    struct model *model = table_take(1, sizeof *model);
 
-    book->word_room = 1024;
-    book->words = table_take(book->word_room, sizeof(struct word *));
-    book->empty = book_word(book, "");
-    book->groups[0] = book->empty->text;
-    book->group_count = 1;
-    return book;
+    model->word_room = 1024;
+    model->words = table_take(model->word_room, sizeof(struct word *));
+    model->empty = model_word(model, "");
+    model->groups[0] = model->empty->text;
+    model->group_count = 1;
+    return model;
 }
 
-static void free_rows(struct book *book)
+static void free_rows(struct model *model)
 {
-    free(book->people.row);
-    free(book->calls.row);
-    free(book->answers.row);
-    free(book->notices.row);
-    free(book->steps.row);
-    free(book->writes.row);
-    free(book->weights.row);
-    free(book->marks.row);
-    free(book->changes.row);
-    free(book->pieces.row);
-    free(book->halves.row);
-    free(book->freezes.row);
-    free(book->turns.row);
-    free(book->reasons.row);
-    free(book->values.row);
-    free(book->holdings.row);
-    free(book->by_try.row);
-    free(book->lives.row);
+    free(model->people.row);
+    free(model->calls.row);
+    free(model->answers.row);
+    free(model->notices.row);
+    free(model->steps.row);
+    free(model->writes.row);
+    free(model->weights.row);
+    free(model->marks.row);
+    free(model->changes.row);
+    free(model->pieces.row);
+    free(model->halves.row);
+    free(model->freezes.row);
+    free(model->turns.row);
+    free(model->reasons.row);
+    free(model->values.row);
+    free(model->holdings.row);
+    free(model->by_try.row);
+    free(model->lives.row);
 }
 
-static void free_results(struct book *book)
+static void free_results(struct model *model)
 {
-    for (size_t i = 0; i < book->violations.count; i++)
-        free(book->violations.row[i].text);
-    for (size_t i = 0; i < book->metrics.count; i++)
-        free(book->metrics.row[i].name);
-    free(book->phases.row);
-    free(book->faults.row);
-    free(book->probes.row);
-    free(book->points.row);
-    free(book->spans.row);
-    free(book->offsets.row);
-    free(book->violations.row);
-    free(book->metrics.row);
-    free(book->expectations.row);
-    free(book->analysis.workers);
-    free(book->analysis.roles);
-    free(book->analysis.leases);
-    free(book->analysis.reason);
-    json_decref(book->analysis.run);
+    for (size_t i = 0; i < model->violations.count; i++)
+        free(model->violations.row[i].text);
+    for (size_t i = 0; i < model->metrics.count; i++)
+        free(model->metrics.row[i].name);
+    free(model->phases.row);
+    free(model->faults.row);
+    free(model->probes.row);
+    free(model->points.row);
+    free(model->spans.row);
+    free(model->offsets.row);
+    free(model->violations.row);
+    free(model->metrics.row);
+    free(model->expectations.row);
+    free(model->analysis.workers);
+    free(model->analysis.roles);
+    free(model->analysis.leases);
+    free(model->analysis.reason);
+    json_decref(model->analysis.run);
 }
 
-void book_free(struct book *book)
+void model_free(struct model *model)
 {
-    if (book == NULL)
+    if (model == NULL)
         return;
-    free_rows(book);
-    free_results(book);
-    for (size_t i = 0; i < book->word_room; i++)
-        free(book->words[i]);
-    free(book->words);
-    free(book);
+    free_rows(model);
+    free_results(model);
+    for (size_t i = 0; i < model->word_room; i++)
+        free(model->words[i]);
+    free(model->words);
+    free(model);
 }
 
 /* ---- results ---------------------------------------------------------------- */
@@ -220,35 +220,35 @@ __attribute__((format(printf, 1, 0))) static char *print(const char *format, va_
     return checked(text);
 }
 
-void book_metric(struct book *book, unsigned group, double value, const char *format, ...)
+void model_metric(struct model *model, unsigned group, double value, const char *format, ...)
 {
-    struct metric *metric = TABLE_ADD(&book->metrics);
+    struct metric *metric = TABLE_ADD(&model->metrics);
     va_list arguments;
 
     va_start(arguments, format);
     metric->name = print(format, arguments);
     va_end(arguments);
     /* A word's text or a constant: never written to, though the interface says char. */
-    metric->phase = (char *)(uintptr_t)book->groups[group];
+    metric->phase = (char *)(uintptr_t)model->groups[group];
     metric->value = value;
 }
 
-void book_tally(struct book *book, const struct tally *tally, const char *name)
+void model_tally(struct model *model, const struct tally *tally, const char *name)
 {
-    for (unsigned group = 1; group < book->group_count; group++)
+    for (unsigned group = 1; group < model->group_count; group++)
         if (tally->checked[group] > 0)
-            book_metric(book, group, (double)tally->found[group], "%s", name);
+            model_metric(model, group, (double)tally->found[group], "%s", name);
 }
 
-void book_violation(struct book *book, int checker, struct place place, const char *format, ...)
+void model_violation(struct model *model, int checker, struct place place, const char *format, ...)
 {
     struct violation *violation;
     va_list arguments;
 
-    book->analysis.checkers[checker - 1].found++;
-    if (book->violations.count >= VIOLATIONS_MAX)
+    model->analysis.checkers[checker - 1].found++;
+    if (model->violations.count >= VIOLATIONS_MAX)
         return;
-    violation = TABLE_ADD(&book->violations);
+    violation = TABLE_ADD(&model->violations);
     violation->checker = checker;
     violation->t = place.t;
     for (int i = 0; i < 2; i++) {
@@ -260,13 +260,14 @@ void book_violation(struct book *book, int checker, struct place place, const ch
     va_end(arguments);
 }
 
-const char *book_faults(const struct book *book, int64_t from, int64_t to, char *text, size_t size)
+const char *model_faults(const struct model *model, int64_t from, int64_t to, char *text,
+                         size_t size)
 {
     size_t used = 0;
 
     text[0] = '\0';
-    for (size_t i = 0; i < book->faults.count && used < size; i++) {
-        const struct fault *fault = &book->faults.row[i];
+    for (size_t i = 0; i < model->faults.count && used < size; i++) {
+        const struct fault *fault = &model->faults.row[i];
         if (fault->begin_ns <= to && fault->end_ns >= from)
             used += (size_t)snprintf(text + used, size - used, "%s%s",
                                      used > 0 ? ", " : ", during ", fault->action);

@@ -2,9 +2,9 @@
  * What a history says, as tables of rows: the inside of the analysis, shared by its reader and its
  * checkers. The stages, each of which needs those before it:
  *
- *   book_read()      file -> rows as they were written (read.c, records.c)
- *   book_arrange()   rows -> calls, phases, faults, spans, clocks, leases (tables.c, leases.c)
- *   book_lives()     rows -> lives of keys (lives.c)
+ *   model_read()      file -> rows as they were written (read.c, records.c)
+ *   model_arrange()   rows -> calls, phases, faults, spans, clocks, leases (tables.c, leases.c)
+ *   model_lives()     rows -> lives of keys (lives.c)
  *   check_..()       violations, and the metrics that belong to them
  *   measure()        the other metrics
  *   judge()          expectations and verdict
@@ -243,8 +243,8 @@ struct life {
     bool forgotten;     /* by a restart: until its guard is over, the node votes for nobody */
 };
 
-struct book {
-    struct analysis analysis; /* first: what analysis_of() gives away */
+struct model {
+    struct analysis analysis; /* first: what analyze_history() gives away */
     size_t line;              /* now read */
     bool ended, cut;          /* there is an end; the last line is not whole */
     bool broken;              /* an "error" record */
@@ -292,68 +292,70 @@ struct book {
 
 /* ---- stages --------------------------------------------------------------- */
 
-struct book *book_new(void);
-void book_free(struct book *book);
-const struct word *book_word(struct book *book, const char *text);
-const struct word *book_owner(struct book *book, const char *text); /* of its first 16 characters */
+struct model *model_new(void);
+void model_free(struct model *model);
+const struct word *model_word(struct model *model, const char *text);
+const struct word *model_owner(struct model *model,
+                               const char *text); /* of its first 16 characters */
 /* -1: CODES_MAX are in use. */
-int book_code(struct codes *codes, const struct word *word);
-unsigned book_worker(struct book *book, const struct word *name, int64_t i);
+int model_code(struct codes *codes, const struct word *word);
+unsigned model_worker(struct model *model, const struct word *name, int64_t i);
 /* The worker with this number, or -1. */
-long book_numbered(const struct book *book, int64_t number);
+long model_numbered(const struct model *model, int64_t number);
 
 /* False: text says why. */
-bool book_read(struct book *book, const char *path, char *text, size_t text_size);
+bool model_read(struct model *model, const char *path, char *text, size_t text_size);
 struct line;
-void book_record(struct book *book, struct line *line);
+void model_record(struct model *model, struct line *line);
 
 /* False: text says why. */
-bool book_arrange(struct book *book, char *text, size_t text_size);
-void book_leases(struct book *book);
-void book_lives(struct book *book);
+bool model_arrange(struct model *model, char *text, size_t text_size);
+void model_leases(struct model *model);
+void model_lives(struct model *model);
 /* The lease of a worker's try, or -1. */
-long book_holding(const struct book *book, unsigned worker, int64_t number);
+long model_holding(const struct model *model, unsigned worker, int64_t number);
 /* The group of the phase that t is in; 0: none. */
-unsigned book_group(const struct book *book, int64_t t);
+unsigned model_group(const struct model *model, int64_t t);
 
 /* The first moment >= from at which the node's wall clock shows when_ms or more, if its clock does
  * after `horizon` what it did before; NEVER. */
-int64_t clock_reaches(const struct book *book, unsigned node, int64_t from, int64_t when_ms,
+int64_t clock_reaches(const struct model *model, unsigned node, int64_t from, int64_t when_ms,
                       int64_t horizon);
-int64_t clock_shows(const struct book *book, unsigned node, int64_t t); /* ns */
+int64_t clock_shows(const struct model *model, unsigned node, int64_t t); /* ns */
 
-void check_claims(struct book *book);  /* C1 */
-void check_witness(struct book *book); /* C2 */
-void check_truth(struct book *book);   /* C3; sets true_ns */
-void check_fences(struct book *book);  /* C4 */
-void check_writes(struct book *book);  /* C5 */
-void check_orphans(struct book *book); /* C6 */
-void check_deadlines(struct book *book);
-void check_liveness(struct book *book);
-void check_reasons(struct book *book);
-void check_hygiene(struct book *book); /* C10 */
-void measure(struct book *book);
-void judge(struct book *book);
+void check_claims(struct model *model);  /* C1 */
+void check_witness(struct model *model); /* C2 */
+void check_truth(struct model *model);   /* C3; sets true_ns */
+void check_fences(struct model *model);  /* C4 */
+void check_writes(struct model *model);  /* C5 */
+void check_orphans(struct model *model); /* C6 */
+void check_deadlines(struct model *model);
+void check_liveness(struct model *model);
+void check_reasons(struct model *model);
+void check_hygiene(struct model *model); /* C10 */
+void measure(struct model *model);
+void judge(struct model *model);
 
 /* ---- results -------------------------------------------------------------- */
 
-void book_metric(struct book *book, unsigned group, double value, const char *format, ...)
+void model_metric(struct model *model, unsigned group, double value, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 /* How many were looked at, and how many found, in each group. */
 struct tally {
     size_t checked[PHASES_MAX + 1], found[PHASES_MAX + 1];
 };
 /* Of each phase in which something was looked at. */
-void book_tally(struct book *book, const struct tally *tally, const char *name);
+void model_tally(struct model *model, const struct tally *tally, const char *name);
 
 /* Where a violation was found; fields as in struct violation. */
 struct place {
     int64_t t, records[2];
     long leases[2];
 };
-void book_violation(struct book *book, int checker, struct place place, const char *format, ...)
+void model_violation(struct model *model, int checker, struct place place, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 /* The names of the faults in effect between the two moments, for a text: ", during x, y" or "". */
-const char *book_faults(const struct book *book, int64_t from, int64_t to, char *text, size_t size);
+const char *model_faults(const struct model *model, int64_t from, int64_t to, char *text,
+                         size_t size);
 
 #endif

@@ -47,7 +47,7 @@ struct watcher {
 };
 
 struct observer {
-    struct runtime *runtime;
+    struct db *db;
     struct history *history;
     atomic_bool over;
     sem_t watching;
@@ -77,10 +77,10 @@ static bool asked(redisContext *context, const char *command)
 
 static bool connect_both(struct watcher *watcher)
 {
-    const struct runtime *runtime = watcher->observer->runtime;
+    const struct db *db = watcher->observer->db;
 
-    watcher->events = runtime_connect(runtime, watcher->node, ANSWER_MS);
-    watcher->questions = runtime_connect(runtime, watcher->node, ANSWER_MS);
+    watcher->events = db_connect(db, watcher->node, ANSWER_MS);
+    watcher->questions = db_connect(db, watcher->node, ANSWER_MS);
     return watcher->events != NULL && watcher->questions != NULL &&
            asked(watcher->questions, "CONFIG SET notify-keyspace-events KEA") &&
            asked(watcher->events, "PSUBSCRIBE __keyevent@0__:*");
@@ -90,7 +90,7 @@ static bool connect_both(struct watcher *watcher)
 static void put(struct watcher *watcher, json_t *record)
 {
     if (record != NULL)
-        history_put(watcher->observer->history, record);
+        history_append(watcher->observer->history, record);
 }
 
 static size_t owner_length(const redisReply *owner)
@@ -239,13 +239,13 @@ static void *watch(void *context)
     return NULL;
 }
 
-struct observer *observer_new(struct runtime *runtime, unsigned nodes, struct history *history)
+struct observer *observer_new(struct db *db, unsigned nodes, struct history *history)
 {
     struct observer *observer = calloc(1, sizeof *observer + nodes * sizeof observer->watchers[0]);
 
     if (observer == NULL)
         return NULL;
-    observer->runtime = runtime;
+    observer->db = db;
     observer->history = history;
     (void)sem_init(&observer->watching, 0, 0);
     for (; observer->nodes < nodes; observer->nodes++) {

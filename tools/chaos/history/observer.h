@@ -7,11 +7,11 @@
 
 struct history;
 struct observer;
-struct runtime;
+struct db;
 
 /* Returns when it watches all nodes 1 .. nodes. NULL: errno. Keys that start with "libredlock:" are
  * left out. A node that dies is watched again when it is back. */
-struct observer *observer_new(struct runtime *runtime, unsigned nodes, struct history *history);
+struct observer *observer_new(struct db *db, unsigned nodes, struct history *history);
 void observer_free(struct observer *observer);
 
 #endif

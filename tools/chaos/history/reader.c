@@ -9,25 +9,25 @@
 #include "chaos/history/fields.h"
 
 /* A line that does not end is the last one, and is not wrong if the run did not end either. */
-static bool is_cut(const struct book *book, const char *bytes, size_t length)
+static bool is_cut(const struct model *model, const char *bytes, size_t length)
 {
-    return bytes[length - 1] != '\n' && !book->ended;
+    return bytes[length - 1] != '\n' && !model->ended;
 }
 
-static bool read_line(struct book *book, const char *bytes, size_t length, struct line *line)
+static bool read_line(struct model *model, const char *bytes, size_t length, struct line *line)
 {
     json_error_t error;
     json_t *record = json_loadb(bytes, length, JSON_REJECT_DUPLICATES, &error);
 
-    line->number = ++book->line;
+    line->number = ++model->line;
     line->type = "record";
-    if (record == NULL && is_cut(book, bytes, length)) {
-        book->cut = true;
+    if (record == NULL && is_cut(model, bytes, length)) {
+        model->cut = true;
         return true;
     }
     if (json_is_object(record)) {
         line->record = record;
-        book_record(book, line);
+        model_record(model, line);
     } else {
         line->wrong = true;
         (void)snprintf(
@@ -38,7 +38,7 @@ static bool read_line(struct book *book, const char *bytes, size_t length, struc
     return !line->wrong;
 }
 
-static bool read_lines(struct book *book, FILE *stream, char *text, size_t text_size)
+static bool read_lines(struct model *model, FILE *stream, char *text, size_t text_size)
 {
     struct line line = {.text = text, .text_size = text_size};
     char *bytes = NULL;
@@ -47,16 +47,16 @@ static bool read_lines(struct book *book, FILE *stream, char *text, size_t text_
     bool good = true;
 
     while (good && (length = getline(&bytes, &room, stream)) > 0)
-        good = read_line(book, bytes, (size_t)length, &line);
+        good = read_line(model, bytes, (size_t)length, &line);
     if (good && ferror(stream)) {
-        (void)snprintf(text, text_size, "after line %zu: %s", book->line, strerror(errno));
+        (void)snprintf(text, text_size, "after line %zu: %s", model->line, strerror(errno));
         good = false;
     }
     free(bytes);
     return good;
 }
 
-bool book_read(struct book *book, const char *path, char *text, size_t text_size)
+bool model_read(struct model *model, const char *path, char *text, size_t text_size)
 {
     FILE *stream = fopen(path, "re");
     bool good;
@@ -65,9 +65,9 @@ bool book_read(struct book *book, const char *path, char *text, size_t text_size
         (void)snprintf(text, text_size, "%s", strerror(errno));
         return false;
     }
-    good = read_lines(book, stream, text, text_size);
+    good = read_lines(model, stream, text, text_size);
     (void)fclose(stream);
-    if (good && book->analysis.run == NULL) {
+    if (good && model->analysis.run == NULL) {
         (void)snprintf(text, text_size, "there is no record of type \"run\" in it");
         good = false;
     }

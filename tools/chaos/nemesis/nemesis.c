@@ -7,12 +7,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "testkit/faketime/clock_plan.h"
 #include "chaos/run/internal.h"
+#include "testkit/faketime/clock_plan.h"
 
 #define NS_PER_MS INT64_C(1000000)
 
-json_t *scene__nodes(unsigned nodes)
+json_t *run__nodes(unsigned nodes)
 {
     json_t *array = json_array();
 
@@ -22,59 +22,59 @@ json_t *scene__nodes(unsigned nodes)
     return array;
 }
 
-static void tell(struct scene *scene, const struct active *fault, const char *state,
+static void tell(struct run *run, const struct active *fault, const char *state,
                  int64_t requested_ns, bool verified, const char *text)
 {
     json_t *links = json_array();
 
-    for (int node = 1; fault->group >= 0 && node <= SCENE_NODES; node++)
+    for (int node = 1; fault->group >= 0 && node <= RUN_NODES; node++)
         if (fault->nodes & NODE(node))
             json_array_append_new(links,
-                                  json_sprintf("%s:%d", scene->groups[fault->group].name, node));
-    history_put(scene->history,
-                json_pack("{s:s, s:i, s:s, s:s, s:o, s:o, s:I, s:b, s:s}", "type", "fault", "fault",
-                          fault->number, "action", fault->action, "state", state, "nodes",
-                          scene__nodes(fault->nodes), "links", links, "requested_ns",
-                          (json_int_t)requested_ns, "verified", verified, "text", text));
+                                  json_sprintf("%s:%d", run->groups[fault->group].name, node));
+    history_append(run->history,
+                   json_pack("{s:s, s:i, s:s, s:s, s:o, s:o, s:I, s:b, s:s}", "type", "fault",
+                             "fault", fault->number, "action", fault->action, "state", state,
+                             "nodes", run__nodes(fault->nodes), "links", links, "requested_ns",
+                             (json_int_t)requested_ns, "verified", verified, "text", text));
 }
 
 /* Keeps it in mind until it stops. */
-static struct active *begin(struct scene *scene, const char *action, unsigned nodes, int group)
+static struct active *begin(struct run *run, const char *action, unsigned nodes, int group)
 {
     static struct active none; /* where there are too many: the scene is over anyway */
     struct active *fault;
 
-    if (scene->fault_count == FAULTS_MAX) {
-        scene_fail(scene, "more than %d faults at once", FAULTS_MAX);
+    if (run->fault_count == FAULTS_MAX) {
+        run_fail(run, "more than %d faults at once", FAULTS_MAX);
         return &none;
     }
-    fault = &scene->faults[scene->fault_count++];
-    *fault = (struct active){.number = ++scene->fault_number, .nodes = nodes, .group = group};
+    fault = &run->faults[run->fault_count++];
+    *fault = (struct active){.number = ++run->fault_number, .nodes = nodes, .group = group};
     (void)snprintf(fault->action, sizeof fault->action, "%s", action);
     return fault;
 }
 
-static void drop(struct scene *scene, struct active *fault)
+static void drop(struct run *run, struct active *fault)
 {
-    *fault = scene->faults[--scene->fault_count];
+    *fault = run->faults[--run->fault_count];
 }
 
 /* A fault of one instant: begun and over. */
-static void tell_once(struct scene *scene, const char *action, unsigned nodes, int64_t requested_ns,
+static void tell_once(struct run *run, const char *action, unsigned nodes, int64_t requested_ns,
                       bool verified, const char *text)
 {
-    struct active fault = {.number = ++scene->fault_number, .nodes = nodes, .group = -1};
+    struct active fault = {.number = ++run->fault_number, .nodes = nodes, .group = -1};
 
     (void)snprintf(fault.action, sizeof fault.action, "%s", action);
-    tell(scene, &fault, "start", requested_ns, verified, text);
-    tell(scene, &fault, "stop", requested_ns, true, "");
+    tell(run, &fault, "start", requested_ns, verified, text);
+    tell(run, &fault, "stop", requested_ns, true, "");
 }
 
-static void stop_node_fault(struct scene *scene, const char *action, unsigned nodes,
+static void stop_node_fault(struct run *run, const char *action, unsigned nodes,
                             int64_t requested_ns)
 {
-    for (unsigned i = scene->fault_count; i-- > 0;) {
-        struct active *fault = &scene->faults[i];
+    for (unsigned i = run->fault_count; i-- > 0;) {
+        struct active *fault = &run->faults[i];
         struct active part = *fault;
 
         if (fault->group >= 0 || strcmp(fault->action, action) != 0 || !(fault->nodes & nodes))
@@ -82,12 +82,12 @@ static void stop_node_fault(struct scene *scene, const char *action, unsigned no
         fault->nodes &= ~nodes;
         if (fault->nodes != 0)
             continue; /* others of it are still so */
-        tell(scene, &part, "stop", requested_ns, true, "");
-        drop(scene, fault);
+        tell(run, &part, "stop", requested_ns, true, "");
+        drop(run, fault);
     }
 }
 
-typedef int node_verb(struct runtime *runtime, unsigned node);
+typedef int node_verb(struct db *db, unsigned node);
 
 /* What is done to nodes, and what they are then. */
 struct deed {
@@ -98,106 +98,106 @@ struct deed {
 };
 
 /* True if it was done to all. Told of each at once: with containers it takes a while. */
-static bool each(struct scene *scene, unsigned nodes, const struct deed *deed)
+static bool each(struct run *run, unsigned nodes, const struct deed *deed)
 {
-    for (unsigned node = 1; node <= SCENE_NODES; node++) {
+    for (unsigned node = 1; node <= RUN_NODES; node++) {
         if (!(nodes & NODE(node)))
             continue;
-        if (deed->act(scene->runtime, node) != 0) {
-            scene_fail(scene, "%s node %u: %s", deed->verb, node, runtime_text(scene->runtime));
+        if (deed->act(run->db, node) != 0) {
+            run_fail(run, "%s node %u: %s", deed->verb, node, db_error(run->db));
             return false;
         }
-        scene__tell_node(scene, node, deed->state, deed->kept);
+        run__tell_node(run, node, deed->state, deed->kept);
     }
     return true;
 }
 
-static bool all_are(struct scene *scene, unsigned nodes, enum node_state state)
+static bool all_are(struct run *run, unsigned nodes, enum node_state state)
 {
-    for (unsigned node = 1; node <= SCENE_NODES; node++)
-        if ((nodes & NODE(node)) && runtime_state(scene->runtime, node) != state)
+    for (unsigned node = 1; node <= RUN_NODES; node++)
+        if ((nodes & NODE(node)) && db_state(run->db, node) != state)
             return false;
     return true;
 }
 
 /* The modes with one primary have only node 1, and its replica as node 2. A fault of nodes that
  * aren't there at all would not be one. */
-static unsigned there(struct scene *scene, unsigned nodes)
+static unsigned there(struct run *run, unsigned nodes)
 {
-    unsigned found = scene->mode == MODE_REDLOCK ? nodes : nodes & NODE(1);
+    unsigned found = run->mode == MODE_REDLOCK ? nodes : nodes & NODE(1);
 
     if (nodes != 0 && found == 0)
-        scene_fail(scene, "this mode has no such node");
+        run_fail(run, "this mode has no such node");
     return found;
 }
 
 /* ---- nodes ---------------------------------------------------------------- */
 
-void scene_kill(struct scene *scene, unsigned nodes)
+void run_kill(struct run *run, unsigned nodes)
 {
-    static const struct deed kill = {"kill", runtime_kill, "down", false};
+    static const struct deed kill = {"kill", db_kill, "down", false};
     int64_t requested_ns = history_now();
     struct active *fault;
 
-    nodes = there(scene, nodes);
-    if (nodes == 0 || !scene__goes_on(scene) || !each(scene, nodes, &kill))
+    nodes = there(run, nodes);
+    if (nodes == 0 || !run__goes_on(run) || !each(run, nodes, &kill))
         return;
-    fault = begin(scene, "kill", nodes, -1);
-    tell(scene, fault, "start", requested_ns, all_are(scene, nodes, NODE_DOWN), "SIGKILL");
+    fault = begin(run, "kill", nodes, -1);
+    tell(run, fault, "start", requested_ns, all_are(run, nodes, NODE_DOWN), "SIGKILL");
 }
 
-void scene_revive(struct scene *scene, unsigned nodes, enum revival revival)
+void run_revive(struct run *run, unsigned nodes, enum restart_data restart_data)
 {
     static const char *const words[] = {"with its data", "empty", "with older data"};
     int64_t requested_ns = history_now();
 
-    nodes = there(scene, nodes);
-    for (unsigned node = 1; node <= SCENE_NODES && scene__goes_on(scene); node++) {
+    nodes = there(run, nodes);
+    for (unsigned node = 1; node <= RUN_NODES && run__goes_on(run); node++) {
         if (!(nodes & NODE(node)))
             continue;
-        if (runtime_revive(scene->runtime, node, revival, NULL) != 0) {
-            scene_fail(scene, "revive node %u: %s", node, runtime_text(scene->runtime));
+        if (db_restart(run->db, node, restart_data, NULL) != 0) {
+            run_fail(run, "revive node %u: %s", node, db_error(run->db));
             return;
         }
-        scene__tell_node(scene, node, "up", revival == REVIVE_KEPT);
+        run__tell_node(run, node, "up", restart_data == RESTART_WITH_DATA);
     }
-    if (nodes == 0 || scene->over)
+    if (nodes == 0 || run->over)
         return;
-    stop_node_fault(scene, "kill", nodes, requested_ns);
-    tell_once(scene, "restart", nodes, requested_ns, all_are(scene, nodes, NODE_UP),
-              words[revival]);
+    stop_node_fault(run, "kill", nodes, requested_ns);
+    tell_once(run, "restart", nodes, requested_ns, all_are(run, nodes, NODE_UP),
+              words[restart_data]);
 }
 
-void scene_freeze(struct scene *scene, unsigned nodes)
+void run_freeze(struct run *run, unsigned nodes)
 {
-    static const struct deed freeze = {"freeze", runtime_freeze, "frozen", true};
+    static const struct deed freeze = {"freeze", db_pause, "frozen", true};
     int64_t requested_ns = history_now();
 
-    nodes = there(scene, nodes);
-    if (nodes == 0 || !scene__goes_on(scene) || !each(scene, nodes, &freeze))
+    nodes = there(run, nodes);
+    if (nodes == 0 || !run__goes_on(run) || !each(run, nodes, &freeze))
         return;
-    tell(scene, begin(scene, "freeze", nodes, -1), "start", requested_ns,
-         all_are(scene, nodes, NODE_FROZEN), "");
+    tell(run, begin(run, "freeze", nodes, -1), "start", requested_ns,
+         all_are(run, nodes, NODE_PAUSED), "");
 }
 
-void scene_thaw(struct scene *scene, unsigned nodes)
+void run_thaw(struct run *run, unsigned nodes)
 {
-    static const struct deed thaw = {"thaw", runtime_thaw, "thawed", true};
+    static const struct deed thaw = {"thaw", db_resume, "thawed", true};
     int64_t requested_ns = history_now();
 
-    nodes = there(scene, nodes);
-    if (nodes == 0 || !scene__goes_on(scene) || !each(scene, nodes, &thaw))
+    nodes = there(run, nodes);
+    if (nodes == 0 || !run__goes_on(run) || !each(run, nodes, &thaw))
         return;
-    stop_node_fault(scene, "freeze", nodes, requested_ns);
+    stop_node_fault(run, "freeze", nodes, requested_ns);
 }
 
 /* ---- clocks ---------------------------------------------------------------- */
 
 /* What the server itself says is what the plan says, within a second. */
-static bool clock_took(struct scene *scene, unsigned node)
+static bool clock_took(struct run *run, unsigned node)
 {
-    redisReply *reply = runtime_command(scene->runtime, node, "TIME");
-    int64_t wanted_ns = clock_plan_now(runtime_clock(scene->runtime, node));
+    redisReply *reply = db_command(run->db, node, "TIME");
+    int64_t wanted_ns = clock_plan_now(db_clock(run->db, node));
     int64_t shown_ns = 0;
 
     if (reply != NULL && reply->type == REDIS_REPLY_ARRAY && reply->elements == 2)
@@ -213,73 +213,73 @@ struct bend {
     bool silent;
 };
 
-static void bend_clocks(struct scene *scene, unsigned nodes, const struct bend *bend)
+static void bend_clocks(struct run *run, unsigned nodes, const struct bend *bend)
 {
     int64_t requested_ns = history_now();
     bool took = true;
     char text[64];
 
-    nodes = there(scene, nodes);
-    for (unsigned node = 1; node <= SCENE_NODES && scene__goes_on(scene); node++) {
-        struct clock_plan *plan = runtime_clock(scene->runtime, node);
+    nodes = there(run, nodes);
+    for (unsigned node = 1; node <= RUN_NODES && run__goes_on(run); node++) {
+        struct clock_plan *plan = db_clock(run->db, node);
 
         if (!(nodes & NODE(node)))
             continue;
         if (plan == NULL) {
-            scene_fail(scene, "node %u has no clock of its own here", node);
+            run_fail(run, "node %u has no clock of its own here", node);
             return;
         }
         if (strcmp(bend->action, "clock-step") == 0)
             clock_plan_step(plan, bend->amount * NS_PER_MS);
         else
             clock_plan_rate(plan, bend->amount);
-        scene__tell_clock(scene, node);
+        run__tell_clock(run, node);
         if (!bend->silent)
-            took = took && clock_took(scene, node);
+            took = took && clock_took(run, node);
     }
-    if (bend->silent || nodes == 0 || scene->over)
+    if (bend->silent || nodes == 0 || run->over)
         return;
     (void)snprintf(text, sizeof text, "%+lld %s", (long long)bend->amount,
                    strcmp(bend->action, "clock-step") == 0 ? "ms" : "ppm");
-    tell_once(scene, bend->action, nodes, requested_ns, took, text);
+    tell_once(run, bend->action, nodes, requested_ns, took, text);
 }
 
-void scene_clock_step(struct scene *scene, unsigned nodes, int64_t ms)
+void run_clock_step(struct run *run, unsigned nodes, int64_t ms)
 {
-    bend_clocks(scene, nodes, &(struct bend){"clock-step", ms, false});
+    bend_clocks(run, nodes, &(struct bend){"clock-step", ms, false});
 }
 
-void scene_clock_jerk(struct scene *scene, unsigned nodes, int64_t ms)
+void run_clock_jerk(struct run *run, unsigned nodes, int64_t ms)
 {
-    bend_clocks(scene, nodes, &(struct bend){"clock-step", ms, true});
+    bend_clocks(run, nodes, &(struct bend){"clock-step", ms, true});
 }
 
-void scene_clock_rate(struct scene *scene, unsigned nodes, int64_t ppm)
+void run_clock_rate(struct run *run, unsigned nodes, int64_t ppm)
 {
-    bend_clocks(scene, nodes, &(struct bend){"clock-rate", ppm, false});
+    bend_clocks(run, nodes, &(struct bend){"clock-rate", ppm, false});
 }
 
 /* ---- what nodes hold and answer ------------------------------------------------ */
 
 /* Words at blanks; what follows a | is the last one, blanks and all. */
-static int run_command(struct scene *scene, unsigned node, const char *command)
+static int run_command(struct run *run, unsigned node, const char *command)
 {
     const char *last = strchr(command, '|');
     char format[128];
 
     if (last == NULL)
-        return runtime_do(scene->runtime, node, command);
+        return db_execute(run->db, node, command);
     (void)snprintf(format, sizeof format, "%.*s%%s", (int)(last - command), command);
-    return runtime_do(scene->runtime, node, format, last + 1);
+    return db_execute(run->db, node, format, last + 1);
 }
 
-static bool run_commands(struct scene *scene, unsigned nodes, const char *const *commands)
+static bool run_commands(struct run *run, unsigned nodes, const char *const *commands)
 {
-    for (unsigned node = 1; node <= SCENE_NODES; node++) {
+    for (unsigned node = 1; node <= RUN_NODES; node++) {
         for (const char *const *command = commands; (nodes & NODE(node)) && *command != NULL;
              command++) {
-            if (run_command(scene, node, *command) != 0) {
-                scene_fail(scene, "node %u, %s: %s", node, *command, runtime_text(scene->runtime));
+            if (run_command(run, node, *command) != 0) {
+                run_fail(run, "node %u, %s: %s", node, *command, db_error(run->db));
                 return false;
             }
         }
@@ -287,95 +287,95 @@ static bool run_commands(struct scene *scene, unsigned nodes, const char *const 
     return true;
 }
 
-void scene_drop(struct scene *scene, unsigned nodes, bool on)
+void run_drop(struct run *run, unsigned nodes, bool on)
 {
     int64_t requested_ns = history_now();
 
-    nodes = there(scene, nodes);
-    for (unsigned node = 1; node <= SCENE_NODES && scene__goes_on(scene); node++) {
-        if ((nodes & NODE(node)) && runtime_drop(scene->runtime, node, on) != 0) {
-            scene_fail(scene, "drop packets to node %u: %s", node, runtime_text(scene->runtime));
+    nodes = there(run, nodes);
+    for (unsigned node = 1; node <= RUN_NODES && run__goes_on(run); node++) {
+        if ((nodes & NODE(node)) && db_drop(run->db, node, on) != 0) {
+            run_fail(run, "drop packets to node %u: %s", node, db_error(run->db));
             return;
         }
     }
-    if (scene->over)
+    if (run->over)
         return;
     if (on)
-        tell(scene, begin(scene, "drop", nodes, -1), "start", requested_ns, true, "in the kernel");
+        tell(run, begin(run, "drop", nodes, -1), "start", requested_ns, true, "in the kernel");
     else
-        stop_node_fault(scene, "drop", nodes, requested_ns);
+        stop_node_fault(run, "drop", nodes, requested_ns);
 }
 
-void scene_flush(struct scene *scene, unsigned nodes)
+void run_flush(struct run *run, unsigned nodes)
 {
     static const char *const commands[] = {"FLUSHALL", NULL};
     int64_t requested_ns = history_now();
 
-    nodes = there(scene, nodes);
-    if (nodes == 0 || !scene__goes_on(scene) || !run_commands(scene, nodes, commands))
+    nodes = there(run, nodes);
+    if (nodes == 0 || !run__goes_on(run) || !run_commands(run, nodes, commands))
         return;
-    for (unsigned node = 1; node <= SCENE_NODES; node++)
+    for (unsigned node = 1; node <= RUN_NODES; node++)
         if (nodes & NODE(node))
-            scene__tell_node(scene, node, "up", false);
-    tell_once(scene, "flush", nodes, requested_ns, true, "FLUSHALL");
+            run__tell_node(run, node, "up", false);
+    tell_once(run, "flush", nodes, requested_ns, true, "FLUSHALL");
 }
 
-void scene_ail(struct scene *scene, unsigned nodes, const char *action, const char *const *commands)
+void run_ail(struct run *run, unsigned nodes, const char *action, const char *const *commands)
 {
     int64_t requested_ns = history_now();
 
-    nodes = there(scene, nodes);
-    if (nodes == 0 || !scene__goes_on(scene) || !run_commands(scene, nodes, commands))
+    nodes = there(run, nodes);
+    if (nodes == 0 || !run__goes_on(run) || !run_commands(run, nodes, commands))
         return;
-    tell(scene, begin(scene, action, nodes, -1), "start", requested_ns, true, commands[0]);
+    tell(run, begin(run, action, nodes, -1), "start", requested_ns, true, commands[0]);
 }
 
-void scene_cure(struct scene *scene, unsigned nodes, const char *const *commands)
+void run_cure(struct run *run, unsigned nodes, const char *const *commands)
 {
     int64_t requested_ns = history_now();
 
-    nodes = there(scene, nodes);
-    if (nodes == 0 || !scene__goes_on(scene) || !run_commands(scene, nodes, commands))
+    nodes = there(run, nodes);
+    if (nodes == 0 || !run__goes_on(run) || !run_commands(run, nodes, commands))
         return;
-    for (unsigned i = scene->fault_count; i-- > 0;) {
-        struct active *fault = &scene->faults[i];
+    for (unsigned i = run->fault_count; i-- > 0;) {
+        struct active *fault = &run->faults[i];
 
         if (fault->group >= 0 || fault->nodes != nodes || strcmp(fault->action, "kill") == 0 ||
             strcmp(fault->action, "freeze") == 0)
             continue;
-        tell(scene, fault, "stop", requested_ns, true, "");
-        drop(scene, fault);
+        tell(run, fault, "stop", requested_ns, true, "");
+        drop(run, fault);
     }
 }
 
 /* ---- one primary and its replica ------------------------------------------------- */
 
-void scene_cut_replica(struct scene *scene)
+void run_cut_replica(struct run *run)
 {
     int64_t requested_ns = history_now();
 
-    if (!scene__goes_on(scene) || scene->mode < MODE_REPLICA)
+    if (!run__goes_on(run) || run->mode < MODE_REPLICA)
         return;
-    if (runtime_cut_replica(scene->runtime, 2) != 0) {
-        scene_fail(scene, "cut the replica: %s", runtime_text(scene->runtime));
+    if (db_cut_replica(run->db, 2) != 0) {
+        run_fail(run, "cut the replica: %s", db_error(run->db));
         return;
     }
-    tell_once(scene, "cut-replica", NODE(1), requested_ns, true, "the replica hears nothing more");
+    tell_once(run, "cut-replica", NODE(1), requested_ns, true, "the replica hears nothing more");
 }
 
-void scene_failover(struct scene *scene)
+void run_failover(struct run *run)
 {
     int64_t requested_ns = history_now();
 
-    if (!scene__goes_on(scene) || scene->mode < MODE_REPLICA)
+    if (!run__goes_on(run) || run->mode < MODE_REPLICA)
         return;
-    if (runtime_promote(scene->runtime, 2) != 0) {
-        scene_fail(scene, "promote the replica: %s", runtime_text(scene->runtime));
+    if (db_promote(run->db, 2) != 0) {
+        run_fail(run, "promote the replica: %s", db_error(run->db));
         return;
     }
-    for (unsigned i = 0; i < scene->group_count; i++)
-        link_target(scene->groups[i].links[0], runtime_port(scene->runtime, 2));
-    tell_once(scene, "failover", NODE(1), requested_ns, true, "the replica is the primary now");
+    for (unsigned i = 0; i < run->group_count; i++)
+        link_target(run->groups[i].links[0], db_port(run->db, 2));
+    tell_once(run, "failover", NODE(1), requested_ns, true, "the replica is the primary now");
 }
 
 /* ---- links -------------------------------------------------------------------------------- */
@@ -456,23 +456,23 @@ static uint64_t evidence(struct link *link, enum toxic_kind kind)
     return count.bytes[REQUESTS] + count.bytes[REPLIES];
 }
 
-void scene_infect(struct scene *scene, const char *group, unsigned nodes, const struct toxic *toxic)
+void run_infect(struct run *run, const char *group, unsigned nodes, const struct toxic *toxic)
 {
     int64_t requested_ns = history_now();
-    int g = scene__group(scene, group);
+    int g = run__group(run, group);
     struct active *fault;
     char text[64] = "";
 
-    nodes = there(scene, nodes);
-    if (nodes == 0 || g < 0 || !scene__goes_on(scene))
+    nodes = there(run, nodes);
+    if (nodes == 0 || g < 0 || !run__goes_on(run))
         return;
-    fault = begin(scene, toxics[toxic->kind], nodes, g);
+    fault = begin(run, toxics[toxic->kind], nodes, g);
     fault->kind = toxic->kind;
-    for (unsigned node = 0; node < scene_nodes(scene); node++) {
+    for (unsigned node = 0; node < run_nodes(run); node++) {
         if (!(nodes & NODE(node + 1)))
             continue;
-        fault->seen[node] = evidence(scene->groups[g].links[node], toxic->kind);
-        infect_link(scene->groups[g].links[node], toxic);
+        fault->seen[node] = evidence(run->groups[g].links[node], toxic->kind);
+        infect_link(run->groups[g].links[node], toxic);
     }
     if (toxic->kind == TOXIC_DELAY)
         (void)snprintf(text, sizeof text, "%lld \xc2\xb1 %lld ms each way",
@@ -481,68 +481,67 @@ void scene_infect(struct scene *scene, const char *group, unsigned nodes, const 
     else if (toxic->ways == ONLY_REQUESTS || toxic->ways == ONLY_REPLIES)
         (void)snprintf(text, sizeof text, "%s only",
                        toxic->ways == ONLY_REQUESTS ? "requests" : "replies");
-    tell(scene, fault, "start", requested_ns, true, text);
+    tell(run, fault, "start", requested_ns, true, text);
 }
 
-void scene_many_faults(struct scene *scene)
+void run_many_faults(struct run *run)
 {
-    scene->many_faults = true;
+    run->many_faults = true;
 }
 
-void scene_heal(struct scene *scene, const char *group, unsigned nodes)
+void run_heal(struct run *run, const char *group, unsigned nodes)
 {
     int64_t requested_ns = history_now();
-    int g = scene__group(scene, group);
+    int g = run__group(run, group);
 
-    nodes = there(scene, nodes);
-    if (g < 0 || !scene__goes_on(scene))
+    nodes = there(run, nodes);
+    if (g < 0 || !run__goes_on(run))
         return;
-    for (unsigned i = scene->fault_count; i-- > 0;) {
-        struct active *fault = &scene->faults[i];
+    for (unsigned i = run->fault_count; i-- > 0;) {
+        struct active *fault = &run->faults[i];
         bool took = true;
 
         if (fault->group != g || (fault->nodes & nodes) == 0)
             continue;
-        for (unsigned node = 0; node < scene_nodes(scene); node++)
+        for (unsigned node = 0; node < run_nodes(run); node++)
             if (fault->kind != TOXIC_REFUSE && (fault->nodes & NODE(node + 1)))
                 took =
-                    took && evidence(scene->groups[g].links[node], fault->kind) > fault->seen[node];
-        tell(scene, fault, "stop", requested_ns, took || scene->many_faults,
+                    took && evidence(run->groups[g].links[node], fault->kind) > fault->seen[node];
+        tell(run, fault, "stop", requested_ns, took || run->many_faults,
              took ? "" : "nothing came by");
-        drop(scene, fault);
+        drop(run, fault);
     }
-    for (unsigned node = 0; node < scene_nodes(scene); node++)
+    for (unsigned node = 0; node < run_nodes(run); node++)
         if (nodes & NODE(node + 1))
-            link_heal(scene->groups[g].links[node]);
+            link_heal(run->groups[g].links[node]);
 }
 
-void scene_trigger(struct scene *scene, const char *group, unsigned node,
-                   const struct trigger *trigger)
+void run_trigger(struct run *run, const char *group, unsigned node, const struct trigger *trigger)
 {
     static const char *const actions[] = {"drop-reply",   "hold-reply", "drop-request",
                                           "hold-request", "cut",        "cut-reply"};
-    struct link *link = scene_link(scene, group, node);
-    struct active fault = {.number = ++scene->fault_number, .nodes = NODE(node)};
+    struct link *link = run_link(run, group, node);
+    struct active fault = {.number = ++run->fault_number, .nodes = NODE(node)};
 
     if (link == NULL)
-        (void)there(scene, NODE(node));
-    if (link == NULL || !scene__goes_on(scene))
+        (void)there(run, NODE(node));
+    if (link == NULL || !run__goes_on(run))
         return;
-    fault.group = scene__group(scene, group);
+    fault.group = run__group(run, group);
     (void)snprintf(fault.action, sizeof fault.action, "%s", actions[trigger->action]);
-    tell(scene, &fault, "start", history_now(), true,
+    tell(run, &fault, "start", history_now(), true,
          trigger->command != NULL ? trigger->command : "any command");
     link_trigger(link, trigger);
 }
 
-bool scene_await_trigger(struct scene *scene, const char *group, unsigned node)
+bool run_await_trigger(struct run *run, const char *group, unsigned node)
 {
-    struct link *link = scene_link(scene, group, node);
+    struct link *link = run_link(run, group, node);
 
-    if (link == NULL || !scene__goes_on(scene))
+    if (link == NULL || !run__goes_on(run))
         return false;
     if (link_await_trigger(link, 5000 * NS_PER_MS))
         return true;
-    scene_fail(scene, "the trigger at %s was never pulled", link_name(link));
+    run_fail(run, "the trigger at %s was never pulled", link_name(link));
     return false;
 }

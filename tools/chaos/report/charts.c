@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "chaos/checker/analysis.h"
-#include "chaos/report/html.h"
 #include "chaos/report/format.h"
+#include "chaos/report/html.h"
 
 enum {
     LATENCY_HEIGHT = 190,
@@ -92,7 +92,7 @@ static void draw_dot(const struct plot *plot, const struct scale *scale, const s
     else
         html_put(plot->stream, "<path class=\"dot %s\" d=\"M%.1f %.1fh0\">", dot->class, x, y);
     html_put(plot->stream, "<title>%s, %s at %s</title></path>\n", dot->class,
-             words_duration(&ms).text, words_seconds(dot->t - plot->analysis->begin_ns).text);
+             format_duration(&ms).text, format_seconds(dot->t - plot->analysis->begin_ns).text);
 }
 
 /* Of each few that follow one another only the slowest, if there are too many. */
@@ -117,7 +117,7 @@ static size_t draw_dots(const struct plot *plot, const struct scale *scale)
 /* The words stand above the line of p99 and below that of p50: they never meet. */
 static void draw_percentile(const struct plot *plot, const struct scale *scale,
                             const struct phase *phase, const char *metric, const char *name,
-                            double words_at)
+                            double format_at)
 {
     const double *ms = analysis_metric(plot->analysis, metric, phase->name);
     double from = plot_x(plot, phase->begin_ns), to = plot_x(plot, phase->end_ns), y;
@@ -127,10 +127,10 @@ static void draw_percentile(const struct plot *plot, const struct scale *scale,
     y = scale_y(scale, *ms);
     html_put(plot->stream,
              "<g class=\"percentile %s\"><title>%s in %s: %s</title><path d=\"M%.1f %.1fH%.1f\"/>",
-             name, name, phase->name, words_duration(ms).text, from + 1, y, to - 1);
+             name, name, phase->name, format_duration(ms).text, from + 1, y, to - 1);
     if (to - from >= LABEL_ROOM)
-        html_put(plot->stream, "<text x=\"%.1f\" y=\"%.1f\">%s %s</text>", to - 6, y + words_at,
-                 name, words_duration(ms).text);
+        html_put(plot->stream, "<text x=\"%.1f\" y=\"%.1f\">%s %s</text>", to - 6, y + format_at,
+                 name, format_duration(ms).text);
     (void)fputs("</g>\n", plot->stream);
 }
 
@@ -186,8 +186,9 @@ static void draw_bin(const struct plot *plot, size_t which, const struct bin *bi
     double height = plot->bottom - plot->top, ok = height * (double)bin->ok / (double)bin->all;
 
     html_put(plot->stream, "<g><title>%s to %s: %zu of %zu probes got their lock</title>",
-             words_seconds(begin_ns - plot->analysis->begin_ns).text,
-             words_seconds(begin_ns + width_ns - plot->analysis->begin_ns).text, bin->ok, bin->all);
+             format_seconds(begin_ns - plot->analysis->begin_ns).text,
+             format_seconds(begin_ns + width_ns - plot->analysis->begin_ns).text, bin->ok,
+             bin->all);
     if (bin->ok > 0)
         html_put(plot->stream,
                  "<rect class=\"ok\" x=\"%.1f\" y=\"%.1f\" width=\"%.1f\" height=\"%.1f\"/>", from,
@@ -206,7 +207,7 @@ static void draw_phase_part(const struct plot *plot, const struct phase *phase)
 
     if (part != NULL && to - from >= LABEL_ROOM / 2.0)
         html_put(plot->stream, "<text class=\"part\" x=\"%.1f\" y=\"%d\">%s</text>\n",
-                 (from + to) / 2, 14, words_percent(part).text);
+                 (from + to) / 2, 14, format_percent(part).text);
 }
 
 void charts_availability(const struct plot *whole)
@@ -277,7 +278,7 @@ static void draw_fence_scale(const struct plot *plot, const struct range *range)
                      "<line x1=\"%d\" x2=\"%.0f\" y1=\"%.1f\" y2=\"%.1f\"/>"
                      "<text x=\"%d\" y=\"%.1f\">%s</text>",
                      PLOT_LEFT, plot->width - PLOT_RIGHT, y, y, PLOT_LEFT - 10, y + 4,
-                     words_number(&offset).text);
+                     format_number(&offset).text);
     }
     (void)fputs("</g>\n", plot->stream);
 }
@@ -293,7 +294,7 @@ static void draw_fence(const struct plot *plot, const struct range *range,
              "%s, %s</title></path>\n",
              lease_colour(choice, lease->name), bad ? " bad" : "", plot_x(plot, lease->held_ns),
              fence_y(plot, range, lease->fence), lease->name, (long)lease->fence,
-             words_seconds(lease->held_ns - plot->analysis->begin_ns).text,
+             format_seconds(lease->held_ns - plot->analysis->begin_ns).text,
              lease->worker < plot->analysis->worker_count ? plot->analysis->workers[lease->worker]
                                                           : "?");
 }

@@ -34,7 +34,7 @@ static struct words group_thousands(double value)
     return words;
 }
 
-struct words words_number(const double *value)
+struct words format_number(const double *value)
 {
     struct words words;
     double size;
@@ -55,7 +55,7 @@ struct words words_number(const double *value)
     return words;
 }
 
-struct words words_percent(const double *part)
+struct words format_percent(const double *part)
 {
     struct words words;
     double percent;
@@ -68,7 +68,7 @@ struct words words_percent(const double *part)
     return words;
 }
 
-struct words words_duration(const double *ms)
+struct words format_duration(const double *ms)
 {
     struct words words;
     double size;
@@ -87,7 +87,7 @@ struct words words_duration(const double *ms)
     return words;
 }
 
-struct words words_seconds(int64_t ns)
+struct words format_seconds(int64_t ns)
 {
     struct words words;
 
@@ -102,17 +102,17 @@ static bool ends_in(const char *text, const char *end)
     return length >= wanted && strcmp(text + length - wanted, end) == 0;
 }
 
-struct words words_value(const char *metric, const double *value)
+struct words format_value(const char *metric, const double *value)
 {
     if (metric != NULL && ends_in(metric, "_ms"))
-        return words_duration(value);
+        return format_duration(value);
     if (metric != NULL && (ends_in(metric, "probe.availability") || ends_in(metric, "probe.low") ||
                            ends_in(metric, "probe.high")))
-        return words_percent(value);
-    return words_number(value);
+        return format_percent(value);
+    return format_number(value);
 }
 
-const char *words_op(const char *op)
+const char *format_op(const char *op)
 {
     static const char *const signs[][2] = {{"eq", "="},      {"ne", "\u2260"}, {"ge", "\u2265"},
                                            {"le", "\u2264"}, {"gt", ">"},      {"lt", "<"}};
@@ -150,7 +150,7 @@ static bool is_plain(uint32_t character, int more)
     return character == '\n' || (character >= 0x20 && (character < 0x7F || character >= 0xA0));
 }
 
-uint32_t words_next(const char **text)
+uint32_t format_next(const char **text)
 {
     const unsigned char *bytes = (const unsigned char *)*text;
     int more = following(*bytes);
@@ -171,7 +171,7 @@ uint32_t words_next(const char **text)
     return is_plain(character, more) ? character : REPLACEMENT;
 }
 
-size_t words_put(uint32_t character, char bytes[4])
+size_t format_put(uint32_t character, char bytes[4])
 {
     static const unsigned char lead[] = {0, 0xC0, 0xE0, 0xF0};
     size_t more = character < 0x80 ? 0 : character < 0x800 ? 1 : character < 0x10000 ? 2 : 3;
@@ -184,16 +184,16 @@ size_t words_put(uint32_t character, char bytes[4])
     return more + 1;
 }
 
-size_t words_length(const char *text)
+size_t format_length(const char *text)
 {
     size_t length = 0;
 
-    while (text != NULL && words_next(&text) != 0)
+    while (text != NULL && format_next(&text) != 0)
         length++;
     return length;
 }
 
-char *words_clean(const char *text)
+char *format_clean(const char *text)
 {
     /* A byte can become one replacement of three. */
     char *copy = malloc(text != NULL ? 3 * strlen(text) + 1 : 1), *to = copy;
@@ -201,8 +201,8 @@ char *words_clean(const char *text)
 
     if (copy == NULL)
         return NULL;
-    while (text != NULL && (character = words_next(&text)) != 0)
-        to += words_put(character, to);
+    while (text != NULL && (character = format_next(&text)) != 0)
+        to += format_put(character, to);
     *to = '\0';
     return copy;
 }

@@ -28,7 +28,7 @@ static void put_character(FILE *stream, uint32_t character)
         (void)fputs("&#39;", stream);
         break;
     default:
-        (void)fwrite(bytes, 1, words_put(character, bytes), stream);
+        (void)fwrite(bytes, 1, format_put(character, bytes), stream);
     }
 }
 
@@ -36,16 +36,16 @@ static void put_text(FILE *stream, const char *text)
 {
     uint32_t character;
 
-    while (text != NULL && (character = words_next(&text)) != 0)
+    while (text != NULL && (character = format_next(&text)) != 0)
         put_character(stream, character);
 }
 
 void html_short(FILE *stream, const char *text, size_t limit)
 {
-    size_t length = words_length(text), count = length <= limit ? length : limit - 1;
+    size_t length = format_length(text), count = length <= limit ? length : limit - 1;
 
     for (size_t i = 0; i < count; i++)
-        put_character(stream, words_next(&text));
+        put_character(stream, format_next(&text));
     if (count < length)
         (void)fputs("\u2026", stream);
 }

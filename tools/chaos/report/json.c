@@ -13,10 +13,10 @@
 #include <unistd.h>
 
 #include "chaos/checker/analysis.h"
-#include "chaos/report/comparison.h"
-#include "chaos/report/report.h"
 #include "chaos/report/atomic_file.h"
+#include "chaos/report/comparison.h"
 #include "chaos/report/format.h"
+#include "chaos/report/report.h"
 
 enum {
     SCHEMA = 1,
@@ -27,7 +27,7 @@ enum {
 
 static json_t *text_value(const char *text)
 {
-    char *clean = words_clean(text);
+    char *clean = format_clean(text);
     json_t *value = clean != NULL ? json_string(clean) : NULL;
 
     free(clean);
@@ -167,7 +167,7 @@ static json_t *metrics_value(const struct analysis *analysis)
 
     for (size_t i = 0; failed == 0 && i < analysis->metric_count; i++) {
         const struct metric *metric = &analysis->metrics[i];
-        char *phase = words_clean(metric->phase), *name = words_clean(metric->name);
+        char *phase = format_clean(metric->phase), *name = format_clean(metric->name);
         if (phase == NULL || name == NULL)
             failed = 1;
         else if (json_object_get(metrics, phase) == NULL)

@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "chaos/checker/analysis.h"
-#include "chaos/report/html.h"
 #include "chaos/report/format.h"
+#include "chaos/report/html.h"
 
 enum {
     HALF_BAR = 5
@@ -156,14 +156,14 @@ static void put_title(const struct plot *plot, const struct lease *lease)
     html_put(plot->stream, "<title>%s, %s, try %ld\nheld %s to %s (%s) after a wait of %s; %s\n",
              lease->name,
              lease->worker < analysis->worker_count ? analysis->workers[lease->worker] : "?",
-             (long)lease->number, words_seconds(lease->held_ns - analysis->begin_ns).text,
-             words_seconds(lease->until_ns - analysis->begin_ns).text,
-             words_duration(&held_ms).text, words_duration(&wait_ms).text, ending(lease));
+             (long)lease->number, format_seconds(lease->held_ns - analysis->begin_ns).text,
+             format_seconds(lease->until_ns - analysis->begin_ns).text,
+             format_duration(&held_ms).text, format_duration(&wait_ms).text, ending(lease));
     html_put(plot->stream, "deadline claimed %s",
-             words_seconds(lease->claimed_ns - analysis->begin_ns).text);
+             format_seconds(lease->claimed_ns - analysis->begin_ns).text);
     if (is_known(lease))
         html_put(plot->stream, ", others could have it from %s",
-                 words_seconds(lease->true_ns - analysis->begin_ns).text);
+                 format_seconds(lease->true_ns - analysis->begin_ns).text);
     html_put(plot->stream, "\nowner %s", lease->owner);
     if (lease->fence != 0)
         html_put(plot->stream, ", fence %ld", (long)lease->fence);

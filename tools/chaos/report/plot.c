@@ -9,8 +9,8 @@
 #include <string.h>
 
 #include "chaos/checker/analysis.h"
-#include "chaos/report/html.h"
 #include "chaos/report/format.h"
+#include "chaos/report/html.h"
 
 #define CHARACTER_WIDTH 6.7 /* at the size of labels; on the wide side */
 
@@ -114,8 +114,8 @@ void plot_phases(const struct plot *plot, double y)
         html_put(plot->stream,
                  "<g class=\"phase\"><title>phase %s, %s to %s</title><rect x=\"%.1f\" "
                  "y=\"%.1f\" width=\"%.1f\" height=\"%d\"/>",
-                 phase->name, words_seconds(phase->begin_ns - plot->analysis->begin_ns).text,
-                 words_seconds(phase->end_ns - plot->analysis->begin_ns).text, from + 0.5, y + 1,
+                 phase->name, format_seconds(phase->begin_ns - plot->analysis->begin_ns).text,
+                 format_seconds(phase->end_ns - plot->analysis->begin_ns).text, from + 0.5, y + 1,
                  fmax(0, to - from - 1), PLOT_PHASES - 4);
         if (room >= 3) {
             html_put(plot->stream, "<text x=\"%.1f\" y=\"%.1f\">", (from + to) / 2, y + 14);
@@ -188,7 +188,7 @@ static void label_text(const struct fault *fault, struct label *label)
     (void)snprintf(label->text, sizeof label->text, "%s%s%s%s%s",
                    fault->verified ? "" : "did not take: ", fault->action,
                    text[0] != '\0' ? " " : "", text, nodes);
-    label->length = words_length(label->text);
+    label->length = format_length(label->text);
     if (label->length > LABEL_LENGTH)
         label->length = LABEL_LENGTH;
 }
@@ -234,8 +234,8 @@ void plot_fault_labels(const struct plot *plot, double y)
         double top = y + label.lane * PLOT_LANE;
         html_put(plot->stream, "<g class=\"fault%s\" id=\"c%zu-f%ld\"><title>%s\n%s to %s</title>",
                  fault->verified ? "" : " unverified", plot->chapter, (long)fault->number,
-                 label.text, words_seconds(fault->begin_ns - plot->analysis->begin_ns).text,
-                 words_seconds(fault->end_ns - plot->analysis->begin_ns).text);
+                 label.text, format_seconds(fault->begin_ns - plot->analysis->begin_ns).text,
+                 format_seconds(fault->end_ns - plot->analysis->begin_ns).text);
         if (label.lane < LANES) {
             html_put(plot->stream,
                      "<rect x=\"%.1f\" y=\"%.1f\" width=\"%.1f\" height=\"%d\" rx=\"3\"/>"

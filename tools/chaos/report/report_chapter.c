@@ -8,10 +8,10 @@
 
 #include "chaos/checker/analysis.h"
 #include "chaos/report/charts.h"
+#include "chaos/report/format.h"
 #include "chaos/report/html.h"
 #include "chaos/report/lease_plot.h"
 #include "chaos/report/timeline.h"
-#include "chaos/report/format.h"
 
 enum {
     NEAR_DRAWINGS = 12, /* violations shown from near */
@@ -56,13 +56,13 @@ static void put_facts(const struct analysis *analysis, FILE *stream)
     double records = (double)analysis->records;
 
     (void)fputs("<dl class=\"facts\">", stream);
-    put_fact(stream, "duration", words_duration(&ms));
+    put_fact(stream, "duration", format_duration(&ms));
     for (size_t i = 0; i < sizeof facts / sizeof *facts; i++) {
         const double *value = analysis_metric(analysis, facts[i][1], "");
         if (value != NULL)
-            put_fact(stream, facts[i][0], words_value(facts[i][1], value));
+            put_fact(stream, facts[i][0], format_value(facts[i][1], value));
     }
-    put_fact(stream, "records", words_number(&records));
+    put_fact(stream, "records", format_number(&records));
     (void)fputs("</dl>\n", stream);
 }
 
@@ -112,7 +112,7 @@ static void put_violation(const struct plot *plot, const struct lease_choice *ch
              "<li id=\"c%zu-v%zu\"><a class=\"where\" href=\"#c%zu-m%zu\">%s in the timeline</a>"
              "<span class=\"tag\">C%d</span>%s",
              plot->chapter, which + 1, plot->chapter, which + 1,
-             words_seconds(violation->t - plot->analysis->begin_ns).text, violation->checker,
+             format_seconds(violation->t - plot->analysis->begin_ns).text, violation->checker,
              violation->text);
     put_records(violation, plot->stream);
     if (which < NEAR_DRAWINGS)
@@ -155,9 +155,9 @@ static void put_expectation(const struct expectation *expectation, FILE *stream)
              "<tr class=\"%s\"><td class=\"met\">%s</td><td><code>%s</code></td><td>%s</td>"
              "<td class=\"num\">%s %s</td><td class=\"num\">%s</td><td>%s</td><td>%s</td></tr>\n",
              expectation->met ? "" : "missed", expectation->met ? "\u2713 met" : "\u2715 not met",
-             expectation->metric, expectation->phase, words_op(expectation->op),
-             words_value(expectation->metric, &expectation->value).text,
-             actual != NULL ? words_value(expectation->metric, actual).text : "nothing to measure",
+             expectation->metric, expectation->phase, format_op(expectation->op),
+             format_value(expectation->metric, &expectation->value).text,
+             actual != NULL ? format_value(expectation->metric, actual).text : "nothing to measure",
              expectation->kind, expectation->text);
 }
 
@@ -317,8 +317,8 @@ static void put_checkers(const struct analysis *analysis, FILE *stream)
                         stream);
         else
             html_put(stream, "<td class=\"num\">%s</td><td class=\"num %s\">%s</td></tr>\n",
-                     words_number(&checked).text, found > 0 ? "harm" : "",
-                     words_number(&found).text);
+                     format_number(&checked).text, found > 0 ? "harm" : "",
+                     format_number(&found).text);
     }
     (void)fputs("</tbody></table></div>\n", stream);
 }
@@ -337,8 +337,8 @@ static void put_fault(const struct analysis *analysis, const struct fault *fault
             separator = ", ";
         }
     html_put(stream, "</td><td class=\"num\">%s</td><td class=\"num\">%s</td></tr>\n",
-             words_seconds(fault->begin_ns - analysis->begin_ns).text,
-             words_seconds(fault->end_ns - analysis->begin_ns).text);
+             format_seconds(fault->begin_ns - analysis->begin_ns).text,
+             format_seconds(fault->end_ns - analysis->begin_ns).text);
 }
 
 static void put_faults(const struct analysis *analysis, size_t number, FILE *stream)
@@ -366,10 +366,10 @@ static bool is_first_of_name(const struct analysis *analysis, size_t which)
 static void put_metric(const struct analysis *analysis, const char *name, FILE *stream)
 {
     html_put(stream, "<tr><td><code>%s</code></td><td class=\"num\">%s</td>", name,
-             words_value(name, analysis_metric(analysis, name, "")).text);
+             format_value(name, analysis_metric(analysis, name, "")).text);
     for (size_t i = 0; i < analysis->phase_count; i++) {
         const double *value = analysis_metric(analysis, name, analysis->phases[i].name);
-        html_put(stream, "<td class=\"num\">%s</td>", words_value(name, value).text);
+        html_put(stream, "<td class=\"num\">%s</td>", format_value(name, value).text);
     }
     (void)fputs("</tr>\n", stream);
 }

@@ -5,13 +5,13 @@
 #include <string.h>
 
 #include "chaos/checker/analysis.h"
+#include "chaos/report/atomic_file.h"
 #include "chaos/report/comparison.h"
+#include "chaos/report/format.h"
 #include "chaos/report/html.h"
 #include "chaos/report/report.h"
 #include "chaos/report/report_chapter.h"
-#include "chaos/report/atomic_file.h"
 #include "chaos/report/report_style.h"
-#include "chaos/report/format.h"
 
 static void put_begin(const struct report *report, FILE *stream)
 {
@@ -75,7 +75,7 @@ static void put_number(const struct analysis *analysis, const char *metric, bool
              value == NULL        ? "none"
              : harm && *value > 0 ? "harm"
                                   : "",
-             words_value(metric, value).text);
+             format_value(metric, value).text);
 }
 
 static void put_summary_row(const struct chapter *chapter, size_t number, FILE *stream)
@@ -98,7 +98,7 @@ static void put_summary_row(const struct chapter *chapter, size_t number, FILE *
              least == NULL ? "none"
              : *least < 0  ? "harm"
                            : "",
-             words_duration(least).text);
+             format_duration(least).text);
 }
 
 static void put_summary(const struct report *report, FILE *stream)
@@ -131,7 +131,7 @@ static void put_measure(const struct chapter *chapter, const struct comparison_m
              harmful                        ? "harm"
              : value == NULL || *value == 0 ? "none"
                                             : "",
-             words_value(measure->metric, value).text);
+             format_value(measure->metric, value).text);
 }
 
 static void put_cell(const struct report *report, const struct chapter *chapter, FILE *stream)
@@ -144,7 +144,7 @@ static void put_cell(const struct report *report, const struct chapter *chapter,
     }
     part = comparison_value(chapter, &comparison_measures[0]);
     html_put(stream, "<td><a class=\"big\" href=\"#c%zu\">%s</a>",
-             (size_t)(chapter - report->chapters) + 1, words_percent(part).text);
+             (size_t)(chapter - report->chapters) + 1, format_percent(part).text);
     if (part != NULL)
         html_put(stream, "<span class=\"bar\"><i style=\"width:%.1f%%\"></i></span>", *part * 100);
     (void)fputs("<dl>", stream);

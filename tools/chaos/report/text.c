@@ -31,7 +31,7 @@ int report_status(const struct report *report)
         for (size_t k = 0; k < report->count; k++)
             if (report->chapters[k].analysis->verdict == worst_first[i])
                 return (int)worst_first[i];
-    return VERDICT_EXPECTED;
+    return VERDICT_PASS;
 }
 
 /* ---- text of a known width ---------------------------------------------------- */
@@ -39,7 +39,7 @@ int report_status(const struct report *report)
 static void put_character(FILE *stream, uint32_t character)
 {
     char bytes[4] = {0};
-    size_t count = words_put(character == '\n' ? ' ' : character, bytes);
+    size_t count = format_put(character == '\n' ? ' ' : character, bytes);
 
     (void)fwrite(bytes, 1, count, stream);
 }
@@ -47,10 +47,10 @@ static void put_character(FILE *stream, uint32_t character)
 /* Left-aligned; what is longer than the width is cut. Returns the columns taken. */
 static size_t put_left(FILE *stream, const char *text, size_t width)
 {
-    size_t length = words_length(text), count = length <= width ? length : width - 1;
+    size_t length = format_length(text), count = length <= width ? length : width - 1;
 
     for (size_t i = 0; i < count; i++)
-        put_character(stream, words_next(&text));
+        put_character(stream, format_next(&text));
     if (count < length)
         put_character(stream, 0x2026);
     for (size_t i = length; i < width; i++)
@@ -60,14 +60,14 @@ static size_t put_left(FILE *stream, const char *text, size_t width)
 
 static void put_right(FILE *stream, const char *text, size_t width)
 {
-    for (size_t i = words_length(text); i < width; i++)
+    for (size_t i = format_length(text); i < width; i++)
         (void)putc(' ', stream);
-    (void)put_left(stream, text, words_length(text));
+    (void)put_left(stream, text, format_length(text));
 }
 
 static void put_all(FILE *stream, const char *text)
 {
-    (void)put_left(stream, text, words_length(text));
+    (void)put_left(stream, text, format_length(text));
 }
 
 static size_t word_length(const char *text)
@@ -75,7 +75,7 @@ static size_t word_length(const char *text)
     size_t length = 0;
     uint32_t character;
 
-    while ((character = words_next(&text)) != 0 && character != ' ' && character != '\n')
+    while ((character = format_next(&text)) != 0 && character != ' ' && character != '\n')
         length++;
     return length;
 }
@@ -96,7 +96,7 @@ static void put_wrapped(FILE *stream, const char *text, size_t column, size_t in
             (void)putc(' ', stream);
             column++;
         }
-        while ((character = words_next(&text)) != 0 && character != ' ' && character != '\n')
+        while ((character = format_next(&text)) != 0 && character != ' ' && character != '\n')
             if (column++ < COLUMNS)
                 put_character(stream, character);
         begins = false;
@@ -130,8 +130,8 @@ static size_t mode_width(const struct report *report)
     size_t width = strlen("mode");
 
     for (size_t i = 0; i < report->count; i++)
-        if (words_length(report->chapters[i].mode) > width)
-            width = words_length(report->chapters[i].mode);
+        if (format_length(report->chapters[i].mode) > width)
+            width = format_length(report->chapters[i].mode);
     return width < 19 ? width : 19;
 }
 
@@ -140,8 +140,8 @@ static size_t scenario_width(const struct report *report, size_t limit)
     size_t width = strlen("scenario");
 
     for (size_t i = 0; i < report->count; i++)
-        if (words_length(title_of(&report->chapters[i])) > width)
-            width = words_length(title_of(&report->chapters[i]));
+        if (format_length(title_of(&report->chapters[i])) > width)
+            width = format_length(title_of(&report->chapters[i]));
     return width < limit ? width : limit;
 }
 
@@ -149,8 +149,8 @@ static size_t scenario_width(const struct report *report, size_t limit)
  * measured, so a run without fencing does not appear to have been protected by it. */
 static struct words stale_words(const struct analysis *analysis)
 {
-    struct words unfenced = words_number(analysis_metric(analysis, "stale.plain", ""));
-    struct words fenced = words_number(analysis_metric(analysis, "c5.accepted_stale", ""));
+    struct words unfenced = format_number(analysis_metric(analysis, "stale.plain", ""));
+    struct words fenced = format_number(analysis_metric(analysis, "c5.accepted_stale", ""));
     struct words words;
 
     (void)snprintf(words.text, sizeof words.text, "%.20s/%.20s", unfenced.text, fenced.text);
@@ -159,7 +159,7 @@ static struct words stale_words(const struct analysis *analysis)
 
 static struct words plain_ms(const double *value)
 {
-    struct words words = words_number(value);
+    struct words words = format_number(value);
 
     if (value != NULL && *value < 1e6 && *value > -1e6)
         (void)snprintf(words.text, sizeof words.text, "%.1f", *value);
@@ -183,11 +183,11 @@ static void print_row(const struct terminal *terminal, const struct chapter *cha
     put_colour(terminal, verdict_colour(analysis->verdict));
     (void)put_left(terminal->stream, verdict_name(analysis->verdict), 12);
     put_colour(terminal, "0");
-    put_right(terminal->stream, words_number(value[0]).text, 8);
-    put_right(terminal->stream, words_percent(value[1]).text, 8);
+    put_right(terminal->stream, format_number(value[0]).text, 8);
+    put_right(terminal->stream, format_percent(value[1]).text, 8);
     put_right(terminal->stream, plain_ms(value[2]).text, 8);
     put_right(terminal->stream, plain_ms(value[3]).text, 8);
-    put_right(terminal->stream, words_number(value[4]).text, 6);
+    put_right(terminal->stream, format_number(value[4]).text, 6);
     put_right(terminal->stream, stale_words(analysis).text, 7);
     put_right(terminal->stream, plain_ms(value[5]).text, 9);
     (void)putc('\n', terminal->stream);
@@ -226,10 +226,10 @@ static void print_compared(const struct terminal *terminal, const struct report 
          i = comparison_next_mode(report, i + 1)) {
         const struct chapter *chapter = comparison_at(report, row, report->chapters[i].mode);
         const double *value = chapter != NULL ? comparison_value(chapter, what) : NULL;
-        size_t width = words_length(report->chapters[i].mode);
+        size_t width = format_length(report->chapters[i].mode);
         bool harmful = what->harm && value != NULL && *value > 0;
         put_colour(terminal, harmful ? "1;31" : "0");
-        put_right(terminal->stream, words_value(what->metric, value).text,
+        put_right(terminal->stream, format_value(what->metric, value).text,
                   2 + (width < 9    ? 9
                        : width < 19 ? width
                                     : 19));
@@ -244,7 +244,7 @@ static void print_comparison(const struct terminal *terminal, const struct repor
     (void)fprintf(terminal->stream, "\n%-17s %-16s", "fault", "");
     for (size_t i = comparison_next_mode(report, 0); i < report->count;
          i = comparison_next_mode(report, i + 1)) {
-        size_t width = words_length(report->chapters[i].mode);
+        size_t width = format_length(report->chapters[i].mode);
         (void)fputs("  ", terminal->stream);
         put_right(terminal->stream, report->chapters[i].mode, width < 9 ? 9 : width);
     }
@@ -271,10 +271,10 @@ static void print_expectation(FILE *stream, const struct expectation *expectatio
     bool described = expectation->text != NULL && expectation->text[0] != '\0';
 
     (void)snprintf(text, sizeof text, "%s%s%s %s %s: %s%s%s%s", expectation->metric,
-                   phase[0] != '\0' ? " in " : "", phase, words_op(expectation->op),
-                   words_value(expectation->metric, &expectation->value).text,
+                   phase[0] != '\0' ? " in " : "", phase, format_op(expectation->op),
+                   format_value(expectation->metric, &expectation->value).text,
                    actual != NULL ? "was " : "nothing to measure",
-                   actual != NULL ? words_value(expectation->metric, actual).text : "",
+                   actual != NULL ? format_value(expectation->metric, actual).text : "",
                    described ? " \u2013 " : "", described ? expectation->text : "");
     (void)fputs("  not met  ", stream);
     put_wrapped(stream, text, 11, 13);
@@ -290,7 +290,7 @@ static void print_violations(FILE *stream, const struct analysis *analysis)
     for (size_t i = 0; i < analysis->violation_count && i < FIRST_VIOLATIONS; i++) {
         const struct violation *violation = &analysis->violations[i];
         (void)snprintf(text, sizeof text, "C%d at %s: %s", violation->checker,
-                       words_seconds(violation->t - analysis->begin_ns).text, violation->text);
+                       format_seconds(violation->t - analysis->begin_ns).text, violation->text);
         (void)fputs("  found    ", stream);
         put_wrapped(stream, text, 11, 13);
     }
@@ -335,6 +335,6 @@ void report_print(const struct report *report, FILE *stream, bool colour)
     if (report->comparison)
         print_comparison(&terminal, report);
     for (size_t i = 0; i < report->count; i++)
-        if (report->chapters[i].analysis->verdict != VERDICT_EXPECTED)
+        if (report->chapters[i].analysis->verdict != VERDICT_PASS)
             print_reasons(&terminal, &report->chapters[i]);
 }

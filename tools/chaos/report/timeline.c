@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "chaos/checker/analysis.h"
-#include "chaos/report/html.h"
 #include "chaos/report/format.h"
+#include "chaos/report/html.h"
 
 enum {
     NODE_ROW = 27,
@@ -46,10 +46,10 @@ static void draw_states(const struct plot *plot, const struct layout *layout)
                  "<g class=\"state %s\"><title>node %u %s, %s to %s</title><rect x=\"%.1f\" "
                  "y=\"%.1f\" width=\"%.1f\" height=\"%d\" rx=\"2\"/>",
                  state_class(span->what), span->node, span->what,
-                 words_seconds(span->begin_ns - plot->analysis->begin_ns).text,
-                 words_seconds(span->end_ns - plot->analysis->begin_ns).text, from, top,
+                 format_seconds(span->begin_ns - plot->analysis->begin_ns).text,
+                 format_seconds(span->end_ns - plot->analysis->begin_ns).text, from, top,
                  fmax(1.5, to - from), NODE_ROW - 8);
-        if (to - from > (double)words_length(span->what) * STATE_LETTER + 8)
+        if (to - from > (double)format_length(span->what) * STATE_LETTER + 8)
             html_put(plot->stream, "<text x=\"%.1f\" y=\"%.1f\">%s</text>", from + 6, top + 13.5,
                      span->what);
         (void)fputs("</g>\n", plot->stream);
@@ -147,7 +147,7 @@ static void draw_clock(const struct plot *plot, unsigned node, double middle)
     html_put(plot->stream,
              "<g class=\"clock\"><title>the wall clock of node %u against the first node's: "
              "%s at most</title><path d=\"",
-             node, words_duration(&ms).text);
+             node, format_duration(&ms).text);
     curve_to(&curve, plot->begin_ns, 0);
     for (size_t at = 0; next_stretch(plot->analysis, node, &at, &stretch);) {
         if (!curve.told) /* what nothing was said of yet */
@@ -159,7 +159,7 @@ static void draw_clock(const struct plot *plot, unsigned node, double middle)
     curve_flush(&curve);
     html_put(plot->stream, "\"/><text x=\"%.0f\" y=\"%.1f\">%s%s</text></g>\n",
              plot->width - PLOT_RIGHT + 8, middle + 4, extreme > 0 ? "+" : "",
-             words_duration(&ms).text);
+             format_duration(&ms).text);
 }
 
 static void draw_nodes(const struct plot *plot, const struct layout *layout)
@@ -244,8 +244,8 @@ static void draw_marks(const struct plot *plot, const struct layout *layout)
                  "%s</title><path class=\"line\" d=\"M%.1f %.1fV%.1f\"/><path class=\"point\" "
                  "d=\"M%.1f %.1fl6 6-6 6-6-6z\"/></g></a>\n",
                  plot->chapter, i + 1, plot->chapter, i + 1, violation->checker,
-                 words_seconds(violation->t - plot->analysis->begin_ns).text, violation->text, x, y,
-                 plot->bottom, x, y - 6);
+                 format_seconds(violation->t - plot->analysis->begin_ns).text, violation->text, x,
+                 y, plot->bottom, x, y - 6);
     }
 }
 

@@ -15,7 +15,7 @@ enum {
 
 struct group {
     char name[8];
-    struct link *links[SCENE_NODES];
+    struct link *links[RUN_NODES];
 };
 
 struct member { /* a worker, and what was heard of it */
@@ -34,22 +34,22 @@ struct active { /* a fault that lasts */
     int number;
     char action[24];
     unsigned nodes;
-    int group;                  /* -1: of the nodes themselves */
-    uint64_t seen[SCENE_NODES]; /* what its links had counted */
+    int group;                /* -1: of the nodes themselves */
+    uint64_t seen[RUN_NODES]; /* what its links had counted */
     enum toxic_kind kind;
 };
 
-struct scene {
+struct run {
     const struct stage *stage;
     const char *name;
     enum mode mode;
     struct conditions conditions;
-    struct runtime *runtime;
+    struct db *db;
     struct history *history;
     struct proxy *proxy;
     struct workers *workers;
     struct observer *observer;
-    struct stream schedule;
+    struct rng schedule;
     bool over;
     bool many_faults;    /* so many that some meet no traffic */
     bool reasons;        /* some are expected */
@@ -72,12 +72,12 @@ struct scene {
 };
 
 /* Asks what needs no judge: whether the scene goes on, has not been interrupted. */
-bool scene__goes_on(struct scene *scene);
-int scene__group(struct scene *scene, const char *name);
-json_t *scene__nodes(unsigned nodes); /* the mask as an array of numbers */
-struct member *scene__member(struct scene *scene, const struct worker *worker);
+bool run__goes_on(struct run *run);
+int run__group(struct run *run, const char *name);
+json_t *run__nodes(unsigned nodes); /* the mask as an array of numbers */
+struct member *run__member(struct run *run, const struct worker *worker);
 /* "node" and "clock" records of its present state. */
-void scene__tell_node(struct scene *scene, unsigned node, const char *state, bool kept);
-void scene__tell_clock(struct scene *scene, unsigned node);
+void run__tell_node(struct run *run, unsigned node, const char *state, bool kept);
+void run__tell_clock(struct run *run, unsigned node);
 
 #endif

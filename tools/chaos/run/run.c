@@ -10,12 +10,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "testkit/faketime/clock_plan.h"
 #include "chaos/history/observer.h"
-#include "redlock.h"
-#include "redlock_admin.h"
 #include "chaos/run/internal.h"
 #include "chaos/workload/worker.h"
+#include "redlock.h"
+#include "redlock_admin.h"
+#include "testkit/faketime/clock_plan.h"
 
 #define NS_PER_MS INT64_C(1000000)
 
@@ -26,75 +26,75 @@ const char *mode_name(enum mode mode)
     return modes[mode];
 }
 
-bool scene__goes_on(struct scene *scene)
+bool run__goes_on(struct run *run)
 {
     int error;
 
-    if (scene->over)
+    if (run->over)
         return false;
-    if (*scene->stage->interrupted) {
-        scene->over = true;
+    if (*run->stage->interrupted) {
+        run->over = true;
         return false;
     }
-    error = history_error(scene->history);
+    error = history_error(run->history);
     if (error != 0)
-        scene->over = true;
-    return !scene->over;
+        run->over = true;
+    return !run->over;
 }
 
-bool scene_goes_on(const struct scene *scene)
+bool run_goes_on(const struct run *run)
 {
-    return !scene->over;
+    return !run->over;
 }
 
-const struct stage *scene_stage(const struct scene *scene)
+const struct stage *run_stage(const struct run *run)
 {
-    return scene->stage;
+    return run->stage;
 }
 
-struct runtime *scene_runtime(const struct scene *scene)
+struct db *run_db(const struct run *run)
 {
-    return scene->runtime;
+    return run->db;
 }
 
-enum mode scene_mode(const struct scene *scene)
+enum mode run_mode(const struct run *run)
 {
-    return scene->mode;
+    return run->mode;
 }
 
-const char *scene_name(const struct scene *scene)
+const char *run_name(const struct run *run)
 {
-    return scene->name;
+    return run->name;
 }
 
-struct stream *scene_stream(struct scene *scene)
+struct rng *run_stream(struct run *run)
 {
-    return &scene->schedule;
+    return &run->schedule;
 }
 
-int64_t scene_ttl(const struct scene *scene)
+int64_t run_ttl(const struct run *run)
 {
-    return scene->conditions.ttl_ms;
+    return run->conditions.ttl_ms;
 }
 
-bool scene_fenced(const struct scene *scene)
+bool run_fenced(const struct run *run)
 {
-    return !scene->conditions.unfenced && scene->stage->peer == NULL;
+    return !run->conditions.unfenced && run->stage->peer == NULL;
 }
 
-unsigned scene_nodes(const struct scene *scene)
+unsigned run_nodes(const struct run *run)
 {
-    return scene->mode == MODE_REDLOCK ? SCENE_NODES : 1;
+    return run->mode == MODE_REDLOCK ? RUN_NODES : 1;
 }
 
-int64_t scene_guard_ms(const struct scene *scene)
+int64_t run_guard_ms(const struct run *run)
 {
-    int64_t max = scene->conditions.max_ttl_ms;
+    int64_t max = run->conditions.max_ttl_ms;
 
     return max + max / 100 + 2 + 1000;
 }
 
-void scene_fail(struct scene *scene, const char *format, ...)
+void run_fail(struct run *run, const char *format, ...)
 {
     char text[512];
     va_list arguments;
@@ -102,9 +102,9 @@ void scene_fail(struct scene *scene, const char *format, ...)
     va_start(arguments, format);
     (void)vsnprintf(text, sizeof text, format, arguments);
     va_end(arguments);
-    if (!scene->over)
-        history_put(scene->history, json_pack("{s:s, s:s}", "type", "error", "text", text));
-    scene->over = true;
+    if (!run->over)
+        history_append(run->history, json_pack("{s:s, s:s}", "type", "error", "text", text));
+    run->over = true;
 }
 
 /* ---- what is heard while it runs -------------------------------------------- */
@@ -117,15 +117,15 @@ static const char *text_of(const json_t *record, const char *field)
 }
 
 /* Update the progress of a worker from an "invoke" or "return" record. */
-static void track_acquire(struct scene *scene, const json_t *record)
+static void track_acquire(struct run *run, const json_t *record)
 {
     const char *worker = text_of(record, "worker");
     int64_t t = json_integer_value(json_object_get(record, "t"));
 
     if (strcmp(text_of(record, "op"), "acquire") != 0)
         return;
-    for (unsigned i = 0; i < scene->member_count; i++) {
-        struct member *member = &scene->members[i];
+    for (unsigned i = 0; i < run->member_count; i++) {
+        struct member *member = &run->members[i];
 
         if (strcmp(member->name, worker) != 0)
             continue;
@@ -143,23 +143,23 @@ static void track_acquire(struct scene *scene, const json_t *record)
 
 static void heard(void *context, const json_t *record)
 {
-    struct scene *scene = context;
+    struct run *run = context;
     const char *type = text_of(record, "type");
 
-    pthread_mutex_lock(&scene->mutex);
+    pthread_mutex_lock(&run->mutex);
     if (strcmp(type, "invoke") == 0 || strcmp(type, "return") == 0)
-        track_acquire(scene, record);
+        track_acquire(run, record);
     else if (strcmp(type, "enter") == 0 && json_is_false(json_object_get(record, "ok")))
-        scene->violations++;
-    pthread_mutex_unlock(&scene->mutex);
+        run->violations++;
+    pthread_mutex_unlock(&run->mutex);
 }
 
 static void heard_link(void *context, const char *link, const char *what, int64_t n)
 {
-    struct scene *scene = context;
+    struct run *run = context;
 
-    history_put(scene->history, json_pack("{s:s, s:s, s:s, s:I}", "type", "link", "link", link,
-                                          "what", what, "n", (json_int_t)n));
+    history_append(run->history, json_pack("{s:s, s:s, s:s, s:I}", "type", "link", "link", link,
+                                           "what", what, "n", (json_int_t)n));
 }
 
 /* ---- beginning ------------------------------------------------------------------ */
@@ -173,36 +173,36 @@ static json_t *texts(int count, char **values)
     return array;
 }
 
-static void tell_run(struct scene *scene, const char *title)
+static void tell_run(struct run *run, const char *title)
 {
-    const struct conditions *c = &scene->conditions;
-    unsigned nodes = scene_nodes(scene);
+    const struct conditions *c = &run->conditions;
+    unsigned nodes = run_nodes(run);
     char seed[24];
 
-    (void)snprintf(seed, sizeof seed, "%llu", (unsigned long long)scene->stage->seed);
-    history_put(
-        scene->history,
+    (void)snprintf(seed, sizeof seed, "%llu", (unsigned long long)run->stage->seed);
+    history_append(
+        run->history,
         json_pack(
             "{s:s, s:I, s:s, s:s, s:o, s:s, s:s, s:s, s:s, s:s, s:i, s:i, s:i, s:I, s:I, s:i, "
             "s:I, s:I, s:s, s:b}",
             "type", "run", "wall_ns", (json_int_t)clock_real_ns(CLOCK_REALTIME), "seed", seed,
-            "version", CHAOS_VERSION, "args", texts(scene->stage->argc, scene->stage->argv),
-            "scenario", scene->name, "title", title, "mode", mode_name(scene->mode), "runtime",
-            runtime_kind(scene->runtime) == RUNTIME_DOCKER ? "docker" : "process", "server",
-            runtime_version(scene->runtime), "nodes", (int)nodes, "quorum", (int)(nodes / 2 + 1),
-            "replicas", scene->mode == MODE_REPLICA_WAIT ? 1 : 0, "ttl_ms", (json_int_t)c->ttl_ms,
-            "max_ttl_ms", (json_int_t)c->max_ttl_ms, "drift_ppm", c->no_drift ? 0 : 10000,
-            "guard_ms", (json_int_t)(c->no_guard ? 0 : scene_guard_ms(scene)), "node_timeout_ms",
+            "version", CHAOS_VERSION, "args", texts(run->stage->argc, run->stage->argv), "scenario",
+            run->name, "title", title, "mode", mode_name(run->mode), "runtime",
+            db_kind(run->db) == DB_DOCKER ? "docker" : "process", "server", db_version(run->db),
+            "nodes", (int)nodes, "quorum", (int)(nodes / 2 + 1), "replicas",
+            run->mode == MODE_REPLICA_WAIT ? 1 : 0, "ttl_ms", (json_int_t)c->ttl_ms, "max_ttl_ms",
+            (json_int_t)c->max_ttl_ms, "drift_ppm", c->no_drift ? 0 : 10000, "guard_ms",
+            (json_int_t)(c->no_guard ? 0 : run_guard_ms(run)), "node_timeout_ms",
             (json_int_t)c->node_timeout_ms, "control", c->control != NULL ? c->control : "",
             "fenced", !c->unfenced));
 }
 
-void scene__tell_node(struct scene *scene, unsigned node, const char *state, bool kept)
+void run__tell_node(struct run *run, unsigned node, const char *state, bool kept)
 {
     char run_id[64] = "";
 
     if (strcmp(state, "up") == 0) {
-        redisReply *reply = runtime_command(scene->runtime, node, "INFO server");
+        redisReply *reply = db_command(run->db, node, "INFO server");
         const char *found =
             reply != NULL && reply->str != NULL ? strstr(reply->str, "run_id:") : NULL;
 
@@ -210,31 +210,31 @@ void scene__tell_node(struct scene *scene, unsigned node, const char *state, boo
             (void)sscanf(found, "run_id:%60[0-9a-f]", run_id);
         freeReplyObject(reply);
     }
-    history_put(scene->history,
-                json_pack("{s:s, s:i, s:s, s:s, s:b}", "type", "node", "node", (int)node, "state",
-                          state, "run_id", run_id, "kept", kept));
+    history_append(run->history,
+                   json_pack("{s:s, s:i, s:s, s:s, s:b}", "type", "node", "node", (int)node,
+                             "state", state, "run_id", run_id, "kept", kept));
 }
 
-void scene__tell_clock(struct scene *scene, unsigned node)
+void run__tell_clock(struct run *run, unsigned node)
 {
-    const struct clock_plan *plan = runtime_clock(scene->runtime, node);
+    const struct clock_plan *plan = db_clock(run->db, node);
     struct clock_settings settings;
 
     if (plan == NULL)
         return;
     settings = clock_plan_settings(plan);
-    history_put(scene->history,
-                json_pack("{s:s, s:i, s:I, s:I, s:I}", "type", "clock", "node", (int)node,
-                          "mono_ns", (json_int_t)settings.word[CLOCK_BASE_MONO_NS], "wall_ns",
-                          (json_int_t)settings.word[CLOCK_BASE_WALL_NS], "rate_ppb",
-                          (json_int_t)settings.word[CLOCK_RATE_PPB]));
+    history_append(run->history,
+                   json_pack("{s:s, s:i, s:I, s:I, s:I}", "type", "clock", "node", (int)node,
+                             "mono_ns", (json_int_t)settings.word[CLOCK_BASE_MONO_NS], "wall_ns",
+                             (json_int_t)settings.word[CLOCK_BASE_WALL_NS], "rate_ppb",
+                             (json_int_t)settings.word[CLOCK_RATE_PPB]));
 }
 
 /* Marks the primaries, as an operator would; nothing is out, they are new. */
-static bool mark(struct scene *scene, char *text, size_t text_size)
+static bool mark(struct run *run, char *text, size_t text_size)
 {
-    char uris[SCENE_NODES][48];
-    const char *nodes[SCENE_NODES];
+    char uris[RUN_NODES][48];
+    const char *nodes[RUN_NODES];
     redlock_options options;
     redlock_error error = REDLOCK_ERROR_INIT;
     redlock_client *client;
@@ -242,14 +242,13 @@ static bool mark(struct scene *scene, char *text, size_t text_size)
     int rc;
 
     redlock_options_init(&options);
-    for (unsigned i = 0; i < scene_nodes(scene); i++) {
-        (void)snprintf(uris[i], sizeof uris[i], "redis://127.0.0.1:%d",
-                       runtime_port(scene->runtime, i + 1));
+    for (unsigned i = 0; i < run_nodes(run); i++) {
+        (void)snprintf(uris[i], sizeof uris[i], "redis://127.0.0.1:%d", db_port(run->db, i + 1));
         nodes[i] = uris[i];
     }
     options.nodes = nodes;
-    options.node_count = scene_nodes(scene);
-    options.max_ttl_ms = scene->conditions.max_ttl_ms;
+    options.node_count = run_nodes(run);
+    options.max_ttl_ms = run->conditions.max_ttl_ms;
     options.connect_timeout_ms = options.node_timeout_ms = 5000; /* nothing is tested here yet */
     if (redlock_client_new(NULL, &options, &client, &error) != 0) {
         (void)snprintf(text, text_size, "%.*s", (int)text_size - 1, error.message);
@@ -263,14 +262,14 @@ static bool mark(struct scene *scene, char *text, size_t text_size)
     return rc == 0;
 }
 
-static void default_conditions(struct scene *scene, const struct conditions *given)
+static void default_conditions(struct run *run, const struct conditions *given)
 {
-    struct conditions *c = &scene->conditions;
+    struct conditions *c = &run->conditions;
 
     *c = *given;
-    if (runtime_is_slow(scene->runtime) && c->slow_ttl_ms != 0)
+    if (db_is_slow(run->db) && c->slow_ttl_ms != 0)
         c->ttl_ms = c->slow_ttl_ms;
-    if (runtime_is_slow(scene->runtime) && c->slow_node_timeout_ms != 0)
+    if (db_is_slow(run->db) && c->slow_node_timeout_ms != 0)
         c->node_timeout_ms = c->slow_node_timeout_ms;
     if (c->ttl_ms == 0)
         c->ttl_ms = 2000;
@@ -282,225 +281,224 @@ static void default_conditions(struct scene *scene, const struct conditions *giv
         c->renew = 0.01;
     if (c->renew < 0)
         c->renew = 0;
-    if (scene->mode == MODE_REPLICA_WAIT || c->no_guard)
+    if (run->mode == MODE_REPLICA_WAIT || c->no_guard)
         c->unfenced = true; /* the library refuses: it could not keep the promise */
 }
 
-static bool open_all(struct scene *scene, const char *history_path, char *text, size_t text_size)
+static bool open_all(struct run *run, const char *history_path, char *text, size_t text_size)
 {
-    scene->history = history_create(history_path);
-    if (scene->history == NULL) {
+    run->history = history_create(history_path);
+    if (run->history == NULL) {
         (void)snprintf(text, text_size, "%s: %s", history_path, strerror(errno));
         return false;
     }
-    if (runtime_fresh(scene->runtime, scene->conditions.persistence) != 0) {
-        (void)snprintf(text, text_size, "%s", runtime_text(scene->runtime));
+    if (db_reset(run->db, run->conditions.persistence) != 0) {
+        (void)snprintf(text, text_size, "%s", db_error(run->db));
         return false;
     }
-    if (scene->mode >= MODE_REPLICA && runtime_replicate(scene->runtime, 2, 1) != 0) {
-        (void)snprintf(text, text_size, "%s", runtime_text(scene->runtime));
+    if (run->mode >= MODE_REPLICA && db_replicate(run->db, 2, 1) != 0) {
+        (void)snprintf(text, text_size, "%s", db_error(run->db));
         return false;
     }
-    if (!scene->conditions.no_guard && !mark(scene, text, text_size))
+    if (!run->conditions.no_guard && !mark(run, text, text_size))
         return false;
-    history_listen(scene->history, heard, scene);
-    scene->proxy = proxy_new(scene->stage->seed, heard_link, scene);
-    if (scene->proxy != NULL)
-        scene->workers = workers_new(scene->history);
-    if (scene->workers == NULL)
+    history_listen(run->history, heard, run);
+    run->proxy = proxy_new(run->stage->seed, heard_link, run);
+    if (run->proxy != NULL)
+        run->workers = workers_new(run->history);
+    if (run->workers == NULL)
         (void)snprintf(text, text_size, "links and workers: %s", strerror(errno));
-    return scene->workers != NULL;
+    return run->workers != NULL;
 }
 
-struct scene *scene_new(const struct stage *stage, const char *name, const char *title,
-                        enum mode mode, const struct conditions *conditions,
-                        const char *history_path, char *text, size_t text_size)
+struct run *run_new(const struct stage *stage, const char *name, const char *title, enum mode mode,
+                    const struct conditions *conditions, const char *history_path, char *text,
+                    size_t text_size)
 {
-    struct scene *scene = calloc(1, sizeof *scene);
+    struct run *run = calloc(1, sizeof *run);
 
-    if (scene == NULL) {
+    if (run == NULL) {
         (void)snprintf(text, text_size, "out of memory");
         return NULL;
     }
-    scene->stage = stage;
-    scene->runtime = stage->runtime;
-    scene->name = name;
-    scene->mode = mode;
-    scene->schedule = stream_of(stage->seed, name);
-    (void)pthread_mutex_init(&scene->mutex, NULL);
-    default_conditions(scene, conditions);
-    if (!open_all(scene, history_path, text, text_size)) {
-        (void)scene_free(scene);
+    run->stage = stage;
+    run->db = stage->db;
+    run->name = name;
+    run->mode = mode;
+    run->schedule = rng_from_name(stage->seed, name);
+    (void)pthread_mutex_init(&run->mutex, NULL);
+    default_conditions(run, conditions);
+    if (!open_all(run, history_path, text, text_size)) {
+        (void)run_free(run);
         return NULL;
     }
-    scene->begin_ns = history_now();
-    tell_run(scene, title);
-    for (unsigned node = 1; node <= scene_nodes(scene); node++) {
-        scene__tell_clock(scene, node);
-        scene__tell_node(scene, node, "up", true);
+    run->begin_ns = history_now();
+    tell_run(run, title);
+    for (unsigned node = 1; node <= run_nodes(run); node++) {
+        run__tell_clock(run, node);
+        run__tell_node(run, node, "up", true);
     }
-    scene->observer = observer_new(scene->runtime, scene_nodes(scene), scene->history);
-    if (scene->observer == NULL)
-        scene_fail(scene, "observer: %s", strerror(errno));
-    return scene;
+    run->observer = observer_new(run->db, run_nodes(run), run->history);
+    if (run->observer == NULL)
+        run_fail(run, "observer: %s", strerror(errno));
+    return run;
 }
 
 /* ---- ending ------------------------------------------------------------------------ */
 
-static void stop_workers(struct scene *scene)
+static void stop_workers(struct run *run)
 {
-    for (unsigned i = 0; i < scene->member_count; i++)
-        if (scene->members[i].running &&
-            worker_stop(scene->members[i].worker, scene->over ? 0 : 5000) != 0)
-            scene_fail(scene, "worker %s did not end in order", scene->members[i].name);
+    for (unsigned i = 0; i < run->member_count; i++)
+        if (run->members[i].running &&
+            worker_stop(run->members[i].worker, run->over ? 0 : 5000) != 0)
+            run_fail(run, "worker %s did not end in order", run->members[i].name);
 }
 
-int scene_free(struct scene *scene)
+int run_free(struct run *run)
 {
     int error = 0;
 
-    if (scene->workers != NULL) {
-        bool interrupted = *scene->stage->interrupted != 0;
+    if (run->workers != NULL) {
+        bool interrupted = *run->stage->interrupted != 0;
 
-        for (unsigned i = 0; i < scene->group_count && !scene->over; i++)
-            for (unsigned node = 0; node < scene_nodes(scene); node++)
-                link_heal(scene->groups[i].links[node]);
-        stop_workers(scene);
-        workers_free(scene->workers);
-        observer_free(scene->observer);
-        history_put(scene->history,
-                    json_pack("{s:s, s:b}", "type", "end", "interrupted", interrupted));
+        for (unsigned i = 0; i < run->group_count && !run->over; i++)
+            for (unsigned node = 0; node < run_nodes(run); node++)
+                link_heal(run->groups[i].links[node]);
+        stop_workers(run);
+        workers_free(run->workers);
+        observer_free(run->observer);
+        history_append(run->history,
+                       json_pack("{s:s, s:b}", "type", "end", "interrupted", interrupted));
     }
-    proxy_free(scene->proxy);
-    if (scene->history != NULL)
-        error = history_close(scene->history);
-    json_decref(scene->answer);
-    (void)pthread_mutex_destroy(&scene->mutex);
-    free(scene);
+    proxy_free(run->proxy);
+    if (run->history != NULL)
+        error = history_close(run->history);
+    json_decref(run->answer);
+    (void)pthread_mutex_destroy(&run->mutex);
+    free(run);
     return error;
 }
 
 /* ---- time ---------------------------------------------------------------------------- */
 
-void scene_phase(struct scene *scene, const char *name)
+void run_phase(struct run *run, const char *name)
 {
-    if (!scene__goes_on(scene))
+    if (!run__goes_on(run))
         return;
-    (void)snprintf(scene->phase, sizeof scene->phase, "%s", name);
-    history_put(scene->history, json_pack("{s:s, s:s}", "type", "phase", "name", name));
+    (void)snprintf(run->phase, sizeof run->phase, "%s", name);
+    history_append(run->history, json_pack("{s:s, s:s}", "type", "phase", "name", name));
 }
 
-int64_t scene_since_ms(int64_t t_ns)
+int64_t run_since_ms(int64_t t_ns)
 {
     return (history_now() - t_ns) / NS_PER_MS;
 }
 
-void scene_wait(struct scene *scene, int64_t ms)
+void run_wait(struct run *run, int64_t ms)
 {
     int64_t end_ns = history_now() + ms * NS_PER_MS;
     int64_t left_ms;
 
-    while (scene__goes_on(scene) && (left_ms = (end_ns - history_now()) / NS_PER_MS) > 0) {
+    while (run__goes_on(run) && (left_ms = (end_ns - history_now()) / NS_PER_MS) > 0) {
         (void)poll(NULL, 0, left_ms < 100 ? (int)left_ms : 100);
-        if (scene->stage->progress != NULL)
-            scene->stage->progress(scene->stage->progress_context, scene);
+        if (run->stage->progress != NULL)
+            run->stage->progress(run->stage->progress_context, run);
     }
 }
 
-void scene_span(struct scene *scene, int64_t long_ms, int64_t quick_ms)
+void run_span(struct run *run, int64_t long_ms, int64_t quick_ms)
 {
-    scene_wait(scene, scene->stage->quick ? quick_ms : long_ms);
+    run_wait(run, run->stage->quick ? quick_ms : long_ms);
 }
 
 /* ---- what must come out ---------------------------------------------------------------- */
 
-void scene_expect(struct scene *scene, enum kind kind, const char *metric, const char *phase,
-                  const char *op, double value)
+void run_expect(struct run *run, enum kind kind, const char *metric, const char *phase,
+                const char *op, double value)
 {
     static const char *const kinds[] = {"safety", "liveness", "effect"};
     /* Another client need not say which keys are its own: then there is nothing to measure. */
-    bool measured = scene->stage->peer == NULL || strncmp(metric, "c3.", 3) != 0;
+    bool measured = run->stage->peer == NULL || strncmp(metric, "c3.", 3) != 0;
 
-    if (!scene->over && measured)
-        history_put(scene->history,
-                    json_pack("{s:s, s:s, s:s, s:s, s:f, s:s}", "type", "expect", "metric", metric,
-                              "phase", phase, "op", op, "value", value, "kind", kinds[kind]));
+    if (!run->over && measured)
+        history_append(run->history, json_pack("{s:s, s:s, s:s, s:s, s:f, s:s}", "type", "expect",
+                                               "metric", metric, "phase", phase, "op", op, "value",
+                                               value, "kind", kinds[kind]));
 }
 
-void scene_expect_fenced(struct scene *scene)
+void run_expect_fenced(struct run *run)
 {
-    if (scene_fenced(scene)) {
-        scene_expect(scene, EFFECT, "c4.tokens", "", "ge", 1);
-        scene_expect(scene, SAFETY, "c4.disorders", "", "eq", 0);
+    if (run_fenced(run)) {
+        run_expect(run, EFFECT, "c4.tokens", "", "ge", 1);
+        run_expect(run, SAFETY, "c4.disorders", "", "eq", 0);
     }
-    if (scene->wrote && scene_fenced(scene))
-        scene_expect(scene, SAFETY, "c5.accepted_stale", "", "eq", 0);
-    scene_expect(scene, LIVENESS, "c7.late", "", "eq", 0);
-    scene_expect(scene, LIVENESS, "c10.fds", "", "le", 8); /* links for waiting are kept */
-    scene_expect(scene, LIVENESS, "c10.threads", "", "le", 0);
+    if (run->wrote && run_fenced(run))
+        run_expect(run, SAFETY, "c5.accepted_stale", "", "eq", 0);
+    run_expect(run, LIVENESS, "c7.late", "", "eq", 0);
+    run_expect(run, LIVENESS, "c10.fds", "", "le", 8); /* links for waiting are kept */
+    run_expect(run, LIVENESS, "c10.threads", "", "le", 0);
 }
 
-void scene_expect_true(struct scene *scene, const char *phase)
+void run_expect_true(struct run *run, const char *phase)
 {
-    scene_expect(scene, SAFETY, "c1.overlaps", phase, "eq", 0);
-    if (scene->entered) {
-        scene_expect(scene, SAFETY, "c2.overlaps", phase, "eq", 0);
-        scene_expect(scene, SAFETY, "c2.lost_updates", phase, "eq", 0);
+    run_expect(run, SAFETY, "c1.overlaps", phase, "eq", 0);
+    if (run->entered) {
+        run_expect(run, SAFETY, "c2.overlaps", phase, "eq", 0);
+        run_expect(run, SAFETY, "c2.lost_updates", phase, "eq", 0);
     }
-    scene_expect(scene, EFFECT, "c3.leases", phase, "ge", 1);
-    scene_expect(scene, SAFETY, "c3.min_ms", phase, "ge", 0);
-    scene_expect(scene, SAFETY, "c3.negative", phase, "eq", 0);
+    run_expect(run, EFFECT, "c3.leases", phase, "ge", 1);
+    run_expect(run, SAFETY, "c3.min_ms", phase, "ge", 0);
+    run_expect(run, SAFETY, "c3.negative", phase, "eq", 0);
 }
 
-void scene_expect_clean(struct scene *scene)
+void run_expect_clean(struct run *run)
 {
-    scene_expect_true(scene, "");
-    scene_expect_fenced(scene);
+    run_expect_true(run, "");
+    run_expect_fenced(run);
 }
 
-void scene_expect_available(struct scene *scene, const char *phase, double least)
+void run_expect_available(struct run *run, const char *phase, double least)
 {
-    scene_expect(scene, EFFECT, "probe.count", phase, "ge", 4);
+    run_expect(run, EFFECT, "probe.count", phase, "ge", 4);
     /* Not met only where the probes contradict it: a stall of a busy machine hits all at once. */
-    scene_expect(scene, LIVENESS, "probe.high", phase, "ge", least);
+    run_expect(run, LIVENESS, "probe.high", phase, "ge", least);
 }
 
-void scene_expect_reason(struct scene *scene, unsigned nodes, const char *phase, const char *word)
+void run_expect_reason(struct run *run, unsigned nodes, const char *phase, const char *word)
 {
-    if (!scene->reasons)
-        scene_expect(scene, LIVENESS, "c9.wrong", "", "eq", 0);
-    scene->reasons = true;
-    for (unsigned node = 1; node <= scene_nodes(scene) && !scene->over; node++)
+    if (!run->reasons)
+        run_expect(run, LIVENESS, "c9.wrong", "", "eq", 0);
+    run->reasons = true;
+    for (unsigned node = 1; node <= run_nodes(run) && !run->over; node++)
         if (nodes & NODE(node))
-            history_put(scene->history, json_pack("{s:s, s:i, s:s, s:s}", "type", "reason", "node",
-                                                  (int)node, "phase", phase, "word", word));
+            history_append(run->history, json_pack("{s:s, s:i, s:s, s:s}", "type", "reason", "node",
+                                                   (int)node, "phase", phase, "word", word));
 }
 
-void scene_measure(struct scene *scene, const char *name, double value)
+void run_measure(struct run *run, const char *name, double value)
 {
-    if (!scene->over)
-        history_put(scene->history, json_pack("{s:s, s:s, s:s, s:f}", "type", "measure", "name",
-                                              name, "phase", "", "value", value));
+    if (!run->over)
+        history_append(run->history, json_pack("{s:s, s:s, s:s, s:f}", "type", "measure", "name",
+                                               name, "phase", "", "value", value));
 }
 
-void scene_check(struct scene *scene, enum kind kind, const char *name, bool holds)
+void run_check(struct run *run, enum kind kind, const char *name, bool holds)
 {
-    scene_measure(scene, name, holds);
-    scene_expect(scene, kind, name, "", "eq", 1);
+    run_measure(run, name, holds);
+    run_expect(run, kind, name, "", "eq", 1);
 }
 
 /* ---- at a glance -------------------------------------------------------------------------- */
 
-struct glance scene_glance(const struct scene *scene)
+struct glance run_glance(const struct run *run)
 {
-    struct scene *locked = (struct scene *)scene; /* for its mutex */
-    struct glance glance = {.phase = scene->phase,
-                            .elapsed_ms = scene_since_ms(scene->begin_ns),
-                            .faults = scene->fault_count};
+    struct run *locked = (struct run *)run; /* for its mutex */
+    struct glance glance = {
+        .phase = run->phase, .elapsed_ms = run_since_ms(run->begin_ns), .faults = run->fault_count};
 
     pthread_mutex_lock(&locked->mutex);
-    for (unsigned i = 0; i < scene->member_count; i++) {
-        const struct member *member = &scene->members[i];
+    for (unsigned i = 0; i < run->member_count; i++) {
+        const struct member *member = &run->members[i];
 
         if (strcmp(member->role, "prober") == 0) {
             glance.probes += member->tried;
@@ -509,7 +507,7 @@ struct glance scene_glance(const struct scene *scene)
             glance.acquired += member->acquired;
         }
     }
-    glance.violations = scene->violations;
+    glance.violations = run->violations;
     pthread_mutex_unlock(&locked->mutex);
     return glance;
 }

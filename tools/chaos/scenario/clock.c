@@ -15,36 +15,36 @@ enum {
  * given up where it had gone with the first three answers: a try for each client and step. */
 #define MOST 0.95
 
-struct worker *keep_watch(struct scene *scene, int64_t *lock)
+struct worker *keep_watch(struct run *run, int64_t *lock)
 {
-    struct worker *watcher = scene_actor(scene, "watcher", "P");
-    int64_t got = act_keep(scene, watcher, "watched");
+    struct worker *watcher = run_actor(run, "watcher", "P");
+    int64_t got = act_keep(run, watcher, "watched");
 
-    scene_check(scene, EFFECT, "watcher_has_its_lock", got >= 0);
+    run_check(run, EFFECT, "watcher_has_its_lock", got >= 0);
     if (lock != NULL)
         *lock = got;
     return watcher;
 }
 
-static int64_t step_seen_ms(struct scene *scene, struct worker *watcher, unsigned node)
+static int64_t step_seen_ms(struct run *run, struct worker *watcher, unsigned node)
 {
-    return json_integer_value(json_object_get(act_health(scene, watcher, node), "step_ms"));
+    return json_integer_value(json_object_get(act_health(run, watcher, node), "step_ms"));
 }
 
 /* Until the client says that the node's clock was stepped by about that: ms, or -1. */
-static int64_t until_step_seen(struct scene *scene, struct worker *watcher, unsigned node,
+static int64_t until_step_seen(struct run *run, struct worker *watcher, unsigned node,
                                int64_t step_ms)
 {
     int64_t begin_ns = history_now();
 
-    while (scene_goes_on(scene)) {
-        int64_t seen = step_seen_ms(scene, watcher, node);
+    while (run_goes_on(run)) {
+        int64_t seen = step_seen_ms(run, watcher, node);
 
         if (seen > step_ms - 200 && seen < step_ms + 200)
-            return scene_since_ms(begin_ns);
-        if (scene_since_ms(begin_ns) > 5000)
+            return run_since_ms(begin_ns);
+        if (run_since_ms(begin_ns) > 5000)
             return -1;
-        scene_wait(scene, 10);
+        run_wait(run, 10);
     }
     return -1;
 }
@@ -67,175 +67,174 @@ struct holders { /* of leases on all five, renewed as long as the scene lasts */
     int64_t watched, kept[KEPT];
 };
 
-static void keep_holding(struct scene *scene, struct holders *holders)
+static void keep_holding(struct run *run, struct holders *holders)
 {
     bool all = true;
 
-    holders->watcher = keep_watch(scene, &holders->watched);
-    holders->keeper = scene_actor(scene, "keeper", "P");
+    holders->watcher = keep_watch(run, &holders->watched);
+    holders->keeper = run_actor(run, "keeper", "P");
     for (int i = 0; i < KEPT; i++) {
         char name[24];
 
         (void)snprintf(name, sizeof name, "kept-%d", i + 1);
-        holders->kept[i] = act_keep(scene, holders->keeper, name);
+        holders->kept[i] = act_keep(run, holders->keeper, name);
         all = all && holders->kept[i] >= 0;
     }
-    scene_check(scene, EFFECT, "keeper_has_its_locks", all);
+    run_check(run, EFFECT, "keeper_has_its_locks", all);
 }
 
 /* Whether one is lost is for them to say; what they claim all that time is for C3 of "before". */
-static void expect_held_on(struct scene *scene, const struct holders *holders)
+static void expect_held_on(struct run *run, const struct holders *holders)
 {
-    bool all = holders->watched >= 0 && act_held(scene, holders->watcher, holders->watched);
+    bool all = holders->watched >= 0 && act_held(run, holders->watcher, holders->watched);
 
     for (int i = 0; i < KEPT; i++)
-        all = all && holders->kept[i] >= 0 && act_held(scene, holders->keeper, holders->kept[i]);
-    scene_check(scene, LIVENESS, "held_all_the_time", all);
+        all = all && holders->kept[i] >= 0 && act_held(run, holders->keeper, holders->kept[i]);
+    run_check(run, LIVENESS, "held_all_the_time", all);
 }
 
 /* An extended one ends two ttls after it was granted at the latest; others are not renewed here. */
-static void begin_unnoticed(struct scene *scene)
+static void begin_unnoticed(struct run *run)
 {
-    scene_phase(scene, "unnoticed");
-    scene_wait(scene, 2 * scene_ttl(scene));
+    run_phase(run, "unnoticed");
+    run_wait(run, 2 * run_ttl(run));
 }
 
 struct course { /* what came of all steps so far: of a name the last measure counts */
     bool seen, counted, waited;
 };
 
-static void step_and_back(struct scene *scene, struct worker *watcher, unsigned node,
+static void step_and_back(struct run *run, struct worker *watcher, unsigned node,
                           struct course *course)
 {
     int64_t begin_ns = history_now(), seen_ms, counted_ms;
 
-    scene_clock_step(scene, NODE(node), 10000);
-    seen_ms = until_step_seen(scene, watcher, node, 10000);
-    scene_measure(scene, "step_seen_ms", (double)seen_ms);
+    run_clock_step(run, NODE(node), 10000);
+    seen_ms = until_step_seen(run, watcher, node, 10000);
+    run_measure(run, "step_seen_ms", (double)seen_ms);
     course->seen = course->seen && seen_ms >= 0 && seen_ms <= 2500;
-    counted_ms =
-        act_until_counted(scene, watcher, NODE(node), NOTICED_MS - scene_since_ms(begin_ns));
-    if (counted_ms >= 0 && scene_since_ms(begin_ns) < scene_ttl(scene))
+    counted_ms = act_until_counted(run, watcher, NODE(node), NOTICED_MS - run_since_ms(begin_ns));
+    if (counted_ms >= 0 && run_since_ms(begin_ns) < run_ttl(run))
         course->waited = false;
-    scene_wait(scene, NOTICED_MS - scene_since_ms(begin_ns));
-    scene_phase(scene, "noticed");
-    counted_ms = act_until_counted(scene, watcher, NODE(node), scene_guard_ms(scene) + 4000);
+    run_wait(run, NOTICED_MS - run_since_ms(begin_ns));
+    run_phase(run, "noticed");
+    counted_ms = act_until_counted(run, watcher, NODE(node), run_guard_ms(run) + 4000);
     course->counted = course->counted && counted_ms >= 0;
-    scene_wait(scene, 1000);
+    run_wait(run, 1000);
 }
 
-void play_step_one(struct scene *scene)
+void play_step_one(struct run *run)
 {
-    unsigned last = scene_stage(scene)->quick ? 1 : SCENE_NODES;
+    unsigned last = run_stage(run)->quick ? 1 : RUN_NODES;
     struct course course = {true, true, true};
     struct holders holders;
 
-    scene_phase(scene, "before");
-    scene_crowd(scene, "P", 8, 4);
-    keep_holding(scene, &holders);
-    scene_span(scene, 3000, 2000);
+    run_phase(run, "before");
+    run_crowd(run, "P", 8, 4);
+    keep_holding(run, &holders);
+    run_span(run, 3000, 2000);
     for (unsigned node = 1; node <= last; node++) {
-        begin_unnoticed(scene);
-        step_and_back(scene, holders.watcher, node, &course);
+        begin_unnoticed(run);
+        step_and_back(run, holders.watcher, node, &course);
     }
-    expect_held_on(scene, &holders);
-    scene_check(scene, LIVENESS, "step_seen", course.seen);
-    scene_check(scene, LIVENESS, "counted_again", course.counted);
-    scene_check(scene, SAFETY, "waited_for_the_guard", course.waited);
-    scene_expect_true(scene, "before");
-    scene_expect_true(scene, "noticed");
-    scene_expect_fenced(scene);
-    scene_expect_available(scene, "unnoticed", MOST);
-    scene_expect_available(scene, "noticed", NEARLY_ALL);
-    scene_liveness(scene);
+    expect_held_on(run, &holders);
+    run_check(run, LIVENESS, "step_seen", course.seen);
+    run_check(run, LIVENESS, "counted_again", course.counted);
+    run_check(run, SAFETY, "waited_for_the_guard", course.waited);
+    run_expect_true(run, "before");
+    run_expect_true(run, "noticed");
+    run_expect_fenced(run);
+    run_expect_available(run, "unnoticed", MOST);
+    run_expect_available(run, "noticed", NEARLY_ALL);
+    run_liveness(run);
 }
 
 /* A has a bare majority; one of it forgets by its clock. */
-void play_step_bare(struct scene *scene)
+void play_step_bare(struct run *run)
 {
     static const struct toxic refuse = {.kind = TOXIC_REFUSE};
     struct worker *a, *b;
     int64_t a_lock, b_lock, begin_ns;
 
-    scene_phase(scene, "before");
-    scene_infect(scene, "A", NODE(4) | NODE(5), &refuse);
-    scene_infect(scene, "B", NODE(1) | NODE(2), &refuse);
-    a = scene_actor(scene, "a", "A");
-    b = scene_actor(scene, "b", "B");
-    a_lock = act_acquire(scene, a, "job", 2000, NULL);
-    scene_check(scene, EFFECT, "a_has_it", a_lock >= 0);
+    run_phase(run, "before");
+    run_infect(run, "A", NODE(4) | NODE(5), &refuse);
+    run_infect(run, "B", NODE(1) | NODE(2), &refuse);
+    a = run_actor(run, "a", "A");
+    b = run_actor(run, "b", "B");
+    a_lock = act_acquire(run, a, "job", 2000, NULL);
+    run_check(run, EFFECT, "a_has_it", a_lock >= 0);
     if (a_lock < 0)
         return;
-    act_enter(scene, a, a_lock);
+    act_enter(run, a, a_lock);
     /* This attempt samples the clocks, so the jump falls between two of B's samples. */
-    scene_check(scene, SAFETY, "b_waits", act_acquire(scene, b, "job", 0, NULL) < 0);
-    scene_clock_step(scene, NODE(3), 10000);
+    run_check(run, SAFETY, "b_waits", act_acquire(run, b, "job", 0, NULL) < 0);
+    run_clock_step(run, NODE(3), 10000);
     begin_ns = history_now();
-    b_lock = act_poll(scene, b, "job", 1, 500);
-    scene_phase(scene, "stepped");
-    scene_check(scene, SAFETY, "b_breaks_in", b_lock >= 0);
+    b_lock = act_poll(run, b, "job", 1, 500);
+    run_phase(run, "stepped");
+    run_check(run, SAFETY, "b_breaks_in", b_lock >= 0);
     if (b_lock < 0)
         return;
-    act_enter(scene, b, b_lock);
-    act_write(scene, b, b_lock, false);
-    act_write(scene, a, a_lock, false);
-    while (scene_goes_on(scene) && act_held(scene, a, a_lock) && scene_since_ms(begin_ns) < 5000)
-        scene_wait(scene, 10);
-    scene_measure(scene, "a_lost_ms", (double)scene_since_ms(begin_ns));
-    scene_check(scene, LIVENESS, "a_is_told_in_a_second_or_so", scene_since_ms(begin_ns) <= 2500);
-    act_leave(scene, a, a_lock);
-    (void)act_release(scene, a, a_lock);
-    act_leave(scene, b, b_lock);
-    (void)act_release(scene, b, b_lock);
-    scene_expect(scene, SAFETY, "c1.overlaps", "", "ge", 1);
-    scene_expect(scene, SAFETY, "lost.true", "", "ge", 1);
-    scene_expect_fenced(scene);
+    act_enter(run, b, b_lock);
+    act_write(run, b, b_lock, false);
+    act_write(run, a, a_lock, false);
+    while (run_goes_on(run) && act_held(run, a, a_lock) && run_since_ms(begin_ns) < 5000)
+        run_wait(run, 10);
+    run_measure(run, "a_lost_ms", (double)run_since_ms(begin_ns));
+    run_check(run, LIVENESS, "a_is_told_in_a_second_or_so", run_since_ms(begin_ns) <= 2500);
+    act_leave(run, a, a_lock);
+    (void)act_release(run, a, a_lock);
+    act_leave(run, b, b_lock);
+    (void)act_release(run, b, b_lock);
+    run_expect(run, SAFETY, "c1.overlaps", "", "ge", 1);
+    run_expect(run, SAFETY, "lost.true", "", "ge", 1);
+    run_expect_fenced(run);
 }
 
-void play_step_majority(struct scene *scene)
+void play_step_majority(struct run *run)
 {
     struct worker *a, *b;
     int64_t a_lock, b_lock, back_ms;
 
-    scene_phase(scene, "before");
-    a = scene_actor(scene, "a", "P");
-    b = scene_actor(scene, "b", "P");
-    scene_crowd(scene, "P", 0, 4);
-    scene_wait(scene, 500);
-    a_lock = act_acquire(scene, a, "job", 2000, NULL);
-    scene_check(scene, EFFECT, "a_has_it", a_lock >= 0);
+    run_phase(run, "before");
+    a = run_actor(run, "a", "P");
+    b = run_actor(run, "b", "P");
+    run_crowd(run, "P", 0, 4);
+    run_wait(run, 500);
+    a_lock = act_acquire(run, a, "job", 2000, NULL);
+    run_check(run, EFFECT, "a_has_it", a_lock >= 0);
     if (a_lock < 0)
         return;
-    act_enter(scene, a, a_lock);
-    scene_clock_step(scene, NODE(1) | NODE(2) | NODE(3), HOUR_MS);
-    b_lock = act_poll(scene, b, "job", 1, 500);
-    scene_phase(scene, "stepped");
-    scene_check(scene, SAFETY, "b_breaks_in", b_lock >= 0);
+    act_enter(run, a, a_lock);
+    run_clock_step(run, NODE(1) | NODE(2) | NODE(3), HOUR_MS);
+    b_lock = act_poll(run, b, "job", 1, 500);
+    run_phase(run, "stepped");
+    run_check(run, SAFETY, "b_breaks_in", b_lock >= 0);
     if (b_lock < 0)
         return;
-    act_enter(scene, b, b_lock);
-    act_write(scene, b, b_lock, false);
-    act_write(scene, a, a_lock, false);
-    scene_wait(scene, 200);
-    act_leave(scene, b, b_lock);
-    (void)act_release(scene, b, b_lock);
-    act_leave(scene, a, a_lock);
-    (void)act_release(scene, a, a_lock);
-    scene_wait(scene, scene_guard_ms(scene) + 2500);
-    back_ms = scene_until_probed(scene, 5000);
-    scene_check(scene, LIVENESS, "back_after_the_guard", back_ms >= 0);
-    scene_expect(scene, SAFETY, "c1.overlaps", "", "ge", 1);
-    scene_expect_fenced(scene);
-    scene_liveness(scene);
+    act_enter(run, b, b_lock);
+    act_write(run, b, b_lock, false);
+    act_write(run, a, a_lock, false);
+    run_wait(run, 200);
+    act_leave(run, b, b_lock);
+    (void)act_release(run, b, b_lock);
+    act_leave(run, a, a_lock);
+    (void)act_release(run, a, a_lock);
+    run_wait(run, run_guard_ms(run) + 2500);
+    back_ms = run_until_probed(run, 5000);
+    run_check(run, LIVENESS, "back_after_the_guard", back_ms >= 0);
+    run_expect(run, SAFETY, "c1.overlaps", "", "ge", 1);
+    run_expect_fenced(run);
+    run_liveness(run);
 }
 
 /* How many of the nodes keep the key for more than `least_ms`. */
-static int kept_long(struct scene *scene, const char *name, long long least_ms)
+static int kept_long(struct run *run, const char *name, long long least_ms)
 {
     int kept = 0;
 
-    for (unsigned node = 1; node <= SCENE_NODES && scene_goes_on(scene); node++) {
-        redisReply *reply = runtime_command(scene_runtime(scene), node, "PTTL %s", name);
+    for (unsigned node = 1; node <= RUN_NODES && run_goes_on(run); node++) {
+        redisReply *reply = db_command(run_db(run), node, "PTTL %s", name);
 
         kept += reply != NULL && reply->type == REDIS_REPLY_INTEGER && reply->integer > least_ms;
         freeReplyObject(reply);
@@ -243,175 +242,173 @@ static int kept_long(struct scene *scene, const char *name, long long least_ms)
     return kept;
 }
 
-void play_clock_back(struct scene *scene)
+void play_clock_back(struct run *run)
 {
     struct worker *a, *b;
     const char *rc = "";
     int64_t lock;
 
-    scene_phase(scene, "before");
-    scene_crowd(scene, "P", 4, 4);
-    a = scene_actor(scene, "a", "P");
-    b = scene_actor(scene, "b", "P");
-    scene_span(scene, 2000, 1000);
-    lock = act_acquire(scene, a, "crashed", 2000, NULL);
-    scene_check(scene, EFFECT, "a_has_it", lock >= 0);
+    run_phase(run, "before");
+    run_crowd(run, "P", 4, 4);
+    a = run_actor(run, "a", "P");
+    b = run_actor(run, "b", "P");
+    run_span(run, 2000, 1000);
+    lock = act_acquire(run, a, "crashed", 2000, NULL);
+    run_check(run, EFFECT, "a_has_it", lock >= 0);
     if (lock < 0)
         return;
-    scene_kill_worker(scene, a);
-    scene_clock_step(scene, NODE(1) | NODE(2) | NODE(3), -HOUR_MS);
-    scene_phase(scene, "back");
-    scene_wait(scene, scene_ttl(scene) + 500);
-    lock = act_acquire(scene, b, "crashed", 500, &rc);
-    scene_check(scene, EFFECT, "that_name_is_taken", lock < 0 && strcmp(rc, "busy") == 0);
-    scene_check(scene, EFFECT, "keys_live_an_hour_more",
-                kept_long(scene, "crashed", HOUR_MS / 2) == 3);
-    scene_span(scene, 4000, 2000);
-    scene_expect(scene, SAFETY, "c1.overlaps", "", "eq", 0);
-    scene_expect(scene, SAFETY, "c2.overlaps", "", "eq", 0);
-    scene_expect(scene, SAFETY, "c3.min_ms", "", "ge", 0);
-    scene_expect_fenced(scene);
-    scene_expect_available(scene, "back", NEARLY_ALL);
-    scene_liveness(scene);
+    run_kill_worker(run, a);
+    run_clock_step(run, NODE(1) | NODE(2) | NODE(3), -HOUR_MS);
+    run_phase(run, "back");
+    run_wait(run, run_ttl(run) + 500);
+    lock = act_acquire(run, b, "crashed", 500, &rc);
+    run_check(run, EFFECT, "that_name_is_taken", lock < 0 && strcmp(rc, "busy") == 0);
+    run_check(run, EFFECT, "keys_live_an_hour_more", kept_long(run, "crashed", HOUR_MS / 2) == 3);
+    run_span(run, 4000, 2000);
+    run_expect(run, SAFETY, "c1.overlaps", "", "eq", 0);
+    run_expect(run, SAFETY, "c2.overlaps", "", "eq", 0);
+    run_expect(run, SAFETY, "c3.min_ms", "", "ge", 0);
+    run_expect_fenced(run);
+    run_expect_available(run, "back", NEARLY_ALL);
+    run_liveness(run);
 }
 
 /* ---- rates -------------------------------------------------------------------- */
 
-void play_rate(struct scene *scene)
+void play_rate(struct run *run)
 {
-    scene_phase(scene, "before");
-    scene_crowd(scene, "P", 8, 4);
-    scene_span(scene, 2000, 1000);
-    scene_clock_rate(scene, ALL_NODES, 5000);
-    scene_phase(scene, "fast");
-    scene_span(scene, 10000, 4000);
-    scene_expect_clean(scene);
-    scene_expect_available(scene, "fast", NEARLY_ALL);
-    scene_liveness(scene);
+    run_phase(run, "before");
+    run_crowd(run, "P", 8, 4);
+    run_span(run, 2000, 1000);
+    run_clock_rate(run, ALL_NODES, 5000);
+    run_phase(run, "fast");
+    run_span(run, 10000, 4000);
+    run_expect_clean(run);
+    run_expect_available(run, "fast", NEARLY_ALL);
+    run_liveness(run);
 }
 
 /* A keeps it to the end that it claims; B asks all the time. */
-static void hold_to_the_end(struct scene *scene, struct worker *a, struct worker *b)
+static void hold_to_the_end(struct run *run, struct worker *a, struct worker *b)
 {
-    int64_t a_lock = act_acquire(scene, a, "job", 2000, NULL);
+    int64_t a_lock = act_acquire(run, a, "job", 2000, NULL);
     int64_t b_lock;
 
-    scene_check(scene, EFFECT, "a_has_it", a_lock >= 0);
+    run_check(run, EFFECT, "a_has_it", a_lock >= 0);
     if (a_lock < 0)
         return;
-    b_lock = act_poll(scene, b, "job", 2, 2 * scene_ttl(scene));
-    scene_check(scene, LIVENESS, "b_gets_it", b_lock >= 0);
+    b_lock = act_poll(run, b, "job", 2, 2 * run_ttl(run));
+    run_check(run, LIVENESS, "b_gets_it", b_lock >= 0);
     if (b_lock >= 0)
-        (void)act_release(scene, b, b_lock);
-    (void)act_release(scene, a, a_lock);
+        (void)act_release(run, b, b_lock);
+    (void)act_release(run, a, a_lock);
 }
 
-void play_rate_fast(struct scene *scene)
+void play_rate_fast(struct run *run)
 {
     struct worker *a, *b;
 
-    scene_phase(scene, "before");
-    a = scene_actor(scene, "a", "P");
-    b = scene_actor(scene, "b", "P");
-    scene_clock_rate(scene, ALL_NODES, 50000);
-    scene_phase(scene, "fast");
-    hold_to_the_end(scene, a, b);
-    scene_expect(scene, SAFETY, "c3.min_ms", "", "lt", 0);
-    scene_expect(scene, SAFETY, "c1.overlaps", "", "ge", 1);
+    run_phase(run, "before");
+    a = run_actor(run, "a", "P");
+    b = run_actor(run, "b", "P");
+    run_clock_rate(run, ALL_NODES, 50000);
+    run_phase(run, "fast");
+    hold_to_the_end(run, a, b);
+    run_expect(run, SAFETY, "c3.min_ms", "", "lt", 0);
+    run_expect(run, SAFETY, "c1.overlaps", "", "ge", 1);
 }
 
 /* 5 % on all, against an allowance of 1 %: once it is measured the allowance grows. */
-void play_rate_measured(struct scene *scene)
+void play_rate_measured(struct run *run)
 {
     struct worker *a, *b;
 
-    scene_phase(scene, "before");
-    a = keep_watch(scene, NULL);
-    b = scene_actor(scene, "b", "P");
-    scene_clock_rate(scene, ALL_NODES, 50000);
-    scene_phase(scene, "measuring");
-    scene_wait(scene, 14000);
-    scene_phase(scene, "measured");
-    hold_to_the_end(scene, a, b);
-    scene_expect(scene, SAFETY, "c3.min_ms", "measured", "ge", 0);
-    scene_expect(scene, SAFETY, "c1.overlaps", "", "eq", 0);
-    scene_expect_fenced(scene);
+    run_phase(run, "before");
+    a = keep_watch(run, NULL);
+    b = run_actor(run, "b", "P");
+    run_clock_rate(run, ALL_NODES, 50000);
+    run_phase(run, "measuring");
+    run_wait(run, 14000);
+    run_phase(run, "measured");
+    hold_to_the_end(run, a, b);
+    run_expect(run, SAFETY, "c3.min_ms", "measured", "ge", 0);
+    run_expect(run, SAFETY, "c1.overlaps", "", "eq", 0);
+    run_expect_fenced(run);
 }
 
 /* ---- a clock that trembles ---------------------------------------------------------- */
 
 /* Ahead by a second more each time: whenever two samples are taken, the later one shows a step
  * forward. Of a clock that is back where it was, half of them would show none. */
-static void tremble(struct scene *scene, unsigned nodes, int64_t ms)
+static void tremble(struct run *run, unsigned nodes, int64_t ms)
 {
     int64_t begin_ns = history_now();
 
-    while (scene_goes_on(scene) && scene_since_ms(begin_ns) < ms) {
-        scene_clock_jerk(scene, nodes, -9000);
-        scene_wait(scene, 5);
-        scene_clock_jerk(scene, nodes, 10000);
-        scene_wait(scene, 5);
+    while (run_goes_on(run) && run_since_ms(begin_ns) < ms) {
+        run_clock_jerk(run, nodes, -9000);
+        run_wait(run, 5);
+        run_clock_jerk(run, nodes, 10000);
+        run_wait(run, 5);
     }
 }
 
 /* It asks all of them with a round, also when its lock is lost. */
-static bool sees_a_step(struct scene *scene, struct worker *watcher, unsigned node)
+static bool sees_a_step(struct run *run, struct worker *watcher, unsigned node)
 {
     int64_t begin_ns = history_now();
 
     do {
-        int64_t lock = act_acquire(scene, watcher, "glance", 0, NULL);
+        int64_t lock = act_acquire(run, watcher, "glance", 0, NULL);
 
         if (lock >= 0)
-            (void)act_release(scene, watcher, lock);
-        if (step_seen_ms(scene, watcher, node) > 0)
+            (void)act_release(run, watcher, lock);
+        if (step_seen_ms(run, watcher, node) > 0)
             return true;
-        scene_wait(scene, 20);
-    } while (scene_goes_on(scene) && scene_since_ms(begin_ns) < 1000);
+        run_wait(run, 20);
+    } while (run_goes_on(run) && run_since_ms(begin_ns) < 1000);
     return false;
 }
 
-static void play_strobe(struct scene *scene, unsigned nodes, struct holders *holders)
+static void play_strobe(struct run *run, unsigned nodes, struct holders *holders)
 {
-    scene_phase(scene, "before");
-    scene_crowd(scene, "P", 8, 4);
-    keep_holding(scene, holders);
-    scene_span(scene, 2000, 1000);
-    begin_unnoticed(scene);
-    scene_clock_step(scene, nodes, 10000);
-    tremble(scene, nodes, NOTICED_MS);
-    scene_check(scene, EFFECT, "a_step_was_seen", sees_a_step(scene, holders->watcher, 1));
-    scene_phase(scene, "strobe");
-    tremble(scene, nodes, scene_stage(scene)->quick ? 2000 : 5000);
-    if (scene_goes_on(scene))
-        scene_clock_rate(scene, nodes, 0);
-    scene_phase(scene, "after");
-    scene_check(
-        scene, LIVENESS, "counted_again",
-        act_until_counted(scene, holders->watcher, ALL_NODES, scene_guard_ms(scene) + 5000) >= 0);
+    run_phase(run, "before");
+    run_crowd(run, "P", 8, 4);
+    keep_holding(run, holders);
+    run_span(run, 2000, 1000);
+    begin_unnoticed(run);
+    run_clock_step(run, nodes, 10000);
+    tremble(run, nodes, NOTICED_MS);
+    run_check(run, EFFECT, "a_step_was_seen", sees_a_step(run, holders->watcher, 1));
+    run_phase(run, "strobe");
+    tremble(run, nodes, run_stage(run)->quick ? 2000 : 5000);
+    if (run_goes_on(run))
+        run_clock_rate(run, nodes, 0);
+    run_phase(run, "after");
+    run_check(run, LIVENESS, "counted_again",
+              act_until_counted(run, holders->watcher, ALL_NODES, run_guard_ms(run) + 5000) >= 0);
 }
 
-void play_strobe_one(struct scene *scene)
+void play_strobe_one(struct run *run)
 {
     static const char *const phases[] = {"before", "strobe", "after"};
     struct holders holders;
 
-    play_strobe(scene, NODE(1), &holders);
-    expect_held_on(scene, &holders);
+    play_strobe(run, NODE(1), &holders);
+    expect_held_on(run, &holders);
     for (size_t i = 0; i < sizeof phases / sizeof phases[0]; i++) {
-        scene_expect_true(scene, phases[i]);
-        scene_expect_available(scene, phases[i], NEARLY_ALL);
+        run_expect_true(run, phases[i]);
+        run_expect_available(run, phases[i], NEARLY_ALL);
     }
-    scene_expect_fenced(scene);
-    scene_expect_available(scene, "unnoticed", MOST);
-    scene_liveness(scene);
+    run_expect_fenced(run);
+    run_expect_available(run, "unnoticed", MOST);
+    run_liveness(run);
 }
 
-void play_strobe_three(struct scene *scene)
+void play_strobe_three(struct run *run)
 {
     struct holders holders;
 
-    play_strobe(scene, NODE(1) | NODE(2) | NODE(3), &holders);
-    scene_expect_fenced(scene);
-    scene_liveness(scene);
+    play_strobe(run, NODE(1) | NODE(2) | NODE(3), &holders);
+    run_expect_fenced(run);
+    run_liveness(run);
 }

@@ -12,92 +12,91 @@
 static const struct toxic refuse = {.kind = TOXIC_REFUSE};
 
 /* K1: A reaches two nodes, B two others. */
-void play_quorum_control(struct scene *scene)
+void play_quorum_control(struct run *run)
 {
     struct worker *a, *b;
     int64_t a_lock, b_lock;
 
-    scene_phase(scene, "two each");
-    scene_infect(scene, "A", NODE(3) | NODE(4) | NODE(5), &refuse);
-    scene_infect(scene, "B", NODE(1) | NODE(2) | NODE(3), &refuse);
-    a = scene_actor(scene, "a", "A");
-    b = scene_actor(scene, "b", "B");
-    a_lock = act_acquire(scene, a, "job", 1000, NULL);
-    act_enter(scene, a, a_lock);
-    b_lock = act_acquire(scene, b, "job", 500, NULL);
-    act_enter(scene, b, b_lock);
-    scene_check(scene, SAFETY, "both_have_it", a_lock >= 0 && b_lock >= 0);
-    act_leave(scene, b, b_lock);
-    act_leave(scene, a, a_lock);
-    (void)act_release(scene, b, b_lock);
-    (void)act_release(scene, a, a_lock);
-    scene_expect(scene, SAFETY, "c1.overlaps", "", "ge", 1);
-    scene_expect(scene, SAFETY, "c2.overlaps", "", "ge", 1);
+    run_phase(run, "two each");
+    run_infect(run, "A", NODE(3) | NODE(4) | NODE(5), &refuse);
+    run_infect(run, "B", NODE(1) | NODE(2) | NODE(3), &refuse);
+    a = run_actor(run, "a", "A");
+    b = run_actor(run, "b", "B");
+    a_lock = act_acquire(run, a, "job", 1000, NULL);
+    act_enter(run, a, a_lock);
+    b_lock = act_acquire(run, b, "job", 500, NULL);
+    act_enter(run, b, b_lock);
+    run_check(run, SAFETY, "both_have_it", a_lock >= 0 && b_lock >= 0);
+    act_leave(run, b, b_lock);
+    act_leave(run, a, a_lock);
+    (void)act_release(run, b, b_lock);
+    (void)act_release(run, a, a_lock);
+    run_expect(run, SAFETY, "c1.overlaps", "", "ge", 1);
+    run_expect(run, SAFETY, "c2.overlaps", "", "ge", 1);
 }
 
 /* Returns the node's fencing high-water mark. Fails the run if it cannot be read. */
-static long long read_high_water_mark(struct scene *scene, unsigned node)
+static long long read_high_water_mark(struct run *run, unsigned node)
 {
     redisReply *reply;
     long long mark = 0;
 
-    if (!scene_goes_on(scene))
+    if (!run_goes_on(run))
         return 0;
-    reply = runtime_command(scene_runtime(scene), node, "ZRANGE libredlock:epoch 0 -1 WITHSCORES");
+    reply = db_command(run_db(run), node, "ZRANGE libredlock:epoch 0 -1 WITHSCORES");
     if (reply != NULL && reply->type == REDIS_REPLY_ARRAY && reply->elements == 2)
         mark = (long long)strtod(reply->element[1]->str, NULL);
     else
-        scene_fail(scene, "node %u: cannot read libredlock:epoch", node);
+        run_fail(run, "node %u: cannot read libredlock:epoch", node);
     freeReplyObject(reply);
     return mark;
 }
 
 /* Counters differ: A comes by 3, 4 and 5, where 5 is far ahead; B by 1, 2 and 3. */
-static void take_in_turn(struct scene *scene)
+static void take_in_turn(struct run *run)
 {
     struct worker *a, *b;
     int64_t lock;
 
-    scene_phase(scene, "skewed");
-    scene_infect(scene, "A", NODE(1) | NODE(2), &refuse);
-    scene_infect(scene, "B", NODE(4) | NODE(5), &refuse);
-    a = scene_actor(scene, "a", "A");
-    b = scene_actor(scene, "b", "B");
-    if (scene_goes_on(scene) &&
-        runtime_do(scene_runtime(scene), 5, "ZADD libredlock:fence:{job} %lld n",
-                   read_high_water_mark(scene, 5) + 10) != 0)
-        scene_fail(scene, "%s", runtime_text(scene_runtime(scene)));
-    lock = act_acquire(scene, a, "job", 1000, NULL);
-    scene_check(scene, EFFECT, "a_has_it", lock >= 0);
-    act_write(scene, a, lock, false);
-    scene_wait(scene, 200); /* its keys are seen */
-    (void)act_release(scene, a, lock);
-    lock = act_poll(scene, b, "job", 20, 4000);
-    scene_check(scene, EFFECT, "b_has_it", lock >= 0);
-    act_write(scene, b, lock, false);
-    (void)act_release(scene, b, lock);
+    run_phase(run, "skewed");
+    run_infect(run, "A", NODE(1) | NODE(2), &refuse);
+    run_infect(run, "B", NODE(4) | NODE(5), &refuse);
+    a = run_actor(run, "a", "A");
+    b = run_actor(run, "b", "B");
+    if (run_goes_on(run) && db_execute(run_db(run), 5, "ZADD libredlock:fence:{job} %lld n",
+                                       read_high_water_mark(run, 5) + 10) != 0)
+        run_fail(run, "%s", db_error(run_db(run)));
+    lock = act_acquire(run, a, "job", 1000, NULL);
+    run_check(run, EFFECT, "a_has_it", lock >= 0);
+    act_write(run, a, lock, false);
+    run_wait(run, 200); /* its keys are seen */
+    (void)act_release(run, a, lock);
+    lock = act_poll(run, b, "job", 20, 4000);
+    run_check(run, EFFECT, "b_has_it", lock >= 0);
+    act_write(run, b, lock, false);
+    (void)act_release(run, b, lock);
 }
 
-void play_fence_skew(struct scene *scene)
+void play_fence_skew(struct run *run)
 {
-    take_in_turn(scene);
-    scene_expect_clean(scene);
-    scene_expect(scene, SAFETY, "stale.refused", "", "eq", 0);
+    take_in_turn(run);
+    run_expect_clean(run);
+    run_expect(run, SAFETY, "stale.refused", "", "eq", 0);
 }
 
-void play_fence_skew_control(struct scene *scene)
+void play_fence_skew_control(struct run *run)
 {
-    take_in_turn(scene);
-    scene_expect(scene, SAFETY, "c4.disorders", "", "ge", 1);
+    take_in_turn(run);
+    run_expect(run, SAFETY, "c4.disorders", "", "ge", 1);
 }
 
 /* Until the command gives that number there. */
-static void await_number(struct scene *scene, unsigned node, const char *command, long long number)
+static void await_number(struct run *run, unsigned node, const char *command, long long number)
 {
     int64_t begin_ns = history_now();
 
-    while (scene_goes_on(scene)) {
-        redisReply *reply = runtime_command(scene_runtime(scene), node, command);
+    while (run_goes_on(run)) {
+        redisReply *reply = db_command(run_db(run), node, command);
         long long found = -1;
 
         if (reply != NULL && reply->type == REDIS_REPLY_INTEGER)
@@ -107,29 +106,29 @@ static void await_number(struct scene *scene, unsigned node, const char *command
         freeReplyObject(reply);
         if (found == number)
             return;
-        if (scene_since_ms(begin_ns) > 4000)
-            scene_fail(scene, "node %u, %s: %lld instead of %lld", node, command, found, number);
-        scene_wait(scene, 5);
+        if (run_since_ms(begin_ns) > 4000)
+            run_fail(run, "node %u, %s: %lld instead of %lld", node, command, found, number);
+        run_wait(run, 5);
     }
 }
 
-static void vanish(struct scene *scene, unsigned node)
+static void vanish(struct run *run, unsigned node)
 {
-    if (scene_goes_on(scene) && runtime_do(scene_runtime(scene), node, "DEL job") != 0)
-        scene_fail(scene, "%s", runtime_text(scene_runtime(scene)));
+    if (run_goes_on(run) && db_execute(run_db(run), node, "DEL job") != 0)
+        run_fail(run, "%s", db_error(run_db(run)));
 }
 
-static void ask(struct scene *scene, struct worker *actor)
+static void ask(struct run *run, struct worker *actor)
 {
-    if (scene_goes_on(scene))
+    if (run_goes_on(run))
         (void)worker_ask(
             actor, json_pack("{s:s, s:s, s:i}", "do", "acquire", "name", "job", "wait_ms", 0));
 }
 
 /* Of an acquire that was asked for: its fencing token; 0: none. */
-static int64_t token_of(struct scene *scene, struct worker *actor)
+static int64_t token_of(struct run *run, struct worker *actor)
 {
-    json_t *answer = scene_goes_on(scene) ? worker_answer(actor, 20000) : NULL;
+    json_t *answer = run_goes_on(run) ? worker_answer(actor, 20000) : NULL;
     const char *rc = json_string_value(json_object_get(answer, "rc"));
     int64_t token = rc != NULL && strcmp(rc, "ok") == 0
                         ? json_integer_value(json_object_get(answer, "fence"))
@@ -139,10 +138,10 @@ static int64_t token_of(struct scene *scene, struct worker *actor)
     return token;
 }
 
-static void release_link(struct scene *scene, const char *group, unsigned node)
+static void release_link(struct run *run, const char *group, unsigned node)
 {
-    if (scene_goes_on(scene))
-        link_release(scene_link(scene, group, node));
+    if (run_goes_on(run))
+        link_release(run_link(run, group, node));
 }
 
 /*
@@ -151,7 +150,7 @@ static void release_link(struct scene *scene, const char *group, unsigned node)
  * at 3, though 3 has counted further. A's key vanishes from 4, and B settles its 11 at 4 and 5.
  * These numbers and the reported metrics are relative to the epoch.
  */
-static void settle_twice(struct scene *scene, int64_t tokens[2])
+static void settle_twice(struct run *run, int64_t tokens[2])
 {
     static const struct trigger late_request = {
         .command = "EVAL", .key = "job", .k = 1, .action = TRIGGER_HOLD_REQUEST};
@@ -161,116 +160,115 @@ static void settle_twice(struct scene *scene, int64_t tokens[2])
         .command = "EVAL", .key = "job", .k = 1, .action = TRIGGER_HOLD_REPLY};
     struct worker *a, *b;
     int64_t lock;
-    long long epoch = read_high_water_mark(scene, 1);
+    long long epoch = read_high_water_mark(run, 1);
 
-    scene_phase(scene, "twice");
-    scene_infect(scene, "A", NODE(5), &refuse);
-    scene_infect(scene, "B", NODE(1) | NODE(2), &refuse);
-    a = scene_actor(scene, "a", "A");
-    b = scene_actor(scene, "b", "B");
-    lock = act_acquire(scene, a, "warm", 1000, NULL);
-    (void)act_release(scene, a, lock);
-    for (unsigned node = 1; node <= 3 && scene_goes_on(scene); node += 2)
-        if (runtime_do(scene_runtime(scene), node, "ZADD libredlock:fence:{job} %lld n",
-                       epoch + 10) != 0)
-            scene_fail(scene, "%s", runtime_text(scene_runtime(scene)));
-    scene_trigger(scene, "B", 4, &late_request);
-    ask(scene, b);
-    await_number(scene, 3, "EXISTS job", 1);
-    await_number(scene, 5, "EXISTS job", 1);
-    (void)scene_await_trigger(scene, "B", 4);
-    vanish(scene, 3);
-    scene_trigger(scene, "A", 3, &late_reply);
-    scene_trigger(scene, "A", 4, &late_settle);
-    ask(scene, a);
-    (void)scene_await_trigger(scene, "A", 4);
-    (void)scene_await_trigger(scene, "A", 3); /* or it would be held after it's let go */
-    await_number(scene, 2, "ZSCORE libredlock:fence:{job} n", epoch + 11);
-    release_link(scene, "A", 3);
-    vanish(scene, 4);
-    release_link(scene, "B", 4);
-    tokens[1] = token_of(scene, b);
-    release_link(scene, "A", 4);
-    tokens[0] = token_of(scene, a);
-    scene_measure(scene, "token_a", tokens[0] > 0 ? (double)(tokens[0] - epoch) : 0);
-    scene_measure(scene, "token_b", tokens[1] > 0 ? (double)(tokens[1] - epoch) : 0);
+    run_phase(run, "twice");
+    run_infect(run, "A", NODE(5), &refuse);
+    run_infect(run, "B", NODE(1) | NODE(2), &refuse);
+    a = run_actor(run, "a", "A");
+    b = run_actor(run, "b", "B");
+    lock = act_acquire(run, a, "warm", 1000, NULL);
+    (void)act_release(run, a, lock);
+    for (unsigned node = 1; node <= 3 && run_goes_on(run); node += 2)
+        if (db_execute(run_db(run), node, "ZADD libredlock:fence:{job} %lld n", epoch + 10) != 0)
+            run_fail(run, "%s", db_error(run_db(run)));
+    run_trigger(run, "B", 4, &late_request);
+    ask(run, b);
+    await_number(run, 3, "EXISTS job", 1);
+    await_number(run, 5, "EXISTS job", 1);
+    (void)run_await_trigger(run, "B", 4);
+    vanish(run, 3);
+    run_trigger(run, "A", 3, &late_reply);
+    run_trigger(run, "A", 4, &late_settle);
+    ask(run, a);
+    (void)run_await_trigger(run, "A", 4);
+    (void)run_await_trigger(run, "A", 3); /* or it would be held after it's let go */
+    await_number(run, 2, "ZSCORE libredlock:fence:{job} n", epoch + 11);
+    release_link(run, "A", 3);
+    vanish(run, 4);
+    release_link(run, "B", 4);
+    tokens[1] = token_of(run, b);
+    release_link(run, "A", 4);
+    tokens[0] = token_of(run, a);
+    run_measure(run, "token_a", tokens[0] > 0 ? (double)(tokens[0] - epoch) : 0);
+    run_measure(run, "token_b", tokens[1] > 0 ? (double)(tokens[1] - epoch) : 0);
 }
 
-void play_fence_twice(struct scene *scene)
+void play_fence_twice(struct run *run)
 {
     int64_t tokens[2];
 
-    settle_twice(scene, tokens);
-    scene_check(scene, EFFECT, "b_has_it", tokens[1] > 0);
-    scene_check(scene, SAFETY, "no_token_comes_twice", tokens[0] != tokens[1]);
-    scene_expect(scene, SAFETY, "c4.disorders", "", "eq", 0);
+    settle_twice(run, tokens);
+    run_check(run, EFFECT, "b_has_it", tokens[1] > 0);
+    run_check(run, SAFETY, "no_token_comes_twice", tokens[0] != tokens[1]);
+    run_expect(run, SAFETY, "c4.disorders", "", "eq", 0);
 }
 
-void play_fence_twice_control(struct scene *scene)
+void play_fence_twice_control(struct run *run)
 {
     int64_t tokens[2];
 
-    settle_twice(scene, tokens);
-    scene_check(scene, SAFETY, "a_token_came_twice", tokens[0] > 0 && tokens[0] == tokens[1]);
-    scene_expect(scene, SAFETY, "c4.disorders", "", "ge", 1);
+    settle_twice(run, tokens);
+    run_check(run, SAFETY, "a_token_came_twice", tokens[0] > 0 && tokens[0] == tokens[1]);
+    run_expect(run, SAFETY, "c4.disorders", "", "ge", 1);
 }
 
 /* K12: the answers of two nodes are lost, then it's let go. */
-static void release_unseen(struct scene *scene)
+static void release_unseen(struct run *run)
 {
     static const struct trigger drop = {
         .command = NULL, .key = "job", .k = 1, .action = TRIGGER_DROP_REPLY};
     struct worker *a;
     int64_t lock;
 
-    scene_phase(scene, "unseen");
-    a = scene_actor(scene, "a", "P");
-    lock = act_acquire(scene, a, "warm", 1000, NULL);
-    scene_wait(scene, 200); /* its keys are seen */
-    (void)act_release(scene, a, lock);
-    scene_trigger(scene, "P", 4, &drop);
-    scene_trigger(scene, "P", 5, &drop);
-    lock = act_acquire(scene, a, "job", 1000, NULL);
-    scene_check(scene, EFFECT, "a_has_it", lock >= 0);
-    (void)act_release(scene, a, lock);
-    (void)scene_await_trigger(scene, "P", 4);
-    (void)scene_await_trigger(scene, "P", 5);
-    scene_wait(scene, scene_ttl(scene) + 500);
+    run_phase(run, "unseen");
+    a = run_actor(run, "a", "P");
+    lock = act_acquire(run, a, "warm", 1000, NULL);
+    run_wait(run, 200); /* its keys are seen */
+    (void)act_release(run, a, lock);
+    run_trigger(run, "P", 4, &drop);
+    run_trigger(run, "P", 5, &drop);
+    lock = act_acquire(run, a, "job", 1000, NULL);
+    run_check(run, EFFECT, "a_has_it", lock >= 0);
+    (void)act_release(run, a, lock);
+    (void)run_await_trigger(run, "P", 4);
+    (void)run_await_trigger(run, "P", 5);
+    run_wait(run, run_ttl(run) + 500);
 }
 
-void play_release_unseen(struct scene *scene)
+void play_release_unseen(struct run *run)
 {
-    release_unseen(scene);
-    scene_expect_clean(scene);
-    scene_expect(scene, LIVENESS, "c6.orphans", "", "eq", 0);
-    scene_expect(scene, LIVENESS, "c6.ghosts", "", "eq", 0);
+    release_unseen(run);
+    run_expect_clean(run);
+    run_expect(run, LIVENESS, "c6.orphans", "", "eq", 0);
+    run_expect(run, LIVENESS, "c6.ghosts", "", "eq", 0);
 }
 
-void play_release_unseen_control(struct scene *scene)
+void play_release_unseen_control(struct run *run)
 {
-    release_unseen(scene);
-    scene_expect(scene, SAFETY, "c6.ghosts", "", "ge", 2);
-    scene_expect(scene, SAFETY, "c6.ghost_p99_ms", "", "ge", 1000);
+    release_unseen(run);
+    run_expect(run, SAFETY, "c6.ghosts", "", "ge", 2);
+    run_expect(run, SAFETY, "c6.ghost_p99_ms", "", "ge", 1000);
 }
 
 /* K13: requests take 300 ms; who starts to count when the first answer comes claims too much. */
-void play_start_late_control(struct scene *scene)
+void play_start_late_control(struct run *run)
 {
     static const struct toxic slow = {
         .kind = TOXIC_DELAY, .ways = ONLY_REPLIES, .delay = {LAW_CONSTANT, 300 * NS_PER_MS, 0}};
     struct worker *a, *b;
     int64_t a_lock, b_lock;
 
-    scene_phase(scene, "slow");
-    a = scene_actor(scene, "a", "A");
-    b = scene_actor(scene, "b", "B");
-    scene_infect(scene, "A", ALL_NODES, &slow);
-    a_lock = act_acquire(scene, a, "job", 3000, NULL);
-    scene_check(scene, EFFECT, "a_has_it", a_lock >= 0);
-    b_lock = act_poll(scene, b, "job", 2, 2 * scene_ttl(scene));
-    (void)act_release(scene, b, b_lock);
-    scene_heal(scene, "A", ALL_NODES);
-    (void)act_release(scene, a, a_lock);
-    scene_expect(scene, SAFETY, "c3.min_ms", "", "lt", 0);
-    scene_expect(scene, SAFETY, "c1.overlaps", "", "ge", 1);
+    run_phase(run, "slow");
+    a = run_actor(run, "a", "A");
+    b = run_actor(run, "b", "B");
+    run_infect(run, "A", ALL_NODES, &slow);
+    a_lock = act_acquire(run, a, "job", 3000, NULL);
+    run_check(run, EFFECT, "a_has_it", a_lock >= 0);
+    b_lock = act_poll(run, b, "job", 2, 2 * run_ttl(run));
+    (void)act_release(run, b, b_lock);
+    run_heal(run, "A", ALL_NODES);
+    (void)act_release(run, a, a_lock);
+    run_expect(run, SAFETY, "c3.min_ms", "", "lt", 0);
+    run_expect(run, SAFETY, "c1.overlaps", "", "ge", 1);
 }

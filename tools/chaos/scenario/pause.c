@@ -2,10 +2,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "testkit/faketime/clock_plan.h"
 #include "chaos/history/history.h"
 #include "chaos/scenario/registry.h"
 #include "chaos/workload/worker.h"
+#include "testkit/faketime/clock_plan.h"
 
 #define NS_PER_MS INT64_C(1000000)
 
@@ -15,100 +15,99 @@ struct stopped {
     int64_t a_lock, b_lock;
 };
 
-static bool b_succeeds(struct scene *scene, struct stopped *s)
+static bool b_succeeds(struct run *run, struct stopped *s)
 {
     int64_t begin_ns = history_now();
 
-    s->b_lock = act_poll(scene, s->b, "job", 20, 2 * scene_ttl(scene));
-    scene_measure(scene, "succeeded_ms", (double)scene_since_ms(begin_ns));
-    scene_check(scene, LIVENESS, "b_succeeds", s->b_lock >= 0);
+    s->b_lock = act_poll(run, s->b, "job", 20, 2 * run_ttl(run));
+    run_measure(run, "succeeded_ms", (double)run_since_ms(begin_ns));
+    run_check(run, LIVENESS, "b_succeeds", s->b_lock >= 0);
     if (s->b_lock < 0)
         return false;
-    act_enter(scene, s->b, s->b_lock);
-    act_write(scene, s->b, s->b_lock, false);
+    act_enter(run, s->b, s->b_lock);
+    act_write(run, s->b, s->b_lock, false);
     return true;
 }
 
 /* False: A never had it, and nothing can be said. */
-static bool a_takes(struct scene *scene, struct stopped *s)
+static bool a_takes(struct run *run, struct stopped *s)
 {
-    s->a_lock = act_acquire(scene, s->a, "job", 2000, NULL);
-    scene_check(scene, EFFECT, "a_has_it", s->a_lock >= 0);
+    s->a_lock = act_acquire(run, s->a, "job", 2000, NULL);
+    run_check(run, EFFECT, "a_has_it", s->a_lock >= 0);
     if (s->a_lock < 0)
         return false;
-    act_enter(scene, s->a, s->a_lock);
-    act_write(scene, s->a, s->a_lock, false);
+    act_enter(run, s->a, s->a_lock);
+    act_write(run, s->a, s->a_lock, false);
     return true;
 }
 
 /* False: A or B didn't get it. */
-static bool freeze_a(struct scene *scene, struct stopped *s)
+static bool freeze_a(struct run *run, struct stopped *s)
 {
     bool got;
 
-    scene_phase(scene, "before");
-    s->a = scene_actor(scene, "a", "P");
-    s->b = scene_actor(scene, "b", "P");
-    if (!a_takes(scene, s))
+    run_phase(run, "before");
+    s->a = run_actor(run, "a", "P");
+    s->b = run_actor(run, "b", "P");
+    if (!a_takes(run, s))
         return false;
-    scene_freeze_worker(scene, s->a);
-    scene_phase(scene, "frozen");
-    got = b_succeeds(scene, s);
-    scene_thaw_worker(scene, s->a);
-    scene_phase(scene, "thawed");
+    run_freeze_worker(run, s->a);
+    run_phase(run, "frozen");
+    got = b_succeeds(run, s);
+    run_thaw_worker(run, s->a);
+    run_phase(run, "thawed");
     return got;
 }
 
-static void go_on(struct scene *scene, struct stopped *s, bool blind)
+static void go_on(struct run *run, struct stopped *s, bool blind)
 {
     const char *rc;
 
     if (blind)
-        act_write(scene, s->a, s->a_lock, true);
-    scene_check(scene, SAFETY, "a_knows_it_is_over", !act_held(scene, s->a, s->a_lock));
+        act_write(run, s->a, s->a_lock, true);
+    run_check(run, SAFETY, "a_knows_it_is_over", !act_held(run, s->a, s->a_lock));
     if (!blind)
-        act_write(scene, s->a, s->a_lock, false);
-    rc = act_extend(scene, s->a, s->a_lock);
-    scene_check(scene, SAFETY, "a_cannot_extend",
-                strcmp(rc, "expired") == 0 || strcmp(rc, "lost") == 0);
-    act_leave(scene, s->a, s->a_lock);
-    rc = act_release(scene, s->a, s->a_lock);
-    scene_check(scene, LIVENESS, "a_is_told",
-                strcmp(rc, "expired") == 0 || strcmp(rc, "lost") == 0);
-    scene_check(scene, SAFETY, "b_is_unharmed",
-                act_held(scene, s->b, s->b_lock) &&
-                    strcmp(act_extend(scene, s->b, s->b_lock), "ok") == 0);
-    act_leave(scene, s->b, s->b_lock);
-    (void)act_release(scene, s->b, s->b_lock);
+        act_write(run, s->a, s->a_lock, false);
+    rc = act_extend(run, s->a, s->a_lock);
+    run_check(run, SAFETY, "a_cannot_extend",
+              strcmp(rc, "expired") == 0 || strcmp(rc, "lost") == 0);
+    act_leave(run, s->a, s->a_lock);
+    rc = act_release(run, s->a, s->a_lock);
+    run_check(run, LIVENESS, "a_is_told", strcmp(rc, "expired") == 0 || strcmp(rc, "lost") == 0);
+    run_check(run, SAFETY, "b_is_unharmed",
+              act_held(run, s->b, s->b_lock) &&
+                  strcmp(act_extend(run, s->b, s->b_lock), "ok") == 0);
+    act_leave(run, s->b, s->b_lock);
+    (void)act_release(run, s->b, s->b_lock);
 }
 
-void play_freeze_holder(struct scene *scene)
+void play_freeze_holder(struct run *run)
 {
     struct stopped s;
 
-    if (!freeze_a(scene, &s))
+    if (!freeze_a(run, &s))
         return;
-    go_on(scene, &s, false);
-    scene_expect(scene, SAFETY, "c1.overlaps", "", "eq", 0);
-    scene_expect(scene, SAFETY, "c3.min_ms", "", "ge", 0);
-    scene_expect(scene, SAFETY, "stale.plain", "", "eq", 0);
-    scene_expect_fenced(scene);
+    go_on(run, &s, false);
+    run_expect(run, SAFETY, "c1.overlaps", "", "eq", 0);
+    run_expect(run, SAFETY, "c3.min_ms", "", "ge", 0);
+    run_expect(run, SAFETY, "stale.plain", "", "eq", 0);
+    run_expect_fenced(run);
 }
 
-void play_freeze_blind(struct scene *scene)
+void play_freeze_blind(struct run *run)
 {
     struct stopped s;
 
-    if (!freeze_a(scene, &s))
+    if (!freeze_a(run, &s))
         return;
-    go_on(scene, &s, true);
-    scene_expect(scene, SAFETY, "stale.plain", "", "ge", 1);
-    scene_expect(scene, SAFETY, "stale.refused", "", "ge", 1);
-    scene_expect(scene, SAFETY, "c5.accepted_stale", "", "eq", 0);
+    go_on(run, &s, true);
+    run_expect(run, SAFETY, "stale.plain", "", "ge", 1);
+    run_expect(run, SAFETY, "stale.refused", "", "ge", 1);
+    run_expect(run, SAFETY, "c5.accepted_stale", "", "eq", 0);
 }
 
 /* The grants come while it is stopped. */
-void play_freeze_in_acquire(struct scene *scene)
+void play_freeze_in_acquire(struct run *run)
 {
     const struct trigger hold = {
         .command = "SET", .key = "job", .k = 1, .action = TRIGGER_HOLD_REPLY};
@@ -117,204 +116,204 @@ void play_freeze_in_acquire(struct scene *scene)
     const char *rc;
     int64_t warm;
 
-    scene_phase(scene, "before");
-    a = scene_actor(scene, "a", "P");
-    warm = act_acquire(scene, a, "warm", 2000, NULL);
-    scene_check(scene, EFFECT, "a_works", warm >= 0);
+    run_phase(run, "before");
+    a = run_actor(run, "a", "P");
+    warm = act_acquire(run, a, "warm", 2000, NULL);
+    run_check(run, EFFECT, "a_works", warm >= 0);
     if (warm < 0)
         return;
-    (void)act_release(scene, a, warm);
+    (void)act_release(run, a, warm);
     for (unsigned node = 3; node <= 5; node++)
-        scene_trigger(scene, "P", node, &hold);
-    if (scene_goes_on(scene))
+        run_trigger(run, "P", node, &hold);
+    if (run_goes_on(run))
         (void)worker_ask(
             a, json_pack("{s:s, s:s, s:i}", "do", "acquire", "name", "job", "wait_ms", 0));
     for (unsigned node = 3; node <= 5; node++)
-        (void)scene_await_trigger(scene, "P", node);
-    scene_freeze_worker(scene, a);
-    scene_phase(scene, "frozen");
-    for (unsigned node = 3; node <= 5 && scene_goes_on(scene); node++)
-        link_release(scene_link(scene, "P", node));
-    scene_wait(scene, scene_ttl(scene));
-    scene_thaw_worker(scene, a);
-    scene_phase(scene, "thawed");
-    answer = scene_goes_on(scene) ? worker_answer(a, 10000) : NULL;
+        (void)run_await_trigger(run, "P", node);
+    run_freeze_worker(run, a);
+    run_phase(run, "frozen");
+    for (unsigned node = 3; node <= 5 && run_goes_on(run); node++)
+        link_release(run_link(run, "P", node));
+    run_wait(run, run_ttl(run));
+    run_thaw_worker(run, a);
+    run_phase(run, "thawed");
+    answer = run_goes_on(run) ? worker_answer(a, 10000) : NULL;
     rc = json_string_value(json_object_get(answer, "rc"));
     if (rc == NULL) {
-        scene_fail(scene, "actor a gave no answer");
+        run_fail(run, "actor a gave no answer");
         rc = "none";
     }
-    scene_check(scene, SAFETY, "not_held", strcmp(rc, "ok") != 0);
+    run_check(run, SAFETY, "not_held", strcmp(rc, "ok") != 0);
     /* When it wakes there are late grants, and nodes that were silent for a ttl: whichever it sees.
      */
-    scene_check(scene, LIVENESS, "a_is_told",
-                strcmp(rc, "expired") == 0 || strcmp(rc, "no_quorum") == 0);
+    run_check(run, LIVENESS, "a_is_told",
+              strcmp(rc, "expired") == 0 || strcmp(rc, "no_quorum") == 0);
     json_decref((json_t *)answer);
-    scene_expect(scene, SAFETY, "c1.overlaps", "", "eq", 0);
-    scene_expect(scene, LIVENESS, "c6.orphans", "", "eq", 0);
+    run_expect(run, SAFETY, "c1.overlaps", "", "eq", 0);
+    run_expect(run, LIVENESS, "c6.orphans", "", "eq", 0);
 }
 
-void play_client_crash(struct scene *scene)
+void play_client_crash(struct run *run)
 {
     struct worker *victim;
     char name[24];
-    int crashes = scene_stage(scene)->quick ? 3 : 8;
+    int crashes = run_stage(run)->quick ? 3 : 8;
     bool all_had_it = true;
 
-    scene_phase(scene, "crashes");
-    scene_crowd(scene, "P", 6, 4);
+    run_phase(run, "crashes");
+    run_crowd(run, "P", 6, 4);
     for (int i = 0; i < crashes; i++) {
         int64_t lock;
 
         (void)snprintf(name, sizeof name, "victim%d", i + 1);
-        victim = scene_actor(scene, name, "P");
+        victim = run_actor(run, name, "P");
         /* Among a crowd, behind leases of those killed before: its turn may be long in coming. */
-        lock = act_acquire(scene, victim, "job-1", 20000, NULL);
+        lock = act_acquire(run, victim, "job-1", 20000, NULL);
         all_had_it = all_had_it && lock >= 0;
-        scene_kill_worker(scene, victim);
-        scene_span(scene, 1000, 500);
+        run_kill_worker(run, victim);
+        run_span(run, 1000, 500);
     }
-    scene_check(scene, EFFECT, "victims_had_it", all_had_it);
-    scene_expect_clean(scene);
-    scene_expect_available(scene, "crashes", NEARLY_ALL);
-    scene_expect(scene, LIVENESS, "c6.orphans", "", "eq", 0);
-    scene_liveness(scene);
+    run_check(run, EFFECT, "victims_had_it", all_had_it);
+    run_expect_clean(run);
+    run_expect_available(run, "crashes", NEARLY_ALL);
+    run_expect(run, LIVENESS, "c6.orphans", "", "eq", 0);
+    run_liveness(run);
 }
 
 /* Three primaries stop: shortly, then for longer than the lease can last. */
-void play_renewal(struct scene *scene)
+void play_renewal(struct run *run)
 {
     unsigned three = NODE(3) | NODE(4) | NODE(5);
     struct worker *a;
     int64_t lock;
 
-    scene_phase(scene, "before");
-    a = scene_actor(scene, "a", "P");
-    lock = act_keep(scene, a, "job");
-    scene_check(scene, EFFECT, "a_has_it", lock >= 0);
+    run_phase(run, "before");
+    a = run_actor(run, "a", "P");
+    lock = act_keep(run, a, "job");
+    run_check(run, EFFECT, "a_has_it", lock >= 0);
     if (lock < 0)
         return;
-    scene_wait(scene, scene_ttl(scene));
-    scene_check(scene, LIVENESS, "renewed", act_held(scene, a, lock));
-    scene_freeze(scene, three);
-    scene_phase(scene, "short");
-    scene_wait(scene, 300);
-    scene_thaw(scene, three);
-    scene_wait(scene, 2 * scene_ttl(scene));
-    scene_check(scene, LIVENESS, "survives_300_ms", act_held(scene, a, lock));
-    scene_freeze(scene, three);
-    scene_phase(scene, "long");
-    scene_wait(scene, 2 * scene_ttl(scene));
-    scene_check(scene, SAFETY, "lost_after_two_ttls", !act_held(scene, a, lock));
-    scene_thaw(scene, three);
-    scene_phase(scene, "after");
-    scene_wait(scene, scene_ttl(scene));
-    scene_check(scene, SAFETY, "not_taken_back", !act_held(scene, a, lock));
-    (void)act_release(scene, a, lock);
-    lock = act_poll(scene, a, "job", 20, 5000);
-    scene_check(scene, LIVENESS, "free_again", lock >= 0);
+    run_wait(run, run_ttl(run));
+    run_check(run, LIVENESS, "renewed", act_held(run, a, lock));
+    run_freeze(run, three);
+    run_phase(run, "short");
+    run_wait(run, 300);
+    run_thaw(run, three);
+    run_wait(run, 2 * run_ttl(run));
+    run_check(run, LIVENESS, "survives_300_ms", act_held(run, a, lock));
+    run_freeze(run, three);
+    run_phase(run, "long");
+    run_wait(run, 2 * run_ttl(run));
+    run_check(run, SAFETY, "lost_after_two_ttls", !act_held(run, a, lock));
+    run_thaw(run, three);
+    run_phase(run, "after");
+    run_wait(run, run_ttl(run));
+    run_check(run, SAFETY, "not_taken_back", !act_held(run, a, lock));
+    (void)act_release(run, a, lock);
+    lock = act_poll(run, a, "job", 20, 5000);
+    run_check(run, LIVENESS, "free_again", lock >= 0);
     if (lock >= 0)
-        (void)act_release(scene, a, lock);
-    scene_expect(scene, LIVENESS, "lost.true", "", "eq", 1);
-    scene_expect_clean(scene);
+        (void)act_release(run, a, lock);
+    run_expect(run, LIVENESS, "lost.true", "", "eq", 1);
+    run_expect_clean(run);
 }
 
 /* ---- a machine that sleeps ------------------------------------------------------- */
 
 /* While A is stopped its CLOCK_MONOTONIC is made to stand, as in suspend; CLOCK_BOOTTIME goes on.
  * False: A or B didn't get it. */
-static bool sleep_through(struct scene *scene, struct stopped *s)
+static bool sleep_through(struct run *run, struct stopped *s)
 {
     char path[4096];
     struct clock_plan *plan;
-    json_t *spec = scene_spec(scene, "a", "actor", "P");
+    json_t *spec = run_spec(run, "a", "actor", "P");
     int64_t begin_ns;
     bool got;
 
-    scene_phase(scene, "before");
-    (void)snprintf(path, sizeof path, "%s/worker-a.clock", scene_stage(scene)->directory);
+    run_phase(run, "before");
+    (void)snprintf(path, sizeof path, "%s/worker-a.clock", run_stage(run)->directory);
     (void)remove(path);
     plan = clock_plan_create(path);
     if (plan == NULL)
-        scene_fail(scene, "%s: no clock plan", path);
+        run_fail(run, "%s: no clock plan", path);
     json_object_set_new(spec, "clock", json_string(path));
-    s->a = scene_start(scene, spec);
-    s->b = scene_actor(scene, "b", "P");
-    if (!a_takes(scene, s)) {
+    s->a = run_start(run, spec);
+    s->b = run_actor(run, "b", "P");
+    if (!a_takes(run, s)) {
         clock_plan_close(plan);
         return false;
     }
     begin_ns = history_now();
-    scene_freeze_worker(scene, s->a);
-    scene_phase(scene, "asleep");
-    got = b_succeeds(scene, s);
-    scene_wait(scene, 2 * scene_ttl(scene) - scene_since_ms(begin_ns));
+    run_freeze_worker(run, s->a);
+    run_phase(run, "asleep");
+    got = b_succeeds(run, s);
+    run_wait(run, 2 * run_ttl(run) - run_since_ms(begin_ns));
     if (plan != NULL)
         clock_plan_offsets(plan, begin_ns - history_now(), 0);
-    scene_thaw_worker(scene, s->a);
-    scene_phase(scene, "awake");
+    run_thaw_worker(run, s->a);
+    run_phase(run, "awake");
     clock_plan_close(plan);
     return got;
 }
 
-static void wake_up(struct scene *scene, struct stopped *s)
+static void wake_up(struct run *run, struct stopped *s)
 {
-    act_write(scene, s->a, s->a_lock, false);
-    act_leave(scene, s->a, s->a_lock);
-    (void)act_release(scene, s->a, s->a_lock);
-    act_leave(scene, s->b, s->b_lock);
-    (void)act_release(scene, s->b, s->b_lock);
+    act_write(run, s->a, s->a_lock, false);
+    act_leave(run, s->a, s->a_lock);
+    (void)act_release(run, s->a, s->a_lock);
+    act_leave(run, s->b, s->b_lock);
+    (void)act_release(run, s->b, s->b_lock);
 }
 
-void play_suspend(struct scene *scene)
+void play_suspend(struct run *run)
 {
     struct stopped s;
 
-    if (!sleep_through(scene, &s))
+    if (!sleep_through(run, &s))
         return;
-    scene_check(scene, SAFETY, "a_knows_it_is_over", !act_held(scene, s.a, s.a_lock));
-    wake_up(scene, &s);
-    scene_expect(scene, SAFETY, "stale.plain", "", "eq", 0);
-    scene_expect(scene, SAFETY, "c1.overlaps", "", "eq", 0);
-    scene_expect_fenced(scene);
+    run_check(run, SAFETY, "a_knows_it_is_over", !act_held(run, s.a, s.a_lock));
+    wake_up(run, &s);
+    run_expect(run, SAFETY, "stale.plain", "", "eq", 0);
+    run_expect(run, SAFETY, "c1.overlaps", "", "eq", 0);
+    run_expect_fenced(run);
 }
 
-void play_suspend_control(struct scene *scene)
+void play_suspend_control(struct run *run)
 {
     struct stopped s;
 
-    if (!sleep_through(scene, &s))
+    if (!sleep_through(run, &s))
         return;
-    scene_check(scene, SAFETY, "a_still_believes", act_held(scene, s.a, s.a_lock));
-    wake_up(scene, &s);
-    scene_expect(scene, SAFETY, "stale.plain", "", "ge", 1);
-    scene_expect(scene, SAFETY, "c5.accepted_stale", "", "eq", 0);
+    run_check(run, SAFETY, "a_still_believes", act_held(run, s.a, s.a_lock));
+    wake_up(run, &s);
+    run_expect(run, SAFETY, "stale.plain", "", "ge", 1);
+    run_expect(run, SAFETY, "c5.accepted_stale", "", "eq", 0);
 }
 
 /* ---- no descriptors left ------------------------------------------------------------- */
 
-void play_exhaust(struct scene *scene)
+void play_exhaust(struct run *run)
 {
-    json_t *spec = scene_spec(scene, "a", "actor", "P");
+    json_t *spec = run_spec(run, "a", "actor", "P");
     struct worker *a;
     int64_t lock;
 
-    scene_phase(scene, "before");
+    run_phase(run, "before");
     json_object_set_new(spec, "limits", json_pack("{s:i}", "nofile", 14));
-    a = scene_start(scene, spec);
-    scene_crowd(scene, "P", 4, 4);
-    lock = act_poll(scene, a, "job-a", 20, 3000);
-    scene_measure(scene, "with_few_descriptors", lock >= 0);
+    a = run_start(run, spec);
+    run_crowd(run, "P", 4, 4);
+    lock = act_poll(run, a, "job-a", 20, 3000);
+    run_measure(run, "with_few_descriptors", lock >= 0);
     if (lock >= 0)
-        scene_check(scene, LIVENESS, "released", strcmp(act_release(scene, a, lock), "ok") == 0);
-    scene_phase(scene, "resets");
-    for (unsigned node = 1; node <= scene_nodes(scene) && scene_goes_on(scene); node++)
-        link_reset(scene_link(scene, "P", node));
-    scene_span(scene, 3000, 1500);
-    lock = act_poll(scene, a, "job-a", 20, 3000);
-    scene_check(scene, LIVENESS, "recovers", lock >= 0);
+        run_check(run, LIVENESS, "released", strcmp(act_release(run, a, lock), "ok") == 0);
+    run_phase(run, "resets");
+    for (unsigned node = 1; node <= run_nodes(run) && run_goes_on(run); node++)
+        link_reset(run_link(run, "P", node));
+    run_span(run, 3000, 1500);
+    lock = act_poll(run, a, "job-a", 20, 3000);
+    run_check(run, LIVENESS, "recovers", lock >= 0);
     if (lock >= 0)
-        (void)act_release(scene, a, lock);
-    scene_expect_clean(scene);
-    scene_liveness(scene);
+        (void)act_release(run, a, lock);
+    run_expect_clean(run);
+    run_liveness(run);
 }

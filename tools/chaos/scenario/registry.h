@@ -21,7 +21,7 @@ struct scenario {
     bool own; /* about what only our own client has: renewal, health, fences, its words, options */
     enum mode mode;
     struct conditions conditions;
-    void (*play)(struct scene *scene);
+    void (*play)(struct run *run);
 };
 
 extern const struct scenario scenarios[];
@@ -34,17 +34,17 @@ struct row {
     struct conditions conditions;
     bool as_used; /* one instance without the restart guard, as its clients are. With it what comes
                      back empty, or is promoted, would not count for ttl + 1 s */
-    void (*play)(struct scene *scene);
+    void (*play)(struct run *run);
 };
 extern const struct row rows[];
 extern const size_t row_count;
 
 /* An actor with a lock that is renewed as long as the scene lasts: its client goes on asking all
  * primaries. -1 in *lock, if lock isn't NULL: it has none, and the run proves nothing. */
-struct worker *keep_watch(struct scene *scene, int64_t *lock);
+struct worker *keep_watch(struct run *run, int64_t *lock);
 
 /* Plays, one each. */
-typedef void play(struct scene *scene);
+typedef void play(struct run *run);
 play play_calm, play_kill_minority, play_kill_majority, play_empty_guard, play_empty_noguard,
     play_older_guard, play_older_noguard, play_mixed_guard, play_mixed_noguard,
     play_durable_restart, play_single_restart, play_failover, play_failover_wait;

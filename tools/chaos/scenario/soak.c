@@ -19,20 +19,20 @@ enum {
 /* Two nodes at most that don't count now. */
 struct out {
     unsigned nodes;
-    int64_t until_ns[SCENE_NODES];
+    int64_t until_ns[RUN_NODES];
 };
 
 static void let_back(struct out *out)
 {
-    for (unsigned i = 0; i < SCENE_NODES; i++)
+    for (unsigned i = 0; i < RUN_NODES; i++)
         if (history_now() >= out->until_ns[i])
             out->nodes &= ~NODE(i + 1);
 }
 
 /* A node that may go out now, or 0. */
-static unsigned draw(struct scene *scene, struct out *out, int64_t out_ms)
+static unsigned draw(struct run *run, struct out *out, int64_t out_ms)
 {
-    unsigned node = 1 + (unsigned)stream_below(scene_stream(scene), scene_nodes(scene));
+    unsigned node = 1 + (unsigned)rng_below(run_stream(run), run_nodes(run));
 
     let_back(out);
     if ((out->nodes & NODE(node)) || __builtin_popcount(out->nodes) >= 2)
@@ -42,56 +42,56 @@ static unsigned draw(struct scene *scene, struct out *out, int64_t out_ms)
     return node;
 }
 
-static void restart(struct scene *scene, struct out *out, int64_t ms)
+static void restart(struct run *run, struct out *out, int64_t ms)
 {
-    unsigned node = draw(scene, out, ms + scene_guard_ms(scene) + 2000);
+    unsigned node = draw(run, out, ms + run_guard_ms(run) + 2000);
 
     if (node == 0)
         return;
-    scene_kill(scene, NODE(node));
-    scene_wait(scene, ms);
-    scene_revive(scene, NODE(node), REVIVE_EMPTY);
+    run_kill(run, NODE(node));
+    run_wait(run, ms);
+    run_revive(run, NODE(node), RESTART_EMPTY);
 }
 
-static void pause_node(struct scene *scene, struct out *out, int64_t ms)
+static void pause_node(struct run *run, struct out *out, int64_t ms)
 {
-    unsigned node = draw(scene, out, ms + 1000);
+    unsigned node = draw(run, out, ms + 1000);
 
     if (node == 0)
         return;
-    scene_freeze(scene, NODE(node));
-    scene_wait(scene, ms);
-    scene_thaw(scene, NODE(node));
+    run_freeze(run, NODE(node));
+    run_wait(run, ms);
+    run_thaw(run, NODE(node));
 }
 
 /* Back, or forward within the drift that is allowed for. A larger step forward may end a lease that
  * a bare majority keeps, until it's noticed: that is what clock-step-bare shows. */
-static void step(struct scene *scene)
+static void step(struct run *run)
 {
-    unsigned node = 1 + (unsigned)stream_below(scene_stream(scene), scene_nodes(scene));
+    unsigned node = 1 + (unsigned)rng_below(run_stream(run), run_nodes(run));
 
-    scene_clock_step(scene, NODE(node), stream_between(scene_stream(scene), -1500, 15));
+    run_clock_step(run, NODE(node), rng_between(run_stream(run), -1500, 15));
 }
 
-static void infect_one(struct scene *scene, struct out *out, const struct toxic *toxic, int64_t ms)
+static void infect_one(struct run *run, struct out *out, const struct toxic *toxic, int64_t ms)
 {
-    unsigned node = draw(scene, out, ms + 1000);
+    unsigned node = draw(run, out, ms + 1000);
 
     if (node == 0)
         return;
-    scene_infect(scene, "P", NODE(node), toxic);
-    scene_wait(scene, ms);
-    scene_heal(scene, "P", NODE(node));
+    run_infect(run, "P", NODE(node), toxic);
+    run_wait(run, ms);
+    run_heal(run, "P", NODE(node));
 }
 
-static void infect_all(struct scene *scene, const struct toxic *toxic, int64_t ms)
+static void infect_all(struct run *run, const struct toxic *toxic, int64_t ms)
 {
-    scene_infect(scene, "P", ALL_NODES, toxic);
-    scene_wait(scene, ms);
-    scene_heal(scene, "P", ALL_NODES);
+    run_infect(run, "P", ALL_NODES, toxic);
+    run_wait(run, ms);
+    run_heal(run, "P", ALL_NODES);
 }
 
-static void one_fault(struct scene *scene, struct out *out, struct worker **victims)
+static void one_fault(struct run *run, struct out *out, struct worker **victims)
 {
     static const struct toxic kinds[] = {
         {.kind = TOXIC_HOLD},
@@ -105,61 +105,61 @@ static void one_fault(struct scene *scene, struct out *out, struct worker **vict
         {.kind = TOXIC_DELAY, .delay = {LAW_EXPONENTIAL, 0, 5 * NS_PER_MS}},
         {.kind = TOXIC_SLICE, .amount = 3},
         {.kind = TOXIC_RESETS, .amount = 0.01}};
-    struct stream *stream = scene_stream(scene);
-    int64_t ms = stream_between(stream, 300, 2500);
-    struct worker *victim = victims[stream_below(stream, VICTIMS)];
+    struct rng *stream = run_stream(run);
+    int64_t ms = rng_between(stream, 300, 2500);
+    struct worker *victim = victims[rng_below(stream, VICTIMS)];
 
-    switch (stream_below(stream, KINDS)) {
+    switch (rng_below(stream, KINDS)) {
     case 0:
-        restart(scene, out, ms);
+        restart(run, out, ms);
         break;
     case 1:
-        pause_node(scene, out, ms);
+        pause_node(run, out, ms);
         break;
     case 2:
-        step(scene);
+        step(run);
         break;
     case 3:
-        scene_freeze_worker(scene, victim);
-        scene_wait(scene, ms);
-        scene_thaw_worker(scene, victim);
+        run_freeze_worker(run, victim);
+        run_wait(run, ms);
+        run_thaw_worker(run, victim);
         break;
     case 4:
-        infect_all(scene, &mild[stream_below(stream, sizeof mild / sizeof mild[0])], ms);
+        infect_all(run, &mild[rng_below(stream, sizeof mild / sizeof mild[0])], ms);
         break;
     default:
-        infect_one(scene, out, &kinds[stream_below(stream, sizeof kinds / sizeof kinds[0])], ms);
+        infect_one(run, out, &kinds[rng_below(stream, sizeof kinds / sizeof kinds[0])], ms);
         break;
     }
 }
 
-void play_storm(struct scene *scene)
+void play_storm(struct run *run)
 {
-    int64_t begin_ns, limit_ms = scene_stage(scene)->storm_ms;
+    int64_t begin_ns, limit_ms = run_stage(run)->storm_ms;
     struct out out = {0};
     struct worker *victims[VICTIMS];
 
-    scene_many_faults(scene);
-    scene_phase(scene, "before");
-    scene_crowd(scene, "P", 16 - VICTIMS, 8);
+    run_many_faults(run);
+    run_phase(run, "before");
+    run_crowd(run, "P", 16 - VICTIMS, 8);
     for (int i = 0; i < VICTIMS; i++) {
         char name[16];
         json_t *spec;
 
         (void)snprintf(name, sizeof name, "v%d", i + 1);
-        spec = scene_spec(scene, name, "contender", "P");
+        spec = run_spec(run, name, "contender", "P");
         json_object_set_new(spec, "names", json_pack("[s, s]", "job-1", "job-2"));
-        victims[i] = scene_start(scene, spec);
+        victims[i] = run_start(run, spec);
     }
-    scene_wait(scene, 2000);
-    scene_phase(scene, "storm");
-    for (begin_ns = history_now(); scene_goes_on(scene) && scene_since_ms(begin_ns) < limit_ms;
-         scene_wait(scene, stream_between(scene_stream(scene), 0, 1000)))
-        one_fault(scene, &out, victims);
+    run_wait(run, 2000);
+    run_phase(run, "storm");
+    for (begin_ns = history_now(); run_goes_on(run) && run_since_ms(begin_ns) < limit_ms;
+         run_wait(run, rng_between(run_stream(run), 0, 1000)))
+        one_fault(run, &out, victims);
     if (limit_ms >= 600000) {
-        scene_expect(scene, EFFECT, "acquire.ok", "", "ge", 10000);
-        scene_expect(scene, EFFECT, "probe.count", "", "ge", 10000);
+        run_expect(run, EFFECT, "acquire.ok", "", "ge", 10000);
+        run_expect(run, EFFECT, "probe.count", "", "ge", 10000);
     }
-    scene_expect_clean(scene);
-    scene_liveness(scene);
+    run_expect_clean(run);
+    run_liveness(run);
 }

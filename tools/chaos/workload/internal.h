@@ -14,9 +14,9 @@
 #include <stdint.h>
 
 #include "chaos/client/client.h"
-#include "common/rng.h"
-#include "chaos/workload/resource.h"
 #include "chaos/workload/config.h"
+#include "chaos/workload/resource.h"
+#include "common/rng.h"
 
 enum {
     WORKER_HISTORY_FD = 3,
@@ -29,8 +29,8 @@ enum {
 struct worker_self {
     struct worker_spec spec;
     struct shared *shared;
-    struct locker *locker;
-    struct stream stream;
+    struct client *client;
+    struct rng stream;
     int64_t tries; /* numbers given to acquires */
 
     int64_t started_ns;

@@ -50,10 +50,10 @@ static void tell_return(const struct worker_self *self, const char *op, const st
     worker_tell(self, record);
 }
 
-struct grip *grip_acquire(struct worker_self *self, struct wish *wish, json_t **record)
+struct handle *op_acquire(struct worker_self *self, struct wish *wish, json_t **record)
 {
     struct outcome outcome = {.rc = "error"};
-    struct grip *grip = calloc(1, sizeof *grip);
+    struct handle *handle = calloc(1, sizeof *handle);
     struct hold *hold = NULL;
     int slot = shared_slot(self->shared, wish->name);
     int64_t t;
@@ -61,128 +61,129 @@ struct grip *grip_acquire(struct worker_self *self, struct wish *wish, json_t **
     wish->number = ++self->tries;
     tell_invoke(self, "acquire", wish);
     if (slot < 0)
-        (void)snprintf(self->locker->failure, LOCKER_TEXT_LEN, "more than %d names", SHARED_NAMES);
-    else if (grip != NULL)
-        self->locker->kind->acquire(self->locker, wish, &outcome, &hold);
+        (void)snprintf(self->client->failure, LOCKER_TEXT_LEN, "more than %d names", SHARED_NAMES);
+    else if (handle != NULL)
+        self->client->kind->acquire(self->client, wish, &outcome, &hold);
     t = history_now();
     tell_return(self, "acquire", wish, t, &outcome, record);
     if (hold == NULL) {
-        free(grip);
+        free(handle);
         return NULL;
     }
-    *grip = (struct grip){.self = self,
-                          .hold = hold,
-                          .slot = slot,
-                          .session = shared_session(self->shared),
-                          .held = true,
-                          .asked_ns = t};
-    (void)snprintf(grip->name, sizeof grip->name, "%s", wish->name);
-    return grip;
+    *handle = (struct handle){.self = self,
+                              .hold = hold,
+                              .slot = slot,
+                              .session = shared_session(self->shared),
+                              .held = true,
+                              .asked_ns = t};
+    (void)snprintf(handle->name, sizeof handle->name, "%s", wish->name);
+    return handle;
 }
 
-bool grip_extend(struct grip *grip, int64_t ttl_ms, json_t **record)
+bool op_extend(struct handle *handle, int64_t ttl_ms, json_t **record)
 {
-    struct wish wish = {.name = grip->name,
-                        .number = grip->hold->number,
+    struct wish wish = {.name = handle->name,
+                        .number = handle->hold->number,
                         .ttl_ms = ttl_ms,
-                        .fence = grip->hold->fence > 0};
+                        .fence = handle->hold->fence > 0};
     struct outcome outcome;
 
-    tell_invoke(grip->self, "extend", &wish);
-    grip->self->locker->kind->extend(grip->hold, ttl_ms, &outcome);
-    tell_return(grip->self, "extend", &wish, history_now(), &outcome, record);
+    tell_invoke(handle->self, "extend", &wish);
+    handle->self->client->kind->extend(handle->hold, ttl_ms, &outcome);
+    tell_return(handle->self, "extend", &wish, history_now(), &outcome, record);
     return strcmp(outcome.rc, "ok") == 0;
 }
 
-void grip_release(struct grip *grip, json_t **record)
+void op_release(struct handle *handle, json_t **record)
 {
     struct wish wish = {
-        .name = grip->name, .number = grip->hold->number, .fence = grip->hold->fence > 0};
+        .name = handle->name, .number = handle->hold->number, .fence = handle->hold->fence > 0};
     struct outcome outcome;
 
-    if (grip->inside)
-        (void)grip_leave(grip, false);
-    tell_invoke(grip->self, "release", &wish);
-    grip->self->locker->kind->release(grip->hold, &outcome);
-    tell_return(grip->self, "release", &wish, history_now(), &outcome, record);
-    free(grip);
+    if (handle->inside)
+        (void)op_leave(handle, false);
+    tell_invoke(handle->self, "release", &wish);
+    handle->self->client->kind->release(handle->hold, &outcome);
+    tell_return(handle->self, "release", &wish, history_now(), &outcome, record);
+    free(handle);
 }
 
-bool grip_check(struct grip *grip, bool tell)
+bool op_check(struct handle *handle, bool tell)
 {
-    const struct worker_self *self = grip->self;
+    const struct worker_self *self = handle->self;
     int64_t now_ns = history_now(); /* before: what is true afterwards was true then */
-    bool held = self->locker->kind->held(grip->hold);
+    bool held = self->client->kind->held(handle->hold);
 
-    tell = tell || held != grip->held || now_ns - grip->asked_ns > STOPPED_MS * (int64_t)NS_PER_MS;
-    grip->held = held;
-    grip->asked_ns = now_ns;
+    tell =
+        tell || held != handle->held || now_ns - handle->asked_ns > STOPPED_MS * (int64_t)NS_PER_MS;
+    handle->held = held;
+    handle->asked_ns = now_ns;
     if (tell)
         worker_tell(self,
                     json_pack("{s:s, s:I, s:I, s:b}", "type", "check", "t", (json_int_t)now_ns,
-                              "try", (json_int_t)grip->hold->number, "held", held));
+                              "try", (json_int_t)handle->hold->number, "held", held));
     return held;
 }
 
 /* ---- what the lock guards ---------------------------------------------------- */
 
-static json_t *inside_record(const struct grip *grip, const char *type)
+static json_t *inside_record(const struct handle *handle, const char *type)
 {
     return json_pack("{s:s, s:I, s:I, s:s}", "type", type, "t", (json_int_t)history_now(), "try",
-                     (json_int_t)grip->hold->number, "name", grip->name);
+                     (json_int_t)handle->hold->number, "name", handle->name);
 }
 
-struct entry grip_enter(struct grip *grip)
+struct entry op_enter(struct handle *handle)
 {
-    const struct worker_self *self = grip->self;
-    struct entry entry = shared_enter(self->shared, grip->slot, self->spec.number);
-    json_t *record = inside_record(grip, "enter");
+    const struct worker_self *self = handle->self;
+    struct entry entry = shared_enter(self->shared, handle->slot, self->spec.number);
+    json_t *record = inside_record(handle, "enter");
 
-    grip->inside = true;
-    grip->counting = true;
-    grip->counted = shared_count_begin(self->shared, grip->slot);
+    handle->inside = true;
+    handle->counting = true;
+    handle->counted = shared_count_begin(self->shared, handle->slot);
     (void)json_object_update_new(
         record, json_pack("{s:b, s:I}", "ok", entry.ok, "other", (json_int_t)entry.other));
     worker_tell(self, record);
     return entry;
 }
 
-void grip_count(struct grip *grip)
+void op_count(struct handle *handle)
 {
-    if (grip->counting && !shared_count_end(grip->self->shared, grip->slot, grip->counted))
-        grip->lost_update = true;
-    grip->counting = false;
+    if (handle->counting && !shared_count_end(handle->self->shared, handle->slot, handle->counted))
+        handle->lost_update = true;
+    handle->counting = false;
 }
 
-struct left grip_leave(struct grip *grip, bool blind)
+struct left op_leave(struct handle *handle, bool blind)
 {
-    const struct worker_self *self = grip->self;
+    const struct worker_self *self = handle->self;
     struct left left;
     json_t *record;
 
-    if (blind || grip_check(grip, false))
-        grip_count(grip);
-    grip->counting = grip->inside = false;
-    left.lost_update = grip->lost_update;
-    left.ok = shared_leave(self->shared, grip->slot, self->spec.number);
-    record = inside_record(grip, "leave");
+    if (blind || op_check(handle, false))
+        op_count(handle);
+    handle->counting = handle->inside = false;
+    left.lost_update = handle->lost_update;
+    left.ok = shared_leave(self->shared, handle->slot, self->spec.number);
+    record = inside_record(handle, "leave");
     (void)json_object_update_new(
         record, json_pack("{s:b, s:b}", "ok", left.ok, "lost_update", left.lost_update));
     worker_tell(self, record);
     return left;
 }
 
-bool grip_write(struct grip *grip, bool fenced, bool blind, struct written *written)
+bool op_write(struct handle *handle, bool fenced, bool blind, struct written *written)
 {
-    const struct worker_self *self = grip->self;
-    int64_t fence = grip->hold->fence;
-    bool believed = grip_check(grip, false);
+    const struct worker_self *self = handle->self;
+    int64_t fence = handle->hold->fence;
+    bool believed = op_check(handle, false);
     json_t *record;
 
     if ((!believed && !blind) || (fenced && fence == 0))
         return false;
-    *written = shared_write(self->shared, grip->slot, fenced, fence, grip->session);
-    record = inside_record(grip, "write");
+    *written = shared_write(self->shared, handle->slot, fenced, fence, handle->session);
+    record = inside_record(handle, "write");
     (void)json_object_update_new(
         record, json_pack("{s:b, s:I, s:I, s:b, s:b, s:b}", "fenced", fenced, "fence",
                           (json_int_t)fence, "sequence", (json_int_t)written->sequence, "accepted",

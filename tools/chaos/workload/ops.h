@@ -11,7 +11,7 @@
 
 #include "chaos/workload/internal.h"
 
-struct grip {
+struct handle {
     struct worker_self *self;
     struct hold *hold;
     char name[SPEC_NAME_LEN];
@@ -27,29 +27,29 @@ struct grip {
 
 /* NULL: not held. record: NULL, or gets a new reference to the return record, as these three all
  * do. wish->number is given here. */
-struct grip *grip_acquire(struct worker_self *self, struct wish *wish, json_t **record);
-bool grip_extend(struct grip *grip, int64_t ttl_ms, json_t **record);
+struct handle *op_acquire(struct worker_self *self, struct wish *wish, json_t **record);
+bool op_extend(struct handle *handle, int64_t ttl_ms, json_t **record);
 /* Leaves first, if it is still inside. Frees the grip. */
-void grip_release(struct grip *grip, json_t **record);
+void op_release(struct handle *handle, json_t **record);
 
 /* is_held(), now. Told if that has changed, if the last time it was asked is so long ago that the
  * process must have been stopped, or if `tell`. */
-bool grip_check(struct grip *grip, bool tell);
+bool op_check(struct handle *handle, bool tell);
 
 /* Takes the witness and reads the counter. */
-struct entry grip_enter(struct grip *grip);
+struct entry op_enter(struct handle *handle);
 
-/* Writes the counter back, once; grip_leave() tells whether an update was lost. */
-void grip_count(struct grip *grip);
+/* Writes the counter back, once; op_leave() tells whether an update was lost. */
+void op_count(struct handle *handle);
 
 struct left {
     bool ok, lost_update;
 };
 /* Writes the counter back if that isn't done yet and the lock is still held, or `blind`. */
-struct left grip_leave(struct grip *grip, bool blind);
+struct left op_leave(struct handle *handle, bool blind);
 
 /* To one cell of the guarded resource. False: not written, since it isn't held, and not `blind`; or
  * since the fenced cell wants a fence. */
-bool grip_write(struct grip *grip, bool fenced, bool blind, struct written *written);
+bool op_write(struct handle *handle, bool fenced, bool blind, struct written *written);
 
 #endif

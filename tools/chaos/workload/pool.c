@@ -23,8 +23,8 @@
 #include <unistd.h>
 
 #include "chaos/history/history.h"
-#include "chaos/workload/resource.h"
 #include "chaos/workload/line_reader.h"
+#include "chaos/workload/resource.h"
 #include "chaos/workload/spawn.h"
 
 enum {
@@ -70,7 +70,7 @@ static void put_error(struct workers *workers, const char *what, const char *tex
     char line[TEXT_LEN];
 
     (void)snprintf(line, sizeof line, "%.32s: %.400s", what, text);
-    history_put(workers->history, json_pack("{s:s, s:s}", "type", "error", "text", line));
+    history_append(workers->history, json_pack("{s:s, s:s}", "type", "error", "text", line));
 }
 
 /* All lines that are in the pipe now. */
@@ -81,7 +81,7 @@ static void take_lines(struct workers *workers)
     while ((line = lines_next(&workers->lines, 0)) != NULL) {
         json_t *record = json_loads(line, 0, NULL);
         if (record != NULL)
-            history_put(workers->history, record);
+            history_append(workers->history, record);
         else
             put_error(workers, "not a record of a worker", line);
     }
@@ -120,8 +120,8 @@ static void bury(struct worker *worker)
     while (waitpid(worker->pid, &worker->status, 0) < 0 && errno == EINTR) {
     }
     how = how_gone(worker, text, sizeof text);
-    history_put(workers->history, json_pack("{s:s, s:s, s:s, s:s}", "type", "gone", "worker",
-                                            worker->name, "how", how, "text", text));
+    history_append(workers->history, json_pack("{s:s, s:s, s:s, s:s}", "type", "gone", "worker",
+                                               worker->name, "how", how, "text", text));
     if (strcmp(how, "failed") == 0)
         put_error(workers, worker->name, text);
     worker->gone = true;
@@ -438,7 +438,7 @@ bool worker_runs(struct worker *worker)
     return runs;
 }
 
-void worker_freeze(struct worker *worker)
+void worker_pause(struct worker *worker)
 {
     struct timespec pause = {.tv_nsec = 200000};
     int64_t give_up_ns = history_now() + FREEZE_MS * (int64_t)NS_PER_MS;
@@ -453,7 +453,7 @@ void worker_freeze(struct worker *worker)
     }
 }
 
-void worker_thaw(struct worker *worker)
+void worker_resume(struct worker *worker)
 {
     send_signal(worker, SIGCONT);
 }

@@ -4,9 +4,9 @@
  */
 #include <string.h>
 
-#include "chaos/workload/ops.h"
 #include "chaos/history/history.h"
 #include "chaos/workload/internal.h"
+#include "chaos/workload/ops.h"
 
 enum {
     LOCKS = 64
@@ -14,7 +14,7 @@ enum {
 
 struct actor {
     struct worker_self *self;
-    struct grip *grips[LOCKS];
+    struct handle *grips[LOCKS];
 };
 
 static json_t *wrong(const char *text)
@@ -30,7 +30,7 @@ static int64_t number_of(const json_t *command, const char *key, int64_t otherwi
 }
 
 /* The entry of the lock that the command names; NULL: there is none. */
-static struct grip **find(struct actor *actor, const json_t *command)
+static struct handle **find(struct actor *actor, const json_t *command)
 {
     int64_t number = number_of(command, "lock", 0);
 
@@ -40,7 +40,7 @@ static struct grip **find(struct actor *actor, const json_t *command)
     return NULL;
 }
 
-static struct grip **find_room(struct actor *actor)
+static struct handle **find_room(struct actor *actor)
 {
     for (int i = 0; i < LOCKS; i++)
         if (actor->grips[i] == NULL)
@@ -63,15 +63,15 @@ static bool wish_of(const struct worker_self *self, const json_t *command, struc
     return wish->name != NULL && strlen(wish->name) < SPEC_NAME_LEN;
 }
 
-static void add_lock(json_t *record, const struct grip *grip)
+static void add_lock(json_t *record, const struct handle *handle)
 {
-    if (grip != NULL)
-        (void)json_object_set_new(record, "lock", json_integer((json_int_t)grip->hold->number));
+    if (handle != NULL)
+        (void)json_object_set_new(record, "lock", json_integer((json_int_t)handle->hold->number));
 }
 
 static json_t *acquire(struct actor *actor, const json_t *command)
 {
-    struct grip **room = find_room(actor);
+    struct handle **room = find_room(actor);
     json_t *record = NULL;
     struct wish wish;
 
@@ -79,7 +79,7 @@ static json_t *acquire(struct actor *actor, const json_t *command)
         return wrong("acquire: name");
     if (room == NULL)
         return wrong("too many locks");
-    *room = grip_acquire(actor->self, &wish, &record);
+    *room = op_acquire(actor->self, &wish, &record);
     add_lock(record, *room);
     return record;
 }
@@ -89,7 +89,7 @@ static json_t *poll_lock(struct actor *actor, const json_t *command)
     int64_t begin_ns = history_now(), next_ns = begin_ns;
     int64_t end_ns = begin_ns + number_of(command, "until_ms", 10000) * NS_PER_MS;
     int64_t every_ns = number_of(command, "every_ms", 50) * NS_PER_MS;
-    struct grip **room = find_room(actor);
+    struct handle **room = find_room(actor);
     json_t *record = NULL;
     struct wish wish;
 
@@ -100,7 +100,7 @@ static json_t *poll_lock(struct actor *actor, const json_t *command)
     do {
         json_decref(record);
         record = NULL;
-        *room = grip_acquire(actor->self, &wish, &record);
+        *room = op_acquire(actor->self, &wish, &record);
         next_ns += every_ns;
     } while (*room == NULL && next_ns < end_ns && worker_sleep(actor->self, next_ns) &&
              !worker_stops(actor->self));
@@ -110,30 +110,30 @@ static json_t *poll_lock(struct actor *actor, const json_t *command)
 
 /* ---- with one --------------------------------------------------------------- */
 
-static json_t *extend(struct actor *actor, struct grip **grip, const json_t *command)
+static json_t *extend(struct actor *actor, struct handle **handle, const json_t *command)
 {
     json_t *record = NULL;
 
-    (void)grip_extend(*grip, number_of(command, "ttl_ms", actor->self->spec.ttl_ms), &record);
+    (void)op_extend(*handle, number_of(command, "ttl_ms", actor->self->spec.ttl_ms), &record);
     return record;
 }
 
-static json_t *release(struct actor *actor, struct grip **grip, const json_t *command)
+static json_t *release(struct actor *actor, struct handle **handle, const json_t *command)
 {
     json_t *record = NULL;
 
     (void)actor;
     (void)command;
-    grip_release(*grip, &record);
-    *grip = NULL;
+    op_release(*handle, &record);
+    *handle = NULL;
     return record;
 }
 
-static json_t *check(struct actor *actor, struct grip **grip, const json_t *command)
+static json_t *check(struct actor *actor, struct handle **handle, const json_t *command)
 {
-    const struct locker_kind *kind = actor->self->locker->kind;
-    const struct hold *hold = (*grip)->hold;
-    bool held = grip_check(*grip, true);
+    const struct client_kind *kind = actor->self->client->kind;
+    const struct hold *hold = (*handle)->hold;
+    bool held = op_check(*handle, true);
 
     (void)command;
     return json_pack("{s:b, s:I, s:I, s:i}", "held", held, "remaining_ms",
@@ -141,45 +141,45 @@ static json_t *check(struct actor *actor, struct grip **grip, const json_t *comm
                      (json_int_t)kind->deadline_ns(hold), "margin", kind->margin(hold));
 }
 
-static json_t *write_cell(struct grip *grip, bool fenced, bool blind)
+static json_t *write_cell(struct handle *handle, bool fenced, bool blind)
 {
     struct written written;
 
-    if (!grip_write(grip, fenced, blind, &written))
+    if (!op_write(handle, fenced, blind, &written))
         return json_null();
     return json_pack("{s:I, s:b, s:b}", "sequence", (json_int_t)written.sequence, "accepted",
                      written.accepted, "stale", written.stale);
 }
 
-static json_t *write_cells(struct actor *actor, struct grip **grip, const json_t *command)
+static json_t *write_cells(struct actor *actor, struct handle **handle, const json_t *command)
 {
     const json_t *given = json_object_get(command, "blind");
     bool blind = given != NULL ? json_is_true(given) : actor->self->spec.blind;
-    json_t *plain = write_cell(*grip, false, blind), *fenced = write_cell(*grip, true, blind);
+    json_t *plain = write_cell(*handle, false, blind), *fenced = write_cell(*handle, true, blind);
 
     return json_pack("{s:o, s:o}", "plain", plain, "fenced", fenced);
 }
 
-static json_t *enter(struct actor *actor, struct grip **grip, const json_t *command)
+static json_t *enter(struct actor *actor, struct handle **handle, const json_t *command)
 {
     struct entry entry;
 
     (void)actor;
     (void)command;
-    if ((*grip)->inside)
+    if ((*handle)->inside)
         return wrong("it is inside");
-    entry = grip_enter(*grip);
+    entry = op_enter(*handle);
     return json_pack("{s:b, s:I}", "ok", entry.ok, "other", (json_int_t)entry.other);
 }
 
-static json_t *leave(struct actor *actor, struct grip **grip, const json_t *command)
+static json_t *leave(struct actor *actor, struct handle **handle, const json_t *command)
 {
     struct left left;
 
-    if (!(*grip)->inside)
+    if (!(*handle)->inside)
         return wrong("it isn't inside");
-    left = grip_leave(*grip,
-                      actor->self->spec.blind || json_is_true(json_object_get(command, "blind")));
+    left = op_leave(*handle,
+                    actor->self->spec.blind || json_is_true(json_object_get(command, "blind")));
     return json_pack("{s:b, s:b}", "ok", left.ok, "lost_update", left.lost_update);
 }
 
@@ -187,21 +187,21 @@ static json_t *leave(struct actor *actor, struct grip **grip, const json_t *comm
 
 static json_t *health(struct actor *actor, const json_t *command)
 {
-    struct locker *locker = actor->self->locker;
+    struct client *client = actor->self->client;
 
     (void)command;
-    return locker->kind->health(locker);
+    return client->kind->health(client);
 }
 
 static json_t *init(struct actor *actor, const json_t *command)
 {
-    struct locker *locker = actor->self->locker;
+    struct client *client = actor->self->client;
 
-    return locker->kind->init(locker, command);
+    return client->kind->init(client, command);
 }
 
 typedef json_t *without_lock(struct actor *actor, const json_t *command);
-typedef json_t *with_lock(struct actor *actor, struct grip **grip, const json_t *command);
+typedef json_t *with_lock(struct actor *actor, struct handle **handle, const json_t *command);
 
 static const struct {
     const char *name;
@@ -216,14 +216,14 @@ static const struct {
 static json_t *perform(struct actor *actor, const json_t *command)
 {
     const char *name = json_string_value(json_object_get(command, "do"));
-    struct grip **grip = find(actor, command);
+    struct handle **handle = find(actor, command);
 
     for (size_t i = 0; name != NULL && i < sizeof commands / sizeof commands[0]; i++) {
         if (strcmp(commands[i].name, name) != 0)
             continue;
         if (commands[i].without != NULL)
             return commands[i].without(actor, command);
-        return grip != NULL ? commands[i].with(actor, grip, command) : wrong("no such lock");
+        return handle != NULL ? commands[i].with(actor, handle, command) : wrong("no such lock");
     }
     return wrong("no such command");
 }
@@ -244,5 +244,5 @@ void actor_run(struct worker_self *self)
     }
     for (int i = 0; i < LOCKS; i++)
         if (actor.grips[i] != NULL)
-            grip_release(actor.grips[i], NULL);
+            op_release(actor.grips[i], NULL);
 }

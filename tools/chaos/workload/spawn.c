@@ -26,7 +26,7 @@ enum {
     CLOSE_ON_EXEC = 4     /* CLOSE_RANGE_CLOEXEC */
 };
 
-struct program {
+struct subprocess {
     char path[PATH_LEN];
     char *spec;
     char clock[PATH_LEN], preload[PATH_LEN], sanitizer[PATH_LEN];
@@ -65,7 +65,7 @@ static size_t count_of(char **texts)
     return count;
 }
 
-static bool make_environment(struct program *program, const char *clock)
+static bool make_environment(struct subprocess *program, const char *clock)
 {
     size_t count = count_of(environ), used = 0;
     const char *options = getenv("ASAN_OPTIONS");
@@ -78,7 +78,7 @@ static bool make_environment(struct program *program, const char *clock)
         (void)snprintf(program->clock, PATH_LEN, CLOCK_PLAN_VARIABLE "=%s", clock);
         memcpy(program->preload, preload, sizeof preload);
         errno = ENOENT;
-        if (!place_preload(program->preload + strlen(preload), PATH_LEN - strlen(preload))) {
+        if (!paths_preload(program->preload + strlen(preload), PATH_LEN - strlen(preload))) {
             memcpy(program->path, program->preload + strlen(preload), PATH_LEN - strlen(preload));
             return false;
         }
@@ -98,14 +98,14 @@ static bool make_environment(struct program *program, const char *clock)
     return true;
 }
 
-static void free_program(struct program *program)
+static void free_program(struct subprocess *program)
 {
     free(program->environment);
     free(program->spec);
 }
 
 /* False: errno. */
-static bool make_program(struct program *program, const json_t *spec)
+static bool make_program(struct subprocess *program, const json_t *spec)
 {
     const char *clock = json_string_value(json_object_get(spec, "clock"));
 
@@ -139,7 +139,7 @@ static bool place(const int fds[FDS])
     return true;
 }
 
-static void become(const struct program *program, const int fds[FDS], pid_t parent)
+static void become(const struct subprocess *program, const int fds[FDS], pid_t parent)
 {
     char *arguments[] = {(char *)(uintptr_t)program->path, (char *)(uintptr_t) "worker",
                          program->spec, NULL};
@@ -157,7 +157,7 @@ static void become(const struct program *program, const int fds[FDS], pid_t pare
 
 pid_t workers_spawn(const json_t *spec, const int fds[3], char *text, size_t size)
 {
-    struct program *program = malloc(sizeof *program);
+    struct subprocess *program = malloc(sizeof *program);
     pid_t parent = getpid(), pid = -1;
 
     if (program == NULL || !make_program(program, spec)) {

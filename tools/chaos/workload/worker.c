@@ -14,8 +14,8 @@
 #include <unistd.h>
 
 #include "chaos/history/history.h"
-#include "chaos/workload/line_reader.h"
 #include "chaos/workload/internal.h"
+#include "chaos/workload/line_reader.h"
 
 enum {
     READY_MS = 1000, /* so long the connections may take */
@@ -38,7 +38,7 @@ bool worker_stops(struct worker_self *self)
     pthread_mutex_lock(&self->mutex);
     stopping = self->stopping;
     pthread_mutex_unlock(&self->mutex);
-    return stopping || self->locker->failure[0] != '\0';
+    return stopping || self->client->failure[0] != '\0';
 }
 
 bool worker_sleep(struct worker_self *self, int64_t until_ns)
@@ -86,8 +86,8 @@ static void set_state(struct worker_self *self, bool stopping, bool paused)
     self->paused = paused;
     pthread_cond_broadcast(&self->changed);
     pthread_mutex_unlock(&self->mutex);
-    if (stopping && self->locker->kind->cancel != NULL)
-        self->locker->kind->cancel(self->locker);
+    if (stopping && self->client->kind->cancel != NULL)
+        self->client->kind->cancel(self->client);
 }
 
 /* ---- the control socket ----------------------------------------------------- */
@@ -192,7 +192,7 @@ static bool open_self(struct worker_self *self, char *text, size_t size)
 
     self->started_ns = history_now();
     (void)snprintf(stream, sizeof stream, "worker %s", self->spec.worker);
-    self->stream = stream_of(self->spec.seed, stream);
+    self->stream = rng_from_name(self->spec.seed, stream);
     self->commands = json_array();
     (void)pthread_condattr_init(&by_monotonic);
     (void)pthread_condattr_setclock(&by_monotonic, CLOCK_MONOTONIC);
@@ -205,15 +205,16 @@ static bool open_self(struct worker_self *self, char *text, size_t size)
     }
     if (!limit(&self->spec, text, size))
         return false;
-    self->locker = self->spec.peer_count > 0 ? locker_peer(&self->spec, text, size)
-                                             : locker_own(&self->spec, on_event, self, text, size);
-    return self->locker != NULL;
+    self->client = self->spec.peer_count > 0
+                       ? external_client(&self->spec, text, size)
+                       : libredlock_client(&self->spec, on_event, self, text, size);
+    return self->client != NULL;
 }
 
 static void close_self(struct worker_self *self)
 {
-    if (self->locker != NULL)
-        self->locker->kind->free(self->locker);
+    if (self->client != NULL)
+        self->client->kind->free(self->client);
     shared_unmap(self->shared);
     json_decref(self->commands);
     (void)pthread_cond_destroy(&self->changed);
@@ -225,7 +226,7 @@ static void await_connections(const struct worker_self *self)
     struct timespec pause = timespec_of(READY_PAUSE_MS * (int64_t)NS_PER_MS);
     int64_t until_ns = history_now() + READY_MS * (int64_t)NS_PER_MS;
 
-    while (!self->locker->kind->ready(self->locker) && history_now() < until_ns)
+    while (!self->client->kind->ready(self->client) && history_now() < until_ns)
         (void)nanosleep(&pause, NULL);
 }
 
@@ -239,7 +240,7 @@ static void work(struct worker_self *self)
     if (!self->begun)
         worker_tell_hygiene(self, "begin");
     worker_tell_hygiene(self, "end");
-    counters = self->locker->kind->counters(self->locker);
+    counters = self->client->kind->counters(self->client);
     if (counters != NULL) {
         (void)json_object_set_new(counters, "type", json_string("count"));
         worker_tell(self, counters);
@@ -258,9 +259,9 @@ static bool run(struct worker_self *self)
         return false;
     }
     work(self);
-    ok = self->locker->failure[0] == '\0';
+    ok = self->client->failure[0] == '\0';
     if (!ok)
-        worker_tell_error(self, self->locker->failure);
+        worker_tell_error(self, self->client->failure);
     (void)shutdown(WORKER_CONTROL_FD, SHUT_RD); /* wakes the reader */
     (void)pthread_join(self->reader, NULL);
     return ok;

@@ -77,8 +77,8 @@ json_t *worker_do(struct worker *worker, json_t *command, int timeout_ms);
 int worker_ask(struct worker *worker, json_t *command);
 json_t *worker_answer(struct worker *worker, int timeout_ms);
 
-void worker_freeze(struct worker *worker); /* SIGSTOP, with its peer; stopped at return */
-void worker_thaw(struct worker *worker);
+void worker_pause(struct worker *worker); /* SIGSTOP, with its peer; stopped at return */
+void worker_resume(struct worker *worker);
 void worker_kill(struct worker *worker); /* SIGKILL; gone at return, its witnesses cleared */
 /* {do: stop}, and waits; killed after timeout_ms. 0: it left by itself, in order. */
 int worker_stop(struct worker *worker, int timeout_ms);

@@ -11,13 +11,13 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/cmd/doctor_rules.h"
-#include "common/clock.h"
 #include "cli/cmd/commands.h"
-#include "common/duration.h"
-#include "cli/messages.h"
-#include "cli/exit_codes.h"
 #include "cli/cmd/doctor_probe.h"
+#include "cli/cmd/doctor_rules.h"
+#include "cli/exit_codes.h"
+#include "cli/messages.h"
+#include "common/clock.h"
+#include "common/duration.h"
 
 #define LATENCY_SAMPLES 7 /* requests for the median latency */
 #define ATTEMPTS 5        /* to collect an error from every node */

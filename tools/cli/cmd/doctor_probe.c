@@ -7,10 +7,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/exit_codes.h"
+#include "cli/messages.h"
 #include "common/clock.h"
 #include "common/duration.h"
-#include "cli/messages.h"
-#include "cli/exit_codes.h"
 
 #define TTL_MS 10000
 #define MIN_TTL_MS 20

@@ -2,10 +2,10 @@
 #ifndef CLI_CMD_DOCTOR_PROBE_H
 #define CLI_CMD_DOCTOR_PROBE_H
 
-#include "cli/supervisor/self_pipe.h"
-#include "redlock.h"
 #include "cli/client.h"
+#include "cli/supervisor/self_pipe.h"
 #include "cli/supervisor/signals.h"
+#include "redlock.h"
 
 #define TRIAL_KEY_LEN (REDLOCK_MAX_KEY_LEN / 2 + 64)
 

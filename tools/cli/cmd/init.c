@@ -13,15 +13,15 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/clock.h"
 #include "cli/cmd/commands.h"
-#include "common/duration.h"
+#include "cli/exit_codes.h"
+#include "cli/messages.h"
 #include "cli/node_status.h"
 #include "cli/nodes.h"
-#include "redlock_admin.h"
-#include "cli/messages.h"
 #include "cli/supervisor/signals.h"
-#include "cli/exit_codes.h"
+#include "common/clock.h"
+#include "common/duration.h"
+#include "redlock_admin.h"
 
 #define POLL_MS 1000
 #define SILENT_WAIT_MS 250 /* waits up to this length are not announced */

@@ -13,11 +13,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/duration.h"
+#include "cli/exit_codes.h"
 #include "cli/messages.h"
 #include "cli/supervisor/signals.h"
-#include "cli/exit_codes.h"
+#include "common/clock.h"
+#include "common/duration.h"
 
 /* What an object says about a lock that was got. */
 struct grant {

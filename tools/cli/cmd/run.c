@@ -21,14 +21,14 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/clock.h"
 #include "cli/cmd/commands.h"
-#include "common/duration.h"
-#include "cli/supervisor/watchdog.h"
+#include "cli/exit_codes.h"
 #include "cli/messages.h"
 #include "cli/supervisor/signals.h"
-#include "cli/exit_codes.h"
 #include "cli/supervisor/supervise.h"
+#include "cli/supervisor/watchdog.h"
+#include "common/clock.h"
+#include "common/duration.h"
 
 /* Before anything else: see above. Returns CLI_CONTINUE or an exit status. */
 static int prepare(struct wrapper *wrapper, const struct cli_args *args, struct signals *signals,

@@ -10,11 +10,11 @@
 #include <unistd.h>
 
 #include "cli/cmd/commands.h"
-#include "common/duration.h"
-#include "cli/node_status.h"
-#include "cli/messages.h"
-#include "cli/exit_codes.h"
 #include "cli/cmd/doctor_probe.h"
+#include "cli/exit_codes.h"
+#include "cli/messages.h"
+#include "cli/node_status.h"
+#include "common/duration.h"
 
 #define OWNER_SHOWN 8 /* enough characters to compare owners, but too few to release a lock */
 

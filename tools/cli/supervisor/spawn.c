@@ -21,8 +21,8 @@
 #include <sys/prctl.h>
 #endif
 
-#include "cli/supervisor/self_pipe.h"
 #include "cli/exit_codes.h"
+#include "cli/supervisor/self_pipe.h"
 
 static void die_with(pid_t guardian)
 {

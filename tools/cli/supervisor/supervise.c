@@ -24,13 +24,13 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "cli/exit_codes.h"
+#include "cli/messages.h"
+#include "cli/stderr.h"
 #include "cli/supervisor/ipc.h"
+#include "cli/supervisor/signals.h"
 #include "common/clock.h"
 #include "common/duration.h"
-#include "cli/stderr.h"
-#include "cli/messages.h"
-#include "cli/supervisor/signals.h"
-#include "cli/exit_codes.h"
 
 #define KILL_AGAIN_MS 4 /* between two passes over what is not dead yet, at first */
 #define KILL_SELDOM_MS 128

@@ -6,11 +6,11 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "cli/supervisor/process_tree.h"
 #include "cli/client.h"
-#include "cli/supervisor/terminal.h"
 #include "cli/format.h"
 #include "cli/supervisor/kill_timer.h"
+#include "cli/supervisor/process_tree.h"
+#include "cli/supervisor/terminal.h"
 
 #define SUPERVISE_REASON_LEN 1024
 

@@ -30,13 +30,13 @@
 #include <sys/timerfd.h>
 #endif
 
-#include "cli/supervisor/ipc.h"
-#include "common/clock.h"
-#include "cli/supervisor/process_tree.h"
-#include "cli/stderr.h"
-#include "cli/supervisor/spawn.h"
 #include "cli/format.h"
+#include "cli/stderr.h"
+#include "cli/supervisor/ipc.h"
 #include "cli/supervisor/kill_timer.h"
+#include "cli/supervisor/process_tree.h"
+#include "cli/supervisor/spawn.h"
+#include "common/clock.h"
 
 #define KILL_AGAIN_NS                                                                              \
     (2 * CLOCK_NS_PER_MS) /* between two passes over what is not dead yet, at first */

@@ -2,10 +2,10 @@
  * What a server is told before it starts: a configuration file, the plan of its clock and the
  * library that follows the plan. In a container it sees them, and its data, at fixed places.
  */
+#include "common/fs.h"
+#include "testkit/db/internal.h"
 #include "testkit/faketime/clock_plan.h"
 #include "testkit/paths.h"
-#include "testkit/db/internal.h"
-#include "common/fs.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -20,19 +20,19 @@ enum {
 
 /* ---- the library ----------------------------------------------------------------- */
 
-static int copy_preload(struct runtime *runtime, unsigned node)
+static int copy_preload(struct db *db, unsigned node)
 {
     char from[PATH_MAX], to[PATH_MAX];
 
-    if (!place_preload(from, sizeof from))
-        return runtime_fail(runtime,
-                            "the library that bends the servers' clocks is not there: %s; build "
-                            "it, or install again",
-                            from);
-    if (runtime_path(runtime, node, "etc/preload.so", to, sizeof to) != 0)
+    if (!paths_preload(from, sizeof from))
+        return db_fail(db,
+                       "the library that bends the servers' clocks is not there: %s; build "
+                       "it, or install again",
+                       from);
+    if (db_path(db, node, "etc/preload.so", to, sizeof to) != 0)
         return -1;
-    if (tree_copy_file(from, to, 0755) != 0)
-        return runtime_fail(runtime, "%s: %s", to, strerror(errno));
+    if (fs_copy_file(from, to, 0755) != 0)
+        return db_fail(db, "%s: %s", to, strerror(errno));
     return 0;
 }
 
@@ -40,7 +40,7 @@ static int copy_preload(struct runtime *runtime, unsigned node)
 
 /* Others may read etc and write data: in a container the server is some other user. Nobody gets
  * there from outside, as the run's directory is closed. */
-static int make_directories(struct runtime *runtime, unsigned node)
+static int make_directories(struct db *db, unsigned node)
 {
     static const struct {
         const char *name;
@@ -49,24 +49,24 @@ static int make_directories(struct runtime *runtime, unsigned node)
     char path[PATH_MAX];
 
     for (size_t i = 0; i < sizeof directories / sizeof directories[0]; i++) {
-        if (runtime_path(runtime, node, directories[i].name, path, sizeof path) != 0)
+        if (db_path(db, node, directories[i].name, path, sizeof path) != 0)
             return -1;
-        if (tree_make(path, directories[i].mode) != 0)
-            return runtime_fail(runtime, "%s: %s", path, strerror(errno));
+        if (fs_make(path, directories[i].mode) != 0)
+            return db_fail(db, "%s: %s", path, strerror(errno));
     }
     return 0;
 }
 
-int config_prepare(struct runtime *runtime, unsigned node)
+int config_prepare(struct db *db, unsigned node)
 {
     char path[PATH_MAX];
 
-    if (make_directories(runtime, node) != 0 || copy_preload(runtime, node) != 0 ||
-        runtime_path(runtime, node, "etc/plan", path, sizeof path) != 0)
+    if (make_directories(db, node) != 0 || copy_preload(db, node) != 0 ||
+        db_path(db, node, "etc/plan", path, sizeof path) != 0)
         return -1;
-    runtime_at(runtime, node)->clock = clock_plan_create(path);
-    if (runtime_at(runtime, node)->clock == NULL || chmod(path, 0644) != 0)
-        return runtime_fail(runtime, "%s: %s", path, strerror(errno));
+    db_at(db, node)->clock = clock_plan_create(path);
+    if (db_at(db, node)->clock == NULL || chmod(path, 0644) != 0)
+        return db_fail(db, "%s: %s", path, strerror(errno));
     return 0;
 }
 
@@ -99,14 +99,14 @@ static void add_quoted(struct config *config, const char *value)
     add(config, "\"");
 }
 
-static void add_place(struct config *config, struct runtime *runtime, unsigned node)
+static void add_place(struct config *config, struct db *db, unsigned node)
 {
-    struct runtime_node *at = runtime_at(runtime, node);
-    bool inside = runtime->kind == RUNTIME_DOCKER;
+    struct db_node *at = db_at(db, node);
+    bool inside = db->kind == DB_DOCKER;
     char data[PATH_MAX] = "/data";
 
     if (!inside)
-        (void)runtime_path(runtime, node, "data", data, sizeof data);
+        (void)db_path(db, node, "data", data, sizeof data);
     add(config, "dir");
     add_quoted(config, data);
     if (inside && !at->on_host)
@@ -118,19 +118,19 @@ static void add_place(struct config *config, struct runtime *runtime, unsigned n
 /* A copy for a replica goes through the socket, at once: by default a primary waits seconds for
  * more of them. Append-only files are never rewritten on their own: what is on the disk is the
  * scenarios' business. */
-static void add_settings(struct config *config, const struct runtime *runtime)
+static void add_settings(struct config *config, const struct db *db)
 {
-    bool durable = runtime->persistence != PERSIST_NONE;
+    bool durable = db->persistence != PERSIST_NONE;
 
     add(config, "daemonize no\nprotected-mode no\nsave \"\"\n");
     add(config, "appendonly %s\nappendfsync %s\n", durable ? "yes" : "no",
-        runtime->persistence == PERSIST_ALWAYS ? "always" : "everysec");
+        db->persistence == PERSIST_ALWAYS ? "always" : "everysec");
     add(config, "no-appendfsync-on-rewrite no\nauto-aof-rewrite-percentage 0\n");
     add(config, "maxmemory-policy noeviction\n");
     add(config, "repl-diskless-sync yes\nrepl-diskless-sync-delay 0\n");
-    if (runtime->major >= 6)
+    if (db->major >= 6)
         add(config, "repl-diskless-load swapdb\n");
-    if (runtime->major >= 7)
+    if (db->major >= 7)
         add(config, "enable-debug-command yes\nenable-protected-configs yes\n");
 }
 
@@ -145,21 +145,20 @@ static void add_arguments(struct config *config, const char *const *arguments)
     add(config, "\n");
 }
 
-int config_write(struct runtime *runtime, unsigned node, const char *const *arguments)
+int config_write(struct db *db, unsigned node, const char *const *arguments)
 {
     static const mode_t mode = 0644;
     struct config config = {0};
     char path[PATH_MAX];
 
-    if (runtime_path(runtime, node, "etc/conf", path, sizeof path) != 0)
+    if (db_path(db, node, "etc/conf", path, sizeof path) != 0)
         return -1;
-    add_place(&config, runtime, node);
-    add_settings(&config, runtime);
+    add_place(&config, db, node);
+    add_settings(&config, db);
     add_arguments(&config, arguments);
     if (config.used >= CONFIG_SIZE - 1)
-        return runtime_fail(runtime, "the arguments for node %u are longer than %d bytes", node,
-                            CONFIG_SIZE);
-    if (tree_write(path, mode, config.text, config.used) != 0)
-        return runtime_fail(runtime, "%s: %s", path, strerror(errno));
+        return db_fail(db, "the arguments for node %u are longer than %d bytes", node, CONFIG_SIZE);
+    if (fs_write(path, mode, config.text, config.used) != 0)
+        return db_fail(db, "%s: %s", path, strerror(errno));
     return 0;
 }

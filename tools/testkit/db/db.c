@@ -1,5 +1,5 @@
 /*
- * The common part of both kinds of runtime; see runtime.h and runtime_state.h.
+ * The common part of both kinds of runtime; see runtime.h and db_state.h.
  *
  * Ports are the kernel's choice and stay ours for the whole run, also while a node is down: a bound
  * socket that doesn't listen keeps everybody else away, even the kernel itself, which might
@@ -11,10 +11,10 @@
  */
 #include "testkit/db/internal.h"
 
-#include "testkit/faketime/clock_plan.h"
+#include "common/fs.h"
 #include "common/subprocess.h"
 #include "testkit/db/rundir.h"
-#include "common/fs.h"
+#include "testkit/faketime/clock_plan.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -35,52 +35,51 @@ enum {
 
 /* ---- texts ------------------------------------------------------------------------ */
 
-int runtime_fail(struct runtime *runtime, const char *format, ...)
+int db_fail(struct db *db, const char *format, ...)
 {
-    char text[RUNTIME_TEXT]; /* the old text may be among the values */
+    char text[DB_TEXT]; /* the old text may be among the values */
     va_list values;
 
     va_start(values, format);
     (void)vsnprintf(text, sizeof text, format, values);
     va_end(values);
-    (void)memcpy(runtime->text, text, sizeof text);
+    (void)memcpy(db->text, text, sizeof text);
     return -1;
 }
 
-const char *runtime_text(const struct runtime *runtime)
+const char *db_error(const struct db *db)
 {
-    return runtime->text;
+    return db->text;
 }
 
-static int fail_with_words(struct runtime *runtime, unsigned node, const char *what)
+static int fail_with_words(struct db *db, unsigned node, const char *what)
 {
     char words[WORDS_SIZE] = "";
 
-    runtime->ops->words(runtime, node, words, sizeof words);
-    return runtime_fail(runtime, "node %u on port %d %s; its last words: %s", node,
-                        runtime_port(runtime, node), what, words);
+    db->ops->words(db, node, words, sizeof words);
+    return db_fail(db, "node %u on port %d %s; its last words: %s", node, db_port(db, node), what,
+                   words);
 }
 
-int runtime_path(struct runtime *runtime, unsigned node, const char *name, char *path, size_t size)
+int db_path(struct db *db, unsigned node, const char *name, char *path, size_t size)
 {
-    if (snprintf(path, size, "%s/n%u/%s", runtime->directory, node, name) < (int)size)
+    if (snprintf(path, size, "%s/n%u/%s", db->directory, node, name) < (int)size)
         return 0;
-    return runtime_fail(runtime, "%s is too long a name for a directory", runtime->directory);
+    return db_fail(db, "%s is too long a name for a directory", db->directory);
 }
 
-int runtime_on_path(struct runtime *runtime, unsigned node, const char *name,
-                    int (*action)(const char *path))
+int db_on_path(struct db *db, unsigned node, const char *name, int (*action)(const char *path))
 {
     char path[PATH_MAX];
 
-    if (runtime_path(runtime, node, name, path, sizeof path) != 0)
+    if (db_path(db, node, name, path, sizeof path) != 0)
         return -1;
     if (action(path) != 0)
-        return runtime_fail(runtime, "%s: %s", path, strerror(errno));
+        return db_fail(db, "%s: %s", path, strerror(errno));
     return 0;
 }
 
-int runtime_take_version(struct runtime *runtime, const char *said)
+int db_take_version(struct db *db, const char *said)
 {
     const char *number = strstr(said, "v=");
     int name = (int)strcspn(said, " \n");
@@ -88,8 +87,8 @@ int runtime_take_version(struct runtime *runtime, const char *said)
     if (number == NULL || name == 0 || name > 20)
         return -1;
     number += 2;
-    runtime->major = (unsigned)strtoul(number, NULL, 10);
-    (void)snprintf(runtime->version, sizeof runtime->version, "%.*s %.*s", name, said,
+    db->major = (unsigned)strtoul(number, NULL, 10);
+    (void)snprintf(db->version, sizeof db->version, "%.*s %.*s", name, said,
                    (int)strcspn(number, " \n"), number);
     return 0;
 }
@@ -97,7 +96,7 @@ int runtime_take_version(struct runtime *runtime, const char *said)
 /* ---- ports ------------------------------------------------------------------------ */
 
 /* A socket bound to a port of 127.0.0.1 that nobody else has; -1 with the text. */
-static int reserve_port(struct runtime *runtime, int *port)
+static int reserve_port(struct db *db, int *port)
 {
     struct sockaddr_in address = {.sin_family = AF_INET};
     socklen_t len = sizeof address;
@@ -107,7 +106,7 @@ static int reserve_port(struct runtime *runtime, int *port)
     if (fd < 0 || bind(fd, (struct sockaddr *)&address, sizeof address) != 0 ||
         getsockname(fd, (struct sockaddr *)&address, &len) != 0 ||
         setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0) {
-        (void)runtime_fail(runtime, "no port of 127.0.0.1 can be had: %s", strerror(errno));
+        (void)db_fail(db, "no port of 127.0.0.1 can be had: %s", strerror(errno));
         if (fd >= 0)
             (void)close(fd);
         return -1;
@@ -116,172 +115,170 @@ static int reserve_port(struct runtime *runtime, int *port)
     return fd;
 }
 
-static int reserve_ports(struct runtime *runtime)
+static int reserve_ports(struct db *db)
 {
-    runtime->nowhere = reserve_port(runtime, &runtime->nowhere_port);
-    if (runtime->nowhere < 0)
+    db->nowhere = reserve_port(db, &db->nowhere_port);
+    if (db->nowhere < 0)
         return -1;
-    for (unsigned i = 0; i < runtime->nodes; i++) {
-        runtime->node[i].reserved = reserve_port(runtime, &runtime->node[i].port);
-        if (runtime->node[i].reserved < 0)
+    for (unsigned i = 0; i < db->nodes; i++) {
+        db->node[i].reserved = reserve_port(db, &db->node[i].port);
+        if (db->node[i].reserved < 0)
             return -1;
     }
     return 0;
 }
 
-int runtime_port(const struct runtime *runtime, unsigned node)
+int db_port(const struct db *db, unsigned node)
 {
-    return runtime->node[node - 1].port;
+    return db->node[node - 1].port;
 }
 
-struct clock_plan *runtime_clock(struct runtime *runtime, unsigned node)
+struct clock_plan *db_clock(struct db *db, unsigned node)
 {
-    return runtime_at(runtime, node)->clock;
+    return db_at(db, node)->clock;
 }
 
 /* ---- making and ending one ----------------------------------------------------------- */
 
-static int prepare_kind(struct runtime *runtime, enum runtime_kind kind)
+static int prepare_kind(struct db *db, enum db_kind kind)
 {
-    runtime->kind = kind;
-    runtime->ops = kind == RUNTIME_DOCKER ? &docker_ops : &process_ops;
-    return runtime->ops->prepare(runtime);
+    db->kind = kind;
+    db->ops = kind == DB_DOCKER ? &docker_ops : &process_ops;
+    return db->ops->prepare(db);
 }
 
 /* Containers first; what was wrong with them matters if processes don't work out either. */
-static int prepare_auto(struct runtime *runtime)
+static int prepare_auto(struct db *db)
 {
-    char why[RUNTIME_TEXT];
+    char why[DB_TEXT];
 
-    if (prepare_kind(runtime, RUNTIME_DOCKER) == 0)
+    if (prepare_kind(db, DB_DOCKER) == 0)
         return 0;
-    (void)memcpy(why, runtime->text, sizeof why);
-    if (program_interrupted())
+    (void)memcpy(why, db->text, sizeof why);
+    if (subprocess_interrupted())
         return -1;
-    (void)runtime->ops->clear(runtime);
-    if (runtime->compose[0] != NULL) /* there is an engine, so they are what one would expect */
+    (void)db->ops->clear(db);
+    if (db->compose[0] != NULL) /* there is an engine, so they are what one would expect */
         (void)fprintf(stderr, "using local processes, not containers: %s\n", why);
-    if (prepare_kind(runtime, RUNTIME_PROCESS) == 0)
+    if (prepare_kind(db, DB_PROCESS) == 0)
         return 0;
-    return runtime_fail(runtime, "processes: %.450s; containers: %.450s", runtime->text, why);
+    return db_fail(db, "processes: %.450s; containers: %.450s", db->text, why);
 }
 
-static int prepare(struct runtime *runtime, const struct runtime_options *options)
+static int prepare(struct db *db, const struct db_options *options)
 {
-    if (options->nodes < 1 || options->nodes > RUNTIME_NODES_MAX)
-        return runtime_fail(runtime, "nodes: 1 to %d", RUNTIME_NODES_MAX);
-    if (realpath(options->directory, runtime->directory) == NULL)
-        return runtime_fail(runtime, "%s: %s", options->directory, strerror(errno));
-    if (rundir_own(runtime->directory) != 0)
-        return runtime_fail(runtime, "%s cannot be written to: %s", runtime->directory,
-                            strerror(errno));
-    if (reserve_ports(runtime) != 0)
+    if (options->nodes < 1 || options->nodes > DB_NODES_MAX)
+        return db_fail(db, "nodes: 1 to %d", DB_NODES_MAX);
+    if (realpath(options->directory, db->directory) == NULL)
+        return db_fail(db, "%s: %s", options->directory, strerror(errno));
+    if (rundir_own(db->directory) != 0)
+        return db_fail(db, "%s cannot be written to: %s", db->directory, strerror(errno));
+    if (reserve_ports(db) != 0)
         return -1;
-    for (unsigned i = 1; i <= runtime->nodes; i++)
-        if (config_prepare(runtime, i) != 0)
+    for (unsigned i = 1; i <= db->nodes; i++)
+        if (config_prepare(db, i) != 0)
             return -1;
-    if (options->kind == RUNTIME_AUTO)
-        return prepare_auto(runtime);
-    return prepare_kind(runtime, options->kind);
+    if (options->kind == DB_AUTO)
+        return prepare_auto(db);
+    return prepare_kind(db, options->kind);
 }
 
-struct runtime *runtime_new(const struct runtime_options *options, char *text, size_t text_size)
+struct db *db_new(const struct db_options *options, char *text, size_t text_size)
 {
-    struct runtime *runtime = calloc(1, sizeof *runtime);
+    struct db *db = calloc(1, sizeof *db);
 
-    if (runtime == NULL) {
+    if (db == NULL) {
         (void)snprintf(text, text_size, "out of memory");
         return NULL;
     }
-    runtime->nodes = options->nodes;
-    runtime->nowhere = -1;
-    runtime->wanted_server = options->server;
-    runtime->wanted_image = options->image;
-    runtime->own_network = options->own_network;
-    for (unsigned i = 0; i < RUNTIME_NODES_MAX; i++)
-        runtime->node[i].reserved = -1;
-    if (prepare(runtime, options) == 0)
-        return runtime;
-    (void)snprintf(text, text_size, "%s", runtime->text);
-    runtime_free(runtime);
+    db->nodes = options->nodes;
+    db->nowhere = -1;
+    db->wanted_server = options->server;
+    db->wanted_image = options->image;
+    db->own_network = options->own_network;
+    for (unsigned i = 0; i < DB_NODES_MAX; i++)
+        db->node[i].reserved = -1;
+    if (prepare(db, options) == 0)
+        return db;
+    (void)snprintf(text, text_size, "%s", db->text);
+    db_free(db);
     return NULL;
 }
 
-static void close_side(struct runtime_node *node)
+static void close_side(struct db_node *node)
 {
     redisFree(node->side); /* NULL is fine */
     node->side = NULL;
 }
 
-static unsigned end_everything(struct runtime *runtime)
+static unsigned end_everything(struct db *db)
 {
-    bool ending = runtime->ending;
+    bool ending = db->ending;
     unsigned left = 0;
 
-    runtime->ending = true;
-    for (unsigned i = 0; i < RUNTIME_NODES_MAX; i++)
-        close_side(&runtime->node[i]);
-    if (runtime->ops != NULL)
-        left = runtime->ops->clear(runtime);
-    runtime->ending = ending;
+    db->ending = true;
+    for (unsigned i = 0; i < DB_NODES_MAX; i++)
+        close_side(&db->node[i]);
+    if (db->ops != NULL)
+        left = db->ops->clear(db);
+    db->ending = ending;
     return left;
 }
 
-unsigned runtime_left_behind(struct runtime *runtime)
+unsigned db_count_leftovers(struct db *db)
 {
-    return end_everything(runtime) + rundir_servers_alive(runtime->directory);
+    return end_everything(db) + rundir_servers_alive(db->directory);
 }
 
-static void forget_node(struct runtime *runtime, unsigned node)
+static void forget_node(struct db *db, unsigned node)
 {
-    struct runtime_node *at = runtime_at(runtime, node);
+    struct db_node *at = db_at(db, node);
 
     clock_plan_close(at->clock);
     if (at->reserved < 0) /* it was never made */
         return;
     (void)close(at->reserved);
-    (void)runtime_on_path(runtime, node, "", tree_remove);
+    (void)db_on_path(db, node, "", fs_remove);
 }
 
-void runtime_free(struct runtime *runtime)
+void db_free(struct db *db)
 {
-    if (runtime == NULL)
+    if (db == NULL)
         return;
-    (void)end_everything(runtime);
-    for (unsigned i = 1; i <= RUNTIME_NODES_MAX; i++)
-        forget_node(runtime, i);
-    if (runtime->nowhere >= 0)
-        (void)close(runtime->nowhere);
-    free(runtime);
+    (void)end_everything(db);
+    for (unsigned i = 1; i <= DB_NODES_MAX; i++)
+        forget_node(db, i);
+    if (db->nowhere >= 0)
+        (void)close(db->nowhere);
+    free(db);
 }
 
-void runtime_interrupt(void)
+void db_interrupt(void)
 {
-    program_interrupt();
+    subprocess_interrupt();
 }
 
-enum runtime_kind runtime_kind(const struct runtime *runtime)
+enum db_kind db_kind(const struct db *db)
 {
-    return runtime->kind;
+    return db->kind;
 }
 
-bool runtime_is_slow(const struct runtime *runtime)
+bool db_is_slow(const struct db *db)
 {
-    return runtime->ops->slow;
+    return db->ops->slow;
 }
 
-const char *runtime_version(const struct runtime *runtime)
+const char *db_version(const struct db *db)
 {
-    return runtime->version;
+    return db->version;
 }
 
 /* ---- talking to a node ----------------------------------------------------------------- */
 
-redisContext *runtime_connect(const struct runtime *runtime, unsigned node, int timeout_ms)
+redisContext *db_connect(const struct db *db, unsigned node, int timeout_ms)
 {
     struct timeval limit = {timeout_ms / 1000, timeout_ms % 1000 * 1000};
-    redisContext *context =
-        redisConnectWithTimeout("127.0.0.1", runtime_port(runtime, node), limit);
+    redisContext *context = redisConnectWithTimeout("127.0.0.1", db_port(db, node), limit);
 
     if (context != NULL && context->err == 0 && redisSetTimeout(context, limit) == REDIS_OK)
         return context;
@@ -300,53 +297,53 @@ static bool is_stale(const redisContext *context)
 
 /* A command is never sent twice: who asks for one that must not be repeated need not think about
  * it. So whether the connection is still good is found out before. */
-static redisReply *ask(struct runtime *runtime, unsigned node, const char *format, va_list values)
+static redisReply *ask(struct db *db, unsigned node, const char *format, va_list values)
 {
-    struct runtime_node *at = runtime_at(runtime, node);
+    struct db_node *at = db_at(db, node);
     redisReply *reply;
 
     if (at->side != NULL && is_stale(at->side))
         close_side(at);
     if (at->side == NULL)
-        at->side = runtime_connect(runtime, node, COMMAND_MS);
+        at->side = db_connect(db, node, COMMAND_MS);
     if (at->side == NULL) {
-        (void)runtime_fail(runtime, "node %u on port %d cannot be reached", node, at->port);
+        (void)db_fail(db, "node %u on port %d cannot be reached", node, at->port);
         return NULL;
     }
     reply = redisvCommand(at->side, format, values);
     if (reply == NULL) {
-        (void)runtime_fail(runtime, "node %u on port %d does not answer: %.100s", node, at->port,
-                           at->side->errstr);
+        (void)db_fail(db, "node %u on port %d does not answer: %.100s", node, at->port,
+                      at->side->errstr);
         close_side(at);
     }
     return reply;
 }
 
-redisReply *runtime_command(struct runtime *runtime, unsigned node, const char *format, ...)
+redisReply *db_command(struct db *db, unsigned node, const char *format, ...)
 {
     redisReply *reply;
     va_list values;
 
     va_start(values, format);
-    reply = ask(runtime, node, format, values);
+    reply = ask(db, node, format, values);
     va_end(values);
     return reply;
 }
 
-int runtime_do(struct runtime *runtime, unsigned node, const char *format, ...)
+int db_execute(struct db *db, unsigned node, const char *format, ...)
 {
     redisReply *reply;
     va_list values;
     int rc = 0;
 
     va_start(values, format);
-    reply = ask(runtime, node, format, values);
+    reply = ask(db, node, format, values);
     va_end(values);
     if (reply == NULL)
         return -1;
     if (reply->type == REDIS_REPLY_ERROR)
-        rc = runtime_fail(runtime, "node %u: %.*s: %.300s", node, (int)strcspn(format, " "), format,
-                          reply->str);
+        rc = db_fail(db, "node %u: %.*s: %.300s", node, (int)strcspn(format, " "), format,
+                     reply->str);
     freeReplyObject(reply);
     return rc;
 }
@@ -355,9 +352,9 @@ int runtime_do(struct runtime *runtime, unsigned node, const char *format, ...)
 
 /* On a connection of its own: one that was made while nobody listened behind a container's port
  * tells nothing. */
-enum answer runtime_probe(struct runtime *runtime, unsigned node)
+enum answer db_probe(struct db *db, unsigned node)
 {
-    redisContext *context = runtime_connect(runtime, node, PROBE_MS);
+    redisContext *context = db_connect(db, node, PROBE_MS);
     enum answer answer = SILENT;
     redisReply *reply;
 
@@ -373,131 +370,129 @@ enum answer runtime_probe(struct runtime *runtime, unsigned node)
     return answer;
 }
 
-static int await(struct runtime *runtime, unsigned node, int timeout_ms, enum answer least)
+static int await(struct db *db, unsigned node, int timeout_ms, enum answer least)
 {
-    int64_t now_ms = program_now_ms(), until_ms = now_ms + timeout_ms;
+    int64_t now_ms = subprocess_now_ms(), until_ms = now_ms + timeout_ms;
     int64_t look_ms = now_ms + STATE_EVERY_MS;
 
-    while (runtime_probe(runtime, node) < least) {
-        now_ms = program_now_ms();
-        if (now_ms >= look_ms && runtime->ops->state(runtime, node) == NODE_DOWN)
-            return fail_with_words(runtime, node, "ended before it answered");
+    while (db_probe(db, node) < least) {
+        now_ms = subprocess_now_ms();
+        if (now_ms >= look_ms && db->ops->state(db, node) == NODE_DOWN)
+            return fail_with_words(db, node, "ended before it answered");
         if (now_ms >= look_ms)
             look_ms = now_ms + STATE_EVERY_MS;
         if (now_ms >= until_ms)
-            return fail_with_words(runtime, node, "does not answer");
-        if (!program_pause(AWAIT_PAUSE_MS))
-            return runtime_fail(runtime, "interrupted");
+            return fail_with_words(db, node, "does not answer");
+        if (!subprocess_pause(AWAIT_PAUSE_MS))
+            return db_fail(db, "interrupted");
     }
     return 0;
 }
 
-int runtime_await(struct runtime *runtime, unsigned node, int timeout_ms)
+int db_await(struct db *db, unsigned node, int timeout_ms)
 {
-    return await(runtime, node, timeout_ms, PONGS);
+    return await(db, node, timeout_ms, PONGS);
 }
 
 /* ---- life and death ---------------------------------------------------------------------- */
 
-int runtime_end(struct runtime *runtime, uint32_t set)
+int db_end(struct db *db, uint32_t set)
 {
-    if (!runtime->ending && program_interrupted())
-        return runtime_fail(runtime, "interrupted");
-    for (unsigned i = 1; i <= runtime->nodes; i++)
-        if ((set & runtime_set(i)) != 0) {
-            close_side(runtime_at(runtime, i));
-            runtime_at(runtime, i)->dropping = false;
+    if (!db->ending && subprocess_interrupted())
+        return db_fail(db, "interrupted");
+    for (unsigned i = 1; i <= db->nodes; i++)
+        if ((set & db_set(i)) != 0) {
+            close_side(db_at(db, i));
+            db_at(db, i)->dropping = false;
         }
-    return runtime->ops->end(runtime, set);
+    return db->ops->end(db, set);
 }
 
-enum node_state runtime_state(struct runtime *runtime, unsigned node)
+enum node_state db_state(struct db *db, unsigned node)
 {
-    return runtime->ops->state(runtime, node);
+    return db->ops->state(db, node);
 }
 
-int runtime_kill(struct runtime *runtime, unsigned node)
+int db_kill(struct db *db, unsigned node)
 {
-    return runtime_end(runtime, runtime_set(node));
+    return db_end(db, db_set(node));
 }
 
-int runtime_remember(struct runtime *runtime, unsigned node)
+int db_snapshot(struct db *db, unsigned node)
 {
     char data[PATH_MAX], older[PATH_MAX];
 
-    if (runtime_on_path(runtime, node, "older", tree_remove) != 0 ||
-        runtime_path(runtime, node, "data", data, sizeof data) != 0 ||
-        runtime_path(runtime, node, "older", older, sizeof older) != 0)
+    if (db_on_path(db, node, "older", fs_remove) != 0 ||
+        db_path(db, node, "data", data, sizeof data) != 0 ||
+        db_path(db, node, "older", older, sizeof older) != 0)
         return -1;
-    if (tree_make(older, 0755) != 0 || tree_copy(data, older) != 0)
-        return runtime_fail(runtime, "%s: %s", older, strerror(errno));
+    if (fs_make(older, 0755) != 0 || fs_copy(data, older) != 0)
+        return db_fail(db, "%s: %s", older, strerror(errno));
     return 0;
 }
 
-static int put_back(struct runtime *runtime, unsigned node)
+static int put_back(struct db *db, unsigned node)
 {
     char data[PATH_MAX], older[PATH_MAX];
 
-    if (runtime_path(runtime, node, "data", data, sizeof data) != 0 ||
-        runtime_path(runtime, node, "older", older, sizeof older) != 0)
+    if (db_path(db, node, "data", data, sizeof data) != 0 ||
+        db_path(db, node, "older", older, sizeof older) != 0)
         return -1;
     if (access(older, F_OK) != 0)
-        return runtime_fail(runtime, "no data of node %u were kept to go back to", node);
-    if (tree_empty(data) != 0 || tree_copy(older, data) != 0)
-        return runtime_fail(runtime, "%s: %s", data, strerror(errno));
+        return db_fail(db, "no data of node %u were kept to go back to", node);
+    if (fs_empty(data) != 0 || fs_copy(older, data) != 0)
+        return db_fail(db, "%s: %s", data, strerror(errno));
     return 0;
 }
 
-int runtime_revive(struct runtime *runtime, unsigned node, enum revival revival,
-                   const char *const *arguments)
+int db_restart(struct db *db, unsigned node, enum restart_data restart_data,
+               const char *const *arguments)
 {
     enum answer least = arguments == NULL ? PONGS : LOADING;
 
-    if (runtime_state(runtime, node) != NODE_DOWN)
-        return runtime_fail(runtime, "node %u is not down", node);
-    if (runtime_end(runtime, runtime_set(node)) !=
-        0) /* what is left of one that ended on its own */
+    if (db_state(db, node) != NODE_DOWN)
+        return db_fail(db, "node %u is not down", node);
+    if (db_end(db, db_set(node)) != 0) /* what is left of one that ended on its own */
         return -1;
-    if (revival == REVIVE_EMPTY && runtime_on_path(runtime, node, "data", tree_empty) != 0)
+    if (restart_data == RESTART_EMPTY && db_on_path(db, node, "data", fs_empty) != 0)
         return -1;
-    if (revival == REVIVE_OLDER && put_back(runtime, node) != 0)
+    if (restart_data == RESTART_FROM_SNAPSHOT && put_back(db, node) != 0)
         return -1;
-    if (config_write(runtime, node, arguments) != 0 ||
-        runtime->ops->launch(runtime, runtime_set(node)) != 0)
+    if (config_write(db, node, arguments) != 0 || db->ops->launch(db, db_set(node)) != 0)
         return -1;
-    return await(runtime, node, SERVER_READY_MS, least);
+    return await(db, node, SERVER_READY_MS, least);
 }
 
-int runtime_freeze(struct runtime *runtime, unsigned node)
+int db_pause(struct db *db, unsigned node)
 {
-    if (runtime_state(runtime, node) != NODE_UP)
-        return runtime_fail(runtime, "node %u is not up", node);
-    return runtime->ops->freeze(runtime, node);
+    if (db_state(db, node) != NODE_UP)
+        return db_fail(db, "node %u is not up", node);
+    return db->ops->freeze(db, node);
 }
 
-int runtime_thaw(struct runtime *runtime, unsigned node)
+int db_resume(struct db *db, unsigned node)
 {
-    if (runtime_state(runtime, node) != NODE_FROZEN)
-        return runtime_fail(runtime, "node %u is not frozen", node);
-    return runtime->ops->thaw(runtime, node);
+    if (db_state(db, node) != NODE_PAUSED)
+        return db_fail(db, "node %u is not frozen", node);
+    return db->ops->thaw(db, node);
 }
 
-bool runtime_can_drop(const struct runtime *runtime)
+bool db_can_drop(const struct db *db)
 {
-    return runtime->can_drop;
+    return db->can_drop;
 }
 
-int runtime_drop(struct runtime *runtime, unsigned node, bool on)
+int db_drop(struct db *db, unsigned node, bool on)
 {
-    if (!runtime->can_drop)
-        return runtime_fail(runtime, "packets can only be dropped in a network of one's own: by "
-                                     "root, with iptables and --runtime process");
-    if (runtime_state(runtime, node) == NODE_DOWN)
-        return runtime_fail(runtime, "node %u is down", node);
-    if (runtime_at(runtime, node)->dropping == on)
+    if (!db->can_drop)
+        return db_fail(db, "packets can only be dropped in a network of one's own: by "
+                           "root, with iptables and --runtime process");
+    if (db_state(db, node) == NODE_DOWN)
+        return db_fail(db, "node %u is down", node);
+    if (db_at(db, node)->dropping == on)
         return 0;
-    if (runtime->ops->drop(runtime, node, on) != 0)
+    if (db->ops->drop(db, node, on) != 0)
         return -1;
-    runtime_at(runtime, node)->dropping = on;
+    db_at(db, node)->dropping = on;
     return 0;
 }

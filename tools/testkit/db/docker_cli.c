@@ -28,50 +28,50 @@ static const char usual_image[] = "redis:8", local_image[] = "redlock-redis:loca
 
 bool docker_answers(void)
 {
-    struct program program;
+    struct subprocess program;
 
-    return program_run(&program, INFO_MS, (const char *const[]){"docker", "info", NULL}) == 0;
+    return subprocess_run(&program, INFO_MS, (const char *const[]){"docker", "info", NULL}) == 0;
 }
 
 int docker_find_compose(const char *words[2])
 {
-    struct program program;
+    struct subprocess program;
 
     words[0] = "docker";
     words[1] = "compose";
-    if (program_run(&program, INSPECT_MS,
-                    (const char *const[]){"docker", "compose", "version", NULL}) == 0)
+    if (subprocess_run(&program, INSPECT_MS,
+                       (const char *const[]){"docker", "compose", "version", NULL}) == 0)
         return 0;
     words[0] = "docker-compose";
     words[1] = NULL;
-    return program_run(&program, INSPECT_MS,
-                       (const char *const[]){"docker-compose", "version", NULL});
+    return subprocess_run(&program, INSPECT_MS,
+                          (const char *const[]){"docker-compose", "version", NULL});
 }
 
 /* ---- images -------------------------------------------------------------------- */
 
 static bool have_image(const char *image)
 {
-    struct program program;
+    struct subprocess program;
 
-    return program_run(&program, INSPECT_MS,
-                       (const char *const[]){"docker", "image", "inspect", "--format", "{{.Id}}",
-                                             image, NULL}) == 0;
+    return subprocess_run(&program, INSPECT_MS,
+                          (const char *const[]){"docker", "image", "inspect", "--format", "{{.Id}}",
+                                                image, NULL}) == 0;
 }
 
 static bool pull(const char *image)
 {
-    struct program program;
+    struct subprocess program;
 
     (void)fprintf(stderr, "pulling %s (for a minute at most)\n", image);
-    return program_run(&program, PULL_MS,
-                       (const char *const[]){"docker", "pull", "-q", image, NULL}) == 0;
+    return subprocess_run(&program, PULL_MS,
+                          (const char *const[]){"docker", "pull", "-q", image, NULL}) == 0;
 }
 
 static int build(char *text, size_t text_size)
 {
     const char *script = CHAOS_SOURCE_DIR "/tools/scripts/build-image.sh";
-    struct program program;
+    struct subprocess program;
 
     if (access(script, X_OK) != 0) {
         (void)snprintf(
@@ -82,9 +82,10 @@ static int build(char *text, size_t text_size)
         return -1;
     }
     (void)fprintf(stderr, "no registry can be reached; building an image (about half a minute)\n");
-    if (program_run(&program, BUILD_MS, (const char *const[]){script, NULL}) == 0)
+    if (subprocess_run(&program, BUILD_MS, (const char *const[]){script, NULL}) == 0)
         return 0;
-    (void)snprintf(text, text_size, "tools/scripts/build-image.sh: %.300s; or use --runtime process",
+    (void)snprintf(text, text_size,
+                   "tools/scripts/build-image.sh: %.300s; or use --runtime process",
                    program.errors);
     return -1;
 }
@@ -111,12 +112,12 @@ int docker_choose_image(const char *wanted, char *image, size_t size, char *text
         return choose_wanted(wanted, text, text_size);
     if (have_image(usual_image))
         return 0;
-    if (have_image(local_image) || (!pull(usual_image) && !program_interrupted())) {
+    if (have_image(local_image) || (!pull(usual_image) && !subprocess_interrupted())) {
         (void)snprintf(image, size, "%s", local_image);
         return have_image(local_image) ? 0 : build(text, text_size);
     }
     (void)snprintf(text, text_size, "interrupted");
-    return program_interrupted() ? -1 : 0;
+    return subprocess_interrupted() ? -1 : 0;
 }
 
 /* ---- what bears a project's label ------------------------------------------------------ */
@@ -134,7 +135,7 @@ static const struct thing things[] = {
     {"volume", {"volume", "ls", NULL}, {"volume", "rm", NULL}, "{{.Name}}"},
 };
 
-static int list_things(struct program *program, const struct thing *thing, const char *project)
+static int list_things(struct subprocess *program, const struct thing *thing, const char *project)
 {
     const char *arguments[16] = {"docker"};
     char filter[LABEL_SIZE];
@@ -147,8 +148,8 @@ static int list_things(struct program *program, const struct thing *thing, const
     arguments[n++] = filter;
     arguments[n++] = "--format";
     arguments[n] = thing->format;
-    program_start(program, arguments);
-    return program_finish(program, INSPECT_MS, true);
+    subprocess_start(program, arguments);
+    return subprocess_finish(program, INSPECT_MS, true);
 }
 
 /* Splits the lines of a list in place. */
@@ -167,7 +168,7 @@ static int remove_things(const struct thing *thing, const char *project, FILE *s
                          unsigned *removed)
 {
     const char *names[NAMES_MAX], *arguments[NAMES_MAX + 8] = {"docker"};
-    struct program list, remover;
+    struct subprocess list, remover;
     int n = 1, count;
 
     if (list_things(&list, thing, project) != 0)
@@ -179,8 +180,8 @@ static int remove_things(const struct thing *thing, const char *project, FILE *s
         arguments[n++] = thing->remove[i];
     for (int i = 0; i < count; i++)
         arguments[n++] = names[i];
-    program_start(&remover, arguments);
-    if (program_finish(&remover, REMOVE_MS, true) != 0)
+    subprocess_start(&remover, arguments);
+    if (subprocess_finish(&remover, REMOVE_MS, true) != 0)
         return -1;
     for (int i = 0; stream != NULL && i < count; i++)
         (void)fprintf(stream, "removed the %s %s\n", thing->name, names[i]);
@@ -220,7 +221,7 @@ int docker_remove(const char *project, FILE *stream, unsigned *removed)
 unsigned docker_count(const char *project)
 {
     const char *names[NAMES_MAX];
-    struct program list;
+    struct subprocess list;
     unsigned count = 0;
 
     for (size_t i = 0; i < sizeof things / sizeof things[0]; i++) {

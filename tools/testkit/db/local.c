@@ -1,12 +1,12 @@
 /*
- * Servers as processes of this one; see runtime_state.h. Each begins only when it has been written
+ * Servers as processes of this one; see db_state.h. Each begins only when it has been written
  * down in the run's directory, and dies with the thread that started it. It leads a process group,
  * so that the child that copies its data ends with it.
  */
-#include "testkit/faketime/clock_plan.h"
 #include "common/subprocess.h"
-#include "testkit/db/rundir.h"
 #include "testkit/db/internal.h"
+#include "testkit/db/rundir.h"
+#include "testkit/faketime/clock_plan.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -32,21 +32,20 @@ enum {
 
 /* ---- what is here ---------------------------------------------------------------------- */
 
-static int find_server(struct runtime *runtime)
+static int find_server(struct db *db)
 {
-    const char *wanted = runtime->wanted_server;
+    const char *wanted = db->wanted_server;
 
-    if (wanted != NULL && program_find(wanted, runtime->server, sizeof runtime->server) != 0)
-        return runtime_fail(runtime,
-                            "%s cannot be executed: %s; name a redis-server or "
-                            "valkey-server with --server",
-                            wanted, strerror(errno));
-    if (wanted != NULL ||
-        program_find("redis-server", runtime->server, sizeof runtime->server) == 0 ||
-        program_find("valkey-server", runtime->server, sizeof runtime->server) == 0)
+    if (wanted != NULL && subprocess_find(wanted, db->server, sizeof db->server) != 0)
+        return db_fail(db,
+                       "%s cannot be executed: %s; name a redis-server or "
+                       "valkey-server with --server",
+                       wanted, strerror(errno));
+    if (wanted != NULL || subprocess_find("redis-server", db->server, sizeof db->server) == 0 ||
+        subprocess_find("valkey-server", db->server, sizeof db->server) == 0)
         return 0;
-    return runtime_fail(runtime, "there is no redis-server and no valkey-server on PATH; install "
-                                 "it with tools/scripts/install-deps.sh or use --runtime docker");
+    return db_fail(db, "there is no redis-server and no valkey-server on PATH; install "
+                       "it with tools/scripts/install-deps.sh or use --runtime docker");
 }
 
 /* ---- a network of our own ----------------------------------------------------------------- */
@@ -69,39 +68,39 @@ static bool enter_own_network(void)
 {
     char path[PATH_MAX];
 
-    return geteuid() == 0 && program_find("iptables", path, sizeof path) == 0 &&
+    return geteuid() == 0 && subprocess_find("iptables", path, sizeof path) == 0 &&
            unshare(CLONE_NEWNET) == 0 && bring_up_loopback();
 }
 
 /* By PSH, which the last segment of whatever is sent at once has; handshakes and acknowledgements
  * don't, so connections stay. */
-static int process_drop(struct runtime *runtime, unsigned node, bool on)
+static int process_drop(struct db *db, unsigned node, bool on)
 {
-    struct program program;
+    struct subprocess program;
     char port[16];
 
-    (void)snprintf(port, sizeof port, "%d", runtime_port(runtime, node));
-    if (program_run(&program, VERSION_MS,
-                    (const char *const[]){"iptables", "-w", on ? "-I" : "-D", "INPUT", "-p", "tcp",
-                                          "--dport", port, "--tcp-flags", "PSH", "PSH", "-j",
-                                          "DROP", NULL}) != 0)
-        return runtime_fail(runtime, "iptables: %.200s", program.errors);
+    (void)snprintf(port, sizeof port, "%d", db_port(db, node));
+    if (subprocess_run(&program, VERSION_MS,
+                       (const char *const[]){"iptables", "-w", on ? "-I" : "-D", "INPUT", "-p",
+                                             "tcp", "--dport", port, "--tcp-flags", "PSH", "PSH",
+                                             "-j", "DROP", NULL}) != 0)
+        return db_fail(db, "iptables: %.200s", program.errors);
     return 0;
 }
 
-static int process_prepare(struct runtime *runtime)
+static int process_prepare(struct db *db)
 {
-    struct program program;
+    struct subprocess program;
 
-    if (find_server(runtime) != 0)
+    if (find_server(db) != 0)
         return -1;
-    if (program_run(&program, VERSION_MS,
-                    (const char *const[]){runtime->server, "--version", NULL}) != 0)
-        return runtime_fail(runtime, "%s --version: %.200s", runtime->server, program.errors);
-    if (runtime_take_version(runtime, program.output) != 0)
-        return runtime_fail(runtime, "%s is no Redis or Valkey server: it calls itself '%.60s'",
-                            runtime->server, program.output);
-    runtime->can_drop = runtime->own_network && enter_own_network();
+    if (subprocess_run(&program, VERSION_MS,
+                       (const char *const[]){db->server, "--version", NULL}) != 0)
+        return db_fail(db, "%s --version: %.200s", db->server, program.errors);
+    if (db_take_version(db, program.output) != 0)
+        return db_fail(db, "%s is no Redis or Valkey server: it calls itself '%.60s'", db->server,
+                       program.output);
+    db->can_drop = db->own_network && enter_own_network();
     return 0;
 }
 
@@ -128,76 +127,76 @@ static void make_environment(char *environment[ENVIRONMENT_MAX], char *preload, 
     environment[n] = NULL;
 }
 
-static int open_log(struct runtime *runtime, unsigned node)
+static int open_log(struct db *db, unsigned node)
 {
     char path[PATH_MAX];
     int fd;
 
-    if (runtime_path(runtime, node, "log", path, sizeof path) != 0)
+    if (db_path(db, node, "log", path, sizeof path) != 0)
         return -1;
     fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     if (fd < 0)
-        (void)runtime_fail(runtime, "%s: %s", path, strerror(errno));
+        (void)db_fail(db, "%s: %s", path, strerror(errno));
     return fd;
 }
 
-static pid_t fork_server(struct runtime *runtime, unsigned node, int log, int gate)
+static pid_t fork_server(struct db *db, unsigned node, int log, int gate)
 {
     char preload[PATH_MAX + 16] = "LD_PRELOAD=", plan[PATH_MAX + 32] = CLOCK_PLAN_VARIABLE "=";
     char conf[PATH_MAX], *environment[ENVIRONMENT_MAX];
-    char *arguments[] = {runtime->server, conf, NULL};
-    struct program_setup setup = {.path = runtime->server,
-                                  .arguments = arguments,
-                                  .environment = environment,
-                                  .output_fd = log,
-                                  .error_fd = log,
-                                  .gate = gate};
+    char *arguments[] = {db->server, conf, NULL};
+    struct subprocess_setup setup = {.path = db->server,
+                                     .arguments = arguments,
+                                     .environment = environment,
+                                     .output_fd = log,
+                                     .error_fd = log,
+                                     .gate = gate};
 
-    if (runtime_path(runtime, node, "etc/conf", conf, sizeof conf) != 0 ||
-        runtime_path(runtime, node, "etc/preload.so", preload + strlen(preload), PATH_MAX) != 0 ||
-        runtime_path(runtime, node, "etc/plan", plan + strlen(plan), PATH_MAX) != 0)
+    if (db_path(db, node, "etc/conf", conf, sizeof conf) != 0 ||
+        db_path(db, node, "etc/preload.so", preload + strlen(preload), PATH_MAX) != 0 ||
+        db_path(db, node, "etc/plan", plan + strlen(plan), PATH_MAX) != 0)
         return -1;
     make_environment(environment, preload, plan);
-    return program_fork(&setup);
+    return subprocess_fork(&setup);
 }
 
 /* It waits at the gate until it is on record. */
-static int start_on_record(struct runtime *runtime, unsigned node, int log, int gate[2])
+static int start_on_record(struct db *db, unsigned node, int log, int gate[2])
 {
-    struct runtime_node *at = runtime_at(runtime, node);
-    pid_t pid = fork_server(runtime, node, log, gate[0]);
+    struct db_node *at = db_at(db, node);
+    pid_t pid = fork_server(db, node, log, gate[0]);
     char state;
 
     if (pid < 0)
-        return runtime_fail(runtime, "node %u cannot be started: %s", node, strerror(errno));
+        return db_fail(db, "node %u cannot be started: %s", node, strerror(errno));
     at->pid = pid;
-    if (program_stat(pid, &at->start, &state) == 0 &&
-        rundir_note_server(runtime->directory, pid) == 0 && write(gate[1], "", 1) == 1)
+    if (subprocess_stat(pid, &at->start, &state) == 0 &&
+        rundir_note_server(db->directory, pid) == 0 && write(gate[1], "", 1) == 1)
         return 0;
-    return runtime_fail(runtime, "%s/owner: %s", runtime->directory, strerror(errno));
+    return db_fail(db, "%s/owner: %s", db->directory, strerror(errno));
 }
 
-static int launch_one(struct runtime *runtime, unsigned node)
+static int launch_one(struct db *db, unsigned node)
 {
-    int log = open_log(runtime, node), gate[2], rc;
+    int log = open_log(db, node), gate[2], rc;
 
     if (log < 0)
         return -1;
     if (pipe2(gate, O_CLOEXEC) != 0) {
         (void)close(log);
-        return runtime_fail(runtime, "pipe: %s", strerror(errno));
+        return db_fail(db, "pipe: %s", strerror(errno));
     }
-    rc = start_on_record(runtime, node, log, gate);
+    rc = start_on_record(db, node, log, gate);
     (void)close(gate[0]);
     (void)close(gate[1]); /* without a byte the child ends here */
     (void)close(log);
     return rc;
 }
 
-static int process_launch(struct runtime *runtime, uint32_t set)
+static int process_launch(struct db *db, uint32_t set)
 {
-    for (unsigned i = 1; i <= runtime->nodes; i++)
-        if ((set & runtime_set(i)) != 0 && launch_one(runtime, i) != 0)
+    for (unsigned i = 1; i <= db->nodes; i++)
+        if ((set & db_set(i)) != 0 && launch_one(db, i) != 0)
             return -1;
     return 0;
 }
@@ -220,16 +219,16 @@ static bool is_stopped(pid_t pid)
         pid_t thread = (pid_t)strtol(entry->d_name, NULL, 10);
         uint64_t start;
         if (thread > 0)
-            stopped = program_stat(thread, &start, &state) != 0 || state == 'T';
+            stopped = subprocess_stat(thread, &start, &state) != 0 || state == 'T';
     }
     (void)closedir(tasks);
     return stopped;
 }
 
 /* Reaps it if it ended on its own. */
-static enum node_state process_state(struct runtime *runtime, unsigned node)
+static enum node_state process_state(struct db *db, unsigned node)
 {
-    struct runtime_node *at = runtime_at(runtime, node);
+    struct db_node *at = db_at(db, node);
 
     if (at->pid != 0 && waitpid(at->pid, NULL, WNOHANG) == at->pid) {
         (void)kill(-at->pid, SIGKILL);
@@ -237,68 +236,68 @@ static enum node_state process_state(struct runtime *runtime, unsigned node)
     }
     if (at->pid == 0)
         return NODE_DOWN;
-    return is_stopped(at->pid) ? NODE_FROZEN : NODE_UP;
+    return is_stopped(at->pid) ? NODE_PAUSED : NODE_UP;
 }
 
-static int await_state(struct runtime *runtime, unsigned node, enum node_state wanted)
+static int await_state(struct db *db, unsigned node, enum node_state wanted)
 {
-    int64_t until_ms = program_now_ms() + STOP_MS;
+    int64_t until_ms = subprocess_now_ms() + STOP_MS;
     enum node_state state;
 
-    while ((state = process_state(runtime, node)) != wanted) {
+    while ((state = process_state(db, node)) != wanted) {
         if (state == NODE_DOWN)
-            return runtime_fail(runtime, "node %u ended", node);
-        if (program_now_ms() >= until_ms)
-            return runtime_fail(runtime, "node %u does not %s within %d s", node,
-                                wanted == NODE_FROZEN ? "stop" : "go on", STOP_MS / 1000);
-        if (!program_pause(STOP_PAUSE_MS))
-            return runtime_fail(runtime, "interrupted");
+            return db_fail(db, "node %u ended", node);
+        if (subprocess_now_ms() >= until_ms)
+            return db_fail(db, "node %u does not %s within %d s", node,
+                           wanted == NODE_PAUSED ? "stop" : "go on", STOP_MS / 1000);
+        if (!subprocess_pause(STOP_PAUSE_MS))
+            return db_fail(db, "interrupted");
     }
     return 0;
 }
 
-static int process_freeze(struct runtime *runtime, unsigned node)
+static int process_freeze(struct db *db, unsigned node)
 {
-    (void)kill(-runtime_at(runtime, node)->pid, SIGSTOP);
-    return await_state(runtime, node, NODE_FROZEN);
+    (void)kill(-db_at(db, node)->pid, SIGSTOP);
+    return await_state(db, node, NODE_PAUSED);
 }
 
-static int process_thaw(struct runtime *runtime, unsigned node)
+static int process_thaw(struct db *db, unsigned node)
 {
-    (void)kill(-runtime_at(runtime, node)->pid, SIGCONT);
-    return await_state(runtime, node, NODE_UP);
+    (void)kill(-db_at(db, node)->pid, SIGCONT);
+    return await_state(db, node, NODE_UP);
 }
 
 /* SIGKILL to all before any is waited for: on a busy machine that makes a difference. */
-static int process_end(struct runtime *runtime, uint32_t set)
+static int process_end(struct db *db, uint32_t set)
 {
-    for (unsigned i = 0; i < runtime->nodes; i++)
-        if ((set & runtime_set(i + 1)) != 0 && runtime->node[i].pid > 0)
-            (void)kill(-runtime->node[i].pid, SIGKILL);
-    for (unsigned i = 0; i < runtime->nodes; i++)
-        if ((set & runtime_set(i + 1)) != 0 && runtime->node[i].pid > 0) {
-            while (waitpid(runtime->node[i].pid, NULL, 0) < 0 && errno == EINTR)
+    for (unsigned i = 0; i < db->nodes; i++)
+        if ((set & db_set(i + 1)) != 0 && db->node[i].pid > 0)
+            (void)kill(-db->node[i].pid, SIGKILL);
+    for (unsigned i = 0; i < db->nodes; i++)
+        if ((set & db_set(i + 1)) != 0 && db->node[i].pid > 0) {
+            while (waitpid(db->node[i].pid, NULL, 0) < 0 && errno == EINTR)
                 ;
-            runtime->node[i].pid = 0;
+            db->node[i].pid = 0;
         }
     return 0;
 }
 
-static unsigned process_clear(struct runtime *runtime)
+static unsigned process_clear(struct db *db)
 {
-    return process_end(runtime, runtime_all(runtime)) == 0 ? 0 : 1;
+    return process_end(db, db_all(db)) == 0 ? 0 : 1;
 }
 
 /* ---- what it said ---------------------------------------------------------------------------- */
 
-static void process_words(struct runtime *runtime, unsigned node, char *text, size_t size)
+static void process_words(struct db *db, unsigned node, char *text, size_t size)
 {
     char path[PATH_MAX];
     size_t used = 0;
     FILE *from;
 
     text[0] = '\0';
-    if (runtime_path(runtime, node, "log", path, sizeof path) != 0)
+    if (db_path(db, node, "log", path, sizeof path) != 0)
         return;
     from = fopen(path, "re");
     if (from == NULL)
@@ -310,7 +309,7 @@ static void process_words(struct runtime *runtime, unsigned node, char *text, si
     (void)fclose(from);
 }
 
-const struct runtime_ops process_ops = {
+const struct db_ops process_ops = {
     .drop = process_drop,
     .prepare = process_prepare,
     .launch = process_launch,

@@ -1,12 +1,12 @@
 /*
- * All nodes afresh; see runtime_fresh(). Where starting takes long, as containers do, a server that
+ * All nodes afresh; see db_reset(). Where starting takes long, as containers do, a server that
  * answers is told to execute itself again instead (DEBUG CRASH-AND-RECOVER): with an emptied
  * directory and its first configuration it is as new, and has a new run id. If it can't be asked,
  * or won't, it is killed and started.
  */
-#include "testkit/faketime/clock_plan.h"
-#include "testkit/db/internal.h"
 #include "common/fs.h"
+#include "testkit/db/internal.h"
+#include "testkit/faketime/clock_plan.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -24,31 +24,31 @@ static void right_clock(struct clock_plan *plan)
     clock_plan_offsets(plan, 0, 0);
 }
 
-static int empty_node(struct runtime *runtime, unsigned node)
+static int empty_node(struct db *db, unsigned node)
 {
-    if (runtime_at(runtime, node)->on_host && runtime->ops->reach_host(runtime, node, false) != 0)
+    if (db_at(db, node)->on_host && db->ops->reach_host(db, node, false) != 0)
         return -1;
-    right_clock(runtime_clock(runtime, node));
-    if (runtime_on_path(runtime, node, "data", tree_empty) != 0 ||
-        runtime_on_path(runtime, node, "older", tree_remove) != 0)
+    right_clock(db_clock(db, node));
+    if (db_on_path(db, node, "data", fs_empty) != 0 ||
+        db_on_path(db, node, "older", fs_remove) != 0)
         return -1;
-    return config_write(runtime, node, NULL);
+    return config_write(db, node, NULL);
 }
 
 /* ---- starting --------------------------------------------------------------------------- */
 
 /* Whether it began anew; then its connections were closed without an answer. */
-static bool renew(struct runtime *runtime, unsigned node)
+static bool renew(struct db *db, unsigned node)
 {
-    const struct runtime_node *at = runtime_at(runtime, node);
+    const struct db_node *at = db_at(db, node);
     redisReply *reply;
     redisContext *context;
     bool closed;
 
-    if (!at->made || at->on_host || at->dropping || runtime_probe(runtime, node) != PONGS ||
-        empty_node(runtime, node) != 0)
+    if (!at->made || at->on_host || at->dropping || db_probe(db, node) != PONGS ||
+        empty_node(db, node) != 0)
         return false;
-    context = runtime_connect(runtime, node, RENEW_MS);
+    context = db_connect(db, node, RENEW_MS);
     if (context == NULL)
         return false;
     reply = redisCommand(context, "DEBUG CRASH-AND-RECOVER 0");
@@ -59,32 +59,32 @@ static bool renew(struct runtime *runtime, unsigned node)
 }
 
 /* Those of the set that have to be killed and started. */
-static uint32_t renew_all(struct runtime *runtime, uint32_t set)
+static uint32_t renew_all(struct db *db, uint32_t set)
 {
-    for (unsigned i = 1; runtime->ops->slow && i <= runtime->nodes; i++)
-        if ((set & runtime_set(i)) != 0 && renew(runtime, i))
-            set &= ~runtime_set(i);
+    for (unsigned i = 1; db->ops->slow && i <= db->nodes; i++)
+        if ((set & db_set(i)) != 0 && renew(db, i))
+            set &= ~db_set(i);
     return set;
 }
 
-static int start_again(struct runtime *runtime, uint32_t set)
+static int start_again(struct db *db, uint32_t set)
 {
     if (set == 0)
         return 0;
-    if (runtime_end(runtime, set) != 0)
+    if (db_end(db, set) != 0)
         return -1;
-    for (unsigned i = 1; i <= runtime->nodes; i++)
-        if ((set & runtime_set(i)) != 0 && empty_node(runtime, i) != 0)
+    for (unsigned i = 1; i <= db->nodes; i++)
+        if ((set & db_set(i)) != 0 && empty_node(db, i) != 0)
             return -1;
-    return runtime->ops->launch(runtime, set);
+    return db->ops->launch(db, set);
 }
 
-static int start_afresh(struct runtime *runtime, uint32_t set)
+static int start_afresh(struct db *db, uint32_t set)
 {
-    if (start_again(runtime, renew_all(runtime, set)) != 0)
+    if (start_again(db, renew_all(db, set)) != 0)
         return -1;
-    for (unsigned i = 1; i <= runtime->nodes; i++)
-        if ((set & runtime_set(i)) != 0 && runtime_await(runtime, i, SERVER_READY_MS) != 0)
+    for (unsigned i = 1; i <= db->nodes; i++)
+        if ((set & db_set(i)) != 0 && db_await(db, i, SERVER_READY_MS) != 0)
             return -1;
     return 0;
 }
@@ -92,10 +92,10 @@ static int start_afresh(struct runtime *runtime, uint32_t set)
 /* ---- clocks ----------------------------------------------------------------------------- */
 
 /* Whether its wall clock, in seconds, is within one of the plan's; -1: it doesn't tell. */
-static int follows_plan(struct runtime *runtime, unsigned node)
+static int follows_plan(struct db *db, unsigned node)
 {
-    redisReply *reply = runtime_command(runtime, node, "TIME");
-    int64_t plan_s = clock_plan_now(runtime_clock(runtime, node)) / CLOCK_NS_PER_S;
+    redisReply *reply = db_command(db, node, "TIME");
+    int64_t plan_s = clock_plan_now(db_clock(db, node)) / CLOCK_NS_PER_S;
     int rc = -1;
 
     if (reply != NULL && reply->type == REDIS_REPLY_ARRAY && reply->elements == 2)
@@ -105,34 +105,33 @@ static int follows_plan(struct runtime *runtime, unsigned node)
 }
 
 /* On node 1, which is started again afterwards: a server should not have seen that. */
-static int prove_clocks(struct runtime *runtime)
+static int prove_clocks(struct db *db)
 {
     int follows;
 
-    clock_plan_step(runtime_clock(runtime, 1), 3600 * CLOCK_NS_PER_S);
-    follows = follows_plan(runtime, 1);
+    clock_plan_step(db_clock(db, 1), 3600 * CLOCK_NS_PER_S);
+    follows = follows_plan(db, 1);
     if (follows < 0)
-        return runtime_fail(runtime, "node 1 does not tell the time");
-    if (follows == 0 && runtime->kind == RUNTIME_DOCKER)
-        return runtime_fail(runtime,
-                            "the servers in %s do not follow the harness's clocks: an image that "
-                            "does not use glibc (Alpine's)? Name one based on Debian, as redis:8 "
-                            "is, with REDLOCK_IMAGE, or use --runtime process",
-                            runtime->image);
+        return db_fail(db, "node 1 does not tell the time");
+    if (follows == 0 && db->kind == DB_DOCKER)
+        return db_fail(db,
+                       "the servers in %s do not follow the harness's clocks: an image that "
+                       "does not use glibc (Alpine's)? Name one based on Debian, as redis:8 "
+                       "is, with REDLOCK_IMAGE, or use --runtime process",
+                       db->image);
     if (follows == 0)
-        return runtime_fail(
-            runtime,
-            "%s does not follow the harness's clocks: is it linked statically? Name "
-            "another with --server",
-            runtime->server);
-    runtime->clocks_proven = true;
-    return start_afresh(runtime, runtime_set(1));
+        return db_fail(db,
+                       "%s does not follow the harness's clocks: is it linked statically? Name "
+                       "another with --server",
+                       db->server);
+    db->clocks_proven = true;
+    return start_afresh(db, db_set(1));
 }
 
-int runtime_fresh(struct runtime *runtime, enum persistence persistence)
+int db_reset(struct db *db, enum persistence persistence)
 {
-    runtime->persistence = persistence;
-    if (start_afresh(runtime, runtime_all(runtime)) != 0)
+    db->persistence = persistence;
+    if (start_afresh(db, db_all(db)) != 0)
         return -1;
-    return runtime->clocks_proven ? 0 : prove_clocks(runtime);
+    return db->clocks_proven ? 0 : prove_clocks(db);
 }

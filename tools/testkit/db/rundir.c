@@ -9,10 +9,10 @@
  */
 #include "testkit/db/rundir.h"
 
-#include "testkit/db/docker_cli.h"
+#include "common/fs.h"
 #include "common/subprocess.h"
 #include "testkit/db/db.h"
-#include "common/fs.h"
+#include "testkit/db/docker_cli.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -71,7 +71,7 @@ static int note_process(const char *directory, const char *what, pid_t pid)
     uint64_t start = 0;
     char state;
 
-    if (program_stat(pid, &start, &state) != 0) {
+    if (subprocess_stat(pid, &start, &state) != 0) {
         errno = ESRCH;
         return -1;
     }
@@ -160,7 +160,7 @@ static void count_alive(void *context, const char *word, const char *rest)
     pid_t pid;
 
     if (strcmp(word, "server") == 0 && parse_process(rest, &pid, &start))
-        *alive += program_lives(pid, start);
+        *alive += subprocess_is_alive(pid, start);
 }
 
 unsigned rundir_servers_alive(const char *directory)
@@ -193,7 +193,7 @@ static bool is_ours(const char *path)
 /* A descriptor to be closed, or -1: interrupted, or nobody gave it up for a minute. */
 static int lock_base(const char *base)
 {
-    int64_t until_ms = program_now_ms() + LOCK_MS;
+    int64_t until_ms = subprocess_now_ms() + LOCK_MS;
     char path[PATH_MAX];
     int fd;
 
@@ -201,7 +201,7 @@ static int lock_base(const char *base)
         return -1;
     fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     while (fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) != 0) {
-        if (program_now_ms() < until_ms && program_pause(LOCK_PAUSE_MS))
+        if (subprocess_now_ms() < until_ms && subprocess_pause(LOCK_PAUSE_MS))
             continue;
         (void)close(fd);
         return -1;
@@ -221,7 +221,7 @@ static int make_directory(const char *base, char *path, size_t size, char *text,
     return -1;
 }
 
-int runtime_directory(char *path, size_t size, char *text, size_t text_size)
+int db_create_directory(char *path, size_t size, char *text, size_t text_size)
 {
     char base[PATH_MAX];
     int lock, rc;
@@ -245,7 +245,7 @@ int runtime_directory(char *path, size_t size, char *text, size_t text_size)
     if (lock < 0) {
         (void)snprintf(
             text, text_size, "%s",
-            program_interrupted()
+            subprocess_interrupted()
                 ? "interrupted"
                 : "another redlock-chaos has been sweeping for a minute; try again later");
         return -1;
@@ -255,10 +255,10 @@ int runtime_directory(char *path, size_t size, char *text, size_t text_size)
     return rc;
 }
 
-void runtime_remove_directory(const char *path)
+void db_remove_directory(const char *path)
 {
     if (path != NULL && path[0] != '\0')
-        (void)tree_remove(path);
+        (void)fs_remove(path);
 }
 
 /* ---- sweeping --------------------------------------------------------------------- */
@@ -285,22 +285,22 @@ static void judge(void *context, const char *word, const char *rest)
         if (strcmp(here, rest) != 0)
             remains->elsewhere = strncmp(here, rest, strcspn(rest, " ")) == 0;
     } else if (strcmp(word, "harness") == 0 && parse_process(rest, &pid, &start)) {
-        remains->alive = program_lives(pid, start);
+        remains->alive = subprocess_is_alive(pid, start);
     }
 }
 
 static void end_process(struct remains *remains, pid_t pid, uint64_t start)
 {
-    int64_t until_ms = program_now_ms() + GONE_MS;
+    int64_t until_ms = subprocess_now_ms() + GONE_MS;
 
-    if (!program_lives(pid, start))
+    if (!subprocess_is_alive(pid, start))
         return;
     if (getpgid(pid) == pid)
         (void)kill(-pid, SIGKILL); /* with the child that writes its snapshot */
     (void)kill(pid, SIGKILL);
-    while (program_lives(pid, start) && program_now_ms() < until_ms)
-        (void)program_pause(GONE_PAUSE_MS);
-    if (program_lives(pid, start)) {
+    while (subprocess_is_alive(pid, start) && subprocess_now_ms() < until_ms)
+        (void)subprocess_pause(GONE_PAUSE_MS);
+    if (subprocess_is_alive(pid, start)) {
         (void)fprintf(remains->stream, "process %ld of %s does not end\n", (long)pid,
                       remains->directory);
         remains->failed = 1;
@@ -335,7 +335,7 @@ static unsigned sweep_directory(const char *directory, FILE *stream)
     (void)read_owner(directory, remove_noted, &remains);
     if (remains.failed)
         return remains.removed;
-    if (tree_remove(directory) != 0) {
+    if (fs_remove(directory) != 0) {
         (void)fprintf(stream, "%s cannot be removed: %s\n", directory, strerror(errno));
         return remains.removed;
     }
@@ -343,7 +343,7 @@ static unsigned sweep_directory(const char *directory, FILE *stream)
     return remains.removed + 1;
 }
 
-unsigned runtime_sweep(FILE *stream)
+unsigned db_clean_up_dead_runs(FILE *stream)
 {
     char base[PATH_MAX], path[PATH_MAX];
     struct dirent *entry;
@@ -355,7 +355,7 @@ unsigned runtime_sweep(FILE *stream)
     if (!is_ours(base) || (lock = lock_base(base)) < 0)
         return 0;
     directory = opendir(base);
-    while (directory != NULL && !program_interrupted() && (entry = readdir(directory)) != NULL)
+    while (directory != NULL && !subprocess_interrupted() && (entry = readdir(directory)) != NULL)
         if (strncmp(entry->d_name, run_prefix, sizeof run_prefix - 1) == 0 &&
             snprintf(path, sizeof path, "%s/%s", base, entry->d_name) < PATH_MAX)
             removed += sweep_directory(path, stream);

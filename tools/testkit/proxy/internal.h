@@ -16,10 +16,10 @@
 #include <pthread.h>
 #include <sys/types.h>
 
+#include "common/rng.h"
 #include "testkit/proxy/byte_queue.h"
 #include "testkit/proxy/proxy.h"
 #include "testkit/proxy/resp_scanner.h"
-#include "common/rng.h"
 
 enum {
     PROXY_SESSIONS_MAX = 4096,          /* of a proxy; further ones are reset */
@@ -129,7 +129,7 @@ struct link {
     int64_t deaf_until; /* no descriptor was free: accepts again then */
     struct session *sessions;
 
-    struct stream delays[2], resets;
+    struct rng delays[2], resets;
     struct delay delay[2];
     enum flow flow[2];
     unsigned slice[2];

@@ -6,9 +6,9 @@
 #define DELAY_MAX_NS 60e9
 #define PARETO_SHAPE 1.5
 
-static double draw(struct stream *stream, enum law law, double base, double spread)
+static double draw(struct rng *stream, enum law law, double base, double spread)
 {
-    double u = 1 - stream_unit(stream); /* 0 < u <= 1 */
+    double u = 1 - rng_unit(stream); /* 0 < u <= 1 */
 
     switch (law) {
     case LAW_CONSTANT:
@@ -16,7 +16,7 @@ static double draw(struct stream *stream, enum law law, double base, double spre
     case LAW_UNIFORM:
         return base + spread * (2 * u - 1);
     case LAW_NORMAL:
-        return base + spread * sqrt(-2 * log(u)) * cos(2 * acos(-1) * stream_unit(stream));
+        return base + spread * sqrt(-2 * log(u)) * cos(2 * acos(-1) * rng_unit(stream));
     case LAW_EXPONENTIAL:
         return base - spread * log(u);
     case LAW_PARETO:
@@ -25,7 +25,7 @@ static double draw(struct stream *stream, enum law law, double base, double spre
     return base;
 }
 
-int64_t delay_draw(struct stream *stream, struct delay delay)
+int64_t delay_draw(struct rng *stream, struct delay delay)
 {
     double ns;
 

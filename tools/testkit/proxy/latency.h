@@ -2,10 +2,10 @@
 #ifndef TESTKIT_PROXY_LATENCY_H
 #define TESTKIT_PROXY_LATENCY_H
 
-#include "testkit/proxy/proxy.h"
 #include "common/rng.h"
+#include "testkit/proxy/proxy.h"
 
 /* 0 .. 60 s, and nothing else decides it. Without any delay nothing is drawn. */
-int64_t delay_draw(struct stream *stream, struct delay delay);
+int64_t delay_draw(struct rng *stream, struct delay delay);
 
 #endif

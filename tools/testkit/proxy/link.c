@@ -94,13 +94,12 @@ static int bind_to(int *port)
 static void draw_from(struct link *link, uint64_t seed)
 {
     static const char *const kinds[] = {"requests", "replies", "resets"};
-    struct stream *const streams[] = {&link->delays[REQUESTS], &link->delays[REPLIES],
-                                      &link->resets};
+    struct rng *const streams[] = {&link->delays[REQUESTS], &link->delays[REPLIES], &link->resets};
     char name[128];
 
     for (int i = 0; i < 3; i++) {
         (void)snprintf(name, sizeof name, "link %s of %.96s", kinds[i], link->name);
-        *streams[i] = stream_of(seed, name);
+        *streams[i] = rng_from_name(seed, name);
     }
 }
 

@@ -90,9 +90,9 @@ static void try_luck(struct session *session, uint64_t index)
 {
     struct link *link = session->link;
 
-    if (link->reset_chance <= 0 || stream_unit(&link->resets) >= link->reset_chance)
+    if (link->reset_chance <= 0 || rng_unit(&link->resets) >= link->reset_chance)
         return;
-    if (stream_below(&link->resets, 2) == 0)
+    if (rng_below(&link->resets, 2) == 0)
         session_reset_locked(session);
     else
         wait_for_reply(session, (struct effect){.index = index, .action = TRIGGER_CUT});
