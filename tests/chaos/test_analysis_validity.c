@@ -482,7 +482,7 @@ START_TEST(a_single_primary_is_a_majority)
 {
     open_script();
     put_run("single", 1, 1);
-    put_worker("w1", 1, "actor");
+    put_worker("w1", 1, "scripted");
     lease("w1", 1, 0, 5, 1);
     keys(0x1, "w1-1", 6, 2001);
     keysgone(0x1, "flushed", 1000);
@@ -494,7 +494,7 @@ START_TEST(with_four_nodes_exclusive_lasts_down_to_two)
 {
     open_script();
     put_run("redlock", 4, 3);
-    put_worker("w1", 1, "actor");
+    put_worker("w1", 1, "scripted");
     lease("w1", 1, 0, 5, 1);
     keys(0xf, "w1-1", 6, 2001);
     keysgone(0x1, "flushed", 1000);

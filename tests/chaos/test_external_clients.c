@@ -12,11 +12,11 @@ enum {
 
 #define PEERS REDLOCK_SOURCE_DIR "/tools/chaos/adapters/"
 
-static const char single[] = "{\"peer\": [\"" PYTHON "\", \"" PEERS "single.py\"]}";
-static const char naive[] = "{\"peer\": [\"" PYTHON "\", \"" PEERS "naive.py\"]}";
-static const char acquire_k[] = "{\"do\": \"acquire\", \"name\": \"k\"}";
-static const char release_k[] = "{\"do\": \"release\", \"lock\": 1}";
-static const char check_k[] = "{\"do\": \"check\", \"lock\": 1}";
+static const char single[] = "{\"client\": [\"" PYTHON "\", \"" PEERS "single.py\"]}";
+static const char naive[] = "{\"client\": [\"" PYTHON "\", \"" PEERS "naive.py\"]}";
+static const char acquire_k[] = "{\"op\": \"acquire\", \"key\": \"k\"}";
+static const char release_k[] = "{\"op\": \"release\", \"lock\": 1}";
+static const char check_k[] = "{\"op\": \"check\", \"lock\": 1}";
 
 static void set_up(void)
 {
@@ -35,7 +35,7 @@ static json_t *script(const char *worker, const char *role, const char *text)
 {
     json_t *spec = crew_spec(worker, role, 1, "{}");
 
-    (void)json_object_set_new(spec, "peer", json_pack("[s, s, s]", "sh", "-c", text));
+    (void)json_object_set_new(spec, "client", json_pack("[s, s, s]", "sh", "-c", text));
     return spec;
 }
 
@@ -51,13 +51,13 @@ START_TEST(examples_lock)
     ck_assert_int_gt(json_integer_value(json_object_get(answer, "validity_ms")), 20000);
     json_decref(answer);
     ck_assert(crew_true(worker, check_k, "held"));
-    ck_assert_str_eq(crew_rc(worker, "{\"do\": \"extend\", \"lock\": 1, \"ttl_ms\": 60000}"), "ok");
+    ck_assert_str_eq(crew_rc(worker, "{\"op\": \"extend\", \"lock\": 1, \"ttl_ms\": 60000}"), "ok");
     ck_assert_int_gt(crew_number(worker, check_k, "remaining_ms"), 30000);
     ck_assert_str_eq(crew_rc(worker, acquire_k), "busy");
     ck_assert_str_eq(crew_rc(worker, release_k), "ok");
     ck_assert_int_eq(servers_with_key("k"), 0);
     ck_assert_ptr_nonnull(json_string_value(
-        json_object_get(answer = crew_do(worker, "{\"do\": \"health\"}"), "error")));
+        json_object_get(answer = crew_do(worker, "{\"op\": \"health\"}"), "error")));
     json_decref(answer);
     ck_assert_int_eq(worker_stop(worker, STOP_MS), 0);
 }
@@ -113,7 +113,7 @@ END_TEST
 /* The peer is frozen and killed with its worker. */
 START_TEST(it_shares_its_workers_fate)
 {
-    struct worker *worker = crew_start(script("a", "actor",
+    struct worker *worker = crew_start(script("a", "scripted",
                                               "read nodes; echo ok 0; (while sleep 0.01; do echo "
                                               ">>/tmp/redlock-crew-$PPID; done) & cat"));
     char path[64];
@@ -148,7 +148,7 @@ static void expect_failure(struct worker *worker, const char *text)
     size_t i;
     int found = 0;
 
-    AWAIT(!worker_runs(worker));
+    AWAIT(!worker_is_running(worker));
     records = crew_records();
     json_array_foreach(records, i, record)
     {
@@ -191,10 +191,10 @@ END_TEST
 START_TEST(one_that_cannot_start_says_why)
 {
     ck_assert_ptr_null(worker_start(
-        crew_workers(), crew_spec("a", "actor", 1, "{\"peer\": [\"/no/such/program\"]}")));
+        crew_workers(), crew_spec("a", "scripted", 1, "{\"client\": [\"/no/such/program\"]}")));
     ck_assert_ptr_nonnull(strstr(worker_error(crew_workers()), "peer /no/such/program: gone"));
     ck_assert_ptr_null(worker_start(
-        crew_workers(), script("b", "actor", "read nodes; echo error 0 too many; cat")));
+        crew_workers(), script("b", "scripted", "read nodes; echo error 0 too many; cat")));
     ck_assert_ptr_nonnull(strstr(worker_error(crew_workers()), "nodes refused: too many"));
 }
 END_TEST

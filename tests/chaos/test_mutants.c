@@ -20,8 +20,8 @@ enum {
 
 #define PLAIN "\"fence\": false, \"max_ttl_ms\": 0"
 
-static const char acquire_k[] = "{\"do\": \"acquire\", \"name\": \"k\"}";
-static const char release_k[] = "{\"do\": \"release\", \"lock\": 1}";
+static const char acquire_k[] = "{\"op\": \"acquire\", \"key\": \"k\"}";
+static const char release_k[] = "{\"op\": \"release\", \"lock\": 1}";
 
 static void tear_down(void)
 {
@@ -38,11 +38,11 @@ static void set_up(int n)
 /* A spec with a control (NULL: the real client), on these nodes. */
 static struct worker *start(const char *control, json_t *nodes, const char *more)
 {
-    json_t *spec = crew_spec(control != NULL ? control : "real", "actor", 0, more);
+    json_t *spec = crew_spec(control != NULL ? control : "real", "scripted", 0, more);
 
     (void)json_object_set_new(spec, "nodes", nodes);
     if (control != NULL)
-        (void)json_object_set_new(spec, "control", json_string(control));
+        (void)json_object_set_new(spec, "mutant", json_string(control));
     return crew_start(spec);
 }
 
@@ -75,7 +75,7 @@ START_TEST(k1_takes_two_of_five)
     for (int i = 2; i < FIVE; i++)
         servers_kill(i);
     expect_acquire(NULL, servers(FIVE), "{" PLAIN "}", "no_quorum");
-    expect_acquire("K1", servers(FIVE), "{" PLAIN "}", "ok");
+    expect_acquire("minority-quorum", servers(FIVE), "{" PLAIN "}", "ok");
     tear_down();
 }
 END_TEST
@@ -89,7 +89,7 @@ START_TEST(k9_takes_those_that_evict)
         (void)servers_command(i, "CONFIG", "SET", "maxmemory-policy", "allkeys-random", NULL);
     }
     expect_acquire(NULL, servers(THREE), "{}", "misconfigured");
-    expect_acquire("K9", servers(THREE), "{}", "ok");
+    expect_acquire("ignore-eviction", servers(THREE), "{}", "ok");
     tear_down();
 }
 END_TEST
@@ -119,7 +119,7 @@ START_TEST(k10_goes_back)
 {
     set_up(THREE);
     crew_mark(THREE, "{}");
-    ck_assert_int_lt(token_after("K10"), 4000000000000011);
+    ck_assert_int_lt(token_after("skip-fence-commit"), 4000000000000011);
     ck_assert_int_gt(token_after(NULL), 4000000000000011);
     tear_down();
 }
@@ -163,7 +163,7 @@ START_TEST(k11_settles_blindly)
     ck_assert_ptr_nonnull(at);
     memcpy(at, "return  1", 9);
     if (_i == 0)
-        expect_script("K11", blind, redlock__fence_commit_script);
+        expect_script("unchecked-fence-commit", blind, redlock__fence_commit_script);
     else
         expect_script(NULL, redlock__fence_commit_script, blind);
     tear_down();
@@ -192,7 +192,7 @@ START_TEST(k12_leaves_what_it_did_not_see)
 {
     set_up(THREE);
     ck_assert_int_eq(left_behind(NULL), 0);
-    ck_assert_int_eq(left_behind("K12"), 2);
+    ck_assert_int_eq(left_behind("partial-release"), 2);
     tear_down();
 }
 END_TEST
@@ -207,11 +207,11 @@ static int64_t validity_after_delay(const char *control)
 
     for (int i = 0; i < THREE; i++)
         servers_suspend(i);
-    ck_assert_int_eq(worker_ask(worker, json_loads(acquire_k, 0, NULL)), 0);
+    ck_assert_int_eq(worker_send(worker, json_loads(acquire_k, 0, NULL)), 0);
     (void)poll(NULL, 0, DELAY_MS);
     for (int i = 0; i < THREE; i++)
         servers_resume(i);
-    answer = worker_answer(worker, STOP_MS);
+    answer = worker_receive(worker, STOP_MS);
     validity_ms = json_integer_value(json_object_get(answer, "validity_ms"));
     ck_assert_str_eq(json_string_value(json_object_get(answer, "rc")), "ok");
     json_decref(answer);
@@ -227,7 +227,7 @@ START_TEST(k13_forgets_the_way_there)
 
     set_up(THREE);
     ck_assert_int_lt(validity_after_delay(NULL), threshold_ms);
-    ck_assert_int_gt(validity_after_delay("K13"), threshold_ms);
+    ck_assert_int_gt(validity_after_delay("late-validity-start"), threshold_ms);
     tear_down();
 }
 END_TEST
@@ -247,7 +247,7 @@ static bool believes_after_suspend(const char *control)
     worker = start(control, servers(THREE), more);
     ck_assert_str_eq(crew_rc(worker, acquire_k), "ok");
     clock_plan_offsets(plan, 0, INT64_C(10000000000));
-    held = crew_true(worker, "{\"do\": \"check\", \"lock\": 1}", "held");
+    held = crew_true(worker, "{\"op\": \"check\", \"lock\": 1}", "held");
     (void)crew_rc(worker, release_k);
     end(worker);
     for (int i = 0; i < THREE; i++) /* only the worker's clock went on */
@@ -261,7 +261,7 @@ START_TEST(k14_sleeps_through_the_end)
 {
     set_up(THREE);
     ck_assert(!believes_after_suspend(NULL));
-    ck_assert(believes_after_suspend("K14"));
+    ck_assert(believes_after_suspend("ignore-suspend"));
     tear_down();
 }
 END_TEST
@@ -278,7 +278,7 @@ START_TEST(k15_takes_one_server_for_two)
 {
     set_up(2);
     expect_acquire(NULL, twins(), "{" PLAIN "}", "misconfigured");
-    expect_acquire("K15", twins(), "{" PLAIN "}", "ok");
+    expect_acquire("count-duplicates", twins(), "{" PLAIN "}", "ok");
     tear_down();
 }
 END_TEST
@@ -347,7 +347,7 @@ START_TEST(k17_lets_go_without_a_reset)
 
     set_up(1);
     ck_assert_uint_ne(state_when_given_up(NULL), CLOSE_WAIT);
-    ck_assert_uint_eq(state_when_given_up("K17"), CLOSE_WAIT);
+    ck_assert_uint_eq(state_when_given_up("no-connection-reset"), CLOSE_WAIT);
     tear_down();
 }
 END_TEST

@@ -47,7 +47,7 @@ static bool is(const json_t *record, const char *key, const char *text)
 static void stop(struct worker *worker)
 {
     ck_assert_int_eq(worker_stop(worker, STOP_MS), 0);
-    ck_assert(!worker_runs(worker));
+    ck_assert(!worker_is_running(worker));
 }
 
 /* ---- contenders and probers -------------------------------------------------- */
@@ -132,7 +132,7 @@ START_TEST(contenders_and_a_prober_tell_what_they_do)
     workers[0] = crew_start(crew_spec("w1", "contender", SERVERS, more));
     workers[1] = crew_start(crew_spec("w2", "contender", SERVERS, more));
     workers[2] =
-        crew_start(crew_spec("p1", "prober", SERVERS, "{\"names\": [\"p\"], \"every_ms\": 20}"));
+        crew_start(crew_spec("p1", "prober", SERVERS, "{\"keys\": [\"p\"], \"interval_ms\": 20}"));
     AWAIT(crew_count("{\"type\": \"leave\"}") >= 12 &&
           crew_count("{\"worker\": \"p1\", \"op\": \"acquire\", \"rc\": \"ok\"}") > 5);
     for (int i = 0; i < 3; i++)
@@ -205,19 +205,19 @@ static int count_acquires(int64_t from_ns, int64_t to_ns)
 START_TEST(paused_ones_begin_nothing)
 {
     struct worker *worker = crew_start(crew_spec(
-        "p1", "prober", SERVERS, "{\"max_ttl_ms\": 0, \"fence\": false, \"every_ms\": 5}"));
+        "p1", "prober", SERVERS, "{\"max_ttl_ms\": 0, \"fence\": false, \"interval_ms\": 5}"));
     int64_t paused_ns, resumed_ns;
 
-    ck_assert(crew_true(worker, "{\"do\": \"pause\"}", "ok"));
-    ck_assert(crew_true(worker, "{\"do\": \"pause\"}", "ok"));
+    ck_assert(crew_true(worker, "{\"op\": \"pause\"}", "ok"));
+    ck_assert(crew_true(worker, "{\"op\": \"pause\"}", "ok"));
     paused_ns = history_now();
     (void)poll(NULL, 0, 200);
     resumed_ns = history_now();
-    ck_assert(crew_true(worker, "{\"do\": \"resume\"}", "ok"));
+    ck_assert(crew_true(worker, "{\"op\": \"resume\"}", "ok"));
     AWAIT(count_acquires(resumed_ns, INT64_MAX) > 2);
     /* One probe may have passed the check just before the pause. */
     ck_assert_int_le(count_acquires(paused_ns, resumed_ns), 1);
-    ck_assert(!crew_true(worker, "{\"do\": \"health\"}", "ok"));
+    ck_assert(!crew_true(worker, "{\"op\": \"health\"}", "ok"));
     stop(worker);
 }
 END_TEST
@@ -255,11 +255,11 @@ START_TEST(what_cannot_start_says_why)
     ck_assert_ptr_null(worker_start(crew_workers(), crew_spec("w1", "idler", SERVERS, "{}")));
     ck_assert_ptr_nonnull(strstr(worker_error(crew_workers()), "role"));
     ck_assert_ptr_null(
-        worker_start(crew_workers(), crew_spec("w2", "actor", SERVERS, "{\"quorum\": 1}")));
+        worker_start(crew_workers(), crew_spec("w2", "scripted", SERVERS, "{\"quorum\": 1}")));
     ck_assert_ptr_nonnull(strstr(worker_error(crew_workers()), "quorum"));
-    ck_assert_ptr_null(worker_start(crew_workers(), crew_spec("w3", "actor", 0, "{}")));
-    ck_assert_ptr_null(
-        worker_start(crew_workers(), crew_spec("w4", "actor", SERVERS, "{\"control\": \"K99\"}")));
+    ck_assert_ptr_null(worker_start(crew_workers(), crew_spec("w3", "scripted", 0, "{}")));
+    ck_assert_ptr_null(worker_start(crew_workers(),
+                                    crew_spec("w4", "scripted", SERVERS, "{\"mutant\": \"K99\"}")));
     ck_assert_int_eq(crew_count("{\"type\": \"gone\", \"how\": \"failed\"}"), 4);
     ck_assert_ptr_nonnull(crew_actor("w5", SERVERS, "{\"fence\": false}"));
     ck_assert_str_eq(worker_error(crew_workers()), "");
@@ -274,9 +274,9 @@ START_TEST(an_actor_does_as_it_is_told)
     json_t *answer, *nodes;
     int64_t t, deadline_ns;
 
-    ck_assert_str_eq(crew_rc(actor, "{\"do\": \"acquire\", \"name\": \"a\"}"), "misconfigured");
-    ck_assert_str_eq(crew_rc(actor, "{\"do\": \"init\"}"), "ok");
-    answer = crew_do(actor, "{\"do\": \"acquire\", \"name\": \"a\", \"ttl_ms\": 20000}");
+    ck_assert_str_eq(crew_rc(actor, "{\"op\": \"acquire\", \"key\": \"a\"}"), "misconfigured");
+    ck_assert_str_eq(crew_rc(actor, "{\"op\": \"init\"}"), "ok");
+    answer = crew_do(actor, "{\"op\": \"acquire\", \"key\": \"a\", \"ttl_ms\": 20000}");
     ck_assert_str_eq(text_of(answer, "rc"), "ok");
     ck_assert_int_eq(number_of(answer, "lock"), 2);
     ck_assert_int_eq(number_of(answer, "attempts"), 1);
@@ -288,27 +288,27 @@ START_TEST(an_actor_does_as_it_is_told)
     ck_assert_int_le(deadline_ns, t + 20000 * INT64_C(1000000));
     ck_assert_int_gt(deadline_ns, t);
     json_decref(answer);
-    answer = crew_do(actor, "{\"do\": \"check\", \"lock\": 2}");
+    answer = crew_do(actor, "{\"op\": \"check\", \"lock\": 2}");
     ck_assert(json_is_true(json_object_get(answer, "held")));
     ck_assert_int_le(llabs(number_of(answer, "deadline_ns") - deadline_ns), 200000);
     json_decref(answer);
-    ck_assert(crew_true(actor, "{\"do\": \"enter\", \"lock\": 2}", "ok"));
-    answer = crew_do(actor, "{\"do\": \"write\", \"lock\": 2}");
+    ck_assert(crew_true(actor, "{\"op\": \"enter\", \"lock\": 2}", "ok"));
+    answer = crew_do(actor, "{\"op\": \"write\", \"lock\": 2}");
     ck_assert(json_is_true(json_object_get(json_object_get(answer, "plain"), "accepted")));
     ck_assert(json_is_true(json_object_get(json_object_get(answer, "fenced"), "accepted")));
     json_decref(answer);
-    ck_assert_str_eq(crew_rc(actor, "{\"do\": \"extend\", \"lock\": 2, \"ttl_ms\": 30000}"), "ok");
-    ck_assert(crew_true(actor, "{\"do\": \"leave\", \"lock\": 2}", "ok"));
-    ck_assert_str_eq(crew_rc(actor, "{\"do\": \"release\", \"lock\": 2}"), "ok");
-    answer = crew_do(actor, "{\"do\": \"health\"}");
+    ck_assert_str_eq(crew_rc(actor, "{\"op\": \"extend\", \"lock\": 2, \"ttl_ms\": 30000}"), "ok");
+    ck_assert(crew_true(actor, "{\"op\": \"leave\", \"lock\": 2}", "ok"));
+    ck_assert_str_eq(crew_rc(actor, "{\"op\": \"release\", \"lock\": 2}"), "ok");
+    answer = crew_do(actor, "{\"op\": \"health\"}");
     nodes = json_object_get(answer, "nodes");
     ck_assert_uint_eq(json_array_size(nodes), SERVERS);
-    ck_assert_str_eq(text_of(json_array_get(nodes, 0), "standing"), "counts");
+    ck_assert_str_eq(text_of(json_array_get(nodes, 0), "standing"), "can_vote");
     json_decref(answer);
-    answer = crew_do(actor, "{\"do\": \"check\", \"lock\": 2}");
+    answer = crew_do(actor, "{\"op\": \"check\", \"lock\": 2}");
     ck_assert_str_eq(text_of(answer, "error"), "no such lock");
     json_decref(answer);
-    answer = crew_do(actor, "{\"do\": \"dance\"}");
+    answer = crew_do(actor, "{\"op\": \"dance\"}");
     ck_assert_str_eq(text_of(answer, "error"), "no such command");
     json_decref(answer);
     stop(actor);
@@ -323,24 +323,24 @@ START_TEST(an_actor_polls_and_is_answered_later)
     crew_mark(SERVERS, "{}");
     a = crew_actor("a", SERVERS, "{}");
     b = crew_actor("b", SERVERS, "{}");
-    ck_assert_str_eq(crew_rc(a, "{\"do\": \"acquire\", \"name\": \"k\"}"), "ok");
-    ck_assert_str_eq(crew_rc(b, "{\"do\": \"poll\", \"name\": \"k\", \"every_ms\": 10,"
-                                " \"until_ms\": 30}"),
+    ck_assert_str_eq(crew_rc(a, "{\"op\": \"acquire\", \"key\": \"k\"}"), "ok");
+    ck_assert_str_eq(crew_rc(b, "{\"op\": \"poll\", \"key\": \"k\", \"interval_ms\": 10,"
+                                " \"timeout_ms\": 30}"),
                      "busy");
-    ck_assert_int_eq(worker_ask(b, json_pack("{s:s, s:s, s:i, s:i}", "do", "poll", "name", "k",
-                                             "every_ms", 10, "until_ms", 10000)),
+    ck_assert_int_eq(worker_send(b, json_pack("{s:s, s:s, s:i, s:i}", "op", "poll", "key", "k",
+                                              "interval_ms", 10, "timeout_ms", 10000)),
                      0);
-    ck_assert_ptr_null(worker_answer(b, 50));
-    ck_assert_str_eq(crew_rc(a, "{\"do\": \"release\", \"lock\": 1}"), "ok");
-    answer = worker_answer(b, 5000);
+    ck_assert_ptr_null(worker_receive(b, 50));
+    ck_assert_str_eq(crew_rc(a, "{\"op\": \"release\", \"lock\": 1}"), "ok");
+    answer = worker_receive(b, 5000);
     ck_assert_str_eq(text_of(answer, "rc"), "ok");
     ck_assert_int_gt(number_of(answer, "lock"), 1);
     json_decref(answer);
     /* Nobody releases that one; to be stopped, a doesn't wait for it any more. */
-    ck_assert_int_eq(worker_ask(a, json_pack("{s:s, s:s, s:i, s:i}", "do", "acquire", "name", "k",
-                                             "wait_ms", 600000, "ttl_ms", 1000)),
+    ck_assert_int_eq(worker_send(a, json_pack("{s:s, s:s, s:i, s:i}", "op", "acquire", "key", "k",
+                                              "wait_ms", 600000, "ttl_ms", 1000)),
                      0);
-    ck_assert_ptr_null(worker_answer(a, 20));
+    ck_assert_ptr_null(worker_receive(a, 20));
     stop(a);
     stop(b);
     ck_assert_int_eq(servers_with_key("k"), 0);
@@ -358,18 +358,18 @@ START_TEST(one_that_was_frozen_knows_that_it_is_over)
     crew_mark(SERVERS, "{\"ttl_ms\": 1500}");
     a = crew_actor("a", SERVERS, "{\"ttl_ms\": 1500}");
     b = crew_actor("b", SERVERS, "{\"ttl_ms\": 1500}");
-    ck_assert_str_eq(crew_rc(a, "{\"do\": \"acquire\", \"name\": \"k\"}"), "ok");
+    ck_assert_str_eq(crew_rc(a, "{\"op\": \"acquire\", \"key\": \"k\"}"), "ok");
     worker_pause(a);
     worker_pause(a);
-    ck_assert_str_eq(crew_rc(b, "{\"do\": \"poll\", \"name\": \"k\", \"every_ms\": 20}"), "ok");
+    ck_assert_str_eq(crew_rc(b, "{\"op\": \"poll\", \"key\": \"k\", \"interval_ms\": 20}"), "ok");
     ck_assert_int_eq(crew_count("{\"type\": \"check\", \"worker\": \"a\"}"), 0);
     worker_resume(a);
-    ck_assert(!crew_true(a, "{\"do\": \"check\", \"lock\": 1}", "held"));
+    ck_assert(!crew_true(a, "{\"op\": \"check\", \"lock\": 1}", "held"));
     AWAIT(crew_count("{\"type\": \"check\", \"worker\": \"a\", \"held\": false}") == 1);
-    answer = crew_do(a, "{\"do\": \"write\", \"lock\": 1}");
+    answer = crew_do(a, "{\"op\": \"write\", \"lock\": 1}");
     ck_assert(json_is_null(json_object_get(answer, "plain")));
     json_decref(answer);
-    ck_assert_str_eq(crew_rc(a, "{\"do\": \"release\", \"lock\": 1}"), "expired");
+    ck_assert_str_eq(crew_rc(a, "{\"op\": \"release\", \"lock\": 1}"), "expired");
     stop(a);
     stop(b);
 }
@@ -381,19 +381,19 @@ START_TEST(a_blind_one_does_the_harm_that_fencing_prevents)
     json_t *answer, *command;
 
     crew_mark(SERVERS, "{\"ttl_ms\": 1500}");
-    a = crew_actor("a", SERVERS, "{\"ttl_ms\": 1500, \"blind\": true}");
-    b = crew_actor("b", SERVERS, "{\"ttl_ms\": 1500, \"blind\": true}");
-    ck_assert_str_eq(crew_rc(a, "{\"do\": \"acquire\", \"name\": \"k\"}"), "ok");
+    a = crew_actor("a", SERVERS, "{\"ttl_ms\": 1500, \"unchecked\": true}");
+    b = crew_actor("b", SERVERS, "{\"ttl_ms\": 1500, \"unchecked\": true}");
+    ck_assert_str_eq(crew_rc(a, "{\"op\": \"acquire\", \"key\": \"k\"}"), "ok");
     worker_pause(a);
-    answer = crew_do(b, "{\"do\": \"poll\", \"name\": \"k\", \"every_ms\": 20}");
+    answer = crew_do(b, "{\"op\": \"poll\", \"key\": \"k\", \"interval_ms\": 20}");
     ck_assert_str_eq(text_of(answer, "rc"), "ok");
-    command = json_pack("{s:s, s:I}", "do", "write", "lock", (json_int_t)number_of(answer, "lock"));
+    command = json_pack("{s:s, s:I}", "op", "write", "lock", (json_int_t)number_of(answer, "lock"));
     json_decref(answer);
-    answer = worker_do(b, command, STOP_MS);
+    answer = worker_call(b, command, STOP_MS);
     ck_assert(json_is_false(json_object_get(json_object_get(answer, "plain"), "stale")));
     json_decref(answer);
     worker_resume(a);
-    answer = crew_do(a, "{\"do\": \"write\", \"lock\": 1}");
+    answer = crew_do(a, "{\"op\": \"write\", \"lock\": 1}");
     ck_assert(json_is_true(json_object_get(json_object_get(answer, "plain"), "stale")));
     ck_assert(json_is_true(json_object_get(json_object_get(answer, "plain"), "accepted")));
     ck_assert(json_is_false(json_object_get(json_object_get(answer, "fenced"), "accepted")));
@@ -412,18 +412,17 @@ START_TEST(the_killed_leave_no_witness)
     a = crew_actor("a", SERVERS, "{}");
     b = crew_actor("b", SERVERS, "{}");
     pid = worker_pid(a);
-    ck_assert_str_eq(crew_rc(a, "{\"do\": \"acquire\", \"name\": \"k\", \"ttl_ms\": 3000}"), "ok");
-    ck_assert(crew_true(a, "{\"do\": \"enter\", \"lock\": 1}", "ok"));
+    ck_assert_str_eq(crew_rc(a, "{\"op\": \"acquire\", \"key\": \"k\", \"ttl_ms\": 3000}"), "ok");
+    ck_assert(crew_true(a, "{\"op\": \"enter\", \"lock\": 1}", "ok"));
     worker_pause(a);
     worker_kill(a);
-    ck_assert(!worker_runs(a));
+    ck_assert(!worker_is_running(a));
     ck_assert_int_eq(kill(pid, 0), -1);
     ck_assert_int_eq(crew_count("{\"type\": \"gone\", \"worker\": \"a\", \"how\": \"killed\"}"), 1);
-    ck_assert_ptr_null(worker_do(a, json_pack("{s:s}", "do", "health"), 100));
+    ck_assert_ptr_null(worker_call(a, json_pack("{s:s}", "op", "health"), 100));
     ck_assert_int_gt(servers_with_key("k"), 0);
-    ck_assert_str_eq(crew_rc(b, "{\"do\": \"acquire\", \"name\": \"k\", \"wait_ms\": 15000}"),
-                     "ok");
-    ck_assert(crew_true(b, "{\"do\": \"enter\", \"lock\": 1}", "ok"));
+    ck_assert_str_eq(crew_rc(b, "{\"op\": \"acquire\", \"key\": \"k\", \"wait_ms\": 15000}"), "ok");
+    ck_assert(crew_true(b, "{\"op\": \"enter\", \"lock\": 1}", "ok"));
     stop(b);
     ck_assert_int_eq(worker_stop(a, 100), -1);
 }
@@ -434,7 +433,7 @@ START_TEST(one_that_dies_by_itself_has_failed)
     struct worker *worker = crew_actor("a", SERVERS, "{\"fence\": false}");
 
     ck_assert_int_eq(kill(worker_pid(worker), SIGTERM), 0);
-    AWAIT(!worker_runs(worker));
+    AWAIT(!worker_is_running(worker));
     ck_assert_int_eq(
         crew_count("{\"type\": \"gone\", \"how\": \"failed\", \"text\": \"signal 15\"}"), 1);
 }
@@ -457,14 +456,14 @@ START_TEST(a_suspended_one_has_lost_its_time)
     ck_assert_ptr_nonnull(plan);
     clock_plan_offsets(plan, 0, INT64_C(3600) * 1000000000);
     actor = crew_actor("a", SERVERS, more);
-    answer = crew_do(actor, "{\"do\": \"acquire\", \"name\": \"k\"}");
+    answer = crew_do(actor, "{\"op\": \"acquire\", \"key\": \"k\"}");
     ck_assert_str_eq(text_of(answer, "rc"), "ok");
     ck_assert_int_lt(number_of(answer, "deadline_ns"), history_now() + 5000 * INT64_C(1000000));
     ck_assert_int_gt(number_of(answer, "deadline_ns"), history_now());
     json_decref(answer);
-    ck_assert(crew_true(actor, "{\"do\": \"check\", \"lock\": 1}", "held"));
+    ck_assert(crew_true(actor, "{\"op\": \"check\", \"lock\": 1}", "held"));
     clock_plan_offsets(plan, 0, INT64_C(3610) * 1000000000);
-    ck_assert(!crew_true(actor, "{\"do\": \"check\", \"lock\": 1}", "held"));
+    ck_assert(!crew_true(actor, "{\"op\": \"check\", \"lock\": 1}", "held"));
     stop(actor);
     clock_plan_close(plan);
     (void)unlink(path);

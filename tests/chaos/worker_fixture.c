@@ -87,7 +87,7 @@ json_t *crew_spec(const char *worker, const char *role, int n, const char *more)
         (void)json_array_append_new(nodes, json_string(servers_uri(i)));
     /* The TTL and the node timeout are long enough for a busy machine. */
     spec = json_pack("{s:s, s:i, s:s, s:s, s:o, s:[s], s:i, s:i}", "worker", worker, "number",
-                     ++crew.number, "role", role, "group", "P", "nodes", nodes, "names", "a",
+                     ++crew.number, "role", role, "group", "P", "nodes", nodes, "keys", "a",
                      "ttl_ms", 30000, "node_timeout_ms", 2000);
     (void)json_object_update(spec, over);
     json_decref(over);
@@ -104,12 +104,12 @@ struct worker *crew_start(json_t *spec)
 
 struct worker *crew_actor(const char *worker, int n, const char *more)
 {
-    return crew_start(crew_spec(worker, "actor", n, more));
+    return crew_start(crew_spec(worker, "scripted", n, more));
 }
 
 json_t *crew_do(struct worker *worker, const char *command)
 {
-    json_t *answer = worker_do(worker, parse(command), ANSWER_MS);
+    json_t *answer = worker_call(worker, parse(command), ANSWER_MS);
 
     ck_assert_msg(answer != NULL, "%s: no answer to %s", worker_name(worker), command);
     return answer;
@@ -147,7 +147,7 @@ int64_t crew_number(struct worker *worker, const char *command, const char *key)
 void crew_mark(int n, const char *more)
 {
     struct worker *worker = crew_actor("marker", n, more);
-    const char *rc = crew_rc(worker, "{\"do\": \"init\"}");
+    const char *rc = crew_rc(worker, "{\"op\": \"init\"}");
 
     ck_assert_str_eq(rc, "ok");
     ck_assert_int_eq(worker_stop(worker, ANSWER_MS), 0);

@@ -315,8 +315,8 @@ static int own_margin(const struct hold *hold)
 
 static const char *standing_name(redlock_eligibility standing)
 {
-    static const char *const names[] = {"unknown",    "counts",  "guard", "stepped", "retired",
-                                        "unreadable", "replica", "twin",  "misfit",  "evicting"};
+    static const char *const names[] = {"unknown",    "can_vote", "guard", "stepped", "retired",
+                                        "unreadable", "replica",  "twin",  "misfit",  "evicting"};
 
     return (size_t)standing < sizeof names / sizeof names[0] ? names[standing] : "?";
 }
@@ -335,8 +335,8 @@ static json_t *own_health(struct client *client)
             list,
             json_pack("{s:s, s:s, s:b, s:b, s:I, s:I}", "standing",
                       standing_name(nodes[i].eligibility), "text", nodes[i].eligibility_text,
-                      "ready", nodes[i].state == REDLOCK_NODE_READY, "counts", nodes[i].can_vote,
-                      "step_ms", (json_int_t)(nodes[i].clock_jump_us / 1000), "ppm",
+                      "ready", nodes[i].state == REDLOCK_NODE_READY, "can_vote", nodes[i].can_vote,
+                      "clock_jump_ms", (json_int_t)(nodes[i].clock_jump_us / 1000), "rate_ppm",
                       (json_int_t)(nodes[i].rate_bound_ppm >= 0 ? nodes[i].rate_ppm : 0)));
     free(nodes);
     return json_pack("{s:o}", "nodes", list);
@@ -474,7 +474,7 @@ struct client *libredlock_client(const struct worker_spec *spec, client_event_fn
                         .context = context,
                         .clock = CLOCK_BOOTTIME};
     /* That one's client is weakened in just this. */
-    if (spec->control != NULL && strcmp(spec->control, "K14") == 0)
+    if (spec->control != NULL && strcmp(spec->control, "ignore-suspend") == 0)
         own->clock = CLOCK_MONOTONIC;
     rc = new_client(spec, &own->client, text, size);
     if (rc == 0) {

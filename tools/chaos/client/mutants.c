@@ -1,6 +1,6 @@
 /*
  * redlock-chaos-control: a worker whose client is weakened, one safeguard at a time, to show that
- * the checkers notice what that safeguard prevents. The spec's "control" says which.
+ * the checkers notice what that safeguard prevents. The spec's "mutant" says which.
  *
  * The linker puts the functions below in the place of the library's own where another file calls
  * them (tools/CMakeLists.txt); the library itself has no switch for any of this. K2 to K4 are mere
@@ -44,9 +44,15 @@ enum weakness {
 static const struct {
     const char *name;
     enum weakness weakness;
-} controls[] = {{"K1", QUORUM_OF_TWO}, {"K9", EVICTION_ALLOWED},    {"K10", TOKENS_UNSETTLED},
-                {"K11", SETTLE_BLIND}, {"K12", RELEASE_WHERE_SEEN}, {"K13", START_AT_REPLY},
-                {"K14", CLOCK_STOPS},  {"K15", TWINS_COUNT},        {"K17", CONNECTIONS_DANGLING}};
+} controls[] = {{"minority-quorum", QUORUM_OF_TWO},
+                {"ignore-eviction", EVICTION_ALLOWED},
+                {"skip-fence-commit", TOKENS_UNSETTLED},
+                {"unchecked-fence-commit", SETTLE_BLIND},
+                {"partial-release", RELEASE_WHERE_SEEN},
+                {"late-validity-start", START_AT_REPLY},
+                {"ignore-suspend", CLOCK_STOPS},
+                {"count-duplicates", TWINS_COUNT},
+                {"no-connection-reset", CONNECTIONS_DANGLING}};
 
 static enum weakness weakness; /* set once, before the worker begins */
 
@@ -168,7 +174,7 @@ WRAPPED(int64_t, redlock__clock_ns, (void))
 static bool weaken(const char *spec)
 {
     json_t *json = json_loads(spec, 0, NULL);
-    const char *control = json_string_value(json_object_get(json, "control"));
+    const char *control = json_string_value(json_object_get(json, "mutant"));
 
     for (size_t i = 0; control != NULL && i < sizeof controls / sizeof controls[0]; i++)
         if (strcmp(controls[i].name, control) == 0)

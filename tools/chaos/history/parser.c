@@ -138,7 +138,7 @@ static void take_error(struct model *model, struct line *line, struct stamp stam
 
 static void take_worker(struct model *model, struct line *line, struct stamp stamp)
 {
-    static const char *const roles[] = {"contender", "prober", "actor", NULL};
+    static const char *const roles[] = {"contender", "prober", "scripted", NULL};
     unsigned worker = worker_in(model, line, stamp);
     struct person *person = &model->people.row[worker];
 

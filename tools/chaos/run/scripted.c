@@ -20,8 +20,8 @@ const json_t *run_do(struct run *run, struct worker *actor, json_t *command)
         json_decref(command);
         return NULL;
     }
-    (void)snprintf(verb, sizeof verb, "%s", json_string_value(json_object_get(command, "do")));
-    run->answer = worker_do(actor, command, ANSWER_MS);
+    (void)snprintf(verb, sizeof verb, "%s", json_string_value(json_object_get(command, "op")));
+    run->answer = worker_call(actor, command, ANSWER_MS);
     if (run->answer == NULL && run__goes_on(run))
         run_fail(run, "actor %s gave no answer", worker_name(actor));
     error = json_string_value(json_object_get(run->answer, "error"));
@@ -55,7 +55,7 @@ int64_t act_acquire(struct run *run, struct worker *actor, const char *name, int
                     const char **rc)
 {
     return lock_of(run_do(run, actor,
-                          json_pack("{s:s, s:s, s:I}", "do", "acquire", "name", name, "wait_ms",
+                          json_pack("{s:s, s:s, s:I}", "op", "acquire", "key", name, "wait_ms",
                                     (json_int_t)wait_ms)),
                    rc);
 }
@@ -63,23 +63,24 @@ int64_t act_acquire(struct run *run, struct worker *actor, const char *name, int
 int64_t act_keep(struct run *run, struct worker *actor, const char *name)
 {
     return lock_of(run_do(run, actor,
-                          json_pack("{s:s, s:s, s:i, s:b}", "do", "acquire", "name", name,
-                                    "wait_ms", 2000, "renew", 1)),
+                          json_pack("{s:s, s:s, s:i, s:b}", "op", "acquire", "key", name, "wait_ms",
+                                    2000, "renew", 1)),
                    NULL);
 }
 
 int64_t act_poll(struct run *run, struct worker *actor, const char *name, int64_t every_ms,
                  int64_t limit_ms)
 {
-    return lock_of(run_do(run, actor,
-                          json_pack("{s:s, s:s, s:I, s:I}", "do", "poll", "name", name, "every_ms",
-                                    (json_int_t)every_ms, "until_ms", (json_int_t)limit_ms)),
-                   NULL);
+    return lock_of(
+        run_do(run, actor,
+               json_pack("{s:s, s:s, s:I, s:I}", "op", "poll", "key", name, "interval_ms",
+                         (json_int_t)every_ms, "timeout_ms", (json_int_t)limit_ms)),
+        NULL);
 }
 
 static const json_t *do_lock(struct run *run, struct worker *actor, const char *verb, int64_t lock)
 {
-    return run_do(run, actor, json_pack("{s:s, s:I}", "do", verb, "lock", (json_int_t)lock));
+    return run_do(run, actor, json_pack("{s:s, s:I}", "op", verb, "lock", (json_int_t)lock));
 }
 
 const char *act_extend(struct run *run, struct worker *actor, int64_t lock)
@@ -118,13 +119,13 @@ void act_write(struct run *run, struct worker *actor, int64_t lock, bool blind)
     run->wrote = true;
     (void)run_do(
         run, actor,
-        json_pack("{s:s, s:I, s:b}", "do", "write", "lock", (json_int_t)lock, "blind", blind));
+        json_pack("{s:s, s:I, s:b}", "op", "write", "lock", (json_int_t)lock, "unchecked", blind));
 }
 
 const json_t *act_health(struct run *run, struct worker *actor, unsigned node)
 {
     const json_t *nodes =
-        json_object_get(run_do(run, actor, json_pack("{s:s}", "do", "health")), "nodes");
+        json_object_get(run_do(run, actor, json_pack("{s:s}", "op", "health")), "nodes");
 
     return json_array_get(nodes, node - 1);
 }
@@ -138,7 +139,7 @@ int64_t act_until_counted(struct run *run, struct worker *actor, unsigned nodes,
             const json_t *health = act_health(run, actor, node);
 
             if (json_is_true(json_object_get(health, "ready")) &&
-                json_is_true(json_object_get(health, "counts")))
+                json_is_true(json_object_get(health, "can_vote")))
                 break;
             if (run_since_ms(begin_ns) > limit_ms)
                 return -1;

@@ -57,13 +57,13 @@ json_t *run_spec(struct run *run, const char *worker, const char *role, const ch
         c->no_drift ? 0 : 10000, "replicas", run->mode == MODE_REPLICA_WAIT ? 1 : 0, "fence",
         run_fenced(run), "renew", c->renew, "seed", (json_int_t)(run->stage->seed >> 1));
     if (c->control != NULL)
-        json_object_set_new(spec, "control", json_string(c->control));
+        json_object_set_new(spec, "mutant", json_string(c->control));
     if (run->stage->peer != NULL) {
         json_t *peer = json_array();
 
         for (const char *const *word = run->stage->peer; *word != NULL; word++)
             json_array_append_new(peer, json_string(*word));
-        json_object_set_new(spec, "peer", peer);
+        json_object_set_new(spec, "client", peer);
     }
     return spec;
 }
@@ -112,7 +112,7 @@ void run_crowd(struct run *run, const char *group, unsigned contenders, unsigned
         spec = run_spec(run, name, "contender", group);
         for (int k = 0; k < RUN_NAMES; k++)
             json_array_append_new(names, json_sprintf("job-%d", k + 1));
-        json_object_set_new(spec, "names", names);
+        json_object_set_new(spec, "keys", names);
         run_start(run, spec);
     }
     for (unsigned i = 0; i < probers; i++) {
@@ -120,14 +120,14 @@ void run_crowd(struct run *run, const char *group, unsigned contenders, unsigned
 
         (void)snprintf(name, sizeof name, "%sp%u", strcmp(group, "P") == 0 ? "" : group, i + 1);
         spec = run_spec(run, name, "prober", group);
-        json_object_set_new(spec, "names", json_pack("[o]", json_sprintf("probe-%s", name)));
+        json_object_set_new(spec, "keys", json_pack("[o]", json_sprintf("probe-%s", name)));
         run_start(run, spec);
     }
 }
 
 struct worker *run_actor(struct run *run, const char *worker, const char *group)
 {
-    return run_start(run, run_spec(run, worker, "actor", group));
+    return run_start(run, run_spec(run, worker, "scripted", group));
 }
 
 struct member *run__member(struct run *run, const struct worker *worker)

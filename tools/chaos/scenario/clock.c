@@ -28,7 +28,7 @@ struct worker *keep_watch(struct run *run, int64_t *lock)
 
 static int64_t step_seen_ms(struct run *run, struct worker *watcher, unsigned node)
 {
-    return json_integer_value(json_object_get(act_health(run, watcher, node), "step_ms"));
+    return json_integer_value(json_object_get(act_health(run, watcher, node), "clock_jump_ms"));
 }
 
 /* Until the client says that the node's clock was stepped by about that: ms, or -1. */

@@ -155,7 +155,7 @@ static struct pair pair_of(struct run *run, json_t *b_changes)
     run_infect(run, "A", NODE(4) | NODE(5), &refuse);
     run_infect(run, "B", NODE(1) | NODE(2), &refuse);
     pair.a = run_actor(run, "a", "A");
-    spec = run_spec(run, "b", "actor", "B");
+    spec = run_spec(run, "b", "scripted", "B");
     (void)json_object_update(spec, b_changes);
     json_decref(b_changes);
     pair.b = run_start(run, spec);
@@ -392,7 +392,7 @@ void play_failover_wait(struct run *run)
     run_cut_replica(run);
     a = run_actor(run, "a", "A");
     /* The promoted one has no replica to wait for. */
-    spec = run_spec(run, "b", "actor", "P");
+    spec = run_spec(run, "b", "scripted", "P");
     json_object_set_new(spec, "replicas", json_integer(0));
     b = run_start(run, spec);
     lose_by_failover(run, a, b);

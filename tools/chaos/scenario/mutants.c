@@ -121,14 +121,14 @@ static void vanish(struct run *run, unsigned node)
 static void ask(struct run *run, struct worker *actor)
 {
     if (run_goes_on(run))
-        (void)worker_ask(
-            actor, json_pack("{s:s, s:s, s:i}", "do", "acquire", "name", "job", "wait_ms", 0));
+        (void)worker_send(
+            actor, json_pack("{s:s, s:s, s:i}", "op", "acquire", "key", "job", "wait_ms", 0));
 }
 
 /* Of an acquire that was asked for: its fencing token; 0: none. */
 static int64_t token_of(struct run *run, struct worker *actor)
 {
-    json_t *answer = run_goes_on(run) ? worker_answer(actor, 20000) : NULL;
+    json_t *answer = run_goes_on(run) ? worker_receive(actor, 20000) : NULL;
     const char *rc = json_string_value(json_object_get(answer, "rc"));
     int64_t token = rc != NULL && strcmp(rc, "ok") == 0
                         ? json_integer_value(json_object_get(answer, "fence"))

@@ -299,7 +299,7 @@ void play_slices(struct run *run)
         counted = counted && act_until_counted(run, a, ALL_NODES, 5000) >= 0;
         run_trigger(run, "A", 1, &cut);
         got = json_object_get(run_do(run, a,
-                                     json_pack("{s:s, s:s, s:i, s:b}", "do", "acquire", "name",
+                                     json_pack("{s:s, s:s, s:i, s:b}", "op", "acquire", "key",
                                                "job", "wait_ms", 1000, "fence", 0)),
                               "lock");
         if (got != NULL) {
@@ -362,7 +362,7 @@ void play_swizzle(struct run *run)
  * lives on has given up meanwhile, and says that. */
 static bool is_kept(struct run *run, struct worker *a, bool killed)
 {
-    json_t *answer = run_goes_on(run) ? worker_answer(a, 0) : NULL;
+    json_t *answer = run_goes_on(run) ? worker_receive(a, 0) : NULL;
     const char *rc = json_string_value(json_object_get(answer, "rc"));
     bool kept = answer == NULL || (!killed && rc != NULL && strcmp(rc, "ok") != 0);
 
@@ -389,8 +389,8 @@ static int born_late(struct run *run, bool killed)
     run_drop(run, three, true);
     run_phase(run, "dropped");
     if (run_goes_on(run))
-        (void)worker_ask(
-            a, json_pack("{s:s, s:s, s:i}", "do", "acquire", "name", "job", "wait_ms", 0));
+        (void)worker_send(
+            a, json_pack("{s:s, s:s, s:i}", "op", "acquire", "key", "job", "wait_ms", 0));
     run_wait(run, 400);
     run_check(run, EFFECT, "requests_are_kept", is_kept(run, a, killed));
     if (killed)

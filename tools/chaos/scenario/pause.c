@@ -126,8 +126,8 @@ void play_freeze_in_acquire(struct run *run)
     for (unsigned node = 3; node <= 5; node++)
         run_trigger(run, "P", node, &hold);
     if (run_goes_on(run))
-        (void)worker_ask(
-            a, json_pack("{s:s, s:s, s:i}", "do", "acquire", "name", "job", "wait_ms", 0));
+        (void)worker_send(
+            a, json_pack("{s:s, s:s, s:i}", "op", "acquire", "key", "job", "wait_ms", 0));
     for (unsigned node = 3; node <= 5; node++)
         (void)run_await_trigger(run, "P", node);
     run_freeze_worker(run, a);
@@ -137,7 +137,7 @@ void play_freeze_in_acquire(struct run *run)
     run_wait(run, run_ttl(run));
     run_thaw_worker(run, a);
     run_phase(run, "thawed");
-    answer = run_goes_on(run) ? worker_answer(a, 10000) : NULL;
+    answer = run_goes_on(run) ? worker_receive(a, 10000) : NULL;
     rc = json_string_value(json_object_get(answer, "rc"));
     if (rc == NULL) {
         run_fail(run, "actor a gave no answer");
@@ -226,7 +226,7 @@ static bool sleep_through(struct run *run, struct stopped *s)
 {
     char path[4096];
     struct clock_plan *plan;
-    json_t *spec = run_spec(run, "a", "actor", "P");
+    json_t *spec = run_spec(run, "a", "scripted", "P");
     int64_t begin_ns;
     bool got;
 
@@ -294,12 +294,12 @@ void play_suspend_control(struct run *run)
 
 void play_exhaust(struct run *run)
 {
-    json_t *spec = run_spec(run, "a", "actor", "P");
+    json_t *spec = run_spec(run, "a", "scripted", "P");
     struct worker *a;
     int64_t lock;
 
     run_phase(run, "before");
-    json_object_set_new(spec, "limits", json_pack("{s:i}", "nofile", 14));
+    json_object_set_new(spec, "max_fds", json_integer(14));
     a = run_start(run, spec);
     run_crowd(run, "P", 4, 4);
     lock = act_poll(run, a, "job-a", 20, 3000);

@@ -204,7 +204,7 @@ static int64_t until_out(struct run *run, struct worker *actor, unsigned node, i
     int64_t begin_ns = history_now();
 
     while (run_goes_on(run)) {
-        if (json_is_false(json_object_get(act_health(run, actor, node), "counts")))
+        if (json_is_false(json_object_get(act_health(run, actor, node), "can_vote")))
             return run_since_ms(begin_ns);
         if (run_since_ms(begin_ns) > limit_ms)
             return -1;
@@ -341,7 +341,7 @@ void play_wrong_members(struct run *run)
     if (lock < 0)
         return;
     (void)act_release(run, right, lock);
-    spec = run_spec(run, "few", "actor", "P");
+    spec = run_spec(run, "few", "scripted", "P");
     while (json_array_size(json_object_get(spec, "nodes")) > 3)
         json_array_remove(json_object_get(spec, "nodes"), 3);
     few = run_start(run, spec);

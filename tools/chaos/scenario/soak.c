@@ -148,7 +148,7 @@ void play_storm(struct run *run)
 
         (void)snprintf(name, sizeof name, "v%d", i + 1);
         spec = run_spec(run, name, "contender", "P");
-        json_object_set_new(spec, "names", json_pack("[s, s]", "job-1", "job-2"));
+        json_object_set_new(spec, "keys", json_pack("[s, s]", "job-1", "job-2"));
         victims[i] = run_start(run, spec);
     }
     run_wait(run, 2000);

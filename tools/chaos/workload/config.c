@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-static const char *const role_names[] = {"contender", "prober", "actor"};
+static const char *const role_names[] = {"contender", "prober", "scripted"};
 
 const char *role_name(enum role role)
 {
@@ -65,7 +65,7 @@ static bool read_who(const json_t *json, struct worker_spec *spec, char *text, s
     spec->worker = text_of(json, "worker");
     spec->group = text_of(json, "group") != NULL ? text_of(json, "group") : "";
     spec->prefix = text_of(json, "prefix");
-    spec->control = text_of(json, "control");
+    spec->control = text_of(json, "mutant");
     spec->clock = text_of(json, "clock");
     if (spec->worker == NULL || number < 1 || number > UINT32_MAX)
         return wrong(text, size, "a worker needs a name and a number above 0");
@@ -83,13 +83,13 @@ static bool read_lists(const json_t *json, struct worker_spec *spec, char *text,
     if (!texts_of(json, "nodes", spec->nodes, SPEC_NODES, &spec->node_count) ||
         spec->node_count == 0)
         return wrong(text, size, "nodes: 1 to %d texts", SPEC_NODES);
-    if (!texts_of(json, "names", spec->names, SPEC_NAMES, &spec->name_count) ||
+    if (!texts_of(json, "keys", spec->names, SPEC_NAMES, &spec->name_count) ||
         (spec->name_count == 0 && spec->role != ROLE_ACTOR))
         return wrong(text, size, "names: 1 to %d texts", SPEC_NAMES);
     for (size_t i = 0; i < spec->name_count; i++)
         if (strlen(spec->names[i]) >= SPEC_NAME_LEN)
             return wrong(text, size, "names: of less than %d bytes", SPEC_NAME_LEN);
-    if (!texts_of(json, "peer", spec->peer, SPEC_PEER_WORDS, &spec->peer_count))
+    if (!texts_of(json, "client", spec->peer, SPEC_PEER_WORDS, &spec->peer_count))
         return wrong(text, size, "peer: at most %d words", SPEC_PEER_WORDS);
     return true;
 }
@@ -107,12 +107,12 @@ static void read_numbers(const json_t *json, struct worker_spec *spec)
     spec->quorum = number_of(json, "quorum", 0);
     spec->replicas = number_of(json, "replicas", 0);
     spec->margin_ms = number_of(json, "margin_ms", spec->ttl_ms / 5);
-    spec->every_ms = number_of(json, "every_ms", 100);
+    spec->every_ms = number_of(json, "interval_ms", 100);
     spec->seed = (uint64_t)number_of(json, "seed", 0);
     spec->fence = truth_of(json, "fence", true);
-    spec->blind = truth_of(json, "blind", false);
+    spec->blind = truth_of(json, "unchecked", false);
     spec->renew = json_is_number(renew) ? json_number_value(renew) : 0.2;
-    spec->nofile = number_of(json_object_get(json, "limits"), "nofile", 0);
+    spec->nofile = number_of(json, "max_fds", 0);
     spec->hold_ms[0] = least != NULL ? json_integer_value(least) : 5;
     spec->hold_ms[1] = most != NULL ? json_integer_value(most) : 50;
 }

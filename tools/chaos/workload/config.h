@@ -37,7 +37,7 @@ struct worker_spec {
     double renew;
 };
 
-/* "contender", "prober", "actor". */
+/* "contender", "prober", "scripted". */
 const char *role_name(enum role role);
 
 /* Takes json over. False: text says what is wrong; nothing is to be freed. */

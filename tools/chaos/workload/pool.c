@@ -336,7 +336,7 @@ static bool await_end(struct worker *worker, int64_t deadline_ns)
 static bool await_ready(struct worker *worker)
 {
     struct workers *workers = worker->workers;
-    json_t *answer = worker_answer(worker, START_MS);
+    json_t *answer = worker_receive(worker, START_MS);
     bool ready = json_is_true(json_object_get(answer, "ready"));
     const char *text = json_string_value(json_object_get(answer, "text"));
 
@@ -385,7 +385,7 @@ const char *worker_name(const struct worker *worker)
 
 /* ---- commands -------------------------------------------------------------------- */
 
-int worker_ask(struct worker *worker, json_t *command)
+int worker_send(struct worker *worker, json_t *command)
 {
     char *text = json_dumps(command, JSON_COMPACT);
     bool ok = false;
@@ -400,7 +400,7 @@ int worker_ask(struct worker *worker, json_t *command)
     return ok ? 0 : -1;
 }
 
-json_t *worker_answer(struct worker *worker, int timeout_ms)
+json_t *worker_receive(struct worker *worker, int timeout_ms)
 {
     const char *line =
         lines_next(&worker->answers, history_now() + timeout_ms * (int64_t)NS_PER_MS);
@@ -408,9 +408,9 @@ json_t *worker_answer(struct worker *worker, int timeout_ms)
     return line != NULL ? json_loads(line, JSON_DECODE_ANY, NULL) : NULL;
 }
 
-json_t *worker_do(struct worker *worker, json_t *command, int timeout_ms)
+json_t *worker_call(struct worker *worker, json_t *command, int timeout_ms)
 {
-    return worker_ask(worker, command) == 0 ? worker_answer(worker, timeout_ms) : NULL;
+    return worker_send(worker, command) == 0 ? worker_receive(worker, timeout_ms) : NULL;
 }
 
 /* ---- stopping and ending ----------------------------------------------------------- */
@@ -428,7 +428,7 @@ static void send_signal(struct worker *worker, int number)
     pthread_mutex_unlock(&workers->mutex);
 }
 
-bool worker_runs(struct worker *worker)
+bool worker_is_running(struct worker *worker)
 {
     bool runs;
 
@@ -444,7 +444,7 @@ void worker_pause(struct worker *worker)
     int64_t give_up_ns = history_now() + FREEZE_MS * (int64_t)NS_PER_MS;
 
     send_signal(worker, SIGSTOP);
-    while (worker_runs(worker) && !workers_stopped(worker->pid)) {
+    while (worker_is_running(worker) && !workers_stopped(worker->pid)) {
         if (history_now() > give_up_ns) {
             put_error(worker->workers, worker->name, "didn't stop");
             return;
@@ -467,7 +467,7 @@ void worker_kill(struct worker *worker)
 int worker_stop(struct worker *worker, int timeout_ms)
 {
     int64_t deadline_ns = history_now() + timeout_ms * (int64_t)NS_PER_MS;
-    bool asked = worker_ask(worker, json_pack("{s:s}", "do", "stop")) == 0;
+    bool asked = worker_send(worker, json_pack("{s:s}", "op", "stop")) == 0;
 
     if (!asked || !await_end(worker, deadline_ns))
         worker_kill(worker);

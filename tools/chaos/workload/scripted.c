@@ -55,7 +55,7 @@ static bool wish_of(const struct worker_self *self, const json_t *command, struc
 {
     const json_t *fence = json_object_get(command, "fence");
 
-    *wish = (struct wish){.name = json_string_value(json_object_get(command, "name")),
+    *wish = (struct wish){.name = json_string_value(json_object_get(command, "key")),
                           .ttl_ms = number_of(command, "ttl_ms", self->spec.ttl_ms),
                           .wait_ms = number_of(command, "wait_ms", 0),
                           .renew = json_is_true(json_object_get(command, "renew")),
@@ -87,8 +87,8 @@ static json_t *acquire(struct actor *actor, const json_t *command)
 static json_t *poll_lock(struct actor *actor, const json_t *command)
 {
     int64_t begin_ns = history_now(), next_ns = begin_ns;
-    int64_t end_ns = begin_ns + number_of(command, "until_ms", 10000) * NS_PER_MS;
-    int64_t every_ns = number_of(command, "every_ms", 50) * NS_PER_MS;
+    int64_t end_ns = begin_ns + number_of(command, "timeout_ms", 10000) * NS_PER_MS;
+    int64_t every_ns = number_of(command, "interval_ms", 50) * NS_PER_MS;
     struct handle **room = find_room(actor);
     json_t *record = NULL;
     struct wish wish;
@@ -153,7 +153,7 @@ static json_t *write_cell(struct handle *handle, bool fenced, bool blind)
 
 static json_t *write_cells(struct actor *actor, struct handle **handle, const json_t *command)
 {
-    const json_t *given = json_object_get(command, "blind");
+    const json_t *given = json_object_get(command, "unchecked");
     bool blind = given != NULL ? json_is_true(given) : actor->self->spec.blind;
     json_t *plain = write_cell(*handle, false, blind), *fenced = write_cell(*handle, true, blind);
 
@@ -179,7 +179,7 @@ static json_t *leave(struct actor *actor, struct handle **handle, const json_t *
     if (!(*handle)->inside)
         return wrong("it isn't inside");
     left = op_leave(*handle,
-                    actor->self->spec.blind || json_is_true(json_object_get(command, "blind")));
+                    actor->self->spec.blind || json_is_true(json_object_get(command, "unchecked")));
     return json_pack("{s:b, s:b}", "ok", left.ok, "lost_update", left.lost_update);
 }
 
@@ -215,7 +215,7 @@ static const struct {
 
 static json_t *perform(struct actor *actor, const json_t *command)
 {
-    const char *name = json_string_value(json_object_get(command, "do"));
+    const char *name = json_string_value(json_object_get(command, "op"));
     struct handle **handle = find(actor, command);
 
     for (size_t i = 0; name != NULL && i < sizeof commands / sizeof commands[0]; i++) {

@@ -114,7 +114,7 @@ static bool make_program(struct subprocess *program, const json_t *spec)
     program->spec = json_dumps(spec, JSON_COMPACT);
     errno = ENOMEM;
     if (program->spec != NULL && make_environment(program, clock) &&
-        find_program(json_object_get(spec, "control") != NULL, program->path))
+        find_program(json_object_get(spec, "mutant") != NULL, program->path))
         return true;
     free_program(program);
     return false;

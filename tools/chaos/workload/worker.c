@@ -110,7 +110,7 @@ void worker_reply(struct worker_self *self, json_t *answer)
 /* Takes it over: a command that waits belongs to the thread that will perform it. */
 static void obey(struct worker_self *self, json_t *command)
 {
-    const char *what = json_string_value(json_object_get(command, "do"));
+    const char *what = json_string_value(json_object_get(command, "op"));
     bool stop = what != NULL && strcmp(what, "stop") == 0;
     bool pause = what != NULL && strcmp(what, "pause") == 0;
     bool resume = what != NULL && strcmp(what, "resume") == 0;

@@ -18,10 +18,9 @@
  *   every_ms [100] (a prober's), seed
  *   blind [false: writes without asking is_held(), as K7 wants]
  *   peer ["program", "argument", ..]: another client, by the line protocol of docs/harness.md
- *   control "K1": a weakened client (control.c); the program is then redlock-chaos-control, beside
- *     this one or where REDLOCK_CHAOS_CONTROL says
- *   clock "path": a clock plan, for this worker's own clocks
- *   limits {nofile: n}
+ *   control "minority-quorum": a weakened client (control.c); the program is then
+ * redlock-chaos-control, beside this one or where REDLOCK_CHAOS_CONTROL says clock "path": a clock
+ * plan, for this worker's own clocks limits {nofile: n}
  *
  * Commands to an actor, one JSON object a line, each answered by one line; what can't be done is
  * answered by {error}. A lock is named by the number of the try that got it.
@@ -70,19 +69,20 @@ const char *worker_error(const struct workers *workers);
 pid_t worker_pid(const struct worker *worker);
 const char *worker_name(const struct worker *worker);
 
-/* An actor's command; takes it over. worker_do() waits for the answer (to be freed; NULL: none
- * within timeout_ms, or the worker is gone). worker_ask() and worker_answer() do it in two halves.
+/* An actor's command; takes it over. worker_call() waits for the answer (to be freed; NULL: none
+ * within timeout_ms, or the worker is gone). worker_send() and worker_receive() do it in two
+ * halves.
  */
-json_t *worker_do(struct worker *worker, json_t *command, int timeout_ms);
-int worker_ask(struct worker *worker, json_t *command);
-json_t *worker_answer(struct worker *worker, int timeout_ms);
+json_t *worker_call(struct worker *worker, json_t *command, int timeout_ms);
+int worker_send(struct worker *worker, json_t *command);
+json_t *worker_receive(struct worker *worker, int timeout_ms);
 
 void worker_pause(struct worker *worker); /* SIGSTOP, with its peer; stopped at return */
 void worker_resume(struct worker *worker);
 void worker_kill(struct worker *worker); /* SIGKILL; gone at return, its witnesses cleared */
 /* {do: stop}, and waits; killed after timeout_ms. 0: it left by itself, in order. */
 int worker_stop(struct worker *worker, int timeout_ms);
-bool worker_runs(struct worker *worker);
+bool worker_is_running(struct worker *worker);
 
 /* main() of a worker: argv[2] is the spec, descriptors 3 the history, 4 shared, 5 control. */
 int worker_main(const char *spec);
