@@ -29,7 +29,6 @@ struct remedy {
     "export REDLOCK_NODES=$A; "
 #define LOCK "redlock run -w 0 --ttl 10m k true"
 #define DOCTOR "redlock doctor"
-#define BENCH "\"$CLI\" bench --rounds 1 --seconds 50ms "
 #define INIT "redlock init --max-ttl 10m --no-leases-out; "
 #define THREE_NODES "REDLOCK_NODES=$A,$B,$C; "
 #define ACL(rules) "redis ACL SETUSER default " rules "; "
@@ -62,14 +61,6 @@ static const struct remedy remedies[] = {
     {THREE_NODES INIT "redlock init --replace 1 --recover-fencing", "separate commands",
      THREE_NODES "redlock init --replace 1; redlock init --recover-fencing"},
     {"export REDLOCK_MAX_TTL=0; " LOCK, "or unset", LOCK},
-
-    /* Benchmark arguments. */
-    {BENCH "sprint", "bench --list", BENCH "$(\"$CLI\" bench --list | awk 'NR == 1 { print $1 }')"},
-    {BENCH "--compare cycle", "remove the workload", BENCH "--compare"},
-    {BENCH "--workers 65 one-key-processes", "omit that workload", BENCH "--workers 65 cycle"},
-    {BENCH "--node rediss://${A#*//} cycle", "use redis://", BENCH "--node $A cycle"},
-    {"REDLOCK_NODES=; PATH=/nonexistent; " BENCH "cycle", "list nodes",
-     "PATH=/nonexistent; " BENCH "cycle"},
 
     /* Node lists and credentials. */
     {"REDLOCK_NODES=$A,$A; " LOCK, "only once", LOCK},

@@ -14,20 +14,15 @@ enum cli_command {
     COMMAND_RELEASE = 8,
     COMMAND_SHOW = 16,
     COMMAND_INIT = 32,
-    COMMAND_BENCH = 64,
     COMMAND_DOCTOR = 128,
     COMMAND_ALL = 255
-};
-
-enum {
-    BENCH_WORKS_MAX = 64
 };
 
 /* Points into argv and the environment; owns only `nodes` and `replacement`. */
 struct cli_args {
     enum cli_command command;
     const char *name;  /* the command's word */
-    const char *key;   /* NULL: init, doctor, bench, or show of the primaries */
+    const char *key;   /* NULL: init, doctor, or show of the primaries */
     const char *token; /* extend, release */
     char **argv;       /* run: the command and its arguments, NULL at the end */
 
@@ -49,10 +44,6 @@ struct cli_args {
     int64_t no_leases_out, replace; /* init; replace counts from 1, 0: none */
     int64_t recover_fencing;        /* init */
     int64_t busy_status;            /* -E */
-
-    const char *works[BENCH_WORKS_MAX]; /* bench: what to measure; none: everything */
-    size_t work_count;
-    int64_t rounds, seconds_ms, leases, workers, list, compare, check;
 
     int64_t json, quiet, verbose, help, version;
 };

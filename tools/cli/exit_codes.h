@@ -5,7 +5,6 @@
 enum {
     CLI_OK = 0,
     CLI_FREE = 1,             /* show: nobody holds it */
-    CLI_MISSED = 1,           /* bench --check: a limit was missed */
     CLI_WRONG = 1,            /* doctor: something is to be mended */
     CLI_USAGE = 64,           /* the command line, or an option's value, is wrong */
     CLI_NO_QUORUM = 69,       /* too few primaries answered */

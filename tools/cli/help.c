@@ -12,7 +12,6 @@ static const char general_page[] =
     "  redlock show [KEY]               show the state of a lock or of the nodes\n"
     "  redlock init                     initialize nodes for strict mode and fencing\n"
     "  redlock doctor                   diagnose the nodes and suggest fixes\n"
-    "  redlock bench [WORKLOAD...]      benchmark against a raw-socket baseline\n"
     "\n"
     "  redlock COMMAND --help           show the options and examples of a command\n"
     "  redlock --version                show the version\n"
@@ -127,24 +126,6 @@ static const char doctor_page[] =
     "\n"
     "      --sample DUR         measure clock rates this long (needs at least 10s)\n";
 
-static const char bench_page[] =
-    "Usage: redlock bench [OPTION...] [WORKLOAD...]\n"
-    "Benchmark the library against raw sockets that send the same commands. If no\n"
-    "nodes are configured, start temporary local servers. Never use production nodes.\n"
-    "By default all workloads run, which takes several minutes.\n"
-    "\n"
-    "  redlock bench cycle threads\n"
-    "  redlock bench --json > results.json\n"
-    "\n"
-    "      --list               list the workloads\n"
-    "      --rounds N           report the median of N rounds (default: 5)\n"
-    "      --seconds DUR        duration of each measurement (default: 1s)\n"
-    "      --leases N           locks in the 'held' workload (default: 10000)\n"
-    "      --workers N          concurrent workers, 2 to 1000 (default: 16); their\n"
-    "                           thresholds apply only to the default\n"
-    "      --compare            compare all nodes with the first node alone\n"
-    "      --check              exit with status 1 if a metric misses its threshold\n";
-
 static const char replicas_page[] =
     "      --replicas N         with a single node, require N replicas to acknowledge\n"
     "      --replica-timeout DUR\n"
@@ -183,7 +164,7 @@ static const char common_page[] =
     "  -V, --version            show the version\n"
     "\n"
     "URI is redis://[user[:password]@]host[:port][/db] or unix:///path[?db=N].\n"
-    "Use rediss:// for TLS (except with bench), and brackets around IPv6 addresses.\n"
+    "Use rediss:// for TLS, and brackets around IPv6 addresses.\n"
     "DUR is a number with the unit ms, s, m or h, such as 500ms or 1.5s.\n";
 
 void help_print(FILE *stream, enum cli_command command)
@@ -212,9 +193,6 @@ void help_print(FILE *stream, enum cli_command command)
     case COMMAND_DOCTOR:
         page = doctor_page;
         break;
-    case COMMAND_BENCH:
-        page = bench_page;
-        break;
     case COMMAND_NONE:
     case COMMAND_ALL:
         break;
@@ -222,9 +200,8 @@ void help_print(FILE *stream, enum cli_command command)
     fputs(page, stream);
     if (page == general_page)
         return;
-    if (command != COMMAND_BENCH)
-        fputs(client_page, stream);
-    if (command != COMMAND_BENCH && command != COMMAND_INIT)
+    fputs(client_page, stream);
+    if (command != COMMAND_INIT)
         fputs(replicas_page, stream);
     fputs(common_page, stream);
 }

@@ -34,8 +34,6 @@ static int dispatch(const struct cli_args *args)
         return command_init(args);
     case COMMAND_DOCTOR:
         return command_doctor(args);
-    case COMMAND_BENCH:
-        return command_bench(args);
     case COMMAND_NONE:
     case COMMAND_ALL:
         break;
