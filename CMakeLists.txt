@@ -181,7 +181,7 @@ endif()
 
 # ---- tools and tests ------------------------------------------------------
 
-if(REDLOCK_BUILD_TOOLS)
+if(REDLOCK_BUILD_TOOLS OR REDLOCK_BUILD_TESTS) # the tests use tools/testkit
     add_subdirectory(tools)
 endif()
 if(REDLOCK_BUILD_TESTS)

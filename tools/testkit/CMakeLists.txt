@@ -25,7 +25,7 @@ add_library(testkit STATIC
     proxy/resp_scanner.c
     proxy/stream.c
     proxy/trigger.c)
-target_link_libraries(testkit PUBLIC tools_common ${hiredis_target} PkgConfig::jansson)
+target_link_libraries(testkit PUBLIC tools_common ${hiredis_target} $<TARGET_NAME_IF_EXISTS:PkgConfig::jansson>)
 add_dependencies(testkit redlock_clock_preload)
 
 # Installed programs find their files by relative paths, so that the prefix can be moved.

@@ -1,0 +1,1 @@
+redlock_tests(bench TIMEOUT 600 LIBRARIES test_redis)

@@ -1,0 +1,34 @@
+# Bypass wrappers such as pyenv's, which can take many seconds to start on a busy machine.
+execute_process(COMMAND python3 -c "import sys; print(sys.executable, end='')" OUTPUT_VARIABLE python)
+add_compile_definitions(PYTHON="${python}"
+    redlock_chaos_path="$<TARGET_FILE:redlock_chaos>"
+    redlock_chaos_control_path="$<TARGET_FILE:redlock_chaos_control>")
+redlock_tests(chaos TIMEOUT 300 THREADED "^(resource|worker)$" LIBRARIES chaos test_redis
+    DEPENDS redlock_chaos)
+
+if(NOT REDLOCK_SANITIZE) # sanitizers do not apply to the browser
+    add_test(NAME chaos.browser COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_browser.sh)
+    set_tests_properties(chaos.browser PROPERTIES LABELS chaos TIMEOUT 300 SKIP_RETURN_CODE 77
+        ENVIRONMENT "CHAOS_REPORT_TEST=$<TARGET_FILE:test_chaos_report>")
+endif()
+# Complete runs of the harness. Sanitizer builds cover its modules with the programs above.
+if(NOT REDLOCK_SANITIZE)
+    set(chaos $<TARGET_FILE:redlock_chaos>)
+    set(failures ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/chaos-failures)
+    set(run_scenarios ${CMAKE_CURRENT_SOURCE_DIR}/check_scenarios.sh ${chaos} ${failures})
+    # These scenarios have no latency or availability thresholds, so they pass on a busy machine.
+    set(scenarios partition-sides empty-restart-guard empty-restart-noguard freeze-holder-blind)
+    add_test(NAME chaos.smoke_process COMMAND ${run_scenarios} default process ${scenarios})
+    add_test(NAME chaos.smoke_docker COMMAND ${run_scenarios} ci docker ${scenarios})
+    add_test(NAME chaos.all_scenarios COMMAND ${run_scenarios} full process all)
+    add_test(NAME chaos.compare COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_compare.py
+        ${chaos} ${failures})
+    add_test(NAME chaos.cli COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_cli.sh)
+    set_tests_properties(chaos.smoke_process chaos.smoke_docker chaos.all_scenarios chaos.compare
+        chaos.cli PROPERTIES LABELS chaos TIMEOUT 600 SKIP_RETURN_CODE 77)
+    set_tests_properties(chaos.cli PROPERTIES ENVIRONMENT "REDLOCK_CHAOS=${chaos}")
+    # Many of the other scenarios do have such thresholds, and need the machine to themselves.
+    set_tests_properties(chaos.all_scenarios PROPERTIES RUN_SERIAL ON TIMEOUT 3600)
+    # The first test that needs the Docker image may have to build it.
+    set_tests_properties(chaos.smoke_docker chaos.cli PROPERTIES RESOURCE_LOCK docker)
+endif()

@@ -1,0 +1,17 @@
+# LeakSanitizer scans every process at exit, which takes far longer than one of these cases.
+if(REDLOCK_SANITIZE)
+    list(APPEND environment CK_FORK=no)
+endif()
+redlock_fixtures(test_simulator ${PROJECT_SOURCE_DIR}/tests/support/sim)
+redlock_tests(sim TIMEOUT 1800 LIBRARIES test_simulator
+    ENVIRONMENT CK_TIMEOUT_MULTIPLIER=10 PROPERTIES RESOURCE_LOCK cpu)
+
+# Refuse to queue a request.
+target_link_options(test_sim_bounds PRIVATE "LINKER:--wrap=redlock__conn_request")
+# Substitute other ways of choosing fencing tokens.
+target_link_options(test_sim_fencing PRIVATE "LINKER:--wrap=redlock__fence_choose")
+# Count how often lease deadlines are handled.
+target_link_options(test_sim_scale PRIVATE "LINKER:--wrap=redlock__lease_handle_deadline")
+# Count allocated bytes.
+target_link_options(test_sim_reported_cases PRIVATE
+    "LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strndup,--wrap=free")

@@ -1,0 +1,9 @@
+# LeakSanitizer scans every process at exit, which takes far longer than one of these cases.
+if(REDLOCK_SANITIZE)
+    list(APPEND environment CK_FORK=no)
+endif()
+redlock_tests(unit TIMEOUT 600)
+
+# Inject allocation failures.
+target_link_options(test_unit_conn_failures PRIVATE
+    "LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc")
