@@ -104,7 +104,7 @@ static void setup(void)
     int port;
 
     listening = listen_anywhere(&port);
-    proxy = proxy_new(1, NULL, NULL);
+    proxy = proxy_start(1, NULL, NULL);
     ck_assert_ptr_nonnull(proxy);
     link_ = proxy_link(proxy, "a to 1", port);
     ck_assert_ptr_nonnull(link_);
@@ -131,7 +131,7 @@ static void teardown(void)
     shut(&client);
     shut(&server);
     shut(&listening);
-    proxy_free(proxy);
+    proxy_stop(proxy);
 }
 
 static inline void say(int fd, const char *text)

@@ -104,13 +104,13 @@ END_TEST
 
 /* ---- delays ------------------------------------------------------------------ */
 
-static const enum law laws[] = {LAW_CONSTANT, LAW_UNIFORM, LAW_NORMAL, LAW_EXPONENTIAL, LAW_PARETO};
+static const enum distribution laws[] = {DELAY_CONSTANT, DELAY_UNIFORM, DELAY_NORMAL, DELAY_EXPONENTIAL, DELAY_PARETO};
 /* The mean of each with base 100 ms and spread 10 ms. */
 static const double means[] = {100, 100, 100, 110, 130};
 
 START_TEST(test_laws)
 {
-    struct delay delay = {.law = laws[_i], .base_ns = 100 * MS, .spread_ns = 10 * MS};
+    struct delay delay = {.distribution = laws[_i], .base_ns = 100 * MS, .spread_ns = 10 * MS};
     struct rng stream = rng_from_name(1, "x"), again = rng_from_name(1, "x"),
                other = rng_from_name(2, "x");
     double sum = 0;
@@ -121,15 +121,15 @@ START_TEST(test_laws)
         ck_assert_int_eq(drawn, delay_draw(&again, delay));
         differ += drawn != delay_draw(&other, delay);
         sum += (double)drawn;
-        if (laws[_i] == LAW_UNIFORM)
+        if (laws[_i] == DELAY_UNIFORM)
             ck_assert(drawn >= 90 * MS && drawn <= 110 * MS);
-        if (laws[_i] == LAW_EXPONENTIAL)
+        if (laws[_i] == DELAY_EXPONENTIAL)
             ck_assert_int_ge(drawn, 100 * MS);
-        if (laws[_i] == LAW_PARETO)
+        if (laws[_i] == DELAY_PARETO)
             ck_assert_int_ge(drawn, 110 * MS);
     }
     ck_assert_double_eq_tol(sum / DRAWS / (double)MS, means[_i], 3);
-    ck_assert(laws[_i] == LAW_CONSTANT ? differ == 0 : differ > DRAWS / 2);
+    ck_assert(laws[_i] == DELAY_CONSTANT ? differ == 0 : differ > DRAWS / 2);
 }
 END_TEST
 
@@ -137,7 +137,7 @@ START_TEST(test_no_delay_draws_nothing)
 {
     struct rng stream = rng_from_name(1, "x"), untouched = stream;
 
-    ck_assert_int_eq(delay_draw(&stream, (struct delay){.law = LAW_NORMAL}), 0);
+    ck_assert_int_eq(delay_draw(&stream, (struct delay){.distribution = DELAY_NORMAL}), 0);
     ck_assert_uint_eq(stream.state, untouched.state);
 }
 END_TEST
@@ -147,11 +147,11 @@ START_TEST(test_cut_to_range)
     struct rng stream = rng_from_name(1, "x");
 
     for (int i = 0; i < 1000; i++) {
-        int64_t drawn = delay_draw(&stream, (struct delay){LAW_NORMAL, 0, 100000 * MS});
+        int64_t drawn = delay_draw(&stream, (struct delay){DELAY_NORMAL, 0, 100000 * MS});
         ck_assert(drawn >= 0 && drawn <= 60000 * MS);
     }
-    ck_assert_int_eq(delay_draw(&stream, (struct delay){LAW_CONSTANT, -5, 0}), 0);
-    ck_assert_int_eq(delay_draw(&stream, (struct delay){LAW_CONSTANT, 99000 * MS, 0}), 60000 * MS);
+    ck_assert_int_eq(delay_draw(&stream, (struct delay){DELAY_CONSTANT, -5, 0}), 0);
+    ck_assert_int_eq(delay_draw(&stream, (struct delay){DELAY_CONSTANT, 99000 * MS, 0}), 60000 * MS);
 }
 END_TEST
 

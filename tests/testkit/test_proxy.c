@@ -166,15 +166,15 @@ START_TEST(test_silent)
 {
     int mute;
 
-    link_silent(link_, true);
+    link_blackhole(link_, true);
     open_client();
     mute = client;
     say(mute, PING);
-    AWAIT(link_count(link_).swallowed[REQUESTS] == strlen(PING));
+    AWAIT(link_count(link_).dropped[REQUESTS] == strlen(PING));
     hear_nothing(mute);
     ck_assert_int_eq(poll(&(struct pollfd){.fd = listening, .events = POLLIN}, 1, 0), 0);
     if (_i == 0)
-        link_silent(link_, false);
+        link_blackhole(link_, false);
     else
         link_heal(link_);
     hear_reset(mute);
@@ -187,7 +187,7 @@ END_TEST
 
 START_TEST(test_silent_client_leaves)
 {
-    link_silent(link_, true);
+    link_blackhole(link_, true);
     open_client();
     AWAIT(link_count(link_).open == 2);
     shut(&client);
@@ -200,10 +200,10 @@ START_TEST(test_half_open)
     link_half_open(link_);
     hear_end(server);
     say(client, PING);
-    AWAIT(link_count(link_).swallowed[REQUESTS] == strlen(PING));
+    AWAIT(link_count(link_).dropped[REQUESTS] == strlen(PING));
     hear_nothing(client);
     shut(&server);
-    link_silent(link_, false); /* is something else */
+    link_blackhole(link_, false); /* is something else */
     hear_nothing(client);
     link_heal(link_);
     hear_reset(client);
@@ -215,7 +215,7 @@ END_TEST
 
 START_TEST(test_half_close)
 {
-    enum way way = _i == 0 ? REQUESTS : REPLIES;
+    enum direction way = _i == 0 ? REQUESTS : REPLIES;
     int from = way == REQUESTS ? client : server, to = way == REQUESTS ? server : client;
 
     link_half_close(link_, way);
@@ -223,7 +223,7 @@ START_TEST(test_half_close)
     say(to, "+OK\r\n");
     hear(from, "+OK\r\n");
     say(from, PING);
-    AWAIT(link_count(link_).swallowed[way] == strlen(PING));
+    AWAIT(link_count(link_).dropped[way] == strlen(PING));
     link_heal(link_);
     hear_reset(from);
 }
@@ -307,7 +307,7 @@ START_TEST(test_listener)
 
     told[0] = '\0';
     listening = listen_anywhere(&port);
-    proxy = proxy_new(1, listener, &known);
+    proxy = proxy_start(1, listener, &known);
     link_ = known = proxy_link(proxy, "L", port);
     open_pair();
     link_trigger(link_, &(struct trigger){.k = 1, .action = TRIGGER_HOLD_REQUEST});
@@ -319,7 +319,7 @@ START_TEST(test_listener)
     shut(&listening);
     open_client();
     hear_reset(client);
-    proxy_free(proxy);
+    proxy_stop(proxy);
     ck_assert_str_eq(told, "L connected 1, L trigger 1, L reset 1, L connected 2, L refused 2, "
                            "L closed 2, ");
     shut(&client);
@@ -354,7 +354,7 @@ START_TEST(test_no_descriptor_left)
         for (int side = 0; side < 2; side++)
             shut(&pairs[i][side]);
     client = server = -1;
-    proxy_free(proxy);
+    proxy_stop(proxy);
     proxy = NULL;
     shut(&listening);
     ck_assert_int_eq(count_descriptors(), before);
@@ -437,7 +437,7 @@ START_TEST(test_real_server)
     pid_t pid = start_server(port);
     redisContext *redis;
 
-    proxy = proxy_new(1, NULL, NULL);
+    proxy = proxy_start(1, NULL, NULL);
     link_ = proxy_link(proxy, "real", port);
     redis = connect_redis();
     echo_many(redis, MANY);
@@ -458,7 +458,7 @@ START_TEST(test_real_server)
     ck_assert_int_eq(waitpid(pid, NULL, 0), pid);
     ck_assert_ptr_null(redisCommand(redis, "GET x"));
     redisFree(redis);
-    proxy_free(proxy);
+    proxy_stop(proxy);
 }
 END_TEST
 

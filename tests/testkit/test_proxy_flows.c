@@ -1,17 +1,17 @@
 /* Lasting faults of what passes through a link: held, lost, delayed, in slices, slowly. */
 #include "proxy_driver.h"
 
-static void swallow(enum way way)
+static void swallow(enum direction way)
 {
-    link_flow(link_, way, FLOW_SWALLOW);
+    link_flow(link_, way, FLOW_DROP);
 }
 
-static void hold(enum way way)
+static void hold(enum direction way)
 {
     link_flow(link_, way, FLOW_HOLD);
 }
 
-static uint64_t held(enum way way)
+static uint64_t held(enum direction way)
 {
     return link_count(link_).held[way];
 }
@@ -20,7 +20,7 @@ static uint64_t held(enum way way)
 
 START_TEST(test_hold)
 {
-    enum way way = _i % 2 == 0 ? REQUESTS : REPLIES;
+    enum direction way = _i % 2 == 0 ? REQUESTS : REPLIES;
     int from = way == REQUESTS ? client : server, to = way == REQUESTS ? server : client;
 
     hold(way);
@@ -106,7 +106,7 @@ END_TEST
 
 START_TEST(test_swallow)
 {
-    enum way way = _i % 2 == 0 ? REQUESTS : REPLIES;
+    enum direction way = _i % 2 == 0 ? REQUESTS : REPLIES;
     int from = way == REQUESTS ? client : server, to = way == REQUESTS ? server : client;
     int idle_client = client, idle_server = server;
 
@@ -115,7 +115,7 @@ START_TEST(test_swallow)
     to = way == REQUESTS ? server : client;
     swallow(way);
     say(from, PING);
-    AWAIT(link_count(link_).swallowed[way] == strlen(PING));
+    AWAIT(link_count(link_).dropped[way] == strlen(PING));
     hear_nothing(to);
     say(to, "+OK\r\n");
     hear(from, "+OK\r\n");
@@ -161,10 +161,10 @@ START_TEST(test_swallow_what_is_held)
     say(client, PING);
     AWAIT(held(REQUESTS) == strlen(PING));
     swallow(REQUESTS);
-    ck_assert_uint_eq(link_count(link_).swallowed[REQUESTS], strlen(PING));
+    ck_assert_uint_eq(link_count(link_).dropped[REQUESTS], strlen(PING));
     hold(REQUESTS);
     say(client, PING); /* what follows lost bytes is lost */
-    AWAIT(link_count(link_).swallowed[REQUESTS] == 2 * strlen(PING));
+    AWAIT(link_count(link_).dropped[REQUESTS] == 2 * strlen(PING));
     hear_nothing(server);
     link_heal(link_);
     hear_reset(client);
@@ -183,7 +183,7 @@ START_TEST(test_swallow_end_that_is_held)
     say(client, PING); /* came later, so that end has been dealt with */
     hear(server, PING);
     swallow(REPLIES);
-    ck_assert_uint_eq(link_count(link_).swallowed[REPLIES], 5);
+    ck_assert_uint_eq(link_count(link_).dropped[REPLIES], 5);
     hear_nothing(first);
     link_heal(link_);
     hear_reset(first);
@@ -199,7 +199,7 @@ START_TEST(test_delay)
 
     link_delay(link_, REQUESTS, (struct delay){.base_ns = 20 * MS});
     link_delay(link_, REPLIES,
-               (struct delay){.law = LAW_UNIFORM, .base_ns = 20 * MS, .spread_ns = MS});
+               (struct delay){.distribution = DELAY_UNIFORM, .base_ns = 20 * MS, .spread_ns = MS});
     pass_both_ways();
     ck_assert_int_ge(now_ns() - before, 39 * MS);
     ck_assert_uint_eq(link_count(link_).delayed[REQUESTS], strlen(PING));
@@ -218,7 +218,7 @@ START_TEST(test_delay_keeps_order)
     for (int i = 0; i < 300; i++)
         text[i] = (char)('a' + i % 26);
     text[300] = '\0';
-    link_delay(link_, REPLIES, (struct delay){LAW_PARETO, 0, MS / 4});
+    link_delay(link_, REPLIES, (struct delay){DELAY_PARETO, 0, MS / 4});
     spell(server, text);
     shut(&server);
     hear(client, text);

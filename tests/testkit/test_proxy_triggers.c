@@ -62,7 +62,7 @@ START_TEST(test_drop_request)
     send_in(client, times(SET_A, COMMANDS), CHUNKING);
     hear(server, times(SET_A, K - 1));
     ck_assert(fired());
-    AWAIT(link_count(link_).swallowed[REQUESTS] == lost);
+    AWAIT(link_count(link_).dropped[REQUESTS] == lost);
     hear_nothing(server);
     ck_assert_uint_eq(link_commands(link_, "SET"), COMMANDS);
     say(server, OK); /* the other way it is as before */
@@ -120,7 +120,7 @@ START_TEST(test_drop_reply)
     run_pipeline(CHUNKING);
     hear(client, times(OK, K - 1));
     ck_assert(fired());
-    AWAIT(link_count(link_).swallowed[REPLIES] == 5 * (size_t)(COMMANDS - K + 1));
+    AWAIT(link_count(link_).dropped[REPLIES] == 5 * (size_t)(COMMANDS - K + 1));
     hear_nothing(client);
     say(client, PING); /* requests still arrive */
     hear(server, PING);
@@ -202,7 +202,7 @@ START_TEST(test_key)
     ck_assert(fired());
     hear(server, SET_A "*2\r\n$3\r\nGET\r\n$1\r\nb\r\n");
     hear_nothing(server);
-    ck_assert_uint_eq(link_count(link_).swallowed[REQUESTS], strlen(SET_B));
+    ck_assert_uint_eq(link_count(link_).dropped[REQUESTS], strlen(SET_B));
     ck_assert_uint_eq(link_commands(link_, "SET"), 2);
     ck_assert_uint_eq(link_commands(link_, "GET"), 1);
     ck_assert_uint_eq(link_commands(link_, "DEL"), 0);
@@ -299,7 +299,7 @@ START_TEST(test_one_after_another)
     hear_nothing(client);
     link_release(link_);
     hear(client, OK);
-    ck_assert_uint_eq(link_count(link_).swallowed[REPLIES], 5);
+    ck_assert_uint_eq(link_count(link_).dropped[REPLIES], 5);
 }
 END_TEST
 

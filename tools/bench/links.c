@@ -44,8 +44,8 @@ struct links {
 
 static void obey(struct link *link, const struct order *order)
 {
-    struct delay late = {.law = LAW_CONSTANT, .base_ns = order->ns};
-    struct delay half = {.law = LAW_CONSTANT, .base_ns = order->ns / 2};
+    struct delay late = {.distribution = DELAY_CONSTANT, .base_ns = order->ns};
+    struct delay half = {.distribution = DELAY_CONSTANT, .base_ns = order->ns / 2};
 
     switch (order->state) {
     case LINKS_WELL:
@@ -56,8 +56,8 @@ static void obey(struct link *link, const struct order *order)
         link_delay(link, REPLIES, half);
         break;
     case LINKS_SILENT:
-        link_flow(link, REQUESTS, FLOW_SWALLOW);
-        link_flow(link, REPLIES, FLOW_SWALLOW);
+        link_flow(link, REQUESTS, FLOW_DROP);
+        link_flow(link, REPLIES, FLOW_DROP);
         break;
     case LINKS_REFUSE:
         link_refuse(link, true);
@@ -75,7 +75,7 @@ static struct greeting make_links(const struct links *links, struct proxy **prox
     struct greeting greeting = {.error = 0};
     char name[16];
 
-    *proxy = proxy_new(1, NULL, NULL);
+    *proxy = proxy_start(1, NULL, NULL);
     if (*proxy == NULL)
         greeting.error = errno;
     for (unsigned i = 0; i < links->n && greeting.error == 0; i++) {
@@ -115,7 +115,7 @@ static void serve(const struct links *links, int fd, pid_t parent)
         if (send(fd, &done, sizeof done, MSG_NOSIGNAL) < 0)
             break;
     }
-    proxy_free(proxy);
+    proxy_stop(proxy);
     _exit(0);
 }
 

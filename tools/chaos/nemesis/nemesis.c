@@ -383,7 +383,7 @@ void run_failover(struct run *run)
 static const char *const toxics[] = {"delay",     "hold",  "swallow", "refuse",     "silent",
                                      "half-open", "slice", "trickle", "reset-storm"};
 
-static void infect(struct link *link, const struct toxic *toxic, enum way way)
+static void infect(struct link *link, const struct toxic *toxic, enum direction way)
 {
     switch (toxic->kind) {
     case TOXIC_DELAY:
@@ -393,7 +393,7 @@ static void infect(struct link *link, const struct toxic *toxic, enum way way)
         link_flow(link, way, FLOW_HOLD);
         break;
     case TOXIC_SWALLOW:
-        link_flow(link, way, FLOW_SWALLOW);
+        link_flow(link, way, FLOW_DROP);
         break;
     case TOXIC_SLICE:
         link_slice(link, way, (unsigned)toxic->amount, 0);
@@ -417,7 +417,7 @@ static void infect_link(struct link *link, const struct toxic *toxic)
         if (toxic->kind == TOXIC_REFUSE)
             link_refuse(link, true);
         else
-            link_silent(link, true);
+            link_blackhole(link, true);
         link_reset(link);
     } else if (toxic->kind == TOXIC_HALF_OPEN) {
         link_half_open(link);
@@ -443,7 +443,7 @@ static uint64_t evidence(struct link *link, enum toxic_kind kind)
         return count.held[REQUESTS] + count.held[REPLIES];
     case TOXIC_SWALLOW:
     case TOXIC_HALF_OPEN:
-        return count.swallowed[REQUESTS] + count.swallowed[REPLIES];
+        return count.dropped[REQUESTS] + count.dropped[REPLIES];
     case TOXIC_SILENT:
         return count.accepted + count.resets;
     case TOXIC_REFUSE:

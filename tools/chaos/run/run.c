@@ -303,7 +303,7 @@ static bool open_all(struct run *run, const char *history_path, char *text, size
     if (!run->conditions.no_guard && !mark(run, text, text_size))
         return false;
     history_listen(run->history, heard, run);
-    run->proxy = proxy_new(run->stage->seed, heard_link, run);
+    run->proxy = proxy_start(run->stage->seed, heard_link, run);
     if (run->proxy != NULL)
         run->workers = workers_new(run->history);
     if (run->workers == NULL)
@@ -370,7 +370,7 @@ int run_free(struct run *run)
         history_append(run->history,
                        json_pack("{s:s, s:b}", "type", "end", "interrupted", interrupted));
     }
-    proxy_free(run->proxy);
+    proxy_stop(run->proxy);
     if (run->history != NULL)
         error = history_close(run->history);
     json_decref(run->answer);

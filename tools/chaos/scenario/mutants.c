@@ -255,7 +255,7 @@ void play_release_unseen_control(struct run *run)
 void play_start_late_control(struct run *run)
 {
     static const struct toxic slow = {
-        .kind = TOXIC_DELAY, .ways = ONLY_REPLIES, .delay = {LAW_CONSTANT, 300 * NS_PER_MS, 0}};
+        .kind = TOXIC_DELAY, .ways = ONLY_REPLIES, .delay = {DELAY_CONSTANT, 300 * NS_PER_MS, 0}};
     struct worker *a, *b;
     int64_t a_lock, b_lock;
 

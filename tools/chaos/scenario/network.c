@@ -134,9 +134,9 @@ void play_ring(struct run *run)
 void play_delay(struct run *run)
 {
     static const struct toxic some = {.kind = TOXIC_DELAY,
-                                      .delay = {LAW_UNIFORM, 15 * NS_PER_MS, 15 * NS_PER_MS}};
+                                      .delay = {DELAY_UNIFORM, 15 * NS_PER_MS, 15 * NS_PER_MS}};
     static const struct toxic slow = {.kind = TOXIC_DELAY,
-                                      .delay = {LAW_CONSTANT, 75 * NS_PER_MS, 0}};
+                                      .delay = {DELAY_CONSTANT, 75 * NS_PER_MS, 0}};
 
     run_phase(run, "before");
     run_crowd(run, "P", 8, 4);
@@ -164,7 +164,7 @@ void play_slow_majority(struct run *run)
 {
     struct toxic slow = {.kind = TOXIC_DELAY,
                          .ways = ONLY_REPLIES,
-                         .delay = {LAW_CONSTANT, run_ttl(run) * 12 / 10 * NS_PER_MS, 0}};
+                         .delay = {DELAY_CONSTANT, run_ttl(run) * 12 / 10 * NS_PER_MS, 0}};
     unsigned three = NODE(3) | NODE(4) | NODE(5);
     const char *rc = "";
     struct worker *a;

@@ -100,9 +100,9 @@ static void one_fault(struct run *run, struct out *out, struct worker **victims)
         {.kind = TOXIC_REFUSE},
         {.kind = TOXIC_SILENT},
         {.kind = TOXIC_HALF_OPEN},
-        {.kind = TOXIC_DELAY, .delay = {LAW_PARETO, 20 * NS_PER_MS, 40 * NS_PER_MS}}};
+        {.kind = TOXIC_DELAY, .delay = {DELAY_PARETO, 20 * NS_PER_MS, 40 * NS_PER_MS}}};
     static const struct toxic mild[] = {
-        {.kind = TOXIC_DELAY, .delay = {LAW_EXPONENTIAL, 0, 5 * NS_PER_MS}},
+        {.kind = TOXIC_DELAY, .delay = {DELAY_EXPONENTIAL, 0, 5 * NS_PER_MS}},
         {.kind = TOXIC_SLICE, .amount = 3},
         {.kind = TOXIC_RESETS, .amount = 0.01}};
     struct rng *stream = run_stream(run);

@@ -33,7 +33,7 @@ static void bury(struct session *session, const char *what)
     session->dead = true;
     session->next_at = PROXY_NEVER;
     session->link->count.open--;
-    for (enum way way = REQUESTS; way <= REPLIES; way++)
+    for (enum direction way = REQUESTS; way <= REPLIES; way++)
         (void)byte_queue_cut(&session->lanes[way].queue, session->lanes[way].queue.out);
     proxy_note_locked(session->link, what, session->number);
     proxy_changed_locked(session->link->proxy);
@@ -41,7 +41,7 @@ static void bury(struct session *session, const char *what)
 
 static void drop_both(struct session *session, const char *what)
 {
-    for (enum way from = REQUESTS; from <= REPLIES; from++)
+    for (enum direction from = REQUESTS; from <= REPLIES; from++)
         watch_close_locked(session->link->proxy, &session->ends[from].watch, true);
     bury(session, what);
 }
@@ -55,7 +55,7 @@ void session_reset_locked(struct session *session)
 }
 
 /* Its peer hears of it in the ordinary way, and nothing more is written or read there. */
-void session_close_end_locked(struct session *session, enum way from)
+void session_close_end_locked(struct session *session, enum direction from)
 {
     struct lane *towards = &session->lanes[1 - from];
 
@@ -74,7 +74,7 @@ bool session_torn_locked(const struct session *session)
 }
 
 /* The peer has reset it. */
-static void end_gone(struct session *session, enum way from)
+static void end_gone(struct session *session, enum direction from)
 {
     session_close_end_locked(session, from);
     lane_end_locked(session, from, ENDING_RESET);
@@ -89,7 +89,7 @@ static void later(struct session *session, int64_t at)
 }
 
 /* How many bytes, beginning with *data, may leave now, in one piece. */
-static size_t sendable(struct session *session, enum way way, int64_t now, const char **data)
+static size_t sendable(struct session *session, enum direction way, int64_t now, const char **data)
 {
     struct lane *lane = &session->lanes[way];
     struct link *link = session->link;
@@ -114,7 +114,7 @@ static size_t sendable(struct session *session, enum way way, int64_t now, const
     return n;
 }
 
-static void sent(struct session *session, enum way way, int64_t now, size_t n)
+static void sent(struct session *session, enum direction way, int64_t now, size_t n)
 {
     struct lane *lane = &session->lanes[way];
     struct link *link = session->link;
@@ -130,7 +130,7 @@ static void sent(struct session *session, enum way way, int64_t now, size_t n)
 }
 
 /* False: the destination is gone. */
-static bool send_due(struct session *session, enum way way, int64_t now)
+static bool send_due(struct session *session, enum direction way, int64_t now)
 {
     struct lane *lane = &session->lanes[way];
     int fd = session->ends[1 - way].watch.fd;
@@ -153,7 +153,7 @@ static bool send_due(struct session *session, enum way way, int64_t now)
 }
 
 /* All that was written has been sent, or that has taken too long. */
-static bool drained(struct session *session, enum way way, int64_t now)
+static bool drained(struct session *session, enum direction way, int64_t now)
 {
     int left = 0;
 
@@ -166,7 +166,7 @@ static bool drained(struct session *session, enum way way, int64_t now)
 }
 
 /* What comes behind a FIN of our own may be lost: the FIN isn't. */
-static bool ending_is_next(const struct session *session, enum way way)
+static bool ending_is_next(const struct session *session, enum direction way)
 {
     const struct lane *lane = &session->lanes[way];
 
@@ -176,7 +176,7 @@ static bool ending_is_next(const struct session *session, enum way way)
            lane->cut == PROXY_NOWHERE && !lane_held_locked(session, way);
 }
 
-static void pass_ending(struct session *session, enum way way, int64_t now)
+static void pass_ending(struct session *session, enum direction way, int64_t now)
 {
     struct lane *lane = &session->lanes[way];
     struct end *to = &session->ends[1 - way];
@@ -191,7 +191,7 @@ static void pass_ending(struct session *session, enum way way, int64_t now)
     }
 }
 
-static void pump_lane(struct session *session, enum way way)
+static void pump_lane(struct session *session, enum direction way)
 {
     struct lane *lane = &session->lanes[way];
     int64_t now = proxy_now();
@@ -219,7 +219,7 @@ static void close_done(struct session *session)
 {
     bool open = false;
 
-    for (enum way from = REQUESTS; from <= REPLIES; from++) {
+    for (enum direction from = REQUESTS; from <= REPLIES; from++) {
         struct end *end = &session->ends[from];
         if (end->watch.fd < 0)
             continue;
@@ -232,7 +232,7 @@ static void close_done(struct session *session)
         bury(session, "closed");
 }
 
-static uint32_t wanted(const struct session *session, enum way from)
+static uint32_t wanted(const struct session *session, enum direction from)
 {
     uint32_t events = 0;
 
@@ -250,13 +250,13 @@ void session_pump_locked(struct session *session)
     if (session->dead)
         return;
     session->next_at = PROXY_NEVER;
-    for (enum way way = REQUESTS; way <= REPLIES && !session->dead; way++)
+    for (enum direction way = REQUESTS; way <= REPLIES && !session->dead; way++)
         pump_lane(session, way);
     if (!session->dead)
         close_done(session);
     if (session->dead)
         return;
-    for (enum way from = REQUESTS; from <= REPLIES; from++)
+    for (enum direction from = REQUESTS; from <= REPLIES; from++)
         if (session->ends[from].watch.fd >= 0)
             watch_want_locked(session->link->proxy, &session->ends[from].watch,
                               wanted(session, from));
@@ -265,7 +265,7 @@ void session_pump_locked(struct session *session)
 /* ---- reading ------------------------------------------------------------------- */
 
 /* One block; false: there is nothing more for now, or for ever. */
-static bool read_block(struct session *session, enum way from)
+static bool read_block(struct session *session, enum direction from)
 {
     static _Thread_local char block[BLOCK];
     ssize_t n = recv(session->ends[from].watch.fd, block, sizeof block, MSG_DONTWAIT);
@@ -301,7 +301,7 @@ static void connected(struct session *session)
 }
 
 /* Sends and receives everything that was left of a connection in trouble. */
-static void end_in_trouble(struct session *session, enum way from)
+static void end_in_trouble(struct session *session, enum direction from)
 {
     while (!session->ends[from].read_ended && read_block(session, from))
         ;
@@ -309,7 +309,7 @@ static void end_in_trouble(struct session *session, enum way from)
         end_gone(session, from);
 }
 
-void session_event_locked(struct session *session, enum way from, uint32_t events)
+void session_event_locked(struct session *session, enum direction from, uint32_t events)
 {
     if (session->dead || session->ends[from].watch.fd < 0)
         return;
@@ -354,7 +354,7 @@ static struct session *new_session(struct link *link, int client)
     session->number = link->count.accepted;
     session->next_at = PROXY_NEVER;
     session->mute = link->silent ? MUTE_SILENT : NOT_MUTE;
-    for (enum way from = REQUESTS; from <= REPLIES; from++) {
+    for (enum direction from = REQUESTS; from <= REPLIES; from++) {
         session->lanes[from].stop = session->lanes[from].cut = PROXY_NOWHERE;
         session->lanes[from].stop_until = PROXY_NEVER;
         session->ends[from].watch = (struct watch){.fd = -1, .owner = session};

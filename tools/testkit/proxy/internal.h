@@ -62,7 +62,7 @@ struct lane {
     bool ending_passed;
     bool closed;       /* half closed by us: what comes now is lost */
     bool lost;         /* something was: so is all that follows, as without a retransmission */
-    bool by_flow;      /* it was FLOW_SWALLOW that lost it */
+    bool by_flow;      /* it was FLOW_DROP that lost it */
     bool blocked;      /* the socket takes no more just now */
     int64_t next_send; /* slices, bandwidth */
 };
@@ -83,7 +83,7 @@ struct effect {
 
 enum mute {
     NOT_MUTE,
-    MUTE_SILENT,   /* link_silent(): never had a server */
+    MUTE_SILENT,   /* link_blackhole(): never had a server */
     MUTE_HALF_OPEN /* link_half_open(): has none any more */
 };
 
@@ -170,23 +170,23 @@ void link_free(struct link *link); /* when no thread is left */
 /* ---- proxy_session.c -------------------------------------------------------- */
 
 void session_begin_locked(struct link *link, int client);
-void session_event_locked(struct session *session, enum way from, uint32_t events);
+void session_event_locked(struct session *session, enum direction from, uint32_t events);
 /* Passes on what may leave now, and finds out when the next may. */
 void session_pump_locked(struct session *session);
 void session_reset_locked(struct session *session); /* an injected one: both sides, at once */
-void session_close_end_locked(struct session *session, enum way from);
+void session_close_end_locked(struct session *session, enum direction from);
 bool session_torn_locked(const struct session *session);
 
 /* ---- proxy_lane.c ----------------------------------------------------------- */
 
 /* Bytes that were read, and how that came to an end. */
-void lane_take_locked(struct session *session, enum way way, const char *data, size_t n);
-void lane_end_locked(struct session *session, enum way way, enum ending ending);
+void lane_take_locked(struct session *session, enum direction way, const char *data, size_t n);
+void lane_end_locked(struct session *session, enum direction way, enum ending ending);
 /* The first byte that may not leave for now, whatever its time. */
-uint64_t lane_limit_locked(const struct session *session, enum way way);
-bool lane_held_locked(const struct session *session, enum way way);
-void lane_count_held_locked(struct session *session, enum way way);
-void lane_lose_locked(struct session *session, enum way way, uint64_t position);
+uint64_t lane_limit_locked(const struct session *session, enum direction way);
+bool lane_held_locked(const struct session *session, enum direction way);
+void lane_count_held_locked(struct session *session, enum direction way);
+void lane_lose_locked(struct session *session, enum direction way, uint64_t position);
 
 /* ---- proxy_trigger.c -------------------------------------------------------- */
 

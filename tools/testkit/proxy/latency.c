@@ -6,20 +6,20 @@
 #define DELAY_MAX_NS 60e9
 #define PARETO_SHAPE 1.5
 
-static double draw(struct rng *stream, enum law law, double base, double spread)
+static double draw(struct rng *stream, enum distribution law, double base, double spread)
 {
     double u = 1 - rng_unit(stream); /* 0 < u <= 1 */
 
     switch (law) {
-    case LAW_CONSTANT:
+    case DELAY_CONSTANT:
         return base;
-    case LAW_UNIFORM:
+    case DELAY_UNIFORM:
         return base + spread * (2 * u - 1);
-    case LAW_NORMAL:
+    case DELAY_NORMAL:
         return base + spread * sqrt(-2 * log(u)) * cos(2 * acos(-1) * rng_unit(stream));
-    case LAW_EXPONENTIAL:
+    case DELAY_EXPONENTIAL:
         return base - spread * log(u);
-    case LAW_PARETO:
+    case DELAY_PARETO:
         return base + spread * pow(u, -1 / PARETO_SHAPE);
     }
     return base;
@@ -31,7 +31,7 @@ int64_t delay_draw(struct rng *stream, struct delay delay)
 
     if (delay.base_ns == 0 && delay.spread_ns == 0)
         return 0;
-    ns = draw(stream, delay.law, (double)delay.base_ns, (double)delay.spread_ns);
+    ns = draw(stream, delay.distribution, (double)delay.base_ns, (double)delay.spread_ns);
     if (!(ns > 0))
         return 0;
     return (int64_t)(ns < DELAY_MAX_NS ? ns : DELAY_MAX_NS);

@@ -166,7 +166,7 @@ static void pump_all(struct link *link)
         session_pump_locked(s);
 }
 
-void link_delay(struct link *link, enum way way, struct delay delay)
+void link_delay(struct link *link, enum direction way, struct delay delay)
 {
     proxy_enter(link->proxy);
     link->delay[way] = delay;
@@ -174,11 +174,11 @@ void link_delay(struct link *link, enum way way, struct delay delay)
 }
 
 /* What has changed for a session when its way has a new flow. */
-static void reflow(struct session *session, enum way way, enum flow flow)
+static void reflow(struct session *session, enum direction way, enum flow flow)
 {
     struct lane *lane = &session->lanes[way];
 
-    if (flow == FLOW_SWALLOW && !lane->lost &&
+    if (flow == FLOW_DROP && !lane->lost &&
         (lane->queue.first != NULL || (lane->ending != ENDING_NONE && !lane->ending_passed))) {
         lane->by_flow = true;
         lane_lose_locked(session, way, lane->queue.out);
@@ -191,7 +191,7 @@ static void reflow(struct session *session, enum way way, enum flow flow)
     }
 }
 
-void link_flow(struct link *link, enum way way, enum flow flow)
+void link_flow(struct link *link, enum direction way, enum flow flow)
 {
     proxy_enter(link->proxy);
     link_accept_locked(link);
@@ -203,7 +203,7 @@ void link_flow(struct link *link, enum way way, enum flow flow)
     proxy_leave(link->proxy);
 }
 
-void link_slice(struct link *link, enum way way, unsigned most, int64_t gap_ns)
+void link_slice(struct link *link, enum direction way, unsigned most, int64_t gap_ns)
 {
     proxy_enter(link->proxy);
     link->slice[way] = most;
@@ -211,7 +211,7 @@ void link_slice(struct link *link, enum way way, unsigned most, int64_t gap_ns)
     proxy_leave(link->proxy);
 }
 
-void link_bandwidth(struct link *link, enum way way, int64_t bytes_per_s)
+void link_bandwidth(struct link *link, enum direction way, int64_t bytes_per_s)
 {
     proxy_enter(link->proxy);
     link->bandwidth[way] = bytes_per_s;
@@ -241,7 +241,7 @@ static void silent_locked(struct link *link, bool silent)
             session_reset_locked(s);
 }
 
-void link_silent(struct link *link, bool silent)
+void link_blackhole(struct link *link, bool silent)
 {
     proxy_enter(link->proxy);
     silent_locked(link, silent);
@@ -250,7 +250,7 @@ void link_silent(struct link *link, bool silent)
 
 static void let_go(struct session *session)
 {
-    for (enum way way = REQUESTS; way <= REPLIES; way++) {
+    for (enum direction way = REQUESTS; way <= REPLIES; way++) {
         struct lane *lane = &session->lanes[way];
         lane->stop = lane->cut = PROXY_NOWHERE;
         lane->stop_until = PROXY_NEVER;
@@ -266,7 +266,7 @@ void link_heal(struct link *link)
     proxy_enter(link->proxy);
     silent_locked(link, false);
     refuse_locked(link, false);
-    for (enum way way = REQUESTS; way <= REPLIES; way++) {
+    for (enum direction way = REQUESTS; way <= REPLIES; way++) {
         link->delay[way] = (struct delay){0};
         link->flow[way] = FLOW_PASS;
         link->slice[way] = 0;
@@ -318,7 +318,7 @@ void link_half_open(struct link *link)
     proxy_leave(link->proxy);
 }
 
-void link_half_close(struct link *link, enum way way)
+void link_half_close(struct link *link, enum direction way)
 {
     proxy_enter(link->proxy);
     link_accept_locked(link);
@@ -385,7 +385,7 @@ void link_release(struct link *link)
 {
     proxy_enter(link->proxy);
     for (struct session *s = link->sessions; s != NULL; s = s->next) {
-        for (enum way way = REQUESTS; way <= REPLIES; way++) {
+        for (enum direction way = REQUESTS; way <= REPLIES; way++) {
             s->lanes[way].stop = PROXY_NOWHERE;
             s->lanes[way].stop_until = PROXY_NEVER;
         }

@@ -307,7 +307,7 @@ static void free_parts(struct proxy *proxy)
     free(proxy);
 }
 
-struct proxy *proxy_new(uint64_t seed, proxy_listener *listener, void *context)
+struct proxy *proxy_start(uint64_t seed, proxy_listener *listener, void *context)
 {
     struct proxy *proxy = calloc(1, sizeof *proxy);
     int error;
@@ -334,7 +334,7 @@ struct proxy *proxy_new(uint64_t seed, proxy_listener *listener, void *context)
     return NULL;
 }
 
-void proxy_free(struct proxy *proxy)
+void proxy_stop(struct proxy *proxy)
 {
     if (proxy == NULL)
         return;

@@ -16,11 +16,11 @@ struct link;
 
 /* Something worth an account: "connected", "refused", "trigger", "reset" (by a fault), "closed" (by
  * a peer), with the number of the connection on its link, from 1. From the proxy's thread, and
- * never while a lock is held: it may call everything but proxy_free(). */
+ * never while a lock is held: it may call everything but proxy_stop(). */
 typedef void proxy_listener(void *context, const char *link, const char *what, int64_t n);
 
-struct proxy *proxy_new(uint64_t seed, proxy_listener *listener, void *context); /* NULL: errno */
-void proxy_free(struct proxy *proxy);
+struct proxy *proxy_start(uint64_t seed, proxy_listener *listener, void *context); /* NULL: errno */
+void proxy_stop(struct proxy *proxy);
 
 /* Listens on a free port of 127.0.0.1 and passes on to 127.0.0.1:target. `name` is copied.
  * NULL: errno. Links live as long as the proxy. */
@@ -28,40 +28,40 @@ struct link *proxy_link(struct proxy *proxy, const char *name, int target);
 int link_port(const struct link *link);
 const char *link_name(const struct link *link);
 
-enum way {
+enum direction {
     REQUESTS, /* client to server */
     REPLIES   /* server to client */
 };
 
 /* ---- lasting faults: until changed, or link_heal() ----------------------- */
 
-enum law {
-    LAW_CONSTANT,    /* base */
-    LAW_UNIFORM,     /* base - spread .. base + spread */
-    LAW_NORMAL,      /* mean base, deviation spread */
-    LAW_EXPONENTIAL, /* base + exponential of mean spread */
-    LAW_PARETO       /* base + Pareto of scale spread, shape 1.5 */
+enum distribution {
+    DELAY_CONSTANT,    /* base */
+    DELAY_UNIFORM,     /* base - spread .. base + spread */
+    DELAY_NORMAL,      /* mean base, deviation spread */
+    DELAY_EXPONENTIAL, /* base + exponential of mean spread */
+    DELAY_PARETO       /* base + Pareto of scale spread, shape 1.5 */
 };
 struct delay {
-    enum law law;
+    enum distribution distribution;
     int64_t base_ns, spread_ns; /* what comes out is cut to 0 .. 60 s; both 0: none */
 };
-void link_delay(struct link *link, enum way way, struct delay delay);
+void link_delay(struct link *link, enum direction way, struct delay delay);
 
 enum flow {
     FLOW_PASS,
     FLOW_HOLD,   /* kept, and passed on in order afterwards: a partition that TCP outlives */
-    FLOW_SWALLOW /* lost, also what was held or delayed, and the end of a connection. One that lost
+    FLOW_DROP /* lost, also what was held or delayed, and the end of a connection. One that lost
                     anything stays silent, and is reset when the link is healed or passes again */
 };
-void link_flow(struct link *link, enum way way, enum flow flow);
+void link_flow(struct link *link, enum direction way, enum flow flow);
 
-void link_slice(struct link *link, enum way way, unsigned most, int64_t gap_ns); /* 0: whole */
-void link_bandwidth(struct link *link, enum way way, int64_t bytes_per_s);       /* 0: no limit */
+void link_slice(struct link *link, enum direction way, unsigned most, int64_t gap_ns); /* 0: whole */
+void link_bandwidth(struct link *link, enum direction way, int64_t bytes_per_s);       /* 0: no limit */
 /* Of a reset, for each command: half of them before it is passed on, half instead of its reply. */
 void link_reset_chance(struct link *link, double chance);
 void link_refuse(struct link *link, bool refuse); /* new connections: nobody listens */
-void link_silent(struct link *link, bool silent); /* new ones: accepted, then silence */
+void link_blackhole(struct link *link, bool silent); /* new ones: accepted, then silence */
 
 /* Everything above off, held and delayed bytes delivered, connections that lost bytes or were half
  * open reset, triggers forgotten. */
@@ -72,7 +72,7 @@ void link_heal(struct link *link);
 void link_reset(struct link *link); /* RST to both sides of all connections */
 void link_half_open(
     struct link *link); /* the server's side is closed, the client's stays, silent */
-void link_half_close(struct link *link, enum way way); /* FIN that way, the other way goes on */
+void link_half_close(struct link *link, enum direction way); /* FIN that way, the other way goes on */
 void link_target(struct link *link, int port); /* resets all connections; new ones go there */
 
 /* ---- triggers: a fault at an exact command -------------------------------- */
@@ -105,7 +105,7 @@ void link_release(struct link *link);
 struct link_count {
     uint64_t accepted, refused, resets, commands;
     uint64_t open;                                        /* now */
-    uint64_t bytes[2], swallowed[2], held[2], delayed[2]; /* bytes, by way, so far */
+    uint64_t bytes[2], dropped[2], held[2], delayed[2]; /* bytes, by way, so far */
     uint64_t triggered;
 };
 struct link_count link_count(struct link *link);

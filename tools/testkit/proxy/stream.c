@@ -6,12 +6,12 @@
 
 #include "testkit/proxy/latency.h"
 
-bool lane_held_locked(const struct session *session, enum way way)
+bool lane_held_locked(const struct session *session, enum direction way)
 {
     return session->link->flow[way] == FLOW_HOLD || session->lanes[way].stop != PROXY_NOWHERE;
 }
 
-uint64_t lane_limit_locked(const struct session *session, enum way way)
+uint64_t lane_limit_locked(const struct session *session, enum direction way)
 {
     const struct lane *lane = &session->lanes[way];
     uint64_t limit = lane->stop < lane->cut ? lane->stop : lane->cut;
@@ -24,7 +24,7 @@ uint64_t lane_limit_locked(const struct session *session, enum way way)
     return limit;
 }
 
-void lane_count_held_locked(struct session *session, enum way way)
+void lane_count_held_locked(struct session *session, enum direction way)
 {
     struct lane *lane = &session->lanes[way];
     uint64_t from = lane->queue.out;
@@ -40,21 +40,21 @@ void lane_count_held_locked(struct session *session, enum way way)
 }
 
 /* All from this position on is lost, and all that will come. */
-void lane_lose_locked(struct session *session, enum way way, uint64_t position)
+void lane_lose_locked(struct session *session, enum direction way, uint64_t position)
 {
     struct lane *lane = &session->lanes[way];
 
     if (!lane->lost)
-        session->link->count.swallowed[way] += byte_queue_cut(&lane->queue, position);
+        session->link->count.dropped[way] += byte_queue_cut(&lane->queue, position);
     lane->lost = true;
 }
 
 /* Nothing that comes now arrives; true: remembered as such. */
-static bool loses(struct session *session, enum way way)
+static bool loses(struct session *session, enum direction way)
 {
     struct lane *lane = &session->lanes[way];
 
-    if (session->link->flow[way] == FLOW_SWALLOW && !lane->lost)
+    if (session->link->flow[way] == FLOW_DROP && !lane->lost)
         lane->lost = lane->by_flow = true;
     return lane->lost;
 }
@@ -87,7 +87,7 @@ static void scan_replies(struct session *session, const char *data, size_t n)
     }
 }
 
-static int64_t draw_due(struct session *session, enum way way, size_t n)
+static int64_t draw_due(struct session *session, enum direction way, size_t n)
 {
     struct link *link = session->link;
     int64_t drawn = delay_draw(&link->delays[way], link->delay[way]);
@@ -97,14 +97,14 @@ static int64_t draw_due(struct session *session, enum way way, size_t n)
     return proxy_now() + drawn;
 }
 
-void lane_take_locked(struct session *session, enum way way, const char *data, size_t n)
+void lane_take_locked(struct session *session, enum direction way, const char *data, size_t n)
 {
     struct link *link = session->link;
     struct lane *lane = &session->lanes[way];
 
     link->count.bytes[way] += n;
     if (session->mute != NOT_MUTE) {
-        link->count.swallowed[way] += n;
+        link->count.dropped[way] += n;
         return;
     }
     if (session->ends[1 - way].watch.fd < 0)
@@ -112,7 +112,7 @@ void lane_take_locked(struct session *session, enum way way, const char *data, s
     if (lane->closed)
         lane->lost = true;
     if (loses(session, way)) {
-        link->count.swallowed[way] += n;
+        link->count.dropped[way] += n;
     } else if (!byte_queue_put(&lane->queue, data, n, draw_due(session, way, n))) {
         session_reset_locked(session);
         return;
@@ -131,7 +131,7 @@ void lane_take_locked(struct session *session, enum way way, const char *data, s
  * again. Bytes that are only delayed are in the network, ahead of the reset. After a FIN there is
  * no such order to drop anything: the reset only says that nobody reads replies any more.
  */
-void lane_end_locked(struct session *session, enum way way, enum ending ending)
+void lane_end_locked(struct session *session, enum direction way, enum ending ending)
 {
     struct lane *lane = &session->lanes[way];
     uint64_t from = lane->queue.out;

@@ -19,7 +19,7 @@ void trigger_done_locked(struct session *session, uint64_t serial)
     proxy_changed_locked(link->proxy);
 }
 
-static void hold_from(struct session *session, enum way way, uint64_t position, int64_t hold_ns)
+static void hold_from(struct session *session, enum direction way, uint64_t position, int64_t hold_ns)
 {
     struct lane *lane = &session->lanes[way];
     int64_t until = hold_ns > 0 ? proxy_now() + hold_ns : PROXY_NEVER;
