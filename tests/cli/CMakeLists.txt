@@ -1,5 +1,5 @@
 # Shells load this library too, and they have no sanitizer runtime.
-add_library(test_virtual_clock MODULE cli/shim/virtual_clock.c)
+add_library(test_virtual_clock MODULE shim/virtual_clock.c)
 target_compile_options(test_virtual_clock PRIVATE -fno-sanitize=all)
 target_link_options(test_virtual_clock PRIVATE -fno-sanitize=all)
 
@@ -11,7 +11,7 @@ set(cli_with_long_timeouts ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/redlock-$<CONFIG>)
 file(GENERATE OUTPUT ${cli_with_long_timeouts} INPUT ${CMAKE_CURRENT_SOURCE_DIR}/shim/redlock.in)
 foreach(name IN LISTS names)
     set(cli ${cli_with_long_timeouts})
-    if(name MATCHES "^cli_(args|bench|remedies)")
+    if(name MATCHES "^cli_(args|remedies)")
         set(cli $<TARGET_FILE:redlock_cli>)
     endif()
     target_compile_definitions(test_cli_${name} PRIVATE REDLOCK_CLI_PATH="${cli}")
