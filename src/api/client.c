@@ -5,6 +5,7 @@
  */
 #include "api/client.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -101,7 +102,10 @@ static int start_client(redlock_client *client, char *text, size_t text_size)
 
     client->driver.process = redlock__process_state_new();
     if (client->driver.process == NULL) {
-        copy_message(text, text_size, "cannot read random bytes from the operating system");
+        char buffer[REDLOCK__ERRNO_LEN];
+
+        (void)snprintf(text, text_size, "cannot read random bytes from the operating system: %s",
+                       redlock__errno_text(errno, buffer));
         return REDLOCK_ERR_SYSTEM;
     }
     client->driver.engine = create_engine(client);
@@ -109,7 +113,6 @@ static int start_client(redlock_client *client, char *text, size_t text_size)
         copy_message(text, text_size, "out of memory");
         return REDLOCK_ERR_MEMORY;
     }
-    copy_message(text, text_size, "cannot open a file descriptor");
     rc = redlock__io_new(client->settings, client->driver.engine, &client->driver.io, text,
                          text_size);
     if (rc == REDLOCK_ERR_MEMORY)

@@ -50,6 +50,13 @@ static uint32_t send_extend(struct redlock__scheduler *scheduler, struct redlock
                                       nodes, ttl_ms, now_ns);
 }
 
+/* Return true if `command` is sent on a pooled connection and followed by WAIT. */
+static bool uses_wait_connection(const struct redlock__scheduler *scheduler,
+                                 enum redlock__command command)
+{
+    return scheduler->replicas->required != 0 && command != REDLOCK__CMD_RELEASE;
+}
+
 /* Return why a round's command was not sent to `node`. The result may be stored in `text`. The CLI
  * recognizes the prefix "not asked". */
 static const char *unsent_text(const struct redlock__scheduler *scheduler, uint32_t node,
@@ -64,7 +71,7 @@ static const char *unsent_text(const struct redlock__scheduler *scheduler, uint3
                    : scheduler->monitor->eligibility[node].text;
     if (command == REDLOCK__CMD_FENCE_COMMIT)
         return "not asked: the node cannot hold this lock";
-    if (scheduler->replicas->required != 0 && command != REDLOCK__CMD_RELEASE)
+    if (uses_wait_connection(scheduler, command))
         return "not asked: no connection was available for WAIT";
     if (command == REDLOCK__CMD_RELEASE)
         return "not asked: the key was never sent to this node";
@@ -90,9 +97,10 @@ static redlock_vote unsent_vote(const struct redlock__scheduler *scheduler, uint
 }
 
 /* Report every node outside `sent` to the lease as skipped, with a reason, so that its operation
- * does not wait for their replies. This may decide the operation or end the lease. */
+ * does not wait for their replies. `targets` are the nodes that the command was meant for. This may
+ * decide the operation or end the lease. */
 static void report_unsent(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
-                          uint32_t sent, int64_t now_ns)
+                          uint32_t targets, uint32_t sent, int64_t now_ns)
 {
     uint32_t unsent = scheduler->conns->all_nodes & ~sent;
 
@@ -114,6 +122,12 @@ static void report_unsent(struct redlock__scheduler *scheduler, struct redlock__
         vote.text = unsent_text(scheduler, node, vote.command, vote.vote, text);
         if (vote.vote == REDLOCK_VOTE_NONE && (capped >> node & 1) != 0)
             vote.text = "not asked: a delayed extend may still shorten the TTL on this node";
+        /* A connection that stays ready refuses a request only for lack of memory. */
+        if (vote.vote == REDLOCK_VOTE_NONE && (targets >> node & 1) != 0 &&
+            !uses_wait_connection(scheduler, vote.command)) {
+            vote.vote = REDLOCK_VOTE_DOWN;
+            vote.text = "out of memory";
+        }
         redlock__lease_handle_vote(lease, &vote, now_ns);
     }
 }
@@ -197,7 +211,7 @@ static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__
                                              lease->round_no, voters, now_ns)
                : send_set(scheduler, claim, lease->round_no, voters, lease->ttl_ms, now_ns);
     redlock__claim_set_sent(claim, sent, lease->ttl_ms, now_ns);
-    report_unsent(scheduler, lease, sent, now_ns);
+    report_unsent(scheduler, lease, voters, sent, now_ns);
 }
 
 /* Cast a "no key" vote in the extend round for the nodes that restarted and may have restored the
@@ -248,7 +262,7 @@ static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__l
     if (sent != 0)
         redlock__claim_extend_sent(lease->claim, lease->extend_ttl_ms, now_ns);
     report_distrusted(scheduler, lease, now_ns);
-    report_unsent(scheduler, lease, sent | lease->claim->distrusted, now_ns);
+    report_unsent(scheduler, lease, ready, sent | lease->claim->distrusted, now_ns);
 }
 
 /* Open a release round and queue the release on the connected nodes that may have the key. Skipped
@@ -257,19 +271,18 @@ static void begin_release(struct redlock__scheduler *scheduler, struct redlock__
                           int64_t now_ns)
 {
     struct redlock__claim *claim = lease->claim;
-    uint32_t sent;
+    uint32_t nodes, sent;
 
     assert(claim != NULL && claim->lease == lease);
     lease->wants = 0;
     redlock__lease_begin_release(lease, now_ns);
     redlock__lease_table_update_counters(scheduler->leases, lease);
     redlock__claim_table_abandon(scheduler->claims, claim);
-    sent = redlock__claim_table_send_release(scheduler->claims, claim, lease->round_no,
-                                             redlock__claim_due_releases(claim, now_ns) &
-                                                 redlock__conn_set_ready(scheduler->conns),
-                                             now_ns);
+    nodes = redlock__claim_due_releases(claim, now_ns) & redlock__conn_set_ready(scheduler->conns);
+    sent =
+        redlock__claim_table_send_release(scheduler->claims, claim, lease->round_no, nodes, now_ns);
     redlock__claim_table_arm_timer(scheduler->claims, claim, now_ns);
-    report_unsent(scheduler, lease, sent, now_ns);
+    report_unsent(scheduler, lease, nodes, sent, now_ns);
 }
 
 /* Return true if the lease is lost but its lock was exported. Another process may still hold the
@@ -331,7 +344,7 @@ static void send_fencing_commit(struct redlock__scheduler *scheduler, struct red
     sent = redlock__sender_send_fenced(scheduler->sender, lease, REDLOCK__CMD_FENCE_COMMIT,
                                        acquiring ? lease->round_no : 0, nodes, now_ns);
     if (acquiring)
-        report_unsent(scheduler, lease, sent | ~lease->uncommitted, now_ns);
+        report_unsent(scheduler, lease, nodes, sent | ~lease->uncommitted, now_ns);
     lease->uncommitted &= ~sent; /* Each node gets one try. Only a quorum is required. */
 }
 

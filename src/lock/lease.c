@@ -67,6 +67,8 @@ const char *redlock__lease_vote_text(const struct redlock__lease *lease, uint32_
 {
     if (lease->nodes[node].text != NULL)
         return lease->nodes[node].text;
+    if (lease->nodes[node].vote == REDLOCK_VOTE_DOWN)
+        return "out of memory"; /* This vote always has a reason, so copying it must have failed. */
     if (lease->round_no != 0 && lease->nodes[node].vote == REDLOCK_VOTE_NONE)
         return "no reply before the result was decided";
     return "";

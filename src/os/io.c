@@ -266,7 +266,8 @@ static void start_connect(struct redlock__io *io, uint32_t i)
         transport->lookup = redlock__lookup_new(
             transport->endpoint, io->poll_sets[REDLOCK__POLLER_BACKGROUND].notifier.fds[1]);
     if (transport->lookup == NULL) {
-        finish_resolving(io, i, "cannot start a resolver thread");
+        finish_resolving(io, i,
+                         errno == ENOMEM ? "out of memory" : "cannot start a resolver thread");
         return;
     }
     set_state(io, transport, TRANSPORT_RESOLVING);
@@ -807,8 +808,13 @@ int redlock__io_new(const struct redlock__settings *settings, struct redlock__en
          !redlock__notifier_open(&created->poll_sets[REDLOCK__POLLER_BACKGROUND].notifier) ||
          (settings->external_loop &&
           !redlock__loop_open(&created->loop_fd,
-                              created->poll_sets[REDLOCK__POLLER_BACKGROUND].notifier.fds[0]))))
+                              created->poll_sets[REDLOCK__POLLER_BACKGROUND].notifier.fds[0])))) {
+        char buffer[REDLOCK__ERRNO_LEN];
+
+        (void)snprintf(text, text_size, "cannot open a file descriptor: %s",
+                       redlock__errno_text(errno, buffer));
         rc = REDLOCK_ERR_SYSTEM;
+    }
     if (rc != 0)
         redlock__io_free(created, true);
     else

@@ -38,8 +38,8 @@ enum redlock__poll_scope {
 struct redlock__io;
 
 /* Create the state for the client's sockets, with its wakeup pipes and any TLS context and epoll
- * descriptor, without connecting. `settings` and `engine` must outlive it. Return 0, ERR_MEMORY or
- * ERR_SYSTEM, or else ERR_URI or ERR_ARGUMENT (a bad TLS file) with a message in `text`. */
+ * descriptor, without connecting. `settings` and `engine` must outlive it. Return 0 or ERR_MEMORY,
+ * or else ERR_SYSTEM, ERR_URI or ERR_ARGUMENT (a bad TLS file) with a message in `text`. */
 int redlock__io_new(const struct redlock__settings *settings, struct redlock__engine *engine,
                     struct redlock__io **io, char *text, size_t text_size);
 /* Close all connections, failing their pending requests, and free `io`, which may be NULL. A forked

@@ -160,9 +160,8 @@ static void *run_lookup(void *argument)
     if (lookup->addresses.count == 0)
         lookup->error = rc == 0 ? "no address" : gai_strerror(rc);
     lookup->done = true;
-    if (lookup->wake_fd >= 0 && write(lookup->wake_fd, "", 1) < 0) {
-        /* The pipe is full: it will wake its reader anyway. */
-    }
+    if (lookup->wake_fd >= 0)
+        (void)redlock__wake_pipe(lookup->wake_fd);
     unref_and_unlock(lookup);
     if (rc == 0)
         freeaddrinfo(found);
@@ -173,6 +172,7 @@ struct redlock__lookup *redlock__lookup_new(const struct redlock__endpoint *endp
 {
     struct redlock__lookup *lookup = calloc(1, sizeof *lookup);
     pthread_t thread;
+    int errnum;
 
     if (lookup == NULL)
         return NULL;
@@ -184,9 +184,11 @@ struct redlock__lookup *redlock__lookup_new(const struct redlock__endpoint *endp
     lookup->wake_fd = wake_fd;
     memcpy(lookup->host, endpoint->host, sizeof lookup->host);
     (void)snprintf(lookup->port, sizeof lookup->port, "%u", (unsigned)endpoint->port);
-    if (redlock__start_thread(&thread, true, run_lookup, lookup) != 0) {
+    errnum = redlock__start_thread(&thread, true, run_lookup, lookup);
+    if (errnum != 0) {
         (void)pthread_mutex_destroy(&lookup->mutex);
         free(lookup);
+        errno = errnum;
         return NULL;
     }
     return lookup;

@@ -39,8 +39,8 @@ bool redlock__addresses_contain(const struct redlock__addresses *addresses,
 struct redlock__lookup;
 
 /* Start resolving the endpoint's host on a detached thread, which writes one byte to the
- * non-blocking pipe `wake_fd` on completion. Return a lookup for the caller to free, or NULL if
- * memory or a thread is unavailable. */
+ * non-blocking pipe `wake_fd` on completion. Return a lookup for the caller to free, or NULL with
+ * errno set if memory or a thread is unavailable. */
 struct redlock__lookup *redlock__lookup_new(const struct redlock__endpoint *endpoint, int wake_fd);
 
 /* Return false if the name lookup is still running. Otherwise fill *addresses and return true; if

@@ -155,10 +155,18 @@ void redlock__notifier_close(struct redlock__notifier *notifier)
     notifier->raised = false;
 }
 
+bool redlock__wake_pipe(int fd)
+{
+    while (write(fd, "", 1) != 1)
+        if (errno != EINTR)
+            return errno == EAGAIN; /* A full pipe is readable already. */
+    return true;
+}
+
 void redlock__notifier_raise(struct redlock__notifier *notifier)
 {
     if (!notifier->raised)
-        notifier->raised = write(notifier->fds[1], "", 1) == 1 || errno == EAGAIN;
+        notifier->raised = redlock__wake_pipe(notifier->fds[1]);
 }
 
 void redlock__notifier_clear(struct redlock__notifier *notifier)
@@ -320,6 +328,8 @@ const char *redlock__errno_text(int errnum, char buffer[REDLOCK__ERRNO_LEN])
         {ENFILE, "too many open files in the system"},
         {EADDRNOTAVAIL, "no local port is free"},
         {EAGAIN, "the listener's queue is full"},
+        {ENOMEM, "out of memory"},
+        {ENOBUFS, "no buffer space"},
         {EPERM, "not permitted"},
         {EAFNOSUPPORT, "address family not supported"},
         {ELOOP, "too many levels of symbolic links"},

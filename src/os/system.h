@@ -24,7 +24,7 @@ int64_t redlock__wall_ns(void);
 struct redlock__process_state;
 
 /* Allocate the state that detects fork() and buffers kernel entropy. The caller frees it. Return
- * NULL if memory or entropy is unavailable. */
+ * NULL, with errno set, if memory or entropy is unavailable. */
 struct redlock__process_state *redlock__process_state_new(void);
 /* Unmap the fork detection state and entropy buffer. `process` may be NULL. */
 void redlock__process_state_free(struct redlock__process_state *process);
@@ -109,7 +109,10 @@ enum {
     REDLOCK__ERRNO_LEN = 32
 };
 
-/* Return a platform-independent description of a connection error. The result is static, except
+/* Write one byte to the non-blocking pipe `fd`. Return true if its other end is now readable. */
+bool redlock__wake_pipe(int fd);
+
+/* Return a platform-independent description of an errno value. The result is static, except
  * that an unknown error is formatted in `buffer`. */
 const char *redlock__errno_text(int errnum, char buffer[REDLOCK__ERRNO_LEN]);
 
