@@ -79,6 +79,8 @@ target_compile_definitions(test_redis PUBLIC SERVERS_CLOCK_PRELOAD="$<TARGET_FIL
 if(NOT REDLOCK_SANITIZE MATCHES "thread")
     add_subdirectory(unit)
     add_subdirectory(sim)
+    add_subdirectory(fuzz)
+    add_subdirectory(sweep)
 endif()
 add_subdirectory(integration)
 add_subdirectory(testkit)

@@ -1,0 +1,20 @@
+# The fuzz preset links these targets with libFuzzer. Other builds replay the corpora as tests.
+function(redlock_fuzz_target name)
+    add_executable(fuzz_${name} fuzz_${name}.c)
+    target_link_libraries(fuzz_${name} PRIVATE ${ARGN})
+    if(REDLOCK_SANITIZE MATCHES "fuzzer")
+        target_link_options(fuzz_${name} PRIVATE -fsanitize=fuzzer)
+    else()
+        target_sources(fuzz_${name} PRIVATE replay.c)
+    endif()
+    file(GLOB corpus CONFIGURE_DEPENDS corpus/${name}/*)
+    add_test(NAME fuzz.${name} COMMAND fuzz_${name} ${corpus})
+    set_tests_properties(fuzz.${name} PROPERTIES LABELS fuzz TIMEOUT 300 ENVIRONMENT "${environment}")
+endfunction()
+
+add_library(fuzz_cluster STATIC cluster.c)
+target_link_libraries(fuzz_cluster PUBLIC test_simulator)
+
+redlock_fuzz_target(replies fuzz_cluster)
+redlock_fuzz_target(token fuzz_cluster)
+redlock_fuzz_target(uri redlock_static)

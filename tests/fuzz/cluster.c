@@ -1,0 +1,130 @@
+#include "cluster.h"
+
+#include <string.h>
+
+#include "fuzz.h"
+
+#define NS_PER_MS INT64_C(1000000)
+
+enum {
+    SETTLE_ROUND_TRIPS = 8
+};
+
+static void fill_random(void *context, void *buffer, size_t len)
+{
+    struct cluster *cluster = context;
+
+    for (size_t i = 0; i < len; i++) {
+        cluster->random_state = cluster->random_state * UINT64_C(6364136223846793005) + 1;
+        ((uint8_t *)buffer)[i] = (uint8_t)(cluster->random_state >> 56);
+    }
+}
+
+struct cluster *cluster_new(struct redlock__engine_config config, uint32_t server_kind)
+{
+    struct cluster *cluster = calloc(1, sizeof *cluster);
+    struct redlock__conn_config nodes[CLUSTER_NODES];
+
+    FUZZ_CHECK(cluster != NULL);
+    cluster->node_count = config.node_count;
+    cluster->now_ns = 100000 * NS_PER_MS;
+    for (uint32_t i = 0; i < config.node_count; i++) {
+        nodes[i] = (struct redlock__conn_config){.client_name = "fuzz",
+                                                 .connect_timeout_ns = 1000 * NS_PER_MS,
+                                                 .read_timeout_ns = 2000 * NS_PER_MS};
+        (void)snprintf(nodes[i].address, sizeof nodes[i].address, "node%u:6379", i);
+        sim_server_init(&cluster->servers[i], i);
+        cluster->servers[i].native = sim_server_kind(server_kind);
+    }
+    config.nodes = nodes;
+    config.entropy = fill_random;
+    config.entropy_context = cluster;
+    cluster->engine = redlock__engine_new(&config, cluster->now_ns);
+    FUZZ_CHECK(cluster->engine != NULL);
+    return cluster;
+}
+
+void cluster_free(struct cluster *cluster)
+{
+    redlock__engine_free(cluster->engine);
+    for (uint32_t i = 0; i < cluster->node_count; i++)
+        sim_server_destroy(&cluster->servers[i]);
+    free(cluster);
+}
+
+static void deliver(struct cluster *cluster, uint32_t conn, const char *data, size_t len)
+{
+    if (len > 0)
+        redlock__engine_receive(cluster->engine, conn, data, len, cluster->now_ns);
+}
+
+static void deliver_corrupted(struct cluster *cluster, uint32_t conn, const struct sim_reply *reply,
+                              const struct corruption *corruption)
+{
+    bool in_string = corruption->in_string && reply->data[0] == '$' && reply->data[1] != '-';
+    const char *start = in_string ? strchr(reply->data, '\n') + 1 : reply->data;
+    const char *end = reply->data + reply->len;
+    size_t len = (size_t)(end - start) - (in_string ? 2 : 0);
+    size_t offset = corruption->offset % (len + 1);
+    size_t removed = corruption->removed < len - offset ? corruption->removed : len - offset;
+    const char *rest = start + offset + removed;
+
+    if (in_string) {
+        char header[32];
+
+        (void)snprintf(header, sizeof header, "$%zu\r\n", len - removed + corruption->text_len);
+        deliver(cluster, conn, header, strlen(header));
+    }
+    deliver(cluster, conn, start, offset);
+    deliver(cluster, conn, corruption->text, corruption->text_len);
+    deliver(cluster, conn, rest, (size_t)(end - rest));
+}
+
+/* Execute the oldest command of connection `i`. Return false if there is none. */
+static bool answer_command(struct cluster *cluster, uint32_t i)
+{
+    struct redlock__conn *conn = redlock__engine_conn(cluster->engine, i);
+    uint32_t node = redlock__engine_conn_node(cluster->engine, i);
+    struct sim_peer peer = {0};
+    struct sim_reply reply = {0};
+    struct sim_args args;
+    size_t len;
+    const char *output = redlock__conn_output(conn, &len);
+
+    if (len == 0)
+        return false;
+    len = sim_parse(output, len, &args);
+    FUZZ_CHECK(len != 0 && len != SIZE_MAX); /* No reply may lead to a malformed command. */
+
+    const struct corruption *corruption = &cluster->corruptions[sim_classify(&args)];
+
+    sim_server_execute(&cluster->servers[node], &peer, &args, cluster->now_ns, &reply);
+    redlock__conn_sent(conn, len);
+    if (corruption->nodes & (1u << node))
+        deliver_corrupted(cluster, i, &reply, corruption);
+    else
+        deliver(cluster, i, reply.data, reply.len);
+    return true;
+}
+
+void cluster_round_trip(struct cluster *cluster)
+{
+    for (uint32_t i = 0; i < redlock__engine_conn_count(cluster->engine); i++) {
+        struct redlock__conn *conn = redlock__engine_conn(cluster->engine, i);
+
+        if (conn == NULL)
+            continue;
+        while (answer_command(cluster, i))
+            continue;
+        if (redlock__conn_take_task(conn, cluster->now_ns) == REDLOCK__TASK_CONNECT)
+            redlock__engine_connected(cluster->engine, i, cluster->now_ns);
+    }
+    cluster->now_ns += NS_PER_MS;
+    redlock__engine_handle_deadline(cluster->engine, cluster->now_ns);
+}
+
+void cluster_settle(struct cluster *cluster)
+{
+    for (int i = 0; i < SETTLE_ROUND_TRIPS; i++)
+        cluster_round_trip(cluster);
+}

@@ -1,0 +1,44 @@
+/*
+ * An engine connected directly to model servers, whose replies a fuzz target can corrupt.
+ */
+#ifndef TESTS_FUZZ_CLUSTER_H
+#define TESTS_FUZZ_CLUSTER_H
+
+#include "engine/engine.h"
+#include "server.h"
+
+enum {
+    CLUSTER_NODES = 3
+};
+
+/* Replaces `removed` bytes at `offset` of a reply with `text`, which is borrowed. */
+struct corruption {
+    uint32_t nodes; /* mask of the nodes whose replies are changed */
+    bool in_string; /* edit the content of a bulk string, and correct its length */
+    uint8_t offset, removed, text_len;
+    const char *text;
+};
+
+struct cluster {
+    struct redlock__engine *engine;
+    uint32_t node_count;
+    int64_t now_ns;
+    uint64_t random_state;
+    struct sim_server servers[CLUSTER_NODES];
+    struct corruption corruptions[SIM_COMMANDS];
+};
+
+/* Create an engine and its servers, which have the native commands of sim_server_kind(). The nodes
+ * and the entropy source of `config` are filled in. */
+struct cluster *cluster_new(struct redlock__engine_config config, uint32_t server_kind);
+
+/* Free the cluster with the engine and its leases. */
+void cluster_free(struct cluster *cluster);
+
+/* Let the servers answer the queued commands, and advance the time by one millisecond. */
+void cluster_round_trip(struct cluster *cluster);
+
+/* Make enough round trips for a handshake and one operation. */
+void cluster_settle(struct cluster *cluster);
+
+#endif

@@ -1,0 +1,184 @@
+/*
+ * Fuzzes the engine with corrupted server replies.
+ *
+ * Random bytes would rarely get past the handshake, so model servers produce correct replies and
+ * the input edits them. Its first byte selects the configuration, and the rest is a sequence of
+ * steps; see run_step(). Whatever the servers say, the engine must not crash, send a malformed
+ * command, log control characters or report more validity than the TTL.
+ */
+#include "cluster.h"
+#include "fuzz.h"
+
+enum {
+    TTL_MS = 1000,
+    MAX_STEPS = 64
+};
+
+struct input {
+    const uint8_t *data;
+    size_t size;
+};
+
+struct application {
+    struct redlock__lease *lease;
+    struct redlock__inspection *inspection;
+    struct redlock__admin_call *admin_call;
+};
+
+/* Return the next byte of the input, or 0 at its end. */
+static uint8_t take_byte(struct input *input)
+{
+    if (input->size == 0)
+        return 0;
+    input->size--;
+    return *input->data++;
+}
+
+static struct corruption take_corruption(struct input *input)
+{
+    uint8_t flags = take_byte(input);
+    struct corruption corruption = {.nodes = flags & 7, .in_string = flags & 8};
+
+    corruption.offset = take_byte(input);
+    corruption.removed = take_byte(input);
+    corruption.text = (const char *)input->data;
+    while (input->size > 0 && take_byte(input) != '|' && corruption.text_len < UINT8_MAX)
+        corruption.text_len++;
+    return corruption;
+}
+
+static void start_acquire(struct cluster *cluster, struct application *app, uint8_t flags)
+{
+    struct redlock__lease_config config = {.ttl_ms = TTL_MS,
+                                           .retry_base_ms = 10,
+                                           .retry_cap_ms = 150,
+                                           .wait_ms = (flags & 1) ? 3 * TTL_MS : 0,
+                                           .renew = flags & 2,
+                                           .fence = (flags & 4) && cluster->node_count > 1};
+    bool leave_keys = flags & 8; /* The new lease then finds the lock busy. */
+
+    if (app->lease != NULL)
+        redlock__engine_free_lease(cluster->engine, app->lease, leave_keys, cluster->now_ns);
+    FUZZ_CHECK(redlock__engine_acquire(cluster->engine, "key", 3, &config, cluster->now_ns,
+                                       &app->lease) == 0);
+}
+
+static void start_inspection(struct cluster *cluster, struct application *app)
+{
+    if (app->inspection != NULL)
+        redlock__engine_free_inspection(cluster->engine, app->inspection);
+    FUZZ_CHECK(
+        redlock__engine_inspect(cluster->engine, "key", 3, cluster->now_ns, &app->inspection) == 0);
+}
+
+static void start_admin_call(struct cluster *cluster, struct application *app, uint8_t flags)
+{
+    struct redlock__admin_config config = {
+        .operation = (enum redlock__admin_operation)((flags & 7) % (REDLOCK__RECOVER_FENCING + 1)),
+        .no_leases_out = !(flags & 8)};
+    int rc;
+
+    if (app->admin_call != NULL)
+        redlock__engine_free_admin(cluster->engine, app->admin_call);
+    app->admin_call = redlock__engine_start_admin(cluster->engine, &config, cluster->now_ns, &rc);
+}
+
+/* Run one step, which is a letter followed by its arguments. Unknown letters are ignored. */
+static void run_step(struct cluster *cluster, struct application *app, struct input *input)
+{
+    switch (take_byte(input)) {
+    case 'a':
+        start_acquire(cluster, app, take_byte(input));
+        break;
+    case 'e':
+        if (app->lease != NULL)
+            (void)redlock__engine_extend(cluster->engine, app->lease, 0, cluster->now_ns);
+        break;
+    case 'r':
+        if (app->lease != NULL)
+            (void)redlock__engine_release(cluster->engine, app->lease, cluster->now_ns);
+        break;
+    case 'i':
+        start_inspection(cluster, app);
+        break;
+    case 'm':
+        start_admin_call(cluster, app, take_byte(input));
+        break;
+    case 'c': {
+        unsigned command = take_byte(input) % SIM_COMMANDS;
+
+        cluster->corruptions[command] = take_corruption(input);
+        break;
+    }
+    case 'd':
+        redlock__engine_conn_failed(cluster->engine, take_byte(input) % cluster->node_count,
+                                    "connection reset", cluster->now_ns);
+        break;
+    case 't':
+        cluster->now_ns += take_byte(input) * INT64_C(10000000);
+        break;
+    case '.':
+        cluster_round_trip(cluster);
+        break;
+    case ' ':
+        cluster_settle(cluster);
+        break;
+    default:
+        break;
+    }
+}
+
+static void check_printable(const char *text)
+{
+    for (; *text != '\0'; text++)
+        FUZZ_CHECK((unsigned char)*text >= ' ' && *text != 0x7f);
+}
+
+static void check_outputs(struct cluster *cluster, const struct application *app)
+{
+    struct redlock__lease *lease;
+    char line[REDLOCK__LOG_LEN];
+    int level;
+
+    while (redlock__engine_pull_event(cluster->engine, &lease) != REDLOCK_EVENT_NONE)
+        FUZZ_CHECK(lease == app->lease);
+    while (redlock__engine_pull_log(cluster->engine, &level, line))
+        check_printable(line);
+    if (app->lease != NULL)
+        FUZZ_CHECK(app->lease->deadline_ns < cluster->now_ns + TTL_MS * INT64_C(1000000));
+}
+
+static void check_health(const struct cluster *cluster)
+{
+    for (uint32_t i = 0; i < cluster->node_count; i++) {
+        redlock_node_health health;
+
+        redlock__engine_health(cluster->engine, i, &health, cluster->now_ns);
+        check_printable(health.eligibility_text);
+        check_printable(health.server);
+        check_printable(health.run_id);
+        check_printable(health.eviction_policy);
+    }
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct input input = {data, size};
+    uint8_t flags = take_byte(&input);
+    bool strict = flags & 1, replicated = flags & 2;
+    struct redlock__engine_config config = {.node_count = replicated ? 1 : CLUSTER_NODES,
+                                            .replicas = replicated,
+                                            .replica_timeout_ms = 100,
+                                            .max_ttl_ms = strict ? TTL_MS : 0,
+                                            .drift_ppm = 10000};
+    struct cluster *cluster = cluster_new(config, (flags >> 2) & 3);
+    struct application app = {0};
+
+    for (int step = 0; step < MAX_STEPS && input.size > 0; step++) {
+        run_step(cluster, &app, &input);
+        check_outputs(cluster, &app);
+    }
+    check_health(cluster);
+    cluster_free(cluster);
+    return 0;
+}

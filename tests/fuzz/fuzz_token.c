@@ -1,0 +1,62 @@
+/*
+ * Fuzzes exported tokens. An accepted token must survive formatting. It is then imported, and
+ * must not yield a held lock on servers that do not have the key.
+ */
+#include <string.h>
+
+#include "cluster.h"
+#include "fuzz.h"
+
+static void check_round_trip(const struct redlock__token *token,
+                             const struct redlock__token_list *list)
+{
+    char text[REDLOCK_TOKEN_LEN];
+    struct redlock__token copy;
+
+    redlock__token_format(token, list, text);
+    FUZZ_CHECK(redlock__token_parse(text, list, &copy) == 0);
+    FUZZ_CHECK(strcmp(copy.value, token->value) == 0 && copy.fence == token->fence);
+    FUZZ_CHECK(copy.ttl_ms == token->ttl_ms && copy.ttl_cap_ms == token->ttl_cap_ms);
+    FUZZ_CHECK(copy.counted == token->counted && copy.distrusted == token->distrusted &&
+               copy.capped == token->capped);
+    FUZZ_CHECK(memcmp(copy.runs, token->runs, sizeof copy.runs) == 0);
+}
+
+static void import_and_extend(const struct redlock__token *token, bool key_exists)
+{
+    struct redlock__engine_config engine_config = {.node_count = CLUSTER_NODES};
+    struct redlock__lease_config config = {
+        .ttl_ms = token->ttl_ms, .retry_base_ms = 10, .retry_cap_ms = 150};
+    struct cluster *cluster = cluster_new(engine_config, 0);
+    struct redlock__engine *engine = cluster->engine;
+    struct redlock__lease *lease;
+
+    for (int i = 0; key_exists && i < CLUSTER_NODES; i++)
+        (void)sim_server_set(&cluster->servers[i], "key", token->value, 1000, cluster->now_ns);
+    FUZZ_CHECK(redlock__engine_import(engine, "key", 3, token, &config, cluster->now_ns, &lease) ==
+               0);
+    (void)redlock__engine_extend(engine, lease, 0, cluster->now_ns);
+    cluster_settle(cluster);
+    FUZZ_CHECK(key_exists || !redlock__lease_is_held(lease, cluster->now_ns));
+    (void)redlock__engine_release(engine, lease, cluster->now_ns);
+    cluster_settle(cluster);
+    cluster_free(cluster);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    const struct redlock__token_list list = {
+        .count = CLUSTER_NODES, .fingerprint = 0x12345678, .order = {2, 0, 1}};
+    char *text = strndup((const char *)data, size);
+    struct redlock__token token;
+    int rc = redlock__token_parse(text, &list, &token);
+
+    FUZZ_CHECK(rc == 0 || rc == REDLOCK_ERR_TOKEN || rc == REDLOCK_ERR_NODE_LIST);
+    if (rc == 0) {
+        check_round_trip(&token, &list);
+        import_and_extend(&token, false);
+        import_and_extend(&token, true);
+    }
+    free(text);
+    return 0;
+}

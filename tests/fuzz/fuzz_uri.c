@@ -1,0 +1,41 @@
+/*
+ * Fuzzes the parser of node lists. A refused list must be explained, and the canonical address of
+ * an accepted node must name the same node when it is parsed again.
+ */
+#include <string.h>
+
+#include "config/options.h"
+#include "fuzz.h"
+
+static void check_canonical_address(const struct redlock__endpoint *endpoint)
+{
+    char uri[sizeof "redis://" + REDLOCK_ADDRESS_LEN];
+    struct redlock__endpoint again;
+    const char *reason;
+
+    (void)snprintf(uri, sizeof uri, "redis://%s", endpoint->address);
+    FUZZ_CHECK(redlock__endpoint_parse(uri, &again, &reason) == 0);
+    FUZZ_CHECK(strcmp(again.host, endpoint->host) == 0);
+    FUZZ_CHECK(again.port == endpoint->port && again.database == endpoint->database);
+    FUZZ_CHECK(again.user == NULL && again.password == NULL);
+    redlock__endpoint_clear(&again);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    char *uris = strndup((const char *)data, size);
+    char message[REDLOCK_MESSAGE_LEN] = "";
+    struct redlock__settings *settings;
+
+    if (redlock__settings_parse(uris, NULL, &settings, message, sizeof message) == 0) {
+        FUZZ_CHECK(settings->node_count >= 1 && settings->node_count <= REDLOCK_MAX_NODES);
+        for (uint32_t i = 0; i < settings->node_count; i++)
+            if (!settings->endpoints[i].unix_socket) /* A socket's address is a decoded path. */
+                check_canonical_address(&settings->endpoints[i]);
+        redlock__settings_free(settings);
+    } else {
+        FUZZ_CHECK(message[0] != '\0');
+    }
+    free(uris);
+    return 0;
+}

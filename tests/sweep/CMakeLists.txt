@@ -1,0 +1,14 @@
+# The linker can redirect the allocations of hiredis only if hiredis is linked statically.
+find_library(hiredis_archive libhiredis.a)
+if(NOT hiredis_archive)
+    message(STATUS "libhiredis.a was not found, so the failure sweep omits allocations inside hiredis.")
+    set(hiredis_archive "")
+endif()
+redlock_tests(sweep TIMEOUT 900 LIBRARIES ${hiredis_archive} test_redis)
+
+foreach(function
+    malloc calloc realloc strdup strndup free mmap64 madvise getentropy pthread_create pthread_sigmask
+    pipe2 fcntl64 epoll_create1 epoll_ctl ppoll getaddrinfo socket connect getsockname getpeername
+    setsockopt getsockopt send recv write read shutdown close)
+    target_link_options(test_sweep_lifecycle PRIVATE "LINKER:--wrap=${function}")
+endforeach()
