@@ -15,158 +15,158 @@ enum {
     DEADLINE = 10000
 };
 
-static struct watch started(void)
+static struct kill_timer started(void)
 {
-    struct watch watch;
+    struct kill_timer timer;
 
-    watch_init(&watch, GRACE, MARGIN);
-    watch_start(&watch, DEADLINE);
-    return watch;
+    kill_timer_init(&timer, GRACE, MARGIN);
+    kill_timer_start(&timer, DEADLINE);
+    return timer;
 }
 
 START_TEST(test_nothing_is_due_without_a_command)
 {
-    struct watch watch;
+    struct kill_timer timer;
 
-    watch_init(&watch, GRACE, MARGIN);
-    watch_kill_by(&watch, 5);
-    ck_assert_int_eq(watch_next_ns(&watch), CLOCK_NEVER);
-    ck_assert_int_eq(watch_due(&watch, INT64_MAX), WATCH_NOTHING);
+    kill_timer_init(&timer, GRACE, MARGIN);
+    kill_timer_kill_by(&timer, 5);
+    ck_assert_int_eq(kill_timer_next_ns(&timer), CLOCK_NEVER);
+    ck_assert_int_eq(kill_timer_due(&timer, INT64_MAX), KILL_TIMER_NOTHING);
 }
 END_TEST
 
 START_TEST(test_term_then_kill_before_the_deadline)
 {
-    struct watch watch = started();
+    struct kill_timer timer = started();
 
-    ck_assert_int_eq(watch_next_ns(&watch), DEADLINE - GRACE);
-    ck_assert_int_eq(watch_due(&watch, DEADLINE - GRACE - 1), WATCH_NOTHING);
-    ck_assert_int_eq(watch_due(&watch, DEADLINE - GRACE), WATCH_TERMINATE);
-    ck_assert_int_eq(watch_due(&watch, DEADLINE - GRACE), WATCH_NOTHING);
-    ck_assert_int_eq(watch_next_ns(&watch), DEADLINE - MARGIN);
-    ck_assert_int_eq(watch_due(&watch, DEADLINE - MARGIN - 1), WATCH_NOTHING);
-    ck_assert_int_eq(watch_due(&watch, DEADLINE - MARGIN), WATCH_KILL);
-    ck_assert_int_eq(watch_due(&watch, DEADLINE), WATCH_NOTHING);
-    ck_assert_int_eq(watch_next_ns(&watch), CLOCK_NEVER);
+    ck_assert_int_eq(kill_timer_next_ns(&timer), DEADLINE - GRACE);
+    ck_assert_int_eq(kill_timer_due(&timer, DEADLINE - GRACE - 1), KILL_TIMER_NOTHING);
+    ck_assert_int_eq(kill_timer_due(&timer, DEADLINE - GRACE), KILL_TIMER_TERMINATE);
+    ck_assert_int_eq(kill_timer_due(&timer, DEADLINE - GRACE), KILL_TIMER_NOTHING);
+    ck_assert_int_eq(kill_timer_next_ns(&timer), DEADLINE - MARGIN);
+    ck_assert_int_eq(kill_timer_due(&timer, DEADLINE - MARGIN - 1), KILL_TIMER_NOTHING);
+    ck_assert_int_eq(kill_timer_due(&timer, DEADLINE - MARGIN), KILL_TIMER_KILL);
+    ck_assert_int_eq(kill_timer_due(&timer, DEADLINE), KILL_TIMER_NOTHING);
+    ck_assert_int_eq(kill_timer_next_ns(&timer), CLOCK_NEVER);
 }
 END_TEST
 
 START_TEST(test_renewal_moves_both)
 {
-    struct watch watch = started();
+    struct kill_timer timer = started();
 
-    watch_update(&watch, DEADLINE + 500, 0);
-    ck_assert_int_eq(watch_due(&watch, DEADLINE - GRACE + 499), WATCH_NOTHING);
-    ck_assert_int_eq(watch_due(&watch, DEADLINE - GRACE + 500), WATCH_TERMINATE);
-    ck_assert_int_eq(watch_next_ns(&watch), DEADLINE - MARGIN + 500);
+    kill_timer_update(&timer, DEADLINE + 500, 0);
+    ck_assert_int_eq(kill_timer_due(&timer, DEADLINE - GRACE + 499), KILL_TIMER_NOTHING);
+    ck_assert_int_eq(kill_timer_due(&timer, DEADLINE - GRACE + 500), KILL_TIMER_TERMINATE);
+    ck_assert_int_eq(kill_timer_next_ns(&timer), DEADLINE - MARGIN + 500);
 }
 END_TEST
 
 START_TEST(test_renewal_after_term_changes_nothing)
 {
-    struct watch watch = started();
+    struct kill_timer timer = started();
 
-    ck_assert_int_eq(watch_due(&watch, DEADLINE - GRACE), WATCH_TERMINATE);
-    watch_update(&watch, 2 * DEADLINE, 0);
-    ck_assert_int_eq(watch.deadline_ns, DEADLINE);
-    ck_assert_int_eq(watch_due(&watch, DEADLINE - MARGIN), WATCH_KILL);
+    ck_assert_int_eq(kill_timer_due(&timer, DEADLINE - GRACE), KILL_TIMER_TERMINATE);
+    kill_timer_update(&timer, 2 * DEADLINE, 0);
+    ck_assert_int_eq(timer.deadline_ns, DEADLINE);
+    ck_assert_int_eq(kill_timer_due(&timer, DEADLINE - MARGIN), KILL_TIMER_KILL);
 }
 END_TEST
 
 START_TEST(test_renewal_does_not_undo_a_loss)
 {
-    struct watch watch = started();
+    struct kill_timer timer = started();
 
-    watch_kill_by(&watch, 1000);
-    watch_update(&watch, 2 * DEADLINE, 1000);
-    ck_assert_int_eq(watch_due(&watch, 1000), WATCH_KILL);
+    kill_timer_kill_by(&timer, 1000);
+    kill_timer_update(&timer, 2 * DEADLINE, 1000);
+    ck_assert_int_eq(kill_timer_due(&timer, 1000), KILL_TIMER_KILL);
 }
 END_TEST
 
 START_TEST(test_lost_late_never_moves_the_kill_back)
 {
-    struct watch watch = started();
+    struct kill_timer timer = started();
 
-    watch_kill_by(&watch, DEADLINE);
-    ck_assert_int_eq(watch_next_ns(&watch), DEADLINE - MARGIN);
+    kill_timer_kill_by(&timer, DEADLINE);
+    ck_assert_int_eq(kill_timer_next_ns(&timer), DEADLINE - MARGIN);
 }
 END_TEST
 
 START_TEST(test_lowered_deadline_applies_before_and_after_term)
 {
-    struct watch watch = started();
+    struct kill_timer timer = started();
 
-    watch_update(&watch, 8000, 1000);
-    ck_assert_int_eq(watch_next_ns(&watch), 8000 - GRACE);
-    ck_assert_int_eq(watch_due(&watch, 8000 - GRACE), WATCH_TERMINATE);
-    watch_update(&watch, 7000, 8000 - GRACE);
-    ck_assert_int_eq(watch_next_ns(&watch), 7000 - MARGIN);
+    kill_timer_update(&timer, 8000, 1000);
+    ck_assert_int_eq(kill_timer_next_ns(&timer), 8000 - GRACE);
+    ck_assert_int_eq(kill_timer_due(&timer, 8000 - GRACE), KILL_TIMER_TERMINATE);
+    kill_timer_update(&timer, 7000, 8000 - GRACE);
+    ck_assert_int_eq(kill_timer_next_ns(&timer), 7000 - MARGIN);
 }
 END_TEST
 
 START_TEST(test_lowered_deadline_leaves_time_for_a_renewal)
 {
-    struct watch watch = started();
+    struct kill_timer timer = started();
 
-    watch_update(&watch, 2000 + MARGIN, 1000);
-    ck_assert_int_eq(watch_next_ns(&watch), 1500);
-    ck_assert_int_eq(watch_due(&watch, 1500), WATCH_TERMINATE);
-    ck_assert_int_eq(watch_next_ns(&watch), 2000);
+    kill_timer_update(&timer, 2000 + MARGIN, 1000);
+    ck_assert_int_eq(kill_timer_next_ns(&timer), 1500);
+    ck_assert_int_eq(kill_timer_due(&timer, 1500), KILL_TIMER_TERMINATE);
+    ck_assert_int_eq(kill_timer_next_ns(&timer), 2000);
 }
 END_TEST
 
 START_TEST(test_orphaned_is_kill_now)
 {
-    struct watch watch = started();
+    struct kill_timer timer = started();
 
-    watch_kill_by(&watch, 1000);
-    ck_assert_int_eq(watch_next_ns(&watch), 1000);
-    ck_assert_int_eq(watch_due(&watch, 1000), WATCH_KILL);
+    kill_timer_kill_by(&timer, 1000);
+    ck_assert_int_eq(kill_timer_next_ns(&timer), 1000);
+    ck_assert_int_eq(kill_timer_due(&timer, 1000), KILL_TIMER_KILL);
 }
 END_TEST
 
 START_TEST(test_slept_through_term_is_kill)
 {
-    struct watch watch = started();
+    struct kill_timer timer = started();
 
-    ck_assert_int_eq(watch_due(&watch, DEADLINE + 1), WATCH_KILL);
+    ck_assert_int_eq(kill_timer_due(&timer, DEADLINE + 1), KILL_TIMER_KILL);
 }
 END_TEST
 
 START_TEST(test_deadline_zero_is_long_past)
 {
-    struct watch watch;
+    struct kill_timer timer;
 
-    watch_init(&watch, INT64_MAX, INT64_MAX);
-    watch_start(&watch, INT64_MIN);
-    ck_assert_int_eq(watch_due(&watch, 0), WATCH_KILL);
-    watch_init(&watch, GRACE, MARGIN);
-    watch_start(&watch, 0);
-    ck_assert_int_eq(watch_due(&watch, 1), WATCH_KILL);
+    kill_timer_init(&timer, INT64_MAX, INT64_MAX);
+    kill_timer_start(&timer, INT64_MIN);
+    ck_assert_int_eq(kill_timer_due(&timer, 0), KILL_TIMER_KILL);
+    kill_timer_init(&timer, GRACE, MARGIN);
+    kill_timer_start(&timer, 0);
+    ck_assert_int_eq(kill_timer_due(&timer, 1), KILL_TIMER_KILL);
 }
 END_TEST
 
 START_TEST(test_grace_shorter_than_the_margin)
 {
-    struct watch watch;
+    struct kill_timer timer;
 
-    watch_init(&watch, 0, MARGIN);
-    watch_start(&watch, DEADLINE);
-    ck_assert_int_eq(watch_next_ns(&watch), DEADLINE - MARGIN);
-    ck_assert_int_eq(watch_due(&watch, DEADLINE - MARGIN), WATCH_KILL);
+    kill_timer_init(&timer, 0, MARGIN);
+    kill_timer_start(&timer, DEADLINE);
+    ck_assert_int_eq(kill_timer_next_ns(&timer), DEADLINE - MARGIN);
+    ck_assert_int_eq(kill_timer_due(&timer, DEADLINE - MARGIN), KILL_TIMER_KILL);
 }
 END_TEST
 
 START_TEST(test_margin_fits_into_small_ttls)
 {
-    ck_assert_int_eq(watch_margin_ms(60000), 100);
-    ck_assert_int_eq(watch_margin_ms(1000), 100);
-    ck_assert_int_eq(watch_margin_ms(100), 10);
-    ck_assert_int_eq(watch_margin_ms(5), 0);
+    ck_assert_int_eq(kill_timer_margin_ms(60000), 100);
+    ck_assert_int_eq(kill_timer_margin_ms(1000), 100);
+    ck_assert_int_eq(kill_timer_margin_ms(100), 10);
+    ck_assert_int_eq(kill_timer_margin_ms(5), 0);
 }
 END_TEST
 
-static Suite *watch_suite(void)
+static Suite *kill_timer_suite(void)
 {
     Suite *suite = suite_create("cli watch");
     TCase *tests = tcase_create("watch");
@@ -190,5 +190,5 @@ static Suite *watch_suite(void)
 
 int main(void)
 {
-    return test_run_suite(watch_suite());
+    return test_run_suite(kill_timer_suite());
 }

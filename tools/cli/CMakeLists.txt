@@ -25,7 +25,8 @@ add_executable(redlock_cli
     supervisor/spawn.c
     supervisor/supervise.c
     supervisor/terminal.c
-    supervisor/watchdog.c)
+    supervisor/watchdog.c
+    wait.c)
 set_target_properties(redlock_cli PROPERTIES OUTPUT_NAME redlock)
 target_link_libraries(redlock_cli PRIVATE tools_common redlock_static PkgConfig::jansson)
 

@@ -391,7 +391,7 @@ static int check_times(const struct parser *parser)
     if (!(args->command & WITH_TTL) || args->ttl_ms == 0)
         return CLI_CONTINUE;
     if (args->max_ttl_ms != 0 && args->ttl_ms > args->max_ttl_ms) {
-        report_ttl_too_long(args->ttl_ms, args->max_ttl_ms);
+        message_ttl_too_long(args->ttl_ms, args->max_ttl_ms);
         return CLI_USAGE;
     }
     if (args->ttl_ms <= drift_ms(args, args->ttl_ms))

@@ -1,4 +1,4 @@
-/* A client of the library, as the command line asks for it. */
+/* The library's client, configured from the command line. */
 #ifndef CLI_CLIENT_H
 #define CLI_CLIENT_H
 
@@ -6,10 +6,10 @@
 #include "cli/supervisor/self_pipe.h"
 #include "redlock.h"
 
-struct session {
+struct client {
     const struct cli_args *args;
     size_t key_len;
-    redlock_client *client;
+    redlock_client *handle;
     struct password_file *password_file; /* NULL without --password-file */
     redlock_cancel_handle *cancel;
     redlock_node_result results[REDLOCK_MAX_NODES]; /* of the last operation */
@@ -19,36 +19,28 @@ struct session {
     int nested;     /* redlock_acquire() was not called: an outer run has the lock */
 };
 
-/* Returns CLI_CONTINUE, or an exit status: everything is said. session_close() in either case. */
-int session_open(struct session *session, const struct cli_args *args);
+/* Create the client. Return CLI_CONTINUE, or print an error and return an exit status. Call
+ * client_close() in both cases. */
+int client_open(struct client *client, const struct cli_args *args);
 
-/* Waits, a node timeout at most, for keys that are still being removed. */
-void session_close(struct session *session);
+/* Free the client. Blocks for at most one node timeout while keys are being deleted. */
+void client_close(struct client *client);
 
-/* Options for a lock of this session: wait, cancel and fence. */
-void session_lock_options(struct session *session, redlock_lock_options *options);
+/* Initialize lock options from the command line. */
+void client_lock_options(struct client *client, redlock_lock_options *options);
 
-/* Gives those primaries a moment that have not answered when the verdict was there: `most_ms`. What
- * all of them said is in `results` then. */
-void session_settle(const struct session *session, const redlock_lock *lock,
-                    redlock_node_result results[REDLOCK_MAX_NODES], int64_t most_ms);
+/* Wait up to timeout_ms for the replies that follow the quorum, and store all node results. */
+void client_await_replies(const struct client *client, const redlock_lock *lock,
+                          redlock_node_result results[REDLOCK_MAX_NODES], int64_t timeout_ms);
 
-/* Until then, or until a signal that ends a process: its number, else 0. For signals_catch(). */
-int session_sleep(const struct notes *notes, int64_t until_ns);
+/* Sleep until until_ns and return 0, or return the number of an earlier terminating signal.
+ * Requires signals_catch(). */
+int client_sleep(const struct self_pipe *events, int64_t until_ns);
 
 /* Return 1 if the result means that too few nodes could vote, for any reason. */
-int session_lacks_quorum(int rc);
+int client_lacks_quorum(int rc);
 
-/* The exit status that stands for a result of the library. */
-int session_status(const struct session *session, int rc);
-
-/*
- * redlock_acquire() while signals are listened to. Says what it waits for where somebody may want
- * to know. A signal that ends a process cancels it and is left in *number, which is 0 else; then,
- * too, the result may be 0 with *lock set.
- * A wait for ever for what an outer "redlock run" holds is refused: BUSY, with session->nested.
- */
-int session_acquire(struct session *session, const redlock_lock_options *options,
-                    const struct notes *notes, redlock_lock **lock, int *number);
+/* Return the exit status for a result of the library. */
+int client_exit_status(const struct client *client, int rc);
 
 #endif

@@ -1,11 +1,6 @@
-/*
- * Output that cannot be broken by what is in it.
- *
- * Lock names are any bytes, and the words of primaries are a stranger's. On a terminal, bytes that
- * are not printable UTF-8 are written as \xNN. In JSON, strings are valid UTF-8 with the escapes of
- * RFC 8259; a name that is not UTF-8 is given in hexadecimal too, so that nothing is lost. An
- * object is built in memory and leaves in one write, so lines of two processes do not mix.
- */
+/* Keys and server messages may contain any bytes. In text, bytes that are not printable UTF-8 are
+ * written as \xNN. In JSON, invalid bytes become U+FFFD and all non-ASCII characters are
+ * escaped. */
 #include "cli/format.h"
 
 #include <errno.h>
@@ -30,21 +25,20 @@ static char *copy_redacted(const char *bytes, size_t length)
     return copy;
 }
 
-/* The length of the UTF-8 sequence at `at` (RFC 3629: shortest form, no surrogates), 0 if it is
- * none. */
+/* Return the length of the UTF-8 sequence at `at`, or 0 if RFC 3629 forbids it. */
 static size_t utf8_length(const unsigned char *at, size_t left)
 {
-    uint32_t code, least;
+    uint32_t code, min_code;
     size_t length;
 
     if (at[0] < 0x80)
         return 1;
     if (at[0] >= 0xc2 && at[0] <= 0xdf)
-        length = 2, least = 0x80, code = at[0] & 0x1fU;
+        length = 2, min_code = 0x80, code = at[0] & 0x1fU;
     else if ((at[0] & 0xf0) == 0xe0)
-        length = 3, least = 0x800, code = at[0] & 0x0fU;
+        length = 3, min_code = 0x800, code = at[0] & 0x0fU;
     else if (at[0] >= 0xf0 && at[0] <= 0xf4)
-        length = 4, least = 0x10000, code = at[0] & 0x07U;
+        length = 4, min_code = 0x10000, code = at[0] & 0x07U;
     else
         return 0;
     if (length > left)
@@ -54,19 +48,19 @@ static size_t utf8_length(const unsigned char *at, size_t left)
             return 0;
         code = code << 6 | (at[i] & 0x3fU);
     }
-    if (code < least || code > 0x10ffff || (code >= 0xd800 && code <= 0xdfff))
+    if (code < min_code || code > 0x10ffff || (code >= 0xd800 && code <= 0xdfff))
         return 0;
     return length;
 }
 
-/* Controls, of both the ASCII and the Latin-1 page, can move a terminal's cursor or worse. */
+/* Return 1 for a C0 or C1 control character, which a terminal would interpret. */
 static int is_control(const unsigned char *at, size_t length)
 {
     return (length == 1 && (at[0] < 0x20 || at[0] == 0x7f)) ||
            (length == 2 && at[0] == 0xc2 && at[1] < 0xa0);
 }
 
-static void quote_bytes(const char *bytes, size_t length, char out[TEXT_QUOTED_LEN])
+static void quote_bytes(const char *bytes, size_t length, char out[FORMAT_QUOTED_LEN])
 {
     static const char ending[] = "...'";
     const unsigned char *at = (const unsigned char *)bytes;
@@ -76,7 +70,7 @@ static void quote_bytes(const char *bytes, size_t length, char out[TEXT_QUOTED_L
     while (length > 0) {
         size_t step = utf8_length(at, length);
 
-        if (used + 4 + sizeof ending > TEXT_QUOTED_LEN) {
+        if (used + 4 + sizeof ending > FORMAT_QUOTED_LEN) {
             memcpy(out + used, ending, sizeof ending);
             return;
         }
@@ -94,7 +88,7 @@ static void quote_bytes(const char *bytes, size_t length, char out[TEXT_QUOTED_L
     out[used] = '\0';
 }
 
-const char *text_quote(const char *bytes, size_t length, char out[TEXT_QUOTED_LEN])
+const char *format_quote(const char *bytes, size_t length, char out[FORMAT_QUOTED_LEN])
 {
     char *redacted = copy_redacted(bytes, length);
 
@@ -103,7 +97,7 @@ const char *text_quote(const char *bytes, size_t length, char out[TEXT_QUOTED_LE
     return out;
 }
 
-int text_write(int fd, const char *text, size_t length)
+int format_write(int fd, const char *text, size_t length)
 {
     while (length > 0) {
         ssize_t n = write(fd, text, length);
@@ -270,9 +264,9 @@ int json_end(struct json *json, int fd)
         failed = ferror(json->stream);
         failed |= fclose(json->stream);
         if (!failed && fd == STDERR_FILENO)
-            failed = output_report(json->text, json->size, 1);
+            failed = stderr_write_line(json->text, json->size, 1);
         else if (!failed)
-            failed = text_write(fd, json->text, json->size);
+            failed = format_write(fd, json->text, json->size);
     }
     saved = errno;
     free(json->text);

@@ -6,10 +6,10 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#define TEXT_QUOTED_LEN 256
+#define FORMAT_QUOTED_LEN 256
 
 /* Any bytes as one printable word in quotes, cut where they are long. Returns `out`. */
-const char *text_quote(const char *bytes, size_t length, char out[TEXT_QUOTED_LEN]);
+const char *format_quote(const char *bytes, size_t length, char out[FORMAT_QUOTED_LEN]);
 
 /* One JSON object, written to its descriptor as one line by json_end(). */
 struct json {
@@ -41,6 +41,6 @@ int json_end(struct json *json, int fd);
 
 /* All of it, whatever write(2) takes at a time, and however long that takes. Returns 0 or -1 with
  * errno. */
-int text_write(int fd, const char *text, size_t length);
+int format_write(int fd, const char *text, size_t length);
 
 #endif

@@ -6,7 +6,7 @@
 
 #include "cli/args.h"
 
-/* The page of one command, or the general one for COMMAND_NONE. */
+/* Print the help of a command, or the overview for COMMAND_NONE. */
 void help_print(FILE *stream, enum cli_command command);
 
 #endif

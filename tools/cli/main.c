@@ -1,11 +1,8 @@
 /*
- * redlock: the library on the command line.
+ * The redlock command-line tool.
  *
- *     main -> args -> command_...  -> session -> the library
- *                     command_run  -> guardian (a process) -> the command (a process group)
- *
- * Every function that can fail has said why before it returns, and returns the exit status; so
- * there is one exit, here.
+ * args.c parses the arguments, cmd/ implements the commands, and supervisor/ manages the child
+ * process of `redlock run`. A function that fails prints the reason and returns an exit status.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -17,7 +14,7 @@
 #include "cli/exit_codes.h"
 #include "cli/messages.h"
 
-static int dispatch(const struct cli_args *args)
+static int run_command(const struct cli_args *args)
 {
     switch (args->command) {
     case COMMAND_RUN:
@@ -41,9 +38,8 @@ static int dispatch(const struct cli_args *args)
     return CLI_INTERNAL;
 }
 
-/* Started with standard descriptors closed, a pipe of ours would become one of them. Each is filled
- * the wrong way round, so that using it still fails: a token that went to /dev/null would be a lock
- * nobody can release. The command finds them as closed as they were. */
+/* Occupy closed standard descriptors so that pipes and sockets cannot take their numbers. Each is
+ * opened in the wrong direction, so printing a token still fails. They close again on exec. */
 static void fill_standard_fds(void)
 {
     for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
@@ -52,12 +48,12 @@ static void fill_standard_fds(void)
             return;
 }
 
-/* What was printed with stdio: help, version, show. */
+/* Flush standard output. Return `status`, or CLI_INTERNAL after a write error. */
 static int flush_output(const struct cli_args *args, int status)
 {
     if (fflush(stdout) == 0 && !ferror(stdout))
         return status;
-    report_output_failed(args, NULL);
+    message_output_failed(args, NULL);
     return CLI_INTERNAL;
 }
 
@@ -69,7 +65,7 @@ int main(int argc, char **argv)
     fill_standard_fds();
     status = args_parse(argc, argv, &args);
     if (status == CLI_CONTINUE)
-        status = dispatch(&args);
+        status = run_command(&args);
     status = flush_output(&args, status);
     args_clear(&args);
     return status;

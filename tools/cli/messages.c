@@ -1,10 +1,5 @@
-/*
- * Sentences and objects about results.
- *
- * A failure names the lock, says what it means, and, where primaries are the reason, what each of
- * them said. With --json the same facts are in the object, so the sentences are left out. Usage
- * errors are not said here: those are always said.
- */
+/* A failure message names the key, the cause and the nodes that failed. With --json, the object
+ * carries this information and the messages are omitted. */
 #include "cli/messages.h"
 
 #include <errno.h>
@@ -41,7 +36,7 @@ static const struct result_name result_names[] = {
     {REDLOCK_ERR_TOKEN, "token"},
 };
 
-const char *report_result_name(int rc)
+const char *message_result_name(int rc)
 {
     for (size_t i = 0; i < sizeof result_names / sizeof result_names[0]; i++)
         if (result_names[i].rc == rc)
@@ -49,7 +44,7 @@ const char *report_result_name(int rc)
     return "error";
 }
 
-const char *report_holder_name(redlock_holder holder)
+const char *message_holder_name(redlock_holder holder)
 {
     switch (holder) {
     case REDLOCK_HOLDER_ONE:
@@ -62,10 +57,10 @@ const char *report_holder_name(redlock_holder holder)
     return "unknown";
 }
 
-/* Returns -1 if there is still no room. */
-static int say_dropped(int patient)
+/* Report the number of dropped lines, if any. Return -1 if standard error is still full. */
+static int report_dropped(int may_wait)
 {
-    int64_t lines = output_dropped();
+    int64_t lines = stderr_dropped_lines();
     char text[80];
     int length;
 
@@ -73,14 +68,14 @@ static int say_dropped(int patient)
         return 0;
     length = snprintf(text, sizeof text,
                       "redlock: standard error was full: %" PRId64 " lines dropped\n", lines);
-    return output_report(text, (size_t)length, patient);
+    return stderr_write_line(text, (size_t)length, may_wait);
 }
 
-/* One write a line, whole also where several processes share the descriptor. */
-static void say(int patient, const char *format, va_list list)
+/* Print a line with one write, so that the output of several processes does not interleave. */
+static void print_line(int may_wait, const char *format, va_list list)
     __attribute__((format(printf, 2, 0)));
 
-static void say(int patient, const char *format, va_list list)
+static void print_line(int may_wait, const char *format, va_list list)
 {
     char *text = NULL;
     size_t size = 0;
@@ -91,256 +86,261 @@ static void say(int patient, const char *format, va_list list)
     fputs("redlock: ", stream);
     vfprintf(stream, format, list);
     putc('\n', stream);
-    if (fclose(stream) == 0 && say_dropped(patient) == 0)
-        output_report(text, size, patient);
+    if (fclose(stream) == 0 && report_dropped(may_wait) == 0)
+        stderr_write_line(text, size, may_wait);
     free(text);
 }
 
-void report_always(const char *format, ...)
+void message_print_always(const char *format, ...)
 {
     va_list list;
 
     va_start(list, format);
-    say(1, format, list);
+    print_line(1, format, list);
     va_end(list);
 }
 
-void report_output_failed(const struct cli_args *args, const char *more)
+void message_output_failed(const struct cli_args *args, const char *more)
 {
     const char *reason = strerror(errno);
 
     if (!args->quiet)
-        report_always("cannot write to standard output: %s%s%s", reason, more ? ": " : "",
-                      more ? more : "");
+        message_print_always("cannot write to standard output: %s%s%s", reason, more ? ": " : "",
+                             more ? more : "");
 }
 
-void report_say(const struct cli_args *args, const char *format, ...)
+void message_print(const struct cli_args *args, const char *format, ...)
 {
     va_list list;
 
     if (args->quiet || args->json)
         return;
     va_start(list, format);
-    say(1, format, list);
+    print_line(1, format, list);
     va_end(list);
 }
 
-void report_log(const struct cli_args *args, const char *format, ...)
+void message_log(const struct cli_args *args, const char *format, ...)
 {
     va_list list;
 
     if (args->quiet || !args->verbose)
         return;
     va_start(list, format);
-    say(0, format, list);
+    print_line(0, format, list);
     va_end(list);
 }
 
-void report_detail(const struct cli_args *args, const char *format, ...)
+void message_verbose(const struct cli_args *args, const char *format, ...)
 {
     va_list list;
 
     if (args->quiet || !args->verbose)
         return;
     va_start(list, format);
-    say(1, format, list);
+    print_line(1, format, list);
     va_end(list);
 }
 
 /* ---- nodes --------------------------------------------------------------- */
 
-static int is_answer(redlock_vote vote)
+static int is_vote(redlock_vote vote)
 {
     return vote == REDLOCK_VOTE_OURS || vote == REDLOCK_VOTE_FREE ||
            vote == REDLOCK_VOTE_OTHER_OWNER;
 }
 
-static size_t count_answers(const struct session *session)
+static size_t count_votes(const struct client *client)
 {
-    size_t answers = 0;
+    size_t votes = 0;
 
-    for (size_t i = 0; i < session->node_count; i++)
-        answers += (size_t)is_answer(session->results[i].vote);
-    return answers;
+    for (size_t i = 0; i < client->node_count; i++)
+        votes += (size_t)is_vote(client->results[i].vote);
+    return votes;
 }
 
-size_t report_barred(const redlock_node_result *results, size_t count)
+size_t message_count_ineligible(const redlock_node_result *results, size_t count)
 {
-    size_t barred = 0;
+    size_t ineligible = 0;
 
     for (size_t i = 0; i < count; i++)
-        barred += results[i].vote == REDLOCK_VOTE_INELIGIBLE;
-    return barred;
+        ineligible += results[i].vote == REDLOCK_VOTE_INELIGIBLE;
+    return ineligible;
 }
 
-/* "silent", "down, connection refused". A primary's own words may hold anything. */
-static const char *describe(const redlock_node_result *result, char text[TEXT_QUOTED_LEN + 32])
+/* Format a node's result, such as "down, connection refused". Server text is escaped. */
+static const char *describe_result(const redlock_node_result *result,
+                                   char text[FORMAT_QUOTED_LEN + 32])
 {
-    char quoted[TEXT_QUOTED_LEN];
+    char quoted[FORMAT_QUOTED_LEN];
     const char *vote = redlock_vote_name(result->vote);
 
     if (result->text[0] == '\0')
         return vote;
-    text_quote(result->text, strlen(result->text), quoted);
+    format_quote(result->text, strlen(result->text), quoted);
     quoted[strlen(quoted) - 1] = '\0';
-    snprintf(text, TEXT_QUOTED_LEN + 32, "%s, %s", vote, quoted + 1);
+    snprintf(text, FORMAT_QUOTED_LEN + 32, "%s, %s", vote, quoted + 1);
     return text;
 }
 
-static void say_nodes(const struct session *session,
-                      void (*print)(const struct cli_args *, const char *, ...))
+static void report_nodes(const struct client *client,
+                         void (*print)(const struct cli_args *, const char *, ...))
 {
-    char text[TEXT_QUOTED_LEN + 32];
+    char text[FORMAT_QUOTED_LEN + 32];
 
-    for (size_t i = 0; i < session->node_count; i++) {
-        const redlock_node_result *result = &session->results[i];
+    for (size_t i = 0; i < client->node_count; i++) {
+        const redlock_node_result *result = &client->results[i];
 
         if (result->address[0] == '\0')
             continue;
         if (result->elapsed_us >= 0)
-            print(session->args, "  %s: %s (%" PRId64 ".%03" PRId64 " ms)", result->address,
-                  describe(result, text), result->elapsed_us / 1000, result->elapsed_us % 1000);
+            print(client->args, "  %s: %s (%" PRId64 ".%03" PRId64 " ms)", result->address,
+                  describe_result(result, text), result->elapsed_us / 1000,
+                  result->elapsed_us % 1000);
         else
-            print(session->args, "  %s: %s", result->address, describe(result, text));
+            print(client->args, "  %s: %s", result->address, describe_result(result, text));
     }
 }
 
-void report_votes(const struct session *session)
+void message_votes(const struct client *client)
 {
-    say_nodes(session, report_detail);
+    report_nodes(client, message_verbose);
 }
 
-void report_summary(const redlock_node_result *results, size_t count, char *text, size_t size)
+void message_summarize_nodes(const redlock_node_result *results, size_t count, char *text,
+                             size_t size)
 {
-    char reason[TEXT_QUOTED_LEN + 32];
+    char reason[FORMAT_QUOTED_LEN + 32];
     size_t used = 0;
 
     text[0] = '\0';
     for (size_t i = 0; i < count && used < size; i++)
         if (results[i].vote != REDLOCK_VOTE_OURS && results[i].vote != REDLOCK_VOTE_NONE)
             used += (size_t)snprintf(text + used, size - used, "%s%s %s", used ? "; " : "",
-                                     results[i].address, describe(&results[i], reason));
+                                     results[i].address, describe_result(&results[i], reason));
 }
 
 /* ---- results ------------------------------------------------------------- */
 
-static void say_no_quorum(const struct session *session, const char *key)
+static void report_no_quorum(const struct client *client, const char *key)
 {
-    size_t barred = report_barred(session->results, session->node_count);
-    size_t quorum = members_quorum(session);
+    size_t ineligible = message_count_ineligible(client->results, client->node_count);
+    size_t quorum = node_status_quorum(client);
     char more[80] = "", left[DURATION_TEXT_LEN];
-    struct members members;
+    struct node_status health;
     int64_t ms;
 
-    if (barred > 0)
-        snprintf(more, sizeof more, ", %zu cannot vote", barred);
-    report_say(session->args, "no quorum for %s: %zu of %zu nodes voted%s, quorum is %zu", key,
-               count_answers(session), session->node_count, more, quorum);
-    say_nodes(session, report_say);
-    members_read(session, &members);
-    ms = barred > 0 ? members_wait_ms(&members, quorum) : -1;
+    if (ineligible > 0)
+        snprintf(more, sizeof more, ", %zu cannot vote", ineligible);
+    message_print(client->args, "no quorum for %s: %zu of %zu nodes voted%s, quorum is %zu", key,
+                  count_votes(client), client->node_count, more, quorum);
+    report_nodes(client, message_print);
+    node_status_read(client, &health);
+    ms = ineligible > 0 ? node_status_wait_ms(&health, quorum) : -1;
     if (ms > 0)
-        report_say(session->args, "a quorum can vote in %s", duration_text(ms, left));
+        message_print(client->args, "a quorum can vote in %s", duration_text(ms, left));
 }
 
-static void say_misconfigured(const struct session *session, const char *key)
+static void report_misconfigured(const struct client *client, const char *key)
 {
-    if (session->not_a_lock)
-        report_say(session->args,
-                   "the key %s holds data that is not a lock. Choose another key, or delete this "
-                   "one with DEL if the data is not needed",
-                   key);
+    if (client->not_a_lock)
+        message_print(
+            client->args,
+            "the key %s holds data that is not a lock. Choose another key, or delete this "
+            "one with DEL if the data is not needed",
+            key);
     else
-        report_say(session->args, "%s: %s", key, redlock_strerror(REDLOCK_ERR_MISCONFIGURED));
-    say_nodes(session, report_say);
+        message_print(client->args, "%s: %s", key, redlock_strerror(REDLOCK_ERR_MISCONFIGURED));
+    report_nodes(client, message_print);
 }
 
-void report_ttl_too_long(int64_t ttl_ms, int64_t max_ttl_ms)
+void message_ttl_too_long(int64_t ttl_ms, int64_t max_ttl_ms)
 {
     char ttl[DURATION_TEXT_LEN], max_ttl[DURATION_TEXT_LEN];
 
     duration_argument(ttl_ms, ttl);
-    report_always("TTL %s exceeds the maximum TTL of %s. Use a shorter --ttl ('redlock run' renews "
-                  "it automatically), or set --max-ttl %s on every client and then run 'redlock "
-                  "init --max-ttl %s'.",
-                  ttl, duration_argument(max_ttl_ms, max_ttl), ttl, ttl);
+    message_print_always(
+        "TTL %s exceeds the maximum TTL of %s. Use a shorter --ttl ('redlock run' renews "
+        "it automatically), or set --max-ttl %s on every client and then run 'redlock "
+        "init --max-ttl %s'.",
+        ttl, duration_argument(max_ttl_ms, max_ttl), ttl, ttl);
 }
 
-void report_failure(const struct session *session, int rc)
+void message_failure(const struct client *client, int rc)
 {
-    const struct cli_args *args = session->args;
-    char key[TEXT_QUOTED_LEN], duration[DURATION_TEXT_LEN];
+    const struct cli_args *args = client->args;
+    char key[FORMAT_QUOTED_LEN], duration[DURATION_TEXT_LEN];
 
-    text_quote(args->key, session->key_len, key);
+    format_quote(args->key, client->key_len, key);
     switch (rc) {
     case REDLOCK_BUSY:
-        if (session->nested)
-            report_say(args, "an outer 'redlock run' already holds %s; waiting would deadlock",
-                       key);
+        if (client->nested)
+            message_print(args, "an outer 'redlock run' already holds %s; waiting would deadlock",
+                          key);
         else if (args->wait_ms > 0)
-            report_say(args, "%s is still held by another client after %s", key,
-                       duration_text(args->wait_ms, duration));
+            message_print(args, "%s is still held by another client after %s", key,
+                          duration_text(args->wait_ms, duration));
         else
-            report_say(args, "%s is held by another client", key);
-        report_votes(session);
+            message_print(args, "%s is held by another client", key);
+        message_votes(client);
         break;
     case REDLOCK_NO_QUORUM:
     case REDLOCK_QUARANTINED:
-        say_no_quorum(session, key);
+        report_no_quorum(client, key);
         break;
     case REDLOCK_ERR_AUTH:
-        report_say(args,
-                   "%s: authentication failed. Check the user and password in the node URIs, "
-                   "--password-file or REDLOCK_PASSWORD.",
-                   key);
-        say_nodes(session, report_say);
+        message_print(args,
+                      "%s: authentication failed. Check the user and password in the node URIs, "
+                      "--password-file or REDLOCK_PASSWORD.",
+                      key);
+        report_nodes(client, message_print);
         break;
     case REDLOCK_EXPIRED:
         if (args->command == COMMAND_EXTEND || args->command == COMMAND_RELEASE)
-            report_say(args,
-                       "the nodes do not have the lock %s: it expired, it was released, or the "
-                       "token is for another key",
-                       key);
+            message_print(args,
+                          "the nodes do not have the lock %s: it expired, it was released, or the "
+                          "token is for another key",
+                          key);
         else
-            report_say(args, "the TTL of %s expired before a quorum replied", key);
-        say_nodes(session, report_say);
+            message_print(args, "the TTL of %s expired before a quorum replied", key);
+        report_nodes(client, message_print);
         break;
     case REDLOCK_LOST:
-        report_say(args, "the lock %s is lost: the key was deleted or has another owner", key);
-        say_nodes(session, report_say);
+        message_print(args, "the lock %s is lost: the key was deleted or has another owner", key);
+        report_nodes(client, message_print);
         break;
     case REDLOCK_ERR_NOT_INITIALIZED:
-        report_say(args,
-                   "%s: fencing requires initialized nodes. Run 'redlock init --max-ttl DURATION'.",
-                   key);
-        say_nodes(session, report_say);
+        message_print(
+            args, "%s: fencing requires initialized nodes. Run 'redlock init --max-ttl DURATION'.",
+            key);
+        report_nodes(client, message_print);
         break;
     case REDLOCK_ERR_MISCONFIGURED:
-        say_misconfigured(session, key);
+        report_misconfigured(client, key);
         break;
     case REDLOCK_ERR_TTL_TOO_LONG:
-        report_ttl_too_long(args->ttl_ms, members_settings(session).max_ttl_ms);
+        message_ttl_too_long(args->ttl_ms, node_status_settings(client).max_ttl_ms);
         break;
     case REDLOCK_CANCELLED:
         break;
     default:
-        if (session_status(session, rc) == CLI_USAGE) /* also with --quiet */
-            report_always("%s: %s", key, redlock_strerror(rc));
+        if (client_exit_status(client, rc) == CLI_USAGE) /* also with --quiet */
+            message_print_always("%s: %s", key, redlock_strerror(rc));
         else
-            report_say(args, "%s: %s", key, redlock_strerror(rc));
+            message_print(args, "%s: %s", key, redlock_strerror(rc));
         break;
     }
 }
 
 /* ---- JSON ---------------------------------------------------------------- */
 
-void report_json_key(struct json *json, const struct session *session)
+void message_add_key(struct json *json, const struct client *client)
 {
-    if (session->args->key)
-        json_bytes(json, "key", session->args->key, session->key_len);
+    if (client->args->key)
+        json_bytes(json, "key", client->args->key, client->key_len);
 }
 
-void report_json_nodes(struct json *json, const redlock_node_result *results, size_t count)
+void message_add_nodes(struct json *json, const redlock_node_result *results, size_t count)
 {
     json_begin_array(json, "nodes");
     for (size_t i = 0; i < count; i++) {

@@ -1,4 +1,4 @@
-/* What is said about results, to people and to programs. */
+/* Messages on standard error, and the JSON fields that commands share. */
 #ifndef CLI_MESSAGES_H
 #define CLI_MESSAGES_H
 
@@ -6,47 +6,45 @@
 #include "cli/format.h"
 #include "redlock.h"
 
-/* A line on standard error, "redlock: " before it. Not with --quiet, nor with --json, which says it
- * there. */
-void report_say(const struct cli_args *args, const char *format, ...)
+/* Print "redlock: " and a line, unless --quiet or --json is set. */
+void message_print(const struct cli_args *args, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* The same, with --verbose only; then also with --json. */
-void report_detail(const struct cli_args *args, const char *format, ...)
+/* Print a line if --verbose is set. */
+void message_verbose(const struct cli_args *args, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* The same, for threads of the library: it never waits. */
-void report_log(const struct cli_args *args, const char *format, ...)
+/* Print a line if --verbose is set, without waiting for a full standard error. */
+void message_log(const struct cli_args *args, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Whatever the options are: for usage errors. */
-void report_always(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Print a line regardless of the options. */
+void message_print_always(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* Standard output could not be written, by errno, and what follows from that, or NULL. With --json,
- * too: it may be the object that is lost. */
-void report_output_failed(const struct cli_args *args, const char *more);
+/* Report errno after a failed write to standard output. `more` is a consequence, or NULL. */
+void message_output_failed(const struct cli_args *args, const char *more);
 
-/* Why an operation failed, with what each primary said where that is the reason. */
-void report_failure(const struct session *session, int rc);
+/* Explain why a lock operation failed with `rc`. */
+void message_failure(const struct client *client, int rc);
 
-/* Each primary's vote and time, with --verbose only. */
-void report_votes(const struct session *session);
+/* Print each node's vote and latency if --verbose is set. */
+void message_votes(const struct client *client);
 
-/* "ok", "busy", "no_quorum": the names in JSON. */
-const char *report_result_name(int rc);
-const char *report_holder_name(redlock_holder holder);
+/* Return the JSON name of a result or holder state, such as "no_quorum". */
+const char *message_result_name(int rc);
+const char *message_holder_name(redlock_holder holder);
 
-void report_json_key(struct json *json, const struct session *session);
-void report_json_nodes(struct json *json, const redlock_node_result *results, size_t count);
+void message_add_key(struct json *json, const struct client *client);
+void message_add_nodes(struct json *json, const redlock_node_result *results, size_t count);
 
-/* How many were not asked since their vote does not count. */
-size_t report_barred(const redlock_node_result *results, size_t count);
+/* Return the number of nodes that could not vote. */
+size_t message_count_ineligible(const redlock_node_result *results, size_t count);
 
-/* "10.0.0.1:6379 silent; 10.0.0.2:6379 down, refused": those that did not vote for us. "" if none.
- */
-void report_summary(const redlock_node_result *results, size_t count, char *text, size_t size);
+/* Format the nodes that failed on one line, such as "redis-a:6379 timeout; redis-b:6379 down". */
+void message_summarize_nodes(const redlock_node_result *results, size_t count, char *text,
+                             size_t size);
 
 /* Explain how to get a TTL above the maximum. This usage error is printed even with --quiet. */
-void report_ttl_too_long(int64_t ttl_ms, int64_t max_ttl_ms);
+void message_ttl_too_long(int64_t ttl_ms, int64_t max_ttl_ms);
 
 #endif

@@ -12,10 +12,10 @@
 #define POLL_MS 2
 #define INDENT "      "
 
-void members_read(const struct session *session, struct members *members)
+void node_status_read(const struct client *client, struct node_status *health)
 {
-    memset(members, 0, sizeof *members);
-    members->count = redlock_health(session->client, members->nodes, REDLOCK_MAX_NODES);
+    memset(health, 0, sizeof *health);
+    health->count = redlock_health(client->handle, health->nodes, REDLOCK_MAX_NODES);
 }
 
 /* Return 1 if the node has replied to all requests or its connection has failed. */
@@ -24,20 +24,20 @@ static int is_settled(const redlock_node_health *node)
     return node->state == REDLOCK_NODE_READY ? node->pending == 0 : node->text[0] != '\0';
 }
 
-void members_wait(const struct session *session, struct members *members)
+void node_status_wait(const struct client *client, struct node_status *health)
 {
     int64_t reply_ms = REPLY_TIMEOUT_MS, end_ns;
 
-    if (session->args->node_timeout_ms > reply_ms)
-        reply_ms = session->args->node_timeout_ms;
-    end_ns = clock_now_ns() + clock_ms_to_ns(session->args->connect_timeout_ms + reply_ms);
+    if (client->args->node_timeout_ms > reply_ms)
+        reply_ms = client->args->node_timeout_ms;
+    end_ns = clock_now_ns() + clock_ms_to_ns(client->args->connect_timeout_ms + reply_ms);
     for (;;) {
         size_t settled = 0;
 
-        members_read(session, members);
-        for (size_t i = 0; i < members->count; i++)
-            settled += (size_t)is_settled(&members->nodes[i]);
-        if (settled == members->count || clock_now_ns() >= end_ns)
+        node_status_read(client, health);
+        for (size_t i = 0; i < health->count; i++)
+            settled += (size_t)is_settled(&health->nodes[i]);
+        if (settled == health->count || clock_now_ns() >= end_ns)
             return;
         poll(NULL, 0, POLL_MS);
     }
@@ -45,35 +45,35 @@ void members_wait(const struct session *session, struct members *members)
 
 /* ---- quorum -------------------------------------------------------------- */
 
-redlock_membership members_settings(const struct session *session)
+redlock_membership node_status_settings(const struct client *client)
 {
     redlock_membership settings = {.size = sizeof settings};
 
-    (void)redlock_membership_get(session->client, &settings); /* cannot fail in an open session */
+    (void)redlock_membership_get(client->handle, &settings); /* cannot fail for an open client */
     return settings;
 }
 
-size_t members_quorum(const struct session *session)
+size_t node_status_quorum(const struct client *client)
 {
-    return members_settings(session).quorum;
+    return node_status_settings(client).quorum;
 }
 
-size_t members_count_voters(const struct members *members)
+size_t node_status_count_voters(const struct node_status *health)
 {
     size_t voters = 0;
 
-    for (size_t i = 0; i < members->count; i++)
-        voters += members->nodes[i].state == REDLOCK_NODE_READY && members->nodes[i].can_vote;
+    for (size_t i = 0; i < health->count; i++)
+        voters += health->nodes[i].state == REDLOCK_NODE_READY && health->nodes[i].can_vote;
     return voters;
 }
 
 /* Return the number of connected nodes that can vote within `ms`. */
-static size_t count_voters_within(const struct members *members, int64_t ms)
+static size_t count_voters_within(const struct node_status *health, int64_t ms)
 {
     size_t voters = 0;
 
-    for (size_t i = 0; i < members->count; i++) {
-        const redlock_node_health *node = &members->nodes[i];
+    for (size_t i = 0; i < health->count; i++) {
+        const redlock_node_health *node = &health->nodes[i];
 
         voters += node->state == REDLOCK_NODE_READY &&
                   (node->can_vote || (node->can_vote_in_ms >= 0 && node->can_vote_in_ms <= ms));
@@ -81,16 +81,16 @@ static size_t count_voters_within(const struct members *members, int64_t ms)
     return voters;
 }
 
-int64_t members_wait_ms(const struct members *members, size_t quorum)
+int64_t node_status_wait_ms(const struct node_status *health, size_t quorum)
 {
     int64_t min_ms = -1;
 
-    if (members_count_voters(members) >= quorum)
+    if (node_status_count_voters(health) >= quorum)
         return 0;
-    for (size_t i = 0; i < members->count; i++) {
-        int64_t ms = members->nodes[i].can_vote_in_ms;
+    for (size_t i = 0; i < health->count; i++) {
+        int64_t ms = health->nodes[i].can_vote_in_ms;
 
-        if (ms >= 0 && (min_ms < 0 || ms < min_ms) && count_voters_within(members, ms) >= quorum)
+        if (ms >= 0 && (min_ms < 0 || ms < min_ms) && count_voters_within(health, ms) >= quorum)
             min_ms = ms;
     }
     return min_ms;
@@ -103,12 +103,12 @@ static int is_misconfigured(const redlock_node_health *node)
            (node->state == REDLOCK_NODE_READY && node->eligibility > REDLOCK_ELIGIBILITY_REPLICA);
 }
 
-int members_misconfigured(const struct members *members)
+int node_status_misconfigured(const struct node_status *health)
 {
     int count = 0;
 
-    for (size_t i = 0; i < members->count; i++)
-        count += is_misconfigured(&members->nodes[i]);
+    for (size_t i = 0; i < health->count; i++)
+        count += is_misconfigured(&health->nodes[i]);
     return count > 0;
 }
 
@@ -145,26 +145,26 @@ static void print_clock(FILE *stream, const redlock_node_health *node)
     putc('\n', stream);
 }
 
-void members_print_reinstate_hint(FILE *stream, const struct members *members, size_t i)
+void node_status_print_reinstate_hint(FILE *stream, const struct node_status *health, size_t i)
 {
-    if (members->nodes[i].state == REDLOCK_NODE_READY &&
-        members->nodes[i].eligibility == REDLOCK_ELIGIBILITY_RETIRED)
+    if (health->nodes[i].state == REDLOCK_NODE_READY &&
+        health->nodes[i].eligibility == REDLOCK_ELIGIBILITY_RETIRED)
         fprintf(stream, INDENT "to reinstate the node: redlock init --replace %zu\n", i + 1);
 }
 
-void members_print(FILE *stream, const struct cli_args *args, const struct members *members,
-                   size_t i)
+void node_status_print(FILE *stream, const struct cli_args *args, const struct node_status *health,
+                       size_t i)
 {
-    const redlock_node_health *node = &members->nodes[i];
-    char text[TEXT_QUOTED_LEN];
+    const redlock_node_health *node = &health->nodes[i];
+    char text[FORMAT_QUOTED_LEN];
 
     if (node->state != REDLOCK_NODE_READY)
         return;
-    text_quote(node->eligibility_text, strlen(node->eligibility_text),
-               text); /* may contain server text */
+    format_quote(node->eligibility_text, strlen(node->eligibility_text),
+                 text); /* may contain server text */
     text[strlen(text) - 1] = '\0';
     fprintf(stream, INDENT "%s: %s\n", node->can_vote ? "can vote" : "cannot vote", text + 1);
-    members_print_reinstate_hint(stream, members, i);
+    node_status_print_reinstate_hint(stream, health, i);
     print_clock(stream, node);
     if (args->verbose)
         fprintf(stream, INDENT "run ID: %s\n", node->run_id[0] ? node->run_id : "unknown");
@@ -183,7 +183,7 @@ static const char *state_name(redlock_node_state state)
     return "down";
 }
 
-void members_json(struct json *json, const redlock_node_health *node)
+void node_status_add_json(struct json *json, const redlock_node_health *node)
 {
     json_text(json, "state", state_name(node->state));
     json_integer(json, "can_vote", node->state == REDLOCK_NODE_READY && node->can_vote);
@@ -198,7 +198,7 @@ void members_json(struct json *json, const redlock_node_health *node)
     json_integer(json, "rate_bound_ppm", node->rate_bound_ppm);
 }
 
-void members_print_mode(FILE *stream, const redlock_membership *settings)
+void node_status_print_mode(FILE *stream, const redlock_membership *settings)
 {
     char max_ttl[DURATION_TEXT_LEN], quarantine[DURATION_TEXT_LEN];
 
@@ -210,7 +210,7 @@ void members_print_mode(FILE *stream, const redlock_membership *settings)
                 duration_text(settings->quarantine_ms, quarantine));
 }
 
-void members_mode_json(struct json *json, const redlock_membership *settings)
+void node_status_add_mode_json(struct json *json, const redlock_membership *settings)
 {
     json_text(json, "mode", settings->max_ttl_ms == 0 ? "standard" : "strict");
     json_integer(json, "initialized", settings->initialized);

@@ -203,7 +203,7 @@ int nodes_add_file(struct nodes *nodes, const char *path, char problem[NODES_PRO
     return rc;
 }
 
-void nodes_show(const struct nodes *nodes, char *text, size_t size)
+void nodes_format(const struct nodes *nodes, char *text, size_t size)
 {
     size_t used = 0;
 

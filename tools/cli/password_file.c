@@ -18,7 +18,7 @@
 struct password_file {
     const struct cli_args *args;
     redlock_client *client;
-    struct notes stop; /* any note ends the thread */
+    struct self_pipe stop; /* any event ends the thread */
     pthread_t thread;
     int is_regular; /* at startup; the file may later be missing while it is replaced */
 };
@@ -69,7 +69,7 @@ struct password_file *password_file_watch(const struct cli_args *args, redlock_c
     sigset_t old;
     int error;
 
-    if (!file || notes_open(&file->stop) != 0) {
+    if (!file || self_pipe_open(&file->stop) != 0) {
         free(file);
         return NULL;
     }
@@ -82,7 +82,7 @@ struct password_file *password_file_watch(const struct cli_args *args, redlock_c
     signals_unblock(&old);
     if (error == 0)
         return file;
-    notes_close(&file->stop);
+    self_pipe_close(&file->stop);
     free(file);
     errno = error;
     return NULL;
@@ -102,8 +102,8 @@ void password_file_close(struct password_file *file)
 {
     if (!file)
         return;
-    notes_post_surely(&file->stop, NOTE_SIGNAL, 0);
+    self_pipe_post_blocking(&file->stop, EVENT_SIGNAL, 0);
     pthread_join(file->thread, NULL);
-    notes_close(&file->stop);
+    self_pipe_close(&file->stop);
     free(file);
 }

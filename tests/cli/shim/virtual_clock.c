@@ -82,18 +82,18 @@ EXPORTED int poll(struct pollfd *fds, nfds_t count, int timeout_ms)
 /* On request, block `run --json` after it acquires, until the library reports the lock lost. */
 EXPORTED ssize_t write(int fd, const void *bytes, size_t length)
 {
-    static const char event[] = "{\"event\":\"acquired\"";
+    static const char acquired[] = "{\"event\":\"acquired\"";
     ssize_t written = syscall(SYS_write, fd, bytes, length);
-    struct note note;
+    struct event event;
 
     if (!shared || !shared->hold_start)
         return written;
-    if (length == sizeof note) {
-        memcpy(&note, bytes, sizeof note);
-        if (note.kind == NOTE_LOST)
+    if (length == sizeof event) {
+        memcpy(&event, bytes, sizeof event);
+        if (event.kind == EVENT_LOST)
             shared->hold_start = 0;
     }
-    if (length >= strlen(event) && memcmp(bytes, event, strlen(event)) == 0)
+    if (length >= strlen(acquired) && memcmp(bytes, acquired, strlen(acquired)) == 0)
         while (shared->hold_start)
             poll(NULL, 0, 1);
     return written;

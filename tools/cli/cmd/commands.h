@@ -13,7 +13,7 @@ int command_show(const struct cli_args *args);
 int command_init(const struct cli_args *args);
 int command_doctor(const struct cli_args *args);
 
-/* Says a failure where it belongs, as an object too. Returns its exit status. */
-int command_fail(const struct session *session, int rc);
+/* Report a failed operation as text or JSON, and return its exit status. */
+int command_fail(const struct client *client, int rc);
 
 #endif

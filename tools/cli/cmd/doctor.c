@@ -1,5 +1,5 @@
 /*
- * The doctor command: collect information about the nodes and print the findings of checkup.c.
+ * The doctor command: collect information about the nodes and print the findings.
  *
  * The handshake provides most of the information. Test locks cover acquiring, extending, releasing,
  * fencing and waking a second client.
@@ -30,154 +30,153 @@
 /* ---- tests --------------------------------------------------------------- */
 
 /* Measure the median latency of each node. Stop early if a node times out. */
-static void measure_latency(const struct session *session, struct checkup *checkup)
+static void measure_latency(const struct client *client, struct doctor_data *data)
 {
     int64_t times[REDLOCK_MAX_NODES][LATENCY_SAMPLES];
     size_t replies[REDLOCK_MAX_NODES] = {0}, timeouts = 0;
-    char key[TRIAL_KEY_LEN];
+    char key[PROBE_KEY_LEN];
 
-    trial_make_key(session, "redlock-doctor", key);
+    probe_make_key(client, "redlock-doctor", key);
     for (int sample = 0; sample < LATENCY_SAMPLES && timeouts == 0; sample++) {
         redlock_node_result nodes[REDLOCK_MAX_NODES];
         redlock_inspection found;
 
         memset(nodes, 0, sizeof nodes);
-        if (redlock_inspect(session->client, key, strlen(key), &found, nodes, session->node_count,
+        if (redlock_inspect(client->handle, key, strlen(key), &found, nodes, client->node_count,
                             NULL) != REDLOCK_OK)
             return;
-        for (size_t i = 0; i < session->node_count; i++) {
+        for (size_t i = 0; i < client->node_count; i++) {
             if (nodes[i].vote == REDLOCK_VOTE_FREE && nodes[i].elapsed_us >= 0)
                 times[i][replies[i]++] = nodes[i].elapsed_us;
             timeouts += nodes[i].vote == REDLOCK_VOTE_TIMEOUT;
         }
     }
-    for (size_t i = 0; i < session->node_count; i++)
+    for (size_t i = 0; i < client->node_count; i++)
         if (replies[i] > 0)
-            checkup->latency_us[i] = checkup_median(times[i], replies[i]);
+            data->latency_us[i] = doctor_median(times[i], replies[i]);
 }
 
-static int64_t slowest_ms(const struct checkup *checkup)
+static int64_t slowest_ms(const struct doctor_data *data)
 {
     int64_t max_us = 0;
 
-    for (size_t i = 0; i < checkup->members.count; i++)
-        if (checkup->latency_us[i] > max_us)
-            max_us = checkup->latency_us[i];
+    for (size_t i = 0; i < data->health.count; i++)
+        if (data->latency_us[i] > max_us)
+            max_us = data->latency_us[i];
     return max_us / 1000;
 }
 
 /* Acquire a test lock. A failed attempt may end before all nodes reply, so repeat it until
  * `results` is complete. */
-static int acquire_test_lock(struct trial *trial, const char *key, redlock_lock_options *options,
+static int acquire_test_lock(struct probe *probe, const char *key, redlock_lock_options *options,
                              redlock_node_result results[REDLOCK_MAX_NODES], redlock_lock **lock)
 {
     for (int attempt = 1;; attempt++) {
         redlock_node_result replies[REDLOCK_MAX_NODES] = {0};
         size_t missing = 0;
-        int rc = trial_acquire(trial, key, options, replies, lock);
+        int rc = probe_acquire(probe, key, options, replies, lock);
 
-        for (size_t i = 0; i < trial->session->node_count; i++) {
+        for (size_t i = 0; i < probe->client->node_count; i++) {
             if (results[i].vote == REDLOCK_VOTE_NONE)
                 results[i] = replies[i];
             missing += results[i].vote == REDLOCK_VOTE_NONE;
         }
-        if (rc == REDLOCK_OK || missing == 0 || attempt == ATTEMPTS || trial->signal_number != 0)
+        if (rc == REDLOCK_OK || missing == 0 || attempt == ATTEMPTS || probe->signal_number != 0)
             return rc;
         redlock_release(*lock, NULL);
     }
 }
 
-static void try_lock(struct trial *trial, struct checkup *checkup)
+static void try_lock(struct probe *probe, struct doctor_data *data)
 {
-    char key[TRIAL_KEY_LEN];
+    char key[PROBE_KEY_LEN];
     redlock_lock_options options;
     redlock_lock *lock;
 
-    trial_make_key(trial->session, "redlock-doctor", key);
-    session_lock_options(trial->session, &options);
-    if (acquire_test_lock(trial, key, &options, checkup->results[TRIAL_LOCK], &lock) ==
-        REDLOCK_OK) {
+    probe_make_key(probe->client, "redlock-doctor", key);
+    client_lock_options(probe->client, &options);
+    if (acquire_test_lock(probe, key, &options, data->results[PROBE_LOCK], &lock) == REDLOCK_OK) {
         if (redlock_start_extend(lock, 0, NULL) == REDLOCK_OK)
-            trial_finish(trial, lock, checkup->results[TRIAL_EXTEND]);
-        trial_release(trial, lock, checkup->results[TRIAL_RELEASE]);
+            probe_finish(probe, lock, data->results[PROBE_EXTEND]);
+        probe_release(probe, lock, data->results[PROBE_RELEASE]);
         return;
     }
     redlock_release(lock, NULL);
 }
 
 /* Tries a fenced lock on a fixed key. BUSY only means that another doctor is running. */
-static void try_fence(struct trial *trial, struct checkup *checkup)
+static void try_fence(struct probe *probe, struct doctor_data *data)
 {
     redlock_lock_options options;
     redlock_lock *lock;
 
-    session_lock_options(trial->session, &options);
+    client_lock_options(probe->client, &options);
     options.fence = 1;
-    acquire_test_lock(trial, "redlock-doctor", &options, checkup->results[TRIAL_FENCE], &lock);
+    acquire_test_lock(probe, "redlock-doctor", &options, data->results[PROBE_FENCE], &lock);
     redlock_release(lock, NULL);
 }
 
 /* Hold and release locks while `other` waits for them. The keys are fixed, because a node with
  * incomplete permissions may be left with a wake-up list for each key. */
-static void try_waking(struct trial *trial, struct session *other, int64_t pause_ms)
+static void try_waking(struct probe *probe, struct client *other, int64_t pause_ms)
 {
     redlock_lock *locks[WAKE_KEYS] = {0}, *waiting[WAKE_KEYS] = {0};
     redlock_node_result results[REDLOCK_MAX_NODES];
     redlock_lock_options options;
 
-    session_lock_options(trial->session, &options);
-    for (int i = 0; i < WAKE_KEYS && trial->signal_number == 0; i++) {
+    client_lock_options(probe->client, &options);
+    for (int i = 0; i < WAKE_KEYS && probe->signal_number == 0; i++) {
         char key[32];
 
         snprintf(key, sizeof key, "redlock-doctor-%d", i);
         options.wait_ms = 0;
-        if (trial_acquire(trial, key, &options, results, &locks[i]) != REDLOCK_OK)
+        if (probe_acquire(probe, key, &options, results, &locks[i]) != REDLOCK_OK)
             continue;
         options.wait_ms = WAIT_MS;
-        if (redlock_start_acquire(other->client, key, trial->ttl_ms, &options, &waiting[i], NULL) !=
+        if (redlock_start_acquire(other->handle, key, probe->ttl_ms, &options, &waiting[i], NULL) !=
             REDLOCK_OK)
             waiting[i] = NULL;
     }
-    trial_sleep(trial, pause_ms);
+    probe_sleep(probe, pause_ms);
     for (int i = 0; i < WAKE_KEYS; i++)
         redlock_release(locks[i], NULL);
     for (int i = 0; i < WAKE_KEYS; i++) {
         while (waiting[i] && redlock_poll_result(waiting[i], NULL) == REDLOCK_PENDING)
-            trial_sleep(trial, 1);
+            probe_sleep(probe, 1);
         redlock_release(waiting[i], NULL);
     }
 }
 
-static void record_wake_failures(const struct session *session, struct checkup *checkup)
+static void record_wake_failures(const struct client *client, struct doctor_data *data)
 {
-    struct members members;
+    struct node_status health;
 
-    members_read(session, &members);
-    for (size_t i = 0; i < members.count; i++)
-        checkup->cannot_wake[i] |=
-            members.nodes[i].state == REDLOCK_NODE_READY && members.nodes[i].can_wake == 0;
+    node_status_read(client, &health);
+    for (size_t i = 0; i < health.count; i++)
+        data->cannot_wake[i] |=
+            health.nodes[i].state == REDLOCK_NODE_READY && health.nodes[i].can_wake == 0;
 }
 
-static void try_waiting(struct trial *trial, struct checkup *checkup)
+static void try_waiting(struct probe *probe, struct doctor_data *data)
 {
-    struct session other;
+    struct client other;
 
-    if (session_open(&other, trial->session->args) == CLI_CONTINUE) {
-        try_waking(trial, &other, BLOCK_DELAY_MS + 8 * slowest_ms(checkup));
-        record_wake_failures(trial->session, checkup);
-        record_wake_failures(&other, checkup);
+    if (client_open(&other, probe->client->args) == CLI_CONTINUE) {
+        try_waking(probe, &other, BLOCK_DELAY_MS + 8 * slowest_ms(data));
+        record_wake_failures(probe->client, data);
+        record_wake_failures(&other, data);
     }
-    session_close(&other);
+    client_close(&other);
 }
 
 /* Read the nodes' health again, but keep an earlier clock offset if it is more precise. */
-static void refresh_health(const struct session *session, struct checkup *checkup)
+static void refresh_health(const struct client *client, struct doctor_data *data)
 {
-    struct members before = checkup->members;
+    struct node_status before = data->health;
 
-    members_read(session, &checkup->members);
+    node_status_read(client, &data->health);
     for (size_t i = 0; i < before.count; i++) {
-        redlock_node_health *node = &checkup->members.nodes[i];
+        redlock_node_health *node = &data->health.nodes[i];
 
         if (before.nodes[i].offset_bound_us >= 0 && node->clock_jump_age_ms < 0 &&
             before.nodes[i].offset_bound_us < node->offset_bound_us) {
@@ -187,25 +186,25 @@ static void refresh_health(const struct session *session, struct checkup *checku
     }
 }
 
-static void test_nodes(struct trial *trial, struct checkup *checkup)
+static void test_nodes(struct probe *probe, struct doctor_data *data)
 {
-    const struct session *session = trial->session;
+    const struct client *client = probe->client;
 
-    checkup->args = session->args;
+    data->args = client->args;
     for (size_t i = 0; i < REDLOCK_MAX_NODES; i++)
-        checkup->latency_us[i] = -1;
-    measure_latency(session, checkup);
-    refresh_health(session, checkup);
-    checkup->settings = members_settings(session);
-    if (members_misconfigured(&checkup->members) ||
-        members_count_voters(&checkup->members) < checkup->settings.quorum)
+        data->latency_us[i] = -1;
+    measure_latency(client, data);
+    refresh_health(client, data);
+    data->settings = node_status_settings(client);
+    if (node_status_misconfigured(&data->health) ||
+        node_status_count_voters(&data->health) < data->settings.quorum)
         return;
-    checkup->tried = 1;
-    try_lock(trial, checkup);
-    if (checkup->settings.initialized && session->args->replicas == 0)
-        try_fence(trial, checkup);
-    try_waiting(trial, checkup);
-    refresh_health(session, checkup);
+    data->tried = 1;
+    try_lock(probe, data);
+    if (data->settings.initialized && client->args->replicas == 0)
+        try_fence(probe, data);
+    try_waiting(probe, data);
+    refresh_health(client, data);
 }
 
 /* ---- output -------------------------------------------------------------- */
@@ -215,17 +214,17 @@ static const char *durable_text(const redlock_node_health *node)
     return node->durable < 0 ? "" : node->durable ? "durable" : "not durable";
 }
 
-static void print_node(const struct checkup *checkup, size_t i, int width)
+static void print_node(const struct doctor_data *data, size_t i, int width)
 {
-    const redlock_node_health *node = &checkup->members.nodes[i];
+    const redlock_node_health *node = &data->health.nodes[i];
     char latency[DURATION_TEXT_LEN] = "", clock[48] = "", rate[48] = "";
 
     if (node->state != REDLOCK_NODE_READY) {
         printf("  %-*s  down\n", width, node->address);
         return;
     }
-    if (checkup->latency_us[i] >= 0)
-        snprintf(latency, sizeof latency, "%.2f ms", (double)checkup->latency_us[i] / 1000);
+    if (data->latency_us[i] >= 0)
+        snprintf(latency, sizeof latency, "%.2f ms", (double)data->latency_us[i] / 1000);
     if (node->offset_bound_us >= 0)
         snprintf(clock, sizeof clock, "clock %+.1f +-%.1f ms", (double)node->offset_us / 1000,
                  (double)node->offset_bound_us / 1000);
@@ -237,19 +236,19 @@ static void print_node(const struct checkup *checkup, size_t i, int width)
            clock, rate);
 }
 
-static void print_nodes(const struct checkup *checkup)
+static void print_nodes(const struct doctor_data *data)
 {
-    const struct members *members = &checkup->members;
+    const struct node_status *health = &data->health;
     int width = 0;
 
-    members_print_mode(stdout, &checkup->settings);
-    printf("%zu of %zu nodes can vote, quorum is %u\n", members_count_voters(members),
-           members->count, (unsigned)checkup->settings.quorum);
-    for (size_t i = 0; i < members->count; i++)
-        if ((int)strlen(members->nodes[i].address) > width)
-            width = (int)strlen(members->nodes[i].address);
-    for (size_t i = 0; i < members->count; i++)
-        print_node(checkup, i, width);
+    node_status_print_mode(stdout, &data->settings);
+    printf("%zu of %zu nodes can vote, quorum is %u\n", node_status_count_voters(health),
+           health->count, (unsigned)data->settings.quorum);
+    for (size_t i = 0; i < health->count; i++)
+        if ((int)strlen(health->nodes[i].address) > width)
+            width = (int)strlen(health->nodes[i].address);
+    for (size_t i = 0; i < health->count; i++)
+        print_node(data, i, width);
 }
 
 static int findings_match(const struct finding *one, const struct finding *other)
@@ -269,7 +268,7 @@ static int was_printed(const struct findings *findings, size_t i)
 
 /* Format the addresses that share finding i as "redis-a:6379, redis-b:6379: ". The result is empty
  * for a finding about the whole deployment. */
-static void format_addresses(const struct checkup *checkup, const struct findings *findings,
+static void format_addresses(const struct doctor_data *data, const struct findings *findings,
                              size_t i, char names[SHOWN_LEN])
 {
     size_t used = 0, count = 0;
@@ -281,25 +280,25 @@ static void format_addresses(const struct checkup *checkup, const struct finding
         if ((k == i || findings_match(&findings->list[i], &findings->list[k])) &&
             count++ < ADDRESSES_SHOWN)
             used += (size_t)snprintf(names + used, SHOWN_LEN - used, "%s%s", used ? ", " : "",
-                                     checkup->members.nodes[findings->list[k].node].address);
+                                     data->health.nodes[findings->list[k].node].address);
     if (count > ADDRESSES_SHOWN)
         used += (size_t)snprintf(names + used, SHOWN_LEN - used, " and %zu more",
                                  count - ADDRESSES_SHOWN);
     snprintf(names + used, SHOWN_LEN - used, ": ");
 }
 
-static void print_findings(const struct checkup *checkup, const struct findings *findings,
+static void print_findings(const struct doctor_data *data, const struct findings *findings,
                            enum finding_level level)
 {
-    char names[SHOWN_LEN], text[TEXT_QUOTED_LEN];
+    char names[SHOWN_LEN], text[FORMAT_QUOTED_LEN];
 
     for (size_t i = 0; i < findings->count; i++) {
         const struct finding *finding = &findings->list[i];
 
         if (finding->level != level || was_printed(findings, i))
             continue;
-        format_addresses(checkup, findings, i, names);
-        text_quote(finding->text, strlen(finding->text), text); /* may contain server text */
+        format_addresses(data, findings, i, names);
+        format_quote(finding->text, strlen(finding->text), text); /* may contain server text */
         text[strlen(text) - 1] = '\0';
         printf("%s  %s%s\n", level == FINDING_ERROR ? "\nerror  " : "\nwarning", names, text + 1);
         if (finding->advice)
@@ -307,38 +306,38 @@ static void print_findings(const struct checkup *checkup, const struct findings 
     }
 }
 
-static void print_checkup(const struct checkup *checkup, const struct findings *findings)
+static void print_report(const struct doctor_data *data, const struct findings *findings)
 {
     size_t errors = findings_count_errors(findings);
 
-    print_nodes(checkup);
-    print_findings(checkup, findings, FINDING_ERROR);
-    print_findings(checkup, findings, FINDING_WARNING);
+    print_nodes(data);
+    print_findings(data, findings, FINDING_ERROR);
+    print_findings(data, findings, FINDING_WARNING);
     printf("\n%s\n", errors ? "Errors found." : "No errors found.");
 }
 
-static int print_checkup_json(const struct checkup *checkup, const struct findings *findings,
-                              int status)
+static int print_report_json(const struct doctor_data *data, const struct findings *findings,
+                             int status)
 {
-    const struct members *members = &checkup->members;
+    const struct node_status *health = &data->health;
     struct json json;
 
     json_begin(&json);
-    json_text(&json, "command", checkup->args->name);
+    json_text(&json, "command", data->args->name);
     json_integer(&json, "status", status);
-    json_integer(&json, "voters", (int64_t)members_count_voters(members));
-    json_integer(&json, "quorum", checkup->settings.quorum);
-    members_mode_json(&json, &checkup->settings);
+    json_integer(&json, "voters", (int64_t)node_status_count_voters(health));
+    json_integer(&json, "quorum", data->settings.quorum);
+    node_status_add_mode_json(&json, &data->settings);
     json_begin_array(&json, "nodes");
-    for (size_t i = 0; i < members->count; i++) {
+    for (size_t i = 0; i < health->count; i++) {
         json_begin_object(&json);
-        json_text(&json, "address", members->nodes[i].address);
-        json_text(&json, "text", members->nodes[i].text);
-        json_text(&json, "server", members->nodes[i].server);
-        json_integer(&json, "durable", members->nodes[i].durable);
-        json_integer(&json, "replicas", members->nodes[i].replicas);
-        json_integer(&json, "latency_us", checkup->latency_us[i]);
-        members_json(&json, &members->nodes[i]);
+        json_text(&json, "address", health->nodes[i].address);
+        json_text(&json, "text", health->nodes[i].text);
+        json_text(&json, "server", health->nodes[i].server);
+        json_integer(&json, "durable", health->nodes[i].durable);
+        json_integer(&json, "replicas", health->nodes[i].replicas);
+        json_integer(&json, "latency_us", data->latency_us[i]);
+        node_status_add_json(&json, &health->nodes[i]);
         json_end_object(&json);
     }
     json_end_array(&json);
@@ -350,7 +349,7 @@ static int print_checkup_json(const struct checkup *checkup, const struct findin
         json_text(&json, "level", finding->level == FINDING_ERROR ? "error" : "warning");
         json_text(&json, "id", finding->id);
         if (finding->node != REDLOCK_MAX_NODES)
-            json_text(&json, "address", members->nodes[finding->node].address);
+            json_text(&json, "address", health->nodes[finding->node].address);
         json_text(&json, "text", finding->text);
         json_text(&json, "advice", finding->advice ? finding->advice : "");
         json_end_object(&json);
@@ -359,31 +358,31 @@ static int print_checkup_json(const struct checkup *checkup, const struct findin
     return json_end(&json, STDOUT_FILENO);
 }
 
-static int choose_exit_status(const struct checkup *checkup, const struct findings *findings)
+static int choose_exit_status(const struct doctor_data *data, const struct findings *findings)
 {
-    if (members_misconfigured(&checkup->members))
+    if (node_status_misconfigured(&data->health))
         return CLI_MISCONFIGURED;
-    if (checkup_granting(checkup) < checkup->settings.quorum)
+    if (doctor_count_grants(data) < data->settings.quorum)
         return CLI_NO_QUORUM;
-    return findings_count_errors(findings) > 0 ? CLI_WRONG : CLI_OK;
+    return findings_count_errors(findings) > 0 ? CLI_ERRORS_FOUND : CLI_OK;
 }
 
-static int report_checkup(const struct checkup *checkup)
+static int report_findings(const struct doctor_data *data)
 {
     struct findings *findings = malloc(sizeof *findings);
     int status;
 
     if (!findings) {
-        report_say(checkup->args, "out of memory");
+        message_print(data->args, "out of memory");
         return CLI_INTERNAL;
     }
-    checkup_evaluate(checkup, findings);
-    status = choose_exit_status(checkup, findings);
-    if (checkup->args->json && print_checkup_json(checkup, findings, status) != 0) {
-        report_output_failed(checkup->args, NULL);
+    doctor_evaluate(data, findings);
+    status = choose_exit_status(data, findings);
+    if (data->args->json && print_report_json(data, findings, status) != 0) {
+        message_output_failed(data->args, NULL);
         status = CLI_INTERNAL;
-    } else if (!checkup->args->json && !checkup->args->quiet) {
-        print_checkup(checkup, findings);
+    } else if (!data->args->json && !data->args->quiet) {
+        print_report(data, findings);
     }
     free(findings);
     return status;
@@ -391,23 +390,23 @@ static int report_checkup(const struct checkup *checkup)
 
 int command_doctor(const struct cli_args *args)
 {
-    struct checkup checkup = {0};
-    struct session session;
-    struct trial trial;
-    int status = session_open(&session, args);
+    struct doctor_data data = {0};
+    struct client client;
+    struct probe probe;
+    int status = client_open(&client, args);
 
     if (status == CLI_CONTINUE)
-        status = trial_begin(&trial, &session);
+        status = probe_begin(&probe, &client);
     if (status == CLI_CONTINUE) {
-        members_wait(&session, &checkup.members);
+        node_status_wait(&client, &data.health);
         if (args->sample_ms > 0)
-            trial_sample(&trial);
-        if (trial.signal_number == 0)
-            test_nodes(&trial, &checkup);
-        status = trial_end(&trial);
+            probe_sample(&probe);
+        if (probe.signal_number == 0)
+            test_nodes(&probe, &data);
+        status = probe_end(&probe);
     }
     if (status == CLI_CONTINUE)
-        status = report_checkup(&checkup);
-    session_close(&session);
+        status = report_findings(&data);
+    client_close(&client);
     return status;
 }

@@ -1,4 +1,4 @@
-/* See trial.h. */
+/* The probes use the asynchronous API, which also exposes the replies that follow the quorum. */
 #include "cli/cmd/doctor_probe.h"
 
 #include <inttypes.h>
@@ -17,103 +17,103 @@
 #define REPLY_TIMEOUT_MS 600 /* slightly more than the largest default node timeout */
 #define AFTER_FAILURE_MS 5   /* the library records few replies after a failure */
 
-int trial_begin(struct trial *trial, struct session *session)
+int probe_begin(struct probe *probe, struct client *client)
 {
-    trial->session = session;
-    trial->signal_number = 0;
-    if (notes_open(&trial->notes) != 0) {
-        report_say(session->args, "out of file descriptors");
+    probe->client = client;
+    probe->signal_number = 0;
+    if (self_pipe_open(&probe->events) != 0) {
+        message_print(client->args, "out of file descriptors");
         return CLI_INTERNAL;
     }
-    signals_save(&trial->signals);
-    signals_catch(&trial->signals, &trial->notes);
+    signals_save(&probe->signals);
+    signals_catch(&probe->signals, &probe->events);
     return CLI_CONTINUE;
 }
 
-int trial_end(struct trial *trial)
+int probe_end(struct probe *probe)
 {
-    signals_restore(&trial->signals);
-    notes_close(&trial->notes);
-    return trial->signal_number == 0 ? CLI_CONTINUE : CLI_SIGNAL_BASE + trial->signal_number;
+    signals_restore(&probe->signals);
+    self_pipe_close(&probe->events);
+    return probe->signal_number == 0 ? CLI_CONTINUE : CLI_SIGNAL_BASE + probe->signal_number;
 }
 
-void trial_sleep(struct trial *trial, int64_t ms)
+void probe_sleep(struct probe *probe, int64_t ms)
 {
-    if (trial->signal_number != 0)
+    if (probe->signal_number != 0)
         return;
-    trial->signal_number = session_sleep(&trial->notes, clock_now_ns() + clock_ms_to_ns(ms));
-    if (trial->signal_number != 0)
-        redlock_cancel(trial->session->cancel);
+    probe->signal_number = client_sleep(&probe->events, clock_now_ns() + clock_ms_to_ns(ms));
+    if (probe->signal_number != 0)
+        redlock_cancel(probe->client->cancel);
 }
 
-void trial_make_key(const struct session *session, const char *label, char key[TRIAL_KEY_LEN])
+void probe_make_key(const struct client *client, const char *label, char key[PROBE_KEY_LEN])
 {
-    const char *prefix = session->args->key;
+    const char *prefix = client->args->key;
 
-    snprintf(key, TRIAL_KEY_LEN, "%.*s%s%s-%ld-%" PRId64, REDLOCK_MAX_KEY_LEN / 2,
+    snprintf(key, PROBE_KEY_LEN, "%.*s%s%s-%ld-%" PRId64, REDLOCK_MAX_KEY_LEN / 2,
              prefix ? prefix : "", prefix ? "." : "", label, (long)getpid(), clock_now_ns());
 }
 
-int trial_finish(struct trial *trial, const redlock_lock *lock,
+int probe_finish(struct probe *probe, const redlock_lock *lock,
                  redlock_node_result results[REDLOCK_MAX_NODES])
 {
-    const struct session *session = trial->session;
+    const struct client *client = probe->client;
     int64_t timeout_ms = AFTER_FAILURE_MS;
     int rc;
 
     while ((rc = redlock_poll_result(lock, NULL)) == REDLOCK_PENDING)
-        trial_sleep(trial, 1);
+        probe_sleep(probe, 1);
     if (rc == REDLOCK_OK)
-        timeout_ms = session->args->node_timeout_ms > REPLY_TIMEOUT_MS
-                         ? session->args->node_timeout_ms
+        timeout_ms = client->args->node_timeout_ms > REPLY_TIMEOUT_MS
+                         ? client->args->node_timeout_ms
                          : REPLY_TIMEOUT_MS;
-    session_settle(session, lock, results, timeout_ms);
+    client_await_replies(client, lock, results, timeout_ms);
     return rc;
 }
 
-int trial_acquire(struct trial *trial, const char *key, redlock_lock_options *options,
+int probe_acquire(struct probe *probe, const char *key, redlock_lock_options *options,
                   redlock_node_result results[REDLOCK_MAX_NODES], redlock_lock **lock)
 {
     int rc;
 
-    for (trial->ttl_ms = TTL_MS;; trial->ttl_ms /= 2) {
+    for (probe->ttl_ms = TTL_MS;; probe->ttl_ms /= 2) {
         *lock = NULL;
-        rc = redlock_start_acquire(trial->session->client, key, trial->ttl_ms, options, lock, NULL);
+        rc = redlock_start_acquire(probe->client->handle, key, probe->ttl_ms, options, lock, NULL);
         if (rc == REDLOCK_OK)
-            rc = trial_finish(trial, *lock, results);
-        if (rc != REDLOCK_ERR_TTL_TOO_LONG || trial->ttl_ms / 2 < MIN_TTL_MS)
+            rc = probe_finish(probe, *lock, results);
+        if (rc != REDLOCK_ERR_TTL_TOO_LONG || probe->ttl_ms / 2 < MIN_TTL_MS)
             return rc;
         redlock_release(*lock, NULL);
     }
 }
 
-void trial_sample(struct trial *trial)
+void probe_sample(struct probe *probe)
 {
-    const struct cli_args *args = trial->session->args;
-    char key[TRIAL_KEY_LEN], duration[DURATION_TEXT_LEN];
+    const struct cli_args *args = probe->client->args;
+    char key[PROBE_KEY_LEN], duration[DURATION_TEXT_LEN];
     redlock_node_result results[REDLOCK_MAX_NODES];
     redlock_lock_options options;
     redlock_lock *lock;
     int rc;
 
-    trial_make_key(trial->session, "sample", key);
-    session_lock_options(trial->session, &options);
+    probe_make_key(probe->client, "sample", key);
+    client_lock_options(probe->client, &options);
     options.renew = 1;
-    rc = trial_acquire(trial, key, &options, results, &lock);
+    rc = probe_acquire(probe, key, &options, results, &lock);
     if (rc == REDLOCK_OK) {
         if (isatty(STDERR_FILENO))
-            report_say(args, "sampling the nodes' clocks for %s",
-                       duration_text(args->sample_ms, duration));
-        trial_sleep(trial, args->sample_ms);
-    } else if (trial->signal_number == 0) {
-        report_say(args, "cannot acquire the lock needed for sampling clocks: %s",
-                   redlock_strerror(rc));
+            message_print(args, "sampling the nodes' clocks for %s",
+                          duration_text(args->sample_ms, duration));
+        probe_sleep(probe, args->sample_ms);
+    } else if (probe->signal_number == 0) {
+        message_print(args, "cannot acquire the lock needed for sampling clocks: %s",
+                      redlock_strerror(rc));
     }
     redlock_release(lock, NULL);
 }
 
 struct release {
-    struct trial *trial;
+    struct probe *probe;
     redlock_node_result *results;
     atomic_bool done;
 };
@@ -123,20 +123,20 @@ static void on_released(void *context, const redlock_lock *lock, int result)
     struct release *release = context;
 
     (void)result;
-    trial_finish(release->trial, lock, release->results);
+    probe_finish(release->probe, lock, release->results);
     atomic_store(&release->done, 1);
 }
 
 /* redlock_release() would return at the quorum, without the replies of the slower nodes. */
-void trial_release(struct trial *trial, redlock_lock *lock,
+void probe_release(struct probe *probe, redlock_lock *lock,
                    redlock_node_result results[REDLOCK_MAX_NODES])
 {
-    struct release release = {.trial = trial, .results = results};
+    struct release release = {.probe = probe, .results = results};
 
     if (redlock_start_release(lock, on_released, &release) != REDLOCK_OK) {
         redlock_release(lock, NULL);
         return;
     }
     while (!atomic_load(&release.done))
-        trial_sleep(trial, 1);
+        probe_sleep(probe, 1);
 }

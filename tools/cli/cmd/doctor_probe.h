@@ -7,41 +7,41 @@
 #include "cli/supervisor/signals.h"
 #include "redlock.h"
 
-#define TRIAL_KEY_LEN (REDLOCK_MAX_KEY_LEN / 2 + 64)
+#define PROBE_KEY_LEN (REDLOCK_MAX_KEY_LEN / 2 + 64)
 
-/* A terminating signal ends the trial's waits and cancels its operations. */
-struct trial {
-    struct session *session;
-    int64_t ttl_ms; /* chosen by the last trial_acquire() */
+/* A terminating signal ends the probe's waits and cancels its operations. */
+struct probe {
+    struct client *client;
+    int64_t ttl_ms; /* chosen by the last probe_acquire() */
     struct signals signals;
-    struct notes notes;
+    struct self_pipe events;
     int signal_number; /* the terminating signal, or 0 */
 };
 
 /* Start catching signals. Return CLI_CONTINUE, or print an error and return an exit status. */
-int trial_begin(struct trial *trial, struct session *session);
+int probe_begin(struct probe *probe, struct client *client);
 /* Restore the signal handlers. Return CLI_CONTINUE, or the exit status after a signal. */
-int trial_end(struct trial *trial);
+int probe_end(struct probe *probe);
 
-void trial_sleep(struct trial *trial, int64_t ms);
+void probe_sleep(struct probe *probe, int64_t ms);
 
-/* Build a unique key from the session's key (if any), `label`, the process ID and the time. */
-void trial_make_key(const struct session *session, const char *label, char key[TRIAL_KEY_LEN]);
+/* Build a unique key from the client's key (if any), `label`, the process ID and the time. */
+void probe_make_key(const struct client *client, const char *label, char key[PROBE_KEY_LEN]);
 
 /* Acquire a lock with a TTL of 10 s, or less if the maximum TTL requires it. `results` includes
  * late replies. Return the library's result. The caller releases *lock even after a failure. */
-int trial_acquire(struct trial *trial, const char *key, redlock_lock_options *options,
+int probe_acquire(struct probe *probe, const char *key, redlock_lock_options *options,
                   redlock_node_result results[REDLOCK_MAX_NODES], redlock_lock **lock);
 
 /* Wait for a started operation and for late replies. Return the operation's result. */
-int trial_finish(struct trial *trial, const redlock_lock *lock,
+int probe_finish(struct probe *probe, const redlock_lock *lock,
                  redlock_node_result results[REDLOCK_MAX_NODES]);
 
 /* Hold a lock for the --sample duration, which makes the library sample the nodes' clocks. */
-void trial_sample(struct trial *trial);
+void probe_sample(struct probe *probe);
 
 /* Release the lock, free its handle and store every node's reply in `results`. */
-void trial_release(struct trial *trial, redlock_lock *lock,
+void probe_release(struct probe *probe, redlock_lock *lock,
                    redlock_node_result results[REDLOCK_MAX_NODES]);
 
 #endif

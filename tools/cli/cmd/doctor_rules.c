@@ -51,9 +51,9 @@ static int64_t absolute_value(int64_t number)
     return number < 0 ? -number : number;
 }
 
-static int is_ready(const struct checkup *checkup, size_t i)
+static int is_ready(const struct doctor_data *data, size_t i)
 {
-    return checkup->members.nodes[i].state == REDLOCK_NODE_READY;
+    return data->health.nodes[i].state == REDLOCK_NODE_READY;
 }
 
 /* ---- remedies for server errors ------------------------------------------ */
@@ -93,9 +93,9 @@ static const char *remedy_for(const char *text)
 
 /* ---- each node ----------------------------------------------------------- */
 
-static void check_eligibility(const struct checkup *checkup, size_t i, struct findings *findings)
+static void check_eligibility(const struct doctor_data *data, size_t i, struct findings *findings)
 {
-    const redlock_node_health *node = &checkup->members.nodes[i];
+    const redlock_node_health *node = &data->health.nodes[i];
     const char *advice = NULL, *id = "cannot_vote";
 
     switch (node->eligibility) {
@@ -107,7 +107,7 @@ static void check_eligibility(const struct checkup *checkup, size_t i, struct fi
         break;
     case REDLOCK_ELIGIBILITY_QUARANTINED:
         /* Waiting does not help new clients if the node cannot record its quarantine. */
-        if (checkup->settings.initialized && node->can_vote_in_ms >= 0 &&
+        if (data->settings.initialized && node->can_vote_in_ms >= 0 &&
             !strstr(node->eligibility_text, "observed by this client"))
             advice = "wait for the quarantine to end";
         break;
@@ -137,10 +137,10 @@ static void check_eligibility(const struct checkup *checkup, size_t i, struct fi
 }
 
 /* Warn about settings that can make node i lose locks or fencing state. */
-static void check_durability(const struct checkup *checkup, size_t i, struct findings *findings)
+static void check_durability(const struct doctor_data *data, size_t i, struct findings *findings)
 {
-    const redlock_node_health *node = &checkup->members.nodes[i];
-    const redlock_membership *settings = &checkup->settings;
+    const redlock_node_health *node = &data->health.nodes[i];
+    const redlock_membership *settings = &data->settings;
     const char *effect = settings->max_ttl_ms > 0 ? "the node is quarantined after every restart"
                                                   : "a restart may lose locks";
 
@@ -169,12 +169,12 @@ static void check_durability(const struct checkup *checkup, size_t i, struct fin
                         "'redlock init'"
                                           : DURABLE_SETTINGS,
                     "writes are not known to be durable, so %s", effect);
-    if (node->replicas > 0 && checkup->members.count > 1)
+    if (node->replicas > 0 && data->health.count > 1)
         add_finding(findings, FINDING_WARNING, "replicas", i,
                     "remove the replicas; lock nodes do not need them",
                     "the node has replicas, and a failover may lose locks");
     /* Lost fencing state is recovered from a quorum of the other nodes, if there are that many. */
-    if (settings->initialized && node->durable != 1 && checkup->members.count <= settings->quorum)
+    if (settings->initialized && node->durable != 1 && data->health.count <= settings->quorum)
         add_finding(findings, FINDING_WARNING, "manual_fencing_recovery", i,
                     "run 'redlock init --recover-fencing' after each restart, or use durable nodes "
                     "without replicas",
@@ -185,89 +185,89 @@ static void check_durability(const struct checkup *checkup, size_t i, struct fin
 }
 
 /* Return the node timeout that the library uses for the test locks. */
-static int64_t node_timeout_ms(const struct checkup *checkup)
+static int64_t node_timeout_ms(const struct doctor_data *data)
 {
-    int64_t max_ttl_ms = checkup->settings.max_ttl_ms;
+    int64_t max_ttl_ms = data->settings.max_ttl_ms;
     int64_t ttl_ms = max_ttl_ms > 0 && max_ttl_ms < 10000 ? max_ttl_ms : 10000;
     int64_t ms = ttl_ms / 20;
 
-    if (checkup->args->node_timeout_ms != 0)
-        return checkup->args->node_timeout_ms;
+    if (data->args->node_timeout_ms != 0)
+        return data->args->node_timeout_ms;
     return ms < 20 ? 20 : ms > 500 ? 500 : ms;
 }
 
-static int has_timed_out(const struct checkup *checkup, size_t i)
+static int has_timed_out(const struct doctor_data *data, size_t i)
 {
     int timed_out = 0;
 
-    for (size_t step = 0; step < TRIAL_STEPS; step++)
-        timed_out |= checkup->results[step][i].vote == REDLOCK_VOTE_TIMEOUT;
+    for (size_t step = 0; step < PROBE_STEPS; step++)
+        timed_out |= data->results[step][i].vote == REDLOCK_VOTE_TIMEOUT;
     return timed_out;
 }
 
-static void check_latency(const struct checkup *checkup, size_t i, struct findings *findings)
+static void check_latency(const struct doctor_data *data, size_t i, struct findings *findings)
 {
     static const char advice[] = "raise --node-timeout, or reduce the load on the node";
-    int64_t ms = node_timeout_ms(checkup), us = checkup->latency_us[i];
+    int64_t ms = node_timeout_ms(data), us = data->latency_us[i];
 
     if (us > ms * 1000 / 2)
         add_finding(findings, FINDING_ERROR, "slow", i, advice,
                     "the latency is %" PRId64 " ms, and the node timeout is %" PRId64 " ms",
                     us / 1000, ms);
-    else if (us < 0 ? checkup->members.nodes[i].pending > 0 : has_timed_out(checkup, i))
+    else if (us < 0 ? data->health.nodes[i].pending > 0 : has_timed_out(data, i))
         add_finding(findings, FINDING_ERROR, "timeout", i, advice, "no reply within %" PRId64 " ms",
                     ms);
 }
 
 /* Return the remedy for a failed test lock. A key permission error may only mean that doctor was
  * run without the application's prefix. */
-static const char *remedy_for_trial(const struct checkup *checkup, const char *text)
+static const char *remedy_for_probe(const struct doctor_data *data, const char *text)
 {
-    if (!checkup->args->prefix && strncmp(text, "NOPERM", 6) == 0 && strstr(text, " key"))
+    if (!data->args->prefix && strncmp(text, "NOPERM", 6) == 0 && strstr(text, " key"))
         return "pass --prefix if the user is restricted to a key prefix; otherwise see \"Access "
                "control\" in docs/operations.md";
     return remedy_for(text);
 }
 
 /* Report each test operation that node i refused. */
-static void check_trials(const struct checkup *checkup, size_t i, struct findings *findings)
+static void check_probes(const struct doctor_data *data, size_t i, struct findings *findings)
 {
     static const char *const steps[] = {"acquire a lock", "extend a lock", "release a lock",
                                         "issue a fencing token"};
 
-    for (size_t step = 0; step < TRIAL_STEPS; step++) {
-        const redlock_node_result *result = &checkup->results[step][i];
-        int ineligible = step == TRIAL_FENCE && result->vote == REDLOCK_VOTE_INELIGIBLE &&
-                         checkup->results[TRIAL_LOCK][i].vote == REDLOCK_VOTE_OURS;
+    for (size_t step = 0; step < PROBE_STEPS; step++) {
+        const redlock_node_result *result = &data->results[step][i];
+        int ineligible = step == PROBE_FENCE && result->vote == REDLOCK_VOTE_INELIGIBLE &&
+                         data->results[PROBE_LOCK][i].vote == REDLOCK_VOTE_OURS;
 
         if (result->vote == REDLOCK_VOTE_ERROR || ineligible)
-            add_finding(findings, step == TRIAL_FENCE ? FINDING_WARNING : FINDING_ERROR,
-                        step == TRIAL_FENCE ? "no_fencing" : "command_refused", i,
-                        remedy_for_trial(checkup, result->text), "cannot %s: %s", steps[step],
+            add_finding(findings, step == PROBE_FENCE ? FINDING_WARNING : FINDING_ERROR,
+                        step == PROBE_FENCE ? "no_fencing" : "command_refused", i,
+                        remedy_for_probe(data, result->text), "cannot %s: %s", steps[step],
                         result->text);
     }
-    if (checkup->cannot_wake[i] && checkup->results[TRIAL_LOCK][i].vote == REDLOCK_VOTE_OURS)
+    if (data->cannot_wake[i] && data->results[PROBE_LOCK][i].vote == REDLOCK_VOTE_OURS)
         add_finding(
             findings, FINDING_WARNING, "no_wakeups", i,
             "if an ACL rule denies them, grant +blpop +lpush +pexpire +del +set on ~libredlock:*",
             "wake-up commands are unavailable, so waiting clients poll");
 }
 
-static void check_node(const struct checkup *checkup, size_t i, struct findings *findings)
+static void check_node(const struct doctor_data *data, size_t i, struct findings *findings)
 {
-    const redlock_node_health *node = &checkup->members.nodes[i];
+    const redlock_node_health *node = &data->health.nodes[i];
     const char *remedy = remedy_for(node->text);
 
-    if (!is_ready(checkup, i) && node->eligibility != REDLOCK_ELIGIBILITY_REPLICA) {
+    if (!is_ready(data, i) && node->eligibility != REDLOCK_ELIGIBILITY_REPLICA) {
         add_finding(findings, FINDING_ERROR, "unreachable", i,
                     remedy ? remedy : "check the URI, and that the server is running and reachable",
                     "no connection: %s", node->text[0] ? node->text : "timed out");
         return;
     }
-    check_eligibility(checkup, i, findings);
-    check_durability(checkup, i, findings);
-    check_latency(checkup, i, findings);
-    check_trials(checkup, i, findings);
+    check_eligibility(data, i, findings);
+    check_durability(data, i, findings);
+    check_latency(data, i, findings);
+    check_probes(data, i, findings);
 }
 
 /* ---- clocks ------------------------------------------------------------------- */
@@ -279,22 +279,22 @@ static int compare_int64(const void *left, const void *right)
     return (a > b) - (a < b);
 }
 
-int64_t checkup_median(int64_t *numbers, size_t count)
+int64_t doctor_median(int64_t *numbers, size_t count)
 {
     qsort(numbers, count, sizeof numbers[0], compare_int64);
     return numbers[(count - 1) / 2];
 }
 
 /* Return the median offset of all clocks, including the local one, in microseconds. */
-static int64_t common_offset(const struct checkup *checkup)
+static int64_t common_offset(const struct doctor_data *data)
 {
     int64_t offsets[REDLOCK_MAX_NODES + 1] = {0};
     size_t count = 1;
 
-    for (size_t i = 0; i < checkup->members.count; i++)
-        if (is_ready(checkup, i) && checkup->members.nodes[i].offset_bound_us >= 0)
-            offsets[count++] = checkup->members.nodes[i].offset_us;
-    return checkup_median(offsets, count);
+    for (size_t i = 0; i < data->health.count; i++)
+        if (is_ready(data, i) && data->health.nodes[i].offset_bound_us >= 0)
+            offsets[count++] = data->health.nodes[i].offset_us;
+    return doctor_median(offsets, count);
 }
 
 static int offset_is_large(int64_t us, int64_t bound_us)
@@ -302,10 +302,10 @@ static int offset_is_large(int64_t us, int64_t bound_us)
     return absolute_value(us) - bound_us > MAX_CLOCK_OFFSET_US;
 }
 
-static void check_clock(const struct checkup *checkup, size_t i, int64_t common_us,
+static void check_clock(const struct doctor_data *data, size_t i, int64_t common_us,
                         struct findings *findings)
 {
-    const redlock_node_health *node = &checkup->members.nodes[i];
+    const redlock_node_health *node = &data->health.nodes[i];
     int64_t offset_us = node->offset_us - common_us, ppm = absolute_value(node->rate_ppm);
     char text[DURATION_TEXT_LEN];
 
@@ -323,14 +323,13 @@ static void check_clock(const struct checkup *checkup, size_t i, int64_t common_
                     "the clock is %s %s the others",
                     duration_text(absolute_value(offset_us) / 1000, text),
                     offset_us < 0 ? "behind" : "ahead of");
-    if (node->rate_bound_ppm >= 0 && ppm - node->rate_bound_ppm > checkup->args->drift_ppm)
+    if (node->rate_bound_ppm >= 0 && ppm - node->rate_bound_ppm > data->args->drift_ppm)
         add_finding(
             findings, FINDING_ERROR, "clock_rate", i,
             "limit the slew rate (chrony: maxslewrate 5000), or raise --drift-ppm on every client",
             "the clock runs %" PRId64 " ppm %s (+-%" PRId32 "), but the allowed drift is %" PRId64
             " ppm",
-            ppm, node->rate_ppm < 0 ? "slow" : "fast", node->rate_bound_ppm,
-            checkup->args->drift_ppm);
+            ppm, node->rate_ppm < 0 ? "slow" : "fast", node->rate_bound_ppm, data->args->drift_ppm);
     if (node->clock_jump_age_ms >= 0 && node->eligibility != REDLOCK_ELIGIBILITY_CLOCK_JUMP)
         add_finding(findings, FINDING_WARNING, "clock_jump", i,
                     "configure the time service to slew the clock (chrony: maxslewrate 5000)",
@@ -339,14 +338,14 @@ static void check_clock(const struct checkup *checkup, size_t i, int64_t common_
                     absolute_value(node->clock_jump_us) / 1000);
 }
 
-static void check_clocks(const struct checkup *checkup, struct findings *findings)
+static void check_clocks(const struct doctor_data *data, struct findings *findings)
 {
-    int64_t common_us = common_offset(checkup);
+    int64_t common_us = common_offset(data);
     char text[DURATION_TEXT_LEN];
 
-    for (size_t i = 0; i < checkup->members.count; i++)
-        if (is_ready(checkup, i))
-            check_clock(checkup, i, common_us, findings);
+    for (size_t i = 0; i < data->health.count; i++)
+        if (is_ready(data, i))
+            check_clock(data, i, common_us, findings);
     if (offset_is_large(common_us, 0))
         add_finding(findings, FINDING_WARNING, "local_clock_offset", ALL_NODES,
                     "synchronize the local clock; locks are not affected",
@@ -357,28 +356,28 @@ static void check_clocks(const struct checkup *checkup, struct findings *finding
 
 /* ---- the whole deployment ------------------------------------------------ */
 
-size_t checkup_granting(const struct checkup *checkup)
+size_t doctor_count_grants(const struct doctor_data *data)
 {
     size_t granting = 0;
 
-    if (!checkup->tried)
-        return members_count_voters(&checkup->members);
-    for (size_t i = 0; i < checkup->members.count; i++)
-        granting += checkup->results[TRIAL_LOCK][i].vote == REDLOCK_VOTE_OURS;
+    if (!data->tried)
+        return node_status_count_voters(&data->health);
+    for (size_t i = 0; i < data->health.count; i++)
+        granting += data->results[PROBE_LOCK][i].vote == REDLOCK_VOTE_OURS;
     return granting;
 }
 
-static void check_quorum(const struct checkup *checkup, struct findings *findings)
+static void check_quorum(const struct doctor_data *data, struct findings *findings)
 {
-    size_t granting = checkup_granting(checkup), n = checkup->members.count;
-    unsigned needed = checkup->settings.quorum;
-    int64_t ms = members_wait_ms(&checkup->members, needed);
+    size_t granting = doctor_count_grants(data), n = data->health.count;
+    unsigned needed = data->settings.quorum;
+    int64_t ms = node_status_wait_ms(&data->health, needed);
     char left[DURATION_TEXT_LEN];
 
-    if (members_misconfigured(&checkup->members))
+    if (node_status_misconfigured(&data->health))
         add_finding(findings, FINDING_ERROR, "misconfigured", ALL_NODES, "fix the errors above",
                     "locks are unavailable because the nodes are misconfigured");
-    else if (granting < needed && !checkup->tried && ms > 0)
+    else if (granting < needed && !data->tried && ms > 0)
         add_finding(
             findings, FINDING_ERROR, "no_quorum", ALL_NODES, "wait, or fix the errors above",
             "%zu of %zu nodes can vote and the quorum is %u, so locks are unavailable for %s",
@@ -386,20 +385,20 @@ static void check_quorum(const struct checkup *checkup, struct findings *finding
     else if (granting < needed)
         add_finding(findings, FINDING_ERROR, "no_quorum", ALL_NODES, "fix the errors above",
                     "%zu of %zu nodes %s and the quorum is %u, so locks are unavailable", granting,
-                    n, checkup->tried ? "grant locks" : "can vote", needed);
+                    n, data->tried ? "grant locks" : "can vote", needed);
 }
 
 /* Compare the client's maximum TTL with the nodes' membership records. */
-static void check_mode(const struct checkup *checkup, struct findings *findings)
+static void check_mode(const struct doctor_data *data, struct findings *findings)
 {
-    const redlock_membership *settings = &checkup->settings;
-    int64_t client_ms = checkup->args->max_ttl_ms;
+    const redlock_membership *settings = &data->settings;
+    int64_t client_ms = data->args->max_ttl_ms;
     char client[DURATION_TEXT_LEN], nodes[DURATION_TEXT_LEN], limit[DURATION_TEXT_LEN];
     size_t readable = 0;
 
-    for (size_t i = 0; i < checkup->members.count; i++)
-        readable += is_ready(checkup, i) &&
-                    checkup->members.nodes[i].eligibility != REDLOCK_ELIGIBILITY_UNREADABLE;
+    for (size_t i = 0; i < data->health.count; i++)
+        readable += is_ready(data, i) &&
+                    data->health.nodes[i].eligibility != REDLOCK_ELIGIBILITY_UNREADABLE;
     if (readable == 0 || settings->max_ttl_ms == 0)
         return;
     duration_argument(client_ms, client);
@@ -427,15 +426,15 @@ static void check_mode(const struct checkup *checkup, struct findings *findings)
                     limit);
 }
 
-static void check_node_count(const struct checkup *checkup, struct findings *findings)
+static void check_node_count(const struct doctor_data *data, struct findings *findings)
 {
-    size_t n = checkup->members.count;
+    size_t n = data->health.count;
 
-    if (n == 1 && checkup->args->replicas == 0)
+    if (n == 1 && data->args->replicas == 0)
         add_finding(findings, FINDING_WARNING, "single_node", ALL_NODES,
                     "use three or five nodes on separate machines",
                     "locks are unavailable whenever the only node is down");
-    else if (n > 1 && n % 2 == 0 && checkup->settings.quorum == n / 2 + 1)
+    else if (n > 1 && n % 2 == 0 && data->settings.quorum == n / 2 + 1)
         add_finding(findings, FINDING_WARNING, "even_node_count", ALL_NODES,
                     "use an odd number of nodes",
                     "%zu nodes tolerate the loss of %zu, which is no more than %zu would", n,
@@ -456,50 +455,50 @@ static size_t host_of(const char *address, const char **host)
     return colon ? (size_t)(colon - address) : strlen(*host);
 }
 
-static size_t count_nodes_on_host(const struct members *members, const char *host, size_t length)
+static size_t count_nodes_on_host(const struct node_status *health, const char *host, size_t length)
 {
     size_t count = 0;
 
-    for (size_t i = 0; i < members->count; i++) {
+    for (size_t i = 0; i < health->count; i++) {
         const char *other;
 
-        count += host_of(members->nodes[i].address, &other) == length &&
-                 memcmp(other, host, length) == 0;
+        count +=
+            host_of(health->nodes[i].address, &other) == length && memcmp(other, host, length) == 0;
     }
     return count;
 }
 
 /* Warn if the failure of one machine would prevent a quorum. */
-static void check_machines(const struct checkup *checkup, struct findings *findings)
+static void check_machines(const struct doctor_data *data, struct findings *findings)
 {
-    const struct members *members = &checkup->members;
+    const struct node_status *health = &data->health;
 
-    for (size_t i = 0; i < members->count && members->count > 1; i++) {
+    for (size_t i = 0; i < health->count && health->count > 1; i++) {
         const char *host;
-        size_t length = host_of(members->nodes[i].address, &host);
-        size_t count = count_nodes_on_host(members, host, length);
+        size_t length = host_of(health->nodes[i].address, &host);
+        size_t count = count_nodes_on_host(health, host, length);
 
-        if (count == 1 || members->count - count >= checkup->settings.quorum)
+        if (count == 1 || health->count - count >= data->settings.quorum)
             continue;
         add_finding(findings, FINDING_WARNING, "same_machine", ALL_NODES,
                     "in production, run each node on its own machine",
-                    "%zu of %zu nodes run on %.*s and can fail together", count, members->count,
+                    "%zu of %zu nodes run on %.*s and can fail together", count, health->count,
                     (int)length, host);
         return;
     }
 }
 
-void checkup_evaluate(const struct checkup *checkup, struct findings *findings)
+void doctor_evaluate(const struct doctor_data *data, struct findings *findings)
 {
     findings->count = 0;
-    for (size_t i = 0; i < checkup->members.count; i++)
-        check_node(checkup, i, findings);
-    check_clocks(checkup, findings);
-    check_quorum(checkup, findings);
-    check_mode(checkup, findings);
-    check_node_count(checkup, findings);
-    check_machines(checkup, findings);
-    if (!checkup->tried)
+    for (size_t i = 0; i < data->health.count; i++)
+        check_node(data, i, findings);
+    check_clocks(data, findings);
+    check_quorum(data, findings);
+    check_mode(data, findings);
+    check_node_count(data, findings);
+    check_machines(data, findings);
+    if (!data->tried)
         add_finding(findings, FINDING_WARNING, "tests_skipped", ALL_NODES,
                     "fix the errors and run doctor again",
                     "the test locks were skipped, so permissions were not checked");

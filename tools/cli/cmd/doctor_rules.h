@@ -7,20 +7,20 @@
 #include "redlock.h"
 
 /* The operations that doctor tests. */
-enum trial_step {
-    TRIAL_LOCK,
-    TRIAL_EXTEND,
-    TRIAL_RELEASE,
-    TRIAL_FENCE,
-    TRIAL_STEPS
+enum probe_step {
+    PROBE_LOCK,
+    PROBE_EXTEND,
+    PROBE_RELEASE,
+    PROBE_FENCE,
+    PROBE_STEPS
 };
 
-struct checkup {
+struct doctor_data {
     const struct cli_args *args;
-    struct members members;
+    struct node_status health;
     redlock_membership settings;
     int64_t latency_us[REDLOCK_MAX_NODES]; /* median, or -1 without a reply */
-    redlock_node_result results[TRIAL_STEPS][REDLOCK_MAX_NODES];
+    redlock_node_result results[PROBE_STEPS][REDLOCK_MAX_NODES];
     int tried;                          /* 0 if the test locks were skipped */
     int cannot_wake[REDLOCK_MAX_NODES]; /* the node refused a wake-up command */
 };
@@ -47,13 +47,13 @@ struct findings {
 };
 
 /* Sort a non-empty array and return its lower median. */
-int64_t checkup_median(int64_t *numbers, size_t count);
+int64_t doctor_median(int64_t *numbers, size_t count);
 
 /* Return the number of nodes that granted the test lock, or that can vote if it was skipped. */
-size_t checkup_granting(const struct checkup *checkup);
+size_t doctor_count_grants(const struct doctor_data *data);
 
 /* Derive the findings, first for each node and then for the whole deployment. Does no I/O. */
-void checkup_evaluate(const struct checkup *checkup, struct findings *findings);
+void doctor_evaluate(const struct doctor_data *data, struct findings *findings);
 
 /* Return the number of findings that are errors. */
 size_t findings_count_errors(const struct findings *findings);

@@ -29,9 +29,9 @@
 
 /* One step of the command, with its own client. */
 struct step {
-    struct session session;
+    struct client client;
     const struct cli_args *args;
-    const struct notes *notes;
+    const struct self_pipe *events;
     uint32_t quarantined; /* mask of the nodes that this step waited for */
     int announced_wait;
     int signal_number; /* the signal that interrupted the step, or 0 */
@@ -45,22 +45,22 @@ static size_t replaced_index(const struct cli_args *args)
 /* ---- running an operation ----------------------------------------------- */
 
 /* Call the library function that the options select, and return its result. */
-static int call_operation(struct session *session, int64_t *wait_ms)
+static int call_operation(struct client *client, int64_t *wait_ms)
 {
-    const struct cli_args *args = session->args;
+    const struct cli_args *args = client->args;
     unsigned flags = args->no_leases_out ? REDLOCK_NO_LEASES_OUT : 0;
     int rc = REDLOCK_ERR_NOT_INITIALIZED;
 
     if (args->replace > 0)
-        return redlock_replace_node(session->client, replaced_index(args), flags, wait_ms,
-                                    &session->error);
+        return redlock_replace_node(client->handle, replaced_index(args), flags, wait_ms,
+                                    &client->error);
     /* REDLOCK_MAX_TTL never changes the nodes: during a rollout it differs from host to host. */
     if (args->recover_fencing)
-        rc = redlock_recover_fencing(session->client, wait_ms, &session->error);
+        rc = redlock_recover_fencing(client->handle, wait_ms, &client->error);
     else if (args->has_max_ttl_option)
-        rc = redlock_change_max_ttl(session->client, flags, wait_ms, &session->error);
+        rc = redlock_change_max_ttl(client->handle, flags, wait_ms, &client->error);
     if (rc == REDLOCK_ERR_NOT_INITIALIZED)
-        rc = redlock_initialize_nodes(session->client, flags, wait_ms, &session->error);
+        rc = redlock_initialize_nodes(client->handle, flags, wait_ms, &client->error);
     return rc;
 }
 
@@ -69,46 +69,47 @@ static int shows_progress(const struct cli_args *args)
     return !args->quiet && !args->json && isatty(STDERR_FILENO);
 }
 
-static void announce_wait(const struct session *session, int64_t seconds)
+static void announce_wait(const struct client *client, int64_t seconds)
 {
-    const struct cli_args *args = session->args;
-    size_t count = report_barred(session->results, session->node_count);
+    const struct cli_args *args = client->args;
+    size_t count = message_count_ineligible(client->results, client->node_count);
     const char *noun = count == 1 ? "node" : "nodes";
 
     if (count == 0)
-        report_say(
+        message_print(
             args, "the lower limit is in effect; waiting %" PRId64 " s for longer leases to expire",
             seconds);
-    else if (args->no_leases_out || (args->replace == 0 && members_settings(session).initialized))
-        report_say(args, "waiting %" PRId64 " s for %zu quarantined %s", seconds, count, noun);
+    else if (args->no_leases_out ||
+             (args->replace == 0 && node_status_settings(client).initialized))
+        message_print(args, "waiting %" PRId64 " s for %zu quarantined %s", seconds, count, noun);
     else
-        report_say(args,
-                   "observing %zu %s for %" PRId64
-                   " s until earlier leases expire; if no lock is held, pass --no-leases-out",
-                   count, noun, seconds);
+        message_print(args,
+                      "observing %zu %s for %" PRId64
+                      " s until earlier leases expire; if no lock is held, pass --no-leases-out",
+                      count, noun, seconds);
 }
 
 /* Repeat the operation while it is pending. Return its result, or CANCELLED after a signal. */
 static int run_operation(struct step *step)
 {
-    struct session *session = &step->session;
+    struct client *client = &step->client;
     int64_t wait_ms;
     int rc;
 
-    while ((rc = call_operation(session, &wait_ms)) == REDLOCK_PENDING) {
+    while ((rc = call_operation(client, &wait_ms)) == REDLOCK_PENDING) {
         int64_t seconds = (wait_ms + 999) / 1000;
         int64_t sleep_ms = wait_ms < POLL_MS ? wait_ms : POLL_MS;
 
-        for (size_t i = 0; i < session->node_count; i++)
-            if (session->results[i].vote == REDLOCK_VOTE_INELIGIBLE)
+        for (size_t i = 0; i < client->node_count; i++)
+            if (client->results[i].vote == REDLOCK_VOTE_INELIGIBLE)
                 step->quarantined |= UINT32_C(1) << i;
         if (!step->announced_wait && wait_ms > SILENT_WAIT_MS) {
-            announce_wait(session, seconds);
+            announce_wait(client, seconds);
             step->announced_wait = 1;
         }
         if (step->announced_wait && shows_progress(step->args))
             fprintf(stderr, "\r%" PRId64 " s \x1b[K", seconds);
-        step->signal_number = session_sleep(step->notes, clock_now_ns() + clock_ms_to_ns(sleep_ms));
+        step->signal_number = client_sleep(step->events, clock_now_ns() + clock_ms_to_ns(sleep_ms));
         if (step->signal_number != 0)
             break;
     }
@@ -122,7 +123,7 @@ static int run_operation(struct step *step)
 /* Return the outcome for node i over the whole step, which may differ from the last call's. */
 static const char *describe_node(const struct step *step, size_t i)
 {
-    const char *text = step->session.results[i].text;
+    const char *text = step->client.results[i].text;
 
     if ((step->quarantined >> i & 1) && strcmp(text, "already initialized") == 0)
         return "initialized";
@@ -147,34 +148,34 @@ static const char *describe_result(int rc)
     }
 }
 
-static void print_failure(const struct session *session, int rc)
+static void print_failure(const struct client *client, int rc)
 {
-    char text[TEXT_QUOTED_LEN];
+    char text[FORMAT_QUOTED_LEN];
 
-    report_say(session->args, "%s", describe_result(rc));
-    for (size_t i = 0; i < session->node_count; i++) {
-        const redlock_node_result *result = &session->results[i];
+    message_print(client->args, "%s", describe_result(rc));
+    for (size_t i = 0; i < client->node_count; i++) {
+        const redlock_node_result *result = &client->results[i];
 
         if (result->vote == REDLOCK_VOTE_NONE || result->vote == REDLOCK_VOTE_OURS)
             continue;
-        text_quote(result->text, strlen(result->text), text);
+        format_quote(result->text, strlen(result->text), text);
         text[strlen(text) - 1] = '\0';
-        report_say(session->args, "  %s: %s%s", result->address,
-                   result->vote == REDLOCK_VOTE_DOWN ? "down, " : "", text + 1);
+        message_print(client->args, "  %s: %s%s", result->address,
+                      result->vote == REDLOCK_VOTE_DOWN ? "down, " : "", text + 1);
     }
 }
 
 static void print_success(const struct step *step, const char *list)
 {
-    const struct session *session = &step->session;
-    int64_t max_ttl_ms = members_settings(session).node_max_ttl_ms;
+    const struct client *client = &step->client;
+    int64_t max_ttl_ms = node_status_settings(client).node_max_ttl_ms;
     char max_ttl[DURATION_TEXT_LEN];
-    struct members members;
+    struct node_status health;
 
-    members_read(session, &members);
-    for (size_t i = 0; i < session->node_count; i++) {
-        printf("%s: %s\n", session->results[i].address, describe_node(step, i));
-        members_print_reinstate_hint(stdout, &members, i);
+    node_status_read(client, &health);
+    for (size_t i = 0; i < client->node_count; i++) {
+        printf("%s: %s\n", client->results[i].address, describe_node(step, i));
+        node_status_print_reinstate_hint(stdout, &health, i);
     }
     printf("Configure every client for strict mode (in C, options.max_ttl_ms = %" PRId64 "):\n",
            max_ttl_ms);
@@ -187,22 +188,22 @@ static void print_success(const struct step *step, const char *list)
 
 static int print_json(const struct step *step, int rc, int status, const char *list)
 {
-    const struct session *session = &step->session;
+    const struct client *client = &step->client;
     struct json json;
 
     json_begin(&json);
     json_text(&json, "command", step->args->name);
-    json_text(&json, "result", report_result_name(rc));
+    json_text(&json, "result", message_result_name(rc));
     json_text(&json, "text", describe_result(rc));
     json_integer(&json, "status", status);
-    json_integer(&json, "max_ttl_ms", members_settings(session).node_max_ttl_ms);
+    json_integer(&json, "max_ttl_ms", node_status_settings(client).node_max_ttl_ms);
     if (list[0] != '\0')
         json_text(&json, "list", list);
     json_begin_array(&json, "nodes");
-    for (size_t i = 0; i < session->node_count; i++) {
+    for (size_t i = 0; i < client->node_count; i++) {
         json_begin_object(&json);
-        json_text(&json, "address", session->results[i].address);
-        json_text(&json, "vote", redlock_vote_name(session->results[i].vote));
+        json_text(&json, "address", client->results[i].address);
+        json_text(&json, "vote", redlock_vote_name(client->results[i].vote));
         json_text(&json, "text", describe_node(step, i));
         json_end_object(&json);
     }
@@ -214,14 +215,14 @@ static int print_json(const struct step *step, int rc, int status, const char *l
 static int report_step(const struct step *step, int rc, const char *list)
 {
     int status = step->signal_number != 0 ? CLI_SIGNAL_BASE + step->signal_number
-                                          : session_status(&step->session, rc);
+                                          : client_exit_status(&step->client, rc);
 
     if (step->args->json && print_json(step, rc, status, list) != 0) {
-        report_output_failed(step->args, NULL);
+        message_output_failed(step->args, NULL);
         return CLI_INTERNAL;
     }
     if (rc != REDLOCK_OK)
-        print_failure(&step->session, rc);
+        print_failure(&step->client, rc);
     else if (!step->args->json && !step->args->quiet)
         print_success(step, list);
     return status;
@@ -230,99 +231,102 @@ static int report_step(const struct step *step, int rc, const char *list)
 /* ---- steps -------------------------------------------------------------- */
 
 /* Explain how to reuse the new node if it is the only node with a mismatching record. */
-static void explain_mismatch(const struct session *session)
+static void explain_mismatch(const struct client *client)
 {
-    struct members members;
-    const redlock_node_health *node = &members.nodes[replaced_index(session->args)];
+    struct node_status health;
+    const redlock_node_health *node = &health.nodes[replaced_index(client->args)];
     int mismatches = 0;
 
-    members_read(session, &members);
-    for (size_t i = 0; i < members.count; i++)
-        mismatches += members.nodes[i].eligibility == REDLOCK_ELIGIBILITY_CONFIG_MISMATCH;
+    node_status_read(client, &health);
+    for (size_t i = 0; i < health.count; i++)
+        mismatches += health.nodes[i].eligibility == REDLOCK_ELIGIBILITY_CONFIG_MISMATCH;
     if (mismatches == 1 && node->eligibility == REDLOCK_ELIGIBILITY_CONFIG_MISMATCH)
-        report_say(session->args,
-                   "the new node belongs to another node list; if that list is no longer in use, "
-                   "run DEL libredlock:nodes on %s and try again",
-                   node->address);
+        message_print(
+            client->args,
+            "the new node belongs to another node list; if that list is no longer in use, "
+            "run DEL libredlock:nodes on %s and try again",
+            node->address);
 }
 
 /* Check the new node while the old node can still vote. With `test_write`, also check permissions
  * by giving an uninitialized node a retired record. Return CLI_CONTINUE or an exit status. */
-static int check_new_node(const struct cli_args *args, const struct notes *notes, int test_write)
+static int check_new_node(const struct cli_args *args, const struct self_pipe *events,
+                          int test_write)
 {
-    struct step step = {.args = args, .notes = notes};
-    struct session *session = &step.session;
+    struct step step = {.args = args, .events = events};
+    struct client *client = &step.client;
     size_t index = replaced_index(args);
-    int status = session_open(session, args);
+    int status = client_open(client, args);
     int rc;
 
     if (status != CLI_CONTINUE)
         goto out;
-    rc = redlock_initialize_nodes(session->client, 0, NULL, &session->error);
+    rc = redlock_initialize_nodes(client->handle, 0, NULL, &client->error);
     if (test_write && rc == REDLOCK_PENDING &&
-        session->results[index].vote == REDLOCK_VOTE_INELIGIBLE)
-        rc = redlock_retire_node(session->client, index, &session->error);
-    step.signal_number = session_sleep(notes, clock_now_ns());
+        client->results[index].vote == REDLOCK_VOTE_INELIGIBLE)
+        rc = redlock_retire_node(client->handle, index, &client->error);
+    step.signal_number = client_sleep(events, clock_now_ns());
     if (step.signal_number != 0)
         rc = REDLOCK_CANCELLED;
     if (rc != REDLOCK_OK && rc != REDLOCK_PENDING) {
         status = report_step(&step, rc, "");
-        explain_mismatch(session);
-        report_say(args, "no node was replaced");
+        explain_mismatch(client);
+        message_print(args, "no node was replaced");
     }
 out:
-    session_close(session);
+    client_close(client);
     return status;
 }
 
-static int other_node_failed(const struct session *session, size_t index)
+static int other_node_failed(const struct client *client, size_t index)
 {
-    for (size_t i = 0; i < session->node_count; i++)
-        if (i != index && (session->results[i].vote == REDLOCK_VOTE_DOWN ||
-                           session->results[i].vote == REDLOCK_VOTE_ERROR))
+    for (size_t i = 0; i < client->node_count; i++)
+        if (i != index && (client->results[i].vote == REDLOCK_VOTE_DOWN ||
+                           client->results[i].vote == REDLOCK_VOTE_ERROR))
             return 1;
     return 0;
 }
 
 /* Retire the old node, which is allowed to be down. Return CLI_CONTINUE or an exit status. */
-static int retire_old_node(const struct cli_args *args, const struct notes *notes)
+static int retire_old_node(const struct cli_args *args, const struct self_pipe *events)
 {
-    struct step step = {.args = args, .notes = notes};
-    struct session *session = &step.session;
-    const redlock_node_result *old = &session->results[replaced_index(args)];
-    int status = session_open(session, args);
+    struct step step = {.args = args, .events = events};
+    struct client *client = &step.client;
+    const redlock_node_result *old = &client->results[replaced_index(args)];
+    int status = client_open(client, args);
     int rc;
 
     if (status != CLI_CONTINUE)
         goto out;
-    rc = redlock_retire_node(session->client, replaced_index(args), &session->error);
+    rc = redlock_retire_node(client->handle, replaced_index(args), &client->error);
     if (rc == REDLOCK_OK)
-        report_say(args, "%s: retired", old->address);
-    else if (rc == REDLOCK_NO_QUORUM && !other_node_failed(session, replaced_index(args)))
-        report_say(args,
-                   "%s could not be retired (%s). It must stay off, because it would vote for "
-                   "clients that still have the old list",
-                   old->address, old->text);
+        message_print(args, "%s: retired", old->address);
+    else if (rc == REDLOCK_NO_QUORUM && !other_node_failed(client, replaced_index(args)))
+        message_print(args,
+                      "%s could not be retired (%s). It must stay off, because it would vote for "
+                      "clients that still have the old list",
+                      old->address, old->text);
     else
         status = report_step(&step, rc, "");
 out:
-    session_close(session);
+    client_close(client);
     return status;
 }
 
 /* Run the selected operation with a new client, and return the exit status. */
-static int run_final_step(const struct cli_args *args, const struct notes *notes, const char *list)
+static int run_final_step(const struct cli_args *args, const struct self_pipe *events,
+                          const char *list)
 {
-    struct step step = {.args = args, .notes = notes};
-    int status = session_open(&step.session, args);
+    struct step step = {.args = args, .events = events};
+    int status = client_open(&step.client, args);
 
     if (status == CLI_CONTINUE)
         status = report_step(&step, run_operation(&step), list);
-    session_close(&step.session);
+    client_close(&step.client);
     return status;
 }
 
-static int replace_node(const struct cli_args *args, const struct notes *notes)
+static int replace_node(const struct cli_args *args, const struct self_pipe *events)
 {
     struct cli_args after = *args; /* a shallow copy with the new node list */
     size_t index = replaced_index(args);
@@ -331,37 +335,38 @@ static int replace_node(const struct cli_args *args, const struct notes *notes)
 
     if (args->replacement.count > 0) {
         after.nodes.uris[index] = args->replacement.uris[0];
-        nodes_show(&after.nodes, list, sizeof list);
+        nodes_format(&after.nodes, list, sizeof list);
     }
     has_old_node = strcmp(args->nodes.uris[index], after.nodes.uris[index]) != 0;
-    status = check_new_node(&after, notes, has_old_node);
+    status = check_new_node(&after, events, has_old_node);
     if (status == CLI_CONTINUE && has_old_node)
-        status = retire_old_node(args, notes);
+        status = retire_old_node(args, events);
     if (status != CLI_CONTINUE)
         return status;
-    status = run_final_step(&after, notes, list);
+    status = run_final_step(&after, events, list);
     if (status != CLI_OK && has_old_node)
-        report_say(args,
-                   "the old node is retired; to reinstate it, run 'redlock init --replace %" PRId64
-                   "' with the old list",
-                   args->replace);
+        message_print(
+            args,
+            "the old node is retired; to reinstate it, run 'redlock init --replace %" PRId64
+            "' with the old list",
+            args->replace);
     return status;
 }
 
 int command_init(const struct cli_args *args)
 {
     struct signals signals;
-    struct notes notes;
+    struct self_pipe events;
     int status;
 
-    if (notes_open(&notes) != 0) {
-        report_say(args, "out of file descriptors");
+    if (self_pipe_open(&events) != 0) {
+        message_print(args, "out of file descriptors");
         return CLI_INTERNAL;
     }
     signals_save(&signals);
-    signals_catch(&signals, &notes);
-    status = args->replace > 0 ? replace_node(args, &notes) : run_final_step(args, &notes, "");
+    signals_catch(&signals, &events);
+    status = args->replace > 0 ? replace_node(args, &events) : run_final_step(args, &events, "");
     signals_restore(&signals);
-    notes_close(&notes);
+    self_pipe_close(&events);
     return status;
 }

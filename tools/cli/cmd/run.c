@@ -1,18 +1,12 @@
 /*
- * redlock run: a command under a lock.
+ * The run command: hold a lock while a command runs.
  *
- *     wrapper (this process)      keeps the lease: the library's client, renewal, signals, terminal
- *       `- guardian               holds the deadline and owns the command
- *            `- the command       a process group of its own
+ *     supervisor (this process)   renews the lock, forwards signals and manages the terminal
+ *       `- watchdog               starts the command and enforces the deadline
+ *            `- command           runs in its own process group
  *
- * Order matters. The guardian is forked first, while there are no threads and no sockets it could
- * inherit. Then signals are caught, the lock is waited for, and only a lease with more than its
- * grace left starts the command. At the end the terminal comes back, the lock is released, then the
- * guardian is no longer needed, and clean-up is flushed. If the command ended by itself, the exit
- * status is its own, unless the release finds that the lock had been lost.
- *
- * --max-hold is kept by the guardian alone: a lock that is held a little longer than that, until
- * the last process is gone, does no harm.
+ * The watchdog is forked first, before any threads or sockets exist. It also enforces --max-hold,
+ * so the lock stays held until the last process has exited.
  */
 #include <errno.h>
 #include <signal.h>
@@ -27,229 +21,234 @@
 #include "cli/supervisor/signals.h"
 #include "cli/supervisor/supervise.h"
 #include "cli/supervisor/watchdog.h"
+#include "cli/wait.h"
 #include "common/clock.h"
 #include "common/duration.h"
 
-/* Before anything else: see above. Returns CLI_CONTINUE or an exit status. */
-static int prepare(struct wrapper *wrapper, const struct cli_args *args, struct signals *signals,
-                   struct notes *notes)
+/* Fork the watchdog and start catching signals. Return CLI_CONTINUE or an exit status. */
+static int start_watchdog(struct supervisor *supervisor, const struct cli_args *args,
+                          struct signals *signals, struct self_pipe *events)
 {
-    int64_t margin_ns = clock_ms_to_ns(watch_margin_ms(args->ttl_ms));
+    int64_t margin_ns = clock_ms_to_ns(kill_timer_margin_ms(args->ttl_ms));
     int64_t grace_ns = clock_ms_to_ns(args->grace_ms);
-    struct guardian_plan plan = {.argv = args->argv,
-                                 .key = args->key,
-                                 .grace_ns = grace_ns,
-                                 .margin_ns = margin_ns,
-                                 .signals = signals,
-                                 .quiet = args->quiet > 0,
-                                 .json = args->json > 0};
+    struct watchdog_config config = {.argv = args->argv,
+                                     .key = args->key,
+                                     .grace_ns = grace_ns,
+                                     .margin_ns = margin_ns,
+                                     .signals = signals,
+                                     .quiet = args->quiet > 0,
+                                     .json = args->json > 0};
     sigset_t old;
 
-    wrapper->args = args;
-    wrapper->notes = notes;
-    wrapper->hold_until_ns = CLOCK_NEVER;
-    watch_init(&wrapper->backup, grace_ns + margin_ns / 2, margin_ns / 2);
-    family_adopt(&wrapper->family); /* should the guardian die, what it guarded falls to us */
-    terminal_open(&wrapper->terminal);
+    supervisor->args = args;
+    supervisor->events = events;
+    supervisor->hold_until_ns = CLOCK_NEVER;
+    kill_timer_init(&supervisor->backup, grace_ns + margin_ns / 2, margin_ns / 2);
+    process_tree_adopt(&supervisor->tree); /* to reach the command if the watchdog dies */
+    terminal_open(&supervisor->terminal);
     signals_save(signals);
     signals_block(&old);
-    wrapper->guardian = guardian_start(&plan, &wrapper->channel);
-    if (wrapper->guardian > 0 && notes_open(notes) == 0)
-        signals_catch(signals, notes);
+    supervisor->watchdog = watchdog_start(&config, &supervisor->channel);
+    if (supervisor->watchdog > 0 && self_pipe_open(events) == 0)
+        signals_catch(signals, events);
     else
-        wrapper->guardian_failed = 1;
+        supervisor->watchdog_failed = 1;
     signals_unblock(&old);
-    if (wrapper->guardian_failed || pthread_mutex_init(&wrapper->mutex, NULL) != 0) {
-        report_say(args, "cannot start the watchdog: %s", strerror(errno));
+    if (supervisor->watchdog_failed || pthread_mutex_init(&supervisor->mutex, NULL) != 0) {
+        message_print(args, "cannot start the watchdog: %s", strerror(errno));
         return CLI_INTERNAL;
     }
     return CLI_CONTINUE;
 }
 
-static void say_acquired(struct wrapper *wrapper)
+static void report_acquired(struct supervisor *supervisor)
 {
-    const struct session *session = wrapper->session;
-    char key[TEXT_QUOTED_LEN], left[DURATION_TEXT_LEN];
+    const struct client *client = supervisor->client;
+    char key[FORMAT_QUOTED_LEN], left[DURATION_TEXT_LEN];
     struct json json;
 
-    wrapper->margin = redlock_margin(wrapper->lock);
-    if (wrapper->args->json) {
-        supervise_begin_event(wrapper, &json, "acquired");
-        json_integer(&json, "deadline_ns", supervise_deadline_ns(wrapper));
+    supervisor->margin = redlock_margin(supervisor->lock);
+    if (supervisor->args->json) {
+        supervise_begin_event(supervisor, &json, "acquired");
+        json_integer(&json, "deadline_ns", supervise_deadline_ns(supervisor));
         json_text(&json, "clock", clock_name());
-        json_integer(&json, "validity_ms", redlock_remaining_ms(wrapper->lock));
-        json_integer(&json, "ttl_ms", wrapper->args->ttl_ms);
-        if (wrapper->args->fence)
-            json_integer(&json, "fence", redlock_fencing_token(wrapper->lock));
-        json_integer(&json, "margin", wrapper->margin);
-        report_json_nodes(&json, session->results, session->node_count);
+        json_integer(&json, "validity_ms", redlock_remaining_ms(supervisor->lock));
+        json_integer(&json, "ttl_ms", supervisor->args->ttl_ms);
+        if (supervisor->args->fence)
+            json_integer(&json, "fence", redlock_fencing_token(supervisor->lock));
+        json_integer(&json, "margin", supervisor->margin);
+        message_add_nodes(&json, client->results, client->node_count);
         json_end(&json, STDERR_FILENO);
     }
-    report_detail(wrapper->args, "%s acquired, valid for %s",
-                  text_quote(wrapper->args->key, session->key_len, key),
-                  duration_text(redlock_remaining_ms(wrapper->lock), left));
-    report_votes(session);
+    message_verbose(supervisor->args, "%s acquired, valid for %s",
+                    format_quote(supervisor->args->key, client->key_len, key),
+                    duration_text(redlock_remaining_ms(supervisor->lock), left));
+    message_votes(client);
 }
 
-static int fail(struct wrapper *wrapper, int rc)
+static int report_failure(struct supervisor *supervisor, int rc)
 {
-    struct session *session = wrapper->session;
-    int status = session_status(session, rc);
+    struct client *client = supervisor->client;
+    int status = client_exit_status(client, rc);
     struct json json;
 
-    if (!wrapper->args->json) {
-        report_failure(session, rc);
+    if (!supervisor->args->json) {
+        message_failure(client, rc);
         return status;
     }
-    supervise_begin_event(wrapper, &json, "failed");
-    json_text(&json, "result", report_result_name(rc));
+    supervise_begin_event(supervisor, &json, "failed");
+    json_text(&json, "result", message_result_name(rc));
     json_text(&json, "text", redlock_strerror(rc));
     json_integer(&json, "status", status);
-    report_json_nodes(&json, session->results, session->node_count);
+    message_add_nodes(&json, client->results, client->node_count);
     json_end(&json, STDERR_FILENO);
     return status;
 }
 
-/* A lock that was hard to get may have little left. The command would be asked to end at once. */
-static int top_up(const struct wrapper *wrapper)
+/* Extend a lock whose slow acquire left less than the grace period. Return the library's result. */
+static int ensure_grace_period(const struct supervisor *supervisor)
 {
     int rc;
 
-    if (redlock_remaining_ms(wrapper->lock) > wrapper->args->grace_ms)
+    if (redlock_remaining_ms(supervisor->lock) > supervisor->args->grace_ms)
         return REDLOCK_OK;
-    rc = redlock_extend(wrapper->lock, 0, &wrapper->session->error);
-    if (rc == REDLOCK_OK && redlock_remaining_ms(wrapper->lock) <= wrapper->args->grace_ms)
+    rc = redlock_extend(supervisor->lock, 0, &supervisor->client->error);
+    if (rc == REDLOCK_OK && redlock_remaining_ms(supervisor->lock) <= supervisor->args->grace_ms)
         rc = REDLOCK_EXPIRED;
     return rc;
 }
 
-/* Returns CLI_CONTINUE with the lock held, or an exit status. */
-static int take_lock(struct wrapper *wrapper)
+/* Return CLI_CONTINUE with the lock held, or an exit status. */
+static int acquire_locks(struct supervisor *supervisor)
 {
-    struct session *session = wrapper->session;
+    struct client *client = supervisor->client;
     redlock_lock_options options;
-    int number, rc;
+    int signal_number, rc;
 
-    session_lock_options(session, &options);
+    client_lock_options(client, &options);
     options.renew = 1;
     options.on_event = supervise_on_event;
-    options.event_context = wrapper;
-    rc = session_acquire(session, &options, wrapper->notes, &wrapper->lock, &number);
-    if (number != 0)
-        return CLI_SIGNAL_BASE + number;
+    options.event_context = supervisor;
+    rc = wait_for_locks(client, &options, supervisor->events, &supervisor->lock, &signal_number);
+    if (signal_number != 0)
+        return CLI_SIGNAL_BASE + signal_number;
     if (rc == REDLOCK_OK) {
-        if (wrapper->args->max_hold_ms > 0) {
-            pthread_mutex_lock(&wrapper->mutex);
-            wrapper->hold_until_ns = clock_now_ns() + clock_ms_to_ns(wrapper->args->max_hold_ms);
-            pthread_mutex_unlock(&wrapper->mutex);
+        if (supervisor->args->max_hold_ms > 0) {
+            pthread_mutex_lock(&supervisor->mutex);
+            supervisor->hold_until_ns =
+                clock_now_ns() + clock_ms_to_ns(supervisor->args->max_hold_ms);
+            pthread_mutex_unlock(&supervisor->mutex);
         }
-        rc = top_up(wrapper);
+        rc = ensure_grace_period(supervisor);
     }
     if (rc != REDLOCK_OK)
-        return fail(wrapper, rc);
-    say_acquired(wrapper);
+        return report_failure(supervisor, rc);
+    report_acquired(supervisor);
     return CLI_CONTINUE;
 }
 
-/* The work is done, but others have to wait: for a while, or always, where a right is missing. */
-static void say_kept(const struct wrapper *wrapper, const char *key)
+/* Warn that other clients must wait for the lock to expire. */
+static void report_not_released(const struct supervisor *supervisor, const char *key)
 {
-    const struct session *session = wrapper->session;
+    const struct client *client = supervisor->client;
     char reason[SUPERVISE_REASON_LEN], ttl[DURATION_TEXT_LEN];
 
-    report_summary(session->results, session->node_count, reason, sizeof reason);
-    report_say(wrapper->args, "%s could not be released, and may stay held for its TTL, %s (%s)",
-               key, duration_text(wrapper->args->ttl_ms, ttl), reason);
+    message_summarize_nodes(client->results, client->node_count, reason, sizeof reason);
+    message_print(supervisor->args,
+                  "%s could not be released, and may stay held for its TTL, %s (%s)", key,
+                  duration_text(supervisor->args->ttl_ms, ttl), reason);
 }
 
 /* Release the lock. A loss discovered here means that the command may have run unprotected. */
-static void release(struct wrapper *wrapper)
+static void release_lock(struct supervisor *supervisor)
 {
-    char key[TEXT_QUOTED_LEN];
+    char key[FORMAT_QUOTED_LEN];
     struct json json;
     int rc;
 
-    if (!wrapper->lock)
+    if (!supervisor->lock)
         return;
-    rc = redlock_release(wrapper->lock, &wrapper->session->error);
-    wrapper->lock = NULL;
-    if (wrapper->args->json) {
-        supervise_begin_event(wrapper, &json, "released");
-        json_text(&json, "result", report_result_name(rc));
-        report_json_nodes(&json, wrapper->session->results, wrapper->session->node_count);
+    rc = redlock_release(supervisor->lock, &supervisor->client->error);
+    supervisor->lock = NULL;
+    if (supervisor->args->json) {
+        supervise_begin_event(supervisor, &json, "released");
+        json_text(&json, "result", message_result_name(rc));
+        message_add_nodes(&json, supervisor->client->results, supervisor->client->node_count);
         json_end(&json, STDERR_FILENO);
     }
-    text_quote(wrapper->args->key, wrapper->session->key_len, key);
-    if ((rc == REDLOCK_LOST || rc == REDLOCK_EXPIRED) && wrapper->ended && !wrapper->lease_ended) {
-        wrapper->lease_ended = 1;
-        report_say(wrapper->args,
-                   "the lock %s was lost before it was released; the command may have overlapped "
-                   "with another holder",
-                   key);
-    } else if (session_lacks_quorum(rc) && !wrapper->lease_ended) {
-        say_kept(wrapper, key);
+    format_quote(supervisor->args->key, supervisor->client->key_len, key);
+    if ((rc == REDLOCK_LOST || rc == REDLOCK_EXPIRED) && supervisor->ended &&
+        !supervisor->lease_ended) {
+        supervisor->lease_ended = 1;
+        message_print(
+            supervisor->args,
+            "the lock %s was lost before it was released; the command may have overlapped "
+            "with another holder",
+            key);
+    } else if (client_lacks_quorum(rc) && !supervisor->lease_ended) {
+        report_not_released(supervisor, key);
     }
-    report_detail(wrapper->args, "%s released: %s", key, redlock_strerror(rc));
-    report_votes(wrapper->session);
+    message_verbose(supervisor->args, "%s released: %s", key, redlock_strerror(rc));
+    message_votes(supervisor->client);
 }
 
-static int status_of(const struct wrapper *wrapper)
+static int choose_exit_status(const struct supervisor *supervisor)
 {
-    if (wrapper->lease_ended)
+    if (supervisor->lease_ended)
         return CLI_LOST;
-    if (wrapper->guardian_failed)
+    if (supervisor->watchdog_failed)
         return CLI_INTERNAL;
-    return wrapper->status < 0 ? CLI_SIGNAL_BASE - wrapper->status : wrapper->status;
+    return supervisor->status < 0 ? CLI_SIGNAL_BASE - supervisor->status : supervisor->status;
 }
 
-/* Ctrl-C on the terminal that was the command's alone: what the shell or script that started us
- * would have got from it too. */
-static int fatal_key(const struct wrapper *wrapper, const struct signals *signals)
+/* Return SIGINT or SIGQUIT if it ended a command in the terminal's foreground, otherwise 0. The
+ * calling script missed that signal and must receive it too. */
+static int get_terminal_signal(const struct supervisor *supervisor, const struct signals *signals)
 {
-    int number = -wrapper->status;
+    int signal_number = -supervisor->status;
 
-    if (!wrapper->ended || wrapper->lease_ended || wrapper->guardian_failed ||
-        !wrapper->terminal.given || (number != SIGINT && number != SIGQUIT))
+    if (!supervisor->ended || supervisor->lease_ended || supervisor->watchdog_failed ||
+        !supervisor->terminal.given || (signal_number != SIGINT && signal_number != SIGQUIT))
         return 0;
-    return signals_ignored(signals, number) ? 0 : number;
+    return signals_ignored(signals, signal_number) ? 0 : signal_number;
 }
 
-static void finish(struct wrapper *wrapper)
+static void clean_up(struct supervisor *supervisor)
 {
-    terminal_take(&wrapper->terminal, wrapper->status < 0);
-    release(wrapper);
-    if (wrapper->guardian > 0) { /* it has nothing left to guard */
-        kill(wrapper->guardian, SIGKILL);
-        waitpid(wrapper->guardian, NULL, 0);
+    terminal_take(&supervisor->terminal, supervisor->status < 0);
+    release_lock(supervisor);
+    if (supervisor->watchdog > 0) {
+        kill(supervisor->watchdog, SIGKILL);
+        waitpid(supervisor->watchdog, NULL, 0);
     }
-    terminal_close(&wrapper->terminal);
+    terminal_close(&supervisor->terminal);
 }
 
 int command_run(const struct cli_args *args)
 {
-    struct session session;
+    struct client client;
     struct signals signals;
-    struct notes notes = {-1, -1};
-    struct wrapper wrapper;
-    int status, key;
+    struct self_pipe events = {-1, -1};
+    struct supervisor supervisor;
+    int status, signal_number;
 
-    memset(&session, 0, sizeof session);
-    memset(&wrapper, 0, sizeof wrapper);
-    wrapper.session = &session;
-    status = prepare(&wrapper, args, &signals, &notes);
+    memset(&client, 0, sizeof client);
+    memset(&supervisor, 0, sizeof supervisor);
+    supervisor.client = &client;
+    status = start_watchdog(&supervisor, args, &signals, &events);
     if (status == CLI_CONTINUE)
-        status = session_open(&session, args);
+        status = client_open(&client, args);
     if (status == CLI_CONTINUE)
-        status = take_lock(&wrapper);
+        status = acquire_locks(&supervisor);
     if (status == CLI_CONTINUE)
-        supervise(&wrapper);
-    key = fatal_key(&wrapper, &signals);
-    finish(&wrapper);
+        supervise(&supervisor);
+    signal_number = get_terminal_signal(&supervisor, &signals);
+    clean_up(&supervisor);
     if (status == CLI_CONTINUE)
-        status = status_of(&wrapper);
-    session_close(&session);
-    notes_close(&notes);
-    if (key != 0)
-        signals_die(key, 1);
+        status = choose_exit_status(&supervisor);
+    client_close(&client);
+    self_pipe_close(&events);
+    if (signal_number != 0)
+        signals_die(signal_number, 1);
     return status;
 }

@@ -1,9 +1,5 @@
-/*
- * A socket pair with records of one size.
- *
- * Sending never blocks: the wrapper must not wait for a guardian that was stopped, nor the other
- * way round. The end of the stream is itself a message, the last one: the other side has died.
- */
+/* Fixed-size messages over a socket pair. Sending never blocks, because the peer may be stopped.
+ * End of file means that the peer has died. */
 #include "cli/supervisor/ipc.h"
 
 #include <errno.h>
@@ -17,11 +13,11 @@
 #define MSG_NOSIGNAL 0 /* SIGPIPE is ignored on both sides anyway */
 #endif
 
-int channel_open(int ends[2])
+int ipc_open(int ends[2])
 {
     if (socketpair(AF_UNIX, SOCK_STREAM, 0, ends) != 0)
         return -1;
-    if (notes_prepare_fd(ends[0], 0) < 0 || notes_prepare_fd(ends[1], 0) < 0) {
+    if (self_pipe_prepare_fd(ends[0], 0) < 0 || self_pipe_prepare_fd(ends[1], 0) < 0) {
         close(ends[0]);
         close(ends[1]);
         return -1;
@@ -29,7 +25,7 @@ int channel_open(int ends[2])
     return 0;
 }
 
-int channel_send(int fd, const struct message *message)
+int ipc_send(int fd, const struct ipc_message *message)
 {
     ssize_t n;
 
@@ -39,7 +35,7 @@ int channel_send(int fd, const struct message *message)
     return n == (ssize_t)sizeof *message ? 0 : -1;
 }
 
-int channel_receive(int fd, struct message *message)
+int ipc_receive(int fd, struct ipc_message *message)
 {
     char *at = (char *)message;
     size_t got = 0;

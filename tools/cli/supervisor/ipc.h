@@ -1,4 +1,4 @@
-/* What the wrapper and its guardian tell each other. */
+/* Messages between the supervisor and the watchdog. */
 #ifndef CLI_SUPERVISOR_IPC_H
 #define CLI_SUPERVISOR_IPC_H
 
@@ -6,38 +6,38 @@
 
 #include "redlock.h"
 
-enum message_kind {
-    /* wrapper to guardian */
-    MESSAGE_START = 1, /* fork the command: deadline_ns, token */
-    MESSAGE_GO,        /* it may begin: the terminal is its own */
-    MESSAGE_DEADLINE,  /* the deadline changed: deadline_ns */
-    MESSAGE_LOST,      /* the lease is gone */
-    MESSAGE_SIGNAL,    /* value: for the command's group */
-    /* guardian to wrapper */
-    MESSAGE_STARTED,     /* value: the command's process and group */
-    MESSAGE_NOT_STARTED, /* value: errno of fork */
-    MESSAGE_NO_EXEC,     /* value: errno of exec */
-    MESSAGE_STOPPED,     /* value: by which signal */
-    MESSAGE_TERMINATING, /* TERM was sent: deadline_ns in force */
-    MESSAGE_KILLED,      /* KILL was sent: deadline_ns in force */
-    MESSAGE_EXITED       /* value: its status, or minus the signal it died of */
+enum ipc_kind {
+    /* supervisor to watchdog */
+    IPC_START = 1, /* fork the command: deadline_ns, token */
+    IPC_GO,        /* the terminal is ready, so exec the command */
+    IPC_DEADLINE,  /* the deadline changed: deadline_ns */
+    IPC_LOST,      /* the lease is gone */
+    IPC_SIGNAL,    /* value: signal to forward to the command */
+    /* watchdog to supervisor */
+    IPC_STARTED,     /* value: the command's process and group */
+    IPC_NOT_STARTED, /* value: errno of fork */
+    IPC_NO_EXEC,     /* value: errno of exec */
+    IPC_STOPPED,     /* value: the signal that stopped the command */
+    IPC_TERMINATING, /* TERM was sent: deadline_ns in force */
+    IPC_KILLED,      /* KILL was sent: deadline_ns in force */
+    IPC_EXITED       /* value: exit status, or the negated signal number */
 };
 
-struct message {
+struct ipc_message {
     int32_t kind;
     int32_t value;
     int64_t deadline_ns;
-    int64_t fence; /* with the token; 0: none */
+    int64_t fence; /* fencing token, or 0 */
     char token[REDLOCK_TOKEN_LEN];
 };
 
-/* Two connected ends, close-on-exec. Returns 0 or -1 with errno. */
-int channel_open(int ends[2]);
+/* Create a close-on-exec socket pair. Return 0, or -1 and set errno. */
+int ipc_open(int ends[2]);
 
-/* Never blocks. Returns 0, or -1 if there is no room or nobody listens. */
-int channel_send(int fd, const struct message *message);
+/* Send without blocking. Return 0, or -1 if the socket is full or closed. */
+int ipc_send(int fd, const struct ipc_message *message);
 
-/* When fd is readable. Returns 1, or 0 if the other side is gone. */
-int channel_receive(int fd, struct message *message);
+/* Read one message from a readable socket. Return 1, or 0 if the peer has died. */
+int ipc_receive(int fd, struct ipc_message *message);
 
 #endif

@@ -1,17 +1,9 @@
 /*
- * When a command has to end.
+ * The timer moves from IDLE through RUNNING and TERMINATING to KILLING.
  *
- *     IDLE -> RUNNING -> TERMINATING -> KILLING
- *                  \__________________/
- *
- * While the lease is renewed, the deadline moves on and nothing happens. At deadline - grace
- * without a newer one the command is asked to end; from there a late renewal does not bring it
- * back, for it has begun to clean up, and it must not be able to stretch that for ever. At deadline
- * - margin it is killed. The margin is what the system may need to make killed processes disappear,
- * and validity ends only after it.
- *
- * Whoever runs this machine may have been asleep: both times are looked at on every call, and a
- * KILL that is due is never put behind a TERM.
+ * SIGTERM is due one grace period before the deadline. Later renewals are ignored, because the
+ * command has begun to shut down. SIGKILL is due one margin before the deadline, which gives the
+ * kernel time to remove the processes. If both signals are overdue, SIGTERM is skipped.
  */
 #include "cli/supervisor/kill_timer.h"
 
@@ -19,102 +11,104 @@
 
 #define MARGIN_MS INT64_C(100)
 
-int64_t watch_margin_ms(int64_t ttl_ms)
+int64_t kill_timer_margin_ms(int64_t ttl_ms)
 {
     return ttl_ms / 10 < MARGIN_MS ? ttl_ms / 10 : MARGIN_MS;
 }
 
-static int64_t earlier(int64_t a, int64_t b)
+static int64_t min_time(int64_t a, int64_t b)
 {
     return a < b ? a : b;
 }
 
-static int64_t later(int64_t a, int64_t b)
+static int64_t max_time(int64_t a, int64_t b)
 {
     return a > b ? a : b;
 }
 
-/* a - b for b >= 0, held at the lower end: a deadline of 0 means "long past". */
-static int64_t before(int64_t a, int64_t b)
+/* Return a - b for b >= 0, limited to INT64_MIN. */
+static int64_t subtract_saturating(int64_t a, int64_t b)
 {
     return a < INT64_MIN + b ? INT64_MIN : a - b;
 }
 
-void watch_init(struct watch *watch, int64_t grace_ns, int64_t margin_ns)
+void kill_timer_init(struct kill_timer *timer, int64_t grace_ns, int64_t margin_ns)
 {
-    *watch = (struct watch){.state = WATCH_IDLE,
-                            .grace_ns = grace_ns,
-                            .margin_ns = margin_ns,
-                            .terminate_ns = CLOCK_NEVER,
-                            .kill_ns = CLOCK_NEVER};
+    *timer = (struct kill_timer){.state = KILL_TIMER_IDLE,
+                                 .grace_ns = grace_ns,
+                                 .margin_ns = margin_ns,
+                                 .terminate_ns = CLOCK_NEVER,
+                                 .kill_ns = CLOCK_NEVER};
 }
 
-static void set_deadline(struct watch *watch, int64_t deadline_ns)
+static void set_deadline(struct kill_timer *timer, int64_t deadline_ns)
 {
-    watch->deadline_ns = deadline_ns;
-    watch->kill_ns = before(deadline_ns, watch->margin_ns);
-    watch->terminate_ns = earlier(before(deadline_ns, watch->grace_ns), watch->kill_ns);
+    timer->deadline_ns = deadline_ns;
+    timer->kill_ns = subtract_saturating(deadline_ns, timer->margin_ns);
+    timer->terminate_ns =
+        min_time(subtract_saturating(deadline_ns, timer->grace_ns), timer->kill_ns);
 }
 
-void watch_start(struct watch *watch, int64_t deadline_ns)
+void kill_timer_start(struct kill_timer *timer, int64_t deadline_ns)
 {
-    watch->state = WATCH_RUNNING;
-    set_deadline(watch, deadline_ns);
+    timer->state = KILL_TIMER_RUNNING;
+    set_deadline(timer, deadline_ns);
 }
 
 /* A lowered deadline may already be inside the grace period. The library renews immediately in
  * that case, so give the renewal half of the remaining time before sending SIGTERM. */
-static void lower_deadline(struct watch *watch, int64_t deadline_ns, int64_t now_ns)
+static void lower_deadline(struct kill_timer *timer, int64_t deadline_ns, int64_t now_ns)
 {
-    int64_t kill_ns = earlier(watch->kill_ns, before(deadline_ns, watch->margin_ns));
-    int64_t terminate_ns = later(before(deadline_ns, watch->grace_ns), now_ns / 2 + kill_ns / 2);
+    int64_t kill_ns = min_time(timer->kill_ns, subtract_saturating(deadline_ns, timer->margin_ns));
+    int64_t terminate_ns =
+        max_time(subtract_saturating(deadline_ns, timer->grace_ns), now_ns / 2 + kill_ns / 2);
 
-    watch->deadline_ns = deadline_ns;
-    watch->kill_ns = kill_ns;
-    watch->terminate_ns = earlier(watch->terminate_ns, terminate_ns);
+    timer->deadline_ns = deadline_ns;
+    timer->kill_ns = kill_ns;
+    timer->terminate_ns = min_time(timer->terminate_ns, terminate_ns);
 }
 
-void watch_update(struct watch *watch, int64_t deadline_ns, int64_t now_ns)
+void kill_timer_update(struct kill_timer *timer, int64_t deadline_ns, int64_t now_ns)
 {
-    if (deadline_ns < watch->deadline_ns)
-        lower_deadline(watch, deadline_ns, now_ns);
-    else if (deadline_ns > watch->deadline_ns && watch->state == WATCH_RUNNING)
-        set_deadline(watch, deadline_ns);
+    if (deadline_ns < timer->deadline_ns)
+        lower_deadline(timer, deadline_ns, now_ns);
+    else if (deadline_ns > timer->deadline_ns && timer->state == KILL_TIMER_RUNNING)
+        set_deadline(timer, deadline_ns);
 }
 
-void watch_kill_by(struct watch *watch, int64_t at_ns)
+void kill_timer_kill_by(struct kill_timer *timer, int64_t at_ns)
 {
-    if (watch->state != WATCH_RUNNING && watch->state != WATCH_TERMINATING)
+    if (timer->state != KILL_TIMER_RUNNING && timer->state != KILL_TIMER_TERMINATING)
         return;
-    watch->state = WATCH_TERMINATING;
-    watch->kill_ns = earlier(watch->kill_ns, at_ns);
+    timer->state = KILL_TIMER_TERMINATING;
+    timer->kill_ns = min_time(timer->kill_ns, at_ns);
 }
 
-int64_t watch_next_ns(const struct watch *watch)
+int64_t kill_timer_next_ns(const struct kill_timer *timer)
 {
-    switch (watch->state) {
-    case WATCH_RUNNING:
-        return earlier(watch->terminate_ns, watch->kill_ns);
-    case WATCH_TERMINATING:
-        return watch->kill_ns;
-    case WATCH_IDLE:
-    case WATCH_KILLING:
+    switch (timer->state) {
+    case KILL_TIMER_RUNNING:
+        return min_time(timer->terminate_ns, timer->kill_ns);
+    case KILL_TIMER_TERMINATING:
+        return timer->kill_ns;
+    case KILL_TIMER_IDLE:
+    case KILL_TIMER_KILLING:
         break;
     }
     return CLOCK_NEVER;
 }
 
-enum watch_action watch_due(struct watch *watch, int64_t now_ns)
+enum kill_timer_action kill_timer_due(struct kill_timer *timer, int64_t now_ns)
 {
-    if (watch->state == WATCH_IDLE || watch->state == WATCH_KILLING)
-        return WATCH_NOTHING;
-    if (now_ns >= watch->kill_ns) {
-        watch->state = WATCH_KILLING;
-        return WATCH_KILL;
+    if (timer->state == KILL_TIMER_IDLE || timer->state == KILL_TIMER_KILLING)
+        return KILL_TIMER_NOTHING;
+    if (now_ns >= timer->kill_ns) {
+        timer->state = KILL_TIMER_KILLING;
+        return KILL_TIMER_KILL;
     }
-    if (watch->state == WATCH_RUNNING && now_ns >= watch->terminate_ns) {
-        watch->state = WATCH_TERMINATING;
-        return WATCH_TERMINATE;
+    if (timer->state == KILL_TIMER_RUNNING && now_ns >= timer->terminate_ns) {
+        timer->state = KILL_TIMER_TERMINATING;
+        return KILL_TIMER_TERMINATE;
     }
-    return WATCH_NOTHING;
+    return KILL_TIMER_NOTHING;
 }

@@ -1,49 +1,47 @@
-/* The deadline of a running command as a small machine: time is an argument, actions are its
- * results. */
+/* A state machine without I/O that decides when the command gets SIGTERM and SIGKILL. */
 #ifndef CLI_SUPERVISOR_KILL_TIMER_H
 #define CLI_SUPERVISOR_KILL_TIMER_H
 
 #include <stdint.h>
 
-enum watch_state {
-    WATCH_IDLE,        /* no command yet */
-    WATCH_RUNNING,     /* the lease is kept */
-    WATCH_TERMINATING, /* asked to end: no way back */
-    WATCH_KILLING      /* being killed */
+enum kill_timer_state {
+    KILL_TIMER_IDLE,        /* no command yet */
+    KILL_TIMER_RUNNING,     /* the lease is kept */
+    KILL_TIMER_TERMINATING, /* shutting down; a renewal cannot undo this */
+    KILL_TIMER_KILLING      /* being killed */
 };
 
-enum watch_action {
-    WATCH_NOTHING,
-    WATCH_TERMINATE,
-    WATCH_KILL
+enum kill_timer_action {
+    KILL_TIMER_NOTHING,
+    KILL_TIMER_TERMINATE,
+    KILL_TIMER_KILL
 };
 
-struct watch {
-    enum watch_state state;
+struct kill_timer {
+    enum kill_timer_state state;
     int64_t grace_ns;     /* TERM comes this long before the deadline */
-    int64_t margin_ns;    /* KILL comes this long before it */
-    int64_t deadline_ns;  /* the last one in force */
-    int64_t terminate_ns; /* when to act; derived */
+    int64_t margin_ns;    /* KILL comes this long before the deadline */
+    int64_t deadline_ns;  /* the lease's deadline */
+    int64_t terminate_ns; /* time of SIGTERM */
     int64_t kill_ns;
 };
 
-/* The margin before a deadline in which killed processes disappear: 100 ms, less for tiny leases.
- */
-int64_t watch_margin_ms(int64_t ttl_ms);
+/* Return the time from SIGKILL to the deadline: min(100 ms, TTL / 10). */
+int64_t kill_timer_margin_ms(int64_t ttl_ms);
 
-void watch_init(struct watch *watch, int64_t grace_ns, int64_t margin_ns);
-void watch_start(struct watch *watch, int64_t deadline_ns);
+void kill_timer_init(struct kill_timer *timer, int64_t grace_ns, int64_t margin_ns);
+void kill_timer_start(struct kill_timer *timer, int64_t deadline_ns);
 
 /* Apply a new deadline. An earlier one always applies; a later one is ignored after SIGTERM. */
-void watch_update(struct watch *watch, int64_t deadline_ns, int64_t now_ns);
+void kill_timer_update(struct kill_timer *timer, int64_t deadline_ns, int64_t now_ns);
 
 /* Kill the command no later than at_ns, without a grace period. A renewal cannot undo this. */
-void watch_kill_by(struct watch *watch, int64_t at_ns);
+void kill_timer_kill_by(struct kill_timer *timer, int64_t at_ns);
 
-/* When watch_due() must be called next; CLOCK_NEVER if not at all. */
-int64_t watch_next_ns(const struct watch *watch);
+/* Return the time at which to call kill_timer_due(), or CLOCK_NEVER. */
+int64_t kill_timer_next_ns(const struct kill_timer *timer);
 
-/* What is to be done now. WATCH_KILL is given once; a killed group is killed until it is gone. */
-enum watch_action watch_due(struct watch *watch, int64_t now_ns);
+/* Advance the state and return the action that is due. Each action is returned only once. */
+enum kill_timer_action kill_timer_due(struct kill_timer *timer, int64_t now_ns);
 
 #endif

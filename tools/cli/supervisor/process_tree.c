@@ -1,14 +1,10 @@
 /*
- * Everything a command has started.
+ * Signalling the command's process group is not enough, because timeout(1), interactive shells and
+ * daemons create their own groups. On Linux this process becomes a subreaper, so all descendants
+ * can be found through their parent IDs in /proc. A scan may miss a concurrent fork, so callers
+ * repeat SIGKILL until no process is left.
  *
- * A process group is signalled by one call, and nothing that is forked meanwhile escapes. But
- * processes leave it: timeout(1) and every interactive shell put what they run into groups of its
- * own, daemons into sessions. A lease that has ended must have ended for them too. On Linux a
- * process can be made the one to which its descendants' orphans fall, so they stay reachable
- * through /proc by their parents' numbers, whatever groups they are in. A pass may miss what is
- * forked during it: callers that kill repeat it until a pass finds none alive.
- *
- * Elsewhere, or without /proc, there is the group only.
+ * On other systems, or without /proc, only the process group is signalled.
  */
 #include "cli/supervisor/process_tree.h"
 
@@ -34,16 +30,16 @@
 struct process {
     pid_t pid, parent, group;
     char dead;
-    char ours;
+    char descendant;
 };
 
 struct processes {
     struct process *list;
-    size_t count, room;
+    size_t count, capacity;
 };
 
-/* A pass over /proc whose processes do not fit together is made again, so often. */
-#define TORN_TRIES 5
+/* The maximum number of attempts to get a consistent list from /proc. */
+#define MAX_SCANS 5
 
 /* Parse /proc/NAME/stat. Return 1 on success, 0 if the process is gone, or -1 on error.
  * The second field is a name in parentheses, which may itself contain spaces and parentheses. */
@@ -75,37 +71,37 @@ static int read_stat(int proc, const char *name, struct process *process)
     process->pid = (pid_t)strtol(name, NULL, 10);
     process->parent = (pid_t)parent;
     process->group = (pid_t)group;
-    process->ours = 0;
+    process->descendant = 0;
     return 1;
 }
 
-static int append(struct processes *all, const struct process *process)
+static int append_process(struct processes *all, const struct process *process)
 {
-    if (all->count == all->room) {
-        size_t room = all->room ? all->room * 2 : 256;
-        struct process *list = realloc(all->list, room * sizeof *list);
+    if (all->count == all->capacity) {
+        size_t capacity = all->capacity ? all->capacity * 2 : 256;
+        struct process *list = realloc(all->list, capacity * sizeof *list);
 
         if (!list)
             return -1;
         all->list = list;
-        all->room = room;
+        all->capacity = capacity;
     }
     all->list[all->count++] = *process;
     return 0;
 }
 
-static int compare(const void *a, const void *b)
+static int compare_pids(const void *a, const void *b)
 {
     pid_t left = ((const struct process *)a)->pid, right = ((const struct process *)b)->pid;
 
     return (left > right) - (left < right);
 }
 
-static const struct process *find(const struct processes *all, pid_t pid)
+static const struct process *find_process(const struct processes *all, pid_t pid)
 {
     struct process key = {.pid = pid};
 
-    return bsearch(&key, all->list, all->count, sizeof *all->list, compare);
+    return bsearch(&key, all->list, all->count, sizeof *all->list, compare_pids);
 }
 
 static int read_once(struct processes *all)
@@ -123,71 +119,71 @@ static int read_once(struct processes *all)
                         ? read_stat(dirfd(proc), entry->d_name, &process)
                         : 0;
 
-        rc = found > 0 ? append(all, &process) : found;
+        rc = found > 0 ? append_process(all, &process) : found;
     }
     closedir(proc);
     if (all->count > 0)
-        qsort(all->list, all->count, sizeof *all->list, compare);
+        qsort(all->list, all->count, sizeof *all->list, compare_pids);
     return all->count > 0 ? rc : -1;
 }
 
-/* A process was read, then its parent died, was reaped, and is not in the list: it seems to be
- * nobody's. */
-static int is_torn(const struct processes *all)
+/* Return 1 if a parent exited during the scan, which hides the ancestry of its children. */
+static int has_missing_parent(const struct processes *all)
 {
     for (size_t i = 0; i < all->count; i++)
-        if (all->list[i].parent > 0 && !find(all, all->list[i].parent))
+        if (all->list[i].parent > 0 && !find_process(all, all->list[i].parent))
             return 1;
     return 0;
 }
 
-/* Returns 0, or -1 if the system does not show its processes. The list is to be freed in either
- * case. */
+/* List all processes. Return 0, or -1 if /proc is unreadable. The caller always frees the list. */
 static int read_all(struct processes *all)
 {
     int rc = read_once(all);
 
-    for (int i = 1; i < TORN_TRIES && rc == 0 && is_torn(all); i++)
+    for (int i = 1; i < MAX_SCANS && rc == 0 && has_missing_parent(all); i++)
         rc = read_once(all);
     return rc;
 }
 
-void family_adopt(struct family *family)
+void process_tree_adopt(struct process_tree *tree)
 {
     struct processes all = {NULL, 0, 0};
 
-    *family = (struct family){.group_only = read_all(&all) != 0};
+    *tree = (struct process_tree){.group_only = read_all(&all) != 0};
     for (size_t i = 0; i < all.count; i++) {
         if (all.list[i].parent != getpid())
             continue;
-        if (family->other_count == FAMILY_OTHERS_MAX)
-            family->group_only = 1;
+        if (tree->unrelated_count == PROCESS_TREE_MAX_UNRELATED)
+            tree->group_only = 1;
         else
-            family->others[family->other_count++] = all.list[i].pid;
+            tree->unrelated[tree->unrelated_count++] = all.list[i].pid;
     }
     free(all.list);
-    /* Whoever adopts must reap, and finds whom to reap in /proc. */
-    if (!family->group_only)
+    /* A subreaper must reap orphans, and needs /proc to find them. */
+    if (!tree->group_only)
         prctl(PR_SET_CHILD_SUBREAPER, 1UL, 0UL, 0UL, 0UL);
 }
 
-static int is_other(const struct family *family, pid_t pid)
+static int is_unrelated(const struct process_tree *tree, pid_t pid)
 {
-    for (size_t i = 0; i < family->other_count; i++)
-        if (family->others[i] == pid)
+    for (size_t i = 0; i < tree->unrelated_count; i++)
+        if (tree->unrelated[i] == pid)
             return 1;
     return 0;
 }
 
-static int is_ours(const struct processes *all, pid_t pid)
+static int is_descendant(const struct processes *all, pid_t pid)
 {
-    const struct process *found = find(all, pid);
+    const struct process *found = find_process(all, pid);
 
-    return found && found->ours;
+    return found && found->descendant;
 }
 
-/* Children may have lower numbers than their parents: repeated until nothing is added. */
-static void mark_descendants(const struct family *family, const struct processes *all, pid_t root)
+/* Mark the descendants of `root`. This takes several passes if a child's ID is below its
+ * parent's. */
+static void mark_descendants(const struct process_tree *tree, const struct processes *all,
+                             pid_t root)
 {
     int more = 1;
 
@@ -196,30 +192,31 @@ static void mark_descendants(const struct family *family, const struct processes
         for (size_t i = 0; i < all->count; i++) {
             struct process *process = &all->list[i];
 
-            if (process->ours || (process->parent == root ? is_other(family, process->pid)
-                                                          : !is_ours(all, process->parent)))
+            if (process->descendant ||
+                (process->parent == root ? is_unrelated(tree, process->pid)
+                                         : !is_descendant(all, process->parent)))
                 continue;
-            process->ours = 1;
+            process->descendant = 1;
             more = 1;
         }
     }
 }
 
-int family_signal(const struct family *family, pid_t leader, int number)
+int process_tree_signal(const struct process_tree *tree, pid_t leader, int number)
 {
     struct processes all = {NULL, 0, 0};
-    int living = family->group_only ? FAMILY_UNKNOWN : 1; /* one at least, if that fails */
+    int living = tree->group_only ? PROCESS_TREE_UNKNOWN : 1; /* a failed scan is retried */
 
     if (number != 0 && leader > 0)
         kill(-leader, number);
-    if (family->group_only || read_all(&all) != 0)
+    if (tree->group_only || read_all(&all) != 0)
         goto out;
-    mark_descendants(family, &all, getpid());
+    mark_descendants(tree, &all, getpid());
     living = 0;
     for (size_t i = 0; i < all.count; i++) {
         const struct process *process = &all.list[i];
 
-        if (!process->ours)
+        if (!process->descendant)
             continue;
         if (process->dead && process->parent == getpid() && process->pid != leader)
             waitpid(process->pid, NULL, WNOHANG);
@@ -236,17 +233,17 @@ out:
 
 #else
 
-void family_adopt(struct family *family)
+void process_tree_adopt(struct process_tree *tree)
 {
-    *family = (struct family){.group_only = 1};
+    *tree = (struct process_tree){.group_only = 1};
 }
 
-int family_signal(const struct family *family, pid_t leader, int number)
+int process_tree_signal(const struct process_tree *tree, pid_t leader, int number)
 {
-    (void)family;
+    (void)tree;
     if (number != 0 && leader > 0)
         kill(-leader, number);
-    return FAMILY_UNKNOWN;
+    return PROCESS_TREE_UNKNOWN;
 }
 
 #endif

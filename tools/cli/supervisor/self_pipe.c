@@ -1,10 +1,4 @@
-/*
- * A pipe of small records.
- *
- * A record is far smaller than PIPE_BUF, so writers of several threads and a signal handler never
- * mix, and reading one record's size reads one record. Nobody but the main loop acts on what is
- * said, which therefore needs no locks.
- */
+/* An event is smaller than PIPE_BUF, so writes from threads and signal handlers are atomic. */
 #include "cli/supervisor/self_pipe.h"
 
 #include <errno.h>
@@ -12,7 +6,7 @@
 #include <poll.h>
 #include <unistd.h>
 
-int notes_prepare_fd(int fd, int nonblocking)
+int self_pipe_prepare_fd(int fd, int nonblocking)
 {
     int flags;
 
@@ -24,55 +18,57 @@ int notes_prepare_fd(int fd, int nonblocking)
     return flags < 0 ? -1 : fcntl(fd, F_SETFL, flags | O_NONBLOCK);
 }
 
-int notes_open(struct notes *notes)
+int self_pipe_open(struct self_pipe *events)
 {
     int fds[2];
 
     if (pipe(fds) != 0)
         return -1;
-    notes->read_fd = fds[0];
-    notes->write_fd = fds[1];
-    if (notes_prepare_fd(fds[0], 1) < 0 || notes_prepare_fd(fds[1], 1) < 0) {
-        notes_close(notes);
+    events->read_fd = fds[0];
+    events->write_fd = fds[1];
+    if (self_pipe_prepare_fd(fds[0], 1) < 0 || self_pipe_prepare_fd(fds[1], 1) < 0) {
+        self_pipe_close(events);
         return -1;
     }
     return 0;
 }
 
-void notes_close(struct notes *notes)
+void self_pipe_close(struct self_pipe *events)
 {
-    close(notes->read_fd);
-    close(notes->write_fd);
-    notes->read_fd = notes->write_fd = -1;
+    close(events->read_fd);
+    close(events->write_fd);
+    events->read_fd = events->write_fd = -1;
 }
 
-void notes_post(const struct notes *notes, enum note_kind kind, int value, int64_t deadline_ns)
+void self_pipe_post(const struct self_pipe *events, enum event_kind kind, int value,
+                    int64_t deadline_ns)
 {
-    struct note note = {.kind = (int32_t)kind, .value = value, .deadline_ns = deadline_ns};
+    struct event event = {.kind = (int32_t)kind, .value = value, .deadline_ns = deadline_ns};
     int saved = errno;
-    ssize_t ignored = write(notes->write_fd, &note, sizeof note);
+    ssize_t ignored = write(events->write_fd, &event, sizeof event);
 
     (void)ignored;
     errno = saved;
 }
 
-void notes_post_surely(const struct notes *notes, enum note_kind kind, int value)
+void self_pipe_post_blocking(const struct self_pipe *events, enum event_kind kind, int value)
 {
-    struct note note = {.kind = (int32_t)kind, .value = value};
+    struct event event = {.kind = (int32_t)kind, .value = value};
 
-    while (write(notes->write_fd, &note, sizeof note) < 0 && (errno == EAGAIN || errno == EINTR)) {
-        struct pollfd room = {.fd = notes->write_fd, .events = POLLOUT};
+    while (write(events->write_fd, &event, sizeof event) < 0 &&
+           (errno == EAGAIN || errno == EINTR)) {
+        struct pollfd writable = {.fd = events->write_fd, .events = POLLOUT};
 
-        poll(&room, 1, -1);
+        poll(&writable, 1, -1);
     }
 }
 
-int notes_next(const struct notes *notes, struct note *note)
+int self_pipe_next(const struct self_pipe *events, struct event *event)
 {
     ssize_t n;
 
     do
-        n = read(notes->read_fd, note, sizeof *note);
+        n = read(events->read_fd, event, sizeof *event);
     while (n < 0 && errno == EINTR);
-    return n == (ssize_t)sizeof *note;
+    return n == (ssize_t)sizeof *event;
 }

@@ -1,45 +1,45 @@
-/* Everything that happens elsewhere (signals, threads, callbacks) reaches the main loop as a note.
- */
+/* A pipe that carries events from signal handlers, threads and callbacks to the main loop. */
 #ifndef CLI_SUPERVISOR_SELF_PIPE_H
 #define CLI_SUPERVISOR_SELF_PIPE_H
 
 #include <stdint.h>
 
-enum note_kind {
-    NOTE_SIGNAL = 1, /* value: its number */
-    NOTE_ACQUIRED,   /* value: the result of redlock_acquire() */
-    NOTE_NO_QUORUM,  /* of a wait for ever: the primaries' reasons are there to be read */
-    NOTE_RENEWED,    /* deadline_ns: the new one */
-    NOTE_SHORTENED,  /* deadline_ns: the new one */
-    NOTE_FAILING,
-    NOTE_LOST
+enum event_kind {
+    EVENT_SIGNAL = 1, /* value: its number */
+    EVENT_ACQUIRED,   /* value: the result of redlock_acquire() */
+    EVENT_NO_QUORUM,  /* one slice of an unlimited wait had no quorum */
+    EVENT_RENEWED,    /* deadline_ns: the new one */
+    EVENT_SHORTENED,  /* deadline_ns: the new one */
+    EVENT_FAILING,
+    EVENT_LOST
 };
 
-struct note {
+struct event {
     int32_t kind;
     int32_t value;
     int64_t deadline_ns;
 };
 
-struct notes {
+struct self_pipe {
     int read_fd; /* to poll */
     int write_fd;
 };
 
-/* Returns 0 or -1 with errno. Both ends are close-on-exec and never block. */
-int notes_open(struct notes *notes);
-void notes_close(struct notes *notes);
+/* Open a non-blocking, close-on-exec pipe. Return 0, or -1 and set errno. */
+int self_pipe_open(struct self_pipe *events);
+void self_pipe_close(struct self_pipe *events);
 
-/* For signal handlers and callbacks: a note that finds no room is dropped. */
-void notes_post(const struct notes *notes, enum note_kind kind, int value, int64_t deadline_ns);
+/* Post an event, or drop it if the pipe is full. Async-signal-safe. */
+void self_pipe_post(const struct self_pipe *events, enum event_kind kind, int value,
+                    int64_t deadline_ns);
 
-/* For what must arrive: waits for room. */
-void notes_post_surely(const struct notes *notes, enum note_kind kind, int value);
+/* Post an event, waiting for space if necessary. */
+void self_pipe_post_blocking(const struct self_pipe *events, enum event_kind kind, int value);
 
-/* Returns 1 and the oldest note, or 0 if there is none. */
-int notes_next(const struct notes *notes, struct note *note);
+/* Take the oldest event. Return 1, or 0 if there is none. */
+int self_pipe_next(const struct self_pipe *events, struct event *event);
 
-/* Close-on-exec, and non-blocking if asked for. Returns 0 or -1 with errno. */
-int notes_prepare_fd(int fd, int nonblocking);
+/* Make `fd` close-on-exec and optionally non-blocking. Return 0, or -1 and set errno. */
+int self_pipe_prepare_fd(int fd, int nonblocking);
 
 #endif

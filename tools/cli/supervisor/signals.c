@@ -1,58 +1,48 @@
-/*
- * Signals, as three kinds of process want them.
- *
- * The wrapper turns signals into notes and passes them on; the guardian ignores them all; the
- * command gets what the wrapper itself was started with, so that `nohup redlock run` or a shell's
- * `&` mean for the command what they mean without redlock. What was ignored at the start is
- * therefore left ignored.
- *
- * The handler needs to know its pipe: that is a variable outside of a function.
- */
+/* The supervisor turns signals into events and forwards them. The watchdog ignores them. The
+ * command gets the original dispositions, so nohup(1) and background jobs behave as usual. */
 #include "cli/supervisor/signals.h"
 
-#include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
 enum {
-    ENDS = 1,
+    TERMINATES = 1,
     CATCH = 2,
     IGNORE = 4,
-    GUARD = 8
+    WATCHDOG_IGNORES = 8
 };
 
 struct signal_rule {
     int number;
-    int what;
-    const char *name;
+    int flags;
 };
 
 static const struct signal_rule rules[SIGNALS_COUNT] = {
-    {SIGTERM, ENDS | CATCH | GUARD, "TERM"},
-    {SIGINT, ENDS | CATCH | GUARD, "INT"},
-    {SIGHUP, ENDS | CATCH | GUARD, "HUP"},
-    {SIGQUIT, ENDS | CATCH | GUARD, "QUIT"},
-    {SIGUSR1, ENDS | CATCH | GUARD, "USR1"},
-    {SIGUSR2, ENDS | CATCH | GUARD, "USR2"},
-    {SIGALRM, GUARD, "ALRM"},
-    {SIGWINCH, CATCH, "WINCH"},
-    {SIGCONT, CATCH, "CONT"},
-    {SIGTSTP, CATCH | GUARD, "TSTP"},
-    {SIGTTIN, GUARD, "TTIN"},
-    {SIGTTOU, IGNORE | GUARD, "TTOU"},
-    {SIGPIPE, IGNORE | GUARD, "PIPE"},
-    {SIGCHLD, 0, "CHLD"},
+    {SIGTERM, TERMINATES | CATCH | WATCHDOG_IGNORES},
+    {SIGINT, TERMINATES | CATCH | WATCHDOG_IGNORES},
+    {SIGHUP, TERMINATES | CATCH | WATCHDOG_IGNORES},
+    {SIGQUIT, TERMINATES | CATCH | WATCHDOG_IGNORES},
+    {SIGUSR1, TERMINATES | CATCH | WATCHDOG_IGNORES},
+    {SIGUSR2, TERMINATES | CATCH | WATCHDOG_IGNORES},
+    {SIGALRM, WATCHDOG_IGNORES},
+    {SIGWINCH, CATCH},
+    {SIGCONT, CATCH},
+    {SIGTSTP, CATCH | WATCHDOG_IGNORES},
+    {SIGTTIN, WATCHDOG_IGNORES},
+    {SIGTTOU, IGNORE | WATCHDOG_IGNORES},
+    {SIGPIPE, IGNORE | WATCHDOG_IGNORES},
+    {SIGCHLD, 0},
 };
 
-static struct notes handler_notes = {-1, -1};
+static struct self_pipe handler_pipe = {-1, -1};
 
-static void handle(int number)
+static void post_signal(int number)
 {
-    notes_post(&handler_notes, NOTE_SIGNAL, number, 0);
+    self_pipe_post(&handler_pipe, EVENT_SIGNAL, number, 0);
 }
 
-static void set(int number, void (*handler)(int))
+static void set_handler(int number, void (*handler)(int))
 {
     struct sigaction action;
 
@@ -98,37 +88,37 @@ void signals_unblock(const sigset_t *old)
     pthread_sigmask(SIG_SETMASK, old, NULL);
 }
 
-void signals_catch(const struct signals *signals, const struct notes *notes)
+void signals_catch(const struct signals *signals, const struct self_pipe *events)
 {
-    handler_notes = *notes;
+    handler_pipe = *events;
     for (size_t i = 0; i < SIGNALS_COUNT; i++) {
-        if (rules[i].what & IGNORE)
-            set(rules[i].number, SIG_IGN);
-        else if ((rules[i].what & CATCH) && signals->saved[i].sa_handler != SIG_IGN)
-            set(rules[i].number, handle);
+        if (rules[i].flags & IGNORE)
+            set_handler(rules[i].number, SIG_IGN);
+        else if ((rules[i].flags & CATCH) && signals->saved[i].sa_handler != SIG_IGN)
+            set_handler(rules[i].number, post_signal);
     }
-    set(SIGCHLD, SIG_DFL); /* ignored, it would take our children's statuses away */
+    set_handler(SIGCHLD, SIG_DFL); /* SIG_IGN would discard exit statuses */
 }
 
-void signals_guard(const struct notes *notes)
+void signals_set_for_watchdog(const struct self_pipe *events)
 {
     sigset_t child;
 
-    handler_notes = *notes;
+    handler_pipe = *events;
     for (size_t i = 0; i < SIGNALS_COUNT; i++)
-        if (rules[i].what & GUARD)
-            set(rules[i].number, SIG_IGN);
-    set(SIGCHLD, handle);
+        if (rules[i].flags & WATCHDOG_IGNORES)
+            set_handler(rules[i].number, SIG_IGN);
+    set_handler(SIGCHLD, post_signal);
     sigemptyset(&child);
     sigaddset(&child, SIGCHLD);
     pthread_sigmask(SIG_UNBLOCK, &child, NULL);
 }
 
-int signals_ends(int number)
+int signals_is_terminating(int number)
 {
     for (size_t i = 0; i < SIGNALS_COUNT; i++)
         if (rules[i].number == number)
-            return (rules[i].what & ENDS) != 0;
+            return (rules[i].flags & TERMINATES) != 0;
     return 0;
 }
 
@@ -142,7 +132,7 @@ void signals_stop(int number, int whole_group)
         return;
     }
     sigaction(number, NULL, &before);
-    set(number, SIG_DFL);
+    set_handler(number, SIG_DFL);
     sigemptyset(&only);
     sigaddset(&only, number);
     pthread_sigmask(SIG_UNBLOCK, &only, &old);
@@ -151,29 +141,15 @@ void signals_stop(int number, int whole_group)
     sigaction(number, &before, NULL);
 }
 
-/* What a shell goes by is how its child died: by Ctrl-C, then it stops its loop, or not. */
 void signals_die(int number, int whole_group)
 {
     struct rlimit no_core = {0, 0};
     sigset_t only;
 
-    setrlimit(RLIMIT_CORE, &no_core); /* of the command there may be one, of us it is no use */
-    set(number, SIG_DFL);
+    setrlimit(RLIMIT_CORE, &no_core); /* only the command's core dump is useful */
+    set_handler(number, SIG_DFL);
     sigemptyset(&only);
     sigaddset(&only, number);
     kill(whole_group ? 0 : getpid(), number);
     pthread_sigmask(SIG_UNBLOCK, &only, NULL);
-}
-
-const char *signals_name(int number, char text[16])
-{
-    for (size_t i = 0; i < SIGNALS_COUNT; i++)
-        if (rules[i].number == number)
-            return rules[i].name;
-    if (number == SIGKILL)
-        return "KILL";
-    if (number == SIGSTOP)
-        return "STOP";
-    snprintf(text, 16, "%d", number);
-    return text;
 }

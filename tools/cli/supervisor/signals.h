@@ -1,4 +1,4 @@
-/* Signals: what this process was started with, and what its parts make of them. */
+/* Signal handling for the supervisor, the watchdog and the command. */
 #ifndef CLI_SUPERVISOR_SIGNALS_H
 #define CLI_SUPERVISOR_SIGNALS_H
 
@@ -8,7 +8,7 @@
 
 #define SIGNALS_COUNT 14
 
-/* Dispositions and mask as they were at the start: what the command is to find. */
+/* The dispositions and mask at startup, which the command inherits. */
 struct signals {
     struct sigaction saved[SIGNALS_COUNT];
     sigset_t mask;
@@ -16,35 +16,32 @@ struct signals {
 
 void signals_save(struct signals *signals);
 
-/* 1 if it was ignored at the start. */
+/* Return 1 if the signal was ignored at startup. */
 int signals_ignored(const struct signals *signals, int number);
 
-/* In the command before exec: as they were. */
+/* Restore the saved dispositions and mask. */
 void signals_restore(const struct signals *signals);
 
-/* Blocks all; *old gets the mask to go back to. Around fork and the start of threads. */
+/* Block all signals, and store the previous mask for signals_unblock(). */
 void signals_block(sigset_t *old);
 void signals_unblock(const sigset_t *old);
 
-/* Those that end a process and those of job control become notes, unless they were ignored at the
- * start. SIGPIPE and SIGTTOU are ignored. */
-void signals_catch(const struct signals *signals, const struct notes *notes);
+/* Post terminating and job control signals to `events`, unless they were ignored at startup. Ignore
+ * SIGPIPE and SIGTTOU. */
+void signals_catch(const struct signals *signals, const struct self_pipe *events);
 
-/* The guardian outlives whatever its wrapper and its terminal get; SIGCHLD becomes a note. */
-void signals_guard(const struct notes *notes);
+/* Ignore the signals that would stop or terminate the watchdog, and post SIGCHLD to `events`. */
+void signals_set_for_watchdog(const struct self_pipe *events);
 
-/* 1 for a signal that asks a process to end. */
-int signals_ends(int number);
+/* Return 1 if the signal requests termination. */
+int signals_is_terminating(int number);
 
-/* Stops this process by SIGTSTP, SIGTTIN, SIGTTOU or SIGSTOP, and, but for the last, its process
- * group with it if asked to, as the terminal would. Returns when it was continued, or at once where
- * the system does not stop an orphaned group. */
+/* Stop this process with a job control signal, and return when it continues. `whole_group` also
+ * stops its process group, except with SIGSTOP. The kernel does not stop an orphaned group. */
 void signals_stop(int number, int whole_group);
 
-/* Ends this process by a signal that ends processes, and its process group with it if asked to. */
+/* Terminate this process, and optionally its group, with a signal. A shell leaves a loop only if
+ * its child died of SIGINT, so an exit status is no substitute. */
 void signals_die(int number, int whole_group);
-
-/* "TERM", or its number. Static, or in `text`. */
-const char *signals_name(int number, char text[16]);
 
 #endif

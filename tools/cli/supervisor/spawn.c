@@ -1,12 +1,6 @@
-/*
- * From fork to exec.
- *
- * The command is the guardian's child, so that the system itself kills it when the guardian dies
- * (Linux). It does not run before the wrapper knows its number and has given it the terminal: until
- * then it waits on a socket, whose other end closes if the guardian dies. Whatever the wrapper and
- * the guardian changed for themselves is put back: dispositions, mask, group; every descriptor of
- * theirs is close-on-exec.
- */
+/* The command is a child of the watchdog, so Linux kills it if the watchdog dies. Before exec it
+ * waits on a socket until the supervisor has learned its process ID and handed over the
+ * terminal. */
 #include "cli/supervisor/spawn.h"
 
 #include <errno.h>
@@ -24,18 +18,17 @@
 #include "cli/exit_codes.h"
 #include "cli/supervisor/self_pipe.h"
 
-static void die_with(pid_t guardian)
+static void die_with_parent(pid_t watchdog)
 {
 #ifdef __linux__
     prctl(PR_SET_PDEATHSIG, SIGKILL);
 #endif
-    if (getppid() != guardian) /* it died before the line above */
+    if (getppid() != watchdog) /* the watchdog died before prctl() */
         _exit(CLI_INTERNAL);
 }
 
-/* The tokens of all runs around this one, the innermost last: what is waited for within them may be
- * one of theirs. */
-static int set_outer(void)
+/* Append the enclosing run's token to REDLOCK_OUTER, for deadlock detection. Return 0 or -1. */
+static int set_outer_tokens(void)
 {
     const char *token = getenv("REDLOCK_TOKEN"), *outer = getenv("REDLOCK_OUTER");
     size_t size;
@@ -54,19 +47,20 @@ static int set_outer(void)
     return rc;
 }
 
-/* Only what is the command's own: an outer run's number would be taken for it. */
-static int set_environment(const struct guardian_plan *plan, const struct message *start)
+/* Export the lock to the command, and remove an enclosing run's fencing token. Return 0 or -1. */
+static int set_environment(const struct watchdog_config *config, const struct ipc_message *start)
 {
     char fence[24];
 
     snprintf(fence, sizeof fence, "%" PRId64, start->fence);
-    if (set_outer() != 0 || setenv("REDLOCK_KEY", plan->key, 1) != 0 ||
+    if (set_outer_tokens() != 0 || setenv("REDLOCK_KEY", config->key, 1) != 0 ||
         setenv("REDLOCK_TOKEN", start->token, 1) != 0)
         return -1;
     return start->fence > 0 ? setenv("REDLOCK_FENCE", fence, 1) : unsetenv("REDLOCK_FENCE");
 }
 
-static void become(const struct guardian_plan *plan, const struct message *start, int channel)
+static void exec_command(const struct watchdog_config *config, const struct ipc_message *start,
+                         int channel)
 {
     int reason;
     char go;
@@ -77,25 +71,26 @@ static void become(const struct guardian_plan *plan, const struct message *start
     while (n < 0 && errno == EINTR);
     if (n != 1)
         _exit(CLI_INTERNAL);
-    if (set_environment(plan, start) == 0) {
-        signals_restore(plan->signals);
-        execvp(plan->argv[0], plan->argv);
+    if (set_environment(config, start) == 0) {
+        signals_restore(config->signals);
+        execvp(config->argv[0], config->argv);
     }
     reason = errno;
     n = send(channel, &reason, sizeof reason, 0);
     _exit(reason == ENOENT ? CLI_NOT_FOUND : CLI_NOT_EXECUTABLE);
 }
 
-pid_t spawn_command(const struct guardian_plan *plan, const struct message *start, int *channel)
+pid_t spawn_command(const struct watchdog_config *config, const struct ipc_message *start,
+                    int *channel)
 {
-    pid_t guardian = getpid();
+    pid_t watchdog = getpid();
     pid_t pid;
     sigset_t old;
     int ends[2], saved;
 
     if (socketpair(AF_UNIX, SOCK_STREAM, 0, ends) != 0)
         return -1;
-    if (notes_prepare_fd(ends[0], 1) < 0 || notes_prepare_fd(ends[1], 0) < 0) {
+    if (self_pipe_prepare_fd(ends[0], 1) < 0 || self_pipe_prepare_fd(ends[1], 0) < 0) {
         pid = -1;
         goto out;
     }
@@ -104,12 +99,12 @@ pid_t spawn_command(const struct guardian_plan *plan, const struct message *star
     if (pid == 0) {
         close(ends[0]);
         setpgid(0, 0);
-        die_with(guardian);
-        become(plan, start, ends[1]); /* signals stay blocked until exec */
+        die_with_parent(watchdog);
+        exec_command(config, start, ends[1]); /* signals stay blocked until exec */
     }
     saved = errno;
     if (pid > 0)
-        setpgid(pid, pid); /* on both sides: whoever comes first */
+        setpgid(pid, pid); /* also in the parent, to avoid a race */
     signals_unblock(&old);
     errno = saved;
 out:

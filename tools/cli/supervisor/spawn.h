@@ -1,4 +1,4 @@
-/* The command itself, up to exec. */
+/* Process creation for the command of `redlock run`. */
 #ifndef CLI_SUPERVISOR_SPAWN_H
 #define CLI_SUPERVISOR_SPAWN_H
 
@@ -7,11 +7,9 @@
 #include "cli/supervisor/ipc.h"
 #include "cli/supervisor/watchdog.h"
 
-/*
- * Forks the command into a process group of its own, where it waits for a byte on *channel. What is
- * to be read from there then: nothing but the end if exec succeeded, else its errno, an int.
- * Returns the process id, or -1 with errno.
- */
-pid_t spawn_command(const struct guardian_plan *plan, const struct message *start, int *channel);
+/* Fork the command into a new process group, where it waits for a byte on *channel. If exec fails,
+ * the child sends its errno there as an int. Return the process ID, or -1 and set errno. */
+pid_t spawn_command(const struct watchdog_config *config, const struct ipc_message *start,
+                    int *channel);
 
 #endif

@@ -1,4 +1,4 @@
-/* The wrapper while its command runs. */
+/* Supervision of a command that runs under a lock. */
 #ifndef CLI_SUPERVISOR_SUPERVISE_H
 #define CLI_SUPERVISOR_SUPERVISE_H
 
@@ -14,42 +14,43 @@
 
 #define SUPERVISE_REASON_LEN 1024
 
-struct wrapper {
-    struct session *session;
+struct supervisor {
+    struct client *client;
     const struct cli_args *args;
-    const struct notes *notes;
+    const struct self_pipe *events;
     redlock_lock *lock;
     struct terminal terminal;
 
-    /* The renewal callback runs in a thread of the library: what it shares is under the mutex. */
+    /* The mutex guards the fields that the library's callback thread uses. */
     pthread_mutex_t mutex;
-    int channel;           /* to the guardian; -1 once it is gone */
-    int armed;             /* the guardian knows of the lease: tell it of renewals */
+    int channel;           /* to the watchdog; -1 once it is gone */
+    int armed;             /* the watchdog expects deadline updates */
     int64_t hold_until_ns; /* --max-hold; CLOCK_NEVER without */
 
-    struct family family;
-    pid_t guardian;
-    pid_t group;                       /* the command's; 0: not started */
-    struct watch backup;               /* for a guardian that does not do its work */
-    int ended;                         /* status is valid */
-    int status;                        /* exit status, or minus the signal it died of */
-    char reason[SUPERVISE_REASON_LEN]; /* why renewal is failing; "" while it is not */
-    char heard[SUPERVISE_REASON_LEN];  /* the same as the library's thread has it: by the mutex */
-    int margin;                        /* the last that was told */
-    int lease_ended;                   /* the lease ended before the release: exit 73 */
-    int guardian_failed;
+    struct process_tree tree;
+    pid_t watchdog;
+    pid_t group;                              /* the command's process group, or 0 */
+    struct kill_timer backup;                 /* applies if the watchdog fails */
+    int ended;                                /* status is valid */
+    int status;                               /* exit status, or negated signal number */
+    char reason[SUPERVISE_REASON_LEN];        /* why renewal is failing, or "" */
+    char shared_reason[SUPERVISE_REASON_LEN]; /* the callback's copy; needs the mutex */
+    int margin;                               /* the last margin reported */
+    int lease_ended;                          /* the lease ended before the release: exit 73 */
+    int watchdog_failed;
 };
 
-/* For redlock_lock_options; its context is the wrapper. */
+/* Handle an event of a lock. `context` is the supervisor. */
 void supervise_on_event(void *context, redlock_lock *lock, redlock_event event);
 
-/* The lease's end, or that of --max-hold if it comes first. */
-int64_t supervise_deadline_ns(const struct wrapper *wrapper);
+/* Return the lock's deadline, or the end of --max-hold if that is earlier. */
+int64_t supervise_deadline_ns(const struct supervisor *supervisor);
 
-/* Starts the command with a held lock and stays until nothing of it is left to wait for. */
-void supervise(struct wrapper *wrapper);
+/* Start the command under the held lock, and return when it has ended. */
+void supervise(struct supervisor *supervisor);
 
-/* Begins an event of --json; to be ended by json_end() on standard error. */
-void supervise_begin_event(const struct wrapper *wrapper, struct json *json, const char *event);
+/* Return a new JSON event, which the caller passes to format_print_json(). */
+void supervise_begin_event(const struct supervisor *supervisor, struct json *json,
+                           const char *event);
 
 #endif

@@ -1,15 +1,9 @@
 /*
- * The foreground of the terminal.
+ * The command has its own process group, so it needs the foreground to read input and receive
+ * Ctrl-C. The supervisor hands the foreground over until the command stops or exits.
  *
- * The command is in a process group of its own, so it would be a background job: it could not read
- * from the terminal, and Ctrl-C would not reach it. So the wrapper, if it is in the foreground
- * itself, hands its place over and takes it back when the command stops or ends.
- *
- * Not always at once, though. In `redlock run k -- make | less` the wrapper's group is that of less
- * too, which must not become a background job. There the command gets the terminal only when it
- * asks for it, that is, when it was stopped by SIGTTIN or SIGTTOU; until then the wrapper passes
- * Ctrl-C on. SIGTTOU is ignored in the wrapper, so it can take the terminal back from the
- * background.
+ * In a pipeline such as `redlock run k -- make | less`, the pager shares the supervisor's group and
+ * must stay in the foreground. The command then gets the terminal only after SIGTTIN or SIGTTOU.
  */
 #include "cli/supervisor/terminal.h"
 
@@ -40,8 +34,8 @@ int terminal_give(struct terminal *terminal, pid_t group)
 {
     if (!terminal_is_ours(terminal))
         return -1;
-    if (!terminal->known)
-        terminal->known = tcgetattr(terminal->fd, &terminal->modes) == 0;
+    if (!terminal->modes_saved)
+        terminal->modes_saved = tcgetattr(terminal->fd, &terminal->modes) == 0;
     if (tcsetpgrp(terminal->fd, group) != 0)
         return -1;
     terminal->given = 1;
@@ -55,6 +49,6 @@ void terminal_take(struct terminal *terminal, int reset)
         return;
     terminal->given = 0;
     tcsetpgrp(terminal->fd, getpgrp());
-    if (reset && terminal->known)
+    if (reset && terminal->modes_saved)
         tcsetattr(terminal->fd, TCSADRAIN, &terminal->modes);
 }

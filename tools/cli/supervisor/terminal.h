@@ -1,4 +1,4 @@
-/* Who may use the terminal. */
+/* Control of the terminal's foreground process group. */
 #ifndef CLI_SUPERVISOR_TERMINAL_H
 #define CLI_SUPERVISOR_TERMINAL_H
 
@@ -6,24 +6,24 @@
 #include <termios.h>
 
 struct terminal {
-    int fd;     /* the controlling terminal; -1: none */
-    int wanted; /* the command is to have it whenever we have */
-    int given;  /* the command has it */
-    int known;  /* modes are those from before the command */
+    int fd;          /* the controlling terminal; -1: none */
+    int wanted;      /* pass the foreground on whenever this process has it */
+    int given;       /* the command is in the foreground */
+    int modes_saved; /* `modes` holds the settings from before the command */
     struct termios modes;
 };
 
 void terminal_open(struct terminal *terminal);
 void terminal_close(struct terminal *terminal);
 
-/* 1 if our own process group is in the foreground. */
+/* Return 1 if this process is in the foreground. */
 int terminal_is_ours(const struct terminal *terminal);
 
-/* From us to the command's group. Returns 0, or -1 if it is not ours to give. */
+/* Move `group` to the foreground. Return 0, or -1 if this process is in the background. */
 int terminal_give(struct terminal *terminal, pid_t group);
 
-/* Back, if the command has it. `reset` puts the modes back too: the command had no chance to do it.
- */
+/* Take the foreground back. With `reset`, also restore the modes that a killed command left
+ * changed. */
 void terminal_take(struct terminal *terminal, int reset);
 
 #endif

@@ -1,19 +1,13 @@
 /*
- * The guardian: a small process that outlives a dead wrapper and does not sleep with a stopped one.
+ * The watchdog ends the command by the last deadline that it received, even if the supervisor is
+ * stopped or dead. It has no threads or network connections, and ignores terminating signals.
  *
- * The wrapper keeps the lease; the guardian owns the command and holds the deadline. It knows only
- * what it is told: the command may run until the last deadline it has read. Nobody has to be alive,
- * awake or able to reach a primary for the command to end in time, but this process, which does
- * nothing else, has no threads, and ignores every signal a terminal or a careless kill may send it.
+ *     supervisor  --START, DEADLINE, LOST, SIGNAL-->  watchdog  --fork-->  command
+ *                 <--STARTED, STOPPED, EXITED, ...--
  *
- *     wrapper  --START, DEADLINE, LOST, SIGNAL-->  guardian  --fork-->  command
- *              <--STARTED, STOPPED, EXITED, ...--
- *
- * End of the stream: the wrapper is dead, nobody renews or releases, so everything is killed at
- * once. The command is not reaped while its group may still be signalled: its zombie keeps the
- * group's number from being given to somebody else. When the command ended by itself the lock is
- * given back, whatever it left in the background; when it was ended for the lease, its end is
- * reported only after all of that is gone too.
+ * If the supervisor dies, the whole process tree is killed at once. The command is reaped last,
+ * because its zombie prevents reuse of the process group ID. A normal exit is reported immediately.
+ * A forced exit is reported only when all descendants have exited too.
  */
 #include "cli/supervisor/watchdog.h"
 
@@ -38,33 +32,32 @@
 #include "cli/supervisor/spawn.h"
 #include "common/clock.h"
 
-#define KILL_AGAIN_NS                                                                              \
-    (2 * CLOCK_NS_PER_MS) /* between two passes over what is not dead yet, at first */
-#define KILL_SELDOM_NS (128 * CLOCK_NS_PER_MS)
-#define REPORT_AGAIN_NS (50 * CLOCK_NS_PER_MS) /* to a wrapper whose socket is full */
+#define MIN_KILL_INTERVAL_NS (2 * CLOCK_NS_PER_MS) /* doubles after each SIGKILL */
+#define MAX_KILL_INTERVAL_NS (128 * CLOCK_NS_PER_MS)
+#define RESEND_INTERVAL_NS (50 * CLOCK_NS_PER_MS) /* while the supervisor's socket is full */
 
-struct guardian {
-    const struct guardian_plan *plan;
-    struct watch watch;
-    struct family family;
-    struct notes notes; /* SIGCHLD */
-    int wrapper;        /* -1: dead */
-    int timer;          /* -1: none, the timeout of poll has to do */
-    pid_t command;      /* 0: not started */
-    int starting;       /* channel to the command before exec, -1: none */
-    int ended;          /* status is valid */
-    int status;         /* as in MESSAGE_EXITED */
-    int reported;       /* the wrapper knows it */
-    int64_t pause_ns;   /* until what is not dead yet is killed again: grows */
-    int gone;           /* ended for the lease, and so is all it started */
+struct watchdog {
+    const struct watchdog_config *config;
+    struct kill_timer timer;
+    struct process_tree tree;
+    struct self_pipe events;  /* SIGCHLD */
+    int supervisor_fd;        /* -1 after the supervisor has died */
+    int timer_fd;             /* -1 if only the poll timeout is available */
+    pid_t command;            /* 0: not started */
+    int exec_fd;              /* channel to the command before exec, -1: none */
+    int ended;                /* status is valid */
+    int status;               /* as in IPC_EXITED */
+    int reported;             /* IPC_EXITED has been sent */
+    int64_t kill_interval_ns; /* time until SIGKILL is repeated */
+    int tree_exited;          /* the terminated command and all descendants have exited */
 };
 
-static int report(struct guardian *guardian, enum message_kind kind, int value)
+static int send_to_supervisor(struct watchdog *watchdog, enum ipc_kind kind, int value)
 {
-    struct message message = {.kind = (int32_t)kind, .value = value};
+    struct ipc_message message = {.kind = (int32_t)kind, .value = value};
 
-    message.deadline_ns = guardian->watch.deadline_ns;
-    return guardian->wrapper < 0 ? -1 : channel_send(guardian->wrapper, &message);
+    message.deadline_ns = watchdog->timer.deadline_ns;
+    return watchdog->supervisor_fd < 0 ? -1 : ipc_send(watchdog->supervisor_fd, &message);
 }
 
 /* ---- time ---------------------------------------------------------------- */
@@ -78,9 +71,8 @@ static int open_timer(void)
 #endif
 }
 
-/* poll(2) does not count suspend. This does: it fires right after a resume if its time has passed.
- */
-static void set_timer(int timer, int64_t at_ns)
+/* Arm the timer descriptor. Unlike a poll timeout, it counts the time of a system suspend. */
+static void set_timer(int timer_fd, int64_t at_ns)
 {
 #ifdef __linux__
     const int64_t second = 1000 * CLOCK_NS_PER_MS;
@@ -92,137 +84,137 @@ static void set_timer(int timer, int64_t at_ns)
         when.it_value.tv_sec = (time_t)(at_ns / second);
         when.it_value.tv_nsec = (long)(at_ns % second);
     }
-    if (timer >= 0)
-        timerfd_settime(timer, TFD_TIMER_ABSTIME, &when, NULL);
+    if (timer_fd >= 0)
+        timerfd_settime(timer_fd, TFD_TIMER_ABSTIME, &when, NULL);
 #else
-    (void)timer;
+    (void)timer_fd;
     (void)at_ns;
 #endif
 }
 
-static int64_t next_ns(const struct guardian *guardian, int64_t now_ns)
+static int64_t next_ns(const struct watchdog *watchdog, int64_t now_ns)
 {
-    if (guardian->watch.state == WATCH_KILLING && !guardian->gone)
-        return now_ns + guardian->pause_ns;
-    if (guardian->ended && !guardian->reported && guardian->wrapper >= 0)
-        return now_ns + REPORT_AGAIN_NS;
-    return watch_next_ns(&guardian->watch);
+    if (watchdog->timer.state == KILL_TIMER_KILLING && !watchdog->tree_exited)
+        return now_ns + watchdog->kill_interval_ns;
+    if (watchdog->ended && !watchdog->reported && watchdog->supervisor_fd >= 0)
+        return now_ns + RESEND_INTERVAL_NS;
+    return kill_timer_next_ns(&watchdog->timer);
 }
 
 /* ---- the command --------------------------------------------------------- */
 
-static void start(struct guardian *guardian, const struct message *message)
+static void start_command(struct watchdog *watchdog, const struct ipc_message *message)
 {
-    if (guardian->command > 0)
+    if (watchdog->command > 0)
         return;
-    guardian->command = spawn_command(guardian->plan, message, &guardian->starting);
-    if (guardian->command < 0) {
-        guardian->command = 0;
-        report(guardian, MESSAGE_NOT_STARTED, errno);
+    watchdog->command = spawn_command(watchdog->config, message, &watchdog->exec_fd);
+    if (watchdog->command < 0) {
+        watchdog->command = 0;
+        send_to_supervisor(watchdog, IPC_NOT_STARTED, errno);
         return;
     }
-    watch_start(&guardian->watch, message->deadline_ns);
-    report(guardian, MESSAGE_STARTED, guardian->command);
+    kill_timer_start(&watchdog->timer, message->deadline_ns);
+    send_to_supervisor(watchdog, IPC_STARTED, watchdog->command);
 }
 
-static void let_go(const struct guardian *guardian)
+static void allow_exec(const struct watchdog *watchdog)
 {
-    ssize_t ignored = guardian->starting >= 0 ? send(guardian->starting, "", 1, 0) : 0;
+    ssize_t ignored = watchdog->exec_fd >= 0 ? send(watchdog->exec_fd, "", 1, 0) : 0;
 
     (void)ignored;
 }
 
-/* The command's channel: an errno if exec failed, the end if it succeeded or died before. */
-static void look_at_start(struct guardian *guardian)
+/* Read the result of exec: an errno after a failure, otherwise end of file. */
+static void check_exec(struct watchdog *watchdog)
 {
     int reason;
-    ssize_t n = recv(guardian->starting, &reason, sizeof reason, 0);
+    ssize_t n = recv(watchdog->exec_fd, &reason, sizeof reason, 0);
 
     if (n < 0 && (errno == EAGAIN || errno == EINTR))
         return;
     if (n == (ssize_t)sizeof reason)
-        report(guardian, MESSAGE_NO_EXEC, reason);
-    close(guardian->starting);
-    guardian->starting = -1;
+        send_to_supervisor(watchdog, IPC_NO_EXEC, reason);
+    close(watchdog->exec_fd);
+    watchdog->exec_fd = -1;
 }
 
-static void look_at_command(struct guardian *guardian)
+static void check_command(struct watchdog *watchdog)
 {
     siginfo_t info;
 
     memset(&info, 0, sizeof info);
-    if (waitid(P_PID, (id_t)guardian->command, &info, WSTOPPED | WNOHANG) == 0 && info.si_pid != 0)
-        report(guardian, MESSAGE_STOPPED, info.si_status);
+    if (waitid(P_PID, (id_t)watchdog->command, &info, WSTOPPED | WNOHANG) == 0 && info.si_pid != 0)
+        send_to_supervisor(watchdog, IPC_STOPPED, info.si_status);
     memset(&info, 0, sizeof info);
-    if (guardian->ended ||
-        waitid(P_PID, (id_t)guardian->command, &info, WEXITED | WNOHANG | WNOWAIT) != 0 ||
+    if (watchdog->ended ||
+        waitid(P_PID, (id_t)watchdog->command, &info, WEXITED | WNOHANG | WNOWAIT) != 0 ||
         info.si_pid == 0)
         return;
-    if (guardian->starting >= 0)
-        look_at_start(guardian);
-    guardian->ended = 1;
-    guardian->status = info.si_code == CLD_EXITED ? info.si_status : -info.si_status;
+    if (watchdog->exec_fd >= 0)
+        check_exec(watchdog);
+    watchdog->ended = 1;
+    watchdog->status = info.si_code == CLD_EXITED ? info.si_status : -info.si_status;
 }
 
-/* After TERM or KILL: kills again what a pass may have missed, and sees whether anything is left.
- */
-static void look_at_family(struct guardian *guardian)
+/* Check whether the process tree has exited, and repeat SIGKILL if it is due. */
+static void check_descendants(struct watchdog *watchdog)
 {
-    int killing = guardian->watch.state == WATCH_KILLING;
-    int left = family_signal(&guardian->family, guardian->command, killing ? SIGKILL : 0);
+    int killing = watchdog->timer.state == KILL_TIMER_KILLING;
+    int left = process_tree_signal(&watchdog->tree, watchdog->command, killing ? SIGKILL : 0);
 
-    if (killing && guardian->pause_ns < KILL_SELDOM_NS)
-        guardian->pause_ns *= 2;
-    guardian->gone = guardian->ended && (left == 0 || (left == FAMILY_UNKNOWN && killing));
+    if (killing && watchdog->kill_interval_ns < MAX_KILL_INTERVAL_NS)
+        watchdog->kill_interval_ns *= 2;
+    watchdog->tree_exited =
+        watchdog->ended && (left == 0 || (left == PROCESS_TREE_UNKNOWN && killing));
 }
 
 /* ---- the loop ------------------------------------------------------------ */
 
-static void act(struct guardian *guardian, int64_t now_ns)
+static void send_due_signals(struct watchdog *watchdog, int64_t now_ns)
 {
-    switch (watch_due(&guardian->watch, now_ns)) {
-    case WATCH_TERMINATE:
-        family_signal(&guardian->family, guardian->command, SIGTERM);
-        family_signal(&guardian->family, guardian->command, SIGCONT);
-        report(guardian, MESSAGE_TERMINATING, 0);
+    switch (kill_timer_due(&watchdog->timer, now_ns)) {
+    case KILL_TIMER_TERMINATE:
+        process_tree_signal(&watchdog->tree, watchdog->command, SIGTERM);
+        process_tree_signal(&watchdog->tree, watchdog->command, SIGCONT);
+        send_to_supervisor(watchdog, IPC_TERMINATING, 0);
         break;
-    case WATCH_KILL:
-        family_signal(&guardian->family, guardian->command, SIGKILL);
-        report(guardian, MESSAGE_KILLED, 0);
+    case KILL_TIMER_KILL:
+        process_tree_signal(&watchdog->tree, watchdog->command, SIGKILL);
+        send_to_supervisor(watchdog, IPC_KILLED, 0);
         break;
-    case WATCH_NOTHING:
+    case KILL_TIMER_NOTHING:
         break;
     }
-    if (guardian->watch.state >= WATCH_TERMINATING && !guardian->gone)
-        look_at_family(guardian);
+    if (watchdog->timer.state >= KILL_TIMER_TERMINATING && !watchdog->tree_exited)
+        check_descendants(watchdog);
 }
 
-static void take_message(struct guardian *guardian, int64_t now_ns)
+static void handle_message(struct watchdog *watchdog, int64_t now_ns)
 {
-    struct message message;
+    struct ipc_message message;
 
-    if (!channel_receive(guardian->wrapper, &message)) {
-        close(guardian->wrapper);
-        guardian->wrapper = -1;
-        watch_kill_by(&guardian->watch, now_ns);
+    if (!ipc_receive(watchdog->supervisor_fd, &message)) {
+        close(watchdog->supervisor_fd);
+        watchdog->supervisor_fd = -1;
+        kill_timer_kill_by(&watchdog->timer, now_ns);
         return;
     }
     switch (message.kind) {
-    case MESSAGE_START:
-        start(guardian, &message);
+    case IPC_START:
+        start_command(watchdog, &message);
         break;
-    case MESSAGE_GO:
-        let_go(guardian);
+    case IPC_GO:
+        allow_exec(watchdog);
         break;
-    case MESSAGE_DEADLINE:
-        watch_update(&guardian->watch, message.deadline_ns, now_ns);
+    case IPC_DEADLINE:
+        kill_timer_update(&watchdog->timer, message.deadline_ns, now_ns);
         break;
-    case MESSAGE_LOST:
-        watch_kill_by(&guardian->watch, now_ns);
+    case IPC_LOST:
+        kill_timer_kill_by(&watchdog->timer, now_ns);
         break;
-    case MESSAGE_SIGNAL:
-        if (guardian->command > 0)
-            kill(-guardian->command, message.value);
+    case IPC_SIGNAL:
+        if (watchdog->command > 0)
+            kill(-watchdog->command, message.value);
         break;
     default:
         break;
@@ -231,103 +223,105 @@ static void take_message(struct guardian *guardian, int64_t now_ns)
 
 /* Wait for an event and handle all pending messages. Return a time read before those messages, so
  * that a watchdog that was paused never compares a new time with an old deadline. */
-static int64_t wait_for_news(struct guardian *guardian)
+static int64_t wait_for_events(struct watchdog *watchdog)
 {
-    struct pollfd fds[4] = {{.fd = guardian->wrapper, .events = POLLIN},
-                            {.fd = guardian->notes.read_fd, .events = POLLIN},
-                            {.fd = guardian->starting, .events = POLLIN},
-                            {.fd = guardian->timer, .events = POLLIN}};
+    struct pollfd fds[4] = {{.fd = watchdog->supervisor_fd, .events = POLLIN},
+                            {.fd = watchdog->events.read_fd, .events = POLLIN},
+                            {.fd = watchdog->exec_fd, .events = POLLIN},
+                            {.fd = watchdog->timer_fd, .events = POLLIN}};
     int64_t now_ns = clock_now_ns();
-    int64_t at_ns = next_ns(guardian, now_ns);
-    struct note note;
+    int64_t at_ns = next_ns(watchdog, now_ns);
+    struct event event;
 
-    set_timer(guardian->timer, at_ns);
+    set_timer(watchdog->timer_fd, at_ns);
     poll(fds, 4, clock_poll_timeout(at_ns, now_ns));
     now_ns = clock_now_ns();
-    while (guardian->wrapper >= 0 && poll(fds, 1, 0) > 0)
-        take_message(guardian, now_ns);
-    if (fds[2].revents && guardian->starting >= 0)
-        look_at_start(guardian);
-    while (notes_next(&guardian->notes, &note))
-        if (guardian->command > 0)
-            family_signal(&guardian->family, guardian->command, 0); /* reaps */
+    while (watchdog->supervisor_fd >= 0 && poll(fds, 1, 0) > 0)
+        handle_message(watchdog, now_ns);
+    if (fds[2].revents && watchdog->exec_fd >= 0)
+        check_exec(watchdog);
+    while (self_pipe_next(&watchdog->events, &event))
+        if (watchdog->command > 0)
+            process_tree_signal(&watchdog->tree, watchdog->command, 0); /* reaps */
     return now_ns;
 }
 
-/* Nobody else is left who could say it. */
-static void say_orphaned(const struct guardian *guardian)
+/* Report that the command was killed because the supervisor died. */
+static void report_orphaned(const struct watchdog *watchdog)
 {
     static const char line[] =
         "redlock: the process that held the lock died; its command was killed\n";
     struct json json;
 
-    if (guardian->command == 0 || guardian->plan->quiet)
+    if (watchdog->command == 0 || watchdog->config->quiet)
         return;
-    if (!guardian->plan->json) {
-        output_report(line, sizeof line - 1, 1);
+    if (!watchdog->config->json) {
+        stderr_write_line(line, sizeof line - 1, 1);
         return;
     }
     json_begin(&json);
     json_text(&json, "event", "orphaned");
-    json_bytes(&json, "key", guardian->plan->key, strlen(guardian->plan->key));
-    json_integer(&json, "deadline_ns", guardian->watch.deadline_ns);
+    json_bytes(&json, "key", watchdog->config->key, strlen(watchdog->config->key));
+    json_integer(&json, "deadline_ns", watchdog->timer.deadline_ns);
     json_end(&json, STDERR_FILENO);
 }
 
-static void guard(struct guardian *guardian)
+static void run_loop(struct watchdog *watchdog)
 {
-    while (guardian->wrapper >= 0 || (guardian->command > 0 && !guardian->gone)) {
-        int64_t now_ns = wait_for_news(guardian);
+    while (watchdog->supervisor_fd >= 0 || (watchdog->command > 0 && !watchdog->tree_exited)) {
+        int64_t now_ns = wait_for_events(watchdog);
 
-        if (guardian->command > 0)
-            look_at_command(guardian);
-        act(guardian, now_ns);
-        if (guardian->ended && !guardian->reported &&
-            (guardian->watch.state == WATCH_RUNNING || guardian->gone))
-            guardian->reported = report(guardian, MESSAGE_EXITED, guardian->status) == 0;
+        if (watchdog->command > 0)
+            check_command(watchdog);
+        send_due_signals(watchdog, now_ns);
+        if (watchdog->ended && !watchdog->reported &&
+            (watchdog->timer.state == KILL_TIMER_RUNNING || watchdog->tree_exited))
+            watchdog->reported = send_to_supervisor(watchdog, IPC_EXITED, watchdog->status) == 0;
     }
-    if (guardian->gone)
-        waitpid(guardian->command, NULL, 0);
-    say_orphaned(guardian);
+    if (watchdog->tree_exited)
+        waitpid(watchdog->command, NULL, 0);
+    report_orphaned(watchdog);
 }
 
-/* Who kills "redlock" by name means the wrapper. */
-static void take_name(void)
+/* Rename the process, so that killing "redlock" by name spares the watchdog. */
+static void set_process_name(void)
 {
 #ifdef __linux__
     prctl(PR_SET_NAME, "rlk-watchdog");
 #endif
 }
 
-/* A copy of the wrapper so far; never returns into it. */
-static void become(const struct guardian_plan *plan, int wrapper)
+/* Run the watchdog in the forked child. Never returns. */
+static void watchdog_main(const struct watchdog_config *config, int supervisor_fd)
 {
-    struct guardian guardian = {
-        .plan = plan, .wrapper = wrapper, .starting = -1, .pause_ns = KILL_AGAIN_NS};
+    struct watchdog watchdog = {.config = config,
+                                .supervisor_fd = supervisor_fd,
+                                .exec_fd = -1,
+                                .kill_interval_ns = MIN_KILL_INTERVAL_NS};
 
     setpgid(0, 0);
-    take_name();
-    if (notes_open(&guardian.notes) != 0)
+    set_process_name();
+    if (self_pipe_open(&watchdog.events) != 0)
         _exit(1);
-    signals_guard(&guardian.notes);
-    family_adopt(&guardian.family);
-    guardian.timer = open_timer();
-    watch_init(&guardian.watch, plan->grace_ns, plan->margin_ns);
-    guard(&guardian);
+    signals_set_for_watchdog(&watchdog.events);
+    process_tree_adopt(&watchdog.tree);
+    watchdog.timer_fd = open_timer();
+    kill_timer_init(&watchdog.timer, config->grace_ns, config->margin_ns);
+    run_loop(&watchdog);
     _exit(0);
 }
 
-pid_t guardian_start(const struct guardian_plan *plan, int *channel)
+pid_t watchdog_start(const struct watchdog_config *config, int *channel)
 {
     int ends[2];
     pid_t pid;
 
-    if (channel_open(ends) != 0)
+    if (ipc_open(ends) != 0)
         return -1;
     pid = fork();
     if (pid == 0) {
         close(ends[0]);
-        become(plan, ends[1]);
+        watchdog_main(config, ends[1]);
     }
     close(ends[1]);
     if (pid > 0)

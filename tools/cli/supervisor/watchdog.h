@@ -1,4 +1,4 @@
-/* The process between the wrapper and the command. */
+/* The process that starts the command and enforces its deadline. */
 #ifndef CLI_SUPERVISOR_WATCHDOG_H
 #define CLI_SUPERVISOR_WATCHDOG_H
 
@@ -7,18 +7,16 @@
 
 #include "cli/supervisor/signals.h"
 
-struct guardian_plan {
+struct watchdog_config {
     char **argv; /* the command */
     const char *key;
     int64_t grace_ns, margin_ns;
-    const struct signals *signals; /* what the command is to find */
+    const struct signals *signals; /* the signal state that the command inherits */
     int quiet, json;
 };
 
-/*
- * Forks it. To be called with all signals blocked, and before there are threads. Returns its
- * process id with *channel, the wrapper's end, set; or -1.
- */
-pid_t guardian_start(const struct guardian_plan *plan, int *channel);
+/* Fork the watchdog. Call this with all signals blocked and before starting any thread. Return its
+ * process ID and set *channel to the supervisor's socket, or return -1. */
+pid_t watchdog_start(const struct watchdog_config *config, int *channel);
 
 #endif

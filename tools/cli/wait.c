@@ -1,0 +1,428 @@
+/*
+ * redlock_cancel() is not async-signal-safe, so the acquire runs in its own thread while the main
+ * thread turns signals into a cancellation and prints the reason for the wait.
+ */
+#include "cli/wait.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cli/messages.h"
+#include "cli/node_status.h"
+#include "cli/password_file.h"
+#include "cli/supervisor/signals.h"
+#include "common/clock.h"
+#include "common/duration.h"
+
+#define FIRST_NOTICE_NS (300 * CLOCK_NS_PER_MS)
+#define MAX_NOTICE_INTERVAL_NS (60000 * CLOCK_NS_PER_MS)
+#define SLICE_MS INT64_C(10000) /* an unlimited wait reports outages between slices */
+#define FIRST_SLICE_MS INT64_C(3000)
+#define OUTAGE_INTERVAL_NS (9000 * CLOCK_NS_PER_MS) /* a little less than a slice */
+#define QUARANTINE_POLL_MS 100
+#define QUARANTINE_MARGIN_MS 5000 /* for the sample that confirms the end of a quarantine */
+#define REASON_LEN 2048
+
+struct attempt {
+    struct client *client;
+    const redlock_lock_options *options;
+    const struct self_pipe *events;
+    redlock_lock *lock;
+    pthread_mutex_t mutex;
+    redlock_node_result refusals[REDLOCK_MAX_NODES]; /* of the last slice; guarded by the mutex */
+};
+
+/* Return the reason why an inspected key cannot be a lock, or NULL if it can. */
+static const char *find_key_problem(const redlock_node_result *node)
+{
+    if (node->vote == REDLOCK_VOTE_ERROR && strncmp(node->text, "WRONGTYPE", 9) == 0)
+        return "the key is not a string (WRONGTYPE)";
+    if (node->vote == REDLOCK_VOTE_OTHER_OWNER && node->remaining_ms < 0)
+        return "the key has no TTL and will never expire";
+    return NULL;
+}
+
+/* Return 1 if other data at the lock key prevents a quorum, and describe it in session->results.
+ * SET NX gives the same reply for such data as for a held lock. */
+static int key_has_other_data(struct client *client)
+{
+    redlock_node_result nodes[REDLOCK_MAX_NODES];
+    redlock_inspection found = {0};
+    size_t quorum = node_status_quorum(client), usable = 0, blocked = 0;
+
+    if (redlock_inspect(client->handle, client->args->key, client->key_len, &found, nodes,
+                        client->node_count, NULL) != REDLOCK_OK)
+        return 0;
+    for (size_t i = 0; i < client->node_count; i++) {
+        const char *problem = find_key_problem(&nodes[i]);
+
+        if (problem) {
+            nodes[i].vote = REDLOCK_VOTE_ERROR;
+            snprintf(nodes[i].text, sizeof nodes[i].text, "%s", problem);
+            blocked++;
+        } else if (nodes[i].vote == REDLOCK_VOTE_FREE ||
+                   nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER) {
+            usable++;
+        }
+    }
+    if (usable >= quorum || usable + blocked < quorum)
+        return 0;
+    memcpy(client->results, nodes, client->node_count * sizeof nodes[0]);
+    return 1;
+}
+
+/* Call redlock_acquire(), and report other data at the key as a misconfiguration. */
+static int acquire_lock(struct attempt *attempt, const redlock_lock_options *options)
+{
+    struct client *client = attempt->client;
+    int rc = redlock_acquire(client->handle, client->args->key, client->args->ttl_ms, options,
+                             &attempt->lock, &client->error);
+
+    if (rc == REDLOCK_TIMED_OUT) /* The exit status distinguishes a holder from an outage. */
+        rc = client->error.cause;
+
+    client->not_a_lock = (rc == REDLOCK_BUSY) && key_has_other_data(client);
+    return client->not_a_lock ? REDLOCK_ERR_MISCONFIGURED : rc;
+}
+
+/* Return 1 if a later attempt could succeed after this result. */
+static int is_worth_waiting(const struct client *client, int rc)
+{
+    if (rc == REDLOCK_ERR_AUTH)
+        return password_file_can_change(client->password_file);
+    return rc == REDLOCK_BUSY || client_lacks_quorum(rc) || rc == REDLOCK_EXPIRED;
+}
+
+/* Wait without a timeout. The wait runs in slices, because node errors such as NOPERM are available
+ * only after a call has returned. */
+static int acquire_forever(struct attempt *attempt)
+{
+    struct client *client = attempt->client;
+    redlock_lock_options options = *attempt->options;
+    int rc;
+
+    options.wait_ms = FIRST_SLICE_MS;
+    for (;;) {
+        rc = acquire_lock(attempt, &options);
+        if (!is_worth_waiting(client, rc))
+            return rc;
+        if (client_lacks_quorum(rc)) {
+            pthread_mutex_lock(&attempt->mutex);
+            memcpy(attempt->refusals, client->results, sizeof attempt->refusals);
+            pthread_mutex_unlock(&attempt->mutex);
+            self_pipe_post(attempt->events, EVENT_NO_QUORUM, rc, 0);
+        }
+        options.wait_ms = SLICE_MS;
+    }
+}
+
+/* Wait for a limited time. Check the result of a long wait early, in case it cannot succeed. */
+static int acquire_with_timeout(struct attempt *attempt)
+{
+    redlock_lock_options options = *attempt->options;
+
+    if (options.wait_ms > 2 * FIRST_SLICE_MS) {
+        int64_t start_ns = clock_now_ns();
+        int rc;
+
+        options.wait_ms = FIRST_SLICE_MS;
+        rc = acquire_lock(attempt, &options);
+        options.wait_ms = attempt->options->wait_ms - (clock_now_ns() - start_ns) / CLOCK_NS_PER_MS;
+        if (options.wait_ms <= 0 || !is_worth_waiting(attempt->client, rc))
+            return rc;
+    }
+    return acquire_lock(attempt, &options);
+}
+
+static void *attempt_main(void *context)
+{
+    struct attempt *attempt = context;
+    int rc;
+
+    if (attempt->options->wait_ms == REDLOCK_WAIT_FOREVER)
+        rc = acquire_forever(attempt);
+    else
+        rc = acquire_with_timeout(attempt);
+    self_pipe_post_blocking(attempt->events, EVENT_ACQUIRED, rc);
+    return NULL;
+}
+
+static void report_holder(const struct client *client, const redlock_inspection *found)
+{
+    char key[FORMAT_QUOTED_LEN], left[DURATION_TEXT_LEN];
+
+    format_quote(client->args->key, client->key_len, key);
+    if (found->holder == REDLOCK_HOLDER_ONE && found->remaining_ms >= 0)
+        message_print(client->args, "waiting for %s: held by %.8s... on %u of %zu, %s left", key,
+                      found->owner, (unsigned)found->votes, client->node_count,
+                      duration_text(found->remaining_ms, left));
+    else if (found->holder == REDLOCK_HOLDER_ONE)
+        message_print(client->args, "waiting for %s: held by %.8s..., no expiry", key,
+                      found->owner);
+    else
+        message_print(client->args, "waiting for %s: other clients are competing for it", key);
+}
+
+/* Print the nodes that failed. The votes of the other nodes are cleared in `results`. */
+static void report_outage(const struct client *client, redlock_node_result *results)
+{
+    char key[FORMAT_QUOTED_LEN], summary[REASON_LEN];
+
+    for (size_t i = 0; i < client->node_count; i++)
+        if (results[i].vote == REDLOCK_VOTE_FREE || results[i].vote == REDLOCK_VOTE_OTHER_OWNER)
+            results[i].vote = REDLOCK_VOTE_NONE;
+    format_quote(client->args->key, client->key_len, key);
+    message_summarize_nodes(results, client->node_count, summary, sizeof summary);
+    message_print(client->args, "waiting for %s: too few nodes %s (%s)", key,
+                  message_count_ineligible(results, client->node_count) > 0 ? "can vote"
+                                                                            : "replied",
+                  summary);
+}
+
+static void report_waiting(const struct client *client, const redlock_inspection *found,
+                           redlock_node_result *results)
+{
+    const struct cli_args *args = client->args;
+    struct json json;
+
+    if (args->json && args->command == COMMAND_RUN) {
+        json_begin(&json);
+        json_text(&json, "event", "waiting");
+        message_add_key(&json, client);
+        json_text(&json, "holder", message_holder_name(found->holder));
+        json_integer(&json, "votes", found->votes);
+        json_integer(&json, "remaining_ms", found->remaining_ms);
+        message_add_nodes(&json, results, client->node_count);
+        json_end(&json, STDERR_FILENO);
+    } else if (found->holder == REDLOCK_HOLDER_UNKNOWN) {
+        report_outage(client, results);
+    } else if (args->verbose || isatty(STDERR_FILENO)) {
+        report_holder(client, found);
+    }
+}
+
+enum wait_reason {
+    WAIT_UNREPORTED,
+    WAIT_HOLDER,
+    WAIT_OUTAGE
+};
+
+/* The state of the "waiting for" message, which is repeated when an outage begins or ends. */
+struct notice {
+    int64_t at_ns; /* time of the next check */
+    int64_t interval_ns;
+    enum wait_reason last;
+    int64_t outage_ns; /* time of the last outage message */
+};
+
+/* Report the node errors of the last slice, unless an outage was reported recently. */
+static void report_no_quorum(struct attempt *attempt, struct notice *notice)
+{
+    redlock_node_result results[REDLOCK_MAX_NODES];
+    redlock_inspection unknown = {.holder = REDLOCK_HOLDER_UNKNOWN};
+
+    if (attempt->client->args->quiet ||
+        (notice->last == WAIT_OUTAGE && clock_now_ns() < notice->outage_ns + OUTAGE_INTERVAL_NS))
+        return;
+    pthread_mutex_lock(&attempt->mutex);
+    memcpy(results, attempt->refusals, sizeof results);
+    pthread_mutex_unlock(&attempt->mutex);
+    notice->last = WAIT_OUTAGE;
+    notice->outage_ns = clock_now_ns();
+    report_waiting(attempt->client, &unknown, results);
+}
+
+/* Inspect the key, and report the reason for the wait if it has changed. */
+static void check_wait_reason(const struct client *client, struct notice *notice)
+{
+    redlock_node_result nodes[REDLOCK_MAX_NODES];
+    redlock_inspection found;
+
+    if (redlock_inspect(client->handle, client->args->key, 0, &found, nodes, client->node_count,
+                        NULL) == REDLOCK_OK) {
+        enum wait_reason reason =
+            found.holder == REDLOCK_HOLDER_UNKNOWN ? WAIT_OUTAGE : WAIT_HOLDER;
+        /* A free key does not prove that an outage is over: the nodes may refuse only writes. */
+        int still_failing = notice->last == WAIT_OUTAGE && found.holder == REDLOCK_HOLDER_NONE;
+
+        if (reason != notice->last && !still_failing) {
+            notice->last = reason;
+            notice->outage_ns = reason == WAIT_OUTAGE ? clock_now_ns() : 0;
+            report_waiting(client, &found, nodes);
+        }
+    }
+    notice->interval_ns *= 2;
+    if (notice->interval_ns > MAX_NOTICE_INTERVAL_NS)
+        notice->interval_ns = MAX_NOTICE_INTERVAL_NS;
+    notice->at_ns = clock_now_ns() + notice->interval_ns;
+}
+
+static void on_waiting_signal(struct client *client, int received, int *signal_number)
+{
+    if (received == SIGTSTP) {
+        signals_stop(SIGTSTP, 0);
+    } else if (signals_is_terminating(received) && *signal_number == 0) {
+        *signal_number = received;
+        redlock_cancel(client->cancel);
+    }
+}
+
+/* Handle signals and print progress until the acquiring thread finishes. Return its result. */
+static int await_attempt(struct attempt *attempt, int *signal_number)
+{
+    struct client *client = attempt->client;
+    const struct self_pipe *events = attempt->events;
+    struct pollfd fd = {.fd = events->read_fd, .events = POLLIN};
+    struct notice notice = {.at_ns = CLOCK_NEVER, .interval_ns = FIRST_NOTICE_NS};
+    struct event event;
+
+    if (attempt->options->wait_ms != 0 && !client->args->quiet)
+        notice.at_ns = clock_now_ns() + FIRST_NOTICE_NS;
+    for (;;) {
+        while (self_pipe_next(events, &event)) {
+            if (event.kind == EVENT_ACQUIRED)
+                return event.value;
+            if (event.kind == EVENT_NO_QUORUM)
+                report_no_quorum(attempt, &notice);
+            if (event.kind == EVENT_SIGNAL)
+                on_waiting_signal(client, event.value, signal_number);
+        }
+        if (*signal_number != 0)
+            notice.at_ns = CLOCK_NEVER;
+        else if (clock_now_ns() >= notice.at_ns)
+            check_wait_reason(client, &notice);
+        poll(&fd, 1, clock_poll_timeout(notice.at_ns, clock_now_ns()));
+    }
+}
+
+/* Return 1 if one of the space-separated tokens has this owner. */
+static int has_owner(const char *tokens, const char *owner)
+{
+    size_t length = strlen(owner);
+
+    while (tokens && *tokens) {
+        size_t end = strcspn(tokens, " ");
+
+        if (strcspn(tokens, ": ") == length && memcmp(tokens, owner, length) == 0)
+            return 1;
+        tokens += end + strspn(tokens + end, " ");
+    }
+    return 0;
+}
+
+/* Return 1 if an enclosing `redlock run` holds the key. Comparing the stored value with its token
+ * rules out other node lists and stale environment variables. */
+static int is_held_by_outer_run(const struct client *client)
+{
+    const char *token = getenv("REDLOCK_TOKEN"), *outer = getenv("REDLOCK_OUTER");
+    redlock_inspection found;
+
+    if (!token && !outer)
+        return 0;
+    memset(&found, 0, sizeof found);
+    return redlock_inspect(client->handle, client->args->key, client->key_len, &found, NULL, 0,
+                           NULL) == REDLOCK_OK &&
+           found.holder == REDLOCK_HOLDER_ONE && found.owner[0] != '\0' &&
+           (has_owner(token, found.owner) || has_owner(outer, found.owner));
+}
+
+static int acquire_in_thread(struct client *client, const redlock_lock_options *options,
+                             const struct self_pipe *events, redlock_lock **lock,
+                             int *signal_number)
+{
+    struct attempt attempt = {.client = client, .options = options, .events = events};
+    pthread_t thread;
+    sigset_t old;
+    int rc;
+
+    *signal_number = 0;
+    memset(client->results, 0, sizeof client->results);
+    if (options->wait_ms == REDLOCK_WAIT_FOREVER && is_held_by_outer_run(client)) {
+        client->nested = 1;
+        return REDLOCK_BUSY;
+    }
+    rc = pthread_mutex_init(&attempt.mutex, NULL);
+    if (rc != 0) {
+        errno = rc;
+        return REDLOCK_ERR_SYSTEM;
+    }
+    signals_block(&old);
+    rc = pthread_create(&thread, NULL, attempt_main, &attempt);
+    signals_unblock(&old);
+    if (rc != 0) {
+        pthread_mutex_destroy(&attempt.mutex);
+        errno = rc;
+        return REDLOCK_ERR_SYSTEM;
+    }
+    rc = await_attempt(&attempt, signal_number);
+    pthread_join(thread, NULL);
+    pthread_mutex_destroy(&attempt.mutex);
+    if (rc == REDLOCK_OK)
+        *lock = attempt.lock;
+    return rc;
+}
+
+static void announce_quarantine(const struct client *client, int64_t wait_ms)
+{
+    redlock_membership settings = node_status_settings(client);
+    char left[DURATION_TEXT_LEN], max_ttl[DURATION_TEXT_LEN];
+    struct json json;
+
+    message_print(client->args, "waiting %s for quarantined nodes; pass --wait 0 to fail instead",
+                  duration_text(wait_ms, left));
+    if (!settings.initialized && settings.max_ttl_ms > 0)
+        message_print(
+            client->args,
+            "the nodes are not initialized for strict mode; run 'redlock init --max-ttl %s'",
+            duration_argument(settings.max_ttl_ms, max_ttl));
+    if (client->args->json && !client->args->quiet) {
+        json_begin(&json);
+        json_text(&json, "event", "quarantined");
+        message_add_key(&json, client);
+        json_integer(&json, "remaining_ms", wait_ms);
+        json_end(&json, STDERR_FILENO);
+    }
+}
+
+/* Wait until a quorum can vote, for no longer than the current quarantine. Return 1 if a quorum can
+ * vote. A terminating signal ends the wait and is stored in *signal_number. */
+static int wait_for_quarantine(const struct client *client, const struct self_pipe *events,
+                               int *signal_number)
+{
+    size_t quorum = node_status_quorum(client);
+    struct node_status health;
+    int64_t wait_ms, end_ns;
+
+    node_status_wait(client, &health);
+    wait_ms = node_status_wait_ms(&health, quorum);
+    if (wait_ms > 0)
+        announce_quarantine(client, wait_ms);
+    end_ns = clock_now_ns() + clock_ms_to_ns(wait_ms + QUARANTINE_MARGIN_MS);
+    while (wait_ms > 0 && *signal_number == 0 && clock_now_ns() < end_ns) {
+        *signal_number = client_sleep(events, clock_now_ns() + clock_ms_to_ns(QUARANTINE_POLL_MS));
+        node_status_read(client, &health);
+        wait_ms = node_status_wait_ms(&health, quorum);
+    }
+    return wait_ms == 0 && *signal_number == 0;
+}
+
+int wait_for_locks(struct client *client, const redlock_lock_options *options,
+                   const struct self_pipe *events, redlock_lock **lock, int *signal_number)
+{
+    const struct cli_args *args = client->args;
+    int rc = acquire_in_thread(client, options, events, lock, signal_number);
+
+    /* A quarantine starts when a client first sees the restart. If `run -n` did not wait, an
+     * infrequent job would fail however long ago the nodes restarted. */
+    if (rc != REDLOCK_QUARANTINED || *signal_number != 0 || args->command != COMMAND_RUN ||
+        !args->nonblock)
+        return rc;
+    if (wait_for_quarantine(client, events, signal_number))
+        return acquire_in_thread(client, options, events, lock, signal_number);
+    return *signal_number != 0 ? REDLOCK_CANCELLED : rc;
+}
