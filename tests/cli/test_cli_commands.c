@@ -372,15 +372,15 @@ struct key_case {
 static const struct key_case keys[] = {
     {"plain", "\"key\":\"plain\",\""},
     {"a\"b\\c/d", "\"key\":\"a\\\"b\\\\c/d\",\""},
-    {"line\nbreak\ttab\x1b[31m\x7f", "\"key\":\"line\\u000abreak\\u0009tab\\u001b[31m\\u007f\",\""},
+    {"line\nbreak\ttab\x1b[31m\x7f", "\"key\":\"line\\nbreak\\ttab\\u001B[31m\x7f\",\""},
     {"gr\xc3\xbc\xc3\x9f \xe2\x82\xac \xf0\x9f\x94\x92",
-     "\"key\":\"gr\xc3\xbc\xc3\x9f \xe2\x82\xac \xf0\x9f\x94\x92\",\""},
-    {"\xc2\x9bm", "\"key\":\"\\u009bm\",\""},
-    {"\xff\xfe", "\"key\":\"\\ufffd\\ufffd\",\"key_hex\":\"fffe\""},
-    {"a\xc3", "\"key\":\"a\\ufffd\",\"key_hex\":\"61c3\""},
-    {"\xc0\xaf", "\"key\":\"\\ufffd\\ufffd\",\"key_hex\":\"c0af\""},
-    {"\xed\xa0\x80", "\"key\":\"\\ufffd\\ufffd\\ufffd\",\"key_hex\":\"eda080\""},
-    {"\xf4\x90\x80\x80", "\"key\":\"\\ufffd\\ufffd\\ufffd\\ufffd\",\"key_hex\":\"f4908080\""},
+     "\"key\":\"gr\\u00FC\\u00DF \\u20AC \\uD83D\\uDD12\",\""},
+    {"\xc2\x9bm", "\"key\":\"\\u009Bm\",\""},
+    {"\xff\xfe", "\"key\":\"\\uFFFD\\uFFFD\",\"key_hex\":\"fffe\""},
+    {"a\xc3", "\"key\":\"a\\uFFFD\",\"key_hex\":\"61c3\""},
+    {"\xc0\xaf", "\"key\":\"\\uFFFD\\uFFFD\",\"key_hex\":\"c0af\""},
+    {"\xed\xa0\x80", "\"key\":\"\\uFFFD\\uFFFD\\uFFFD\",\"key_hex\":\"eda080\""},
+    {"\xf4\x90\x80\x80", "\"key\":\"\\uFFFD\\uFFFD\\uFFFD\\uFFFD\",\"key_hex\":\"f4908080\""},
 };
 
 START_TEST(test_keys_of_any_bytes)

@@ -4,7 +4,6 @@
 #include "cli/format.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -60,40 +59,37 @@ static int is_control(const unsigned char *at, size_t length)
            (length == 2 && at[0] == 0xc2 && at[1] < 0xa0);
 }
 
-static void quote_bytes(const char *bytes, size_t length, char out[FORMAT_QUOTED_LEN])
+const char *format_escape(const char *bytes, size_t length, char out[FORMAT_QUOTED_LEN])
 {
-    static const char ending[] = "...'";
-    const unsigned char *at = (const unsigned char *)bytes;
-    size_t used = 0;
+    /* Leave space for one more character, the ellipsis and the quotes of format_quote(). */
+    const size_t limit = FORMAT_QUOTED_LEN - sizeof "'\\xNN...'";
+    char *redacted = copy_redacted(bytes, length);
+    size_t done = 0, used = 0;
 
-    out[used++] = '\'';
-    while (length > 0) {
-        size_t step = utf8_length(at, length);
+    while (redacted && done < length && used <= limit) {
+        const unsigned char *at = (const unsigned char *)redacted + done;
+        size_t step = utf8_length(at, length - done);
 
-        if (used + 4 + sizeof ending > FORMAT_QUOTED_LEN) {
-            memcpy(out + used, ending, sizeof ending);
-            return;
-        }
         if (step == 0 || is_control(at, step)) {
             step = 1;
-            used += (size_t)snprintf(out + used, 5, "\\x%02x", at[0]);
+            used += (size_t)snprintf(out + used, sizeof "\\xNN", "\\x%02x", at[0]);
         } else {
             memcpy(out + used, at, step);
             used += step;
         }
-        at += step;
-        length -= step;
+        done += step;
     }
-    out[used++] = '\'';
-    out[used] = '\0';
+    snprintf(out + used, sizeof "...", "%s", done < length ? "..." : "");
+    free(redacted);
+    return out;
 }
 
-const char *format_quote(const char *bytes, size_t length, char out[FORMAT_QUOTED_LEN])
+const char *format_quote(const char *text, char out[FORMAT_QUOTED_LEN])
 {
-    char *redacted = copy_redacted(bytes, length);
+    char escaped[FORMAT_QUOTED_LEN];
 
-    quote_bytes(redacted, redacted ? length : 0, out);
-    free(redacted);
+    snprintf(out, FORMAT_QUOTED_LEN, "'%.*s'", FORMAT_QUOTED_LEN - 3,
+             format_escape(text, strlen(text), escaped));
     return out;
 }
 
@@ -103,9 +99,9 @@ int format_write(int fd, const char *text, size_t length)
         ssize_t n = write(fd, text, length);
 
         if (n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK)) {
-            struct pollfd room = {.fd = fd, .events = POLLOUT};
+            struct pollfd writable = {.fd = fd, .events = POLLOUT};
 
-            poll(&room, 1, -1);
+            poll(&writable, 1, -1);
             continue;
         }
         if (n < 0 && errno == EINTR)
@@ -120,157 +116,91 @@ int format_write(int fd, const char *text, size_t length)
 
 /* ---- JSON ---------------------------------------------------------------- */
 
-static void put_string(struct json *json, const char *bytes, size_t length, int *exact)
+void format_set(json_t **object, const char *name, json_t *value)
 {
-    const unsigned char *at = (const unsigned char *)bytes;
-
-    *exact = 1;
-    putc('"', json->stream);
-    while (length > 0) {
-        size_t step = utf8_length(at, length);
-
-        if (step == 0) {
-            step = 1;
-            *exact = 0;
-            fputs("\\ufffd", json->stream);
-        } else if (*at == '"' || *at == '\\') {
-            fprintf(json->stream, "\\%c", *at);
-        } else if (is_control(at, step)) {
-            fprintf(json->stream, "\\u%04x", step == 1 ? at[0] : at[1]);
-        } else {
-            fwrite(at, 1, step, json->stream);
-        }
-        at += step;
-        length -= step;
+    if (json_object_set_new(*object, name, value) != 0) {
+        json_decref(*object);
+        *object = NULL;
     }
-    putc('"', json->stream);
 }
 
-static void put_name(struct json *json, const char *name)
+void format_append(json_t **array, json_t *value)
 {
-    if (json->needs_comma)
-        putc(',', json->stream);
-    if (name)
-        fprintf(json->stream, "\"%s\":", name);
-    json->needs_comma = 1;
+    if (json_array_append_new(*array, value) != 0) {
+        json_decref(*array);
+        *array = NULL;
+    }
 }
 
-void json_begin(struct json *json)
+/* Return a new JSON string with U+FFFD for each invalid byte, or NULL if out of memory. */
+static json_t *new_valid_string(const char *bytes, size_t length)
 {
-    memset(json, 0, sizeof *json);
-    json->stream = open_memstream(&json->text, &json->size);
-    if (json->stream)
-        putc('{', json->stream);
+    static const char replacement[] = "\xef\xbf\xbd";
+    char *valid = calloc(length + 1, strlen(replacement));
+    size_t used = 0;
+    json_t *string;
+
+    for (size_t done = 0; valid && done < length;) {
+        size_t step = utf8_length((const unsigned char *)bytes + done, length - done);
+        size_t size = step ? step : strlen(replacement);
+
+        memcpy(valid + used, step ? bytes + done : replacement, size);
+        used += size;
+        done += step ? step : 1;
+    }
+    string = json_stringn(valid, used);
+    free(valid);
+    return string;
 }
 
-/* Write a redacted string. If it is not UTF-8 and with_hex is set, add the field NAME_hex. */
-static void put_field(struct json *json, const char *name, const char *bytes, size_t length,
-                      bool with_hex)
+static json_t *new_hex_string(const char *bytes, size_t length)
 {
-    char *redacted;
-    int exact;
+    char *hex = calloc(length + 1, 2);
+    json_t *string;
 
-    if (!json->stream)
-        return;
-    redacted = copy_redacted(bytes, length);
-    if (!redacted) { /* json_end() reports the failure */
-        fclose(json->stream);
-        json->stream = NULL;
-        return;
-    }
-    put_name(json, name);
-    put_string(json, redacted, length, &exact);
-    if (with_hex && !exact) {
-        fprintf(json->stream, ",\"%s_hex\":\"", name);
-        for (size_t i = 0; i < length; i++)
-            fprintf(json->stream, "%02x", (unsigned char)redacted[i]);
-        putc('"', json->stream);
-    }
+    for (size_t i = 0; hex && i < length; i++)
+        snprintf(hex + 2 * i, 3, "%02x", (unsigned char)bytes[i]);
+    string = json_string(hex);
+    free(hex);
+    return string;
+}
+
+void format_set_text(json_t **object, const char *name, const char *text)
+{
+    char *redacted = copy_redacted(text, strlen(text));
+
+    format_set(object, name, redacted ? new_valid_string(redacted, strlen(text)) : NULL);
     free(redacted);
 }
 
-void json_bytes(struct json *json, const char *name, const char *bytes, size_t length)
+void format_set_key(json_t **object, const char *key, size_t length)
 {
-    put_field(json, name, bytes, length, true);
+    char *redacted = copy_redacted(key, length);
+    json_t *string = redacted ? new_valid_string(redacted, length) : NULL;
+    bool replaced_bytes = string && json_string_length(string) != length;
+
+    format_set(object, "key", string);
+    if (replaced_bytes)
+        format_set(object, "key_hex", new_hex_string(redacted, length));
+    free(redacted);
 }
 
-void json_text(struct json *json, const char *name, const char *text)
+int format_print_json(json_t *object, int fd)
 {
-    put_field(json, name, text, strlen(text), false);
-}
+    char *line = json_dumps(object, JSON_COMPACT | JSON_ENSURE_ASCII);
+    size_t length;
+    int rc, error;
 
-void json_integer(struct json *json, const char *name, int64_t value)
-{
-    if (!json->stream)
-        return;
-    put_name(json, name);
-    fprintf(json->stream, "%" PRId64, value);
-}
-
-void json_real(struct json *json, const char *name, double value)
-{
-    if (!json->stream)
-        return;
-    put_name(json, name);
-    if (value - value == 0) /* finite */
-        fprintf(json->stream, "%.9g", value);
-    else
-        fputs("null", json->stream);
-}
-
-static void open_bracket(struct json *json, const char *name, char bracket)
-{
-    if (!json->stream)
-        return;
-    put_name(json, name);
-    putc(bracket, json->stream);
-    json->needs_comma = 0;
-}
-
-static void close_bracket(struct json *json, char bracket)
-{
-    if (!json->stream)
-        return;
-    putc(bracket, json->stream);
-    json->needs_comma = 1;
-}
-
-void json_begin_array(struct json *json, const char *name)
-{
-    open_bracket(json, name, '[');
-}
-
-void json_end_array(struct json *json)
-{
-    close_bracket(json, ']');
-}
-
-void json_begin_object(struct json *json)
-{
-    open_bracket(json, NULL, '{');
-}
-
-void json_end_object(struct json *json)
-{
-    close_bracket(json, '}');
-}
-
-int json_end(struct json *json, int fd)
-{
-    int failed = 1, saved;
-
-    if (json->stream) {
-        fputs("}\n", json->stream);
-        failed = ferror(json->stream);
-        failed |= fclose(json->stream);
-        if (!failed && fd == STDERR_FILENO)
-            failed = stderr_write_line(json->text, json->size, 1);
-        else if (!failed)
-            failed = format_write(fd, json->text, json->size);
+    json_decref(object);
+    if (!line) {
+        errno = ENOMEM;
+        return -1;
     }
-    saved = errno;
-    free(json->text);
-    memset(json, 0, sizeof *json);
-    errno = saved;
-    return failed ? -1 : 0;
+    length = strlen(line);
+    line[length++] = '\n'; /* replaces the terminator, so that one write carries the whole line */
+    rc = fd == STDERR_FILENO ? stderr_write_line(line, length, 1) : format_write(fd, line, length);
+    error = errno;
+    free(line);
+    errno = error;
+    return rc;
 }

@@ -177,9 +177,8 @@ static const char *describe_result(const redlock_node_result *result,
 
     if (result->text[0] == '\0')
         return vote;
-    format_quote(result->text, strlen(result->text), quoted);
-    quoted[strlen(quoted) - 1] = '\0';
-    snprintf(text, FORMAT_QUOTED_LEN + 32, "%s, %s", vote, quoted + 1);
+    format_escape(result->text, strlen(result->text), quoted);
+    snprintf(text, FORMAT_QUOTED_LEN + 32, "%s, %s", vote, quoted);
     return text;
 }
 
@@ -271,7 +270,7 @@ void message_failure(const struct client *client, int rc)
     const struct cli_args *args = client->args;
     char key[FORMAT_QUOTED_LEN], duration[DURATION_TEXT_LEN];
 
-    format_quote(args->key, client->key_len, key);
+    format_quote(args->key, key);
     switch (rc) {
     case REDLOCK_BUSY:
         if (client->nested)
@@ -334,25 +333,28 @@ void message_failure(const struct client *client, int rc)
 
 /* ---- JSON ---------------------------------------------------------------- */
 
-void message_add_key(struct json *json, const struct client *client)
+void message_add_key(json_t **json, const struct client *client)
 {
     if (client->args->key)
-        json_bytes(json, "key", client->args->key, client->key_len);
+        format_set_key(json, client->args->key, client->key_len);
 }
 
-void message_add_nodes(struct json *json, const redlock_node_result *results, size_t count)
+void message_add_nodes(json_t **json, const redlock_node_result *results, size_t count)
 {
-    json_begin_array(json, "nodes");
+    json_t *node_array = json_array();
+
     for (size_t i = 0; i < count; i++) {
+        json_t *entry;
+
         if (results[i].address[0] == '\0')
             continue;
-        json_begin_object(json);
-        json_text(json, "address", results[i].address);
-        json_text(json, "vote", redlock_vote_name(results[i].vote));
+        entry = json_object();
+        format_set_text(&entry, "address", results[i].address);
+        format_set_text(&entry, "vote", redlock_vote_name(results[i].vote));
         if (results[i].elapsed_us >= 0)
-            json_integer(json, "elapsed_us", results[i].elapsed_us);
-        json_text(json, "text", results[i].text);
-        json_end_object(json);
+            format_set(&entry, "elapsed_us", json_integer(results[i].elapsed_us));
+        format_set_text(&entry, "text", results[i].text);
+        format_append(&node_array, entry);
     }
-    json_end_array(json);
+    format_set(json, "nodes", node_array);
 }

@@ -34,8 +34,8 @@ void message_votes(const struct client *client);
 const char *message_result_name(int rc);
 const char *message_holder_name(redlock_holder holder);
 
-void message_add_key(struct json *json, const struct client *client);
-void message_add_nodes(struct json *json, const redlock_node_result *results, size_t count);
+void message_add_key(json_t **json, const struct client *client);
+void message_add_nodes(json_t **json, const redlock_node_result *results, size_t count);
 
 /* Return the number of nodes that could not vote. */
 size_t message_count_ineligible(const redlock_node_result *results, size_t count);

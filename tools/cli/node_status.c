@@ -160,10 +160,9 @@ void node_status_print(FILE *stream, const struct cli_args *args, const struct n
 
     if (node->state != REDLOCK_NODE_READY)
         return;
-    format_quote(node->eligibility_text, strlen(node->eligibility_text),
-                 text); /* may contain server text */
-    text[strlen(text) - 1] = '\0';
-    fprintf(stream, INDENT "%s: %s\n", node->can_vote ? "can vote" : "cannot vote", text + 1);
+    format_escape(node->eligibility_text, strlen(node->eligibility_text),
+                  text); /* may contain server text */
+    fprintf(stream, INDENT "%s: %s\n", node->can_vote ? "can vote" : "cannot vote", text);
     node_status_print_reinstate_hint(stream, health, i);
     print_clock(stream, node);
     if (args->verbose)
@@ -183,19 +182,19 @@ static const char *state_name(redlock_node_state state)
     return "down";
 }
 
-void node_status_add_json(struct json *json, const redlock_node_health *node)
+void node_status_add_json(json_t **json, const redlock_node_health *node)
 {
-    json_text(json, "state", state_name(node->state));
-    json_integer(json, "can_vote", node->state == REDLOCK_NODE_READY && node->can_vote);
-    json_integer(json, "can_vote_in_ms", node->can_vote_in_ms);
-    json_text(json, "eligibility", node->eligibility_text);
-    json_text(json, "run_id", node->run_id);
-    json_integer(json, "offset_us", node->offset_us);
-    json_integer(json, "offset_bound_us", node->offset_bound_us);
-    json_integer(json, "clock_jump_us", node->clock_jump_us);
-    json_integer(json, "clock_jump_age_ms", node->clock_jump_age_ms);
-    json_integer(json, "rate_ppm", node->rate_ppm);
-    json_integer(json, "rate_bound_ppm", node->rate_bound_ppm);
+    format_set_text(json, "state", state_name(node->state));
+    format_set(json, "can_vote", json_integer(node->state == REDLOCK_NODE_READY && node->can_vote));
+    format_set(json, "can_vote_in_ms", json_integer(node->can_vote_in_ms));
+    format_set_text(json, "eligibility", node->eligibility_text);
+    format_set_text(json, "run_id", node->run_id);
+    format_set(json, "offset_us", json_integer(node->offset_us));
+    format_set(json, "offset_bound_us", json_integer(node->offset_bound_us));
+    format_set(json, "clock_jump_us", json_integer(node->clock_jump_us));
+    format_set(json, "clock_jump_age_ms", json_integer(node->clock_jump_age_ms));
+    format_set(json, "rate_ppm", json_integer(node->rate_ppm));
+    format_set(json, "rate_bound_ppm", json_integer(node->rate_bound_ppm));
 }
 
 void node_status_print_mode(FILE *stream, const redlock_membership *settings)
@@ -210,10 +209,10 @@ void node_status_print_mode(FILE *stream, const redlock_membership *settings)
                 duration_text(settings->quarantine_ms, quarantine));
 }
 
-void node_status_add_mode_json(struct json *json, const redlock_membership *settings)
+void node_status_add_mode_json(json_t **json, const redlock_membership *settings)
 {
-    json_text(json, "mode", settings->max_ttl_ms == 0 ? "standard" : "strict");
-    json_integer(json, "initialized", settings->initialized);
-    json_integer(json, "max_ttl_ms", settings->max_ttl_ms);
-    json_integer(json, "quarantine_ms", settings->quarantine_ms);
+    format_set_text(json, "mode", settings->max_ttl_ms == 0 ? "standard" : "strict");
+    format_set(json, "initialized", json_integer(settings->initialized));
+    format_set(json, "max_ttl_ms", json_integer(settings->max_ttl_ms));
+    format_set(json, "quarantine_ms", json_integer(settings->quarantine_ms));
 }

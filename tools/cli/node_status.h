@@ -43,12 +43,12 @@ void node_status_print(FILE *stream, const struct cli_args *args, const struct n
                        size_t i);
 
 /* Add the health of a node to an open JSON object. */
-void node_status_add_json(struct json *json, const redlock_node_health *node);
+void node_status_add_json(json_t **json, const redlock_node_health *node);
 
 /* Print one line with the mode and the maximum TTL. */
 void node_status_print_mode(FILE *stream, const redlock_membership *settings);
 
 /* Add the mode and the maximum TTL to an open JSON object. */
-void node_status_add_mode_json(struct json *json, const redlock_membership *settings);
+void node_status_add_mode_json(json_t **json, const redlock_membership *settings);
 
 #endif

@@ -156,7 +156,7 @@ static void report_holder(const struct client *client, const redlock_inspection 
 {
     char key[FORMAT_QUOTED_LEN], left[DURATION_TEXT_LEN];
 
-    format_quote(client->args->key, client->key_len, key);
+    format_quote(client->args->key, key);
     if (found->holder == REDLOCK_HOLDER_ONE && found->remaining_ms >= 0)
         message_print(client->args, "waiting for %s: held by %.8s... on %u of %zu, %s left", key,
                       found->owner, (unsigned)found->votes, client->node_count,
@@ -176,7 +176,7 @@ static void report_outage(const struct client *client, redlock_node_result *resu
     for (size_t i = 0; i < client->node_count; i++)
         if (results[i].vote == REDLOCK_VOTE_FREE || results[i].vote == REDLOCK_VOTE_OTHER_OWNER)
             results[i].vote = REDLOCK_VOTE_NONE;
-    format_quote(client->args->key, client->key_len, key);
+    format_quote(client->args->key, key);
     message_summarize_nodes(results, client->node_count, summary, sizeof summary);
     message_print(client->args, "waiting for %s: too few nodes %s (%s)", key,
                   message_count_ineligible(results, client->node_count) > 0 ? "can vote"
@@ -188,17 +188,17 @@ static void report_waiting(const struct client *client, const redlock_inspection
                            redlock_node_result *results)
 {
     const struct cli_args *args = client->args;
-    struct json json;
+    json_t *json;
 
     if (args->json && args->command == COMMAND_RUN) {
-        json_begin(&json);
-        json_text(&json, "event", "waiting");
+        json = json_object();
+        format_set_text(&json, "event", "waiting");
         message_add_key(&json, client);
-        json_text(&json, "holder", message_holder_name(found->holder));
-        json_integer(&json, "votes", found->votes);
-        json_integer(&json, "remaining_ms", found->remaining_ms);
+        format_set_text(&json, "holder", message_holder_name(found->holder));
+        format_set(&json, "votes", json_integer(found->votes));
+        format_set(&json, "remaining_ms", json_integer(found->remaining_ms));
         message_add_nodes(&json, results, client->node_count);
-        json_end(&json, STDERR_FILENO);
+        format_print_json(json, STDERR_FILENO);
     } else if (found->holder == REDLOCK_HOLDER_UNKNOWN) {
         report_outage(client, results);
     } else if (args->verbose || isatty(STDERR_FILENO)) {
@@ -371,7 +371,7 @@ static void announce_quarantine(const struct client *client, int64_t wait_ms)
 {
     redlock_membership settings = node_status_settings(client);
     char left[DURATION_TEXT_LEN], max_ttl[DURATION_TEXT_LEN];
-    struct json json;
+    json_t *json;
 
     message_print(client->args, "waiting %s for quarantined nodes; pass --wait 0 to fail instead",
                   duration_text(wait_ms, left));
@@ -381,11 +381,11 @@ static void announce_quarantine(const struct client *client, int64_t wait_ms)
             "the nodes are not initialized for strict mode; run 'redlock init --max-ttl %s'",
             duration_argument(settings.max_ttl_ms, max_ttl));
     if (client->args->json && !client->args->quiet) {
-        json_begin(&json);
-        json_text(&json, "event", "quarantined");
+        json = json_object();
+        format_set_text(&json, "event", "quarantined");
         message_add_key(&json, client);
-        json_integer(&json, "remaining_ms", wait_ms);
-        json_end(&json, STDERR_FILENO);
+        format_set(&json, "remaining_ms", json_integer(wait_ms));
+        format_print_json(json, STDERR_FILENO);
     }
 }
 

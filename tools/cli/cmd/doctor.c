@@ -298,9 +298,8 @@ static void print_findings(const struct doctor_data *data, const struct findings
         if (finding->level != level || was_printed(findings, i))
             continue;
         format_addresses(data, findings, i, names);
-        format_quote(finding->text, strlen(finding->text), text); /* may contain server text */
-        text[strlen(text) - 1] = '\0';
-        printf("%s  %s%s\n", level == FINDING_ERROR ? "\nerror  " : "\nwarning", names, text + 1);
+        format_escape(finding->text, strlen(finding->text), text); /* may contain server text */
+        printf("%s  %s%s\n", level == FINDING_ERROR ? "\nerror  " : "\nwarning", names, text);
         if (finding->advice)
             printf("         -> %s\n", finding->advice);
     }
@@ -319,43 +318,43 @@ static void print_report(const struct doctor_data *data, const struct findings *
 static int print_report_json(const struct doctor_data *data, const struct findings *findings,
                              int status)
 {
+    json_t *finding_array = json_array();
+    json_t *node_array = json_array();
     const struct node_status *health = &data->health;
-    struct json json;
+    json_t *json = json_object();
 
-    json_begin(&json);
-    json_text(&json, "command", data->args->name);
-    json_integer(&json, "status", status);
-    json_integer(&json, "voters", (int64_t)node_status_count_voters(health));
-    json_integer(&json, "quorum", data->settings.quorum);
+    format_set_text(&json, "command", data->args->name);
+    format_set(&json, "status", json_integer(status));
+    format_set(&json, "voters", json_integer((int64_t)node_status_count_voters(health)));
+    format_set(&json, "quorum", json_integer(data->settings.quorum));
     node_status_add_mode_json(&json, &data->settings);
-    json_begin_array(&json, "nodes");
     for (size_t i = 0; i < health->count; i++) {
-        json_begin_object(&json);
-        json_text(&json, "address", health->nodes[i].address);
-        json_text(&json, "text", health->nodes[i].text);
-        json_text(&json, "server", health->nodes[i].server);
-        json_integer(&json, "durable", health->nodes[i].durable);
-        json_integer(&json, "replicas", health->nodes[i].replicas);
-        json_integer(&json, "latency_us", data->latency_us[i]);
-        node_status_add_json(&json, &health->nodes[i]);
-        json_end_object(&json);
+        json_t *entry = json_object();
+
+        format_set_text(&entry, "address", health->nodes[i].address);
+        format_set_text(&entry, "text", health->nodes[i].text);
+        format_set_text(&entry, "server", health->nodes[i].server);
+        format_set(&entry, "durable", json_integer(health->nodes[i].durable));
+        format_set(&entry, "replicas", json_integer(health->nodes[i].replicas));
+        format_set(&entry, "latency_us", json_integer(data->latency_us[i]));
+        node_status_add_json(&entry, &health->nodes[i]);
+        format_append(&node_array, entry);
     }
-    json_end_array(&json);
-    json_begin_array(&json, "findings");
+    format_set(&json, "nodes", node_array);
     for (size_t i = 0; i < findings->count; i++) {
         const struct finding *finding = &findings->list[i];
+        json_t *entry = json_object();
 
-        json_begin_object(&json);
-        json_text(&json, "level", finding->level == FINDING_ERROR ? "error" : "warning");
-        json_text(&json, "id", finding->id);
+        format_set_text(&entry, "level", finding->level == FINDING_ERROR ? "error" : "warning");
+        format_set_text(&entry, "id", finding->id);
         if (finding->node != REDLOCK_MAX_NODES)
-            json_text(&json, "address", health->nodes[finding->node].address);
-        json_text(&json, "text", finding->text);
-        json_text(&json, "advice", finding->advice ? finding->advice : "");
-        json_end_object(&json);
+            format_set_text(&entry, "address", health->nodes[finding->node].address);
+        format_set_text(&entry, "text", finding->text);
+        format_set_text(&entry, "advice", finding->advice ? finding->advice : "");
+        format_append(&finding_array, entry);
     }
-    json_end_array(&json);
-    return json_end(&json, STDOUT_FILENO);
+    format_set(&json, "findings", finding_array);
+    return format_print_json(json, STDOUT_FILENO);
 }
 
 static int choose_exit_status(const struct doctor_data *data, const struct findings *findings)

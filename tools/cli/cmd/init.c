@@ -158,10 +158,9 @@ static void print_failure(const struct client *client, int rc)
 
         if (result->vote == REDLOCK_VOTE_NONE || result->vote == REDLOCK_VOTE_OURS)
             continue;
-        format_quote(result->text, strlen(result->text), text);
-        text[strlen(text) - 1] = '\0';
+        format_escape(result->text, strlen(result->text), text);
         message_print(client->args, "  %s: %s%s", result->address,
-                      result->vote == REDLOCK_VOTE_DOWN ? "down, " : "", text + 1);
+                      result->vote == REDLOCK_VOTE_DOWN ? "down, " : "", text);
     }
 }
 
@@ -188,27 +187,27 @@ static void print_success(const struct step *step, const char *list)
 
 static int print_json(const struct step *step, int rc, int status, const char *list)
 {
+    json_t *node_array = json_array();
     const struct client *client = &step->client;
-    struct json json;
+    json_t *json = json_object();
 
-    json_begin(&json);
-    json_text(&json, "command", step->args->name);
-    json_text(&json, "result", message_result_name(rc));
-    json_text(&json, "text", describe_result(rc));
-    json_integer(&json, "status", status);
-    json_integer(&json, "max_ttl_ms", node_status_settings(client).node_max_ttl_ms);
+    format_set_text(&json, "command", step->args->name);
+    format_set_text(&json, "result", message_result_name(rc));
+    format_set_text(&json, "text", describe_result(rc));
+    format_set(&json, "status", json_integer(status));
+    format_set(&json, "max_ttl_ms", json_integer(node_status_settings(client).node_max_ttl_ms));
     if (list[0] != '\0')
-        json_text(&json, "list", list);
-    json_begin_array(&json, "nodes");
+        format_set_text(&json, "list", list);
     for (size_t i = 0; i < client->node_count; i++) {
-        json_begin_object(&json);
-        json_text(&json, "address", client->results[i].address);
-        json_text(&json, "vote", redlock_vote_name(client->results[i].vote));
-        json_text(&json, "text", describe_node(step, i));
-        json_end_object(&json);
+        json_t *entry = json_object();
+
+        format_set_text(&entry, "address", client->results[i].address);
+        format_set_text(&entry, "vote", redlock_vote_name(client->results[i].vote));
+        format_set_text(&entry, "text", describe_node(step, i));
+        format_append(&node_array, entry);
     }
-    json_end_array(&json);
-    return json_end(&json, STDOUT_FILENO);
+    format_set(&json, "nodes", node_array);
+    return format_print_json(json, STDOUT_FILENO);
 }
 
 /* Print the result of the command and return its exit status. `list` is the new node list or "". */

@@ -27,25 +27,24 @@ struct grant {
 
 static int print_object(const struct client *client, int rc, int status, const struct grant *grant)
 {
-    struct json json;
+    json_t *json = json_object();
 
-    json_begin(&json);
-    json_text(&json, "command", client->args->name);
+    format_set_text(&json, "command", client->args->name);
     message_add_key(&json, client);
-    json_text(&json, "result", message_result_name(rc));
-    json_text(&json, "text", redlock_strerror(rc));
-    json_integer(&json, "status", status);
+    format_set_text(&json, "result", message_result_name(rc));
+    format_set_text(&json, "text", redlock_strerror(rc));
+    format_set(&json, "status", json_integer(status));
     if (grant) {
-        json_text(&json, "token", grant->token);
+        format_set_text(&json, "token", grant->token);
         if (grant->fence > 0)
-            json_integer(&json, "fence", grant->fence);
-        json_integer(&json, "ttl_ms", client->args->ttl_ms);
-        json_integer(&json, "validity_ms", grant->validity_ms);
-        json_integer(&json, "deadline_ns", grant->deadline_ns);
-        json_text(&json, "clock", clock_name());
+            format_set(&json, "fence", json_integer(grant->fence));
+        format_set(&json, "ttl_ms", json_integer(client->args->ttl_ms));
+        format_set(&json, "validity_ms", json_integer(grant->validity_ms));
+        format_set(&json, "deadline_ns", json_integer(grant->deadline_ns));
+        format_set_text(&json, "clock", clock_name());
     }
     message_add_nodes(&json, client->results, client->node_count);
-    return json_end(&json, STDOUT_FILENO);
+    return format_print_json(json, STDOUT_FILENO);
 }
 
 static int print_grant(const struct client *client, const struct grant *grant)
@@ -87,9 +86,8 @@ static void report_grant(const struct client *client, const char *action, const 
 {
     char key[FORMAT_QUOTED_LEN], left[DURATION_TEXT_LEN];
 
-    message_verbose(client->args, "%s %s, valid for %s",
-                    format_quote(client->args->key, client->key_len, key), action,
-                    duration_text(grant->validity_ms, left));
+    message_verbose(client->args, "%s %s, valid for %s", format_quote(client->args->key, key),
+                    action, duration_text(grant->validity_ms, left));
     message_votes(client);
 }
 

@@ -65,23 +65,23 @@ static void report_acquired(struct supervisor *supervisor)
 {
     const struct client *client = supervisor->client;
     char key[FORMAT_QUOTED_LEN], left[DURATION_TEXT_LEN];
-    struct json json;
+    json_t *json;
 
     supervisor->margin = redlock_margin(supervisor->lock);
     if (supervisor->args->json) {
-        supervise_begin_event(supervisor, &json, "acquired");
-        json_integer(&json, "deadline_ns", supervise_deadline_ns(supervisor));
-        json_text(&json, "clock", clock_name());
-        json_integer(&json, "validity_ms", redlock_remaining_ms(supervisor->lock));
-        json_integer(&json, "ttl_ms", supervisor->args->ttl_ms);
+        json = supervise_new_event(supervisor, "acquired");
+        format_set(&json, "deadline_ns", json_integer(supervise_deadline_ns(supervisor)));
+        format_set_text(&json, "clock", clock_name());
+        format_set(&json, "validity_ms", json_integer(redlock_remaining_ms(supervisor->lock)));
+        format_set(&json, "ttl_ms", json_integer(supervisor->args->ttl_ms));
         if (supervisor->args->fence)
-            json_integer(&json, "fence", redlock_fencing_token(supervisor->lock));
-        json_integer(&json, "margin", supervisor->margin);
+            format_set(&json, "fence", json_integer(redlock_fencing_token(supervisor->lock)));
+        format_set(&json, "margin", json_integer(supervisor->margin));
         message_add_nodes(&json, client->results, client->node_count);
-        json_end(&json, STDERR_FILENO);
+        format_print_json(json, STDERR_FILENO);
     }
     message_verbose(supervisor->args, "%s acquired, valid for %s",
-                    format_quote(supervisor->args->key, client->key_len, key),
+                    format_quote(supervisor->args->key, key),
                     duration_text(redlock_remaining_ms(supervisor->lock), left));
     message_votes(client);
 }
@@ -90,18 +90,18 @@ static int report_failure(struct supervisor *supervisor, int rc)
 {
     struct client *client = supervisor->client;
     int status = client_exit_status(client, rc);
-    struct json json;
+    json_t *json;
 
     if (!supervisor->args->json) {
         message_failure(client, rc);
         return status;
     }
-    supervise_begin_event(supervisor, &json, "failed");
-    json_text(&json, "result", message_result_name(rc));
-    json_text(&json, "text", redlock_strerror(rc));
-    json_integer(&json, "status", status);
+    json = supervise_new_event(supervisor, "failed");
+    format_set_text(&json, "result", message_result_name(rc));
+    format_set_text(&json, "text", redlock_strerror(rc));
+    format_set(&json, "status", json_integer(status));
     message_add_nodes(&json, client->results, client->node_count);
-    json_end(&json, STDERR_FILENO);
+    format_print_json(json, STDERR_FILENO);
     return status;
 }
 
@@ -163,7 +163,7 @@ static void report_not_released(const struct supervisor *supervisor, const char 
 static void release_lock(struct supervisor *supervisor)
 {
     char key[FORMAT_QUOTED_LEN];
-    struct json json;
+    json_t *json;
     int rc;
 
     if (!supervisor->lock)
@@ -171,12 +171,12 @@ static void release_lock(struct supervisor *supervisor)
     rc = redlock_release(supervisor->lock, &supervisor->client->error);
     supervisor->lock = NULL;
     if (supervisor->args->json) {
-        supervise_begin_event(supervisor, &json, "released");
-        json_text(&json, "result", message_result_name(rc));
+        json = supervise_new_event(supervisor, "released");
+        format_set_text(&json, "result", message_result_name(rc));
         message_add_nodes(&json, supervisor->client->results, supervisor->client->node_count);
-        json_end(&json, STDERR_FILENO);
+        format_print_json(json, STDERR_FILENO);
     }
-    format_quote(supervisor->args->key, supervisor->client->key_len, key);
+    format_quote(supervisor->args->key, key);
     if ((rc == REDLOCK_LOST || rc == REDLOCK_EXPIRED) && supervisor->ended &&
         !supervisor->lease_ended) {
         supervisor->lease_ended = 1;

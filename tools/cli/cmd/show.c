@@ -33,8 +33,7 @@ static void print_key_state(const redlock_node_result *node)
     else if (node->vote == REDLOCK_VOTE_OTHER_OWNER)
         printf("held, %.*s..., no expiry\n", OWNER_SHOWN, node->owner);
     else if (node->text[0] != '\0')
-        printf("%s, %s\n", redlock_vote_name(node->vote),
-               format_quote(node->text, strlen(node->text), text));
+        printf("%s, %s\n", redlock_vote_name(node->vote), format_quote(node->text, text));
     else
         printf("%s\n", redlock_vote_name(node->vote));
 }
@@ -47,7 +46,7 @@ static void print_holder(const struct client *client, const redlock_inspection *
 
     for (size_t i = 0; i < client->node_count; i++)
         keys += nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER;
-    format_quote(client->args->key, client->key_len, key);
+    format_quote(client->args->key, key);
     if (found->holder == REDLOCK_HOLDER_UNKNOWN)
         printf("%s: unknown, too few nodes replied\n", key);
     else if (found->holder == REDLOCK_HOLDER_NONE && keys > 0)
@@ -69,41 +68,41 @@ static void print_holder(const struct client *client, const redlock_inspection *
     }
 }
 
-static void add_owner_json(struct json *json, const char *owner, int64_t remaining_ms)
+static void add_owner_json(json_t **json, const char *owner, int64_t remaining_ms)
 {
     char cut[OWNER_SHOWN + 1];
 
     snprintf(cut, sizeof cut, "%.*s", OWNER_SHOWN, owner);
-    json_text(json, "owner", cut);
-    json_integer(json, "remaining_ms", remaining_ms);
+    format_set_text(json, "owner", cut);
+    format_set(json, "remaining_ms", json_integer(remaining_ms));
 }
 
 static int print_holder_json(const struct client *client, const redlock_inspection *found,
                              const redlock_node_result *nodes, const struct node_status *health)
 {
-    struct json json;
+    json_t *node_array = json_array();
+    json_t *json = json_object();
 
-    json_begin(&json);
-    json_text(&json, "command", client->args->name);
+    format_set_text(&json, "command", client->args->name);
     message_add_key(&json, client);
-    json_text(&json, "holder", message_holder_name(found->holder));
-    json_integer(&json, "status", holder_statuses[found->holder]);
-    json_integer(&json, "votes", found->votes);
+    format_set_text(&json, "holder", message_holder_name(found->holder));
+    format_set(&json, "status", json_integer(holder_statuses[found->holder]));
+    format_set(&json, "votes", json_integer(found->votes));
     if (found->holder == REDLOCK_HOLDER_ONE)
         add_owner_json(&json, found->owner, found->remaining_ms);
-    json_begin_array(&json, "nodes");
     for (size_t i = 0; i < client->node_count; i++) {
-        json_begin_object(&json);
-        json_text(&json, "address", nodes[i].address);
-        json_text(&json, "vote", redlock_vote_name(nodes[i].vote));
+        json_t *entry = json_object();
+
+        format_set_text(&entry, "address", nodes[i].address);
+        format_set_text(&entry, "vote", redlock_vote_name(nodes[i].vote));
         if (nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER)
-            add_owner_json(&json, nodes[i].owner, nodes[i].remaining_ms);
-        json_text(&json, "text", nodes[i].text);
-        node_status_add_json(&json, &health->nodes[i]);
-        json_end_object(&json);
+            add_owner_json(&entry, nodes[i].owner, nodes[i].remaining_ms);
+        format_set_text(&entry, "text", nodes[i].text);
+        node_status_add_json(&entry, &health->nodes[i]);
+        format_append(&node_array, entry);
     }
-    json_end_array(&json);
-    return json_end(&json, STDOUT_FILENO);
+    format_set(&json, "nodes", node_array);
+    return format_print_json(json, STDOUT_FILENO);
 }
 
 static int show_key(struct client *client)
@@ -154,8 +153,7 @@ static void print_nodes(const struct client *client, const struct node_status *h
             printf("  %s: up\n", node->address);
         else
             printf("  %s: down, %s\n", node->address,
-                   node->text[0] ? format_quote(node->text, strlen(node->text), text)
-                                 : "connection timed out");
+                   node->text[0] ? format_quote(node->text, text) : "connection timed out");
         node_status_print(stdout, client->args, health, i);
     }
 }
@@ -163,25 +161,25 @@ static void print_nodes(const struct client *client, const struct node_status *h
 static int print_nodes_json(const struct client *client, const struct node_status *health,
                             int status)
 {
+    json_t *node_array = json_array();
     redlock_membership settings = node_status_settings(client);
-    struct json json;
+    json_t *json = json_object();
 
-    json_begin(&json);
-    json_text(&json, "command", client->args->name);
-    json_integer(&json, "status", status);
+    format_set_text(&json, "command", client->args->name);
+    format_set(&json, "status", json_integer(status));
     node_status_add_mode_json(&json, &settings);
-    json_integer(&json, "voters", (int64_t)node_status_count_voters(health));
-    json_integer(&json, "quorum", (int64_t)node_status_quorum(client));
-    json_begin_array(&json, "nodes");
+    format_set(&json, "voters", json_integer((int64_t)node_status_count_voters(health)));
+    format_set(&json, "quorum", json_integer((int64_t)node_status_quorum(client)));
     for (size_t i = 0; i < health->count; i++) {
-        json_begin_object(&json);
-        json_text(&json, "address", health->nodes[i].address);
-        json_text(&json, "text", health->nodes[i].text);
-        node_status_add_json(&json, &health->nodes[i]);
-        json_end_object(&json);
+        json_t *entry = json_object();
+
+        format_set_text(&entry, "address", health->nodes[i].address);
+        format_set_text(&entry, "text", health->nodes[i].text);
+        node_status_add_json(&entry, &health->nodes[i]);
+        format_append(&node_array, entry);
     }
-    json_end_array(&json);
-    return json_end(&json, STDOUT_FILENO);
+    format_set(&json, "nodes", node_array);
+    return format_print_json(json, STDOUT_FILENO);
 }
 
 static int show_nodes(const struct client *client)

@@ -110,34 +110,34 @@ int64_t supervise_deadline_ns(const struct supervisor *supervisor)
 
 /* ---- output -------------------------------------------------------------- */
 
-void supervise_begin_event(const struct supervisor *supervisor, struct json *json,
-                           const char *event)
+json_t *supervise_new_event(const struct supervisor *supervisor, const char *event)
 {
     int64_t dropped = stderr_dropped_lines();
+    json_t *json = json_object();
 
-    json_begin(json);
-    json_text(json, "event", event);
-    message_add_key(json, supervisor->client);
+    format_set_text(&json, "event", event);
+    message_add_key(&json, supervisor->client);
     if (dropped > 0)
-        json_integer(json, "dropped", dropped);
+        format_set(&json, "dropped", json_integer(dropped));
+    return json;
 }
 
 static void print_event(const struct supervisor *supervisor, const char *event, const char *name,
                         int64_t value)
 {
-    struct json json;
+    json_t *json;
 
     if (!supervisor->args->json)
         return;
-    supervise_begin_event(supervisor, &json, event);
+    json = supervise_new_event(supervisor, event);
     if (name)
-        json_integer(&json, name, value);
-    json_end(&json, STDERR_FILENO);
+        format_set(&json, name, json_integer(value));
+    format_print_json(json, STDERR_FILENO);
 }
 
 static const char *quoted_key(const struct supervisor *supervisor, char key[FORMAT_QUOTED_LEN])
 {
-    return format_quote(supervisor->args->key, supervisor->client->key_len, key);
+    return format_quote(supervisor->args->key, key);
 }
 
 static void update_reason(struct supervisor *supervisor)
@@ -302,7 +302,7 @@ static void on_no_exec(const struct supervisor *supervisor, int reason)
     char name[FORMAT_QUOTED_LEN];
     const char *command = supervisor->args->argv[0];
 
-    format_quote(command, strlen(command), name);
+    format_quote(command, name);
     if (reason == ENOENT && !strchr(command, '/'))
         message_print(supervisor->args, "%s: command not found", name);
     else

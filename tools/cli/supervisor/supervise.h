@@ -50,7 +50,6 @@ int64_t supervise_deadline_ns(const struct supervisor *supervisor);
 void supervise(struct supervisor *supervisor);
 
 /* Return a new JSON event, which the caller passes to format_print_json(). */
-void supervise_begin_event(const struct supervisor *supervisor, struct json *json,
-                           const char *event);
+json_t *supervise_new_event(const struct supervisor *supervisor, const char *event);
 
 #endif

@@ -251,7 +251,7 @@ static void report_orphaned(const struct watchdog *watchdog)
 {
     static const char line[] =
         "redlock: the process that held the lock died; its command was killed\n";
-    struct json json;
+    json_t *json;
 
     if (watchdog->command == 0 || watchdog->config->quiet)
         return;
@@ -259,11 +259,11 @@ static void report_orphaned(const struct watchdog *watchdog)
         stderr_write_line(line, sizeof line - 1, 1);
         return;
     }
-    json_begin(&json);
-    json_text(&json, "event", "orphaned");
-    json_bytes(&json, "key", watchdog->config->key, strlen(watchdog->config->key));
-    json_integer(&json, "deadline_ns", watchdog->timer.deadline_ns);
-    json_end(&json, STDERR_FILENO);
+    json = json_object();
+    format_set_text(&json, "event", "orphaned");
+    format_set_key(&json, watchdog->config->key, strlen(watchdog->config->key));
+    format_set(&json, "deadline_ns", json_integer(watchdog->timer.deadline_ns));
+    format_print_json(json, STDERR_FILENO);
 }
 
 static void run_loop(struct watchdog *watchdog)
