@@ -1,15 +1,15 @@
 /*
- * Reading the command line.
+ * Command-line parsing and validation.
  *
- * Options may stand anywhere up to the command of `run`, which begins after `--`, or with the first
- * word after KEY that is no option. A table says for each option what its value is, where it is
- * stored, and which commands know it. Nothing here prints an
- * endpoint or a word that might be one, for there may be a password in it.
+ * Options may appear anywhere before the child command of `run`, which begins after `--` or at the
+ * first operand after the key. Any argument may be a misplaced URI with a password, so messages
+ * quote only values that cannot be one.
  */
 #include "cli/args.h"
 
+#include <ctype.h>
+#include <getopt.h>
 #include <inttypes.h>
-#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,11 +22,13 @@
 #include "common/redact.h"
 #include "redlock.h"
 
-#define WORDS_MAX 2
+#define MAX_OPERANDS 2
 #define NOT_INIT (COMMAND_ALL & ~COMMAND_INIT)
+#define OPERAND 1 /* the result of getopt_long() for an argument that is not an option */
+#define FIRST_LONG_OPTION 256 /* its result for options[0] */
 #define UNSET (-2)
-#define SHOWN_LEN 24
-#define RESERVED "libredlock:" /* what such keys begin with */
+#define VALUE_TEXT_LEN 24
+#define RESERVED "libredlock:" /* prefix of the library's internal keys */
 
 enum value_kind {
     VALUE_NONE, /* a flag: counts how often it was given */
@@ -38,7 +40,7 @@ enum value_kind {
     VALUE_NO_WAIT
 };
 
-struct option {
+struct option_spec {
     const char *name;
     char letter;
     enum value_kind kind;
@@ -51,7 +53,7 @@ struct option {
 #define RUN_OR_ACQUIRE (COMMAND_RUN | COMMAND_ACQUIRE)
 #define WITH_TTL (RUN_OR_ACQUIRE | COMMAND_EXTEND)
 
-static const struct option options[] = {
+static const struct option_spec options[] = {
     {"node", 0, VALUE_NODE, COMMAND_ALL, 0, 0, 0},
     {"nodes-file", 0, VALUE_TEXT, COMMAND_ALL, AT(nodes_file), 0, 0},
     {"password-file", 0, VALUE_TEXT, COMMAND_ALL, AT(password_file), 0, 0},
@@ -89,14 +91,14 @@ static const struct option options[] = {
 };
 #define OPTION_COUNT (sizeof options / sizeof options[0])
 
-struct command_word {
+struct command_spec {
     const char *name;
     enum cli_command command;
-    size_t least, most; /* words */
-    const char *takes;
+    size_t min_operands, max_operands;
+    const char *operands_text;
 };
 
-static const struct command_word commands[] = {
+static const struct command_spec commands[] = {
     {"run", COMMAND_RUN, 1, 1, "a KEY"},
     {"acquire", COMMAND_ACQUIRE, 1, 1, "a KEY"},
     {"extend", COMMAND_EXTEND, 2, 2, "a KEY and a TOKEN"},
@@ -109,18 +111,18 @@ static const struct command_word commands[] = {
 struct parser {
     struct cli_args *args;
     char **argv;
-    int argc, at;
-    const struct command_word *command;
-    char *words[WORDS_MAX];
-    size_t word_count;
+    int argc;
+    const struct command_spec *command;
+    char *operands[MAX_OPERANDS];
+    size_t operand_count;
     uint64_t used; /* a bit for each option */
 };
 
-/* Says what is wrong and where help is. Returns CLI_USAGE. */
-static int usage(const struct parser *parser, const char *format, ...)
+/* Print a usage error and return CLI_USAGE. */
+static int usage_error(const struct parser *parser, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-static int usage(const struct parser *parser, const char *format, ...)
+static int usage_error(const struct parser *parser, const char *format, ...)
 {
     va_list list;
 
@@ -135,58 +137,42 @@ static int usage(const struct parser *parser, const char *format, ...)
 
 /* ---- options ------------------------------------------------------------- */
 
-static const struct option *find_name(const char *name, size_t length)
-{
-    for (size_t i = 0; i < OPTION_COUNT; i++)
-        if (strlen(options[i].name) == length && memcmp(options[i].name, name, length) == 0)
-            return &options[i];
-    return NULL;
-}
-
-static const struct option *find_letter(char letter)
-{
-    for (size_t i = 0; i < OPTION_COUNT; i++)
-        if (options[i].letter == letter)
-            return &options[i];
-    return NULL;
-}
-
-static int takes_value(const struct option *option)
+static int takes_value(const struct option_spec *option)
 {
     return option->kind != VALUE_NONE && option->kind != VALUE_NO_WAIT;
 }
 
-/* A value in a message, if it can be no endpoint. */
-static const char *shown(const char *value, char text[SHOWN_LEN])
+/* Return " VALUE" for a message, or "" if the value could be a URI. */
+static const char *format_value(const char *value, char text[VALUE_TEXT_LEN])
 {
     static const char plain[] =
         "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.+-_";
 
-    snprintf(text, SHOWN_LEN, "%s%.20s", *value ? " " : "", value);
+    snprintf(text, VALUE_TEXT_LEN, "%s%.20s", *value ? " " : "", value);
     return strlen(value) > 20 || value[strspn(value, plain)] ? "" : text;
 }
 
-static int store_duration(const struct parser *parser, const struct option *option,
+static int store_duration(const struct parser *parser, const struct option_spec *option,
                           const char *value, int64_t *ms)
 {
-    char problem[DURATION_PROBLEM_LEN], limit[DURATION_TEXT_LEN], text[SHOWN_LEN];
+    char problem[DURATION_PROBLEM_LEN], limit[DURATION_TEXT_LEN], text[VALUE_TEXT_LEN];
 
     if (duration_parse(value, ms, problem) != 0)
-        return usage(parser, "--%s%s: %s", option->name, shown(value, text), problem);
+        return usage_error(parser, "--%s%s: %s", option->name, format_value(value, text), problem);
     if (*ms < option->min)
-        return usage(parser, "--%s%s: it must be at least %" PRId64 "ms", option->name,
-                     shown(value, text), option->min);
+        return usage_error(parser, "--%s%s: it must be at least %" PRId64 "ms", option->name,
+                           format_value(value, text), option->min);
     if (*ms > option->max)
-        return usage(parser, "--%s%s: it must be at most %s%s", option->name, shown(value, text),
-                     duration_text(option->max, limit),
-                     option->kind == VALUE_WAIT ? "; or use 'forever'" : "");
+        return usage_error(parser, "--%s%s: it must be at most %s%s", option->name,
+                           format_value(value, text), duration_text(option->max, limit),
+                           option->kind == VALUE_WAIT ? "; or use 'forever'" : "");
     return CLI_CONTINUE;
 }
 
-static int store(struct parser *parser, const struct option *option, char *value)
+static int store_option(struct parser *parser, const struct option_spec *option, char *value)
 {
     void *field = (char *)parser->args + option->offset;
-    char problem[NODES_PROBLEM_LEN], text[SHOWN_LEN];
+    char problem[NODES_PROBLEM_LEN], text[VALUE_TEXT_LEN];
 
     switch (option->kind) {
     case VALUE_NONE:
@@ -198,18 +184,19 @@ static int store(struct parser *parser, const struct option *option, char *value
         break;
     case VALUE_TEXT:
         if (redact_credentials(value))
-            return usage(parser, "--%s does not take a URI (%.100s); pass nodes with --node",
-                         option->name, value);
+            return usage_error(parser, "--%s does not take a URI (%.100s); pass nodes with --node",
+                               option->name, value);
         *(const char **)field = value;
         break;
     case VALUE_NODE:
         if (nodes_add_argument(&parser->args->nodes, value, problem) != 0)
-            return usage(parser, "--node: %s", problem);
+            return usage_error(parser, "--node: %s", problem);
         break;
     case VALUE_NUMBER:
         if (number_parse(value, option->min, option->max, field) != 0)
-            return usage(parser, "--%s%s: it must be a whole number from %" PRId64 " to %" PRId64,
-                         option->name, shown(value, text), option->min, option->max);
+            return usage_error(parser,
+                               "--%s%s: it must be a whole number from %" PRId64 " to %" PRId64,
+                               option->name, format_value(value, text), option->min, option->max);
         break;
     case VALUE_WAIT:
         parser->args->nonblock = 0;
@@ -224,139 +211,132 @@ static int store(struct parser *parser, const struct option *option, char *value
     return CLI_CONTINUE;
 }
 
-static int take_option(struct parser *parser, const struct option *option, char *value)
+/* Return the option for a result of getopt_long(), or NULL if it is unknown. */
+static const struct option_spec *find_option(int code)
 {
-    int rc;
+    if (code >= FIRST_LONG_OPTION && code < FIRST_LONG_OPTION + (int)OPTION_COUNT)
+        return &options[code - FIRST_LONG_OPTION];
+    for (size_t i = 0; code != 0 && i < OPTION_COUNT; i++)
+        if (options[i].letter == code)
+            return &options[i];
+    return NULL;
+}
 
-    if (takes_value(option) && !value) {
-        if (parser->at == parser->argc)
-            return usage(parser, "--%s needs a value", option->name);
-        value = parser->argv[parser->at++];
-    }
-    rc = store(parser, option, value);
+/* Handle an option or error that getopt_long() found in `argument`. */
+static int handle_option(struct parser *parser, int code, const char *argument)
+{
+    const struct option_spec *option = find_option(code == '?' || code == ':' ? optopt : code);
+    size_t length = strcspn(argument, "=: "); /* the rest may contain a password */
+
+    /* Refuse abbreviations. Otherwise `--password SECRET` would print SECRET as a file name. */
+    if (argument[1] == '-' && (!option || length != 2 + strlen(option->name)))
+        return usage_error(parser, "unknown option %.*s", length > 40 ? 40 : (int)length, argument);
+    if (!option)
+        return usage_error(parser, "unknown option -%c", isgraph(optopt & 0xff) ? optopt : '?');
+    if (code == ':')
+        return usage_error(parser, "--%s needs a value", option->name);
+    if (code == '?')
+        return usage_error(parser, "--%s takes no value", option->name);
     parser->used |= UINT64_C(1) << (option - options);
-    return rc;
+    return store_option(parser, option, optarg);
 }
 
-static int take_long(struct parser *parser, char *word)
-{
-    char *value = strchr(word, '=');
-    size_t length = value ? (size_t)(value - word) : strlen(word);
-    const struct option *option = find_name(word, length);
+/* ---- operands ------------------------------------------------------------ */
 
-    if (!option) {
-        length = strcspn(word, "=: "); /* the rest may be a misplaced URI with a password */
-        return usage(parser, "unknown option --%.*s", length > 40 ? 40 : (int)length, word);
-    }
-    if (value && !takes_value(option))
-        return usage(parser, "--%s takes no value", option->name);
-    return take_option(parser, option, value ? value + 1 : NULL);
-}
-
-/* -q, -qn, -E5, -E 5, -nE5 */
-static int take_short(struct parser *parser, char *letters)
-{
-    int rc = CLI_CONTINUE;
-
-    while (*letters && rc == CLI_CONTINUE) {
-        const struct option *option = find_letter(*letters);
-
-        if (!option)
-            return usage(parser, "unknown option -%c",
-                         *letters > ' ' && *letters < 0x7f ? *letters : '?');
-        letters++;
-        if (takes_value(option))
-            return take_option(parser, option, *letters ? letters : NULL);
-        rc = take_option(parser, option, NULL);
-    }
-    return rc;
-}
-
-static int is_option(const char *word)
-{
-    return word[0] == '-' && word[1] != '\0';
-}
-
-/* ---- words --------------------------------------------------------------- */
-
-static int take_command(struct parser *parser, const char *word)
+static int select_command(struct parser *parser, const char *argument)
 {
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
-        if (strcmp(commands[i].name, word) == 0) {
+        if (strcmp(commands[i].name, argument) == 0) {
             parser->command = &commands[i];
             parser->args->command = commands[i].command;
             parser->args->name = commands[i].name;
             return CLI_CONTINUE;
         }
     }
-    return usage(parser, "unknown command; expected one of run, acquire, extend, release, show, "
-                         "init, doctor");
+    return usage_error(parser,
+                       "unknown command; expected one of run, acquire, extend, release, show, "
+                       "init, doctor");
 }
 
-static int take_word(struct parser *parser, char *word)
+static int add_operand(struct parser *parser, char *argument)
 {
     if (!parser->command)
-        return take_command(parser, word);
-    if (parser->word_count == parser->command->most)
-        return usage(parser, "too many arguments: %s takes %s", parser->command->name,
-                     parser->command->takes);
-    parser->words[parser->word_count++] = word;
+        return select_command(parser, argument);
+    if (parser->operand_count == parser->command->max_operands)
+        return usage_error(parser, "too many arguments: %s takes %s", parser->command->name,
+                           parser->command->operands_text);
+    parser->operands[parser->operand_count++] = argument;
     return CLI_CONTINUE;
 }
 
-static int has_key_of_run(const struct parser *parser)
+static int expects_child_command(const struct parser *parser)
 {
-    return parser->args->command == COMMAND_RUN && parser->word_count == 1;
+    return parser->args->command == COMMAND_RUN && parser->operand_count == 1;
 }
 
-/* `--` ends the options. For run it stands before the command; before KEY only in "-- KEY -- CMD".
- */
-static int take_rest(struct parser *parser)
-{
-    int rc = CLI_CONTINUE;
-
-    if (parser->args->command == COMMAND_RUN && !has_key_of_run(parser)) {
-        if (parser->at + 1 >= parser->argc || strcmp(parser->argv[parser->at + 1], "--") != 0)
-            return usage(parser, "the KEY is missing: redlock run KEY -- CMD, or, if it begins "
-                                 "with '-', redlock run -- KEY -- CMD");
-        parser->words[parser->word_count++] = parser->argv[parser->at];
-        parser->at += 2;
-    }
-    if (has_key_of_run(parser)) {
-        parser->args->argv = parser->argv + parser->at;
-        parser->at = parser->argc;
-    }
-    while (parser->at < parser->argc && rc == CLI_CONTINUE)
-        rc = take_word(parser, parser->argv[parser->at++]);
-    return rc;
-}
-
-static int take_all(struct parser *parser)
+/* Handle the NULL-terminated arguments that follow the options. */
+static int add_remaining(struct parser *parser, char **rest)
 {
     int rc = CLI_CONTINUE;
 
-    while (parser->at < parser->argc && rc == CLI_CONTINUE) {
-        char *word = parser->argv[parser->at++];
+    if (!parser->command && *rest)
+        rc = select_command(parser, *rest++);
+    if (parser->args->command != COMMAND_RUN) {
+        while (*rest && rc == CLI_CONTINUE)
+            rc = add_operand(parser, *rest++);
+        return rc;
+    }
+    if (!expects_child_command(parser)) {
+        if (!rest[0] || !rest[1] || strcmp(rest[1], "--") != 0)
+            return usage_error(parser,
+                               "the KEY is missing: redlock run KEY -- CMD, or, if it begins "
+                               "with '-', redlock run -- KEY -- CMD");
+        rc = add_operand(parser, rest[0]);
+        rest += 2;
+    }
+    parser->args->argv = rest;
+    return rc;
+}
 
-        if (parser->args->help || parser->args->version)
-            break;
-        if (strcmp(word, "--") == 0)
-            return take_rest(parser);
-        if (strncmp(word, "--", 2) == 0) {
-            rc = take_long(parser, word + 2);
-        } else if (is_option(word)) {
-            rc = take_short(parser, word + 1);
-        } else if (has_key_of_run(parser)) {
-            parser->at--;
-            return take_rest(parser);
-        } else {
-            rc = take_word(parser, word);
-        }
+/* Append the options to the zero-filled tables of getopt_long(). */
+static void build_getopt_tables(char *letters, struct option *long_options)
+{
+    letters += strlen(letters);
+    for (size_t i = 0; i < OPTION_COUNT; i++) {
+        long_options[i].name = options[i].name;
+        long_options[i].has_arg = takes_value(&options[i]) ? required_argument : no_argument;
+        long_options[i].val = FIRST_LONG_OPTION + (int)i;
+        if (options[i].letter)
+            *letters++ = options[i].letter;
+        if (options[i].letter && takes_value(&options[i]))
+            *letters++ = ':';
+    }
+}
+
+static int parse_arguments(struct parser *parser)
+{
+    /* '-' returns operands in order, and ':' turns getopt's own messages off. */
+    char letters[2 * OPTION_COUNT + 3] = "-:";
+    struct option long_options[OPTION_COUNT + 1] = {0};
+    int rc = CLI_CONTINUE;
+
+    build_getopt_tables(letters, long_options);
+    while (rc == CLI_CONTINUE && optind < parser->argc && !parser->args->help &&
+           !parser->args->version) {
+        char **current = parser->argv + optind;
+        int code = getopt_long(parser->argc, parser->argv, letters, long_options, NULL);
+
+        if (code == -1)
+            return add_remaining(parser, parser->argv + optind);
+        if (code == OPERAND && expects_child_command(parser))
+            return add_remaining(parser, current);
+        rc =
+            code == OPERAND ? add_operand(parser, *current) : handle_option(parser, code, *current);
     }
     return rc;
 }
 
-/* ---- what they mean together ---------------------------------------------- */
+/* ---- defaults and validation --------------------------------------------- */
 
 /* Return 10 s, or the configured maximum TTL if that is shorter. */
 static int64_t default_ttl_ms(const struct cli_args *args)
@@ -377,7 +357,7 @@ static void set_defaults(struct cli_args *args)
         args->grace_ms = args->ttl_ms / 5;
 }
 
-/* As the library reckons. */
+/* Return the drift allowance that the library subtracts from a TTL. */
 static int64_t drift_ms(const struct cli_args *args, int64_t ttl_ms)
 {
     return (ttl_ms * args->drift_ppm + 999999) / 1000000 + 2;
@@ -395,29 +375,29 @@ static int check_times(const struct parser *parser)
         return CLI_USAGE;
     }
     if (args->ttl_ms <= drift_ms(args, args->ttl_ms))
-        return usage(
+        return usage_error(
             parser,
             "TTL %s leaves no validity after the drift allowance; raise --ttl, for example to %s",
             duration_text(args->ttl_ms, ttl), duration_argument(default_ttl_ms(args), limit));
     if (args->fence && args->replicas > 0)
-        return usage(parser, "--fence cannot be combined with --replicas, because a promoted "
-                             "replica may lack the latest fencing token; remove one of them");
+        return usage_error(parser, "--fence cannot be combined with --replicas, because a promoted "
+                                   "replica may lack the latest fencing token; remove one of them");
     if (args->grace_ms > args->ttl_ms / 2)
-        return usage(parser, "--grace must be at most half of the TTL, %s",
-                     duration_text(args->ttl_ms / 2, limit));
+        return usage_error(parser, "--grace must be at most half of the TTL, %s",
+                           duration_text(args->ttl_ms / 2, limit));
     if (args->max_hold_ms > 0 && args->max_hold_ms <= args->grace_ms)
-        return usage(parser, "--max-hold must be longer than the grace period, %s",
-                     duration_text(args->grace_ms, limit));
+        return usage_error(parser, "--max-hold must be longer than the grace period, %s",
+                           duration_text(args->grace_ms, limit));
     return CLI_CONTINUE;
 }
 
-/* Renewal begins at a third of the ttl: before that nobody must have given up already. */
+/* Check that the first renewal, at a third of the TTL, comes before the grace period. */
 static int check_grace(const struct parser *parser)
 {
     const struct cli_args *args = parser->args;
     if (args->command == COMMAND_RUN &&
         args->ttl_ms - drift_ms(args, args->ttl_ms) - 1 - args->grace_ms <= args->ttl_ms / 3)
-        return usage(
+        return usage_error(
             parser,
             "the grace period would start before the first renewal; lower --grace, or raise --ttl");
     return CLI_CONTINUE;
@@ -426,49 +406,51 @@ static int check_grace(const struct parser *parser)
 static int check_key(const struct parser *parser, const char *key)
 {
     if (strlen(key) == 0 || strlen(key) > REDLOCK_MAX_KEY_LEN)
-        return usage(parser, "the KEY must have 1 to %d bytes", REDLOCK_MAX_KEY_LEN);
+        return usage_error(parser, "the KEY must have 1 to %d bytes", REDLOCK_MAX_KEY_LEN);
     if (strncmp(key, RESERVED, strlen(RESERVED)) == 0)
-        return usage(parser, "the KEY begins with \"" RESERVED
-                             "\", which is reserved for internal keys; use another key");
+        return usage_error(parser, "the KEY begins with \"" RESERVED
+                                   "\", which is reserved for internal keys; use another key");
     return CLI_CONTINUE;
 }
 
 static int check_init(const struct parser *parser)
 {
     if (parser->args->replace > 0 && parser->args->recover_fencing)
-        return usage(parser, "run --replace and --recover-fencing as separate commands");
-    if (parser->word_count > 0 && parser->args->replace == 0)
-        return usage(parser,
-                     "init accepts a URI only with --replace N; pass the node list with --node");
+        return usage_error(parser, "run --replace and --recover-fencing as separate commands");
+    if (parser->operand_count > 0 && parser->args->replace == 0)
+        return usage_error(
+            parser, "init accepts a URI only with --replace N; pass the node list with --node");
     return CLI_CONTINUE;
 }
 
-static int check(const struct parser *parser)
+static int check_arguments(const struct parser *parser)
 {
     const struct cli_args *args = parser->args;
 
     if (!parser->command)
-        return usage(parser, "the command is missing: run, acquire, extend, release, show, init, "
-                             "or doctor");
+        return usage_error(parser,
+                           "the command is missing: run, acquire, extend, release, show, init, "
+                           "or doctor");
     for (size_t i = 0; i < OPTION_COUNT; i++)
         if ((parser->used & UINT64_C(1) << i) && !(options[i].commands & args->command))
-            return usage(parser, "%s has no option --%s", args->name, options[i].name);
-    if (parser->word_count < parser->command->least)
-        return usage(parser, parser->word_count == 0
-                                 ? "the KEY is missing"
-                                 : "the TOKEN is missing; pass the token that acquire printed");
+            return usage_error(parser, "%s has no option --%s", args->name, options[i].name);
+    if (parser->operand_count < parser->command->min_operands)
+        return usage_error(parser,
+                           parser->operand_count == 0
+                               ? "the KEY is missing"
+                               : "the TOKEN is missing; pass the token that acquire printed");
     if (args->command == COMMAND_INIT)
         return check_init(parser);
     if (args->command == COMMAND_RUN && (!args->argv || !args->argv[0]))
-        return usage(parser, "the command to run is missing: redlock run KEY -- CMD");
-    if (parser->word_count > 0 && check_key(parser, parser->words[0]) != CLI_CONTINUE)
+        return usage_error(parser, "the command to run is missing: redlock run KEY -- CMD");
+    if (parser->operand_count > 0 && check_key(parser, parser->operands[0]) != CLI_CONTINUE)
         return CLI_USAGE;
     return check_times(parser) == CLI_CONTINUE ? check_grace(parser) : CLI_USAGE;
 }
 
 /* ---- nodes and password -------------------------------------------------- */
 
-static int no_nodes(const struct cli_args *args)
+static int report_no_nodes(const struct cli_args *args)
 {
     fprintf(stderr,
             "redlock: no nodes are configured. List all nodes, for example:\n"
@@ -485,19 +467,19 @@ static int collect_nodes(const struct parser *parser)
     char problem[NODES_PROBLEM_LEN];
 
     if (args->nodes_file && args->nodes.count > 0)
-        return usage(parser, "pass --node or --nodes-file, not both");
+        return usage_error(parser, "pass --node or --nodes-file, not both");
     if (args->nodes_file) {
         if (nodes_add_file(&args->nodes, args->nodes_file, problem) != 0)
-            return usage(parser, "--nodes-file: %s", problem);
+            return usage_error(parser, "--nodes-file: %s", problem);
         if (args->nodes.count == 0)
-            return usage(parser, "--nodes-file: %.300s lists no nodes", args->nodes_file);
+            return usage_error(parser, "--nodes-file: %.300s lists no nodes", args->nodes_file);
     } else if (args->nodes.count == 0 && list && nodes_add_list(&args->nodes, list, problem) != 0) {
-        return usage(parser, "REDLOCK_NODES: %s", problem);
+        return usage_error(parser, "REDLOCK_NODES: %s", problem);
     }
     if (args->replicas > 0 && args->nodes.count > 1)
-        return usage(parser, "--replicas requires a single node, but the list has %zu",
-                     args->nodes.count);
-    return args->nodes.count == 0 ? no_nodes(args) : CLI_CONTINUE;
+        return usage_error(parser, "--replicas requires a single node, but the list has %zu",
+                           args->nodes.count);
+    return args->nodes.count == 0 ? report_no_nodes(args) : CLI_CONTINUE;
 }
 
 static int collect_replacement(const struct parser *parser)
@@ -506,16 +488,16 @@ static int collect_replacement(const struct parser *parser)
     char problem[NODES_PROBLEM_LEN];
 
     if (args->replace > (int64_t)args->nodes.count)
-        return usage(parser, "--replace %" PRId64 ": the last node is number %zu", args->replace,
-                     args->nodes.count);
+        return usage_error(parser, "--replace %" PRId64 ": the last node is number %zu",
+                           args->replace, args->nodes.count);
     if (args->replace > 0 && args->nodes.count == 1)
-        return usage(
+        return usage_error(
             parser,
             "--replace cannot replace the only node. Stop the old server, then run 'redlock init "
             "--node NEW --max-ttl OLD_MAX_TTL' on an empty server, without --no-leases-out");
-    if (parser->word_count > 0 &&
-        nodes_add_argument(&args->replacement, parser->words[0], problem) != 0)
-        return usage(parser, "the URI: %s", problem);
+    if (parser->operand_count > 0 &&
+        nodes_add_argument(&args->replacement, parser->operands[0], problem) != 0)
+        return usage_error(parser, "the URI: %s", problem);
     return CLI_CONTINUE;
 }
 
@@ -527,10 +509,10 @@ static int collect_password(const struct parser *parser)
 
     if (args->password_file) {
         if (nodes_read_password(&args->nodes, args->password_file, problem) != 0)
-            return usage(parser, "--password-file: %s", problem);
+            return usage_error(parser, "--password-file: %s", problem);
     } else if (password && *password) {
         if (nodes_set_password(&args->nodes, password, problem) != 0)
-            return usage(parser, "REDLOCK_PASSWORD: %s", problem);
+            return usage_error(parser, "REDLOCK_PASSWORD: %s", problem);
     }
     return CLI_CONTINUE;
 }
@@ -546,17 +528,17 @@ static int collect_max_ttl(const struct parser *parser)
     if (args->has_max_ttl_option || !value || !*value)
         return CLI_CONTINUE;
     if (duration_parse(value, &args->max_ttl_ms, problem) != 0)
-        return usage(parser, "REDLOCK_MAX_TTL: %s", problem);
+        return usage_error(parser, "REDLOCK_MAX_TTL: %s", problem);
     if (args->max_ttl_ms < 1 || args->max_ttl_ms > REDLOCK_MAX_TTL_MS)
-        return usage(parser,
-                     "REDLOCK_MAX_TTL must be between 1ms and %s, or unset for standard mode",
-                     duration_argument(REDLOCK_MAX_TTL_MS, limit));
+        return usage_error(parser,
+                           "REDLOCK_MAX_TTL must be between 1ms and %s, or unset for standard mode",
+                           duration_argument(REDLOCK_MAX_TTL_MS, limit));
     return CLI_CONTINUE;
 }
 
 int args_parse(int argc, char **argv, struct cli_args *args)
 {
-    struct parser parser = {.args = args, .argv = argv, .argc = argc, .at = 1};
+    struct parser parser = {.args = args, .argv = argv, .argc = argc};
     int rc;
 
     *args = (struct cli_args){.ttl_ms = UNSET,
@@ -568,7 +550,7 @@ int args_parse(int argc, char **argv, struct cli_args *args)
                               .busy_status = CLI_BUSY};
     nodes_init(&args->nodes);
     nodes_init(&args->replacement);
-    rc = take_all(&parser);
+    rc = parse_arguments(&parser);
     if (rc != CLI_CONTINUE)
         return rc;
     if (args->version) {
@@ -582,15 +564,15 @@ int args_parse(int argc, char **argv, struct cli_args *args)
     rc = collect_max_ttl(&parser);
     set_defaults(args);
     if (rc == CLI_CONTINUE)
-        rc = check(&parser);
+        rc = check_arguments(&parser);
     if (rc == CLI_CONTINUE)
         rc = collect_nodes(&parser);
     if (rc == CLI_CONTINUE)
         rc = collect_password(&parser);
     if (args->command == COMMAND_INIT)
         return rc == CLI_CONTINUE ? collect_replacement(&parser) : rc;
-    args->key = parser.words[0];
-    args->token = parser.words[1];
+    args->key = parser.operands[0];
+    args->token = parser.operands[1];
     return rc;
 }
 

@@ -1,4 +1,4 @@
-/* The command line, checked. */
+/* The parsed and validated command line. */
 #ifndef CLI_ARGS_H
 #define CLI_ARGS_H
 
@@ -7,7 +7,7 @@
 #include "cli/nodes.h"
 
 enum cli_command {
-    COMMAND_NONE = 0, /* a bit each: options say where they belong */
+    COMMAND_NONE = 0, /* the others are bits, so that an option can list its commands */
     COMMAND_RUN = 1,
     COMMAND_ACQUIRE = 2,
     COMMAND_EXTEND = 4,
@@ -21,15 +21,15 @@ enum cli_command {
 /* Points into argv and the environment; owns only `nodes` and `replacement`. */
 struct cli_args {
     enum cli_command command;
-    const char *name;  /* the command's word */
-    const char *key;   /* NULL: init, doctor, or show of the primaries */
+    const char *name;  /* the command's name */
+    const char *key;   /* NULL if the command has no key */
     const char *token; /* extend, release */
     char **argv;       /* run: the command and its arguments, NULL at the end */
 
     struct nodes nodes;
     struct nodes replacement; /* init --replace N URI: the one URI, or none */
     const char *nodes_file, *password_file, *prefix;
-    const char *ca_file, *cert_file, *key_file, *server_name; /* of TLS */
+    const char *ca_file, *cert_file, *key_file, *server_name; /* TLS */
 
     int64_t ttl_ms, wait_ms, node_timeout_ms, connect_timeout_ms;
     int64_t max_ttl_ms, quorum; /* 0 if not given */
@@ -48,10 +48,8 @@ struct cli_args {
     int64_t json, quiet, verbose, help, version;
 };
 
-/*
- * Reads argv, the environment and the files named there. Returns CLI_CONTINUE with *args filled in,
- * or an exit status: everything is said already. args_clear() in either case.
- */
+/* Parse argv, the environment and the files that they name. Return CLI_CONTINUE, or print a message
+ * and return an exit status. Call args_clear() in both cases. */
 int args_parse(int argc, char **argv, struct cli_args *args);
 void args_clear(struct cli_args *args);
 
