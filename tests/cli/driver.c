@@ -1,8 +1,5 @@
-/*
- * See driver.h. Output is read while it comes, into fixed buffers; a tool that says more than fits
- * fails its test. The end of a tool is seen by waitpid(), not by the end of its output: what it
- * left in the background may hold that open.
- */
+/* Output is read into fixed buffers, and an overflow fails the test. Exit is detected with
+ * waitpid(), because a background process may keep the output open. */
 #include "driver.h"
 
 #include <check.h>
@@ -20,12 +17,12 @@
 #include <time.h>
 #include <unistd.h>
 
-static const char *tool;
+static const char *cli_path;
 
 void driver_use(const char *path)
 {
     unsetenv("REDLOCK_MAX_TTL");
-    tool = path;
+    cli_path = path;
 }
 
 void driver_set_nodes(const char *const *uris, size_t count)
@@ -43,7 +40,7 @@ void driver_set_nodes(const char *const *uris, size_t count)
         setenv("REDLOCK_NODES", list, 1);
 }
 
-void driver_mark(void)
+void driver_init_nodes(void)
 {
     static struct driver driver;
     int status = RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1m");
@@ -104,18 +101,18 @@ void driver_stop_process(pid_t pid)
     WAIT_UNTIL(read_stat(name, &state, &parent) == 0 && state == 'T');
 }
 
-int driver_children_of(pid_t parent, pid_t *children, int room)
+int driver_children_of(pid_t parent, pid_t *children, int capacity)
 {
     DIR *proc = opendir("/proc");
     struct dirent *entry;
     int count = 0;
     char state;
-    long its_parent;
+    long entry_parent;
 
     ck_assert_ptr_nonnull(proc);
-    while (count < room && (entry = readdir(proc)))
+    while (count < capacity && (entry = readdir(proc)))
         if (entry->d_name[0] >= '1' && entry->d_name[0] <= '9' &&
-            read_stat(entry->d_name, &state, &its_parent) == 0 && its_parent == parent)
+            read_stat(entry->d_name, &state, &entry_parent) == 0 && entry_parent == parent)
             children[count++] = (pid_t)strtol(entry->d_name, NULL, 10);
     closedir(proc);
     return count;
@@ -140,13 +137,13 @@ pid_t driver_parent_of(pid_t pid)
 
 /* ---- start ---------------------------------------------------------------- */
 
-static void exec_child(const char *const *words)
+static void exec_child(const char *const *args)
 {
     /* A test started in the background or under nohup inherits ignored signals. */
     for (int number = 1; number < NSIG; number++)
         signal(number, SIG_DFL);
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    execvp(words[0], (char *const *)(uintptr_t)words);
+    execvp(args[0], (char *const *)(uintptr_t)args);
     _exit(127);
 }
 
@@ -161,7 +158,7 @@ static void detach_terminal(void)
     }
 }
 
-static void start_on_pipes(struct driver *driver, const char *const *words)
+static void start_on_pipes(struct driver *driver, const char *const *args)
 {
     int out[2], err[2];
 
@@ -175,7 +172,7 @@ static void start_on_pipes(struct driver *driver, const char *const *words)
         dup2(null, STDIN_FILENO);
         dup2(out[1], STDOUT_FILENO);
         dup2(err[1], STDERR_FILENO);
-        exec_child(words);
+        exec_child(args);
     }
     close(out[1]);
     close(err[1]);
@@ -183,7 +180,7 @@ static void start_on_pipes(struct driver *driver, const char *const *words)
     driver->err.fd = err[0];
 }
 
-static void start_on_terminal(struct driver *driver, const char *const *words)
+static void start_on_terminal(struct driver *driver, const char *const *args)
 {
     int master = posix_openpt(O_RDWR | O_NOCTTY | O_CLOEXEC);
     char name[64];
@@ -200,19 +197,19 @@ static void start_on_terminal(struct driver *driver, const char *const *words)
         ioctl(slave, TIOCSCTTY, 0);
         for (int fd = 0; fd < 3; fd++)
             dup2(slave, fd);
-        exec_child(words);
+        exec_child(args);
     }
     driver->out.fd = master;
     driver->err.fd = -1;
 }
 
-void driver_start_program(struct driver *driver, const char *const *words, int terminal)
+void driver_start_program(struct driver *driver, const char *const *args, int terminal)
 {
     memset(driver, 0, sizeof *driver);
     if (terminal)
-        start_on_terminal(driver, words);
+        start_on_terminal(driver, args);
     else
-        start_on_pipes(driver, words);
+        start_on_pipes(driver, args);
     ck_assert_int_gt(driver->pid, 0);
     if (driver->out.fd >= 0)
         fcntl(driver->out.fd, F_SETFL, O_NONBLOCK);
@@ -220,14 +217,14 @@ void driver_start_program(struct driver *driver, const char *const *words, int t
         fcntl(driver->err.fd, F_SETFL, O_NONBLOCK);
 }
 
-void driver_start(struct driver *driver, const char *const *words)
+void driver_start(struct driver *driver, const char *const *args)
 {
-    const char *all[DRIVER_WORDS_MAX + 1] = {tool};
+    const char *all[DRIVER_MAX_ARGS + 1] = {cli_path};
     size_t count = 1;
 
-    for (; *words; words++) {
-        ck_assert_uint_lt(count, DRIVER_WORDS_MAX);
-        all[count++] = *words;
+    for (; *args; args++) {
+        ck_assert_uint_lt(count, DRIVER_MAX_ARGS);
+        all[count++] = *args;
     }
     driver_start_program(driver, all, 0);
 }
@@ -239,23 +236,23 @@ static void read_text(struct driver_text *text)
     ssize_t n;
 
     while (text->fd >= 0) {
-        ck_assert_msg(text->length < DRIVER_TEXT_LEN - 1, "it says too much");
+        ck_assert_msg(text->length < DRIVER_TEXT_LEN - 1, "the output buffer is full");
         n = read(text->fd, text->bytes + text->length, DRIVER_TEXT_LEN - 1 - text->length);
         if (n < 0 && (errno == EAGAIN || errno == EINTR))
             return;
-        if (n <= 0) { /* EIO: nobody has the terminal any more */
+        if (n <= 0) { /* a closed terminal gives EIO */
             close(text->fd);
             text->fd = -1;
             return;
         }
-        for (ssize_t i = 0; i < n; i++) /* kept a string */
+        for (ssize_t i = 0; i < n; i++) /* keep the buffer a valid string */
             if (text->bytes[text->length + (size_t)i] == '\0')
                 text->bytes[text->length + (size_t)i] = '?';
         text->length += (size_t)n;
     }
 }
 
-static void look(struct driver *driver)
+static void poll_process(struct driver *driver)
 {
     if (!driver->ended)
         driver->ended = waitpid(driver->pid, &driver->status, WNOHANG) == driver->pid;
@@ -263,19 +260,19 @@ static void look(struct driver *driver)
     read_text(&driver->err);
 }
 
-static void look_later(struct driver *driver)
+static void wait_for_output(struct driver *driver)
 {
     struct pollfd fds[2] = {{.fd = driver->out.fd, .events = POLLIN},
                             {.fd = driver->err.fd, .events = POLLIN}};
 
     poll(fds, 2, 5);
-    look(driver);
+    poll_process(driver);
 }
 
-static void give_up(const struct driver *driver, const char *what, const char *text)
+static void fail_test(const struct driver *driver, const char *problem, const char *text)
 {
     kill(driver->pid, SIGKILL);
-    ck_abort_msg("%s%s\nstdout: %.1000s\nstderr: %.2500s", what, text, driver->out.bytes,
+    ck_abort_msg("%s%s\nstdout: %.1000s\nstderr: %.2500s", problem, text, driver->out.bytes,
                  driver->err.bytes);
 }
 
@@ -290,17 +287,18 @@ int driver_count(const char *text, const char *part)
 
 void driver_expect_times(struct driver *driver, const char *text, int times)
 {
-    int64_t end_ns = driver_now_ns() + DRIVER_PATIENCE_MS * INT64_C(1000000);
+    int64_t end_ns = driver_now_ns() + DRIVER_TIMEOUT_MS * INT64_C(1000000);
 
     for (;;) {
         int ended = driver->ended;
 
-        look(driver);
+        poll_process(driver);
         if (driver_count(driver->out.bytes, text) + driver_count(driver->err.bytes, text) >= times)
             return;
         if (ended || driver_now_ns() > end_ns)
-            give_up(driver, ended ? "it ended without: " : "it does not say: ", text);
-        look_later(driver);
+            fail_test(driver,
+                      ended ? "exited without printing: " : "timed out waiting for: ", text);
+        wait_for_output(driver);
     }
 }
 
@@ -309,7 +307,7 @@ void driver_expect(struct driver *driver, const char *text)
     driver_expect_times(driver, text, 1);
 }
 
-void driver_expect_said(const struct driver *driver, const char *text)
+void driver_assert_output(const struct driver *driver, const char *text)
 {
     ck_assert_msg(strstr(driver->out.bytes, text) || strstr(driver->err.bytes, text),
                   "no \"%s\" in:\n%s%s", text, driver->out.bytes, driver->err.bytes);
@@ -317,14 +315,14 @@ void driver_expect_said(const struct driver *driver, const char *text)
 
 int driver_wait(struct driver *driver)
 {
-    int64_t end_ns = driver_now_ns() + DRIVER_PATIENCE_MS * INT64_C(1000000);
+    int64_t end_ns = driver_now_ns() + DRIVER_TIMEOUT_MS * INT64_C(1000000);
 
     while (!driver->ended) {
         if (driver_now_ns() > end_ns)
-            give_up(driver, "it does not end", "");
-        look_later(driver);
+            fail_test(driver, "timed out waiting for the process to exit", "");
+        wait_for_output(driver);
     }
-    look(driver);
+    poll_process(driver);
     if (driver->out.fd >= 0)
         close(driver->out.fd);
     if (driver->err.fd >= 0)
@@ -333,9 +331,9 @@ int driver_wait(struct driver *driver)
     return WIFEXITED(driver->status) ? WEXITSTATUS(driver->status) : -WTERMSIG(driver->status);
 }
 
-int driver_run(struct driver *driver, const char *const *words)
+int driver_run(struct driver *driver, const char *const *args)
 {
-    driver_start(driver, words);
+    driver_start(driver, args);
     return driver_wait(driver);
 }
 
@@ -349,7 +347,7 @@ int64_t driver_last_number(struct driver *driver, const char *name)
     char field[64];
     const char *at = driver->err.bytes, *last = NULL;
 
-    look(driver);
+    poll_process(driver);
     snprintf(field, sizeof field, "\"%s\":", name);
     for (; (at = strstr(at, field)); at++)
         last = at + strlen(field);

@@ -1,8 +1,8 @@
 /*
- * Runs the command line tool and looks at what it says.
+ * Run the CLI and inspect its output.
  *
- * Everything that cannot be done, or takes longer than DRIVER_PATIENCE_MS, fails the running test,
- * so callers check nothing. A tool dies with the test that started it.
+ * Any error, or a wait longer than DRIVER_TIMEOUT_MS, fails the running test. Child processes die
+ * with the test.
  */
 #ifndef DRIVER_H
 #define DRIVER_H
@@ -12,13 +12,13 @@
 #include <sys/types.h>
 
 enum {
-    DRIVER_PATIENCE_MS = 40000,
+    DRIVER_TIMEOUT_MS = 40000,
     DRIVER_TEXT_LEN = 128 * 1024,
-    DRIVER_WORDS_MAX = 32
+    DRIVER_MAX_ARGS = 32
 };
 
 struct driver_text {
-    int fd; /* -1: at its end */
+    int fd; /* -1 after end of file */
     size_t length;
     char bytes[DRIVER_TEXT_LEN];
 };
@@ -31,50 +31,50 @@ struct driver {
     struct driver_text out, err;
 };
 
-/* The tool's path, for all that follows. */
+/* Set the path of the CLI. */
 void driver_use(const char *path);
 
-/* Which primaries it is to use: REDLOCK_NODES; NULL: none. */
+/* Set REDLOCK_NODES, or unset it if `uris` is NULL. */
 void driver_set_nodes(const char *const *uris, size_t count);
 
-/* Marks those primaries, which nobody has a lock on yet, so that they count at once. */
-void driver_mark(void);
+/* Initialize unused nodes for strict mode with a maximum TTL of one minute. */
+void driver_init_nodes(void);
 
-/* Starts "redlock words..."; a word NULL ends them. */
-void driver_start(struct driver *driver, const char *const *words);
+/* Start the CLI with NULL-terminated arguments. */
+void driver_start(struct driver *driver, const char *const *args);
 
-/* Starts any program, words[0]; `terminal`: on a new one, as its session's leader. */
-void driver_start_program(struct driver *driver, const char *const *words, int terminal);
+/* Start any program. With `terminal`, it leads a new session on a pseudo-terminal. */
+void driver_start_program(struct driver *driver, const char *const *args, int terminal);
 
-/* Waits until `text` is in the output, on either stream. */
+/* Wait until `text` appears on either output stream. */
 void driver_expect(struct driver *driver, const char *text);
 
-/* The same, `times` times over. */
+/* Wait until `text` has appeared `times` times. */
 void driver_expect_times(struct driver *driver, const char *text, int times);
 
-/* It has said that, on either stream. */
-void driver_expect_said(const struct driver *driver, const char *text);
+/* Assert that the output read so far contains `text`. */
+void driver_assert_output(const struct driver *driver, const char *text);
 
-/* Waits for the end. Returns the exit status, or minus the signal it died of. */
+/* Wait for the process to exit. Return its status, or the negated signal number. */
 int driver_wait(struct driver *driver);
 
-/* Start and wait. */
-int driver_run(struct driver *driver, const char *const *words);
+/* Start the CLI and return the result of driver_wait(). */
+int driver_run(struct driver *driver, const char *const *args);
 
-#define WORDS(...) ((const char *const[]){__VA_ARGS__, NULL})
-#define START(driver, ...) driver_start(driver, WORDS(__VA_ARGS__))
-#define RUN(driver, ...) driver_run(driver, WORDS(__VA_ARGS__))
+#define ARGS(...) ((const char *const[]){__VA_ARGS__, NULL})
+#define START(driver, ...) driver_start(driver, ARGS(__VA_ARGS__))
+#define RUN(driver, ...) driver_run(driver, ARGS(__VA_ARGS__))
 
-/* A password of primaries that no command may ever say. */
+/* A password that must never be printed. */
 #define DRIVER_PASSWORD "Xyzzy-plugh-42"
 
-/* No part of it is in the output, on either stream. */
+/* Assert that the output contains no part of DRIVER_PASSWORD. */
 void driver_expect_secret_kept(const struct driver *driver);
 
-/* Nor in what ps(1) shows of a process that was given primaries by --node; nor the user's name. */
+/* Assert that ps(1) would show neither the password nor the user of a --node option. */
 void driver_expect_secret_hidden(pid_t pid);
 
-/* Keys pressed on its terminal. */
+/* Send keystrokes to the process's terminal. */
 void driver_type(const struct driver *driver, const char *keys);
 
 /* Read any pending output. Return the number after the last `"name":` on standard error, or -1. */
@@ -85,32 +85,32 @@ int driver_count(const char *text, const char *part);
 /* Waits until the condition is true. */
 #define WAIT_UNTIL(condition)                                                                      \
     do {                                                                                           \
-        int64_t wait_end_ = driver_now_ns() + DRIVER_PATIENCE_MS * INT64_C(1000000);               \
+        int64_t wait_end_ = driver_now_ns() + DRIVER_TIMEOUT_MS * INT64_C(1000000);                \
         while (!(condition)) {                                                                     \
             ck_assert_msg(driver_now_ns() < wait_end_, "never true: %s", #condition);              \
             driver_pause();                                                                        \
         }                                                                                          \
     } while (0)
 
-/* The clock of deadlines. */
+/* Return the time on the clock that lock deadlines use. */
 int64_t driver_now_ns(void);
-void driver_pause(void); /* a millisecond */
+void driver_pause(void); /* sleeps for 1 ms */
 
-/* 1 if the process exists and is no zombie. */
+/* Return 1 if the process exists and is not a zombie. */
 int driver_is_alive(pid_t pid);
 
 /* Send SIGSTOP and wait until the process has stopped. */
 void driver_stop_process(pid_t pid);
 
-/* The only child of a process; 0 if it has none yet. */
+/* Return the first child of a process, or 0 if it has none. */
 pid_t driver_child_of(pid_t parent);
 
-/* Its children, at most `room` of them, zombies too. Returns how many there are. */
-int driver_children_of(pid_t parent, pid_t *children, int room);
+/* Store up to `capacity` children of a process, and return their number. */
+int driver_children_of(pid_t parent, pid_t *children, int capacity);
 
 pid_t driver_parent_of(pid_t pid);
 
-/* A new file with this text. */
+/* Create a temporary file containing `text`, and return `path`. The caller removes it. */
 const char *driver_file(const char *text, char path[64]);
 
 #endif

@@ -1,7 +1,5 @@
-/*
- * What the command line accepts, and what it says about the rest. No primary is needed: where a
- * command line is right, nobody answers on the port given, and that is another exit status.
- */
+/* Argument parsing. No server runs, so valid arguments give "no quorum" instead of a usage
+ * error. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,36 +10,35 @@
 #include "driver.h"
 #include "worker.h"
 
-#define NOBODY "redis://127.0.0.1:1"
+#define DOWN_NODE "redis://127.0.0.1:1"
 #define USAGE 64
 #define NO_QUORUM 69
 
 static struct driver driver;
 
-static void name_nobody(void)
+static void use_down_node(void)
 {
-    static const char *const uris[] = {NOBODY};
+    static const char *const uris[] = {DOWN_NODE};
 
     driver_set_nodes(uris, 1);
 }
 
-/* Runs it; the exit status must be `status`, and standard error must have `text` in it. */
-static void expect(int status, const char *text, const char *const *words)
+/* Run the CLI, and expect `status` and `text` on standard error. */
+static void expect(int status, const char *text, const char *const *args)
 {
-    int got = driver_run(&driver, words);
+    int got = driver_run(&driver, args);
 
     ck_assert_msg(got == status && strstr(driver.err.bytes, text),
-                  "%s %s %s %s: %d instead of %d, or no \"%s\" in:\n%s", words[0] ? words[0] : "",
-                  words[0] && words[1] ? words[1] : "",
-                  words[0] && words[1] && words[2] ? words[2] : "",
-                  words[0] && words[1] && words[2] && words[3] ? words[3] : "", got, status, text,
+                  "%s %s %s %s: %d instead of %d, or no \"%s\" in:\n%s", args[0] ? args[0] : "",
+                  args[0] && args[1] ? args[1] : "", args[0] && args[1] && args[2] ? args[2] : "",
+                  args[0] && args[1] && args[2] && args[3] ? args[3] : "", got, status, text,
                   driver.err.bytes);
 }
 
-/* ---- words ---------------------------------------------------------------- */
+/* ---- syntax -------------------------------------------------------------- */
 
 struct usage_case {
-    const char *words[8];
+    const char *args[8];
     const char *text;
 };
 
@@ -90,74 +87,74 @@ static const struct usage_case usage_cases[] = {
     {{"acquire", "k", "--ttl", "5ms", "--drift-ppm", "500000"}, "raise --ttl, for example to 10s"},
     {{"extend", "k", "not-a-token"}, "token"},
     {{"acquire", "k", "--node", "http://127.0.0.1"}, "node 1"},
-    {{"acquire", "k", "--node", NOBODY, "--node", "nonsense"}, "node 2"},
-    {{"acquire", "k", "--node", NOBODY, "--nodes-file", "x"}, "not both"},
+    {{"acquire", "k", "--node", DOWN_NODE, "--node", "nonsense"}, "node 2"},
+    {{"acquire", "k", "--node", DOWN_NODE, "--nodes-file", "x"}, "not both"},
     {{"acquire", "k", "--nodes-file", "/does/not/exist"}, "No such file"},
     {{"acquire", "k", "--password-file", "/does/not/exist"}, "No such file"},
     {{"acquire", "k", "--nodes-file", "/"}, "/: it is a directory"},
     {{"acquire", "k", "--password-file", "/"}, "/: it is a directory"},
     {{"acquire", "k", "--nodes-file", "/dev/zero"}, "neither a file nor a pipe"},
     {{"acquire", "k", "--quorum", "2"}, "--quorum is 2"},
-    {{"show", "--replicas", "1", "--node", NOBODY, "--node", "redis://h"},
+    {{"show", "--replicas", "1", "--node", DOWN_NODE, "--node", "redis://h"},
      "--replicas requires a single node, but the list has 2"},
 };
 
-START_TEST(test_mistakes_are_named)
+START_TEST(test_errors_name_their_cause)
 {
-    const struct usage_case *one = &usage_cases[_i];
+    const struct usage_case *test_case = &usage_cases[_i];
 
-    name_nobody();
-    expect(USAGE, one->text, one->words);
+    use_down_node();
+    expect(USAGE, test_case->text, test_case->args);
 }
 END_TEST
 
-START_TEST(test_a_prefix_that_is_too_long_is_a_mistake)
+START_TEST(test_long_prefix_is_a_usage_error)
 {
     char prefix[300];
 
     memset(prefix, 'p', sizeof prefix - 1);
     prefix[sizeof prefix - 1] = '\0';
-    name_nobody();
-    expect(USAGE, "--prefix has 299 bytes", WORDS("run", "--prefix", prefix, "k", "--", "true"));
-    expect(USAGE, "--prefix has 299 bytes", WORDS("show", "-q", "--prefix", prefix));
+    use_down_node();
+    expect(USAGE, "--prefix has 299 bytes", ARGS("run", "--prefix", prefix, "k", "--", "true"));
+    expect(USAGE, "--prefix has 299 bytes", ARGS("show", "-q", "--prefix", prefix));
 }
 END_TEST
 
-START_TEST(test_no_primaries_named_gives_the_line_to_type)
+START_TEST(test_missing_node_list_prints_an_example)
 {
     driver_set_nodes(NULL, 0);
-    expect(USAGE, "export REDLOCK_NODES=", WORDS("acquire", "k"));
-    expect(USAGE, "export REDLOCK_NODES=", WORDS("run", "k", "--", "true"));
+    expect(USAGE, "export REDLOCK_NODES=", ARGS("acquire", "k"));
+    expect(USAGE, "export REDLOCK_NODES=", ARGS("run", "k", "--", "true"));
     setenv("REDLOCK_NODES", " , ", 1);
-    expect(USAGE, "export REDLOCK_NODES=", WORDS("show", "k"));
+    expect(USAGE, "export REDLOCK_NODES=", ARGS("show", "k"));
 }
 END_TEST
 
-START_TEST(test_options_stand_before_or_after_the_key)
+START_TEST(test_options_may_precede_or_follow_the_key)
 {
-    name_nobody();
-    expect(NO_QUORUM, "", WORDS("acquire", "--ttl", "1s", "k"));
-    expect(NO_QUORUM, "", WORDS("acquire", "k", "--ttl=1s"));
-    expect(NO_QUORUM, "", WORDS("--ttl", "1s", "acquire", "k"));
-    expect(NO_QUORUM, "", WORDS("acquire", "--", "-k"));
-    expect(NO_QUORUM, "", WORDS("run", "-n", "k", "--ttl", "1s", "--", "sh", "-c", "exit 3"));
-    expect(NO_QUORUM, "", WORDS("run", "k", "-n", "sh", "-c", "exit 3"));
-    expect(NO_QUORUM, "", WORDS("run", "-n", "k", "sh", "--ttl", "nonsense of its own"));
-    expect(NO_QUORUM, "", WORDS("run", "-n", "--", "-k", "--", "true"));
-    expect(NO_QUORUM, "", WORDS("run", "-nE5", "k", "true"));
-    expect(NO_QUORUM, "", WORDS("run", "-w", "0", "-E", "5", "k", "true"));
+    use_down_node();
+    expect(NO_QUORUM, "", ARGS("acquire", "--ttl", "1s", "k"));
+    expect(NO_QUORUM, "", ARGS("acquire", "k", "--ttl=1s"));
+    expect(NO_QUORUM, "", ARGS("--ttl", "1s", "acquire", "k"));
+    expect(NO_QUORUM, "", ARGS("acquire", "--", "-k"));
+    expect(NO_QUORUM, "", ARGS("run", "-n", "k", "--ttl", "1s", "--", "sh", "-c", "exit 3"));
+    expect(NO_QUORUM, "", ARGS("run", "k", "-n", "sh", "-c", "exit 3"));
+    expect(NO_QUORUM, "", ARGS("run", "-n", "k", "sh", "--ttl", "nonsense of its own"));
+    expect(NO_QUORUM, "", ARGS("run", "-n", "--", "-k", "--", "true"));
+    expect(NO_QUORUM, "", ARGS("run", "-nE5", "k", "true"));
+    expect(NO_QUORUM, "", ARGS("run", "-w", "0", "-E", "5", "k", "true"));
 }
 END_TEST
 
-START_TEST(test_quiet_says_nothing)
+START_TEST(test_quiet_prints_only_usage_errors)
 {
-    name_nobody();
+    use_down_node();
     ck_assert_int_eq(RUN(&driver, "acquire", "-q", "k"), NO_QUORUM);
     ck_assert_str_eq(driver.err.bytes, "");
     ck_assert_str_eq(driver.out.bytes, "");
     ck_assert_int_eq(RUN(&driver, "run", "-qn", "k", "--", "true"), NO_QUORUM);
     ck_assert_str_eq(driver.err.bytes, "");
-    expect(USAGE, "the KEY is missing", WORDS("acquire", "-q"));
+    expect(USAGE, "the KEY is missing", ARGS("acquire", "-q"));
 }
 END_TEST
 
@@ -214,21 +211,21 @@ static const struct value_case ttls[] = {
 
 START_TEST(test_durations)
 {
-    const struct value_case *one = &ttls[_i];
+    const struct value_case *test_case = &ttls[_i];
 
-    name_nobody();
-    expect(one->status, one->text, WORDS("acquire", "k", "--ttl", one->value));
+    use_down_node();
+    expect(test_case->status, test_case->text, ARGS("acquire", "k", "--ttl", test_case->value));
 }
 END_TEST
 
 START_TEST(test_waits)
 {
-    name_nobody();
-    expect(NO_QUORUM, "", WORDS("acquire", "k", "--wait", "0"));
-    expect(NO_QUORUM, "", WORDS("acquire", "k", "--wait", "20ms"));
-    expect(USAGE, "write 1ms or 1s", WORDS("acquire", "k", "-w", "1"));
-    expect(USAGE, "or use 'forever'", WORDS("acquire", "k", "--wait", "100000h"));
-    expect(USAGE, "a number and a unit", WORDS("acquire", "k", "--wait", "Forever"));
+    use_down_node();
+    expect(NO_QUORUM, "", ARGS("acquire", "k", "--wait", "0"));
+    expect(NO_QUORUM, "", ARGS("acquire", "k", "--wait", "20ms"));
+    expect(USAGE, "write 1ms or 1s", ARGS("acquire", "k", "-w", "1"));
+    expect(USAGE, "or use 'forever'", ARGS("acquire", "k", "--wait", "100000h"));
+    expect(USAGE, "a number and a unit", ARGS("acquire", "k", "--wait", "Forever"));
 }
 END_TEST
 
@@ -256,38 +253,39 @@ static const struct number_case numbers[] = {
 
 START_TEST(test_numbers)
 {
-    const struct number_case *one = &numbers[_i];
+    const struct number_case *test_case = &numbers[_i];
 
-    name_nobody();
-    expect(one->status, one->status == USAGE ? "whole number" : "",
-           WORDS("acquire", "k", one->option, one->value));
+    use_down_node();
+    expect(test_case->status, test_case->status == USAGE ? "whole number" : "",
+           ARGS("acquire", "k", test_case->option, test_case->value));
 }
 END_TEST
 
-/* ---- primaries from elsewhere ---------------------------------------------- */
+/* ---- node lists ---------------------------------------------------------- */
 
-static void with_file(const char *text, int status, const char *say)
+static void expect_with_file(const char *text, int status, const char *message)
 {
     char path[64];
 
     driver_file(text, path);
-    expect(status, say, WORDS("show", "k", "--nodes-file", path));
+    expect(status, message, ARGS("show", "k", "--nodes-file", path));
     unlink(path);
 }
 
 START_TEST(test_nodes_file)
 {
     driver_set_nodes(NULL, 0);
-    ck_assert_int_eq(setenv("REDLOCK_NODES", "nonsense", 1), 0); /* not looked at */
-    with_file("# three\n\n  " NOBODY "\t\n" NOBODY "1 # the second\r\nredis://127.0.0.1:12",
-              NO_QUORUM, "");
+    ck_assert_int_eq(setenv("REDLOCK_NODES", "nonsense", 1), 0); /* must be ignored */
+    expect_with_file("# three\n\n  " DOWN_NODE "\t\n" DOWN_NODE
+                     "1 # the second\r\nredis://127.0.0.1:12",
+                     NO_QUORUM, "");
     ck_assert_int_eq(driver_count(driver.out.bytes, "127.0.0.1:1"), 3);
-    with_file("# none\n\n", USAGE, "lists no nodes");
-    with_file("", USAGE, "lists no nodes");
-    with_file(NOBODY "\n" NOBODY " " NOBODY "\n", USAGE, "line 2: more than one");
-    with_file("# three\n" NOBODY "\n\nhttp://h\n", USAGE, ", line 4: ");
-    with_file("# three\n" NOBODY "\n\n" NOBODY "\n", 78, ", line 4: ");
-    with_file("\xef\xbb\xbf" NOBODY "\n", NO_QUORUM, "");
+    expect_with_file("# none\n\n", USAGE, "lists no nodes");
+    expect_with_file("", USAGE, "lists no nodes");
+    expect_with_file(DOWN_NODE "\n" DOWN_NODE " " DOWN_NODE "\n", USAGE, "line 2: more than one");
+    expect_with_file("# three\n" DOWN_NODE "\n\nhttp://h\n", USAGE, ", line 4: ");
+    expect_with_file("# three\n" DOWN_NODE "\n\n" DOWN_NODE "\n", 78, ", line 4: ");
+    expect_with_file("\xef\xbb\xbf" DOWN_NODE "\n", NO_QUORUM, "");
 }
 END_TEST
 
@@ -298,11 +296,11 @@ START_TEST(test_nodes_from_a_pipe)
     driver_set_nodes(NULL, 0);
     unlink(driver_file("", path));
     ck_assert_int_eq(mkfifo(path, 0600), 0);
-    expect(USAGE, "lists no nodes", WORDS("show", "k", "--nodes-file", path)); /* no waiting */
+    expect(USAGE, "lists no nodes", ARGS("show", "k", "--nodes-file", path)); /* no waiting */
     unlink(path);
-    snprintf(script, sizeof script, "echo %s | %s show k --nodes-file /dev/stdin", NOBODY,
+    snprintf(script, sizeof script, "echo %s | %s show k --nodes-file /dev/stdin", DOWN_NODE,
              REDLOCK_CLI_PATH);
-    driver_start_program(&driver, WORDS("sh", "-c", script), 0);
+    driver_start_program(&driver, ARGS("sh", "-c", script), 0);
     ck_assert_int_eq(driver_wait(&driver), NO_QUORUM);
 }
 END_TEST
@@ -310,10 +308,10 @@ END_TEST
 START_TEST(test_nodes_from_the_environment)
 {
     driver_set_nodes(NULL, 0);
-    setenv("REDLOCK_NODES", " " NOBODY "1," NOBODY "2 , " NOBODY "3\n", 1);
-    expect(NO_QUORUM, "", WORDS("show", "k"));
+    setenv("REDLOCK_NODES", " " DOWN_NODE "1," DOWN_NODE "2 , " DOWN_NODE "3\n", 1);
+    expect(NO_QUORUM, "", ARGS("show", "k"));
     ck_assert_int_eq(driver_count(driver.out.bytes, "127.0.0.1:1"), 3);
-    expect(NO_QUORUM, "", WORDS("show", "k", "--node", NOBODY)); /* instead */
+    expect(NO_QUORUM, "", ARGS("show", "k", "--node", DOWN_NODE)); /* overrides the variable */
     ck_assert_int_eq(driver_count(driver.out.bytes, "127.0.0.1:1"), 1);
 }
 END_TEST
@@ -321,9 +319,9 @@ END_TEST
 START_TEST(test_separator_in_a_password)
 {
     setenv("REDLOCK_NODES", "redis://user:a,b c@127.0.0.1:1", 1);
-    expect(USAGE, "a comma as %2C and a space as %20", WORDS("show", "k"));
+    expect(USAGE, "a comma as %2C and a space as %20", ARGS("show", "k"));
     setenv("REDLOCK_NODES", "redis://user:a%2Cb%20c@127.0.0.1:1", 1);
-    expect(NO_QUORUM, "", WORDS("show", "k"));
+    expect(NO_QUORUM, "", ARGS("show", "k"));
 }
 END_TEST
 
@@ -332,33 +330,33 @@ START_TEST(test_long_password)
     char text[8192];
 
     snprintf(text, sizeof text, "redis://:%08000d@127.0.0.1:1", 0);
-    expect(NO_QUORUM, "", WORDS("show", "k", "--node", text));
+    expect(NO_QUORUM, "", ARGS("show", "k", "--node", text));
     setenv("REDLOCK_PASSWORD", text, 1);
-    expect(NO_QUORUM, "", WORDS("show", "k", "--node", NOBODY));
+    expect(NO_QUORUM, "", ARGS("show", "k", "--node", DOWN_NODE));
 }
 END_TEST
 
 START_TEST(test_password_without_a_colon)
 {
-    expect(USAGE, "or :password@host", WORDS("show", "k", "--node", "redis://pw@127.0.0.1:1"));
-    expect(NO_QUORUM, "", WORDS("show", "k", "--node", "redis://:pw@127.0.0.1:1"));
+    expect(USAGE, "or :password@host", ARGS("show", "k", "--node", "redis://pw@127.0.0.1:1"));
+    expect(NO_QUORUM, "", ARGS("show", "k", "--node", "redis://:pw@127.0.0.1:1"));
 }
 END_TEST
 
-START_TEST(test_one_primary_twice_is_misconfigured)
+START_TEST(test_duplicate_uri_is_misconfigured)
 {
-    expect(78, "twice", WORDS("show", "k", "--node", NOBODY, "--node", NOBODY));
+    expect(78, "twice", ARGS("show", "k", "--node", DOWN_NODE, "--node", DOWN_NODE));
 }
 END_TEST
 
-START_TEST(test_more_primaries_than_allowed)
+START_TEST(test_more_nodes_than_allowed)
 {
     char text[4096] = "";
     size_t used = 0;
 
     for (int i = 1; i <= 32; i++)
         used += (size_t)snprintf(text + used, sizeof text - used, "redis://127.0.0.1:%d\n", i);
-    with_file(text, USAGE, "more than 31");
+    expect_with_file(text, USAGE, "more than 31");
 }
 END_TEST
 
@@ -393,11 +391,11 @@ START_TEST(test_version)
 }
 END_TEST
 
-START_TEST(test_help_of_run_belongs_to_the_command_after_it)
+START_TEST(test_options_of_the_child_command_are_not_parsed)
 {
-    name_nobody();
-    expect(NO_QUORUM, "", WORDS("run", "-n", "k", "ls", "--help"));
-    expect(NO_QUORUM, "", WORDS("run", "-n", "k", "--", "--help"));
+    use_down_node();
+    expect(NO_QUORUM, "", ARGS("run", "-n", "k", "ls", "--help"));
+    expect(NO_QUORUM, "", ARGS("run", "-n", "k", "--", "--help"));
 }
 END_TEST
 
@@ -406,19 +404,19 @@ END_TEST
 static Suite *args_suite(void)
 {
     Suite *suite = suite_create("cli arguments");
-    TCase *words = tcase_create("words");
+    TCase *syntax = tcase_create("syntax");
     TCase *values = tcase_create("values");
 
-    tcase_set_timeout(words, 60);
-    tcase_add_loop_test(words, test_mistakes_are_named, 0, COUNT(usage_cases));
-    tcase_add_test(words, test_a_prefix_that_is_too_long_is_a_mistake);
-    tcase_add_test(words, test_no_primaries_named_gives_the_line_to_type);
-    tcase_add_test(words, test_options_stand_before_or_after_the_key);
-    tcase_add_test(words, test_quiet_says_nothing);
-    tcase_add_test(words, test_help_of_every_command);
-    tcase_add_test(words, test_version);
-    tcase_add_test(words, test_help_of_run_belongs_to_the_command_after_it);
-    suite_add_tcase(suite, words);
+    tcase_set_timeout(syntax, 60);
+    tcase_add_loop_test(syntax, test_errors_name_their_cause, 0, COUNT(usage_cases));
+    tcase_add_test(syntax, test_long_prefix_is_a_usage_error);
+    tcase_add_test(syntax, test_missing_node_list_prints_an_example);
+    tcase_add_test(syntax, test_options_may_precede_or_follow_the_key);
+    tcase_add_test(syntax, test_quiet_prints_only_usage_errors);
+    tcase_add_test(syntax, test_help_of_every_command);
+    tcase_add_test(syntax, test_version);
+    tcase_add_test(syntax, test_options_of_the_child_command_are_not_parsed);
+    suite_add_tcase(suite, syntax);
     tcase_set_timeout(values, 60);
     tcase_add_loop_test(values, test_durations, 0, COUNT(ttls));
     tcase_add_test(values, test_waits);
@@ -429,8 +427,8 @@ static Suite *args_suite(void)
     tcase_add_test(values, test_separator_in_a_password);
     tcase_add_test(values, test_long_password);
     tcase_add_test(values, test_password_without_a_colon);
-    tcase_add_test(values, test_one_primary_twice_is_misconfigured);
-    tcase_add_test(values, test_more_primaries_than_allowed);
+    tcase_add_test(values, test_duplicate_uri_is_misconfigured);
+    tcase_add_test(values, test_more_nodes_than_allowed);
     suite_add_tcase(suite, values);
     return suite;
 }

@@ -1,4 +1,4 @@
-/* acquire, extend, release and show with real primaries, all of which count. */
+/* The acquire, extend, release and show commands on healthy nodes. */
 #include <check.h>
 #include <signal.h>
 #include <stdio.h>
@@ -30,7 +30,7 @@ static void tear_down(void)
     servers_stop();
 }
 
-/* On how many primaries the key is: acquire is done when a majority has it. */
+/* Return the number of nodes that have the key. */
 static int count_keys(const char *key)
 {
     int count = 0;
@@ -40,7 +40,7 @@ static int count_keys(const char *key)
     return count;
 }
 
-/* What acquire or extend printed: one line. */
+/* Copy the token that acquire or extend printed. */
 static const char *take_token(char token[128])
 {
     ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 1);
@@ -82,23 +82,23 @@ START_TEST(test_token_of_acquire_extends_and_releases)
 }
 END_TEST
 
-START_TEST(test_token_of_a_lost_lock_touches_nobody_else)
+START_TEST(test_stale_token_leaves_the_new_owner_alone)
 {
     char token[128];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
     take_token(token);
     for (int i = 0; i < N; i++)
-        servers_command(i, "SET", "k", "somebody else", NULL);
+        servers_command(i, "SET", "k", "another owner", NULL);
     ck_assert_int_eq(RUN(&driver, "extend", "k", token), 73);
     ck_assert_str_eq(driver.out.bytes, "");
     ck_assert_int_eq(RUN(&driver, "release", "k", token), 73);
     for (int i = 0; i < N; i++)
-        ck_assert_str_eq(servers_command(i, "GET", "k", NULL), "somebody else");
+        ck_assert_str_eq(servers_command(i, "GET", "k", NULL), "another owner");
 }
 END_TEST
 
-START_TEST(test_token_of_other_primaries_is_misconfigured)
+START_TEST(test_token_of_other_nodes_is_misconfigured)
 {
     char token[128];
 
@@ -127,15 +127,15 @@ START_TEST(test_extend_without_a_quorum_leaves_the_keys)
 }
 END_TEST
 
-/* Full, or closed, whatever else is: no file of ours is to take its place. */
-START_TEST(test_a_lock_nobody_gets_the_token_of_is_released)
+/* A descriptor that the CLI opens must not take the place of a closed standard output. */
+START_TEST(test_lock_is_released_if_the_token_cannot_be_printed)
 {
     static const char *const closed[] = {">/dev/full", ">&-", "0<&- 1>&-", "0<&- 1>&- 2>&-"};
     char script[1024];
 
     for (size_t i = 0; i < sizeof closed / sizeof closed[0]; i++) {
         snprintf(script, sizeof script, "%s acquire k %s", REDLOCK_CLI_PATH, closed[i]);
-        driver_start_program(&driver, WORDS("sh", "-c", script), 0);
+        driver_start_program(&driver, ARGS("sh", "-c", script), 0);
         ck_assert_int_eq(driver_wait(&driver), 70);
         ck_assert_int_eq(RUN(&driver, "show", "k"), 1);
     }
@@ -145,7 +145,7 @@ END_TEST
 static const char *const printing[] = {"show k",    "show --json k", "--help",
                                        "--version", "acquire k",     "acquire --json k"};
 
-START_TEST(test_output_that_cannot_be_written_is_said)
+START_TEST(test_write_error_is_reported)
 {
     char script[1024];
 
@@ -154,7 +154,7 @@ START_TEST(test_output_that_cannot_be_written_is_said)
         for (int i = 0; i < N; i++)
             servers_command(i, "DEL", "k", NULL);
     snprintf(script, sizeof script, "%s %s >/dev/full", REDLOCK_CLI_PATH, printing[_i]);
-    driver_start_program(&driver, WORDS("sh", "-c", script), 0);
+    driver_start_program(&driver, ARGS("sh", "-c", script), 0);
     ck_assert_int_eq(driver_wait(&driver), 70);
     ck_assert_ptr_nonnull(
         strstr(driver.err.bytes, "cannot write to standard output: No space left on device"));
@@ -162,12 +162,12 @@ START_TEST(test_output_that_cannot_be_written_is_said)
 }
 END_TEST
 
-/* The members of a token are those that hold the lock, not those that were quickest. */
-START_TEST(test_token_counts_every_primary_that_has_the_key)
+/* The token includes the nodes that replied after the quorum. */
+START_TEST(test_token_includes_every_granting_node)
 {
     char token[128];
 
-    virtual_time_acquire(&driver, WORDS("acquire", "--ttl", VIRTUAL_TTL, "k"), N);
+    virtual_time_acquire(&driver, ARGS("acquire", "--ttl", VIRTUAL_TTL, "k"), N);
     ck_assert_int_eq(driver_wait(&driver), 0);
     take_token(token);
     ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "20s", "k", token), 0);
@@ -182,7 +182,7 @@ START_TEST(test_extend_with_any_two_of_five_killed)
 {
     char token[128];
 
-    virtual_time_acquire(&driver, WORDS("acquire", "--ttl", VIRTUAL_TTL, "k"), N);
+    virtual_time_acquire(&driver, ARGS("acquire", "--ttl", VIRTUAL_TTL, "k"), N);
     ck_assert_int_eq(driver_wait(&driver), 0);
     take_token(token);
     servers_kill(_i);
@@ -251,7 +251,7 @@ START_TEST(test_three_of_five_killed_is_69_and_lists_each)
 }
 END_TEST
 
-START_TEST(test_run_that_waits_through_an_outage_says_so)
+START_TEST(test_waiting_run_reports_an_outage)
 {
     for (int i = 0; i < N; i++) /* standard mode, so that a restarted node votes at once */
         (void)servers_command(i, "FLUSHALL", NULL);
@@ -264,8 +264,8 @@ START_TEST(test_run_that_waits_through_an_outage_says_so)
 }
 END_TEST
 
-/* It answers, but not to SET: only a look at the attempts themselves tells why. */
-START_TEST(test_a_wait_that_cannot_succeed_says_what_the_primaries_say)
+/* The nodes allow reads, so only the acquire attempts reveal the cause. */
+START_TEST(test_waiting_run_reports_node_errors)
 {
     for (int i = 0; i < 3; i++)
         servers_command(i, "ACL", "SETUSER", "default", "-set", NULL);
@@ -278,7 +278,7 @@ START_TEST(test_a_wait_that_cannot_succeed_says_what_the_primaries_say)
 }
 END_TEST
 
-START_TEST(test_json_of_a_wait_that_cannot_succeed_has_the_reasons)
+START_TEST(test_waiting_event_includes_node_errors)
 {
     for (int i = 0; i < 3; i++)
         servers_command(i, "ACL", "SETUSER", "default", "-set", NULL);
@@ -292,21 +292,21 @@ END_TEST
 
 START_TEST(test_waiting_for_an_outer_run_is_refused)
 {
-    const char *tool = REDLOCK_CLI_PATH;
+    const char *cli_path = REDLOCK_CLI_PATH;
 
-    ck_assert_int_eq(RUN(&driver, "run", "k", "--", tool, "run", "k", "--", "true"), 75);
+    ck_assert_int_eq(RUN(&driver, "run", "k", "--", cli_path, "run", "k", "--", "true"), 75);
     ck_assert_ptr_nonnull(strstr(driver.err.bytes, "an outer 'redlock run' already holds 'k'"));
     ck_assert_int_eq(driver_count(driver.err.bytes, "\n"), 1);
-    ck_assert_int_eq(RUN(&driver, "run", "k", "--", tool, "acquire", "-w", "forever", "k"), 75);
-    ck_assert_int_eq(RUN(&driver, "run", "k", "--", tool, "run", "-n", "k", "--", "true"), 75);
+    ck_assert_int_eq(RUN(&driver, "run", "k", "--", cli_path, "acquire", "-w", "forever", "k"), 75);
+    ck_assert_int_eq(RUN(&driver, "run", "k", "--", cli_path, "run", "-n", "k", "--", "true"), 75);
     ck_assert_ptr_nonnull(strstr(driver.err.bytes, "held by another client"));
-    ck_assert_int_eq(RUN(&driver, "run", "k", "--", tool, "run", "k2", "--", tool, "run", "k3",
-                         "--", tool, "run", "k", "--", "true"),
+    ck_assert_int_eq(RUN(&driver, "run", "k", "--", cli_path, "run", "k2", "--", cli_path, "run",
+                         "k3", "--", cli_path, "run", "k", "--", "true"),
                      75);
     ck_assert_ptr_nonnull(strstr(driver.err.bytes, "an outer 'redlock run' already holds 'k'"));
-    /* another lock of the same name, and an environment that has outlived its run */
+    /* Neither a different prefix nor a stale environment is a deadlock. */
     ck_assert_int_eq(
-        RUN(&driver, "run", "k", "--", tool, "run", "--prefix", "p", "k", "--", "true"), 0);
+        RUN(&driver, "run", "k", "--", cli_path, "run", "--prefix", "p", "k", "--", "true"), 0);
     setenv("REDLOCK_KEY", "k", 1);
     setenv("REDLOCK_TOKEN", "0123456789abcdef:7-01234567", 1);
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", "sh", "-c", "exit 4"), 4);
@@ -317,7 +317,7 @@ END_TEST
 
 /* ---- show and JSON -------------------------------------------------------------- */
 
-START_TEST(test_show_tells_holder_and_time)
+START_TEST(test_show_prints_holder_and_time)
 {
     char token[128];
 
@@ -331,7 +331,7 @@ START_TEST(test_show_tells_holder_and_time)
     for (int i = 0; i < N; i++)
         expect_out(servers_address(i));
     *strchr(token, ':') = '\0';
-    ck_assert_ptr_null(strstr(driver.out.bytes, token)); /* only its beginning */
+    ck_assert_ptr_null(strstr(driver.out.bytes, token)); /* the value is abbreviated */
     ck_assert_int_eq(RUN(&driver, "show", "-q", "k"), 0);
     ck_assert_str_eq(driver.out.bytes, "");
     ck_assert_int_eq(RUN(&driver, "show", "--json", "k"), 0);
@@ -391,7 +391,7 @@ START_TEST(test_keys_of_any_bytes)
         ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 1);
         ck_assert_int_ge(count_keys(keys[i].key), 3);
         ck_assert_int_eq(RUN(&driver, "show", keys[i].key), 0);
-        for (size_t j = 0; j < driver.out.length; j++) { /* nothing a terminal would obey */
+        for (size_t j = 0; j < driver.out.length; j++) { /* no control characters */
             unsigned char c = (unsigned char)driver.out.bytes[j];
 
             ck_assert_int_eq(c == '\n' || (c >= 0x20 && c != 0x7f), 1);
@@ -411,9 +411,9 @@ START_TEST(test_key_with_other_data_is_not_a_conflict)
             servers_command(i, "SET", "k", "value", NULL);
     }
     ck_assert_int_eq(RUN(&driver, "run", "-n", "-E", "0", "k", "--", "true"), 78);
-    driver_expect_said(&driver, causes[_i]);
+    driver_assert_output(&driver, causes[_i]);
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 78);
-    driver_expect_said(&driver, causes[_i]);
+    driver_assert_output(&driver, causes[_i]);
 
     /* Follow the remedy. The keys that remain on a minority are harmless. */
     servers_command(0, "DEL", "k", NULL);
@@ -428,24 +428,24 @@ START_TEST(test_run_stops_waiting_for_a_key_that_never_expires)
     for (int i = 0; i < N; i++)
         servers_command(i, "SET", "k", "value", NULL);
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", "true"), 78);
-    driver_expect_said(&driver, "no TTL");
+    driver_assert_output(&driver, "no TTL");
 }
 END_TEST
 
 static Suite *commands_suite(void)
 {
     Suite *suite = suite_create("cli commands");
-    TCase *five = tcase_create("five primaries");
+    TCase *five = tcase_create("five nodes");
 
     tcase_add_checked_fixture(five, set_up, tear_down);
     tcase_set_timeout(five, 60);
     tcase_add_test(five, test_token_of_acquire_extends_and_releases);
-    tcase_add_test(five, test_token_of_a_lost_lock_touches_nobody_else);
-    tcase_add_test(five, test_token_of_other_primaries_is_misconfigured);
+    tcase_add_test(five, test_stale_token_leaves_the_new_owner_alone);
+    tcase_add_test(five, test_token_of_other_nodes_is_misconfigured);
     tcase_add_test(five, test_extend_without_a_quorum_leaves_the_keys);
-    tcase_add_test(five, test_a_lock_nobody_gets_the_token_of_is_released);
-    tcase_add_loop_test(five, test_output_that_cannot_be_written_is_said, 0, 6);
-    tcase_add_test(five, test_token_counts_every_primary_that_has_the_key);
+    tcase_add_test(five, test_lock_is_released_if_the_token_cannot_be_printed);
+    tcase_add_loop_test(five, test_write_error_is_reported, 0, 6);
+    tcase_add_test(five, test_token_includes_every_granting_node);
     tcase_add_loop_test(five, test_extend_with_any_two_of_five_killed, 0, N);
     tcase_add_test(five, test_signal_ends_a_waiting_acquire);
     tcase_add_loop_test(five, test_key_with_other_data_is_not_a_conflict, 0, 2);
@@ -453,11 +453,11 @@ static Suite *commands_suite(void)
     tcase_add_test(five, test_prefix_is_part_of_the_key);
     tcase_add_test(five, test_two_of_five_killed_works);
     tcase_add_test(five, test_three_of_five_killed_is_69_and_lists_each);
-    tcase_add_test(five, test_run_that_waits_through_an_outage_says_so);
-    tcase_add_test(five, test_a_wait_that_cannot_succeed_says_what_the_primaries_say);
-    tcase_add_test(five, test_json_of_a_wait_that_cannot_succeed_has_the_reasons);
+    tcase_add_test(five, test_waiting_run_reports_an_outage);
+    tcase_add_test(five, test_waiting_run_reports_node_errors);
+    tcase_add_test(five, test_waiting_event_includes_node_errors);
     tcase_add_test(five, test_waiting_for_an_outer_run_is_refused);
-    tcase_add_test(five, test_show_tells_holder_and_time);
+    tcase_add_test(five, test_show_prints_holder_and_time);
     tcase_add_test(five, test_json_is_one_line_with_the_documented_fields);
     tcase_add_test(five, test_keys_of_any_bytes);
     suite_add_tcase(suite, five);

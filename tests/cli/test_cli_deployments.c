@@ -61,16 +61,16 @@ static const char *port_text(int i)
     return strchr(servers_address(i), ':') + 1;
 }
 
-static bool succeeds(const char *const *words)
+static bool succeeds(const char *const *args)
 {
-    driver_start_program(&driver, words, 0);
+    driver_start_program(&driver, args, 0);
     return driver_wait(&driver) == 0;
 }
 
 #define REQUIRE_PROGRAM(name)                                                                      \
     do {                                                                                           \
         REQUIRE_TIER(TEST_TIER_CI);                                                                \
-        if (!succeeds(WORDS("sh", "-c", "command -v " name)))                                      \
+        if (!succeeds(ARGS("sh", "-c", "command -v " name)))                                       \
             SKIP(name " is not installed; run tools/scripts/install-deps.sh --for ci");            \
     } while (0)
 
@@ -97,17 +97,17 @@ static void use_node(int i, const char *suffix)
     char uri[128];
 
     (void)snprintf(uri, sizeof uri, "%s%s", servers_uri(i), suffix);
-    driver_set_nodes(WORDS(uri), 1);
+    driver_set_nodes(ARGS(uri), 1);
 }
 
-static void start_service(const char *const *words)
+static void start_service(const char *const *args)
 {
-    driver_start_program(&service, words, 0);
-    WAIT_UNTIL(succeeds(WORDS("redis-cli", "-p", port_text(SERVICE), "PING")));
+    driver_start_program(&service, args, 0);
+    WAIT_UNTIL(succeeds(ARGS("redis-cli", "-p", port_text(SERVICE), "PING")));
     use_node(SERVICE, "");
 }
 
-static void expect_not_said(const char *text)
+static void expect_no_output(const char *text)
 {
     ck_assert_msg(!strstr(driver.out.bytes, text) && !strstr(driver.err.bytes, text),
                   "%.900s%.900s", driver.out.bytes, driver.err.bytes);
@@ -123,8 +123,8 @@ static void start_twemproxy(void)
                  "  servers:\n"
                  "    - %s:1\n",
                  servers_address(SERVICE), servers_address(PRIMARY));
-    start_service(WORDS("nutcracker", "-o", "/dev/stderr", "-c", config_path, "-a", "127.0.0.1",
-                        "-s", port_text(SERVICE_EXTRA)));
+    start_service(ARGS("nutcracker", "-o", "/dev/stderr", "-c", config_path, "-a", "127.0.0.1",
+                       "-s", port_text(SERVICE_EXTRA)));
 }
 
 START_TEST(test_twemproxy_error_names_the_option)
@@ -132,15 +132,15 @@ START_TEST(test_twemproxy_error_names_the_option)
     REQUIRE_PROGRAM("nutcracker");
     start_twemproxy();
     EXPECT_EXIT(NO_QUORUM, "run", "-n", "k", "--", "true");
-    driver_expect_said(&driver, "append ?proxy=1");
-    expect_not_said("TLS");
+    driver_assert_output(&driver, "append ?proxy=1");
+    expect_no_output("TLS");
 
     use_node(SERVICE, "/1?proxy=1");
     EXPECT_EXIT(USAGE, "run", "-n", "k", "--", "true");
-    driver_expect_said(&driver, "remove the database");
+    driver_assert_output(&driver, "remove the database");
     use_node(SERVICE, "?proxy=1");
     EXPECT_EXIT(USAGE, "run", "-n", "--replicas", "1", "k", "--", "true");
-    driver_expect_said(&driver, "remove the replicas option");
+    driver_assert_output(&driver, "remove the replicas option");
     EXPECT_EXIT(0, "run", "-n", "k", "--", "true");
 }
 END_TEST
@@ -172,7 +172,7 @@ START_TEST(test_twemproxy_supports_every_lock_operation)
     ck_assert_int_eq(servers_with_key("k"), 0);
 
     /* twemproxy logs every command that it rejects. This one must be the first. */
-    ck_assert(!succeeds(WORDS("redis-cli", "-p", port_text(SERVICE), "DBSIZE")));
+    ck_assert(!succeeds(ARGS("redis-cli", "-p", port_text(SERVICE), "DBSIZE")));
     driver_expect(&service, "unsupported command 'DBSIZE'");
     ck_assert_msg(driver_count(service.err.bytes, "unsupported command") == 1, "%.2000s",
                   service.err.bytes);
@@ -197,7 +197,7 @@ static void start_haproxy(void)
                  "  server primary %s check inter 100ms\n"
                  "  server standby %s backup\n",
                  servers_address(SERVICE), servers_address(PRIMARY), servers_address(STANDBY));
-    start_service(WORDS("haproxy", "-db", "-f", config_path));
+    start_service(ARGS("haproxy", "-db", "-f", config_path));
 }
 
 /* HAProxy keeps established connections on the demoted server. */
@@ -221,7 +221,7 @@ START_TEST(test_haproxy_without_servers_is_not_blamed_on_tls)
     servers_kill(PRIMARY);
     servers_kill(STANDBY);
     EXPECT_EXIT(NO_QUORUM, "run", "-n", "k", "--", "true");
-    expect_not_said("TLS");
+    expect_no_output("TLS");
 }
 END_TEST
 
@@ -231,14 +231,14 @@ END_TEST
 static void expect_unsupported(const char *product)
 {
     EXPECT_EXIT(MISCONFIGURED, "run", "-n", "k", "--", "true");
-    driver_expect_said(&driver, product);
-    expect_not_said("grant +");
+    driver_assert_output(&driver, product);
+    expect_no_output("grant +");
     EXPECT_EXIT(MISCONFIGURED, "acquire", "--wait", "10m", "k");
     EXPECT_EXIT(MISCONFIGURED, "init", "--max-ttl", "1m");
-    driver_expect_said(&driver, product);
+    driver_assert_output(&driver, product);
     ck_assert_int_ne(RUN(&driver, "doctor", "--sample", "1ms"), 0);
-    driver_expect_said(&driver, product);
-    expect_not_said("grant +");
+    driver_assert_output(&driver, product);
+    expect_no_output("grant +");
 
     use_node(PRIMARY, "");
     EXPECT_EXIT(0, "run", "-n", "k", "--", "true");
@@ -250,7 +250,7 @@ START_TEST(test_sentinel_is_named)
                  "port %s\n"
                  "sentinel monitor locks 127.0.0.1 %s 1\n",
                  port_text(SERVICE), port_text(PRIMARY));
-    start_service(WORDS("redis-server", config_path, "--sentinel"));
+    start_service(ARGS("redis-server", config_path, "--sentinel"));
     expect_unsupported("Redis Sentinel");
     use_node(SERVICE, "/1");
     expect_unsupported("Redis Sentinel");
@@ -267,7 +267,7 @@ START_TEST(test_cluster_is_named)
                  "cluster-port %s\n"
                  "cluster-config-file %s\n",
                  port_text(SERVICE), port_text(SERVICE_EXTRA), driver_file("", state_path));
-    start_service(WORDS("redis-server", config_path));
+    start_service(ARGS("redis-server", config_path));
     expect_unsupported("Redis Cluster");
     use_node(SERVICE, "/1");
     expect_unsupported("Redis Cluster");
@@ -285,7 +285,7 @@ START_TEST(test_refused_select_does_not_fall_back_to_database_zero)
     (void)servers_command(PRIMARY, "ACL", "SETUSER", "default", "-select", NULL);
     use_node(PRIMARY, "/1");
     ck_assert_int_ne(RUN(&driver, "acquire", "-n", "k"), 0);
-    driver_expect_said(&driver, "'select' command");
+    driver_assert_output(&driver, "'select' command");
     ck_assert_int_eq(servers_with_key("k"), 0);
 }
 END_TEST
@@ -298,14 +298,14 @@ START_TEST(test_disabled_eval_is_not_blamed_on_permissions)
                  "port %s\n"
                  "rename-command EVAL \"\"\n",
                  port_text(SERVICE));
-    start_service(WORDS("redis-server", config_path));
+    start_service(ARGS("redis-server", config_path));
     ck_assert_int_ne(RUN(&driver, "doctor", "--sample", "1ms"), 0);
-    driver_expect_said(&driver, "ERR unknown command");
-    driver_expect_said(&driver, "; enable EVAL");
-    expect_not_said("grant +");
+    driver_assert_output(&driver, "ERR unknown command");
+    driver_assert_output(&driver, "; enable EVAL");
+    expect_no_output("grant +");
     use_node(PRIMARY, "");
     (void)RUN(&driver, "doctor", "--sample", "1ms");
-    expect_not_said("EVAL");
+    expect_no_output("EVAL");
 }
 END_TEST
 

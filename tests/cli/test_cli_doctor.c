@@ -1,7 +1,4 @@
-/*
- * doctor on real servers: nothing where all is well, and for each thing that is wrong its finding,
- * with what to do.
- */
+/* The findings of `redlock doctor` on healthy and faulty servers. */
 #include <check.h>
 #include <signal.h>
 #include <stdio.h>
@@ -14,7 +11,7 @@
 
 enum {
     N = 5,
-    SICK = 2 /* the primary that something is done to */
+    FAULTY = 2 /* the node that receives the fault */
 };
 
 static struct driver driver;
@@ -24,10 +21,10 @@ static void set_up(void)
     servers_start_durable(N);
     setenv("REDLOCK_MAX_TTL", "1m", 1);
     driver_set_nodes(servers_uris(), N);
-    driver_mark();
+    driver_init_nodes();
 }
 
-static void set_up_unmarked(void)
+static void set_up_uninitialized(void)
 {
     servers_start(N);
     driver_set_nodes(servers_uris(), N);
@@ -37,7 +34,7 @@ static void set_up_clocks(void)
 {
     servers_start_with_clocks(N);
     driver_set_nodes(servers_uris(), N);
-    driver_mark();
+    driver_init_nodes();
 }
 
 static void tear_down(void)
@@ -45,22 +42,22 @@ static void tear_down(void)
     servers_stop();
 }
 
-/* In the object: that finding, of that primary. */
-static void expect_finding(const char *level, const char *what, int i)
+/* Expect the JSON output to contain a finding about node i. */
+static void expect_finding(const char *level, const char *id, int i)
 {
     char text[160];
 
-    snprintf(text, sizeof text, "{\"level\":\"%s\",\"id\":\"%s\",\"address\":\"%s\"", level, what,
+    snprintf(text, sizeof text, "{\"level\":\"%s\",\"id\":\"%s\",\"address\":\"%s\"", level, id,
              servers_address(i));
-    driver_expect_said(&driver, text);
+    driver_assert_output(&driver, text);
 }
 
-static void expect_of_all(const char *level, const char *what)
+static void expect_global_finding(const char *level, const char *id)
 {
     char text[160];
 
-    snprintf(text, sizeof text, "{\"level\":\"%s\",\"id\":\"%s\",\"text\"", level, what);
-    driver_expect_said(&driver, text);
+    snprintf(text, sizeof text, "{\"level\":\"%s\",\"id\":\"%s\",\"text\"", level, id);
+    driver_assert_output(&driver, text);
 }
 
 static int count_errors(void)
@@ -68,27 +65,27 @@ static int count_errors(void)
     return driver_count(driver.out.bytes, "{\"level\":\"error\"");
 }
 
-static void change_rights(int i, const char *rule)
+static void change_acl(int i, const char *rule)
 {
     ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "default", rule, NULL), "OK");
 }
 
-/* ---- nothing wrong ---------------------------------------------------------------- */
+/* ---- healthy nodes ------------------------------------------------------- */
 
-START_TEST(test_nothing_is_wrong_and_nothing_is_left)
+START_TEST(test_healthy_nodes_have_no_errors_or_leftover_keys)
 {
     ck_assert_int_eq(RUN(&driver, "doctor"), 0);
-    driver_expect_said(&driver, "5 of 5 nodes can vote, quorum is 3");
+    driver_assert_output(&driver, "5 of 5 nodes can vote, quorum is 3");
     ck_assert_int_eq(driver_count(driver.out.bytes, "  can vote "), N);
     ck_assert_int_eq(driver_count(driver.out.bytes, "  durable "), N);
-    driver_expect_said(&driver, "\nNo errors found.\n");
+    driver_assert_output(&driver, "\nNo errors found.\n");
     ck_assert_int_eq(driver_count(driver.out.bytes, "\nerror"), 0);
-    driver_expect_said(&driver, "5 of 5 nodes run on this machine and can fail together");
+    driver_assert_output(&driver, "5 of 5 nodes run on this machine and can fail together");
     ck_assert_str_eq(driver.err.bytes, "");
 
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
     ck_assert_int_eq(driver_count(driver.out.bytes, "\"level\""), 1);
-    expect_of_all("warning", "same_machine");
+    expect_global_finding("warning", "same_machine");
     ck_assert_int_eq(RUN(&driver, "doctor", "-q"), 0);
     ck_assert_str_eq(driver.out.bytes, "");
     for (int i = 0; i < N; i++) {
@@ -99,31 +96,31 @@ START_TEST(test_nothing_is_wrong_and_nothing_is_left)
 }
 END_TEST
 
-/* ---- one is ill --------------------------------------------------------------------- */
+/* ---- faulty nodes -------------------------------------------------------- */
 
-START_TEST(test_those_that_are_down)
+START_TEST(test_unreachable_nodes)
 {
-    servers_kill(SICK);
-    servers_kill(SICK + 1);
+    servers_kill(FAULTY);
+    servers_kill(FAULTY + 1);
     ck_assert_int_eq(RUN(&driver, "doctor"), 1);
-    driver_expect_said(&driver, "error  ");
-    driver_expect_said(&driver,
-                       ": no connection: connect: connection refused\n         -> check the URI");
-    driver_expect_said(&driver, "Errors found.");
-    ck_assert_int_eq(driver_count(driver.out.bytes, "no connection"), 1); /* of both in one */
+    driver_assert_output(&driver, "error  ");
+    driver_assert_output(&driver,
+                         ": no connection: connect: connection refused\n         -> check the URI");
+    driver_assert_output(&driver, "Errors found.");
+    ck_assert_int_eq(driver_count(driver.out.bytes, "no connection"), 1); /* one finding for both */
     servers_kill(0);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 69);
     expect_finding("error", "unreachable", 0);
-    expect_finding("error", "unreachable", SICK);
-    expect_of_all("error", "no_quorum");
-    expect_of_all("warning", "tests_skipped");
+    expect_finding("error", "unreachable", FAULTY);
+    expect_global_finding("error", "no_quorum");
+    expect_global_finding("warning", "tests_skipped");
 }
 END_TEST
 
 static const struct {
-    const char *rule, *level, *what, *text;
+    const char *rule, *level, *id, *text;
     int status;
-} rights[] = {
+} permissions[] = {
     {"-set", "error", "command_refused", "cannot acquire a lock: NOPERM", 1},
     {"-eval", "error", "command_refused", "'eval' command; grant +eval +get +pttl +pexpire", 1},
     {"-eval", "error", "command_refused", "'eval' command; grant +eval +get +del", 1},
@@ -135,133 +132,135 @@ static const struct {
     {"-info", "error", "cannot_vote", "grant +info", 1},
 };
 
-START_TEST(test_a_right_that_is_missing)
+START_TEST(test_missing_permission)
 {
-    change_rights(SICK, rights[_i].rule);
-    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), rights[_i].status);
-    expect_finding(rights[_i].level, rights[_i].what, SICK);
-    driver_expect_said(&driver, rights[_i].text);
+    change_acl(FAULTY, permissions[_i].rule);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), permissions[_i].status);
+    expect_finding(permissions[_i].level, permissions[_i].id, FAULTY);
+    driver_assert_output(&driver, permissions[_i].text);
 }
 END_TEST
 
 START_TEST(test_a_user_that_is_limited_to_a_prefix)
 {
     for (int i = 0; i < N; i++) {
-        change_rights(i, "resetkeys");
-        change_rights(i, "~app:*");
-        change_rights(i, "~libredlock:*");
+        change_acl(i, "resetkeys");
+        change_acl(i, "~app:*");
+        change_acl(i, "~libredlock:*");
     }
     ck_assert_int_eq(RUN(&driver, "doctor"), 69);
-    driver_expect_said(&driver, "-> pass --prefix");
+    driver_assert_output(&driver, "-> pass --prefix");
     ck_assert_int_eq(RUN(&driver, "doctor", "--prefix", "app:"), 0);
 }
 END_TEST
 
-START_TEST(test_no_lock_where_most_refuse)
+START_TEST(test_majority_refuses_set)
 {
     for (int i = 0; i < 3; i++)
-        change_rights(i, "-set");
+        change_acl(i, "-set");
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 69);
     for (int i = 0; i < 3; i++)
         expect_finding("error", "command_refused", i);
 }
 END_TEST
 
-START_TEST(test_waiters_that_can_not_be_woken)
+START_TEST(test_wakeups_are_denied)
 {
     for (int i = 0; i < N; i++)
-        change_rights(i, "-blpop");
+        change_acl(i, "-blpop");
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
-    ck_assert_int_gt(driver_count(driver.out.bytes, "no_wakeups"), 2); /* by chance not of all */
+    ck_assert_int_gt(driver_count(driver.out.bytes, "no_wakeups"),
+                     2); /* the keys may miss a node */
     for (int i = 0; i < N; i++)
-        change_rights(i, "+blpop");
+        change_acl(i, "+blpop");
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
     ck_assert_ptr_null(strstr(driver.out.bytes, "no_wakeups"));
 }
 END_TEST
 
-START_TEST(test_one_that_may_evict_locks)
+START_TEST(test_eviction_policy)
 {
-    (void)servers_command(SICK, "CONFIG", "SET", "maxmemory", "100mb", NULL);
-    (void)servers_command(SICK, "CONFIG", "SET", "maxmemory-policy", "allkeys-lru", NULL);
+    (void)servers_command(FAULTY, "CONFIG", "SET", "maxmemory", "100mb", NULL);
+    (void)servers_command(FAULTY, "CONFIG", "SET", "maxmemory-policy", "allkeys-lru", NULL);
     /* Managed services usually disable CONFIG. */
-    ck_assert_str_eq(servers_command(SICK, "ACL", "SETUSER", "default", "-config", NULL), "OK");
+    ck_assert_str_eq(servers_command(FAULTY, "ACL", "SETUSER", "default", "-config", NULL), "OK");
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 78);
-    expect_finding("error", "cannot_vote", SICK);
-    driver_expect_said(&driver, "maxmemory-policy allkeys-lru may evict locks");
+    expect_finding("error", "cannot_vote", FAULTY);
+    driver_assert_output(&driver, "maxmemory-policy allkeys-lru may evict locks");
 }
 END_TEST
 
-START_TEST(test_one_that_copies_another)
+START_TEST(test_replica_in_the_list)
 {
-    servers_replicate(SICK, 0);
+    servers_replicate(FAULTY, 0);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 78);
-    expect_finding("error", "replica", SICK);
-    expect_of_all("error", "misconfigured");
+    expect_finding("error", "replica", FAULTY);
+    expect_global_finding("error", "misconfigured");
     expect_finding("warning", "replicas", 0);
 }
 END_TEST
 
-START_TEST(test_one_that_is_not_durable)
+START_TEST(test_node_is_not_durable)
 {
-    (void)servers_command(SICK, "CONFIG", "SET", "appendfsync", "everysec", NULL);
+    (void)servers_command(FAULTY, "CONFIG", "SET", "appendfsync", "everysec", NULL);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
-    expect_finding("warning", "not_durable", SICK);
+    expect_finding("warning", "not_durable", FAULTY);
     ck_assert_int_eq(driver_count(driver.out.bytes, "not_durable"), 1);
 }
 END_TEST
 
-START_TEST(test_one_that_restarted_without_its_data)
+START_TEST(test_empty_restart)
 {
-    servers_kill(SICK);
-    servers_erase_data(SICK);
-    servers_restart(SICK);
+    servers_kill(FAULTY);
+    servers_erase_data(FAULTY);
+    servers_restart(FAULTY);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 1);
-    expect_finding("error", "cannot_vote", SICK);
+    expect_finding("error", "cannot_vote", FAULTY);
     ck_assert_int_eq(count_errors(), 1);
 }
 END_TEST
 
-/* ---- all together -------------------------------------------------------------------- */
+/* ---- the whole deployment ------------------------------------------------ */
 
-START_TEST(test_those_that_are_not_marked)
+START_TEST(test_uninitialized_nodes)
 {
     ck_assert_int_eq(RUN(&driver, "doctor", "--max-ttl", "1m"), 69);
-    driver_expect_said(&driver, "the nodes are not initialized");
-    driver_expect_said(&driver, "redlock init --no-leases-out");
-    driver_expect_said(&driver,
-                       "0 of 5 nodes can vote and the quorum is 3, so locks are unavailable for ");
+    driver_assert_output(&driver, "the nodes are not initialized");
+    driver_assert_output(&driver, "redlock init --no-leases-out");
+    driver_assert_output(
+        &driver, "0 of 5 nodes can vote and the quorum is 3, so locks are unavailable for ");
 }
 END_TEST
 
-START_TEST(test_their_number)
+START_TEST(test_node_count_warnings)
 {
-    static const char *const notes[] = {NULL, "single", "even_node_count", NULL, "even_node_count"};
+    static const char *const warnings[] = {NULL, "single", "even_node_count", NULL,
+                                           "even_node_count"};
 
     driver_set_nodes(servers_uris(), (size_t)_i);
-    driver_mark();
+    driver_init_nodes();
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
     for (int i = 1; i < 5; i++)
-        if (notes[i] != NULL)
-            ck_assert_int_eq(strstr(driver.out.bytes, notes[i]) != NULL,
-                             notes[_i] != NULL && strcmp(notes[i], notes[_i]) == 0);
+        if (warnings[i] != NULL)
+            ck_assert_int_eq(strstr(driver.out.bytes, warnings[i]) != NULL,
+                             warnings[_i] != NULL && strcmp(warnings[i], warnings[_i]) == 0);
 }
 END_TEST
 
 /* ---- clocks ----------------------------------------------------------------------------- */
 
-START_TEST(test_a_clock_that_is_apart)
+START_TEST(test_clock_offset)
 {
-    servers_clock_step(SICK, -5000);
+    servers_clock_step(FAULTY, -5000);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 1);
-    expect_finding("error", "clock_offset", SICK);
-    driver_expect_said(&driver, "s behind the others");
+    expect_finding("error", "clock_offset", FAULTY);
+    driver_assert_output(&driver, "s behind the others");
     ck_assert_int_eq(count_errors(), 1);
     for (int i = 0; i < N; i++)
-        servers_clock_step(i, i == SICK ? 15500 : 10500);
+        servers_clock_step(i, i == FAULTY ? 15500 : 10500);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
-    expect_of_all("warning", "local_clock_offset");
-    driver_expect_said(&driver, "this machine's clock is 10.");
+    expect_global_finding("warning", "local_clock_offset");
+    driver_assert_output(&driver, "this machine's clock is 10.");
 }
 END_TEST
 
@@ -269,18 +268,18 @@ START_TEST(test_a_clock_that_runs_too_fast)
 {
     struct driver tolerant = {0};
 
-    servers_clock_rate(SICK, 50000);
+    servers_clock_rate(FAULTY, 50000);
     /* Follow the remedy in parallel, because measuring a rate is slow. */
     START(&tolerant, "doctor", "--sample", "12s", "--drift-ppm", "100000");
     ck_assert_int_eq(RUN(&driver, "doctor", "--json", "--sample", "12s"), 1);
-    expect_finding("error", "clock_rate", SICK);
+    expect_finding("error", "clock_rate", FAULTY);
     ck_assert_int_eq(count_errors(), 1);
-    driver_expect_said(&driver, "raise --drift-ppm");
+    driver_assert_output(&driver, "raise --drift-ppm");
     ck_assert_int_eq(driver_wait(&tolerant), 0);
 }
 END_TEST
 
-START_TEST(test_a_signal_ends_the_look_at_clocks)
+START_TEST(test_signal_interrupts_sampling)
 {
     START(&driver, "doctor", "--sample", "1h");
     WAIT_UNTIL(strcmp(servers_command(0, "DBSIZE", NULL), "3") == 0);
@@ -290,11 +289,12 @@ START_TEST(test_a_signal_ends_the_look_at_clocks)
 }
 END_TEST
 
-static void add_case(Suite *suite, const char *name, void (*begin)(void), const TTest *const *tests)
+static void add_case(Suite *suite, const char *name, void (*fixture)(void),
+                     const TTest *const *tests)
 {
     TCase *tcase = tcase_create(name);
 
-    tcase_add_checked_fixture(tcase, begin, tear_down);
+    tcase_add_checked_fixture(tcase, fixture, tear_down);
     tcase_set_timeout(tcase, 60);
     for (; *tests != NULL; tests++)
         tcase_add_test(tcase, *tests);
@@ -304,29 +304,28 @@ static void add_case(Suite *suite, const char *name, void (*begin)(void), const 
 static Suite *doctor_suite(void)
 {
     Suite *suite = suite_create("cli doctor");
-    TCase *rights_case = tcase_create("rights"), *number = tcase_create("number");
+    TCase *acl_case = tcase_create("permissions"), *count_case = tcase_create("number");
 
-    add_case(suite, "marked", set_up,
-             (const TTest *const[]){
-                 test_nothing_is_wrong_and_nothing_is_left, test_those_that_are_down,
-                 test_a_user_that_is_limited_to_a_prefix, test_no_lock_where_most_refuse,
-                 test_waiters_that_can_not_be_woken, test_one_that_may_evict_locks,
-                 test_one_that_copies_another, test_one_that_is_not_durable,
-                 test_one_that_restarted_without_its_data, NULL});
-    add_case(suite, "unmarked", set_up_unmarked,
-             (const TTest *const[]){test_those_that_are_not_marked, NULL});
+    add_case(suite, "initialized", set_up,
+             (const TTest *const[]){test_healthy_nodes_have_no_errors_or_leftover_keys,
+                                    test_unreachable_nodes, test_a_user_that_is_limited_to_a_prefix,
+                                    test_majority_refuses_set, test_wakeups_are_denied,
+                                    test_eviction_policy, test_replica_in_the_list,
+                                    test_node_is_not_durable, test_empty_restart, NULL});
+    add_case(suite, "uninitialized", set_up_uninitialized,
+             (const TTest *const[]){test_uninitialized_nodes, NULL});
     add_case(suite, "clocks", set_up_clocks,
-             (const TTest *const[]){test_a_clock_that_is_apart, test_a_clock_that_runs_too_fast,
-                                    test_a_signal_ends_the_look_at_clocks, NULL});
-    tcase_add_checked_fixture(rights_case, set_up, tear_down);
-    tcase_add_loop_test(rights_case, test_a_right_that_is_missing, 0,
-                        (int)(sizeof rights / sizeof rights[0]));
-    tcase_set_timeout(rights_case, 60);
-    suite_add_tcase(suite, rights_case);
-    tcase_add_checked_fixture(number, set_up_unmarked, tear_down);
-    tcase_add_loop_test(number, test_their_number, 1, 5);
-    tcase_set_timeout(number, 60);
-    suite_add_tcase(suite, number);
+             (const TTest *const[]){test_clock_offset, test_a_clock_that_runs_too_fast,
+                                    test_signal_interrupts_sampling, NULL});
+    tcase_add_checked_fixture(acl_case, set_up, tear_down);
+    tcase_add_loop_test(acl_case, test_missing_permission, 0,
+                        (int)(sizeof permissions / sizeof permissions[0]));
+    tcase_set_timeout(acl_case, 60);
+    suite_add_tcase(suite, acl_case);
+    tcase_add_checked_fixture(count_case, set_up_uninitialized, tear_down);
+    tcase_add_loop_test(count_case, test_node_count_warnings, 1, 5);
+    tcase_set_timeout(count_case, 60);
+    suite_add_tcase(suite, count_case);
     return suite;
 }
 

@@ -1,7 +1,4 @@
-/*
- * --fence: where the number is told, that it rises from process to process, and what is said where
- * there is none to be had.
- */
+/* Fencing tokens: their output, their order across processes, and recovery after data loss. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,13 +15,13 @@ enum {
     MISCONFIGURED = 78
 };
 
-#define RIGHTS                                                                                     \
+#define PERMISSIONS                                                                                \
     "+info", "+config|get", "+get", "+set", "+pttl", "+eval", "+del", "+pexpire", "+time",         \
         "+zadd", "+zscore", "+zrange", "+client|setname"
 
 static struct driver driver;
 
-static void set_up_bare(void)
+static void set_up_uninitialized(void)
 {
     servers_start_with_clocks(N);
     driver_set_nodes(servers_uris(), N);
@@ -32,8 +29,8 @@ static void set_up_bare(void)
 
 static void set_up(void)
 {
-    set_up_bare();
-    driver_mark();
+    set_up_uninitialized();
+    driver_init_nodes();
 }
 
 static void tear_down(void)
@@ -41,7 +38,7 @@ static void tear_down(void)
     servers_stop();
 }
 
-/* The second line of acquire --fence; the first one's token to `token`, if that isn't NULL. */
+/* Return the fencing token that acquire printed. Copy the lock's token unless `token` is NULL. */
 static long long take_fence(char token[128])
 {
     char *line = strchr(driver.out.bytes, '\n'), *end;
@@ -56,7 +53,7 @@ static long long take_fence(char token[128])
     return fence;
 }
 
-static long long number_behind(const char *text, const char *name)
+static long long number_after(const char *text, const char *name)
 {
     const char *at = strstr(text, name);
 
@@ -67,8 +64,8 @@ static long long number_behind(const char *text, const char *name)
 /* Returns the number above which node 0 issues tokens. */
 static long long epoch(void)
 {
-    return number_behind(servers_command(0, "ZRANGE", "libredlock:epoch", "0", "-1", NULL),
-                         " base=");
+    return number_after(servers_command(0, "ZRANGE", "libredlock:epoch", "0", "-1", NULL),
+                        " base=");
 }
 
 static void expire_lock(void)
@@ -82,7 +79,7 @@ static void await_free(void)
     WAIT_UNTIL(servers_with_key("k") == 0);
 }
 
-/* ---- where it is told --------------------------------------------------------- */
+/* ---- output -------------------------------------------------------------- */
 
 START_TEST(test_acquire_prints_a_second_line)
 {
@@ -98,7 +95,7 @@ START_TEST(test_acquire_prints_a_second_line)
         await_free();
     }
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "--fence", "k"), 0);
-    ck_assert_int_eq(number_behind(driver.out.bytes, "\"fence\":"), epoch() + 4);
+    ck_assert_int_eq(number_after(driver.out.bytes, "\"fence\":"), epoch() + 4);
     expire_lock();
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 0);
     ck_assert_ptr_null(strstr(driver.out.bytes, "fence"));
@@ -107,7 +104,7 @@ START_TEST(test_acquire_prints_a_second_line)
 }
 END_TEST
 
-START_TEST(test_run_hands_it_to_the_command)
+START_TEST(test_run_exports_the_fencing_token)
 {
     for (int k = 1; k <= 3; k++) {
         char expected[32];
@@ -123,8 +120,8 @@ START_TEST(test_run_hands_it_to_the_command)
 }
 END_TEST
 
-/* The outer run's number would be taken for the inner one's. */
-START_TEST(test_a_plain_run_has_none_whatever_it_inherits)
+/* The command must not mistake the outer run's fencing token for its own. */
+START_TEST(test_inherited_fencing_token_is_unset)
 {
     char script[1024];
 
@@ -135,33 +132,32 @@ START_TEST(test_a_plain_run_has_none_whatever_it_inherits)
 }
 END_TEST
 
-START_TEST(test_options_are_where_they_belong)
+START_TEST(test_other_commands_reject_fencing_options)
 {
     ck_assert_int_eq(RUN(&driver, "extend", "--fence", "k", "t"), USAGE);
-    driver_expect_said(&driver, "extend has no option --fence");
+    driver_assert_output(&driver, "extend has no option --fence");
     ck_assert_int_eq(RUN(&driver, "init", "--fence"), USAGE);
     ck_assert_int_eq(RUN(&driver, "acquire", "--recover-fencing", "k"), USAGE);
-    driver_expect_said(&driver, "acquire has no option --recover-fencing");
+    driver_assert_output(&driver, "acquire has no option --recover-fencing");
 }
 END_TEST
 
-/* ---- where there is none ------------------------------------------------------- */
+/* ---- fencing is unavailable ---------------------------------------------- */
 
-START_TEST(test_unmarked_primaries_and_what_to_type)
+START_TEST(test_fencing_requires_initialized_nodes)
 {
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), MISCONFIGURED);
     ck_assert_int_eq(driver_count(driver.err.bytes, "fencing needs initialized nodes"), N);
     ck_assert_int_eq(RUN(&driver, "run", "--fence", "k", "--", "true"), MISCONFIGURED);
-    driver_expect_said(&driver, "fencing needs initialized nodes");
+    driver_assert_output(&driver, "fencing needs initialized nodes");
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "--fence", "k"), MISCONFIGURED);
-    driver_expect_said(&driver, "\"result\":\"not_initialized\"");
-    driver_mark();
+    driver_assert_output(&driver, "\"result\":\"not_initialized\"");
+    driver_init_nodes();
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
 }
 END_TEST
 
-/* By a version that knew nothing of it. */
-START_TEST(test_marked_primaries_that_are_not_prepared)
+START_TEST(test_init_restores_a_missing_epoch)
 {
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "DEL", "libredlock:epoch", NULL);
@@ -182,11 +178,11 @@ static void allow_everywhere(const char *rule)
         ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "default", rule, NULL), "OK");
 }
 
-START_TEST(test_without_scripts_the_right_is_named)
+START_TEST(test_missing_eval_permission_is_named)
 {
     allow_everywhere("-eval");
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), NO_QUORUM);
-    driver_expect_said(&driver, "'eval'");
+    driver_assert_output(&driver, "'eval'");
     ck_assert_int_eq(servers_with_key("k"), 0);
     allow_everywhere("+eval");
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
@@ -194,7 +190,7 @@ START_TEST(test_without_scripts_the_right_is_named)
 END_TEST
 
 /* docs/operations.md, Access control. */
-START_TEST(test_the_smallest_set_of_rights_is_enough)
+START_TEST(test_documented_permissions_are_sufficient)
 {
     static char uris[N][80];
     const char *list[N];
@@ -204,14 +200,15 @@ START_TEST(test_the_smallest_set_of_rights_is_enough)
         ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "locks", "on", ">secret", "~app:*",
                                          "~libredlock:wake:app:*", "~libredlock:waiting:app:*",
                                          "~libredlock:fence:{app:*", "~libredlock:nodes",
-                                         "~libredlock:epoch", "~libredlock:seen:*", RIGHTS, NULL),
+                                         "~libredlock:epoch", "~libredlock:seen:*", PERMISSIONS,
+                                         NULL),
                          "OK");
         (void)snprintf(uris[i], sizeof uris[i], "redis://locks:secret@127.0.0.1:%d",
                        servers_port(i));
         list[i] = uris[i];
     }
     driver_set_nodes(list, N);
-    driver_mark();
+    driver_init_nodes();
     ck_assert_int_eq(RUN(&driver, "acquire", "--prefix", "app:", "--fence", "k"), 0);
     ck_assert_int_eq(take_fence(token), epoch() + 1);
     ck_assert_int_eq(RUN(&driver, "extend", "--prefix", "app:", "k", token), 0);
@@ -225,13 +222,13 @@ START_TEST(test_the_smallest_set_of_rights_is_enough)
                                          "%R~libredlock:*", NULL),
                          "OK");
     ck_assert_int_eq(RUN(&driver, "acquire", "--prefix", "app:", "--fence", "k"), NO_QUORUM);
-    driver_expect_said(&driver, "access"); /* a key: the server's words */
+    driver_assert_output(&driver, "access"); /* the server denies access to a key */
     ck_assert_int_eq(servers_with_key("app:k"), 0);
     ck_assert_int_eq(RUN(&driver, "acquire", "--prefix", "app:", "k"), 0);
 }
 END_TEST
 
-/* ---- those that forgot ----------------------------------------------------------- */
+/* ---- data loss ----------------------------------------------------------- */
 
 /* The servers time a quarantine from the first contact, so moving their clocks then ends it. */
 static void skip_quarantine(void)
@@ -240,12 +237,12 @@ static void skip_quarantine(void)
     for (int i = 0; i < N; i++)
         servers_clock_step(i, 70000);
     ck_assert_int_eq(RUN(&driver, "show"), 0);
-    driver_expect_said(&driver, "5 of 5 nodes can vote");
+    driver_assert_output(&driver, "5 of 5 nodes can vote");
 }
 
-START_TEST(test_a_majority_that_forgot_is_told_from_where_to_go_on)
+START_TEST(test_majority_data_loss_needs_manual_recovery)
 {
-    driver_mark();
+    driver_init_nodes();
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
     for (int i = 0; i < 3; i++) {
         servers_kill(i);
@@ -266,12 +263,12 @@ START_TEST(test_a_majority_that_forgot_is_told_from_where_to_go_on)
 }
 END_TEST
 
-/* By commands alone, none of which lives for long. */
-START_TEST(test_one_that_forgot_recovers_by_itself)
+/* Short-lived clients are enough to complete the recovery. */
+START_TEST(test_minority_data_loss_recovers_automatically)
 {
     long long issued;
 
-    driver_mark();
+    driver_init_nodes();
     for (int k = 0; k < 3; k++) {
         ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
         expire_lock();
@@ -295,7 +292,7 @@ START_TEST(test_tokens_increase_after_total_data_loss)
         servers_kill(i);
         servers_restart(i);
     }
-    driver_mark();
+    driver_init_nodes();
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
     ck_assert_int_gt(take_fence(NULL), before);
     ck_assert_int_gt(before, 1000000000000000LL);
@@ -305,12 +302,12 @@ END_TEST
 START_TEST(test_fencing_does_not_start_without_the_time)
 {
     allow_everywhere("-time");
-    driver_mark();
+    driver_init_nodes();
     ck_assert_int_eq(RUN(&driver, "acquire", "plain"), 0);
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), MISCONFIGURED);
-    driver_expect_said(&driver, "'time' command; grant +time");
+    driver_assert_output(&driver, "'time' command; grant +time");
     ck_assert_int_eq(RUN(&driver, "init", "--recover-fencing"), NO_QUORUM);
-    driver_expect_said(&driver, "'time' command; grant +time");
+    driver_assert_output(&driver, "'time' command; grant +time");
     allow_everywhere("+time");
     ck_assert_int_eq(RUN(&driver, "init"), 0);
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
@@ -327,12 +324,12 @@ START_TEST(test_replacing_the_only_node)
     ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "2s"), 0);
     ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "1", servers_uri(1)),
                      USAGE);
-    driver_expect_said(&driver, "Stop the old server");
+    driver_assert_output(&driver, "Stop the old server");
     ck_assert_int_eq(RUN(&driver, "init", "--replace", "1"), USAGE);
     ck_assert_str_eq(servers_command(1, "DBSIZE", NULL), "0");
 
     ck_assert_int_eq(
-        number_behind(servers_command(0, "GET", "libredlock:nodes", NULL), "max_ttl_ms="), 2000);
+        number_after(servers_command(0, "GET", "libredlock:nodes", NULL), "max_ttl_ms="), 2000);
     lease_start_ms = servers_now_ms();
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "2s", "--fence", "k"), 0);
     before = take_fence(NULL);
@@ -353,12 +350,12 @@ START_TEST(test_extend_takes_ttl_and_fencing_token_from_the_token)
     char token[128];
     int64_t fence;
 
-    driver_mark();
+    driver_init_nodes();
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "47s", "--fence", "k"), 0);
     fence = take_fence(token);
     ck_assert_int_eq(RUN(&driver, "extend", "--json", "k", token), 0);
-    ck_assert_int_eq(number_behind(driver.out.bytes, "\"ttl_ms\":"), 47000);
-    ck_assert_int_eq(number_behind(driver.out.bytes, "\"fence\":"), fence);
+    ck_assert_int_eq(number_after(driver.out.bytes, "\"ttl_ms\":"), 47000);
+    ck_assert_int_eq(number_after(driver.out.bytes, "\"fence\":"), fence);
     ck_assert_int_eq(RUN(&driver, "extend", "k", token), 0);
     ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 1);
 }
@@ -372,7 +369,7 @@ START_TEST(test_extend_names_a_token_ttl_that_is_too_long)
     ck_assert_int_eq(sscanf(driver.out.bytes, "%127s", token), 1);
     ck_assert_int_eq(RUN(&driver, "init", "--max-ttl", "1m", "--no-leases-out"), 0);
     ck_assert_int_eq(RUN(&driver, "extend", "k", token), 64);
-    driver_expect_said(&driver, "TTL 2h");
+    driver_assert_output(&driver, "TTL 2h");
     ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "1m", "k", token), 0);
     ck_assert_int_eq(RUN(&driver, "release", "--max-ttl", "1m", "k", token), 0);
 }
@@ -381,29 +378,30 @@ END_TEST
 static Suite *fence_suite(void)
 {
     Suite *suite = suite_create("cli fence");
-    TCase *marked = tcase_create("marked"), *bare = tcase_create("bare");
+    TCase *initialized = tcase_create("initialized"),
+          *uninitialized = tcase_create("uninitialized");
 
-    tcase_add_checked_fixture(marked, set_up, tear_down);
-    tcase_set_timeout(marked, 60);
-    tcase_add_test(marked, test_acquire_prints_a_second_line);
-    tcase_add_test(marked, test_run_hands_it_to_the_command);
-    tcase_add_test(marked, test_a_plain_run_has_none_whatever_it_inherits);
-    tcase_add_test(marked, test_options_are_where_they_belong);
-    tcase_add_test(marked, test_marked_primaries_that_are_not_prepared);
-    tcase_add_test(marked, test_without_scripts_the_right_is_named);
-    tcase_add_test(marked, test_tokens_increase_after_total_data_loss);
-    suite_add_tcase(suite, marked);
-    tcase_add_checked_fixture(bare, set_up_bare, tear_down);
-    tcase_set_timeout(bare, 60);
-    tcase_add_test(bare, test_unmarked_primaries_and_what_to_type);
-    tcase_add_test(bare, test_extend_takes_ttl_and_fencing_token_from_the_token);
-    tcase_add_test(bare, test_extend_names_a_token_ttl_that_is_too_long);
-    tcase_add_test(bare, test_the_smallest_set_of_rights_is_enough);
-    tcase_add_test(bare, test_a_majority_that_forgot_is_told_from_where_to_go_on);
-    tcase_add_test(bare, test_one_that_forgot_recovers_by_itself);
-    tcase_add_test(bare, test_fencing_does_not_start_without_the_time);
-    tcase_add_test(bare, test_replacing_the_only_node);
-    suite_add_tcase(suite, bare);
+    tcase_add_checked_fixture(initialized, set_up, tear_down);
+    tcase_set_timeout(initialized, 60);
+    tcase_add_test(initialized, test_acquire_prints_a_second_line);
+    tcase_add_test(initialized, test_run_exports_the_fencing_token);
+    tcase_add_test(initialized, test_inherited_fencing_token_is_unset);
+    tcase_add_test(initialized, test_other_commands_reject_fencing_options);
+    tcase_add_test(initialized, test_init_restores_a_missing_epoch);
+    tcase_add_test(initialized, test_missing_eval_permission_is_named);
+    tcase_add_test(initialized, test_tokens_increase_after_total_data_loss);
+    suite_add_tcase(suite, initialized);
+    tcase_add_checked_fixture(uninitialized, set_up_uninitialized, tear_down);
+    tcase_set_timeout(uninitialized, 60);
+    tcase_add_test(uninitialized, test_fencing_requires_initialized_nodes);
+    tcase_add_test(uninitialized, test_extend_takes_ttl_and_fencing_token_from_the_token);
+    tcase_add_test(uninitialized, test_extend_names_a_token_ttl_that_is_too_long);
+    tcase_add_test(uninitialized, test_documented_permissions_are_sufficient);
+    tcase_add_test(uninitialized, test_majority_data_loss_needs_manual_recovery);
+    tcase_add_test(uninitialized, test_minority_data_loss_recovers_automatically);
+    tcase_add_test(uninitialized, test_fencing_does_not_start_without_the_time);
+    tcase_add_test(uninitialized, test_replacing_the_only_node);
+    suite_add_tcase(suite, uninitialized);
     return suite;
 }
 

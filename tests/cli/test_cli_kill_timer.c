@@ -1,7 +1,4 @@
-/*
- * When a command is asked to end and when it is killed: the machine alone, on a clock of its own.
- * The source is included, since the tool is no library.
- */
+/* Unit tests of the kill timer. Its source is included because the CLI is not a library. */
 #include <check.h>
 #include <stdlib.h>
 
@@ -15,7 +12,7 @@ enum {
     DEADLINE = 10000
 };
 
-static struct kill_timer started(void)
+static struct kill_timer start_timer(void)
 {
     struct kill_timer timer;
 
@@ -37,7 +34,7 @@ END_TEST
 
 START_TEST(test_term_then_kill_before_the_deadline)
 {
-    struct kill_timer timer = started();
+    struct kill_timer timer = start_timer();
 
     ck_assert_int_eq(kill_timer_next_ns(&timer), DEADLINE - GRACE);
     ck_assert_int_eq(kill_timer_due(&timer, DEADLINE - GRACE - 1), KILL_TIMER_NOTHING);
@@ -53,7 +50,7 @@ END_TEST
 
 START_TEST(test_renewal_moves_both)
 {
-    struct kill_timer timer = started();
+    struct kill_timer timer = start_timer();
 
     kill_timer_update(&timer, DEADLINE + 500, 0);
     ck_assert_int_eq(kill_timer_due(&timer, DEADLINE - GRACE + 499), KILL_TIMER_NOTHING);
@@ -64,7 +61,7 @@ END_TEST
 
 START_TEST(test_renewal_after_term_changes_nothing)
 {
-    struct kill_timer timer = started();
+    struct kill_timer timer = start_timer();
 
     ck_assert_int_eq(kill_timer_due(&timer, DEADLINE - GRACE), KILL_TIMER_TERMINATE);
     kill_timer_update(&timer, 2 * DEADLINE, 0);
@@ -75,7 +72,7 @@ END_TEST
 
 START_TEST(test_renewal_does_not_undo_a_loss)
 {
-    struct kill_timer timer = started();
+    struct kill_timer timer = start_timer();
 
     kill_timer_kill_by(&timer, 1000);
     kill_timer_update(&timer, 2 * DEADLINE, 1000);
@@ -83,9 +80,9 @@ START_TEST(test_renewal_does_not_undo_a_loss)
 }
 END_TEST
 
-START_TEST(test_lost_late_never_moves_the_kill_back)
+START_TEST(test_kill_by_never_postpones_the_kill)
 {
-    struct kill_timer timer = started();
+    struct kill_timer timer = start_timer();
 
     kill_timer_kill_by(&timer, DEADLINE);
     ck_assert_int_eq(kill_timer_next_ns(&timer), DEADLINE - MARGIN);
@@ -94,7 +91,7 @@ END_TEST
 
 START_TEST(test_lowered_deadline_applies_before_and_after_term)
 {
-    struct kill_timer timer = started();
+    struct kill_timer timer = start_timer();
 
     kill_timer_update(&timer, 8000, 1000);
     ck_assert_int_eq(kill_timer_next_ns(&timer), 8000 - GRACE);
@@ -106,7 +103,7 @@ END_TEST
 
 START_TEST(test_lowered_deadline_leaves_time_for_a_renewal)
 {
-    struct kill_timer timer = started();
+    struct kill_timer timer = start_timer();
 
     kill_timer_update(&timer, 2000 + MARGIN, 1000);
     ck_assert_int_eq(kill_timer_next_ns(&timer), 1500);
@@ -115,9 +112,9 @@ START_TEST(test_lowered_deadline_leaves_time_for_a_renewal)
 }
 END_TEST
 
-START_TEST(test_orphaned_is_kill_now)
+START_TEST(test_kill_by_skips_the_grace_period)
 {
-    struct kill_timer timer = started();
+    struct kill_timer timer = start_timer();
 
     kill_timer_kill_by(&timer, 1000);
     ck_assert_int_eq(kill_timer_next_ns(&timer), 1000);
@@ -125,9 +122,9 @@ START_TEST(test_orphaned_is_kill_now)
 }
 END_TEST
 
-START_TEST(test_slept_through_term_is_kill)
+START_TEST(test_overdue_kill_skips_term)
 {
-    struct kill_timer timer = started();
+    struct kill_timer timer = start_timer();
 
     ck_assert_int_eq(kill_timer_due(&timer, DEADLINE + 1), KILL_TIMER_KILL);
 }
@@ -168,19 +165,19 @@ END_TEST
 
 static Suite *kill_timer_suite(void)
 {
-    Suite *suite = suite_create("cli watch");
-    TCase *tests = tcase_create("watch");
+    Suite *suite = suite_create("cli kill timer");
+    TCase *tests = tcase_create("kill timer");
 
     tcase_add_test(tests, test_nothing_is_due_without_a_command);
     tcase_add_test(tests, test_term_then_kill_before_the_deadline);
     tcase_add_test(tests, test_renewal_moves_both);
     tcase_add_test(tests, test_renewal_after_term_changes_nothing);
     tcase_add_test(tests, test_renewal_does_not_undo_a_loss);
-    tcase_add_test(tests, test_lost_late_never_moves_the_kill_back);
+    tcase_add_test(tests, test_kill_by_never_postpones_the_kill);
     tcase_add_test(tests, test_lowered_deadline_applies_before_and_after_term);
     tcase_add_test(tests, test_lowered_deadline_leaves_time_for_a_renewal);
-    tcase_add_test(tests, test_orphaned_is_kill_now);
-    tcase_add_test(tests, test_slept_through_term_is_kill);
+    tcase_add_test(tests, test_kill_by_skips_the_grace_period);
+    tcase_add_test(tests, test_overdue_kill_skips_term);
     tcase_add_test(tests, test_deadline_zero_is_long_past);
     tcase_add_test(tests, test_grace_shorter_than_the_margin);
     tcase_add_test(tests, test_margin_fits_into_small_ttls);

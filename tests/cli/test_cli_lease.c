@@ -49,22 +49,22 @@ static int64_t reported_deadline_ns(void)
 }
 
 /* Run a chain of workers (see worker.h for their flags) and wait for one renewal. */
-static void start_family(const char *const *flags)
+static void start_workers(const char *const *flags)
 {
-    const char *words[DRIVER_WORDS_MAX] = {
+    const char *args[DRIVER_MAX_ARGS] = {
         "run", "--json",         "--ttl",    VIRTUAL_TTL,        "k",
         "--",  worker_program(), "--worker", worker_board_path()};
     int count;
 
     for (count = 0; flags[count]; count++)
-        words[9 + count] = flags[count];
-    virtual_time_acquire(&driver, words, N);
+        args[9 + count] = flags[count];
+    virtual_time_acquire(&driver, args, N);
     worker_wait(board, count);
     virtual_time_renew();
     WAIT_UNTIL(reported_deadline_ns() == virtual_time_watchdog_ns() + GRACE_NS);
 }
 
-#define START_FAMILY(...) start_family(WORDS(__VA_ARGS__))
+#define START_WORKERS(...) start_workers(ARGS(__VA_ARGS__))
 
 /* Return the number of threads, including an exited main thread, or 0 if the process is gone. */
 static int count_threads(pid_t pid)
@@ -81,13 +81,13 @@ static int count_threads(pid_t pid)
     return count;
 }
 
-static void freeze_majority(void)
+static void pause_majority(void)
 {
     for (int i = 0; i < QUORUM; i++)
         servers_suspend(i);
 }
 
-static void thaw_majority(void)
+static void resume_majority(void)
 {
     for (int i = 0; i < QUORUM; i++)
         servers_resume(i);
@@ -96,7 +96,7 @@ static void thaw_majority(void)
 static void steal_lock(void)
 {
     for (int i = 0; i < QUORUM; i++)
-        servers_command(i, "SET", "k", "somebody else", NULL);
+        servers_command(i, "SET", "k", "another owner", NULL);
 }
 
 /* A jump is measured between two samples, so first let the CLI sample the undisturbed clocks. */
@@ -133,29 +133,29 @@ static void expect_lost(void)
         ck_assert_int_eq(board->workers[i].pid != 0 && driver_is_alive(board->workers[i].pid), 0);
 }
 
-/* Let the lease run down to margin_ns while a majority is frozen, and expect the run to end. */
+/* Let the lease run down to margin_ns while a majority is paused, and expect the run to end. */
 static void expect_expiry(int64_t margin_ns)
 {
     expect_dead_before_deadline(margin_ns);
-    thaw_majority(); /* the release waits for these nodes */
+    resume_majority(); /* the release waits for these nodes */
     expect_lost();
 }
 
 /* ---- the lease is lost ------------------------------------------------------ */
 
-START_TEST(test_majority_frozen)
+START_TEST(test_majority_paused)
 {
-    START_FAMILY("s", "s");
-    freeze_majority();
+    START_WORKERS("s", "s");
+    pause_majority();
     enter_grace_period();
     expect_expiry(KILL_MARGIN_NS);
-    driver_expect_said(&driver, "\"event\":\"killed\"");
+    driver_assert_output(&driver, "\"event\":\"killed\"");
 }
 END_TEST
 
 START_TEST(test_majority_killed)
 {
-    START_FAMILY("s");
+    START_WORKERS("s");
     for (int i = 0; i < QUORUM; i++)
         servers_kill(i);
     virtual_time_advance(4 * MINUTE_NS);
@@ -165,9 +165,9 @@ START_TEST(test_majority_killed)
 }
 END_TEST
 
-START_TEST(test_minority_killed_is_no_loss)
+START_TEST(test_lock_survives_a_minority_failure)
 {
-    START_FAMILY("s");
+    START_WORKERS("s");
     servers_suspend(0);
     for (int i = 0; i < 3; i++)
         virtual_time_renew();
@@ -179,9 +179,9 @@ START_TEST(test_minority_killed_is_no_loss)
 }
 END_TEST
 
-START_TEST(test_run_tells_its_margin_when_that_changes)
+START_TEST(test_margin_change_is_reported)
 {
-    START_FAMILY("-");
+    START_WORKERS("-");
     WAIT_UNTIL(driver_last_number(&driver, "margin") == 1);
     servers_kill(0);
     for (int i = 0; i < 3; i++) /* until the key on that node has expired */
@@ -196,35 +196,35 @@ START_TEST(test_long_node_timeout_is_honored)
 {
     long samples;
 
-    START_FAMILY("-");
-    freeze_majority();
+    START_WORKERS("-");
+    pause_majority();
     for (int i = 0; i < 2; i++) { /* the renewal starts in the first pass */
         samples = servers_count(N - 1, "time");
         virtual_time_advance(i == 0 ? 4 * MINUTE_NS : MINUTE_NS);
         WAIT_UNTIL(servers_count(N - 1, "time") > samples + 1);
     }
-    thaw_majority();
+    resume_majority();
     board->stop = 1;
     ck_assert_int_eq(driver_wait(&driver), 0);
     ck_assert_ptr_null(strstr(driver.err.bytes, "renewal_failing"));
 }
 END_TEST
 
-START_TEST(test_key_taken_away)
+START_TEST(test_overwritten_key_ends_the_command)
 {
-    START_FAMILY("s", "s");
+    START_WORKERS("s", "s");
     steal_lock();
     virtual_time_advance(4 * MINUTE_NS);
     expect_lost();
-    driver_expect_said(&driver, "\"event\":\"lost\"");
-    ck_assert_str_eq(servers_command(0, "GET", "k", NULL), "somebody else");
+    driver_assert_output(&driver, "\"event\":\"lost\"");
+    ck_assert_str_eq(servers_command(0, "GET", "k", NULL), "another owner");
 }
 END_TEST
 
-/* Not only when its time would be up: somebody else may hold it already. */
-START_TEST(test_loss_ends_the_command_before_its_time)
+/* There is no grace period, because another client may already hold the lock. */
+START_TEST(test_loss_kills_the_command_immediately)
 {
-    START_FAMILY("-");
+    START_WORKERS("-");
     steal_lock();
     virtual_time_advance(4 * MINUTE_NS);
     expect_lost();
@@ -236,7 +236,7 @@ START_TEST(test_clock_jump_lowers_the_watchdog_deadline)
 {
     int64_t deadline_ns;
 
-    START_FAMILY("s");
+    START_WORKERS("s");
     deadline_ns = reported_deadline_ns();
     for (int i = 0; i < N; i++)
         servers_command(i, "ACL", "SETUSER", "default", "-eval", "-set", NULL);
@@ -255,7 +255,7 @@ START_TEST(test_clock_jump_is_repaired_by_renewal)
 {
     int64_t deadline_ns;
 
-    START_FAMILY("-");
+    START_WORKERS("-");
     deadline_ns = reported_deadline_ns();
     jump_server_clocks(8 * MINUTE_NS); /* leaves less than the grace period */
     WAIT_UNTIL(virtual_time_watchdog_ns() > deadline_ns - GRACE_NS);
@@ -266,7 +266,7 @@ END_TEST
 
 START_TEST(test_no_grace_period_after_expiry)
 {
-    START_FAMILY("s");
+    START_WORKERS("s");
     jump_server_clocks(11 * MINUTE_NS);
     expect_lost();
 }
@@ -276,24 +276,24 @@ START_TEST(test_lock_lost_before_the_command_starts)
 {
     virtual_time_hold_start();
     virtual_time_acquire(&driver,
-                         WORDS("run", "--json", "--ttl", VIRTUAL_TTL, "k", "--", "echo", "ran"), N);
+                         ARGS("run", "--json", "--ttl", VIRTUAL_TTL, "k", "--", "echo", "ran"), N);
     driver_expect(&driver, "\"event\":\"acquired\"");
     for (int i = 0; i < QUORUM; i++)
         servers_command(i, "DEL", "k", NULL);
     virtual_time_advance(4 * MINUTE_NS);
 
     ck_assert_int_eq(driver_wait(&driver), 73);
-    driver_expect_said(&driver, "\"event\":\"lost\"");
+    driver_assert_output(&driver, "\"event\":\"lost\"");
     ck_assert_int_eq(driver_count(driver.err.bytes, "\"event\":\"started\""), 0);
     ck_assert_str_eq(driver.out.bytes, "");
 }
 END_TEST
 
-START_TEST(test_one_line_says_why)
+START_TEST(test_loss_is_explained_in_one_line)
 {
     virtual_time_acquire(&driver,
-                         WORDS("run", "--ttl", VIRTUAL_TTL, "k", "--", worker_program(), "--worker",
-                               worker_board_path(), "-"),
+                         ARGS("run", "--ttl", VIRTUAL_TTL, "k", "--", worker_program(), "--worker",
+                              worker_board_path(), "-"),
                          N);
     worker_wait(board, 1);
     steal_lock();
@@ -301,14 +301,14 @@ START_TEST(test_one_line_says_why)
     ck_assert_int_eq(driver_wait(&driver), 73);
     ck_assert_int_eq(driver_count(driver.err.bytes, "\n"), 1);
     ck_assert_ptr_nonnull(strstr(driver.err.bytes, "the lease on 'k' "));
-    driver_expect_said(&driver, servers_address(1));
+    driver_assert_output(&driver, servers_address(1));
 }
 END_TEST
 
 START_TEST(test_a_command_that_cleans_up_in_its_grace_is_not_killed)
 {
-    START_FAMILY("-", "-");
-    freeze_majority();
+    START_WORKERS("-", "-");
+    pause_majority();
     expect_expiry(GRACE_NS);
     ck_assert_int_eq(board->workers[0].signal, SIGTERM);
     ck_assert_int_eq(board->workers[1].signal, SIGTERM);
@@ -316,21 +316,21 @@ START_TEST(test_a_command_that_cleans_up_in_its_grace_is_not_killed)
 }
 END_TEST
 
-START_TEST(test_a_stopped_command_is_ended_too)
+START_TEST(test_a_stopped_command_is_terminated)
 {
-    START_FAMILY("-");
+    START_WORKERS("-");
     kill(board->workers[0].pid, SIGSTOP);
     driver_expect(&driver, "\"event\":\"stopped\"");
-    freeze_majority();
+    pause_majority();
     expect_expiry(GRACE_NS);
     ck_assert_int_eq(board->workers[0].signal, SIGTERM);
 }
 END_TEST
 
-START_TEST(test_who_left_the_group_is_ended_too)
+START_TEST(test_descendants_in_other_groups_are_killed)
 {
-    START_FAMILY("s", "sg", "sd", "s");
-    freeze_majority();
+    START_WORKERS("s", "sg", "sd", "s");
+    pause_majority();
     expect_expiry(KILL_MARGIN_NS);
 }
 END_TEST
@@ -339,9 +339,9 @@ START_TEST(test_process_without_a_main_thread_is_killed)
 {
     bool survived;
 
-    START_FAMILY("s", "sgt");
+    START_WORKERS("s", "sgt");
     WAIT_UNTIL(!driver_is_alive(board->workers[1].pid)); /* /proc shows it as a zombie */
-    freeze_majority();
+    pause_majority();
     expect_expiry(KILL_MARGIN_NS);
     survived = count_threads(board->workers[1].pid) > 1;
     board->stop = 1;
@@ -349,18 +349,18 @@ START_TEST(test_process_without_a_main_thread_is_killed)
 }
 END_TEST
 
-START_TEST(test_orphans_are_ended_too)
+START_TEST(test_orphans_are_terminated)
 {
-    START_FAMILY("s", "og", "od", "sd");
-    freeze_majority();
+    START_WORKERS("s", "og", "od", "sd");
+    pause_majority();
     expect_expiry(KILL_MARGIN_NS);
 }
 END_TEST
 
-START_TEST(test_a_child_that_survives_its_parent_s_TERM_is_ended_too)
+START_TEST(test_child_of_a_terminated_parent_is_killed)
 {
-    START_FAMILY("-", "s", "sg");
-    freeze_majority();
+    START_WORKERS("-", "s", "sg");
+    pause_majority();
     enter_grace_period();
     WAIT_UNTIL(!driver_is_alive(board->workers[0].pid));
     expect_expiry(KILL_MARGIN_NS);
@@ -369,16 +369,16 @@ START_TEST(test_a_child_that_survives_its_parent_s_TERM_is_ended_too)
 }
 END_TEST
 
-START_TEST(test_not_taken_back_when_the_majority_wakes_up)
+START_TEST(test_late_renewal_does_not_cancel_termination)
 {
     int64_t deadline_ns;
 
-    START_FAMILY("s");
+    START_WORKERS("s");
     deadline_ns = reported_deadline_ns();
-    freeze_majority();
+    pause_majority();
     enter_grace_period();
     virtual_time_advance(0);
-    thaw_majority();
+    resume_majority();
     WAIT_UNTIL(reported_deadline_ns() > deadline_ns);
     virtual_time_stop_at(deadline_ns - KILL_MARGIN_NS);
     worker_wait_dead(board);
@@ -387,10 +387,10 @@ START_TEST(test_not_taken_back_when_the_majority_wakes_up)
 }
 END_TEST
 
-/* ---- one of us dies or stops -------------------------------------------------- */
+/* ---- the supervisor or the watchdog fails -------------------------------- */
 
-/* At once: the lease would live longer than the patience of this test. */
-START_TEST(test_wrapper_killed)
+/* The TTL exceeds the test's timeout, so the workers must be killed immediately. */
+START_TEST(test_supervisor_killed)
 {
     START(&driver, "run", "--json", "--ttl", VIRTUAL_TTL, "k", "--", worker_program(), "--worker",
           worker_board_path(), "s", "s", "sg", "sd");
@@ -399,13 +399,13 @@ START_TEST(test_wrapper_killed)
     kill(driver.pid, SIGKILL);
     ck_assert_int_eq(driver_wait(&driver), -SIGKILL);
     worker_wait_dead(board);
-    ck_assert_int_eq(RUN(&other, "show", "k"), 0); /* nobody released it */
+    ck_assert_int_eq(RUN(&other, "show", "k"), 0); /* the lock was not released */
 }
 END_TEST
 
-START_TEST(test_key_of_a_killed_wrapper_goes_at_its_ttl)
+START_TEST(test_key_of_a_killed_supervisor_expires)
 {
-    START_FAMILY("s");
+    START_WORKERS("s");
     kill(driver.pid, SIGKILL);
     ck_assert_int_eq(driver_wait(&driver), -SIGKILL);
     worker_wait_dead(board);
@@ -416,9 +416,9 @@ START_TEST(test_key_of_a_killed_wrapper_goes_at_its_ttl)
 }
 END_TEST
 
-START_TEST(test_wrapper_killed_after_the_command_ended_kills_what_is_left)
+START_TEST(test_supervisor_death_kills_remaining_descendants)
 {
-    START_FAMILY("s", "s");
+    START_WORKERS("s", "s");
     driver_stop_process(driver.pid); /* so that it does not release */
     kill(board->workers[0].pid, SIGKILL);
     kill(driver.pid, SIGKILL);
@@ -427,9 +427,9 @@ START_TEST(test_wrapper_killed_after_the_command_ended_kills_what_is_left)
 }
 END_TEST
 
-START_TEST(test_wrapper_frozen)
+START_TEST(test_supervisor_paused)
 {
-    START_FAMILY("s", "s", "sg");
+    START_WORKERS("s", "s", "sg");
     driver_stop_process(driver.pid);
     expect_dead_before_deadline(KILL_MARGIN_NS);
     ck_assert_int_eq(driver.ended, 0);
@@ -438,9 +438,9 @@ START_TEST(test_wrapper_frozen)
 }
 END_TEST
 
-START_TEST(test_guardian_killed)
+START_TEST(test_watchdog_killed)
 {
-    START_FAMILY("s", "s", "sg", "sd");
+    START_WORKERS("s", "s", "sg", "sd");
     kill(driver_child_of(driver.pid), SIGKILL);
     ck_assert_int_eq(driver_wait(&driver), 70);
     worker_wait_dead(board);
@@ -448,8 +448,8 @@ START_TEST(test_guardian_killed)
 }
 END_TEST
 
-/* A shell that execs leaves us the children it has. They are not the command's. */
-START_TEST(test_guardian_killed_spares_who_was_there_before)
+/* Children inherited from a shell through exec do not belong to the command. */
+START_TEST(test_watchdog_death_spares_unrelated_children)
 {
     char script[2048];
     int64_t before;
@@ -457,7 +457,7 @@ START_TEST(test_guardian_killed_spares_who_was_there_before)
     snprintf(script, sizeof script,
              "sleep 100 & echo $!; exec %s run --json k -- %s --worker %s s sd", REDLOCK_CLI_PATH,
              worker_program(), worker_board_path());
-    driver_start_program(&driver, WORDS("sh", "-c", script), 0);
+    driver_start_program(&driver, ARGS("sh", "-c", script), 0);
     worker_wait(board, 2);
     driver_expect(&driver, "\"started\"");
     before = strtol(driver.out.bytes, NULL, 10);
@@ -470,56 +470,56 @@ START_TEST(test_guardian_killed_spares_who_was_there_before)
 }
 END_TEST
 
-START_TEST(test_guardian_frozen_and_majority_frozen)
+START_TEST(test_watchdog_paused_and_majority_paused)
 {
-    START_FAMILY("s", "s", "sg");
+    START_WORKERS("s", "s", "sg");
     driver_stop_process(driver_child_of(driver.pid));
-    freeze_majority();
+    pause_majority();
     expect_expiry(KILL_MARGIN_NS / 2);
 }
 END_TEST
 
-/* Who ends the command in the guardian's place tells how it ended, not what was done last. */
-START_TEST(test_guardian_frozen_after_the_command_ended)
+/* The supervisor reports the command's real status, not its own later SIGKILL. */
+START_TEST(test_watchdog_paused_after_the_command_ended)
 {
-    START_FAMILY("-", "s");
+    START_WORKERS("-", "s");
     driver_stop_process(driver_child_of(driver.pid));
     kill(board->workers[0].pid, SIGTERM);
     WAIT_UNTIL(!driver_is_alive(board->workers[0].pid));
-    freeze_majority();
+    pause_majority();
     expect_expiry(KILL_MARGIN_NS / 2);
     ck_assert_int_eq(driver_last_number(&driver, "signal"), SIGTERM);
     ck_assert_ptr_nonnull(strstr(driver.err.bytes, "\"event\":\"killed\""));
 }
 END_TEST
 
-/* It slept longer than a lease; meanwhile the lease was renewed. */
-START_TEST(test_guardian_that_wakes_up_reads_before_it_kills)
+/* The watchdog is paused for longer than the TTL while the lock is being renewed. */
+START_TEST(test_watchdog_that_wakes_up_reads_before_it_kills)
 {
-    pid_t guardian;
+    pid_t watchdog;
 
-    START_FAMILY("s");
-    guardian = driver_child_of(driver.pid);
-    driver_stop_process(guardian);
+    START_WORKERS("s");
+    watchdog = driver_child_of(driver.pid);
+    driver_stop_process(watchdog);
     for (int i = 0; i < 3; i++) {
         int64_t deadline_ns = reported_deadline_ns();
 
         virtual_time_advance(4 * MINUTE_NS);
         WAIT_UNTIL(reported_deadline_ns() > deadline_ns);
     }
-    kill(guardian, SIGCONT);
+    kill(watchdog, SIGCONT);
     WAIT_UNTIL(virtual_time_watchdog_ns() == reported_deadline_ns() - GRACE_NS);
     board->stop = 1 + 3;
     ck_assert_int_eq(driver_wait(&driver), 3);
 }
 END_TEST
 
-START_TEST(test_guardian_has_a_name_of_its_own)
+START_TEST(test_watchdog_has_a_name_of_its_own)
 {
     char path[64], name[32] = "";
     FILE *file;
 
-    START_FAMILY("-");
+    START_WORKERS("-");
     snprintf(path, sizeof path, "/proc/%ld/comm", (long)driver_child_of(driver.pid));
     file = fopen(path, "re");
     ck_assert_ptr_nonnull(file);
@@ -531,17 +531,17 @@ START_TEST(test_guardian_has_a_name_of_its_own)
 }
 END_TEST
 
-START_TEST(test_guardian_ignores_signals)
+START_TEST(test_watchdog_ignores_signals)
 {
     static const int numbers[] = {SIGTERM, SIGINT,  SIGHUP,  SIGQUIT,
                                   SIGTSTP, SIGUSR1, SIGUSR2, SIGPIPE};
-    pid_t guardian;
+    pid_t watchdog;
 
-    START_FAMILY("s");
-    guardian = driver_child_of(driver.pid);
+    START_WORKERS("s");
+    watchdog = driver_child_of(driver.pid);
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
-        kill(guardian, numbers[i]);
-    freeze_majority(); /* so it must do its work now */
+        kill(watchdog, numbers[i]);
+    pause_majority(); /* the watchdog must still enforce the deadline */
     expect_expiry(KILL_MARGIN_NS);
 }
 END_TEST
@@ -554,39 +554,39 @@ static Suite *lease_suite(void)
 
     tcase_add_checked_fixture(lost, set_up, tear_down);
     tcase_set_timeout(lost, 60);
-    tcase_add_test(lost, test_majority_frozen);
+    tcase_add_test(lost, test_majority_paused);
     tcase_add_test(lost, test_majority_killed);
-    tcase_add_test(lost, test_minority_killed_is_no_loss);
-    tcase_add_test(lost, test_run_tells_its_margin_when_that_changes);
+    tcase_add_test(lost, test_lock_survives_a_minority_failure);
+    tcase_add_test(lost, test_margin_change_is_reported);
     tcase_add_test(lost, test_long_node_timeout_is_honored);
-    tcase_add_test(lost, test_key_taken_away);
-    tcase_add_test(lost, test_loss_ends_the_command_before_its_time);
+    tcase_add_test(lost, test_overwritten_key_ends_the_command);
+    tcase_add_test(lost, test_loss_kills_the_command_immediately);
     tcase_add_test(lost, test_clock_jump_lowers_the_watchdog_deadline);
     tcase_add_test(lost, test_clock_jump_is_repaired_by_renewal);
     tcase_add_test(lost, test_no_grace_period_after_expiry);
     tcase_add_test(lost, test_lock_lost_before_the_command_starts);
-    tcase_add_test(lost, test_one_line_says_why);
+    tcase_add_test(lost, test_loss_is_explained_in_one_line);
     tcase_add_test(lost, test_a_command_that_cleans_up_in_its_grace_is_not_killed);
-    tcase_add_test(lost, test_a_stopped_command_is_ended_too);
-    tcase_add_test(lost, test_who_left_the_group_is_ended_too);
+    tcase_add_test(lost, test_a_stopped_command_is_terminated);
+    tcase_add_test(lost, test_descendants_in_other_groups_are_killed);
     tcase_add_test(lost, test_process_without_a_main_thread_is_killed);
-    tcase_add_test(lost, test_orphans_are_ended_too);
-    tcase_add_test(lost, test_a_child_that_survives_its_parent_s_TERM_is_ended_too);
-    tcase_add_test(lost, test_not_taken_back_when_the_majority_wakes_up);
+    tcase_add_test(lost, test_orphans_are_terminated);
+    tcase_add_test(lost, test_child_of_a_terminated_parent_is_killed);
+    tcase_add_test(lost, test_late_renewal_does_not_cancel_termination);
     suite_add_tcase(suite, lost);
     tcase_add_checked_fixture(dead, set_up, tear_down);
     tcase_set_timeout(dead, 60);
-    tcase_add_test(dead, test_wrapper_killed);
-    tcase_add_test(dead, test_key_of_a_killed_wrapper_goes_at_its_ttl);
-    tcase_add_test(dead, test_wrapper_killed_after_the_command_ended_kills_what_is_left);
-    tcase_add_test(dead, test_wrapper_frozen);
-    tcase_add_test(dead, test_guardian_killed);
-    tcase_add_test(dead, test_guardian_killed_spares_who_was_there_before);
-    tcase_add_test(dead, test_guardian_frozen_and_majority_frozen);
-    tcase_add_test(dead, test_guardian_frozen_after_the_command_ended);
-    tcase_add_test(dead, test_guardian_that_wakes_up_reads_before_it_kills);
-    tcase_add_test(dead, test_guardian_has_a_name_of_its_own);
-    tcase_add_test(dead, test_guardian_ignores_signals);
+    tcase_add_test(dead, test_supervisor_killed);
+    tcase_add_test(dead, test_key_of_a_killed_supervisor_expires);
+    tcase_add_test(dead, test_supervisor_death_kills_remaining_descendants);
+    tcase_add_test(dead, test_supervisor_paused);
+    tcase_add_test(dead, test_watchdog_killed);
+    tcase_add_test(dead, test_watchdog_death_spares_unrelated_children);
+    tcase_add_test(dead, test_watchdog_paused_and_majority_paused);
+    tcase_add_test(dead, test_watchdog_paused_after_the_command_ended);
+    tcase_add_test(dead, test_watchdog_that_wakes_up_reads_before_it_kills);
+    tcase_add_test(dead, test_watchdog_has_a_name_of_its_own);
+    tcase_add_test(dead, test_watchdog_ignores_signals);
     suite_add_tcase(suite, dead);
     return suite;
 }

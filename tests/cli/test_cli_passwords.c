@@ -1,4 +1,4 @@
-/* What no command may ever say: a password. */
+/* Password sources, and the absence of passwords from all output. */
 #include <check.h>
 #include <signal.h>
 #include <stdio.h>
@@ -17,10 +17,10 @@ static struct worker_board *board;
 
 static void set_up(void)
 {
-    servers_start_with(3, WORDS("--requirepass", PASSWORD));
+    servers_start_with(3, ARGS("--requirepass", PASSWORD));
     driver_set_nodes(servers_uris(), 3);
     setenv("REDLOCK_PASSWORD", PASSWORD, 1);
-    driver_mark();
+    driver_init_nodes();
     unsetenv("REDLOCK_PASSWORD");
     board = worker_board_new();
 }
@@ -36,8 +36,8 @@ static void expect_secret_kept(void)
     driver_expect_secret_kept(&driver);
 }
 
-/* Every command, talkative, with the password from wherever the words before say. */
-static void use_everything(const char *option, const char *value, int works)
+/* Run each lock command verbosely with an optional extra option, and check its output. */
+static void run_all_commands(const char *option, const char *value, int works)
 {
     const char *const more = option ? option : "-v";
     const char *const more_value = option ? value : "-v";
@@ -64,7 +64,7 @@ static void use_everything(const char *option, const char *value, int works)
 START_TEST(test_password_from_the_environment)
 {
     setenv("REDLOCK_PASSWORD", PASSWORD, 1);
-    use_everything(NULL, NULL, 1);
+    run_all_commands(NULL, NULL, 1);
 }
 END_TEST
 
@@ -83,7 +83,7 @@ START_TEST(test_password_file_is_read_again)
     for (int i = 0; i < 3; i++)
         servers_command(i, "ACL", "SETUSER", "app", "on", "~*", "+@all", ">old", NULL);
     setenv("REDLOCK_PASSWORD", "old", 1);
-    driver_mark();
+    driver_init_nodes();
     START(&driver, "run", "--ttl", "1m", "--password-file", driver_file("old\n", path), "k", "--",
           worker_program(), "--worker", worker_board_path(), "-");
     worker_wait(board, 1);
@@ -108,15 +108,15 @@ START_TEST(test_password_from_a_file)
     char path[64];
 
     setenv("REDLOCK_PASSWORD", "another", 1);
-    use_everything("--password-file", driver_file(PASSWORD "\nsecond line\n", path), 1);
+    run_all_commands("--password-file", driver_file(PASSWORD "\nsecond line\n", path), 1);
     unlink(path);
 }
 END_TEST
 
-START_TEST(test_wrong_password_is_not_told_either)
+START_TEST(test_wrong_password_is_not_printed)
 {
     setenv("REDLOCK_PASSWORD", PASSWORD "x", 1);
-    use_everything(NULL, NULL, 0);
+    run_all_commands(NULL, NULL, 0);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 78);
     ck_assert_ptr_nonnull(strstr(driver.err.bytes, "WRONGPASS"));
 }
@@ -133,7 +133,7 @@ START_TEST(test_wrong_password_ends_a_wait_unless_the_file_can_change)
     driver_expect(&with_file, "waiting for");
     START(&limited, "run", "--wait", "1h", "k", "true");
     ck_assert_int_eq(RUN(&driver, "run", "k", "true"), 78);
-    driver_expect_said(&driver, "authentication failed. Check the user and password");
+    driver_assert_output(&driver, "authentication failed. Check the user and password");
     ck_assert_int_eq(driver_wait(&limited), 78);
     ck_assert_int_eq(rename(driver_file(PASSWORD, replacement), path), 0);
     ck_assert_int_eq(driver_wait(&with_file), 0);
@@ -163,31 +163,31 @@ START_TEST(test_misplaced_uri_is_redacted)
     const char *uri = "redis://user:" PASSWORD "@host";
     char long_uri[512];
     const char *const *const commands[] = {
-        WORDS("show", uri),
-        WORDS("show", long_uri),
-        WORDS("show", "--json", uri),
-        WORDS("show", "redis:/u:" PASSWORD "@h"),
-        WORDS("show", "REDISS//u:" PASSWORD "@h"),
-        WORDS("show", "redis;//:" PASSWORD "@h"),
-        WORDS("show", "redis:///u:" PASSWORD "@h"),
-        WORDS("show", "redsi://u:" PASSWORD "/x@h"),
-        WORDS("show", "https://u:" PASSWORD "@h"),
-        WORDS("show", "--nodes-file", "redis:/u:" PASSWORD "@h"),
-        WORDS("show", "redis://a,rediss://:" PASSWORD "/@" PASSWORD "@b"),
-        WORDS("show", "redis://user:" PASSWORD "://x@host"),
-        WORDS("show", "unix:///socket?password=" PASSWORD),
-        WORDS("run", "-vv", uri, "--", uri),
-        WORDS("run", "--json", uri, "--", "true"),
-        WORDS("acquire", "-v", uri),
-        WORDS("release", uri, uri),
-        WORDS("show", "--node redis://user:" PASSWORD "@host"),
-        WORDS("show", "--password", PASSWORD),
-        WORDS("show", "--pass=" PASSWORD),
-        WORDS("show", "-a" PASSWORD),
-        WORDS("show", "--nodes-file", uri),
-        WORDS("show", "--password-file", long_uri),
-        WORDS("show", "--node", "rediss://127.0.0.1:1", "--cacert", uri),
-        WORDS("show", "--node", "rediss://127.0.0.1:1", "--cert", uri, "--key-file", uri),
+        ARGS("show", uri),
+        ARGS("show", long_uri),
+        ARGS("show", "--json", uri),
+        ARGS("show", "redis:/u:" PASSWORD "@h"),
+        ARGS("show", "REDISS//u:" PASSWORD "@h"),
+        ARGS("show", "redis;//:" PASSWORD "@h"),
+        ARGS("show", "redis:///u:" PASSWORD "@h"),
+        ARGS("show", "redsi://u:" PASSWORD "/x@h"),
+        ARGS("show", "https://u:" PASSWORD "@h"),
+        ARGS("show", "--nodes-file", "redis:/u:" PASSWORD "@h"),
+        ARGS("show", "redis://a,rediss://:" PASSWORD "/@" PASSWORD "@b"),
+        ARGS("show", "redis://user:" PASSWORD "://x@host"),
+        ARGS("show", "unix:///socket?password=" PASSWORD),
+        ARGS("run", "-vv", uri, "--", uri),
+        ARGS("run", "--json", uri, "--", "true"),
+        ARGS("acquire", "-v", uri),
+        ARGS("release", uri, uri),
+        ARGS("show", "--node redis://user:" PASSWORD "@host"),
+        ARGS("show", "--password", PASSWORD),
+        ARGS("show", "--pass=" PASSWORD),
+        ARGS("show", "-a" PASSWORD),
+        ARGS("show", "--nodes-file", uri),
+        ARGS("show", "--password-file", long_uri),
+        ARGS("show", "--node", "rediss://127.0.0.1:1", "--cacert", uri),
+        ARGS("show", "--node", "rediss://127.0.0.1:1", "--cert", uri, "--key-file", uri),
     };
 
     snprintf(long_uri, sizeof long_uri, "redis://:%s%0400d@host", PASSWORD, 0);
@@ -197,9 +197,9 @@ START_TEST(test_misplaced_uri_is_redacted)
         expect_secret_kept();
     }
     ck_assert_int_eq(RUN(&driver, "show", uri), 0);
-    driver_expect_said(&driver, "***@host': held");
+    driver_assert_output(&driver, "***@host': held");
     ck_assert_int_eq(RUN(&driver, "show", "user:bob@example.com"), 1);
-    driver_expect_said(&driver, "'user:bob@example.com': free");
+    driver_assert_output(&driver, "'user:bob@example.com': free");
 }
 END_TEST
 
@@ -213,13 +213,13 @@ START_TEST(test_key_without_credentials_is_printed_unchanged)
     setenv("REDLOCK_PASSWORD", PASSWORD, 1);
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
         ck_assert_int_eq(RUN(&driver, "show", "--json", keys[i]), 1);
-        driver_expect_said(&driver, keys[i]);
+        driver_assert_output(&driver, keys[i]);
         ck_assert_int_eq(RUN(&driver, "show", "--prefix", keys[i], "k"), 1);
     }
 }
 END_TEST
 
-START_TEST(test_mistakes_do_not_tell_the_password)
+START_TEST(test_usage_errors_do_not_print_the_password)
 {
     const char *secret = "redis://user:" PASSWORD "@127.0.0.1:1";
     char path[64];
@@ -253,7 +253,6 @@ START_TEST(test_mistakes_do_not_tell_the_password)
 }
 END_TEST
 
-/* The list to copy is without it, too. */
 START_TEST(test_replace_does_not_print_the_password)
 {
     char uri[128];
@@ -262,8 +261,8 @@ START_TEST(test_replace_does_not_print_the_password)
     snprintf(uri, sizeof uri, "redis://default:%s@%s", PASSWORD, servers_address(0));
     ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "1", uri), 0);
     expect_secret_kept();
-    driver_expect_said(&driver, "export REDLOCK_NODES=\"redis://***@127.0.0.1:");
-    driver_expect_said(&driver, servers_uri(2));
+    driver_assert_output(&driver, "export REDLOCK_NODES=\"redis://***@127.0.0.1:");
+    driver_assert_output(&driver, servers_uri(2));
 }
 END_TEST
 
@@ -277,12 +276,12 @@ static Suite *passwords_suite(void)
     tcase_add_test(secret, test_password_from_the_environment);
     tcase_add_test(secret, test_password_file_is_read_again);
     tcase_add_test(secret, test_password_from_a_file);
-    tcase_add_test(secret, test_wrong_password_is_not_told_either);
+    tcase_add_test(secret, test_wrong_password_is_not_printed);
     tcase_add_test(secret, test_wrong_password_ends_a_wait_unless_the_file_can_change);
     tcase_add_test(secret, test_password_in_an_argument_is_overwritten);
     tcase_add_test(secret, test_misplaced_uri_is_redacted);
     tcase_add_test(secret, test_key_without_credentials_is_printed_unchanged);
-    tcase_add_test(secret, test_mistakes_do_not_tell_the_password);
+    tcase_add_test(secret, test_usage_errors_do_not_print_the_password);
     tcase_add_test(secret, test_replace_does_not_print_the_password);
     suite_add_tcase(suite, secret);
     return suite;

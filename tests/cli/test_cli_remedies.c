@@ -152,7 +152,7 @@ static int run_script(const char *script)
     char text[1024];
 
     snprintf(text, sizeof text, "exec 2>&1; " PRELUDE "%s", script);
-    driver_start_program(&driver, WORDS("/bin/sh", "-ec", text), 0);
+    driver_start_program(&driver, ARGS("/bin/sh", "-ec", text), 0);
     return driver_wait(&driver);
 }
 

@@ -1,6 +1,4 @@
-/*
- * --replicas: a single primary with a replica, as one process after another sees them.
- */
+/* The --replicas option on a single node with one replica. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -27,14 +25,14 @@ static const char *value_at(int i, const char *key)
     return value != NULL ? value : "";
 }
 
-/* Marked first: a primary with replicas is none that is durable, and that would be said. */
+/* Initialize before adding the replica, to avoid a warning about durability. */
 static void set_up(void)
 {
     servers_start(2);
     driver_set_nodes(servers_uris(), 1);
-    driver_mark();
+    driver_init_nodes();
     servers_replicate(REPLICA, PRIMARY);
-    (void)servers_command(PRIMARY, "SET", "probe", "1", NULL); /* what follows reaches it, too */
+    (void)servers_command(PRIMARY, "SET", "probe", "1", NULL); /* shows when replication is live */
     WAIT_UNTIL(strcmp(value_at(REPLICA, "probe"), "1") == 0);
 }
 
@@ -48,7 +46,7 @@ static void take_line(char token[128])
     (void)snprintf(token, 128, "%.*s", (int)strcspn(driver.out.bytes, "\n"), driver.out.bytes);
 }
 
-START_TEST(test_what_was_acknowledged_is_at_the_replica)
+START_TEST(test_acknowledged_lock_is_on_the_replica)
 {
     char token[128];
     int64_t left_ms;
@@ -57,7 +55,7 @@ START_TEST(test_what_was_acknowledged_is_at_the_replica)
         RUN(&driver, "acquire", "--ttl", "20s", "--replicas", "1", "--replica-timeout", "10s", "k"),
         0);
     take_line(token);
-    ck_assert_int_eq(strncmp(token, value_at(REPLICA, "k"), 32), 0); /* the moment it returned */
+    ck_assert_int_eq(strncmp(token, value_at(REPLICA, "k"), 32), 0); /* without waiting */
     ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "50s", "--replicas", "1", "--replica-timeout",
                          "10s", "k", token),
                      0);
@@ -86,7 +84,7 @@ START_TEST(test_a_lock_outlives_its_primary)
 }
 END_TEST
 
-START_TEST(test_run_holds_what_the_replica_has)
+START_TEST(test_run_replicates_before_the_command_starts)
 {
     char path[64], command[160];
 
@@ -105,13 +103,13 @@ START_TEST(test_run_holds_what_the_replica_has)
 }
 END_TEST
 
-START_TEST(test_too_few_are_no_lock)
+START_TEST(test_too_few_acknowledgments_fail)
 {
     ck_assert_int_eq(RUN(&driver, "acquire", "--replicas", "2", "--replica-timeout", "50ms", "k"),
                      NO_QUORUM);
     ck_assert_str_eq(driver.out.bytes, "");
-    driver_expect_said(&driver, "2 replicas required, ");
-    driver_expect_said(&driver, " acknowledged within 50 ms");
+    driver_assert_output(&driver, "2 replicas required, ");
+    driver_assert_output(&driver, " acknowledged within 50 ms");
     WAIT_UNTIL(value_at(REPLICA, "k")[0] == '\0' && value_at(PRIMARY, "k")[0] == '\0');
     ck_assert_int_eq(
         RUN(&driver, "run", "--replicas", "2", "--wait", "0", "k", "--", "echo", "ran"), NO_QUORUM);
@@ -126,10 +124,10 @@ static Suite *replicas_suite(void)
 
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_set_timeout(tcase, 60);
-    tcase_add_test(tcase, test_what_was_acknowledged_is_at_the_replica);
+    tcase_add_test(tcase, test_acknowledged_lock_is_on_the_replica);
     tcase_add_test(tcase, test_a_lock_outlives_its_primary);
-    tcase_add_test(tcase, test_run_holds_what_the_replica_has);
-    tcase_add_test(tcase, test_too_few_are_no_lock);
+    tcase_add_test(tcase, test_run_replicates_before_the_command_starts);
+    tcase_add_test(tcase, test_too_few_acknowledgments_fail);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -1,7 +1,5 @@
-/*
- * redlock run with real primaries: the command's status, signals, descriptors and environment, and
- * the lock around it. What happens when processes die or leases are lost is in test_cli_lease.c.
- */
+/* The exit status, signals, descriptors and environment of `redlock run`. Lost locks and dead
+ * processes are tested in test_cli_lease.c. */
 #include <check.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -74,7 +72,7 @@ START_TEST(test_signal_of_the_command_is_128_and_its_number)
 }
 END_TEST
 
-START_TEST(test_a_command_that_is_not_there_is_127)
+START_TEST(test_missing_command_exits_127)
 {
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", "redlock-no-such-command"), 127);
     ck_assert_ptr_nonnull(strstr(driver.err.bytes, "command not found"));
@@ -93,7 +91,7 @@ START_TEST(test_a_command_that_cannot_be_executed_is_126)
 }
 END_TEST
 
-/* ---- what the command finds ------------------------------------------------- */
+/* ---- inherited state ----------------------------------------------------- */
 
 START_TEST(test_environment_names_key_and_token)
 {
@@ -107,7 +105,7 @@ START_TEST(test_environment_names_key_and_token)
 }
 END_TEST
 
-START_TEST(test_token_in_the_environment_is_the_lock_s)
+START_TEST(test_environment_token_extends_the_lock)
 {
     char script[1024];
 
@@ -123,33 +121,33 @@ START_TEST(test_standard_input_passes_through)
     char script[1024];
 
     snprintf(script, sizeof script, "echo hello | %s run k -- cat", REDLOCK_CLI_PATH);
-    driver_start_program(&driver, WORDS("sh", "-c", script), 0);
+    driver_start_program(&driver, ARGS("sh", "-c", script), 0);
     ck_assert_int_eq(driver_wait(&driver), 0);
     ck_assert_str_eq(driver.out.bytes, "hello\n");
 }
 END_TEST
 
-/* The same program says the same with and without the lock around it. */
+/* Expect a script to print the same output with and without `redlock run`. */
 static void expect_same(const char *shell)
 {
     char script[1024];
 
-    driver_start_program(&other, WORDS("sh", "-c", shell), 0);
+    driver_start_program(&other, ARGS("sh", "-c", shell), 0);
     ck_assert_int_eq(driver_wait(&other), 0);
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", "sh", "-c", shell), 0);
     ck_assert_str_eq(driver.out.bytes, other.out.bytes);
     snprintf(script, sizeof script,
              "exec 7</dev/null; trap '' HUP USR1; exec %s run k -- sh -c '%s'", REDLOCK_CLI_PATH,
              shell);
-    driver_start_program(&driver, WORDS("sh", "-c", script), 0);
+    driver_start_program(&driver, ARGS("sh", "-c", script), 0);
     ck_assert_int_eq(driver_wait(&driver), 0);
     snprintf(script, sizeof script, "exec 7</dev/null; trap '' HUP USR1; exec sh -c '%s'", shell);
-    driver_start_program(&other, WORDS("sh", "-c", script), 0);
+    driver_start_program(&other, ARGS("sh", "-c", script), 0);
     ck_assert_int_eq(driver_wait(&other), 0);
     ck_assert_str_eq(driver.out.bytes, other.out.bytes);
 }
 
-START_TEST(test_no_descriptor_of_ours_is_inherited)
+START_TEST(test_internal_descriptors_are_not_inherited)
 {
     expect_same("ls /proc/self/fd");
 }
@@ -161,30 +159,29 @@ START_TEST(test_closed_standard_descriptors_stay_closed)
     char script[1024];
 
     snprintf(script, sizeof script, "exec 0<&- 2>&-; exec %s", inner);
-    driver_start_program(&other, WORDS("sh", "-c", script), 0);
+    driver_start_program(&other, ARGS("sh", "-c", script), 0);
     ck_assert_int_eq(driver_wait(&other), 0);
     snprintf(script, sizeof script, "exec 0<&- 2>&-; exec %s run k -- %s", REDLOCK_CLI_PATH, inner);
-    driver_start_program(&driver, WORDS("sh", "-c", script), 0);
+    driver_start_program(&driver, ARGS("sh", "-c", script), 0);
     ck_assert_int_eq(driver_wait(&driver), 0);
     ck_assert_str_eq(driver.out.bytes, other.out.bytes);
 }
 END_TEST
 
-START_TEST(test_events_nobody_can_get_do_not_matter)
+START_TEST(test_closed_stderr_is_harmless)
 {
     char script[1024];
 
     snprintf(script, sizeof script, "exec %s run --json k -- sh -c 'exit 5' 2>&-",
              REDLOCK_CLI_PATH);
-    driver_start_program(&driver, WORDS("sh", "-c", script), 0);
+    driver_start_program(&driver, ARGS("sh", "-c", script), 0);
     ck_assert_int_eq(driver_wait(&driver), 5);
     expect_free("k");
 }
 END_TEST
 
-/* Starts the worker with a pipe as standard error that has no room at all, and no reader who makes
- * some. Returns the end to read from. */
-static int start_unheard(const char *option)
+/* Start the worker with a full pipe as standard error. Return the read end. */
+static int start_with_full_stderr(const char *option)
 {
     char script[2048], byte = 'x';
     int fds[2];
@@ -198,17 +195,17 @@ static int start_unheard(const char *option)
     snprintf(script, sizeof script,
              "exec %s run %s --ttl " VIRTUAL_TTL " k -- %s --worker %s - 2>&%d", REDLOCK_CLI_PATH,
              option, worker_program(), worker_board_path(), fds[1]);
-    driver_start_program(&driver, WORDS("bash", "-c", script), 0); /* sh has only fds 0 to 9 */
+    driver_start_program(&driver, ARGS("bash", "-c", script), 0); /* sh has only fds 0 to 9 */
     close(fds[1]);
     worker_wait(board, 1);
     return fds[0];
 }
 
-static const char *const talkative[] = {"--json", "-vv", "--json -vv"};
+static const char *const verbose_options[] = {"--json", "-vv", "--json -vv"};
 
-START_TEST(test_nobody_reads_standard_error)
+START_TEST(test_full_stderr_does_not_block_renewal)
 {
-    int reader = start_unheard(talkative[_i]);
+    int reader = start_with_full_stderr(verbose_options[_i]);
 
     for (int i = 0; i < 3; i++) /* outlive the first lease */
         virtual_time_renew();
@@ -219,9 +216,9 @@ START_TEST(test_nobody_reads_standard_error)
 }
 END_TEST
 
-START_TEST(test_signals_pass_where_nobody_reads_standard_error)
+START_TEST(test_full_stderr_does_not_block_signals)
 {
-    int reader = start_unheard("--json");
+    int reader = start_with_full_stderr("--json");
 
     kill(driver.pid, SIGTERM);
     ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
@@ -231,9 +228,9 @@ START_TEST(test_signals_pass_where_nobody_reads_standard_error)
 }
 END_TEST
 
-START_TEST(test_what_nobody_read_is_counted)
+START_TEST(test_dropped_lines_are_counted)
 {
-    int reader = start_unheard("--json");
+    int reader = start_with_full_stderr("--json");
     char text[4096];
     size_t count = 0;
     ssize_t n;
@@ -254,7 +251,7 @@ START_TEST(test_what_nobody_read_is_counted)
 }
 END_TEST
 
-START_TEST(test_signals_are_as_they_were)
+START_TEST(test_signal_state_is_inherited)
 {
     expect_same("grep -E \"Sig(Blk|Ign|Cgt)|ShdPnd\" /proc/self/status");
 }
@@ -262,13 +259,13 @@ END_TEST
 
 START_TEST(test_command_has_a_group_of_its_own)
 {
-    pid_t guardian;
+    pid_t watchdog;
 
     start_worker("-", NULL);
-    guardian = driver_child_of(driver.pid);
-    ck_assert_int_eq(driver_child_of(guardian), board->workers[0].pid);
+    watchdog = driver_child_of(driver.pid);
+    ck_assert_int_eq(driver_child_of(watchdog), board->workers[0].pid);
     ck_assert_int_eq(getpgid(board->workers[0].pid), board->workers[0].pid);
-    ck_assert_int_eq(getpgid(guardian), guardian);
+    ck_assert_int_eq(getpgid(watchdog), watchdog);
     ck_assert_int_eq(getsid(board->workers[0].pid), getsid(driver.pid));
     board->stop = 1;
     ck_assert_int_eq(driver_wait(&driver), 0);
@@ -294,12 +291,12 @@ START_TEST(test_signals_reach_the_whole_group)
 }
 END_TEST
 
-/* Without a terminal, where nobody could continue redlock, which goes on renewing. */
-START_TEST(test_a_stopped_command_ends_too)
+/* Without a terminal, the supervisor keeps renewing while the command is stopped. */
+START_TEST(test_signal_terminates_a_stopped_command)
 {
     driver_start_program(&driver,
-                         WORDS("setsid", REDLOCK_CLI_PATH, "run", "--json", "k", "--",
-                               worker_program(), "--worker", worker_board_path(), "-"),
+                         ARGS("setsid", REDLOCK_CLI_PATH, "run", "--json", "k", "--",
+                              worker_program(), "--worker", worker_board_path(), "-"),
                          0);
     worker_wait(board, 1);
     kill(board->workers[0].pid, SIGSTOP);
@@ -311,7 +308,7 @@ START_TEST(test_a_stopped_command_ends_too)
 }
 END_TEST
 
-START_TEST(test_a_command_that_ignores_a_signal_goes_on)
+START_TEST(test_ignored_signal_keeps_the_lock)
 {
     start_worker("s", NULL);
     kill(driver.pid, SIGTERM);
@@ -341,9 +338,9 @@ START_TEST(test_signal_while_waiting_ends_the_wait)
 }
 END_TEST
 
-/* ---- the lock around it ------------------------------------------------------- */
+/* ---- locking ------------------------------------------------------------- */
 
-START_TEST(test_held_all_the_time_and_free_right_after)
+START_TEST(test_lock_is_held_until_the_command_exits)
 {
     start_worker("-", NULL);
     for (int i = 0; i < 4; i++) {
@@ -356,13 +353,13 @@ START_TEST(test_held_all_the_time_and_free_right_after)
 }
 END_TEST
 
-START_TEST(test_a_lock_that_cannot_be_released_is_said)
+START_TEST(test_failed_release_is_reported)
 {
     for (int i = 0; i < N; i++)
         servers_command(i, "ACL", "SETUSER", "default", "-eval", "-del", NULL);
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", "sh", "-c", "exit 4"), 4);
-    driver_expect_said(&driver, "'k' could not be released");
-    driver_expect_said(&driver, "grant +eval");
+    driver_assert_output(&driver, "'k' could not be released");
+    driver_assert_output(&driver, "grant +eval");
     ck_assert_int_eq(driver_count(driver.err.bytes, "\n"), 1);
 }
 END_TEST
@@ -378,7 +375,7 @@ START_TEST(test_loss_found_at_release_is_73)
             servers_command(i, "SET", "k", "another owner", NULL);
     board->stop = 1;
     ck_assert_int_eq(driver_wait(&driver), 73);
-    driver_expect_said(&driver, "\"event\":\"exited\",\"key\":\"k\",\"status\":0");
+    driver_assert_output(&driver, "\"event\":\"exited\",\"key\":\"k\",\"status\":0");
 }
 END_TEST
 
@@ -394,14 +391,14 @@ START_TEST(test_second_run_waits_for_the_first)
 }
 END_TEST
 
-START_TEST(test_acquire_waits_as_long_as_told)
+START_TEST(test_acquire_honors_the_wait_option)
 {
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", VIRTUAL_TTL, "k"), 0);
     START(&driver, "acquire", "-v", "--wait", "50s", "-E", "5", "k");
     driver_expect(&driver, "waiting for 'k': held by ");
     virtual_time_advance(MINUTE_NS);
     ck_assert_int_eq(driver_wait(&driver), 5);
-    driver_expect_said(&driver, "still held by another client after 50");
+    driver_assert_output(&driver, "still held by another client after 50");
 
     START(&driver, "acquire", "-v", "--wait", "forever", "k");
     driver_expect(&driver, "waiting for 'k': held by ");
@@ -411,7 +408,7 @@ START_TEST(test_acquire_waits_as_long_as_told)
 }
 END_TEST
 
-START_TEST(test_busy_is_75_or_what_was_asked_for)
+START_TEST(test_conflict_exit_code)
 {
     start_worker("-", NULL);
     ck_assert_int_eq(RUN(&other, "run", "-n", "k", "--", "true"), 75);
@@ -429,7 +426,7 @@ START_TEST(test_busy_is_75_or_what_was_asked_for)
 }
 END_TEST
 
-START_TEST(test_what_the_command_leaves_behind_lives_and_the_lock_is_free)
+START_TEST(test_background_process_survives_without_the_lock)
 {
     start_worker("o", "-");
     ck_assert_int_eq(driver_wait(&driver), 0);
@@ -452,7 +449,7 @@ START_TEST(test_max_hold_ends_the_command)
 }
 END_TEST
 
-START_TEST(test_events_tell_the_story)
+START_TEST(test_events_are_printed_in_order)
 {
     static const char *const events[] = {"acquired", "started", "exited", "released"};
     const char *at;
@@ -477,7 +474,7 @@ START_TEST(test_events_tell_the_story)
 }
 END_TEST
 
-START_TEST(test_verbose_tells_each_vote)
+START_TEST(test_verbose_prints_each_vote)
 {
     ck_assert_int_eq(RUN(&driver, "run", "-v", "k", "--", "true"), 0);
     for (int i = 0; i < N; i++)
@@ -495,33 +492,33 @@ static Suite *run_suite(void)
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, test_status_of_the_command_passes);
     tcase_add_test(tests, test_signal_of_the_command_is_128_and_its_number);
-    tcase_add_test(tests, test_a_command_that_is_not_there_is_127);
+    tcase_add_test(tests, test_missing_command_exits_127);
     tcase_add_test(tests, test_a_command_that_cannot_be_executed_is_126);
     tcase_add_test(tests, test_environment_names_key_and_token);
-    tcase_add_test(tests, test_token_in_the_environment_is_the_lock_s);
+    tcase_add_test(tests, test_environment_token_extends_the_lock);
     tcase_add_test(tests, test_standard_input_passes_through);
-    tcase_add_test(tests, test_no_descriptor_of_ours_is_inherited);
+    tcase_add_test(tests, test_internal_descriptors_are_not_inherited);
     tcase_add_test(tests, test_closed_standard_descriptors_stay_closed);
-    tcase_add_test(tests, test_events_nobody_can_get_do_not_matter);
-    tcase_add_loop_test(tests, test_nobody_reads_standard_error, 0, 3);
-    tcase_add_test(tests, test_signals_pass_where_nobody_reads_standard_error);
-    tcase_add_test(tests, test_what_nobody_read_is_counted);
-    tcase_add_test(tests, test_signals_are_as_they_were);
+    tcase_add_test(tests, test_closed_stderr_is_harmless);
+    tcase_add_loop_test(tests, test_full_stderr_does_not_block_renewal, 0, 3);
+    tcase_add_test(tests, test_full_stderr_does_not_block_signals);
+    tcase_add_test(tests, test_dropped_lines_are_counted);
+    tcase_add_test(tests, test_signal_state_is_inherited);
     tcase_add_test(tests, test_command_has_a_group_of_its_own);
     tcase_add_loop_test(tests, test_signals_reach_the_whole_group, 0, 4);
-    tcase_add_test(tests, test_a_stopped_command_ends_too);
-    tcase_add_test(tests, test_a_command_that_ignores_a_signal_goes_on);
+    tcase_add_test(tests, test_signal_terminates_a_stopped_command);
+    tcase_add_test(tests, test_ignored_signal_keeps_the_lock);
     tcase_add_loop_test(tests, test_signal_while_waiting_ends_the_wait, 0, 3);
-    tcase_add_test(tests, test_held_all_the_time_and_free_right_after);
-    tcase_add_test(tests, test_a_lock_that_cannot_be_released_is_said);
+    tcase_add_test(tests, test_lock_is_held_until_the_command_exits);
+    tcase_add_test(tests, test_failed_release_is_reported);
     tcase_add_loop_test(tests, test_loss_found_at_release_is_73, 0, 2);
     tcase_add_test(tests, test_second_run_waits_for_the_first);
-    tcase_add_test(tests, test_acquire_waits_as_long_as_told);
-    tcase_add_test(tests, test_busy_is_75_or_what_was_asked_for);
-    tcase_add_test(tests, test_what_the_command_leaves_behind_lives_and_the_lock_is_free);
+    tcase_add_test(tests, test_acquire_honors_the_wait_option);
+    tcase_add_test(tests, test_conflict_exit_code);
+    tcase_add_test(tests, test_background_process_survives_without_the_lock);
     tcase_add_test(tests, test_max_hold_ends_the_command);
-    tcase_add_test(tests, test_events_tell_the_story);
-    tcase_add_test(tests, test_verbose_tells_each_vote);
+    tcase_add_test(tests, test_events_are_printed_in_order);
+    tcase_add_test(tests, test_verbose_prints_each_vote);
     suite_add_tcase(suite, tests);
     return suite;
 }

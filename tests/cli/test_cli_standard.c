@@ -18,8 +18,8 @@ static struct driver driver;
 #define DISABLE(command) "--rename-command", command, ""
 
 static const char *const *const configurations[] = {
-    WORDS(EVICTING),
-    WORDS(EVICTING, DISABLE("CONFIG"), DISABLE("INFO"), DISABLE("TIME"), DISABLE("CLIENT")),
+    ARGS(EVICTING),
+    ARGS(EVICTING, DISABLE("CONFIG"), DISABLE("INFO"), DISABLE("TIME"), DISABLE("CLIENT")),
 };
 
 /* The timeouts are the only options that differ from the defaults. They allow for a slow machine.

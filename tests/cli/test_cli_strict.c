@@ -24,25 +24,24 @@ static void set_up(void)
     driver_set_nodes(servers_uris(), N);
 }
 
-static void expect_run(int status, const char *text, const char *const *words)
+static void expect_run(int status, const char *text, const char *const *args)
 {
-    int actual = driver_run(&driver, words);
+    int actual = driver_run(&driver, args);
 
-    ck_assert_msg(actual == status, "%s exited with %d:\n%.1500s%.1500s", words[0], actual,
+    ck_assert_msg(actual == status, "%s exited with %d:\n%.1500s%.1500s", args[0], actual,
                   driver.out.bytes, driver.err.bytes);
-    driver_expect_said(&driver, text);
+    driver_assert_output(&driver, text);
 }
 
 static void expect_no_finding(const char *id)
 {
-    expect_run(0, "\"findings\"", WORDS("doctor", "--json"));
+    expect_run(0, "\"findings\"", ARGS("doctor", "--json"));
     ck_assert_ptr_null(strstr(driver.out.bytes, id));
 }
 
 static void initialize_nodes(const char *max_ttl)
 {
-    expect_run(0,
-               "export REDLOCK_MAX_TTL=", WORDS("init", "--no-leases-out", "--max-ttl", max_ttl));
+    expect_run(0, "export REDLOCK_MAX_TTL=", ARGS("init", "--no-leases-out", "--max-ttl", max_ttl));
     setenv("REDLOCK_MAX_TTL", max_ttl, 1);
 }
 
@@ -62,15 +61,15 @@ static void advance_clocks(int count, int64_t ms)
 
 START_TEST(init_needs_a_maximum_and_prints_the_client_setting)
 {
-    expect_run(0, "standard mode, no maximum TTL\n", WORDS("show"));
+    expect_run(0, "standard mode, no maximum TTL\n", ARGS("show"));
     expect_no_finding("not_initialized");
-    expect_run(NO_QUORUM, "run 'redlock init --max-ttl 90s'", WORDS("doctor", "--max-ttl", "90s"));
-    expect_run(USAGE, "redlock init --max-ttl", WORDS("init", "--no-leases-out"));
+    expect_run(NO_QUORUM, "run 'redlock init --max-ttl 90s'", ARGS("doctor", "--max-ttl", "90s"));
+    expect_run(USAGE, "redlock init --max-ttl", ARGS("init", "--no-leases-out"));
     expect_run(0, "export REDLOCK_MAX_TTL=90s\n",
-               WORDS("init", "--no-leases-out", "--max-ttl", "90s"));
-    expect_run(0, "strict mode, maximum TTL 90s,", WORDS("show"));
-    expect_run(0, "set REDLOCK_MAX_TTL=90s", WORDS("doctor"));
-    expect_run(0, "max_ttl_too_low", WORDS("doctor", "--json", "--max-ttl", "1m"));
+               ARGS("init", "--no-leases-out", "--max-ttl", "90s"));
+    expect_run(0, "strict mode, maximum TTL 90s,", ARGS("show"));
+    expect_run(0, "set REDLOCK_MAX_TTL=90s", ARGS("doctor"));
+    expect_run(0, "max_ttl_too_low", ARGS("doctor", "--json", "--max-ttl", "1m"));
     setenv("REDLOCK_MAX_TTL", "90s", 1);
     expect_no_finding("\"id\":\"max_ttl");
 }
@@ -79,29 +78,29 @@ END_TEST
 START_TEST(an_invalid_environment_setting_is_refused)
 {
     setenv("REDLOCK_MAX_TTL", "0", 1);
-    expect_run(USAGE, "REDLOCK_MAX_TTL must be", WORDS("show"));
+    expect_run(USAGE, "REDLOCK_MAX_TTL must be", ARGS("show"));
     setenv("REDLOCK_MAX_TTL", "long", 1);
-    expect_run(USAGE, "REDLOCK_MAX_TTL: ", WORDS("show"));
+    expect_run(USAGE, "REDLOCK_MAX_TTL: ", ARGS("show"));
 }
 END_TEST
 
 START_TEST(raising_the_maximum_allows_a_longer_ttl)
 {
-    const char *const *job = WORDS("run", "-n", "--ttl", "10m", "k", "--", "true");
+    const char *const *job = ARGS("run", "-n", "--ttl", "10m", "k", "--", "true");
 
     initialize_nodes("1m");
     expect_run(USAGE, "set --max-ttl 10m on every client", job);
     setenv("REDLOCK_MAX_TTL", "10m", 1);
-    expect_run(0, "max_ttl_differs", WORDS("doctor", "--json"));
-    expect_run(0, "REDLOCK_MAX_TTL=1m\n", WORDS("init")); /* only the option changes the nodes */
+    expect_run(0, "max_ttl_differs", ARGS("doctor", "--json"));
+    expect_run(0, "REDLOCK_MAX_TTL=1m\n", ARGS("init")); /* only the option changes the nodes */
     expect_run(USAGE, "run 'redlock init --max-ttl 10m'", job);
 
     /* A change that reaches only some nodes keeps the old limit and can be repeated. */
     servers_command(1, "ACL", "SETUSER", "default", "-eval", NULL);
-    expect_run(NO_QUORUM, "grant +eval", WORDS("init", "--max-ttl", "10m"));
+    expect_run(NO_QUORUM, "grant +eval", ARGS("init", "--max-ttl", "10m"));
     servers_command(1, "ACL", "SETUSER", "default", "+eval", NULL);
-    expect_run(0, "maximum TTL 1m, quarantine 10 m", WORDS("show"));
-    expect_run(0, "REDLOCK_MAX_TTL=10m\n", WORDS("init", "--max-ttl", "10m"));
+    expect_run(0, "maximum TTL 1m, quarantine 10 m", ARGS("show"));
+    expect_run(0, "REDLOCK_MAX_TTL=10m\n", ARGS("init", "--max-ttl", "10m"));
     expect_run(0, "", job);
 }
 END_TEST
@@ -113,23 +112,23 @@ START_TEST(an_interrupted_reduction_keeps_the_long_quarantine)
     driver_expect(&driver, "for longer leases to expire");
     kill(driver.pid, SIGKILL);
     driver_wait(&driver);
-    expect_run(0, "maximum TTL 1m, quarantine 1 h", WORDS("show", "--max-ttl", "1m"));
+    expect_run(0, "maximum TTL 1m, quarantine 1 h", ARGS("show", "--max-ttl", "1m"));
     initialize_nodes("1m");
-    expect_run(0, "maximum TTL 1m, quarantine 1 m", WORDS("show"));
+    expect_run(0, "maximum TTL 1m, quarantine 1 m", ARGS("show"));
 }
 END_TEST
 
 START_TEST(the_maximum_survives_the_loss_of_all_reachable_records)
 {
     initialize_nodes("1h");
-    expect_run(0, "", WORDS("acquire", "--ttl", "1h", "k"));
+    expect_run(0, "", ARGS("acquire", "--ttl", "1h", "k"));
     servers_kill(2);
     restart_nodes(2);
-    expect_run(NO_QUORUM, "quarantine 1 h", WORDS("show"));
+    expect_run(NO_QUORUM, "quarantine 1 h", ARGS("show"));
     advance_clocks(2, 1800000);
-    expect_run(NO_QUORUM, "", WORDS("acquire", "k"));
+    expect_run(NO_QUORUM, "", ARGS("acquire", "k"));
     advance_clocks(2, 1900000);
-    expect_run(0, "", WORDS("acquire", "k"));
+    expect_run(0, "", ARGS("acquire", "k"));
 }
 END_TEST
 
@@ -137,12 +136,12 @@ START_TEST(eviction_is_a_warning_unless_the_mode_is_strict)
 {
     servers_command(0, "CONFIG", "SET", "maxmemory", "100mb", NULL);
     servers_command(0, "CONFIG", "SET", "maxmemory-policy", "volatile-lru", NULL);
-    expect_run(0, "volatile-lru may evict locks", WORDS("doctor"));
-    expect_run(MISCONFIGURED, "volatile-lru", WORDS("init", "--no-leases-out", "--max-ttl", "1m"));
-    expect_run(0, "", WORDS("init", "--no-leases-out", "--max-ttl", "1m", "--allow-eviction"));
+    expect_run(0, "volatile-lru may evict locks", ARGS("doctor"));
+    expect_run(MISCONFIGURED, "volatile-lru", ARGS("init", "--no-leases-out", "--max-ttl", "1m"));
+    expect_run(0, "", ARGS("init", "--no-leases-out", "--max-ttl", "1m", "--allow-eviction"));
     setenv("REDLOCK_MAX_TTL", "1m", 1);
-    expect_run(MISCONFIGURED, "--allow-eviction", WORDS("show"));
-    expect_run(0, "", WORDS("acquire", "--allow-eviction", "k"));
+    expect_run(MISCONFIGURED, "--allow-eviction", ARGS("show"));
+    expect_run(0, "", ARGS("acquire", "--allow-eviction", "k"));
     servers_command(0, "CONFIG", "SET", "maxmemory-policy", "noeviction", NULL);
     expect_no_finding("eviction");
 }
@@ -152,8 +151,8 @@ START_TEST(only_nonblocking_run_waits_for_a_quarantine)
 {
     initialize_nodes("1h");
     restart_nodes(2);
-    expect_run(NO_QUORUM, "", WORDS("run", "--wait", "0", "k", "--", "true"));
-    expect_run(NO_QUORUM, "", WORDS("acquire", "-n", "k"));
+    expect_run(NO_QUORUM, "", ARGS("run", "--wait", "0", "k", "--", "true"));
+    expect_run(NO_QUORUM, "", ARGS("acquire", "-n", "k"));
 
     /* After a month, the nodes no longer know that a quarantine had started. */
     advance_clocks(N, INT64_C(31) * 24 * 3600000);
@@ -172,9 +171,9 @@ START_TEST(nonblocking_run_tries_once_after_the_quarantine)
     restart_nodes(2);
     for (int i = 0; i < N && held; i++)
         servers_command(i, "SET", "k", "other", "EX", "3600", NULL);
-    expect_run(NO_QUORUM, "", WORDS("show"));
+    expect_run(NO_QUORUM, "", ARGS("show"));
     advance_clocks(N, 61500); /* leaves about one second of the quarantine */
-    expect_run(held ? BUSY : 0, "", WORDS("run", "-n", "--ttl", "1m", "k", "--", "true"));
+    expect_run(held ? BUSY : 0, "", ARGS("run", "-n", "--ttl", "1m", "k", "--", "true"));
 }
 END_TEST
 
@@ -186,15 +185,15 @@ START_TEST(doctor_warns_if_fencing_cannot_recover_automatically)
     initialize_nodes("1m");
     expect_no_finding("manual_fencing_recovery");
     servers_replicate(1, 0);
-    expect_run(0, "run 'redlock init --recover-fencing' after each restart", WORDS("doctor"));
+    expect_run(0, "run 'redlock init --recover-fencing' after each restart", ARGS("doctor"));
 
     initialize_nodes("1ms"); /* keeps the quarantine short */
     restart_nodes(1);
-    expect_run(0, "", WORDS("init"));
+    expect_run(0, "", ARGS("init"));
     initialize_nodes("1m");
-    expect_run(NO_QUORUM, "--recover-fencing", WORDS("acquire", "--fence", "k"));
-    expect_run(0, "", WORDS("init", "--recover-fencing"));
-    expect_run(0, "", WORDS("acquire", "--fence", "k"));
+    expect_run(NO_QUORUM, "--recover-fencing", ARGS("acquire", "--fence", "k"));
+    expect_run(0, "", ARGS("init", "--recover-fencing"));
+    expect_run(0, "", ARGS("acquire", "--fence", "k"));
 }
 END_TEST
 

@@ -1,10 +1,8 @@
 /*
- * redlock run on a terminal: who is in the foreground, whom Ctrl-C and Ctrl-Z reach, and what comes
- * back.
+ * Job control with `redlock run` on a pseudo-terminal.
  *
- * The shell is bash without its start files, once as the command and once as the one that starts
- * redlock; the program below it is a worker, which shows on its board that it lives. Prompts are
- * told apart from what was typed by the arithmetic in them.
+ * Bash runs either under the lock or as the caller. Typed commands contain arithmetic, so that
+ * their output differs from the terminal's echo.
  */
 #include <check.h>
 #include <signal.h>
@@ -29,7 +27,7 @@ enum {
 
 static struct driver driver, other;
 static struct worker_board *board;
-static int asked, prompts;
+static int status_queries, prompts;
 
 static void set_up(void)
 {
@@ -41,7 +39,7 @@ static void set_up(void)
     setenv("PS1", PROMPT, 1);
     unsetenv("HISTFILE");
     unsetenv("PROMPT_COMMAND");
-    asked = prompts = 0;
+    status_queries = prompts = 0;
 }
 
 static void tear_down(void)
@@ -53,19 +51,18 @@ static void tear_down(void)
 
 static void start_shell(void)
 {
-    driver_start_program(&driver, WORDS("bash", "--norc", "--noprofile", "--noediting", "-i"), 1);
+    driver_start_program(&driver, ARGS("bash", "--norc", "--noprofile", "--noediting", "-i"), 1);
 }
 
 static void start_shell_under_lock(void)
 {
     driver_start_program(&driver,
-                         WORDS(REDLOCK_CLI_PATH, "run", "--ttl", VIRTUAL_TTL, "k", "--", "bash",
-                               "--norc", "--noprofile", "--noediting", "-i"),
+                         ARGS(REDLOCK_CLI_PATH, "run", "--ttl", VIRTUAL_TTL, "k", "--", "bash",
+                              "--norc", "--noprofile", "--noediting", "-i"),
                          1);
 }
 
-/* What is typed while the shell is busy with a signal may be lost: everything waits for its prompt.
- */
+/* Wait for the next prompt. Input typed while the shell handles a signal may be lost. */
 static void expect_prompt(void)
 {
     prompts++;
@@ -78,7 +75,7 @@ static void type_line(const char *line)
     driver_type(&driver, line);
 }
 
-/* Types a command; `run` puts redlock before the worker. */
+/* Type a command line that starts a worker, prefixed with `run`. */
 static void type_worker(const char *run, const char *flags)
 {
     char line[2048];
@@ -89,20 +86,19 @@ static void type_worker(const char *run, const char *flags)
     worker_wait(board, 1);
 }
 
-/* Asks the shell for the status of what ran last; the shell answers only when it has the terminal
- * back. */
+/* Check $?, which also proves that the shell has the terminal back. */
 static void expect_status(int status)
 {
-    char line[64], answer[64];
+    char line[64], expected[64];
 
-    asked++;
-    snprintf(line, sizeof line, "echo [$?/$((%d+1000))]\n", asked);
-    snprintf(answer, sizeof answer, "[%d/%d]", status, asked + 1000);
+    status_queries++;
+    snprintf(line, sizeof line, "echo [$?/$((%d+1000))]\n", status_queries);
+    snprintf(expected, sizeof expected, "[%d/%d]", status, status_queries + 1000);
     type_line(line);
-    driver_expect(&driver, answer);
+    driver_expect(&driver, expected);
 }
 
-static void leave(int status)
+static void exit_shell(int status)
 {
     char line[32];
 
@@ -126,7 +122,7 @@ START_TEST(test_shell_owns_the_terminal)
     expect_status(0);
     ck_assert_ptr_null(strstr(driver.out.bytes, "no job control"));
     ck_assert_int_eq(RUN(&other, "acquire", "k"), 75);
-    leave(7);
+    exit_shell(7);
     ck_assert_int_eq(RUN(&other, "acquire", "k"), 0);
 }
 END_TEST
@@ -141,7 +137,7 @@ START_TEST(test_ctrl_c_reaches_the_shell_s_child_and_not_the_shell)
     expect_prompt();
     driver_type(&driver, CTRL_C);
     expect_status(130);
-    leave(3);
+    exit_shell(3);
 }
 END_TEST
 
@@ -156,7 +152,7 @@ START_TEST(test_ctrl_z_and_fg_inside_the_shell)
     expect_running();
     driver_type(&driver, CTRL_C);
     expect_status(130);
-    leave(0);
+    exit_shell(0);
 }
 END_TEST
 
@@ -189,11 +185,11 @@ START_TEST(test_ctrl_c_ends_the_command)
     expect_status(130);
     ck_assert_int_eq(board->workers[0].signal, SIGINT);
     ck_assert_int_eq(RUN(&other, "show", "k"), 1);
-    leave(0);
+    exit_shell(0);
 }
 END_TEST
 
-/* One Ctrl-C, as without redlock; the shell is told by how its child died, and its own copy. */
+/* A single Ctrl-C ends the loop, as it would without redlock. */
 START_TEST(test_ctrl_c_ends_a_loop)
 {
     char script[1024];
@@ -201,7 +197,7 @@ START_TEST(test_ctrl_c_ends_a_loop)
     snprintf(script, sizeof script,
              "for i in 1 2 3; do echo \"<$i>\"; %s run k -- %s --worker %s -; done; echo the end",
              REDLOCK_CLI_PATH, worker_program(), worker_board_path());
-    driver_start_program(&driver, WORDS(_i ? "sh" : "bash", "-c", script), 1);
+    driver_start_program(&driver, ARGS(_i ? "sh" : "bash", "-c", script), 1);
     worker_wait(board, 1);
     WAIT_UNTIL(tcgetpgrp(driver.out.fd) == board->workers[0].pid);
     driver_type(&driver, CTRL_C);
@@ -222,7 +218,7 @@ START_TEST(test_ctrl_backslash_ends_the_command)
     type_worker(run, "-");
     driver_type(&driver, CTRL_BACKSLASH);
     expect_status(128 + SIGQUIT);
-    leave(0);
+    exit_shell(0);
 }
 END_TEST
 
@@ -247,10 +243,10 @@ START_TEST(test_ctrl_z_stops_the_job_and_fg_continues_it)
     type_line("bg\n");
     expect_running();
     type_line("fg\n");
-    WAIT_UNTIL(tcgetpgrp(driver.out.fd) != driver.pid); /* not the shell's any more */
+    WAIT_UNTIL(tcgetpgrp(driver.out.fd) != driver.pid); /* the job is in the foreground */
     driver_type(&driver, CTRL_C);
     expect_status(130);
-    leave(0);
+    exit_shell(0);
 }
 END_TEST
 
@@ -268,7 +264,7 @@ START_TEST(test_a_job_left_stopped_ends_with_its_lease)
     ck_assert_int_eq(board->workers[0].signal, SIGTERM);
     type_line("fg\n");
     expect_status(73);
-    leave(0);
+    exit_shell(0);
 }
 END_TEST
 
@@ -289,7 +285,7 @@ START_TEST(test_a_pipeline_stays_in_the_foreground)
     driver_type(&driver, CTRL_C);
     expect_status(0);
     ck_assert_int_eq(board->workers[0].signal, SIGINT);
-    leave(0);
+    exit_shell(0);
 }
 END_TEST
 
@@ -305,11 +301,11 @@ START_TEST(test_a_command_in_a_pipeline_gets_the_terminal_when_it_reads)
     driver_type(&driver, "hello\n");
     driver_expect(&driver, "<hello>");
     expect_status(0);
-    leave(0);
+    exit_shell(0);
 }
 END_TEST
 
-START_TEST(test_terminal_modes_come_back_from_a_killed_command)
+START_TEST(test_terminal_modes_are_restored_after_a_kill)
 {
     char line[1024];
 
@@ -317,7 +313,7 @@ START_TEST(test_terminal_modes_come_back_from_a_killed_command)
              "%s run --max-hold 5m --ttl " VIRTUAL_TTL " k -- "
              "sh -c 'stty raw -echo; echo [$((1+1))]; sleep 100'\n",
              REDLOCK_CLI_PATH);
-    driver_start_program(&driver, WORDS("sh"), 1); /* one that does not care for modes itself */
+    driver_start_program(&driver, ARGS("sh"), 1); /* sh does not restore the modes itself */
     type_line(line);
     driver_expect(&driver, "[2]");
     virtual_time_advance(5 * MINUTE_NS);
@@ -326,16 +322,16 @@ START_TEST(test_terminal_modes_come_back_from_a_killed_command)
     driver_expect(&driver, "[1001]");
     ck_assert_ptr_nonnull(strstr(driver.out.bytes, " icanon"));
     ck_assert_ptr_nonnull(strstr(driver.out.bytes, " echo "));
-    leave(0);
+    exit_shell(0);
 }
 END_TEST
 
 /* ---- waiting -------------------------------------------------------------------- */
 
-START_TEST(test_waiting_is_said_and_ctrl_c_ends_it)
+START_TEST(test_wait_is_reported_and_ctrl_c_ends_it)
 {
     ck_assert_int_eq(RUN(&other, "acquire", "--ttl", "60s", "k"), 0);
-    driver_start_program(&driver, WORDS(REDLOCK_CLI_PATH, "run", "k", "--", "true"), 1);
+    driver_start_program(&driver, ARGS(REDLOCK_CLI_PATH, "run", "k", "--", "true"), 1);
     driver_expect(&driver, "waiting for 'k': held by ");
     driver_expect(&driver, " left");
     driver_type(&driver, CTRL_C);
@@ -358,12 +354,12 @@ START_TEST(test_waiting_can_be_stopped_and_continued)
     for (int i = 0; i < N; i++)
         servers_command(i, "DEL", "k", NULL);
     expect_status(4);
-    leave(0);
+    exit_shell(0);
 }
 END_TEST
 
-/* One that is stopped by its number, not by the terminal, stops nobody else. */
-START_TEST(test_a_waiting_one_stops_alone)
+/* SIGTSTP from kill(1) must not stop the rest of the process group. */
+START_TEST(test_stopping_a_waiter_spares_its_group)
 {
     static const char script[] =
         "%s run k -- true & until grep -q \"^SigCgt:.*[89a-f]....$\" /proc/$!/status; do sleep "
@@ -379,7 +375,7 @@ START_TEST(test_a_waiting_one_stops_alone)
     type_line(line);
     driver_expect(&driver, "<42>");
     expect_status(128 + SIGTERM);
-    leave(0);
+    exit_shell(0);
 }
 END_TEST
 
@@ -403,10 +399,10 @@ static Suite *terminal_suite(void)
     tcase_add_test(tests, test_a_job_left_stopped_ends_with_its_lease);
     tcase_add_test(tests, test_a_pipeline_stays_in_the_foreground);
     tcase_add_test(tests, test_a_command_in_a_pipeline_gets_the_terminal_when_it_reads);
-    tcase_add_test(tests, test_terminal_modes_come_back_from_a_killed_command);
-    tcase_add_test(tests, test_waiting_is_said_and_ctrl_c_ends_it);
+    tcase_add_test(tests, test_terminal_modes_are_restored_after_a_kill);
+    tcase_add_test(tests, test_wait_is_reported_and_ctrl_c_ends_it);
     tcase_add_test(tests, test_waiting_can_be_stopped_and_continued);
-    tcase_add_test(tests, test_a_waiting_one_stops_alone);
+    tcase_add_test(tests, test_stopping_a_waiter_spares_its_group);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -1,6 +1,4 @@
-/*
- * The command line on rediss:// primaries: its four options, and what it says when they are wrong.
- */
+/* The TLS options and their error messages. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -33,7 +31,7 @@ static void expect_err(const char *text)
     ck_assert_msg(strstr(driver.err.bytes, text) != NULL, "no '%s' in: %s", text, driver.err.bytes);
 }
 
-/* What was printed: one line. */
+/* Copy the token that the CLI printed. */
 static void take_token(char token[128])
 {
     ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 1);
@@ -42,7 +40,7 @@ static void take_token(char token[128])
     token[driver.out.length - 1] = '\0';
 }
 
-/* ---- right -------------------------------------------------------------- */
+/* ---- valid options ------------------------------------------------------- */
 
 START_TEST(test_acquire_extend_release_and_run)
 {
@@ -85,9 +83,9 @@ START_TEST(test_certificate_and_name)
 }
 END_TEST
 
-/* ---- wrong -------------------------------------------------------------- */
+/* ---- errors -------------------------------------------------------------- */
 
-START_TEST(test_mistakes_are_named)
+START_TEST(test_errors_name_their_cause)
 {
     const char *ca = tls_file("ca.crt");
 
@@ -115,7 +113,7 @@ static Suite *tls_suite(void)
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, test_acquire_extend_release_and_run);
     tcase_add_test(tests, test_certificate_and_name);
-    tcase_add_test(tests, test_mistakes_are_named);
+    tcase_add_test(tests, test_errors_name_their_cause);
     suite_add_tcase(suite, tests);
     return suite;
 }

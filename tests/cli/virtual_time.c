@@ -61,10 +61,10 @@ void virtual_time_stop_at(int64_t at_ns)
     shared->stopped_ns = at_ns;
 }
 
-void virtual_time_acquire(struct driver *driver, const char *const *words, int node_count)
+void virtual_time_acquire(struct driver *driver, const char *const *args, int node_count)
 {
     shared->stopped_ns = virtual_clock_read(shared, driver_now_ns());
-    driver_start(driver, words);
+    driver_start(driver, args);
     WAIT_UNTIL(servers_with_key("k") == node_count);
     shared->stopped_ns = 0;
 }

@@ -31,7 +31,7 @@ void virtual_time_stop_at(int64_t at_ns);
  * Start a command that acquires "k", and keep the clock stopped until node_count nodes have the
  * key. With a running clock, the CLI leaves out the nodes that are slow to connect.
  */
-void virtual_time_acquire(struct driver *driver, const char *const *words, int node_count);
+void virtual_time_acquire(struct driver *driver, const char *const *args, int node_count);
 
 /* Return the time at which the watchdog will next signal the command. */
 int64_t virtual_time_watchdog_ns(void);

@@ -1,7 +1,4 @@
-/*
- * See worker.h. A beat is one store of the clock's time, a few milliseconds apart: the last
- * one a dead process has written is the latest time it is known to have lived.
- */
+/* Each worker stores the time in shared memory every few milliseconds as a heartbeat. */
 #include "worker.h"
 
 #include <fcntl.h>
@@ -21,7 +18,7 @@
 
 static char program[512];
 static char board_path[64];
-static struct worker *myself;
+static struct worker *self;
 
 /* ---- the worker ----------------------------------------------------------- */
 
@@ -36,27 +33,27 @@ static struct worker_board *map_board(const char *path)
     return memory == MAP_FAILED ? NULL : memory;
 }
 
-/* Notes it and dies of it. */
+/* Record the signal and die of it. */
 static void on_signal(int number)
 {
-    myself->signal = number;
+    self->signal = number;
     signal(number, SIG_DFL);
     raise(number);
 }
 
-static void set_signals(int stubborn)
+static void set_signals(int ignore)
 {
     static const int numbers[] = {SIGTERM, SIGINT, SIGHUP, SIGQUIT};
 
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
-        signal(numbers[i], stubborn ? SIG_IGN : on_signal);
+        signal(numbers[i], ignore ? SIG_IGN : on_signal);
 }
 
-/* Becomes the last of the chain, or stays what it is above its child. Returns its flags. */
-static const char *begin(struct worker_board *board, char **flags)
+/* Fork the chain of workers. In each process, return that worker's flags. */
+static const char *fork_chain(struct worker_board *board, char **flags)
 {
     for (int slot = 0; slot < WORKER_MAX; slot++, flags++) {
-        myself = &board->workers[slot];
+        self = &board->workers[slot];
         if (strchr(*flags, 'g'))
             setpgid(0, 0);
         if (strchr(*flags, 'd'))
@@ -74,23 +71,23 @@ static _Noreturn void *beat_until_stopped(void *context)
 
     while (board->stop == 0) {
         nanosleep(&(struct timespec){.tv_nsec = BEAT_NS}, NULL);
-        myself->beat = driver_now_ns();
+        self->beat = driver_now_ns();
     }
     _exit(board->stop - 1);
 }
 
-static int work(struct worker_board *board, char **flags)
+static int run_worker(struct worker_board *board, char **flags)
 {
-    const char *mine = begin(board, flags);
+    const char *own_flags = fork_chain(board, flags);
 
-    myself->beat = driver_now_ns();
-    myself->pid = getpid();
-    if (strchr(mine, 'o')) {
-        while (myself[1].pid == 0)
+    self->beat = driver_now_ns();
+    self->pid = getpid();
+    if (strchr(own_flags, 'o')) {
+        while (self[1].pid == 0)
             driver_pause();
         return 0;
     }
-    if (strchr(mine, 't')) {
+    if (strchr(own_flags, 't')) {
         pthread_t thread;
 
         if (pthread_create(&thread, NULL, beat_until_stopped, board) != 0)
@@ -102,16 +99,16 @@ static int work(struct worker_board *board, char **flags)
 
 /* ---- the test ------------------------------------------------------------- */
 
-int worker_main(int argc, char **argv, const char *tool, Suite *(*suite)(void))
+int worker_main(int argc, char **argv, const char *cli_path, Suite *(*suite)(void))
 {
     if (argc > 3 && strcmp(argv[1], "--worker") == 0) {
         struct worker_board *board = map_board(argv[2]);
 
-        _exit(board ? work(board, argv + 3) : 98);
+        _exit(board ? run_worker(board, argv + 3) : 98);
     }
     if (readlink("/proc/self/exe", program, sizeof program - 1) < 0)
         return EXIT_FAILURE;
-    driver_use(tool);
+    driver_use(cli_path);
     return test_run_suite(suite());
 }
 

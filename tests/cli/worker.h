@@ -1,5 +1,5 @@
 /*
- * A command to run under a lock that shows, in memory shared with the test, that it lives.
+ * A command to run under a lock that writes a heartbeat to memory shared with the test.
  *
  * It is the test program itself, started again: "test --worker BOARD FLAGS [FLAGS...]". Each FLAGS
  * describes one process, which is the parent of the next:
@@ -24,31 +24,31 @@ enum {
 
 struct worker {
     _Atomic int pid;
-    _Atomic int signal;   /* the last one it got */
-    _Atomic int64_t beat; /* when it lived last, on the clock of deadlines */
+    _Atomic int signal;   /* the last signal received */
+    _Atomic int64_t beat; /* time of the last heartbeat */
 };
 
 struct worker_board {
     struct worker workers[WORKER_MAX];
-    _Atomic int stop; /* they are to exit with this status, minus one */
+    _Atomic int stop; /* set to 1 + an exit status to end the workers */
 };
 
-/* A test program's main(): runs the suite, or is a worker. */
-int worker_main(int argc, char **argv, const char *tool, Suite *(*suite)(void));
+/* Run the suite, or act as a worker if the arguments start with --worker. */
+int worker_main(int argc, char **argv, const char *cli_path, Suite *(*suite)(void));
 
-/* A new board; the file that is to be given to the workers, and their program. */
+/* Create the memory that the test shares with its workers. */
 struct worker_board *worker_board_new(void);
 void worker_board_free(struct worker_board *board);
 const char *worker_board_path(void);
 const char *worker_program(void);
 
-/* Until workers 0 .. count-1 have begun. */
+/* Wait until the first `count` workers have started. */
 void worker_wait(const struct worker_board *board, int count);
 
-/* The newest sign of life of any. */
+/* Return the time of the latest heartbeat of any worker. */
 int64_t worker_last_beat(const struct worker_board *board);
 
-/* Until none lives any more. */
+/* Wait until all workers have exited. */
 void worker_wait_dead(const struct worker_board *board);
 
 #endif
