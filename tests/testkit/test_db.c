@@ -6,6 +6,7 @@
  */
 #include "testkit/db/db.h"
 
+#include "common/clock.h"
 #include "common/fs.h"
 #include "common/subprocess.h"
 #include "testkit/db/rundir.h"
@@ -447,9 +448,9 @@ static void kill_a_harness(enum db_kind kind, char left[PATH_SIZE])
 /* The servers die with the harness, or soon after it. */
 static void await_alive(const char *left, unsigned wanted)
 {
-    for (int i = 0; i < 500 && rundir_servers_alive(left) != wanted; i++)
+    for (int i = 0; i < 500 && rundir_count_servers(left) != wanted; i++)
         ck_assert(subprocess_pause(10));
-    ck_assert_uint_eq(rundir_servers_alive(left), wanted);
+    ck_assert_uint_eq(rundir_count_servers(left), wanted);
 }
 
 static unsigned sweep(char *said, size_t size)
@@ -466,17 +467,7 @@ static unsigned sweep(char *said, size_t size)
 
 static pid_t start_sleeper(void)
 {
-    char *arguments[] = {"sleep", "600", NULL};
-    char path[PATH_SIZE];
-    struct subprocess_setup setup = {.path = path,
-                                     .arguments = arguments,
-                                     .environment = environ,
-                                     .output_fd = -1,
-                                     .error_fd = -1,
-                                     .gate = -1};
-
-    ck_assert_int_eq(subprocess_find("sleep", path, sizeof path), 0);
-    return subprocess_fork(&setup);
+    return subprocess_spawn(&(struct subprocess_options){.argv = SUBPROCESS_ARGS("sleep", "600")});
 }
 
 START_TEST(a_sweep_ends_what_a_killed_one_left)
@@ -487,7 +478,7 @@ START_TEST(a_sweep_ends_what_a_killed_one_left)
 
     kill_a_harness(DB_PROCESS, left);
     ck_assert_int_eq(access(left, F_OK), 0);
-    ck_assert_int_eq(rundir_note_server(left, sleeper), 0); /* one that did not die with it */
+    ck_assert_int_eq(rundir_record_server(left, sleeper), 0); /* one that did not die with it */
     await_alive(left, 1);
     ck_assert_uint_eq(sweep(said, sizeof said), 2);
     assert_contains(said, "removed the server process");
@@ -570,7 +561,7 @@ START_TEST(a_bad_server_is_told)
 
     assert_refused(&options, "/no/such/server");
     options.server = "true";
-    assert_refused(&options, "no Redis or Valkey server");
+    assert_refused(&options, "not a Redis or Valkey server");
     options.server = NULL;
     options.nodes = 0;
     assert_refused(&options, "nodes");
@@ -590,7 +581,7 @@ START_TEST(nothing_installed_is_told)
     options.kind = DB_DOCKER;
     assert_refused(&options, "--runtime process");
     options.kind = DB_AUTO;
-    assert_refused(&options, "no Docker engine answers");
+    assert_refused(&options, "Docker is not available");
     ck_assert_int_eq(setenv("PATH", path, 1), 0);
     free(path);
 }
@@ -643,8 +634,8 @@ static int interrupted_child(void)
     if (db_reset(db, PERSIST_NONE) != 0 || db_kill(db, 1) != 0 ||
         sigaction(SIGALRM, &action, NULL) != 0 || ualarm(50000, 0) != 0)
         return 1;
-    from_ms = subprocess_now_ms();
-    if (db_await(db, 1, 60000) != -1 || subprocess_now_ms() - from_ms > 10000)
+    from_ms = clock_now_ms();
+    if (db_await(db, 1, 60000) != -1 || clock_now_ms() - from_ms > 10000)
         return 2;
     if (db_reset(db, PERSIST_NONE) != -1)
         return 3;

@@ -3,6 +3,8 @@ add_library(tools_common STATIC
     clock.c
     duration.c
     fs.c
+    info.c
+    proc.c
     rng.c
     stats.c
     subprocess.c)

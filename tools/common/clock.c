@@ -1,11 +1,3 @@
-/*
- * One clock for everything absolute.
- *
- * The library publishes a lease's deadline on the clock that counts suspend: CLOCK_BOOTTIME on
- * Linux, CLOCK_MONOTONIC elsewhere. The wrapper hands that number to its guardian, and both compare
- * it with the same clock, so no process ever converts between two of them. poll(2) sleeps on
- * another clock, therefore every timeout is computed anew from an absolute time after each wake.
- */
 #include "common/clock.h"
 
 #include <limits.h>
@@ -20,14 +12,32 @@
 #define CLOCK_ID_NAME "CLOCK_MONOTONIC"
 #endif
 
-int64_t clock_now_ns(void)
+int64_t clock_read_ns(clockid_t clock)
 {
     struct timespec now;
 
-    /* It cannot fail for a clock that exists; without a clock no deadline could be kept. */
-    if (clock_gettime(CLOCK_ID, &now) != 0)
+    if (clock_gettime(clock, &now) != 0)
         abort();
-    return (int64_t)now.tv_sec * 1000 * CLOCK_NS_PER_MS + now.tv_nsec;
+    return (int64_t)now.tv_sec * CLOCK_NS_PER_S + now.tv_nsec;
+}
+
+int64_t clock_now_ns(void)
+{
+    return clock_read_ns(CLOCK_ID);
+}
+
+int64_t clock_now_ms(void)
+{
+    return clock_now_ns() / CLOCK_NS_PER_MS;
+}
+
+void clock_sleep_ns(int64_t ns)
+{
+    struct timespec duration = {.tv_sec = (time_t)(ns / CLOCK_NS_PER_S),
+                                .tv_nsec = (long)(ns % CLOCK_NS_PER_S)};
+
+    if (ns > 0)
+        (void)nanosleep(&duration, NULL);
 }
 
 const char *clock_name(void)

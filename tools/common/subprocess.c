@@ -1,303 +1,279 @@
-/*
- * See program.h. Between fork() and exec only async-signal-safe calls: the harness has threads, and
- * any of them may have held any lock. What the child needs is made before the fork.
- */
+/* The parent may have threads, so the child makes only async-signal-safe calls before exec. */
 #include "common/subprocess.h"
+
+#include "common/clock.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 enum {
-    PATH_SIZE = 4096,
-    SLICE_MS = 50,     /* an interruption is noticed within */
-    EXIT_PAUSE_MS = 2, /* between the end of a program's output and its own */
-    NOT_EXECUTED = 127
+    STANDARD_FDS = 3,
+    CHILD_FDS = STANDARD_FDS + SUBPROCESS_MAX_EXTRA_FDS,
+    INTERRUPT_POLL_MS = 50,
+    EXIT_POLL_MS = 2,
+    EXEC_FAILED = 127
 };
 
-/* ---- interruption ------------------------------------------------------------ */
-
-static volatile sig_atomic_t interrupted;
+static atomic_bool interrupted;
 
 void subprocess_interrupt(void)
 {
-    interrupted = 1;
+    interrupted = true;
 }
 
 bool subprocess_interrupted(void)
 {
-    return interrupted != 0;
-}
-
-int64_t subprocess_now_ms(void)
-{
-    struct timespec now = {0};
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+    return interrupted;
 }
 
 bool subprocess_pause(int ms)
 {
-    if (!subprocess_interrupted())
+    if (!interrupted)
         (void)poll(NULL, 0, ms);
-    return !subprocess_interrupted();
-}
-
-/* ---- in the child --------------------------------------------------------------- */
-
-static void take_signals_back(void)
-{
-    struct sigaction normal = {.sa_handler = SIG_DFL};
-    sigset_t none;
-
-    (void)sigaction(SIGPIPE, &normal, NULL); /* handlers go with exec; what is ignored doesn't */
-    (void)sigaction(SIGINT, &normal, NULL);
-    (void)sigaction(SIGTERM, &normal, NULL);
-    (void)sigemptyset(&none);
-    (void)sigprocmask(SIG_SETMASK, &none, NULL);
-}
-
-static bool gate_opens(int gate)
-{
-    char byte;
-    ssize_t n;
-
-    if (gate < 0)
-        return true;
-    do
-        n = read(gate, &byte, 1);
-    while (n < 0 && errno == EINTR);
-    return n == 1;
-}
-
-static void become(const struct subprocess_setup *setup, pid_t parent)
-{
-    int null = open("/dev/null", O_RDWR | O_CLOEXEC);
-
-    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent)
-        _exit(NOT_EXECUTED);
-    (void)setpgid(0, 0);
-    take_signals_back();
-    (void)dup2(null, STDIN_FILENO);
-    (void)dup2(setup->output_fd < 0 ? null : setup->output_fd, STDOUT_FILENO);
-    (void)dup2(setup->error_fd < 0 ? null : setup->error_fd, STDERR_FILENO);
-    if (gate_opens(setup->gate))
-        (void)execve(setup->path, setup->arguments, setup->environment);
-    _exit(NOT_EXECUTED);
-}
-
-pid_t subprocess_fork(const struct subprocess_setup *setup)
-{
-    pid_t parent = getpid(), pid = fork();
-
-    if (pid == 0)
-        become(setup, parent);
-    if (pid > 0)
-        (void)setpgid(pid, pid); /* whoever is first: the group is there when this returns */
-    return pid;
-}
-
-/* ---- finding and starting ----------------------------------------------------------- */
-
-static int is_program(const char *path)
-{
-    return access(path, X_OK) == 0 ? 0 : -1;
+    return !interrupted;
 }
 
 int subprocess_find(const char *name, char *path, size_t size)
 {
-    const char *from = getenv("PATH");
+    const char *entry = getenv("PATH");
 
     if (strchr(name, '/') != NULL) {
         (void)snprintf(path, size, "%s", name);
-        return is_program(path);
+        return access(path, X_OK);
     }
-    for (from = from == NULL ? "/usr/bin:/bin" : from; *from != '\0';) {
-        size_t len = strcspn(from, ":");
-        int n = snprintf(path, size, "%.*s/%s", (int)len, from, name);
-        if (len > 0 && n > 0 && (size_t)n < size && is_program(path) == 0)
+    if (entry == NULL)
+        entry = "/usr/bin:/bin";
+    while (*entry != '\0') {
+        size_t length = strcspn(entry, ":");
+
+        if (length > 0 && snprintf(path, size, "%.*s/%s", (int)length, entry, name) < (int)size &&
+            access(path, X_OK) == 0)
             return 0;
-        from += len + (from[len] == ':');
+        entry += length + (entry[length] == ':');
     }
+    errno = ENOENT;
     return -1;
 }
 
-static void close_pair(int pair[2])
+static size_t count_strings(const char *const *strings)
 {
-    for (int i = 0; i < 2; i++)
-        if (pair[i] >= 0)
-            (void)close(pair[i]);
+    size_t count = 0;
+
+    while (strings != NULL && strings[count] != NULL)
+        count++;
+    return count;
 }
 
-void subprocess_start(struct subprocess *program, const char *const *arguments)
+static bool is_overridden(const char *variable, const char *const *changes)
 {
-    char path[PATH_SIZE];
+    for (; changes != NULL && *changes != NULL; changes++) {
+        size_t length = strcspn(*changes, "=");
+
+        if (strncmp(variable, *changes, length) == 0 && variable[length] == '=')
+            return true;
+    }
+    return false;
+}
+
+/* Return the environment with `changes` applied, or NULL. The caller frees only the array. */
+static const char **build_environment(const char *const *changes)
+{
+    size_t inherited = count_strings((const char *const *)environ);
+    size_t changed = count_strings(changes), used = 0;
+    const char **result = calloc(inherited + changed + 1, sizeof *result);
+
+    if (result == NULL)
+        return NULL;
+    for (size_t i = 0; i < inherited; i++)
+        if (!is_overridden(environ[i], changes))
+            result[used++] = environ[i];
+    for (size_t i = 0; i < changed; i++)
+        if (strchr(changes[i], '=') != NULL)
+            result[used++] = changes[i];
+    return result;
+}
+
+static void reset_signals(void)
+{
+    struct sigaction action = {.sa_handler = SIG_DFL};
+    sigset_t none;
+
+    for (int number = 1; number < NSIG; number++)
+        (void)sigaction(number, &action, NULL);
+    (void)sigemptyset(&none);
+    (void)sigprocmask(SIG_SETMASK, &none, NULL);
+}
+
+static bool redirect_descriptors(const struct subprocess_options *options)
+{
+    int fds[CHILD_FDS] = {options->stdin_fd, options->stdout_fd, options->stderr_fd};
+    int null = open("/dev/null", O_RDWR | O_CLOEXEC);
+
+    memcpy(fds + STANDARD_FDS, options->extra_fds, sizeof options->extra_fds);
+    /* Copy every source out of the target range first, so that dup2() cannot overwrite one. */
+    for (int i = 0; i < CHILD_FDS; i++) {
+        if (fds[i] <= 0 && i >= STANDARD_FDS)
+            continue;
+        fds[i] = fcntl(fds[i] > 0 ? fds[i] : null, F_DUPFD_CLOEXEC, CHILD_FDS);
+        if (fds[i] < 0)
+            return false;
+    }
+    for (int i = 0; i < CHILD_FDS; i++)
+        if (fds[i] > 0 && dup2(fds[i], i) < 0)
+            return false;
+    return true;
+}
+
+static bool prepare_child(const struct subprocess_options *options, pid_t parent)
+{
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent)
+        return false;
+    if (!options->keep_process_group)
+        (void)setpgid(0, 0);
+    reset_signals();
+    if (!redirect_descriptors(options))
+        return false;
+    if (options->before_exec != NULL)
+        options->before_exec(options->context);
+    return true;
+}
+
+pid_t subprocess_spawn(const struct subprocess_options *options)
+{
+    char path[PATH_MAX];
+    const char **environment;
+    pid_t parent = getpid(), pid;
+
+    if (subprocess_find(options->argv[0], path, sizeof path) != 0)
+        return -1;
+    environment = build_environment(options->env);
+    if (environment == NULL)
+        return -1;
+    pid = fork();
+    if (pid == 0) {
+        if (prepare_child(options, parent))
+            (void)execve(path, (char *const *)(uintptr_t)options->argv,
+                         (char *const *)(uintptr_t)environment);
+        _exit(EXEC_FAILED);
+    }
+    /* Both processes create the group, so that it exists regardless of which runs first. */
+    if (pid > 0 && !options->keep_process_group)
+        (void)setpgid(pid, pid);
+    free(environment);
+    return pid;
+}
+
+void subprocess_kill(pid_t pid)
+{
+    if (pid <= 0) /* kill() would signal unrelated processes */
+        return;
+    (void)kill(-pid, SIGKILL);
+    (void)kill(pid, SIGKILL);
+    while (waitpid(pid, NULL, 0) < 0 && errno == EINTR)
+        continue;
+}
+
+static void close_descriptor(int *fd)
+{
+    if (*fd >= 0)
+        (void)close(*fd);
+    *fd = -1;
+}
+
+void subprocess_start(struct subprocess *child, const char *const *argv)
+{
     int output[2] = {-1, -1}, errors[2] = {-1, -1};
-    struct subprocess_setup setup = {.path = path,
-                                     .arguments = (char *const *)(uintptr_t)arguments,
-                                     .environment = environ,
-                                     .gate = -1};
+    pid_t pid = -1;
 
-    *program = (struct subprocess){.name = arguments[0], .output_fd = -1, .error_fd = -1};
-    if (subprocess_find(arguments[0], path, sizeof path) != 0) {
-        (void)snprintf(program->errors, sizeof program->errors, "there is no program %s",
-                       arguments[0]);
-        return;
-    }
-    if (pipe2(output, O_CLOEXEC) != 0 || pipe2(errors, O_CLOEXEC) != 0) {
-        (void)snprintf(program->errors, sizeof program->errors, "pipe: %s", strerror(errno));
-        close_pair(output);
-        return;
-    }
-    setup.output_fd = output[1];
-    setup.error_fd = errors[1];
-    program->pid = subprocess_fork(&setup);
-    if (program->pid > 0) {
-        program->output_fd = output[0];
-        program->error_fd = errors[0];
-        output[0] = errors[0] = -1;
-    } else {
-        (void)snprintf(program->errors, sizeof program->errors, "fork: %s", strerror(errno));
-        program->pid = 0;
-    }
-    close_pair(output);
-    close_pair(errors);
+    if (pipe2(output, O_CLOEXEC) == 0 && pipe2(errors, O_CLOEXEC) == 0)
+        pid = subprocess_spawn(&(struct subprocess_options){
+            .argv = argv, .stdout_fd = output[1], .stderr_fd = errors[1]});
+    *child = (struct subprocess){.name = argv[0], .output_fd = output[0], .error_fd = errors[0]};
+    if (pid > 0)
+        child->pid = pid;
+    else
+        (void)snprintf(child->errors, sizeof child->errors, "cannot run %s: %s", argv[0],
+                       strerror(errno));
+    close_descriptor(&output[1]);
+    close_descriptor(&errors[1]);
 }
 
-/* ---- waiting ---------------------------------------------------------------------- */
-
-/* What there is. Closes at the end. */
-static void drain(int *fd, char *to, size_t size)
+/* Append the available bytes to `text`. Close the descriptor at the end of the output. */
+static void read_output(int *fd, char *text, size_t size)
 {
     char chunk[4096];
-    size_t used = strlen(to), room = size - 1 - used;
+    size_t used = strlen(text);
     ssize_t n = read(*fd, chunk, sizeof chunk);
 
-    if (n > 0) {
-        room = (size_t)n < room ? (size_t)n : room;
-        (void)memcpy(to + used, chunk, room);
-        to[used + room] = '\0';
-    } else if (n == 0 || errno != EINTR) {
-        (void)close(*fd);
-        *fd = -1;
-    }
+    if (n > 0)
+        (void)snprintf(text + used, size - used, "%.*s", (int)n, chunk);
+    else if (n == 0 || errno != EINTR)
+        close_descriptor(fd);
 }
 
-/* False: it takes too long. */
-static bool listen_to(struct subprocess *program, int64_t until_ms, bool to_the_end)
+/* Collect the output and reap the child. Return false on timeout or interrupt. */
+static bool await_exit(struct subprocess *child, int timeout_ms, bool uninterruptible, int *status)
 {
-    while (program->output_fd >= 0 || program->error_fd >= 0) {
-        struct pollfd fds[] = {{.fd = program->output_fd, .events = POLLIN},
-                               {.fd = program->error_fd, .events = POLLIN}};
+    int64_t deadline_ms = clock_now_ms() + timeout_ms;
 
-        if ((subprocess_interrupted() && !to_the_end) || subprocess_now_ms() >= until_ms)
-            return false;
-        if (poll(fds, 2, SLICE_MS) <= 0)
+    while ((uninterruptible || !interrupted) && clock_now_ms() < deadline_ms) {
+        struct pollfd fds[] = {{.fd = child->output_fd, .events = POLLIN},
+                               {.fd = child->error_fd, .events = POLLIN}};
+        bool reading = child->output_fd >= 0 || child->error_fd >= 0;
+
+        if (!reading && waitpid(child->pid, status, WNOHANG) != 0)
+            return true;
+        if (poll(fds, 2, reading ? INTERRUPT_POLL_MS : EXIT_POLL_MS) <= 0)
             continue;
         if (fds[0].revents != 0)
-            drain(&program->output_fd, program->output, sizeof program->output);
+            read_output(&child->output_fd, child->output, sizeof child->output);
         if (fds[1].revents != 0)
-            drain(&program->error_fd, program->errors, sizeof program->errors);
+            read_output(&child->error_fd, child->errors, sizeof child->errors);
+        if (child->show_errors) {
+            (void)fputs(child->errors, stderr);
+            child->errors[0] = '\0';
+        }
     }
-    return true;
+    return false;
 }
 
-static bool await_exit(struct subprocess *program, int64_t until_ms, bool to_the_end, int *status)
+int subprocess_finish(struct subprocess *child, int timeout_ms, bool uninterruptible)
 {
-    while (waitpid(program->pid, status, WNOHANG) == 0) {
-        if ((subprocess_interrupted() && !to_the_end) || subprocess_now_ms() >= until_ms)
-            return false;
-        (void)poll(NULL, 0, EXIT_PAUSE_MS);
-    }
-    return true;
-}
-
-static void close_both(struct subprocess *program)
-{
-    int pair[] = {program->output_fd, program->error_fd};
-
-    close_pair(pair);
-    program->output_fd = program->error_fd = -1;
-}
-
-static int give_up(struct subprocess *program, int timeout_ms)
-{
-    (void)kill(-program->pid, SIGKILL);
-    (void)waitpid(program->pid, NULL, 0);
-    close_both(program);
-    if (subprocess_interrupted())
-        (void)snprintf(program->errors, sizeof program->errors, "interrupted");
-    else
-        (void)snprintf(program->errors, sizeof program->errors, "%s took longer than %d ms",
-                       program->name, timeout_ms);
-    return -1;
-}
-
-int subprocess_finish(struct subprocess *program, int timeout_ms, bool to_the_end)
-{
-    int64_t until_ms = subprocess_now_ms() + timeout_ms;
     int status = 0;
+    bool exited = child->pid != 0 && await_exit(child, timeout_ms, uninterruptible, &status);
 
-    if (program->pid == 0)
-        return -1;
-    if (!listen_to(program, until_ms, to_the_end) ||
-        !await_exit(program, until_ms, to_the_end, &status))
-        return give_up(program, timeout_ms);
-    program->pid = 0;
-    if (WIFEXITED(status) && WEXITSTATUS(status) == 0)
-        return 0;
-    if (program->errors[0] == '\0')
-        (void)snprintf(program->errors, sizeof program->errors, "%s failed with status %d",
-                       program->name, WIFEXITED(status) ? WEXITSTATUS(status) : WTERMSIG(status));
-    return -1;
+    if (!exited && child->pid != 0) {
+        subprocess_kill(child->pid);
+        if (interrupted && !uninterruptible)
+            (void)snprintf(child->errors, sizeof child->errors, "interrupted");
+        else
+            (void)snprintf(child->errors, sizeof child->errors, "%s timed out after %d ms",
+                           child->name, timeout_ms);
+    } else if (WIFSIGNALED(status)) {
+        (void)snprintf(child->errors, sizeof child->errors, "%s was killed by signal %d",
+                       child->name, WTERMSIG(status));
+    } else if (status != 0 && child->errors[0] == '\0') {
+        (void)snprintf(child->errors, sizeof child->errors, "%s exited with status %d", child->name,
+                       WEXITSTATUS(status));
+    }
+    child->pid = 0;
+    close_descriptor(&child->output_fd);
+    close_descriptor(&child->error_fd);
+    return exited && status == 0 ? 0 : -1;
 }
 
-int subprocess_run(struct subprocess *program, int timeout_ms, const char *const *arguments)
+int subprocess_run(struct subprocess *child, int timeout_ms, const char *const *argv)
 {
-    subprocess_start(program, arguments);
-    return subprocess_finish(program, timeout_ms, false);
-}
-
-/* ---- processes by name for ever --------------------------------------------------------- */
-
-/* Of /proc/PID/stat; the name in it may hold blanks and brackets. */
-int subprocess_stat(pid_t pid, uint64_t *start, char *state)
-{
-    char path[64], line[1024] = "", *at;
-    FILE *from;
-
-    (void)snprintf(path, sizeof path, "/proc/%ld/stat", (long)pid);
-    from = fopen(path, "re");
-    if (from == NULL)
-        return -1;
-    if (fgets(line, sizeof line, from) == NULL)
-        line[0] = '\0';
-    (void)fclose(from);
-    at = strrchr(line, ')');
-    if (at == NULL || at[1] == '\0')
-        return -1;
-    *state = at[2];
-    for (int field = 2; field < 22 && at != NULL; field++) /* the start is the 22nd */
-        at = strchr(at + 1, ' ');
-    if (at == NULL)
-        return -1;
-    *start = strtoull(at, NULL, 10);
-    return 0;
-}
-
-bool subprocess_is_alive(pid_t pid, uint64_t start)
-{
-    uint64_t now = 0;
-    char state = 0;
-
-    return subprocess_stat(pid, &now, &state) == 0 && now == start && state != 'Z' && state != 'X';
+    subprocess_start(child, argv);
+    return subprocess_finish(child, timeout_ms, false);
 }

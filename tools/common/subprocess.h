@@ -1,69 +1,67 @@
 /*
- * Other programs: started, listened to, waited for with a time limit. They end with the thread
- * that started them (PR_SET_PDEATHSIG), so that nothing goes on working for a harness that was
- * killed. They have process groups of their own: a terminal's Ctrl-C is the harness's business.
+ * Child processes for the harness, the benchmark and the tests.
+ *
+ * The kernel kills a child when the thread that started it exits. By default a child leads its own
+ * process group, so Ctrl-C reaches only the parent. All functions are thread-safe.
  */
 #ifndef COMMON_SUBPROCESS_H
 #define COMMON_SUBPROCESS_H
 
 #include <stdbool.h>
 #include <stddef.h>
-#include <stdint.h>
 #include <sys/types.h>
 
+/* Build a NULL-terminated array of strings. */
+#define SUBPROCESS_ARGS(...) ((const char *const[]){__VA_ARGS__, NULL})
+
 enum {
-    PROGRAM_OUTPUT = 8192, /* kept of what a program writes; the rest is read and forgotten */
-    PROGRAM_ERRORS = 2048
+    SUBPROCESS_MAX_EXTRA_FDS = 4,
+    SUBPROCESS_OUTPUT_SIZE = 8192,
+    SUBPROCESS_ERRORS_SIZE = 2048
 };
 
-/* ---- interruption ------------------------------------------------------------ */
-
-/* From now on everything that waits gives up. For the whole process; async-signal-safe. */
-void subprocess_interrupt(void);
-bool subprocess_interrupted(void);
-
-/* ---- a program that does its work and ends ------------------------------------- */
-
-struct subprocess {
-    const char *name;
-    pid_t pid; /* 0: it did not start */
-    int output_fd, error_fd;
-    char output[PROGRAM_OUTPUT]; /* of stdout; a string */
-    char errors[PROGRAM_ERRORS]; /* of stderr, or why it could not be run or waited for */
+struct subprocess_options {
+    const char *const *argv; /* NULL-terminated; argv[0] is searched in PATH */
+    /* Optional NULL-terminated changes to the environment: "NAME=value" sets and "NAME" unsets. */
+    const char *const *env;
+    int stdin_fd, stdout_fd, stderr_fd;      /* 0 or -1 selects /dev/null */
+    int extra_fds[SUBPROCESS_MAX_EXTRA_FDS]; /* become descriptors 3 and up; 0 or -1 is skipped */
+    bool keep_process_group;
+    /* Optional last step in the child. It must be async-signal-safe. */
+    void (*before_exec)(void *context);
+    void *context;
 };
 
-/* Looks on PATH, unless there is a slash in the name. 0 and the path, or -1. */
+/* Start a program with default signal handling. Return its PID, which the caller must reap, or -1
+ * with errno set. If the file exists but exec fails, the child exits with status 127. */
+pid_t subprocess_spawn(const struct subprocess_options *options);
+/* Send SIGKILL to a child and to the process group that it leads, and reap the child. */
+void subprocess_kill(pid_t pid);
+/* Find an executable as a shell would. Return 0 and its path, or -1 with errno set. */
 int subprocess_find(const char *name, char *path, size_t size);
 
-/* NULL-terminated. Several can be started before the first is waited for. A failure shows in
- * subprocess_finish(). */
-void subprocess_start(struct subprocess *program, const char *const *arguments);
-/* 0: it exited with 0. Otherwise -1, and `errors` is not empty. It is ended if it takes longer, or
- * on an interruption unless it is to run `to_the_end`. */
-int subprocess_finish(struct subprocess *program, int timeout_ms, bool to_the_end);
-/* Both. */
-int subprocess_run(struct subprocess *program, int timeout_ms, const char *const *arguments);
-
-/* ---- a program that stays ---------------------------------------------------- */
-
-struct subprocess_setup {
-    const char *path;
-    char *const *arguments, *const *environment;
-    int output_fd, error_fd; /* -1: /dev/null */
-    int gate; /* -1, or the reading end of a pipe: the program begins when a byte has come, and
-               * not at all if the pipe is closed without one */
+/* A command whose output is captured. Output that does not fit is discarded. */
+struct subprocess {
+    const char *name;
+    pid_t pid; /* 0 if the command is not running */
+    int output_fd, error_fd;
+    bool show_errors;                    /* set after subprocess_start() to pass stderr through */
+    char output[SUBPROCESS_OUTPUT_SIZE]; /* stdout */
+    char errors[SUBPROCESS_ERRORS_SIZE]; /* stderr, or the reason for a failure */
 };
-/* A pid, or -1 with errno. A path that cannot be executed shows as exit status 127. */
-pid_t subprocess_fork(const struct subprocess_setup *setup);
 
-/* A process for ever: its pid and when it started, in the kernel's ticks since boot. 0 and the
- * start and the state's letter, or -1: there is no such process. */
-int subprocess_stat(pid_t pid, uint64_t *start, char *state);
-/* It is that process, and not a zombie. */
-bool subprocess_is_alive(pid_t pid, uint64_t start);
+/* Start a command without waiting. subprocess_finish() must follow, and reports any failure. */
+void subprocess_start(struct subprocess *child, const char *const *argv);
+/* Wait for a command. Kill it on timeout, and on an interrupt unless it is `uninterruptible`.
+ * Return 0 if it exits with status 0, or -1 with a message in child->errors. */
+int subprocess_finish(struct subprocess *child, int timeout_ms, bool uninterruptible);
+/* Start an interruptible command and return the result of subprocess_finish(). */
+int subprocess_run(struct subprocess *child, int timeout_ms, const char *const *argv);
 
-/* A pause in waiting; false: interrupted. */
+/* Make all current and future interruptible waits in this process fail. Async-signal-safe. */
+void subprocess_interrupt(void);
+bool subprocess_interrupted(void);
+/* Sleep between two checks of a condition. Return false after subprocess_interrupt(). */
 bool subprocess_pause(int ms);
-int64_t subprocess_now_ms(void);
 
 #endif

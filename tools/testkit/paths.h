@@ -1,6 +1,7 @@
 /*
- * Where the files lie that the harness needs besides itself: relative to the program where it is
- * installed (the whole prefix may be moved), else in the trees that it was built in.
+ * Locates support files relative to the running program, so that an installation or a build tree
+ * can be moved. Each function stores the path and returns true if the file is readable. Otherwise
+ * it stores the path at which the file should be installed.
  */
 #ifndef TESTKIT_PATHS_H
 #define TESTKIT_PATHS_H
@@ -8,9 +9,11 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* The library that bends clocks, and the file that containers are made from. True: it is there and
- * can be read. False: path is where it was looked for last. */
+/* Find a file in lib/redlock. */
+bool paths_library(const char *name, char *path, size_t size);
+/* Find a file in share/redlock. */
+bool paths_data(const char *name, char *path, size_t size);
+/* Find the LD_PRELOAD library that applies clock plans. */
 bool paths_preload(char *path, size_t size);
-bool paths_compose(char *path, size_t size);
 
 #endif

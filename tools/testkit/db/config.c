@@ -1,164 +1,113 @@
 /*
- * What a server is told before it starts: a configuration file, the plan of its clock and the
- * library that follows the plan. In a container it sees them, and its data, at fixed places.
+ * The files that a server needs. A container may run as another user, so these files are
+ * accessible to all users. The enclosing run directory is private.
  */
-#include "common/fs.h"
 #include "testkit/db/internal.h"
+
+#include "common/fs.h"
+#include "common/subprocess.h"
 #include "testkit/faketime/clock_plan.h"
 #include "testkit/paths.h"
 
 #include <errno.h>
-#include <stdarg.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
-enum {
-    CONFIG_SIZE = 32768
-};
-
-/* ---- the library ----------------------------------------------------------------- */
-
-static int copy_preload(struct db *db, unsigned node)
+int db_create_node_files(struct db *db, unsigned node, bool with_clock)
 {
-    char from[PATH_MAX], to[PATH_MAX];
+    struct db_node *server = &db->nodes[node];
+    char path[DB_PATH_SIZE];
 
-    if (!paths_preload(from, sizeof from))
-        return db_fail(db,
-                       "the library that bends the servers' clocks is not there: %s; build "
-                       "it, or install again",
-                       from);
-    if (db_path(db, node, "etc/preload.so", to, sizeof to) != 0)
-        return -1;
-    if (fs_copy_file(from, to, 0755) != 0)
-        return db_fail(db, "%s: %s", to, strerror(errno));
-    return 0;
-}
-
-/* ---- directories ------------------------------------------------------------------- */
-
-/* Others may read etc and write data: in a container the server is some other user. Nobody gets
- * there from outside, as the run's directory is closed. */
-static int make_directories(struct db *db, unsigned node)
-{
-    static const struct {
-        const char *name;
-        mode_t mode;
-    } directories[] = {{"", 0755}, {"etc", 0755}, {"data", 0777}};
-    char path[PATH_MAX];
-
-    for (size_t i = 0; i < sizeof directories / sizeof directories[0]; i++) {
-        if (db_path(db, node, directories[i].name, path, sizeof path) != 0)
-            return -1;
-        if (fs_make(path, directories[i].mode) != 0)
-            return db_fail(db, "%s: %s", path, strerror(errno));
+    db_node_path(db, node, "data", server->data_directory);
+    if (fs_make(db_node_path(db, node, "", path), 0755) != 0 ||
+        fs_make(server->data_directory, 0777) != 0)
+        return db_fail(db, "cannot create %s: %s", server->data_directory, strerror(errno));
+    if (!with_clock)
+        return 0;
+    if (!paths_preload(db->preload, sizeof db->preload))
+        return db_fail(db, "the clock library %s is missing; rebuild or reinstall libredlock",
+                       db->preload);
+    /* Containers see only the node's directory, and LD_PRELOAD cannot express every path. */
+    if (db->kind == DB_DOCKER || strpbrk(db->preload, " :") != NULL) {
+        if (fs_copy_file(db->preload, db_node_path(db, node, "preload.so", path), 0755) != 0)
+            return db_fail(db, "cannot create %s: %s", path, strerror(errno));
+        (void)snprintf(db->preload, sizeof db->preload, "%s", path);
     }
+    server->clock = clock_plan_create(db_node_path(db, node, "clock", path));
+    if (server->clock == NULL || chmod(path, 0644) != 0)
+        return db_fail(db, "cannot create %s: %s", path, strerror(errno));
     return 0;
 }
 
-int config_prepare(struct db *db, unsigned node)
+int db_create_certificate(struct db *db)
 {
-    char path[PATH_MAX];
+    struct subprocess openssl;
 
-    if (make_directories(db, node) != 0 || copy_preload(db, node) != 0 ||
-        db_path(db, node, "etc/plan", path, sizeof path) != 0)
-        return -1;
-    db_at(db, node)->clock = clock_plan_create(path);
-    if (db_at(db, node)->clock == NULL || chmod(path, 0644) != 0)
-        return db_fail(db, "%s: %s", path, strerror(errno));
+    db_node_path(db, 1, "tls.crt", db->certificate);
+    db_node_path(db, 1, "tls.key", db->private_key);
+    if (subprocess_run(&openssl, DB_TIMEOUT_MS,
+                       SUBPROCESS_ARGS("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt",
+                                       "ec_paramgen_curve:P-256", "-nodes", "-days", "30", "-subj",
+                                       "/CN=localhost", "-addext",
+                                       "subjectAltName=DNS:localhost,IP:127.0.0.1", "-keyout",
+                                       db->private_key, "-out", db->certificate)) != 0)
+        return db_fail(db, "cannot create a TLS certificate: %.400s", openssl.errors);
     return 0;
 }
 
-/* ---- the configuration file ----------------------------------------------------------- */
-
-struct config {
-    size_t used;
-    char text[CONFIG_SIZE];
-};
-
-__attribute__((format(printf, 2, 3))) static void add(struct config *config, const char *format,
-                                                      ...)
+/* Convert command-line arguments to directives. A later directive overrides an earlier one. */
+static void write_arguments(FILE *file, const char *const *arguments)
 {
-    va_list values;
-    int n;
-
-    va_start(values, format);
-    n = vsnprintf(config->text + config->used, CONFIG_SIZE - config->used, format, values);
-    va_end(values);
-    config->used += (size_t)n;
-    if (config->used >= CONFIG_SIZE) /* is noticed at the end */
-        config->used = CONFIG_SIZE - 1;
+    for (; arguments != NULL && *arguments != NULL; arguments++) {
+        if (strncmp(*arguments, "--", 2) == 0) {
+            (void)fprintf(file, "\n%s", *arguments + 2);
+            continue;
+        }
+        (void)fputs(" \"", file);
+        for (const char *c = *arguments; *c != '\0'; c++)
+            (void)fprintf(file, *c == '"' || *c == '\\' ? "\\%c" : "%c", *c);
+        (void)fputc('"', file);
+    }
+    (void)fputc('\n', file);
 }
 
-static void add_quoted(struct config *config, const char *value)
+static void write_settings(FILE *file, const struct db *db, unsigned node)
 {
-    add(config, " \"");
-    for (; *value != '\0'; value++)
-        add(config, strchr("\"\\", *value) == NULL ? "%c" : "\\%c", *value);
-    add(config, "\"");
+    const struct db_node *server = &db->nodes[node];
+    bool container = db->kind == DB_DOCKER;
+
+    write_arguments(file, SUBPROCESS_ARGS("--dir", container ? "/data" : server->data_directory));
+    (void)fprintf(file, "port %d\n", db_port(db, node));
+    (void)fputs(container && !server->host_network ? "protected-mode no\n" : "bind 127.0.0.1\n",
+                file);
+    (void)fprintf(file, "appendonly %s\n", db->persistence == PERSIST_NONE ? "no" : "yes");
+    (void)fprintf(file, "appendfsync %s\n",
+                  db->persistence == PERSIST_ALWAYS ? "always" : "everysec");
+    /* Only the caller decides when the files on disk are rewritten. */
+    (void)fputs("save \"\"\nauto-aof-rewrite-percentage 0\n", file);
+    /* By default a primary waits several seconds for further replicas. */
+    (void)fputs("repl-diskless-sync yes\nrepl-diskless-sync-delay 0\n", file);
+    if (db->debug && db->major_version >= 7)
+        (void)fputs("enable-debug-command yes\nenable-protected-configs yes\n", file);
+    if (server->tls_port != 0) {
+        (void)fprintf(file, "tls-port %d\ntls-auth-clients no\n", server->tls_port);
+        write_arguments(file,
+                        SUBPROCESS_ARGS("--tls-cert-file", db->certificate, "--tls-key-file",
+                                        db->private_key, "--tls-ca-cert-file", db->certificate));
+    }
 }
 
-static void add_place(struct config *config, struct db *db, unsigned node)
+int db_write_config(struct db *db, unsigned node, const char *const *arguments)
 {
-    struct db_node *at = db_at(db, node);
-    bool inside = db->kind == DB_DOCKER;
-    char data[PATH_MAX] = "/data";
+    char path[DB_PATH_SIZE];
+    FILE *file = fopen(db_node_path(db, node, "redis.conf", path), "we");
 
-    if (!inside)
-        (void)db_path(db, node, "data", data, sizeof data);
-    add(config, "dir");
-    add_quoted(config, data);
-    if (inside && !at->on_host)
-        add(config, "\nport 6379\n");
-    else
-        add(config, "\nport %d\nbind 127.0.0.1\n", at->port);
-}
-
-/* A copy for a replica goes through the socket, at once: by default a primary waits seconds for
- * more of them. Append-only files are never rewritten on their own: what is on the disk is the
- * scenarios' business. */
-static void add_settings(struct config *config, const struct db *db)
-{
-    bool durable = db->persistence != PERSIST_NONE;
-
-    add(config, "daemonize no\nprotected-mode no\nsave \"\"\n");
-    add(config, "appendonly %s\nappendfsync %s\n", durable ? "yes" : "no",
-        db->persistence == PERSIST_ALWAYS ? "always" : "everysec");
-    add(config, "no-appendfsync-on-rewrite no\nauto-aof-rewrite-percentage 0\n");
-    add(config, "maxmemory-policy noeviction\n");
-    add(config, "repl-diskless-sync yes\nrepl-diskless-sync-delay 0\n");
-    if (db->major >= 6)
-        add(config, "repl-diskless-load swapdb\n");
-    if (db->major >= 7)
-        add(config, "enable-debug-command yes\nenable-protected-configs yes\n");
-}
-
-/* As the server itself makes lines of its arguments. What is given twice, counts the last time. */
-static void add_arguments(struct config *config, const char *const *arguments)
-{
-    for (; arguments != NULL && *arguments != NULL; arguments++)
-        if (strncmp(*arguments, "--", 2) == 0)
-            add(config, "\n%s", *arguments + 2);
-        else
-            add_quoted(config, *arguments);
-    add(config, "\n");
-}
-
-int config_write(struct db *db, unsigned node, const char *const *arguments)
-{
-    static const mode_t mode = 0644;
-    struct config config = {0};
-    char path[PATH_MAX];
-
-    if (db_path(db, node, "etc/conf", path, sizeof path) != 0)
-        return -1;
-    add_place(&config, db, node);
-    add_settings(&config, db);
-    add_arguments(&config, arguments);
-    if (config.used >= CONFIG_SIZE - 1)
-        return db_fail(db, "the arguments for node %u are longer than %d bytes", node, CONFIG_SIZE);
-    if (fs_write(path, mode, config.text, config.used) != 0)
-        return db_fail(db, "%s: %s", path, strerror(errno));
+    if (file == NULL)
+        return db_fail(db, "cannot create %s: %s", path, strerror(errno));
+    write_settings(file, db, node);
+    write_arguments(file, db->arguments);
+    write_arguments(file, arguments);
+    if (fclose(file) != 0 || chmod(path, 0644) != 0)
+        return db_fail(db, "cannot write %s: %s", path, strerror(errno));
     return 0;
 }

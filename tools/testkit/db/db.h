@@ -1,14 +1,14 @@
 /*
- * The servers of a run: local redis-server processes or containers, behind one interface. Each is
- * reached on a port of 127.0.0.1, has a wall clock of its own (clock_plan.h) and its own data.
+ * A set of Redis servers: local processes, Docker containers or the user's own servers.
  *
- * Everything a run starts is found again by what it wrote down in its directory before (and by a
- * label on containers), so that the next start removes what a killed one left.
+ * Each server that this module starts has its own loopback port, data directory and wall clock.
+ * External servers receive only AUTH, SELECT, PING and INFO from this module, and every attempt to
+ * inject a fault into them fails.
  *
- * Calls return 0, or -1 with the reason in db_error(). Nodes are numbered from 1. One thread at
- * a time, except db_port(), db_clock(), db_interrupt() and connections made by
- * db_connect(). The thread that calls db_reset(), db_restart() or db_replicate()
- * must live as long as the servers are to: they die with it (PR_SET_PDEATHSIG).
+ * Nodes are numbered from 1. Functions that return a status return 0, or -1 with a message in
+ * db_error(). Functions that take a const handle are thread-safe, except db_error() and db_pid().
+ * The others must be called by one thread at a time. A local server is killed when the thread that
+ * started it exits.
  */
 #ifndef TESTKIT_DB_DB_H
 #define TESTKIT_DB_DB_H
@@ -18,126 +18,142 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <sys/types.h>
 
 struct db;
 struct clock_plan;
+struct link;
+struct proxy;
+
+enum {
+    DB_NODES_MAX = 31
+};
 
 enum db_kind {
-    DB_AUTO, /* containers where an engine answers, else processes */
+    DB_AUTO, /* Docker if it is available, otherwise local processes */
     DB_PROCESS,
-    DB_DOCKER
+    DB_DOCKER,
+    DB_EXTERNAL
 };
 
 enum persistence {
     PERSIST_NONE,
-    PERSIST_EVERYSEC, /* append-only file, fsync each second */
-    PERSIST_ALWAYS
+    PERSIST_EVERYSEC, /* appendfsync everysec */
+    PERSIST_ALWAYS    /* appendfsync always */
 };
-
-struct db_options {
-    enum db_kind kind;
-    unsigned nodes;
-    const char *directory; /* of the run, made by the caller; for data, logs, plans, sockets */
-    const char *server;    /* a redis-server or valkey-server; NULL: found on PATH */
-    bool own_network; /* processes: in a network namespace of their own, with the calling thread and
-                         all it starts, if it may; for db_drop() */
-    const char *image; /* NULL: $REDLOCK_IMAGE, else the project's order (see docs) */
-};
-
-/* ---- directories of runs -------------------------------------------------------- */
-
-/* Makes a directory for a run of this process, below ${TMPDIR:-/tmp}/redlock-chaos-<uid>/, where
- * db_clean_up_dead_runs() looks for it when this process is dead and removes it, with all that is
- * in it: what is to be kept belongs elsewhere. -1: text says why. */
-int db_create_directory(char *path, size_t size, char *text, size_t text_size);
-/* With all that is in it; after db_free(). */
-void db_remove_directory(const char *path);
-
-/* ---- a runtime ------------------------------------------------------------------- */
-
-/* Starts no servers yet; finds out that it can. May take minutes where an image has to be had, and
- * says so on stderr. NULL: text says what is missing and what to do. */
-struct db *db_new(const struct db_options *options, char *text, size_t text_size);
-/* Ends and removes everything it started, and what it put in its directory. NULL is fine. */
-void db_free(struct db *db);
-/* The same for what runs that were killed left behind (a run that is alive is left alone). How many
- * things were removed; what they were is written to `stream` a line each. */
-unsigned db_clean_up_dead_runs(FILE *stream);
-/* Ends everything, as db_free() will, and looks: how many of the things this runtime started,
- * processes, containers, networks, volumes, are still there. 0 is right. */
-unsigned db_count_leftovers(struct db *db);
-
-/* From now on calls that wait give up, with -1, except those that end things. For all runtimes of
- * the process, also one that is being made, and for good. Async-signal-safe. */
-void db_interrupt(void);
-
-const char *db_error(const struct db *db);
-enum db_kind db_kind(const struct db *db);
-/* To start a server takes seconds, and both hands of a small machine. */
-bool db_is_slow(const struct db *db);
-const char *db_version(const struct db *db); /* "Redis 7.0.15" */
-
-/* All nodes afresh: empty, right clocks, this persistence, and answering when it returns. Whatever
- * ran before is ended. Called before each scenario; keeps ports, and containers where that is
- * faster. The first time it also finds out whether the servers show the clocks of their plans. */
-int db_reset(struct db *db, enum persistence persistence);
-
-int db_port(const struct db *db, unsigned node);
-struct clock_plan *db_clock(struct db *db, unsigned node);
-
-/* ---- life and death --------------------------------------------------------- */
 
 enum restart_data {
-    RESTART_WITH_DATA,    /* with what is in its directory */
-    RESTART_EMPTY,        /* with nothing */
-    RESTART_FROM_SNAPSHOT /* with what was there at db_snapshot() */
+    RESTART_WITH_DATA,
+    RESTART_EMPTY,
+    RESTART_FROM_SNAPSHOT /* the files that db_snapshot() saved */
 };
-int db_kill(struct db *db, unsigned node); /* SIGKILL; it is dead at return */
-/* It answers at return (unless it is made to load for long: `arguments`). NULL-terminated extra
- * arguments for the server, or NULL. */
-int db_restart(struct db *db, unsigned node, enum restart_data restart_data,
-               const char *const *arguments);
-/* Keeps a copy of the node's data as they are on disk now: what a power cut leaves of
- * writes that were not yet on the disk, or a backup. */
-int db_snapshot(struct db *db, unsigned node);
-int db_pause(struct db *db, unsigned node); /* it does nothing at return */
-int db_resume(struct db *db, unsigned node);
 
 enum node_state {
     NODE_DOWN,
     NODE_UP,
     NODE_PAUSED
 };
+
+/* Only `nodes` is required. `arguments` must outlive the handle; other strings are copied. */
+struct db_options {
+    enum db_kind kind;
+    unsigned nodes;
+    const char *const *uris; /* DB_EXTERNAL: a redis:// or unix:// URI for each node */
+    const char *directory;   /* an existing directory for data and logs; default: a temporary one */
+    const char *server;      /* default: redis-server or valkey-server in PATH */
+    const char *image;       /* default: see tools/scripts/choose-image.sh */
+    const char *const *arguments; /* additional NULL-terminated server arguments */
+    bool tls;         /* add a TLS port; needs local processes and the openssl command */
+    bool real_clocks; /* omit the clock library, which slows servers down */
+    bool no_debug;    /* do not enable DEBUG, which saves querying the version of a local server */
+    bool own_network; /* if permitted, move this thread to a new network namespace for db_drop() */
+};
+
+/* Check the prerequisites and reserve ports, but start no servers. Fetching a Docker image may take
+ * minutes. Return a handle for db_free(), or NULL with a message in `error`. */
+struct db *db_new(const struct db_options *options, char *error, size_t error_size);
+/* Stop the servers, delete their files and free the handle, which may be NULL. */
+void db_free(struct db *db);
+/* Stop the servers and return the number of processes, containers and networks that remain. */
+unsigned db_count_leftovers(struct db *db);
+/* Make all current and future waits in this process fail, except cleanup. Async-signal-safe. */
+void db_interrupt(void);
+
+/* Start or restart all nodes, empty and with correct clocks, and wait until they reply. Ports do
+ * not change. External servers are only checked for a reply. */
+int db_reset(struct db *db, enum persistence persistence);
+/* Reset the first `count` nodes as db_reset() does, and stop the others. */
+int db_reset_first(struct db *db, unsigned count, enum persistence persistence);
+
+/* ---- properties; the handle owns the results ---- */
+
+const char *db_error(const struct db *db);
+enum db_kind db_kind(const struct db *db);
+bool db_is_slow(const struct db *db);            /* starting a server takes seconds */
+const char *db_version(const struct db *db);     /* such as "Redis 7.0.15" */
+const char *db_tls_ca_file(const struct db *db); /* needs options.tls */
+
+int db_port(const struct db *db, unsigned node);
+const char *db_uri(const struct db *db, unsigned node);     /* may contain credentials */
+const char *db_address(const struct db *db, unsigned node); /* safe to print */
+const char *db_tls_uri(const struct db *db, unsigned node); /* needs options.tls */
+const char *db_data_directory(const struct db *db, unsigned node);
+pid_t db_pid(const struct db *db, unsigned node);                /* 0 without a local process */
+struct clock_plan *db_clock(const struct db *db, unsigned node); /* NULL if the clock is real */
 enum node_state db_state(struct db *db, unsigned node);
 
-/* ---- talking to a node, past the links --------------------------------------- */
+/* ---- connections ---- */
 
-/* A new connection with this time limit for each command; NULL: db_error() is NOT set. Any
- * thread. */
+/* Add a link that forwards to the node. Return it, or NULL with errno set. The proxy owns it. */
+struct link *db_link(const struct db *db, unsigned node, struct proxy *proxy, const char *name);
+/* Store a URI for 127.0.0.1:`port` with the node's credentials and database. Return 0, or -1 if it
+ * does not fit. Does not set db_error(). */
+int db_uri_via(const struct db *db, unsigned node, int port, char *uri, size_t size);
+/* Connect directly, authenticate and select the database. The timeout applies to each command.
+ * Return a connection for redisFree(), or NULL without setting db_error(). */
 redisContext *db_connect(const struct db *db, unsigned node, int timeout_ms);
-/* One command on a connection of the runtime's own, which is renewed as needed; 2 s. Caller frees.
- * NULL: no answer. printf-like as redisCommand(). */
+/* Send a command once, formatted as by redisCommand(), and wait up to 10 s. Return a reply for
+ * freeReplyObject(), or NULL with a message in db_error(). Fails for external servers. */
 redisReply *db_command(struct db *db, unsigned node, const char *format, ...);
-/* The same, 0 if it answered without an error. */
+/* Send a command as db_command() does, and treat an error reply as a failure. */
 int db_execute(struct db *db, unsigned node, const char *format, ...);
-/* Until it answers PING; -1 after timeout_ms. */
+/* Wait until PING succeeds. */
 int db_await(struct db *db, unsigned node, int timeout_ms);
 
-/* ---- replication -------------------------------------------------------------- */
+/* ---- faults; each has taken effect when the function returns ---- */
 
-/* Makes `node` a replica of `of`; it has all of its data at return. In every runtime over loopback:
- * a container is made anew for that, with the host's network, until the next db_reset(). */
-int db_replicate(struct db *db, unsigned node, unsigned of);
-/* The replica stops hearing from its primary and keeps what it has. */
+/* Send SIGKILL to the node, unless it is already down. */
+int db_kill(struct db *db, unsigned node);
+/* Start a node that is down and wait until it has loaded its data. With NULL-terminated
+ * `arguments`, which apply to this start only, a LOADING reply also ends the wait. */
+int db_restart(struct db *db, unsigned node, enum restart_data data, const char *const *arguments);
+/* Save a copy of the node's files, to simulate a backup or the loss of later writes. */
+int db_snapshot(struct db *db, unsigned node);
+int db_pause(struct db *db, unsigned node);
+int db_resume(struct db *db, unsigned node);
+
+/* Make `node` a replica of `primary` and wait for the initial sync. A container is restarted on
+ * the host's network the first time. */
+int db_replicate(struct db *db, unsigned node, unsigned primary);
+/* Disconnect a replica from its primary. It keeps its role and its data. */
 int db_cut_replica(struct db *db, unsigned node);
 int db_promote(struct db *db, unsigned node);
 
-/* ---- the kernel's packets (K17) ------------------------------------------------ */
-
-/* Whether requests to a node can be dropped in the kernel, inside namespaces of our own. */
+/* Return true if options.own_network took effect, which needs root and iptables. */
 bool db_can_drop(const struct db *db);
-/* TCP segments with data that go to the node are dropped from now on, or no longer; connections
- * stay, and what was sent meanwhile arrives after it. Ends with the node's server. */
+/* Start or stop dropping the node's incoming data packets in the kernel. Connections stay open, and
+ * TCP retransmits the data afterwards. Killing the node ends the fault. */
 int db_drop(struct db *db, unsigned node, bool on);
+
+/* ---- run directories ---- */
+
+/* Create a private directory below ${TMPDIR:-/tmp}/redlock-chaos-UID. Return 0 and its path, or -1
+ * with a message in `error`. */
+int db_create_directory(char *path, size_t size, char *error, size_t error_size);
+/* Delete a run directory and its contents. Call db_free() first. */
+void db_remove_directory(const char *path);
+/* Remove the run directories, servers and containers of processes that no longer exist. Log each
+ * removal to `log` and return their number. */
+unsigned db_clean_up_dead_runs(FILE *log);
 
 #endif

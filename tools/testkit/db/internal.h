@@ -1,125 +1,137 @@
 /*
- * The private half of runtime.h: what the common part (runtime.c) and the two kinds of runtime
- * (process.c, docker.c) share. A kind starts and ends servers; what a server is to be like is in
- * its configuration file, and its data are in a directory: both are the common part's business.
+ * State shared by the files of this module.
  *
- * A node's directory, <run>/nN: etc/ with conf, plan (of its clock) and preload.so, which is all a
- * server has to see; data/; older/, what db_snapshot() kept; log.
+ * A backend starts and stops servers. The rest of the module manages their configuration and data.
+ * Each node has a directory with redis.conf, log, data/, snapshot/, clock and preload.so.
  */
 #ifndef TESTKIT_DB_INTERNAL_H
 #define TESTKIT_DB_INTERNAL_H
 
+#include "config/uri.h"
 #include "testkit/db/db.h"
 
 #include <limits.h>
-#include <sys/types.h>
+#include <sys/socket.h>
 
 enum {
-    DB_NODES_MAX = 31, /* a set of them is a word: bit node - 1 */
-    DB_TEXT = 1024,
-    DB_NAME = 256,
-    SERVER_READY_MS = 30000
+    DB_ERROR_SIZE = 1024,
+    DB_DIRECTORY_SIZE = 512,
+    DB_PATH_SIZE = DB_DIRECTORY_SIZE + 64, /* any file in the directory */
+    DB_COMMAND_TIMEOUT_MS = 10000,
+    DB_TIMEOUT_MS = 120000 /* only detects hangs, so it must suffice on an overloaded machine */
 };
 
 struct db_node {
-    int port;
-    int reserved; /* a socket that keeps the port for us while no server has it */
+    char *uri;
+    struct redlock__endpoint endpoint;
+    struct sockaddr_storage address; /* resolved; only for external servers */
+    socklen_t address_size;
+    int tls_port;
+    char tls_uri[32];
+    char data_directory[DB_PATH_SIZE];
     struct clock_plan *clock;
-    redisContext *side; /* NULL: to be made */
+    redisContext *connection; /* for db_command(); opened on demand */
+    bool started;             /* and not killed since; the server may have exited by itself */
     bool dropping;
-    /* of processes */
-    pid_t pid; /* 0: there is none */
-    uint64_t start;
-    /* of containers */
-    bool made, on_host; /* it exists; with the host's network */
+    pid_t pid;
+    bool has_container, host_network;
 };
 
-struct db;
-
-/* All return 0, or -1 with the text set. */
-struct db_ops {
-    bool slow; /* to start one */
-    /* Whether it can be done here; the version. */
-    int (*prepare)(struct db *db);
-    /* Starts these, which are down and configured; they need not answer yet. */
-    int (*launch)(struct db *db, uint32_t set);
-    /* SIGKILL; they are dead at return. Fine if they were. */
-    int (*end)(struct db *db, uint32_t set);
-    int (*freeze)(struct db *db, unsigned node);
-    int (*thaw)(struct db *db, unsigned node);
-    enum node_state (*state)(struct db *db, unsigned node);
-    /* The end of what the server wrote. */
-    void (*words)(struct db *db, unsigned node, char *text, size_t size);
-    /* Whether it reaches 127.0.0.1 from its next launch on; it is down. NULL: it does anyway. */
-    int (*reach_host)(struct db *db, unsigned node, bool on);
-    int (*drop)(struct db *db, unsigned node, bool on);
-    /* Ends and removes everything, whatever comes. How many things are left. */
-    unsigned (*clear)(struct db *db);
+/* A `set` is a mask of db_node_bit(). The int results are 0 or db_fail(). */
+struct db_backend {
+    /* Check the prerequisites and determine the server version. */
+    int (*prepare)(struct db *db, const struct db_options *options);
+    /* Start configured nodes without waiting for them to reply. */
+    int (*start)(struct db *db, uint32_t set);
+    /* Kill nodes in any state and wait for them to exit. */
+    int (*kill)(struct db *db, uint32_t set);
+    int (*set_paused)(struct db *db, unsigned node, bool paused);
+    enum node_state (*get_state)(struct db *db, unsigned node);
+    void (*read_log_tail)(struct db *db, unsigned node, char *text, size_t size);
+    /* Remove everything, even after an interrupt. Return the number of leftovers. */
+    unsigned (*clean_up)(struct db *db);
 };
 
-extern const struct db_ops process_ops, docker_ops;
+extern const struct db_backend db_local_backend, db_docker_backend;
 
 struct db {
-    const struct db_ops *ops;
     enum db_kind kind;
-    unsigned nodes;
-    struct db_node node[DB_NODES_MAX]; /* [0] is node 1 */
+    const struct db_backend *backend; /* NULL for external servers */
+    unsigned node_count;
+    struct db_node nodes[DB_NODES_MAX + 1]; /* indexed by node number */
+    int port_sockets[2 * DB_NODES_MAX + 1];
+    unsigned port_count;
+    int closed_port; /* refuses connections */
     enum persistence persistence;
-    bool clocks_proven;
-    bool ending;      /* interruptions don't count any more */
-    bool own_network; /* is wanted */
-    bool can_drop;
-    int nowhere, nowhere_port; /* a port on which nobody listens */
-    unsigned major;            /* of the server's version */
-    char directory[PATH_MAX];
-    char server[PATH_MAX];
-    char image[DB_NAME], project[DB_NAME];
-    const char *compose[2];
-    char compose_file[PATH_MAX];
-    const char *wanted_server, *wanted_image; /* while it is being made */
+    const char *const *arguments;
+    bool owns_directory, clocks_verified, can_drop;
+    bool debug, has_network;
+    char directory[DB_DIRECTORY_SIZE];
+    char certificate[DB_PATH_SIZE], private_key[DB_PATH_SIZE];
+    char server[PATH_MAX], preload[PATH_MAX];
+    char image[256], project[64]; /* the project names and labels Docker resources */
+    unsigned major_version;
     char version[64];
-    char text[DB_TEXT];
+    char error[DB_ERROR_SIZE];
 };
 
-/* Sets the text; -1. */
+static inline uint32_t db_node_bit(unsigned node)
+{
+    return UINT32_C(1) << node;
+}
+
+/* db.c */
+
+/* Set db_error(), which may itself be an argument. Return -1. */
 __attribute__((format(printf, 2, 3))) int db_fail(struct db *db, const char *format, ...);
-/* "<run>/nN/<name>"; -1 if that is too long, with the text. */
-int db_path(struct db *db, unsigned node, const char *name, char *path, size_t size);
-/* Makes or removes it. */
-int db_on_path(struct db *db, unsigned node, const char *name, int (*action)(const char *path));
-/* SIGKILL to all of the set, and what is known of them forgotten. */
-int db_end(struct db *db, uint32_t set);
+/* Fail if the servers are external. */
+int db_require_managed(struct db *db);
+/* Store and return the path of a file in the node's directory. */
+const char *db_node_path(const struct db *db, unsigned node, const char *name,
+                         char path[DB_PATH_SIZE]);
+/* Record the version from the output of `redis-server --version`. */
+int db_parse_version(struct db *db, const char *output);
 
-enum answer {
-    SILENT,
-    LOADING,
-    REFUSES, /* PING with some other error */
-    PONGS
+/* config.c */
+
+/* Create the node's directories and optionally its clock. */
+int db_create_node_files(struct db *db, unsigned node, bool with_clock);
+/* Create a self-signed certificate for localhost and 127.0.0.1. */
+int db_create_certificate(struct db *db);
+/* Write redis.conf for the next start. `arguments` may be NULL. */
+int db_write_config(struct db *db, unsigned node, const char *const *arguments);
+
+/* connection.c */
+
+/* Results of PING, in order of increasing readiness. */
+enum ping_result {
+    PING_NO_REPLY,
+    PING_LOADING,
+    PING_ERROR,
+    PING_OK
 };
-enum answer db_probe(struct db *db, unsigned node);
-/* Takes a version out of "Redis server v=7.0.15 sha=...". */
-int db_take_version(struct db *db, const char *said);
 
-static inline struct db_node *db_at(struct db *db, unsigned node)
-{
-    return &db->node[node - 1];
-}
+enum ping_result db_ping(const struct db *db, unsigned node);
+/* Wait until PING gives at least the `min` result. Fail early if the server exits. */
+int db_await_ping(struct db *db, unsigned node, enum ping_result min, int timeout_ms);
+/* Connect as db_connect() does, and describe a failure in `error`. */
+redisContext *db_open_connection(const struct db *db, unsigned node, int timeout_ms,
+                                 char error[DB_ERROR_SIZE]);
+void db_close_connection(struct db *db, unsigned node);
+/* Parse and store the node's URI. */
+int db_set_uri(struct db *db, unsigned node, const char *uri);
 
-static inline uint32_t db_set(unsigned node)
-{
-    return UINT32_C(1) << (node - 1);
-}
+/* external.c */
 
-static inline uint32_t db_all(const struct db *db)
-{
-    return (uint32_t)((UINT64_C(1) << db->nodes) - 1);
-}
+/* Check the URIs, connect to each server and record its address. */
+int db_prepare_external(struct db *db, const char *const *uris);
 
-/* ---- config.c: what is in etc/ ---------------------------------------------------- */
+/* docker.c */
 
-/* The node's directories, clock plan and preload library. Once. */
-int config_prepare(struct db *db, unsigned node);
-/* The configuration file for the next start; `arguments` as for db_restart(). */
-int config_write(struct db *db, unsigned node, const char *const *arguments);
+/* Remove the node's container, so that its next start can use another network. */
+int docker_remove_container(struct db *db, unsigned node);
+/* Remove a project's containers and network, even after an interrupt. Add each removal to
+ * `*removed` and to `log`, which may be NULL. Return the number of leftovers. */
+unsigned docker_remove_project(const char *project, FILE *log, unsigned *removed);
 
 #endif

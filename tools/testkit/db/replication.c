@@ -1,93 +1,79 @@
-/* Replication between nodes; see runtime.h. Always over ports of 127.0.0.1. */
-#include "common/subprocess.h"
+/* Replication between nodes, over their loopback ports. */
 #include "testkit/db/internal.h"
 
-#include <stdio.h>
-#include <stdlib.h>
+#include "common/clock.h"
+#include "common/info.h"
+#include "common/subprocess.h"
+
 #include <string.h>
 
 enum {
-    SYNC_MS = 15000,
-    SYNC_PAUSE_MS = 10,
-    VALUE_SIZE = 64
+    SYNC_TIMEOUT_MS = 30000,
+    SYNC_POLL_MS = 5
 };
 
-/* A field of INFO replication. -1: no answer, or no such field. */
-static int get_field(struct db *db, unsigned node, const char *name, char value[VALUE_SIZE])
+/* Return the node's replication offset, or -1 if it is unreachable or a disconnected replica. */
+static int64_t read_offset(struct db *db, unsigned node)
 {
     redisReply *reply = db_command(db, node, "INFO replication");
-    const char *at;
-    char wanted[VALUE_SIZE];
-    int rc = -1;
+    const char *info = reply == NULL ? NULL : reply->str;
+    int64_t offset = info_get_number(info, "master_repl_offset");
+    char status[8];
 
-    (void)snprintf(wanted, sizeof wanted, "\n%s:", name);
-    if (reply != NULL && reply->type == REDIS_REPLY_STRING &&
-        (at = strstr(reply->str, wanted)) != NULL) {
-        at += strlen(wanted);
-        (void)snprintf(value, VALUE_SIZE, "%.*s", (int)strcspn(at, "\r\n"), at);
-        rc = 0;
-    }
+    if (info_get_text(info, "master_link_status", status, sizeof status) &&
+        strcmp(status, "up") != 0)
+        offset = -1;
     freeReplyObject(reply);
-    return rc;
+    return offset;
 }
 
-static bool has_link(struct db *db, unsigned node)
+/* Wait until the replica has connected and reached the offset that its primary had by then. */
+static int await_sync(struct db *db, unsigned node, unsigned primary)
 {
-    char value[VALUE_SIZE];
+    int64_t deadline_ms = clock_now_ms() + SYNC_TIMEOUT_MS, target = -1;
 
-    return get_field(db, node, "master_link_status", value) == 0 && strcmp(value, "up") == 0;
-}
+    while (clock_now_ms() < deadline_ms) {
+        int64_t offset = read_offset(db, node);
 
-/* -1: unknown. */
-static long long offset_of(struct db *db, unsigned node, const char *name)
-{
-    char value[VALUE_SIZE];
-
-    return get_field(db, node, name, value) == 0 ? strtoll(value, NULL, 10) : -1;
-}
-
-/* Has all that its primary had at some time after the link was up. */
-static int await_sync(struct db *db, unsigned node, unsigned of)
-{
-    int64_t until_ms = subprocess_now_ms() + SYNC_MS;
-    long long wanted = -1;
-
-    while (wanted < 0 || offset_of(db, node, "slave_repl_offset") < wanted) {
-        if (subprocess_now_ms() >= until_ms)
-            return db_fail(db, "node %u does not become a replica of node %u within %d s", node, of,
-                           SYNC_MS / 1000);
-        if (wanted < 0 && has_link(db, node))
-            wanted = offset_of(db, of, "master_repl_offset");
-        else if (!subprocess_pause(SYNC_PAUSE_MS))
+        if (offset >= 0 && target < 0)
+            target = read_offset(db, primary);
+        if (target >= 0 && offset >= target)
+            return 0;
+        if (!subprocess_pause(SYNC_POLL_MS))
             return db_fail(db, "interrupted");
     }
-    return 0;
+    return db_fail(db, "node %u did not sync with node %u within %d s", node, primary,
+                   SYNC_TIMEOUT_MS / 1000);
 }
 
-/* Starts it again, if that is what it takes to reach other nodes' ports. */
-static int reach_host(struct db *db, unsigned node)
+/* Restart a container on the host's network, where it can reach the ports of the other nodes. */
+static int join_host_network(struct db *db, unsigned node)
 {
-    if (db->ops->reach_host == NULL || db_at(db, node)->on_host)
+    if (db->kind != DB_DOCKER || db->nodes[node].host_network)
         return 0;
-    if (db_kill(db, node) != 0 || db->ops->reach_host(db, node, true) != 0)
+    if (db_kill(db, node) != 0 || docker_remove_container(db, node) != 0)
         return -1;
+    db->nodes[node].host_network = true;
     return db_restart(db, node, RESTART_WITH_DATA, NULL);
 }
 
-int db_replicate(struct db *db, unsigned node, unsigned of)
+int db_replicate(struct db *db, unsigned node, unsigned primary)
 {
-    if (node == of)
+    if (node == primary)
         return db_fail(db, "node %u cannot be a replica of itself", node);
-    if (reach_host(db, node) != 0 ||
-        db_execute(db, node, "REPLICAOF 127.0.0.1 %d", db_port(db, of)) != 0)
+    if (join_host_network(db, node) != 0)
         return -1;
-    return await_sync(db, node, of);
+    /* Do not store an RDB file, which the node would load at its next start. Redis 5 lacks this
+     * setting. */
+    (void)db_execute(db, node, "CONFIG SET repl-diskless-load swapdb");
+    if (db_execute(db, node, "REPLICAOF 127.0.0.1 %d", db_port(db, primary)) != 0)
+        return -1;
+    return await_sync(db, node, primary);
 }
 
-/* It looks for a primary where there is none, and remains a replica with the data it has. */
 int db_cut_replica(struct db *db, unsigned node)
 {
-    return db_execute(db, node, "REPLICAOF 127.0.0.1 %d", db->nowhere_port);
+    return db_execute(db, node, "REPLICAOF 127.0.0.1 %d", db->closed_port);
 }
 
 int db_promote(struct db *db, unsigned node)

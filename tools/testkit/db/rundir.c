@@ -1,18 +1,17 @@
 /*
- * See rundir.h and the part on directories in runtime.h. All runs of a user are below one
- * directory, which nobody else can write to. A lock there keeps a sweep from looking at a directory
- * whose owner is about to write its name into it.
+ * Run directories. A user's runs share a private base directory. A lock file there keeps cleanup
+ * away from a new directory until its owner is recorded.
  *
- * A process is known by its pid and its start, which together are never given twice, on this boot
- * and in this pid namespace: of what was written elsewhere nothing can be told, and so nothing is
- * touched.
+ * A PID and a start time identify a process only within one boot and PID namespace. Cleanup
+ * therefore skips the runs of other namespaces.
  */
 #include "testkit/db/rundir.h"
 
+#include "common/clock.h"
 #include "common/fs.h"
+#include "common/proc.h"
 #include "common/subprocess.h"
-#include "testkit/db/db.h"
-#include "testkit/db/docker_cli.h"
+#include "testkit/db/internal.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -29,25 +28,22 @@
 
 enum {
     LINE_SIZE = 512,
-    PROJECTS_MAX = 16,
-    LOCK_MS = 60000,
-    LOCK_PAUSE_MS = 20,
-    GONE_MS = 5000,
-    GONE_PAUSE_MS = 5
+    LOCK_TIMEOUT_MS = 60000,
+    LOCK_POLL_MS = 20,
+    EXIT_TIMEOUT_MS = 5000,
+    EXIT_POLL_MS = 5
 };
 
 static const char owner_name[] = "owner", run_prefix[] = "run-";
 
-/* ---- writing ------------------------------------------------------------------- */
-
-static void owner_path(char *path, const char *directory)
+static void get_owner_path(char *path, const char *directory)
 {
     (void)snprintf(path, PATH_MAX, "%s/%s", directory, owner_name);
 }
 
-/* In one write: who reads sees whole lines. */
-__attribute__((format(printf, 2, 3))) static int note(const char *directory, const char *format,
-                                                      ...)
+/* Append a line to the owner file with a single write, so that readers see whole lines. */
+__attribute__((format(printf, 2, 3))) static int append_record(const char *directory,
+                                                               const char *format, ...)
 {
     char path[PATH_MAX], line[LINE_SIZE];
     va_list values;
@@ -57,7 +53,7 @@ __attribute__((format(printf, 2, 3))) static int note(const char *directory, con
     va_start(values, format);
     len = vsnprintf(line, sizeof line, format, values);
     va_end(values);
-    owner_path(path, directory);
+    get_owner_path(path, directory);
     fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     if (fd < 0)
         return -1;
@@ -66,73 +62,70 @@ __attribute__((format(printf, 2, 3))) static int note(const char *directory, con
     return n == len ? 0 : -1;
 }
 
-static int note_process(const char *directory, const char *what, pid_t pid)
+static int record_process(const char *directory, const char *role, pid_t pid)
 {
-    uint64_t start = 0;
-    char state;
+    struct proc_stat status;
 
-    if (subprocess_stat(pid, &start, &state) != 0) {
+    if (proc_read_stat(pid, &status) != 0) {
         errno = ESRCH;
         return -1;
     }
-    return note(directory, "%s %ld %llu\n", what, (long)pid, (unsigned long long)start);
+    return append_record(directory, "%s %ld %llu\n", role, (long)pid,
+                         (unsigned long long)status.start_ticks);
 }
 
-int rundir_note_server(const char *directory, pid_t pid)
+int rundir_record_server(const char *directory, pid_t pid)
 {
-    return note_process(directory, "server", pid);
+    return record_process(directory, "server", pid);
 }
 
-int rundir_note_project(const char *directory, const char *project)
+int rundir_record_project(const char *directory, const char *project)
 {
-    return note(directory, "project %s\n", project);
+    return append_record(directory, "project %s\n", project);
 }
 
-/* "BOOT-ID PID-NAMESPACE": where a pid and its start mean something. */
-static void where(char *text, size_t size)
+/* Store "BOOT-ID PID-NAMESPACE", the scope in which process identities are valid. */
+static void read_pid_scope(char *text, size_t size)
 {
     char boot[64] = "?", space[64] = "?";
-    FILE *from = fopen("/proc/sys/kernel/random/boot_id", "re");
+    FILE *file = fopen("/proc/sys/kernel/random/boot_id", "re");
     ssize_t n = readlink("/proc/self/ns/pid", space, sizeof space - 1);
 
-    if (from != NULL && fgets(boot, sizeof boot, from) != NULL)
+    if (file != NULL && fgets(boot, sizeof boot, file) != NULL)
         boot[strcspn(boot, "\n")] = '\0';
-    if (from != NULL)
-        (void)fclose(from);
+    if (file != NULL)
+        (void)fclose(file);
     if (n > 0)
         space[n] = '\0';
     (void)snprintf(text, size, "%s %s", boot, space);
 }
 
-int rundir_own(const char *directory)
+int rundir_claim(const char *directory)
 {
-    char path[PATH_MAX], here[LINE_SIZE / 2];
+    char path[PATH_MAX], scope[LINE_SIZE / 2];
 
-    owner_path(path, directory);
+    get_owner_path(path, directory);
     if (access(path, F_OK) == 0)
         return 0;
-    where(here, sizeof here);
-    return note(directory, "where %s\n", here) == 0 &&
-                   note_process(directory, "harness", getpid()) == 0
-               ? 0
-               : -1;
+    read_pid_scope(scope, sizeof scope);
+    if (append_record(directory, "scope %s\n", scope) != 0)
+        return -1;
+    return record_process(directory, "harness", getpid());
 }
 
-/* ---- reading ------------------------------------------------------------------- */
-
-/* Called with each line's first word and the rest. */
+/* Receives the first word and the remainder of each line. */
 typedef void owner_reader(void *context, const char *word, const char *rest);
 
 static int read_owner(const char *directory, owner_reader *reader, void *context)
 {
     char path[PATH_MAX], line[LINE_SIZE], *rest;
-    FILE *from;
+    FILE *file;
 
-    owner_path(path, directory);
-    from = fopen(path, "re");
-    if (from == NULL)
+    get_owner_path(path, directory);
+    file = fopen(path, "re");
+    if (file == NULL)
         return -1;
-    while (fgets(line, sizeof line, from) != NULL) {
+    while (fgets(line, sizeof line, file) != NULL) {
         line[strcspn(line, "\n")] = '\0';
         rest = strchr(line, ' ');
         if (rest == NULL)
@@ -140,7 +133,7 @@ static int read_owner(const char *directory, owner_reader *reader, void *context
         *rest++ = '\0';
         reader(context, line, rest);
     }
-    (void)fclose(from);
+    (void)fclose(file);
     return 0;
 }
 
@@ -160,10 +153,10 @@ static void count_alive(void *context, const char *word, const char *rest)
     pid_t pid;
 
     if (strcmp(word, "server") == 0 && parse_process(rest, &pid, &start))
-        *alive += subprocess_is_alive(pid, start);
+        *alive += proc_is_alive(pid, start);
 }
 
-unsigned rundir_servers_alive(const char *directory)
+unsigned rundir_count_servers(const char *directory)
 {
     unsigned alive = 0;
 
@@ -171,9 +164,7 @@ unsigned rundir_servers_alive(const char *directory)
     return alive;
 }
 
-/* ---- the directory of them all ------------------------------------------------------- */
-
-static void base_path(char *path)
+static void get_base_path(char *path)
 {
     const char *tmp = getenv("TMPDIR");
 
@@ -181,8 +172,8 @@ static void base_path(char *path)
                    tmp == NULL || tmp[0] != '/' ? "/tmp" : tmp, (long)geteuid());
 }
 
-/* Ours, and nobody else's to put something in. */
-static bool is_ours(const char *path)
+/* Return true if the directory belongs to this user and other users cannot write to it. */
+static bool is_private_directory(const char *path)
 {
     struct stat status;
 
@@ -190,10 +181,10 @@ static bool is_ours(const char *path)
            (status.st_mode & 022) == 0;
 }
 
-/* A descriptor to be closed, or -1: interrupted, or nobody gave it up for a minute. */
+/* Lock the base directory. Return a descriptor to close, or -1 on error, timeout or interrupt. */
 static int lock_base(const char *base)
 {
-    int64_t until_ms = subprocess_now_ms() + LOCK_MS;
+    int64_t deadline_ms = clock_now_ms() + LOCK_TIMEOUT_MS;
     char path[PATH_MAX];
     int fd;
 
@@ -201,7 +192,7 @@ static int lock_base(const char *base)
         return -1;
     fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     while (fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) != 0) {
-        if (subprocess_now_ms() < until_ms && subprocess_pause(LOCK_PAUSE_MS))
+        if (clock_now_ms() < deadline_ms && subprocess_pause(LOCK_POLL_MS))
             continue;
         (void)close(fd);
         return -1;
@@ -209,48 +200,45 @@ static int lock_base(const char *base)
     return fd;
 }
 
-static int make_directory(const char *base, char *path, size_t size, char *text, size_t text_size)
+static int make_directory(const char *base, char *path, size_t size, char *error, size_t error_size)
 {
     if (snprintf(path, size, "%s/%sXXXXXX", base, run_prefix) >= (int)size) {
-        (void)snprintf(text, text_size, "the name of %s is too long; set a shorter TMPDIR", base);
+        (void)snprintf(error, error_size, "the name of %s is too long; set a shorter TMPDIR", base);
         return -1;
     }
-    if (mkdtemp(path) != NULL && rundir_own(path) == 0)
+    if (mkdtemp(path) != NULL && rundir_claim(path) == 0)
         return 0;
-    (void)snprintf(text, text_size, "no directory can be made in %s: %s", base, strerror(errno));
+    (void)snprintf(error, error_size, "cannot create a directory in %s: %s", base, strerror(errno));
     return -1;
 }
 
-int db_create_directory(char *path, size_t size, char *text, size_t text_size)
+int db_create_directory(char *path, size_t size, char *error, size_t error_size)
 {
     char base[PATH_MAX];
     int lock, rc;
 
-    base_path(base);
+    get_base_path(base);
     if (mkdir(base, 0700) != 0 && errno != EEXIST) {
-        (void)snprintf(text, text_size,
-                       "%s cannot be made: %s; set TMPDIR to a directory that can "
-                       "be written to",
-                       base, strerror(errno));
+        (void)snprintf(error, error_size,
+                       "cannot create %s: %s; set TMPDIR to a writable directory", base,
+                       strerror(errno));
         return -1;
     }
-    if (!is_ours(base)) {
-        (void)snprintf(text, text_size,
-                       "%s is not a directory that only you can write to; remove "
-                       "it, or set TMPDIR to another place",
+    if (!is_private_directory(base)) {
+        (void)snprintf(error, error_size, "%s is not a private directory; remove it, or set TMPDIR",
                        base);
         return -1;
     }
     lock = lock_base(base);
     if (lock < 0) {
         (void)snprintf(
-            text, text_size, "%s",
+            error, error_size, "%s",
             subprocess_interrupted()
                 ? "interrupted"
-                : "another redlock-chaos has been sweeping for a minute; try again later");
+                : "another redlock-chaos has been cleaning up for a minute; try again later");
         return -1;
     }
-    rc = make_directory(base, path, size, text, text_size);
+    rc = make_directory(base, path, size, error, error_size);
     (void)close(lock);
     return rc;
 }
@@ -261,89 +249,87 @@ void db_remove_directory(const char *path)
         (void)fs_remove(path);
 }
 
-/* ---- sweeping --------------------------------------------------------------------- */
-
-/* What a directory's owner file tells. */
-struct remains {
+/* The state of the cleanup of one run. */
+struct cleanup {
     const char *directory;
-    FILE *stream;
-    bool elsewhere, alive;
+    FILE *log;
+    bool other_namespace, alive;
     unsigned removed;
-    int failed;
+    bool failed;
 };
 
-static void judge(void *context, const char *word, const char *rest)
+static void check_owner(void *context, const char *word, const char *rest)
 {
-    struct remains *remains = context;
-    char here[LINE_SIZE / 2];
+    struct cleanup *cleanup = context;
+    char scope[LINE_SIZE / 2];
     uint64_t start;
     pid_t pid;
 
-    if (strcmp(word, "where") == 0) {
-        where(here, sizeof here);
-        /* After a boot none of its processes is alive; on this boot they may be, out of sight. */
-        if (strcmp(here, rest) != 0)
-            remains->elsewhere = strncmp(here, rest, strcspn(rest, " ")) == 0;
+    if (strcmp(word, "scope") == 0) {
+        read_pid_scope(scope, sizeof scope);
+        /* Processes of an earlier boot are dead. Those of another namespace may be running. */
+        if (strcmp(scope, rest) != 0)
+            cleanup->other_namespace = strncmp(scope, rest, strcspn(rest, " ")) == 0;
     } else if (strcmp(word, "harness") == 0 && parse_process(rest, &pid, &start)) {
-        remains->alive = subprocess_is_alive(pid, start);
+        cleanup->alive = proc_is_alive(pid, start);
     }
 }
 
-static void end_process(struct remains *remains, pid_t pid, uint64_t start)
+static void kill_server(struct cleanup *cleanup, pid_t pid, uint64_t start)
 {
-    int64_t until_ms = subprocess_now_ms() + GONE_MS;
+    int64_t deadline_ms = clock_now_ms() + EXIT_TIMEOUT_MS;
 
-    if (!subprocess_is_alive(pid, start))
+    if (!proc_is_alive(pid, start))
         return;
     if (getpgid(pid) == pid)
-        (void)kill(-pid, SIGKILL); /* with the child that writes its snapshot */
+        (void)kill(-pid, SIGKILL); /* includes a forked snapshot writer */
     (void)kill(pid, SIGKILL);
-    while (subprocess_is_alive(pid, start) && subprocess_now_ms() < until_ms)
-        (void)subprocess_pause(GONE_PAUSE_MS);
-    if (subprocess_is_alive(pid, start)) {
-        (void)fprintf(remains->stream, "process %ld of %s does not end\n", (long)pid,
-                      remains->directory);
-        remains->failed = 1;
+    while (proc_is_alive(pid, start) && clock_now_ms() < deadline_ms)
+        (void)subprocess_pause(EXIT_POLL_MS);
+    if (proc_is_alive(pid, start)) {
+        (void)fprintf(cleanup->log, "cannot kill process %ld of %s\n", (long)pid,
+                      cleanup->directory);
+        cleanup->failed = true;
         return;
     }
-    (void)fprintf(remains->stream, "removed the server process %ld of %s\n", (long)pid,
-                  remains->directory);
-    remains->removed++;
+    (void)fprintf(cleanup->log, "removed the server process %ld of %s\n", (long)pid,
+                  cleanup->directory);
+    cleanup->removed++;
 }
 
-static void remove_noted(void *context, const char *word, const char *rest)
+static void remove_recorded(void *context, const char *word, const char *rest)
 {
-    struct remains *remains = context;
+    struct cleanup *cleanup = context;
     uint64_t start;
     pid_t pid;
 
     if (strcmp(word, "server") == 0 && parse_process(rest, &pid, &start))
-        end_process(remains, pid, start);
+        kill_server(cleanup, pid, start);
     else if (strcmp(word, "project") == 0 &&
-             docker_remove(rest, remains->stream, &remains->removed) != 0)
-        remains->failed = 1;
+             docker_remove_project(rest, cleanup->log, &cleanup->removed) != 0)
+        cleanup->failed = true;
 }
 
-/* What is not to be removed yet keeps its directory, for the next sweep. */
-static unsigned sweep_directory(const char *directory, FILE *stream)
+/* Clean up a run if its owner is dead. After a failure, keep the directory for the next attempt. */
+static unsigned clean_up_run(const char *directory, FILE *log)
 {
-    struct remains remains = {.directory = directory, .stream = stream};
+    struct cleanup cleanup = {.directory = directory, .log = log};
 
-    (void)read_owner(directory, judge, &remains);
-    if (remains.alive || remains.elsewhere)
+    (void)read_owner(directory, check_owner, &cleanup);
+    if (cleanup.alive || cleanup.other_namespace)
         return 0;
-    (void)read_owner(directory, remove_noted, &remains);
-    if (remains.failed)
-        return remains.removed;
+    (void)read_owner(directory, remove_recorded, &cleanup);
+    if (cleanup.failed)
+        return cleanup.removed;
     if (fs_remove(directory) != 0) {
-        (void)fprintf(stream, "%s cannot be removed: %s\n", directory, strerror(errno));
-        return remains.removed;
+        (void)fprintf(log, "cannot remove %s: %s\n", directory, strerror(errno));
+        return cleanup.removed;
     }
-    (void)fprintf(stream, "removed %s, of a run that was killed\n", directory);
-    return remains.removed + 1;
+    (void)fprintf(log, "removed %s, left by a run that was killed\n", directory);
+    return cleanup.removed + 1;
 }
 
-unsigned db_clean_up_dead_runs(FILE *stream)
+unsigned db_clean_up_dead_runs(FILE *log)
 {
     char base[PATH_MAX], path[PATH_MAX];
     struct dirent *entry;
@@ -351,14 +337,14 @@ unsigned db_clean_up_dead_runs(FILE *stream)
     DIR *directory;
     int lock;
 
-    base_path(base);
-    if (!is_ours(base) || (lock = lock_base(base)) < 0)
+    get_base_path(base);
+    if (!is_private_directory(base) || (lock = lock_base(base)) < 0)
         return 0;
     directory = opendir(base);
     while (directory != NULL && !subprocess_interrupted() && (entry = readdir(directory)) != NULL)
         if (strncmp(entry->d_name, run_prefix, sizeof run_prefix - 1) == 0 &&
             snprintf(path, sizeof path, "%s/%s", base, entry->d_name) < PATH_MAX)
-            removed += sweep_directory(path, stream);
+            removed += clean_up_run(path, log);
     if (directory != NULL)
         (void)closedir(directory);
     (void)close(lock);

@@ -1,20 +1,18 @@
 /*
- * A run's directory and the file `owner` in it: a line each for who runs it and for everything it
- * started, written before that begins its work. Whoever finds the directory of a dead run knows
- * from it what is to be ended and removed.
+ * The file "owner" in a run directory lists the owning process, its servers and its Docker
+ * projects. db_clean_up_dead_runs() uses it to clean up after an owner that was killed.
+ * The int results are 0, or -1 with errno set.
  */
 #ifndef TESTKIT_DB_RUNDIR_H
 #define TESTKIT_DB_RUNDIR_H
 
-#include <stdint.h>
 #include <sys/types.h>
 
-/* This process runs it; nothing if the directory says so already. 0, or -1 with errno; so below. */
-int rundir_own(const char *directory);
-/* To be written down before it does anything. */
-int rundir_note_server(const char *directory, pid_t pid);
-int rundir_note_project(const char *directory, const char *project);
-/* Of the servers noted, how many are alive. */
-unsigned rundir_servers_alive(const char *directory);
+/* Record this process as the owner, unless the directory already has one. */
+int rundir_claim(const char *directory);
+int rundir_record_server(const char *directory, pid_t pid);
+int rundir_record_project(const char *directory, const char *project);
+/* Return the number of recorded servers that are still running. */
+unsigned rundir_count_servers(const char *directory);
 
 #endif

@@ -58,16 +58,22 @@ static struct clock_settings settings_from_now(const struct clock_plan *plan)
     return settings;
 }
 
-struct clock_plan *clock_plan_create(const char *path)
+void clock_plan_reset(struct clock_plan *plan)
 {
     struct clock_settings settings = {{0}};
+
+    settings.word[CLOCK_BASE_MONO_NS] = clock_real_ns(CLOCK_MONOTONIC);
+    settings.word[CLOCK_BASE_WALL_NS] = clock_real_ns(CLOCK_REALTIME);
+    publish(plan, &settings);
+}
+
+struct clock_plan *clock_plan_create(const char *path)
+{
     struct clock_plan *plan = map_new_file(path);
 
     if ((void *)plan == MAP_FAILED)
         return NULL;
-    settings.word[CLOCK_BASE_MONO_NS] = clock_real_ns(CLOCK_MONOTONIC);
-    settings.word[CLOCK_BASE_WALL_NS] = clock_real_ns(CLOCK_REALTIME);
-    publish(plan, &settings);
+    clock_plan_reset(plan);
     plan->magic = CLOCK_PLAN_MAGIC;
     return plan;
 }

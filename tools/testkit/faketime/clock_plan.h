@@ -15,6 +15,8 @@
 #ifndef TESTKIT_FAKETIME_CLOCK_PLAN_H
 #define TESTKIT_FAKETIME_CLOCK_PLAN_H
 
+#include "common/clock.h"
+
 #include <stdatomic.h>
 #include <stdint.h>
 #include <sys/syscall.h>
@@ -23,7 +25,6 @@
 
 #define CLOCK_PLAN_VARIABLE "REDLOCK_CLOCK_PLAN"
 #define CLOCK_PLAN_MAGIC 0x31636b6c6f636452u /* other layouts need another one */
-#define CLOCK_NS_PER_S INT64_C(1000000000)
 
 enum {
     CLOCK_PLAN_SIZE = 4096, /* of the file and of its mapping */
@@ -61,6 +62,8 @@ struct clock_plan *clock_plan_create(const char *path);
 /* The file stays, and what it says stays in force. NULL is fine. */
 void clock_plan_close(struct clock_plan *plan);
 
+/* Restore the real time on all clocks. */
+void clock_plan_reset(struct clock_plan *plan);
 /* The wall clock: jumps by so much; goes on from where it is at another rate; stands still. */
 void clock_plan_step(struct clock_plan *plan, int64_t ns);
 void clock_plan_rate(struct clock_plan *plan, int64_t ppm);

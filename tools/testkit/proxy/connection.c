@@ -324,16 +324,15 @@ void session_event_locked(struct session *session, enum direction from, uint32_t
 
 /* ---- the beginning -------------------------------------------------------------- */
 
-static void connect_to(struct session *session, int port)
+static void connect_to(struct session *session)
 {
-    struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons((in_port_t)port)};
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), one = 1;
+    const struct link *link = session->link;
+    int fd = socket(link->target.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), one = 1;
 
-    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     session->ends[REPLIES].watch.fd = fd;
     if (fd >= 0)
         (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
-    if (fd >= 0 && connect(fd, (struct sockaddr *)&address, sizeof address) == 0)
+    if (fd >= 0 && connect(fd, (const struct sockaddr *)&link->target, link->target_size) == 0)
         return;
     if (fd >= 0 && errno == EINPROGRESS) {
         session->connecting = true;
@@ -385,6 +384,6 @@ void session_begin_locked(struct link *link, int client)
     link->count.open++;
     proxy_note_locked(link, "connected", session->number);
     if (session->mute == NOT_MUTE)
-        connect_to(session, link->target);
+        connect_to(session);
     session_pump_locked(session);
 }

@@ -123,7 +123,9 @@ struct link {
     struct link *next;
     struct proxy *proxy;
     char *name;
-    int port, target;
+    int port;
+    struct sockaddr_storage target;
+    socklen_t target_size;
     int keeper; /* a second socket that is bound to the port: it stays ours without a listener */
     struct watch listener;
     int64_t deaf_until; /* no descriptor was free: accepts again then */
@@ -164,7 +166,7 @@ void watch_close_locked(struct proxy *proxy, struct watch *watch, bool reset);
 void link_accept_locked(struct link *link);
 void link_listen_locked(struct link *link); /* or not, as its rules and deaf_until are now */
 /* Listens, but isn't watched yet. NULL: errno. */
-struct link *link_new(struct proxy *proxy, const char *name, int target, uint64_t seed);
+struct link *link_new(struct proxy *proxy, const char *name, uint64_t seed);
 void link_free(struct link *link); /* when no thread is left */
 
 /* ---- proxy_session.c -------------------------------------------------------- */

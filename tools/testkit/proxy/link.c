@@ -7,6 +7,8 @@
  */
 #include "testkit/proxy/internal.h"
 
+#include "testkit/loopback.h"
+
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/in.h>
@@ -70,27 +72,6 @@ static void refuse_locked(struct link *link, bool refuse)
 
 /* ---- making and freeing ------------------------------------------------------------ */
 
-/* A socket bound to this port, 0: any; then to *port. */
-static int bind_to(int *port)
-{
-    struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons((in_port_t)*port)};
-    socklen_t len = sizeof address;
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), one = 1, error;
-
-    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    if (fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one) == 0 &&
-        bind(fd, (struct sockaddr *)&address, sizeof address) == 0 &&
-        getsockname(fd, (struct sockaddr *)&address, &len) == 0) {
-        *port = ntohs(address.sin_port);
-        return fd;
-    }
-    error = errno;
-    if (fd >= 0)
-        (void)close(fd);
-    errno = error;
-    return -1;
-}
-
 static void draw_from(struct link *link, uint64_t seed)
 {
     static const char *const kinds[] = {"requests", "replies", "resets"};
@@ -121,7 +102,7 @@ void link_free(struct link *link)
     free(link);
 }
 
-struct link *link_new(struct proxy *proxy, const char *name, int target, uint64_t seed)
+struct link *link_new(struct proxy *proxy, const char *name, uint64_t seed)
 {
     struct link *link = calloc(1, sizeof *link);
     int error;
@@ -129,14 +110,13 @@ struct link *link_new(struct proxy *proxy, const char *name, int target, uint64_
     if (link == NULL)
         return NULL;
     link->proxy = proxy;
-    link->target = target;
     link->keeper = -1;
     link->listener = (struct watch){.kind = WATCH_LISTENER, .fd = -1, .owner = link};
     link->name = strdup(name);
     link->names = calloc(PROXY_NAMES_MAX, sizeof *link->names);
     if (link->name != NULL && link->names != NULL) {
-        link->keeper = bind_to(&link->port);
-        link->listener.fd = link->keeper >= 0 ? bind_to(&link->port) : -1;
+        link->keeper = loopback_bind(&link->port);
+        link->listener.fd = link->keeper >= 0 ? loopback_bind(&link->port) : -1;
         if (link->listener.fd >= 0 && listen(link->listener.fd, BACKLOG) == 0) {
             draw_from(link, seed);
             return link;
@@ -337,9 +317,12 @@ void link_half_close(struct link *link, enum direction way)
 
 void link_target(struct link *link, int port)
 {
+    struct sockaddr_in address = loopback_address(port);
+
     proxy_enter(link->proxy);
     reset_all_locked(link);
-    link->target = port;
+    memcpy(&link->target, &address, sizeof address);
+    link->target_size = sizeof address;
     proxy_leave(link->proxy);
 }
 

@@ -5,6 +5,8 @@
  */
 #include "testkit/proxy/internal.h"
 
+#include "testkit/loopback.h"
+
 #include <errno.h>
 #include <netinet/in.h>
 #include <pthread.h>
@@ -347,12 +349,22 @@ void proxy_stop(struct proxy *proxy)
     free_parts(proxy);
 }
 
-struct link *proxy_link(struct proxy *proxy, const char *name, int target)
+struct link *proxy_link(struct proxy *proxy, const char *name, int port)
 {
-    struct link *link = link_new(proxy, name, target, proxy->seed);
+    struct sockaddr_in address = loopback_address(port);
+
+    return proxy_link_to(proxy, name, (struct sockaddr *)&address, sizeof address);
+}
+
+struct link *proxy_link_to(struct proxy *proxy, const char *name, const struct sockaddr *target,
+                           socklen_t target_size)
+{
+    struct link *link = link_new(proxy, name, proxy->seed);
 
     if (link == NULL)
         return NULL;
+    memcpy(&link->target, target, target_size);
+    link->target_size = target_size;
     proxy_enter(proxy);
     link->next = proxy->links;
     proxy->links = link;

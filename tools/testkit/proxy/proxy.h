@@ -10,6 +10,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/socket.h>
 
 struct proxy;
 struct link;
@@ -25,6 +26,8 @@ void proxy_stop(struct proxy *proxy);
 /* Listens on a free port of 127.0.0.1 and passes on to 127.0.0.1:target. `name` is copied.
  * NULL: errno. Links live as long as the proxy. */
 struct link *proxy_link(struct proxy *proxy, const char *name, int target);
+struct link *proxy_link_to(struct proxy *proxy, const char *name, const struct sockaddr *target,
+                           socklen_t target_size);
 int link_port(const struct link *link);
 const char *link_name(const struct link *link);
 
@@ -50,17 +53,18 @@ void link_delay(struct link *link, enum direction way, struct delay delay);
 
 enum flow {
     FLOW_PASS,
-    FLOW_HOLD,   /* kept, and passed on in order afterwards: a partition that TCP outlives */
-    FLOW_DROP /* lost, also what was held or delayed, and the end of a connection. One that lost
-                    anything stays silent, and is reset when the link is healed or passes again */
+    FLOW_HOLD, /* kept, and passed on in order afterwards: a partition that TCP outlives */
+    FLOW_DROP  /* lost, also what was held or delayed, and the end of a connection. One that lost
+                     anything stays silent, and is reset when the link is healed or passes again */
 };
 void link_flow(struct link *link, enum direction way, enum flow flow);
 
-void link_slice(struct link *link, enum direction way, unsigned most, int64_t gap_ns); /* 0: whole */
-void link_bandwidth(struct link *link, enum direction way, int64_t bytes_per_s);       /* 0: no limit */
+void link_slice(struct link *link, enum direction way, unsigned most,
+                int64_t gap_ns);                                                 /* 0: whole */
+void link_bandwidth(struct link *link, enum direction way, int64_t bytes_per_s); /* 0: no limit */
 /* Of a reset, for each command: half of them before it is passed on, half instead of its reply. */
 void link_reset_chance(struct link *link, double chance);
-void link_refuse(struct link *link, bool refuse); /* new connections: nobody listens */
+void link_refuse(struct link *link, bool refuse);    /* new connections: nobody listens */
 void link_blackhole(struct link *link, bool silent); /* new ones: accepted, then silence */
 
 /* Everything above off, held and delayed bytes delivered, connections that lost bytes or were half
@@ -72,7 +76,8 @@ void link_heal(struct link *link);
 void link_reset(struct link *link); /* RST to both sides of all connections */
 void link_half_open(
     struct link *link); /* the server's side is closed, the client's stays, silent */
-void link_half_close(struct link *link, enum direction way); /* FIN that way, the other way goes on */
+void link_half_close(struct link *link,
+                     enum direction way);      /* FIN that way, the other way goes on */
 void link_target(struct link *link, int port); /* resets all connections; new ones go there */
 
 /* ---- triggers: a fault at an exact command -------------------------------- */
@@ -104,7 +109,7 @@ void link_release(struct link *link);
 
 struct link_count {
     uint64_t accepted, refused, resets, commands;
-    uint64_t open;                                        /* now */
+    uint64_t open;                                      /* now */
     uint64_t bytes[2], dropped[2], held[2], delayed[2]; /* bytes, by way, so far */
     uint64_t triggered;
 };
