@@ -117,6 +117,7 @@ add_library(redlock_objects OBJECT
     src/proto/reply.c
     src/proto/scripts.c
     src/proto/server_info.c
+    src/proto/value.c
     src/util/alarm.c
     src/util/error.c
     src/util/log.c

@@ -111,6 +111,7 @@ REDLOCK_API int redlock_has_tls(void);
 #define REDLOCK_MAX_NODES 31            /**< Nodes per client. */
 #define REDLOCK_MAX_KEY_LEN 4096        /**< Bytes in a key, including the prefix. */
 #define REDLOCK_MAX_PREFIX_LEN 256      /**< Bytes in the key prefix. */
+#define REDLOCK_MAX_LABEL_LEN 80        /**< Bytes in a holder's label. */
 #define REDLOCK_MAX_PASSWORD_LEN 16384  /**< Bytes in a password or user name. */
 #define REDLOCK_MAX_TTL_MS 31536000000  /**< Longest TTL: 365 days. */
 #define REDLOCK_MAX_WAIT_MS 31536000000 /**< Longest finite wait: 365 days. */
@@ -121,8 +122,8 @@ REDLOCK_API int redlock_has_tls(void);
 #define REDLOCK_MESSAGE_LEN 4096 /**< An error message. */
 #define REDLOCK_TEXT_LEN 256     /**< A reason given for one node. */
 #define REDLOCK_ADDRESS_LEN 256  /**< A node's address. */
-#define REDLOCK_OWNER_LEN 80     /**< The value stored at a lock's key. */
-#define REDLOCK_TOKEN_LEN 384    /**< An exported lock. */
+#define REDLOCK_OWNER_LEN 128    /**< The value stored at a lock's key. */
+#define REDLOCK_TOKEN_LEN 576    /**< An exported lock. */
 #define REDLOCK_RUN_ID_LEN 41    /**< A server's run ID. */
 #define REDLOCK_SERVER_LEN 32    /**< A server's name and version. */
 #define REDLOCK_POLICY_LEN 32    /**< The name of an eviction policy. */
@@ -397,6 +398,13 @@ typedef struct redlock_options {
 
     /** Time to wait for the replicas, in addition to the node timeout. Default: 100. */
     int64_t replica_timeout_ms;
+
+    /**
+     * Text that identifies this client as a holder, such as its host name and process ID. It is
+     * stored in the value of every lock that the client acquires; see redlock_owner_label(). Use at
+     * most REDLOCK_MAX_LABEL_LEN printable ASCII characters. Default: NULL.
+     */
+    const char *label;
 } redlock_options;
 
 /**
@@ -814,7 +822,10 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_verify(const redlock_lock *lock, redloc
 REDLOCK_API int64_t redlock_fencing_token(const redlock_lock *lock);
 
 /**
- * Copy the random value that the nodes store at the lock's key, for example to log it.
+ * Copy the value that the nodes store at the lock's key, for example to log it.
+ *
+ * The value is 32 random hexadecimal digits, then `:redlock`, then `:` and the label if there is
+ * one.
  *
  * Thread-safe. Does not block, and does not change the lock.
  *
@@ -825,6 +836,17 @@ REDLOCK_API int64_t redlock_fencing_token(const redlock_lock *lock);
  *         REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
  */
 REDLOCK_API int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size);
+
+/**
+ * Find the holder's label in the value of a lock.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param owner  A value from redlock_owner(), redlock_inspect() or redlock_list(), or NULL.
+ * @return A pointer into `owner`, which is an empty string if the holder set no `label`. NULL if
+ *         the value does not have this library's format.
+ */
+REDLOCK_API const char *redlock_owner_label(const char *owner);
 
 /**
  * Count how many of the nodes that store a lock can fail before it loses its quorum.

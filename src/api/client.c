@@ -35,6 +35,7 @@ static struct redlock__engine *create_engine(const redlock_client *client)
                                             .replica_timeout_ms = settings->replica_timeout_ms,
                                             .muted_log_levels = UINT32_MAX
                                                                 << (settings->log_level + 1),
+                                            .label = settings->label,
                                             .entropy = redlock__read_entropy,
                                             .entropy_context = client->driver.process};
 

@@ -588,7 +588,7 @@ int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size)
     if (lease == NULL)
         return rc;
     if (may_be_held(lease)) {
-        (void)snprintf(owner, owner_size, "%s", redlock__claim_value(lease->claim).hex);
+        (void)snprintf(owner, owner_size, "%s", redlock__claim_value(lease->claim).text);
         rc = REDLOCK_OK;
     }
     (void)pthread_mutex_unlock(&lock->driver->mutex);

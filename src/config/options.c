@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "lock/validity.h"
+#include "proto/value.h"
 #include "util/arith.h"
 #include "util/error.h"
 
@@ -139,9 +140,9 @@ static int check_numbers(const redlock_options *options, char *text, size_t size
     return 0;
 }
 
-/* Check the lengths of the key prefix, password and client name. The prefix must not start with
- * "libredlock:", and the name must be printable ASCII without spaces. Return 0, or an error that is
- * explained in `text`. */
+/* Check the lengths of the key prefix, password, label and client name. The prefix must not start
+ * with "libredlock:", and the name must be printable ASCII without spaces. Return 0, or an error
+ * that is explained in `text`. */
 static int check_strings(const redlock_options *options, char *text, size_t size)
 {
     const char *name = options->client_name == NULL ? "" : options->client_name;
@@ -163,6 +164,11 @@ static int check_strings(const redlock_options *options, char *text, size_t size
         format_message(text, size, "client_name may have at most %d bytes",
                        REDLOCK__MAX_CLIENT_NAME_LEN);
         return REDLOCK_ERR_LIMIT;
+    }
+    if (options->label != NULL && !redlock__is_printable(options->label, REDLOCK_MAX_LABEL_LEN)) {
+        format_message(text, size, "label must consist of at most %d printable ASCII characters",
+                       REDLOCK_MAX_LABEL_LEN);
+        return REDLOCK_ERR_ARGUMENT;
     }
     for (; *name != '\0'; name++)
         if (*name <= ' ' || *name > '~') {
@@ -286,6 +292,8 @@ static int fill_settings(struct redlock__settings *settings, const redlock_optio
     settings->log_level = options->log_level;
     settings->log_context = options->log_context;
     settings->external_loop = options->external_loop != 0;
+    if (options->label != NULL)
+        (void)snprintf(settings->label, sizeof settings->label, "%s", options->label);
     init_token_list(settings);
     settings->prefix_len = strlen(prefix);
     settings->prefix = strdup(prefix);

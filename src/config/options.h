@@ -35,6 +35,7 @@ struct redlock__settings {
     char *prefix; /* may be "" */
     size_t prefix_len;
     char *client_name;
+    char label[REDLOCK_MAX_LABEL_LEN + 1];
     redlock_log_fn *log;
     void *log_context;
     int log_level;

@@ -16,6 +16,7 @@ void redlock__claim_table_destroy(struct redlock__claim_table *claims)
         struct redlock__claim *claim = claims->list;
 
         claims->list = claim->next;
+        free(claim->imported_value);
         free(claim);
     }
     redlock__timers_destroy(&claims->timers);
@@ -28,10 +29,11 @@ static void generate_value(struct redlock__claim_table *claims, struct redlock__
 {
     uint64_t prefix;
 
-    claims->entropy(claims->entropy_context, claim->value, sizeof claim->value);
-    memcpy(&prefix, claim->value, sizeof prefix);
+    claims->entropy(claims->entropy_context, claim->random, sizeof claim->random);
+    memcpy(&prefix, claim->random, sizeof prefix);
     prefix ^= (uint64_t)now_ns;
-    memcpy(claim->value, &prefix, sizeof prefix);
+    memcpy(claim->random, &prefix, sizeof prefix);
+    claim->label = claims->label;
 }
 
 struct redlock__claim *redlock__claim_table_add(struct redlock__claim_table *claims,
@@ -44,10 +46,12 @@ struct redlock__claim *redlock__claim_table_add(struct redlock__claim_table *cla
         claim = calloc(1, sizeof *claim);
     if (claim == NULL)
         return NULL;
-    if (value != NULL)
-        redlock__claim_import_value(claim, value);
-    else
+    if (value == NULL) {
         generate_value(claims, claim, now_ns);
+    } else if ((claim->imported_value = strdup(value)) == NULL) {
+        free(claim);
+        return NULL;
+    }
     claim->key = lease->key;
     claim->key->refs++;
     claim->lease = lease;
@@ -73,6 +77,7 @@ void redlock__claim_table_free_if_done(struct redlock__claim_table *claims,
     claims->count--;
     redlock__timers_stop(&claims->timers, &claim->timer);
     redlock__key_unref(&claims->leases->keys, claim->key);
+    free(claim->imported_value);
     free(claim);
 }
 

@@ -26,6 +26,7 @@ struct redlock__claim_table {
     struct redlock__claim *list;   /* all claims; owned */
     struct redlock__timers timers; /* one for each claim with outstanding releases */
     uint32_t count;
+    const char *label; /* for new values; borrowed, and may be NULL */
     void (*entropy)(void *context, void *buf, size_t len);
     void *entropy_context;
 };
@@ -34,7 +35,7 @@ struct redlock__claim_table {
  * nodes. */
 void redlock__claim_table_destroy(struct redlock__claim_table *claims);
 
-/* Create a claim, which tracks the keys that a lease writes with one value: the hexadecimal
+/* Create a claim, which tracks the keys that a lease writes with one value: a copy of
  * `value`, or a random one if that is NULL. The table owns the claim, which points to `lease` and
  * holds a reference to its key. Returns NULL if out of memory. */
 struct redlock__claim *redlock__claim_table_add(struct redlock__claim_table *claims,

@@ -391,6 +391,7 @@ struct redlock__engine *redlock__engine_new(const struct redlock__engine_config 
     engine->alarm.deadline_ns = REDLOCK__NEVER;
     config->entropy(config->entropy_context, &engine->leases.random, sizeof engine->leases.random);
     engine->leases.max_locks = config->max_locks != 0 ? config->max_locks : REDLOCK_MAX_LOCKS;
+    engine->claims.label = config->label;
     engine->claims.entropy = config->entropy;
     engine->claims.entropy_context = config->entropy_context;
     engine->replicas.required = config->replicas;
@@ -514,7 +515,7 @@ void redlock__engine_export(const struct redlock__engine *engine,
                                      .fence = lease->fence,
                                      .counted = lease->counted,
                                      .distrusted = lease->claim->distrusted};
-    memcpy(token->value, redlock__claim_value(lease->claim).hex, sizeof token->value);
+    memcpy(token->value, redlock__claim_value(lease->claim).text, sizeof token->value);
     if (capped != 0) {
         token->capped = capped;
         token->ttl_cap_ms = ttl_cap_ms;
@@ -650,7 +651,7 @@ int redlock__engine_verify(const struct redlock__engine *engine, const struct re
 
     if (lease->imported)
         counted &= ~redlock__monitor_restarted_nodes(&engine->monitor, lease);
-    return redlock__inspection_verify(inspection, redlock__claim_value(lease->claim).hex, counted,
+    return redlock__inspection_verify(inspection, redlock__claim_value(lease->claim).text, counted,
                                       engine->monitor.membership.quorum);
 }
 

@@ -125,10 +125,10 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
     if (slot == NULL)
         return 0;
     if (command == REDLOCK__CMD_SET)
-        redlock__encode_set(&bytes, key->bytes, key->len, redlock__claim_value(claim).hex, ttl_ms);
+        redlock__encode_set(&bytes, key->bytes, key->len, redlock__claim_value(claim).text, ttl_ms);
     else
         redlock__encode_extend_for_wait(&bytes, key->bytes, key->len,
-                                        redlock__claim_value(claim).hex, ttl_ms);
+                                        redlock__claim_value(claim).text, ttl_ms);
     sent = bytes.len != 0 && redlock__conn_set_request_aux(
                                  replicas->conns, slot->aux, &tag, &bytes,
                                  redlock__fanout_deadline(replicas->conns, claim, now_ns), now_ns);

@@ -45,7 +45,7 @@ struct request {
     uint32_t round_no;
     int64_t ttl_ms;
     int64_t deadline_ns, now_ns;
-    struct redlock__claim_value_text value;
+    struct redlock__value value;
 };
 
 /* Return the preferred way to extend (SET IFEQ) or release (DELIFEQ, then DELEX) among the
@@ -136,7 +136,7 @@ static void encode_request(struct redlock__bytes *bytes, const struct request *r
                            enum method method)
 {
     const struct redlock__key *key = request->claim->key;
-    const char *value = request->value.hex;
+    const char *value = request->value.text;
 
     switch (method) {
     case BY_WAITER_SCRIPT:
@@ -309,7 +309,7 @@ static void interpret_extend_reply(struct redlock__conn_event *event)
 
     if (event->reply.vote != REDLOCK_VOTE_OTHER_OWNER)
         return;
-    if (strcmp(event->reply.text, redlock__claim_value(claim).hex) == 0)
+    if (strcmp(event->reply.text, redlock__claim_value(claim).text) == 0)
         event->reply.vote = REDLOCK_VOTE_OURS;
     event->reply.text[0] = '\0'; /* Match the script's reply, which has no text. */
 }
@@ -323,7 +323,7 @@ static void interpret_owner_reply(struct redlock__conn_event *event)
 
     if (event->reply.vote != REDLOCK_VOTE_OTHER_OWNER)
         return;
-    if (strcmp(event->reply.text, redlock__claim_value(claim).hex) != 0) {
+    if (strcmp(event->reply.text, redlock__claim_value(claim).text) != 0) {
         event->reply.text[0] = '\0';
         return;
     }
@@ -451,7 +451,7 @@ uint32_t redlock__sender_send_fenced(struct redlock__sender *sender, struct redl
 {
     struct redlock__claim *claim = lease->claim;
     const struct redlock__key *key = claim->key;
-    struct redlock__claim_value_text value = redlock__claim_value(claim);
+    struct redlock__value value = redlock__claim_value(claim);
     struct redlock__tag tag = {.owner = claim, .command = command, .round = round_no};
     int64_t deadline_ns = redlock__conn_set_node_deadline(sender->conns, claim->ttl_ms, now_ns);
     uint32_t sent = 0;
@@ -463,10 +463,10 @@ uint32_t redlock__sender_send_fenced(struct redlock__sender *sender, struct redl
         if ((nodes >> i & 1) == 0)
             continue;
         if (command == REDLOCK__CMD_FENCE_ACQUIRE)
-            redlock__encode_fence_acquire(&bytes, key->bytes, key->len, value.hex, claim->ttl_ms,
+            redlock__encode_fence_acquire(&bytes, key->bytes, key->len, value.text, claim->ttl_ms,
                                           redlock__key_contention(key)->max_fence, epoch);
         else
-            redlock__encode_fence_commit(&bytes, key->bytes, key->len, value.hex, lease->fence,
+            redlock__encode_fence_commit(&bytes, key->bytes, key->len, value.text, lease->fence,
                                          epoch);
         sent |= redlock__fanout_send(sender->conns, claim, &tag, &bytes, UINT32_C(1) << i,
                                      deadline_ns, now_ns);

@@ -5,6 +5,7 @@
 #include "lock/claim.h"
 
 #include <assert.h>
+#include <stdio.h>
 
 #include "lock/validity.h"
 
@@ -18,37 +19,14 @@ static uint32_t node_bit(uint32_t node)
     return UINT32_C(1) << node;
 }
 
-/* ---- The value ---- */
-
-/* Return the lower-case hexadecimal digit for a value from 0 to 15. */
-static uint8_t encode_hex_digit(uint8_t value)
+struct redlock__value redlock__claim_value(const struct redlock__claim *claim)
 {
-    return (uint8_t)(value + (value > 9 ? 'a' - 10 : '0'));
-}
+    struct redlock__value value;
 
-struct redlock__claim_value_text redlock__claim_value(const struct redlock__claim *claim)
-{
-    struct redlock__claim_value_text text;
-
-    for (size_t i = 0; i < sizeof claim->value; i++) {
-        text.hex[2 * i] = (char)encode_hex_digit(claim->value[i] >> 4);
-        text.hex[2 * i + 1] = (char)encode_hex_digit(claim->value[i] & 15);
-    }
-    text.hex[REDLOCK__VALUE_DIGITS] = '\0';
-    return text;
-}
-
-/* Return the value of a lower-case hexadecimal digit. */
-static uint8_t decode_hex_digit(char digit)
-{
-    return (uint8_t)(digit <= '9' ? digit - '0' : digit - 'a' + 10);
-}
-
-void redlock__claim_import_value(struct redlock__claim *claim, const char *hex)
-{
-    for (size_t i = 0; i < sizeof claim->value; i++)
-        claim->value[i] =
-            (uint8_t)(decode_hex_digit(hex[2 * i]) << 4 | decode_hex_digit(hex[2 * i + 1]));
+    if (claim->imported_value == NULL)
+        return redlock__value_format(claim->random, claim->label);
+    (void)snprintf(value.text, sizeof value.text, "%s", claim->imported_value);
+    return value;
 }
 
 /* ---- SET and extend ---- */

@@ -23,6 +23,7 @@
 #include <stdint.h>
 
 #include "proto/command.h"
+#include "proto/value.h"
 #include "redlock.h"
 #include "util/timers.h"
 
@@ -35,6 +36,11 @@ struct redlock__claim {
     struct redlock__claim *prev, *next; /* links in the claim table */
     struct redlock__key *key;           /* holds a reference */
     struct redlock__lease *lease;       /* receives the votes; NULL after it drops the claim */
+
+    /* The value is formatted on demand, so that a label costs no memory per lock. */
+    uint8_t random[REDLOCK__VALUE_BYTES];
+    const char *label;    /* borrowed; may be NULL */
+    char *imported_value; /* owned; replaces `random` and `label` unless it is NULL */
 
     /* Node masks. */
     uint32_t written;     /* the key may exist, so the node needs a release */
@@ -60,8 +66,7 @@ struct redlock__claim {
     int64_t retry_ns;    /* time of the next retry */
     int64_t expired_ns;  /* time by which all keys have expired */
 
-    int64_t ttl_ms;                           /* longest TTL requested so far */
-    uint8_t value[REDLOCK__VALUE_DIGITS / 2]; /* the random value in binary form */
+    int64_t ttl_ms;            /* longest TTL requested so far */
     uint8_t waiter_check_node; /* 1 + the node whose release also checks for waiters, or 0 */
     uint8_t wakeup_node;       /* 1 + the node with a waiter that still needs a wake-up, or 0 */
     bool exported;             /* other processes may know the value and extend the lock */
@@ -69,17 +74,8 @@ struct redlock__claim {
     bool was_held;             /* the attempt succeeded, so the release should wake a waiter */
 };
 
-/* A claim's value as the nodes store it: lower-case hexadecimal, NUL-terminated. */
-struct redlock__claim_value_text {
-    char hex[REDLOCK__VALUE_DIGITS + 1];
-};
-
-/* Return the random value that identifies the lock's owner, as hexadecimal text. */
-struct redlock__claim_value_text redlock__claim_value(const struct redlock__claim *claim);
-
-/* Set the random value that identifies the lock's owner from the validated hexadecimal text of a
- * token passed to redlock_import(). */
-void redlock__claim_import_value(struct redlock__claim *claim, const char *hex);
+/* Return the value that identifies the lock's owner, as the nodes store it. */
+struct redlock__value redlock__claim_value(const struct redlock__claim *claim);
 
 /* Record that a SET with ttl_ms is pending on `nodes`, which will need a release. Also update the
  * time and TTL that bound the lifetime of the keys. */

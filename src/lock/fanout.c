@@ -31,7 +31,7 @@ uint32_t redlock__fanout_set(struct redlock__conn_set *conns, struct redlock__cl
     int64_t deadline_ns = redlock__conn_set_node_deadline(conns, claim->ttl_ms, now_ns);
     struct redlock__bytes bytes;
 
-    redlock__encode_set(&bytes, key->bytes, key->len, redlock__claim_value(claim).hex, ttl_ms);
+    redlock__encode_set(&bytes, key->bytes, key->len, redlock__claim_value(claim).text, ttl_ms);
     return redlock__fanout_send(conns, claim, &tag, &bytes, nodes, deadline_ns, now_ns);
 }
 

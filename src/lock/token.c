@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "proto/fence.h"
+#include "proto/value.h"
 #include "util/hash.h"
 
 enum {
@@ -23,8 +24,8 @@ enum {
     NODE_DIGITS = 9
 };
 
-_Static_assert(REDLOCK__TOKEN_VALUE_LEN + LIST_DIGITS + 3 * MAX_NUMBER_DIGITS + sizeof ":----" +
-                       REDLOCK_MAX_NODES * NODE_DIGITS <=
+_Static_assert(REDLOCK__VALUE_DIGITS + 2 * REDLOCK_MAX_LABEL_LEN + LIST_DIGITS +
+                       3 * MAX_NUMBER_DIGITS + sizeof ":-----" + REDLOCK_MAX_NODES * NODE_DIGITS <=
                    REDLOCK_TOKEN_LEN,
                "the longest token must fit");
 
@@ -64,10 +65,13 @@ void redlock__token_format(const struct redlock__token *token,
                            const struct redlock__token_list *list, char text[REDLOCK_TOKEN_LEN])
 {
     int used =
-        snprintf(text, REDLOCK_TOKEN_LEN, "%s:%08" PRIx32 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-",
-                 token->value, list->fingerprint, (uint64_t)token->ttl_ms, (uint64_t)token->fence,
-                 (uint64_t)token->ttl_cap_ms);
+        snprintf(text, REDLOCK_TOKEN_LEN, "%.*s:%08" PRIx32 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-",
+                 REDLOCK__VALUE_DIGITS, token->value, list->fingerprint, (uint64_t)token->ttl_ms,
+                 (uint64_t)token->fence, (uint64_t)token->ttl_cap_ms);
 
+    for (const char *label = redlock_owner_label(token->value); *label != '\0'; label++)
+        used += snprintf(text + used, REDLOCK_TOKEN_LEN - (size_t)used, "%02x", (unsigned)*label);
+    text[used++] = '-';
     for (uint32_t rank = 0; rank < list->count; rank++) {
         uint32_t i = list->order[rank];
         uint32_t flags = (token->counted >> i & 1) * FLAG_COUNTED |
@@ -109,6 +113,27 @@ static bool read_field(const char **text, int64_t max, int64_t *field)
     return true;
 }
 
+/* Decode up to `max` bytes from pairs of hexadecimal digits, and advance `*text`. Returns the
+ * number of bytes. */
+static size_t read_bytes(const char **text, uint8_t *bytes, size_t max)
+{
+    size_t count = 0;
+    uint64_t number;
+
+    while (count < max && read_hex(text, 2, 2, &number))
+        bytes[count++] = (uint8_t)number;
+    return count;
+}
+
+/* Read a label and the dash that ends it, and advance `*text`. Returns false if it is malformed. */
+static bool read_label(const char **text, char label[REDLOCK_MAX_LABEL_LEN + 1])
+{
+    size_t len = read_bytes(text, (uint8_t *)label, REDLOCK_MAX_LABEL_LEN);
+
+    label[len] = '\0';
+    return strlen(label) == len && redlock__is_printable(label, len) && *(*text)++ == '-';
+}
+
 /* Parse the last field of an exported lock into `token`: the flags and run ID digest of each node,
  * in address order. Returns false unless it has exactly one valid entry for each node. */
 static bool read_nodes(const char *text, const struct redlock__token_list *list,
@@ -134,21 +159,23 @@ int redlock__token_parse(const char *text, const struct redlock__token_list *lis
 {
     struct redlock__token parsed = {0};
     int64_t fingerprint;
+    uint8_t random[REDLOCK__VALUE_BYTES];
+    char label[REDLOCK_MAX_LABEL_LEN + 1];
 
-    if (strspn(text, hex_digits) != REDLOCK__TOKEN_VALUE_LEN)
+    if (read_bytes(&text, random, sizeof random) != sizeof random)
         return REDLOCK_ERR_TOKEN;
-    memcpy(parsed.value, text, REDLOCK__TOKEN_VALUE_LEN);
-    text += REDLOCK__TOKEN_VALUE_LEN;
     if (*text++ != ':' || !read_field(&text, UINT32_MAX, &fingerprint) ||
         !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.ttl_ms) ||
         !read_field(&text, REDLOCK__FENCE_MAX, &parsed.fence) ||
-        !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.ttl_cap_ms))
+        !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.ttl_cap_ms) || !read_label(&text, label))
         return REDLOCK_ERR_TOKEN;
     if (fingerprint != list->fingerprint)
         return REDLOCK_ERR_NODE_LIST;
     if (!read_nodes(text, list, &parsed) || parsed.counted == 0 || parsed.ttl_ms == 0 ||
         (parsed.capped == 0) != (parsed.ttl_cap_ms == 0))
         return REDLOCK_ERR_TOKEN;
+    (void)snprintf(parsed.value, sizeof parsed.value, "%s",
+                   redlock__value_format(random, label).text);
     *token = parsed;
     return 0;
 }

@@ -1,9 +1,10 @@
 /*
  * The exported form of a lock, which lets another process extend or release it.
  *
- * The text is "VALUE:LIST-TTL-FENCE-CAP-NODES" in lower-case hexadecimal. NODES has nine digits for
- * each node: one for the node's flags and eight for its run. The nodes are sorted by address, so
- * the text does not depend on the order in which a client lists them.
+ * The text is "RANDOM:LIST-TTL-FENCE-CAP-LABEL-NODES" in lower-case hexadecimal. RANDOM and LABEL
+ * are the parts of the lock's value. NODES has nine digits for each node: one for the node's flags
+ * and eight for its run. The nodes are sorted by address, so the text does not depend on the order
+ * in which a client lists them.
  */
 #ifndef REDLOCK__TOKEN_H
 #define REDLOCK__TOKEN_H
@@ -12,12 +13,8 @@
 
 #include "redlock.h"
 
-enum {
-    REDLOCK__TOKEN_VALUE_LEN = 32 /* hexadecimal digits of the value stored at the key */
-};
-
 struct redlock__token {
-    char value[REDLOCK__TOKEN_VALUE_LEN + 1];
+    char value[REDLOCK_OWNER_LEN];
     int64_t ttl_ms;      /* of the last successful acquire or extend */
     int64_t fence;       /* fencing token, or 0 */
     uint32_t counted;    /* the lease's counted set */

@@ -53,10 +53,6 @@ enum redlock__command {
     REDLOCK__CMD_FENCE_RECOVER /* fence_recover.lua */
 };
 
-enum {
-    REDLOCK__VALUE_DIGITS = 32 /* hexadecimal digits of a lock's random 128-bit value */
-};
-
 /* An encoded request. Free it with redlock__bytes_free(). */
 struct redlock__bytes {
     char *data;

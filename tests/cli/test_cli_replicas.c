@@ -95,7 +95,7 @@ START_TEST(test_run_replicates_before_the_command_starts)
     START(&driver, "run", "--replicas", "1", "--replica-timeout", "10s", "k", "--", "sh", "-c",
           command);
     driver_expect(&driver, " inside");
-    ck_assert_uint_eq(strlen(value_at(REPLICA, "k")), 32);
+    ck_assert_ptr_nonnull(strstr(value_at(REPLICA, "k"), ":redlock"));
     ck_assert_ptr_nonnull(strstr(driver.out.bytes, value_at(REPLICA, "k")));
     ck_assert_int_eq(unlink(path), 0);
     ck_assert_int_eq(driver_wait(&driver), 9);

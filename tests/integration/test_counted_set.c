@@ -33,11 +33,11 @@ enum {
  * lock keeps its keys when it is lost. */
 static void assert_owner(int i, const redlock_lock *lock)
 {
-    struct redlock__claim_value_text token = redlock__claim_value(lock->lease->claim);
+    struct redlock__value token = redlock__claim_value(lock->lease->claim);
     const char *value = servers_command(i, "GET", "job", NULL);
 
-    ck_assert_msg(value != NULL && strcmp(value, token.hex) == 0, "server %d has %s, not %s", i,
-                  value == NULL ? "nothing" : value, token.hex);
+    ck_assert_msg(value != NULL && strcmp(value, token.text) == 0, "server %d has %s, not %s", i,
+                  value == NULL ? "nothing" : value, token.text);
 }
 
 static redlock_event await_event(redlock_lock *lock)

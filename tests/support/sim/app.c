@@ -204,12 +204,12 @@ bool sim_held(const struct sim *sim, const struct sim_lock *lock)
 
 const char *sim_lock_value(const struct sim_lock *lock)
 {
-    static struct redlock__claim_value_text text;
+    static struct redlock__value text;
 
     if (lock->lease->claim == NULL)
         return "";
     text = redlock__claim_value(lock->lease->claim);
-    return text.hex;
+    return text.text;
 }
 
 struct sim_lock *sim_lock_now(struct sim *sim, uint32_t client, const char *key, int64_t ttl_ms)

@@ -41,29 +41,6 @@ static void reply_to_release(struct redlock__claim *claim, uint32_t node, redloc
         claim->retry_ns = retry_ns;
 }
 
-START_TEST(test_value_survives_a_round_trip)
-{
-    static const char *const texts[] = {"00000000000000000000000000000000",
-                                        "ffffffffffffffffffffffffffffffff",
-                                        "0123456789abcdeffedcba9876543210"};
-    struct redlock__claim claim = {.value = {0}};
-
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
-        redlock__claim_import_value(&claim, texts[i]);
-        ck_assert_str_eq(redlock__claim_value(&claim).hex, texts[i]);
-    }
-    for (unsigned byte = 0; byte < 256; byte++) { /* every byte value */
-        char text[REDLOCK__VALUE_DIGITS + 1] = "";
-
-        for (unsigned i = 0; i < sizeof claim.value; i++) {
-            claim.value[i] = (uint8_t)(i % 4 == byte % 4 ? byte : 255 - byte);
-            (void)snprintf(text + 2 * i, 3, "%02x", claim.value[i]);
-        }
-        ck_assert_str_eq(redlock__claim_value(&claim).hex, text);
-    }
-}
-END_TEST
-
 START_TEST(test_every_written_node_needs_a_release)
 {
     struct redlock__claim claim = make_claim(0x1f);
@@ -338,7 +315,6 @@ int main(void)
     TCase *releases = tcase_create("releases"), *time = tcase_create("time");
 
     tcase_set_timeout(releases, 10);
-    tcase_add_test(releases, test_value_survives_a_round_trip);
     tcase_add_test(releases, test_every_written_node_needs_a_release);
     tcase_add_test(releases, test_release_in_flight_is_not_repeated);
     tcase_add_test(releases, test_data_loss_still_requires_a_release);

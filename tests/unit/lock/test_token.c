@@ -8,10 +8,11 @@
 #include "proto/fence.h"
 #include "support.h"
 
-#define VALUE "0123456789abcdef0123456789abcdef"
+#define RANDOM "0123456789abcdef0123456789abcdef"
+#define VALUE RANDOM ":redlock:" RANDOM RANDOM "a-b:c '$~ 123456" /* with the longest label */
 
 static const struct redlock__token_list two_nodes = {2, 0x1234abcd, {0, 1}};
-static const char valid[] = VALUE ":1234abcd-64-7-3e8-10000000a60000000b";
+static const char valid[] = RANDOM ":1234abcd-64-7-3e8-41-10000000a60000000b";
 
 static void assert_malformed(const char *text)
 {
@@ -76,14 +77,17 @@ END_TEST
 
 START_TEST(test_inconsistent_token_is_refused)
 {
-    assert_malformed(VALUE ":1234abcd-0-7-0-10000000a10000000b");               /* no TTL */
-    assert_malformed(VALUE ":1234abcd-64-ffffffffffffff-0-10000000a10000000b"); /* huge fence */
-    assert_malformed(VALUE ":1234abcd-64-7-0-10000000a10000000b10000000c");     /* a third node */
-    assert_malformed(VALUE ":1234abcd-64-7-0-00000000a00000000b");   /* empty counted set */
-    assert_malformed(VALUE ":1234abcd-64-7-0-10000000a90000000b");   /* unknown flag */
-    assert_malformed(VALUE ":1234abcd-64-7-0-10000000a50000000b");   /* capped node without a cap */
-    assert_malformed(VALUE ":1234abcd-64-7-3e8-10000000a10000000b"); /* cap without a capped node */
-    assert_malformed(VALUE ":1234abcd-64-7-ffffffffff-10000000a50000000b"); /* TTL out of range */
+    assert_malformed(RANDOM ":1234abcd-0-7-0-41-10000000a10000000b");               /* no TTL */
+    assert_malformed(RANDOM ":1234abcd-64-ffffffffffffff-0-41-10000000a10000000b"); /* huge fence */
+    assert_malformed(RANDOM ":1234abcd-64-7-0-41-10000000a10000000b10000000c"); /* a third node */
+    assert_malformed(RANDOM ":1234abcd-64-7-0-41-00000000a00000000b"); /* empty counted set */
+    assert_malformed(RANDOM ":1234abcd-64-7-0-41-10000000a90000000b"); /* unknown flag */
+    assert_malformed(RANDOM
+                     ":1234abcd-64-7-0-41-10000000a50000000b"); /* capped node without a cap */
+    assert_malformed(RANDOM
+                     ":1234abcd-64-7-3e8-41-10000000a10000000b"); /* cap without a capped node */
+    assert_malformed(RANDOM
+                     ":1234abcd-64-7-ffffffffff-41-10000000a50000000b"); /* TTL out of range */
 }
 END_TEST
 

@@ -1,0 +1,32 @@
+/*
+ * The value stored at a lock's key: "RANDOM:redlock", or "RANDOM:redlock:LABEL".
+ *
+ * RANDOM is 128 bits in lower-case hexadecimal. The tag distinguishes a lock from other data, such
+ * as a cached MD5 digest. scripts/scan.lua matches the same format.
+ */
+#ifndef REDLOCK__VALUE_H
+#define REDLOCK__VALUE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "redlock.h"
+
+enum {
+    REDLOCK__VALUE_BYTES = 16, /* of randomness */
+    REDLOCK__VALUE_DIGITS = 2 * REDLOCK__VALUE_BYTES
+};
+
+struct redlock__value {
+    char text[REDLOCK_OWNER_LEN];
+};
+
+/* Build a value from random bytes and a valid label, which may be NULL or empty. */
+struct redlock__value redlock__value_format(const uint8_t random[REDLOCK__VALUE_BYTES],
+                                            const char *label);
+
+/* Return true if `text` has at most max_len characters, all printable ASCII. Values must be
+ * printable, because replies are compared with them in printable form. */
+bool redlock__is_printable(const char *text, size_t max_len);
+
+#endif
