@@ -123,7 +123,7 @@ REDLOCK_API int redlock_has_tls(void);
 #define REDLOCK_TEXT_LEN 256     /**< A reason given for one node. */
 #define REDLOCK_ADDRESS_LEN 256  /**< A node's address. */
 #define REDLOCK_OWNER_LEN 128    /**< The value stored at a lock's key. */
-#define REDLOCK_TOKEN_LEN 576    /**< An exported lock. */
+#define REDLOCK_TOKEN_LEN 640    /**< An exported lock. */
 #define REDLOCK_RUN_ID_LEN 41    /**< A server's run ID. */
 #define REDLOCK_SERVER_LEN 32    /**< A server's name and version. */
 #define REDLOCK_POLICY_LEN 32    /**< The name of an eviction policy. */
@@ -644,6 +644,15 @@ typedef struct redlock_lock_options {
 
     /** Length of a binary key in bytes. The default, 0, means that the key is a C string. */
     size_t key_len;
+
+    /**
+     * Keep the key for at least this long after the acquire, so that a short scheduled job runs on
+     * only one host. An earlier release does not wait: it sets the key to expire after the
+     * remainder, and until then no client can acquire the lock, including this one. The minimum may
+     * exceed the lock's TTL, but not the maximum TTL of strict mode. It adds no validity, and the
+     * key of a holder that crashes still expires with its TTL. Default: 0.
+     */
+    int64_t min_hold_ms;
 } redlock_lock_options;
 
 /**
@@ -689,7 +698,7 @@ static inline void redlock_lock_options_init(redlock_lock_options *options)
  * @retval REDLOCK_TIMED_OUT            With a wait, the five failures above are retried, and this
  *                                      replaces them. redlock_error::cause has the last one.
  * @retval REDLOCK_CANCELLED            redlock_cancel() was called.
- * @retval REDLOCK_ERR_TTL_TOO_LONG     The TTL exceeds the maximum TTL of strict mode.
+ * @retval REDLOCK_ERR_TTL_TOO_LONG     The TTL or `min_hold_ms` exceeds the maximum TTL.
  * @retval REDLOCK_ERR_NOT_INITIALIZED  `fence` is set, but the nodes are not initialized.
  * @retval REDLOCK_ERR_MISCONFIGURED    A node is unsuitable, such as a replica or a duplicate. Once
  *                                      the client has held a lock, such a node only loses its vote.
@@ -725,9 +734,9 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_extend(redlock_lock *lock, int64_t ttl_
 /**
  * Release a lock and free its handle, whatever the result.
  *
- * Deletes the key wherever it still has this lock's value. Slow nodes are handled in the
- * background. A running asynchronous operation is cancelled. A lock that has expired or been lost
- * must also be released.
+ * Deletes the key wherever it still has this lock's value, unless `min_hold_ms` keeps it. Slow
+ * nodes are handled in the background. A running asynchronous operation is cancelled. A lock that
+ * has expired or been lost must also be released.
  *
  * Any thread may call this, as the last use of the handle. Blocks for at most one node timeout, or
  * two while connecting. For an imported lock, the bound is the connect timeout plus one node
@@ -962,12 +971,16 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *token,
  * know the remaining time. A node that has restarted since the export counts only if it keeps every
  * write across a restart.
  *
+ * The lock keeps its label and the rest of its minimum hold. The time since the export is deducted
+ * from that minimum according to the wall clocks of the two hosts.
+ *
  * Thread-safe. Does not block and sends nothing.
  *
  * @param client   A client with the same node addresses as the exporter, in any order.
  * @param key      The key of the exported lock.
  * @param token    The token. It is not retained.
- * @param options  Lock options, or NULL for the defaults. `wait_ms` and `fence` have no effect.
+ * @param options  Lock options, or NULL for the defaults. `wait_ms`, `fence` and `min_hold_ms`
+ *                 have no effect.
  * @param lock     Receives the handle, which the caller must release or detach.
  * @param error    Receives the details of a failure. May be NULL.
  * @return REDLOCK_OK; REDLOCK_ERR_TOKEN if the token is malformed; REDLOCK_ERR_NODE_LIST if it

@@ -140,7 +140,6 @@ static bool result_has_votes(int rc)
 
 int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_error *error)
 {
-
     const struct redlock__lease *lease = result_has_votes(rc) ? lock->lease : NULL;
     redlock_node_result nodes[REDLOCK_MAX_NODES];
     bool acquiring = lease != NULL && lease->promised_ns == 0;
@@ -150,6 +149,9 @@ int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_e
                                        .fenced = lease != NULL && lease->fenced,
                                        .ttl_ms = lock->requested_ttl_ms};
 
+    /* Only an acquire can be refused because of its minimum hold. */
+    if (lock->lease != NULL && lock->lease->state == REDLOCK__LEASE_ENDED)
+        outcome.min_hold_ms = lock->lease->min_hold_ms;
     for (uint32_t i = 0; i < lock->settings->node_count; i++)
         nodes[i] = redlock__node_result_locked(lock, lease, i);
     return redlock__report_locked(lock->driver, lock->settings, outcome, nodes, error);

@@ -45,6 +45,10 @@ static int check_request(redlock_client *client, const char *key, int64_t ttl_ms
                              REDLOCK_MAX_KEY_LEN - client->settings->prefix_len);
     if (redlock__ttl_check(client->settings, ttl_ms, request->options.min_validity_ms) != 0)
         return redlock__fail_ttl(error, ttl_ms, client->settings->max_ttl_ms);
+    if (client->settings->max_ttl_ms != 0 &&
+        request->options.min_hold_ms > client->settings->max_ttl_ms)
+        return redlock__fail_min_hold(error, request->options.min_hold_ms,
+                                      client->settings->max_ttl_ms);
     request->ttl_ms = ttl_ms;
     return 0;
 }
@@ -112,6 +116,7 @@ static struct redlock__lease_config make_lease_config(const struct request *requ
                                           .retry_base_ms = options->retry_base_ms,
                                           .retry_cap_ms = options->retry_cap_ms,
                                           .min_validity_ms = options->min_validity_ms,
+                                          .min_hold_ms = options->min_hold_ms,
                                           .max_hold_ms = options->max_hold_ms,
                                           .renew = options->renew != 0,
                                           .fence = options->fence != 0};
@@ -232,6 +237,7 @@ int redlock_import(redlock_client *client, const char *key, const char *token,
     rc = redlock__token_parse(token, &client->settings->token_list, &parsed);
     if (rc != 0)
         return redlock__result(error, rc);
+    parsed.hold_ms -= redlock__max(0, redlock__wall_ns() / REDLOCK__MS - parsed.exported_ms);
     ttl_ms = parsed.ttl_ms;
     /* A client with a lower maximum TTL must still be able to release the lock. */
     if (client->settings->max_ttl_ms != 0)
@@ -418,6 +424,9 @@ static void write_token(const redlock_lock *lock, char *token)
     struct redlock__token exported;
 
     redlock__engine_export(lock->driver->engine, lock->lease, &exported);
+    exported.hold_ms = redlock__claim_remaining_hold_ms(lock->lease->claim, redlock__clock_ns());
+    if (exported.hold_ms > 0)
+        exported.exported_ms = redlock__wall_ns() / REDLOCK__MS;
     redlock__token_format(&exported, &lock->settings->token_list, token);
 }
 

@@ -28,6 +28,15 @@ int redlock__fail_ttl(redlock_error *error, int64_t ttl_ms, int64_t max_ttl_ms)
                          ttl_ms);
 }
 
+int redlock__fail_min_hold(redlock_error *error, int64_t min_hold_ms, int64_t max_ttl_ms)
+{
+    return redlock__fail(error, REDLOCK_ERR_TTL_TOO_LONG,
+                         "minimum hold %" PRId64 " ms exceeds the maximum TTL of %" PRId64
+                         " ms. Use a shorter minimum, or raise max_ttl_ms on every client and then "
+                         "run `redlock init --max-ttl %" PRId64 "ms`.",
+                         min_hold_ms, max_ttl_ms, min_hold_ms);
+}
+
 /* Return true if the node's error text shows missing or wrong credentials. */
 static bool failed_authentication(const redlock_node_result *result)
 {
@@ -179,6 +188,9 @@ int redlock__outcome_report(const struct redlock__outcome *outcome, redlock_erro
     int cause = find_cause(outcome);
     int code = wait_timed_out(outcome) ? REDLOCK_TIMED_OUT : cause;
 
+    if (code == REDLOCK_ERR_TTL && outcome->min_hold_ms > 0 &&
+        outcome->min_hold_ms > outcome->ttl_ms)
+        return redlock__fail_min_hold(error, outcome->min_hold_ms, outcome->membership.max_ttl_ms);
     if (code == REDLOCK_ERR_TTL)
         return redlock__fail_ttl(error, outcome->ttl_ms, outcome->membership.max_ttl_ms);
     if (error == NULL)

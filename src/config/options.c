@@ -462,6 +462,7 @@ int redlock__lock_options_check(const struct redlock__settings *settings,
                      REDLOCK_MAX_WAIT_MS, text, size) ||
         !check_range("min_validity_ms", checked->min_validity_ms, 0, REDLOCK_MAX_TTL_MS, text,
                      size) ||
+        !check_range("min_hold_ms", checked->min_hold_ms, 0, REDLOCK_MAX_TTL_MS, text, size) ||
         !check_range("max_hold_ms", checked->max_hold_ms, 0, REDLOCK_MAX_WAIT_MS, text, size))
         return REDLOCK_ERR_ARGUMENT;
     if (checked->fence && settings->replicas != 0) {

@@ -21,7 +21,7 @@ struct redlock__tag {
     void *owner; /* the object that sent the request */
     enum redlock__command command;
     uint32_t round; /* lets the owner recognize a reply to an earlier round */
-    int64_t ttl_ms; /* the requested TTL, for an extension */
+    int64_t ttl_ms; /* the requested TTL, for an extension or a minimum hold */
 };
 
 struct redlock__pending {

@@ -116,14 +116,18 @@ uint32_t redlock__claim_table_send_release(struct redlock__claim_table *claims,
                                            struct redlock__claim *claim, uint32_t round_no,
                                            uint32_t nodes, int64_t now_ns)
 {
-    uint32_t wakeup_node, sent;
+    /* The maximum TTL may have been lowered since the lock was acquired. */
+    int64_t hold_ms = redlock__min(redlock__claim_remaining_hold_ms(claim, now_ns),
+                                   claims->monitor->membership.max_ttl_ms);
+    uint32_t wakeup_node = claims->conns->node_count, sent;
 
     if (nodes == 0)
         return 0;
-    wakeup_node =
-        redlock__waiter_prepare_release(claims->waiter, claim, nodes, round_no != 0, now_ns);
-    sent = redlock__sender_send(claims->sender, claim, REDLOCK__CMD_RELEASE, round_no, nodes, 0,
-                                now_ns);
+    if (hold_ms == 0)
+        wakeup_node =
+            redlock__waiter_prepare_release(claims->waiter, claim, nodes, round_no != 0, now_ns);
+    sent = redlock__sender_send(claims->sender, claim, REDLOCK__CMD_RELEASE, round_no, nodes,
+                                hold_ms, now_ns);
     if (wakeup_node < claims->conns->node_count && (sent >> wakeup_node & 1) != 0)
         redlock__waiter_send_wakeup(claims->waiter, claim->key, wakeup_node, now_ns);
     return sent;

@@ -63,9 +63,9 @@ void redlock__claim_table_arm_timer(struct redlock__claim_table *claims,
 void redlock__claim_table_abandon(struct redlock__claim_table *claims,
                                   struct redlock__claim *claim);
 
-/* Queue a release on `nodes`. If the lock was held and no local lease takes over, also wake a
- * waiting client or make the release check for one. round_no is 0 for a background release. Returns
- * the nodes on which it was queued. */
+/* Queue a release on `nodes`. During a minimum hold, it keeps the key. Otherwise, if the lock was
+ * held and no local lease takes over, also wake a waiting client or make the release check for one.
+ * round_no is 0 for a background release. Returns the nodes on which it was queued. */
 uint32_t redlock__claim_table_send_release(struct redlock__claim_table *claims,
                                            struct redlock__claim *claim, uint32_t round_no,
                                            uint32_t nodes, int64_t now_ns);

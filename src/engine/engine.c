@@ -494,6 +494,7 @@ int redlock__engine_import(struct redlock__engine *engine, const void *key, size
     memcpy(lease->imported_runs, token->runs, sizeof token->runs);
     lease->claim->distrusted = token->distrusted;
     redlock__claim_import_ttl_cap(lease->claim, token->capped, token->ttl_cap_ms);
+    redlock__claim_start_hold(lease->claim, token->hold_ms, now_ns);
     /* The exporter may have written to any node, so all nodes need a release. */
     lease->claim->written = engine->conns.all_nodes;
     redlock__claim_extend_sent(

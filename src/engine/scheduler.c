@@ -183,7 +183,7 @@ static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__
     uint32_t voters, sent;
     struct redlock__claim *claim = NULL;
 
-    if (!check_membership(scheduler, lease, lease->ttl_ms))
+    if (!check_membership(scheduler, lease, redlock__max(lease->ttl_ms, lease->min_hold_ms)))
         return;
     if (scheduler->claims->count < scheduler->leases->max_locks)
         claim = redlock__claim_table_add(scheduler->claims, lease, NULL, now_ns);
@@ -436,7 +436,8 @@ static bool await_fresh_records(struct redlock__scheduler *scheduler, struct red
                                 int64_t now_ns)
 {
     uint32_t ready = redlock__conn_set_ready(scheduler->conns);
-    bool refused = lease->ttl_ms > scheduler->monitor->membership.max_ttl_ms ||
+    bool refused = redlock__max(lease->ttl_ms, lease->min_hold_ms) >
+                       scheduler->monitor->membership.max_ttl_ms ||
                    (lease->fenced && !redlock__monitor_supports_fencing(scheduler->monitor));
 
     if (refused && !lease->reread) {

@@ -43,30 +43,30 @@ struct request {
     struct redlock__claim *claim;
     enum redlock__command command; /* EXTEND or RELEASE */
     uint32_t round_no;
-    int64_t ttl_ms;
+    int64_t ttl_ms; /* for a release, the remainder of the minimum hold, or 0 to delete the key */
     int64_t deadline_ns, now_ns;
     struct redlock__value value;
 };
 
-/* Return the preferred way to extend (SET IFEQ) or release (DELIFEQ, then DELEX) among the
- * `available` REDLOCK__CAN_* bits, or BY_SCRIPT if there is none. */
-static enum method best_method(uint32_t available, enum redlock__command command)
+/* Return the preferred way to set a TTL (SET IFEQ) or, if ttl_ms is 0, to delete the key (DELIFEQ,
+ * then DELEX) among the `available` REDLOCK__CAN_* bits. Returns BY_SCRIPT if there is none. */
+static enum method best_method(uint32_t available, int64_t ttl_ms)
 {
-    if (command == REDLOCK__CMD_EXTEND)
+    if (ttl_ms > 0)
         return (available & REDLOCK__CAN_SET_IFEQ) != 0 ? BY_SET_IFEQ : BY_SCRIPT;
     if ((available & REDLOCK__CAN_DELIFEQ) != 0)
         return BY_DELIFEQ;
     return (available & REDLOCK__CAN_DELEX) != 0 ? BY_DELEX : BY_SCRIPT;
 }
 
-/* Return a server's compare-and-set commands as REDLOCK__CAN_* bits. SET IFEQ is omitted for an
- * exported lock if the clients share no maximum TTL, because it could shorten another holder's
- * TTL. */
+/* Return a server's compare-and-set commands as REDLOCK__CAN_* bits. SET IFEQ is omitted for a
+ * held, exported lock if the clients share no maximum TTL, because it could shorten another
+ * holder's TTL. */
 static uint32_t safe_commands(const struct redlock__sender *sender,
                               const struct redlock__claim *claim,
                               const struct redlock__server_info *info)
 {
-    if (claim->exported && !sender->monitor->membership.strict)
+    if (claim->exported && !claim->abandoned && !sender->monitor->membership.strict)
         return info->native_commands & ~(uint32_t)REDLOCK__CAN_SET_IFEQ;
     return info->native_commands;
 }
@@ -98,12 +98,13 @@ static uint32_t waiter_check_mask(const struct redlock__claim *claim, enum redlo
 }
 
 /* Partition `nodes` in the zeroed array by_method by the command that will extend or release the
- * key. SET IFEQ, DELIFEQ or DELEX is chosen when possible, unless EVAL is allowed and prefer_script
- * or a check for waiting clients calls for a script. */
+ * key. SET IFEQ, DELIFEQ or DELEX is chosen when possible, unless EVAL is allowed and the extend's
+ * TTL or a check for waiting clients calls for a script. */
 static void choose_methods(const struct redlock__sender *sender, const struct redlock__claim *claim,
-                           enum redlock__command command, uint32_t nodes, bool prefer_script,
+                           enum redlock__command command, uint32_t nodes, int64_t ttl_ms,
                            uint32_t by_method[METHOD_COUNT])
 {
+    bool prefer_script = script_is_better(claim, command, ttl_ms);
     uint32_t by_script = nodes, check_nodes = waiter_check_mask(claim, command);
 
     for (; nodes != 0; nodes &= nodes - 1) {
@@ -111,7 +112,7 @@ static void choose_methods(const struct redlock__sender *sender, const struct re
         const struct redlock__server_info *info =
             redlock__conn_server_info(sender->conns->slots[i]);
         enum method native =
-            best_method(safe_commands(sender, claim, info) & ~info->rejected_commands, command);
+            best_method(safe_commands(sender, claim, info) & ~info->rejected_commands, ttl_ms);
 
         if (native == BY_SCRIPT || ((prefer_script || (check_nodes & bit) != 0) &&
                                     (info->rejected_commands & REDLOCK__CAN_EVAL) == 0))
@@ -143,7 +144,11 @@ static void encode_request(struct redlock__bytes *bytes, const struct request *r
         redlock__encode_release_check_waiters(bytes, key->bytes, key->len, value);
         break;
     case BY_SET_IFEQ:
-        redlock__encode_extend_native(bytes, key->bytes, key->len, value, native_ttl_ms(request));
+        if (request->command == REDLOCK__CMD_RELEASE)
+            redlock__encode_hold_native(bytes, key->bytes, key->len, value, request->ttl_ms);
+        else
+            redlock__encode_extend_native(bytes, key->bytes, key->len, value,
+                                          native_ttl_ms(request));
         break;
     case BY_DELIFEQ:
         redlock__encode_delifeq(bytes, key->bytes, key->len, value);
@@ -154,6 +159,8 @@ static void encode_request(struct redlock__bytes *bytes, const struct request *r
     default: /* BY_SCRIPT */
         if (request->command == REDLOCK__CMD_EXTEND)
             redlock__encode_extend(bytes, key->bytes, key->len, value, request->ttl_ms);
+        else if (request->ttl_ms > 0)
+            redlock__encode_release_hold(bytes, key->bytes, key->len, value, request->ttl_ms);
         else
             redlock__encode_release(bytes, key->bytes, key->len, value);
         break;
@@ -185,7 +192,9 @@ static uint32_t send_with_method(const struct request *request, enum method meth
     uint32_t sent;
     struct redlock__bytes bytes;
 
-    if (method == BY_SET_IFEQ) {
+    if (method == BY_SET_IFEQ && request->command == REDLOCK__CMD_RELEASE) {
+        tag.command = REDLOCK__CMD_HOLD_NATIVE;
+    } else if (method == BY_SET_IFEQ) {
         tag.command = REDLOCK__CMD_EXTEND_NATIVE;
         tag.ttl_ms = native_ttl_ms(request);
     } else if (method == BY_DELIFEQ || method == BY_DELEX) {
@@ -194,7 +203,7 @@ static uint32_t send_with_method(const struct request *request, enum method meth
     encode_request(&bytes, request, method);
     sent = redlock__fanout_send(request->sender->conns, request->claim, &tag, &bytes, nodes,
                                 request->deadline_ns, request->now_ns);
-    if (method == BY_SET_IFEQ)
+    if (tag.command == REDLOCK__CMD_EXTEND_NATIVE)
         redlock__claim_native_extend_sent(request->claim, sent, request->round_no, tag.ttl_ms,
                                           request->now_ns);
     else if (request->command == REDLOCK__CMD_RELEASE)
@@ -257,9 +266,10 @@ static bool query_owner(struct redlock__sender *sender, uint32_t node,
  * refuses every usable way to extend or release. A connection keeps trying EVAL, but never retries
  * a refused compare-and-set command. */
 static void append_remedy(const struct redlock__server_info *info, uint32_t safe,
-                          enum redlock__command command, struct redlock__reply *reply)
+                          enum redlock__command command, int64_t ttl_ms,
+                          struct redlock__reply *reply)
 {
-    enum method native = best_method(info->native_commands, command);
+    enum method native = best_method(info->native_commands, ttl_ms);
     const char *script =
         command == REDLOCK__CMD_EXTEND ? "+eval +get +pttl +pexpire" : "+eval +get +del";
     size_t used = strlen(reply->text), room = sizeof reply->text - used;
@@ -268,7 +278,7 @@ static void append_remedy(const struct redlock__server_info *info, uint32_t safe
         (void)snprintf(reply->text + used, room, "; enable EVAL on the server");
     else if (native == BY_SCRIPT)
         (void)snprintf(reply->text + used, room, "; grant %s", script);
-    else if (best_method(safe, command) == BY_SCRIPT)
+    else if (best_method(safe, ttl_ms) == BY_SCRIPT)
         (void)snprintf(reply->text + used, room,
                        "; grant %s, or use strict mode, to extend an exported lock", script);
     else
@@ -285,13 +295,13 @@ static bool try_fallback(struct redlock__sender *sender, uint32_t node,
 {
     const struct redlock__server_info *info = redlock__conn_server_info(sender->conns->slots[node]);
     uint32_t safe = safe_commands(sender, event->tag.owner, info);
-    enum method method = best_method(safe & ~info->rejected_commands, command);
+    enum method method = best_method(safe & ~info->rejected_commands, event->tag.ttl_ms);
 
     if (event->reply.vote != REDLOCK_VOTE_ERROR ||
         !redlock__error_rejects_command(event->reply.text))
         return false;
     if (method == BY_SCRIPT && (info->rejected_commands & REDLOCK__CAN_EVAL) != 0) {
-        append_remedy(info, safe, command, &event->reply);
+        append_remedy(info, safe, command, event->tag.ttl_ms, &event->reply);
         return false;
     }
     if (method == BY_SCRIPT && (waiter_check_mask(event->tag.owner, command) >> node & 1) != 0)
@@ -353,7 +363,7 @@ static bool translate_native_extend(struct redlock__sender *sender, uint32_t nod
     return try_fallback(sender, node, REDLOCK__CMD_EXTEND, event, now_ns);
 }
 
-/* Rewrite the outcome of DELIFEQ, DELEX or their follow-up GET as a RELEASE event. Returns true if
+/* Rewrite the outcome of a native release or its follow-up GET as a RELEASE event. Returns true if
  * another request replaced the event: a GET for the owner if nothing was deleted and a lease needs
  * the result, or a fallback if the command was refused. If the GET cannot be queued or finds this
  * lock's value, the event becomes an error. */
@@ -396,11 +406,10 @@ uint32_t redlock__sender_send(struct redlock__sender *sender, struct redlock__cl
                                   request_deadline(sender, claim, nodes, round_no, now_ns),
                               .now_ns = now_ns,
                               .value = redlock__claim_value(claim)};
-    bool prefer_script = script_is_better(claim, command, ttl_ms);
     uint32_t by_method[METHOD_COUNT] = {0}, sent = 0;
 
     /* Choose all methods first, because sending can change the claim's longest TTL. */
-    choose_methods(sender, claim, command, nodes, prefer_script, by_method);
+    choose_methods(sender, claim, command, nodes, ttl_ms, by_method);
     for (uint32_t method = 0; nodes != 0; nodes &= ~by_method[method++])
         if (by_method[method] != 0)
             sent |= send_with_method(&request, (enum method)method, by_method[method]);
@@ -433,6 +442,7 @@ bool redlock__sender_translate_event(struct redlock__sender *sender, uint32_t no
     case REDLOCK__CMD_EXTEND_NATIVE:
         return translate_native_extend(sender, node, event, replied, now_ns);
     case REDLOCK__CMD_RELEASE_NATIVE:
+    case REDLOCK__CMD_HOLD_NATIVE:
     case REDLOCK__CMD_CHECK_OWNER:
         return translate_native_release(sender, node, event, replied, now_ns);
     case REDLOCK__CMD_FENCE_ACQUIRE:

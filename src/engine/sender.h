@@ -17,8 +17,9 @@ struct redlock__sender {
 };
 
 /* Queue an extend or release on `nodes`, as SET IFEQ, DELIFEQ, DELEX or a script depending on the
- * server. ttl_ms applies only to extends, and SET IFEQ may raise it to the lock's longest TTL. Each
- * request keeps `claim` alive. Returns the nodes on which it was queued. */
+ * server. For an extend, SET IFEQ may raise ttl_ms to the lock's longest TTL. A release deletes the
+ * key if ttl_ms is 0, and otherwise leaves it to expire after that time. Each request keeps `claim`
+ * alive. Returns the nodes on which it was queued. */
 uint32_t redlock__sender_send(struct redlock__sender *sender, struct redlock__claim *claim,
                               enum redlock__command command, uint32_t round_no, uint32_t nodes,
                               int64_t ttl_ms, int64_t now_ns);

@@ -206,6 +206,19 @@ void redlock__claim_abandon(struct redlock__claim *claim, int64_t orphan_ms)
         redlock__add_saturating(claim->last_write_ns, redlock__ms_to_ns(lifetime_ms));
 }
 
+void redlock__claim_start_hold(struct redlock__claim *claim, int64_t hold_ms, int64_t now_ns)
+{
+    if (hold_ms > 0)
+        claim->hold_until_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(hold_ms));
+}
+
+int64_t redlock__claim_remaining_hold_ms(const struct redlock__claim *claim, int64_t now_ns)
+{
+    if (claim->hold_until_ns == 0 || now_ns >= claim->hold_until_ns)
+        return 0;
+    return (claim->hold_until_ns - now_ns + REDLOCK__MS - 1) / REDLOCK__MS;
+}
+
 uint32_t redlock__claim_due_releases(const struct redlock__claim *claim, int64_t now_ns)
 {
     uint32_t waiting;

@@ -67,6 +67,7 @@ struct redlock__claim {
     int64_t expired_ns;  /* time by which all keys have expired */
 
     int64_t ttl_ms;            /* longest TTL requested so far */
+    int64_t hold_until_ns;     /* end of the minimum hold, or 0 for none */
     uint8_t waiter_check_node; /* 1 + the node whose release also checks for waiters, or 0 */
     uint8_t wakeup_node;       /* 1 + the node with a waiter that still needs a wake-up, or 0 */
     bool exported;             /* other processes may know the value and extend the lock */
@@ -146,6 +147,12 @@ void redlock__claim_handle_disconnect(struct redlock__claim *claim, uint32_t nod
 /* Mark every node that may have the key as needing a release (Redlock step 5), and compute when the
  * keys expire. orphan_ms bounds the time that an unanswered SET can spend in transit. */
 void redlock__claim_abandon(struct redlock__claim *claim, int64_t orphan_ms);
+
+/* Make releases keep the key until hold_ms from now. Does nothing unless hold_ms is positive. */
+void redlock__claim_start_hold(struct redlock__claim *claim, int64_t hold_ms, int64_t now_ns);
+
+/* Return the remainder of the minimum hold, rounded up, or 0 if a release may delete the key. */
+int64_t redlock__claim_remaining_hold_ms(const struct redlock__claim *claim, int64_t now_ns);
 
 /* Return the nodes that still need a release and have neither one in flight nor a retry delay
  * running. Returns 0 until the keys are marked for release. */

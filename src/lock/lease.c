@@ -272,6 +272,7 @@ struct redlock__lease *redlock__lease_new(uint32_t node_count,
     lease->node_count = node_count;
     lease->node_ppm = node_ppm;
     lease->min_validity_ms = config->min_validity_ms;
+    lease->min_hold_ms = config->min_hold_ms;
     lease->max_hold_ms = config->max_hold_ms;
     lease->retry_base_ms = config->retry_base_ms;
     lease->retry_cap_ms = config->retry_cap_ms;
@@ -474,6 +475,7 @@ static void finish_attempt(struct redlock__lease *lease, uint64_t *random, int64
         return;
     }
     assert(redlock__count_nodes(lease->counted) >= lease->quorum);
+    redlock__claim_start_hold(lease->claim, lease->min_hold_ms, now_ns);
     lease->state = REDLOCK__LEASE_HELD;
     schedule_renewal(lease, lease->round.start_ns,
                      ttl_fraction_ns(lease, lease->ttl_ms, RENEW_DIVISOR));

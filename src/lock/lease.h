@@ -101,6 +101,7 @@ struct redlock__lease_config {
     int64_t retry_base_ms, retry_cap_ms;
     int64_t min_validity_ms; /* the lock is held only while more than this remains */
     int64_t max_hold_ms;     /* limit on the total hold time, or 0 for none */
+    int64_t min_hold_ms;     /* a release keeps the key until this time after the acquire */
     bool renew;              /* renew automatically */
     bool fence;              /* obtain a fencing token */
 };
@@ -128,7 +129,7 @@ struct redlock__lease {
     struct redlock__round round; /* the current or most recent round */
 
     int64_t ttl_ms; /* TTL of the acquire or of the last successful extend */
-    int64_t min_validity_ms, max_hold_ms;
+    int64_t min_validity_ms, min_hold_ms, max_hold_ms;
     int64_t retry_base_ms, retry_cap_ms;
     int64_t start_deadline_ns; /* a round that waits for connections begins no later than this */
     int64_t deadline_ns;       /* end of the validity, or 0 if the lock is not held */

@@ -25,7 +25,8 @@ enum {
 };
 
 _Static_assert(REDLOCK__VALUE_DIGITS + 2 * REDLOCK_MAX_LABEL_LEN + LIST_DIGITS +
-                       3 * MAX_NUMBER_DIGITS + sizeof ":-----" + REDLOCK_MAX_NODES * NODE_DIGITS <=
+                       5 * MAX_NUMBER_DIGITS + sizeof ":-------" +
+                       REDLOCK_MAX_NODES * NODE_DIGITS <=
                    REDLOCK_TOKEN_LEN,
                "the longest token must fit");
 
@@ -65,9 +66,11 @@ void redlock__token_format(const struct redlock__token *token,
                            const struct redlock__token_list *list, char text[REDLOCK_TOKEN_LEN])
 {
     int used =
-        snprintf(text, REDLOCK_TOKEN_LEN, "%.*s:%08" PRIx32 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-",
+        snprintf(text, REDLOCK_TOKEN_LEN,
+                 "%.*s:%08" PRIx32 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-",
                  REDLOCK__VALUE_DIGITS, token->value, list->fingerprint, (uint64_t)token->ttl_ms,
-                 (uint64_t)token->fence, (uint64_t)token->ttl_cap_ms);
+                 (uint64_t)token->fence, (uint64_t)token->ttl_cap_ms, (uint64_t)token->hold_ms,
+                 (uint64_t)token->exported_ms);
 
     for (const char *label = redlock_owner_label(token->value); *label != '\0'; label++)
         used += snprintf(text + used, REDLOCK_TOKEN_LEN - (size_t)used, "%02x", (unsigned)*label);
@@ -167,7 +170,9 @@ int redlock__token_parse(const char *text, const struct redlock__token_list *lis
     if (*text++ != ':' || !read_field(&text, UINT32_MAX, &fingerprint) ||
         !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.ttl_ms) ||
         !read_field(&text, REDLOCK__FENCE_MAX, &parsed.fence) ||
-        !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.ttl_cap_ms) || !read_label(&text, label))
+        !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.ttl_cap_ms) ||
+        !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.hold_ms) ||
+        !read_field(&text, INT64_MAX, &parsed.exported_ms) || !read_label(&text, label))
         return REDLOCK_ERR_TOKEN;
     if (fingerprint != list->fingerprint)
         return REDLOCK_ERR_NODE_LIST;

@@ -1,10 +1,10 @@
 /*
  * The exported form of a lock, which lets another process extend or release it.
  *
- * The text is "RANDOM:LIST-TTL-FENCE-CAP-LABEL-NODES" in lower-case hexadecimal. RANDOM and LABEL
- * are the parts of the lock's value. NODES has nine digits for each node: one for the node's flags
- * and eight for its run. The nodes are sorted by address, so the text does not depend on the order
- * in which a client lists them.
+ * The text is "RANDOM:LIST-TTL-FENCE-CAP-HOLD-TIME-LABEL-NODES" in lower-case hexadecimal. RANDOM
+ * and LABEL are the parts of the lock's value. NODES has nine digits for each node: one for the
+ * node's flags and eight for its run. The nodes are sorted by address, so the text does not depend
+ * on the order in which a client lists them.
  */
 #ifndef REDLOCK__TOKEN_H
 #define REDLOCK__TOKEN_H
@@ -21,6 +21,8 @@ struct redlock__token {
     uint32_t distrusted; /* nodes whose copy of the key may come from a snapshot */
     uint32_t capped;     /* nodes where a delayed extend may still lower the TTL to ttl_cap_ms */
     int64_t ttl_cap_ms;
+    int64_t hold_ms;                  /* remainder of the minimum hold, or 0 */
+    int64_t exported_ms;              /* Unix time from which hold_ms counts, or 0 without a hold */
     uint32_t runs[REDLOCK_MAX_NODES]; /* see redlock__token_run() */
 };
 

@@ -14,6 +14,7 @@
 
 #include "proto/fence.h"
 #include "proto/record.h"
+#include "proto/value.h"
 
 enum {
     MAX_ARGS = 12,
@@ -225,6 +226,38 @@ struct redlock__bytes *redlock__encode_extend_native(struct redlock__bytes *byte
     add_text(&args, "GET");
     add_text(&args, "PX");
     add_number(&args, ttl_ms);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_release_hold(struct redlock__bytes *bytes, const void *key,
+                                                    size_t key_len, const char *value,
+                                                    int64_t hold_ms)
+{
+    struct redlock__value released = redlock__value_released(value);
+    struct args args;
+
+    begin_script(&args, redlock__release_hold_script, 1);
+    add_bytes(&args, key, key_len);
+    add_text(&args, value);
+    add_text(&args, released.text);
+    add_number(&args, hold_ms);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_hold_native(struct redlock__bytes *bytes, const void *key,
+                                                   size_t key_len, const char *value,
+                                                   int64_t hold_ms)
+{
+    struct redlock__value released = redlock__value_released(value);
+    struct args args;
+
+    begin_command(&args, "SET");
+    add_bytes(&args, key, key_len);
+    add_text(&args, released.text);
+    add_text(&args, "IFEQ");
+    add_text(&args, value);
+    add_text(&args, "PX");
+    add_number(&args, hold_ms);
     return encode_args(bytes, &args);
 }
 

@@ -25,12 +25,13 @@ enum redlock__command {
     REDLOCK__CMD_SETNAME,        /* handshake */
     REDLOCK__CMD_SET,            /* SET key value NX PX ttl */
     REDLOCK__CMD_EXTEND,         /* extend.lua */
-    REDLOCK__CMD_RELEASE,        /* release.lua or release_check_waiters.lua */
+    REDLOCK__CMD_RELEASE,        /* one of the release scripts */
     REDLOCK__CMD_PTTL,           /* PTTL, to inspect a lock */
     REDLOCK__CMD_EXPIRY_HINT,    /* PTTL, to time a waiter's next attempt */
     REDLOCK__CMD_GET,            /* GET, to inspect a lock */
     REDLOCK__CMD_EXTEND_NATIVE,  /* SET key value IFEQ value GET PX ttl */
     REDLOCK__CMD_RELEASE_NATIVE, /* DELIFEQ key value, or DELEX key IFEQ value */
+    REDLOCK__CMD_HOLD_NATIVE,    /* SET key released IFEQ value PX remainder */
     REDLOCK__CMD_CHECK_OWNER,    /* GET, after a native release that deleted nothing */
     REDLOCK__CMD_FENCE_ACQUIRE,  /* fence_acquire.lua */
     REDLOCK__CMD_FENCE_COMMIT,   /* fence_commit.lua */
@@ -108,6 +109,18 @@ struct redlock__bytes *redlock__encode_release(struct redlock__bytes *bytes, con
 struct redlock__bytes *redlock__encode_extend_native(struct redlock__bytes *bytes, const void *key,
                                                      size_t key_len, const char *value,
                                                      int64_t ttl_ms);
+
+/* Encode release_hold.lua, which keeps the key for `hold_ms` without an owner if it holds `value`.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
+struct redlock__bytes *redlock__encode_release_hold(struct redlock__bytes *bytes, const void *key,
+                                                    size_t key_len, const char *value,
+                                                    int64_t hold_ms);
+
+/* Encode SET IFEQ PX, which keeps the key for `hold_ms` without an owner if it holds `value`.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
+struct redlock__bytes *redlock__encode_hold_native(struct redlock__bytes *bytes, const void *key,
+                                                   size_t key_len, const char *value,
+                                                   int64_t hold_ms);
 
 /* Encode DELIFEQ (Valkey), which deletes the key if it holds `value`.
  * Return `bytes`, which is empty on failure and which the caller frees. */
@@ -204,6 +217,7 @@ enum {
 extern const char redlock__extend_script[];
 extern const char redlock__release_script[];
 extern const char redlock__release_check_waiters_script[];
+extern const char redlock__release_hold_script[];
 extern const char redlock__first_seen_script[];
 extern const char redlock__write_record_script[];
 extern const char redlock__fence_acquire_script[];
@@ -237,6 +251,7 @@ struct redlock__reply {
  *   PTTL                             -2       any other integer
  *   GET, native extend               nil      any string (the caller compares it)
  *   native release      1            0 (the key may also have another owner)
+ *   native hold         +OK          nil (likewise)
  *   BLPOP               array        nil
  *   wake push, WAIT     any integer
  *   AUTH, SELECT, SET   +OK

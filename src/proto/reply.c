@@ -194,6 +194,8 @@ static redlock_vote decode_vote(enum redlock__command command, const struct redi
         return DECODE_INTEGER(commit, -1);
     case REDLOCK__CMD_RELEASE_NATIVE:
         return DECODE_INTEGER(native, 0);
+    case REDLOCK__CMD_HOLD_NATIVE:
+        return reply->type == REDIS_REPLY_NIL ? REDLOCK_VOTE_FREE : decode_ok(reply);
     case REDLOCK__CMD_PTTL:
     case REDLOCK__CMD_EXPIRY_HINT:
     case REDLOCK__CMD_PROBE:

@@ -44,6 +44,7 @@ enum redlock__info_kind redlock__info_kind_of(enum redlock__command command)
     case REDLOCK__CMD_GET:
     case REDLOCK__CMD_EXTEND_NATIVE:
     case REDLOCK__CMD_RELEASE_NATIVE:
+    case REDLOCK__CMD_HOLD_NATIVE:
     case REDLOCK__CMD_CHECK_OWNER:
     case REDLOCK__CMD_FENCE_ACQUIRE:
     case REDLOCK__CMD_FENCE_COMMIT:
@@ -402,7 +403,7 @@ static void record_rejected_command(struct redlock__server_info *info,
         return;
     if (command == REDLOCK__CMD_EXTEND || command == REDLOCK__CMD_RELEASE)
         info->rejected_commands |= REDLOCK__CAN_EVAL;
-    else if (command == REDLOCK__CMD_EXTEND_NATIVE)
+    else if (command == REDLOCK__CMD_EXTEND_NATIVE || command == REDLOCK__CMD_HOLD_NATIVE)
         info->rejected_commands |= REDLOCK__CAN_SET_IFEQ;
     else if (command == REDLOCK__CMD_RELEASE_NATIVE)
         info->rejected_commands |= REDLOCK__CAN_DELIFEQ | REDLOCK__CAN_DELEX;

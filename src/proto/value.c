@@ -4,6 +4,7 @@
 #include "proto/value.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <string.h>
 
 static const char tag[] = ":redlock";
@@ -29,6 +30,16 @@ struct redlock__value redlock__value_format(const uint8_t random[REDLOCK__VALUE_
         memcpy(end, label, strlen(label) + 1);
     }
     return value;
+}
+
+struct redlock__value redlock__value_released(const char *value)
+{
+    struct redlock__value released;
+
+    assert(redlock_owner_label(value) != NULL);
+    (void)snprintf(released.text, sizeof released.text, "%s", value);
+    memset(released.text + REDLOCK__VALUE_DIGITS / 2, '0', REDLOCK__VALUE_DIGITS / 2);
+    return released;
 }
 
 bool redlock__is_printable(const char *text, size_t max_len)

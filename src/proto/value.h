@@ -25,6 +25,10 @@ struct redlock__value {
 struct redlock__value redlock__value_format(const uint8_t random[REDLOCK__VALUE_BYTES],
                                             const char *label);
 
+/* Return the value that replaces `value` when a released lock stays for its minimum hold. The
+ * second half of RANDOM is zero, and the label is kept. */
+struct redlock__value redlock__value_released(const char *value);
+
 /* Return true if `text` has at most max_len characters, all printable ASCII. Values must be
  * printable, because replies are compared with them in printable form. */
 bool redlock__is_printable(const char *text, size_t max_len);

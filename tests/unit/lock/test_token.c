@@ -12,7 +12,7 @@
 #define VALUE RANDOM ":redlock:" RANDOM RANDOM "a-b:c '$~ 123456" /* with the longest label */
 
 static const struct redlock__token_list two_nodes = {2, 0x1234abcd, {0, 1}};
-static const char valid[] = RANDOM ":1234abcd-64-7-3e8-41-10000000a60000000b";
+static const char valid[] = RANDOM ":1234abcd-64-7-3e8-0-0-41-10000000a60000000b";
 
 static void assert_malformed(const char *text)
 {
@@ -27,6 +27,8 @@ START_TEST(test_longest_token_survives_a_round_trip)
     struct redlock__token parsed, token = {.value = VALUE,
                                            .ttl_ms = REDLOCK_MAX_TTL_MS - 1,
                                            .fence = REDLOCK__FENCE_MAX,
+                                           .hold_ms = REDLOCK_MAX_TTL_MS - 2,
+                                           .exported_ms = INT64_MAX / 1000000,
                                            .counted = 0x55555555,
                                            .distrusted = 0x0a,
                                            .capped = 0x70000003,
@@ -47,6 +49,8 @@ START_TEST(test_longest_token_survives_a_round_trip)
     ck_assert_uint_eq(parsed.distrusted, token.distrusted);
     ck_assert_uint_eq(parsed.capped, token.capped);
     ck_assert_int_eq(parsed.ttl_cap_ms, token.ttl_cap_ms);
+    ck_assert_int_eq(parsed.hold_ms, token.hold_ms);
+    ck_assert_int_eq(parsed.exported_ms, token.exported_ms);
     ck_assert_mem_eq(parsed.runs, token.runs, sizeof token.runs);
 }
 END_TEST
@@ -77,17 +81,19 @@ END_TEST
 
 START_TEST(test_inconsistent_token_is_refused)
 {
-    assert_malformed(RANDOM ":1234abcd-0-7-0-41-10000000a10000000b");               /* no TTL */
-    assert_malformed(RANDOM ":1234abcd-64-ffffffffffffff-0-41-10000000a10000000b"); /* huge fence */
-    assert_malformed(RANDOM ":1234abcd-64-7-0-41-10000000a10000000b10000000c"); /* a third node */
-    assert_malformed(RANDOM ":1234abcd-64-7-0-41-00000000a00000000b"); /* empty counted set */
-    assert_malformed(RANDOM ":1234abcd-64-7-0-41-10000000a90000000b"); /* unknown flag */
+    assert_malformed(RANDOM ":1234abcd-0-7-0-0-0-41-10000000a10000000b"); /* no TTL */
     assert_malformed(RANDOM
-                     ":1234abcd-64-7-0-41-10000000a50000000b"); /* capped node without a cap */
+                     ":1234abcd-64-ffffffffffffff-0-0-0-41-10000000a10000000b"); /* huge fence */
     assert_malformed(RANDOM
-                     ":1234abcd-64-7-3e8-41-10000000a10000000b"); /* cap without a capped node */
+                     ":1234abcd-64-7-0-0-0-41-10000000a10000000b10000000c"); /* a third node */
+    assert_malformed(RANDOM ":1234abcd-64-7-0-0-0-41-00000000a00000000b");   /* empty counted set */
+    assert_malformed(RANDOM ":1234abcd-64-7-0-0-0-41-10000000a90000000b");   /* unknown flag */
     assert_malformed(RANDOM
-                     ":1234abcd-64-7-ffffffffff-41-10000000a50000000b"); /* TTL out of range */
+                     ":1234abcd-64-7-0-0-0-41-10000000a50000000b"); /* capped node without a cap */
+    assert_malformed(
+        RANDOM ":1234abcd-64-7-3e8-0-0-41-10000000a10000000b"); /* cap without a capped node */
+    assert_malformed(RANDOM
+                     ":1234abcd-64-7-ffffffffff-0-0-41-10000000a50000000b"); /* TTL out of range */
 }
 END_TEST
 
