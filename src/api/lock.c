@@ -14,10 +14,27 @@
 
 /* Validated arguments of an acquire or import. */
 struct request {
-    int64_t ttl_ms;
     redlock_lock_options options;
+    struct redlock__lease_config config;
+    const struct redlock__token *token; /* NULL unless the lock is imported */
+    bool blocking;                      /* wait for the result of the acquire */
     struct redlock__full_key key;
 };
+
+/* Convert a TTL and validated options to the form that the engine takes. */
+static struct redlock__lease_config make_lease_config(int64_t ttl_ms,
+                                                      const redlock_lock_options *options)
+{
+    return (struct redlock__lease_config){.ttl_ms = ttl_ms,
+                                          .wait_ms = options->wait_ms,
+                                          .retry_base_ms = options->retry_base_ms,
+                                          .retry_cap_ms = options->retry_cap_ms,
+                                          .min_validity_ms = options->min_validity_ms,
+                                          .min_hold_ms = options->min_hold_ms,
+                                          .max_hold_ms = options->max_hold_ms,
+                                          .renew = options->renew != 0,
+                                          .fence = options->fence != 0};
+}
 
 /* Validate the arguments of an acquire or import, and fill `request` with the TTL, options and
  * prefixed key. Fail in a forked child. Return 0, or an error that is explained in `error`. */
@@ -49,8 +66,18 @@ static int check_request(redlock_client *client, const char *key, int64_t ttl_ms
         request->options.min_hold_ms > client->settings->max_ttl_ms)
         return redlock__fail_min_hold(error, request->options.min_hold_ms,
                                       client->settings->max_ttl_ms);
-    request->ttl_ms = ttl_ms;
+    request->config = make_lease_config(ttl_ms, &request->options);
+    request->token = NULL;
+    request->blocking = false;
     return 0;
+}
+
+/* Return 0 if this process may use the handle, or else ERR_ARGUMENT or ERR_FORKED. */
+static int check_handle(const redlock_lock *lock)
+{
+    if (lock == NULL)
+        return REDLOCK_ERR_ARGUMENT;
+    return redlock__is_forked(lock->driver) ? REDLOCK_ERR_FORKED : 0;
 }
 
 /* Close a lock handle's event descriptor in a forked child, and return ERR_FORKED. The lock is not
@@ -74,6 +101,27 @@ static void open_handle_locked(redlock_lock *lock)
 static bool is_cancelled(const redlock_lock *lock)
 {
     return lock->extras != NULL && redlock__cancel_requested(&lock->extras->target);
+}
+
+/* Return true if the lease was acquired or imported, and is neither lost nor being released. */
+static bool may_be_held(const struct redlock__lease *lease)
+{
+    return lease->op != REDLOCK__OP_RELEASE &&
+           (lease->state == REDLOCK__LEASE_HELD || lease->state == REDLOCK__LEASE_RENEWING ||
+            lease->state == REDLOCK__LEASE_IMPORTED);
+}
+
+/* Return 0 if the lock may still be held, judging by local state only. Otherwise return LOST,
+ * EXPIRED, or ERR_STATE if it is not acquired or is released. */
+static int check_held(const struct redlock__lease *lease)
+{
+    if (lease->state == REDLOCK__LEASE_LOST)
+        return redlock__lease_lost_reason(lease);
+    if (!may_be_held(lease))
+        return REDLOCK_ERR_STATE;
+    if (lease->deadline_ns != 0 && !redlock__lease_is_held(lease, redlock__clock_ns()))
+        return REDLOCK_EXPIRED;
+    return 0;
 }
 
 /* Block with the mutex released until the lock's running operation ends, and return its result.
@@ -105,91 +153,57 @@ static void continue_async_locked(redlock_lock *lock)
 
 /* ---- operations -------------------------------------------------- */
 
-/* Return the TTL and the wait, retry, renewal and fencing options of a validated acquire or import,
- * in the form that the protocol engine takes. */
-static struct redlock__lease_config make_lease_config(const struct request *request)
+/* Create the lease of a new handle by importing or acquiring it. Return the result of a blocking
+ * acquire, or else 0 once the lease exists. An acquire fails without starting if it is already
+ * cancelled or would block an external event loop. */
+static int start_lease_locked(redlock_lock *lock, const struct request *request)
 {
-    const redlock_lock_options *options = &request->options;
-
-    return (struct redlock__lease_config){.ttl_ms = request->ttl_ms,
-                                          .wait_ms = options->wait_ms,
-                                          .retry_base_ms = options->retry_base_ms,
-                                          .retry_cap_ms = options->retry_cap_ms,
-                                          .min_validity_ms = options->min_validity_ms,
-                                          .min_hold_ms = options->min_hold_ms,
-                                          .max_hold_ms = options->max_hold_ms,
-                                          .renew = options->renew != 0,
-                                          .fence = options->fence != 0};
-}
-
-/* Start an acquire without blocking, and link its new lease (the engine's state for one lock) and
- * the handle to each other. Return 0, ERR_LIMIT or ERR_MEMORY. */
-static int begin_acquire_locked(redlock_lock *lock, const struct request *request)
-{
-    struct redlock__lease_config config = make_lease_config(request);
-    int rc = redlock__engine_acquire(lock->driver->engine, request->key.text, request->key.len,
-                                     &config, lock->driver->now_ns, &lock->lease);
-
-    if (rc == 0)
-        lock->lease->user = lock;
-    return rc;
-}
-
-/* Start an acquire on a new handle. Block and return its result if `wait` is set, or else return 0
- * once it has started. Fail without starting if the lock is already cancelled, or if `wait` is set
- * with an external event loop. */
-static int acquire_locked(redlock_lock *lock, const struct request *request, bool wait)
-{
+    struct redlock__driver *driver = lock->driver;
     int rc;
 
-    lock->requested_ttl_ms = request->ttl_ms;
-    lock->waiting = request->options.wait_ms != 0;
-    if (wait && !lock->driver->threaded)
-        return REDLOCK_ERR_STATE;
-    if (is_cancelled(lock))
-        return REDLOCK_CANCELLED;
-    rc = begin_acquire_locked(lock, request);
-    if (rc == 0 && wait)
-        return wait_for_operation_locked(lock);
-    if (rc == 0)
-        continue_async_locked(lock);
-    return rc;
-}
-
-/* Store the new handle in *lock and enable its callbacks, which may release it as soon as the mutex
- * is free. */
-static void publish_handle_locked(redlock_lock *created, redlock_lock **lock)
-{
-    *lock = created;
-    open_handle_locked(created);
-}
-
-/* Validate the arguments, create a handle and acquire the lock. Block for the result if `wait` is
- * set, or else only start the acquire. Return 0 with the handle in *lock. On failure, free the
- * handle, delete any written keys in the background and fill `error`. */
-static int acquire_lock(redlock_client *client, const char *key, int64_t ttl_ms,
-                        const redlock_lock_options *options, redlock_lock **lock, bool wait,
-                        redlock_error *error)
-{
-    struct request request;
-    redlock_lock *created;
-    int cancel_state, rc = check_request(client, key, ttl_ms, options, lock, &request, error);
-
+    lock->requested_ttl_ms = request->config.ttl_ms;
+    lock->waiting = request->token == NULL && request->options.wait_ms != 0;
+    if (request->token != NULL)
+        rc = redlock__engine_import(driver->engine, request->key.text, request->key.len,
+                                    request->token, &request->config, driver->now_ns, &lock->lease);
+    else if (request->blocking && !driver->threaded)
+        rc = REDLOCK_ERR_STATE;
+    else if (is_cancelled(lock))
+        rc = REDLOCK_CANCELLED;
+    else
+        rc = redlock__engine_acquire(driver->engine, request->key.text, request->key.len,
+                                     &request->config, driver->now_ns, &lock->lease);
     if (rc != 0)
         return rc;
-    created = redlock__handle_new(client->settings, &client->driver, &client->dispatcher,
-                                  &request.options);
+    lock->lease->user = lock;
+    if (request->blocking)
+        return wait_for_operation_locked(lock);
+    if (request->token == NULL)
+        continue_async_locked(lock);
+    return 0;
+}
+
+/* Create a handle and run a validated acquire or import. Return 0 with the handle in *lock. On
+ * failure, free the handle, delete any written keys in the background and fill `error`. */
+static int create_lock(redlock_client *client, const struct request *request, redlock_lock **lock,
+                       redlock_error *error)
+{
+    redlock_lock *created = redlock__handle_new(client->settings, &client->driver,
+                                                &client->dispatcher, &request->options);
+    int cancel_state, rc;
+
     if (created == NULL)
         return redlock__result(error, REDLOCK_ERR_MEMORY);
     cancel_state = redlock__enter(&client->driver);
-    rc = acquire_locked(created, &request, wait);
+    rc = start_lease_locked(created, request);
     rc = redlock__report_operation_locked(created, rc, error);
     if (rc != 0) {
         redlock__drop_lease_locked(created, false);
         redlock__close_handle_and_leave(created, cancel_state);
         return rc;
     }
-    publish_handle_locked(created, lock);
+    *lock = created; /* A callback may release the handle as soon as the mutex is free. */
+    open_handle_locked(created);
     redlock__leave(&client->driver, cancel_state);
     return rc;
 }
@@ -197,30 +211,21 @@ static int acquire_lock(redlock_client *client, const char *key, int64_t ttl_ms,
 int redlock_acquire(redlock_client *client, const char *key, int64_t ttl_ms,
                     const redlock_lock_options *options, redlock_lock **lock, redlock_error *error)
 {
-    return acquire_lock(client, key, ttl_ms, options, lock, true, error);
+    struct request request;
+    int rc = check_request(client, key, ttl_ms, options, lock, &request, error);
+
+    request.blocking = true;
+    return rc != 0 ? rc : create_lock(client, &request, lock, error);
 }
 
 int redlock_start_acquire(redlock_client *client, const char *key, int64_t ttl_ms,
                           const redlock_lock_options *options, redlock_lock **lock,
                           redlock_error *error)
 {
-    return acquire_lock(client, key, ttl_ms, options, lock, false, error);
-}
+    struct request request;
+    int rc = check_request(client, key, ttl_ms, options, lock, &request, error);
 
-/* Create a lease from an exported token, without contacting the nodes, and link it and the handle
- * to each other. It is not held until an extend succeeds. Return 0, ERR_LIMIT or ERR_MEMORY. */
-static int import_lease_locked(redlock_lock *lock, const struct request *request,
-                               const struct redlock__token *token)
-{
-    struct redlock__lease_config config = make_lease_config(request);
-    int rc = redlock__engine_import(lock->driver->engine, request->key.text, request->key.len,
-                                    token, &config, lock->driver->now_ns, &lock->lease);
-
-    if (rc != 0)
-        return rc;
-    lock->lease->user = lock;
-    lock->requested_ttl_ms = request->ttl_ms;
-    return 0;
+    return rc != 0 ? rc : create_lock(client, &request, lock, error);
 }
 
 int redlock_import(redlock_client *client, const char *key, const char *token,
@@ -229,8 +234,7 @@ int redlock_import(redlock_client *client, const char *key, const char *token,
     struct request request;
     struct redlock__token parsed;
     int64_t ttl_ms;
-    redlock_lock *created;
-    int cancel_state, rc;
+    int rc;
 
     if (client == NULL || token == NULL)
         return redlock__result(error, REDLOCK_ERR_ARGUMENT);
@@ -243,21 +247,8 @@ int redlock_import(redlock_client *client, const char *key, const char *token,
     if (client->settings->max_ttl_ms != 0)
         ttl_ms = redlock__min(ttl_ms, client->settings->max_ttl_ms);
     rc = check_request(client, key, ttl_ms, options, lock, &request, error);
-    if (rc != 0)
-        return rc;
-    created = redlock__handle_new(client->settings, &client->driver, &client->dispatcher,
-                                  &request.options);
-    if (created == NULL)
-        return redlock__result(error, REDLOCK_ERR_MEMORY);
-    cancel_state = redlock__enter(&client->driver);
-    rc = import_lease_locked(created, &request, &parsed);
-    if (rc != 0) {
-        redlock__close_handle_and_leave(created, cancel_state);
-        return redlock__result(error, rc);
-    }
-    publish_handle_locked(created, lock);
-    redlock__leave(&client->driver, cancel_state);
-    return redlock__result(error, rc);
+    request.token = &parsed;
+    return rc != 0 ? rc : create_lock(client, &request, lock, error);
 }
 
 /* Extend the lock to `ttl_ms`, or to its current TTL if 0, after reading any late replies. Block
@@ -266,13 +257,11 @@ int redlock_import(redlock_client *client, const char *key, const char *token,
 static int extend_lock(redlock_lock *lock, int64_t ttl_ms, bool wait, redlock_error *error)
 {
     struct redlock__driver *driver;
-    int cancel_state, rc;
+    int cancel_state, rc = check_handle(lock);
 
-    if (lock == NULL)
-        return redlock__result(error, REDLOCK_ERR_ARGUMENT);
+    if (rc != 0)
+        return redlock__result(error, rc);
     driver = lock->driver;
-    if (redlock__is_forked(driver))
-        return redlock__result(error, REDLOCK_ERR_FORKED);
     cancel_state = redlock__enter(driver);
     /* The previous operation counts as running until its result has been delivered. Otherwise its
      * DONE event would be attributed to this one. */
@@ -403,17 +392,9 @@ int redlock_start_release(redlock_lock *lock, redlock_release_fn *on_released, v
  * acquired or released. */
 static int check_handover(const redlock_lock *lock)
 {
-    const struct redlock__lease *lease = lock->lease;
-
-    if (lease == NULL || lease->op != REDLOCK__OP_NONE)
+    if (lock->lease == NULL || lock->lease->op != REDLOCK__OP_NONE)
         return REDLOCK_ERR_STATE;
-    if (lease->state == REDLOCK__LEASE_LOST)
-        return redlock__lease_lost_reason(lease);
-    if (lease->claim == NULL || lease->state == REDLOCK__LEASE_ENDED)
-        return REDLOCK_ERR_STATE;
-    if (lease->deadline_ns != 0 && !redlock__lease_is_held(lease, redlock__clock_ns()))
-        return REDLOCK_EXPIRED;
-    return 0;
+    return check_held(lock->lease);
 }
 
 /* Write the text with which another process can import the lock to `token`, a buffer of
@@ -488,30 +469,32 @@ int redlock_detach(redlock_lock *lock, char *token, size_t token_size, redlock_e
     return redlock__result(error, rc);
 }
 
-/* ---- queries -- --------------------------------------------------- */
+/* ---- queries ------------------------------------------------------ */
 
-/* Take the client's mutex and return the lock's lease (its protocol state); the caller unlocks.
- * Return NULL, without the mutex, if there is no lease or the process has forked. */
-static const struct redlock__lease *lock_and_get_lease(const redlock_lock *lock)
+/* Take the client's mutex in order to read lock->lease, and return 0. The caller unlocks. Return
+ * ERR_ARGUMENT, ERR_FORKED or, for a closed handle, ERR_STATE without holding the mutex. */
+static int lock_lease(const redlock_lock *lock)
 {
-    if (lock == NULL || redlock__is_forked(lock->driver))
-        return NULL;
+    int rc = check_handle(lock);
+
+    if (rc != 0)
+        return rc;
     (void)pthread_mutex_lock(&lock->driver->mutex);
-    if (lock->lease == NULL)
-        (void)pthread_mutex_unlock(&lock->driver->mutex);
-    return lock->lease;
+    if (lock->lease != NULL)
+        return 0;
+    (void)pthread_mutex_unlock(&lock->driver->mutex);
+    return REDLOCK_ERR_STATE;
 }
 
 int64_t redlock_remaining_ms(const redlock_lock *lock)
 {
-    const struct redlock__lease *lease = lock_and_get_lease(lock);
     int64_t now_ns, remaining_ms;
 
-    if (lease == NULL)
+    if (lock_lease(lock) != 0)
         return 0;
     now_ns = redlock__clock_ns();
-    remaining_ms = redlock__remaining_ms(lease->deadline_ns, now_ns);
-    if (!redlock__lease_is_held(lease, now_ns))
+    remaining_ms = redlock__remaining_ms(lock->lease->deadline_ns, now_ns);
+    if (!redlock__lease_is_held(lock->lease, now_ns))
         remaining_ms = 0;
     (void)pthread_mutex_unlock(&lock->driver->mutex);
     return remaining_ms;
@@ -524,12 +507,11 @@ int redlock_is_held(const redlock_lock *lock)
 
 int64_t redlock_deadline_ns(const redlock_lock *lock)
 {
-    const struct redlock__lease *lease = lock_and_get_lease(lock);
     int64_t deadline_ns;
 
-    if (lease == NULL)
+    if (lock_lease(lock) != 0)
         return 0;
-    deadline_ns = lease->deadline_ns;
+    deadline_ns = lock->lease->deadline_ns;
     (void)pthread_mutex_unlock(&lock->driver->mutex);
     return deadline_ns;
 }
@@ -538,14 +520,11 @@ int64_t redlock_fencing_token(const redlock_lock *lock)
 {
     const struct redlock__lease *lease;
     int64_t fence = REDLOCK_ERR_STATE;
+    int rc = lock_lease(lock);
 
-    if (lock == NULL)
-        return REDLOCK_ERR_ARGUMENT;
-    if (redlock__is_forked(lock->driver))
-        return REDLOCK_ERR_FORKED;
-    lease = lock_and_get_lease(lock);
-    if (lease == NULL)
-        return fence;
+    if (rc != 0)
+        return rc;
+    lease = lock->lease;
     if (lease->fenced && lease->fence != 0 && lease->state != REDLOCK__LEASE_ACQUIRING)
         fence = lease->fence;
     (void)pthread_mutex_unlock(&lock->driver->mutex);
@@ -554,72 +533,48 @@ int64_t redlock_fencing_token(const redlock_lock *lock)
 
 int redlock_margin(const redlock_lock *lock)
 {
-    const struct redlock__lease *lease = lock_and_get_lease(lock);
     int margin;
 
-    if (lease == NULL)
+    if (lock_lease(lock) != 0)
         return -1;
-    margin = redlock__lease_margin(lease, redlock__clock_ns());
+    margin = redlock__lease_margin(lock->lease, redlock__clock_ns());
     (void)pthread_mutex_unlock(&lock->driver->mutex);
     return margin;
 }
 
 int64_t redlock_ttl_ms(const redlock_lock *lock)
 {
-    const struct redlock__lease *lease = lock_and_get_lease(lock);
     int64_t ttl_ms;
 
-    if (lease == NULL)
+    if (lock_lease(lock) != 0)
         return 0;
-    ttl_ms = lease->ttl_ms;
+    ttl_ms = lock->lease->ttl_ms;
     (void)pthread_mutex_unlock(&lock->driver->mutex);
     return ttl_ms;
 }
 
-/* Return true if the lease was acquired or imported, and is neither lost nor being released. */
-static bool may_be_held(const struct redlock__lease *lease)
-{
-    return lease->op != REDLOCK__OP_RELEASE &&
-           (lease->state == REDLOCK__LEASE_HELD || lease->state == REDLOCK__LEASE_RENEWING ||
-            lease->state == REDLOCK__LEASE_IMPORTED);
-}
-
 int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size)
 {
-    const struct redlock__lease *lease;
-    int rc = REDLOCK_ERR_STATE;
+    int rc =
+        owner == NULL || owner_size < REDLOCK_OWNER_LEN ? REDLOCK_ERR_ARGUMENT : lock_lease(lock);
 
-    if (lock == NULL || owner == NULL || owner_size < REDLOCK_OWNER_LEN)
-        return REDLOCK_ERR_ARGUMENT;
-    if (redlock__is_forked(lock->driver))
-        return REDLOCK_ERR_FORKED;
-    lease = lock_and_get_lease(lock);
-    if (lease == NULL)
+    if (rc != 0)
         return rc;
-    if (may_be_held(lease)) {
-        (void)snprintf(owner, owner_size, "%s", redlock__claim_value(lease->claim).text);
-        rc = REDLOCK_OK;
-    }
+    if (may_be_held(lock->lease))
+        (void)snprintf(owner, owner_size, "%s", redlock__claim_value(lock->lease->claim).text);
+    else
+        rc = REDLOCK_ERR_STATE;
     (void)pthread_mutex_unlock(&lock->driver->mutex);
     return rc;
 }
 
-/* Return 0 if the lock may still be held, judging by local state only. Otherwise return the reason
- * for its loss, or EXPIRED. Return ERR_STATE if it is not acquired, its handle is not open, or the
- * client uses an external event loop. */
+/* Return ERR_STATE if the handle is not open or the client uses an external event loop, and
+ * otherwise the result of check_held(). */
 static int check_verifiable_locked(const redlock_lock *lock)
 {
-    const struct redlock__lease *lease = lock->lease;
-
     if (lock->phase != REDLOCK__HANDLE_OPEN || !lock->driver->threaded)
         return REDLOCK_ERR_STATE;
-    if (lease->state == REDLOCK__LEASE_LOST)
-        return redlock__lease_lost_reason(lease);
-    if (!may_be_held(lease))
-        return REDLOCK_ERR_STATE;
-    if (lease->deadline_ns != 0 && !redlock__lease_is_held(lease, redlock__clock_ns()))
-        return REDLOCK_EXPIRED;
-    return 0;
+    return check_held(lock->lease);
 }
 
 /* Read the key from the nodes and wait for the replies. Return 0 if a quorum still stores this
@@ -653,13 +608,11 @@ static int verify_locked(const redlock_lock *lock, redlock_error *error)
 int redlock_verify(const redlock_lock *lock, redlock_error *error)
 {
     struct redlock__driver *driver;
-    int cancel_state, rc;
+    int cancel_state, rc = check_handle(lock);
 
-    if (lock == NULL)
-        return redlock__result(error, REDLOCK_ERR_ARGUMENT);
+    if (rc != 0)
+        return redlock__result(error, rc);
     driver = lock->driver;
-    if (redlock__is_forked(driver))
-        return redlock__result(error, REDLOCK_ERR_FORKED);
     cancel_state = redlock__enter(driver);
     rc = verify_locked(lock, error);
     redlock__leave(driver, cancel_state);
@@ -668,20 +621,15 @@ int redlock_verify(const redlock_lock *lock, redlock_error *error)
 
 int redlock_export(redlock_lock *lock, char *token, size_t token_size, redlock_error *error)
 {
-    const struct redlock__lease *lease;
-    int rc = REDLOCK_ERR_STATE;
+    int rc =
+        token == NULL || token_size < REDLOCK_TOKEN_LEN ? REDLOCK_ERR_ARGUMENT : lock_lease(lock);
 
-    if (lock == NULL || token == NULL || token_size < REDLOCK_TOKEN_LEN)
-        return redlock__result(error, REDLOCK_ERR_ARGUMENT);
-    if (redlock__is_forked(lock->driver))
-        return redlock__result(error, REDLOCK_ERR_FORKED);
-    lease = lock_and_get_lease(lock);
-    if (lease == NULL)
+    if (rc != 0)
         return redlock__result(error, rc);
-    if (may_be_held(lease)) {
+    if (may_be_held(lock->lease))
         write_token(lock, token);
-        rc = 0;
-    }
+    else
+        rc = REDLOCK_ERR_STATE;
     (void)pthread_mutex_unlock(&lock->driver->mutex);
     return redlock__result(error, rc);
 }
@@ -689,7 +637,7 @@ int redlock_export(redlock_lock *lock, char *token, size_t token_size, redlock_e
 size_t redlock_node_results_sized(const redlock_lock *lock, redlock_node_result *results,
                                   size_t count, size_t result_size)
 {
-    if (lock == NULL || redlock__is_forked(lock->driver))
+    if (check_handle(lock) != 0)
         return 0;
     (void)pthread_mutex_lock(&lock->driver->mutex);
     for (uint32_t i = 0; results != NULL && i < lock->settings->node_count && i < count; i++) {
@@ -703,17 +651,11 @@ size_t redlock_node_results_sized(const redlock_lock *lock, redlock_node_result 
 
 int redlock_poll_result(const redlock_lock *lock, redlock_error *error)
 {
-    const struct redlock__lease *lease;
-    int rc;
+    int rc = lock_lease(lock);
 
-    if (lock == NULL)
-        return redlock__result(error, REDLOCK_ERR_ARGUMENT);
-    if (redlock__is_forked(lock->driver))
-        return redlock__result(error, REDLOCK_ERR_FORKED);
-    lease = lock_and_get_lease(lock);
-    if (lease == NULL)
-        return redlock__result(error, REDLOCK_ERR_STATE);
-    rc = lease->op == REDLOCK__OP_NONE ? lease->result : REDLOCK_PENDING;
+    if (rc != 0)
+        return redlock__result(error, rc);
+    rc = lock->lease->op == REDLOCK__OP_NONE ? lock->lease->result : REDLOCK_PENDING;
     rc = redlock__report_operation_locked(lock, rc, error);
     (void)pthread_mutex_unlock(&lock->driver->mutex);
     return rc;
@@ -739,12 +681,10 @@ static int open_event_fd_locked(redlock_lock *lock)
 
 int redlock_event_fd(redlock_lock *lock)
 {
-    int cancel_state, rc;
+    int cancel_state, rc = check_handle(lock);
 
-    if (lock == NULL)
-        return REDLOCK_ERR_ARGUMENT;
-    if (redlock__is_forked(lock->driver))
-        return REDLOCK_ERR_FORKED;
+    if (rc != 0)
+        return rc;
     (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state);
     (void)pthread_mutex_lock(&lock->driver->mutex);
     rc = open_event_fd_locked(lock);
@@ -758,7 +698,7 @@ redlock_event redlock_next_event(redlock_lock *lock)
     redlock_event event;
     int cancel_state;
 
-    if (lock == NULL || redlock__is_forked(lock->driver))
+    if (check_handle(lock) != 0)
         return REDLOCK_EVENT_NONE;
     (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state);
     (void)pthread_mutex_lock(&lock->driver->mutex);
