@@ -751,6 +751,61 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_extend(redlock_lock *lock, int64_t ttl_
  */
 REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
 
+/* ---- Several keys at once ------------------------------------------------ */
+
+/**
+ * Acquire several keys, all or none.
+ *
+ * The keys are acquired one at a time in byte order, so calls with overlapping sets cannot
+ * deadlock. Earlier keys stay held and are renewed while the call waits for a later one. If one of
+ * them is lost, the call starts again while `wait_ms` allows. After a failure, all keys are deleted
+ * in the background, regardless of `min_hold_ms`, and no callback runs.
+ *
+ * Each key has an ordinary handle with its own deadline, fencing token and events. The set is valid
+ * only while all of them are held; see redlock_remaining_all_ms().
+ *
+ * Thread-safe. Blocks for at most `wait_ms`, plus one redlock_acquire() without a wait per key.
+ * Not available with `external_loop`.
+ *
+ * @param client   A client.
+ * @param keys     Distinct keys in any order. They are copied.
+ * @param count    Number of keys, at least 1.
+ * @param ttl_ms   The TTL of each key in milliseconds.
+ * @param options  Options for every key, or NULL. `wait_ms` covers the whole call. `min_hold_ms`
+ * and `max_hold_ms` count from its success.
+ * @param locks    Receives `count` handles in the order of `keys`. The caller must release them.
+ * @param error    Receives the details of a failure, including the key that failed. May be NULL.
+ * @return A result of redlock_acquire(). REDLOCK_ERR_KEY if a key is listed twice.
+ */
+REDLOCK_API REDLOCK_MUST_USE int redlock_acquire_all(redlock_client *client,
+                                                     const char *const *keys, size_t count,
+                                                     int64_t ttl_ms,
+                                                     const redlock_lock_options *options,
+                                                     redlock_lock **locks, redlock_error *error);
+
+/**
+ * Get the time until the earliest deadline of several locks.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param locks  Lock handles.
+ * @param count  Number of handles.
+ * @return Milliseconds, rounded down, or 0 if any lock is not held or `count` is 0.
+ */
+REDLOCK_API int64_t redlock_remaining_all_ms(redlock_lock *const *locks, size_t count);
+
+/**
+ * Release several locks and free all of their handles, whatever the result.
+ *
+ * Thread safety and blocking are as for one redlock_release() per lock.
+ *
+ * @param locks  Lock handles.
+ * @param count  Number of handles.
+ * @param error  Receives the details of the first failure. May be NULL.
+ * @return REDLOCK_OK, or the first failure of redlock_release().
+ */
+REDLOCK_API int redlock_release_all(redlock_lock *const *locks, size_t count, redlock_error *error);
+
 /* ---- State of a lock ----------------------------------------------------- */
 
 /**

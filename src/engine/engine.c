@@ -463,6 +463,13 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
     return REDLOCK_OK;
 }
 
+void redlock__engine_confirm(struct redlock__engine *engine, struct redlock__lease *lease,
+                             bool renew, int64_t now_ns)
+{
+    redlock__lease_confirm(lease, renew, now_ns);
+    redlock__timers_set(&engine->leases.timers, &lease->timer, now_ns);
+}
+
 int redlock__engine_import(struct redlock__engine *engine, const void *key, size_t key_len,
                            const struct redlock__token *token,
                            const struct redlock__lease_config *config, int64_t now_ns,

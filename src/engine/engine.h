@@ -127,6 +127,11 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
                             const struct redlock__lease_config *config, int64_t now_ns,
                             struct redlock__lease **lease);
 
+/* Apply redlock__lease_confirm() to a held, provisional lease and make its timer due. No timers or
+ * replies are processed, so other leases keep their state. */
+void redlock__engine_confirm(struct redlock__engine *engine, struct redlock__lease *lease,
+                             bool renew, int64_t now_ns);
+
 /* Run due timers, then create a lease in *lease for a lock that another process exported, without
  * contacting the nodes. Its TTL is limited to the client's maximum, and it is not valid until an
  * extend succeeds. Returns 0, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */

@@ -278,7 +278,8 @@ struct redlock__lease *redlock__lease_new(uint32_t node_count,
     lease->retry_cap_ms = config->retry_cap_ms;
     lease->hold_limit_ns = REDLOCK__NEVER;
     lease->ttl_ms = config->ttl_ms;
-    lease->renews = config->renew;
+    lease->renews = config->renew || config->provisional;
+    lease->provisional = config->provisional;
     lease->fenced = config->fence;
     for (uint32_t i = 0; i < node_count; i++)
         lease->nodes[i].elapsed_us = -1;
@@ -429,15 +430,13 @@ static bool choose_fence(struct redlock__lease *lease)
     return redlock__count_nodes(committed) >= lease->quorum;
 }
 
-/* Set the time beyond which the lock cannot be extended: max_hold_ms after the current acquire
- * attempt or extend began, or REDLOCK__NEVER if there is no maximum. */
-static void set_hold_limit(struct redlock__lease *lease)
+/* Set the time beyond which the lock cannot be extended to max_hold_ms after start_ns. Does nothing
+ * if there is no maximum or the lease is provisional. */
+static void set_hold_limit(struct redlock__lease *lease, int64_t start_ns)
 {
-    int64_t max_hold_ns = redlock__ms_to_ns(lease->max_hold_ms);
-
-    lease->hold_limit_ns = max_hold_ns > 0
-                               ? redlock__add_saturating(lease->round.start_ns, max_hold_ns)
-                               : REDLOCK__NEVER;
+    if (lease->max_hold_ms > 0 && !lease->provisional)
+        lease->hold_limit_ns =
+            redlock__add_saturating(start_ns, redlock__ms_to_ns(lease->max_hold_ms));
 }
 
 /* Conclude an acquire attempt that the votes have decided (Redlock steps 3 and 4). With a quorum
@@ -461,7 +460,7 @@ static void finish_attempt(struct redlock__lease *lease, uint64_t *random, int64
         return; /* The fencing commit round follows. */
 
     /* Step 4: the validity counts from the start of the attempt. */
-    set_hold_limit(lease);
+    set_hold_limit(lease, lease->round.start_ns);
     lease->counted = (lease->counted | round->ours) & round->counted;
     lease->awaited &= round->counted;
     set_node_expiry(lease, lease->counted | lease->awaited, lease->ttl_ms);
@@ -475,11 +474,29 @@ static void finish_attempt(struct redlock__lease *lease, uint64_t *random, int64
         return;
     }
     assert(redlock__count_nodes(lease->counted) >= lease->quorum);
-    redlock__claim_start_hold(lease->claim, lease->min_hold_ms, now_ns);
+    if (!lease->provisional)
+        redlock__claim_start_hold(lease->claim, lease->min_hold_ms, now_ns);
     lease->state = REDLOCK__LEASE_HELD;
     schedule_renewal(lease, lease->round.start_ns,
                      ttl_fraction_ns(lease, lease->ttl_ms, RENEW_DIVISOR));
     finish_operation(lease, REDLOCK_OK);
+}
+
+void redlock__lease_confirm(struct redlock__lease *lease, bool renew, int64_t now_ns)
+{
+    assert(lease->provisional && has_counted_set(lease));
+    lease->provisional = false;
+    redlock__claim_start_hold(lease->claim, lease->min_hold_ms, now_ns);
+    set_hold_limit(lease, now_ns);
+    /* The application has not seen a deadline yet, so lowering it raises no event. */
+    lease->deadline_ns = redlock__min(lease->deadline_ns, lease->hold_limit_ns);
+    lease->promised_ns = lease->deadline_ns;
+    lease->failing = false;
+    lease->renews = renew;
+    if (!renew) {
+        lease->renew_ns = REDLOCK__NEVER;
+        lease->wants &= ~(uint32_t)REDLOCK__WANT_EXTEND;
+    }
 }
 
 /* ---- Extend ---- */
@@ -577,7 +594,7 @@ static void finish_extend(struct redlock__lease *lease, int64_t now_ns)
         return;
     }
     if (lease->deadline_ns == 0)
-        set_hold_limit(lease);
+        set_hold_limit(lease, lease->round.start_ns);
     lease->ttl_ms = lease->extend_ttl_ms;
     apply_extend_replies(lease, all_nodes(lease));
     schedule_renewal(lease, lease->round.start_ns,

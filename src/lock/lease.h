@@ -104,6 +104,7 @@ struct redlock__lease_config {
     int64_t min_hold_ms;     /* a release keeps the key until this time after the acquire */
     bool renew;              /* renew automatically */
     bool fence;              /* obtain a fencing token */
+    bool provisional;        /* renew, and apply no hold limits, until redlock__lease_confirm() */
 };
 
 /* The state of a lease on one node. */
@@ -174,6 +175,7 @@ struct redlock__lease {
     bool automatic;          /* the current extend round is a renewal, not a manual extend */
     bool failing;            /* renewals are failing and the event has been raised */
     bool imported;           /* created from a token; never sets a missing key again */
+    bool provisional;        /* held only while other keys are acquired */
     bool detaching;          /* a detach has begun */
     bool saw_other_owner;    /* an extend found another owner's key */
     bool expired;            /* the lease was lost because its deadline passed */
@@ -207,6 +209,10 @@ int64_t redlock__lease_longest_ttl_ms(const struct redlock__lease *lease);
 /* Start an acquire and enter WAITING. wait_ms is the timeout, 0 for a single attempt, or
  * REDLOCK_WAIT_FOREVER. */
 void redlock__lease_start_acquire(struct redlock__lease *lease, int64_t wait_ms, int64_t now_ns);
+
+/* Hand a held, provisional lease to the application: start its minimum and maximum hold times, and
+ * stop renewing it unless `renew` is set. */
+void redlock__lease_confirm(struct redlock__lease *lease, bool renew, int64_t now_ns);
 
 /* Put a lease created by redlock_import() into the IMPORTED state, in which it is not valid until
  * an extend succeeds. `counted` is the mask of nodes that counted towards the exporter's quorum. */
