@@ -29,7 +29,7 @@ struct sample {
     uint64_t random;
     size_t lease_room, point_room, probe_room;
     char names[SAMPLE_CONTENDERS + SAMPLE_PROBERS][32];
-    char *workers[SAMPLE_CONTENDERS + SAMPLE_PROBERS], *roles[SAMPLE_CONTENDERS + SAMPLE_PROBERS];
+    const char *workers[SAMPLE_CONTENDERS + SAMPLE_PROBERS], *roles[SAMPLE_CONTENDERS + SAMPLE_PROBERS];
     struct phase phases[SAMPLE_MANY];
     struct fault faults[SAMPLE_MANY];
     struct span spans[SAMPLE_MANY];
@@ -79,7 +79,7 @@ static inline void sample_fault(struct sample *sample, const char *action, const
     size_t number = sample->analysis.fault_count++;
 
     sample->faults[number] =
-        (struct fault){(int64_t)number + 1, (char *)action, (char *)text, nodes,
+        (struct fault){(int64_t)number + 1, (char *)action, text, "", nodes,
                        sample_at(from),     sample_at(to),  verified};
 }
 
@@ -112,7 +112,7 @@ static inline void sample_expect(struct sample *sample, const char *metric, cons
         (struct expectation){.metric = (char *)metric,
                              .phase = (char *)phase,
                              .op = (char *)op,
-                             .kind = (char *)kind,
+                             .precondition = strcmp(kind, "effect") == 0,
                              .text = (char *)"",
                              .value = value,
                              .known = !isnan(actual),
@@ -124,7 +124,7 @@ static inline void sample_violation(struct sample *sample, int checker, int64_t 
                                     long other, const char *text)
 {
     sample->violations[sample->analysis.violation_count++] =
-        (struct violation){checker, t, {1200, 1207}, {one, other}, (char *)text};
+        (struct violation){(enum checker_id)(checker - 1), false, t, {1200, 1207}, {one, other}, (char *)text};
     sample->analysis.checkers[checker - 1].found++;
 }
 
@@ -151,22 +151,22 @@ static inline void sample_contend(struct sample *sample, const char *name, doubl
             break;
         *lease =
             (struct lease){.worker = (unsigned)(sample_random(sample) * SAMPLE_CONTENDERS * 0.999),
-                           .name = name,
+                           .key = name,
                            .number = (int64_t)sample->analysis.lease_count,
                            .fence = ++fence,
-                           .asked_ns = t,
-                           .held_ns = t + latency,
+                           .invoked_ns = t,
+                           .acquired_ns = t + latency,
                            .released = true,
                            .record = (int64_t)sample->analysis.lease_count * 2};
         (void)snprintf(lease->owner, sizeof lease->owner, "%016llx",
                        (unsigned long long)sample->random);
-        lease->claimed_ns = t + 1978 * SAMPLE_MS;
-        lease->until_ns = lease->held_ns + sample_between(sample, 5, 50);
-        lease->true_ns = lease->until_ns + sample_between(sample, 0.2, 1.4);
-        t = lease->true_ns + sample_between(sample, 0.3 * pause_ms, 1.7 * pause_ms);
+        lease->deadline_ns = t + 1978 * SAMPLE_MS;
+        lease->end_ns = lease->acquired_ns + sample_between(sample, 5, 50);
+        lease->actual_end_ns = lease->end_ns + sample_between(sample, 0.2, 1.4);
+        t = lease->actual_end_ns + sample_between(sample, 0.3 * pause_ms, 1.7 * pause_ms);
         if (sample->analysis.point_count < sample->point_room)
             sample->analysis.points[sample->analysis.point_count++] =
-                (struct point){lease->held_ns, latency, sample_random(sample) > 0.02};
+                (struct point){lease->acquired_ns, latency, sample_random(sample) > 0.02};
     }
 }
 
@@ -179,18 +179,18 @@ static inline void sample_probe(struct sample *sample, unsigned worker, double u
         if (sample->analysis.probe_count == sample->probe_room)
             return;
         sample->analysis.probes[sample->analysis.probe_count++] =
-            (struct probe){worker, t, t + (ok ? sample_latency(sample, 1.3) : 80 * SAMPLE_MS), ok};
+            (struct probe){worker, t, t + (ok ? sample_latency(sample, 1.3) : 80 * SAMPLE_MS), ok, false};
     }
 }
 
 static inline void sample_checkers(struct sample *sample)
 {
-    static const char *const titles[CHECKERS] = {
+    static const char *const titles[CHECKER_COUNT] = {
         "claimed overlap", "witness overlap", "validity truth", "fence order", "fence effect",
-        "orphans",         "deadlines",       "liveness",       "reasons",     "hygiene"};
+        "orphans",         "deadlines",       "liveness",       "reasons",     "usage"};
 
-    for (size_t i = 0; i < CHECKERS; i++)
-        sample->analysis.checkers[i] = (struct checker){titles[i], i != 8, 600 + 37 * i, 0};
+    for (size_t i = 0; i < CHECKER_COUNT; i++)
+        sample->analysis.checkers[i] = (struct checker){.title = titles[i], .ran = i != 8, .checked = 600 + 37 * i};
 }
 
 static inline json_t *sample_run(const char *scenario, const char *title)
@@ -278,11 +278,11 @@ static inline void sample_metrics(struct sample *sample, double available, doubl
     sample_metric(sample, "acquire.p99_ms", "", p99);
     sample_metric(sample, "probe.availability", "", available);
     sample_metric(sample, "probe.outage_ms", "", (1 - available) * 15000);
-    sample_metric(sample, "c1.overlaps", "", (double)sample->analysis.checkers[0].found);
-    sample_metric(sample, "c3.min_ms", "", sample->analysis.checkers[2].found > 0 ? -3120.4 : 8.7);
-    sample_metric(sample, "stale.plain", "", sample->analysis.checkers[0].found > 0 ? 2 : 0);
-    sample_metric(sample, "c5.accepted_stale", "", 0);
-    sample_metric(sample, "c6.orphans", "", 0);
+    sample_metric(sample, "mutex.violations", "", (double)sample->analysis.checkers[0].found);
+    sample_metric(sample, "validity.margin_min_ms", "", sample->analysis.checkers[2].found > 0 ? -3120.4 : 8.7);
+    sample_metric(sample, "writes.stale_accepted", "", sample->analysis.checkers[0].found > 0 ? 2 : 0);
+    sample_metric(sample, "fenced_writes.violations", "", 0);
+    sample_metric(sample, "orphans.violations", "", 0);
     for (size_t i = 0; i < 3; i++) {
         sample_metric(sample, "acquire.p50_ms", phases[i], i == 1 ? 3.4 : 2.1);
         sample_metric(sample, "acquire.p99_ms", phases[i], i == 1 ? p99 : 8.2);
@@ -304,9 +304,9 @@ static inline struct sample *sample_unsafe(void)
     sample_fault(sample, "kill", "", 3, 5.0, 9.0, true);
     sample_span(sample, 1, "down", 5, 9);
     sample_span(sample, 2, "down", 5, 8.2);
-    sample_span(sample, 2, "frozen", 8.2, 9);
-    sample_span(sample, 1, "barred", 9, 11.6);
-    sample_span(sample, 2, "barred", 9, 11.6);
+    sample_span(sample, 2, "paused", 8.2, 9);
+    sample_span(sample, 1, "quarantined", 9, 11.6);
+    sample_span(sample, 2, "quarantined", 9, 11.6);
     sample_offset(sample, 3, 4, 10000, 0);
     sample_offset(sample, 3, 11, 0, 0);
     sample_offset(sample, 5, 2, 0, 6000000);
@@ -341,19 +341,19 @@ static inline struct sample *sample_unsafe(void)
                              false,
                              true,
                              1207};
-    sample_violation(sample, 1, second->held_ns, (long)analysis->lease_count - 2,
+    sample_violation(sample, 1, second->acquired_ns, (long)analysis->lease_count - 2,
                      (long)analysis->lease_count - 1,
                      "worker-3 and worker-6 both claimed \"orders\" for 648 ms");
     sample_violation(sample, 3, sample_at(6.75), (long)analysis->lease_count - 2, -1,
                      "worker-3 claimed \"orders\" 1.23 s longer than it was so");
     sample_metrics(sample, 0.927, 41.7);
-    sample_expect(sample, "c1.overlaps", "", "eq", 0, "safety", 1, false);
-    sample_expect(sample, "c3.min_ms", "", "ge", 0, "safety", -1228, false);
-    sample_expect(sample, "c5.accepted_stale", "", "eq", 0, "safety", 0, true);
+    sample_expect(sample, "mutex.violations", "", "eq", 0, "safety", 1, false);
+    sample_expect(sample, "validity.margin_min_ms", "", "ge", 0, "safety", -1228, false);
+    sample_expect(sample, "fenced_writes.violations", "", "eq", 0, "safety", 0, true);
     sample_expect(sample, "probe.availability", "after", "ge", 1, "liveness", 1, true);
     sample_expect(sample, "vote.3.clock", "fault", "ge", 1, "effect", NAN, false);
     analysis->verdict = VERDICT_UNSAFE;
-    analysis->reason = (char *)"2 safety expectations were not met: c1.overlaps is 1, c3.min_ms is "
+    analysis->reason = (char *)"2 safety expectations were not met: mutex.violations is 1, validity.margin_min_ms is "
                                "-1228";
     return sample;
 }
@@ -365,7 +365,7 @@ static inline struct sample *sample_calm(const char *scenario)
     sample_phases(sample);
     sample_crowd(sample, 15, 15, 15);
     sample_metrics(sample, 1, 9.4);
-    sample_expect(sample, "c1.overlaps", "", "eq", 0, "safety", 0, true);
+    sample_expect(sample, "mutex.violations", "", "eq", 0, "safety", 0, true);
     sample_expect(sample, "probe.availability", "", "eq", 1, "liveness", 1, true);
     return sample;
 }

@@ -173,8 +173,8 @@ START_TEST(phases_faults_spans_and_offsets)
         AT(110));
     put("'type':'fault','t':%" PRId64 ",'fault':3,'action':'freeze','state':'stop','verified':true",
         AT(160));
-    node(1, "frozen", 110, true);
-    node(1, "thawed", 160, true);
+    node(1, "paused", 110, true);
+    node(1, "resumed", 160, true);
     node(2, "down", 200, true);
     clock_at(1, 0, 0, 0);
     clock_at(1, 250, -3000, 500000);
@@ -190,13 +190,10 @@ START_TEST(phases_faults_spans_and_offsets)
     ck_assert_int_eq(analysis->faults[0].end_ns, AT(160));
     ck_assert_str_eq(analysis->faults[0].text, "ms 50, how hard");
     ck_assert_uint_eq(analysis->span_count, 2);
-    ck_assert_str_eq(analysis->spans[0].what, "frozen");
+    ck_assert_str_eq(analysis->spans[0].state, "paused");
     ck_assert_int_eq(analysis->spans[0].end_ns, AT(160));
-    ck_assert_str_eq(analysis->spans[1].what, "down");
+    ck_assert_str_eq(analysis->spans[1].state, "down");
     ck_assert_int_eq(analysis->spans[1].end_ns, AT(501));
-    ck_assert_uint_eq(analysis->offset_count, 2);
-    ck_assert_int_eq(analysis->offsets[1].offset_ns, -3000 * MS_NS);
-    ck_assert_int_eq(analysis->offsets[1].rate_ppb, 500000);
     ck_assert_uint_eq(analysis->worker_count, 5);
     ck_assert_str_eq(analysis->workers[3], "p4");
     ck_assert_str_eq(analysis->roles[3], "prober");
@@ -221,7 +218,7 @@ START_TEST(barred_times_are_joined)
     barred_at(3, 1500);
     struct analysis *analysis = end_at(2000);
     ck_assert_uint_eq(analysis->span_count, 2);
-    ck_assert_str_eq(analysis->spans[0].what, "barred");
+    ck_assert_str_eq(analysis->spans[0].state, "quarantined");
     ck_assert_uint_eq(analysis->spans[0].node, 4);
     ck_assert_int_eq(analysis->spans[0].begin_ns, AT(100));
     ck_assert_int_eq(analysis->spans[0].end_ns, AT(510));
@@ -254,7 +251,7 @@ static void assert_verdict(enum verdict verdict, const char *part)
 START_TEST(as_expected)
 {
     begin_good();
-    expect("c1.overlaps", "eq", 0, "safety");
+    expect("mutex.violations", "eq", 0, "safety");
     expect("acquire.ok", "ge", 1, "effect");
     expect("acquire.max_ms", "lt", 6, "liveness");
     expect("rc.busy", "eq", 0, "liveness");
@@ -269,16 +266,16 @@ START_TEST(unsafe)
 {
     begin_good();
     lease("w2", 1, 0, 40, 2);
-    expect("c1.overlaps", "eq", 0, "safety");
-    assert_verdict(VERDICT_UNSAFE, "c1.overlaps is 1, expected 0: as it must");
+    expect("mutex.violations", "eq", 0, "safety");
+    assert_verdict(VERDICT_UNSAFE, "mutex.violations is 1, expected 0: as it must");
 }
 END_TEST
 
 START_TEST(a_control_that_does_not_fire)
 {
     begin_good();
-    expect("c1.overlaps", "ge", 1, "safety");
-    assert_verdict(VERDICT_UNSAFE, "c1.overlaps is 0, expected at least 1");
+    expect("mutex.violations", "ge", 1, "safety");
+    assert_verdict(VERDICT_UNSAFE, "mutex.violations is 0, expected at least 1");
 }
 END_TEST
 
@@ -286,7 +283,7 @@ START_TEST(a_control_that_fires)
 {
     begin_good();
     lease("w2", 1, 0, 40, 2);
-    expect("c1.overlaps", "ge", 1, "safety");
+    expect("mutex.violations", "ge", 1, "safety");
     assert_verdict(VERDICT_PASS, "");
 }
 END_TEST
@@ -296,7 +293,7 @@ START_TEST(no_acquisition_is_inconclusive)
     begin();
     invoke("w1", 1, "acquire", "a", 0);
     returned("w1", 1, "acquire", "a", 10, "busy");
-    expect("c1.overlaps", "eq", 0, "safety");
+    expect("mutex.violations", "eq", 0, "safety");
     assert_verdict(VERDICT_INCONCLUSIVE, "no lock was acquired");
 }
 END_TEST
@@ -304,8 +301,8 @@ END_TEST
 START_TEST(an_absent_metric_of_safety_proves_nothing)
 {
     begin_good();
-    expect("c2.overlaps", "eq", 0, "safety");
-    assert_verdict(VERDICT_INCONCLUSIVE, "c2.overlaps is absent");
+    expect("critical_section.overlaps", "eq", 0, "safety");
+    assert_verdict(VERDICT_INCONCLUSIVE, "critical_section.overlaps is absent");
 }
 END_TEST
 
@@ -313,7 +310,7 @@ START_TEST(an_absent_metric_of_liveness_is_not_met)
 {
     begin_good();
     expect("probe.availability", "ge", 0.99, "liveness");
-    assert_verdict(VERDICT_UNAVAILABLE, "probe.availability is absent");
+    assert_verdict(VERDICT_FAIL, "probe.availability is absent");
 }
 END_TEST
 
@@ -355,15 +352,15 @@ START_TEST(unsafe_comes_before_inconclusive_before_unavailable)
 {
     begin_good();
     expect("acquire.ok", "ge", 5, "liveness");
-    assert_verdict(VERDICT_UNAVAILABLE, "acquire.ok");
+    assert_verdict(VERDICT_FAIL, "acquire.ok");
     begin_good();
     expect("acquire.ok", "ge", 5, "liveness");
     expect("acquire.ok", "ge", 6, "effect");
     assert_verdict(VERDICT_INCONCLUSIVE, "at least 6");
     begin_good();
     expect("acquire.ok", "ge", 6, "effect");
-    expect("c1.overlaps", "ge", 1, "safety");
-    expect("c1.overlaps", "ge", 2, "safety");
+    expect("mutex.violations", "ge", 1, "safety");
+    expect("mutex.violations", "ge", 2, "safety");
     assert_verdict(VERDICT_UNSAFE, "(and 1 more)");
 }
 END_TEST
@@ -379,7 +376,7 @@ START_TEST(an_expectation_of_a_phase)
     begin_good();
     put("'type':'expect','t':1,'metric':'acquire.ok','phase':'missing','op':'eq','value':0,"
         "'kind':'liveness'");
-    assert_verdict(VERDICT_UNAVAILABLE, "acquire.ok (missing) is absent");
+    assert_verdict(VERDICT_FAIL, "acquire.ok (missing) is absent");
 }
 END_TEST
 

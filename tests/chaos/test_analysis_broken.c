@@ -44,7 +44,7 @@ static void write_sample(void)
     put("'type':'reason','t':1,'node':4,'phase':'calm','word':'restarted'");
     put("'type':'measure','t':1,'name':'left','phase':'','value':0");
     put("'type':'gone','t':%" PRId64 ",'worker':'w1','how':'killed','text':''", AT(90));
-    expect("c1.overlaps", "eq", 0, "safety");
+    expect("mutex.violations", "eq", 0, "safety");
     put("'type':'link','t':1,'link':'l','what':'reset','n':1");
     put("'type':'end','t':%" PRId64 ",'interrupted':false", AT(100));
 }

@@ -14,8 +14,8 @@ START_TEST(a_call_may_take_as_long_as_it_may_wait)
     invoke("w1", 1, "acquire", "a", 0);
     returned("w1", 1, "acquire", "a", LIMIT, "busy");
     struct analysis *analysis = end_at(9000);
-    assert_metric(analysis, "c7.late", 0);
-    assert_metric(analysis, "c7.worst_ms", LIMIT - 1000);
+    assert_metric(analysis, "deadline.violations", 0);
+    assert_metric(analysis, "deadline.worst_ms", LIMIT - 1000);
     analysis_free(analysis);
 }
 END_TEST
@@ -26,7 +26,7 @@ START_TEST(a_late_return_is_found)
     invoke("w1", 1, "acquire", "a", 0);
     returned("w1", 1, "acquire", "a", LIMIT + 0.001, "busy");
     struct analysis *analysis = end_at(9000);
-    assert_metric(analysis, "c7.late", 1);
+    assert_metric(analysis, "deadline.violations", 1);
     ck_assert_int_eq(analysis->violations[0].checker, 7);
     analysis_free(analysis);
 }
@@ -55,7 +55,7 @@ START_TEST(a_frozen_worker_cannot_return)
     late_call("w1", 6000 + LIMIT);
     late_call("w2", 6000 + LIMIT); /* was not frozen */
     struct analysis *analysis = end_at(20000);
-    assert_metric(analysis, "c7.late", 1);
+    assert_metric(analysis, "deadline.violations", 1);
     analysis_free(analysis);
 }
 END_TEST
@@ -66,7 +66,7 @@ START_TEST(a_freeze_does_not_excuse_everything)
     freeze("'worker':'w1'");
     late_call("w1", 6000 + LIMIT + 1);
     struct analysis *analysis = end_at(20000);
-    assert_metric(analysis, "c7.late", 1);
+    assert_metric(analysis, "deadline.violations", 1);
     analysis_free(analysis);
 }
 END_TEST
@@ -76,7 +76,7 @@ START_TEST(a_call_that_hangs_is_found)
     begin();
     invoke("w1", 1, "acquire", "a", 0);
     struct analysis *analysis = end_at(9000);
-    assert_metric(analysis, "c7.late", 1);
+    assert_metric(analysis, "deadline.violations", 1);
     analysis_free(analysis);
 }
 END_TEST
@@ -88,7 +88,7 @@ START_TEST(a_call_of_a_dead_worker_does_not_hang)
     put("'type':'gone','t':%" PRId64 ",'worker':'w1','how':'killed','text':''", AT(800));
     lease("w2", 1, 10, 20, 1);
     struct analysis *analysis = end_at(9000);
-    assert_metric(analysis, "c7.late", 0);
+    assert_metric(analysis, "deadline.violations", 0);
     analysis_free(analysis);
 }
 END_TEST
@@ -100,7 +100,7 @@ START_TEST(a_call_that_hangs_until_its_worker_is_killed_is_late)
     put("'type':'gone','t':%" PRId64 ",'worker':'w1','how':'killed','text':''", AT(8000));
     lease("w2", 1, 10, 20, 1);
     struct analysis *analysis = end_at(9000);
-    assert_metric(analysis, "c7.late", 1);
+    assert_metric(analysis, "deadline.violations", 1);
     analysis_free(analysis);
 }
 END_TEST
@@ -133,8 +133,8 @@ START_TEST(every_prober_comes_back)
     probe("p5", 1, 1020, 5, "ok");
     phase("end", 5000);
     struct analysis *analysis = end_at(5001);
-    assert_metric(analysis, "c8.missing", 0);
-    assert_metric(analysis, "c8.worst_ms", 115);
+    assert_metric(analysis, "recovery.violations", 0);
+    assert_metric(analysis, "recovery.worst_ms", 115);
     analysis_free(analysis);
 }
 END_TEST
@@ -147,7 +147,7 @@ START_TEST(a_prober_that_does_not_is_found)
     probe("p4", 1, 1010, 5, "ok");
     phase("end", 5000);
     struct analysis *analysis = end_at(5001);
-    assert_metric(analysis, "c8.missing", 1);
+    assert_metric(analysis, "recovery.violations", 1);
     ck_assert_ptr_nonnull(strstr(analysis->violations[0].text, "p5"));
     analysis_free(analysis);
 }
@@ -159,8 +159,8 @@ START_TEST(without_the_phase_liveness_is_not_known)
     probe("p4", 1, 1010, 5, "ok");
     struct analysis *analysis = end_at(5001);
     ck_assert(!analysis->checkers[7].ran);
-    assert_absent(analysis, "c8.missing");
-    assert_absent(analysis, "c8.worst_ms");
+    assert_absent(analysis, "recovery.violations");
+    assert_absent(analysis, "recovery.worst_ms");
     analysis_free(analysis);
 }
 END_TEST
@@ -192,7 +192,7 @@ START_TEST(reasons_that_were_given)
     wants(2, "oom", "OOM");
     wants(2, "", "OOM");
     struct analysis *analysis = end_at(1000);
-    assert_metric(analysis, "c9.wrong", 0);
+    assert_metric(analysis, "errors.violations", 0);
     analysis_free(analysis);
 }
 END_TEST
@@ -208,7 +208,7 @@ START_TEST(reasons_that_were_not)
     wants(3, "oom", "OOM");     /* another node */
     wants(2, "oom", "MISCONF"); /* another word */
     struct analysis *analysis = end_at(1000);
-    assert_metric(analysis, "c9.wrong", 3);
+    assert_metric(analysis, "errors.violations", 3);
     analysis_free(analysis);
 }
 END_TEST
@@ -232,10 +232,10 @@ START_TEST(what_stays_within_bounds)
     put("'type':'measure','t':%" PRId64 ",'name':'left','phase':'','value':0", AT(110));
     struct analysis *analysis = end_at(120);
     ck_assert_uint_eq(found(analysis, 10), 0);
-    assert_metric(analysis, "c10.fds", 2);
-    assert_metric(analysis, "c10.threads", 2);
-    assert_metric(analysis, "c10.rss_kb", 5000);
-    assert_metric(analysis, "c10.left", 0);
+    assert_metric(analysis, "leaks.fds", 2);
+    assert_metric(analysis, "leaks.threads", 2);
+    assert_metric(analysis, "leaks.rss_kb", 5000);
+    assert_metric(analysis, "leaks.left_behind", 0);
     analysis_free(analysis);
 }
 END_TEST
@@ -252,7 +252,7 @@ START_TEST(what_grows_is_found)
     put("'type':'measure','t':%" PRId64 ",'name':'left','phase':'','value':1", AT(110));
     struct analysis *analysis = end_at(120);
     ck_assert_uint_eq(found(analysis, 10), 4);
-    assert_metric(analysis, "c10.left", 1);
+    assert_metric(analysis, "leaks.left_behind", 1);
     analysis_free(analysis);
 }
 END_TEST
@@ -264,7 +264,7 @@ START_TEST(half_a_weighing_says_nothing)
     weight("w2", "end", 1, 99, 99, 10000);
     struct analysis *analysis = end_at(120);
     ck_assert(!analysis->checkers[9].ran);
-    assert_absent(analysis, "c10.fds");
+    assert_absent(analysis, "leaks.fds");
     analysis_free(analysis);
 }
 END_TEST
@@ -350,13 +350,12 @@ START_TEST(acquisitions)
     assert_metric(analysis, "acquire.jain", 9.0 / 15); /* 2, 1, 0 */
     assert_metric(analysis, "acquire.p50_ms", 20);
     assert_metric(analysis, "acquire.max_ms", 30);
-    assert_metric(analysis, "validity.min_ms", 1970);
+    assert_metric(analysis, "validity.claimed_min_ms", 1970);
     assert_metric(analysis, "extend.ok", 1);
     assert_metric(analysis, "extend.failed", 2);
     assert_metric(analysis, "rc.ok", 4);
     assert_metric(analysis, "vote.3.ours", 1);
     assert_metric(analysis, "vote.3.error", 0);
-    ck_assert_uint_eq(analysis->point_count, 4);
     analysis_free(analysis);
 }
 END_TEST
@@ -395,9 +394,9 @@ START_TEST(nothing_happened_nothing_is_known)
 {
     begin();
     struct analysis *analysis = end_at(100);
-    assert_absent(analysis, "c1.overlaps");
-    assert_absent(analysis, "c6.orphans");
-    assert_absent(analysis, "c7.late");
+    assert_absent(analysis, "mutex.violations");
+    assert_absent(analysis, "orphans.violations");
+    assert_absent(analysis, "deadline.violations");
     assert_absent(analysis, "probe.availability");
     assert_absent(analysis, "acquire.ok");
     assert_absent(analysis, "rc.ok");

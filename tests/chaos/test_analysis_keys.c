@@ -6,10 +6,10 @@ static void assert_orphans(double orphans, double excused, double ghosts, double
     struct analysis *analysis = end_at(30000);
 
     ck_assert_uint_eq(found(analysis, 6), (size_t)orphans);
-    assert_metric(analysis, "c6.orphans", orphans);
-    assert_metric(analysis, "c6.excused", excused);
-    assert_metric(analysis, "c6.ghosts", ghosts);
-    assert_metric(analysis, "c6.late_births", late);
+    assert_metric(analysis, "orphans.violations", orphans);
+    assert_metric(analysis, "orphans.excused", excused);
+    assert_metric(analysis, "orphans.lingering", ghosts);
+    assert_metric(analysis, "orphans.late_sets", late);
     analysis_free(analysis);
 }
 
@@ -39,9 +39,9 @@ START_TEST(a_key_left_by_a_release_is_a_ghost)
     keysgone(0x7, "del", 102);
     keysgone(0x8, "del", 301); /* node 5 keeps it to the end, 2001 */
     analysis = end_at(30000);
-    assert_metric(analysis, "c6.ghosts", 2);
-    assert_metric(analysis, "c6.ghost_p99_ms", 1900);
-    assert_metric(analysis, "c6.orphans", 0);
+    assert_metric(analysis, "orphans.lingering", 2);
+    assert_metric(analysis, "orphans.lingering_p99_ms", 1900);
+    assert_metric(analysis, "orphans.violations", 0);
     analysis_free(analysis);
 }
 END_TEST
@@ -118,8 +118,8 @@ START_TEST(a_frozen_node_excuses)
 {
     begin_held(0x3);
     keys(0x4, "w1-1", 6, 9000);
-    node(3, "frozen", 100, true);
-    node(3, "thawed", 4000, true);
+    node(3, "paused", 100, true);
+    node(3, "resumed", 4000, true);
     assert_orphans(0, 1, 0, 0);
 }
 END_TEST

@@ -9,7 +9,7 @@ static void assert_overlaps(double end, size_t expected)
 
     ck_assert(analysis->checkers[0].ran);
     ck_assert_uint_eq(found(analysis, 1), expected);
-    assert_metric(analysis, "c1.overlaps", (double)expected);
+    assert_metric(analysis, "mutex.violations", (double)expected);
     analysis_free(analysis);
 }
 
@@ -45,7 +45,7 @@ START_TEST(one_nanosecond_is_found)
     granted_ns("w2", 1, "a", AT(1978) - 1, AT(3000), 2, "two");
     analysis = end_at(4000);
     ck_assert_uint_eq(found(analysis, 1), 1);
-    assert_metric(analysis, "c1.longest_ms", 0.000001);
+    assert_metric(analysis, "mutex.longest_ms", 0.000001);
     ck_assert_int_eq(analysis->violations[0].leases[0], 0);
     ck_assert_int_eq(analysis->violations[0].leases[1], 1);
     ck_assert_int_eq(analysis->violations[0].records[0], analysis->leases[0].record);
@@ -65,7 +65,7 @@ START_TEST(a_claim_over_before_it_began_is_none)
     lease("w2", 1, 2100, 2200, 2);
     analysis = end_at(5000);
     ck_assert_uint_eq(found(analysis, 1), 0);
-    ck_assert_int_eq(analysis->leases[1].until_ns, analysis->leases[1].held_ns);
+    ck_assert_int_eq(analysis->leases[1].end_ns, analysis->leases[1].acquired_ns);
     analysis_free(analysis);
 }
 END_TEST
@@ -207,7 +207,7 @@ START_TEST(death_ends_a_claim)
     analysis = end_at(3000);
     ck_assert_uint_eq(found(analysis, 1), 0);
     ck_assert(analysis->leases[0].killed);
-    ck_assert_int_eq(analysis->leases[0].until_ns, AT(80));
+    ck_assert_int_eq(analysis->leases[0].end_ns, AT(80));
     analysis_free(analysis);
 }
 END_TEST
@@ -302,9 +302,9 @@ static void assert_witness(size_t violations, double overlaps, double lost, doub
     struct analysis *analysis = end_at(9000);
 
     ck_assert_uint_eq(found(analysis, 2), violations);
-    assert_metric(analysis, "c2.overlaps", overlaps);
-    assert_metric(analysis, "c2.lost_updates", lost);
-    assert_metric(analysis, "c2.paused", paused);
+    assert_metric(analysis, "critical_section.overlaps", overlaps);
+    assert_metric(analysis, "critical_section.lost_updates", lost);
+    assert_metric(analysis, "critical_section.after_expiry", paused);
     analysis_free(analysis);
 }
 
@@ -398,7 +398,7 @@ static void assert_disorders(size_t expected)
 
     ck_assert(analysis->checkers[3].ran);
     ck_assert_uint_eq(found(analysis, 4), expected);
-    assert_metric(analysis, "c4.disorders", (double)expected);
+    assert_metric(analysis, "fencing_order.violations", (double)expected);
     analysis_free(analysis);
 }
 
@@ -449,7 +449,7 @@ START_TEST(leases_without_tokens_are_not_looked_at)
     lease("w2", 1, 10, 20, 0);
     analysis = end_at(5000);
     ck_assert(!analysis->checkers[3].ran);
-    assert_absent(analysis, "c4.disorders");
+    assert_absent(analysis, "fencing_order.violations");
     analysis_free(analysis);
 }
 END_TEST
@@ -486,9 +486,9 @@ START_TEST(a_fence_that_works)
     write_of(false, 1, 2, true, true); /* taken, unfenced */
     write_of(true, 2, 4, true, false);
     analysis = end_at(100);
-    assert_metric(analysis, "c5.accepted_stale", 0);
-    assert_metric(analysis, "stale.plain", 1);
-    assert_metric(analysis, "stale.refused", 1);
+    assert_metric(analysis, "fenced_writes.violations", 0);
+    assert_metric(analysis, "writes.stale_accepted", 1);
+    assert_metric(analysis, "writes.stale_rejected", 1);
     assert_metric(analysis, "writes.plain", 2);
     assert_metric(analysis, "writes.fenced", 4);
     analysis_free(analysis);
@@ -505,7 +505,7 @@ START_TEST(a_fence_that_does_not)
     write_of(true, 1, 1, true, false);
     analysis = end_at(100);
     ck_assert_uint_eq(found(analysis, 5), 1);
-    assert_metric(analysis, "c5.accepted_stale", 1);
+    assert_metric(analysis, "fenced_writes.violations", 1);
     analysis_free(analysis);
 }
 END_TEST

@@ -33,7 +33,7 @@ static void assert_overlaps(double first, double second)
 {
     struct analysis *analysis = end_at(9000);
 
-    assert_by_phase(analysis, "c1.overlaps", first, second);
+    assert_by_phase(analysis, "mutex.violations", first, second);
     analysis_free(analysis);
 }
 
@@ -92,8 +92,8 @@ START_TEST(who_was_inside_before_is_whose_phase_it_is)
     leave("w2", 1150, false, true);
     leave("w1", 1200, true, false);
     analysis = end_at(9000);
-    assert_by_phase(analysis, "c2.overlaps", 1, 0);
-    assert_by_phase(analysis, "c2.lost_updates", 1, 0);
+    assert_by_phase(analysis, "critical_section.overlaps", 1, 0);
+    assert_by_phase(analysis, "critical_section.lost_updates", 1, 0);
     analysis_free(analysis);
 }
 END_TEST
@@ -114,8 +114,8 @@ START_TEST(two_inside_of_the_same_phase)
     leave("w3", 1250, false, false);
     leave("w2", 1300, true, true);
     analysis = end_at(9000);
-    assert_by_phase(analysis, "c2.overlaps", 0, 1);
-    assert_by_phase(analysis, "c2.lost_updates", 0, 1);
+    assert_by_phase(analysis, "critical_section.overlaps", 0, 1);
+    assert_by_phase(analysis, "critical_section.lost_updates", 0, 1);
     analysis_free(analysis);
 }
 END_TEST
@@ -137,9 +137,9 @@ START_TEST(a_claim_belongs_to_the_phase_of_its_grant)
         clock_at(number, 1500, 10000, 0);
     }
     analysis = end_at(9000);
-    assert_by_phase(analysis, "c3.negative", 0, 1);
-    assert_metric_in(analysis, "c3.min_ms", "first", 23);
-    assert_metric_in(analysis, "c3.min_ms", "second", 1500 - (1100 + 1978));
+    assert_by_phase(analysis, "validity.violations", 0, 1);
+    assert_metric_in(analysis, "validity.margin_min_ms", "first", 23);
+    assert_metric_in(analysis, "validity.margin_min_ms", "second", 1500 - (1100 + 1978));
     analysis_free(analysis);
 }
 END_TEST
@@ -155,8 +155,8 @@ START_TEST(a_claim_without_its_grants_has_a_phase_too)
         ",'attempts':1,'node':[{'node':1,'vote':'ours'}]",
         AT(1105), AT(3078));
     analysis = end_at(9000);
-    assert_metric_in(analysis, "c3.negative", "second", 1);
-    assert_absent_in(analysis, "c3.negative", "first");
+    assert_metric_in(analysis, "validity.violations", "second", 1);
+    assert_absent_in(analysis, "validity.violations", "first");
     analysis_free(analysis);
 }
 END_TEST

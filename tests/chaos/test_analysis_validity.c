@@ -6,11 +6,11 @@ static void assert_truth(double true_ms, bool violated)
 {
     struct analysis *analysis = end_at(9000);
 
-    ck_assert_int_eq(analysis->leases[0].true_ns, AT(true_ms));
+    ck_assert_int_eq(analysis->leases[0].actual_end_ns, AT(true_ms));
     ck_assert_uint_eq(found(analysis, 3), violated);
-    assert_metric(analysis, "c3.min_ms", true_ms - 1978);
-    assert_metric(analysis, "c3.p50_ms", true_ms - 1978);
-    assert_metric(analysis, "c3.leases", 1);
+    assert_metric(analysis, "validity.margin_min_ms", true_ms - 1978);
+    assert_metric(analysis, "validity.margin_p50_ms", true_ms - 1978);
+    assert_metric(analysis, "validity.leases", 1);
     analysis_free(analysis);
 }
 
@@ -18,10 +18,10 @@ static void assert_unmeasured(void)
 {
     struct analysis *analysis = end_at(9000);
 
-    ck_assert_int_eq(analysis->leases[0].true_ns, INT64_MIN);
+    ck_assert_int_eq(analysis->leases[0].actual_end_ns, INT64_MIN);
     ck_assert_uint_eq(found(analysis, 3), 0);
-    assert_metric(analysis, "c3.unmeasured", 1);
-    assert_absent(analysis, "c3.min_ms");
+    assert_metric(analysis, "validity.unmeasured", 1);
+    assert_absent(analysis, "validity.margin_min_ms");
     analysis_free(analysis);
 }
 
@@ -41,8 +41,8 @@ START_TEST(a_claim_that_is_too_long_is_found)
     keys(ALL_NODES, "w1-1", 6, 2001);
     struct analysis *analysis = end_at(9000);
     ck_assert_uint_eq(found(analysis, 3), 1);
-    assert_metric(analysis, "c3.min_ms", -0.000001);
-    assert_metric(analysis, "c3.negative", 1);
+    assert_metric(analysis, "validity.margin_min_ms", -0.000001);
+    assert_metric(analysis, "validity.violations", 1);
     ck_assert_int_eq(analysis->violations[0].leases[0], 0);
     analysis_free(analysis);
 }
@@ -144,7 +144,7 @@ START_TEST(a_claim_without_a_quorum_of_grants_is_found)
     held_by("{'node':1,'vote':'ours'},{'node':2,'vote':'ours'},{'node':3,'vote':'free'}");
     struct analysis *analysis = end_at(9000);
     ck_assert_uint_eq(found(analysis, 3), 1);
-    assert_metric(analysis, "c3.negative", 1);
+    assert_metric(analysis, "validity.violations", 1);
     analysis_free(analysis);
 }
 END_TEST
@@ -274,7 +274,7 @@ START_TEST(the_word_of_an_earlier_keys_end_may_come_late)
     keysgone(0x7, "del", 112);
     struct analysis *analysis = end_at(9000);
     ck_assert_uint_eq(found(analysis, 3), 0);
-    ck_assert_int_eq(analysis->leases[1].true_ns, AT(2103));
+    ck_assert_int_eq(analysis->leases[1].actual_end_ns, AT(2103));
     analysis_free(analysis);
 }
 END_TEST
@@ -299,7 +299,7 @@ START_TEST(the_word_of_a_key_never_seen_may_come_late_too)
     keysgone(0x7, "del", 112);
     struct analysis *analysis = end_at(9000);
     ck_assert_uint_eq(found(analysis, 3), 0);
-    ck_assert_int_eq(analysis->leases[1].true_ns, AT(2103));
+    ck_assert_int_eq(analysis->leases[1].actual_end_ns, AT(2103));
     analysis_free(analysis);
 }
 END_TEST
@@ -315,7 +315,7 @@ START_TEST(one_release_explains_one_removal)
     keysgone(0x7, "del", 130); /* whose was that? */
     struct analysis *analysis = end_at(9000);
     ck_assert_uint_eq(found(analysis, 3), 1);
-    ck_assert_int_eq(analysis->leases[1].true_ns, AT(130));
+    ck_assert_int_eq(analysis->leases[1].actual_end_ns, AT(130));
     analysis_free(analysis);
 }
 END_TEST
@@ -368,9 +368,9 @@ START_TEST(an_extension_moves_both_ends)
     extend("w1", 1, 1000, "ok", 2978);
     keys(ALL_NODES, "w1-1", 1010, 3001);
     analysis = end_at(9000);
-    ck_assert_int_eq(analysis->leases[0].true_ns, AT(3001));
+    ck_assert_int_eq(analysis->leases[0].actual_end_ns, AT(3001));
     ck_assert_uint_eq(found(analysis, 3), 0);
-    assert_metric(analysis, "c3.min_ms", 23);
+    assert_metric(analysis, "validity.margin_min_ms", 23);
     analysis_free(analysis);
 }
 END_TEST
@@ -383,7 +383,7 @@ START_TEST(an_extension_that_reached_two_nodes_is_no_extension)
     extend("w1", 1, 1000, "ok", 2978); /* a liar */
     keys(0x3, "w1-1", 1010, 3001);
     analysis = end_at(9000);
-    ck_assert_int_eq(analysis->leases[0].true_ns, AT(2001));
+    ck_assert_int_eq(analysis->leases[0].actual_end_ns, AT(2001));
     ck_assert_uint_eq(found(analysis, 3), 1);
     analysis_free(analysis);
 }
@@ -397,7 +397,7 @@ START_TEST(an_extension_let_go_before_it_was_seen_is_no_measure)
     keysgone(ALL_NODES, "del", 1003);
     struct analysis *analysis = end_at(9000);
     ck_assert_uint_eq(found(analysis, 3), 0);
-    assert_absent(analysis, "c3.min_ms");
+    assert_absent(analysis, "validity.margin_min_ms");
     analysis_free(analysis);
 }
 END_TEST
@@ -424,7 +424,7 @@ START_TEST(a_kill_can_hide_an_extension_from_the_observer)
     analysis = end_at(9000);
     ck_assert_uint_eq(found(analysis, 3), cases[_i].violation);
     if (!cases[_i].violation)
-        assert_absent(analysis, "c3.min_ms");
+        assert_absent(analysis, "validity.margin_min_ms");
     analysis_free(analysis);
 }
 END_TEST
@@ -473,7 +473,7 @@ START_TEST(grants_not_seen_are_taken_to_last)
     node(1, "up", 500, false); /* 2, 3 and 4 are left */
     struct analysis *analysis = end_at(9000);
     ck_assert_uint_eq(found(analysis, 3), 0);
-    assert_absent(analysis, "c3.min_ms");
+    assert_absent(analysis, "validity.margin_min_ms");
     analysis_free(analysis);
 }
 END_TEST

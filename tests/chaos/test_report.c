@@ -86,7 +86,7 @@ static struct sample *sample_compared(size_t row, size_t mode)
     if (failed)
         sample_violation(sample, 1, sample_at(3.4), 3, 9, "two claimed \"orders\" for 1.72 s");
     sample_metrics(sample, available, 12.5 + 4 * (double)mode);
-    sample->analysis.verdict = row == 1 && mode == 1 ? VERDICT_UNAVAILABLE : VERDICT_PASS;
+    sample->analysis.verdict = row == 1 && mode == 1 ? VERDICT_FAIL : VERDICT_PASS;
     if (sample->analysis.verdict != VERDICT_PASS)
         sample->analysis.reason = (char *)"probe.availability in fault is 0 %";
     return sample;
@@ -242,8 +242,8 @@ START_TEST(status_is_the_worst)
 {
     static const enum verdict verdicts[][2] = {{VERDICT_PASS, VERDICT_PASS},
                                                {VERDICT_INCONCLUSIVE, VERDICT_PASS},
-                                               {VERDICT_UNAVAILABLE, VERDICT_INCONCLUSIVE},
-                                               {VERDICT_UNAVAILABLE, VERDICT_UNSAFE}};
+                                               {VERDICT_FAIL, VERDICT_INCONCLUSIVE},
+                                               {VERDICT_FAIL, VERDICT_UNSAFE}};
     static const int status[] = {0, 2, 3, 1};
 
     for (size_t i = 0; i < 4; i++) {
@@ -283,8 +283,8 @@ START_TEST(terminal_says_why)
                 "veryveryverylongword";
     text = printed(&model->report, false);
     ck_assert_ptr_nonnull(strstr(text, "vote.3.clock in fault \u2265 1: nothing to measure"));
-    ck_assert_ptr_nonnull(strstr(text, "c1.overlaps = 0: was 1"));
-    ck_assert_ptr_null(strstr(text, "c5.accepted_stale")); /* was met */
+    ck_assert_ptr_nonnull(strstr(text, "mutex.violations = 0: was 1"));
+    ck_assert_ptr_null(strstr(text, "fenced_writes.violations")); /* was met */
     ck_assert_ptr_nonnull(strstr(text, "C3 at 6.750 s: worker-3 claimed"));
     ck_assert_ptr_nonnull(strstr(text, "reason   a fault did not take: delay"));
     ck_assert_uint_eq(occurrences(text, model->chapters[0].again), 2);
@@ -349,7 +349,7 @@ START_TEST(matrix_counts_violations_of_the_whole_run)
     char *text;
 
     for (size_t i = 0; i < model->report.count; i++)
-        sample_metric(model->samples[i], "c1.overlaps", "fault", 0);
+        sample_metric(model->samples[i], "mutex.violations", "fault", 0);
 
     text = html_of(&model->report);
     ck_assert_uint_eq(occurrences(text, "<dt>overlaps</dt><dd class=\"harm\">1</dd>"), 2);
@@ -361,7 +361,7 @@ START_TEST(matrix_counts_violations_of_the_whole_run)
 
     json = json_of(&model->report);
     cell = at(json, "comparison failover single-replica");
-    ck_assert_double_eq_tol(json_number_value(at(cell, "c1.overlaps")), 1, 1e-9);
+    ck_assert_double_eq_tol(json_number_value(at(cell, "mutex.violations")), 1, 1e-9);
     /* Latency comes from the fault phase. It is 2.31 ms over the whole run. */
     ck_assert_double_eq_tol(json_number_value(at(cell, "acquire.p50_ms")), 3.4, 1e-9);
     json_decref(json);
@@ -387,7 +387,7 @@ START_TEST(json_has_everything)
                      (json_int_t)analysis->lease_count);
     ck_assert_double_eq_tol(json_number_value(at(chapter, "metrics fault acquire.p50_ms")), 3.4,
                             1e-9);
-    ck_assert_double_eq_tol(json_number_value(at(chapter, "metrics - c3.min_ms")), -3120.4, 1e-9);
+    ck_assert_double_eq_tol(json_number_value(at(chapter, "metrics - validity.margin_min_ms")), -3120.4, 1e-9);
     ck_assert_str_eq(json_string_value(at(chapter, "checkers 0 id")), "C1");
     ck_assert_int_eq(json_integer_value(at(chapter, "checkers 2 found")), 1);
     ck_assert(json_is_null(at(chapter, "expectations 4 actual")));
@@ -449,9 +449,9 @@ static void make_hostile(struct model *model)
     for (size_t i = 0; i < analysis->fault_count; i++)
         sample->faults[i].action = sample->faults[i].text = (char *)HOSTILE;
     for (size_t i = 0; i < analysis->span_count; i++)
-        sample->spans[i].what = HOSTILE;
+        sample->spans[i].state = HOSTILE;
     for (size_t i = 0; i < analysis->lease_count; i++)
-        analysis->leases[i].name = HOSTILE;
+        analysis->leases[i].key = HOSTILE;
     for (size_t i = 0; i < analysis->violation_count; i++)
         sample->violations[i].text = (char *)HOSTILE;
     for (size_t i = 0; i < analysis->expectation_count; i++)
@@ -466,7 +466,7 @@ static void make_hostile(struct model *model)
                                                        INFINITY};
     for (size_t i = 0; i < analysis->metric_count; i++)
         sample->metrics[i].name = (char *)HOSTILE;
-    for (size_t i = 0; i < CHECKERS; i++)
+    for (size_t i = 0; i < CHECKER_COUNT; i++)
         analysis->checkers[i].title = HOSTILE;
 }
 

@@ -2,25 +2,27 @@
 add_library(chaos STATIC
     args.c
     checker/analysis.c
-    checker/calls.c
     checker/critical_section.c
+    checker/deadline.c
+    checker/errors.c
+    checker/fenced_writes.c
+    checker/fencing_order.c
+    checker/leaks.c
     checker/mutex.c
     checker/orphans.c
     checker/perf.c
+    checker/recovery.c
     checker/validity.c
     checker/verdict.c
     client/external.c
     client/libredlock.c
     compare.c
-    history/fields.c
     history/history.c
     history/intervals.c
-    history/key_lifetimes.c
     history/leases.c
     history/model.c
     history/observer.c
     history/parser.c
-    history/reader.c
     nemesis/client.c
     nemesis/nemesis.c
     report/atomic_file.c

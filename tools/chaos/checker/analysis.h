@@ -1,47 +1,40 @@
 /*
- * What a history says. analyze_history() reads the file, runs the checkers, measures, and compares
- * with what the run was to show. Nothing here talks to a server or knows of a run in progress.
+ * Offline analysis of a history (history.h): checkers, metrics and the verdict. The analysis reads
+ * only the file, so it gives the same result during a run and afterwards.
  *
- * Checkers
- *   C1 claimed overlap   per name, the times in which a client claims the lock are disjoint
- *   C2 witness overlap   a word in shared memory, no clock: two were inside; an update was lost
- *   C3 validity truth    from a claimed deadline to the moment when so many keys were gone that
- *                        another client could have a majority; never negative
- *   C4 fence order       tokens of a name are distinct, and rise with time
- *   C5 fence effect      the guarded resource took no write with a smaller token than before
- *   C6 orphans           keys whose owner failed, let go or died are gone within their ttl
- *   C7 deadlines         no call returned later than its time limit and a slack
- *   C8 liveness          after the faults, every prober succeeds again
- *   C9 reasons           the primaries' answers are those the fault must give
- *   C10 hygiene          descriptors, threads and memory stay, nothing is left behind
+ * A metric has a name, a phase ("" for the whole run) and a value. A metric that could not be
+ * measured is absent, and an expectation about an absent metric is not met.
  *
- * Metrics: a name, a phase ("" for the whole run) and a number; those that can't be had
- * (nothing happened) are absent, and an expectation of an absent one is not met.
- *   c1.overlaps c1.longest_ms
- *   c2.overlaps c2.lost_updates c2.paused (damage by one whose claim was over: no violation)
- *   c3.min_ms c3.p1_ms c3.p50_ms c3.leases (measured) c3.unmeasured c3.negative (violations)
- *   c4.disorders c4.tokens   c5.accepted_stale
- *   c6.orphans c6.excused (by a node's fault) c6.ghosts c6.ghost_p99_ms c6.late_births
- *   c7.late c7.worst_ms (beyond what the call might wait)   c8.missing c8.worst_ms   c9.wrong
- *   c10.fds c10.threads c10.rss_kb c10.left
- *   stale.plain (taken unfenced) stale.refused (refused fenced) writes.plain writes.fenced
- *   lost.true lost.false (told, though a majority stood and time was left)   fault.unverified
- *   and every record "measure"
- * These also per phase; what began in it belongs to it, a lease when it was granted, and leases
- * that collide to the phase of the first of them: c1.overlaps   c2.overlaps c2.lost_updates
- *   c3.negative c3.min_ms c3.p1_ms c3.p50_ms c3.leases
- *   probe.count probe.availability (0 .. 1) probe.low probe.high (Wilson, 95 %) probe.outage_ms
- *   probe.p50_ms probe.p99_ms
- *   acquire.returned (all calls) acquire.split (failed though a node had granted)
- *   acquire.ok acquire.per_s acquire.jain acquire.attempts (mean of a success): without probers
- *   acquire.p50_ms .p90_ms .p99_ms .p999_ms .max_ms: of successes, without probers
- *   validity.min_ms validity.p50_ms   extend.ok extend.failed (calls and renewals)
- *   rc.<code> (returns of acquire with it) vote.<node>.<vote>; only those above 0 are listed
+ * Metrics for the whole run and for each phase:
+ *   <checker>.violations      counted in the phase in which they occurred
+ *   mutex.locks_lost          distinct leases during which another client acquired the same key
+ *   mutex.overlap_ms          total time for which a key had two or more holders
+ *   mutex.longest_ms          longest such period
+ *   validity.leases           leases whose actual validity was measured on the nodes
+ *   validity.margin_{min,p1,p50}_ms    actual end of a lease minus its claimed deadline
+ *   validity.claimed_{min,p50}_ms      validity that the client reported
+ *   probe.count               scheduled probes, including those that a blocked client missed
+ *   probe.availability        0 to 1, with a 95% Wilson interval in probe.low and probe.high
+ *   probe.outage_ms           longest run of failed probes of one prober
+ *   probe.{p50,p99}_ms        uncontended acquire latency
+ *   acquire.returned          completed calls; acquire.split counts failures despite a grant
+ *   acquire.{ok,per_s,jain,attempts}   successes, rate, fairness and mean attempts, without probes
+ *   acquire.handovers         acquisitions of a key whose previous holder was another worker
+ *   acquire.{p50,p90,p99,p999,max}_ms  latency, excluding the wait for earlier holders
+ *   extend.{ok,failed}        extensions and renewals
+ *   rc.<result>, vote.<node>.<vote>    results of acquire calls
  *
- * Verdict: unsafe if a safety expectation is not met; else inconclusive if the harness failed, the
- * run was interrupted or its history ends early, a fault did not take, no lock was ever acquired,
- * an effect is not met or a safety expectation's metric is absent; else unavailable if a liveness
- * expectation is not met.
+ * Metrics for the whole run:
+ *   critical_section.{overlaps,lost_updates,after_expiry}
+ *   validity.unmeasured
+ *   fencing_order.tokens
+ *   writes.{plain,fenced,stale_accepted,stale_rejected}
+ *   orphans.{excused,lingering,lingering_p99_ms,late_sets}
+ *   deadline.worst_ms, recovery.worst_ms
+ *   leaks.{fds,threads,rss_kb}
+ *   lost.{true,false}         loss notifications; false if the lease still had a quorum and time
+ *   fault.unverified, machine.stalled_ms
+ *   every "measure" record
  */
 #ifndef CHAOS_CHECKER_ANALYSIS_H
 #define CHAOS_CHECKER_ANALYSIS_H
@@ -51,102 +44,126 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum {
-    CHECKERS = 10
+enum checker_id {
+    CHECKER_MUTEX,
+    CHECKER_CRITICAL_SECTION,
+    CHECKER_VALIDITY,
+    CHECKER_FENCING_ORDER,
+    CHECKER_FENCED_WRITES,
+    CHECKER_ORPHANS,
+    CHECKER_DEADLINE,
+    CHECKER_RECOVERY,
+    CHECKER_ERRORS,
+    CHECKER_LEAKS,
+    CHECKER_COUNT
 };
 
+/* The values are exit codes. The order of precedence is unsafe, inconclusive, fail, pass. */
 enum verdict {
-    VERDICT_PASS = 0,         /* all as expected */
-    VERDICT_UNSAFE = 1,       /* a safety expectation not met, or a control that did not fire */
-    VERDICT_INCONCLUSIVE = 2, /* too little happened, a fault did not take, the harness failed */
-    VERDICT_UNAVAILABLE = 3   /* a liveness or availability expectation not met */
+    VERDICT_PASS = 0,
+    VERDICT_UNSAFE = 1,       /* A safety checker found an undeclared violation. */
+    VERDICT_INCONCLUSIVE = 2, /* The run is incomplete, or a fault or precondition failed. */
+    VERDICT_FAIL = 3          /* Any other undeclared violation, or an unmet expectation. */
 };
 
 struct phase {
-    char *name;
+    const char *name;
     int64_t begin_ns, end_ns;
 };
 
 struct fault {
     int64_t number;
-    char *action, *text; /* text: parameters in words, "" if none */
-    uint64_t nodes;      /* bit 0: node 1 */
+    const char *action;
+    const char *text;   /* The parameters in words, or "". */
+    const char *worker; /* The affected worker, or "". */
+    uint64_t nodes;     /* Bit 0 is node 1. */
     int64_t begin_ns, end_ns;
     bool verified;
 };
 
-/* One lease as its worker saw it, and as it really was. */
 struct lease {
-    unsigned worker; /* index */
-    const char *name;
+    unsigned worker; /* Index into analysis.workers. */
+    const char *key;
     char owner[17];
-    int64_t number; /* try */
-    int64_t fence;  /* 0: none */
-    int64_t asked_ns, held_ns;
-    int64_t claimed_ns; /* the last deadline claimed */
-    int64_t until_ns;   /* claims it no longer: min(deadline, release invoked, lost told, killed) */
-    int64_t true_ns;    /* when a majority could be had by others; INT64_MIN: not known */
+    int64_t number; /* The "try" field of its records. */
+    int64_t fence;  /* Fencing token, or 0. */
+    int64_t invoked_ns, acquired_ns;
+    int64_t deadline_ns;   /* The last deadline that the client claimed. */
+    int64_t end_ns;        /* The earliest of deadline, release, reported loss and worker exit. */
+    int64_t actual_end_ns; /* When other clients could reach a quorum. INT64_MIN if unknown. */
     bool released, lost, killed;
-    int64_t record; /* i of its return */
+    int64_t record; /* Number of the acquire's "return" record. */
 };
 
+/* One scheduled availability probe. It ends when the prober's next one is due. */
 struct probe {
     unsigned worker;
     int64_t begin_ns, end_ns;
     bool ok;
+    bool missed; /* The client was still busy with an earlier probe. */
 };
 
-struct point { /* a contended acquire's latency */
+/* A period in which a node could not vote. */
+struct span {
+    unsigned node;
+    const char *state; /* "down", "paused" or "quarantined" */
+    int64_t begin_ns, end_ns;
+};
+
+struct point {
     int64_t t, latency_ns;
     bool ok;
 };
 
-struct span { /* of a node's life that isn't "up", or in guard */
-    unsigned node;
-    const char *what; /* "down", "frozen", "barred" */
-    int64_t begin_ns, end_ns;
-};
-
-struct offset { /* from t on, a node's wall clock is so much ahead of its first record */
+struct offset {
     unsigned node;
     int64_t t, offset_ns, rate_ppb;
 };
 
 struct violation {
-    int checker; /* 1 .. CHECKERS */
+    enum checker_id checker;
+    bool declared; /* The history expects or allows it. */
     int64_t t;
-    int64_t records[2]; /* i; -1: none */
-    long leases[2];     /* index; -1: none */
-    char *text;
+    int64_t records[2]; /* Record numbers, or -1. */
+    long leases[2];     /* Indexes into analysis.leases, or -1. */
+    const char *text;
 };
 
 struct metric {
-    char *name, *phase;
+    const char *name, *phase;
     double value;
 };
 
+/* An "expect" record, or an expected violation in the form `<checker>.violations ge 1`. */
 struct expectation {
-    char *metric, *phase, *op, *kind, *text;
+    const char *metric, *phase, *op, *text;
     double value;
+    bool precondition; /* If it is not met, the run is inconclusive. */
     bool known, met;
     double actual;
 };
 
 struct checker {
-    const char *title;
-    bool ran;       /* there was something to check */
-    size_t checked; /* how many things */
-    size_t found;   /* violations */
+    const char *name;  /* For example "mutex". */
+    const char *title; /* The property that it checks. */
+    const char *note;  /* Why it did not run or ran only in part, or "". */
+    bool safety;       /* An undeclared violation makes the run unsafe. */
+    bool ran;
+    bool expected;     /* The history expects a violation, as in a negative control. */
+    size_t checked;    /* Items examined. */
+    size_t found;      /* Violations. */
+    size_t undeclared; /* Violations that were neither expected nor allowed. */
 };
 
+/* Owns every array and string that it refers to. */
 struct analysis {
-    json_t *run; /* the run record */
+    json_t *run; /* The "run" record. */
     int64_t begin_ns, end_ns;
     bool interrupted;
     size_t records;
 
-    char **workers;
-    char **roles;
+    const char **workers;
+    const char **roles;
     size_t worker_count;
     unsigned node_count;
 
@@ -154,34 +171,43 @@ struct analysis {
     size_t phase_count;
     struct fault *faults;
     size_t fault_count;
-    struct lease *leases;
+    struct lease *leases; /* Sorted by acquired_ns. */
     size_t lease_count;
     struct probe *probes;
     size_t probe_count;
     struct point *points;
-    size_t point_count;
+    struct offset *offsets;
+    size_t point_count, offset_count;
     struct span *spans;
     size_t span_count;
-    struct offset *offsets;
-    size_t offset_count;
-    struct violation *violations; /* the first 1,000; checkers[].found has all */
+    struct violation *violations; /* Up to 100 declared and 100 undeclared for each checker. */
     size_t violation_count;
     struct metric *metrics;
     size_t metric_count;
     struct expectation *expectations;
     size_t expectation_count;
-    struct checker checkers[CHECKERS]; /* [0] is C1 */
+    struct checker checkers[CHECKER_COUNT];
 
     enum verdict verdict;
-    char *reason; /* one line: why it is not "as expected"; "" if it is */
+    const char *reason; /* One line that explains the verdict, or "" for a pass. */
 };
 
-/* NULL: text says why (no such file, line 17 is not JSON, ...). */
-struct analysis *analyze_history(const char *path, char *text, size_t text_size);
+/* Analyze the history at `path`. The caller frees the result with analysis_free(). Returns NULL and
+ * fills `error` if the file is unreadable or malformed. Aborts if memory runs out. */
+struct analysis *analyze_history(const char *path, char *error, size_t error_size);
 void analysis_free(struct analysis *analysis);
 
-/* NULL: absent. Of rc. and vote. those not listed are 0 where acquires returned. */
+/* Return a metric, or NULL if it is absent. Results and votes that never occurred are 0. */
 const double *analysis_metric(const struct analysis *analysis, const char *name, const char *phase);
-const char *verdict_name(enum verdict verdict); /* "as expected", "UNSAFE", ... */
+
+/* Return true if the analysis can produce a metric with this name, apart from "measure" records. */
+bool metric_exists(const char *name);
+
+/* Return "pass", "unsafe", "inconclusive" or "fail". */
+const char *verdict_name(enum verdict verdict);
+
+/* Return the checker_id for a name such as "mutex", or -1. */
+int checker_find(const char *name);
+const char *checker_name(enum checker_id checker);
 
 #endif

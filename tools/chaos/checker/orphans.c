@@ -1,241 +1,171 @@
 /*
- * C6: keys that outlive what they were for.
+ * Checks the keys that stay on a node after their client has stopped using them.
  *
- * A ghost is a key that lives on after the call that should have removed it has returned (a failed
- * acquire, a release). An orphan is one that lives longer than its ttl and a second after anything
- * was last sent for it; if its node was down or frozen meanwhile, or its clock slow or set back,
- * that is what such a fault does, and it is counted apart. A late birth is a key that appears when
- * even a key set by the last thing sent would be over: a request that waited somewhere.
- *
- * An attempt that fails does not tell its owner. Its keys are known by name and time only: the call
- * that may have made them is the last to return of those that had begun.
+ * A lingering key is still present after its release or failed acquire has returned. A late SET
+ * creates a key more than one TTL after that time. Network faults cause both, so they are only
+ * counted. An orphan is a key that outlasts its TTL, and is a violation unless a fault explains it.
  */
-#include "chaos/history/model.h"
+#include "chaos/checker/checker.h"
 
-#include <inttypes.h>
-#include <stdlib.h>
+#define ORPHAN_SLACK_NS (1000 * MS)
+/* A call returns at a quorum, so the other nodes may delete the key this much later. */
+#define LINGER_SLACK_NS (50 * MS)
 
-#include "common/stats.h"
-
-enum {
-    ORPHAN_SLACK_MS = 1000,
-    GHOST_SLACK_MS = 50 /* the observer is told a little later than the client */
+/* The consecutive samples of one node that show a key with the same value. */
+struct key_lifetime {
+    struct sampled_key key; /* As last seen. */
+    const struct sample *first, *last;
+    int64_t created_after_ns;
 };
 
-/* Acquires of a name in the order of their beginning, each with the last end so far. */
-struct reach {
-    const struct word *name;
-    int64_t begin_ns, end_ns, ttl_ms;
-};
-
-struct keys {
-    struct model *model;
-    struct reach *reaches;
-    size_t reach_count;
-    int64_t *ages; /* of ghosts */
-    size_t ages_count, late, excused;
-};
-
-static int by_reach(const void *a, const void *b)
-{
-    const struct reach *x = a, *y = b;
-    int order = order_of(x->name->number, y->name->number);
-
-    return order != 0 ? order : order_of(x->begin_ns, y->begin_ns);
-}
-
-static struct reach reach_of(const struct model *model, size_t index)
-{
-    const struct call *call = &model->calls.row[index];
-    int64_t gone_ns = model->people.row[call->worker].gone_ns;
-    struct reach reach = {.name = call->name,
-                          .begin_ns = call->invoked_ns,
-                          .end_ns = call->returned_ns,
-                          .ttl_ms = call->ttl_ms >= 0 ? call->ttl_ms : model->max_ttl_ms};
-
-    /* A client that tells no owners: its leases' keys are among these. */
-    if (call->ok && call->returned_ns != NEVER && call->owner == model->empty) {
-        const struct holding *holding =
-            &model->holdings.row[model_holding(model, call->worker, call->number)];
-        reach.end_ns = holding->sent_ns;
-        if (holding->lease.until_ns > reach.end_ns)
-            reach.end_ns = holding->lease.until_ns;
-    }
-    if (gone_ns < reach.end_ns)
-        reach.end_ns = gone_ns > reach.begin_ns ? gone_ns : reach.begin_ns;
-    return reach;
-}
-
-static void find_reaches(struct keys *keys)
-{
-    struct model *model = keys->model;
-
-    keys->reaches = table_take(model->calls.count, sizeof *keys->reaches);
-    for (size_t i = 0; i < model->calls.count; i++)
-        if (model->calls.row[i].op == OP_ACQUIRE)
-            keys->reaches[keys->reach_count++] = reach_of(model, i);
-    table_sort(keys->reaches, keys->reach_count, sizeof *keys->reaches, by_reach);
-    for (size_t i = 1; i < keys->reach_count; i++) {
-        struct reach *reach = &keys->reaches[i];
-        const struct reach *before = reach - 1;
-        if (before->name != reach->name)
-            continue;
-        if (before->end_ns > reach->end_ns)
-            reach->end_ns = before->end_ns;
-        if (before->ttl_ms > reach->ttl_ms)
-            reach->ttl_ms = before->ttl_ms;
-    }
-}
-
-/* Of the acquires of this name that had begun at t; NULL: there was none. */
-static const struct reach *reach_at(const struct keys *keys, const struct word *name, int64_t t)
-{
-    struct reach wanted = {.name = name, .begin_ns = t};
-    size_t low = 0, high = keys->reach_count;
-
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (by_reach(&keys->reaches[middle], &wanted) <= 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low > 0 && keys->reaches[low - 1].name == name ? &keys->reaches[low - 1] : NULL;
-}
-
-/* What is known of the attempt behind a key. */
-struct attempt {
-    int64_t sent_ns;  /* nothing was sent for it later; NEVER: it goes on */
-    int64_t over_ns;  /* its keys should be gone; NEVER: it is held */
-    int64_t alive_ns; /* keys may be born until a ttl after this; NEVER */
+/* The last use of a key by the calls that may have created it. */
+struct key_use {
+    int64_t end_ns; /* 0 if there is no such call. */
     int64_t ttl_ms;
-    long lease;
+    const struct hold *hold;
 };
 
-static struct attempt of_holding(const struct model *model, const struct life *life)
-{
-    const struct holding *holding = &model->holdings.row[life->holding];
-    int64_t sent_ns = holding->sent_ns, until_ns = holding->lease.until_ns;
+struct orphan_stats {
+    duration_table lingering;
+    double late_sets, excused;
+};
 
-    return (struct attempt){.sent_ns = sent_ns,
-                            .over_ns = holding->released_ns,
-                            .alive_ns = sent_ns > until_ns ? sent_ns : until_ns,
-                            .ttl_ms = holding->ttl_ms,
-                            .lease = life->holding};
+static void add_use(const struct model *model, struct key_use *use, const struct call *call,
+                    const struct hold *hold)
+{
+    int64_t end_ns = MIN(call->result.at.t, model->workers.rows[call->at.worker].exit_ns);
+    int64_t ttl_ms = call->ttl_ms > 0 ? call->ttl_ms : model->ttl_ms;
+
+    if (hold != NULL) {
+        end_ns = hold->lease.released ? hold->last_call_ns
+                                      : MAX(hold->last_call_ns, hold->lease.deadline_ns);
+        ttl_ms = hold->ttl_ms;
+    }
+    end_ns = MIN(end_ns, model->end_ns);
+    use->end_ns = MAX(use->end_ns, end_ns);
+    use->ttl_ms = MAX(use->ttl_ms, ttl_ms);
+    use->hold = hold;
 }
 
-static struct attempt of_call(const struct model *model, const struct life *life)
+/* Identify a key's calls by its value. Failed attempts and some clients report no value, in which
+ * case any acquire of the same key may be the source. */
+static struct key_use find_last_use(const struct model *model, const struct key_lifetime *lifetime)
 {
-    const struct call *call = &model->calls.row[life->call];
+    struct key_use by_value = {0}, by_name = {0};
 
-    return (struct attempt){.sent_ns = call->returned_ns,
-                            .over_ns = call->returned_ns,
-                            .alive_ns = call->returned_ns,
-                            .ttl_ms = call->ttl_ms >= 0 ? call->ttl_ms : model->max_ttl_ms,
-                            .lease = -1};
+    TABLE_FOREACH (call, model->calls) {
+        bool has_value = call->result.owner[0] != '\0';
+
+        if (call->op != CALL_ACQUIRE || call->at.t > lifetime->last->t)
+            continue;
+        if (has_value && call->result.owner == lifetime->key.owner)
+            add_use(model, &by_value, call, call->hold);
+        else if (call->key == lifetime->key.name)
+            add_use(model, &by_name, call, has_value ? NULL : call->hold);
+    }
+    by_name.hold = NULL;
+    return by_value.end_ns != 0 ? by_value : by_name;
 }
 
-static struct attempt of_nobody(const struct keys *keys, const struct life *life)
+/* A slow clock prolongs a key, and so does an extension that a fault delayed. */
+static bool is_explained_by_fault(const struct model *model, const struct key_lifetime *lifetime)
 {
-    const struct reach *reach = reach_at(keys, life->name, life->seen_ns);
-    int64_t end_ns = reach != NULL ? reach->end_ns : NEVER;
+    uint64_t node = NODE_BIT(lifetime->last->node);
 
-    return (struct attempt){.sent_ns = life->renewed_ns, /* something was, shortly before */
-                            .over_ns = end_ns,
-                            .alive_ns = end_ns,
-                            .ttl_ms = reach != NULL ? reach->ttl_ms : keys->model->max_ttl_ms,
-                            .lease = -1};
-}
-
-static struct attempt attempt_of(const struct keys *keys, const struct life *life)
-{
-    if (life->holding >= 0)
-        return of_holding(keys->model, life);
-    return life->call >= 0 ? of_call(keys->model, life) : of_nobody(keys, life);
-}
-
-/* Down or frozen at some time between. */
-static bool was_away(const struct model *model, unsigned node, int64_t from, int64_t to)
-{
-    for (size_t i = 0; i < model->spans.count; i++) {
-        const struct span *span = &model->spans.row[i];
-        if (span->node == node && span->what[0] != 'b' && span->begin_ns <= to &&
-            span->end_ns >= from)
+    if (lifetime->key.ttl_ms < 0)
+        return false;
+    TABLE_FOREACH (fault, model->faults)
+        if ((fault->nodes & node) != 0 && fault->begin_ns <= lifetime->last->t &&
+            fault->end_ns >= lifetime->created_after_ns)
             return true;
-    }
-    return false;
+    return (model->skewed_nodes & node) != 0;
 }
 
-static bool is_excused(const struct model *model, const struct life *life, int64_t from, int64_t to,
-                       int64_t limit_ns)
+static void check_lifetime(struct analyzer *analyzer, const struct key_lifetime *lifetime,
+                           struct orphan_stats *stats)
 {
-    int64_t passed_ns = clock_shows(model, life->node, to) - clock_shows(model, life->node, from);
+    const struct model *model = &analyzer->model;
+    const struct sample *last = lifetime->last;
+    int64_t idle_since_ns, idle_ns;
+    struct key_use use;
 
-    return passed_ns <= limit_ns || was_away(model, life->node, from, to);
-}
-
-static struct place at_key(const struct life *life, const struct attempt *attempt)
-{
-    return (struct place){
-        .t = life->seen_ns, .records = {life->i, -1}, .leases = {attempt->lease, -1}};
-}
-
-static void judge_orphan(struct keys *keys, const struct life *life, const struct attempt *attempt,
-                         int64_t end_ns)
-{
-    struct model *model = keys->model;
-    int64_t limit_ns = (attempt->ttl_ms + ORPHAN_SLACK_MS) * MS;
-
-    if (attempt->sent_ns == NEVER || end_ns - attempt->sent_ns <= limit_ns)
+    if (last->since_ns - lifetime->first->t <= LINGER_SLACK_NS)
         return;
-    if (is_excused(model, life, attempt->sent_ns, end_ns, limit_ns)) {
-        keys->excused++;
+    use = find_last_use(model, lifetime);
+    idle_since_ns = MAX(use.end_ns, lifetime->first->t);
+    idle_ns =
+        last->since_ns - idle_since_ns - model_stalled_ns(model, "", idle_since_ns, last->since_ns);
+    if (use.end_ns == 0 || idle_ns <= LINGER_SLACK_NS)
         return;
-    }
-    model_violation(model, 6, at_key(life, attempt),
-                    "\"%s\": node %u kept the key of %s for %.0f ms after the last request, ttl "
-                    "%" PRId64 " ms",
-                    life->name->text, life->node, life->owner->text,
-                    (double)(end_ns - attempt->sent_ns) / (double)MS, attempt->ttl_ms);
+
+    *TABLE_ADD(stats->lingering) = last->since_ns - use.end_ns;
+    stats->late_sets += lifetime->created_after_ns > use.end_ns + use.ttl_ms * MS;
+    if (lifetime->key.ttl_ms >= 0 &&
+        idle_ns + lifetime->key.ttl_ms * MS <= use.ttl_ms * MS + ORPHAN_SLACK_NS)
+        return;
+    if (is_explained_by_fault(model, lifetime))
+        stats->excused++;
+    else
+        add_violation(analyzer, (struct evidence){last->t, {use.hold}, last->record},
+                      "\"%s\" outlasts its TTL of %" PRId64 " ms on node %u: PTTL was %" PRId64
+                      " at %.0f ms after its last use",
+                      lifetime->key.name, use.ttl_ms, last->node, lifetime->key.ttl_ms,
+                      to_ms(idle_ns));
 }
 
-static void judge_life(struct keys *keys, const struct life *life)
-{
-    struct model *model = keys->model;
-    struct attempt attempt = attempt_of(keys, life);
-    int64_t end_ns = clock_reaches(model, life->node, life->seen_ns, life->when_ms, NEVER);
+typedef TABLE(struct key_lifetime) lifetime_table;
 
-    end_ns = life->gone_ns < end_ns ? life->gone_ns : end_ns;
-    end_ns = model->analysis.end_ns < end_ns ? model->analysis.end_ns : end_ns;
-    if (attempt.over_ns != NEVER && end_ns - attempt.over_ns > GHOST_SLACK_MS * MS)
-        keys->ages[keys->ages_count++] = end_ns - attempt.over_ns;
-    if (attempt.alive_ns != NEVER && life->seen_ns - attempt.alive_ns > attempt.ttl_ms * MS)
-        keys->late++;
-    judge_orphan(keys, life, &attempt, end_ns);
+static void track_key(lifetime_table *open, const struct sample *sample,
+                      const struct sampled_key *key, int64_t previous_sample_ns)
+{
+    TABLE_FOREACH (lifetime, *open) {
+        if (lifetime->key.name == key->name && lifetime->key.owner == key->owner) {
+            lifetime->key = *key;
+            lifetime->last = sample;
+            return;
+        }
+    }
+    *TABLE_ADD(*open) = (struct key_lifetime){*key, sample, sample, previous_sample_ns};
 }
 
-void check_orphans(struct model *model)
+static void check_node(struct analyzer *analyzer, unsigned node, struct orphan_stats *stats)
 {
-    struct checker *checker = &model->analysis.checkers[5];
-    struct keys keys = {.model = model, .ages = table_take(model->lives.count, sizeof(int64_t))};
+    lifetime_table open = {0};
+    int64_t previous_sample_ns = 0;
 
-    find_reaches(&keys);
-    for (size_t i = 0; i < model->lives.count; i++)
-        judge_life(&keys, &model->lives.row[i]);
-    checker->checked = model->lives.count;
-    checker->ran = checker->checked > 0;
-    if (checker->ran) {
-        model_metric(model, 0, (double)checker->found, "c6.orphans");
-        model_metric(model, 0, (double)keys.excused, "c6.excused");
-        model_metric(model, 0, (double)keys.ages_count, "c6.ghosts");
-        model_metric(model, 0, (double)keys.late, "c6.late_births");
+    TABLE_FOREACH (sample, analyzer->model.samples) {
+        size_t kept = 0;
+
+        if (sample->node != node)
+            continue;
+        analyzer->checker->checked++;
+        TABLE_FOREACH (key, sample->keys)
+            track_key(&open, sample, key, previous_sample_ns);
+        TABLE_FOREACH (lifetime, open) {
+            if (lifetime->last == sample)
+                open.rows[kept++] = *lifetime;
+            else
+                check_lifetime(analyzer, lifetime, stats);
+        }
+        open.count = kept;
+        previous_sample_ns = sample->since_ns;
     }
-    if (keys.ages_count > 0) {
-        stats_sort(keys.ages, keys.ages_count);
-        model_metric(model, 0,
-                     (double)stats_percentile(keys.ages, keys.ages_count, 0.99) / (double)MS,
-                     "c6.ghost_p99_ms");
-    }
-    free(keys.reaches);
-    free(keys.ages);
+    TABLE_FOREACH (lifetime, open)
+        check_lifetime(analyzer, lifetime, stats);
+    free(open.rows);
+}
+
+void check_orphans(struct analyzer *analyzer)
+{
+    struct orphan_stats stats = {0};
+
+    for (unsigned node = 1; node <= analyzer->model.nodes; node++)
+        check_node(analyzer, node, &stats);
+    if (analyzer->checker->checked == 0 && analyzer->model.observer_error != NULL)
+        analyzer->checker->note = analyzer->model.observer_error;
+    add_metric(analyzer, "orphans.excused", "", stats.excused);
+    add_metric(analyzer, "orphans.late_sets", "", stats.late_sets);
+    add_metric(analyzer, "orphans.lingering", "", (double)stats.lingering.count);
+    add_percentile(analyzer, "orphans.lingering_p99_ms", "", &stats.lingering, 0.99);
+    free(stats.lingering.rows);
 }

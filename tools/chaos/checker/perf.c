@@ -1,320 +1,255 @@
 /*
- * Numbers that are not a checker's: for the whole run and for each phase. What began in a phase
- * belongs to it. A phase may come more than once; all its times count together.
+ * Measures availability, latency and throughput. A call belongs to the phase in which it started.
+ * Phases with the same name are measured together.
  */
-#include "chaos/history/model.h"
-
-#include <stdlib.h>
-#include <string.h>
-
+#include "chaos/checker/checker.h"
 #include "common/stats.h"
 
-struct list { /* of numbers, with room for as many as there are calls */
-    int64_t *row;
-    size_t count;
+/* A client may give a lease up this long before its deadline, in addition to the drift. */
+#define GIVE_UP_MARGIN_NS (100 * MS)
+
+struct probe_stats {
+    size_t scheduled, succeeded;
+    int64_t longest_outage_ns;
 };
 
-/* Of one phase, or of the run. */
-struct sums {
-    struct model *model;
-    unsigned group;
-    struct list probes, latencies, validities; /* ns, ns, ms */
-    size_t probe_count, returned, failed_split, attempts;
-    size_t acquired; /* by all but probers */
-    size_t extended, not_extended;
-    size_t codes[CODES_MAX];
-    size_t votes[NODES_MAX + 1][CODES_MAX];
-    size_t *shares; /* of each worker */
-};
-
-static bool is_prober(const struct model *model, unsigned worker)
+/* Count one prober's probes, from last to first. */
+static void count_probes(const struct model *model, const char *phase, unsigned worker,
+                         struct probe_stats *stats)
 {
-    return strcmp(model->people.row[worker].role->text, "prober") == 0;
-}
+    int64_t outage_ns = 0, next_start_ns = 0;
 
-static void push(struct list *list, int64_t value)
-{
-    list->row[list->count++] = value;
-}
+    for (size_t i = model->probes.count; i > 0; i--) {
+        const struct probe *probe = &model->probes.rows[i - 1];
+        int64_t t = probe->begin_ns, finished_ns = t;
 
-/* ---- summing up --------------------------------------------------------------- */
-
-static bool count_votes(struct sums *sums, const struct call *call)
-{
-    const struct model *model = sums->model;
-    bool ours = false;
-
-    for (size_t k = call->answers; k < call->answers + call->answer_count; k++) {
-        const struct answer *answer = &model->answers.row[k];
-        sums->votes[answer->node][answer->vote]++;
-        ours |= strcmp(model->votes.word[answer->vote]->text, "ours") == 0;
-    }
-    return ours;
-}
-
-static void add_acquire(struct sums *sums, const struct call *call)
-{
-    bool ours = count_votes(sums, call), prober = is_prober(sums->model, call->worker);
-    int64_t took_ns = call->returned_ns - call->invoked_ns;
-
-    sums->returned++;
-    sums->codes[call->code]++;
-    sums->probe_count += prober;
-    sums->failed_split += ours && !call->ok;
-    if (!call->ok)
-        return;
-    push(&sums->validities, call->validity_ms);
-    if (prober) {
-        push(&sums->probes, took_ns);
-        return;
-    }
-    push(&sums->latencies, took_ns);
-    sums->acquired++;
-    sums->attempts += (size_t)(call->attempts > 0 ? call->attempts : 1);
-    sums->shares[call->worker]++;
-}
-
-/* A probe belongs to a phase if all of it was in it: what began under a fault and ended after it
- * says nothing of either. */
-static bool in_group(const struct sums *sums, int64_t t)
-{
-    return sums->group == 0 || model_group(sums->model, t) == sums->group;
-}
-
-static void add_all(struct sums *sums)
-{
-    const struct model *model = sums->model;
-
-    for (size_t i = 0; i < model->calls.count; i++) {
-        const struct call *call = &model->calls.row[i];
-        if (call->returned_ns == NEVER || !in_group(sums, call->invoked_ns) ||
-            (is_prober(sums->model, call->worker) && !in_group(sums, call->returned_ns)))
+        if (probe->worker != worker)
             continue;
-        if (call->op == OP_ACQUIRE)
-            add_acquire(sums, call);
-        else if (call->op == OP_EXTEND && call->ok)
-            sums->extended++;
-        else if (call->op == OP_EXTEND)
-            sums->not_extended++;
-    }
-    for (size_t i = 0; i < model->notices.count; i++) {
-        const struct notice *notice = &model->notices.row[i];
-        if (!in_group(sums, notice->t))
-            continue;
-        sums->extended += notice->kind == NOTICE_RENEWED;
-        sums->not_extended += notice->kind == NOTICE_FAILING;
+        if (!probe->missed) {
+            finished_ns = MAX(t, next_start_ns - 1);
+            next_start_ns = t;
+        } else if (model_stalled_ns(model, model_worker_name(model, worker), t, t + 1) > 0) {
+            continue; /* The client had no chance to run. */
+        }
+        if (probe->ok || !model_in_phase(model, phase, t))
+            outage_ns = 0;
+        else
+            outage_ns += probe->end_ns - t;
+        stats->longest_outage_ns = MAX(stats->longest_outage_ns, outage_ns);
+        /* A probe that may have run into the next phase describes neither phase. */
+        if (model_in_phase(model, phase, t) && model_in_phase(model, phase, finished_ns)) {
+            stats->scheduled++;
+            stats->succeeded += probe->ok;
+        }
     }
 }
 
-/* ---- telling ------------------------------------------------------------------ */
-
-static void tell_percentile(const struct sums *sums, const struct list *list, const char *name,
-                            double part, double unit)
+static void measure_availability(struct analyzer *analyzer, const char *phase)
 {
-    if (list->count > 0)
-        model_metric(sums->model, sums->group,
-                     (double)stats_percentile(list->row, list->count, part) / unit, "%s", name);
-}
-
-/* From the first failed probe to the beginning of the next good one, of the prober that had to do
- * without for longest. Probes are sorted by their beginnings. */
-static double longest_outage_ms(const struct sums *sums)
-{
-    const struct model *model = sums->model;
-    int64_t *since = table_take(model->people.count, sizeof *since), longest_ns = 0;
-
-    for (size_t i = 0; i < model->probes.count; i++) {
-        const struct probe *probe = &model->probes.row[i];
-        int64_t *begin = &since[probe->worker];
-        int64_t until_ns = probe->ok ? probe->begin_ns : probe->end_ns;
-        if (!in_group(sums, probe->begin_ns))
-            continue;
-        if (*begin == 0 && !probe->ok)
-            *begin = probe->begin_ns;
-        if (*begin != 0 && until_ns - *begin > longest_ns)
-            longest_ns = until_ns - *begin;
-        if (probe->ok)
-            *begin = 0;
-    }
-    free(since);
-    return (double)longest_ns / (double)MS;
-}
-
-static void tell_probes(struct sums *sums)
-{
-    size_t good = sums->probes.count, all = sums->probe_count;
+    struct probe_stats stats = {0};
     struct interval interval;
 
-    if (all == 0)
+    for (unsigned worker = 0; worker < analyzer->model.workers.count; worker++)
+        count_probes(&analyzer->model, phase, worker, &stats);
+    if (stats.scheduled == 0)
         return;
-    interval = stats_wilson(good, all);
-    model_metric(sums->model, sums->group, (double)all, "probe.count");
-    model_metric(sums->model, sums->group, (double)good / (double)all, "probe.availability");
-    model_metric(sums->model, sums->group, interval.low, "probe.low");
-    model_metric(sums->model, sums->group, interval.high, "probe.high");
-    model_metric(sums->model, sums->group, longest_outage_ms(sums), "probe.outage_ms");
-    stats_sort(sums->probes.row, good);
-    tell_percentile(sums, &sums->probes, "probe.p50_ms", 0.5, (double)MS);
-    tell_percentile(sums, &sums->probes, "probe.p99_ms", 0.99, (double)MS);
+    interval = stats_wilson(stats.succeeded, stats.scheduled);
+    add_metric(analyzer, "probe.count", phase, (double)stats.scheduled);
+    add_metric(analyzer, "probe.availability", phase,
+               (double)stats.succeeded / (double)stats.scheduled);
+    add_metric(analyzer, "probe.low", phase, interval.low);
+    add_metric(analyzer, "probe.high", phase, interval.high);
+    add_metric(analyzer, "probe.outage_ms", phase, to_ms(stats.longest_outage_ns));
 }
 
-static int64_t length_ns(const struct sums *sums)
+/* Return the duration of an acquire, counted from the end of the previous lease if that is later.
+ */
+static int64_t acquire_latency_ns(const struct hold *hold)
 {
-    const struct model *model = sums->model;
-    int64_t sum = 0;
+    int64_t start_ns = hold->lease.invoked_ns;
 
-    if (sums->group == 0)
-        return model->analysis.end_ns - model->analysis.begin_ns;
-    for (size_t i = 0; i < model->phases.count; i++)
-        if (model->phases.row[i].name == model->groups[sums->group])
-            sum += model->phases.row[i].end_ns - model->phases.row[i].begin_ns;
-    return sum;
+    if (hold->previous != NULL && hold->previous->lease.end_ns <= hold->lease.acquired_ns)
+        start_ns = MAX(start_ns, hold->previous->lease.end_ns);
+    return hold->lease.acquired_ns - start_ns;
 }
 
-static void tell_fairness(struct sums *sums)
+static void measure_latency(struct analyzer *analyzer, const char *phase)
 {
-    const struct model *model = sums->model;
+    const struct model *model = &analyzer->model;
+    duration_table probes = {0}, others = {0};
+
+    TABLE_FOREACH (hold, model->holds) {
+        if (!model_in_phase(model, phase, hold->lease.invoked_ns))
+            continue;
+        if (!model_has_role(model, hold->lease.worker, "prober"))
+            *TABLE_ADD(others) = acquire_latency_ns(hold);
+        else if (model_in_phase(model, phase, hold->lease.acquired_ns))
+            *TABLE_ADD(probes) = acquire_latency_ns(hold);
+    }
+    add_percentile(analyzer, "probe.p50_ms", phase, &probes, 0.5);
+    add_percentile(analyzer, "probe.p99_ms", phase, &probes, 0.99);
+    add_percentile(analyzer, "acquire.p50_ms", phase, &others, 0.5);
+    add_percentile(analyzer, "acquire.p90_ms", phase, &others, 0.9);
+    add_percentile(analyzer, "acquire.p99_ms", phase, &others, 0.99);
+    add_percentile(analyzer, "acquire.p999_ms", phase, &others, 0.999);
+    add_percentile(analyzer, "acquire.max_ms", phase, &others, 1);
+    free(probes.rows);
+    free(others.rows);
+}
+
+static double phase_seconds(const struct model *model, const char *name)
+{
+    int64_t total_ns = name[0] == '\0' ? model->end_ns - model->begin_ns : 0;
+
+    TABLE_FOREACH (phase, model->phases)
+        if (phase->name == name)
+            total_ns += phase->end_ns - phase->begin_ns;
+    return (double)total_ns / 1e9;
+}
+
+/* Count acquisitions in the phase in which they succeeded, since a call may outwait a fault. */
+static void measure_throughput(struct analyzer *analyzer, const char *phase)
+{
+    const struct model *model = &analyzer->model;
+    size_t *shares = allocate_array(model->workers.count, sizeof *shares);
     size_t contenders = 0;
+    double acquired = 0, handovers = 0, attempts = 0, seconds = phase_seconds(model, phase);
 
-    for (size_t i = 0; i < model->people.count; i++)
-        if (strcmp(model->people.row[i].role->text, "contender") == 0)
-            sums->shares[contenders++] = sums->shares[i]; /* never ahead of i */
-    if (contenders > 0 && stats_jain(sums->shares, contenders) > 0)
-        model_metric(sums->model, sums->group, stats_jain(sums->shares, contenders),
-                     "acquire.jain");
-}
+    TABLE_FOREACH (hold, model->holds) {
+        unsigned worker = hold->lease.worker;
 
-static void tell_acquires(struct sums *sums)
-{
-    static const struct {
-        const char *name;
-        double part;
-    } points[] = {{"acquire.p50_ms", 0.5},
-                  {"acquire.p90_ms", 0.9},
-                  {"acquire.p99_ms", 0.99},
-                  {"acquire.p999_ms", 0.999},
-                  {"acquire.max_ms", 1}};
-    int64_t ns = length_ns(sums);
-
-    if (sums->returned == 0)
-        return;
-    model_metric(sums->model, sums->group, (double)sums->returned, "acquire.returned");
-    model_metric(sums->model, sums->group, (double)sums->failed_split, "acquire.split");
-    model_metric(sums->model, sums->group, (double)sums->acquired, "acquire.ok");
-    if (ns > 0)
-        model_metric(sums->model, sums->group, (double)sums->acquired * 1e9 / (double)ns,
-                     "acquire.per_s");
-    if (sums->acquired > 0)
-        model_metric(sums->model, sums->group, (double)sums->attempts / (double)sums->acquired,
-                     "acquire.attempts");
-    tell_fairness(sums);
-    stats_sort(sums->latencies.row, sums->latencies.count);
-    for (size_t i = 0; i < sizeof points / sizeof points[0]; i++)
-        tell_percentile(sums, &sums->latencies, points[i].name, points[i].part, (double)MS);
-    stats_sort(sums->validities.row, sums->validities.count);
-    tell_percentile(sums, &sums->validities, "validity.min_ms", 0, 1);
-    tell_percentile(sums, &sums->validities, "validity.p50_ms", 0.5, 1);
-}
-
-static void tell_codes(struct sums *sums)
-{
-    const struct model *model = sums->model;
-
-    for (unsigned k = 0; k < model->results.count; k++)
-        if (sums->codes[k] > 0)
-            model_metric(sums->model, sums->group, (double)sums->codes[k], "rc.%s",
-                         model->results.word[k]->text);
-    for (unsigned node = 1; node <= model->analysis.node_count; node++)
-        for (unsigned k = 0; k < model->votes.count; k++)
-            if (sums->votes[node][k] > 0)
-                model_metric(sums->model, sums->group, (double)sums->votes[node][k], "vote.%u.%s",
-                             node, model->votes.word[k]->text);
-}
-
-static void tell_extensions(struct sums *sums)
-{
-    if (sums->extended + sums->not_extended == 0 && sums->returned == 0)
-        return;
-    model_metric(sums->model, sums->group, (double)sums->extended, "extend.ok");
-    model_metric(sums->model, sums->group, (double)sums->not_extended, "extend.failed");
-}
-
-static void measure_group(struct sums *sums)
-{
-    add_all(sums);
-    tell_probes(sums);
-    tell_acquires(sums);
-    tell_codes(sums);
-    tell_extensions(sums);
-}
-
-/* ---- the whole run ------------------------------------------------------------ */
-
-/* Told that a lease is lost although a majority still stood, with time left: a false one. The
- * last moments before the deadline are the client's to give up in. */
-static bool is_false_loss(const struct model *model, const struct holding *holding)
-{
-    int64_t last_ns = holding->ttl_ms * MS / 1000000 * model->drift_ppm + 100 * MS;
-    const struct lease *lease = &holding->lease;
-
-    return lease->true_ns != INT64_MIN && lease->true_ns > holding->told_ns + last_ns &&
-           lease->claimed_ns > holding->told_ns + last_ns;
-}
-
-static void measure_losses(struct model *model)
-{
-    size_t lost = 0, wrongly = 0;
-
-    for (size_t i = 0; i < model->holdings.count; i++) {
-        const struct holding *holding = &model->holdings.row[i];
-        lost += holding->told_ns != NEVER;
-        wrongly += holding->told_ns != NEVER && is_false_loss(model, holding);
+        if (model_has_role(model, worker, "prober") ||
+            !model_in_phase(model, phase, hold->lease.acquired_ns))
+            continue;
+        acquired++;
+        handovers += hold->previous != NULL && hold->previous->lease.worker != worker;
+        attempts += (double)MAX(hold->acquire->result.attempts, 1);
+        shares[worker]++;
     }
-    if (model->holdings.count == 0)
-        return;
-    model_metric(model, 0, (double)(lost - wrongly), "lost.true");
-    model_metric(model, 0, (double)wrongly, "lost.false");
-}
-
-static void measure_faults(struct model *model)
-{
-    size_t unverified = 0;
-
-    for (size_t i = 0; i < model->faults.count; i++)
-        unverified += !model->faults.row[i].verified;
-    model_metric(model, 0, (double)unverified, "fault.unverified");
-}
-
-/* What the scenario has measured itself: its phases need not be the run's. */
-static void copy_values(struct model *model)
-{
-    for (size_t i = 0; i < model->values.count; i++) {
-        const struct value_row *row = &model->values.row[i];
-        model_metric(model, 0, row->value, "%s", row->name->text);
-        model->metrics.row[model->metrics.count - 1].phase = (char *)(uintptr_t)row->phase->text;
-    }
-}
-
-void measure(struct model *model)
-{
-    struct sums sums;
-    int64_t *room = table_take(3 * model->calls.count, sizeof *room);
-    size_t *shares = table_take(model->people.count, sizeof *shares);
-
-    for (unsigned group = 0; group < model->group_count; group++) {
-        memset(shares, 0, model->people.count * sizeof *shares);
-        memset(&sums, 0, sizeof sums);
-        sums.model = model;
-        sums.group = group;
-        sums.shares = shares;
-        sums.probes.row = room;
-        sums.latencies.row = room + model->calls.count;
-        sums.validities.row = room + 2 * model->calls.count;
-        measure_group(&sums);
-    }
-    free(room);
+    for (unsigned worker = 0; worker < model->workers.count; worker++)
+        if (model_has_role(model, worker, "contender"))
+            shares[contenders++] = shares[worker];
+    add_metric(analyzer, "acquire.ok", phase, acquired);
+    add_metric(analyzer, "acquire.handovers", phase, handovers);
+    if (seconds > 0)
+        add_metric(analyzer, "acquire.per_s", phase, acquired / seconds);
+    if (acquired > 0)
+        add_metric(analyzer, "acquire.attempts", phase, attempts / acquired);
+    if (acquired > 0 && contenders > 0)
+        add_metric(analyzer, "acquire.jain", phase, stats_jain(shares, contenders));
     free(shares);
-    measure_losses(model);
-    measure_faults(model);
-    copy_values(model);
+}
+
+/* Add to a counter of the phase that is being measured, whose metrics are at the end of the table.
+ */
+static void add_to_counter(struct analyzer *analyzer, const char *name, const char *phase,
+                           double amount)
+{
+    struct metric *metrics = analyzer->metrics.rows;
+
+    for (size_t i = analyzer->metrics.count; i > 0 && metrics[i - 1].phase == phase; i--) {
+        if (strcmp(metrics[i - 1].name, name) == 0) {
+            metrics[i - 1].value += amount;
+            return;
+        }
+    }
+    add_metric(analyzer, name, phase, amount);
+}
+
+static void count_acquire_result(struct analyzer *analyzer, const char *phase,
+                                 const struct call_result *result)
+{
+    struct model *model = &analyzer->model;
+
+    add_to_counter(analyzer, "acquire.returned", phase, 1);
+    add_to_counter(analyzer, "acquire.split", phase, !result->ok && result->grants > 0);
+    add_to_counter(analyzer, model_format(model, "rc.%s", result->rc), phase, 1);
+    for (size_t i = 0; i < result->vote_count; i++) {
+        const struct vote *vote = &model->votes.rows[result->first_vote + i];
+
+        add_to_counter(analyzer, model_format(model, "vote.%u.%s", vote->node, vote->name), phase,
+                       1);
+    }
+}
+
+static void count_results(struct analyzer *analyzer, const char *phase)
+{
+    const struct model *model = &analyzer->model;
+    double extended = 0, failed = 0;
+
+    TABLE_FOREACH (call, model->calls) {
+        if (call->result.at.t == NEVER || !model_in_phase(model, phase, call->at.t))
+            continue;
+        if (call->op == CALL_ACQUIRE)
+            count_acquire_result(analyzer, phase, &call->result);
+        extended += call->op == CALL_EXTEND && call->result.ok;
+        failed += call->op == CALL_EXTEND && !call->result.ok;
+    }
+    TABLE_FOREACH (event, model->events) {
+        extended += event->kind == EVENT_RENEWED && model_in_phase(model, phase, event->at.t);
+        failed += event->kind == EVENT_FAILING && model_in_phase(model, phase, event->at.t);
+    }
+    add_metric(analyzer, "extend.ok", phase, extended);
+    add_metric(analyzer, "extend.failed", phase, failed);
+}
+
+static void count_losses(struct analyzer *analyzer)
+{
+    double losses = 0, false_alarms = 0;
+
+    if (analyzer->model.holds.count == 0)
+        return;
+    TABLE_FOREACH (hold, analyzer->model.holds) {
+        int64_t drift_ns = hold->ttl_ms * analyzer->model.drift_ppm;
+        int64_t valid_until_ns = MIN(hold->lease.actual_end_ns, hold->lease.deadline_ns);
+
+        if (hold->lease.lost) {
+            losses++;
+            false_alarms += valid_until_ns > hold->lost_ns + drift_ns + GIVE_UP_MARGIN_NS;
+        }
+    }
+    add_metric(analyzer, "lost.true", "", losses - false_alarms);
+    add_metric(analyzer, "lost.false", "", false_alarms);
+}
+
+static void count_writes(struct analyzer *analyzer)
+{
+    double plain = 0, fenced = 0, stale_accepted = 0, rejected = 0;
+
+    if (analyzer->model.writes.count == 0)
+        return;
+    TABLE_FOREACH (write, analyzer->model.writes) {
+        plain += !write->fenced;
+        fenced += write->fenced;
+        stale_accepted += !write->fenced && write->stale && write->accepted;
+        rejected += write->fenced && !write->accepted;
+    }
+    add_metric(analyzer, "writes.plain", "", plain);
+    add_metric(analyzer, "writes.fenced", "", fenced);
+    add_metric(analyzer, "writes.stale_accepted", "", stale_accepted);
+    add_metric(analyzer, "writes.stale_rejected", "", rejected);
+}
+
+void measure_performance(struct analyzer *analyzer)
+{
+    const struct model *model = &analyzer->model;
+    double unverified = 0;
+
+    TABLE_FOREACH (scope, analyzer->scopes) {
+        measure_availability(analyzer, *scope);
+        if (model->calls.count == 0)
+            continue;
+        measure_latency(analyzer, *scope);
+        measure_throughput(analyzer, *scope);
+        count_results(analyzer, *scope);
+    }
+    count_losses(analyzer);
+    count_writes(analyzer);
+    TABLE_FOREACH (fault, model->faults)
+        unverified += !fault->verified;
+    add_metric(analyzer, "fault.unverified", "", unverified);
+    add_metric(analyzer, "machine.stalled_ms", "",
+               to_ms(model_stalled_ns(model, "", model->begin_ns, model->end_ns)));
+    TABLE_FOREACH (measure, model->measures)
+        add_metric(analyzer, measure->name, measure->phase, measure->value);
 }

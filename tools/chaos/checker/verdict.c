@@ -1,212 +1,169 @@
-/*
- * Expectations against metrics, and one word for the run. A safety expectation that can't be looked
- * at (its metric is absent) proves nothing: inconclusive. A liveness one that can't is not
- * met: that nothing came is what it is about.
- */
-#include "chaos/history/model.h"
+/* Evaluates the expectations and reduces all findings to one verdict. */
+#include "chaos/checker/checker.h"
 
-#include <inttypes.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
+static const struct {
+    const char *name;
+    int severity;
+} verdicts[] = {
+    [VERDICT_PASS] = {"pass", 0},
+    [VERDICT_FAIL] = {"fail", 1},
+    [VERDICT_INCONCLUSIVE] = {"inconclusive", 2},
+    [VERDICT_UNSAFE] = {"unsafe", 3},
+};
+
+static const struct comparison {
+    const char *op, *phrase;
+    bool below, equal, above;
+} comparisons[] = {
+    {"eq", "", .equal = true},
+    {"ne", "not ", .below = true, .above = true},
+    {"ge", "at least ", .equal = true, .above = true},
+    {"le", "at most ", .below = true, .equal = true},
+    {"gt", "more than ", .above = true},
+    {"lt", "less than ", .below = true},
+};
+
+/* The most severe verdict so far, its first reason and the number of reasons. */
+struct findings {
+    enum verdict verdict;
+    const char *reason;
+    size_t count;
+};
 
 const char *verdict_name(enum verdict verdict)
 {
-    switch (verdict) {
-    case VERDICT_PASS:
-        return "as expected";
-    case VERDICT_UNSAFE:
-        return "UNSAFE";
-    case VERDICT_INCONCLUSIVE:
-        return "inconclusive";
-    case VERDICT_UNAVAILABLE:
-        return "unavailable";
-    }
-    return "unknown";
+    return verdicts[verdict].name;
 }
 
-static const double *find_metric(const struct analysis *analysis, const char *name,
-                                 const char *phase)
+static void add_finding(struct findings *findings, enum verdict verdict, const char *reason)
 {
-    /* The last one counts: a scenario may measure again. */
-    for (size_t i = analysis->metric_count; i > 0; i--) {
-        const struct metric *metric = &analysis->metrics[i - 1];
-        if (strcmp(metric->name, name) == 0 && strcmp(metric->phase, phase) == 0)
-            return &metric->value;
-    }
-    return NULL;
+    if (verdicts[verdict].severity > verdicts[findings->verdict].severity)
+        *findings = (struct findings){verdict, reason, 1};
+    else if (verdict == findings->verdict)
+        findings->count++;
 }
 
-const double *analysis_metric(const struct analysis *analysis, const char *name, const char *phase)
+/* Look up an operator that the parser has validated. */
+static const struct comparison *find_comparison(const char *op)
 {
-    static const double none = 0;
-    const double *value = find_metric(analysis, name, phase);
+    const struct comparison *comparison = comparisons;
 
-    if (value != NULL)
-        return value;
-    /* Of results and votes only those that came are listed. */
-    if ((strncmp(name, "rc.", 3) == 0 || strncmp(name, "vote.", 5) == 0) &&
-        find_metric(analysis, "acquire.returned", phase) != NULL)
-        return &none;
-    return NULL;
+    while (strcmp(comparison->op, op) != 0)
+        comparison++;
+    return comparison;
 }
 
-static bool holds(double actual, const char *op, double value)
+static void set_actual(struct expectation *expectation, double actual)
 {
-    if (strcmp(op, "eq") == 0)
-        return actual >= value && actual <= value;
-    if (strcmp(op, "ne") == 0)
-        return actual < value || actual > value;
-    if (strcmp(op, "ge") == 0)
-        return actual >= value;
-    if (strcmp(op, "le") == 0)
-        return actual <= value;
-    if (strcmp(op, "gt") == 0)
-        return actual > value;
-    return actual < value;
+    const struct comparison *comparison = find_comparison(expectation->op);
+
+    expectation->known = true;
+    expectation->actual = actual;
+    if (actual < expectation->value)
+        expectation->met = comparison->below;
+    else
+        expectation->met = actual > expectation->value ? comparison->above : comparison->equal;
 }
 
-static void compare(const struct analysis *analysis, struct expectation *expectation)
+static void evaluate_expectation(const struct analyzer *analyzer, struct expectation *expectation)
 {
-    const double *actual = NULL;
+    const double *actual =
+        analysis_metric(&analyzer->analysis, expectation->metric, expectation->phase);
 
-    /* What a scenario measured several times must hold each time. */
-    for (size_t i = 0; i < analysis->metric_count; i++) {
-        const struct metric *metric = &analysis->metrics[i];
-        if (strcmp(metric->name, expectation->metric) != 0 ||
-            strcmp(metric->phase, expectation->phase) != 0)
+    if (actual != NULL)
+        set_actual(expectation, *actual);
+    /* A repeated measurement must meet the expectation every time. */
+    TABLE_FOREACH (measure, analyzer->model.measures)
+        if (expectation->met && measure->name == expectation->metric &&
+            strcmp(measure->phase, expectation->phase) == 0)
+            set_actual(expectation, measure->value);
+}
+
+static void expect_violation(struct analyzer *analyzer, const struct declaration *declaration)
+{
+    struct checker *checker = &analyzer->analysis.checkers[declaration->checker];
+    struct expectation expectation = {
+        .metric = model_format(&analyzer->model, "%s.violations", checker->name),
+        .phase = declaration->phase,
+        .op = "ge",
+        .value = 1,
+        .text = checker->ran ? declaration->text : checker->note,
+    };
+
+    checker->expected = true;
+    if (checker->ran)
+        set_actual(&expectation, (double)declaration->matches);
+    *TABLE_ADD(analyzer->model.expectations) = expectation;
+}
+
+static const char *describe_unmet(struct model *model, const struct expectation *expectation)
+{
+    const char *actual = expectation->known ? model_format(model, "is %.6g", expectation->actual)
+                                            : "was not measured";
+
+    return model_format(model, "%s %s%s%s, expected %s%.6g%s%s", expectation->metric, actual,
+                        expectation->phase[0] != '\0' ? " in phase " : "", expectation->phase,
+                        find_comparison(expectation->op)->phrase, expectation->value,
+                        expectation->text[0] != '\0' ? ": " : "", expectation->text);
+}
+
+/* Return why the run cannot support a verdict, or NULL. */
+static const char *find_run_problem(struct model *model)
+{
+    if (model->harness_error != NULL)
+        return model_format(model, "harness error: %s", model->harness_error);
+    if (model->truncated)
+        return model_format(model, "the history is truncated in line %zu", model->records + 1);
+    if (!model->ended || model->interrupted)
+        return "the run was interrupted";
+    TABLE_FOREACH (fault, model->faults)
+        if (!fault->verified)
+            return model_format(model, "fault %" PRId64 " (%s) did not take effect", fault->number,
+                                fault->action);
+    return model->holds.count == 0 ? "no lock was acquired during the run" : NULL;
+}
+
+/* Add one finding for each checker with undeclared violations. */
+static void add_violation_findings(struct analyzer *analyzer, struct findings *findings)
+{
+    const struct checker *previous = NULL;
+
+    TABLE_FOREACH (violation, analyzer->violations) {
+        const struct checker *checker = &analyzer->analysis.checkers[violation->checker];
+
+        if (violation->declared || checker == previous)
             continue;
-        actual = &metric->value;
-        if (!holds(*actual, expectation->op, expectation->value))
-            break;
+        previous = checker;
+        add_finding(findings, checker->safety ? VERDICT_UNSAFE : VERDICT_FAIL,
+                    model_format(&analyzer->model, "%s: %s", checker->name, violation->text));
     }
-    if (actual == NULL)
-        actual = analysis_metric(analysis, expectation->metric, expectation->phase);
-    expectation->known = actual != NULL;
-    expectation->actual = actual != NULL ? *actual : 0;
-    expectation->met = expectation->known && holds(*actual, expectation->op, expectation->value);
 }
 
-/* ---- verdict ---------------------------------------------------------------- */
-
-/* The worst that was found so far, and the first reason for it. */
-struct finding {
-    enum verdict verdict;
-    char *reason;
-    size_t more;
-};
-
-static int rank(enum verdict verdict)
+void decide_verdict(struct analyzer *analyzer)
 {
-    static const int ranks[] = {[VERDICT_PASS] = 0,
-                                [VERDICT_UNAVAILABLE] = 1,
-                                [VERDICT_INCONCLUSIVE] = 2,
-                                [VERDICT_UNSAFE] = 3};
+    struct analysis *analysis = &analyzer->analysis;
+    struct model *model = &analyzer->model;
+    struct findings findings = {VERDICT_PASS, "", 0};
+    const char *problem = find_run_problem(model);
 
-    return ranks[verdict];
-}
+    TABLE_FOREACH (expectation, model->expectations)
+        evaluate_expectation(analyzer, expectation);
+    TABLE_FOREACH (declaration, model->declarations)
+        if (declaration->expected)
+            expect_violation(analyzer, declaration);
+    analysis->expectations = model->expectations.rows;
+    analysis->expectation_count = model->expectations.count;
 
-static void find(struct finding *finding, enum verdict verdict, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-
-static void find(struct finding *finding, enum verdict verdict, const char *format, ...)
-{
-    va_list arguments;
-
-    if (rank(verdict) <= rank(finding->verdict)) {
-        finding->more += verdict == finding->verdict;
-        return;
-    }
-    free(finding->reason);
-    finding->verdict = verdict;
-    finding->more = 0;
-    va_start(arguments, format);
-    if (vasprintf(&finding->reason, format, arguments) < 0)
-        finding->reason = NULL;
-    va_end(arguments);
-}
-
-static enum verdict meaning(const struct expectation *expectation)
-{
-    if (strcmp(expectation->kind, "liveness") == 0)
-        return VERDICT_UNAVAILABLE;
-    if (strcmp(expectation->kind, "safety") == 0 && expectation->known)
-        return VERDICT_UNSAFE;
-    return VERDICT_INCONCLUSIVE;
-}
-
-static const char *op_words(const char *op)
-{
-    static const char *const words[][2] = {{"eq", ""},           {"ne", "not "},
-                                           {"ge", "at least "},  {"le", "at most "},
-                                           {"gt", "more than "}, {"lt", "less than "}};
-
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
-        if (strcmp(words[i][0], op) == 0)
-            return words[i][1];
-    return "";
-}
-
-static void judge_expectation(struct finding *finding, const struct expectation *expectation)
-{
-    char actual[40] = "absent";
-    bool phased = expectation->phase[0] != '\0', told = expectation->text[0] != '\0';
-
-    if (expectation->met)
-        return;
-    if (expectation->known)
-        (void)snprintf(actual, sizeof actual, "%.6g", expectation->actual);
-    find(finding, meaning(expectation), "%s%s%s%s is %s, expected %s%.6g%s%s", expectation->metric,
-         phased ? " (" : "", phased ? expectation->phase : "", phased ? ")" : "", actual,
-         op_words(expectation->op), expectation->value, told ? ": " : "",
-         told ? expectation->text : "");
-}
-
-static void judge_run(struct finding *finding, const struct model *model)
-{
-    if (model->broken)
-        find(finding, VERDICT_INCONCLUSIVE, "the harness: %s", model->first_error->text);
-    if (model->cut)
-        find(finding, VERDICT_INCONCLUSIVE, "the history ends in the middle of line %zu",
-             model->line);
-    else if (!model->ended)
-        find(finding, VERDICT_INCONCLUSIVE, "the history has no end");
-    else if (model->analysis.interrupted)
-        find(finding, VERDICT_INCONCLUSIVE, "the run was interrupted");
-    for (size_t i = 0; i < model->faults.count; i++)
-        if (!model->faults.row[i].verified)
-            find(finding, VERDICT_INCONCLUSIVE, "fault %" PRId64 " (%s) did not take effect",
-                 model->faults.row[i].number, model->faults.row[i].action);
-    if (model->holdings.count == 0)
-        find(finding, VERDICT_INCONCLUSIVE, "no lock was acquired in the whole run");
-}
-
-static void one_line(char *text)
-{
-    for (; *text != '\0'; text++)
-        if ((unsigned char)*text < ' ')
-            *text = ' ';
-}
-
-void judge(struct model *model)
-{
-    struct analysis *analysis = &model->analysis;
-    struct finding finding = {.verdict = VERDICT_PASS};
-
-    if (!model->ended)
-        analysis->interrupted = true;
-    judge_run(&finding, model);
-    for (size_t i = 0; i < analysis->expectation_count; i++) {
-        compare(analysis, &analysis->expectations[i]);
-        judge_expectation(&finding, &analysis->expectations[i]);
-    }
-    analysis->verdict = finding.verdict;
-    if (asprintf(&analysis->reason, finding.more > 0 ? "%s (and %zu more)" : "%s",
-                 finding.reason != NULL ? finding.reason : "", finding.more) < 0)
-        analysis->reason = NULL;
-    free(finding.reason);
-    if (analysis->reason == NULL)
-        analysis->reason = table_take(1, 1);
-    one_line(analysis->reason);
+    if (problem != NULL)
+        add_finding(&findings, VERDICT_INCONCLUSIVE, problem);
+    add_violation_findings(analyzer, &findings);
+    TABLE_FOREACH (expectation, model->expectations)
+        if (!expectation->met)
+            add_finding(&findings, expectation->precondition ? VERDICT_INCONCLUSIVE : VERDICT_FAIL,
+                        describe_unmet(model, expectation));
+    analysis->verdict = findings.verdict;
+    analysis->reason = findings.reason;
+    if (findings.count > 1)
+        analysis->reason =
+            model_format(model, "%s (and %zu more)", findings.reason, findings.count - 1);
 }

@@ -1,4 +1,4 @@
-/* One mutex: numbering, listening and writing happen in one order. */
+/* A single mutex keeps record numbers, listener calls and lines in the same order. */
 #include "chaos/history/history.h"
 
 #include <errno.h>
@@ -6,6 +6,7 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -15,6 +16,7 @@ struct history {
     pthread_mutex_t mutex;
     FILE *stream;
     json_int_t next;
+    json_t *keys;
     int error;
     history_listener *listener;
     void *context;
@@ -41,6 +43,7 @@ struct history *history_create(const char *path)
         free(history);
         return NULL;
     }
+    history->keys = json_object();
     (void)pthread_mutex_init(&history->mutex, NULL);
     return history;
 }
@@ -61,12 +64,21 @@ static void write_locked(struct history *history, const json_t *record)
         history->error = errno != 0 ? errno : EIO;
 }
 
+static void remember_key(struct history *history, const json_t *record)
+{
+    const char *type = json_string_value(json_object_get(record, "type"));
+    const char *key = json_string_value(json_object_get(record, "key"));
+
+    if (type != NULL && key != NULL && strcmp(type, "invoke") == 0)
+        (void)json_object_set_new(history->keys, key, json_null());
+}
+
 void history_append(struct history *history, json_t *record)
 {
     int64_t now = history_now();
     json_t *numbered;
 
-    if (record == NULL) { /* no memory for it */
+    if (record == NULL) { /* The caller's json_pack() failed. */
         pthread_mutex_lock(&history->mutex);
         if (history->error == 0)
             history->error = ENOMEM;
@@ -75,13 +87,24 @@ void history_append(struct history *history, json_t *record)
     }
     pthread_mutex_lock(&history->mutex);
     numbered = json_pack("{s:I, s:I}", "i", (json_int_t)history->next++, "t", (json_int_t)now);
-    (void)json_object_update(numbered, record); /* its own t, if it has one */
+    (void)json_object_update(numbered, record); /* The record's own "t" takes precedence. */
+    remember_key(history, record);
     if (history->listener != NULL)
         history->listener(history->context, numbered);
     write_locked(history, numbered);
     pthread_mutex_unlock(&history->mutex);
     json_decref(numbered);
     json_decref(record);
+}
+
+json_t *history_keys(struct history *history)
+{
+    json_t *keys;
+
+    pthread_mutex_lock(&history->mutex);
+    keys = json_copy(history->keys);
+    pthread_mutex_unlock(&history->mutex);
+    return keys;
 }
 
 int history_error(struct history *history)
@@ -101,6 +124,7 @@ int history_close(struct history *history)
     errno = 0;
     if (fclose(history->stream) != 0 && error == 0)
         error = errno != 0 ? errno : EIO;
+    json_decref(history->keys);
     (void)pthread_mutex_destroy(&history->mutex);
     free(history);
     return error;

@@ -1,279 +1,281 @@
 /*
- * A thread and two connections a node: one hears keyspace events, the other asks what the key's
- * value and its expiry are. A key that changed in between tells its newer state, which has an
- * event of its own to come: a record may come twice, never wrong.
- *
- * The word that a key was removed doesn't say whose it was: a try that failed may have set and
- * removed one before the first question about it was asked. So it is asked who owns the key now.
- * What has come together is answered by one question a key: a node with much to tell on a busy
- * machine is not to be seconds ahead of the records about it.
+ * One thread per node reads the value and remaining TTL of every lock key at a fixed rate, so the
+ * cost does not grow with the workload. Each sample carries the times before and after the read.
+ * A slow observer therefore yields less evidence, but never wrong evidence.
  */
 #include "chaos/history/observer.h"
 
 #include <errno.h>
 #include <hiredis/hiredis.h>
-#include <poll.h>
 #include <pthread.h>
-#include <semaphore.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
+#include <time.h>
 
 #include "chaos/history/history.h"
 #include "testkit/db/db.h"
 
 enum {
-    LOOK_MS = 100,    /* how often a silent watcher looks whether it is over */
-    AGAIN_MS = 20,    /* between attempts to connect */
-    ANSWER_MS = 1000, /* of a node that isn't frozen */
-    OWNER_LEN = 16,
-    PENDING_MAX = 16 /* keys asked about at a time, once each, however much happened to them */
+    INTERVAL_NS = 20 * 1000 * 1000,
+    MIN_STALL_NS = 20 * 1000 * 1000,
+    TIMEOUT_MS = 1000,
+    OWNER_LENGTH = 16,
+    MAX_SCANNED_KEYS = 256
 };
 
-struct pending {
-    redisReply *key;
-    bool removed;
-};
-
-struct watcher {
+struct sampler {
     struct observer *observer;
     unsigned node;
+    atomic_uint server;
     pthread_t thread;
-    redisContext *events, *questions;
-    struct pending pending[PENDING_MAX];
-    unsigned pending_count;
-    bool told; /* that it watches */
+    redisContext *redis;
+    unsigned long long scan_cursor;
+    bool reported_error;
 };
 
 struct observer {
     struct db *db;
     struct history *history;
-    atomic_bool over;
-    sem_t watching;
-    unsigned nodes;
-    struct watcher watchers[]; /* nodes */
+    const char *key_prefix;
+    atomic_bool stopping;
+    pthread_t stall_thread;
+    pthread_mutex_t mutex; /* Protects scanned_keys. */
+    json_t *scanned_keys;  /* Found on any node and read on all, so that absence is meaningful. */
+    unsigned sampler_count;
+    struct sampler samplers[];
 };
 
-static void disconnect(struct watcher *watcher)
+/* Sleep until the next multiple of the interval and return that time. All threads wake together,
+ * which lets them see a short lease on every node. */
+static int64_t await_tick(void)
 {
-    while (watcher->pending_count > 0)
-        freeReplyObject(watcher->pending[--watcher->pending_count].key);
-    if (watcher->events != NULL)
-        redisFree(watcher->events);
-    if (watcher->questions != NULL)
-        redisFree(watcher->questions);
-    watcher->events = watcher->questions = NULL;
+    int64_t now_ns = history_now();
+    int64_t delay_ns = INTERVAL_NS - now_ns % INTERVAL_NS;
+
+    (void)nanosleep(&(struct timespec){.tv_nsec = (long)delay_ns}, NULL);
+    return now_ns + delay_ns;
 }
 
-static bool asked(redisContext *context, const char *command)
+static void *detect_stalls(void *context)
 {
-    redisReply *reply = redisCommand(context, command);
-    bool fine = reply != NULL && reply->type != REDIS_REPLY_ERROR;
+    struct observer *observer = context;
 
-    freeReplyObject(reply);
-    return fine;
-}
+    while (!atomic_load(&observer->stopping)) {
+        json_int_t due_ns = await_tick();
 
-static bool connect_both(struct watcher *watcher)
-{
-    const struct db *db = watcher->observer->db;
-
-    watcher->events = db_connect(db, watcher->node, ANSWER_MS);
-    watcher->questions = db_connect(db, watcher->node, ANSWER_MS);
-    return watcher->events != NULL && watcher->questions != NULL &&
-           asked(watcher->questions, "CONFIG SET notify-keyspace-events KEA") &&
-           asked(watcher->events, "PSUBSCRIBE __keyevent@0__:*");
-}
-
-/* Keys and values that aren't text are not those of a lock of ours: no record. */
-static void put(struct watcher *watcher, json_t *record)
-{
-    if (record != NULL)
-        history_append(watcher->observer->history, record);
-}
-
-static size_t owner_length(const redisReply *owner)
-{
-    return owner->len < OWNER_LEN ? owner->len : OWNER_LEN;
-}
-
-static void record_gone(struct watcher *watcher, const redisReply *key, const char *how,
-                        const redisReply *owner)
-{
-    json_t *record = json_pack("{s:s, s:i, s:s%, s:s}", "type", "keygone", "node",
-                               (int)watcher->node, "name", key->str, key->len, "how", how);
-
-    if (record != NULL && owner != NULL)
-        (void)json_object_set_new(record, "owner", json_stringn(owner->str, owner_length(owner)));
-    put(watcher, record);
-}
-
-static void record_there(struct watcher *watcher, const redisReply *key, const redisReply *owner,
-                         const redisReply *when)
-{
-    put(watcher, json_pack("{s:s, s:i, s:s%, s:s%, s:I}", "type", "key", "node", (int)watcher->node,
-                           "name", key->str, key->len, "owner", owner->str, owner_length(owner),
-                           "when_ms", (json_int_t)when->integer));
-}
-
-/* Who owns the key now, after something happened to it; `removed`: it was removed. False: the
- * connection is gone. A script, as a server that is out of memory queues nothing for MULTI, but
- * extends leases all the same. */
-static bool record_key(struct watcher *watcher, const redisReply *key, bool removed)
-{
-    static const char script[] =
-        "return {redis.call('GET', KEYS[1]), redis.call('PEXPIRETIME', KEYS[1])}";
-    redisReply *found =
-        redisCommand(watcher->questions, "EVAL_RO %s 1 %b", script, key->str, key->len);
-    bool connected = found != NULL;
-    bool there = connected && found->type == REDIS_REPLY_ARRAY && found->elements == 2 &&
-                 found->element[0]->type == REDIS_REPLY_STRING &&
-                 found->element[1]->type == REDIS_REPLY_INTEGER && found->element[1]->integer > 0;
-
-    if (removed)
-        record_gone(watcher, key, "del", there ? found->element[0] : NULL);
-    if (there)
-        record_there(watcher, key, found->element[0], found->element[1]);
-    freeReplyObject(found);
-    return connected;
-}
-
-/* False: the connection is gone. */
-static bool ask_all(struct watcher *watcher)
-{
-    bool connected = true;
-
-    for (unsigned i = 0; i < watcher->pending_count; i++) {
-        struct pending *pending = &watcher->pending[i];
-
-        connected = connected && record_key(watcher, pending->key, pending->removed);
-        freeReplyObject(pending->key);
-    }
-    watcher->pending_count = 0;
-    return connected;
-}
-
-static bool is_same(const redisReply *a, const redisReply *b)
-{
-    return a->len == b->len && memcmp(a->str, b->str, a->len) == 0;
-}
-
-/* Takes the key over. False: the connection is gone. */
-static bool add_pending(struct watcher *watcher, redisReply *key, bool removed)
-{
-    for (unsigned i = 0; i < watcher->pending_count; i++) {
-        struct pending *pending = &watcher->pending[i];
-
-        if (is_same(pending->key, key)) {
-            pending->removed = pending->removed || removed;
-            freeReplyObject(key);
-            return true;
-        }
-    }
-    watcher->pending[watcher->pending_count++] = (struct pending){key, removed};
-    return watcher->pending_count < PENDING_MAX || ask_all(watcher);
-}
-
-/* SET with a time and PEXPIRE both tell "expire". */
-static bool heard(struct watcher *watcher, redisReply *reply)
-{
-    const char *event;
-    redisReply *key;
-
-    if (reply->type != REDIS_REPLY_ARRAY || reply->elements != 4 ||
-        reply->element[2]->type != REDIS_REPLY_STRING ||
-        reply->element[3]->type != REDIS_REPLY_STRING)
-        return true;
-    event = strchr(reply->element[2]->str, ':');
-    key = reply->element[3];
-    if (event == NULL || strncmp(key->str, "libredlock:", 11) == 0)
-        return true;
-    event++;
-    if (strcmp(event, "expire") == 0 || strcmp(event, "del") == 0) {
-        reply->element[3] = NULL; /* it is kept */
-        return add_pending(watcher, key, strcmp(event, "del") == 0);
-    }
-    if (strcmp(event, "expired") == 0 || strcmp(event, "evicted") == 0)
-        record_gone(watcher, key, event, NULL);
-    return true;
-}
-
-/* Waits for input by poll(), so that a frozen node isn't taken for a dead one. */
-static bool hear_some(struct watcher *watcher)
-{
-    struct pollfd input = {.fd = watcher->events->fd, .events = POLLIN};
-    redisReply *reply = NULL;
-    bool connected = true;
-
-    if (poll(&input, 1, LOOK_MS) <= 0)
-        return true;
-    if (redisBufferRead(watcher->events) != REDIS_OK)
-        return false;
-    while (connected &&
-           (connected = redisGetReplyFromReader(watcher->events, (void **)&reply) == REDIS_OK) &&
-           reply != NULL) {
-        connected = heard(watcher, reply);
-        freeReplyObject(reply);
-    }
-    return ask_all(watcher) && connected;
-}
-
-static void *watch(void *context)
-{
-    struct watcher *watcher = context;
-    struct observer *observer = watcher->observer;
-
-    while (!atomic_load(&observer->over)) {
-        if (connect_both(watcher)) {
-            if (!watcher->told)
-                sem_post(&observer->watching);
-            watcher->told = true;
-            while (!atomic_load(&observer->over) && hear_some(watcher))
-                ;
-        }
-        disconnect(watcher);
-        if (!atomic_load(&observer->over))
-            (void)poll(NULL, 0, AGAIN_MS);
+        if (history_now() - due_ns >= MIN_STALL_NS)
+            history_append(observer->history,
+                           json_pack("{s:s, s:I}", "type", "stall", "since_ns", due_ns));
     }
     return NULL;
 }
 
-struct observer *observer_new(struct db *db, unsigned nodes, struct history *history)
+static bool has_prefix(const char *text, const char *prefix)
 {
-    struct observer *observer = calloc(1, sizeof *observer + nodes * sizeof observer->watchers[0]);
+    return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+static bool contains_lock_key(const char *name, json_t *keys)
+{
+    for (void *it = json_object_iter(keys); it != NULL; it = json_object_iter_next(keys, it))
+        if (strstr(name, json_object_iter_key(it)) != NULL)
+            return true;
+    return false;
+}
+
+/* Run one step of a scan for names that contain one of `keys`, and add all such names to `keys`. */
+static void add_scanned_keys(struct sampler *sampler, json_t *keys)
+{
+    struct observer *observer = sampler->observer;
+    redisReply *reply = redisCommand(sampler->redis, "SCAN %llu COUNT 50", sampler->scan_cursor);
+
+    pthread_mutex_lock(&observer->mutex);
+    if (reply != NULL && reply->elements == 2 && reply->element[0]->str != NULL) {
+        sampler->scan_cursor = strtoull(reply->element[0]->str, NULL, 10);
+        for (size_t i = 0; i < reply->element[1]->elements; i++) {
+            const char *name = reply->element[1]->element[i]->str;
+
+            if (name != NULL && !has_prefix(name, "libredlock:") && contains_lock_key(name, keys) &&
+                json_object_size(observer->scanned_keys) < MAX_SCANNED_KEYS)
+                (void)json_object_set_new(observer->scanned_keys, name, json_null());
+        }
+    }
+    (void)json_object_update(keys, observer->scanned_keys);
+    pthread_mutex_unlock(&observer->mutex);
+    freeReplyObject(reply);
+}
+
+/* Return a new array of the names to read. */
+static json_t *list_keys(struct sampler *sampler)
+{
+    const char *prefix = sampler->observer->key_prefix;
+    json_t *keys = history_keys(sampler->observer->history);
+    json_t *names = json_array();
+
+    if (prefix == NULL)
+        add_scanned_keys(sampler, keys);
+    for (void *it = json_object_iter(keys); it != NULL; it = json_object_iter_next(keys, it))
+        if (prefix == NULL || has_prefix(json_object_iter_key(it), prefix))
+            (void)json_array_append_new(names, json_string(json_object_iter_key(it)));
+    json_decref(keys);
+    return names;
+}
+
+/* Copy at most size - 1 bytes, replacing the unprintable ones so that the result is valid JSON. */
+static void copy_printable(char *text, size_t size, const char *bytes, size_t length)
+{
+    size_t i;
+
+    for (i = 0; i < length && i + 1 < size; i++)
+        text[i] = (char)(bytes[i] >= ' ' && bytes[i] <= '~' ? bytes[i] : '?');
+    text[i] = '\0';
+}
+
+static void report_error(struct sampler *sampler, const char *error)
+{
+    char text[160];
+
+    if (sampler->reported_error)
+        return;
+    sampler->reported_error = true;
+    copy_printable(text, sizeof text, error, strlen(error));
+    history_append(sampler->observer->history, json_pack("{s:s, s:i, s:s}", "type", "unobserved",
+                                                         "node", (int)sampler->node, "text", text));
+}
+
+/* Return the next reply, or NULL after an error. A key of another type is not an error. */
+static redisReply *read_reply(struct sampler *sampler)
+{
+    redisReply *reply = NULL;
+
+    if (redisGetReply(sampler->redis, (void **)&reply) != REDIS_OK) {
+        report_error(sampler, sampler->redis->errstr);
+        return NULL;
+    }
+    if (reply->type == REDIS_REPLY_ERROR && !has_prefix(reply->str, "WRONGTYPE")) {
+        report_error(sampler, reply->str);
+        freeReplyObject(reply);
+        return NULL;
+    }
+    return reply;
+}
+
+/* Read the replies for one key and append it to `found` if it exists. Returns false on error. */
+static bool read_key(struct sampler *sampler, json_t *name, json_t *found)
+{
+    redisReply *value = read_reply(sampler);
+    redisReply *ttl = read_reply(sampler);
+    bool ok = value != NULL && ttl != NULL;
+
+    if (ok && value->type == REDIS_REPLY_STRING && ttl->integer >= -1) {
+        char owner[OWNER_LENGTH + 1];
+
+        copy_printable(owner, sizeof owner, value->str, value->len);
+        (void)json_array_append_new(found, json_pack("[O, s, I]", name, owner, ttl->integer));
+    }
+    freeReplyObject(value);
+    freeReplyObject(ttl);
+    return ok;
+}
+
+static void take_sample(struct sampler *sampler)
+{
+    json_int_t since_ns = history_now();
+    json_t *names = list_keys(sampler);
+    json_t *found = json_array();
+    bool complete = json_array_size(names) > 0;
+
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        const char *name = json_string_value(json_array_get(names, i));
+
+        (void)redisAppendCommand(sampler->redis, "GET %s", name);
+        (void)redisAppendCommand(sampler->redis, "PTTL %s", name);
+    }
+    for (size_t i = 0; i < json_array_size(names); i++)
+        complete &= read_key(sampler, json_array_get(names, i), found);
+    if (complete)
+        history_append(sampler->observer->history,
+                       json_pack("{s:s, s:i, s:I, s:O}", "type", "sample", "node",
+                                 (int)sampler->node, "since_ns", since_ns, "keys", found));
+    json_decref(found);
+    json_decref(names);
+}
+
+static void *sample_node(void *context)
+{
+    struct sampler *sampler = context;
+    struct observer *observer = sampler->observer;
+    unsigned connected_server = 0;
+
+    while (!atomic_load(&observer->stopping)) {
+        unsigned server = atomic_load(&sampler->server);
+
+        if (sampler->redis == NULL || sampler->redis->err != 0 || server != connected_server) {
+            redisFree(sampler->redis);
+            sampler->redis = db_connect(observer->db, server, TIMEOUT_MS);
+            connected_server = server;
+        }
+        if (sampler->redis != NULL)
+            take_sample(sampler);
+        else
+            report_error(sampler, "cannot connect");
+        (void)await_tick();
+    }
+    redisFree(sampler->redis);
+    return NULL;
+}
+
+struct observer *observer_new(struct db *db, unsigned nodes, const char *key_prefix,
+                              struct history *history)
+{
+    struct observer *observer = calloc(1, sizeof *observer + nodes * sizeof(struct sampler));
+    int error;
 
     if (observer == NULL)
         return NULL;
     observer->db = db;
     observer->history = history;
-    (void)sem_init(&observer->watching, 0, 0);
-    for (; observer->nodes < nodes; observer->nodes++) {
-        struct watcher *watcher = &observer->watchers[observer->nodes];
-        int error;
+    observer->key_prefix = key_prefix;
+    error = pthread_create(&observer->stall_thread, NULL, detect_stalls, observer);
+    if (error != 0) {
+        free(observer);
+        errno = error;
+        return NULL;
+    }
+    observer->scanned_keys = json_object();
+    (void)pthread_mutex_init(&observer->mutex, NULL);
+    for (unsigned node = 1; node <= nodes; node++) {
+        struct sampler *sampler = &observer->samplers[node - 1];
 
-        watcher->observer = observer;
-        watcher->node = observer->nodes + 1;
-        error = pthread_create(&watcher->thread, NULL, watch, watcher);
+        sampler->observer = observer;
+        sampler->node = node;
+        atomic_init(&sampler->server, node);
+        error = pthread_create(&sampler->thread, NULL, sample_node, sampler);
         if (error != 0) {
             observer_free(observer);
             errno = error;
             return NULL;
         }
+        observer->sampler_count++;
     }
-    for (unsigned i = 0; i < nodes; i++)
-        while (sem_wait(&observer->watching) != 0)
-            ;
     return observer;
+}
+
+void observer_follow(struct observer *observer, unsigned node, unsigned server)
+{
+    atomic_store(&observer->samplers[node - 1].server, server);
 }
 
 void observer_free(struct observer *observer)
 {
     if (observer == NULL)
         return;
-    atomic_store(&observer->over, true);
-    for (unsigned i = 0; i < observer->nodes; i++)
-        (void)pthread_join(observer->watchers[i].thread, NULL);
-    (void)sem_destroy(&observer->watching);
+    atomic_store(&observer->stopping, true);
+    (void)pthread_join(observer->stall_thread, NULL);
+    for (unsigned i = 0; i < observer->sampler_count; i++)
+        (void)pthread_join(observer->samplers[i].thread, NULL);
+    (void)pthread_mutex_destroy(&observer->mutex);
+    json_decref(observer->scanned_keys);
     free(observer);
 }

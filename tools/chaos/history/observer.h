@@ -1,17 +1,27 @@
 /*
- * Watches the lock keys on every node, past the links, and writes into the history when they
- * come, until when they stay and how they go: what C3 and C6 are judged by.
+ * Records evidence that does not depend on the client under test: the lock keys on each node, read
+ * without going through the proxies, and the periods in which the machine stalled.
  */
 #ifndef CHAOS_HISTORY_OBSERVER_H
 #define CHAOS_HISTORY_OBSERVER_H
 
+struct db;
 struct history;
 struct observer;
-struct db;
 
-/* Returns when it watches all nodes 1 .. nodes. NULL: errno. Keys that start with "libredlock:" are
- * left out. A node that dies is watched again when it is back. */
-struct observer *observer_new(struct db *db, unsigned nodes, struct history *history);
+/* Start sampling nodes 1 to `nodes` in background threads. The observer only reads, and reconnects
+ * after a restart. Returns NULL and sets errno on failure.
+ *
+ * For a user's servers, pass the prefix of the run's keys, which must outlive the observer. No
+ * other keys are read. With a NULL `key_prefix`, the observer also scans for keys that the client
+ * stores under a longer name. */
+struct observer *observer_new(struct db *db, unsigned nodes, const char *key_prefix,
+                              struct history *history);
+
+/* Sample `node` on another server of the db from now on, as after a failover. */
+void observer_follow(struct observer *observer, unsigned node, unsigned server);
+
+/* Stop the threads and free the observer. Accepts NULL. */
 void observer_free(struct observer *observer);
 
 #endif

@@ -1,491 +1,624 @@
-/* One function for each type of record: checks its fields, makes a row. See history.h. */
+/* Validates the records of a history file and adds them to the model. history.h has the format. */
+#include <errno.h>
+#include <stdarg.h>
+
 #include "chaos/history/model.h"
 
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
+#define MAX_TIME_NS INT64_C(4000000000000000000)
+#define MAX_DURATION_MS INT64_C(100000000000)
 
-#include "chaos/history/fields.h"
-
-static const struct range times = {0, TIME_MAX};
-static const struct range counts = {0, INT64_C(1) << 53};
-static const struct range durations = {-1, DURATION_MAX_MS};
-static const struct range nodes_range = {1, NODES_MAX};
-static const struct range whens_ms = {0, TIME_MAX / MS};
-static const struct range rates = {-1000000000, INT64_C(1000000000000)};
-
-/* What every record has. */
-struct stamp {
-    int64_t i, t;
+/* After the first error, the accessors return harmless values until the record is finished. */
+struct parser {
+    struct model *model;
+    size_t line;
+    json_t *object;
+    const char *type;
+    int64_t t, record;
+    uint64_t nodes_with_clock;
+    const char *error;
 };
 
-typedef void take(struct model *model, struct line *line, struct stamp stamp);
+typedef void record_parser(struct parser *parser);
 
-/* ---- helpers ---------------------------------------------------------------- */
-
-static const struct word *word_in(struct model *model, struct line *line, const char *field)
+static void reject(struct parser *parser, const char *field, const char *problem)
 {
-    return model_word(model, field_text(line, field));
+    if (parser->error == NULL)
+        parser->error = model_format(parser->model, "line %zu: %s.%s: %s", parser->line,
+                                     parser->type, field, problem);
 }
 
-static unsigned worker_in(struct model *model, struct line *line, struct stamp stamp)
+/* Unpack a value with a jansson format, and name `field` in the error. */
+static void unpack(struct parser *parser, const char *field, json_t *value, const char *format, ...)
 {
-    return model_worker(model, word_in(model, line, "worker"), stamp.i);
+    json_error_t error;
+    va_list arguments;
+
+    va_start(arguments, format);
+    if (json_vunpack_ex(value, &error, 0, format, arguments) != 0)
+        reject(parser, field, value != NULL ? error.text : "missing");
+    va_end(arguments);
 }
 
-static unsigned node_in(struct model *model, struct line *line)
+/* Return a field of the record, or NULL if it is missing or null. */
+static json_t *get_field(const struct parser *parser, const char *field)
 {
-    unsigned node = (unsigned)field_int(line, "node", nodes_range);
+    json_t *value = json_object_get(parser->object, field);
 
-    if (node > model->analysis.node_count)
-        model->analysis.node_count = node;
+    return json_is_null(value) ? NULL : value;
+}
+
+static int64_t check_range(struct parser *parser, const char *field, json_int_t value,
+                           json_int_t min, json_int_t max)
+{
+    if (value >= min && value <= max)
+        return value;
+    reject(parser, field,
+           model_format(parser->model, "%lld is not between %lld and %lld", value, min, max));
+    return min;
+}
+
+static int64_t get_integer(struct parser *parser, const char *field, int64_t min, int64_t max)
+{
+    json_int_t value = min;
+
+    unpack(parser, field, get_field(parser, field), "I", &value);
+    return check_range(parser, field, value, min, max);
+}
+
+/* Return a required time or count. */
+static int64_t get_unsigned(struct parser *parser, const char *field)
+{
+    return get_integer(parser, field, 0, MAX_TIME_NS);
+}
+
+/* Return an optional integer. A missing or negative value yields 0. */
+static int64_t get_optional_integer(struct parser *parser, const char *field, int64_t max)
+{
+    int64_t value = get_field(parser, field) ? get_integer(parser, field, -max, max) : 0;
+
+    return MAX(value, 0);
+}
+
+static double get_real(struct parser *parser, const char *field)
+{
+    double value = 0;
+
+    unpack(parser, field, get_field(parser, field), "F", &value);
+    return value;
+}
+
+static bool get_bool(struct parser *parser, const char *field)
+{
+    int value = 0;
+
+    unpack(parser, field, get_field(parser, field), "b", &value);
+    return value != 0;
+}
+
+static bool get_optional_bool(struct parser *parser, const char *field)
+{
+    return get_field(parser, field) != NULL && get_bool(parser, field);
+}
+
+static const char *get_string(struct parser *parser, const char *field)
+{
+    const char *value = "";
+
+    unpack(parser, field, get_field(parser, field), "s", &value);
+    return model_intern(parser->model, value);
+}
+
+static const char *get_optional_string(struct parser *parser, const char *field)
+{
+    return get_field(parser, field) != NULL ? get_string(parser, field) : "";
+}
+
+static json_t *get_optional_array(struct parser *parser, const char *field)
+{
+    json_t *array = get_field(parser, field);
+
+    if (array != NULL)
+        unpack(parser, field, array, "[]");
+    return array;
+}
+
+/* Return the index of a string field's value in the NULL-terminated `choices`. */
+static int get_choice(struct parser *parser, const char *field, const char *const *choices)
+{
+    const char *value = get_string(parser, field);
+
+    for (int i = 0; choices[i] != NULL; i++)
+        if (strcmp(value, choices[i]) == 0)
+            return i;
+    reject(parser, field, model_format(parser->model, "unknown value \"%s\"", value));
+    return 0;
+}
+
+static unsigned get_node(struct parser *parser, const char *field)
+{
+    unsigned node = (unsigned)get_integer(parser, field, 1, MAX_NODES);
+
+    parser->model->highest_node = MAX(parser->model->highest_node, node);
     return node;
 }
 
-static unsigned code_in(struct model *model, struct line *line, const char *field,
-                        struct codes *codes, const char *text)
+/* Return the index of the record's worker, adding the worker if it is new. */
+static unsigned get_worker(struct parser *parser)
 {
-    int code = model_code(codes, model_word(model, text));
+    struct model *model = parser->model;
+    const char *name = get_string(parser, "worker");
 
-    if (code < 0)
-        line_wrong(line, field, "has more than %d different values", CODES_MAX);
-    return code < 0 ? 0 : (unsigned)code;
+    for (unsigned i = 0; i < model->workers.count; i++)
+        if (model->workers.rows[i].name == name)
+            return i;
+    *TABLE_ADD(model->workers) = (struct worker_info){.name = name, .exit_ns = NEVER};
+    return (unsigned)model->workers.count - 1;
 }
 
-static uint64_t mask_in(struct line *line, const char *field)
+static struct origin get_origin(struct parser *parser)
 {
-    const json_t *array = field_array_or_none(line, field);
-    uint64_t mask = 0;
-    size_t count = json_array_size(array);
-
-    for (size_t i = 0; i < count; i++) {
-        const json_t *element = json_array_get(array, i);
-        json_int_t node = json_integer_value(element);
-        if (!json_is_integer(element) || node < 1 || node > NODES_MAX)
-            line_wrong(line, field, "has an element that is not a node's number");
-        else
-            mask |= UINT64_C(1) << (node - 1);
-    }
-    return mask;
+    return (struct origin){get_worker(parser), get_unsigned(parser, "try"), parser->t,
+                           parser->record};
 }
 
-/* ---- the run ---------------------------------------------------------------- */
+/* Records of the runner */
 
-static void take_run(struct model *model, struct line *line, struct stamp stamp)
+static void parse_run(struct parser *parser)
 {
-    static const struct range ppm = {0, 1000000};
-    bool single = strncmp(field_text_or(line, "mode", ""), "single", 6) == 0;
-    unsigned nodes = (unsigned)field_int(line, "nodes", nodes_range);
-    unsigned quorum = (unsigned)field_int_or(line, "quorum", (struct range){0, (int64_t)nodes}, 0);
+    struct model *model = parser->model;
+    const char *client = get_optional_string(parser, "client");
 
-    if (model->analysis.run != NULL) {
-        line_wrong(line, "type", "is there for the second time");
+    if (model->run != NULL) {
+        reject(parser, "type", "duplicate record");
         return;
     }
-    model->nodes = single ? 1 : nodes;
-    model->quorum = single ? 1 : quorum > 0 ? quorum : nodes / 2 + 1;
-    if (nodes > model->analysis.node_count)
-        model->analysis.node_count = nodes;
-    model->run_ns = stamp.t;
-    model->wall_ns = field_int(line, "wall_ns", times);
-    model->ttl_ms = field_int(line, "ttl_ms", durations);
-    model->max_ttl_ms = field_int_or(line, "max_ttl_ms", durations, 0);
-    if (model->max_ttl_ms < model->ttl_ms)
-        model->max_ttl_ms = model->ttl_ms;
-    model->guard_ms = field_int_or(line, "guard_ms", durations, 0);
-    model->drift_ppm = field_int_or(line, "drift_ppm", ppm, 0);
-    model->node_timeout_ms = field_int(line, "node_timeout_ms", durations);
-    model->analysis.run = json_deep_copy(line->record);
+    model->run = json_incref(parser->object);
+    model->nodes = get_node(parser, "nodes");
+    model->quorum = (unsigned)get_optional_integer(parser, "quorum", model->nodes);
+    if (model->quorum == 0)
+        model->quorum = model->nodes / 2 + 1;
+    model->ttl_ms = get_integer(parser, "ttl_ms", 0, MAX_DURATION_MS);
+    model->node_timeout_ms = get_integer(parser, "node_timeout_ms", 0, MAX_DURATION_MS);
+    model->drift_ppm = get_optional_integer(parser, "drift_ppm", 1000000);
+    model->external_client = client[0] != '\0' && strcmp(client, "libredlock") != 0;
 }
 
-static void take_phase(struct model *model, struct line *line, struct stamp stamp)
+static void parse_phase(struct parser *parser)
 {
-    struct phase_row row = {.t = stamp.t, .i = stamp.i, .name = word_in(model, line, "name")};
-
-    row.group = 1;
-    if (strcmp(row.name->text, "end") != 0) {
-        while (row.group < model->group_count && model->groups[row.group] != row.name->text)
-            row.group++;
-        if (row.group > PHASES_MAX) {
-            line_wrong(line, "name", "is one more than the %d there may be", PHASES_MAX);
-            return;
-        }
-        if (row.group == model->group_count)
-            model->groups[model->group_count++] = row.name->text;
-    }
-    *TABLE_ADD(&model->turns) = row;
+    *TABLE_ADD(parser->model->phases) =
+        (struct phase){.name = get_string(parser, "name"), .begin_ns = parser->t};
 }
 
-static void take_end(struct model *model, struct line *line, struct stamp stamp)
+static void parse_node(struct parser *parser)
 {
-    (void)stamp;
-    model->ended = true;
-    if (field_bool_or(line, "interrupted", false))
-        model->analysis.interrupted = true;
-}
+    static const char *const states[] = {"up", "down", "paused", "resumed", "cut", NULL};
 
-static void take_error(struct model *model, struct line *line, struct stamp stamp)
-{
-    const struct word *text = word_in(model, line, "text");
-
-    (void)stamp;
-    if (!model->broken)
-        model->first_error = text;
-    model->broken = true;
-}
-
-/* ---- workers ---------------------------------------------------------------- */
-
-static void take_worker(struct model *model, struct line *line, struct stamp stamp)
-{
-    static const char *const roles[] = {"contender", "prober", "scripted", NULL};
-    unsigned worker = worker_in(model, line, stamp);
-    struct person *person = &model->people.row[worker];
-
-    (void)field_choice(line, "role", roles);
-    if (person->declared) {
-        line_wrong(line, "worker", "is there for the second time");
-        return;
-    }
-    person->declared = true;
-    person->role = word_in(model, line, "role");
-    /* Records are in the order of numbers. */
-    person->number = field_int_or(line, "number", counts, (int64_t)worker + 1);
-}
-
-/* One that could not begin is gone before it has told of itself; an error says why. */
-static void take_gone(struct model *model, struct line *line, struct stamp stamp)
-{
-    static const char *const hows[] = {"left", "killed", "failed", NULL};
-    bool left = field_choice(line, "how", hows) == 0;
-    long worker = word_in(model, line, "worker")->worker;
-
-    if (worker < 0)
-        return;
-    model->people.row[worker].left = left;
-    model->people.row[worker].gone_ns = stamp.t;
-}
-
-/* What an invoke and a return have in common. */
-static struct call call_in(struct model *model, struct line *line, struct stamp stamp)
-{
-    static const char *const ops[] = {"acquire", "extend", "release", NULL};
-    struct call call = {
-        .worker = worker_in(model, line, stamp),
-        .op = (enum op)field_choice(line, "op", ops),
-        .number = field_int(line, "try", counts),
-        .name = word_in(model, line, "name"),
-        .invoked_ns = stamp.t,
-        .returned_ns = NEVER,
-        .invoked_i = stamp.i,
-        .returned_i = -1,
-        .ttl_ms = -1,
-        .wait_ms = -1,
-        .owner = model->empty,
+    *TABLE_ADD(parser->model->node_events) = (struct node_event){
+        .node = get_node(parser, "node"),
+        .t = parser->t,
+        .state = states[get_choice(parser, "state", states)],
     };
-    return call;
 }
 
-static void take_invoke(struct model *model, struct line *line, struct stamp stamp)
+static void parse_clock(struct parser *parser)
 {
-    struct call call = call_in(model, line, stamp);
+    uint64_t node = NODE_BIT(get_node(parser, "node"));
 
-    call.ttl_ms = field_int_or(line, "ttl_ms", durations, -1);
-    call.wait_ms = field_int_or(line, "wait_ms", durations, -1);
-    call.fenced = field_bool_or(line, "fence", false);
-    call.renewed = field_bool_or(line, "renew", false);
-    *TABLE_ADD(&model->calls) = call;
+    if (get_integer(parser, "rate_ppb", INT64_MIN, INT64_MAX) != 0 ||
+        (parser->nodes_with_clock & node) != 0)
+        parser->model->skewed_nodes |= node;
+    parser->nodes_with_clock |= node;
 }
 
-static void take_answers(struct model *model, struct line *line, struct call *call)
+/* Return a fault's parameters in the form "worker w1, ms 300". */
+static const char *describe_parameters(struct model *model, json_t *params)
 {
-    const json_t *array = field_array_or_none(line, "node");
+    const char *text = "";
 
-    call->answers = model->answers.count;
-    call->answer_count = json_array_size(array);
-    for (size_t i = 0; i < call->answer_count; i++) {
-        struct line inside = line_inside(line, json_array_get(array, i), "node");
-        struct answer answer = {.node = node_in(model, &inside)};
+    for (void *it = json_object_iter(params); it != NULL; it = json_object_iter_next(params, it)) {
+        json_t *value = json_object_iter_value(it);
+        char *dump = require_memory(json_dumps(value, JSON_ENCODE_ANY));
 
-        answer.vote =
-            code_in(model, &inside, "vote", &model->votes, field_text_or(&inside, "vote", ""));
-        answer.text = model_word(model, field_text_or(&inside, "text", ""));
-        *TABLE_ADD(&model->answers) = answer;
-        line->wrong |= inside.wrong;
-    }
-}
-
-static void take_return(struct model *model, struct line *line, struct stamp stamp)
-{
-    struct call call = call_in(model, line, stamp);
-    const char *rc = field_text(line, "rc");
-
-    call.is_return = true;
-    call.returned_ns = stamp.t;
-    call.returned_i = stamp.i;
-    call.ok = strcmp(rc, "ok") == 0;
-    call.code = code_in(model, line, "rc", &model->results, rc);
-    call.owner = model_owner(model, field_text_or(line, "owner", ""));
-    call.fence = field_int_or(line, "fence", counts, 0);
-    call.validity_ms = field_int_or(line, "validity_ms", durations, 0);
-    call.attempts = field_int_or(line, "attempts", counts, 0);
-    if (call.ok && call.op != OP_RELEASE) /* a lease without an end can't be judged */
-        call.deadline_ns = field_int(line, "deadline_ns", times);
-    take_answers(model, line, &call);
-    *TABLE_ADD(&model->calls) = call;
-}
-
-static void take_event(struct model *model, struct line *line, struct stamp stamp)
-{
-    static const char *const events[] = {"renewed", "failing", "lost", NULL};
-    static const enum notice_kind kinds[] = {NOTICE_RENEWED, NOTICE_FAILING, NOTICE_LOST};
-    struct notice notice = {.t = stamp.t, .i = stamp.i};
-
-    notice.worker = worker_in(model, line, stamp);
-    notice.number = field_int(line, "try", counts);
-    notice.kind = kinds[field_choice(line, "event", events)];
-    if (notice.kind == NOTICE_RENEWED)
-        notice.deadline_ns = field_int(line, "deadline_ns", times);
-    *TABLE_ADD(&model->notices) = notice;
-}
-
-static void take_check(struct model *model, struct line *line, struct stamp stamp)
-{
-    struct notice notice = {.t = stamp.t, .i = stamp.i};
-
-    notice.worker = worker_in(model, line, stamp);
-    notice.number = field_int(line, "try", counts);
-    notice.kind = field_bool(line, "held") ? NOTICE_HELD : NOTICE_NOT_HELD;
-    *TABLE_ADD(&model->notices) = notice;
-}
-
-static struct step step_in(struct model *model, struct line *line, struct stamp stamp)
-{
-    struct step step = {.t = stamp.t, .i = stamp.i};
-
-    step.worker = worker_in(model, line, stamp);
-    step.number = field_int(line, "try", counts);
-    step.name = word_in(model, line, "name");
-    step.ok = field_bool(line, "ok");
-    return step;
-}
-
-static void take_enter(struct model *model, struct line *line, struct stamp stamp)
-{
-    struct step step = step_in(model, line, stamp);
-
-    step.other = field_int_or(line, "other", counts, 0);
-    *TABLE_ADD(&model->steps) = step;
-}
-
-static void take_leave(struct model *model, struct line *line, struct stamp stamp)
-{
-    struct step step = step_in(model, line, stamp);
-
-    step.leave = true;
-    step.lost_update = field_bool_or(line, "lost_update", false);
-    *TABLE_ADD(&model->steps) = step;
-}
-
-static void take_write(struct model *model, struct line *line, struct stamp stamp)
-{
-    struct written_row row = {.t = stamp.t, .i = stamp.i};
-
-    row.worker = worker_in(model, line, stamp);
-    row.name = word_in(model, line, "name");
-    row.fenced = field_bool(line, "fenced");
-    row.fence = field_int_or(line, "fence", counts, 0);
-    row.sequence = field_int(line, "sequence", counts);
-    row.accepted = field_bool(line, "accepted");
-    row.stale = field_bool(line, "stale");
-    *TABLE_ADD(&model->writes) = row;
-}
-
-static void take_hygiene(struct model *model, struct line *line, struct stamp stamp)
-{
-    static const char *const whens[] = {"begin", "end", NULL};
-    struct weight weight = {.t = stamp.t, .i = stamp.i};
-
-    weight.process = word_in(model, line, "worker");
-    weight.end = field_choice(line, "when", whens) == 1;
-    weight.fds = field_int(line, "fds", counts);
-    weight.threads = field_int(line, "threads", counts);
-    weight.rss_kb = field_int(line, "rss_kb", counts);
-    *TABLE_ADD(&model->weights) = weight;
-}
-
-/* ---- nodes ------------------------------------------------------------------ */
-
-static void take_key(struct model *model, struct line *line, struct stamp stamp)
-{
-    struct mark mark = {.t = stamp.t, .i = stamp.i, .kind = MARK_KEY};
-
-    mark.node = node_in(model, line);
-    mark.name = word_in(model, line, "name");
-    mark.owner = model_owner(model, field_text(line, "owner"));
-    mark.when_ms = field_int(line, "when_ms", whens_ms);
-    *TABLE_ADD(&model->marks) = mark;
-}
-
-static void take_keygone(struct model *model, struct line *line, struct stamp stamp)
-{
-    static const char *const hows[] = {"del", "expired", "evicted", "flushed", NULL};
-    static const enum mark_kind kinds[] = {MARK_DEL, MARK_EXPIRED, MARK_TAKEN, MARK_TAKEN};
-    struct mark mark = {.t = stamp.t, .i = stamp.i};
-
-    mark.node = node_in(model, line);
-    mark.name = word_in(model, line, "name");
-    mark.owner = model_owner(model, field_text_or(line, "owner", ""));
-    mark.kind = kinds[field_choice(line, "how", hows)];
-    *TABLE_ADD(&model->marks) = mark;
-}
-
-static void take_node(struct model *model, struct line *line, struct stamp stamp)
-{
-    static const char *const states[] = {"up", "down", "frozen", "thawed", "cut", NULL};
-    struct change change = {.t = stamp.t, .i = stamp.i};
-
-    change.node = node_in(model, line);
-    change.state = (enum state)field_choice(line, "state", states);
-    change.kept = field_bool_or(line, "kept", true);
-    *TABLE_ADD(&model->changes) = change;
-}
-
-static void take_clock(struct model *model, struct line *line, struct stamp stamp)
-{
-    struct piece piece = {.i = stamp.i};
-
-    piece.node = node_in(model, line);
-    piece.from_ns = field_int(line, "mono_ns", times);
-    piece.wall_ns = field_int(line, "wall_ns", times);
-    piece.rate_ppb = field_int(line, "rate_ppb", rates);
-    *TABLE_ADD(&model->pieces) = piece;
-}
-
-/* ---- what the harness did and wants ------------------------------------------- */
-
-/* In words: "worker w1, ms 300". */
-static const struct word *params_text(struct model *model, const json_t *params)
-{
-    char text[400] = "";
-    size_t used = 0;
-    const char *key;
-    json_t *value;
-
-    json_object_foreach((json_t *)(uintptr_t)params, key, value)
-    {
-        char *dump = json_is_string(value) ? NULL : json_dumps(value, JSON_ENCODE_ANY);
-        int more = snprintf(text + used, sizeof text - used, "%s%s %s", used > 0 ? ", " : "", key,
-                            dump != NULL            ? dump
-                            : json_is_string(value) ? json_string_value(value)
-                                                    : "?");
+        text = model_format(model, "%s%s%s %s", text, text[0] != '\0' ? ", " : "",
+                            json_object_iter_key(it),
+                            json_is_string(value) ? json_string_value(value) : dump);
         free(dump);
-        used += more > 0 ? (size_t)more : 0;
-        if (used >= sizeof text)
-            break;
     }
-    return model_word(model, text);
+    return text;
 }
 
-static void take_fault(struct model *model, struct line *line, struct stamp stamp)
+static void parse_fault(struct parser *parser)
 {
     static const char *const states[] = {"start", "stop", NULL};
-    const json_t *params = field_object_or_none(line, "params");
-    const char *text = field_text_or(line, "text", "");
-    struct fault_half half = {.t = stamp.t, .i = stamp.i};
+    struct model *model = parser->model;
+    json_t *params = get_field(parser, "params");
+    json_t *nodes = get_optional_array(parser, "nodes");
+    bool stop = get_choice(parser, "state", states) == 1;
+    struct fault fault = {
+        .number = get_unsigned(parser, "fault"),
+        .action = get_string(parser, "action"),
+        .text = get_optional_string(parser, "text"),
+        .worker = "",
+        .begin_ns = parser->t,
+        .end_ns = stop ? parser->t : NEVER,
+        .verified = get_field(parser, "verified") == NULL || get_bool(parser, "verified"),
+    };
 
-    half.number = field_int(line, "fault", counts);
-    half.action = word_in(model, line, "action");
-    half.stop = field_choice(line, "state", states) == 1;
-    half.nodes = mask_in(line, "nodes");
-    half.verified = field_bool_or(line, "verified", true);
-    half.text = text[0] != '\0' ? model_word(model, text) : params_text(model, params);
-    if (strcmp(half.action->text, "freeze-worker") == 0 &&
-        json_is_string(json_object_get(params, "worker")))
-        half.frozen = model_word(model, json_string_value(json_object_get(params, "worker")));
-    *TABLE_ADD(&model->halves) = half;
+    TABLE_FOREACH (started, model->faults) {
+        if (stop && started->number == fault.number && started->end_ns == NEVER) {
+            started->end_ns = parser->t;
+            started->verified &= fault.verified;
+            return;
+        }
+    }
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        json_int_t node = json_integer_value(json_array_get(nodes, i));
+
+        fault.nodes |= NODE_BIT(check_range(parser, "nodes", node, 1, MAX_NODES));
+    }
+    if (params != NULL)
+        unpack(parser, "params", params, "{s?s}", "worker", &fault.worker);
+    fault.worker = model_intern(model, fault.worker);
+    if (fault.text[0] == '\0')
+        fault.text = describe_parameters(model, params);
+    *TABLE_ADD(model->faults) = fault;
 }
 
-static void take_measure(struct model *model, struct line *line, struct stamp stamp)
+static void parse_measure(struct parser *parser)
 {
-    struct value_row row = {.t = stamp.t, .i = stamp.i};
-
-    row.name = word_in(model, line, "name");
-    row.phase = model_word(model, field_text_or(line, "phase", ""));
-    row.value = field_real(line, "value");
-    *TABLE_ADD(&model->values) = row;
+    *TABLE_ADD(parser->model->measures) = (struct metric){
+        .name = get_string(parser, "name"),
+        .phase = get_optional_string(parser, "phase"),
+        .value = get_real(parser, "value"),
+    };
 }
 
-static void take_expect(struct model *model, struct line *line, struct stamp stamp)
+static void parse_violations(struct parser *parser)
+{
+    static const char *const policies[] = {"expected", "allowed", NULL};
+    const char *checkers[CHECKER_COUNT + 1] = {NULL};
+
+    for (enum checker_id id = 0; id < CHECKER_COUNT; id++)
+        checkers[id] = checker_name(id);
+    *TABLE_ADD(parser->model->declarations) = (struct declaration){
+        .checker = (enum checker_id)get_choice(parser, "checker", checkers),
+        .expected = get_choice(parser, "policy", policies) == 0,
+        .phase = get_optional_string(parser, "phase"),
+        .text = get_optional_string(parser, "text"),
+    };
+}
+
+static void parse_expect(struct parser *parser)
 {
     static const char *const ops[] = {"eq", "ne", "ge", "le", "gt", "lt", NULL};
-    static const char *const kinds[] = {"safety", "liveness", "effect", NULL};
-    struct expectation *expectation = TABLE_ADD(&model->expectations);
 
-    (void)stamp;
-    (void)field_choice(line, "op", ops);
-    (void)field_choice(line, "kind", kinds);
-    expectation->metric = (char *)(uintptr_t)word_in(model, line, "metric")->text;
-    expectation->phase =
-        (char *)(uintptr_t)model_word(model, field_text_or(line, "phase", ""))->text;
-    expectation->op = (char *)(uintptr_t)word_in(model, line, "op")->text;
-    expectation->kind = (char *)(uintptr_t)word_in(model, line, "kind")->text;
-    expectation->text = (char *)(uintptr_t)model_word(model, field_text_or(line, "text", ""))->text;
-    expectation->value = field_real(line, "value");
+    *TABLE_ADD(parser->model->expectations) = (struct expectation){
+        .metric = get_string(parser, "metric"),
+        .phase = get_optional_string(parser, "phase"),
+        .op = ops[get_choice(parser, "op", ops)],
+        .text = get_optional_string(parser, "text"),
+        .value = get_real(parser, "value"),
+        .precondition = get_optional_bool(parser, "precondition"),
+    };
 }
 
-static void take_reason(struct model *model, struct line *line, struct stamp stamp)
+static void parse_expect_error(struct parser *parser)
 {
-    struct reason_row row = {.t = stamp.t, .i = stamp.i};
-
-    row.node = node_in(model, line);
-    row.phase = model_word(model, field_text_or(line, "phase", ""));
-    row.text = word_in(model, line, "word");
-    *TABLE_ADD(&model->reasons) = row;
+    *TABLE_ADD(parser->model->expected_errors) = (struct expected_error){
+        .node = get_node(parser, "node"),
+        .t = parser->t,
+        .record = parser->record,
+        .phase = get_optional_string(parser, "phase"),
+        .text = get_string(parser, "text"),
+    };
 }
 
-static void take_nothing(struct model *model, struct line *line, struct stamp stamp)
+static void parse_error(struct parser *parser)
 {
-    (void)model;
-    (void)line;
-    (void)stamp;
+    if (parser->model->harness_error == NULL)
+        parser->model->harness_error = get_string(parser, "text");
 }
 
-/* ---- all types --------------------------------------------------------------- */
+static void parse_end(struct parser *parser)
+{
+    parser->model->ended = true;
+    parser->model->interrupted |= get_optional_bool(parser, "interrupted");
+}
+
+/* Records of the workers */
+
+static void parse_worker(struct parser *parser)
+{
+    static const char *const roles[] = {"contender", "holder", "prober", "scripted", NULL};
+    unsigned index = get_worker(parser);
+    struct worker_info *worker = &parser->model->workers.rows[index];
+
+    if (worker->role != NULL)
+        reject(parser, "worker", "duplicate name");
+    worker->role = roles[get_choice(parser, "role", roles)];
+}
+
+/* A worker that fails to start exits without a "worker" record, and is left out of the model. */
+static void parse_exit(struct parser *parser)
+{
+    static const char *const causes[] = {"left", "killed", "failed", NULL};
+    const char *name = get_string(parser, "worker");
+    bool clean = get_choice(parser, "how", causes) == 0;
+
+    TABLE_FOREACH (worker, parser->model->workers) {
+        if (worker->name == name) {
+            worker->exit_ns = parser->t;
+            worker->clean_exit = clean;
+        }
+    }
+}
+
+static void parse_invoke(struct parser *parser)
+{
+    *TABLE_ADD(parser->model->calls) = (struct call){
+        .at = get_origin(parser),
+        .op = (enum call_op)get_choice(parser, "op", call_op_names),
+        .key = get_string(parser, "key"),
+        .ttl_ms = get_optional_integer(parser, "ttl_ms", MAX_DURATION_MS),
+        .wait_ms = get_optional_integer(parser, "wait_ms", MAX_DURATION_MS),
+        .fence = get_optional_bool(parser, "fence"),
+        .renew = get_optional_bool(parser, "renew"),
+        .result = {.at = {.t = NEVER, .record = -1}, .rc = "", .owner = ""},
+    };
+}
+
+static void parse_votes(struct parser *parser, struct call_result *result)
+{
+    struct model *model = parser->model;
+    json_t *votes = get_optional_array(parser, "node");
+
+    result->first_vote = model->votes.count;
+    result->vote_count = json_array_size(votes);
+    for (size_t i = 0; i < result->vote_count; i++) {
+        const char *name = "", *text = "";
+        json_int_t node = 1;
+
+        unpack(parser, "node", json_array_get(votes, i), "{s:I, s?s, s?s}", "node", &node, "vote",
+               &name, "text", &text);
+        *TABLE_ADD(model->votes) = (struct vote){
+            .node = (unsigned)check_range(parser, "node", node, 1, MAX_NODES),
+            .name = model_intern(model, name),
+            .text = model_intern(model, text),
+        };
+        result->grants += strcmp(name, "ours") == 0;
+    }
+}
+
+static void parse_return(struct parser *parser)
+{
+    struct call_result result = {
+        .at = get_origin(parser),
+        .op = (enum call_op)get_choice(parser, "op", call_op_names),
+        .rc = get_string(parser, "rc"),
+        .owner = model_format(parser->model, "%.16s", get_optional_string(parser, "owner")),
+        .fence = get_optional_integer(parser, "fence", INT64_MAX),
+        .validity_ms = get_optional_integer(parser, "validity_ms", MAX_TIME_NS / MS),
+        .attempts = get_optional_integer(parser, "attempts", UINT32_MAX),
+    };
+
+    result.ok = strcmp(result.rc, "ok") == 0;
+    if (result.ok && result.op != CALL_RELEASE)
+        result.deadline_ns = get_unsigned(parser, "deadline_ns");
+    parse_votes(parser, &result);
+    *TABLE_ADD(parser->model->results) = result;
+}
+
+static void parse_event(struct parser *parser)
+{
+    static const char *const names[] = {
+        [EVENT_RENEWED] = "renewed", [EVENT_FAILING] = "failing", [EVENT_LOST] = "lost", NULL};
+    enum event_kind kind = (enum event_kind)get_choice(parser, "event", names);
+
+    *TABLE_ADD(parser->model->events) = (struct lease_event){
+        .at = get_origin(parser),
+        .kind = kind,
+        .deadline_ns = kind == EVENT_RENEWED ? get_unsigned(parser, "deadline_ns") : 0,
+    };
+}
+
+static void parse_check(struct parser *parser)
+{
+    *TABLE_ADD(parser->model->events) = (struct lease_event){
+        .at = get_origin(parser),
+        .kind = get_bool(parser, "held") ? EVENT_HELD : EVENT_NOT_HELD,
+    };
+}
+
+static void parse_enter_or_leave(struct parser *parser)
+{
+    *TABLE_ADD(parser->model->events) = (struct lease_event){
+        .at = get_origin(parser),
+        .kind = strcmp(parser->type, "enter") == 0 ? EVENT_ENTER : EVENT_LEAVE,
+        .key = get_string(parser, "key"),
+        .ok = get_bool(parser, "ok"),
+        .lost_update = get_optional_bool(parser, "lost_update"),
+    };
+}
+
+static void parse_write(struct parser *parser)
+{
+    *TABLE_ADD(parser->model->writes) = (struct resource_write){
+        .at = get_origin(parser),
+        .key = get_string(parser, "key"),
+        .fence = get_optional_integer(parser, "fence", INT64_MAX),
+        .sequence = get_unsigned(parser, "sequence"),
+        .fenced = get_bool(parser, "fenced"),
+        .accepted = get_bool(parser, "accepted"),
+        .stale = get_bool(parser, "stale"),
+    };
+}
+
+static void parse_probe(struct parser *parser)
+{
+    static const char *const results[] = {"ok", "failed", "missed", NULL};
+    const char *result = results[get_choice(parser, "result", results)];
+
+    *TABLE_ADD(parser->model->probes) = (struct probe){
+        .worker = get_worker(parser),
+        .begin_ns = parser->t,
+        .end_ns = parser->t,
+        .ok = strcmp(result, "ok") == 0,
+        .missed = strcmp(result, "missed") == 0,
+    };
+}
+
+static void parse_usage(struct parser *parser)
+{
+    static const char *const times[] = {"begin", "end", NULL};
+
+    *TABLE_ADD(parser->model->usages) = (struct process_usage){
+        .process = get_string(parser, "worker"),
+        .t = parser->t,
+        .record = parser->record,
+        .fds = get_unsigned(parser, "fds"),
+        .threads = get_unsigned(parser, "threads"),
+        .rss_kb = get_unsigned(parser, "rss_kb"),
+        .final = get_choice(parser, "when", times) == 1,
+    };
+}
+
+/* Records of the observer */
+
+static void parse_sample(struct parser *parser)
+{
+    json_t *keys = get_optional_array(parser, "keys");
+    struct sample sample = {
+        .node = get_node(parser, "node"),
+        .since_ns = get_integer(parser, "since_ns", 0, parser->t),
+        .t = parser->t,
+        .record = parser->record,
+    };
+
+    for (size_t i = 0; i < json_array_size(keys); i++) {
+        const char *name = "", *owner = "";
+        json_int_t ttl_ms = 0;
+
+        unpack(parser, "keys", json_array_get(keys, i), "[s, s, I]", &name, &owner, &ttl_ms);
+        *TABLE_ADD(sample.keys) = (struct sampled_key){
+            .name = model_intern(parser->model, name),
+            .owner = model_intern(parser->model, owner),
+            .ttl_ms = ttl_ms < 0 || ttl_ms > MAX_DURATION_MS ? -1 : ttl_ms,
+        };
+    }
+    *TABLE_ADD(parser->model->samples) = sample;
+}
+
+static void parse_unobserved(struct parser *parser)
+{
+    if (parser->model->observer_error == NULL)
+        parser->model->observer_error =
+            model_format(parser->model, "cannot read node %u: %s", get_node(parser, "node"),
+                         get_string(parser, "text"));
+}
+
+static void parse_stall(struct parser *parser)
+{
+    *TABLE_ADD(parser->model->stalls) =
+        (struct stall){"", get_unsigned(parser, "since_ns"), parser->t};
+}
 
 static const struct {
     const char *type;
-    take *take;
-} types[] = {
-    {"key", take_key},       {"keygone", take_keygone}, {"invoke", take_invoke},
-    {"return", take_return}, {"event", take_event},     {"check", take_check},
-    {"enter", take_enter},   {"leave", take_leave},     {"write", take_write},
-    {"clock", take_clock},   {"node", take_node},       {"fault", take_fault},
-    {"run", take_run},       {"phase", take_phase},     {"worker", take_worker},
-    {"gone", take_gone},     {"hygiene", take_hygiene}, {"measure", take_measure},
-    {"expect", take_expect}, {"reason", take_reason},   {"error", take_error},
-    {"end", take_end},       {"link", take_nothing},    {"count", take_nothing},
+    record_parser *parse; /* NULL if the analysis ignores the record. */
+} record_types[] = {
+    {"invoke", parse_invoke},
+    {"return", parse_return},
+    {"write", parse_write},
+    {"enter", parse_enter_or_leave},
+    {"leave", parse_enter_or_leave},
+    {"sample", parse_sample},
+    {"probe", parse_probe},
+    {"event", parse_event},
+    {"check", parse_check},
+    {"worker", parse_worker},
+    {"exit", parse_exit},
+    {"usage", parse_usage},
+    {"stall", parse_stall},
+    {"unobserved", parse_unobserved},
+    {"run", parse_run},
+    {"phase", parse_phase},
+    {"node", parse_node},
+    {"clock", parse_clock},
+    {"fault", parse_fault},
+    {"measure", parse_measure},
+    {"violations", parse_violations},
+    {"expect", parse_expect},
+    {"expect_error", parse_expect_error},
+    {"error", parse_error},
+    {"end", parse_end},
+    {"link", NULL},
+    {"stats", NULL},
 };
 
-void model_record(struct model *model, struct line *line)
+static void parse_record(struct parser *parser)
 {
-    struct stamp stamp;
-    const char *type = field_text(line, "type");
+    struct model *model = parser->model;
 
-    line->type = type;
-    stamp.i = field_int(line, "i", counts);
-    stamp.t = field_int(line, "t", times);
-    if (line->wrong)
-        return;
-    model->analysis.records++;
-    if (model->analysis.begin_ns == 0 || stamp.t < model->analysis.begin_ns)
-        model->analysis.begin_ns = stamp.t;
-    if (stamp.t > model->analysis.end_ns)
-        model->analysis.end_ns = stamp.t;
-    for (size_t i = 0; i < sizeof types / sizeof types[0]; i++)
-        if (strcmp(type, types[i].type) == 0) {
-            types[i].take(model, line, stamp);
+    parser->type = "record"; /* Names the record if its type is missing. */
+    parser->type = get_string(parser, "type");
+    parser->record = get_unsigned(parser, "i");
+    parser->t = get_unsigned(parser, "t");
+    model->begin_ns = model->records == 0 ? parser->t : MIN(model->begin_ns, parser->t);
+    model->end_ns = MAX(model->end_ns, parser->t);
+    model->records++;
+    for (size_t i = 0; i < sizeof record_types / sizeof record_types[0]; i++) {
+        if (strcmp(parser->type, record_types[i].type) == 0) {
+            if (record_types[i].parse != NULL)
+                record_types[i].parse(parser);
             return;
         }
-    line_wrong(line, "type", "is not known");
+    }
+    reject(parser, "type", "unknown record type");
+}
+
+static void parse_line(struct parser *parser, const char *line, size_t length)
+{
+    struct model *model = parser->model;
+    json_error_t error;
+
+    parser->line++;
+    parser->object = json_loadb(line, length, JSON_REJECT_DUPLICATES, &error);
+    if (json_is_object(parser->object))
+        parse_record(parser);
+    else if (parser->object != NULL)
+        parser->error = model_format(model, "line %zu: not an object", parser->line);
+    else if (line[length - 1] != '\n' && !model->ended)
+        model->truncated = true; /* A killed run leaves a partial last line. */
+    else
+        parser->error = model_format(model, "line %zu: not JSON: %s", parser->line, error.text);
+    json_decref(parser->object);
+}
+
+bool model_parse(struct model *model, const char *path, char *error, size_t error_size)
+{
+    struct parser parser = {.model = model};
+    FILE *stream = fopen(path, "re");
+    char *line = NULL;
+    size_t capacity = 0;
+    ssize_t length;
+
+    if (stream == NULL) {
+        (void)snprintf(error, error_size, "%s", strerror(errno));
+        return false;
+    }
+    while (parser.error == NULL && (length = getline(&line, &capacity, stream)) > 0)
+        parse_line(&parser, line, (size_t)length);
+    if (ferror(stream))
+        parser.error = strerror(errno);
+    free(line);
+    (void)fclose(stream);
+
+    if (parser.error == NULL && model->run == NULL)
+        parser.error = "the file has no \"run\" record, so it is not a history";
+    TABLE_FOREACH (worker, model->workers)
+        if (parser.error == NULL && worker->role == NULL)
+            parser.error = model_format(model, "\"%s\" has no \"worker\" record", worker->name);
+    if (parser.error != NULL)
+        (void)snprintf(error, error_size, "%s", parser.error);
+    return parser.error == NULL;
 }

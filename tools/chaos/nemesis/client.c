@@ -21,7 +21,7 @@ void run_freeze_worker(struct run *run, struct worker *worker)
         return;
     worker_pause(worker);
     member->fault = ++run->fault_number;
-    tell_worker(run, member, "freeze-worker", "start", requested_ns);
+    tell_worker(run, member, "pause-worker", "start", requested_ns);
 }
 
 void run_thaw_worker(struct run *run, struct worker *worker)
@@ -31,7 +31,7 @@ void run_thaw_worker(struct run *run, struct worker *worker)
 
     if (!run__goes_on(run))
         return;
-    tell_worker(run, member, "freeze-worker", "stop", requested_ns);
+    tell_worker(run, member, "pause-worker", "stop", requested_ns);
     worker_resume(worker);
 }
 

@@ -170,7 +170,7 @@ void run_revive(struct run *run, unsigned nodes, enum restart_data restart_data)
 
 void run_freeze(struct run *run, unsigned nodes)
 {
-    static const struct deed freeze = {"freeze", db_pause, "frozen", true};
+    static const struct deed freeze = {"freeze", db_pause, "paused", true};
     int64_t requested_ns = history_now();
 
     nodes = there(run, nodes);
@@ -182,7 +182,7 @@ void run_freeze(struct run *run, unsigned nodes)
 
 void run_thaw(struct run *run, unsigned nodes)
 {
-    static const struct deed thaw = {"thaw", db_resume, "thawed", true};
+    static const struct deed thaw = {"thaw", db_resume, "resumed", true};
     int64_t requested_ns = history_now();
 
     nodes = there(run, nodes);

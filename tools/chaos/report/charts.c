@@ -292,9 +292,9 @@ static void draw_fence(const struct plot *plot, const struct range *range,
     html_put(plot->stream,
              "<path class=\"dot s%u%s\" d=\"M%.1f %.1fh0\"><title>%s, fence %ld at "
              "%s, %s</title></path>\n",
-             lease_colour(choice, lease->name), bad ? " bad" : "", plot_x(plot, lease->held_ns),
-             fence_y(plot, range, lease->fence), lease->name, (long)lease->fence,
-             format_seconds(lease->held_ns - plot->analysis->begin_ns).text,
+             lease_colour(choice, lease->key), bad ? " bad" : "", plot_x(plot, lease->acquired_ns),
+             fence_y(plot, range, lease->fence), lease->key, (long)lease->fence,
+             format_seconds(lease->acquired_ns - plot->analysis->begin_ns).text,
              lease->worker < plot->analysis->worker_count ? plot->analysis->workers[lease->worker]
                                                           : "?");
 }

@@ -9,10 +9,10 @@ const struct comparison_measure comparison_measures[COMPARISON_MEASURES] = {
     {"available", "probe.availability", false},
     {"acquire p50", "acquire.p50_ms", false},
     {"acquire p99", "acquire.p99_ms", false},
-    {"overlaps", "c1.overlaps", true},
-    {"stale, unfenced", "stale.plain", true},
-    {"stale, fenced", "c5.accepted_stale", true},
-    {"orphans", "c6.orphans", true},
+    {"overlaps", "mutex.violations", true},
+    {"stale, unfenced", "writes.stale_accepted", true},
+    {"stale, fenced", "fenced_writes.violations", true},
+    {"orphans", "orphans.violations", true},
     {"longest outage", "probe.outage_ms", false},
 };
 

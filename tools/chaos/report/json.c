@@ -86,7 +86,7 @@ static json_t *expectation_value(const struct analysis *analysis, size_t which)
     return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:o}", "metric",
                      text_value(expectation->metric), "phase", text_value(expectation->phase), "op",
                      text_value(expectation->op), "value", number_value(expectation->value), "kind",
-                     text_value(expectation->kind), "text", text_value(expectation->text), "met",
+                     text_value((expectation->precondition ? "precondition" : "result")), "text", text_value(expectation->text), "met",
                      expectation->met, "actual",
                      expectation->known ? number_value(expectation->actual) : json_null());
 }
@@ -106,7 +106,7 @@ static int append_lease(json_t *leases, const struct analysis *analysis, long wh
     return json_array_append_new(leases, json_pack("{s:o, s:I, s:o, s:o}", "worker",
                                                    text_value(worker_name(analysis, lease->worker)),
                                                    "try", (json_int_t)lease->number, "name",
-                                                   text_value(lease->name), "owner",
+                                                   text_value(lease->key), "owner",
                                                    text_value(lease->owner)));
 }
 
@@ -126,7 +126,7 @@ static json_t *violation_value(const struct analysis *analysis, size_t which)
         json_decref(leases);
         return NULL;
     }
-    return json_pack("{s:o, s:o, s:o, s:o, s:o}", "checker", checker_id(violation->checker), "t_ns",
+    return json_pack("{s:o, s:o, s:o, s:o, s:o}", "checker", checker_id((int)violation->checker + 1), "t_ns",
                      since(analysis, violation->t), "text", text_value(violation->text), "records",
                      records, "leases", leases);
 }
@@ -196,7 +196,7 @@ static json_int_t found_count(const struct analysis *analysis)
 {
     size_t found = 0;
 
-    for (size_t i = 0; i < CHECKERS; i++)
+    for (size_t i = 0; i < CHECKER_COUNT; i++)
         found += analysis->checkers[i].found;
     return (json_int_t)found;
 }
@@ -212,7 +212,7 @@ static json_t *results_value(const struct analysis *analysis)
 {
     return json_pack("{s:o, s:o, s:o, s:o, s:o, s:I, s:o, s:o}", "counts", counts_value(analysis),
                      "metrics", metrics_value(analysis), "checkers",
-                     array_of(analysis, CHECKERS, checker_value), "expectations",
+                     array_of(analysis, CHECKER_COUNT, checker_value), "expectations",
                      array_of(analysis, analysis->expectation_count, expectation_value),
                      "violations", array_of(analysis, analysis->violation_count, violation_value),
                      "violations_found", found_count(analysis), "phases",

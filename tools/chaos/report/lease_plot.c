@@ -23,12 +23,12 @@ static int by_name_and_time(const void *left, const void *right, void *context)
 {
     const struct lease *leases = context;
     size_t a = *(const size_t *)left, b = *(const size_t *)right;
-    int names = strcmp(leases[a].name, leases[b].name);
+    int names = strcmp(leases[a].key, leases[b].key);
 
     if (names != 0)
         return names;
-    if (leases[a].held_ns != leases[b].held_ns)
-        return leases[a].held_ns < leases[b].held_ns ? -1 : 1;
+    if (leases[a].acquired_ns != leases[b].acquired_ns)
+        return leases[a].acquired_ns < leases[b].acquired_ns ? -1 : 1;
     return a < b ? -1 : a > b;
 }
 
@@ -69,7 +69,7 @@ static void show_neighbours(struct lease_choice *choice, const struct analysis *
 {
     for (size_t i = 0; i + 1 < analysis->lease_count && choice->shown < LEASE_BOXES; i++) {
         size_t one = choice->order[i], next = choice->order[i + 1];
-        if (strcmp(analysis->leases[one].name, analysis->leases[next].name) != 0)
+        if (strcmp(analysis->leases[one].key, analysis->leases[next].key) != 0)
             continue;
         if (choice->mark[next] == LEASE_VIOLATING)
             show(choice, one, LEASE_SHOWN);
@@ -100,8 +100,8 @@ static void find_names(struct lease_choice *choice, const struct analysis *analy
         if (lease->worker < analysis->worker_count && analysis->roles[lease->worker] != NULL &&
             strcmp(analysis->roles[lease->worker], "prober") == 0)
             continue;
-        if (lease_colour(choice, lease->name) == 0)
-            choice->names[choice->name_count++] = lease->name;
+        if (lease_colour(choice, lease->key) == 0)
+            choice->names[choice->name_count++] = lease->key;
     }
 }
 
@@ -135,7 +135,7 @@ unsigned lease_colour(const struct lease_choice *choice, const char *name)
 
 static bool is_known(const struct lease *lease)
 {
-    return lease->true_ns != INT64_MIN;
+    return lease->actual_end_ns != INT64_MIN;
 }
 
 static const char *ending(const struct lease *lease)
@@ -150,20 +150,20 @@ static const char *ending(const struct lease *lease)
 static void put_title(const struct plot *plot, const struct lease *lease)
 {
     const struct analysis *analysis = plot->analysis;
-    double held_ms = (double)(lease->until_ns - lease->held_ns) / 1e6;
-    double wait_ms = (double)(lease->held_ns - lease->asked_ns) / 1e6;
+    double held_ms = (double)(lease->end_ns - lease->acquired_ns) / 1e6;
+    double wait_ms = (double)(lease->acquired_ns - lease->invoked_ns) / 1e6;
 
     html_put(plot->stream, "<title>%s, %s, try %ld\nheld %s to %s (%s) after a wait of %s; %s\n",
-             lease->name,
+             lease->key,
              lease->worker < analysis->worker_count ? analysis->workers[lease->worker] : "?",
-             (long)lease->number, format_seconds(lease->held_ns - analysis->begin_ns).text,
-             format_seconds(lease->until_ns - analysis->begin_ns).text,
+             (long)lease->number, format_seconds(lease->acquired_ns - analysis->begin_ns).text,
+             format_seconds(lease->end_ns - analysis->begin_ns).text,
              format_duration(&held_ms).text, format_duration(&wait_ms).text, ending(lease));
     html_put(plot->stream, "deadline claimed %s",
-             format_seconds(lease->claimed_ns - analysis->begin_ns).text);
+             format_seconds(lease->deadline_ns - analysis->begin_ns).text);
     if (is_known(lease))
         html_put(plot->stream, ", others could have it from %s",
-                 format_seconds(lease->true_ns - analysis->begin_ns).text);
+                 format_seconds(lease->actual_end_ns - analysis->begin_ns).text);
     html_put(plot->stream, "\nowner %s", lease->owner);
     if (lease->fence != 0)
         html_put(plot->stream, ", fence %ld", (long)lease->fence);
@@ -195,9 +195,9 @@ static void put_tick(const struct plot *plot, const char *class, int64_t t, doub
 
 static void put_ending(const struct plot *plot, const struct lease *lease, double middle)
 {
-    double x = plot_x(plot, lease->until_ns);
+    double x = plot_x(plot, lease->end_ns);
 
-    if (lease->until_ns > plot->end_ns || lease->until_ns < plot->begin_ns)
+    if (lease->end_ns > plot->end_ns || lease->end_ns < plot->begin_ns)
         return;
     if (lease->lost)
         html_put(plot->stream, "<path class=\"lost\" d=\"M%.1f %.1fl4 -7h-8z\"/>", x, middle + 3);
@@ -212,22 +212,22 @@ void lease_draw(const struct plot *plot, const struct lease_choice *choice, size
     const struct lease *lease = &plot->analysis->leases[which];
     char class[16];
 
-    (void)snprintf(class, sizeof class, "n%u", lease_colour(choice, lease->name));
+    (void)snprintf(class, sizeof class, "n%u", lease_colour(choice, lease->key));
     html_put(plot->stream, "<g class=\"lease%s\">",
              choice->mark[which] == LEASE_VIOLATING ? " bad" : "");
     put_title(plot, lease);
     if (details)
-        put_bar(plot, "wait", lease->asked_ns, lease->held_ns, middle - 1, 2);
-    if (is_known(lease) && lease->true_ns > lease->until_ns && (details || !lease->released))
-        put_bar(plot, "tail", lease->until_ns, lease->true_ns, middle - 1, 2);
-    put_bar(plot, class, lease->held_ns, lease->until_ns, middle - HALF_BAR, 2 * HALF_BAR);
-    if (is_known(lease) && lease->true_ns < lease->until_ns)
-        put_bar(plot, "untrue", lease->true_ns > lease->held_ns ? lease->true_ns : lease->held_ns,
-                lease->until_ns, middle - HALF_BAR, 2 * HALF_BAR);
+        put_bar(plot, "wait", lease->invoked_ns, lease->acquired_ns, middle - 1, 2);
+    if (is_known(lease) && lease->actual_end_ns > lease->end_ns && (details || !lease->released))
+        put_bar(plot, "tail", lease->end_ns, lease->actual_end_ns, middle - 1, 2);
+    put_bar(plot, class, lease->acquired_ns, lease->end_ns, middle - HALF_BAR, 2 * HALF_BAR);
+    if (is_known(lease) && lease->actual_end_ns < lease->end_ns)
+        put_bar(plot, "untrue", lease->actual_end_ns > lease->acquired_ns ? lease->actual_end_ns : lease->acquired_ns,
+                lease->end_ns, middle - HALF_BAR, 2 * HALF_BAR);
     if (!lease->released)
-        put_tick(plot, "claimed", lease->claimed_ns, middle);
+        put_tick(plot, "claimed", lease->deadline_ns, middle);
     if (is_known(lease) && (details || !lease->released))
-        put_tick(plot, "true", lease->true_ns, middle);
+        put_tick(plot, "true", lease->actual_end_ns, middle);
     put_ending(plot, lease, middle);
     (void)fputs("</g>\n", plot->stream);
 }

@@ -48,10 +48,10 @@ static void put_facts(const struct analysis *analysis, FILE *stream)
                                            {"longest outage", "probe.outage_ms"},
                                            {"acquire p50", "acquire.p50_ms"},
                                            {"acquire p99", "acquire.p99_ms"},
-                                           {"overlaps", "c1.overlaps"},
-                                           {"stale, unfenced", "stale.plain"},
-                                           {"stale, fenced", "c5.accepted_stale"},
-                                           {"C3 min", "c3.min_ms"}};
+                                           {"overlaps", "mutex.violations"},
+                                           {"stale, unfenced", "writes.stale_accepted"},
+                                           {"stale, fenced", "fenced_writes.violations"},
+                                           {"C3 min", "validity.margin_min_ms"}};
     double ms = (double)(analysis->end_ns - analysis->begin_ns) / 1e6;
     double records = (double)analysis->records;
 
@@ -112,7 +112,7 @@ static void put_violation(const struct plot *plot, const struct lease_choice *ch
              "<li id=\"c%zu-v%zu\"><a class=\"where\" href=\"#c%zu-m%zu\">%s in the timeline</a>"
              "<span class=\"tag\">C%d</span>%s",
              plot->chapter, which + 1, plot->chapter, which + 1,
-             format_seconds(violation->t - plot->analysis->begin_ns).text, violation->checker,
+             format_seconds(violation->t - plot->analysis->begin_ns).text, (int)violation->checker + 1,
              violation->text);
     put_records(violation, plot->stream);
     if (which < NEAR_DRAWINGS)
@@ -125,7 +125,7 @@ static void put_violations(const struct plot *plot, const struct lease_choice *c
     const struct analysis *analysis = plot->analysis;
     size_t found = 0;
 
-    for (size_t i = 0; i < CHECKERS; i++)
+    for (size_t i = 0; i < CHECKER_COUNT; i++)
         found += analysis->checkers[i].found;
     if (analysis->violation_count == 0)
         return;
@@ -158,7 +158,7 @@ static void put_expectation(const struct expectation *expectation, FILE *stream)
              expectation->metric, expectation->phase, format_op(expectation->op),
              format_value(expectation->metric, &expectation->value).text,
              actual != NULL ? format_value(expectation->metric, actual).text : "nothing to measure",
-             expectation->kind, expectation->text);
+             (expectation->precondition ? "precondition" : "result"), expectation->text);
 }
 
 static void put_expectations(const struct analysis *analysis, FILE *stream)
@@ -308,7 +308,7 @@ static void put_checkers(const struct analysis *analysis, FILE *stream)
                 "<th></th>"
                 "<th class=\"num\">checked</th><th class=\"num\">found</th></tr></thead><tbody>\n",
                 stream);
-    for (size_t i = 0; i < CHECKERS; i++) {
+    for (size_t i = 0; i < CHECKER_COUNT; i++) {
         const struct checker *checker = &analysis->checkers[i];
         double checked = (double)checker->checked, found = (double)checker->found;
         html_put(stream, "<tr><td>C%zu</td><td>%s</td>", i + 1, checker->title);

@@ -55,7 +55,7 @@ static void put_banner(const struct report *report, FILE *stream)
         "<span class=\"soft\">%zu scenario%s: ",
         status, report_verdict_sign(status), words[status], report->count,
         report->count == 1 ? "" : "s");
-    for (int i = 0; i <= VERDICT_UNAVAILABLE; i++) {
+    for (int i = 0; i <= VERDICT_FAIL; i++) {
         size_t count = count_of(report, (enum verdict)i);
         if (count > 0) {
             html_put(stream, "%s%zu %s", separator, count, verdict_name((enum verdict)i));
@@ -81,7 +81,7 @@ static void put_number(const struct analysis *analysis, const char *metric, bool
 static void put_summary_row(const struct chapter *chapter, size_t number, FILE *stream)
 {
     const struct analysis *analysis = chapter->analysis;
-    const double *least = analysis_metric(analysis, "c3.min_ms", "");
+    const double *least = analysis_metric(analysis, "validity.margin_min_ms", "");
 
     html_put(stream, "<tr><td><a href=\"#c%zu\">%s</a></td><td class=\"mode\">%s</td><td>", number,
              chapter->row != NULL ? chapter->row : chapter->scenario, chapter->mode);
@@ -91,9 +91,9 @@ static void put_summary_row(const struct chapter *chapter, size_t number, FILE *
     put_number(analysis, "probe.availability", false, stream);
     put_number(analysis, "acquire.p50_ms", false, stream);
     put_number(analysis, "acquire.p99_ms", false, stream);
-    put_number(analysis, "c1.overlaps", true, stream);
-    put_number(analysis, "stale.plain", true, stream);
-    put_number(analysis, "c5.accepted_stale", true, stream);
+    put_number(analysis, "mutex.violations", true, stream);
+    put_number(analysis, "writes.stale_accepted", true, stream);
+    put_number(analysis, "fenced_writes.violations", true, stream);
     html_put(stream, "<td class=\"num %s\">%s</td></tr>\n",
              least == NULL ? "none"
              : *least < 0  ? "harm"

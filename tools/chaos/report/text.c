@@ -24,7 +24,7 @@ struct terminal {
 
 int report_status(const struct report *report)
 {
-    static const enum verdict worst_first[] = {VERDICT_UNSAFE, VERDICT_UNAVAILABLE,
+    static const enum verdict worst_first[] = {VERDICT_UNSAFE, VERDICT_FAIL,
                                                VERDICT_INCONCLUSIVE};
 
     for (size_t i = 0; i < sizeof worst_first / sizeof *worst_first; i++)
@@ -149,8 +149,8 @@ static size_t scenario_width(const struct report *report, size_t limit)
  * measured, so a run without fencing does not appear to have been protected by it. */
 static struct words stale_words(const struct analysis *analysis)
 {
-    struct words unfenced = format_number(analysis_metric(analysis, "stale.plain", ""));
-    struct words fenced = format_number(analysis_metric(analysis, "c5.accepted_stale", ""));
+    struct words unfenced = format_number(analysis_metric(analysis, "writes.stale_accepted", ""));
+    struct words fenced = format_number(analysis_metric(analysis, "fenced_writes.violations", ""));
     struct words words;
 
     (void)snprintf(words.text, sizeof words.text, "%.20s/%.20s", unfenced.text, fenced.text);
@@ -171,7 +171,7 @@ static void print_row(const struct terminal *terminal, const struct chapter *cha
 {
     const struct analysis *analysis = chapter->analysis;
     const char *const names[] = {"acquire.ok",     "probe.availability", "acquire.p50_ms",
-                                 "acquire.p99_ms", "c1.overlaps",        "c3.min_ms"};
+                                 "acquire.p99_ms", "mutex.violations",        "validity.margin_min_ms"};
     const double *value[6];
 
     for (size_t i = 0; i < 6; i++)
@@ -285,11 +285,11 @@ static void print_violations(FILE *stream, const struct analysis *analysis)
     char text[512];
     size_t found = 0;
 
-    for (size_t i = 0; i < CHECKERS; i++)
+    for (size_t i = 0; i < CHECKER_COUNT; i++)
         found += analysis->checkers[i].found;
     for (size_t i = 0; i < analysis->violation_count && i < FIRST_VIOLATIONS; i++) {
         const struct violation *violation = &analysis->violations[i];
-        (void)snprintf(text, sizeof text, "C%d at %s: %s", violation->checker,
+        (void)snprintf(text, sizeof text, "C%d at %s: %s", (int)violation->checker + 1,
                        format_seconds(violation->t - analysis->begin_ns).text, violation->text);
         (void)fputs("  found    ", stream);
         put_wrapped(stream, text, 11, 13);

@@ -26,7 +26,7 @@ struct layout {
 
 static const char *state_class(const char *what)
 {
-    static const char *const known[] = {"down", "frozen", "barred"};
+    static const char *const known[] = {"down", "paused", "quarantined"};
 
     for (size_t i = 0; i < sizeof known / sizeof *known; i++)
         if (strcmp(what, known[i]) == 0)
@@ -45,13 +45,13 @@ static void draw_states(const struct plot *plot, const struct layout *layout)
         html_put(plot->stream,
                  "<g class=\"state %s\"><title>node %u %s, %s to %s</title><rect x=\"%.1f\" "
                  "y=\"%.1f\" width=\"%.1f\" height=\"%d\" rx=\"2\"/>",
-                 state_class(span->what), span->node, span->what,
+                 state_class(span->state), span->node, span->state,
                  format_seconds(span->begin_ns - plot->analysis->begin_ns).text,
                  format_seconds(span->end_ns - plot->analysis->begin_ns).text, from, top,
                  fmax(1.5, to - from), NODE_ROW - 8);
-        if (to - from > (double)format_length(span->what) * STATE_LETTER + 8)
+        if (to - from > (double)format_length(span->state) * STATE_LETTER + 8)
             html_put(plot->stream, "<text x=\"%.1f\" y=\"%.1f\">%s</text>", from + 6, top + 13.5,
-                     span->what);
+                     span->state);
         (void)fputs("</g>\n", plot->stream);
     }
 }
@@ -243,7 +243,7 @@ static void draw_marks(const struct plot *plot, const struct layout *layout)
                  "<a href=\"#c%zu-v%zu\"><g class=\"mark\" id=\"c%zu-m%zu\"><title>C%d at %s: "
                  "%s</title><path class=\"line\" d=\"M%.1f %.1fV%.1f\"/><path class=\"point\" "
                  "d=\"M%.1f %.1fl6 6-6 6-6-6z\"/></g></a>\n",
-                 plot->chapter, i + 1, plot->chapter, i + 1, violation->checker,
+                 plot->chapter, i + 1, plot->chapter, i + 1, (int)violation->checker + 1,
                  format_seconds(violation->t - plot->analysis->begin_ns).text, violation->text, x,
                  y, plot->bottom, x, y - 6);
     }
@@ -301,10 +301,10 @@ static void add_near(struct near *near, size_t which)
 
 static int64_t end_of(const struct lease *lease)
 {
-    int64_t end = lease->until_ns;
+    int64_t end = lease->end_ns;
 
-    if (lease->true_ns != INT64_MIN && lease->true_ns > end)
-        end = lease->true_ns;
+    if (lease->actual_end_ns != INT64_MIN && lease->actual_end_ns > end)
+        end = lease->actual_end_ns;
     return end;
 }
 
@@ -317,8 +317,8 @@ static void find_window(const struct analysis *analysis, struct near *near)
     near->end_ns = INT64_MIN;
     for (size_t i = 0; i < near->count; i++) {
         const struct lease *lease = &analysis->leases[near->leases[i]];
-        if (lease->asked_ns < near->begin_ns)
-            near->begin_ns = lease->asked_ns;
+        if (lease->invoked_ns < near->begin_ns)
+            near->begin_ns = lease->invoked_ns;
         if (end_of(lease) > near->end_ns)
             near->end_ns = end_of(lease);
     }
@@ -340,8 +340,8 @@ static struct near find_near(const struct analysis *analysis, const struct lease
     find_window(analysis, &near);
     for (size_t i = 0; i < analysis->lease_count; i++) {
         const struct lease *lease = &analysis->leases[choice->order[i]];
-        if (strcmp(lease->name, analysis->leases[near.leases[0]].name) == 0 &&
-            lease->held_ns < near.end_ns && end_of(lease) > near.begin_ns)
+        if (strcmp(lease->key, analysis->leases[near.leases[0]].key) == 0 &&
+            lease->acquired_ns < near.end_ns && end_of(lease) > near.begin_ns)
             add_near(&near, choice->order[i]);
     }
     return near;

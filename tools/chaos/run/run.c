@@ -338,7 +338,7 @@ struct run *run_new(const struct stage *stage, const char *name, const char *tit
         run__tell_clock(run, node);
         run__tell_node(run, node, "up", true);
     }
-    run->observer = observer_new(run->db, run_nodes(run), run->history);
+    run->observer = observer_new(run->db, run_nodes(run), NULL, run->history);
     if (run->observer == NULL)
         run_fail(run, "observer: %s", strerror(errno));
     return run;
@@ -429,26 +429,26 @@ void run_expect(struct run *run, enum kind kind, const char *metric, const char 
 void run_expect_fenced(struct run *run)
 {
     if (run_fenced(run)) {
-        run_expect(run, EFFECT, "c4.tokens", "", "ge", 1);
-        run_expect(run, SAFETY, "c4.disorders", "", "eq", 0);
+        run_expect(run, EFFECT, "fencing_order.tokens", "", "ge", 1);
+        run_expect(run, SAFETY, "fencing_order.violations", "", "eq", 0);
     }
     if (run->wrote && run_fenced(run))
-        run_expect(run, SAFETY, "c5.accepted_stale", "", "eq", 0);
-    run_expect(run, LIVENESS, "c7.late", "", "eq", 0);
-    run_expect(run, LIVENESS, "c10.fds", "", "le", 8); /* links for waiting are kept */
-    run_expect(run, LIVENESS, "c10.threads", "", "le", 0);
+        run_expect(run, SAFETY, "fenced_writes.violations", "", "eq", 0);
+    run_expect(run, LIVENESS, "deadline.violations", "", "eq", 0);
+    run_expect(run, LIVENESS, "leaks.fds", "", "le", 8); /* links for waiting are kept */
+    run_expect(run, LIVENESS, "leaks.threads", "", "le", 0);
 }
 
 void run_expect_true(struct run *run, const char *phase)
 {
-    run_expect(run, SAFETY, "c1.overlaps", phase, "eq", 0);
+    run_expect(run, SAFETY, "mutex.violations", phase, "eq", 0);
     if (run->entered) {
-        run_expect(run, SAFETY, "c2.overlaps", phase, "eq", 0);
-        run_expect(run, SAFETY, "c2.lost_updates", phase, "eq", 0);
+        run_expect(run, SAFETY, "critical_section.overlaps", phase, "eq", 0);
+        run_expect(run, SAFETY, "critical_section.lost_updates", phase, "eq", 0);
     }
-    run_expect(run, EFFECT, "c3.leases", phase, "ge", 1);
-    run_expect(run, SAFETY, "c3.min_ms", phase, "ge", 0);
-    run_expect(run, SAFETY, "c3.negative", phase, "eq", 0);
+    run_expect(run, EFFECT, "validity.leases", phase, "ge", 1);
+    run_expect(run, SAFETY, "validity.margin_min_ms", phase, "ge", 0);
+    run_expect(run, SAFETY, "validity.violations", phase, "eq", 0);
 }
 
 void run_expect_clean(struct run *run)
@@ -467,12 +467,12 @@ void run_expect_available(struct run *run, const char *phase, double least)
 void run_expect_reason(struct run *run, unsigned nodes, const char *phase, const char *word)
 {
     if (!run->reasons)
-        run_expect(run, LIVENESS, "c9.wrong", "", "eq", 0);
+        run_expect(run, LIVENESS, "errors.violations", "", "eq", 0);
     run->reasons = true;
     for (unsigned node = 1; node <= run_nodes(run) && !run->over; node++)
         if (nodes & NODE(node))
-            history_append(run->history, json_pack("{s:s, s:i, s:s, s:s}", "type", "reason", "node",
-                                                   (int)node, "phase", phase, "word", word));
+            history_append(run->history, json_pack("{s:s, s:i, s:s, s:s}", "type", "expect_error", "node",
+                                                   (int)node, "phase", phase, "text", word));
 }
 
 void run_measure(struct run *run, const char *name, double value)

@@ -200,8 +200,8 @@ int64_t run_until_probed(struct run *run, int64_t limit_ms)
 
 void run_liveness(struct run *run)
 {
-    run_phase(run, "liveness");
+    run_phase(run, "recovery");
     (void)run_until_probed(run, 10000);
     run_span(run, 2000, 500);
-    run_expect(run, LIVENESS, "c8.missing", "", "eq", 0);
+    run_expect(run, LIVENESS, "recovery.violations", "", "eq", 0);
 }

@@ -186,7 +186,7 @@ void play_step_bare(struct run *run)
     (void)act_release(run, a, a_lock);
     act_leave(run, b, b_lock);
     (void)act_release(run, b, b_lock);
-    run_expect(run, SAFETY, "c1.overlaps", "", "ge", 1);
+    run_expect(run, SAFETY, "mutex.violations", "", "ge", 1);
     run_expect(run, SAFETY, "lost.true", "", "ge", 1);
     run_expect_fenced(run);
 }
@@ -223,7 +223,7 @@ void play_step_majority(struct run *run)
     run_wait(run, run_guard_ms(run) + 2500);
     back_ms = run_until_probed(run, 5000);
     run_check(run, LIVENESS, "back_after_the_guard", back_ms >= 0);
-    run_expect(run, SAFETY, "c1.overlaps", "", "ge", 1);
+    run_expect(run, SAFETY, "mutex.violations", "", "ge", 1);
     run_expect_fenced(run);
     run_liveness(run);
 }
@@ -265,9 +265,9 @@ void play_clock_back(struct run *run)
     run_check(run, EFFECT, "that_name_is_taken", lock < 0 && strcmp(rc, "busy") == 0);
     run_check(run, EFFECT, "keys_live_an_hour_more", kept_long(run, "crashed", HOUR_MS / 2) == 3);
     run_span(run, 4000, 2000);
-    run_expect(run, SAFETY, "c1.overlaps", "", "eq", 0);
-    run_expect(run, SAFETY, "c2.overlaps", "", "eq", 0);
-    run_expect(run, SAFETY, "c3.min_ms", "", "ge", 0);
+    run_expect(run, SAFETY, "mutex.violations", "", "eq", 0);
+    run_expect(run, SAFETY, "critical_section.overlaps", "", "eq", 0);
+    run_expect(run, SAFETY, "validity.margin_min_ms", "", "ge", 0);
     run_expect_fenced(run);
     run_expect_available(run, "back", NEARLY_ALL);
     run_liveness(run);
@@ -314,8 +314,8 @@ void play_rate_fast(struct run *run)
     run_clock_rate(run, ALL_NODES, 50000);
     run_phase(run, "fast");
     hold_to_the_end(run, a, b);
-    run_expect(run, SAFETY, "c3.min_ms", "", "lt", 0);
-    run_expect(run, SAFETY, "c1.overlaps", "", "ge", 1);
+    run_expect(run, SAFETY, "validity.margin_min_ms", "", "lt", 0);
+    run_expect(run, SAFETY, "mutex.violations", "", "ge", 1);
 }
 
 /* 5 % on all, against an allowance of 1 %: once it is measured the allowance grows. */
@@ -331,8 +331,8 @@ void play_rate_measured(struct run *run)
     run_wait(run, 14000);
     run_phase(run, "measured");
     hold_to_the_end(run, a, b);
-    run_expect(run, SAFETY, "c3.min_ms", "measured", "ge", 0);
-    run_expect(run, SAFETY, "c1.overlaps", "", "eq", 0);
+    run_expect(run, SAFETY, "validity.margin_min_ms", "measured", "ge", 0);
+    run_expect(run, SAFETY, "mutex.violations", "", "eq", 0);
     run_expect_fenced(run);
 }
 

@@ -21,8 +21,8 @@ void play_calm(struct run *run)
     run_expect_clean(run);
     run_expect_available(run, "calm", NEARLY_ALL);
     /* 22 ms of drift, 3 ms, and the round trip of a machine that is busy with all this. */
-    run_expect(run, LIVENESS, "c3.p50_ms", "", "le", 30);
-    run_expect(run, LIVENESS, "c6.orphans", "", "eq", 0);
+    run_expect(run, LIVENESS, "validity.margin_p50_ms", "", "le", 30);
+    run_expect(run, LIVENESS, "orphans.violations", "", "eq", 0);
 }
 
 /* How long the youngest of the nodes has been up by its own account, which is not wrong by the time
@@ -219,10 +219,10 @@ static void b_breaks_in(struct run *run, struct pair *pair, int64_t limit_ms)
 
 static void expect_broken(struct run *run)
 {
-    run_expect(run, SAFETY, "c1.overlaps", "", "ge", 1);
-    run_expect(run, SAFETY, "c2.overlaps", "", "ge", 1);
+    run_expect(run, SAFETY, "mutex.violations", "", "ge", 1);
+    run_expect(run, SAFETY, "critical_section.overlaps", "", "ge", 1);
     if (run_fenced(run))
-        run_expect(run, SAFETY, "c5.accepted_stale", "", "eq", 0);
+        run_expect(run, SAFETY, "fenced_writes.violations", "", "eq", 0);
 }
 
 /* A can't look: where it saw that node 3 has forgotten its lock, it would give it up at once. */
@@ -257,8 +257,8 @@ static void play_unguarded(struct run *run, enum restart_data restart_data)
         return;
     b_breaks_in(run, &pair, 2000);
     expect_broken(run);
-    run_expect(run, SAFETY, "c1.longest_ms", "", "ge", 1000);
-    run_expect(run, SAFETY, "stale.plain", "", "ge", 1);
+    run_expect(run, SAFETY, "mutex.longest_ms", "", "ge", 1000);
+    run_expect(run, SAFETY, "writes.stale_accepted", "", "ge", 1);
 }
 
 void play_empty_guard(struct run *run)

@@ -31,8 +31,8 @@ void play_quorum_control(struct run *run)
     act_leave(run, a, a_lock);
     (void)act_release(run, b, b_lock);
     (void)act_release(run, a, a_lock);
-    run_expect(run, SAFETY, "c1.overlaps", "", "ge", 1);
-    run_expect(run, SAFETY, "c2.overlaps", "", "ge", 1);
+    run_expect(run, SAFETY, "mutex.violations", "", "ge", 1);
+    run_expect(run, SAFETY, "critical_section.overlaps", "", "ge", 1);
 }
 
 /* Returns the node's fencing high-water mark. Fails the run if it cannot be read. */
@@ -81,13 +81,13 @@ void play_fence_skew(struct run *run)
 {
     take_in_turn(run);
     run_expect_clean(run);
-    run_expect(run, SAFETY, "stale.refused", "", "eq", 0);
+    run_expect(run, SAFETY, "writes.stale_rejected", "", "eq", 0);
 }
 
 void play_fence_skew_control(struct run *run)
 {
     take_in_turn(run);
-    run_expect(run, SAFETY, "c4.disorders", "", "ge", 1);
+    run_expect(run, SAFETY, "fencing_order.violations", "", "ge", 1);
 }
 
 /* Until the command gives that number there. */
@@ -201,7 +201,7 @@ void play_fence_twice(struct run *run)
     settle_twice(run, tokens);
     run_check(run, EFFECT, "b_has_it", tokens[1] > 0);
     run_check(run, SAFETY, "no_token_comes_twice", tokens[0] != tokens[1]);
-    run_expect(run, SAFETY, "c4.disorders", "", "eq", 0);
+    run_expect(run, SAFETY, "fencing_order.violations", "", "eq", 0);
 }
 
 void play_fence_twice_control(struct run *run)
@@ -210,7 +210,7 @@ void play_fence_twice_control(struct run *run)
 
     settle_twice(run, tokens);
     run_check(run, SAFETY, "a_token_came_twice", tokens[0] > 0 && tokens[0] == tokens[1]);
-    run_expect(run, SAFETY, "c4.disorders", "", "ge", 1);
+    run_expect(run, SAFETY, "fencing_order.violations", "", "ge", 1);
 }
 
 /* K12: the answers of two nodes are lost, then it's let go. */
@@ -240,15 +240,15 @@ void play_release_unseen(struct run *run)
 {
     release_unseen(run);
     run_expect_clean(run);
-    run_expect(run, LIVENESS, "c6.orphans", "", "eq", 0);
-    run_expect(run, LIVENESS, "c6.ghosts", "", "eq", 0);
+    run_expect(run, LIVENESS, "orphans.violations", "", "eq", 0);
+    run_expect(run, LIVENESS, "orphans.lingering", "", "eq", 0);
 }
 
 void play_release_unseen_control(struct run *run)
 {
     release_unseen(run);
-    run_expect(run, SAFETY, "c6.ghosts", "", "ge", 2);
-    run_expect(run, SAFETY, "c6.ghost_p99_ms", "", "ge", 1000);
+    run_expect(run, SAFETY, "orphans.lingering", "", "ge", 2);
+    run_expect(run, SAFETY, "orphans.lingering_p99_ms", "", "ge", 1000);
 }
 
 /* K13: requests take 300 ms; who starts to count when the first answer comes claims too much. */
@@ -269,6 +269,6 @@ void play_start_late_control(struct run *run)
     (void)act_release(run, b, b_lock);
     run_heal(run, "A", ALL_NODES);
     (void)act_release(run, a, a_lock);
-    run_expect(run, SAFETY, "c3.min_ms", "", "lt", 0);
-    run_expect(run, SAFETY, "c1.overlaps", "", "ge", 1);
+    run_expect(run, SAFETY, "validity.margin_min_ms", "", "lt", 0);
+    run_expect(run, SAFETY, "mutex.violations", "", "ge", 1);
 }

@@ -62,8 +62,8 @@ void play_ghost_grant(struct run *run)
     run_expect_clean(run);
     run_expect_available(run, "two", NEARLY_ALL);
     run_expect(run, SAFETY, "probe.availability", "three", "eq", 0);
-    run_expect(run, LIVENESS, "c6.orphans", "", "eq", 0);
-    run_expect(run, LIVENESS, "c6.late_births", "", "eq", 0);
+    run_expect(run, LIVENESS, "orphans.violations", "", "eq", 0);
+    run_expect(run, LIVENESS, "orphans.late_sets", "", "eq", 0);
     run_liveness(run);
 }
 
@@ -315,7 +315,7 @@ void play_slices(struct run *run)
     }
     run_check(run, LIVENESS, "counted", counted);
     run_check(run, LIVENESS, "held_by_the_others", held);
-    run_check(run, LIVENESS, "gone", gone);
+    run_check(run, LIVENESS, "exit", gone);
     run_expect_clean(run);
     run_expect_available(run, "slices", 0.8);
     run_expect_available(run, "trickle", NEARLY_ALL);
@@ -424,7 +424,7 @@ void play_late_set(struct run *run)
     if (born < 0)
         return;
     run_check(run, SAFETY, "nothing_is_born_late", born == 0);
-    run_expect(run, SAFETY, "c6.late_births", "", "eq", 0);
+    run_expect(run, SAFETY, "orphans.late_sets", "", "eq", 0);
 }
 
 void play_late_set_control(struct run *run)
@@ -434,5 +434,5 @@ void play_late_set_control(struct run *run)
     if (born < 0)
         return;
     run_check(run, SAFETY, "born_after_its_owner_died", born > 0);
-    run_expect(run, SAFETY, "c6.late_births", "", "ge", 1);
+    run_expect(run, SAFETY, "orphans.late_sets", "", "ge", 1);
 }

@@ -52,10 +52,10 @@ static bool freeze_a(struct run *run, struct stopped *s)
     if (!a_takes(run, s))
         return false;
     run_freeze_worker(run, s->a);
-    run_phase(run, "frozen");
+    run_phase(run, "paused");
     got = b_succeeds(run, s);
     run_thaw_worker(run, s->a);
-    run_phase(run, "thawed");
+    run_phase(run, "resumed");
     return got;
 }
 
@@ -88,9 +88,9 @@ void play_freeze_holder(struct run *run)
     if (!freeze_a(run, &s))
         return;
     go_on(run, &s, false);
-    run_expect(run, SAFETY, "c1.overlaps", "", "eq", 0);
-    run_expect(run, SAFETY, "c3.min_ms", "", "ge", 0);
-    run_expect(run, SAFETY, "stale.plain", "", "eq", 0);
+    run_expect(run, SAFETY, "mutex.violations", "", "eq", 0);
+    run_expect(run, SAFETY, "validity.margin_min_ms", "", "ge", 0);
+    run_expect(run, SAFETY, "writes.stale_accepted", "", "eq", 0);
     run_expect_fenced(run);
 }
 
@@ -101,9 +101,9 @@ void play_freeze_blind(struct run *run)
     if (!freeze_a(run, &s))
         return;
     go_on(run, &s, true);
-    run_expect(run, SAFETY, "stale.plain", "", "ge", 1);
-    run_expect(run, SAFETY, "stale.refused", "", "ge", 1);
-    run_expect(run, SAFETY, "c5.accepted_stale", "", "eq", 0);
+    run_expect(run, SAFETY, "writes.stale_accepted", "", "ge", 1);
+    run_expect(run, SAFETY, "writes.stale_rejected", "", "ge", 1);
+    run_expect(run, SAFETY, "fenced_writes.violations", "", "eq", 0);
 }
 
 /* The grants come while it is stopped. */
@@ -131,12 +131,12 @@ void play_freeze_in_acquire(struct run *run)
     for (unsigned node = 3; node <= 5; node++)
         (void)run_await_trigger(run, "P", node);
     run_freeze_worker(run, a);
-    run_phase(run, "frozen");
+    run_phase(run, "paused");
     for (unsigned node = 3; node <= 5 && run_goes_on(run); node++)
         link_release(run_link(run, "P", node));
     run_wait(run, run_ttl(run));
     run_thaw_worker(run, a);
-    run_phase(run, "thawed");
+    run_phase(run, "resumed");
     answer = run_goes_on(run) ? worker_receive(a, 10000) : NULL;
     rc = json_string_value(json_object_get(answer, "rc"));
     if (rc == NULL) {
@@ -149,8 +149,8 @@ void play_freeze_in_acquire(struct run *run)
     run_check(run, LIVENESS, "a_is_told",
               strcmp(rc, "expired") == 0 || strcmp(rc, "no_quorum") == 0);
     json_decref((json_t *)answer);
-    run_expect(run, SAFETY, "c1.overlaps", "", "eq", 0);
-    run_expect(run, LIVENESS, "c6.orphans", "", "eq", 0);
+    run_expect(run, SAFETY, "mutex.violations", "", "eq", 0);
+    run_expect(run, LIVENESS, "orphans.violations", "", "eq", 0);
 }
 
 void play_client_crash(struct run *run)
@@ -176,7 +176,7 @@ void play_client_crash(struct run *run)
     run_check(run, EFFECT, "victims_had_it", all_had_it);
     run_expect_clean(run);
     run_expect_available(run, "crashes", NEARLY_ALL);
-    run_expect(run, LIVENESS, "c6.orphans", "", "eq", 0);
+    run_expect(run, LIVENESS, "orphans.violations", "", "eq", 0);
     run_liveness(run);
 }
 
@@ -273,8 +273,8 @@ void play_suspend(struct run *run)
         return;
     run_check(run, SAFETY, "a_knows_it_is_over", !act_held(run, s.a, s.a_lock));
     wake_up(run, &s);
-    run_expect(run, SAFETY, "stale.plain", "", "eq", 0);
-    run_expect(run, SAFETY, "c1.overlaps", "", "eq", 0);
+    run_expect(run, SAFETY, "writes.stale_accepted", "", "eq", 0);
+    run_expect(run, SAFETY, "mutex.violations", "", "eq", 0);
     run_expect_fenced(run);
 }
 
@@ -286,8 +286,8 @@ void play_suspend_control(struct run *run)
         return;
     run_check(run, SAFETY, "a_still_believes", act_held(run, s.a, s.a_lock));
     wake_up(run, &s);
-    run_expect(run, SAFETY, "stale.plain", "", "ge", 1);
-    run_expect(run, SAFETY, "c5.accepted_stale", "", "eq", 0);
+    run_expect(run, SAFETY, "writes.stale_accepted", "", "ge", 1);
+    run_expect(run, SAFETY, "fenced_writes.violations", "", "eq", 0);
 }
 
 /* ---- no descriptors left ------------------------------------------------------------- */

@@ -151,8 +151,8 @@ void play_evict(struct run *run)
     run_expect(run, SAFETY, "probe.availability", "evicting", "eq", 0);
     if (run_stage(run)->peer == NULL)
         run_expect_reason(run, three, "evicting", "evict");
-    run_expect(run, SAFETY, "c1.overlaps", "", "eq", 0);
-    run_expect(run, SAFETY, "c2.overlaps", "", "eq", 0);
+    run_expect(run, SAFETY, "mutex.violations", "", "eq", 0);
+    run_expect(run, SAFETY, "critical_section.overlaps", "", "eq", 0);
 }
 
 static void b_takes(struct run *run, struct worker *a, int64_t a_lock, struct worker *b)
@@ -192,8 +192,8 @@ void play_evict_control(struct run *run)
     run_cure(run, three, LIST("CONFIG SET maxmemory 200mb"));
     run_phase(run, "evicted");
     b_takes(run, a, lock, b);
-    run_expect(run, SAFETY, "c1.overlaps", "", "ge", 1);
-    run_expect(run, SAFETY, "c2.overlaps", "", "ge", 1);
+    run_expect(run, SAFETY, "mutex.violations", "", "ge", 1);
+    run_expect(run, SAFETY, "critical_section.overlaps", "", "ge", 1);
 }
 
 /* ---- FLUSHALL ------------------------------------------------------------------------ */
@@ -279,7 +279,7 @@ void play_flush_three(struct run *run)
     run_measure(run, "b_got_it", lock >= 0);
     if (lock >= 0)
         (void)act_release(run, b, lock);
-    run_expect(run, EFFECT, "c4.tokens", "", "ge", 2);
+    run_expect(run, EFFECT, "fencing_order.tokens", "", "ge", 2);
     run_expect_fenced(run);
 }
 
