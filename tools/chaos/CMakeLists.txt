@@ -25,19 +25,10 @@ add_library(chaos STATIC
     history/parser.c
     nemesis/client.c
     nemesis/nemesis.c
-    report/atomic_file.c
-    report/charts.c
-    report/comparison.c
-    report/format.c
-    report/html.c
-    report/json.c
-    report/lease_plot.c
-    report/plot.c
-    report/report_chapter.c
-    report/report_html.c
-    report/report_style.c
-    report/text.c
-    report/timeline.c
+    report/document.c
+    report/report.c
+    report/run_json.c
+    report/terminal.c
     run/run.c
     run/scripted.c
     run/workers.c
@@ -62,6 +53,26 @@ add_library(chaos STATIC
     workload/worker.c)
 target_compile_definitions(chaos PRIVATE CHAOS_VERSION="${PROJECT_VERSION}")
 target_link_libraries(chaos PUBLIC testkit redlock_static)
+
+# The HTML report includes a copy of the system's d3, so that it works offline.
+find_file(REDLOCK_D3 d3.min.js PATH_SUFFIXES share/javascript/d3 DOC "d3.min.js, version 3.5")
+set(d3 "")
+if(REDLOCK_D3)
+    file(READ ${REDLOCK_D3} d3_source)
+    if(d3_source MATCHES "version: ?\"3[.]5")
+        set(d3 ${REDLOCK_D3})
+    endif()
+endif()
+if(NOT d3)
+    message(WARNING "d3 3.5 was not found, so redlock-chaos will write report.json but not "
+                    "report.html. Install libjs-d3, or set REDLOCK_D3 to the path of d3.min.js.")
+endif()
+set(embed_page ${PROJECT_SOURCE_DIR}/cmake/EmbedReportPage.cmake)
+add_custom_command(OUTPUT report_page.c VERBATIM
+    COMMAND ${CMAKE_COMMAND} -DSOURCE_DIR=${CMAKE_CURRENT_SOURCE_DIR}/report -DD3=${d3}
+        -DOUTPUT=${CMAKE_CURRENT_BINARY_DIR}/report_page.c -P ${embed_page}
+    DEPENDS report/template.html report/report.css report/report.js ${d3} ${embed_page})
+target_sources(chaos PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/report_page.c)
 
 add_executable(redlock_chaos main.c)
 set_target_properties(redlock_chaos PROPERTIES OUTPUT_NAME redlock-chaos)

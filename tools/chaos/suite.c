@@ -30,7 +30,7 @@ struct series {
     char directory[PATH_LEN];
     char out[PATH_LEN];
     bool out_made; /* by us */
-    struct chapter *chapters;
+    json_t *report;
     size_t count;
     bool terminal;
     bool own_network; /* a scenario wants to drop packets */
@@ -76,18 +76,6 @@ static void show_progress(void *context, const struct run *run)
         (unsigned long long)glance.acquired, (unsigned long long)glance.probed,
         (unsigned long long)glance.probes, (unsigned long long)glance.violations,
         series->terminal ? "\x1b[K" : "\n");
-}
-
-static void say_verdict(const struct series *series, const struct chapter *chapter)
-{
-    const struct analysis *analysis = chapter->analysis;
-
-    if (series->args->quiet)
-        return;
-    (void)fprintf(stderr, "%s%-22s %-20s %s%s%s\n", series->terminal ? "\r\x1b[K" : "",
-                  chapter->row != NULL ? chapter->row : chapter->scenario, chapter->mode,
-                  verdict_name(analysis->verdict), analysis->reason[0] != '\0' ? ": " : "",
-                  analysis->reason);
 }
 
 /* ---- the places ------------------------------------------------------------------ */
@@ -209,15 +197,14 @@ static char *again_of(const struct series *series, const struct part *part)
 static void add_chapter(struct series *series, const struct part *part, const char *file,
                         struct analysis *analysis)
 {
-    struct chapter *chapter = &series->chapters[series->count++];
+    char *replay = again_of(series, part);
+    const json_t *run = report_add_run(series->report, analysis, file, replay);
 
-    chapter->scenario = part->name;
-    chapter->mode = mode_name(part->mode);
-    chapter->row = part->row;
-    chapter->history = strdup(file);
-    chapter->again = again_of(series, part);
-    chapter->analysis = analysis;
-    say_verdict(series, chapter);
+    series->count++;
+    if (!series->args->quiet)
+        report_print_run(run, stderr);
+    free(replay);
+    analysis_free(analysis);
 }
 
 /* -1: go on; else an exit status. */
@@ -264,95 +251,27 @@ static int play_part(struct series *series, const struct part *part)
 
 /* ---- the report ------------------------------------------------------------------------- */
 
-static int write_report(const struct series *series, const struct report *report)
+static int finish(struct series *series, int status)
 {
-    static const char *const names[] = {"report.json", "report.html"};
-    char path[PATH_LEN + 16];
-
-    for (int i = 0; i < 2; i++) {
-        int error;
-
-        (void)snprintf(path, sizeof path, "%s/%s", series->out, names[i]);
-        error = i == 0 ? report_json(report, path) : report_html(report, path);
-        if (error != 0) {
-            (void)fprintf(stderr, "redlock-chaos: %s: %s\n", path, strerror(error));
-            return EXIT_INTERNAL;
-        }
-    }
-    (void)fprintf(stderr, "report: %s\n", path);
-    return -1;
-}
-
-static int print_json(const struct report *report)
-{
-    int error = report_print_json(report, stdout);
-
-    if (error == 0 && fflush(stdout) != 0)
-        error = errno;
-    if (error == 0)
-        return -1;
-    if (ferror(stdout) == 0) /* else main() says it */
-        (void)fprintf(stderr, "redlock-chaos: the report as JSON: %s\n", strerror(error));
-    return EXIT_INTERNAL;
-}
-
-static char *command_line(int argc, char **argv)
-{
-    size_t size = 1;
-    char *text;
-
-    for (int i = 0; i < argc; i++)
-        size += strlen(argv[i]) + 1;
-    text = calloc(1, size);
-    for (int i = 0; i < argc && text != NULL; i++) {
-        (void)strncat(text, argv[i], size - strlen(text) - 1);
-        if (i + 1 < argc)
-            (void)strncat(text, " ", size - strlen(text) - 1);
-    }
-    return text;
-}
-
-static int finish(struct series *series, int status, bool comparison, int argc, char **argv)
-{
-    char *command = command_line(argc, argv);
-    struct report report = {.title = comparison ? "Redlock and one instance, under the same faults"
-                                                : "What the lock did when things broke",
-                            .command = command != NULL ? command : "",
-                            .chapters = series->chapters,
-                            .count = series->count,
-                            .comparison = comparison};
-
     db_free(series->stage.db);
     if (series->directory[0] != '\0')
         (void)db_remove_directory(series->directory);
     if (series->count > 0) {
-        int written = write_report(series, &report);
+        int verdict = report_finish(series->report, series->out, series->args->json);
 
-        if (!series->args->json)
-            report_print(&report, stdout, isatty(STDOUT_FILENO));
-        else if (written < 0)
-            written = print_json(&report);
-        if (status < 0)
-            status = written < 0 ? report_status(&report) : written;
-        else if (status < EXIT_SIGNAL && report_status(&report) == VERDICT_UNSAFE)
-            status = VERDICT_UNSAFE; /* what was found stays found */
-    } else if (series->out_made) {
-        (void)rmdir(series->out);
+        if (status < 0 || (status < EXIT_SIGNAL && verdict == VERDICT_UNSAFE))
+            status = verdict;
+    } else {
+        json_decref(series->report);
+        if (series->out_made)
+            (void)rmdir(series->out);
     }
     if (status > EXIT_SIGNAL)
         (void)fprintf(stderr, "redlock-chaos: interrupted; everything it started is ended\n");
-    for (size_t i = 0; i < series->count; i++) {
-        free((char *)series->chapters[i].history);
-        free((char *)series->chapters[i].again);
-        analysis_free((struct analysis *)series->chapters[i].analysis);
-    }
-    free(series->chapters);
-    free(command);
     return status < 0 ? EXIT_INTERNAL : status;
 }
 
-static bool prepare(struct series *series, const struct args *args, int argc, char **argv,
-                    size_t most)
+static bool prepare(struct series *series, const struct args *args, int argc, char **argv)
 {
     *series = (struct series){.args = args, .last_second = -1};
     series->stage = (struct stage){
@@ -367,8 +286,8 @@ static bool prepare(struct series *series, const struct args *args, int argc, ch
         .progress = args->quiet ? NULL : show_progress,
         .progress_context = series};
     series->terminal = isatty(STDERR_FILENO);
-    series->chapters = calloc(most, sizeof *series->chapters);
-    return series->chapters != NULL;
+    series->report = report_new(argc, argv);
+    return true;
 }
 
 /* ---- run ------------------------------------------------------------------------------------ */
@@ -434,7 +353,7 @@ int suite_run(const struct args *args, int argc, char **argv)
 
     if (!known(args))
         return EXIT_USAGE;
-    if (!prepare(&series, args, argc, argv, scenario_count))
+    if (!prepare(&series, args, argc, argv))
         return EXIT_INTERNAL;
     for (size_t i = 0; i < scenario_count; i++)
         series.own_network =
@@ -445,7 +364,7 @@ int suite_run(const struct args *args, int argc, char **argv)
             status = play_scenario(&series, &scenarios[i]);
     if (status < 0 && series.count == 0)
         status = EXIT_MISSING; /* all were skipped */
-    return finish(&series, status, false, argc, argv);
+    return finish(&series, status);
 }
 
 /* ---- compare -----------------------------------------------------------------------------------
@@ -482,7 +401,7 @@ int suite_compare(const struct args *args, int argc, char **argv)
 
     if (!rows_known(args))
         return EXIT_USAGE;
-    if (!prepare(&series, args, argc, argv, row_count * 4))
+    if (!prepare(&series, args, argc, argv))
         return EXIT_INTERNAL;
     status = begin(&series);
     for (size_t i = 0; i < row_count; i++) {
@@ -500,7 +419,7 @@ int suite_compare(const struct args *args, int argc, char **argv)
                 status = play_part(&series, &part);
         }
     }
-    return finish(&series, status, true, argc, argv);
+    return finish(&series, status);
 }
 
 /* ---- check
@@ -508,41 +427,19 @@ int suite_compare(const struct args *args, int argc, char **argv)
 
 int suite_check(const struct args *args)
 {
-    struct chapter *chapters = calloc((size_t)args->name_count, sizeof *chapters);
-    struct report report = {
-        .title = "Judged again", .command = "redlock-chaos check", .chapters = chapters};
-    int status = -1;
+    json_t *report = report_new(0, NULL);
 
-    for (int i = 0; chapters != NULL && i < args->name_count; i++) {
+    for (int i = 0; i < args->name_count; i++) {
         char text[TEXT_LEN];
         struct analysis *analysis = analyze_history(args->names[i], text, sizeof text);
-        const char *name;
 
         if (analysis == NULL) {
             (void)fprintf(stderr, "redlock-chaos: %s: %s\n", args->names[i], text);
-            status = EXIT_USAGE;
-            break;
+            json_decref(report);
+            return EXIT_USAGE;
         }
-        name = json_string_value(json_object_get(analysis->run, "scenario"));
-        chapters[report.count++] =
-            (struct chapter){.scenario = name != NULL ? name : "?",
-                             .mode = json_string_value(json_object_get(analysis->run, "mode")),
-                             .history = args->names[i],
-                             .again = "",
-                             .analysis = analysis};
+        report_add_run(report, analysis, args->names[i], NULL);
+        analysis_free(analysis);
     }
-    if (chapters == NULL)
-        status = EXIT_INTERNAL;
-    if (status < 0) {
-        if (args->json)
-            status = print_json(&report);
-        else
-            report_print(&report, stdout, isatty(STDOUT_FILENO));
-    }
-    if (status < 0)
-        status = report_status(&report);
-    for (size_t i = 0; i < report.count; i++)
-        analysis_free((struct analysis *)chapters[i].analysis);
-    free(chapters);
-    return status;
+    return report_finish(report, NULL, args->json);
 }

@@ -59,6 +59,7 @@ else
     want libhiredis-dev pkg-config --exists "hiredis >= 0.14.1"
     want libssl-dev pkg-config --exists "openssl >= 1.1.1"
     want libjansson-dev pkg-config --exists "jansson >= 2.10"
+    want libjs-d3 test -f /usr/share/javascript/d3/d3.min.js
     want redis-server command -v redis-server
     want redis-tools command -v redis-cli
 fi
