@@ -1,8 +1,3 @@
-# Bypass wrappers such as pyenv's, which can take many seconds to start on a busy machine.
-execute_process(COMMAND python3 -c "import sys; print(sys.executable, end='')" OUTPUT_VARIABLE python)
-add_compile_definitions(PYTHON="${python}"
-    redlock_chaos_path="$<TARGET_FILE:redlock_chaos>"
-    redlock_chaos_control_path="$<TARGET_FILE:redlock_chaos_control>")
 redlock_tests(chaos TIMEOUT 300 THREADED "^(resource|worker)$" LIBRARIES chaos test_redis
     DEPENDS redlock_chaos)
 

@@ -1,225 +1,173 @@
-/* Workers whose locks another program takes: the two examples, and peers that don't behave. */
+/* Tests the adapter protocol with shell scripts. check_clients.py tests the real adapters. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
+#include "chaos/workload/usage.h"
+#include "support.h"
 #include "worker_fixture.h"
 
-enum {
-    STOP_MS = 20000,
-    TIMEOUT_S = 120
-};
-
-#define PEERS REDLOCK_SOURCE_DIR "/tools/chaos/adapters/"
-
-static const char single[] = "{\"client\": [\"" PYTHON "\", \"" PEERS "single.py\"]}";
-static const char naive[] = "{\"client\": [\"" PYTHON "\", \"" PEERS "naive.py\"]}";
-static const char acquire_k[] = "{\"op\": \"acquire\", \"key\": \"k\"}";
-static const char release_k[] = "{\"op\": \"release\", \"lock\": 1}";
-static const char check_k[] = "{\"op\": \"check\", \"lock\": 1}";
+#define HANDSHAKE "read nodes; echo ok 0; "
+#define EXTEND "{'op': 'extend', 'lock': 1, 'ttl_ms': 70000}"
 
 static void set_up(void)
 {
-    servers_start(1);
-    crew_open();
+    fixture_open(1);
 }
 
-static void tear_down(void)
+static json_t *create_spec(const char *fields, const char *script)
 {
-    crew_close();
-    servers_stop();
-}
+    json_t *spec = fixture_spec("a", fields);
 
-/* A peer that is a shell script. */
-static json_t *script(const char *worker, const char *role, const char *text)
-{
-    json_t *spec = crew_spec(worker, role, 1, "{}");
-
-    (void)json_object_set_new(spec, "client", json_pack("[s, s, s]", "sh", "-c", text));
+    (void)json_object_set_new(spec, "client", json_pack("[s, s, s]", "sh", "-c", script));
     return spec;
 }
 
-START_TEST(examples_lock)
+START_TEST(commands_follow_the_protocol)
 {
-    struct worker *worker = crew_actor("a", 1, _i == 0 ? single : naive);
-    json_t *answer = crew_do(worker, acquire_k);
-    const char *owner = json_string_value(json_object_get(answer, "owner"));
+    struct worker *worker = fixture_start(
+        create_spec("{'key_prefix': 'run:', 'nodes': ['x', 'y']}",
+                    HANDSHAKE "read c; echo error 1 $nodes, $c, $REDLOCK_CHAOS_NODE_TIMEOUT_MS; "
+                              "read c; echo ok 2 30000; while read c; do echo error 2 $c; done"));
 
-    ck_assert_str_eq(json_string_value(json_object_get(answer, "rc")), "ok");
-    ck_assert_uint_eq(strlen(owner), 16);
-    ck_assert_int_eq(strncmp(servers_command(0, "GET", "k", NULL), owner, 16), 0);
-    ck_assert_int_gt(json_integer_value(json_object_get(answer, "validity_ms")), 20000);
-    json_decref(answer);
-    ck_assert(crew_true(worker, check_k, "held"));
-    ck_assert_str_eq(crew_rc(worker, "{\"op\": \"extend\", \"lock\": 1, \"ttl_ms\": 60000}"), "ok");
-    ck_assert_int_gt(crew_number(worker, check_k, "remaining_ms"), 30000);
-    ck_assert_str_eq(crew_rc(worker, acquire_k), "busy");
-    ck_assert_str_eq(crew_rc(worker, release_k), "ok");
-    ck_assert_int_eq(servers_with_key("k"), 0);
-    ck_assert_ptr_nonnull(json_string_value(
-        json_object_get(answer = crew_do(worker, "{\"op\": \"health\"}"), "error")));
-    json_decref(answer);
-    ck_assert_int_eq(worker_stop(worker, STOP_MS), 0);
+    fixture_call(worker, ACQUIRE, "{'text': 'nodes x y, acquire 1 run:k 30000 0, 2000'}");
+    fixture_call(worker, ACQUIRE, "{'rc': 'ok', 'owner': '', 'fence': 0}");
+    fixture_call(worker, "{'op': 'extend', 'lock': 2}", "{'text': 'extend 2 30000'}");
+    fixture_call(worker, "{'op': 'release', 'lock': 2}", "{'text': 'release 2'}");
+    fixture_stop(worker);
 }
 END_TEST
 
-/* The lock is another's when the first lets go: one of the two looks. */
-START_TEST(only_one_of_them_removes_what_is_not_its_own)
+START_TEST(replies_determine_the_lease)
 {
-    struct worker *worker = crew_actor("a", 1, _i == 0 ? single : naive);
+    struct worker *worker = fixture_start(create_spec(
+        "{}", HANDSHAKE
+        "for reply in 'ok 1 300000 0123456789abcdefXYZ 42' 'ok 1 70000' 'error 1 timeout' "
+        "'lost 1' 'busy 2' 'lost 1'; do read c; echo $reply; done; cat"));
+    const json_t *reply;
 
-    ck_assert_str_eq(crew_rc(worker, acquire_k), "ok");
-    (void)servers_command(0, "SET", "k", "another's", NULL);
-    ck_assert_str_eq(crew_rc(worker, release_k), _i == 0 ? "lost" : "ok");
-    ck_assert_int_eq(servers_with_key("k"), _i == 0);
-    ck_assert_int_eq(worker_stop(worker, STOP_MS), 0);
+    reply = fixture_call(worker, ACQUIRE, "{'owner': '0123456789abcdef', 'fence': 42}");
+    /* An excessive validity must reach the checker unchanged. */
+    ck_assert_int_gt(get_integer(reply, "validity_ms"), 200000);
+    ck_assert_int_lt(get_integer(fixture_call(worker, EXTEND, OK), "validity_ms"), 70000);
+    fixture_call(worker, EXTEND, "{'rc': 'error', 'text': 'timeout'}");
+    fixture_call(worker, CHECK, "{'held': true}");
+    fixture_call(worker, EXTEND, "{'rc': 'lost'}");
+    fixture_call(worker, CHECK, "{'held': false}");
+    fixture_call(worker, ACQUIRE, "{'rc': 'busy'}");
+    ck_assert_str_ne(get_string(fixture_call(worker, "{'op': 'health'}", "{}"), "error"), "");
+    fixture_stop(worker);
 }
 END_TEST
 
-START_TEST(contenders_with_a_peer)
+START_TEST(holder_extends_the_locks_of_an_external_client)
 {
-    struct worker *workers[2];
-
-    for (int i = 0; i < 2; i++)
-        workers[i] = crew_start(crew_spec(i == 0 ? "a" : "b", "contender", 1, single));
-    AWAIT(crew_count("{\"type\": \"leave\"}") >= 10);
-    for (int i = 0; i < 2; i++)
-        ck_assert_int_eq(worker_stop(workers[i], STOP_MS), 0);
-    ck_assert_int_eq(crew_count("{\"type\": \"enter\", \"ok\": false}"), 0);
-    ck_assert_int_eq(crew_count("{\"type\": \"leave\", \"lost_update\": true}"), 0);
-    ck_assert_int_eq(crew_count("{\"type\": \"write\", \"fenced\": true}"), 0);
-    ck_assert_int_gt(crew_count("{\"type\": \"write\", \"fenced\": false, \"stale\": false}"), 0);
-    ck_assert_int_eq(crew_count("{\"type\": \"error\"}"), 0);
-    ck_assert_int_eq(servers_with_key("a"), 0);
+    (void)fixture_start(create_spec("{'role': 'holder', 'ttl_ms': 150, 'hold_ms': [60000, 60000]}",
+                                    HANDSHAKE "while read op id rest; do echo ok $id 60000; done"));
+    AWAIT(fixture_count("{'op': 'extend', 'try': 1, 'rc': 'ok'}") >= 3);
 }
 END_TEST
 
-START_TEST(without_its_server_it_says_so)
+START_TEST(usage_includes_the_children_of_the_adapter)
 {
-    struct worker *worker = crew_actor("a", 1, _i == 0 ? single : naive);
-    json_t *answer;
+    struct worker *worker = fixture_start(create_spec(
+        "{}",
+        HANDSHAKE "(read c; echo busy 1; read c; exec 7<&0 8<&0 9<&0; echo busy 2; read c); exit"));
+    const json_t *begin, *end;
 
-    servers_kill(0);
-    answer = crew_do(worker, acquire_k);
-    ck_assert_str_eq(json_string_value(json_object_get(answer, "rc")), "error");
-    ck_assert_ptr_nonnull(strstr(json_string_value(json_object_get(answer, "text")), "refused"));
-    json_decref(answer);
-    servers_restart(0);
-    ck_assert_str_eq(crew_rc(worker, acquire_k), "ok");
-    ck_assert_int_eq(worker_stop(worker, STOP_MS), 0);
+    fixture_call(worker, ACQUIRE, "{'rc': 'busy'}");
+    fixture_call(worker, ACQUIRE, "{'rc': 'busy'}");
+    fixture_stop(worker);
+    begin = fixture_record("{'when': 'begin'}", 0);
+    end = fixture_record("{'when': 'end'}", 0);
+    ck_assert_int_eq(get_integer(end, "fds"), get_integer(begin, "fds") + 3);
+    ck_assert_int_eq(get_integer(end, "threads"), 2);
 }
 END_TEST
 
-/* The peer is frozen and killed with its worker. */
-START_TEST(it_shares_its_workers_fate)
+START_TEST(signals_reach_the_children_of_the_adapter)
 {
-    struct worker *worker = crew_start(script("a", "scripted",
-                                              "read nodes; echo ok 0; (while sleep 0.01; do echo "
-                                              ">>/tmp/redlock-crew-$PPID; done) & cat"));
-    char path[64];
-    long before;
-    FILE *file;
+    struct worker *worker =
+        fixture_start(create_spec("{}", HANDSHAKE "sleep 120 & read c; echo error 1 $!; read c"));
+    pid_t child = atoi(get_string(fixture_call(worker, ACQUIRE, "{}"), "text"));
 
-    (void)snprintf(path, sizeof path, "/tmp/redlock-crew-%d", (int)worker_pid(worker));
-    AWAIT(access(path, F_OK) == 0);
-    for (int i = 0; i < 2; i++) {
-        if (i == 0)
-            worker_pause(worker);
-        else
-            worker_kill(worker);
-        file = fopen(path, "re");
-        ck_assert_ptr_nonnull(file);
-        (void)fseek(file, 0, SEEK_END);
-        before = ftell(file);
-        (void)poll(NULL, 0, 100);
-        (void)fseek(file, 0, SEEK_END);
-        ck_assert_int_eq(ftell(file), before);
-        (void)fclose(file);
-        if (i == 0)
-            worker_resume(worker);
-    }
-    (void)unlink(path);
+    worker_pause(worker);
+    ck_assert_int_eq(usage_measure(child).active_threads, 0);
+    worker_resume(worker);
+    AWAIT(usage_measure(child).active_threads == 1);
+    worker_kill(worker);
+    AWAIT(usage_measure(child).active_threads == 0);
 }
 END_TEST
 
-static void expect_failure(struct worker *worker, const char *text)
+static void expect_failure(const char *script, const char *message)
 {
-    json_t *records, *record;
-    size_t i;
-    int found = 0;
+    struct worker *worker = fixture_start(create_spec("{'node_timeout_ms': 1}", script));
+    const char *error;
 
+    fixture_call(worker, ACQUIRE, "{'rc': 'error'}");
     AWAIT(!worker_is_running(worker));
-    records = crew_records();
-    json_array_foreach(records, i, record)
-    {
-        const char *is = json_string_value(json_object_get(record, "text"));
-        const char *type = json_string_value(json_object_get(record, "type"));
-        found += strcmp(type, "error") == 0 && strstr(is, text) != NULL;
-    }
-    json_decref(records);
-    ck_assert_int_eq(found, 1);
-    ck_assert_int_eq(crew_count("{\"type\": \"gone\", \"how\": \"failed\"}"), 1);
+    error = get_string(fixture_record("{'type': 'error'}", 0), "text");
+    ck_assert_msg(strstr(error, message) != NULL, "no \"%s\" in \"%s\"", message, error);
+    ck_assert_int_eq(fixture_count("{'type': 'exit', 'how': 'failed'}"), 1);
 }
 
-START_TEST(a_silent_one_fails_its_worker)
+START_TEST(missing_reply_fails_the_worker)
 {
-    expect_failure(
-        crew_start(script("a", "prober", "read nodes; echo ok 0; while read line; do :; done")),
-        "peer sh: no answer within 5000 ms to: acquire 1 a 30000 0");
+    REQUIRE_TIER(TEST_TIER_CI);
+    expect_failure(HANDSHAKE "read c; read c", "client sh did not reply to \"acquire\"");
 }
 END_TEST
 
-START_TEST(so_does_one_that_ends)
+static const struct {
+    const char *script, *message;
+} protocol_errors[] = {
+    {HANDSHAKE "read c", "client sh exited"},
+    {HANDSHAKE "read c; echo", "invalid reply"},
+    {HANDSHAKE "read c; echo ok", "invalid reply"},
+    {HANDSHAKE "read c; echo ok 2 100", "invalid reply"},
+    {HANDSHAKE "read c; echo fine 1", "invalid reply"},
+    {HANDSHAKE "read c; echo ok 1 1.5", "invalid validity"},
+    {HANDSHAKE "read c; echo ok 1 9223372036854775807", "invalid validity"},
+    {HANDSHAKE "read c; echo ok 1 100 value -1", "invalid fencing token"},
+};
+
+START_TEST(protocol_error_fails_the_worker)
 {
-    expect_failure(crew_start(script("a", "prober", "read nodes; echo ok 0; read line")),
-                   "peer sh: gone");
+    expect_failure(protocol_errors[_i].script, protocol_errors[_i].message);
 }
 END_TEST
 
-START_TEST(so_does_one_that_answers_something_else)
+START_TEST(startup_errors_name_the_cause)
 {
-    static const char *const answers[] = {"ok 2", "ok", "ok x", "fine 1", ""};
-    char text[128];
-
-    (void)snprintf(text, sizeof text, "read nodes; echo ok 0; read line; echo %s; cat",
-                   answers[_i]);
-    expect_failure(crew_start(script("a", "prober", text)),
-                   _i == 3 ? "unknown answer fine" : "not an answer to 1");
+    fixture_expect_start_error(fixture_spec("a", "{'client': ['/no/such/program']}"),
+                               "client /no/such/program cannot be started: No such file");
+    fixture_expect_start_error(create_spec("{}", "read nodes; echo error 0 too many"),
+                               "rejected the nodes: too many");
 }
 END_TEST
 
-START_TEST(one_that_cannot_start_says_why)
+static Suite *create_suite(void)
 {
-    ck_assert_ptr_null(worker_start(
-        crew_workers(), crew_spec("a", "scripted", 1, "{\"client\": [\"/no/such/program\"]}")));
-    ck_assert_ptr_nonnull(strstr(worker_error(crew_workers()), "peer /no/such/program: gone"));
-    ck_assert_ptr_null(worker_start(
-        crew_workers(), script("b", "scripted", "read nodes; echo error 0 too many; cat")));
-    ck_assert_ptr_nonnull(strstr(worker_error(crew_workers()), "nodes refused: too many"));
-}
-END_TEST
+    Suite *suite = suite_create("external_clients");
+    TCase *tcase = tcase_create("external_clients");
 
-static Suite *make_suite(void)
-{
-    Suite *suite = suite_create("peers");
-    TCase *tcase = tcase_create("peers");
-
-    tcase_set_timeout(tcase, TIMEOUT_S);
-    tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_add_loop_test(tcase, examples_lock, 0, 2);
-    tcase_add_loop_test(tcase, only_one_of_them_removes_what_is_not_its_own, 0, 2);
-    tcase_add_test(tcase, contenders_with_a_peer);
-    tcase_add_loop_test(tcase, without_its_server_it_says_so, 0, 2);
-    tcase_add_test(tcase, it_shares_its_workers_fate);
-    tcase_add_test(tcase, a_silent_one_fails_its_worker);
-    tcase_add_test(tcase, so_does_one_that_ends);
-    tcase_add_loop_test(tcase, so_does_one_that_answers_something_else, 0, 5);
-    tcase_add_test(tcase, one_that_cannot_start_says_why);
+    tcase_set_timeout(tcase, 120);
+    tcase_add_checked_fixture(tcase, set_up, fixture_close);
+    tcase_add_test(tcase, commands_follow_the_protocol);
+    tcase_add_test(tcase, replies_determine_the_lease);
+    tcase_add_test(tcase, holder_extends_the_locks_of_an_external_client);
+    tcase_add_test(tcase, usage_includes_the_children_of_the_adapter);
+    tcase_add_test(tcase, signals_reach_the_children_of_the_adapter);
+    tcase_add_test(tcase, missing_reply_fails_the_worker);
+    tcase_add_loop_test(tcase, protocol_error_fails_the_worker, 0,
+                        sizeof protocol_errors / sizeof protocol_errors[0]);
+    tcase_add_test(tcase, startup_errors_name_the_cause);
     suite_add_tcase(suite, tcase);
     return suite;
 }
 
 int main(int argc, char **argv)
 {
-    return crew_main(argc, argv, make_suite);
+    return fixture_main(argc, argv, create_suite);
 }

@@ -1,292 +1,186 @@
 /*
- * Each control is as weak as it is meant to be, and the real client, asked the same, is not. These
- * are the plainest cases; what harm comes of it is for scenarios to show.
+ * Checks that each mutant has its defect and that libredlock does not. Every test runs twice:
+ * with libredlock (_i == 0) and with the mutant (_i == 1).
  */
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include <netinet/tcp.h>
+
+#include "chaos/history/history.h"
+#include "common/clock.h"
 #include "testkit/faketime/clock_plan.h"
 #include "worker_fixture.h"
 
-enum {
-    FIVE = 5,
-    THREE = 3,
-    DELAY_MS = 1500,
-    STOP_MS = 20000,
-    TIMEOUT_S = 120
-};
+#define NO_QUORUM "{'rc': 'no_quorum'}"
+#define MISCONFIGURED "{'rc': 'misconfigured'}"
 
-#define PLAIN "\"fence\": false, \"max_ttl_ms\": 0"
-
-static const char acquire_k[] = "{\"op\": \"acquire\", \"key\": \"k\"}";
-static const char release_k[] = "{\"op\": \"release\", \"lock\": 1}";
-
-static void tear_down(void)
-{
-    crew_close();
-    servers_stop();
-}
-
-static void set_up(int n)
-{
-    servers_start(n);
-    crew_open();
-}
-
-/* A spec with a control (NULL: the real client), on these nodes. */
-static struct worker *start(const char *control, json_t *nodes, const char *more)
-{
-    json_t *spec = crew_spec(control != NULL ? control : "real", "scripted", 0, more);
-
-    (void)json_object_set_new(spec, "nodes", nodes);
-    if (control != NULL)
-        (void)json_object_set_new(spec, "mutant", json_string(control));
-    return crew_start(spec);
-}
-
-static json_t *servers(int n)
-{
-    json_t *nodes = json_array();
-
-    for (int i = 0; i < n; i++)
-        (void)json_array_append_new(nodes, json_string(servers_uri(i)));
-    return nodes;
-}
-
-static void end(struct worker *worker)
-{
-    ck_assert_int_eq(worker_stop(worker, STOP_MS), 0);
-}
-
-/* What a client gets when it asks for the lock once. */
-static void expect_acquire(const char *control, json_t *nodes, const char *more, const char *rc)
-{
-    struct worker *worker = start(control, nodes, more);
-
-    ck_assert_str_eq(crew_rc(worker, acquire_k), rc);
-    end(worker);
-}
-
-START_TEST(k1_takes_two_of_five)
-{
-    set_up(FIVE);
-    for (int i = 2; i < FIVE; i++)
-        servers_kill(i);
-    expect_acquire(NULL, servers(FIVE), "{" PLAIN "}", "no_quorum");
-    expect_acquire("minority-quorum", servers(FIVE), "{" PLAIN "}", "ok");
-    tear_down();
-}
-END_TEST
-
-START_TEST(k9_takes_those_that_evict)
-{
-    set_up(THREE);
-    crew_mark(THREE, "{}");
-    for (int i = 0; i < THREE; i++) {
-        (void)servers_command(i, "CONFIG", "SET", "maxmemory", "100mb", NULL);
-        (void)servers_command(i, "CONFIG", "SET", "maxmemory-policy", "allkeys-random", NULL);
-    }
-    expect_acquire(NULL, servers(THREE), "{}", "misconfigured");
-    expect_acquire("ignore-eviction", servers(THREE), "{}", "ok");
-    tear_down();
-}
-END_TEST
-
-/* One client reaches the last two primaries, of which one has counted further; the next reaches the
- * first two. The second token. */
-static int64_t token_after(const char *control)
-{
-    json_t *nodes = json_pack("[s, s, s]", servers_refused(), servers_uri(1), servers_uri(2));
-    struct worker *first = start(control, nodes, "{}"), *second;
-    int64_t before, after;
-
-    (void)servers_command(2, "ZADD", "libredlock:fence:{k}", "4000000000000010", "n", NULL);
-    before = crew_number(first, acquire_k, "fence");
-    ck_assert_int_eq(before, 4000000000000011);
-    ck_assert_str_eq(crew_rc(first, release_k), "ok");
-    end(first);
-    nodes = json_pack("[s, s, s]", servers_uri(0), servers_uri(1), servers_refused());
-    second = start(control, nodes, "{}");
-    after = crew_number(second, acquire_k, "fence");
-    ck_assert_str_eq(crew_rc(second, release_k), "ok");
-    end(second);
-    return after;
-}
-
-START_TEST(k10_goes_back)
-{
-    set_up(THREE);
-    crew_mark(THREE, "{}");
-    ck_assert_int_lt(token_after("skip-fence-commit"), 4000000000000011);
-    ck_assert_int_gt(token_after(NULL), 4000000000000011);
-    tear_down();
-}
-END_TEST
-
-/* The script a client settles with is known to the server afterwards, by its text. */
 extern const char redlock__fence_commit_script[];
 
-static bool knows_script(int server, const char *script)
+static struct worker *start_client(bool broken, const char *mutant, json_t *spec)
+{
+    if (broken)
+        (void)json_object_set_new(spec, "mutant", json_string(mutant));
+    return fixture_start(spec);
+}
+
+static json_t *create_spec_without_node(size_t index)
+{
+    json_t *spec = fixture_spec("a", "{}");
+
+    (void)json_array_set_new(json_object_get(spec, "nodes"), index, json_string(servers_refused()));
+    return spec;
+}
+
+START_TEST(minority_quorum_acquires_with_one_of_two_nodes)
+{
+    fixture_open(2);
+    fixture_call(start_client(_i, "minority-quorum", create_spec_without_node(1)), ACQUIRE,
+                 _i ? OK : NO_QUORUM);
+}
+END_TEST
+
+START_TEST(ignore_eviction_accepts_an_evicting_node)
+{
+    fixture_open(1);
+    fixture_enable_fencing();
+    (void)servers_command(0, "CONFIG", "SET", "maxmemory", "100mb", NULL);
+    (void)servers_command(0, "CONFIG", "SET", "maxmemory-policy", "allkeys-random", NULL);
+    fixture_call(start_client(_i, "ignore-eviction", fixture_spec("a", "{}")), ACQUIRE,
+                 _i ? OK : MISCONFIGURED);
+}
+END_TEST
+
+/* Acquire and release a lock on servers 1 and 2, of which server 2 has the higher counter. */
+static void acquire_with_skewed_counters(bool broken, const char *mutant)
+{
+    struct worker *worker;
+
+    fixture_open(3);
+    fixture_enable_fencing();
+    (void)servers_command(2, "ZADD", "libredlock:fence:{k}", "4000000000000010", "n", NULL);
+    worker = start_client(broken, mutant, create_spec_without_node(0));
+    fixture_call(worker, ACQUIRE, "{'fence': 4000000000000011}");
+    fixture_call(worker, RELEASE, OK);
+}
+
+START_TEST(skip_fence_commit_lets_tokens_decrease)
+{
+    const json_t *reply;
+
+    acquire_with_skewed_counters(_i, "skip-fence-commit");
+    reply = fixture_call(fixture_start(create_spec_without_node(2)), ACQUIRE, OK);
+    ck_assert_int_eq(get_integer(reply, "fence") <= 4000000000000011, _i);
+}
+END_TEST
+
+/* Return true if server 1 has run the script. Server 0 computes the hash. */
+static bool has_run_script(const char *script)
 {
     char hash[64];
 
     (void)snprintf(hash, sizeof hash, "%s", servers_command(0, "SCRIPT", "LOAD", script, NULL));
-    return servers_command(server, "SCRIPT", "EXISTS", hash, NULL)[0] == '1';
+    return servers_command(1, "SCRIPT", "EXISTS", hash, NULL)[0] == '1';
 }
 
-static void expect_script(const char *control, const char *script, const char *other)
+START_TEST(unchecked_fence_commit_sends_a_patched_script)
 {
-    struct worker *worker = start(control, servers(THREE), "{}");
+    char patched[2048], *rejection;
 
-    for (int i = 1; i < THREE; i++)
-        (void)servers_command(i, "SCRIPT", "FLUSH", NULL);
-    (void)servers_command(2, "ZADD", "libredlock:fence:{k}", "0", "n", NULL);
-    (void)servers_command(1, "ZADD", "libredlock:fence:{k}", "4000000000000100", "n", NULL);
-    servers_kill(0);
-    ck_assert_int_eq(crew_number(worker, acquire_k, "fence"), 4000000000000101);
-    servers_restart(0); /* to hash the text */
-    ck_assert(knows_script(2, script));
-    ck_assert(!knows_script(2, other));
-    end(worker);
-}
-
-START_TEST(k11_settles_blindly)
-{
-    char blind[2048], *at;
-
-    set_up(THREE);
-    crew_mark(THREE, "{}");
-    (void)snprintf(blind, sizeof blind, "%s", redlock__fence_commit_script);
-    at = strstr(blind, "return -1");
-    ck_assert_ptr_nonnull(at);
-    memcpy(at, "return  1", 9);
-    if (_i == 0)
-        expect_script("unchecked-fence-commit", blind, redlock__fence_commit_script);
-    else
-        expect_script(NULL, redlock__fence_commit_script, blind);
-    tear_down();
+    (void)snprintf(patched, sizeof patched, "%s", redlock__fence_commit_script);
+    rejection = strstr(patched, "return -1");
+    ck_assert_ptr_nonnull(rejection);
+    rejection[strlen("return ")] = ' ';
+    acquire_with_skewed_counters(_i, "unchecked-fence-commit");
+    ck_assert_int_eq(has_run_script(patched), _i);
+    ck_assert_int_eq(has_run_script(redlock__fence_commit_script), !_i);
 }
 END_TEST
 
-/* Two of three are stopped while they are asked, and do it when they go on. How many keys stay. */
-static int left_behind(const char *control)
+START_TEST(partial_release_leaves_unconfirmed_keys)
 {
-    struct worker *worker = start(control, servers(THREE), "{" PLAIN "}");
-    int left;
+    struct worker *worker;
 
+    fixture_open(3);
+    worker = start_client(_i, "partial-release", fixture_spec("a", "{}"));
     servers_suspend(1);
     servers_suspend(2);
-    ck_assert_str_eq(crew_rc(worker, acquire_k), "no_quorum");
+    fixture_call(worker, ACQUIRE, NO_QUORUM);
     servers_resume(1);
     servers_resume(2);
-    end(worker);
-    left = servers_with_key("k");
-    for (int i = 0; i < THREE; i++)
-        (void)servers_command(i, "DEL", "k", NULL);
-    return left;
-}
-
-START_TEST(k12_leaves_what_it_did_not_see)
-{
-    set_up(THREE);
-    ck_assert_int_eq(left_behind(NULL), 0);
-    ck_assert_int_eq(left_behind("partial-release"), 2);
-    tear_down();
+    fixture_stop(worker);
+    ck_assert_int_eq(servers_with_key("k"), _i ? 2 : 0);
 }
 END_TEST
 
-/* Delay the replies to an acquire by at least DELAY_MS. Return the validity that is claimed. */
-static int64_t validity_after_delay(const char *control)
+START_TEST(late_validity_start_ignores_the_round_trip)
 {
-    struct worker *worker = start(control, servers(THREE),
-                                  "{\"ttl_ms\": 10000, \"node_timeout_ms\": 10000, " PLAIN "}");
-    json_t *answer;
-    int64_t validity_ms;
+    const int64_t validity_ms = 30000 - 302; /* the TTL minus the drift allowance */
+    struct worker *worker;
+    int64_t blocked_ns, start_ns;
 
-    for (int i = 0; i < THREE; i++)
-        servers_suspend(i);
-    ck_assert_int_eq(worker_send(worker, json_loads(acquire_k, 0, NULL)), 0);
-    (void)poll(NULL, 0, DELAY_MS);
-    for (int i = 0; i < THREE; i++)
-        servers_resume(i);
-    answer = worker_receive(worker, STOP_MS);
-    validity_ms = json_integer_value(json_object_get(answer, "validity_ms"));
-    ck_assert_str_eq(json_string_value(json_object_get(answer, "rc")), "ok");
-    json_decref(answer);
-    ck_assert_str_eq(crew_rc(worker, release_k), "ok");
-    end(worker);
-    return validity_ms;
-}
-
-START_TEST(k13_forgets_the_way_there)
-{
-    /* The TTL, minus the drift allowance and half of the delay. */
-    const int64_t threshold_ms = 10000 - 102 - DELAY_MS / 2;
-
-    set_up(THREE);
-    ck_assert_int_lt(validity_after_delay(NULL), threshold_ms);
-    ck_assert_int_gt(validity_after_delay("late-validity-start"), threshold_ms);
-    tear_down();
+    fixture_open(1);
+    worker =
+        start_client(_i, "late-validity-start", fixture_spec("a", "{'node_timeout_ms': 10000}"));
+    (void)servers_command(0, "CLIENT", "PAUSE", "60000", "WRITE", NULL);
+    fixture_send(worker, ACQUIRE);
+    AWAIT(strstr(servers_command(0, "INFO", "clients", NULL), "blocked_clients:1") != NULL);
+    /* Separate both candidates for the start from this time by more than any rounding. */
+    clock_sleep_ns(clock_ms_to_ns(20));
+    blocked_ns = history_now();
+    clock_sleep_ns(clock_ms_to_ns(20));
+    (void)servers_command(0, "CLIENT", "UNPAUSE", NULL);
+    start_ns =
+        get_integer(fixture_receive(worker, OK), "deadline_ns") - clock_ms_to_ns(validity_ms);
+    ck_assert_int_eq(start_ns > blocked_ns, _i);
 }
 END_TEST
 
-/* Ten seconds pass in suspend: does it still believe? */
-static bool believes_after_suspend(const char *control)
+START_TEST(ignore_suspend_keeps_an_expired_lock)
 {
-    char path[64], more[160];
+    const int64_t hour_ns = clock_ms_to_ns(3600000);
     struct clock_plan *plan;
     struct worker *worker;
-    bool held;
+    int64_t deadline_ns;
+    char path[64];
+    json_t *spec;
 
-    (void)snprintf(path, sizeof path, "/tmp/redlock-crew-clock-%d", (int)getpid());
-    (void)snprintf(more, sizeof more, "{\"clock\": \"%s\", \"ttl_ms\": 5000, " PLAIN "}", path);
+    fixture_open(1);
+    (void)snprintf(path, sizeof path, "/tmp/redlock-test-clock-%d", (int)getpid());
     plan = clock_plan_create(path);
     ck_assert_ptr_nonnull(plan);
-    worker = start(control, servers(THREE), more);
-    ck_assert_str_eq(crew_rc(worker, acquire_k), "ok");
-    clock_plan_offsets(plan, 0, INT64_C(10000000000));
-    held = crew_true(worker, "{\"op\": \"check\", \"lock\": 1}", "held");
-    (void)crew_rc(worker, release_k);
-    end(worker);
-    for (int i = 0; i < THREE; i++) /* only the worker's clock went on */
-        (void)servers_command(i, "DEL", "k", NULL);
+    clock_plan_offsets(plan, 0, hour_ns);
+    spec = fixture_spec("a", "{}");
+    (void)json_object_set_new(spec, "clock", json_string(path));
+    worker = start_client(_i, "ignore-suspend", spec);
+
+    /* The recorded deadline must not include the offset of the worker's clock. */
+    deadline_ns = get_integer(fixture_call(worker, ACQUIRE, OK), "deadline_ns");
+    ck_assert_int_gt(deadline_ns, history_now());
+    ck_assert_int_lt(deadline_ns, history_now() + clock_ms_to_ns(30000));
+    clock_plan_offsets(plan, 0, 2 * hour_ns);
+    fixture_call(worker, CHECK, _i ? "{'held': true}" : "{'held': false}");
+    fixture_stop(worker);
     clock_plan_close(plan);
     (void)unlink(path);
-    return held;
-}
-
-START_TEST(k14_sleeps_through_the_end)
-{
-    set_up(THREE);
-    ck_assert(!believes_after_suspend(NULL));
-    ck_assert(believes_after_suspend("ignore-suspend"));
-    tear_down();
 }
 END_TEST
 
-static json_t *twins(void)
+START_TEST(count_duplicates_accepts_two_addresses_of_a_server)
 {
-    char twin[64];
+    json_t *spec;
 
-    (void)snprintf(twin, sizeof twin, "redis://localhost:%d", servers_port(0));
-    return json_pack("[s, s, s]", servers_uri(0), twin, servers_uri(1));
-}
-
-START_TEST(k15_takes_one_server_for_two)
-{
-    set_up(2);
-    expect_acquire(NULL, twins(), "{" PLAIN "}", "misconfigured");
-    expect_acquire("count-duplicates", twins(), "{" PLAIN "}", "ok");
-    tear_down();
+    fixture_open(2);
+    spec = fixture_spec("a", "{}");
+    (void)json_array_append_new(json_object_get(spec, "nodes"),
+                                json_sprintf("redis://localhost:%d", servers_port(0)));
+    fixture_call(start_client(_i, "count-duplicates", spec), ACQUIRE, _i ? OK : MISCONFIGURED);
 }
 END_TEST
 
-/* ---- K17 ------------------------------------------------------------------------ */
-
-/* The port from which the server's client of that name has come. */
-static int client_port(const char *name)
+/* Return the source port of the named client of server 0. */
+static int find_client_port(const char *name)
 {
     const char *list = servers_command(0, "CLIENT", "LIST", NULL);
     char wanted[64];
@@ -303,8 +197,8 @@ static int client_port(const char *name)
     return port;
 }
 
-/* What the kernel knows of the server's end of that connection; 0: nothing any more. */
-static unsigned tcp_state(int local, int remote)
+/* Return the state of the TCP socket with these ports, or 0 if it does not exist. */
+static unsigned read_tcp_state(int local, int remote)
 {
     FILE *file = fopen("/proc/net/tcp", "re");
     char line[512];
@@ -321,58 +215,44 @@ static unsigned tcp_state(int local, int remote)
     return state;
 }
 
-/* A server is stopped with an unanswered request, until the client gives the connection up. */
-static unsigned state_when_given_up(const char *control)
+START_TEST(no_connection_reset_closes_gracefully)
 {
-    enum {
-        ESTABLISHED = 1
-    };
-    struct worker *worker = start(control, servers(1), "{" PLAIN "}");
-    int port = client_port(control != NULL ? control : "real");
+    struct worker *worker;
     unsigned state;
+    int port;
 
+    fixture_open(1);
+    worker = start_client(_i, "no-connection-reset", fixture_spec("a", "{}"));
+    port = find_client_port("a");
     servers_suspend(0);
-    ck_assert_str_eq(crew_rc(worker, acquire_k), "no_quorum");
-    AWAIT((state = tcp_state(servers_port(0), port)) != ESTABLISHED);
+    fixture_call(worker, ACQUIRE, NO_QUORUM);
+    AWAIT((state = read_tcp_state(servers_port(0), port)) != TCP_ESTABLISHED);
+    ck_assert_int_eq(state == TCP_CLOSE_WAIT, _i);
     servers_resume(0);
-    end(worker);
-    return state;
-}
-
-START_TEST(k17_lets_go_without_a_reset)
-{
-    enum {
-        CLOSE_WAIT = 8
-    };
-
-    set_up(1);
-    ck_assert_uint_ne(state_when_given_up(NULL), CLOSE_WAIT);
-    ck_assert_uint_eq(state_when_given_up("no-connection-reset"), CLOSE_WAIT);
-    tear_down();
 }
 END_TEST
 
-static Suite *make_suite(void)
+static Suite *create_suite(void)
 {
-    Suite *suite = suite_create("controls");
-    TCase *tcase = tcase_create("controls");
+    Suite *suite = suite_create("mutants");
+    TCase *tcase = tcase_create("mutants");
 
-    tcase_set_timeout(tcase, TIMEOUT_S);
-    tcase_add_test(tcase, k1_takes_two_of_five);
-    tcase_add_test(tcase, k9_takes_those_that_evict);
-    tcase_add_test(tcase, k10_goes_back);
-    tcase_add_loop_test(tcase, k11_settles_blindly, 0, 2);
-    tcase_add_test(tcase, k12_leaves_what_it_did_not_see);
-    tcase_add_test(tcase, k13_forgets_the_way_there);
-    tcase_add_test(tcase, k14_sleeps_through_the_end);
-    tcase_add_test(tcase, k15_takes_one_server_for_two);
-    tcase_add_test(tcase, k17_lets_go_without_a_reset);
+    tcase_set_timeout(tcase, 120);
+    tcase_add_checked_fixture(tcase, NULL, fixture_close);
+    tcase_add_loop_test(tcase, minority_quorum_acquires_with_one_of_two_nodes, 0, 2);
+    tcase_add_loop_test(tcase, ignore_eviction_accepts_an_evicting_node, 0, 2);
+    tcase_add_loop_test(tcase, skip_fence_commit_lets_tokens_decrease, 0, 2);
+    tcase_add_loop_test(tcase, unchecked_fence_commit_sends_a_patched_script, 0, 2);
+    tcase_add_loop_test(tcase, partial_release_leaves_unconfirmed_keys, 0, 2);
+    tcase_add_loop_test(tcase, late_validity_start_ignores_the_round_trip, 0, 2);
+    tcase_add_loop_test(tcase, ignore_suspend_keeps_an_expired_lock, 0, 2);
+    tcase_add_loop_test(tcase, count_duplicates_accepts_two_addresses_of_a_server, 0, 2);
+    tcase_add_loop_test(tcase, no_connection_reset_closes_gracefully, 0, 2);
     suite_add_tcase(suite, tcase);
     return suite;
 }
 
 int main(int argc, char **argv)
 {
-    (void)setenv("REDLOCK_CHAOS_CONTROL", redlock_chaos_control_path, 1);
-    return crew_main(argc, argv, make_suite);
+    return fixture_main(argc, argv, create_suite);
 }

@@ -1,5 +1,4 @@
-/* The witness, the counter and the guarded resource; also by many threads at once. */
-#include <check.h>
+/* Tests the shared resources that detect violations of mutual exclusion. */
 #include <pthread.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -12,190 +11,159 @@ enum {
     ROUNDS = 20000
 };
 
-static struct shared *shared;
 static int fd;
+static struct resource_table *table;
+static struct resource *resource;
 
-static void open_shared(void)
+static void set_up(void)
 {
-    fd = shared_create();
-    ck_assert_int_ge(fd, 0);
-    shared = shared_map(fd);
-    ck_assert_ptr_nonnull(shared);
+    fd = resource_table_create();
+    table = resource_table_map(fd);
+    ck_assert_ptr_nonnull(table);
+    resource = resource_find(table, "a");
 }
 
-static void close_shared(void)
+static void tear_down(void)
 {
-    shared_unmap(shared);
+    resource_table_unmap(table);
     (void)close(fd);
 }
 
-START_TEST(a_name_has_one_slot)
+START_TEST(full_table_keeps_its_keys)
 {
-    struct shared *again = shared_map(fd);
-    char name[32];
+    char key[32];
 
-    ck_assert_int_eq(shared_slot(shared, "a"), 0);
-    ck_assert_int_eq(shared_slot(shared, "b"), 1);
-    ck_assert_int_eq(shared_slot(again, "a"), 0);
-    ck_assert_int_eq(shared_slot(again, ""), 2);
-    for (int i = 3; i < SHARED_NAMES; i++) {
-        (void)snprintf(name, sizeof name, "name %d", i);
-        ck_assert_int_eq(shared_slot(shared, name), i);
+    for (int i = 1; i < RESOURCE_MAX_KEYS; i++) {
+        (void)snprintf(key, sizeof key, "key %d", i);
+        ck_assert_ptr_nonnull(resource_find(table, key));
     }
-    ck_assert_int_eq(shared_slot(shared, "one too many"), -1);
-    ck_assert_int_eq(shared_slot(shared, "b"), 1);
-    shared_unmap(again);
+    ck_assert_ptr_null(resource_find(table, "one too many"));
+    ck_assert_ptr_eq(resource_find(table, "a"), resource);
 }
 END_TEST
 
-START_TEST(two_inside_are_seen)
+START_TEST(second_occupant_is_detected_across_mappings)
 {
-    struct entry entry = shared_enter(shared, 0, 7);
+    struct resource_table *mapping = resource_table_map(fd);
 
-    ck_assert(entry.ok);
-    entry = shared_enter(shared, 0, 8);
-    ck_assert(!entry.ok);
-    ck_assert_uint_eq(entry.other, 7);
-    ck_assert(!shared_leave(shared, 0, 8));
-    ck_assert(shared_leave(shared, 0, 7));
-    ck_assert(!shared_leave(shared, 0, 7));
-    ck_assert(shared_enter(shared, 0, 8).ok);
+    ck_assert_uint_eq(resource_enter(resource_find(mapping, "a"), 7), 0);
+    ck_assert_uint_eq(resource_enter(resource, 8), 7);
+    ck_assert(!resource_leave(resource, 8));
+    ck_assert(resource_leave(resource, 7));
+    ck_assert_uint_eq(resource_enter(resource, 8), 0);
+    resource_table_unmap(mapping);
 }
 END_TEST
 
-START_TEST(the_dead_leave)
+START_TEST(eviction_removes_only_the_dead_worker)
 {
-    (void)shared_enter(shared, 0, 7);
-    (void)shared_enter(shared, 5, 7);
-    (void)shared_enter(shared, 6, 8);
-    ck_assert_uint_eq(shared_clear(shared, 7), 2);
-    ck_assert_uint_eq(shared_clear(shared, 7), 0);
-    ck_assert(shared_enter(shared, 0, 9).ok);
-    ck_assert(!shared_enter(shared, 6, 9).ok);
+    struct resource *other = resource_find(table, "b");
+
+    (void)resource_enter(resource, 7);
+    (void)resource_enter(other, 8);
+    resource_table_evict(table, 7);
+    ck_assert_uint_eq(resource_enter(resource, 9), 0);
+    ck_assert_uint_eq(resource_enter(other, 9), 8);
 }
 END_TEST
 
-START_TEST(lost_updates_are_seen)
+START_TEST(lost_update_is_detected)
 {
-    uint64_t first = shared_count_begin(shared, 0), second = shared_count_begin(shared, 0);
-
-    ck_assert(shared_count_end(shared, 0, first));
-    ck_assert(!shared_count_end(shared, 0, second));
-    ck_assert(shared_count_end(shared, 0, shared_count_begin(shared, 0)));
-    ck_assert_uint_eq(shared_count_begin(shared, 0), 2);
+    ck_assert(resource_update_counter(resource, 0));
+    ck_assert(!resource_update_counter(resource, 0));
+    ck_assert_uint_eq(resource_read_counter(resource), 1);
 }
 END_TEST
 
-static void expect(struct written written, uint64_t sequence, bool accepted, bool stale)
-{
-    ck_assert_uint_eq(written.sequence, sequence);
-    ck_assert_int_eq(written.accepted, accepted);
-    ck_assert_int_eq(written.stale, stale);
-}
-
-START_TEST(the_plain_cell_takes_all)
-{
-    expect(shared_write(shared, 0, false, 5, 1), 1, true, false);
-    expect(shared_write(shared, 0, false, 7, 2), 2, true, false);
-    expect(shared_write(shared, 0, false, 5, 1), 3, true, true);
-    expect(shared_write(shared, 0, false, 7, 2), 4, true, false);
-    expect(shared_write(shared, 1, false, 1, 1), 1, true, false);
-}
-END_TEST
-
-START_TEST(without_tokens_sessions_order)
-{
-    uint64_t first = shared_session(shared), second = shared_session(shared);
-
-    ck_assert_uint_lt(first, second);
-    expect(shared_write(shared, 0, false, 0, second), 1, true, false);
-    expect(shared_write(shared, 0, false, 0, first), 2, true, true);
-}
-END_TEST
-
-START_TEST(the_fenced_cell_refuses)
-{
-    expect(shared_write(shared, 0, true, 5, 9), 1, true, false);
-    expect(shared_write(shared, 0, true, 5, 1), 2, true, false);
-    expect(shared_write(shared, 0, true, 4, 10), 3, false, true);
-    expect(shared_write(shared, 0, true, 6, 1), 4, true, false);
-    expect(shared_write(shared, 0, true, 0, 99), 5, false, true);
-    expect(shared_write(shared, 0, true, INT64_C(1) << 41, 1), 6, true, false);
-    expect(shared_write(shared, 0, true, 7, 1), 7, false, true);
-
-    /* Real tokens start at the time in microseconds. */
-    expect(shared_write(shared, 1, true, INT64_C(1800000000000002), 1), 1, true, false);
-    expect(shared_write(shared, 1, true, INT64_C(1800000000000001), 1), 2, false, true);
-    expect(shared_write(shared, 1, true, INT64_C(1800000000000003), 1), 3, true, false);
-    expect(shared_write(shared, 1, true, 1, 1), 4, false, true);
-}
-END_TEST
-
-/* ---- many at once --------------------------------------------------------- */
-
-struct party {
-    pthread_t thread;
-    uint32_t number;
-    long inside, lost, refused, out_of_order;
+/* Each write follows one by the writer {30, 40, 5}. */
+static const struct {
+    bool fenced;
+    struct resource_writer writer;
+    bool accepted, stale;
+} writes[] = {
+    {false, {10, 20, 0}, true, true},         /* an earlier holder without fencing */
+    {false, {50, 60, 0}, true, false},        /* a later holder without fencing */
+    {true, {30, 40, 5}, true, false},         /* the same holder */
+    {true, {10, 20, 4}, false, true},         /* an earlier holder */
+    {true, {50, 60, INT64_MAX}, true, false}, /* a later holder */
+    {true, {20, 35, 6}, true, false},         /* a concurrent acquire */
+    {true, {10, 20, 6}, true, true},          /* an earlier holder whose token is too high */
+    {true, {50, 60, 4}, false, false},        /* a later holder whose token is too low */
 };
 
-static void *contend(void *context)
+START_TEST(staleness_depends_on_time_and_acceptance_on_tokens)
 {
-    struct party *party = context;
-    uint64_t last = 0;
+    struct resource_write result;
 
-    for (int i = 0; i < ROUNDS; i++) {
-        struct written written;
+    (void)resource_write(resource, writes[_i].fenced, &(struct resource_writer){30, 40, 5});
+    result = resource_write(resource, writes[_i].fenced, &writes[_i].writer);
+    ck_assert_uint_eq(result.sequence, 2);
+    ck_assert_int_eq(result.accepted, writes[_i].accepted);
+    ck_assert_int_eq(result.stale, writes[_i].stale);
+}
+END_TEST
 
-        if (shared_enter(shared, 0, party->number).ok) {
-            party->inside++;
-            party->lost += !shared_count_end(shared, 0, shared_count_begin(shared, 0));
-            party->lost += !shared_leave(shared, 0, party->number);
-        }
-        written = shared_write(shared, 0, true, i + 1, 0);
-        party->refused += !written.accepted;
-        party->out_of_order += written.sequence <= last;
-        last = written.sequence;
+struct contender {
+    pthread_t thread;
+    uint32_t number;
+    uint64_t entries, violations;
+};
+
+static void *run_contender(void *context)
+{
+    struct contender *contender = context;
+
+    for (int i = 1; i <= ROUNDS; i++) {
+        struct resource_write result =
+            resource_write(resource, true, &(struct resource_writer){i, i, i});
+
+        contender->violations += result.stale && result.accepted;
+        if (resource_enter(resource, contender->number) != 0)
+            continue;
+        contender->entries++;
+        contender->violations +=
+            !resource_update_counter(resource, resource_read_counter(resource));
+        contender->violations += !resource_leave(resource, contender->number);
     }
     return NULL;
 }
 
-START_TEST(many_at_once)
+START_TEST(races_cause_no_false_violations)
 {
-    struct party parties[THREADS] = {0};
-    long inside = 0;
+    struct contender contenders[THREADS] = {0};
+    uint64_t entries = 0;
 
     for (uint32_t i = 0; i < THREADS; i++) {
-        parties[i].number = i + 1;
-        ck_assert_int_eq(pthread_create(&parties[i].thread, NULL, contend, &parties[i]), 0);
+        contenders[i].number = i + 1;
+        ck_assert_int_eq(pthread_create(&contenders[i].thread, NULL, run_contender, &contenders[i]),
+                         0);
     }
     for (int i = 0; i < THREADS; i++) {
-        ck_assert_int_eq(pthread_join(parties[i].thread, NULL), 0);
-        ck_assert_int_eq(parties[i].lost, 0);
-        ck_assert_int_eq(parties[i].out_of_order, 0);
-        inside += parties[i].inside;
+        ck_assert_int_eq(pthread_join(contenders[i].thread, NULL), 0);
+        ck_assert_uint_eq(contenders[i].violations, 0);
+        entries += contenders[i].entries;
     }
-    ck_assert_int_gt(inside, 0);
-    ck_assert_uint_eq(shared_count_begin(shared, 0), (uint64_t)inside);
-    expect(shared_write(shared, 0, true, ROUNDS, 0), THREADS * ROUNDS + 1, true, false);
-    expect(shared_write(shared, 0, true, ROUNDS - 1, 0), THREADS * ROUNDS + 2, false, true);
+    ck_assert_uint_gt(entries, 0);
+    ck_assert_uint_eq(resource_read_counter(resource), entries);
+    ck_assert_uint_eq(resource_write(resource, true, &(struct resource_writer){0}).sequence,
+                      THREADS * ROUNDS + 1);
 }
 END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("shared");
-    TCase *tcase = tcase_create("shared");
+    Suite *suite = suite_create("resource");
+    TCase *tcase = tcase_create("resource");
 
-    tcase_add_checked_fixture(tcase, open_shared, close_shared);
-    tcase_add_test(tcase, a_name_has_one_slot);
-    tcase_add_test(tcase, two_inside_are_seen);
-    tcase_add_test(tcase, the_dead_leave);
-    tcase_add_test(tcase, lost_updates_are_seen);
-    tcase_add_test(tcase, the_plain_cell_takes_all);
-    tcase_add_test(tcase, without_tokens_sessions_order);
-    tcase_add_test(tcase, the_fenced_cell_refuses);
-    tcase_add_test(tcase, many_at_once);
+    tcase_set_timeout(tcase, 120);
+    tcase_add_checked_fixture(tcase, set_up, tear_down);
+    tcase_add_test(tcase, full_table_keeps_its_keys);
+    tcase_add_test(tcase, second_occupant_is_detected_across_mappings);
+    tcase_add_test(tcase, eviction_removes_only_the_dead_worker);
+    tcase_add_test(tcase, lost_update_is_detected);
+    tcase_add_loop_test(tcase, staleness_depends_on_time_and_acceptance_on_tokens, 0,
+                        sizeof writes / sizeof writes[0]);
+    tcase_add_test(tcase, races_cause_no_false_violations);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

@@ -1,7 +1,5 @@
-/* See crew.h. */
 #include "worker_fixture.h"
 
-#include <errno.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,184 +7,214 @@
 #include <unistd.h>
 
 #include "chaos/history/history.h"
+#include "redlock.h"
+#include "redlock_admin.h"
 #include "support.h"
 
+/* These times are long enough for a busy machine. */
 enum {
-    ANSWER_MS = 20000
+    REPLY_TIMEOUT_MS = 30000,
+    TTL_MS = 30000,
+    NODE_TIMEOUT_MS = 2000
 };
 
-static struct {
+static struct fixture {
     struct history *history;
-    struct workers *workers;
-    char path[64];
-    int number;
-    pthread_mutex_t mutex;
-    json_t *records;
-} crew = {.mutex = PTHREAD_MUTEX_INITIALIZER};
+    struct workers *pool;
+    int server_count, worker_count;
+    bool fencing;
+    json_t *records, *reply;
+} fixture;
+static pthread_mutex_t records_mutex = PTHREAD_MUTEX_INITIALIZER;
 
-int crew_main(int argc, char **argv, Suite *(*suite)(void))
+int fixture_main(int argc, char **argv, Suite *(*create_suite)(void))
 {
-    int status;
-
     if (argc == 3 && strcmp(argv[1], "worker") == 0)
         return worker_main(argv[2]);
-    status = test_run_suite(suite());
-    json_decref(crew.records);
-    return status;
+    return test_run_suite(create_suite());
 }
 
-static void keep(void *context, const json_t *record)
+static void store_record(void *context, const json_t *record)
 {
-    (void)context;
-    pthread_mutex_lock(&crew.mutex);
-    (void)json_array_append_new(crew.records, json_deep_copy(record));
-    pthread_mutex_unlock(&crew.mutex);
+    pthread_mutex_lock(&records_mutex);
+    (void)json_array_append_new(context, json_deep_copy(record));
+    pthread_mutex_unlock(&records_mutex);
 }
 
-void crew_open(void)
+void fixture_open(int server_count)
 {
-    json_decref(crew.records);
-    crew.records = json_array();
-    crew.number = 0;
-    (void)snprintf(crew.path, sizeof crew.path, "/tmp/redlock-crew-%d.jsonl", (int)getpid());
-    (void)unlink(crew.path);
-    crew.history = history_create(crew.path);
-    ck_assert_ptr_nonnull(crew.history);
-    history_listen(crew.history, keep, NULL);
-    crew.workers = workers_new(crew.history);
-    ck_assert_ptr_nonnull(crew.workers);
+    char path[64];
+
+    servers_start(server_count);
+    (void)snprintf(path, sizeof path, "/tmp/redlock-test-history-%d", (int)getpid());
+    fixture = (struct fixture){
+        .history = history_create(path), .server_count = server_count, .records = json_array()};
+    ck_assert_ptr_nonnull(fixture.history);
+    (void)unlink(path);
+    history_listen(fixture.history, store_record, fixture.records);
+    fixture.pool = workers_new(fixture.history);
+    ck_assert_ptr_nonnull(fixture.pool);
 }
 
-void crew_close(void)
+void fixture_close(void)
 {
-    workers_free(crew.workers);
-    ck_assert_int_eq(history_close(crew.history), 0);
-    (void)unlink(crew.path);
-    crew.workers = NULL;
+    workers_free(fixture.pool);
+    ck_assert_int_eq(history_close(fixture.history), 0);
+    json_decref(fixture.records);
+    json_decref(fixture.reply);
+    servers_stop();
 }
 
-struct workers *crew_workers(void)
+void fixture_enable_fencing(void)
 {
-    return crew.workers;
+    redlock_options options;
+    redlock_client *client;
+    int64_t wait_ms;
+
+    redlock_options_init(&options);
+    options.nodes = servers_uris();
+    options.node_count = (size_t)fixture.server_count;
+    options.max_ttl_ms = TTL_MS;
+    options.node_timeout_ms = NODE_TIMEOUT_MS;
+    ck_assert_int_eq(redlock_client_new(NULL, &options, &client, NULL), REDLOCK_OK);
+    ck_assert_int_eq(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, NULL),
+                     REDLOCK_OK);
+    redlock_client_free(client);
+    fixture.fencing = true;
 }
 
-static json_t *parse(const char *text)
+static json_t *parse_json(const char *text)
 {
+    char copy[1024];
     json_error_t error;
-    json_t *json = json_loads(text, 0, &error);
+    json_t *json;
 
+    (void)snprintf(copy, sizeof copy, "%s", text);
+    for (char *quote = copy; (quote = strchr(quote, '\'')) != NULL;)
+        *quote = '"';
+    json = json_loads(copy, 0, &error);
     ck_assert_msg(json != NULL, "%s: %s", text, error.text);
     return json;
 }
 
-json_t *crew_spec(const char *worker, const char *role, int n, const char *more)
+static bool matches_pattern(const json_t *actual, json_t *pattern)
 {
-    json_t *nodes = json_array(), *spec, *over = parse(more);
-
-    for (int i = 0; i < n; i++)
-        (void)json_array_append_new(nodes, json_string(servers_uri(i)));
-    /* The TTL and the node timeout are long enough for a busy machine. */
-    spec = json_pack("{s:s, s:i, s:s, s:s, s:o, s:[s], s:i, s:i}", "worker", worker, "number",
-                     ++crew.number, "role", role, "group", "P", "nodes", nodes, "keys", "a",
-                     "ttl_ms", 30000, "node_timeout_ms", 2000);
-    (void)json_object_update(spec, over);
-    json_decref(over);
-    return spec;
-}
-
-struct worker *crew_start(json_t *spec)
-{
-    struct worker *worker = worker_start(crew.workers, spec);
-
-    ck_assert_msg(worker != NULL, "%s", worker_error(crew.workers));
-    return worker;
-}
-
-struct worker *crew_actor(const char *worker, int n, const char *more)
-{
-    return crew_start(crew_spec(worker, "scripted", n, more));
-}
-
-json_t *crew_do(struct worker *worker, const char *command)
-{
-    json_t *answer = worker_call(worker, parse(command), ANSWER_MS);
-
-    ck_assert_msg(answer != NULL, "%s: no answer to %s", worker_name(worker), command);
-    return answer;
-}
-
-const char *crew_rc(struct worker *worker, const char *command)
-{
-    static char rc[32];
-    json_t *answer = crew_do(worker, command);
-    const char *text = json_string_value(json_object_get(answer, "rc"));
-
-    (void)snprintf(rc, sizeof rc, "%s", text != NULL ? text : "");
-    json_decref(answer);
-    return rc;
-}
-
-bool crew_true(struct worker *worker, const char *command, const char *key)
-{
-    json_t *answer = crew_do(worker, command);
-    bool truth = json_is_true(json_object_get(answer, key));
-
-    json_decref(answer);
-    return truth;
-}
-
-int64_t crew_number(struct worker *worker, const char *command, const char *key)
-{
-    json_t *answer = crew_do(worker, command);
-    int64_t number = json_integer_value(json_object_get(answer, key));
-
-    json_decref(answer);
-    return number;
-}
-
-void crew_mark(int n, const char *more)
-{
-    struct worker *worker = crew_actor("marker", n, more);
-    const char *rc = crew_rc(worker, "{\"op\": \"init\"}");
-
-    ck_assert_str_eq(rc, "ok");
-    ck_assert_int_eq(worker_stop(worker, ANSWER_MS), 0);
-}
-
-json_t *crew_records(void)
-{
-    json_t *copy;
-
-    pthread_mutex_lock(&crew.mutex);
-    copy = json_deep_copy(crew.records);
-    pthread_mutex_unlock(&crew.mutex);
-    return copy;
-}
-
-static bool is_like(json_t *record, json_t *like)
-{
-    const char *key;
+    const char *field;
     json_t *value;
 
-    json_object_foreach(like, key, value)
+    if (!json_is_object(pattern))
+        return json_equal(actual, pattern);
+    json_object_foreach(pattern, field, value)
     {
-        if (!json_equal(json_object_get(record, key), value))
+        if (!matches_pattern(json_object_get(actual, field), value))
             return false;
     }
     return true;
 }
 
-int crew_count(const char *text)
+json_t *fixture_spec(const char *name, const char *fields)
 {
-    json_t *like = parse(text), *records = crew_records(), *record;
-    size_t i;
+    json_t *nodes = json_array(), *spec;
+
+    for (int i = 0; i < fixture.server_count; i++)
+        (void)json_array_append_new(nodes, json_string(servers_uri(i)));
+    spec = json_pack("{s:s, s:i, s:s, s:o, s:i, s:i, s:i, s:b}", "worker", name, "number",
+                     ++fixture.worker_count, "role", "scripted", "nodes", nodes, "ttl_ms", TTL_MS,
+                     "node_timeout_ms", NODE_TIMEOUT_MS, "max_ttl_ms", fixture.fencing ? TTL_MS : 0,
+                     "fence", fixture.fencing);
+    (void)json_object_update_new(spec, parse_json(fields));
+    return spec;
+}
+
+struct worker *fixture_start(json_t *spec)
+{
+    struct worker *worker = worker_start(fixture.pool, spec);
+
+    ck_assert_str_eq(worker_error(fixture.pool), "");
+    ck_assert_ptr_nonnull(worker);
+    return worker;
+}
+
+void fixture_expect_start_error(json_t *spec, const char *substring)
+{
+    ck_assert_ptr_null(worker_start(fixture.pool, spec));
+    ck_assert_msg(strstr(worker_error(fixture.pool), substring) != NULL, "no \"%s\" in \"%s\"",
+                  substring, worker_error(fixture.pool));
+}
+
+void fixture_stop(struct worker *worker)
+{
+    ck_assert_int_eq(worker_stop(worker, REPLY_TIMEOUT_MS), 0);
+}
+
+void fixture_send(struct worker *worker, const char *command)
+{
+    ck_assert_int_eq(worker_send(worker, parse_json(command)), 0);
+}
+
+const json_t *fixture_receive(struct worker *worker, const char *pattern)
+{
+    json_t *expected = parse_json(pattern);
+
+    json_decref(fixture.reply);
+    fixture.reply = worker_receive(worker, REPLY_TIMEOUT_MS);
+    ck_assert_msg(fixture.reply != NULL, "%s: expected %s, got no reply", worker_name(worker),
+                  pattern);
+    if (!matches_pattern(fixture.reply, expected))
+        ck_abort_msg("%s: expected %s, got %s", worker_name(worker), pattern,
+                     json_dumps(fixture.reply, 0));
+    json_decref(expected);
+    return fixture.reply;
+}
+
+const json_t *fixture_call(struct worker *worker, const char *command, const char *pattern)
+{
+    fixture_send(worker, command);
+    return fixture_receive(worker, pattern);
+}
+
+/* Count the matching records, and store the one with the given index in *found. */
+static int search_records(const char *pattern, int index, const json_t **found)
+{
+    json_t *expected = parse_json(pattern);
     int count = 0;
 
-    json_array_foreach(records, i, record)
-    {
-        count += is_like(record, like);
+    pthread_mutex_lock(&records_mutex);
+    for (size_t i = 0; i < json_array_size(fixture.records); i++) {
+        const json_t *record = json_array_get(fixture.records, i);
+
+        if (matches_pattern(record, expected) && count++ == index)
+            *found = record;
     }
-    json_decref(records);
-    json_decref(like);
+    pthread_mutex_unlock(&records_mutex);
+    json_decref(expected);
     return count;
+}
+
+int fixture_count(const char *pattern)
+{
+    const json_t *first;
+
+    return search_records(pattern, 0, &first);
+}
+
+const json_t *fixture_record(const char *pattern, int index)
+{
+    const json_t *record = NULL;
+
+    ck_assert_msg(search_records(pattern, index, &record) > index, "too few records match %s",
+                  pattern);
+    return record;
+}
+
+int64_t get_integer(const json_t *object, const char *field)
+{
+    return json_integer_value(json_object_get(object, field));
+}
+
+const char *get_string(const json_t *object, const char *field)
+{
+    const char *text = json_string_value(json_object_get(object, field));
+
+    return text != NULL ? text : "";
 }

@@ -1,9 +1,10 @@
 /*
- * Workers for a test, and what they told. One crew at a time; it uses the servers of servers.h.
- * Whatever can't be done fails the running test.
+ * Runs workers against the servers of servers.h and keeps their history. Any error fails the test.
+ *
+ * JSON arguments use single quotes. A pattern matches an object that has all of its fields.
  */
-#ifndef CREW_H
-#define CREW_H
+#ifndef TESTS_CHAOS_WORKER_FIXTURE_H
+#define TESTS_CHAOS_WORKER_FIXTURE_H
 
 #include <check.h>
 #include <jansson.h>
@@ -11,34 +12,44 @@
 #include "chaos/workload/worker.h"
 #include "servers.h"
 
-/* main() of a test, which is a worker's program as well. Its exit status. */
-int crew_main(int argc, char **argv, Suite *(*suite)(void));
+#define ACQUIRE "{'op': 'acquire', 'key': 'k'}"
+#define CHECK "{'op': 'check', 'lock': 1}"
+#define RELEASE "{'op': 'release', 'lock': 1}"
+#define OK "{'rc': 'ok'}"
 
-void crew_open(void);
-/* Ends all workers; crew_records() stays until the next crew_open(). */
-void crew_close(void);
-struct workers *crew_workers(void);
+/* Run the suite, or run as a worker if the pool started this program. Returns the exit status. */
+int fixture_main(int argc, char **argv, Suite *(*create_suite)(void));
 
-/* A spec for the running servers, n of them, to be changed as a test likes; JSON text in `more` is
- * laid over it. Workers are numbered in the order of these calls. */
-json_t *crew_spec(const char *worker, const char *role, int n, const char *more);
-struct worker *crew_start(json_t *spec); /* takes it over */
-/* Both in one, on n servers. */
-struct worker *crew_actor(const char *worker, int n, const char *more);
+void fixture_open(int server_count);
+void fixture_close(void);
 
-/* A command in JSON, and its answer, to be freed. */
-json_t *crew_do(struct worker *worker, const char *command);
-/* The same; the rc, or "" . Valid until the next call. */
-const char *crew_rc(struct worker *worker, const char *command);
-/* The answer's truth or number under a key. */
-bool crew_true(struct worker *worker, const char *command, const char *key);
-int64_t crew_number(struct worker *worker, const char *command, const char *key);
-/* Marks the servers, n of them, for fencing, by an actor of its own. */
-void crew_mark(int n, const char *more);
+/* Initialize the servers. Later specs use strict mode and fencing. */
+void fixture_enable_fencing(void);
 
-/* What is in the history by now. A listener's copy, in order: an array; to be freed. */
-json_t *crew_records(void);
-/* How many records say so: JSON text of an object, of which all must be equal in the record. */
-int crew_count(const char *like);
+/* Return a new spec with the given fields. The default is a scripted worker for all servers. */
+json_t *fixture_spec(const char *name, const char *fields);
+
+/* Start a worker, or expect that it fails to start. Both functions take ownership of the spec. */
+struct worker *fixture_start(json_t *spec);
+void fixture_expect_start_error(json_t *spec, const char *substring);
+
+/* Stop a worker and expect a clean exit. */
+void fixture_stop(struct worker *worker);
+
+/* Send a command, receive a reply that must match the pattern, or both. The reply is valid until
+ * the next one arrives. */
+void fixture_send(struct worker *worker, const char *command);
+const json_t *fixture_receive(struct worker *worker, const char *pattern);
+const json_t *fixture_call(struct worker *worker, const char *command, const char *pattern);
+
+/* Return the number of matching records. */
+int fixture_count(const char *pattern);
+
+/* Return the matching record with this index, which is valid until fixture_close(). */
+const json_t *fixture_record(const char *pattern, int index);
+
+/* Return a field of an object, or 0 or "" if it is missing. */
+int64_t get_integer(const json_t *object, const char *field);
+const char *get_string(const json_t *object, const char *field);
 
 #endif

@@ -91,7 +91,7 @@ if [ -x "$prefix/bin/redlock-chaos" ]; then
         [ -f "$prefix/share/redlock/$file" ] || fail "there is no share/redlock/$file"
     done
     [ -f "$prefix/share/man/man1/redlock-chaos.1" ] || fail "there is no man page of redlock-chaos"
-    [ -x "$prefix/bin/redlock-chaos-control" ] || fail "there is no redlock-chaos-control"
+    [ -x "$prefix/libexec/redlock/redlock-chaos-mutant" ] || fail "there is no redlock-chaos-mutant"
     [ -f "$libdir/redlock/libredlock_clock_preload.so" ] || fail "there is no library for clocks"
     # The harness must find its helper files after the prefix has been moved.
     mkdir "$work/moved"

@@ -16,6 +16,7 @@ add_library(chaos STATIC
     checker/verdict.c
     client/external.c
     client/libredlock.c
+    client/mutants.c
     compare.c
     history/history.c
     history/intervals.c
@@ -41,15 +42,14 @@ add_library(chaos STATIC
     scenario/server_errors.c
     scenario/soak.c
     suite.c
-    workload/config.c
-    workload/contender.c
-    workload/events.c
-    workload/line_reader.c
+    workload/lines.c
     workload/ops.c
     workload/pool.c
     workload/resource.c
+    workload/roles.c
     workload/scripted.c
-    workload/spawn.c
+    workload/spec.c
+    workload/usage.c
     workload/worker.c)
 target_compile_definitions(chaos PRIVATE CHAOS_VERSION="${PROJECT_VERSION}")
 target_link_libraries(chaos PUBLIC testkit redlock_static)
@@ -79,18 +79,28 @@ set_target_properties(redlock_chaos PROPERTIES OUTPUT_NAME redlock-chaos)
 target_link_libraries(redlock_chaos PRIVATE chaos)
 
 # The worker for negative controls. It breaks the library by wrapping internal functions.
-add_executable(redlock_chaos_control client/mutants.c)
-set_target_properties(redlock_chaos_control PROPERTIES OUTPUT_NAME redlock-chaos-control)
-target_include_directories(redlock_chaos_control PRIVATE ${PROJECT_SOURCE_DIR}/src)
-target_link_libraries(redlock_chaos_control PRIVATE chaos)
+add_executable(redlock_chaos_mutant client/mutant_worker.c)
+set_target_properties(redlock_chaos_mutant PROPERTIES OUTPUT_NAME redlock-chaos-mutant
+    RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/libexec/redlock)
+target_include_directories(redlock_chaos_mutant PRIVATE ${PROJECT_SOURCE_DIR}/src)
+target_link_libraries(redlock_chaos_mutant PRIVATE chaos)
 foreach(function
     redlock__membership_update redlock__server_info_update redlock__fence_choose redlock__encode_fence_commit
     redlock__claim_abandon redlock__lease_handle_vote redlock__clock_ns setsockopt connect)
-    target_link_options(redlock_chaos_control PRIVATE "LINKER:--wrap=${function}")
+    target_link_options(redlock_chaos_mutant PRIVATE "LINKER:--wrap=${function}")
 endforeach()
-add_dependencies(redlock_chaos redlock_chaos_control)
+add_dependencies(redlock_chaos redlock_chaos_mutant)
+
+# This target is never built by default, because Go downloads the adapter's dependencies.
+add_custom_target(redsync-adapter
+    COMMAND ${CMAKE_COMMAND} -E env CGO_ENABLED=0
+        go build -buildvcs=false -o ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/redsync-adapter
+    WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/adapters/redsync
+    VERBATIM)
 
 if(REDLOCK_INSTALL)
-    install(TARGETS redlock_chaos redlock_chaos_control)
-    install(DIRECTORY adapters DESTINATION ${data_dir} USE_SOURCE_PERMISSIONS)
+    install(TARGETS redlock_chaos)
+    install(TARGETS redlock_chaos_mutant DESTINATION ${CMAKE_INSTALL_LIBEXECDIR}/redlock)
+    install(DIRECTORY adapters DESTINATION ${data_dir} USE_SOURCE_PERMISSIONS
+        PATTERN __pycache__ EXCLUDE)
 endif()

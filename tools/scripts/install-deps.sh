@@ -9,7 +9,7 @@ Installs what is missing, from the system's packages.
   --for build   library, command line tool, local primaries (the default)
   --for test    also the dependencies of tools/test.sh: Check, g++, binutils, openssl and Python
   --for ci      also those of tools/test.sh --ci: clang, clang-format, cppcheck, shellcheck,
-                twemproxy and HAProxy
+                Go, redis-py, twemproxy and HAProxy
   --for full    also those of tools/test.sh --full: Valgrind and Chromium
   --for browser only Chromium, which tests the harness's HTML report
   --for image   only the dependencies of tools/scripts/build-image.sh
@@ -75,6 +75,8 @@ esac
 case $purpose in ci | full)
     want clang command -v clang
     want clang-format command -v clang-format
+    want golang-go command -v go
+    want python3-redis /usr/bin/python3 -c "import redis"
     want cppcheck command -v cppcheck
     want shellcheck command -v shellcheck
     want nutcracker has_daemon nutcracker

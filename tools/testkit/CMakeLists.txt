@@ -36,7 +36,8 @@ add_dependencies(testkit redlock_clock_preload)
 # Installed programs find their files by relative paths, so that the prefix can be moved.
 file(RELATIVE_PATH relative_library_dir ${CMAKE_INSTALL_FULL_BINDIR} ${CMAKE_INSTALL_FULL_LIBDIR}/redlock)
 file(RELATIVE_PATH relative_data_dir ${CMAKE_INSTALL_FULL_BINDIR} ${CMAKE_INSTALL_FULL_DATADIR}/redlock)
-set_property(SOURCE paths.c PROPERTY COMPILE_DEFINITIONS
+file(RELATIVE_PATH relative_libexec_dir ${CMAKE_INSTALL_FULL_BINDIR} ${CMAKE_INSTALL_FULL_LIBEXECDIR}/redlock)
+set_property(SOURCE paths.c PROPERTY COMPILE_DEFINITIONS RELATIVE_LIBEXEC_DIR="${relative_libexec_dir}"
     RELATIVE_LIBRARY_DIR="${relative_library_dir}" RELATIVE_DATA_DIR="${relative_data_dir}")
 redlock_data(../scripts/choose-image.sh)
 

@@ -23,6 +23,12 @@ bool paths_library(const char *name, char *path, size_t size)
            find_in(RELATIVE_LIBRARY_DIR, name, path, size);
 }
 
+bool paths_libexec(const char *name, char *path, size_t size)
+{
+    return find_in("../libexec/redlock", name, path, size) ||
+           find_in(RELATIVE_LIBEXEC_DIR, name, path, size);
+}
+
 bool paths_data(const char *name, char *path, size_t size)
 {
     return find_in("../share/redlock", name, path, size) ||

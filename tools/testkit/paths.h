@@ -11,6 +11,8 @@
 
 /* Find a file in lib/redlock. */
 bool paths_library(const char *name, char *path, size_t size);
+/* Find a program in libexec/redlock. */
+bool paths_libexec(const char *name, char *path, size_t size);
 /* Find a file in share/redlock. */
 bool paths_data(const char *name, char *path, size_t size);
 /* Find the LD_PRELOAD library that applies clock plans. */

@@ -1,91 +1,84 @@
 /*
- * What takes the locks in a worker: our own client, or a peer, another program that speaks the line
- * protocol below. One thread at a time, but for cancel() and what client_event_fn is called from.
- *
- * The line protocol, on the peer's standard input and output; one answer line to each line:
- *   nodes URI...                        ok 0
- *   acquire ID NAME TTL_MS WAIT_MS      ok ID [VALIDITY_MS [OWNER [FENCE]]] | busy ID | error ID
- * TEXT extend ID TTL_MS                    ok ID [VALIDITY_MS] | lost ID | error ID TEXT release ID
- * ok ID | lost ID | error ID TEXT quit                                nothing: it ends ID is a
- * number that names the lock, given anew to each acquire. Names have no blanks. VALIDITY_MS counts
- * from the moment in which the command was written; left out, it is the ttl.
+ * The interface between a worker and the lock client under test, which is libredlock or an external
+ * program. Only cancel() is thread-safe. All times are on the clock of history_now().
  */
 #ifndef CHAOS_CLIENT_CLIENT_H
 #define CHAOS_CLIENT_CLIENT_H
 
 #include <jansson.h>
 #include <stdbool.h>
-#include <stddef.h>
 #include <stdint.h>
+#include <sys/types.h>
 
-#include "chaos/workload/config.h"
+#include "chaos/workload/spec.h"
 
 enum {
-    LOCKER_TEXT_LEN = 160,
-    LOCKER_OWNER_LEN = 16
+    CLIENT_ERROR_SIZE = 400,
+    CLIENT_OWNER_LENGTH = 16 /* The history identifies a lock by this much of its value. */
 };
 
-struct wish {
-    const char *name;
-    int64_t number, ttl_ms, wait_ms;
+struct lock_request {
+    int64_t id;
+    const char *key;
+    int64_t ttl_ms, wait_ms;
     bool renew, fence;
 };
 
-struct outcome {
-    const char *rc; /* as in a return record */
-    char text[LOCKER_TEXT_LEN];
-    char owner[LOCKER_OWNER_LEN + 1];
-    int64_t fence, validity_ms;
-    int64_t deadline_ns; /* by history_now(); 0: not held */
+struct call_result {
+    const char *rc; /* a static string, such as "ok" or "busy" */
+    char text[CLIENT_ERROR_SIZE];
     int64_t attempts;
-    json_t *nodes; /* to be freed by the caller; NULL: nothing known */
+    json_t *nodes; /* per-node results that the caller owns, or NULL */
 };
 
-/* From a thread of the client: renewed, failing or lost. */
-typedef void client_event_fn(void *context, int64_t number, const char *event, int64_t deadline_ns);
-
-struct client;
-
-/* What both kinds of locks begin with. */
-struct hold {
-    struct client *client;
-    int64_t number; /* of the wish */
-    char owner[LOCKER_OWNER_LEN + 1];
-    int64_t fence;
+/* The client's claim about a lock, which the checkers verify. */
+struct lock_status {
+    bool held;
+    int64_t remaining_ms, deadline_ns;
 };
 
-/* What both kinds of lockers begin with: */
+/* The first member of each implementation's client. */
 struct client {
-    const struct client_kind *kind;
-    char failure[LOCKER_TEXT_LEN]; /* not "": it can't go on */
+    const struct client_ops *ops;
+    pid_t pid;                       /* the root of the process tree that is checked for leaks */
+    char failure[CLIENT_ERROR_SIZE]; /* a fatal error that stops the worker, or "" */
 };
 
-struct client_kind {
-    bool renews; /* heeds wish.renew */
+/* The first member of each implementation's lock. */
+struct client_lock {
+    struct client *client;
+    int64_t id;
+    char owner[CLIENT_OWNER_LENGTH + 1];
+    int64_t fence; /* 0 without a fencing token */
+};
+
+struct client_ops {
+    /* True if acquire() supports automatic renewal. */
+    bool can_renew;
+    /* Acquire a lock. Sets *lock only on success. */
+    struct call_result (*acquire)(struct client *client, const struct lock_request *request,
+                                  struct client_lock **lock);
+    struct call_result (*extend)(struct client_lock *lock, int64_t ttl_ms);
+    /* Release a lock, and free it even on failure. */
+    struct call_result (*release)(struct client_lock *lock);
+    struct lock_status (*get_status)(const struct client_lock *lock);
     void (*free)(struct client *client);
-    /* Connected to all nodes. */
-    bool (*ready)(struct client *client);
-    /* *hold is set if outcome->rc is "ok". */
-    void (*acquire)(struct client *client, const struct wish *wish, struct outcome *outcome,
-                    struct hold **hold);
-    void (*extend)(struct hold *hold, int64_t ttl_ms, struct outcome *outcome);
-    /* Frees the hold in every case. */
-    void (*release)(struct hold *hold, struct outcome *outcome);
-    bool (*held)(const struct hold *hold);
-    int64_t (*remaining_ms)(const struct hold *hold);
-    int64_t (*deadline_ns)(const struct hold *hold); /* by history_now(); 0: not held */
-    int (*margin)(const struct hold *hold);          /* -1: not held, or not known */
-    /* Any thread: an acquire that waits, or comes later, returns "cancelled". NULL: it can't. */
+    /* Cancel the current and all later acquires that wait. May be NULL. */
     void (*cancel)(struct client *client);
-    /* New references, for an actor's answers and the record "count"; NULL: it has none. */
-    json_t *(*health)(struct client *client);
-    json_t *(*init)(struct client *client, const json_t *command);
-    json_t *(*counters)(struct client *client);
+    /* Return the reply to the "health" command, which the caller owns. May be NULL. */
+    json_t *(*get_health)(struct client *client);
 };
 
-/* The spec must outlive it. NULL: text. */
-struct client *libredlock_client(const struct worker_spec *spec, client_event_fn *told,
-                                 void *context, char *text, size_t size);
-struct client *external_client(const struct worker_spec *spec, char *text, size_t size);
+/* Receives the events "renewed", "failing" and "lost" on a thread of the client. */
+typedef void client_event_fn(void *context, int64_t id, const char *event, int64_t deadline_ns);
+
+/* Create a libredlock client and wait up to a second for its connections. The spec must outlive the
+ * client. Returns NULL and fills `error` on failure. */
+struct client *libredlock_client_new(const struct worker_spec *spec, client_event_fn *on_event,
+                                     void *context, char error[CLIENT_ERROR_SIZE]);
+
+/* Start the adapter in spec->client and wait until it accepts the nodes. The spec must outlive the
+ * client. Returns NULL and fills `error` on failure. */
+struct client *external_client_new(const struct worker_spec *spec, char error[CLIENT_ERROR_SIZE]);
 
 #endif

@@ -1,6 +1,6 @@
 /*
- * A peer: a child that speaks the line protocol of locker.h. It belongs to the worker's process
- * group, so that who freezes or kills the worker reaches it, and dies with the worker.
+ * Drives another lock client through an adapter (adapters/README.md). The adapter stays in the
+ * worker's process group, so that the two are paused and killed together.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -10,377 +10,275 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "chaos/client/client.h"
 #include "chaos/history/history.h"
-#include "chaos/workload/line_reader.h"
+#include "chaos/workload/lines.h"
+#include "common/clock.h"
+#include "common/subprocess.h"
 
 enum {
-    PATIENCE_MS = 5000, /* on top of what it was told to wait */
-    BEGIN_MS = 10000,   /* and for an interpreter to begin */
-    QUIT_MS = 1000,
-    LINE_LEN = 4096,
-    NS_PER_MS = 1000000
+    REPLY_TIMEOUT_MS = 5000, /* in addition to the wait and the node timeouts */
+    START_WAIT_MS = 15000,
+    EXIT_TIMEOUT_MS = 1000,
+    POLL_SLICE_MS = 100,
+    MAX_VALIDITY_MS = INT32_MAX
 };
 
-struct peer {
+struct external_client {
     struct client base;
     const struct worker_spec *spec;
-    pid_t pid;
-    int to; /* its standard input */
-    struct lines from;
+    int input_fd;
+    struct line_reader output;
 };
 
-struct peer_hold {
-    struct hold base;
-    int64_t ttl_ms;
-    int64_t deadline_ns; /* 0: not held */
+struct external_lock {
+    struct client_lock base;
+    int64_t deadline_ns; /* 0 once the lock is lost */
 };
 
-/* An answer line, taken apart in place. */
-struct reply {
-    const char *word;
-    char *rest; /* behind the id */
-    int64_t asked_ns;
-};
-
-static struct peer *peer_of(const struct hold *hold)
+/* Mark the client as failed, keeping the first cause. Returns the result for the current call. */
+__attribute__((format(printf, 2, 3))) static struct call_result
+fail_client(struct external_client *client, const char *format, ...)
 {
-    return (struct peer *)hold->client;
-}
-
-/* ---- asking --------------------------------------------------------------- */
-
-__attribute__((format(printf, 2, 3))) static void fail(struct peer *peer, const char *format, ...)
-{
+    struct call_result result = {.rc = "error"};
     va_list arguments;
 
     va_start(arguments, format);
-    if (peer->base.failure[0] == '\0')
-        (void)vsnprintf(peer->base.failure, sizeof peer->base.failure, format, arguments);
+    (void)vsnprintf(result.text, sizeof result.text, format, arguments);
     va_end(arguments);
+    if (client->base.failure[0] == '\0')
+        (void)snprintf(client->base.failure, sizeof client->base.failure, "client %.128s %.256s",
+                       client->spec->client.items[0], result.text);
+    return result;
 }
 
-/* A peer may send anything, and the history is text. */
-static void make_printable(char *line)
+/* Remove the first field from *text and return it. Returns "" if there is none. */
+static const char *take_field(char **text)
 {
-    for (; *line != '\0'; line++)
-        if (*line < ' ' || *line > '~')
-            *line = '?';
+    char *field = *text + strspn(*text, " ");
+    char *end = field + strcspn(field, " ");
+
+    *text = *end != '\0' ? end + 1 : end;
+    *end = '\0';
+    return field;
 }
 
-/* "word id rest"; false: it is none, or of another command. */
-static bool take_apart(char *line, int64_t id, struct reply *reply)
+static bool parse_integer(const char *text, int64_t min, int64_t max, int64_t *value)
 {
-    char *number = strchr(line, ' '), *end;
+    char *end;
 
-    if (number == NULL)
-        return false;
-    *number++ = '\0';
-    reply->word = line;
     errno = 0;
-    if (strtoll(number, &end, 10) != id || end == number || errno != 0 ||
-        (*end != '\0' && *end != ' '))
-        return false;
-    reply->rest = *end == ' ' ? end + 1 : end;
-    return true;
+    *value = strtoll(text, &end, 10);
+    return errno == 0 && end != text && *end == '\0' && *value >= min && *value <= max;
 }
 
-/* False: it has failed, for good. */
-static bool ask(struct peer *peer, int64_t id, int64_t wait_ms, const char *command,
-                struct reply *reply)
+/* Read a line as printable ASCII. Returns NULL if the adapter exits or the timeout expires. */
+static char *read_line(struct external_client *client, int64_t timeout_ms)
 {
-    int64_t patience_ms = wait_ms + PATIENCE_MS;
-    char *line;
+    char *line = NULL;
 
-    if (peer->base.failure[0] != '\0')
-        return false;
-    reply->asked_ns = history_now();
-    if (!lines_write(peer->to, command, strlen(command))) {
-        fail(peer, "peer %s: gone", peer->spec->peer[0]);
-        return false;
-    }
-    line = lines_next(&peer->from, reply->asked_ns + patience_ms * NS_PER_MS);
-    if (line != NULL)
-        make_printable(line);
-    if (line == NULL && peer->from.ended)
-        fail(peer, "peer %s: gone", peer->spec->peer[0]);
-    else if (line == NULL)
-        fail(peer, "peer %s: no answer within %" PRId64 " ms to: %.60s", peer->spec->peer[0],
-             patience_ms, command);
-    else if (take_apart(line, id, reply))
-        return true;
+    /* Counting slices excludes the time for which the worker and its adapter are paused. */
+    for (; line == NULL && !client->output.closed && timeout_ms > 0; timeout_ms -= POLL_SLICE_MS)
+        line = lines_read(&client->output, history_now() + clock_ms_to_ns(POLL_SLICE_MS));
+    for (char *c = line; c != NULL && *c != '\0'; c++)
+        if (*c < ' ' || *c > '~')
+            *c = ' ';
+    return line;
+}
+
+/* Wait for the reply to a command. The result's text holds the fields that follow the ID. */
+static struct call_result read_reply(struct external_client *client, const char *command,
+                                     int64_t id, int64_t wait_ms)
+{
+    static const char *const statuses[] = {"ok", "busy", "lost", "error"};
+    /* A client may contact the nodes in sequence, and then again to undo a failed attempt. */
+    int64_t nodes_ms = 2 * (int64_t)client->spec->nodes.count * client->spec->node_timeout_ms;
+    int64_t timeout_ms = wait_ms + nodes_ms + REPLY_TIMEOUT_MS;
+    char *line = client->base.failure[0] == '\0' ? read_line(client, timeout_ms) : NULL;
+    struct call_result result = {.attempts = 1};
+    const char *status, *id_text;
+    int64_t reply_id;
+
+    if (line == NULL && client->output.closed)
+        return fail_client(client, "exited without replying to \"%s\"", command);
+    if (line == NULL)
+        return fail_client(client,
+                           "did not reply to \"%s\" within %" PRId64 " ms. "
+                           "Set socket timeouts, and flush standard output after each reply.",
+                           command, timeout_ms);
+    status = take_field(&line);
+    id_text = take_field(&line);
+    for (size_t i = 0; i < sizeof statuses / sizeof statuses[0]; i++)
+        if (strcmp(status, statuses[i]) == 0)
+            result.rc = statuses[i];
+    if (result.rc == NULL || !parse_integer(id_text, id, id, &reply_id))
+        return fail_client(client,
+                           "sent an invalid reply to \"%s\", starting with \"%.40s\". "
+                           "Expected ok, busy, lost or error, followed by the ID %" PRId64 ".",
+                           command, status, id);
+    (void)snprintf(result.text, sizeof result.text, "%s", line);
+    return result;
+}
+
+/* Apply "VALIDITY_MS [VALUE [FENCE]]" from a successful reply to a command sent at sent_ns. */
+static struct call_result apply_grant(struct external_lock *lock, char *fields, int64_t sent_ns)
+{
+    struct external_client *client = (struct external_client *)lock->base.client;
+    const char *validity = take_field(&fields);
+    const char *value = take_field(&fields);
+    const char *fence = take_field(&fields);
+    int64_t validity_ms;
+
+    if (!parse_integer(validity, 0, MAX_VALIDITY_MS, &validity_ms))
+        return fail_client(
+            client, "sent the invalid validity \"%.40s\". Expected whole milliseconds.", validity);
+    if (fence[0] != '\0' && !parse_integer(fence, 1, INT64_MAX, &lock->base.fence))
+        return fail_client(
+            client, "sent the invalid fencing token \"%.40s\". Expected 1 to 2^63 - 1.", fence);
+    if (value[0] != '\0')
+        (void)snprintf(lock->base.owner, sizeof lock->base.owner, "%.*s", CLIENT_OWNER_LENGTH,
+                       value);
+    /* The adapter read the command after sent_ns, so this never overstates the client's claim. */
+    lock->deadline_ns = sent_ns + clock_ms_to_ns(validity_ms);
+    return (struct call_result){.rc = "ok", .attempts = 1};
+}
+
+static struct call_result acquire_lock(struct client *base, const struct lock_request *request,
+                                       struct client_lock **acquired)
+{
+    struct external_client *client = (struct external_client *)base;
+    struct external_lock *lock;
+    int64_t sent_ns = history_now();
+    struct call_result result;
+
+    if (strpbrk(request->key, " \t\r\n") != NULL)
+        return fail_client(client, "cannot use the key \"%s\", which contains whitespace",
+                           request->key);
+    lock = calloc(1, sizeof *lock);
+    if (lock == NULL)
+        return (struct call_result){.rc = "error", .text = "out of memory"};
+    lock->base = (struct client_lock){.client = base, .id = request->id};
+    (void)dprintf(client->input_fd, "acquire %" PRId64 " %s %" PRId64 " %" PRId64 "\n", request->id,
+                  request->key, request->ttl_ms, request->wait_ms);
+    result = read_reply(client, "acquire", request->id, request->wait_ms);
+    if (strcmp(result.rc, "ok") == 0)
+        result = apply_grant(lock, result.text, sent_ns);
+    if (strcmp(result.rc, "ok") == 0)
+        *acquired = &lock->base;
     else
-        fail(peer, "peer %s: not an answer to %" PRId64 ": %.80s", peer->spec->peer[0], id, line);
-    return false;
+        free(lock);
+    return result;
 }
 
-/* ---- answers -------------------------------------------------------------- */
-
-/* "ok": the validity, owner and fence, as far as they are there. */
-static void take_grant(struct peer_hold *hold, char *rest, int64_t asked_ns)
+static struct call_result extend_lock(struct client_lock *base, int64_t ttl_ms)
 {
-    int64_t validity_ms = hold->ttl_ms;
-    char owner[LINE_LEN] = "";
-    int64_t fence = 0;
-    int taken = sscanf(rest, "%" SCNd64 " %4095s %" SCNd64, &validity_ms, owner, &fence);
+    struct external_client *client = (struct external_client *)base->client;
+    struct external_lock *lock = (struct external_lock *)base;
+    int64_t sent_ns = history_now();
+    struct call_result result;
 
-    hold->deadline_ns = asked_ns + validity_ms * NS_PER_MS;
-    if (taken >= 2)
-        (void)snprintf(hold->base.owner, sizeof hold->base.owner, "%.*s", LOCKER_OWNER_LEN, owner);
-    if (taken == 3)
-        hold->base.fence = fence;
+    (void)dprintf(client->input_fd, "extend %" PRId64 " %" PRId64 "\n", base->id, ttl_ms);
+    result = read_reply(client, "extend", base->id, 0);
+    if (strcmp(result.rc, "ok") == 0)
+        return apply_grant(lock, result.text, sent_ns);
+    if (strcmp(result.rc, "lost") == 0)
+        lock->deadline_ns = 0;
+    return result;
 }
 
-static int64_t peer_remaining_ms(const struct hold *hold)
+static struct call_result release_lock(struct client_lock *lock)
 {
-    int64_t left_ns = ((const struct peer_hold *)hold)->deadline_ns - history_now();
+    struct external_client *client = (struct external_client *)lock->client;
+    int64_t id = lock->id;
 
-    return left_ns > 0 ? left_ns / NS_PER_MS : 0;
+    free(lock);
+    (void)dprintf(client->input_fd, "release %" PRId64 "\n", id);
+    return read_reply(client, "release", id, 0);
 }
 
-static int64_t peer_deadline_ns(const struct hold *hold)
+static struct lock_status get_status(const struct client_lock *base)
 {
-    return ((const struct peer_hold *)hold)->deadline_ns;
+    const struct external_lock *lock = (const struct external_lock *)base;
+    int64_t remaining_ns = lock->deadline_ns - history_now();
+
+    return (struct lock_status){
+        .held = remaining_ns > 0,
+        .remaining_ms = remaining_ns > 0 ? remaining_ns / CLOCK_NS_PER_MS : 0,
+        .deadline_ns = lock->deadline_ns,
+    };
 }
 
-static bool peer_held(const struct hold *hold)
+static void free_client(struct client *base)
 {
-    return peer_deadline_ns(hold) > history_now();
-}
+    struct external_client *client = (struct external_client *)base;
 
-static void add_hold(const struct hold *hold, struct outcome *outcome)
-{
-    memcpy(outcome->owner, hold->owner, sizeof outcome->owner);
-    outcome->fence = hold->fence;
-    outcome->validity_ms = peer_remaining_ms(hold);
-    outcome->deadline_ns = peer_deadline_ns(hold);
-}
-
-/* What isn't "ok". */
-static void judge(struct peer *peer, const struct reply *reply, struct outcome *outcome)
-{
-    outcome->rc = "error";
-    if (peer->base.failure[0] != '\0')
-        memcpy(outcome->text, peer->base.failure, sizeof outcome->text);
-    else if (strcmp(reply->word, "busy") == 0 || strcmp(reply->word, "lost") == 0)
-        outcome->rc = reply->word[0] == 'b' ? "busy" : "lost";
-    else if (strcmp(reply->word, "error") == 0)
-        (void)snprintf(outcome->text, sizeof outcome->text, "%s", reply->rest);
-    else {
-        fail(peer, "peer %s: unknown answer %.40s", peer->spec->peer[0], reply->word);
-        memcpy(outcome->text, peer->base.failure, sizeof outcome->text);
+    (void)close(client->input_fd);
+    if (base->pid > 0) {
+        (void)read_line(client, EXIT_TIMEOUT_MS); /* returns when the adapter exits */
+        (void)kill(base->pid, SIGKILL);
+        (void)waitpid(base->pid, NULL, 0);
     }
+    (void)close(client->output.fd);
+    free(client);
 }
 
-static bool is_ok(bool answered, const struct reply *reply)
+static const struct client_ops external_ops = {
+    .acquire = acquire_lock,
+    .extend = extend_lock,
+    .release = release_lock,
+    .get_status = get_status,
+    .free = free_client,
+};
+
+static void start_adapter(struct external_client *client)
 {
-    return answered && strcmp(reply->word, "ok") == 0;
+    int input[2] = {-1, -1}, output[2] = {-1, -1};
+    char timeout[64];
+    const char *env[] = {timeout, NULL};
+
+    (void)snprintf(timeout, sizeof timeout, "REDLOCK_CHAOS_NODE_TIMEOUT_MS=%" PRId64,
+                   client->spec->node_timeout_ms);
+    if (pipe2(input, O_CLOEXEC) == 0 && pipe2(output, O_CLOEXEC) == 0)
+        client->base.pid = subprocess_spawn(&(struct subprocess_options){
+            .argv = client->spec->client.items,
+            .env = env,
+            .stdin_fd = input[0],
+            .stdout_fd = output[1],
+            .stderr_fd = STDERR_FILENO,
+            .keep_process_group = true,
+        });
+    if (client->base.pid <= 0)
+        (void)fail_client(client, "cannot be started: %s", strerror(errno));
+    (void)close(input[0]);
+    (void)close(output[1]);
+    client->input_fd = input[1];
+    client->output.fd = output[0];
 }
 
-static void peer_acquire(struct client *client, const struct wish *wish, struct outcome *outcome,
-                         struct hold **hold)
+struct client *external_client_new(const struct worker_spec *spec, char error[CLIENT_ERROR_SIZE])
 {
-    struct peer *peer = (struct peer *)client;
-    struct peer_hold *made = calloc(1, sizeof *made);
-    struct reply reply = {0};
-    char command[LINE_LEN];
+    struct external_client *client = calloc(1, sizeof *client);
+    struct call_result result;
 
-    *outcome = (struct outcome){.rc = "error", .text = "out of memory", .attempts = 1};
-    if (made == NULL)
-        return;
-    outcome->text[0] = '\0';
-    made->base = (struct hold){.client = client, .number = wish->number};
-    made->ttl_ms = wish->ttl_ms;
-    (void)snprintf(command, sizeof command, "acquire %" PRId64 " %s %" PRId64 " %" PRId64 "\n",
-                   wish->number, wish->name, wish->ttl_ms, wish->wait_ms);
-    if (!is_ok(ask(peer, wish->number, wish->wait_ms, command, &reply), &reply)) {
-        judge(peer, &reply, outcome);
-        free(made);
-        return;
-    }
-    take_grant(made, reply.rest, reply.asked_ns);
-    outcome->rc = "ok";
-    add_hold(&made->base, outcome);
-    *hold = &made->base;
-}
-
-static void peer_extend(struct hold *hold, int64_t ttl_ms, struct outcome *outcome)
-{
-    struct peer_hold *ours = (struct peer_hold *)hold;
-    struct reply reply = {0};
-    char command[LINE_LEN];
-
-    *outcome = (struct outcome){.rc = "ok", .attempts = 1};
-    (void)snprintf(command, sizeof command, "extend %" PRId64 " %" PRId64 "\n", hold->number,
-                   ttl_ms);
-    if (is_ok(ask(peer_of(hold), hold->number, 0, command, &reply), &reply)) {
-        ours->ttl_ms = ttl_ms;
-        take_grant(ours, reply.rest, reply.asked_ns);
-    } else
-        judge(peer_of(hold), &reply, outcome);
-    if (strcmp(outcome->rc, "lost") == 0)
-        ours->deadline_ns = 0;
-    add_hold(hold, outcome);
-}
-
-static void peer_release(struct hold *hold, struct outcome *outcome)
-{
-    struct peer_hold *ours = (struct peer_hold *)hold;
-    struct reply reply = {0};
-    char command[LINE_LEN];
-
-    *outcome = (struct outcome){.rc = "ok", .attempts = 1};
-    ours->deadline_ns = 0;
-    (void)snprintf(command, sizeof command, "release %" PRId64 "\n", hold->number);
-    if (!is_ok(ask(peer_of(hold), hold->number, 0, command, &reply), &reply))
-        judge(peer_of(hold), &reply, outcome);
-    add_hold(hold, outcome);
-    free(hold);
-}
-
-static int peer_margin(const struct hold *hold)
-{
-    (void)hold;
-    return -1;
-}
-
-static json_t *peer_nothing(struct client *client)
-{
-    (void)client;
-    return NULL;
-}
-
-static json_t *peer_init(struct client *client, const json_t *command)
-{
-    (void)command;
-    return peer_nothing(client);
-}
-
-/* ---- life ----------------------------------------------------------------- */
-
-static bool peer_ready(struct client *client)
-{
-    (void)client;
-    return true;
-}
-
-static void await_end(struct peer *peer)
-{
-    int64_t deadline_ns = history_now() + QUIT_MS * (int64_t)NS_PER_MS;
-
-    while (!peer->from.ended && lines_next(&peer->from, deadline_ns) == NULL)
-        if (!peer->from.ended) /* it takes too long */
-            break;
-    if (!peer->from.ended)
-        (void)kill(peer->pid, SIGKILL);
-    while (waitpid(peer->pid, NULL, 0) < 0 && errno == EINTR) {
-    }
-}
-
-static void peer_free(struct client *client)
-{
-    struct peer *peer = (struct peer *)client;
-
-    if (peer->to >= 0) {
-        (void)lines_write(peer->to, "quit\n", 5);
-        (void)close(peer->to);
-    }
-    if (peer->pid > 0)
-        await_end(peer);
-    if (peer->from.fd >= 0)
-        (void)close(peer->from.fd);
-    lines_free(&peer->from);
-    free(peer);
-}
-
-/* In the child: nothing but system calls. */
-static void become(const struct worker_spec *spec, int in, int out, pid_t parent)
-{
-    sigset_t none;
-
-    (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (getppid() != parent || dup2(in, 0) < 0 || dup2(out, 1) < 0)
-        _exit(126);
-    (void)sigemptyset(&none);
-    (void)sigprocmask(SIG_SETMASK, &none, NULL);
-    (void)signal(SIGPIPE, SIG_DFL);
-    (void)execvp(spec->peer[0], (char *const *)(uintptr_t)spec->peer);
-    _exit(127);
-}
-
-static bool start(struct peer *peer)
-{
-    int in[2], out[2];
-    pid_t parent = getpid();
-
-    if (pipe2(in, O_CLOEXEC) != 0)
-        return false;
-    if (pipe2(out, O_CLOEXEC) != 0) {
-        (void)close(in[0]);
-        (void)close(in[1]);
-        return false;
-    }
-    peer->pid = fork();
-    if (peer->pid == 0)
-        become(peer->spec, in[0], out[1], parent);
-    (void)close(in[0]);
-    (void)close(out[1]);
-    peer->to = in[1];
-    lines_init(&peer->from, out[0]);
-    return peer->pid > 0;
-}
-
-static bool tell_nodes(struct peer *peer)
-{
-    char command[LINE_LEN] = "nodes";
-    size_t used = strlen(command);
-    struct reply reply = {0};
-
-    for (size_t i = 0; i < peer->spec->node_count && used < sizeof command; i++)
-        used +=
-            (size_t)snprintf(command + used, sizeof command - used, " %s", peer->spec->nodes[i]);
-    if (used + 2 > sizeof command) {
-        fail(peer, "peer %s: the nodes don't fit into a line", peer->spec->peer[0]);
-        return false;
-    }
-    memcpy(command + used, "\n", 2);
-    if (is_ok(ask(peer, 0, BEGIN_MS, command, &reply), &reply))
-        return true;
-    fail(peer, "peer %s: nodes refused: %s", peer->spec->peer[0],
-         reply.rest != NULL ? reply.rest : "");
-    return false;
-}
-
-static const struct client_kind peer_kind = {.renews = false,
-                                             .free = peer_free,
-                                             .ready = peer_ready,
-                                             .acquire = peer_acquire,
-                                             .extend = peer_extend,
-                                             .release = peer_release,
-                                             .held = peer_held,
-                                             .remaining_ms = peer_remaining_ms,
-                                             .deadline_ns = peer_deadline_ns,
-                                             .margin = peer_margin,
-                                             .cancel = NULL,
-                                             .health = peer_nothing,
-                                             .init = peer_init,
-                                             .counters = peer_nothing};
-
-struct client *external_client(const struct worker_spec *spec, char *text, size_t size)
-{
-    struct peer *peer = calloc(1, sizeof *peer);
-
-    if (peer == NULL)
+    if (client == NULL) {
+        (void)snprintf(error, CLIENT_ERROR_SIZE, "out of memory");
         return NULL;
-    *peer = (struct peer){.base.kind = &peer_kind, .spec = spec, .to = -1, .from.fd = -1};
-    if (start(peer) && tell_nodes(peer))
-        return &peer->base;
-    (void)snprintf(text, size, "%s",
-                   peer->base.failure[0] != '\0' ? peer->base.failure : strerror(errno));
-    peer_free(&peer->base);
+    }
+    client->base.ops = &external_ops;
+    client->spec = spec;
+    start_adapter(client);
+    (void)dprintf(client->input_fd, "nodes");
+    for (size_t i = 0; i < spec->nodes.count; i++)
+        (void)dprintf(client->input_fd, " %s", spec->nodes.items[i]);
+    (void)dprintf(client->input_fd, "\n");
+    result = read_reply(client, "nodes", 0, START_WAIT_MS);
+    if (strcmp(result.rc, "ok") == 0)
+        return &client->base;
+    (void)fail_client(client, "rejected the nodes: %s", result.text);
+    memcpy(error, client->base.failure, CLIENT_ERROR_SIZE);
+    free_client(&client->base);
     return NULL;
 }

@@ -1,79 +1,71 @@
-/* Our own client; see locker.h. By the public header alone, as a user's program would do it. */
+/* Drives libredlock through its public API, like an application. */
 #include <errno.h>
 #include <pthread.h>
 #include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "chaos/client/client.h"
+#include "chaos/client/mutants.h"
 #include "chaos/history/history.h"
+#include "common/clock.h"
 #include "redlock.h"
-#include "redlock_admin.h"
 
-struct own {
+enum {
+    CONNECT_TIMEOUT_MS = 1000,
+    CLOCK_SAMPLES = 3
+};
+
+struct library_client {
     struct client base;
-    const struct worker_spec *spec;
-    redlock_client *client;
-    client_event_fn *told;
+    redlock_client *redlock;
+    size_t node_count;
+    clockid_t clock; /* the library's clock, which a clock plan may skew */
+    client_event_fn *on_event;
     void *context;
-    clockid_t clock; /* of the library */
-    pthread_mutex_t mutex;
+
+    pthread_mutex_t mutex; /* protects the fields below */
     bool cancelled;
-    redlock_cancel_handle *waiting; /* of the acquire that runs */
+    redlock_cancel_handle *waiting; /* belongs to the acquire in progress */
 };
 
-struct own_hold {
-    struct hold base;
-    redlock_lock *lock;
-    redlock_cancel_handle *cancel; /* of the acquire alone: a release is not to be cancelled */
-    redlock_node_result results[SPEC_NODES];
-    sem_t closed; /* posted by the lock's last callback */
+struct library_lock {
+    struct client_lock base;
+    redlock_lock *redlock;
+    redlock_cancel_handle *cancel; /* one per lock, so that a stop does not cancel releases */
+    sem_t closed;                  /* posted by the lock's last callback */
 };
 
-static struct own *own_of(const struct hold *hold)
+static const struct library_client *get_client(const struct library_lock *lock)
 {
-    return (struct own *)hold->client;
+    return (const struct library_client *)lock->base.client;
 }
 
-static redlock_lock *lock_of(const struct hold *hold)
+/* Return the deadline of a lock on the history's clock, or 0 if the lock is not held. */
+static int64_t get_deadline(const struct library_client *client, const redlock_lock *lock)
 {
-    return ((const struct own_hold *)hold)->lock;
-}
+    int64_t deadline_ns = redlock_deadline_ns(lock);
+    int64_t min_gap_ns = INT64_MAX, offset_ns = 0;
 
-/* ---- the library's clock ------------------------------------------------- */
-
-/* Through libc: a clock plan may bend it. */
-static int64_t library_now(clockid_t clock)
-{
-    struct timespec now = {0};
-
-    (void)clock_gettime(clock, &now);
-    return now.tv_sec * INT64_C(1000000000) + now.tv_nsec;
-}
-
-/* A time of the library's clock on that of the history. Both are read adjacent; of three tries the
- * closest counts, so that being interrupted in between moves nothing. */
-static int64_t history_time(const struct own *own, int64_t library_ns)
-{
-    int64_t closest = INT64_MAX, offset_ns = 0;
-
-    if (library_ns == 0)
+    if (deadline_ns == 0)
         return 0;
-    for (int i = 0; i < 3; i++) {
-        int64_t before = history_now(), library = library_now(own->clock), after = history_now();
-        if (after - before < closest) {
-            closest = after - before;
-            offset_ns = before + closest / 2 - library;
+    /* Use the fastest sample, in case the thread is preempted between the two clocks. */
+    for (int i = 0; i < CLOCK_SAMPLES; i++) {
+        int64_t before_ns = history_now();
+        int64_t library_ns = clock_read_ns(client->clock);
+        int64_t gap_ns = history_now() - before_ns;
+
+        if (gap_ns < min_gap_ns) {
+            min_gap_ns = gap_ns;
+            offset_ns = before_ns + gap_ns / 2 - library_ns;
         }
     }
-    return library_ns + offset_ns;
+    return deadline_ns + offset_ns;
 }
 
-/* ---- results -------------------------------------------------------------- */
-
-static const char *rc_name(int rc)
+static const char *get_result_name(int rc)
 {
     switch (rc) {
     case REDLOCK_OK:
@@ -102,387 +94,240 @@ static const char *rc_name(int rc)
     }
 }
 
-static json_t *node_record(size_t i, const redlock_node_result *result)
+static struct call_result convert_result(const struct library_lock *lock, int rc,
+                                         const redlock_node_result *nodes)
 {
-    json_t *node =
-        json_pack("{s:i, s:s}", "node", (int)i + 1, "vote", redlock_vote_name(result->vote));
+    struct call_result result = {.rc = get_result_name(rc), .attempts = 1, .nodes = json_array()};
 
-    if (node != NULL && result->elapsed_us >= 0)
-        (void)json_object_set_new(node, "us", json_integer(result->elapsed_us));
-    if (node != NULL && result->text[0] != '\0')
-        (void)json_object_set_new(node, "text", json_string(result->text));
-    return node;
+    if (!redlock_is_outcome(rc))
+        (void)snprintf(result.text, sizeof result.text, "%s", redlock_strerror(rc));
+    for (size_t i = 0; i < get_client(lock)->node_count; i++) {
+        /* Ordinary successes would otherwise make up much of the history. */
+        if (rc == REDLOCK_OK && nodes[i].text[0] == '\0')
+            continue;
+        (void)json_array_append_new(
+            result.nodes, json_pack("{s:i, s:s, s:s}", "node", (int)i + 1, "vote",
+                                    redlock_vote_name(nodes[i].vote), "text", nodes[i].text));
+    }
+    return result;
 }
 
-static json_t *node_records(const redlock_node_result *results, size_t count)
-{
-    json_t *nodes = json_array();
-
-    for (size_t i = 0; i < count; i++)
-        (void)json_array_append_new(nodes, node_record(i, &results[i]));
-    return nodes;
-}
-
-static uint64_t attempts_of(const struct own *own)
+static int64_t count_attempts(const struct library_client *client)
 {
     redlock_stats stats = {.size = sizeof stats};
 
-    return redlock_stats_get(own->client, &stats) == 0 ? stats.attempts : 0;
+    return redlock_stats_get(client->redlock, &stats) == REDLOCK_OK ? (int64_t)stats.attempts : 0;
 }
 
-static struct outcome outcome_of(const struct own *own, int rc, const redlock_node_result *results)
+static void handle_event(void *context, redlock_lock *redlock, redlock_event event)
 {
-    struct outcome outcome = {.rc = rc_name(rc), .attempts = 1};
+    struct library_lock *lock = context;
+    const struct library_client *client = get_client(lock);
+    int64_t deadline_ns = get_deadline(client, redlock);
 
-    if (!redlock_is_outcome(rc))
-        (void)snprintf(outcome.text, sizeof outcome.text, "%s", redlock_strerror(rc));
-    outcome.nodes = node_records(results, own->spec->node_count);
-    return outcome;
+    /* A renewal has no deadline if the lock was released or lost before the event arrived. */
+    if (event == REDLOCK_EVENT_RENEWED && deadline_ns != 0)
+        client->on_event(client->context, lock->base.id, "renewed", deadline_ns);
+    else if (event == REDLOCK_EVENT_RENEWAL_FAILING)
+        client->on_event(client->context, lock->base.id, "failing", deadline_ns);
+    else if (event == REDLOCK_EVENT_LOST)
+        client->on_event(client->context, lock->base.id, "lost", deadline_ns);
+    else if (event == REDLOCK_EVENT_CLOSED)
+        (void)sem_post(&lock->closed);
 }
 
-static void add_hold(const struct hold *hold, struct outcome *outcome)
+static void set_waiting(struct library_client *client, redlock_cancel_handle *cancel)
 {
-    redlock_lock *lock = lock_of(hold);
-
-    (void)snprintf(outcome->owner, sizeof outcome->owner, "%s", hold->owner);
-    outcome->fence = hold->fence;
-    outcome->validity_ms = redlock_remaining_ms(lock);
-    outcome->deadline_ns = history_time(own_of(hold), redlock_deadline_ns(lock));
-}
-
-/* ---- locks ---------------------------------------------------------------- */
-
-static void on_event(void *context, redlock_lock *lock, redlock_event event)
-{
-    struct own_hold *hold = context;
-    int64_t deadline_ns = redlock_deadline_ns(lock);
-    const struct own *own = own_of(&hold->base);
-    const char *name = event == REDLOCK_EVENT_RENEWED           ? "renewed"
-                       : event == REDLOCK_EVENT_RENEWAL_FAILING ? "failing"
-                       : event == REDLOCK_EVENT_LOST            ? "lost"
-                                                                : NULL;
-
-    if (event == REDLOCK_EVENT_RENEWED && deadline_ns == 0)
-        return; /* The lock was released or lost before this event was delivered. */
-    if (event == REDLOCK_EVENT_CLOSED)
-        (void)sem_post(&hold->closed);
-    else if (name != NULL)
-        own->told(own->context, hold->base.number, name, history_time(own, deadline_ns));
-}
-
-static void learn(struct own_hold *hold, redlock_lock *lock)
-{
-    char owner[REDLOCK_OWNER_LEN];
-    int64_t fence = redlock_fencing_token(lock);
-
-    hold->lock = lock;
-    hold->base.fence = fence > 0 ? fence : 0;
-    if (redlock_owner(lock, owner, sizeof owner) == 0) {
-        memcpy(hold->base.owner, owner, LOCKER_OWNER_LEN);
-        hold->base.owner[LOCKER_OWNER_LEN] = '\0';
-    }
-}
-
-static void set_waiting(struct own *own, redlock_cancel_handle *cancel)
-{
-    pthread_mutex_lock(&own->mutex);
-    own->waiting = cancel;
-    if (cancel != NULL && own->cancelled)
+    pthread_mutex_lock(&client->mutex);
+    client->waiting = cancel;
+    if (cancel != NULL && client->cancelled)
         redlock_cancel(cancel);
-    pthread_mutex_unlock(&own->mutex);
+    pthread_mutex_unlock(&client->mutex);
 }
 
-static void own_cancel(struct client *client)
+static void cancel_waits(struct client *base)
 {
-    struct own *own = (struct own *)client;
+    struct library_client *client = (struct library_client *)base;
 
-    pthread_mutex_lock(&own->mutex);
-    own->cancelled = true;
-    if (own->waiting != NULL)
-        redlock_cancel(own->waiting);
-    pthread_mutex_unlock(&own->mutex);
+    pthread_mutex_lock(&client->mutex);
+    client->cancelled = true;
+    if (client->waiting != NULL)
+        redlock_cancel(client->waiting);
+    pthread_mutex_unlock(&client->mutex);
 }
 
-static void free_hold(struct own_hold *hold)
+static void free_lock(struct library_lock *lock)
 {
-    (void)sem_destroy(&hold->closed);
-    redlock_cancel_free(hold->cancel);
-    free(hold);
+    (void)sem_destroy(&lock->closed);
+    redlock_cancel_free(lock->cancel);
+    free(lock);
 }
 
-static struct own_hold *new_hold(struct own *own, const struct wish *wish)
+static struct call_result acquire_lock(struct client *base, const struct lock_request *request,
+                                       struct client_lock **acquired)
 {
-    struct own_hold *hold = calloc(1, sizeof *hold);
-
-    if (hold == NULL || redlock_cancel_new(&hold->cancel) != 0) {
-        free(hold);
-        return NULL;
-    }
-    (void)sem_init(&hold->closed, 0, 0);
-    hold->base = (struct hold){.client = &own->base, .number = wish->number};
-    return hold;
-}
-
-static int acquire(struct own *own, const struct wish *wish, struct own_hold *made,
-                   redlock_lock **lock)
-{
-    redlock_error error = REDLOCK_ERROR_WITH_NODES(made->results, SPEC_NODES);
+    struct library_client *client = (struct library_client *)base;
+    struct library_lock *lock = calloc(1, sizeof *lock);
+    redlock_node_result nodes[REDLOCK_MAX_NODES] = {0};
+    redlock_error error = REDLOCK_ERROR_WITH_NODES(nodes, REDLOCK_MAX_NODES);
     redlock_lock_options options;
+    int64_t earlier_attempts = count_attempts(client);
+    char value[REDLOCK_OWNER_LEN];
+    struct call_result result;
     int rc;
+
+    if (lock == NULL || redlock_cancel_new(&lock->cancel) != REDLOCK_OK) {
+        free(lock);
+        return (struct call_result){.rc = "error", .text = "out of memory"};
+    }
+    lock->base = (struct client_lock){.client = base, .id = request->id};
+    (void)sem_init(&lock->closed, 0, 0);
 
     redlock_lock_options_init(&options);
-    options.wait_ms = wish->wait_ms;
-    options.renew = wish->renew;
-    options.fence = wish->fence;
-    options.on_event = on_event;
-    options.event_context = made;
-    options.cancel = made->cancel;
-    set_waiting(own, made->cancel);
-    rc = redlock_acquire(own->client, wish->name, wish->ttl_ms, &options, lock, &error);
-    set_waiting(own, NULL);
-    return rc == REDLOCK_TIMED_OUT ? error.cause : rc;
-}
+    options.wait_ms = request->wait_ms;
+    options.renew = request->renew;
+    options.fence = request->fence;
+    options.on_event = handle_event;
+    options.event_context = lock;
+    options.cancel = lock->cancel;
+    /* A single attempt is not cancelled, because the last probe would count as a failure. */
+    set_waiting(client, request->wait_ms != 0 ? lock->cancel : NULL);
+    rc = redlock_acquire(client->redlock, request->key, request->ttl_ms, &options, &lock->redlock,
+                         &error);
+    set_waiting(client, NULL);
 
-static void own_acquire(struct client *client, const struct wish *wish, struct outcome *outcome,
-                        struct hold **hold)
-{
-    struct own *own = (struct own *)client;
-    struct own_hold *made = new_hold(own, wish);
-    uint64_t attempts = attempts_of(own);
-    redlock_lock *lock = NULL;
-    int rc;
-
-    if (made == NULL) {
-        *outcome = (struct outcome){.rc = "error", .text = "out of memory"};
-        return;
+    result = convert_result(lock, rc == REDLOCK_TIMED_OUT ? error.cause : rc, nodes);
+    result.attempts = count_attempts(client) - earlier_attempts;
+    if (rc != REDLOCK_OK) {
+        free_lock(lock);
+        return result;
     }
-    rc = acquire(own, wish, made, &lock);
-    *outcome = outcome_of(own, rc, made->results);
-    outcome->attempts = (int64_t)(attempts_of(own) - attempts);
-    if (rc != 0) {
-        free_hold(made);
-        return;
-    }
-    learn(made, lock);
-    add_hold(&made->base, outcome);
-    *hold = &made->base;
+    if (request->fence)
+        lock->base.fence = redlock_fencing_token(lock->redlock);
+    if (redlock_owner(lock->redlock, value, sizeof value) == REDLOCK_OK)
+        (void)snprintf(lock->base.owner, sizeof lock->base.owner, "%.*s", CLIENT_OWNER_LENGTH,
+                       value);
+    *acquired = &lock->base;
+    return result;
 }
 
-static void own_extend(struct hold *hold, int64_t ttl_ms, struct outcome *outcome)
+static struct call_result extend_lock(struct client_lock *base, int64_t ttl_ms)
 {
-    redlock_error error = REDLOCK_ERROR_WITH_NODES(((struct own_hold *)hold)->results, SPEC_NODES);
-    int rc = redlock_extend(lock_of(hold), ttl_ms, &error);
+    struct library_lock *lock = (struct library_lock *)base;
+    redlock_node_result nodes[REDLOCK_MAX_NODES] = {0};
+    redlock_error error = REDLOCK_ERROR_WITH_NODES(nodes, REDLOCK_MAX_NODES);
 
-    *outcome = outcome_of(own_of(hold), rc, ((struct own_hold *)hold)->results);
-    add_hold(hold, outcome);
+    return convert_result(lock, redlock_extend(lock->redlock, ttl_ms, &error), nodes);
 }
 
-static void own_release(struct hold *hold, struct outcome *outcome)
+static struct call_result release_lock(struct client_lock *base)
 {
-    redlock_error error = REDLOCK_ERROR_WITH_NODES(((struct own_hold *)hold)->results, SPEC_NODES);
-    int rc = redlock_release(lock_of(hold), &error);
+    struct library_lock *lock = (struct library_lock *)base;
+    redlock_node_result nodes[REDLOCK_MAX_NODES] = {0};
+    redlock_error error = REDLOCK_ERROR_WITH_NODES(nodes, REDLOCK_MAX_NODES);
+    struct call_result result = convert_result(lock, redlock_release(lock->redlock, &error), nodes);
 
     /* The history must list every event of a lock before the result of its release. */
-    while (sem_wait(&((struct own_hold *)hold)->closed) != 0 && errno == EINTR)
+    while (sem_wait(&lock->closed) != 0 && errno == EINTR)
         continue;
-    *outcome = outcome_of(own_of(hold), rc, ((struct own_hold *)hold)->results);
-    memcpy(outcome->owner, hold->owner, sizeof outcome->owner);
-    outcome->fence = hold->fence;
-    free_hold((struct own_hold *)hold);
+    free_lock(lock);
+    return result;
 }
 
-static bool own_held(const struct hold *hold)
+static struct lock_status get_status(const struct client_lock *base)
 {
-    return redlock_is_held(lock_of(hold)) == 1;
+    const struct library_lock *lock = (const struct library_lock *)base;
+    struct lock_status status;
+
+    status.deadline_ns = get_deadline(get_client(lock), lock->redlock);
+    status.remaining_ms = redlock_remaining_ms(lock->redlock);
+    status.held = redlock_is_held(lock->redlock) == 1;
+    return status;
 }
 
-static int64_t own_remaining_ms(const struct hold *hold)
+static json_t *get_health(struct client *base)
 {
-    return redlock_remaining_ms(lock_of(hold));
-}
-
-static int64_t own_deadline_ns(const struct hold *hold)
-{
-    return history_time(own_of(hold), redlock_deadline_ns(lock_of(hold)));
-}
-
-static int own_margin(const struct hold *hold)
-{
-    return redlock_margin(lock_of(hold));
-}
-
-/* ---- what it tells about itself ------------------------------------------- */
-
-static const char *standing_name(redlock_eligibility standing)
-{
-    static const char *const names[] = {"unknown",    "can_vote", "guard", "stepped", "retired",
-                                        "unreadable", "replica",  "twin",  "misfit",  "evicting"};
-
-    return (size_t)standing < sizeof names / sizeof names[0] ? names[standing] : "?";
-}
-
-static json_t *own_health(struct client *client)
-{
-    const struct own *own = (const struct own *)client;
-    size_t count = own->spec->node_count;
-    redlock_node_health *nodes = calloc(count, sizeof *nodes);
+    const struct library_client *client = (const struct library_client *)base;
+    redlock_node_health nodes[REDLOCK_MAX_NODES] = {0};
+    size_t count = redlock_health(client->redlock, nodes, REDLOCK_MAX_NODES);
     json_t *list = json_array();
 
-    if (nodes != NULL)
-        (void)redlock_health(own->client, nodes, count);
-    for (size_t i = 0; nodes != NULL && i < count; i++)
+    for (size_t i = 0; i < count; i++) {
+        const redlock_node_health *node = &nodes[i];
+        json_int_t jump_ms = node->clock_jump_us / 1000;
+        json_int_t rate_ppm = node->rate_bound_ppm >= 0 ? node->rate_ppm : 0;
+
         (void)json_array_append_new(
-            list,
-            json_pack("{s:s, s:s, s:b, s:b, s:I, s:I}", "standing",
-                      standing_name(nodes[i].eligibility), "text", nodes[i].eligibility_text,
-                      "ready", nodes[i].state == REDLOCK_NODE_READY, "can_vote", nodes[i].can_vote,
-                      "clock_jump_ms", (json_int_t)(nodes[i].clock_jump_us / 1000), "rate_ppm",
-                      (json_int_t)(nodes[i].rate_bound_ppm >= 0 ? nodes[i].rate_ppm : 0)));
-    free(nodes);
+            list, json_pack("{s:b, s:b, s:s, s:I, s:I}", "ready", node->state == REDLOCK_NODE_READY,
+                            "can_vote", node->can_vote, "text", node->eligibility_text,
+                            "clock_jump_ms", jump_ms, "rate_ppm", rate_ppm));
+    }
     return json_pack("{s:o}", "nodes", list);
 }
 
-/* The first node's reason, if there is one. */
-static const char *reason_of(const redlock_node_result *results, size_t count)
+static bool is_connected(const struct library_client *client)
 {
-    for (size_t i = 0; i < count; i++)
-        if (results[i].text[0] != '\0')
-            return results[i].text;
-    return "";
-}
-
-static json_t *own_init(struct client *client, const json_t *command)
-{
-    const struct own *own = (const struct own *)client;
-    redlock_node_result results[SPEC_NODES] = {0};
-    const json_t *leases_out = json_object_get(command, "no_leases_out");
-    redlock_error error = REDLOCK_ERROR_WITH_NODES(results, SPEC_NODES);
-    const char *text;
-    int64_t wait_ms = 0;
-    int rc;
-
-    rc = redlock_initialize_nodes(
-        own->client, json_is_false(leases_out) ? 0 : REDLOCK_NO_LEASES_OUT, &wait_ms, &error);
-    text = reason_of(results, own->spec->node_count);
-    return json_pack("{s:s, s:s, s:I, s:o}", "rc", rc_name(rc), "text",
-                     text[0] != '\0' || rc == 0 ? text : redlock_strerror(rc), "wait_ms",
-                     (json_int_t)wait_ms, "node", node_records(results, own->spec->node_count));
-}
-
-static const struct {
-    const char *name;
-    size_t offset;
-} counters[] = {{"attempts", offsetof(redlock_stats, attempts)},
-                {"acquired", offsetof(redlock_stats, acquired)},
-                {"busy", offsetof(redlock_stats, busy)},
-                {"no_quorum", offsetof(redlock_stats, no_quorum)},
-                {"extended", offsetof(redlock_stats, extended)},
-                {"extend_failed", offsetof(redlock_stats, extend_failed)},
-                {"lost", offsetof(redlock_stats, lost)},
-                {"released", offsetof(redlock_stats, released)},
-                {"requests", offsetof(redlock_stats, requests)},
-                {"late_replies", offsetof(redlock_stats, late_replies)},
-                {"connects", offsetof(redlock_stats, connects)},
-                {"disconnects", offsetof(redlock_stats, disconnects)},
-                {"leases", offsetof(redlock_stats, leases)},
-                {"cleanups", offsetof(redlock_stats, cleanups)}};
-
-static json_t *own_counters(struct client *client)
-{
-    redlock_stats stats = {.size = sizeof stats};
-    json_t *json = json_object();
-
-    (void)redlock_stats_get(((struct own *)client)->client, &stats);
-    for (size_t i = 0; i < sizeof counters / sizeof counters[0]; i++) {
-        uint64_t value;
-        memcpy(&value, (const char *)&stats + counters[i].offset, sizeof value);
-        (void)json_object_set_new(json, counters[i].name, json_integer((json_int_t)value));
-    }
-    return json;
-}
-
-/* ---- life ----------------------------------------------------------------- */
-
-static bool own_ready(struct client *client)
-{
-    const struct own *own = (const struct own *)client;
-    redlock_node_health nodes[SPEC_NODES] = {0};
-    size_t count = redlock_health(own->client, nodes, SPEC_NODES), ready = 0;
+    redlock_node_health nodes[REDLOCK_MAX_NODES] = {0};
+    size_t count = redlock_health(client->redlock, nodes, REDLOCK_MAX_NODES);
 
     for (size_t i = 0; i < count; i++)
-        ready += nodes[i].state == REDLOCK_NODE_READY;
-    return ready == count;
+        if (nodes[i].state != REDLOCK_NODE_READY)
+            return false;
+    return true;
 }
 
-static void own_free(struct client *client)
+static void free_client(struct client *base)
 {
-    struct own *own = (struct own *)client;
+    struct library_client *client = (struct library_client *)base;
 
-    redlock_client_free(own->client);
-    (void)pthread_mutex_destroy(&own->mutex);
-    free(own);
+    redlock_client_free(client->redlock);
+    (void)pthread_mutex_destroy(&client->mutex);
+    free(client);
 }
 
-static int new_client(const struct worker_spec *spec, redlock_client **client, char *text,
-                      size_t size)
+static const struct client_ops library_ops = {
+    .can_renew = true,
+    .acquire = acquire_lock,
+    .extend = extend_lock,
+    .release = release_lock,
+    .get_status = get_status,
+    .free = free_client,
+    .cancel = cancel_waits,
+    .get_health = get_health,
+};
+
+struct client *libredlock_client_new(const struct worker_spec *spec, client_event_fn *on_event,
+                                     void *context, char error[CLIENT_ERROR_SIZE])
 {
+    struct library_client *client = calloc(1, sizeof *client);
+    int64_t deadline_ns = history_now() + clock_ms_to_ns(CONNECT_TIMEOUT_MS);
+    redlock_error details = REDLOCK_ERROR_INIT;
     redlock_options options;
-    redlock_error error = REDLOCK_ERROR_INIT;
 
     redlock_options_init(&options);
-    options.nodes = spec->nodes;
-    options.node_count = spec->node_count;
+    options.nodes = spec->nodes.items;
+    options.node_count = spec->nodes.count;
     options.quorum = (uint32_t)spec->quorum;
     options.max_ttl_ms = spec->max_ttl_ms;
     options.drift_ppm = (uint32_t)spec->drift_ppm;
     options.node_timeout_ms = spec->node_timeout_ms;
     options.replicas = (uint32_t)spec->replicas;
-    options.prefix = spec->prefix;
     options.client_name = spec->worker;
-    if (redlock_client_new(NULL, &options, client, &error) != 0)
-        (void)snprintf(text, size, "%.*s", (int)size - 1, error.message);
-    return error.code;
-}
-
-static const struct client_kind own_kind = {.renews = true,
-                                            .free = own_free,
-                                            .ready = own_ready,
-                                            .acquire = own_acquire,
-                                            .extend = own_extend,
-                                            .release = own_release,
-                                            .held = own_held,
-                                            .remaining_ms = own_remaining_ms,
-                                            .deadline_ns = own_deadline_ns,
-                                            .margin = own_margin,
-                                            .cancel = own_cancel,
-                                            .health = own_health,
-                                            .init = own_init,
-                                            .counters = own_counters};
-
-struct client *libredlock_client(const struct worker_spec *spec, client_event_fn *told,
-                                 void *context, char *text, size_t size)
-{
-    struct own *own = calloc(1, sizeof *own);
-    int rc;
-
-    text[0] = '\0';
-    if (own == NULL)
+    if (client == NULL ||
+        redlock_client_new(NULL, &options, &client->redlock, &details) != REDLOCK_OK) {
+        (void)snprintf(error, CLIENT_ERROR_SIZE, "%.*s", CLIENT_ERROR_SIZE - 1,
+                       client == NULL ? "out of memory" : details.message);
+        free(client);
         return NULL;
-    *own = (struct own){.base.kind = &own_kind,
-                        .spec = spec,
-                        .told = told,
-                        .context = context,
-                        .clock = CLOCK_BOOTTIME};
-    /* That one's client is weakened in just this. */
-    if (spec->control != NULL && strcmp(spec->control, "ignore-suspend") == 0)
-        own->clock = CLOCK_MONOTONIC;
-    rc = new_client(spec, &own->client, text, size);
-    if (rc == 0) {
-        (void)pthread_mutex_init(&own->mutex, NULL);
-        return &own->base;
     }
-    if (text[0] == '\0')
-        (void)snprintf(text, size, "%s", redlock_strerror(rc));
-    free(own);
-    return NULL;
+    client->base = (struct client){.ops = &library_ops, .pid = getpid()};
+    client->node_count = spec->nodes.count;
+    client->clock =
+        mutant_find(spec->mutant) == MUTANT_IGNORE_SUSPEND ? CLOCK_MONOTONIC : CLOCK_BOOTTIME;
+    client->on_event = on_event;
+    client->context = context;
+    (void)pthread_mutex_init(&client->mutex, NULL);
+    while (!is_connected(client) && history_now() < deadline_ns)
+        clock_sleep_ns(2 * CLOCK_NS_PER_MS);
+    return &client->base;
 }

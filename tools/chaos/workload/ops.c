@@ -1,193 +1,165 @@
-/* See grip.h. */
 #include "chaos/workload/ops.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "chaos/history/history.h"
+#include "common/clock.h"
 
 enum {
-    STOPPED_MS = 250 /* nobody who is running is that late */
+    PAUSE_THRESHOLD_MS = 250 /* A longer gap between two checks suggests a paused process. */
 };
 
-/* ---- calls ---------------------------------------------------------------- */
-
-static json_t *call_record(const char *type, int64_t t, const char *op, int64_t number,
-                           const char *name)
+/* Record an event of a lock. Takes ownership of `fields`. */
+static void record_event(const struct lock_handle *handle, const char *type, json_t *fields,
+                         json_t **reply)
 {
-    return json_pack("{s:s, s:I, s:s, s:I, s:s}", "type", type, "t", (json_int_t)t, "op", op, "try",
-                     (json_int_t)number, "name", name);
+    (void)json_object_set_new(fields, "type", json_string(type));
+    (void)json_object_set_new(fields, "try", json_integer(handle->id));
+    (void)json_object_set_new(fields, "key", json_string(handle->key));
+    if (reply != NULL)
+        *reply = json_incref(fields);
+    worker_record(handle->worker, fields);
 }
 
-static void tell_invoke(const struct worker_self *self, const char *op, const struct wish *wish)
+static void record_invoke(const struct lock_handle *handle, const char *op,
+                          const struct lock_request *request)
 {
-    json_t *record = call_record("invoke", history_now(), op, wish->number, wish->name);
+    json_t *fields = json_pack("{s:s, s:I, s:I, s:b, s:b}", "op", op, "ttl_ms",
+                               (json_int_t)request->ttl_ms, "wait_ms", (json_int_t)request->wait_ms,
+                               "fence", request->fence, "renew", request->renew);
 
-    (void)json_object_update_new(
-        record, json_pack("{s:I, s:I, s:b, s:b}", "ttl_ms", (json_int_t)wish->ttl_ms, "wait_ms",
-                          (json_int_t)wish->wait_ms, "fence", wish->fence, "renew", wish->renew));
-    worker_tell(self, record);
+    record_event(handle, "invoke", fields, NULL);
 }
 
-static void tell_return(const struct worker_self *self, const char *op, const struct wish *wish,
-                        int64_t t, struct outcome *outcome, json_t **kept)
+/* Record the result of a call and the state of its lock. Takes ownership of result->nodes. */
+static void record_return(const struct lock_handle *handle, const char *op,
+                          const struct call_result *result, json_t **reply)
 {
-    json_t *record = call_record("return", t, op, wish->number, wish->name);
+    json_t *fields = json_pack("{s:I, s:s, s:s, s:I}", "t", (json_int_t)history_now(), "op", op,
+                               "rc", result->rc, "attempts", (json_int_t)result->attempts);
+    const struct client_lock *lock = handle->lock;
 
-    (void)json_object_update_new(record, json_pack("{s:s, s:s, s:I, s:I, s:I, s:I}", "rc",
-                                                   outcome->rc, "owner", outcome->owner, "fence",
-                                                   (json_int_t)outcome->fence, "validity_ms",
-                                                   (json_int_t)outcome->validity_ms, "deadline_ns",
-                                                   (json_int_t)outcome->deadline_ns, "attempts",
-                                                   (json_int_t)outcome->attempts));
-    if (outcome->nodes != NULL)
-        (void)json_object_set_new(record, "node", outcome->nodes);
-    if (outcome->text[0] != '\0')
-        (void)json_object_set_new(record, "text", json_string(outcome->text));
-    if (kept != NULL)
-        *kept = json_incref(record);
-    worker_tell(self, record);
-}
+    if (lock != NULL) {
+        struct lock_status status = lock->client->ops->get_status(lock);
 
-struct handle *op_acquire(struct worker_self *self, struct wish *wish, json_t **record)
-{
-    struct outcome outcome = {.rc = "error"};
-    struct handle *handle = calloc(1, sizeof *handle);
-    struct hold *hold = NULL;
-    int slot = shared_slot(self->shared, wish->name);
-    int64_t t;
-
-    wish->number = ++self->tries;
-    tell_invoke(self, "acquire", wish);
-    if (slot < 0)
-        (void)snprintf(self->client->failure, LOCKER_TEXT_LEN, "more than %d names", SHARED_NAMES);
-    else if (handle != NULL)
-        self->client->kind->acquire(self->client, wish, &outcome, &hold);
-    t = history_now();
-    tell_return(self, "acquire", wish, t, &outcome, record);
-    if (hold == NULL) {
-        free(handle);
-        return NULL;
+        (void)json_object_set_new(fields, "owner", json_string(lock->owner));
+        (void)json_object_set_new(fields, "fence", json_integer(lock->fence));
+        (void)json_object_set_new(fields, "validity_ms", json_integer(status.remaining_ms));
+        (void)json_object_set_new(fields, "deadline_ns", json_integer(status.deadline_ns));
     }
-    *handle = (struct handle){.self = self,
-                              .hold = hold,
-                              .slot = slot,
-                              .session = shared_session(self->shared),
-                              .held = true,
-                              .asked_ns = t};
-    (void)snprintf(handle->name, sizeof handle->name, "%s", wish->name);
-    return handle;
+    if (result->nodes != NULL)
+        (void)json_object_set_new(fields, "node", result->nodes);
+    if (result->text[0] != '\0')
+        (void)json_object_set_new(fields, "text", json_string(result->text));
+    record_event(handle, "return", fields, reply);
 }
 
-bool op_extend(struct handle *handle, int64_t ttl_ms, json_t **record)
+bool op_acquire(struct worker_state *self, struct lock_request request, struct lock_handle *handle,
+                json_t **reply)
 {
-    struct wish wish = {.name = handle->name,
-                        .number = handle->hold->number,
-                        .ttl_ms = ttl_ms,
-                        .fence = handle->hold->fence > 0};
-    struct outcome outcome;
+    struct client *client = self->client;
+    struct call_result result = {.rc = "error"};
+    int length;
 
-    tell_invoke(handle->self, "extend", &wish);
-    handle->self->client->kind->extend(handle->hold, ttl_ms, &outcome);
-    tell_return(handle->self, "extend", &wish, history_now(), &outcome, record);
-    return strcmp(outcome.rc, "ok") == 0;
+    *handle = (struct lock_handle){.worker = self, .id = ++self->acquire_count, .held = true};
+    length = snprintf(handle->key, sizeof handle->key, "%s%s", self->spec.key_prefix, request.key);
+    handle->resource = resource_find(self->resources, handle->key);
+    request.id = handle->id;
+    request.key = handle->key;
+
+    record_invoke(handle, "acquire", &request);
+    handle->writer.invoked_ns = history_now();
+    if (length < SPEC_KEY_SIZE && handle->resource != NULL)
+        result = client->ops->acquire(client, &request, &handle->lock);
+    else
+        (void)snprintf(client->failure, sizeof client->failure,
+                       "a run can use at most %d keys of at most %d bytes", RESOURCE_MAX_KEYS,
+                       SPEC_KEY_SIZE - 1);
+    handle->writer.returned_ns = handle->checked_ns = history_now();
+    record_return(handle, "acquire", &result, reply);
+
+    /* Many clients connect lazily, so the baseline for leaks follows the first call. */
+    if (self->acquire_count == 1)
+        worker_record_usage(self, "begin");
+    if (handle->lock == NULL)
+        return false;
+    handle->writer.fence = handle->lock->fence;
+    return true;
 }
 
-void op_release(struct handle *handle, json_t **record)
+bool op_extend(struct lock_handle *handle, int64_t ttl_ms, json_t **reply)
 {
-    struct wish wish = {
-        .name = handle->name, .number = handle->hold->number, .fence = handle->hold->fence > 0};
-    struct outcome outcome;
+    struct lock_request request = {.ttl_ms = ttl_ms, .fence = handle->lock->fence > 0};
+    struct call_result result;
+
+    record_invoke(handle, "extend", &request);
+    result = handle->lock->client->ops->extend(handle->lock, ttl_ms);
+    record_return(handle, "extend", &result, reply);
+    return strcmp(result.rc, "ok") == 0;
+}
+
+void op_release(struct lock_handle *handle, json_t **reply)
+{
+    struct lock_request request = {.fence = handle->lock->fence > 0};
+    struct call_result result;
 
     if (handle->inside)
-        (void)op_leave(handle, false);
-    tell_invoke(handle->self, "release", &wish);
-    handle->self->client->kind->release(handle->hold, &outcome);
-    tell_return(handle->self, "release", &wish, history_now(), &outcome, record);
-    free(handle);
+        op_leave(handle, false, NULL);
+    record_invoke(handle, "release", &request);
+    result = handle->lock->client->ops->release(handle->lock);
+    handle->lock = NULL;
+    record_return(handle, "release", &result, reply);
 }
 
-bool op_check(struct handle *handle, bool tell)
+struct lock_status op_check(struct lock_handle *handle, bool always_record)
 {
-    const struct worker_self *self = handle->self;
-    int64_t now_ns = history_now(); /* before: what is true afterwards was true then */
-    bool held = self->client->kind->held(handle->hold);
+    /* Read the time first. A lock that is held afterwards was also held at this time. */
+    int64_t now_ns = history_now();
+    struct lock_status status = handle->lock->client->ops->get_status(handle->lock);
+    bool was_paused = now_ns - handle->checked_ns > clock_ms_to_ns(PAUSE_THRESHOLD_MS);
 
-    tell =
-        tell || held != handle->held || now_ns - handle->asked_ns > STOPPED_MS * (int64_t)NS_PER_MS;
-    handle->held = held;
-    handle->asked_ns = now_ns;
-    if (tell)
-        worker_tell(self,
-                    json_pack("{s:s, s:I, s:I, s:b}", "type", "check", "t", (json_int_t)now_ns,
-                              "try", (json_int_t)handle->hold->number, "held", held));
-    return held;
+    if (always_record || was_paused || status.held != handle->held)
+        record_event(handle, "check",
+                     json_pack("{s:I, s:b}", "t", (json_int_t)now_ns, "held", status.held), NULL);
+    handle->held = status.held;
+    handle->checked_ns = now_ns;
+    return status;
 }
 
-/* ---- what the lock guards ---------------------------------------------------- */
-
-static json_t *inside_record(const struct handle *handle, const char *type)
+void op_enter(struct lock_handle *handle, json_t **reply)
 {
-    return json_pack("{s:s, s:I, s:I, s:s}", "type", type, "t", (json_int_t)history_now(), "try",
-                     (json_int_t)handle->hold->number, "name", handle->name);
-}
-
-struct entry op_enter(struct handle *handle)
-{
-    const struct worker_self *self = handle->self;
-    struct entry entry = shared_enter(self->shared, handle->slot, self->spec.number);
-    json_t *record = inside_record(handle, "enter");
+    uint32_t other = resource_enter(handle->resource, handle->worker->spec.number);
 
     handle->inside = true;
-    handle->counting = true;
-    handle->counted = shared_count_begin(self->shared, handle->slot);
-    (void)json_object_update_new(
-        record, json_pack("{s:b, s:I}", "ok", entry.ok, "other", (json_int_t)entry.other));
-    worker_tell(self, record);
-    return entry;
+    handle->counter = resource_read_counter(handle->resource);
+    record_event(handle, "enter",
+                 json_pack("{s:b, s:I}", "ok", other == 0, "other", (json_int_t)other), reply);
 }
 
-void op_count(struct handle *handle)
+void op_leave(struct lock_handle *handle, bool unchecked, json_t **reply)
 {
-    if (handle->counting && !shared_count_end(handle->self->shared, handle->slot, handle->counted))
-        handle->lost_update = true;
-    handle->counting = false;
+    bool ok, lost_update = false;
+
+    if (unchecked || op_check(handle, false).held)
+        lost_update = !resource_update_counter(handle->resource, handle->counter);
+    ok = resource_leave(handle->resource, handle->worker->spec.number);
+    handle->inside = false;
+    record_event(handle, "leave", json_pack("{s:b, s:b}", "ok", ok, "lost_update", lost_update),
+                 reply);
 }
 
-struct left op_leave(struct handle *handle, bool blind)
+void op_write(struct lock_handle *handle, bool fenced, bool unchecked, json_t **reply)
 {
-    const struct worker_self *self = handle->self;
-    struct left left;
-    json_t *record;
+    bool held = op_check(handle, false).held;
+    struct resource_write result;
+    json_t *fields;
 
-    if (blind || op_check(handle, false))
-        op_count(handle);
-    handle->counting = handle->inside = false;
-    left.lost_update = handle->lost_update;
-    left.ok = shared_leave(self->shared, handle->slot, self->spec.number);
-    record = inside_record(handle, "leave");
-    (void)json_object_update_new(
-        record, json_pack("{s:b, s:b}", "ok", left.ok, "lost_update", left.lost_update));
-    worker_tell(self, record);
-    return left;
-}
-
-bool op_write(struct handle *handle, bool fenced, bool blind, struct written *written)
-{
-    const struct worker_self *self = handle->self;
-    int64_t fence = handle->hold->fence;
-    bool believed = op_check(handle, false);
-    json_t *record;
-
-    if ((!believed && !blind) || (fenced && fence == 0))
-        return false;
-    *written = shared_write(self->shared, handle->slot, fenced, fence, handle->session);
-    record = inside_record(handle, "write");
-    (void)json_object_update_new(
-        record, json_pack("{s:b, s:I, s:I, s:b, s:b, s:b}", "fenced", fenced, "fence",
-                          (json_int_t)fence, "sequence", (json_int_t)written->sequence, "accepted",
-                          written->accepted, "stale", written->stale, "believed", believed));
-    worker_tell(self, record);
-    return true;
+    if ((!held && !unchecked) || (fenced && handle->writer.fence == 0))
+        return;
+    result = resource_write(handle->resource, fenced, &handle->writer);
+    fields = json_pack("{s:b, s:I, s:I, s:b, s:b}", "fenced", fenced, "fence",
+                       (json_int_t)handle->writer.fence, "sequence", (json_int_t)result.sequence,
+                       "accepted", result.accepted, "stale", result.stale);
+    record_event(handle, "write", fields, reply);
 }

@@ -1,55 +1,48 @@
 /*
- * A lock in a worker's hands, and all that is told about it: each call goes into the history before
- * and after, with times taken right there.
+ * Operations on a lock and its resource. Each operation records itself in the history. If `reply`
+ * is not NULL, it receives a reference to the final record, which the caller must drop.
  */
 #ifndef CHAOS_WORKLOAD_OPS_H
 #define CHAOS_WORKLOAD_OPS_H
 
-#include <jansson.h>
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "chaos/workload/internal.h"
 
-struct handle {
-    struct worker_self *self;
-    struct hold *hold;
-    char name[SPEC_NAME_LEN];
-    int slot; /* of the name, in shared memory */
-    uint64_t session;
-    bool held;        /* as last seen */
-    int64_t asked_ns; /* when */
-    bool inside;
-    bool counting; /* the counter was read as `counted`, and not written back yet */
-    bool lost_update;
-    uint64_t counted;
+struct lock_handle {
+    struct worker_state *worker;
+    struct client_lock *lock;
+    int64_t id; /* the number of the acquire call */
+    char key[SPEC_KEY_SIZE];
+    struct resource *resource;
+    struct resource_writer writer;
+    bool held;          /* the result of the last check */
+    int64_t checked_ns; /* the time of the last check */
+    bool inside;        /* in the critical section */
+    uint64_t counter;   /* read on entering the critical section */
 };
 
-/* NULL: not held. record: NULL, or gets a new reference to the return record, as these three all
- * do. wish->number is given here. */
-struct handle *op_acquire(struct worker_self *self, struct wish *wish, json_t **record);
-bool op_extend(struct handle *handle, int64_t ttl_ms, json_t **record);
-/* Leaves first, if it is still inside. Frees the grip. */
-void op_release(struct handle *handle, json_t **record);
+/* Acquire a lock into *handle. Assigns the request's ID and adds the key prefix. Returns false and
+ * leaves handle->lock NULL on failure. */
+bool op_acquire(struct worker_state *self, struct lock_request request, struct lock_handle *handle,
+                json_t **reply);
 
-/* is_held(), now. Told if that has changed, if the last time it was asked is so long ago that the
- * process must have been stopped, or if `tell`. */
-bool op_check(struct handle *handle, bool tell);
+/* Extend the lock. Returns true on success. */
+bool op_extend(struct lock_handle *handle, int64_t ttl_ms, json_t **reply);
 
-/* Takes the witness and reads the counter. */
-struct entry op_enter(struct handle *handle);
+/* Leave the critical section if necessary, release the lock and set handle->lock to NULL. */
+void op_release(struct lock_handle *handle, json_t **reply);
 
-/* Writes the counter back, once; op_leave() tells whether an update was lost. */
-void op_count(struct handle *handle);
+/* Return the client's view of the lock. Unless `always_record` is set, the check is recorded only
+ * after a change or a pause. */
+struct lock_status op_check(struct lock_handle *handle, bool always_record);
 
-struct left {
-    bool ok, lost_update;
-};
-/* Writes the counter back if that isn't done yet and the lock is still held, or `blind`. */
-struct left op_leave(struct handle *handle, bool blind);
+/* Enter the critical section and read the counter. */
+void op_enter(struct lock_handle *handle, json_t **reply);
 
-/* To one cell of the guarded resource. False: not written, since it isn't held, and not `blind`; or
- * since the fenced cell wants a fence. */
-bool op_write(struct handle *handle, bool fenced, bool blind, struct written *written);
+/* Leave the critical section. Updates the counter if the lock is held or `unchecked` is set. */
+void op_leave(struct lock_handle *handle, bool unchecked, json_t **reply);
+
+/* Write to a register if the lock is held or `unchecked` is set. A fenced write also needs a
+ * fencing token. Leaves *reply unchanged if nothing was written. */
+void op_write(struct lock_handle *handle, bool fenced, bool unchecked, json_t **reply);
 
 #endif

@@ -1,377 +1,317 @@
 /*
- * The harness's side of workers: see worker.h.
- *
- * All workers write their lines into one pipe, each in one piece, and one thread puts them into the
- * history. The same thread sees a worker's control socket close when it has died. What that worker
- * had to tell is in the pipe by then: it is taken in first, then `gone` is told, so that nothing of
- * a worker comes after that. Whoever waits for an end waits for this.
+ * The harness's side of the workers. A collector thread copies their records from one pipe to the
+ * history. It also reaps them, so that "exit" is always the last record of a worker.
  */
-#include "chaos/workload/worker.h"
-
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "chaos/history/history.h"
-#include "chaos/workload/line_reader.h"
+#include "chaos/workload/lines.h"
 #include "chaos/workload/resource.h"
-#include "chaos/workload/spawn.h"
+#include "chaos/workload/spec.h"
+#include "chaos/workload/usage.h"
+#include "chaos/workload/worker.h"
+#include "common/clock.h"
+#include "common/subprocess.h"
+#include "testkit/faketime/clock_plan.h"
+#include "testkit/paths.h"
 
 enum {
-    WORKERS_MAX = 256,
-    START_MS = 30000,    /* until it says that it is ready; under a sanitizer that takes long */
-    GIVING_UP_MS = 2000, /* for one that has said why it can't begin */
-    FREEZE_MS = 5000,
-    TEXT_LEN = 512,
-    NS_PER_MS = 1000000
+    MAX_WORKERS = 256,
+    START_TIMEOUT_MS = 30000,
+    SIGNAL_TIMEOUT_MS = 5000,
+    COLLECT_INTERVAL_MS = 4, /* Batches avoid a context switch for every record. */
+    PIPE_SIZE = 1024 * 1024
 };
 
 struct worker {
-    struct workers *workers;
+    struct workers *pool;
     char name[128];
     uint32_t number;
     pid_t pid;
-    int control; /* our end */
-    struct lines answers;
-    bool gone;   /* of workers->mutex, as all below */
-    bool killed; /* by us */
-    int status;  /* as waitpid() gave it */
+    struct line_reader control;
+    bool killed; /* by the harness */
+    int status;  /* from waitpid(), valid once `exited` is set */
+    atomic_bool exited;
 };
 
 struct workers {
     struct history *history;
-    int shared_fd, pipe[2], wake_fd;
-    struct shared *shared;
-    struct lines lines;
-    pthread_t reader;
-    bool reading; /* the thread was started */
-    pthread_mutex_t mutex;
-    pthread_cond_t changed;
-    bool stopping;
-    struct worker *list[WORKERS_MAX];
-    size_t count;
-    char error[TEXT_LEN];
+    int resource_fd;
+    struct resource_table *resources;
+    int pipe[2];
+    struct line_reader records;
+    pthread_t collector;
+    atomic_bool collecting;
+    pthread_mutex_t reap_mutex; /* prevents signals to a process ID that has been reaped */
+    struct worker *list[MAX_WORKERS];
+    atomic_size_t count;
+    char error[512];
 };
 
-/* ---- the reader ------------------------------------------------------------- */
+/* ---- Collector ----------------------------------------------------------- */
 
-static void put_error(struct workers *workers, const char *what, const char *text)
+/* Record a failure of the harness. Takes ownership of the text. */
+static void record_error(struct workers *pool, json_t *text)
 {
-    char line[TEXT_LEN];
-
-    (void)snprintf(line, sizeof line, "%.32s: %.400s", what, text);
-    history_append(workers->history, json_pack("{s:s, s:s}", "type", "error", "text", line));
+    history_append(pool->history, json_pack("{s:s, s:o}", "type", "error", "text", text));
 }
 
-/* All lines that are in the pipe now. */
-static void take_lines(struct workers *workers)
+static void collect_records(struct workers *pool)
 {
-    char *line;
+    const char *line;
 
-    while ((line = lines_next(&workers->lines, 0)) != NULL) {
+    while ((line = lines_read(&pool->records, 0)) != NULL) {
         json_t *record = json_loads(line, 0, NULL);
+
         if (record != NULL)
-            history_append(workers->history, record);
+            history_append(pool->history, record);
         else
-            put_error(workers, "not a record of a worker", line);
+            record_error(pool, json_string("a worker wrote a record that is not JSON"));
     }
 }
 
-static const char *how_gone(const struct worker *worker, char *text, size_t size)
+static void record_exit(const struct worker *worker)
 {
-    int status = worker->status;
+    bool signaled = WIFSIGNALED(worker->status);
+    int code = signaled ? WTERMSIG(worker->status) : WEXITSTATUS(worker->status);
+    const char *how = "failed";
 
-    text[0] = '\0';
-    if (WIFEXITED(status) && WEXITSTATUS(status) == 0)
-        return "left";
-    if (WIFEXITED(status))
-        (void)snprintf(text, size, "exit status %d", WEXITSTATUS(status));
+    if (code == 0)
+        how = "left";
+    else if (worker->killed && signaled && code == SIGKILL)
+        how = "killed";
     else
-        (void)snprintf(text, size, "signal %d", WTERMSIG(status));
-    return worker->killed && WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL ? "killed"
-                                                                                : "failed";
+        record_error(worker->pool, json_sprintf("worker %s exited with %s %d", worker->name,
+                                                signaled ? "signal" : "status", code));
+    history_append(worker->pool->history, json_pack("{s:s, s:s, s:s}", "type", "exit", "worker",
+                                                    worker->name, "how", how));
 }
 
-/* Its socket has closed: it is dead, or as good as that. Its group goes with it: the number stays
- * taken until its leader is reaped. */
-static void bury(struct worker *worker)
+/* Reap a worker whose socket has closed, and kill the rest of its process group. */
+static void reap_worker(struct worker *worker)
 {
-    struct workers *workers = worker->workers;
+    struct workers *pool = worker->pool;
     siginfo_t info;
-    char text[64];
-    const char *how;
 
-    while (waitid(P_PID, (id_t)worker->pid, &info, WEXITED | WNOWAIT) != 0 && errno == EINTR) {
-    }
-    take_lines(workers);
-    (void)shared_clear(workers->shared, worker->number);
-    pthread_mutex_lock(&workers->mutex);
+    while (waitid(P_PID, (id_t)worker->pid, &info, WEXITED | WNOWAIT) != 0 && errno == EINTR)
+        continue;
+    resource_table_evict(pool->resources, worker->number);
+    collect_records(pool);
+    pthread_mutex_lock(&pool->reap_mutex);
     (void)kill(-worker->pid, SIGKILL);
-    while (waitpid(worker->pid, &worker->status, 0) < 0 && errno == EINTR) {
-    }
-    how = how_gone(worker, text, sizeof text);
-    history_append(workers->history, json_pack("{s:s, s:s, s:s, s:s}", "type", "gone", "worker",
-                                               worker->name, "how", how, "text", text));
-    if (strcmp(how, "failed") == 0)
-        put_error(workers, worker->name, text);
-    worker->gone = true;
-    pthread_cond_broadcast(&workers->changed);
-    pthread_mutex_unlock(&workers->mutex);
+    (void)waitpid(worker->pid, &worker->status, 0);
+    record_exit(worker);
+    worker->exited = true;
+    pthread_mutex_unlock(&pool->reap_mutex);
 }
 
-/* Those that run, with what tells of their end. */
-static size_t collect(struct workers *workers, struct pollfd *fds, struct worker **running)
+static void *run_collector(void *context)
 {
-    size_t n = 0;
+    struct workers *pool = context;
+    struct pollfd sockets[MAX_WORKERS];
 
-    pthread_mutex_lock(&workers->mutex);
-    for (size_t i = 0; i < workers->count; i++)
-        if (!workers->list[i]->gone) {
-            fds[n] = (struct pollfd){.fd = workers->list[i]->control}; /* for its hang-up only */
-            running[n++] = workers->list[i];
+    while (pool->collecting) {
+        size_t count = pool->count;
+
+        for (size_t i = 0; i < count; i++) {
+            struct worker *worker = pool->list[i];
+
+            sockets[i] = (struct pollfd){.fd = worker->exited ? -1 : worker->control.fd};
         }
-    pthread_mutex_unlock(&workers->mutex);
-    return n;
-}
-
-static bool is_stopping(struct workers *workers)
-{
-    bool stopping;
-
-    pthread_mutex_lock(&workers->mutex);
-    stopping = workers->stopping;
-    pthread_mutex_unlock(&workers->mutex);
-    return stopping;
-}
-
-static void *read_all(void *context)
-{
-    struct workers *workers = context;
-
-    while (!is_stopping(workers)) {
-        struct pollfd fds[WORKERS_MAX + 2];
-        struct worker *running[WORKERS_MAX];
-        size_t n = collect(workers, fds, running);
-        uint64_t wakes;
-
-        fds[n] = (struct pollfd){.fd = workers->pipe[0], .events = POLLIN};
-        fds[n + 1] = (struct pollfd){.fd = workers->wake_fd, .events = POLLIN};
-        if (poll(fds, n + 2, -1) < 0)
-            continue;
-        if (fds[n + 1].revents != 0)
-            (void)!read(workers->wake_fd, &wakes, sizeof wakes);
-        if (fds[n].revents != 0)
-            take_lines(workers);
-        for (size_t i = 0; i < n; i++)
-            if ((fds[i].revents & (POLLHUP | POLLERR)) != 0)
-                bury(running[i]);
+        (void)poll(sockets, count, COLLECT_INTERVAL_MS);
+        collect_records(pool);
+        for (size_t i = 0; i < count; i++)
+            if (sockets[i].revents & (POLLHUP | POLLERR))
+                reap_worker(pool->list[i]);
     }
     return NULL;
 }
 
-static void wake_reader(struct workers *workers)
-{
-    (void)!write(workers->wake_fd, &(uint64_t){1}, sizeof(uint64_t));
-}
+/* ---- Pool ---------------------------------------------------------------- */
 
-/* ---- all of them -------------------------------------------------------------- */
-
-static bool open_workers(struct workers *workers)
+/* Create the shared memory, the pipe and the collector. Returns 0 or an errno. */
+static int open_pool(struct workers *pool)
 {
-    workers->shared_fd = shared_create();
-    if (workers->shared_fd < 0 || (workers->shared = shared_map(workers->shared_fd)) == NULL)
-        return false;
-    if (pipe2(workers->pipe, O_CLOEXEC) != 0)
-        return false;
-    workers->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (workers->wake_fd < 0)
-        return false;
-    lines_init(&workers->lines, workers->pipe[0]);
-    errno = pthread_create(&workers->reader, NULL, read_all, workers);
-    workers->reading = errno == 0;
-    return workers->reading;
+    int error;
+
+    pool->pipe[0] = pool->pipe[1] = -1;
+    pool->resource_fd = resource_table_create();
+    if (pool->resource_fd < 0)
+        return errno;
+    pool->resources = resource_table_map(pool->resource_fd);
+    if (pool->resources == NULL || pipe2(pool->pipe, O_CLOEXEC) != 0)
+        return errno;
+    /* A full pipe would block workers while they hold locks. */
+    (void)fcntl(pool->pipe[0], F_SETPIPE_SZ, PIPE_SIZE);
+    pool->records.fd = pool->pipe[0];
+    pool->collecting = true;
+    error = pthread_create(&pool->collector, NULL, run_collector, pool);
+    if (error != 0)
+        pool->collecting = false;
+    return error;
 }
 
 struct workers *workers_new(struct history *history)
 {
-    struct workers *workers = calloc(1, sizeof *workers);
-    pthread_condattr_t by_monotonic;
+    struct workers *pool = calloc(1, sizeof *pool);
     int error;
 
-    if (workers == NULL)
+    if (pool == NULL)
         return NULL;
-    *workers =
-        (struct workers){.history = history, .shared_fd = -1, .pipe = {-1, -1}, .wake_fd = -1};
-    (void)pthread_mutex_init(&workers->mutex, NULL);
-    (void)pthread_condattr_init(&by_monotonic);
-    (void)pthread_condattr_setclock(&by_monotonic, CLOCK_MONOTONIC);
-    (void)pthread_cond_init(&workers->changed, &by_monotonic);
-    (void)pthread_condattr_destroy(&by_monotonic);
-    if (open_workers(workers))
-        return workers;
-    error = errno;
-    workers_free(workers);
-    errno = error;
-    return NULL;
-}
-
-static void close_descriptor(int fd)
-{
-    if (fd >= 0)
-        (void)close(fd);
-}
-
-static void free_worker(struct worker *worker)
-{
-    close_descriptor(worker->control);
-    lines_free(&worker->answers);
-    free(worker);
-}
-
-void workers_free(struct workers *workers)
-{
-    if (workers == NULL)
-        return;
-    for (size_t i = 0; i < workers->count; i++)
-        worker_kill(workers->list[i]);
-    pthread_mutex_lock(&workers->mutex);
-    workers->stopping = true;
-    pthread_mutex_unlock(&workers->mutex);
-    if (workers->reading) {
-        wake_reader(workers);
-        (void)pthread_join(workers->reader, NULL);
-    }
-    for (size_t i = 0; i < workers->count; i++)
-        free_worker(workers->list[i]);
-    lines_free(&workers->lines);
-    shared_unmap(workers->shared);
-    close_descriptor(workers->shared_fd);
-    close_descriptor(workers->pipe[0]);
-    close_descriptor(workers->pipe[1]);
-    close_descriptor(workers->wake_fd);
-    (void)pthread_cond_destroy(&workers->changed);
-    (void)pthread_mutex_destroy(&workers->mutex);
-    free(workers);
-}
-
-int workers_shared_fd(const struct workers *workers)
-{
-    return workers->shared_fd;
-}
-
-const char *worker_error(const struct workers *workers)
-{
-    return workers->error;
-}
-
-/* ---- beginning ------------------------------------------------------------------ */
-
-static struct worker *new_worker(struct workers *workers, const json_t *spec)
-{
-    const char *name = json_string_value(json_object_get(spec, "worker"));
-    struct worker *worker = calloc(1, sizeof *worker);
-
-    if (worker == NULL)
-        return NULL;
-    worker->workers = workers;
-    worker->number = (uint32_t)json_integer_value(json_object_get(spec, "number"));
-    worker->control = -1;
-    (void)snprintf(worker->name, sizeof worker->name, "%s", name != NULL ? name : "");
-    return worker;
-}
-
-/* From here on the reader looks after its end. */
-static void add(struct workers *workers, struct worker *worker)
-{
-    pthread_mutex_lock(&workers->mutex);
-    workers->list[workers->count++] = worker;
-    pthread_mutex_unlock(&workers->mutex);
-    wake_reader(workers);
-}
-
-static bool spawn(struct worker *worker, const json_t *spec)
-{
-    struct workers *workers = worker->workers;
-    int ends[2];
-
-    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) {
-        (void)snprintf(workers->error, TEXT_LEN, "socketpair: %s", strerror(errno));
-        return false;
-    }
-    worker->control = ends[0];
-    lines_init(&worker->answers, ends[0]);
-    worker->pid = workers_spawn(spec, (const int[]){workers->pipe[1], workers->shared_fd, ends[1]},
-                                workers->error, TEXT_LEN);
-    (void)close(ends[1]);
-    return worker->pid > 0;
-}
-
-/* False: it still runs. */
-static bool await_end(struct worker *worker, int64_t deadline_ns)
-{
-    struct workers *workers = worker->workers;
-    struct timespec until = {.tv_sec = deadline_ns / 1000000000,
-                             .tv_nsec = deadline_ns % 1000000000};
-    bool gone;
-
-    pthread_mutex_lock(&workers->mutex);
-    while (!worker->gone &&
-           pthread_cond_timedwait(&workers->changed, &workers->mutex, &until) != ETIMEDOUT) {
-    }
-    gone = worker->gone;
-    pthread_mutex_unlock(&workers->mutex);
-    return gone;
-}
-
-static bool await_ready(struct worker *worker)
-{
-    struct workers *workers = worker->workers;
-    json_t *answer = worker_receive(worker, START_MS);
-    bool ready = json_is_true(json_object_get(answer, "ready"));
-    const char *text = json_string_value(json_object_get(answer, "text"));
-
-    if (!ready)
-        (void)snprintf(workers->error, TEXT_LEN, "%s", text != NULL ? text : "didn't start");
-    json_decref(answer);
-    return ready;
-}
-
-struct worker *worker_start(struct workers *workers, json_t *spec)
-{
-    struct worker *worker = NULL;
-
-    workers->error[0] = '\0';
-    if (workers->count < WORKERS_MAX)
-        worker = new_worker(workers, spec);
-    else
-        (void)snprintf(workers->error, TEXT_LEN, "more than %d workers", WORKERS_MAX);
-    if (worker == NULL || !spawn(worker, spec)) {
-        int error = errno;
-        if (worker != NULL)
-            free_worker(worker);
-        json_decref(spec);
+    pool->history = history;
+    (void)pthread_mutex_init(&pool->reap_mutex, NULL);
+    error = open_pool(pool);
+    if (error != 0) {
+        workers_free(pool);
         errno = error;
         return NULL;
     }
-    json_decref(spec);
-    add(workers, worker);
-    if (await_ready(worker))
-        return worker;
-    (void)await_end(worker, history_now() + GIVING_UP_MS * (int64_t)NS_PER_MS);
-    worker_kill(worker); /* stays in the list, as one that is gone */
-    errno = ECHILD;
-    return NULL;
+    return pool;
 }
+
+void workers_free(struct workers *pool)
+{
+    if (pool == NULL)
+        return;
+    for (size_t i = 0; i < pool->count; i++)
+        worker_kill(pool->list[i]);
+    if (atomic_exchange(&pool->collecting, false))
+        (void)pthread_join(pool->collector, NULL);
+    for (size_t i = 0; i < pool->count; i++) {
+        (void)close(pool->list[i]->control.fd);
+        free(pool->list[i]);
+    }
+    resource_table_unmap(pool->resources);
+    (void)close(pool->resource_fd);
+    (void)close(pool->pipe[0]);
+    (void)close(pool->pipe[1]);
+    (void)pthread_mutex_destroy(&pool->reap_mutex);
+    free(pool);
+}
+
+/* ---- Starting a worker --------------------------------------------------- */
+
+/* Set the pool's error from errno and return -1. */
+static int fail_start(struct workers *pool, const char *action, const char *object)
+{
+    (void)snprintf(pool->error, sizeof pool->error, "cannot %s %.400s: %s", action, object,
+                   strerror(errno));
+    return -1;
+}
+
+/* Execute the worker's program. Returns its process ID, or -1 and sets the pool's error. */
+static pid_t spawn_process(const struct worker *worker, const json_t *spec, int control_fd)
+{
+    struct workers *pool = worker->pool;
+    const char *mutant = json_string_value(json_object_get(spec, "mutant"));
+    const char *clock = json_string_value(json_object_get(spec, "clock"));
+    char program[PATH_MAX] = "", plan[PATH_MAX], preload[PATH_MAX] = "LD_PRELOAD=", asan[PATH_MAX];
+    const char *argv[] = {program, "worker", worker->name, mutant, NULL};
+    const char *clock_env[] = {plan, preload, asan, NULL};
+    struct subprocess_options options = {
+        .argv = argv,
+        .stdin_fd = control_fd,
+        .stdout_fd = pool->pipe[1],
+        .stderr_fd = STDERR_FILENO,
+        .extra_fds = {pool->resource_fd},
+    };
+    pid_t pid;
+
+    if (mutant != NULL && !paths_libexec("redlock-chaos-mutant", program, sizeof program))
+        return fail_start(pool, "find", program);
+    if (mutant == NULL && readlink("/proc/self/exe", program, sizeof program - 1) < 0)
+        return fail_start(pool, "read", "/proc/self/exe");
+    if (clock != NULL) {
+        const char *asan_options = getenv("ASAN_OPTIONS");
+        size_t length = strlen(preload);
+
+        if (!paths_preload(preload + length, sizeof preload - length))
+            return fail_start(pool, "find", preload + length);
+        (void)snprintf(plan, sizeof plan, CLOCK_PLAN_VARIABLE "=%s", clock);
+        /* By default, ASan refuses to start behind a preloaded library. */
+        (void)snprintf(asan, sizeof asan, "ASAN_OPTIONS=%s:verify_asan_link_order=0",
+                       asan_options != NULL ? asan_options : "");
+        options.env = clock_env;
+    }
+    pid = subprocess_spawn(&options);
+    return pid > 0 ? pid : fail_start(pool, "run", program);
+}
+
+/* Start a process and add it to the pool. Returns NULL and sets the pool's error on failure. */
+static struct worker *add_worker(struct workers *pool, const json_t *spec)
+{
+    const char *name = json_string_value(json_object_get(spec, "worker"));
+    struct worker *worker;
+    int sockets[2];
+
+    if (pool->count == MAX_WORKERS) {
+        (void)snprintf(pool->error, sizeof pool->error, "a run can start at most %d workers",
+                       MAX_WORKERS);
+        return NULL;
+    }
+    worker = calloc(1, sizeof *worker);
+    if (worker == NULL || socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets) != 0) {
+        (void)fail_start(pool, "create", "a worker");
+        free(worker);
+        return NULL;
+    }
+    worker->pool = pool;
+    worker->number = (uint32_t)spec_get_integer(spec, "number", 0);
+    worker->control.fd = sockets[0];
+    (void)snprintf(worker->name, sizeof worker->name, "%s", name != NULL ? name : "");
+    worker->pid = spawn_process(worker, spec, sockets[1]);
+    (void)close(sockets[1]);
+    if (worker->pid < 0) {
+        (void)close(sockets[0]);
+        free(worker);
+        return NULL;
+    }
+    pool->list[pool->count] = worker;
+    pool->count++; /* publishes the entry to the collector */
+    return worker;
+}
+
+struct worker *worker_start(struct workers *pool, json_t *spec)
+{
+    struct worker *worker = add_worker(pool, spec);
+    const char *error = "the worker exited or timed out during startup";
+    json_t *reply;
+
+    if (worker == NULL) {
+        json_decref(spec);
+        return NULL;
+    }
+    /* The spec may contain passwords, so it must not be on the command line. */
+    reply = worker_call(worker, spec, START_TIMEOUT_MS);
+    if (reply != NULL)
+        error = json_string_value(json_object_get(reply, "error"));
+    (void)snprintf(pool->error, sizeof pool->error, "%s", error != NULL ? error : "");
+    if (error != NULL) {
+        worker_kill(worker);
+        worker = NULL;
+    }
+    json_decref(reply);
+    return worker;
+}
+
+const char *worker_error(const struct workers *pool)
+{
+    return pool->error;
+}
+
+/* ---- Controlling a worker ------------------------------------------------ */
 
 pid_t worker_pid(const struct worker *worker)
 {
@@ -383,29 +323,19 @@ const char *worker_name(const struct worker *worker)
     return worker->name;
 }
 
-/* ---- commands -------------------------------------------------------------------- */
+bool worker_is_running(struct worker *worker)
+{
+    return !worker->exited;
+}
 
 int worker_send(struct worker *worker, json_t *command)
 {
-    char *text = json_dumps(command, JSON_COMPACT);
-    bool ok = false;
-
-    json_decref(command);
-    if (text != NULL) {
-        size_t len = strlen(text);
-        text[len] = '\n'; /* in the place of the NUL: it goes out as bytes */
-        ok = lines_write(worker->control, text, len + 1);
-    }
-    free(text);
-    return ok ? 0 : -1;
+    return lines_send_json(worker->control.fd, command) ? 0 : -1;
 }
 
 json_t *worker_receive(struct worker *worker, int timeout_ms)
 {
-    const char *line =
-        lines_next(&worker->answers, history_now() + timeout_ms * (int64_t)NS_PER_MS);
-
-    return line != NULL ? json_loads(line, JSON_DECODE_ANY, NULL) : NULL;
+    return lines_read_json(&worker->control, history_now() + clock_ms_to_ns(timeout_ms));
 }
 
 json_t *worker_call(struct worker *worker, json_t *command, int timeout_ms)
@@ -413,63 +343,57 @@ json_t *worker_call(struct worker *worker, json_t *command, int timeout_ms)
     return worker_send(worker, command) == 0 ? worker_receive(worker, timeout_ms) : NULL;
 }
 
-/* ---- stopping and ending ----------------------------------------------------------- */
-
-/* To the worker and its peer; not once it is reaped, when its number may be another's. */
-static void send_signal(struct worker *worker, int number)
+static void signal_group(struct worker *worker, int number)
 {
-    struct workers *workers = worker->workers;
-
-    pthread_mutex_lock(&workers->mutex);
-    if (!worker->gone)
+    pthread_mutex_lock(&worker->pool->reap_mutex);
+    if (!worker->exited)
         (void)kill(-worker->pid, number);
     if (number == SIGKILL)
         worker->killed = true;
-    pthread_mutex_unlock(&workers->mutex);
+    pthread_mutex_unlock(&worker->pool->reap_mutex);
 }
 
-bool worker_is_running(struct worker *worker)
+static void wait_for_exit(struct worker *worker, int64_t deadline_ns)
 {
-    bool runs;
-
-    pthread_mutex_lock(&worker->workers->mutex);
-    runs = !worker->gone;
-    pthread_mutex_unlock(&worker->workers->mutex);
-    return runs;
+    while (!worker->exited && history_now() < deadline_ns)
+        clock_sleep_ns(CLOCK_NS_PER_MS);
 }
 
 void worker_pause(struct worker *worker)
 {
-    struct timespec pause = {.tv_nsec = 200000};
-    int64_t give_up_ns = history_now() + FREEZE_MS * (int64_t)NS_PER_MS;
+    int64_t deadline_ns = history_now() + clock_ms_to_ns(SIGNAL_TIMEOUT_MS);
 
-    send_signal(worker, SIGSTOP);
-    while (worker_is_running(worker) && !workers_stopped(worker->pid)) {
-        if (history_now() > give_up_ns) {
-            put_error(worker->workers, worker->name, "didn't stop");
+    signal_group(worker, SIGSTOP);
+    while (!worker->exited && usage_measure(worker->pid).active_threads > 0) {
+        if (history_now() > deadline_ns) {
+            record_error(worker->pool,
+                         json_sprintf("worker %s still runs after SIGSTOP", worker->name));
             return;
         }
-        (void)nanosleep(&pause, NULL);
+        clock_sleep_ns(CLOCK_NS_PER_MS);
     }
 }
 
 void worker_resume(struct worker *worker)
 {
-    send_signal(worker, SIGCONT);
+    signal_group(worker, SIGCONT);
 }
 
 void worker_kill(struct worker *worker)
 {
-    send_signal(worker, SIGKILL);
-    (void)await_end(worker, INT64_MAX);
+    signal_group(worker, SIGKILL);
+    wait_for_exit(worker, CLOCK_NEVER);
+}
+
+void worker_request_stop(struct worker *worker)
+{
+    (void)shutdown(worker->control.fd, SHUT_WR);
 }
 
 int worker_stop(struct worker *worker, int timeout_ms)
 {
-    int64_t deadline_ns = history_now() + timeout_ms * (int64_t)NS_PER_MS;
-    bool asked = worker_send(worker, json_pack("{s:s}", "op", "stop")) == 0;
-
-    if (!asked || !await_end(worker, deadline_ns))
-        worker_kill(worker);
-    return WIFEXITED(worker->status) && WEXITSTATUS(worker->status) == 0 ? 0 : -1;
+    worker_request_stop(worker);
+    wait_for_exit(worker, history_now() + clock_ms_to_ns(timeout_ms));
+    worker_kill(worker);
+    return worker->status == 0 ? 0 : -1;
 }

@@ -1,9 +1,3 @@
-/*
- * No locks: a process may be killed or stopped at any instruction in here, and no other may have to
- * wait for it. All that belongs together is in one word, which changes by compare and exchange.
- *
- * A name is known by its hash; with 64 of them, two that are alike don't happen.
- */
 #include "chaos/workload/resource.h"
 
 #include <errno.h>
@@ -11,147 +5,127 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-/* A cell packs the order of the newest writer (42 bits) and the number of writes (22 bits). */
-#define SEQUENCE_BITS 22
-#define SEQUENCE_MASK ((UINT64_C(1) << SEQUENCE_BITS) - 1)
-#define ORDER_MAX (UINT64_MAX >> SEQUENCE_BITS)
-
 struct resource {
-    _Atomic uint64_t name;
-    _Atomic uint32_t witness;
+    _Atomic uint64_t key_hash; /* 0 in an unused entry */
+    _Atomic uint32_t occupant;
     _Atomic uint64_t counter;
-    _Atomic uint64_t first_token; /* 0 until a write carries a fencing token */
-    _Atomic uint64_t cells[2];    /* plain, fenced */
+    _Atomic int64_t max_fence;
+    struct {
+        _Atomic uint64_t writes;
+        _Atomic int64_t max_invoked_ns; /* among the accepted writers */
+    } registers[2];                     /* plain and fenced */
 };
 
-struct shared {
-    _Atomic uint64_t sessions;
-    struct resource resources[SHARED_NAMES];
+struct resource_table {
+    struct resource entries[RESOURCE_MAX_KEYS];
 };
 
 _Static_assert(ATOMIC_LLONG_LOCK_FREE == 2 && ATOMIC_INT_LOCK_FREE == 2,
-               "atomics work across processes");
+               "only lock-free atomics work across processes");
 
-int shared_create(void)
+int resource_table_create(void)
 {
-    int fd = memfd_create("redlock-chaos", MFD_CLOEXEC), error;
+    int fd = memfd_create("redlock-chaos", MFD_CLOEXEC);
 
-    if (fd < 0)
+    if (fd >= 0 && ftruncate(fd, sizeof(struct resource_table)) != 0) {
+        int error = errno;
+
+        (void)close(fd);
+        errno = error;
         return -1;
-    if (ftruncate(fd, sizeof(struct shared)) == 0)
-        return fd;
-    error = errno;
-    (void)close(fd);
-    errno = error;
-    return -1;
+    }
+    return fd;
 }
 
-struct shared *shared_map(int fd)
+struct resource_table *resource_table_map(int fd)
 {
-    void *mapping = mmap(NULL, sizeof(struct shared), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    void *table =
+        mmap(NULL, sizeof(struct resource_table), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 
-    return mapping != MAP_FAILED ? mapping : NULL;
+    return table != MAP_FAILED ? table : NULL;
 }
 
-void shared_unmap(struct shared *shared)
+void resource_table_unmap(struct resource_table *table)
 {
-    if (shared != NULL)
-        (void)munmap(shared, sizeof *shared);
+    if (table != NULL)
+        (void)munmap(table, sizeof *table);
 }
 
-static uint64_t hash_of(const char *name)
+void resource_table_evict(struct resource_table *table, uint32_t worker)
+{
+    for (int i = 0; i < RESOURCE_MAX_KEYS; i++)
+        (void)resource_leave(&table->entries[i], worker);
+}
+
+/* Return a nonzero FNV-1a hash. Collisions are negligible among a few hundred keys. */
+static uint64_t hash_key(const char *key)
 {
     uint64_t hash = UINT64_C(14695981039346656037);
 
-    for (; *name != '\0'; name++)
-        hash = (hash ^ (unsigned char)*name) * UINT64_C(1099511628211);
+    for (; *key != '\0'; key++)
+        hash = (hash ^ (unsigned char)*key) * UINT64_C(1099511628211);
     return hash != 0 ? hash : 1;
 }
 
-int shared_slot(struct shared *shared, const char *name)
+struct resource *resource_find(struct resource_table *table, const char *key)
 {
-    uint64_t hash = hash_of(name);
+    uint64_t hash = hash_key(key);
 
-    for (int i = 0; i < SHARED_NAMES; i++) {
-        uint64_t free = 0;
-        if (atomic_compare_exchange_strong(&shared->resources[i].name, &free, hash) || free == hash)
-            return i;
+    for (int i = 0; i < RESOURCE_MAX_KEYS; i++) {
+        struct resource *resource = &table->entries[i];
+        uint64_t found = 0;
+
+        if (atomic_compare_exchange_strong(&resource->key_hash, &found, hash) || found == hash)
+            return resource;
     }
-    return -1;
+    return NULL;
 }
 
-/* ---- the witness ---------------------------------------------------------- */
-
-struct entry shared_enter(struct shared *shared, int slot, uint32_t worker)
+uint32_t resource_enter(struct resource *resource, uint32_t worker)
 {
-    uint32_t other = 0;
-    bool ok = atomic_compare_exchange_strong(&shared->resources[slot].witness, &other, worker);
+    uint32_t occupant = 0;
 
-    return (struct entry){.ok = ok, .other = ok ? 0 : other};
+    (void)atomic_compare_exchange_strong(&resource->occupant, &occupant, worker);
+    return occupant;
 }
 
-bool shared_leave(struct shared *shared, int slot, uint32_t worker)
+bool resource_leave(struct resource *resource, uint32_t worker)
 {
-    return atomic_compare_exchange_strong(&shared->resources[slot].witness, &worker, 0);
+    return atomic_compare_exchange_strong(&resource->occupant, &worker, 0);
 }
 
-unsigned shared_clear(struct shared *shared, uint32_t worker)
+uint64_t resource_read_counter(struct resource *resource)
 {
-    unsigned cleared = 0;
-
-    for (int i = 0; i < SHARED_NAMES; i++)
-        cleared += shared_leave(shared, i, worker);
-    return cleared;
+    return atomic_load(&resource->counter);
 }
 
-uint64_t shared_count_begin(struct shared *shared, int slot)
+bool resource_update_counter(struct resource *resource, uint64_t previous)
 {
-    return atomic_load(&shared->resources[slot].counter);
+    return atomic_exchange(&resource->counter, previous + 1) == previous;
 }
 
-/* As a program without a lock would do it: what came in between is gone. */
-bool shared_count_end(struct shared *shared, int slot, uint64_t seen)
+/* Raise *max to the value. Returns false if it is already higher. */
+static bool raise_max(_Atomic int64_t *max, int64_t value)
 {
-    return atomic_exchange(&shared->resources[slot].counter, seen + 1) == seen;
+    int64_t current = atomic_load(max);
+
+    while (current < value && !atomic_compare_exchange_weak(max, &current, value))
+        continue;
+    return current <= value;
 }
 
-/* ---- the guarded resource ------------------------------------------------- */
-
-/* Maps a fencing token to the 42 bits of a cell. Preserves the order of all tokens within 2^41 of
- * the resource's first token. */
-static uint64_t token_order(struct resource *resource, uint64_t token)
+struct resource_write resource_write(struct resource *resource, bool fenced,
+                                     const struct resource_writer *writer)
 {
-    uint64_t first = 0, origin;
+    _Atomic int64_t *max_invoked_ns = &resource->registers[fenced].max_invoked_ns;
+    struct resource_write result;
 
-    if (atomic_compare_exchange_strong(&resource->first_token, &first, token))
-        first = token;
-    origin = first > ORDER_MAX / 2 ? first - ORDER_MAX / 2 : 0;
-    return token > origin ? token - origin : 0;
-}
-
-struct written shared_write(struct shared *shared, int slot, bool fenced, int64_t fence,
-                            uint64_t session)
-{
-    _Atomic uint64_t *cell = &shared->resources[slot].cells[fenced];
-    uint64_t order = fence > 0 ? token_order(&shared->resources[slot], (uint64_t)fence)
-                     : fenced  ? 0
-                               : session;
-    uint64_t was = atomic_load(cell), is, newest;
-    struct written written;
-
-    if (order > ORDER_MAX)
-        order = ORDER_MAX;
-    do {
-        newest = was >> SEQUENCE_BITS;
-        written.stale = order < newest;
-        written.accepted = !fenced || !written.stale;
-        written.sequence = (was + 1) & SEQUENCE_MASK;
-        is = (written.stale ? newest : order) << SEQUENCE_BITS | written.sequence;
-    } while (!atomic_compare_exchange_weak(cell, &was, is));
-    return written;
-}
-
-uint64_t shared_session(struct shared *shared)
-{
-    return atomic_fetch_add(&shared->sessions, 1) + 1;
+    /* A writer publishes its time after its token, and others read the two in reverse order. With
+     * correct tokens, a race can therefore never make a write both stale and accepted. */
+    result.stale = atomic_load(max_invoked_ns) > writer->returned_ns;
+    result.accepted = !fenced || raise_max(&resource->max_fence, writer->fence);
+    result.sequence = atomic_fetch_add(&resource->registers[fenced].writes, 1) + 1;
+    if (result.accepted)
+        (void)raise_max(max_invoked_ns, writer->invoked_ns);
+    return result;
 }

@@ -1,14 +1,11 @@
 /*
- * What all workers of a run share, in memory that outlives each of them: for each lock name a
- * witness that knows no clock, and the resource that the lock guards.
+ * The resources that the locks protect: one per key, in memory that all workers share.
  *
- * The witness is one word. Who believes to hold the lock swaps it from 0 to its own number, and
- * back when it leaves; if the swap fails, two were inside. A counter that is read, waited on and
- * written back shows lost updates.
+ * A resource has a critical section that detects a second occupant, a counter that detects lost
+ * updates, and two registers. The plain register accepts every write, like a file. The fenced
+ * register rejects a fencing token that is lower than one it has accepted.
  *
- * The resource has two cells. One takes every write, as a file or a device would; the other refuses
- * a fencing token smaller than one it has taken. Both count. A write is stale if a holder with a
- * larger fencing token (or, without tokens, a later session) has written before.
+ * All operations are lock-free, because a worker may be paused or killed at any instruction.
  */
 #ifndef CHAOS_WORKLOAD_RESOURCE_H
 #define CHAOS_WORKLOAD_RESOURCE_H
@@ -17,44 +14,50 @@
 #include <stdint.h>
 
 enum {
-    SHARED_NAMES = 64
+    RESOURCE_MAX_KEYS = 512
 };
 
-struct shared;
+struct resource_table;
+struct resource;
 
-/* A memfd, to be inherited by workers; -1: errno. */
-int shared_create(void);
-/* Maps it. NULL: errno. */
-struct shared *shared_map(int fd);
-void shared_unmap(struct shared *shared);
-
-/* 0 .. SHARED_NAMES - 1, the same for all that ask for the name; -1: full. */
-int shared_slot(struct shared *shared, const char *name);
-
-struct entry {
-    bool ok;        /* nobody was inside */
-    uint32_t other; /* who was, else 0 */
+/* Identifies a lock holder by its acquire call. */
+struct resource_writer {
+    int64_t invoked_ns, returned_ns;
+    int64_t fence; /* 0 without a fencing token */
 };
-/* worker > 0 */
-struct entry shared_enter(struct shared *shared, int slot, uint32_t worker);
-/* False: somebody else had taken the witness meanwhile. */
-bool shared_leave(struct shared *shared, int slot, uint32_t worker);
-/* A worker is dead: takes its witnesses back. How many there were. */
-unsigned shared_clear(struct shared *shared, uint32_t worker);
 
-/* Reads the counter; the caller waits; writes it back plus 1. False: an update was lost. */
-uint64_t shared_count_begin(struct shared *shared, int slot);
-bool shared_count_end(struct shared *shared, int slot, uint64_t seen);
-
-struct written {
-    uint64_t sequence; /* of writes to this cell, refused ones too */
+struct resource_write {
+    uint64_t sequence; /* counts the writes to the register, including rejected ones */
     bool accepted;
-    bool stale;
+    bool stale; /* A later holder has already written. This does not depend on fencing tokens. */
 };
-/* fence 0: the holder has none; `session` is then what orders holders: see shared_session(). */
-struct written shared_write(struct shared *shared, int slot, bool fenced, int64_t fence,
-                            uint64_t session);
-/* A number for a new grant, larger than all given before. */
-uint64_t shared_session(struct shared *shared);
+
+/* Create the shared memory. Returns a descriptor that the caller closes, or -1 and sets errno. */
+int resource_table_create(void);
+
+/* Map the shared memory. Returns NULL and sets errno on failure. */
+struct resource_table *resource_table_map(int fd);
+void resource_table_unmap(struct resource_table *table);
+
+/* Remove a dead worker from all critical sections. */
+void resource_table_evict(struct resource_table *table, uint32_t worker);
+
+/* Find or add the resource of a key. Returns NULL if the table is full. */
+struct resource *resource_find(struct resource_table *table, const char *key);
+
+/* Enter the critical section. Returns 0, or the number of the worker that already occupies it. */
+uint32_t resource_enter(struct resource *resource, uint32_t worker);
+
+/* Leave the critical section. Returns false if the worker was not its occupant. */
+bool resource_leave(struct resource *resource, uint32_t worker);
+
+uint64_t resource_read_counter(struct resource *resource);
+
+/* Set the counter to `previous` + 1. Returns false if that overwrote another update. */
+bool resource_update_counter(struct resource *resource, uint64_t previous);
+
+/* Write to the plain or the fenced register. */
+struct resource_write resource_write(struct resource *resource, bool fenced,
+                                     const struct resource_writer *writer);
 
 #endif

@@ -1,291 +1,190 @@
-/* A worker's process: see worker.h for what it is told, worker_self.h for what it is made of. */
+/* The main program of a worker process. pool.c is the harness's side. */
 #include "chaos/workload/worker.h"
 
 #include <errno.h>
-#include <fcntl.h>
-#include <inttypes.h>
+#include <limits.h>
+#include <poll.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
-#include <time.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "chaos/history/history.h"
 #include "chaos/workload/internal.h"
-#include "chaos/workload/line_reader.h"
+#include "chaos/workload/usage.h"
+#include "common/clock.h"
 
 enum {
-    READY_MS = 1000, /* so long the connections may take */
-    READY_PAUSE_MS = 5,
-    EXIT_FAILED = 70
+    RESOURCE_FD = 3
 };
 
-/* ---- stopping, pausing, waiting -------------------------------------------- */
+static pthread_barrier_t usage_recorded;
 
-/* By the kernel's own clock, which is what the condition goes by, whatever a clock plan shows. */
-static struct timespec timespec_of(int64_t ns)
+/* Halve the length of the per-node messages in a record. Returns false if none was shortened. */
+static bool shorten_node_messages(json_t *record)
 {
-    return (struct timespec){.tv_sec = ns / 1000000000, .tv_nsec = ns % 1000000000};
-}
+    json_t *nodes = json_object_get(record, "node");
+    bool shortened = false;
 
-bool worker_stops(struct worker_self *self)
-{
-    bool stopping;
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        json_t *text = json_object_get(json_array_get(nodes, i), "text");
+        size_t length = json_string_length(text);
 
-    pthread_mutex_lock(&self->mutex);
-    stopping = self->stopping;
-    pthread_mutex_unlock(&self->mutex);
-    return stopping || self->client->failure[0] != '\0';
-}
-
-bool worker_sleep(struct worker_self *self, int64_t until_ns)
-{
-    struct timespec until = timespec_of(until_ns);
-    bool stopping;
-
-    pthread_mutex_lock(&self->mutex);
-    while (!self->stopping &&
-           pthread_cond_timedwait(&self->changed, &self->mutex, &until) != ETIMEDOUT) {
+        if (length > 0 && json_string_setn(text, json_string_value(text), length / 2) == 0)
+            shortened = true;
     }
-    stopping = self->stopping;
-    pthread_mutex_unlock(&self->mutex);
-    return !stopping;
+    return shortened;
 }
 
-bool worker_may_begin(struct worker_self *self)
+void worker_record(const struct worker_state *self, json_t *record)
 {
-    pthread_mutex_lock(&self->mutex);
-    while (self->paused && !self->stopping)
-        pthread_cond_wait(&self->changed, &self->mutex);
-    pthread_mutex_unlock(&self->mutex);
-    return !worker_stops(self);
+    char line[PIPE_BUF]; /* All workers share the pipe, so each write must be atomic. */
+    size_t length;
+
+    (void)json_object_set_new(record, "worker", json_string(self->spec.worker));
+    if (json_object_get(record, "t") == NULL)
+        (void)json_object_set_new(record, "t", json_integer(history_now()));
+    do
+        length = json_dumpb(record, line, sizeof line, JSON_COMPACT);
+    while (length >= sizeof line && shorten_node_messages(record));
+    json_decref(record);
+    if (length == 0 || length >= sizeof line)
+        length = (size_t)snprintf(line, sizeof line,
+                                  "{\"type\":\"error\",\"text\":\"cannot encode a record\"}");
+    line[length++] = '\n';
+    while (write(STDOUT_FILENO, line, length) < 0 && errno == EINTR)
+        continue;
 }
 
-json_t *worker_command(struct worker_self *self)
+void worker_record_usage(const struct worker_state *self, const char *when)
 {
-    json_t *command = NULL;
+    struct process_usage usage = usage_measure(self->client->pid);
 
-    pthread_mutex_lock(&self->mutex);
-    while (json_array_size(self->commands) == 0 && !self->stopping)
-        pthread_cond_wait(&self->changed, &self->mutex);
-    if (!self->stopping) {
-        command = json_incref(json_array_get(self->commands, 0));
-        (void)json_array_remove(self->commands, 0);
-    }
-    pthread_mutex_unlock(&self->mutex);
-    return command;
+    if (usage.fds == 0)
+        return; /* The client has exited, or no descriptor is left for reading /proc. */
+    worker_record(self, json_pack("{s:s, s:s, s:I, s:I, s:I}", "type", "usage", "when", when, "fds",
+                                  (json_int_t)usage.fds, "threads", (json_int_t)usage.threads,
+                                  "rss_kb", (json_int_t)usage.rss_kb));
 }
 
-static void set_state(struct worker_self *self, bool stopping, bool paused)
+static void record_lock_event(void *context, int64_t id, const char *event, int64_t deadline_ns)
 {
-    pthread_mutex_lock(&self->mutex);
-    self->stopping = self->stopping || stopping;
-    self->paused = paused;
-    pthread_cond_broadcast(&self->changed);
-    pthread_mutex_unlock(&self->mutex);
-    if (stopping && self->client->kind->cancel != NULL)
-        self->client->kind->cancel(self->client);
+    worker_record(context, json_pack("{s:s, s:I, s:s, s:I}", "type", "event", "try", (json_int_t)id,
+                                     "event", event, "deadline_ns", (json_int_t)deadline_ns));
 }
 
-/* ---- the control socket ----------------------------------------------------- */
-
-void worker_reply(struct worker_self *self, json_t *answer)
+/* Return true if the harness requests a stop before the deadline. */
+static bool wait_for_stop(int64_t deadline_ns)
 {
-    char *text = json_dumps(answer, JSON_COMPACT);
-    size_t len = text != NULL ? strlen(text) : 0;
+    struct pollfd control = {.fd = STDIN_FILENO, .events = POLLRDHUP};
+    int rc;
 
-    json_decref(answer);
-    if (text == NULL)
-        return;
-    text[len++] = '\n'; /* in the place of the NUL: it goes out as bytes */
-    pthread_mutex_lock(&self->mutex);
-    (void)lines_write(WORKER_CONTROL_FD, text, len);
-    pthread_mutex_unlock(&self->mutex);
-    free(text);
+    do
+        rc = poll(&control, 1, clock_poll_timeout(deadline_ns, history_now()));
+    while (rc < 0 && errno == EINTR);
+    return rc != 0;
 }
 
-/* Takes it over: a command that waits belongs to the thread that will perform it. */
-static void obey(struct worker_self *self, json_t *command)
+bool worker_sleep_until(const struct worker_state *self, int64_t deadline_ns)
 {
-    const char *what = json_string_value(json_object_get(command, "op"));
-    bool stop = what != NULL && strcmp(what, "stop") == 0;
-    bool pause = what != NULL && strcmp(what, "pause") == 0;
-    bool resume = what != NULL && strcmp(what, "resume") == 0;
-
-    if (self->spec.role == ROLE_ACTOR && !stop && !pause && !resume) {
-        pthread_mutex_lock(&self->mutex);
-        (void)json_array_append_new(self->commands, command);
-        pthread_cond_broadcast(&self->changed);
-        pthread_mutex_unlock(&self->mutex);
-        return; /* it answers itself */
-    }
-    json_decref(command);
-    if (stop || pause || resume)
-        set_state(self, stop, pause);
-    if (pause || resume)
-        worker_reply(self, json_pack("{s:b}", "ok", 1));
-    else if (!stop)
-        worker_reply(self, json_pack("{s:s}", "error", "not known to this role"));
+    return self->client->failure[0] == '\0' && !wait_for_stop(deadline_ns);
 }
 
-/* Until the harness closes its end, which it does not do before the worker has ended, unless it has
- * died: then there is nobody to work for. */
-static void *read_control(void *context)
+static void *cancel_on_stop(void *context)
 {
-    struct worker_self *self = context;
-    struct lines lines;
-    char *line;
+    struct client *client = context;
 
-    lines_init(&lines, WORKER_CONTROL_FD);
-    while ((line = lines_next(&lines, INT64_MAX)) != NULL)
-        obey(self, json_loads(line, 0, NULL));
-    lines_free(&lines);
-    set_state(self, true, false);
+    if (client->ops->cancel != NULL && wait_for_stop(CLOCK_NEVER))
+        client->ops->cancel(client);
+    /* Outlive the final usage sample, in which a missing thread would hide a leaked one. */
+    (void)pthread_barrier_wait(&usage_recorded);
     return NULL;
 }
 
-/* ---- beginning and end ------------------------------------------------------ */
-
-static void on_event(void *context, int64_t number, const char *event, int64_t deadline_ns)
+/* Apply the spec and create the client. Returns NULL, or a message that may be in `error`. */
+static const char *set_up(struct worker_state *self, json_t *json, char error[CLIENT_ERROR_SIZE])
 {
-    const struct worker_self *self = context;
+    const char *invalid = spec_parse(json, &self->spec);
+    struct rlimit limit = {(rlim_t)self->spec.max_fds, (rlim_t)self->spec.max_fds};
 
-    worker_tell(self, json_pack("{s:s, s:I, s:s, s:I}", "type", "event", "try", (json_int_t)number,
-                                "event", event, "deadline_ns", (json_int_t)deadline_ns));
+    if (invalid != NULL)
+        return invalid;
+    self->rng = rng_from_name(self->spec.seed, self->spec.worker);
+    self->resources = resource_table_map(RESOURCE_FD);
+    if (self->resources == NULL)
+        return "cannot map the shared resources";
+    (void)close(RESOURCE_FD);
+#ifdef SYS_close_range
+    /* The harness's hiredis sockets are not close-on-exec, and would count towards max_fds. */
+    (void)syscall(SYS_close_range, RESOURCE_FD, UINT_MAX, 0);
+#endif
+    if (self->spec.max_fds > 0 && setrlimit(RLIMIT_NOFILE, &limit) != 0)
+        return "max_fds exceeds the hard limit (ulimit -Hn)";
+    if (self->spec.client.count > 0)
+        self->client = external_client_new(&self->spec, error);
+    else
+        self->client = libredlock_client_new(&self->spec, record_lock_event, self, error);
+    return self->client == NULL ? error : NULL;
 }
 
-static bool limit(const struct worker_spec *spec, char *text, size_t size)
+/* Report readiness and perform the role. Returns false if the client failed. */
+static bool run_role(struct worker_state *self)
 {
-    struct rlimit rlimit = {.rlim_cur = (rlim_t)spec->nofile, .rlim_max = (rlim_t)spec->nofile};
+    const struct worker_spec *spec = &self->spec;
+    struct client *client = self->client;
+    pthread_t canceller;
 
-    if (spec->nofile == 0 || setrlimit(RLIMIT_NOFILE, &rlimit) == 0)
-        return true;
-    (void)snprintf(text, size, "nofile %" PRId64 ": %s", spec->nofile, strerror(errno));
-    return false;
-}
+    (void)pthread_barrier_init(&usage_recorded, NULL, 2);
+    if (pthread_create(&canceller, NULL, cancel_on_stop, client) != 0)
+        return false;
+    worker_record(self, json_pack("{s:s, s:s, s:I, s:s, s:i}", "type", "worker", "role",
+                                  spec_role_name(spec->role), "number", (json_int_t)spec->number,
+                                  "group", spec->group, "pid", (int)getpid()));
+    (void)lines_send_json(STDIN_FILENO, json_object());
 
-static void keep_from_peers(void)
-{
-    for (int fd = WORKER_HISTORY_FD; fd <= WORKER_CONTROL_FD; fd++)
-        (void)fcntl(fd, F_SETFD, FD_CLOEXEC);
-}
+    if (spec->role == WORKER_SCRIPTED)
+        scripted_run(self);
+    else if (spec->role == WORKER_PROBER)
+        prober_run(self);
+    else
+        contender_run(self);
 
-static void tell_worker(const struct worker_self *self)
-{
-    json_t *names = json_array();
-
-    for (size_t i = 0; i < self->spec.name_count; i++)
-        (void)json_array_append_new(names, json_string(self->spec.names[i]));
-    worker_tell(self, json_pack("{s:s, s:s, s:s, s:I, s:o}", "type", "worker", "role",
-                                role_name(self->spec.role), "group", self->spec.group, "pid",
-                                (json_int_t)getpid(), "names", names));
-}
-
-/* What can be asked of this process only once; what fails leaves the rest to close_self(). */
-static bool open_self(struct worker_self *self, char *text, size_t size)
-{
-    char stream[SPEC_NAME_LEN + 16];
-    pthread_condattr_t by_monotonic;
-
-    self->started_ns = history_now();
-    (void)snprintf(stream, sizeof stream, "worker %s", self->spec.worker);
-    self->stream = rng_from_name(self->spec.seed, stream);
-    self->commands = json_array();
-    (void)pthread_condattr_init(&by_monotonic);
-    (void)pthread_condattr_setclock(&by_monotonic, CLOCK_MONOTONIC);
-    (void)pthread_cond_init(&self->changed, &by_monotonic);
-    (void)pthread_condattr_destroy(&by_monotonic);
-    self->shared = shared_map(WORKER_SHARED_FD);
-    if (self->shared == NULL) {
-        (void)snprintf(text, size, "shared memory: %s", strerror(errno));
+    if (self->acquire_count > 0)
+        worker_record_usage(self, "end");
+    (void)shutdown(STDIN_FILENO, SHUT_RD); /* wakes the thread after a client failure */
+    (void)pthread_barrier_wait(&usage_recorded);
+    (void)pthread_join(canceller, NULL);
+    if (client->failure[0] != '\0') {
+        worker_record(self, json_pack("{s:s, s:s}", "type", "error", "text", client->failure));
         return false;
     }
-    if (!limit(&self->spec, text, size))
-        return false;
-    self->client = self->spec.peer_count > 0
-                       ? external_client(&self->spec, text, size)
-                       : libredlock_client(&self->spec, on_event, self, text, size);
-    return self->client != NULL;
+    return true;
 }
 
-static void close_self(struct worker_self *self)
+int worker_main(const char *name)
 {
-    if (self->client != NULL)
-        self->client->kind->free(self->client);
-    shared_unmap(self->shared);
-    json_decref(self->commands);
-    (void)pthread_cond_destroy(&self->changed);
-    (void)pthread_mutex_destroy(&self->mutex);
-}
-
-static void await_connections(const struct worker_self *self)
-{
-    struct timespec pause = timespec_of(READY_PAUSE_MS * (int64_t)NS_PER_MS);
-    int64_t until_ns = history_now() + READY_MS * (int64_t)NS_PER_MS;
-
-    while (!self->client->kind->ready(self->client) && history_now() < until_ns)
-        (void)nanosleep(&pause, NULL);
-}
-
-static void work(struct worker_self *self)
-{
-    static void (*const roles[])(struct worker_self *) = {
-        [ROLE_CONTENDER] = contender_run, [ROLE_PROBER] = prober_run, [ROLE_ACTOR] = actor_run};
-    json_t *counters;
-
-    roles[self->spec.role](self);
-    if (!self->begun)
-        worker_tell_hygiene(self, "begin");
-    worker_tell_hygiene(self, "end");
-    counters = self->client->kind->counters(self->client);
-    if (counters != NULL) {
-        (void)json_object_set_new(counters, "type", json_string("count"));
-        worker_tell(self, counters);
-    }
-}
-
-/* False: it failed, and has said why. */
-static bool run(struct worker_self *self)
-{
-    bool ok;
-
-    await_connections(self);
-    worker_reply(self, json_pack("{s:b}", "ready", 1));
-    if (pthread_create(&self->reader, NULL, read_control, self) != 0) {
-        worker_tell_error(self, "no thread");
-        return false;
-    }
-    work(self);
-    ok = self->client->failure[0] == '\0';
-    if (!ok)
-        worker_tell_error(self, self->client->failure);
-    (void)shutdown(WORKER_CONTROL_FD, SHUT_RD); /* wakes the reader */
-    (void)pthread_join(self->reader, NULL);
-    return ok;
-}
-
-int worker_main(const char *spec)
-{
-    struct worker_self self = {.spec.json = NULL};
-    char text[256] = "out of memory";
+    struct worker_state self = {.control.fd = STDIN_FILENO};
+    char buffer[CLIENT_ERROR_SIZE];
+    json_t *json = lines_read_json(&self.control, CLOCK_NEVER);
+    const char *error;
     bool ok = false;
 
     (void)signal(SIGPIPE, SIG_IGN);
-    keep_from_peers();
-    (void)pthread_mutex_init(&self.mutex, NULL);
-    if (!worker_spec_read(json_loads(spec, 0, NULL), &self.spec, text, sizeof text)) {
-        worker_reply(&self, json_pack("{s:b, s:s}", "ready", 0, "text", text));
-        return EXIT_FAILED;
+    error = set_up(&self, json, buffer);
+    if (error == NULL) {
+        ok = run_role(&self);
+        self.client->ops->free(self.client);
+    } else if (lines_send_json(STDIN_FILENO, json_pack("{s:s}", "error", error))) {
+        ok = true; /* The harness reports the error. */
+    } else {
+        (void)fprintf(stderr, "worker %s: %s\n", name, error);
     }
-    if (open_self(&self, text, sizeof text)) {
-        tell_worker(&self);
-        ok = run(&self);
-    } else
-        worker_reply(&self, json_pack("{s:b, s:s}", "ready", 0, "text", text));
-    close_self(&self);
-    worker_spec_free(&self.spec);
-    return ok ? EXIT_SUCCESS : EXIT_FAILED;
+    resource_table_unmap(self.resources);
+    json_decref(json);
+    return ok ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -1,0 +1,139 @@
+/*
+ * redlock-chaos-mutant is the worker program for the broken clients in mutants.h. It replaces
+ * internal functions with the linker's --wrap option, so the library itself has no such switches.
+ */
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sysexits.h>
+#include <time.h>
+
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+
+#include "chaos/client/mutants.h"
+#include "chaos/workload/worker.h"
+#include "lock/claim.h"
+#include "lock/lease.h"
+#include "membership/member.h"
+#include "os/system.h"
+#include "proto/command.h"
+#include "proto/fence.h"
+#include "proto/server_info.h"
+
+static enum mutant mutant;
+
+/* Begin the definition of a wrapper, and declare the original function. */
+#define WRAPPED(type, name, arguments)                                                             \
+    type __real_##name arguments;                                                                  \
+    type __wrap_##name arguments;                                                                  \
+    type __wrap_##name arguments
+
+WRAPPED(void, redlock__membership_update,
+        (struct redlock__membership * membership, struct redlock__member *members, uint32_t ready))
+{
+    __real_redlock__membership_update(membership, members, ready);
+    if (mutant == MUTANT_MINORITY_QUORUM)
+        membership->quorum = membership->node_count > 1 ? membership->node_count / 2 : 1;
+    for (uint32_t i = 0; i < membership->node_count && mutant == MUTANT_COUNT_DUPLICATES; i++)
+        members[i].duplicate_of = NULL;
+}
+
+WRAPPED(void, redlock__server_info_update,
+        (struct redlock__server_info * info, enum redlock__command command,
+         const struct redisReply *reply, int64_t sent_ns, int64_t read_ns))
+{
+    __real_redlock__server_info_update(info, command, reply, sent_ns, read_ns);
+    if (mutant == MUTANT_IGNORE_EVICTION)
+        info->eviction_policy[0] = '\0';
+}
+
+WRAPPED(int64_t, redlock__fence_choose,
+        (const int64_t *tokens, uint32_t granted, uint32_t *committed))
+{
+    int64_t token = __real_redlock__fence_choose(tokens, granted, committed);
+
+    if (mutant == MUTANT_SKIP_FENCE_COMMIT)
+        *committed = granted;
+    return token;
+}
+
+/* Patch the Lua script inside an encoded request. */
+static void remove_counter_check(struct redlock__bytes *bytes)
+{
+    static const char original[] = "then return -1 end", patched[] = "then return  1 end";
+    char *at = memmem(bytes->data, bytes->len, original, sizeof original - 1);
+
+    _Static_assert(sizeof original == sizeof patched, "the request already contains the length");
+    if (at != NULL)
+        memcpy(at, patched, sizeof patched - 1);
+}
+
+WRAPPED(struct redlock__bytes *, redlock__encode_fence_commit,
+        (struct redlock__bytes * bytes, const void *key, size_t key_len, const char *token,
+         int64_t fence, const char *epoch))
+{
+    (void)__real_redlock__encode_fence_commit(bytes, key, key_len, token, fence, epoch);
+    if (mutant == MUTANT_UNCHECKED_FENCE_COMMIT)
+        remove_counter_check(bytes);
+    return bytes;
+}
+
+WRAPPED(void, redlock__claim_abandon, (struct redlock__claim * claim, int64_t orphan_ms))
+{
+    __real_redlock__claim_abandon(claim, orphan_ms);
+    if (mutant == MUTANT_PARTIAL_RELEASE)
+        claim->unreleased &= claim->confirmed;
+}
+
+/* Ignore the options that discard unsent data when a connection closes or its process dies. */
+WRAPPED(int, setsockopt, (int fd, int level, int option, const void *value, socklen_t len))
+{
+    if (mutant == MUTANT_NO_CONNECTION_RESET &&
+        ((level == SOL_SOCKET && option == SO_LINGER) ||
+         (level == IPPROTO_TCP && option == TCP_USER_TIMEOUT)))
+        return 0;
+    return __real_setsockopt(fd, level, option, value, len);
+}
+
+/* Ignore a connect to AF_UNSPEC, with which the library resets a connection. */
+WRAPPED(int, connect, (int fd, const struct sockaddr *address, socklen_t len))
+{
+    if (mutant == MUTANT_NO_CONNECTION_RESET && address->sa_family == AF_UNSPEC)
+        return 0;
+    return __real_connect(fd, address, len);
+}
+
+/* Move the start of an attempt to its first reply. */
+WRAPPED(void, redlock__lease_handle_vote,
+        (struct redlock__lease * lease, const struct redlock__lease_vote *vote, int64_t now_ns))
+{
+    const struct redlock__round *round = &lease->round;
+    bool replied = vote->vote == REDLOCK_VOTE_OURS || vote->vote == REDLOCK_VOTE_OTHER_OWNER;
+
+    if (mutant == MUTANT_LATE_VALIDITY_START && replied &&
+        lease->state == REDLOCK__LEASE_ACQUIRING && vote->round_no == lease->round_no &&
+        (round->ours | round->other_owner) == 0)
+        lease->round.start_ns = now_ns;
+    __real_redlock__lease_handle_vote(lease, vote, now_ns);
+}
+
+WRAPPED(int64_t, redlock__clock_ns, (void))
+{
+    struct timespec now = {0};
+
+    if (mutant != MUTANT_IGNORE_SUSPEND)
+        return __real_redlock__clock_ns();
+    (void)clock_gettime(CLOCK_MONOTONIC, &now);
+    return now.tv_sec * INT64_C(1000000000) + now.tv_nsec;
+}
+
+int main(int argc, char **argv)
+{
+    mutant = mutant_find(argc == 4 ? argv[3] : NULL);
+    if (mutant == MUTANT_NONE) {
+        (void)fputs("redlock-chaos-mutant: unknown mutant. Run redlock-chaos instead.\n", stderr);
+        return EX_USAGE;
+    }
+    return worker_main(argv[2]);
+}
