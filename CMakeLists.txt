@@ -78,6 +78,7 @@ add_library(redlock_objects OBJECT
     src/api/dispatch.c
     src/api/driver.c
     src/api/handle.c
+    src/api/keys.c
     src/api/lock.c
     src/api/outcome.c
     src/config/options.c
@@ -115,6 +116,7 @@ add_library(redlock_objects OBJECT
     src/proto/reader.c
     src/proto/record.c
     src/proto/reply.c
+    src/proto/scan.c
     src/proto/scripts.c
     src/proto/server_info.c
     src/proto/value.c

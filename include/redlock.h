@@ -1179,7 +1179,10 @@ typedef enum redlock_holder {
     REDLOCK_HOLDER_ONE = 2      /**< One owner has the key on a quorum of the nodes. */
 } redlock_holder;
 
-/** The result of redlock_inspect(). `remaining_ms` and `owner` require REDLOCK_HOLDER_ONE. */
+/**
+ * The state of a key, from redlock_inspect() or redlock_list(). If the most common value has no
+ * quorum, `remaining_ms` is the time until its last copy expires.
+ */
 typedef struct redlock_inspection {
     redlock_holder holder;         /**< Whether the key has a holder. */
     int64_t remaining_ms;          /**< Time until the quorum expires, or -1 for no TTL. */

@@ -1,12 +1,13 @@
 /**
  * @file
- * Administration of nodes for strict mode and fencing. Standard mode needs none of these calls.
+ * Administration: listing and clearing locks, and setting up nodes for strict mode and fencing.
+ * Standard mode needs no setup.
  *
  * An initialized node has a permanent membership record. The record stores the number of nodes, the
  * quorum, the maximum TTL and the server's run ID, which lets clients detect a restart.
  * docs/operations.md describes the procedures, and `redlock init` implements them.
  *
- * The following rules apply to every function in this header.
+ * The following rules apply to every function except redlock_list() and redlock_force_release().
  *
  * @par Blocking
  * A call blocks for at most the connect timeout plus four node timeouts. If the operation has to
@@ -118,6 +119,86 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_replace_node(redlock_client *client, si
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_recover_fencing(redlock_client *client, int64_t *wait_ms,
                                                          redlock_error *error);
+
+/**
+ * Receive one lock from redlock_list(), on the calling thread. The callback may use the client.
+ *
+ * @param context The argument of redlock_list().
+ * @param key The key without the client's prefix, followed by a NUL. It may contain any byte, so
+ *            escape it before printing. Valid only during the call.
+ * @param key_len Length of the key in bytes.
+ * @param lock The most common value and its remaining time. Valid only during the call.
+ */
+typedef void redlock_list_fn(void *context, const char *key, size_t key_len,
+                             const redlock_inspection *lock);
+
+/**
+ * List the keys under the client's prefix whose values have this library's format, in byte order.
+ *
+ * All nodes are scanned in parallel with SCAN, about 1000 keys per request. The result is not a
+ * snapshot, and it includes keys that only a minority of the nodes stores. A script reads the start
+ * of each matching string, which counts as an access for LRU and LFU eviction, so pass a pattern on
+ * a server that is also a cache. Requires Redis 6.0 or later and the ACL rules
+ * `+eval +scan +getrange +pttl`. Keys that the user may not read are skipped.
+ *
+ * Thread-safe. Blocks for a time proportional to the number of keys on the nodes. A node that stops
+ * replying is given up after `response_timeout_ms`. Not available with `external_loop`.
+ *
+ * @param client A client.
+ * @param pattern A Redis glob pattern for the key without the prefix, or NULL for all keys.
+ * @param on_lock Called once per key after the scan, and only if it succeeded.
+ * @param context Argument for `on_lock`.
+ * @param[out] error The message and per-node results. A node that was scanned completely has the
+ *                   vote REDLOCK_VOTE_OURS. May be NULL.
+ * @return REDLOCK_OK if a quorum of the nodes was scanned; REDLOCK_NO_QUORUM or REDLOCK_ERR_AUTH if
+ *         not; REDLOCK_ERR_KEY if the pattern is too long; REDLOCK_ERR_STATE or REDLOCK_ERR_MEMORY.
+ */
+REDLOCK_API REDLOCK_MUST_USE int redlock_list(redlock_client *client, const char *pattern,
+                                              redlock_list_fn *on_lock, void *context,
+                                              redlock_error *error);
+
+/**
+ * Delete another holder's lock, and describe it in a struct of `released_size` bytes. C programs
+ * call redlock_force_release().
+ */
+REDLOCK_API int redlock_force_release_sized(redlock_client *client, const void *key, size_t key_len,
+                                            const char *value, redlock_inspection *released,
+                                            redlock_error *error, size_t released_size);
+
+/**
+ * Delete another holder's lock and wake a waiter.
+ *
+ * This breaks mutual exclusion: the holder is not notified and may run until its deadline. Stop it
+ * first, or rely on fencing tokens, which keep increasing.
+ *
+ * The call reads the key, and then deletes it from every node that still has the same value. A lock
+ * that was acquired in between is not affected. A minimum hold does not apply.
+ *
+ * Thread-safe. Blocks for at most two connect timeouts plus two node timeouts. Not available with
+ * `external_loop`.
+ *
+ * @param client A client.
+ * @param key The key, without the client's prefix.
+ * @param key_len Length of a binary key in bytes, or 0 for a C string.
+ * @param value The value to delete, which another library's lock requires: printable ASCII, shorter
+ *              than REDLOCK_OWNER_LEN. NULL selects the most common value in this library's format.
+ * @param[out] released The lock as it was before the deletion. May be NULL.
+ * @param[out] error The message and per-node results. May be NULL.
+ * @retval REDLOCK_OK The value was deleted, and a quorum confirmed that it is gone.
+ * @retval REDLOCK_EXPIRED The key does not exist.
+ * @retval REDLOCK_BUSY The key has a different value.
+ * @retval REDLOCK_ERR_KEY The key is invalid, or its value is not a lock of this library.
+ * @return Otherwise REDLOCK_NO_QUORUM, REDLOCK_ERR_AUTH, REDLOCK_ERR_STATE, REDLOCK_ERR_LIMIT or
+ *         REDLOCK_ERR_MEMORY.
+ */
+static inline REDLOCK_MUST_USE int redlock_force_release(redlock_client *client, const void *key,
+                                                         size_t key_len, const char *value,
+                                                         redlock_inspection *released,
+                                                         redlock_error *error)
+{
+    return redlock_force_release_sized(client, key, key_len, value, released, error,
+                                       sizeof *released);
+}
 
 #ifdef __cplusplus
 }

@@ -364,56 +364,7 @@ int redlock_set_credentials(redlock_client *client, size_t node, const char *use
     return redlock__result(error, rc);
 }
 
-/* ---- without a handle --------------------------------------------------- */
-
-/* Copy up to `count` per-node results of redlock_inspect(), with their addresses, to the caller's
- * array. */
-static void copy_inspection(const redlock_client *client,
-                            const struct redlock__inspection *inspection,
-                            redlock_node_result *nodes, size_t count, size_t node_size)
-{
-    for (uint32_t i = 0; i < client->settings->node_count && i < count; i++) {
-        redlock_node_result node = inspection->nodes[i];
-
-        memcpy(node.address, client->settings->endpoints[i].address, sizeof node.address);
-        redlock__copy_out((char *)nodes + i * node_size, node_size, &node, sizeof node);
-    }
-}
-
-int redlock_inspect_sized(redlock_client *client, const void *key, size_t key_len,
-                          redlock_inspection *result, redlock_node_result *nodes, size_t node_count,
-                          redlock_error *error, size_t inspection_size, size_t node_size)
-{
-    struct redlock__full_key full;
-    struct redlock__inspection *inspection;
-    int cancel_state, rc;
-
-    if (client == NULL || key == NULL || result == NULL)
-        return redlock__result(error, REDLOCK_ERR_ARGUMENT);
-    if (redlock__is_forked(&client->driver))
-        return redlock__result(error, REDLOCK_ERR_FORKED);
-    if (!client->driver.threaded)
-        return redlock__result(error, REDLOCK_ERR_STATE);
-    rc = redlock__full_key(client->settings, key, key_len != 0 ? key_len : strlen(key), &full);
-    if (rc != 0)
-        return redlock__result(error, rc);
-    cancel_state = redlock__enter(&client->driver);
-    rc = redlock__engine_inspect(client->driver.engine, full.text, full.len, redlock__clock_ns(),
-                                 &inspection);
-    if (rc == 0) {
-        struct redlock__call call = {.inspection = inspection};
-        redlock_inspection summary;
-
-        redlock__wait_locked(&client->driver, &call);
-        copy_inspection(client, inspection, nodes, nodes == NULL ? 0 : node_count, node_size);
-        redlock__inspection_summarize(inspection, redlock__engine_quorum(client->driver.engine),
-                                      &summary);
-        redlock__copy_out(result, inspection_size, &summary, sizeof summary);
-        redlock__engine_free_inspection(client->driver.engine, inspection);
-    }
-    redlock__leave(&client->driver, cancel_state);
-    return redlock__result(error, rc);
-}
+/* ---- readiness ---------------------------------------------------------- */
 
 int redlock_wait_ready(redlock_client *client, int64_t timeout_ms, redlock_error *error)
 {

@@ -107,6 +107,8 @@ void redlock__complete_call_locked(struct redlock__driver *driver, struct redloc
  * wait for a quorum re-arms its timeout timer. */
 static bool call_is_done(struct redlock__driver *driver, const struct redlock__call *call)
 {
+    if (call->all_votes)
+        return call->lease->op == REDLOCK__OP_NONE && call->lease->round.pending == 0;
     if (call->lease != NULL)
         return call->detaching ? !redlock__engine_detach_pending(call->lease) : call->done;
     if (call->inspection != NULL)
@@ -293,7 +295,7 @@ static void sleep_as_follower_locked(struct redlock__driver *driver, struct redl
 
 void redlock__wait_locked(struct redlock__driver *driver, struct redlock__call *call)
 {
-    bool eventless = call->lease == NULL || call->detaching;
+    bool eventless = call->lease == NULL || call->detaching || call->all_votes;
 
     driver->eventless_calls += eventless;
     propagate_changes_locked(driver, true);

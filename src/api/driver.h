@@ -29,6 +29,7 @@ struct redlock__call {
     const struct redlock__admin_call *admin;
     int64_t ready_by_ns; /* deadline for a quorum of nodes to become ready */
     bool detaching;      /* wait until the lease can be detached, not for its operation */
+    bool all_votes;      /* after the lease's operation, also wait for the remaining nodes */
 
     bool done;            /* the lease's operation has ended */
     int result;           /* valid once `done` is set */

@@ -49,7 +49,8 @@ struct redlock__conn {
     uint64_t sent;   /* bytes sent since connecting */
 
     struct redlock__reader reader;
-    int64_t received_ns; /* time of the last received byte */
+    redisReply *scan_reply; /* owns the page of the latest event, or NULL */
+    int64_t received_ns;    /* time of the last received byte */
 
     int64_t connecting_since_ns; /* start of the latest connection attempt */
     bool tls_started;            /* that attempt has reached the TLS handshake */
@@ -465,8 +466,8 @@ static void process_handshake(struct redlock__conn *conn, int64_t now_ns)
     }
 }
 
-/* Decode the reply to `request`, record any server info in it, and free the reply. If the server
- * turns out to be a replica, schedule a disconnect. */
+/* Decode the reply to `request`, record any server info in it, and take ownership of the reply. If
+ * the server turns out to be a replica, schedule a disconnect. */
 static void consume_reply(struct redlock__conn *conn, const struct redlock__pending *request,
                           redisReply *reply, int64_t now_ns, struct redlock__reply *decoded)
 {
@@ -476,7 +477,10 @@ static void consume_reply(struct redlock__conn *conn, const struct redlock__pend
                                     now_ns);
     if (failover_deadline(conn) < conn->deadline_ns)
         set_deadline(conn, redlock__max(failover_deadline(conn), now_ns));
-    freeReplyObject(reply);
+    if (decoded->page != NULL)
+        conn->scan_reply = reply;
+    else
+        freeReplyObject(reply);
 }
 
 /* Dequeue the oldest request and fill `event` with its reply, marked LATE if it had timed out.
@@ -559,6 +563,7 @@ void redlock__conn_free(struct redlock__conn *conn)
     if (conn == NULL)
         return;
     redlock__reader_close(&conn->reader);
+    freeReplyObject(conn->scan_reply);
     free(conn->out);
     redlock__pending_destroy(&conn->queue);
     free(conn);
@@ -618,6 +623,7 @@ bool redlock__conn_supports(const struct redlock__conn *conn, enum redlock__comm
     case REDLOCK__CMD_INFO_MEMORY:
     case REDLOCK__CMD_SETTINGS:
     case REDLOCK__CMD_TIME:
+    case REDLOCK__CMD_SCAN:
     case REDLOCK__CMD_WAKE_POP:
         return !conn->config.proxy;
     default:
@@ -653,6 +659,8 @@ bool redlock__conn_request(struct redlock__conn *conn, const struct redlock__tag
 bool redlock__conn_pull(struct redlock__conn *conn, int64_t now_ns,
                         struct redlock__conn_event *event)
 {
+    freeReplyObject(conn->scan_reply);
+    conn->scan_reply = NULL;
     if (conn->check_failures && (pull_dropped(conn, event) || pull_timeout(conn, event)))
         return true;
     conn->check_failures = false;

@@ -140,7 +140,7 @@ bool redlock__conn_request(struct redlock__conn *conn, const struct redlock__tag
 /*
  * Fill `event` with the next event, or return false if there is none. Dropped requests come
  * first, then requests that were overdue at the last redlock__conn_handle_deadline(), then
- * replies.
+ * replies. event->reply.page is valid until the next call.
  *
  * This function parses the input, so it also advances the handshake and fails the connection on
  * a protocol error. Pull all events before calling redlock__conn_fail(), or requests with a

@@ -122,7 +122,8 @@ static bool dispatch_node_events(struct redlock__engine *engine, uint32_t i, int
         progress = true;
         if (event.tag.command >= REDLOCK__CMD_INFO_SERVER)
             handle_monitor_event(engine, i, &event, now_ns);
-        else if (event.tag.command == REDLOCK__CMD_GET || event.tag.command == REDLOCK__CMD_PTTL)
+        else if (event.tag.command == REDLOCK__CMD_GET || event.tag.command == REDLOCK__CMD_PTTL ||
+                 event.tag.command == REDLOCK__CMD_SCAN)
             redlock__inspector_handle_event(&engine->inspector, i, &event, now_ns);
         else if (event.tag.command == REDLOCK__CMD_WAKE_PUSH ||
                  event.tag.command == REDLOCK__CMD_WAKE_EXPIRE)
@@ -508,6 +509,7 @@ int redlock__engine_import(struct redlock__engine *engine, const void *key, size
         lease->claim,
         redlock__max(token->ttl_ms, redlock__membership_cleanup_ms(&engine->monitor.membership)),
         now_ns);
+    lease->claim->was_held = true;
     lease->claim->exported = true; /* Extends must not shorten another holder's TTL. */
     *created = lease;
     return REDLOCK_OK;
@@ -705,7 +707,19 @@ int redlock__engine_inspect(struct redlock__engine *engine, const void *key, siz
     int rc;
 
     redlock__engine_handle_deadline(engine, now_ns);
-    rc = redlock__inspector_add(&engine->inspector, key, key_len, now_ns, created);
+    rc = redlock__inspector_add(&engine->inspector, key, key_len, NULL, now_ns, created);
+    run_until_idle(engine, now_ns);
+    return rc;
+}
+
+int redlock__engine_scan(struct redlock__engine *engine, const void *pattern, size_t pattern_len,
+                         struct redlock__scan *scan, int64_t now_ns,
+                         struct redlock__inspection **inspection)
+{
+    int rc;
+
+    redlock__engine_handle_deadline(engine, now_ns);
+    rc = redlock__inspector_add(&engine->inspector, pattern, pattern_len, scan, now_ns, inspection);
     run_until_idle(engine, now_ns);
     return rc;
 }

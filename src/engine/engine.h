@@ -195,6 +195,12 @@ bool redlock__engine_pull_log(struct redlock__engine *engine, int *level,
 int redlock__engine_inspect(struct redlock__engine *engine, const void *key, size_t key_len,
                             int64_t now_ns, struct redlock__inspection **inspection);
 
+/* Like redlock__engine_inspect(), but add all locks that match `pattern` to `scan`, which must stay
+ * valid until the inspection is complete. */
+int redlock__engine_scan(struct redlock__engine *engine, const void *pattern, size_t pattern_len,
+                         struct redlock__scan *scan, int64_t now_ns,
+                         struct redlock__inspection **inspection);
+
 /* Give up a query of a key's owner and TTL. It is freed as soon as no pending request refers to
  * it. */
 void redlock__engine_free_inspection(struct redlock__engine *engine,

@@ -116,14 +116,16 @@ void redlock__inspection_summarize(const struct redlock__inspection *inspection,
     for (uint32_t i = 0; i < inspection->node_count; i++)
         unknown -= inspection->nodes[i].vote == REDLOCK_VOTE_FREE ||
                    inspection->nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER;
-    if (votes >= quorum) {
-        summary->holder = REDLOCK_HOLDER_ONE;
+    if (votes > 0) {
         summary->votes = votes;
         memcpy(summary->owner, inspection->nodes[owner].owner, sizeof summary->owner);
-        summary->remaining_ms = quorum_remaining_ms(inspection, owner, quorum);
-    } else if (votes + unknown < quorum) {
-        summary->holder = REDLOCK_HOLDER_NONE;
+        summary->remaining_ms =
+            quorum_remaining_ms(inspection, owner, votes >= quorum ? quorum : 1);
     }
+    if (votes >= quorum)
+        summary->holder = REDLOCK_HOLDER_ONE;
+    else if (votes + unknown < quorum)
+        summary->holder = REDLOCK_HOLDER_NONE;
 }
 
 int redlock__inspection_verify(struct redlock__inspection *inspection, const char *owner,
@@ -189,7 +191,57 @@ static void query_node(struct redlock__inspector *inspector, struct redlock__ins
     redlock__bytes_free(&pttl);
 }
 
-/* Queue GET and PTTL for the key on all connected nodes, and report the others as down. Does
+/* Record that the scan of `node` failed, with the missing permissions if an ACL is the reason. */
+static void fail_scan(struct redlock__inspection *inspection, uint32_t node, const char *reason)
+{
+    inspection->nodes[node].vote = REDLOCK_VOTE_ERROR;
+    (void)redlock__explain_error(inspection->nodes[node].text, reason,
+                                 "+eval +scan +getrange +pttl");
+}
+
+/* Request the next page of a scan and mark `node` as pending, or record why that failed. A page
+ * may take longer than a node timeout, so only the connection's read timeout limits it. */
+static void request_page(struct redlock__inspector *inspector,
+                         struct redlock__inspection *inspection, uint32_t node, int64_t now_ns)
+{
+    struct redlock__tag tag = {.owner = inspection, .command = REDLOCK__CMD_SCAN};
+    struct redlock__bytes bytes;
+
+    if (!redlock__conn_supports(inspector->conns->slots[node], tag.command)) {
+        fail_scan(inspection, node, "?proxy=1 disables SCAN; connect to the server directly");
+        return;
+    }
+    redlock__encode_scan(&bytes, inspection->key->bytes, inspection->key->len,
+                         inspection->scan->nodes[node].cursor);
+    if (redlock__conn_set_request(inspector->conns, node, &tag, &bytes, REDLOCK__NEVER, now_ns)) {
+        inspection->requests++;
+        inspection->pending |= UINT32_C(1) << node;
+    } else {
+        fail_scan(inspection, node, "out of memory, or too many pending requests");
+    }
+    redlock__bytes_free(&bytes);
+}
+
+/* Record the outcome of a scan request, and continue the scan of `node` unless it has ended. */
+static void record_page(struct redlock__inspector *inspector,
+                        struct redlock__inspection *inspection, uint32_t node,
+                        const struct redlock__reply *reply, int64_t now_ns)
+{
+    const char *failure = reply->text;
+
+    inspection->pending &= ~(UINT32_C(1) << node);
+    set_node_result(inspection, node, reply, now_ns);
+    if (reply->vote == REDLOCK_VOTE_DOWN)
+        return;
+    if (reply->vote == REDLOCK_VOTE_OURS)
+        failure = redlock__scan_add_page(inspection->scan, node, reply->page, reply->page_len);
+    if (failure != NULL)
+        fail_scan(inspection, node, failure);
+    else if (inspection->scan->nodes[node].cursor != 0)
+        request_page(inspector, inspection, node, now_ns);
+}
+
+/* Queue the first requests on all connected nodes, and report the others as down. Does
  * nothing if the inspection has started or was given up. While handshakes are in progress,
  * postpones it for at most one node timeout from its creation, and arms a timer for that
  * deadline. */
@@ -210,6 +262,10 @@ static void start_inspection(struct redlock__inspector *inspector,
     for (uint32_t i = 0; i < inspector->conns->node_count; i++) {
         redlock_node_result *result = &inspection->nodes[i];
 
+        if ((ready & (UINT32_C(1) << i)) != 0 && inspection->scan != NULL) {
+            request_page(inspector, inspection, i, now_ns);
+            continue;
+        }
         if ((ready & (UINT32_C(1) << i)) != 0)
             query_node(inspector, inspection, i, now_ns);
         if ((inspection->pending & (UINT32_C(1) << i)) != 0)
@@ -236,7 +292,8 @@ void redlock__inspector_free_if_done(struct redlock__inspector *inspector,
 }
 
 int redlock__inspector_add(struct redlock__inspector *inspector, const void *key, size_t key_len,
-                           int64_t now_ns, struct redlock__inspection **created)
+                           struct redlock__scan *scan, int64_t now_ns,
+                           struct redlock__inspection **created)
 {
     struct redlock__inspection *inspection;
 
@@ -255,6 +312,7 @@ int redlock__inspector_add(struct redlock__inspector *inspector, const void *key
         redlock__min(redlock__conn_set_node_deadline(
                          inspector->conns, inspector->monitor->membership.max_ttl_ms, now_ns),
                      redlock__add_saturating(now_ns, inspector->conns->connect_timeout_ns));
+    inspection->scan = scan;
     inspection->next = inspector->inspections;
     inspector->inspections = inspection;
     start_inspection(inspector, inspection, now_ns);
@@ -277,6 +335,9 @@ void redlock__inspector_handle_event(struct redlock__inspector *inspector, uint3
         inspection->requests--;
     if (event->tag.command == REDLOCK__CMD_PTTL)
         redlock__monitor_check_other_owner_ttl(inspector->monitor, node, &event->reply);
-    record_reply(inspection, node, event->tag.command, &event->reply, now_ns);
+    if (event->tag.command == REDLOCK__CMD_SCAN)
+        record_page(inspector, inspection, node, &event->reply, now_ns);
+    else
+        record_reply(inspection, node, event->tag.command, &event->reply, now_ns);
     redlock__inspector_free_if_done(inspector, inspection);
 }

@@ -1,6 +1,6 @@
 /*
  * Read-only inspection of a key: send GET and PTTL to every node, and determine whether one owner
- * has a quorum.
+ * has a quorum. An inspection can instead scan the nodes for all locks that match a pattern.
  */
 #ifndef REDLOCK__INSPECTOR_H
 #define REDLOCK__INSPECTOR_H
@@ -11,11 +11,13 @@
 #include "conn/conn_set.h"
 #include "lock/lease_table.h"
 #include "membership/monitor.h"
+#include "proto/scan.h"
 #include "util/alarm.h"
 
 struct redlock__inspection {
     struct redlock__inspection *next; /* link in the inspector's list */
-    struct redlock__key *key;
+    struct redlock__key *key;         /* the pattern, for a scan */
+    struct redlock__scan *scan;       /* borrowed until no node is pending; NULL for a single key */
     uint32_t node_count;
     uint32_t requests;         /* number of pending requests that refer to this inspection */
     uint32_t pending;          /* nodes without a complete result */
@@ -26,7 +28,7 @@ struct redlock__inspection {
     redlock_node_result nodes[]; /* node_count entries; the API layer fills in the addresses */
 };
 
-/* Fill *summary with the owner that has a quorum and its remaining time. The lock is reported as
+/* Fill *summary with the most common owner and its remaining time. The lock is reported as
  * free only if the nodes that did not reply could not complete any owner's quorum. */
 void redlock__inspection_summarize(const struct redlock__inspection *inspection, uint32_t quorum,
                                    redlock_inspection *summary);
@@ -57,15 +59,17 @@ void redlock__inspector_free_if_done(struct redlock__inspector *inspector,
 
 /* Create a query of the owner and TTL of `key` in *created, reconnecting at once if a quorum
  * requires it. The query starts once the handshakes finish or a timeout passes. The inspector owns
- * it. Returns REDLOCK_OK or REDLOCK_ERR_MEMORY. */
+ * it. If `scan` is not NULL, `key` is a pattern, and the matching locks are added to `scan`.
+ * Returns REDLOCK_OK or REDLOCK_ERR_MEMORY. */
 int redlock__inspector_add(struct redlock__inspector *inspector, const void *key, size_t key_len,
-                           int64_t now_ns, struct redlock__inspection **created);
+                           struct redlock__scan *scan, int64_t now_ns,
+                           struct redlock__inspection **created);
 
 /* Queue GET and PTTL for the key inspections that no longer need to wait for connections, and
  * re-arm the timer for the others. */
 void redlock__inspector_start_waiting(struct redlock__inspector *inspector, int64_t now_ns);
 
-/* Record the outcome of an inspection's GET or PTTL on `node`, and warn once about a TTL above the
+/* Record the outcome of an inspection's request on `node`, and warn once about a TTL above the
  * maximum. Frees the inspection if the caller gave it up and this was its last request. A request
  * that times out stays pending until its reply or a disconnect. */
 void redlock__inspector_handle_event(struct redlock__inspector *inspector, uint32_t node,

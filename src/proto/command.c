@@ -345,6 +345,19 @@ struct redlock__bytes *redlock__encode_pttl(struct redlock__bytes *bytes, const 
     return encode_args(bytes, &args);
 }
 
+struct redlock__bytes *redlock__encode_scan(struct redlock__bytes *bytes, const void *pattern,
+                                            size_t pattern_len, int64_t cursor)
+{
+    struct args args;
+
+    begin_script(&args, redlock__scan_script, 0);
+    add_number(&args, cursor);
+    add_bytes(&args, pattern, pattern_len);
+    add_number(&args, REDLOCK_MAX_KEY_LEN);
+    add_number(&args, REDLOCK_OWNER_LEN - 1);
+    return encode_args(bytes, &args);
+}
+
 struct redlock__bytes *redlock__encode_get(struct redlock__bytes *bytes, const void *key,
                                            size_t key_len)
 {

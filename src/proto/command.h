@@ -29,6 +29,7 @@ enum redlock__command {
     REDLOCK__CMD_PTTL,           /* PTTL, to inspect a lock */
     REDLOCK__CMD_EXPIRY_HINT,    /* PTTL, to time a waiter's next attempt */
     REDLOCK__CMD_GET,            /* GET, to inspect a lock */
+    REDLOCK__CMD_SCAN,           /* scan.lua */
     REDLOCK__CMD_EXTEND_NATIVE,  /* SET key value IFEQ value GET PX ttl */
     REDLOCK__CMD_RELEASE_NATIVE, /* DELIFEQ key value, or DELEX key IFEQ value */
     REDLOCK__CMD_HOLD_NATIVE,    /* SET key released IFEQ value PX remainder */
@@ -158,6 +159,11 @@ struct redlock__bytes *redlock__encode_wake_push(struct redlock__bytes *bytes, c
 struct redlock__bytes *redlock__encode_pttl(struct redlock__bytes *bytes, const void *key,
                                             size_t key_len);
 
+/* Encode scan.lua, which returns the next page of locks that match `pattern`.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
+struct redlock__bytes *redlock__encode_scan(struct redlock__bytes *bytes, const void *pattern,
+                                            size_t pattern_len, int64_t cursor);
+
 /* Encode GET, which reads the key's value.
  * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_get(struct redlock__bytes *bytes, const void *key,
@@ -218,6 +224,7 @@ extern const char redlock__extend_script[];
 extern const char redlock__release_script[];
 extern const char redlock__release_check_waiters_script[];
 extern const char redlock__release_hold_script[];
+extern const char redlock__scan_script[];
 extern const char redlock__first_seen_script[];
 extern const char redlock__write_record_script[];
 extern const char redlock__fence_acquire_script[];
@@ -237,6 +244,8 @@ struct redlock__reply {
     int64_t value;     /* integer result of PTTL, PEXPIRE, WAIT or fence_acquire.lua */
     enum redlock__waiter_report waiters; /* set by the release scripts */
     char text[REDLOCK_TEXT_LEN];         /* error or the key's value, printable and truncated */
+    const char *page;                    /* result of scan.lua; points into the hiredis reply */
+    size_t page_len;
 };
 
 /*
@@ -252,6 +261,7 @@ struct redlock__reply {
  *   GET, native extend               nil      any string (the caller compares it)
  *   native release      1            0 (the key may also have another owner)
  *   native hold         +OK          nil (likewise)
+ *   scan script         any string
  *   BLPOP               array        nil
  *   wake push, WAIT     any integer
  *   AUTH, SELECT, SET   +OK

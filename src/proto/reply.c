@@ -206,6 +206,8 @@ static redlock_vote decode_vote(enum redlock__command command, const struct redi
     case REDLOCK__CMD_CHECK_OWNER:
     case REDLOCK__CMD_EXTEND_NATIVE:
         return decode_nullable(reply, REDIS_REPLY_STRING, REDLOCK_VOTE_OTHER_OWNER);
+    case REDLOCK__CMD_SCAN:
+        return reply->type == REDIS_REPLY_STRING ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_ERROR;
     case REDLOCK__CMD_WAKE_POP:
         return decode_nullable(reply, REDIS_REPLY_ARRAY, REDLOCK_VOTE_OURS);
     case REDLOCK__CMD_WAKE_PUSH:
@@ -302,6 +304,8 @@ static void init_reply(struct redlock__reply *decoded)
 {
     decoded->vote = REDLOCK_VOTE_ERROR;
     decoded->value = 0;
+    decoded->page = NULL;
+    decoded->page_len = 0;
     decoded->waiters = REDLOCK__WAITERS_UNKNOWN;
     decoded->text[0] = '\0';
 }
@@ -315,6 +319,10 @@ void redlock__decode_reply(enum redlock__command command, const struct redisRepl
         return;
     }
     decoded->vote = decode_vote(command, reply);
+    if (command == REDLOCK__CMD_SCAN && decoded->vote == REDLOCK_VOTE_OURS) {
+        decoded->page = reply->str;
+        decoded->page_len = reply->len;
+    }
     if (decoded->vote == REDLOCK_VOTE_ERROR)
         decode_error(command, reply, decoded);
     else if (command == REDLOCK__CMD_RELEASE)

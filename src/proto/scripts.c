@@ -13,3 +13,4 @@ const char redlock__write_record_script[] = REDLOCK__LUA_WRITE_RECORD;
 const char redlock__fence_acquire_script[] = REDLOCK__LUA_FENCE_ACQUIRE;
 const char redlock__fence_commit_script[] = REDLOCK__LUA_FENCE_COMMIT;
 const char redlock__fence_recover_script[] = REDLOCK__LUA_FENCE_RECOVER;
+const char redlock__scan_script[] = REDLOCK__LUA_SCAN;

@@ -42,6 +42,7 @@ enum redlock__info_kind redlock__info_kind_of(enum redlock__command command)
     case REDLOCK__CMD_PTTL:
     case REDLOCK__CMD_EXPIRY_HINT:
     case REDLOCK__CMD_GET:
+    case REDLOCK__CMD_SCAN:
     case REDLOCK__CMD_EXTEND_NATIVE:
     case REDLOCK__CMD_RELEASE_NATIVE:
     case REDLOCK__CMD_HOLD_NATIVE:

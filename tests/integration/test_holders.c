@@ -1,0 +1,309 @@
+/*
+ * Holder labels, listing and forced release.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "locking.h"
+#include "redlock_admin.h"
+#include "servers.h"
+#include "support.h"
+#include "tls_servers.h"
+
+#define DIGEST "0123456789abcdef0123456789abcdef"
+#define LABEL DIGEST DIGEST "web-1.example:42" /* the longest label */
+
+enum {
+    NODES = 3,
+    TTL_MS = 600000
+};
+
+static redlock_client *client;
+static redlock_options options;
+static struct lock_request request;
+
+/* The result of the latest list_locks(). */
+static struct {
+    int count, held;
+    char keys[64]; /* the first keys, each followed by a space */
+    redlock_inspection last;
+} listed;
+
+/* Replace the client with one that uses the current options. */
+static void reconnect(void)
+{
+    redlock_client_free(client);
+    client = new_client(&options);
+    AWAIT(is_idle_with_nodes(client, NODES));
+}
+
+static void set_up(void)
+{
+    servers_start(NODES);
+    options = options_with_timeouts(servers_uris(), NODES, UNREACHED_MS);
+    options.label = LABEL;
+    request = lock_request(TTL_MS, 0);
+    client = NULL;
+    reconnect();
+}
+
+static void tear_down(void)
+{
+    redlock_client_free(client);
+    servers_stop();
+}
+
+static void record_lock(void *context, const char *key, size_t key_len,
+                        const redlock_inspection *lock)
+{
+    size_t used = strlen(listed.keys);
+
+    ck_assert_uint_eq(redlock_health(context, NULL, 0), NODES); /* The client is not locked. */
+    (void)snprintf(listed.keys + used, sizeof listed.keys - used, "%.*s ", (int)key_len, key);
+    listed.count++;
+    listed.held += lock->holder == REDLOCK_HOLDER_ONE;
+    listed.last = *lock;
+}
+
+static int list_locks(const char *pattern)
+{
+    memset(&listed, 0, sizeof listed);
+    return redlock_list(client, pattern, record_lock, client, test_error());
+}
+
+static int force_release(const char *key, const char *value)
+{
+    return redlock_force_release(client, key, 0, value, NULL, test_error());
+}
+
+/* Store `value` on a server at the keys from `prefix`1 to `prefix``count`. */
+static void fill_server(int server, const char *prefix, const char *count, const char *value)
+{
+    ck_assert_ptr_null(servers_command(
+        server, "EVAL", "for i = 1, ARGV[2] do redis.call('SET', ARGV[1] .. i, ARGV[3]) end", "0",
+        prefix, count, value, NULL));
+}
+
+static void enable_fencing(void)
+{
+    options.max_ttl_ms = TTL_MS;
+    reconnect();
+    assert_rc(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, NULL, test_error()),
+              REDLOCK_OK);
+    request.options.fence = 1;
+}
+
+START_TEST(test_invalid_labels_are_refused)
+{
+    redlock_client *refused;
+
+    options.label = LABEL "x";
+    assert_rc(redlock_client_new(NULL, &options, &refused, NULL), REDLOCK_ERR_ARGUMENT);
+    options.label = "two\nlines";
+    assert_rc(redlock_client_new(NULL, &options, &refused, NULL), REDLOCK_ERR_ARGUMENT);
+}
+END_TEST
+
+START_TEST(test_label_survives_fencing_and_import)
+{
+    char token[REDLOCK_TOKEN_LEN];
+    redlock_inspection inspection;
+    redlock_lock *lock;
+
+    enable_fencing();
+    assert_rc(redlock_detach(acquire(client, &request), token, sizeof token, NULL), REDLOCK_OK);
+    options.label = "importer";
+    reconnect();
+    assert_rc(redlock_import(client, "job", token, NULL, &lock, NULL), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
+    assert_rc(redlock_verify(lock, test_error()), REDLOCK_OK);
+    assert_rc(redlock_inspect(client, "job", 0, &inspection, NULL, 0, NULL), REDLOCK_OK);
+    ck_assert_pstr_eq(redlock_owner_label(inspection.owner), LABEL);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+}
+END_TEST
+
+START_TEST(test_other_data_is_neither_listed_nor_released)
+{
+    for (int i = 0; i < NODES; i++) {
+        servers_command(i, "SET", "digest", DIGEST, "PX", "600000", NULL);
+        servers_command(i, "SET", "long", DIGEST ":redlock:" LABEL LABEL, NULL);
+        servers_command(i, "LPUSH", "queue", "item", NULL);
+    }
+    assert_rc(list_locks(NULL), REDLOCK_OK);
+    ck_assert_int_eq(listed.count, 0);
+    assert_rc(force_release("digest", NULL), REDLOCK_ERR_KEY);
+    assert_rc(force_release("long", NULL), REDLOCK_ERR_KEY);
+    assert_rc(force_release("queue", NULL), REDLOCK_ERR_KEY);
+    assert_rc(force_release("missing", NULL), REDLOCK_EXPIRED);
+    assert_rc(force_release("digest", "another value"), REDLOCK_BUSY);
+    ck_assert_int_eq(servers_with_key("digest"), NODES);
+    assert_rc(force_release("digest", DIGEST), REDLOCK_OK);
+    ck_assert_int_eq(servers_with_key("digest"), 0);
+}
+END_TEST
+
+START_TEST(test_list_applies_the_prefix_and_includes_minorities)
+{
+    redlock_lock *lock;
+
+    options.prefix = "[ab]*:";
+    reconnect();
+    lock = acquire(client, &request);
+    servers_command(0, "SET", "a:unrelated", DIGEST ":redlock", NULL);
+    servers_command(0, "SET", "[ab]*:orphan", DIGEST ":redlock", NULL);
+    assert_rc(list_locks(NULL), REDLOCK_OK);
+    ck_assert_str_eq(listed.keys, "job orphan ");
+    ck_assert_int_eq(listed.last.holder, REDLOCK_HOLDER_NONE);
+    ck_assert_int_eq(listed.last.remaining_ms, -1);
+    assert_rc(list_locks("j?b"), REDLOCK_OK);
+    ck_assert_str_eq(listed.keys, "job ");
+    ck_assert_uint_eq(listed.last.votes, NODES);
+    ck_assert(listed.last.remaining_ms > 0 && listed.last.remaining_ms <= TTL_MS);
+    ck_assert_pstr_eq(redlock_owner_label(listed.last.owner), LABEL);
+    assert_rc(force_release("orphan", NULL), REDLOCK_OK);
+    ck_assert_int_eq(servers_with_key("[ab]*:orphan"), 0);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+}
+END_TEST
+
+START_TEST(test_list_splits_long_keys_into_pages)
+{
+    char prefix[REDLOCK_MAX_KEY_LEN - 2] = "";
+
+    memset(prefix, 'k', sizeof prefix - 1);
+    fill_server(0, prefix, "600", DIGEST ":redlock");
+    assert_rc(list_locks(NULL), REDLOCK_OK);
+    ck_assert_int_eq(listed.count, 600);
+}
+END_TEST
+
+START_TEST(test_list_finds_locks_among_a_million_keys_with_a_node_down)
+{
+    static redlock_lock *locks[1000];
+
+    REQUIRE_TIER(TEST_TIER_FULL);
+    acquire_all(client, locks, 1000, 100, &request);
+    servers_kill(2);
+    for (int batch = 0; batch < 100; batch++) {
+        char prefix[32];
+
+        (void)snprintf(prefix, sizeof prefix, "cache:%d:", batch);
+        fill_server(0, prefix, "10000", DIGEST);
+        fill_server(1, prefix, "10000", DIGEST);
+    }
+    assert_rc(list_locks(NULL), REDLOCK_OK);
+    printf("scanned a million keys in %d ms\n", (int)(results[0].elapsed_us / 1000));
+    ck_assert_int_eq(listed.count, 1000);
+    ck_assert_int_eq(listed.held, 1000);
+    ck_assert_int_eq(servers_count(0, "keys"), 0);
+    release_all(locks, 1000, 100);
+}
+END_TEST
+
+START_TEST(test_list_and_forced_release_need_a_quorum)
+{
+    for (int i = 0; i < NODES; i++)
+        fill_server(i, "job", "2", DIGEST ":redlock");
+    servers_kill(0);
+    assert_rc(force_release("job1", NULL), REDLOCK_OK);
+    assert_rc(list_locks(NULL), REDLOCK_OK);
+    ck_assert_str_eq(listed.keys, "job2 ");
+    ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_DOWN);
+    servers_command(1, "ACL", "SETUSER", "default", "-@write", NULL);
+    assert_rc(force_release("job2", NULL), REDLOCK_NO_QUORUM);
+    servers_kill(2);
+    assert_rc(force_release("job2", NULL), REDLOCK_NO_QUORUM);
+    assert_rc(list_locks(NULL), REDLOCK_NO_QUORUM);
+    ck_assert_int_eq(listed.count, 0);
+}
+END_TEST
+
+/* The versions word their ACL errors differently. */
+static const char *const versions[] = {NULL, "redis-8.6", "valkey-9.1"};
+
+START_TEST(test_list_skips_denied_keys_but_reports_denied_commands)
+{
+    if (!servers_require(versions[_i]))
+        return;
+    tear_down();
+    set_up();
+    (void)servers_use(NULL);
+    fill_server(0, "job", "3", DIGEST ":redlock");
+    servers_command(0, "ACL", "SETUSER", "default", "resetkeys", "~job2", "-@all", "+acl", "+eval",
+                    "+scan", "+getrange", "+pttl", NULL);
+    assert_rc(list_locks(NULL), REDLOCK_OK);
+    ck_assert_str_eq(listed.keys, "job2 ");
+    servers_command(0, "ACL", "SETUSER", "default", "-getrange", NULL);
+    assert_rc(list_locks(NULL), REDLOCK_OK);
+    ck_assert_msg(strstr(results[0].text, "grant +eval +scan +getrange"), "%s", results[0].text);
+}
+END_TEST
+
+START_TEST(test_list_and_forced_release_work_over_tls)
+{
+    REQUIRE_TIER(TEST_TIER_CI);
+    if (!redlock_has_tls())
+        SKIP("this build has no TLS");
+    servers_stop();
+    tls_files_make();
+    tls_servers_start(NODES);
+    options.nodes = tls_uris();
+    options.ca_file = tls_file("ca.crt");
+    reconnect();
+    for (int i = 0; i < NODES; i++)
+        fill_server(i, "job", "2000", DIGEST ":redlock");
+    assert_rc(force_release("job1", NULL), REDLOCK_OK);
+    assert_rc(list_locks(NULL), REDLOCK_OK);
+    ck_assert_int_eq(listed.held, 1999);
+}
+END_TEST
+
+START_TEST(test_forced_release_wakes_a_waiter_with_a_larger_fencing_token)
+{
+    redlock_client *waiter;
+    redlock_lock *stuck, *next;
+    redlock_inspection released;
+
+    enable_fencing();
+    stuck = acquire(client, &request);
+    AWAIT(is_idle_with_nodes(client, NODES));
+    waiter = new_client(&options);
+    AWAIT(is_idle_with_nodes(waiter, NODES));
+    request.options.wait_ms = REDLOCK_WAIT_FOREVER;
+    request.options.retry_base_ms = request.options.retry_cap_ms = UNREACHED_MS;
+    assert_rc(redlock_start_acquire(waiter, "job", TTL_MS, &request.options, &next, NULL),
+              REDLOCK_OK);
+    AWAIT(servers_with_key("libredlock:waiting:job") == 1 && is_idle_with_nodes(waiter, NODES));
+
+    assert_rc(redlock_force_release(client, "job", 0, NULL, &released, test_error()), REDLOCK_OK);
+    ck_assert_pstr_eq(redlock_owner_label(released.owner), LABEL);
+    AWAIT(redlock_is_held(next));
+    ck_assert_int_gt(redlock_fencing_token(next), redlock_fencing_token(stuck));
+    assert_rc(redlock_release(stuck, test_error()), REDLOCK_LOST);
+    assert_rc(redlock_release(next, test_error()), REDLOCK_OK);
+    redlock_client_free(waiter);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("holders");
+    TCase *tcase = tcase_create("holders");
+
+    tcase_add_checked_fixture(tcase, set_up, tear_down);
+    tcase_set_timeout(tcase, 300);
+    tcase_add_test(tcase, test_invalid_labels_are_refused);
+    tcase_add_test(tcase, test_label_survives_fencing_and_import);
+    tcase_add_test(tcase, test_other_data_is_neither_listed_nor_released);
+    tcase_add_test(tcase, test_list_applies_the_prefix_and_includes_minorities);
+    tcase_add_test(tcase, test_list_splits_long_keys_into_pages);
+    tcase_add_test(tcase, test_list_finds_locks_among_a_million_keys_with_a_node_down);
+    tcase_add_test(tcase, test_list_and_forced_release_need_a_quorum);
+    tcase_add_loop_test(tcase, test_list_skips_denied_keys_but_reports_denied_commands, 0,
+                        sizeof versions / sizeof versions[0]);
+    tcase_add_test(tcase, test_list_and_forced_release_work_over_tls);
+    tcase_add_test(tcase, test_forced_release_wakes_a_waiter_with_a_larger_fencing_token);
+    suite_add_tcase(suite, tcase);
+    return test_run_suite(suite);
+}
