@@ -1,0 +1,139 @@
+/*
+ * The minimum hold on a real server. sim/test_lease_end.c checks its timing.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "api/client.h"
+#include "locking.h"
+#include "redlock_admin.h"
+#include "servers.h"
+#include "support.h"
+
+enum {
+    HOLD_MS = 600000,
+    TTL_MS = 2 * HOLD_MS
+};
+
+static redlock_client *client;
+static redlock_options options;
+static struct lock_request request;
+
+static void set_up(void)
+{
+    servers_start(1);
+    options = options_with_timeouts(servers_uris(), 1, UNREACHED_MS);
+    options.label = "web-1";
+    client = new_client(&options);
+    request = lock_request(TTL_MS, 0);
+    request.options.min_hold_ms = HOLD_MS;
+}
+
+static void tear_down(void)
+{
+    redlock_client_free(client);
+    servers_stop();
+}
+
+/* Assert that the key has its label and expires at the end of the minimum hold. */
+static void assert_key_is_kept(void)
+{
+    long remaining_ms = strtol(servers_command(0, "PTTL", "job", NULL), NULL, 10);
+
+    ck_assert_int_gt(remaining_ms, HOLD_MS / 2);
+    ck_assert_int_le(remaining_ms, HOLD_MS + 1);
+    ck_assert_pstr_eq(redlock_owner_label(servers_command(0, "GET", "job", NULL)), "web-1");
+}
+
+static int import_and_release(const char *token)
+{
+    redlock_lock *lock;
+
+    assert_rc(redlock_import(client, "job", token, NULL, &lock, NULL), REDLOCK_OK);
+    return redlock_release(lock, test_error());
+}
+
+/* Denying EVAL leaves only the native commands. */
+static const struct {
+    const char *version, *acl_rule;
+} servers[] = {{NULL, "+eval"}, {"redis-8.6", "-eval"}, {"valkey-9.1", "-eval"}};
+
+START_TEST(test_early_release_keeps_the_key_without_an_owner)
+{
+    char token[REDLOCK_TOKEN_LEN];
+    redlock_lock *lock;
+
+    if (!servers_require(servers[_i].version))
+        return;
+    tear_down();
+    set_up();
+    (void)servers_use(NULL);
+    servers_command(0, "ACL", "SETUSER", "default", servers[_i].acl_rule, NULL);
+    lock = acquire(client, &request);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
+    assert_rc(redlock_export(lock, token, sizeof token, NULL), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_BUSY);
+    assert_rc(import_and_release(token), REDLOCK_LOST);
+    assert_key_is_kept();
+    assert_rc(redlock_force_release(client, "job", 0, NULL, NULL, test_error()), REDLOCK_OK);
+    ck_assert(!has_key(0));
+}
+END_TEST
+
+START_TEST(test_importer_keeps_the_key)
+{
+    char token[REDLOCK_TOKEN_LEN];
+
+    assert_rc(redlock_detach(acquire(client, &request), token, sizeof token, NULL), REDLOCK_OK);
+    assert_rc(import_and_release(token), REDLOCK_OK);
+    assert_key_is_kept();
+}
+END_TEST
+
+START_TEST(test_time_since_the_export_counts)
+{
+    char text[REDLOCK_TOKEN_LEN];
+    struct redlock__token token;
+
+    assert_rc(redlock_detach(acquire(client, &request), text, sizeof text, NULL), REDLOCK_OK);
+    assert_rc(redlock__token_parse(text, &client->settings->token_list, &token), REDLOCK_OK);
+    token.exported_ms -= HOLD_MS;
+    redlock__token_format(&token, &client->settings->token_list, text);
+    assert_rc(import_and_release(text), REDLOCK_OK);
+    ck_assert(!has_key(0));
+}
+END_TEST
+
+/* The first client has its own maximum TTL, and the second reads it from the node. */
+START_TEST(test_strict_mode_refuses_a_minimum_above_the_maximum_ttl)
+{
+    request.ttl_ms = HOLD_MS - 1;
+    for (int i = 0; i < 2; i++) {
+        redlock_client_free(client);
+        options.max_ttl_ms = i == 0 ? request.ttl_ms : 0;
+        client = new_client(&options);
+        assert_rc(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, NULL, NULL), REDLOCK_OK);
+        assert_rc(try_lock(client, &request), REDLOCK_ERR_TTL_TOO_LONG);
+        ck_assert_ptr_nonnull(strstr(test_error()->message, "minimum hold 600000 ms exceeds"));
+    }
+    request.options.min_hold_ms--;
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("minimum hold");
+    TCase *tcase = tcase_create("minimum hold");
+
+    tcase_add_checked_fixture(tcase, set_up, tear_down);
+    tcase_set_timeout(tcase, 300);
+    tcase_add_loop_test(tcase, test_early_release_keeps_the_key_without_an_owner, 0,
+                        sizeof servers / sizeof servers[0]);
+    tcase_add_test(tcase, test_importer_keeps_the_key);
+    tcase_add_test(tcase, test_time_since_the_export_counts);
+    tcase_add_test(tcase, test_strict_mode_refuses_a_minimum_above_the_maximum_ttl);
+    suite_add_tcase(suite, tcase);
+    return test_run_suite(suite);
+}

@@ -1,0 +1,209 @@
+/*
+ * Acquiring several keys at once.
+ */
+#include <pthread.h>
+#include <sched.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "locking.h"
+#include "servers.h"
+#include "support.h"
+
+enum {
+    NODES = 3,
+    TTL_MS = 600000,
+    ROUNDS = 1000
+};
+
+static const char *const sorted[] = {"a", "b"};
+static const char *const reversed[] = {"b", "a"};
+
+static redlock_client *client;
+static struct lock_request request;
+static redlock_lock *locks[2];
+static atomic_int events;
+
+static void set_up(void)
+{
+    servers_start(NODES);
+    client = client_of(servers_uris(), NODES, UNREACHED_MS);
+    AWAIT(is_idle_with_nodes(client, NODES));
+    request = lock_request(TTL_MS, 0);
+    locks[0] = locks[1] = NULL;
+    events = 0;
+}
+
+static void tear_down(void)
+{
+    redlock_client_free(client);
+    servers_stop();
+}
+
+static void count_event(void *context, redlock_lock *lock, redlock_event event)
+{
+    (void)context;
+    (void)lock;
+    (void)event;
+    events++;
+}
+
+static int acquire_pair(const char *const *keys)
+{
+    return redlock_acquire_all(client, keys, 2, request.ttl_ms, &request.options, locks,
+                               test_error());
+}
+
+static void *acquire_in_thread(void *result)
+{
+    *(int *)result = acquire_pair(reversed);
+    return NULL;
+}
+
+static void occupy_key(const char *key)
+{
+    for (int i = 0; i < NODES; i++)
+        servers_command(i, "SET", key, "other owner", NULL);
+}
+
+static redlock_stats get_stats(void)
+{
+    redlock_stats stats = {.size = sizeof stats};
+
+    assert_rc(redlock_stats_get(client, &stats), REDLOCK_OK);
+    return stats;
+}
+
+START_TEST(test_invalid_sets_send_nothing)
+{
+    assert_rc(acquire_pair((const char *[]){"a", "a"}), REDLOCK_ERR_KEY);
+    assert_rc(acquire_pair((const char *[]){"a", "libredlock:b"}), REDLOCK_ERR_KEY);
+    assert_rc(acquire_pair((const char *[]){"a", NULL}), REDLOCK_ERR_ARGUMENT);
+    assert_rc(acquire_pair(NULL), REDLOCK_ERR_ARGUMENT);
+    ck_assert_uint_eq(get_stats().attempts, 0);
+}
+END_TEST
+
+START_TEST(test_set_is_as_valid_as_its_weakest_key)
+{
+    assert_rc(acquire_pair(reversed), REDLOCK_OK);
+    ck_assert_int_gt(redlock_remaining_all_ms(locks, 2), TTL_MS / 2);
+    assert_rc(redlock_extend(locks[1], TTL_MS / 2, test_error()), REDLOCK_OK);
+    ck_assert_int_lt(redlock_remaining_all_ms(locks, 2), TTL_MS / 2);
+    occupy_key("b");
+    assert_rc(redlock_extend(locks[0], 0, test_error()), REDLOCK_LOST);
+    ck_assert_int_eq(redlock_remaining_all_ms(locks, 2), 0);
+    assert_rc(redlock_release_all(locks, 2, test_error()), REDLOCK_LOST);
+    AWAIT(servers_with_key("a") == 0);
+}
+END_TEST
+
+START_TEST(test_hold_limits_apply_after_success)
+{
+    request.options.min_hold_ms = request.options.max_hold_ms = TTL_MS / 2;
+    assert_rc(acquire_pair(sorted), REDLOCK_OK);
+    ck_assert_int_le(redlock_remaining_all_ms(locks, 2), TTL_MS / 2);
+    assert_rc(redlock_release_all(locks, 2, test_error()), REDLOCK_OK);
+    AWAIT(is_idle_with_nodes(client, NODES));
+    ck_assert_int_eq(servers_with_key("a") + servers_with_key("b"), 2 * NODES);
+}
+END_TEST
+
+START_TEST(test_rollback_ignores_the_minimum_hold_and_runs_no_callback)
+{
+    occupy_key("b");
+    request.options.min_hold_ms = TTL_MS;
+    request.options.on_event = count_event;
+    assert_rc(acquire_pair(reversed), REDLOCK_BUSY);
+    ck_assert_ptr_nonnull(strstr(test_error()->message, "key \"b\": the lock is held"));
+    ck_assert_uint_eq(get_stats().acquired, 1);
+    request.options.wait_ms = 50;
+    assert_rc(acquire_pair(reversed), REDLOCK_TIMED_OUT);
+    AWAIT(servers_with_key("a") == 0);
+    ck_assert(locks[0] == NULL && locks[1] == NULL);
+    ck_assert_uint_eq(get_stats().leases, 0);
+    ck_assert_int_eq(events, 0);
+}
+END_TEST
+
+START_TEST(test_earlier_key_is_renewed_and_reacquired_during_the_wait)
+{
+    pthread_t thread;
+    int result;
+
+    occupy_key("b");
+    request = lock_request(TOLERANT_MS, REDLOCK_WAIT_FOREVER);
+    ck_assert_int_eq(pthread_create(&thread, NULL, acquire_in_thread, &result), 0);
+    AWAIT(get_stats().extended > 0);
+    occupy_key("a");
+    AWAIT(get_stats().lost > 0);
+    for (int i = 0; i < NODES; i++)
+        servers_command(i, "DEL", "a", "b", NULL);
+    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    assert_rc(result, REDLOCK_OK);
+    assert_rc(redlock_verify(locks[1], test_error()), REDLOCK_OK);
+    AWAIT(get_stats().lost == 3); /* Renewal ended with the wait, so both keys expire. */
+    assert_rc(redlock_release_all(locks, 2, test_error()), REDLOCK_EXPIRED);
+}
+END_TEST
+
+/* Take the keys ROUNDS times with a new client. Return false after a failure or an overlap. */
+static bool run_contender(const char *const *keys, atomic_int *holders)
+{
+    bool ok = true;
+
+    client = client_of(servers_uris(), NODES, UNREACHED_MS);
+    for (int round = 0; ok && round < ROUNDS; round++) {
+        if (acquire_pair(keys) != REDLOCK_OK || atomic_fetch_add(holders, 1) != 0)
+            return false;
+        (void)sched_yield();
+        atomic_fetch_sub(holders, 1);
+        ok = redlock_release_all(locks, 2, NULL) == REDLOCK_OK;
+    }
+    redlock_client_free(client);
+    client = NULL;
+    return ok;
+}
+
+START_TEST(test_opposite_orders_neither_deadlock_nor_overlap)
+{
+    atomic_int *holders =
+        mmap(NULL, sizeof *holders, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    pid_t child;
+    int status;
+
+    ck_assert(holders != MAP_FAILED);
+    redlock_client_free(client);           /* Fork without threads. */
+    request.options.wait_ms = TTL_MS / 10; /* Expiry cannot resolve a deadlock. */
+    child = fork();
+    ck_assert_int_ge(child, 0);
+    if (child == 0)
+        _exit(run_contender(reversed, holders) ? EXIT_SUCCESS : EXIT_FAILURE);
+    ck_assert(run_contender(sorted, holders));
+    ck_assert_int_eq(waitpid(child, &status, 0), child);
+    ck_assert_int_eq(status, 0);
+    ck_assert_int_eq(servers_with_key("a") + servers_with_key("b"), 0);
+    ck_assert_int_eq(munmap(holders, sizeof *holders), 0);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("several keys");
+    TCase *tcase = tcase_create("several keys");
+
+    tcase_add_checked_fixture(tcase, set_up, tear_down);
+    tcase_set_timeout(tcase, 300);
+    tcase_add_test(tcase, test_invalid_sets_send_nothing);
+    tcase_add_test(tcase, test_set_is_as_valid_as_its_weakest_key);
+    tcase_add_test(tcase, test_hold_limits_apply_after_success);
+    tcase_add_test(tcase, test_rollback_ignores_the_minimum_hold_and_runs_no_callback);
+    tcase_add_test(tcase, test_earlier_key_is_renewed_and_reacquired_during_the_wait);
+    tcase_add_test(tcase, test_opposite_orders_neither_deadlock_nor_overlap);
+    suite_add_tcase(suite, tcase);
+    return test_run_suite(suite);
+}
