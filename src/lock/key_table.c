@@ -233,8 +233,9 @@ bool redlock__queue_has_successor(const struct redlock__key *key,
 {
     const struct redlock__lease *head = redlock__queue_head(key);
 
+    /* The release of an imported lease may delete the local owner's own key. */
     if (key->owner != NULL && key->owner != lease)
-        return true;
+        return lease == NULL || !lease->imported;
     return head != NULL && head != lease && head->retry_ns <= now_ns &&
            (key->owner == NULL ? redlock__key_contention(key)->not_before_ns <= now_ns
                                : key->handovers + 1 < REDLOCK__MAX_HANDOVERS);
