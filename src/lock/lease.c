@@ -862,7 +862,7 @@ int64_t redlock__lease_next_deadline(const struct redlock__lease *lease)
 
 /* Fail an acquire whose wait has ended, and request the release of an interrupted attempt's keys.
  * The result is the reason of the last complete attempt, else that of the interrupted one, else
- * REDLOCK_TIMED_OUT. An attempt that is about to write its fencing token is not ended yet. */
+ * REDLOCK_TIMED_OUT. */
 static void time_out_acquire(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
 {
     int previous_reason = lease->last_reason;
@@ -870,6 +870,8 @@ static void time_out_acquire(struct redlock__lease *lease, uint64_t *random, int
     if (lease->state == REDLOCK__LEASE_ACQUIRING) {
         if (redlock__round_give_up(&lease->round))
             finish_attempt(lease, random, now_ns);
+        else /* The grants were decided, but the fencing commit has not begun. */
+            fail_attempt(lease, REDLOCK_NO_QUORUM, random, now_ns);
         if (previous_reason != REDLOCK_PENDING)
             lease->result = previous_reason;
         return;

@@ -237,6 +237,18 @@ START_TEST(test_wait_timeout_aborts_the_commit_round)
 }
 END_TEST
 
+START_TEST(test_wait_timeout_before_the_commit_skips_it)
+{
+    wait_ms = 50;
+    fenced_attempt();
+    deliver_grant(0, 7, 10);
+    deliver_grant(1, 7, 10);
+    deliver_grant(2, 8, 10);
+    tick(50);
+    assert_failed(REDLOCK_NO_QUORUM);
+}
+END_TEST
+
 /* ---- after the acquire ---- */
 
 START_TEST(test_only_a_lower_late_proposal_needs_a_commit)
@@ -301,6 +313,7 @@ int main(void)
     tcase_add_loop_test(t, test_slow_commit_fails_as_expired, 0, 2);
     tcase_add_test(t, test_cancel_aborts_the_commit_round);
     tcase_add_test(t, test_cancel_before_the_commit_skips_it);
+    tcase_add_test(t, test_wait_timeout_before_the_commit_skips_it);
     tcase_add_test(t, test_wait_timeout_aborts_the_commit_round);
 
     t = add_case(suite, "after acquire");
