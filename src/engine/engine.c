@@ -558,7 +558,7 @@ int redlock__engine_release(struct redlock__engine *engine, struct redlock__leas
 {
     redlock__engine_handle_deadline(engine, now_ns);
     if (lease->op != REDLOCK__OP_NONE)
-        redlock__lease_stop(lease, REDLOCK_CANCELLED);
+        redlock__engine_stop(engine, lease, REDLOCK_CANCELLED, now_ns);
     if (lease->state == REDLOCK__LEASE_ENDED || lease->state == REDLOCK__LEASE_RELEASING)
         return REDLOCK_ERR_STATE;
     redlock__monitor_reconnect_for_quorum(&engine->monitor, engine->conns.all_nodes, now_ns);

@@ -133,6 +133,19 @@ START_TEST(test_release_reports_a_loss_only_if_a_granted_key_is_missing)
 }
 END_TEST
 
+START_TEST(test_release_during_an_acquire_lets_the_next_waiter_proceed)
+{
+    struct sim *sim = scenario_new(5, 1, 1);
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim_lock *lock = sim_acquire(sim, 0, "k", &config, NULL);
+
+    ck_assert_int_eq(sim_release(sim, lock), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), REDLOCK_OK);
+    sim_run(sim, 5 * SIM_MS);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("lease end");
@@ -144,5 +157,6 @@ int main(void)
     tcase_add_test(tcase, test_release_reports_missing_keys_as_lost);
     tcase_add_test(tcase, test_missing_key_is_lost_even_if_expired_nodes_are_counted);
     tcase_add_loop_test(tcase, test_release_reports_a_loss_only_if_a_granted_key_is_missing, 0, 2);
+    tcase_add_test(tcase, test_release_during_an_acquire_lets_the_next_waiter_proceed);
     return scenario_main(suite);
 }
