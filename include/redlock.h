@@ -454,8 +454,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
  * Finish pending releases, deliver the remaining callbacks and free the client.
  *
  * Release or detach every lock first: remaining handles are freed, but their keys stay until they
- * expire. No other thread may be using the client. Do not call this from a callback, or while
- * holding a mutex that a callback takes. No callback runs after it returns.
+ * expire. No other thread may be using the client or cancelling those locks. Do not call this from
+ * a callback, or while holding a mutex that a callback takes. No callback runs after it returns.
  *
  * Blocks for the callbacks and for releases begun by redlock_start_release(), plus at most one node
  * timeout (500 ms unless set) for slow nodes.
@@ -632,7 +632,8 @@ typedef struct redlock_lock_options {
     void *event_context;
 
     /**
-     * Cancel handle, which must stay valid until the lock is released or detached. Default: NULL.
+     * Cancel handle, which must stay valid until the lock is released or detached, or its client is
+     * freed. Default: NULL.
      */
     redlock_cancel_handle *cancel;
 

@@ -61,14 +61,21 @@ static void copy_message(char *text, size_t text_size, const char *message)
         (void)snprintf(text, text_size, "%s", message);
 }
 
-/* Free the memory of the lock handles that the application left open, without releasing their locks
- * or running callbacks. */
+/* Unregister, close and free the lock handles that the application left open, without releasing
+ * their locks or running callbacks. */
 static void free_open_handles(const struct redlock__engine *engine)
 {
     const struct redlock__lease *lease;
 
-    for (uint32_t i = 0; (lease = redlock__engine_lease(engine, i)) != NULL; i++)
-        redlock__handle_free(lease->user);
+    for (uint32_t i = 0; (lease = redlock__engine_lease(engine, i)) != NULL; i++) {
+        redlock_lock *lock = lease->user;
+
+        if (lock->extras != NULL) {
+            redlock__cancel_unregister(&lock->extras->target);
+            redlock__notifier_close(&lock->extras->notifier);
+        }
+        redlock__handle_free(lock);
+    }
 }
 
 /* Close the connections and free a client whose threads are not running. */

@@ -7,6 +7,7 @@
 #include <check.h>
 #include <dirent.h>
 #include <dlfcn.h>
+#include <fcntl.h>
 #include <netdb.h>
 #include <poll.h>
 #include <signal.h>
@@ -716,6 +717,22 @@ START_TEST(test_child_keeps_no_late_set_alive)
 }
 END_TEST
 
+START_TEST(test_client_free_closes_the_remaining_handles)
+{
+    redlock_client *owner = new_connected_client();
+    struct lock_request request = lock_request(UNREACHED_MS, 0);
+    int fd;
+
+    assert_rc(redlock_cancel_new(&request.options.cancel), REDLOCK_OK);
+    fd = redlock_event_fd(acquire(owner, &request));
+    ck_assert_int_ge(fd, 0);
+    redlock_client_free(owner);
+    redlock_cancel(request.options.cancel); /* This must not reach the freed handle. */
+    redlock_cancel_free(request.options.cancel);
+    ck_assert_int_eq(fcntl(fd, F_GETFD), -1);
+}
+END_TEST
+
 static Suite *client_suite(void)
 {
     Suite *suite = suite_create("client");
@@ -725,6 +742,7 @@ static Suite *client_suite(void)
     tcase_add_checked_fixture(plain, start_five, servers_stop);
     tcase_set_timeout(plain, 60);
     tcase_add_test(plain, test_acquire_extend_release);
+    tcase_add_test(plain, test_client_free_closes_the_remaining_handles);
     tcase_add_test(plain, test_one_command_per_server);
     tcase_add_test(plain, test_late_replies_are_read);
     tcase_add_test(plain, test_keys_are_binary_and_prefixed);
