@@ -102,9 +102,6 @@ static struct call_result convert_result(const struct library_lock *lock, int rc
     if (!redlock_is_outcome(rc))
         (void)snprintf(result.text, sizeof result.text, "%s", redlock_strerror(rc));
     for (size_t i = 0; i < get_client(lock)->node_count; i++) {
-        /* Ordinary successes would otherwise make up much of the history. */
-        if (rc == REDLOCK_OK && nodes[i].text[0] == '\0')
-            continue;
         (void)json_array_append_new(
             result.nodes, json_pack("{s:i, s:s, s:s}", "node", (int)i + 1, "vote",
                                     redlock_vote_name(nodes[i].vote), "text", nodes[i].text));
