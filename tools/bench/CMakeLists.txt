@@ -1,1 +1,16 @@
 # The benchmark.
+add_executable(redlock_bench
+    baseline.c
+    bench.c
+    event_loop.c
+    main.c
+    measure.c
+    options.c
+    results.c
+    workloads.c)
+set_target_properties(redlock_bench PROPERTIES OUTPUT_NAME redlock-bench)
+target_link_libraries(redlock_bench PRIVATE testkit redlock_static PkgConfig::jansson)
+
+if(REDLOCK_INSTALL)
+    install(TARGETS redlock_bench)
+endif()

@@ -1,292 +1,225 @@
-/*
- * See measure.h. The clock is read three times a cycle, for ours as for the base. A process's CPU
- * time includes the library's own thread, if it has something to do.
- */
 #include "bench/measure.h"
 
 #include <pthread.h>
-#include <signal.h>
-#include <stdatomic.h>
 #include <stdlib.h>
-#include <string.h>
 #include <time.h>
 
-#include "bench/threads.h"
+#include "bench/baseline.h"
+#include "common/clock.h"
+#include "common/stats.h"
+#include "testkit/db/db.h"
+#include "testkit/proxy/proxy.h"
 
 enum {
-    WARM_CYCLES = 300,
-    WARM_NS = 300 * 1000 * 1000 /* not longer than */
-};
-
-double measured_p_us(const struct hist *hist, double p)
-{
-    return (double)hist_percentile_ns(hist, p) / 1000;
-}
-
-double measured_cpu_us(const struct measured *measured)
-{
-    return measured->cpu_us / (double)measured->cycles;
-}
-
-double measured_rate(const struct measured *measured)
-{
-    return (double)measured->cycles / measured->seconds;
-}
-
-static int64_t duration_ns(const struct bench *bench)
-{
-    return (int64_t)(bench->seconds * 1e9);
-}
-
-/* ---- one thread ------------------------------------------------------------------ */
-
-static bool warm(struct bench *bench, const struct side *side)
-{
-    int64_t end_ns = bench_now_ns() + WARM_NS;
-
-    for (unsigned i = 0; i < WARM_CYCLES && bench_now_ns() < end_ns; i++)
-        if (*bench->interrupted != 0 || !side->acquire(side->context) ||
-            !side->release(side->context))
-            return false;
-    return true;
-}
-
-bool measure_cycles(struct bench *bench, const struct side *side, struct measured *measured)
-{
-    int64_t start_ns, end_ns, now_ns;
-    double cpu_us;
-
-    memset(measured, 0, sizeof *measured);
-    if (!warm(bench, side))
-        return false;
-    cpu_us = bench_cpu_us();
-    start_ns = now_ns = bench_now_ns();
-    end_ns = start_ns + duration_ns(bench);
-    while (now_ns < end_ns) {
-        int64_t begun_ns = now_ns, acquired_ns;
-
-        if (*bench->interrupted != 0 || !side->acquire(side->context))
-            return false;
-        acquired_ns = bench_now_ns();
-        if (!side->release(side->context))
-            return false;
-        now_ns = bench_now_ns();
-        hist_add(&measured->acquire, acquired_ns - begun_ns);
-        hist_add(&measured->release, now_ns - acquired_ns);
-        hist_add(&measured->cycle, now_ns - begun_ns);
-    }
-    measured->cpu_us = bench_cpu_us() - cpu_us;
-    measured->seconds = (double)(now_ns - start_ns) / 1e9;
-    measured->cycles = measured->cycle.count;
-    return true;
-}
-
-bool measure_both(struct bench *bench, const struct side *ours, const struct side *base,
-                  struct measured measured[2])
-{
-    unsigned first = bench->round % 2;
-
-    for (unsigned i = 0; i < 2; i++) {
-        unsigned which = i ^ first; /* 0: ours */
-
-        if (!measure_cycles(bench, which == 0 ? ours : base, &measured[which]))
-            return false;
-    }
-    return true;
-}
-
-/* ---- many threads ----------------------------------------------------------------- */
-
-struct crowd {
-    struct bench *bench;
-    pthread_mutex_t mutex;
-    pthread_cond_t changed; /* ready or open */
-    unsigned ready;
-    bool open; /* they may begin */
-    _Atomic int stop, failed;
+    MAX_SAMPLES = 1 << 22, /* later cycles count for the throughput, but not for percentiles */
+    WARM_UP_CYCLES = 3,
+    URI_SIZE = 4096,
+    SLOW_REPLY_MS = 100,
+    CONTENDED_WAIT_MS = 30000
 };
 
 struct worker {
-    struct crowd *crowd;
-    const struct side *side;
+    struct trial *trial;
     pthread_t thread;
-    uint64_t cycles;
+    redlock_client *client;
+    struct baseline *baseline;
+    char key[BENCH_KEY_SIZE];
+    size_t cycles;
 };
 
-static void wait_for_opening(struct crowd *crowd)
+struct trial {
+    struct bench *bench;
+    const struct subject *subject;
+    const char *uris[REDLOCK_MAX_NODES];
+    redlock_options client_options;
+    redlock_lock_options lock_options;
+    struct proxy *proxy;
+    char proxy_uris[REDLOCK_MAX_NODES][URI_SIZE];
+    unsigned worker_count;
+    struct worker workers[MAX_WORKERS];
+    int64_t end_ns;
+    atomic_size_t cycles;
+    int64_t samples_ns[MAX_SAMPLES];
+};
+
+static bool run_cycle(const struct worker *worker)
 {
-    pthread_mutex_lock(&crowd->mutex);
-    crowd->ready++;
-    pthread_cond_broadcast(&crowd->changed);
-    while (!crowd->open)
-        pthread_cond_wait(&crowd->changed, &crowd->mutex);
-    pthread_mutex_unlock(&crowd->mutex);
+    /* The message buffer is large, so it is not initialized for every cycle. */
+    static _Thread_local redlock_error error = REDLOCK_ERROR_INIT;
+    const struct trial *trial = worker->trial;
+    struct bench *bench = trial->bench;
+    redlock_lock *lock;
+
+    if (worker->baseline != NULL)
+        return baseline_acquire(worker->baseline) && baseline_release(worker->baseline);
+    if (redlock_acquire(worker->client, worker->key, bench->options.ttl_ms, &trial->lock_options,
+                        &lock, &error) != REDLOCK_OK)
+        return bench_fail(bench, "cannot acquire a lock: %s", error.message);
+    if (trial->subject->contended)
+        clock_sleep_ns(CLOCK_NS_PER_MS);
+    if (redlock_release(lock, &error) != REDLOCK_OK)
+        return bench_fail(bench, "cannot release a lock: %s", error.message);
+    return true;
 }
 
-static void open_for(struct crowd *crowd, unsigned count)
-{
-    pthread_mutex_lock(&crowd->mutex);
-    while (crowd->ready < count)
-        pthread_cond_wait(&crowd->changed, &crowd->mutex);
-    crowd->open = true;
-    pthread_cond_broadcast(&crowd->changed);
-    pthread_mutex_unlock(&crowd->mutex);
-}
-
-static void *work(void *context)
+static void *run_worker(void *context)
 {
     struct worker *worker = context;
-    struct crowd *crowd = worker->crowd;
-    const struct side *side = worker->side;
+    struct trial *trial = worker->trial;
+    int64_t start_ns = clock_now_ns();
 
-    if (!warm(crowd->bench, side))
-        atomic_store(&crowd->failed, 1);
-    wait_for_opening(crowd);
-    while (!atomic_load_explicit(&crowd->stop, memory_order_relaxed)) {
-        if (!side->acquire(side->context) || !side->release(side->context)) {
-            atomic_store(&crowd->failed, 1);
-            break;
-        }
+    while (!bench_is_stopping(trial->bench) && run_cycle(worker)) {
+        int64_t now_ns = clock_now_ns();
+        size_t index = trial->cycles++;
+
+        if (index < MAX_SAMPLES)
+            trial->samples_ns[index] = now_ns - start_ns;
         worker->cycles++;
+        if (now_ns >= trial->end_ns)
+            break;
+        start_ns = now_ns;
     }
     return NULL;
 }
 
-static void wait_out(struct bench *bench, struct crowd *crowd, int64_t end_ns)
+/* Route every node through the proxy, and apply the subject's fault to a minority. */
+static bool start_proxy(struct trial *trial)
 {
-    const struct timespec slice = {.tv_nsec = 10 * 1000 * 1000};
+    struct bench *bench = trial->bench;
+    unsigned minority = (bench->options.nodes - 1) / 2;
 
-    while (bench_now_ns() < end_ns && *bench->interrupted == 0 && !atomic_load(&crowd->failed))
-        nanosleep(&slice, NULL);
+    trial->proxy = proxy_start(bench->id, NULL, NULL);
+    for (unsigned i = 0; i < bench->options.nodes; i++) {
+        struct link *link =
+            trial->proxy != NULL ? db_link(bench->db, i + 1, trial->proxy, "bench") : NULL;
+
+        if (link == NULL ||
+            db_uri_via(bench->db, i + 1, link_port(link), trial->proxy_uris[i], URI_SIZE) != 0)
+            return bench_fail(bench, "cannot start a proxy for %s", db_address(bench->db, i + 1));
+        trial->uris[i] = trial->proxy_uris[i];
+        if (i < minority && trial->subject->fault == FAULT_UNREACHABLE)
+            link_refuse(link, true);
+        if (i < minority && trial->subject->fault == FAULT_SLOW)
+            link_delay(link, REPLIES, (struct delay){.base_ns = SLOW_REPLY_MS * CLOCK_NS_PER_MS});
+    }
+    return true;
 }
 
-/* Signals are the main thread's. */
-static unsigned start_all(struct worker *workers, unsigned count)
+static unsigned keys_per_worker(const struct trial *trial)
 {
-    sigset_t all, old;
+    return trial->subject->pipelined ? trial->bench->options.workers : 1;
+}
+
+static bool owns_client(const struct trial *trial, unsigned i)
+{
+    return i == 0 || trial->subject->separate_clients;
+}
+
+/* Connect worker `i`, and run a few cycles that are not measured. */
+static void prepare_worker(struct trial *trial, unsigned i)
+{
+    struct worker *worker = &trial->workers[i];
+    const struct subject *subject = trial->subject;
+    struct bench *bench = trial->bench;
+
+    worker->trial = trial;
+    bench_format_key(bench, subject->contended ? 0 : i, worker->key);
+    if (subject->raw_sockets)
+        worker->baseline = baseline_new(bench, subject->one_node ? 1 : bench->options.nodes, i,
+                                        keys_per_worker(trial));
+    else if (owns_client(trial, i))
+        worker->client = bench_new_client(bench, &trial->client_options);
+    else
+        worker->client = trial->workers[0].client;
+    for (int cycle = 0; cycle < WARM_UP_CYCLES && !bench_is_stopping(bench); cycle++)
+        (void)run_cycle(worker);
+}
+
+static void prepare_trial(struct trial *trial)
+{
+    const struct subject *subject = trial->subject;
+
+    trial->worker_count = subject->threaded ? trial->bench->options.workers : 1;
+    trial->client_options = bench_client_options(trial->bench, trial->uris);
+    redlock_lock_options_init(&trial->lock_options);
+    trial->lock_options.fence = subject->fenced;
+    trial->lock_options.wait_ms = subject->contended ? CONTENDED_WAIT_MS : 0;
+    if (subject->fault != FAULT_NONE && !start_proxy(trial))
+        return;
+    for (unsigned i = 0; i < trial->worker_count && !bench_is_stopping(trial->bench); i++)
+        prepare_worker(trial, i);
+}
+
+static void run_workers(struct trial *trial)
+{
     unsigned started = 0;
 
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &old);
-    while (started < count &&
-           bench_thread_create(&workers[started].thread, work, &workers[started]) == 0)
-        started++;
-    pthread_sigmask(SIG_SETMASK, &old, NULL);
-    return started;
-}
+    while (started < trial->worker_count && !bench_is_stopping(trial->bench)) {
+        struct worker *worker = &trial->workers[started];
 
-static bool run_crowd(struct crowd *crowd, struct worker *workers, unsigned count,
-                      struct measured *measured)
-{
-    struct bench *bench = crowd->bench;
-    unsigned started = start_all(workers, count);
-    int64_t start_ns;
-    double cpu_us;
-
-    if (started < count) {
-        bench_fail(bench, "no more threads can be had than %u", started);
-        atomic_store(&crowd->stop, 1);
-        atomic_store(&crowd->failed, 1);
+        if (pthread_create(&worker->thread, NULL, run_worker, worker) == 0)
+            started++;
+        else
+            (void)bench_fail(trial->bench, "cannot start thread %u; use fewer --workers",
+                             started + 1);
     }
-    open_for(crowd, started);
-    cpu_us = bench_cpu_us();
-    start_ns = bench_now_ns();
-    wait_out(bench, crowd, start_ns + duration_ns(bench));
-    measured->seconds = (double)(bench_now_ns() - start_ns) / 1e9;
-    measured->cpu_us = bench_cpu_us() - cpu_us;
-    atomic_store(&crowd->stop, 1);
-    for (unsigned i = 0; i < started; i++) {
-        pthread_join(workers[i].thread, NULL);
-        measured->cycles += workers[i].cycles;
+    for (unsigned i = 0; i < started; i++)
+        (void)pthread_join(trial->workers[i].thread, NULL);
+}
+
+static struct measurement summarize_trial(struct trial *trial, int64_t elapsed_ns, int64_t cpu_ns)
+{
+    size_t samples = trial->cycles < MAX_SAMPLES ? trial->cycles : MAX_SAMPLES;
+    double cycles = (double)trial->cycles * keys_per_worker(trial);
+    size_t shares[MAX_WORKERS];
+
+    for (unsigned i = 0; i < MAX_WORKERS; i++)
+        shares[i] = trial->workers[i].cycles;
+    stats_sort(trial->samples_ns, samples);
+    return (struct measurement){
+        .cycles_per_s = cycles * 1e9 / (double)elapsed_ns,
+        .cpu_us = (double)cpu_ns / 1e3 / cycles,
+        .p50_us = (double)stats_percentile(trial->samples_ns, samples, 0.5) / 1e3,
+        .p99_us = (double)stats_percentile(trial->samples_ns, samples, 0.99) / 1e3,
+        .fairness = stats_jain(shares, trial->worker_count)};
+}
+
+static void free_trial(struct trial *trial)
+{
+    for (unsigned i = 0; i < trial->worker_count; i++) {
+        baseline_free(trial->workers[i].baseline);
+        if (owns_client(trial, i))
+            redlock_client_free(trial->workers[i].client);
     }
-    if (atomic_load(&crowd->failed) || *bench->interrupted != 0)
-        return false;
-    return measured->cycles > 0 || bench_fail(bench, "no cycle was done in the time");
+    if (trial->proxy != NULL)
+        proxy_stop(trial->proxy);
+    free(trial);
 }
 
-bool measure_threads(struct bench *bench, const struct side *sides, unsigned count,
-                     struct measured *measured)
+struct measurement measure_subject(struct bench *bench, const struct subject *subject)
 {
-    struct crowd crowd = {
-        .bench = bench, .mutex = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
-    struct worker *workers = calloc(count, sizeof *workers);
-    bool done;
+    struct measurement measurement = {0};
 
-    memset(measured, 0, sizeof *measured);
-    if (!workers)
-        return bench_fail(bench, "out of memory");
-    for (unsigned i = 0; i < count; i++)
-        workers[i] = (struct worker){.crowd = &crowd, .side = &sides[i]};
-    done = run_crowd(&crowd, workers, count, measured);
-    pthread_cond_destroy(&crowd.changed);
-    pthread_mutex_destroy(&crowd.mutex);
-    free(workers);
-    return done;
-}
+    if (subject->pipelined && !subject->raw_sockets)
+        return (struct measurement){.cycles_per_s = measure_event_loop(bench)};
 
-/* ---- sides ------------------------------------------------------------------------ */
+    struct trial *trial = calloc(1, sizeof *trial);
 
-static bool say_failure(struct bench *bench, const char *what, int rc)
-{
-    return *bench->interrupted != 0 ? false
-                                    : bench_fail(bench, "%s: %s", what, redlock_strerror(rc));
-}
+    if (trial == NULL) {
+        (void)bench_fail(bench, "out of memory");
+        return measurement;
+    }
+    trial->bench = bench;
+    trial->subject = subject;
+    prepare_trial(trial);
 
-static bool ours_acquire(void *context)
-{
-    struct ours_side *ours = context;
-    int rc =
-        redlock_acquire(ours->client, ours->key, OURS_TTL_MS, &ours->options, &ours->lock, NULL);
+    int64_t start_ns = clock_now_ns(), start_cpu_ns = clock_read_ns(CLOCK_PROCESS_CPUTIME_ID);
 
-    return rc == REDLOCK_OK || say_failure(ours->bench, "acquire", rc);
-}
-
-static bool ours_release(void *context)
-{
-    struct ours_side *ours = context;
-    int rc = redlock_release(ours->lock, NULL);
-
-    return rc == REDLOCK_OK || say_failure(ours->bench, "release", rc);
-}
-
-struct side ours_side(struct ours_side *ours, struct bench *bench, redlock_client *client,
-                      unsigned number)
-{
-    memset(ours, 0, sizeof *ours);
-    ours->bench = bench;
-    ours->client = client;
-    redlock_lock_options_init(&ours->options);
-    ours_key(ours->key, "ours", number);
-    return (struct side){ours_acquire, ours_release, ours};
-}
-
-static bool acquire_floor(void *context)
-{
-    struct floor_side *at = context;
-
-    if (at->fenced ? floor_acquire_fenced(at->floor, at->key, OURS_TTL_MS)
-                   : floor_acquire(at->floor, at->key, OURS_TTL_MS))
-        return true;
-    return *at->bench->interrupted != 0 ? false
-                                        : bench_fail(at->bench, "the floor's acquire failed");
-}
-
-static bool release_floor(void *context)
-{
-    struct floor_side *at = context;
-
-    if (floor_release(at->floor))
-        return true;
-    return *at->bench->interrupted != 0 ? false
-                                        : bench_fail(at->bench, "the floor's release failed");
-}
-
-struct side floor_side(struct floor_side *at, struct bench *bench, struct floor *floor,
-                       unsigned number)
-{
-    memset(at, 0, sizeof *at);
-    at->bench = bench;
-    at->floor = floor;
-    ours_key(at->key, "base", number);
-    return (struct side){acquire_floor, release_floor, at};
+    trial->end_ns = start_ns + clock_ms_to_ns(bench->options.duration_ms);
+    run_workers(trial);
+    if (!bench_is_stopping(bench))
+        measurement = summarize_trial(trial, clock_now_ns() - start_ns,
+                                      clock_read_ns(CLOCK_PROCESS_CPUTIME_ID) - start_cpu_ns);
+    free_trial(trial);
+    return measurement;
 }

@@ -1,58 +1,42 @@
-/* Cycles of acquire and release, by whoever does them. */
+/*
+ * Measures cycles of one acquire and one release for the configured duration.
+ */
 #ifndef BENCH_MEASURE_H
 #define BENCH_MEASURE_H
 
-#include "bench/baseline/baseline.h"
 #include "bench/bench.h"
-#include "bench/client.h"
-#include "bench/histogram.h"
 
-/* Who does it. False: it failed, which has been said, or there was an interruption. */
-struct side {
-    bool (*acquire)(void *context);
-    bool (*release)(void *context);
-    void *context;
+enum fault {
+    FAULT_NONE,        /* direct connections */
+    FAULT_PROXY_ONLY,  /* connections through the proxy, for comparison with the faults below */
+    FAULT_UNREACHABLE, /* a minority of the nodes refuses connections */
+    FAULT_SLOW         /* a minority of the nodes replies after 100 ms */
 };
 
-struct measured {
-    uint64_t cycles;
-    double seconds, cpu_us; /* of the whole process, meanwhile */
-    struct hist acquire, release, cycle;
-};
-
-/* As long as `seconds`, after some cycles that don't count. */
-bool measure_cycles(struct bench *bench, const struct side *side, struct measured *measured);
-/* A thread for each side, and no times of single cycles. */
-bool measure_threads(struct bench *bench, const struct side *sides, unsigned count,
-                     struct measured *measured);
-/* Both, one after the other, which first by the round. */
-bool measure_both(struct bench *bench, const struct side *ours, const struct side *base,
-                  struct measured measured[2]);
-
-double measured_p_us(const struct hist *hist, double p);
-double measured_cpu_us(const struct measured *measured); /* per cycle */
-double measured_rate(const struct measured *measured);   /* cycles per second */
-
-/* ---- sides -------------------------------------------------------------------- */
-
-/* The library's; the client is the caller's. */
-struct ours_side {
-    struct bench *bench;
-    redlock_client *client;
-    redlock_lock_options options;
-    redlock_lock *lock;
-    char key[OURS_KEY];
-};
-struct side ours_side(struct ours_side *ours, struct bench *bench, redlock_client *client,
-                      unsigned number);
-
-struct floor_side {
-    struct bench *bench;
-    struct floor *floor;
+/* The subject of a measurement. All zeros mean one thread that uses the library. */
+struct subject {
+    bool raw_sockets;      /* use baseline.h instead of the library */
+    bool one_node;         /* with raw_sockets: use only the first node */
+    bool threaded;         /* run --workers threads */
+    bool pipelined;        /* keep --workers operations in flight on one thread */
+    bool separate_clients; /* give each thread its own client, as separate processes have */
+    bool contended;        /* use one key for all threads, and hold it for 1 ms */
     bool fenced;
-    char key[OURS_KEY];
+    enum fault fault;
 };
-struct side floor_side(struct floor_side *at, struct bench *bench, struct floor *floor,
-                       unsigned number);
+
+/* Only cycles_per_s is meaningful for a pipelined subject. */
+struct measurement {
+    double cycles_per_s;
+    double cpu_us;         /* CPU time of this process per cycle */
+    double p50_us, p99_us; /* duration of a cycle, including any wait for the lock */
+    double fairness;       /* Jain's index of the threads' cycle counts: 1 if all are equal */
+};
+
+/* Take one measurement. The result is invalid if bench_is_stopping() afterwards. */
+struct measurement measure_subject(struct bench *bench, const struct subject *subject);
+
+/* Return the cycles per second of the library in an external event loop. */
+double measure_event_loop(struct bench *bench);
 
 #endif

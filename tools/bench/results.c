@@ -1,202 +1,140 @@
-/*
- * Samples and what is made of them. A ratio is taken within its round, where ours and the base had
- * the same machine under them; the median of these ratios is not the ratio of the medians.
- */
 #include "bench/results.h"
 
-#include <math.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
-#include <time.h>
-#include <unistd.h>
 
-int64_t bench_now_ns(void)
+#include "bench/options.h"
+
+struct summary {
+    double min, median, max;
+};
+
+static double get_number(const json_t *object, const char *field)
 {
-    struct timespec now;
-
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (int64_t)now.tv_sec * 1000000000 + now.tv_nsec;
+    return json_number_value(json_object_get(object, field));
 }
 
-static double microseconds(const struct timeval *time)
+static void set_number(json_t *object, const char *field, double value)
 {
-    return (double)time->tv_sec * 1e6 + (double)time->tv_usec;
+    (void)json_object_set_new(object, field, json_real(value));
 }
 
-double bench_cpu_us(void)
+static bool has_text(const json_t *object, const char *field, const char *text)
 {
-    struct rusage usage;
-
-    getrusage(RUSAGE_SELF, &usage);
-    return microseconds(&usage.ru_utime) + microseconds(&usage.ru_stime);
+    return strcmp(json_string_value(json_object_get(object, field)), text) == 0;
 }
 
-bool bench_fail(struct bench *bench, const char *format, ...)
+static int compare_doubles(const void *a, const void *b)
 {
-    const struct bench_work *work = bench->results->work;
-    char text[512];
-    va_list list;
+    double left = *(const double *)a, right = *(const double *)b;
 
-    va_start(list, format);
-    vsnprintf(text, sizeof text, format, list);
-    va_end(list);
-    if (bench->results->say)
-        fprintf(stderr, "redlock: %s%s%s\n", work ? work->name : "", work ? ": " : "", text);
-    return false;
+    return (left > right) - (left < right);
 }
 
-void bench_tell(const struct bench *bench, const char *format, ...)
+static struct summary summarize_field(const json_t *samples, const char *field)
 {
-    bool overwrite = isatty(STDERR_FILENO) != 0;
-    char text[512];
-    va_list list;
+    size_t count = json_array_size(samples);
+    double values[MAX_ROUNDS];
 
-    va_start(list, format);
-    vsnprintf(text, sizeof text, format, list);
-    va_end(list);
-    if (bench->results->say)
-        fprintf(stderr, "%s%s: round %u of %u: %s%s",
-                overwrite ? "\r\033[K" : "redlock: ", bench->results->work->name, bench->round + 1,
-                bench->rounds, text, overwrite ? "" : "\n");
-}
-
-/* ---- samples ------------------------------------------------------------------ */
-
-static struct bench_figure *find(struct bench_results *results, const char *name,
-                                 const char *base_name)
-{
-    for (unsigned i = 0; i < results->count; i++) {
-        struct bench_figure *figure = &results->figures[i];
-
-        if (figure->work == results->work->name && strcmp(figure->name, name) == 0 &&
-            strcmp(figure->base_name, base_name) == 0)
-            return figure;
-    }
-    return NULL;
-}
-
-static struct bench_figure *add(struct bench_results *results, const char *name)
-{
-    struct bench_figure *figures =
-        realloc(results->figures, (results->count + 1) * sizeof *results->figures);
-    char *copy = strdup(name);
-
-    if (figures)
-        results->figures = figures;
-    if (!figures || !copy) {
-        free(copy);
-        return NULL;
-    }
-    figures[results->count] = (struct bench_figure){.work = results->work->name, .name = copy};
-    return &figures[results->count++];
-}
-
-void bench_sample(struct bench *bench, const char *figure, const char *unit, double ours,
-                  double base, const char *base_name, double limit)
-{
-    struct bench_figure *at = find(bench->results, figure, base_name ? base_name : "");
-    struct bench_sample_pair *samples;
-
-    if (!at)
-        at = add(bench->results, figure);
-    samples = at ? realloc(at->samples, (at->count + 1) * sizeof *samples) : NULL;
-    if (!samples) {
-        bench_fail(bench, "out of memory: a figure is left out");
-        return;
-    }
-    at->samples = samples;
-    at->unit = unit;
-    at->base_name = base_name ? base_name : "";
-    at->limit = limit;
-    samples[at->count++] = (struct bench_sample_pair){ours, base};
-}
-
-double bench_crowd_limit(const struct bench *bench, double limit)
-{
-    return bench->workers == BENCH_WORKERS ? limit : 0;
-}
-
-void bench_results_free(struct bench_results *results)
-{
-    for (unsigned i = 0; i < results->count; i++) {
-        free(results->figures[i].name);
-        free(results->figures[i].samples);
-    }
-    free(results->figures);
-    results->figures = NULL;
-    results->count = 0;
-}
-
-/* ---- medians -------------------------------------------------------------------- */
-
-static int compare(const void *left, const void *right)
-{
-    double a = *(const double *)left, b = *(const double *)right;
-
-    return (a > b) - (a < b);
-}
-
-/* Sorts. */
-static double median(double *values, unsigned count)
-{
     if (count == 0)
-        return NAN;
-    qsort(values, count, sizeof *values, compare);
-    return count % 2 != 0 ? values[count / 2] : (values[count / 2 - 1] + values[count / 2]) / 2;
+        return (struct summary){0};
+    for (size_t i = 0; i < count; i++)
+        values[i] = get_number(json_array_get(samples, i), field);
+    qsort(values, count, sizeof values[0], compare_doubles);
+    return (struct summary){values[0], (values[(count - 1) / 2] + values[count / 2]) / 2,
+                            values[count - 1]};
 }
 
-void bench_medians_of(const struct bench_figure *figure, struct bench_medians *medians)
+static json_t *find_or_add_metric(json_t *results, const char *workload, const char *name)
 {
-    double *values = malloc(figure->count * sizeof *values);
-    unsigned ours = 0, base = 0, ratios = 0;
+    json_t *metric;
+    size_t i;
 
-    *medians = (struct bench_medians){NAN, NAN, NAN, NAN, NAN};
-    if (!values)
+    json_array_foreach(results, i, metric)
+    {
+        if (has_text(metric, "workload", workload) && has_text(metric, "metric", name))
+            return metric;
+    }
+    metric = json_pack("{ss ss s[]}", "workload", workload, "metric", name, "samples");
+    return json_array_append_new(results, metric) == 0 ? metric : NULL;
+}
+
+void results_add(json_t *results, const char *workload, struct sample sample)
+{
+    json_t *metric = find_or_add_metric(results, workload, sample.metric);
+    json_t *samples = json_object_get(metric, "samples");
+    json_t *entry = json_pack("{sf}", "value", sample.value);
+
+    if (json_array_append_new(samples, entry) != 0)
         return;
-    for (unsigned i = 0; i < figure->count; i++)
-        if (!isnan(figure->samples[i].ours))
-            values[ours++] = figure->samples[i].ours;
-    medians->ours = median(values, ours);
-    for (unsigned i = 0; i < figure->count; i++)
-        if (!isnan(figure->samples[i].base))
-            values[base++] = figure->samples[i].base;
-    medians->base = median(values, base);
-    for (unsigned i = 0; i < figure->count; i++) {
-        double ratio = figure->samples[i].ours / figure->samples[i].base;
+    set_number(metric, "value", summarize_field(samples, "value").median);
+    if (sample.baseline == 0)
+        return;
+    set_number(entry, "baseline", sample.baseline);
+    set_number(entry, "ratio", sample.value / sample.baseline);
 
-        if (isfinite(ratio))
-            values[ratios++] = ratio;
+    /* Ratios are taken within a round, in which both sides met the same machine load. */
+    struct summary ratio = summarize_field(samples, "ratio");
+
+    set_number(metric, "baseline", summarize_field(samples, "baseline").median);
+    set_number(metric, "ratio", ratio.median);
+    set_number(metric, "ratio_min", ratio.min);
+    set_number(metric, "ratio_max", ratio.max);
+    if (sample.at_least != 0) {
+        set_number(metric, "at_least", sample.at_least);
+        (void)json_object_set_new(metric, "met", json_boolean(ratio.median >= sample.at_least));
+    } else if (sample.at_most != 0) {
+        set_number(metric, "at_most", sample.at_most);
+        (void)json_object_set_new(metric, "met", json_boolean(ratio.median <= sample.at_most));
     }
-    medians->ratio = median(values, ratios);
-    if (ratios > 0) {
-        medians->ratio_least = values[0];
-        medians->ratio_most = values[ratios - 1];
-    }
-    free(values);
 }
 
-const char *bench_verdict(const struct bench_figure *figure, const struct bench_medians *medians)
+bool results_miss_threshold(const json_t *results)
 {
-    if (figure->limit == 0 || isnan(medians->ratio))
-        return NULL;
-    if (figure->limit > 0)
-        return medians->ratio <= figure->limit ? "met" : "missed";
-    return medians->ratio >= -figure->limit ? "met" : "missed";
-}
-
-bool bench_any_missed(const struct bench_results *results)
-{
-    for (unsigned i = 0; i < results->count; i++) {
-        struct bench_medians medians;
-        const char *verdict;
-
-        bench_medians_of(&results->figures[i], &medians);
-        verdict = bench_verdict(&results->figures[i], &medians);
-        if (verdict && strcmp(verdict, "missed") == 0)
+    for (size_t i = 0; i < json_array_size(results); i++)
+        if (json_is_false(json_object_get(json_array_get(results, i), "met")))
             return true;
-    }
     return false;
+}
+
+static void print_number(double value)
+{
+    (void)printf(" %10.*f", value < 100 ? 2 : 0, value);
+}
+
+static void print_metric(const json_t *metric)
+{
+    const char *verdict = json_is_true(json_object_get(metric, "met")) ? "met" : "MISSED";
+
+    (void)printf("  %-24s", json_string_value(json_object_get(metric, "metric")));
+    print_number(get_number(metric, "value"));
+    if (json_object_get(metric, "baseline") != NULL) {
+        print_number(get_number(metric, "baseline"));
+        (void)printf("  %.2f (%.2f-%.2f)", get_number(metric, "ratio"),
+                     get_number(metric, "ratio_min"), get_number(metric, "ratio_max"));
+    }
+    if (json_object_get(metric, "at_least") != NULL)
+        (void)printf("  >= %.2f %s", get_number(metric, "at_least"), verdict);
+    if (json_object_get(metric, "at_most") != NULL)
+        (void)printf("  <= %.2f %s", get_number(metric, "at_most"), verdict);
+    (void)putchar('\n');
+}
+
+void results_print(const json_t *results, const char *workload, const char *description)
+{
+    bool first = true;
+
+    for (size_t i = 0; i < json_array_size(results); i++) {
+        const json_t *metric = json_array_get(results, i);
+
+        if (!has_text(metric, "workload", workload))
+            continue;
+        if (first)
+            (void)printf("\n%s: %s\n  %-24s %10s %10s  ratio (min-max)   threshold\n", workload,
+                         description, "", "measured", "baseline");
+        first = false;
+        print_metric(metric);
+    }
+    (void)fflush(stdout);
 }

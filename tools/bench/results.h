@@ -1,39 +1,27 @@
-/* Samples, figure by figure, and how they are shown. */
+/*
+ * The results of a run, kept as the JSON array that --json prints. redlock-bench(1) lists the
+ * fields.
+ */
 #ifndef BENCH_RESULTS_H
 #define BENCH_RESULTS_H
 
-#include "bench/bench.h"
+#include <jansson.h>
+#include <stdbool.h>
 
-struct bench_sample_pair {
-    double ours, base; /* base NaN: nothing to compare with */
+struct sample {
+    const char *metric; /* a name that includes the unit */
+    double value;
+    double baseline;          /* 0 if the metric has no baseline */
+    double at_least, at_most; /* thresholds for value / baseline, or 0 */
 };
 
-struct bench_figure {
-    const char *work; /* the table's word */
-    char *name;
-    const char *unit, *base_name; /* literals */
-    double limit;
-    unsigned count;
-    struct bench_sample_pair *samples;
-};
+/* Add one round's sample of a metric, and update the metric's medians and verdict. */
+void results_add(json_t *results, const char *workload, struct sample sample);
 
-struct bench_results {
-    const struct bench_work *work; /* whose round is under way */
-    bool say;                      /* problems go to standard error; --json, too */
-    int rc;                        /* the last result of the library that ended a round */
-    unsigned count;
-    struct bench_figure *figures;
-};
+/* Return true if any metric misses its threshold. */
+bool results_miss_threshold(const json_t *results);
 
-struct bench_medians {
-    double ours, base, ratio, ratio_least, ratio_most; /* NaN: there is none */
-};
-
-void bench_results_free(struct bench_results *results);
-void bench_medians_of(const struct bench_figure *figure, struct bench_medians *medians);
-
-/* "met", "missed", or NULL: it has no limit, or nothing to be compared with. */
-const char *bench_verdict(const struct bench_figure *figure, const struct bench_medians *medians);
-bool bench_any_missed(const struct bench_results *results);
+/* Print the metrics of one workload as a table. Print nothing if it has none. */
+void results_print(const json_t *results, const char *workload, const char *description);
 
 #endif

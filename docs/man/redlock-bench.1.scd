@@ -1,0 +1,71 @@
+redlock-bench(1)
+
+# NAME
+
+redlock-bench - measure libredlock against a baseline
+
+# SYNOPSIS
+
+*redlock-bench* [_option_...] [_workload_...]
+
+# DESCRIPTION
+
+*redlock-bench* starts temporary Redis servers on loopback and runs the named
+workloads, or all of them. Each round measures the library and a baseline one
+after the other. The output shows the medians over the rounds, and the median,
+minimum and maximum of the ratios. *--help* lists the workloads.
+
+A cycle is one acquire and one release. Thresholds apply only with the default
+numbers of nodes and workers.
+
+# OPTIONS
+
+*--nodes* _n_
+	Number of temporary servers (default: 5).
+
+*--node* _uri_
+	Use your own server. Repeat the option for each node. The benchmark locks
+	only keys that start with "redlock-bench:", but it loads the servers fully.
+	TLS is not supported, because the baseline uses raw sockets.
+
+*--workers* _n_
+	Number of threads, or of operations in flight (default: 16, maximum: 128).
+
+*--leases* _n_
+	Number of locks that the *leases* workload holds (default: 10000).
+
+*--ttl* _time_
+	TTL of every lock (default: 10s). The *leases* workload lasts three TTLs.
+
+*--duration* _time_
+	Length of one measurement (default: 1s).
+
+*--rounds* _n_
+	Rounds per workload (default: 5).
+
+*--json*
+	Print one JSON object instead of tables.
+
+*--check*
+	Exit with status 1 if a threshold is missed.
+
+*-q*, *--quiet*
+	Do not print progress.
+
+# JSON OUTPUT
+
+The object has the fields *version*, *settings*, *complete* (false after an
+error or a signal), *skipped* (a reason for each skipped workload) and
+*metrics*. Each metric has *workload*, *metric*, *value* and *samples*. A metric
+with a baseline adds *baseline*, *ratio*, *ratio_min* and *ratio_max*. A metric
+with a threshold adds *at_least* or *at_most*, and *met*.
+
+# EXIT STATUS
+
+0 on success, 1 if *--check* finds a missed threshold, 64 for a usage error, 69
+if a measurement fails, and 74 if the output cannot be written. After Ctrl-C,
+the finished rounds are printed and the status is 130.
+
+# SEE ALSO
+
+*redlock*(1), *redlock-chaos*(1)

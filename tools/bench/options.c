@@ -1,0 +1,192 @@
+#include "bench/options.h"
+
+#include <getopt.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sysexits.h>
+
+#include "bench/workloads.h"
+#include "common/duration.h"
+#include "common/redact.h"
+
+enum {
+    MAX_DURATION_MS = 600000
+};
+
+static const struct option long_options[] = {
+    {"node", required_argument, NULL, 'u'},
+    {"nodes", required_argument, NULL, 'n'},
+    {"workers", required_argument, NULL, 'w'},
+    {"leases", required_argument, NULL, 'l'},
+    {"rounds", required_argument, NULL, 'r'},
+    {"duration", required_argument, NULL, 'd'},
+    {"ttl", required_argument, NULL, 't'},
+    {"json", no_argument, NULL, 'j'},
+    {"check", no_argument, NULL, 'c'},
+    {"quiet", no_argument, NULL, 'q'},
+    {"version", no_argument, NULL, 'V'},
+    {"help", no_argument, NULL, 'h'},
+    {0},
+};
+
+static void print_help(void)
+{
+    (void)puts("Usage: redlock-bench [OPTION...] [WORKLOAD...]\n"
+               "Measure libredlock against a baseline in alternating rounds.\n\n"
+               "Workloads (default: all, which takes about two minutes):");
+    for (const struct workload *workload = workloads; workload->name != NULL; workload++)
+        (void)printf("  %-17s%s\n", workload->name, workload->description);
+    (void)puts(
+        "\nOptions:\n"
+        "  --nodes N        number of temporary servers to start (default: 5)\n"
+        "  --node URI       use your own server instead; repeat it for each node\n"
+        "  --workers N      threads, or operations in flight (default: 16)\n"
+        "  --leases N       locks held by the leases workload (default: 10000)\n"
+        "  --ttl TIME       TTL of every lock (default: 10s)\n"
+        "  --duration TIME  length of one measurement (default: 1s)\n"
+        "  --rounds N       rounds per workload (default: 5)\n"
+        "  --json           print the results and all samples as JSON\n"
+        "  --check          exit with status 1 if a threshold is missed\n"
+        "  -q, --quiet      do not print progress\n"
+        "  -h, --help       print this help\n"
+        "  --version        print the version\n\n"
+        "Exit status: 0 success, 1 threshold missed, 64 usage error, 69 measurement failed,\n"
+        "74 output error, 130 interrupted.");
+}
+
+__attribute__((format(printf, 1, 2))) static int usage_error(const char *format, ...)
+{
+    va_list arguments;
+    char *message;
+
+    va_start(arguments, format);
+    if (vasprintf(&message, format, arguments) >= 0) {
+        (void)redact_credentials(message);
+        (void)fprintf(stderr, "redlock-bench: %s\nTry 'redlock-bench --help'.\n", message);
+        free(message);
+    }
+    va_end(arguments);
+    return EX_USAGE;
+}
+
+static int parse_count(const char *name, unsigned max, unsigned *count)
+{
+    int64_t value;
+
+    if (number_parse(optarg, 1, max, &value) != 0)
+        return usage_error("%s must be a number from 1 to %u, not '%s'", name, max, optarg);
+    *count = (unsigned)value;
+    return OPTIONS_CONTINUE;
+}
+
+static int parse_time(const char *name, int64_t *ms)
+{
+    char problem[DURATION_PROBLEM_LEN];
+
+    if (duration_parse(optarg, ms, problem) != 0 || *ms < 1 || *ms > MAX_DURATION_MS)
+        return usage_error("%s must be a time from 1ms to 10m, such as 5s, not '%s'", name, optarg);
+    return OPTIONS_CONTINUE;
+}
+
+static int add_uri(struct options *options)
+{
+    if (options->uri_count == REDLOCK_MAX_NODES)
+        return usage_error("--node can be given at most %d times", REDLOCK_MAX_NODES);
+    options->uris[options->uri_count] = strdup(optarg);
+    if (options->uris[options->uri_count++] == NULL) {
+        perror("redlock-bench");
+        return EX_UNAVAILABLE;
+    }
+    memset(optarg, '*', strlen(optarg));
+    return OPTIONS_CONTINUE;
+}
+
+static int select_workload(struct options *options, const char *name)
+{
+    for (unsigned i = 0; workloads[i].name != NULL; i++) {
+        if (strcmp(workloads[i].name, name) == 0) {
+            options->selected |= 1u << i;
+            return OPTIONS_CONTINUE;
+        }
+    }
+    return usage_error("unknown workload '%s'", name);
+}
+
+/* Apply a result of getopt_long() for the command-line word `word`. */
+static int apply_option(struct options *options, int option, const char *word)
+{
+    switch (option) {
+    case 1: /* not an option */
+        return select_workload(options, optarg);
+    case 'u':
+        return add_uri(options);
+    case 'n':
+        return parse_count("--nodes", REDLOCK_MAX_NODES, &options->nodes);
+    case 'w':
+        return parse_count("--workers", MAX_WORKERS, &options->workers);
+    case 'l':
+        return parse_count("--leases", 1000000, &options->leases);
+    case 'r':
+        return parse_count("--rounds", MAX_ROUNDS, &options->rounds);
+    case 'd':
+        return parse_time("--duration", &options->duration_ms);
+    case 't':
+        return parse_time("--ttl", &options->ttl_ms);
+    case 'j':
+        options->json = true;
+        return OPTIONS_CONTINUE;
+    case 'c':
+        options->check = true;
+        return OPTIONS_CONTINUE;
+    case 'q':
+        options->quiet = true;
+        return OPTIONS_CONTINUE;
+    case 'V':
+        (void)printf("redlock-bench %s\n", redlock_version());
+        return EX_OK;
+    case 'h':
+        print_help();
+        return EX_OK;
+    case ':':
+        return usage_error("%s needs a value", word);
+    default: /* The value of an unknown option may be a password. */
+        return usage_error("unknown option '%.*s'", (int)strcspn(word, "="), word);
+    }
+}
+
+int options_parse(int argc, char **argv, struct options *options)
+{
+    int status = OPTIONS_CONTINUE;
+
+    *options = (struct options){.workers = DEFAULT_WORKERS,
+                                .leases = 10000,
+                                .rounds = 5,
+                                .duration_ms = 1000,
+                                .ttl_ms = 10000};
+    while (status == OPTIONS_CONTINUE) {
+        const char *word = argv[optind];
+        int option = getopt_long(argc, argv, "-:hq", long_options, NULL);
+
+        if (option == -1)
+            break;
+        status = apply_option(options, option, word);
+    }
+    while (status == OPTIONS_CONTINUE && optind < argc) /* words after "--" */
+        status = select_workload(options, argv[optind++]);
+    if (status == OPTIONS_CONTINUE && options->nodes != 0 && options->uri_count != 0)
+        return usage_error(
+            "--nodes starts servers and --node uses yours, so give only one of them");
+    if (options->nodes == 0)
+        options->nodes = options->uri_count != 0 ? options->uri_count : DEFAULT_NODES;
+    if (options->selected == 0)
+        options->selected = ~0u;
+    return status;
+}
+
+void options_clear(struct options *options)
+{
+    for (unsigned i = 0; i < options->uri_count; i++)
+        free(options->uris[i]);
+}

@@ -1,0 +1,37 @@
+/*
+ * The command line of redlock-bench.
+ */
+#ifndef BENCH_OPTIONS_H
+#define BENCH_OPTIONS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "redlock.h"
+
+enum {
+    DEFAULT_NODES = 5,
+    DEFAULT_WORKERS = 16,
+    MAX_WORKERS = 128,
+    MAX_ROUNDS = 1000,
+    OPTIONS_CONTINUE = -1
+};
+
+struct options {
+    char *uris[REDLOCK_MAX_NODES]; /* the user's servers; owned */
+    unsigned uri_count;
+    unsigned nodes, workers, leases, rounds;
+    int64_t duration_ms, ttl_ms;
+    unsigned selected; /* bit i selects workloads[i] */
+    bool json, check, quiet;
+};
+
+/* Parse the command line, and erase the URIs in `argv` to hide passwords from ps. Return
+ * OPTIONS_CONTINUE, or an exit status after printing the help or an error. The caller must call
+ * options_clear() in either case. */
+int options_parse(int argc, char **argv, struct options *options);
+
+/* Free the URIs. */
+void options_clear(struct options *options);
+
+#endif

@@ -1,0 +1,258 @@
+#include "bench/workloads.h"
+
+#include <malloc.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "bench/measure.h"
+#include "bench/results.h"
+#include "common/clock.h"
+#include "redlock_admin.h"
+
+enum {
+    READY_TIMEOUT_MS = 5000,
+    HELD_TTLS = 3
+};
+
+struct pair {
+    struct measurement subject, baseline;
+};
+
+/* Measure both sides. Their order alternates, so that neither always meets warmer caches. */
+static struct pair measure_pair(struct bench *bench, struct subject subject,
+                                struct subject baseline)
+{
+    struct pair pair;
+
+    if (bench->round % 2 == 0) {
+        pair.subject = measure_subject(bench, &subject);
+        pair.baseline = measure_subject(bench, &baseline);
+    } else {
+        pair.baseline = measure_subject(bench, &baseline);
+        pair.subject = measure_subject(bench, &subject);
+    }
+    return pair;
+}
+
+/* Add a sample, unless its round was cut short. Thresholds hold only for the default sizes. */
+static void record_sample(struct bench *bench, struct sample sample)
+{
+    if (bench->options.nodes != DEFAULT_NODES || bench->options.workers != DEFAULT_WORKERS)
+        sample.at_least = sample.at_most = 0;
+    if (!bench_is_stopping(bench))
+        results_add(bench->results, bench->workload, sample);
+}
+
+static void record_value(struct bench *bench, const char *metric, double value)
+{
+    record_sample(bench, (struct sample){.metric = metric, .value = value});
+}
+
+static void record_latency(struct bench *bench, struct pair pair, double at_most)
+{
+    record_sample(bench, (struct sample){"median cycle (us)", pair.subject.p50_us,
+                                         pair.baseline.p50_us, .at_most = at_most});
+    record_sample(bench, (struct sample){"p99 cycle (us)", pair.subject.p99_us,
+                                         .baseline = pair.baseline.p99_us});
+}
+
+static void record_throughput(struct bench *bench, struct pair pair, double at_least)
+{
+    record_sample(bench, (struct sample){"cycles per second", pair.subject.cycles_per_s,
+                                         pair.baseline.cycles_per_s, .at_least = at_least});
+}
+
+static void run_cycle(struct bench *bench)
+{
+    struct pair pair =
+        measure_pair(bench, (struct subject){0}, (struct subject){.raw_sockets = true});
+
+    record_latency(bench, pair, 1.10);
+    record_sample(bench, (struct sample){"CPU per cycle (us)", pair.subject.cpu_us,
+                                         pair.baseline.cpu_us, .at_most = 1.15});
+}
+
+/* The baseline bypasses the library, which would refuse a subset of initialized nodes. */
+static void run_single_node(struct bench *bench)
+{
+    struct subject baseline = {.raw_sockets = true, .one_node = true};
+
+    record_latency(bench, measure_pair(bench, (struct subject){0}, baseline), 0);
+}
+
+static void run_threads(struct bench *bench)
+{
+    struct subject library = {.threaded = true}, baseline = {.threaded = true, .raw_sockets = true};
+
+    record_throughput(bench, measure_pair(bench, library, baseline), 2.7);
+}
+
+static void run_event_loop(struct bench *bench)
+{
+    struct subject library = {.pipelined = true},
+                   baseline = {.pipelined = true, .raw_sockets = true};
+
+    record_throughput(bench, measure_pair(bench, library, baseline), 0.7);
+}
+
+static void run_fenced(struct bench *bench)
+{
+    record_latency(
+        bench, measure_pair(bench, (struct subject){.fenced = true}, (struct subject){0}), 1.25);
+}
+
+/* Initialize the temporary servers. The user's own servers are only examined. */
+static const char *prepare_fenced(struct bench *bench)
+{
+    const char *uris[REDLOCK_MAX_NODES];
+    redlock_options options = bench_client_options(bench, uris);
+    redlock_membership membership = {.size = sizeof membership};
+    redlock_error error = REDLOCK_ERROR_INIT;
+    bool temporary = bench->options.uri_count == 0;
+
+    options.max_ttl_ms = temporary ? bench->options.ttl_ms : 0;
+
+    redlock_client *client = bench_new_client(bench, &options);
+    int rc = temporary ? redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, NULL, &error)
+                       : redlock_wait_ready(client, READY_TIMEOUT_MS, &error);
+
+    if (rc != REDLOCK_OK)
+        (void)bench_fail(bench, "%s", error.message);
+    (void)redlock_membership_get(client, &membership);
+    redlock_client_free(client);
+    return membership.initialized ? NULL
+                                  : "fencing needs nodes that 'redlock init' has initialized";
+}
+
+/* A lone thread never waits for a handover, so its throughput is the upper bound. */
+static void run_contention(struct bench *bench, bool separate_clients, double at_least)
+{
+    struct subject workers = {
+        .contended = true, .threaded = true, .separate_clients = separate_clients};
+    struct pair pair = measure_pair(bench, workers, (struct subject){.contended = true});
+
+    record_throughput(bench, pair, at_least);
+    record_value(bench, "p99 cycle (ms)", pair.subject.p99_us / 1e3);
+    record_value(bench, "fairness (1 is equal)", pair.subject.fairness);
+}
+
+static void run_one_key_threads(struct bench *bench)
+{
+    run_contention(bench, false, 0.97);
+}
+
+static void run_one_key_clients(struct bench *bench)
+{
+    run_contention(bench, true, 0.9);
+}
+
+static const char *require_minority(struct bench *bench)
+{
+    return bench->options.nodes >= 3 ? NULL : "tolerating a faulty node takes at least three nodes";
+}
+
+static void run_fault(struct bench *bench, enum fault fault)
+{
+    struct subject faulty = {.fault = fault}, healthy = {.fault = FAULT_PROXY_ONLY};
+
+    record_latency(bench, measure_pair(bench, faulty, healthy), 1.15);
+}
+
+static void run_minority_down(struct bench *bench)
+{
+    run_fault(bench, FAULT_UNREACHABLE);
+}
+
+static void run_minority_slow(struct bench *bench)
+{
+    run_fault(bench, FAULT_SLOW);
+}
+
+static double heap_bytes(void)
+{
+    struct mallinfo2 heap = mallinfo2();
+
+    return (double)(heap.uordblks + heap.hblkhd);
+}
+
+/* Acquire the configured number of renewed locks. Return the number that were acquired. */
+static unsigned acquire_leases(struct bench *bench, redlock_client *client, redlock_lock **locks)
+{
+    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_lock_options options;
+    unsigned count = 0;
+
+    redlock_lock_options_init(&options);
+    options.renew = 1;
+    while (count < bench->options.leases && !bench_is_stopping(bench)) {
+        char key[BENCH_KEY_SIZE];
+
+        bench_format_key(bench, count, key);
+        if (redlock_acquire(client, key, bench->options.ttl_ms, &options, &locks[count], &error) ==
+            REDLOCK_OK)
+            count++;
+        else
+            (void)bench_fail(bench, "cannot acquire lock %u: %s", count + 1, error.message);
+    }
+    return count;
+}
+
+/* Let the client renew its locks for HELD_TTLS. Return the CPU usage in percent of one core. */
+static double hold_leases(const struct bench *bench)
+{
+    int64_t duration_ns = clock_ms_to_ns(HELD_TTLS * bench->options.ttl_ms);
+    int64_t start_ns = clock_now_ns(), start_cpu_ns = clock_read_ns(CLOCK_PROCESS_CPUTIME_ID);
+
+    while (clock_now_ns() - start_ns < duration_ns && !bench_is_stopping(bench))
+        clock_sleep_ns(50 * CLOCK_NS_PER_MS);
+    return 100.0 * (double)(clock_read_ns(CLOCK_PROCESS_CPUTIME_ID) - start_cpu_ns) /
+           (double)duration_ns;
+}
+
+static void run_leases(struct bench *bench)
+{
+    const char *uris[REDLOCK_MAX_NODES];
+    redlock_options options = bench_client_options(bench, uris);
+    redlock_lock **locks = calloc(bench->options.leases, sizeof *locks);
+
+    if (locks == NULL) {
+        (void)bench_fail(bench, "out of memory");
+        return;
+    }
+
+    redlock_client *client = bench_new_client(bench, &options);
+    double heap_before = heap_bytes();
+    unsigned count = acquire_leases(bench, client, locks), kept = 0;
+
+    record_value(bench, "memory per lock (bytes)",
+                 (heap_bytes() - heap_before) / bench->options.leases);
+    record_value(bench, "CPU (% of one core)", hold_leases(bench));
+    for (unsigned i = 0; i < count; i++)
+        kept += redlock_release(locks[i], NULL) == REDLOCK_OK;
+    record_sample(bench, (struct sample){"locks kept", kept, count, .at_least = 1});
+    redlock_client_free(client);
+    free(locks);
+}
+
+const struct workload workloads[] = {
+    {"cycle", "one thread, against raw sockets", .run_round = run_cycle},
+    {"single-node", "one thread, against a plain lock on the first node",
+     .run_round = run_single_node},
+    {"threads", "threads that share a client, against sockets per thread",
+     .run_round = run_threads},
+    {"event-loop", "the asynchronous API, against pipelined raw sockets",
+     .run_round = run_event_loop},
+    {"fenced", "locks with fencing tokens, against locks without", .run_round = run_fenced,
+     .prepare = prepare_fenced},
+    {"one-key-threads", "threads that compete for a key, against one thread",
+     .run_round = run_one_key_threads},
+    {"one-key-clients", "clients that compete for a key, against one client",
+     .run_round = run_one_key_clients},
+    {"minority-down", "a minority is unreachable, against no fault", .run_round = run_minority_down,
+     .prepare = require_minority},
+    {"minority-slow", "a minority replies after 100 ms, against no fault",
+     .run_round = run_minority_slow, .prepare = require_minority},
+    {"leases", "many locks that are renewed for three TTLs", .run_round = run_leases,
+     .single_round = true},
+    {0},
+};
