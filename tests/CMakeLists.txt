@@ -94,4 +94,5 @@ endif()
 # The scripts check the sources and the installed package, so sanitizer builds skip them.
 if(NOT REDLOCK_SANITIZE)
     add_subdirectory(scripts)
+    add_subdirectory(model)
 endif()
