@@ -54,6 +54,7 @@ static void start_acquire(struct cluster *cluster, struct application *app, uint
                                            .retry_cap_ms = 150,
                                            .wait_ms = (flags & 1) ? 3 * TTL_MS : 0,
                                            .renew = flags & 2,
+                                           .min_hold_ms = (flags & 64) ? TTL_MS / 2 : 0,
                                            .fence = (flags & 4) && cluster->node_count > 1};
     bool leave_keys = flags & 8; /* The new lease then finds the lock busy. */
 

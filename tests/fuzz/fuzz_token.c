@@ -19,6 +19,7 @@ static void check_round_trip(const struct redlock__token *token,
     FUZZ_CHECK(copy.ttl_ms == token->ttl_ms && copy.ttl_cap_ms == token->ttl_cap_ms);
     FUZZ_CHECK(copy.counted == token->counted && copy.distrusted == token->distrusted &&
                copy.capped == token->capped);
+    FUZZ_CHECK(copy.hold_ms == token->hold_ms && copy.exported_ms == token->exported_ms);
     FUZZ_CHECK(memcmp(copy.runs, token->runs, sizeof copy.runs) == 0);
 }
 
