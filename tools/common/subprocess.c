@@ -267,6 +267,7 @@ int subprocess_finish(struct subprocess *child, int timeout_ms, bool uninterrupt
                        WEXITSTATUS(status));
     }
     child->pid = 0;
+    child->status = exited && WIFEXITED(status) ? WEXITSTATUS(status) : -1;
     close_descriptor(&child->output_fd);
     close_descriptor(&child->error_fd);
     return exited && status == 0 ? 0 : -1;

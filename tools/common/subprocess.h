@@ -43,7 +43,8 @@ int subprocess_find(const char *name, char *path, size_t size);
 /* A command whose output is captured. Output that does not fit is discarded. */
 struct subprocess {
     const char *name;
-    pid_t pid; /* 0 if the command is not running */
+    pid_t pid;  /* 0 if the command is not running */
+    int status; /* the exit status after subprocess_finish(), or -1 if it did not exit */
     int output_fd, error_fd;
     bool show_errors;                    /* set after subprocess_start() to pass stderr through */
     char output[SUBPROCESS_OUTPUT_SIZE]; /* stdout */

@@ -1,0 +1,219 @@
+/*
+ * Runs redlock-bench briefly on real servers. The tests check its behaviour, never its timings.
+ */
+#include <jansson.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/subprocess.h"
+#include "redlock_admin.h"
+#include "servers.h"
+#include "support.h"
+
+#define START(...)                                                                                 \
+    subprocess_start(&bench,                                                                       \
+                     SUBPROCESS_ARGS(BENCH_PATH, "--rounds=1", "--duration=5ms", __VA_ARGS__))
+#define THREE_NODES "--node", servers_uri(0), "--node", servers_uri(1), "--node", servers_uri(2)
+
+static struct subprocess bench;
+
+/* Wait for the program. Check its exit status, and that it prints no password. */
+static void finish_with(int status)
+{
+    (void)subprocess_finish(&bench, 120000, false);
+    ck_assert_msg(bench.status == status, "exit status %d: %s", bench.status, bench.errors);
+    ck_assert_ptr_null(strstr(bench.output, "secret"));
+    ck_assert_ptr_null(strstr(bench.errors, "secret"));
+}
+
+static void assert_contains(const char *text, const char *part)
+{
+    ck_assert_msg(strstr(text, part) != NULL, "'%s' is missing from: %.2000s", part, text);
+}
+
+static const char *uri_with_password(const char *password)
+{
+    static char uri[64];
+
+    (void)snprintf(uri, sizeof uri, "redis://bench:%s@%s", password, servers_address(0));
+    (void)servers_command(0, "ACL", "SETUSER", "bench", "on", ">secret", "+@all", "~*", NULL);
+    return uri;
+}
+
+/* Read the start of one of the program's files in /proc. Return its length. */
+static size_t read_proc_file(const char *name, char text[1024])
+{
+    char path[64];
+
+    (void)snprintf(path, sizeof path, "/proc/%d/%s", bench.pid, name);
+
+    FILE *file = fopen(path, "r");
+
+    ck_assert_ptr_nonnull(file);
+
+    size_t len = fread(text, 1, 1024, file);
+
+    (void)fclose(file);
+    return len;
+}
+
+START_TEST(test_all_workloads_run_on_temporary_servers)
+{
+    char directory[] = "/tmp/redlock-bench-test.XXXXXX";
+    struct subprocess find;
+
+    ck_assert_int_eq(setenv("TMPDIR", mkdtemp(directory), 1), 0);
+    START("--nodes=3", "--workers=3", "--leases=20", "--ttl=5s", "--check");
+    finish_with(0);
+    ck_assert_int_eq(unsetenv("TMPDIR"), 0);
+    ck_assert_ptr_null(strstr(bench.errors, "skipped"));
+    assert_contains(bench.output, "\nfenced: ");
+    assert_contains(bench.output, "locks kept                    20.00      20.00");
+    /* This removes the directory only if the run has left nothing but the launcher's lock file. */
+    ck_assert_int_eq(subprocess_run(&find, 60000,
+                                    SUBPROCESS_ARGS("find", directory, "(", "-type", "d", "-o",
+                                                    "-name", "lock", ")", "-delete")),
+                     0);
+}
+END_TEST
+
+START_TEST(test_own_servers_keep_their_data)
+{
+    servers_start(3);
+    (void)servers_command(0, "SET", "cached", "value", NULL);
+    START(THREE_NODES, "--json", "--workers=2", "cycle", "event-loop", "fenced", "minority-down");
+    finish_with(0);
+
+    json_t *document = json_loads(bench.output, 0, NULL);
+    const char *reason;
+    double ratio;
+    int complete;
+
+    ck_assert_int_eq(json_unpack(document, "{sb s{ss} s[{sf}]}", "complete", &complete, "skipped",
+                                 "fenced", &reason, "metrics", "ratio", &ratio),
+                     0);
+    ck_assert(complete && ratio > 0);
+    assert_contains(reason, "redlock init");
+    json_decref(document);
+    ck_assert_str_eq(servers_command(0, "GET", "cached", NULL), "value");
+    ck_assert_str_eq(servers_command(0, "DBSIZE", NULL), "1");
+}
+END_TEST
+
+START_TEST(test_initialized_servers_are_compared_with_one_node)
+{
+    redlock_options options;
+    redlock_client *client;
+
+    servers_start(3);
+    redlock_options_init(&options);
+    options.nodes = servers_uris();
+    options.node_count = 3;
+    options.max_ttl_ms = options.node_timeout_ms = options.connect_timeout_ms = 60000;
+    ck_assert_int_eq(redlock_client_new(NULL, &options, &client, NULL), REDLOCK_OK);
+    ck_assert_int_eq(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, NULL, NULL),
+                     REDLOCK_OK);
+    redlock_client_free(client);
+    START(THREE_NODES, "single-node", "fenced");
+    finish_with(0);
+    assert_contains(bench.output, "\nsingle-node: ");
+    assert_contains(bench.output, "\nfenced: ");
+}
+END_TEST
+
+START_TEST(test_check_fails_when_a_threshold_is_missed)
+{
+    servers_start(5);
+    START(THREE_NODES, "--node", servers_uri(3), "--node", servers_uri(4), "leases", "--leases=2",
+          "--ttl=4s", "--check");
+    for (int i = 0; i < 5; i++)
+        AWAIT(strcmp(servers_command(i, "DBSIZE", NULL), "2") == 0);
+    for (int i = 0; i < 5; i++)
+        (void)servers_command(i, "ACL", "SETUSER", "default", "resetkeys", NULL);
+    finish_with(1);
+    assert_contains(bench.output, "MISSED");
+}
+END_TEST
+
+START_TEST(test_interrupt_releases_locks_and_prints_finished_rounds)
+{
+    char arguments[1024];
+
+    servers_start(1);
+    START("--node", uri_with_password("secret"), "--json", "--ttl=10m", "--leases=7", "cycle",
+          "leases");
+    AWAIT(strcmp(servers_command(0, "DBSIZE", NULL), "7") == 0);
+    ck_assert_ptr_null(memmem(arguments, read_proc_file("cmdline", arguments), "secret", 6));
+    ck_assert_int_eq(kill(bench.pid, SIGINT), 0);
+    finish_with(130);
+    assert_contains(bench.output, "\"complete\": false");
+    assert_contains(bench.output, "median cycle");
+    ck_assert_ptr_null(strstr(bench.output, "locks kept"));
+    ck_assert_str_eq(servers_command(0, "DBSIZE", NULL), "0");
+}
+END_TEST
+
+START_TEST(test_unusable_servers_are_reported)
+{
+    servers_start(1);
+    START("--node", uri_with_password("wrong-secret"));
+    finish_with(69);
+    assert_contains(bench.errors, "WRONGPASS");
+    START("--node", servers_refused());
+    finish_with(69);
+    assert_contains(bench.errors, "refused");
+    (void)servers_command(0, "CONFIG", "SET", "maxmemory", "1", NULL);
+    START("--node", servers_uri(0), "event-loop");
+    finish_with(69);
+    assert_contains(bench.errors, "OOM");
+    ck_assert_str_eq(bench.output, "");
+}
+END_TEST
+
+static const char *const usage_errors[][2] = {
+    {"redis://:secret@host", "unknown workload"},
+    {"--password=secret", "unknown option '--password'"},
+    {"--nodes=redis://:secret@host", "--nodes must be a number"},
+    {"--workers=129", "from 1 to 128"},
+    {"--duration=5", "such as 5s"},
+    {"--ttl", "--ttl needs a value"},
+};
+
+START_TEST(test_usage_error_names_its_cause)
+{
+    START(usage_errors[_i][0]);
+    finish_with(64);
+    assert_contains(bench.errors, usage_errors[_i][1]);
+}
+END_TEST
+
+START_TEST(test_help_lists_the_workloads)
+{
+    START("--help");
+    finish_with(0);
+    assert_contains(bench.output, "one-key-clients");
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("program");
+    TCase *tcase = tcase_create("program");
+
+    tcase_add_checked_fixture(tcase, NULL, servers_stop);
+    tcase_set_timeout(tcase, 180);
+    tcase_add_test(tcase, test_all_workloads_run_on_temporary_servers);
+    tcase_add_test(tcase, test_own_servers_keep_their_data);
+    tcase_add_test(tcase, test_initialized_servers_are_compared_with_one_node);
+    tcase_add_test(tcase, test_check_fails_when_a_threshold_is_missed);
+    tcase_add_test(tcase, test_interrupt_releases_locks_and_prints_finished_rounds);
+    tcase_add_test(tcase, test_unusable_servers_are_reported);
+    tcase_add_loop_test(tcase, test_usage_error_names_its_cause, 0,
+                        sizeof usage_errors / sizeof usage_errors[0]);
+    tcase_add_test(tcase, test_help_lists_the_workloads);
+    suite_add_tcase(suite, tcase);
+    return test_run_suite(suite);
+}
