@@ -19,6 +19,7 @@
  *
  * @par Common errors
  * - REDLOCK_NO_QUORUM: a node is unreachable or refused a command. All nodes must be available.
+ * - REDLOCK_ERR_AUTH: a node rejected the credentials.
  * - REDLOCK_ERR_MISCONFIGURED: a node is a replica, a duplicate or otherwise unusable.
  * - REDLOCK_ERR_STATE: the client uses an external loop, or is running another of these functions.
  * - REDLOCK_ERR_UNSUPPORTED: `flags` contains an unknown flag.

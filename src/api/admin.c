@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "api/client.h"
+#include "api/outcome.h"
 #include "membership/provision.h"
 #include "util/error.h"
 
@@ -60,18 +61,21 @@ static int report_outcome(const redlock_client *client, const struct redlock__ad
 {
     char reasons[REDLOCK_MESSAGE_LEN] = "";
     size_t used = 0;
+    int rc = admin->result;
 
     for (uint32_t i = 0; i < client->settings->node_count && used < sizeof reasons; i++) {
         const redlock_node_result *node = &admin->results[i];
 
+        if (rc == REDLOCK_NO_QUORUM && redlock__failed_authentication(node))
+            rc = REDLOCK_ERR_AUTH;
         if (node->vote != REDLOCK_VOTE_NONE && node->vote != REDLOCK_VOTE_OURS)
             used += (size_t)snprintf(reasons + used, sizeof reasons - used, "; %s: %s",
                                      node->address, node->text);
     }
-    (void)redlock__fail(error, admin->result, "%s%s", describe_result(admin->result), reasons);
+    (void)redlock__fail(error, rc, "%s%s", describe_result(rc), reasons);
     for (uint32_t i = 0; i < client->settings->node_count; i++)
         redlock__error_add_node(error, &admin->results[i]);
-    return admin->result;
+    return rc;
 }
 
 /* Validate and run an administrative operation, such as initializing the nodes, and block until it

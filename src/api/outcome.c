@@ -37,8 +37,7 @@ int redlock__fail_min_hold(redlock_error *error, int64_t min_hold_ms, int64_t ma
                          min_hold_ms, max_ttl_ms, min_hold_ms);
 }
 
-/* Return true if the node's error text shows missing or wrong credentials. */
-static bool failed_authentication(const redlock_node_result *result)
+bool redlock__failed_authentication(const redlock_node_result *result)
 {
     static const char *const replies[] = {"NOAUTH", "WRONGPASS", "ERR AUTH", "ERR invalid password",
                                           "ERR Client sent AUTH"};
@@ -76,7 +75,7 @@ static int classify_no_quorum(const struct redlock__outcome *outcome)
     for (uint32_t i = 0; i < outcome->node_count; i++) {
         const struct redlock__node_outcome *node = &outcome->nodes[i];
 
-        if (failed_authentication(&node->result))
+        if (redlock__failed_authentication(&node->result))
             unauthenticated++;
         else if (node->quarantine_ms > 0)
             quarantined++;

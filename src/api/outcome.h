@@ -37,6 +37,9 @@ struct redlock__outcome {
  * ERR_TTL_TOO_LONG, with only a message. */
 int redlock__outcome_report(const struct redlock__outcome *outcome, redlock_error *error);
 
+/* Return true if the node's error text shows missing or wrong credentials. */
+bool redlock__failed_authentication(const redlock_node_result *result);
+
 /* Explain in `error` why a TTL was refused. Return ERR_TTL_TOO_LONG if it exceeds 365 days or a
  * nonzero `max_ttl_ms`. Otherwise it is too short: return ERR_TTL. */
 int redlock__fail_ttl(redlock_error *error, int64_t ttl_ms, int64_t max_ttl_ms);

@@ -266,6 +266,20 @@ START_TEST(test_replace_does_not_print_the_password)
 }
 END_TEST
 
+START_TEST(test_wrong_password_exits_78)
+{
+    const char *const *const commands[] = {
+        ARGS("show"), ARGS("show", "k"), ARGS("show", "--json", "k"), ARGS("doctor"), ARGS("init")};
+
+    setenv("REDLOCK_PASSWORD", PASSWORD "x", 1);
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
+        ck_assert_int_eq(driver_run(&driver, commands[i]), 78);
+        driver_assert_output(&driver, "WRONGPASS");
+        expect_secret_kept();
+    }
+}
+END_TEST
+
 static Suite *passwords_suite(void)
 {
     Suite *suite = suite_create("cli passwords");
@@ -283,6 +297,7 @@ static Suite *passwords_suite(void)
     tcase_add_test(secret, test_key_without_credentials_is_printed_unchanged);
     tcase_add_test(secret, test_usage_errors_do_not_print_the_password);
     tcase_add_test(secret, test_replace_does_not_print_the_password);
+    tcase_add_test(secret, test_wrong_password_exits_78);
     suite_add_tcase(suite, secret);
     return suite;
 }

@@ -215,6 +215,16 @@ int client_lacks_quorum(int rc)
     return rc == REDLOCK_NO_QUORUM || rc == REDLOCK_QUARANTINED || rc == REDLOCK_ERR_AUTH;
 }
 
+int client_outage_status(const struct client *client)
+{
+    redlock_error error = REDLOCK_ERROR_INIT;
+
+    if (redlock_wait_ready(client->handle, 0, &error) != REDLOCK_OK &&
+        error.cause == REDLOCK_ERR_AUTH)
+        return CLI_MISCONFIGURED;
+    return CLI_NO_QUORUM;
+}
+
 int client_sleep(const struct self_pipe *events, int64_t until_ns)
 {
     struct pollfd fd = {.fd = events->read_fd, .events = POLLIN};

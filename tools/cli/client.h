@@ -43,4 +43,8 @@ int client_lacks_quorum(int rc);
 /* Return the exit status for a result of the library. */
 int client_exit_status(const struct client *client, int rc);
 
+/* Return the exit status for a missing quorum: CLI_MISCONFIGURED if rejected credentials are the
+ * cause, otherwise CLI_NO_QUORUM. */
+int client_outage_status(const struct client *client);
+
 #endif

@@ -288,10 +288,7 @@ void message_failure(const struct client *client, int rc)
         report_no_quorum(client, key);
         break;
     case REDLOCK_ERR_AUTH:
-        message_print(args,
-                      "%s: authentication failed. Check the user and password in the node URIs, "
-                      "--password-file or REDLOCK_PASSWORD.",
-                      key);
+        message_print(args, "%s: " MESSAGE_AUTH_FAILED, key);
         report_nodes(client, message_print);
         break;
     case REDLOCK_EXPIRED:

@@ -6,6 +6,10 @@
 #include "cli/format.h"
 #include "redlock.h"
 
+#define MESSAGE_AUTH_FAILED                                                                        \
+    "authentication failed. Check the user and password in the node URIs, --password-file or "     \
+    "REDLOCK_PASSWORD."
+
 /* Print "redlock: " and a line, unless --quiet or --json is set. */
 void message_print(const struct cli_args *args, const char *format, ...)
     __attribute__((format(printf, 2, 3)));

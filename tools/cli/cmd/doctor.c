@@ -357,16 +357,17 @@ static int print_report_json(const struct doctor_data *data, const struct findin
     return format_print_json(json, STDOUT_FILENO);
 }
 
-static int choose_exit_status(const struct doctor_data *data, const struct findings *findings)
+static int choose_exit_status(const struct client *client, const struct doctor_data *data,
+                              const struct findings *findings)
 {
     if (node_status_misconfigured(&data->health))
         return CLI_MISCONFIGURED;
     if (doctor_count_grants(data) < data->settings.quorum)
-        return CLI_NO_QUORUM;
+        return client_outage_status(client);
     return findings_count_errors(findings) > 0 ? CLI_ERRORS_FOUND : CLI_OK;
 }
 
-static int report_findings(const struct doctor_data *data)
+static int report_findings(const struct client *client, const struct doctor_data *data)
 {
     struct findings *findings = malloc(sizeof *findings);
     int status;
@@ -376,7 +377,7 @@ static int report_findings(const struct doctor_data *data)
         return CLI_INTERNAL;
     }
     doctor_evaluate(data, findings);
-    status = choose_exit_status(data, findings);
+    status = choose_exit_status(client, data, findings);
     if (data->args->json && print_report_json(data, findings, status) != 0) {
         message_output_failed(data->args, NULL);
         status = CLI_INTERNAL;
@@ -405,7 +406,7 @@ int command_doctor(const struct cli_args *args)
         status = probe_end(&probe);
     }
     if (status == CLI_CONTINUE)
-        status = report_findings(&data);
+        status = report_findings(&client, &data);
     client_close(&client);
     return status;
 }

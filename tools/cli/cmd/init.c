@@ -137,6 +137,8 @@ static const char *describe_result(int rc)
         return "interrupted; run the command again to finish";
     case REDLOCK_NO_QUORUM:
         return "init needs all nodes; fix these errors and run the command again";
+    case REDLOCK_ERR_AUTH:
+        return MESSAGE_AUTH_FAILED;
     case REDLOCK_ERR_MISCONFIGURED:
         return "init cannot use these nodes";
     case REDLOCK_ERR_ARGUMENT:
@@ -300,7 +302,7 @@ static int retire_old_node(const struct cli_args *args, const struct self_pipe *
     rc = redlock_retire_node(client->handle, replaced_index(args), &client->error);
     if (rc == REDLOCK_OK)
         message_print(args, "%s: retired", old->address);
-    else if (rc == REDLOCK_NO_QUORUM && !other_node_failed(client, replaced_index(args)))
+    else if (client_lacks_quorum(rc) && !other_node_failed(client, replaced_index(args)))
         message_print(args,
                       "%s could not be retired (%s). It must stay off, because it would vote for "
                       "clients that still have the old list",

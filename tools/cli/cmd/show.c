@@ -18,9 +18,14 @@
 
 #define OWNER_SHOWN 8 /* enough characters to compare owners, but too few to release a lock */
 
-static const int holder_statuses[] = {CLI_NO_QUORUM, CLI_FREE, CLI_OK};
-
 /* ---- with a key ---------------------------------------------------------- */
+
+static int holder_status(const struct client *client, const redlock_inspection *found)
+{
+    if (found->holder == REDLOCK_HOLDER_UNKNOWN)
+        return client_outage_status(client);
+    return found->holder == REDLOCK_HOLDER_ONE ? CLI_OK : CLI_FREE;
+}
 
 static void print_key_state(const redlock_node_result *node)
 {
@@ -86,7 +91,7 @@ static int print_holder_json(const struct client *client, const redlock_inspecti
     format_set_text(&json, "command", client->args->name);
     message_add_key(&json, client);
     format_set_text(&json, "holder", message_holder_name(found->holder));
-    format_set(&json, "status", json_integer(holder_statuses[found->holder]));
+    format_set(&json, "status", json_integer(holder_status(client, found)));
     format_set(&json, "votes", json_integer(found->votes));
     if (found->holder == REDLOCK_HOLDER_ONE)
         add_owner_json(&json, found->owner, found->remaining_ms);
@@ -127,7 +132,7 @@ static int show_key(struct client *client)
         message_output_failed(args, NULL);
         return CLI_INTERNAL;
     }
-    return holder_statuses[found.holder];
+    return holder_status(client, &found);
 }
 
 /* ---- without a key ------------------------------------------------------- */
@@ -192,7 +197,7 @@ static int show_nodes(const struct client *client)
     if (node_status_misconfigured(&health))
         status = CLI_MISCONFIGURED;
     else if (node_status_count_voters(&health) < node_status_quorum(client))
-        status = CLI_NO_QUORUM;
+        status = client_outage_status(client);
     if (!args->json && !args->quiet)
         print_nodes(client, &health);
     if (args->json && print_nodes_json(client, &health, status) != 0) {
