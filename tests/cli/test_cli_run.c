@@ -483,6 +483,25 @@ START_TEST(test_verbose_prints_each_vote)
 }
 END_TEST
 
+START_TEST(test_environment_token_includes_a_late_grant)
+{
+    servers_command(N - 1, "CLIENT", "PAUSE", "60000", "WRITE", NULL);
+    virtual_time_acquire(&driver,
+                         ARGS("run", "--ttl", VIRTUAL_TTL, "k", "--", "sh", "-c",
+                              "echo $REDLOCK_TOKEN; exec sleep 100"),
+                         N - 1);
+    ck_assert_int_eq(RUN(&other, "show", "k"), 0);
+    servers_command(N - 1, "CLIENT", "UNPAUSE", NULL);
+    driver_expect(&driver, "\n");
+    driver.out.bytes[strcspn(driver.out.bytes, "\n")] = '\0';
+
+    servers_kill(0);
+    ck_assert_int_eq(RUN(&other, "extend", "k", driver.out.bytes), 0);
+    kill(driver.pid, SIGTERM);
+    ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
+}
+END_TEST
+
 static Suite *run_suite(void)
 {
     Suite *suite = suite_create("cli run");
@@ -519,6 +538,7 @@ static Suite *run_suite(void)
     tcase_add_test(tests, test_max_hold_ends_the_command);
     tcase_add_test(tests, test_events_are_printed_in_order);
     tcase_add_test(tests, test_verbose_prints_each_vote);
+    tcase_add_test(tests, test_environment_token_includes_a_late_grant);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -139,6 +139,9 @@ static int acquire_locks(struct supervisor *supervisor)
                 clock_now_ns() + clock_ms_to_ns(supervisor->args->max_hold_ms);
             pthread_mutex_unlock(&supervisor->mutex);
         }
+        /* REDLOCK_TOKEN must name every node that grants the lock, not only the first quorum. */
+        client_await_replies(client, supervisor->lock, client->results,
+                             supervisor->args->ttl_ms / 20);
         rc = ensure_grace_period(supervisor);
     }
     if (rc != REDLOCK_OK)
