@@ -149,8 +149,13 @@ static int read_all(struct processes *all)
 void process_tree_adopt(struct process_tree *tree)
 {
     struct processes all = {NULL, 0, 0};
+    struct process self;
+    siginfo_t child;
 
-    *tree = (struct process_tree){.group_only = read_all(&all) != 0};
+    *tree = (struct process_tree){.group_only = read_stat(AT_FDCWD, "/proc/self", &self) != 1};
+    /* Scanning /proc takes milliseconds, and is unnecessary without children. */
+    if (waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0 && read_all(&all) != 0)
+        tree->group_only = 1;
     for (size_t i = 0; i < all.count; i++) {
         if (all.list[i].parent != getpid())
             continue;
