@@ -14,6 +14,7 @@
  */
 #include "os/tls.h"
 
+#include <glob.h>
 #include <limits.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -26,6 +27,7 @@
 
 enum {
     MAX_RECORD_SIZE = 16384, /* maximum plaintext bytes per record */
+    MAX_DEFERRED_BUNDLE_SIZE = 4 * 1024 * 1024,
     RECORD_ALERT = 0x15,
     RECORD_HANDSHAKE = 0x16,
     REASON_LEN = 256
@@ -33,6 +35,7 @@ enum {
 
 struct redlock__tls {
     SSL_CTX *context;
+    BIO *deferred_bundle; /* the text of the system CA bundle until it is parsed, or NULL */
     const struct redlock__tls_settings *settings;
 };
 
@@ -155,6 +158,97 @@ static void handle_result(struct redlock__tls_stream *stream, int rc)
     ERR_clear_error();
 }
 
+/* ---- system trust store ------------------------------------------------- */
+
+/*
+ * The system trusts the certificates in a bundle file and those in a directory indexed by hash.
+ * Both usually hold the same certificates. Parsing the bundle takes longer than several handshakes,
+ * so it is deferred until the directory fails to verify a server.
+ */
+
+/* Return a location of the trust store, which `variable` overrides as it does in OpenSSL. */
+static const char *get_trust_path(const char *variable, const char *default_path)
+{
+    const char *path = OPENSSL_issetugid() ? NULL : getenv(variable);
+
+    return path != NULL ? path : default_path;
+}
+
+/* Return true if the system's certificate directory has entries that OpenSSL can look up. */
+static bool has_hashed_certificates(void)
+{
+    char pattern[PATH_MAX];
+    glob_t matches = {0};
+    bool found;
+
+    (void)snprintf(pattern, sizeof pattern, "%s/*.0",
+                   get_trust_path(X509_get_default_cert_dir_env(), X509_get_default_cert_dir()));
+    found = glob(pattern, GLOB_NOSORT, NULL, &matches) == 0;
+    globfree(&matches);
+    return found;
+}
+
+/* Copy the system bundle into memory, because the process may lose access to the file later. Return
+ * a BIO that the caller frees, or NULL if the bundle must be loaded at once. */
+static BIO *read_deferrable_bundle(void)
+{
+    BIO *file = BIO_new_file(
+        get_trust_path(X509_get_default_cert_file_env(), X509_get_default_cert_file()), "r");
+    BIO *bundle = BIO_new(BIO_s_mem());
+    bool deferrable = file != NULL && bundle != NULL;
+    char line[256];
+
+    /* A TRUSTED CERTIFICATE entry can revoke the trust in a certificate of the directory. */
+    while (deferrable && BIO_gets(file, line, sizeof line) > 0)
+        deferrable = strstr(line, PEM_STRING_X509_TRUSTED) == NULL && BIO_puts(bundle, line) > 0 &&
+                     BIO_ctrl_pending(bundle) <= MAX_DEFERRED_BUNDLE_SIZE;
+    (void)BIO_free(file);
+    if (deferrable)
+        return bundle;
+    (void)BIO_free(bundle);
+    return NULL;
+}
+
+/* Make the context trust the system's certificates. Return false on failure. */
+static bool load_system_trust(struct redlock__tls *tls)
+{
+    if (has_hashed_certificates())
+        tls->deferred_bundle = read_deferrable_bundle();
+    if (tls->deferred_bundle != NULL)
+        return SSL_CTX_set_default_verify_dir(tls->context) == 1;
+    return SSL_CTX_set_default_verify_paths(tls->context) == 1;
+}
+
+/* Return true if `verification` would succeed with the current trust store. It is left unused. */
+static bool would_verify(X509_STORE_CTX *verification)
+{
+    X509_STORE_CTX *copy = X509_STORE_CTX_new();
+    bool verified = copy != NULL &&
+                    X509_STORE_CTX_init(copy, X509_STORE_CTX_get0_store(verification),
+                                        X509_STORE_CTX_get0_cert(verification),
+                                        X509_STORE_CTX_get0_untrusted(verification)) == 1 &&
+                    X509_VERIFY_PARAM_set1(X509_STORE_CTX_get0_param(copy),
+                                           X509_STORE_CTX_get0_param(verification)) == 1 &&
+                    X509_verify_cert(copy) == 1;
+
+    X509_STORE_CTX_free(copy);
+    return verified;
+}
+
+/* Add the certificates of the deferred bundle to the trust store, and free its text. */
+static void load_deferred_bundle(struct redlock__tls *tls)
+{
+    X509 *certificate;
+
+    while ((certificate = PEM_read_bio_X509(tls->deferred_bundle, NULL, NULL, NULL)) != NULL) {
+        (void)X509_STORE_add_cert(SSL_CTX_get_cert_store(tls->context), certificate);
+        X509_free(certificate);
+    }
+    (void)BIO_free(tls->deferred_bundle);
+    tls->deferred_bundle = NULL;
+    ERR_clear_error();
+}
+
 /* ---- client context ----------------------------------------------------- */
 
 /* Explain in `text`, which may be NULL, why the certificate or key file of `option` is unusable,
@@ -176,16 +270,17 @@ static int refuse_file(char *text, size_t text_size, const char *option, const c
 
 /* Load trusted certificates from `file`, or from the system store if it is NULL. Return 0, or an
  * error that is explained in `text`. */
-static int load_ca_certificates(SSL_CTX *context, const char *file, char *text, size_t text_size)
+static int load_ca_certificates(struct redlock__tls *tls, const char *file, char *text,
+                                size_t text_size)
 {
     if (file == NULL) {
-        if (SSL_CTX_set_default_verify_paths(context) == 1)
+        if (load_system_trust(tls))
             return 0;
         if (text != NULL)
             (void)snprintf(text, text_size, "cannot load the system trust store");
         return REDLOCK_ERR_SYSTEM;
     }
-    if (SSL_CTX_load_verify_locations(context, file, NULL) == 1)
+    if (SSL_CTX_load_verify_locations(tls->context, file, NULL) == 1)
         return 0;
     return refuse_file(text, text_size, "ca_file", file, "no PEM certificate found");
 }
@@ -227,19 +322,19 @@ static int load_key(SSL_CTX *context, const struct redlock__tls_settings *settin
 
 /* Load the CA certificates and any client certificate and key. Return 0, or an error that is
  * explained in `text`. */
-static int load_files(SSL_CTX *context, const struct redlock__tls_settings *settings, char *text,
-                      size_t text_size)
+static int load_files(struct redlock__tls *tls, char *text, size_t text_size)
 {
-    int rc = load_ca_certificates(context, settings->ca_file, text, text_size);
+    const struct redlock__tls_settings *settings = tls->settings;
+    int rc = load_ca_certificates(tls, settings->ca_file, text, text_size);
 
     if (rc != 0 || settings->cert_file == NULL)
         return rc;
     ERR_clear_error();
-    if (SSL_CTX_use_certificate_chain_file(context, settings->cert_file) != 1)
+    if (SSL_CTX_use_certificate_chain_file(tls->context, settings->cert_file) != 1)
         return refuse_file(text, text_size, "cert_file", settings->cert_file,
                            "no PEM certificate found");
     ERR_clear_error();
-    return load_key(context, settings, text, text_size);
+    return load_key(tls->context, settings, text, text_size);
 }
 
 /* Record that the server requested a client certificate, and return 0 to continue without one.
@@ -273,7 +368,7 @@ static bool store_contains(X509_STORE *store, const X509 *certificate)
  * period, its purpose and an explicit server_name are still checked. */
 static int verify_certificate(X509_STORE_CTX *verification, void *argument)
 {
-    const struct redlock__tls *tls = argument;
+    struct redlock__tls *tls = argument;
     X509_VERIFY_PARAM *parameters = X509_STORE_CTX_get0_param(verification);
 
     if (tls->settings->ca_file != NULL && store_contains(X509_STORE_CTX_get0_store(verification),
@@ -285,6 +380,8 @@ static int verify_certificate(X509_STORE_CTX *verification, void *argument)
             (void)X509_VERIFY_PARAM_set1_ip(parameters, NULL, 0);
         }
     }
+    if (tls->deferred_bundle != NULL && !would_verify(verification))
+        load_deferred_bundle(tls);
     return X509_verify_cert(verification) == 1;
 }
 
@@ -329,7 +426,7 @@ int redlock__tls_new(const struct redlock__tls_settings *settings, struct redloc
     if (created != NULL && created->context != NULL) {
         created->settings = settings;
         SSL_CTX_set_cert_verify_callback(created->context, verify_certificate, created);
-        rc = load_files(created->context, settings, text, text_size);
+        rc = load_files(created, text, text_size);
     }
     ERR_clear_error();
     if (rc != 0)
@@ -344,6 +441,7 @@ void redlock__tls_free(struct redlock__tls *tls)
     if (tls == NULL)
         return;
     SSL_CTX_free(tls->context);
+    (void)BIO_free(tls->deferred_bundle);
     free(tls);
 }
 

@@ -104,6 +104,34 @@ START_TEST(test_errors_name_their_cause)
 }
 END_TEST
 
+/* Acquire a lock with a system trust store that has one CA in its directory and one in its bundle.
+ * `bundle_options` are passed to openssl-x509(1). Return the exit status. */
+static int run_with_system_store(const char *hashed_ca, const char *bundled_ca,
+                                 const char *bundle_options)
+{
+    static const char script[] =
+        "d=$(mktemp -d); trap 'rm -r $d' EXIT; cp \"$1\" $d; openssl rehash $d; "
+        "openssl x509 -in \"$2\" $3 -out $d/bundle; "
+        "SSL_CERT_DIR=$d SSL_CERT_FILE=$d/bundle \"$0\" run -n k true";
+
+    driver_start_program(&driver,
+                         ARGS("sh", "-ec", script, REDLOCK_CLI_PATH, tls_file(hashed_ca),
+                              tls_file(bundled_ca), bundle_options),
+                         0);
+    return driver_wait(&driver);
+}
+
+START_TEST(test_system_directory_and_bundle_both_apply)
+{
+    ck_assert_int_eq(run_with_system_store("ca.crt", "stranger.crt", ""), 0);
+    ck_assert_int_eq(run_with_system_store("stranger.crt", "ca.crt", ""), 0);
+    ck_assert_int_eq(run_with_system_store("stranger.crt", "stranger.crt", ""), NO_QUORUM);
+    expect_err("certificate verify failed");
+    ck_assert_int_eq(run_with_system_store("ca.crt", "ca.crt", "-addreject serverAuth"), NO_QUORUM);
+    expect_err("certificate rejected");
+}
+END_TEST
+
 static Suite *tls_suite(void)
 {
     Suite *suite = suite_create("cli_tls");
@@ -114,6 +142,7 @@ static Suite *tls_suite(void)
     tcase_add_test(tests, test_acquire_extend_release_and_run);
     tcase_add_test(tests, test_certificate_and_name);
     tcase_add_test(tests, test_errors_name_their_cause);
+    tcase_add_test(tests, test_system_directory_and_bundle_both_apply);
     suite_add_tcase(suite, tests);
     return suite;
 }
