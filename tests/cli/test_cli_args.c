@@ -59,7 +59,8 @@ static const struct usage_case usage_cases[] = {
     {{"run", "--", "sleep", "6"}, "redlock run KEY -- CMD"},
     {{"run", "--", "-x3", "echo", "hi"}, "redlock run -- KEY -- CMD"},
     {{"run", "--frob", "k", "true"}, "unknown option --frob"},
-    {{"acquire", "-x", "k"}, "unknown option -x"},
+    {{"acquire", "-s", "k"}, "unknown option -s"},
+    {{"run", "k", "-c", "echo", "hi"}, "quote it"},
     {{"acquire", "k", "--ttl"}, "--ttl needs a value"},
     {{"acquire", "k", "--json=1"}, "--json takes no value"},
     {{"show", "k", "--ttl", "1s"}, "show has no option --ttl"},
@@ -223,7 +224,9 @@ START_TEST(test_waits)
     use_down_node();
     expect(NO_QUORUM, "", ARGS("acquire", "k", "--wait", "0"));
     expect(NO_QUORUM, "", ARGS("acquire", "k", "--wait", "20ms"));
-    expect(USAGE, "write 1ms or 1s", ARGS("acquire", "k", "-w", "1"));
+    expect(NO_QUORUM, "", ARGS("acquire", "k", "-w", "0.02"));
+    expect(NO_QUORUM, "", ARGS("acquire", "k", "--timeout", ".02"));
+    expect(USAGE, "a number and a unit", ARGS("acquire", "k", "-w", ""));
     expect(USAGE, "or use 'forever'", ARGS("acquire", "k", "--wait", "100000h"));
     expect(USAGE, "a number and a unit", ARGS("acquire", "k", "--wait", "Forever"));
 }

@@ -394,11 +394,11 @@ END_TEST
 START_TEST(test_acquire_honors_the_wait_option)
 {
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", VIRTUAL_TTL, "k"), 0);
-    START(&driver, "acquire", "-v", "--wait", "50s", "-E", "5", "k");
+    START(&driver, "acquire", "-v", "-w", "50", "-E", "5", "k");
     driver_expect(&driver, "waiting for 'k': held by ");
     virtual_time_advance(MINUTE_NS);
     ck_assert_int_eq(driver_wait(&driver), 5);
-    driver_assert_output(&driver, "still held by another client after 50");
+    driver_assert_output(&driver, "still held by another client after 50.0 s");
 
     START(&driver, "acquire", "-v", "--wait", "forever", "k");
     driver_expect(&driver, "waiting for 'k': held by ");
@@ -502,6 +502,18 @@ START_TEST(test_environment_token_includes_a_late_grant)
 }
 END_TEST
 
+START_TEST(test_flock_options)
+{
+    unsetenv("SHELL");
+    ck_assert_int_eq(RUN(&driver, "run", "-xw", "30.5", "k", "-c", "echo $0 http://a:b@c; exit 3"),
+                     3);
+    ck_assert_str_eq(driver.out.bytes, "/bin/sh http://a:b@c\n");
+    setenv("SHELL", "echo", 1);
+    ck_assert_int_eq(RUN(&driver, "run", "--timeout", "30", "--command", "a b", "--", "-k"), 0);
+    ck_assert_str_eq(driver.out.bytes, "-c a b\n");
+}
+END_TEST
+
 static Suite *run_suite(void)
 {
     Suite *suite = suite_create("cli run");
@@ -539,6 +551,7 @@ static Suite *run_suite(void)
     tcase_add_test(tests, test_events_are_printed_in_order);
     tcase_add_test(tests, test_verbose_prints_each_vote);
     tcase_add_test(tests, test_environment_token_includes_a_late_grant);
+    tcase_add_test(tests, test_flock_options);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -31,12 +31,14 @@
 #define RESERVED "libredlock:" /* prefix of the library's internal keys */
 
 enum value_kind {
-    VALUE_NONE, /* a flag: counts how often it was given */
+    VALUE_NONE,    /* a flag: counts how often it was given */
+    VALUE_IGNORED, /* a flag that exists for compatibility */
     VALUE_TEXT,
+    VALUE_SCRIPT,
     VALUE_NODE,
     VALUE_NUMBER,
     VALUE_DURATION,
-    VALUE_WAIT, /* a duration or "forever" */
+    VALUE_WAIT, /* a duration, a number of seconds or "forever" */
     VALUE_NO_WAIT
 };
 
@@ -71,6 +73,9 @@ static const struct option_spec options[] = {
     {"replace", 0, VALUE_NUMBER, COMMAND_INIT, AT(replace), 1, REDLOCK_MAX_NODES},
     {"ttl", 0, VALUE_DURATION, WITH_TTL, AT(ttl_ms), 1, REDLOCK_MAX_TTL_MS},
     {"wait", 'w', VALUE_WAIT, RUN_OR_ACQUIRE, AT(wait_ms), 0, REDLOCK_MAX_WAIT_MS},
+    {"timeout", 0, VALUE_WAIT, RUN_OR_ACQUIRE, AT(wait_ms), 0, REDLOCK_MAX_WAIT_MS},
+    {"command", 'c', VALUE_SCRIPT, COMMAND_RUN, 0, 0, 0},
+    {"exclusive", 'x', VALUE_IGNORED, RUN_OR_ACQUIRE, 0, 0, 0},
     {"nonblock", 'n', VALUE_NO_WAIT, RUN_OR_ACQUIRE, 0, 0, 0},
     {"conflict-exit-code", 'E', VALUE_NUMBER, RUN_OR_ACQUIRE, AT(busy_status), 0, 255},
     {"grace", 0, VALUE_DURATION, COMMAND_RUN, AT(grace_ms), 0, REDLOCK_MAX_TTL_MS},
@@ -139,7 +144,8 @@ static int usage_error(const struct parser *parser, const char *format, ...)
 
 static int takes_value(const struct option_spec *option)
 {
-    return option->kind != VALUE_NONE && option->kind != VALUE_NO_WAIT;
+    return option->kind != VALUE_NONE && option->kind != VALUE_NO_WAIT &&
+           option->kind != VALUE_IGNORED;
 }
 
 /* Return " VALUE" for a message, or "" if the value could be a URI. */
@@ -156,8 +162,12 @@ static int store_duration(const struct parser *parser, const struct option_spec 
                           const char *value, int64_t *ms)
 {
     char problem[DURATION_PROBLEM_LEN], limit[DURATION_TEXT_LEN], text[VALUE_TEXT_LEN];
+    char seconds[DURATION_TEXT_LEN];
+    /* As in flock(1), a wait without a unit is in seconds and may omit the leading zero. */
+    int is_seconds = option->kind == VALUE_WAIT && *value && !value[strspn(value, "0123456789.")];
 
-    if (duration_parse(value, ms, problem) != 0)
+    snprintf(seconds, sizeof seconds, "0%ss", value);
+    if (duration_parse(is_seconds ? seconds : value, ms, problem) != 0)
         return usage_error(parser, "--%s%s: %s", option->name, format_value(value, text), problem);
     if (*ms < option->min)
         return usage_error(parser, "--%s%s: it must be at least %" PRId64 "ms", option->name,
@@ -169,6 +179,18 @@ static int store_duration(const struct parser *parser, const struct option_spec 
     return CLI_CONTINUE;
 }
 
+/* Make `script` the child command, to be run by the user's shell as in flock(1). */
+static void store_script(struct cli_args *args, char *script)
+{
+    static char default_shell[] = "/bin/sh", flag[] = "-c";
+    char *shell = getenv("SHELL");
+
+    args->shell_argv[0] = shell && *shell ? shell : default_shell;
+    args->shell_argv[1] = flag;
+    args->shell_argv[2] = script;
+    args->argv = args->shell_argv;
+}
+
 static int store_option(struct parser *parser, const struct option_spec *option, char *value)
 {
     void *field = (char *)parser->args + option->offset;
@@ -177,6 +199,11 @@ static int store_option(struct parser *parser, const struct option_spec *option,
     switch (option->kind) {
     case VALUE_NONE:
         ++*(int64_t *)field;
+        break;
+    case VALUE_IGNORED:
+        break;
+    case VALUE_SCRIPT:
+        store_script(parser->args, value);
         break;
     case VALUE_NO_WAIT:
         parser->args->wait_ms = 0;
@@ -281,7 +308,9 @@ static int add_remaining(struct parser *parser, char **rest)
 
     if (!parser->command && *rest)
         rc = select_command(parser, *rest++);
-    if (parser->args->command != COMMAND_RUN) {
+    if (parser->args->argv && *rest && expects_child_command(parser))
+        return usage_error(parser, "-c takes the whole command as one argument; quote it");
+    if (parser->args->command != COMMAND_RUN || parser->args->argv) {
         while (*rest && rc == CLI_CONTINUE)
             rc = add_operand(parser, *rest++);
         return rc;

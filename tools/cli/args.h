@@ -21,10 +21,11 @@ enum cli_command {
 /* Points into argv and the environment; owns only `nodes` and `replacement`. */
 struct cli_args {
     enum cli_command command;
-    const char *name;  /* the command's name */
-    const char *key;   /* NULL if the command has no key */
-    const char *token; /* extend, release */
-    char **argv;       /* run: the command and its arguments, NULL at the end */
+    const char *name;    /* the command's name */
+    const char *key;     /* NULL if the command has no key */
+    const char *token;   /* extend, release */
+    char **argv;         /* run: the command and its arguments, NULL at the end */
+    char *shell_argv[4]; /* run -c: the storage for argv */
 
     struct nodes nodes;
     struct nodes replacement; /* init --replace N URI: the one URI, or none */
