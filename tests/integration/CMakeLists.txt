@@ -1,3 +1,14 @@
+# Only the test of redlock.hpp needs C++. It must use the same sanitizer runtime as the C code.
+include(CheckLanguage)
+check_language(CXX)
+if(CMAKE_CXX_COMPILER AND (CMAKE_C_COMPILER_ID STREQUAL GNU OR NOT REDLOCK_SANITIZE))
+    enable_language(CXX)
+    set(CMAKE_CXX_STANDARD 17)
+else()
+    add_test(NAME integration.cpp COMMAND sh -c "echo 'skipped: needs a matching C++ compiler'; exit 77")
+    set_tests_properties(integration.cpp PROPERTIES LABELS integration SKIP_RETURN_CODE 77)
+endif()
+
 redlock_tests(integration TIMEOUT 900 LIBRARIES test_redis)
 
 target_link_options(test_integration_errors PRIVATE "LINKER:--wrap=calloc")

@@ -43,7 +43,7 @@ libdir=$(dirname "$(find "$prefix" -name 'libredlock.a')")
 generator=$(sed -n 's/^CMAKE_GENERATOR:INTERNAL=//p' "$build/CMakeCache.txt")
 version=$(sed -nE 's/^project\(redlock VERSION ([0-9.]+).*/\1/p' "$root/CMakeLists.txt")
 export PKG_CONFIG_PATH="$libdir/pkgconfig${PKG_CONFIG_PATH:+:$PKG_CONFIG_PATH}"
-[ "$(find "$prefix/include" -type f | wc -l)" -eq 2 ] || fail "only redlock.h and redlock_admin.h may be installed"
+[ "$(find "$prefix/include" -type f | wc -l)" -eq 3 ] || fail "only redlock.h, redlock.hpp and redlock_admin.h may be installed"
 [ "$(pkg-config --modversion redlock)" = "$version" ] || fail "redlock.pc does not say version $version"
 
 expect_version() { # expect_version COMMAND...: must print the project's version
@@ -76,7 +76,7 @@ expect_version() { # expect_version COMMAND...: must print the project's version
     expect_version "$work/cmake/consumer_static"
 
     say "header as C++17"
-    printf '#include <redlock_admin.h>\nint main() { return redlock_version() == nullptr; }\n' >"$work/main.cpp"
+    printf '#include <redlock.hpp>\n#include <redlock_admin.h>\nint main() { return redlock_version() == nullptr; }\n' >"$work/main.cpp"
     $cxx -std=c++17 $strict "$work/main.cpp" -o "$work/cpp" $(pkg-config --cflags --libs redlock)
     LD_LIBRARY_PATH="$libdir" "$work/cpp" || fail "the C++ program did not run"
 

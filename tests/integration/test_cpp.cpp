@@ -1,0 +1,104 @@
+/*
+ * The C++ wrapper.
+ */
+#include "redlock.hpp"
+
+#include <check.h>
+#include <type_traits>
+
+extern "C" {
+#include "servers.h"
+#include "support.h"
+}
+
+using namespace std::chrono_literals;
+
+static_assert(!std::is_copy_constructible_v<redlock::client>);
+static_assert(!std::is_copy_constructible_v<redlock::lock>);
+static_assert(std::is_nothrow_move_assignable_v<redlock::client>);
+static_assert(std::is_nothrow_move_assignable_v<redlock::lock>);
+
+static void set_up()
+{
+    servers_start(1);
+}
+
+static redlock::client make_client()
+{
+    redlock::client_options options;
+
+    options.node_timeout_ms = options.connect_timeout_ms = 60000;
+    return redlock::client(servers_uri(0), options);
+}
+
+/* Return the code of the error that `action` throws, or REDLOCK_OK. */
+template <typename Action> static int catch_code(Action action)
+{
+    try {
+        (void)action();
+    } catch (const redlock::error &error) {
+        return error.code();
+    }
+    return REDLOCK_OK;
+}
+
+START_TEST(test_lock_outlives_its_client_and_is_released_once)
+{
+    {
+        redlock::lock first = make_client().acquire(std::string_view("abc", 1), 10min);
+        redlock::lock second = std::move(first);
+
+        ck_assert(!first.is_held() && second.is_held());
+        ck_assert_int_eq(servers_with_key("a"), 1);
+        second = make_client().acquire("b", 10min);
+        ck_assert_int_eq(servers_with_key("a"), 0);
+        second.verify();
+    }
+    ck_assert_int_eq(servers_with_key("b"), 0);
+}
+END_TEST
+
+START_TEST(test_only_contention_does_not_throw)
+{
+    auto client = make_client();
+    auto lock = client.try_acquire("a", 10min).value();
+
+    ck_assert(!client.try_acquire("a", 10min, redlock::lock_options().wait(-1ms)));
+    ck_assert(!client.try_acquire("a", 10min, redlock::lock_options().wait(1ms)));
+    ck_assert_int_eq(catch_code([&] { return client.acquire("a", 10min); }), REDLOCK_BUSY);
+    ck_assert_int_eq(catch_code([&] { return client.acquire({}, 10min); }), REDLOCK_ERR_KEY);
+    ck_assert_int_eq(catch_code([&] { return lock.fencing_token(); }), REDLOCK_ERR_STATE);
+    servers_command(0, "DEL", "a", nullptr);
+    ck_assert_int_eq(catch_code([&] { lock.release(); }), REDLOCK_LOST);
+    ck_assert(lock.native_handle() == nullptr);
+    servers_kill(0);
+    ck_assert_int_eq(catch_code([&] { return client.try_acquire("a", 1s); }), REDLOCK_NO_QUORUM);
+}
+END_TEST
+
+START_TEST(test_one_of_several_locks_can_be_handed_over)
+{
+    auto client = make_client();
+    auto locks =
+        client.acquire_all({"b", "a"}, 10min, redlock::lock_options().wait(redlock::forever));
+    auto imported = client.import_lock("b", locks[0].detach());
+
+    locks.clear();
+    ck_assert_int_eq(servers_with_key("a"), 0);
+    imported.extend(1h);
+    ck_assert(imported.remaining() > 30min);
+}
+END_TEST
+
+int main()
+{
+    Suite *suite = suite_create("C++");
+    TCase *tcase = tcase_create("C++");
+
+    tcase_add_checked_fixture(tcase, set_up, servers_stop);
+    tcase_add_test(tcase, test_lock_outlives_its_client_and_is_released_once);
+    tcase_add_test(tcase, test_only_contention_does_not_throw);
+    tcase_add_test(tcase, test_one_of_several_locks_can_be_handed_over);
+    suite_add_tcase(suite, tcase);
+    return test_run_suite(suite);
+}
