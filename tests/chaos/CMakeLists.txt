@@ -1,4 +1,4 @@
-redlock_tests(chaos TIMEOUT 300 THREADED "^(resource|worker)$" LIBRARIES chaos test_redis
+redlock_tests(chaos TIMEOUT 300 THREADED "^(observer|resource|worker)$" LIBRARIES chaos test_redis
     DEPENDS redlock_chaos)
 
 if(NOT REDLOCK_SANITIZE) # sanitizers do not apply to the browser

@@ -1,7 +1,6 @@
 /*
- * Histories made by hand: each test writes the records that matter to it, and hears what the
- * analysis says. Times are in ms from the start of the run unless a name says ns; records are
- * JSON with ' for ".
+ * Builds histories by hand and analyzes them. A test calls begin(), adds records, calls finish()
+ * and inspects `analysis`. Times are milliseconds since the start. JSON is written with ' for ".
  */
 #ifndef SYNTHETIC_H
 #define SYNTHETIC_H
@@ -12,249 +11,266 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
+#include <sys/mman.h>
 
 #include "chaos/checker/analysis.h"
 #include "support.h"
 
-#define START INT64_C(5000000000000)   /* of the run, monotonic ns */
-#define WALL_MS INT64_C(1795988578000) /* at the start */
-#define MS_NS INT64_C(1000000)
-#define AT(ms) (START + (int64_t)((ms)*1e6)) /* ms may be a fraction */
+#define AT(ms) (INT64_C(5000000000000) + (int64_t)((ms)*1e6))
 #define ALL_NODES 0x1fu
 
-static struct {
-    FILE *stream;
-    char path[64];
-    int64_t next;
-} script;
+static FILE *history_file;
+static int record_count;
+static const char *lock_key; /* The key that the helpers use. */
+static struct analysis *analysis;
+static char analysis_error[300];
 
-/* One record; "i" is added. */
-__attribute__((format(printf, 1, 2))) static inline void put(const char *format, ...)
+__attribute__((format(printf, 3, 4))) static inline void record(const char *type, double ms,
+                                                                const char *format, ...)
 {
-    char text[2000];
+    char fields[1000];
     va_list arguments;
 
     va_start(arguments, format);
-    (void)vsnprintf(text, sizeof text, format, arguments);
+    (void)vsnprintf(fields, sizeof fields, format, arguments);
     va_end(arguments);
-    for (char *c = text; *c != '\0'; c++)
-        if (*c == '\'')
-            *c = '"';
-    ck_assert_int_gt(fprintf(script.stream, "{\"i\":%" PRId64 ",%s}\n", script.next++, text), 0);
+    for (char *c = fields; (c = strchr(c, '\'')) != NULL;)
+        *c = '"';
+    (void)fprintf(history_file, "{\"i\":%d,\"type\":\"%s\",\"t\":%" PRId64 ",%s}\n", record_count++,
+                  type, AT(ms), fields);
 }
 
-static inline void open_script(void)
+static inline const char *json_bool_text(bool value)
 {
-    int fd;
-
-    (void)snprintf(script.path, sizeof script.path, "/tmp/synthetic-XXXXXX");
-    fd = mkstemp(script.path);
-    ck_assert_int_ge(fd, 0);
-    script.stream = fdopen(fd, "w");
-    ck_assert_ptr_nonnull(script.stream);
-    script.next = 0;
+    return value ? "true" : "false";
 }
 
-static inline void put_run(const char *mode, int nodes, int quorum)
+static inline void begin_empty(void)
 {
-    put("'type':'run','t':%" PRId64 ",'wall_ns':%" PRId64 ",'mode':'%s','nodes':%d,'quorum':%d,"
-        "'ttl_ms':2000,'max_ttl_ms':2000,'drift_ppm':10000,'guard_ms':3022,"
-        "'node_timeout_ms':100",
-        START, WALL_MS * MS_NS, mode, nodes, quorum);
+    history_file = fdopen(memfd_create("history", MFD_CLOEXEC), "w+");
+    ck_assert_ptr_nonnull(history_file);
+    record_count = 0;
+    lock_key = "a";
 }
 
-static inline void put_worker(const char *name, int number, const char *role)
+/* Start a run with a TTL of 2000 ms, the contenders w1 to w3 and the probers p1 and p2. */
+static inline void begin_with(int nodes, const char *client)
 {
-    put("'type':'worker','t':%" PRId64 ",'worker':'%s','number':%d,'role':'%s'", AT(0), name,
-        number, role);
+    begin_empty();
+    record("run", 0,
+           "'nodes':%d,'client':'%s','ttl_ms':2000,'drift_ppm':10000,'node_timeout_ms':100", nodes,
+           client);
+    for (int i = 1; i <= 3; i++)
+        record("worker", 0, "'worker':'w%d','role':'contender'", i);
+    for (int i = 1; i <= 2; i++)
+        record("worker", 0, "'worker':'p%d','role':'prober'", i);
 }
 
-/* A run of five nodes with workers w1 to w3 and the probers p4 and p5. */
 static inline void begin(void)
 {
-    open_script();
-    put_run("redlock", 5, 3);
-    put_worker("w1", 1, "contender");
-    put_worker("w2", 2, "contender");
-    put_worker("w3", 3, "contender");
-    put_worker("p4", 4, "prober");
-    put_worker("p5", 5, "prober");
+    begin_with(5, "libredlock");
 }
 
-static inline struct analysis *try_script(char *text, size_t size)
+static inline void free_analysis(void)
 {
-    struct analysis *analysis;
-
-    ck_assert_int_eq(fclose(script.stream), 0);
-    analysis = analyze_history(script.path, text, size);
-    ck_assert_int_eq(unlink(script.path), 0);
-    return analysis;
+    analysis_free(analysis);
+    analysis = NULL;
 }
 
-/* What the analysis says; the run ends at this time. */
-static inline struct analysis *end_at(double ms)
+/* Analyze and close the file as it is. Returns false if it is rejected. */
+static inline bool analyze(void)
 {
-    char text[300] = "";
-    struct analysis *analysis;
+    char path[40];
 
-    put("'type':'end','t':%" PRId64 ",'interrupted':false", AT(ms));
-    analysis = try_script(text, sizeof text);
-    ck_assert_msg(analysis != NULL, "%s", text);
-    return analysis;
+    free_analysis();
+    analysis_error[0] = '\0';
+    ck_assert_int_eq(fflush(history_file), 0);
+    (void)snprintf(path, sizeof path, "/proc/self/fd/%d", fileno(history_file));
+    analysis = analyze_history(path, analysis_error, sizeof analysis_error);
+    (void)fclose(history_file);
+    return analysis != NULL;
 }
 
-/* ---- calls ------------------------------------------------------------------ */
-
-static inline void invoke(const char *worker, int try, const char *op, const char *name, double ms)
+/* End the run after 20 seconds and analyze it. */
+static inline void finish(void)
 {
-    put("'type':'invoke','t':%" PRId64 ",'worker':'%s','try':%d,'op':'%s','name':'%s',"
-        "'ttl_ms':2000,'wait_ms':1000",
-        AT(ms), worker, try, op, name);
+    record("end", 20000, "'interrupted':false");
+    ck_assert_msg(analyze(), "%s", analysis_error);
+    for (size_t i = 0; i < analysis->metric_count; i++) {
+        const char *name = analysis->metrics[i].name;
+
+        if (!metric_exists(name) && strcmp(name, "custom") != 0)
+            ck_abort_msg("metric_exists() does not know %s", name);
+    }
 }
 
-static inline void returned(const char *worker, int try, const char *op, const char *name,
-                            double ms, const char *rc)
+static inline void invoke(const char *worker, int number, const char *op, double ms)
 {
-    put("'type':'return','t':%" PRId64 ",'worker':'%s','try':%d,'op':'%s','name':'%s','rc':'%s'",
-        AT(ms), worker, try, op, name, rc);
+    record("invoke", ms, "'worker':'%s','try':%d,'op':'%s','key':'%s','ttl_ms':2000,'wait_ms':1000",
+           worker, number, op, lock_key);
 }
 
-static inline void granted_ns(const char *worker, int try, const char *name, int64_t held_ns,
-                              int64_t deadline_ns, int fence, const char *owner)
+static inline void complete(const char *worker, int number, const char *op, double ms,
+                            const char *rc)
 {
-    put("'type':'return','t':%" PRId64 ",'worker':'%s','try':%d,'op':'acquire','name':'%s',"
-        "'rc':'ok','owner':'%s','fence':%d,'validity_ms':1970,'deadline_ns':%" PRId64
-        ",'attempts':1",
-        held_ns, worker, try, name, owner, fence, deadline_ns);
+    record("return", ms, "'worker':'%s','try':%d,'op':'%s','rc':'%s'", worker, number, op, rc);
 }
 
-/* A lease of name "a", claimed for 1978 ms from when it was asked for. */
-static inline void lease(const char *worker, int try, double asked, double held, int fence)
+/* Complete an acquire successfully, with additional `fields`. */
+static inline void grant(const char *worker, int number, double ms, double deadline,
+                         const char *fields)
 {
-    char owner[40];
-
-    (void)snprintf(owner, sizeof owner, "%s-%d", worker, try);
-    invoke(worker, try, "acquire", "a", asked);
-    granted_ns(worker, try, "a", AT(held), AT(asked + 1978), fence, owner);
+    record("return", ms,
+           "'worker':'%s','try':%d,'op':'acquire','rc':'ok','deadline_ns':%" PRId64 ",%s", worker,
+           number, AT(deadline), fields);
 }
 
-static inline void release(const char *worker, int try, double ms)
+/* Add a lease with the value "<worker>-<number>" and a deadline 1978 ms after `invoked`. */
+static inline void acquire(const char *worker, int number, double invoked, double returned,
+                           int token)
 {
-    invoke(worker, try, "release", "a", ms);
-    returned(worker, try, "release", "a", ms + 1, "ok");
+    char fields[100];
+
+    (void)snprintf(fields, sizeof fields, "'owner':'%s-%d','fence':%d,'validity_ms':1970", worker,
+                   number, token);
+    invoke(worker, number, "acquire", invoked);
+    grant(worker, number, returned, invoked + 1978, fields);
 }
 
-static inline void extend(const char *worker, int try, double ms, const char *rc, double deadline)
-{
-    invoke(worker, try, "extend", "a", ms);
-    put("'type':'return','t':%" PRId64 ",'worker':'%s','try':%d,'op':'extend','name':'a',"
-        "'rc':'%s','deadline_ns':%" PRId64,
-        AT(ms + 1), worker, try, rc, AT(deadline));
-}
-
-static inline void probe(const char *worker, int try, double ms, double took, const char *rc)
-{
-    char name[40];
-
-    (void)snprintf(name, sizeof name, "probe-%s", worker);
-    invoke(worker, try, "acquire", name, ms);
-    if (strcmp(rc, "ok") == 0)
-        granted_ns(worker, try, name, AT(ms + took), AT(ms + 1978), 0, "");
-    else
-        returned(worker, try, "acquire", name, ms + took, rc);
-}
-
-static inline void event(const char *worker, int try, const char *what, double ms, double deadline)
-{
-    put("'type':'event','t':%" PRId64 ",'worker':'%s','try':%d,'event':'%s','deadline_ns':%" PRId64,
-        AT(ms), worker, try, what, AT(deadline));
-}
-
-/* ---- nodes ------------------------------------------------------------------ */
-
-/* An owner's key of "a", seen at each node of the mask; expires at when_ms by the right time. */
-static inline void keys(unsigned mask, const char *owner, double ms, double when_ms)
-{
-    for (int node = 1; node <= 8; node++)
-        if ((mask >> (node - 1) & 1) != 0)
-            put("'type':'key','t':%" PRId64 ",'node':%d,'name':'a','owner':'%s','when_ms':%" PRId64,
-                AT(ms), node, owner, WALL_MS + (int64_t)when_ms);
-}
-
-static inline void keysgone(unsigned mask, const char *how, double ms)
-{
-    for (int node = 1; node <= 8; node++)
-        if ((mask >> (node - 1) & 1) != 0)
-            put("'type':'keygone','t':%" PRId64 ",'node':%d,'name':'a','how':'%s'", AT(ms), node,
-                how);
-}
-
-/* From this time on a node's clock is so much ahead. */
-static inline void clock_at(int node, double ms, double ahead_ms, int64_t rate_ppb)
-{
-    put("'type':'clock','t':%" PRId64 ",'node':%d,'mono_ns':%" PRId64 ",'wall_ns':%" PRId64
-        ",'rate_ppb':%" PRId64,
-        AT(ms), node, AT(ms), WALL_MS * MS_NS + AT(ms + ahead_ms) - START, rate_ppb);
-}
-
-static inline void node(int number, const char *state, double ms, bool kept)
-{
-    put("'type':'node','t':%" PRId64 ",'node':%d,'state':'%s','run_id':'x','kept':%s", AT(ms),
-        number, state, kept ? "true" : "false");
-}
-
-/* A run in which w1 holds "a" at these nodes, to the end of its claim: asked for at 0 with a ttl of
- * 2000 ms, its keys set at 1 ms, so that they expire at 2001, and claimed until 1978. */
-static inline void begin_held(unsigned mask)
+/* Start a run in which w1 holds the key from 5 ms, with its deadline at 1978 ms. */
+static inline void begin_held(void)
 {
     begin();
-    lease("w1", 1, 0, 5, 1);
-    keys(mask, "w1-1", 6, 2001);
+    acquire("w1", 1, 0, 5, 0);
+}
+
+/* Add an acquire by w3 that fails after 10 ms, with one node's vote. */
+static inline void fail_acquire(double ms, int node, const char *vote, const char *text)
+{
+    invoke("w3", (int)ms, "acquire", ms);
+    record("return", ms + 10,
+           "'worker':'w3','try':%d,'op':'acquire','rc':'no_quorum',"
+           "'node':[{'node':%d,'vote':'%s','text':'%s'}]",
+           (int)ms, node, vote, text);
+}
+
+static inline void release(const char *worker, int number, double ms)
+{
+    invoke(worker, number, "release", ms);
+    complete(worker, number, "release", ms + 1, "ok");
+}
+
+/* The next five helpers apply to the worker's first lease. */
+static inline void extend(const char *worker, double ms, const char *rc, double deadline)
+{
+    invoke(worker, 1, "extend", ms);
+    record("return", ms + 1, "'worker':'%s','try':1,'op':'extend','rc':'%s','deadline_ns':%" PRId64,
+           worker, rc, AT(deadline));
+}
+
+static inline void event(const char *worker, double ms, const char *name, double deadline)
+{
+    record("event", ms, "'worker':'%s','try':1,'event':'%s','deadline_ns':%" PRId64, worker, name,
+           AT(deadline));
+}
+
+static inline void report_held(const char *worker, double ms, bool held)
+{
+    record("check", ms, "'worker':'%s','try':1,'held':%s", worker, json_bool_text(held));
+}
+
+static inline void enter(const char *worker, double ms, bool ok)
+{
+    record("enter", ms, "'worker':'%s','try':1,'key':'a','ok':%s", worker, json_bool_text(ok));
+}
+
+static inline void leave(const char *worker, double ms, bool ok, bool lost_update)
+{
+    record("leave", ms, "'worker':'%s','try':1,'key':'a','ok':%s,'lost_update':%s", worker,
+           json_bool_text(ok), json_bool_text(lost_update));
+}
+
+static inline void kill_worker(const char *worker, double ms)
+{
+    record("exit", ms, "'worker':'%s','how':'killed'", worker);
+}
+
+/* Add a sample for each node in the mask. A NULL owner means that the key is absent. */
+static inline void sample_between(unsigned nodes, double since, double ms, const char *owner,
+                                  int pttl)
+{
+    char key[100] = "";
+
+    if (owner != NULL)
+        (void)snprintf(key, sizeof key, "['%s','%s',%d]", lock_key, owner, pttl);
+    for (int node = 1; nodes != 0; node++, nodes >>= 1)
+        if ((nodes & 1) != 0)
+            record("sample", ms, "'node':%d,'since_ns':%" PRId64 ",'keys':[%s]", node, AT(since),
+                   key);
+}
+
+static inline void sample(unsigned nodes, double ms, const char *owner, int pttl)
+{
+    sample_between(nodes, ms, ms, owner, pttl);
+}
+
+static inline void stall(double from, double to)
+{
+    record("stall", to, "'since_ns':%" PRId64, AT(from));
+}
+
+static inline void fault(const char *action, double from, double to, const char *fields)
+{
+    record("fault", from, "'fault':1,'action':'%s','state':'start',%s", action, fields);
+    record("fault", to, "'fault':1,'action':'%s','state':'stop'", action);
 }
 
 static inline void phase(const char *name, double ms)
 {
-    put("'type':'phase','t':%" PRId64 ",'name':'%s'", AT(ms), name);
+    record("phase", ms, "'name':'%s'", name);
 }
 
-static inline void expect(const char *metric, const char *op, double value, const char *kind)
+static inline void assert_contains(const char *text, const char *part)
 {
-    put("'type':'expect','t':%" PRId64 ",'metric':'%s','phase':'','op':'%s','value':%f,"
-        "'kind':'%s','text':'as it must'",
-        AT(0), metric, op, value, kind);
+    ck_assert_msg(strstr(text, part) != NULL, "\"%s\" does not contain \"%s\"", text, part);
 }
 
-/* ---- what came out ------------------------------------------------------------ */
-
-static inline size_t found(const struct analysis *analysis, int checker)
+static inline void assert_phase_metric(const char *name, const char *phase_name, double expected)
 {
-    return analysis->checkers[checker - 1].found;
-}
-
-static inline void assert_metric_in(const struct analysis *analysis, const char *name,
-                                    const char *where, double value)
-{
-    const double *actual = analysis_metric(analysis, name, where);
+    const double *actual = analysis_metric(analysis, name, phase_name);
 
     ck_assert_msg(actual != NULL, "%s is absent", name);
-    ck_assert_msg(*actual > value - 1e-6 && *actual < value + 1e-6, "%s is %.9g, not %.9g", name,
-                  *actual, value);
+    ck_assert_msg(*actual > expected - 1e-6 && *actual < expected + 1e-6, "%s is %.9g, not %.9g",
+                  name, *actual, expected);
 }
 
-static inline void assert_metric(const struct analysis *analysis, const char *name, double value)
+static inline void assert_metric(const char *name, double expected)
 {
-    assert_metric_in(analysis, name, "", value);
+    assert_phase_metric(name, "", expected);
 }
 
-static inline void assert_absent(const struct analysis *analysis, const char *name)
+/* Finish the run, and check its verdict and a part of the reason. */
+static inline void finish_with(enum verdict verdict, const char *reason)
 {
-    ck_assert_msg(analysis_metric(analysis, name, "") == NULL, "%s is there", name);
+    finish();
+    ck_assert_msg(analysis->verdict == verdict, "%s: %s", verdict_name(analysis->verdict),
+                  analysis->reason);
+    assert_contains(analysis->reason, reason);
 }
 
-static inline int run_suite(Suite *suite)
+static inline void finish_passing(void)
 {
-    return test_run_suite(suite);
+    finish_with(VERDICT_PASS, "");
+}
+
+static inline TCase *add_case(Suite *suite, const char *name)
+{
+    TCase *tests = tcase_create(name);
+
+    tcase_add_checked_fixture(tests, NULL, free_analysis);
+    tcase_set_timeout(tests, 60);
+    suite_add_tcase(suite, tests);
+    return tests;
 }
 
 #endif

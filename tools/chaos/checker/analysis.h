@@ -110,16 +110,6 @@ struct span {
     int64_t begin_ns, end_ns;
 };
 
-struct point {
-    int64_t t, latency_ns;
-    bool ok;
-};
-
-struct offset {
-    unsigned node;
-    int64_t t, offset_ns, rate_ppb;
-};
-
 struct violation {
     enum checker_id checker;
     bool declared; /* The history expects or allows it. */
@@ -175,9 +165,6 @@ struct analysis {
     size_t lease_count;
     struct probe *probes;
     size_t probe_count;
-    struct point *points;
-    struct offset *offsets;
-    size_t point_count, offset_count;
     struct span *spans;
     size_t span_count;
     struct violation *violations; /* Up to 100 declared and 100 undeclared for each checker. */

@@ -1,0 +1,341 @@
+/* Expectations, declared violations, verdicts and performance metrics. */
+#include "synthetic.h"
+
+#include "common/stats.h"
+
+/* Verdict */
+
+static void expect(const char *metric, const char *op, int value)
+{
+    record("expect", 0, "'metric':'%s','op':'%s','value':%d", metric, op, value);
+}
+
+static void declare(const char *checker, const char *policy, const char *phase_name)
+{
+    record("violations", 0, "'checker':'%s','policy':'%s','phase':'%s'", checker, policy,
+           phase_name);
+}
+
+/* Start a run in which a lease from the phase "before" is overlapped in the phase "fault". */
+static void begin_overlap(void)
+{
+    begin_held();
+    phase("before", 0);
+    phase("fault", 100);
+    acquire("w2", 1, 200, 205, 0);
+    phase("after", 5000);
+}
+
+START_TEST(operators_compare_with_the_expected_value)
+{
+    static const char *const ops[] = {"eq", "ne", "ge", "le", "gt", "lt"};
+
+    for (int value = 0; value <= 2; value++) {
+        const bool met[] = {1 == value, 1 != value, 1 >= value, 1 <= value, 1 > value, 1 < value};
+
+        begin_held();
+        for (int i = 0; i < 6; i++)
+            expect("acquire.ok", ops[i], value);
+        finish_with(VERDICT_FAIL, "(and 2 more)");
+        for (int i = 0; i < 6; i++)
+            ck_assert_int_eq(analysis->expectations[i].met, met[i]);
+    }
+}
+END_TEST
+
+START_TEST(declared_violation_passes)
+{
+    begin_overlap();
+    declare("mutex", _i == 0 ? "allowed" : "expected", "");
+    finish_passing();
+    ck_assert(analysis->violations[0].declared);
+    ck_assert_int_eq(analysis->checkers[CHECKER_MUTEX].expected, _i);
+}
+END_TEST
+
+START_TEST(declaration_covers_only_its_checker_and_phase)
+{
+    begin_overlap();
+    declare("validity", "allowed", "");
+    declare("mutex", "allowed", "after");
+    finish_with(VERDICT_UNSAFE, "mutex");
+}
+END_TEST
+
+START_TEST(phase_covers_the_overlap_or_the_acquisition)
+{
+    begin_overlap();
+    declare("mutex", "expected", _i == 0 ? "before" : "fault");
+    finish_passing();
+}
+END_TEST
+
+START_TEST(allowed_violation_need_not_occur)
+{
+    begin_held();
+    declare("mutex", "allowed", "");
+    finish_passing();
+}
+END_TEST
+
+START_TEST(control_that_does_not_fire_fails)
+{
+    begin_held();
+    declare("mutex", "expected", "");
+    finish_with(VERDICT_FAIL, "mutex.violations is 0, expected at least 1");
+}
+END_TEST
+
+START_TEST(absent_metric_fails_its_expectation)
+{
+    begin_held();
+    record("expect", 0, "'metric':'acquire.ok','phase':'missing','op':'eq','value':0");
+    finish_with(VERDICT_FAIL, "acquire.ok was not measured in phase missing");
+}
+END_TEST
+
+START_TEST(repeated_measurement_must_always_hold)
+{
+    begin_held();
+    record("measure", 1, "'name':'custom','value':%d", _i);
+    record("measure", 2, "'name':'custom','value':1");
+    expect("custom", "eq", 1);
+    finish_with(_i == 0 ? VERDICT_FAIL : VERDICT_PASS, "");
+}
+END_TEST
+
+START_TEST(inconclusive_ranks_between_fail_and_unsafe)
+{
+    static const struct {
+        const char *type, *fields, *reason;
+    } cases[] = {
+        {"error", "'text':'no server'", "no server"},
+        {"end", "'interrupted':true", "interrupted"},
+        {"fault", "'fault':7,'action':'pause','state':'start','verified':false", "fault 7 (pause)"},
+        {"expect", "'metric':'acquire.ok','op':'ge','value':9,'precondition':true", "at least 9"},
+    };
+
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        begin_held();
+        expect("acquire.ok", "ge", 5);
+        record(cases[i].type, 1, "%s", cases[i].fields);
+        finish_with(VERDICT_INCONCLUSIVE, cases[i].reason);
+
+        begin_overlap();
+        record(cases[i].type, 1, "%s", cases[i].fields);
+        finish_with(VERDICT_UNSAFE, "mutex");
+    }
+}
+END_TEST
+
+START_TEST(checkers_without_input_explain_why_they_did_not_run)
+{
+    begin();
+    finish_with(VERDICT_INCONCLUSIVE, "no lock was acquired");
+    for (int id = 0; id < CHECKER_COUNT; id++) {
+        ck_assert(!analysis->checkers[id].ran);
+        ck_assert_str_ne(analysis->checkers[id].note, "");
+        ck_assert_int_eq(checker_find(analysis->checkers[id].name), id);
+    }
+    ck_assert_ptr_null(analysis_metric(analysis, "mutex.locks_lost", ""));
+    ck_assert_ptr_null(analysis_metric(analysis, "rc.ok", ""));
+}
+END_TEST
+
+START_TEST(many_allowed_violations_do_not_hide_another)
+{
+    begin();
+    phase("fault", 0);
+    declare("mutex", "allowed", "fault");
+    for (int i = 1; i <= 300; i++)
+        acquire("w1", i, i, i + 0.5, 0);
+    phase("after", 5000);
+    acquire("w2", 1, 6000, 6005, 0);
+    acquire("w3", 1, 6010, 6015, 0);
+    finish_with(VERDICT_UNSAFE, "w2 and w3");
+    assert_metric("mutex.violations", 300);
+    ck_assert_uint_eq(analysis->violation_count, 101);
+}
+END_TEST
+
+/* Metrics */
+
+/* Add one probe every 100 ms: '+' succeeded, '-' failed and '.' was missed. */
+static void add_probes(const char *results)
+{
+    for (int i = 0; results[i] != '\0'; i++)
+        record("probe", 100 * i, "'worker':'p1','result':'%s'",
+               results[i] == '+'   ? "ok"
+               : results[i] == '-' ? "failed"
+                                   : "missed");
+}
+
+START_TEST(hanging_scores_no_better_than_failing)
+{
+    begin();
+    phase("before", 0);
+    phase("fault", 200);
+    add_probes(_i == 0 ? "++-----+-+" : "++-....+-+");
+    finish();
+    assert_metric("probe.count", 10);
+    assert_metric("probe.outage_ms", 500);
+    assert_phase_metric("probe.availability", "before", 1);
+    assert_phase_metric("probe.outage_ms", "before", 0);
+    assert_phase_metric("probe.availability", "fault", 0.25);
+}
+END_TEST
+
+START_TEST(probe_that_outlasts_a_fault_is_not_a_success_during_it)
+{
+    begin();
+    phase("fault", 0);
+    phase("after", 450);
+    add_probes("--+..+");
+    finish();
+    assert_phase_metric("probe.availability", "fault", 0);
+}
+END_TEST
+
+START_TEST(probes_missed_during_a_stall_are_not_counted)
+{
+    begin();
+    add_probes("+...++");
+    stall(50, 250);
+    finish();
+    assert_metric("probe.availability", 0.75);
+}
+END_TEST
+
+START_TEST(latency_excludes_waiting_for_the_holder)
+{
+    begin_held();
+    release("w1", 1, 900);
+    acquire("w2", 1, 10, 907, 0);
+    lock_key = "b";
+    acquire("p1", 1, 0, 30, 0);
+    finish();
+    assert_metric("acquire.p50_ms", 5);
+    assert_metric("acquire.max_ms", 7);
+    assert_metric("probe.p50_ms", 30);
+}
+END_TEST
+
+START_TEST(handover_needs_a_different_worker)
+{
+    begin_held();
+    phase("before", 0);
+    acquire("w1", 2, 2000, 2005, 0);
+    phase("fault", 4000);
+    acquire("w2", 1, 3900, 4005, 0);
+    finish();
+    assert_phase_metric("acquire.handovers", "before", 0);
+    assert_phase_metric("acquire.handovers", "fault", 1);
+    assert_phase_metric("acquire.per_s", "before", 0.5);
+    assert_metric("acquire.jain", 0.6);
+    assert_metric("acquire.attempts", 1);
+}
+END_TEST
+
+START_TEST(results_and_votes_are_counted)
+{
+    begin_held();
+    phase("fault", 50);
+    extend("w1", 100, "ok", 2078);
+    extend("w1", 110, "no_quorum", 0);
+    event("w1", 120, "failing", 0);
+    fail_acquire(200, 3, "ours", "");
+    finish();
+    assert_metric("acquire.returned", 2);
+    assert_metric("acquire.split", 1);
+    assert_metric("validity.claimed_min_ms", 1970);
+    assert_metric("extend.ok", 1);
+    assert_metric("extend.failed", 2);
+    assert_metric("vote.3.ours", 1);
+    assert_metric("vote.3.error", 0);
+    assert_metric("rc.ok", 1);
+    assert_phase_metric("rc.ok", "fault", 0);
+    assert_phase_metric("rc.no_quorum", "fault", 1);
+}
+END_TEST
+
+START_TEST(loss_is_false_only_with_keys_and_time_left)
+{
+    begin_held();
+    sample(ALL_NODES, 10, "w1-1", 1990);
+    if (_i == 1)
+        sample(0x7, 300, NULL, 0);
+    event("w1", _i == 2 ? 1900 : 500, "lost", 0);
+    finish();
+    assert_metric("lost.false", _i == 0);
+    assert_metric("lost.true", _i != 0);
+}
+END_TEST
+
+START_TEST(misspelled_names_are_unknown)
+{
+    ck_assert(!metric_exists("mutex.violation"));
+    ck_assert(!metric_exists("probe.violations"));
+    ck_assert_int_eq(checker_find("mutx"), -1);
+}
+END_TEST
+
+START_TEST(percentiles_are_exact)
+{
+    int64_t values[100];
+
+    for (int i = 0; i < 100; i++)
+        values[i] = 100 - i;
+    stats_sort(values, 100);
+    ck_assert_int_eq(stats_percentile(values, 100, 0), 1);
+    ck_assert_int_eq(stats_percentile(values, 100, 0.5), 50);
+    ck_assert_int_eq(stats_percentile(values, 100, 0.99), 99);
+    ck_assert_int_eq(stats_percentile(values, 100, 0.999), 100);
+    ck_assert_int_eq(stats_percentile(values, 1, 0.5), 1);
+}
+END_TEST
+
+START_TEST(wilson_interval_and_jain_index_match_known_values)
+{
+    const size_t even[] = {5, 5, 5, 5}, greedy[] = {7, 0, 0, 0}, none[] = {0, 0};
+
+    ck_assert_double_eq_tol(stats_wilson(90, 100).low, 0.825634, 1e-6);
+    ck_assert_double_eq_tol(stats_wilson(90, 100).high, 0.944771, 1e-6);
+    ck_assert_double_eq(stats_wilson(10, 10).high, 1);
+    ck_assert_double_eq(stats_wilson(0, 10).low, 0);
+    ck_assert_double_eq(stats_jain(even, 4), 1);
+    ck_assert_double_eq(stats_jain(greedy, 4), 0.25);
+    ck_assert_double_eq(stats_jain(none, 2), 0);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("analysis_verdict");
+    TCase *tests;
+
+    tests = add_case(suite, "verdict");
+    tcase_add_test(tests, operators_compare_with_the_expected_value);
+    tcase_add_loop_test(tests, declared_violation_passes, 0, 2);
+    tcase_add_test(tests, declaration_covers_only_its_checker_and_phase);
+    tcase_add_loop_test(tests, phase_covers_the_overlap_or_the_acquisition, 0, 2);
+    tcase_add_test(tests, allowed_violation_need_not_occur);
+    tcase_add_test(tests, control_that_does_not_fire_fails);
+    tcase_add_test(tests, absent_metric_fails_its_expectation);
+    tcase_add_loop_test(tests, repeated_measurement_must_always_hold, 0, 2);
+    tcase_add_test(tests, inconclusive_ranks_between_fail_and_unsafe);
+    tcase_add_test(tests, checkers_without_input_explain_why_they_did_not_run);
+    tcase_add_test(tests, many_allowed_violations_do_not_hide_another);
+
+    tests = add_case(suite, "metrics");
+    tcase_add_loop_test(tests, hanging_scores_no_better_than_failing, 0, 2);
+    tcase_add_test(tests, probe_that_outlasts_a_fault_is_not_a_success_during_it);
+    tcase_add_test(tests, probes_missed_during_a_stall_are_not_counted);
+    tcase_add_test(tests, latency_excludes_waiting_for_the_holder);
+    tcase_add_test(tests, handover_needs_a_different_worker);
+    tcase_add_test(tests, results_and_votes_are_counted);
+    tcase_add_loop_test(tests, loss_is_false_only_with_keys_and_time_left, 0, 3);
+    tcase_add_test(tests, misspelled_names_are_unknown);
+    tcase_add_test(tests, percentiles_are_exact);
+    tcase_add_test(tests, wilson_interval_and_jain_index_match_known_values);
+    return test_run_suite(suite);
+}
