@@ -10,13 +10,15 @@ Installs missing dependencies, builds the project and runs the tests.
   --ci         adds sanitizers, linters, a clang build and the Docker tests
   --full       adds every harness scenario, other Redis and Valkey versions, long seed
                searches, Valgrind and the browser test
-  --step NAME  runs only this step: dev, asan, tsan, clang, format, shellcheck or cppcheck
+  --step NAME  runs only this step: dev, asan, tsan, clang, format, shellcheck, cppcheck,
+               fuzz or coverage
 The summary lists failed and skipped tests. Logs are written to build/log.
 Exit status: 0 if nothing failed, 1 on failure, 64 on a usage error, 69 if a dependency is missing.
 USAGE
 }
 
-all_steps="dev asan tsan clang format shellcheck cppcheck"
+ci_steps="dev asan tsan clang format shellcheck cppcheck"
+all_steps="$ci_steps fuzz coverage"
 tier=default
 steps=''
 while [ $# -gt 0 ]; do
@@ -33,7 +35,11 @@ while [ $# -gt 0 ]; do
     shift
 done
 if [ -z "$steps" ]; then
-    if [ "$tier" = default ]; then steps=dev; else steps=$all_steps; fi
+    case $tier in
+    default) steps=dev ;;
+    ci) steps=$ci_steps ;;
+    full) steps=$all_steps ;;
+    esac
 fi
 
 exec </dev/null
@@ -45,6 +51,8 @@ install_dependencies() {
     if [ "$tier" = full ]; then
         tools/scripts/install-deps.sh --for full
         timeout 300 tools/scripts/fetch-servers.sh get || echo "test.sh: tests of missing server versions will be skipped" >&2
+    elif [[ $steps =~ fuzz|coverage ]]; then
+        tools/scripts/install-deps.sh --for full
     elif [[ $steps =~ clang|format|shellcheck|cppcheck ]]; then
         tools/scripts/install-deps.sh --for ci
     else
@@ -109,6 +117,17 @@ step_cppcheck() {
         --enable=warning,performance,portability --suppress=missingInclude \
         --suppress=normalCheckLevelMaxBranches -D_GNU_SOURCE \
         -I include -I src src tools && record passed
+}
+
+step_fuzz() { tests/fuzz/run.sh 600 && record passed; }
+
+# Measures the default tier. Assertions cannot fail in a passing run, so their branches are left out.
+step_coverage() {
+    [ ! -d build/coverage ] || find build/coverage -name '*.gcda' -delete
+    build_and_test default || return
+    mkdir -p build/coverage/html
+    gcovr --filter src/ --exclude-branches-by-pattern '\s*assert\(.*' --print-summary \
+        --html-details build/coverage/html/index.html build/coverage/CMakeFiles/redlock_objects.dir
 }
 
 install_dependencies

@@ -8,6 +8,7 @@
  */
 #include "cluster.h"
 #include "fuzz.h"
+#include "proto/scan.h"
 
 enum {
     TTL_MS = 1000,
@@ -21,7 +22,8 @@ struct input {
 
 struct application {
     struct redlock__lease *lease;
-    struct redlock__inspection *inspection;
+    struct redlock__inspection *inspection, *listing;
+    struct redlock__scan scan;
     struct redlock__admin_call *admin_call;
 };
 
@@ -102,6 +104,11 @@ static void run_step(struct cluster *cluster, struct application *app, struct in
     case 'i':
         start_inspection(cluster, app);
         break;
+    case 'l':
+        if (app->listing == NULL)
+            (void)redlock__engine_scan(cluster->engine, "*", 1, &app->scan, cluster->now_ns,
+                                       &app->listing);
+        break;
     case 'm':
         start_admin_call(cluster, app, take_byte(input));
         break;
@@ -181,5 +188,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     check_health(cluster);
     cluster_free(cluster);
+    redlock__scan_destroy(&app.scan);
     return 0;
 }

@@ -40,6 +40,9 @@ want() { # want PACKAGES TEST...: PACKAGES are missing if the command TEST fails
 has_libc() {
     echo '#include <stdio.h>' | cc -E - 2>/dev/null
 }
+has_libfuzzer() {
+    ls "$(clang -print-runtime-dir)"/libclang_rt.fuzzer*
+}
 has_daemon() {
     command -v "$1" || [ -x "/usr/sbin/$1" ]
 }
@@ -85,6 +88,9 @@ case $purpose in ci | full)
 esac
 if [ "$purpose" = full ]; then
     want valgrind command -v valgrind
+    want spin command -v spin
+    want gcovr command -v gcovr
+    want libclang-rt-dev has_libfuzzer
     want chromium has_browser
 fi
 [ -n "$missing" ] || exit 0
