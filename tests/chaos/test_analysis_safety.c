@@ -328,6 +328,17 @@ START_TEST(clock_jump_matters_only_on_a_quorum)
 }
 END_TEST
 
+START_TEST(client_may_shorten_its_claim_after_a_clock_jump)
+{
+    begin_sampled(ALL_NODES);
+    sample(0x7, 500, "w1-1", 1200);
+    event("w1", 600, "shortened", 1678);
+    sample(0x7, 700, "w1-1", 1000);
+    finish_passing();
+    assert_metric("validity.margin_min_ms", 23);
+}
+END_TEST
+
 START_TEST(key_lost_from_a_bare_majority_is_unsafe)
 {
     begin_sampled(0x7);
@@ -536,6 +547,7 @@ int main(void)
     tcase_add_loop_test(tests, grants_must_form_a_quorum_unless_renewal_replaced_them, 0, 2);
     tcase_add_loop_test(tests, lease_ends_when_a_quorum_of_nodes_is_free, 0, 5);
     tcase_add_loop_test(tests, clock_jump_matters_only_on_a_quorum, 0, 2);
+    tcase_add_test(tests, client_may_shorten_its_claim_after_a_clock_jump);
     tcase_add_test(tests, key_lost_from_a_bare_majority_is_unsafe);
     tcase_add_test(tests, empty_restart_without_an_overlap_is_not_unsafe);
     tcase_add_test(tests, unsampled_nodes_are_assumed_to_hold_the_key);

@@ -16,13 +16,16 @@ static struct db *db;
 static struct history *history;
 static struct observer *observer;
 static struct analysis *analysis;
-static atomic_int samples_with_key, read_errors;
+static atomic_int samples_with_key, read_errors, stalls;
 
 static void count_record(void *context, const json_t *record)
 {
+    const char *type = json_string_value(json_object_get(record, "type"));
+
     (void)context;
+    stalls += strcmp(type, "stall") == 0;
     samples_with_key += json_array_size(json_object_get(record, "keys")) > 0;
-    read_errors += strcmp(json_string_value(json_object_get(record, "type")), "unobserved") == 0;
+    read_errors += strcmp(type, "unobserved") == 0;
 }
 
 /* Start two servers and a history in which a client claims "run:job" for 500 seconds. */
@@ -39,7 +42,7 @@ static void set_up(void)
     (void)snprintf(path, sizeof path, "%s/history", directory);
     history = history_create(path);
     ck_assert_ptr_nonnull(history);
-    samples_with_key = read_errors = 0;
+    samples_with_key = read_errors = stalls = 0;
     history_listen(history, count_record, NULL);
     history_append(history, json_pack("{s:s, s:i, s:i, s:i}", "type", "run", "nodes", 1, "ttl_ms",
                                       600000, "node_timeout_ms", 60000));
@@ -113,6 +116,16 @@ START_TEST(denied_read_is_reported_by_the_checkers)
 }
 END_TEST
 
+START_TEST(stopped_process_is_recorded_as_a_stall)
+{
+    observer = observer_new(db, 1, NULL, history);
+    /* The first stop may come before the observer's thread has started. */
+    AWAIT(system("kill -STOP $PPID; sleep 0.1; kill -CONT $PPID") == 0 && stalls > 0);
+    finish_with(VERDICT_PASS);
+    ck_assert_double_gt(*analysis_metric(analysis, "machine.stalled_ms", ""), 0);
+}
+END_TEST
+
 START_TEST(sampling_resumes_after_a_restart_or_failover)
 {
     observer = observer_new(db, 1, NULL, history);
@@ -140,6 +153,7 @@ int main(void)
     tcase_add_test(tests, user_server_gets_only_reads_of_the_runs_keys);
     tcase_add_test(tests, prefixed_key_with_a_binary_value_is_checked);
     tcase_add_test(tests, denied_read_is_reported_by_the_checkers);
+    tcase_add_test(tests, stopped_process_is_recorded_as_a_stall);
     tcase_add_loop_test(tests, sampling_resumes_after_a_restart_or_failover, 0, 2);
     return test_run_suite(suite);
 }

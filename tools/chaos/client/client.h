@@ -69,7 +69,7 @@ struct client_ops {
     json_t *(*get_health)(struct client *client);
 };
 
-/* Receives the events "renewed", "failing" and "lost" on a thread of the client. */
+/* Receives the events "renewed", "shortened", "failing" and "lost" on a thread of the client. */
 typedef void client_event_fn(void *context, int64_t id, const char *event, int64_t deadline_ns);
 
 /* Create a libredlock client and wait up to a second for its connections. The spec must outlive the

@@ -122,9 +122,11 @@ static void handle_event(void *context, redlock_lock *redlock, redlock_event eve
     const struct library_client *client = get_client(lock);
     int64_t deadline_ns = get_deadline(client, redlock);
 
-    /* A renewal has no deadline if the lock was released or lost before the event arrived. */
+    /* There is no deadline if the lock was released or lost before the event arrived. */
     if (event == REDLOCK_EVENT_RENEWED && deadline_ns != 0)
         client->on_event(client->context, lock->base.id, "renewed", deadline_ns);
+    else if (event == REDLOCK_EVENT_SHORTENED && deadline_ns != 0)
+        client->on_event(client->context, lock->base.id, "shortened", deadline_ns);
     else if (event == REDLOCK_EVENT_RENEWAL_FAILING)
         client->on_event(client->context, lock->base.id, "failing", deadline_ns);
     else if (event == REDLOCK_EVENT_LOST)

@@ -35,7 +35,7 @@
  *   return       worker op try key rc owner? fence? validity_ms? deadline_ns attempts? node[]?
  *                deadline_ns is the claimed end of the lease after a successful acquire or extend.
  *                node[] holds {node vote? text?}, with the votes of redlock_vote_name().
- *   event        worker try event(renewed|failing|lost), and deadline_ns after a renewal
+ *   event        worker try event(renewed|shortened|failing|lost). The first two add deadline_ns.
  *   check        worker try held. The client's answer to whether it holds the lock.
  *   enter        worker try key ok. ok is false if another worker is in the critical section.
  *   leave        worker try key ok lost_update?

@@ -56,6 +56,7 @@ static void apply_event(struct hold *hold, const struct lease_event *event)
 {
     switch (event->kind) {
     case EVENT_RENEWED:
+    case EVENT_SHORTENED:
         apply_deadline(hold, event->at.t, event->deadline_ns);
         break;
     case EVENT_FAILING:

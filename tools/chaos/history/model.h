@@ -66,6 +66,7 @@ struct call {
 
 enum event_kind {
     EVENT_RENEWED,
+    EVENT_SHORTENED,
     EVENT_FAILING,
     EVENT_LOST,
     EVENT_HELD,

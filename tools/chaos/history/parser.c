@@ -410,14 +410,18 @@ static void parse_return(struct parser *parser)
 
 static void parse_event(struct parser *parser)
 {
-    static const char *const names[] = {
-        [EVENT_RENEWED] = "renewed", [EVENT_FAILING] = "failing", [EVENT_LOST] = "lost", NULL};
+    static const char *const names[] = {[EVENT_RENEWED] = "renewed",
+                                        [EVENT_SHORTENED] = "shortened",
+                                        [EVENT_FAILING] = "failing",
+                                        [EVENT_LOST] = "lost",
+                                        NULL};
     enum event_kind kind = (enum event_kind)get_choice(parser, "event", names);
+    bool has_deadline = kind == EVENT_RENEWED || kind == EVENT_SHORTENED;
 
     *TABLE_ADD(parser->model->events) = (struct lease_event){
         .at = get_origin(parser),
         .kind = kind,
-        .deadline_ns = kind == EVENT_RENEWED ? get_unsigned(parser, "deadline_ns") : 0,
+        .deadline_ns = has_deadline ? get_unsigned(parser, "deadline_ns") : 0,
     };
 }
 
