@@ -146,6 +146,101 @@ START_TEST(test_release_during_an_acquire_lets_the_next_waiter_proceed)
 }
 END_TEST
 
+/* Start acquiring "k" with renewal and a minimum hold, and wait for the result. */
+static struct sim_lock *acquire_with_min_hold(struct sim *sim, int64_t min_hold_ms)
+{
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim_lock *lock;
+
+    config.min_hold_ms = min_hold_ms;
+    config.renew = true;
+    lock = sim_acquire(sim, 0, "k", &config, NULL);
+    (void)sim_wait(sim, lock);
+    return lock;
+}
+
+/* Check that the key disappears from `nodes` within 10 ms after end_ns. */
+static void assert_kept_until(struct sim *sim, int64_t end_ns, uint32_t nodes)
+{
+    sim_run(sim, end_ns - sim->now_ns);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), nodes);
+    sim_run(sim, 10 * SIM_MS);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
+}
+
+/* The minimum is below or above the TTL. Node 0 receives its release only after a reconnect. */
+START_TEST(test_min_hold_counts_from_the_acquire)
+{
+    int64_t min_hold_ms = _i == 0 ? TTL_MS - 100 : 3 * TTL_MS;
+    struct sim *sim = scenario_new(5, 1, 1);
+    struct sim_lock *lock = acquire_with_min_hold(sim, min_hold_ms);
+    int64_t end_ns = sim->now_ns + min_hold_ms * SIM_MS;
+
+    sim_run(sim, TTL_MS / 2 * SIM_MS);
+    sim_refuse(sim, 0, 0, true);
+    sim_cut(sim, 0, 0, false);
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+    sim_run(sim, 200 * SIM_MS);
+    sim_refuse(sim, 0, 0, false);
+    assert_kept_until(sim, end_ns, ALL_NODES);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_min_hold_applies_to_a_lost_lock)
+{
+    struct sim *sim = scenario_new(5, 1, 1);
+    struct sim_lock *lock = acquire_with_min_hold(sim, 1000);
+    int64_t end_ns = sim->now_ns + SIM_S;
+
+    sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY;
+    sim_run(sim, 10 * SIM_MS);
+    delete_key_on_majority(sim);
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_LOST);
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_LOST);
+    assert_kept_until(sim, end_ns, 0x18);
+    scenario_end(sim);
+}
+END_TEST
+
+/* The waiter belongs to the holder's client or to another one. */
+START_TEST(test_waiter_acquires_when_the_min_hold_ends)
+{
+    struct sim *sim = scenario_new(5, 2, 1);
+    struct sim_lock *waiter, *lock = acquire_with_min_hold(sim, 1000);
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    int64_t end_ns = sim->now_ns + SIM_S;
+
+    config.wait_ms = TTL_MS;
+    waiter = sim_acquire(sim, (uint32_t)_i, "k", &config, NULL);
+    sim_run(sim, 100 * SIM_MS);
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+    ck_assert_int_eq(sim_wait(sim, waiter), REDLOCK_OK);
+    ck_assert_int_ge(sim->now_ns, end_ns);
+    ck_assert_int_le(sim->now_ns, end_ns + config.retry_cap_ms * SIM_MS);
+    sim_run(sim, 10 * SIM_MS);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_late_release_and_failed_attempt_ignore_the_min_hold)
+{
+    struct sim *sim = scenario_new(5, 1, 1);
+    struct sim_lock *lock = acquire_with_min_hold(sim, 1000);
+
+    sim_run(sim, SIM_S);
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+    sim_run(sim, 10 * SIM_MS);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
+    for (uint32_t i = 0; i < 3; i++)
+        sim_set_other_owner(sim, i, "k", TTL_MS);
+    ck_assert_int_eq(acquire_with_min_hold(sim, 1000)->result, REDLOCK_BUSY);
+    sim_run(sim, 10 * SIM_MS);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0x07);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("lease end");
@@ -158,5 +253,9 @@ int main(void)
     tcase_add_test(tcase, test_missing_key_is_lost_even_if_expired_nodes_are_counted);
     tcase_add_loop_test(tcase, test_release_reports_a_loss_only_if_a_granted_key_is_missing, 0, 2);
     tcase_add_test(tcase, test_release_during_an_acquire_lets_the_next_waiter_proceed);
+    tcase_add_loop_test(tcase, test_min_hold_counts_from_the_acquire, 0, 2);
+    tcase_add_test(tcase, test_min_hold_applies_to_a_lost_lock);
+    tcase_add_loop_test(tcase, test_waiter_acquires_when_the_min_hold_ends, 0, 2);
+    tcase_add_test(tcase, test_late_release_and_failed_attempt_ignore_the_min_hold);
     return scenario_main(suite);
 }

@@ -347,6 +347,13 @@ static void execute_script(struct sim_server *server, struct sim_peer *peer,
         sim_reply_integer(reply, release ? release_result(server, peer, args, -1, now_ns) : -1);
         return;
     }
+    if (sim_arg_equals(args, 1, redlock__release_hold_script)) {
+        free(e->value);
+        e->value = copy_bytes(args->data[5], args->len[5]);
+        e->when_ms = sim_server_wall_ms(server, now_ns) + sim_arg_integer(args, 6);
+        sim_reply_integer(reply, 1);
+        return;
+    }
     if (release)
         drop_entry(server, (size_t)(e - server->entries));
     else if (server->script_lowers_ttl)
