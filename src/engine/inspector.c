@@ -243,18 +243,20 @@ static void record_page(struct redlock__inspector *inspector,
 
 /* Queue the first requests on all connected nodes, and report the others as down. Does
  * nothing if the inspection has started or was given up. While handshakes are in progress,
- * postpones it for at most one node timeout from its creation, and arms a timer for that
- * deadline. */
+ * postpones it for at most one node timeout from its creation, or one connect timeout without a
+ * quorum, and arms a timer for that deadline. */
 static void start_inspection(struct redlock__inspector *inspector,
                              struct redlock__inspection *inspection, int64_t now_ns)
 {
     uint32_t ready = redlock__conn_set_ready(inspector->conns);
+    bool has_quorum = redlock__count_nodes(ready) >= inspector->monitor->membership.quorum;
+    int64_t deadline_ns =
+        has_quorum ? inspection->start_deadline_ns : inspection->connect_deadline_ns;
 
     if (inspection->started || inspection->abandoned)
         return;
-    if (now_ns < inspection->start_deadline_ns &&
-        !redlock__monitor_handshakes_done(inspector->monitor, now_ns)) {
-        redlock__alarm_schedule(inspector->alarm, inspection->start_deadline_ns);
+    if (now_ns < deadline_ns && !redlock__monitor_handshakes_done(inspector->monitor, now_ns)) {
+        redlock__alarm_schedule(inspector->alarm, deadline_ns);
         return;
     }
     inspection->started = true;
@@ -308,10 +310,12 @@ int redlock__inspector_add(struct redlock__inspector *inspector, const void *key
     }
     redlock__monitor_reconnect_for_quorum(inspector->monitor, inspector->conns->all_nodes, now_ns);
     inspection->node_count = inspector->conns->node_count;
+    inspection->connect_deadline_ns =
+        redlock__add_saturating(now_ns, inspector->conns->connect_timeout_ns);
     inspection->start_deadline_ns =
         redlock__min(redlock__conn_set_node_deadline(
                          inspector->conns, inspector->monitor->membership.max_ttl_ms, now_ns),
-                     redlock__add_saturating(now_ns, inspector->conns->connect_timeout_ns));
+                     inspection->connect_deadline_ns);
     inspection->scan = scan;
     inspection->next = inspector->inspections;
     inspector->inspections = inspection;

@@ -219,6 +219,17 @@ START_TEST(test_list_and_forced_release_need_a_quorum)
 }
 END_TEST
 
+START_TEST(test_new_client_waits_for_a_quorum_beyond_the_node_timeout)
+{
+    redlock_client_free(client);
+    for (int i = 0; i < NODES; i++)
+        servers_command(i, "CLIENT", "PAUSE", "200", NULL);
+    options.node_timeout_ms = 1;
+    client = new_client(&options);
+    assert_rc(list_locks(NULL), REDLOCK_OK);
+}
+END_TEST
+
 /* The versions word their ACL errors differently. */
 static const char *const versions[] = {NULL, "redis-8.6", "valkey-9.1"};
 
@@ -304,6 +315,7 @@ int main(void)
                         sizeof versions / sizeof versions[0]);
     tcase_add_test(tcase, test_list_and_forced_release_work_over_tls);
     tcase_add_test(tcase, test_forced_release_wakes_a_waiter_with_a_larger_fencing_token);
+    tcase_add_test(tcase, test_new_client_waits_for_a_quorum_beyond_the_node_timeout);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }
