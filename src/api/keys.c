@@ -106,9 +106,9 @@ static int scan_locked(redlock_client *client, const char *pattern, struct redlo
             *end++ = '\\';
         *end++ = *prefix;
     }
-    end = stpcpy(end, pattern);
-    rc = redlock__engine_scan(client->driver.engine, full, (size_t)(end - full), scan,
-                              redlock__clock_ns(), inspection);
+    memcpy(end, pattern, strlen(pattern) + 1);
+    rc = redlock__engine_scan(client->driver.engine, full, strlen(full), scan, redlock__clock_ns(),
+                              inspection);
     if (rc == 0)
         redlock__wait_locked(&client->driver, &(struct redlock__call){.inspection = *inspection});
     return rc;

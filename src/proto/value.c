@@ -23,7 +23,8 @@ struct redlock__value redlock__value_format(const uint8_t random[REDLOCK__VALUE_
         *end++ = hex_digits[random[i] >> 4];
         *end++ = hex_digits[random[i] & 15];
     }
-    end = stpcpy(end, tag);
+    memcpy(end, tag, sizeof tag);
+    end += strlen(tag);
     if (label != NULL && label[0] != '\0') {
         assert(strlen(label) <= REDLOCK_MAX_LABEL_LEN);
         *end++ = ':';
