@@ -141,10 +141,10 @@ if [ -x "$chaos" ]; then
 they disable a protection, and pass only if the harness detects the resulting violation."
     rm -rf "$report"
     set -- "$chaos" run --quick --runtime "$kind" --out "$report" \
-        calm kill-minority empty-restart-noguard freeze-holder-blind
+        no-faults kill-minority empty-restart-standard pause-holder-unchecked
     printf '  $ %s\n' "$(printed "$@")"
-    # Without what is said every second.
-    "$@" 2>&1 </dev/null | { grep --line-buffered -vE '^[a-z-]+ +[0-9]+ s  ' || :; } | sed -u 's/^/    /' || status=$?
+    # Omit the progress lines.
+    "$@" 2>&1 </dev/null | { grep --line-buffered -vE '^\[' || :; } | sed -u 's/^/    /' || status=$?
     tell "Done in $((SECONDS - begun)) s. Open the report in a browser: $PWD/$report/report.html"
 else
     tell "Done in $((SECONDS - begun)) s. The scenarios were skipped because redlock-chaos needs Jansson."

@@ -12,7 +12,7 @@ if(NOT REDLOCK_SANITIZE)
     set(failures ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/chaos-failures)
     set(run_scenarios ${CMAKE_CURRENT_SOURCE_DIR}/check_scenarios.sh ${chaos} ${failures})
     # These scenarios have no latency or availability thresholds, so they pass on a busy machine.
-    set(scenarios partition-sides empty-restart-guard empty-restart-noguard freeze-holder-blind)
+    set(scenarios split-brain empty-restart empty-restart-standard pause-holder-unchecked)
     add_test(NAME chaos.smoke_process COMMAND ${run_scenarios} default process ${scenarios})
     add_test(NAME chaos.smoke_docker COMMAND ${run_scenarios} ci docker ${scenarios})
     add_test(NAME chaos.all_scenarios COMMAND ${run_scenarios} full process all)

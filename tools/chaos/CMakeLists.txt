@@ -17,7 +17,6 @@ add_library(chaos STATIC
     client/external.c
     client/libredlock.c
     client/mutants.c
-    compare.c
     history/history.c
     history/intervals.c
     history/leases.c
@@ -25,22 +24,25 @@ add_library(chaos STATIC
     history/observer.c
     history/parser.c
     nemesis/client.c
+    nemesis/clock.c
     nemesis/nemesis.c
+    nemesis/network.c
+    nemesis/random.c
+    nemesis/server.c
     report/document.c
     report/report.c
     report/run_json.c
     report/terminal.c
+    run/conditions.c
+    run/processes.c
     run/run.c
     run/scripted.c
-    run/workers.c
-    scenario/clock.c
-    scenario/crash.c
-    scenario/mutants.c
-    scenario/network.c
-    scenario/pause.c
-    scenario/registry.c
-    scenario/server_errors.c
-    scenario/soak.c
+    run/steps.c
+    scenario/actions.c
+    scenario/catalog.c
+    scenario/scenario.c
+    scenario/section.c
+    scenario/values.c
     suite.c
     workload/lines.c
     workload/ops.c
@@ -51,7 +53,7 @@ add_library(chaos STATIC
     workload/spec.c
     workload/usage.c
     workload/worker.c)
-target_compile_definitions(chaos PRIVATE CHAOS_VERSION="${PROJECT_VERSION}")
+target_compile_definitions(chaos PUBLIC CHAOS_VERSION="${PROJECT_VERSION}")
 target_link_libraries(chaos PUBLIC testkit redlock_static)
 
 # The HTML report includes a copy of the system's d3, so that it works offline.
@@ -73,6 +75,14 @@ add_custom_command(OUTPUT report_page.c VERBATIM
         -DOUTPUT=${CMAKE_CURRENT_BINARY_DIR}/report_page.c -P ${embed_page}
     DEPENDS report/template.html report/report.css report/report.js ${d3} ${embed_page})
 target_sources(chaos PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/report_page.c)
+
+file(GLOB scenarios CONFIGURE_DEPENDS scenarios/*/*.json)
+set(embed_scenarios ${PROJECT_SOURCE_DIR}/cmake/EmbedScenarios.cmake)
+add_custom_command(OUTPUT builtin_scenarios.c
+    COMMAND ${CMAKE_COMMAND} -DDIRECTORY=${CMAKE_CURRENT_SOURCE_DIR}/scenarios
+        -DOUTPUT=builtin_scenarios.c -P ${embed_scenarios}
+    DEPENDS ${scenarios} ${embed_scenarios} VERBATIM)
+target_sources(chaos PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/builtin_scenarios.c)
 
 add_executable(redlock_chaos main.c)
 set_target_properties(redlock_chaos PROPERTIES OUTPUT_NAME redlock-chaos)

@@ -1,261 +1,391 @@
 #include "chaos/args.h"
 
-#include <ctype.h>
-#include <errno.h>
+#include <err.h>
 #include <getopt.h>
-#include <stdio.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/clock.h"
+#include "common/duration.h"
 #include "common/redact.h"
 
-static const char usage[] =
-    "usage: redlock-chaos run [options] SCENARIO... | smoke | all\n"
-    "       redlock-chaos compare [options] [ROW...]\n"
-    "       redlock-chaos check [--json] HISTORY...\n"
-    "       redlock-chaos list [--json]\n"
-    "       redlock-chaos sweep\n"
+static const char help[] =
+    "usage: redlock-chaos run [OPTION...] SCENARIO...\n"
+    "       redlock-chaos COMMAND [ARGUMENT...]\n"
     "\n"
-    "Runs workers that lock through five Redis primaries, breaks things on a schedule, and judges\n"
-    "from the history what the lock did.\n"
-    "  run       plays scenarios; each says before what must come out\n"
-    "  compare   the same faults for redlock, one instance, and one with a replica, side by side\n"
-    "  check     judges histories again, without a run\n"
-    "  list      the scenarios, and the rows of a comparison\n"
-    "  sweep     removes what runs that were killed left behind (run and compare do it as well)\n"
+    "Tests a Redis lock under injected faults and writes an HTML report.\n"
+    "A SCENARIO is a JSON file, a name or category from `list`, \"smoke\" or \"all\".\n"
     "\n"
-    "options of run and compare:\n"
-    "  --runtime R   docker, process, or auto: docker where an engine answers (auto)\n"
-    "  --seed N      the schedule's seed; the one used is always printed\n"
-    "  --out DIR     for report.html, report.json and the histories; made, must be new or empty\n"
-    "                (redlock-chaos-DATE-TIME)\n"
-    "  --quick       short phases: all of it in a few minutes\n"
-    "  --mode M      run: redlock, single, single-replica or single-replica-wait instead of the\n"
-    "                scenario's own\n"
-    "  --peer CMD    judges another client: a program that speaks the line protocol of\n"
-    "                docs/harness.md; words are split at blanks\n"
-    "  --server P    process: the redis-server or valkey-server to run (found on PATH)\n"
-    "  --image I     docker: the image ($REDLOCK_IMAGE, redis:8, or one built here)\n"
-    "  --seconds N   how long the storm lasts (600)\n"
-    "  --json        the report on standard output as well\n"
-    "  --quiet       no progress\n"
+    "Commands:\n"
+    "  run SCENARIO...   run scenarios, for example: redlock-chaos run smoke --quick\n"
+    "  list              list the built-in scenarios\n"
+    "  show NAME         print a built-in scenario as a starting point for your own\n"
+    "  compare           compare one node, replicas and Redlock (see compare --help)\n"
+    "  check HISTORY...  analyze the .jsonl files of an earlier run\n"
+    "  clean             remove the containers and files of runs that were killed\n"
+    "\n"
+    "Options that override a scenario (TIME is, for example, 500ms, 5s or 2m):\n"
+    "  --nodes N            number of nodes\n"
+    "  --mode MODE          standard or strict\n"
+    "  --ttl TIME           lock TTL\n"
+    "  --max-ttl TIME       maximum TTL in strict mode\n"
+    "  --node-timeout TIME  timeout for each node's reply\n"
+    "  --workers N          number of contending processes\n"
+    "  --duration TIME      length of each timed phase\n"
+    "  --quick              shorten timed phases to 2s\n"
+    "\n"
+    "Servers and client:\n"
+    "  --runtime NAME       docker, process or auto (default: docker if it is running)\n"
+    "  --image IMAGE        Docker image of the server\n"
+    "  --server PATH        redis-server or valkey-server for the process runtime\n"
+    "  --node URI           use your own server, with network and client faults only;\n"
+    "                       repeat the option for each node\n"
+    "  --client COMMAND     test another Redlock client through an adapter\n"
+    "\n"
+    "Other options:\n"
+    "  --seed N             seed for faults and workload (default: random)\n"
+    "  --jobs N             run N scenarios at once (default: 1)\n"
+    "  --out DIR            new or empty directory (default: redlock-chaos-DATE-TIME)\n"
+    "  --json               print JSON from run, check or list\n"
+    "  --quiet              do not show progress\n"
     "  --help, --version\n"
     "\n"
-    "Exit status: 0 all as expected; 1 a safety expectation was not met; 2 inconclusive;\n"
-    "3 a liveness or availability expectation was not met; 64 usage; 69 something needed is not\n"
-    "here; 70 the report could not be written; 130 interrupted. docs/harness.md says what each\n"
-    "scenario shows, and what the numbers mean.\n";
+    "Exit status: 0 pass, 1 unsafe, 2 inconclusive, 3 fail, 64 invalid usage or file,\n"
+    "69 servers unavailable or all scenarios skipped, 70 I/O error, 130 interrupted.\n";
 
-enum option_code {
-    OPTION_RUNTIME = 256,
-    OPTION_SEED,
-    OPTION_OUT,
-    OPTION_QUICK,
+enum option_id {
+    /* The replay command repeats these options. */
+    OPTION_NODES = 256,
     OPTION_MODE,
-    OPTION_PEER,
-    OPTION_SERVER,
+    OPTION_TTL,
+    OPTION_MAX_TTL,
+    OPTION_NODE_TIMEOUT,
+    OPTION_WORKERS,
+    OPTION_DURATION,
+    OPTION_QUICK,
     OPTION_IMAGE,
-    OPTION_SECONDS,
-    OPTION_JSON,
+    OPTION_SERVER,
+    OPTION_NODE,
+    OPTION_CLIENT,
+    LAST_REPLAYED_OPTION = OPTION_CLIENT,
+
+    OPTION_RUNTIME,
+    OPTION_SEED,
+    OPTION_JOBS,
+    OPTION_OUT,
     OPTION_QUIET,
+    OPTION_JSON,
     OPTION_VERSION
 };
 
-static const struct option options[] = {{"runtime", required_argument, NULL, OPTION_RUNTIME},
-                                        {"seed", required_argument, NULL, OPTION_SEED},
-                                        {"out", required_argument, NULL, OPTION_OUT},
-                                        {"quick", no_argument, NULL, OPTION_QUICK},
-                                        {"mode", required_argument, NULL, OPTION_MODE},
-                                        {"peer", required_argument, NULL, OPTION_PEER},
-                                        {"server", required_argument, NULL, OPTION_SERVER},
-                                        {"image", required_argument, NULL, OPTION_IMAGE},
-                                        {"seconds", required_argument, NULL, OPTION_SECONDS},
-                                        {"json", no_argument, NULL, OPTION_JSON},
-                                        {"quiet", no_argument, NULL, OPTION_QUIET},
-                                        {"version", no_argument, NULL, OPTION_VERSION},
-                                        {"help", no_argument, NULL, 'h'},
-                                        {NULL, 0, NULL, 0}};
+static const struct option options[] = {
+    {"nodes", required_argument, NULL, OPTION_NODES},
+    {"mode", required_argument, NULL, OPTION_MODE},
+    {"ttl", required_argument, NULL, OPTION_TTL},
+    {"max-ttl", required_argument, NULL, OPTION_MAX_TTL},
+    {"node-timeout", required_argument, NULL, OPTION_NODE_TIMEOUT},
+    {"workers", required_argument, NULL, OPTION_WORKERS},
+    {"duration", required_argument, NULL, OPTION_DURATION},
+    {"quick", no_argument, NULL, OPTION_QUICK},
+    {"image", required_argument, NULL, OPTION_IMAGE},
+    {"server", required_argument, NULL, OPTION_SERVER},
+    {"node", required_argument, NULL, OPTION_NODE},
+    {"client", required_argument, NULL, OPTION_CLIENT},
+    {"runtime", required_argument, NULL, OPTION_RUNTIME},
+    {"seed", required_argument, NULL, OPTION_SEED},
+    {"jobs", required_argument, NULL, OPTION_JOBS},
+    {"out", required_argument, NULL, OPTION_OUT},
+    {"quiet", no_argument, NULL, OPTION_QUIET},
+    {"json", no_argument, NULL, OPTION_JSON},
+    {"version", no_argument, NULL, OPTION_VERSION},
+    {"help", no_argument, NULL, 'h'},
+    {NULL, 0, NULL, 0},
+};
 
-static int wrong(const char *what, const char *value, const char *choices)
+void args_print_help(FILE *stream)
 {
-    (void)fprintf(stderr, "redlock-chaos: %s '%s': %s\n", what, value, choices);
-    return EXIT_USAGE;
+    (void)fputs(help, stream);
 }
 
-/* Index of the word, or -1. */
-static int choice(const char *word, const char *const *words)
+static void *check_allocation(void *pointer)
 {
-    for (int i = 0; words[i] != NULL; i++)
-        if (strcmp(word, words[i]) == 0)
-            return i;
-    return -1;
+    if (pointer == NULL)
+        abort();
+    return pointer;
 }
 
-/* Decimal: what is printed as a seed may be given back as one. */
-static int read_number(const char *what, const char *text, uint64_t least, uint64_t most,
-                       uint64_t *number)
+static bool reject(const char *message)
 {
-    char *end, range[64];
-
-    errno = 0;
-    *number = strtoull(text, &end, 10);
-    if (errno == 0 && isdigit((unsigned char)text[0]) && *end == '\0' && *number >= least &&
-        *number <= most)
-        return -1;
-    (void)snprintf(range, sizeof range, "a number from %llu to %llu is wanted",
-                   (unsigned long long)least, (unsigned long long)most);
-    return wrong(what, text, range);
+    warnx("%s", message);
+    return false;
 }
 
-/* At blanks; the words lie in one copy, which the first holds. */
-static const char **split(const char *text)
+static bool parse_count(const char *name, const char *text, unsigned max, unsigned *count)
 {
-    char *copy = strdup(text), *rest = NULL;
-    const char **words = copy != NULL ? calloc(strlen(text) / 2 + 2, sizeof *words) : NULL;
-    size_t count = 0;
+    int64_t value;
 
-    if (words == NULL) {
-        free(copy);
-        return NULL;
+    if (number_parse(text, 1, max, &value) != 0) {
+        warnx("--%s '%s': expected a number from 1 to %u", name, text, max);
+        return false;
     }
-    for (char *word = strtok_r(copy, " \t", &rest); word != NULL;
-         word = strtok_r(NULL, " \t", &rest))
-        words[count++] = word;
-    if (count == 0)
-        free(copy);
-    return words;
+    *count = (unsigned)value;
+    return true;
 }
 
-static int read_option(struct args *args, int code, const char *value)
+static bool parse_seed(const char *text, uint64_t *seed)
 {
-    static const char *const runtimes[] = {"auto", "process", "docker", NULL};
-    static const char *const modes[] = {"redlock", "single", "single-replica",
-                                        "single-replica-wait", NULL};
-    uint64_t number;
-    int i, status = -1;
+    int64_t value;
 
-    switch (code) {
-    case OPTION_RUNTIME:
-        i = choice(value, runtimes);
-        if (i < 0)
-            return wrong("--runtime", value, "auto, process or docker");
-        args->db = (enum db_kind)i;
-        break;
-    case OPTION_MODE:
-        i = choice(value, modes);
-        if (i < 0)
-            return wrong("--mode", value, "redlock, single, single-replica or single-replica-wait");
-        args->mode = (enum mode)i;
-        args->mode_given = true;
-        break;
+    if (number_parse(text, 0, INT64_MAX, &value) != 0) {
+        warnx("--seed '%s': expected a number from 0 to %" PRId64, text, INT64_MAX);
+        return false;
+    }
+    *seed = (uint64_t)value;
+    return true;
+}
+
+static bool parse_time(const char *name, const char *text, int min_ms, int64_t *ms)
+{
+    char problem[DURATION_PROBLEM_LEN];
+
+    if (duration_parse(text, ms, problem) != 0)
+        warnx("--%s '%s': %s", name, text, problem);
+    else if (*ms < min_ms || *ms > SCENARIO_MAX_DURATION_MS)
+        warnx("--%s '%s': expected a duration from %dms to 24h", name, text, min_ms);
+    else
+        return true;
+    return false;
+}
+
+static bool check_choice(const char *name, const char *text, const char *choices)
+{
+    if (find_word(choices, text) >= 0)
+        return true;
+    warnx("%s '%s': expected one of: %s", name, text, choices);
+    return false;
+}
+
+static bool parse_client(struct args *args, const char *command)
+{
+    if (args->overrides.external_client)
+        return reject("--client can be given only once");
+    args->overrides.external_client = wordexp(command, &args->client, WRDE_NOCMD) == 0;
+    if (args->overrides.external_client && args->client.we_wordc > 0)
+        return true;
+    warnx("--client '%s': expected a program and its arguments, without shell operators", command);
+    return false;
+}
+
+static bool parse_option(struct args *args, const struct option *option, const char *value)
+{
+    static const enum db_kind runtimes[] = {DB_AUTO, DB_PROCESS, DB_DOCKER};
+    struct scenario_overrides *overrides = &args->overrides;
+
+    switch (option->val) {
+    case OPTION_NODES:
+        return parse_count(option->name, value, SCENARIO_MAX_NODES, &overrides->nodes);
+    case OPTION_WORKERS:
+        return parse_count(option->name, value, SCENARIO_MAX_WORKERS, &overrides->workers);
+    case OPTION_JOBS:
+        return parse_count(option->name, value, MAX_JOBS, &args->jobs);
+    case OPTION_TTL:
+        return parse_time(option->name, value, SCENARIO_MIN_TTL_MS, &overrides->ttl_ms);
+    case OPTION_MAX_TTL:
+        return parse_time(option->name, value, SCENARIO_MIN_TTL_MS, &overrides->max_ttl_ms);
+    case OPTION_NODE_TIMEOUT:
+        return parse_time(option->name, value, 1, &overrides->node_timeout_ms);
+    case OPTION_DURATION:
+        return parse_time(option->name, value, 1, &overrides->duration_ms);
     case OPTION_SEED:
-        status = read_number("--seed", value, 0, UINT64_MAX, &args->seed);
-        args->seeded = true;
-        break;
-    case OPTION_SECONDS:
-        status = read_number("--seconds", value, 1, 86400, &number);
-        args->seconds = (int64_t)number;
-        break;
-    case OPTION_PEER:
-        free(args->peer);
-        args->peer = split(value);
-        if (args->peer == NULL || args->peer[0] == NULL)
-            return wrong("--peer", value, "a program is wanted");
-        break;
-    case OPTION_OUT:
-        args->out = value;
-        break;
-    case OPTION_SERVER:
-        args->server = value;
+        return parse_seed(value, &args->seed);
+    case OPTION_CLIENT:
+        return parse_client(args, value);
+    case OPTION_MODE:
+        overrides->mode = strcmp(value, "strict") == 0 ? MODE_STRICT : MODE_STANDARD;
+        return check_choice("--mode", value, "standard strict");
+    case OPTION_RUNTIME:
+        if (!check_choice("--runtime", value, "auto process docker"))
+            return false;
+        args->runtime = runtimes[find_word("auto process docker", value)];
         break;
     case OPTION_IMAGE:
         args->image = value;
         break;
-    case OPTION_QUICK:
-        args->quick = true;
+    case OPTION_SERVER:
+        args->server = value;
         break;
-    case OPTION_JSON:
-        args->json = true;
+    case OPTION_OUT:
+        args->out = value;
+        break;
+    case OPTION_QUICK:
+        overrides->quick = true;
         break;
     case OPTION_QUIET:
         args->quiet = true;
         break;
-    case OPTION_VERSION:
-        (void)printf("redlock-chaos %s\n", CHAOS_VERSION);
-        return 0;
-    case 'h':
-        (void)fputs(usage, stdout);
-        return 0;
+    case OPTION_JSON:
+        args->json = true;
+        break;
     default:
-        (void)fputs("Try: redlock-chaos --help\n", stderr);
-        return EXIT_USAGE;
+        break;
     }
-    return status;
+    return true;
 }
 
-static int check_names(const struct args *args)
+/* Copy the --node URIs, and redact every argument before a message or a report can repeat it. */
+static bool extract_uris(struct args *args, int argc, char **argv)
 {
-    if (args->mode_given && args->command != COMMAND_RUN) {
-        (void)fputs("redlock-chaos: --mode is for run; compare plays each row in all of them\n",
-                    stderr);
-        return EXIT_USAGE;
+    args->argv = check_allocation(calloc((size_t)argc + 1, sizeof *argv));
+    args->argc = argc;
+    args->argv[0] = argv[0];
+    for (int i = 1; i < argc; i++) {
+        const char *uri = strcmp(argv[i - 1], "--node") == 0 ? argv[i] : NULL;
+
+        if (strncmp(argv[i], "--node=", strlen("--node=")) == 0)
+            uri = argv[i] + strlen("--node=");
+        if (uri != NULL && args->uri_count == SCENARIO_MAX_NODES)
+            return reject("--node can be given at most 31 times");
+        if (uri != NULL)
+            args->uris[args->uri_count++] = check_allocation(strdup(uri));
+        if (redact_credentials(argv[i]) && uri == NULL) {
+            warnx("'%s': credentials are accepted only in --node", argv[i]);
+            return false;
+        }
+        args->argv[i] = argv[i];
     }
+    return true;
+}
+
+/* Print a space and a word, quoted for the shell if necessary. */
+static void print_word(FILE *stream, const char *word)
+{
+    const char *quote = strpbrk(word, " \t\n\"'\\$`*?[]{}()<>|&;#~!") != NULL ? "'" : "";
+
+    (void)fprintf(stream, " %s", quote);
+    for (; *word != '\0'; word++) {
+        if (*word == '\'')
+            (void)fputs("'\\'", stream);
+        (void)fputc(*word, stream);
+    }
+    (void)fputs(quote, stream);
+}
+
+static bool check_run_options(struct args *args)
+{
+    struct scenario_overrides *overrides = &args->overrides;
+
+    if (overrides->external_client && overrides->mode == MODE_STRICT)
+        return reject("strict mode is a libredlock feature; remove --mode or --client");
+    if (args->uri_count == 0)
+        return true;
+    if (args->runtime != DB_AUTO || args->server != NULL || args->image != NULL ||
+        overrides->nodes != 0)
+        return reject(
+            "--node uses existing servers; remove --nodes, --runtime, --server and --image");
+    if (overrides->mode == MODE_STRICT && overrides->max_ttl_ms == 0)
+        return reject(
+            "--node with --mode strict needs the --max-ttl that `redlock init` was given");
+    args->runtime = DB_EXTERNAL;
+    overrides->external_servers = true;
+    overrides->nodes = args->uri_count;
+    return true;
+}
+
+static bool parse_command(struct args *args, int count, char **words)
+{
+    static const char commands[] = "run check list show clean compare";
+
+    if (count == 0) {
+        args_print_help(stderr);
+        return false;
+    }
+    if (!check_choice("command", words[0], commands))
+        return false;
+    args->command = (enum command)find_word(commands, words[0]);
+    args->operands = words + 1;
+    args->operand_count = count - 1;
     switch (args->command) {
     case COMMAND_RUN:
-        if (args->name_count > 0)
-            return -1;
-        (void)fputs("redlock-chaos: run what? smoke, all, or some of: redlock-chaos list\n",
-                    stderr);
-        return EXIT_USAGE;
+        return count > 1
+                   ? check_run_options(args)
+                   : reject("run needs a scenario; try \"smoke\", or see `redlock-chaos list`");
     case COMMAND_CHECK:
-        if (args->name_count > 0)
-            return -1;
-        (void)fputs("redlock-chaos: check which histories? They lie beside the report: *.jsonl\n",
-                    stderr);
-        return EXIT_USAGE;
+        return count > 1 || reject("check needs the *.jsonl files from a report's directory");
+    case COMMAND_SHOW:
+        return count == 2 || reject("show needs one name from `redlock-chaos list`");
     case COMMAND_LIST:
-    case COMMAND_SWEEP:
-        if (args->name_count > 0)
-            return wrong("too much", args->names[0], "list and sweep take no names");
-        break;
-    case COMMAND_COMPARE:
-        break;
+    case COMMAND_CLEAN:
+        return count == 1 || reject("list and clean take no arguments");
+    default:
+        return reject("compare must be the first argument");
     }
-    return -1;
 }
 
-int args_read(struct args *args, int argc, char **argv)
+static bool parse_arguments(struct args *args, int argc, char **argv, FILE *replay)
 {
-    static const char *const commands[] = {"run", "compare", "list", "check", "sweep", NULL};
-    int code, status, i;
+    const char *run_option = NULL;
+    int id, index;
 
-    memset(args, 0, sizeof *args);
-    /* Arguments are copied into messages, histories and reports. */
-    for (i = 1; i < argc; i++)
-        if (redact_credentials(argv[i]))
-            return wrong("argument", argv[i],
-                         "remove the credentials; the harness starts its own servers");
-    while ((code = getopt_long(argc, argv, "h", options, NULL)) != -1) {
-        status = read_option(args, code, optarg);
-        if (status >= 0)
-            return status;
+    while ((id = getopt_long(argc, argv, "h", options, &index)) != -1) {
+        if (id == '?')
+            return reject("see `redlock-chaos --help`");
+        if (id == 'h' || id == OPTION_VERSION) {
+            args->command = id == 'h' ? COMMAND_HELP : COMMAND_VERSION;
+            return true;
+        }
+        if (!parse_option(args, &options[index], optarg))
+            return false;
+        if (id != OPTION_JSON)
+            run_option = options[index].name;
+        if (id <= LAST_REPLAYED_OPTION) {
+            (void)fprintf(replay, " --%s", options[index].name);
+            if (options[index].has_arg)
+                print_word(replay, optarg);
+        }
     }
-    if (optind == argc) {
-        (void)fputs(usage, stderr);
-        return EXIT_USAGE;
-    }
-    i = choice(argv[optind], commands);
-    if (i < 0)
-        return wrong("command", argv[optind], "run, compare, check, list or sweep");
-    args->command = (enum command)i;
-    args->names = argv + optind + 1;
-    args->name_count = argc - optind - 1;
-    return check_names(args);
+    if (!parse_command(args, argc - optind, argv + optind))
+        return false;
+    if (args->command == COMMAND_RUN || run_option == NULL)
+        return true;
+    warnx("--%s applies only to the run command", run_option);
+    return false;
+}
+
+bool args_parse(struct args *args, int argc, char **argv)
+{
+    size_t size;
+    FILE *replay;
+    bool valid;
+
+    *args = (struct args){.jobs = 1, .seed = (uint64_t)clock_read_ns(CLOCK_REALTIME) % 1000000007};
+    replay = check_allocation(open_memstream(&args->replay_options, &size));
+    valid = extract_uris(args, argc, argv) && parse_arguments(args, argc, argv, replay);
+    (void)fclose(replay);
+    return valid;
 }
 
 void args_free(struct args *args)
 {
-    if (args->peer != NULL)
-        free((void *)args->peer[0]);
-    free(args->peer);
+    for (unsigned i = 0; i < args->uri_count; i++)
+        free(args->uris[i]);
+    if (args->overrides.external_client)
+        wordfree(&args->client);
+    free(args->replay_options);
+    free(args->argv);
+}
+
+char *args_replay_command(const struct args *args, const char *scenario, const char *runtime)
+{
+    char *command;
+    size_t size;
+    FILE *stream = check_allocation(open_memstream(&command, &size));
+
+    (void)fputs("redlock-chaos run", stream);
+    print_word(stream, scenario);
+    (void)fprintf(stream, "%s --seed %" PRIu64, args->replay_options, args->seed);
+    if (args->runtime != DB_EXTERNAL)
+        (void)fprintf(stream, " --runtime %s", runtime);
+    (void)fclose(stream);
+    return command;
 }

@@ -1,47 +1,54 @@
-/* The command line of redlock-chaos. */
+/* The command line of redlock-chaos. The compare command parses its own. */
 #ifndef CHAOS_ARGS_H
 #define CHAOS_ARGS_H
 
-#include <stdbool.h>
-#include <stdint.h>
+#include <stdio.h>
+#include <wordexp.h>
 
-#include "chaos/run/run.h"
-#include "testkit/db/db.h"
+#include "chaos/scenario/scenario.h"
 
-/* Exit statuses, besides the verdicts of analysis.h. */
 enum {
-    EXIT_USAGE = 64,
-    EXIT_MISSING = 69,  /* no engine, no server, no image */
-    EXIT_INTERNAL = 70, /* the report could not be written, no memory */
-    EXIT_SIGNAL = 128
+    MAX_JOBS = 16
 };
 
 enum command {
     COMMAND_RUN,
-    COMMAND_COMPARE,
-    COMMAND_LIST,
     COMMAND_CHECK,
-    COMMAND_SWEEP
+    COMMAND_LIST,
+    COMMAND_SHOW,
+    COMMAND_CLEAN,
+    COMMAND_HELP,
+    COMMAND_VERSION
 };
 
 struct args {
+    int argc;
+    char **argv; /* A copy in the original order, with credentials redacted. */
     enum command command;
-    enum db_kind db;
+    char **operands;
+    int operand_count;
+
+    struct scenario_overrides overrides;
+    enum db_kind runtime;
+    char *uris[SCENARIO_MAX_NODES];
+    unsigned uri_count;
+    const char *server, *image, *out;
+    wordexp_t client; /* we_wordv is NULL without --client. */
     uint64_t seed;
-    bool seeded;
-    bool mode_given;
-    enum mode mode;
-    bool quick, quiet, json;
-    int64_t seconds; /* of the storm; 0: 600 */
-    const char *out; /* NULL: named after the time */
-    const char *server, *image;
-    const char **peer; /* NULL-terminated, or NULL */
-    char **names;      /* scenarios, rows, histories */
-    int name_count;
+    unsigned jobs;
+    bool quiet, json;
+
+    char *replay_options; /* The options that affect a run, except the seed and runtime. */
 };
 
-/* -1: go on; else an exit status: help was shown, or what is wrong was said. */
-int args_read(struct args *args, int argc, char **argv);
+/* Parse the command line and redact the credentials in `argv`. Returns false after printing an
+ * error. Call args_free() in either case. */
+bool args_parse(struct args *args, int argc, char **argv);
 void args_free(struct args *args);
+
+void args_print_help(FILE *stream);
+
+/* Return a command line that repeats one scenario. The caller frees it. */
+char *args_replay_command(const struct args *args, const char *scenario, const char *runtime);
 
 #endif

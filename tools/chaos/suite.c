@@ -1,445 +1,456 @@
 /*
- * One play: fresh servers, the scenario's own code, then the verdict, from the history file alone.
- * What is there when the user interrupts is reported; what was being played then is not.
+ * The run command forks one runner for each of --jobs. A runner owns a set of servers, takes
+ * scenarios from a queue in shared memory and writes their histories. The parent shows progress,
+ * analyzes each finished history and writes the report.
  */
 #include "chaos/suite.h"
 
+#include <ctype.h>
 #include <dirent.h>
+#include <err.h>
 #include <errno.h>
-#include <signal.h>
-#include <stdio.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
-#include <time.h>
+#include <sys/wait.h>
+#include <sysexits.h>
 #include <unistd.h>
 
 #include "chaos/checker/analysis.h"
 #include "chaos/report/report.h"
-#include "chaos/scenario/registry.h"
-#include "testkit/faketime/clock_plan.h"
+#include "chaos/run/run.h"
+#include "chaos/scenario/catalog.h"
+#include "common/clock.h"
 
 enum {
-    PATH_LEN = 4096,
-    TEXT_LEN = 1024
+    POLL_MS = 50,
+    TERMINAL_PROGRESS_MS = 500,
+    LOG_PROGRESS_MS = 2000,
+    ERROR_SIZE = 1024,
+    EXIT_SIGNAL_BASE = 128
 };
 
-struct series {
-    const struct args *args;
-    struct stage stage;
-    char directory[PATH_LEN];
-    char out[PATH_LEN];
-    bool out_made; /* by us */
-    json_t *report;
+enum job_state {
+    JOB_WAITING,
+    JOB_RUNNING,
+    JOB_FINISHED,
+    JOB_SKIPPED
+};
+
+struct job {
+    const struct catalog_entry *entry;
+    char history_path[PATH_MAX];
+    _Atomic enum job_state state;
+    _Atomic int64_t begin_ms;
+    struct run_progress progress;
+};
+
+struct queue {
+    atomic_size_t next;
+    atomic_bool runtime_ready; /* A runner has found the server program or built the image. */
     size_t count;
-    bool terminal;
-    bool own_network; /* a scenario wants to drop packets */
-    int last_second;
+    struct job jobs[];
 };
 
-/* For the handler. */
-static volatile int interrupted;
+struct suite {
+    const struct args *args;
+    const char *out;
+    struct queue *queue; /* Shared with the runners. */
+    pid_t runners[MAX_JOBS];
+    unsigned started, running;
+    size_t next_to_report, reported;
+    json_t *report;
+    int error; /* The exit status for the first failure of the harness, or 0. */
+};
 
-static void on_signal(int number)
+static volatile sig_atomic_t interrupted;
+
+static void handle_signal(int number)
 {
     interrupted = number;
     db_interrupt();
 }
 
-static void catch_signals(void)
+static void install_signal_handlers(void)
 {
-    struct sigaction action = {.sa_handler = on_signal};
+    struct sigaction action = {.sa_handler = handle_signal};
 
     (void)sigaction(SIGINT, &action, NULL);
     (void)sigaction(SIGTERM, &action, NULL);
     (void)sigaction(SIGHUP, &action, NULL);
-    action.sa_handler = SIG_IGN;
-    (void)sigaction(SIGPIPE, &action, NULL);
-    (void)sigaction(SIGXFSZ, &action, NULL); /* then a file that gets too large is an error */
+    (void)signal(SIGPIPE, SIG_IGN);
+    (void)signal(SIGXFSZ, SIG_IGN);
+    (void)signal(SIGCHLD, SIG_DFL);
 }
 
-/* ---- the line of the moment -------------------------------------------------- */
-
-static void show_progress(void *context, const struct run *run)
+static void clear_progress(void)
 {
-    struct series *series = context;
-    struct glance glance = run_glance(run);
-    int second = (int)(glance.elapsed_ms / 1000);
-
-    if (second == series->last_second)
-        return;
-    series->last_second = second;
-    (void)fprintf(
-        stderr,
-        "%s%-22s %3d s  %-16.16s faults %u  locks %llu  probes %llu/%llu  violations %llu%s",
-        series->terminal ? "\r" : "", run_name(run), second, glance.phase, glance.faults,
-        (unsigned long long)glance.acquired, (unsigned long long)glance.probed,
-        (unsigned long long)glance.probes, (unsigned long long)glance.violations,
-        series->terminal ? "\x1b[K" : "\n");
+    if (isatty(STDERR_FILENO))
+        (void)fputs("\x1b[K", stderr);
 }
 
-/* ---- the places ------------------------------------------------------------------ */
-
-static bool is_empty(const char *path)
+static void print_skipped(const struct scenario *scenario, const char *reason)
 {
-    DIR *directory = opendir(path);
-    struct dirent *entry;
-    bool empty = directory != NULL;
-
-    while (empty && (entry = readdir(directory)) != NULL)
-        empty = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0;
-    if (directory != NULL)
-        (void)closedir(directory);
-    return empty;
+    clear_progress();
+    (void)fprintf(stderr, "skipped: %s: %s\n", scenario->name, reason);
 }
 
-/* New, or an empty directory. */
-static int make_out(struct series *series)
-{
-    const char *wanted = series->args->out;
-    char name[64];
-    time_t now = time(NULL);
-    struct tm local;
+/* ---- Runner processes ---- */
 
-    if (wanted == NULL) {
-        (void)strftime(name, sizeof name, "redlock-chaos-%Y%m%d-%H%M%S", localtime_r(&now, &local));
-        wanted = name;
-    }
-    (void)snprintf(series->out, sizeof series->out, "%s", wanted);
-    series->out_made = mkdir(series->out, 0777) == 0;
-    if (series->out_made)
-        return -1;
-    if (errno != EEXIST) {
-        (void)fprintf(stderr, "redlock-chaos: %s: %s; give another --out\n", series->out,
-                      strerror(errno));
-        return EXIT_INTERNAL;
-    }
-    if (is_empty(series->out))
-        return -1;
-    (void)fprintf(stderr, "redlock-chaos: %s is no empty directory; give another --out\n",
-                  series->out);
-    return EXIT_USAGE;
-}
-
-static int begin(struct series *series)
+/* Prepare enough servers for any scenario in the queue. Returns NULL after printing an error. */
+static struct db *open_servers(const struct suite *suite, const char *directory)
 {
-    const struct args *args = series->args;
-    struct db_options options = {.kind = args->db,
-                                 .nodes = RUN_NODES,
+    const struct args *args = suite->args;
+    struct db_options options = {.kind = args->runtime,
                                  .server = args->server,
                                  .image = args->image,
-                                 .directory = series->directory,
-                                 .own_network = series->own_network};
-    char text[TEXT_LEN];
+                                 .directory = directory,
+                                 .uris = (const char *const *)args->uris};
+    char error[ERROR_SIZE];
+    struct db *db;
+
+    for (size_t i = 0; i < suite->queue->count; i++) {
+        const struct scenario *scenario = suite->queue->jobs[i].entry->scenario;
+
+        if (options.nodes < scenario->nodes + scenario->replicas)
+            options.nodes = scenario->nodes + scenario->replicas;
+        if (scenario_uses_action(scenario, ACTION_DROP_PACKETS))
+            options.own_network = true;
+    }
+    db = db_new(&options, error, sizeof error);
+    if (db == NULL) {
+        warnx("%s", error);
+        return NULL;
+    }
+    if (!atomic_exchange(&suite->queue->runtime_ready, true) && !args->quiet)
+        (void)fprintf(stderr, "%s, %s runtime, seed %" PRIu64 "\n", db_version(db),
+                      runtime_name(db_kind(db)), args->seed);
+    return db;
+}
+
+static int run_job(struct job *job, struct run_options options)
+{
+    const struct scenario *scenario = job->entry->scenario;
     int status;
 
-    catch_signals();
-    status = make_out(series); /* what is quick is found out first */
-    if (status >= 0)
-        return status;
-    (void)db_clean_up_dead_runs(stderr);
-    if (db_create_directory(series->directory, sizeof series->directory, text, sizeof text) != 0) {
-        (void)fprintf(stderr, "redlock-chaos: %s\n", text);
-        return interrupted ? EXIT_SIGNAL + interrupted : EXIT_INTERNAL;
+    if (scenario_uses_action(scenario, ACTION_DROP_PACKETS) && !db_can_drop(options.db)) {
+        print_skipped(scenario, "drop-packets needs --runtime process, root and iptables");
+        job->state = JOB_SKIPPED;
+        return 0;
     }
-    series->stage.db = db_new(&options, text, sizeof text);
-    if (series->stage.db == NULL) {
-        (void)fprintf(stderr, "redlock-chaos: %s\n", text);
-        return interrupted ? EXIT_SIGNAL + interrupted : EXIT_MISSING;
-    }
-    if (!args->quiet)
-        (void)fprintf(stderr, "%s, %s, seed %llu; report: %s\n",
-                      db_kind(series->stage.db) == DB_DOCKER ? "containers" : "local processes",
-                      db_version(series->stage.db), (unsigned long long)series->stage.seed,
-                      series->out);
-    return -1;
+    options.history_path = job->history_path;
+    options.progress = &job->progress;
+    job->begin_ms = clock_now_ms();
+    job->state = JOB_RUNNING;
+    status = run_scenario(scenario, &options);
+    job->state = status == 0 ? JOB_FINISHED : JOB_SKIPPED;
+    return status;
 }
 
-/* ---- one play ------------------------------------------------------------------------ */
-
-struct part { /* what is to be played */
-    const char *name, *title, *row;
-    enum mode mode;
-    const struct conditions *conditions;
-    play *play;
-};
-
-/* The command that plays the same schedule. */
-static char *again_of(const struct series *series, const struct part *part)
+/* Run jobs until the queue is empty. Returns the runner's exit status. */
+static int run_jobs(const struct suite *suite)
 {
-    const struct args *args = series->args;
-    bool row = part->row != NULL;
-    char *text = NULL;
-    size_t size;
-    FILE *stream = open_memstream(&text, &size);
+    char directory[PATH_MAX], error[ERROR_SIZE];
+    struct run_options options = {.directory = directory,
+                                  .seed = suite->args->seed,
+                                  .client = suite->args->client.we_wordv,
+                                  .interrupted = &interrupted};
+    size_t index;
+    int status;
 
-    if (stream == NULL)
-        return NULL;
-    (void)fprintf(stream, "redlock-chaos %s --seed %llu --runtime %s", row ? "compare" : "run",
-                  (unsigned long long)series->stage.seed,
-                  db_kind(series->stage.db) == DB_DOCKER ? "docker" : "process");
-    if (args->quick)
-        (void)fputs(" --quick", stream);
-    if (!row && args->mode_given)
-        (void)fprintf(stream, " --mode %s", mode_name(part->mode));
-    if (args->seconds != 0)
-        (void)fprintf(stream, " --seconds %lld", (long long)args->seconds);
-    if (args->server != NULL)
-        (void)fprintf(stream, " --server '%s'", args->server);
-    if (args->image != NULL)
-        (void)fprintf(stream, " --image '%s'", args->image);
-    for (const char **word = args->peer; word != NULL && *word != NULL; word++)
-        (void)fprintf(stream, "%s%s", word == args->peer ? " --peer '" : " ", *word);
-    (void)fprintf(stream, "%s '%s'", args->peer != NULL ? "'" : "", row ? part->row : part->name);
-    return fclose(stream) == 0 ? text : NULL;
+    if (db_create_directory(directory, sizeof directory, error, sizeof error) != 0) {
+        warnx("%s", error);
+        return EX_SOFTWARE;
+    }
+    options.db = open_servers(suite, directory);
+    status = options.db != NULL ? 0 : EX_UNAVAILABLE;
+    while (status == 0 && !interrupted && (index = suite->queue->next++) < suite->queue->count)
+        status = run_job(&suite->queue->jobs[index], options);
+    db_free(options.db);
+    db_remove_directory(directory);
+    return interrupted ? EXIT_SIGNAL_BASE + interrupted : status;
 }
 
-static void add_chapter(struct series *series, const struct part *part, const char *file,
-                        struct analysis *analysis)
+static void start_runner(struct suite *suite)
 {
-    char *replay = again_of(series, part);
-    const json_t *run = report_add_run(series->report, analysis, file, replay);
+    pid_t parent = getpid();
+    pid_t pid = fork();
 
-    series->count++;
-    if (!series->args->quiet)
-        report_print_run(run, stderr);
+    if (pid == 0) {
+        /* The runner cleans up even if the parent is killed. */
+        (void)prctl(PR_SET_PDEATHSIG, SIGTERM);
+        exit(getppid() == parent ? run_jobs(suite) : EX_SOFTWARE);
+    }
+    if (pid < 0) {
+        warn("cannot start a runner");
+        suite->error = EX_SOFTWARE;
+        return;
+    }
+    suite->runners[suite->started++] = pid;
+    suite->running++;
+}
+
+/* ---- The parent process ---- */
+
+static void reap_runners(struct suite *suite)
+{
+    for (unsigned i = 0; i < suite->started; i++) {
+        int status;
+
+        if (suite->runners[i] == 0 || waitpid(suite->runners[i], &status, WNOHANG) <= 0)
+            continue;
+        suite->runners[i] = 0;
+        suite->running--;
+        if (WIFSIGNALED(status))
+            warnx("a runner died from signal %d; run `redlock-chaos clean`", WTERMSIG(status));
+        if (suite->error == 0)
+            suite->error = WIFEXITED(status) ? WEXITSTATUS(status) : EX_SOFTWARE;
+    }
+}
+
+static void stop_runners(const struct suite *suite)
+{
+    for (unsigned i = 0; i < suite->started; i++)
+        if (suite->runners[i] != 0)
+            (void)kill(suite->runners[i], SIGTERM);
+}
+
+static void report_job(struct suite *suite, const struct job *job)
+{
+    char error[ERROR_SIZE];
+    struct analysis *analysis = analyze_history(job->history_path, error, sizeof error);
+    const json_t *result;
+    char *replay;
+
+    clear_progress();
+    if (analysis == NULL) {
+        warnx("%s: %s", job->history_path, error);
+        suite->error = EX_SOFTWARE;
+        return;
+    }
+    replay = args_replay_command(suite->args, job->entry->source,
+                                 json_string_value(json_object_get(analysis->run, "runtime")));
+    result = report_add_run(suite->report, analysis, strrchr(job->history_path, '/') + 1, replay);
+    suite->reported++;
+    if (!suite->args->quiet)
+        report_print_run(result, stderr);
     free(replay);
     analysis_free(analysis);
 }
 
-/* -1: go on; else an exit status. */
-static int play_part(struct series *series, const struct part *part)
+/* Add finished jobs to the report in the order of the queue. */
+static void report_finished_jobs(struct suite *suite)
 {
-    char path[PATH_LEN + 128], file[128], text[TEXT_LEN];
-    struct analysis *analysis;
-    struct run *run;
-    int error;
+    for (; suite->next_to_report < suite->queue->count; suite->next_to_report++) {
+        const struct job *job = &suite->queue->jobs[suite->next_to_report];
+        enum job_state state = job->state;
 
-    (void)snprintf(file, sizeof file, "%02zu-%s-%s.jsonl", series->count + 1, part->name,
-                   mode_name(part->mode));
-    for (char *c = file; *c != '\0'; c++)
-        if (*c == ' ')
+        if (state == JOB_FINISHED)
+            report_job(suite, job);
+        else if (state != JOB_SKIPPED && suite->running > 0)
+            break;
+    }
+}
+
+static int64_t estimate_remaining_s(const struct suite *suite)
+{
+    int64_t total_ms = 0, longest_ms = 0;
+
+    for (size_t i = suite->next_to_report; i < suite->queue->count; i++) {
+        const struct job *job = &suite->queue->jobs[i];
+        int64_t remaining_ms = scenario_estimate_ms(job->entry->scenario);
+
+        if (job->state == JOB_RUNNING)
+            remaining_ms -= clock_now_ms() - job->begin_ms;
+        if (job->state > JOB_RUNNING || remaining_ms < 0)
+            continue;
+        total_ms += remaining_ms;
+        if (remaining_ms > longest_ms)
+            longest_ms = remaining_ms;
+    }
+    total_ms /= suite->args->jobs;
+    return (total_ms > longest_ms ? total_ms : longest_ms) / 1000 + 1;
+}
+
+/* Show the oldest running job. On a terminal, the next line overwrites this one. */
+static void print_progress(const struct suite *suite)
+{
+    const struct job *job = &suite->queue->jobs[suite->next_to_report];
+    int64_t remaining_s = estimate_remaining_s(suite);
+
+    if (suite->args->quiet || suite->next_to_report == suite->queue->count ||
+        job->state != JOB_RUNNING)
+        return;
+    clear_progress();
+    (void)fprintf(stderr, "[%zu/%zu] %.24s: step %u/%zu, %u locks, about %d:%02d left%c",
+                  suite->next_to_report + 1, suite->queue->count, job->entry->scenario->name,
+                  job->progress.step, job->entry->scenario->step_count, job->progress.acquired,
+                  (int)(remaining_s / 60), (int)(remaining_s % 60),
+                  isatty(STDERR_FILENO) ? '\r' : '\n');
+}
+
+static void supervise_runners(struct suite *suite)
+{
+    int64_t next_progress_ms = 0;
+    bool stopping = false;
+
+    start_runner(suite);
+    while (suite->running > 0) {
+        (void)poll(NULL, 0, POLL_MS);
+        if (!stopping && (interrupted || suite->error != 0)) {
+            stopping = true;
+            stop_runners(suite);
+        }
+        if (!stopping && suite->queue->runtime_ready && suite->started < suite->args->jobs &&
+            suite->started < suite->queue->count)
+            start_runner(suite);
+        reap_runners(suite);
+        report_finished_jobs(suite);
+        if (clock_now_ms() >= next_progress_ms) {
+            print_progress(suite);
+            next_progress_ms =
+                clock_now_ms() + (isatty(STDERR_FILENO) ? TERMINAL_PROGRESS_MS : LOG_PROGRESS_MS);
+        }
+    }
+    clear_progress();
+}
+
+/* Write and free the report. Returns the exit status of the command. */
+static int finish_report(struct suite *suite)
+{
+    int status = EX_UNAVAILABLE;
+
+    if (suite->reported > 0)
+        status = report_finish(suite->report, suite->out, suite->args->json);
+    else
+        json_decref(suite->report);
+    if (interrupted) {
+        warnx("interrupted; its servers and workers have been stopped");
+        return EXIT_SIGNAL_BASE + interrupted;
+    }
+    if (suite->error != 0 && status != VERDICT_UNSAFE)
+        return suite->error;
+    if (suite->reported == 0)
+        warnx("every selected scenario was skipped");
+    return status < 0 ? EX_SOFTWARE : status;
+}
+
+static bool is_empty_directory(const char *path)
+{
+    DIR *directory = opendir(path);
+    const struct dirent *entry;
+    bool empty = true;
+
+    if (directory == NULL)
+        return false;
+    while (empty && (entry = readdir(directory)) != NULL)
+        empty = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0;
+    (void)closedir(directory);
+    return empty;
+}
+
+static int run_queue(struct suite *suite)
+{
+    bool created = mkdir(suite->out, 0777) == 0;
+
+    if (!created && errno != EEXIST) {
+        warnx("%s: %s; choose another --out", suite->out, strerror(errno));
+        return EX_SOFTWARE;
+    }
+    if (!created && !is_empty_directory(suite->out)) {
+        warnx("%s is not an empty directory; choose another --out", suite->out);
+        return EX_USAGE;
+    }
+    suite->report = report_new(suite->args->argc, suite->args->argv);
+    install_signal_handlers();
+    if (suite->queue->count > 0) {
+        (void)db_clean_up_dead_runs(stderr);
+        supervise_runners(suite);
+    }
+    if (created && suite->reported == 0)
+        (void)rmdir(suite->out);
+    return finish_report(suite);
+}
+
+static void add_job(struct suite *suite, const struct catalog_entry *entry)
+{
+    struct job *job = &suite->queue->jobs[suite->queue->count++];
+    char name[64];
+
+    (void)snprintf(name, sizeof name, "%s", entry->scenario->name);
+    for (char *c = name; *c != '\0'; c++)
+        if (!isalnum((unsigned char)*c))
             *c = '-';
-    (void)snprintf(path, sizeof path, "%s/%s", series->out, file);
-    run = run_new(&series->stage, part->name, part->title, part->mode, part->conditions, path, text,
-                  sizeof text);
-    if (run == NULL) {
-        bool begun = unlink(path) == 0; /* the file is made first */
-
-        if (interrupted)
-            return EXIT_SIGNAL + interrupted;
-        (void)fprintf(stderr, "redlock-chaos: %s: %s\n", part->name, text);
-        return begun ? EXIT_MISSING : EXIT_INTERNAL;
-    }
-    part->play(run);
-    error = run_free(run);
-    if (error != 0 || interrupted) {
-        (void)unlink(path); /* nothing half-written */
-        if (interrupted)
-            return EXIT_SIGNAL + interrupted;
-        (void)fprintf(stderr, "redlock-chaos: %s: %s\n", path, strerror(error));
-        return EXIT_INTERNAL;
-    }
-    analysis = analyze_history(path, text, sizeof text);
-    if (analysis == NULL) {
-        (void)fprintf(stderr, "redlock-chaos: %s: %s\n", path, text);
-        return EXIT_INTERNAL;
-    }
-    add_chapter(series, part, file, analysis);
-    return -1;
+    job->entry = entry;
+    (void)snprintf(job->history_path, sizeof job->history_path, "%s/%02zu-%s.jsonl", suite->out,
+                   suite->queue->count, name);
 }
 
-/* ---- the report ------------------------------------------------------------------------- */
-
-static int finish(struct series *series, int status)
+static int run_catalog(const struct args *args, const struct catalog *catalog)
 {
-    db_free(series->stage.db);
-    if (series->directory[0] != '\0')
-        (void)db_remove_directory(series->directory);
-    if (series->count > 0) {
-        int verdict = report_finish(series->report, series->out, series->args->json);
-
-        if (status < 0 || (status < EXIT_SIGNAL && verdict == VERDICT_UNSAFE))
-            status = verdict;
-    } else {
-        json_decref(series->report);
-        if (series->out_made)
-            (void)rmdir(series->out);
-    }
-    if (status > EXIT_SIGNAL)
-        (void)fprintf(stderr, "redlock-chaos: interrupted; everything it started is ended\n");
-    return status < 0 ? EXIT_INTERNAL : status;
-}
-
-static bool prepare(struct series *series, const struct args *args, int argc, char **argv)
-{
-    *series = (struct series){.args = args, .last_second = -1};
-    series->stage = (struct stage){
-        .seed = args->seeded ? args->seed : (uint64_t)clock_real_ns(CLOCK_REALTIME) % 1000000007,
-        .directory = series->directory,
-        .quick = args->quick,
-        .storm_ms = (args->seconds != 0 ? args->seconds : 600) * 1000,
-        .peer = args->peer,
-        .argc = argc,
-        .argv = argv,
-        .interrupted = &interrupted,
-        .progress = args->quiet ? NULL : show_progress,
-        .progress_context = series};
-    series->terminal = isatty(STDERR_FILENO);
-    series->report = report_new(argc, argv);
-    return true;
-}
-
-/* ---- run ------------------------------------------------------------------------------------ */
-
-static bool wanted(const struct args *args, const struct scenario *scenario)
-{
-    for (int i = 0; i < args->name_count; i++) {
-        const char *name = args->names[i];
-
-        if (strcmp(name, scenario->name) == 0 || (strcmp(name, "all") == 0 && !scenario->apart) ||
-            (strcmp(name, "smoke") == 0 && scenario->smoke))
-            return true;
-    }
-    return false;
-}
-
-static bool known(const struct args *args)
-{
-    bool all = true;
-
-    for (int i = 0; i < args->name_count; i++) {
-        const char *name = args->names[i];
-
-        if (strcmp(name, "all") != 0 && strcmp(name, "smoke") != 0 &&
-            scenario_named(name) == NULL) {
-            (void)fprintf(stderr,
-                          "redlock-chaos: there is no scenario '%s'; see: redlock-chaos list\n",
-                          name);
-            all = false;
-        }
-    }
-    return all;
-}
-
-static int play_scenario(struct series *series, const struct scenario *scenario)
-{
-    struct part part = {.name = scenario->name,
-                        .title = scenario->title,
-                        .mode = series->args->mode_given ? series->args->mode : scenario->mode,
-                        .conditions = &scenario->conditions,
-                        .play = scenario->play};
-
-    if (scenario->own_network && !db_can_drop(series->stage.db)) {
-        (void)fprintf(stderr,
-                      "%-22s skipped: it drops packets in a network of its own, which needs "
-                      "--runtime process, root and iptables\n",
-                      scenario->name);
-        return -1;
-    }
-    if ((scenario->own || scenario->conditions.control != NULL) && series->args->peer != NULL) {
-        (void)fprintf(stderr, "%-22s skipped: it is about %s\n", scenario->name,
-                      scenario->own ? "what only our own client has or says"
-                                    : "a weakened client of our own");
-        return -1;
-    }
-    return play_part(series, &part);
-}
-
-int suite_run(const struct args *args, int argc, char **argv)
-{
-    struct series series;
+    size_t size = sizeof(struct queue) + catalog->count * sizeof(struct job);
+    char default_out[64];
+    struct suite suite = {.args = args, .out = args->out != NULL ? args->out : default_out};
+    time_t now = time(NULL);
+    struct tm local;
     int status;
 
-    if (!known(args))
-        return EXIT_USAGE;
-    if (!prepare(&series, args, argc, argv))
-        return EXIT_INTERNAL;
-    for (size_t i = 0; i < scenario_count; i++)
-        series.own_network =
-            series.own_network || (scenarios[i].own_network && wanted(args, &scenarios[i]));
-    status = begin(&series);
-    for (size_t i = 0; i < scenario_count && status < 0; i++)
-        if (wanted(args, &scenarios[i]))
-            status = play_scenario(&series, &scenarios[i]);
-    if (status < 0 && series.count == 0)
-        status = EXIT_MISSING; /* all were skipped */
-    return finish(&series, status);
-}
-
-/* ---- compare -----------------------------------------------------------------------------------
- */
-
-static bool row_wanted(const struct args *args, const char *name)
-{
-    for (int i = 0; i < args->name_count; i++)
-        if (strcmp(args->names[i], name) == 0)
-            return true;
-    return args->name_count == 0;
-}
-
-static bool rows_known(const struct args *args)
-{
-    for (int i = 0; i < args->name_count; i++) {
-        bool found = false;
-
-        for (size_t k = 0; k < row_count; k++)
-            found = found || strcmp(args->names[i], rows[k].name) == 0;
-        if (!found) {
-            (void)fprintf(stderr, "redlock-chaos: there is no row '%s'; see: redlock-chaos list\n",
-                          args->names[i]);
-            return false;
-        }
+    (void)strftime(default_out, sizeof default_out, "redlock-chaos-%Y%m%d-%H%M%S",
+                   localtime_r(&now, &local));
+    suite.queue = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (suite.queue == MAP_FAILED) {
+        warn("cannot allocate the job queue");
+        return EX_SOFTWARE;
     }
-    return true;
+    for (size_t i = 0; i < catalog->count; i++) {
+        const struct scenario *scenario = catalog->entries[i].scenario;
+
+        if (scenario->skip_reason[0] != '\0')
+            print_skipped(scenario, scenario->skip_reason);
+        else
+            add_job(&suite, &catalog->entries[i]);
+    }
+    status = run_queue(&suite);
+    (void)munmap(suite.queue, size);
+    return status;
 }
 
-int suite_compare(const struct args *args, int argc, char **argv)
+int suite_run(const struct args *args)
 {
-    struct series series;
+    struct catalog catalog = {0};
+    bool valid = true;
     int status;
 
-    if (!rows_known(args))
-        return EXIT_USAGE;
-    if (!prepare(&series, args, argc, argv))
-        return EXIT_INTERNAL;
-    status = begin(&series);
-    for (size_t i = 0; i < row_count; i++) {
-        for (enum mode mode = MODE_REDLOCK; mode <= MODE_REPLICA_WAIT && status < 0; mode++) {
-            struct conditions conditions = rows[i].conditions;
-            struct part part = {.name = rows[i].name,
-                                .title = rows[i].title,
-                                .row = rows[i].name,
-                                .mode = mode,
-                                .conditions = &conditions,
-                                .play = rows[i].play};
-
-            conditions.no_guard = rows[i].as_used && mode != MODE_REDLOCK;
-            if (row_wanted(args, rows[i].name))
-                status = play_part(&series, &part);
-        }
-    }
-    return finish(&series, status);
+    for (int i = 0; i < args->operand_count; i++)
+        if (!catalog_add(&catalog, args->operands[i], &args->overrides))
+            valid = false;
+    status = valid ? run_catalog(args, &catalog) : EX_USAGE;
+    catalog_free(&catalog);
+    return status;
 }
-
-/* ---- check
- * ---------------------------------------------------------------------------------------- */
 
 int suite_check(const struct args *args)
 {
-    json_t *report = report_new(0, NULL);
+    json_t *report = report_new(args->argc, args->argv);
+    int status;
 
-    for (int i = 0; i < args->name_count; i++) {
-        char text[TEXT_LEN];
-        struct analysis *analysis = analyze_history(args->names[i], text, sizeof text);
+    for (int i = 0; i < args->operand_count; i++) {
+        char error[ERROR_SIZE];
+        struct analysis *analysis = analyze_history(args->operands[i], error, sizeof error);
 
         if (analysis == NULL) {
-            (void)fprintf(stderr, "redlock-chaos: %s: %s\n", args->names[i], text);
+            warnx("%s: %s", args->operands[i], error);
             json_decref(report);
-            return EXIT_USAGE;
+            return EX_USAGE;
         }
-        report_add_run(report, analysis, args->names[i], NULL);
+        (void)report_add_run(report, analysis, args->operands[i], NULL);
         analysis_free(analysis);
     }
-    return report_finish(report, NULL, args->json);
+    status = report_finish(report, NULL, args->json);
+    return status < 0 ? EX_SOFTWARE : status;
 }

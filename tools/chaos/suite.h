@@ -1,13 +1,13 @@
-/* What run and compare have in common: one play after another, and a report of them all. */
+/* The run and check commands. Both print their own errors and return the exit status. */
 #ifndef CHAOS_SUITE_H
 #define CHAOS_SUITE_H
 
 #include "chaos/args.h"
 
-/* Exit status. argc, argv: as given, for the report. */
-int suite_run(const struct args *args, int argc, char **argv);
-int suite_compare(const struct args *args, int argc, char **argv);
-/* Judges these files. */
+/* Run the selected scenarios and write a report. After a signal, report those that finished. */
+int suite_run(const struct args *args);
+
+/* Analyze existing histories and print the results. */
 int suite_check(const struct args *args);
 
 #endif

@@ -1,547 +1,343 @@
-/*
- * Faults, each with its records: when it was asked for, when it was in effect, whether it took.
- * A fault of a node is seen in the node's state or clock; one of a link in what the link counted
- * until it was healed.
- */
-#include <stdio.h>
+/* Keeps track of the active faults and writes their history records. */
 #include <stdlib.h>
 #include <string.h>
 
-#include "chaos/run/internal.h"
-#include "testkit/faketime/clock_plan.h"
+#include "chaos/nemesis/internal.h"
+#include "common/duration.h"
 
-#define NS_PER_MS INT64_C(1000000)
-
-json_t *run__nodes(unsigned nodes)
+/* Return a new string with the parameters of a fault. */
+static json_t *describe_fault(const struct run *run, const struct active_fault *fault)
 {
-    json_t *array = json_array();
+    static const char *const data[] = {"from its files", "empty", "from the snapshot"};
+    static const char *const directions[] = {"", ", requests only", ", replies only"};
+    const struct step *step = &fault->step;
+    const char *client = step->names_client
+                             ? run->scenario->groups[__builtin_ctz(step->groups)].name
+                             : "all clients";
+    char by[DURATION_TEXT_LEN];
 
-    for (int node = 1; nodes >> (node - 1) != 0; node++)
-        if (nodes & NODE(node))
-            json_array_append_new(array, json_integer(node));
-    return array;
-}
-
-static void tell(struct run *run, const struct active *fault, const char *state,
-                 int64_t requested_ns, bool verified, const char *text)
-{
-    json_t *links = json_array();
-
-    for (int node = 1; fault->group >= 0 && node <= RUN_NODES; node++)
-        if (fault->nodes & NODE(node))
-            json_array_append_new(links,
-                                  json_sprintf("%s:%d", run->groups[fault->group].name, node));
-    history_append(run->history,
-                   json_pack("{s:s, s:i, s:s, s:s, s:o, s:o, s:I, s:b, s:s}", "type", "fault",
-                             "fault", fault->number, "action", fault->action, "state", state,
-                             "nodes", run__nodes(fault->nodes), "links", links, "requested_ns",
-                             (json_int_t)requested_ns, "verified", verified, "text", text));
-}
-
-/* Keeps it in mind until it stops. */
-static struct active *begin(struct run *run, const char *action, unsigned nodes, int group)
-{
-    static struct active none; /* where there are too many: the scene is over anyway */
-    struct active *fault;
-
-    if (run->fault_count == FAULTS_MAX) {
-        run_fail(run, "more than %d faults at once", FAULTS_MAX);
-        return &none;
-    }
-    fault = &run->faults[run->fault_count++];
-    *fault = (struct active){.number = ++run->fault_number, .nodes = nodes, .group = group};
-    (void)snprintf(fault->action, sizeof fault->action, "%s", action);
-    return fault;
-}
-
-static void drop(struct run *run, struct active *fault)
-{
-    *fault = run->faults[--run->fault_count];
-}
-
-/* A fault of one instant: begun and over. */
-static void tell_once(struct run *run, const char *action, unsigned nodes, int64_t requested_ns,
-                      bool verified, const char *text)
-{
-    struct active fault = {.number = ++run->fault_number, .nodes = nodes, .group = -1};
-
-    (void)snprintf(fault.action, sizeof fault.action, "%s", action);
-    tell(run, &fault, "start", requested_ns, verified, text);
-    tell(run, &fault, "stop", requested_ns, true, "");
-}
-
-static void stop_node_fault(struct run *run, const char *action, unsigned nodes,
-                            int64_t requested_ns)
-{
-    for (unsigned i = run->fault_count; i-- > 0;) {
-        struct active *fault = &run->faults[i];
-        struct active part = *fault;
-
-        if (fault->group >= 0 || strcmp(fault->action, action) != 0 || !(fault->nodes & nodes))
-            continue;
-        fault->nodes &= ~nodes;
-        if (fault->nodes != 0)
-            continue; /* others of it are still so */
-        tell(run, &part, "stop", requested_ns, true, "");
-        drop(run, fault);
+    (void)duration_text(llabs(step->by_ms), by);
+    switch (step->action) {
+    case ACTION_RESTART:
+        return json_string(
+            data[run->scenario->persistence == PERSIST_NONE ? RESTART_EMPTY : step->data]);
+    case ACTION_COMMAND:
+        return json_incref(json_array_get(step->command, 0));
+    case ACTION_CLOCK_JUMP:
+    case ACTION_CLOCK_STROBE:
+        return json_sprintf("%c%s", step->by_ms < 0 ? '-' : '+', by);
+    case ACTION_CLOCK_RATE:
+        return json_sprintf("%+.0f ppm", step->ppm);
+    case ACTION_DELAY:
+        return json_sprintf("%s for %s%s", by, client, directions[step->direction]);
+    default:
+        if (actions[step->action].kind == KIND_NETWORK)
+            return json_sprintf("%s%s", client, directions[step->direction]);
+        return json_string(fault->process != NULL ? fault->process->name : "");
     }
 }
 
-typedef int node_verb(struct db *db, unsigned node);
-
-/* What is done to nodes, and what they are then. */
-struct deed {
-    const char *verb;
-    node_verb *act;
-    const char *state;
-    bool kept;
-};
-
-/* True if it was done to all. Told of each at once: with containers it takes a while. */
-static bool each(struct run *run, unsigned nodes, const struct deed *deed)
+static void record_fault(struct run *run, const struct active_fault *fault, const char *state,
+                         bool verified)
 {
-    for (unsigned node = 1; node <= RUN_NODES; node++) {
-        if (!(nodes & NODE(node)))
-            continue;
-        if (deed->act(run->db, node) != 0) {
-            run_fail(run, "%s node %u: %s", deed->verb, node, db_error(run->db));
-            return false;
-        }
-        run__tell_node(run, node, deed->state, deed->kept);
+    enum action action = fault->step.action;
+    bool pauses = action == ACTION_PAUSE_CLIENT || action == ACTION_SUSPEND_CLIENT;
+    uint32_t affected = fault->step.nodes & FIRST_NODES(run->scenario->nodes);
+    json_t *nodes = json_array();
+
+    FOR_EACH_NODE(node, affected)
+    {
+        (void)json_array_append_new(nodes, json_integer(node));
     }
-    return true;
+    run_record(run, "fault", "{s:i, s:s, s:s, s:o, s:{s:s*}, s:b, s:o}", "fault", fault->number,
+               "action", pauses ? "pause-worker" : actions[action].name, "state", state, "nodes",
+               nodes, "params", "worker", fault->process != NULL ? fault->process->name : NULL,
+               "verified", verified, "text", describe_fault(run, fault));
 }
 
-static bool all_are(struct run *run, unsigned nodes, enum node_state state)
+static bool fault_lasts(const struct step *step)
 {
-    for (unsigned node = 1; node <= RUN_NODES; node++)
-        if ((nodes & NODE(node)) && db_state(run->db, node) != state)
-            return false;
-    return true;
-}
-
-/* The modes with one primary have only node 1, and its replica as node 2. A fault of nodes that
- * aren't there at all would not be one. */
-static unsigned there(struct run *run, unsigned nodes)
-{
-    unsigned found = run->mode == MODE_REDLOCK ? nodes : nodes & NODE(1);
-
-    if (nodes != 0 && found == 0)
-        run_fail(run, "this mode has no such node");
-    return found;
-}
-
-/* ---- nodes ---------------------------------------------------------------- */
-
-void run_kill(struct run *run, unsigned nodes)
-{
-    static const struct deed kill = {"kill", db_kill, "down", false};
-    int64_t requested_ns = history_now();
-    struct active *fault;
-
-    nodes = there(run, nodes);
-    if (nodes == 0 || !run__goes_on(run) || !each(run, nodes, &kill))
-        return;
-    fault = begin(run, "kill", nodes, -1);
-    tell(run, fault, "start", requested_ns, all_are(run, nodes, NODE_DOWN), "SIGKILL");
-}
-
-void run_revive(struct run *run, unsigned nodes, enum restart_data restart_data)
-{
-    static const char *const words[] = {"with its data", "empty", "with older data"};
-    int64_t requested_ns = history_now();
-
-    nodes = there(run, nodes);
-    for (unsigned node = 1; node <= RUN_NODES && run__goes_on(run); node++) {
-        if (!(nodes & NODE(node)))
-            continue;
-        if (db_restart(run->db, node, restart_data, NULL) != 0) {
-            run_fail(run, "revive node %u: %s", node, db_error(run->db));
-            return;
-        }
-        run__tell_node(run, node, "up", restart_data == RESTART_WITH_DATA);
-    }
-    if (nodes == 0 || run->over)
-        return;
-    stop_node_fault(run, "kill", nodes, requested_ns);
-    tell_once(run, "restart", nodes, requested_ns, all_are(run, nodes, NODE_UP),
-              words[restart_data]);
-}
-
-void run_freeze(struct run *run, unsigned nodes)
-{
-    static const struct deed freeze = {"freeze", db_pause, "paused", true};
-    int64_t requested_ns = history_now();
-
-    nodes = there(run, nodes);
-    if (nodes == 0 || !run__goes_on(run) || !each(run, nodes, &freeze))
-        return;
-    tell(run, begin(run, "freeze", nodes, -1), "start", requested_ns,
-         all_are(run, nodes, NODE_PAUSED), "");
-}
-
-void run_thaw(struct run *run, unsigned nodes)
-{
-    static const struct deed thaw = {"thaw", db_resume, "resumed", true};
-    int64_t requested_ns = history_now();
-
-    nodes = there(run, nodes);
-    if (nodes == 0 || !run__goes_on(run) || !each(run, nodes, &thaw))
-        return;
-    stop_node_fault(run, "freeze", nodes, requested_ns);
-}
-
-/* ---- clocks ---------------------------------------------------------------- */
-
-/* What the server itself says is what the plan says, within a second. */
-static bool clock_took(struct run *run, unsigned node)
-{
-    redisReply *reply = db_command(run->db, node, "TIME");
-    int64_t wanted_ns = clock_plan_now(db_clock(run->db, node));
-    int64_t shown_ns = 0;
-
-    if (reply != NULL && reply->type == REDIS_REPLY_ARRAY && reply->elements == 2)
-        shown_ns = strtoll(reply->element[0]->str, NULL, 10) * CLOCK_NS_PER_S +
-                   strtoll(reply->element[1]->str, NULL, 10) * 1000;
-    freeReplyObject(reply);
-    return llabs(wanted_ns - shown_ns) < 1000 * NS_PER_MS;
-}
-
-struct bend {
-    const char *action;
-    int64_t amount;
-    bool silent;
-};
-
-static void bend_clocks(struct run *run, unsigned nodes, const struct bend *bend)
-{
-    int64_t requested_ns = history_now();
-    bool took = true;
-    char text[64];
-
-    nodes = there(run, nodes);
-    for (unsigned node = 1; node <= RUN_NODES && run__goes_on(run); node++) {
-        struct clock_plan *plan = db_clock(run->db, node);
-
-        if (!(nodes & NODE(node)))
-            continue;
-        if (plan == NULL) {
-            run_fail(run, "node %u has no clock of its own here", node);
-            return;
-        }
-        if (strcmp(bend->action, "clock-step") == 0)
-            clock_plan_step(plan, bend->amount * NS_PER_MS);
-        else
-            clock_plan_rate(plan, bend->amount);
-        run__tell_clock(run, node);
-        if (!bend->silent)
-            took = took && clock_took(run, node);
-    }
-    if (bend->silent || nodes == 0 || run->over)
-        return;
-    (void)snprintf(text, sizeof text, "%+lld %s", (long long)bend->amount,
-                   strcmp(bend->action, "clock-step") == 0 ? "ms" : "ppm");
-    tell_once(run, bend->action, nodes, requested_ns, took, text);
-}
-
-void run_clock_step(struct run *run, unsigned nodes, int64_t ms)
-{
-    bend_clocks(run, nodes, &(struct bend){"clock-step", ms, false});
-}
-
-void run_clock_jerk(struct run *run, unsigned nodes, int64_t ms)
-{
-    bend_clocks(run, nodes, &(struct bend){"clock-step", ms, true});
-}
-
-void run_clock_rate(struct run *run, unsigned nodes, int64_t ppm)
-{
-    bend_clocks(run, nodes, &(struct bend){"clock-rate", ppm, false});
-}
-
-/* ---- what nodes hold and answer ------------------------------------------------ */
-
-/* Words at blanks; what follows a | is the last one, blanks and all. */
-static int run_command(struct run *run, unsigned node, const char *command)
-{
-    const char *last = strchr(command, '|');
-    char format[128];
-
-    if (last == NULL)
-        return db_execute(run->db, node, command);
-    (void)snprintf(format, sizeof format, "%.*s%%s", (int)(last - command), command);
-    return db_execute(run->db, node, format, last + 1);
-}
-
-static bool run_commands(struct run *run, unsigned nodes, const char *const *commands)
-{
-    for (unsigned node = 1; node <= RUN_NODES; node++) {
-        for (const char *const *command = commands; (nodes & NODE(node)) && *command != NULL;
-             command++) {
-            if (run_command(run, node, *command) != 0) {
-                run_fail(run, "node %u, %s: %s", node, *command, db_error(run->db));
-                return false;
-            }
-        }
-    }
-    return true;
-}
-
-void run_drop(struct run *run, unsigned nodes, bool on)
-{
-    int64_t requested_ns = history_now();
-
-    nodes = there(run, nodes);
-    for (unsigned node = 1; node <= RUN_NODES && run__goes_on(run); node++) {
-        if ((nodes & NODE(node)) && db_drop(run->db, node, on) != 0) {
-            run_fail(run, "drop packets to node %u: %s", node, db_error(run->db));
-            return;
-        }
-    }
-    if (run->over)
-        return;
-    if (on)
-        tell(run, begin(run, "drop", nodes, -1), "start", requested_ns, true, "in the kernel");
-    else
-        stop_node_fault(run, "drop", nodes, requested_ns);
-}
-
-void run_flush(struct run *run, unsigned nodes)
-{
-    static const char *const commands[] = {"FLUSHALL", NULL};
-    int64_t requested_ns = history_now();
-
-    nodes = there(run, nodes);
-    if (nodes == 0 || !run__goes_on(run) || !run_commands(run, nodes, commands))
-        return;
-    for (unsigned node = 1; node <= RUN_NODES; node++)
-        if (nodes & NODE(node))
-            run__tell_node(run, node, "up", false);
-    tell_once(run, "flush", nodes, requested_ns, true, "FLUSHALL");
-}
-
-void run_ail(struct run *run, unsigned nodes, const char *action, const char *const *commands)
-{
-    int64_t requested_ns = history_now();
-
-    nodes = there(run, nodes);
-    if (nodes == 0 || !run__goes_on(run) || !run_commands(run, nodes, commands))
-        return;
-    tell(run, begin(run, action, nodes, -1), "start", requested_ns, true, commands[0]);
-}
-
-void run_cure(struct run *run, unsigned nodes, const char *const *commands)
-{
-    int64_t requested_ns = history_now();
-
-    nodes = there(run, nodes);
-    if (nodes == 0 || !run__goes_on(run) || !run_commands(run, nodes, commands))
-        return;
-    for (unsigned i = run->fault_count; i-- > 0;) {
-        struct active *fault = &run->faults[i];
-
-        if (fault->group >= 0 || fault->nodes != nodes || strcmp(fault->action, "kill") == 0 ||
-            strcmp(fault->action, "freeze") == 0)
-            continue;
-        tell(run, fault, "stop", requested_ns, true, "");
-        drop(run, fault);
-    }
-}
-
-/* ---- one primary and its replica ------------------------------------------------- */
-
-void run_cut_replica(struct run *run)
-{
-    int64_t requested_ns = history_now();
-
-    if (!run__goes_on(run) || run->mode < MODE_REPLICA)
-        return;
-    if (db_cut_replica(run->db, 2) != 0) {
-        run_fail(run, "cut the replica: %s", db_error(run->db));
-        return;
-    }
-    tell_once(run, "cut-replica", NODE(1), requested_ns, true, "the replica hears nothing more");
-}
-
-void run_failover(struct run *run)
-{
-    int64_t requested_ns = history_now();
-
-    if (!run__goes_on(run) || run->mode < MODE_REPLICA)
-        return;
-    if (db_promote(run->db, 2) != 0) {
-        run_fail(run, "promote the replica: %s", db_error(run->db));
-        return;
-    }
-    for (unsigned i = 0; i < run->group_count; i++)
-        link_target(run->groups[i].links[0], db_port(run->db, 2));
-    tell_once(run, "failover", NODE(1), requested_ns, true, "the replica is the primary now");
-}
-
-/* ---- links -------------------------------------------------------------------------------- */
-
-static const char *const toxics[] = {"delay",     "hold",  "swallow", "refuse",     "silent",
-                                     "half-open", "slice", "trickle", "reset-storm"};
-
-static void infect(struct link *link, const struct toxic *toxic, enum direction way)
-{
-    switch (toxic->kind) {
-    case TOXIC_DELAY:
-        link_delay(link, way, toxic->delay);
-        break;
-    case TOXIC_HOLD:
-        link_flow(link, way, FLOW_HOLD);
-        break;
-    case TOXIC_SWALLOW:
-        link_flow(link, way, FLOW_DROP);
-        break;
-    case TOXIC_SLICE:
-        link_slice(link, way, (unsigned)toxic->amount, 0);
-        break;
-    case TOXIC_TRICKLE:
-        link_bandwidth(link, way, (int64_t)toxic->amount);
-        break;
-    case TOXIC_REFUSE:
-    case TOXIC_SILENT:
-    case TOXIC_HALF_OPEN:
-    case TOXIC_RESETS:
-        break;
-    }
-}
-
-static void infect_link(struct link *link, const struct toxic *toxic)
-{
-    int ways = toxic->ways == 0 ? BOTH_WAYS : toxic->ways;
-
-    if (toxic->kind == TOXIC_REFUSE || toxic->kind == TOXIC_SILENT) {
-        if (toxic->kind == TOXIC_REFUSE)
-            link_refuse(link, true);
-        else
-            link_blackhole(link, true);
-        link_reset(link);
-    } else if (toxic->kind == TOXIC_HALF_OPEN) {
-        link_half_open(link);
-    } else if (toxic->kind == TOXIC_RESETS) {
-        link_reset_chance(link, toxic->amount);
-    }
-    if (ways & ONLY_REQUESTS)
-        infect(link, toxic, REQUESTS);
-    if (ways & ONLY_REPLIES)
-        infect(link, toxic, REPLIES);
-}
-
-/* What grows only if the toxic works. A refusal is the kernel's, in force at once and not counted.
- */
-static uint64_t evidence(struct link *link, enum toxic_kind kind)
-{
-    struct link_count count = link_count(link);
-
-    switch (kind) {
-    case TOXIC_DELAY:
-        return count.delayed[REQUESTS] + count.delayed[REPLIES];
-    case TOXIC_HOLD:
-        return count.held[REQUESTS] + count.held[REPLIES];
-    case TOXIC_SWALLOW:
-    case TOXIC_HALF_OPEN:
-        return count.dropped[REQUESTS] + count.dropped[REPLIES];
-    case TOXIC_SILENT:
-        return count.accepted + count.resets;
-    case TOXIC_REFUSE:
-    case TOXIC_RESETS:
-        return count.resets + count.refused;
-    case TOXIC_SLICE:
-    case TOXIC_TRICKLE:
-        break;
-    }
-    return count.bytes[REQUESTS] + count.bytes[REPLIES];
-}
-
-void run_infect(struct run *run, const char *group, unsigned nodes, const struct toxic *toxic)
-{
-    int64_t requested_ns = history_now();
-    int g = run__group(run, group);
-    struct active *fault;
-    char text[64] = "";
-
-    nodes = there(run, nodes);
-    if (nodes == 0 || g < 0 || !run__goes_on(run))
-        return;
-    fault = begin(run, toxics[toxic->kind], nodes, g);
-    fault->kind = toxic->kind;
-    for (unsigned node = 0; node < run_nodes(run); node++) {
-        if (!(nodes & NODE(node + 1)))
-            continue;
-        fault->seen[node] = evidence(run->groups[g].links[node], toxic->kind);
-        infect_link(run->groups[g].links[node], toxic);
-    }
-    if (toxic->kind == TOXIC_DELAY)
-        (void)snprintf(text, sizeof text, "%lld \xc2\xb1 %lld ms each way",
-                       (long long)(toxic->delay.base_ns / NS_PER_MS),
-                       (long long)(toxic->delay.spread_ns / NS_PER_MS));
-    else if (toxic->ways == ONLY_REQUESTS || toxic->ways == ONLY_REPLIES)
-        (void)snprintf(text, sizeof text, "%s only",
-                       toxic->ways == ONLY_REQUESTS ? "requests" : "replies");
-    tell(run, fault, "start", requested_ns, true, text);
-}
-
-void run_many_faults(struct run *run)
-{
-    run->many_faults = true;
-}
-
-void run_heal(struct run *run, const char *group, unsigned nodes)
-{
-    int64_t requested_ns = history_now();
-    int g = run__group(run, group);
-
-    nodes = there(run, nodes);
-    if (g < 0 || !run__goes_on(run))
-        return;
-    for (unsigned i = run->fault_count; i-- > 0;) {
-        struct active *fault = &run->faults[i];
-        bool took = true;
-
-        if (fault->group != g || (fault->nodes & nodes) == 0)
-            continue;
-        for (unsigned node = 0; node < run_nodes(run); node++)
-            if (fault->kind != TOXIC_REFUSE && (fault->nodes & NODE(node + 1)))
-                took =
-                    took && evidence(run->groups[g].links[node], fault->kind) > fault->seen[node];
-        tell(run, fault, "stop", requested_ns, took || run->many_faults,
-             took ? "" : "nothing came by");
-        drop(run, fault);
-    }
-    for (unsigned node = 0; node < run_nodes(run); node++)
-        if (nodes & NODE(node + 1))
-            link_heal(run->groups[g].links[node]);
-}
-
-void run_trigger(struct run *run, const char *group, unsigned node, const struct trigger *trigger)
-{
-    static const char *const actions[] = {"drop-reply",   "hold-reply", "drop-request",
-                                          "hold-request", "cut",        "cut-reply"};
-    struct link *link = run_link(run, group, node);
-    struct active fault = {.number = ++run->fault_number, .nodes = NODE(node)};
-
-    if (link == NULL)
-        (void)there(run, NODE(node));
-    if (link == NULL || !run__goes_on(run))
-        return;
-    fault.group = run__group(run, group);
-    (void)snprintf(fault.action, sizeof fault.action, "%s", actions[trigger->action]);
-    tell(run, &fault, "start", history_now(), true,
-         trigger->command != NULL ? trigger->command : "any command");
-    link_trigger(link, trigger);
-}
-
-bool run_await_trigger(struct run *run, const char *group, unsigned node)
-{
-    struct link *link = run_link(run, group, node);
-
-    if (link == NULL || !run__goes_on(run))
+    switch (step->action) {
+    case ACTION_RESTART:
+    case ACTION_SNAPSHOT:
+    case ACTION_FLUSH:
+    case ACTION_FAILOVER:
+    case ACTION_CLOCK_JUMP:
+    case ACTION_KILL_CLIENT:
+    case ACTION_STOP_CLIENT:
         return false;
-    if (link_await_trigger(link, 5000 * NS_PER_MS))
+    case ACTION_COMMAND:
+        return step->undo != NULL;
+    case ACTION_RESET:
+        return step->probability > 0;
+    default:
         return true;
-    run_fail(run, "the trigger at %s was never pulled", link_name(link));
-    return false;
+    }
+}
+
+/* Record a fault that has been applied. Returns its number if it lasts, or 0. */
+static int add_fault(struct run *run, struct active_fault *fault)
+{
+    struct nemesis *nemesis = run->nemesis;
+
+    fault->number = ++nemesis->last_number;
+    record_fault(run, fault, "start", true);
+    if (!fault_lasts(&fault->step)) {
+        record_fault(run, fault, "stop", true);
+        return 0;
+    }
+    if (nemesis->fault_count == MAX_ACTIVE_FAULTS) {
+        run_fail(run, "more than %d faults are active; add a heal step", MAX_ACTIVE_FAULTS);
+        return 0;
+    }
+    nemesis->faults[nemesis->fault_count++] = *fault;
+    return fault->number;
+}
+
+/* Return false if a network fault should have met traffic and did not. Only libredlock's workload
+ * is known to use every link, and the proxy cannot count connections that the kernel refuses. */
+static bool fault_took_effect(const struct run *run, const struct active_fault *fault)
+{
+    const struct step *step = &fault->step;
+    uint32_t workload = (1U << run->scenario->workload_groups) - 1;
+
+    if (actions[step->action].kind != KIND_NETWORK || step->action == ACTION_REFUSE ||
+        (step->groups & workload) == 0 || run->options->client != NULL || run->nemesis->random)
+        return true;
+    return network_count_affected(run, step) > fault->traffic;
+}
+
+/* Record the end of each fault that has no target left, and forget it. */
+static void remove_ended_faults(struct run *run)
+{
+    struct nemesis *nemesis = run->nemesis;
+    unsigned kept = 0;
+
+    for (unsigned i = 0; i < nemesis->fault_count; i++) {
+        const struct active_fault *fault = &nemesis->faults[i];
+        bool active = fault->servers != 0 || fault->process != NULL;
+
+        for (unsigned g = 0; g < SCENARIO_MAX_GROUPS; g++)
+            active = active || fault->links[g] != 0;
+        if (active)
+            nemesis->faults[kept++] = *fault;
+        else
+            record_fault(run, fault, "stop", fault_took_effect(run, fault));
+    }
+    nemesis->fault_count = kept;
+}
+
+/* Make a link reflect the faults that remain on it. The proxy can only clear all at once. */
+static void refresh_link(struct run *run, unsigned group, unsigned node)
+{
+    struct link *link = run->links[group][node - 1];
+
+    link_heal(link);
+    for (unsigned i = 0; i < run->nemesis->fault_count; i++) {
+        const struct active_fault *fault = &run->nemesis->faults[i];
+
+        if ((fault->links[group] & NODE(node)) != 0 && fault->step.action != ACTION_INTERCEPT)
+            network_inject(run, &fault->step, link);
+    }
+}
+
+/* Undo a fault on those of its targets that belong to the given nodes and groups. */
+static void undo_fault(struct run *run, struct active_fault *fault, uint32_t nodes, uint32_t groups)
+{
+    if (!run_is_active(run))
+        return;
+    FOR_EACH_NODE(server, fault->servers & nodes)
+    {
+        if (actions[fault->step.action].kind == KIND_CLOCK)
+            clock_undo(run, &fault->step, server);
+        else
+            server_undo(run, &fault->step, server);
+    }
+    fault->servers &= ~nodes;
+    for (unsigned g = 0; g < SCENARIO_MAX_GROUPS; g++) {
+        uint32_t healed = (groups >> g & 1) != 0 ? fault->links[g] & nodes : 0;
+
+        fault->links[g] &= ~healed;
+        FOR_EACH_NODE(node, healed)
+        {
+            refresh_link(run, g, node);
+        }
+    }
+    if (fault->process != NULL && (groups >> fault->process->group & 1) != 0) {
+        client_undo(run, fault);
+        fault->process = NULL;
+    }
+}
+
+/* Return true if a heal, resume or resume-client step applies to the fault. */
+static bool step_undoes(const struct step *step, const struct active_fault *fault)
+{
+    enum action action = fault->step.action;
+
+    if (actions[action].kind == KIND_PROCESS)
+        return step->action == ACTION_RESUME_CLIENT;
+    if (action == ACTION_PAUSE)
+        return step->action == ACTION_RESUME;
+    return step->action == ACTION_HEAL && action != ACTION_KILL &&
+           (actions[action].kind == KIND_NETWORK || !step->names_client);
+}
+
+static void undo_matching_faults(struct run *run, const struct step *step)
+{
+    for (unsigned i = run->nemesis->fault_count; i-- > 0;)
+        if (step_undoes(step, &run->nemesis->faults[i]))
+            undo_fault(run, &run->nemesis->faults[i], step->nodes, step->groups);
+    remove_ended_faults(run);
+}
+
+void nemesis_undo(struct run *run, int number)
+{
+    for (unsigned i = run->nemesis->fault_count; i-- > 0;)
+        if (run->nemesis->faults[i].number >= number)
+            undo_fault(run, &run->nemesis->faults[i], UINT32_MAX, UINT32_MAX);
+    remove_ended_faults(run);
+}
+
+void nemesis_undo_all(struct run *run)
+{
+    nemesis_undo(run, 1);
+}
+
+/* End the server faults of processes that have been replaced. */
+static void forget_server_faults(struct run *run, uint32_t servers)
+{
+    for (unsigned i = 0; i < run->nemesis->fault_count; i++)
+        if (actions[run->nemesis->faults[i].step.action].kind == KIND_SERVER)
+            run->nemesis->faults[i].servers &= ~servers;
+    remove_ended_faults(run);
+}
+
+static int inject_server_fault(struct run *run, const struct step *step)
+{
+    struct active_fault fault = {.step = *step, .servers = step->nodes};
+
+    if (step->action == ACTION_CUT_REPLICA) {
+        fault.servers = step->replica != 0 ? NODE(1 + step->replica) : UINT32_MAX;
+        fault.servers &= FIRST_NODES(1 + run->scenario->replicas) & ~NODE(run->primary);
+    }
+    if (fault.servers == 0)
+        return 0;
+    FOR_EACH_NODE(server, fault.servers)
+    {
+        if (actions[step->action].kind == KIND_CLOCK)
+            clock_inject(run, step, server);
+        else
+            server_inject(run, step, server);
+    }
+    if (step->action == ACTION_KILL || step->action == ACTION_RESTART)
+        forget_server_faults(run, step->nodes);
+    return add_fault(run, &fault);
+}
+
+static int inject_failover(struct run *run, const struct step *step)
+{
+    unsigned old_primary = run->primary;
+
+    if (run->scenario->replicas == 0)
+        return 0;
+    server_fail_over(run, step);
+    if (run->primary == old_primary)
+        return 0;
+    forget_server_faults(run, NODE(old_primary) | NODE(run->primary));
+    return add_fault(run, &(struct active_fault){.step = *step});
+}
+
+static int inject_network_fault(struct run *run, const struct step *step)
+{
+    struct active_fault fault = {.step = *step, .traffic = network_count_affected(run, step)};
+
+    if (step->nodes == 0)
+        return 0;
+    for (unsigned g = 0; g < run->scenario->group_count; g++) {
+        if ((step->groups >> g & 1) != 0)
+            fault.links[g] = step->nodes & FIRST_NODES(run->scenario->groups[g].node_count);
+        FOR_EACH_NODE(node, fault.links[g])
+        {
+            network_inject(run, step, run->links[g][node - 1]);
+        }
+    }
+    return add_fault(run, &fault);
+}
+
+int nemesis_inject_process(struct run *run, const struct step *step, struct process *process)
+{
+    struct active_fault fault = {.step = *step, .process = process};
+
+    if (process->worker == NULL)
+        return 0;
+    client_inject(run, step, process);
+    fault.step.nodes = 0;
+    fault.begin_ns = history_now();
+    return add_fault(run, &fault);
+}
+
+/* Inject one fault for each process in the step's group, and return the number of the first. */
+static int inject_process_faults(struct run *run, const struct step *step)
+{
+    int first = run->nemesis->last_number + 1;
+
+    for (unsigned i = 0; i < run->process_count; i++)
+        if ((step->groups >> run->processes[i].group & 1) != 0)
+            (void)nemesis_inject_process(run, step, &run->processes[i]);
+    return fault_lasts(step) ? first : 0;
+}
+
+int nemesis_inject(struct run *run, const struct step *step)
+{
+    enum action action = step->action;
+
+    if (action == ACTION_HEAL || action == ACTION_RESUME || action == ACTION_RESUME_CLIENT) {
+        undo_matching_faults(run, step);
+        return 0;
+    }
+    run->last_fault_ns = history_now();
+    if (action == ACTION_FAILOVER)
+        return inject_failover(run, step);
+    if (actions[action].kind == KIND_NETWORK)
+        return inject_network_fault(run, step);
+    if (actions[action].kind == KIND_PROCESS)
+        return inject_process_faults(run, step);
+    return inject_server_fault(run, step);
+}
+
+void nemesis_tick(struct run *run)
+{
+    for (unsigned i = 0; i < run->nemesis->fault_count; i++)
+        if (run->nemesis->faults[i].step.action == ACTION_CLOCK_STROBE)
+            clock_strobe(run, &run->nemesis->faults[i]);
+}
+
+bool nemesis_start(struct run *run)
+{
+    const struct scenario *scenario = run->scenario;
+
+    run->nemesis = calloc(1, sizeof *run->nemesis);
+    if (run->nemesis == NULL)
+        return false;
+    run->nemesis->rng = rng_from_name(run->options->seed, scenario->name);
+    for (unsigned node = 1; node <= scenario->nodes; node++) {
+        clock_record(run, node);
+        server_record_state(run, node, "up", true);
+    }
+    for (unsigned g = 0; g < scenario->group_count; g++) {
+        struct step step = {.action = ACTION_REFUSE,
+                            .nodes = FIRST_NODES(scenario->nodes) & ~scenario->groups[g].reaches,
+                            .groups = 1U << g,
+                            .names_client = true};
+
+        (void)inject_network_fault(run, &step);
+    }
+    return true;
+}
+
+void nemesis_free(struct run *run)
+{
+    for (unsigned i = 0; i < SCENARIO_MAX_NODES; i++)
+        redisFree(run->connections[i]);
+    free(run->nemesis);
 }

@@ -1,4 +1,4 @@
-/* What scene.c, crowd.c, actor_verbs.c and faults.c share. */
+/* The state of a running scenario, shared by run/ and nemesis/. Main thread only, unless noted. */
 #ifndef CHAOS_RUN_INTERNAL_H
 #define CHAOS_RUN_INTERNAL_H
 
@@ -6,78 +6,119 @@
 
 #include "chaos/history/history.h"
 #include "chaos/run/run.h"
+#include "common/clock.h"
+#include "testkit/proxy/proxy.h"
 
 enum {
-    GROUPS_MAX = 8,
-    WORKERS_MAX = 48,
-    FAULTS_MAX = 128
+    RUN_MAX_PROCESSES = SCENARIO_MAX_WORKERS + 3 * SCENARIO_MAX_GROUPS,
+    RUN_POLL_MS = 10
 };
 
-struct group {
-    char name[8];
-    struct link *links[RUN_NODES];
-};
+struct process {
+    char name[SCENARIO_MAX_NAME + 1];
+    unsigned group;
+    bool prober;
+    struct worker *worker; /* NULL once the process has exited. */
+    json_t *locks;         /* Maps each key that a scripted client holds to its lock number. */
 
-struct member { /* a worker, and what was heard of it */
-    char name[16];
-    char role[12];
-    char group[8];
-    struct worker *worker;
-    bool running;
-    uint64_t acquired, tried;
-    int64_t invoked_ns;       /* when the latest acquire began */
-    int64_t acquire_began_ns; /* when the latest successful acquire began */
-    int fault;                /* the number of its freeze */
-};
-
-struct active { /* a fault that lasts */
-    int number;
-    char action[24];
-    unsigned nodes;
-    int group;                /* -1: of the nodes themselves */
-    uint64_t seen[RUN_NODES]; /* what its links had counted */
-    enum toxic_kind kind;
+    /* The start times of acquire calls, guarded by run.mutex. */
+    int64_t last_call_ns, last_success_ns, last_failure_ns;
 };
 
 struct run {
-    const struct stage *stage;
-    const char *name;
-    enum mode mode;
-    struct conditions conditions;
+    const struct scenario *scenario;
+    const struct run_options *options;
     struct db *db;
     struct history *history;
     struct proxy *proxy;
     struct workers *workers;
     struct observer *observer;
-    struct rng schedule;
-    bool over;
-    bool many_faults;    /* so many that some meet no traffic */
-    bool reasons;        /* some are expected */
-    bool entered, wrote; /* somebody was told to use the witness, the guarded resource */
-    int64_t begin_ns;
-    char phase[32];
+    struct nemesis *nemesis;
+    char key_prefix[40]; /* Empty unless the servers are the user's. */
+    bool failed;         /* The harness failed, so the run is inconclusive. */
+    bool step_failed;    /* A step had an unexpected result, so later steps are meaningless. */
 
-    struct group groups[GROUPS_MAX];
-    unsigned group_count;
-    unsigned worker_number;
-    struct active faults[FAULTS_MAX];
-    unsigned fault_count;
-    int fault_number;
-    json_t *answer;
+    const char *phase;  /* The last phase that was named, never "transition". */
+    bool phase_expired; /* Its time is up, and the next action starts a transition. */
+    int64_t last_fault_ns;
 
-    pthread_mutex_t mutex; /* what the listener writes */
-    struct member members[WORKERS_MAX];
-    unsigned member_count;
-    uint64_t violations;
+    unsigned primary; /* The server that acts as node 1. A failover changes it. */
+    redisContext *connections[SCENARIO_MAX_NODES];
+    struct link *links[SCENARIO_MAX_GROUPS][SCENARIO_MAX_NODES];
+    struct clock_plan *clocks[SCENARIO_MAX_GROUPS]; /* For suspendable groups. */
+
+    pthread_mutex_t mutex; /* The history listener uses the following fields on other threads. */
+    struct process processes[RUN_MAX_PROCESSES];
+    unsigned process_count;
+    json_t *last_holders; /* Maps each key to the name of its latest holder. */
+    int64_t phase_begin_ns;
+    unsigned handovers; /* Since phase_begin_ns. */
 };
 
-/* Asks what needs no judge: whether the scene goes on, has not been interrupted. */
-bool run__goes_on(struct run *run);
-int run__group(struct run *run, const char *name);
-json_t *run__nodes(unsigned nodes); /* the mask as an array of numbers */
-struct member *run__member(struct run *run, const struct worker *worker);
-/* "node" and "clock" records of its present state. */
-void run__tell_node(struct run *run, unsigned node, const char *state, bool kept);
-void run__tell_clock(struct run *run, unsigned node);
+/* ---- run.c ---- */
+
+/* Return false after a failure of the harness or an interruption. */
+bool run_is_active(struct run *run);
+
+/* Record a failure of the harness, which makes the run inconclusive. */
+void run_fail(struct run *run, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* Append a record to the history. The arguments after `type` are those of json_pack(). */
+void run_record(struct run *run, const char *type, const char *format, ...);
+
+/* Sleep for `ms`, or until the run becomes inactive. */
+void run_sleep(struct run *run, int64_t ms);
+
+/* Sleep between two tests of a condition. Returns false instead if the run is inactive or if
+ * `timeout_ms` has passed since `begin_ns`. */
+bool run_keep_waiting(struct run *run, int64_t begin_ns, int64_t timeout_ms);
+
+int64_t elapsed_ms(int64_t begin_ns);
+
+/* Return a string field of a JSON object, or "". */
+const char *string_field(const json_t *object, const char *field);
+
+/* ---- steps.c ---- */
+
+/* Start the workers, and run the warm-up, the steps and the recovery. */
+void run_steps(struct run *run);
+
+/* Record whether a step had the outcome that the message describes. */
+void run_check(struct run *run, const struct step *step, bool passed, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+
+/* ---- processes.c ---- */
+
+void processes_start(struct run *run);
+void processes_stop(struct run *run);
+void process_stop(struct run *run, struct process *process);
+
+/* Update the counters from a history record. This is a history_listener, and is thread-safe. */
+void processes_track(void *context, const json_t *record);
+
+/* Return true if a process in one of the groups acquired a lock in a call made after `since_ns`. */
+bool processes_acquired(struct run *run, uint32_t groups, int64_t since_ns);
+
+/* Return true if every prober in the groups has completed a call made after `since_ns`. With
+ * `successfully`, failed calls do not count. */
+bool processes_probed(struct run *run, uint32_t groups, int64_t since_ns, bool successfully);
+
+/* Return the number of times that a lock has changed hands in the current phase. */
+unsigned processes_handovers(struct run *run);
+
+/* ---- scripted.c ---- */
+
+void scripted_perform(struct run *run, const struct step *step);
+
+/* Return true if the step's client believes that it holds the step's key. */
+bool scripted_holds(struct run *run, const struct step *step);
+
+/* Return the client's view of the nodes for the caller to free, or NULL after a failure. */
+json_t *scripted_health(struct run *run, const struct step *step);
+
+/* ---- conditions.c ---- */
+
+/* Wait for the condition of a check or await step, and record the outcome. */
+void condition_await(struct run *run, const struct step *step);
 
 #endif

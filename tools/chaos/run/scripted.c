@@ -1,150 +1,133 @@
-/* Actors: one command, one answer. */
-#include <stdio.h>
+/* Steps in which a scripted client calls the lock API. */
 #include <string.h>
 
 #include "chaos/run/internal.h"
 #include "chaos/workload/worker.h"
 
 enum {
-    ANSWER_MS = 30000
+    REPLY_TIMEOUT_MS = 30000 /* in addition to the step's own wait */
 };
 
-const json_t *run_do(struct run *run, struct worker *actor, json_t *command)
+/* Return the step's client. Scripted clients are the first processes, in the order of their groups.
+ */
+static struct process *find_client(struct run *run, const struct step *step)
 {
-    const char *error;
-    char verb[16];
-
-    json_decref(run->answer);
-    run->answer = NULL;
-    if (!run__goes_on(run) || actor == NULL) {
-        json_decref(command);
-        return NULL;
-    }
-    (void)snprintf(verb, sizeof verb, "%s", json_string_value(json_object_get(command, "op")));
-    run->answer = worker_call(actor, command, ANSWER_MS);
-    if (run->answer == NULL && run__goes_on(run))
-        run_fail(run, "actor %s gave no answer", worker_name(actor));
-    error = json_string_value(json_object_get(run->answer, "error"));
-    if (error != NULL)
-        run_fail(run, "actor %s can't %s: %s", worker_name(actor), verb, error);
-    return error == NULL ? run->answer : NULL;
+    return &run->processes[(unsigned)__builtin_ctz(step->groups) - run->scenario->workload_groups];
 }
 
-static const char *code_of(const json_t *answer)
+/* Return the client's next reply for the caller to free, or NULL after a failure. */
+static json_t *receive_reply(struct run *run, const struct step *step)
 {
-    const char *rc = json_string_value(json_object_get(answer, "rc"));
-
-    return rc != NULL ? rc : "none";
-}
-
-static int64_t number_of(const json_t *answer, const char *field)
-{
-    return json_integer_value(json_object_get(answer, field));
-}
-
-static int64_t lock_of(const json_t *answer, const char **rc)
-{
-    const char *code = code_of(answer);
-
-    if (rc != NULL)
-        *rc = code;
-    return strcmp(code, "ok") == 0 ? number_of(answer, "try") : -1;
-}
-
-int64_t act_acquire(struct run *run, struct worker *actor, const char *name, int64_t wait_ms,
-                    const char **rc)
-{
-    return lock_of(run_do(run, actor,
-                          json_pack("{s:s, s:s, s:I}", "op", "acquire", "key", name, "wait_ms",
-                                    (json_int_t)wait_ms)),
-                   rc);
-}
-
-int64_t act_keep(struct run *run, struct worker *actor, const char *name)
-{
-    return lock_of(run_do(run, actor,
-                          json_pack("{s:s, s:s, s:i, s:b}", "op", "acquire", "key", name, "wait_ms",
-                                    2000, "renew", 1)),
-                   NULL);
-}
-
-int64_t act_poll(struct run *run, struct worker *actor, const char *name, int64_t every_ms,
-                 int64_t limit_ms)
-{
-    return lock_of(
-        run_do(run, actor,
-               json_pack("{s:s, s:s, s:I, s:I}", "op", "poll", "key", name, "interval_ms",
-                         (json_int_t)every_ms, "timeout_ms", (json_int_t)limit_ms)),
-        NULL);
-}
-
-static const json_t *do_lock(struct run *run, struct worker *actor, const char *verb, int64_t lock)
-{
-    return run_do(run, actor, json_pack("{s:s, s:I}", "op", verb, "lock", (json_int_t)lock));
-}
-
-const char *act_extend(struct run *run, struct worker *actor, int64_t lock)
-{
-    return code_of(do_lock(run, actor, "extend", lock));
-}
-
-const char *act_release(struct run *run, struct worker *actor, int64_t lock)
-{
-    return code_of(do_lock(run, actor, "release", lock));
-}
-
-bool act_held(struct run *run, struct worker *actor, int64_t lock)
-{
-    return json_is_true(json_object_get(do_lock(run, actor, "check", lock), "held"));
-}
-
-int64_t act_remaining(struct run *run, struct worker *actor, int64_t lock)
-{
-    return number_of(do_lock(run, actor, "check", lock), "remaining_ms");
-}
-
-void act_enter(struct run *run, struct worker *actor, int64_t lock)
-{
-    run->entered = true;
-    (void)do_lock(run, actor, "enter", lock);
-}
-
-void act_leave(struct run *run, struct worker *actor, int64_t lock)
-{
-    (void)do_lock(run, actor, "leave", lock);
-}
-
-void act_write(struct run *run, struct worker *actor, int64_t lock, bool blind)
-{
-    run->wrote = true;
-    (void)run_do(
-        run, actor,
-        json_pack("{s:s, s:I, s:b}", "op", "write", "lock", (json_int_t)lock, "unchecked", blind));
-}
-
-const json_t *act_health(struct run *run, struct worker *actor, unsigned node)
-{
-    const json_t *nodes =
-        json_object_get(run_do(run, actor, json_pack("{s:s}", "op", "health")), "nodes");
-
-    return json_array_get(nodes, node - 1);
-}
-
-int64_t act_until_counted(struct run *run, struct worker *actor, unsigned nodes, int64_t limit_ms)
-{
+    struct process *client = find_client(run, step);
     int64_t begin_ns = history_now();
+    json_t *reply;
 
-    for (unsigned node = 1; node <= run_nodes(run); node++) {
-        while ((nodes & NODE(node)) && run__goes_on(run)) {
-            const json_t *health = act_health(run, actor, node);
-
-            if (json_is_true(json_object_get(health, "ready")) &&
-                json_is_true(json_object_get(health, "can_vote")))
-                break;
-            if (run_since_ms(begin_ns) > limit_ms)
-                return -1;
-            run_wait(run, 20);
+    while ((reply = worker_receive(client->worker, RUN_POLL_MS)) == NULL) {
+        if (!worker_is_running(client->worker) ||
+            !run_keep_waiting(run, begin_ns, step->wait_ms + REPLY_TIMEOUT_MS)) {
+            run_fail(run, "%s: client %s did not reply", step->path, client->name);
+            return NULL;
         }
     }
-    return run->over ? -1 : run_since_ms(begin_ns);
+    if (json_object_get(reply, "error") == NULL)
+        return reply;
+    run_fail(run, "%s: client %s: %s", step->path, client->name, string_field(reply, "error"));
+    json_decref(reply);
+    return NULL;
+}
+
+/* Apply an operation to the lock on the step's key. Returns the reply for the caller to free, or
+ * NULL if the client has no such lock. */
+static json_t *call_with_lock(struct run *run, const struct step *step, const char *operation)
+{
+    struct process *client = find_client(run, step);
+    json_t *lock = json_object_get(client->locks, step->key);
+
+    if (lock == NULL)
+        return NULL;
+    (void)worker_send(client->worker, json_pack("{s:s, s:O, s:b}", "op", operation, "lock", lock,
+                                                "unchecked", step->unchecked));
+    return receive_reply(run, step);
+}
+
+/* Compare a reply with the step's expected results, and free the reply. */
+static void check_result(struct run *run, const struct step *step, json_t *reply)
+{
+    const char *actual = reply != NULL ? string_field(reply, "rc") : "no lock";
+    bool matches = find_word(step->result, actual) >= 0 ||
+                   (find_word(step->result, "fail") >= 0 && strcmp(actual, "ok") != 0);
+
+    if (find_word(step->result, "any") < 0)
+        run_check(run, step, matches, "%s of %s by %s must return \"%s\" and returned \"%s\"",
+                  actions[step->action].name, step->key, find_client(run, step)->name, step->result,
+                  actual);
+    json_decref(reply);
+}
+
+static void begin_acquire(struct run *run, const struct step *step)
+{
+    json_t *command =
+        json_pack("{s:s, s:s, s:b, s:b}", "op", step->poll_ms > 0 ? "poll" : "acquire", "key",
+                  step->key, "renew", step->renew, "fence", step->fencing);
+
+    if (step->poll_ms > 0)
+        (void)json_object_set_new(command, "interval_ms", json_integer(step->poll_ms));
+    (void)json_object_set_new(command, step->poll_ms > 0 ? "timeout_ms" : "wait_ms",
+                              json_integer(step->wait_ms));
+    (void)worker_send(find_client(run, step)->worker, command);
+}
+
+/* Wait for the result of an acquire. On success, enter the critical section and write. */
+static void finish_acquire(struct run *run, const struct step *step)
+{
+    json_t *reply = receive_reply(run, step);
+    json_t *lock = json_object_get(reply, "lock");
+
+    if (lock != NULL) {
+        (void)json_object_set(find_client(run, step)->locks, step->key, lock);
+        json_decref(call_with_lock(run, step, "enter"));
+        json_decref(call_with_lock(run, step, "write"));
+    }
+    check_result(run, step, reply);
+}
+
+void scripted_perform(struct run *run, const struct step *step)
+{
+    switch (step->action) {
+    case ACTION_ACQUIRE:
+        begin_acquire(run, step);
+        if (!step->async)
+            finish_acquire(run, step);
+        break;
+    case ACTION_AWAIT_ACQUIRE:
+        finish_acquire(run, step);
+        break;
+    case ACTION_EXTEND:
+        check_result(run, step, call_with_lock(run, step, "extend"));
+        break;
+    case ACTION_RELEASE:
+        check_result(run, step, call_with_lock(run, step, "release"));
+        (void)json_object_del(find_client(run, step)->locks, step->key);
+        break;
+    case ACTION_WRITE:
+        json_decref(call_with_lock(run, step, "write"));
+        break;
+    default:
+        break;
+    }
+}
+
+bool scripted_holds(struct run *run, const struct step *step)
+{
+    json_t *reply = call_with_lock(run, step, "check");
+    bool held = json_is_true(json_object_get(reply, "held"));
+
+    json_decref(reply);
+    return held;
+}
+
+json_t *scripted_health(struct run *run, const struct step *step)
+{
+    (void)worker_send(find_client(run, step)->worker, json_pack("{s:s}", "op", "health"));
+    return receive_reply(run, step);
 }

@@ -1,0 +1,209 @@
+/* Faults of server processes, their data and their replication. */
+#include "chaos/history/observer.h"
+#include "chaos/nemesis/internal.h"
+#include "common/info.h"
+
+enum {
+    COMMAND_TIMEOUT_MS = 10000
+};
+
+unsigned server_to_node(const struct run *run, unsigned server)
+{
+    if (run->scenario->replicas == 0)
+        return server;
+    return server == run->primary ? 1 : 0;
+}
+
+void server_record_state(struct run *run, unsigned server, const char *state, bool kept_data)
+{
+    unsigned node = server_to_node(run, server);
+
+    if (node != 0)
+        run_record(run, "node", "{s:i, s:s, s:b}", "node", (int)node, "state", state, "kept",
+                   kept_data);
+}
+
+/* Return true if `rc` from a db call is 0. Otherwise, fail the run. */
+static bool check_db(struct run *run, const struct step *step, unsigned server, int rc)
+{
+    if (rc != 0)
+        run_fail(run, "%s: %s failed on server %u: %s", step->path, actions[step->action].name,
+                 server, db_error(run->db));
+    return rc == 0;
+}
+
+static void disconnect(redisContext **connection)
+{
+    redisFree(*connection);
+    *connection = NULL;
+}
+
+redisReply *server_command(struct run *run, unsigned server, const json_t *words,
+                           bool new_connection)
+{
+    /* The connection is kept so that it can undo a command that locks out new clients. */
+    redisContext *temporary = NULL;
+    redisContext **connection = new_connection ? &temporary : &run->connections[server - 1];
+    const char *argv[SCENARIO_MAX_WORDS];
+    redisReply *reply;
+
+    for (size_t i = 0; i < json_array_size(words); i++)
+        argv[i] = json_string_value(json_array_get(words, i));
+    if (*connection == NULL)
+        *connection = db_connect(run->db, server, COMMAND_TIMEOUT_MS);
+    if (*connection == NULL)
+        return NULL;
+    reply = redisCommandArgv(*connection, (int)json_array_size(words), argv, NULL);
+    if (reply == NULL || new_connection)
+        disconnect(connection);
+    return reply;
+}
+
+static void execute_command(struct run *run, const struct step *step, unsigned server,
+                            const json_t *words)
+{
+    redisReply *reply = server_command(run, server, words, false);
+
+    if (reply == NULL || reply->type == REDIS_REPLY_ERROR)
+        run_fail(run, "%s: %s failed on server %u: %s", step->path,
+                 json_string_value(json_array_get(words, 0)), server,
+                 reply != NULL ? reply->str : "no reply");
+    freeReplyObject(reply);
+}
+
+static void kill_server(struct run *run, const struct step *step, unsigned server)
+{
+    disconnect(&run->connections[server - 1]);
+    if (db_state(run->db, server) != NODE_DOWN &&
+        check_db(run, step, server, db_kill(run->db, server)))
+        server_record_state(run, server, "down", false);
+}
+
+/* Make a running server replicate the primary, if it is a replica and the primary is up. */
+static void attach_replica(struct run *run, const struct step *step, unsigned server)
+{
+    if (server_to_node(run, server) == 0 && db_state(run->db, server) == NODE_UP &&
+        db_state(run->db, run->primary) == NODE_UP)
+        (void)check_db(run, step, server, db_replicate(run->db, server, run->primary));
+}
+
+static void attach_replicas(struct run *run, const struct step *step)
+{
+    for (unsigned server = 1; server <= 1 + run->scenario->replicas; server++)
+        attach_replica(run, step, server);
+}
+
+static void restart_server(struct run *run, const struct step *step, unsigned server)
+{
+    enum restart_data data = step->data;
+
+    /* Replication leaves an RDB file behind even without persistence. */
+    if (run->scenario->persistence == PERSIST_NONE)
+        data = RESTART_EMPTY;
+    kill_server(run, step, server);
+    if (!check_db(run, step, server, db_restart(run->db, server, data, NULL)))
+        return;
+    server_record_state(run, server, "up", data == RESTART_WITH_DATA);
+    if (server == run->primary)
+        attach_replicas(run, step);
+    else
+        attach_replica(run, step, server);
+}
+
+void server_inject(struct run *run, const struct step *step, unsigned server)
+{
+    switch (step->action) {
+    case ACTION_KILL:
+        kill_server(run, step, server);
+        break;
+    case ACTION_RESTART:
+        restart_server(run, step, server);
+        break;
+    case ACTION_SNAPSHOT:
+        (void)check_db(run, step, server, db_snapshot(run->db, server));
+        break;
+    case ACTION_PAUSE:
+        if (check_db(run, step, server, db_pause(run->db, server)))
+            server_record_state(run, server, "paused", true);
+        break;
+    case ACTION_FLUSH:
+        if (check_db(run, step, server, db_execute(run->db, server, "FLUSHALL")))
+            server_record_state(run, server, "up", false);
+        break;
+    case ACTION_COMMAND:
+        execute_command(run, step, server, step->command);
+        break;
+    case ACTION_DROP_PACKETS:
+        (void)check_db(run, step, server, db_drop(run->db, server, true));
+        break;
+    case ACTION_CUT_REPLICA:
+        (void)check_db(run, step, server, db_cut_replica(run->db, server));
+        break;
+    default:
+        break;
+    }
+}
+
+void server_undo(struct run *run, const struct step *step, unsigned server)
+{
+    switch (step->action) {
+    case ACTION_KILL:
+        restart_server(run, step, server);
+        break;
+    case ACTION_PAUSE:
+        if (check_db(run, step, server, db_resume(run->db, server)))
+            server_record_state(run, server, "resumed", true);
+        break;
+    case ACTION_COMMAND:
+        execute_command(run, step, server, step->undo);
+        break;
+    case ACTION_DROP_PACKETS:
+        (void)check_db(run, step, server, db_drop(run->db, server, false));
+        break;
+    case ACTION_CUT_REPLICA:
+        attach_replica(run, step, server);
+        break;
+    default:
+        break;
+    }
+}
+
+/* Return the running replica with the highest replication offset, or 0 if there is none. */
+static unsigned find_freshest_replica(struct run *run)
+{
+    int64_t best_offset = -1;
+    unsigned best = 0;
+
+    for (unsigned server = 1; server <= 1 + run->scenario->replicas; server++) {
+        redisReply *reply;
+        int64_t offset;
+
+        if (server == run->primary || db_state(run->db, server) != NODE_UP)
+            continue;
+        reply = db_command(run->db, server, "INFO replication");
+        offset = reply != NULL && reply->str != NULL
+                     ? info_get_number(reply->str, "slave_repl_offset")
+                     : -1;
+        freeReplyObject(reply);
+        if (offset > best_offset) {
+            best_offset = offset;
+            best = server;
+        }
+    }
+    return best;
+}
+
+void server_fail_over(struct run *run, const struct step *step)
+{
+    unsigned server = step->replica != 0 ? 1 + step->replica : find_freshest_replica(run);
+
+    if (server == 0 || !check_db(run, step, server, db_promote(run->db, server)))
+        return;
+    run->primary = server;
+    clock_record(run, server);
+    server_record_state(run, server, "up", true);
+    observer_follow(run->observer, 1, server);
+    for (unsigned g = 0; g < run->scenario->group_count; g++)
+        link_target(run->links[g][0], db_port(run->db, server));
+    attach_replicas(run, step);
+}

@@ -1,0 +1,235 @@
+/* Runs the steps of a scenario, and writes its phases and expectations to the history. */
+#include <stdarg.h>
+
+#include "chaos/checker/analysis.h"
+#include "chaos/nemesis/nemesis.h"
+#include "chaos/run/internal.h"
+
+enum {
+    /* A phase in which the lock is available continues until it has seen this many handovers. */
+    MIN_HANDOVERS = 200,
+    /* Records arrive slightly out of order, so the live count can exceed the checker's. */
+    HANDOVER_MARGIN = 20,
+    MAX_OVERTIME_MS = 60000,
+    EXTERNAL_OVERTIME_MS = 10000,
+    RECOVERY_SLACK_MS = 10000
+};
+
+static void begin_phase(struct run *run, const char *name)
+{
+    run_record(run, "phase", "{s:s}", "name", name);
+    run->phase = name;
+    run->phase_expired = false;
+    pthread_mutex_lock(&run->mutex);
+    run->phase_begin_ns = history_now();
+    run->handovers = 0;
+    pthread_mutex_unlock(&run->mutex);
+}
+
+/* Keep the effects of the next action out of a phase whose time is up. */
+static void end_expired_phase(struct run *run)
+{
+    if (run->phase_expired)
+        run_record(run, "phase", "{s:s}", "name", "transition");
+    run->phase_expired = false;
+}
+
+static void expect_at_least(struct run *run, const char *metric, const char *phase, double value,
+                            bool precondition, const char *text)
+{
+    run_record(run, "expect", "{s:s, s:s, s:s, s:f, s:b, s:s}", "metric", metric, "phase", phase,
+               "op", "ge", "value", value, "precondition", precondition, "text", text);
+}
+
+void run_check(struct run *run, const struct step *step, bool passed, const char *format, ...)
+{
+    char text[512];
+    va_list arguments;
+
+    if (!run_is_active(run))
+        return;
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    run_record(run, "measure", "{s:s, s:i}", "name", step->path, "value", passed);
+    expect_at_least(run, step->path, "", 1, step->precondition, text);
+    if (!passed)
+        run->step_failed = true;
+}
+
+/* Declare the violations and metrics that the checkers must find in `phase`, or in the whole run
+ * if it is "". */
+static void declare_expectations(struct run *run, const struct expect *expect, const char *phase)
+{
+    const char *metric;
+    json_t *comparison;
+
+    for (enum checker_id checker = 0; checker < CHECKER_COUNT; checker++) {
+        bool expected = (expect->violations >> checker & 1) != 0;
+
+        if (expected || (expect->allowed >> checker & 1) != 0)
+            run_record(run, "violations", "{s:s, s:s, s:s}", "checker", checker_name(checker),
+                       "policy", expected ? "expected" : "allowed", "phase", phase);
+    }
+    json_object_foreach(expect->metrics, metric, comparison)
+    {
+        double value = 0;
+        const char *op = parse_comparison(json_string_value(comparison), &value);
+
+        run_record(run, "expect", "{s:s, s:s, s:s, s:f}", "metric", metric, "phase", phase, "op",
+                   op, "value", value);
+    }
+}
+
+/* Return true if the step's active groups have at least two contenders with short holds. */
+static bool needs_handovers(const struct scenario *scenario, const struct step *step)
+{
+    unsigned contenders = 0;
+
+    for (unsigned i = 0; i < scenario->workers; i++)
+        contenders += step->expect.active_groups >> (i % scenario->workload_groups) & 1;
+    return contenders >= 2 && scenario->hold_ms * MIN_HANDOVERS < MAX_OVERTIME_MS / 2;
+}
+
+/* Extend the phase until it has enough evidence, and then check which groups acquired locks. */
+static void check_availability(struct run *run, const struct step *step)
+{
+    const struct expect *expect = &step->expect;
+    bool external = run->options->client != NULL;
+    unsigned handovers = needs_handovers(run->scenario, step) ? MIN_HANDOVERS + HANDOVER_MARGIN : 0;
+    int64_t begin_ns = history_now();
+
+    /* A slow machine gets more time, but a client that acquires nothing does not. */
+    while (!processes_probed(run, expect->active_groups | expect->blocked_groups,
+                             run->phase_begin_ns, false) ||
+           (processes_handovers(run) < handovers &&
+            processes_acquired(run, expect->active_groups, run->phase_begin_ns)))
+        if (!run_keep_waiting(run, begin_ns, external ? EXTERNAL_OVERTIME_MS : MAX_OVERTIME_MS))
+            break;
+
+    /* An external client may use any subset of the nodes, so faults have no known effect on it. */
+    if (external && run->last_fault_ns != 0)
+        return;
+    if (expect->availability > 0)
+        expect_at_least(run, "probe.high", run->phase, expect->availability, false,
+                        "the lock must be available");
+    else if (expect->active_groups != 0)
+        run_check(run, step, processes_acquired(run, expect->active_groups, run->phase_begin_ns),
+                  "the connected group must acquire locks in phase %s", run->phase);
+    if (expect->blocked_groups != 0)
+        run_check(run, step, !processes_acquired(run, expect->blocked_groups, run->phase_begin_ns),
+                  "no %sworker may acquire a lock in phase %s",
+                  expect->active_groups != 0 ? "other " : "", run->phase);
+    if (handovers > 0 && !external)
+        expect_at_least(run, "acquire.handovers", run->phase, MIN_HANDOVERS, false,
+                        "the lock must change hands");
+}
+
+/* Return the mean number of connections that each process has made to each node. */
+static double count_connections(const struct run *run)
+{
+    uint64_t total = 0;
+
+    for (unsigned g = 0; g < run->scenario->group_count; g++)
+        for (unsigned i = 0; i < run->scenario->groups[g].node_count; i++)
+            total += link_count(run->links[g][i]).accepted;
+    return (double)total / run->process_count / run->scenario->nodes;
+}
+
+/* Let the step's "for" time pass, and then undo its fault. */
+static void run_timed_phase(struct run *run, const struct step *step, int fault)
+{
+    double connections = count_connections(run);
+    int64_t begin_ns = history_now();
+
+    if (actions[step->action].kind == KIND_RANDOM)
+        nemesis_run_random(run, step);
+    else
+        run_sleep(run, step->for_ms);
+    check_availability(run, step);
+    run_record(run, "measure", "{s:s, s:s, s:f}", "name", "proxy.connects_per_s", "phase",
+               run->phase, "value",
+               (count_connections(run) - connections) * 1e9 /
+                   (double)(history_now() - begin_ns + 1));
+    if (step->phase != NULL)
+        run->phase_expired = true;
+    if (fault != 0) {
+        end_expired_phase(run);
+        nemesis_undo(run, fault);
+    }
+}
+
+static void run_step(struct run *run, const struct step *step)
+{
+    enum action_kind kind = actions[step->action].kind;
+    int fault = 0;
+
+    if (kind != KIND_NONE)
+        end_expired_phase(run);
+    if (kind == KIND_SCRIPT)
+        scripted_perform(run, step);
+    else if (kind == KIND_CONDITION)
+        condition_await(run, step);
+    else if (kind != KIND_NONE && kind != KIND_RANDOM)
+        fault = nemesis_inject(run, step);
+    if (run->step_failed || !run_is_active(run))
+        return;
+
+    if (step->phase != NULL)
+        begin_phase(run, step->phase);
+    declare_expectations(run, &step->expect, run->phase);
+    if (step->expect.error != NULL && run->options->client == NULL) {
+        FOR_EACH_NODE(node, step->nodes & FIRST_NODES(run->scenario->nodes))
+        {
+            run_record(run, "expect_error", "{s:i, s:s, s:s}", "node", (int)node, "text",
+                       step->expect.error, "phase", run->phase);
+        }
+    }
+    if (step->for_ms > 0)
+        run_timed_phase(run, step, fault);
+    run_sleep(run, step->sleep_ms);
+}
+
+/* Wait until every prober has succeeded. The recovery checker reports any that has not. */
+static void await_probes(struct run *run)
+{
+    int64_t timeout_ms = run->scenario->ttl_ms + run->scenario->guard_ms + RECOVERY_SLACK_MS;
+
+    while (!processes_probed(run, UINT32_MAX, run->phase_begin_ns, true) &&
+           run_keep_waiting(run, run->phase_begin_ns, timeout_ms))
+        continue;
+}
+
+/* Make the run inconclusive if a checker that applies to it has nothing to check. */
+static void require_evidence(struct run *run)
+{
+    if (run->options->client == NULL && db_kind(run->db) != DB_EXTERNAL &&
+        run->scenario->workers > 0)
+        expect_at_least(run, "validity.leases", "", 1, true, "locks must be seen on the nodes");
+    if (run->scenario->fencing && run->scenario->workers > 0)
+        expect_at_least(run, "fencing_order.tokens", "", 1, true, "fencing tokens must be issued");
+}
+
+void run_steps(struct run *run)
+{
+    const struct scenario *scenario = run->scenario;
+
+    declare_expectations(run, &scenario->expect, "");
+    require_evidence(run);
+    begin_phase(run, "before");
+    processes_start(run);
+    if (scenario->workload_groups > 0)
+        run_sleep(run, SCENARIO_WARM_UP_MS);
+
+    for (size_t i = 0; i < scenario->step_count && !run->step_failed && run_is_active(run); i++) {
+        run->options->progress->step++;
+        run_step(run, &scenario->steps[i]);
+    }
+
+    end_expired_phase(run);
+    nemesis_undo_all(run);
+    if (scenario->workload_groups > 0 && run_is_active(run)) {
+        begin_phase(run, "recovery");
+        await_probes(run);
+    }
+}
