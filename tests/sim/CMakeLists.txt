@@ -8,8 +8,11 @@ redlock_tests(sim TIMEOUT 1800 LIBRARIES test_simulator
 
 # Refuse to queue a request.
 target_link_options(test_sim_bounds PRIVATE "LINKER:--wrap=redlock__conn_request")
-# Substitute other ways of choosing fencing tokens.
-target_link_options(test_sim_fencing PRIVATE "LINKER:--wrap=redlock__fence_choose")
+# Break rules of the library.
+target_link_options(test_sim_swarm_controls PRIVATE
+    "LINKER:--wrap=redlock__fence_choose,--wrap=redlock__error_is_permanent"
+    "LINKER:--wrap=redlock__lease_begin_attempt,--wrap=redlock__lease_handle_deadline"
+    "LINKER:--wrap=redlock__monitor_restarted_nodes")
 # Count how often lease deadlines are handled.
 target_link_options(test_sim_scale PRIVATE "LINKER:--wrap=redlock__lease_handle_deadline")
 # Count allocated bytes.

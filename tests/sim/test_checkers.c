@@ -6,7 +6,6 @@
 
 #include "lock/validity.h"
 #include "scenario.h"
-#include "swarm.h"
 
 static void do_nothing(struct sim *sim, void *context)
 {
@@ -33,7 +32,7 @@ static void end_with_violation(struct sim *sim, uint32_t check)
 {
     ck_assert_uint_gt(sim_violations(sim, check), 0);
     ck_assert_ptr_nonnull(sim_violation(sim));
-    ck_assert_ptr_nonnull(strstr(sim_violation(sim), "seed 0x"));
+    ck_assert_ptr_nonnull(strstr(sim_violation(sim), "seed "));
     sim_free(sim);
 }
 

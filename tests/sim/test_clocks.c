@@ -2,7 +2,6 @@
  * The effect of clock jumps, drift and local clock stalls on votes and validity. The nodes are
  * initialized, so all of them can vote from the start.
  */
-#include "data_loss.h"
 #include "lock/validity.h"
 #include "membership/member.h"
 #include "scenario.h"

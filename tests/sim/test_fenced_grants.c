@@ -3,7 +3,6 @@
  */
 #include <string.h>
 
-#include "fencing.h"
 #include "proto/fence.h"
 #include "scenario.h"
 

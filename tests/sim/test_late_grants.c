@@ -2,7 +2,6 @@
  * Grants that arrive after an acquire has returned. They count if the client reads them within the
  * node timeout, so a lock that all nodes granted survives the loss of any minority.
  */
-#include "data_loss.h"
 #include "lock/validity.h"
 #include "proto/fence.h"
 #include "scenario.h"

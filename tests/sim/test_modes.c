@@ -1,7 +1,6 @@
 /*
  * Standard mode, its best-effort restart protection, and the switch to strict mode.
  */
-#include "data_loss.h"
 #include "scenario.h"
 
 enum {

@@ -5,7 +5,6 @@
  */
 #include <string.h>
 
-#include "data_loss.h"
 #include "lock/validity.h"
 #include "proto/server_info.h"
 #include "scenario.h"

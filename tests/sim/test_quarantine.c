@@ -1,94 +1,7 @@
 /*
- * Strict mode preserves mutual exclusion when nodes lose data. Negative controls show that the
- * same workload finds two holders when a rule is removed.
- *
- * REDLOCK_SIM_SEED runs a single seed. REDLOCK_SIM_SEEDS sets the number of seeds per test.
+ * The start and length of the quarantine in strict mode.
  */
-#include <stdlib.h>
-
-#include "data_loss.h"
 #include "scenario.h"
-
-enum {
-    PARTS = 20,
-    SEEDS = 200,
-    CONTROL_SEEDS = 300 /* maximum seeds to search for a counterexample */
-};
-
-/* Run one part of the seeds and assert that no checker fires. */
-static void assert_mutual_exclusion(int part, uint64_t first_seed,
-                                    const struct data_loss_config *config)
-{
-    uint64_t count = getenv("REDLOCK_SIM_SEED") != NULL ? part == 0 : scenario_seeds(SEEDS) / PARTS;
-    uint64_t acquired = 0, restarts = 0;
-
-    for (uint64_t k = 0; k < count; k++) {
-        uint64_t seed = scenario_seed(first_seed + k * PARTS + (uint64_t)part);
-        struct data_loss_result result = data_loss_run(seed, config);
-        if (result.violation[0] != '\0')
-            ck_abort_msg("%s", result.violation);
-        acquired += result.acquired;
-        restarts += result.restarts;
-    }
-    if (count < 20)
-        return;
-    /* Check that the workload acquired locks and restarted nodes under them. */
-    ck_assert_uint_gt(acquired, 4 * count);
-    ck_assert_uint_gt(restarts, count / 4);
-}
-
-/* Assert that at least one seed produces two simultaneous holders. */
-static void assert_second_holder(uint64_t first_seed, const struct data_loss_config *config)
-{
-    for (uint64_t k = 0; k < CONTROL_SEEDS; k++) {
-        struct data_loss_result result = data_loss_run(first_seed + k, config);
-        if (strstr(result.violation, "both hold") != NULL)
-            return;
-    }
-    ck_abort_msg("no second holder in %d seeds", CONTROL_SEEDS);
-}
-
-/* ---- safe configurations ------------------------------------------------ */
-
-static const struct data_loss_config sound[] = {
-    {.kind = DATA_LOSS_EMPTY, .max_ttl_ms = 600, .initialized = true},
-    {.kind = DATA_LOSS_EMPTY, .max_ttl_ms = 600, .initialized = false},
-    {.kind = DATA_LOSS_DURABLE, .max_ttl_ms = 600, .initialized = true},
-    {.kind = DATA_LOSS_PROMOTED, .max_ttl_ms = 600, .initialized = true},
-    {.kind = DATA_LOSS_CORRECTED, .max_ttl_ms = 600, .initialized = true},
-    {.kind = DATA_LOSS_CORRECTED, .max_ttl_ms = 600, .initialized = false},
-};
-
-enum {
-    SOUND = sizeof(sound) / sizeof(sound[0])
-};
-
-START_TEST(test_data_loss_causes_no_second_holder)
-{
-    int kind = _i / PARTS, part = _i % PARTS;
-    assert_mutual_exclusion(part, 5000000 + 100000 * (uint64_t)kind, &sound[kind]);
-}
-END_TEST
-
-/* ---- negative controls -------------------------------------------------- */
-
-static const struct data_loss_config broken[] = {
-    /* standard mode, with similar and with very different TTLs */
-    {.kind = DATA_LOSS_EMPTY, .max_ttl_ms = 600, .standard = true},
-    {.kind = DATA_LOSS_EMPTY, .max_ttl_ms = 8000, .standard = true},
-    /* standard mode, where a clock correction inflates the uptime */
-    {.kind = DATA_LOSS_CORRECTED, .max_ttl_ms = 600, .standard = true},
-    /* a promoted replica is trusted because it has a membership record */
-    {.kind = DATA_LOSS_PROMOTED, .max_ttl_ms = 600, .initialized = true, .trust_records = true},
-    /* a flush of an uninitialized node, which leaves no evidence */
-    {.kind = DATA_LOSS_FLUSHED, .max_ttl_ms = 600, .initialized = false},
-};
-
-START_TEST(test_unsafe_configuration_allows_a_second_holder)
-{
-    assert_second_holder(6000000 + 1000 * (uint64_t)_i, &broken[_i]);
-}
-END_TEST
 
 /* ---- clock correction after a restart ----------------------------------- */
 
@@ -159,14 +72,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("quarantine");
-    TCase *t = scenario_case(suite, "safety", 250);
-    tcase_add_loop_test(t, test_data_loss_causes_no_second_holder, 0, SOUND * PARTS);
-
-    t = scenario_case(suite, "controls", 250);
-    tcase_add_loop_test(t, test_unsafe_configuration_allows_a_second_holder, 0,
-                        (int)(sizeof(broken) / sizeof(broken[0])));
-
-    t = scenario_case(suite, "clocks", 250);
+    TCase *t = scenario_case(suite, "clocks", 250);
     tcase_add_loop_test(t, test_clock_correction_does_not_shorten_the_quarantine, 0, 20);
 
     t = scenario_case(suite, "uninitialized", 250);

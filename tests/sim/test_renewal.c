@@ -3,7 +3,6 @@
  */
 #include <string.h>
 
-#include "data_loss.h"
 #include "lock/validity.h"
 #include "scenario.h"
 

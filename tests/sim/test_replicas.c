@@ -2,7 +2,6 @@
  * Connection failures on a single node with a replica. Commands that wait for the replica use
  * auxiliary connections, and all other commands use the main connection.
  */
-#include "data_loss.h"
 #include "scenario.h"
 
 static struct sim *create_replicated_node(uint32_t clients, int64_t max_ttl_ms, uint64_t seed)

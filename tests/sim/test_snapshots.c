@@ -2,7 +2,6 @@
  * Nodes that restart from a snapshot. Another client may have held the lock since the snapshot
  * was taken, so a restored key must not support an extend.
  */
-#include "data_loss.h"
 #include "scenario.h"
 
 enum {

@@ -1,73 +1,113 @@
 /*
- * Random operations under random faults (see swarm.h). No checker may fire.
+ * Runs the swarm (see swarm.h) and reports how many seeds each check applied to.
  *
- * A failure prints its seed. REDLOCK_SIM_SEED runs that seed alone, and REDLOCK_SIM_TRACE=1
- * prints its events. REDLOCK_SIM_SEEDS sets the number of seeds per test.
+ * REDLOCK_SIM_SEED is the first seed, and REDLOCK_SIM_SEEDS is the number of seeds. A seed without
+ * a number runs alone. REDLOCK_SIM_TRACE=1 prints every fault, call, command and event.
  */
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
 
 #include "scenario.h"
+#include "support.h"
 #include "swarm.h"
 
 enum {
-    PARTS = 20,
-    SEEDS = 1000
+    DEFAULT_SEEDS = 500,
+    FULL_SEEDS = 100000,
+    PROGRESS_SEEDS = 10000,
+    MAX_FAILURES = 50
 };
 
-/* Run one part of the seeds under `faults`. Assert that no checker fires, and return the totals. */
-static struct swarm_result run_part(int part, uint64_t seeds, uint32_t faults, uint64_t base)
+struct totals {
+    uint64_t seeds, failures, acquired, extended, faults;
+    uint64_t applied[SIM_CHECK_COUNT], waived[SIM_CHECK_COUNT];
+};
+
+static const struct swarm_control no_control;
+static char abort_message[64];
+
+/* Name the seed in which an assertion failed. */
+static void on_abort(int signal_number)
 {
-    uint64_t count = seeds / PARTS + (seeds % PARTS > (uint64_t)part);
-    struct swarm_result sum = {.violation = ""};
+    (void)signal_number;
+    if (write(STDERR_FILENO, abort_message, strlen(abort_message)) < 0)
+        _exit(EXIT_FAILURE);
+}
+
+static uint64_t count_seeds(void)
+{
+    if (getenv("REDLOCK_SIM_SEEDS") != NULL)
+        return scenario_seeds(0);
     if (getenv("REDLOCK_SIM_SEED") != NULL)
-        count = part == 0;
-    for (uint64_t k = 0; k < count; k++) {
-        uint64_t seed = scenario_seed(base + k * PARTS + (uint64_t)part);
-        struct swarm_result result = swarm_run(seed, faults);
-        if (result.violation[0] != '\0')
-            ck_abort_msg("%s (faults %#x)", result.violation, faults);
-        sum.acquired += result.acquired;
-        sum.extended += result.extended;
-        sum.lost += result.lost;
+        return 1;
+    return test_tier() == TEST_TIER_FULL ? FULL_SEEDS : DEFAULT_SEEDS;
+}
+
+static void run_seed(uint64_t seed, struct totals *totals)
+{
+    struct swarm_result result;
+
+    (void)snprintf(abort_message, sizeof abort_message, "seed %" PRIu64 " aborted\n", seed);
+    result = swarm_run(seed, &no_control);
+    if (result.violation[0] != '\0') {
+        fprintf(stderr, "%s\n", result.violation);
+        totals->failures++;
     }
-    return sum;
+    totals->seeds++;
+    totals->acquired += result.acquired;
+    totals->extended += result.extended;
+    totals->faults += result.faults;
+    for (uint32_t i = 0; i < SIM_CHECK_COUNT; i++) {
+        totals->applied[i] += result.applied >> i & 1;
+        totals->waived[i] += result.waived >> i & 1;
+    }
 }
 
-START_TEST(test_invariants_hold_without_faults)
+static void print_totals(const struct totals *totals)
 {
-    (void)run_part(_i, scenario_seeds(SEEDS) / 5, 0, 1000000);
+    fprintf(stderr,
+            "%" PRIu64 " seeds, %" PRIu64 " failed; %" PRIu64 " acquires, %" PRIu64
+            " extends, %" PRIu64 " faults\n",
+            totals->seeds, totals->failures, totals->acquired, totals->extended, totals->faults);
 }
-END_TEST
 
-START_TEST(test_invariants_hold_under_mixed_faults)
+START_TEST(test_guarantees_hold_under_random_faults)
 {
-    struct swarm_result sum = run_part(_i, scenario_seeds(SEEDS), SWARM_ALL, 2000000);
-    if (scenario_seeds(SEEDS) < SEEDS || getenv("REDLOCK_SIM_SEED") != NULL)
-        return;
-    /* Check that the workload acquired, extended and lost locks. */
-    ck_assert_uint_gt(sum.acquired, 300);
-    ck_assert_uint_gt(sum.extended, 150);
-    ck_assert_uint_gt(sum.lost, 15);
-}
-END_TEST
+    uint64_t first = scenario_seed(1), count = count_seeds();
+    struct totals totals = {0};
 
-START_TEST(test_invariants_hold_under_each_kind_of_fault)
-{
-    for (uint32_t kind = 1; kind < SWARM_ALL; kind *= 2)
-        (void)run_part(_i, scenario_seeds(SEEDS) / 20, kind, 3000000 + 100000 * kind);
+    (void)signal(SIGABRT, on_abort);
+    while (totals.seeds < count && totals.failures < MAX_FAILURES) {
+        if (totals.seeds > 0 && totals.seeds % PROGRESS_SEEDS == 0)
+            print_totals(&totals);
+        run_seed(first + totals.seeds, &totals);
+    }
+    (void)signal(SIGABRT, SIG_DFL);
+    print_totals(&totals);
+    fprintf(stderr, "%-20s %14s %22s\n", "check", "seeds applied", "waived for some locks");
+    for (uint32_t i = 0; i < SIM_CHECK_COUNT; i++)
+        fprintf(stderr, "%-20s %14" PRIu64 " %22" PRIu64 "\n", sim_check_name(1u << i),
+                totals.applied[i], totals.waived[i]);
+    ck_assert_msg(totals.failures == 0, "replay with REDLOCK_SIM_SEED=<seed> REDLOCK_SIM_TRACE=1");
+    for (uint32_t i = 0; i < SIM_CHECK_COUNT && count >= DEFAULT_SEEDS; i++)
+        ck_assert_msg(totals.applied[i] > count / 20, "%s rarely applies", sim_check_name(1u << i));
 }
 END_TEST
 
 START_TEST(test_same_seed_gives_the_same_run)
 {
-    for (uint64_t k = 0; k < 10; k++) {
-        uint64_t seed = scenario_seed(4000000 + 10 * (uint64_t)_i + k);
-        struct swarm_result one = swarm_run(seed, SWARM_ALL);
-        struct swarm_result two = swarm_run(seed, SWARM_ALL);
-        struct swarm_result other = swarm_run(seed + 1, SWARM_ALL);
-        ck_assert_uint_eq(one.hash, two.hash);
-        ck_assert_uint_eq(one.steps, two.steps);
-        ck_assert_uint_ne(one.hash, other.hash);
+    uint64_t previous = 0;
+
+    for (uint64_t seed = 1; seed <= 20; seed++) {
+        uint64_t hash = swarm_run(seed, &no_control).hash;
+
+        ck_assert_uint_eq(swarm_run(seed, &no_control).hash, hash);
+        ck_assert_uint_ne(hash, previous);
+        previous = hash;
     }
 }
 END_TEST
@@ -75,12 +115,9 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("swarm");
-    TCase *t = scenario_case(suite, "invariants", 250);
-    tcase_add_loop_test(t, test_invariants_hold_without_faults, 0, PARTS);
-    tcase_add_loop_test(t, test_invariants_hold_under_mixed_faults, 0, PARTS);
-    tcase_add_loop_test(t, test_invariants_hold_under_each_kind_of_fault, 0, PARTS);
 
-    t = scenario_case(suite, "determinism", 60);
-    tcase_add_loop_test(t, test_same_seed_gives_the_same_run, 0, 5);
+    tcase_add_test(scenario_case(suite, "guarantees", 0), test_guarantees_hold_under_random_faults);
+    if (getenv("REDLOCK_SIM_SEED") == NULL)
+        tcase_add_test(scenario_case(suite, "determinism", 60), test_same_seed_gives_the_same_run);
     return scenario_main(suite);
 }

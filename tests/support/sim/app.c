@@ -14,8 +14,7 @@ static int64_t clock_of(const struct sim *sim, uint32_t client)
     return sim_clock(&sim->clients[client], sim->now_ns);
 }
 
-/* Return the documented node timeout for a TTL, computed independently of the engine. */
-static int64_t node_timeout_ms(const struct sim *sim, int64_t ttl_ms)
+int64_t sim_node_timeout_ms(const struct sim *sim, int64_t ttl_ms)
 {
     if (sim->config.node_timeout_ms > 0)
         return sim->config.node_timeout_ms;
@@ -32,7 +31,7 @@ struct redlock__lease_config sim_lock_config(int64_t ttl_ms)
 void sim_locks_resumed(struct sim *sim, uint32_t client)
 {
     for (struct sim_lock *lock = sim->locks; lock != NULL; lock = lock->next) {
-        int64_t round_ns = node_timeout_ms(sim, lock->longest_ttl_ms) * SIM_MS;
+        int64_t round_ns = sim_node_timeout_ms(sim, lock->longest_ttl_ms) * SIM_MS;
         if (lock->client == client && lock->running && !lock->waits)
             lock->due_ns = redlock__max(lock->due_ns, clock_of(sim, client) + 2 * round_ns);
     }
@@ -48,9 +47,8 @@ void sim_locks_update(struct sim *sim, uint32_t client)
             lock->result = lock->lease->result;
             lock->acquired = lock->acquired || lock->result == REDLOCK_OK;
             sim_hash_event(sim, 200, client, (uint64_t)lock->result);
-            if (sim->trace)
-                sim_trace(sim, "client %u %s: result %d (%p)", client, lock->key, lock->result,
-                          (void *)lock);
+            sim_trace(sim, "client %u %s: result: %s", client, lock->key,
+                      redlock_strerror(lock->result));
             if (lock->awaits_done)
                 sim_violate(sim, SIM_CHECK_EVENTS, "a result without DONE");
         }
@@ -65,9 +63,6 @@ static void track_operation(struct sim *sim, struct sim_lock *lock, int64_t budg
     lock->running = true;
     lock->awaits_done = true;
     lock->result = REDLOCK_PENDING;
-    if (sim->trace)
-        sim_trace(sim, "client %u %s: begins op %d, budget %lld ms (%p)", lock->client, lock->key,
-                  (int)lock->lease->op, (long long)budget_ms, (void *)lock);
     lock->due_ns = REDLOCK__NEVER;
     if (budget_ms >= 0)
         lock->due_ns = clock_of(sim, lock->client) + budget_ms * SIM_MS;
@@ -95,6 +90,9 @@ struct sim_lock *sim_acquire(struct sim *sim, uint32_t client, const char *key,
                              const struct redlock__lease_config *config, int *rc)
 {
     struct redlock__lease *lease = NULL;
+    sim_trace(sim, "client %u %s: acquire, TTL %lld ms, wait %lld ms%s%s", client, key,
+              (long long)config->ttl_ms, (long long)config->wait_ms,
+              config->renew ? ", renewed" : "", config->fence ? ", fenced" : "");
     int result = redlock__engine_acquire(sim->clients[client].engine, key, strlen(key), config,
                                          clock_of(sim, client), &lease);
     if (rc != NULL)
@@ -107,7 +105,8 @@ struct sim_lock *sim_acquire(struct sim *sim, uint32_t client, const char *key,
                     config->wait_ms == REDLOCK_WAIT_FOREVER ? -1
                     : config->wait_ms > 0
                         ? config->wait_ms
-                        : sim->config.connect_timeout_ms + node_timeout_ms(sim, config->ttl_ms));
+                        : sim->config.connect_timeout_ms +
+                              (config->fence ? 2 : 1) * sim_node_timeout_ms(sim, config->ttl_ms));
     sim_drive(sim, client);
     return lock;
 }
@@ -116,6 +115,7 @@ struct redlock__token sim_export(struct sim *sim, const struct sim_lock *lock)
 {
     struct redlock__token token;
 
+    sim_trace(sim, "client %u %s: export %.8s", lock->client, lock->key, sim_lock_value(lock));
     redlock__engine_export(sim->clients[lock->client].engine, lock->lease, &token);
     return token;
 }
@@ -124,24 +124,35 @@ struct sim_lock *sim_import(struct sim *sim, uint32_t client, const char *key,
                             const struct redlock__token *token, int64_t ttl_ms)
 {
     struct redlock__lease_config config = sim_lock_config(ttl_ms);
+    return sim_import_with(sim, client, key, token, &config);
+}
+
+struct sim_lock *sim_import_with(struct sim *sim, uint32_t client, const char *key,
+                                 const struct redlock__token *token,
+                                 const struct redlock__lease_config *config)
+{
     struct redlock__lease *lease = NULL;
-    if (redlock__engine_import(sim->clients[client].engine, key, strlen(key), token, &config,
+    sim_trace(sim, "client %u %s: import %.8s, counted set %#x", client, key, token->value,
+              token->counted);
+    if (redlock__engine_import(sim->clients[client].engine, key, strlen(key), token, config,
                                clock_of(sim, client), &lease) != REDLOCK_OK)
         return NULL;
     sim_drive(sim, client);
-    return lock_new(sim, client, key, &config, lease);
+    return lock_new(sim, client, key, config, lease);
 }
 
 int sim_extend(struct sim *sim, struct sim_lock *lock, int64_t ttl_ms)
 {
     struct redlock__engine *engine = sim->clients[lock->client].engine;
+    sim_trace(sim, "client %u %s: extend %.8s, TTL %lld ms", lock->client, lock->key,
+              sim_lock_value(lock), (long long)(ttl_ms != 0 ? ttl_ms : lock->lease->ttl_ms));
     int rc = redlock__engine_extend(engine, lock->lease, ttl_ms, clock_of(sim, lock->client));
     if (rc != REDLOCK_OK)
         return rc;
     lock->waits = false;
     lock->longest_ttl_ms = redlock__max(lock->longest_ttl_ms, ttl_ms);
-    track_operation(sim, lock,
-                    sim->config.connect_timeout_ms + node_timeout_ms(sim, lock->longest_ttl_ms));
+    track_operation(
+        sim, lock, sim->config.connect_timeout_ms + sim_node_timeout_ms(sim, lock->longest_ttl_ms));
     sim_drive(sim, lock->client);
     return REDLOCK_OK;
 }
@@ -149,7 +160,9 @@ int sim_extend(struct sim *sim, struct sim_lock *lock, int64_t ttl_ms)
 int sim_release(struct sim *sim, struct sim_lock *lock)
 {
     struct redlock__engine *engine = sim->clients[lock->client].engine;
-    int64_t timeout_ms = node_timeout_ms(sim, lock->longest_ttl_ms);
+    int64_t timeout_ms = sim_node_timeout_ms(sim, lock->longest_ttl_ms);
+    int64_t connect_ms = lock->lease->imported ? sim->config.connect_timeout_ms : timeout_ms;
+    sim_trace(sim, "client %u %s: release %.8s", lock->client, lock->key, sim_lock_value(lock));
     lock->released_in_time = sim_held(sim, lock);
     lock->releasing = true;
     lock->interrupted = lock->running;
@@ -157,13 +170,14 @@ int sim_release(struct sim *sim, struct sim_lock *lock)
     int rc = redlock__engine_release(engine, lock->lease, clock_of(sim, lock->client));
     if (rc != REDLOCK_OK)
         return rc;
-    track_operation(sim, lock, 2 * timeout_ms);
+    track_operation(sim, lock, connect_ms + timeout_ms);
     sim_drive(sim, lock->client);
     return REDLOCK_OK;
 }
 
 void sim_cancel(struct sim *sim, struct sim_lock *lock)
 {
+    sim_trace(sim, "client %u %s: cancel", lock->client, lock->key);
     redlock__engine_stop(sim->clients[lock->client].engine, lock->lease, REDLOCK_CANCELLED,
                          clock_of(sim, lock->client));
     sim_drive(sim, lock->client);
@@ -173,6 +187,8 @@ void sim_free_lock(struct sim *sim, struct sim_lock *lock, bool leave_keys)
 {
     uint32_t client = lock->client;
     struct sim_lock **at = &sim->locks;
+    sim_trace(sim, "client %u %s: free %.8s%s", client, lock->key, sim_lock_value(lock),
+              leave_keys ? ", leaving its keys" : "");
     redlock__engine_free_lease(sim->clients[client].engine, lock->lease, leave_keys,
                                clock_of(sim, client));
     while (*at != lock)

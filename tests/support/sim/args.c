@@ -56,8 +56,8 @@ size_t sim_parse(const char *data, size_t len, struct sim_args *args)
 
 bool sim_arg_is_keyword(const struct sim_args *args, size_t i, const char *text)
 {
-    return i < args->count && args->len[i] == strlen(text) &&
-           strncasecmp(args->data[i], text, args->len[i]) == 0;
+    return i < args->count && (args->data[i][0] | ' ') == (text[0] | ' ') &&
+           args->len[i] == strlen(text) && strncasecmp(args->data[i], text, args->len[i]) == 0;
 }
 
 bool sim_arg_equals(const struct sim_args *args, size_t i, const char *text)
@@ -142,6 +142,40 @@ enum sim_command sim_classify(const struct sim_args *args)
     return SIM_UNKNOWN;
 }
 
+const char *sim_command_name(enum sim_command command)
+{
+    static const char *const names[] = {[SIM_AUTH] = "auth",
+                                        [SIM_SELECT] = "select",
+                                        [SIM_SETNAME] = "setname",
+                                        [SIM_PING] = "ping",
+                                        [SIM_SET] = "set",
+                                        [SIM_GET] = "get",
+                                        [SIM_PTTL] = "pttl",
+                                        [SIM_DEL] = "del",
+                                        [SIM_EXTEND] = "extend",
+                                        [SIM_RELEASE] = "release",
+                                        [SIM_GRANT] = "grant",
+                                        [SIM_COMMIT] = "commit",
+                                        [SIM_FLUSHALL] = "flushall",
+                                        [SIM_INFO_SERVER] = "info-server",
+                                        [SIM_INFO_REPLICATION] = "info-replication",
+                                        [SIM_INFO_MEMORY] = "info-memory",
+                                        [SIM_CONFIG_GET] = "config-get",
+                                        [SIM_READ_RECORD] = "read-record",
+                                        [SIM_TIME] = "time",
+                                        [SIM_FIRST_SEEN] = "first-seen",
+                                        [SIM_WRITE_RECORD] = "write-record",
+                                        [SIM_RECOVER] = "recover",
+                                        [SIM_WAITING] = "waiting",
+                                        [SIM_BLPOP] = "blpop",
+                                        [SIM_LPUSH] = "lpush",
+                                        [SIM_PEXPIRE] = "pexpire",
+                                        [SIM_WAIT] = "wait",
+                                        [SIM_UNKNOWN] = "unknown",
+                                        [SIM_ANY] = "any command"};
+    return names[command];
+}
+
 int64_t sim_arg_integer(const struct sim_args *args, size_t i)
 {
     char text[24] = "";
@@ -159,6 +193,13 @@ uint32_t sim_required_capability(const struct sim_args *args)
     if (sim_arg_is_keyword(args, 0, "DELIFEQ"))
         return REDLOCK__CAN_DELIFEQ;
     return sim_arg_is_keyword(args, 0, "DELEX") ? REDLOCK__CAN_DELEX : 0;
+}
+
+size_t sim_value_index(const struct sim_args *args)
+{
+    if (sim_arg_is_keyword(args, 0, "EVAL"))
+        return 3 + (size_t)sim_arg_integer(args, 2);
+    return sim_arg_is_keyword(args, 0, "DELEX") ? 3 : 2;
 }
 
 size_t sim_key_index(const struct sim_args *args)

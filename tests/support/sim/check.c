@@ -15,31 +15,41 @@ enum {
     SLACK_MS = 2
 };
 
+const char *sim_check_name(uint32_t check)
+{
+    static const char *const names[SIM_CHECK_COUNT] = {
+        "mutual-exclusion", "validity",          "cleanup",       "blocking-bounds",
+        "events",           "loss-notification", "safe-commands", "no-busy-loop",
+        "continuity",       "no-early-delete",   "fencing-order", "extend-availability",
+        "recovery",         "quarantine"};
+    return names[__builtin_ctz(check)];
+}
+
 void sim_violate(struct sim *sim, uint32_t check, const char *format, ...)
 {
     va_list arguments;
     char text[160];
     if ((sim->checks & check) == 0)
         return;
-    for (uint32_t i = 0; i < 8; i++)
+    for (uint32_t i = 0; i < SIM_CHECK_COUNT; i++)
         if (check == UINT32_C(1) << i)
             sim->violations[i]++;
     va_start(arguments, format);
     vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
-    if (sim->trace)
-        sim_trace(sim, "VIOLATION: %s", text);
+    sim_trace(sim, "VIOLATION of %s: %s", sim_check_name(check), text);
     if (sim->first_violation[0] != '\0')
         return;
     snprintf(sim->first_violation, sizeof(sim->first_violation),
-             "seed 0x%016llx, at %lld.%06lld ms: %s", (unsigned long long)sim->config.seed,
-             (long long)(sim->now_ns / SIM_MS), (long long)(sim->now_ns % SIM_MS), text);
+             "seed %llu, at %lld.%06lld ms: %s: %s", (unsigned long long)sim->config.seed,
+             (long long)(sim->now_ns / SIM_MS), (long long)(sim->now_ns % SIM_MS),
+             sim_check_name(check), text);
 }
 
 uint32_t sim_violations(const struct sim *sim, uint32_t checks)
 {
     uint32_t sum = 0;
-    for (uint32_t i = 0; i < 8; i++)
+    for (uint32_t i = 0; i < SIM_CHECK_COUNT; i++)
         if ((checks & (UINT32_C(1) << i)) != 0)
             sum += sim->violations[i];
     return sum;
@@ -50,34 +60,26 @@ const char *sim_violation(const struct sim *sim)
     return sim->first_violation[0] != '\0' ? sim->first_violation : NULL;
 }
 
-/* Count the nodes that store the lock's value at time `at_ns`. */
-static uint32_t count_keys(struct sim *sim, const struct sim_lock *lock, int64_t at_ns)
+void sim_check_validity(struct sim *sim, const struct sim_lock *lock, int64_t at_ns)
 {
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < sim->config.n; i++) {
-        const struct sim_entry *e = sim_server_find(&sim->servers[i], sim->config.database,
-                                                    lock->key, strlen(lock->key), at_ns);
-        if (e != NULL && strcmp(e->value, sim_lock_value(lock)) == 0)
-            count++;
+    const char *value = sim_lock_value(lock);
+    uint32_t lost_nodes = lock->exposure != NULL ? lock->exposure->lost_nodes : 0;
+    uint32_t count = 0, quorum = sim_quorum(sim);
+    size_t key_len = strlen(lock->key);
+
+    if (lock->exposure != NULL && lock->exposure->released)
+        return;
+    sim->applied |= SIM_CHECK_VALIDITY;
+    for (uint32_t i = 0; i < sim->config.n && count < quorum; i++) {
+        const struct sim_entry *e =
+            sim_server_find(&sim->servers[i], sim->config.database, lock->key, key_len, at_ns);
+        count += (lost_nodes >> i & 1) != 0 || (e != NULL && strcmp(e->value, value) == 0);
     }
-    return count;
-}
-
-/* Return N - quorum, using at least a majority even if the clients are misconfigured. */
-static uint32_t spare_nodes(const struct sim *sim)
-{
-    uint32_t quorum = redlock__majority(sim->config.n);
-    return sim->config.n - (sim->config.quorum > quorum ? sim->config.quorum : quorum);
-}
-
-/* Report a held lock that has too few keys to prevent another quorum. */
-static void check_validity(struct sim *sim, const struct sim_lock *lock, int64_t at_ns)
-{
-    uint32_t count = count_keys(sim, lock, at_ns);
-    if (count <= spare_nodes(sim))
+    if (count < quorum)
         sim_violate(sim, SIM_CHECK_VALIDITY,
-                    "client %u claims %s with its key on %u of %u nodes (seen at %lld us)",
-                    lock->client, lock->key, count, sim->config.n, (long long)(at_ns / 1000));
+                    "client %u holds %s (%.8s), but %u of %u nodes have the key at %lld us",
+                    lock->client, lock->key, value, count, sim->config.n,
+                    (long long)(at_ns / 1000));
 }
 
 /* Return the last simulation time at which the owner considers the lock held, unless it extends. */
@@ -93,14 +95,24 @@ void sim_check_before(struct sim *sim, int64_t until_ns)
         return;
     for (const struct sim_lock *lock = sim->locks; lock != NULL; lock = lock->next)
         if (sim_held(sim, lock))
-            check_validity(sim, lock, redlock__min(until_ns - 1, last_held_time(sim, lock)));
+            sim_check_validity(sim, lock, redlock__min(until_ns - 1, last_held_time(sim, lock)));
+}
+
+/* Return true if two holders share one lock, or if an assumption failed for either of them. */
+static bool may_overlap(const struct sim_exposure *a, const struct sim_exposure *b)
+{
+    if (a == NULL || b == NULL)
+        return false;
+    return a == b || a->released || b->released || a->started_ns < b->unprotected_until_ns ||
+           b->started_ns < a->unprotected_until_ns;
 }
 
 /* Report other holders of the same key. */
 static void check_exclusive(struct sim *sim, const struct sim_lock *lock)
 {
     for (const struct sim_lock *other = lock->next; other != NULL; other = other->next)
-        if (strcmp(lock->key, other->key) == 0 && sim_held(sim, other))
+        if (sim_held(sim, other) && strcmp(lock->key, other->key) == 0 &&
+            !may_overlap(lock->exposure, other->exposure))
             sim_violate(sim, SIM_CHECK_EXCLUSIVE, "clients %u and %u both hold %s", lock->client,
                         other->client, lock->key);
 }
@@ -111,6 +123,7 @@ static void check_bounds(struct sim *sim, struct sim_lock *lock, int64_t now_ns)
     const struct sim_client *c = &sim->clients[lock->client];
     if (!lock->running || c->paused || lock->due_ns == REDLOCK__NEVER)
         return;
+    sim->applied |= SIM_CHECK_BOUNDS;
     if (now_ns > lock->due_ns + 2 * c->lateness_ns + SLACK_MS * SIM_MS) {
         sim_violate(sim, SIM_CHECK_BOUNDS,
                     "client %u: an operation (%d) on %s runs beyond its deadline", lock->client,
@@ -120,16 +133,18 @@ static void check_bounds(struct sim *sim, struct sim_lock *lock, int64_t now_ns)
 }
 
 /* Report a missing LOST event, or a lock that is held again after it ended. */
-static void check_lost(struct sim *sim, struct sim_lock *lock, int64_t now_ns)
+static void check_lost(struct sim *sim, struct sim_lock *lock, bool held, int64_t now_ns)
 {
     const struct sim_client *c = &sim->clients[lock->client];
-    if (lock->over && sim_held(sim, lock))
+    if (lock->over && held)
         sim_violate(sim, SIM_CHECK_LOST, "client %u holds %s again after it ended", lock->client,
                     lock->key);
-    lock->over = lock->over || (lock->acquired && !sim_held(sim, lock));
+    lock->over = lock->over || (lock->acquired && !held);
     if (!lock->acquired || lock->releasing || c->paused)
         return;
-    if (lock->lost > 0 && sim_held(sim, lock))
+    if (!held)
+        sim->applied |= SIM_CHECK_LOST;
+    if (lock->lost > 0 && held)
         sim_violate(sim, SIM_CHECK_LOST, "client %u holds %s after LOST", lock->client, lock->key);
     if (lock->lost == 0 && now_ns > lock->deadline_ns + 2 * c->lateness_ns)
         sim_violate(sim, SIM_CHECK_LOST, "client %u got no LOST event for %s", lock->client,
@@ -140,13 +155,14 @@ void sim_check_now(struct sim *sim)
 {
     for (struct sim_lock *lock = sim->locks; lock != NULL; lock = lock->next) {
         int64_t now_ns = sim_clock(&sim->clients[lock->client], sim->now_ns);
+        bool held = sim_held(sim, lock);
         check_bounds(sim, lock, now_ns);
-        check_lost(sim, lock, now_ns);
-        if (!sim_held(sim, lock))
+        check_lost(sim, lock, held, now_ns);
+        if (!held)
             continue;
         check_exclusive(sim, lock);
         if ((sim->checks & SIM_CHECK_VALIDITY) != 0)
-            check_validity(sim, lock, sim->now_ns);
+            sim_check_validity(sim, lock, sim->now_ns);
     }
 }
 

@@ -88,6 +88,19 @@ static void record_event(struct sim *sim, struct sim_lock *lock, redlock_event e
     }
 }
 
+/* Print a lock event with the lock's remaining validity if tracing is on. */
+static void trace_event(struct sim *sim, const struct sim_lock *lock, redlock_event event)
+{
+    static const char *const names[] = {"NONE", "DONE",      "RENEWED", "RENEWAL_FAILING",
+                                        "LOST", "SHORTENED", "CLOSED"};
+    const struct redlock__lease *lease = lock->lease;
+    int64_t validity_ns = redlock__max(lease->deadline_ns - clock_of(sim, lock->client), 0);
+
+    sim_trace(sim, "client %u %s: %s, value %.8s, valid for %lld ms, counted set %#x", lock->client,
+              lock->key, names[event], sim_lock_value(lock), (long long)(validity_ns / SIM_MS),
+              lease->counted);
+}
+
 /* Dispatch the engine's next event. Return false if there is none. */
 static bool pull_event(struct sim *sim, uint32_t client)
 {
@@ -101,8 +114,8 @@ static bool pull_event(struct sim *sim, uint32_t client)
         sim_violate(sim, SIM_CHECK_EVENTS, "an event of a forgotten lock");
         return true;
     }
-    if (sim->trace)
-        sim_trace(sim, "client %u %s: event %d", client, lock->key, (int)event);
+    trace_event(sim, lock, event);
+    sim->applied |= SIM_CHECK_EVENTS;
     record_event(sim, lock, event);
     if (sim->on_event != NULL)
         sim->on_event(sim, lock, event);
@@ -152,8 +165,7 @@ static void pull_log(struct sim *sim, uint32_t client)
     int level = 0;
     while (redlock__engine_pull_log(sim->clients[client].engine, &level, line)) {
         sim->log_matches += sim->log_pattern != NULL && strstr(line, sim->log_pattern) != NULL;
-        if (sim->trace)
-            sim_trace(sim, "client %u log %d: %s", client, level, line);
+        sim_trace(sim, "client %u log %d: %s", client, level, line);
     }
 }
 
@@ -224,9 +236,14 @@ void sim_drive(struct sim *sim, uint32_t client)
     if (c->engine == NULL || c->paused || c->driving)
         return;
     c->driving = true;
+    sim->applied |= SIM_CHECK_SPIN;
     for (uint32_t turns = 0; more; turns++) {
+        /* Like the real driver, look at the connections only if the engine asks for it. */
+        bool dirty = redlock__engine_take_dirty(c->engine) != 0 || turns > 0;
+        uint32_t count = dirty ? redlock__engine_conn_count(c->engine) : 0;
+
         more = false;
-        for (uint32_t i = 0; i < redlock__engine_conn_count(c->engine); i++)
+        for (uint32_t i = 0; i < count; i++)
             more = run_conn_task(sim, client, i) || send_output(sim, client, i) || more;
         more = pull_event(sim, client) || more;
         if (turns == MAX_TURNS) {

@@ -87,12 +87,13 @@ static struct sim_segment *queue_segment(struct sim *sim, struct sim_conn *conn,
     pipe->last_due_ns = segment->due_ns;
     if (len > 0)
         memcpy(segment->data, data, len);
+    if (pipe->last == NULL || pipe->last->due_ns != segment->due_ns)
+        schedule_event(sim, conn, pipe == &conn->up ? SIM_EV_UP : SIM_EV_DOWN, segment->due_ns);
     if (pipe->last != NULL)
         pipe->last->next = segment;
     else
         pipe->first = segment;
     pipe->last = segment;
-    schedule_event(sim, conn, pipe == &conn->up ? SIM_EV_UP : SIM_EV_DOWN, segment->due_ns);
     return segment;
 }
 
@@ -143,10 +144,7 @@ void sim_net_reap(struct sim *sim)
 
 struct sim_conn *sim_conn_of(struct sim *sim, uint32_t client, uint32_t link)
 {
-    for (struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
-        if (conn->client == client && conn->link == link && conn->client_open)
-            return conn;
-    return NULL;
+    return sim->clients[client].conns[link];
 }
 
 static struct sim_conn *conn_by_id(struct sim *sim, uint64_t id)
@@ -174,6 +172,7 @@ void sim_net_connect(struct sim *sim, uint32_t client, uint32_t link_no)
     conn->up.dropping = conn->down.dropping = link->black_hole || link->accept_silent;
     conn->next = sim->conns;
     sim->conns = conn;
+    sim->clients[client].conns[link_no] = conn;
     if (!link->black_hole)
         schedule_event(sim, conn, SIM_EV_CONNECT,
                        sim->now_ns + random_latency(sim, conn) + random_latency(sim, conn));
@@ -225,6 +224,7 @@ static void reset_client_side(struct sim *sim, struct sim_conn *conn)
 void sim_net_close(struct sim *sim, struct sim_conn *conn, bool abort_it)
 {
     conn->client_open = false;
+    sim->clients[conn->client].conns[conn->link] = NULL;
     conn->peer.late = true;
     drop_segments(&conn->down);
     if (abort_it && !link_of(sim, conn)->proxy && !conn->survives)
@@ -370,7 +370,10 @@ void sim_net_send(struct sim *sim, struct sim_conn *conn, const char *data, size
             sim_violate(sim, SIM_CHECK_WIRE, "client %u sent a malformed command", conn->client);
         if (used == 0 || used == SIZE_MAX)
             return;
-        queue_command(sim, conn, conn->entering.data, used, sim_classify(&args));
+        enum sim_command command = sim_classify(&args);
+        if (sim->on_command != NULL)
+            sim->on_command(sim, conn, command, &args, NULL);
+        queue_command(sim, conn, conn->entering.data, used, command);
         sim_buffer_drop(&conn->entering, used);
     }
 }
@@ -436,17 +439,13 @@ void sim_net_serve(struct sim *sim, struct sim_conn *conn)
         size_t used = sim_parse(conn->at_server.data, conn->at_server.len, &args);
         if (used == 0 || used == SIZE_MAX)
             return;
-        enum sim_command command = sim_classify(&args);
-        sim_server_execute(server, &conn->peer, &args, sim->now_ns, &reply);
+        enum sim_command command =
+            sim_server_execute(server, &conn->peer, &args, sim->now_ns, &reply);
         sim_hash_event(sim, (uint64_t)command, conn->node, (uint64_t)(unsigned char)reply.data[1]);
-        if (sim->trace)
-            sim_trace(sim, "client %u node %u: %.*s %.*s -> %.*s", conn->client, conn->node,
-                      (int)(command == SIM_EXTEND || command == SIM_RELEASE ? 0 : args.len[0]),
-                      args.data[0],
-                      command == SIM_EXTEND    ? 6
-                      : command == SIM_RELEASE ? 7
-                                               : 0,
-                      command == SIM_EXTEND ? "EXTEND" : "RELEASE", (int)reply.len - 2, reply.data);
+        sim_trace_command(sim, conn, &args, &reply);
+        if (sim->on_command != NULL)
+            sim->on_command(sim, conn, command, &args, &reply);
+        sim->applied |= SIM_CHECK_WIRE;
         if (server->violation != NULL)
             sim_violate(sim, SIM_CHECK_WIRE, "client %u: %s", conn->client, server->violation);
         if (reply.blocks)
@@ -465,7 +464,8 @@ static void deliver_requests(struct sim *sim, struct sim_conn *conn)
         return;
     take_due(sim, &conn->up, &conn->at_server);
     sim_net_serve(sim, conn);
-    sim_net_reap(sim);
+    if (!conn->client_open)
+        sim_net_reap(sim);
 }
 
 static void deliver_replies(struct sim *sim, struct sim_conn *conn)

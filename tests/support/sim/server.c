@@ -14,11 +14,6 @@
 
 /* ---- clock -------------------------------------------------------------- */
 
-int64_t sim_scale(int64_t duration_ns, int64_t ppm)
-{
-    return duration_ns + duration_ns / 1000000 * ppm + duration_ns % 1000000 * ppm / 1000000;
-}
-
 int64_t sim_server_wall_ms(const struct sim_server *server, int64_t now_ns)
 {
     return (server->wall_ns + sim_scale(now_ns, server->rate_ppm)) / 1000000;
@@ -82,14 +77,30 @@ static char *copy_bytes(const char *data, size_t len)
     return copy;
 }
 
-struct sim_entry *sim_server_add(struct sim_server *server, uint32_t database, const char *key,
-                                 size_t key_len, const char *value, size_t value_len,
-                                 int64_t now_ns)
+void sim_server_copy_keys(struct sim_server *to, const struct sim_server *from)
+{
+    sim_server_flush(to);
+    for (size_t i = 0; i < from->entry_count; i++) {
+        struct sim_entry *e = &to->entries[to->entry_count++];
+        *e = from->entries[i];
+        e->key = copy_bytes(e->key, e->key_len);
+        e->value = copy_bytes(e->value, strlen(e->value));
+    }
+}
+
+void sim_server_expire(struct sim_server *server, int64_t now_ns)
 {
     int64_t wall_ms = sim_server_wall_ms(server, now_ns);
     for (size_t i = server->entry_count; i-- > 0;)
         if (is_expired(server, &server->entries[i], wall_ms))
             drop_entry(server, i);
+}
+
+struct sim_entry *sim_server_add(struct sim_server *server, uint32_t database, const char *key,
+                                 size_t key_len, const char *value, size_t value_len,
+                                 int64_t now_ns)
+{
+    sim_server_expire(server, now_ns);
     if (server->entry_count == SIM_MAX_ENTRIES)
         abort();
     struct sim_entry *e = &server->entries[server->entry_count++];
@@ -278,7 +289,7 @@ static void execute_native(struct sim_server *server, struct sim_peer *peer,
 {
     struct sim_entry *e =
         sim_server_find(server, peer->database, args->data[1], args->len[1], now_ns);
-    size_t token = sim_arg_is_keyword(args, 0, "DELEX") ? 3 : 2;
+    size_t token = sim_value_index(args);
     bool ours;
 
     if (!is_well_formed(args)) {
@@ -447,8 +458,7 @@ static void mark_refused(struct sim_server *server, struct sim_peer *peer,
     size_t key = sim_key_index(args);
     struct sim_entry *e =
         sim_server_find(server, peer->database, args->data[key], args->len[key], now_ns);
-    if (e != NULL &&
-        sim_arg_equals(args, sim_arg_is_keyword(args, 0, "DELEX") ? 3 : key + 1, e->value))
+    if (e != NULL && sim_arg_equals(args, sim_value_index(args), e->value))
         e->refused = true;
 }
 
@@ -562,8 +572,9 @@ static void execute_command(struct sim_server *server, struct sim_peer *peer,
     }
 }
 
-void sim_server_execute(struct sim_server *server, struct sim_peer *peer,
-                        const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
+enum sim_command sim_server_execute(struct sim_server *server, struct sim_peer *peer,
+                                    const struct sim_args *args, int64_t now_ns,
+                                    struct sim_reply *reply)
 {
     enum sim_command command = sim_classify(args);
     server->count[command]++;
@@ -571,4 +582,5 @@ void sim_server_execute(struct sim_server *server, struct sim_peer *peer,
         server->commands++;
     if (!reject_command(server, peer, command, args, now_ns, reply))
         execute_command(server, peer, command, args, now_ns, reply);
+    return command;
 }

@@ -66,6 +66,9 @@ size_t sim_parse(const char *data, size_t len, struct sim_args *args);
 /* Identify a command. Scripts are recognized by their text. */
 enum sim_command sim_classify(const struct sim_args *args);
 
+/* Return the name of a command for traces. */
+const char *sim_command_name(enum sim_command command);
+
 /* Return true if argument `i` equals `text`, ignoring case. */
 bool sim_arg_is_keyword(const struct sim_args *args, size_t i, const char *text);
 
@@ -83,6 +86,9 @@ uint32_t sim_required_capability(const struct sim_args *args);
 
 /* Return the index of the key argument of an extend or release. */
 size_t sim_key_index(const struct sim_args *args);
+
+/* Return the index of the lock value in an acquire, extend or release. */
+size_t sim_value_index(const struct sim_args *args);
 
 struct sim_entry {
     char *key, *value; /* keys are binary; values are NUL-terminated */
@@ -173,9 +179,10 @@ void sim_server_jump_clock(struct sim_server *server, int64_t step_ns);
 /* Change the rate error of the wall clock without making it jump. */
 void sim_server_set_rate(struct sim_server *server, int64_t ppm, int64_t now_ns);
 
-/* Count and execute a command, and write its reply. */
-void sim_server_execute(struct sim_server *server, struct sim_peer *peer,
-                        const struct sim_args *args, int64_t now_ns, struct sim_reply *reply);
+/* Count and execute a command, write its reply and return its kind. */
+enum sim_command sim_server_execute(struct sim_server *server, struct sim_peer *peer,
+                                    const struct sim_args *args, int64_t now_ns,
+                                    struct sim_reply *reply);
 
 /* Pop a list element and write the BLPOP reply. Return false if the list is empty. */
 bool sim_server_pop(struct sim_server *server, uint32_t database, const char *key, size_t key_len,
@@ -195,6 +202,12 @@ struct sim_entry *sim_server_set_score(struct sim_server *server, const char *ke
 
 /* Delete `key`. Return false if it has no entry. */
 bool sim_server_delete(struct sim_server *server, const char *key);
+
+/* Replace the keys of `to` with copies of the keys of `from`. */
+void sim_server_copy_keys(struct sim_server *to, const struct sim_server *from);
+
+/* Delete the keys that have expired. */
+void sim_server_expire(struct sim_server *server, int64_t now_ns);
 
 /* Delete all keys. */
 void sim_server_flush(struct sim_server *server);
@@ -249,6 +262,9 @@ void sim_execute_commit(struct sim_server *server, struct sim_peer *peer,
                         const struct sim_args *args, int64_t now_ns, struct sim_reply *reply);
 
 /* Return duration_ns * (1 + ppm / 10^6) without intermediate overflow. */
-int64_t sim_scale(int64_t duration_ns, int64_t ppm);
+static inline int64_t sim_scale(int64_t duration_ns, int64_t ppm)
+{
+    return duration_ns + duration_ns / 1000000 * ppm + duration_ns % 1000000 * ppm / 1000000;
+}
 
 #endif

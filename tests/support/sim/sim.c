@@ -10,6 +10,8 @@
 #include <string.h>
 
 #include "lock/validity.h"
+#include "proto/fence.h"
+#include "proto/record.h"
 
 /* ---- setup -------------------------------------------------------------- */
 
@@ -61,6 +63,7 @@ static void make_client(struct sim *sim, uint32_t c)
                                             .quorum = config->quorum,
                                             .drift_ppm = config->drift_ppm,
                                             .max_ttl_ms = config->max_ttl_ms,
+                                            .allow_eviction = config->allow_eviction,
                                             .node_timeout_ms = config->node_timeout_ms,
                                             .replicas = config->replicas,
                                             .replica_timeout_ms = 100,
@@ -200,11 +203,40 @@ void sim_hash_event(struct sim *sim, uint64_t kind, uint64_t a, uint64_t b)
 void sim_trace(struct sim *sim, const char *format, ...)
 {
     va_list arguments;
+    if (!sim->trace)
+        return;
     va_start(arguments, format);
     fprintf(stderr, "%10.3f ms  ", (double)sim->now_ns / 1e6);
     vfprintf(stderr, format, arguments);
     fputc('\n', stderr);
     va_end(arguments);
+}
+
+void sim_trace_command(struct sim *sim, const struct sim_conn *conn, const struct sim_args *args,
+                       const struct sim_reply *reply)
+{
+    if (!sim->trace)
+        return;
+    struct sim_buffer line = {0};
+    struct sim_reply copy = *reply;
+    const char *name = sim_command_name(sim_classify(args));
+
+    for (size_t i = 0; i < args->count; i++) {
+        bool script = i == 1 && sim_arg_is_keyword(args, 0, "EVAL");
+        sim_buffer_add(&line, script ? name : args->data[i], script ? strlen(name) : args->len[i]);
+        sim_buffer_add(&line, " ", 1);
+    }
+    sim_buffer_add(&line, "->", 2);
+    for (char *part = strtok(copy.data, "\r\n"); part != NULL; part = strtok(NULL, "\r\n")) {
+        const char *text = strcmp(part, "$-1") == 0 ? "nil" : part;
+        if (text[0] == '$' || text[0] == '*')
+            continue;
+        sim_buffer_add(&line, " ", 1);
+        sim_buffer_add(&line, text, strlen(text));
+    }
+    sim_trace(sim, "client %u node %u: %.*s%s", conn->client, conn->node, (int)line.len, line.data,
+              conn->client_open ? "" : " (on a closed connection)");
+    free(line.data);
 }
 
 /* ---- inspection --------------------------------------------------------- */
@@ -259,6 +291,43 @@ void sim_delete_key(struct sim *sim, uint32_t node, const char *key)
 void sim_set_other_owner(struct sim *sim, uint32_t node, const char *key, int64_t ttl_ms)
 {
     sim_server_set(&sim->servers[node], key, "other-owner", ttl_ms, sim->now_ns);
+}
+
+void sim_write_record(struct sim *sim, uint32_t node, bool durable)
+{
+    struct redlock__record record = {.membership_id = 7,
+                                     .member = node + 1,
+                                     .node_count = sim->config.n,
+                                     .quorum = sim_quorum(sim),
+                                     .max_ttl_ms = sim->config.max_ttl_ms,
+                                     .durable = durable,
+                                     .second_offset = sim->servers[node].second_offset};
+    char text[REDLOCK__RECORD_LEN];
+    struct sim_entry *entry;
+
+    sim_server_run_id(&sim->servers[node], record.run_id);
+    redlock__record_format(&record, text);
+    entry = sim_server_set(&sim->servers[node], REDLOCK__RECORD_KEY, text, 0, sim->now_ns);
+    entry->database = sim->config.database;
+}
+
+void sim_init_fencing(struct sim *sim, uint32_t node, int64_t number)
+{
+    struct redlock__epoch epoch = {.number = number};
+    char text[REDLOCK__EPOCH_LEN];
+    struct sim_entry *entry;
+
+    sim_write_record(sim, node, sim->servers[node].durable);
+    sim_server_run_id(&sim->servers[node], epoch.run_id);
+    redlock__epoch_format(&epoch, text);
+    entry = sim_server_set_score(&sim->servers[node], REDLOCK__HIGH_WATER_KEY, text, number,
+                                 sim->now_ns);
+    entry->database = sim->config.database;
+}
+
+uint32_t sim_quorum(const struct sim *sim)
+{
+    return (uint32_t)redlock__max(sim->config.quorum, redlock__majority(sim->config.n));
 }
 
 uint64_t sim_count(const struct sim *sim, int node, enum sim_command command)

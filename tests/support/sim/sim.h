@@ -155,6 +155,14 @@ struct sim_link {
 
 /* ---- clients and locks (client.c) --------------------------------------- */
 
+/* How injected faults have weakened the guarantees for one lock value. */
+struct sim_exposure {
+    int64_t started_ns;           /* when the value was first sent */
+    uint32_t lost_nodes;          /* nodes on which a fault removed or shortened the key */
+    int64_t unprotected_until_ns; /* an attempt that starts before this time may also succeed */
+    bool released;                /* a process that has the value released the lock */
+};
+
 /* One lock as the application sees it. */
 struct sim_lock {
     struct sim_lock *next;
@@ -174,13 +182,15 @@ struct sim_lock {
     bool over;             /* acquired, but no longer held */
     bool released_in_time; /* the release began while the lock was held */
     uint32_t done_events, renewed, failing, lost;
-    int64_t lost_ns, failing_ns; /* on the client's clock */
+    int64_t lost_ns, failing_ns;         /* on the client's clock */
+    const struct sim_exposure *exposure; /* NULL if every guarantee applies */
     void *user;
 };
 
 struct sim_client {
-    struct redlock__engine *engine; /* NULL after the client has exited */
-    int64_t clock_ns, rate_ppm;     /* clock at simulation time 0, and its rate error */
+    struct redlock__engine *engine;             /* NULL after the client has exited */
+    int64_t clock_ns, rate_ppm;                 /* clock at simulation time 0, and its rate error */
+    struct sim_conn *conns[REDLOCK__MAX_CONNS]; /* open connections by index */
     bool paused, closing;
     int64_t close_by_ns;
     struct sim_random entropy, random;
@@ -202,6 +212,7 @@ struct sim_config {
     int64_t max_ttl_ms; /* 0: standard mode */
     uint32_t replicas;  /* replicas per node; clients wait for all of them */
     int64_t latency_min_ns, latency_max_ns;
+    bool allow_eviction;
     const char *password;
     uint32_t database;
     bool early;      /* keys expire as in Redis 8 */
@@ -213,14 +224,24 @@ struct sim_config {
 
 enum {
     SIM_CHECK_EXCLUSIVE = 1, /* a key has at most one holder at a time */
-    SIM_CHECK_VALIDITY = 2,  /* a holder's key exists on more than N - quorum nodes */
+    SIM_CHECK_VALIDITY = 2,  /* a holder's key exists on a quorum of nodes */
     SIM_CHECK_ORPHANS = 4,   /* no key outlives its lock (sim_check_orphans) */
     SIM_CHECK_BOUNDS = 8,    /* each operation ends by its deadline */
     SIM_CHECK_EVENTS = 16,   /* one DONE per operation, and no event after sim_free_lock() */
     SIM_CHECK_LOST = 32,     /* a loss is final and is reported once, by the deadline */
     SIM_CHECK_WIRE = 64,     /* no command can modify another owner's key */
     SIM_CHECK_SPIN = 128,    /* the engine never busy-loops */
-    SIM_CHECK_ALL = 255
+
+    /* These checks need the history of a run, which only the swarm records. */
+    SIM_CHECK_CONTINUITY = 256,   /* an extend fails if another client held the lock in between */
+    SIM_CHECK_EARLY_DELETE = 512, /* only a release deletes keys before a reported deadline */
+    SIM_CHECK_FENCING = 1024,     /* fencing tokens are unique and increase */
+    SIM_CHECK_EXTEND = 2048,   /* an extend succeeds while a quorum of granting nodes is healthy */
+    SIM_CHECK_RECOVERY = 4096, /* every node votes for every client after the faults end */
+    SIM_CHECK_QUARANTINE = 8192, /* in strict mode, no acquire counts a node that just lost data */
+
+    SIM_CHECK_COUNT = 14,
+    SIM_CHECK_ALL = (1 << SIM_CHECK_COUNT) - 1
 };
 
 struct sim {
@@ -236,7 +257,8 @@ struct sim {
     uint64_t next_id;
     struct sim_lock *locks;
     uint32_t checks;
-    uint32_t violations[8]; /* counts, indexed by SIM_CHECK_* bit number */
+    uint32_t applied;                     /* checks that had something to verify */
+    uint32_t violations[SIM_CHECK_COUNT]; /* counts, indexed by SIM_CHECK_* bit number */
     char first_violation[256];
     uint64_t hash;
     uint64_t steps;
@@ -245,6 +267,10 @@ struct sim {
     bool trace; /* print each event (REDLOCK_SIM_TRACE) */
     /* Called for each event of each lock, outside the engine; may be NULL. */
     void (*on_event)(struct sim *sim, struct sim_lock *lock, redlock_event event);
+    /* Called when a client sends a command, with a NULL reply, and when a node executes it. */
+    void (*on_command)(struct sim *sim, const struct sim_conn *conn, enum sim_command command,
+                       const struct sim_args *args, const struct sim_reply *reply);
+    void *user;
 };
 
 /*
@@ -275,10 +301,17 @@ void sim_at(struct sim *sim, int64_t in_ns, sim_call_fn *call, void *context);
 /* Mix an event into `hash`, which tests compare to check determinism. */
 void sim_hash_event(struct sim *sim, uint64_t kind, uint64_t a, uint64_t b);
 
-/* Print a timestamped line to stderr. */
+/* Print a command and its reply if tracing is on. */
+void sim_trace_command(struct sim *sim, const struct sim_conn *conn, const struct sim_args *args,
+                       const struct sim_reply *reply);
+
+/* Print a timestamped line to stderr if tracing is on. */
 void sim_trace(struct sim *sim, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* ---- applications ------------------------------------------------------- */
+
+/* Return the documented node timeout for a TTL, computed independently of the engine. */
+int64_t sim_node_timeout_ms(const struct sim *sim, int64_t ttl_ms);
 
 /* Return the options for a single attempt without renewal. The backoff is 10 to 100 ms. */
 struct redlock__lease_config sim_lock_config(int64_t ttl_ms);
@@ -296,6 +329,11 @@ struct redlock__token sim_export(struct sim *sim, const struct sim_lock *lock);
 /* Import a token into a client. Return NULL on failure. */
 struct sim_lock *sim_import(struct sim *sim, uint32_t client, const char *key,
                             const struct redlock__token *token, int64_t ttl_ms);
+
+/* Import a token with the lock options `config`. Return NULL on failure. */
+struct sim_lock *sim_import_with(struct sim *sim, uint32_t client, const char *key,
+                                 const struct redlock__token *token,
+                                 const struct redlock__lease_config *config);
 
 /* Start an extend and return the engine's code. A TTL of 0 means the lock's current TTL. */
 int sim_extend(struct sim *sim, struct sim_lock *lock, int64_t ttl_ms);
@@ -428,6 +466,15 @@ void sim_delete_key(struct sim *sim, uint32_t node, const char *key);
 /* Set `key` to "other-owner" on a node. A TTL of 0 means no expiry. */
 void sim_set_other_owner(struct sim *sim, uint32_t node, const char *key, int64_t ttl_ms);
 
+/* Write a membership record that names the node's current run ID. */
+void sim_write_record(struct sim *sim, uint32_t node, bool durable);
+
+/* Write a node's membership record and epoch `number`, as redlock_initialize_nodes() does. */
+void sim_init_fencing(struct sim *sim, uint32_t node, int64_t number);
+
+/* Return the configured quorum, or a majority if that is larger. */
+uint32_t sim_quorum(const struct sim *sim);
+
 /* Return how often a node, or SIM_ALL nodes, received `command`. */
 uint64_t sim_count(const struct sim *sim, int node, enum sim_command command);
 
@@ -435,6 +482,12 @@ uint64_t sim_count(const struct sim *sim, int node, enum sim_command command);
 redlock_stats sim_stats(const struct sim *sim, uint32_t client);
 
 /* ---- checkers (check.c) ------------------------------------------------- */
+
+/* Return the name of a SIM_CHECK_* bit. */
+const char *sim_check_name(uint32_t check);
+
+/* Check that a quorum of nodes will store a held lock's key at simulation time `at_ns`. */
+void sim_check_validity(struct sim *sim, const struct sim_lock *lock, int64_t at_ns);
 
 /* Record a violation of `check` if that checker is enabled. */
 void sim_violate(struct sim *sim, uint32_t check, const char *format, ...)

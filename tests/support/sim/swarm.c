@@ -1,456 +1,371 @@
 /*
- * The swarm workload. Clocks stay within the drift allowance and never jump, and nodes keep
- * their data. Under these assumptions no fault may cause a violation.
+ * One run of the swarm: draw the configuration, run the workload under faults, and check that the
+ * clients recover and clean up afterwards.
  */
 #include "swarm.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "lock/validity.h"
+#include "proto/record.h"
 #include "proto/server_info.h"
 
 enum {
-    MAX_WORKERS = 8,
-    KEYS = 2
+    ACTIONS = 90,        /* mean number of worker actions in a run */
+    RECONNECT_MS = 4000, /* allows for a timeout, the reconnect backoff and a sample */
+    OPERATOR_MS = 60000  /* limit for an operator's procedure once the faults have ended */
 };
 
-struct worker {
-    uint32_t client;
-    char key[8];
-    struct sim_lock *lock;
-};
-
-struct swarm {
-    struct sim *sim;
-    struct sim_random random;
-    uint32_t faults;
-    uint32_t worker_count;
-    struct worker workers[MAX_WORKERS];
-    bool long_ttl;
-    bool quiet, killed;
-    int64_t fault_pause_ns, think_ns;
-};
-
-/* The running workload, for callbacks. */
-static struct swarm *current;
-
-/* Return true with a probability of 1 / n. */
-static bool one_in(struct swarm *swarm, int64_t n)
+int64_t swarm_between(struct swarm *swarm, int64_t low, int64_t high)
 {
-    return sim_between(&swarm->random, 1, n) == 1;
+    return sim_between(&swarm->random, low, high);
 }
 
-static uint32_t random_client(struct swarm *swarm)
+uint32_t swarm_pick(struct swarm *swarm, size_t count)
 {
-    return (uint32_t)sim_between(&swarm->random, 0, swarm->sim->config.clients - 1);
+    return (uint32_t)(sim_random(&swarm->random) % count);
 }
 
-static uint32_t random_node(struct swarm *swarm)
+bool swarm_chance(struct swarm *swarm, uint32_t percent)
 {
-    return (uint32_t)sim_between(&swarm->random, 0, swarm->sim->config.n - 1);
+    return sim_chance(&swarm->random, percent);
 }
 
-/* ---- workers ------------------------------------------------------------ */
+/* ---- setup -------------------------------------------------------------- */
 
-static int64_t random_ttl(struct swarm *swarm)
+/* Draw the mode and the size and speed of the workload. */
+static void draw_workload(struct swarm *swarm)
 {
-    if (swarm->long_ttl)
-        return sim_between(&swarm->random, 15000, 30000);
-    return one_in(swarm, 4) ? sim_between(&swarm->random, 10, 100)
-                            : sim_between(&swarm->random, 100, 1000);
+    static const enum swarm_mode modes[] = {SWARM_STANDARD, SWARM_STANDARD,      SWARM_STANDARD,
+                                            SWARM_STRICT,   SWARM_STRICT,        SWARM_STRICT,
+                                            SWARM_STRICT,   SWARM_UNINITIALIZED, SWARM_FOLLOWING};
+
+    swarm->mode = modes[swarm_pick(swarm, sizeof modes / sizeof modes[0])];
+    if (swarm->control->mode != SWARM_ANY_MODE)
+        swarm->mode = swarm->control->mode;
+    swarm->clients = 2 + swarm_pick(swarm, swarm_chance(swarm, 80) ? 2 : 3);
+    swarm->worker_count = swarm->clients + swarm_pick(swarm, 3);
+    swarm->max_ttl_ms = swarm_between(swarm, 100, swarm_chance(swarm, 50) ? 800 : 4000);
+    swarm->think_ns = swarm_between(swarm, 5, redlock__min(swarm->max_ttl_ms / 2, 800)) * SIM_MS;
+    if (swarm->mode == SWARM_STANDARD && swarm_chance(swarm, 35))
+        swarm->max_ttl_ms = 60000; /* a key that is not deleted outlives the run */
+    if (swarm->mode != SWARM_STANDARD)
+        swarm->fence_percent = swarm->control->always_fence ? 100 : 50 * swarm_pick(swarm, 3);
 }
 
-static void start_acquire(struct swarm *swarm, struct worker *worker)
+/* Draw the client options and the properties of the network. */
+static struct sim_config draw_config(struct swarm *swarm, uint64_t seed)
 {
-    struct redlock__lease_config config = sim_lock_config(random_ttl(swarm));
-    config.retry_base_ms = sim_between(&swarm->random, 1, 20);
-    config.retry_cap_ms = sim_between(&swarm->random, config.retry_base_ms, 200);
-    config.renew = one_in(swarm, 2);
-    if (one_in(swarm, 2))
-        config.wait_ms = sim_between(&swarm->random, 1, 1000);
-    else if (one_in(swarm, 4))
-        config.wait_ms = REDLOCK_WAIT_FOREVER;
-    if (one_in(swarm, 8))
-        config.max_hold_ms = sim_between(&swarm->random, 50, 1500);
-    if (one_in(swarm, 8))
-        config.min_validity_ms = sim_between(&swarm->random, 0, config.ttl_ms / 2);
-    worker->lock = sim_acquire(swarm->sim, worker->client, worker->key, &config, NULL);
+    static const uint32_t sizes[] = {1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5, 5, 7};
+    uint32_t n = sizes[swarm_pick(swarm, sizeof sizes / sizeof sizes[0])];
+    struct sim_config config = sim_defaults(n, swarm->clients + 1, seed);
+
+    config.early = swarm_chance(swarm, 50);
+    config.slice = swarm_chance(swarm, 10);
+    config.latency_max_ns = swarm_between(swarm, 200 * SIM_US, 4 * SIM_MS);
+    config.lateness_ns = swarm_chance(swarm, 50) ? 0 : swarm_between(swarm, 0, 2 * SIM_MS);
+    config.connect_timeout_ms = swarm_between(swarm, 50, swarm_chance(swarm, 70) ? 300 : 2000);
+    config.response_timeout_ms = swarm_between(swarm, 150, swarm_chance(swarm, 70) ? 500 : 2000);
+    if (swarm_chance(swarm, 50)) /* a refused command and its fallback take two round trips */
+        config.node_timeout_ms = swarm_between(swarm, 3 + 4 * config.latency_max_ns / SIM_MS, 100);
+    config.database = swarm_chance(swarm, 20) ? 3 : 0;
+    config.password = swarm_chance(swarm, 20) ? "secret" : NULL;
+    config.allow_eviction = swarm_chance(swarm, 20);
+    if (swarm_chance(swarm, 25))
+        config.drift_ppm = (uint32_t)swarm_between(swarm, 100, 50000);
+    if (swarm_chance(swarm, 15))
+        config.quorum = (uint32_t)swarm_between(swarm, redlock__majority(n), n);
+    if (n == 1 && swarm->fence_percent == 0 && swarm_chance(swarm, 40))
+        config.replicas = 1;
+    if (swarm->mode == SWARM_STRICT || swarm->mode == SWARM_UNINITIALIZED)
+        config.max_ttl_ms = swarm->max_ttl_ms;
+    return config;
 }
 
-static void drop_lock(struct swarm *swarm, struct worker *worker)
+/* Draw the version, permissions and persistence of each node. */
+static void draw_nodes(struct swarm *swarm)
 {
-    sim_free_lock(swarm->sim, worker->lock, false);
-    worker->lock = NULL;
-}
+    struct sim *sim = swarm->sim;
+    bool mixed = swarm_chance(swarm, 50);
+    bool needs_scripts = swarm->fence_percent != 0 || sim->config.replicas != 0;
+    uint32_t kind = swarm_pick(swarm, 4), durable_percent = swarm_chance(swarm, 40) ? 80 : 0;
 
-/* Cancel, extend, release, free or keep the worker's lock, at random. */
-static void use_lock(struct swarm *swarm, struct worker *worker)
-{
-    struct sim_lock *lock = worker->lock;
-    int64_t choice = sim_between(&swarm->random, 0, 9);
-    if (lock->running) {
-        if (choice == 0)
-            sim_cancel(swarm->sim, lock);
-        else if (choice == 1 && one_in(swarm, 3))
-            drop_lock(swarm, worker);
-        else if (choice == 2 && lock->acquired && !lock->releasing)
-            (void)sim_release(swarm->sim, lock);
-    } else if (!lock->acquired || lock->releasing || choice == 0) {
-        drop_lock(swarm, worker);
-    } else if (choice <= 3) {
-        (void)sim_extend(swarm->sim, lock, one_in(swarm, 2) ? 0 : random_ttl(swarm));
-    } else if (choice <= 6) {
-        (void)sim_release(swarm->sim, lock);
+    for (uint32_t i = 0; i < sim->config.n; i++) {
+        struct sim_server *server = &sim->servers[i];
+
+        if (mixed)
+            kind = swarm_pick(swarm, 4);
+        server->native = sim_server_kind(kind);
+        server->unknown = swarm_chance(swarm, 50);
+        if (swarm_chance(swarm, 15))
+            server->forbidden = server->native;
+        else if (kind >= 2 && !needs_scripts && swarm_chance(swarm, 25))
+            server->forbidden = REDLOCK__CAN_EVAL;
+        server->durable = swarm_chance(swarm, durable_percent);
+        if (swarm_chance(swarm, 25))
+            server->replicas = 1;
+        if (server->durable && server->replicas == 0)
+            swarm->durable_nodes |= UINT32_C(1) << i;
+        server->evicting = sim->config.allow_eviction;
+        server->started_wall_s -= swarm_chance(swarm, 80) ? 1000 : 0;
+        server->commit_mode = swarm->control->commit_mode;
     }
 }
 
-/* Perform a worker's next action and schedule the following one. */
-static void step_worker(struct sim *sim, void *context)
+/* Give the clocks rate errors within the drift allowance, often the worst ones. */
+static void draw_clock_rates(struct swarm *swarm)
 {
-    struct worker *worker = context;
-    struct swarm *swarm = current;
-    if (swarm->quiet || sim->clients[worker->client].engine == NULL)
-        return;
-    if (!sim->clients[worker->client].paused) {
-        if (worker->lock == NULL)
-            start_acquire(swarm, worker);
-        else
-            use_lock(swarm, worker);
-    }
-    sim_at(sim, sim_between(&swarm->random, 0, swarm->think_ns), step_worker, worker);
+    struct sim *sim = swarm->sim;
+    int64_t client_ppm = swarm_between(swarm, 0, sim->config.drift_ppm);
+    int64_t node_ppm = sim->config.drift_ppm - client_ppm;
+
+    for (uint32_t c = 0; c < sim->config.clients; c++)
+        sim->clients[c].rate_ppm =
+            swarm_chance(swarm, 50) ? -client_ppm : swarm_between(swarm, -client_ppm, client_ppm);
+    for (uint32_t i = 0; i < sim->config.n; i++)
+        sim->servers[i].rate_ppm =
+            swarm_chance(swarm, 50) ? node_ppm : swarm_between(swarm, -node_ppm, node_ppm);
 }
 
-/* Occasionally operate on a lock from within its event callback. */
-static void on_event(struct sim *sim, struct sim_lock *lock, redlock_event event)
+/* Write the state that `redlock init` left before any replica was attached. */
+static void initialize_nodes(struct swarm *swarm)
 {
-    struct swarm *swarm = current;
+    struct sim *sim = swarm->sim;
+    int64_t clients_max_ttl_ms = sim->config.max_ttl_ms;
+    bool outdated = false;
+
+    sim->config.max_ttl_ms = swarm->max_ttl_ms;
+    for (uint32_t i = 0; i < sim->config.n; i++) {
+        sim_init_fencing(sim, i, 0);
+        outdated |= sim->servers[i].durable && sim->servers[i].replicas != 0;
+    }
+    sim->config.max_ttl_ms = clients_max_ttl_ms;
+    if (outdated) /* "Quarantine": a client must see a replica before it is promoted */
+        sim_run(sim, 50 * SIM_MS);
+}
+
+static void trace_setup(const struct swarm *swarm)
+{
+    static const char *const modes[] = {"", "standard", "strict", "uninitialized strict",
+                                        "following"};
+    struct sim *sim = swarm->sim;
+    const struct sim_config *config = &sim->config;
+
+    sim_trace(sim, "setup: %s mode, %u clients, quorum %u of %u, replicas %u, drift %u ppm",
+              modes[swarm->mode], swarm->clients, sim_quorum(sim), config->n, config->replicas,
+              config->drift_ppm);
+    sim_trace(sim,
+              "setup: maximum TTL %lld ms; timeouts: node %lld, connect %lld, response %lld ms",
+              (long long)swarm->max_ttl_ms, (long long)config->node_timeout_ms,
+              (long long)config->connect_timeout_ms, (long long)config->response_timeout_ms);
+    for (uint32_t i = 0; i < config->n; i++)
+        sim_trace(sim, "setup: node %u: appendonly %s, replicas %lld", i,
+                  sim->servers[i].durable ? "yes" : "no", (long long)sim->servers[i].replicas);
+}
+
+/* ---- recovery ----------------------------------------------------------- */
+
+static bool is_operator_idle(struct sim *sim, void *context)
+{
+    const struct swarm *swarm = context;
+
     (void)sim;
-    if (swarm->quiet || event == REDLOCK_EVENT_DONE || !one_in(swarm, 4))
-        return;
-    for (uint32_t i = 0; i < swarm->worker_count; i++)
-        if (swarm->workers[i].lock == lock && !lock->running)
-            use_lock(swarm, &swarm->workers[i]);
+    return !swarm->operator_busy;
 }
 
-/* ---- faults ------------------------------------------------------------- */
-
-struct fault {
-    uint32_t kind; /* a SWARM_* bit */
-    uint32_t client, node;
-};
-
-/* Undo and free the fault in `context`. */
-static void end_fault(struct sim *sim, void *context)
+/* Wait for the operator's procedure, if any. Report a violation and return false if it is stuck. */
+static bool await_operator(struct swarm *swarm)
 {
-    struct fault *fault = context;
-    int c = (int)fault->client, i = (int)fault->node;
-    switch (fault->kind) {
-    case SWARM_CUTS:
-        sim_refuse(sim, c, i, false);
-        break;
-    case SWARM_BLACK_HOLES:
-        sim_black_hole(sim, c, i, false);
-        break;
-    case SWARM_DELAYS:
-    case SWARM_LATE:
-        sim_disarm(sim, c, i);
-        sim_deliver(sim, c, i);
-        break;
-    case SWARM_SERVERS:
-        if (sim->servers[i].down)
-            sim_start_server(sim, fault->node, true);
-        sim_resume_server(sim, fault->node);
-        break;
-    case SWARM_CLIENTS:
-        sim_resume_client(sim, fault->client);
-        break;
-    case SWARM_ERRORS:
-        sim_set_error(sim, fault->node, SIM_ANY, NULL);
-        break;
-    case SWARM_SLOW:
-        sim_latency(sim, c, i, sim->config.latency_min_ns, sim->config.latency_max_ns);
-        break;
-    default:
-        break;
+    if (sim_run_until(swarm->sim, is_operator_idle, swarm, OPERATOR_MS * SIM_MS))
+        return true;
+    sim_violate(swarm->sim, SIM_CHECK_RECOVERY, "the operator's procedure does not finish");
+    return false;
+}
+
+/* Run a procedure to its end. Initialize the nodes first, in case all records were lost. */
+static void run_procedure(struct swarm *swarm, enum redlock__admin_operation operation,
+                          uint32_t node)
+{
+    if (await_operator(swarm))
+        swarm_start_admin(swarm, REDLOCK__INITIALIZE_NODES, 0);
+    if (await_operator(swarm))
+        swarm_start_admin(swarm, operation, node);
+    (void)await_operator(swarm);
+}
+
+/* Reinstate the nodes that a failed replacement or a snapshot has left retired. */
+static void reinstate_nodes(struct swarm *swarm)
+{
+    for (uint32_t i = 0; i < swarm->sim->config.n; i++) {
+        const char *text = sim_value(swarm->sim, i, REDLOCK__RECORD_KEY);
+        struct redlock__record record;
+
+        if (text != NULL && redlock__record_parse(text, &record) && record.retired)
+            run_procedure(swarm, REDLOCK__REPLACE_NODE, i);
     }
-    free(fault);
 }
 
-static enum sim_command random_command(struct swarm *swarm)
+/* Set up fencing as an operator would, but only if the clients cannot restore it themselves. */
+static void repair_fencing(struct swarm *swarm)
 {
-    static const enum sim_command commands[] = {SIM_SET, SIM_EXTEND, SIM_RELEASE, SIM_ANY};
-    return commands[sim_between(&swarm->random, 0, 3)];
+    uint32_t intact = swarm->sim->config.n - redlock__count_nodes(swarm->fencing_lost);
+
+    if (swarm->fence_percent != 0 &&
+        (swarm->mode == SWARM_UNINITIALIZED || intact < sim_quorum(swarm->sim)))
+        run_procedure(swarm, REDLOCK__RECOVER_FENCING, 0);
 }
 
-static void delay_traffic(struct swarm *swarm, const struct fault *fault)
+/* Acquire, extend and release a free lock. Return true if all succeed and every node grants it. */
+static bool probe_client(struct swarm *swarm, uint32_t client)
 {
     struct sim *sim = swarm->sim;
-    if (one_in(swarm, 2)) {
-        sim_delay(sim, (int)fault->client, (int)fault->node,
-                  (int)sim_between(&swarm->random, SIM_UP, SIM_BOTH));
-        return;
-    }
-    sim_disarm(sim, (int)fault->client, (int)fault->node);
-    sim_trigger(sim, (int)fault->client, (int)fault->node, random_command(swarm),
-                (uint32_t)sim_between(&swarm->random, 1, 3),
-                one_in(swarm, 2) ? SIM_DELAY_REQUEST : SIM_DELAY_REPLY);
+    struct redlock__lease_config config = sim_lock_config(100);
+    const char key[] = {'p', (char)('0' + client), '\0'};
+    struct sim_lock *lock;
+    bool recovered;
+
+    config.fence = swarm->fence_percent != 0;
+    lock = sim_acquire(sim, client, key, &config, NULL);
+    recovered = sim_wait(sim, lock) == REDLOCK_OK;
+    sim_run(sim, sim->config.latency_max_ns);
+    recovered = recovered && redlock__count_nodes(sim_lock_nodes(sim, lock)) == sim->config.n &&
+                sim_extend_now(sim, lock, 0) == REDLOCK_OK;
+    swarm_record_release(swarm, lock);
+    return sim_release_now(sim, lock) == REDLOCK_OK && recovered;
 }
 
-static void break_connection(struct swarm *swarm, const struct fault *fault)
+/* Check that every client can use every node again, without being restarted. */
+static void check_recovery(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
-    if (one_in(swarm, 4)) {
-        sim_refuse(sim, (int)fault->client, (int)fault->node, true);
-    } else if (one_in(swarm, 2)) {
-        sim_disarm(sim, (int)fault->client, (int)fault->node);
-        sim_trigger(sim, (int)fault->client, (int)fault->node, random_command(swarm),
-                    (uint32_t)sim_between(&swarm->random, 1, 3),
-                    one_in(swarm, 2) ? SIM_CUT_AT_REQUEST : SIM_CUT_AT_REPLY);
-        return;
+    /* The quarantine is followed by samples that restore the record and the epoch. */
+    int64_t quarantine_ms = swarm->mode == SWARM_STANDARD ? 0 : 8000;
+    int64_t deadline_ns = sim->now_ns + (RECONNECT_MS + quarantine_ms) * SIM_MS;
+    uint32_t pending = (UINT32_C(1) << swarm->clients) - 1;
+    uint32_t applied = sim->applied;
+    bool last_try = false;
+
+    while (pending != 0 && !last_try) {
+        last_try = sim->now_ns >= deadline_ns;
+        for (uint32_t c = 0; c < swarm->clients; c++)
+            if ((pending >> c & 1) != 0 && probe_client(swarm, c))
+                pending &= ~(UINT32_C(1) << c);
+        sim_run(sim, 2 * SIM_S);
     }
-    sim_cut(sim, (int)fault->client, (int)fault->node, false);
+    sim->applied = applied | SIM_CHECK_RECOVERY; /* the probes say little about other checks */
+    if (pending != 0)
+        sim_violate(sim, SIM_CHECK_RECOVERY,
+                    "client %u cannot use all nodes after the faults ended",
+                    redlock__first_node(pending));
 }
 
-static void pause_or_stop_node(struct swarm *swarm, const struct fault *fault)
-{
-    if (one_in(swarm, 2))
-        sim_pause_server(swarm->sim, fault->node);
-    else
-        sim_stop_server(swarm->sim, fault->node);
-}
-
-/* Make a node fail a random command with a temporary error. */
-static void refuse_commands(struct swarm *swarm, const struct fault *fault)
-{
-    static const char *const texts[] = {"MISCONF Errors writing to the AOF file: No space left",
-                                        "OOM command not allowed when used memory > 'maxmemory'.",
-                                        "LOADING Redis is loading the dataset in memory",
-                                        "BUSY Redis is busy running a script."};
-    struct sim_server *server = &swarm->sim->servers[fault->node];
-    sim_set_error(swarm->sim, fault->node, random_command(swarm),
-                  texts[sim_between(&swarm->random, 0, 3)]);
-    if (server->forbidden != 0) /* the client needs the version to find native commands */
-        server->error[SIM_INFO_SERVER] = NULL;
-}
-
-static void begin_fault(struct swarm *swarm, const struct fault *fault)
+/* Check that the clients have freed their leases and deleted the keys that they had to delete. */
+static void check_cleanup(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
-    int c = (int)fault->client, i = (int)fault->node;
-    switch (fault->kind) {
-    case SWARM_CUTS:
-        break_connection(swarm, fault);
-        break;
-    case SWARM_DELAYS:
-        delay_traffic(swarm, fault);
-        break;
-    case SWARM_BLACK_HOLES:
-        sim_black_hole(sim, c, i, true);
-        break;
-    case SWARM_SERVERS:
-        pause_or_stop_node(swarm, fault);
-        break;
-    case SWARM_CLIENTS:
-        sim_pause_client(sim, fault->client);
-        break;
-    case SWARM_ERRORS:
-        refuse_commands(swarm, fault);
-        break;
-    case SWARM_LATE:
-        sim_disarm(sim, c, i);
-        sim_trigger(sim, c, i, random_command(swarm), 1, SIM_CUT_LATE);
-        break;
-    case SWARM_SLOW:
-        sim_latency(sim, c, i, 0, sim_between(&swarm->random, SIM_MS, 600 * SIM_MS));
-        break;
-    default:
-        break;
+
+    for (const struct swarm_value *value = swarm->values; value != NULL; value = value->next) {
+        if (!value->may_remain && value->granted != 0 &&
+            value->exposure.started_ns + value->ttl_ms * SIM_MS > sim->now_ns)
+            sim->applied |= SIM_CHECK_ORPHANS;
+        for (uint32_t i = 0; value->may_remain && i < sim->config.n; i++) {
+            const char *stored = sim_value(sim, i, value->key);
+
+            if (stored != NULL && strcmp(stored, value->text) == 0)
+                sim_delete_key(sim, i, value->key);
+        }
     }
+    sim_check_orphans(sim);
+    for (uint32_t c = 0; c < swarm->clients; c++)
+        if (sim_stats(sim, c).leases != 0)
+            sim_violate(sim, SIM_CHECK_ORPHANS, "client %u has leaked leases", c);
 }
 
-/* Start a random fault, and schedule its end and the next fault. */
-static void inject_fault(struct sim *sim, void *context)
+/* Stop the workload, and check the recovery and the cleanup. */
+static void finish_run(struct swarm *swarm)
 {
-    struct swarm *swarm = context;
-    uint32_t kind = UINT32_C(1) << sim_between(&swarm->random, 0, 7);
-    if (swarm->quiet)
-        return;
-    sim_at(sim, sim_between(&swarm->random, 0, swarm->fault_pause_ns), inject_fault, swarm);
-    if ((swarm->faults & kind) == 0)
-        return;
-    struct fault *fault = malloc(sizeof(*fault));
-    if (fault == NULL)
-        abort();
-    *fault =
-        (struct fault){.kind = kind, .client = random_client(swarm), .node = random_node(swarm)};
-    begin_fault(swarm, fault);
-    sim_at(sim, sim_between(&swarm->random, SIM_MS, 800 * SIM_MS), end_fault, fault);
-}
+    struct sim *sim = swarm->sim;
 
-/* Kill a random client, leaving its keys to expire. */
-static void kill_random_client(struct sim *sim, void *context)
-{
-    struct swarm *swarm = context;
-    uint32_t client = random_client(swarm);
-    for (uint32_t i = 0; i < swarm->worker_count; i++)
-        if (swarm->workers[i].client == client)
-            swarm->workers[i].lock = NULL;
-    sim_kill_client(sim, client);
-    swarm->killed = true;
+    sim_trace(sim, "the workload and all faults have ended");
+    swarm_stop_workers(swarm);
+    sim_run(sim, SIM_S);
+    if (!await_operator(swarm))
+        return;
+    reinstate_nodes(swarm);
+    repair_fencing(swarm);
+    if (sim->clients[0].engine == NULL)
+        swarm_restart_client(swarm, 0);
+    check_recovery(swarm);
+    check_cleanup(swarm);
 }
 
 /* ---- entry point -------------------------------------------------------- */
 
-static struct sim_config random_config(struct swarm *swarm, uint64_t seed)
+static void on_command(struct sim *sim, const struct sim_conn *conn, enum sim_command command,
+                       const struct sim_args *args, const struct sim_reply *reply)
 {
-    static const uint32_t sizes[] = {1, 2, 3, 3, 3, 4, 5, 5, 5, 7};
-    uint32_t n = sizes[sim_between(&swarm->random, 0, 9)];
-    struct sim_config config = sim_defaults(n, (uint32_t)sim_between(&swarm->random, 2, 4), seed);
-    config.early = one_in(swarm, 2);
-    config.slice = one_in(swarm, 3);
-    config.connect_timeout_ms = sim_between(&swarm->random, 50, 300);
-    config.response_timeout_ms = sim_between(&swarm->random, 150, 500);
-    config.latency_max_ns = sim_between(&swarm->random, 200 * SIM_US, 10 * SIM_MS);
-    if (one_in(swarm, 2)) /* the timeout must exceed a round trip */
-        config.node_timeout_ms =
-            sim_between(&swarm->random, 3 + 2 * config.latency_max_ns / SIM_MS, 100);
-    config.lateness_ns = one_in(swarm, 2) ? 0 : sim_between(&swarm->random, 0, 2 * SIM_MS);
-    config.database = one_in(swarm, 4) ? 3 : 0;
-    config.password = one_in(swarm, 4) ? "secret" : NULL;
-    if (one_in(swarm, 4))
-        config.quorum = (uint32_t)sim_between(&swarm->random, redlock__majority(n), n);
-    return config;
+    swarm_record_command(sim, conn, command, args, reply);
+    if (reply != NULL)
+        swarm_trigger_fault(sim->user, conn, command);
 }
 
-/*
- * Give the nodes random versions and permissions. Scripts are forbidden only on nodes that can
- * extend and release natively.
- */
-static void mix_servers(struct swarm *swarm)
+static bool has_violation(struct sim *sim, void *context)
 {
-    struct sim *sim = swarm->sim;
-    bool mixed = one_in(swarm, 2);
-    uint32_t kind = (uint32_t)sim_between(&swarm->random, 0, 3);
-    for (uint32_t i = 0; i < sim->config.n; i++) {
-        struct sim_server *server = &sim->servers[i];
-        if (mixed)
-            kind = (uint32_t)sim_between(&swarm->random, 0, 3);
-        server->native = sim_server_kind(kind);
-        server->unknown = one_in(swarm, 2);
-        if (one_in(swarm, 6))
-            server->forbidden = server->native;
-        else if (kind >= 2 && one_in(swarm, 4))
-            server->forbidden = REDLOCK__CAN_EVAL;
+    (void)context;
+    return sim_violation(sim) != NULL;
+}
+
+static void destroy_swarm(struct swarm *swarm)
+{
+    sim_free(swarm->sim);
+    for (uint32_t i = 0; i < SIM_MAX_NODES && swarm->snapshots[i] != NULL; i++) {
+        sim_server_destroy(swarm->snapshots[i]);
+        free(swarm->snapshots[i]);
+    }
+    while (swarm->values != NULL) {
+        struct swarm_value *value = swarm->values;
+
+        swarm->values = value->next;
+        free(value);
     }
 }
 
-/* Give the clocks random rate errors within the drift allowance. */
-static void set_clocks(struct swarm *swarm)
+struct swarm_result swarm_run(uint64_t seed, const struct swarm_control *control)
 {
-    struct sim *sim = swarm->sim;
-    int64_t of_clients = sim_between(&swarm->random, 0, 10000), of_servers = 10000 - of_clients;
-    for (uint32_t c = 0; c < sim->config.clients; c++)
-        sim->clients[c].rate_ppm =
-            one_in(swarm, 2) ? -of_clients : sim_between(&swarm->random, -of_clients, of_clients);
-    for (uint32_t i = 0; i < sim->config.n; i++)
-        sim->servers[i].rate_ppm =
-            one_in(swarm, 2) ? of_servers : sim_between(&swarm->random, -of_servers, of_servers);
-}
+    struct swarm swarm = {.control = control, .random = {.state = ~seed}};
+    struct sim_config config;
+    struct sim *sim;
 
-static void start_workers(struct swarm *swarm)
-{
-    uint32_t clients = swarm->sim->config.clients;
-    uint32_t each = (uint32_t)sim_between(&swarm->random, 1, MAX_WORKERS / clients);
-    swarm->worker_count = clients * each;
-    for (uint32_t i = 0; i < swarm->worker_count; i++) {
-        struct worker *worker = &swarm->workers[i];
-        worker->client = i % clients;
-        snprintf(worker->key, sizeof(worker->key), "k%d",
-                 one_in(swarm, 3) ? 1 : (int)sim_between(&swarm->random, 0, KEYS - 1));
-        sim_at(swarm->sim, 0, step_worker, worker);
+    draw_workload(&swarm);
+    config = draw_config(&swarm, seed);
+    sim = swarm.sim = sim_new(&config);
+    sim->user = &swarm;
+    sim->on_command = on_command;
+    if (control->checks != 0)
+        sim->checks = control->checks;
+    sim_kill_client(sim, swarm.clients); /* the operator's client runs only during a procedure */
+    draw_nodes(&swarm);
+    draw_clock_rates(&swarm);
+    trace_setup(&swarm);
+    if (swarm.mode == SWARM_UNINITIALIZED) { /* skip most of the first quarantine */
+        if (swarm.fence_percent != 0)
+            swarm_start_admin(&swarm, REDLOCK__INITIALIZE_NODES, 0);
+        sim_run(sim, (swarm.max_ttl_ms + swarm_between(&swarm, 900, 2000)) * SIM_MS);
+    } else if (swarm.mode != SWARM_STANDARD) {
+        initialize_nodes(&swarm);
     }
-}
 
-/* End all faults, free all locks and check for orphaned keys. */
-static void quiesce(struct swarm *swarm)
-{
-    struct sim *sim = swarm->sim;
-    swarm->quiet = true;
-    sim_heal(sim);
-    sim_latency(sim, SIM_ALL, SIM_ALL, sim->config.latency_min_ns, sim->config.latency_max_ns);
-    for (uint32_t c = 0; c < sim->config.clients; c++)
-        sim_resume_client(sim, c);
-    for (uint32_t i = 0; i < swarm->worker_count; i++) {
-        struct worker *worker = &swarm->workers[i];
-        if (worker->lock == NULL)
-            continue;
-        if (one_in(swarm, 2))
-            (void)sim_release(sim, worker->lock);
-        drop_lock(swarm, worker);
-    }
-    sim_run(sim, 5 * SIM_S);
-    if (!swarm->killed)
-        sim_check_orphans(sim);
-}
+    swarm.end_ns = sim->now_ns + ACTIONS * swarm.think_ns / 2 / swarm.worker_count;
+    swarm_start_workers(&swarm);
+    swarm_schedule_faults(&swarm);
+    if (!sim_run_until(sim, has_violation, NULL, swarm.end_ns - sim->now_ns) &&
+        (sim->checks & (SIM_CHECK_RECOVERY | SIM_CHECK_ORPHANS)) != 0)
+        finish_run(&swarm);
 
-/* Check that every surviving client can acquire a lock and has leaked no leases. */
-static void check_liveness(struct swarm *swarm)
-{
-    struct sim *sim = swarm->sim;
-    for (uint32_t c = 0; c < sim->config.clients; c++) {
-        struct redlock__lease_config config = sim_lock_config(1000);
-        if (sim->clients[c].engine == NULL)
-            continue;
-        config.wait_ms = 3000;
-        struct sim_lock *lock = sim_acquire(sim, c, "probe", &config, NULL);
-        if (lock == NULL || sim_wait(sim, lock) != REDLOCK_OK || !sim_held(sim, lock))
-            sim_violate(sim, SIM_CHECK_BOUNDS, "client %u cannot lock after the faults ended", c);
-        if (lock != NULL)
-            (void)sim_release_now(sim, lock);
-        if (redlock__engine_is_flushing(sim->clients[c].engine))
-            sim_run(sim, 100 * SIM_MS);
-        if (sim_stats(sim, c).leases != 0)
-            sim_violate(sim, SIM_CHECK_BOUNDS, "client %u has leaked leases", c);
-    }
-}
-
-struct swarm_result swarm_run(uint64_t seed, uint32_t faults)
-{
-    struct swarm swarm = {.random = {.state = seed ^ UINT64_C(0x5eed)}};
-    struct swarm_result result = {.violation = ""};
-    struct sim_config config = random_config(&swarm, seed);
-    swarm.long_ttl = one_in(&swarm, 3);
-    swarm.faults = faults & (uint32_t)sim_random(&swarm.random);
-    swarm.fault_pause_ns = sim_between(&swarm.random, 2 * SIM_MS, 200 * SIM_MS);
-    swarm.think_ns = sim_between(&swarm.random, 5 * SIM_MS, 200 * SIM_MS);
-    swarm.sim = sim_new(&config);
-    current = &swarm;
-    set_clocks(&swarm);
-    mix_servers(&swarm);
-    swarm.sim->on_event = on_event;
-    start_workers(&swarm);
-    inject_fault(swarm.sim, &swarm);
-    if ((swarm.faults & SWARM_KILLS) != 0)
-        sim_at(swarm.sim, sim_between(&swarm.random, 0, 3 * SIM_S), kill_random_client, &swarm);
-    sim_run(swarm.sim, 3 * SIM_S);
-    quiesce(&swarm);
-    check_liveness(&swarm);
-    if (sim_violation(swarm.sim) != NULL)
-        memcpy(result.violation, swarm.sim->first_violation, sizeof(result.violation));
-    result.hash = swarm.sim->hash;
-    result.steps = swarm.sim->steps;
-    for (uint32_t c = 0; c < config.clients; c++) {
-        if (swarm.sim->clients[c].engine == NULL)
-            continue;
-        redlock_stats stats = sim_stats(swarm.sim, c);
-        result.acquired += stats.acquired;
-        result.extended += stats.extended;
-        result.lost += stats.lost;
-        result.released += stats.released;
-    }
-    sim_free(swarm.sim);
-    current = NULL;
-    return result;
+    memcpy(swarm.result.violation, sim->first_violation, sizeof swarm.result.violation);
+    swarm.result.applied = sim->applied;
+    swarm.result.hash = sim->hash;
+    destroy_swarm(&swarm);
+    return swarm.result;
 }

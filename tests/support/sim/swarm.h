@@ -1,33 +1,198 @@
 /*
- * A seeded workload of random operations under random faults. After the faults end, no orphaned
- * key may remain and every client must be able to acquire a lock.
+ * The swarm: one seed draws the mode, the options, a workload and a mix of faults.
+ *
+ * swarm.c sets up a run and checks the recovery at its end. swarm_workload.c plays the applications
+ * and the operator. swarm_faults.c injects faults and records which assumptions of docs/safety.md
+ * they break. swarm_history.c and check.c verify every guarantee whose assumptions still hold.
  */
 #ifndef SIM_SWARM_H
 #define SIM_SWARM_H
 
 #include "sim.h"
 
-enum {
-    SWARM_CUTS = 1,        /* connections are reset or refused */
-    SWARM_DELAYS = 2,      /* traffic is delayed */
-    SWARM_BLACK_HOLES = 4, /* traffic and connection attempts are dropped */
-    SWARM_SERVERS = 8,     /* nodes pause, or restart with their data */
-    SWARM_CLIENTS = 16,    /* clients pause */
-    SWARM_ERRORS = 32,     /* nodes reply with errors */
-    SWARM_LATE = 64,       /* requests arrive after their connection has closed */
-    SWARM_SLOW = 128,      /* latencies rise to as much as 600 ms */
-    SWARM_KILLS = 256,     /* one client dies */
-    SWARM_ALL = 511
+enum swarm_mode {
+    SWARM_ANY_MODE,
+    SWARM_STANDARD,
+    SWARM_STRICT,        /* with initialized nodes */
+    SWARM_UNINITIALIZED, /* strict mode with nodes that start without records */
+    SWARM_FOLLOWING      /* initialized nodes, but the clients state no maximum TTL */
+};
+
+enum swarm_fault {
+    SWARM_RESET,
+    SWARM_REFUSAL,
+    SWARM_DELAY,
+    SWARM_BLACK_HOLE,
+    SWARM_SLOW_LINK,
+    SWARM_MESSAGE, /* one request or reply is delayed, dropped or cut off */
+    SWARM_ERROR,
+    SWARM_CLIENT_PAUSE,
+    SWARM_CLIENT_CRASH,
+    SWARM_NODE_PAUSE,
+    SWARM_RESTART, /* with all data */
+    SWARM_EMPTY_RESTART,
+    SWARM_WRONG_BOOT_CLOCK, /* an empty restart, after which a correction inflates the uptime */
+    SWARM_SNAPSHOT_RESTART,
+    SWARM_PROMOTION,
+    SWARM_FLUSH,
+    SWARM_EVICTION,
+    SWARM_COUNTER_EXPIRY,
+    SWARM_CLOCK_JUMP,
+    SWARM_MEMBERSHIP, /* the operator starts a procedure from redlock_admin.h */
+    SWARM_FAULT_KINDS
+};
+
+/* Settings for negative controls. All fields are zero in a normal run. */
+struct swarm_control {
+    enum swarm_mode mode;
+    uint32_t faults; /* mask of (1 << enum swarm_fault), or 0 to draw it */
+    uint32_t checks; /* mask of SIM_CHECK_*, or 0 for all */
+    bool always_fence;
+    bool ignore_assumptions; /* require mutual exclusion after any data loss */
+    bool trust_restarts;     /* give a restarted node a current record and epoch 0 */
+    enum sim_commit_mode commit_mode;
 };
 
 struct swarm_result {
-    char violation[256]; /* empty if no checker fired */
-    uint64_t hash;
-    uint64_t steps;
-    uint64_t acquired, extended, lost, released; /* totals of the surviving clients */
+    char violation[256]; /* empty if no check failed */
+    uint32_t applied;    /* checks that had something to verify */
+    uint32_t waived;     /* checks for which a fault broke an assumption of at least one lock */
+    uint64_t hash;       /* digest of all events */
+    uint64_t acquired, extended, faults;
 };
 
-/* Run the workload with one seed, which selects a subset of the SWARM_* mask `faults`. */
-struct swarm_result swarm_run(uint64_t seed, uint32_t faults);
+/* Run one seed. */
+struct swarm_result swarm_run(uint64_t seed, const struct swarm_control *control);
+
+/* ---- internal to the swarm ---------------------------------------------- */
+
+enum {
+    SWARM_MAX_WORKERS = 6,
+    SWARM_MAX_FAULTS = 64
+};
+
+/* The history of one attempt's random value, across all processes that share it. */
+struct swarm_value {
+    struct swarm_value *next; /* the previous attempt */
+    char key[32], text[REDLOCK_OWNER_LEN];
+    uint32_t client; /* the client that made the attempt */
+    struct sim_exposure exposure;
+    uint32_t granted; /* nodes whose first reply to the attempt was a grant */
+    uint32_t replied;
+    int64_t ttl_ms;
+    int64_t acquired_ns; /* when the acquire succeeded, or 0 */
+    int64_t promised_ns; /* latest deadline reported to any holder */
+    int64_t fence;
+    bool exported;
+    bool restored;   /* a snapshot brought one of its keys back */
+    bool may_remain; /* no client is responsible for deleting the keys */
+    bool continuity_waived;
+};
+
+/* A thread of an application, which uses one lock at a time. */
+struct swarm_worker {
+    uint32_t client;
+    struct sim_lock *lock;
+    bool detaching;
+};
+
+/* One scheduled fault. */
+struct swarm_injection {
+    enum swarm_fault kind;
+    uint32_t client, node;
+    int clients, nodes; /* the affected links: `client` or SIM_ALL, and `node` or SIM_ALL */
+    int64_t begin_ns, duration_ns;
+    bool begun;
+};
+
+/* A data loss that strict mode must answer with a quarantine. */
+struct swarm_loss {
+    uint32_t node;
+    int64_t at_ns;
+    int64_t noticed_ns; /* attempts that start after this time must not count the node */
+    int64_t max_ttl_ms;
+};
+
+struct swarm {
+    struct sim *sim;
+    const struct swarm_control *control;
+    struct sim_random random;
+    struct swarm_result result;
+
+    enum swarm_mode mode;
+    int64_t max_ttl_ms; /* longest TTL that the workers request */
+    int64_t think_ns;   /* longest pause between a worker's actions */
+    int64_t end_ns;     /* end of the workload and the faults */
+    uint32_t clients;   /* number of application clients, and the index of the operator's client */
+
+    /* swarm_workload.c */
+    struct swarm_worker workers[SWARM_MAX_WORKERS];
+    uint32_t worker_count;
+    uint32_t fence_percent, share_percent, exit_percent, release_percent;
+    struct redlock__token token; /* the latest exported lock */
+    const char *token_key;       /* NULL before the first export */
+    bool operator_busy;
+    int64_t operator_max_ttl_ms;
+    struct redlock__admin_config admin;
+    struct redlock__admin_call *admin_call;
+
+    /* swarm_faults.c */
+    uint32_t durable_nodes; /* nodes that keep every write and never had a replica */
+    struct swarm_injection injections[SWARM_MAX_FAULTS];
+    uint32_t injection_count;
+    struct swarm_injection *armed; /* begins when a node executes `armed_command`; may be NULL */
+    enum sim_command armed_command;
+    struct swarm_loss losses[SWARM_MAX_FAULTS];
+    uint32_t loss_count;
+    bool restarts_hidden; /* INFO failed, and standard mode carries on without it */
+    struct sim_server *snapshots[SIM_MAX_NODES];
+    int64_t disturbed_until_ns[SIM_MAX_CLIENTS][SIM_MAX_NODES];
+    uint32_t fencing_lost; /* nodes whose fencing state a fault has invalidated */
+    bool clock_set_back;
+
+    /* swarm_history.c */
+    struct swarm_value *values;
+};
+
+/* Return a random number from `low` to `high`, inclusive. */
+int64_t swarm_between(struct swarm *swarm, int64_t low, int64_t high);
+
+/* Return a random number below `count`. */
+uint32_t swarm_pick(struct swarm *swarm, size_t count);
+
+/* Return true with a probability of `percent`. */
+bool swarm_chance(struct swarm *swarm, uint32_t percent);
+
+/* Draw the behaviour of the workers and start them. */
+void swarm_start_workers(struct swarm *swarm);
+
+/* Free the locks of all workers. */
+void swarm_stop_workers(struct swarm *swarm);
+
+/* Replace a client with a new process. Its locks are not released. */
+void swarm_restart_client(struct swarm *swarm, uint32_t client);
+
+/* Start a procedure, which the operator repeats until it succeeds. The operator must be idle. */
+void swarm_start_admin(struct swarm *swarm, enum redlock__admin_operation operation, uint32_t node);
+
+/* Draw the kinds of fault and schedule them. All faults end by `end_ns`. */
+void swarm_schedule_faults(struct swarm *swarm);
+
+/* Begin the fault that waits for a node to execute `command`, if any. */
+void swarm_trigger_fault(struct swarm *swarm, const struct sim_conn *conn,
+                         enum sim_command command);
+
+/* Return the history of a lock value, or NULL if no client has sent it. */
+struct swarm_value *swarm_find_value(struct swarm *swarm, const char *text);
+
+/* Record a command in the history and check it. `reply` is NULL when it is sent. */
+void swarm_record_command(struct sim *sim, const struct sim_conn *conn, enum sim_command command,
+                          const struct sim_args *args, const struct sim_reply *reply);
+
+/* Record a lock event in the history and check it. The lock's `user` becomes its swarm_value. */
+void swarm_record_event(struct swarm *swarm, struct sim_lock *lock, redlock_event event);
+
+/* Record that the application is about to release a lock. */
+void swarm_record_release(struct swarm *swarm, const struct sim_lock *lock);
 
 #endif

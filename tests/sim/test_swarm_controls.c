@@ -1,0 +1,240 @@
+/*
+ * Negative controls for the swarm. It must find a violation when a rule of the library, a script on
+ * the nodes or an assumption is removed. The linker wraps the library functions that are broken.
+ */
+#include <stdio.h>
+
+#include "lock/validity.h"
+#include "proto/fence.h"
+#include "scenario.h"
+#include "support.h"
+#include "swarm.h"
+
+enum {
+    MAX_SEEDS = 200000
+};
+
+/* Assert that some seed violates `check`. */
+static void assert_violation(uint32_t check, struct swarm_control control)
+{
+    control.checks = check;
+    for (uint64_t seed = 1; seed <= MAX_SEEDS; seed++) {
+        struct swarm_result result = swarm_run(seed, &control);
+
+        if (result.violation[0] != '\0') {
+            fprintf(stderr, "found as expected: %s\n", result.violation);
+            return;
+        }
+    }
+    ck_abort_msg("no violation of %s in %d seeds", sim_check_name(check), MAX_SEEDS);
+}
+
+/* ---- broken library rules ----------------------------------------------- */
+
+static enum {
+    NO_DEFECT,
+    FORGETS_REPORTED_DEADLINE,
+    IMPORTS_RESTORED_KEYS,
+    IGNORES_LATE_GRANTS,
+    REMEMBERS_TRANSIENT_ERRORS
+} defect;
+
+typedef void deadline_fn(struct redlock__lease *lease, uint64_t *random, int64_t now_ns);
+typedef uint32_t restarted_fn(const struct redlock__monitor *monitor,
+                              const struct redlock__lease *lease);
+typedef void attempt_fn(struct redlock__lease *lease, struct redlock__claim *claim,
+                        int64_t grant_timeout_ns, int64_t now_ns);
+typedef bool permanent_fn(const char *text);
+
+deadline_fn __real_redlock__lease_handle_deadline, __wrap_redlock__lease_handle_deadline;
+restarted_fn __real_redlock__monitor_restarted_nodes, __wrap_redlock__monitor_restarted_nodes;
+attempt_fn __real_redlock__lease_begin_attempt, __wrap_redlock__lease_begin_attempt;
+permanent_fn __real_redlock__error_is_permanent, __wrap_redlock__error_is_permanent;
+
+void __wrap_redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random,
+                                           int64_t now_ns)
+{
+    if (defect == FORGETS_REPORTED_DEADLINE)
+        lease->promised_ns = redlock__min(lease->promised_ns, now_ns);
+    __real_redlock__lease_handle_deadline(lease, random, now_ns);
+}
+
+uint32_t __wrap_redlock__monitor_restarted_nodes(const struct redlock__monitor *monitor,
+                                                 const struct redlock__lease *lease)
+{
+    return defect == IMPORTS_RESTORED_KEYS
+               ? 0
+               : __real_redlock__monitor_restarted_nodes(monitor, lease);
+}
+
+void __wrap_redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__claim *claim,
+                                         int64_t grant_timeout_ns, int64_t now_ns)
+{
+    if (defect == IGNORES_LATE_GRANTS)
+        grant_timeout_ns = now_ns;
+    __real_redlock__lease_begin_attempt(lease, claim, grant_timeout_ns, now_ns);
+}
+
+bool __wrap_redlock__error_is_permanent(const char *text)
+{
+    return defect == REMEMBERS_TRANSIENT_ERRORS ? text[0] != '\0'
+                                                : __real_redlock__error_is_permanent(text);
+}
+
+START_TEST(test_finds_a_delete_before_the_reported_deadline)
+{
+    defect = FORGETS_REPORTED_DEADLINE;
+    assert_violation(SIM_CHECK_EARLY_DELETE, (struct swarm_control){0});
+}
+END_TEST
+
+START_TEST(test_finds_a_token_revived_by_a_snapshot)
+{
+    defect = IMPORTS_RESTORED_KEYS;
+    assert_violation(
+        SIM_CHECK_CONTINUITY,
+        (struct swarm_control){.mode = SWARM_STANDARD, .faults = 1 << SWARM_SNAPSHOT_RESTART});
+}
+END_TEST
+
+START_TEST(test_finds_an_extend_that_needs_the_fastest_nodes)
+{
+    defect = IGNORES_LATE_GRANTS;
+    assert_violation(SIM_CHECK_EXTEND, (struct swarm_control){.faults = 1 << SWARM_REFUSAL});
+}
+END_TEST
+
+START_TEST(test_finds_a_client_that_never_recovers)
+{
+    struct swarm_control control = {.mode = SWARM_STRICT,
+                                    .faults = 1 << SWARM_ERROR | 1 << SWARM_RESTART,
+                                    .always_fence = true};
+
+    REQUIRE_TIER(TEST_TIER_FULL);
+    defect = REMEMBERS_TRANSIENT_ERRORS;
+    assert_violation(SIM_CHECK_RECOVERY, control);
+}
+END_TEST
+
+/* ---- data loss without protection --------------------------------------- */
+
+static const struct swarm_control unprotected[] = {
+    {.mode = SWARM_STANDARD, .faults = 1 << SWARM_EMPTY_RESTART, .ignore_assumptions = true},
+    {.mode = SWARM_STANDARD, .faults = 1 << SWARM_WRONG_BOOT_CLOCK, .ignore_assumptions = true},
+    {.mode = SWARM_UNINITIALIZED, .faults = 1 << SWARM_FLUSH, .ignore_assumptions = true},
+    {.mode = SWARM_STRICT, .faults = 1 << SWARM_CLOCK_JUMP, .ignore_assumptions = true},
+    {.mode = SWARM_STRICT, .faults = 1 << SWARM_PROMOTION, .trust_restarts = true},
+};
+
+START_TEST(test_finds_a_second_holder_after_unprotected_data_loss)
+{
+    assert_violation(SIM_CHECK_EXCLUSIVE, unprotected[_i]);
+}
+END_TEST
+
+/* ---- simpler fencing schemes -------------------------------------------- */
+
+typedef int64_t choose_fn(const int64_t *numbers, uint32_t granted, uint32_t *committed);
+
+choose_fn __real_redlock__fence_choose, __wrap_redlock__fence_choose;
+
+static choose_fn *choose;
+
+int64_t __wrap_redlock__fence_choose(const int64_t *numbers, uint32_t granted, uint32_t *committed)
+{
+    return choose != NULL ? choose(numbers, granted, committed)
+                          : __real_redlock__fence_choose(numbers, granted, committed);
+}
+
+/* Return the sum of the proposals and skip the commit round. */
+static int64_t choose_sum(const int64_t *numbers, uint32_t granted, uint32_t *committed)
+{
+    int64_t sum = 0;
+    for (uint32_t i = 0; granted >> i != 0; i++)
+        sum += (granted >> i & 1) != 0 ? numbers[i] : 0;
+    *committed = granted;
+    return sum;
+}
+
+/* Return the highest proposal and skip the commit round. */
+static int64_t choose_maximum(const int64_t *numbers, uint32_t granted, uint32_t *committed)
+{
+    int64_t token = __real_redlock__fence_choose(numbers, granted, committed);
+    *committed = granted;
+    return token;
+}
+
+/* Return the median proposal and skip the commit round. */
+static int64_t choose_middle(const int64_t *numbers, uint32_t granted, uint32_t *committed)
+{
+    int64_t best = INT64_MAX;
+    *committed = granted;
+    for (uint32_t i = 0; granted >> i != 0; i++) {
+        uint32_t below = 0;
+        for (uint32_t j = 0; granted >> j != 0; j++)
+            below += (granted >> j & 1) != 0 && numbers[j] <= numbers[i];
+        if ((granted >> i & 1) != 0 && below >= redlock__count_nodes(granted) / 2 + 1)
+            best = redlock__min(best, numbers[i]);
+    }
+    return best;
+}
+
+/* Return a timestamp from imperfectly synchronized clocks. */
+static int64_t choose_time(const int64_t *numbers, uint32_t granted, uint32_t *committed)
+{
+    static uint64_t calls;
+    (void)numbers;
+    *committed = granted;
+    return INT64_C(1700000000000) + (int64_t)(++calls * 7 % 1000);
+}
+
+static const struct {
+    choose_fn *choose;
+    struct swarm_control control;
+} schemes[] = {
+    {choose_sum, {0}},
+    {choose_maximum, {0}},
+    {choose_middle, {0}},
+    {choose_time, {0}},
+    {NULL, {.commit_mode = SIM_COMMIT_NO_WRITE}},
+    {NULL, {.commit_mode = SIM_COMMIT_NO_OWNER_CHECK}},
+    {NULL, {.commit_mode = SIM_COMMIT_LOWERS}},
+    {NULL, {.commit_mode = SIM_COMMIT_NO_HIGH_WATER, .faults = 1 << SWARM_COUNTER_EXPIRY}},
+    {NULL, {.trust_restarts = true, .faults = 1 << SWARM_EMPTY_RESTART}},
+};
+
+START_TEST(test_finds_tokens_out_of_order_in_a_simpler_scheme)
+{
+    struct swarm_control control = schemes[_i].control;
+
+    REQUIRE_TIER(TEST_TIER_FULL); /* some counterexamples take thousands of seeds */
+    choose = schemes[_i].choose;
+    control.mode = SWARM_STRICT;
+    control.always_fence = true;
+    control.faults |= 1 << SWARM_EVICTION | 1 << SWARM_MESSAGE | 1 << SWARM_DELAY;
+    assert_violation(SIM_CHECK_FENCING, control);
+}
+END_TEST
+
+static void restore_library(void)
+{
+    defect = NO_DEFECT;
+    choose = NULL;
+}
+
+int main(void)
+{
+    Suite *suite = suite_create("swarm_controls");
+    TCase *t = scenario_case(suite, "controls", 600);
+
+    tcase_add_checked_fixture(t, restore_library, NULL);
+    tcase_add_test(t, test_finds_a_delete_before_the_reported_deadline);
+    tcase_add_test(t, test_finds_a_token_revived_by_a_snapshot);
+    tcase_add_test(t, test_finds_an_extend_that_needs_the_fastest_nodes);
+    tcase_add_test(t, test_finds_a_client_that_never_recovers);
+    tcase_add_loop_test(t, test_finds_a_second_holder_after_unprotected_data_loss, 0,
+                        (int)(sizeof unprotected / sizeof unprotected[0]));
+    tcase_add_loop_test(t, test_finds_tokens_out_of_order_in_a_simpler_scheme, 0,
+                        (int)(sizeof schemes / sizeof schemes[0]));
+    return scenario_main(suite);
+}

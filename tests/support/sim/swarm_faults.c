@@ -1,0 +1,624 @@
+/*
+ * The swarm's faults, and the assumptions of docs/safety.md that they break.
+ *
+ * A guarantee is waived when a fault is injected, and only for the locks whose keys it affects.
+ * The decision never depends on what a client does or notices afterwards.
+ */
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lock/validity.h"
+#include "proto/record.h"
+#include "swarm.h"
+
+enum {
+    SLOW_LINK_MS = 300, /* highest one-way latency of a slow link */
+    SAMPLE_PERIOD_MS = 1000,
+    VISIBLE_JUMP_MS = 300 /* a smaller jump between two samples may pass for slewing */
+};
+
+/* ---- assumptions -------------------------------------------------------- */
+
+static bool affects_link(const struct swarm_injection *fault, uint32_t client, uint32_t node)
+{
+    return (fault->clients == SIM_ALL || fault->client == client) &&
+           (fault->nodes == SIM_ALL || fault->node == node);
+}
+
+/* Stop expecting timely replies on the fault's links until `until_ns`. */
+static void disturb_links(struct swarm *swarm, const struct swarm_injection *fault,
+                          int64_t until_ns)
+{
+    for (uint32_t c = 0; c < swarm->clients; c++)
+        for (uint32_t i = 0; i < swarm->sim->config.n; i++)
+            if (affects_link(fault, c, i))
+                swarm->disturbed_until_ns[c][i] =
+                    redlock__max(swarm->disturbed_until_ns[c][i], until_ns);
+}
+
+/* Return the longest time in which a client's clock can advance by `duration_ms`. */
+static int64_t client_duration_ns(const struct sim *sim, int64_t duration_ms)
+{
+    return sim_scale(duration_ms * SIM_MS, 2 * (int64_t)sim->config.drift_ppm);
+}
+
+/* Allow attempts that start before `until_ns` to overlap a lock. */
+static void waive_exclusion(struct swarm *swarm, struct swarm_value *value, int64_t until_ns)
+{
+    if (swarm->control->ignore_assumptions || until_ns <= value->exposure.unprotected_until_ns)
+        return;
+    value->exposure.unprotected_until_ns = until_ns;
+    swarm->result.waived |= SIM_CHECK_EXCLUSIVE;
+}
+
+/* Record that a fault is about to remove or shorten the lock keys on a node. */
+static void record_key_loss(struct swarm *swarm, uint32_t node, int64_t unprotected_until_ns)
+{
+    struct sim *sim = swarm->sim;
+    struct sim_server *server = &sim->servers[node];
+
+    sim_server_expire(server, sim->now_ns);
+    for (size_t i = 0; i < server->entry_count; i++) {
+        struct swarm_value *value = swarm_find_value(swarm, server->entries[i].value);
+
+        if (value == NULL)
+            continue;
+        value->exposure.lost_nodes |= UINT32_C(1) << node;
+        waive_exclusion(swarm, value, unprotected_until_ns);
+        /* "Extension and the counted set": no key may disappear while grants still count. */
+        if (sim->now_ns - value->exposure.started_ns <=
+            client_duration_ns(sim, sim_node_timeout_ms(sim, value->ttl_ms))) {
+            value->continuity_waived = true;
+            swarm->result.waived |= SIM_CHECK_CONTINUITY;
+        }
+    }
+}
+
+/*
+ * Record a restart or flush that loses data. Only strict mode protects the affected locks, and only
+ * from attempts that start after `noticed_ns`.
+ */
+static void record_data_loss(struct swarm *swarm, uint32_t node, int64_t noticed_ns)
+{
+    struct sim *sim = swarm->sim;
+
+    if (sim->config.max_ttl_ms == 0)
+        noticed_ns = INT64_MAX;
+    record_key_loss(swarm, node, noticed_ns > sim->now_ns ? noticed_ns : 0);
+    swarm->fencing_lost |= UINT32_C(1) << node;
+    swarm->losses[swarm->loss_count++] =
+        (struct swarm_loss){node, sim->now_ns, noticed_ns, swarm->max_ttl_ms};
+}
+
+/* Record a forward clock jump, which can end a node's quarantine early. */
+static void waive_quarantine(struct swarm *swarm, uint32_t node)
+{
+    for (struct swarm_value *value = swarm->values; value != NULL; value = value->next)
+        if ((value->exposure.lost_nodes >> node & 1) != 0)
+            waive_exclusion(swarm, value, INT64_MAX);
+    for (uint32_t i = 0; i < swarm->loss_count; i++)
+        if (swarm->losses[i].node == node && swarm->losses[i].noticed_ns != INT64_MAX) {
+            swarm->losses[i].noticed_ns = INT64_MAX;
+            swarm->result.waived |= SIM_CHECK_QUARANTINE;
+        }
+}
+
+/*
+ * Stop excusing the keys that the fault in `context` removed, because their holders have sampled
+ * the node since. This assumes that no other fault has touched the link.
+ */
+static void require_detection(struct sim *sim, void *context)
+{
+    const struct swarm *swarm = sim->user;
+    const struct swarm_injection *fault = context;
+
+    for (struct swarm_value *value = swarm->values; value != NULL; value = value->next) {
+        bool sampled =
+            !value->exported && value->acquired_ns != 0 && value->acquired_ns < fault->begin_ns;
+
+        for (uint32_t i = 0; sampled && i < swarm->injection_count; i++) {
+            const struct swarm_injection *other = &swarm->injections[i];
+
+            sampled =
+                other == fault || !other->begun || !affects_link(other, value->client, fault->node);
+        }
+        if (sampled)
+            value->exposure.lost_nodes &= ~(UINT32_C(1) << fault->node);
+    }
+}
+
+/* Require holders to notice a fault within a sampling period and a round trip. */
+static void expect_detection(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    struct sim *sim = swarm->sim;
+    int64_t delay_ns = client_duration_ns(sim, SAMPLE_PERIOD_MS) + sim->config.lateness_ns +
+                       2 * sim->config.latency_max_ns;
+
+    sim_at(sim, delay_ns, require_detection, &swarm->injections[fault - swarm->injections]);
+}
+
+/* "Limits": tokens can decrease if a majority loses its data and clocks were set back. */
+static void update_fencing_assumption(struct swarm *swarm)
+{
+    if (swarm->fence_percent != 0 && swarm->clock_set_back &&
+        redlock__count_nodes(swarm->fencing_lost) >= sim_quorum(swarm->sim))
+        swarm->result.waived |= SIM_CHECK_FENCING;
+}
+
+/* Exempt the lock keys on a node from the cleanup check, because a fault prolonged their lives. */
+static void waive_cleanup(struct swarm *swarm, struct sim_server *server)
+{
+    for (size_t i = 0; i < server->entry_count; i++)
+        if (swarm_find_value(swarm, server->entries[i].value) != NULL) {
+            server->entries[i].set_by_test = true;
+            swarm->result.waived |= SIM_CHECK_ORPHANS;
+        }
+}
+
+/* ---- link and client faults --------------------------------------------- */
+
+typedef void fault_fn(struct swarm *swarm, const struct swarm_injection *fault);
+
+/* Return any kind of command, with a bias towards those that change locks. */
+static enum sim_command draw_command(struct swarm *swarm)
+{
+    if (swarm_chance(swarm, 20))
+        return SIM_ANY;
+    if (swarm_chance(swarm, 40))
+        return (enum sim_command)swarm_pick(swarm, SIM_UNKNOWN);
+    if (swarm_chance(swarm, 40))
+        return swarm_chance(swarm, 50) ? SIM_EXTEND : SIM_RELEASE;
+    if (swarm_chance(swarm, swarm->fence_percent))
+        return swarm_chance(swarm, 50) ? SIM_GRANT : SIM_COMMIT;
+    return SIM_SET;
+}
+
+static void reset_links(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    sim_cut(swarm->sim, fault->clients, fault->nodes, swarm_chance(swarm, 30));
+}
+
+static void begin_refusal(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    sim_refuse(swarm->sim, fault->clients, fault->nodes, true);
+    reset_links(swarm, fault);
+}
+
+static void end_refusal(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    sim_refuse(swarm->sim, fault->clients, fault->nodes, false);
+}
+
+static void begin_delay(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    sim_delay(swarm->sim, fault->clients, fault->nodes,
+              (int)swarm_between(swarm, SIM_UP, SIM_BOTH));
+}
+
+static void end_delay(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    sim_disarm(swarm->sim, fault->clients, fault->nodes);
+    sim_deliver(swarm->sim, fault->clients, fault->nodes);
+}
+
+static void begin_black_hole(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    sim_black_hole(swarm->sim, fault->clients, fault->nodes, true);
+}
+
+static void end_black_hole(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    sim_black_hole(swarm->sim, fault->clients, fault->nodes, false);
+}
+
+static void begin_slow_link(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    int64_t latency_ns = swarm_between(swarm, 1, SLOW_LINK_MS) * SIM_MS;
+
+    sim_latency(swarm->sim, fault->clients, fault->nodes, 0, latency_ns);
+}
+
+static void end_slow_link(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    struct sim *sim = swarm->sim;
+
+    sim_latency(sim, fault->clients, fault->nodes, sim->config.latency_min_ns,
+                sim->config.latency_max_ns);
+}
+
+static void disrupt_message(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    static const char *const actions[] = {
+        "is delayed",         "gets a delayed reply",       "is dropped",           "gets no reply",
+        "is lost in a reset", "loses its reply in a reset", "arrives after a reset"};
+    enum sim_command command = draw_command(swarm);
+    enum sim_action action = (enum sim_action)swarm_pick(swarm, SIM_CUT_LATE + 1);
+
+    sim_trace(swarm->sim, "fault: %s %s", sim_command_name(command), actions[action]);
+    sim_disarm(swarm->sim, fault->clients, fault->nodes);
+    sim_trigger(swarm->sim, fault->clients, fault->nodes, command,
+                1 + swarm_pick(swarm, command == SIM_ANY ? 8 : 2), action);
+}
+
+static void pause_client(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    sim_pause_client(swarm->sim, fault->client);
+}
+
+static void resume_client(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    sim_resume_client(swarm->sim, fault->client);
+}
+
+static void crash_client(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    swarm_restart_client(swarm, fault->client);
+}
+
+/* ---- node faults -------------------------------------------------------- */
+
+static void begin_errors(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    static const char *const errors[] = {"BUSY Redis is busy running a script.",
+                                         "LOADING Redis is loading the dataset in memory",
+                                         "MISCONF Errors writing to the AOF file: No space left",
+                                         "OOM command not allowed when used memory > 'maxmemory'.",
+                                         "NOREPLICAS Not enough good replicas to write.",
+                                         "READONLY You can't write against a read only replica.",
+                                         "ERR an error that the library does not know"};
+    const char *error = errors[swarm_pick(swarm, sizeof errors / sizeof errors[0])];
+
+    do {
+        sim_set_error(swarm->sim, fault->node, draw_command(swarm), error);
+    } while (swarm_chance(swarm, 60));
+    /* "Keys restored from a snapshot": only INFO reveals a restart. */
+    if (swarm->sim->config.max_ttl_ms == 0 && strncmp(error, "ERR", 3) == 0 &&
+        swarm->sim->servers[fault->node].error[SIM_INFO_SERVER] == error)
+        swarm->restarts_hidden = true;
+    if (swarm_chance(swarm, 30)) /* expose the handshake to the errors */
+        reset_links(swarm, fault);
+}
+
+static void end_errors(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    sim_set_error(swarm->sim, fault->node, SIM_ANY, NULL);
+}
+
+static void pause_node(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    sim_pause_server(swarm->sim, fault->node);
+}
+
+static void resume_node(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    sim_resume_server(swarm->sim, fault->node);
+}
+
+/* Return true if a node keeps every write and cannot be replaced by a replica. */
+static bool is_durable(const struct sim_server *server)
+{
+    return server->durable && server->replicas == 0;
+}
+
+static void stop_node(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    sim_stop_server(swarm->sim, fault->node);
+    swarm->sim->servers[fault->node].second_offset = -1;
+    if ((swarm->durable_nodes >> fault->node & 1) == 0)
+        swarm->fencing_lost |= UINT32_C(1) << fault->node;
+}
+
+static void start_node(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    struct sim *sim = swarm->sim;
+
+    if (!sim->servers[fault->node].down)
+        return;
+    sim_start_server(sim, fault->node, true);
+    if (fault->kind == SWARM_WRONG_BOOT_CLOCK)
+        sim->servers[fault->node].started_wall_s -= 300;
+    if (swarm->control->trust_restarts)
+        sim_init_fencing(sim, fault->node, 0);
+}
+
+static void stop_and_empty_node(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    stop_node(swarm, fault);
+    record_data_loss(swarm, fault->node, swarm->sim->now_ns);
+    sim_server_flush(&swarm->sim->servers[fault->node]);
+}
+
+/* Stop a node and put its snapshot in place. A durable node has no snapshot and keeps its data. */
+static void stop_and_restore_node(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    struct sim_server *server = &swarm->sim->servers[fault->node];
+
+    stop_node(swarm, fault);
+    if (is_durable(server))
+        return;
+    record_data_loss(swarm, fault->node, swarm->sim->now_ns);
+    sim_server_copy_keys(server, swarm->snapshots[fault->node]);
+    waive_cleanup(swarm, server);
+    for (size_t i = 0; i < server->entry_count; i++) {
+        struct swarm_value *value = swarm_find_value(swarm, server->entries[i].value);
+
+        if (value != NULL)
+            value->restored = true;
+    }
+}
+
+/* Replace a node with a replica that lags behind. Restarting the replica hides the promotion. */
+static void promote_replica(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    struct sim_server *server = &swarm->sim->servers[fault->node];
+
+    stop_and_restore_node(swarm, fault);
+    if (server->replicas == 0)
+        return;
+    if (swarm_chance(swarm, 50))
+        server->second_offset = 1000 + server->run;
+    if (swarm->mode == SWARM_STRICT)
+        server->replicas = swarm->sim->config.replicas;
+}
+
+/* Save the keys of all nodes, and schedule the next snapshot. */
+static void take_snapshots(struct sim *sim, void *context)
+{
+    struct swarm *swarm = context;
+
+    if (sim->now_ns >= swarm->end_ns)
+        return;
+    sim_trace(sim, "the nodes save snapshots");
+    for (uint32_t i = 0; i < sim->config.n; i++) {
+        if (swarm->snapshots[i] == NULL)
+            swarm->snapshots[i] = calloc(1, sizeof(struct sim_server));
+        if (swarm->snapshots[i] == NULL)
+            abort();
+        sim_server_copy_keys(swarm->snapshots[i], &sim->servers[i]);
+    }
+    sim_at(sim, swarm_between(swarm, 1, 8 * swarm->think_ns), take_snapshots, swarm);
+}
+
+/* Flush a node. "Quarantine" lists the cases in which strict mode cannot protect the locks. */
+static void flush_node(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    struct sim *sim = swarm->sim;
+    bool detectable =
+        sim_value(sim, fault->node, REDLOCK__RECORD_KEY) != NULL && sim->config.replicas == 0;
+    int64_t noticed_ns = sim->now_ns + client_duration_ns(sim, SAMPLE_PERIOD_MS);
+
+    record_data_loss(swarm, fault->node, detectable ? noticed_ns : INT64_MAX);
+    if (detectable)
+        expect_detection(swarm, fault);
+    sim_server_flush(&sim->servers[fault->node]);
+}
+
+/* Delete the lock keys on a node, which breaks assumption A4. */
+static void evict_keys(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    record_key_loss(swarm, fault->node, INT64_MAX);
+    sim_delete_key(swarm->sim, fault->node, "a");
+    sim_delete_key(swarm->sim, fault->node, "b");
+}
+
+static void expire_counter(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    sim_delete_key(swarm->sim, fault->node, "libredlock:fence:{a}");
+}
+
+/* Make a node's clock jump. A forward jump breaks assumption A2. */
+static void jump_clock(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    struct sim_server *server = &swarm->sim->servers[fault->node];
+    int64_t jump_ms = swarm_between(swarm, 1, swarm_chance(swarm, 80) ? swarm->max_ttl_ms : 300000);
+
+    sim_server_expire(server, swarm->sim->now_ns);
+    if (swarm_chance(swarm, 30)) {
+        jump_ms = -jump_ms;
+        swarm->clock_set_back = true;
+        waive_cleanup(swarm, server);
+    } else {
+        record_key_loss(swarm, fault->node, INT64_MAX);
+        waive_quarantine(swarm, fault->node);
+        if (jump_ms >= VISIBLE_JUMP_MS)
+            expect_detection(swarm, fault);
+    }
+    sim_trace(swarm->sim, "fault: the clock jumps by %+lld ms", (long long)jump_ms);
+    sim_server_jump_clock(server, jump_ms * SIM_MS);
+}
+
+static void change_membership(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    enum redlock__admin_operation operation =
+        (enum redlock__admin_operation)swarm_pick(swarm, REDLOCK__RECOVER_FENCING + 1);
+    bool replaces = operation == REDLOCK__RETIRE_NODE || operation == REDLOCK__REPLACE_NODE;
+
+    if (swarm->mode == SWARM_STANDARD || swarm->operator_busy ||
+        (replaces && swarm->sim->config.n == 1))
+        return;
+    if (operation == REDLOCK__REPLACE_NODE) { /* a new server takes over the address */
+        stop_and_empty_node(swarm, fault);
+        start_node(swarm, fault);
+    }
+    swarm_start_admin(swarm, operation, fault->node);
+}
+
+/* ---- scheduling --------------------------------------------------------- */
+
+enum scope {
+    LINK,
+    CLIENT,
+    NODE
+};
+
+static const struct {
+    const char *name;
+    enum scope scope;
+    fault_fn *begin, *end;
+    bool lasting; /* an idle client may notice the fault at any later time */
+} kinds[SWARM_FAULT_KINDS] = {
+    [SWARM_RESET] = {"connection reset", LINK, reset_links, NULL, false},
+    [SWARM_REFUSAL] = {"refused connections", LINK, begin_refusal, end_refusal, false},
+    [SWARM_DELAY] = {"delay", LINK, begin_delay, end_delay, false},
+    [SWARM_BLACK_HOLE] = {"black hole", LINK, begin_black_hole, end_black_hole, false},
+    [SWARM_SLOW_LINK] = {"slow link", LINK, begin_slow_link, end_slow_link, false},
+    [SWARM_MESSAGE] = {"disrupted message", LINK, disrupt_message, end_delay, false},
+    [SWARM_ERROR] = {"transient errors", NODE, begin_errors, end_errors, false},
+    [SWARM_CLIENT_PAUSE] = {"pause", CLIENT, pause_client, resume_client, false},
+    [SWARM_CLIENT_CRASH] = {"crash", CLIENT, crash_client, NULL, false},
+    [SWARM_NODE_PAUSE] = {"pause", NODE, pause_node, resume_node, false},
+    [SWARM_RESTART] = {"restart with all data", NODE, stop_node, start_node, false},
+    [SWARM_EMPTY_RESTART] = {"empty restart", NODE, stop_and_empty_node, start_node, false},
+    [SWARM_WRONG_BOOT_CLOCK] = {"empty restart, wrong clock", NODE, stop_and_empty_node, start_node,
+                                false},
+    [SWARM_SNAPSHOT_RESTART] = {"snapshot restart", NODE, stop_and_restore_node, start_node, false},
+    [SWARM_PROMOTION] = {"replica promotion", NODE, promote_replica, start_node, false},
+    [SWARM_FLUSH] = {"flush", NODE, flush_node, NULL, true},
+    [SWARM_EVICTION] = {"eviction", NODE, evict_keys, NULL, false},
+    [SWARM_COUNTER_EXPIRY] = {"fencing counter expiry", NODE, expire_counter, NULL, false},
+    [SWARM_CLOCK_JUMP] = {"clock jump", NODE, jump_clock, NULL, true},
+    [SWARM_MEMBERSHIP] = {"membership change", NODE, change_membership, NULL, true},
+};
+
+static void trace_fault(struct sim *sim, const char *prefix, const struct swarm_injection *fault)
+{
+    const char *name = kinds[fault->kind].name;
+
+    if (fault->clients == SIM_ALL)
+        sim_trace(sim, "%s: %s, node %u", prefix, name, fault->node);
+    else if (fault->nodes == SIM_ALL)
+        sim_trace(sim, "%s: %s, client %u", prefix, name, fault->client);
+    else
+        sim_trace(sim, "%s: %s, client %u node %u", prefix, name, fault->client, fault->node);
+}
+
+static void end_fault(struct sim *sim, void *context)
+{
+    const struct swarm_injection *fault = context;
+
+    trace_fault(sim, "fault ends", fault);
+    kinds[fault->kind].end(sim->user, fault);
+}
+
+static void begin_fault(struct sim *sim, void *context)
+{
+    struct swarm *swarm = sim->user;
+    struct swarm_injection *fault = context;
+    int64_t end_ns = redlock__min(sim->now_ns + fault->duration_ns, swarm->end_ns);
+    /* Requests that were sent during the fault can still delay others or time out. */
+    int64_t aftermath_ns = (sim->config.response_timeout_ms + SLOW_LINK_MS) * SIM_MS;
+
+    if (sim->now_ns >= swarm->end_ns)
+        return;
+    swarm->result.faults++;
+    fault->begun = true;
+    fault->begin_ns = sim->now_ns;
+    fault->clients = fault->clients == SIM_ALL ? SIM_ALL : (int)fault->client;
+    fault->nodes = fault->nodes == SIM_ALL ? SIM_ALL : (int)fault->node;
+    trace_fault(sim, "fault", fault);
+    disturb_links(swarm, fault, kinds[fault->kind].lasting ? INT64_MAX : end_ns + aftermath_ns);
+    kinds[fault->kind].begin(swarm, fault);
+    update_fencing_assumption(swarm);
+    if (kinds[fault->kind].end != NULL)
+        sim_at(sim, end_ns - sim->now_ns, end_fault, fault);
+}
+
+/* Make a fault wait for a command, so that it strikes in the middle of an exchange. */
+static void arm_fault(struct sim *sim, void *context)
+{
+    struct swarm *swarm = sim->user;
+
+    if (swarm->armed != NULL)
+        sim_at(sim, 0, begin_fault, swarm->armed);
+    swarm->armed = context;
+    swarm->armed_command = draw_command(swarm);
+}
+
+void swarm_trigger_fault(struct swarm *swarm, const struct sim_conn *conn, enum sim_command command)
+{
+    struct swarm_injection *fault = swarm->armed;
+
+    if (fault == NULL || (swarm->armed_command != command && swarm->armed_command != SIM_ANY))
+        return;
+    swarm->armed = NULL;
+    fault->node = conn->node;
+    if (conn->client < swarm->clients)
+        fault->client = conn->client;
+    sim_at(swarm->sim, 0, begin_fault, fault);
+}
+
+static void add_injection(struct swarm *swarm, struct swarm_injection fault, sim_call_fn *start)
+{
+    struct swarm_injection *added = &swarm->injections[swarm->injection_count++];
+
+    assert(swarm->injection_count <= SWARM_MAX_FAULTS);
+    *added = fault;
+    sim_at(swarm->sim, fault.begin_ns - swarm->sim->now_ns, start, added);
+}
+
+/* Schedule a fault. It may strike several nodes at once, or closely follow the previous fault. */
+static void schedule_fault(struct swarm *swarm, enum swarm_fault kind)
+{
+    uint32_t n = swarm->sim->config.n;
+    enum scope scope =
+        kinds[kind].scope == LINK && swarm_chance(swarm, 25) ? NODE : kinds[kind].scope;
+    uint32_t count = scope != CLIENT && swarm_chance(swarm, 25) ? 1 + swarm_pick(swarm, n) : 1;
+    int64_t longest_ns = swarm->think_ns * (swarm_chance(swarm, 50) ? 1 : 8);
+    struct swarm_injection fault = {0};
+
+    if (swarm->injection_count > 0 && swarm_chance(swarm, 30)) {
+        fault = swarm->injections[swarm->injection_count - 1];
+        fault.begin_ns += swarm_between(
+            swarm, 0,
+            swarm_chance(swarm, 50) ? 6 * swarm->sim->config.latency_max_ns : swarm->think_ns);
+    } else {
+        fault.begin_ns = swarm_between(swarm, swarm->sim->now_ns, swarm->end_ns);
+        fault.client = swarm_pick(swarm, swarm->clients);
+        fault.node = swarm_pick(swarm, n);
+    }
+    fault.kind = kind;
+    fault.clients = scope == NODE ? SIM_ALL : 0;
+    fault.nodes = scope == CLIENT ? SIM_ALL : 0;
+    for (uint32_t i = 0; i < count; i++) {
+        fault.duration_ns = swarm_between(swarm, 0, longest_ns);
+        add_injection(swarm, fault,
+                      count == 1 && swarm_chance(swarm, 35) ? arm_fault : begin_fault);
+        fault.node = (fault.node + 1) % n;
+    }
+}
+
+/* Cut each client off from a different minority, so that locks have no spare votes. */
+static void partition_clients(struct swarm *swarm)
+{
+    struct sim *sim = swarm->sim;
+    uint32_t spare = sim->config.n - sim_quorum(sim);
+    struct swarm_injection fault = {.kind = SWARM_REFUSAL, .begin_ns = sim->now_ns};
+
+    for (uint32_t i = 0; i < swarm->clients * spare; i++) {
+        fault.client = i / spare;
+        fault.node = i % sim->config.n;
+        fault.duration_ns = swarm_between(swarm, 0, 2 * (swarm->end_ns - sim->now_ns));
+        add_injection(swarm, fault, begin_fault);
+    }
+}
+
+void swarm_schedule_faults(struct swarm *swarm)
+{
+    uint32_t enabled = swarm->control->faults;
+    uint32_t count = swarm_pick(swarm, swarm_chance(swarm, 60) ? 12 : 40);
+
+    /* A few kinds per seed reach deeper states than all kinds at once. */
+    for (uint32_t left = enabled == 0 ? 1 + swarm_pick(swarm, 8) : 0; left > 0; left--)
+        enabled |= UINT32_C(1) << swarm_pick(swarm, SWARM_FAULT_KINDS);
+    if ((enabled & (1 << SWARM_SNAPSHOT_RESTART | 1 << SWARM_PROMOTION)) != 0)
+        take_snapshots(swarm->sim, swarm);
+    while (swarm->injection_count < count) {
+        enum swarm_fault kind = (enum swarm_fault)swarm_pick(swarm, SWARM_FAULT_KINDS);
+
+        if ((enabled >> kind & 1) != 0)
+            schedule_fault(swarm, kind);
+    }
+    if (swarm_chance(swarm, 25))
+        partition_clients(swarm);
+}

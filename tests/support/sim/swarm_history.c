@@ -1,0 +1,239 @@
+/*
+ * The history of every lock value, and the checks that need it. The history is built from the
+ * commands on the network and the events that applications receive. All times are simulation times.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "lock/validity.h"
+#include "swarm.h"
+
+struct swarm_value *swarm_find_value(struct swarm *swarm, const char *text)
+{
+    struct swarm_value *value = swarm->values;
+
+    while (value != NULL && strcmp(value->text, text) != 0)
+        value = value->next;
+    return value;
+}
+
+/* ---- commands ----------------------------------------------------------- */
+
+/* Return the history of the value in a lock command. Create it if the value is new. */
+static struct swarm_value *find_or_add_value(struct swarm *swarm, uint32_t client,
+                                             const struct sim_args *args)
+{
+    size_t key = sim_key_index(args), index = sim_value_index(args);
+    char text[REDLOCK_OWNER_LEN] = "";
+    struct swarm_value *value;
+
+    memcpy(text, args->data[index], args->len[index]);
+    value = swarm_find_value(swarm, text);
+    if (value != NULL)
+        return value;
+    value = calloc(1, sizeof *value);
+    if (value == NULL)
+        abort();
+    memcpy(value->text, text, sizeof text);
+    memcpy(value->key, args->data[key], args->len[key]);
+    value->client = client;
+    value->ttl_ms = sim_arg_integer(args, sim_arg_is_keyword(args, 0, "SET") ? 5 : 7);
+    value->exposure.started_ns = swarm->sim->now_ns;
+    value->next = swarm->values;
+    swarm->values = value;
+    return value;
+}
+
+/* Count mutual exclusion as applied if `attempt` competes with a holder that must keep it out. */
+static void record_contention(struct sim *sim, const struct swarm_value *attempt)
+{
+    for (const struct sim_lock *lock = sim->locks; lock != NULL; lock = lock->next)
+        if (sim_held(sim, lock) && lock->user != attempt && strcmp(lock->key, attempt->key) == 0 &&
+            lock->exposure != NULL && !lock->exposure->released &&
+            lock->exposure->unprotected_until_ns <= sim->now_ns)
+            sim->applied |= SIM_CHECK_EXCLUSIVE;
+}
+
+/* Check a delete that the application did not request against the reported deadlines. */
+static void check_delete(struct sim *sim, uint32_t client, const struct swarm_value *value)
+{
+    if (value->acquired_ns == 0 || value->exposure.released)
+        return;
+    sim->applied |= SIM_CHECK_EARLY_DELETE;
+    if (sim->now_ns < value->promised_ns)
+        sim_violate(sim, SIM_CHECK_EARLY_DELETE,
+                    "client %u deletes %s (%.8s) %lld us before a reported deadline", client,
+                    value->key, value->text,
+                    (long long)((value->promised_ns - sim->now_ns) / SIM_US));
+}
+
+/* Record a node's reply to an attempt. Later replies belong to restored keys. */
+static void record_grant(struct swarm_value *value, uint32_t node, const struct sim_reply *reply)
+{
+    uint32_t bit = UINT32_C(1) << node;
+
+    if (reply->data[0] != '-' && reply->data[1] != '-') /* neither an error, nil nor negative */
+        value->granted |= bit & ~value->replied;
+    value->replied |= bit;
+}
+
+void swarm_record_command(struct sim *sim, const struct sim_conn *conn, enum sim_command command,
+                          const struct sim_args *args, const struct sim_reply *reply)
+{
+    bool acquires = command == SIM_SET || command == SIM_GRANT;
+    struct swarm_value *value;
+
+    if (!acquires && command != SIM_RELEASE && command != SIM_EXTEND)
+        return;
+    value = find_or_add_value(sim->user, conn->client, args);
+    if (acquires && reply == NULL)
+        record_contention(sim, value);
+    else if (acquires)
+        record_grant(value, conn->node, reply);
+    else if (command == SIM_EXTEND && reply != NULL)
+        value->replied |= UINT32_C(1) << conn->node;
+    else if (command == SIM_RELEASE && reply == NULL)
+        check_delete(sim, conn->client, value);
+}
+
+/* ---- lock events -------------------------------------------------------- */
+
+/* Check that a new fencing token is unique, and above those returned before its attempt began. */
+static void check_fencing_order(struct swarm *swarm, const struct swarm_value *value)
+{
+    struct sim *sim = swarm->sim;
+
+    if (value->fence <= 0)
+        sim_violate(sim, SIM_CHECK_FENCING, "client %u got no fencing token", value->client);
+    if ((swarm->result.waived & SIM_CHECK_FENCING) != 0)
+        return;
+    for (const struct swarm_value *other = swarm->values; other != NULL; other = other->next) {
+        if (other == value || other->fence == 0 || strcmp(other->key, value->key) != 0)
+            continue;
+        sim->applied |= SIM_CHECK_FENCING;
+        if (other->fence == value->fence ||
+            (other->fence > value->fence && other->acquired_ns <= value->exposure.started_ns))
+            sim_violate(sim, SIM_CHECK_FENCING, "%s got token %lld (%.8s) after %lld (%.8s)",
+                        value->key, (long long)value->fence, value->text, (long long)other->fence,
+                        other->text);
+    }
+}
+
+/* Check that a new lock counts no node on which a lost lock could still be running. */
+static void check_quarantine(struct swarm *swarm, const struct sim_lock *lock)
+{
+    struct sim *sim = swarm->sim;
+
+    for (uint32_t i = 0; i < swarm->loss_count; i++) {
+        const struct swarm_loss *loss = &swarm->losses[i];
+        int64_t age_ms = (sim->now_ns - loss->at_ns) / SIM_MS;
+
+        if (lock->exposure->started_ns <= loss->noticed_ns ||
+            age_ms > redlock__min(loss->max_ttl_ms, swarm->max_ttl_ms))
+            continue;
+        sim->applied |= SIM_CHECK_QUARANTINE;
+        if ((lock->lease->counted >> loss->node & 1) != 0)
+            sim_violate(sim, SIM_CHECK_QUARANTINE,
+                        "client %u counts node %u, which lost data %lld ms ago", lock->client,
+                        loss->node, (long long)age_ms);
+    }
+}
+
+/* Check that no other acquire ran and succeeded between a lock's acquire and its latest extend. */
+static void check_continuity(struct swarm *swarm, const struct sim_lock *lock)
+{
+    struct sim *sim = swarm->sim;
+    const struct swarm_value *value = lock->user;
+    int64_t extend_ns = sim_instant(&sim->clients[lock->client], lock->lease->round.start_ns);
+
+    /* If the next round has already begun, its result is checked instead. */
+    if (value->continuity_waived || (value->restored && swarm->restarts_hidden) ||
+        lock->lease->round.verdict != REDLOCK__ROUND_WON)
+        return;
+    sim->applied |= SIM_CHECK_CONTINUITY;
+    for (const struct swarm_value *other = swarm->values; other != value; other = other->next)
+        if (other->acquired_ns != 0 && other->acquired_ns < extend_ns &&
+            other->exposure.started_ns > value->acquired_ns && strcmp(other->key, value->key) == 0)
+            sim_violate(sim, SIM_CHECK_CONTINUITY,
+                        "client %u extended %s (%.8s) after client %u held it (%.8s)", lock->client,
+                        value->key, value->text, other->client, other->text);
+}
+
+/* Check that an extend succeeded if no fault has touched a quorum of the granting nodes. */
+static void check_extend_availability(struct swarm *swarm, const struct sim_lock *lock,
+                                      bool succeeded)
+{
+    struct sim *sim = swarm->sim;
+    const struct swarm_value *value = lock->user;
+    uint32_t healthy = 0;
+
+    /* A token names only the grants that arrived before the export. */
+    if (lock->lease->imported || value->exposure.released)
+        return;
+    for (uint32_t i = 0; i < sim->config.n; i++) {
+        bool needs_script = value->exported && (sim->servers[i].forbidden & REDLOCK__CAN_EVAL) != 0;
+
+        healthy += (value->granted >> i & 1) != 0 && !needs_script &&
+                   swarm->disturbed_until_ns[lock->client][i] < value->exposure.started_ns;
+    }
+    if (healthy < sim_quorum(sim)) {
+        swarm->result.waived |= SIM_CHECK_EXTEND;
+        return;
+    }
+    sim->applied |= SIM_CHECK_EXTEND;
+    if (!succeeded)
+        sim_violate(sim, SIM_CHECK_EXTEND,
+                    "client %u cannot extend %s (%.8s), which %u healthy nodes granted",
+                    lock->client, value->key, value->text, healthy);
+}
+
+/* Record and check a successful acquire, extend or renewal. */
+static void record_success(struct swarm *swarm, struct sim_lock *lock)
+{
+    struct sim *sim = swarm->sim;
+    struct swarm_value *value = swarm_find_value(swarm, sim_lock_value(lock));
+    int64_t deadline_ns = sim_instant(&sim->clients[lock->client], lock->lease->deadline_ns);
+
+    lock->user = value;
+    lock->exposure = &value->exposure;
+    value->promised_ns = redlock__max(value->promised_ns, deadline_ns);
+    sim_check_validity(sim, lock, deadline_ns - 1);
+    if (value->acquired_ns == 0) {
+        swarm->result.acquired++;
+        value->acquired_ns = sim->now_ns;
+        value->fence = lock->lease->fence;
+        check_quarantine(swarm, lock);
+        if (lock->lease->fenced)
+            check_fencing_order(swarm, value);
+        return;
+    }
+    swarm->result.extended++;
+    if (lock->lease->fence != value->fence)
+        sim_violate(sim, SIM_CHECK_FENCING, "an extend changed the token of %.8s", value->text);
+    check_continuity(swarm, lock);
+    check_extend_availability(swarm, lock, true);
+}
+
+void swarm_record_event(struct swarm *swarm, struct sim_lock *lock, redlock_event event)
+{
+    const struct redlock__lease *lease = lock->lease;
+    int result = event == REDLOCK_EVENT_DONE ? lease->result : REDLOCK_PENDING;
+    bool succeeded = result == REDLOCK_OK || event == REDLOCK_EVENT_RENEWED;
+    bool failed = result == REDLOCK_NO_QUORUM || event == REDLOCK_EVENT_RENEWAL_FAILING ||
+                  (event == REDLOCK_EVENT_LOST && !lease->expired);
+
+    if (lock->releasing)
+        return;
+    if (succeeded && lease->deadline_ns != 0)
+        record_success(swarm, lock);
+    else if (failed && lock->user != NULL)
+        check_extend_availability(swarm, lock, false);
+}
+
+void swarm_record_release(struct swarm *swarm, const struct sim_lock *lock)
+{
+    struct swarm_value *value = swarm_find_value(swarm, sim_lock_value(lock));
+
+    if (value != NULL)
+        value->exposure.released = true;
+}

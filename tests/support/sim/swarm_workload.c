@@ -1,0 +1,298 @@
+/*
+ * The swarm's applications and its operator. Both act at random, but use the library as documented.
+ */
+#include "lock/validity.h"
+#include "swarm.h"
+
+/* ---- applications ------------------------------------------------------- */
+
+static int64_t draw_ttl_ms(struct swarm *swarm)
+{
+    if (swarm_chance(swarm, 25))
+        return swarm->max_ttl_ms;
+    return swarm_between(swarm, redlock__max(swarm->max_ttl_ms / 10, 10), swarm->max_ttl_ms);
+}
+
+static struct redlock__lease_config draw_lock_options(struct swarm *swarm, int64_t ttl_ms)
+{
+    struct redlock__lease_config config = {.ttl_ms = ttl_ms};
+    int64_t think_ms = swarm->think_ns / SIM_MS;
+
+    config.retry_base_ms = swarm_between(swarm, 1, think_ms);
+    config.retry_cap_ms = swarm_between(swarm, think_ms, 4 * think_ms);
+    config.renew = swarm_chance(swarm, 40);
+    config.fence = swarm_chance(swarm, swarm->fence_percent);
+    if (swarm_chance(swarm, 30))
+        config.wait_ms = swarm_between(swarm, 1, 4 * think_ms);
+    else if (swarm_chance(swarm, 10))
+        config.wait_ms = REDLOCK_WAIT_FOREVER;
+    if (swarm_chance(swarm, 15))
+        config.min_validity_ms = swarm_between(swarm, 0, ttl_ms / 2);
+    if (swarm_chance(swarm, 15))
+        config.max_hold_ms = config.min_validity_ms + swarm_between(swarm, 10, 2 * ttl_ms);
+    return config;
+}
+
+/* Start an acquire, or import the latest token, which may be stale. */
+static void open_lock(struct swarm *swarm, struct swarm_worker *worker)
+{
+    bool imports = swarm->token_key != NULL && swarm_chance(swarm, swarm->share_percent);
+    struct redlock__lease_config config =
+        draw_lock_options(swarm, imports ? swarm->token.ttl_ms : draw_ttl_ms(swarm));
+
+    worker->detaching = false;
+    if (!imports) {
+        worker->lock = sim_acquire(swarm->sim, worker->client, swarm_chance(swarm, 85) ? "a" : "b",
+                                   &config, NULL);
+        return;
+    }
+    worker->lock =
+        sim_import_with(swarm->sim, worker->client, swarm->token_key, &swarm->token, &config);
+    if (swarm_chance(swarm, 80))
+        (void)sim_extend(swarm->sim, worker->lock, 0);
+}
+
+static void release_lock(struct swarm *swarm, struct sim_lock *lock)
+{
+    swarm_record_release(swarm, lock);
+    (void)sim_release(swarm->sim, lock);
+}
+
+static void free_lock(struct swarm *swarm, struct swarm_worker *worker, bool leave_keys)
+{
+    struct sim_lock *lock = worker->lock;
+
+    worker->lock = NULL;
+    if (!leave_keys)
+        swarm_record_release(swarm, lock);
+    sim_free_lock(swarm->sim, lock, leave_keys);
+}
+
+static void export_lock(struct swarm *swarm, const struct sim_lock *lock)
+{
+    struct swarm_value *value = lock->user;
+
+    value->exported = value->may_remain = true;
+    swarm->token = sim_export(swarm->sim, lock);
+    swarm->token_key = value->key;
+}
+
+/* Begin or continue a handover, as redlock_detach() does with an external loop. */
+static void detach_lock(struct swarm *swarm, struct swarm_worker *worker)
+{
+    struct sim *sim = swarm->sim;
+    struct sim_client *client = &sim->clients[worker->client];
+
+    worker->detaching = true;
+    if (redlock__engine_detach(client->engine, worker->lock->lease,
+                               sim_clock(client, sim->now_ns)) &&
+        sim_held(sim, worker->lock)) {
+        export_lock(swarm, worker->lock);
+        free_lock(swarm, worker, true);
+    }
+    sim_drive(sim, worker->client);
+}
+
+/* Occasionally cancel a running operation, or release or free its lock. */
+static void interrupt_operation(struct swarm *swarm, struct swarm_worker *worker)
+{
+    struct sim_lock *lock = worker->lock;
+
+    if (swarm_chance(swarm, 10))
+        sim_cancel(swarm->sim, lock);
+    else if (swarm_chance(swarm, 4))
+        free_lock(swarm, worker, false);
+    else if (lock->acquired && !lock->releasing && swarm_chance(swarm, 10))
+        release_lock(swarm, lock);
+}
+
+/* Extend, share, release, free or keep a lock that has no running operation. */
+static void use_lock(struct swarm *swarm, struct swarm_worker *worker)
+{
+    struct sim_lock *lock = worker->lock;
+    bool held = sim_held(swarm->sim, lock);
+
+    if (lock->lease->state == REDLOCK__LEASE_ENDED || swarm_chance(swarm, held ? 3 : 30))
+        free_lock(swarm, worker, false);
+    else if (held && (worker->detaching || swarm_chance(swarm, swarm->share_percent / 3)))
+        detach_lock(swarm, worker);
+    else if (held && swarm_chance(swarm, swarm->share_percent))
+        export_lock(swarm, lock);
+    else if (swarm_chance(swarm, swarm->release_percent))
+        release_lock(swarm, lock);
+    else if (swarm_chance(swarm, 40))
+        (void)sim_extend(swarm->sim, lock,
+                         swarm_chance(swarm, 50)
+                             ? 0
+                             : redlock__max(draw_ttl_ms(swarm), 2 * lock->min_validity_ms));
+}
+
+/* Free a client's locks and close it, as a short-lived process does. */
+static void exit_client(struct swarm *swarm, uint32_t client)
+{
+    sim_trace(swarm->sim, "client %u exits", client);
+    for (uint32_t i = 0; i < swarm->worker_count; i++)
+        if (swarm->workers[i].client == client && swarm->workers[i].lock != NULL)
+            free_lock(swarm, &swarm->workers[i], false);
+    sim_close_client(swarm->sim, client);
+}
+
+void swarm_restart_client(struct swarm *swarm, uint32_t client)
+{
+    sim_trace(swarm->sim, "client %u starts as a new process", client);
+    for (uint32_t i = 0; i < swarm->worker_count; i++)
+        if (swarm->workers[i].client == client)
+            swarm->workers[i].lock = NULL;
+    for (struct swarm_value *value = swarm->values; value != NULL; value = value->next)
+        value->may_remain |= value->client == client;
+    swarm->sim->clients[client].paused = false;
+    sim_start_client(swarm->sim, client);
+}
+
+/* Perform a worker's next action and schedule the following one. Client 0 is short-lived. */
+static void step_worker(struct sim *sim, void *context)
+{
+    struct swarm *swarm = sim->user;
+    struct swarm_worker *worker = context;
+    const struct sim_client *client = &sim->clients[worker->client];
+    /* Some actions follow so closely that the previous one is still in flight. */
+    int64_t pause_ns = swarm_chance(swarm, 15) ? 3 * sim->config.latency_max_ns : swarm->think_ns;
+
+    if (sim->now_ns >= swarm->end_ns)
+        return;
+    sim_at(sim, swarm_between(swarm, 0, pause_ns), step_worker, worker);
+    if (client->engine == NULL)
+        swarm_restart_client(swarm, worker->client);
+    if (client->paused || client->closing)
+        return;
+    if (worker->lock != NULL && !worker->lock->running &&
+        worker->lock->lease->state == REDLOCK__LEASE_ENDED) {
+        free_lock(swarm, worker, false);
+        if (worker->client == 0 && swarm_chance(swarm, swarm->exit_percent)) {
+            exit_client(swarm, worker->client);
+            return;
+        }
+    }
+    if (worker->lock == NULL)
+        open_lock(swarm, worker);
+    else if (worker->lock->running)
+        interrupt_operation(swarm, worker);
+    else
+        use_lock(swarm, worker);
+}
+
+/* Record a lock event, and occasionally use the lock from within the callback. */
+static void on_event(struct sim *sim, struct sim_lock *lock, redlock_event event)
+{
+    struct swarm *swarm = sim->user;
+
+    swarm_record_event(swarm, lock, event);
+    if (sim->now_ns >= swarm->end_ns || lock->running || !swarm_chance(swarm, 25))
+        return;
+    for (uint32_t i = 0; i < swarm->worker_count; i++)
+        if (swarm->workers[i].lock == lock) {
+            use_lock(swarm, &swarm->workers[i]);
+            return;
+        }
+}
+
+void swarm_start_workers(struct swarm *swarm)
+{
+    swarm->sim->on_event = on_event;
+    swarm->share_percent = swarm_chance(swarm, 40) ? 35 : 0;
+    swarm->exit_percent = swarm_chance(swarm, 25) ? 40 : 0;
+    swarm->release_percent = 5 + swarm_pick(swarm, 50);
+    for (uint32_t i = 0; i < swarm->worker_count; i++) {
+        swarm->workers[i].client = i % swarm->clients;
+        sim_at(swarm->sim, 0, step_worker, &swarm->workers[i]);
+    }
+}
+
+void swarm_stop_workers(struct swarm *swarm)
+{
+    for (uint32_t i = 0; i < swarm->worker_count; i++)
+        if (swarm->workers[i].lock != NULL)
+            free_lock(swarm, &swarm->workers[i], false);
+}
+
+/* ---- the operator ------------------------------------------------------- */
+
+static void call_admin(struct sim *sim, void *context);
+
+/* Restart every application with the operator's maximum TTL, unless they state none. */
+static void reconfigure_clients(struct swarm *swarm)
+{
+    swarm->max_ttl_ms = swarm->operator_max_ttl_ms;
+    if (swarm->mode == SWARM_FOLLOWING)
+        return;
+    swarm->sim->config.max_ttl_ms = swarm->max_ttl_ms;
+    for (uint32_t c = 0; c < swarm->clients; c++)
+        swarm_restart_client(swarm, c);
+}
+
+/* End the operator's client, and continue a successful procedure that has another step. */
+static void finish_admin(struct swarm *swarm, bool succeeded)
+{
+    sim_kill_client(swarm->sim, swarm->clients);
+    swarm->operator_busy = false;
+    if (succeeded && swarm->operator_max_ttl_ms < swarm->max_ttl_ms)
+        reconfigure_clients(swarm);
+    if (succeeded && swarm->admin.operation == REDLOCK__RETIRE_NODE)
+        swarm_start_admin(swarm, REDLOCK__REPLACE_NODE, (uint32_t)swarm->admin.node);
+}
+
+/* Collect the result of the operator's call, and repeat a call that is pending or failed. */
+static void poll_admin(struct sim *sim, void *context)
+{
+    struct swarm *swarm = context;
+    int result = swarm->admin_call->result;
+    int64_t wait_ms = result == REDLOCK_PENDING ? swarm->admin_call->wait_ms : 500;
+
+    if (!swarm->admin_call->done) {
+        sim_at(sim, 20 * SIM_MS, poll_admin, swarm);
+        return;
+    }
+    sim_trace(sim, "operator: result: %s", redlock_strerror(result));
+    redlock__engine_free_admin(sim->clients[swarm->clients].engine, swarm->admin_call);
+    if (result == REDLOCK_OK || result == REDLOCK_ERR_NOT_INITIALIZED)
+        finish_admin(swarm, result == REDLOCK_OK);
+    else
+        sim_at(sim, wait_ms * SIM_MS, call_admin, swarm);
+}
+
+static void call_admin(struct sim *sim, void *context)
+{
+    static const char *const names[] = {"initialize", "change the maximum TTL", "retire", "replace",
+                                        "recover fencing"};
+    struct swarm *swarm = context;
+    struct sim_client *client = &sim->clients[swarm->clients];
+    int rc;
+
+    sim_trace(sim, "operator (client %u): %s, node %zu, maximum TTL %lld ms", swarm->clients,
+              names[swarm->admin.operation], swarm->admin.node,
+              (long long)swarm->operator_max_ttl_ms);
+    swarm->admin_call = redlock__engine_start_admin(client->engine, &swarm->admin,
+                                                    sim_clock(client, sim->now_ns), &rc);
+    sim_drive(sim, swarm->clients);
+    sim_at(sim, 0, poll_admin, swarm);
+}
+
+void swarm_start_admin(struct swarm *swarm, enum redlock__admin_operation operation, uint32_t node)
+{
+    struct sim *sim = swarm->sim;
+    int64_t clients_max_ttl_ms;
+
+    swarm->operator_busy = true;
+    swarm->admin = (struct redlock__admin_config){.operation = operation, .node = node};
+    swarm->operator_max_ttl_ms = swarm->max_ttl_ms;
+    if (operation == REDLOCK__CHANGE_MAX_TTL)
+        swarm->operator_max_ttl_ms = swarm_between(swarm, 100, 3000);
+    if (swarm->operator_max_ttl_ms > swarm->max_ttl_ms)
+        reconfigure_clients(swarm);
+
+    clients_max_ttl_ms = sim->config.max_ttl_ms;
+    sim->config.max_ttl_ms = swarm->operator_max_ttl_ms;
+    sim_start_client(sim, swarm->clients);
+    sim->config.max_ttl_ms = clients_max_ttl_ms;
+    call_admin(sim, swarm);
+}
