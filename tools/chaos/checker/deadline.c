@@ -19,12 +19,14 @@ void check_deadline(struct analyzer *analyzer)
         const struct worker_info *worker = &model->workers.rows[call->at.worker];
         bool returned = call->result.at.t != NEVER;
         int64_t end_ns = returned ? call->result.at.t : MIN(worker->exit_ns, model->end_ns);
-        int64_t elapsed_ns =
-            end_ns - call->at.t - model_stalled_ns(model, worker->name, call->at.t, end_ns);
+        int64_t elapsed_ns = end_ns - call->at.t;
 
         if (!returned && !model->ended)
             continue; /* The result may be in the missing part of the history. */
         analyzer->checker->checked++;
+        if (elapsed_ns - call->wait_ms * MS <= MIN(worst_ns, grace_ms * MS))
+            continue; /* Searching the stalls for every call would be slow in a long run. */
+        elapsed_ns -= model_stalled_ns(model, worker->name, call->at.t, end_ns);
         worst_ns = MAX(worst_ns, elapsed_ns - call->wait_ms * MS);
         if (elapsed_ns > (call->wait_ms + grace_ms) * MS)
             add_violation(analyzer, (struct evidence){.t = call->at.t, .record = call->at.record},
