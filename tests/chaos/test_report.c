@@ -27,14 +27,14 @@ static char directory[32];
 static void setup(void)
 {
     static char *argv[] = {"redlock-chaos", "run", "--node", "redis://:secret@host"};
-    static const char *workers[] = {"a"}, *roles[] = {"contender"};
+    static const char *workers[] = {"a", "b"}, *roles[] = {"contender", "prober"};
 
     analysis = (struct analysis){.run = json_pack("{s:s}", "scenario", "sample"),
                                  .begin_ns = BEGIN_NS,
                                  .end_ns = BEGIN_NS + 10000 * MS,
                                  .workers = workers,
                                  .roles = roles,
-                                 .worker_count = 1,
+                                 .worker_count = 2,
                                  .reason = ""};
     for (enum checker_id id = 0; id < CHECKER_COUNT; id++)
         analysis.checkers[id] = (struct checker){.name = checker_name(id), .title = "", .note = ""};
@@ -158,12 +158,17 @@ START_TEST(unexpected_violation_is_listed_after_many_allowed_ones)
 }
 END_TEST
 
-START_TEST(series_distinguish_failed_probes_from_no_probes)
+START_TEST(availability_and_latency_come_only_from_probes)
 {
-    struct probe probes[] = {{.begin_ns = BEGIN_NS, .end_ns = BEGIN_NS + 2 * MS, .ok = true},
+    struct probe probes[] = {{.begin_ns = BEGIN_NS, .end_ns = BEGIN_NS + 90 * MS, .ok = true},
                              {.begin_ns = BEGIN_NS, .end_ns = BEGIN_NS + 90 * MS},
                              {.begin_ns = analysis.end_ns, .end_ns = analysis.end_ns}};
+    struct lease leases[] = {
+        {.worker = 1, .invoked_ns = BEGIN_NS, .acquired_ns = BEGIN_NS + 2 * MS},
+        {.worker = 0, .invoked_ns = BEGIN_NS, .acquired_ns = BEGIN_NS + 50 * MS}};
 
+    analysis.leases = leases;
+    analysis.lease_count = 2;
     analysis.probes = probes;
     analysis.probe_count = 3;
 
@@ -256,7 +261,7 @@ int main(void)
     tcase_add_test(tests, violations_of_a_passing_run_are_labelled);
     tcase_add_test(tests, availability_is_not_rounded_up);
     tcase_add_test(tests, unexpected_violation_is_listed_after_many_allowed_ones);
-    tcase_add_test(tests, series_distinguish_failed_probes_from_no_probes);
+    tcase_add_test(tests, availability_and_latency_come_only_from_probes);
     tcase_add_test(tests, many_leases_make_a_small_report);
     tcase_add_test(tests, summary_contains_no_control_characters_or_invalid_utf8);
     tcase_add_test(tests, text_cannot_close_the_script_element);

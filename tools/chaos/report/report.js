@@ -292,8 +292,8 @@ function renderSummary() {
   const passed = runs.filter(run => run.verdict === 'pass').length;
   const renderName = (cell, run) => {
     cell.append('a').attr('href', `#run-${report.runs.indexOf(run)}`).text(run.scenario);
+    cell.append('span').attr('class', 'note').text(` ${describeSettings(run.settings)}`);
     cell.append('div').text(run.title);
-    cell.append('div').attr('class', 'note').text(describeSettings(run.settings));
   };
 
   d3.select('h1').text(`${passed} of ${formatCount(runs.length, 'fault scenario')} passed`);

@@ -241,12 +241,17 @@ static json_t *build_held_intervals(const struct analysis *analysis, size_t work
     return intervals;
 }
 
+static bool is_prober(const struct analysis *analysis, size_t worker)
+{
+    return strcmp(analysis->roles[worker], "prober") == 0;
+}
+
 static void add_holders(json_t *run, const struct analysis *analysis)
 {
     json_t *array = doc_set(run, "holders", json_array());
 
     for (size_t i = 0; i < analysis->worker_count; i++) {
-        if (strcmp(analysis->roles[i], "prober") == 0)
+        if (is_prober(analysis, i))
             continue;
 
         json_t *object = doc_append(array, json_object());
@@ -272,22 +277,27 @@ static json_t *build_ratio(double numerator, double denominator)
 static void add_series(json_t *run, const struct analysis *analysis)
 {
     struct bucket {
-        double locks, probes, successes, latency_ms;
+        double locks, probes, successes, probe_locks, latency_ms;
     } buckets[MAX_BUCKETS] = {{0}};
     double duration_ns = (double)(analysis->end_ns - analysis->begin_ns);
     size_t count = (size_t)fmax(1, fmin(duration_ns / MIN_BUCKET_NS, MAX_BUCKETS));
 
-    for (size_t i = 0; i < analysis->lease_count; i++)
-        buckets[find_bucket(analysis, count, analysis->leases[i].acquired_ns)].locks++;
+    for (size_t i = 0; i < analysis->lease_count; i++) {
+        const struct lease *lease = &analysis->leases[i];
+        struct bucket *bucket = &buckets[find_bucket(analysis, count, lease->acquired_ns)];
+
+        bucket->locks++;
+        if (is_prober(analysis, lease->worker)) {
+            bucket->probe_locks++;
+            bucket->latency_ms += (double)(lease->acquired_ns - lease->invoked_ns) / 1e6;
+        }
+    }
     for (size_t i = 0; i < analysis->probe_count; i++) {
         const struct probe *probe = &analysis->probes[i];
         struct bucket *bucket = &buckets[find_bucket(analysis, count, probe->begin_ns)];
 
         bucket->probes++;
-        if (probe->ok) {
-            bucket->successes++;
-            bucket->latency_ms += (double)(probe->end_ns - probe->begin_ns) / 1e6;
-        }
+        bucket->successes += probe->ok;
     }
 
     json_t *series = doc_set(run, "series", json_object());
@@ -296,7 +306,7 @@ static void add_series(json_t *run, const struct analysis *analysis)
     json_t *rate = doc_set(series, "locks_per_s", json_array());
     for (size_t i = 0; i < count; i++) {
         doc_append(availability, build_ratio(buckets[i].successes, buckets[i].probes));
-        doc_append(latency, build_ratio(buckets[i].latency_ms, buckets[i].successes));
+        doc_append(latency, build_ratio(buckets[i].latency_ms, buckets[i].probe_locks));
         doc_append(rate, build_ratio(buckets[i].locks, duration_ns / 1e9 / (double)count));
     }
 }
