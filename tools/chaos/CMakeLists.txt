@@ -17,6 +17,10 @@ add_library(chaos STATIC
     client/external.c
     client/libredlock.c
     client/mutants.c
+    compare/compare.c
+    compare/cost.c
+    compare/matrix.c
+    compare/plan.c
     history/history.c
     history/intervals.c
     history/leases.c
@@ -55,6 +59,7 @@ add_library(chaos STATIC
     workload/worker.c)
 target_compile_definitions(chaos PUBLIC CHAOS_VERSION="${PROJECT_VERSION}")
 target_link_libraries(chaos PUBLIC testkit redlock_static)
+redlock_data(compare/comparison.json)
 
 # The HTML report includes a copy of the system's d3, so that it works offline.
 find_file(REDLOCK_D3 d3.min.js PATH_SUFFIXES share/javascript/d3 DOC "d3.min.js, version 3.5")

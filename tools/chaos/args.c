@@ -21,7 +21,8 @@ static const char help[] =
     "  run SCENARIO...   run scenarios, for example: redlock-chaos run smoke --quick\n"
     "  list              list the built-in scenarios\n"
     "  show NAME         print a built-in scenario as a starting point for your own\n"
-    "  compare           compare one node, replicas and Redlock (see compare --help)\n"
+    "  compare [NAME...] compare one node, replicas and Redlock under the same faults;\n"
+    "                    names select faults and deployments: compare restart-1 1 5\n"
     "  check HISTORY...  analyze the .jsonl files of an earlier run\n"
     "  clean             remove the containers and files of runs that were killed\n"
     "\n"
@@ -33,7 +34,7 @@ static const char help[] =
     "  --node-timeout TIME  timeout for each node's reply\n"
     "  --workers N          number of contending processes\n"
     "  --duration TIME      length of each timed phase\n"
-    "  --quick              shorten timed phases to 2s\n"
+    "  --quick              shorten timed phases to 2s; compare only seven faults\n"
     "\n"
     "Servers and client:\n"
     "  --runtime NAME       docker, process or auto (default: docker if it is running)\n"
@@ -45,9 +46,9 @@ static const char help[] =
     "\n"
     "Other options:\n"
     "  --seed N             seed for faults and workload (default: random)\n"
-    "  --jobs N             run N scenarios at once (default: 1)\n"
+    "  --jobs N             run N scenarios at once (default: 1, or 6 for compare)\n"
     "  --out DIR            new or empty directory (default: redlock-chaos-DATE-TIME)\n"
-    "  --json               print JSON from run, check or list\n"
+    "  --json               print JSON from run, compare, check or list\n"
     "  --quiet              do not show progress\n"
     "  --help, --version\n"
     "\n"
@@ -292,6 +293,22 @@ static bool check_run_options(struct args *args)
     return true;
 }
 
+static bool check_compare_options(struct args *args)
+{
+    const struct scenario_overrides *overrides = &args->overrides;
+
+    if (overrides->nodes != 0 || overrides->mode != MODE_DEFAULT || overrides->workers != 0 ||
+        overrides->duration_ms != 0 || overrides->external_client || args->uri_count > 0)
+        return reject("compare sets its own deployments and workload; remove --nodes, --mode, "
+                      "--workers, --duration, --node and --client");
+    /* Restarting a container can take longer than the TTL, so Docker is not the default. */
+    if (args->runtime == DB_AUTO && args->image == NULL)
+        args->runtime = DB_PROCESS;
+    if (args->jobs == 0 && args->runtime == DB_PROCESS)
+        args->jobs = COMPARE_JOBS;
+    return true;
+}
+
 static bool parse_command(struct args *args, int count, char **words)
 {
     static const char commands[] = "run check list show clean compare";
@@ -314,11 +331,10 @@ static bool parse_command(struct args *args, int count, char **words)
         return count > 1 || reject("check needs the *.jsonl files from a report's directory");
     case COMMAND_SHOW:
         return count == 2 || reject("show needs one name from `redlock-chaos list`");
-    case COMMAND_LIST:
-    case COMMAND_CLEAN:
-        return count == 1 || reject("list and clean take no arguments");
+    case COMMAND_COMPARE:
+        return check_compare_options(args);
     default:
-        return reject("compare must be the first argument");
+        return count == 1 || reject("list and clean take no arguments");
     }
 }
 
@@ -346,9 +362,11 @@ static bool parse_arguments(struct args *args, int argc, char **argv, FILE *repl
     }
     if (!parse_command(args, argc - optind, argv + optind))
         return false;
-    if (args->command == COMMAND_RUN || run_option == NULL)
+    if (args->jobs == 0)
+        args->jobs = 1;
+    if (args->command == COMMAND_RUN || args->command == COMMAND_COMPARE || run_option == NULL)
         return true;
-    warnx("--%s applies only to the run command", run_option);
+    warnx("--%s applies only to the run command and to compare", run_option);
     return false;
 }
 
@@ -358,7 +376,7 @@ bool args_parse(struct args *args, int argc, char **argv)
     FILE *replay;
     bool valid;
 
-    *args = (struct args){.jobs = 1, .seed = (uint64_t)clock_read_ns(CLOCK_REALTIME) % 1000000007};
+    *args = (struct args){.seed = (uint64_t)clock_read_ns(CLOCK_REALTIME) % 1000000007};
     replay = check_allocation(open_memstream(&args->replay_options, &size));
     valid = extract_uris(args, argc, argv) && parse_arguments(args, argc, argv, replay);
     (void)fclose(replay);

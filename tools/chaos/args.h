@@ -1,4 +1,4 @@
-/* The command line of redlock-chaos. The compare command parses its own. */
+/* The command line of redlock-chaos. */
 #ifndef CHAOS_ARGS_H
 #define CHAOS_ARGS_H
 
@@ -8,7 +8,8 @@
 #include "chaos/scenario/scenario.h"
 
 enum {
-    MAX_JOBS = 16
+    MAX_JOBS = 16,
+    COMPARE_JOBS = 6 /* The cells of a comparison spend most of their time waiting. */
 };
 
 enum command {
@@ -17,6 +18,7 @@ enum command {
     COMMAND_LIST,
     COMMAND_SHOW,
     COMMAND_CLEAN,
+    COMMAND_COMPARE,
     COMMAND_HELP,
     COMMAND_VERSION
 };

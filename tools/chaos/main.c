@@ -5,6 +5,7 @@
 #include <sysexits.h>
 
 #include "chaos/args.h"
+#include "chaos/compare/compare.h"
 #include "chaos/scenario/catalog.h"
 #include "chaos/suite.h"
 #include "chaos/workload/worker.h"
@@ -14,6 +15,8 @@ static int run_command(const struct args *args)
     switch (args->command) {
     case COMMAND_RUN:
         return suite_run(args);
+    case COMMAND_COMPARE:
+        return compare_run(args);
     case COMMAND_CHECK:
         return suite_check(args);
     case COMMAND_LIST:

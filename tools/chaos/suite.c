@@ -59,6 +59,7 @@ struct queue {
 
 struct suite {
     const struct args *args;
+    const struct suite_epilogue *epilogue;
     const char *out;
     struct queue *queue; /* Shared with the runners. */
     pid_t runners[MAX_JOBS];
@@ -237,7 +238,7 @@ static void report_job(struct suite *suite, const struct job *job)
                                  json_string_value(json_object_get(analysis->run, "runtime")));
     result = report_add_run(suite->report, analysis, strrchr(job->history_path, '/') + 1, replay);
     suite->reported++;
-    if (!suite->args->quiet)
+    if (!suite->args->quiet && (suite->epilogue == NULL || analysis->verdict != VERDICT_PASS))
         report_print_run(result, stderr);
     free(replay);
     analysis_free(analysis);
@@ -274,7 +275,11 @@ static int64_t estimate_remaining_s(const struct suite *suite)
             longest_ms = remaining_ms;
     }
     total_ms /= suite->args->jobs;
-    return (total_ms > longest_ms ? total_ms : longest_ms) / 1000 + 1;
+    if (total_ms < longest_ms)
+        total_ms = longest_ms;
+    if (suite->epilogue != NULL)
+        total_ms += suite->epilogue->estimate_ms;
+    return total_ms / 1000 + 1;
 }
 
 /* Show the oldest running job. On a terminal, the next line overwrites this one. */
@@ -374,6 +379,8 @@ static int run_queue(struct suite *suite)
     }
     if (created && suite->reported == 0)
         (void)rmdir(suite->out);
+    if (suite->epilogue != NULL && suite->reported > 0)
+        suite->epilogue->run(suite->epilogue->context, suite->report, suite->out);
     return finish_report(suite);
 }
 
@@ -391,11 +398,13 @@ static void add_job(struct suite *suite, const struct catalog_entry *entry)
                    suite->queue->count, name);
 }
 
-static int run_catalog(const struct args *args, const struct catalog *catalog)
+int suite_run_catalog(const struct args *args, const struct catalog *catalog,
+                      const struct suite_epilogue *epilogue)
 {
     size_t size = sizeof(struct queue) + catalog->count * sizeof(struct job);
     char default_out[64];
-    struct suite suite = {.args = args, .out = args->out != NULL ? args->out : default_out};
+    struct suite suite = {
+        .args = args, .epilogue = epilogue, .out = args->out != NULL ? args->out : default_out};
     time_t now = time(NULL);
     struct tm local;
     int status;
@@ -429,7 +438,7 @@ int suite_run(const struct args *args)
     for (int i = 0; i < args->operand_count; i++)
         if (!catalog_add(&catalog, args->operands[i], &args->overrides))
             valid = false;
-    status = valid ? run_catalog(args, &catalog) : EX_USAGE;
+    status = valid ? suite_run_catalog(args, &catalog, NULL) : EX_USAGE;
     catalog_free(&catalog);
     return status;
 }

@@ -3,9 +3,22 @@
 #define CHAOS_SUITE_H
 
 #include "chaos/args.h"
+#include "chaos/scenario/catalog.h"
+
+/* Work that follows the scenarios, and can amend the report before it is written to `directory`. */
+struct suite_epilogue {
+    void (*run)(void *context, json_t *report, const char *directory);
+    void *context;
+    int64_t estimate_ms;
+};
 
 /* Run the selected scenarios and write a report. After a signal, report those that finished. */
 int suite_run(const struct args *args);
+
+/* Run the scenarios of a catalog in the same way. `epilogue` may be NULL. If it is given, runs that
+ * pass are not listed as they finish. */
+int suite_run_catalog(const struct args *args, const struct catalog *catalog,
+                      const struct suite_epilogue *epilogue);
 
 /* Analyze existing histories and print the results. */
 int suite_check(const struct args *args);

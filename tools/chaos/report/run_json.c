@@ -49,7 +49,7 @@ static void add_verdict(json_t *run, const struct analysis *analysis)
 {
     char names[CHECKER_COUNT * 32] = "";
     size_t length = 0;
-    bool control = false;
+    bool control = doc_get_flag(analysis->run, "control");
 
     for (size_t i = 0; i < CHECKER_COUNT; i++)
         control = control || analysis->checkers[i].expected;
@@ -66,7 +66,7 @@ static void add_verdict(json_t *run, const struct analysis *analysis)
     if (analysis->verdict != VERDICT_PASS)
         set_text(run, "outcome", analysis->reason);
     else if (length == 0)
-        set_text(run, "outcome", "no violations");
+        set_text(run, "outcome", control ? "the expected damage occurred" : "no violations");
     else
         doc_set(run, "outcome",
                 doc_format("%s violations: %s", control ? "expected" : "allowed", names));

@@ -16,8 +16,7 @@ static bool report_unknown(const char *name)
     return false;
 }
 
-/* Add an entry and take ownership of its scenario. */
-static void add_entry(struct catalog *catalog, struct catalog_entry entry)
+void catalog_add_entry(struct catalog *catalog, struct catalog_entry entry)
 {
     struct catalog_entry *entries;
 
@@ -56,7 +55,7 @@ static bool add_file(struct catalog *catalog, const char *path,
         (void)fclose(file);
     if (scenario == NULL)
         return false;
-    add_entry(catalog, (struct catalog_entry){.source = path, .scenario = scenario});
+    catalog_add_entry(catalog, (struct catalog_entry){.source = path, .scenario = scenario});
     return true;
 }
 
@@ -103,7 +102,8 @@ bool catalog_add(struct catalog *catalog, const char *selector,
         scenario = parse_builtin(builtin, overrides);
         if (scenario == NULL)
             return false;
-        add_entry(catalog, (struct catalog_entry){builtin->name, builtin->category, scenario});
+        catalog_add_entry(catalog,
+                          (struct catalog_entry){builtin->name, builtin->category, scenario});
         found = true;
     }
     return found || report_unknown(selector);

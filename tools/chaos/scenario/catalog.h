@@ -29,6 +29,10 @@ struct catalog {
  * an error. */
 bool catalog_add(struct catalog *catalog, const char *selector,
                  const struct scenario_overrides *overrides);
+
+/* Add an entry and take ownership of its scenario. */
+void catalog_add_entry(struct catalog *catalog, struct catalog_entry entry);
+
 void catalog_free(struct catalog *catalog);
 
 /* Print the list of built-in scenarios, or the text of one. Return false after printing an error.

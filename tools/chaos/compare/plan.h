@@ -1,0 +1,33 @@
+/*
+ * The plan of a comparison, from comparison.json: the deployments (columns), the faults (rows), and
+ * the scenario for each cell.
+ *
+ * All cells share one scenario template. Its settings come only from the deployment, and its steps
+ * only from the fault. A string in a list of steps names a part, which a fault can redefine.
+ */
+#ifndef CHAOS_COMPARE_PLAN_H
+#define CHAOS_COMPARE_PLAN_H
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Load the plan and keep the faults and deployments in `names`. If no deployment is named, all are
+ * kept. If no fault is named, all or the `quick` subset are kept. Returns a document that the
+ * caller owns, or NULL after printing an error. */
+json_t *plan_load(char *const *names, int name_count, bool quick);
+
+/* Return the element of `array` that has this "name" field, or NULL. */
+json_t *plan_find(const json_t *array, const char *name);
+
+/* Return false for a deployment whose cost is measured but which cannot run under faults. */
+bool plan_is_column(const json_t *deployment);
+
+/* Return the name of a cell's scenario as a new string. */
+json_t *plan_build_name(const json_t *fault, const json_t *deployment);
+
+/* Return a cell's scenario as a new document. */
+json_t *plan_build_scenario(const json_t *plan, const json_t *fault, const json_t *deployment,
+                            int64_t ttl_ms);
+
+#endif
