@@ -12,10 +12,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
+
+#include "common/proc.h"
+#include "common/subprocess.h"
 
 static const char *cli_path;
 
@@ -48,110 +49,55 @@ void driver_init_nodes(void)
     ck_assert_msg(status == 0, "init: %d\n%s", status, driver.err.bytes);
 }
 
-/* ---- time ----------------------------------------------------------------- */
-
-int64_t driver_now_ns(void)
-{
-    struct timespec now;
-
-    clock_gettime(CLOCK_BOOTTIME, &now);
-    return (int64_t)now.tv_sec * 1000000000 + now.tv_nsec;
-}
-
-void driver_pause(void)
-{
-    nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
-}
-
 /* ---- processes ------------------------------------------------------------ */
-
-static int read_stat(const char *pid, char *state, long *parent)
-{
-    char path[300], text[512], *fields;
-    FILE *file;
-    size_t length;
-
-    snprintf(path, sizeof path, "/proc/%s/stat", pid);
-    file = fopen(path, "re");
-    if (!file)
-        return -1;
-    length = fread(text, 1, sizeof text - 1, file);
-    fclose(file);
-    text[length] = '\0';
-    fields = strrchr(text, ')');
-    return fields && sscanf(fields, ") %c %ld", state, parent) == 2 ? 0 : -1;
-}
 
 int driver_is_alive(pid_t pid)
 {
-    char name[16], state;
-    long parent;
+    struct proc_stat status;
 
-    snprintf(name, sizeof name, "%ld", (long)pid);
-    return read_stat(name, &state, &parent) == 0 && state != 'Z' && state != 'X';
+    return proc_read_stat(pid, &status) == 0 && status.state != 'Z' && status.state != 'X';
 }
 
 void driver_stop_process(pid_t pid)
 {
-    char name[16], state;
-    long parent;
-
-    snprintf(name, sizeof name, "%ld", (long)pid);
     ck_assert_int_eq(kill(pid, SIGSTOP), 0);
-    WAIT_UNTIL(read_stat(name, &state, &parent) == 0 && state == 'T');
-}
-
-int driver_children_of(pid_t parent, pid_t *children, int capacity)
-{
-    DIR *proc = opendir("/proc");
-    struct dirent *entry;
-    int count = 0;
-    char state;
-    long entry_parent;
-
-    ck_assert_ptr_nonnull(proc);
-    while (count < capacity && (entry = readdir(proc)))
-        if (entry->d_name[0] >= '1' && entry->d_name[0] <= '9' &&
-            read_stat(entry->d_name, &state, &entry_parent) == 0 && entry_parent == parent)
-            children[count++] = (pid_t)strtol(entry->d_name, NULL, 10);
-    closedir(proc);
-    return count;
+    WAIT_UNTIL(proc_is_stopped(pid));
 }
 
 pid_t driver_child_of(pid_t parent)
 {
-    pid_t child;
+    DIR *proc = opendir("/proc");
+    struct dirent *entry;
+    pid_t child = 0;
 
-    return driver_children_of(parent, &child, 1) == 1 ? child : 0;
+    ck_assert_ptr_nonnull(proc);
+    while (child == 0 && (entry = readdir(proc))) {
+        pid_t pid = atoi(entry->d_name);
+        struct proc_stat status;
+
+        if (pid > 0 && proc_read_stat(pid, &status) == 0 && status.parent == parent)
+            child = pid;
+    }
+    closedir(proc);
+    return child;
 }
 
 pid_t driver_parent_of(pid_t pid)
 {
-    char name[16], state;
-    long parent = 0;
+    struct proc_stat status;
 
-    snprintf(name, sizeof name, "%ld", (long)pid);
-    ck_assert_int_eq(read_stat(name, &state, &parent), 0);
-    return (pid_t)parent;
+    ck_assert_int_eq(proc_read_stat(pid, &status), 0);
+    return status.parent;
 }
 
 /* ---- start ---------------------------------------------------------------- */
 
-static void exec_child(const char *const *args)
-{
-    /* A test started in the background or under nohup inherits ignored signals. */
-    for (int number = 1; number < NSIG; number++)
-        signal(number, SIG_DFL);
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
-    execvp(args[0], (char *const *)(uintptr_t)args);
-    _exit(127);
-}
-
 /* Keep the terminal of the developer, if there is one, from changing how the CLI behaves. */
-static void detach_terminal(void)
+static void detach_terminal(void *unused)
 {
     int fd = open("/dev/tty", O_RDWR | O_CLOEXEC);
 
+    (void)unused;
     if (fd >= 0) {
         ioctl(fd, TIOCNOTTY);
         close(fd);
@@ -164,20 +110,27 @@ static void start_on_pipes(struct driver *driver, const char *const *args)
 
     if (pipe2(out, O_CLOEXEC) != 0 || pipe2(err, O_CLOEXEC) != 0)
         ck_abort_msg("pipe: %s", strerror(errno));
-    driver->pid = fork();
-    if (driver->pid == 0) {
-        int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
-
-        detach_terminal();
-        dup2(null, STDIN_FILENO);
-        dup2(out[1], STDOUT_FILENO);
-        dup2(err[1], STDERR_FILENO);
-        exec_child(args);
-    }
+    driver->pid = subprocess_spawn(&(struct subprocess_options){.argv = args,
+                                                                .stdout_fd = out[1],
+                                                                .stderr_fd = err[1],
+                                                                .keep_process_group = true,
+                                                                .before_exec = detach_terminal});
     close(out[1]);
     close(err[1]);
     driver->out.fd = out[0];
     driver->err.fd = err[0];
+}
+
+/* Start a session with the terminal at `path` as its controlling terminal and standard streams. */
+static void attach_terminal(void *path)
+{
+    int terminal;
+
+    setsid();
+    terminal = open(path, O_RDWR | O_CLOEXEC);
+    ioctl(terminal, TIOCSCTTY, 0);
+    for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
+        dup2(terminal, fd);
 }
 
 static void start_on_terminal(struct driver *driver, const char *const *args)
@@ -188,17 +141,8 @@ static void start_on_terminal(struct driver *driver, const char *const *args)
     if (master < 0 || grantpt(master) != 0 || unlockpt(master) != 0 ||
         ptsname_r(master, name, sizeof name) != 0)
         ck_abort_msg("no terminal: %s", strerror(errno));
-    driver->pid = fork();
-    if (driver->pid == 0) {
-        int slave;
-
-        setsid();
-        slave = open(name, O_RDWR | O_CLOEXEC); /* becomes the controlling terminal */
-        ioctl(slave, TIOCSCTTY, 0);
-        for (int fd = 0; fd < 3; fd++)
-            dup2(slave, fd);
-        exec_child(args);
-    }
+    driver->pid = subprocess_spawn(&(struct subprocess_options){
+        .argv = args, .keep_process_group = true, .before_exec = attach_terminal, .context = name});
     driver->out.fd = master;
     driver->err.fd = -1;
 }
@@ -287,7 +231,7 @@ int driver_count(const char *text, const char *part)
 
 void driver_expect_times(struct driver *driver, const char *text, int times)
 {
-    int64_t end_ns = driver_now_ns() + DRIVER_TIMEOUT_MS * INT64_C(1000000);
+    int64_t end_ns = clock_now_ns() + DRIVER_TIMEOUT_MS * INT64_C(1000000);
 
     for (;;) {
         int ended = driver->ended;
@@ -295,7 +239,7 @@ void driver_expect_times(struct driver *driver, const char *text, int times)
         poll_process(driver);
         if (driver_count(driver->out.bytes, text) + driver_count(driver->err.bytes, text) >= times)
             return;
-        if (ended || driver_now_ns() > end_ns)
+        if (ended || clock_now_ns() > end_ns)
             fail_test(driver,
                       ended ? "exited without printing: " : "timed out waiting for: ", text);
         wait_for_output(driver);
@@ -315,10 +259,10 @@ void driver_assert_output(const struct driver *driver, const char *text)
 
 int driver_wait(struct driver *driver)
 {
-    int64_t end_ns = driver_now_ns() + DRIVER_TIMEOUT_MS * INT64_C(1000000);
+    int64_t end_ns = clock_now_ns() + DRIVER_TIMEOUT_MS * INT64_C(1000000);
 
     while (!driver->ended) {
-        if (driver_now_ns() > end_ns)
+        if (clock_now_ns() > end_ns)
             fail_test(driver, "timed out waiting for the process to exit", "");
         wait_for_output(driver);
     }

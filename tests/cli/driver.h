@@ -11,6 +11,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "common/clock.h"
+
 enum {
     DRIVER_TIMEOUT_MS = 40000,
     DRIVER_TEXT_LEN = 128 * 1024,
@@ -85,16 +87,12 @@ int driver_count(const char *text, const char *part);
 /* Waits until the condition is true. */
 #define WAIT_UNTIL(condition)                                                                      \
     do {                                                                                           \
-        int64_t wait_end_ = driver_now_ns() + DRIVER_TIMEOUT_MS * INT64_C(1000000);                \
+        int64_t wait_end_ = clock_now_ns() + DRIVER_TIMEOUT_MS * INT64_C(1000000);                 \
         while (!(condition)) {                                                                     \
-            ck_assert_msg(driver_now_ns() < wait_end_, "never true: %s", #condition);              \
-            driver_pause();                                                                        \
+            ck_assert_msg(clock_now_ns() < wait_end_, "never true: %s", #condition);               \
+            clock_sleep_ns(CLOCK_NS_PER_MS);                                                       \
         }                                                                                          \
     } while (0)
-
-/* Return the time on the clock that lock deadlines use. */
-int64_t driver_now_ns(void);
-void driver_pause(void); /* sleeps for 1 ms */
 
 /* Return 1 if the process exists and is not a zombie. */
 int driver_is_alive(pid_t pid);
@@ -104,9 +102,6 @@ void driver_stop_process(pid_t pid);
 
 /* Return the first child of a process, or 0 if it has none. */
 pid_t driver_child_of(pid_t parent);
-
-/* Store up to `capacity` children of a process, and return their number. */
-int driver_children_of(pid_t parent, pid_t *children, int capacity);
 
 pid_t driver_parent_of(pid_t pid);
 

@@ -470,7 +470,7 @@ START_TEST(test_events_are_printed_in_order)
     }
     ck_assert_int_eq(driver_last_number(&driver, "status"), 7);
     ck_assert_ptr_nonnull(strstr(driver.err.bytes, "\"clock\":\"CLOCK_BOOTTIME\""));
-    ck_assert_int_gt(driver_last_number(&driver, "deadline_ns"), driver_now_ns());
+    ck_assert_int_gt(driver_last_number(&driver, "deadline_ns"), clock_now_ns());
 }
 END_TEST
 

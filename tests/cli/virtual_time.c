@@ -49,7 +49,7 @@ void virtual_time_tear_down(void)
 
 void virtual_time_advance(int64_t ns)
 {
-    int64_t real_ns = driver_now_ns();
+    int64_t real_ns = clock_now_ns();
 
     shared->offset_ns = virtual_clock_read(shared, real_ns) + ns - real_ns;
     shared->stopped_ns = 0;
@@ -57,13 +57,13 @@ void virtual_time_advance(int64_t ns)
 
 void virtual_time_stop_at(int64_t at_ns)
 {
-    ck_assert_int_ge(at_ns, virtual_clock_read(shared, driver_now_ns()));
+    ck_assert_int_ge(at_ns, virtual_clock_read(shared, clock_now_ns()));
     shared->stopped_ns = at_ns;
 }
 
 void virtual_time_acquire(struct driver *driver, const char *const *args, int node_count)
 {
-    shared->stopped_ns = virtual_clock_read(shared, driver_now_ns());
+    shared->stopped_ns = virtual_clock_read(shared, clock_now_ns());
     driver_start(driver, args);
     WAIT_UNTIL(servers_with_key("k") == node_count);
     shared->stopped_ns = 0;

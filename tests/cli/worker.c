@@ -71,7 +71,7 @@ static _Noreturn void *beat_until_stopped(void *context)
 
     while (board->stop == 0) {
         nanosleep(&(struct timespec){.tv_nsec = BEAT_NS}, NULL);
-        self->beat = driver_now_ns();
+        self->beat = clock_now_ns();
     }
     _exit(board->stop - 1);
 }
@@ -80,11 +80,11 @@ static int run_worker(struct worker_board *board, char **flags)
 {
     const char *own_flags = fork_chain(board, flags);
 
-    self->beat = driver_now_ns();
+    self->beat = clock_now_ns();
     self->pid = getpid();
     if (strchr(own_flags, 'o')) {
         while (self[1].pid == 0)
-            driver_pause();
+            clock_sleep_ns(CLOCK_NS_PER_MS);
         return 0;
     }
     if (strchr(own_flags, 't')) {
