@@ -12,6 +12,7 @@
 #include <sys/types.h>
 
 #include "common/clock.h"
+#include "redlock.h"
 
 enum {
     DRIVER_TIMEOUT_MS = 40000,

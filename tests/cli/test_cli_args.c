@@ -53,6 +53,14 @@ static const struct usage_case usage_cases[] = {
     {{"extend", "k"}, "the TOKEN is missing"},
     {{"release", "k"}, "the TOKEN is missing"},
     {{"extend", "k", "t", "more"}, "too many arguments"},
+    {{"list", "a", "b"}, "quote it"},
+    {{"acquire", "--key", "a", "--key", "a"}, "--key 'a' is given twice"},
+    {{"acquire", "--key", "a", "b"}, "--key for each key"},
+    {{"release", "--key", "a", "--key", "b", "t"}, "the TOKEN is missing"},
+    {{"release", "--force"}, "the KEY is missing"},
+    {{"acquire", "k", "--label", "a\nb"}, "--label"},
+    {{"acquire", "k", "--min-hold", "2m", "--max-ttl", "1m"}, "--min-hold 2m exceeds"},
+    {{"run", "k", "--min-hold", "2m", "--max-hold", "1m", "true"}, "at most --max-hold"},
     {{"run"}, "the KEY is missing"},
     {{"run", "k"}, "the command to run is missing"},
     {{"run", "k", "--"}, "the command to run is missing"},
@@ -147,14 +155,14 @@ START_TEST(test_options_may_precede_or_follow_the_key)
 }
 END_TEST
 
-START_TEST(test_quiet_prints_only_usage_errors)
+START_TEST(test_quiet_prints_outages_and_usage_errors)
 {
     use_down_node();
     ck_assert_int_eq(RUN(&driver, "acquire", "-q", "k"), NO_QUORUM);
-    ck_assert_str_eq(driver.err.bytes, "");
+    driver_assert_output(&driver, "connection refused");
     ck_assert_str_eq(driver.out.bytes, "");
     ck_assert_int_eq(RUN(&driver, "run", "-qn", "k", "--", "true"), NO_QUORUM);
-    ck_assert_str_eq(driver.err.bytes, "");
+    driver_assert_output(&driver, "connection refused");
     expect(USAGE, "the KEY is missing", ARGS("acquire", "-q"));
 }
 END_TEST
@@ -367,13 +375,14 @@ END_TEST
 
 START_TEST(test_help_of_every_command)
 {
-    static const char *const names[] = {"run", "acquire", "extend", "release", "show", "init"};
+    static const char *const names[] = {"run",  "acquire", "extend", "release",
+                                        "show", "init",    "list",   "doctor"};
 
     driver_set_nodes(NULL, 0);
     ck_assert_int_eq(RUN(&driver, "--help"), 0);
     ck_assert_ptr_nonnull(strstr(driver.out.bytes, "redlock run KEY -- CMD"));
     ck_assert_str_eq(driver.err.bytes, "");
-    for (size_t i = 0; i < 6; i++) {
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         char usage[64];
 
         snprintf(usage, sizeof usage, "Usage: redlock %s ", names[i]);
@@ -415,7 +424,7 @@ static Suite *args_suite(void)
     tcase_add_test(syntax, test_long_prefix_is_a_usage_error);
     tcase_add_test(syntax, test_missing_node_list_prints_an_example);
     tcase_add_test(syntax, test_options_may_precede_or_follow_the_key);
-    tcase_add_test(syntax, test_quiet_prints_only_usage_errors);
+    tcase_add_test(syntax, test_quiet_prints_outages_and_usage_errors);
     tcase_add_test(syntax, test_help_of_every_command);
     tcase_add_test(syntax, test_version);
     tcase_add_test(syntax, test_options_of_the_child_command_are_not_parsed);

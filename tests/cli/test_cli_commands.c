@@ -41,10 +41,10 @@ static int count_keys(const char *key)
 }
 
 /* Copy the token that acquire or extend printed. */
-static const char *take_token(char token[128])
+static const char *take_token(char token[REDLOCK_TOKEN_LEN])
 {
     ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 1);
-    ck_assert_uint_lt(driver.out.length, 128);
+    ck_assert_uint_lt(driver.out.length, REDLOCK_TOKEN_LEN);
     memcpy(token, driver.out.bytes, driver.out.length);
     token[driver.out.length - 1] = '\0';
     return token;
@@ -59,7 +59,7 @@ static void expect_out(const char *text)
 
 START_TEST(test_token_of_acquire_extends_and_releases)
 {
-    char token[128];
+    char token[REDLOCK_TOKEN_LEN];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "20s", "k"), 0);
     take_token(token);
@@ -84,7 +84,7 @@ END_TEST
 
 START_TEST(test_stale_token_leaves_the_new_owner_alone)
 {
-    char token[128];
+    char token[REDLOCK_TOKEN_LEN];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
     take_token(token);
@@ -100,7 +100,7 @@ END_TEST
 
 START_TEST(test_token_of_other_nodes_is_misconfigured)
 {
-    char token[128];
+    char token[REDLOCK_TOKEN_LEN];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
     take_token(token);
@@ -112,7 +112,7 @@ END_TEST
 
 START_TEST(test_extend_without_a_quorum_leaves_the_keys)
 {
-    char token[128];
+    char token[REDLOCK_TOKEN_LEN];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "50s", "k"), 0);
     take_token(token);
@@ -165,7 +165,7 @@ END_TEST
 /* The token includes the nodes that replied after the quorum. */
 START_TEST(test_token_includes_every_granting_node)
 {
-    char token[128];
+    char token[REDLOCK_TOKEN_LEN];
 
     virtual_time_acquire(&driver, ARGS("acquire", "--ttl", VIRTUAL_TTL, "k"), N);
     ck_assert_int_eq(driver_wait(&driver), 0);
@@ -180,7 +180,7 @@ END_TEST
 
 START_TEST(test_extend_with_any_two_of_five_killed)
 {
-    char token[128];
+    char token[REDLOCK_TOKEN_LEN];
 
     virtual_time_acquire(&driver, ARGS("acquire", "--ttl", VIRTUAL_TTL, "k"), N);
     ck_assert_int_eq(driver_wait(&driver), 0);
@@ -217,7 +217,7 @@ END_TEST
 
 START_TEST(test_two_of_five_killed_works)
 {
-    char token[128];
+    char token[REDLOCK_TOKEN_LEN];
 
     servers_kill(3);
     servers_kill(4);
@@ -299,7 +299,7 @@ START_TEST(test_waiting_for_an_outer_run_is_refused)
     ck_assert_int_eq(driver_count(driver.err.bytes, "\n"), 1);
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", cli_path, "acquire", "-w", "forever", "k"), 75);
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", cli_path, "run", "-n", "k", "--", "true"), 75);
-    ck_assert_ptr_nonnull(strstr(driver.err.bytes, "held by another client"));
+    ck_assert_ptr_nonnull(strstr(driver.err.bytes, "'k' is held by "));
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", cli_path, "run", "k2", "--", cli_path, "run",
                          "k3", "--", cli_path, "run", "k", "--", "true"),
                      75);
@@ -308,10 +308,10 @@ START_TEST(test_waiting_for_an_outer_run_is_refused)
     ck_assert_int_eq(
         RUN(&driver, "run", "k", "--", cli_path, "run", "--prefix", "p", "k", "--", "true"), 0);
     setenv("REDLOCK_KEY", "k", 1);
-    setenv("REDLOCK_TOKEN", "0123456789abcdef:7-01234567", 1);
+    setenv("REDLOCK_OUTER", "0123456789abcdef:7-01234567", 1);
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", "sh", "-c", "exit 4"), 4);
     unsetenv("REDLOCK_KEY");
-    unsetenv("REDLOCK_TOKEN");
+    unsetenv("REDLOCK_OUTER");
 }
 END_TEST
 
@@ -319,13 +319,13 @@ END_TEST
 
 START_TEST(test_show_prints_holder_and_time)
 {
-    char token[128];
+    char token[REDLOCK_TOKEN_LEN];
 
     ck_assert_int_eq(RUN(&driver, "show", "k"), 1);
     expect_out("'k': free");
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
     take_token(token);
-    ck_assert_int_eq(RUN(&driver, "show", "k"), 0);
+    ck_assert_int_eq(RUN(&driver, "show", "-v", "k"), 0);
     expect_out("'k': held by ");
     expect_out(" s left");
     for (int i = 0; i < N; i++)
@@ -342,7 +342,7 @@ END_TEST
 
 START_TEST(test_json_is_one_line_with_the_documented_fields)
 {
-    char token[128];
+    char token[REDLOCK_TOKEN_LEN];
     const char *at;
 
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 0);

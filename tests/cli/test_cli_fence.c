@@ -39,7 +39,7 @@ static void tear_down(void)
 }
 
 /* Return the fencing token that acquire printed. Copy the lock's token unless `token` is NULL. */
-static long long take_fence(char token[128])
+static long long take_fence(char token[REDLOCK_TOKEN_LEN])
 {
     char *line = strchr(driver.out.bytes, '\n'), *end;
     long long fence;
@@ -47,7 +47,8 @@ static long long take_fence(char token[128])
     ck_assert_ptr_nonnull(line);
     ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 2);
     if (token != NULL)
-        (void)snprintf(token, 128, "%.*s", (int)(line - driver.out.bytes), driver.out.bytes);
+        (void)snprintf(token, REDLOCK_TOKEN_LEN, "%.*s", (int)(line - driver.out.bytes),
+                       driver.out.bytes);
     fence = strtoll(line + 1, &end, 10);
     ck_assert_str_eq(end, "\n");
     return fence;
@@ -83,7 +84,7 @@ static void await_free(void)
 
 START_TEST(test_acquire_prints_a_second_line)
 {
-    char token[128];
+    char token[REDLOCK_TOKEN_LEN];
 
     for (long long k = 1; k <= 3; k++) {
         ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
@@ -194,7 +195,7 @@ START_TEST(test_documented_permissions_are_sufficient)
 {
     static char uris[N][80];
     const char *list[N];
-    char token[128];
+    char token[REDLOCK_TOKEN_LEN];
 
     for (int i = 0; i < N; i++) {
         ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "locks", "on", ">secret", "~app:*",
@@ -347,7 +348,7 @@ END_TEST
 
 START_TEST(test_extend_takes_ttl_and_fencing_token_from_the_token)
 {
-    char token[128];
+    char token[REDLOCK_TOKEN_LEN];
     int64_t fence;
 
     driver_init_nodes();
@@ -363,10 +364,10 @@ END_TEST
 
 START_TEST(test_extend_names_a_token_ttl_that_is_too_long)
 {
-    char token[128];
+    char token[REDLOCK_TOKEN_LEN];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "2h", "k"), 0);
-    ck_assert_int_eq(sscanf(driver.out.bytes, "%127s", token), 1);
+    ck_assert_int_eq(sscanf(driver.out.bytes, "%511s", token), 1);
     ck_assert_int_eq(RUN(&driver, "init", "--max-ttl", "1m", "--no-leases-out"), 0);
     ck_assert_int_eq(RUN(&driver, "extend", "k", token), 64);
     driver_assert_output(&driver, "TTL 2h");

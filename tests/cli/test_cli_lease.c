@@ -274,13 +274,14 @@ END_TEST
 
 START_TEST(test_lock_lost_before_the_command_starts)
 {
-    virtual_time_hold_start();
+    virtual_time_hold_start(1);
     virtual_time_acquire(&driver,
                          ARGS("run", "--json", "--ttl", VIRTUAL_TTL, "k", "--", "echo", "ran"), N);
     driver_expect(&driver, "\"event\":\"acquired\"");
     for (int i = 0; i < QUORUM; i++)
         servers_command(i, "DEL", "k", NULL);
-    virtual_time_advance(4 * MINUTE_NS);
+    virtual_time_advance(11 * MINUTE_NS);
+    virtual_time_hold_start(0);
 
     ck_assert_int_eq(driver_wait(&driver), 73);
     driver_assert_output(&driver, "\"event\":\"lost\"");

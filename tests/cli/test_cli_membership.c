@@ -302,7 +302,7 @@ START_TEST(test_empty_restart_is_quarantined_and_reported)
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", "sh", "-c", "exit 5"), 5);
     ck_assert_int_eq(RUN(&driver, "acquire", "-v", "k"), 0);
     ck_assert_ptr_null(servers_command(0, "GET", "k", NULL));
-    ck_assert_int_eq(RUN(&driver, "show", "k"), 0);
+    ck_assert_int_eq(RUN(&driver, "show", "-v", "k"), 0);
     driver_assert_output(
         &driver,
         "cannot vote: has no membership record, so it is new or lost its data; can vote in ");

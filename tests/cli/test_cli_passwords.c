@@ -41,7 +41,7 @@ static void run_all_commands(const char *option, const char *value, int works)
 {
     const char *const more = option ? option : "-v";
     const char *const more_value = option ? value : "-v";
-    char token[256];
+    char token[REDLOCK_TOKEN_LEN];
     const char *at;
 
     ck_assert_int_eq(RUN(&driver, "acquire", "-vv", "--json", more, more_value, "k"),
@@ -269,7 +269,9 @@ END_TEST
 START_TEST(test_wrong_password_exits_78)
 {
     const char *const *const commands[] = {
-        ARGS("show"), ARGS("show", "k"), ARGS("show", "--json", "k"), ARGS("doctor"), ARGS("init")};
+        ARGS("show"),   ARGS("show", "k"), ARGS("show", "--json", "k"),
+        ARGS("doctor"), ARGS("list"),      ARGS("release", "--force", "k"),
+        ARGS("init")};
 
     setenv("REDLOCK_PASSWORD", PASSWORD "x", 1);
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {

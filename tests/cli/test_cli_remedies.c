@@ -120,6 +120,8 @@ static const struct remedy remedies[] = {
      "redis SCRIPT KILL; until redis-cli -u $A PING | grep -q PONG; do sleep 0.01; done; " DOCTOR},
 
     /* Strict mode. */
+    {INIT "redlock run --min-hold 1h k true", "--min-hold 1h exceeds the maximum TTL of 10m",
+     "redlock init --max-ttl 1h; redlock run --max-ttl 1h --min-hold 1h k true"},
     {INIT CONFIG("appendonly no") "redlock show", "set appendonly yes",
      CONFIG("appendonly yes") "until redis-cli -u $A INFO | grep -q aof_rewrite_in_progress:0; do "
                               "sleep 0.01; done; redlock show"},

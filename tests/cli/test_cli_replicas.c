@@ -41,14 +41,15 @@ static void tear_down(void)
     servers_stop();
 }
 
-static void take_line(char token[128])
+static void take_line(char token[REDLOCK_TOKEN_LEN])
 {
-    (void)snprintf(token, 128, "%.*s", (int)strcspn(driver.out.bytes, "\n"), driver.out.bytes);
+    (void)snprintf(token, REDLOCK_TOKEN_LEN, "%.*s", (int)strcspn(driver.out.bytes, "\n"),
+                   driver.out.bytes);
 }
 
 START_TEST(test_acknowledged_lock_is_on_the_replica)
 {
-    char token[128];
+    char token[REDLOCK_TOKEN_LEN];
     int64_t left_ms;
 
     ck_assert_int_eq(
@@ -68,7 +69,7 @@ END_TEST
 
 START_TEST(test_a_lock_outlives_its_primary)
 {
-    char token[128];
+    char token[REDLOCK_TOKEN_LEN];
 
     ck_assert_int_eq(
         RUN(&driver, "acquire", "--ttl", "30s", "--replicas", "1", "--replica-timeout", "10s", "k"),
@@ -96,7 +97,7 @@ START_TEST(test_run_replicates_before_the_command_starts)
           command);
     driver_expect(&driver, " inside");
     ck_assert_ptr_nonnull(strstr(value_at(REPLICA, "k"), ":redlock"));
-    ck_assert_ptr_nonnull(strstr(driver.out.bytes, value_at(REPLICA, "k")));
+    ck_assert_int_eq(strncmp(driver.out.bytes, value_at(REPLICA, "k"), 32), 0);
     ck_assert_int_eq(unlink(path), 0);
     ck_assert_int_eq(driver_wait(&driver), 9);
     WAIT_UNTIL(value_at(REPLICA, "k")[0] == '\0' && value_at(PRIMARY, "k")[0] == '\0');

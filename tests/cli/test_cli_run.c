@@ -398,7 +398,7 @@ START_TEST(test_acquire_honors_the_wait_option)
     driver_expect(&driver, "waiting for 'k': held by ");
     virtual_time_advance(MINUTE_NS);
     ck_assert_int_eq(driver_wait(&driver), 5);
-    driver_assert_output(&driver, "still held by another client after 50.0 s");
+    driver_assert_output(&driver, "after 50.0 s, 'k' is still held by ");
 
     START(&driver, "acquire", "-v", "--wait", "forever", "k");
     driver_expect(&driver, "waiting for 'k': held by ");
@@ -412,7 +412,7 @@ START_TEST(test_conflict_exit_code)
 {
     start_worker("-", NULL);
     ck_assert_int_eq(RUN(&other, "run", "-n", "k", "--", "true"), 75);
-    ck_assert_ptr_nonnull(strstr(other.err.bytes, "'k' is held by another client"));
+    ck_assert_ptr_nonnull(strstr(other.err.bytes, "'k' is held by "));
     ck_assert_int_eq(RUN(&other, "run", "-n", "-E", "0", "k", "--", "false"), 0);
     START(&other, "run", "-v", "--wait", "1m", "--conflict-exit-code=9", "k", "true");
     driver_expect(&other, "waiting for 'k': held by ");

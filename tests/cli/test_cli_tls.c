@@ -32,10 +32,10 @@ static void expect_err(const char *text)
 }
 
 /* Copy the token that the CLI printed. */
-static void take_token(char token[128])
+static void take_token(char token[REDLOCK_TOKEN_LEN])
 {
     ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 1);
-    ck_assert_uint_lt(driver.out.length, 128);
+    ck_assert_uint_lt(driver.out.length, REDLOCK_TOKEN_LEN);
     memcpy(token, driver.out.bytes, driver.out.length);
     token[driver.out.length - 1] = '\0';
 }
@@ -45,7 +45,7 @@ static void take_token(char token[128])
 START_TEST(test_acquire_extend_release_and_run)
 {
     const char *ca = tls_file("ca.crt");
-    char token[128];
+    char token[REDLOCK_TOKEN_LEN];
 
     ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1m", "--cacert", ca), 0);
     ck_assert_int_eq(RUN(&driver, "acquire", "--cacert", ca, "k"), 0);

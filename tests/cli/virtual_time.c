@@ -82,7 +82,7 @@ void virtual_time_renew(void)
     WAIT_UNTIL(shared->watchdog_ns > before_ns + 3 * MINUTE_NS);
 }
 
-void virtual_time_hold_start(void)
+void virtual_time_hold_start(int hold)
 {
-    shared->hold_start = 1;
+    shared->hold_start = hold;
 }

@@ -39,8 +39,7 @@ int64_t virtual_time_watchdog_ns(void);
 /* Move the clock past the next renewal, and wait until the watchdog has the new deadline. */
 void virtual_time_renew(void);
 
-/* Block the next `run --json` between acquiring and starting its command, until the lock is lost.
- */
-void virtual_time_hold_start(void);
+/* While `hold` is set, block `run --json` between acquiring and starting its command. */
+void virtual_time_hold_start(int hold);
 
 #endif

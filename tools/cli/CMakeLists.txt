@@ -6,6 +6,7 @@ add_executable(redlock_cli
     cmd/doctor_probe.c
     cmd/doctor_rules.c
     cmd/init.c
+    cmd/list.c
     cmd/lock.c
     cmd/run.c
     cmd/show.c

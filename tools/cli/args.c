@@ -22,7 +22,7 @@
 #include "common/redact.h"
 #include "redlock.h"
 
-#define MAX_OPERANDS 2
+#define MAX_OPERANDS MAX_KEYS
 #define NOT_INIT (COMMAND_ALL & ~COMMAND_INIT)
 #define OPERAND 1 /* the result of getopt_long() for an argument that is not an option */
 #define FIRST_LONG_OPTION 256 /* its result for options[0] */
@@ -36,6 +36,7 @@ enum value_kind {
     VALUE_TEXT,
     VALUE_SCRIPT,
     VALUE_NODE,
+    VALUE_KEY,
     VALUE_NUMBER,
     VALUE_DURATION,
     VALUE_WAIT, /* a duration, a number of seconds or "forever" */
@@ -53,6 +54,7 @@ struct option_spec {
 
 #define AT(field) offsetof(struct cli_args, field)
 #define RUN_OR_ACQUIRE (COMMAND_RUN | COMMAND_ACQUIRE)
+#define WITH_TOKEN (COMMAND_EXTEND | COMMAND_RELEASE)
 #define WITH_TTL (RUN_OR_ACQUIRE | COMMAND_EXTEND)
 
 static const struct option_spec options[] = {
@@ -80,6 +82,10 @@ static const struct option_spec options[] = {
     {"conflict-exit-code", 'E', VALUE_NUMBER, RUN_OR_ACQUIRE, AT(busy_status), 0, 255},
     {"grace", 0, VALUE_DURATION, COMMAND_RUN, AT(grace_ms), 0, REDLOCK_MAX_TTL_MS},
     {"max-hold", 0, VALUE_DURATION, COMMAND_RUN, AT(max_hold_ms), 1, REDLOCK_MAX_WAIT_MS},
+    {"min-hold", 0, VALUE_DURATION, RUN_OR_ACQUIRE, AT(min_hold_ms), 0, REDLOCK_MAX_TTL_MS},
+    {"label", 0, VALUE_TEXT, RUN_OR_ACQUIRE, AT(label), 0, 0},
+    {"key", 0, VALUE_KEY, RUN_OR_ACQUIRE | WITH_TOKEN, 0, 0, 0},
+    {"force", 0, VALUE_NONE, COMMAND_RELEASE, AT(force), 0, 0},
     {"json", 0, VALUE_NONE, COMMAND_ALL, AT(json), 0, 0},
     {"quiet", 'q', VALUE_NONE, COMMAND_ALL, AT(quiet), 0, 0},
     {"verbose", 'v', VALUE_NONE, COMMAND_ALL, AT(verbose), 0, 0},
@@ -99,18 +105,18 @@ static const struct option_spec options[] = {
 struct command_spec {
     const char *name;
     enum cli_command command;
-    size_t min_operands, max_operands;
     const char *operands_text;
 };
 
 static const struct command_spec commands[] = {
-    {"run", COMMAND_RUN, 1, 1, "a KEY"},
-    {"acquire", COMMAND_ACQUIRE, 1, 1, "a KEY"},
-    {"extend", COMMAND_EXTEND, 2, 2, "a KEY and a TOKEN"},
-    {"release", COMMAND_RELEASE, 2, 2, "a KEY and a TOKEN"},
-    {"show", COMMAND_SHOW, 0, 1, "an optional KEY"},
-    {"init", COMMAND_INIT, 0, 1, "only a URI, with --replace N"},
-    {"doctor", COMMAND_DOCTOR, 0, 0, "no arguments"},
+    {"run", COMMAND_RUN, "a KEY, or --key for each key"},
+    {"acquire", COMMAND_ACQUIRE, "a KEY, or --key for each key"},
+    {"extend", COMMAND_EXTEND, "a KEY and a TOKEN"},
+    {"release", COMMAND_RELEASE, "a KEY and a TOKEN"},
+    {"show", COMMAND_SHOW, "an optional KEY"},
+    {"list", COMMAND_LIST, "an optional PATTERN; quote it for the shell"},
+    {"init", COMMAND_INIT, "only a URI, with --replace N"},
+    {"doctor", COMMAND_DOCTOR, "no arguments"},
 };
 
 struct parser {
@@ -215,6 +221,11 @@ static int store_option(struct parser *parser, const struct option_spec *option,
                                option->name, value);
         *(const char **)field = value;
         break;
+    case VALUE_KEY:
+        if (parser->args->key_count == MAX_KEYS)
+            return usage_error(parser, "--key can be given at most %d times", MAX_KEYS);
+        parser->args->keys[parser->args->key_count++] = value;
+        break;
     case VALUE_NODE:
         if (nodes_add_argument(&parser->args->nodes, value, problem) != 0)
             return usage_error(parser, "--node: %s", problem);
@@ -280,25 +291,31 @@ static int select_command(struct parser *parser, const char *argument)
             return CLI_CONTINUE;
         }
     }
-    return usage_error(parser,
-                       "unknown command; expected one of run, acquire, extend, release, show, "
-                       "init, doctor");
+    return usage_error(
+        parser,
+        "unknown command; expected one of run, acquire, extend, release, show, list, init, doctor");
+}
+
+static int report_extra_operands(const struct parser *parser)
+{
+    return usage_error(parser, "too many arguments: %s takes %s", parser->command->name,
+                       parser->command->operands_text);
 }
 
 static int add_operand(struct parser *parser, char *argument)
 {
     if (!parser->command)
         return select_command(parser, argument);
-    if (parser->operand_count == parser->command->max_operands)
-        return usage_error(parser, "too many arguments: %s takes %s", parser->command->name,
-                           parser->command->operands_text);
+    if (parser->operand_count == MAX_OPERANDS)
+        return report_extra_operands(parser);
     parser->operands[parser->operand_count++] = argument;
     return CLI_CONTINUE;
 }
 
 static int expects_child_command(const struct parser *parser)
 {
-    return parser->args->command == COMMAND_RUN && parser->operand_count == 1;
+    return parser->args->command == COMMAND_RUN &&
+           parser->operand_count + parser->args->key_count > 0;
 }
 
 /* Handle the NULL-terminated arguments that follow the options. */
@@ -399,8 +416,9 @@ static int check_times(const struct parser *parser)
 
     if (!(args->command & WITH_TTL) || args->ttl_ms == 0)
         return CLI_CONTINUE;
-    if (args->max_ttl_ms != 0 && args->ttl_ms > args->max_ttl_ms) {
-        message_ttl_too_long(args->ttl_ms, args->max_ttl_ms);
+    if (args->max_ttl_ms != 0 &&
+        (args->ttl_ms > args->max_ttl_ms || args->min_hold_ms > args->max_ttl_ms)) {
+        message_ttl_too_long(args, args->max_ttl_ms);
         return CLI_USAGE;
     }
     if (args->ttl_ms <= drift_ms(args, args->ttl_ms))
@@ -414,6 +432,9 @@ static int check_times(const struct parser *parser)
     if (args->grace_ms > args->ttl_ms / 2)
         return usage_error(parser, "--grace must be at most half of the TTL, %s",
                            duration_text(args->ttl_ms / 2, limit));
+    if (args->max_hold_ms > 0 && args->min_hold_ms > args->max_hold_ms)
+        return usage_error(parser, "--min-hold must be at most --max-hold, %s",
+                           duration_text(args->max_hold_ms, limit));
     if (args->max_hold_ms > 0 && args->max_hold_ms <= args->grace_ms)
         return usage_error(parser, "--max-hold must be longer than the grace period, %s",
                            duration_text(args->grace_ms, limit));
@@ -442,6 +463,46 @@ static int check_key(const struct parser *parser, const char *key)
     return CLI_CONTINUE;
 }
 
+static int check_keys(const struct parser *parser)
+{
+    const struct cli_args *args = parser->args;
+    char key[FORMAT_QUOTED_LEN];
+
+    for (size_t i = 0; i < args->key_count; i++) {
+        if (check_key(parser, args->keys[i]) != CLI_CONTINUE)
+            return CLI_USAGE;
+        for (size_t earlier = 0; earlier < i; earlier++)
+            if (strcmp(args->keys[i], args->keys[earlier]) == 0)
+                return usage_error(parser, "--key %s is given twice; remove one",
+                                   format_quote(args->keys[i], key));
+    }
+    return CLI_CONTINUE;
+}
+
+/* Store the operands as the key, tokens or pattern, and check their number. */
+static int assign_operands(const struct parser *parser)
+{
+    struct cli_args *args = parser->args;
+    unsigned needs_key = args->command & (RUN_OR_ACQUIRE | WITH_TOKEN);
+    size_t used = 0;
+
+    if ((needs_key || args->command == COMMAND_SHOW) && args->key_count == 0 &&
+        parser->operand_count > 0)
+        args->keys[args->key_count++] = parser->operands[used++];
+    if (needs_key && args->key_count == 0)
+        return usage_error(parser, "the KEY is missing");
+    for (size_t i = 0; (args->command & WITH_TOKEN) && i < args->key_count; i++) {
+        args->tokens[i] = parser->operands[used++];
+        if (!args->tokens[i] && !args->force)
+            return usage_error(parser, "the TOKEN is missing; pass the token that acquire printed");
+    }
+    if (args->command == COMMAND_LIST)
+        args->pattern = parser->operands[used++];
+    if (args->command == COMMAND_INIT)
+        used++; /* see collect_replacement() */
+    return parser->operand_count > used ? report_extra_operands(parser) : check_keys(parser);
+}
+
 static int check_init(const struct parser *parser)
 {
     if (parser->args->replace > 0 && parser->args->recover_fencing)
@@ -457,23 +518,18 @@ static int check_arguments(const struct parser *parser)
     const struct cli_args *args = parser->args;
 
     if (!parser->command)
-        return usage_error(parser,
-                           "the command is missing: run, acquire, extend, release, show, init, "
-                           "or doctor");
+        return usage_error(
+            parser, "the command is missing: run, acquire, extend, release, show, list, init, "
+                    "or doctor");
     for (size_t i = 0; i < OPTION_COUNT; i++)
         if ((parser->used & UINT64_C(1) << i) && !(options[i].commands & args->command))
             return usage_error(parser, "%s has no option --%s", args->name, options[i].name);
-    if (parser->operand_count < parser->command->min_operands)
-        return usage_error(parser,
-                           parser->operand_count == 0
-                               ? "the KEY is missing"
-                               : "the TOKEN is missing; pass the token that acquire printed");
+    if (assign_operands(parser) != CLI_CONTINUE)
+        return CLI_USAGE;
     if (args->command == COMMAND_INIT)
         return check_init(parser);
     if (args->command == COMMAND_RUN && (!args->argv || !args->argv[0]))
         return usage_error(parser, "the command to run is missing: redlock run KEY -- CMD");
-    if (parser->operand_count > 0 && check_key(parser, parser->operands[0]) != CLI_CONTINUE)
-        return CLI_USAGE;
     return check_times(parser) == CLI_CONTINUE ? check_grace(parser) : CLI_USAGE;
 }
 
@@ -600,8 +656,6 @@ int args_parse(int argc, char **argv, struct cli_args *args)
         rc = collect_password(&parser);
     if (args->command == COMMAND_INIT)
         return rc == CLI_CONTINUE ? collect_replacement(&parser) : rc;
-    args->key = parser.operands[0];
-    args->token = parser.operands[1];
     return rc;
 }
 

@@ -6,6 +6,8 @@
 
 #include "cli/nodes.h"
 
+#define MAX_KEYS 32
+
 enum cli_command {
     COMMAND_NONE = 0, /* the others are bits, so that an option can list its commands */
     COMMAND_RUN = 1,
@@ -14,6 +16,7 @@ enum cli_command {
     COMMAND_RELEASE = 8,
     COMMAND_SHOW = 16,
     COMMAND_INIT = 32,
+    COMMAND_LIST = 64,
     COMMAND_DOCTOR = 128,
     COMMAND_ALL = 255
 };
@@ -21,15 +24,17 @@ enum cli_command {
 /* Points into argv and the environment; owns only `nodes` and `replacement`. */
 struct cli_args {
     enum cli_command command;
-    const char *name;    /* the command's name */
-    const char *key;     /* NULL if the command has no key */
-    const char *token;   /* extend, release */
-    char **argv;         /* run: the command and its arguments, NULL at the end */
-    char *shell_argv[4]; /* run -c: the storage for argv */
+    const char *name; /* the command's name */
+    const char *keys[MAX_KEYS];
+    size_t key_count;
+    const char *tokens[MAX_KEYS]; /* extend, release: one per key; with --force, a value or NULL */
+    const char *pattern;          /* list: a glob, or NULL */
+    char **argv;                  /* run: the command and its arguments, NULL at the end */
+    char *shell_argv[4];          /* run -c: the storage for argv */
 
     struct nodes nodes;
     struct nodes replacement; /* init --replace N URI: the one URI, or none */
-    const char *nodes_file, *password_file, *prefix;
+    const char *nodes_file, *password_file, *prefix, *label;
     const char *ca_file, *cert_file, *key_file, *server_name; /* TLS */
 
     int64_t ttl_ms, wait_ms, node_timeout_ms, connect_timeout_ms;
@@ -37,13 +42,14 @@ struct cli_args {
     int has_max_ttl_option;     /* max_ttl_ms comes from --max-ttl, not from the environment */
     int nonblock;               /* wait_ms comes from -n, not from --wait */
     int64_t allow_eviction;
-    int64_t grace_ms, max_hold_ms;
+    int64_t grace_ms, min_hold_ms, max_hold_ms;
     int64_t drift_ppm;
     int64_t replicas, replica_timeout_ms;
     int64_t sample_ms;              /* show, doctor */
     int64_t fence;                  /* run, acquire: with a fencing token */
     int64_t no_leases_out, replace; /* init; replace counts from 1, 0: none */
     int64_t recover_fencing;        /* init */
+    int64_t force;                  /* release */
     int64_t busy_status;            /* -E */
 
     int64_t json, quiet, verbose, help, version;

@@ -1,10 +1,13 @@
 /* Create the library's client from the command-line options, and map results to exit statuses. */
 #include "cli/client.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/utsname.h>
+#include <unistd.h>
 
 #include "cli/exit_codes.h"
 #include "cli/messages.h"
@@ -20,11 +23,25 @@ static void log_line(void *context, int level, const char *line)
     message_log(args, "%s", line);
 }
 
+/* Format the default label as "HOST:PID". Return `label`. */
+static const char *format_default_label(char label[REDLOCK_MAX_LABEL_LEN + 1])
+{
+    struct utsname host;
+
+    snprintf(label, REDLOCK_MAX_LABEL_LEN + 1, "%.64s:%d",
+             uname(&host) == 0 ? host.nodename : "unknown", (int)getpid());
+    for (char *at = label; *at; at++)
+        if (!isprint((unsigned char)*at))
+            *at = '?';
+    return label;
+}
+
 static int create_handle(struct client *client)
 {
     const struct cli_args *args = client->args;
     redlock_options options;
     const char *uris[REDLOCK_MAX_NODES];
+    char label[REDLOCK_MAX_LABEL_LEN + 1];
 
     for (size_t i = 0; i < args->nodes.count; i++)
         uris[i] = args->nodes.uris[i];
@@ -41,6 +58,7 @@ static int create_handle(struct client *client)
     options.replicas = (uint32_t)args->replicas;
     options.replica_timeout_ms = args->replica_timeout_ms;
     options.prefix = args->prefix;
+    options.label = args->label ? args->label : format_default_label(label);
     options.client_name = "redlock-cli";
     options.ca_file = args->ca_file;
     options.cert_file = args->cert_file;
@@ -77,6 +95,7 @@ static const char *const option_names[][2] = {
     {"key_file", "--key-file"},
     {"server_name", "--sni"},
     {"prefix", "--prefix"},
+    {"label", "--label"},
     {"quorum", "--quorum"},
 };
 
@@ -118,7 +137,7 @@ int client_open(struct client *client, const struct cli_args *args)
     memset(client, 0, sizeof *client);
     client->args = args;
     client->error = (redlock_error)REDLOCK_ERROR_WITH_NODES(client->results, REDLOCK_MAX_NODES);
-    client->key_len = args->key ? strlen(args->key) : 0;
+    client->key = args->keys[0];
     client->node_count = args->nodes.count;
     rc = redlock_cancel_new(&client->cancel);
     if (rc == REDLOCK_OK)
@@ -148,6 +167,7 @@ void client_lock_options(struct client *client, redlock_lock_options *options)
 {
     redlock_lock_options_init(options);
     options->wait_ms = client->args->wait_ms;
+    options->min_hold_ms = client->args->min_hold_ms;
     options->cancel = client->cancel;
     options->fence = client->args->fence > 0;
 }
@@ -208,6 +228,16 @@ void client_await_replies(const struct client *client, const redlock_lock *lock,
             return;
         poll(NULL, 0, 1);
     }
+}
+
+void client_await_grants(struct client *client, redlock_lock *const *locks, size_t count,
+                         int64_t timeout_ms)
+{
+    int64_t end_ns = clock_now_ns() + clock_ms_to_ns(timeout_ms);
+
+    for (size_t i = 0; i < count && clock_now_ns() < end_ns; i++)
+        client_await_replies(client, locks[i], client->results,
+                             (end_ns - clock_now_ns()) / CLOCK_NS_PER_MS);
 }
 
 int client_lacks_quorum(int rc)

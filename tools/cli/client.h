@@ -8,15 +8,16 @@
 
 struct client {
     const struct cli_args *args;
-    size_t key_len;
+    const char *key; /* the key that messages refer to, or NULL */
     redlock_client *handle;
     struct password_file *password_file; /* NULL without --password-file */
     redlock_cancel_handle *cancel;
     redlock_node_result results[REDLOCK_MAX_NODES]; /* of the last operation */
     redlock_error error;                            /* of the last operation; fills `results` */
     size_t node_count;
-    int not_a_lock; /* the acquire failed because the key holds other data */
-    int nested;     /* redlock_acquire() was not called: an outer run has the lock */
+    redlock_inspection conflict; /* the state of `key` after REDLOCK_BUSY */
+    int not_a_lock;              /* the acquire failed because the key holds other data */
+    int nested;                  /* redlock_acquire() was not called: an outer run has the lock */
 };
 
 /* Create the client. Return CLI_CONTINUE, or print an error and return an exit status. Call
@@ -32,6 +33,11 @@ void client_lock_options(struct client *client, redlock_lock_options *options);
 /* Wait up to timeout_ms for the replies that follow the quorum, and store all node results. */
 void client_await_replies(const struct client *client, const redlock_lock *lock,
                           redlock_node_result results[REDLOCK_MAX_NODES], int64_t timeout_ms);
+
+/* Wait up to timeout_ms in total for late grants, so that exported tokens name every node that has
+ * the key. A node that does not reply ends its wait at the node timeout. */
+void client_await_grants(struct client *client, redlock_lock *const *locks, size_t count,
+                         int64_t timeout_ms);
 
 /* Sleep until until_ns and return 0, or return the number of an earlier terminating signal.
  * Requires signals_catch(). */

@@ -10,6 +10,7 @@ static const char general_page[] =
     "  redlock extend KEY TOKEN         reset the TTL of a lock\n"
     "  redlock release KEY TOKEN        release a lock\n"
     "  redlock show [KEY]               show the state of a lock or of the nodes\n"
+    "  redlock list [PATTERN]           list locks and their holders\n"
     "  redlock init                     initialize nodes for strict mode and fencing\n"
     "  redlock doctor                   diagnose the nodes and suggest fixes\n"
     "\n"
@@ -33,7 +34,7 @@ static const char run_page[] =
     "longest stall you expect.\n"
     "\n"
     "  redlock run nightly-report -- ./report.sh\n"
-    "  redlock run -n -E 0 cleanup -- ./cleanup.sh    # skip if the lock is busy\n"
+    "  redlock run -n -E 0 --min-hold 30s cleanup -- ./cleanup.sh   # cron job\n"
     "  redlock run --ttl 30s --max-hold 1h import -- ./import --all\n"
     "\n"
     "  -w, --wait DUR           maximum time to wait for the lock (default: forever)\n"
@@ -49,6 +50,10 @@ static const char run_page[] =
     "      --grace DUR          send SIGTERM this long before the lock expires\n"
     "                           (default: TTL / 5)\n"
     "      --max-hold DUR       terminate CMD to limit how long the lock is held\n"
+    "      --key KEY            use instead of KEY; repeat to lock all keys or none\n"
+    "      --label TEXT         name of this holder (default: HOST:PID)\n"
+    "      --min-hold DUR       keep the key at least this long after the acquire,\n"
+    "                           even if the lock is released earlier\n"
     "      --fence              pass a fencing token to CMD in REDLOCK_FENCE;\n"
     "                           requires 'redlock init'\n";
 
@@ -69,6 +74,10 @@ static const char acquire_page[] =
     "                           exit status if the lock is busy (default: 75)\n"
     "      --ttl DUR            lifetime of the lock (default: 10s,\n"
     "                           or --max-ttl if that is shorter)\n"
+    "      --key KEY            use instead of KEY; repeat to lock all keys or none\n"
+    "      --label TEXT         name of this holder (default: HOST:PID)\n"
+    "      --min-hold DUR       keep the key at least this long after the acquire,\n"
+    "                           even if the lock is released earlier\n"
     "      --fence              print a fencing token on a second line; requires\n"
     "                           'redlock init'\n";
 
@@ -79,16 +88,34 @@ static const char extend_page[] =
     "\n"
     "  token=$(redlock extend --ttl 30s deploy \"$token\") || exit\n"
     "\n"
+    "      --key KEY            use instead of KEY; repeat, with one TOKEN per key\n"
     "      --ttl DUR            new TTL, counted from now (default: the token's TTL)\n";
 
-static const char release_page[] = "Usage: redlock release [OPTION...] KEY TOKEN\n"
-                                   "Release the lock KEY if TOKEN still owns it.\n"
-                                   "\n"
-                                   "  redlock release deploy \"$token\"\n";
+static const char release_page[] =
+    "Usage: redlock release [OPTION...] KEY TOKEN\n"
+    "   or: redlock release [OPTION...] --force KEY [VALUE]\n"
+    "Release the lock KEY if TOKEN still owns it.\n"
+    "\n"
+    "  redlock release deploy \"$token\"\n"
+    "  redlock release --force deploy\n"
+    "\n"
+    "      --force              delete the current holder's lock; the holder may keep\n"
+    "                           running until its deadline. Another library's lock\n"
+    "                           needs its stored VALUE.\n"
+    "      --key KEY            use instead of KEY; repeat, with one TOKEN per key\n";
+
+static const char list_page[] =
+    "Usage: redlock list [OPTION...] [PATTERN]\n"
+    "List the key, holder, nodes and remaining time of each lock that matches the\n"
+    "glob PATTERN. The command uses SCAN and ignores keys of other applications.\n"
+    "\n"
+    "  redlock list\n"
+    "  redlock list --json 'job:*'\n";
 
 static const char show_page[] =
     "Usage: redlock show [OPTION...] [KEY]\n"
-    "Show the owner and remaining TTL of the lock KEY, and the state of each node.\n"
+    "Show the holder and remaining time of the lock KEY. With -v or without KEY,\n"
+    "show the state of each node.\n"
     "Exit status with KEY: 0 held, 1 not held, 69 too few nodes replied.\n"
     "Without KEY: 0 a quorum can vote, 69 no quorum, 78 misconfigured nodes.\n"
     "\n"
@@ -163,7 +190,7 @@ static const char common_page[] =
     "                           read the password for URIs that have none (default:\n"
     "                           the value of REDLOCK_PASSWORD)\n"
     "      --json               print one JSON object per line (run: to stderr)\n"
-    "  -q, --quiet              suppress messages other than usage errors\n"
+    "  -q, --quiet              print only results, usage errors and outages\n"
     "  -v, --verbose            print details; repeat for debug logging\n"
     "  -h, --help               show this help\n"
     "  -V, --version            show the version\n"
@@ -191,6 +218,9 @@ void help_print(FILE *stream, enum cli_command command)
         break;
     case COMMAND_SHOW:
         page = show_page;
+        break;
+    case COMMAND_LIST:
+        page = list_page;
         break;
     case COMMAND_INIT:
         page = init_page;

@@ -22,11 +22,12 @@ static int run_command(const struct cli_args *args)
     case COMMAND_ACQUIRE:
         return command_acquire(args);
     case COMMAND_EXTEND:
-        return command_extend(args);
     case COMMAND_RELEASE:
-        return command_release(args);
+        return command_extend_or_release(args);
     case COMMAND_SHOW:
         return command_show(args);
+    case COMMAND_LIST:
+        return command_list(args);
     case COMMAND_INIT:
         return command_init(args);
     case COMMAND_DOCTOR:

@@ -14,6 +14,8 @@
 #include "cli/stderr.h"
 #include "common/duration.h"
 
+#define OWNER_SHOWN 8 /* enough characters to compare owners, but too few to release a lock */
+
 struct result_name {
     int rc;
     const char *name;
@@ -182,8 +184,7 @@ static const char *describe_result(const redlock_node_result *result,
     return text;
 }
 
-static void report_nodes(const struct client *client,
-                         void (*print)(const struct cli_args *, const char *, ...))
+static void print_nodes(const struct client *client)
 {
     char text[FORMAT_QUOTED_LEN + 32];
 
@@ -193,17 +194,24 @@ static void report_nodes(const struct client *client,
         if (result->address[0] == '\0')
             continue;
         if (result->elapsed_us >= 0)
-            print(client->args, "  %s: %s (%" PRId64 ".%03" PRId64 " ms)", result->address,
-                  describe_result(result, text), result->elapsed_us / 1000,
-                  result->elapsed_us % 1000);
+            message_print_always("  %s: %s (%" PRId64 ".%03" PRId64 " ms)", result->address,
+                                 describe_result(result, text), result->elapsed_us / 1000,
+                                 result->elapsed_us % 1000);
         else
-            print(client->args, "  %s: %s", result->address, describe_result(result, text));
+            message_print_always("  %s: %s", result->address, describe_result(result, text));
     }
+}
+
+static void report_nodes(const struct client *client)
+{
+    if (!client->args->quiet)
+        print_nodes(client);
 }
 
 void message_votes(const struct client *client)
 {
-    report_nodes(client, message_verbose);
+    if (client->args->verbose)
+        report_nodes(client);
 }
 
 void message_summarize_nodes(const redlock_node_result *results, size_t count, char *text,
@@ -221,6 +229,55 @@ void message_summarize_nodes(const redlock_node_result *results, size_t count, c
 
 /* ---- results ------------------------------------------------------------- */
 
+const char *message_format_owner(const char *owner, char text[FORMAT_QUOTED_LEN])
+{
+    const char *label = redlock_owner_label(owner);
+    char start[OWNER_SHOWN + sizeof "..."];
+
+    if (label && *label)
+        return format_escape(label, strlen(label), text);
+    snprintf(start, sizeof start, "%.*s...", OWNER_SHOWN, owner);
+    return format_escape(start, strlen(start), text);
+}
+
+const char *message_format_holder(const struct client *client, const redlock_inspection *found,
+                                  char text[MESSAGE_HOLDER_LEN])
+{
+    char owner[FORMAT_QUOTED_LEN], left[DURATION_TEXT_LEN];
+    int expires = found->remaining_ms >= 0;
+
+    snprintf(text, MESSAGE_HOLDER_LEN, "held by %s on %u of %zu nodes, %s%s",
+             message_format_owner(found->owner, owner), (unsigned)found->votes, client->node_count,
+             expires ? duration_text(found->remaining_ms, left) : "no expiry",
+             expires ? " left" : "");
+    return text;
+}
+
+/* Explain REDLOCK_BUSY. With -E 0, skipping a lock that has a holder is a silent success. */
+static void report_conflict(const struct client *client, const char *key)
+{
+    const struct cli_args *args = client->args;
+    char holder[MESSAGE_HOLDER_LEN] = "held by another client", wait[DURATION_TEXT_LEN];
+
+    if (client->conflict.holder == REDLOCK_HOLDER_ONE)
+        message_format_holder(client, &client->conflict, holder);
+    if (client->nested)
+        message_print(args, "an outer 'redlock run' already holds %s; waiting would deadlock", key);
+    else if (client->conflict.holder == REDLOCK_HOLDER_NONE && client->conflict.votes > 0)
+        message_print(args,
+                      "%s is blocked by other clients, but none of them has a quorum; see 'redlock "
+                      "show -v KEY'",
+                      key);
+    else if (args->busy_status == CLI_OK && !args->verbose)
+        return;
+    else if (args->wait_ms > 0)
+        message_print(args, "after %s, %s is still %s", duration_text(args->wait_ms, wait), key,
+                      holder);
+    else
+        message_print(args, "%s is %s", key, holder);
+    message_votes(client);
+}
+
 static void report_no_quorum(const struct client *client, const char *key)
 {
     size_t ineligible = message_count_ineligible(client->results, client->node_count);
@@ -231,13 +288,13 @@ static void report_no_quorum(const struct client *client, const char *key)
 
     if (ineligible > 0)
         snprintf(more, sizeof more, ", %zu cannot vote", ineligible);
-    message_print(client->args, "no quorum for %s: %zu of %zu nodes voted%s, quorum is %zu", key,
-                  count_votes(client), client->node_count, more, quorum);
-    report_nodes(client, message_print);
+    message_print_always("no quorum for %s: %zu of %zu nodes voted%s, quorum is %zu", key,
+                         count_votes(client), client->node_count, more, quorum);
+    print_nodes(client);
     node_status_read(client, &health);
     ms = ineligible > 0 ? node_status_wait_ms(&health, quorum) : -1;
     if (ms > 0)
-        message_print(client->args, "a quorum can vote in %s", duration_text(ms, left));
+        message_print_always("a quorum can vote in %s", duration_text(ms, left));
 }
 
 static void report_misconfigured(const struct client *client, const char *key)
@@ -250,14 +307,22 @@ static void report_misconfigured(const struct client *client, const char *key)
             key);
     else
         message_print(client->args, "%s: %s", key, redlock_strerror(REDLOCK_ERR_MISCONFIGURED));
-    report_nodes(client, message_print);
+    report_nodes(client);
 }
 
-void message_ttl_too_long(int64_t ttl_ms, int64_t max_ttl_ms)
+void message_ttl_too_long(const struct cli_args *args, int64_t max_ttl_ms)
 {
     char ttl[DURATION_TEXT_LEN], max_ttl[DURATION_TEXT_LEN];
 
-    duration_argument(ttl_ms, ttl);
+    if (args->min_hold_ms > args->ttl_ms) {
+        duration_argument(args->min_hold_ms, ttl);
+        message_print_always(
+            "--min-hold %s exceeds the maximum TTL of %s. Use a shorter --min-hold, or set "
+            "--max-ttl %s on every client and then run 'redlock init --max-ttl %s'.",
+            ttl, duration_argument(max_ttl_ms, max_ttl), ttl, ttl);
+        return;
+    }
+    duration_argument(args->ttl_ms, ttl);
     message_print_always(
         "TTL %s exceeds the maximum TTL of %s. Use a shorter --ttl ('redlock run' renews "
         "it automatically), or set --max-ttl %s on every client and then run 'redlock "
@@ -268,28 +333,20 @@ void message_ttl_too_long(int64_t ttl_ms, int64_t max_ttl_ms)
 void message_failure(const struct client *client, int rc)
 {
     const struct cli_args *args = client->args;
-    char key[FORMAT_QUOTED_LEN], duration[DURATION_TEXT_LEN];
+    char key[FORMAT_QUOTED_LEN];
 
-    format_quote(args->key, key);
+    format_quote(client->key, key);
     switch (rc) {
     case REDLOCK_BUSY:
-        if (client->nested)
-            message_print(args, "an outer 'redlock run' already holds %s; waiting would deadlock",
-                          key);
-        else if (args->wait_ms > 0)
-            message_print(args, "%s is still held by another client after %s", key,
-                          duration_text(args->wait_ms, duration));
-        else
-            message_print(args, "%s is held by another client", key);
-        message_votes(client);
+        report_conflict(client, key);
         break;
     case REDLOCK_NO_QUORUM:
     case REDLOCK_QUARANTINED:
         report_no_quorum(client, key);
         break;
     case REDLOCK_ERR_AUTH:
-        message_print(args, "%s: " MESSAGE_AUTH_FAILED, key);
-        report_nodes(client, message_print);
+        message_print_always("%s: " MESSAGE_AUTH_FAILED, key);
+        print_nodes(client);
         break;
     case REDLOCK_EXPIRED:
         if (args->command == COMMAND_EXTEND || args->command == COMMAND_RELEASE)
@@ -299,23 +356,23 @@ void message_failure(const struct client *client, int rc)
                           key);
         else
             message_print(args, "the TTL of %s expired before a quorum replied", key);
-        report_nodes(client, message_print);
+        report_nodes(client);
         break;
     case REDLOCK_LOST:
         message_print(args, "the lock %s is lost: the key was deleted or has another owner", key);
-        report_nodes(client, message_print);
+        report_nodes(client);
         break;
     case REDLOCK_ERR_NOT_INITIALIZED:
         message_print(
             args, "%s: fencing requires initialized nodes. Run 'redlock init --max-ttl DURATION'.",
             key);
-        report_nodes(client, message_print);
+        report_nodes(client);
         break;
     case REDLOCK_ERR_MISCONFIGURED:
         report_misconfigured(client, key);
         break;
     case REDLOCK_ERR_TTL_TOO_LONG:
-        message_ttl_too_long(args->ttl_ms, node_status_settings(client).max_ttl_ms);
+        message_ttl_too_long(args, node_status_settings(client).max_ttl_ms);
         break;
     case REDLOCK_CANCELLED:
         break;
@@ -330,10 +387,31 @@ void message_failure(const struct client *client, int rc)
 
 /* ---- JSON ---------------------------------------------------------------- */
 
+void message_add_owner(json_t **json, const char *owner, int64_t remaining_ms)
+{
+    const char *label = redlock_owner_label(owner);
+    char start[OWNER_SHOWN + 1];
+
+    snprintf(start, sizeof start, "%.*s", OWNER_SHOWN, owner);
+    format_set_text(json, "owner", start);
+    if (label)
+        format_set_text(json, "label", label);
+    format_set(json, "remaining_ms", json_integer(remaining_ms));
+}
+
+void message_add_result(json_t **json, const struct client *client, int rc, int status)
+{
+    format_set_text(json, "result", message_result_name(rc));
+    format_set_text(json, "text", redlock_strerror(rc));
+    format_set(json, "status", json_integer(status));
+    if (rc == REDLOCK_BUSY && client->conflict.holder == REDLOCK_HOLDER_ONE)
+        message_add_owner(json, client->conflict.owner, client->conflict.remaining_ms);
+}
+
 void message_add_key(json_t **json, const struct client *client)
 {
-    if (client->args->key)
-        format_set_key(json, client->args->key, client->key_len);
+    if (client->key)
+        format_set_key(json, client->key, strlen(client->key));
 }
 
 void message_add_nodes(json_t **json, const redlock_node_result *results, size_t count)

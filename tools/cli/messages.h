@@ -6,6 +6,7 @@
 #include "cli/format.h"
 #include "redlock.h"
 
+#define MESSAGE_HOLDER_LEN (FORMAT_QUOTED_LEN + 96)
 #define MESSAGE_AUTH_FAILED                                                                        \
     "authentication failed. Check the user and password in the node URIs, --password-file or "     \
     "REDLOCK_PASSWORD."
@@ -28,7 +29,7 @@ void message_print_always(const char *format, ...) __attribute__((format(printf,
 /* Report errno after a failed write to standard output. `more` is a consequence, or NULL. */
 void message_output_failed(const struct cli_args *args, const char *more);
 
-/* Explain why a lock operation failed with `rc`. */
+/* Explain why a lock operation failed with `rc`. An outage is printed even with --quiet. */
 void message_failure(const struct client *client, int rc);
 
 /* Print each node's vote and latency if --verbose is set. */
@@ -38,6 +39,17 @@ void message_votes(const struct client *client);
 const char *message_result_name(int rc);
 const char *message_holder_name(redlock_holder holder);
 
+/* Format the escaped label in a lock's value, or the start of a value without one. Return `text`.
+ */
+const char *message_format_owner(const char *owner, char text[FORMAT_QUOTED_LEN]);
+
+/* Format "held by web1:4242 on 3 of 5 nodes, 7.9 s left". Return `text`. */
+const char *message_format_holder(const struct client *client, const redlock_inspection *found,
+                                  char text[MESSAGE_HOLDER_LEN]);
+
+/* Add fields to a JSON object, as format_set() does. */
+void message_add_owner(json_t **json, const char *owner, int64_t remaining_ms);
+void message_add_result(json_t **json, const struct client *client, int rc, int status);
 void message_add_key(json_t **json, const struct client *client);
 void message_add_nodes(json_t **json, const redlock_node_result *results, size_t count);
 
@@ -48,7 +60,7 @@ size_t message_count_ineligible(const redlock_node_result *results, size_t count
 void message_summarize_nodes(const redlock_node_result *results, size_t count, char *text,
                              size_t size);
 
-/* Explain how to get a TTL above the maximum. This usage error is printed even with --quiet. */
-void message_ttl_too_long(int64_t ttl_ms, int64_t max_ttl_ms);
+/* Explain that --ttl or --min-hold exceeds the maximum TTL, even with --quiet. */
+void message_ttl_too_long(const struct cli_args *args, int64_t max_ttl_ms);
 
 #endif

@@ -26,13 +26,16 @@
 #define OUTAGE_INTERVAL_NS (9000 * CLOCK_NS_PER_MS) /* a little less than a slice */
 #define QUARANTINE_POLL_MS 100
 #define QUARANTINE_MARGIN_MS 5000 /* for the sample that confirms the end of a quarantine */
+#define SPLIT_RETRIES 5
+#define SPLIT_BACKOFF_MS 10 /* doubles with each retry */
 #define REASON_LEN 2048
 
 struct attempt {
     struct client *client;
     const redlock_lock_options *options;
     const struct self_pipe *events;
-    redlock_lock *lock;
+    redlock_lock **locks;
+    const char *blocked_key; /* the key that caused the last conflict */
     pthread_mutex_t mutex;
     redlock_node_result refusals[REDLOCK_MAX_NODES]; /* of the last slice; guarded by the mutex */
 };
@@ -49,15 +52,10 @@ static const char *find_key_problem(const redlock_node_result *node)
 
 /* Return 1 if other data at the lock key prevents a quorum, and describe it in session->results.
  * SET NX gives the same reply for such data as for a held lock. */
-static int key_has_other_data(struct client *client)
+static int key_has_other_data(struct client *client, redlock_node_result *nodes)
 {
-    redlock_node_result nodes[REDLOCK_MAX_NODES];
-    redlock_inspection found = {0};
     size_t quorum = node_status_quorum(client), usable = 0, blocked = 0;
 
-    if (redlock_inspect(client->handle, client->args->key, client->key_len, &found, nodes,
-                        client->node_count, NULL) != REDLOCK_OK)
-        return 0;
     for (size_t i = 0; i < client->node_count; i++) {
         const char *problem = find_key_problem(&nodes[i]);
 
@@ -76,18 +74,57 @@ static int key_has_other_data(struct client *client)
     return 1;
 }
 
-/* Call redlock_acquire(), and report other data at the key as a misconfiguration. */
-static int acquire_lock(struct attempt *attempt, const redlock_lock_options *options)
+/* Inspect the keys after REDLOCK_BUSY, and record the one that other clients hold most widely. */
+static void inspect_conflict(struct attempt *attempt)
 {
     struct client *client = attempt->client;
-    int rc = redlock_acquire(client->handle, client->args->key, client->args->ttl_ms, options,
-                             &attempt->lock, &client->error);
+
+    client->conflict = (redlock_inspection){0};
+    for (size_t i = 0; i < client->args->key_count && !client->not_a_lock; i++) {
+        const char *key = client->args->keys[i];
+        redlock_node_result nodes[REDLOCK_MAX_NODES];
+        redlock_inspection found;
+
+        if (redlock_inspect(client->handle, key, 0, &found, nodes, client->node_count, NULL) !=
+            REDLOCK_OK)
+            continue;
+        client->not_a_lock = key_has_other_data(client, nodes);
+        if (client->not_a_lock || found.votes > client->conflict.votes) {
+            client->conflict = found;
+            attempt->blocked_key = key;
+        }
+    }
+}
+
+/* Acquire all keys, and report other data at a key as a misconfiguration. */
+static int acquire_keys(struct attempt *attempt, const redlock_lock_options *options)
+{
+    struct client *client = attempt->client;
+    const struct cli_args *args = client->args;
+    int rc = redlock_acquire_all(client->handle, args->keys, args->key_count, args->ttl_ms, options,
+                                 attempt->locks, &client->error);
 
     if (rc == REDLOCK_TIMED_OUT) /* The exit status distinguishes a holder from an outage. */
         rc = client->error.cause;
-
-    client->not_a_lock = (rc == REDLOCK_BUSY) && key_has_other_data(client);
+    if (rc == REDLOCK_BUSY)
+        inspect_conflict(attempt);
     return client->not_a_lock ? REDLOCK_ERR_MISCONFIGURED : rc;
+}
+
+/* Acquire without waiting for a holder. Hosts that start a job at the same instant can split the
+ * vote, and all of them would skip the job unless they tried again. */
+static int acquire_without_wait(struct attempt *attempt)
+{
+    int rc = acquire_keys(attempt, attempt->options);
+
+    for (int retry = 0; retry < SPLIT_RETRIES; retry++) {
+        if (rc != REDLOCK_BUSY || attempt->client->conflict.holder == REDLOCK_HOLDER_ONE)
+            break;
+        /* The microseconds of the clock differ enough between hosts to serve as jitter. */
+        poll(NULL, 0, (int)(clock_now_ns() / 1000 % (SPLIT_BACKOFF_MS << retry)));
+        rc = acquire_keys(attempt, attempt->options);
+    }
+    return rc;
 }
 
 /* Return 1 if a later attempt could succeed after this result. */
@@ -108,7 +145,7 @@ static int acquire_forever(struct attempt *attempt)
 
     options.wait_ms = FIRST_SLICE_MS;
     for (;;) {
-        rc = acquire_lock(attempt, &options);
+        rc = acquire_keys(attempt, &options);
         if (!is_worth_waiting(client, rc))
             return rc;
         if (client_lacks_quorum(rc)) {
@@ -131,12 +168,12 @@ static int acquire_with_timeout(struct attempt *attempt)
         int rc;
 
         options.wait_ms = FIRST_SLICE_MS;
-        rc = acquire_lock(attempt, &options);
+        rc = acquire_keys(attempt, &options);
         options.wait_ms = attempt->options->wait_ms - (clock_now_ns() - start_ns) / CLOCK_NS_PER_MS;
         if (options.wait_ms <= 0 || !is_worth_waiting(attempt->client, rc))
             return rc;
     }
-    return acquire_lock(attempt, &options);
+    return acquire_keys(attempt, &options);
 }
 
 static void *attempt_main(void *context)
@@ -146,6 +183,8 @@ static void *attempt_main(void *context)
 
     if (attempt->options->wait_ms == REDLOCK_WAIT_FOREVER)
         rc = acquire_forever(attempt);
+    else if (attempt->options->wait_ms == 0)
+        rc = acquire_without_wait(attempt);
     else
         rc = acquire_with_timeout(attempt);
     self_pipe_post_blocking(attempt->events, EVENT_ACQUIRED, rc);
@@ -154,16 +193,12 @@ static void *attempt_main(void *context)
 
 static void report_holder(const struct client *client, const redlock_inspection *found)
 {
-    char key[FORMAT_QUOTED_LEN], left[DURATION_TEXT_LEN];
+    char key[FORMAT_QUOTED_LEN], holder[MESSAGE_HOLDER_LEN];
 
-    format_quote(client->args->key, key);
-    if (found->holder == REDLOCK_HOLDER_ONE && found->remaining_ms >= 0)
-        message_print(client->args, "waiting for %s: held by %.8s... on %u of %zu, %s left", key,
-                      found->owner, (unsigned)found->votes, client->node_count,
-                      duration_text(found->remaining_ms, left));
-    else if (found->holder == REDLOCK_HOLDER_ONE)
-        message_print(client->args, "waiting for %s: held by %.8s..., no expiry", key,
-                      found->owner);
+    format_quote(client->key, key);
+    if (found->holder == REDLOCK_HOLDER_ONE)
+        message_print(client->args, "waiting for %s: %s", key,
+                      message_format_holder(client, found, holder));
     else
         message_print(client->args, "waiting for %s: other clients are competing for it", key);
 }
@@ -176,7 +211,7 @@ static void report_outage(const struct client *client, redlock_node_result *resu
     for (size_t i = 0; i < client->node_count; i++)
         if (results[i].vote == REDLOCK_VOTE_FREE || results[i].vote == REDLOCK_VOTE_OTHER_OWNER)
             results[i].vote = REDLOCK_VOTE_NONE;
-    format_quote(client->args->key, key);
+    format_quote(client->key, key);
     message_summarize_nodes(results, client->node_count, summary, sizeof summary);
     message_print(client->args, "waiting for %s: too few nodes %s (%s)", key,
                   message_count_ineligible(results, client->node_count) > 0 ? "can vote"
@@ -196,7 +231,8 @@ static void report_waiting(const struct client *client, const redlock_inspection
         message_add_key(&json, client);
         format_set_text(&json, "holder", message_holder_name(found->holder));
         format_set(&json, "votes", json_integer(found->votes));
-        format_set(&json, "remaining_ms", json_integer(found->remaining_ms));
+        if (found->holder == REDLOCK_HOLDER_ONE)
+            message_add_owner(&json, found->owner, found->remaining_ms);
         message_add_nodes(&json, results, client->node_count);
         format_print_json(json, STDERR_FILENO);
     } else if (found->holder == REDLOCK_HOLDER_UNKNOWN) {
@@ -237,14 +273,34 @@ static void report_no_quorum(struct attempt *attempt, struct notice *notice)
     report_waiting(attempt->client, &unknown, results);
 }
 
+/* Return a key that the running acquire still needs. It holds the earlier keys in byte order
+ * itself, so choose the last key that has a holder. */
+static const char *find_awaited_key(const struct client *client)
+{
+    const struct cli_args *args = client->args;
+    const char *last = NULL;
+    redlock_inspection found;
+
+    for (size_t i = 0; args->key_count > 1 && i < args->key_count; i++) {
+        if (last && strcmp(args->keys[i], last) < 0)
+            continue;
+        if (redlock_inspect(client->handle, args->keys[i], 0, &found, NULL, 0, NULL) != REDLOCK_OK)
+            break;
+        if (found.votes > 0)
+            last = args->keys[i];
+    }
+    return last ? last : args->keys[0];
+}
+
 /* Inspect the key, and report the reason for the wait if it has changed. */
-static void check_wait_reason(const struct client *client, struct notice *notice)
+static void check_wait_reason(struct client *client, struct notice *notice)
 {
     redlock_node_result nodes[REDLOCK_MAX_NODES];
     redlock_inspection found;
 
-    if (redlock_inspect(client->handle, client->args->key, 0, &found, nodes, client->node_count,
-                        NULL) == REDLOCK_OK) {
+    client->key = find_awaited_key(client);
+    if (redlock_inspect(client->handle, client->key, 0, &found, nodes, client->node_count, NULL) ==
+        REDLOCK_OK) {
         enum wait_reason reason =
             found.holder == REDLOCK_HOLDER_UNKNOWN ? WAIT_OUTAGE : WAIT_HOLDER;
         /* A free key does not prove that an outage is over: the nodes may refuse only writes. */
@@ -303,7 +359,7 @@ static int await_attempt(struct attempt *attempt, int *signal_number)
 /* Return 1 if one of the space-separated tokens has this owner. */
 static int has_owner(const char *tokens, const char *owner)
 {
-    size_t length = strlen(owner);
+    size_t length = strcspn(owner, ":"); /* the random part */
 
     while (tokens && *tokens) {
         size_t end = strcspn(tokens, " ");
@@ -315,27 +371,34 @@ static int has_owner(const char *tokens, const char *owner)
     return 0;
 }
 
-/* Return 1 if an enclosing `redlock run` holds the key. Comparing the stored value with its token
- * rules out other node lists and stale environment variables. */
-static int is_held_by_outer_run(const struct client *client)
+/* Return 1 and set client->key if an enclosing `redlock run` holds one of the keys. Comparing the
+ * stored value with its tokens rules out other node lists and stale environment variables. */
+static int is_held_by_outer_run(struct client *client)
 {
-    const char *token = getenv("REDLOCK_TOKEN"), *outer = getenv("REDLOCK_OUTER");
+    const char *tokens = getenv("REDLOCK_OUTER");
     redlock_inspection found;
 
-    if (!token && !outer)
-        return 0;
-    memset(&found, 0, sizeof found);
-    return redlock_inspect(client->handle, client->args->key, client->key_len, &found, NULL, 0,
-                           NULL) == REDLOCK_OK &&
-           found.holder == REDLOCK_HOLDER_ONE && found.owner[0] != '\0' &&
-           (has_owner(token, found.owner) || has_owner(outer, found.owner));
+    for (size_t i = 0; tokens && i < client->args->key_count; i++) {
+        const char *key = client->args->keys[i];
+
+        if (redlock_inspect(client->handle, key, 0, &found, NULL, 0, NULL) == REDLOCK_OK &&
+            found.holder == REDLOCK_HOLDER_ONE && has_owner(tokens, found.owner)) {
+            client->key = key;
+            return 1;
+        }
+    }
+    return 0;
 }
 
 static int acquire_in_thread(struct client *client, const redlock_lock_options *options,
-                             const struct self_pipe *events, redlock_lock **lock,
+                             const struct self_pipe *events, redlock_lock **locks,
                              int *signal_number)
 {
-    struct attempt attempt = {.client = client, .options = options, .events = events};
+    struct attempt attempt = {.client = client,
+                              .options = options,
+                              .events = events,
+                              .locks = locks,
+                              .blocked_key = client->key};
     pthread_t thread;
     sigset_t old;
     int rc;
@@ -362,8 +425,7 @@ static int acquire_in_thread(struct client *client, const redlock_lock_options *
     rc = await_attempt(&attempt, signal_number);
     pthread_join(thread, NULL);
     pthread_mutex_destroy(&attempt.mutex);
-    if (rc == REDLOCK_OK)
-        *lock = attempt.lock;
+    client->key = attempt.blocked_key;
     return rc;
 }
 
@@ -412,10 +474,10 @@ static int wait_for_quarantine(const struct client *client, const struct self_pi
 }
 
 int wait_for_locks(struct client *client, const redlock_lock_options *options,
-                   const struct self_pipe *events, redlock_lock **lock, int *signal_number)
+                   const struct self_pipe *events, redlock_lock **locks, int *signal_number)
 {
     const struct cli_args *args = client->args;
-    int rc = acquire_in_thread(client, options, events, lock, signal_number);
+    int rc = acquire_in_thread(client, options, events, locks, signal_number);
 
     /* A quarantine starts when a client first sees the restart. If `run -n` did not wait, an
      * infrequent job would fail however long ago the nodes restarted. */
@@ -423,6 +485,6 @@ int wait_for_locks(struct client *client, const redlock_lock_options *options,
         !args->nonblock)
         return rc;
     if (wait_for_quarantine(client, events, signal_number))
-        return acquire_in_thread(client, options, events, lock, signal_number);
+        return acquire_in_thread(client, options, events, locks, signal_number);
     return *signal_number != 0 ? REDLOCK_CANCELLED : rc;
 }

@@ -18,8 +18,6 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
-#include "cli/supervisor/self_pipe.h"
-
 #define EXPORTED __attribute__((visibility("default")))
 
 enum {
@@ -79,20 +77,14 @@ EXPORTED int poll(struct pollfd *fds, nfds_t count, int timeout_ms)
     return ppoll(fds, count, timeout_ms < 0 ? NULL : &timeout, NULL);
 }
 
-/* On request, block `run --json` after it acquires, until the library reports the lock lost. */
+/* On request, block `run --json` after it acquires, until the test lets it continue. */
 EXPORTED ssize_t write(int fd, const void *bytes, size_t length)
 {
     static const char acquired[] = "{\"event\":\"acquired\"";
     ssize_t written = syscall(SYS_write, fd, bytes, length);
-    struct event event;
 
     if (!shared || !shared->hold_start)
         return written;
-    if (length == sizeof event) {
-        memcpy(&event, bytes, sizeof event);
-        if (event.kind == EVENT_LOST)
-            shared->hold_start = 0;
-    }
     if (length >= strlen(acquired) && memcmp(bytes, acquired, strlen(acquired)) == 0)
         while (shared->hold_start)
             poll(NULL, 0, 1);

@@ -48,7 +48,7 @@ void probe_sleep(struct probe *probe, int64_t ms)
 
 void probe_make_key(const struct client *client, const char *label, char key[PROBE_KEY_LEN])
 {
-    const char *prefix = client->args->key;
+    const char *prefix = client->key;
 
     snprintf(key, PROBE_KEY_LEN, "%.*s%s%s-%ld-%" PRId64, REDLOCK_MAX_KEY_LEN / 2,
              prefix ? prefix : "", prefix ? "." : "", label, (long)getpid(), clock_now_ns());

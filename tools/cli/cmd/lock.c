@@ -16,6 +16,7 @@
 #include "cli/wait.h"
 #include "common/clock.h"
 #include "common/duration.h"
+#include "redlock_admin.h"
 
 /* The details of an acquired or extended lock. */
 struct grant {
@@ -31,9 +32,7 @@ static int print_object(const struct client *client, int rc, int status, const s
 
     format_set_text(&json, "command", client->args->name);
     message_add_key(&json, client);
-    format_set_text(&json, "result", message_result_name(rc));
-    format_set_text(&json, "text", redlock_strerror(rc));
-    format_set(&json, "status", json_integer(status));
+    message_add_result(&json, client, rc, status);
     if (grant) {
         format_set_text(&json, "token", grant->token);
         if (grant->fence > 0)
@@ -86,47 +85,49 @@ static void report_grant(const struct client *client, const char *action, const 
 {
     char key[FORMAT_QUOTED_LEN], left[DURATION_TEXT_LEN];
 
-    message_verbose(client->args, "%s %s, valid for %s", format_quote(client->args->key, key),
-                    action, duration_text(grant->validity_ms, left));
+    message_verbose(client->args, "%s %s, valid for %s", format_quote(client->key, key), action,
+                    duration_text(grant->validity_ms, left));
     message_votes(client);
-}
-
-/* Wait for the replies that follow the verdict, so that the token names every node that has the
- * key. A node that does not reply ends the wait at its timeout. */
-static void await_remaining_replies(const struct client *client, const redlock_lock *lock)
-{
-    redlock_node_result results[REDLOCK_MAX_NODES];
-
-    client_await_replies(client, lock, results, redlock_remaining_ms(lock) / 2);
 }
 
 /* ---- acquire ------------------------------------------------------------- */
 
-static int export_locks(struct client *client, redlock_lock *lock)
+/* Print the token of every lock. Return the exit status. */
+static int print_grants(struct client *client, redlock_lock **locks)
 {
-    struct grant grant;
-    int rc;
+    for (size_t i = 0; i < client->args->key_count; i++) {
+        struct grant grant;
+        int rc = read_grant(locks[i], &grant);
 
-    await_remaining_replies(client, lock);
-    rc = read_grant(lock, &grant);
-    if (rc != REDLOCK_OK) {
-        int status = command_fail(client, rc);
+        client->key = client->args->keys[i];
+        redlock_node_results(locks[i], client->results, REDLOCK_MAX_NODES);
+        if (rc != REDLOCK_OK)
+            return command_fail(client, rc);
+        if (print_grant(client, &grant) != 0) {
+            message_output_failed(client->args, "releasing the lock");
+            return CLI_INTERNAL;
+        }
+        report_grant(client, "acquired", &grant);
+    }
+    return CLI_OK;
+}
 
-        redlock_release(lock, NULL);
-        return status;
+/* Print the tokens and return the exit status. After a failure, release all locks. Otherwise the
+ * keys stay on the nodes when client_close() frees the handles. */
+static int export_locks(struct client *client, redlock_lock **locks)
+{
+    size_t count = client->args->key_count;
+    int status;
+
+    client_await_grants(client, locks, count, redlock_remaining_all_ms(locks, count) / 2);
+    status = print_grants(client, locks);
+    if (status == CLI_OK && redlock_remaining_all_ms(locks, count) == 0) {
+        message_print(client->args, "the lock expired while its token was printed; raise --ttl");
+        status = CLI_LOST;
     }
-    if (print_grant(client, &grant) != 0) {
-        message_output_failed(client->args, "releasing the lock");
-        redlock_release(lock, NULL);
-        return CLI_INTERNAL;
-    }
-    report_grant(client, "acquired", &grant);
-    rc = redlock_detach(lock, grant.token, sizeof grant.token, NULL);
-    if (rc != REDLOCK_OK) {
-        message_verbose(client->args, "the lock is no longer held: %s", redlock_strerror(rc));
-        redlock_release(lock, NULL);
-    }
-    return client_exit_status(client, rc);
+    if (status != CLI_OK)
+        redlock_release_all(locks, count, NULL);
+    return status;
 }
 
 int command_acquire(const struct cli_args *args)
@@ -135,7 +136,7 @@ int command_acquire(const struct cli_args *args)
     struct signals signals;
     struct self_pipe events;
     redlock_lock_options options;
-    redlock_lock *lock = NULL;
+    redlock_lock *locks[MAX_KEYS];
     int signal_number = 0, rc, status;
 
     if (self_pipe_open(&events) != 0) {
@@ -148,13 +149,13 @@ int command_acquire(const struct cli_args *args)
     if (status != CLI_CONTINUE)
         goto out;
     client_lock_options(&client, &options);
-    rc = wait_for_locks(&client, &options, &events, &lock, &signal_number);
+    rc = wait_for_locks(&client, &options, &events, locks, &signal_number);
     if (signal_number != 0) {
         if (rc == REDLOCK_OK)
-            redlock_release(lock, NULL);
+            redlock_release_all(locks, args->key_count, NULL);
         status = CLI_SIGNAL_BASE + signal_number;
     } else if (rc == REDLOCK_OK) {
-        status = export_locks(&client, lock);
+        status = export_locks(&client, locks);
     } else {
         status = command_fail(&client, rc);
     }
@@ -166,19 +167,12 @@ out:
 
 /* ---- extend, release ----------------------------------------------------- */
 
-static int report_output_error(const struct cli_args *args)
+static int import_lock(struct client *client, const char *token, redlock_lock **lock)
 {
-    message_output_failed(args, NULL);
-    return CLI_INTERNAL;
-}
-
-static int import_lock(struct client *client, redlock_lock **lock)
-{
-    const struct cli_args *args = client->args;
     redlock_lock_options options;
 
     client_lock_options(client, &options);
-    return redlock_import(client->handle, args->key, args->token, &options, lock, &client->error);
+    return redlock_import(client->handle, client->key, token, &options, lock, &client->error);
 }
 
 /* Report a failed extend and return the exit status. The keys are deleted only if the lock has
@@ -194,12 +188,12 @@ static int fail_extend(const struct client *client, redlock_lock *lock, int rc)
     return status;
 }
 
-/* Extend the lock in args->token. Without --ttl, store the token's TTL in `args` for reporting. */
-static int extend_lock(struct client *client, struct cli_args *args)
+/* Extend the lock of `token`. Without --ttl, store the token's TTL in `args` for reporting. */
+static int extend_lock(struct client *client, struct cli_args *args, const char *token)
 {
     struct grant grant;
     redlock_lock *lock;
-    int rc = import_lock(client, &lock);
+    int rc = import_lock(client, token, &lock);
     int status = CLI_OK;
 
     if (rc != REDLOCK_OK)
@@ -208,7 +202,7 @@ static int extend_lock(struct client *client, struct cli_args *args)
         args->ttl_ms = redlock_ttl_ms(lock);
     rc = redlock_extend(lock, args->ttl_ms, &client->error);
     if (rc == REDLOCK_OK)
-        await_remaining_replies(client, lock);
+        client_await_grants(client, &lock, 1, redlock_remaining_ms(lock) / 2);
     if (rc == REDLOCK_OK)
         rc = read_grant(lock, &grant);
     if (rc != REDLOCK_OK)
@@ -222,37 +216,104 @@ static int extend_lock(struct client *client, struct cli_args *args)
     return rc == REDLOCK_OK ? status : fail_extend(client, lock, rc);
 }
 
-int command_extend(const struct cli_args *args)
+/* Report the result of a release, and return the exit status. */
+static int report_release(const struct client *client, int rc)
+{
+    if (rc != REDLOCK_OK)
+        return command_fail(client, rc);
+    message_votes(client);
+    if (client->args->json && print_object(client, rc, CLI_OK, NULL) != 0) {
+        message_output_failed(client->args, NULL);
+        return CLI_INTERNAL;
+    }
+    return CLI_OK;
+}
+
+static int release_lock(struct client *client, const char *token)
+{
+    redlock_lock *lock;
+    int rc = import_lock(client, token, &lock);
+
+    if (rc == REDLOCK_OK)
+        rc = redlock_release(lock, &client->error);
+    return report_release(client, rc);
+}
+
+/* Warn that the holder of a deleted lock has not been stopped. */
+static void warn_about_holder(const char *key, const redlock_inspection *found)
+{
+    char owner[FORMAT_QUOTED_LEN], left[DURATION_TEXT_LEN];
+
+    message_format_owner(found->owner, owner);
+    if (found->remaining_ms >= 0)
+        message_print_always("warning: released %s, but its holder %s may keep running until its "
+                             "deadline, in about %s",
+                             key, owner, duration_text(found->remaining_ms, left));
+    else
+        message_print_always("warning: released %s, but its holder %s may keep running", key,
+                             owner);
+}
+
+/* Delete another client's lock, and return the exit status. `value` may be NULL. */
+static int force_release(struct client *client, const char *value)
+{
+    const struct cli_args *args = client->args;
+    char key[FORMAT_QUOTED_LEN];
+    redlock_inspection found;
+    int rc = redlock_force_release(client->handle, client->key, 0, value, &found, &client->error);
+
+    format_quote(client->key, key);
+    if (rc == REDLOCK_OK && !args->quiet)
+        warn_about_holder(key, &found);
+    if (rc == REDLOCK_EXPIRED) {
+        message_print(args, "%s is not locked", key);
+    } else if (rc == REDLOCK_BUSY) {
+        message_print(
+            args, "%s was not released, because it has another value; see 'redlock show -v KEY'",
+            key);
+    } else if (rc == REDLOCK_ERR_KEY) {
+        message_print(args,
+                      "%s is not a libredlock lock and was not deleted. For another library's "
+                      "lock, pass its value: redlock release --force KEY VALUE",
+                      key);
+        rc = REDLOCK_ERR_MISCONFIGURED;
+    } else {
+        return report_release(client, rc);
+    }
+    return args->json ? command_fail(client, rc) : client_exit_status(client, rc);
+}
+
+/* Extend or release every key, even after a failure. Return the status of the first failure. */
+static int update_locks(struct client *client, struct cli_args *args)
+{
+    int64_t ttl_ms = args->ttl_ms;
+    int first_failure = CLI_OK;
+
+    for (size_t i = 0; i < args->key_count; i++) {
+        int status;
+
+        client->key = args->keys[i];
+        args->ttl_ms = ttl_ms;
+        if (args->command == COMMAND_EXTEND)
+            status = extend_lock(client, args, args->tokens[i]);
+        else if (args->force)
+            status = force_release(client, args->tokens[i]);
+        else
+            status = release_lock(client, args->tokens[i]);
+        if (first_failure == CLI_OK)
+            first_failure = status;
+    }
+    return first_failure;
+}
+
+int command_extend_or_release(const struct cli_args *args)
 {
     struct client client;
     struct cli_args resolved = *args;
     int status = client_open(&client, &resolved);
 
     if (status == CLI_CONTINUE)
-        status = extend_lock(&client, &resolved);
-    client_close(&client);
-    return status;
-}
-
-int command_release(const struct cli_args *args)
-{
-    struct client client;
-    redlock_lock *lock;
-    int status = client_open(&client, args);
-    int rc;
-
-    if (status == CLI_CONTINUE) {
-        rc = import_lock(&client, &lock);
-        if (rc == REDLOCK_OK)
-            rc = redlock_release(lock, &client.error);
-        status = client_exit_status(&client, rc);
-        if (rc != REDLOCK_OK)
-            status = command_fail(&client, rc);
-        else if (args->json && print_object(&client, rc, status, NULL) != 0)
-            status = report_output_error(args);
-        if (rc == REDLOCK_OK)
-            message_votes(&client);
-    }
+        status = update_locks(&client, &resolved);
     client_close(&client);
     return status;
 }

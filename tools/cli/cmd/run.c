@@ -31,13 +31,8 @@ static int start_watchdog(struct supervisor *supervisor, const struct cli_args *
 {
     int64_t margin_ns = clock_ms_to_ns(kill_timer_margin_ms(args->ttl_ms));
     int64_t grace_ns = clock_ms_to_ns(args->grace_ms);
-    struct watchdog_config config = {.argv = args->argv,
-                                     .key = args->key,
-                                     .grace_ns = grace_ns,
-                                     .margin_ns = margin_ns,
-                                     .signals = signals,
-                                     .quiet = args->quiet > 0,
-                                     .json = args->json > 0};
+    struct watchdog_config config = {
+        .args = args, .grace_ns = grace_ns, .margin_ns = margin_ns, .signals = signals};
     sigset_t old;
 
     supervisor->args = args;
@@ -61,28 +56,30 @@ static int start_watchdog(struct supervisor *supervisor, const struct cli_args *
     return CLI_CONTINUE;
 }
 
-static void report_acquired(struct supervisor *supervisor)
+static void report_acquired(struct supervisor *supervisor, size_t i)
 {
-    const struct client *client = supervisor->client;
+    struct client *client = supervisor->client;
     char key[FORMAT_QUOTED_LEN], left[DURATION_TEXT_LEN];
     json_t *json;
 
-    supervisor->margin = redlock_margin(supervisor->lock);
+    client->key = client->args->keys[i];
+    redlock_node_results(supervisor->locks[i], client->results, REDLOCK_MAX_NODES);
+    supervisor->margins[i] = redlock_margin(supervisor->locks[i]);
     if (supervisor->args->json) {
         json = supervise_new_event(supervisor, "acquired");
         format_set(&json, "deadline_ns", json_integer(supervise_deadline_ns(supervisor)));
         format_set_text(&json, "clock", clock_name());
-        format_set(&json, "validity_ms", json_integer(redlock_remaining_ms(supervisor->lock)));
+        format_set(&json, "validity_ms", json_integer(redlock_remaining_ms(supervisor->locks[i])));
         format_set(&json, "ttl_ms", json_integer(supervisor->args->ttl_ms));
         if (supervisor->args->fence)
-            format_set(&json, "fence", json_integer(redlock_fencing_token(supervisor->lock)));
-        format_set(&json, "margin", json_integer(supervisor->margin));
+            format_set(&json, "fence", json_integer(redlock_fencing_token(supervisor->locks[i])));
+        format_set(&json, "margin", json_integer(supervisor->margins[i]));
         message_add_nodes(&json, client->results, client->node_count);
         format_print_json(json, STDERR_FILENO);
     }
     message_verbose(supervisor->args, "%s acquired, valid for %s",
-                    format_quote(supervisor->args->key, key),
-                    duration_text(redlock_remaining_ms(supervisor->lock), left));
+                    format_quote(supervisor->client->key, key),
+                    duration_text(redlock_remaining_ms(supervisor->locks[i]), left));
     message_votes(client);
 }
 
@@ -97,23 +94,22 @@ static int report_failure(struct supervisor *supervisor, int rc)
         return status;
     }
     json = supervise_new_event(supervisor, "failed");
-    format_set_text(&json, "result", message_result_name(rc));
-    format_set_text(&json, "text", redlock_strerror(rc));
-    format_set(&json, "status", json_integer(status));
+    message_add_result(&json, client, rc, status);
     message_add_nodes(&json, client->results, client->node_count);
     format_print_json(json, STDERR_FILENO);
     return status;
 }
 
 /* Extend a lock whose slow acquire left less than the grace period. Return the library's result. */
-static int ensure_grace_period(const struct supervisor *supervisor)
+static int ensure_grace_period(const struct supervisor *supervisor, size_t i)
 {
     int rc;
 
-    if (redlock_remaining_ms(supervisor->lock) > supervisor->args->grace_ms)
+    if (redlock_remaining_ms(supervisor->locks[i]) > supervisor->args->grace_ms)
         return REDLOCK_OK;
-    rc = redlock_extend(supervisor->lock, 0, &supervisor->client->error);
-    if (rc == REDLOCK_OK && redlock_remaining_ms(supervisor->lock) <= supervisor->args->grace_ms)
+    rc = redlock_extend(supervisor->locks[i], 0, &supervisor->client->error);
+    if (rc == REDLOCK_OK &&
+        redlock_remaining_ms(supervisor->locks[i]) <= supervisor->args->grace_ms)
         rc = REDLOCK_EXPIRED;
     return rc;
 }
@@ -129,24 +125,23 @@ static int acquire_locks(struct supervisor *supervisor)
     options.renew = 1;
     options.on_event = supervise_on_event;
     options.event_context = supervisor;
-    rc = wait_for_locks(client, &options, supervisor->events, &supervisor->lock, &signal_number);
+    rc = wait_for_locks(client, &options, supervisor->events, supervisor->locks, &signal_number);
+    if (rc == REDLOCK_OK)
+        supervisor->lock_count = client->args->key_count;
     if (signal_number != 0)
         return CLI_SIGNAL_BASE + signal_number;
-    if (rc == REDLOCK_OK) {
-        if (supervisor->args->max_hold_ms > 0) {
-            pthread_mutex_lock(&supervisor->mutex);
-            supervisor->hold_until_ns =
-                clock_now_ns() + clock_ms_to_ns(supervisor->args->max_hold_ms);
-            pthread_mutex_unlock(&supervisor->mutex);
-        }
-        /* REDLOCK_TOKEN must name every node that grants the lock, not only the first quorum. */
-        client_await_replies(client, supervisor->lock, client->results,
-                             supervisor->args->ttl_ms / 20);
-        rc = ensure_grace_period(supervisor);
+    if (client->args->max_hold_ms > 0)
+        supervisor->hold_until_ns = clock_now_ns() + clock_ms_to_ns(client->args->max_hold_ms);
+    client_await_grants(client, supervisor->locks, supervisor->lock_count,
+                        client->args->ttl_ms / 20);
+    for (size_t i = 0; i < supervisor->lock_count && rc == REDLOCK_OK; i++) {
+        client->key = client->args->keys[i];
+        rc = ensure_grace_period(supervisor, i);
     }
     if (rc != REDLOCK_OK)
         return report_failure(supervisor, rc);
-    report_acquired(supervisor);
+    for (size_t i = 0; i < supervisor->lock_count; i++)
+        report_acquired(supervisor, i);
     return CLI_CONTINUE;
 }
 
@@ -163,23 +158,21 @@ static void report_not_released(const struct supervisor *supervisor, const char 
 }
 
 /* Release the lock. A loss discovered here means that the command may have run unprotected. */
-static void release_lock(struct supervisor *supervisor)
+static void release_lock(struct supervisor *supervisor, size_t i)
 {
     char key[FORMAT_QUOTED_LEN];
     json_t *json;
     int rc;
 
-    if (!supervisor->lock)
-        return;
-    rc = redlock_release(supervisor->lock, &supervisor->client->error);
-    supervisor->lock = NULL;
+    supervisor->client->key = supervisor->args->keys[i];
+    rc = redlock_release(supervisor->locks[i], &supervisor->client->error);
     if (supervisor->args->json) {
         json = supervise_new_event(supervisor, "released");
         format_set_text(&json, "result", message_result_name(rc));
         message_add_nodes(&json, supervisor->client->results, supervisor->client->node_count);
         format_print_json(json, STDERR_FILENO);
     }
-    format_quote(supervisor->args->key, key);
+    format_quote(supervisor->client->key, key);
     if ((rc == REDLOCK_LOST || rc == REDLOCK_EXPIRED) && supervisor->ended &&
         !supervisor->lease_ended) {
         supervisor->lease_ended = 1;
@@ -219,7 +212,8 @@ static int get_terminal_signal(const struct supervisor *supervisor, const struct
 static void clean_up(struct supervisor *supervisor)
 {
     terminal_take(&supervisor->terminal, supervisor->status < 0);
-    release_lock(supervisor);
+    for (size_t i = 0; i < supervisor->lock_count; i++)
+        release_lock(supervisor, i);
     if (supervisor->watchdog > 0) {
         kill(supervisor->watchdog, SIGKILL);
         waitpid(supervisor->watchdog, NULL, 0);

@@ -16,8 +16,6 @@
 #include "cli/node_status.h"
 #include "common/duration.h"
 
-#define OWNER_SHOWN 8 /* enough characters to compare owners, but too few to release a lock */
-
 /* ---- with a key ---------------------------------------------------------- */
 
 static int holder_status(const struct client *client, const redlock_inspection *found)
@@ -33,10 +31,10 @@ static void print_key_state(const redlock_node_result *node)
 
     printf("  %s: ", node->address);
     if (node->vote == REDLOCK_VOTE_OTHER_OWNER && node->remaining_ms >= 0)
-        printf("held, %.*s..., %s left\n", OWNER_SHOWN, node->owner,
+        printf("held by %s, %s left\n", message_format_owner(node->owner, text),
                duration_text(node->remaining_ms, left));
     else if (node->vote == REDLOCK_VOTE_OTHER_OWNER)
-        printf("held, %.*s..., no expiry\n", OWNER_SHOWN, node->owner);
+        printf("held by %s, no expiry\n", message_format_owner(node->owner, text));
     else if (node->text[0] != '\0')
         printf("%s, %s\n", redlock_vote_name(node->vote), format_quote(node->text, text));
     else
@@ -44,14 +42,15 @@ static void print_key_state(const redlock_node_result *node)
 }
 
 static void print_holder(const struct client *client, const redlock_inspection *found,
-                         const redlock_node_result *nodes, const struct node_status *health)
+                         const redlock_node_result *nodes)
 {
-    char key[FORMAT_QUOTED_LEN], left[DURATION_TEXT_LEN];
+    struct node_status health;
+    char key[FORMAT_QUOTED_LEN], holder[MESSAGE_HOLDER_LEN];
     size_t keys = 0;
 
     for (size_t i = 0; i < client->node_count; i++)
         keys += nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER;
-    format_quote(client->args->key, key);
+    format_quote(client->key, key);
     if (found->holder == REDLOCK_HOLDER_UNKNOWN)
         printf("%s: unknown, too few nodes replied\n", key);
     else if (found->holder == REDLOCK_HOLDER_NONE && keys > 0)
@@ -60,26 +59,16 @@ static void print_holder(const struct client *client, const redlock_inspection *
                key, keys, client->node_count);
     else if (found->holder == REDLOCK_HOLDER_NONE)
         printf("%s: free\n", key);
-    else if (found->remaining_ms >= 0)
-        printf("%s: held by %.*s... on %u of %zu, %s left\n", key, OWNER_SHOWN, found->owner,
-               (unsigned)found->votes, client->node_count,
-               duration_text(found->remaining_ms, left));
     else
-        printf("%s: held by %.*s... on %u of %zu, no expiry\n", key, OWNER_SHOWN, found->owner,
-               (unsigned)found->votes, client->node_count);
+        printf("%s: %s\n", key, message_format_holder(client, found, holder));
+    if (!client->args->verbose && client->args->sample_ms == 0 &&
+        found->holder != REDLOCK_HOLDER_UNKNOWN)
+        return;
+    node_status_wait(client, &health);
     for (size_t i = 0; i < client->node_count; i++) {
         print_key_state(&nodes[i]);
-        node_status_print(stdout, client->args, health, i);
+        node_status_print(stdout, client->args, &health, i);
     }
-}
-
-static void add_owner_json(json_t **json, const char *owner, int64_t remaining_ms)
-{
-    char cut[OWNER_SHOWN + 1];
-
-    snprintf(cut, sizeof cut, "%.*s", OWNER_SHOWN, owner);
-    format_set_text(json, "owner", cut);
-    format_set(json, "remaining_ms", json_integer(remaining_ms));
 }
 
 static int print_holder_json(const struct client *client, const redlock_inspection *found,
@@ -94,14 +83,14 @@ static int print_holder_json(const struct client *client, const redlock_inspecti
     format_set(&json, "status", json_integer(holder_status(client, found)));
     format_set(&json, "votes", json_integer(found->votes));
     if (found->holder == REDLOCK_HOLDER_ONE)
-        add_owner_json(&json, found->owner, found->remaining_ms);
+        message_add_owner(&json, found->owner, found->remaining_ms);
     for (size_t i = 0; i < client->node_count; i++) {
         json_t *entry = json_object();
 
         format_set_text(&entry, "address", nodes[i].address);
         format_set_text(&entry, "vote", redlock_vote_name(nodes[i].vote));
         if (nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER)
-            add_owner_json(&entry, nodes[i].owner, nodes[i].remaining_ms);
+            message_add_owner(&entry, nodes[i].owner, nodes[i].remaining_ms);
         format_set_text(&entry, "text", nodes[i].text);
         node_status_add_json(&entry, &health->nodes[i]);
         format_append(&node_array, entry);
@@ -120,14 +109,14 @@ static int show_key(struct client *client)
 
     memset(&found, 0, sizeof found);
     memset(nodes, 0, sizeof nodes);
-    rc = redlock_inspect(client->handle, args->key, client->key_len, &found, nodes,
+    rc = redlock_inspect(client->handle, client->key, strlen(client->key), &found, nodes,
                          client->node_count, NULL);
     if (rc != REDLOCK_OK)
         return command_fail(client, rc);
-    if (args->json || !args->quiet)
+    if (args->json)
         node_status_wait(client, &health);
     if (!args->json && !args->quiet)
-        print_holder(client, &found, nodes, &health);
+        print_holder(client, &found, nodes);
     if (args->json && print_holder_json(client, &found, nodes, &health) != 0) {
         message_output_failed(args, NULL);
         return CLI_INTERNAL;
@@ -226,7 +215,7 @@ int command_show(const struct cli_args *args)
     if (status == CLI_CONTINUE && args->sample_ms > 0)
         status = sample_clocks(&client);
     if (status == CLI_CONTINUE)
-        status = args->key ? show_key(&client) : show_nodes(&client);
+        status = client.key ? show_key(&client) : show_nodes(&client);
     client_close(&client);
     return status;
 }

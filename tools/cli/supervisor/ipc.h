@@ -8,11 +8,12 @@
 
 enum ipc_kind {
     /* supervisor to watchdog */
-    IPC_START = 1, /* fork the command: deadline_ns, token */
-    IPC_GO,        /* the terminal is ready, so exec the command */
-    IPC_DEADLINE,  /* the deadline changed: deadline_ns */
-    IPC_LOST,      /* the lease is gone */
-    IPC_SIGNAL,    /* value: signal to forward to the command */
+    IPC_LOCK = 1, /* value: index of a key; token, fence */
+    IPC_START,    /* fork the command: deadline_ns */
+    IPC_GO,       /* the terminal is ready, so exec the command */
+    IPC_DEADLINE, /* the deadline changed: deadline_ns */
+    IPC_LOST,     /* the lease is gone */
+    IPC_SIGNAL,   /* value: signal to forward to the command */
     /* watchdog to supervisor */
     IPC_STARTED,     /* value: the command's process and group */
     IPC_NOT_STARTED, /* value: errno of fork */

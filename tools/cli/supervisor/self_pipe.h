@@ -4,6 +4,7 @@
 
 #include <stdint.h>
 
+/* The value of an event about a lock is the index of its key. */
 enum event_kind {
     EVENT_SIGNAL = 1, /* value: its number */
     EVENT_ACQUIRED,   /* value: the result of redlock_acquire() */

@@ -27,16 +27,14 @@ static void die_with_parent(pid_t watchdog)
         _exit(CLI_INTERNAL);
 }
 
-/* Append the enclosing run's token to REDLOCK_OUTER, for deadlock detection. Return 0 or -1. */
-static int set_outer_tokens(void)
+/* Append a token to REDLOCK_OUTER, for deadlock detection. Return 0 or -1. */
+static int append_outer_token(const char *token)
 {
-    const char *token = getenv("REDLOCK_TOKEN"), *outer = getenv("REDLOCK_OUTER");
+    const char *outer = getenv("REDLOCK_OUTER");
     size_t size;
     char *text;
     int rc;
 
-    if (!token || !token[0])
-        return 0;
     size = strlen(token) + (outer ? strlen(outer) : 0) + 2;
     text = malloc(size);
     if (!text)
@@ -47,19 +45,36 @@ static int set_outer_tokens(void)
     return rc;
 }
 
-/* Export the lock to the command, and remove an enclosing run's fencing token. Return 0 or -1. */
-static int set_environment(const struct watchdog_config *config, const struct ipc_message *start)
+/* Set the variable NAME for key 0, NAME_2 for key 1, and so on. NULL unsets it. Return 0 or -1. */
+static int set_key_variable(const char *name, size_t index, const char *value)
 {
-    char fence[24];
+    char numbered[48];
 
-    snprintf(fence, sizeof fence, "%" PRId64, start->fence);
-    if (set_outer_tokens() != 0 || setenv("REDLOCK_KEY", config->key, 1) != 0 ||
-        setenv("REDLOCK_TOKEN", start->token, 1) != 0)
-        return -1;
-    return start->fence > 0 ? setenv("REDLOCK_FENCE", fence, 1) : unsetenv("REDLOCK_FENCE");
+    if (index > 0) {
+        snprintf(numbered, sizeof numbered, "%s_%zu", name, index + 1);
+        name = numbered;
+    }
+    return value ? setenv(name, value, 1) : unsetenv(name);
 }
 
-static void exec_command(const struct watchdog_config *config, const struct ipc_message *start,
+/* Export the locks to the command, and remove the variables of an enclosing run. Return 0 or -1. */
+static int set_environment(const struct watchdog_config *config, const struct ipc_message *locks)
+{
+    for (size_t i = 0; i < MAX_KEYS; i++) {
+        const char *key = config->args->keys[i];
+        char fence[24];
+
+        snprintf(fence, sizeof fence, "%" PRId64, locks[i].fence);
+        if (set_key_variable("REDLOCK_KEY", i, key) != 0 ||
+            set_key_variable("REDLOCK_TOKEN", i, key ? locks[i].token : NULL) != 0 ||
+            set_key_variable("REDLOCK_FENCE", i, locks[i].fence > 0 ? fence : NULL) != 0 ||
+            (key && append_outer_token(locks[i].token) != 0))
+            return -1;
+    }
+    return 0;
+}
+
+static void exec_command(const struct watchdog_config *config, const struct ipc_message *locks,
                          int channel)
 {
     int reason;
@@ -71,16 +86,16 @@ static void exec_command(const struct watchdog_config *config, const struct ipc_
     while (n < 0 && errno == EINTR);
     if (n != 1)
         _exit(CLI_INTERNAL);
-    if (set_environment(config, start) == 0) {
+    if (set_environment(config, locks) == 0) {
         signals_restore(config->signals);
-        execvp(config->argv[0], config->argv);
+        execvp(config->args->argv[0], config->args->argv);
     }
     reason = errno;
     n = send(channel, &reason, sizeof reason, 0);
     _exit(reason == ENOENT ? CLI_NOT_FOUND : CLI_NOT_EXECUTABLE);
 }
 
-pid_t spawn_command(const struct watchdog_config *config, const struct ipc_message *start,
+pid_t spawn_command(const struct watchdog_config *config, const struct ipc_message *locks,
                     int *channel)
 {
     pid_t watchdog = getpid();
@@ -100,7 +115,7 @@ pid_t spawn_command(const struct watchdog_config *config, const struct ipc_messa
         close(ends[0]);
         setpgid(0, 0);
         die_with_parent(watchdog);
-        exec_command(config, start, ends[1]); /* signals stay blocked until exec */
+        exec_command(config, locks, ends[1]); /* signals stay blocked until exec */
     }
     saved = errno;
     if (pid > 0)

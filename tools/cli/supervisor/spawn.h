@@ -9,7 +9,7 @@
 
 /* Fork the command into a new process group, where it waits for a byte on *channel. If exec fails,
  * the child sends its errno there as an int. Return the process ID, or -1 and set errno. */
-pid_t spawn_command(const struct watchdog_config *config, const struct ipc_message *start,
+pid_t spawn_command(const struct watchdog_config *config, const struct ipc_message *locks,
                     int *channel);
 
 #endif

@@ -58,9 +58,16 @@ static void summarize_nodes(const redlock_lock *lock, char text[SUPERVISE_REASON
                             SUPERVISE_REASON_LEN);
 }
 
-static int64_t cap_deadline(const struct supervisor *supervisor, int64_t deadline_ns)
+/* Return the index of the lock that ends first. A lost lock has the deadline 0. */
+static size_t find_earliest_lock(const struct supervisor *supervisor)
 {
-    return deadline_ns < supervisor->hold_until_ns ? deadline_ns : supervisor->hold_until_ns;
+    size_t earliest = 0;
+
+    for (size_t i = 1; i < supervisor->lock_count; i++)
+        if (redlock_deadline_ns(supervisor->locks[i]) <
+            redlock_deadline_ns(supervisor->locks[earliest]))
+            earliest = i;
+    return earliest;
 }
 
 /* Pass an event to the main loop, and the current deadline to the watchdog. The lock may have been
@@ -68,7 +75,14 @@ static int64_t cap_deadline(const struct supervisor *supervisor, int64_t deadlin
 static void forward_event(struct supervisor *supervisor, const redlock_lock *lock,
                           enum event_kind kind)
 {
-    int64_t deadline_ns = cap_deadline(supervisor, redlock_deadline_ns(lock));
+    int64_t deadline_ns;
+    int index = 0;
+
+    if (!supervisor->armed) /* start_command() reads the current state */
+        return;
+    while (supervisor->locks[index] != lock)
+        index++;
+    deadline_ns = supervise_deadline_ns(supervisor);
 
     /* Save the reason now, because the next round replaces the node results. */
     if (kind == EVENT_FAILING || kind == EVENT_LOST) {
@@ -76,15 +90,14 @@ static void forward_event(struct supervisor *supervisor, const redlock_lock *loc
 
         summarize_nodes(lock, reason);
         if (reason[0])
-            memcpy(supervisor->shared_reason, reason, sizeof reason);
+            memcpy(supervisor->reasons[index], reason, sizeof reason);
     } else if (kind == EVENT_RENEWED) {
-        supervisor->shared_reason[0] = '\0';
+        supervisor->reasons[index][0] = '\0';
     }
     if (deadline_ns == 0 && kind != EVENT_LOST)
-        return; /* LOST follows, unless the lock is being released */
-    self_pipe_post(supervisor->events, kind, 0, deadline_ns);
-    if (supervisor->armed)
-        send_locked(supervisor, kind == EVENT_LOST ? IPC_LOST : IPC_DEADLINE, 0, deadline_ns);
+        return; /* LOST follows */
+    self_pipe_post(supervisor->events, kind, index, deadline_ns);
+    send_locked(supervisor, kind == EVENT_LOST ? IPC_LOST : IPC_DEADLINE, 0, deadline_ns);
 }
 
 void supervise_on_event(void *context, redlock_lock *lock, redlock_event event)
@@ -105,7 +118,15 @@ void supervise_on_event(void *context, redlock_lock *lock, redlock_event event)
 
 int64_t supervise_deadline_ns(const struct supervisor *supervisor)
 {
-    return cap_deadline(supervisor, redlock_deadline_ns(supervisor->lock));
+    int64_t earliest_ns = supervisor->hold_until_ns;
+
+    for (size_t i = 0; i < supervisor->lock_count; i++) {
+        int64_t deadline_ns = redlock_deadline_ns(supervisor->locks[i]);
+
+        if (deadline_ns < earliest_ns)
+            earliest_ns = deadline_ns;
+    }
+    return earliest_ns;
 }
 
 /* ---- output -------------------------------------------------------------- */
@@ -137,27 +158,28 @@ static void print_event(const struct supervisor *supervisor, const char *event, 
 
 static const char *quoted_key(const struct supervisor *supervisor, char key[FORMAT_QUOTED_LEN])
 {
-    return format_quote(supervisor->args->key, key);
+    return format_quote(supervisor->client->key, key);
 }
 
-static void update_reason(struct supervisor *supervisor)
+/* Copy the node errors that prevent the renewal of lock i. */
+static void get_reason(struct supervisor *supervisor, size_t i, char reason[SUPERVISE_REASON_LEN])
 {
     pthread_mutex_lock(&supervisor->mutex);
-    memcpy(supervisor->reason, supervisor->shared_reason, sizeof supervisor->reason);
+    memcpy(reason, supervisor->reasons[i], SUPERVISE_REASON_LEN);
     pthread_mutex_unlock(&supervisor->mutex);
-    if (!supervisor->reason[0])
-        summarize_nodes(supervisor->lock, supervisor->reason);
+    if (!reason[0])
+        summarize_nodes(supervisor->locks[i], reason);
 }
 
 /* Report a change in the number of node failures that the lock can tolerate. */
-static void report_margin(struct supervisor *supervisor)
+static void report_margin(struct supervisor *supervisor, size_t i)
 {
     char key[FORMAT_QUOTED_LEN];
-    int margin = redlock_margin(supervisor->lock);
+    int margin = redlock_margin(supervisor->locks[i]);
 
-    if (margin == supervisor->margin || margin < 0)
+    if (margin == supervisor->margins[i] || margin < 0)
         return;
-    supervisor->margin = margin;
+    supervisor->margins[i] = margin;
     print_event(supervisor, "margin", "margin", margin);
     message_verbose(supervisor->args, "%s can tolerate %d more node failures",
                     quoted_key(supervisor, key), margin);
@@ -166,22 +188,21 @@ static void report_margin(struct supervisor *supervisor)
 /* Explain why the command is being terminated. Only the first call prints. */
 static void report_termination(struct supervisor *supervisor, int64_t deadline_ns)
 {
-    char key[FORMAT_QUOTED_LEN];
+    char key[FORMAT_QUOTED_LEN], reason[SUPERVISE_REASON_LEN];
+    size_t i = find_earliest_lock(supervisor);
 
     if (supervisor->lease_ended)
         return;
     supervisor->lease_ended = 1;
-    quoted_key(supervisor, key);
+    format_quote(supervisor->args->keys[i], key);
     if (deadline_ns == supervisor->hold_until_ns) {
         message_print(supervisor->args, "%s reached --max-hold: terminating the command", key);
         return;
     }
-    if (!supervisor->reason[0])
-        update_reason(supervisor);
+    get_reason(supervisor, i, reason);
     message_print(supervisor->args, "the lease on %s %s (%s): terminating the command", key,
-                  redlock_is_held(supervisor->lock) ? "cannot be renewed" : "is lost",
-                  supervisor->reason[0] ? supervisor->reason
-                                        : "this process was stopped, or too slow");
+                  redlock_is_held(supervisor->locks[i]) ? "cannot be renewed" : "is lost",
+                  reason[0] ? reason : "this process was stopped, or too slow");
 }
 
 /* ---- job control --------------------------------------------------------- */
@@ -238,20 +259,18 @@ static void on_signal(struct supervisor *supervisor, int number)
 
 /* ---- events -------------------------------------------------------------- */
 
-static void handle_event(struct supervisor *supervisor, const struct event *event)
+static void handle_lock_event(struct supervisor *supervisor, const struct event *event)
 {
-    char key[FORMAT_QUOTED_LEN];
+    char key[FORMAT_QUOTED_LEN], reason[SUPERVISE_REASON_LEN];
+    size_t i = (size_t)event->value;
 
+    supervisor->client->key = supervisor->args->keys[i];
     switch (event->kind) {
-    case EVENT_SIGNAL:
-        on_signal(supervisor, event->value);
-        break;
     case EVENT_RENEWED:
         kill_timer_update(&supervisor->backup, event->deadline_ns, clock_now_ns());
-        supervisor->reason[0] = '\0';
         print_event(supervisor, "renewed", "deadline_ns", event->deadline_ns);
         message_verbose(supervisor->args, "%s renewed", quoted_key(supervisor, key));
-        report_margin(supervisor);
+        report_margin(supervisor, i);
         break;
     case EVENT_SHORTENED:
         kill_timer_update(&supervisor->backup, event->deadline_ns, clock_now_ns());
@@ -260,16 +279,15 @@ static void handle_event(struct supervisor *supervisor, const struct event *even
                         quoted_key(supervisor, key));
         break;
     case EVENT_FAILING:
-        update_reason(supervisor);
+        get_reason(supervisor, i, reason);
         print_event(supervisor, "renewal_failing", "remaining_ms",
-                    redlock_remaining_ms(supervisor->lock));
+                    redlock_remaining_ms(supervisor->locks[i]));
         message_verbose(supervisor->args, "%s could not be renewed, trying again (%s)",
-                        quoted_key(supervisor, key), supervisor->reason);
-        report_margin(supervisor);
+                        quoted_key(supervisor, key), reason);
+        report_margin(supervisor, i);
         break;
     case EVENT_LOST:
         kill_timer_kill_by(&supervisor->backup, clock_now_ns() + supervisor->backup.margin_ns);
-        update_reason(supervisor);
         print_event(supervisor, "lost", NULL, 0);
         break;
     default:
@@ -281,8 +299,13 @@ static void handle_events(struct supervisor *supervisor)
 {
     struct event event;
 
-    while (self_pipe_next(supervisor->events, &event))
-        handle_event(supervisor, &event);
+    while (self_pipe_next(supervisor->events, &event)) {
+        if (event.kind == EVENT_SIGNAL)
+            on_signal(supervisor, event.value);
+        else
+            handle_lock_event(supervisor, &event);
+    }
+    supervisor->client->key = supervisor->args->keys[0];
 }
 
 /* ---- from the watchdog --------------------------------------------------- */
@@ -427,25 +450,40 @@ static void cancel_start(struct supervisor *supervisor)
 
     supervisor->lease_ended = 1;
     supervisor->ended = 1;
+    supervisor->client->key = supervisor->args->keys[find_earliest_lock(supervisor)];
     print_event(supervisor, "lost", NULL, 0);
     message_print(supervisor->args, "the lock %s is lost: the command was not started",
                   quoted_key(supervisor, key));
+}
+
+/* Send the tokens to the watchdog. Return 0, or -1 if a lock has ended or the watchdog has died. */
+static int send_locks(const struct supervisor *supervisor)
+{
+    for (size_t i = 0; i < supervisor->lock_count; i++) {
+        struct ipc_message message = {.kind = IPC_LOCK, .value = (int32_t)i};
+
+        if (supervisor->args->fence)
+            message.fence = redlock_fencing_token(supervisor->locks[i]);
+        if (redlock_export(supervisor->locks[i], message.token, sizeof message.token, NULL) !=
+                REDLOCK_OK ||
+            ipc_send(supervisor->channel, &message) != 0)
+            return -1;
+    }
+    return 0;
 }
 
 /* Ask the watchdog to start the command, unless the lock has been lost since it was acquired. */
 static void start_command(struct supervisor *supervisor)
 {
     struct ipc_message message = {.kind = IPC_START};
-    int rc = redlock_export(supervisor->lock, message.token, sizeof message.token, NULL);
+    int rc = send_locks(supervisor);
     int held;
 
-    if (supervisor->args->fence)
-        message.fence = redlock_fencing_token(supervisor->lock);
     pthread_mutex_lock(&supervisor->mutex);
     message.deadline_ns = supervise_deadline_ns(supervisor);
     kill_timer_start(&supervisor->backup, message.deadline_ns);
-    held = rc == REDLOCK_OK && redlock_is_held(supervisor->lock);
-    supervisor->armed = held && ipc_send(supervisor->channel, &message) == 0;
+    held = redlock_remaining_all_ms(supervisor->locks, supervisor->lock_count) > 0;
+    supervisor->armed = held && rc == 0 && ipc_send(supervisor->channel, &message) == 0;
     pthread_mutex_unlock(&supervisor->mutex);
     if (!held) {
         cancel_start(supervisor);
@@ -490,4 +528,7 @@ void supervise(struct supervisor *supervisor)
         if (!supervisor->ended)
             check_watchdog(supervisor);
     }
+    pthread_mutex_lock(&supervisor->mutex);
+    supervisor->armed = 0;
+    pthread_mutex_unlock(&supervisor->mutex);
 }

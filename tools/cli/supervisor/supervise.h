@@ -18,38 +18,38 @@ struct supervisor {
     struct client *client;
     const struct cli_args *args;
     const struct self_pipe *events;
-    redlock_lock *lock;
+    redlock_lock *locks[MAX_KEYS]; /* in the order of args->keys */
+    size_t lock_count;             /* 0 until all are acquired */
+    int margins[MAX_KEYS];         /* the last margin reported for each lock */
     struct terminal terminal;
 
     /* The mutex guards the fields that the library's callback thread uses. */
     pthread_mutex_t mutex;
     int channel;           /* to the watchdog; -1 once it is gone */
-    int armed;             /* the watchdog expects deadline updates */
+    int armed;             /* callbacks may read `locks` and update the watchdog */
     int64_t hold_until_ns; /* --max-hold; CLOCK_NEVER without */
+    char reasons[MAX_KEYS][SUPERVISE_REASON_LEN]; /* why renewal is failing, or "" */
 
     struct process_tree tree;
     pid_t watchdog;
-    pid_t group;                              /* the command's process group, or 0 */
-    struct kill_timer backup;                 /* applies if the watchdog fails */
-    int ended;                                /* status is valid */
-    int status;                               /* exit status, or negated signal number */
-    char reason[SUPERVISE_REASON_LEN];        /* why renewal is failing, or "" */
-    char shared_reason[SUPERVISE_REASON_LEN]; /* the callback's copy; needs the mutex */
-    int margin;                               /* the last margin reported */
-    int lease_ended;                          /* the lease ended before the release: exit 73 */
+    pid_t group;              /* the command's process group, or 0 */
+    struct kill_timer backup; /* applies if the watchdog fails */
+    int ended;                /* status is valid */
+    int status;               /* exit status, or negated signal number */
+    int lease_ended;          /* the lease ended before the release: exit 73 */
     int watchdog_failed;
 };
 
 /* Handle an event of a lock. `context` is the supervisor. */
 void supervise_on_event(void *context, redlock_lock *lock, redlock_event event);
 
-/* Return the lock's deadline, or the end of --max-hold if that is earlier. */
+/* Return the earliest deadline of the locks, or the end of --max-hold if that is earlier. */
 int64_t supervise_deadline_ns(const struct supervisor *supervisor);
 
 /* Start the command under the held lock, and return when it has ended. */
 void supervise(struct supervisor *supervisor);
 
-/* Return a new JSON event, which the caller passes to format_print_json(). */
+/* Return a new JSON event about client->key, which the caller passes to format_print_json(). */
 json_t *supervise_new_event(const struct supervisor *supervisor, const char *event);
 
 #endif

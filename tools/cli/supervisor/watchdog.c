@@ -38,6 +38,7 @@
 
 struct watchdog {
     const struct watchdog_config *config;
+    struct ipc_message locks[MAX_KEYS]; /* the IPC_LOCK message of each key */
     struct kill_timer timer;
     struct process_tree tree;
     struct self_pipe events;  /* SIGCHLD */
@@ -107,7 +108,7 @@ static void start_command(struct watchdog *watchdog, const struct ipc_message *m
 {
     if (watchdog->command > 0)
         return;
-    watchdog->command = spawn_command(watchdog->config, message, &watchdog->exec_fd);
+    watchdog->command = spawn_command(watchdog->config, watchdog->locks, &watchdog->exec_fd);
     if (watchdog->command < 0) {
         watchdog->command = 0;
         send_to_supervisor(watchdog, IPC_NOT_STARTED, errno);
@@ -200,6 +201,9 @@ static void handle_message(struct watchdog *watchdog, int64_t now_ns)
         return;
     }
     switch (message.kind) {
+    case IPC_LOCK:
+        watchdog->locks[message.value] = message;
+        break;
     case IPC_START:
         start_command(watchdog, &message);
         break;
@@ -253,15 +257,15 @@ static void report_orphaned(const struct watchdog *watchdog)
         "redlock: the process that held the lock died; its command was killed\n";
     json_t *json;
 
-    if (watchdog->command == 0 || watchdog->config->quiet)
+    if (watchdog->command == 0 || watchdog->config->args->quiet)
         return;
-    if (!watchdog->config->json) {
+    if (!watchdog->config->args->json) {
         stderr_write_line(line, sizeof line - 1, 1);
         return;
     }
     json = json_object();
     format_set_text(&json, "event", "orphaned");
-    format_set_key(&json, watchdog->config->key, strlen(watchdog->config->key));
+    format_set_key(&json, watchdog->config->args->keys[0], strlen(watchdog->config->args->keys[0]));
     format_set(&json, "deadline_ns", json_integer(watchdog->timer.deadline_ns));
     format_print_json(json, STDERR_FILENO);
 }

@@ -5,14 +5,13 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "cli/args.h"
 #include "cli/supervisor/signals.h"
 
 struct watchdog_config {
-    char **argv; /* the command */
-    const char *key;
+    const struct cli_args *args;
     int64_t grace_ns, margin_ns;
     const struct signals *signals; /* the signal state that the command inherits */
-    int quiet, json;
 };
 
 /* Fork the watchdog. Call this with all signals blocked and before starting any thread. Return its

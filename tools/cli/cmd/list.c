@@ -1,0 +1,88 @@
+/* The list command: print the locks whose keys match a pattern. */
+#include <stdio.h>
+#include <unistd.h>
+
+#include "cli/cmd/commands.h"
+#include "cli/exit_codes.h"
+#include "cli/messages.h"
+#include "common/duration.h"
+#include "redlock_admin.h"
+
+#define ROW_FORMAT "%-30s  %-24s  %-5s  %s%s\n"
+
+struct listing {
+    const struct client *client;
+    size_t rows;
+    json_t *locks; /* with --json */
+};
+
+static void print_row(void *context, const char *key, size_t key_len,
+                      const redlock_inspection *lock)
+{
+    struct listing *listing = context;
+    char name[FORMAT_QUOTED_LEN], owner[FORMAT_QUOTED_LEN], nodes[32], left[DURATION_TEXT_LEN];
+
+    if (listing->rows++ == 0 && !listing->client->args->quiet)
+        printf(ROW_FORMAT, "KEY", "HOLDER", "NODES", "REMAINING", "");
+    snprintf(nodes, sizeof nodes, "%u/%zu", (unsigned)lock->votes, listing->client->node_count);
+    printf(ROW_FORMAT, format_escape(key, key_len, name), message_format_owner(lock->owner, owner),
+           nodes, lock->remaining_ms >= 0 ? duration_text(lock->remaining_ms, left) : "no expiry",
+           lock->holder == REDLOCK_HOLDER_ONE ? "" : " (below quorum)");
+}
+
+static void add_json_entry(void *context, const char *key, size_t key_len,
+                           const redlock_inspection *lock)
+{
+    struct listing *listing = context;
+    json_t *entry = json_object();
+
+    format_set_key(&entry, key, key_len);
+    format_set_text(&entry, "holder", message_holder_name(lock->holder));
+    format_set(&entry, "votes", json_integer(lock->votes));
+    message_add_owner(&entry, lock->owner, lock->remaining_ms);
+    format_append(&listing->locks, entry);
+}
+
+static int list_as_json(struct client *client)
+{
+    struct listing listing = {.locks = json_array()};
+    int rc = redlock_list(client->handle, client->args->pattern, add_json_entry, &listing,
+                          &client->error);
+    int status = client_exit_status(client, rc);
+    json_t *json = json_object();
+
+    format_set_text(&json, "command", client->args->name);
+    message_add_result(&json, client, rc, status);
+    format_set(&json, "locks", listing.locks);
+    message_add_nodes(&json, client->results, client->node_count);
+    if (format_print_json(json, STDOUT_FILENO) == 0)
+        return status;
+    message_output_failed(client->args, NULL);
+    return CLI_INTERNAL;
+}
+
+static int list_as_table(struct client *client)
+{
+    struct listing listing = {.client = client};
+    int rc =
+        redlock_list(client->handle, client->args->pattern, print_row, &listing, &client->error);
+    char failures[REDLOCK_MESSAGE_LEN];
+
+    message_summarize_nodes(client->results, client->node_count, failures, sizeof failures);
+    if (rc != REDLOCK_OK)
+        message_print_always("cannot list locks: %s", client->error.message);
+    else if (failures[0])
+        message_print(client->args, "warning: some nodes were not scanned: %s", failures);
+    return client_exit_status(client, rc);
+}
+
+int command_list(const struct cli_args *args)
+{
+    struct client client;
+    int status = client_open(&client, args);
+
+    if (status == CLI_CONTINUE)
+        status = args->json ? list_as_json(&client) : list_as_table(&client);
+    client_close(&client);
+    return status;
+}
