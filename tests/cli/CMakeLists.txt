@@ -16,3 +16,5 @@ foreach(name IN LISTS names)
     endif()
     target_compile_definitions(test_cli_${name} PRIVATE REDLOCK_CLI_PATH="${cli}")
 endforeach()
+target_compile_definitions(test_cli_cli_completion PRIVATE
+    COMPLETION_DIRECTORY="${PROJECT_SOURCE_DIR}/tools/cli/completion")

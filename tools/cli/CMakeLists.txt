@@ -33,4 +33,10 @@ target_link_libraries(redlock_cli PRIVATE tools_common redlock_static PkgConfig:
 
 if(REDLOCK_INSTALL)
     install(TARGETS redlock_cli)
+    install(FILES completion/redlock.bash RENAME redlock
+        DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
+    # Debian's zsh searches vendor-completions under /usr, and site-functions under /usr/local.
+    foreach(directory site-functions vendor-completions)
+        install(FILES completion/_redlock DESTINATION ${CMAKE_INSTALL_DATADIR}/zsh/${directory})
+    endforeach()
 endif()

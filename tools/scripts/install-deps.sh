@@ -84,6 +84,7 @@ case $purpose in ci | full)
     want shellcheck command -v shellcheck
     want nutcracker has_daemon nutcracker
     want haproxy has_daemon haproxy
+    want zsh command -v zsh
     ;;
 esac
 if [ "$purpose" = full ]; then
