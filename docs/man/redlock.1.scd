@@ -1,0 +1,330 @@
+redlock(1)
+
+# NAME
+
+redlock - distributed locks on independent Redis or Valkey nodes
+
+# SYNOPSIS
+
+*redlock run* [_option_...] _key_ [--] _command_ [_argument_...]++
+*redlock run* [_option_...] _key_ *-c* _script_++
+*redlock acquire* [_option_...] _key_++
+*redlock extend* [_option_...] _key_ _token_++
+*redlock release* [_option_...] _key_ _token_++
+*redlock release* [_option_...] *--force* _key_ [_value_]++
+*redlock show* [_option_...] [_key_]++
+*redlock list* [_option_...] [_pattern_]++
+*redlock doctor* [_option_...]++
+*redlock init* [_option_...] [*--replace* _number_ [_uri_]]
+
+# DESCRIPTION
+
+A client holds a lock when a majority of the nodes store its key. The lock expires after its time to
+live (TTL) unless it is renewed. A lock alone cannot stop a delayed write; see *FENCING*.
+
+*run*
+	Acquire the lock, renew it while _command_ runs, and release it when the command exits. If the
+	lock cannot be kept, terminate the command and its descendants.
+
+*acquire*
+	Acquire the lock and print its token. The lock is not renewed.
+
+*extend*
+	Reset the TTL and print a token that replaces the old one. An expired lock cannot be extended. A
+	shorter TTL does not free the lock earlier.
+
+*release*
+	Release the lock if _token_ still owns it.
+
+*release --force*
+	Read the current holder's value, and delete the key on every node that still has it. A quorum
+	must confirm. The holder may keep running until its deadline, so stop it first. Fencing state is
+	kept. A key that libredlock did not write is deleted only if you pass its exact _value_.
+
+*show*
+	Print the holder and remaining time of the lock. With *-v* or without _key_, print the state,
+	eligibility and clock of each node.
+
+*list*
+	Print the key, holder, nodes and remaining time of each libredlock lock that matches the glob
+	_pattern_. A quorum must be reachable. The command uses SCAN and reads the start of every
+	matching string, so pass a pattern if the server is also a cache.
+
+*doctor*
+	Check each node's settings, permissions, latency and clock with temporary locks, and suggest
+	fixes. Warnings do not change the exit status.
+
+*init*
+	Initialize the nodes for strict mode and fencing; see *STRICT MODE*.
+
+# OPTIONS
+
+Options may precede or follow _key_ and cannot be abbreviated. Put *--* before a key that begins with
+a hyphen. A _duration_ is a number with the unit ms, s, m or h, such as 500ms or 1.5s.
+
+## Locking (run and acquire)
+
+*--ttl* _duration_
+	Lifetime of the lock without renewal (default: 10s, or *--max-ttl* if shorter). *run* renews
+	after a third of it. For *extend*, the default is the TTL in the token.
+
+*-w*, *--wait*, *--timeout* _duration_
+	Maximum wait for the lock. A plain number means seconds. The default is *forever* for *run* and
+	0 for *acquire*. The wait continues through an outage.
+
+*-n*, *--nonblock*
+	Do not wait for another holder. A vote that simultaneous clients have split is retried up to five
+	times. *run* still waits for one quarantine; use *-w 0* to fail instead.
+
+*-E*, *--conflict-exit-code* _number_
+	Exit status if the lock is held (default: 75). With 0, a held lock is skipped silently. An outage
+	still prints its cause and exits with 69.
+
+*--key* _key_
+	Use instead of the _key_ operand. Repeat it to lock up to 32 keys, all or none. They are acquired
+	in sorted order, and the earliest deadline applies. *acquire* prints one token per key in the
+	order given, and *extend* and *release* accept the same options followed by those tokens.
+
+*--label* _text_
+	Name of the holder, up to 80 printable ASCII characters (default: HOST:PID).
+
+*--min-hold* _duration_
+	Keep the key at least this long after the acquire. An earlier release does not wait, but sets the
+	key to expire after the remainder. In strict mode the limit is the maximum TTL.
+
+*--fence*
+	Request a fencing token. *acquire* prints it on the line after each token.
+
+*-x*, *--exclusive*
+	Ignored, because every lock is exclusive.
+
+## Running a command
+
+*-c*, *--command* _script_
+	Run _script_ with $SHELL -c, or with /bin/sh if SHELL is unset.
+
+*--grace* _duration_
+	If renewal fails, send SIGTERM this long before the deadline (default: TTL / 5, at most TTL / 2).
+
+*--max-hold* _duration_
+	Terminate the command so that it holds the lock for at most this long.
+
+## Nodes
+
+Every client must list the same nodes, including any that are down. A node URI is one of:
+
+```
+redis://[[user][:password]@]host[:port][/database]
+rediss://...            (TLS; the certificate is always verified)
+unix:///path[?db=N]
+```
+
+Percent-encode special characters and put IPv6 addresses in brackets. Append ?proxy=1 for twemproxy.
+Passwords are never printed, but *ps*(1) may briefly show one that is on the command line.
+
+*--node* _uri_
+	Add a node. Repeat the option for each node.
+
+*--nodes-file* _file_
+	Read one URI per line. A word that begins with # starts a comment.
+
+*--password-file* _file_
+	Use the first line as the password for URIs that have none. A regular file is reread four times a
+	second, so the password can be rotated.
+
+*--cacert* _file_
+	CA bundle for TLS (default: the system trust store). A server certificate in this file is pinned,
+	and needs neither an issuer nor a matching host name.
+
+*--cert* _file_, *--key-file* _file_
+	Client certificate and its unencrypted private key.
+
+*--sni* _name_
+	TLS server name to send and verify (default: the host in the URI).
+
+*--prefix* _text_
+	Prepend _text_ to every key.
+
+*--quorum* _number_
+	Nodes that must agree (default: the value stored by *init*, or a majority).
+
+*--node-timeout* _duration_, *--connect-timeout* _duration_
+	Timeouts for one reply (default: TTL / 20, from 20ms to 500ms) and for connecting (default: 1s).
+
+*--drift-ppm* _number_
+	Clock drift allowance in millionths of the TTL (default: 10000). A fixed 2ms is added.
+
+*--replicas* _number_, *--replica-timeout* _duration_
+	With a single node, require this many replicas to acknowledge each acquire and extend within the
+	timeout (default: 100ms).
+
+*--max-ttl* _duration_
+	Use strict mode and refuse longer TTLs. By default the client follows initialized nodes.
+
+*--allow-eviction*
+	In strict mode, accept nodes whose maxmemory-policy may evict locks.
+
+## Output
+
+*--json*
+	Print one JSON object per line; see *JSON*.
+
+*--sample* _duration_
+	For *show* and *doctor*, measure clock rates for this long. At least 10s are needed.
+
+*-q*, *--quiet*
+	Print only tokens, listed locks, usage errors and outages that make a lock operation fail.
+
+*-v*, *--verbose*
+	Print details for each node. Repeat the option for debug logging.
+
+*-h*, *--help*, *-V*, *--version*
+	Print the options of a command, or the version.
+
+# SUPERVISION
+
+*run* starts the command in its own process group, under a watchdog process named rlk-watchdog. If
+renewals stop, the watchdog sends SIGTERM one grace period before the deadline, and SIGKILL
+min(100ms, TTL / 10) before it. If the lock is lost, or either process dies, the command is killed at
+once. On Linux these signals reach all descendants, and elsewhere only the process group.
+
+The signals TERM, INT, HUP, QUIT, USR1, USR2, TSTP, CONT and WINCH are forwarded. The command gets the
+terminal as it would without *redlock*. Ctrl-Z also stops renewal.
+
+Unlike with *flock*(1), background processes do not keep the lock after the command exits. An
+unlimited wait for the lock of an enclosing *run* fails with status 75.
+
+# STRICT MODE
+
+Standard mode, the default, needs no initialization. In strict mode, a node that may have lost its
+data is quarantined for the maximum TTL plus the drift allowance plus 1s.
+
+*init --max-ttl* _duration_ initializes the nodes and prints the setting that every client needs. All
+nodes must be up, and the command is safe to repeat. To raise the maximum, reconfigure the clients
+before running it. To lower the maximum, run it first.
+
+*--no-leases-out*
+	Skip the initial wait for earlier leases. Pass it only if no client holds a lock, and never in a
+	script that also runs after a crash.
+
+*--replace* _number_ [_uri_]
+	Retire the node at this position, counted from 1, and initialize _uri_ in its place. An old node
+	that cannot be retired must stay off. Without _uri_, initialize or reinstate the listed node.
+
+*--recover-fencing*
+	Restart fencing after a majority has lost its data. No server clock may have been set back.
+
+# FENCING
+
+On initialized nodes, *--fence* gives each holder a 64-bit number that is larger than those of all
+earlier holders of the key. The resource must compare it and write in one atomic step:
+
+```
+UPDATE account SET balance = 7, fence = $REDLOCK_FENCE
+    WHERE id = 1 AND fence <= $REDLOCK_FENCE
+```
+
+# EXIT STATUS
+
+*run* exits with the command's status, or with 128 plus the number of the signal that ended it.
+
+*0*
+	Success. For *show*, the lock is held or, without a key, a quorum can vote.
+
+*1*
+	*show* found no holder, or *doctor* found errors that do not prevent locking.
+
+*64*
+	The arguments are invalid.
+
+*69*
+	Too few nodes replied or can vote.
+
+*70*
+	A resource ran out, the watchdog failed, or standard output could not be written.
+
+*73*
+	The lock expired, was lost or does not exist. For *run*, this replaces the command's status.
+
+*75*
+	Another client holds the lock.
+
+*78*
+	Authentication failed, the nodes are misconfigured, or the key holds data that is not a lock.
+
+*126*, *127*
+	The command is not executable, or was not found.
+
+# JSON
+
+*run* writes events to standard error. The other commands write one object to standard output, or one
+per key, with the fields command, status and nodes. Times that end in \_ns use the clock named by the
+field clock. A key that is not UTF-8 is also given as key_hex. The owner is abbreviated.
+
+*acquire*, *extend*, *release*
+	key, text and result, which is ok, busy, no_quorum, quarantined, auth, not_initialized, expired,
+	lost, cancelled, misconfigured, node_list, token, ttl or error. A granted lock adds token, fence,
+	ttl_ms, validity_ms, deadline_ns and clock. A known holder adds owner, label and remaining_ms.
+
+*show* _key_, and each element of locks in *list*
+	key, holder (one, none or unknown), votes, owner, label and remaining_ms (-1 without a TTL).
+
+*show*, *doctor*
+	mode, initialized, max_ttl_ms, quarantine_ms, voters and quorum. *doctor* adds findings, each with
+	level, a stable id, address, text and advice. In nodes, a negative bound, age or latency means
+	that there is no measurement.
+
+*init*
+	result, text, max_ttl_ms and, after a replacement, the new list.
+
+*run*
+	key and event, which is quarantined, waiting, failed, acquired, started, no_exec, renewed,
+	shortened, renewal_failing, margin, lost, stopped, terminating, killed, exited, released or
+	orphaned. If standard error is full, lines are discarded and counted in the field dropped.
+
+# ENVIRONMENT
+
+*REDLOCK_NODES*, *REDLOCK_PASSWORD*, *REDLOCK_MAX_TTL*
+	The default node list (separated by spaces or commas), password and maximum TTL. The command of
+	*run* inherits them.
+
+*REDLOCK_KEY*, *REDLOCK_TOKEN*, *REDLOCK_FENCE*
+	Set by *run* for the first key. The second key has *REDLOCK_KEY_2*, and so on.
+
+*REDLOCK_OUTER*
+	Set by *run* to the tokens of all enclosing locks, for deadlock detection.
+
+# EXAMPLES
+
+Run a cron job on one of several hosts whose clocks differ by less than 30 seconds:
+
+```
+export REDLOCK_NODES="redis://redis-a redis://redis-b redis://redis-c"
+redlock run -n -E 0 --min-hold 30s cleanup -- ./cleanup.sh
+```
+
+Extend a lock between the steps of a script:
+
+```
+token=$(redlock acquire --ttl 30s deploy) || exit
+step_one
+token=$(redlock extend deploy "$token") || exit
+step_two
+redlock release deploy "$token"
+```
+
+# CAVEATS
+
+A status of the command cannot be distinguished from the same status of *redlock*.
+
+An overloaded or suspended machine runs the watchdog late, so the command may outlive the deadline.
+Set *--grace* to the command's shutdown time plus the longest stall you expect, and use *--fence* if a
+late write would cause damage.
+
+If *redlock* and its watchdog are killed together, as by pkill -f redlock, descendants of the command
+survive. So do processes that the watchdog may not signal, for example under *sudo*(8).
+
+# SEE ALSO
+
+*flock*(1), *redlock_acquire*(3). docs/operations.md covers access control, deployment and
+troubleshooting.
