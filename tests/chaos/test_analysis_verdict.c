@@ -86,6 +86,15 @@ START_TEST(control_that_does_not_fire_fails)
 }
 END_TEST
 
+START_TEST(failure_on_an_overloaded_machine_mentions_the_stalls)
+{
+    begin_held();
+    expect("acquire.ok", "ge", 5);
+    stall(1000, 6000);
+    finish_with(VERDICT_FAIL, "stalled for 25% of the run");
+}
+END_TEST
+
 START_TEST(absent_metric_fails_its_expectation)
 {
     begin_held();
@@ -320,6 +329,7 @@ int main(void)
     tcase_add_loop_test(tests, phase_covers_the_overlap_or_the_acquisition, 0, 2);
     tcase_add_test(tests, allowed_violation_need_not_occur);
     tcase_add_test(tests, control_that_does_not_fire_fails);
+    tcase_add_test(tests, failure_on_an_overloaded_machine_mentions_the_stalls);
     tcase_add_test(tests, absent_metric_fails_its_expectation);
     tcase_add_loop_test(tests, repeated_measurement_must_always_hold, 0, 2);
     tcase_add_test(tests, inconclusive_ranks_between_fail_and_unsafe);

@@ -1,6 +1,9 @@
 /* Evaluates the expectations and reduces all findings to one verdict. */
 #include "chaos/checker/checker.h"
 
+/* A machine that stalls for more than this fraction of a run distorts its measurements. */
+#define OVERLOAD_FRACTION 0.05
+
 static const struct {
     const char *name;
     int severity;
@@ -139,6 +142,18 @@ static void add_violation_findings(struct analyzer *analyzer, struct findings *f
     }
 }
 
+static const char *append_overload_hint(struct model *model, const char *reason)
+{
+    double run_ms = to_ms(model->end_ns - model->begin_ns);
+    double stalled_ms = to_ms(model_stalled_ns(model, "", model->begin_ns, model->end_ns));
+
+    if (stalled_ms <= OVERLOAD_FRACTION * run_ms)
+        return reason;
+    return model_format(model,
+                        "%s. The machine stalled for %.0f%% of the run; repeat it with less load",
+                        reason, 100 * stalled_ms / run_ms);
+}
+
 void decide_verdict(struct analyzer *analyzer)
 {
     struct analysis *analysis = &analyzer->analysis;
@@ -166,4 +181,6 @@ void decide_verdict(struct analyzer *analyzer)
     if (findings.count > 1)
         analysis->reason =
             model_format(model, "%s (and %zu more)", findings.reason, findings.count - 1);
+    if (findings.verdict == VERDICT_FAIL || findings.verdict == VERDICT_INCONCLUSIVE)
+        analysis->reason = append_overload_hint(model, analysis->reason);
 }
