@@ -76,7 +76,6 @@ function(redlock_tests label)
 endfunction()
 
 redlock_fixtures(test_redis support/redis testkit)
-target_compile_definitions(test_redis PUBLIC SERVERS_CLOCK_PRELOAD="$<TARGET_FILE:redlock_clock_preload>")
 
 # ThreadSanitizer skips the single-threaded tests. It also skips the CLI, which has only the
 # library's threads.

@@ -17,6 +17,7 @@
 #include "servers.h"
 #include "support.h"
 #include "testkit/faketime/clock_plan.h"
+#include "testkit/paths.h"
 
 enum {
     STOPPED_PPM = -1000000,
@@ -249,6 +250,7 @@ START_TEST(test_other_clocks_have_offsets)
     static const char path[] = "clock_faults.plan";
     struct clock_plan *plan;
     clock_function *get;
+    char preload[4096];
     void *library;
 
     (void)unlink(path);
@@ -256,7 +258,8 @@ START_TEST(test_other_clocks_have_offsets)
     ck_assert_ptr_nonnull(plan);
     ck_assert_ptr_null(clock_plan_create(path));
     ck_assert_int_eq(setenv(CLOCK_PLAN_VARIABLE, path, 1), 0);
-    library = dlopen(SERVERS_CLOCK_PRELOAD, RTLD_NOW | RTLD_LOCAL);
+    ck_assert(paths_preload(preload, sizeof preload));
+    library = dlopen(preload, RTLD_NOW | RTLD_LOCAL);
     ck_assert_msg(library != NULL, "%s", dlerror());
     *(void **)&get = dlsym(library, "clock_gettime");
     ck_assert(get != NULL);

@@ -133,7 +133,7 @@ START_TEST(test_client_reconnects_after_a_restart)
         servers_kill(i);
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     for (int i = 0; i < 2; i++)
-        tls_servers_restart(i);
+        servers_restart(i);
     AWAIT(is_idle_with_nodes(client, N));
     (void)redlock_health(client, health, N);
     ck_assert_uint_eq(health[0].connects, 2);

@@ -1,8 +1,5 @@
 /*
- * A TCP proxy between a client and one server, running in a thread of the test process.
- *
- * The proxy can hold or discard data, reset connections and refuse new ones. It parses requests,
- * so that it can count commands and never splits one.
+ * A Check fixture for tools/testkit/proxy, with a single link to one server.
  *
  * Call these functions only from the test's main thread. They fail the test on an error or after
  * waiting for ten seconds.
@@ -41,7 +38,7 @@ void proxy_set_at(struct proxy *proxy, const char *command, long k, enum proxy_w
 
 /* Reset all client connections and restore PROXY_PASS. Keeps held requests for proxy_deliver(). */
 void proxy_cut(struct proxy *proxy);
-/* Deliver the held requests of closed connections, and wait until the server has executed them. */
+/* Deliver the held requests kept by proxy_cut(), and wait for the server to execute them. */
 void proxy_deliver(struct proxy *proxy);
 
 /* Refuse new connections if `refuse` is nonzero, otherwise accept them. */

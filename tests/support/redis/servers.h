@@ -12,6 +12,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct db;
+
 enum {
     SERVERS_MAX = 16
 };
@@ -44,6 +46,8 @@ bool servers_require(const char *flavour);
 void servers_start(int n);
 /* Start `n` servers with additional NULL-terminated `arguments`, which must outlive the servers. */
 void servers_start_with(int n, const char *const *arguments);
+/* Start `n` servers with `arguments` and additional TLS ports. Returns a borrowed handle. */
+const struct db *servers_start_with_tls(int n, const char *const *arguments);
 /* Start `n` servers that write every change to an AOF before replying. */
 void servers_start_durable(int n);
 /* Start `n` servers with individually adjustable wall clocks, initially set to the real time. */

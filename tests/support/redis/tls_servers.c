@@ -1,36 +1,30 @@
-/*
- * TLS servers and certificates for tests. The TLS port is added to a running server with CONFIG
- * SET, so a port collision does not require a restart.
- */
 #include "tls_servers.h"
 
-#include <arpa/inet.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
+#include "common/fs.h"
+#include "common/subprocess.h"
 #include "servers.h"
+#include "testkit/db/db.h"
 
 enum {
-    PORT_TRIES = 20,
+    OPENSSL_TIMEOUT_MS = 300000,
     FILES_MAX = 32
 };
 
 static char directory[] = "/tmp/redlock-tls-XXXXXX";
 static pid_t creator_pid;
 
-static struct {
-    int port;
-    char uri[64], uri_by_name[64];
-} servers[SERVERS_MAX];
+static char uris_by_name[SERVERS_MAX][64];
 static const char *uris[SERVERS_MAX];
 
 /* ---- certificates ------------------------------------------------------- */
 
 static const char script[] =
-    "exec >log 2>&1; set -eux\n"
+    "set -eu; cd $0\n"
     "ec='-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'\n"
     "usual=subjectAltName=DNS:localhost,IP:127.0.0.1\n"
     "authority() {\n"
@@ -60,17 +54,13 @@ static const char script[] =
 
 static void remove_files(void)
 {
-    char command[64];
-
-    if (creator_pid != getpid()) /* later tests still need the files when a forked test exits */
-        return;
-    (void)snprintf(command, sizeof command, "rm -rf %s", directory);
-    (void)!system(command);
+    if (creator_pid == getpid()) /* later tests still need the files when a forked test exits */
+        (void)fs_remove(directory);
 }
 
 void tls_files_make(void)
 {
-    static char command[sizeof script + 64];
+    struct subprocess shell;
 
     if (mkdtemp(directory) == NULL) {
         fprintf(stderr, "no temporary directory\n");
@@ -78,11 +68,9 @@ void tls_files_make(void)
     }
     creator_pid = getpid();
     (void)atexit(remove_files);
-    (void)snprintf(command, sizeof command, "cd %s\n%s", directory, script);
-    if (system(command) != 0) {
-        (void)snprintf(command, sizeof command, "cat %s/log >&2", directory);
-        (void)!system(command);
-        fprintf(stderr, "openssl failed to create the test certificates\n");
+    if (subprocess_run(&shell, OPENSSL_TIMEOUT_MS,
+                       SUBPROCESS_ARGS("sh", "-c", script, directory)) != 0) {
+        fprintf(stderr, "cannot create the test certificates: %s\n", shell.errors);
         exit(EXIT_FAILURE);
     }
 }
@@ -102,20 +90,6 @@ const char *tls_file(const char *name)
 
 /* ---- servers ------------------------------------------------------------ */
 
-static int free_port(void)
-{
-    struct sockaddr_in address = {.sin_family = AF_INET};
-    socklen_t len = sizeof address;
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-
-    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    if (fd < 0 || bind(fd, (struct sockaddr *)&address, sizeof address) != 0 ||
-        getsockname(fd, (struct sockaddr *)&address, &len) != 0)
-        ck_abort_msg("no loopback port");
-    (void)close(fd);
-    return ntohs(address.sin_port);
-}
-
 void tls_servers_use(int i, const char *certificate, const char *auth_clients)
 {
     char crt[64], key[64];
@@ -129,55 +103,31 @@ void tls_servers_use(int i, const char *certificate, const char *auth_clients)
     ck_assert_msg(strcmp(reply, "OK") == 0, "redis-server without TLS? %s", reply);
 }
 
-/* Make server `i` accept TLS on `port`. Returns 0 if the port is unavailable. */
-static int listen_with_tls(int i, int port)
-{
-    char text[16];
-
-    (void)snprintf(text, sizeof text, "%d", port);
-    return strcmp(servers_command(i, "CONFIG", "SET", "tls-port", text, NULL), "OK") == 0;
-}
-
-static void listen_anywhere(int i)
-{
-    for (int try = 0; try < PORT_TRIES; try++) {
-        int port = free_port();
-        if (!listen_with_tls(i, port))
-            continue;
-        servers[i].port = port;
-        (void)snprintf(servers[i].uri, sizeof servers[i].uri, "rediss://127.0.0.1:%d", port);
-        (void)snprintf(servers[i].uri_by_name, sizeof servers[i].uri_by_name,
-                       "rediss://localhost:%d", port);
-        uris[i] = servers[i].uri;
-        return;
-    }
-    ck_abort_msg("found no free TLS port for redis-server");
-}
-
 void tls_servers_start(int n)
 {
-    servers_start(n);
-    for (int i = 0; i < n; i++) {
-        tls_servers_use(i, "server", "no");
-        listen_anywhere(i);
-    }
-}
+    static const char *arguments[] = {
+        "--tls-ca-cert-file", NULL, "--tls-cert-file", NULL, "--tls-key-file", NULL, NULL};
+    const struct db *db;
 
-void tls_servers_restart(int i)
-{
-    servers_restart(i);
-    tls_servers_use(i, "server", "no");
-    AWAIT(listen_with_tls(i, servers[i].port));
+    arguments[1] = tls_file("ca.crt");
+    arguments[3] = tls_file("server.crt");
+    arguments[5] = tls_file("server.key");
+    db = servers_start_with_tls(n, arguments);
+    for (int i = 0; i < n; i++) {
+        uris[i] = db_tls_uri(db, (unsigned)i + 1);
+        (void)snprintf(uris_by_name[i], sizeof uris_by_name[i], "rediss://localhost%s",
+                       strrchr(uris[i], ':'));
+    }
 }
 
 const char *tls_uri(int i)
 {
-    return servers[i].uri;
+    return uris[i];
 }
 
 const char *tls_uri_by_name(int i)
 {
-    return servers[i].uri_by_name;
+    return uris_by_name[i];
 }
 
 const char *const *tls_uris(void)

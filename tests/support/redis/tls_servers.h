@@ -28,8 +28,6 @@ const char *tls_file(const char *name);
 void tls_servers_start(int n);
 /* Set the certificate of server `i`, and its tls-auth-clients option: "no", "yes" or "optional". */
 void tls_servers_use(int i, const char *certificate, const char *auth_clients);
-/* Restart a killed server, empty and on the same ports. */
-void tls_servers_restart(int i);
 
 const char *tls_uri(int i);         /* rediss://127.0.0.1:port */
 const char *tls_uri_by_name(int i); /* rediss://localhost:port */

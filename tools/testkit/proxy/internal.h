@@ -54,6 +54,7 @@ enum ending {
 struct lane {
     struct byte_queue queue;
     uint64_t counted_held; /* up to here bytes are in the account already */
+    uint64_t hold_exempt;  /* FLOW_HOLD does not apply before this position */
     uint64_t stop;         /* a trigger holds what is from here on, until ... */
     int64_t stop_until;
     uint64_t cut;       /* when all before this has left: reset */
@@ -109,6 +110,9 @@ struct armed_trigger {
     bool armed, done;
     uint64_t serial;        /* of the last one, armed or not */
     struct trigger trigger; /* without its strings */
+    bool sets_flow;         /* replaces the action; see link_flow_at() */
+    enum direction direction;
+    enum flow flow;
     bool any_command, any_key;
     size_t key_len;
     char command[RESP_NAME_MAX + 1], key[RESP_KEY_MAX + 1];

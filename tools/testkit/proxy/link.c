@@ -315,24 +315,64 @@ void link_half_close(struct link *link, enum direction way)
     proxy_leave(link->proxy);
 }
 
-void link_target(struct link *link, int port)
+static void detach_client(struct session *session)
+{
+    struct lane *requests = &session->lanes[REQUESTS];
+
+    session->link->count.resets++;
+    if (lane_held_locked(session, REQUESTS) && requests->queue.first != NULL)
+        requests->stop = requests->queue.out;
+    /* After a FIN, the server executes the remaining requests and then closes its side. */
+    requests->ending = ENDING_FIN;
+    watch_close_locked(session->link->proxy, &session->ends[REQUESTS].watch, true);
+    session_close_end_locked(session, REQUESTS);
+}
+
+void link_disconnect_clients(struct link *link)
+{
+    proxy_enter(link->proxy);
+    link_accept_locked(link);
+    for (struct session *s = link->sessions; s != NULL; s = s->next) {
+        session_event_locked(s, REQUESTS, EPOLLIN); /* include requests that have just arrived */
+        if (s->lanes[REQUESTS].lost)
+            session_reset_locked(s);
+        else if (!s->dead)
+            detach_client(s);
+    }
+    link->flow[REQUESTS] = link->flow[REPLIES] = FLOW_PASS;
+    link->trigger.armed = false;
+    pump_all(link);
+    proxy_leave(link->proxy);
+}
+
+static void set_target(struct link *link, int port)
 {
     struct sockaddr_in address = loopback_address(port);
 
-    proxy_enter(link->proxy);
-    reset_all_locked(link);
     memcpy(&link->target, &address, sizeof address);
     link->target_size = sizeof address;
+}
+
+void link_redirect(struct link *link, int port)
+{
+    proxy_enter(link->proxy);
+    link_accept_locked(link);
+    set_target(link, port);
+    proxy_leave(link->proxy);
+}
+
+void link_target(struct link *link, int port)
+{
+    proxy_enter(link->proxy);
+    reset_all_locked(link);
+    set_target(link, port);
     proxy_leave(link->proxy);
 }
 
 /* ---- triggers ----------------------------------------------------------------------------- */
 
-void link_trigger(struct link *link, const struct trigger *trigger)
+static void arm_trigger(struct armed_trigger *armed, const struct trigger *trigger)
 {
-    struct armed_trigger *armed = &link->trigger;
-
-    proxy_enter(link->proxy);
     *armed = (struct armed_trigger){.armed = true,
                                     .serial = armed->serial + 1,
                                     .trigger = *trigger,
@@ -345,6 +385,23 @@ void link_trigger(struct link *link, const struct trigger *trigger)
         (void)snprintf(armed->key, sizeof armed->key, "%s", trigger->key);
     }
     armed->trigger.command = armed->trigger.key = NULL;
+}
+
+void link_trigger(struct link *link, const struct trigger *trigger)
+{
+    proxy_enter(link->proxy);
+    arm_trigger(&link->trigger, trigger);
+    proxy_leave(link->proxy);
+}
+
+void link_flow_at(struct link *link, const char *command, long k, enum direction way,
+                  enum flow flow)
+{
+    proxy_enter(link->proxy);
+    arm_trigger(&link->trigger, &(struct trigger){.command = command, .k = k});
+    link->trigger.sets_flow = true;
+    link->trigger.direction = way;
+    link->trigger.flow = flow;
     proxy_leave(link->proxy);
 }
 
@@ -385,6 +442,11 @@ struct link_count link_count(struct link *link)
 
     proxy_enter(link->proxy);
     count = link->count;
+    for (struct session *s = link->sessions; s != NULL; s = s->next) {
+        count.detached += !s->dead && s->ends[REQUESTS].watch.fd < 0;
+        for (enum direction way = REQUESTS; way <= REPLIES; way++)
+            count.queued[way] += s->lanes[way].queue.in - s->lanes[way].queue.out;
+    }
     proxy_leave(link->proxy);
     return count;
 }

@@ -349,6 +349,11 @@ void proxy_stop(struct proxy *proxy)
     free_parts(proxy);
 }
 
+void *proxy_context(const struct proxy *proxy)
+{
+    return proxy->context;
+}
+
 struct link *proxy_link(struct proxy *proxy, const char *name, int port)
 {
     struct sockaddr_in address = loopback_address(port);

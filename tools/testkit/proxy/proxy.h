@@ -1,9 +1,11 @@
 /*
- * TCP links between clients and servers, all in one thread, each with faults of its own that
- * can be changed while it runs. Bytes leave in the order they came. What a link decides by chance,
- * it decides from its own stream of the run's seed.
+ * A fault-injecting TCP proxy.
  *
- * All calls: any thread; none blocks but those that say "await". Times are ns.
+ * One thread serves any number of links. A link forwards a loopback port to one server and has its
+ * own faults, which can change at any time. Bytes are never reordered. Random decisions depend only
+ * on the seed and the link's name.
+ *
+ * All functions are thread-safe. Only link_await_trigger() and proxy_stop() block.
  */
 #ifndef TESTKIT_PROXY_PROXY_H
 #define TESTKIT_PROXY_PROXY_H
@@ -15,106 +17,133 @@
 struct proxy;
 struct link;
 
-/* Something worth an account: "connected", "refused", "trigger", "reset" (by a fault), "closed" (by
- * a peer), with the number of the connection on its link, from 1. From the proxy's thread, and
- * never while a lock is held: it may call everything but proxy_stop(). */
-typedef void proxy_listener(void *context, const char *link, const char *what, int64_t n);
-
-struct proxy *proxy_start(uint64_t seed, proxy_listener *listener, void *context); /* NULL: errno */
-void proxy_stop(struct proxy *proxy);
-
-/* Listens on a free port of 127.0.0.1 and passes on to 127.0.0.1:target. `name` is copied.
- * NULL: errno. Links live as long as the proxy. */
-struct link *proxy_link(struct proxy *proxy, const char *name, int target);
-struct link *proxy_link_to(struct proxy *proxy, const char *name, const struct sockaddr *target,
-                           socklen_t target_size);
-int link_port(const struct link *link);
-const char *link_name(const struct link *link);
-
 enum direction {
     REQUESTS, /* client to server */
     REPLIES   /* server to client */
 };
 
-/* ---- lasting faults: until changed, or link_heal() ----------------------- */
+/* Receives the events "connected", "refused", "trigger", "reset" (by a fault) and "closed" (by a
+ * peer). Each link numbers its connections from 1. The listener runs in the proxy's thread and may
+ * call any function except proxy_stop(). */
+typedef void proxy_listener(void *context, const char *link, const char *event, int64_t connection);
+
+/* Start a proxy. The listener is optional. Return NULL with errno set on failure. */
+struct proxy *proxy_start(uint64_t seed, proxy_listener *listener, void *context);
+/* Reset all connections and free the proxy and its links. The proxy may be NULL. */
+void proxy_stop(struct proxy *proxy);
+/* Return the context that was passed to proxy_start(). */
+void *proxy_context(const struct proxy *proxy);
+
+/* Add a link from a free loopback port to `target`. The name is copied. Return the link, which the
+ * proxy owns, or NULL with errno set. */
+struct link *proxy_link_to(struct proxy *proxy, const char *name, const struct sockaddr *target,
+                           socklen_t target_size);
+/* Add a link to 127.0.0.1:`port`, as proxy_link_to() does. */
+struct link *proxy_link(struct proxy *proxy, const char *name, int port);
+int link_port(const struct link *link);
+const char *link_name(const struct link *link);
+
+/* ---- faults that last until they are changed or healed ---- */
 
 enum distribution {
     DELAY_CONSTANT,    /* base */
-    DELAY_UNIFORM,     /* base - spread .. base + spread */
-    DELAY_NORMAL,      /* mean base, deviation spread */
-    DELAY_EXPONENTIAL, /* base + exponential of mean spread */
-    DELAY_PARETO       /* base + Pareto of scale spread, shape 1.5 */
+    DELAY_UNIFORM,     /* from base - spread to base + spread */
+    DELAY_NORMAL,      /* the mean is base and the standard deviation is spread */
+    DELAY_EXPONENTIAL, /* base plus a variable whose mean is spread */
+    DELAY_PARETO       /* base plus a variable with scale spread and shape 1.5 */
 };
+
+/* Each sample is clamped to between 0 and 60 s. A zeroed struct means no delay. */
 struct delay {
     enum distribution distribution;
-    int64_t base_ns, spread_ns; /* what comes out is cut to 0 .. 60 s; both 0: none */
+    int64_t base_ns, spread_ns;
 };
-void link_delay(struct link *link, enum direction way, struct delay delay);
 
 enum flow {
     FLOW_PASS,
-    FLOW_HOLD, /* kept, and passed on in order afterwards: a partition that TCP outlives */
-    FLOW_DROP  /* lost, also what was held or delayed, and the end of a connection. One that lost
-                     anything stays silent, and is reset when the link is healed or passes again */
+    FLOW_HOLD, /* buffer data, as in a partition that TCP survives */
+    /* Discard queued data, new data and the end of the stream. A connection that has lost anything
+     * is reset when the flow passes again. */
+    FLOW_DROP
 };
-void link_flow(struct link *link, enum direction way, enum flow flow);
 
-void link_slice(struct link *link, enum direction way, unsigned most,
-                int64_t gap_ns);                                                 /* 0: whole */
-void link_bandwidth(struct link *link, enum direction way, int64_t bytes_per_s); /* 0: no limit */
-/* Of a reset, for each command: half of them before it is passed on, half instead of its reply. */
+void link_delay(struct link *link, enum direction direction, struct delay delay);
+void link_flow(struct link *link, enum direction direction, enum flow flow);
+/* Send at most `max_bytes` at a time, `gap_ns` apart. A size of 0 removes the limit. */
+void link_slice(struct link *link, enum direction direction, unsigned max_bytes, int64_t gap_ns);
+/* Limit the rate of each connection. A rate of 0 removes the limit. */
+void link_bandwidth(struct link *link, enum direction direction, int64_t bytes_per_s);
+/* Set the probability of a reset per command. Half of the resets replace the request, and half
+ * replace the reply. */
 void link_reset_chance(struct link *link, double chance);
-void link_refuse(struct link *link, bool refuse);    /* new connections: nobody listens */
-void link_blackhole(struct link *link, bool silent); /* new ones: accepted, then silence */
-
-/* Everything above off, held and delayed bytes delivered, connections that lost bytes or were half
- * open reset, triggers forgotten. */
+/* Refuse new connections. */
+void link_refuse(struct link *link, bool refuse);
+/* Accept new connections, but never forward their data. */
+void link_blackhole(struct link *link, bool blackhole);
+/* End all faults and triggers. Deliver queued data, and reset the connections that have lost data
+ * or are half-open. */
 void link_heal(struct link *link);
 
-/* ---- at once ------------------------------------------------------------- */
+/* ---- immediate actions ---- */
 
-void link_reset(struct link *link); /* RST to both sides of all connections */
-void link_half_open(
-    struct link *link); /* the server's side is closed, the client's stays, silent */
-void link_half_close(struct link *link,
-                     enum direction way);      /* FIN that way, the other way goes on */
-void link_target(struct link *link, int port); /* resets all connections; new ones go there */
+/* Reset both sides of every connection. */
+void link_reset(struct link *link);
+/* Reset the client side of every connection, restore FLOW_PASS and disarm the trigger. Held
+ * requests remain until link_release(), so requests on a new connection can overtake them. */
+void link_disconnect_clients(struct link *link);
+/* Close the server side of every connection without notifying the client. */
+void link_half_open(struct link *link);
+/* Send FIN in one direction of every connection. */
+void link_half_close(struct link *link, enum direction direction);
+/* Forward new connections to 127.0.0.1:`port`. */
+void link_redirect(struct link *link, int port);
+/* Redirect the link and reset its existing connections. */
+void link_target(struct link *link, int port);
 
-/* ---- triggers: a fault at an exact command -------------------------------- */
+/* ---- triggers, which inject a fault at a particular command ---- */
 
+/* Dropping and holding also apply to later data in the same direction of that connection. */
 enum trigger_action {
-    TRIGGER_DROP_REPLY,   /* the request is passed on; its reply, and what follows on that
-                             connection, is lost until the link is healed */
-    TRIGGER_HOLD_REPLY,   /* the same, but kept until link_release() or `hold_ns` went by */
-    TRIGGER_DROP_REQUEST, /* this request and what follows is lost */
-    TRIGGER_HOLD_REQUEST, /* kept, as HOLD_REPLY */
-    TRIGGER_CUT,          /* the request is passed on; then, when its reply has come, reset */
-    TRIGGER_CUT_REPLY     /* the first `bytes` bytes of the reply are passed on, then reset */
+    TRIGGER_DROP_REPLY,
+    TRIGGER_HOLD_REPLY,
+    TRIGGER_DROP_REQUEST,
+    TRIGGER_HOLD_REQUEST,
+    TRIGGER_CUT,      /* reset the connection instead of forwarding the reply */
+    TRIGGER_CUT_REPLY /* reset it after `bytes` bytes of the reply */
 };
+
 struct trigger {
-    const char *command; /* upper case, "SET"; "EVAL" also stands for nothing but EVAL. NULL: any */
-    const char *key;     /* the key of SET, DEL, GET, ..., or KEYS[1] of an EVAL. NULL: any */
-    long k;              /* the k-th such command on this link from now on, from 1 */
+    const char *command; /* the exact name in upper case, or NULL for any command */
+    const char *key;     /* the first argument, KEYS[1] of a script, or NULL for any key */
+    long k;              /* fire at the k-th match, counted from 1 */
     enum trigger_action action;
-    int64_t hold_ns; /* 0: until link_release() or link_heal() */
+    int64_t hold_ns; /* 0 holds until link_release() or link_heal() */
     unsigned bytes;
 };
-/* Replaces the link's one that hasn't fired. Strings are copied. */
+
+/* Arm a trigger, replacing the previous one. The strings are copied. */
 void link_trigger(struct link *link, const struct trigger *trigger);
-/* False: not within timeout_ns. For replies: when the reply has come and is held, lost, cut. */
+/* Arm a trigger that sets the flow of the whole link when the `k`-th `command` arrives. */
+void link_flow_at(struct link *link, const char *command, long k, enum direction direction,
+                  enum flow flow);
+/* Wait until the trigger has affected its request or reply. Return false on timeout. */
 bool link_await_trigger(struct link *link, int64_t timeout_ns);
+/* Deliver the data held by link_trigger() or link_disconnect_clients(). */
 void link_release(struct link *link);
 
-/* ---- account --------------------------------------------------------------- */
+/* ---- statistics ---- */
 
+/* The arrays count bytes by direction. */
 struct link_count {
-    uint64_t accepted, refused, resets, commands;
-    uint64_t open;                                      /* now */
-    uint64_t bytes[2], dropped[2], held[2], delayed[2]; /* bytes, by way, so far */
-    uint64_t triggered;
+    /* Totals since the link was created. */
+    uint64_t accepted, refused, resets, commands, triggered;
+    uint64_t bytes[2], dropped[2], held[2], delayed[2];
+    /* Current values. A detached connection has lost its client but not yet its server. */
+    uint64_t open, detached, queued[2];
 };
+
 struct link_count link_count(struct link *link);
-/* So often was a command of this name (upper case) read from clients. */
+/* Return how often clients have sent `command`, which must be in upper case. */
 uint64_t link_commands(struct link *link, const char *command);
 
 #endif

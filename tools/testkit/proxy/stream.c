@@ -17,7 +17,7 @@ uint64_t lane_limit_locked(const struct session *session, enum direction way)
     uint64_t limit = lane->stop < lane->cut ? lane->stop : lane->cut;
 
     if (session->link->flow[way] == FLOW_HOLD)
-        return lane->queue.out;
+        return lane->hold_exempt < limit ? lane->hold_exempt : limit;
     if (way == REQUESTS && lane->ending == ENDING_NONE && resp_undecided(&session->commands) &&
         session->commands.resp.start < limit)
         return session->commands.resp.start;

@@ -19,7 +19,8 @@ void trigger_done_locked(struct session *session, uint64_t serial)
     proxy_changed_locked(link->proxy);
 }
 
-static void hold_from(struct session *session, enum direction way, uint64_t position, int64_t hold_ns)
+static void hold_from(struct session *session, enum direction way, uint64_t position,
+                      int64_t hold_ns)
 {
     struct lane *lane = &session->lanes[way];
     int64_t until = hold_ns > 0 ? proxy_now() + hold_ns : PROXY_NEVER;
@@ -49,6 +50,21 @@ static bool is_meant(const struct armed_trigger *trigger, const struct resp_comm
                                 memcmp(commands->key, trigger->key, trigger->key_len) == 0);
 }
 
+/* Apply link_flow_at(). Requests before `start` are unaffected, even if they are still queued. */
+static void switch_flow(struct session *session, uint64_t start)
+{
+    struct link *link = session->link;
+    struct lane *requests = &session->lanes[REQUESTS];
+
+    if (link->flow[REQUESTS] == FLOW_PASS)
+        requests->hold_exempt = start;
+    link->flow[link->trigger.direction] = link->trigger.flow;
+    if (link->flow[REQUESTS] == FLOW_DROP) {
+        requests->by_flow = true;
+        lane_lose_locked(session, REQUESTS, start);
+    }
+}
+
 static void fire(struct session *session, uint64_t index)
 {
     const struct trigger *trigger = &session->link->trigger.trigger;
@@ -56,7 +72,10 @@ static void fire(struct session *session, uint64_t index)
     uint64_t start = session->commands.resp.start;
 
     session->link->trigger.armed = false;
-    if (trigger->action == TRIGGER_DROP_REQUEST) {
+    if (session->link->trigger.sets_flow) {
+        switch_flow(session, start);
+        trigger_done_locked(session, serial);
+    } else if (trigger->action == TRIGGER_DROP_REQUEST) {
         lane_lose_locked(session, REQUESTS, start);
         trigger_done_locked(session, serial);
     } else if (trigger->action == TRIGGER_HOLD_REQUEST) {
