@@ -1,7 +1,5 @@
-/*
- * A link of a proxy with the test at both ends: it is client and server, on blocking sockets that
- * fail it after ten seconds. For the test programs of the proxy, each of which includes it once.
- */
+/* A fixture in which the test is both the client and the server of one link. Reads time out after
+ * ten seconds. */
 #ifndef PROXY_DRIVER_H
 #define PROXY_DRIVER_H
 
@@ -17,54 +15,39 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/clock.h"
+#include "servers.h"
 #include "support.h"
 #include "testkit/proxy/proxy.h"
 
 #define MS INT64_C(1000000)
-#define LONG (10000 * MS)
+#define TIMEOUT_NS (10000 * MS)
 #define SET_A "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n"
 #define SET_B "*3\r\n$3\r\nset\r\n$1\r\nb\r\n$1\r\n1\r\n"
 #define GET_A "*2\r\n$3\r\nGET\r\n$1\r\na\r\n"
 #define PING "*1\r\n$4\r\nPING\r\n"
 
-/* A readiness signal where there is no event to wait for: looked at each millisecond. */
-#define AWAIT(condition)                                                                           \
-    do {                                                                                           \
-        int64_t until_ = now_ns() + LONG;                                                          \
-        while (!(condition) && now_ns() < until_)                                                  \
-            (void)nanosleep(&(struct timespec){.tv_nsec = MS}, NULL);                              \
-        ck_assert_msg((condition), "not within ten seconds: " #condition);                         \
-    } while (0)
-
 static struct proxy *proxy;
 static struct link *link_;
-static int listening, client, server; /* the last connection's two ends */
+static int listening, client, server; /* client and server belong to the latest connection */
 
-static int64_t now_ns(void)
+static int configure_socket(int fd)
 {
-    struct timespec now;
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    return (int64_t)now.tv_sec * 1000 * MS + now.tv_nsec;
-}
-
-static int prepared(int fd)
-{
-    struct timeval patience = {.tv_sec = 10};
+    struct timeval timeout = {.tv_sec = 10};
     int one = 1;
 
     ck_assert_int_ge(fd, 0);
-    ck_assert_int_eq(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience), 0);
+    ck_assert_int_eq(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout), 0);
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
     return fd;
 }
 
-/* A listener on any port. */
+/* Listen on a free port and store it. */
 static int listen_anywhere(int *port)
 {
     struct sockaddr_in address = {.sin_family = AF_INET};
     socklen_t len = sizeof address;
-    int fd = prepared(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+    int fd = configure_socket(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
 
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     ck_assert_int_eq(bind(fd, (struct sockaddr *)&address, sizeof address), 0);
@@ -74,11 +57,11 @@ static int listen_anywhere(int *port)
     return fd;
 }
 
-/* -1: errno. */
+/* Return a connected socket, or -1 with errno set. */
 static int try_connect(int port)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons((in_port_t)port)};
-    int fd = prepared(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+    int fd = configure_socket(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
 
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     if (connect(fd, (struct sockaddr *)&address, sizeof address) == 0)
@@ -96,7 +79,7 @@ static void open_client(void)
 static void open_pair(void)
 {
     open_client();
-    server = prepared(accept4(listening, NULL, NULL, SOCK_CLOEXEC));
+    server = configure_socket(accept4(listening, NULL, NULL, SOCK_CLOEXEC));
 }
 
 static void setup(void)
@@ -111,60 +94,60 @@ static void setup(void)
     open_pair();
 }
 
-static inline void shut(int *fd)
+static inline void close_socket(int *fd)
 {
     if (*fd >= 0)
         (void)close(*fd);
     *fd = -1;
 }
 
-static inline void shut_with_reset(int *fd)
+static inline void reset_socket(int *fd)
 {
     struct linger linger = {.l_onoff = 1, .l_linger = 0};
 
     (void)setsockopt(*fd, SOL_SOCKET, SO_LINGER, &linger, sizeof linger);
-    shut(fd);
+    close_socket(fd);
 }
 
 static void teardown(void)
 {
-    shut(&client);
-    shut(&server);
-    shut(&listening);
+    close_socket(&client);
+    close_socket(&server);
+    close_socket(&listening);
     proxy_stop(proxy);
 }
 
-static inline void say(int fd, const char *text)
+static inline void send_text(int fd, const char *text)
 {
     ck_assert_int_eq(send(fd, text, strlen(text), MSG_NOSIGNAL), (ssize_t)strlen(text));
 }
 
-/* A byte at a time, each in a segment of its own. */
-static inline void spell(int fd, const char *text)
+/* Send each byte in its own segment. */
+static inline void send_bytewise(int fd, const char *text)
 {
     for (; *text != '\0'; text++)
         ck_assert_int_eq(send(fd, text, 1, MSG_NOSIGNAL), 1);
 }
 
-/* Exactly this is what comes next. */
-static inline void hear(int fd, const char *text)
+/* Assert that `text` arrives next. */
+static inline void expect_text(int fd, const char *text)
 {
     size_t len = strlen(text);
-    char *heard = calloc(1, len + 1);
+    char *received = calloc(1, len + 1);
 
-    ck_assert_ptr_nonnull(heard);
+    ck_assert_ptr_nonnull(received);
     for (size_t got = 0; got < len;) {
-        ssize_t n = recv(fd, heard + got, len - got, 0);
-        ck_assert_msg(n > 0, "\"%s\" and then %s, not \"%s\"", heard,
+        ssize_t n = recv(fd, received + got, len - got, 0);
+        ck_assert_msg(n > 0, "\"%s\" and then %s, not \"%s\"", received,
                       n == 0 ? "the end" : strerror(errno), text);
         got += (size_t)n;
     }
-    ck_assert_str_eq(heard, text);
-    free(heard);
+    ck_assert_str_eq(received, text);
+    free(received);
 }
 
-/* For now. Meant for when an account says that all there was has been dealt with. */
-static inline void hear_nothing(int fd)
+/* Assert that no data is pending. First use link_count() to wait until the proxy has handled it. */
+static inline void expect_no_data(int fd)
 {
     char byte;
 
@@ -172,14 +155,14 @@ static inline void hear_nothing(int fd)
     ck_assert_int_eq(errno, EAGAIN);
 }
 
-static inline void hear_end(int fd)
+static inline void expect_eof(int fd)
 {
     char byte;
 
     ck_assert_int_eq(recv(fd, &byte, 1, 0), 0);
 }
 
-static inline void hear_reset(int fd)
+static inline void expect_reset(int fd)
 {
     char byte;
 
@@ -187,12 +170,12 @@ static inline void hear_reset(int fd)
     ck_assert_int_eq(errno, ECONNRESET);
 }
 
-static inline void pass_both_ways(void)
+static inline void assert_forwarding(void)
 {
-    say(client, PING);
-    hear(server, PING);
-    say(server, "+PONG\r\n");
-    hear(client, "+PONG\r\n");
+    send_text(client, PING);
+    expect_text(server, PING);
+    send_text(server, "+PONG\r\n");
+    expect_text(client, "+PONG\r\n");
 }
 
 static inline int count_descriptors(void)
@@ -205,11 +188,6 @@ static inline int count_descriptors(void)
         n++;
     (void)closedir(directory);
     return n;
-}
-
-static inline int run_suite(Suite *suite)
-{
-    return test_run_suite(suite);
 }
 
 #endif

@@ -1,4 +1,4 @@
-/* byte_queue.c and delay.c: what the proxy's lanes are made of. */
+/* Tests of the proxy's byte queue and delay distributions. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,8 +17,8 @@ static void put(const char *text, int64_t due)
     ck_assert(byte_queue_put(&queue, text, strlen(text), due));
 }
 
-/* All that may leave now. */
-static const char *leaving(int64_t now)
+/* Consume and return all bytes that are due. */
+static const char *consume_due(int64_t now)
 {
     static char text[64];
     size_t used = 0, n;
@@ -27,20 +27,20 @@ static const char *leaving(int64_t now)
     while ((n = byte_queue_due(&queue, now, &data)) > 0) {
         memcpy(text + used, data, n);
         used += n;
-        byte_queue_leave(&queue, n);
+        byte_queue_consume(&queue, n);
     }
     text[used] = '\0';
     return text;
 }
 
-static void start(void)
+static void setup(void)
 {
     queue = (struct byte_queue){0};
 }
 
-static void finish(void)
+static void teardown(void)
 {
-    (void)byte_queue_cut(&queue, queue.out);
+    (void)byte_queue_truncate(&queue, queue.out);
     ck_assert_uint_eq(queue.memory, 0);
     ck_assert_ptr_null(queue.first);
     ck_assert_ptr_null(queue.last);
@@ -50,86 +50,86 @@ START_TEST(test_order)
 {
     put("ab", 10);
     put("c", 30);
-    put("d", 20); /* no sooner than those before it */
+    put("d", 20); /* cannot overtake earlier bytes */
     put("", 99);
     ck_assert_int_eq(byte_queue_next(&queue), 10);
-    ck_assert_str_eq(leaving(9), "");
-    ck_assert_str_eq(leaving(29), "ab");
+    ck_assert_str_eq(consume_due(9), "");
+    ck_assert_str_eq(consume_due(29), "ab");
     ck_assert_int_eq(byte_queue_next(&queue), 30);
-    ck_assert_str_eq(leaving(30), "cd");
+    ck_assert_str_eq(consume_due(30), "cd");
     ck_assert_int_eq(byte_queue_next(&queue), INT64_MAX);
     ck_assert_uint_eq(queue.in, 4);
     ck_assert_uint_eq(queue.out, 4);
 }
 END_TEST
 
-START_TEST(test_hurry)
+START_TEST(test_clear_delays)
 {
     put("ab", 10);
     put("c", 30);
-    byte_queue_hurry(&queue);
-    ck_assert_str_eq(leaving(0), "abc");
+    byte_queue_clear_delays(&queue);
+    ck_assert_str_eq(consume_due(0), "abc");
     put("d", 5);
-    ck_assert_str_eq(leaving(5), "d");
+    ck_assert_str_eq(consume_due(5), "d");
 }
 END_TEST
 
-/* At each position, with each number of bytes gone before. */
-START_TEST(test_cut)
+/* Truncate at every position, after consuming every possible number of bytes. */
+START_TEST(test_truncate)
 {
     static const char all[] = "abcdef";
     const char *data;
 
-    for (size_t gone = 0; gone <= 6; gone++) {
-        for (size_t position = gone; position <= 6; position++) {
+    for (size_t consumed = 0; consumed <= 6; consumed++) {
+        for (size_t position = consumed; position <= 6; position++) {
             char expected[8] = "";
-            start();
+            setup();
             put("ab", 0);
             put("c", 0);
             put("def", 0);
-            for (size_t i = 0; i < gone; i++) {
+            for (size_t i = 0; i < consumed; i++) {
                 ck_assert_uint_gt(byte_queue_due(&queue, 0, &data), 0);
-                byte_queue_leave(&queue, 1);
+                byte_queue_consume(&queue, 1);
             }
-            ck_assert_uint_eq(byte_queue_cut(&queue, position), 6 - position);
+            ck_assert_uint_eq(byte_queue_truncate(&queue, position), 6 - position);
             put("X", 0);
-            memcpy(expected, all + gone, position - gone);
-            expected[position - gone] = 'X';
-            ck_assert_str_eq(leaving(0), expected);
-            finish();
+            memcpy(expected, all + consumed, position - consumed);
+            expected[position - consumed] = 'X';
+            ck_assert_str_eq(consume_due(0), expected);
+            teardown();
         }
     }
 }
 END_TEST
 
-/* ---- delays ------------------------------------------------------------------ */
-
-static const enum distribution laws[] = {DELAY_CONSTANT, DELAY_UNIFORM, DELAY_NORMAL, DELAY_EXPONENTIAL, DELAY_PARETO};
-/* The mean of each with base 100 ms and spread 10 ms. */
+static const enum distribution distributions[] = {DELAY_CONSTANT, DELAY_UNIFORM, DELAY_NORMAL,
+                                                  DELAY_EXPONENTIAL, DELAY_PARETO};
+/* The mean of each distribution for a base of 100 ms and a spread of 10 ms. */
 static const double means[] = {100, 100, 100, 110, 130};
 
-START_TEST(test_laws)
+START_TEST(test_distributions)
 {
-    struct delay delay = {.distribution = laws[_i], .base_ns = 100 * MS, .spread_ns = 10 * MS};
+    struct delay delay = {
+        .distribution = distributions[_i], .base_ns = 100 * MS, .spread_ns = 10 * MS};
     struct rng stream = rng_from_name(1, "x"), again = rng_from_name(1, "x"),
                other = rng_from_name(2, "x");
     double sum = 0;
     int differ = 0;
 
     for (int i = 0; i < DRAWS; i++) {
-        int64_t drawn = delay_draw(&stream, delay);
-        ck_assert_int_eq(drawn, delay_draw(&again, delay));
-        differ += drawn != delay_draw(&other, delay);
+        int64_t drawn = delay_sample(&stream, delay);
+        ck_assert_int_eq(drawn, delay_sample(&again, delay));
+        differ += drawn != delay_sample(&other, delay);
         sum += (double)drawn;
-        if (laws[_i] == DELAY_UNIFORM)
+        if (distributions[_i] == DELAY_UNIFORM)
             ck_assert(drawn >= 90 * MS && drawn <= 110 * MS);
-        if (laws[_i] == DELAY_EXPONENTIAL)
+        if (distributions[_i] == DELAY_EXPONENTIAL)
             ck_assert_int_ge(drawn, 100 * MS);
-        if (laws[_i] == DELAY_PARETO)
+        if (distributions[_i] == DELAY_PARETO)
             ck_assert_int_ge(drawn, 110 * MS);
     }
     ck_assert_double_eq_tol(sum / DRAWS / (double)MS, means[_i], 3);
-    ck_assert(laws[_i] == DELAY_CONSTANT ? differ == 0 : differ > DRAWS / 2);
+    ck_assert(distributions[_i] == DELAY_CONSTANT ? differ == 0 : differ > DRAWS / 2);
 }
 END_TEST
 
@@ -137,21 +137,22 @@ START_TEST(test_no_delay_draws_nothing)
 {
     struct rng stream = rng_from_name(1, "x"), untouched = stream;
 
-    ck_assert_int_eq(delay_draw(&stream, (struct delay){.distribution = DELAY_NORMAL}), 0);
+    ck_assert_int_eq(delay_sample(&stream, (struct delay){.distribution = DELAY_NORMAL}), 0);
     ck_assert_uint_eq(stream.state, untouched.state);
 }
 END_TEST
 
-START_TEST(test_cut_to_range)
+START_TEST(test_delays_are_clamped)
 {
     struct rng stream = rng_from_name(1, "x");
 
     for (int i = 0; i < 1000; i++) {
-        int64_t drawn = delay_draw(&stream, (struct delay){DELAY_NORMAL, 0, 100000 * MS});
+        int64_t drawn = delay_sample(&stream, (struct delay){DELAY_NORMAL, 0, 100000 * MS});
         ck_assert(drawn >= 0 && drawn <= 60000 * MS);
     }
-    ck_assert_int_eq(delay_draw(&stream, (struct delay){DELAY_CONSTANT, -5, 0}), 0);
-    ck_assert_int_eq(delay_draw(&stream, (struct delay){DELAY_CONSTANT, 99000 * MS, 0}), 60000 * MS);
+    ck_assert_int_eq(delay_sample(&stream, (struct delay){DELAY_CONSTANT, -5, 0}), 0);
+    ck_assert_int_eq(delay_sample(&stream, (struct delay){DELAY_CONSTANT, 99000 * MS, 0}),
+                     60000 * MS);
 }
 END_TEST
 
@@ -161,13 +162,13 @@ int main(void)
     TCase *bytes = tcase_create("bytes"), *delays = tcase_create("delays");
 
     suite_add_tcase(suite, bytes);
-    tcase_add_checked_fixture(bytes, start, finish);
+    tcase_add_checked_fixture(bytes, setup, teardown);
     tcase_add_test(bytes, test_order);
-    tcase_add_test(bytes, test_hurry);
-    tcase_add_test(bytes, test_cut);
+    tcase_add_test(bytes, test_clear_delays);
+    tcase_add_test(bytes, test_truncate);
     suite_add_tcase(suite, delays);
-    tcase_add_loop_test(delays, test_laws, 0, 5);
+    tcase_add_loop_test(delays, test_distributions, 0, 5);
     tcase_add_test(delays, test_no_delay_draws_nothing);
-    tcase_add_test(delays, test_cut_to_range);
+    tcase_add_test(delays, test_delays_are_clamped);
     return test_run_suite(suite);
 }

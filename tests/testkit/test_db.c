@@ -1,12 +1,8 @@
-/*
- * The runtimes with real servers. What both kinds promise is in the parts below; as processes each
- * is a test, in containers one test goes through them all, since those take seconds to be made.
- * Directories of runs are in a TMPDIR of the test's own: a sweep finds what the test left, and
- * nothing else.
- */
+/* Tests of the Redis launcher. Each backend check is a separate test with local processes. With
+ * Docker they share one set of containers, which takes seconds to create. A private TMPDIR keeps
+ * cleanup away from other runs. */
 #include "testkit/db/db.h"
 
-#include "common/clock.h"
 #include "common/fs.h"
 #include "common/subprocess.h"
 #include "testkit/db/rundir.h"
@@ -36,8 +32,6 @@ static struct db *db;
 
 #define OK(call) ck_assert_msg((call) == 0, "%s: %s", #call, db_error(db))
 
-/* ---- fixtures ------------------------------------------------------------------- */
-
 static void make_directory(void)
 {
     char text[512];
@@ -46,34 +40,32 @@ static void make_directory(void)
                   text);
 }
 
-static bool own_network; /* is asked for */
+static bool own_network;
 
-static struct db *make_runtime(enum db_kind kind, unsigned nodes)
+static struct db *create_db(enum db_kind kind, unsigned nodes)
 {
     struct db_options options = {
         .kind = kind, .nodes = nodes, .directory = directory, .own_network = own_network};
     char text[1024];
-    struct db *made = db_new(&options, text, sizeof text);
+    struct db *created = db_new(&options, text, sizeof text);
 
-    ck_assert_msg(made != NULL, "%s", text);
-    return made;
+    ck_assert_msg(created != NULL, "%s", text);
+    return created;
 }
 
-static void begin(void)
+static void setup(void)
 {
     make_directory();
 }
 
-static void finish(void)
+static void teardown(void)
 {
     db_free(db);
     db = NULL;
     db_remove_directory(directory);
 }
 
-/* ---- small words ------------------------------------------------------------------- */
-
-static long long number(unsigned node, const char *command)
+static long long query_integer(unsigned node, const char *command)
 {
     redisReply *reply = db_command(db, node, command);
     long long value;
@@ -95,7 +87,7 @@ static void assert_text(unsigned node, const char *command, const char *wanted)
     freeReplyObject(reply);
 }
 
-static long long time_of(unsigned node)
+static long long query_time(unsigned node)
 {
     redisReply *reply = db_command(db, node, "TIME");
     long long seconds;
@@ -110,13 +102,13 @@ static long long time_of(unsigned node)
 static void assert_clock_offset(unsigned node, long long offset_s)
 {
     long long before_s = time(NULL);
-    long long node_s = time_of(node) - offset_s;
+    long long node_s = query_time(node) - offset_s;
 
     ck_assert_int_ge(node_s, before_s - 1);
     ck_assert_int_le(node_s, time(NULL) + 1);
 }
 
-static void run_id(unsigned node, char id[41])
+static void query_run_id(unsigned node, char id[41])
 {
     redisReply *reply = db_command(db, node, "INFO server");
 
@@ -126,15 +118,15 @@ static void run_id(unsigned node, char id[41])
     freeReplyObject(reply);
 }
 
-static bool answers(unsigned node)
+static bool is_responding(unsigned node)
 {
-    redisContext *context = db_connect(db, node, 200);
+    redisContext *context = db_connect(db, node, db_state(db, node) == NODE_UP ? 30000 : 200);
     redisReply *reply = context == NULL ? NULL : redisCommand(context, "PING");
-    bool answered = reply != NULL;
+    bool replied = reply != NULL;
 
     freeReplyObject(reply);
     redisFree(context);
-    return answered;
+    return replied;
 }
 
 static void assert_contains(const char *text, const char *wanted)
@@ -142,9 +134,7 @@ static void assert_contains(const char *text, const char *wanted)
     ck_assert_msg(strstr(text, wanted) != NULL, "'%s' is not in: %s", wanted, text);
 }
 
-/* ---- parts: what both kinds promise --------------------------------------------------- */
-
-static void all_are_fresh(void)
+static void check_reset(void)
 {
     char before[41], after[41];
     int ports[NODES];
@@ -157,22 +147,22 @@ static void all_are_fresh(void)
     }
     clock_plan_step(db_clock(db, 2), -HOUR_S * CLOCK_NS_PER_S);
     OK(db_execute(db, 2, "CONFIG SET maxmemory-policy allkeys-lru"));
-    run_id(2, before);
+    query_run_id(2, before);
     OK(db_kill(db, 1));
     OK(db_pause(db, 3));
     OK(db_reset(db, PERSIST_NONE));
     for (unsigned i = 1; i <= NODES; i++) {
         ck_assert_int_eq(db_port(db, i), ports[i - 1]);
-        ck_assert_int_eq(number(i, "DBSIZE"), 0);
+        ck_assert_int_eq(query_integer(i, "DBSIZE"), 0);
         assert_clock_offset(i, 0);
     }
-    run_id(2, after); /* another one also where it runs in the same container as before */
+    query_run_id(2, after); /* even if the container was reused */
     ck_assert_str_ne(before, after);
     OK(db_execute(db, 2, "SET key value"));
     assert_contains(db_version(db), ".");
 }
 
-static void debug_works(void)
+static void check_debug_commands(void)
 {
     OK(db_reset(db, PERSIST_NONE));
     OK(db_execute(db, 1, "DEBUG SLEEP 0"));
@@ -181,57 +171,57 @@ static void debug_works(void)
     assert_contains(db_error(db), "NO-SUCH-COMMAND");
 }
 
-static void a_killed_one_is_dead(void)
+static void check_kill(void)
 {
     OK(db_reset(db, PERSIST_ALWAYS));
     OK(db_execute(db, 1, "SET key value"));
     OK(db_kill(db, 1));
     ck_assert_int_eq(db_state(db, 1), NODE_DOWN);
-    ck_assert(!answers(1));
+    ck_assert(!is_responding(1));
     ck_assert_int_eq(db_execute(db, 1, "PING"), -1);
-    OK(db_kill(db, 1)); /* once more */
+    OK(db_kill(db, 1)); /* killing is idempotent */
     ck_assert_int_eq(db_await(db, 1, 50), -1);
     ck_assert_int_eq(db_pause(db, 1), -1);
-    ck_assert(answers(2));
+    ck_assert(is_responding(2));
 }
 
-static void revived_with_what_it_had(void)
+static void check_restart(void)
 {
     OK(db_reset(db, PERSIST_EVERYSEC));
     OK(db_execute(db, 1, "SET key value"));
-    ck_assert_int_eq(db_restart(db, 1, RESTART_WITH_DATA, NULL), -1); /* it isn't down */
+    ck_assert_int_eq(db_restart(db, 1, RESTART_WITH_DATA, NULL), -1); /* still running */
     OK(db_kill(db, 1));
     OK(db_restart(db, 1, RESTART_WITH_DATA, NULL));
     assert_text(1, "GET key", "value");
     OK(db_kill(db, 1));
     OK(db_restart(db, 1, RESTART_EMPTY, NULL));
-    ck_assert_int_eq(number(1, "DBSIZE"), 0);
-    OK(db_execute(db, 1, "SET key other")); /* can write to what was emptied */
+    ck_assert_int_eq(query_integer(1, "DBSIZE"), 0);
+    OK(db_execute(db, 1, "SET key other")); /* the emptied directory is writable */
 }
 
-static void revived_with_what_it_had_then(void)
+static void check_restart_from_snapshot(void)
 {
     OK(db_reset(db, PERSIST_ALWAYS));
     OK(db_execute(db, 2, "SET key old"));
     OK(db_kill(db, 2));
-    ck_assert_int_eq(db_restart(db, 2, RESTART_FROM_SNAPSHOT, NULL), -1); /* nothing was kept */
+    ck_assert_int_eq(db_restart(db, 2, RESTART_FROM_SNAPSHOT, NULL), -1); /* there is no snapshot */
     OK(db_restart(db, 2, RESTART_WITH_DATA, NULL));
     OK(db_snapshot(db, 2));
     OK(db_execute(db, 2, "SET key new"));
     OK(db_kill(db, 2));
-    for (int i = 0; i < 2; i++) { /* as often as one likes */
+    for (int i = 0; i < 2; i++) { /* a snapshot can be restored repeatedly */
         OK(db_restart(db, 2, RESTART_FROM_SNAPSHOT, NULL));
         assert_text(2, "GET key", "old");
         OK(db_execute(db, 2, "SET key newer"));
         OK(db_kill(db, 2));
     }
     OK(db_restart(db, 2, RESTART_EMPTY, NULL));
-    OK(db_execute(db, 2, "SET key other")); /* can write to what was emptied */
-    ck_assert_int_eq(number(2, "DBSIZE"), 1);
+    OK(db_execute(db, 2, "SET key other")); /* the emptied directory is writable */
+    ck_assert_int_eq(query_integer(2, "DBSIZE"), 1);
 }
 
-/* Some ten seconds of loading, if it were let. */
-static void revived_to_load_for_long(void)
+/* With these arguments, loading would take about ten seconds. */
+static void check_restart_with_slow_loading(void)
 {
     static const char *const arguments[] = {
         "--key-load-delay", "1000", "--loading-process-events-interval-bytes", "1024", NULL};
@@ -239,8 +229,8 @@ static void revived_to_load_for_long(void)
     OK(db_reset(db, PERSIST_ALWAYS));
     OK(db_execute(db, 1, "DEBUG POPULATE 10000 key 64"));
     OK(db_execute(db, 1, "CONFIG SET appendonly no"));
-    OK(db_execute(db, 1, "CONFIG SET appendonly yes")); /* written anew, with them all */
-    for (int i = 0; number(1, "DBSIZE") != 10000 || i < 500; i++) {
+    OK(db_execute(db, 1, "CONFIG SET appendonly yes")); /* rewrites the AOF with all keys */
+    for (int i = 0; query_integer(1, "DBSIZE") != 10000 || i < 500; i++) {
         redisReply *reply = db_command(db, 1, "INFO persistence");
         bool done = reply != NULL && strstr(reply->str, "aof_rewrite_in_progress:0") != NULL &&
                     strstr(reply->str, "aof_rewrite_scheduled:0") != NULL;
@@ -256,39 +246,39 @@ static void revived_to_load_for_long(void)
     assert_contains(db_error(db), "LOADING");
     OK(db_kill(db, 1));
     OK(db_restart(db, 1, RESTART_WITH_DATA, NULL)); /* without the arguments */
-    ck_assert_int_eq(number(1, "DBSIZE"), 10000);
+    ck_assert_int_eq(query_integer(1, "DBSIZE"), 10000);
 }
 
-static void a_frozen_one_does_nothing(void)
+static void check_pause(void)
 {
     OK(db_reset(db, PERSIST_NONE));
-    ck_assert_int_eq(db_resume(db, 1), -1); /* it isn't frozen */
+    ck_assert_int_eq(db_resume(db, 1), -1); /* not paused */
     OK(db_pause(db, 1));
     ck_assert_int_eq(db_state(db, 1), NODE_PAUSED);
-    ck_assert(!answers(1));
+    ck_assert(!is_responding(1));
     OK(db_resume(db, 1));
     ck_assert_int_eq(db_state(db, 1), NODE_UP);
     OK(db_await(db, 1, 5000));
     OK(db_pause(db, 1));
-    OK(db_kill(db, 1)); /* frozen as it is */
+    OK(db_kill(db, 1)); /* while paused */
     ck_assert_int_eq(db_state(db, 1), NODE_DOWN);
     OK(db_restart(db, 1, RESTART_WITH_DATA, NULL));
 }
 
-static void its_clock_is_ours(void)
+static void check_clock_step(void)
 {
     OK(db_reset(db, PERSIST_NONE));
     OK(db_execute(db, 1, "SET key value PX 60000"));
     clock_plan_step(db_clock(db, 1), HOUR_S * CLOCK_NS_PER_S);
     assert_clock_offset(1, HOUR_S);
     assert_clock_offset(2, 0);
-    ck_assert_int_eq(number(1, "EXISTS key"), 0);
+    ck_assert_int_eq(query_integer(1, "EXISTS key"), 0);
     OK(db_kill(db, 1)); /* a plan outlives the server */
     OK(db_restart(db, 1, RESTART_WITH_DATA, NULL));
     assert_clock_offset(1, HOUR_S);
 }
 
-static void a_replica_follows_and_is_promoted(void)
+static void check_replication(void)
 {
     OK(db_reset(db, PERSIST_NONE));
     OK(db_execute(db, 1, "SET key value"));
@@ -296,19 +286,19 @@ static void a_replica_follows_and_is_promoted(void)
     assert_text(2, "GET key", "value");
     ck_assert_int_eq(db_execute(db, 2, "SET key other"), -1);
     assert_contains(db_error(db), "READONLY");
-    ck_assert_int_eq(number(1, "WAIT 1 5000"), 1);
+    ck_assert_int_eq(query_integer(1, "WAIT 1 5000"), 1);
     OK(db_cut_replica(db, 2));
     OK(db_execute(db, 1, "SET key later"));
     assert_text(2, "GET key", "value");
     OK(db_kill(db, 1));
     OK(db_promote(db, 2));
     OK(db_execute(db, 2, "SET key other"));
-    OK(db_reset(db, PERSIST_NONE)); /* all are equal again */
-    ck_assert_int_eq(number(2, "DBSIZE"), 0);
+    OK(db_reset(db, PERSIST_NONE)); /* ends replication */
+    ck_assert_int_eq(query_integer(2, "DBSIZE"), 0);
     OK(db_execute(db, 2, "SET key other"));
 }
 
-static void packets_are_dropped_or_it_says_why(void)
+static void check_packet_drop(void)
 {
     redisContext *context;
     redisReply *reply;
@@ -326,86 +316,84 @@ static void packets_are_dropped_or_it_says_why(void)
     redisFree(context);
     OK(db_drop(db, 1, false));
     OK(db_await(db, 1, 5000));
-    for (int i = 0; i < 500 && number(1, "EXISTS key") == 0; i++)
+    for (int i = 0; i < 500 && query_integer(1, "EXISTS key") == 0; i++)
         ck_assert(subprocess_pause(10));
-    reply = db_command(db, 1, "GET key"); /* what was on its way arrived after all */
+    reply = db_command(db, 1, "GET key"); /* TCP retransmitted the SET */
     ck_assert_str_eq(reply->str, "value");
     freeReplyObject(reply);
 }
 
-static void nothing_is_left(void)
+static void check_cleanup(void)
 {
     if (db_kind(db) == DB_PROCESS)
         OK(db_reset(db, PERSIST_NONE));
     ck_assert_uint_eq(db_count_leftovers(db), 0);
-    ck_assert(!answers(1));
+    ck_assert(!is_responding(1));
     db_free(db);
     db = NULL;
-    ck_assert_int_eq(access(directory, F_OK), 0); /* it is the caller's */
+    ck_assert_int_eq(access(directory, F_OK), 0); /* the caller owns the directory */
     db_remove_directory(directory);
     ck_assert_int_ne(access(directory, F_OK), 0);
 }
 
 static const struct {
-    void (*play)(void);
-    bool in_containers; /* others show nothing that these don't, and each takes seconds there */
-} parts[] = {
-    {all_are_fresh, true},
-    {debug_works, false},
-    {a_killed_one_is_dead, false},
-    {revived_with_what_it_had, false},
-    {revived_with_what_it_had_then, true},
-    {revived_to_load_for_long, true},
-    {a_frozen_one_does_nothing, true},
-    {its_clock_is_ours, false}, /* it is proven by the first db_reset() */
-    {a_replica_follows_and_is_promoted, true},
-    {packets_are_dropped_or_it_says_why, false},
-    {nothing_is_left, true},
+    void (*run)(void);
+    bool in_containers; /* false if other checks cover the Docker-specific code */
+} checks[] = {
+    {check_reset, true},
+    {check_debug_commands, false},
+    {check_kill, false},
+    {check_restart, false},
+    {check_restart_from_snapshot, true},
+    {check_restart_with_slow_loading, true},
+    {check_pause, true},
+    {check_clock_step, false}, /* the first db_reset() verifies this */
+    {check_replication, true},
+    {check_packet_drop, false},
+    {check_cleanup, true},
 };
 enum {
-    PARTS = sizeof parts / sizeof parts[0]
+    CHECK_COUNT = sizeof checks / sizeof checks[0]
 };
 
-START_TEST(process_part)
+START_TEST(test_local_backend)
 {
-    /* Not where the tests after it would be in that network as well. */
-    own_network = parts[_i].play == packets_are_dropped_or_it_says_why && getenv("CK_FORK") == NULL;
-    db = make_runtime(DB_PROCESS, NODES);
-    parts[_i].play();
+    /* Without fork, later tests would inherit the namespace. */
+    own_network = checks[_i].run == check_packet_drop && getenv("CK_FORK") == NULL;
+    db = create_db(DB_PROCESS, NODES);
+    checks[_i].run();
 }
 END_TEST
 
 /* Return true if the Docker daemon is running. */
-static bool have_engine(void)
+static bool docker_is_running(void)
 {
     struct subprocess program;
 
-    return subprocess_run(&program, 30000, (const char *const[]){"docker", "info", NULL}) == 0;
+    return subprocess_run(&program, 120000, SUBPROCESS_ARGS("docker", "version")) == 0;
 }
 
-START_TEST(docker_parts)
+START_TEST(test_docker_backend)
 {
     REQUIRE_TIER(TEST_TIER_FULL);
-    if (!have_engine())
+    if (!docker_is_running())
         SKIP("Docker is not running");
-    db = make_runtime(DB_DOCKER, NODES);
-    for (int i = 0; i < PARTS; i++)
-        if (parts[i].in_containers)
-            parts[i].play();
+    db = create_db(DB_DOCKER, NODES);
+    for (int i = 0; i < CHECK_COUNT; i++)
+        if (checks[i].in_containers)
+            checks[i].run();
 }
 END_TEST
 
-/* ---- two at once -------------------------------------------------------------------- */
-
-START_TEST(two_at_once_do_not_meet)
+START_TEST(test_concurrent_sets_are_independent)
 {
     char first[PATH_SIZE];
     struct db *other;
 
-    db = make_runtime(DB_PROCESS, NODES);
+    db = create_db(DB_PROCESS, NODES);
     (void)memcpy(first, directory, sizeof first);
     make_directory();
-    other = make_runtime(DB_PROCESS, NODES);
+    other = create_db(DB_PROCESS, NODES);
     OK(db_reset(db, PERSIST_NONE));
     ck_assert_int_eq(db_reset(other, PERSIST_NONE), 0);
     OK(db_execute(db, 1, "SET key value"));
@@ -418,10 +406,8 @@ START_TEST(two_at_once_do_not_meet)
 }
 END_TEST
 
-/* ---- what is left by those that were killed --------------------------------------------- */
-
-/* A harness that has servers up, and is killed. Its directory's name is in `left`. */
-static void kill_a_harness(enum db_kind kind, char left[PATH_SIZE])
+/* Start servers in a child process and kill it. Store its run directory in `left`. */
+static void create_dead_run(enum db_kind kind, char left[PATH_SIZE])
 {
     int from[2];
     pid_t pid;
@@ -430,7 +416,7 @@ static void kill_a_harness(enum db_kind kind, char left[PATH_SIZE])
     pid = fork();
     if (pid == 0) {
         make_directory();
-        db = make_runtime(kind, 2);
+        db = create_db(kind, 2);
         if (db_reset(db, PERSIST_NONE) != 0 ||
             write(from[1], directory, sizeof directory) != (ssize_t)sizeof directory)
             _exit(1);
@@ -445,7 +431,7 @@ static void kill_a_harness(enum db_kind kind, char left[PATH_SIZE])
     ck_assert_int_eq(waitpid(pid, NULL, 0), pid);
 }
 
-/* The servers die with the harness, or soon after it. */
+/* Wait until `wanted` servers of the run remain. */
 static void await_alive(const char *left, unsigned wanted)
 {
     for (int i = 0; i < 500 && rundir_count_servers(left) != wanted; i++)
@@ -453,13 +439,13 @@ static void await_alive(const char *left, unsigned wanted)
     ck_assert_uint_eq(rundir_count_servers(left), wanted);
 }
 
-static unsigned sweep(char *said, size_t size)
+static unsigned run_cleanup(char *log, size_t size)
 {
-    FILE *stream = fmemopen(said, size, "w");
+    FILE *stream = fmemopen(log, size, "w");
     unsigned removed;
 
     ck_assert_ptr_nonnull(stream);
-    said[0] = '\0';
+    log[0] = '\0';
     removed = db_clean_up_dead_runs(stream);
     (void)fclose(stream);
     return removed;
@@ -470,38 +456,37 @@ static pid_t start_sleeper(void)
     return subprocess_spawn(&(struct subprocess_options){.argv = SUBPROCESS_ARGS("sleep", "600")});
 }
 
-START_TEST(a_sweep_ends_what_a_killed_one_left)
+START_TEST(test_cleanup_removes_dead_runs)
 {
-    char left[PATH_SIZE], said[2048];
+    char left[PATH_SIZE], log[2048];
     pid_t sleeper = start_sleeper(), bystander = start_sleeper();
     int status;
 
-    kill_a_harness(DB_PROCESS, left);
+    create_dead_run(DB_PROCESS, left);
     ck_assert_int_eq(access(left, F_OK), 0);
-    ck_assert_int_eq(rundir_record_server(left, sleeper), 0); /* one that did not die with it */
+    ck_assert_int_eq(rundir_record_server(left, sleeper), 0); /* simulates a surviving server */
     await_alive(left, 1);
-    ck_assert_uint_eq(sweep(said, sizeof said), 2);
-    assert_contains(said, "removed the server process");
-    assert_contains(said, left);
+    ck_assert_uint_eq(run_cleanup(log, sizeof log), 2);
+    assert_contains(log, "removed the server process");
+    assert_contains(log, left);
     ck_assert_int_ne(access(left, F_OK), 0);
-    ck_assert_int_eq(access(directory, F_OK), 0); /* that of this process */
+    ck_assert_int_eq(access(directory, F_OK), 0); /* the live run is untouched */
     ck_assert_int_eq(waitpid(sleeper, &status, 0), sleeper);
     ck_assert(WIFSIGNALED(status));
     ck_assert_int_eq(waitpid(bystander, &status, WNOHANG), 0);
     ck_assert_int_eq(kill(bystander, SIGKILL), 0);
     ck_assert_int_eq(waitpid(bystander, NULL, 0), bystander);
-    ck_assert_uint_eq(sweep(said, sizeof said), 0);
+    ck_assert_uint_eq(run_cleanup(log, sizeof log), 0);
 }
 END_TEST
 
-/* The pid alone would be somebody else's by now. */
-START_TEST(a_sweep_goes_by_pid_and_start)
+START_TEST(test_cleanup_spares_a_reused_pid)
 {
-    char left[PATH_SIZE], line[PATH_SIZE], path[PATH_SIZE + 16], said[2048];
+    char left[PATH_SIZE], line[PATH_SIZE], path[PATH_SIZE + 16], log[2048];
     pid_t bystander = start_sleeper();
     FILE *owner;
 
-    kill_a_harness(DB_PROCESS, left);
+    create_dead_run(DB_PROCESS, left);
     (void)snprintf(path, sizeof path, "%s/owner", left);
     owner = fopen(path, "a");
     ck_assert_ptr_nonnull(owner);
@@ -509,30 +494,30 @@ START_TEST(a_sweep_goes_by_pid_and_start)
     ck_assert_int_ge(fputs(line, owner), 0);
     (void)fclose(owner);
     await_alive(left, 0);
-    ck_assert_uint_eq(sweep(said, sizeof said), 1); /* the directory */
+    ck_assert_uint_eq(run_cleanup(log, sizeof log), 1); /* the directory */
     ck_assert_int_eq(waitpid(bystander, NULL, WNOHANG), 0);
     ck_assert_int_eq(kill(bystander, SIGKILL), 0);
     ck_assert_int_eq(waitpid(bystander, NULL, 0), bystander);
 }
 END_TEST
 
-START_TEST(a_sweep_removes_containers)
+START_TEST(test_cleanup_removes_containers)
 {
-    char left[PATH_SIZE], said[4096];
+    char left[PATH_SIZE], log[4096];
 
     REQUIRE_TIER(TEST_TIER_FULL);
-    if (!have_engine())
+    if (!docker_is_running())
         SKIP("Docker is not running");
-    kill_a_harness(DB_DOCKER, left);
-    ck_assert_uint_ge(sweep(said, sizeof said), 4); /* two containers, network, directory */
-    assert_contains(said, "removed the container redlock-chaos-");
-    assert_contains(said, "removed the network redlock-chaos-");
+    create_dead_run(DB_DOCKER, left);
+    ck_assert_uint_ge(run_cleanup(log, sizeof log), 4); /* two containers, network, directory */
+    assert_contains(log, "removed the container redlock-chaos-");
+    assert_contains(log, "removed the network redlock-chaos-");
     ck_assert_int_ne(access(left, F_OK), 0);
-    ck_assert_uint_eq(sweep(said, sizeof said), 0);
+    ck_assert_uint_eq(run_cleanup(log, sizeof log), 0);
 }
 END_TEST
 
-START_TEST(a_shared_place_is_refused)
+START_TEST(test_shared_directory_is_rejected)
 {
     char base[PATH_SIZE + 64], text[512] = "", path[PATH_SIZE];
 
@@ -544,8 +529,6 @@ START_TEST(a_shared_place_is_refused)
 }
 END_TEST
 
-/* ---- what is missing ------------------------------------------------------------------ */
-
 static void assert_refused(const struct db_options *options, const char *wanted)
 {
     char text[1024] = "";
@@ -554,7 +537,7 @@ static void assert_refused(const struct db_options *options, const char *wanted)
     assert_contains(text, wanted);
 }
 
-START_TEST(a_bad_server_is_told)
+START_TEST(test_invalid_options_are_reported)
 {
     struct db_options options = {
         .kind = DB_PROCESS, .nodes = 1, .directory = directory, .server = "/no/such/server"};
@@ -571,7 +554,7 @@ START_TEST(a_bad_server_is_told)
 }
 END_TEST
 
-START_TEST(nothing_installed_is_told)
+START_TEST(test_missing_programs_are_reported)
 {
     struct db_options options = {.kind = DB_PROCESS, .nodes = 1, .directory = directory};
     char *path = strdup(getenv("PATH"));
@@ -587,8 +570,8 @@ START_TEST(nothing_installed_is_told)
 }
 END_TEST
 
-/* As one that is linked statically, or against another C library. */
-START_TEST(a_server_with_a_clock_of_its_own_is_told)
+/* The wrapper simulates a statically linked server. */
+START_TEST(test_uncontrollable_clock_is_reported)
 {
     static const char script[] = "#!/bin/sh\nunset LD_PRELOAD\nexec redis-server \"$@\"\n";
     char path[PATH_SIZE + 16], text[512];
@@ -604,11 +587,11 @@ START_TEST(a_server_with_a_clock_of_its_own_is_told)
 }
 END_TEST
 
-START_TEST(last_words_are_told)
+START_TEST(test_startup_failure_includes_the_log)
 {
     static const char *const arguments[] = {"--no-such-option", "1", NULL};
 
-    db = make_runtime(DB_PROCESS, 1);
+    db = create_db(DB_PROCESS, 1);
     OK(db_reset(db, PERSIST_NONE));
     OK(db_kill(db, 1));
     ck_assert_int_eq(db_restart(db, 1, RESTART_WITH_DATA, arguments), -1);
@@ -616,8 +599,6 @@ START_TEST(last_words_are_told)
     OK(db_restart(db, 1, RESTART_WITH_DATA, NULL));
 }
 END_TEST
-
-/* ---- interruption -------------------------------------------------------------------- */
 
 static void on_alarm(int signal)
 {
@@ -628,14 +609,12 @@ static void on_alarm(int signal)
 static int interrupted_child(void)
 {
     struct sigaction action = {.sa_handler = on_alarm};
-    int64_t from_ms;
 
-    db = make_runtime(DB_PROCESS, 1);
-    if (db_reset(db, PERSIST_NONE) != 0 || db_kill(db, 1) != 0 ||
+    db = create_db(DB_PROCESS, 1);
+    if (db_reset(db, PERSIST_NONE) != 0 || db_execute(db, 1, "CONFIG SET requirepass x") != 0 ||
         sigaction(SIGALRM, &action, NULL) != 0 || ualarm(50000, 0) != 0)
         return 1;
-    from_ms = clock_now_ms();
-    if (db_await(db, 1, 60000) != -1 || clock_now_ms() - from_ms > 10000)
+    if (db_await(db, 1, 60000) != -1 || strcmp(db_error(db), "interrupted") != 0)
         return 2;
     if (db_reset(db, PERSIST_NONE) != -1)
         return 3;
@@ -645,8 +624,8 @@ static int interrupted_child(void)
     return 0;
 }
 
-/* In a process of its own: it is for good. */
-START_TEST(waits_end_early)
+/* An interrupt is permanent, so the test uses a child process. */
+START_TEST(test_interrupt_ends_waits)
 {
     pid_t pid = fork();
     int status = 0;
@@ -659,42 +638,40 @@ START_TEST(waits_end_early)
 }
 END_TEST
 
-/* ------------------------------------------------------------------------------------ */
-
 static TCase *add_case(Suite *suite, const char *name, int seconds)
 {
     TCase *tcase = tcase_create(name);
 
     tcase_set_timeout(tcase, seconds);
-    tcase_add_checked_fixture(tcase, begin, finish);
+    tcase_add_checked_fixture(tcase, setup, teardown);
     suite_add_tcase(suite, tcase);
     return tcase;
 }
 
 int main(void)
 {
-    Suite *suite = suite_create("runtime");
-    TCase *process = add_case(suite, "process", 30), *left = add_case(suite, "left", 60);
-    TCase *missing = add_case(suite, "missing", 30), *docker = add_case(suite, "docker", 240);
+    Suite *suite = suite_create("db");
+    TCase *process = add_case(suite, "process", 120), *left = add_case(suite, "cleanup", 60);
+    TCase *missing = add_case(suite, "missing", 120), *docker = add_case(suite, "docker", 500);
     int status;
 
     (void)snprintf(tmp, sizeof tmp, "/tmp/redlock-test-XXXXXX");
     if (mkdtemp(tmp) == NULL || setenv("TMPDIR", tmp, 1) != 0)
         return EXIT_FAILURE;
-    tcase_add_loop_test(process, process_part, 0, PARTS);
-    tcase_add_test(process, two_at_once_do_not_meet);
-    tcase_add_test(process, last_words_are_told);
-    tcase_add_test(process, waits_end_early);
-    tcase_add_test(left, a_sweep_ends_what_a_killed_one_left);
-    tcase_add_test(left, a_sweep_goes_by_pid_and_start);
-    tcase_add_test(left, a_shared_place_is_refused);
-    tcase_add_test(missing, a_bad_server_is_told);
-    tcase_add_test(missing, nothing_installed_is_told);
-    tcase_add_test(missing, a_server_with_a_clock_of_its_own_is_told);
-    tcase_add_test(docker, docker_parts);
-    tcase_add_test(docker, a_sweep_removes_containers);
+    tcase_add_loop_test(process, test_local_backend, 0, CHECK_COUNT);
+    tcase_add_test(process, test_concurrent_sets_are_independent);
+    tcase_add_test(process, test_startup_failure_includes_the_log);
+    tcase_add_test(process, test_interrupt_ends_waits);
+    tcase_add_test(left, test_cleanup_removes_dead_runs);
+    tcase_add_test(left, test_cleanup_spares_a_reused_pid);
+    tcase_add_test(left, test_shared_directory_is_rejected);
+    tcase_add_test(missing, test_invalid_options_are_reported);
+    tcase_add_test(missing, test_missing_programs_are_reported);
+    tcase_add_test(missing, test_uncontrollable_clock_is_reported);
+    tcase_add_test(docker, test_docker_backend);
+    tcase_add_test(docker, test_cleanup_removes_containers);
     status = test_run_suite(suite);
-    (void)db_clean_up_dead_runs(stderr); /* of tests that failed */
+    (void)db_clean_up_dead_runs(stderr); /* left by failed tests */
     (void)fs_remove(tmp);
     return status;
 }

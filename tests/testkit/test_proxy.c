@@ -1,4 +1,4 @@
-/* Connections through links, and faults of whole connections. At the end, with a real server. */
+/* Tests of forwarding, and of faults that affect whole connections. */
 #include "proxy_driver.h"
 
 #include <hiredis/hiredis.h>
@@ -6,18 +6,14 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
-#include <sys/prctl.h>
-#include <sys/wait.h>
 
-#define MANY 200000 /* bytes: more than one read */
+#define LARGE_SIZE 200000 /* bytes: more than one read */
 
-/* ---- passing on ------------------------------------------------------------------ */
-
-START_TEST(test_pass)
+START_TEST(test_data_is_forwarded_and_counted)
 {
     struct link_count count;
 
-    pass_both_ways();
+    assert_forwarding();
     count = link_count(link_);
     ck_assert_uint_eq(count.accepted, 1);
     ck_assert_uint_eq(count.open, 1);
@@ -28,19 +24,18 @@ START_TEST(test_pass)
 }
 END_TEST
 
-/* What the client ends reaches the server, and the other way round; then nothing is left. */
-START_TEST(test_fin)
+START_TEST(test_fin_is_forwarded)
 {
     int *from = _i == 0 ? &client : &server, *to = _i == 0 ? &server : &client;
 
-    say(*from, PING);
+    send_text(*from, PING);
     ck_assert_int_eq(shutdown(*from, SHUT_WR), 0);
-    hear(*to, PING);
-    hear_end(*to);
-    say(*to, "+PONG\r\n"); /* the other way goes on */
-    hear(*from, "+PONG\r\n");
-    shut(to);
-    hear_end(*from);
+    expect_text(*to, PING);
+    expect_eof(*to);
+    send_text(*to, "+PONG\r\n"); /* the opposite direction stays open */
+    expect_text(*from, "+PONG\r\n");
+    close_socket(to);
+    expect_eof(*from);
     AWAIT(link_count(link_).open == 0);
     ck_assert_uint_eq(link_count(link_).resets, 0);
 }
@@ -50,22 +45,21 @@ START_TEST(test_reset_by_peer)
 {
     int *from = _i == 0 ? &client : &server, *to = _i == 0 ? &server : &client;
 
-    say(*from, PING);
-    hear(*to, PING);
-    shut_with_reset(from);
-    hear_reset(*to);
+    send_text(*from, PING);
+    expect_text(*to, PING);
+    reset_socket(from);
+    expect_reset(*to);
     AWAIT(link_count(link_).open == 0);
 }
 END_TEST
 
-/* A client that goes on writing to a server that is gone is reset, as by that server. */
-START_TEST(test_server_gone)
+START_TEST(test_write_to_closed_server_resets_client)
 {
-    say(server, "+OK\r\n");
-    shut(&server);
-    hear(client, "+OK\r\n");
-    hear_end(client);
-    say(client, PING);
+    send_text(server, "+OK\r\n");
+    close_socket(&server);
+    expect_text(client, "+OK\r\n");
+    expect_eof(client);
+    send_text(client, PING);
     AWAIT(link_count(link_).open == 0);
     ck_assert_int_eq(send(client, PING, 1, MSG_NOSIGNAL), -1);
 }
@@ -73,15 +67,15 @@ END_TEST
 
 START_TEST(test_target_refuses)
 {
-    shut(&listening);
+    close_socket(&listening);
     open_client();
-    hear_reset(client);
+    expect_reset(client);
     ck_assert_uint_eq(link_count(link_).refused, 1);
-    ck_assert_uint_eq(link_count(link_).open, 1); /* the first connection lives */
+    ck_assert_uint_eq(link_count(link_).open, 1); /* the first connection stays open */
 }
 END_TEST
 
-/* A reader that doesn't read stops the writer, and gets everything in the end. */
+/* A full queue blocks the sender without losing data. */
 START_TEST(test_back_pressure)
 {
     static char block[1024 * 1024];
@@ -106,23 +100,21 @@ START_TEST(test_back_pressure)
 }
 END_TEST
 
-/* ---- connections ------------------------------------------------------------------------ */
-
 START_TEST(test_reset)
 {
     int first_client = client, first_server = server;
 
     open_pair();
-    open_client(); /* accepted or not: it is connected */
+    open_client(); /* the proxy may not have accepted it yet */
     link_reset(link_);
-    hear_reset(first_client);
-    hear_reset(first_server);
-    hear_reset(server);
-    hear_reset(client);
+    expect_reset(first_client);
+    expect_reset(first_server);
+    expect_reset(server);
+    expect_reset(client);
     ck_assert_uint_eq(link_count(link_).open, 0);
     ck_assert_uint_eq(link_count(link_).resets, 3);
-    shut(&first_client);
-    shut(&first_server);
+    close_socket(&first_client);
+    close_socket(&first_server);
 }
 END_TEST
 
@@ -135,15 +127,15 @@ START_TEST(test_refuse)
         link_refuse(link_, true);
         ck_assert_int_eq(try_connect(port), -1);
         ck_assert_int_eq(errno, ECONNREFUSED);
-        pass_both_ways(); /* who is connected stays */
+        assert_forwarding(); /* existing connections are unaffected */
         if (i % 2 == 0)
             link_refuse(link_, false);
         else
             link_heal(link_);
-        shut(&client);
-        shut(&server);
+        close_socket(&client);
+        close_socket(&server);
         open_pair();
-        pass_both_ways();
+        assert_forwarding();
     }
 }
 END_TEST
@@ -151,46 +143,46 @@ END_TEST
 START_TEST(test_refused_port_is_kept)
 {
     struct sockaddr_in address = {.sin_family = AF_INET};
-    int fd = prepared(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+    int fd = configure_socket(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
 
     link_refuse(link_, true);
     address.sin_port = htons((in_port_t)link_port(link_));
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     ck_assert_int_eq(bind(fd, (struct sockaddr *)&address, sizeof address), -1);
     ck_assert_int_eq(errno, EADDRINUSE);
-    shut(&fd);
+    close_socket(&fd);
 }
 END_TEST
 
-START_TEST(test_silent)
+START_TEST(test_blackhole_accepts_but_never_forwards)
 {
-    int mute;
+    int blackholed;
 
     link_blackhole(link_, true);
     open_client();
-    mute = client;
-    say(mute, PING);
+    blackholed = client;
+    send_text(blackholed, PING);
     AWAIT(link_count(link_).dropped[REQUESTS] == strlen(PING));
-    hear_nothing(mute);
+    expect_no_data(blackholed);
     ck_assert_int_eq(poll(&(struct pollfd){.fd = listening, .events = POLLIN}, 1, 0), 0);
     if (_i == 0)
         link_blackhole(link_, false);
     else
         link_heal(link_);
-    hear_reset(mute);
-    shut(&mute);
-    shut(&server);
+    expect_reset(blackholed);
+    close_socket(&blackholed);
+    close_socket(&server);
     open_pair();
-    pass_both_ways();
+    assert_forwarding();
 }
 END_TEST
 
-START_TEST(test_silent_client_leaves)
+START_TEST(test_blackholed_client_can_disconnect)
 {
     link_blackhole(link_, true);
     open_client();
     AWAIT(link_count(link_).open == 2);
-    shut(&client);
+    close_socket(&client);
     AWAIT(link_count(link_).open == 1);
 }
 END_TEST
@@ -198,63 +190,63 @@ END_TEST
 START_TEST(test_half_open)
 {
     link_half_open(link_);
-    hear_end(server);
-    say(client, PING);
+    expect_eof(server);
+    send_text(client, PING);
     AWAIT(link_count(link_).dropped[REQUESTS] == strlen(PING));
-    hear_nothing(client);
-    shut(&server);
-    link_blackhole(link_, false); /* is something else */
-    hear_nothing(client);
+    expect_no_data(client);
+    close_socket(&server);
+    link_blackhole(link_, false); /* does not heal a half-open connection */
+    expect_no_data(client);
     link_heal(link_);
-    hear_reset(client);
-    shut(&client);
+    expect_reset(client);
+    close_socket(&client);
     open_pair();
-    pass_both_ways();
+    assert_forwarding();
 }
 END_TEST
 
 START_TEST(test_half_close)
 {
-    enum direction way = _i == 0 ? REQUESTS : REPLIES;
-    int from = way == REQUESTS ? client : server, to = way == REQUESTS ? server : client;
+    enum direction direction = _i == 0 ? REQUESTS : REPLIES;
+    int from = direction == REQUESTS ? client : server,
+        to = direction == REQUESTS ? server : client;
 
-    link_half_close(link_, way);
-    hear_end(to);
-    say(to, "+OK\r\n");
-    hear(from, "+OK\r\n");
-    say(from, PING);
-    AWAIT(link_count(link_).dropped[way] == strlen(PING));
+    link_half_close(link_, direction);
+    expect_eof(to);
+    send_text(to, "+OK\r\n");
+    expect_text(from, "+OK\r\n");
+    send_text(from, PING);
+    AWAIT(link_count(link_).dropped[direction] == strlen(PING));
     link_heal(link_);
-    hear_reset(from);
+    expect_reset(from);
 }
 END_TEST
 
-/* What was on its way before arrives before the end. */
-START_TEST(test_half_close_behind_bytes)
+START_TEST(test_half_close_follows_queued_data)
 {
     link_delay(link_, REQUESTS, (struct delay){.base_ns = 20 * MS});
-    say(client, PING);
+    send_text(client, PING);
     AWAIT(link_count(link_).delayed[REQUESTS] == strlen(PING));
     link_half_close(link_, REQUESTS);
-    say(client, PING);
-    hear(server, PING);
-    hear_end(server);
+    send_text(client, PING);
+    expect_text(server, PING);
+    expect_eof(server);
 }
 END_TEST
 
-START_TEST(test_target)
+START_TEST(test_new_target_resets_connections)
 {
     int port, other = listen_anywhere(&port);
 
     link_target(link_, port);
-    hear_reset(client);
-    hear_reset(server);
-    shut(&client);
-    shut(&server);
-    shut(&listening);
+    expect_reset(client);
+    expect_reset(server);
+    close_socket(&client);
+    close_socket(&server);
+    close_socket(&listening);
     listening = other;
     open_pair();
-    pass_both_ways();
+    assert_forwarding();
 }
 END_TEST
 
@@ -265,17 +257,17 @@ START_TEST(test_reset_chance)
     link_reset_chance(link_, 1);
     for (int i = 0; i < 30; i++) {
         char byte;
-        shut(&client);
-        shut(&server);
+        close_socket(&client);
+        close_socket(&server);
         open_pair();
-        say(client, PING);
+        send_text(client, PING);
         if (recv(server, &byte, 1, 0) == 1) {
             (void)send(server, "+PONG\r\n", 7, MSG_NOSIGNAL);
             instead++;
         } else {
             before++;
         }
-        hear_reset(client);
+        expect_reset(client);
     }
     ck_assert_int_gt(before, 3);
     ck_assert_int_gt(instead, 3);
@@ -283,20 +275,18 @@ START_TEST(test_reset_chance)
 }
 END_TEST
 
-/* ---- the proxy ---------------------------------------------------------------------------- */
+static pthread_mutex_t events_mutex = PTHREAD_MUTEX_INITIALIZER;
+static char events[1024];
 
-static pthread_mutex_t told_mutex = PTHREAD_MUTEX_INITIALIZER;
-static char told[1024];
-
-static void listener(void *context, const char *link, const char *what, int64_t n)
+static void listener(void *context, const char *link, const char *event, int64_t n)
 {
     char line[64];
 
-    (void)snprintf(line, sizeof line, "%s %s %d, ", link, what, (int)n);
-    (void)pthread_mutex_lock(&told_mutex);
-    strcat(told, line);
-    (void)pthread_mutex_unlock(&told_mutex);
-    if (*(struct link **)context != NULL) /* it may call */
+    (void)snprintf(line, sizeof line, "%s %s %d, ", link, event, (int)n);
+    (void)pthread_mutex_lock(&events_mutex);
+    strcat(events, line);
+    (void)pthread_mutex_unlock(&events_mutex);
+    if (*(struct link **)context != NULL) /* a listener may call the proxy */
         (void)link_count(*(struct link **)context);
 }
 
@@ -305,44 +295,44 @@ START_TEST(test_listener)
     struct link *known = NULL;
     int port;
 
-    told[0] = '\0';
+    events[0] = '\0';
     listening = listen_anywhere(&port);
     proxy = proxy_start(1, listener, &known);
     link_ = known = proxy_link(proxy, "L", port);
     open_pair();
     link_trigger(link_, &(struct trigger){.k = 1, .action = TRIGGER_HOLD_REQUEST});
-    say(client, PING);
-    ck_assert(link_await_trigger(link_, LONG));
+    send_text(client, PING);
+    ck_assert(link_await_trigger(link_, TIMEOUT_NS));
     link_reset(link_);
-    shut(&server);
-    shut(&client);
-    shut(&listening);
+    close_socket(&server);
+    close_socket(&client);
+    close_socket(&listening);
     open_client();
-    hear_reset(client);
+    expect_reset(client);
     proxy_stop(proxy);
-    ck_assert_str_eq(told, "L connected 1, L trigger 1, L reset 1, L connected 2, L refused 2, "
-                           "L closed 2, ");
-    shut(&client);
+    ck_assert_str_eq(events, "L connected 1, L trigger 1, L reset 1, L connected 2, L refused 2, "
+                             "L closed 2, ");
+    close_socket(&client);
 }
 END_TEST
 
-/* With connections in every state. */
-START_TEST(test_no_descriptor_left)
+/* Stop the proxy with connections in every state. */
+START_TEST(test_stop_closes_all_descriptors)
 {
     int before = count_descriptors(), pairs[8][2];
 
     setup();
-    shut(&client);
-    shut(&server);
+    close_socket(&client);
+    close_socket(&server);
     for (int i = 0; i < 8; i++) {
         open_pair();
         pairs[i][0] = client;
         pairs[i][1] = server;
-        say(client, PING);
+        send_text(client, PING);
         if (i == 1)
-            shut_with_reset(&pairs[i][0]);
+            reset_socket(&pairs[i][0]);
         else if (i == 2)
-            shut(&pairs[i][1]);
+            close_socket(&pairs[i][1]);
         else if (i == 3)
             link_flow(link_, REQUESTS, FLOW_HOLD);
         else if (i == 5)
@@ -352,44 +342,14 @@ START_TEST(test_no_descriptor_left)
     }
     for (int i = 0; i < 8; i++)
         for (int side = 0; side < 2; side++)
-            shut(&pairs[i][side]);
+            close_socket(&pairs[i][side]);
     client = server = -1;
     proxy_stop(proxy);
     proxy = NULL;
-    shut(&listening);
+    close_socket(&listening);
     ck_assert_int_eq(count_descriptors(), before);
 }
 END_TEST
-
-/* ---- a real server ----------------------------------------------------------------------------
- */
-
-static int free_port(void)
-{
-    int port, fd = listen_anywhere(&port);
-
-    (void)close(fd);
-    return port;
-}
-
-static pid_t start_server(int port)
-{
-    pid_t pid = fork();
-    char text[16];
-    int fd;
-
-    if (pid == 0) {
-        (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
-        (void)snprintf(text, sizeof text, "%d", port);
-        (void)execlp("redis-server", "redis-server", "--port", text, "--bind", "127.0.0.1",
-                     "--save", "", "--logfile", "/dev/null", (char *)NULL);
-        _exit(127);
-    }
-    ck_assert_int_gt(pid, 0);
-    AWAIT((fd = try_connect(port)) >= 0);
-    (void)close(fd);
-    return pid;
-}
 
 static redisContext *connect_redis(void)
 {
@@ -402,7 +362,7 @@ static redisContext *connect_redis(void)
     return redis;
 }
 
-static void expect(redisContext *redis, const char *command, const char *text)
+static void assert_reply(redisContext *redis, const char *command, const char *text)
 {
     redisReply *reply = redisCommand(redis, command);
 
@@ -411,8 +371,8 @@ static void expect(redisContext *redis, const char *command, const char *text)
     freeReplyObject(reply);
 }
 
-/* A value of many bytes comes back as it was, in one-byte slices both ways too. */
-static void echo_many(redisContext *redis, size_t n)
+/* Assert that a binary value of `n` bytes survives a round trip. */
+static void assert_round_trip(redisContext *redis, size_t n)
 {
     char *text = malloc(n);
     redisReply *reply;
@@ -433,29 +393,27 @@ static void echo_many(redisContext *redis, size_t n)
 
 START_TEST(test_real_server)
 {
-    int port = free_port();
-    pid_t pid = start_server(port);
     redisContext *redis;
 
+    servers_start(1);
     proxy = proxy_start(1, NULL, NULL);
-    link_ = proxy_link(proxy, "real", port);
+    link_ = proxy_link(proxy, "real", servers_port(0));
     redis = connect_redis();
-    echo_many(redis, MANY);
+    assert_round_trip(redis, LARGE_SIZE);
     link_slice(link_, REQUESTS, 1, 0);
     link_slice(link_, REPLIES, 1, 0);
-    echo_many(redis, 3000);
+    assert_round_trip(redis, 3000);
     link_heal(link_);
     link_trigger(link_, &(struct trigger){"SET", "x", 2, TRIGGER_DROP_REPLY, 0, 0});
-    expect(redis, "SET x 1", "OK");
+    assert_reply(redis, "SET x 1", "OK");
     ck_assert_int_eq(redisAppendCommand(redis, "SET x 2"), REDIS_OK);
     ck_assert_int_eq(redisBufferWrite(redis, NULL), REDIS_OK);
-    ck_assert(link_await_trigger(link_, LONG));
+    ck_assert(link_await_trigger(link_, TIMEOUT_NS));
     redisFree(redis);
     link_heal(link_);
     redis = connect_redis();
-    expect(redis, "GET x", "2"); /* done, and never told */
-    ck_assert_int_eq(kill(pid, SIGKILL), 0);
-    ck_assert_int_eq(waitpid(pid, NULL, 0), pid);
+    assert_reply(redis, "GET x", "2"); /* executed although its reply was dropped */
+    servers_kill(0);
     ck_assert_ptr_null(redisCommand(redis, "GET x"));
     redisFree(redis);
     proxy_stop(proxy);
@@ -464,21 +422,21 @@ END_TEST
 
 static void add_connection_tests(TCase *connections)
 {
-    tcase_add_test(connections, test_pass);
-    tcase_add_loop_test(connections, test_fin, 0, 2);
+    tcase_add_test(connections, test_data_is_forwarded_and_counted);
+    tcase_add_loop_test(connections, test_fin_is_forwarded, 0, 2);
     tcase_add_loop_test(connections, test_reset_by_peer, 0, 2);
-    tcase_add_test(connections, test_server_gone);
+    tcase_add_test(connections, test_write_to_closed_server_resets_client);
     tcase_add_test(connections, test_target_refuses);
     tcase_add_test(connections, test_back_pressure);
     tcase_add_test(connections, test_reset);
     tcase_add_test(connections, test_refuse);
     tcase_add_test(connections, test_refused_port_is_kept);
-    tcase_add_loop_test(connections, test_silent, 0, 2);
-    tcase_add_test(connections, test_silent_client_leaves);
+    tcase_add_loop_test(connections, test_blackhole_accepts_but_never_forwards, 0, 2);
+    tcase_add_test(connections, test_blackholed_client_can_disconnect);
     tcase_add_test(connections, test_half_open);
     tcase_add_loop_test(connections, test_half_close, 0, 2);
-    tcase_add_test(connections, test_half_close_behind_bytes);
-    tcase_add_test(connections, test_target);
+    tcase_add_test(connections, test_half_close_follows_queued_data);
+    tcase_add_test(connections, test_new_target_resets_connections);
     tcase_add_test(connections, test_reset_chance);
 }
 
@@ -494,7 +452,7 @@ int main(void)
     suite_add_tcase(suite, whole);
     tcase_set_timeout(whole, 60);
     tcase_add_test(whole, test_listener);
-    tcase_add_test(whole, test_no_descriptor_left);
+    tcase_add_test(whole, test_stop_closes_all_descriptors);
     tcase_add_test(whole, test_real_server);
-    return run_suite(suite);
+    return test_run_suite(suite);
 }

@@ -1,4 +1,4 @@
-/* Faults at exact commands: for each of them, however the streams are cut. */
+/* Tests of each trigger action, with data fragmented in several ways. */
 #include "proxy_driver.h"
 
 #include <stdio.h>
@@ -6,7 +6,6 @@
 #define OK "+OK\r\n"
 #define COMMANDS 4
 
-/* Ways in which bytes can come. */
 enum chunking {
     WHOLE,
     BYTES,
@@ -14,8 +13,8 @@ enum chunking {
     CHUNKINGS
 };
 
-/* The proxy may have reset the connection by now: then what is heard tells. */
-static void send_in(int fd, const char *text, enum chunking chunking)
+/* Send `text` in fragments. Ignore errors, because the proxy may have reset the connection. */
+static void send_fragmented(int fd, const char *text, enum chunking chunking)
 {
     size_t len = strlen(text), piece = chunking == WHOLE ? len : chunking == BYTES ? 1 : 13;
 
@@ -26,8 +25,8 @@ static void send_in(int fd, const char *text, enum chunking chunking)
     }
 }
 
-/* n times. */
-static const char *times(const char *text, int n)
+/* Return `text` repeated `n` times. */
+static const char *repeat_text(const char *text, int n)
 {
     static char many[1024];
 
@@ -37,39 +36,37 @@ static const char *times(const char *text, int n)
     return many;
 }
 
-static void arm(struct trigger trigger)
+static void arm_trigger(struct trigger trigger)
 {
     link_trigger(link_, &trigger);
 }
 
-static bool fired(void)
+static bool has_fired(void)
 {
-    return link_await_trigger(link_, LONG);
+    return link_await_trigger(link_, TIMEOUT_NS);
 }
 
-/* Loops over k and the chunkings. */
+/* The loop index selects the command number and the fragmentation. */
 #define K (_i / CHUNKINGS + 1)
 #define CHUNKING ((enum chunking)(_i % CHUNKINGS))
 #define LOOPS (COMMANDS * CHUNKINGS)
-
-/* ---- requests ------------------------------------------------------------------ */
 
 START_TEST(test_drop_request)
 {
     size_t lost = strlen(SET_A) * (size_t)(COMMANDS - K + 1);
 
-    arm((struct trigger){.command = "SET", .k = K, .action = TRIGGER_DROP_REQUEST});
-    send_in(client, times(SET_A, COMMANDS), CHUNKING);
-    hear(server, times(SET_A, K - 1));
-    ck_assert(fired());
+    arm_trigger((struct trigger){.command = "SET", .k = K, .action = TRIGGER_DROP_REQUEST});
+    send_fragmented(client, repeat_text(SET_A, COMMANDS), CHUNKING);
+    expect_text(server, repeat_text(SET_A, K - 1));
+    ck_assert(has_fired());
     AWAIT(link_count(link_).dropped[REQUESTS] == lost);
-    hear_nothing(server);
+    expect_no_data(server);
     ck_assert_uint_eq(link_commands(link_, "SET"), COMMANDS);
-    say(server, OK); /* the other way it is as before */
-    hear(client, OK);
+    send_text(server, OK); /* replies are unaffected */
+    expect_text(client, OK);
     link_heal(link_);
-    hear_reset(client);
-    hear_reset(server);
+    expect_reset(client);
+    expect_reset(server);
 }
 END_TEST
 
@@ -77,70 +74,68 @@ START_TEST(test_hold_request)
 {
     size_t held = strlen(SET_A) * (size_t)(COMMANDS - K + 1);
 
-    arm((struct trigger){.command = "SET", .k = K, .action = TRIGGER_HOLD_REQUEST});
-    send_in(client, times(SET_A, COMMANDS), CHUNKING);
-    hear(server, times(SET_A, K - 1));
-    ck_assert(fired());
+    arm_trigger((struct trigger){.command = "SET", .k = K, .action = TRIGGER_HOLD_REQUEST});
+    send_fragmented(client, repeat_text(SET_A, COMMANDS), CHUNKING);
+    expect_text(server, repeat_text(SET_A, K - 1));
+    ck_assert(has_fired());
     AWAIT(link_count(link_).held[REQUESTS] == held);
-    hear_nothing(server);
+    expect_no_data(server);
     if (_i % 2 == 0)
         link_release(link_);
     else
         link_heal(link_);
-    hear(server, times(SET_A, COMMANDS - K + 1));
-    pass_both_ways();
+    expect_text(server, repeat_text(SET_A, COMMANDS - K + 1));
+    assert_forwarding();
 }
 END_TEST
 
 START_TEST(test_hold_request_for_a_time)
 {
-    int64_t before = now_ns();
+    int64_t before = clock_now_ns();
 
-    arm((struct trigger){.k = 1, .action = TRIGGER_HOLD_REQUEST, .hold_ns = 30 * MS});
-    say(client, PING);
-    hear(server, PING);
-    ck_assert_int_ge(now_ns() - before, 30 * MS);
-    pass_both_ways();
+    arm_trigger((struct trigger){.k = 1, .action = TRIGGER_HOLD_REQUEST, .hold_ns = 30 * MS});
+    send_text(client, PING);
+    expect_text(server, PING);
+    ck_assert_int_ge(clock_now_ns() - before, 30 * MS);
+    assert_forwarding();
 }
 END_TEST
 
-/* ---- replies ------------------------------------------------------------------- */
-
-/* All requests at once, all replies at once. */
+/* Send all requests, and then all replies. */
 static void run_pipeline(enum chunking chunking)
 {
-    send_in(client, times(SET_A, COMMANDS), chunking);
-    hear(server, times(SET_A, COMMANDS));
-    send_in(server, times(OK, COMMANDS), chunking);
+    send_fragmented(client, repeat_text(SET_A, COMMANDS), chunking);
+    expect_text(server, repeat_text(SET_A, COMMANDS));
+    send_fragmented(server, repeat_text(OK, COMMANDS), chunking);
 }
 
 START_TEST(test_drop_reply)
 {
-    arm((struct trigger){.command = "SET", .k = K, .action = TRIGGER_DROP_REPLY});
+    arm_trigger((struct trigger){.command = "SET", .k = K, .action = TRIGGER_DROP_REPLY});
     run_pipeline(CHUNKING);
-    hear(client, times(OK, K - 1));
-    ck_assert(fired());
+    expect_text(client, repeat_text(OK, K - 1));
+    ck_assert(has_fired());
     AWAIT(link_count(link_).dropped[REPLIES] == 5 * (size_t)(COMMANDS - K + 1));
-    hear_nothing(client);
-    say(client, PING); /* requests still arrive */
-    hear(server, PING);
+    expect_no_data(client);
+    send_text(client, PING); /* requests still arrive */
+    expect_text(server, PING);
     link_heal(link_);
-    hear_reset(client);
-    hear_reset(server);
+    expect_reset(client);
+    expect_reset(server);
 }
 END_TEST
 
 START_TEST(test_hold_reply)
 {
-    arm((struct trigger){.command = "SET", .k = K, .action = TRIGGER_HOLD_REPLY});
+    arm_trigger((struct trigger){.command = "SET", .k = K, .action = TRIGGER_HOLD_REPLY});
     run_pipeline(CHUNKING);
-    hear(client, times(OK, K - 1));
-    ck_assert(fired());
+    expect_text(client, repeat_text(OK, K - 1));
+    ck_assert(has_fired());
     AWAIT(link_count(link_).held[REPLIES] == 5 * (size_t)(COMMANDS - K + 1));
-    hear_nothing(client);
+    expect_no_data(client);
     link_release(link_);
-    hear(client, times(OK, COMMANDS - K + 1));
-    pass_both_ways();
+    expect_text(client, repeat_text(OK, COMMANDS - K + 1));
+    assert_forwarding();
 }
 END_TEST
 
@@ -148,60 +143,59 @@ START_TEST(test_hold_reply_for_a_time)
 {
     int64_t before;
 
-    arm((struct trigger){
+    arm_trigger((struct trigger){
         .command = "GET", .k = 1, .action = TRIGGER_HOLD_REPLY, .hold_ns = 30 * MS});
-    say(client, GET_A);
-    hear(server, GET_A);
-    before = now_ns();
-    say(server, "$-1\r\n");
-    hear(client, "$-1\r\n");
-    ck_assert_int_ge(now_ns() - before, 30 * MS);
+    send_text(client, GET_A);
+    expect_text(server, GET_A);
+    before = clock_now_ns();
+    send_text(server, "$-1\r\n");
+    expect_text(client, "$-1\r\n");
+    ck_assert_int_ge(clock_now_ns() - before, 30 * MS);
 }
 END_TEST
 
 START_TEST(test_cut)
 {
-    arm((struct trigger){.command = "SET", .k = K, .action = TRIGGER_CUT});
+    arm_trigger((struct trigger){.command = "SET", .k = K, .action = TRIGGER_CUT});
     run_pipeline(CHUNKING);
-    ck_assert(fired());
-    hear(client, times(OK, K - 1));
-    hear_reset(client);
+    ck_assert(has_fired());
+    expect_text(client, repeat_text(OK, K - 1));
+    expect_reset(client);
     ck_assert_uint_eq(link_count(link_).resets, 1);
     ck_assert_uint_eq(link_count(link_).open, 0);
     open_pair();
-    pass_both_ways();
+    assert_forwarding();
 }
 END_TEST
 
-/* At each byte of a reply, also behind its end. */
+/* Cut at every offset of a reply, and beyond its end. */
 START_TEST(test_cut_reply)
 {
     const char *reply = "*2\r\n$1\r\nx\r\n:1\r\n";
     char part[32];
 
-    arm((struct trigger){.k = 2, .action = TRIGGER_CUT_REPLY, .bytes = (unsigned)_i});
-    say(client, GET_A GET_A GET_A);
-    hear(server, GET_A GET_A GET_A);
-    say(server, OK);
-    send_in(server, reply, _i % 2 == 0 ? WHOLE : HALVES);
-    send_in(server, OK, WHOLE);
-    hear(client, OK);
+    arm_trigger((struct trigger){.k = 2, .action = TRIGGER_CUT_REPLY, .bytes = (unsigned)_i});
+    send_text(client, GET_A GET_A GET_A);
+    expect_text(server, GET_A GET_A GET_A);
+    send_text(server, OK);
+    send_fragmented(server, reply, _i % 2 == 0 ? WHOLE : HALVES);
+    send_fragmented(server, OK, WHOLE);
+    expect_text(client, OK);
     (void)snprintf(part, sizeof part, "%.*s", _i, reply);
-    hear(client, part);
-    hear_reset(client);
-    ck_assert(fired());
+    expect_text(client, part);
+    expect_reset(client);
+    ck_assert(has_fired());
 }
 END_TEST
 
-/* ---- which command --------------------------------------------------------------- */
-
 START_TEST(test_key)
 {
-    arm((struct trigger){.command = "SET", .key = "b", .k = 1, .action = TRIGGER_DROP_REQUEST});
-    say(client, SET_A "*2\r\n$3\r\nGET\r\n$1\r\nb\r\n" SET_B);
-    ck_assert(fired());
-    hear(server, SET_A "*2\r\n$3\r\nGET\r\n$1\r\nb\r\n");
-    hear_nothing(server);
+    arm_trigger(
+        (struct trigger){.command = "SET", .key = "b", .k = 1, .action = TRIGGER_DROP_REQUEST});
+    send_text(client, SET_A "*2\r\n$3\r\nGET\r\n$1\r\nb\r\n" SET_B);
+    ck_assert(has_fired());
+    expect_text(server, SET_A "*2\r\n$3\r\nGET\r\n$1\r\nb\r\n");
+    expect_no_data(server);
     ck_assert_uint_eq(link_count(link_).dropped[REQUESTS], strlen(SET_B));
     ck_assert_uint_eq(link_commands(link_, "SET"), 2);
     ck_assert_uint_eq(link_commands(link_, "GET"), 1);
@@ -218,111 +212,112 @@ START_TEST(test_key_of_script)
     const char *before = EVALSHA EVAL "$1\r\n0\r\n$1\r\nk\r\n";
     const char *meant = EVAL "$1\r\n1\r\n$1\r\nk\r\n";
 
-    arm((struct trigger){.command = "EVAL", .key = "k", .k = 1, .action = TRIGGER_HOLD_REQUEST});
-    spell(client, before);
-    spell(client, meant);
-    hear(server, before);
-    ck_assert(fired());
-    hear_nothing(server);
+    arm_trigger(
+        (struct trigger){.command = "EVAL", .key = "k", .k = 1, .action = TRIGGER_HOLD_REQUEST});
+    send_bytewise(client, before);
+    send_bytewise(client, meant);
+    expect_text(server, before);
+    ck_assert(has_fired());
+    expect_no_data(server);
     link_release(link_);
-    hear(server, meant);
+    expect_text(server, meant);
 }
 END_TEST
 
-/* Counted over all connections of the link, from when it was armed. */
+/* A trigger counts the commands of all connections from the time it is armed. */
 START_TEST(test_counts_over_connections)
 {
     int first_client = client, first_server = server;
 
-    say(client, SET_A);
-    hear(server, SET_A);
-    arm((struct trigger){.command = "SET", .k = 3, .action = TRIGGER_DROP_REQUEST});
+    send_text(client, SET_A);
+    expect_text(server, SET_A);
+    arm_trigger((struct trigger){.command = "SET", .k = 3, .action = TRIGGER_DROP_REQUEST});
     open_pair();
     for (int i = 0; i < 2; i++) {
-        say(i == 0 ? client : first_client, SET_A);
-        hear(i == 0 ? server : first_server, SET_A);
+        send_text(i == 0 ? client : first_client, SET_A);
+        expect_text(i == 0 ? server : first_server, SET_A);
     }
     ck_assert(!link_await_trigger(link_, 0));
-    say(client, SET_A);
-    ck_assert(fired());
-    hear_nothing(server);
-    say(first_client, SET_A); /* the other connection isn't concerned */
-    hear(first_server, SET_A);
+    send_text(client, SET_A);
+    ck_assert(has_fired());
+    expect_no_data(server);
+    send_text(first_client, SET_A); /* the other connection is unaffected */
+    expect_text(first_server, SET_A);
     link_heal(link_);
-    hear_reset(client);
-    say(first_client, SET_A);
-    hear(first_server, SET_A);
-    shut(&first_client);
-    shut(&first_server);
+    expect_reset(client);
+    send_text(first_client, SET_A);
+    expect_text(first_server, SET_A);
+    close_socket(&first_client);
+    close_socket(&first_server);
 }
 END_TEST
 
-START_TEST(test_replaced_and_forgotten)
+START_TEST(test_trigger_is_replaced_or_healed)
 {
-    arm((struct trigger){.command = "SET", .k = 1, .action = TRIGGER_DROP_REQUEST});
-    arm((struct trigger){.command = "GET", .k = 1, .action = TRIGGER_DROP_REQUEST});
-    say(client, SET_A);
-    hear(server, SET_A);
+    arm_trigger((struct trigger){.command = "SET", .k = 1, .action = TRIGGER_DROP_REQUEST});
+    arm_trigger((struct trigger){.command = "GET", .k = 1, .action = TRIGGER_DROP_REQUEST});
+    send_text(client, SET_A);
+    expect_text(server, SET_A);
     link_heal(link_);
-    say(client, GET_A);
-    hear(server, GET_A);
+    send_text(client, GET_A);
+    expect_text(server, GET_A);
     ck_assert(!link_await_trigger(link_, MS));
     ck_assert_uint_eq(link_count(link_).triggered, 0);
 }
 END_TEST
 
-/* What waits for its reply is forgotten by healing, too. */
+/* Healing cancels a fault that is waiting for its reply. */
 START_TEST(test_heal_before_reply)
 {
-    arm((struct trigger){.command = "SET", .k = 1, .action = TRIGGER_CUT});
-    say(client, SET_A);
-    hear(server, SET_A);
+    arm_trigger((struct trigger){.command = "SET", .k = 1, .action = TRIGGER_CUT});
+    send_text(client, SET_A);
+    expect_text(server, SET_A);
     link_heal(link_);
-    say(server, OK);
-    hear(client, OK);
-    pass_both_ways();
+    send_text(server, OK);
+    expect_text(client, OK);
+    assert_forwarding();
 }
 END_TEST
 
 /* Two effects on one connection, in the order of the replies. */
-START_TEST(test_one_after_another)
+START_TEST(test_effects_apply_in_reply_order)
 {
-    arm((struct trigger){.command = "SET", .k = 1, .action = TRIGGER_HOLD_REPLY});
-    say(client, SET_A);
-    hear(server, SET_A);
-    arm((struct trigger){.command = "GET", .k = 1, .action = TRIGGER_DROP_REPLY});
-    say(client, GET_A);
-    hear(server, GET_A);
-    say(server, OK "$-1\r\n");
-    ck_assert(fired());
+    arm_trigger((struct trigger){.command = "SET", .k = 1, .action = TRIGGER_HOLD_REPLY});
+    send_text(client, SET_A);
+    expect_text(server, SET_A);
+    arm_trigger((struct trigger){.command = "GET", .k = 1, .action = TRIGGER_DROP_REPLY});
+    send_text(client, GET_A);
+    expect_text(server, GET_A);
+    send_text(server, OK "$-1\r\n");
+    ck_assert(has_fired());
     ck_assert_uint_eq(link_count(link_).triggered, 2);
-    hear_nothing(client);
+    expect_no_data(client);
     link_release(link_);
-    hear(client, OK);
+    expect_text(client, OK);
     ck_assert_uint_eq(link_count(link_).dropped[REPLIES], 5);
 }
 END_TEST
 
-/* What isn't the protocol passes, and isn't counted. */
+/* Data that is not RESP is forwarded but not counted as commands. */
 START_TEST(test_opaque)
 {
-    arm((struct trigger){.k = 1, .action = TRIGGER_DROP_REQUEST});
-    say(client, "\x16\x03\x01 PING\r\n" PING);
-    hear(server, "\x16\x03\x01 PING\r\n" PING);
-    say(server, "?\r\n" OK);
-    hear(client, "?\r\n" OK);
+    arm_trigger((struct trigger){.k = 1, .action = TRIGGER_DROP_REQUEST});
+    send_text(client, "\x16\x03\x01 PING\r\n" PING);
+    expect_text(server, "\x16\x03\x01 PING\r\n" PING);
+    send_text(server, "?\r\n" OK);
+    expect_text(client, "?\r\n" OK);
     ck_assert_uint_eq(link_count(link_).commands, 0);
 }
 END_TEST
 
-/* Half a command of a client that ends arrives, as half a command. */
+/* A partial command is forwarded when the client closes. */
 START_TEST(test_half_a_command)
 {
-    say(client, PING "*2\r\n$3\r\nGE");
-    hear(server, PING);
-    shut(&client);
-    hear(server, "*2\r\n$3\r\nGE");
-    hear_end(server);
+    send_text(client, PING "*2\r\n$3\r\nGE");
+    expect_text(server, PING);
+    close_socket(&client);
+    expect_text(server, "*2\r\n$3\r\nGE");
+    expect_eof(server);
 }
 END_TEST
 
@@ -348,10 +343,10 @@ int main(void)
     tcase_add_test(which, test_key);
     tcase_add_test(which, test_key_of_script);
     tcase_add_test(which, test_counts_over_connections);
-    tcase_add_test(which, test_replaced_and_forgotten);
+    tcase_add_test(which, test_trigger_is_replaced_or_healed);
     tcase_add_test(which, test_heal_before_reply);
-    tcase_add_test(which, test_one_after_another);
+    tcase_add_test(which, test_effects_apply_in_reply_order);
     tcase_add_test(which, test_opaque);
     tcase_add_test(which, test_half_a_command);
-    return run_suite(suite);
+    return test_run_suite(suite);
 }

@@ -1,4 +1,4 @@
-/* resp.c: where commands and replies begin, however the stream is cut. */
+/* Tests that the RESP scanner finds the same boundaries for any fragmentation. */
 #include <check.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -13,9 +13,9 @@
 
 static char trace[4096];
 
-static void note(const char *format, ...) __attribute__((format(printf, 1, 2)));
+static void append_trace(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-static void note(const char *format, ...)
+static void append_trace(const char *format, ...)
 {
     size_t used = strlen(trace);
     va_list rest;
@@ -25,8 +25,8 @@ static void note(const char *format, ...)
     va_end(rest);
 }
 
-/* What is decided where, as "name key@start ", in pieces of `piece` bytes. */
-static const char *commands_of(const char *text, size_t piece)
+/* Scan in fragments of `piece` bytes. Return "name key@start " for each command. */
+static const char *scan_commands(const char *text, size_t piece)
 {
     struct resp_commands commands = {0};
     size_t len = strlen(text);
@@ -37,17 +37,20 @@ static const char *commands_of(const char *text, size_t piece)
         size_t n = len - at < piece ? len - at : piece;
         at += resp_commands(&commands, text + at, n, &event);
         if (event == RESP_COMMAND)
-            note("%s %.*s@%d ", commands.name, (int)(commands.has_key ? commands.key_len : 1),
-                 commands.has_key ? commands.key : "-", (int)commands.resp.start);
+            append_trace("%s %.*s@%d ", commands.name,
+                         (int)(commands.has_key ? commands.key_len : 1),
+                         commands.has_key ? commands.key : "-", (int)commands.resp.start);
     }
     if (!commands.resp.opaque)
         ck_assert_uint_eq(commands.resp.at, len);
-    note("%s", commands.resp.opaque ? "opaque" : resp_undecided(&commands) ? "undecided" : "");
+    append_trace("%s", commands.resp.opaque        ? "opaque"
+                       : resp_undecided(&commands) ? "undecided"
+                                                   : "");
     return trace;
 }
 
-/* "[12" a reply begins at 12, "]17 " it ends before 17. */
-static const char *replies_of(const char *text, size_t len, size_t piece)
+/* Scan in fragments of `piece` bytes. Return "[start]end " for each reply. */
+static const char *scan_replies(const char *text, size_t len, size_t piece)
 {
     struct resp_replies replies = {0};
     enum resp_event event;
@@ -57,11 +60,11 @@ static const char *replies_of(const char *text, size_t len, size_t piece)
         size_t n = len - at < piece ? len - at : piece;
         at += resp_replies(&replies, text + at, n, &event);
         if (event == RESP_REPLY)
-            note("[%d", (int)replies.resp.start);
+            append_trace("[%d", (int)replies.resp.start);
         else if (event == RESP_REPLY_END)
-            note("]%d ", (int)replies.resp.at);
+            append_trace("]%d ", (int)replies.resp.at);
     }
-    note("%s", replies.resp.opaque ? "opaque" : "");
+    append_trace("%s", replies.resp.opaque ? "opaque" : "");
     return trace;
 }
 
@@ -99,7 +102,7 @@ START_TEST(test_commands)
     const struct sample *sample = &commands[_i];
 
     for (size_t piece = 1; piece <= strlen(sample->text); piece++)
-        ck_assert_str_eq(commands_of(sample->text, piece), sample->expected);
+        ck_assert_str_eq(scan_commands(sample->text, piece), sample->expected);
 }
 END_TEST
 
@@ -123,11 +126,11 @@ START_TEST(test_replies)
     const struct sample *sample = &replies[_i];
 
     for (size_t piece = 1; piece <= strlen(sample->text); piece++)
-        ck_assert_str_eq(replies_of(sample->text, strlen(sample->text), piece), sample->expected);
+        ck_assert_str_eq(scan_replies(sample->text, strlen(sample->text), piece), sample->expected);
 }
 END_TEST
 
-/* A key that is long, or comes late, isn't known; the command is, and so is what follows. */
+/* A key beyond the limits is ignored, but its command and later commands are reported. */
 START_TEST(test_limits)
 {
     struct resp_commands late = {0};
@@ -140,7 +143,7 @@ START_TEST(test_limits)
     head = snprintf(text, 64, "*2\r\n$3\r\nGET\r\n$%d\r\n", RESP_KEY_MAX + 1);
     memset(text + head, 'k', RESP_KEY_MAX + 1);
     strcpy(text + head + RESP_KEY_MAX + 1, "\r\n*1\r\n$4\r\nPING\r\n");
-    ck_assert_ptr_nonnull(strstr(commands_of(text, 100), "GET -@0 PING -@"));
+    ck_assert_ptr_nonnull(strstr(scan_commands(text, 100), "GET -@0 PING -@"));
 
     head = snprintf(text, 64, "*4\r\n$4\r\nEVAL\r\n$%zu\r\n", size);
     memset(text + head, 's', size);
@@ -155,7 +158,7 @@ START_TEST(test_limits)
 }
 END_TEST
 
-/* Any bytes are used up, and in any pieces say the same. */
+/* Assert that random input gives the same events for any fragmentation. */
 static void try_bytes(uint64_t seed)
 {
     static const char alphabet[] = "*$+-:~%>|_!=0123\r\n\r\n\r\nab";
@@ -167,10 +170,10 @@ static void try_bytes(uint64_t seed)
         text[i] = alphabet[rng_below(&stream, sizeof alphabet - 1)];
     text[len] = '\0';
     text[0] = '*';
-    strcpy(whole, commands_of(text, len));
-    ck_assert_msg(strcmp(commands_of(text, 1), whole) == 0, "seed %d: %s", (int)seed, whole);
-    strcpy(whole, replies_of(text, len, len));
-    ck_assert_msg(strcmp(replies_of(text, len, 1), whole) == 0, "seed %d: %s", (int)seed, whole);
+    strcpy(whole, scan_commands(text, len));
+    ck_assert_msg(strcmp(scan_commands(text, 1), whole) == 0, "seed %d: %s", (int)seed, whole);
+    strcpy(whole, scan_replies(text, len, len));
+    ck_assert_msg(strcmp(scan_replies(text, len, 1), whole) == 0, "seed %d: %s", (int)seed, whole);
 }
 
 START_TEST(test_random_bytes)

@@ -1,12 +1,5 @@
-/*
- * Reading and writing durations.
- *
- * A unit is required, because "10" means seconds to users of flock(1), milliseconds to users of
- * Redis, and a lease that is a thousand times too long or too short is worse than an error.
- * Decimals are exact: the fraction is multiplied by its unit as an integer and refused where less
- * than a millisecond is left over. Everything that does not fit in an int64_t of milliseconds is
- * refused, never wrapped.
- */
+/* A unit is required, because "10" means seconds to users of flock(1) and milliseconds to users of
+ * Redis. Parsing is exact: fractions of a millisecond and values that overflow are rejected. */
 #include "common/duration.h"
 
 #include <inttypes.h>
@@ -27,7 +20,7 @@ static int is_digit(char c)
     return c >= '0' && c <= '9';
 }
 
-/* Reads digits into *value; returns their end, or NULL where they do not fit. */
+/* Parse digits into `*value`. Return their end, or NULL on overflow. */
 static const char *read_digits(const char *at, int64_t *value)
 {
     *value = 0;
@@ -41,7 +34,7 @@ static const char *read_digits(const char *at, int64_t *value)
     return at;
 }
 
-/* The fraction after a point, without trailing zeros, as numerator / 10^digits. */
+/* Parse the digits after a decimal point as a fraction. Return their end, or NULL if invalid. */
 static const char *read_fraction(const char *at, int64_t *numerator, int64_t *denominator)
 {
     const char *end = at;
@@ -70,7 +63,7 @@ static const struct unit *find_unit(const char *name)
     return NULL;
 }
 
-static int refuse(char problem[DURATION_PROBLEM_LEN], const char *reason)
+static int report_problem(char problem[DURATION_PROBLEM_LEN], const char *reason)
 {
     snprintf(problem, DURATION_PROBLEM_LEN, "%s", reason);
     return -1;
@@ -83,18 +76,18 @@ int duration_parse(const char *text, int64_t *ms, char problem[DURATION_PROBLEM_
     const char *at;
 
     if (*text == '-')
-        return refuse(problem, "it is negative");
+        return report_problem(problem, "it is negative");
     if (!is_digit(*text))
-        return refuse(problem, "write a number and a unit: 500ms, 1.5s, 2m, 1h");
+        return report_problem(problem, "write a number and a unit: 500ms, 1.5s, 2m, 1h");
     at = read_digits(text, &whole);
     if (at && *at == '.') {
         at = read_fraction(at + 1, &numerator, &denominator);
         if (!at)
-            return refuse(problem,
-                          "write a number and a unit, no finer than 1ms: 500ms, 1.5s, 2m, 1h");
+            return report_problem(
+                problem, "write a number and a unit, no finer than 1ms: 500ms, 1.5s, 2m, 1h");
     }
     if (!at)
-        return refuse(problem, "it is too long");
+        return report_problem(problem, "it is too long");
     if (*at == '\0' && numerator != 0) {
         snprintf(problem, DURATION_PROBLEM_LEN, "the unit is missing; write %.20ss", text);
         return -1;
@@ -106,12 +99,13 @@ int duration_parse(const char *text, int64_t *ms, char problem[DURATION_PROBLEM_
     }
     unit = *at == '\0' ? &units[0] : find_unit(at);
     if (!unit)
-        return refuse(problem, "its unit must be ms, s, m or h, for example 500ms, 1.5s, 2m, 1h");
+        return report_problem(problem,
+                              "its unit must be ms, s, m or h, for example 500ms, 1.5s, 2m, 1h");
     if (numerator * unit->ms % denominator != 0)
-        return refuse(problem, "it is finer than 1ms");
+        return report_problem(problem, "it is finer than 1ms");
     rest = numerator * unit->ms / denominator;
     if (whole > (INT64_MAX - rest) / unit->ms)
-        return refuse(problem, "it is too long");
+        return report_problem(problem, "it is too long");
     *ms = whole * unit->ms + rest;
     return 0;
 }

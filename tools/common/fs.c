@@ -1,4 +1,3 @@
-/* See tree.h. Links are not followed and, not being expected, not copied. */
 #include "common/fs.h"
 
 #include <dirent.h>
@@ -21,8 +20,6 @@ int fs_make(const char *path, mode_t mode)
         return -1;
     return chmod(path, mode);
 }
-
-/* ---- removing ----------------------------------------------------------------- */
 
 static int remove_one(const char *path, const struct stat *status, int type, struct FTW *at)
 {
@@ -49,8 +46,6 @@ int fs_empty(const char *path)
     return nftw(path, remove_inner, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS);
 }
 
-/* ---- files ------------------------------------------------------------------- */
-
 static int write_all(int fd, const char *bytes, size_t len)
 {
     while (len > 0) {
@@ -70,7 +65,7 @@ static int open_new(const char *path, mode_t mode)
     int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode);
 
     if (fd >= 0)
-        (void)fchmod(fd, mode); /* whatever the umask */
+        (void)fchmod(fd, mode); /* override the umask */
     return fd;
 }
 
@@ -116,8 +111,6 @@ int fs_copy_file(const char *from, const char *to, mode_t mode)
         rc = close_written(out, copy_bytes(in, out));
     return close_written(in, rc);
 }
-
-/* ---- trees ------------------------------------------------------------------- */
 
 static int copy_entry(const char *from, const char *to)
 {

@@ -1,8 +1,7 @@
-/* SplitMix64 (Steele, Lea, Flood 2014); a stream starts from the seed and the FNV-1a hash of its
- * name. */
+/* SplitMix64 (Steele, Lea and Flood, 2014), seeded with the FNV-1a hash of the name. */
 #include "common/rng.h"
 
-static uint64_t mix(uint64_t z)
+static uint64_t mix_bits(uint64_t z)
 {
     z = (z ^ (z >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
     z = (z ^ (z >> 27)) * UINT64_C(0x94d049bb133111eb);
@@ -15,32 +14,33 @@ struct rng rng_from_name(uint64_t seed, const char *name)
 
     for (; *name != '\0'; name++)
         hash = (hash ^ (unsigned char)*name) * UINT64_C(1099511628211);
-    return (struct rng){.state = mix(seed) ^ hash};
+    return (struct rng){.state = mix_bits(seed) ^ hash};
 }
 
-uint64_t rng_next(struct rng *stream)
+uint64_t rng_next(struct rng *rng)
 {
-    stream->state += UINT64_C(0x9e3779b97f4a7c15);
-    return mix(stream->state);
+    rng->state += UINT64_C(0x9e3779b97f4a7c15);
+    return mix_bits(rng->state);
 }
 
-uint64_t rng_below(struct rng *stream, uint64_t limit)
+uint64_t rng_below(struct rng *rng, uint64_t limit)
 {
-    uint64_t uneven = (UINT64_MAX - limit + 1) % limit; /* so many numbers come once too often */
-    uint64_t drawn;
+    uint64_t threshold =
+        (UINT64_MAX - limit + 1) % limit; /* lower values would cause modulo bias */
+    uint64_t value;
 
     do
-        drawn = rng_next(stream);
-    while (drawn < uneven);
-    return drawn % limit;
+        value = rng_next(rng);
+    while (value < threshold);
+    return value % limit;
 }
 
-int64_t rng_between(struct rng *stream, int64_t least, int64_t most)
+int64_t rng_between(struct rng *rng, int64_t min, int64_t max)
 {
-    return least + (int64_t)rng_below(stream, (uint64_t)(most - least) + 1);
+    return min + (int64_t)rng_below(rng, (uint64_t)(max - min) + 1);
 }
 
-double rng_unit(struct rng *stream)
+double rng_unit(struct rng *rng)
 {
-    return (double)(rng_next(stream) >> 11) * 0x1p-53;
+    return (double)(rng_next(rng) >> 11) * 0x1p-53;
 }

@@ -3,15 +3,15 @@
 #include <math.h>
 #include <stdlib.h>
 
-int64_t stats_percentile(const int64_t *sorted, size_t count, double part)
+int64_t stats_percentile(const int64_t *sorted, size_t count, double fraction)
 {
-    double rank = ceil(part * (double)count - 1e-9); /* 0.99 * 100 is a bit more than 99 */
+    double rank = ceil(fraction * (double)count - 1e-9); /* allow for rounding in the product */
     size_t index = rank < 1 ? 0 : (size_t)rank - 1;
 
     return sorted[index < count ? index : count - 1];
 }
 
-static int rising(const void *a, const void *b)
+static int compare_values(const void *a, const void *b)
 {
     int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
 
@@ -21,7 +21,7 @@ static int rising(const void *a, const void *b)
 void stats_sort(int64_t *values, size_t count)
 {
     if (count > 1)
-        qsort(values, count, sizeof *values, rising);
+        qsort(values, count, sizeof *values, compare_values);
 }
 
 double stats_jain(const size_t *shares, size_t count)
@@ -37,14 +37,15 @@ double stats_jain(const size_t *shares, size_t count)
 
 struct interval stats_wilson(size_t hits, size_t count)
 {
-    const double z = 1.959963984540054; /* of the normal distribution, 97.5 % */
+    const double z = 1.959963984540054; /* 97.5th percentile of the normal distribution */
     double n = (double)count, p = (double)hits / n;
-    double middle = p + z * z / (2 * n);
-    double reach = z * sqrt(p * (1 - p) / n + z * z / (4 * n * n));
-    double whole = 1 + z * z / n;
-    struct interval interval = {.low = (middle - reach) / whole, .high = (middle + reach) / whole};
+    double center = p + z * z / (2 * n);
+    double margin = z * sqrt(p * (1 - p) / n + z * z / (4 * n * n));
+    double denominator = 1 + z * z / n;
+    struct interval interval = {.low = (center - margin) / denominator,
+                                .high = (center + margin) / denominator};
 
-    /* Rounding must not say 99.99.. % of what never failed. */
+    /* Keep the extremes exact despite rounding. */
     if (hits == 0)
         interval.low = 0;
     if (hits == count)

@@ -1,22 +1,22 @@
-/* The arithmetic of the report's numbers. */
+/* Summary statistics. */
 #ifndef COMMON_STATS_H
 #define COMMON_STATS_H
 
 #include <stddef.h>
 #include <stdint.h>
 
-/* Of count > 0 values in rising order: the smallest one that at least this part of them does not
- * exceed. */
-int64_t stats_percentile(const int64_t *sorted, size_t count, double part);
+/* Return the nearest-rank percentile of a non-empty sorted array. `fraction` is from 0 to 1. */
+int64_t stats_percentile(const int64_t *sorted, size_t count, double fraction);
 void stats_sort(int64_t *values, size_t count);
 
-/* (sum x)^2 / (n sum x^2): 1 if all have the same, 1/n if one has everything. 0: nobody has. */
+/* Return Jain's fairness index: 1 for equal shares, 1/count for a single nonzero share, or 0 if all
+ * shares are zero. */
 double stats_jain(const size_t *shares, size_t count);
 
 struct interval {
     double low, high;
 };
-/* Of a probability, from hits in count > 0 tries, 95 %, by Wilson. */
+/* Return the 95% Wilson confidence interval for `hits` successes in `count` > 0 trials. */
 struct interval stats_wilson(size_t hits, size_t count);
 
 #endif

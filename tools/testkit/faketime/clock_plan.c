@@ -1,16 +1,10 @@
-/*
- * The writing side; see clock_plan.h. Every change first moves the line's point to now, so that
- * what changes afterwards, the rate or the time shown, has no effect on the past: that is what
- * keeps the clock continuous when its rate changes.
- */
+/* Every change first moves the reference time to the present, so a new rate causes no step. */
 #include "testkit/faketime/clock_plan.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stddef.h>
 #include <sys/mman.h>
-
-/* ---- files -------------------------------------------------------------- */
 
 static void *map_new_file(const char *path)
 {
@@ -35,11 +29,9 @@ void clock_plan_close(struct clock_plan *plan)
         (void)munmap(plan, CLOCK_PLAN_SIZE);
 }
 
-/* ---- changes -------------------------------------------------------------- */
-
-/* A reader that sees a word of this change also sees the value of `sequence` before it, and so that
- * it has to read again. (No fences: ThreadSanitizer doesn't know them.) */
-static void publish(struct clock_plan *plan, const struct clock_settings *settings)
+/* A reader that sees any new field also sees the previous update of `sequence`, and retries.
+ * Release stores replace a fence, which ThreadSanitizer does not support. */
+static void publish_settings(struct clock_plan *plan, const struct clock_settings *settings)
 {
     uint64_t next = atomic_load_explicit(&plan->sequence, memory_order_relaxed) + 1;
 
@@ -48,7 +40,7 @@ static void publish(struct clock_plan *plan, const struct clock_settings *settin
     atomic_store_explicit(&plan->sequence, next, memory_order_release);
 }
 
-static struct clock_settings settings_from_now(const struct clock_plan *plan)
+static struct clock_settings rebase_settings(const struct clock_plan *plan)
 {
     struct clock_settings settings = clock_plan_settings(plan);
     int64_t mono_ns = clock_real_ns(CLOCK_MONOTONIC);
@@ -64,7 +56,7 @@ void clock_plan_reset(struct clock_plan *plan)
 
     settings.word[CLOCK_BASE_MONO_NS] = clock_real_ns(CLOCK_MONOTONIC);
     settings.word[CLOCK_BASE_WALL_NS] = clock_real_ns(CLOCK_REALTIME);
-    publish(plan, &settings);
+    publish_settings(plan, &settings);
 }
 
 struct clock_plan *clock_plan_create(const char *path)
@@ -80,18 +72,18 @@ struct clock_plan *clock_plan_create(const char *path)
 
 void clock_plan_step(struct clock_plan *plan, int64_t ns)
 {
-    struct clock_settings settings = settings_from_now(plan);
+    struct clock_settings settings = rebase_settings(plan);
 
     settings.word[CLOCK_BASE_WALL_NS] += ns;
-    publish(plan, &settings);
+    publish_settings(plan, &settings);
 }
 
 void clock_plan_rate(struct clock_plan *plan, int64_t ppm)
 {
-    struct clock_settings settings = settings_from_now(plan);
+    struct clock_settings settings = rebase_settings(plan);
 
     settings.word[CLOCK_RATE_PPB] = ppm * 1000;
-    publish(plan, &settings);
+    publish_settings(plan, &settings);
 }
 
 void clock_plan_freeze(struct clock_plan *plan)
@@ -101,11 +93,11 @@ void clock_plan_freeze(struct clock_plan *plan)
 
 void clock_plan_offsets(struct clock_plan *plan, int64_t monotonic_ns, int64_t boottime_ns)
 {
-    struct clock_settings settings = settings_from_now(plan);
+    struct clock_settings settings = rebase_settings(plan);
 
     settings.word[CLOCK_MONOTONIC_OFFSET_NS] = monotonic_ns;
     settings.word[CLOCK_BOOTTIME_OFFSET_NS] = boottime_ns;
-    publish(plan, &settings);
+    publish_settings(plan, &settings);
 }
 
 int64_t clock_plan_now(const struct clock_plan *plan)

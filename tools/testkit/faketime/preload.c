@@ -1,11 +1,8 @@
 /*
- * A library for LD_PRELOAD that shows a process the clocks of its plan; see clock_plan.h. Without
- * a plan, or with one that cannot be read, the clocks are the real ones; that is decided once, at
- * the first look at a clock.
+ * The LD_PRELOAD library that applies a clock plan. Without a readable plan, clocks are real.
  *
- * An allocator may look at the clock while it allocates, and before main(): so nothing in here
- * allocates, looks up symbols or uses stdio. That is where the usual libraries of this kind send
- * redis-server into endless recursion.
+ * jemalloc reads the clock while it allocates, even before main(). This file must therefore not
+ * allocate, look up symbols or use stdio. libfaketime does, and recurses forever in redis-server.
  */
 #include "testkit/faketime/clock_plan.h"
 
@@ -17,12 +14,10 @@
 
 #define EXPORTED __attribute__((visibility("default")))
 
-/* ---- the plan ------------------------------------------------------------- */
-
 static const struct clock_plan no_plan;
-static _Atomic(const struct clock_plan *) the_plan; /* NULL: not looked for yet */
+static _Atomic(const struct clock_plan *) cached_plan; /* NULL until first used */
 
-/* A shorter file would be a SIGBUS later on. */
+/* Map the plan, or return &no_plan. Reject a short file, which would cause SIGBUS. */
 static const struct clock_plan *map_plan(const char *path)
 {
     const struct clock_plan *plan = &no_plan;
@@ -41,26 +36,24 @@ static const struct clock_plan *map_plan(const char *path)
     return plan;
 }
 
-/* NULL: there is none. Two threads may both map it at first; the second mapping does no harm. */
-static const struct clock_plan *plan_in_force(void)
+/* Return the plan, or NULL. If two threads race to map it, the extra mapping is harmless. */
+static const struct clock_plan *get_plan(void)
 {
-    const struct clock_plan *plan = atomic_load_explicit(&the_plan, memory_order_acquire);
+    const struct clock_plan *plan = atomic_load_explicit(&cached_plan, memory_order_acquire);
 
-    if (plan == NULL && environ != NULL) { /* else it's too early to know */
+    if (plan == NULL && environ != NULL) { /* environ is NULL early in startup */
         int saved_errno = errno;
         const char *path = getenv(CLOCK_PLAN_VARIABLE);
         plan = path == NULL ? &no_plan : map_plan(path);
-        atomic_store_explicit(&the_plan, plan, memory_order_release);
+        atomic_store_explicit(&cached_plan, plan, memory_order_release);
         errno = saved_errno;
     }
     return plan == &no_plan ? NULL : plan;
 }
 
-/* ---- the clocks ----------------------------------------------------------- */
-
 static int64_t wall_ns(void)
 {
-    const struct clock_plan *plan = plan_in_force();
+    const struct clock_plan *plan = get_plan();
     struct clock_settings settings;
 
     if (plan == NULL)
@@ -69,7 +62,7 @@ static int64_t wall_ns(void)
     return clock_wall_ns(&settings, clock_real_ns(CLOCK_MONOTONIC));
 }
 
-static struct timespec timespec_of(int64_t ns)
+static struct timespec to_timespec(int64_t ns)
 {
     struct timespec time = {.tv_sec = ns / CLOCK_NS_PER_S, .tv_nsec = ns % CLOCK_NS_PER_S};
 
@@ -82,12 +75,12 @@ static struct timespec timespec_of(int64_t ns)
 
 static int offset_clock(clockid_t clock, int offset_word, struct timespec *now)
 {
-    const struct clock_plan *plan = plan_in_force();
+    const struct clock_plan *plan = get_plan();
     int rc = (int)syscall(SYS_clock_gettime, clock, now);
 
     if (rc == 0 && plan != NULL) {
         int64_t offset_ns = clock_plan_settings(plan).word[offset_word];
-        *now = timespec_of(now->tv_sec * CLOCK_NS_PER_S + now->tv_nsec + offset_ns);
+        *now = to_timespec(now->tv_sec * CLOCK_NS_PER_S + now->tv_nsec + offset_ns);
     }
     return rc;
 }
@@ -97,7 +90,7 @@ EXPORTED int clock_gettime(clockid_t clock, struct timespec *now)
     switch (clock) {
     case CLOCK_REALTIME:
     case CLOCK_REALTIME_COARSE:
-        *now = timespec_of(wall_ns());
+        *now = to_timespec(wall_ns());
         return 0;
     case CLOCK_MONOTONIC:
     case CLOCK_MONOTONIC_COARSE:
@@ -111,7 +104,7 @@ EXPORTED int clock_gettime(clockid_t clock, struct timespec *now)
 
 EXPORTED int gettimeofday(struct timeval *restrict now, void *restrict zone)
 {
-    struct timespec time = timespec_of(wall_ns());
+    struct timespec time = to_timespec(wall_ns());
 
     now->tv_sec = time.tv_sec;
     now->tv_usec = time.tv_nsec / 1000;
@@ -122,7 +115,7 @@ EXPORTED int gettimeofday(struct timeval *restrict now, void *restrict zone)
 
 EXPORTED time_t time(time_t *now)
 {
-    time_t seconds = timespec_of(wall_ns()).tv_sec;
+    time_t seconds = to_timespec(wall_ns()).tv_sec;
 
     if (now != NULL)
         *now = seconds;

@@ -1,4 +1,4 @@
-/* A list of chunks as they came: pieces of one read have one due time. */
+/* Each append creates one chunk with one due time. */
 #include "testkit/proxy/byte_queue.h"
 
 #include <stdlib.h>
@@ -44,13 +44,13 @@ bool byte_queue_put(struct byte_queue *queue, const char *data, size_t n, int64_
 size_t byte_queue_due(const struct byte_queue *queue, int64_t now, const char **data)
 {
     const struct byte_queue_chunk *first = queue->first;
-    size_t gone;
+    size_t consumed;
 
     if (first == NULL || first->due > now)
         return 0;
-    gone = (size_t)(queue->out - first->begin);
-    *data = first->data + gone;
-    return first->len - gone;
+    consumed = (size_t)(queue->out - first->begin);
+    *data = first->data + consumed;
+    return first->len - consumed;
 }
 
 int64_t byte_queue_next(const struct byte_queue *queue)
@@ -58,7 +58,7 @@ int64_t byte_queue_next(const struct byte_queue *queue)
     return queue->first == NULL ? INT64_MAX : queue->first->due;
 }
 
-void byte_queue_leave(struct byte_queue *queue, size_t n)
+void byte_queue_consume(struct byte_queue *queue, size_t n)
 {
     struct byte_queue_chunk *first = queue->first;
 
@@ -71,7 +71,7 @@ void byte_queue_leave(struct byte_queue *queue, size_t n)
     free_chunk(queue, first, first->len);
 }
 
-uint64_t byte_queue_cut(struct byte_queue *queue, uint64_t position)
+uint64_t byte_queue_truncate(struct byte_queue *queue, uint64_t position)
 {
     struct byte_queue_chunk **at = &queue->first, *chunk, *next;
     uint64_t lost = queue->in - position;
@@ -93,11 +93,11 @@ uint64_t byte_queue_cut(struct byte_queue *queue, uint64_t position)
         queue->last->len = kept;
     }
     queue->in = position;
-    byte_queue_leave(queue, 0); /* what is left of the first may have left already */
+    byte_queue_consume(queue, 0); /* frees the first chunk if its remainder is empty */
     return lost;
 }
 
-void byte_queue_hurry(struct byte_queue *queue)
+void byte_queue_clear_delays(struct byte_queue *queue)
 {
     queue->latest = 0;
     for (struct byte_queue_chunk *chunk = queue->first; chunk != NULL; chunk = chunk->next)

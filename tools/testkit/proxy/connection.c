@@ -1,9 +1,6 @@
-/*
- * A client's connection and its one to the server. An end is closed when it was read to its end and
- * nothing more will be written to it, or when its peer has reset it; a session whose ends are both
- * closed is over. Resets that are passed on wait for the bytes before them to arrive, for the
- * kernel would drop what it hasn't sent.
- */
+/* Socket I/O for one connection. A side is closed when both of its directions have ended or its
+ * peer resets it. A forwarded reset waits until earlier data has been sent, because the kernel
+ * would discard that data. */
 #include "testkit/proxy/internal.h"
 
 #include <arpa/inet.h>
@@ -20,370 +17,362 @@ enum {
     BLOCK = 64 * 1024,
     DRAIN_RETRY_NS = 1000 * 1000,
     DRAIN_MAX_NS = 100 * 1000 * 1000,
-    BANDWIDTH_PIECES = 100, /* a second's bytes leave in so many */
-    SECOND_NS = 1000 * 1000 * 1000
+    BANDWIDTH_PIECES = 100, /* writes per second under a bandwidth limit */
 };
 
-/* ---- the end of a session ---------------------------------------------------- */
-
-static void bury(struct session *session, const char *what)
+static void mark_closed(struct connection *conn, const char *event)
 {
-    if (session->dead)
+    if (conn->dead)
         return;
-    session->dead = true;
-    session->next_at = PROXY_NEVER;
-    session->link->count.open--;
-    for (enum direction way = REQUESTS; way <= REPLIES; way++)
-        (void)byte_queue_cut(&session->lanes[way].queue, session->lanes[way].queue.out);
-    proxy_note_locked(session->link, what, session->number);
-    proxy_changed_locked(session->link->proxy);
+    conn->dead = true;
+    conn->next_at = CLOCK_NEVER;
+    conn->link->count.open--;
+    for (enum direction direction = REQUESTS; direction <= REPLIES; direction++)
+        (void)byte_queue_truncate(&conn->streams[direction].queue,
+                                  conn->streams[direction].queue.out);
+    proxy_report_locked(conn->link, event, conn->number);
+    proxy_broadcast_locked(conn->link->proxy);
 }
 
-static void drop_both(struct session *session, const char *what)
+static void reset_both_sides(struct connection *conn, const char *event)
 {
     for (enum direction from = REQUESTS; from <= REPLIES; from++)
-        watch_close_locked(session->link->proxy, &session->ends[from].watch, true);
-    bury(session, what);
+        poll_close_locked(conn->link->proxy, &conn->sides[from].entry, true);
+    mark_closed(conn, event);
 }
 
-void session_reset_locked(struct session *session)
+void conn_reset_locked(struct connection *conn)
 {
-    if (session->dead)
+    if (conn->dead)
         return;
-    session->link->count.resets++;
-    drop_both(session, "reset");
+    conn->link->count.resets++;
+    reset_both_sides(conn, "reset");
 }
 
-/* Its peer hears of it in the ordinary way, and nothing more is written or read there. */
-void session_close_end_locked(struct session *session, enum direction from)
+/* Close one side without a reset, and discard the data queued for it. */
+void conn_close_side_locked(struct connection *conn, enum direction from)
 {
-    struct lane *towards = &session->lanes[1 - from];
+    struct stream *outgoing = &conn->streams[1 - from];
 
-    watch_close_locked(session->link->proxy, &session->ends[from].watch, false);
-    session->ends[from].read_ended = session->ends[from].write_ended = true;
-    (void)byte_queue_cut(&towards->queue, towards->queue.out);
-    towards->blocked = false;
+    poll_close_locked(conn->link->proxy, &conn->sides[from].entry, false);
+    conn->sides[from].read_ended = conn->sides[from].write_ended = true;
+    (void)byte_queue_truncate(&outgoing->queue, outgoing->queue.out);
+    outgoing->blocked = false;
     if (from == REPLIES)
-        session->connecting = false;
+        conn->connecting = false;
 }
 
-bool session_torn_locked(const struct session *session)
+bool conn_is_broken_locked(const struct connection *conn)
 {
-    return session->mute != NOT_MUTE || session->lanes[REQUESTS].lost ||
-           session->lanes[REPLIES].lost;
+    return conn->mode != CONN_NORMAL || conn->streams[REQUESTS].lost || conn->streams[REPLIES].lost;
 }
 
-/* The peer has reset it. */
-static void end_gone(struct session *session, enum direction from)
+static void handle_peer_reset(struct connection *conn, enum direction from)
 {
-    session_close_end_locked(session, from);
-    lane_end_locked(session, from, ENDING_RESET);
+    conn_close_side_locked(conn, from);
+    stream_end_locked(conn, from, ENDING_RESET);
 }
 
-/* ---- writing ------------------------------------------------------------------- */
-
-static void later(struct session *session, int64_t at)
+static void schedule_flush(struct connection *conn, int64_t at)
 {
-    if (at < session->next_at)
-        session->next_at = at;
+    if (at < conn->next_at)
+        conn->next_at = at;
 }
 
-/* How many bytes, beginning with *data, may leave now, in one piece. */
-static size_t sendable(struct session *session, enum direction way, int64_t now, const char **data)
+/* Return the number of contiguous bytes at `*data` that may be sent now. */
+static size_t count_sendable(struct connection *conn, enum direction direction, int64_t now,
+                             const char **data)
 {
-    struct lane *lane = &session->lanes[way];
-    struct link *link = session->link;
-    uint64_t limit = lane_limit_locked(session, way);
+    struct stream *stream = &conn->streams[direction];
+    struct link *link = conn->link;
+    uint64_t limit = stream_send_limit_locked(conn, direction);
     size_t n;
 
-    if (limit <= lane->queue.out || lane->queue.first == NULL)
+    if (limit <= stream->queue.out || stream->queue.first == NULL)
         return 0;
-    n = byte_queue_due(&lane->queue, now, data);
-    if (n == 0 || lane->next_send > now) {
-        later(session, n == 0 ? byte_queue_next(&lane->queue) : lane->next_send);
+    n = byte_queue_due(&stream->queue, now, data);
+    if (n == 0 || stream->next_send > now) {
+        schedule_flush(conn, n == 0 ? byte_queue_next(&stream->queue) : stream->next_send);
         return 0;
     }
-    if (n > limit - lane->queue.out)
-        n = (size_t)(limit - lane->queue.out);
-    if (link->slice[way] > 0 && n > link->slice[way])
-        n = link->slice[way];
-    if (link->bandwidth[way] > 0) {
-        size_t piece = (size_t)(link->bandwidth[way] / BANDWIDTH_PIECES) + 1;
+    if (n > limit - stream->queue.out)
+        n = (size_t)(limit - stream->queue.out);
+    if (link->slice[direction] > 0 && n > link->slice[direction])
+        n = link->slice[direction];
+    if (link->bandwidth[direction] > 0) {
+        size_t piece = (size_t)(link->bandwidth[direction] / BANDWIDTH_PIECES) + 1;
         n = n < piece ? n : piece;
     }
     return n;
 }
 
-static void sent(struct session *session, enum direction way, int64_t now, size_t n)
+static void record_sent(struct connection *conn, enum direction direction, int64_t now, size_t n)
 {
-    struct lane *lane = &session->lanes[way];
-    struct link *link = session->link;
-    int64_t pause = link->slice[way] > 0 ? link->gap_ns[way] : 0;
+    struct stream *stream = &conn->streams[direction];
+    struct link *link = conn->link;
+    int64_t pause = link->slice[direction] > 0 ? link->gap_ns[direction] : 0;
 
-    byte_queue_leave(&lane->queue, n);
-    if (link->bandwidth[way] > 0) {
-        int64_t needed = (int64_t)((double)n * SECOND_NS / (double)link->bandwidth[way]);
+    byte_queue_consume(&stream->queue, n);
+    if (link->bandwidth[direction] > 0) {
+        int64_t needed = (int64_t)((double)n * CLOCK_NS_PER_S / (double)link->bandwidth[direction]);
         pause = pause > needed ? pause : needed;
     }
     if (pause > 0)
-        lane->next_send = now + pause;
+        stream->next_send = now + pause;
 }
 
-/* False: the destination is gone. */
-static bool send_due(struct session *session, enum direction way, int64_t now)
+/* Send all data that is due. Return false if the destination has failed. */
+static bool send_due(struct connection *conn, enum direction direction, int64_t now)
 {
-    struct lane *lane = &session->lanes[way];
-    int fd = session->ends[1 - way].watch.fd;
+    struct stream *stream = &conn->streams[direction];
+    int fd = conn->sides[1 - direction].entry.fd;
     const char *data = NULL;
     size_t n;
 
-    lane->blocked = false;
-    while ((n = sendable(session, way, now, &data)) > 0) {
+    stream->blocked = false;
+    while ((n = count_sendable(conn, direction, now, &data)) > 0) {
         ssize_t written = send(fd, data, n, MSG_DONTWAIT | MSG_NOSIGNAL);
         if (written >= 0)
-            sent(session, way, now, (size_t)written);
+            record_sent(conn, direction, now, (size_t)written);
         else if (errno == EAGAIN)
-            lane->blocked = true;
+            stream->blocked = true;
         else if (errno != EINTR)
             return false;
-        if (lane->blocked)
+        if (stream->blocked)
             break;
     }
     return true;
 }
 
-/* All that was written has been sent, or that has taken too long. */
-static bool drained(struct session *session, enum direction way, int64_t now)
+/* Return true once the kernel has sent all written data, or the wait has timed out. */
+static bool poll_drained(struct connection *conn, enum direction direction, int64_t now)
 {
     int left = 0;
 
-    if (ioctl(session->ends[1 - way].watch.fd, SIOCOUTQNSD, &left) != 0 || left == 0)
+    if (ioctl(conn->sides[1 - direction].entry.fd, SIOCOUTQNSD, &left) != 0 || left == 0)
         return true;
-    if (session->drain_until == 0)
-        session->drain_until = now + DRAIN_MAX_NS;
-    later(session, now + DRAIN_RETRY_NS);
-    return now >= session->drain_until;
+    if (conn->drain_until == 0)
+        conn->drain_until = now + DRAIN_MAX_NS;
+    schedule_flush(conn, now + DRAIN_RETRY_NS);
+    return now >= conn->drain_until;
 }
 
-/* What comes behind a FIN of our own may be lost: the FIN isn't. */
-static bool ending_is_next(const struct session *session, enum direction way)
+/* Return true if the FIN or reset is next. An injected FIN is sent even if later data was dropped.
+ */
+static bool ending_is_next(const struct connection *conn, enum direction direction)
 {
-    const struct lane *lane = &session->lanes[way];
+    const struct stream *stream = &conn->streams[direction];
 
-    if (lane->lost && (!lane->closed || lane->by_flow))
+    if (stream->lost && (!stream->closed || stream->lost_by_flow))
         return false;
-    return lane->ending != ENDING_NONE && !lane->ending_passed && lane->queue.first == NULL &&
-           lane->cut == PROXY_NOWHERE && !lane_held_locked(session, way);
+    return stream->ending != ENDING_NONE && !stream->ending_sent && stream->queue.first == NULL &&
+           stream->reset_position == NO_POSITION && !stream_is_held_locked(conn, direction);
 }
 
-static void pass_ending(struct session *session, enum direction way, int64_t now)
+static void send_ending(struct connection *conn, enum direction direction, int64_t now)
 {
-    struct lane *lane = &session->lanes[way];
-    struct end *to = &session->ends[1 - way];
+    struct stream *stream = &conn->streams[direction];
+    struct side *to = &conn->sides[1 - direction];
 
-    if (lane->ending_due > now) {
-        later(session, lane->ending_due);
-    } else if (lane->ending == ENDING_FIN) {
-        (void)shutdown(to->watch.fd, SHUT_WR);
-        to->write_ended = lane->ending_passed = true;
-    } else if (drained(session, way, now)) {
-        drop_both(session, "closed");
+    if (stream->ending_due > now) {
+        schedule_flush(conn, stream->ending_due);
+    } else if (stream->ending == ENDING_FIN) {
+        (void)shutdown(to->entry.fd, SHUT_WR);
+        to->write_ended = stream->ending_sent = true;
+    } else if (poll_drained(conn, direction, now)) {
+        reset_both_sides(conn, "closed");
     }
 }
 
-static void pump_lane(struct session *session, enum direction way)
+static void flush_stream(struct connection *conn, enum direction direction)
 {
-    struct lane *lane = &session->lanes[way];
+    struct stream *stream = &conn->streams[direction];
     int64_t now = proxy_now();
 
-    if (session->ends[1 - way].watch.fd < 0 || (way == REQUESTS && session->connecting))
+    if (conn->sides[1 - direction].entry.fd < 0 || (direction == REQUESTS && conn->connecting))
         return;
-    if (lane->stop_until <= now) {
-        lane->stop = PROXY_NOWHERE;
-        lane->stop_until = PROXY_NEVER;
+    if (stream->hold_deadline <= now) {
+        stream->hold_position = NO_POSITION;
+        stream->hold_deadline = CLOCK_NEVER;
     }
-    later(session, lane->stop_until);
-    if (!send_due(session, way, now)) {
-        session_event_locked(session, 1 - way, EPOLLERR); /* what it said before comes first */
+    schedule_flush(conn, stream->hold_deadline);
+    if (!send_due(conn, direction, now)) {
+        conn_handle_event_locked(conn, 1 - direction, EPOLLERR); /* reads its remaining data */
         return;
     }
-    if (lane->queue.out == lane->cut && drained(session, way, now)) {
-        trigger_done_locked(session, session->cutting.serial);
-        session_reset_locked(session);
-    } else if (ending_is_next(session, way)) {
-        pass_ending(session, way, now);
+    if (stream->queue.out == stream->reset_position && poll_drained(conn, direction, now)) {
+        trigger_done_locked(conn, conn->reset_effect.serial);
+        conn_reset_locked(conn);
+    } else if (ending_is_next(conn, direction)) {
+        send_ending(conn, direction, now);
     }
 }
 
-static void close_done(struct session *session)
+static void close_finished_sides(struct connection *conn)
 {
     bool open = false;
 
     for (enum direction from = REQUESTS; from <= REPLIES; from++) {
-        struct end *end = &session->ends[from];
-        if (end->watch.fd < 0)
+        struct side *side = &conn->sides[from];
+        if (side->entry.fd < 0)
             continue;
-        if (end->read_ended && (end->write_ended || session->mute != NOT_MUTE))
-            session_close_end_locked(session, from);
+        if (side->read_ended && (side->write_ended || conn->mode != CONN_NORMAL))
+            conn_close_side_locked(conn, from);
         else
             open = true;
     }
     if (!open)
-        bury(session, "closed");
+        mark_closed(conn, "closed");
 }
 
-static uint32_t wanted(const struct session *session, enum direction from)
+static uint32_t get_poll_events(const struct connection *conn, enum direction from)
 {
     uint32_t events = 0;
 
-    if (from == REPLIES && session->connecting)
+    if (from == REPLIES && conn->connecting)
         return EPOLLOUT;
-    if (!session->ends[from].read_ended && session->lanes[from].queue.memory < PROXY_LANE_BYTES)
+    if (!conn->sides[from].read_ended && conn->streams[from].queue.memory < PROXY_STREAM_BYTES)
         events |= EPOLLIN;
-    if (session->lanes[1 - from].blocked)
+    if (conn->streams[1 - from].blocked)
         events |= EPOLLOUT;
     return events;
 }
 
-void session_pump_locked(struct session *session)
+void conn_flush_locked(struct connection *conn)
 {
-    if (session->dead)
+    if (conn->dead)
         return;
-    session->next_at = PROXY_NEVER;
-    for (enum direction way = REQUESTS; way <= REPLIES && !session->dead; way++)
-        pump_lane(session, way);
-    if (!session->dead)
-        close_done(session);
-    if (session->dead)
+    conn->next_at = CLOCK_NEVER;
+    for (enum direction direction = REQUESTS; direction <= REPLIES && !conn->dead; direction++)
+        flush_stream(conn, direction);
+    if (!conn->dead)
+        close_finished_sides(conn);
+    if (conn->dead)
         return;
     for (enum direction from = REQUESTS; from <= REPLIES; from++)
-        if (session->ends[from].watch.fd >= 0)
-            watch_want_locked(session->link->proxy, &session->ends[from].watch,
-                              wanted(session, from));
+        if (conn->sides[from].entry.fd >= 0)
+            poll_register_locked(conn->link->proxy, &conn->sides[from].entry,
+                                 get_poll_events(conn, from));
 }
 
-/* ---- reading ------------------------------------------------------------------- */
-
-/* One block; false: there is nothing more for now, or for ever. */
-static bool read_block(struct session *session, enum direction from)
+/* Read one block. Return true if more data may be available. */
+static bool read_block(struct connection *conn, enum direction from)
 {
     static _Thread_local char block[BLOCK];
-    ssize_t n = recv(session->ends[from].watch.fd, block, sizeof block, MSG_DONTWAIT);
+    ssize_t n = recv(conn->sides[from].entry.fd, block, sizeof block, MSG_DONTWAIT);
 
     if (n > 0) {
-        lane_take_locked(session, from, block, (size_t)n);
-        return !session->dead;
+        stream_receive_locked(conn, from, block, (size_t)n);
+        return !conn->dead;
     }
     if (n < 0 && errno == EINTR)
         return true;
     if (n == 0) {
-        session->ends[from].read_ended = true;
-        lane_end_locked(session, from, ENDING_FIN);
+        conn->sides[from].read_ended = true;
+        stream_end_locked(conn, from, ENDING_FIN);
     } else if (errno != EAGAIN) {
-        end_gone(session, from);
+        handle_peer_reset(conn, from);
     }
     return false;
 }
 
-static void connected(struct session *session)
+static void finish_connect(struct connection *conn)
 {
-    struct link *link = session->link;
+    struct link *link = conn->link;
     int error = 0;
     socklen_t len = sizeof error;
 
-    session->connecting = false;
-    (void)getsockopt(session->ends[REPLIES].watch.fd, SOL_SOCKET, SO_ERROR, &error, &len);
+    conn->connecting = false;
+    (void)getsockopt(conn->sides[REPLIES].entry.fd, SOL_SOCKET, SO_ERROR, &error, &len);
     if (error == 0)
         return;
     link->count.refused++;
-    proxy_note_locked(link, "refused", session->number);
-    end_gone(session, REPLIES);
+    proxy_report_locked(link, "refused", conn->number);
+    handle_peer_reset(conn, REPLIES);
 }
 
-/* Sends and receives everything that was left of a connection in trouble. */
-static void end_in_trouble(struct session *session, enum direction from)
+/* Read the remaining data of a failed socket and close it. */
+static void handle_socket_error(struct connection *conn, enum direction from)
 {
-    while (!session->ends[from].read_ended && read_block(session, from))
+    while (!conn->sides[from].read_ended && read_block(conn, from))
         ;
-    if (!session->dead && session->ends[from].watch.fd >= 0)
-        end_gone(session, from);
+    if (!conn->dead && conn->sides[from].entry.fd >= 0)
+        handle_peer_reset(conn, from);
 }
 
-void session_event_locked(struct session *session, enum direction from, uint32_t events)
+void conn_handle_event_locked(struct connection *conn, enum direction from, uint32_t events)
 {
-    if (session->dead || session->ends[from].watch.fd < 0)
+    if (conn->dead || conn->sides[from].entry.fd < 0)
         return;
-    if (from == REPLIES && session->connecting)
-        connected(session);
+    if (from == REPLIES && conn->connecting)
+        finish_connect(conn);
     else if ((events & (EPOLLERR | EPOLLHUP)) != 0)
-        end_in_trouble(session, from);
-    else if ((events & EPOLLIN) != 0 && !session->ends[from].read_ended)
-        (void)read_block(session, from);
-    session_pump_locked(session);
+        handle_socket_error(conn, from);
+    else if ((events & EPOLLIN) != 0 && !conn->sides[from].read_ended)
+        (void)read_block(conn, from);
+    conn_flush_locked(conn);
 }
 
-/* ---- the beginning -------------------------------------------------------------- */
-
-static void connect_to(struct session *session)
+static void connect_to_server(struct connection *conn)
 {
-    const struct link *link = session->link;
+    const struct link *link = conn->link;
     int fd = socket(link->target.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), one = 1;
 
-    session->ends[REPLIES].watch.fd = fd;
+    conn->sides[REPLIES].entry.fd = fd;
     if (fd >= 0)
         (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
     if (fd >= 0 && connect(fd, (const struct sockaddr *)&link->target, link->target_size) == 0)
         return;
     if (fd >= 0 && errno == EINPROGRESS) {
-        session->connecting = true;
+        conn->connecting = true;
         return;
     }
-    session->link->count.refused++;
-    proxy_note_locked(session->link, "refused", session->number);
-    end_gone(session, REPLIES);
+    conn->link->count.refused++;
+    proxy_report_locked(conn->link, "refused", conn->number);
+    handle_peer_reset(conn, REPLIES);
 }
 
-static struct session *new_session(struct link *link, int client)
+static struct connection *create_connection(struct link *link, int client)
 {
-    struct session *session = calloc(1, sizeof *session);
+    struct connection *conn = calloc(1, sizeof *conn);
 
-    if (session == NULL)
+    if (conn == NULL)
         return NULL;
-    session->link = link;
-    session->number = link->count.accepted;
-    session->next_at = PROXY_NEVER;
-    session->mute = link->silent ? MUTE_SILENT : NOT_MUTE;
+    conn->link = link;
+    conn->number = link->count.accepted;
+    conn->next_at = CLOCK_NEVER;
+    conn->mode = link->blackhole ? CONN_BLACKHOLE : CONN_NORMAL;
     for (enum direction from = REQUESTS; from <= REPLIES; from++) {
-        session->lanes[from].stop = session->lanes[from].cut = PROXY_NOWHERE;
-        session->lanes[from].stop_until = PROXY_NEVER;
-        session->ends[from].watch = (struct watch){.fd = -1, .owner = session};
+        conn->streams[from].hold_position = conn->streams[from].reset_position = NO_POSITION;
+        conn->streams[from].hold_deadline = CLOCK_NEVER;
+        conn->sides[from].entry = (struct poll_entry){.fd = -1, .owner = conn};
     }
-    session->ends[REQUESTS].watch.kind = WATCH_CLIENT;
-    session->ends[REPLIES].watch.kind = WATCH_SERVER;
-    session->ends[REQUESTS].watch.fd = client;
-    session->next = link->sessions;
-    link->sessions = session;
-    return session;
+    conn->sides[REQUESTS].entry.kind = ENTRY_CLIENT;
+    conn->sides[REPLIES].entry.kind = ENTRY_SERVER;
+    conn->sides[REQUESTS].entry.fd = client;
+    conn->next = link->connections;
+    link->connections = conn;
+    return conn;
 }
 
-void session_begin_locked(struct link *link, int client)
+void conn_open_locked(struct link *link, int client)
 {
-    struct watch unused = {.fd = client};
-    struct session *session;
+    struct poll_entry unused = {.fd = client};
+    struct connection *conn;
     int one = 1;
 
     (void)setsockopt(client, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
     link->count.accepted++;
-    session = proxy_admit_locked(link->proxy) ? new_session(link, client) : NULL;
-    if (session == NULL) {
+    conn = proxy_admit_locked(link->proxy) ? create_connection(link, client) : NULL;
+    if (conn == NULL) {
         link->count.resets++;
-        watch_close_locked(link->proxy, &unused, true);
-        proxy_note_locked(link, "reset", link->count.accepted);
+        poll_close_locked(link->proxy, &unused, true);
+        proxy_report_locked(link, "reset", link->count.accepted);
         return;
     }
     link->count.open++;
-    proxy_note_locked(link, "connected", session->number);
-    if (session->mute == NOT_MUTE)
-        connect_to(session);
-    session_pump_locked(session);
+    proxy_report_locked(link, "connected", conn->number);
+    if (conn->mode == CONN_NORMAL)
+        connect_to_server(conn);
+    conn_flush_locked(conn);
 }

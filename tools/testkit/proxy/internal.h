@@ -1,14 +1,13 @@
 /*
- * What the files of the proxy share.
+ * State shared by the files of the proxy.
  *
- *   link      a listener, its rules, its trigger, its account
- *   session   a client's connection and the one to the server
- *   end       one of these two: ends[w] is the source of lanes[w], ends[1 - w] where it leads
- *   lane      a session's bytes one way, with what is special about this session
+ * A connection pairs a client socket with a server socket and has one stream per direction.
+ * streams[d] reads from sides[d] and writes to sides[1 - d]. Positions are byte offsets from the
+ * start of a stream.
  *
- * One mutex guards all of it; functions that end in _locked need it held. Whoever changes something
- * does all that follows from it at once, be it the proxy's thread or a caller's; only memory of
- * sessions is freed by the thread alone, since it may hold events for them.
+ * One mutex protects all state, and functions ending in _locked require it. Any thread that changes
+ * a fault applies its consequences immediately. Only the proxy's thread frees connections, because
+ * it may hold epoll events that point to them.
  */
 #ifndef TESTKIT_PROXY_INTERNAL_H
 #define TESTKIT_PROXY_INTERNAL_H
@@ -16,32 +15,32 @@
 #include <pthread.h>
 #include <sys/types.h>
 
+#include "common/clock.h"
 #include "common/rng.h"
 #include "testkit/proxy/byte_queue.h"
 #include "testkit/proxy/proxy.h"
 #include "testkit/proxy/resp_scanner.h"
 
 enum {
-    PROXY_SESSIONS_MAX = 4096,          /* of a proxy; further ones are reset */
-    PROXY_LANE_BYTES = 8 * 1024 * 1024, /* in memory, then its source is not read */
-    PROXY_EFFECTS_MAX = 8,              /* of a session, waiting for their replies; more: reset */
-    PROXY_NAMES_MAX = 256               /* of commands that are counted each */
+    PROXY_CONNECTIONS_MAX = 4096,         /* further connections are reset */
+    PROXY_STREAM_BYTES = 8 * 1024 * 1024, /* reading pauses above this size */
+    PROXY_EFFECTS_MAX = 8,                /* pending per connection; more cause a reset */
+    PROXY_NAMES_MAX = 256                 /* distinct command names that are counted */
 };
 
-#define PROXY_NEVER INT64_MAX
-#define PROXY_NOWHERE UINT64_MAX
+#define NO_POSITION UINT64_MAX
 
-/* Something epoll watches. */
-struct watch {
+/* A descriptor and its epoll registration. */
+struct poll_entry {
     enum {
-        WATCH_TIMER,
-        WATCH_LISTENER,
-        WATCH_CLIENT,
-        WATCH_SERVER
+        ENTRY_TIMER,
+        ENTRY_LISTENER,
+        ENTRY_CLIENT,
+        ENTRY_SERVER
     } kind;
-    int fd; /* -1: closed */
+    int fd; /* -1 once closed */
     void *owner;
-    bool watched; /* errors always are, then */
+    bool registered; /* errors are reported even if `events` is 0 */
     uint32_t events;
 };
 
@@ -51,64 +50,64 @@ enum ending {
     ENDING_RESET
 };
 
-struct lane {
+struct stream {
     struct byte_queue queue;
-    uint64_t counted_held; /* up to here bytes are in the account already */
-    uint64_t hold_exempt;  /* FLOW_HOLD does not apply before this position */
-    uint64_t stop;         /* a trigger holds what is from here on, until ... */
-    int64_t stop_until;
-    uint64_t cut;       /* when all before this has left: reset */
-    enum ending ending; /* what is passed on behind the last byte, ... */
-    int64_t ending_due; /* ... not sooner than this */
-    bool ending_passed;
-    bool closed;       /* half closed by us: what comes now is lost */
-    bool lost;         /* something was: so is all that follows, as without a retransmission */
-    bool by_flow;      /* it was FLOW_DROP that lost it */
-    bool blocked;      /* the socket takes no more just now */
-    int64_t next_send; /* slices, bandwidth */
+    uint64_t counted_held;  /* earlier bytes are already counted as held */
+    uint64_t hold_exempt;   /* FLOW_HOLD does not apply before this position */
+    uint64_t hold_position; /* a trigger holds the bytes from this position */
+    int64_t hold_deadline;
+    uint64_t reset_position; /* reset after sending up to this position */
+    enum ending ending;      /* forwarded after the last byte */
+    int64_t ending_due;
+    bool ending_sent;
+    bool closed; /* by link_half_close(); new data is dropped */
+    bool lost;   /* data was dropped, so all later data is dropped too */
+    bool lost_by_flow;
+    bool blocked;      /* the destination's send buffer is full */
+    int64_t next_send; /* earliest time allowed by slicing and bandwidth limits */
 };
 
-struct end {
-    struct watch watch;
+struct side {
+    struct poll_entry entry;
     bool read_ended, write_ended;
 };
 
-/* What is to happen to a reply. */
+/* A fault that waits for the reply to a command. */
 struct effect {
     uint64_t index;  /* of the command on its connection, from 0 */
-    uint64_t serial; /* of the trigger; 0: it was chance */
+    uint64_t serial; /* of the trigger, or 0 for a random reset */
     enum trigger_action action;
     int64_t hold_ns;
     unsigned bytes;
 };
 
-enum mute {
-    NOT_MUTE,
-    MUTE_SILENT,   /* link_blackhole(): never had a server */
-    MUTE_HALF_OPEN /* link_half_open(): has none any more */
+enum connection_mode {
+    CONN_NORMAL,
+    CONN_BLACKHOLE, /* never connected to the server */
+    CONN_HALF_OPEN  /* disconnected from the server */
 };
 
-struct session {
-    struct session *next;
+struct connection {
+    struct connection *next;
     struct link *link;
     uint64_t number; /* on its link, from 1 */
-    struct end ends[2];
-    struct lane lanes[2];
+    struct side sides[2];
+    struct stream streams[2];
     bool connecting, dead;
-    enum mute mute;
+    enum connection_mode mode;
     struct resp_commands commands;
     struct resp_replies replies;
     uint64_t commands_begun, replies_begun;
     struct effect effects[PROXY_EFFECTS_MAX];
     unsigned effects_count;
-    struct effect cutting; /* why there is a cut in the replies */
-    int64_t drain_until;   /* a reset waits so long for what was sent before it; 0: none waits */
-    int64_t next_at;       /* when there is something to do unasked */
+    struct effect reset_effect; /* the cause of the reply stream's reset position */
+    int64_t drain_until;        /* deadline for flushing before a reset, or 0 */
+    int64_t next_at;            /* time of the next scheduled work */
 };
 
 struct armed_trigger {
     bool armed, done;
-    uint64_t serial;        /* of the last one, armed or not */
+    uint64_t serial;        /* incremented each time a trigger is armed */
     struct trigger trigger; /* without its strings */
     bool sets_flow;         /* replaces the action; see link_flow_at() */
     enum direction direction;
@@ -130,10 +129,10 @@ struct link {
     int port;
     struct sockaddr_storage target;
     socklen_t target_size;
-    int keeper; /* a second socket that is bound to the port: it stays ours without a listener */
-    struct watch listener;
-    int64_t deaf_until; /* no descriptor was free: accepts again then */
-    struct session *sessions;
+    int port_socket; /* reserves the port while the listener is shut down */
+    struct poll_entry listener;
+    int64_t accept_retry_at; /* set after running out of descriptors */
+    struct connection *connections;
 
     struct rng delays[2], resets;
     struct delay delay[2];
@@ -141,7 +140,7 @@ struct link {
     unsigned slice[2];
     int64_t gap_ns[2], bandwidth[2];
     double reset_chance;
-    bool refuse, silent;
+    bool refuse, blackhole;
 
     struct armed_trigger trigger;
     struct link_count count;
@@ -149,56 +148,57 @@ struct link {
     size_t names_count;
 };
 
-/* ---- proxy.c ---------------------------------------------------------------- */
+/* loop.c */
 
 int64_t proxy_now(void);
-void proxy_enter(struct proxy *proxy);
-void proxy_leave(struct proxy *proxy);        /* and the thread looks at its timers again */
-bool proxy_admit_locked(struct proxy *proxy); /* one more session. False: too many */
-/* What the listener will be told. */
-void proxy_note_locked(struct link *link, const char *what, uint64_t n);
-/* Something is done that a caller may wait for; that wait, false: in vain. */
-void proxy_changed_locked(struct proxy *proxy);
+void proxy_lock(struct proxy *proxy);
+void proxy_unlock(struct proxy *proxy);       /* also wakes the proxy's thread */
+bool proxy_admit_locked(struct proxy *proxy); /* counts a connection; false at the limit */
+/* Queue an event for the listener. */
+void proxy_report_locked(struct link *link, const char *event, uint64_t n);
+/* Wake waiting callers, or wait to be woken. The wait returns false on timeout. */
+void proxy_broadcast_locked(struct proxy *proxy);
 bool proxy_wait_locked(struct proxy *proxy, int64_t until);
-/* From now on, these events and errors. */
-void watch_want_locked(struct proxy *proxy, struct watch *watch, uint32_t events);
-void watch_forget_locked(struct proxy *proxy, struct watch *watch);
-void watch_close_locked(struct proxy *proxy, struct watch *watch, bool reset);
+/* Set the epoll events of a descriptor. */
+void poll_register_locked(struct proxy *proxy, struct poll_entry *entry, uint32_t events);
+void poll_unregister_locked(struct proxy *proxy, struct poll_entry *entry);
+void poll_close_locked(struct proxy *proxy, struct poll_entry *entry, bool reset);
 
-/* ---- proxy_link.c ----------------------------------------------------------- */
+/* link.c */
 
 void link_accept_locked(struct link *link);
-void link_listen_locked(struct link *link); /* or not, as its rules and deaf_until are now */
-/* Listens, but isn't watched yet. NULL: errno. */
+void link_update_listener_locked(struct link *link); /* polls it unless accepting is suspended */
+/* Create a listening link that is not yet polled. Return NULL with errno set on failure. */
 struct link *link_new(struct proxy *proxy, const char *name, uint64_t seed);
-void link_free(struct link *link); /* when no thread is left */
+void link_free(struct link *link); /* only after the proxy's thread has exited */
 
-/* ---- proxy_session.c -------------------------------------------------------- */
+/* connection.c */
 
-void session_begin_locked(struct link *link, int client);
-void session_event_locked(struct session *session, enum direction from, uint32_t events);
-/* Passes on what may leave now, and finds out when the next may. */
-void session_pump_locked(struct session *session);
-void session_reset_locked(struct session *session); /* an injected one: both sides, at once */
-void session_close_end_locked(struct session *session, enum direction from);
-bool session_torn_locked(const struct session *session);
+void conn_open_locked(struct link *link, int client);
+void conn_handle_event_locked(struct connection *conn, enum direction from, uint32_t events);
+/* Send the data that is due and schedule the remainder. */
+void conn_flush_locked(struct connection *conn);
+void conn_reset_locked(struct connection *conn); /* resets both sides immediately */
+void conn_close_side_locked(struct connection *conn, enum direction from);
+bool conn_is_broken_locked(const struct connection *conn);
 
-/* ---- proxy_lane.c ----------------------------------------------------------- */
+/* stream.c */
 
-/* Bytes that were read, and how that came to an end. */
-void lane_take_locked(struct session *session, enum direction way, const char *data, size_t n);
-void lane_end_locked(struct session *session, enum direction way, enum ending ending);
-/* The first byte that may not leave for now, whatever its time. */
-uint64_t lane_limit_locked(const struct session *session, enum direction way);
-bool lane_held_locked(const struct session *session, enum direction way);
-void lane_count_held_locked(struct session *session, enum direction way);
-void lane_lose_locked(struct session *session, enum direction way, uint64_t position);
+/* Handle received data, or the end of the stream. */
+void stream_receive_locked(struct connection *conn, enum direction direction, const char *data,
+                           size_t n);
+void stream_end_locked(struct connection *conn, enum direction direction, enum ending ending);
+/* Return the position at which sending must stop, regardless of delays. */
+uint64_t stream_send_limit_locked(const struct connection *conn, enum direction direction);
+bool stream_is_held_locked(const struct connection *conn, enum direction direction);
+void stream_count_held_locked(struct connection *conn, enum direction direction);
+void stream_drop_locked(struct connection *conn, enum direction direction, uint64_t position);
 
-/* ---- proxy_trigger.c -------------------------------------------------------- */
+/* trigger.c */
 
-void trigger_command_locked(struct session *session); /* name and key are known */
-void trigger_reply_locked(struct session *session);   /* one begins */
-void trigger_reply_end_locked(struct session *session);
-void trigger_done_locked(struct session *session, uint64_t serial);
+void trigger_command_locked(struct connection *conn); /* its name and key are known */
+void trigger_reply_locked(struct connection *conn);   /* its first byte has arrived */
+void trigger_reply_end_locked(struct connection *conn);
+void trigger_done_locked(struct connection *conn, uint64_t serial);
 
 #endif

@@ -1,4 +1,4 @@
-/* Normal: Box and Muller; the others: the inverse of their distribution function. */
+/* Normal samples use the Box-Muller transform. The others use inverse transform sampling. */
 #include "testkit/proxy/latency.h"
 
 #include <math.h>
@@ -6,17 +6,18 @@
 #define DELAY_MAX_NS 60e9
 #define PARETO_SHAPE 1.5
 
-static double draw(struct rng *stream, enum distribution law, double base, double spread)
+static double sample_distribution(struct rng *rng, enum distribution distribution, double base,
+                                  double spread)
 {
-    double u = 1 - rng_unit(stream); /* 0 < u <= 1 */
+    double u = 1 - rng_unit(rng); /* 0 < u <= 1 */
 
-    switch (law) {
+    switch (distribution) {
     case DELAY_CONSTANT:
         return base;
     case DELAY_UNIFORM:
         return base + spread * (2 * u - 1);
     case DELAY_NORMAL:
-        return base + spread * sqrt(-2 * log(u)) * cos(2 * acos(-1) * rng_unit(stream));
+        return base + spread * sqrt(-2 * log(u)) * cos(2 * acos(-1) * rng_unit(rng));
     case DELAY_EXPONENTIAL:
         return base - spread * log(u);
     case DELAY_PARETO:
@@ -25,13 +26,14 @@ static double draw(struct rng *stream, enum distribution law, double base, doubl
     return base;
 }
 
-int64_t delay_draw(struct rng *stream, struct delay delay)
+int64_t delay_sample(struct rng *rng, struct delay delay)
 {
     double ns;
 
     if (delay.base_ns == 0 && delay.spread_ns == 0)
         return 0;
-    ns = draw(stream, delay.distribution, (double)delay.base_ns, (double)delay.spread_ns);
+    ns = sample_distribution(rng, delay.distribution, (double)delay.base_ns,
+                             (double)delay.spread_ns);
     if (!(ns > 0))
         return 0;
     return (int64_t)(ns < DELAY_MAX_NS ? ns : DELAY_MAX_NS);

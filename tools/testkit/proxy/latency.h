@@ -1,11 +1,11 @@
-/* How long a piece of a stream is delayed. */
+/* Random network delays. */
 #ifndef TESTKIT_PROXY_LATENCY_H
 #define TESTKIT_PROXY_LATENCY_H
 
 #include "common/rng.h"
 #include "testkit/proxy/proxy.h"
 
-/* 0 .. 60 s, and nothing else decides it. Without any delay nothing is drawn. */
-int64_t delay_draw(struct rng *stream, struct delay delay);
+/* Return a delay from 0 to 60 s, in nanoseconds. A zero delay does not advance the generator. */
+int64_t delay_sample(struct rng *rng, struct delay delay);
 
 #endif

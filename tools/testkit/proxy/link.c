@@ -1,9 +1,9 @@
 /*
- * The rules of a link. Each call first accepts who has connected already where it matters to
- * which rules a connection is subject, then changes the rule, then does what follows from it.
+ * Links and their faults. Pending connections are accepted before a fault changes, so a client that
+ * has connected is always treated as an existing connection.
  *
- * A listener that refuses is shut down rather than closed: that stops it at once even while
- * a forked child has a copy, it can't fail to come back, and its port stays bound meanwhile.
+ * To refuse connections, the listener is shut down instead of closed. This takes effect even while
+ * a forked child has a copy of the descriptor.
  */
 #include "testkit/proxy/internal.h"
 
@@ -21,21 +21,19 @@
 
 enum {
     BACKLOG = 512,
-    DEAF_NS = 10 * 1000 * 1000
+    ACCEPT_RETRY_NS = 10 * 1000 * 1000
 };
 
-/* ---- accepting ------------------------------------------------------------------ */
-
-void link_listen_locked(struct link *link)
+void link_update_listener_locked(struct link *link)
 {
-    bool deaf = link->deaf_until > proxy_now();
+    bool suspended = link->accept_retry_at > proxy_now();
 
-    if (!deaf)
-        link->deaf_until = 0;
-    if (link->refuse || deaf)
-        watch_forget_locked(link->proxy, &link->listener);
+    if (!suspended)
+        link->accept_retry_at = 0;
+    if (link->refuse || suspended)
+        poll_unregister_locked(link->proxy, &link->listener);
     else
-        watch_want_locked(link->proxy, &link->listener, EPOLLIN);
+        poll_register_locked(link->proxy, &link->listener, EPOLLIN);
 }
 
 void link_accept_locked(struct link *link)
@@ -44,10 +42,10 @@ void link_accept_locked(struct link *link)
         int client = accept4(link->listener.fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
 
         if (client >= 0) {
-            session_begin_locked(link, client);
+            conn_open_locked(link, client);
         } else if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
-            link->deaf_until = proxy_now() + DEAF_NS;
-            link_listen_locked(link);
+            link->accept_retry_at = proxy_now() + ACCEPT_RETRY_NS;
+            link_update_listener_locked(link);
             return;
         } else if (errno != ECONNABORTED && errno != EINTR) {
             return;
@@ -55,8 +53,7 @@ void link_accept_locked(struct link *link)
     }
 }
 
-/* Refuses, or listens again, as the rule is. */
-static void refuse_locked(struct link *link, bool refuse)
+static void set_refusing(struct link *link, bool refuse)
 {
     if (refuse == link->refuse)
         return;
@@ -64,39 +61,38 @@ static void refuse_locked(struct link *link, bool refuse)
         link_accept_locked(link);
         (void)shutdown(link->listener.fd, SHUT_RDWR);
     } else if (listen(link->listener.fd, BACKLOG) != 0) {
-        proxy_note_locked(link, "cannot listen", (uint64_t)errno);
+        proxy_report_locked(link, "cannot listen", (uint64_t)errno);
     }
     link->refuse = refuse;
-    link_listen_locked(link);
+    link_update_listener_locked(link);
 }
 
-/* ---- making and freeing ------------------------------------------------------------ */
-
-static void draw_from(struct link *link, uint64_t seed)
+static void seed_generators(struct link *link, uint64_t seed)
 {
     static const char *const kinds[] = {"requests", "replies", "resets"};
-    struct rng *const streams[] = {&link->delays[REQUESTS], &link->delays[REPLIES], &link->resets};
+    struct rng *const generators[] = {&link->delays[REQUESTS], &link->delays[REPLIES],
+                                      &link->resets};
     char name[128];
 
     for (int i = 0; i < 3; i++) {
         (void)snprintf(name, sizeof name, "link %s of %.96s", kinds[i], link->name);
-        *streams[i] = rng_from_name(seed, name);
+        *generators[i] = rng_from_name(seed, name);
     }
 }
 
 void link_free(struct link *link)
 {
-    struct session *session, *next;
+    struct connection *conn, *next;
 
-    for (session = link->sessions; session != NULL; session = next) {
-        next = session->next;
-        session_reset_locked(session);
-        free(session);
+    for (conn = link->connections; conn != NULL; conn = next) {
+        next = conn->next;
+        conn_reset_locked(conn);
+        free(conn);
     }
     if (link->listener.fd >= 0)
         (void)close(link->listener.fd);
-    if (link->keeper >= 0)
-        (void)close(link->keeper);
+    if (link->port_socket >= 0)
+        (void)close(link->port_socket);
     free(link->names);
     free(link->name);
     free(link);
@@ -110,15 +106,15 @@ struct link *link_new(struct proxy *proxy, const char *name, uint64_t seed)
     if (link == NULL)
         return NULL;
     link->proxy = proxy;
-    link->keeper = -1;
-    link->listener = (struct watch){.kind = WATCH_LISTENER, .fd = -1, .owner = link};
+    link->port_socket = -1;
+    link->listener = (struct poll_entry){.kind = ENTRY_LISTENER, .fd = -1, .owner = link};
     link->name = strdup(name);
     link->names = calloc(PROXY_NAMES_MAX, sizeof *link->names);
     if (link->name != NULL && link->names != NULL) {
-        link->keeper = loopback_bind(&link->port);
-        link->listener.fd = link->keeper >= 0 ? loopback_bind(&link->port) : -1;
+        link->port_socket = loopback_bind(&link->port);
+        link->listener.fd = link->port_socket >= 0 ? loopback_bind(&link->port) : -1;
         if (link->listener.fd >= 0 && listen(link->listener.fd, BACKLOG) == 0) {
-            draw_from(link, seed);
+            seed_generators(link, seed);
             return link;
         }
     }
@@ -138,211 +134,208 @@ const char *link_name(const struct link *link)
     return link->name;
 }
 
-/* ---- lasting faults ------------------------------------------------------------------ */
-
-static void pump_all(struct link *link)
+static void flush_connections(struct link *link)
 {
-    for (struct session *s = link->sessions; s != NULL; s = s->next)
-        session_pump_locked(s);
+    for (struct connection *conn = link->connections; conn != NULL; conn = conn->next)
+        conn_flush_locked(conn);
 }
 
-void link_delay(struct link *link, enum direction way, struct delay delay)
+void link_delay(struct link *link, enum direction direction, struct delay delay)
 {
-    proxy_enter(link->proxy);
-    link->delay[way] = delay;
-    proxy_leave(link->proxy);
+    proxy_lock(link->proxy);
+    link->delay[direction] = delay;
+    proxy_unlock(link->proxy);
 }
 
-/* What has changed for a session when its way has a new flow. */
-static void reflow(struct session *session, enum direction way, enum flow flow)
+/* Apply a change of flow to the queued data of a connection. */
+static void apply_flow(struct connection *conn, enum direction direction, enum flow flow)
 {
-    struct lane *lane = &session->lanes[way];
+    struct stream *stream = &conn->streams[direction];
 
-    if (flow == FLOW_DROP && !lane->lost &&
-        (lane->queue.first != NULL || (lane->ending != ENDING_NONE && !lane->ending_passed))) {
-        lane->by_flow = true;
-        lane_lose_locked(session, way, lane->queue.out);
-    } else if (flow == FLOW_HOLD) { /* an abandoned connection sends nothing again */
-        if (way == REQUESTS && lane->ending == ENDING_RESET)
-            (void)byte_queue_cut(&lane->queue, lane->queue.out);
-        lane_count_held_locked(session, way);
-    } else if (flow == FLOW_PASS && lane->by_flow) {
-        session_reset_locked(session);
+    if (flow == FLOW_DROP && !stream->lost &&
+        (stream->queue.first != NULL || (stream->ending != ENDING_NONE && !stream->ending_sent))) {
+        stream->lost_by_flow = true;
+        stream_drop_locked(conn, direction, stream->queue.out);
+    } else if (flow == FLOW_HOLD) { /* TCP does not retransmit after a reset */
+        if (direction == REQUESTS && stream->ending == ENDING_RESET)
+            (void)byte_queue_truncate(&stream->queue, stream->queue.out);
+        stream_count_held_locked(conn, direction);
+    } else if (flow == FLOW_PASS && stream->lost_by_flow) {
+        conn_reset_locked(conn);
     }
 }
 
-void link_flow(struct link *link, enum direction way, enum flow flow)
+void link_flow(struct link *link, enum direction direction, enum flow flow)
 {
-    proxy_enter(link->proxy);
+    proxy_lock(link->proxy);
     link_accept_locked(link);
-    link->flow[way] = flow;
-    for (struct session *s = link->sessions; s != NULL; s = s->next)
-        if (!s->dead)
-            reflow(s, way, flow);
-    pump_all(link);
-    proxy_leave(link->proxy);
+    link->flow[direction] = flow;
+    for (struct connection *conn = link->connections; conn != NULL; conn = conn->next)
+        if (!conn->dead)
+            apply_flow(conn, direction, flow);
+    flush_connections(link);
+    proxy_unlock(link->proxy);
 }
 
-void link_slice(struct link *link, enum direction way, unsigned most, int64_t gap_ns)
+void link_slice(struct link *link, enum direction direction, unsigned max_bytes, int64_t gap_ns)
 {
-    proxy_enter(link->proxy);
-    link->slice[way] = most;
-    link->gap_ns[way] = gap_ns;
-    proxy_leave(link->proxy);
+    proxy_lock(link->proxy);
+    link->slice[direction] = max_bytes;
+    link->gap_ns[direction] = gap_ns;
+    proxy_unlock(link->proxy);
 }
 
-void link_bandwidth(struct link *link, enum direction way, int64_t bytes_per_s)
+void link_bandwidth(struct link *link, enum direction direction, int64_t bytes_per_s)
 {
-    proxy_enter(link->proxy);
-    link->bandwidth[way] = bytes_per_s;
-    proxy_leave(link->proxy);
+    proxy_lock(link->proxy);
+    link->bandwidth[direction] = bytes_per_s;
+    proxy_unlock(link->proxy);
 }
 
 void link_reset_chance(struct link *link, double chance)
 {
-    proxy_enter(link->proxy);
+    proxy_lock(link->proxy);
     link->reset_chance = chance;
-    proxy_leave(link->proxy);
+    proxy_unlock(link->proxy);
 }
 
 void link_refuse(struct link *link, bool refuse)
 {
-    proxy_enter(link->proxy);
-    refuse_locked(link, refuse);
-    proxy_leave(link->proxy);
+    proxy_lock(link->proxy);
+    set_refusing(link, refuse);
+    proxy_unlock(link->proxy);
 }
 
-static void silent_locked(struct link *link, bool silent)
+static void set_blackhole(struct link *link, bool blackhole)
 {
     link_accept_locked(link);
-    link->silent = silent;
-    for (struct session *s = link->sessions; s != NULL && !silent; s = s->next)
-        if (s->mute == MUTE_SILENT)
-            session_reset_locked(s);
+    link->blackhole = blackhole;
+    for (struct connection *conn = link->connections; conn != NULL && !blackhole; conn = conn->next)
+        if (conn->mode == CONN_BLACKHOLE)
+            conn_reset_locked(conn);
 }
 
-void link_blackhole(struct link *link, bool silent)
+void link_blackhole(struct link *link, bool blackhole)
 {
-    proxy_enter(link->proxy);
-    silent_locked(link, silent);
-    proxy_leave(link->proxy);
+    proxy_lock(link->proxy);
+    set_blackhole(link, blackhole);
+    proxy_unlock(link->proxy);
 }
 
-static void let_go(struct session *session)
+static void clear_connection_faults(struct connection *conn)
 {
-    for (enum direction way = REQUESTS; way <= REPLIES; way++) {
-        struct lane *lane = &session->lanes[way];
-        lane->stop = lane->cut = PROXY_NOWHERE;
-        lane->stop_until = PROXY_NEVER;
-        lane->next_send = lane->ending_due = 0;
-        byte_queue_hurry(&lane->queue);
+    for (enum direction direction = REQUESTS; direction <= REPLIES; direction++) {
+        struct stream *stream = &conn->streams[direction];
+        stream->hold_position = stream->reset_position = NO_POSITION;
+        stream->hold_deadline = CLOCK_NEVER;
+        stream->next_send = stream->ending_due = 0;
+        byte_queue_clear_delays(&stream->queue);
     }
-    session->effects_count = 0;
-    session_pump_locked(session);
+    conn->effects_count = 0;
+    conn_flush_locked(conn);
 }
 
 void link_heal(struct link *link)
 {
-    proxy_enter(link->proxy);
-    silent_locked(link, false);
-    refuse_locked(link, false);
-    for (enum direction way = REQUESTS; way <= REPLIES; way++) {
-        link->delay[way] = (struct delay){0};
-        link->flow[way] = FLOW_PASS;
-        link->slice[way] = 0;
-        link->bandwidth[way] = 0;
+    proxy_lock(link->proxy);
+    set_blackhole(link, false);
+    set_refusing(link, false);
+    for (enum direction direction = REQUESTS; direction <= REPLIES; direction++) {
+        link->delay[direction] = (struct delay){0};
+        link->flow[direction] = FLOW_PASS;
+        link->slice[direction] = 0;
+        link->bandwidth[direction] = 0;
     }
     link->reset_chance = 0;
     link->trigger.armed = false;
-    for (struct session *s = link->sessions; s != NULL; s = s->next) {
-        if (session_torn_locked(s))
-            session_reset_locked(s);
-        else if (!s->dead)
-            let_go(s);
+    for (struct connection *conn = link->connections; conn != NULL; conn = conn->next) {
+        if (conn_is_broken_locked(conn))
+            conn_reset_locked(conn);
+        else if (!conn->dead)
+            clear_connection_faults(conn);
     }
-    proxy_leave(link->proxy);
+    proxy_unlock(link->proxy);
 }
-
-/* ---- at once ---------------------------------------------------------------------------- */
 
 static void reset_all_locked(struct link *link)
 {
     link_accept_locked(link);
-    for (struct session *s = link->sessions; s != NULL; s = s->next)
-        session_reset_locked(s);
+    for (struct connection *conn = link->connections; conn != NULL; conn = conn->next)
+        conn_reset_locked(conn);
 }
 
 void link_reset(struct link *link)
 {
-    proxy_enter(link->proxy);
+    proxy_lock(link->proxy);
     reset_all_locked(link);
-    proxy_leave(link->proxy);
+    proxy_unlock(link->proxy);
 }
 
-static void half_open_locked(struct session *session)
+static void half_open_locked(struct connection *conn)
 {
-    session->mute = MUTE_HALF_OPEN;
-    lane_lose_locked(session, REQUESTS, session->lanes[REQUESTS].queue.out);
-    lane_lose_locked(session, REPLIES, session->lanes[REPLIES].queue.out);
-    session_close_end_locked(session, REPLIES);
-    session_pump_locked(session);
+    conn->mode = CONN_HALF_OPEN;
+    stream_drop_locked(conn, REQUESTS, conn->streams[REQUESTS].queue.out);
+    stream_drop_locked(conn, REPLIES, conn->streams[REPLIES].queue.out);
+    conn_close_side_locked(conn, REPLIES);
+    conn_flush_locked(conn);
 }
 
 void link_half_open(struct link *link)
 {
-    proxy_enter(link->proxy);
+    proxy_lock(link->proxy);
     link_accept_locked(link);
-    for (struct session *s = link->sessions; s != NULL; s = s->next)
-        if (!s->dead && s->mute == NOT_MUTE)
-            half_open_locked(s);
-    proxy_leave(link->proxy);
+    for (struct connection *conn = link->connections; conn != NULL; conn = conn->next)
+        if (!conn->dead && conn->mode == CONN_NORMAL)
+            half_open_locked(conn);
+    proxy_unlock(link->proxy);
 }
 
-void link_half_close(struct link *link, enum direction way)
+void link_half_close(struct link *link, enum direction direction)
 {
-    proxy_enter(link->proxy);
+    proxy_lock(link->proxy);
     link_accept_locked(link);
-    for (struct session *s = link->sessions; s != NULL; s = s->next) {
-        if (s->dead || s->mute != NOT_MUTE)
+    for (struct connection *conn = link->connections; conn != NULL; conn = conn->next) {
+        if (conn->dead || conn->mode != CONN_NORMAL)
             continue;
-        s->lanes[way].closed = true;
-        if (s->lanes[way].ending == ENDING_NONE) {
-            s->lanes[way].ending = ENDING_FIN;
-            s->lanes[way].ending_due = s->lanes[way].queue.latest;
+        conn->streams[direction].closed = true;
+        if (conn->streams[direction].ending == ENDING_NONE) {
+            conn->streams[direction].ending = ENDING_FIN;
+            conn->streams[direction].ending_due = conn->streams[direction].queue.latest;
         }
-        session_pump_locked(s);
+        conn_flush_locked(conn);
     }
-    proxy_leave(link->proxy);
+    proxy_unlock(link->proxy);
 }
 
-static void detach_client(struct session *session)
+static void detach_client(struct connection *conn)
 {
-    struct lane *requests = &session->lanes[REQUESTS];
+    struct stream *requests = &conn->streams[REQUESTS];
 
-    session->link->count.resets++;
-    if (lane_held_locked(session, REQUESTS) && requests->queue.first != NULL)
-        requests->stop = requests->queue.out;
+    conn->link->count.resets++;
+    if (stream_is_held_locked(conn, REQUESTS) && requests->queue.first != NULL)
+        requests->hold_position = requests->queue.out;
     /* After a FIN, the server executes the remaining requests and then closes its side. */
     requests->ending = ENDING_FIN;
-    watch_close_locked(session->link->proxy, &session->ends[REQUESTS].watch, true);
-    session_close_end_locked(session, REQUESTS);
+    poll_close_locked(conn->link->proxy, &conn->sides[REQUESTS].entry, true);
+    conn_close_side_locked(conn, REQUESTS);
 }
 
 void link_disconnect_clients(struct link *link)
 {
-    proxy_enter(link->proxy);
+    proxy_lock(link->proxy);
     link_accept_locked(link);
-    for (struct session *s = link->sessions; s != NULL; s = s->next) {
-        session_event_locked(s, REQUESTS, EPOLLIN); /* include requests that have just arrived */
-        if (s->lanes[REQUESTS].lost)
-            session_reset_locked(s);
-        else if (!s->dead)
-            detach_client(s);
+    for (struct connection *conn = link->connections; conn != NULL; conn = conn->next) {
+        conn_handle_event_locked(conn, REQUESTS,
+                                 EPOLLIN); /* include requests that have just arrived */
+        if (conn->streams[REQUESTS].lost)
+            conn_reset_locked(conn);
+        else if (!conn->dead)
+            detach_client(conn);
     }
     link->flow[REQUESTS] = link->flow[REPLIES] = FLOW_PASS;
     link->trigger.armed = false;
-    pump_all(link);
-    proxy_leave(link->proxy);
+    flush_connections(link);
+    proxy_unlock(link->proxy);
 }
 
 static void set_target(struct link *link, int port)
@@ -355,21 +348,19 @@ static void set_target(struct link *link, int port)
 
 void link_redirect(struct link *link, int port)
 {
-    proxy_enter(link->proxy);
+    proxy_lock(link->proxy);
     link_accept_locked(link);
     set_target(link, port);
-    proxy_leave(link->proxy);
+    proxy_unlock(link->proxy);
 }
 
 void link_target(struct link *link, int port)
 {
-    proxy_enter(link->proxy);
+    proxy_lock(link->proxy);
     reset_all_locked(link);
     set_target(link, port);
-    proxy_leave(link->proxy);
+    proxy_unlock(link->proxy);
 }
-
-/* ---- triggers ----------------------------------------------------------------------------- */
 
 static void arm_trigger(struct armed_trigger *armed, const struct trigger *trigger)
 {
@@ -381,7 +372,7 @@ static void arm_trigger(struct armed_trigger *armed, const struct trigger *trigg
     if (trigger->command != NULL)
         (void)snprintf(armed->command, sizeof armed->command, "%s", trigger->command);
     if (trigger->key != NULL) {
-        armed->key_len = strlen(trigger->key); /* too long a one: none is equal to it */
+        armed->key_len = strlen(trigger->key); /* an overlong key never matches */
         (void)snprintf(armed->key, sizeof armed->key, "%s", trigger->key);
     }
     armed->trigger.command = armed->trigger.key = NULL;
@@ -389,65 +380,64 @@ static void arm_trigger(struct armed_trigger *armed, const struct trigger *trigg
 
 void link_trigger(struct link *link, const struct trigger *trigger)
 {
-    proxy_enter(link->proxy);
+    proxy_lock(link->proxy);
     arm_trigger(&link->trigger, trigger);
-    proxy_leave(link->proxy);
+    proxy_unlock(link->proxy);
 }
 
-void link_flow_at(struct link *link, const char *command, long k, enum direction way,
+void link_flow_at(struct link *link, const char *command, long k, enum direction direction,
                   enum flow flow)
 {
-    proxy_enter(link->proxy);
+    proxy_lock(link->proxy);
     arm_trigger(&link->trigger, &(struct trigger){.command = command, .k = k});
     link->trigger.sets_flow = true;
-    link->trigger.direction = way;
+    link->trigger.direction = direction;
     link->trigger.flow = flow;
-    proxy_leave(link->proxy);
+    proxy_unlock(link->proxy);
 }
 
 bool link_await_trigger(struct link *link, int64_t timeout_ns)
 {
-    int64_t now = proxy_now(), until = PROXY_NEVER;
+    int64_t now = proxy_now(), until = CLOCK_NEVER;
     bool done;
 
-    if (timeout_ns < PROXY_NEVER - now)
+    if (timeout_ns < CLOCK_NEVER - now)
         until = now + timeout_ns;
 
-    proxy_enter(link->proxy);
+    proxy_lock(link->proxy);
     while (!link->trigger.done && proxy_wait_locked(link->proxy, until))
         ;
     done = link->trigger.done;
-    proxy_leave(link->proxy);
+    proxy_unlock(link->proxy);
     return done;
 }
 
 void link_release(struct link *link)
 {
-    proxy_enter(link->proxy);
-    for (struct session *s = link->sessions; s != NULL; s = s->next) {
-        for (enum direction way = REQUESTS; way <= REPLIES; way++) {
-            s->lanes[way].stop = PROXY_NOWHERE;
-            s->lanes[way].stop_until = PROXY_NEVER;
+    proxy_lock(link->proxy);
+    for (struct connection *conn = link->connections; conn != NULL; conn = conn->next) {
+        for (enum direction direction = REQUESTS; direction <= REPLIES; direction++) {
+            conn->streams[direction].hold_position = NO_POSITION;
+            conn->streams[direction].hold_deadline = CLOCK_NEVER;
         }
-        session_pump_locked(s);
+        conn_flush_locked(conn);
     }
-    proxy_leave(link->proxy);
+    proxy_unlock(link->proxy);
 }
-
-/* ---- account -------------------------------------------------------------------------------- */
 
 struct link_count link_count(struct link *link)
 {
     struct link_count count;
 
-    proxy_enter(link->proxy);
+    proxy_lock(link->proxy);
     count = link->count;
-    for (struct session *s = link->sessions; s != NULL; s = s->next) {
-        count.detached += !s->dead && s->ends[REQUESTS].watch.fd < 0;
-        for (enum direction way = REQUESTS; way <= REPLIES; way++)
-            count.queued[way] += s->lanes[way].queue.in - s->lanes[way].queue.out;
+    for (struct connection *conn = link->connections; conn != NULL; conn = conn->next) {
+        count.detached += !conn->dead && conn->sides[REQUESTS].entry.fd < 0;
+        for (enum direction direction = REQUESTS; direction <= REPLIES; direction++)
+            count.queued[direction] +=
+                conn->streams[direction].queue.in - conn->streams[direction].queue.out;
     }
-    proxy_leave(link->proxy);
+    proxy_unlock(link->proxy);
     return count;
 }
 
@@ -455,10 +445,10 @@ uint64_t link_commands(struct link *link, const char *command)
 {
     uint64_t n = 0;
 
-    proxy_enter(link->proxy);
+    proxy_lock(link->proxy);
     for (size_t i = 0; i < link->names_count; i++)
         if (strcmp(link->names[i].name, command) == 0)
             n = link->names[i].n;
-    proxy_leave(link->proxy);
+    proxy_unlock(link->proxy);
     return n;
 }

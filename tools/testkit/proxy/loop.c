@@ -1,8 +1,5 @@
-/*
- * The thread: waits in epoll, without the mutex, for sockets and for one timer, which is also how
- * other threads wake it. epoll rather than poll(), since that holds on to descriptors while it
- * waits: what another thread closes would stay open until it returns.
- */
+/* The proxy's event loop. Other threads wake it by setting its timer. It uses epoll because poll()
+ * would keep a descriptor open after another thread has closed it. */
 #include "testkit/proxy/internal.h"
 
 #include "testkit/loopback.h"
@@ -20,18 +17,17 @@
 #include <unistd.h>
 
 enum {
-    EVENTS = 64,
-    SECOND_NS = 1000 * 1000 * 1000
+    EVENTS = 64
 };
 
-struct note {
+struct notification {
     const struct link *link;
-    const char *what;
+    const char *event;
     uint64_t n;
 };
 
-struct notes {
-    struct note *items;
+struct notifications {
+    struct notification *items;
     size_t count, size;
 };
 
@@ -40,179 +36,171 @@ struct proxy {
     proxy_listener *listener;
     void *context;
     int epoll;
-    struct watch timer;
+    struct poll_entry timer;
     pthread_t thread;
-    pthread_mutex_t mutex; /* guards all that follows, and the links */
+    pthread_mutex_t mutex; /* protects the fields below and the links */
     pthread_cond_t changed;
     bool stopping;
     struct link *links;
-    unsigned sessions; /* those in memory */
-    struct notes notes;
+    unsigned connections; /* including closed ones that are not yet freed */
+    struct notifications notifications;
 };
 
 int64_t proxy_now(void)
 {
-    struct timespec now;
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    return (int64_t)now.tv_sec * SECOND_NS + now.tv_nsec;
+    return clock_read_ns(CLOCK_MONOTONIC); /* the clock of the timer and the condition variable */
 }
 
-/* ---- what is watched --------------------------------------------------------------- */
-
-void watch_want_locked(struct proxy *proxy, struct watch *watch, uint32_t events)
+void poll_register_locked(struct proxy *proxy, struct poll_entry *entry, uint32_t events)
 {
-    struct epoll_event event = {.events = events, .data.ptr = watch};
-    int what = watch->watched ? EPOLL_CTL_MOD : EPOLL_CTL_ADD;
+    struct epoll_event event = {.events = events, .data.ptr = entry};
+    int operation = entry->registered ? EPOLL_CTL_MOD : EPOLL_CTL_ADD;
 
-    if (watch->watched && watch->events == events)
+    if (entry->registered && entry->events == events)
         return;
-    watch->watched = epoll_ctl(proxy->epoll, what, watch->fd, &event) == 0;
-    watch->events = events;
+    entry->registered = epoll_ctl(proxy->epoll, operation, entry->fd, &event) == 0;
+    entry->events = events;
 }
 
-void watch_forget_locked(struct proxy *proxy, struct watch *watch)
+void poll_unregister_locked(struct proxy *proxy, struct poll_entry *entry)
 {
     struct epoll_event unused = {0};
 
-    if (watch->watched)
-        (void)epoll_ctl(proxy->epoll, EPOLL_CTL_DEL, watch->fd, &unused);
-    watch->watched = false;
+    if (entry->registered)
+        (void)epoll_ctl(proxy->epoll, EPOLL_CTL_DEL, entry->fd, &unused);
+    entry->registered = false;
 }
 
-/* Taken from epoll by hand, and reset by a disconnect: a copy of the descriptor that a child has
- * between fork and exec would keep both alive. */
-void watch_close_locked(struct proxy *proxy, struct watch *watch, bool reset)
+/* Unregister and disconnect explicitly, because a forked child may have a copy of the descriptor.
+ */
+void poll_close_locked(struct proxy *proxy, struct poll_entry *entry, bool reset)
 {
     struct linger linger = {.l_onoff = 1, .l_linger = 0};
-    struct sockaddr nowhere = {.sa_family = AF_UNSPEC};
+    struct sockaddr unspecified = {.sa_family = AF_UNSPEC};
 
-    if (watch->fd < 0)
+    if (entry->fd < 0)
         return;
-    watch_forget_locked(proxy, watch);
+    poll_unregister_locked(proxy, entry);
     if (reset) {
-        (void)setsockopt(watch->fd, SOL_SOCKET, SO_LINGER, &linger, sizeof linger);
-        (void)connect(watch->fd, &nowhere, sizeof nowhere);
+        (void)setsockopt(entry->fd, SOL_SOCKET, SO_LINGER, &linger, sizeof linger);
+        (void)connect(entry->fd, &unspecified, sizeof unspecified);
     }
-    (void)close(watch->fd);
-    watch->fd = -1;
+    (void)close(entry->fd);
+    entry->fd = -1;
 }
 
-/* The timer at this time; now: 0; not at all: PROXY_NEVER. */
+/* Set the timer to an absolute time. 0 fires immediately and PROXY_NEVER disarms it. */
 static void set_timer(struct proxy *proxy, int64_t at)
 {
     struct itimerspec when = {0};
 
-    if (at != PROXY_NEVER) {
+    if (at != CLOCK_NEVER) {
         at = at > 0 ? at : 1; /* zero would disarm it */
-        when.it_value = (struct timespec){.tv_sec = at / SECOND_NS, .tv_nsec = at % SECOND_NS};
+        when.it_value =
+            (struct timespec){.tv_sec = at / CLOCK_NS_PER_S, .tv_nsec = at % CLOCK_NS_PER_S};
     }
     (void)timerfd_settime(proxy->timer.fd, TFD_TIMER_ABSTIME, &when, NULL);
 }
 
-/* ---- the mutex --------------------------------------------------------------------- */
-
-void proxy_enter(struct proxy *proxy)
+void proxy_lock(struct proxy *proxy)
 {
     (void)pthread_mutex_lock(&proxy->mutex);
 }
 
-void proxy_leave(struct proxy *proxy)
+void proxy_unlock(struct proxy *proxy)
 {
     set_timer(proxy, 0);
     (void)pthread_mutex_unlock(&proxy->mutex);
 }
 
-void proxy_changed_locked(struct proxy *proxy)
+void proxy_broadcast_locked(struct proxy *proxy)
 {
     (void)pthread_cond_broadcast(&proxy->changed);
 }
 
 bool proxy_wait_locked(struct proxy *proxy, int64_t until)
 {
-    struct timespec at = {.tv_sec = until / SECOND_NS, .tv_nsec = until % SECOND_NS};
+    struct timespec at = {.tv_sec = until / CLOCK_NS_PER_S, .tv_nsec = until % CLOCK_NS_PER_S};
 
     return pthread_cond_timedwait(&proxy->changed, &proxy->mutex, &at) != ETIMEDOUT;
 }
 
 bool proxy_admit_locked(struct proxy *proxy)
 {
-    if (proxy->sessions == PROXY_SESSIONS_MAX)
+    if (proxy->connections == PROXY_CONNECTIONS_MAX)
         return false;
-    proxy->sessions++;
+    proxy->connections++;
     return true;
 }
 
-/* ---- what the listener is told --------------------------------------------------------- */
-
-/* Without memory for it, a note is lost: it tells a story, nothing depends on it. */
-void proxy_note_locked(struct link *link, const char *what, uint64_t n)
+/* Events are informational, so one is dropped if memory runs out. */
+void proxy_report_locked(struct link *link, const char *event, uint64_t n)
 {
-    struct notes *notes = &link->proxy->notes;
+    struct notifications *notifications = &link->proxy->notifications;
 
     if (link->proxy->listener == NULL)
         return;
-    if (notes->count == notes->size) {
-        size_t size = notes->size == 0 ? 64 : 2 * notes->size;
-        struct note *items = realloc(notes->items, size * sizeof *items);
+    if (notifications->count == notifications->size) {
+        size_t size = notifications->size == 0 ? 64 : 2 * notifications->size;
+        struct notification *items = realloc(notifications->items, size * sizeof *items);
         if (items == NULL)
             return;
-        notes->items = items;
-        notes->size = size;
+        notifications->items = items;
+        notifications->size = size;
     }
-    notes->items[notes->count++] = (struct note){.link = link, .what = what, .n = n};
+    notifications->items[notifications->count++] =
+        (struct notification){.link = link, .event = event, .n = n};
 }
 
-/* Without the mutex: the listener may call whatever it likes. */
-static void tell(const struct proxy *proxy, struct notes *notes)
+/* Deliver and free the events. The mutex must be unlocked, so that the listener can call the proxy.
+ */
+static void notify_listener(const struct proxy *proxy, struct notifications *notifications)
 {
-    for (size_t i = 0; i < notes->count; i++)
-        proxy->listener(proxy->context, notes->items[i].link->name, notes->items[i].what,
-                        (int64_t)notes->items[i].n);
-    free(notes->items);
-    *notes = (struct notes){0};
+    for (size_t i = 0; i < notifications->count; i++)
+        proxy->listener(proxy->context, notifications->items[i].link->name,
+                        notifications->items[i].event, (int64_t)notifications->items[i].n);
+    free(notifications->items);
+    *notifications = (struct notifications){0};
 }
 
-/* ---- the thread --------------------------------------------------------------------- */
-
-static void bury_dead(struct proxy *proxy, struct link *link)
+static void free_closed_connections(struct proxy *proxy, struct link *link)
 {
-    struct session **at = &link->sessions;
+    struct connection **at = &link->connections;
 
     while (*at != NULL) {
-        struct session *session = *at;
-        if (session->dead) {
-            *at = session->next;
-            free(session);
-            proxy->sessions--;
+        struct connection *conn = *at;
+        if (conn->dead) {
+            *at = conn->next;
+            free(conn);
+            proxy->connections--;
         } else {
-            at = &session->next;
+            at = &conn->next;
         }
     }
 }
 
-/* Does what is due in this link; when the next thing is. */
+/* Run the link's scheduled work and return its next deadline. */
 static int64_t serve_link(struct proxy *proxy, struct link *link)
 {
-    int64_t now = proxy_now(), next = PROXY_NEVER;
+    int64_t now = proxy_now(), next = CLOCK_NEVER;
 
-    if (link->deaf_until > 0)
-        link_listen_locked(link);
-    if (link->deaf_until > 0)
-        next = link->deaf_until;
-    for (struct session *s = link->sessions; s != NULL; s = s->next) {
-        if (s->next_at <= now)
-            session_pump_locked(s);
-        if (s->next_at < next)
-            next = s->next_at;
+    if (link->accept_retry_at > 0)
+        link_update_listener_locked(link);
+    if (link->accept_retry_at > 0)
+        next = link->accept_retry_at;
+    for (struct connection *conn = link->connections; conn != NULL; conn = conn->next) {
+        if (conn->next_at <= now)
+            conn_flush_locked(conn);
+        if (conn->next_at < next)
+            next = conn->next_at;
     }
-    bury_dead(proxy, link);
+    free_closed_connections(proxy, link);
     return next;
 }
 
 static void serve_links(struct proxy *proxy)
 {
-    int64_t next = PROXY_NEVER;
+    int64_t next = CLOCK_NEVER;
 
     for (struct link *link = proxy->links; link != NULL; link = link->next) {
         int64_t at = serve_link(proxy, link);
@@ -221,52 +209,50 @@ static void serve_links(struct proxy *proxy)
     set_timer(proxy, next);
 }
 
-static void dispatch(const struct epoll_event *event)
+static void dispatch_event(const struct epoll_event *event)
 {
-    struct watch *watch = event->data.ptr;
-    uint64_t rung;
+    struct poll_entry *entry = event->data.ptr;
+    uint64_t expirations;
 
-    switch (watch->kind) {
-    case WATCH_TIMER:
-        (void)!read(watch->fd, &rung, sizeof rung);
+    switch (entry->kind) {
+    case ENTRY_TIMER:
+        (void)!read(entry->fd, &expirations, sizeof expirations);
         break;
-    case WATCH_LISTENER:
-        link_accept_locked(watch->owner);
+    case ENTRY_LISTENER:
+        link_accept_locked(entry->owner);
         break;
-    case WATCH_CLIENT:
-        session_event_locked(watch->owner, REQUESTS, event->events);
+    case ENTRY_CLIENT:
+        conn_handle_event_locked(entry->owner, REQUESTS, event->events);
         break;
-    case WATCH_SERVER:
-        session_event_locked(watch->owner, REPLIES, event->events);
+    case ENTRY_SERVER:
+        conn_handle_event_locked(entry->owner, REPLIES, event->events);
         break;
     }
 }
 
-static void *run(void *argument)
+static void *run_event_loop(void *argument)
 {
     struct proxy *proxy = argument;
     struct epoll_event events[EVENTS];
 
-    proxy_enter(proxy);
+    proxy_lock(proxy);
     while (!proxy->stopping) {
-        struct notes notes;
+        struct notifications notifications;
         int n;
 
         serve_links(proxy);
-        notes = proxy->notes;
-        proxy->notes = (struct notes){0};
+        notifications = proxy->notifications;
+        proxy->notifications = (struct notifications){0};
         (void)pthread_mutex_unlock(&proxy->mutex);
-        tell(proxy, &notes);
+        notify_listener(proxy, &notifications);
         n = epoll_wait(proxy->epoll, events, EVENTS, -1);
-        proxy_enter(proxy);
+        proxy_lock(proxy);
         for (int i = 0; i < n; i++)
-            dispatch(&events[i]);
+            dispatch_event(&events[i]);
     }
     (void)pthread_mutex_unlock(&proxy->mutex);
     return NULL;
 }
-
-/* ---- life ------------------------------------------------------------------------------ */
 
 static int start_thread(struct proxy *proxy)
 {
@@ -275,7 +261,7 @@ static int start_thread(struct proxy *proxy)
 
     (void)sigfillset(&all);
     (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    error = pthread_create(&proxy->thread, NULL, run, proxy);
+    error = pthread_create(&proxy->thread, NULL, run_event_loop, proxy);
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
     return error;
 }
@@ -291,8 +277,8 @@ static void init_locks(struct proxy *proxy)
     (void)pthread_condattr_destroy(&monotonic);
 }
 
-/* All but the thread. */
-static void free_parts(struct proxy *proxy)
+/* Free a proxy whose thread is not running. */
+static void free_proxy(struct proxy *proxy)
 {
     struct link *next;
 
@@ -321,17 +307,17 @@ struct proxy *proxy_start(uint64_t seed, proxy_listener *listener, void *context
     proxy->context = context;
     init_locks(proxy);
     proxy->epoll = epoll_create1(EPOLL_CLOEXEC);
-    proxy->timer = (struct watch){.kind = WATCH_TIMER, .fd = -1};
+    proxy->timer = (struct poll_entry){.kind = ENTRY_TIMER, .fd = -1};
     proxy->timer.fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK);
     if (proxy->epoll < 0 || proxy->timer.fd < 0) {
         error = errno;
     } else {
-        watch_want_locked(proxy, &proxy->timer, EPOLLIN);
+        poll_register_locked(proxy, &proxy->timer, EPOLLIN);
         error = start_thread(proxy);
     }
     if (error == 0)
         return proxy;
-    free_parts(proxy);
+    free_proxy(proxy);
     errno = error;
     return NULL;
 }
@@ -340,13 +326,13 @@ void proxy_stop(struct proxy *proxy)
 {
     if (proxy == NULL)
         return;
-    proxy_enter(proxy);
+    proxy_lock(proxy);
     proxy->stopping = true;
-    proxy_leave(proxy);
+    proxy_unlock(proxy);
     (void)pthread_join(proxy->thread, NULL);
-    tell(proxy, &proxy->notes);
+    notify_listener(proxy, &proxy->notifications);
     proxy->listener = NULL;
-    free_parts(proxy);
+    free_proxy(proxy);
 }
 
 void *proxy_context(const struct proxy *proxy)
@@ -370,10 +356,10 @@ struct link *proxy_link_to(struct proxy *proxy, const char *name, const struct s
         return NULL;
     memcpy(&link->target, target, target_size);
     link->target_size = target_size;
-    proxy_enter(proxy);
+    proxy_lock(proxy);
     link->next = proxy->links;
     proxy->links = link;
-    link_listen_locked(link);
-    proxy_leave(proxy);
+    link_update_listener_locked(link);
+    proxy_unlock(proxy);
     return link;
 }

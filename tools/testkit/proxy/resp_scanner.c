@@ -1,9 +1,6 @@
-/*
- * Two machines with the same steps: a line with a type and a number, then so many bytes of data, or
- * so many further values. Values within values need no stack: what counts is how many are
- * still to come in all. An attribute of RESP3 is no value of its own, but so many more before the
- * one it describes.
- */
+/* Both scanners read a line with a type and a number, followed by that many bytes or values.
+ * Nesting needs no stack, because only the total number of outstanding values matters. A RESP3
+ * attribute adds its elements to that total without counting as a value. */
 #include "testkit/proxy/resp_scanner.h"
 
 #include <ctype.h>
@@ -18,8 +15,6 @@ enum {
     AT_DATA_END
 };
 
-/* ---- lines with a number --------------------------------------------------- */
-
 static void begin_line(struct resp *resp, char type)
 {
     resp->type = type;
@@ -28,8 +23,8 @@ static void begin_line(struct resp *resp, char type)
     resp->state = IN_LINE;
 }
 
-/* One byte of a number's line; true: the line is over. */
-static bool in_number(struct resp *resp, char byte)
+/* Consume one byte of a number line. Return true at the end of the line. */
+static bool scan_number(struct resp *resp, char byte)
 {
     if (resp->state == AT_LINE_END) {
         resp->opaque = byte != '\n';
@@ -50,8 +45,8 @@ static bool in_number(struct resp *resp, char byte)
     return false;
 }
 
-/* The two bytes behind data; true: the second. */
-static bool in_data_end(struct resp *resp, char byte)
+/* Consume one byte of the CRLF after bulk data. Return true after the LF. */
+static bool scan_data_end(struct resp *resp, char byte)
 {
     resp->opaque = byte != (resp->state == AT_DATA_CR ? '\r' : '\n');
     if (resp->state == AT_DATA_END)
@@ -66,8 +61,8 @@ static void begin_data(struct resp *resp)
     resp->state = resp->data > 0 ? IN_DATA : AT_DATA_CR;
 }
 
-/* Of n bytes, those that belong to the data. */
-static size_t in_data(struct resp *resp, size_t n)
+/* Consume up to `n` bytes of bulk data and return their number. */
+static size_t scan_data(struct resp *resp, size_t n)
 {
     if ((uint64_t)resp->data < n)
         n = (size_t)resp->data;
@@ -77,8 +72,6 @@ static size_t in_data(struct resp *resp, size_t n)
         resp->state = AT_DATA_CR;
     return n;
 }
-
-/* ---- requests ---------------------------------------------------------------- */
 
 static void begin_command(struct resp_commands *commands)
 {
@@ -116,7 +109,7 @@ static bool is_script(const char *name)
     return false;
 }
 
-/* Data of the argument at `index`, in pieces. */
+/* Handle a fragment of the current argument. */
 static void take_argument(struct resp_commands *commands, const char *data, size_t n)
 {
     if (commands->decided)
@@ -130,7 +123,7 @@ static void take_argument(struct resp_commands *commands, const char *data, size
             commands->numkeys = commands->numkeys * 10 + (uint64_t)(data[i] - '0');
 }
 
-/* True: nothing that follows says more about the command. */
+/* Finish an argument. Return true if the command's name and key are now known. */
 static bool end_argument(struct resp_commands *commands)
 {
     struct resp *resp = &commands->resp;
@@ -147,7 +140,7 @@ static bool end_argument(struct resp_commands *commands)
     return commands->has_key || commands->key_index < 0 || resp->left == 0;
 }
 
-static bool decide(struct resp_commands *commands)
+static bool mark_decided(struct resp_commands *commands)
 {
     bool before = commands->decided;
 
@@ -155,8 +148,8 @@ static bool decide(struct resp_commands *commands)
     return !before;
 }
 
-/* One byte that isn't an argument's data. True: the command is decided. */
-static bool command_byte(struct resp_commands *commands, char byte)
+/* Consume one framing byte. Return true if the command should be reported. */
+static bool scan_command_byte(struct resp_commands *commands, char byte)
 {
     struct resp *resp = &commands->resp;
 
@@ -167,12 +160,12 @@ static bool command_byte(struct resp_commands *commands, char byte)
         else
             begin_line(resp, byte);
     } else if (resp->state == AT_DATA_CR || resp->state == AT_DATA_END) {
-        return in_data_end(resp, byte) && end_argument(commands) && decide(commands);
-    } else if (in_number(resp, byte)) {
+        return scan_data_end(resp, byte) && end_argument(commands) && mark_decided(commands);
+    } else if (scan_number(resp, byte)) {
         if (resp->type == '$') {
             resp->opaque = resp->number < 0;
             begin_data(resp);
-        } else { /* no argument at all is no command: servers pass over it */
+        } else { /* servers ignore an empty array */
             resp->left = resp->number > 0 ? resp->number : 0;
             resp->state = AT_TYPE;
         }
@@ -198,15 +191,15 @@ size_t resp_commands(struct resp_commands *commands, const char *data, size_t n,
         bool decided = false;
 
         if (resp->state == IN_DATA) {
-            size_t part = in_data(resp, n - used);
+            size_t part = scan_data(resp, n - used);
             take_argument(commands, data + used, part);
             used += part;
         } else {
-            decided = command_byte(commands, data[used++]);
+            decided = scan_command_byte(commands, data[used++]);
             resp->at++;
         }
         if (resp_undecided(commands) && resp->at - resp->start > RESP_UNDECIDED_MAX)
-            decided = decide(commands);
+            decided = mark_decided(commands);
         if (decided) {
             *event = RESP_COMMAND;
             return used;
@@ -215,9 +208,7 @@ size_t resp_commands(struct resp_commands *commands, const char *data, size_t n,
     return n;
 }
 
-/* ---- replies ------------------------------------------------------------------ */
-
-/* A value has ended, or turned out to be `more` others. */
+/* Finish a value that contains `more` nested values. */
 static void end_value(struct resp *resp, int64_t more)
 {
     resp->left += more - 1;
@@ -242,7 +233,7 @@ static void end_number(struct resp *resp)
         end_value(resp, resp->type == '%' ? 2 * n : n);
 }
 
-/* True: a value of its own, or a reply, begins. */
+/* Begin a value. Return true if it is the start of a reply. */
 static bool begin_value(struct resp_replies *replies, char type)
 {
     struct resp *resp = &replies->resp;
@@ -262,13 +253,13 @@ static bool has_number(char type)
     return type == '$' || type == '=' || type == '!' || is_aggregate(type);
 }
 
-static void reply_byte(struct resp *resp, char byte)
+static void scan_reply_byte(struct resp *resp, char byte)
 {
     if (resp->state == AT_DATA_CR || resp->state == AT_DATA_END) {
-        if (in_data_end(resp, byte))
+        if (scan_data_end(resp, byte))
             end_value(resp, 0);
     } else if (has_number(resp->type)) {
-        if (in_number(resp, byte))
+        if (scan_number(resp, byte))
             end_number(resp);
     } else if (byte == '\n') {
         end_value(resp, 0);
@@ -284,14 +275,14 @@ size_t resp_replies(struct resp_replies *replies, const char *data, size_t n,
     *event = RESP_MORE;
     while (used < n && !resp->opaque && *event == RESP_MORE) {
         if (resp->state == IN_DATA) {
-            used += in_data(resp, n - used);
+            used += scan_data(resp, n - used);
             continue;
         }
         if (resp->state == AT_TYPE) {
             if (begin_value(replies, data[used]))
                 *event = RESP_REPLY;
         } else {
-            reply_byte(resp, data[used]);
+            scan_reply_byte(resp, data[used]);
             if (resp->left == 0 && !resp->opaque && !replies->push)
                 *event = RESP_REPLY_END;
         }

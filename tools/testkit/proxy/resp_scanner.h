@@ -1,8 +1,5 @@
-/*
- * Finds out, byte by byte and without keeping them, where commands and replies begin in the two
- * streams of a connection. What isn't the protocol makes the rest of a stream opaque: it
- * has no more boundaries, and is nobody's error (TLS, for example).
- */
+/* Finds the boundaries of RESP commands and replies without buffering them. After invalid input,
+ * such as TLS, the stream is opaque and produces no further events. */
 #ifndef TESTKIT_PROXY_RESP_SCANNER_H
 #define TESTKIT_PROXY_RESP_SCANNER_H
 
@@ -11,24 +8,24 @@
 #include <stdint.h>
 
 enum {
-    RESP_NAME_MAX = 31,                 /* a longer name is cut */
-    RESP_KEY_MAX = 1024,                /* a longer key isn't known */
-    RESP_UNDECIDED_MAX = 1024 * 1024,   /* nor is one that comes behind so many bytes */
-    RESP_LENGTH_MAX = 512 * 1024 * 1024 /* of an argument, as servers have it, and of an array */
+    RESP_NAME_MAX = 31,                 /* longer names are truncated */
+    RESP_KEY_MAX = 1024,                /* longer keys are ignored */
+    RESP_UNDECIDED_MAX = 1024 * 1024,   /* keys after this offset are ignored */
+    RESP_LENGTH_MAX = 512 * 1024 * 1024 /* of a bulk string or an array */
 };
 
 enum resp_event {
     RESP_MORE,    /* all bytes were used */
-    RESP_COMMAND, /* name and key of a command are known; others of its bytes may follow */
-    RESP_REPLY,   /* a reply begins: with the last byte that was used */
+    RESP_COMMAND, /* the name and key are known; more arguments may follow */
+    RESP_REPLY,   /* the last consumed byte begins a reply */
     RESP_REPLY_END
 };
 
-/* What either stream needs to know. Zero is the beginning of a stream. */
+/* State common to both directions. Zero it at the start of a stream. */
 struct resp {
     bool opaque;
     uint64_t at;    /* bytes seen */
-    uint64_t start; /* of the command or reply that `at` is in, or that came last */
+    uint64_t start; /* position of the current or most recent message */
 
     int state;
     bool negative;
@@ -38,30 +35,26 @@ struct resp {
     int64_t left;   /* arguments or values still to come */
 };
 
-/* ---- requests: arrays of strings ---------------------------------------- */
-
 struct resp_commands {
     struct resp resp;
-    bool decided;             /* of the command that `at` is in: its RESP_COMMAND has come */
-    int64_t index, key_index; /* of arguments; -1: there is no key */
+    bool decided;             /* RESP_COMMAND was reported for this command */
+    int64_t index, key_index; /* argument indexes; key_index is -1 without a key */
     uint64_t numkeys;
     size_t name_len, key_len;
     char name[RESP_NAME_MAX + 1]; /* upper case */
     bool has_key;
-    char key[RESP_KEY_MAX + 1]; /* of SET, GET, DEL, ...: what follows the name; of EVAL: KEYS[1] */
+    char key[RESP_KEY_MAX + 1]; /* the first argument, or KEYS[1] of a script */
 };
 
-/* Uses some of the bytes, up to an event at most. Returns how many. */
+/* Consume bytes up to the next event and return their number. */
 size_t resp_commands(struct resp_commands *commands, const char *data, size_t n,
                      enum resp_event *event);
-/* From resp.start on there are bytes of a command whose RESP_COMMAND hasn't come. */
+/* Return true if a command has begun at resp.start but has not been reported yet. */
 bool resp_undecided(const struct resp_commands *commands);
-
-/* ---- replies: RESP2 and RESP3 --------------------------------------------- */
 
 struct resp_replies {
     struct resp resp;
-    bool push; /* what `at` is in was not asked for: no reply */
+    bool push; /* the current message is a RESP3 push, not a reply */
 };
 
 size_t resp_replies(struct resp_replies *replies, const char *data, size_t n,

@@ -1,156 +1,155 @@
-/*
- * What was read goes into its lane, or is lost. Bytes of a command are in the lane before
- * it is known which it is, but don't leave it until then: so a trigger finds all of its command.
- */
+/* Queues or drops received data. A command stays queued until its name and key are known, so that a
+ * trigger can act on the whole command. */
 #include "testkit/proxy/internal.h"
 
 #include "testkit/proxy/latency.h"
 
-bool lane_held_locked(const struct session *session, enum direction way)
+bool stream_is_held_locked(const struct connection *conn, enum direction direction)
 {
-    return session->link->flow[way] == FLOW_HOLD || session->lanes[way].stop != PROXY_NOWHERE;
+    return conn->link->flow[direction] == FLOW_HOLD ||
+           conn->streams[direction].hold_position != NO_POSITION;
 }
 
-uint64_t lane_limit_locked(const struct session *session, enum direction way)
+uint64_t stream_send_limit_locked(const struct connection *conn, enum direction direction)
 {
-    const struct lane *lane = &session->lanes[way];
-    uint64_t limit = lane->stop < lane->cut ? lane->stop : lane->cut;
+    const struct stream *stream = &conn->streams[direction];
+    uint64_t limit = stream->hold_position < stream->reset_position ? stream->hold_position
+                                                                    : stream->reset_position;
 
-    if (session->link->flow[way] == FLOW_HOLD)
-        return lane->hold_exempt < limit ? lane->hold_exempt : limit;
-    if (way == REQUESTS && lane->ending == ENDING_NONE && resp_undecided(&session->commands) &&
-        session->commands.resp.start < limit)
-        return session->commands.resp.start;
+    if (conn->link->flow[direction] == FLOW_HOLD)
+        return stream->hold_exempt < limit ? stream->hold_exempt : limit;
+    if (direction == REQUESTS && stream->ending == ENDING_NONE && resp_undecided(&conn->commands) &&
+        conn->commands.resp.start < limit)
+        return conn->commands.resp.start;
     return limit;
 }
 
-void lane_count_held_locked(struct session *session, enum direction way)
+void stream_count_held_locked(struct connection *conn, enum direction direction)
 {
-    struct lane *lane = &session->lanes[way];
-    uint64_t from = lane->queue.out;
+    struct stream *stream = &conn->streams[direction];
+    uint64_t from = stream->queue.out;
 
-    if (session->link->flow[way] != FLOW_HOLD && lane->stop > from)
-        from = lane->stop;
-    if (from < lane->counted_held)
-        from = lane->counted_held;
-    if (from >= lane->queue.in)
+    if (conn->link->flow[direction] != FLOW_HOLD && stream->hold_position > from)
+        from = stream->hold_position;
+    if (from < stream->counted_held)
+        from = stream->counted_held;
+    if (from >= stream->queue.in)
         return;
-    session->link->count.held[way] += lane->queue.in - from;
-    lane->counted_held = lane->queue.in;
+    conn->link->count.held[direction] += stream->queue.in - from;
+    stream->counted_held = stream->queue.in;
 }
 
-/* All from this position on is lost, and all that will come. */
-void lane_lose_locked(struct session *session, enum direction way, uint64_t position)
+/* Drop all current and future data from `position` onwards. */
+void stream_drop_locked(struct connection *conn, enum direction direction, uint64_t position)
 {
-    struct lane *lane = &session->lanes[way];
+    struct stream *stream = &conn->streams[direction];
 
-    if (!lane->lost)
-        session->link->count.dropped[way] += byte_queue_cut(&lane->queue, position);
-    lane->lost = true;
+    if (!stream->lost)
+        conn->link->count.dropped[direction] += byte_queue_truncate(&stream->queue, position);
+    stream->lost = true;
 }
 
-/* Nothing that comes now arrives; true: remembered as such. */
-static bool loses(struct session *session, enum direction way)
+/* Mark the stream as lost if the link drops its data. Return true if the stream is lost. */
+static bool update_lost(struct connection *conn, enum direction direction)
 {
-    struct lane *lane = &session->lanes[way];
+    struct stream *stream = &conn->streams[direction];
 
-    if (session->link->flow[way] == FLOW_DROP && !lane->lost)
-        lane->lost = lane->by_flow = true;
-    return lane->lost;
+    if (conn->link->flow[direction] == FLOW_DROP && !stream->lost)
+        stream->lost = stream->lost_by_flow = true;
+    return stream->lost;
 }
 
-static void scan_requests(struct session *session, const char *data, size_t n)
+static void scan_requests(struct connection *conn, const char *data, size_t n)
 {
     enum resp_event event;
 
-    while (n > 0 && !session->dead) {
-        size_t used = resp_commands(&session->commands, data, n, &event);
+    while (n > 0 && !conn->dead) {
+        size_t used = resp_commands(&conn->commands, data, n, &event);
         if (event == RESP_COMMAND)
-            trigger_command_locked(session);
+            trigger_command_locked(conn);
         data += used;
         n -= used;
     }
 }
 
-static void scan_replies(struct session *session, const char *data, size_t n)
+static void scan_replies(struct connection *conn, const char *data, size_t n)
 {
     enum resp_event event;
 
-    while (n > 0 && !session->dead) {
-        size_t used = resp_replies(&session->replies, data, n, &event);
+    while (n > 0 && !conn->dead) {
+        size_t used = resp_replies(&conn->replies, data, n, &event);
         if (event == RESP_REPLY)
-            trigger_reply_locked(session);
+            trigger_reply_locked(conn);
         else if (event == RESP_REPLY_END)
-            trigger_reply_end_locked(session);
+            trigger_reply_end_locked(conn);
         data += used;
         n -= used;
     }
 }
 
-static int64_t draw_due(struct session *session, enum direction way, size_t n)
+static int64_t sample_due_time(struct connection *conn, enum direction direction, size_t n)
 {
-    struct link *link = session->link;
-    int64_t drawn = delay_draw(&link->delays[way], link->delay[way]);
+    struct link *link = conn->link;
+    int64_t delay_ns = delay_sample(&link->delays[direction], link->delay[direction]);
 
-    if (drawn > 0)
-        link->count.delayed[way] += n;
-    return proxy_now() + drawn;
+    if (delay_ns > 0)
+        link->count.delayed[direction] += n;
+    return proxy_now() + delay_ns;
 }
 
-void lane_take_locked(struct session *session, enum direction way, const char *data, size_t n)
+void stream_receive_locked(struct connection *conn, enum direction direction, const char *data,
+                           size_t n)
 {
-    struct link *link = session->link;
-    struct lane *lane = &session->lanes[way];
+    struct link *link = conn->link;
+    struct stream *stream = &conn->streams[direction];
 
-    link->count.bytes[way] += n;
-    if (session->mute != NOT_MUTE) {
-        link->count.dropped[way] += n;
+    link->count.bytes[direction] += n;
+    if (conn->mode != CONN_NORMAL) {
+        link->count.dropped[direction] += n;
         return;
     }
-    if (session->ends[1 - way].watch.fd < 0)
-        return; /* nobody is there any more */
-    if (lane->closed)
-        lane->lost = true;
-    if (loses(session, way)) {
-        link->count.dropped[way] += n;
-    } else if (!byte_queue_put(&lane->queue, data, n, draw_due(session, way, n))) {
-        session_reset_locked(session);
+    if (conn->sides[1 - direction].entry.fd < 0)
+        return; /* the destination is closed */
+    if (stream->closed)
+        stream->lost = true;
+    if (update_lost(conn, direction)) {
+        link->count.dropped[direction] += n;
+    } else if (!byte_queue_put(&stream->queue, data, n, sample_due_time(conn, direction, n))) {
+        conn_reset_locked(conn);
         return;
     }
-    if (way == REQUESTS)
-        scan_requests(session, data, n);
+    if (direction == REQUESTS)
+        scan_requests(conn, data, n);
     else
-        scan_replies(session, data, n);
-    if (!session->dead && lane_held_locked(session, way))
-        lane_count_held_locked(session, way);
+        scan_replies(conn, data, n);
+    if (!conn->dead && stream_is_held_locked(conn, direction))
+        stream_count_held_locked(conn, direction);
 }
 
-/*
- * A client's reset takes requests with it that are held: a kernel that is told to abandon
- * a connection drops what it hasn't got through, and a held byte stands for one it has to send
- * again. Bytes that are only delayed are in the network, ahead of the reset. After a FIN there is
- * no such order to drop anything: the reset only says that nobody reads replies any more.
- */
-void lane_end_locked(struct session *session, enum direction way, enum ending ending)
+/* A client's reset discards its held requests. Held bytes model data that awaits retransmission,
+ * which a kernel abandons on reset. Delayed bytes are already in the network and still arrive, as
+ * do bytes that precede a FIN. */
+void stream_end_locked(struct connection *conn, enum direction direction, enum ending ending)
 {
-    struct lane *lane = &session->lanes[way];
-    uint64_t from = lane->queue.out;
+    struct stream *stream = &conn->streams[direction];
+    uint64_t from = stream->queue.out;
 
-    if (loses(session, way))
+    if (update_lost(conn, direction))
         return;
-    if (lane->ending == ENDING_NONE) {
-        lane->ending = ending;
-        lane->ending_due = draw_due(session, way, 0);
-        if (lane->ending_due < lane->queue.latest)
-            lane->ending_due = lane->queue.latest;
-        if (way != REQUESTS || ending != ENDING_RESET || !lane_held_locked(session, way))
+    if (stream->ending == ENDING_NONE) {
+        stream->ending = ending;
+        stream->ending_due = sample_due_time(conn, direction, 0);
+        if (stream->ending_due < stream->queue.latest)
+            stream->ending_due = stream->queue.latest;
+        if (direction != REQUESTS || ending != ENDING_RESET ||
+            !stream_is_held_locked(conn, direction))
             return;
-        if (session->link->flow[way] != FLOW_HOLD && lane->stop > from)
-            from = lane->stop;
-        (void)byte_queue_cut(&lane->queue, from);
-    } else if (lane->ending_passed && ending == ENDING_RESET) {
-        lane->ending = ENDING_RESET;
-        lane->ending_due = 0;
-        lane->ending_passed = false;
+        if (conn->link->flow[direction] != FLOW_HOLD && stream->hold_position > from)
+            from = stream->hold_position;
+        (void)byte_queue_truncate(&stream->queue, from);
+    } else if (stream->ending_sent && ending == ENDING_RESET) {
+        stream->ending = ENDING_RESET;
+        stream->ending_due = 0;
+        stream->ending_sent = false;
     }
 }

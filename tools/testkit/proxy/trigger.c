@@ -1,48 +1,44 @@
-/*
- * Faults at commands. What happens to requests happens when the command's name and key
- * are known; what happens to replies waits as an effect of the session until as many replies have
- * begun as commands before it.
- */
+/* Triggers. A request fault applies as soon as the command's name and key are known. A reply fault
+ * waits for the reply that has the same index as the command. */
 #include "testkit/proxy/internal.h"
 
 #include <string.h>
 
-void trigger_done_locked(struct session *session, uint64_t serial)
+void trigger_done_locked(struct connection *conn, uint64_t serial)
 {
-    struct link *link = session->link;
+    struct link *link = conn->link;
 
     if (serial == 0)
         return;
     link->count.triggered++;
     link->trigger.done = link->trigger.done || serial == link->trigger.serial;
-    proxy_note_locked(link, "trigger", session->number);
-    proxy_changed_locked(link->proxy);
+    proxy_report_locked(link, "trigger", conn->number);
+    proxy_broadcast_locked(link->proxy);
 }
 
-static void hold_from(struct session *session, enum direction way, uint64_t position,
+static void hold_from(struct connection *conn, enum direction direction, uint64_t position,
                       int64_t hold_ns)
 {
-    struct lane *lane = &session->lanes[way];
-    int64_t until = hold_ns > 0 ? proxy_now() + hold_ns : PROXY_NEVER;
+    struct stream *stream = &conn->streams[direction];
+    int64_t until = hold_ns > 0 ? proxy_now() + hold_ns : CLOCK_NEVER;
 
-    if (lane->stop == PROXY_NOWHERE || until > lane->stop_until)
-        lane->stop_until = until;
-    if (position < lane->stop)
-        lane->stop = position;
-    lane_count_held_locked(session, way);
+    if (stream->hold_position == NO_POSITION || until > stream->hold_deadline)
+        stream->hold_deadline = until;
+    if (position < stream->hold_position)
+        stream->hold_position = position;
+    stream_count_held_locked(conn, direction);
 }
 
-/* ---- requests ---------------------------------------------------------------- */
-
-static void wait_for_reply(struct session *session, struct effect effect)
+static void wait_for_reply(struct connection *conn, struct effect effect)
 {
-    if (session->effects_count == PROXY_EFFECTS_MAX)
-        session_reset_locked(session);
+    if (conn->effects_count == PROXY_EFFECTS_MAX)
+        conn_reset_locked(conn);
     else
-        session->effects[session->effects_count++] = effect;
+        conn->effects[conn->effects_count++] = effect;
 }
 
-static bool is_meant(const struct armed_trigger *trigger, const struct resp_commands *commands)
+static bool trigger_matches(const struct armed_trigger *trigger,
+                            const struct resp_commands *commands)
 {
     if (!trigger->any_command && strcmp(trigger->command, commands->name) != 0)
         return false;
@@ -51,43 +47,43 @@ static bool is_meant(const struct armed_trigger *trigger, const struct resp_comm
 }
 
 /* Apply link_flow_at(). Requests before `start` are unaffected, even if they are still queued. */
-static void switch_flow(struct session *session, uint64_t start)
+static void switch_flow(struct connection *conn, uint64_t start)
 {
-    struct link *link = session->link;
-    struct lane *requests = &session->lanes[REQUESTS];
+    struct link *link = conn->link;
+    struct stream *requests = &conn->streams[REQUESTS];
 
     if (link->flow[REQUESTS] == FLOW_PASS)
         requests->hold_exempt = start;
     link->flow[link->trigger.direction] = link->trigger.flow;
     if (link->flow[REQUESTS] == FLOW_DROP) {
-        requests->by_flow = true;
-        lane_lose_locked(session, REQUESTS, start);
+        requests->lost_by_flow = true;
+        stream_drop_locked(conn, REQUESTS, start);
     }
 }
 
-static void fire(struct session *session, uint64_t index)
+static void fire_trigger(struct connection *conn, uint64_t index)
 {
-    const struct trigger *trigger = &session->link->trigger.trigger;
-    uint64_t serial = session->link->trigger.serial;
-    uint64_t start = session->commands.resp.start;
+    const struct trigger *trigger = &conn->link->trigger.trigger;
+    uint64_t serial = conn->link->trigger.serial;
+    uint64_t start = conn->commands.resp.start;
 
-    session->link->trigger.armed = false;
-    if (session->link->trigger.sets_flow) {
-        switch_flow(session, start);
-        trigger_done_locked(session, serial);
+    conn->link->trigger.armed = false;
+    if (conn->link->trigger.sets_flow) {
+        switch_flow(conn, start);
+        trigger_done_locked(conn, serial);
     } else if (trigger->action == TRIGGER_DROP_REQUEST) {
-        lane_lose_locked(session, REQUESTS, start);
-        trigger_done_locked(session, serial);
+        stream_drop_locked(conn, REQUESTS, start);
+        trigger_done_locked(conn, serial);
     } else if (trigger->action == TRIGGER_HOLD_REQUEST) {
-        if (!session->lanes[REQUESTS].lost)
-            hold_from(session, REQUESTS, start, trigger->hold_ns);
-        trigger_done_locked(session, serial);
+        if (!conn->streams[REQUESTS].lost)
+            hold_from(conn, REQUESTS, start, trigger->hold_ns);
+        trigger_done_locked(conn, serial);
     } else {
-        wait_for_reply(session, (struct effect){.index = index,
-                                                .serial = serial,
-                                                .action = trigger->action,
-                                                .hold_ns = trigger->hold_ns,
-                                                .bytes = trigger->bytes});
+        wait_for_reply(conn, (struct effect){.index = index,
+                                             .serial = serial,
+                                             .action = trigger->action,
+                                             .hold_ns = trigger->hold_ns,
+                                             .bytes = trigger->bytes});
     }
 }
 
@@ -104,99 +100,97 @@ static void count_name(struct link *link, const char *name)
     link->names[i].n++;
 }
 
-/* Half of these resets come before the command has been passed on, half instead of its reply. */
-static void try_luck(struct session *session, uint64_t index)
+/* Inject a random reset, either before the request or instead of its reply. */
+static void inject_random_reset(struct connection *conn, uint64_t index)
 {
-    struct link *link = session->link;
+    struct link *link = conn->link;
 
     if (link->reset_chance <= 0 || rng_unit(&link->resets) >= link->reset_chance)
         return;
     if (rng_below(&link->resets, 2) == 0)
-        session_reset_locked(session);
+        conn_reset_locked(conn);
     else
-        wait_for_reply(session, (struct effect){.index = index, .action = TRIGGER_CUT});
+        wait_for_reply(conn, (struct effect){.index = index, .action = TRIGGER_CUT});
 }
 
-void trigger_command_locked(struct session *session)
+void trigger_command_locked(struct connection *conn)
 {
-    struct link *link = session->link;
+    struct link *link = conn->link;
     struct armed_trigger *trigger = &link->trigger;
-    uint64_t index = session->commands_begun++;
+    uint64_t index = conn->commands_begun++;
 
     link->count.commands++;
-    count_name(link, session->commands.name);
-    proxy_changed_locked(link->proxy);
-    if (trigger->armed && is_meant(trigger, &session->commands) && --trigger->trigger.k <= 0)
-        fire(session, index);
-    if (!session->dead)
-        try_luck(session, index);
+    count_name(link, conn->commands.name);
+    proxy_broadcast_locked(link->proxy);
+    if (trigger->armed && trigger_matches(trigger, &conn->commands) && --trigger->trigger.k <= 0)
+        fire_trigger(conn, index);
+    if (!conn->dead)
+        inject_random_reset(conn, index);
 }
 
-/* ---- replies ------------------------------------------------------------------ */
-
-/* The first effect for this reply; false: none. */
-static bool take_effect(struct session *session, uint64_t index, struct effect *effect)
+/* Remove and store one pending effect for the reply. Return false if there is none. */
+static bool take_effect(struct connection *conn, uint64_t index, struct effect *effect)
 {
-    for (unsigned i = 0; i < session->effects_count; i++) {
-        if (session->effects[i].index != index)
+    for (unsigned i = 0; i < conn->effects_count; i++) {
+        if (conn->effects[i].index != index)
             continue;
-        *effect = session->effects[i];
-        session->effects[i] = session->effects[--session->effects_count];
+        *effect = conn->effects[i];
+        conn->effects[i] = conn->effects[--conn->effects_count];
         return true;
     }
     return false;
 }
 
-static void cut_at(struct session *session, uint64_t position, const struct effect *effect)
+static void schedule_reset(struct connection *conn, uint64_t position, const struct effect *effect)
 {
-    if (position >= session->lanes[REPLIES].cut)
+    if (position >= conn->streams[REPLIES].reset_position)
         return;
-    session->lanes[REPLIES].cut = position;
-    session->cutting = *effect;
+    conn->streams[REPLIES].reset_position = position;
+    conn->reset_effect = *effect;
 }
 
-static void happen(struct session *session, const struct effect *effect)
+static void apply_effect(struct connection *conn, const struct effect *effect)
 {
-    uint64_t start = session->replies.resp.start;
+    uint64_t start = conn->replies.resp.start;
 
-    if (session->lanes[REPLIES].lost) { /* whatever was to happen: it won't arrive */
-        trigger_done_locked(session, effect->serial);
+    if (conn->streams[REPLIES].lost) { /* the reply is dropped anyway */
+        trigger_done_locked(conn, effect->serial);
         return;
     }
     switch (effect->action) {
     case TRIGGER_HOLD_REPLY:
-        hold_from(session, REPLIES, start, effect->hold_ns);
+        hold_from(conn, REPLIES, start, effect->hold_ns);
         break;
     case TRIGGER_CUT:
-        cut_at(session, start, effect);
-        return; /* done when the bytes before have left */
+        schedule_reset(conn, start, effect);
+        return; /* completes after the earlier bytes are sent */
     case TRIGGER_CUT_REPLY:
-        cut_at(session, start + effect->bytes, effect);
+        schedule_reset(conn, start + effect->bytes, effect);
         return;
     case TRIGGER_DROP_REPLY:
     case TRIGGER_DROP_REQUEST:
     case TRIGGER_HOLD_REQUEST:
-        lane_lose_locked(session, REPLIES, start);
+        stream_drop_locked(conn, REPLIES, start);
         break;
     }
-    trigger_done_locked(session, effect->serial);
+    trigger_done_locked(conn, effect->serial);
 }
 
-void trigger_reply_locked(struct session *session)
+void trigger_reply_locked(struct connection *conn)
 {
-    uint64_t index = session->replies_begun++;
+    uint64_t index = conn->replies_begun++;
     struct effect effect;
 
-    while (!session->dead && take_effect(session, index, &effect))
-        happen(session, &effect);
+    while (!conn->dead && take_effect(conn, index, &effect))
+        apply_effect(conn, &effect);
 }
 
-/* No cut lies behind the end of its reply: nothing might ever come to reach it. */
-void trigger_reply_end_locked(struct session *session)
+/* Limit the reset position to the end of its reply, because no further data may arrive. */
+void trigger_reply_end_locked(struct connection *conn)
 {
-    struct lane *lane = &session->lanes[REPLIES];
+    struct stream *stream = &conn->streams[REPLIES];
 
-    if (lane->cut != PROXY_NOWHERE && lane->cut > session->replies.resp.at &&
-        session->cutting.index + 1 == session->replies_begun)
-        lane->cut = session->replies.resp.at;
+    if (stream->reset_position != NO_POSITION && stream->reset_position > conn->replies.resp.at &&
+        conn->reset_effect.index + 1 == conn->replies_begun)
+        stream->reset_position = conn->replies.resp.at;
 }
