@@ -8,7 +8,7 @@
 # Set REDLOCK_PORT_1 to REDLOCK_PORT_5 to use other ports. The nodes sync every write to disk, so
 # they keep their locks across a restart. tools/scripts/dev-nodes.sh starts the same servers without Compose.
 
-x-primary: &primary
+x-node: &node
   image: ${REDLOCK_IMAGE:-redis:8}
   command: redis-server --appendonly yes --appendfsync always --no-appendfsync-on-rewrite no --maxmemory-policy noeviction --save "" --protected-mode no
   restart: "no"
@@ -20,23 +20,23 @@ x-primary: &primary
 
 services:
   n1:
-    <<: *primary
+    <<: *node
     ports: ["127.0.0.1:${REDLOCK_PORT_1:-7001}:6379"]
     volumes: ["n1:/data"]
   n2:
-    <<: *primary
+    <<: *node
     ports: ["127.0.0.1:${REDLOCK_PORT_2:-7002}:6379"]
     volumes: ["n2:/data"]
   n3:
-    <<: *primary
+    <<: *node
     ports: ["127.0.0.1:${REDLOCK_PORT_3:-7003}:6379"]
     volumes: ["n3:/data"]
   n4:
-    <<: *primary
+    <<: *node
     ports: ["127.0.0.1:${REDLOCK_PORT_4:-7004}:6379"]
     volumes: ["n4:/data"]
   n5:
-    <<: *primary
+    <<: *node
     ports: ["127.0.0.1:${REDLOCK_PORT_5:-7005}:6379"]
     volumes: ["n5:/data"]
 

@@ -5,7 +5,7 @@ set -euo pipefail
 
 case ${1-} in
 -h | --help)
-    echo "usage: check_primaries.sh"
+    echo "usage: check_dev_nodes.sh"
     echo "Tests tools/scripts/dev-nodes.sh with --runtime process. Needs redis-server."
     exit 0
     ;;
@@ -16,11 +16,11 @@ dir=$work/state
 
 REDLOCK_CLI=${REDLOCK_BUILD_DIR:-$root/build/dev}/tools/redlock
 
-primaries() { "$root/tools/scripts/dev-nodes.sh" "$@" --dir "$dir" 2>"$work/stderr"; }
+dev_nodes() { "$root/tools/scripts/dev-nodes.sh" "$@" --dir "$dir" 2>"$work/stderr"; }
 finish() {
     local status=$?
-    [ "$status" -eq 0 ] || { echo "check_primaries: failed after: $step"; cat "$work/stderr"; }
-    primaries stop || :
+    [ "$status" -eq 0 ] || { echo "check_dev_nodes: failed after: $step"; cat "$work/stderr"; }
+    dev_nodes stop || :
     [ -z "${bystander-}" ] || kill "$bystander" 2>/dev/null || :
     rm -rf "$work"
     exit "$status"
@@ -29,7 +29,7 @@ trap finish EXIT
 step=setup
 begin_step() {
     step=$*
-    echo "check_primaries: $step"
+    echo "check_dev_nodes: $step"
 }
 expect_stderr() { grep -qF "$*" "$work/stderr"; }
 exits() { # exits STATUS COMMAND...
@@ -38,7 +38,7 @@ exits() { # exits STATUS COMMAND...
     "$@" || status=$?
     [ "$status" -eq "$wanted" ]
 }
-states() { (primaries status || :) | awk '{ printf "%s ", $3 }'; }
+states() { (dev_nodes status || :) | awk '{ printf "%s ", $3 }'; }
 query() { # query N COMMAND: print the one-line reply of node N
     local reply
     exec 3<>"/dev/tcp/127.0.0.1/$((port + $1 - 1))"
@@ -71,40 +71,40 @@ for ((tries = 0; ; tries++)); do
 done
 
 begin_step "usage errors"
-exits 64 primaries
-exits 64 primaries begin
-exits 64 primaries start --port x
-exits 64 primaries kill
-exits 69 primaries status
-exits 69 primaries nodes
+exits 64 dev_nodes
+exits 64 dev_nodes begin
+exits 64 dev_nodes start --port x
+exits 64 dev_nodes kill
+exits 69 dev_nodes status
+exits 69 dev_nodes nodes
 
 begin_step "start, and start again"
-primaries start --runtime process --port "$port"
+dev_nodes start --runtime process --port "$port"
 for n in 1 2 3 4 5; do [ "$(query $n DBSIZE)" = ":0" ]; done
-REDLOCK_NODES=$(primaries nodes) "$REDLOCK_CLI" run -n --ttl 1h \
+REDLOCK_NODES=$(dev_nodes nodes) "$REDLOCK_CLI" run -n --ttl 1h \
     --connect-timeout 30s --node-timeout 30s first-lock -- true
-primaries start --runtime process --port "$port"
+dev_nodes start --runtime process --port "$port"
 expect_stderr "already up"
 [ "$(states)" = "up up up up up " ]
 [ "$(stat -c %a "$dir")" = 700 ]
-[ "$(primaries nodes | wc -w)" -eq 5 ]
-exits 64 primaries start --count 3
+[ "$(dev_nodes nodes | wc -w)" -eq 5 ]
+exits 64 dev_nodes start --count 3
 expect_stderr "first run: tools/scripts/dev-nodes.sh stop --dir $dir"
 
 begin_step "kill keeps the data"
 [ "$(query 2 'SET here still')" = "+OK" ]
-primaries kill 2 3
+dev_nodes kill 2 3
 [ "$(states)" = "up down down up up " ]
-exits 69 primaries status
-primaries restart 2
+exits 69 dev_nodes status
+dev_nodes restart 2
 [ "$(query 2 'STRLEN here')" = ":5" ]
-primaries start
+dev_nodes start
 [ "$(states)" = "up up up up up " ]
 
 begin_step "a node without its data directory starts again"
-primaries kill 3
+dev_nodes kill 3
 rm -rf "$dir/n3/data"
-primaries start
+dev_nodes start
 expect_stderr "restarted: n3"
 
 begin_step "nodes are durable"
@@ -113,11 +113,11 @@ for setting in 'appendonly yes' 'appendfsync always' 'no-appendfsync-on-rewrite 
 done
 
 begin_step "pause and resume"
-primaries pause 4
+dev_nodes pause 4
 [ "$(states)" = "up up up paused up " ]
-primaries resume 4
+dev_nodes resume 4
 [ "$(query 4 PING)" = "+PONG" ]
-primaries pause 5
+dev_nodes pause 5
 
 begin_step "a taken port is named"
 exits 69 "$root/tools/scripts/dev-nodes.sh" start --runtime process --port "$((port + 4))" --dir "$work/other" 2>"$work/stderr"
@@ -125,9 +125,9 @@ expect_stderr "port $((port + 4)) is in use"
 [ ! -e "$work/other" ]
 
 begin_step "stop --keep-data"
-primaries stop --keep-data
+dev_nodes stop --keep-data
 [ "$(states)" = "down down down down down " ]
-primaries start
+dev_nodes start
 [ "$(query 2 'STRLEN here')" = ":5" ]
 
 begin_step "an unrelated process is left alone"
@@ -136,18 +136,18 @@ kill -KILL "$pid"
 tail -f /dev/null &
 bystander=$!
 echo "$bystander 1" >"$dir/n1/pid"
-primaries kill 1
+dev_nodes kill 1
 expect_stderr "n1 is down"
 
 begin_step "stop removes everything"
 pids=$(cat "$dir"/n[2-5]/pid | cut -d' ' -f1)
-primaries stop
+dev_nodes stop
 for pid in $pids; do
     state=$(grep -s "^State:" "/proc/$pid/status") || continue
     [ "${state#*zombie}" != "$state" ] || [ "${state#*dead}" != "$state" ]
 done
 kill -0 "$bystander"
 [ ! -e "$dir" ]
-primaries stop
+dev_nodes stop
 expect_stderr "no nodes were running"
-echo "check_primaries: passed"
+echo "check_dev_nodes: passed"

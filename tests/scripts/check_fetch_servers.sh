@@ -6,7 +6,7 @@ set -euo pipefail
 
 case ${1-} in
 -h | --help)
-    echo "usage: check_servers.sh"
+    echo "usage: check_fetch_servers.sh"
     echo "Tests tools/scripts/fetch-servers.sh without a network."
     exit 0
     ;;
@@ -18,7 +18,7 @@ trap 'rm -rf "$work"' EXIT
 export REDLOCK_CACHE=$work/cache
 
 fail() {
-    echo "check_servers: $*" >&2
+    echo "check_fetch_servers: $*" >&2
     exit 1
 }
 expect_run() { # expect_run STATUS WORDS ARGUMENTS...: check the exit status and output
@@ -35,9 +35,9 @@ expect_run 64 "unknown command 'fetch'" fetch
 expect_run 64 "unknown flavour 'redis-1.0'" get redis-1.0
 expect_run 64 "unknown flavour 'redis-8'" path redis-8
 expect_run 64 "path takes one flavour" path
-expect_run 0 "redis-8.6   not there" list
+expect_run 0 "redis-8.6   not cached" list
 expect_run 69 "tools/scripts/fetch-servers.sh get redis-8.6" path redis-8.6
-[ ! -s "$work/out" ] || fail "path prints a program that is not there"
+[ ! -s "$work/out" ] || fail "path prints a program that is not cached"
 [ ! -e "$REDLOCK_CACHE" ] || fail "a query created the cache"
 
 # Make the package tools fail, as they would without a network.
@@ -49,11 +49,11 @@ chmod 755 "$work"/bin/*
 for tool in dpkg-deb dpkg; do
     command -v "$tool" >/dev/null || cp "$work/bin/apt-cache" "$work/bin/$tool"
 done
-PATH=$work/bin:$PATH REDLOCK_DEBIAN_MIRROR=http://mirror.invalid expect_run 69 "not to be had: redis-8.0 valkey-9.1" \
+PATH=$work/bin:$PATH REDLOCK_DEBIAN_MIRROR=http://mirror.invalid expect_run 69 "cannot fetch: redis-8.0 valkey-9.1" \
     get redis-8.0 valkey-9.1
 [ "$(ls -A "$REDLOCK_CACHE/servers")" = .lock ] || fail "a failed get left files: $(ls -A "$REDLOCK_CACHE/servers")"
 
-REDLOCK_CACHE=$work/a:b expect_run 69 "choose another place" get redis-8.0
+REDLOCK_CACHE=$work/a:b expect_run 69 "choose another directory" get redis-8.0
 [ ! -e "$work/a:b" ] || fail "a rejected cache directory was created"
 
 # Cached servers are used without network access.
@@ -67,4 +67,4 @@ for flavour in redis-8.0 redis-8.6 valkey-8.1 valkey-9.1; do
 done
 PATH=$work/bin:$PATH expect_run 0 "$program" get
 [ "$(wc -l <"$work/out")" = 4 ] || fail "get does not print all four"
-echo "check_servers: passed"
+echo "check_fetch_servers: passed"

@@ -11,7 +11,7 @@ usage: tools/scripts/build-image.sh [--force]
 Builds the image $image from this distribution's redis-server package (Debian, Ubuntu), in about
 half a minute. Does nothing if the image exists, unless --force is given. Needs root and a running
 Docker engine. Use it with: REDLOCK_IMAGE=$image docker compose up -d
-Exit 0: the image is there. 64: usage. 69: it cannot be built here; the reason is said.
+Exit status: 0 success, 64 usage error, 69 the image cannot be built.
 USAGE
 }
 
@@ -29,9 +29,9 @@ fail() {
     exit 69
 }
 
-docker info >/dev/null 2>&1 || fail "no Docker engine answers; start it, or use: tools/scripts/dev-nodes.sh start --runtime process"
+docker info >/dev/null 2>&1 || fail "the Docker daemon is not responding; start it, or use: tools/scripts/dev-nodes.sh start --runtime process"
 if [ -z "$force" ] && docker image inspect "$image" >/dev/null 2>&1; then
-    echo "The image $image is already there."
+    echo "The image $image already exists."
     exit 0
 fi
 [ "$(id -u)" -eq 0 ] || fail "debootstrap needs root; run: sudo tools/scripts/build-image.sh"
@@ -41,10 +41,10 @@ command -v apt-get >/dev/null || fail "this needs Debian or Ubuntu; use an image
 # shellcheck disable=SC1091
 . /etc/os-release
 suite=${VERSION_CODENAME:?}
-# shellcheck disable=SC2016 # the dollars are apt-get's
+# shellcheck disable=SC2016 # apt-get expands these variables
 mirror=$(apt-get indextargets --format '$(CODENAME) $(SITE)' 'Created-By: Packages' |
     awk -v suite="$suite" '$1 == suite { print $2; exit }')
-[ -n "$mirror" ] || fail "apt knows no mirror for $suite; run: apt-get update"
+[ -n "$mirror" ] || fail "apt has no mirror for $suite; run: apt-get update"
 components=main
 [ "${ID-}" != ubuntu ] || components=main,universe
 
@@ -62,7 +62,7 @@ rm -rf "$work"/root/var/cache/apt/* "$work"/root/var/lib/apt/lists/* "$work/root
 mkdir "$work/root/data"
 chown "$(stat -c %u:%g "$work/root/var/lib/redis")" "$work/root/data"
 
-# As the official image: data in /data, server as user redis, the command is the whole command line.
+# Match the official image: the data is in /data and the server runs as the user redis.
 tar -C "$work/root" --numeric-owner -c . | docker import \
     --change 'USER redis' --change 'WORKDIR /data' --change 'VOLUME /data' \
     --change 'EXPOSE 6379' --change 'CMD ["redis-server", "--protected-mode", "no"]' - "$image" >/dev/null

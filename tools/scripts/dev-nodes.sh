@@ -1,15 +1,14 @@
 #!/usr/bin/env bash
-# Five independent local primaries to try redlock with, from Docker or from local redis-server
-# processes, and means to hurt them. Both kinds behave alike: 127.0.0.1, durable, own data each.
+# Manage durable Redis nodes on 127.0.0.1, as containers or local processes. Unlike the servers of
+# tools/testkit, they keep running after the command exits and need no build.
 #
-# State directory: lock (flock), state ("runtime port count image"), and per process nK/ with data,
-# log, and pid ("pid start-time": the pair names one process for ever, so nothing else is hit).
+# The state directory contains the files lock and state ("runtime port count image"). Each process
+# has a folder nK with data, log and pid ("pid start-time", which detects a reused PID).
 set -euo pipefail
 
-here=$(cd "$(dirname "$0")" && pwd)
-default_dir=${XDG_RUNTIME_DIR:-/tmp}/redlock-primaries-$UID
-local_image=redlock-redis:local
-# A primary must not forget a lock it granted. The same words stand in docker-compose.yml.
+script_dir=$(cd "$(dirname "$0")" && pwd)
+default_dir=${XDG_RUNTIME_DIR:-/tmp}/redlock-dev-nodes-$UID
+# Keep locks across restarts. docker-compose.yml uses the same settings.
 settings=(--appendonly yes --appendfsync always --no-appendfsync-on-rewrite no
     --maxmemory-policy noeviction --save "" --protected-mode no)
 
@@ -41,15 +40,15 @@ Exit status: 0 success, 64 usage error, 69 failure or (status) a node is not up.
 USAGE
 }
 
-say() { # Print a message without the credentials of any URI in it.
+log() { # Print a message without the credentials of any URI in it.
     local message="$*"
     message=${message/:\/\/*@/://***@}
-    printf 'primaries: %s\n' "${message/password=*/password=***}" >&2
+    printf 'dev-nodes: %s\n' "${message/password=*/password=***}" >&2
 }
 die() { # die STATUS MESSAGE...
     local status=$1
     shift
-    say "$@"
+    log "$@"
     exit "$status"
 }
 bad_usage() { die 64 "$* (see tools/scripts/dev-nodes.sh --help)"; }
@@ -97,7 +96,7 @@ kill | restart | pause | resume) [ ${#numbers[@]} -gt 0 ] || bad_usage "node num
 esac
 case $dir in /*) ;; *) dir=$PWD/$dir ;; esac
 dir=${dir%/}
-option='' # for commands to copy
+option='' # appended to suggested commands
 [ "$dir" = "$default_dir" ] || option=$(printf ' --dir %q' "$dir")
 
 # ---- state -----------------------------------------------------------------
@@ -110,8 +109,8 @@ need_state() { load_state || die 69 "no nodes have been started; run: tools/scri
 
 port_of() { echo $((port + $1 - 1)); }
 
-# One command at a time for one directory. stop removes the directory under the lock, so a waiter
-# looks again whether the file it locked is still the one in place.
+# Serialize the commands for one directory. stop deletes the lock file, so check after waiting that
+# the locked file is still in place.
 lock_dir() {
     while :; do
         (umask 077 && mkdir -p "$dir") || die 69 "cannot create $dir; choose another with --dir"
@@ -132,27 +131,22 @@ remove_dir() {
     rmdir "$dir" 2>/dev/null || :
 }
 
-# ---- is anybody there ------------------------------------------------------
+# ---- readiness -------------------------------------------------------------
 
-answers() ( # answers PORT: whether it says PONG
+is_responding() ( # is_responding PORT: succeed if the server replies to PING
     exec 2>/dev/null 3<>"/dev/tcp/127.0.0.1/$1" || exit 1
     printf 'PING\r\n' >&3
-    read -r -t 1 line <&3 && [[ $line == +PONG* ]]
+    read -r -t 5 line <&3 && [[ $line == +PONG* ]]
 )
 port_taken() (exec 2>/dev/null 3<>"/dev/tcp/127.0.0.1/$1")
 
-all_answer() { # all_answer N...
-    local i
-    for i; do answers "$(port_of "$i")" || return 1; done
-}
-
-wait_ready() { # wait_ready N...: until these answer; 1 if one died or 30 s went by
-    local i limit=$((SECONDS + 30))
+wait_ready() { # wait_ready N...: wait for the nodes; fail if one exits or after 120 s
+    local i limit=$((SECONDS + 120))
     for i; do
-        until answers "$(port_of "$i")"; do
+        until is_responding "$(port_of "$i")"; do
             if [ "$(state_of "$i")" = down ] || [ "$SECONDS" -ge "$limit" ]; then
-                say "n$i on port $(port_of "$i") is not responding; its log ends with:"
-                last_words "$i" | sed 's/^/    /' >&2
+                log "n$i on port $(port_of "$i") is not responding; its log ends with:"
+                print_log_tail "$i" | sed 's/^/    /' >&2
                 return 1
             fi
             sleep 0.05
@@ -164,7 +158,7 @@ wait_ready() { # wait_ready N...: until these answer; 1 if one died or 30 s went
 
 server_program() { command -v redis-server || command -v valkey-server; }
 
-# Sets pid, and proc_state to the kernel's letter, if the recorded process still is what it was.
+# Set pid and proc_state. Fail unless the recorded server process is still running.
 find_process() { # find_process N
     local start now comm stat
     pid='' proc_state=''
@@ -174,22 +168,22 @@ find_process() { # find_process N
     read -r proc_state now < <(stat_fields "$stat")
     [ "$now" = "$start" ] && [ "$proc_state" != Z ] && [[ $comm == *-server ]]
 }
-stat_fields() { # "STATE START-TIME" of a /proc/PID/stat line; the name in it may hold blanks
+stat_fields() { # Print "STATE START-TIME" from a /proc/PID/stat line, whose name may have spaces.
     local fields
     read -r -a fields <<<"${1##*) }"
     echo "${fields[0]} ${fields[19]}"
 }
 
 process_launch() { # process_launch N
-    local here_dir=$dir/n$1 child stat start _
-    mkdir -p "$here_dir/data"
-    setsid "$(server_program)" --port "$(port_of "$1")" --bind 127.0.0.1 --dir "$here_dir/data" \
-        --daemonize no "${settings[@]}" </dev/null >>"$here_dir/log" 2>&1 9>&- &
+    local node_dir=$dir/n$1 child stat start _
+    mkdir -p "$node_dir/data"
+    setsid "$(server_program)" --port "$(port_of "$1")" --bind 127.0.0.1 --dir "$node_dir/data" \
+        --daemonize no "${settings[@]}" </dev/null >>"$node_dir/log" 2>&1 9>&- &
     child=$!
     read -r stat <"/proc/$child/stat" || return 1
     read -r _ start < <(stat_fields "$stat")
-    echo "$child $start" >"$here_dir/pid"
-    until find_process "$1"; do # until setsid has become the server, or it died
+    echo "$child $start" >"$node_dir/pid"
+    until find_process "$1"; do # wait for setsid to execute the server
         kill -0 "$child" 2>/dev/null || return 1
         sleep 0.01
     done
@@ -203,10 +197,10 @@ process_signal() { # process_signal SIGNAL N
     find_process "$2" || return 0
     kill "-$1" "$pid" 2>/dev/null || :
 }
-process_end() { # process_end SIGNAL N: and wait until it is gone; harder after 5 s
+process_end() { # process_end SIGNAL N: signal the node and wait; send SIGKILL after 5 s
     local pid proc_state limit=$((SECONDS + 5))
     process_signal "$1" "$2"
-    [ "$1" = KILL ] || process_signal CONT "$2" # a paused one cannot hear
+    [ "$1" = KILL ] || process_signal CONT "$2" # a paused process cannot handle signals
     while find_process "$2"; do
         [ "$SECONDS" -lt "$limit" ] || process_signal KILL "$2"
         sleep 0.02
@@ -217,39 +211,20 @@ process_stop() { process_end TERM "$1"; }
 process_restart() { process_launch "$1"; }
 process_pause() { process_signal STOP "$1"; }
 process_resume() { process_signal CONT "$1"; }
-process_words() { tail -n 5 "$dir/n$1/log"; }
+process_log_tail() { tail -n 5 "$dir/n$1/log"; }
 process_name() { find_process "$1" && echo "pid $pid" || echo "no process"; }
 
 # ---- runtime: Docker -------------------------------------------------------
 
-label() { echo "redlock.primaries=$dir"; }
-container() { # one set for each directory
+label() { echo "redlock.dev-nodes=$dir"; }
+container() { # Print the container name, which depends on the state directory.
     if [ "$dir" = "$default_dir" ]; then
         echo "redlock-n$1"
     else
         echo "redlock-$(cksum <<<"$dir" | cut -d' ' -f1)-n$1"
     fi
 }
-engine_answers() { command -v docker >/dev/null && timeout 5 docker info >/dev/null 2>&1; }
-have_image() { docker image inspect "$1" >/dev/null 2>&1; }
-pull() {
-    say "pulling $1 (timeout: 60 s)"
-    timeout 60 docker pull -q "$1" >/dev/null 2>&1
-}
-
-choose_image() { # sets image; what is here already first, so that nothing is tried twice
-    image=${REDLOCK_IMAGE:-redis:8}
-    have_image "$image" && return
-    if [ -z "${REDLOCK_IMAGE-}" ] && have_image "$local_image"; then
-        image=$local_image
-        return
-    fi
-    pull "$image" && return
-    [ -z "${REDLOCK_IMAGE-}" ] || { say "cannot pull the image $image"; return 1; }
-    say "no registry can be reached; building an image instead"
-    "$here/build-image.sh" >&2 9>&- || return 1
-    image=$local_image
-}
+docker_is_running() { command -v docker >/dev/null && timeout 120 docker version >/dev/null 2>&1; }
 
 docker_launch() { # docker_launch N
     local name
@@ -279,7 +254,7 @@ docker_restart() {
 }
 docker_pause() { docker pause "$(container "$1")" >/dev/null; }
 docker_resume() { docker unpause "$(container "$1")" >/dev/null; }
-docker_words() { docker logs --tail 5 "$(container "$1")" 2>&1; }
+docker_log_tail() { docker logs --tail 5 "$(container "$1")" 2>&1; }
 docker_name() { echo "container $(container "$1")"; }
 docker_remove_all() {
     local found
@@ -293,7 +268,7 @@ docker_remove_all() {
 }
 
 state_of() { "${runtime}_state" "$1"; }
-last_words() { "${runtime}_words" "$1" 2>/dev/null || :; }
+print_log_tail() { "${runtime}_log_tail" "$1" 2>/dev/null || :; }
 all_numbers() { seq 1 "$count"; }
 
 # ---- commands --------------------------------------------------------------
@@ -308,25 +283,25 @@ check_ports() {
     done
 }
 
-bring_up() { # from nothing, in $runtime; 1 leaves nothing behind
+create_nodes() { # Create the nodes in $runtime, and remove them again on failure.
     local i
     if [ "$runtime" = docker ]; then
         docker_remove_all || return 1 # left over when the state directory was lost
         check_ports
-        choose_image || return 1
+        image=$("$script_dir/choose-image.sh" 9>&-) || return 1
     else
         check_ports
-        server_program >/dev/null || { say "redis-server was not found; install it with: tools/scripts/install-deps.sh"; return 1; }
+        server_program >/dev/null || { log "redis-server was not found; install it with: tools/scripts/install-deps.sh"; return 1; }
     fi
     save_state
     for i in $(all_numbers); do
-        "${runtime}_launch" "$i" || { say "n$i could not be started"; take_down; return 1; }
+        "${runtime}_launch" "$i" || { log "n$i could not be started"; remove_nodes; return 1; }
     done
     # shellcheck disable=SC2046
-    wait_ready $(all_numbers) || { take_down; return 1; }
+    wait_ready $(all_numbers) || { remove_nodes; return 1; }
 }
 
-take_down() {
+remove_nodes() {
     local i
     if [ "$runtime" = process ]; then
         for i in $(all_numbers); do process_stop "$i"; done
@@ -336,31 +311,30 @@ take_down() {
     remove_dir
 }
 
-start_existing() { # a set is known here: bring back what is down
-    local i woken=()
+start_existing() { # Restart or resume the nodes that are not running.
+    local i restarted=()
     [ -z "$want_runtime" ] || [ "$want_runtime" = auto ] || [ "$want_runtime" = "$runtime" ] ||
         die 64 "the existing nodes use the $runtime runtime; first run: tools/scripts/dev-nodes.sh stop$option"
     if [ "${want_port:-$port}" != "$port" ] || [ "${want_count:-$count}" != "$count" ]; then
         die 64 "$count nodes already exist, starting at port $port; first run: tools/scripts/dev-nodes.sh stop$option"
-    fi
-    # shellcheck disable=SC2046
-    if all_answer $(all_numbers); then
-        say "already up: $count nodes ($runtime)"
-        return
     fi
     for i in $(all_numbers); do
         case $(state_of "$i") in
         down)
             ! port_taken "$(port_of "$i")" || die 69 "port $(port_of "$i") of n$i is in use by another process"
             "${runtime}_restart" "$i" || die 69 "n$i could not be restarted"
-            woken+=("n$i")
+            restarted+=("n$i")
             ;;
-        paused) "${runtime}_resume" "$i" && woken+=("n$i") ;;
+        paused) "${runtime}_resume" "$i" && restarted+=("n$i") ;;
         esac
     done
     # shellcheck disable=SC2046
     wait_ready $(all_numbers) || die 69 "some nodes did not start; to recreate them, run: tools/scripts/dev-nodes.sh stop$option; tools/scripts/dev-nodes.sh start$option"
-    say "restarted: ${woken[*]-}"
+    if [ ${#restarted[@]} -eq 0 ]; then
+        log "already up: $count nodes ($runtime)"
+    else
+        log "restarted: ${restarted[*]}"
+    fi
 }
 
 cmd_start() {
@@ -371,39 +345,39 @@ cmd_start() {
     fi
     port=${want_port:-7001} count=${want_count:-5}
     runtime=${want_runtime:-auto}
-    if [ "$runtime" = auto ] && engine_answers; then
+    if [ "$runtime" = auto ] && docker_is_running; then
         runtime=docker
-        bring_up || { say "the containers did not start; using local processes"; runtime=auto; lock_dir; }
+        create_nodes || { log "the containers did not start; using local processes"; runtime=auto; lock_dir; }
     elif [ "$runtime" = docker ]; then
-        engine_answers || die 69 "the Docker daemon is not responding; start it, or use: tools/scripts/dev-nodes.sh start --runtime process"
-        bring_up || die 69 "cannot start the nodes in Docker; try: tools/scripts/dev-nodes.sh start --runtime process"
+        docker_is_running || die 69 "the Docker daemon is not responding; start it, or use: tools/scripts/dev-nodes.sh start --runtime process"
+        create_nodes || die 69 "cannot start the nodes in Docker; try: tools/scripts/dev-nodes.sh start --runtime process"
     fi
     if [ "$runtime" = auto ] || [ "$runtime" = process ]; then
         runtime=process image=-
-        bring_up || die 69 "cannot start the nodes"
+        create_nodes || die 69 "cannot start the nodes"
     fi
     if [ "$runtime" = docker ]; then
-        say "up: $count nodes in Docker ($image), 127.0.0.1:$port to $(port_of "$count")"
+        log "up: $count nodes in Docker ($image), 127.0.0.1:$port to $(port_of "$count")"
     else
-        say "up: $count redis-server processes, 127.0.0.1:$port to $(port_of "$count"), in $dir"
+        log "up: $count redis-server processes, 127.0.0.1:$port to $(port_of "$count"), in $dir"
     fi
-    say "to use the nodes, run: export REDLOCK_NODES=\"\$(tools/scripts/dev-nodes.sh nodes$option)\""
+    log "to use the nodes, run: export REDLOCK_NODES=\"\$(tools/scripts/dev-nodes.sh nodes$option)\""
 }
 
 cmd_stop() {
     local i
     lock_dir
     if ! load_state; then
-        take_down
-        say "no nodes were running"
+        remove_nodes
+        log "no nodes were running"
     elif [ -n "$keep_data" ]; then
         for i in $(all_numbers); do
             [ "$(state_of "$i")" = down ] || "${runtime}_stop" "$i"
         done
-        say "stopped the nodes and kept their data"
+        log "stopped the nodes and kept their data"
     else
-        take_down
-        say "stopped the nodes and deleted their data"
+        remove_nodes
+        log "stopped the nodes and deleted their data"
     fi
 }
 
@@ -412,7 +386,7 @@ cmd_status() {
     need_state
     for i in $(all_numbers); do
         state=$(state_of "$i")
-        [ "$state" != up ] || answers "$(port_of "$i")" || state=timeout
+        [ "$state" != up ] || is_responding "$(port_of "$i")" || state=timeout
         [ "$state" = up ] || all_up=
         printf 'n%-3s redis://127.0.0.1:%-6s %-7s %s\n' "$i" "$(port_of "$i")" "$state" "$("${runtime}_name" "$i")"
     done
@@ -426,8 +400,8 @@ cmd_nodes() {
     echo "${list[*]}"
 }
 
-# change COMMAND WANTED-STATES SAID: on each N whose state is among WANTED-STATES
-change() {
+# apply_to_nodes COMMAND STATES MESSAGE: apply COMMAND to each selected node that is in one of STATES
+apply_to_nodes() {
     local i state
     need_state
     for i in "${numbers[@]}"; do
@@ -440,9 +414,9 @@ change() {
         *" $state "*)
             "${runtime}_$1" "$i" || die 69 "could not $1 n$i"
             [ "$1" != restart ] || wait_ready "$i" || die 69 "n$i did not restart"
-            say "n$i $3"
+            log "n$i $3"
             ;;
-        *) say "n$i is $state: nothing to $1" ;;
+        *) log "n$i is $state: nothing to $1" ;;
         esac
     done
 }
@@ -452,8 +426,8 @@ start) cmd_start ;;
 stop) cmd_stop ;;
 status) cmd_status ;;
 nodes) cmd_nodes ;;
-kill) change kill "up paused" "killed" ;;
-restart) change restart "down" "restarted" ;;
-pause) change pause "up" "paused" ;;
-resume) change resume "paused" "resumed" ;;
+kill) apply_to_nodes kill "up paused" "killed" ;;
+restart) apply_to_nodes restart "down" "restarted" ;;
+pause) apply_to_nodes pause "up" "paused" ;;
+resume) apply_to_nodes resume "paused" "resumed" ;;
 esac

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# Servers of other versions than the machine's, from Debian's packages, to run tests on. Nothing is
-# installed: a server and its shared libraries lie in a cache and run through their own loader.
+# Unpack other Redis and Valkey versions from Debian packages into a cache, for tests. Nothing is
+# installed: each server runs with its own dynamic loader and libraries.
 #
-# CACHE/FLAVOUR/   bin/NAME-server  what to run: a script that becomes the server, same process id
-#                  libexec/, lib/   the program; its loader and libraries
-#                  packages         what all this is from, one NAME=VERSION a line
+# CACHE/FLAVOUR/bin/NAME-server  a wrapper that executes the server
+#               libexec/, lib/   the server, and its loader and libraries
+#               packages         the source packages, one NAME=VERSION per line
 set -euo pipefail
 
 cache=${REDLOCK_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/redlock}/servers
 [[ $cache == /* ]] || cache=$PWD/$cache
-# name, then the suites to look in; libraries come from the first
+# Each line has a flavour and the suites to search. Libraries come from the first suite.
 flavours="redis-8.0: trixie
 redis-8.6: sid experimental
 valkey-8.1: trixie
@@ -17,45 +17,45 @@ valkey-9.1: sid"
 
 usage() {
     cat <<USAGE
-usage: tools/scripts/fetch-servers.sh get [FLAVOUR...]   make what is not there yet (all if none is named), and
-                                           print each one's program
-       tools/scripts/fetch-servers.sh path FLAVOUR       print the program, if it is there; downloads nothing
-       tools/scripts/fetch-servers.sh list               what is there
-Flavours: $(names)
-The program printed is used like redis-server. To get one anew (a newer 8.6.x), remove its directory
-in $cache first.
+usage: tools/scripts/fetch-servers.sh COMMAND
+Download other Redis and Valkey versions for tests.
 
-get needs apt and Debian's archive keys, but no root. The packages come from the mirror that this
-machine's apt uses, by its settings (proxy, what it checks), signatures verified; where apt knows no
-mirror of Debian, REDLOCK_DEBIAN_MIRROR names one. About 25 MB of package lists, and 15 MB a flavour
-to download; 10 to 20 MB a flavour stay in the cache, which serves without a network.
-REDLOCK_CACHE is the cache's directory (it gets a directory servers).
-Exit 0: done. 64: usage. 69: one is not there, or can't be had; the reason and what to do are said.
+  get [FLAVOUR...]  download missing servers (default: all) and print their paths
+  path FLAVOUR      print the path of a cached server
+  list              show which servers are cached
+
+Flavours: $(names)
+Run a printed path like redis-server. To update a server, first delete its directory in
+$cache. REDLOCK_CACHE selects another cache.
+
+get needs apt and Debian's archive keys, but not root. It uses the system's apt settings and Debian
+mirror, or REDLOCK_DEBIAN_MIRROR, and verifies signatures. It downloads about 25 MB of package lists
+and 15 MB per flavour.
+Exit status: 0 success, 64 usage error, 69 a server is unavailable.
 USAGE
 }
 
 names() { cut -d: -f1 <<<"$flavours" | paste -sd' '; }
-say() { # Print a message without the credentials of any URI in it.
+log() { # Print a message without the credentials of any URI in it.
     local message="$*"
     message=${message/:\/\/*@/://***@}
-    printf 'servers: %s\n' "${message/password=*/password=***}" >&2
+    printf 'fetch-servers: %s\n' "${message/password=*/password=***}" >&2
 }
 die() { # die STATUS MESSAGE...
     local status=$1
     shift
-    say "$@"
+    log "$@"
     exit "$status"
 }
 bad_usage() { die 64 "$* (see tools/scripts/fetch-servers.sh --help)"; }
-check_flavour() { [[ " $(names) " == *" $1 "* ]] || bad_usage "unknown flavour '$1'; there are: $(names)"; }
+check_flavour() { [[ " $(names) " == *" $1 "* ]] || bad_usage "unknown flavour '$1'; expected one of: $(names)"; }
 suites_of() { sed -n "s/^$1: //p" <<<"$flavours"; }
 program_of() { echo "$cache/$1/bin/${1%-*}-server"; }
-is_there() { [ -x "$(program_of "$1")" ]; }
+is_cached() { [ -x "$(program_of "$1")" ]; }
 
-# ---- an apt of our own -------------------------------------------------------
+# ---- private apt state -------------------------------------------------------
 
-# Our apt knows nothing of the machine's packages and sources, but goes about it as the machine's
-# does: proxy, time limits, and how strictly it checks dates.
+# Configure apt with separate sources and package state, but with the system's download settings.
 make_apt() { # make_apt SUITE...
     local site keyring found suite
     for keyring in debian-archive-keyring.gpg debian-archive-keyring.pgp ''; do
@@ -65,12 +65,12 @@ make_apt() { # make_apt SUITE...
         die 69 "Debian's archive keys are missing; install them with: apt-get install debian-archive-keyring"
     site=${REDLOCK_DEBIAN_MIRROR-}
     if [ -z "$site" ]; then
-        # shellcheck disable=SC2016 # the dollar is apt-get's
+        # shellcheck disable=SC2016 # apt-get expands the variable
         found=$(apt-get indextargets --format '$(SITE)' 'Created-By: Packages' 'Origin: Debian' 'Label: Debian')
         site=${found%%$'\n'*}
     fi
     [ -n "$site" ] ||
-        die 69 "apt knows no mirror of Debian; run apt-get update, or name one: REDLOCK_DEBIAN_MIRROR=URL tools/scripts/fetch-servers.sh get"
+        die 69 "apt has no Debian mirror; run apt-get update, or specify one: REDLOCK_DEBIAN_MIRROR=URL tools/scripts/fetch-servers.sh get"
 
     mkdir -p "$work"/apt/{etc/apt.conf.d,etc/preferences.d,etc/sources.list.d,state/lists/partial,cache/archives/partial}
     : >"$work/apt/status"
@@ -84,7 +84,7 @@ make_apt() { # make_apt SUITE...
 Acquire::Languages { "none"; };
 APT::Architectures { "$(dpkg --print-architecture)"; };
 APT::Install-Recommends "false";
-APT::Sandbox::User "root"; // or whoever runs this
+APT::Sandbox::User "root"; // do not switch users
 Debug::NoLocking "true";
 Dir "$work/apt";
 Dir::State "$work/apt/state";
@@ -98,14 +98,14 @@ CONF
     export APT_CONFIG=$work/apt.conf
 
     if apt-config dump Acquire::Check-Valid-Until | grep -Eq '"(false|no|off|0)"'; then
-        say "this machine's apt takes package lists of any age (Acquire::Check-Valid-Until), so does this"
+        log "accepting expired package lists, because the system disables Acquire::Check-Valid-Until"
     fi
-    say "reading the package lists of $*"
-    # What a suite lacks shows when its packages are looked for; the others may do.
+    log "reading the package lists of $*"
+    # One unavailable suite must not block the others. packages_of reports the errors.
     apt-get update -q >"$work/update.log" 2>&1 </dev/null || :
 }
 
-# The packages of the flavour and all they depend on, one NAME=VERSION a line.
+# Print the flavour's packages and their dependencies, one NAME=VERSION per line.
 packages_of() { # packages_of FLAVOUR
     local name=${1%-*} number=${1#*-} suites version
     read -r -a suites <<<"$(suites_of "$1")"
@@ -113,24 +113,24 @@ packages_of() { # packages_of FLAVOUR
         { split($3, from, " "); split(from[2], suite, "/"); bare = $2; sub(/^[0-9]+:/, "", bare) }
         index(" " suites " ", " " suite[1] " ") && index(bare, number ".") == 1 { print $2; exit }')
     if [ -z "$version" ]; then
-        say "$1: no $name-server $number in ${suites[*]}; the lists there have: $(apt-cache madison "$name-server" |
+        log "$1: no $name-server $number in ${suites[*]}; available versions: $(apt-cache madison "$name-server" |
             awk '{ printf "%s%s", sep, $3; sep = ", " } END { if (!NR) print "none" }')"
         grep -E '^(E|W|Err)' "$work/update.log" >&2 || :
         if grep -q NO_PUBKEY "$work/update.log"; then
-            say "the suite is signed with a newer key; get it with: apt-get install --only-upgrade debian-archive-keyring"
+            log "the suite is signed with a newer key; get it with: apt-get install --only-upgrade debian-archive-keyring"
         elif grep -q 'Release file .* expired' "$work/update.log"; then
-            say "the mirror is behind, or the clock is ahead; set the clock, or use another mirror (REDLOCK_DEBIAN_MIRROR)"
+            log "the mirror is behind, or the clock is ahead; set the clock, or use another mirror (REDLOCK_DEBIAN_MIRROR)"
         elif grep -Eq '^(E|W|Err)' "$work/update.log"; then
-            say "see that the mirror can be reached, then run the same command again"
+            log "check that the mirror is reachable, then run the same command again"
         else
-            say "Debian has moved on; the table in tools/scripts/fetch-servers.sh needs another suite or number"
+            log "Debian no longer has this version; update the flavours in tools/scripts/fetch-servers.sh"
         fi
         return 1
     fi
     if ! apt-get -s install -t "${suites[0]}" "$name-server=$version" "$name-tools=$version" \
         >"$work/resolve.log" 2>&1 </dev/null; then
         tail -n 20 "$work/resolve.log" >&2
-        say "$1: the packages it needs don't fit together on the mirror; try again in a day"
+        log "$1: the mirror cannot satisfy its dependencies; try again in a day"
         return 1
     fi
     awk '$1 == "Inst" { print $2 "=" substr($3, 2) }' "$work/resolve.log"
@@ -138,8 +138,8 @@ packages_of() { # packages_of FLAVOUR
 
 # ---- one flavour -------------------------------------------------------------
 
-# Takes the server, its loader and the libraries it needs out of the unpacked packages.
-pick() { # pick NAME ROOT OUT
+# Copy the server, its loader and its libraries from the unpacked packages.
+extract_server() { # extract_server NAME ROOT OUT
     local name=$1 root=$2 out=$3 server loader path file
     mkdir -p "$out/bin" "$out/lib" "$out/libexec" || return 1
     server=$(find "$root" -path "*/bin/$name-server")
@@ -150,9 +150,9 @@ pick() { # pick NAME ROOT OUT
     path=$(find "$root" -name '*.so.*' -printf '%h\n' | sort -u | paste -sd:)
     "$loader" --inhibit-cache --library-path "$path" --list "$out/libexec/$name-server" >"$work/libraries" || return 1
     while read -r file; do
-        [[ $file != "$root"/* ]] || cp -L "$file" "$out/lib/" || return 1 # check() sees to the others
+        [[ $file != "$root"/* ]] || cp -L "$file" "$out/lib/" || return 1 # verify_server rejects others
     done < <(sed -n 's/^.* => \(.*\) (0x[0-9a-f]*)$/\1/p' "$work/libraries")
-    find "$root" -name libgcc_s.so.1 -exec cp -L {} "$out/lib/" \; || return 1 # for threads that end
+    find "$root" -name libgcc_s.so.1 -exec cp -L {} "$out/lib/" \; || return 1 # loaded by pthread_cancel()
     cat >"$out/bin/$name-server" <<'WRAPPER'
 #!/bin/sh
 # The locales of the machine belong to another C library.
@@ -163,39 +163,39 @@ WRAPPER
     chmod 755 "$out/bin/$name-server"
 }
 
-# Nothing the machine has may take part: what runs here ran with these very libraries.
-check() { # check FLAVOUR OUT
+# Check that the server runs, has the right version and uses no system libraries.
+verify_server() { # verify_server FLAVOUR OUT
     local name=${1%-*} number=${1#*-} text
     if "$2/lib/loader.so" --inhibit-cache --library-path "$2/lib" --list "$2/libexec/$name-server" |
         grep '=>' | grep -vF "$2/lib/" >&2; then
-        say "$1: these libraries are not from its packages"
+        log "$1: these libraries are not from its packages"
         return 1
     fi
-    text=$("$2/bin/$name-server" --version) || { say "$1: the server does not run here"; return 1; }
-    [[ $text == *" v=$number."* ]] || { say "$1: the server says it is: $text"; return 1; }
+    text=$("$2/bin/$name-server" --version) || { log "$1: the server does not run here"; return 1; }
+    [[ $text == *" v=$number."* ]] || { log "$1: unexpected server version: $text"; return 1; }
 }
 
-build() { # build FLAVOUR
-    local flavour=$1 here=$work/$1 begun=$SECONDS deb packages
+fetch_flavour() { # fetch_flavour FLAVOUR
+    local flavour=$1 here=$work/$1 started=$SECONDS deb packages
     packages=$(packages_of "$flavour") || return 1
     mkdir -p "$here/debs" "$here/root" "$here/out"
-    say "$flavour: downloading $(wc -l <<<"$packages") packages"
+    log "$flavour: downloading $(wc -l <<<"$packages") packages"
     # shellcheck disable=SC2086 # a list of words
     if ! (cd "$here/debs" && apt-get download -q $packages) >"$here/log" 2>&1 </dev/null; then
         grep -E '^(E|W|Err)' "$here/log" >&2 || :
-        say "$flavour: the download failed; see that the mirror can be reached, then run the same command again"
+        log "$flavour: the download failed; check that the mirror is reachable, then run the same command again"
         return 1
     fi
     for deb in "$here"/debs/*.deb; do
-        dpkg-deb -x "$deb" "$here/root" || { say "$flavour: $deb can't be unpacked; is the disk full?"; return 1; }
+        dpkg-deb -x "$deb" "$here/root" || { log "$flavour: cannot unpack $deb; is the disk full?"; return 1; }
     done
-    pick "${flavour%-*}" "$here/root" "$here/out" || { say "$flavour: its packages lack the server or its loader"; return 1; }
-    check "$flavour" "$here/out" || return 1
+    extract_server "${flavour%-*}" "$here/root" "$here/out" || { log "$flavour: its packages lack the server or its loader"; return 1; }
+    verify_server "$flavour" "$here/out" || return 1
     echo "$packages" >"$here/out/packages"
     rm -rf "${cache:?}/$flavour"
     mv -T "$here/out" "$cache/$flavour" || return 1
-    say "$flavour: $(du -sm "$here/debs" | cut -f1) MB of packages, $(du -sm "$cache/$flavour" | cut -f1) MB kept," \
-        "$((SECONDS - begun)) s"
+    log "$flavour: $(du -sm "$here/debs" | cut -f1) MB of packages, $(du -sm "$cache/$flavour" | cut -f1) MB kept," \
+        "$((SECONDS - started)) s"
     rm -rf "$here"
 }
 
@@ -206,52 +206,52 @@ cmd_get() {
     for flavour; do check_flavour "$flavour"; done
     # shellcheck disable=SC2046 # a list of words
     [ $# -gt 0 ] || set -- $(names)
-    for flavour; do is_there "$flavour" || missing+=("$flavour"); done
+    for flavour; do is_cached "$flavour" || missing+=("$flavour"); done
     if [ ${#missing[@]} -gt 0 ]; then
         for tool in apt-get dpkg-deb flock; do
-            command -v "$tool" >/dev/null || die 69 "$tool is not here; this needs Debian or one of its kin"
+            command -v "$tool" >/dev/null || die 69 "$tool is missing; this script needs a Debian-based system"
         done
         [[ $cache != *[:\;\"\$]* ]] ||
-            die 69 "a loader can't use $cache, for a character in it; choose another place: REDLOCK_CACHE=DIR"
-        mkdir -p "$cache" || die 69 "$cache can't be made; choose another place: REDLOCK_CACHE=DIR"
+            die 69 "$cache contains a character that the dynamic loader cannot handle; choose another directory: REDLOCK_CACHE=DIR"
+        mkdir -p "$cache" || die 69 "cannot create $cache; choose another directory: REDLOCK_CACHE=DIR"
         exec 9>"$cache/.lock"
-        flock -n 9 || say "waiting for another tools/scripts/fetch-servers.sh"
-        flock -w 600 9 || die 69 "another tools/scripts/fetch-servers.sh has been at it for ten minutes; see what it does: fuser $cache/.lock"
-        rm -rf "$cache"/.work.* # from one that was killed
+        flock -n 9 || log "waiting for another tools/scripts/fetch-servers.sh"
+        flock -w 600 9 || die 69 "another tools/scripts/fetch-servers.sh has held the lock for ten minutes; find it with: fuser $cache/.lock"
+        rm -rf "$cache"/.work.* # left by a killed run
         work=$(mktemp -d "$cache/.work.XXXXXX")
         trap 'rm -rf "$work"' EXIT
         trap 'exit 130' INT
         trap 'exit 143' TERM
         missing=()
-        for flavour; do is_there "$flavour" || missing+=("$flavour"); done
+        for flavour; do is_cached "$flavour" || missing+=("$flavour"); done
     fi
     if [ ${#missing[@]} -gt 0 ]; then
         suites=$(for flavour in "${missing[@]}"; do suites_of "$flavour" | tr ' ' '\n'; done | sort -u)
         # shellcheck disable=SC2086 # a list of words
         make_apt $suites
-        for flavour in "${missing[@]}"; do build "$flavour" || failed+=("$flavour"); done
+        for flavour in "${missing[@]}"; do fetch_flavour "$flavour" || failed+=("$flavour"); done
     fi
     for flavour; do
-        if is_there "$flavour"; then program_of "$flavour"; fi
+        if is_cached "$flavour"; then program_of "$flavour"; fi
     done
-    [ ${#failed[@]} -eq 0 ] || die 69 "not to be had: ${failed[*]}"
+    [ ${#failed[@]} -eq 0 ] || die 69 "cannot fetch: ${failed[*]}"
 }
 
 cmd_path() {
     [ $# -eq 1 ] || bad_usage "path takes one flavour"
     check_flavour "$1"
-    is_there "$1" || die 69 "$1 is not in the cache; tools/scripts/fetch-servers.sh get $1"
+    is_cached "$1" || die 69 "$1 is not in the cache; run: tools/scripts/fetch-servers.sh get $1"
     program_of "$1"
 }
 
 cmd_list() {
     local flavour
-    [ $# -eq 0 ] || bad_usage "list takes nothing"
+    [ $# -eq 0 ] || bad_usage "list takes no arguments"
     for flavour in $(names); do
-        if is_there "$flavour"; then
+        if is_cached "$flavour"; then
             printf '%-11s %s\n' "$flavour" "$(program_of "$flavour")"
         else
-            printf '%-11s not there; tools/scripts/fetch-servers.sh get %s\n' "$flavour" "$flavour"
+            printf '%-11s not cached; run: tools/scripts/fetch-servers.sh get %s\n' "$flavour" "$flavour"
         fi
     done
 }

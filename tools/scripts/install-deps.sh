@@ -1,12 +1,12 @@
 #!/bin/sh
-# Installs what is missing to build or to test, and nothing else.
+# Install the missing build or test dependencies.
 set -eu
 
 usage() {
     cat <<'USAGE'
 usage: tools/scripts/install-deps.sh [--for build|test|ci|full|browser|image]
-Installs what is missing, from the system's packages.
-  --for build   library, command line tool, local primaries (the default)
+Install missing dependencies with the system's package manager.
+  --for build   the library, the tools and local Redis nodes (the default)
   --for test    also the dependencies of tools/test.sh: Check, g++, binutils, openssl and Python
   --for ci      also those of tools/test.sh --ci: clang, clang-format, cppcheck, shellcheck,
                 Go, redis-py, twemproxy and HAProxy
@@ -15,7 +15,7 @@ Installs what is missing, from the system's packages.
   --for image   only the dependencies of tools/scripts/build-image.sh
 Needs root or sudo without a password on a system with apt. Elsewhere it installs nothing and
 prints the command to type.
-Exit 0: nothing is missing (any more). 64: usage. 69: something is missing; what to do is said.
+Exit status: 0 success, 64 usage error, 69 dependencies are still missing.
 USAGE
 }
 
@@ -146,7 +146,7 @@ if ! { $sudo apt-get update -q &&
     $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends $missing; } \
     >"$log" 2>&1 </dev/null; then
     tail -n 20 "$log" >&2
-    echo "apt-get could not install: $missing. The whole log: $log" >&2
+    echo "apt-get could not install: $missing. Full log: $log" >&2
     exit 69
 fi
 rm -f "$log"
