@@ -321,6 +321,8 @@ static void check_packet_drop(void)
     reply = db_command(db, 1, "GET key"); /* TCP retransmitted the SET */
     ck_assert_str_eq(reply->str, "value");
     freeReplyObject(reply);
+    OK(db_drop(db, 1, true));
+    OK(db_reset(db, PERSIST_NONE)); /* ends the fault */
 }
 
 static void check_cleanup(void)
@@ -382,6 +384,50 @@ START_TEST(test_docker_backend)
     for (int i = 0; i < CHECK_COUNT; i++)
         if (checks[i].in_containers)
             checks[i].run();
+}
+END_TEST
+
+/* The loop index is the db_kind. */
+START_TEST(test_node_count_and_replicas_vary_between_resets)
+{
+    if (_i == DB_DOCKER) {
+        REQUIRE_TIER(TEST_TIER_FULL);
+        if (!docker_is_running())
+            SKIP("Docker is not running");
+    }
+    db = create_db((enum db_kind)_i, 9);
+    OK(db_reset_first(db, 1, PERSIST_NONE));
+    ck_assert(is_responding(1) && !is_responding(2));
+    OK(db_reset(db, PERSIST_NONE));
+    OK(db_execute(db, 9, "SET key first"));
+    OK(db_replicate(db, 2, 9));
+    OK(db_replicate(db, 3, 9));
+    assert_text(3, "GET key", "first");
+    OK(db_kill(db, 9));
+    OK(db_promote(db, 2));
+    OK(db_execute(db, 2, "SET key second"));
+    OK(db_replicate(db, 3, 2));
+    assert_text(3, "GET key", "second");
+    OK(db_reset_first(db, 2, PERSIST_NONE));
+    ck_assert(is_responding(2) && !is_responding(3));
+}
+END_TEST
+
+START_TEST(test_tls_certificate_is_valid)
+{
+    struct db_options options = {.kind = DB_PROCESS, .nodes = 1, .tls = true, .real_clocks = true};
+    struct subprocess openssl;
+    char error[1024];
+    int rc;
+
+    db = db_new(&options, error, sizeof error);
+    ck_assert_msg(db != NULL, "%s", error);
+    OK(db_reset(db, PERSIST_NONE));
+    rc = subprocess_run(&openssl, 60000,
+                        SUBPROCESS_ARGS("openssl", "s_client", "-verify_return_error", "-verify_ip",
+                                        "127.0.0.1", "-CAfile", db_tls_ca_file(db), "-connect",
+                                        db_tls_uri(db, 1) + strlen("rediss://")));
+    ck_assert_msg(rc == 0, "%s", openssl.errors);
 }
 END_TEST
 
@@ -659,6 +705,11 @@ int main(void)
     if (mkdtemp(tmp) == NULL || setenv("TMPDIR", tmp, 1) != 0)
         return EXIT_FAILURE;
     tcase_add_loop_test(process, test_local_backend, 0, CHECK_COUNT);
+    tcase_add_loop_test(process, test_node_count_and_replicas_vary_between_resets, DB_PROCESS,
+                        DB_PROCESS + 1);
+    tcase_add_loop_test(docker, test_node_count_and_replicas_vary_between_resets, DB_DOCKER,
+                        DB_DOCKER + 1);
+    tcase_add_test(process, test_tls_certificate_is_valid);
     tcase_add_test(process, test_concurrent_sets_are_independent);
     tcase_add_test(process, test_startup_failure_includes_the_log);
     tcase_add_test(process, test_interrupt_ends_waits);

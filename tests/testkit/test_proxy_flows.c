@@ -267,8 +267,42 @@ START_TEST(test_bandwidth)
 }
 END_TEST
 
+START_TEST(test_flow_changes_within_a_pipeline)
+{
+    link_flow_at(link_, "SET", 2, REQUESTS, _i == 0 ? FLOW_HOLD : FLOW_DROP);
+    send_text(client, SET_A GET_A SET_B PING);
+    expect_text(server, SET_A GET_A);
+    AWAIT(link_commands(link_, "PING") == 1);
+    expect_no_data(server);
+    link_flow(link_, REQUESTS, FLOW_PASS);
+    if (_i == 0)
+        expect_text(server, SET_B PING);
+    else
+        expect_reset(server);
+}
+END_TEST
+
+START_TEST(test_held_requests_outlive_a_disconnected_client)
+{
+    hold_data(REQUESTS);
+    send_text(client, SET_A);
+    AWAIT(link_count(link_).queued[REQUESTS] == strlen(SET_A));
+    link_disconnect_clients(link_);
+    expect_reset(client);
+    expect_no_data(server);
+    link_release(link_);
+    expect_text(server, SET_A);
+    expect_eof(server);
+    ck_assert_uint_eq(link_count(link_).detached, 1);
+    close_socket(&server);
+    AWAIT(link_count(link_).detached == 0);
+}
+END_TEST
+
 static void add_flow_tests(TCase *flows)
 {
+    tcase_add_loop_test(flows, test_flow_changes_within_a_pipeline, 0, 2);
+    tcase_add_test(flows, test_held_requests_outlive_a_disconnected_client);
     tcase_add_loop_test(flows, test_hold, 0, 4);
     tcase_add_test(flows, test_hold_new_connection);
     tcase_add_test(flows, test_closed_client_is_delivered);
