@@ -416,7 +416,7 @@ START_TEST(test_unusable_files_are_reported)
 {
     const char *const uris[] = {"rediss://127.0.0.1:1"};
     redlock_options options = tls_options(uris, 1);
-    const char *text_file = tls_file("log");
+    const char *text_file = tls_file("server.ext");
 
     options.ca_file = "/does/not/exist";
     assert_no_client(&options, "ca_file", options.ca_file, "No such file or directory");
