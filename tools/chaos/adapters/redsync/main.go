@@ -57,10 +57,10 @@ func formatFailure(id string, err error, takenStatus string) string {
 
 func (a *adapter) acquire(id, key string, ttl, wait time.Duration) string {
 	received := time.Now()
-	mutex := a.client.NewMutex(key, redsync.WithExpiry(ttl))
-	// LockContext would discard the cause of the failure when the wait ends.
+	mutex := a.client.NewMutex(key, redsync.WithExpiry(ttl), redsync.WithTries(1))
+	// Retry here, because redsync discards the cause of a failure when a deadline ends its wait.
 	for {
-		err := mutex.TryLock()
+		err := mutex.Lock()
 		if err == nil {
 			a.locks[id] = mutex
 			validity := mutex.Until().Sub(received)
