@@ -6,6 +6,11 @@ if(NOT REDLOCK_SANITIZE) # sanitizers do not apply to the browser
     set_tests_properties(chaos.browser PROPERTIES LABELS chaos TIMEOUT 300 SKIP_RETURN_CODE 77
         ENVIRONMENT "CHAOS_REPORT_TEST=$<TARGET_FILE:test_chaos_report>")
 endif()
+if(NOT REDLOCK_SANITIZE)
+    add_test(NAME chaos.clients COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_clients.py
+        $<TARGET_FILE:redlock_chaos> ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/chaos-failures)
+    set_tests_properties(chaos.clients PROPERTIES LABELS chaos TIMEOUT 600 SKIP_RETURN_CODE 77)
+endif()
 # Complete runs of the harness. Sanitizer builds cover its modules with the programs above.
 if(NOT REDLOCK_SANITIZE)
     set(chaos $<TARGET_FILE:redlock_chaos>)
