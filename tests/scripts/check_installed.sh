@@ -87,7 +87,7 @@ expect_version() { # expect_version COMMAND...: must print the project's version
 
 if [ -x "$prefix/bin/redlock-chaos" ]; then
     say "fault-injection harness"
-    for file in docker-compose.yml peers/naive.py; do
+    for file in docker-compose.yml adapters/redis_py.py; do
         [ -f "$prefix/share/redlock/$file" ] || fail "there is no share/redlock/$file"
     done
     [ -f "$prefix/share/man/man1/redlock-chaos.1" ] || fail "there is no man page of redlock-chaos"

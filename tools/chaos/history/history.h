@@ -42,7 +42,6 @@
  *   write        worker try key fenced fence? sequence accepted stale
  *   probe        worker result(ok|failed|missed). t is the time for which it was scheduled.
  *   usage        worker when(begin|end) fds threads rss_kb. Describes the client's process.
- *   stats        The client's counters, for debugging.
  *
  * Written by the observer:
  *   sample       node since_ns keys[]. The lock keys that existed on the node, read between
