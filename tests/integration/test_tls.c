@@ -215,7 +215,7 @@ START_TEST(test_partial_writes_are_resumed)
     static char key[REDLOCK_MAX_KEY_LEN];
     static redlock_lock *locks[MANY];
     redlock_options options = tls_options(tls_uris(), 1);
-    struct lock_request lock = lock_request(60000, REDLOCK_WAIT_FOREVER);
+    struct lock_request lock = lock_request(3600000, REDLOCK_WAIT_FOREVER);
     redlock_client *client;
     redlock_stats stats = {.size = sizeof stats};
 
