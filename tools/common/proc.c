@@ -1,6 +1,7 @@
 #include "common/proc.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -32,14 +33,18 @@ int proc_read_stat(pid_t pid, struct proc_stat *status)
         return -1;
     length = read(fd, line, sizeof line - 1);
     (void)close(fd);
+    if (length == 0)
+        errno = ESRCH;
     if (length <= 0)
         return -1;
     line[length] = '\0';
 
     /* The command name may contain spaces, newlines and parentheses. */
     cursor = strrchr(line, ')');
-    if (cursor == NULL || strlen(cursor) < strlen(") S"))
+    if (cursor == NULL || strlen(cursor) < strlen(") S")) {
+        errno = EINVAL;
         return -1;
+    }
     status->state = cursor[2];
     cursor += strlen(") S");
     for (int i = FIELD_PARENT; i <= FIELD_RSS; i++)

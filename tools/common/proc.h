@@ -15,7 +15,8 @@ struct proc_stat {
     long rss_pages;
 };
 
-/* Read the status of a process or thread without allocating. Return 0, or -1 if it is gone. */
+/* Read the status of a process or thread without allocating. Return 0, or -1 with errno set. ENOENT
+ * and ESRCH mean that it has exited. */
 int proc_read_stat(pid_t pid, struct proc_stat *status);
 /* Return true if the process with this PID and start time exists and is not a zombie. */
 bool proc_is_alive(pid_t pid, uint64_t start_ticks);

@@ -12,20 +12,17 @@
 
 #ifdef __linux__
 
+#include "common/proc.h"
+
 #include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-#define STAT_LEN 512
-/* Fields 6 to 19 of /proc/PID/stat. */
-#define SKIP_TO_THREAD_COUNT " %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s"
 
 struct process {
     pid_t pid, parent, group;
@@ -41,36 +38,18 @@ struct processes {
 /* The maximum number of attempts to get a consistent list from /proc. */
 #define MAX_SCANS 5
 
-/* Parse /proc/NAME/stat. Return 1 on success, 0 if the process is gone, or -1 on error.
- * The second field is a name in parentheses, which may itself contain spaces and parentheses. */
-static int read_stat(int proc, const char *name, struct process *process)
+/* Read a process's status. Return 1 on success, 0 if it is gone or hidden, or -1 on error. */
+static int read_stat(const char *name, struct process *process)
 {
-    char path[32], text[STAT_LEN], *fields;
-    long parent, group, threads;
-    char state;
-    ssize_t length;
-    int fd;
+    struct proc_stat status;
 
-    snprintf(path, sizeof path, "%.20s/stat", name);
-    fd = openat(proc, path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return errno == ENOENT || errno == ESRCH || errno == EACCES || errno == EPERM ? 0 : -1;
-    length = read(fd, text, sizeof text - 1);
-    if (length < 0)
-        length = errno == ESRCH ? 0 : -1;
-    close(fd);
-    if (length <= 0)
-        return (int)length;
-    text[length] = '\0';
-    fields = strrchr(text, ')');
-    if (!fields || sscanf(fields, ") %c %ld %ld" SKIP_TO_THREAD_COUNT " %ld", &state, &parent,
-                          &group, &threads) != 4)
-        return -1;
-    /* The state describes the main thread only. Other threads may outlive it. */
-    process->dead = (state == 'Z' || state == 'X') && threads <= 1;
     process->pid = (pid_t)strtol(name, NULL, 10);
-    process->parent = (pid_t)parent;
-    process->group = (pid_t)group;
+    if (proc_read_stat(process->pid, &status) != 0)
+        return errno == ENOENT || errno == ESRCH || errno == EACCES || errno == EPERM ? 0 : -1;
+    /* The state describes the main thread only. Other threads may outlive it. */
+    process->dead = (status.state == 'Z' || status.state == 'X') && status.threads <= 1;
+    process->parent = status.parent;
+    process->group = status.group;
     process->descendant = 0;
     return 1;
 }
@@ -115,9 +94,8 @@ static int read_once(struct processes *all)
     if (!proc)
         return -1;
     while (rc == 0 && (entry = readdir(proc))) {
-        int found = isdigit((unsigned char)entry->d_name[0])
-                        ? read_stat(dirfd(proc), entry->d_name, &process)
-                        : 0;
+        int found =
+            isdigit((unsigned char)entry->d_name[0]) ? read_stat(entry->d_name, &process) : 0;
 
         rc = found > 0 ? append_process(all, &process) : found;
     }
@@ -149,10 +127,9 @@ static int read_all(struct processes *all)
 void process_tree_adopt(struct process_tree *tree)
 {
     struct processes all = {NULL, 0, 0};
-    struct process self;
     siginfo_t child;
 
-    *tree = (struct process_tree){.group_only = read_stat(AT_FDCWD, "/proc/self", &self) != 1};
+    *tree = (struct process_tree){.group_only = access("/proc/self/stat", R_OK) != 0};
     /* Scanning /proc takes milliseconds, and is unnecessary without children. */
     if (waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0 && read_all(&all) != 0)
         tree->group_only = 1;
