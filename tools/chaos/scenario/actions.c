@@ -56,5 +56,5 @@ const struct action_info actions[ACTION_COUNT] = {
     [ACTION_AWAIT_REPLY] = {"await-reply", KIND_CONDITION, "command reply",
                             "nodes new_connection within not_before precondition"},
     [ACTION_AWAIT_INTERCEPT] = {"await-intercept", KIND_CONDITION, "nodes client",
-                                "within precondition"},
+                                "within not_before precondition"},
 };
