@@ -11,7 +11,7 @@ enum {
     /* Records arrive slightly out of order, so the live count can exceed the checker's. */
     HANDOVER_MARGIN = 20,
     MAX_OVERTIME_MS = 60000,
-    EXTERNAL_OVERTIME_MS = 10000,
+    SHORT_OVERTIME_MS = 10000,
     RECOVERY_SLACK_MS = 10000
 };
 
@@ -91,21 +91,31 @@ static bool needs_handovers(const struct scenario *scenario, const struct step *
     return contenders >= 2 && scenario->hold_ms * MIN_HANDOVERS < MAX_OVERTIME_MS / 2;
 }
 
+/* Return true if a phase whose time ran out at `expired_ns` still lacks evidence. */
+static bool needs_overtime(struct run *run, const struct step *step, int64_t expired_ns)
+{
+    uint32_t active = step->expect.active_groups;
+
+    if (!processes_probed(run, active | step->expect.blocked_groups, run->phase_begin_ns, false))
+        return true;
+    if (!needs_handovers(run->scenario, step))
+        return false;
+    /* A slow machine gets more time than a client that acquires nothing. */
+    if (!processes_acquired(run, active, run->phase_begin_ns))
+        return elapsed_ms(expired_ns) < SHORT_OVERTIME_MS;
+    return processes_handovers(run) < MIN_HANDOVERS + HANDOVER_MARGIN;
+}
+
 /* Extend the phase until it has enough evidence, and then check which groups acquired locks. */
 static void check_availability(struct run *run, const struct step *step)
 {
     const struct expect *expect = &step->expect;
     bool external = run->options->client != NULL;
-    unsigned handovers = needs_handovers(run->scenario, step) ? MIN_HANDOVERS + HANDOVER_MARGIN : 0;
     int64_t begin_ns = history_now();
 
-    /* A slow machine gets more time, but a client that acquires nothing does not. */
-    while (!processes_probed(run, expect->active_groups | expect->blocked_groups,
-                             run->phase_begin_ns, false) ||
-           (processes_handovers(run) < handovers &&
-            processes_acquired(run, expect->active_groups, run->phase_begin_ns)))
-        if (!run_keep_waiting(run, begin_ns, external ? EXTERNAL_OVERTIME_MS : MAX_OVERTIME_MS))
-            break;
+    while (needs_overtime(run, step, begin_ns) &&
+           run_keep_waiting(run, begin_ns, external ? SHORT_OVERTIME_MS : MAX_OVERTIME_MS))
+        continue;
 
     /* An external client may use any subset of the nodes, so faults have no known effect on it. */
     if (external && run->last_fault_ns != 0)
@@ -120,7 +130,7 @@ static void check_availability(struct run *run, const struct step *step)
         run_check(run, step, !processes_acquired(run, expect->blocked_groups, run->phase_begin_ns),
                   "no %sworker may acquire a lock in phase %s",
                   expect->active_groups != 0 ? "other " : "", run->phase);
-    if (handovers > 0 && !external)
+    if (needs_handovers(run->scenario, step) && !external)
         expect_at_least(run, "acquire.handovers", run->phase, MIN_HANDOVERS, false,
                         "the lock must change hands");
 }
