@@ -16,19 +16,24 @@ if(NOT REDLOCK_SANITIZE)
     set(chaos $<TARGET_FILE:redlock_chaos>)
     set(failures ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/chaos-failures)
     set(run_scenarios ${CMAKE_CURRENT_SOURCE_DIR}/check_scenarios.sh ${chaos} ${failures})
-    # These scenarios have no latency or availability thresholds, so they pass on a busy machine.
+    # Scenarios tagged "ci" have no latency or availability thresholds, so they tolerate load.
     set(scenarios split-brain empty-restart empty-restart-standard pause-holder-unchecked)
-    add_test(NAME chaos.smoke_process COMMAND ${run_scenarios} default process ${scenarios})
+    add_test(NAME chaos.smoke_process COMMAND ${run_scenarios} default process --jobs 2 ${scenarios})
     add_test(NAME chaos.smoke_docker COMMAND ${run_scenarios} ci docker ${scenarios})
-    add_test(NAME chaos.all_scenarios COMMAND ${run_scenarios} full process all)
+    add_test(NAME chaos.ci_scenarios COMMAND ${run_scenarios} ci process --jobs 4 ci)
+    set_tests_properties(chaos.ci_scenarios PROPERTIES LABELS chaos TIMEOUT 600 SKIP_RETURN_CODE 77)
+    # Many of the others do have such thresholds, and need the machine to themselves.
+    foreach(runtime process docker)
+        add_test(NAME chaos.all_${runtime} COMMAND ${run_scenarios} full ${runtime} --jobs 2 all)
+        set_tests_properties(chaos.all_${runtime} PROPERTIES LABELS chaos TIMEOUT 3600
+            SKIP_RETURN_CODE 77 RUN_SERIAL ON)
+    endforeach()
     add_test(NAME chaos.compare COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_compare.py
         ${chaos} ${failures})
     add_test(NAME chaos.cli COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_cli.sh)
-    set_tests_properties(chaos.smoke_process chaos.smoke_docker chaos.all_scenarios chaos.compare
+    set_tests_properties(chaos.smoke_process chaos.smoke_docker chaos.compare
         chaos.cli PROPERTIES LABELS chaos TIMEOUT 600 SKIP_RETURN_CODE 77)
     set_tests_properties(chaos.cli PROPERTIES ENVIRONMENT "REDLOCK_CHAOS=${chaos}")
-    # Many of the other scenarios do have such thresholds, and need the machine to themselves.
-    set_tests_properties(chaos.all_scenarios PROPERTIES RUN_SERIAL ON TIMEOUT 3600)
     # The first test that needs the Docker image may have to build it.
     set_tests_properties(chaos.smoke_docker chaos.cli PROPERTIES RESOURCE_LOCK docker)
 endif()

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Tests the redlock-chaos command: usage errors, missing dependencies, rechecking histories,
-# external clients, and cleanup after a full disk, Ctrl-C or kill -9.
-set -euo pipefail
+# Tests the redlock-chaos command: usage errors, scenario files, the user's own servers, and cleanup
+# after a full disk, Ctrl-C or SIGKILL.
+set -Eeuo pipefail
 # shellcheck source=tests/support/support.sh
 . "$(dirname "$0")/../support/support.sh"
 
@@ -9,7 +9,7 @@ case ${1-} in
 -h | --help)
     cat <<'USAGE'
 usage: REDLOCK_CHAOS=build/dev/tools/redlock-chaos check_cli.sh
-Needs redis-server. Parts that need Docker, root or python3 are skipped without them. Parts that run
+Needs redis-server. Parts that need Docker or root are skipped without them. Parts that run
 scenarios need REDLOCK_TEST_TIER=ci, and parts that use Docker need REDLOCK_TEST_TIER=full.
 Exits with 0 on success. After a failure, it prints the failed step and keeps its files.
 USAGE
@@ -23,12 +23,11 @@ mkdir "$work/tmp"
 unset REDLOCK_IMAGE
 cd "$work"
 
-running=''
 finish() {
     local status=$?
     trap - EXIT INT TERM
-    for pid in $running; do
-        if kill -INT "$pid" 2>/dev/null; then wait "$pid" || :; fi
+    for pid in $(jobs -p); do
+        if kill "$pid" 2>/dev/null; then wait "$pid" || :; fi
     done
     if [ "$status" -ne 0 ]; then
         echo "check_cli: failed at: $step, line $line"
@@ -45,60 +44,45 @@ trap 'exit 130' INT
 trap 'exit 143' TERM
 trap 'line=$LINENO' ERR
 step=setup line='?'
-say() {
+begin_step() {
     step=$*
     echo "check_cli: $step"
 }
 
-# Its directories are below TMPDIR, which is also how its processes are known later.
+# The private TMPDIR identifies the processes and files of these runs.
 harness() { TMPDIR=$work/tmp "$chaos" "$@" >out 2>err </dev/null; }
+run_locally() { harness run --quick --runtime process "$@"; }
+start_run() { # start_run ARGUMENT...: runs in the background, and sets pid
+    : >err
+    TMPDIR=$work/tmp "$chaos" run "$@" >out 2>err </dev/null &
+    pid=$!
+}
 exits() { # exits STATUS COMMAND...
-    local wanted=$1 status=0
+    local expected=$1 status=0
     shift
     "$@" || status=$?
-    [ "$status" -eq "$wanted" ] || { echo "exit status $status, not $wanted: $*"; return 1; }
+    [ "$status" -eq "$expected" ] || { echo "exit status $status, not $expected: $*"; return 1; }
 }
-said() { grep -qF -- "$*" out err || { echo "not said: $*"; return 1; }; }
-json() { python3 -c "import json, sys; d = json.load(sys.stdin); print($1)"; }
-play() { harness run --quick --quiet --runtime process "$@"; }
+printed() { grep -qE -- "$1" out err || { echo "missing from the output: $1"; return 1; }; }
+rejects() { # rejects PATTERN ARGUMENT...
+    exits 64 harness "${@:2}"
+    printed "$1"
+}
+await() { # await COMMAND...: waits up to two minutes for the command to succeed
+    local deadline=$((SECONDS + 120))
+    until "$@" >/dev/null 2>&1; do
+        [ "$SECONDS" -lt "$deadline" ] || { echo "timed out: $*"; return 1; }
+        sleep 0.1
+    done
+}
 
-# Servers wipe their environment, but have the library for their clock mapped from the run's
-# directory. Zombies have neither.
-processes() {
-    { grep -lsF "$work/tmp" /proc/[0-9]*/environ /proc/[0-9]*/maps 2>/dev/null || :; } | cut -d/ -f3 | sort -u
+# Servers clear their environment, but map their clock file from the run's directory.
+list_processes() {
+    { grep -lsF "$work/tmp" /proc/[0-9]*/environ /proc/[0-9]*/maps || :; } | cut -d/ -f3 | sort -u
 }
-directories() { find tmp -mindepth 2 ! -name lock; }
-gone() { # gone COMMAND...: prints nothing, within 30 seconds
-    local tries
-    for ((tries = 0; tries < 300; tries++)); do
-        [ -n "$("$@")" ] || return 0
-        sleep 0.1
-    done
-    echo "still there: $("$@")"
-    return 1
-}
-begin() { # begin LOG ARGUMENTS...: in the background; sets pid
-    local log=$1
-    shift
-    TMPDIR=$work/tmp "$chaos" "$@" >"$log" 2>&1 </dev/null &
-    pid=$!
-    running="$running $pid"
-}
-end() { # end PID: sets status
-    status=0
-    wait "$1" || status=$?
-    running=${running/ $1/}
-}
-await() { # await PID LOG PATTERN: until it says so
-    local tries
-    for ((tries = 0; tries < 600; tries++)); do
-        ! grep -qE "$3" "$2" || return 0
-        kill -0 "$1" 2>/dev/null || break
-        sleep 0.1
-    done
-    echo "did not say '$3': $(tail -n 5 "$2")"
-    return 1
-}
+no_processes() { [ -z "$(list_processes)" ]; }
+nothing_left() { no_processes && [ -z "$(find tmp -mindepth 2 ! -name lock)" ]; }
+find_runner() { { grep -lsE "^PPid:\s$pid$" /proc/[0-9]*/status || :; } | cut -d/ -f3; }
 can_test_docker() { # can_test_docker PART: reports the part as skipped if it cannot run
     if ! tier_includes full; then
         report_skip "$1: runs with tools/test.sh --full"
@@ -106,289 +90,278 @@ can_test_docker() { # can_test_docker PART: reports the part as skipped if it ca
     fi
     docker info >/dev/null 2>&1 || { report_skip "$1: Docker is not running"; return 1; }
 }
-have_python() { # have_python PART: reports the part as skipped if it cannot run
-    command -v python3 >/dev/null || { report_skip "$1: python3 is not installed"; return 1; }
-}
 
-say "credentials in arguments"
-exits 64 harness run redis://user:secret@host
-said "***@host"
+write_scripted() { # write_scripted NAME STEPS: client "a" acquires a lock, and then the steps run
+    cat >"$1.json" <<JSON
+{"topology": {"nodes": 1}, "lock": {"ttl": "1m", "node_timeout": "10s"}, "workload": false,
+ "clients": {"a": {}, "b": {}}, "steps": [{"do": "acquire", "client": "a"}, $2]}
+JSON
+}
+write_workload() { # write_workload NAME STEPS
+    cat >"$1.json" <<JSON
+{"topology": {"nodes": 3}, "lock": {"node_timeout": "1s"},
+ "workload": {"workers": 0, "holders": 0, "probes": 2, "groups": ["left", "right"]}, "steps": [$2]}
+JSON
+}
+write_scripted short '{"do": "release", "client": "a"}'
+write_scripted endless '{"do": "acquire", "client": "b", "wait": "1h"}, {"sleep": "1h"}'
+
+begin_step "credentials in arguments"
+rejects '\*\*\*@host' run redis://user:secret@host
 exits 1 grep -q secret out err
 
-say "wrong command lines"
-exits 64 harness
-said "usage: redlock-chaos run"
-exits 64 harness begin
-said "command 'begin': run, compare, check, list or sweep"
-exits 64 harness run
-said "redlock-chaos list"
-exits 64 harness run calm nosuch
-said "no scenario 'nosuch'; see: redlock-chaos list"
-exits 64 harness compare nosuch
-said "no row 'nosuch'; see: redlock-chaos list"
-exits 64 harness check
-said "*.jsonl"
-exits 64 harness sweep calm
-said "'calm': list and sweep take no names"
-exits 64 harness run --nosuch calm
-said "Try: redlock-chaos --help"
-exits 64 harness run calm --seed
-said "Try: redlock-chaos --help"
-exits 64 harness run calm --runtime podman
-said "'podman': auto, process or docker"
-exits 64 harness run calm --mode two
-said "'two': redlock, single, single-replica or single-replica-wait"
-exits 64 harness compare --mode single none
-said "--mode is for run"
+begin_step "invalid command lines"
+rejects "usage: redlock-chaos run"
+rejects "command 'begin': expected one of: run" begin
+rejects "redlock-chaos list" run
+rejects "unknown scenario 'nosuch'" run no-faults nosuch
+rejects "unknown scenario 'nosuch'" show nosuch
+rejects "jsonl" check
+rejects "take no arguments" clean no-faults
+rejects "--ttl applies only to" list --ttl 5s
+rejects "redlock-chaos --help" run --nosuch no-faults
+rejects "redlock-chaos --help" run no-faults --seed
+rejects "'podman': expected one of: auto process docker" run no-faults --runtime podman
+rejects "'two': expected one of: standard strict" run no-faults --mode two
 for value in x -1 7x '' 18446744073709551616; do
-    exits 64 harness run calm --seed "$value"
-    said "'$value': a number from 0 to"
+    rejects "'$value': expected a number from 0" run no-faults --seed "$value"
 done
-exits 64 harness run calm --seconds 0
-said "'0': a number from 1 to 86400"
-exits 64 harness run calm --peer ' '
-said "a program is wanted"
-exits 0 harness --help
-said "Exit status:"
-grep -oE -- '--[a-z]+' out | sort -u >options
-while read -r option; do
-    grep -qE "^\.It.* Fl ${option#-}( |$)" "$root/docs/man/redlock-chaos.1" ||
-        { echo "the man page has no $option"; exit 1; }
-done <options
+rejects "'32': expected a number from 1 to 31" run no-faults --nodes 32
+rejects "--ttl '5': .*unit" run no-faults --ttl 5
+rejects "--duration '0': expected a duration" run no-faults --duration 0
+rejects "expected a program" run no-faults --client ' '
+rejects "remove --mode or --client" run no-faults --client true --mode strict
+rejects "remove --nodes" run no-faults --node redis://127.0.0.1:1 --nodes 3
+rejects "needs the --max-ttl" run no-faults --node redis://127.0.0.1:1 --mode strict
+
+begin_step "help and documentation"
 exits 0 harness --version
-said "redlock-chaos "
-
-say "places for the report that can't be"
-mkdir full empty
-touch full/something
-exits 64 play --out full calm
-said "full is no empty directory; give another --out"
-exits 64 play --out full/something calm
-said "give another --out"
-exits 70 play --out nosuch/below calm
-said "nosuch/below: No such file or directory; give another --out"
-[ "$(ls full)" = something ]
-
-say "what is missing on this machine"
-mkdir bin
-for program in redis-server valkey-server; do
-    if path=$(command -v "$program"); then ln -s "$path" bin/; fi
+printed "^redlock-chaos [0-9]"
+exits 0 harness --help
+grep -oE -- '--[a-z-]+' out | while read -r option; do
+    exits 0 grep -qF -- "*$option*" "$root/docs/man/redlock-chaos.1.scd"
 done
-exits 69 env PATH="$work/bin" TMPDIR="$work/tmp" "$chaos" run --runtime docker --out missing calm >out 2>err
-said "no Docker engine answers; start it, or use --runtime process"
-exits 69 play --server "$work/nosuch" --out missing calm
-said "nosuch cannot be executed"
-said "--server"
-exits 69 play --server true --out missing calm
-said "is no Redis or Valkey server"
-exits 69 env PATH=/nosuch TMPDIR="$work/tmp" "$chaos" run --out missing calm >out 2>err
-said "there is no redis-server and no valkey-server on PATH"
-said "no Docker engine answers"
-exits 69 play --server true --out empty calm
-[ -d empty ] # it was there before
-if can_test_docker "missing image"; then
-    exits 69 harness run --runtime docker --image registry.invalid/nosuch:1 --out missing calm
-    said "registry.invalid/nosuch:1 is not here and cannot be pulled; name another with --image"
-fi
-[ ! -e missing ]
-gone directories
+write_scripted unknown '{"do": "nosuch"}'
+rejects "expected one of: none .* await-intercept$" run unknown.json
+sed 's/.*one of: none //' err | tr ' ' '\n' | while read -r action; do
+    exits 0 grep -qF "\`$action\`" "$root/docs/scenarios.md"
+done
 
-say "list"
+begin_step "list and show"
 exits 0 harness list
-said "calm"
-said "Rows of compare"
-if have_python "list --json"; then
-    exits 0 harness list --json
-    [ "$(json '[s["smoke"] for s in d["scenarios"] if s["name"] == "calm"]' <out)" = "[True]" ]
-    [ "$(json 'len(d["rows"]) > 3' <out)" = True ]
-fi
+printed "no-faults"
+exits 0 harness list --json
+printed '"name": "no-faults"'
+exits 0 harness show split-brain
+cmp out "$root/tools/chaos/scenarios/network/split-brain.json"
 
-if [ -c /dev/full ]; then
-    say "standard output that can't be written"
-    for words in --help --version list "list --json" sweep; do
-        # shellcheck disable=SC2086 # words
-        exits 70 env TMPDIR="$work/tmp" "$chaos" $words >/dev/full 2>err
-        [ "$(cat err)" = "redlock-chaos: standard output: No space left on device" ]
-    done
+begin_step "invalid and skipped scenarios start nothing"
+rejects 'unknown.json: steps\[1\].do: ' run --out unused short.json unknown.json
+rejects "nosuch.json: No such file" run --out unused nosuch.json
+rejects "must be smaller" run --out unused /dev/zero
+exits 69 harness run --out unused kill-majority --node redis://127.0.0.1:1
+printed "^skipped: kill-majority: .*only network and client faults"
+[ ! -e unused ]
+[ -z "$(ls tmp)" ]
+
+begin_step "unusable output directories"
+mkdir full empty
+touch full/file
+rejects "full is not an empty directory" run --out full short.json
+rejects "choose another --out" run --out full/file short.json
+exits 70 run_locally --out nosuch/below short.json
+printed "nosuch/below: No such file or directory"
+[ "$(ls full)" = file ]
+
+begin_step "missing servers"
+PATH=/nosuch exits 69 harness run --runtime docker --out missing short.json
+printed "Docker is not available"
+PATH=/nosuch exits 69 harness run --out missing short.json
+printed "redis-server"
+exits 69 run_locally --server "$work/nosuch" --out missing short.json
+printed "nosuch.*--server"
+exits 69 run_locally --server true --out empty short.json
+printed "not a Redis or Valkey server"
+exits 69 harness run --node redis://user:secret@127.0.0.1:1 --out missing short.json
+printed "127.0.0.1:1"
+exits 1 grep -q secret out err
+if can_test_docker "missing image"; then
+    exits 69 harness run --runtime docker --image registry.invalid/nosuch:1 --out missing short.json
+    printed "registry.invalid/nosuch:1.*--image"
 fi
+[ -d empty ]
+[ ! -e missing ]
+nothing_left
+
+begin_step "unwritable standard output"
+for command in --help --version list clean; do
+    TMPDIR=$work/tmp exits 70 "$chaos" "$command" >/dev/full 2>err
+    printed "^redlock-chaos: standard output: "
+done
 
 if ! tier_includes ci; then
     report_skip "scenarios and cleanup: runs with tools/test.sh --ci"
     exit 0
 fi
 
-say "a run, and its history judged again"
-exits 0 harness run --quick --runtime process --seed 7 --out passed freeze-holder
-said "seed 7"
-said "report: passed/report.html"
-history=passed/01-freeze-holder-redlock.jsonl
-[ -s "$history" ]
-[ -s passed/report.html ]
-[ -s passed/report.json ]
-[ "$(find passed -type f | wc -l)" -eq 3 ]
-sed '/^  again/d; /^  history/d' out >judged
+begin_step "overrides, and checking a history again"
+exits 0 run_locally --seed 7 --nodes 3 --ttl 50s --mode strict --out passed short.json
+printed "seed 7"
+printed "passed/report.html"
+history=passed/01-short.jsonl
+grep -q '"mode":"strict","nodes":3,.*"ttl_ms":50000' "$history"
+grep -q 'run short.json --quick --nodes 3 --ttl 50s --mode strict --seed 7' passed/report.json
+mv out summary
 exits 0 harness check "$history"
-sed '/^  history/d' out | diff judged -
-if have_python "check --json"; then
-    exits 0 harness check --json "$history"
-    for report in out passed/report.json; do
-        [ "$(json 'd["status"], len(d["chapters"][0]["checkers"])' <"$report")" = "0 10" ]
-    done
-fi
+diff summary out
+exits 0 harness check --json "$history"
+printed '"verdict": ?"pass"'
 
-say "histories that are none"
-exits 64 harness check nosuch.jsonl
-said "nosuch.jsonl: No such file or directory"
-exits 64 harness check full
-said "Is a directory"
-: >bare
-exits 64 harness check bare
-said 'no record of type "run"'
-sed '5s/.*/rubbish/' "$history" >broken
-exits 64 harness check "$history" broken
-said "broken: line 5: not JSON"
-sed '5s/"type"/"kind"/' "$history" >untyped
-exits 64 harness check untyped
-said "untyped: line 5: "
+begin_step "damaged histories"
+rejects "nosuch.jsonl: No such file or directory" check nosuch.jsonl
+sed '5s/.*/garbage/' "$history" >broken
+rejects "broken: line 5" check "$history" broken
 [ ! -s out ]
-# One that a dead harness left is no error, but never a pass either.
-{
-    head -n 20 "$history"
-    sed -n 21p "$history" | head -c 20
-} >cut.jsonl
-exits 2 harness check cut.jsonl
-said "the history ends in the middle of line 21"
-exits 2 harness check "$history" cut.jsonl
+head -c -10 "$history" >truncated
+exits 2 harness check "$history" truncated
 
-say "the same seed, the same faults"
-faults() { # faults HISTORY: what is done to which nodes, in order
-    sed -n '/"type":"fault"/s/.*"action":"\([^"]*\)","state":"\([^"]*\)","nodes":\(\[[^]]*\]\).*/\1 \2 \3/p' "$1"
-}
-for name in first second; do
-    exits 0 play --seed 3 --out "$name" swizzle
-    faults "$name"/*.jsonl >"$name.faults"
+begin_step "every kind of expectation can fail"
+write_scripted result '{"do": "acquire", "client": "b", "wait": "0"}'
+write_scripted held '{"do": "check", "client": "a", "held": false}'
+write_scripted votes '{"do": "await-votes", "client": "a", "can_vote": false, "within": "0"}'
+write_scripted reply '{"do": "await-reply", "command": ["EXISTS", "job"], "reply": "0", "within": "0"}'
+write_scripted early '{"do": "reset", "nodes": 1}, {"do": "await-votes", "client": "a", "not_before": "1h"}'
+write_scripted metric '{"expect": {"metrics": {"acquire.ok": "> 1"}}}'
+write_scripted error '{"expect": {"error": "OOM"}}'
+write_scripted control '{"expect": {"violations": ["mutex"]}}'
+write_workload available '{"do": "refuse", "nodes": "all", "for": "1s", "expect": {"available": true}}'
+write_workload unavailable '{"phase": "p", "for": "2s", "expect": {"available": false}}'
+write_workload only '{"phase": "p", "for": "2s", "expect": {"only": "left"}}'
+write_scripted precondition '{"do": "check", "client": "a", "held": false, "precondition": true}'
+write_scripted overlap '{"do": "refuse", "nodes": 1, "client": "a"}, {"do": "flush", "nodes": 1},
+    {"do": "acquire", "client": "b"}'
+failing=(available unavailable only result held votes reply early metric error control)
+exits 1 run_locally --jobs 4 --out failing "${failing[@]/%/.json}" precondition.json overlap.json
+for name in "${failing[@]}"; do
+    printed "^$name +(fail|FAIL)"
 done
-[ "$(sort -u first.faults | wc -l)" -eq 8 ] # four links close and open
-diff first.faults second.faults
+printed "^precondition +(inconclusive|INCONCLUSIVE)"
+printed "^overlap +(unsafe|UNSAFE)"
 
-say "Ctrl-C"
-# The storm outlasts the timeout of this test unless the signal ends it.
-begin log run --quick --runtime process --out interrupted --seconds 3600 calm storm
-await "$pid" log '^storm +([3-9]|[0-9]{2,}) s'
-[ "$(processes | wc -l)" -gt 10 ]
-kill -INT "$pid"
-end "$pid"
-[ "$status" -eq 130 ] || { echo "exit status $status"; exit 1; }
-[ -z "$(processes)" ]
-[ -z "$(directories)" ]
-cp log out
-said "calm     redlock"
-said "interrupted; everything it started is ended"
-[ -s interrupted/report.html ]
-[ "$(find interrupted -name '*.jsonl')" = interrupted/01-calm-redlock.jsonl ]
-begin log run --quick --runtime process --out interrupted2 --seconds 100 storm
-await "$pid" log '^storm'
-kill -TERM "$pid"
-end "$pid"
-[ "$status" -eq 143 ]
-[ ! -e interrupted2 ]
-
-say "kill -9, and the sweep after it"
-begin log run --quick --runtime process --out killed --seconds 100 storm
-await "$pid" log '^storm +([3-9]|[0-9]{2,}) s'
-kill -KILL "$pid"
-end "$pid" 2>/dev/null
-gone processes
-left=$(find tmp -mindepth 2 -maxdepth 2 -type d)
-[ -n "$left" ]
-exits 0 harness sweep
-said "removed $work/$left, of a run that was killed"
-gone directories
-exits 0 harness sweep
-said "nothing was left behind"
-
-say "two at once"
-begin log1 run --quick --runtime process --seed 1 --out one freeze-holder
-one=$pid
-begin log2 run --quick --runtime process --seed 2 --out two freeze-holder
-end "$pid"
-[ "$status" -eq 0 ]
-end "$one"
-[ "$status" -eq 0 ]
-[ -s one/report.html ]
-[ -s two/report.html ]
-gone directories
-
-if have_python "external clients"; then
-    say "another client"
-    python=$(python3 -c "import sys; print(sys.executable)") # bypass slow wrappers
-    # naive.py extends a key without checking its owner. single.py checks the owner.
-    exits 0 play --mode single --out single --peer "$python $root/tools/chaos/adapters/single.py" freeze-holder
-    exits 1 play --mode single --out naive --peer "$python $root/tools/chaos/adapters/naive.py" freeze-holder
-    said "UNSAFE"
-    said "a_cannot_extend = 1: was 0"
-    [ -s naive/report.html ]
-    [ -s naive/report.json ]
+begin_step "the examples in the guide"
+awk '/^```/ { file = "" } file { print >file } /^```json/ { file = "guide-" ++n ".json" }' "$root/docs/harness.md"
+exits 0 run_locally --node-timeout 10s --out guide-2 guide-2.json
+if tier_includes full; then
+    exits 0 run_locally --out guide-1 guide-1.json
+else
+    report_skip "the guide's example with an availability threshold: runs with tools/test.sh --full"
 fi
-exits 2 play --out false --peer /bin/false calm
-said "inconclusive"
-said "/bin/false"
-exits 2 play --out nobody --peer /nosuch/peer calm
-said "inconclusive"
-said "/nosuch/peer"
-gone directories
-gone processes
 
-say "a full disk"
-full_disk() { # full_disk OPTIONS: a run on such a tmpfs; what is left on it goes to left
+begin_step "a seed repeats the faults"
+list_faults() { grep -o '"action":"[a-z]*","state":"[a-z]*","nodes":[^]]*' "$1"; }
+write_workload random '{"do": "random-partitions", "for": "2s"}'
+exits 0 run_locally --seed 3 --jobs 2 --out seeded random.json ./random.json
+[ "$(list_faults seeded/01-random.jsonl | wc -l)" -ge 4 ]
+diff <(list_faults seeded/01-random.jsonl) <(list_faults seeded/02-random.jsonl)
+
+begin_step "--node touches only the harness's own keys"
+# The server logs any attempt to use another key or an administrative command.
+port=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])')
+redis-server --bind 127.0.0.1 --port "$port" --dir "$work" --save '' >server.log &
+redis() { redis-cli -p "$port" -n 2 "$@"; }
+await redis SET job-1 precious
+redis ACL SETUSER tester on '>secret' '~*redlock-chaos:*' '%R~libredlock:*' \
+    +@all -@dangerous -scan +info '+config|get' >/dev/null
+exits 0 harness run --quick --jobs 2 --node "redis://tester:secret@127.0.0.1:$port/2" --out own \
+    partition-majority pause-holder script-flush
+printed "^skipped: script-flush"
+printed "2 of 2 passed"
+[ -z "$(redis ACL LOG)" ] || { redis ACL LOG; false; }
+[ "$(redis GET job-1)" = precious ]
+exits 1 grep -rq secret own out err
+only_user_key_remains() { [ "$(redis KEYS '*')" = job-1 ]; }
+await only_user_key_remains
+
+begin_step "a client that cannot start"
+for client in /bin/false /nosuch/client; do
+    exits 2 run_locally --out "${client##*/}" --client "$client" short.json
+    printed "$client"
+done
+nothing_left
+
+begin_step "Ctrl-C"
+start_run --runtime process --out interrupted short.json endless.json
+await printed 'endless: step 2/3, .* left'
+[ "$(list_processes | wc -l)" -ge 5 ]
+kill -INT "$pid"
+exits 130 wait "$pid"
+nothing_left
+printed "^short +pass"
+[ -s interrupted/report.html ]
+[ "$(find interrupted -name '*.jsonl')" = interrupted/01-short.jsonl ]
+
+begin_step "SIGKILL of the main process"
+start_run --runtime process --out orphaned endless.json
+await printed 'endless: step 2'
+kill -KILL "$pid"
+exits 137 wait "$pid" 2>/dev/null
+await nothing_left
+
+begin_step "SIGKILL of a runner, and the clean command"
+start_run --runtime process --out killed endless.json
+await printed 'endless: step 2'
+kill -KILL "$(find_runner)"
+exits 70 wait "$pid"
+await no_processes
+exits 1 nothing_left
+exits 0 harness clean
+printed "$work/tmp"
+nothing_left
+exits 0 harness clean
+printed "nothing to clean up"
+
+begin_step "a full disk"
+run_on_tmpfs() { # run_on_tmpfs MOUNT_OPTIONS: lists the remaining files in "remaining"
     mkdir -p disk
-    # shellcheck disable=SC2016 # for the inner shell
+    # shellcheck disable=SC2016 # the inner shell expands them
     TMPDIR=$work/tmp unshare -m sh -c '
         mount -t tmpfs -o "$1" none disk && status=0 || exit 1
-        "$2" run --quick --quiet --runtime process --out disk/out calm || status=$?
-        find disk -mindepth 1 | sort >left
+        "$2" run --runtime process --nodes 5 --out disk/out short.json || status=$?
+        find disk -mindepth 1 | sort >remaining
         exit $status' sh "$1" "$chaos" >out 2>err </dev/null
 }
 if unshare -m true 2>/dev/null; then
-    exits 70 full_disk size=64k
-    said "disk/out/01-calm-redlock.jsonl: No space left on device"
-    [ ! -s left ]
-    exits 70 full_disk nr_inodes=2
-    said "disk/out/01-calm-redlock.jsonl: No space left on device"
-    [ ! -s left ]
-    exits 70 full_disk nr_inodes=3
-    said "disk/out/report.json: No space left on device"
-    said "calm     redlock"
-    [ "$(tr '\n' ' ' <left)" = "disk/out disk/out/01-calm-redlock.jsonl " ]
+    for limit in size=4k nr_inodes=2; do
+        exits 70 run_on_tmpfs "$limit"
+        printed "disk/out/01-short.jsonl: No space left on device"
+        [ ! -s remaining ]
+    done
+    exits 70 run_on_tmpfs nr_inodes=3
+    printed "disk/out/report.json: No space left on device"
+    [ "$(tr '\n' ' ' <remaining)" = "disk/out disk/out/01-short.jsonl " ]
 else
     report_skip "full disk: mounting a tmpfs needs root"
 fi
-gone directories
+nothing_left
 
 if can_test_docker "container cleanup"; then
-    say "Ctrl-C and kill -9 with containers"
-    things() { # of the harness $pid
-        docker ps --all --quiet --filter "name=redlock-chaos-$pid-"
-        docker network ls --quiet --filter "name=redlock-chaos-$pid-"
-        docker volume ls --quiet --filter "name=redlock-chaos-$pid-"
-    }
-    begin log run --quick --runtime docker --out docker1 calm
-    await "$pid" log '^calm +[1-9]'
-    [ "$(things | wc -l)" -ge 6 ]
-    kill -INT "$pid"
-    end "$pid"
-    [ "$status" -eq 130 ]
-    [ -z "$(things)" ]
-    [ -z "$(directories)" ]
-    begin log run --quick --runtime docker --out docker2 calm
-    await "$pid" log '^calm +[1-9]'
-    kill -KILL "$pid"
-    end "$pid" 2>/dev/null
-    gone processes # workers; containers stay
-    exits 0 harness sweep
-    said "removed the container redlock-chaos-$pid-"
-    said "of a run that was killed"
-    [ -z "$(things)" ]
-    [ -z "$(directories)" ]
+    begin_step "SIGTERM and SIGKILL with containers"
+    list_containers() { docker ps --all --quiet --filter "name=-$runner-"; }
+    for signal in TERM KILL; do
+        start_run --runtime docker --out "docker-$signal" endless.json
+        await printed 'endless: step 2'
+        runner=$(find_runner)
+        [ -n "$(list_containers)" ]
+        if [ "$signal" = TERM ]; then
+            kill -TERM "$pid"
+            exits 143 wait "$pid"
+        else
+            kill -KILL "$runner"
+            exits 70 wait "$pid"
+            exits 0 harness clean
+        fi
+        [ -z "$(list_containers)" ]
+        await nothing_left
+    done
 fi
-echo "check_cli: all well"
+echo "check_cli: passed"

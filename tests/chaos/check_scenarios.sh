@@ -6,8 +6,8 @@ set -eu
 
 usage() {
     cat <<'USAGE'
-usage: check_scenarios.sh REDLOCK_CHAOS DIRECTORY default|ci|full process|docker SCENARIO...
-Runs `redlock-chaos run --quick SCENARIO...`. After a failure, the log, the report and the histories
+usage: check_scenarios.sh REDLOCK_CHAOS DIRECTORY default|ci|full process|docker ARGUMENT...
+Runs `redlock-chaos run --quick ARGUMENT...`. After a failure, the log, the report and the histories
 stay in a new subdirectory of DIRECTORY. Later runs do not remove them.
 Exits with the status of redlock-chaos, or with 77 if a lower tier is being run or if Docker is
 needed and is not running.
@@ -29,7 +29,7 @@ directory=$(mktemp -d "$parent/$runtime-XXXXXX")
 status=0
 "$chaos" run --quick --runtime "$runtime" --out "$directory/report" "$@" \
     </dev/null 2>"$directory/log" || status=$?
-sed -n 's/^\([a-z-]*\) *skipped: /skipped: \1: /p' "$directory/log"
+sed -n '/^skipped: /p' "$directory/log"
 if [ "$status" -ne 0 ]; then
     tail -n 5 "$directory/log" >&2
     echo "redlock-chaos exited with status $status. The log and the report are in $directory" >&2
