@@ -556,7 +556,6 @@ static const struct {
     {"error", parse_error},
     {"end", parse_end},
     {"link", NULL},
-    {"stats", NULL},
 };
 
 static void parse_record(struct parser *parser)
