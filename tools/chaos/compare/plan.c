@@ -157,6 +157,7 @@ json_t *plan_build_scenario(const json_t *plan, const json_t *fault, const json_
     doc_set(lock, "ttl", doc_format("%lldms", (long long)ttl_ms));
     override_fields(lock, json_object_get(deployment, "lock"));
     override_fields(json_object_get(scenario, "clients"), json_object_get(fault, "clients"));
+    override_fields(json_object_get(scenario, "expect"), json_object_get(fault, "expect"));
 
     json_t *steps = doc_set(scenario, "steps", json_array());
     json_t *parts = json_copy(json_object_get(plan, "parts"));
