@@ -135,21 +135,27 @@ if [ -n "$keep" ]; then
     echo "  tools/scripts/dev-nodes.sh stop"
 fi
 
+tell "Run four fault-injection scenarios on temporary servers. The last two are negative controls:
+they disable a protection, and pass only if the harness detects the resulting damage."
+rm -rf "$report"
+set -- "$chaos" run --quick --runtime "$kind" --out "$report" \
+    no-faults kill-minority empty-restart-standard pause-holder-unchecked
+printf '  $ %s\n' "$(printed "$@")"
 status=0
-if [ -x "$chaos" ]; then
-    tell "Run four fault-injection scenarios on temporary servers. The last two are negative controls:
-they disable a protection, and pass only if the harness detects the resulting violation."
-    rm -rf "$report"
-    set -- "$chaos" run --quick --runtime "$kind" --out "$report" \
-        no-faults kill-minority empty-restart-standard pause-holder-unchecked
-    printf '  $ %s\n' "$(printed "$@")"
-    # Omit the progress lines.
-    "$@" 2>&1 </dev/null | { grep --line-buffered -vE '^\[' || :; } | sed -u 's/^/    /' || status=$?
-    tell "Done in $((SECONDS - begun)) s. Open the report in a browser: $PWD/$report/report.html"
-else
-    tell "Done in $((SECONDS - begun)) s. The scenarios were skipped because redlock-chaos needs Jansson."
-fi
+"$@" 2>&1 </dev/null | sed -u -e '/^\[/d' -e '/^Report: /d' -e 's/^./    &/' || status=$?
 if [ "$status" -ne 0 ]; then
-    tell "A scenario failed (exit status $status). The output above names the failed expectation, and the histories are in $report."
+    tell "The harness exited with status $status. The reason is above, and any results are in $report."
     exit "$status"
 fi
+
+# Stop the nodes first, so that the output ends with the next steps.
+if [ "$at_end" = stop ]; then
+    at_end=
+    quietly tools/scripts/dev-nodes.sh stop
+fi
+page=$report/report.html
+[ -f "$page" ] || page=$report/report.json # built without d3
+tell "All four scenarios passed. The quick start took $((SECONDS - begun)) s. Next steps:
+  Open the report       $PWD/$page
+  Five nodes or one?    $chaos compare --quick
+  Use the library       see the C example in README.md"
