@@ -188,6 +188,13 @@ static int64_t measure_locks_per_s(struct subject *subject)
     return locks * clock_ms_to_ns(1000) / (clock_now_ns() - begin_ns);
 }
 
+/* Return true if the upper quartile of the values is more than twice the lower one. */
+static bool is_noisy(int64_t *values, size_t count)
+{
+    stats_sort(values, count);
+    return stats_percentile(values, count, 0.75) > 2 * stats_percentile(values, count, 0.25);
+}
+
 static void add_cost(json_t *deployment, struct subject *subject, unsigned rounds)
 {
     json_t *cost = doc_set(deployment, "cost", json_object());
@@ -200,6 +207,7 @@ static void add_cost(json_t *deployment, struct subject *subject, unsigned round
     (void)redlock_stats_get(subject->client, &stats);
     doc_set(cost, "latency_us", doc_round((double)find_median(subject->latency_ns, rounds) / 1000));
     doc_set(cost, "locks_per_s", json_integer(find_median(subject->locks_per_s, rounds)));
+    doc_set(cost, "noisy", json_boolean(is_noisy(subject->latency_ns, rounds)));
     doc_set(cost, "commands_per_lock", doc_round((double)stats.requests / (double)stats.acquired));
 }
 

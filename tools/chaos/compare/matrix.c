@@ -13,7 +13,8 @@
 #define DEFAULT_GUARD_MS 61602.0
 
 enum {
-    MAX_SUMMARIES = 4 /* Deployments that the conclusion describes. */
+    MIN_OUTAGE_MS = 150, /* A single late or failed probe is not an outage. */
+    MAX_SUMMARIES = 4    /* Deployments that the conclusion describes. */
 };
 
 static void copy_field(json_t *to, const json_t *from, const char *key)
@@ -64,6 +65,8 @@ static void add_results(json_t *cell, const json_t *run, bool fencing)
     doc_set(cell, "needs_repair", json_boolean(final_availability < 0.25));
     if (doc_get_flag(cell, "needs_repair"))
         return;
+    if (outage_ms < MIN_OUTAGE_MS)
+        outage_ms = 0;
     doc_set(cell, "outage_ms", json_integer(llround(outage_ms)));
     doc_set(cell, "default_outage_ms", json_integer(llround(scale_outage_ms(outage_ms, guard_ms))));
 }
@@ -221,6 +224,7 @@ static json_t *build_conclusion(const json_t *rows, const json_t *columns,
 {
     json_t *conclusion = json_array();
     struct titles intact = {""};
+    bool noisy = false;
 
     for (size_t i = 0; i < json_array_size(columns); i++) {
         const json_t *column = json_array_get(columns, i);
@@ -231,6 +235,7 @@ static json_t *build_conclusion(const json_t *rows, const json_t *columns,
             summarize_column(conclusion, column);
         if (doc_get_number(totals, "stale_writes") == 0)
             append_title(&intact, column);
+        noisy = noisy || doc_get_flag(json_object_get(column, "cost"), "noisy");
     }
 
     size_t missing = summarize_rows(conclusion, rows);
@@ -240,6 +245,9 @@ static json_t *build_conclusion(const json_t *rows, const json_t *columns,
                                           missing));
     else if (intact.text[0] != '\0')
         doc_append(conclusion, doc_format("Never accepted a stale write: %s.", intact.text));
+    if (noisy)
+        doc_append(conclusion, json_string("Latency varied widely between rounds. Measure the "
+                                           "costs again on an idle machine."));
     return conclusion;
 }
 
@@ -269,14 +277,14 @@ static json_t *build_settings(const json_t *runs, const json_t *plan)
 static json_t *build_caption(const json_t *rows, const json_t *settings)
 {
     double guard_ms = doc_get_number(settings, "guard_ms");
-    char guard[256] = "no restart guard.";
+    char guard[256] = "";
 
     if (guard_ms > 0)
         (void)snprintf(guard, sizeof guard,
-                       "a %.1f s restart guard in strict mode. * Calculated for the default %g s "
+                       " Restart guard in strict mode: %.1f s.\n* Calculated for the default %g s "
                        "TTL and a %.0f s guard (maximum TTL 1 min).",
                        guard_ms / 1000, DEFAULT_TTL_MS / 1000, DEFAULT_GUARD_MS / 1000);
-    return doc_format("%zu of %.0f rows, measured with a %g s TTL and %s", json_array_size(rows),
+    return doc_format("%zu of %.0f rows. TTL: %g s.%s", json_array_size(rows),
                       doc_get_number(settings, "total_faults"),
                       doc_get_number(settings, "ttl_ms") / 1000, guard);
 }

@@ -161,6 +161,7 @@ json_t *plan_build_scenario(const json_t *plan, const json_t *fault, const json_
 
     json_t *steps = doc_set(scenario, "steps", json_array());
     json_t *parts = json_copy(json_object_get(plan, "parts"));
+    override_fields(parts, json_object_get(deployment, "parts"));
     override_fields(parts, json_object_get(fault, "parts"));
     expand_steps(steps, json_object_get(template, "steps"), parts);
     remove_absent_servers(steps, topology);

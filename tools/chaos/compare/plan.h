@@ -2,8 +2,9 @@
  * The plan of a comparison, from comparison.json: the deployments (columns), the faults (rows), and
  * the scenario for each cell.
  *
- * All cells share one scenario template. Its settings come only from the deployment, and its steps
- * only from the fault. A string in a list of steps names a part, which a fault can redefine.
+ * All cells share one scenario template. Its settings come only from the deployment. A string in
+ * a list of steps names a part, which a fault or deployment can redefine. The "check" part confirms
+ * that the lock was still valid after the fault, so a slow machine cannot make a cell look safe.
  */
 #ifndef CHAOS_COMPARE_PLAN_H
 #define CHAOS_COMPARE_PLAN_H

@@ -328,7 +328,7 @@ function describeCell(cell) {
     lines.push('stale write');
   }
   if (cell.needs_repair) {
-    lines.push('until repair');
+    lines.push('stays down');
   } else if (cell.default_outage_ms !== cell.outage_ms) {
     lines.push(`${formatSeconds(cell.outage_ms)} (${formatSeconds(cell.default_outage_ms)}*)`);
   } else if (cell.outage_ms > 0) {
@@ -350,7 +350,7 @@ function renderCell(element, cell) {
 
 function renderComparison({conclusion, caption, faults, deployments, settings}) {
   const columns = deployments.filter(({totals}) => totals).map(({name, title}) => ({
-    title,
+    title: title.replaceAll(', ', '\n'),
     render: (element, fault) => renderCell(element, fault.cells[name]),
   }));
   const describeRatio = ({cost, latency_ratio, baseline}) =>
@@ -359,7 +359,12 @@ function renderComparison({conclusion, caption, faults, deployments, settings}) 
   d3.select('h1').text('Lock deployments under the same faults');
   d3.select('#comparison').property('hidden', false);
   d3.select('#caption').text(caption);
-  appendEach(d3.select('#conclusion'), 'li', conclusion);
+  for (const sentence of conclusion) {
+    const item = d3.select('#conclusion').append('li');
+    const subject = sentence.slice(0, sentence.indexOf(':') + 1);
+    item.append('strong').text(subject);
+    item.append('span').text(sentence.slice(subject.length));
+  }
   renderTable(d3.select('#matrix'), faults, [{title: 'Fault', text: ({title}) => title}, ...columns]);
   renderTable(d3.select('#cost'), deployments, [
     {title: 'Deployment', text: ({title}) => title},

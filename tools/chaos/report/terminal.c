@@ -140,7 +140,7 @@ static void format_outage(const json_t *cell, char *text, size_t size)
     else if (calculated_s != measured_s)
         (void)snprintf(text, size, "%.1f/%.0f*", measured_s, calculated_s);
     else if (measured_s > 0)
-        (void)snprintf(text, size, "%.1f", fmax(measured_s, 0.1));
+        (void)snprintf(text, size, "%.1f", measured_s);
     else
         (void)snprintf(text, size, "-");
 }
