@@ -7,7 +7,7 @@ usage() {
 usage: tools/test.sh [--ci | --full] [--step NAME]...
 Installs missing dependencies, builds the project and runs the tests.
   (default)    unit, simulation, integration and CLI tests, and one short harness run
-  --ci         adds sanitizers, linters, a clang build and the Docker tests
+  --ci         adds sanitizers, linters, a clang build, the examples and the Docker tests
   --full       adds every harness scenario, other Redis and Valkey versions, long seed
                searches, Valgrind and the browser test
   --step NAME  runs only this step: dev, asan, tsan, clang, format, shellcheck, cppcheck,
@@ -100,10 +100,10 @@ step_clang() {
 step_format() {
     if [[ $(clang-format --version) != *"version 14."* ]]; then
         record skipped "needs clang-format 14, because other versions format differently"
-    elif find src include tests tools -name '*.[ch]' -exec clang-format --dry-run -Werror {} +; then
+    elif find src include tests tools docs -name '*.[ch]' -exec clang-format --dry-run -Werror {} +; then
         record passed
     else
-        echo "To fix this, run: clang-format -i \$(find src include tests tools -name '*.[ch]')"
+        echo "To fix this, run: clang-format -i \$(find src include tests tools docs -name '*.[ch]')"
         return 1
     fi
 }

@@ -9,7 +9,7 @@ Install missing dependencies with the system's package manager.
   --for build   the library, the tools and local Redis nodes (the default)
   --for test    also the dependencies of tools/test.sh: Check, g++, binutils, openssl and Python
   --for ci      also those of tools/test.sh --ci: clang, clang-format, cppcheck, shellcheck,
-                Go, redis-py, twemproxy and HAProxy
+                Go, redis-py, twemproxy, HAProxy, SQLite, PostgreSQL and libuv
   --for full    also those of tools/test.sh --full: Valgrind and Chromium
   --for browser only Chromium, which tests the harness's HTML report
   --for image   only the dependencies of tools/scripts/build-image.sh
@@ -45,6 +45,9 @@ has_libfuzzer() {
 }
 has_daemon() {
     command -v "$1" || [ -x "/usr/sbin/$1" ]
+}
+has_postgresql() {
+    command -v initdb || ls /usr/lib/postgresql/*/bin/initdb
 }
 has_browser() {
     command -v chromium || command -v chromium-browser || command -v google-chrome
@@ -85,6 +88,10 @@ case $purpose in ci | full)
     want nutcracker has_daemon nutcracker
     want haproxy has_daemon haproxy
     want zsh command -v zsh
+    want libsqlite3-dev pkg-config --exists sqlite3
+    want libuv1-dev pkg-config --exists libuv
+    want libpq-dev pkg-config --exists libpq
+    want postgresql has_postgresql
     ;;
 esac
 if [ "$purpose" = full ]; then
@@ -153,7 +160,7 @@ rm -f "$log"
 
 # Keep the services that this script installed from starting at the next boot.
 for package in $missing; do
-    case $package in redis-server | nutcracker | haproxy)
+    case $package in redis-server | nutcracker | haproxy | postgresql)
         if [ -d /run/systemd/system ]; then
             $sudo systemctl disable --quiet "$package" 2>/dev/null || :
         fi
