@@ -7,7 +7,7 @@ redlock-chaos - test a Redis lock under injected faults
 # SYNOPSIS
 
 *redlock-chaos run* [_option_...] _scenario_...++
-*redlock-chaos compare* [_option_...] [_fault_...]++
+*redlock-chaos compare* [_option_...] [_fault_|_deployment_...]++
 *redlock-chaos list* [*--json*]++
 *redlock-chaos show* _name_++
 *redlock-chaos check* [*--json*] _history_...++
@@ -26,9 +26,12 @@ call in a history, checks the history and writes a report.
 	Any other is a name or category from *list*, *smoke* or *all*. A scenario
 	that cannot run with the given options is reported as skipped.
 
-*compare* [_fault_...]
+*compare* [_fault_|_deployment_...]
 	Apply the same faults to one node, one node with replicas, and three and
-	five nodes.
+	five nodes. Names select rows and columns, and an unknown name lists them.
+	*--quick* runs a subset of the faults. The defaults are *--runtime process*,
+	*--jobs 6* and *--ttl 3s*, which is also the minimum. *--nodes*, *--mode*,
+	*--workers*, *--duration*, *--node* and *--client* do not apply.
 
 *list*
 	List the built-in scenarios.
