@@ -551,6 +551,17 @@ static void explain_wait_timeout(struct redlock__scheduler *scheduler, struct re
     record_unsent_reasons(scheduler, lease, REDLOCK__CMD_SET, 0);
 }
 
+/* Let an automatic renewal wait for connections until one node timeout from now. If a manual extend
+ * is pending, keep its deadline when that is earlier. */
+static void set_renewal_start_deadline(const struct redlock__scheduler *scheduler,
+                                       struct redlock__lease *lease, int64_t now_ns)
+{
+    int64_t start_by_ns = redlock__conn_set_node_deadline(scheduler->conns, lease->ttl_ms, now_ns);
+
+    if (lease->op != REDLOCK__OP_EXTEND || start_by_ns < lease->start_deadline_ns)
+        lease->start_deadline_ns = start_by_ns;
+}
+
 /* Schedule the renewals that are due within both BATCH_WINDOW_MS and TTL / 64 now, so that their
  * requests share socket writes. Stops at the first lease timer that is not such a renewal, and
  * schedules that lease too so that its timer is re-armed. */
@@ -566,19 +577,10 @@ static void batch_renewals(struct redlock__scheduler *scheduler, int64_t now_ns)
 
         redlock__timers_set(&scheduler->leases->timers, timer, REDLOCK__NEVER);
         joined = redlock__lease_join_renewal(lease, now_ns);
+        if (joined)
+            set_renewal_start_deadline(scheduler, lease, now_ns);
         redlock__lease_table_schedule(scheduler->leases, lease);
     }
-}
-
-/* Let an automatic renewal wait for connections until one node timeout from now. If a manual extend
- * is pending, keep its deadline when that is earlier. */
-static void set_renewal_start_deadline(const struct redlock__scheduler *scheduler,
-                                       struct redlock__lease *lease, int64_t now_ns)
-{
-    int64_t start_by_ns = redlock__conn_set_node_deadline(scheduler->conns, lease->ttl_ms, now_ns);
-
-    if (lease->op != REDLOCK__OP_EXTEND || start_by_ns < lease->start_deadline_ns)
-        lease->start_deadline_ns = start_by_ns;
 }
 
 void redlock__scheduler_handle_deadline(struct redlock__scheduler *scheduler, int64_t now_ns)

@@ -59,6 +59,22 @@ START_TEST(test_lock_survives_flapping_connections)
 }
 END_TEST
 
+START_TEST(test_batched_renewal_waits_for_a_connection)
+{
+    struct sim *sim = create_replicated_node(1, 0, 100);
+    struct redlock__lease_config config = sim_lock_config(6000);
+    struct sim_lock *first = scenario_hold_renewed(sim, 0, config.ttl_ms), *second;
+
+    config.renew = true;
+    second = sim_acquire(sim, 0, "second", &config, NULL);
+    ck_assert_int_eq(sim_wait(sim, second), REDLOCK_OK);
+    sim_run(sim, 3 * SIM_S);
+    ck_assert_uint_eq(first->failing + second->failing, 0);
+    ck_assert_uint_eq(first->renewed + second->renewed, 2);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("replicas");
@@ -67,5 +83,6 @@ int main(void)
     tcase_add_loop_test(t, test_lock_is_held_renewed_and_released, 0, 10);
     tcase_add_loop_test(t, test_unnoticed_restart_is_quarantined, 0, 10);
     tcase_add_loop_test(t, test_lock_survives_flapping_connections, 0, 60);
+    tcase_add_test(t, test_batched_renewal_waits_for_a_connection);
     return scenario_main(suite);
 }
