@@ -250,8 +250,11 @@ bool redlock__member_handle_reply(struct redlock__member *member, enum redlock__
 {
     bool had_fencing_state = redlock__member_has_fencing_state(member), lost_data;
 
-    if (command == REDLOCK__CMD_INFO_SERVER) /* repeated because it failed in the handshake */
-        return redlock__member_handle_handshake(member, info, now_ns);
+    if (command == REDLOCK__CMD_INFO_SERVER) { /* repeated because it failed in the handshake */
+        /* The run ID is new to the client, but a restart would have closed the connection. */
+        (void)redlock__member_handle_handshake(member, info, now_ns);
+        return false;
+    }
     if (strcmp(member->info.run_id, info->run_id) != 0)
         return false; /* the handshake of this run has not been handled yet */
     lost_data = update_info(member, command, info, now_ns);

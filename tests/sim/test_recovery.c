@@ -354,6 +354,31 @@ START_TEST(test_node_that_hides_its_replicas_votes_but_is_not_durable)
 }
 END_TEST
 
+/* Start a client in standard mode whose handshakes get an unrecognized error from INFO. */
+static struct sim *create_with_failed_info(void)
+{
+    struct sim_config config = sim_defaults(NODES, 1, scenario_seed(1));
+    struct sim *sim;
+
+    config.native = REDLOCK__CAN_SET_IFEQ | REDLOCK__CAN_DELEX;
+    sim = sim_new(&config);
+    set_error(sim, SIM_INFO_SERVER, "ERR upstream failure");
+    scenario_connect(sim);
+    set_error(sim, SIM_INFO_SERVER, NULL);
+    return sim;
+}
+
+START_TEST(test_lease_survives_a_run_id_that_is_read_late)
+{
+    struct sim *sim = create_with_failed_info();
+    struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
+
+    sim_run(sim, RECOVERY_NS);
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("recovery");
@@ -373,5 +398,6 @@ int main(void)
     tcase_add_test(t, test_membership_check_adds_no_round_trip);
     tcase_add_loop_test(t, test_eviction_policy_changes_are_noticed_without_config, 0, 2);
     tcase_add_test(t, test_node_that_hides_its_replicas_votes_but_is_not_durable);
+    tcase_add_test(t, test_lease_survives_a_run_id_that_is_read_late);
     return scenario_main(suite);
 }
