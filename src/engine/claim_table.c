@@ -179,8 +179,10 @@ static void handle_release_reply(struct redlock__claim_table *claims, struct red
                                  uint32_t nodes, const struct redlock__conn_event *event,
                                  int64_t now_ns)
 {
-    bool transient =
-        event->reply.vote == REDLOCK_VOTE_ERROR && redlock__error_is_transient(event->reply.text);
+    /* A refused script can give way to a native command once the version is known. */
+    bool transient = event->reply.vote == REDLOCK_VOTE_ERROR &&
+                     (redlock__error_is_transient(event->reply.text) ||
+                      redlock__monitor_awaits_version(claims->monitor, redlock__first_node(nodes)));
 
     if (redlock__claim_handle_release_reply(claim, nodes, event->reply.vote, transient) != 0)
         claim->retry_ns = redlock__conn_set_node_deadline(claims->conns, claim->ttl_ms, now_ns);

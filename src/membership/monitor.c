@@ -107,6 +107,12 @@ static bool should_retry(const struct redlock__server_info *info, enum redlock__
     return !info->known[kind] && !redlock__error_is_permanent(info->errors[kind]);
 }
 
+bool redlock__monitor_awaits_version(const struct redlock__monitor *monitor, uint32_t node)
+{
+    return redlock__conn_supports(monitor->conns->slots[node], REDLOCK__CMD_INFO_SERVER) &&
+           should_retry(&monitor->members[node].info, REDLOCK__INFO_SERVER);
+}
+
 /* Queue reads of the node's clock, membership record, role and eviction policy. Where needed, also
  * read its quarantine start, AOF settings, fencing state and identity. */
 static void sample_node(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)

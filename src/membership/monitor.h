@@ -170,4 +170,7 @@ uint32_t redlock__monitor_young_nodes(const struct redlock__monitor *monitor, in
 uint32_t redlock__monitor_restarted_nodes(const struct redlock__monitor *monitor,
                                           const struct redlock__lease *lease);
 
+/* Return true if reading the node's server version failed, but may succeed in a later sample. */
+bool redlock__monitor_awaits_version(const struct redlock__monitor *monitor, uint32_t node);
+
 #endif

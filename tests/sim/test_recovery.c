@@ -379,6 +379,20 @@ START_TEST(test_lease_survives_a_run_id_that_is_read_late)
 }
 END_TEST
 
+START_TEST(test_release_without_scripts_waits_for_the_server_version)
+{
+    struct sim *sim = create_with_failed_info();
+
+    sim->servers[0].forbidden = REDLOCK__CAN_EVAL;
+    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), REDLOCK_OK);
+    sim_run(sim, RECOVERY_NS);
+    ck_assert_int_eq(sim_try(sim, 0, "other", TTL_MS), REDLOCK_OK); /* takes a sample */
+    sim_run(sim, RECOVERY_NS);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("recovery");
@@ -399,5 +413,6 @@ int main(void)
     tcase_add_loop_test(t, test_eviction_policy_changes_are_noticed_without_config, 0, 2);
     tcase_add_test(t, test_node_that_hides_its_replicas_votes_but_is_not_durable);
     tcase_add_test(t, test_lease_survives_a_run_id_that_is_read_late);
+    tcase_add_test(t, test_release_without_scripts_waits_for_the_server_version);
     return scenario_main(suite);
 }
