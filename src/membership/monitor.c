@@ -72,16 +72,18 @@ static bool send_request(struct redlock__monitor *monitor, uint32_t node,
     return sent;
 }
 
-/* If the node must wait before voting because it may have lost locks, queue the script that creates
- * or reads the key in which all clients share the start of that wait. The script also stores any
- * clock jump. Until the first reply, a node that cannot vote counts as still in its handshake. */
+/* If no record proves that the node kept its locks, queue the script that creates or reads the key
+ * in which all clients share the start of its quarantine. The script also stores any clock jump.
+ * Until the first reply, a node that cannot vote counts as still in its handshake. */
 static void request_first_seen(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
     struct redlock__member *member = &monitor->members[node];
     int64_t ttl_ms = FIRST_SEEN_TTL_MS + monitor->membership.quarantine_ns / REDLOCK__MS;
+    /* Until the client has read a record from a voter, only this key reveals a flush. */
+    bool lacks_record = monitor->eligibility[node].can_vote && member->first_seen[0] != '\0';
     struct redlock__bytes bytes;
 
-    if (redlock__member_needs_observation(member, &monitor->membership, now_ns) &&
+    if ((lacks_record || redlock__member_needs_observation(member, &monitor->membership, now_ns)) &&
         send_request(monitor, node, REDLOCK__CMD_FIRST_SEEN,
                      redlock__encode_first_seen(&bytes, member->info.run_id, ttl_ms,
                                                 member->clock_jump_server_us),

@@ -279,6 +279,22 @@ START_TEST(test_idle_client_gets_no_quorum_from_flushed_nodes)
 }
 END_TEST
 
+START_TEST(test_client_that_missed_the_initialization_notices_a_flush)
+{
+    struct sim *sim = create_uninitialized();
+
+    sim_run(sim, TTL_MS * SIM_MS + 2 * RECOVERY_NS);
+    ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_OK);
+    ck_assert_int_eq(run_init(sim), REDLOCK_OK);
+    sim_server_flush(&sim->servers[0]);
+    sim_server_flush(&sim->servers[1]);
+    sim_run(sim, RECOVERY_NS);
+    ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_NO_QUORUM);
+    sim_run(sim, 10 * SIM_MS);
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_idle_client_gets_no_quorum_after_a_clock_jump)
 {
     struct sim *sim = create_initialized();
@@ -408,6 +424,7 @@ int main(void)
 
     t = scenario_case(suite, "changes", 60);
     tcase_add_loop_test(t, test_idle_client_gets_no_quorum_from_flushed_nodes, 0, FLUSH_VARIANTS);
+    tcase_add_test(t, test_client_that_missed_the_initialization_notices_a_flush);
     tcase_add_test(t, test_idle_client_gets_no_quorum_after_a_clock_jump);
     tcase_add_test(t, test_membership_check_adds_no_round_trip);
     tcase_add_loop_test(t, test_eviction_policy_changes_are_noticed_without_config, 0, 2);

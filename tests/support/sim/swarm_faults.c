@@ -384,12 +384,12 @@ static void take_snapshots(struct sim *sim, void *context)
 static void flush_node(struct swarm *swarm, const struct swarm_injection *fault)
 {
     struct sim *sim = swarm->sim;
-    bool detectable =
-        sim_value(sim, fault->node, REDLOCK__RECORD_KEY) != NULL && sim->config.replicas == 0;
+    bool detectable = sim->config.replicas == 0;
+    bool has_record = sim_value(sim, fault->node, REDLOCK__RECORD_KEY) != NULL;
     int64_t noticed_ns = sim->now_ns + client_duration_ns(sim, SAMPLE_PERIOD_MS);
 
     record_data_loss(swarm, fault->node, detectable ? noticed_ns : INT64_MAX);
-    if (detectable)
+    if (has_record && swarm->mode != SWARM_UNINITIALIZED)
         expect_detection(swarm, fault);
     sim_server_flush(&sim->servers[fault->node]);
 }
