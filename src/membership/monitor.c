@@ -557,7 +557,8 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
     monitor->rechecks_pending &= ~node_bit(node);
     if (redlock__member_handle_handshake(member, info, now_ns))
         handle_data_loss(monitor, node, now_ns);
-    monitor->sampled_ns[node] = now_ns;
+    /* The replies may have waited in the network or in the socket of a paused process. */
+    monitor->sampled_ns[node] = info->known[REDLOCK__INFO_RECORD] ? info->record_sent_ns : now_ns;
     if (info->known[REDLOCK__INFO_CLOCK])
         handle_clock_sample(monitor, node, now_ns);
     redlock__monitor_update(monitor, now_ns);

@@ -457,6 +457,8 @@ void redlock__server_info_update(struct redlock__server_info *info, enum redlock
     }
     if (reply->type == REDIS_REPLY_ERROR && keeps_previous_value(command, error))
         return;
+    if (kind == REDLOCK__INFO_RECORD)
+        info->record_sent_ns = sent_ns;
     info->known[kind] = parse_info(info, kind, reply, sent_ns, read_ns);
     info->errors[kind][0] = '\0';
     if (!info->known[kind])

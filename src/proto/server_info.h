@@ -71,6 +71,7 @@ struct redlock__server_info {
     char eviction_policy[REDLOCK_POLICY_LEN]; /* "" if the server never evicts keys */
     bool has_record;                          /* record_text holds a membership record */
     char record_text[REDLOCK__RECORD_LEN];
+    int64_t record_sent_ns;                    /* local time of the query */
     bool record_write_denied;                  /* record_write_error is permanent */
     char record_write_error[REDLOCK_TEXT_LEN]; /* from the last write of the record, or "" */
     char first_seen[REDLOCK__FIRST_SEEN_LEN];  /* value of the first-seen key */

@@ -295,6 +295,25 @@ START_TEST(test_client_that_missed_the_initialization_notices_a_flush)
 }
 END_TEST
 
+START_TEST(test_client_paused_in_its_handshake_notices_a_flush)
+{
+    struct sim *sim = create_initialized();
+
+    sim->config.connect_timeout_ms = sim->config.response_timeout_ms = 10000;
+    sim_latency(sim, 0, SIM_ALL, SIM_MS, SIM_MS);
+    sim_start_client(sim, 0);
+    sim_run(sim, 3500 * SIM_US); /* the replies to the handshake are on their way */
+    sim_pause_client(sim, 0);
+    sim_server_flush(&sim->servers[0]);
+    sim_server_flush(&sim->servers[1]);
+    sim_run(sim, RECOVERY_NS);
+    sim_resume_client(sim, 0);
+    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), REDLOCK_NO_QUORUM);
+    sim_run(sim, 10 * SIM_MS);
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_idle_client_gets_no_quorum_after_a_clock_jump)
 {
     struct sim *sim = create_initialized();
@@ -425,6 +444,7 @@ int main(void)
     t = scenario_case(suite, "changes", 60);
     tcase_add_loop_test(t, test_idle_client_gets_no_quorum_from_flushed_nodes, 0, FLUSH_VARIANTS);
     tcase_add_test(t, test_client_that_missed_the_initialization_notices_a_flush);
+    tcase_add_test(t, test_client_paused_in_its_handshake_notices_a_flush);
     tcase_add_test(t, test_idle_client_gets_no_quorum_after_a_clock_jump);
     tcase_add_test(t, test_membership_check_adds_no_round_trip);
     tcase_add_loop_test(t, test_eviction_policy_changes_are_noticed_without_config, 0, 2);
