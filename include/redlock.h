@@ -396,7 +396,10 @@ typedef struct redlock_options {
      */
     uint32_t replicas;
 
-    /** Time to wait for the replicas, in addition to the node timeout. Default: 100. */
+    /**
+     * Time to wait for the replicas. WAIT is a second request, so with `replicas` an attempt or
+     * extend can block for this time and one more node timeout. Default: 100.
+     */
     int64_t replica_timeout_ms;
 
     /**

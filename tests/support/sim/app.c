@@ -21,6 +21,16 @@ int64_t sim_node_timeout_ms(const struct sim *sim, int64_t ttl_ms)
     return redlock__min(redlock__max(ttl_ms / 20, 20), 500);
 }
 
+/* Return the documented blocking bound of a single attempt or an extend. */
+static int64_t blocking_bound_ms(const struct sim *sim, int64_t ttl_ms, bool fence)
+{
+    bool waits = sim->config.replicas != 0;
+
+    return sim->config.connect_timeout_ms +
+           (fence || waits ? 2 : 1) * sim_node_timeout_ms(sim, ttl_ms) +
+           (waits ? SIM_REPLICA_TIMEOUT_MS : 0);
+}
+
 struct redlock__lease_config sim_lock_config(int64_t ttl_ms)
 {
     return (struct redlock__lease_config){
@@ -32,6 +42,8 @@ void sim_locks_resumed(struct sim *sim, uint32_t client)
 {
     for (struct sim_lock *lock = sim->locks; lock != NULL; lock = lock->next) {
         int64_t round_ns = sim_node_timeout_ms(sim, lock->longest_ttl_ms) * SIM_MS;
+        if (sim->config.replicas != 0)
+            round_ns += SIM_REPLICA_TIMEOUT_MS * SIM_MS;
         if (lock->client == client && lock->running && !lock->waits)
             lock->due_ns = redlock__max(lock->due_ns, clock_of(sim, client) + 2 * round_ns);
     }
@@ -103,10 +115,8 @@ struct sim_lock *sim_acquire(struct sim *sim, uint32_t client, const char *key,
     lock->waits = config->wait_ms != 0;
     track_operation(sim, lock,
                     config->wait_ms == REDLOCK_WAIT_FOREVER ? -1
-                    : config->wait_ms > 0
-                        ? config->wait_ms
-                        : sim->config.connect_timeout_ms +
-                              (config->fence ? 2 : 1) * sim_node_timeout_ms(sim, config->ttl_ms));
+                    : config->wait_ms > 0                   ? config->wait_ms
+                                          : blocking_bound_ms(sim, config->ttl_ms, config->fence));
     sim_drive(sim, client);
     return lock;
 }
@@ -151,8 +161,7 @@ int sim_extend(struct sim *sim, struct sim_lock *lock, int64_t ttl_ms)
         return rc;
     lock->waits = false;
     lock->longest_ttl_ms = redlock__max(lock->longest_ttl_ms, ttl_ms);
-    track_operation(
-        sim, lock, sim->config.connect_timeout_ms + sim_node_timeout_ms(sim, lock->longest_ttl_ms));
+    track_operation(sim, lock, blocking_bound_ms(sim, lock->longest_ttl_ms, false));
     sim_drive(sim, lock->client);
     return REDLOCK_OK;
 }

@@ -66,7 +66,7 @@ static void make_client(struct sim *sim, uint32_t c)
                                             .allow_eviction = config->allow_eviction,
                                             .node_timeout_ms = config->node_timeout_ms,
                                             .replicas = config->replicas,
-                                            .replica_timeout_ms = 100,
+                                            .replica_timeout_ms = SIM_REPLICA_TIMEOUT_MS,
                                             .entropy = fill_entropy,
                                             .entropy_context = client};
     client->engine = redlock__engine_new(&engine, sim_clock(client, sim->now_ns));
