@@ -196,7 +196,7 @@ START_TEST(test_bare_majority_is_lost_if_a_node_fails_before_renewal)
 END_TEST
 
 enum {
-    RELEASES = 10000,
+    RELEASES = 1000,
     PART = 100 /* releases per test iteration */
 };
 

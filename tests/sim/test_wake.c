@@ -8,6 +8,7 @@
 #include "lock/validity.h"
 #include "proto/server_info.h"
 #include "scenario.h"
+#include "support.h"
 
 enum {
     WAITERS = 6 /* clients 1 to 6 */
@@ -468,6 +469,7 @@ END_TEST
 
 int main(void)
 {
+    int runs = test_tier() == TEST_TIER_FULL ? 5 : 1; /* seeds for the slow fairness tests */
     Suite *suite = suite_create("wake");
     TCase *t = scenario_case(suite, "waking", 30);
     tcase_add_loop_test(t, test_waiters_of_many_clients_are_served_in_order, 0, 20);
@@ -488,9 +490,9 @@ int main(void)
     tcase_add_loop_test(t, test_release_without_a_wake_up_is_found_by_polling, 0, 10);
 
     t = scenario_case(suite, "contention", 60);
-    tcase_add_loop_test(t, test_polling_waiter_gets_a_share_against_sixteen_threads, 0, 5);
-    tcase_add_loop_test(t, test_single_waiter_gets_a_share_against_sixteen_threads, 0, 5);
-    tcase_add_loop_test(t, test_eight_clients_take_turns, 0, 5);
+    tcase_add_loop_test(t, test_polling_waiter_gets_a_share_against_sixteen_threads, 0, runs);
+    tcase_add_loop_test(t, test_single_waiter_gets_a_share_against_sixteen_threads, 0, runs);
+    tcase_add_loop_test(t, test_eight_clients_take_turns, 0, runs);
     tcase_add_test(t, test_same_seed_gives_the_same_run);
     return scenario_main(suite);
 }
