@@ -96,7 +96,7 @@ enum sim_command sim_classify(const struct sim_args *args)
     if (sim_arg_is_keyword(args, 0, "SET") && sim_arg_starts_with(args, 1, "libredlock:waiting:"))
         return SIM_WAITING;
     if (sim_arg_is_keyword(args, 0, "SET") && sim_arg_is_keyword(args, 3, "IFEQ"))
-        return SIM_EXTEND;
+        return sim_arg_is_keyword(args, 5, "GET") ? SIM_EXTEND : SIM_RELEASE;
     if (sim_arg_is_keyword(args, 0, "DELIFEQ") || sim_arg_is_keyword(args, 0, "DELEX"))
         return SIM_RELEASE;
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
@@ -199,6 +199,8 @@ size_t sim_value_index(const struct sim_args *args)
 {
     if (sim_arg_is_keyword(args, 0, "EVAL"))
         return 3 + (size_t)sim_arg_integer(args, 2);
+    if (sim_arg_is_keyword(args, 3, "IFEQ"))
+        return 4;
     return sim_arg_is_keyword(args, 0, "DELEX") ? 3 : 2;
 }
 

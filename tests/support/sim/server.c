@@ -241,6 +241,15 @@ static void extend_entry(struct sim_entry *entry, int64_t when_ms)
         entry->when_ms = when_ms;
 }
 
+/* Replace a released lock's value with argument `value`, and its TTL with the last argument. */
+static void keep_for_minimum_hold(struct sim_server *server, struct sim_entry *entry,
+                                  const struct sim_args *args, size_t value, int64_t now_ns)
+{
+    free(entry->value);
+    entry->value = copy_bytes(args->data[value], args->len[value]);
+    entry->when_ms = sim_server_wall_ms(server, now_ns) + sim_arg_integer(args, args->count - 1);
+}
+
 /* ---- native extend and release ------------------------------------------ */
 
 uint32_t sim_server_kind(uint32_t kind)
@@ -273,6 +282,8 @@ static bool reject_if_forbidden(struct sim_server *server, const struct sim_args
 /* Return true if a native extend or release has the expected arguments. */
 static bool is_well_formed(const struct sim_args *args)
 {
+    if (sim_arg_is_keyword(args, 0, "SET") && args->count == 7)
+        return sim_arg_is_keyword(args, 5, "PX") && sim_arg_integer(args, 6) > 0;
     if (sim_arg_is_keyword(args, 0, "SET"))
         return args->count == 8 && args->len[2] == args->len[4] &&
                memcmp(args->data[2], args->data[4], args->len[2]) == 0 &&
@@ -310,6 +321,10 @@ static void execute_native(struct sim_server *server, struct sim_peer *peer,
                                           strlen(e->value), e->value);
         if (ours)
             e->when_ms = sim_server_wall_ms(server, now_ns) + sim_arg_integer(args, 7);
+    } else if (sim_arg_is_keyword(args, 0, "SET")) {
+        if (ours)
+            keep_for_minimum_hold(server, e, args, 2, now_ns);
+        reply_line(reply, ours ? "+OK" : "$-1");
     } else {
         if (ours)
             drop_entry(server, (size_t)(e - server->entries));
@@ -359,9 +374,7 @@ static void execute_script(struct sim_server *server, struct sim_peer *peer,
         return;
     }
     if (sim_arg_equals(args, 1, redlock__release_hold_script)) {
-        free(e->value);
-        e->value = copy_bytes(args->data[5], args->len[5]);
-        e->when_ms = sim_server_wall_ms(server, now_ns) + sim_arg_integer(args, 6);
+        keep_for_minimum_hold(server, e, args, 5, now_ns);
         sim_reply_integer(reply, 1);
         return;
     }

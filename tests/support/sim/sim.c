@@ -63,6 +63,7 @@ static void make_client(struct sim *sim, uint32_t c)
                                             .quorum = config->quorum,
                                             .drift_ppm = config->drift_ppm,
                                             .max_ttl_ms = config->max_ttl_ms,
+                                            .label = config->label,
                                             .allow_eviction = config->allow_eviction,
                                             .node_timeout_ms = config->node_timeout_ms,
                                             .replicas = config->replicas,

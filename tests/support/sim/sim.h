@@ -214,6 +214,7 @@ struct sim_config {
     uint32_t replicas;  /* replicas per node; clients wait for all of them */
     int64_t latency_min_ns, latency_max_ns;
     bool allow_eviction;
+    const char *label;
     const char *password;
     uint32_t database;
     bool early;      /* keys expire as in Redis 8 */

@@ -71,6 +71,7 @@ static struct sim_config draw_config(struct swarm *swarm, uint64_t seed)
         config.node_timeout_ms = swarm_between(swarm, 3 + 4 * config.latency_max_ns / SIM_MS, 100);
     config.database = swarm_chance(swarm, 20) ? 3 : 0;
     config.password = swarm_chance(swarm, 20) ? "secret" : NULL;
+    config.label = swarm_chance(swarm, 30) ? "host:42" : NULL;
     config.allow_eviction = swarm_chance(swarm, 20);
     if (swarm_chance(swarm, 25))
         config.drift_ppm = (uint32_t)swarm_between(swarm, 100, 50000);

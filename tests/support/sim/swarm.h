@@ -144,7 +144,9 @@ struct swarm {
     enum sim_command armed_command;
     struct swarm_loss losses[SWARM_MAX_FAULTS];
     uint32_t loss_count;
-    bool restarts_hidden; /* INFO failed, and standard mode carries on without it */
+    uint32_t unrecorded_flushes; /* nodes flushed while a client may have had no record of them */
+    uint32_t first_seen_refused; /* nodes that have failed the first-seen script */
+    bool restarts_hidden;        /* INFO failed, and standard mode carries on without it */
     struct sim_server *snapshots[SIM_MAX_NODES];
     int64_t disturbed_until_ns[SIM_MAX_CLIENTS][SIM_MAX_NODES];
     uint32_t fencing_lost; /* nodes whose fencing state a fault has invalidated */

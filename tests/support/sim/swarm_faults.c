@@ -91,7 +91,7 @@ static void record_data_loss(struct swarm *swarm, uint32_t node, int64_t noticed
         (struct swarm_loss){node, sim->now_ns, noticed_ns, swarm->max_ttl_ms};
 }
 
-/* Record a forward clock jump, which can end a node's quarantine early. */
+/* Record a fault that can hide a node's earlier data loss or end its quarantine early. */
 static void waive_quarantine(struct swarm *swarm, uint32_t node)
 {
     for (struct swarm_value *value = swarm->values; value != NULL; value = value->next)
@@ -146,11 +146,18 @@ static void update_fencing_assumption(struct swarm *swarm)
         swarm->result.waived |= SIM_CHECK_FENCING;
 }
 
+/* "Quarantine": without a record, only the first-seen script reveals a flush. */
+static void update_flush_assumption(struct swarm *swarm, uint32_t node)
+{
+    if (((swarm->unrecorded_flushes & swarm->first_seen_refused) >> node & 1) != 0)
+        waive_quarantine(swarm, node);
+}
+
 /* Exempt the lock keys on a node from the cleanup check, because a fault prolonged their lives. */
 static void waive_cleanup(struct swarm *swarm, struct sim_server *server)
 {
     for (size_t i = 0; i < server->entry_count; i++)
-        if (swarm_find_value(swarm, server->entries[i].value) != NULL) {
+        if (strncmp(server->entries[i].key, "libredlock:", 11) != 0) {
             server->entries[i].set_by_test = true;
             swarm->result.waived |= SIM_CHECK_ORPHANS;
         }
@@ -268,14 +275,23 @@ static void begin_errors(struct swarm *swarm, const struct swarm_injection *faul
                                          "READONLY You can't write against a read only replica.",
                                          "ERR an error that the library does not know"};
     const char *error = errors[swarm_pick(swarm, sizeof errors / sizeof errors[0])];
+    const struct sim_server *server = &swarm->sim->servers[fault->node];
 
     do {
         sim_set_error(swarm->sim, fault->node, draw_command(swarm), error);
     } while (swarm_chance(swarm, 60));
-    /* "Keys restored from a snapshot": only INFO reveals a restart. */
-    if (swarm->sim->config.max_ttl_ms == 0 && strncmp(error, "ERR", 3) == 0 &&
-        swarm->sim->servers[fault->node].error[SIM_INFO_SERVER] == error)
-        swarm->restarts_hidden = true;
+    if (server->error[SIM_FIRST_SEEN] != NULL) {
+        swarm->first_seen_refused |= UINT32_C(1) << fault->node;
+        update_flush_assumption(swarm, fault->node);
+    }
+    if (server->error[SIM_INFO_SERVER] == error && strncmp(error, "ERR", 3) == 0) {
+        /* "Keys restored from a snapshot": only INFO reveals a restart. */
+        swarm->restarts_hidden |= swarm->sim->config.max_ttl_ms == 0;
+        /* Without scripts, an extend needs the version, which the next sample reads. */
+        if (server->forbidden == REDLOCK__CAN_EVAL)
+            disturb_links(swarm, fault,
+                          fault->begin_ns + fault->duration_ns + 2 * SAMPLE_PERIOD_MS * SIM_MS);
+    }
     if (swarm_chance(swarm, 30)) /* expose the handshake to the errors */
         reset_links(swarm, fault);
 }
@@ -391,6 +407,9 @@ static void flush_node(struct swarm *swarm, const struct swarm_injection *fault)
     record_data_loss(swarm, fault->node, detectable ? noticed_ns : INT64_MAX);
     if (has_record && swarm->mode != SWARM_UNINITIALIZED)
         expect_detection(swarm, fault);
+    else
+        swarm->unrecorded_flushes |= UINT32_C(1) << fault->node;
+    update_flush_assumption(swarm, fault->node);
     sim_server_flush(&sim->servers[fault->node]);
 }
 

@@ -30,6 +30,8 @@ static struct redlock__lease_config draw_lock_options(struct swarm *swarm, int64
         config.min_validity_ms = swarm_between(swarm, 0, ttl_ms / 2);
     if (swarm_chance(swarm, 15))
         config.max_hold_ms = config.min_validity_ms + swarm_between(swarm, 10, 2 * ttl_ms);
+    if (swarm_chance(swarm, 10))
+        config.min_hold_ms = swarm_between(swarm, 1, redlock__min(swarm->max_ttl_ms, 2000));
     return config;
 }
 
