@@ -7,19 +7,22 @@ image=redlock-redis:local
 
 usage() {
     cat <<USAGE
-usage: tools/scripts/build-image.sh [--force]
+usage: tools/scripts/build-image.sh [--force] [--base]
 Builds the image $image from this distribution's redis-server package (Debian, Ubuntu), in about
 half a minute. Does nothing if the image exists, unless --force is given. Needs root and a running
 Docker engine. Use it with: REDLOCK_IMAGE=$image docker compose up -d
+With --base, builds redlock-base:local instead: a minimal system without Redis, for package tests.
 Exit status: 0 success, 64 usage error, 69 the image cannot be built.
 USAGE
 }
 
 force=
+server=redis-server
 while [ $# -gt 0 ]; do
     case $1 in
     -h | --help) usage; exit 0 ;;
     --force) force=1 ;;
+    --base) image=redlock-base:local server= ;;
     *) usage >&2; exit 64 ;;
     esac
     shift
@@ -53,17 +56,21 @@ trap 'rm -rf "$work"' EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
 echo "Building $image from $suite's packages (about half a minute)..."
-if ! debootstrap --variant=minbase --components="$components" --include=redis-server \
+if ! debootstrap --variant=minbase --components="$components" ${server:+"--include=$server"} \
     "$suite" "$work/root" "$mirror" >"$work/log" 2>&1 </dev/null; then
     tail -n 20 "$work/log" >&2
     fail "debootstrap failed"
 fi
 rm -rf "$work"/root/var/cache/apt/* "$work"/root/var/lib/apt/lists/* "$work/root/usr/share/doc"
-mkdir "$work/root/data"
-chown "$(stat -c %u:%g "$work/root/var/lib/redis")" "$work/root/data"
 
-# Match the official image: the data is in /data and the server runs as the user redis.
-tar -C "$work/root" --numeric-owner -c . | docker import \
-    --change 'USER redis' --change 'WORKDIR /data' --change 'VOLUME /data' \
-    --change 'EXPOSE 6379' --change 'CMD ["redis-server", "--protected-mode", "no"]' - "$image" >/dev/null
+if [ -n "$server" ]; then
+    # Match the official image: the data is in /data and the server runs as the user redis.
+    mkdir "$work/root/data"
+    chown "$(stat -c %u:%g "$work/root/var/lib/redis")" "$work/root/data"
+    set -- --change 'USER redis' --change 'WORKDIR /data' --change 'VOLUME /data' \
+        --change 'EXPOSE 6379' --change 'CMD ["redis-server", "--protected-mode", "no"]'
+else
+    set -- --change 'CMD ["bash"]'
+fi
+tar -C "$work/root" --numeric-owner -c . | docker import "$@" - "$image" >/dev/null
 echo "Built $image."
