@@ -34,6 +34,7 @@ if(top_level)
 endif()
 option(REDLOCK_BUILD_TOOLS "Build the command line tools (needs Jansson)" ${tools_by_default})
 option(REDLOCK_BUILD_TESTS "Build the tests (needs Check)" ${tests_by_default})
+option(REDLOCK_BUILD_MANUALS "Build the manual pages if scdoc and Doxygen are found" ${top_level})
 option(REDLOCK_INSTALL "Generate install rules" ${top_level})
 find_package(OpenSSL 1.1.1 QUIET)
 option(REDLOCK_TLS "rediss:// endpoints (needs OpenSSL)" ${OPENSSL_FOUND})
@@ -206,3 +207,8 @@ if(REDLOCK_BUILD_TESTS)
     add_subdirectory(tests)
 endif()
 
+# ---- manuals and packages -------------------------------------------------
+
+if(REDLOCK_BUILD_MANUALS)
+    include(cmake/Manuals.cmake)
+endif()

@@ -90,14 +90,13 @@ if [ -x "$prefix/bin/redlock-chaos" ]; then
     for file in docker-compose.yml adapters/redis_py.py; do
         [ -f "$prefix/share/redlock/$file" ] || fail "there is no share/redlock/$file"
     done
-    [ -f "$prefix/share/man/man1/redlock-chaos.1" ] || fail "there is no man page of redlock-chaos"
     [ -x "$prefix/libexec/redlock/redlock-chaos-mutant" ] || fail "there is no redlock-chaos-mutant"
     [ -f "$libdir/redlock/libredlock_clock_preload.so" ] || fail "there is no library for clocks"
     # The harness must find its helper files after the prefix has been moved.
     mkdir "$work/moved"
     cp -r "$prefix" "$work/moved/prefix"
     status=0
-    "$work/moved/prefix/bin/redlock-chaos" run --quick --quiet --runtime process --out "$work/report" partition-sides \
+    "$work/moved/prefix/bin/redlock-chaos" run --quick --quiet --runtime process --out "$work/report" split-brain \
         >"$work/log" 2>&1 || status=$?
     if [ "$status" -ne 0 ]; then
         cat "$work/log"

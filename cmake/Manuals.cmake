@@ -1,0 +1,45 @@
+# Builds and installs the manual pages. A section is left out if its tools are missing.
+set(man_dir ${PROJECT_BINARY_DIR}/man)
+set(man_outputs)
+
+find_program(REDLOCK_SCDOC scdoc)
+if(REDLOCK_SCDOC)
+    file(MAKE_DIRECTORY ${man_dir}/man1)
+    foreach(target redlock_cli redlock_chaos redlock_bench)
+        if(NOT TARGET ${target})
+            continue()
+        endif()
+        get_target_property(program ${target} OUTPUT_NAME)
+        set(source ${PROJECT_SOURCE_DIR}/docs/man/${program}.1.scd)
+        set(page ${man_dir}/man1/${program}.1)
+        add_custom_command(OUTPUT ${page} COMMAND ${REDLOCK_SCDOC} < ${source} > ${page} DEPENDS ${source} VERBATIM)
+        list(APPEND man_outputs ${page})
+        if(REDLOCK_INSTALL)
+            install(FILES ${page} DESTINATION ${CMAKE_INSTALL_MANDIR}/man1 COMPONENT tools)
+        endif()
+    endforeach()
+elseif(REDLOCK_BUILD_TOOLS)
+    message(STATUS "The section 1 manual pages are left out. To build them, install scdoc.")
+endif()
+
+find_program(REDLOCK_DOXYGEN doxygen)
+find_program(REDLOCK_PYTHON python3)
+if(REDLOCK_DOXYGEN AND REDLOCK_PYTHON)
+    set(headers ${PROJECT_SOURCE_DIR}/include/redlock.h ${PROJECT_SOURCE_DIR}/include/redlock_admin.h)
+    set(formatter ${PROJECT_SOURCE_DIR}/docs/man/format_api.py)
+    configure_file(docs/man/Doxyfile.in ${man_dir}/Doxyfile @ONLY)
+    add_custom_command(OUTPUT ${man_dir}/man3/redlock.3
+        COMMAND ${CMAKE_COMMAND} -E rm -rf xml man3
+        COMMAND ${REDLOCK_DOXYGEN} Doxyfile
+        COMMAND ${REDLOCK_PYTHON} ${formatter} xml man3 ${PROJECT_VERSION}
+        DEPENDS ${headers} ${formatter} ${man_dir}/Doxyfile
+        WORKING_DIRECTORY ${man_dir} VERBATIM)
+    list(APPEND man_outputs ${man_dir}/man3/redlock.3)
+    if(REDLOCK_INSTALL)
+        install(DIRECTORY ${man_dir}/man3 DESTINATION ${CMAKE_INSTALL_MANDIR} COMPONENT development)
+    endif()
+else()
+    message(STATUS "The section 3 manual pages are left out. To build them, install doxygen and python3.")
+endif()
+
+add_custom_target(redlock_manuals ALL DEPENDS ${man_outputs})
