@@ -4,13 +4,15 @@ set -eu
 
 usage() {
     cat <<'USAGE'
-usage: tools/scripts/install-deps.sh [--for build|test|ci|full|browser|image]
+usage: tools/scripts/install-deps.sh [--for build|test|ci|full|package|browser|image]
 Install missing dependencies with the system's package manager.
   --for build   the library, the tools and local Redis nodes (the default)
   --for test    also the dependencies of tools/test.sh: Check, g++, binutils, openssl and Python
   --for ci      also those of tools/test.sh --ci: clang, clang-format, cppcheck, shellcheck,
                 Go, redis-py, twemproxy, HAProxy, SQLite, PostgreSQL and libuv
-  --for full    also those of tools/test.sh --full: Valgrind and Chromium
+  --for full    also those of tools/test.sh --full: Valgrind, Chromium, Doxygen, cross compilers
+                and QEMU
+  --for package the dependencies of tools/scripts/build-packages.sh
   --for browser only Chromium, which tests the harness's HTML report
   --for image   only the dependencies of tools/scripts/build-image.sh
 Needs root or sudo without a password on a system with apt. Elsewhere it installs nothing and
@@ -29,7 +31,7 @@ while [ $# -gt 0 ]; do
     esac
     shift
 done
-case $purpose in build | test | ci | full | browser | image) ;; *) usage >&2; exit 64 ;; esac
+case $purpose in build | test | ci | full | package | browser | image) ;; *) usage >&2; exit 64 ;; esac
 
 missing=
 want() { # want PACKAGES TEST...: PACKAGES are missing if the command TEST fails
@@ -37,8 +39,8 @@ want() { # want PACKAGES TEST...: PACKAGES are missing if the command TEST fails
     shift
     "$@" >/dev/null 2>&1 || missing="$missing $packages"
 }
-has_libc() {
-    echo '#include <stdio.h>' | cc -E - 2>/dev/null
+has_libc() { # has_libc COMPILER
+    echo '#include <stdio.h>' | "$1" -E - 2>/dev/null
 }
 has_libfuzzer() {
     ls "$(clang -print-runtime-dir)"/libclang_rt.fuzzer*
@@ -61,7 +63,7 @@ else
     want cmake command -v cmake
     want ninja-build command -v ninja
     want pkg-config command -v pkg-config
-    want "gcc libc6-dev" has_libc
+    want "gcc libc6-dev" has_libc cc
     want libhiredis-dev pkg-config --exists "hiredis >= 0.14.1"
     want libssl-dev pkg-config --exists "openssl >= 1.1.1"
     want libjansson-dev pkg-config --exists "jansson >= 2.10"
@@ -94,7 +96,20 @@ case $purpose in ci | full)
     want postgresql has_postgresql
     ;;
 esac
+case $purpose in package | full)
+    want doxygen command -v doxygen
+    want scdoc command -v scdoc
+    want python3 command -v python3
+    want dpkg-dev command -v dpkg-shlibdeps
+    want file command -v file
+    ;;
+esac
 if [ "$purpose" = full ]; then
+    want groff-base command -v groff
+    want musl-tools command -v musl-gcc
+    want "gcc-i686-linux-gnu libc6-dev-i386-cross" has_libc i686-linux-gnu-gcc
+    want "gcc-aarch64-linux-gnu libc6-dev-arm64-cross" has_libc aarch64-linux-gnu-gcc
+    want qemu-user command -v qemu-aarch64
     want valgrind command -v valgrind
     want spin command -v spin
     want gcovr command -v gcovr
