@@ -97,6 +97,7 @@ endif()
 # The scripts check the sources and the installed package, so sanitizer builds skip them.
 if(NOT REDLOCK_SANITIZE)
     add_subdirectory(scripts)
+    add_subdirectory(packaging)
     add_subdirectory(model)
     if(REDLOCK_BUILD_TOOLS AND BUILD_SHARED_LIBS)
         add_subdirectory(examples)

@@ -1,0 +1,10 @@
+# These tests make their own builds, so they run one at a time.
+add_test(NAME packaging.manuals COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_manuals.sh)
+add_test(NAME packaging.debian COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_debian.sh)
+foreach(platform musl i686 aarch64)
+    add_test(NAME packaging.${platform} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_platform.sh ${platform})
+endforeach()
+
+get_directory_property(tests TESTS)
+set_tests_properties(${tests} PROPERTIES LABELS packaging TIMEOUT 1800 SKIP_RETURN_CODE 77
+    RESOURCE_LOCK packaging ENVIRONMENT "REDLOCK_BUILD_DIR=${PROJECT_BINARY_DIR}")

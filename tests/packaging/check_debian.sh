@@ -1,0 +1,28 @@
+#!/usr/bin/env bash
+# Build the Debian packages, and run use_packages.sh in a minimal container.
+set -euo pipefail
+
+root=$(cd "$(dirname "$0")/../.." && pwd)
+# shellcheck source=tests/support/support.sh
+. "$root/tests/support/support.sh"
+require_tier full
+
+image=redlock-base:local
+build=${REDLOCK_BUILD_DIR:-$root/build/dev}/debian
+
+grep -qx ID=debian /etc/os-release || skip "needs Debian"
+docker info >/dev/null 2>&1 || skip "needs Docker"
+[ "$UID" -eq 0 ] || docker image inspect "$image" >/dev/null 2>&1 ||
+    skip "needs the image $image; run: sudo tools/scripts/build-image.sh --base"
+"$root/tools/scripts/build-image.sh" --base
+"$root/tools/scripts/build-packages.sh" "$build"
+
+# The container uses the host's package sources and download settings.
+apt-config dump Acquire | grep -v '^Acquire::IndexTargets' >"$build/apt.conf"
+# shellcheck disable=SC2016 # apt-get expands these variables
+apt-get indextargets --format 'deb $(SITE) $(RELEASE) main' 'Created-By: Packages' 'Origin: Debian' |
+    sort -u >"$build/sources.list"
+
+exec docker run --rm --init --network host \
+    -v "$build/apt.conf:/etc/apt/apt.conf:ro" -v "$build/sources.list:/etc/apt/sources.list:ro" \
+    -v "$build:/packages:ro" -v "$root/tests/packaging:/test:ro" "$image" /test/use_packages.sh
