@@ -9,7 +9,7 @@ Installs missing dependencies, builds the project and runs the tests.
   (default)    unit, simulation, integration and CLI tests, and one short harness run
   --ci         adds sanitizers, linters, a clang build, the examples and the Docker tests
   --full       adds every harness scenario, other Redis and Valkey versions, long seed
-               searches, Valgrind and the browser test
+               searches, Valgrind, the browser test, packages and other platforms
   --step NAME  runs only this step: dev, asan, tsan, clang, format, shellcheck, cppcheck,
                fuzz or coverage
 The summary lists failed and skipped tests. Logs are written to build/log.
@@ -98,12 +98,15 @@ step_clang() {
 }
 
 step_format() {
+    local sources
+
+    mapfile -t sources < <(find docs include src tests tools -name '*.[ch]' -o -name '*.[ch]pp')
     if [[ $(clang-format --version) != *"version 14."* ]]; then
         record skipped "needs clang-format 14, because other versions format differently"
-    elif find src include tests tools docs -name '*.[ch]' -exec clang-format --dry-run -Werror {} +; then
+    elif clang-format --dry-run -Werror "${sources[@]}"; then
         record passed
     else
-        echo "To fix this, run: clang-format -i \$(find src include tests tools docs -name '*.[ch]')"
+        echo "To fix this, run: clang-format -i \$(git ls-files '*.[ch]' '*.[ch]pp')"
         return 1
     fi
 }
