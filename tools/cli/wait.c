@@ -26,6 +26,7 @@
 #define OUTAGE_INTERVAL_NS (9000 * CLOCK_NS_PER_MS) /* a little less than a slice */
 #define QUARANTINE_POLL_MS 100
 #define QUARANTINE_MARGIN_MS 5000 /* for the sample that confirms the end of a quarantine */
+#define STACK_SIZE (1024 * 1024)  /* musl's default of 128 KiB leaves little margin */
 #define SPLIT_RETRIES 5
 #define SPLIT_BACKOFF_MS 10 /* doubles with each retry */
 #define REASON_LEN 2048
@@ -390,6 +391,23 @@ static int is_held_by_outer_run(struct client *client)
     return 0;
 }
 
+/* Start the acquiring thread with all signals blocked. Return 0 or an error number. */
+static int start_thread(pthread_t *thread, struct attempt *attempt)
+{
+    pthread_attr_t attributes;
+    sigset_t old;
+    int error = pthread_attr_init(&attributes);
+
+    if (error != 0)
+        return error;
+    pthread_attr_setstacksize(&attributes, STACK_SIZE);
+    signals_block(&old);
+    error = pthread_create(thread, &attributes, attempt_main, attempt);
+    signals_unblock(&old);
+    pthread_attr_destroy(&attributes);
+    return error;
+}
+
 static int acquire_in_thread(struct client *client, const redlock_lock_options *options,
                              const struct self_pipe *events, redlock_lock **locks,
                              int *signal_number)
@@ -400,7 +418,6 @@ static int acquire_in_thread(struct client *client, const redlock_lock_options *
                               .locks = locks,
                               .blocked_key = client->key};
     pthread_t thread;
-    sigset_t old;
     int rc;
 
     *signal_number = 0;
@@ -414,9 +431,7 @@ static int acquire_in_thread(struct client *client, const redlock_lock_options *
         errno = rc;
         return REDLOCK_ERR_SYSTEM;
     }
-    signals_block(&old);
-    rc = pthread_create(&thread, NULL, attempt_main, &attempt);
-    signals_unblock(&old);
+    rc = start_thread(&thread, &attempt);
     if (rc != 0) {
         pthread_mutex_destroy(&attempt.mutex);
         errno = rc;
