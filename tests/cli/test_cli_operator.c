@@ -195,6 +195,9 @@ START_TEST(test_split_vote_is_retried_and_reported)
     ck_assert_int_eq(RUN(&driver, "run", "-n", "-E", "0", "k", "false"), 0);
     driver_assert_output(&driver, "none of them has a quorum");
     ck_assert_int_ge(servers_count(0, "set"), 5);
+    servers_kill(1);
+    ck_assert_int_eq(RUN(&driver, "run", "-n", "-E", "0", "k", "false"), 0);
+    driver_assert_output(&driver, "connection refused");
 }
 END_TEST
 

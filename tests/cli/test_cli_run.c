@@ -466,7 +466,7 @@ START_TEST(test_events_are_printed_in_order)
 
         snprintf(event, sizeof event, "{\"event\":\"%s\",\"key\":\"k\"", events[i]);
         at = strstr(at, event);
-        ck_assert_msg(at != NULL, "no %s after what is before it in:\n%s", event, driver.err.bytes);
+        ck_assert_msg(at != NULL, "%s is missing or out of order:\n%s", event, driver.err.bytes);
     }
     ck_assert_int_eq(driver_last_number(&driver, "status"), 7);
     ck_assert_ptr_nonnull(strstr(driver.err.bytes, "\"clock\":\"CLOCK_BOOTTIME\""));

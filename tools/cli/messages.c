@@ -261,6 +261,11 @@ static void report_conflict(const struct client *client, const char *key)
 
     if (client->conflict.holder == REDLOCK_HOLDER_ONE)
         message_format_holder(client, &client->conflict, holder);
+    if (client->conflict.holder == REDLOCK_HOLDER_UNKNOWN && client->conflict.votes > 0) {
+        message_print_always("%s may be held, but too few nodes replied to confirm a holder", key);
+        print_nodes(client);
+        return;
+    }
     if (client->nested)
         message_print(args, "an outer 'redlock run' already holds %s; waiting would deadlock", key);
     else if (client->conflict.holder == REDLOCK_HOLDER_NONE && client->conflict.votes > 0)

@@ -51,7 +51,7 @@ static const char *find_key_problem(const redlock_node_result *node)
     return NULL;
 }
 
-/* Return 1 if other data at the lock key prevents a quorum, and describe it in session->results.
+/* Return 1 if other data at the lock key prevents a quorum, and describe it in client->results.
  * SET NX gives the same reply for such data as for a held lock. */
 static int key_has_other_data(struct client *client, redlock_node_result *nodes)
 {
