@@ -403,6 +403,14 @@ typedef struct redlock_options {
     int64_t replica_timeout_ms;
 
     /**
+     * Set to 1 to speed up the start of a short-lived program that has no `ca_file`. Servers are
+     * verified against the system's certificate directory first. Only if that fails is the system's
+     * CA bundle parsed, which stalls the client for tens of milliseconds. Leave it unset if the
+     * bundle rejects a certificate that the directory trusts. Default: 0.
+     */
+    int defer_ca_bundle;
+
+    /**
      * Text that identifies this client as a holder, such as its host name and process ID. It is
      * stored in the value of every lock that the client acquires; see redlock_owner_label(). Use at
      * most REDLOCK_MAX_LABEL_LEN printable ASCII characters. Default: NULL.

@@ -105,7 +105,9 @@ int redlock__tls_settings_fill(const redlock_options *options, bool enabled,
 
     if (rc != 0)
         return rc;
-    *settings = (struct redlock__tls_settings){.enabled = enabled, .min_version = options->tls_min};
+    *settings = (struct redlock__tls_settings){.enabled = enabled,
+                                               .min_version = options->tls_min,
+                                               .defer_ca_bundle = options->defer_ca_bundle != 0};
     if (copy_string(&settings->ca_file, options->ca_file) &&
         copy_string(&settings->cert_file, options->cert_file) &&
         copy_string(&settings->key_file, options->key_file) &&

@@ -14,7 +14,6 @@
  */
 #include "os/tls.h"
 
-#include <glob.h>
 #include <limits.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -27,7 +26,6 @@
 
 enum {
     MAX_RECORD_SIZE = 16384, /* maximum plaintext bytes per record */
-    MAX_DEFERRED_BUNDLE_SIZE = 4 * 1024 * 1024,
     RECORD_ALERT = 0x15,
     RECORD_HANDSHAKE = 0x16,
     REASON_LEN = 256
@@ -35,7 +33,7 @@ enum {
 
 struct redlock__tls {
     SSL_CTX *context;
-    BIO *deferred_bundle; /* the text of the system CA bundle until it is parsed, or NULL */
+    bool bundle_deferred; /* the system CA bundle has yet to be loaded */
     const struct redlock__tls_settings *settings;
 };
 
@@ -163,58 +161,14 @@ static void handle_result(struct redlock__tls_stream *stream, int rc)
 /*
  * The system trusts the certificates in a bundle file and those in a directory indexed by hash.
  * Both usually hold the same certificates. Parsing the bundle takes longer than several handshakes,
- * so it is deferred until the directory fails to verify a server.
+ * so defer_ca_bundle postpones it until the directory fails to verify a server.
  */
-
-/* Return a location of the trust store, which `variable` overrides as it does in OpenSSL. */
-static const char *get_trust_path(const char *variable, const char *default_path)
-{
-    const char *path = OPENSSL_issetugid() ? NULL : getenv(variable);
-
-    return path != NULL ? path : default_path;
-}
-
-/* Return true if the system's certificate directory has entries that OpenSSL can look up. */
-static bool has_hashed_certificates(void)
-{
-    char pattern[PATH_MAX];
-    glob_t matches = {0};
-    bool found;
-
-    (void)snprintf(pattern, sizeof pattern, "%s/*.0",
-                   get_trust_path(X509_get_default_cert_dir_env(), X509_get_default_cert_dir()));
-    found = glob(pattern, GLOB_NOSORT, NULL, &matches) == 0;
-    globfree(&matches);
-    return found;
-}
-
-/* Copy the system bundle into memory, because the process may lose access to the file later. Return
- * a BIO that the caller frees, or NULL if the bundle must be loaded at once. */
-static BIO *read_deferrable_bundle(void)
-{
-    BIO *file = BIO_new_file(
-        get_trust_path(X509_get_default_cert_file_env(), X509_get_default_cert_file()), "r");
-    BIO *bundle = BIO_new(BIO_s_mem());
-    bool deferrable = file != NULL && bundle != NULL;
-    char line[256];
-
-    /* A TRUSTED CERTIFICATE entry can revoke the trust in a certificate of the directory. */
-    while (deferrable && BIO_gets(file, line, sizeof line) > 0)
-        deferrable = strstr(line, PEM_STRING_X509_TRUSTED) == NULL && BIO_puts(bundle, line) > 0 &&
-                     BIO_ctrl_pending(bundle) <= MAX_DEFERRED_BUNDLE_SIZE;
-    (void)BIO_free(file);
-    if (deferrable)
-        return bundle;
-    (void)BIO_free(bundle);
-    return NULL;
-}
 
 /* Make the context trust the system's certificates. Return false on failure. */
 static bool load_system_trust(struct redlock__tls *tls)
 {
-    if (has_hashed_certificates())
-        tls->deferred_bundle = read_deferrable_bundle();
-    if (tls->deferred_bundle != NULL)
+    tls->bundle_deferred = tls->settings->defer_ca_bundle;
+    if (tls->bundle_deferred)
         return SSL_CTX_set_default_verify_dir(tls->context) == 1;
     return SSL_CTX_set_default_verify_paths(tls->context) == 1;
 }
@@ -233,20 +187,6 @@ static bool would_verify(X509_STORE_CTX *verification)
 
     X509_STORE_CTX_free(copy);
     return verified;
-}
-
-/* Add the certificates of the deferred bundle to the trust store, and free its text. */
-static void load_deferred_bundle(struct redlock__tls *tls)
-{
-    X509 *certificate;
-
-    while ((certificate = PEM_read_bio_X509(tls->deferred_bundle, NULL, NULL, NULL)) != NULL) {
-        (void)X509_STORE_add_cert(SSL_CTX_get_cert_store(tls->context), certificate);
-        X509_free(certificate);
-    }
-    (void)BIO_free(tls->deferred_bundle);
-    tls->deferred_bundle = NULL;
-    ERR_clear_error();
 }
 
 /* ---- client context ----------------------------------------------------- */
@@ -380,8 +320,10 @@ static int verify_certificate(X509_STORE_CTX *verification, void *argument)
             (void)X509_VERIFY_PARAM_set1_ip(parameters, NULL, 0);
         }
     }
-    if (tls->deferred_bundle != NULL && !would_verify(verification))
-        load_deferred_bundle(tls);
+    if (tls->bundle_deferred && !would_verify(verification)) {
+        tls->bundle_deferred = SSL_CTX_set_default_verify_file(tls->context) != 1;
+        ERR_clear_error();
+    }
     return X509_verify_cert(verification) == 1;
 }
 
@@ -441,7 +383,6 @@ void redlock__tls_free(struct redlock__tls *tls)
     if (tls == NULL)
         return;
     SSL_CTX_free(tls->context);
-    (void)BIO_free(tls->deferred_bundle);
     free(tls);
 }
 

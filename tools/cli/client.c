@@ -13,6 +13,7 @@
 #include "cli/messages.h"
 #include "cli/password_file.h"
 #include "cli/supervisor/signals.h"
+#include "cli/trust_store.h"
 #include "common/clock.h"
 
 static void log_line(void *context, int level, const char *line)
@@ -61,6 +62,7 @@ static int create_handle(struct client *client)
     options.label = args->label ? args->label : format_default_label(label);
     options.client_name = "redlock-cli";
     options.ca_file = args->ca_file;
+    options.defer_ca_bundle = !args->ca_file && trust_store_can_defer_bundle(&args->nodes);
     options.cert_file = args->cert_file;
     options.key_file = args->key_file;
     options.server_name = args->server_name;
