@@ -1,10 +1,13 @@
 redlock_tests(chaos TIMEOUT 300 THREADED "^(observer|resource|worker)$" LIBRARIES chaos test_redis
     DEPENDS redlock_chaos)
 
-if(NOT REDLOCK_SANITIZE) # sanitizers do not apply to the browser
-    add_test(NAME chaos.browser COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_browser.sh)
-    set_tests_properties(chaos.browser PROPERTIES LABELS chaos TIMEOUT 300 SKIP_RETURN_CODE 77
-        ENVIRONMENT "CHAOS_REPORT_TEST=$<TARGET_FILE:test_chaos_report>")
+if(NOT REDLOCK_SANITIZE) # sanitizers do not apply to the browser or the documents
+    add_test(NAME chaos.browser COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_browser.py
+        $<TARGET_FILE:redlock_chaos>)
+    set_tests_properties(chaos.browser PROPERTIES LABELS chaos TIMEOUT 300 SKIP_RETURN_CODE 77)
+    add_test(NAME chaos.documented_tables
+        COMMAND ${PROJECT_SOURCE_DIR}/tools/scripts/update-comparison.py --check)
+    set_tests_properties(chaos.documented_tables PROPERTIES LABELS chaos)
 endif()
 if(NOT REDLOCK_SANITIZE)
     add_test(NAME chaos.clients COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_clients.py

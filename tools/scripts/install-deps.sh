@@ -4,16 +4,15 @@ set -eu
 
 usage() {
     cat <<'USAGE'
-usage: tools/scripts/install-deps.sh [--for build|test|ci|full|package|browser|image]
+usage: tools/scripts/install-deps.sh [--for build|test|ci|full|package|image]
 Install missing dependencies with the system's package manager.
   --for build   the library, the tools and local Redis nodes (the default)
   --for test    also the dependencies of tools/test.sh: Check, g++, binutils, openssl and Python
   --for ci      also those of tools/test.sh --ci: clang, clang-format, cppcheck, shellcheck,
-                Go, redis-py, twemproxy, HAProxy, SQLite, PostgreSQL and libuv
-  --for full    also those of tools/test.sh --full: Valgrind, Chromium, Doxygen, cross compilers
+                Chromium, Go, redis-py, twemproxy, HAProxy, SQLite, PostgreSQL and libuv
+  --for full    also those of tools/test.sh --full: Valgrind, Doxygen, cross compilers
                 and QEMU
   --for package the dependencies of tools/scripts/build-packages.sh
-  --for browser only Chromium, which tests the harness's HTML report
   --for image   only the dependencies of tools/scripts/build-image.sh
 Needs root or sudo without a password on a system with apt. Elsewhere it installs nothing and
 prints the command to type.
@@ -31,7 +30,7 @@ while [ $# -gt 0 ]; do
     esac
     shift
 done
-case $purpose in build | test | ci | full | package | browser | image) ;; *) usage >&2; exit 64 ;; esac
+case $purpose in build | test | ci | full | package | image) ;; *) usage >&2; exit 64 ;; esac
 
 missing=
 want() { # want PACKAGES TEST...: PACKAGES are missing if the command TEST fails
@@ -57,8 +56,6 @@ has_browser() {
 
 if [ "$purpose" = image ]; then
     want debootstrap command -v debootstrap
-elif [ "$purpose" = browser ]; then
-    want chromium has_browser
 else
     want cmake command -v cmake
     want ninja-build command -v ninja
@@ -67,7 +64,9 @@ else
     want libhiredis-dev pkg-config --exists "hiredis >= 0.14.1"
     want libssl-dev pkg-config --exists "openssl >= 1.1.1"
     want libjansson-dev pkg-config --exists "jansson >= 2.10"
-    want libjs-d3 test -f /usr/share/javascript/d3/d3.min.js
+    if command -v apt-get >/dev/null; then # d3 is optional, and few other systems package it
+        want libjs-d3 test -f /usr/share/javascript/d3/d3.min.js
+    fi
     want redis-server command -v redis-server
     want redis-tools command -v redis-cli
 fi
@@ -85,6 +84,7 @@ case $purpose in ci | full)
     want clang-format command -v clang-format
     want golang-go command -v go
     want python3-redis /usr/bin/python3 -c "import redis"
+    want chromium has_browser
     want cppcheck command -v cppcheck
     want shellcheck command -v shellcheck
     want nutcracker has_daemon nutcracker
@@ -114,7 +114,6 @@ if [ "$purpose" = full ]; then
     want spin command -v spin
     want gcovr command -v gcovr
     want libclang-rt-dev has_libfuzzer
-    want chromium has_browser
 fi
 [ -n "$missing" ] || exit 0
 missing=${missing# }

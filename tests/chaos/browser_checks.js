@@ -1,0 +1,83 @@
+// Runs inside a report for check_browser.py, which fails if anything appears on the console.
+'use strict';
+
+const FIRST_SCREEN_PX = 850;
+
+const findAll = selector => [...document.querySelectorAll(selector)];
+const getBox = selector => document.querySelector(selector).getBoundingClientRect();
+
+function expect(condition, message) {
+  if (!condition) console.error(message);
+}
+
+function expectText(selector, text) {
+  const actual = document.querySelector(selector).innerText;
+  expect(actual.includes(text), `${selector} shows "${actual}" instead of "${text}"`);
+}
+
+function expectOnFirstScreen(selector, text) {
+  const {height, bottom} = getBox(selector);
+  expect(height > 0 && bottom <= FIRST_SCREEN_PX, `${selector} ends at ${bottom} px`);
+  expectText(selector, text);
+}
+
+function followLink(selector) {
+  location.hash = document.querySelector(selector).hash;
+  window.dispatchEvent(new Event('hashchange'));
+}
+
+function checkScenarios() {
+  expectOnFirstScreen('h1', '1 of 2');
+  expectOnFirstScreen('#tested', report.runs[0].settings.server);
+  expectOnFirstScreen('#controls', 'on purpose');
+  expectOnFirstScreen('#runs tbody tr:first-child .bad', 'fail');
+  expectOnFirstScreen('#runs tbody tr:last-child .control', 'negative control');
+  expectOnFirstScreen('#runs tbody tr:last-child', '1 node, standard mode, TTL 60 s');
+  expect(findAll('#runs .control').length === 1, 'an ordinary scenario is labelled as a control');
+  expectText('#run .expectations .bad', 'not met');
+
+  followLink('#runs tbody tr:last-child a');
+  expectText('#run .description', report.runs[0].title);
+  expectText('#run .violations .control', 'expected violation');
+  expect(findAll('#run .bad').length === 0, 'a passing control shows a failure');
+  expect(findAll('.charts rect.held').length === 2, 'the timeline does not show both holders');
+  expect(findAll('.charts line.violation').length > 0, 'the timeline shows no violation');
+  expect(findAll('.charts path.line[d]').length === 3, 'a chart is missing');
+  expect(getBox('.charts').bottom <= getBox('.metrics').top, 'the metrics precede the charts');
+  for (const label of findAll('svg text').filter(text => text.textContent)) {
+    const inner = label.getBoundingClientRect();
+    const outer = label.closest('svg').getBoundingClientRect();
+    expect(inner.left >= outer.left && inner.right <= outer.right, `${label.textContent} is cut`);
+  }
+}
+
+function checkHostileText() {
+  followLink('#runs tbody tr:last-child a');
+  expectText('#run h2', '<img');
+  expectText('#run .violations li', '<img');
+}
+
+function checkComparison() {
+  const {faults, deployments, conclusion} = report.comparison;
+  const cells = faults.flatMap(fault => Object.values(fault.cells));
+
+  expectOnFirstScreen('#conclusion', conclusion[0]);
+  expectOnFirstScreen('#caption', 'Calculated');
+  expectOnFirstScreen('#matrix', '1 lost');
+  expect(getBox('#matrix').right <= innerWidth, 'the matrix is too wide');
+  expect(findAll('#matrix .bad').length === cells.filter(cell => cell.safe === false).length,
+         'the colors do not match the results');
+  expect(findAll('#cost tbody tr').length === deployments.length, 'a cost is missing');
+  expectText('#matrix td:not(.good) a[href]', 'no result');
+  followLink('#matrix a[href]');
+  expectText('#run h2', 'unmet');
+}
+
+function runChecks(checkPage) {
+  checkPage();
+  expect(findAll('img').length === 0, 'text was interpreted as markup');
+  expect(!/undefined|NaN/.test(document.body.innerText), 'the page shows a missing value');
+  expect(document.documentElement.scrollWidth <= innerWidth, 'the page scrolls sideways');
+  expect(performance.getEntriesByType('resource').length === 0, 'the page loads other files');
+  document.title = 'passed';
+}
