@@ -7,6 +7,9 @@
 #
 # Set REDLOCK_PORT_1 to REDLOCK_PORT_5 to use other ports. The nodes sync every write to disk, so
 # they keep their locks across a restart. tools/scripts/dev-nodes.sh starts the same servers without Compose.
+#
+# `--appendfsync always` makes a lock several times slower, depending on the disk. docs/choosing.md
+# has measurements. Use `--appendonly no` to measure the latency without persistence.
 
 x-node: &node
   image: ${REDLOCK_IMAGE:-redis:8}
