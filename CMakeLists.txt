@@ -8,10 +8,10 @@ else()
 endif()
 find_package(PkgConfig QUIET)
 
-# The harness, the benchmark and the tests rely on Linux and glibc. mallinfo2() is the newest
+# The harness, the benchmark and the tests rely on 64-bit Linux and glibc. mallinfo2() is the newest
 # function that they use.
 include(CheckSymbolExists)
-if(CMAKE_SYSTEM_NAME STREQUAL Linux)
+if(CMAKE_SYSTEM_NAME STREQUAL Linux AND CMAKE_SIZEOF_VOID_P EQUAL 8)
     check_symbol_exists(mallinfo2 malloc.h REDLOCK_TESTKIT_SUPPORTED)
 endif()
 

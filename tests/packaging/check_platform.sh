@@ -36,8 +36,8 @@ build_for_target() {
         -DCMAKE_FIND_ROOT_PATH="$sysroot" -DCMAKE_FIND_ROOT_PATH_MODE_LIBRARY=ONLY -DCMAKE_BUILD_TYPE=None \
         -DCMAKE_C_FLAGS="-O0 -isystem $sysroot/usr/include -isystem $sysroot/usr/include/$multiarch" \
         -DREDLOCK_WERROR=ON -DREDLOCK_TLS="$tls" -DREDLOCK_BUILD_MANUALS=OFF)
-    if [ "$platform" = musl ]; then
-        [[ $log == *"need Linux with glibc"* ]] || fail "CMake did not report the omitted tools: $log"
+    if [ "$platform" != aarch64 ]; then
+        [[ $log == *"need 64-bit Linux with glibc"* ]] || fail "CMake did not report the omitted tools: $log"
         cmake --build "$build" -- -k 0
     else
         cmake --build "$build" --target redlock redlock_cli -- -k 0
