@@ -12,7 +12,7 @@ struct suite_epilogue {
     int64_t estimate_ms;
 };
 
-/* Run the selected scenarios and write a report. After a signal, report those that finished. */
+/* Run the selected scenarios and write a report. After a signal, report the finished runs. */
 int suite_run(const struct args *args);
 
 /* Run the scenarios of a catalog in the same way. `epilogue` may be NULL. If it is given, runs that
