@@ -113,6 +113,14 @@ START_TEST(test_release_reports_a_waiter)
 }
 END_TEST
 
+START_TEST(test_scan_stops_at_the_end_of_the_keyspace)
+{
+    COMMAND("SET", "lock", N1 N2 ":redlock");
+    ck_assert_str_eq(COMMAND("EVAL", redlock__scan_script, "0", "0", "*", "100", "100"),
+                     "0 -1 4 40 lock" N1 N2 ":redlock");
+}
+END_TEST
+
 /* ---- fencing ------------------------------------------------------------ */
 
 struct fence_state {
@@ -364,6 +372,7 @@ int main(void)
     tcase_add_test(tcase, test_only_the_owner_can_extend_or_release);
     tcase_add_test(tcase, test_extend_never_shortens_the_ttl);
     tcase_add_test(tcase, test_release_reports_a_waiter);
+    tcase_add_test(tcase, test_scan_stops_at_the_end_of_the_keyspace);
     tcase_add_test(tcase, test_acquire_proposes_a_token_above_the_counter);
     tcase_add_test(tcase, test_failed_acquire_writes_nothing);
     tcase_add_test(tcase, test_commit_rejects_only_a_token_below_the_counter);

@@ -17,9 +17,9 @@ enum {
     FLUSHED = 0
 };
 
-static struct redlock__admin_call *start_init(struct sim *sim, uint32_t client)
+static struct redlock__admin_call *start_admin(struct sim *sim, uint32_t client,
+                                               struct redlock__admin_config config)
 {
-    struct redlock__admin_config config = {.no_leases_out = true};
     int rc;
     struct redlock__admin_call *init = redlock__engine_start_admin(
         sim->clients[client].engine, &config, sim_clock(&sim->clients[client], sim->now_ns), &rc);
@@ -27,6 +27,11 @@ static struct redlock__admin_call *start_init(struct sim *sim, uint32_t client)
     ck_assert_ptr_nonnull(init);
     sim_drive(sim, client);
     return init;
+}
+
+static struct redlock__admin_call *start_init(struct sim *sim, uint32_t client)
+{
+    return start_admin(sim, client, (struct redlock__admin_config){.no_leases_out = true});
 }
 
 /* Assert that an initialization is done, free it, and return its result. */
@@ -188,6 +193,7 @@ START_TEST(test_stale_view_does_not_reset_tokens)
     sim_server_flush(&sim->servers[FLUSHED]);
     slow = start_init(sim, SLOW);
     sim_run(sim, 20 * SIM_MS);
+    ck_assert_int_eq(slow->results[FLUSHED].vote, REDLOCK_VOTE_INELIGIBLE);
     ck_assert_int_eq(finish_init(sim, SLOW, slow), REDLOCK_PENDING);
     ck_assert_ptr_null(sim_value(sim, FLUSHED, REDLOCK__RECORD_KEY));
     ck_assert_str_eq(flushed_epoch(sim), "");
@@ -320,6 +326,21 @@ START_TEST(test_lowering_keeps_the_previous_maximum_for_two_quarantines)
 }
 END_TEST
 
+START_TEST(test_lowering_reports_the_time_to_wait)
+{
+    struct sim *sim = prepare_reduction();
+    struct redlock__admin_call *call;
+
+    ck_assert_int_eq(change_max_ttl(sim), REDLOCK_PENDING);
+    call = start_admin(sim, SLOW,
+                       (struct redlock__admin_config){.operation = REDLOCK__CHANGE_MAX_TTL});
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_int_eq(call->wait_ms, 2 * 1608); /* two quarantines */
+    ck_assert_int_eq(finish_init(sim, SLOW, call), REDLOCK_PENDING);
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_idle_client_gets_no_lease_above_a_lowered_maximum)
 {
     struct sim *sim = prepare_reduction();
@@ -380,6 +401,58 @@ START_TEST(test_transient_read_error_is_reported_and_nothing_is_written)
 }
 END_TEST
 
+START_TEST(test_new_nodes_wait_for_their_quarantine)
+{
+    struct sim *sim = create_uninitialized(0);
+    struct redlock__admin_call *init = start_admin(sim, SLOW, (struct redlock__admin_config){0});
+
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_int_gt(init->wait_ms, sim->config.max_ttl_ms);
+    sim_run(sim, init->wait_ms * SIM_MS);
+    ck_assert_int_eq(finish_init(sim, SLOW, init), REDLOCK_PENDING);
+    ck_assert_uint_eq(sim_key_nodes(sim, REDLOCK__RECORD_KEY), 0);
+    init = start_admin(sim, SLOW, (struct redlock__admin_config){0});
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_int_eq(finish_init(sim, SLOW, init), REDLOCK_OK);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_denied_record_write_is_not_repeated)
+{
+    struct sim *sim = create_uninitialized(0);
+
+    for (uint32_t i = 0; i < N; i++)
+        sim_set_error(sim, i, SIM_WRITE_RECORD, "NOPERM no permissions to access a key");
+    for (int attempt = 0; attempt < 2; attempt++) {
+        struct redlock__admin_call *init = start_init(sim, SLOW);
+
+        sim_run(sim, 20 * SIM_MS);
+        ck_assert_int_eq(init->results[0].vote, REDLOCK_VOTE_ERROR);
+        ck_assert_int_eq(finish_init(sim, SLOW, init), REDLOCK_NO_QUORUM);
+        ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_WRITE_RECORD), N);
+    }
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_unconfirmed_record_fails_the_call)
+{
+    struct sim *sim = create_uninitialized(0);
+    struct redlock__admin_call *init;
+
+    sim_trigger(sim, SLOW, 0, SIM_WRITE_RECORD, 1, SIM_DELAY_REQUEST);
+    init = start_init(sim, SLOW);
+    sim_run(sim, 20 * SIM_MS);
+    sim_server_set(&sim->servers[0], REDLOCK__RECORD_KEY, "another record", 0, sim->now_ns);
+    sim_deliver(sim, SLOW, 0);
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_int_eq(init->results[0].vote, REDLOCK_VOTE_INELIGIBLE);
+    ck_assert_int_eq(finish_init(sim, SLOW, init), REDLOCK_NO_QUORUM);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("init");
@@ -393,8 +466,12 @@ int main(void)
     tcase_add_test(t, test_recovery_starts_above_every_high_water_mark);
     tcase_add_test(t, test_clock_beyond_the_token_limit_is_refused);
     tcase_add_test(t, test_lowering_keeps_the_previous_maximum_for_two_quarantines);
+    tcase_add_test(t, test_lowering_reports_the_time_to_wait);
     tcase_add_test(t, test_idle_client_gets_no_lease_above_a_lowered_maximum);
     tcase_add_test(t, test_restarted_durable_node_without_appendonly_is_misconfigured);
     tcase_add_test(t, test_transient_read_error_is_reported_and_nothing_is_written);
+    tcase_add_test(t, test_new_nodes_wait_for_their_quarantine);
+    tcase_add_test(t, test_denied_record_write_is_not_repeated);
+    tcase_add_test(t, test_unconfirmed_record_fails_the_call);
     return scenario_main(suite);
 }

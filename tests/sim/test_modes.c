@@ -101,6 +101,25 @@ START_TEST(test_restart_withdraws_a_vote_unless_both_runs_are_durable)
 }
 END_TEST
 
+START_TEST(test_held_lock_loses_the_vote_of_a_duplicate)
+{
+    struct sim *sim = create_nodes(ALL, 0);
+    struct sim_lock *lock;
+
+    /* Nodes 0 and 4 report the same run ID, which the client learns when node 0 connects. */
+    sim->servers[0].number = sim->servers[4].number;
+    sim_refuse(sim, 0, 0, true);
+    scenario_connect(sim);
+    lock = sim_lock_now(sim, 0, "k", HOUR_MS);
+    sim_run(sim, SIM_S);
+    ck_assert_uint_eq(lock->lease->counted, 0x1e);
+    sim_refuse(sim, 0, 0, false);
+    sim_run(sim, 10 * SIM_S);
+    ck_assert_uint_eq(lock->lease->counted, 0x0e);
+    finish(sim);
+}
+END_TEST
+
 START_TEST(test_exported_lock_is_extended_only_by_script)
 {
     struct sim *sim = create_nodes(ALL, _i);
@@ -187,6 +206,7 @@ static const struct {
     /* A quorum of older nodes answers. Only their reports of another owner matter. */
     {.old = 0x07, .other_owner = 0x01, .result = REDLOCK_BUSY},
     {.old = 0x0f, .other_owner = 0x01, .down = 0x02, .result = REDLOCK_BUSY},
+    {.old = 0x1c, .other_owner = 0x04, .result = REDLOCK_BUSY},
     {.old = 0x07, .other_owner = 0x18, .result = REDLOCK_OK},
     /* A quorum of older nodes is connected, but one of them does not answer. */
     {.old = 0x07, .paused = 0x01, .result = REDLOCK_OK, .waits = true},
@@ -244,6 +264,7 @@ START_TEST(test_young_nodes_count_once_the_lock_is_held)
         sim_set_other_owner(sim, i, "k", 500);
     }
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
+    ck_assert_uint_eq(sim_stats(sim, 0).extended, 2); /* one by scenario_hold_all() */
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     finish(sim);
 }
@@ -361,6 +382,7 @@ int main(void)
     tcase_add_loop_test(tcase, test_new_process_locks_with_a_minority_down, 0, 2);
     tcase_add_test(tcase, test_eviction_policy_is_logged_once);
     tcase_add_loop_test(tcase, test_restart_withdraws_a_vote_unless_both_runs_are_durable, 0, 4);
+    tcase_add_test(tcase, test_held_lock_loses_the_vote_of_a_duplicate);
     tcase_add_loop_test(tcase, test_exported_lock_is_extended_only_by_script, 0, 2);
     tcase_add_loop_test(tcase, test_restarted_node_does_not_complete_a_second_majority, 0,
                         REPLY_ORDERS);

@@ -157,6 +157,19 @@ START_TEST(test_refused_release_is_retried_once)
 }
 END_TEST
 
+START_TEST(test_late_set_cancels_the_retry_delay)
+{
+    struct redlock__claim claim = make_claim(0x3);
+
+    abandon(&claim);
+    redlock__claim_release_sent(&claim, 0x3);
+    reply_to_release(&claim, 0, REDLOCK_VOTE_ERROR, retry_time);
+    reply_to_release(&claim, 1, REDLOCK_VOTE_ERROR, retry_time);
+    redlock__claim_handle_late_set(&claim, 0);
+    ck_assert_uint_eq(redlock__claim_due_releases(&claim, now), 0x1);
+}
+END_TEST
+
 START_TEST(test_successful_extend_resolves_a_pending_set)
 {
     struct redlock__claim claim = make_claim(0x3);
@@ -243,6 +256,18 @@ START_TEST(test_export_carries_the_lowest_ttl_cap)
 }
 END_TEST
 
+START_TEST(test_pending_native_extend_caps_the_exported_ttl)
+{
+    struct redlock__claim claim = make_claim(0x7);
+    int64_t ttl_cap_ms;
+
+    redlock__claim_native_extend_sent(&claim, 0x1, 1, TTL_MS, now);
+    redlock__claim_extend_sent(&claim, 2 * TTL_MS, now);
+    ck_assert_uint_eq(redlock__claim_export(&claim, &ttl_cap_ms), 0x1);
+    ck_assert_int_eq(ttl_cap_ms, TTL_MS);
+}
+END_TEST
+
 START_TEST(test_key_found_by_an_extend_needs_a_release)
 {
     struct redlock__claim claim = make_claim(0x1);
@@ -323,6 +348,7 @@ int main(void)
     tcase_add_test(releases, test_release_that_may_overtake_its_set_is_repeated);
     tcase_add_test(releases, test_unwritten_set_needs_no_second_release);
     tcase_add_test(releases, test_refused_release_is_retried_once);
+    tcase_add_test(releases, test_late_set_cancels_the_retry_delay);
     tcase_add_test(releases, test_successful_extend_resolves_a_pending_set);
     tcase_add_test(releases, test_key_found_by_an_extend_needs_a_release);
     tcase_add_test(releases, test_referenced_claim_is_not_done);
@@ -334,6 +360,7 @@ int main(void)
     tcase_add_test(native, test_older_orphaned_extend_caps_a_raised_ttl);
     tcase_add_test(native, test_newest_reply_clears_pending_native_extends);
     tcase_add_test(native, test_export_carries_the_lowest_ttl_cap);
+    tcase_add_test(native, test_pending_native_extend_caps_the_exported_ttl);
     suite_add_tcase(suite, native);
 
     tcase_set_timeout(time, 10);

@@ -9,6 +9,7 @@ START_TEST(test_validity_counts_from_the_start_of_the_attempt)
 {
     redlock__lease_start_acquire(lease, wait_ms, at(0));
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_WAITING);
+    ck_assert_int_eq(lease->retry_ns, at(0));
     attempt(100);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ACQUIRING);
     replies("oo", 110);
@@ -30,6 +31,17 @@ START_TEST(test_grant_after_the_node_timeout_is_not_counted)
     ck_assert_uint_eq(lease->counted, 0x7);
     ck_assert_uint_eq(claim.confirmed, 0xf);
     ck_assert_int_eq(lease->nodes[3].vote, REDLOCK_VOTE_OURS); /* still reported */
+}
+END_TEST
+
+START_TEST(test_minimum_hold_of_a_provisional_lease_starts_at_confirmation)
+{
+    lease->provisional = true;
+    lease->min_hold_ms = 500;
+    hold("ooo");
+    ck_assert_int_eq(redlock__claim_remaining_hold_ms(&claim, at(100)), 0);
+    redlock__lease_confirm(lease, false, at(100));
+    ck_assert_int_eq(redlock__claim_remaining_hold_ms(&claim, at(100)), 500);
 }
 END_TEST
 
@@ -336,6 +348,7 @@ static void add_acquiring(TCase *t)
 {
     tcase_add_test(t, test_validity_counts_from_the_start_of_the_attempt);
     tcase_add_test(t, test_grant_after_the_node_timeout_is_not_counted);
+    tcase_add_test(t, test_minimum_hold_of_a_provisional_lease_starts_at_confirmation);
     tcase_add_loop_test(t, test_single_attempt_returns_its_failure_reason, 0, 6);
     tcase_add_loop_test(t, test_quorum_after_the_validity_fails_as_expired, 0, 2);
     tcase_add_test(t, test_min_validity_ends_the_hold_early);

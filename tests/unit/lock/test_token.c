@@ -97,6 +97,13 @@ START_TEST(test_inconsistent_token_is_refused)
 }
 END_TEST
 
+START_TEST(test_unprintable_label_is_refused)
+{
+    assert_malformed(RANDOM ":1234abcd-64-7-0-0-0-0a-10000000a10000000b");
+    assert_malformed(RANDOM ":1234abcd-64-7-0-0-0-4100-10000000a10000000b");
+}
+END_TEST
+
 START_TEST(test_node_state_follows_the_address)
 {
     static const char *const exporter[] = {"b:1", "c:1", "a:1"};
@@ -129,6 +136,7 @@ int main(void)
     tcase_add_test(tcase, test_damaged_or_truncated_token_is_refused);
     tcase_add_test(tcase, test_node_state_follows_the_address);
     tcase_add_test(tcase, test_inconsistent_token_is_refused);
+    tcase_add_test(tcase, test_unprintable_label_is_refused);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

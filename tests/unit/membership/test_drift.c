@@ -197,6 +197,16 @@ START_TEST(test_drift_is_measured_after_one_window)
 }
 END_TEST
 
+START_TEST(test_only_a_fast_clock_has_proven_drift)
+{
+    for (int ppm = -1; ppm <= 1; ppm++) {
+        struct redlock__drift measured = {.has_rate = true, .slowest_ppm = ppm};
+
+        ck_assert_uint_eq(redlock__drift_proven_ppm(&measured), ppm == 1 ? 1 : 0);
+    }
+}
+END_TEST
+
 START_TEST(test_longer_window_narrows_the_estimate)
 {
     int32_t first = 0;
@@ -329,6 +339,7 @@ int main(void)
     tcase_add_test(t, test_jump_restarts_the_drift_estimate);
     tcase_add_test(t, test_reset_discards_all_measurements);
     tcase_add_loop_test(t, test_drift_is_measured_after_one_window, 0, LENGTH(rates));
+    tcase_add_test(t, test_only_a_fast_clock_has_proven_drift);
     tcase_add_test(t, test_longer_window_narrows_the_estimate);
     tcase_add_test(t, test_old_drift_expires_after_two_windows);
     tcase_add_loop_test(t, test_asymmetric_delay_is_not_drift, 0, 4);

@@ -196,6 +196,16 @@ START_TEST(test_each_eligibility_has_a_reason)
 }
 END_TEST
 
+START_TEST(test_remaining_quarantine_is_rounded_up)
+{
+    connect_restarted();
+    reply_first_seen("1", 0);
+    ck_assert_int_eq(members[0].first_seen_ns, now);
+    now += quarantine_ns - 1;
+    assert_reason(0, "can vote in 1 s");
+}
+END_TEST
+
 START_TEST(test_standard_mode_needs_no_quarantine_or_server_info)
 {
     connect_as((size_t)_i);
@@ -1041,6 +1051,7 @@ END_TEST
 static void add_runs(TCase *t)
 {
     tcase_add_loop_test(t, test_each_eligibility_has_a_reason, 0, LENGTH(kinds));
+    tcase_add_test(t, test_remaining_quarantine_is_rounded_up);
     tcase_add_loop_test(t, test_standard_mode_needs_no_quarantine_or_server_info, 0, LENGTH(kinds));
     tcase_add_test(t, test_standard_mode_keeps_the_vote_after_a_clock_jump);
     tcase_add_test(t, test_current_record_allows_voting_immediately);

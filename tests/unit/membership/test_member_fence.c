@@ -2,6 +2,7 @@
  * Tests the detection and recovery of lost fencing state. Node 0 has restarted empty into run b,
  * and its quarantine ended at 2000 s. The other nodes have their fencing state.
  */
+#include "membership/monitor.h"
 #include "membership_fixture.h"
 
 enum {
@@ -114,6 +115,34 @@ START_TEST(test_recovery_includes_existing_epochs)
     (void)redlock__member_handle_reply(&members[0], REDLOCK__CMD_FENCE_STATE, &info, now);
     ck_assert(needs_epoch(ALL));
     ck_assert_int_eq(epoch.number, 8888);
+}
+END_TEST
+
+START_TEST(test_refused_recovery_is_explained_by_the_server_error)
+{
+    struct redlock__conn_set conns = {.node_count = MEMBERS};
+    struct redlock__monitor monitor = {
+        .conns = &conns, .members = members, .membership = membership};
+    char text[REDLOCK_TEXT_LEN];
+
+    ck_assert_ptr_nonnull(
+        strstr(redlock__monitor_explain_fencing_error(&monitor, 0, text), "is being restored"));
+    strcpy(members[0].info.recover_error, "E");
+    ck_assert_str_eq(redlock__monitor_explain_fencing_error(&monitor, 0, text), "E");
+}
+END_TEST
+
+START_TEST(test_recovery_skips_no_tokens_if_none_were_issued)
+{
+    for (uint32_t i = 1; i < MEMBERS; i++) {
+        struct redlock__server_info info = members[i].info;
+
+        set_epoch(&info, i, 'a', 0);
+        set_high_water(&info, 0, now);
+        (void)redlock__member_handle_reply(&members[i], REDLOCK__CMD_FENCE_STATE, &info, now);
+    }
+    ck_assert(needs_epoch(ALL));
+    ck_assert_int_eq(epoch.number, 0);
 }
 END_TEST
 
@@ -261,6 +290,8 @@ int main(void)
     tcase_add_loop_test(t, test_fencing_state_requires_an_epoch_of_the_current_run, 0, 5);
     tcase_add_test(t, test_recovery_takes_the_maximum_of_a_quorum_of_other_nodes);
     tcase_add_test(t, test_recovery_includes_existing_epochs);
+    tcase_add_test(t, test_refused_recovery_is_explained_by_the_server_error);
+    tcase_add_test(t, test_recovery_skips_no_tokens_if_none_were_issued);
     tcase_add_test(t, test_recovery_ignores_disconnected_nodes);
     tcase_add_loop_test(t, test_recovery_ignores_unusable_sources, 0, 5);
     tcase_add_loop_test(t, test_recovery_waits_for_its_preconditions, 0, 5);
