@@ -418,6 +418,26 @@ START_TEST(test_new_nodes_wait_for_their_quarantine)
 }
 END_TEST
 
+START_TEST(test_retired_node_without_fencing_state_is_not_polled)
+{
+    struct redlock__admin_config retire = {.operation = REDLOCK__RETIRE_NODE, .node = 0};
+    struct sim *sim = create_uninitialized(0);
+    struct redlock__admin_call *call;
+    uint64_t samples;
+
+    run_init(sim, SLOW);
+    call = start_admin(sim, SLOW, retire);
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_int_eq(finish_init(sim, SLOW, call), REDLOCK_OK);
+    sim_restart_server(sim, 0, true); /* its epoch belongs to the previous run */
+    sim_run(sim, 10 * SIM_S);
+    samples = sim_count(sim, SIM_ALL, SIM_TIME);
+    sim_run(sim, 10 * SIM_S);
+    ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_TIME), samples);
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_denied_record_write_is_not_repeated)
 {
     struct sim *sim = create_uninitialized(0);
@@ -471,6 +491,7 @@ int main(void)
     tcase_add_test(t, test_restarted_durable_node_without_appendonly_is_misconfigured);
     tcase_add_test(t, test_transient_read_error_is_reported_and_nothing_is_written);
     tcase_add_test(t, test_new_nodes_wait_for_their_quarantine);
+    tcase_add_test(t, test_retired_node_without_fencing_state_is_not_polled);
     tcase_add_test(t, test_denied_record_write_is_not_repeated);
     tcase_add_test(t, test_unconfirmed_record_fails_the_call);
     return scenario_main(suite);
