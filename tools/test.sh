@@ -11,14 +11,14 @@ Installs missing dependencies, builds the project and runs the tests.
   --full       adds every harness scenario, other Redis and Valkey versions, long seed
                searches, Valgrind, packages and other platforms
   --step NAME  runs only this step: dev, asan, tsan, clang, format, shellcheck, cppcheck,
-               fuzz or coverage
+               fuzz, mutation or coverage
 The summary lists failed and skipped tests. Logs are written to build/log.
 Exit status: 0 if nothing failed, 1 on failure, 64 on a usage error, 69 if a dependency is missing.
 USAGE
 }
 
 ci_steps="dev asan tsan clang format shellcheck cppcheck"
-all_steps="$ci_steps fuzz coverage"
+all_steps="$ci_steps fuzz mutation coverage"
 tier=default
 steps=''
 while [ $# -gt 0 ]; do
@@ -51,7 +51,7 @@ install_dependencies() {
     if [ "$tier" = full ]; then
         tools/scripts/install-deps.sh --for full
         timeout 300 tools/scripts/fetch-servers.sh get || echo "test.sh: tests of missing server versions will be skipped" >&2
-    elif [[ $steps =~ fuzz|coverage ]]; then
+    elif [[ $steps =~ fuzz|mutation|coverage ]]; then
         tools/scripts/install-deps.sh --for full
     elif [[ $steps =~ clang|format|shellcheck|cppcheck ]]; then
         tools/scripts/install-deps.sh --for ci
@@ -123,6 +123,8 @@ step_cppcheck() {
 }
 
 step_fuzz() { tests/fuzz/run.sh 600 && record passed; }
+
+step_mutation() { tests/mutation/run.py && record passed; }
 
 # Measures the default tier. Assertions cannot fail in a passing run, so their branches are left out.
 step_coverage() {
