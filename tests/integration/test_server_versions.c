@@ -1,6 +1,6 @@
 /*
- * Tests on the Redis and Valkey versions from tools/scripts/fetch-servers.sh: the reported version, the
- * available compare-and-set commands, and basic locking.
+ * Tests on the Redis and Valkey versions from tools/scripts/fetch-servers.sh: the reported version,
+ * the available compare-and-set commands, and basic locking.
  */
 #include <check.h>
 #include <stdbool.h>
