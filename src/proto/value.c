@@ -16,7 +16,7 @@ _Static_assert(REDLOCK__VALUE_DIGITS + sizeof tag + 1 + REDLOCK_MAX_LABEL_LEN <=
 struct redlock__value redlock__value_format(const uint8_t random[REDLOCK__VALUE_BYTES],
                                             const char *label)
 {
-    struct redlock__value value;
+    struct redlock__value value = {0};
     char *end = value.text;
 
     for (size_t i = 0; i < REDLOCK__VALUE_BYTES; i++) {
