@@ -119,7 +119,7 @@ step_cppcheck() {
     cppcheck --quiet --error-exitcode=1 --std=c11 --language=c -j "$(nproc)" --inline-suppr \
         --enable=warning,performance,portability --suppress=missingInclude \
         --suppress=normalCheckLevelMaxBranches -D_GNU_SOURCE \
-        -I include -I src src tools && record passed
+        -I include -I src -I tools src tools && record passed
 }
 
 step_fuzz() { tests/fuzz/run.sh 600 && record passed; }
