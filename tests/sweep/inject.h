@@ -8,19 +8,20 @@
 #include <stdbool.h>
 
 struct injection {
-    const char *function; /* "malloc" stands for every allocating function */
+    const char *function; /* "malloc" selects every allocating function */
     int errnum;
     bool persistent;     /* all later calls fail too */
     const char *mention; /* text that the resulting error message must contain */
 };
 
-/* Make call number `call`, counted from 1 on all threads, fail. Reset the allocation count. */
+/* Fail the function's call number `call`, counted from 1 across all threads. Also reset the
+ * allocation count. */
 void inject_start(const struct injection *injection, long call);
 
 /* Stop injecting. Return true if the chosen call was reached. */
 bool inject_stop(void);
 
-/* Return the number of blocks allocated, minus those freed, since inject_start(). */
+/* Return the number of allocations minus the number of frees since inject_start(). */
 long inject_live_blocks(void);
 
 #endif

@@ -269,7 +269,8 @@ struct sim {
     bool trace; /* print each event (REDLOCK_SIM_TRACE) */
     /* Called for each event of each lock, outside the engine; may be NULL. */
     void (*on_event)(struct sim *sim, struct sim_lock *lock, redlock_event event);
-    /* Called when a client sends a command, with a NULL reply, and when a node executes it. */
+    /* Called when a client sends a command, and again when a node executes it. `reply` is NULL in
+     * the first call. */
     void (*on_command)(struct sim *sim, const struct sim_conn *conn, enum sim_command command,
                        const struct sim_args *args, const struct sim_reply *reply);
     void *user;

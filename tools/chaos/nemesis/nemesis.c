@@ -276,7 +276,7 @@ int nemesis_inject_process(struct run *run, const struct step *step, struct proc
     return add_fault(run, &fault);
 }
 
-/* Inject one fault for each process in the step's group, and return the number of the first. */
+/* Inject one fault for each process in the step's group. Return the first fault's number. */
 static int inject_process_faults(struct run *run, const struct step *step)
 {
     int first = run->nemesis->last_number + 1;
