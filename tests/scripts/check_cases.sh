@@ -25,7 +25,7 @@ list_problems() { # list_problems PAGE: print one line per problem
             echo "tests/$file never runs $name"
         fi
     done
-    grep '^| ' "$1" | grep -v '^| Reported |' | grep -v "$span" | grep -v '| no test: ' |
+    grep '^| ' "$1" | grep -v '^| Bug |' | grep -v "$span" | grep -v '| no test: ' |
         sed 's/^/no test in the row: /' || true
     # Report malformed references, which the checks above would miss.
     sed "s#$span##g" "$1" | grep -n '/test_[a-z0-9_]*\.c' | sed 's/^/not understood, line /' || true
