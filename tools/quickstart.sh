@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# From a fresh clone to a lock that survives the death of two primaries, and a report on what else
-# it survives.
+# Build the project, demonstrate locking while two of five nodes fail, and run a few harness scenarios.
 set -euo pipefail
 
 usage() {
@@ -31,14 +30,14 @@ cd "$(dirname "$0")/.."
 redlock=build/release/tools/redlock
 chaos=build/release/tools/redlock-chaos
 report=build/quickstart-report
-begun=$SECONDS
+start_time=$SECONDS
 
-tell() { printf '\n%s\n' "$*"; }
-show() { # show COMMAND...: type it, run it
-    printf '  $ %s\n' "$(printed "$@")"
+print_step() { printf '\n%s\n' "$*"; }
+demonstrate() { # Print a command and run it.
+    printf '  $ %s\n' "$(format_command "$@")"
     "$@" 2>&1 | sed 's/^/    /'
 }
-printed() { # the command as one would type it, with plain "redlock" and "redlock-chaos"
+format_command() { # Quote a command for display, and omit the directory of the tools.
     local word line=''
     for word; do
         case $word in
@@ -49,12 +48,12 @@ printed() { # the command as one would type it, with plain "redlock" and "redloc
     done
     echo "$line"
 }
-acquire() { # acquire WORDS...: sets token
-    printf '  $ %s\n' "$(printed "$redlock" acquire "$@")"
+acquire() { # Print and run "redlock acquire", and store its output in $token.
+    printf '  $ %s\n' "$(format_command "$redlock" acquire "$@")"
     token=$("$redlock" acquire "$@")
     printf '    %s\n' "$token"
 }
-quietly() { # quietly COMMAND...: its output only if it fails
+run_quietly() { # Run a command, and print its output only if it fails.
     mkdir -p build
     if ! "$@" >build/quickstart.log 2>&1 </dev/null; then
         tail -n 30 build/quickstart.log
@@ -65,14 +64,14 @@ quietly() { # quietly COMMAND...: its output only if it fails
 
 tools/scripts/install-deps.sh --for build
 echo "Building into build/release ..."
-quietly cmake --preset release
-quietly cmake --build --preset release
+run_quietly cmake --preset release
+run_quietly cmake --build --preset release
 
-at_end='' # what is left to do, however this ends
+stop_on_exit=''
 finish() {
     local status=$?
     trap - EXIT INT TERM
-    if [ "$at_end" = stop ]; then
+    if [ -n "$stop_on_exit" ]; then
         tools/scripts/dev-nodes.sh stop || :
     fi
     exit "$status"
@@ -81,81 +80,81 @@ trap finish EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
 
-tell "Start five independent nodes:"
+print_step "Start five independent nodes:"
 if tools/scripts/dev-nodes.sh nodes >/dev/null 2>&1; then
-    keep=1 # somebody else's
+    keep=1 # The user started these nodes.
 else
-    at_end=stop
+    stop_on_exit=1
 fi
-show tools/scripts/dev-nodes.sh start --runtime "$runtime"
+demonstrate tools/scripts/dev-nodes.sh start --runtime "$runtime"
 REDLOCK_NODES=$(tools/scripts/dev-nodes.sh nodes)
 export REDLOCK_NODES
 
-if [ "$at_end" != stop ] && ! "$redlock" show; then
+if [ -z "$stop_on_exit" ] && ! "$redlock" show; then
     echo "quickstart: the nodes that were already running have no quorum. To start over, run:" >&2
     echo "  tools/scripts/dev-nodes.sh stop; tools/quickstart.sh" >&2
     exit 69
 fi
 
-tell "Acquire a lock for 30 seconds. The token is needed to extend or release it:"
+print_step "Acquire a lock for 30 seconds. The token is needed to extend or release it:"
 acquire --ttl 30s demo
 first=$token
 
-tell "Show the owner of the lock:"
-show "$redlock" show demo
+print_step "Show the owner of the lock:"
+demonstrate "$redlock" show demo
 
-tell "A second client is refused (exit status 75 means busy):"
-printf '  $ %s\n' "$(printed "$redlock" acquire demo)"
+print_step "A second client is refused (exit status 75 means busy):"
+printf '  $ %s\n' "$(format_command "$redlock" acquire demo)"
 status=0
 "$redlock" acquire demo >/dev/null 2>&1 || status=$?
 printf '    exit status %s\n' "$status"
 [ "$status" -eq 75 ] || { echo "quickstart: expected exit status 75, got $status" >&2; exit 70; }
 
-tell "Kill two nodes. The other three form a majority, so locking still works:"
-show tools/scripts/dev-nodes.sh kill 2 4
+print_step "Kill two nodes. The other three form a majority, so locking still works:"
+demonstrate tools/scripts/dev-nodes.sh kill 2 4
 acquire --ttl 30s demo2
-show "$redlock" extend --ttl 20s demo2 "$token"
-show "$redlock" release demo2 "$token"
+demonstrate "$redlock" extend --ttl 20s demo2 "$token"
+demonstrate "$redlock" release demo2 "$token"
 
-tell "Run a command under a lock that is renewed and released automatically:"
+print_step "Run a command under a lock that is renewed and released automatically:"
 # shellcheck disable=SC2016 # the command's own variable
-show "$redlock" run demo2 -- sh -c 'echo "running under the lock as $REDLOCK_KEY"'
+demonstrate "$redlock" run demo2 -- sh -c 'echo "running under the lock as $REDLOCK_KEY"'
 
-tell "The first lock is still held. Release it and restart the two nodes:"
-show "$redlock" release demo "$first"
-show tools/scripts/dev-nodes.sh restart 2 4
+print_step "The first lock is still held. Release it and restart the two nodes:"
+demonstrate "$redlock" release demo "$first"
+demonstrate tools/scripts/dev-nodes.sh restart 2 4
 
 kind=process
 case $(tools/scripts/dev-nodes.sh status || :) in *' container '*) kind=docker ;; esac
 if [ -n "$keep" ]; then
-    at_end=
-    tell "The nodes are still running. To use them and then stop them:"
+    stop_on_exit=
+    print_step "The nodes are still running. To use them and then stop them:"
     echo "  export REDLOCK_NODES=\"\$(tools/scripts/dev-nodes.sh nodes)\""
     echo "  $redlock run mylock -- COMMAND..."
     echo "  tools/scripts/dev-nodes.sh stop"
 fi
 
-tell "Run four fault-injection scenarios on temporary servers. The last two are negative controls:
+print_step "Run four fault-injection scenarios on temporary servers. The last two are negative controls:
 they disable a protection, and pass only if the harness detects the resulting damage."
 rm -rf "$report"
 set -- "$chaos" run --quick --runtime "$kind" --out "$report" \
     no-faults kill-minority empty-restart-standard pause-holder-unchecked
-printf '  $ %s\n' "$(printed "$@")"
+printf '  $ %s\n' "$(format_command "$@")"
 status=0
 "$@" 2>&1 </dev/null | sed -u -e '/^\[/d' -e '/^Report: /d' -e 's/^./    &/' || status=$?
 if [ "$status" -ne 0 ]; then
-    tell "The harness exited with status $status. The reason is above, and any results are in $report."
+    print_step "The harness exited with status $status. The reason is above, and any results are in $report."
     exit "$status"
 fi
 
 # Stop the nodes first, so that the output ends with the next steps.
-if [ "$at_end" = stop ]; then
-    at_end=
-    quietly tools/scripts/dev-nodes.sh stop
+if [ -n "$stop_on_exit" ]; then
+    stop_on_exit=
+    run_quietly tools/scripts/dev-nodes.sh stop
 fi
 page=$report/report.html
 [ -f "$page" ] || page=$report/report.json # built without d3
-tell "All four scenarios passed. The quick start took $((SECONDS - begun)) s. Next steps:
+print_step "All four scenarios passed. The quick start took $((SECONDS - start_time)) s. Next steps:
   Open the report       $PWD/$page
   Five nodes or one?    $chaos compare --quick
   Use the library       see the C example in README.md"
