@@ -49,7 +49,7 @@ include(CheckLinkerFlag)
 include(CMakePackageConfigHelpers)
 include(GNUInstallDirs)
 find_package(Threads REQUIRED)
-include(cmake/Hiredis.cmake)
+include(tools/cmake/Hiredis.cmake)
 if(REDLOCK_TLS)
     find_package(OpenSSL 1.1.1 REQUIRED)
     set(tls_source src/os/tls.c)
@@ -85,7 +85,7 @@ endif()
 
 # ---- the library: compiled once, linked three ways ------------------------
 
-include(cmake/EmbedLua.cmake)
+include(tools/cmake/EmbedLua.cmake)
 file(GLOB lua_scripts CONFIGURE_DEPENDS src/proto/scripts/*.lua)
 embed_lua(${PROJECT_BINARY_DIR}/generated/lua_scripts.h ${lua_scripts})
 
@@ -186,14 +186,14 @@ if(REDLOCK_INSTALL)
     install(FILES include/redlock.h include/redlock.hpp include/redlock_admin.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
     install(EXPORT redlock NAMESPACE redlock:: FILE redlockTargets.cmake DESTINATION ${package_dir})
 
-    configure_package_config_file(cmake/redlockConfig.cmake.in redlockConfig.cmake INSTALL_DESTINATION ${package_dir})
+    configure_package_config_file(tools/cmake/redlockConfig.cmake.in redlockConfig.cmake INSTALL_DESTINATION ${package_dir})
     write_basic_package_version_file(redlockConfigVersion.cmake COMPATIBILITY SameMinorVersion)
     install(FILES ${PROJECT_BINARY_DIR}/redlockConfig.cmake ${PROJECT_BINARY_DIR}/redlockConfigVersion.cmake
             DESTINATION ${package_dir})
 
     # The pkg-config file finds its prefix from its own place, so the tree may be moved.
     file(RELATIVE_PATH prefix_from_pc ${CMAKE_INSTALL_FULL_LIBDIR}/pkgconfig ${CMAKE_INSTALL_PREFIX})
-    configure_file(cmake/redlock.pc.in redlock.pc @ONLY)
+    configure_file(tools/cmake/redlock.pc.in redlock.pc @ONLY)
     install(FILES ${PROJECT_BINARY_DIR}/redlock.pc DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
 endif()
 
@@ -210,8 +210,8 @@ endif()
 # ---- manuals and packages -------------------------------------------------
 
 if(REDLOCK_BUILD_MANUALS)
-    include(cmake/Manuals.cmake)
+    include(tools/cmake/Manuals.cmake)
 endif()
 if(top_level AND CPACK_GENERATOR STREQUAL DEB)
-    include(cmake/DebianPackages.cmake)
+    include(tools/cmake/DebianPackages.cmake)
 endif()

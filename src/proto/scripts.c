@@ -1,5 +1,5 @@
 /*
- * The Lua scripts in src/proto/scripts/, as embedded by cmake/EmbedLua.cmake.
+ * The Lua scripts in src/proto/scripts/, as embedded by tools/cmake/EmbedLua.cmake.
  */
 #include "lua_scripts.h"
 #include "proto/command.h"

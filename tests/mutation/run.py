@@ -92,7 +92,7 @@ def is_sampled(mutant, seed):
 def update_copy():
     """Copy only the files that differ, so that the build is incremental."""
     def list_files(root):
-        patterns = ["*"] + [f"{name}/**/*" for name in ("cmake", "docs", "include", "src", "tests", "tools")]
+        patterns = ["*"] + [f"{name}/**/*" for name in ("docs", "include", "src", "tests", "tools")]
         return {path.relative_to(root) for pattern in patterns for path in root.glob(pattern)
                 if path.is_file() and path.name != ".git"}
 

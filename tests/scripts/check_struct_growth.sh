@@ -17,7 +17,7 @@ fail() {
     exit 1
 }
 
-cp -R "$root/CMakeLists.txt" "$root/cmake" "$root/include" "$root/src" "$work"
+cp -R "$root/CMakeLists.txt" "$root/tools" "$root/include" "$root/src" "$work"
 for header in "$root"/include/*.h; do
     awk -v names="$work/structs" '
         /^typedef struct [a-z_]+ [{]/ { in_struct = 1; print $3 >>names }

@@ -74,7 +74,7 @@ if(NOT d3)
     message(WARNING "d3 3.5 was not found, so redlock-chaos will write report.json but not "
                     "report.html. Install libjs-d3, or set REDLOCK_D3 to the path of d3.min.js.")
 endif()
-set(embed_page ${PROJECT_SOURCE_DIR}/cmake/EmbedReportPage.cmake)
+set(embed_page ${PROJECT_SOURCE_DIR}/tools/cmake/EmbedReportPage.cmake)
 add_custom_command(OUTPUT report_page.c VERBATIM
     COMMAND ${CMAKE_COMMAND} -DSOURCE_DIR=${CMAKE_CURRENT_SOURCE_DIR}/report -DD3=${d3}
         -DOUTPUT=${CMAKE_CURRENT_BINARY_DIR}/report_page.c -P ${embed_page}
@@ -82,7 +82,7 @@ add_custom_command(OUTPUT report_page.c VERBATIM
 target_sources(chaos PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/report_page.c)
 
 file(GLOB scenarios CONFIGURE_DEPENDS scenarios/*/*.json)
-set(embed_scenarios ${PROJECT_SOURCE_DIR}/cmake/EmbedScenarios.cmake)
+set(embed_scenarios ${PROJECT_SOURCE_DIR}/tools/cmake/EmbedScenarios.cmake)
 add_custom_command(OUTPUT builtin_scenarios.c
     COMMAND ${CMAKE_COMMAND} -DDIRECTORY=${CMAKE_CURRENT_SOURCE_DIR}/scenarios
         -DOUTPUT=builtin_scenarios.c -P ${embed_scenarios}
