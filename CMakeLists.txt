@@ -37,7 +37,7 @@ option(REDLOCK_BUILD_TESTS "Build the tests (needs Check)" ${tests_by_default})
 option(REDLOCK_BUILD_MANUALS "Build the manual pages if scdoc and Doxygen are found" ${top_level})
 option(REDLOCK_INSTALL "Generate install rules" ${top_level})
 find_package(OpenSSL 1.1.1 QUIET)
-option(REDLOCK_TLS "rediss:// endpoints (needs OpenSSL)" ${OPENSSL_FOUND})
+option(REDLOCK_TLS "Support rediss:// nodes (needs OpenSSL)" ${OPENSSL_FOUND})
 option(REDLOCK_WERROR "Treat warnings as errors" OFF)
 set(REDLOCK_SANITIZE "" CACHE STRING "Sanitizers to build with, e.g. address,undefined or thread")
 
@@ -60,7 +60,7 @@ else()
     set(tls_libraries "")
 endif()
 
-# ---- how everything below is compiled -------------------------------------
+# ---- compiler settings ----------------------------------------------------
 
 set(CMAKE_C_STANDARD 11)
 set(CMAKE_C_STANDARD_REQUIRED ON)
@@ -83,7 +83,7 @@ if(REDLOCK_SANITIZE)
     endif()
 endif()
 
-# ---- the library: compiled once, linked three ways ------------------------
+# ---- library --------------------------------------------------------------
 
 include(tools/cmake/EmbedLua.cmake)
 file(GLOB lua_scripts CONFIGURE_DEPENDS src/proto/scripts/*.lua)
@@ -191,7 +191,7 @@ if(REDLOCK_INSTALL)
     install(FILES ${PROJECT_BINARY_DIR}/redlockConfig.cmake ${PROJECT_BINARY_DIR}/redlockConfigVersion.cmake
             DESTINATION ${package_dir})
 
-    # The pkg-config file finds its prefix from its own place, so the tree may be moved.
+    # The pkg-config file derives the prefix from its own path, so the installation is relocatable.
     file(RELATIVE_PATH prefix_from_pc ${CMAKE_INSTALL_FULL_LIBDIR}/pkgconfig ${CMAKE_INSTALL_PREFIX})
     configure_file(tools/cmake/redlock.pc.in redlock.pc @ONLY)
     install(FILES ${PROJECT_BINARY_DIR}/redlock.pc DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
