@@ -21,7 +21,6 @@
 #include "testkit/proxy/proxy.h"
 
 #define MS INT64_C(1000000)
-#define TIMEOUT_NS (10000 * MS)
 #define SET_A "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n"
 #define SET_B "*3\r\n$3\r\nset\r\n$1\r\nb\r\n$1\r\n1\r\n"
 #define GET_A "*2\r\n$3\r\nGET\r\n$1\r\na\r\n"

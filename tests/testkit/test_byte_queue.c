@@ -102,10 +102,10 @@ START_TEST(test_truncate)
 }
 END_TEST
 
-static const enum distribution distributions[] = {DELAY_CONSTANT, DELAY_UNIFORM, DELAY_NORMAL,
-                                                  DELAY_EXPONENTIAL, DELAY_PARETO};
+static const enum distribution distributions[] = {DELAY_CONSTANT, DELAY_UNIFORM, DELAY_EXPONENTIAL,
+                                                  DELAY_PARETO};
 /* The mean of each distribution for a base of 100 ms and a spread of 10 ms. */
-static const double means[] = {100, 100, 100, 110, 130};
+static const double means[] = {100, 100, 110, 130};
 
 START_TEST(test_distributions)
 {
@@ -137,7 +137,7 @@ START_TEST(test_no_delay_draws_nothing)
 {
     struct rng stream = rng_from_name(1, "x"), untouched = stream;
 
-    ck_assert_int_eq(delay_sample(&stream, (struct delay){.distribution = DELAY_NORMAL}), 0);
+    ck_assert_int_eq(delay_sample(&stream, (struct delay){.distribution = DELAY_UNIFORM}), 0);
     ck_assert_uint_eq(stream.state, untouched.state);
 }
 END_TEST
@@ -147,7 +147,7 @@ START_TEST(test_delays_are_clamped)
     struct rng stream = rng_from_name(1, "x");
 
     for (int i = 0; i < 1000; i++) {
-        int64_t drawn = delay_sample(&stream, (struct delay){DELAY_NORMAL, 0, 100000 * MS});
+        int64_t drawn = delay_sample(&stream, (struct delay){DELAY_UNIFORM, 0, 100000 * MS});
         ck_assert(drawn >= 0 && drawn <= 60000 * MS);
     }
     ck_assert_int_eq(delay_sample(&stream, (struct delay){DELAY_CONSTANT, -5, 0}), 0);
@@ -167,7 +167,7 @@ int main(void)
     tcase_add_test(bytes, test_clear_delays);
     tcase_add_test(bytes, test_truncate);
     suite_add_tcase(suite, delays);
-    tcase_add_loop_test(delays, test_distributions, 0, 5);
+    tcase_add_loop_test(delays, test_distributions, 0, 4);
     tcase_add_test(delays, test_no_delay_draws_nothing);
     tcase_add_test(delays, test_delays_are_clamped);
     return test_run_suite(suite);

@@ -20,7 +20,6 @@ START_TEST(test_data_is_forwarded_and_counted)
     ck_assert_uint_eq(count.commands, 1);
     ck_assert_uint_eq(count.bytes[REQUESTS], strlen(PING));
     ck_assert_uint_eq(count.bytes[REPLIES], 7);
-    ck_assert_str_eq(link_name(link_), "a to 1");
 }
 END_TEST
 
@@ -205,35 +204,6 @@ START_TEST(test_half_open)
 }
 END_TEST
 
-START_TEST(test_half_close)
-{
-    enum direction direction = _i == 0 ? REQUESTS : REPLIES;
-    int from = direction == REQUESTS ? client : server,
-        to = direction == REQUESTS ? server : client;
-
-    link_half_close(link_, direction);
-    expect_eof(to);
-    send_text(to, "+OK\r\n");
-    expect_text(from, "+OK\r\n");
-    send_text(from, PING);
-    AWAIT(link_count(link_).dropped[direction] == strlen(PING));
-    link_heal(link_);
-    expect_reset(from);
-}
-END_TEST
-
-START_TEST(test_half_close_follows_queued_data)
-{
-    link_delay(link_, REQUESTS, (struct delay){.base_ns = 20 * MS});
-    send_text(client, PING);
-    AWAIT(link_count(link_).delayed[REQUESTS] == strlen(PING));
-    link_half_close(link_, REQUESTS);
-    send_text(client, PING);
-    expect_text(server, PING);
-    expect_eof(server);
-}
-END_TEST
-
 START_TEST(test_new_target_resets_connections)
 {
     int port, other = listen_anywhere(&port);
@@ -302,7 +272,7 @@ START_TEST(test_listener)
     open_pair();
     link_trigger(link_, &(struct trigger){.k = 1, .action = TRIGGER_HOLD_REQUEST});
     send_text(client, PING);
-    ck_assert(link_await_trigger(link_, TIMEOUT_NS));
+    AWAIT(link_trigger_fired(link_));
     link_reset(link_);
     close_socket(&server);
     close_socket(&client);
@@ -404,11 +374,11 @@ START_TEST(test_real_server)
     link_slice(link_, REPLIES, 1, 0);
     assert_round_trip(redis, 3000);
     link_heal(link_);
-    link_trigger(link_, &(struct trigger){"SET", "x", 2, TRIGGER_DROP_REPLY, 0, 0});
+    link_trigger(link_, &(struct trigger){"SET", "x", 2, TRIGGER_DROP_REPLY, 0});
     assert_reply(redis, "SET x 1", "OK");
     ck_assert_int_eq(redisAppendCommand(redis, "SET x 2"), REDIS_OK);
     ck_assert_int_eq(redisBufferWrite(redis, NULL), REDIS_OK);
-    ck_assert(link_await_trigger(link_, TIMEOUT_NS));
+    AWAIT(link_trigger_fired(link_));
     redisFree(redis);
     link_heal(link_);
     redis = connect_redis();
@@ -434,8 +404,6 @@ static void add_connection_tests(TCase *connections)
     tcase_add_loop_test(connections, test_blackhole_accepts_but_never_forwards, 0, 2);
     tcase_add_test(connections, test_blackholed_client_can_disconnect);
     tcase_add_test(connections, test_half_open);
-    tcase_add_loop_test(connections, test_half_close, 0, 2);
-    tcase_add_test(connections, test_half_close_follows_queued_data);
     tcase_add_test(connections, test_new_target_resets_connections);
     tcase_add_test(connections, test_reset_chance);
 }

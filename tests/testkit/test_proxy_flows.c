@@ -105,8 +105,7 @@ END_TEST
 START_TEST(test_drop_breaks_only_affected_connections)
 {
     enum direction direction = _i % 2 == 0 ? REQUESTS : REPLIES;
-    int from = direction == REQUESTS ? client : server,
-        to = direction == REQUESTS ? server : client;
+    int from, to;
     int idle_client = client, idle_server = server;
 
     open_pair(); /* only this connection loses data */

@@ -41,11 +41,6 @@ static void arm_trigger(struct trigger trigger)
     link_trigger(link_, &trigger);
 }
 
-static bool has_fired(void)
-{
-    return link_await_trigger(link_, TIMEOUT_NS);
-}
-
 /* The loop index selects the command number and the fragmentation. */
 #define K (_i / CHUNKINGS + 1)
 #define CHUNKING ((enum chunking)(_i % CHUNKINGS))
@@ -58,7 +53,7 @@ START_TEST(test_drop_request)
     arm_trigger((struct trigger){.command = "SET", .k = K, .action = TRIGGER_DROP_REQUEST});
     send_fragmented(client, repeat_text(SET_A, COMMANDS), CHUNKING);
     expect_text(server, repeat_text(SET_A, K - 1));
-    ck_assert(has_fired());
+    AWAIT(link_trigger_fired(link_));
     AWAIT(link_count(link_).dropped[REQUESTS] == lost);
     expect_no_data(server);
     ck_assert_uint_eq(link_commands(link_, "SET"), COMMANDS);
@@ -77,7 +72,7 @@ START_TEST(test_hold_request)
     arm_trigger((struct trigger){.command = "SET", .k = K, .action = TRIGGER_HOLD_REQUEST});
     send_fragmented(client, repeat_text(SET_A, COMMANDS), CHUNKING);
     expect_text(server, repeat_text(SET_A, K - 1));
-    ck_assert(has_fired());
+    AWAIT(link_trigger_fired(link_));
     AWAIT(link_count(link_).held[REQUESTS] == held);
     expect_no_data(server);
     if (_i % 2 == 0)
@@ -85,18 +80,6 @@ START_TEST(test_hold_request)
     else
         link_heal(link_);
     expect_text(server, repeat_text(SET_A, COMMANDS - K + 1));
-    assert_forwarding();
-}
-END_TEST
-
-START_TEST(test_hold_request_for_a_time)
-{
-    int64_t before = clock_now_ns();
-
-    arm_trigger((struct trigger){.k = 1, .action = TRIGGER_HOLD_REQUEST, .hold_ns = 30 * MS});
-    send_text(client, PING);
-    expect_text(server, PING);
-    ck_assert_int_ge(clock_now_ns() - before, 30 * MS);
     assert_forwarding();
 }
 END_TEST
@@ -114,7 +97,7 @@ START_TEST(test_drop_reply)
     arm_trigger((struct trigger){.command = "SET", .k = K, .action = TRIGGER_DROP_REPLY});
     run_pipeline(CHUNKING);
     expect_text(client, repeat_text(OK, K - 1));
-    ck_assert(has_fired());
+    AWAIT(link_trigger_fired(link_));
     AWAIT(link_count(link_).dropped[REPLIES] == 5 * (size_t)(COMMANDS - K + 1));
     expect_no_data(client);
     send_text(client, PING); /* requests still arrive */
@@ -130,7 +113,7 @@ START_TEST(test_hold_reply)
     arm_trigger((struct trigger){.command = "SET", .k = K, .action = TRIGGER_HOLD_REPLY});
     run_pipeline(CHUNKING);
     expect_text(client, repeat_text(OK, K - 1));
-    ck_assert(has_fired());
+    AWAIT(link_trigger_fired(link_));
     AWAIT(link_count(link_).held[REPLIES] == 5 * (size_t)(COMMANDS - K + 1));
     expect_no_data(client);
     link_release(link_);
@@ -139,26 +122,11 @@ START_TEST(test_hold_reply)
 }
 END_TEST
 
-START_TEST(test_hold_reply_for_a_time)
-{
-    int64_t before;
-
-    arm_trigger((struct trigger){
-        .command = "GET", .k = 1, .action = TRIGGER_HOLD_REPLY, .hold_ns = 30 * MS});
-    send_text(client, GET_A);
-    expect_text(server, GET_A);
-    before = clock_now_ns();
-    send_text(server, "$-1\r\n");
-    expect_text(client, "$-1\r\n");
-    ck_assert_int_ge(clock_now_ns() - before, 30 * MS);
-}
-END_TEST
-
 START_TEST(test_cut)
 {
-    arm_trigger((struct trigger){.command = "SET", .k = K, .action = TRIGGER_CUT});
+    arm_trigger((struct trigger){.command = "SET", .k = K, .action = TRIGGER_CUT_REPLY});
     run_pipeline(CHUNKING);
-    ck_assert(has_fired());
+    AWAIT(link_trigger_fired(link_));
     expect_text(client, repeat_text(OK, K - 1));
     expect_reset(client);
     ck_assert_uint_eq(link_count(link_).resets, 1);
@@ -184,7 +152,7 @@ START_TEST(test_cut_reply)
     (void)snprintf(part, sizeof part, "%.*s", _i, reply);
     expect_text(client, part);
     expect_reset(client);
-    ck_assert(has_fired());
+    AWAIT(link_trigger_fired(link_));
 }
 END_TEST
 
@@ -193,7 +161,7 @@ START_TEST(test_key)
     arm_trigger(
         (struct trigger){.command = "SET", .key = "b", .k = 1, .action = TRIGGER_DROP_REQUEST});
     send_text(client, SET_A "*2\r\n$3\r\nGET\r\n$1\r\nb\r\n" SET_B);
-    ck_assert(has_fired());
+    AWAIT(link_trigger_fired(link_));
     expect_text(server, SET_A "*2\r\n$3\r\nGET\r\n$1\r\nb\r\n");
     expect_no_data(server);
     ck_assert_uint_eq(link_count(link_).dropped[REQUESTS], strlen(SET_B));
@@ -217,7 +185,7 @@ START_TEST(test_key_of_script)
     send_bytewise(client, before);
     send_bytewise(client, meant);
     expect_text(server, before);
-    ck_assert(has_fired());
+    AWAIT(link_trigger_fired(link_));
     expect_no_data(server);
     link_release(link_);
     expect_text(server, meant);
@@ -237,9 +205,9 @@ START_TEST(test_counts_over_connections)
         send_text(i == 0 ? client : first_client, SET_A);
         expect_text(i == 0 ? server : first_server, SET_A);
     }
-    ck_assert(!link_await_trigger(link_, 0));
+    ck_assert(!link_trigger_fired(link_));
     send_text(client, SET_A);
-    ck_assert(has_fired());
+    AWAIT(link_trigger_fired(link_));
     expect_no_data(server);
     send_text(first_client, SET_A); /* the other connection is unaffected */
     expect_text(first_server, SET_A);
@@ -261,7 +229,7 @@ START_TEST(test_trigger_is_replaced_or_healed)
     link_heal(link_);
     send_text(client, GET_A);
     expect_text(server, GET_A);
-    ck_assert(!link_await_trigger(link_, MS));
+    ck_assert(!link_trigger_fired(link_));
     ck_assert_uint_eq(link_count(link_).triggered, 0);
 }
 END_TEST
@@ -269,7 +237,7 @@ END_TEST
 /* Healing cancels a fault that is waiting for its reply. */
 START_TEST(test_heal_before_reply)
 {
-    arm_trigger((struct trigger){.command = "SET", .k = 1, .action = TRIGGER_CUT});
+    arm_trigger((struct trigger){.command = "SET", .k = 1, .action = TRIGGER_CUT_REPLY});
     send_text(client, SET_A);
     expect_text(server, SET_A);
     link_heal(link_);
@@ -289,7 +257,7 @@ START_TEST(test_effects_apply_in_reply_order)
     send_text(client, GET_A);
     expect_text(server, GET_A);
     send_text(server, OK "$-1\r\n");
-    ck_assert(has_fired());
+    AWAIT(link_trigger_fired(link_));
     ck_assert_uint_eq(link_count(link_).triggered, 2);
     expect_no_data(client);
     link_release(link_);
@@ -324,29 +292,27 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("proxy_triggers");
-    TCase *each = tcase_create("each"), *which = tcase_create("which");
+    TCase *actions = tcase_create("actions"), *matching = tcase_create("matching");
 
-    suite_add_tcase(suite, each);
-    tcase_set_timeout(each, 60);
-    tcase_add_checked_fixture(each, setup, teardown);
-    tcase_add_loop_test(each, test_drop_request, 0, LOOPS);
-    tcase_add_loop_test(each, test_hold_request, 0, LOOPS);
-    tcase_add_test(each, test_hold_request_for_a_time);
-    tcase_add_loop_test(each, test_drop_reply, 0, LOOPS);
-    tcase_add_loop_test(each, test_hold_reply, 0, LOOPS);
-    tcase_add_test(each, test_hold_reply_for_a_time);
-    tcase_add_loop_test(each, test_cut, 0, LOOPS);
-    tcase_add_loop_test(each, test_cut_reply, 0, 20);
-    suite_add_tcase(suite, which);
-    tcase_set_timeout(which, 60);
-    tcase_add_checked_fixture(which, setup, teardown);
-    tcase_add_test(which, test_key);
-    tcase_add_test(which, test_key_of_script);
-    tcase_add_test(which, test_counts_over_connections);
-    tcase_add_test(which, test_trigger_is_replaced_or_healed);
-    tcase_add_test(which, test_heal_before_reply);
-    tcase_add_test(which, test_effects_apply_in_reply_order);
-    tcase_add_test(which, test_opaque);
-    tcase_add_test(which, test_half_a_command);
+    suite_add_tcase(suite, actions);
+    tcase_set_timeout(actions, 60);
+    tcase_add_checked_fixture(actions, setup, teardown);
+    tcase_add_loop_test(actions, test_drop_request, 0, LOOPS);
+    tcase_add_loop_test(actions, test_hold_request, 0, LOOPS);
+    tcase_add_loop_test(actions, test_drop_reply, 0, LOOPS);
+    tcase_add_loop_test(actions, test_hold_reply, 0, LOOPS);
+    tcase_add_loop_test(actions, test_cut, 0, LOOPS);
+    tcase_add_loop_test(actions, test_cut_reply, 0, 20);
+    suite_add_tcase(suite, matching);
+    tcase_set_timeout(matching, 60);
+    tcase_add_checked_fixture(matching, setup, teardown);
+    tcase_add_test(matching, test_key);
+    tcase_add_test(matching, test_key_of_script);
+    tcase_add_test(matching, test_counts_over_connections);
+    tcase_add_test(matching, test_trigger_is_replaced_or_healed);
+    tcase_add_test(matching, test_heal_before_reply);
+    tcase_add_test(matching, test_effects_apply_in_reply_order);
+    tcase_add_test(matching, test_opaque);
+    tcase_add_test(matching, test_half_a_command);
     return test_run_suite(suite);
 }

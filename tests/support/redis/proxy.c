@@ -88,11 +88,6 @@ void proxy_await_command(struct proxy *proxy, const char *command, long k)
     AWAIT(proxy_count(proxy, command) >= k);
 }
 
-void proxy_await_bytes(struct proxy *proxy, enum proxy_way way, size_t n)
-{
-    AWAIT(link_count(get_link(proxy)).bytes[directions[way]] >= n);
-}
-
 void proxy_await_held(struct proxy *proxy, enum proxy_way way, size_t n)
 {
     AWAIT(link_count(get_link(proxy)).queued[directions[way]] >= n);

@@ -52,8 +52,6 @@ long proxy_count(struct proxy *proxy, const char *command);
 
 /* Wait until `command` has been received `k` times. */
 void proxy_await_command(struct proxy *proxy, const char *command, long k);
-/* Wait until `n` bytes have been received in one direction. */
-void proxy_await_bytes(struct proxy *proxy, enum proxy_way way, size_t n);
 /* Wait until at least `n` bytes are held in one direction. */
 void proxy_await_held(struct proxy *proxy, enum proxy_way way, size_t n);
 

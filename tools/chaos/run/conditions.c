@@ -66,7 +66,7 @@ static bool intercepts_fired(struct run *run, const struct step *step)
     {
         struct link *link = run->links[__builtin_ctz(step->groups)][node - 1];
 
-        if (link == NULL || !link_await_trigger(link, 0))
+        if (link == NULL || !link_trigger_fired(link))
             return false;
     }
     return true;

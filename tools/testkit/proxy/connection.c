@@ -31,7 +31,6 @@ static void mark_closed(struct connection *conn, const char *event)
         (void)byte_queue_truncate(&conn->streams[direction].queue,
                                   conn->streams[direction].queue.out);
     proxy_report_locked(conn->link, event, conn->number);
-    proxy_broadcast_locked(conn->link->proxy);
 }
 
 static void reset_both_sides(struct connection *conn, const char *event)
@@ -157,13 +156,12 @@ static bool poll_drained(struct connection *conn, enum direction direction, int6
     return now >= conn->drain_until;
 }
 
-/* Return true if the FIN or reset is next. An injected FIN is sent even if later data was dropped.
- */
+/* Return true if the FIN or reset is the next thing to send. */
 static bool ending_is_next(const struct connection *conn, enum direction direction)
 {
     const struct stream *stream = &conn->streams[direction];
 
-    if (stream->lost && (!stream->closed || stream->lost_by_flow))
+    if (stream->lost)
         return false;
     return stream->ending != ENDING_NONE && !stream->ending_sent && stream->queue.first == NULL &&
            stream->reset_position == NO_POSITION && !stream_is_held_locked(conn, direction);
@@ -191,11 +189,6 @@ static void flush_stream(struct connection *conn, enum direction direction)
 
     if (conn->sides[1 - direction].entry.fd < 0 || (direction == REQUESTS && conn->connecting))
         return;
-    if (stream->hold_deadline <= now) {
-        stream->hold_position = NO_POSITION;
-        stream->hold_deadline = CLOCK_NEVER;
-    }
-    schedule_flush(conn, stream->hold_deadline);
     if (!send_due(conn, direction, now)) {
         conn_handle_event_locked(conn, 1 - direction, EPOLLERR); /* reads its remaining data */
         return;
@@ -344,7 +337,6 @@ static struct connection *create_connection(struct link *link, int client)
     conn->mode = link->blackhole ? CONN_BLACKHOLE : CONN_NORMAL;
     for (enum direction from = REQUESTS; from <= REPLIES; from++) {
         conn->streams[from].hold_position = conn->streams[from].reset_position = NO_POSITION;
-        conn->streams[from].hold_deadline = CLOCK_NEVER;
         conn->sides[from].entry = (struct poll_entry){.fd = -1, .owner = conn};
     }
     conn->sides[REQUESTS].entry.kind = ENTRY_CLIENT;

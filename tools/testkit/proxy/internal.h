@@ -52,16 +52,14 @@ enum ending {
 
 struct stream {
     struct byte_queue queue;
-    uint64_t counted_held;  /* earlier bytes are already counted as held */
-    uint64_t hold_exempt;   /* FLOW_HOLD does not apply before this position */
-    uint64_t hold_position; /* a trigger holds the bytes from this position */
-    int64_t hold_deadline;
+    uint64_t counted_held;   /* earlier bytes are already counted as held */
+    uint64_t hold_exempt;    /* FLOW_HOLD does not apply before this position */
+    uint64_t hold_position;  /* a trigger holds the bytes from this position */
     uint64_t reset_position; /* reset after sending up to this position */
     enum ending ending;      /* forwarded after the last byte */
     int64_t ending_due;
     bool ending_sent;
-    bool closed; /* by link_half_close(); new data is dropped */
-    bool lost;   /* data was dropped, so all later data is dropped too */
+    bool lost; /* data was dropped, so all later data is dropped too */
     bool lost_by_flow;
     bool blocked;      /* the destination's send buffer is full */
     int64_t next_send; /* earliest time allowed by slicing and bandwidth limits */
@@ -77,7 +75,6 @@ struct effect {
     uint64_t index;  /* of the command on its connection, from 0 */
     uint64_t serial; /* of the trigger, or 0 for a random reset */
     enum trigger_action action;
-    int64_t hold_ns;
     unsigned bytes;
 };
 
@@ -156,9 +153,6 @@ void proxy_unlock(struct proxy *proxy);       /* also wakes the proxy's thread *
 bool proxy_admit_locked(struct proxy *proxy); /* counts a connection; false at the limit */
 /* Queue an event for the listener. */
 void proxy_report_locked(struct link *link, const char *event, uint64_t n);
-/* Wake waiting callers, or wait to be woken. The wait returns false on timeout. */
-void proxy_broadcast_locked(struct proxy *proxy);
-bool proxy_wait_locked(struct proxy *proxy, int64_t until);
 /* Set the epoll events of a descriptor. */
 void poll_register_locked(struct proxy *proxy, struct poll_entry *entry, uint32_t events);
 void poll_unregister_locked(struct proxy *proxy, struct poll_entry *entry);

@@ -1,4 +1,4 @@
-/* Normal samples use the Box-Muller transform. The others use inverse transform sampling. */
+/* All distributions use inverse transform sampling. */
 #include "testkit/proxy/latency.h"
 
 #include <math.h>
@@ -16,8 +16,6 @@ static double sample_distribution(struct rng *rng, enum distribution distributio
         return base;
     case DELAY_UNIFORM:
         return base + spread * (2 * u - 1);
-    case DELAY_NORMAL:
-        return base + spread * sqrt(-2 * log(u)) * cos(2 * acos(-1) * rng_unit(rng));
     case DELAY_EXPONENTIAL:
         return base - spread * log(u);
     case DELAY_PARETO:

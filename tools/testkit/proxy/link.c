@@ -129,11 +129,6 @@ int link_port(const struct link *link)
     return link->port;
 }
 
-const char *link_name(const struct link *link)
-{
-    return link->name;
-}
-
 static void flush_connections(struct link *link)
 {
     for (struct connection *conn = link->connections; conn != NULL; conn = conn->next)
@@ -227,7 +222,6 @@ static void clear_connection_faults(struct connection *conn)
     for (enum direction direction = REQUESTS; direction <= REPLIES; direction++) {
         struct stream *stream = &conn->streams[direction];
         stream->hold_position = stream->reset_position = NO_POSITION;
-        stream->hold_deadline = CLOCK_NEVER;
         stream->next_send = stream->ending_due = 0;
         byte_queue_clear_delays(&stream->queue);
     }
@@ -287,23 +281,6 @@ void link_half_open(struct link *link)
     for (struct connection *conn = link->connections; conn != NULL; conn = conn->next)
         if (!conn->dead && conn->mode == CONN_NORMAL)
             half_open_locked(conn);
-    proxy_unlock(link->proxy);
-}
-
-void link_half_close(struct link *link, enum direction direction)
-{
-    proxy_lock(link->proxy);
-    link_accept_locked(link);
-    for (struct connection *conn = link->connections; conn != NULL; conn = conn->next) {
-        if (conn->dead || conn->mode != CONN_NORMAL)
-            continue;
-        conn->streams[direction].closed = true;
-        if (conn->streams[direction].ending == ENDING_NONE) {
-            conn->streams[direction].ending = ENDING_FIN;
-            conn->streams[direction].ending_due = conn->streams[direction].queue.latest;
-        }
-        conn_flush_locked(conn);
-    }
     proxy_unlock(link->proxy);
 }
 
@@ -396,17 +373,11 @@ void link_flow_at(struct link *link, const char *command, long k, enum direction
     proxy_unlock(link->proxy);
 }
 
-bool link_await_trigger(struct link *link, int64_t timeout_ns)
+bool link_trigger_fired(struct link *link)
 {
-    int64_t now = proxy_now(), until = CLOCK_NEVER;
     bool done;
 
-    if (timeout_ns < CLOCK_NEVER - now)
-        until = now + timeout_ns;
-
     proxy_lock(link->proxy);
-    while (!link->trigger.done && proxy_wait_locked(link->proxy, until))
-        ;
     done = link->trigger.done;
     proxy_unlock(link->proxy);
     return done;
@@ -416,10 +387,8 @@ void link_release(struct link *link)
 {
     proxy_lock(link->proxy);
     for (struct connection *conn = link->connections; conn != NULL; conn = conn->next) {
-        for (enum direction direction = REQUESTS; direction <= REPLIES; direction++) {
+        for (enum direction direction = REQUESTS; direction <= REPLIES; direction++)
             conn->streams[direction].hold_position = NO_POSITION;
-            conn->streams[direction].hold_deadline = CLOCK_NEVER;
-        }
         conn_flush_locked(conn);
     }
     proxy_unlock(link->proxy);

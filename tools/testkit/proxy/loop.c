@@ -39,7 +39,6 @@ struct proxy {
     struct poll_entry timer;
     pthread_t thread;
     pthread_mutex_t mutex; /* protects the fields below and the links */
-    pthread_cond_t changed;
     bool stopping;
     struct link *links;
     unsigned connections; /* including closed ones that are not yet freed */
@@ -48,7 +47,7 @@ struct proxy {
 
 int64_t proxy_now(void)
 {
-    return clock_read_ns(CLOCK_MONOTONIC); /* the clock of the timer and the condition variable */
+    return clock_read_ns(CLOCK_MONOTONIC); /* the clock of the timer */
 }
 
 void poll_register_locked(struct proxy *proxy, struct poll_entry *entry, uint32_t events)
@@ -89,7 +88,7 @@ void poll_close_locked(struct proxy *proxy, struct poll_entry *entry, bool reset
     entry->fd = -1;
 }
 
-/* Set the timer to an absolute time. 0 fires immediately and PROXY_NEVER disarms it. */
+/* Set the timer to an absolute time. 0 fires immediately and CLOCK_NEVER disarms it. */
 static void set_timer(struct proxy *proxy, int64_t at)
 {
     struct itimerspec when = {0};
@@ -111,18 +110,6 @@ void proxy_unlock(struct proxy *proxy)
 {
     set_timer(proxy, 0);
     (void)pthread_mutex_unlock(&proxy->mutex);
-}
-
-void proxy_broadcast_locked(struct proxy *proxy)
-{
-    (void)pthread_cond_broadcast(&proxy->changed);
-}
-
-bool proxy_wait_locked(struct proxy *proxy, int64_t until)
-{
-    struct timespec at = {.tv_sec = until / CLOCK_NS_PER_S, .tv_nsec = until % CLOCK_NS_PER_S};
-
-    return pthread_cond_timedwait(&proxy->changed, &proxy->mutex, &at) != ETIMEDOUT;
 }
 
 bool proxy_admit_locked(struct proxy *proxy)
@@ -266,17 +253,6 @@ static int start_thread(struct proxy *proxy)
     return error;
 }
 
-static void init_locks(struct proxy *proxy)
-{
-    pthread_condattr_t monotonic;
-
-    (void)pthread_mutex_init(&proxy->mutex, NULL);
-    (void)pthread_condattr_init(&monotonic);
-    (void)pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
-    (void)pthread_cond_init(&proxy->changed, &monotonic);
-    (void)pthread_condattr_destroy(&monotonic);
-}
-
 /* Free a proxy whose thread is not running. */
 static void free_proxy(struct proxy *proxy)
 {
@@ -290,7 +266,6 @@ static void free_proxy(struct proxy *proxy)
         (void)close(proxy->timer.fd);
     if (proxy->epoll >= 0)
         (void)close(proxy->epoll);
-    (void)pthread_cond_destroy(&proxy->changed);
     (void)pthread_mutex_destroy(&proxy->mutex);
     free(proxy);
 }
@@ -305,7 +280,7 @@ struct proxy *proxy_start(uint64_t seed, proxy_listener *listener, void *context
     proxy->seed = seed;
     proxy->listener = listener;
     proxy->context = context;
-    init_locks(proxy);
+    (void)pthread_mutex_init(&proxy->mutex, NULL);
     proxy->epoll = epoll_create1(EPOLL_CLOEXEC);
     proxy->timer = (struct poll_entry){.kind = ENTRY_TIMER, .fd = -1};
     proxy->timer.fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK);

@@ -5,7 +5,7 @@
  * own faults, which can change at any time. Bytes are never reordered. Random decisions depend only
  * on the seed and the link's name.
  *
- * All functions are thread-safe. Only link_await_trigger() and proxy_stop() block.
+ * All functions are thread-safe. Only proxy_stop() blocks.
  */
 #ifndef TESTKIT_PROXY_PROXY_H
 #define TESTKIT_PROXY_PROXY_H
@@ -41,14 +41,12 @@ struct link *proxy_link_to(struct proxy *proxy, const char *name, const struct s
 /* Add a link to 127.0.0.1:`port`, as proxy_link_to() does. */
 struct link *proxy_link(struct proxy *proxy, const char *name, int port);
 int link_port(const struct link *link);
-const char *link_name(const struct link *link);
 
 /* ---- faults that last until they are changed or healed ---- */
 
 enum distribution {
     DELAY_CONSTANT,    /* base */
     DELAY_UNIFORM,     /* from base - spread to base + spread */
-    DELAY_NORMAL,      /* the mean is base and the standard deviation is spread */
     DELAY_EXPONENTIAL, /* base plus a variable whose mean is spread */
     DELAY_PARETO       /* base plus a variable with scale spread and shape 1.5 */
 };
@@ -93,8 +91,6 @@ void link_reset(struct link *link);
 void link_disconnect_clients(struct link *link);
 /* Close the server side of every connection without notifying the client. */
 void link_half_open(struct link *link);
-/* Send FIN in one direction of every connection. */
-void link_half_close(struct link *link, enum direction direction);
 /* Forward new connections to 127.0.0.1:`port`. */
 void link_redirect(struct link *link, int port);
 /* Redirect the link and reset its existing connections. */
@@ -108,8 +104,7 @@ enum trigger_action {
     TRIGGER_HOLD_REPLY,
     TRIGGER_DROP_REQUEST,
     TRIGGER_HOLD_REQUEST,
-    TRIGGER_CUT,      /* reset the connection instead of forwarding the reply */
-    TRIGGER_CUT_REPLY /* reset it after `bytes` bytes of the reply */
+    TRIGGER_CUT_REPLY /* reset the connection after `bytes` bytes of the reply */
 };
 
 struct trigger {
@@ -117,7 +112,6 @@ struct trigger {
     const char *key;     /* the first argument, KEYS[1] of a script, or NULL for any key */
     long k;              /* fire at the k-th match, counted from 1 */
     enum trigger_action action;
-    int64_t hold_ns; /* 0 holds until link_release() or link_heal() */
     unsigned bytes;
 };
 
@@ -126,8 +120,8 @@ void link_trigger(struct link *link, const struct trigger *trigger);
 /* Arm a trigger that sets the flow of the whole link when the `k`-th `command` arrives. */
 void link_flow_at(struct link *link, const char *command, long k, enum direction direction,
                   enum flow flow);
-/* Wait until the trigger has affected its request or reply. Return false on timeout. */
-bool link_await_trigger(struct link *link, int64_t timeout_ns);
+/* Return true if the trigger has affected its request or reply. */
+bool link_trigger_fired(struct link *link);
 /* Deliver the data held by link_trigger() or link_disconnect_clients(). */
 void link_release(struct link *link);
 

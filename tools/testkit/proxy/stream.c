@@ -110,8 +110,6 @@ void stream_receive_locked(struct connection *conn, enum direction direction, co
     }
     if (conn->sides[1 - direction].entry.fd < 0)
         return; /* the destination is closed */
-    if (stream->closed)
-        stream->lost = true;
     if (update_lost(conn, direction)) {
         link->count.dropped[direction] += n;
     } else if (!byte_queue_put(&stream->queue, data, n, sample_due_time(conn, direction, n))) {

@@ -13,17 +13,12 @@ void trigger_done_locked(struct connection *conn, uint64_t serial)
     link->count.triggered++;
     link->trigger.done = link->trigger.done || serial == link->trigger.serial;
     proxy_report_locked(link, "trigger", conn->number);
-    proxy_broadcast_locked(link->proxy);
 }
 
-static void hold_from(struct connection *conn, enum direction direction, uint64_t position,
-                      int64_t hold_ns)
+static void hold_from(struct connection *conn, enum direction direction, uint64_t position)
 {
     struct stream *stream = &conn->streams[direction];
-    int64_t until = hold_ns > 0 ? proxy_now() + hold_ns : CLOCK_NEVER;
 
-    if (stream->hold_position == NO_POSITION || until > stream->hold_deadline)
-        stream->hold_deadline = until;
     if (position < stream->hold_position)
         stream->hold_position = position;
     stream_count_held_locked(conn, direction);
@@ -76,13 +71,12 @@ static void fire_trigger(struct connection *conn, uint64_t index)
         trigger_done_locked(conn, serial);
     } else if (trigger->action == TRIGGER_HOLD_REQUEST) {
         if (!conn->streams[REQUESTS].lost)
-            hold_from(conn, REQUESTS, start, trigger->hold_ns);
+            hold_from(conn, REQUESTS, start);
         trigger_done_locked(conn, serial);
     } else {
         wait_for_reply(conn, (struct effect){.index = index,
                                              .serial = serial,
                                              .action = trigger->action,
-                                             .hold_ns = trigger->hold_ns,
                                              .bytes = trigger->bytes});
     }
 }
@@ -110,7 +104,7 @@ static void inject_random_reset(struct connection *conn, uint64_t index)
     if (rng_below(&link->resets, 2) == 0)
         conn_reset_locked(conn);
     else
-        wait_for_reply(conn, (struct effect){.index = index, .action = TRIGGER_CUT});
+        wait_for_reply(conn, (struct effect){.index = index, .action = TRIGGER_CUT_REPLY});
 }
 
 void trigger_command_locked(struct connection *conn)
@@ -121,7 +115,6 @@ void trigger_command_locked(struct connection *conn)
 
     link->count.commands++;
     count_name(link, conn->commands.name);
-    proxy_broadcast_locked(link->proxy);
     if (trigger->armed && trigger_matches(trigger, &conn->commands) && --trigger->trigger.k <= 0)
         fire_trigger(conn, index);
     if (!conn->dead)
@@ -159,14 +152,11 @@ static void apply_effect(struct connection *conn, const struct effect *effect)
     }
     switch (effect->action) {
     case TRIGGER_HOLD_REPLY:
-        hold_from(conn, REPLIES, start, effect->hold_ns);
+        hold_from(conn, REPLIES, start);
         break;
-    case TRIGGER_CUT:
-        schedule_reset(conn, start, effect);
-        return; /* completes after the earlier bytes are sent */
     case TRIGGER_CUT_REPLY:
         schedule_reset(conn, start + effect->bytes, effect);
-        return;
+        return; /* completes after the earlier bytes are sent */
     case TRIGGER_DROP_REPLY:
     case TRIGGER_DROP_REQUEST:
     case TRIGGER_HOLD_REQUEST:
