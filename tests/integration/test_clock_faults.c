@@ -20,7 +20,6 @@
 #include "testkit/paths.h"
 
 enum {
-    STOPPED_PPM = -1000000,
     FAST_PPM = 500000,
     SLOW_PPM = -500000,
     TICK_US = 2 /* maximum rounding error of two readings */
@@ -139,7 +138,7 @@ START_TEST(test_expiry_boundary_on_a_stopped_clock)
 {
     struct reading from, to;
 
-    servers_clock_rate(0, STOPPED_PPM);
+    servers_clock_rate(0, CLOCK_STOPPED_PPM);
     set_key(0, "1000");
     from = read_time(0);
     ck_assert_int_eq(pttl(0), 1000);
@@ -177,7 +176,7 @@ END_TEST
 /* A rate that was applied retroactively would appear as a jump of 50 to 100 ms. */
 START_TEST(test_rate_changes_without_a_jump)
 {
-    static const int64_t rates_ppm[] = {FAST_PPM, SLOW_PPM, FAST_PPM, STOPPED_PPM, 0};
+    static const int64_t rates_ppm[] = {FAST_PPM, SLOW_PPM, FAST_PPM, CLOCK_STOPPED_PPM, 0};
 
     for (size_t i = 0; i < sizeof rates_ppm / sizeof rates_ppm[0]; i++) {
         struct reading from, to;
@@ -214,8 +213,8 @@ START_TEST(test_clocks_are_independent)
     servers_start_with_clocks(2);
     set_key(0, "10000");
     set_key(1, "10000");
-    servers_clock_rate(0, STOPPED_PPM);
-    servers_clock_rate(1, STOPPED_PPM);
+    servers_clock_rate(0, CLOCK_STOPPED_PPM);
+    servers_clock_rate(1, CLOCK_STOPPED_PPM);
     servers_clock_step(1, 10001);
     ck_assert(has_key(0));
     ck_assert(!has_key(1));
@@ -271,7 +270,7 @@ START_TEST(test_other_clocks_have_offsets)
     assert_offset(get, CLOCK_BOOTTIME, 3600 * CLOCK_NS_PER_S);
     assert_offset(get, CLOCK_MONOTONIC_RAW, 0);
 
-    clock_plan_freeze(plan);
+    clock_plan_rate(plan, CLOCK_STOPPED_PPM);
     ck_assert_int_eq(shown_ns(get, CLOCK_REALTIME), clock_plan_now(plan));
     ck_assert_int_eq(shown_ns(get, CLOCK_REALTIME_COARSE), clock_plan_now(plan));
     clock_plan_step(plan, -clock_plan_now(plan) - 1);

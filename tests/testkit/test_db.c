@@ -158,7 +158,7 @@ static void check_reset(void)
     }
     query_run_id(2, after); /* even if the container was reused */
     ck_assert_str_ne(before, after);
-    OK(db_execute(db, 2, "SET key value"));
+    assert_text(2, "INFO memory", "maxmemory_policy:noeviction");
     assert_contains(db_version(db), ".");
 }
 
@@ -180,7 +180,6 @@ static void check_kill(void)
     ck_assert(!is_responding(1));
     ck_assert_int_eq(db_execute(db, 1, "PING"), -1);
     OK(db_kill(db, 1)); /* killing is idempotent */
-    ck_assert_int_eq(db_await(db, 1, 50), -1);
     ck_assert_int_eq(db_pause(db, 1), -1);
     ck_assert(is_responding(2));
 }
@@ -189,12 +188,12 @@ static void check_restart(void)
 {
     OK(db_reset(db, PERSIST_EVERYSEC));
     OK(db_execute(db, 1, "SET key value"));
-    ck_assert_int_eq(db_restart(db, 1, RESTART_WITH_DATA, NULL), -1); /* still running */
+    ck_assert_int_eq(db_restart(db, 1, RESTART_WITH_DATA), -1); /* still running */
     OK(db_kill(db, 1));
-    OK(db_restart(db, 1, RESTART_WITH_DATA, NULL));
+    OK(db_restart(db, 1, RESTART_WITH_DATA));
     assert_text(1, "GET key", "value");
     OK(db_kill(db, 1));
-    OK(db_restart(db, 1, RESTART_EMPTY, NULL));
+    OK(db_restart(db, 1, RESTART_EMPTY));
     ck_assert_int_eq(query_integer(1, "DBSIZE"), 0);
     OK(db_execute(db, 1, "SET key other")); /* the emptied directory is writable */
 }
@@ -204,49 +203,20 @@ static void check_restart_from_snapshot(void)
     OK(db_reset(db, PERSIST_ALWAYS));
     OK(db_execute(db, 2, "SET key old"));
     OK(db_kill(db, 2));
-    ck_assert_int_eq(db_restart(db, 2, RESTART_FROM_SNAPSHOT, NULL), -1); /* there is no snapshot */
-    OK(db_restart(db, 2, RESTART_WITH_DATA, NULL));
+    ck_assert_int_eq(db_restart(db, 2, RESTART_FROM_SNAPSHOT), -1); /* there is no snapshot */
+    OK(db_restart(db, 2, RESTART_WITH_DATA));
     OK(db_snapshot(db, 2));
     OK(db_execute(db, 2, "SET key new"));
     OK(db_kill(db, 2));
     for (int i = 0; i < 2; i++) { /* a snapshot can be restored repeatedly */
-        OK(db_restart(db, 2, RESTART_FROM_SNAPSHOT, NULL));
+        OK(db_restart(db, 2, RESTART_FROM_SNAPSHOT));
         assert_text(2, "GET key", "old");
         OK(db_execute(db, 2, "SET key newer"));
         OK(db_kill(db, 2));
     }
-    OK(db_restart(db, 2, RESTART_EMPTY, NULL));
+    OK(db_restart(db, 2, RESTART_EMPTY));
     OK(db_execute(db, 2, "SET key other")); /* the emptied directory is writable */
     ck_assert_int_eq(query_integer(2, "DBSIZE"), 1);
-}
-
-/* With these arguments, loading would take about ten seconds. */
-static void check_restart_with_slow_loading(void)
-{
-    static const char *const arguments[] = {
-        "--key-load-delay", "1000", "--loading-process-events-interval-bytes", "1024", NULL};
-
-    OK(db_reset(db, PERSIST_ALWAYS));
-    OK(db_execute(db, 1, "DEBUG POPULATE 10000 key 64"));
-    OK(db_execute(db, 1, "CONFIG SET appendonly no"));
-    OK(db_execute(db, 1, "CONFIG SET appendonly yes")); /* rewrites the AOF with all keys */
-    for (int i = 0; query_integer(1, "DBSIZE") != 10000 || i < 500; i++) {
-        redisReply *reply = db_command(db, 1, "INFO persistence");
-        bool done = reply != NULL && strstr(reply->str, "aof_rewrite_in_progress:0") != NULL &&
-                    strstr(reply->str, "aof_rewrite_scheduled:0") != NULL;
-        freeReplyObject(reply);
-        if (done)
-            break;
-        ck_assert(subprocess_pause(10));
-    }
-    OK(db_kill(db, 1));
-    OK(db_restart(db, 1, RESTART_WITH_DATA, arguments));
-    ck_assert_int_eq(db_await(db, 1, 100), -1);
-    ck_assert_int_eq(db_execute(db, 1, "GET key:1"), -1);
-    assert_contains(db_error(db), "LOADING");
-    OK(db_kill(db, 1));
-    OK(db_restart(db, 1, RESTART_WITH_DATA, NULL)); /* without the arguments */
-    ck_assert_int_eq(query_integer(1, "DBSIZE"), 10000);
 }
 
 static void check_pause(void)
@@ -258,11 +228,11 @@ static void check_pause(void)
     ck_assert(!is_responding(1));
     OK(db_resume(db, 1));
     ck_assert_int_eq(db_state(db, 1), NODE_UP);
-    OK(db_await(db, 1, 5000));
+    ck_assert(is_responding(1));
     OK(db_pause(db, 1));
     OK(db_kill(db, 1)); /* while paused */
     ck_assert_int_eq(db_state(db, 1), NODE_DOWN);
-    OK(db_restart(db, 1, RESTART_WITH_DATA, NULL));
+    OK(db_restart(db, 1, RESTART_WITH_DATA));
 }
 
 static void check_clock_step(void)
@@ -274,7 +244,7 @@ static void check_clock_step(void)
     assert_clock_offset(2, 0);
     ck_assert_int_eq(query_integer(1, "EXISTS key"), 0);
     OK(db_kill(db, 1)); /* a plan outlives the server */
-    OK(db_restart(db, 1, RESTART_WITH_DATA, NULL));
+    OK(db_restart(db, 1, RESTART_WITH_DATA));
     assert_clock_offset(1, HOUR_S);
 }
 
@@ -315,7 +285,7 @@ static void check_packet_drop(void)
     ck_assert_ptr_null(redisCommand(context, "SET key value"));
     redisFree(context);
     OK(db_drop(db, 1, false));
-    OK(db_await(db, 1, 5000));
+    ck_assert(is_responding(1));
     for (int i = 0; i < 500 && query_integer(1, "EXISTS key") == 0; i++)
         ck_assert(subprocess_pause(10));
     reply = db_command(db, 1, "GET key"); /* TCP retransmitted the SET */
@@ -342,17 +312,10 @@ static const struct {
     void (*run)(void);
     bool in_containers; /* false if other checks cover the Docker-specific code */
 } checks[] = {
-    {check_reset, true},
-    {check_debug_commands, false},
-    {check_kill, false},
-    {check_restart, false},
-    {check_restart_from_snapshot, true},
-    {check_restart_with_slow_loading, true},
-    {check_pause, true},
+    {check_reset, true},       {check_debug_commands, false},       {check_kill, false},
+    {check_restart, false},    {check_restart_from_snapshot, true}, {check_pause, true},
     {check_clock_step, false}, /* the first db_reset() verifies this */
-    {check_replication, true},
-    {check_packet_drop, false},
-    {check_cleanup, true},
+    {check_replication, true}, {check_packet_drop, false},          {check_cleanup, true},
 };
 enum {
     CHECK_COUNT = sizeof checks / sizeof checks[0]
@@ -636,13 +599,13 @@ END_TEST
 START_TEST(test_startup_failure_includes_the_log)
 {
     static const char *const arguments[] = {"--no-such-option", "1", NULL};
+    struct db_options options = {.kind = DB_PROCESS, .nodes = 1, .arguments = arguments};
+    char error[1024];
 
-    db = create_db(DB_PROCESS, 1);
-    OK(db_reset(db, PERSIST_NONE));
-    OK(db_kill(db, 1));
-    ck_assert_int_eq(db_restart(db, 1, RESTART_WITH_DATA, arguments), -1);
+    db = db_new(&options, error, sizeof error);
+    ck_assert_msg(db != NULL, "%s", error);
+    ck_assert_int_eq(db_reset(db, PERSIST_NONE), -1);
     assert_contains(db_error(db), "no-such-option");
-    OK(db_restart(db, 1, RESTART_WITH_DATA, NULL));
 }
 END_TEST
 
@@ -656,11 +619,12 @@ static int interrupted_child(void)
 {
     struct sigaction action = {.sa_handler = on_alarm};
 
-    db = create_db(DB_PROCESS, 1);
-    if (db_reset(db, PERSIST_NONE) != 0 || db_execute(db, 1, "CONFIG SET requirepass x") != 0 ||
+    db = create_db(DB_PROCESS, 2);
+    if (db_reset(db, PERSIST_NONE) != 0 || db_kill(db, 1) != 0 ||
         sigaction(SIGALRM, &action, NULL) != 0 || ualarm(50000, 0) != 0)
         return 1;
-    if (db_await(db, 1, 60000) != -1 || strcmp(db_error(db), "interrupted") != 0)
+    /* The primary is down, so only the interrupt ends the wait for the sync. */
+    if (db_replicate(db, 2, 1) != -1 || strcmp(db_error(db), "interrupted") != 0)
         return 2;
     if (db_reset(db, PERSIST_NONE) != -1)
         return 3;

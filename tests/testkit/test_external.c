@@ -93,7 +93,7 @@ START_TEST(test_faults_are_refused_and_nothing_is_written)
     ck_assert_int_eq(db_reset(db, PERSIST_ALWAYS), 0);
     ck_assert_ptr_null(db_clock(db, 1));
     ck_assert_int_eq(db_kill(db, 1), -1);
-    ck_assert_int_eq(db_restart(db, 1, RESTART_EMPTY, NULL), -1);
+    ck_assert_int_eq(db_restart(db, 1, RESTART_EMPTY), -1);
     ck_assert_int_eq(db_snapshot(db, 1), -1);
     ck_assert_int_eq(db_pause(db, 1), -1);
     ck_assert_int_eq(db_resume(db, 1), -1);

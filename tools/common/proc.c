@@ -12,9 +12,6 @@
 enum {
     FIELD_PARENT = 4,
     FIELD_GROUP = 5,
-    FIELD_SESSION = 6,
-    FIELD_USER_TIME = 14,
-    FIELD_SYSTEM_TIME = 15,
     FIELD_THREADS = 20,
     FIELD_START_TIME = 22,
     FIELD_RSS = 24
@@ -51,9 +48,7 @@ int proc_read_stat(pid_t pid, struct proc_stat *status)
         fields[i] = strtoll(cursor, &cursor, 10);
     status->parent = (pid_t)fields[FIELD_PARENT];
     status->group = (pid_t)fields[FIELD_GROUP];
-    status->session = (pid_t)fields[FIELD_SESSION];
     status->threads = (long)fields[FIELD_THREADS];
-    status->cpu_ticks = (uint64_t)(fields[FIELD_USER_TIME] + fields[FIELD_SYSTEM_TIME]);
     status->start_ticks = (uint64_t)fields[FIELD_START_TIME];
     status->rss_pages = (long)fields[FIELD_RSS];
     return 0;

@@ -8,9 +8,8 @@
 
 struct proc_stat {
     char state; /* as in proc(5): 'T' is stopped and 'Z' is a zombie */
-    pid_t parent, group, session;
+    pid_t parent, group;
     long threads;
-    uint64_t cpu_ticks;   /* user and system time */
     uint64_t start_ticks; /* since boot; distinguishes processes that had the same PID */
     long rss_pages;
 };

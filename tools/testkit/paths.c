@@ -17,8 +17,10 @@ static bool find_in(const char *directory, const char *name, char *path, size_t 
 }
 
 /* The build tree always has the default layout. An installation may use other directories. */
-bool paths_library(const char *name, char *path, size_t size)
+bool paths_preload(char *path, size_t size)
 {
+    const char *name = "libredlock_clock_preload.so";
+
     return find_in("../lib/redlock", name, path, size) ||
            find_in(RELATIVE_LIBRARY_DIR, name, path, size);
 }
@@ -33,9 +35,4 @@ bool paths_data(const char *name, char *path, size_t size)
 {
     return find_in("../share/redlock", name, path, size) ||
            find_in(RELATIVE_DATA_DIR, name, path, size);
-}
-
-bool paths_preload(char *path, size_t size)
-{
-    return paths_library("libredlock_clock_preload.so", path, size);
 }

@@ -9,8 +9,6 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Find a file in lib/redlock. */
-bool paths_library(const char *name, char *path, size_t size);
 /* Find a program in libexec/redlock. */
 bool paths_libexec(const char *name, char *path, size_t size);
 /* Find a file in share/redlock. */

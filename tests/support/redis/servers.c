@@ -211,7 +211,7 @@ void servers_kill(int i)
 
 void servers_restart(int i)
 {
-    ASSERT_DB(db_restart(db, NODE(i), RESTART_WITH_DATA, NULL));
+    ASSERT_DB(db_restart(db, NODE(i), RESTART_WITH_DATA));
 }
 
 void servers_suspend(int i)

@@ -101,7 +101,7 @@ static void restart_server(struct run *run, const struct step *step, unsigned se
     if (run->scenario->persistence == PERSIST_NONE)
         data = RESTART_EMPTY;
     kill_server(run, step, server);
-    if (!check_db(run, step, server, db_restart(run->db, server, data, NULL)))
+    if (!check_db(run, step, server, db_restart(run->db, server, data)))
         return;
     server_record_state(run, server, "up", data == RESTART_WITH_DATA);
     if (server == run->primary)

@@ -97,7 +97,7 @@ static void write_settings(FILE *file, const struct db *db, unsigned node)
     }
 }
 
-int db_write_config(struct db *db, unsigned node, const char *const *arguments)
+int db_write_config(struct db *db, unsigned node)
 {
     char path[DB_PATH_SIZE];
     FILE *file = fopen(db_node_path(db, node, "redis.conf", path), "we");
@@ -106,7 +106,6 @@ int db_write_config(struct db *db, unsigned node, const char *const *arguments)
         return db_fail(db, "cannot create %s: %s", path, strerror(errno));
     write_settings(file, db, node);
     write_arguments(file, db->arguments);
-    write_arguments(file, arguments);
     if (fclose(file) != 0 || chmod(path, 0644) != 0)
         return db_fail(db, "cannot write %s: %s", path, strerror(errno));
     return 0;

@@ -218,9 +218,10 @@ enum ping_result db_ping(const struct db *db, unsigned node)
     enum ping_result result = PING_OK;
 
     if (reply == NULL)
-        result = PING_NO_REPLY;
+        result = PING_NOT_READY;
     else if (reply->type == REDIS_REPLY_ERROR)
-        result = strncmp(reply->str, "LOADING", strlen("LOADING")) == 0 ? PING_LOADING : PING_ERROR;
+        result =
+            strncmp(reply->str, "LOADING", strlen("LOADING")) == 0 ? PING_NOT_READY : PING_ERROR;
     freeReplyObject(reply);
     redisFree(connection);
     return result;
@@ -236,12 +237,12 @@ static int fail_with_log(struct db *db, unsigned node, const char *problem)
                    log[0] == '\0' ? "" : "; its log ends with: ", log);
 }
 
-int db_await_ping(struct db *db, unsigned node, enum ping_result min, int timeout_ms)
+int db_await_ping(struct db *db, unsigned node, int timeout_ms)
 {
     int64_t deadline_ms = clock_now_ms() + timeout_ms;
     int64_t state_check_ms = clock_now_ms() + STATE_INTERVAL_MS;
 
-    while (db_ping(db, node) < min) {
+    while (db_ping(db, node) == PING_NOT_READY) {
         if (clock_now_ms() >= deadline_ms)
             return fail_with_log(db, node, "is not responding");
         if (clock_now_ms() >= state_check_ms) {
@@ -253,9 +254,4 @@ int db_await_ping(struct db *db, unsigned node, enum ping_result min, int timeou
             return db_fail(db, "interrupted");
     }
     return 0;
-}
-
-int db_await(struct db *db, unsigned node, int timeout_ms)
-{
-    return db_await_ping(db, node, PING_OK, timeout_ms);
 }

@@ -211,11 +211,6 @@ enum db_kind db_kind(const struct db *db)
     return db->kind;
 }
 
-bool db_is_slow(const struct db *db)
-{
-    return db->kind == DB_DOCKER;
-}
-
 bool db_can_drop(const struct db *db)
 {
     return db->can_drop;

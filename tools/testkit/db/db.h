@@ -89,7 +89,6 @@ int db_reset_first(struct db *db, unsigned count, enum persistence persistence);
 
 const char *db_error(const struct db *db);
 enum db_kind db_kind(const struct db *db);
-bool db_is_slow(const struct db *db);            /* starting a server takes seconds */
 const char *db_version(const struct db *db);     /* such as "Redis 7.0.15" */
 const char *db_tls_ca_file(const struct db *db); /* needs options.tls */
 
@@ -117,16 +116,13 @@ redisContext *db_connect(const struct db *db, unsigned node, int timeout_ms);
 redisReply *db_command(struct db *db, unsigned node, const char *format, ...);
 /* Send a command as db_command() does, and treat an error reply as a failure. */
 int db_execute(struct db *db, unsigned node, const char *format, ...);
-/* Wait until PING succeeds. */
-int db_await(struct db *db, unsigned node, int timeout_ms);
 
 /* ---- faults; each has taken effect when the function returns ---- */
 
 /* Send SIGKILL to the node, unless it is already down. */
 int db_kill(struct db *db, unsigned node);
-/* Start a node that is down and wait until it has loaded its data. With NULL-terminated
- * `arguments`, which apply to this start only, a LOADING reply also ends the wait. */
-int db_restart(struct db *db, unsigned node, enum restart_data data, const char *const *arguments);
+/* Start a node that is down and wait until it has loaded its data. */
+int db_restart(struct db *db, unsigned node, enum restart_data data);
 /* Save a copy of the node's files, to simulate a backup or the loss of later writes. */
 int db_snapshot(struct db *db, unsigned node);
 int db_pause(struct db *db, unsigned node);

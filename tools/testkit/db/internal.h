@@ -98,22 +98,20 @@ int db_parse_version(struct db *db, const char *output);
 int db_create_node_files(struct db *db, unsigned node, bool with_clock);
 /* Create a self-signed certificate for localhost and 127.0.0.1. */
 int db_create_certificate(struct db *db);
-/* Write redis.conf for the next start. `arguments` may be NULL. */
-int db_write_config(struct db *db, unsigned node, const char *const *arguments);
+/* Write redis.conf for the next start. */
+int db_write_config(struct db *db, unsigned node);
 
 /* connection.c */
 
-/* Results of PING, in order of increasing readiness. */
 enum ping_result {
-    PING_NO_REPLY,
-    PING_LOADING,
+    PING_NOT_READY, /* no reply, or still loading */
     PING_ERROR,
     PING_OK
 };
 
 enum ping_result db_ping(const struct db *db, unsigned node);
-/* Wait until PING gives at least the `min` result. Fail early if the server exits. */
-int db_await_ping(struct db *db, unsigned node, enum ping_result min, int timeout_ms);
+/* Wait until the node is ready, even if it replies with NOAUTH. Fail early if the server exits. */
+int db_await_ping(struct db *db, unsigned node, int timeout_ms);
 /* Connect as db_connect() does, and describe a failure in `error`. */
 redisContext *db_open_connection(const struct db *db, unsigned node, int timeout_ms,
                                  char error[DB_ERROR_SIZE]);

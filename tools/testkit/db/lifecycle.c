@@ -110,14 +110,14 @@ static int prepare_data(struct db *db, unsigned node, enum restart_data data)
     return 0;
 }
 
-int db_restart(struct db *db, unsigned node, enum restart_data data, const char *const *arguments)
+int db_restart(struct db *db, unsigned node, enum restart_data data)
 {
     /* db_kill() cleans up after a server that exited by itself. */
     if (require_state(db, node, NODE_DOWN, "restart") != 0 || db_kill(db, node) != 0 ||
-        prepare_data(db, node, data) != 0 || db_write_config(db, node, arguments) != 0 ||
+        prepare_data(db, node, data) != 0 || db_write_config(db, node) != 0 ||
         start_nodes(db, db_node_bit(node)) != 0)
         return -1;
-    return db_await_ping(db, node, arguments == NULL ? PING_ERROR : PING_LOADING, DB_TIMEOUT_MS);
+    return db_await_ping(db, node, DB_TIMEOUT_MS);
 }
 
 /* Restore the node's initial network, clock, data and configuration for its next start. */
@@ -135,7 +135,7 @@ static int restore_defaults(struct db *db, unsigned node)
         return db_fail(db, "cannot remove %s: %s", snapshot, strerror(errno));
     if (prepare_data(db, node, RESTART_EMPTY) != 0)
         return -1;
-    return db_write_config(db, node, NULL);
+    return db_write_config(db, node);
 }
 
 /* Make a containerized server execute itself again, which is much faster than restarting the
@@ -165,9 +165,8 @@ static int await_nodes(struct db *db, unsigned count)
 {
     int timeout_ms = db->kind == DB_EXTERNAL ? DB_COMMAND_TIMEOUT_MS : DB_TIMEOUT_MS;
 
-    /* An error such as NOAUTH also shows that the server is ready. */
     for (unsigned node = 1; node <= count; node++)
-        if (db_await_ping(db, node, PING_ERROR, timeout_ms) != 0)
+        if (db_await_ping(db, node, timeout_ms) != 0)
             return -1;
     return 0;
 }

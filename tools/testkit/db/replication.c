@@ -54,7 +54,7 @@ static int join_host_network(struct db *db, unsigned node)
     if (db_kill(db, node) != 0 || docker_remove_container(db, node) != 0)
         return -1;
     db->nodes[node].host_network = true;
-    return db_restart(db, node, RESTART_WITH_DATA, NULL);
+    return db_restart(db, node, RESTART_WITH_DATA);
 }
 
 int db_replicate(struct db *db, unsigned node, unsigned primary)

@@ -86,11 +86,6 @@ void clock_plan_rate(struct clock_plan *plan, int64_t ppm)
     publish_settings(plan, &settings);
 }
 
-void clock_plan_freeze(struct clock_plan *plan)
-{
-    clock_plan_rate(plan, CLOCK_STOPPED_PPM);
-}
-
 void clock_plan_offsets(struct clock_plan *plan, int64_t monotonic_ns, int64_t boottime_ns)
 {
     struct clock_settings settings = rebase_settings(plan);

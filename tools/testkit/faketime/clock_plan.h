@@ -59,10 +59,9 @@ void clock_plan_close(struct clock_plan *plan);
 
 /* Restore the real time on all clocks. */
 void clock_plan_reset(struct clock_plan *plan);
-/* Step the wall clock, change its rate without a step, or stop it. */
+/* Step the wall clock, or change its rate without a step. CLOCK_STOPPED_PPM stops it. */
 void clock_plan_step(struct clock_plan *plan, int64_t ns);
 void clock_plan_rate(struct clock_plan *plan, int64_t ppm);
-void clock_plan_freeze(struct clock_plan *plan);
 /* Set the offsets from the real clocks. Reducing an offset makes that clock go backwards. */
 void clock_plan_offsets(struct clock_plan *plan, int64_t monotonic_ns, int64_t boottime_ns);
 
