@@ -95,7 +95,11 @@ These options override the values in each scenario.
 	Use an existing server. Repeat the option for each node. The harness injects
 	only network and client faults, changes no configuration, and locks only
 	keys that start with "redlock-chaos:". For initialized nodes, add
-	*--mode strict* and their *--max-ttl*. TLS is not supported.
+	*--mode strict* and their *--max-ttl*.
+
+*--cacert* _file_
+	Verify rediss:// nodes against this CA bundle instead of the system trust
+	store. Client certificates are not supported.
 
 *--client* _command_
 	Test another lock client through an adapter. The command is split into words

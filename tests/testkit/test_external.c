@@ -133,6 +133,39 @@ START_TEST(test_errors_name_the_cause_without_the_password)
 }
 END_TEST
 
+START_TEST(test_tunnel_verifies_and_reaches_a_tls_server)
+{
+    static const char large[100000]; /* several TLS records */
+
+    if (!redlock_has_tls())
+        SKIP("built without TLS");
+
+    struct db *server = db_new(&(struct db_options){.kind = DB_PROCESS, .nodes = 1, .tls = true},
+                               error, sizeof error);
+    ck_assert_msg(server != NULL, "%s", error);
+    ck_assert_int_eq(db_reset(server, PERSIST_NONE), 0);
+
+    const char *uri = db_tls_uri(server, 1);
+    struct db_options options = {
+        .kind = DB_EXTERNAL, .nodes = 1, .uris = &uri, .allow_tunnels = true};
+    ck_assert_ptr_null(db_new(&options, error, sizeof error));
+    ck_assert_msg(strstr(error, "certificate verify failed") != NULL, "%s", error);
+
+    options.ca_file = db_tls_ca_file(server);
+    struct db *db = db_new(&options, error, sizeof error);
+    ck_assert_msg(db != NULL, "%s", error);
+
+    redisContext *connection = db_connect(db, 1, 20000);
+    redisReply *reply = redisCommand(connection, "ECHO %b", large, sizeof large);
+    ck_assert_uint_eq(reply->len, sizeof large);
+    freeReplyObject(reply);
+    db_free(db);
+    ck_assert_ptr_null(redisCommand(connection, "PING"));
+    redisFree(connection);
+    db_free(server);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("external");
@@ -143,6 +176,7 @@ int main(void)
     tcase_add_test(tcase, test_link_reaches_a_unix_socket);
     tcase_add_test(tcase, test_faults_are_refused_and_nothing_is_written);
     tcase_add_test(tcase, test_errors_name_the_cause_without_the_password);
+    tcase_add_test(tcase, test_tunnel_verifies_and_reaches_a_tls_server);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

@@ -42,6 +42,7 @@ static const char help[] =
     "  --server PATH        redis-server or valkey-server for the process runtime\n"
     "  --node URI           use your own server, with network and client faults only;\n"
     "                       repeat the option for each node\n"
+    "  --cacert FILE        CA bundle for rediss:// (default: system trust store)\n"
     "  --client COMMAND     test another Redlock client through an adapter\n"
     "\n"
     "Other options:\n"
@@ -68,6 +69,7 @@ enum option_id {
     OPTION_IMAGE,
     OPTION_SERVER,
     OPTION_NODE,
+    OPTION_CACERT,
     OPTION_CLIENT,
     LAST_REPLAYED_OPTION = OPTION_CLIENT,
 
@@ -92,6 +94,7 @@ static const struct option options[] = {
     {"image", required_argument, NULL, OPTION_IMAGE},
     {"server", required_argument, NULL, OPTION_SERVER},
     {"node", required_argument, NULL, OPTION_NODE},
+    {"cacert", required_argument, NULL, OPTION_CACERT},
     {"client", required_argument, NULL, OPTION_CLIENT},
     {"runtime", required_argument, NULL, OPTION_RUNTIME},
     {"seed", required_argument, NULL, OPTION_SEED},
@@ -215,6 +218,9 @@ static bool parse_option(struct args *args, const struct option *option, const c
         break;
     case OPTION_SERVER:
         args->server = value;
+        break;
+    case OPTION_CACERT:
+        args->ca_file = value;
         break;
     case OPTION_OUT:
         args->out = value;

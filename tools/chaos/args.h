@@ -34,7 +34,7 @@ struct args {
     enum db_kind runtime;
     char *uris[SCENARIO_MAX_NODES];
     unsigned uri_count;
-    const char *server, *image, *out;
+    const char *server, *image, *ca_file, *out;
     wordexp_t client; /* we_wordv is NULL without --client. */
     uint64_t seed;
     unsigned jobs;

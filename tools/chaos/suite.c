@@ -111,7 +111,9 @@ static struct db *open_servers(const struct suite *suite, const char *directory)
                                  .server = args->server,
                                  .image = args->image,
                                  .directory = directory,
-                                 .uris = (const char *const *)args->uris};
+                                 .uris = (const char *const *)args->uris,
+                                 .ca_file = args->ca_file,
+                                 .allow_tunnels = true};
     char error[ERROR_SIZE];
     struct db *db;
 

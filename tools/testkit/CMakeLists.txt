@@ -18,6 +18,7 @@ add_library(testkit STATIC
     db/local.c
     db/replication.c
     db/rundir.c
+    db/tunnel.c
     faketime/clock_plan.c
     loopback.c
     paths.c
@@ -29,7 +30,7 @@ add_library(testkit STATIC
     proxy/resp_scanner.c
     proxy/stream.c
     proxy/trigger.c)
-target_include_directories(testkit PRIVATE ${PROJECT_SOURCE_DIR}/src) # the URI parser
+target_include_directories(testkit PRIVATE ${PROJECT_SOURCE_DIR}/src) # the URI parser and TLS streams
 target_link_libraries(testkit PUBLIC tools_common redlock_static ${hiredis_target} $<TARGET_NAME_IF_EXISTS:PkgConfig::jansson>)
 add_dependencies(testkit redlock_clock_preload)
 

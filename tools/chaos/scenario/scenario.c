@@ -313,6 +313,8 @@ static void read_client(struct parser *parser, const struct section *clients, co
         section_count(&section, "wait_replicas", 0, scenario->replicas, group->wait_replicas);
     group->max_fds = section_count(&section, "max_fds", 8, 65536, 0);
     group->direct = section_bool(&section, "direct", false);
+    if (group->direct && parser->overrides.external_servers)
+        skip(parser, "%s bypasses the proxy, which --node does not allow", section.path);
     if (list == NULL)
         return;
     if (json_array_size(list) == 0 || json_array_size(list) > parser->file_nodes) {

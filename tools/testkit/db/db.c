@@ -4,6 +4,7 @@
 #include "common/fs.h"
 #include "common/subprocess.h"
 #include "testkit/db/rundir.h"
+#include "testkit/db/tunnel.h"
 #include "testkit/faketime/clock_plan.h"
 #include "testkit/loopback.h"
 
@@ -141,7 +142,7 @@ static int apply_options(struct db *db, const struct db_options *options)
     db->arguments = options->arguments;
     db->debug = !options->no_debug;
     if (options->kind == DB_EXTERNAL)
-        return db_prepare_external(db, options->uris);
+        return db_prepare_external(db, options);
 
     /* The backend may enter a network namespace, so ports are reserved afterwards. */
     if (prepare_directory(db, options->directory) != 0 || choose_backend(db, options) != 0 ||
@@ -185,6 +186,7 @@ void db_free(struct db *db)
 
         if (server->data_directory[0] != '\0')
             (void)fs_remove(db_node_path(db, node, "", path));
+        tunnel_stop(server->tunnel);
         clock_plan_close(server->clock);
         redlock__endpoint_clear(&server->endpoint);
         free(server->uri);

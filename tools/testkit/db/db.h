@@ -58,13 +58,15 @@ enum node_state {
 struct db_options {
     enum db_kind kind;
     unsigned nodes;
-    const char *const *uris; /* DB_EXTERNAL: a redis:// or unix:// URI for each node */
+    const char *const *uris; /* DB_EXTERNAL: a URI for each node */
+    const char *ca_file;     /* for allow_tunnels; default: the system trust store */
     const char *directory;   /* an existing directory for data and logs; default: a temporary one */
     const char *server;      /* default: redis-server or valkey-server in PATH */
     const char *image;       /* default: see tools/scripts/choose-image.sh */
     const char *const *arguments; /* additional NULL-terminated server arguments */
-    bool tls;         /* add a TLS port; needs local processes and the openssl command */
-    bool real_clocks; /* omit the clock library, which slows servers down */
+    bool tls;           /* add a TLS port; needs local processes and the openssl command */
+    bool allow_tunnels; /* accept rediss:// URIs, and reach them through tunnel.h */
+    bool real_clocks;   /* omit the clock library, which slows servers down */
     bool no_debug;    /* do not enable DEBUG, which saves querying the version of a local server */
     bool own_network; /* if permitted, move this thread to a new network namespace for db_drop() */
 };

@@ -2,6 +2,7 @@
 #include "testkit/db/internal.h"
 
 #include "common/info.h"
+#include "testkit/db/tunnel.h"
 
 #include <errno.h>
 #include <string.h>
@@ -54,23 +55,54 @@ static int probe_server(struct db *db, unsigned node)
     return rc;
 }
 
-int db_prepare_external(struct db *db, const char *const *uris)
+/* Route all connections to a rediss:// node through a tunnel. Its printed address stays the same.
+ */
+static int open_tunnel(struct db *db, unsigned node, const struct db_options *options)
+{
+    struct db_node *server = &db->nodes[node];
+    struct redlock__endpoint *endpoint = &server->endpoint;
+
+    if (!options->allow_tunnels)
+        return db_fail(db,
+                       "node %u at %s uses TLS, which this program does not support; use a "
+                       "redis:// or unix:// URI",
+                       node, db_address(db, node));
+    server->tunnel = tunnel_start(endpoint->host, endpoint->port, options->ca_file);
+    if (server->tunnel == NULL)
+        return db_fail(db, "cannot start a TLS tunnel to node %u: %s", node, strerror(errno));
+    (void)snprintf(endpoint->host, sizeof endpoint->host, "127.0.0.1");
+    endpoint->port = (uint16_t)tunnel_port(server->tunnel);
+    return 0;
+}
+
+/* Turn the error of probe_server() into a complete message. Return -1. */
+static int explain_failure(struct db *db, unsigned node)
+{
+    const char *remedy = "check the scheme, address, credentials and database in its URI";
+    char tls_error[DB_ERROR_SIZE] = "";
+
+    if (db->nodes[node].tunnel != NULL)
+        tunnel_get_error(db->nodes[node].tunnel, tls_error, sizeof tls_error);
+    if (strstr(tls_error, "certificate") != NULL)
+        remedy = "use the host name in its certificate, and --cacert for a private CA. Client "
+                 "certificates are not supported";
+    /* The library's own remedies name options that the tunnel does not have. */
+    tls_error[strcspn(tls_error, ";")] = '\0';
+    return db_fail(db, "cannot connect to node %u at %s: %s; %s", node, db_address(db, node),
+                   tls_error[0] != '\0' ? tls_error : db->error, remedy);
+}
+
+int db_prepare_external(struct db *db, const struct db_options *options)
 {
     (void)snprintf(db->version, sizeof db->version, "unknown version");
     for (unsigned node = 1; node <= db->node_count; node++) {
-        if (db_set_uri(db, node, uris[node - 1]) != 0)
+        if (db_set_uri(db, node, options->uris[node - 1]) != 0)
             return -1;
-        if (db->nodes[node].endpoint.tls)
-            return db_fail(db,
-                           "node %u at %s uses TLS, but clients cannot verify its certificate "
-                           "through the fault proxy; use a redis:// or unix:// URI",
-                           node, db_address(db, node));
+        if (db->nodes[node].endpoint.tls && open_tunnel(db, node, options) != 0)
+            return -1;
     }
     for (unsigned node = 1; node <= db->node_count; node++)
         if (probe_server(db, node) != 0)
-            return db_fail(db,
-                           "cannot connect to node %u at %s: %s; check the address, credentials "
-                           "and database in its URI",
-                           node, db_address(db, node), db->error);
+            return explain_failure(db, node);
     return 0;
 }

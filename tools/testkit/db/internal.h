@@ -26,6 +26,7 @@ struct db_node {
     struct redlock__endpoint endpoint;
     struct sockaddr_storage address; /* resolved; only for external servers */
     socklen_t address_size;
+    struct tunnel *tunnel; /* for an external TLS server; the endpoint then names its port */
     int tls_port;
     char tls_uri[32];
     char data_directory[DB_PATH_SIZE];
@@ -122,7 +123,7 @@ int db_set_uri(struct db *db, unsigned node, const char *uri);
 /* external.c */
 
 /* Check the URIs, connect to each server and record its address. */
-int db_prepare_external(struct db *db, const char *const *uris);
+int db_prepare_external(struct db *db, const struct db_options *options);
 
 /* docker.c */
 
