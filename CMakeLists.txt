@@ -39,6 +39,7 @@ option(REDLOCK_INSTALL "Generate install rules" ${top_level})
 find_package(OpenSSL 1.1.1 QUIET)
 option(REDLOCK_TLS "Support rediss:// nodes (needs OpenSSL)" ${OPENSSL_FOUND})
 option(REDLOCK_WERROR "Treat warnings as errors" OFF)
+option(REDLOCK_COVERAGE "Instrument the library for gcov" OFF)
 set(REDLOCK_SANITIZE "" CACHE STRING "Sanitizers to build with, e.g. address,undefined or thread")
 
 if(top_level AND NOT CMAKE_BUILD_TYPE AND NOT CMAKE_CONFIGURATION_TYPES)
@@ -148,6 +149,10 @@ set_target_properties(redlock_objects PROPERTIES POSITION_INDEPENDENT_CODE ON)
 set_property(SOURCE src/config/tls_options.c PROPERTY COMPILE_DEFINITIONS REDLOCK__HAS_TLS=$<BOOL:${REDLOCK_TLS}>)
 target_include_directories(redlock_objects PUBLIC include PRIVATE src ${PROJECT_BINARY_DIR}/generated)
 target_link_libraries(redlock_objects PUBLIC ${hiredis_target} ${tls_libraries} Threads::Threads)
+if(REDLOCK_COVERAGE)
+    target_compile_options(redlock_objects PRIVATE -O0 --coverage -fprofile-update=atomic)
+    add_link_options(--coverage)
+endif()
 
 # redlock follows BUILD_SHARED_LIBS. redlock_static always links statically.
 add_library(redlock $<TARGET_OBJECTS:redlock_objects>)
