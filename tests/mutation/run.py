@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Check that the tests detect small changes to the lock, membership and Lua code.
 
-Mutants are built in a copy of the sources in build/mutation. The exit status is 1 if a mutant
-survives and is not explained in tests/mutation/equivalent.txt.
+Mutants are built in a copy of the sources in build/mutation. By default, they are those listed in
+killed.txt and equivalent.txt. The exit status is 1 unless exactly the equivalent ones survive.
 """
 import argparse
 import collections
@@ -11,10 +11,10 @@ import hashlib
 import os
 import re
 import resource
+import shutil
 import signal
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -26,11 +26,8 @@ SOURCES = ["src/lock/*.[ch]", "src/membership/*.[ch]", "src/proto/scripts/*.lua"
 C_TESTS = ["unit/lock/test_*.c", "unit/membership/test_*.c", "sim/test_*.c", "sweep/test_*.c"]
 # Only a real server runs Lua.
 LUA_TESTS = [f"integration/test_{name}.c" for name in ("scripts", "holders", "min_hold")]
-C_SAMPLE_RATE = 0.040
-LUA_SAMPLE_RATE = 0.12
-# Mutants that the tests once missed are part of every sample.
-REGRESSIONS = {"631503ff", "e88c7042"}
 
+MIN_LISTED_MUTANTS = 100
 WALL_LIMIT_S = 900
 MEMORY_LIMIT_BYTES = 2 << 30
 
@@ -40,6 +37,7 @@ LUA_OPERATORS = {**COMPARISONS, "==": "~=", "~=": "==", "and": "or", "or": "and"
 TOKEN = r"->|<<=?|>>=?|[<>=!~]=?|&&|\|\||\w+"
 C_IGNORED = r"""/\*.*?\*/|"(\\.|[^"\\])*"|'(\\.|[^'\\])'|\w*assert\(.*?\);|#include[^\n]*"""
 LUA_IGNORED = r"--[^\n]*|'[^']*'"
+C_FUNCTION = r"^(?:\w[^\n=]*[ *])?(\w+)\([^;{}]*\)\n\{"
 # Calls, assignments and jumps. Deleting one of these from a Lua script leaves valid syntax.
 C_STATEMENT = r"(?<=[;{}):e])\s*\n +((?:\(void\))?[*\w][\w.>\[\]-]*(?:\(| [-+|&]?= |\+\+|(?=;))[^;]*);"
 LUA_STATEMENT = r"\n *((?:redis\.|return |break|\w+(?:\[.*\])? = ).*)"
@@ -47,7 +45,7 @@ LUA_STATEMENT = r"\n *((?:redis\.|return |break|\w+(?:\[.*\])? = ).*)"
 C_PRAGMAS = "".join(f'#pragma GCC diagnostic ignored "-W{name}"\n' for name in (
     "parentheses", "implicit-fallthrough", "unused-function", "unused-parameter", "unused-variable"))
 
-Mutant = collections.namedtuple("Mutant", "id path description source")
+Mutant = collections.namedtuple("Mutant", "id name path line source")
 
 
 def find_edits(source, is_lua):
@@ -67,26 +65,51 @@ def find_edits(source, is_lua):
 
 
 def generate_mutants(path):
-    """Yield the mutants of a file. An ID depends on the text of the line, not on its number."""
+    """Yield the mutants of a file. Edits to comments or other functions do not change a name."""
     source = (ROOT / path).read_text()
+    functions = [(match.start(), f" {match[1]}()") for match in re.finditer(C_FUNCTION, source, flags=re.M)]
     occurrences = collections.Counter()
     for start, end, replacement in find_edits(source, path.suffix == ".lua"):
-        before = source[:start].split("\n")
-        after = source[end:].split("\n")[0]
-        change = " ".join(f"{before[-1]}[[{source[start:end]} => {replacement}]]{after}".split())
-        occurrences[change] += 1
-        yield Mutant(hash_text(f"{path.name} {change} {occurrences[change]}"), path,
-                     f"{path}:{len(before)}: {change}", source[:start] + replacement + source[end:])
+        function = next((name for offset, name in reversed(functions) if offset <= start), "")
+        before = source[:start].rpartition("\n")[2]
+        after = source[end:].partition("\n")[0].partition("/*")[0]
+        name = " ".join(f"{path.name}{function}: {before}[[{source[start:end]} => {replacement}]]{after}".split())
+        occurrences[name] += 1
+        if occurrences[name] > 1:
+            name += f" #{occurrences[name]}"
+        yield Mutant(hash_text(name), name, path, source.count("\n", 0, start) + 1,
+                     source[:start] + replacement + source[end:])
 
 
 def hash_text(text):
     return hashlib.sha256(text.encode()).hexdigest()[:8]
 
 
-def is_sampled(mutant, seed):
-    """Draw each mutant independently, so that other edits do not change the sample."""
-    rate = LUA_SAMPLE_RATE if mutant.path.suffix == ".lua" else C_SAMPLE_RATE
-    return mutant.id in REGRESSIONS or int(hash_text(f"{seed} {mutant.id}"), 16) < rate * 2**32
+def read_list(file_name, mutants):
+    """Return the IDs of the mutants in a list. Report those whose code has changed."""
+    ids = set()
+    for name in re.findall(r"^\w.*", (ROOT / "tests/mutation" / file_name).read_text(), flags=re.M):
+        if hash_text(name) in mutants:
+            ids.add(hash_text(name))
+        else:
+            print(f"The code has changed. Update or remove this entry of {file_name}: {name}")
+    return ids
+
+
+def select_mutants(args, mutants, listed):
+    if unknown := set(args.ids) - mutants.keys():
+        sys.exit(f"Unknown mutants: {' '.join(sorted(unknown))}. Editing a line changes its IDs; see --list.")
+    if args.ids:
+        ids = args.ids
+    elif args.seed is not None:
+        # Tests were written for the listed mutants, so those would inflate the kill rate.
+        ids = sorted(mutants.keys() - listed, key=lambda id: hash_text(f"{args.seed} {id}"))[:args.count]
+    elif len(listed) >= MIN_LISTED_MUTANTS:
+        ids = listed
+    else:
+        sys.exit(f"Only {len(listed)} listed mutants remain, but {MIN_LISTED_MUTANTS} are required. "
+                 "Draw more with --seed and add them to killed.txt.")
+    return [mutant for mutant in mutants.values() if mutant.id in ids]
 
 
 def update_copy():
@@ -138,7 +161,10 @@ def run_test(test, cpu_limit_s=WALL_LIMIT_S):
                                    stderr=log, preexec_fn=lambda: limit_resources(cpu_limit_s),
                                    start_new_session=True)
     try:
-        return process.wait(WALL_LIMIT_S) == 0
+        status = process.wait(WALL_LIMIT_S)
+        if -status in (signal.SIGKILL, signal.SIGTERM):
+            sys.exit(f"No verdict: another process or a lack of memory ended {test}.")
+        return status == 0
     except subprocess.TimeoutExpired:
         sys.exit(f"No verdict: {test} did not finish in {WALL_LIMIT_S} s. Use an idle machine.")
     finally:
@@ -146,15 +172,33 @@ def run_test(test, cpu_limit_s=WALL_LIMIT_S):
             os.killpg(process.pid, signal.SIGTERM)
 
 
-def measure_baseline(test):
-    """Check that an unmutated test passes and return its seconds. Each binary runs only once."""
-    record = BUILD / f"passed-{hashlib.sha256((BUILD / 'tests' / test).read_bytes()).hexdigest()}"
+def check_baseline(test):
+    """Exit unless the unmutated test passes. Return its CPU time in seconds."""
+    before = os.times()
+    if not run_test(f"{test}.unmutated"):
+        sys.exit(f"{LOG.read_text()}No verdict: {test} fails without a mutation.")
+    after = os.times()
+    return after.children_user + after.children_system - before.children_user - before.children_system
+
+
+def save_baseline(test):
+    """Keep a copy of an unmutated test and return its CPU time. Each binary is measured only once."""
+    binary = BUILD / "tests" / test
+    shutil.copy(binary, f"{binary}.unmutated")
+    record = BUILD / f"passed-{hashlib.sha256(binary.read_bytes()).hexdigest()}"
     if not record.exists():
-        start = time.monotonic()
-        if not run_test(test):
-            sys.exit(f"{LOG.read_text()}{test} fails without a mutation. Fix it first.")
-        record.write_text(str(time.monotonic() - start))
+        record.write_text(str(check_baseline(test)))
     return float(record.read_text())
+
+
+def detects_mutant(test, cpu_limit_s):
+    if run_test(test, cpu_limit_s):
+        return False
+    if not uses_servers(test):
+        return True
+    # Load can fail a test with real servers, so it must pass without the mutation and fail again.
+    check_baseline(test)
+    return not run_test(test, cpu_limit_s)
 
 
 def test_mutant(mutant, tests, seconds):
@@ -168,9 +212,7 @@ def test_mutant(mutant, tests, seconds):
         for test in tests:
             if not build(test, required=mutant.path.suffix != ".h"):
                 return "invalid", None
-            cpu_limit_s = 3 + int(10 * seconds[test])
-            # Tests with real servers can fail because of load, so they have to fail twice.
-            if not any(run_test(test, cpu_limit_s) for _ in range(2 if uses_servers(test) else 1)):
+            if detects_mutant(test, cpu_limit_s=3 + int(10 * seconds[test])):
                 return "killed", test
         return "survived", None
     finally:
@@ -179,32 +221,29 @@ def test_mutant(mutant, tests, seconds):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("ids", nargs="*", metavar="ID", help="run these mutants instead of a sample")
-    parser.add_argument("--seed", type=int, default=1, help="seed of the sample (default: 1)")
+    parser.add_argument("ids", nargs="*", metavar="ID", help="run only these mutants")
+    parser.add_argument("--seed", type=int, help="run a random sample of the mutants that are not listed")
+    parser.add_argument("--count", type=int, default=50, help="size of that sample (default: 50)")
     parser.add_argument("--list", action="store_true", help="print the mutants without running them")
     args = parser.parse_args()
 
     paths = [path.relative_to(ROOT) for pattern in SOURCES for path in sorted(ROOT.glob(pattern))]
     mutants = {mutant.id: mutant for path in paths for mutant in generate_mutants(path)}
-    explanations = (ROOT / "tests/mutation/equivalent.txt").read_text()
-    equivalent = set(re.findall(r"^(\w{8}) .*\n +\S", explanations, flags=re.M))
-    if unknown := {*args.ids, *equivalent, *REGRESSIONS} - mutants.keys():
-        sys.exit(f"Unknown mutants: {' '.join(sorted(unknown))}. Editing a line changes its IDs. "
-                 "Update the arguments, equivalent.txt or REGRESSIONS.")
-    sample = [mutants[id] for id in args.ids] or [m for m in mutants.values() if is_sampled(m, args.seed)]
+    equivalent = read_list("equivalent.txt", mutants)
+    sample = select_mutants(args, mutants, read_list("killed.txt", mutants) | equivalent)
     print(f"Selected {len(sample)} of {len(mutants)} mutants", flush=True)
     if args.list:
         for mutant in sample:
-            print(mutant.id, mutant.description)
+            print(f"{mutant.id} line {mutant.line:<4} {mutant.name}")
         return 0
 
     update_copy()
-    subprocess.run(["cmake", "--preset", "dev", "-DREDLOCK_WERROR=ON", "-DREDLOCK_BUILD_TOOLS=OFF",
-                    "-DCMAKE_C_FLAGS_DEBUG=-Og"], cwd=COPY, stdout=subprocess.DEVNULL, check=True)
+    subprocess.run(["cmake", "--preset", "dev", "-DREDLOCK_WERROR=ON", "-DREDLOCK_BUILD_TOOLS=OFF"],
+                   cwd=COPY, stdout=subprocess.DEVNULL, check=True)
     tests = sorted({test for mutant in sample for test in list_tests(mutant)})
     build(*tests)
-    seconds = {test: measure_baseline(test) for test in tests}
-    print(f"{len(tests)} unmutated test programs pass in {sum(seconds.values()):.0f} s", flush=True)
+    seconds = {test: save_baseline(test) for test in tests}
+    print(f"{len(tests)} unmutated test programs pass in {sum(seconds.values()):.0f} CPU seconds", flush=True)
 
     totals = collections.Counter()
     kills = collections.Counter()
@@ -216,12 +255,15 @@ def main():
         verdict, killer = test_mutant(mutant, sorted(list_tests(mutant), key=estimate_cost), seconds)
         if verdict == "survived" and mutant.id in equivalent:
             verdict = "equivalent"
+        elif verdict == "killed" and mutant.id in equivalent:
+            sys.exit(f"{LOG.read_text()}{killer} is unreliable, or this mutant is not equivalent: {mutant.name}")
         totals[verdict] += 1
         kills[mutant.path, killer] += 1
-        print(f"{verdict:10} {mutant.id} {mutant.description}", f"({killer})" if killer else "", flush=True)
+        print(f"{verdict:10} {mutant.id} line {mutant.line:<4} {mutant.name}",
+              f"({killer})" if killer else "", flush=True)
     print(f"{totals['killed']} killed, {totals['equivalent']} equivalent, {totals['survived']} survived "
           f"({totals['invalid']} more did not compile)")
-    return 1 if totals["survived"] else 0
+    return 1 if totals["survived"] or totals["invalid"] == len(sample) else 0
 
 
 if __name__ == "__main__":
