@@ -89,6 +89,8 @@ const char *redlock__conn_set_down_reason(const struct redlock__conn *conn)
 {
     const char *text = redlock__conn_last_error(conn);
 
+    if (redlock__conn_phase(conn) == REDLOCK__CONN_READY)
+        return "out of memory"; /* Any other failure to queue a request closes the connection. */
     if (text[0] != '\0')
         return text;
     return redlock__conn_phase(conn) == REDLOCK__CONN_HANDSHAKE ? "connected, but no reply yet"

@@ -74,7 +74,7 @@ bool redlock__conn_set_request(struct redlock__conn_set *conns, uint32_t i,
                                const struct redlock__tag *tag, const struct redlock__bytes *bytes,
                                int64_t deadline_ns, int64_t now_ns);
 
-/* Return a borrowed, non-empty text that explains why a connection is not READY. */
+/* Return a borrowed, non-empty text that explains why a connection took no request. */
 const char *redlock__conn_set_down_reason(const struct redlock__conn *conn);
 
 /* Return the reply deadline for a request that is sent at `now_ns` for a lock with this TTL. The

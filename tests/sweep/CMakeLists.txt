@@ -7,8 +7,8 @@ endif()
 redlock_tests(sweep TIMEOUT 900 LIBRARIES ${hiredis_archive} test_redis)
 
 foreach(function
-    malloc calloc realloc strdup strndup free mmap64 madvise getentropy pthread_create pthread_sigmask
-    pipe2 fcntl64 epoll_create1 epoll_ctl ppoll getaddrinfo socket connect getsockname getpeername
-    setsockopt getsockopt send recv write read shutdown close)
+    malloc calloc realloc strdup strndup free mmap64 munmap getaddrinfo freeaddrinfo
+    madvise getentropy pthread_create pthread_sigmask pipe2 epoll_create1 epoll_ctl ppoll
+    socket connect getsockname getpeername setsockopt getsockopt send recv write read shutdown close)
     target_link_options(test_sweep_lifecycle PRIVATE "LINKER:--wrap=${function}")
 endforeach()

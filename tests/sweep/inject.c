@@ -81,9 +81,35 @@ WRAPPER(void, free, (void *block))
     __real_free(block);
 }
 
-FALLIBLE(void *, mmap64, MAP_FAILED,
-         (void *at, size_t len, int access, int flags, int fd, off64_t offset),
-         (at, len, access, flags, fd, offset))
+WRAPPER(void *, mmap64, (void *at, size_t len, int access, int flags, int fd, off64_t offset))
+{
+    if (must_fail("mmap64"))
+        return MAP_FAILED;
+    live_blocks++;
+    return __real_mmap64(at, len, access, flags, fd, offset);
+}
+
+WRAPPER(int, munmap, (void *at, size_t len))
+{
+    live_blocks--;
+    return __real_munmap(at, len);
+}
+
+WRAPPER(int, getaddrinfo,
+        (const char *host, const char *port, const struct addrinfo *hints, struct addrinfo **list))
+{
+    int rc = must_fail("getaddrinfo") ? EAI_MEMORY : __real_getaddrinfo(host, port, hints, list);
+
+    live_blocks += rc == 0;
+    return rc;
+}
+
+WRAPPER(void, freeaddrinfo, (struct addrinfo * list))
+{
+    live_blocks--;
+    __real_freeaddrinfo(list);
+}
+
 FALLIBLE(int, madvise, -1, (void *at, size_t len, int advice), (at, len, advice))
 FALLIBLE(int, getentropy, -1, (void *data, size_t len), (data, len))
 FALLIBLE(int, pthread_create, errno,
@@ -93,16 +119,12 @@ FALLIBLE(int, pthread_create, errno,
 FALLIBLE(int, pthread_sigmask, errno, (int how, const sigset_t *set, sigset_t *old),
          (how, set, old))
 FALLIBLE(int, pipe2, -1, (int *fds, int flags), (fds, flags))
-FALLIBLE(int, fcntl64, -1, (int fd, int command, long argument), (fd, command, argument))
 FALLIBLE(int, epoll_create1, -1, (int flags), (flags))
 FALLIBLE(int, epoll_ctl, -1, (int set, int how, int fd, struct epoll_event *event),
          (set, how, fd, event))
 FALLIBLE(int, ppoll, -1,
          (struct pollfd * fds, nfds_t count, const struct timespec *timeout, const sigset_t *mask),
          (fds, count, timeout, mask))
-FALLIBLE(int, getaddrinfo, EAI_MEMORY,
-         (const char *host, const char *port, const struct addrinfo *hints, struct addrinfo **list),
-         (host, port, hints, list))
 FALLIBLE(int, socket, -1, (int family, int type, int protocol), (family, type, protocol))
 FALLIBLE(int, connect, -1, (int fd, const void *address, socklen_t len), (fd, address, len))
 FALLIBLE(int, getsockname, -1, (int fd, void *address, socklen_t *len), (fd, address, len))

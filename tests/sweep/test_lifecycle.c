@@ -25,6 +25,7 @@ enum setup {
     SETUP_STANDARD,      /* blocking calls, and a host name */
     SETUP_EXTERNAL_LOOP, /* asynchronous calls */
     SETUP_FENCED,        /* strict mode, a fencing token and a callback */
+    SETUP_HANDOVER,      /* several keys, export and import, listing and a forced release */
     SETUP_TLS,
     SETUP_COUNT
 };
@@ -39,7 +40,6 @@ static const struct injection injections[] = {
     {"pthread_create", EAGAIN, false, "thread"},
     {"pthread_sigmask", EINVAL, false, "thread"},
     {"pipe2", EMFILE, false, "too many open files"},
-    {"fcntl64", EMFILE, false, "too many open files"},
     {"epoll_create1", EMFILE, false, "too many open files"},
     {"epoll_ctl", ENOMEM, false, "memory"},
     {"ppoll", EINTR, false, NULL},
@@ -64,7 +64,8 @@ static const struct injection injections[] = {
 
 struct lifecycle {
     enum setup setup;
-    char uri[64], key[32];
+    char uri[64], key[32], second_key[32];
+    int listed_locks;
     redlock_options options;
     redlock_error error; /* of the first call that failed */
 };
@@ -119,6 +120,39 @@ static void use_lock(redlock_client *client, struct lifecycle *run)
     (void)redlock_release(lock, extended ? &run->error : NULL);
 }
 
+static void count_lock(void *context, const char *key, size_t key_len,
+                       const redlock_inspection *lock)
+{
+    struct lifecycle *run = context;
+
+    (void)key;
+    (void)key_len;
+    run->listed_locks += lock->holder == REDLOCK_HOLDER_ONE;
+}
+
+/* Each call depends on the server state that the previous one reported, which exposes a false
+ * success. */
+static void hand_over_lock(redlock_client *client, struct lifecycle *run)
+{
+    const char *keys[] = {run->key, run->second_key};
+    redlock_error *error = &run->error;
+    redlock_lock *locks[2], *imported;
+    char token[REDLOCK_TOKEN_LEN];
+
+    run->listed_locks = 0;
+    if (redlock_acquire_all(client, keys, 2, TTL_MS, NULL, locks, error) != REDLOCK_OK)
+        return;
+    if (redlock_export(locks[0], token, sizeof token, error) == REDLOCK_OK &&
+        redlock_import(client, run->key, token, NULL, &imported, error) == REDLOCK_OK) {
+        if (redlock_extend(imported, 0, error) == REDLOCK_OK &&
+            redlock_verify(imported, error) == REDLOCK_OK &&
+            redlock_list(client, run->key, count_lock, run, error) == REDLOCK_OK)
+            error->code = redlock_force_release(client, run->key, 0, NULL, NULL, error);
+        (void)redlock_release(imported, NULL);
+    }
+    (void)redlock_release_all(locks, 2, NULL);
+}
+
 /* This runs while failures are injected, so it must not use Check or the server fixture. */
 static void run_lifecycle(struct lifecycle *run)
 {
@@ -128,6 +162,8 @@ static void run_lifecycle(struct lifecycle *run)
         return;
     if (run->setup == SETUP_EXTERNAL_LOOP)
         use_lock_in_loop(client, run);
+    else if (run->setup == SETUP_HANDOVER)
+        hand_over_lock(client, run);
     else
         use_lock(client, run);
     redlock_client_free(client);
@@ -153,7 +189,10 @@ static long count_leaked_blocks(void)
 static bool is_accurate(const struct lifecycle *run, const struct injection *injection)
 {
     switch (run->error.code) {
-    case REDLOCK_OK: /* A release in an external loop does not report its result. */
+    case REDLOCK_OK:
+        if (run->setup == SETUP_HANDOVER && run->listed_locks != 1)
+            return false;
+        /* A release in an external loop does not report its result. */
         return run->setup == SETUP_EXTERNAL_LOOP || servers_with_key(run->key) == 0;
     case REDLOCK_ERR_MEMORY:
     case REDLOCK_ERR_SYSTEM:
@@ -174,6 +213,7 @@ static long sweep_function(struct lifecycle *run, const struct injection *inject
         int descriptors = count_descriptors();
 
         (void)snprintf(run->key, sizeof run->key, "key-%u", key_number++);
+        (void)snprintf(run->second_key, sizeof run->second_key, "key-%u", key_number++);
         inject_start(injection, call);
         run_lifecycle(run);
 
@@ -191,6 +231,18 @@ static long sweep_function(struct lifecycle *run, const struct injection *inject
             return call - 1;
         }
     }
+}
+
+static bool is_always_called(const char *function, enum setup setup)
+{
+    if (strstr(function, "epoll") != NULL)
+        return setup == SETUP_EXTERNAL_LOOP;
+    if (strstr(function, "pthread") != NULL)
+        return setup != SETUP_EXTERNAL_LOOP;
+    if (strcmp(function, "getaddrinfo") == 0)
+        return setup == SETUP_STANDARD;
+    /* Whether a thread has to be woken through its pipe depends on the scheduler. */
+    return strcmp(function, "read") != 0 && strcmp(function, "write") != 0;
 }
 
 static void initialize_node(const struct lifecycle *run)
@@ -236,10 +288,15 @@ START_TEST(test_every_failure_is_survived_or_reported)
     run.options.connect_timeout_ms = TIMEOUT_MS;
     run.options.external_loop = run.setup == SETUP_EXTERNAL_LOOP;
     start_server(&run);
-    for (size_t i = 0; i < sizeof injections / sizeof injections[0]; i++)
-        failures += sweep_function(&run, &injections[i]);
+    for (size_t i = 0; i < sizeof injections / sizeof injections[0]; i++) {
+        const char *function = injections[i].function;
+        long count = sweep_function(&run, &injections[i]);
+
+        ck_assert_msg(count > 0 || !is_always_called(function, run.setup),
+                      "%s was never called. Wrap the function that replaced it.", function);
+        failures += count;
+    }
     (void)printf("setup %d: injected %ld failures\n", _i, failures);
-    ck_assert_int_gt(failures, 50);
 }
 END_TEST
 
