@@ -30,10 +30,12 @@ struct cluster *cluster_new(struct redlock__engine_config config, uint32_t serve
     cluster->now_ns = 100000 * NS_PER_MS;
     for (uint32_t i = 0; i < config.node_count; i++) {
         nodes[i] = (struct redlock__conn_config){.client_name = "fuzz",
+                                                 .password = i == 1 ? "secret" : NULL,
                                                  .connect_timeout_ns = 1000 * NS_PER_MS,
                                                  .read_timeout_ns = 2000 * NS_PER_MS};
         (void)snprintf(nodes[i].address, sizeof nodes[i].address, "node%u:6379", i);
         sim_server_init(&cluster->servers[i], i);
+        cluster->servers[i].password = nodes[i].password;
         cluster->servers[i].native = sim_server_kind(server_kind);
     }
     config.nodes = nodes;
@@ -69,6 +71,7 @@ static void deliver_corrupted(struct cluster *cluster, uint32_t conn, const stru
     size_t removed = corruption->removed < len - offset ? corruption->removed : len - offset;
     const char *rest = start + offset + removed;
 
+    cluster->faulty |= 1u << redlock__engine_conn_node(cluster->engine, conn);
     if (in_string) {
         char header[32];
 
@@ -85,7 +88,7 @@ static bool answer_command(struct cluster *cluster, uint32_t i)
 {
     struct redlock__conn *conn = redlock__engine_conn(cluster->engine, i);
     uint32_t node = redlock__engine_conn_node(cluster->engine, i);
-    struct sim_peer peer = {0};
+    struct sim_peer peer = {.authenticated = true};
     struct sim_reply reply = {0};
     struct sim_args args;
     size_t len;
@@ -127,4 +130,28 @@ void cluster_settle(struct cluster *cluster)
 {
     for (int i = 0; i < SETTLE_ROUND_TRIPS; i++)
         cluster_round_trip(cluster);
+}
+
+void cluster_restart(struct cluster *cluster, uint32_t node)
+{
+    cluster->faulty |= 1u << node;
+    sim_server_flush(&cluster->servers[node]);
+    sim_server_start(&cluster->servers[node], cluster->now_ns);
+    redlock__engine_conn_failed(cluster->engine, node, "connection reset", cluster->now_ns);
+}
+
+void cluster_check_validity(struct cluster *cluster, const struct redlock__lease *lease)
+{
+    struct redlock__value value = redlock__claim_value(lease->claim);
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < cluster->node_count; i++) {
+        struct sim_server *server = &cluster->servers[i];
+        const struct sim_entry *entry = sim_server_find(server, 0, "key", 3, cluster->now_ns);
+        bool stored = entry != NULL && strcmp(entry->value, value.text) == 0 &&
+                      entry->when_ms >= sim_server_wall_ms(server, lease->deadline_ns);
+
+        count += stored || (cluster->faulty >> i & 1) != 0;
+    }
+    FUZZ_CHECK(count > cluster->node_count / 2);
 }

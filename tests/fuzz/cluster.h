@@ -15,13 +15,14 @@ enum {
 struct corruption {
     uint32_t nodes; /* mask of the nodes whose replies are changed */
     bool in_string; /* edit the content of a bulk string, and correct its length */
-    uint8_t offset, removed, text_len;
+    size_t offset, removed, text_len;
     const char *text;
 };
 
 struct cluster {
     struct redlock__engine *engine;
     uint32_t node_count;
+    uint32_t faulty; /* mask of the nodes that have lost data or sent a corrupted reply */
     int64_t now_ns;
     uint64_t random_state;
     struct sim_server servers[CLUSTER_NODES];
@@ -40,5 +41,12 @@ void cluster_round_trip(struct cluster *cluster);
 
 /* Make enough round trips for a handshake and one operation. */
 void cluster_settle(struct cluster *cluster);
+
+/* Restart a server without its data. */
+void cluster_restart(struct cluster *cluster, uint32_t node);
+
+/* Abort unless a majority stores the value of a held lease until its deadline. Faulty nodes are
+ * assumed to store it, because the engine cannot know better. */
+void cluster_check_validity(struct cluster *cluster, const struct redlock__lease *lease);
 
 #endif

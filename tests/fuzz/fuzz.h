@@ -4,6 +4,7 @@
 #ifndef TESTS_FUZZ_H
 #define TESTS_FUZZ_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -17,6 +18,10 @@
             abort();                                                                               \
         }                                                                                          \
     } while (0)
+
+/* Each target defines this flag, and sets it when an input is valid enough to reach its last check.
+ * This exposes a corpus that a change of format has made useless. */
+extern bool fuzz_reached_goal;
 
 /* Test one input and return 0, or abort on a finding. Each target defines this function. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -4,8 +4,10 @@
  * Random bytes would rarely get past the handshake, so model servers produce correct replies and
  * the input edits them. Its first byte selects the configuration, and the rest is a sequence of
  * steps; see run_step(). Whatever the servers say, the engine must not crash, send a malformed
- * command, log control characters or report more validity than the TTL.
+ * command, pass on control characters or report validity that the correct servers contradict.
  */
+#include <string.h>
+
 #include "cluster.h"
 #include "fuzz.h"
 #include "proto/scan.h"
@@ -27,6 +29,8 @@ struct application {
     struct redlock__admin_call *admin_call;
 };
 
+bool fuzz_reached_goal;
+
 /* Return the next byte of the input, or 0 at its end. */
 static uint8_t take_byte(struct input *input)
 {
@@ -34,6 +38,23 @@ static uint8_t take_byte(struct input *input)
         return 0;
     input->size--;
     return *input->data++;
+}
+
+/* Read a command's name or a one-byte index. The stored corpus uses names, which keep their meaning
+ * when the model gains a command. */
+static enum sim_command take_command(struct input *input)
+{
+    for (enum sim_command command = 0; command < SIM_COMMANDS; command++) {
+        const char *name = sim_command_name(command);
+        size_t len = strlen(name);
+
+        if (len < input->size && input->data[len] == ':' && memcmp(input->data, name, len) == 0) {
+            input->data += len + 1;
+            input->size -= len + 1;
+            return command;
+        }
+    }
+    return (enum sim_command)(take_byte(input) % SIM_COMMANDS);
 }
 
 static struct corruption take_corruption(struct input *input)
@@ -44,7 +65,7 @@ static struct corruption take_corruption(struct input *input)
     corruption.offset = take_byte(input);
     corruption.removed = take_byte(input);
     corruption.text = (const char *)input->data;
-    while (input->size > 0 && take_byte(input) != '|' && corruption.text_len < UINT8_MAX)
+    while (input->size > 0 && take_byte(input) != '|')
         corruption.text_len++;
     return corruption;
 }
@@ -113,7 +134,7 @@ static void run_step(struct cluster *cluster, struct application *app, struct in
         start_admin_call(cluster, app, take_byte(input));
         break;
     case 'c': {
-        unsigned command = take_byte(input) % SIM_COMMANDS;
+        enum sim_command command = take_command(input);
 
         cluster->corruptions[command] = take_corruption(input);
         break;
@@ -121,6 +142,9 @@ static void run_step(struct cluster *cluster, struct application *app, struct in
     case 'd':
         redlock__engine_conn_failed(cluster->engine, take_byte(input) % cluster->node_count,
                                     "connection reset", cluster->now_ns);
+        break;
+    case 'k':
+        cluster_restart(cluster, take_byte(input) % cluster->node_count);
         break;
     case 't':
         cluster->now_ns += take_byte(input) * INT64_C(10000000);
@@ -142,6 +166,36 @@ static void check_printable(const char *text)
         FUZZ_CHECK((unsigned char)*text >= ' ' && *text != 0x7f);
 }
 
+static void check_lease(struct cluster *cluster, const struct redlock__lease *lease)
+{
+    for (uint32_t i = 0; i < cluster->node_count; i++)
+        check_printable(redlock__lease_vote_text(lease, i));
+    FUZZ_CHECK(lease->deadline_ns < cluster->now_ns + TTL_MS * INT64_C(1000000));
+    if (redlock__lease_is_held(lease, cluster->now_ns)) {
+        cluster_check_validity(cluster, lease);
+        fuzz_reached_goal |= lease->fenced && cluster->faulty != 0;
+    }
+}
+
+static void check_node_results(const struct cluster *cluster, const redlock_node_result *results)
+{
+    for (uint32_t i = 0; i < cluster->node_count; i++) {
+        check_printable(results[i].text);
+        check_printable(results[i].owner);
+    }
+}
+
+static void check_inspection(const struct cluster *cluster,
+                             const struct redlock__inspection *inspection)
+{
+    uint32_t quorum = redlock__engine_quorum(cluster->engine);
+    redlock_inspection summary;
+
+    check_node_results(cluster, inspection->nodes);
+    redlock__inspection_summarize(inspection, quorum, &summary);
+    FUZZ_CHECK(summary.holder != REDLOCK_HOLDER_ONE || summary.votes >= quorum);
+}
+
 static void check_outputs(struct cluster *cluster, const struct application *app)
 {
     struct redlock__lease *lease;
@@ -153,7 +207,13 @@ static void check_outputs(struct cluster *cluster, const struct application *app
     while (redlock__engine_pull_log(cluster->engine, &level, line))
         check_printable(line);
     if (app->lease != NULL)
-        FUZZ_CHECK(app->lease->deadline_ns < cluster->now_ns + TTL_MS * INT64_C(1000000));
+        check_lease(cluster, app->lease);
+    if (app->inspection != NULL)
+        check_inspection(cluster, app->inspection);
+    if (app->listing != NULL)
+        check_node_results(cluster, app->listing->nodes);
+    if (app->admin_call != NULL)
+        check_node_results(cluster, app->admin_call->results);
 }
 
 static void check_health(const struct cluster *cluster)
@@ -187,6 +247,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         check_outputs(cluster, &app);
     }
     check_health(cluster);
+    for (size_t i = 0; i < app.scan.count; i++)
+        check_printable(app.scan.entries[i].owner);
     cluster_free(cluster);
     redlock__scan_destroy(&app.scan);
     return 0;

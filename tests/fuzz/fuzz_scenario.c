@@ -5,12 +5,15 @@
 #include "chaos/scenario/scenario.h"
 #include "fuzz.h"
 
+bool fuzz_reached_goal;
+
 static void parse_scenario(const uint8_t *data, size_t size,
                            const struct scenario_overrides *overrides)
 {
     char error[SCENARIO_ERROR_SIZE] = "";
     struct scenario *scenario = scenario_parse("fuzz", (const char *)data, size, overrides, error);
 
+    fuzz_reached_goal |= scenario != NULL;
     if (scenario != NULL)
         scenario_free(scenario);
     else

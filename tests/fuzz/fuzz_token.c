@@ -1,11 +1,14 @@
 /*
  * Fuzzes exported tokens. An accepted token must survive formatting. It is then imported, and
- * must not yield a held lock on servers that do not have the key.
+ * may yield a held lock only if the servers have the key and the token counts a quorum of them.
  */
 #include <string.h>
 
 #include "cluster.h"
 #include "fuzz.h"
+#include "util/arith.h"
+
+bool fuzz_reached_goal;
 
 static void check_round_trip(const struct redlock__token *token,
                              const struct redlock__token_list *list)
@@ -38,7 +41,11 @@ static void import_and_extend(const struct redlock__token *token, bool key_exist
                0);
     (void)redlock__engine_extend(engine, lease, 0, cluster->now_ns);
     cluster_settle(cluster);
-    FUZZ_CHECK(key_exists || !redlock__lease_is_held(lease, cluster->now_ns));
+    if (redlock__lease_is_held(lease, cluster->now_ns)) {
+        FUZZ_CHECK(key_exists && redlock__count_nodes(token->counted) > CLUSTER_NODES / 2);
+        cluster_check_validity(cluster, lease);
+        fuzz_reached_goal = true;
+    }
     (void)redlock__engine_release(engine, lease, cluster->now_ns);
     cluster_settle(cluster);
     cluster_free(cluster);

@@ -1,11 +1,13 @@
 /*
- * Fuzzes the parser of node lists. A refused list must be explained, and the canonical address of
- * an accepted node must name the same node when it is parsed again.
+ * Fuzzes the parser of node lists. A refused list must be explained without its password, and the
+ * canonical address of an accepted node must name the same node when it is parsed again.
  */
 #include <string.h>
 
 #include "config/options.h"
 #include "fuzz.h"
+
+bool fuzz_reached_goal;
 
 static void check_canonical_address(const struct redlock__endpoint *endpoint)
 {
@@ -19,6 +21,16 @@ static void check_canonical_address(const struct redlock__endpoint *endpoint)
     FUZZ_CHECK(again.port == endpoint->port && again.database == endpoint->database);
     FUZZ_CHECK(again.user == NULL && again.password == NULL);
     redlock__endpoint_clear(&again);
+    fuzz_reached_goal = true;
+}
+
+/* Return true if the word "secret" occurs exactly once in `uris`, as a password. */
+static bool has_secret_password(const char *uris)
+{
+    const char *password = strstr(uris, ":secret@");
+
+    return password != NULL && strcasestr(uris, "secret") == password + 1 &&
+           strcasestr(password + 2, "secret") == NULL;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -35,6 +47,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         redlock__settings_free(settings);
     } else {
         FUZZ_CHECK(message[0] != '\0');
+        FUZZ_CHECK(!has_secret_password(uris) || strstr(message, "secret") == NULL);
     }
     free(uris);
     return 0;

@@ -25,10 +25,10 @@ static void replay_file(const char *path)
 
 int main(int argc, char **argv)
 {
-    FUZZ_CHECK(argc > 1);
     for (int i = 1; i < argc; i++) {
         (void)fprintf(stderr, "%s\n", argv[i]);
         replay_file(argv[i]);
     }
+    FUZZ_CHECK(fuzz_reached_goal);
     return 0;
 }
