@@ -56,7 +56,7 @@ static void assert_rejected(const redlock_options *options, int rc, const char *
 static const struct good {
     const char *uri, *address, *host, *user, *password;
     unsigned port, database;
-    bool local, numeric;
+    bool unix_socket, numeric;
 } good[] = {
     {"redis://h", "h:6379", "h", NULL, NULL, 6379, 0, false, false},
     {"redis://h/", "h:6379", "h", NULL, NULL, 6379, 0, false, false},
@@ -82,14 +82,6 @@ static const struct good {
     {"unix://:p%2Fw@/s?db=0", "/s", "/s", NULL, "p/w", 0, 0, true, true},
 };
 
-static void assert_text(const char *actual, const char *expected)
-{
-    if (expected == NULL)
-        ck_assert_ptr_null(actual);
-    else
-        ck_assert_str_eq(actual, expected);
-}
-
 START_TEST(test_valid_uri_is_parsed)
 {
     const struct good *g = &good[_i];
@@ -99,11 +91,11 @@ START_TEST(test_valid_uri_is_parsed)
     ck_assert_int_eq(redlock__endpoint_parse(g->uri, &endpoint, &reason), 0);
     ck_assert_str_eq(endpoint.address, g->address);
     ck_assert_str_eq(endpoint.host, g->host);
-    assert_text(endpoint.user, g->user);
-    assert_text(endpoint.password, g->password);
+    ck_assert_pstr_eq(endpoint.user, g->user);
+    ck_assert_pstr_eq(endpoint.password, g->password);
     ck_assert_uint_eq(endpoint.port, g->port);
     ck_assert_uint_eq(endpoint.database, g->database);
-    ck_assert(endpoint.unix_socket == g->local);
+    ck_assert(endpoint.unix_socket == g->unix_socket);
     ck_assert(endpoint.numeric == g->numeric);
     redlock__endpoint_clear(&endpoint);
 }
@@ -699,8 +691,7 @@ static Suite *options_suite(void)
 
     tcase_add_loop_test(endpoints, test_valid_uri_is_parsed, 0, LENGTH(good));
     tcase_add_loop_test(endpoints, test_invalid_uri_is_rejected, 0, LENGTH(bad));
-    tcase_add_loop_test(endpoints, test_uri_error_gives_advice_that_works, 0,
-                        (int)(sizeof mistakes / sizeof mistakes[0]));
+    tcase_add_loop_test(endpoints, test_uri_error_gives_advice_that_works, 0, LENGTH(mistakes));
     tcase_add_test(endpoints, test_overlong_uri_is_rejected);
     tcase_add_test(endpoints, test_rediss_uri_requires_a_tls_build);
     tcase_add_loop_test(endpoints, test_errors_never_quote_a_password, 0, 13);

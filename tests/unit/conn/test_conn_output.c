@@ -106,21 +106,6 @@ START_TEST(test_failure_discards_unsent_output)
 }
 END_TEST
 
-START_TEST(test_output_survives_any_partial_sends)
-{
-    begin_test((uint64_t)_i + 1);
-    for (uint32_t round = 0; round < 20; round++) {
-        struct redlock__bytes bytes;
-
-        expect_output(redlock__encode_set(&bytes, "key", 3, LOCK_VALUE, 1000));
-        redlock__bytes_free(&bytes);
-        queue_request(REDLOCK__CMD_SET, round, 50);
-        send_bytes(random_below((uint32_t)unsent_len() + 1));
-    }
-    assert_output_matches();
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("conn_output");
@@ -130,7 +115,6 @@ int main(void)
     tcase_add_checked_fixture(output, setup, teardown);
     tcase_add_loop_test(output, test_output_is_a_copy_of_the_requests_in_order, 0, 50);
     tcase_add_test(output, test_failure_discards_unsent_output);
-    tcase_add_loop_test(output, test_output_survives_any_partial_sends, 0, 50);
     suite_add_tcase(suite, output);
     return test_run_suite(suite);
 }

@@ -200,7 +200,7 @@ static void run_random_step(int64_t now_ns)
     uint32_t kind = random_below(10);
     if (kind < 4 && end < MAX_REQUESTS) {
         list[end].deadline_ns =
-            now_ns + (random_below(100) < unsorted_percent ? random_below(60) - 5 : 40);
+            now_ns + (random_below(100) < unsorted_percent ? (int64_t)random_below(60) - 5 : 40);
         push(end, list[end].deadline_ns);
         end++;
     } else if (kind < 7 && first < end) {

@@ -17,7 +17,7 @@ START_TEST(test_validity_counts_from_the_start_of_the_attempt)
     replies("..o", 120);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
     ck_assert_int_eq(lease->result, REDLOCK_OK);
-    ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(100), TTL_MS, 10000));
+    ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(100), TTL_MS, DRIFT_PPM));
     ck_assert_uint_eq(lease->counted, 0x7);
     ck_assert_uint_eq(take_wants(), 0);
     ck_assert_int_eq(lease->renew_ns, REDLOCK__NEVER); /* renewal is off by default */
@@ -66,7 +66,7 @@ END_TEST
 
 START_TEST(test_quorum_after_the_validity_fails_as_expired)
 {
-    int64_t last_ms = TTL_MS - redlock__drift_ms(TTL_MS, 10000) - 1;
+    int64_t last_ms = TTL_MS - redlock__drift_ms(TTL_MS, DRIFT_PPM) - 1;
     redlock__lease_start_acquire(lease, wait_ms, at(0));
     attempt(0);
     if (_i == 0) {
@@ -74,13 +74,7 @@ START_TEST(test_quorum_after_the_validity_fails_as_expired)
         ck_assert_int_eq(lease->result, REDLOCK_OK);
         return;
     }
-    redlock__lease_handle_vote(lease,
-                               &(struct redlock__lease_vote){.nodes = 1,
-                                                             .command = REDLOCK__CMD_SET,
-                                                             .round_no = lease->round_no,
-                                                             .vote = REDLOCK_VOTE_OURS,
-                                                             .text = ""},
-                               at(1));
+    replies("o", 1);
     replies(".oo", last_ms + 1);
     ck_assert_int_eq(lease->result, REDLOCK_EXPIRED);
     ck_assert_uint_eq(take_wants(), REDLOCK__WANT_ABANDON);
@@ -126,17 +120,7 @@ START_TEST(test_backoff_stays_within_its_doubling_bounds)
             upper *= 2;
         upper = redlock__min(upper, 100);
         attempt(now_ms);
-        wait_ms = REDLOCK_WAIT_FOREVER;
-        for (uint32_t i = 0; i < 3; i++)
-            redlock__lease_handle_vote(
-                lease,
-                &(struct redlock__lease_vote){.nodes = UINT32_C(1) << i,
-                                              .command = REDLOCK__CMD_SET,
-                                              .round_no = lease->round_no,
-                                              .vote = REDLOCK_VOTE_OTHER_OWNER,
-                                              .text = "",
-                                              .random = &random_state},
-                at(now_ms));
+        replies("xxx", now_ms);
         ck_assert_int_eq(lease->state, REDLOCK__LEASE_WAITING);
         int64_t delay_ms = (lease->retry_ns - at(now_ms)) / REDLOCK__MS;
         ck_assert_int_ge(delay_ms, 10);

@@ -10,10 +10,10 @@ START_TEST(test_successful_extend_moves_the_deadline)
 {
     hold("ooo");
     extend(2 * TTL_MS, 500);
-    ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(0), TTL_MS, 10000));
+    ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(0), TTL_MS, DRIFT_PPM));
     replies("ooo", 501);
     ck_assert_int_eq(lease->result, REDLOCK_OK);
-    ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(500), 2 * TTL_MS, 10000));
+    ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(500), 2 * TTL_MS, DRIFT_PPM));
     ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_DONE);
 }
 END_TEST
@@ -22,10 +22,10 @@ START_TEST(test_shorter_ttl_lowers_the_deadline_before_sending)
 {
     hold("ooo");
     extend(100, 10);
-    ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(10), 100, 10000));
+    ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(10), 100, DRIFT_PPM));
     replies("osses", 20);
     ck_assert_int_eq(lease->result, REDLOCK_NO_QUORUM);
-    ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(10), 100, 10000)); /* stays low */
+    ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(10), 100, DRIFT_PPM)); /* stays low */
 }
 END_TEST
 
@@ -36,7 +36,7 @@ START_TEST(test_failed_extend_keeps_the_deadline_and_keys)
     replies("ooess", 11);
     ck_assert_int_eq(lease->result, REDLOCK_NO_QUORUM);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
-    ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(0), TTL_MS, 10000));
+    ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(0), TTL_MS, DRIFT_PPM));
     ck_assert_uint_eq(take_wants(), 0);
     ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_DONE);
 }
@@ -131,7 +131,7 @@ START_TEST(test_extend_after_the_deadline_fails_as_expired)
     extend(TTL_MS, 900);
     replies("oo", 950);
     int64_t end = redlock__held_until(lease->deadline_ns, 0);
-    redlock__lease_handle_deadline(lease, &random_state, end); /* the engine looks at this first */
+    redlock__lease_handle_deadline(lease, &random_state, end); /* timers run before replies */
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_LOST);
     ck_assert_int_eq(lease->result, REDLOCK_EXPIRED);
     replies("..o", 990);
@@ -179,7 +179,7 @@ START_TEST(test_renewal_is_due_after_a_third_of_the_ttl)
     begin_extend(334);
     replies("ooo", 335);
     ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_RENEWED);
-    ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(334), TTL_MS, 10000));
+    ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(334), TTL_MS, DRIFT_PPM));
     ck_assert_int_eq(lease->renew_ns, at(334) + TTL_MS * REDLOCK__MS / 3);
 }
 END_TEST
@@ -262,7 +262,7 @@ START_TEST(test_manual_extend_waits_for_the_open_renewal)
     begin_extend(401);
     replies("ooo", 402);
     ck_assert_int_eq(lease->result, REDLOCK_OK);
-    ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(401), 5 * TTL_MS, 10000));
+    ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(401), 5 * TTL_MS, DRIFT_PPM));
 }
 END_TEST
 

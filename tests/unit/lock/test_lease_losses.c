@@ -12,7 +12,7 @@ static const int64_t jump_ns = 100 * REDLOCK__MS;
 /* Return the deadline for a round that began at start_ms. */
 static int64_t deadline_from(int64_t start_ms)
 {
-    return redlock__deadline(at(start_ms), TTL_MS, 10000);
+    return redlock__deadline(at(start_ms), TTL_MS, DRIFT_PPM);
 }
 
 /* Report that the clocks of `nodes` jumped forward by by_ns. */

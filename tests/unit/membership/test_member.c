@@ -146,7 +146,7 @@ static void has_no_record(void)
 static const struct {
     void (*change)(void);
     redlock_eligibility kind;
-    bool by_waiting;
+    bool votes_eventually;
     const char *reason;
 } kinds[] = {
     {has_no_handshake, REDLOCK_ELIGIBILITY_UNKNOWN, false, "not connected yet"},
@@ -191,7 +191,7 @@ START_TEST(test_each_eligibility_has_a_reason)
     connect_as((size_t)_i);
     struct redlock__eligibility eligibility = eligibility_of(0);
     assert_kind(0, kinds[_i].kind);
-    ck_assert_int_eq(eligibility.can_vote_at_ns != REDLOCK__NEVER, kinds[_i].by_waiting);
+    ck_assert_int_eq(eligibility.can_vote_at_ns != REDLOCK__NEVER, kinds[_i].votes_eventually);
     assert_reason(0, kinds[_i].reason);
 }
 END_TEST
@@ -263,10 +263,7 @@ END_TEST
 
 START_TEST(test_restart_reports_data_loss_once)
 {
-    connect_initialized_others();
-    info = make_initialized_info(0, 'a', 'a');
-    complete_handshake(0, &info);
-    update_membership();
+    connect_as(HEALTHY);
     now += S(1);
     info = make_initialized_info(0, 'b', 'a');
     ck_assert(complete_handshake(0, &info));
@@ -419,10 +416,7 @@ END_TEST
 
 START_TEST(test_missing_record_reports_data_loss)
 {
-    connect_initialized_others();
-    info = make_initialized_info(0, 'a', 'a');
-    complete_handshake(0, &info);
-    update_membership();
+    connect_as(HEALTHY);
     now += S(5);
     ck_assert(_i == 0 ? reply_no_record() : (has_no_record(), complete_handshake(0, &info)));
     update_membership();
@@ -437,10 +431,7 @@ END_TEST
 START_TEST(test_replaced_record_reports_data_loss)
 {
     struct redlock__record others = make_record(0, 'c');
-    connect_initialized_others();
-    info = make_initialized_info(0, 'a', 'a');
-    complete_handshake(0, &info);
-    update_membership();
+    connect_as(HEALTHY);
     now += S(500);
     ck_assert(reply_record(&others));
     update_membership();
@@ -453,10 +444,7 @@ END_TEST
 /* The run ID and the record stay the same, but the data has been replaced. */
 START_TEST(test_demotion_and_promotion_start_a_quarantine)
 {
-    connect_initialized_others();
-    info = make_initialized_info(0, 'a', 'a');
-    complete_handshake(0, &info);
-    update_membership();
+    connect_as(HEALTHY);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     now += S(500);
     if (_i == 0) { /* a sample sees the replica role */
@@ -539,10 +527,7 @@ END_TEST
 /* GET fails with -BUSY while a slow script runs. */
 START_TEST(test_failed_record_read_is_not_a_mismatch)
 {
-    connect_initialized_others();
-    info = make_initialized_info(0, 'a', 'a');
-    complete_handshake(0, &info);
-    update_membership();
+    connect_as(HEALTHY);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     refuse_info(REDLOCK__INFO_RECORD);
     deliver_reply(REDLOCK__CMD_READ_RECORD);

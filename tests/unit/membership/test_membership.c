@@ -167,19 +167,17 @@ END_TEST
 static const struct {
     void (*change)(struct redlock__record *);
     uint32_t quorum;
-    int64_t max_ttl_ms;
     const char *text;
 } differences[] = {
-    {change_node_count, 0, 0, "initialized as one of 4 nodes, but this list has 5"},
-    {change_quorum, 3, 0, "initialized for a quorum of 4, but this client asks for 3"},
-    {quorum_too_small, 0, 0, "its membership record has an invalid quorum of 2 of 5"},
-    {quorum_too_large, 0, 0, "its membership record has an invalid quorum of 6 of 5"},
+    {change_node_count, 0, "initialized as one of 4 nodes, but this list has 5"},
+    {change_quorum, 3, "initialized for a quorum of 4, but this client asks for 3"},
+    {quorum_too_small, 0, "its membership record has an invalid quorum of 2 of 5"},
+    {quorum_too_large, 0, "its membership record has an invalid quorum of 6 of 5"},
 };
 
 START_TEST(test_records_that_conflict_with_options_are_mismatches)
 {
     membership.configured_quorum = differences[_i].quorum;
-    membership.configured_max_ttl_ms = differences[_i].max_ttl_ms;
     connect_all(ALL, differences[_i].change);
     for (uint32_t i = 0; i < MEMBERS; i++) {
         assert_kind(i, REDLOCK_ELIGIBILITY_CONFIG_MISMATCH);
@@ -231,9 +229,11 @@ END_TEST
 
 START_TEST(test_larger_membership_is_the_reference)
 {
-    connect_all(_i == 0 ? 0x13 : 0x03, change_id);
+    uint32_t changed = _i == 0 ? 0x13 : 0x03, majority = _i == 0 ? changed : ALL & ~changed;
+
+    connect_all(changed, change_id);
     for (uint32_t i = 0; i < MEMBERS; i++) {
-        bool in_majority = (i < 2 || (i == 4 && _i == 0)) == (_i == 0);
+        bool in_majority = (majority >> i & 1) != 0;
         assert_kind(i, in_majority ? REDLOCK_ELIGIBILITY_CAN_VOTE
                                    : REDLOCK_ELIGIBILITY_CONFIG_MISMATCH);
     }

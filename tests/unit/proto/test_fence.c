@@ -74,8 +74,7 @@ START_TEST(test_scores_are_parsed_in_every_server_format)
 {
     static const struct {
         const char *text;
-        int64_t
-            number; /* ---- 1 if invalid ------------------------------------------------------- */
+        int64_t number; /* -1 if invalid */
     } cases[] = {{"0", 0},
                  {"1", 1},
                  {"41", 41},

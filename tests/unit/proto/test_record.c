@@ -81,80 +81,54 @@ START_TEST(test_record_round_trips)
 }
 END_TEST
 
-static const char *const malformed[] = {
-    "",
-    "redlock",
-    "redlock=1",
-    "redlock=1 ",
-    " " GOOD,
-    GOOD " ",
-    GOOD "\n",
-    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
-    "run=" RUN_ID "8 offset=-1", /* 41-character run ID */
-    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
-    "run=" RUN_ID,
-    GOOD "x",
-    GOOD " shard=1",
-    "redlock=2 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
-    "run=" RUN_ID " offset=-1",
-    "redlock=10 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
-    "run=" RUN_ID " offset=-1",
-    "redlock=1  group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
-    "run=" RUN_ID " offset=-1",
-    "redlock=1 group=ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 run=" RUN_ID
-    " offset=-1",
-    "redlock=1 group=00000000000000FF member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
-    "run=" RUN_ID " offset=-1",
-    "redlock=1 group=0x000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
-    "run=" RUN_ID " offset=-1",
-    "redlock=1 group=000000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
-    "run=" RUN_ID " offset=-1",
-    "redlock=1 group=000000000000zzff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
-    "run=" RUN_ID " offset=-1",
-    "redlock=1 group=00000000000000ff member=02 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
-    "run=" RUN_ID " offset=-1",
-    "redlock=1 group=00000000000000ff member=-2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
-    "run=" RUN_ID " offset=-1",
-    "redlock=1 group=00000000000000ff member=2 n=+5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
-    "run=" RUN_ID " offset=-1",
-    "redlock=1 group=00000000000000ff member=2 n=100000 quorum=3 max_ttl_ms=60000 durable=1 "
-    "retired=0 run=" RUN_ID " offset=-1",
-    "redlock=1 group=00000000000000ff member=2 n= quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
-    "run=" RUN_ID " offset=-1",
-    "redlock=1 group=00000000000000ff member=2 quorum=3 n=5 max_ttl_ms=60000 durable=1 retired=0 "
-    "run=" RUN_ID " offset=-1",
-    "redlock=1 group=00000000000000ff n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
-    "run=" RUN_ID " offset=-1",
-    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=0 durable=1 retired=0 "
-    "run=" RUN_ID " offset=-1",
-    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=-1 durable=1 retired=0 "
-    "run=" RUN_ID " offset=-1",
-    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=31536000001 durable=1 "
-    "retired=0 run=" RUN_ID " offset=-1",
-    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=99999999999999999999 "
-    "durable=1 retired=0 run=" RUN_ID " offset=-1",
-    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=2 retired=0 "
-    "run=" RUN_ID " offset=-1",
-    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=2 "
-    "run=" RUN_ID " offset=-1",
-    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=01 retired=0 "
-    "run=" RUN_ID " offset=-1",
-    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=yes "
-    "retired=0 run=" RUN_ID " offset=-1",
-    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
-    "run=",
-    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
-    "run=01234 6789",
-    "redlock=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
-    "run=01234\xff",
-    "REDLOCK=1 group=00000000000000ff member=2 n=5 quorum=3 max_ttl_ms=60000 durable=1 retired=0 "
-    "run=" RUN_ID " offset=-1",
+/* Each edit makes one part of GOOD invalid. */
+static const struct {
+    const char *part, *replacement;
+} malformed[] = {
+    {"redlock=1", " redlock=1"},
+    {"redlock=1", "redlock=1 "},
+    {"redlock=1", "redlock=2"},
+    {"redlock=1", "redlock=10"},
+    {"redlock=1", "REDLOCK=1"},
+    {"00000000000000ff", "ff"},
+    {"00000000000000ff", "00000000000000FF"},
+    {"00000000000000ff", "0x000000000000ff"},
+    {"00000000000000ff", "000000000000000ff"},
+    {"00000000000000ff", "000000000000zzff"},
+    {"member=2", "member=02"},
+    {"member=2", "member=-2"},
+    {"member=2 ", ""},
+    {"n=5", "n=+5"},
+    {"n=5", "n=100000"},
+    {"n=5", "n="},
+    {"n=5 quorum=3", "quorum=3 n=5"},
+    {"60000", "0"},
+    {"60000", "-1"},
+    {"60000", "31536000001"},
+    {"60000", "99999999999999999999"},
+    {"durable=1", "durable=2"},
+    {"durable=1", "durable=01"},
+    {"durable=1", "durable=yes"},
+    {"retired=0", "retired=2"},
+    {"offset=-1", "offset=-1 "},
+    {"offset=-1", "offset=-1\n"},
+    {"offset=-1", "offset=-1x"},
+    {"offset=-1", "offset=-1 shard=1"},
+    {RUN_ID, RUN_ID "8"},
+    {RUN_ID, ""},
+    {RUN_ID, "01234 6789"},
+    {RUN_ID, "01234\xff"},
 };
 
 START_TEST(test_malformed_record_is_rejected)
 {
     struct redlock__record record = records[1];
-    ck_assert(!redlock__record_parse(malformed[_i], &record));
+    const char *valid = GOOD, *part = strstr(valid, malformed[_i].part);
+    char text[REDLOCK__RECORD_LEN];
+
+    (void)snprintf(text, sizeof text, "%.*s%s%s", (int)(part - valid), valid,
+                   malformed[_i].replacement, part + strlen(malformed[_i].part));
+    ck_assert_msg(!redlock__record_parse(text, &record), "%s", text);
     assert_same(&record, &records[1]); /* untouched */
 }
 END_TEST
@@ -164,7 +138,7 @@ START_TEST(test_truncated_or_corrupted_record_is_rejected)
     char text[REDLOCK__RECORD_LEN];
     struct redlock__record record = good;
     ck_assert(redlock__record_parse(GOOD, &record)); /* the unmodified text is valid */
-    for (size_t len = 0; len + 40 < sizeof(GOOD); len++) {
+    for (size_t len = 0; len < strlen(GOOD); len++) {
         snprintf(text, sizeof(text), "%.*s", (int)len, GOOD);
         ck_assert_msg(!redlock__record_parse(text, &record), "%s", text);
     }

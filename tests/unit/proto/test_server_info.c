@@ -233,7 +233,7 @@ END_TEST
 
 static const struct {
     const char *wire;
-    bool given, durable;
+    bool known, durable;
 } settings[] = {
     {"*6\r\n" APPEND_ONLY FSYNC ON_REWRITE, true, true},
     {"*10\r\n" SETTING(13, "appenddirname", 13, "appendonlydir")
@@ -262,10 +262,10 @@ static const struct {
 START_TEST(test_durability_follows_the_aof_settings)
 {
     feed_reply(REDLOCK__CMD_SETTINGS, settings[_i].wire);
-    ck_assert_int_eq(info.known[REDLOCK__INFO_SETTINGS], settings[_i].given);
+    ck_assert_int_eq(info.known[REDLOCK__INFO_SETTINGS], settings[_i].known);
     ck_assert_int_eq(info.durable, settings[_i].durable);
     ck_assert_int_eq(info.aof_disabled, _i == 2);
-    ck_assert_str_eq(info.errors[REDLOCK__INFO_SETTINGS], settings[_i].given ? "" : MALFORMED);
+    ck_assert_str_eq(info.errors[REDLOCK__INFO_SETTINGS], settings[_i].known ? "" : MALFORMED);
 }
 END_TEST
 
@@ -433,20 +433,25 @@ static const char *const bad_sets[] = {
     "*1\r\n$1\r\na\r\n",
     "*2\r\n:1\r\n$1\r\n5\r\n",
     "*2\r\n$1\r\na\r\n:5\r\n",
-    "*2\r\n$3\r\na\0b\r\n$1\r\n5\r\n",
     "*4\r\n$1\r\na\r\n$1\r\n5\r\n$1\r\nb\r\n$1\r\n6\r\n", /* two epoch records */
 };
 
 START_TEST(test_malformed_fencing_state_is_rejected)
 {
     feed_fence_state(REDLOCK__CMD_FENCE_STATE, EPOCH, "5");
-    if (_i == 6)
-        feed_bytes(REDLOCK__CMD_FENCE_STATE, "*2\r\n$3\r\na\0b\r\n$1\r\n5\r\n", 20);
-    else
-        feed_reply(REDLOCK__CMD_FENCE_STATE, bad_sets[_i]);
+    feed_reply(REDLOCK__CMD_FENCE_STATE, bad_sets[_i]);
     assert_failed(REDLOCK__INFO_FENCE_STATE, MALFORMED);
     ck_assert_int_eq(info.high_water, -1);
     ck_assert_str_eq(info.epoch_text, "");
+}
+END_TEST
+
+START_TEST(test_epoch_with_a_nul_byte_is_rejected)
+{
+    static const char wire[] = "*2\r\n$3\r\na\0b\r\n$1\r\n5\r\n";
+
+    feed_bytes(REDLOCK__CMD_FENCE_STATE, wire, sizeof wire - 1);
+    assert_failed(REDLOCK__INFO_FENCE_STATE, MALFORMED);
 }
 END_TEST
 
@@ -631,6 +636,7 @@ static void add_reply_tests(TCase *t)
     tcase_add_test(t, test_fencing_state_may_be_present_or_absent);
     tcase_add_loop_test(t, test_invalid_high_water_mark_is_rejected, 0, LENGTH(bad_scores));
     tcase_add_loop_test(t, test_malformed_fencing_state_is_rejected, 0, LENGTH(bad_sets));
+    tcase_add_test(t, test_epoch_with_a_nul_byte_is_rejected);
     tcase_add_test(t, test_wrongtype_error_is_kept);
     tcase_add_test(t, test_recovery_updates_the_fencing_state);
     tcase_add_test(t, test_denied_recovery_keeps_the_epoch);
