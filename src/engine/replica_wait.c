@@ -258,6 +258,10 @@ static void drop_stale_connection(struct redlock__replica_wait *replicas,
     if (redlock__conn_set_ready(replicas->conns) == 0 || !slot_is_connected(slot) ||
         strcmp(main_info->run_id, aux_info->run_id) == 0)
         return;
+    /* A failed INFO is no evidence of a restart. The main connection repeats it with each sample.
+     * A WAIT connection has to reconnect, but may finish its write first. */
+    if (main_info->run_id[0] == '\0' || (aux_info->run_id[0] == '\0' && slot->busy))
+        return;
     redlock__conn_fail(aux_is_newer ? main_conn : aux,
                        "the server at this address restarted or was replaced", now_ns);
     replicas->conns->readable |= UINT32_C(1) << ONLY_NODE;

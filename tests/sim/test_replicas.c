@@ -75,6 +75,31 @@ START_TEST(test_batched_renewal_waits_for_a_connection)
 }
 END_TEST
 
+/* INFO fails in the first handshakes. The run ID then arrives during an extend, in a sample
+ * or on a second WAIT connection. */
+START_TEST(test_late_run_id_is_not_taken_for_a_restart)
+{
+    struct sim *sim = create_replicated_node(1, 0, 101);
+    struct sim_lock *lock;
+
+    sim_set_error(sim, 0, SIM_INFO_SERVER, "ERR try again");
+    sim_start_client(sim, 0);
+    lock = sim_lock_now(sim, 0, "k", 10000);
+    sim_heal(sim);
+    sim_run(sim, _i == 0 ? 900 * SIM_MS : 0);
+    sim_trigger(sim, 0, 0, SIM_WAIT, 1, SIM_DELAY_REPLY);
+    ck_assert_int_eq(sim_extend(sim, lock, 0), REDLOCK_OK);
+    if (_i == 1)
+        ck_assert_int_eq(sim_try(sim, 0, "second", 10000), REDLOCK_OK);
+    sim_run(sim, 200 * SIM_MS);
+    sim_deliver(sim, 0, 0);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
+    sim_run(sim, 2 * SIM_S);
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("replicas");
@@ -84,5 +109,6 @@ int main(void)
     tcase_add_loop_test(t, test_unnoticed_restart_is_quarantined, 0, 10);
     tcase_add_loop_test(t, test_lock_survives_flapping_connections, 0, 60);
     tcase_add_test(t, test_batched_renewal_waits_for_a_connection);
+    tcase_add_loop_test(t, test_late_run_id_is_not_taken_for_a_restart, 0, 2);
     return scenario_main(suite);
 }
