@@ -198,7 +198,7 @@ static bool update_first_seen(struct redlock__member *member, int64_t now_ns)
     int64_t since_ns;
 
     member->first_seen_pending = false;
-    if (!info->known[REDLOCK__INFO_FIRST_SEEN])
+    if (!info->known[REDLOCK__INFO_FIRST_SEEN] || redlock__member_has_current_record(member))
         return false;
     if (flushed)
         restart_observation(member, now_ns);

@@ -305,9 +305,9 @@ bool redlock__monitor_read_state(struct redlock__monitor *monitor, uint32_t node
     /* The record is read first, so that a flushed node is quarantined before its missing epoch
      * can start a recovery. */
     bool record_sent = request_info(monitor, node, REDLOCK__CMD_READ_RECORD, now_ns);
-    bool fencing_sent = request_info(monitor, node, REDLOCK__CMD_FENCE_STATE, now_ns);
 
-    return record_sent || fencing_sent;
+    request_first_seen(monitor, node, now_ns);
+    return request_info(monitor, node, REDLOCK__CMD_FENCE_STATE, now_ns) || record_sent;
 }
 
 void redlock__monitor_recheck_state(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)

@@ -75,8 +75,8 @@ bool redlock__monitor_has_fencing_state(const struct redlock__monitor *monitor, 
 const char *redlock__monitor_explain_fencing_error(const struct redlock__monitor *monitor,
                                                    uint32_t node, char text[REDLOCK_TEXT_LEN]);
 
-/* Queue reads of the node's membership record and then its fencing state. Return false if neither
- * was queued. */
+/* Queue reads of the node's membership record, its first-seen key if it lacks a record, and then
+ * its fencing state. Return false if neither the record nor the state will be read. */
 bool redlock__monitor_read_state(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns);
 
 /* Queue reads of the node's membership record and fencing state because they may have changed,

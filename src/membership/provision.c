@@ -264,8 +264,11 @@ static bool plan_node(const struct redlock__provision *provision, struct redlock
 static void write_record(struct redlock__provision *provision, struct redlock__admin_call *call,
                          uint32_t node, const struct redlock__record *record, int64_t now_ns)
 {
-    assert(call->stage == REDLOCK__ADMIN_READING);
-    if (redlock__monitor_write_record(provision->monitor, node, record, "", now_ns)) {
+    /* On a node without a record, only the first-seen key reveals a flush since the quarantine. */
+    const char *first_seen =
+        call->config.no_leases_out ? "" : provision->monitor->members[node].first_seen;
+
+    if (redlock__monitor_write_record(provision->monitor, node, record, first_seen, now_ns)) {
         call->records_sent |= UINT32_C(1) << node;
         return;
     }
@@ -488,7 +491,7 @@ static void report_records(struct redlock__provision *provision, struct redlock_
             set_result(call, i, REDLOCK_VOTE_ERROR, "the node did not confirm the new maximum TTL");
         else if (retire && member->has_record && member->record.retired)
             set_result(call, i, REDLOCK_VOTE_OURS, "retired");
-        else if (!retire && provision->monitor->eligibility[i].can_vote)
+        else if (!retire && member->has_record && provision->monitor->eligibility[i].can_vote)
             set_result(call, i, REDLOCK_VOTE_OURS, "initialized");
         else
             set_result(call, i, REDLOCK_VOTE_INELIGIBLE, provision->monitor->eligibility[i].text);

@@ -473,6 +473,26 @@ START_TEST(test_unconfirmed_record_fails_the_call)
 }
 END_TEST
 
+/* Uninitialized nodes grant locks after their quarantine, so a flush can lose one. It happens
+ * before the call, or while the record is in transit. */
+START_TEST(test_node_flushed_after_its_quarantine_gets_no_record)
+{
+    struct sim *sim = create_uninitialized(0);
+    struct redlock__admin_call *init;
+
+    sim_run(sim, 4 * SIM_S);
+    sim_trigger(sim, SLOW, FLUSHED, SIM_WRITE_RECORD, 1, SIM_DELAY_REQUEST);
+    init = start_admin(sim, SLOW, (struct redlock__admin_config){0});
+    sim_run(sim, _i * 20 * SIM_MS);
+    sim_server_flush(&sim->servers[FLUSHED]);
+    sim_heal(sim);
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_ptr_null(sim_value(sim, FLUSHED, REDLOCK__RECORD_KEY));
+    ck_assert_int_eq(finish_init(sim, SLOW, init), _i == 0 ? REDLOCK_PENDING : REDLOCK_NO_QUORUM);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("init");
@@ -494,5 +514,6 @@ int main(void)
     tcase_add_test(t, test_retired_node_without_fencing_state_is_not_polled);
     tcase_add_test(t, test_denied_record_write_is_not_repeated);
     tcase_add_test(t, test_unconfirmed_record_fails_the_call);
+    tcase_add_loop_test(t, test_node_flushed_after_its_quarantine_gets_no_record, 0, 2);
     return scenario_main(suite);
 }
