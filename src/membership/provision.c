@@ -420,6 +420,8 @@ static void write_records(struct redlock__provision *provision, struct redlock__
         return;
     if (call->result == REDLOCK_PENDING && !provision->monitor->membership.initialized)
         return; /* new nodes are initialized together */
+    if (!provision->monitor->membership.initialized)
+        call->new_id = derive_membership_id(provision);
     for (uint32_t i = 0; i < provision->conns->node_count; i++) {
         struct redlock__record record = make_record(provision, i);
 
@@ -430,6 +432,28 @@ static void write_records(struct redlock__provision *provision, struct redlock__
     if (call->result == 0 && call->config.operation == REDLOCK__CHANGE_MAX_TTL)
         change_max_ttl(provision, call, now_ns);
     call->set_up_fencing = call->result == 0 && call->config.operation != REDLOCK__RETIRE_NODE;
+}
+
+/* Give all nodes the call's new membership ID if only some of them accepted it. After every node
+ * has lost its data, a running client may restore the previous ID while the call writes its own. */
+static void unify_membership_ids(struct redlock__provision *provision,
+                                 struct redlock__admin_call *call, int64_t now_ns)
+{
+    const struct redlock__member *members = provision->monitor->members;
+    bool accepted = false;
+
+    for (uint32_t i = 0; i < provision->conns->node_count; i++)
+        accepted |= members[i].has_record && members[i].record.membership_id == call->new_id;
+    for (uint32_t i = 0; accepted && i < provision->conns->node_count; i++) {
+        struct redlock__record record = members[i].record;
+
+        if (!members[i].has_record || record.membership_id == call->new_id ||
+            record.node_count != provision->conns->node_count)
+            continue;
+        record.membership_id = call->new_id;
+        write_record(provision, call, i, &record, now_ns);
+    }
+    call->set_up_fencing &= call->result == 0;
 }
 
 /* Add the outcome of fencing setup to the admin call's results. Fail the call if call->fence_error
@@ -530,6 +554,8 @@ static bool advance_stage(struct redlock__provision *provision, struct redlock__
     case REDLOCK__ADMIN_WRITING_RECORDS:
         if ((call->records_sent & provision->monitor->records_pending) != 0)
             return false;
+        if (call->new_id != 0)
+            unify_membership_ids(provision, call, now_ns);
         if (call->set_up_fencing && call->records_sent != 0)
             read_nodes(provision, call, now_ns);
         break;

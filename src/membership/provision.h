@@ -43,6 +43,7 @@ struct redlock__admin_call {
     enum redlock__admin_stage stage;
     bool done;           /* result, wait_ms and results are final */
     bool set_up_fencing; /* fencing epochs may be written after the records */
+    uint64_t new_id;     /* the membership ID that this call introduced, or 0 */
     int64_t connect_deadline_ns;
     int64_t read_started_ns, read_deadline_ns;
     int64_t previous_max_ttl_ms;        /* the value being written to the membership records */

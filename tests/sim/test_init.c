@@ -493,6 +493,26 @@ START_TEST(test_node_flushed_after_its_quarantine_gets_no_record)
 }
 END_TEST
 
+/* A client that remembers the previous membership restores its record on `_i` nodes first. */
+START_TEST(test_race_with_restored_records_leaves_one_membership)
+{
+    struct sim *sim = create_uninitialized(0);
+    struct redlock__admin_call *init;
+
+    sim_trigger(sim, SLOW, SIM_ALL, SIM_WRITE_RECORD, 1, SIM_DELAY_REQUEST);
+    init = start_init(sim, SLOW);
+    sim_run(sim, 20 * SIM_MS);
+    for (uint32_t i = 0; i < (uint32_t)_i; i++)
+        sim_write_record(sim, i, false);
+    sim_deliver(sim, SLOW, SIM_ALL);
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_int_eq(finish_init(sim, SLOW, init), REDLOCK_OK);
+    sim_start_client(sim, OTHER);
+    ck_assert_int_gt(fenced_cycle(sim, OTHER), 0);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("init");
@@ -515,5 +535,6 @@ int main(void)
     tcase_add_test(t, test_denied_record_write_is_not_repeated);
     tcase_add_test(t, test_unconfirmed_record_fails_the_call);
     tcase_add_loop_test(t, test_node_flushed_after_its_quarantine_gets_no_record, 0, 2);
+    tcase_add_loop_test(t, test_race_with_restored_records_leaves_one_membership, 1, N + 1);
     return scenario_main(suite);
 }
