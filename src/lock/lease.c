@@ -244,7 +244,10 @@ void redlock__lease_handle_clock_jump(struct redlock__lease *lease, uint32_t nod
     lease->nodes[node].expiry_ns = redlock__add_saturating(lease->nodes[node].expiry_ns, -jump_ns);
     lease->nodes[node].clock_jump_ns =
         redlock__add_saturating(lease->nodes[node].clock_jump_ns, jump_ns);
-    if (has_counted_set(lease))
+    /* A held lock must not wait for better votes, because its deadline is approaching. */
+    if (lease->deadline_ns == 0)
+        lease->round.jumped |= UINT32_C(1) << node;
+    else
         recheck_validity(lease, now_ns);
 }
 
@@ -312,6 +315,7 @@ void redlock__lease_begin_commit(struct redlock__lease *lease)
 {
     uint32_t granted = lease->round.ours;
     uint32_t committed = granted & ~lease->uncommitted;
+    uint32_t jumped = lease->round.jumped;
 
     assert(lease->state == REDLOCK__LEASE_ACQUIRING && lease->fenced);
     lease->wants &= ~(uint32_t)REDLOCK__WANT_COMMIT;
@@ -319,6 +323,7 @@ void redlock__lease_begin_commit(struct redlock__lease *lease)
     lease->round_command = REDLOCK__CMD_FENCE_COMMIT;
     redlock__round_begin(&lease->round, lease->quorum, lease->round.counted, all_nodes(lease),
                          lease->round.start_ns);
+    lease->round.jumped = jumped;
     (void)redlock__round_vote(&lease->round, committed, REDLOCK_VOTE_OURS);
 }
 

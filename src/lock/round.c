@@ -26,6 +26,15 @@ static enum redlock__verdict check_majority(const struct redlock__round *round)
     return REDLOCK__ROUND_BUSY;
 }
 
+/* Return true if the nodes without a clock jump lack a quorum that pending replies can complete. */
+static bool can_replace_jumped_nodes(const struct redlock__round *round)
+{
+    uint32_t steady = round->counted & ~round->jumped;
+
+    return redlock__count_nodes(round->ours & steady) < round->quorum &&
+           redlock__count_nodes((round->ours | round->pending) & steady) >= round->quorum;
+}
+
 /* Return the outcome of the votes so far: WON if a quorum of eligible nodes succeeded, else BUSY if
  * a quorum replied without error, else NO_QUORUM. Returns OPEN if pending replies could change it.
  * A quorum that needs recently started nodes can be BUSY if older nodes report another owner. */
@@ -34,7 +43,7 @@ static enum redlock__verdict compute_verdict(const struct redlock__round *round)
     uint32_t replies;
 
     if (redlock__count_nodes(round->ours & round->counted) >= round->quorum)
-        return check_majority(round);
+        return can_replace_jumped_nodes(round) ? REDLOCK__ROUND_OPEN : check_majority(round);
     if (redlock__count_nodes((round->ours | round->pending) & round->counted) >= round->quorum)
         return REDLOCK__ROUND_OPEN;
     replies = redlock__count_nodes(round->ours | round->free | round->other_owner);
@@ -101,7 +110,7 @@ bool redlock__round_give_up(struct redlock__round *round)
     round->pending = 0;
     if (!seal_verdict(round))
         return false;
-    if (round->verdict == REDLOCK__ROUND_WON) /* The older nodes had too little time to answer. */
+    if (round->verdict == REDLOCK__ROUND_WON) /* The round was waiting for more reliable votes. */
         round->verdict = REDLOCK__ROUND_NO_QUORUM;
     return true;
 }

@@ -5,6 +5,7 @@
  * is impossible, it is BUSY if a quorum reports the state of the key, and NO_QUORUM otherwise.
  * A majority that depends on young nodes is BUSY if a quorum of older nodes answers and one of them
  * reports another owner (docs/safety.md, "Standard and strict mode").
+ * A majority that depends on a node whose clock jumped waits while the other nodes can form one.
  *
  * The verdict is sealed as soon as no outstanding reply can change it, so it does not depend on the
  * order of replies. Later replies are only recorded.
@@ -28,6 +29,7 @@ struct redlock__round {
     int64_t start_ns; /* time before the first request was queued (Redlock step 1) */
     uint32_t counted; /* nodes whose success counts towards the quorum */
     uint32_t young;   /* may have lost the key in a restart; set before any vote */
+    uint32_t jumped;  /* a clock jump has shortened the validity of their votes */
     uint32_t pending; /* nodes that have not voted yet */
     uint32_t ours, free, other_owner; /* nodes by vote; a node in none of the masks failed */
     uint32_t quorum;

@@ -81,6 +81,24 @@ START_TEST(test_forward_jump_costs_one_vote)
 }
 END_TEST
 
+/* In standard mode the node still votes. It replies first, and the jump exceeds the TTL or not. */
+START_TEST(test_jump_on_one_node_does_not_affect_an_acquire)
+{
+    struct sim *sim = scenario_new(5, 1, 7050);
+    struct sim_lock *lock;
+
+    for (int i = 1; i < 5; i++)
+        sim_latency(sim, 0, i, i * SIM_MS, i * SIM_MS);
+    sim_run(sim, 2 * SIM_S);
+    sim_server_jump_clock(&sim->servers[0], (_i == 0 ? 30 : 9) * SIM_S);
+    lock = sim_lock_now(sim, 0, "k", 10000);
+    ck_assert_int_eq(lock->result, REDLOCK_OK);
+    sim_run(sim, 9 * SIM_S);
+    ck_assert(sim_held(sim, lock));
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_backward_jump_costs_no_vote)
 {
     struct sim *sim = create_initialized(5, 1, 7100 + (uint64_t)_i);
@@ -288,6 +306,7 @@ int main(void)
     Suite *suite = suite_create("clocks");
     TCase *t = scenario_case(suite, "jumps", 30);
     tcase_add_loop_test(t, test_forward_jump_costs_one_vote, 0, 20);
+    tcase_add_loop_test(t, test_jump_on_one_node_does_not_affect_an_acquire, 0, 2);
     tcase_add_loop_test(t, test_backward_jump_costs_no_vote, 0, 20);
     tcase_add_loop_test(t, test_forward_jump_ends_a_lock_with_a_bare_quorum, 0, 20);
     tcase_add_loop_test(t, test_local_clock_stall_shortens_validity_and_keeps_votes, 0, 50);

@@ -169,11 +169,12 @@ START_TEST(test_clock_jump_in_either_round_shortens_validity)
     if (_i == 0)
         redlock__lease_handle_clock_jump(lease, 0, 300 * REDLOCK__MS, at(10));
     deliver_grant(1, 7, 10);
+    replies("...ss", 10);
     deliver_grant(2, 8, 10);
     begin_commit();
     if (_i == 1)
         redlock__lease_handle_clock_jump(lease, 0, 300 * REDLOCK__MS, at(15));
-    replies("oo", 20);
+    replies("oo.ss", 20);
     ck_assert_int_eq(lease->deadline_ns, deadline_from(-300));
 }
 END_TEST

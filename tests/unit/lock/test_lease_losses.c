@@ -200,7 +200,7 @@ START_TEST(test_clock_jump_during_acquire_shortens_validity)
     replies("oo", 2);
     if (_i == 1)
         jump_clocks(0x02, jump_ns, 3); /* after the node's reply */
-    replies("..o", 4);
+    replies("..oss", 4);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
     ck_assert_int_eq(lease->deadline_ns, deadline_from(0) - jump_ns);
 }
@@ -211,7 +211,7 @@ START_TEST(test_clock_jump_of_a_full_ttl_fails_the_acquire)
     redlock__lease_start_acquire(lease, wait_ms, at(0));
     attempt(0);
     jump_clocks(0x01, TTL_MS * REDLOCK__MS, 1);
-    replies("ooo", 2);
+    replies("oooss", 2);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ENDED);
     ck_assert_int_eq(lease->result, REDLOCK_EXPIRED);
 }
