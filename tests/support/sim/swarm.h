@@ -144,6 +144,7 @@ struct swarm {
     enum sim_command armed_command;
     struct swarm_loss losses[SWARM_MAX_FAULTS];
     uint32_t loss_count;
+    uint32_t damaged_nodes; /* nodes that have had a data loss, an eviction or a forward jump */
     uint32_t unrecorded_flushes; /* nodes flushed while a client may have had no record of them */
     uint32_t first_seen_refused; /* nodes that have failed the first-seen script */
     bool restarts_hidden;        /* INFO failed, and standard mode carries on without it */

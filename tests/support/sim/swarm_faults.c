@@ -58,6 +58,7 @@ static void record_key_loss(struct swarm *swarm, uint32_t node, int64_t unprotec
     struct sim *sim = swarm->sim;
     struct sim_server *server = &sim->servers[node];
 
+    swarm->damaged_nodes |= UINT32_C(1) << node;
     sim_server_expire(server, sim->now_ns);
     for (size_t i = 0; i < server->entry_count; i++) {
         struct swarm_value *value = swarm_find_value(swarm, server->entries[i].value);

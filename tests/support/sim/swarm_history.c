@@ -165,6 +165,9 @@ static void check_extend_availability(struct swarm *swarm, const struct sim_lock
 {
     struct sim *sim = swarm->sim;
     const struct swarm_value *value = lock->user;
+    /* "Extension and the counted set": a grant in transit cannot replace a lost vote. */
+    bool grants_in_transit =
+        sim->now_ns - value->exposure.started_ns <= 2 * sim->config.latency_max_ns;
     uint32_t healthy = 0;
 
     /* A token names only the grants that arrived before the export. */
@@ -176,7 +179,8 @@ static void check_extend_availability(struct swarm *swarm, const struct sim_lock
         healthy += (value->granted >> i & 1) != 0 && !needs_script &&
                    swarm->disturbed_until_ns[lock->client][i] < value->exposure.started_ns;
     }
-    if (healthy < sim_quorum(sim)) {
+    if (healthy < sim_quorum(sim) ||
+        (grants_in_transit && (value->granted & swarm->damaged_nodes) != 0)) {
         swarm->result.waived |= SIM_CHECK_EXTEND;
         return;
     }
