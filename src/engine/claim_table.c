@@ -143,6 +143,32 @@ void redlock__claim_table_send_due_releases(struct redlock__claim_table *claims,
     redlock__claim_table_arm_timer(claims, claim, now_ns);
 }
 
+bool redlock__claim_table_add_placeholder(struct redlock__claim_table *claims,
+                                          struct redlock__lease *lease, int64_t now_ns)
+{
+    lease->placeholder = redlock__claim_table_add(claims, lease, NULL, now_ns);
+    if (lease->placeholder == NULL)
+        return false;
+    lease->placeholder->lease = NULL;
+    lease->placeholder->ttl_ms = lease->ttl_ms;
+    lease->placeholder->requests++; /* Keep the claim alive until it is dropped. */
+    return true;
+}
+
+void redlock__claim_table_drop_placeholder(struct redlock__claim_table *claims,
+                                           struct redlock__lease *lease, int64_t now_ns)
+{
+    struct redlock__claim *placeholder = lease->placeholder;
+
+    if (placeholder == NULL)
+        return;
+    lease->placeholder = NULL;
+    placeholder->requests--;
+    redlock__claim_table_abandon(claims, placeholder);
+    redlock__claim_table_send_due_releases(claims, placeholder, now_ns);
+    redlock__claim_table_free_if_done(claims, placeholder);
+}
+
 void redlock__claim_table_handle_deadline(struct redlock__claim_table *claims, int64_t now_ns)
 {
     struct redlock__timer *timer;

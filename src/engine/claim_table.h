@@ -63,6 +63,15 @@ void redlock__claim_table_arm_timer(struct redlock__claim_table *claims,
 void redlock__claim_table_abandon(struct redlock__claim_table *claims,
                                   struct redlock__claim *claim);
 
+/* Create lease->placeholder: a claim with its own random value, whose replies do not vote. Returns
+ * false if out of memory. */
+bool redlock__claim_table_add_placeholder(struct redlock__claim_table *claims,
+                                          struct redlock__lease *lease, int64_t now_ns);
+
+/* Separate a lease from its placeholder, if any, and release that value in the background. */
+void redlock__claim_table_drop_placeholder(struct redlock__claim_table *claims,
+                                           struct redlock__lease *lease, int64_t now_ns);
+
 /* Queue a release on `nodes`. During a minimum hold, it keeps the key. Otherwise, if the lock was
  * held and no local lease takes over, also wake a waiting client or make the release check for one.
  * round_no is 0 for a background release. Returns the nodes on which it was queued. */

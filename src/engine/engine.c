@@ -600,6 +600,7 @@ void redlock__engine_free_lease(struct redlock__engine *engine, struct redlock__
     redlock__engine_handle_deadline(engine, now_ns);
     if (!leave_keys && lease->op != REDLOCK__OP_NONE)
         redlock__engine_stop(engine, lease, REDLOCK_CANCELLED, now_ns);
+    redlock__claim_table_drop_placeholder(&engine->claims, lease, now_ns);
     claim = lease->claim;
     if (claim != NULL) {
         claim->lease = NULL;

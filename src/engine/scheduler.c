@@ -275,6 +275,7 @@ static void begin_release(struct redlock__scheduler *scheduler, struct redlock__
 
     assert(claim != NULL && claim->lease == lease);
     lease->wants = 0;
+    redlock__claim_table_drop_placeholder(scheduler->claims, lease, now_ns);
     redlock__lease_begin_release(lease, now_ns);
     redlock__lease_table_update_counters(scheduler->leases, lease);
     redlock__claim_table_abandon(scheduler->claims, claim);
@@ -300,6 +301,7 @@ static void drop_claim(struct redlock__scheduler *scheduler, struct redlock__lea
 {
     struct redlock__claim *claim = lease->claim;
 
+    redlock__claim_table_drop_placeholder(scheduler->claims, lease, now_ns);
     lease->claim = NULL;
     if (claim == NULL)
         return;
@@ -316,6 +318,26 @@ static void drop_claim(struct redlock__scheduler *scheduler, struct redlock__lea
     redlock__claim_table_free_if_done(scheduler->claims, claim);
 }
 
+/* Restore an exported lock on `nodes` in two steps: set a placeholder, and replace it after the
+ * next successful extend. An importer may still count these nodes, so a delayed SET of the lock's
+ * value could hide another holder from it. Returns the nodes that were sent the lock's value. */
+static uint32_t refill_shared_lock(struct redlock__scheduler *scheduler,
+                                   struct redlock__lease *lease, uint32_t nodes, int64_t now_ns)
+{
+    struct redlock__claim *placeholder;
+    uint32_t reserved = nodes & lease->reserved, sent;
+
+    if (lease->placeholder == NULL &&
+        !redlock__claim_table_add_placeholder(scheduler->claims, lease, now_ns))
+        return 0;
+    placeholder = lease->placeholder;
+    placeholder->confirmed &= ~nodes;
+    sent = send_set(scheduler, placeholder, 0, nodes & ~reserved & ~placeholder->set_pending,
+                    lease->ttl_ms, now_ns);
+    redlock__claim_set_sent(placeholder, sent, lease->ttl_ms, now_ns);
+    return redlock__sender_replace_placeholder(scheduler->sender, lease, reserved, now_ns);
+}
+
 /* Queue a background SET NX of a held lock's key on the nodes that reported it missing, can vote
  * and have no SET pending. Clears the set of missing nodes, including those that were skipped. */
 static void refill_missing_keys(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
@@ -323,7 +345,10 @@ static void refill_missing_keys(struct redlock__scheduler *scheduler, struct red
 {
     uint32_t nodes =
         lease->refill & redlock__monitor_voters(scheduler->monitor) & ~lease->claim->set_pending;
-    uint32_t sent = send_set(scheduler, lease->claim, 0, nodes, lease->ttl_ms, now_ns);
+    uint32_t sent = lease->claim->exported
+                        ? refill_shared_lock(scheduler, lease, nodes, now_ns)
+                        : send_set(scheduler, lease->claim, 0, nodes, lease->ttl_ms, now_ns);
+
     redlock__claim_set_sent(lease->claim, sent, lease->ttl_ms, now_ns);
     lease->refill = 0;
 }

@@ -145,7 +145,8 @@ static void encode_request(struct redlock__bytes *bytes, const struct request *r
         break;
     case BY_SET_IFEQ:
         if (request->command == REDLOCK__CMD_RELEASE)
-            redlock__encode_hold_native(bytes, key->bytes, key->len, value, request->ttl_ms);
+            redlock__encode_replace_native(bytes, key->bytes, key->len, value,
+                                           redlock__value_released(value).text, request->ttl_ms);
         else
             redlock__encode_extend_native(bytes, key->bytes, key->len, value,
                                           native_ttl_ms(request));
@@ -414,6 +415,30 @@ uint32_t redlock__sender_send(struct redlock__sender *sender, struct redlock__cl
         if (by_method[method] != 0)
             sent |= send_with_method(&request, (enum method)method, by_method[method]);
     return sent;
+}
+
+uint32_t redlock__sender_replace_placeholder(struct redlock__sender *sender,
+                                             const struct redlock__lease *lease, uint32_t nodes,
+                                             int64_t now_ns)
+{
+    struct redlock__claim *claim = lease->claim;
+    const struct redlock__key *key = claim->key;
+    struct redlock__value placeholder = redlock__claim_value(lease->placeholder);
+    struct redlock__value value = redlock__claim_value(claim);
+    struct redlock__tag tag = {.owner = claim, .command = REDLOCK__CMD_SET};
+    int64_t deadline_ns = redlock__conn_set_node_deadline(sender->conns, lease->ttl_ms, now_ns);
+    uint32_t by_method[METHOD_COUNT] = {0}, sent;
+    struct redlock__bytes bytes;
+
+    choose_methods(sender, claim, REDLOCK__CMD_EXTEND, nodes, lease->ttl_ms, by_method);
+    redlock__encode_replace(&bytes, key->bytes, key->len, placeholder.text, value.text,
+                            lease->ttl_ms);
+    sent = redlock__fanout_send(sender->conns, claim, &tag, &bytes, by_method[BY_SCRIPT],
+                                deadline_ns, now_ns);
+    redlock__encode_replace_native(&bytes, key->bytes, key->len, placeholder.text, value.text,
+                                   lease->ttl_ms);
+    return sent | redlock__fanout_send(sender->conns, claim, &tag, &bytes, by_method[BY_SET_IFEQ],
+                                       deadline_ns, now_ns);
 }
 
 /* If the server refused a fencing script, append advice to its error text: the ACL rules to grant,

@@ -542,6 +542,7 @@ void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t voters, 
     lease->automatic = lease->op != REDLOCK__OP_EXTEND;
     lease->extend_ttl_ms = lease->automatic ? lease->ttl_ms : lease->wanted_ttl_ms;
     lease->may_join = lease->claim->confirmed & voters;
+    lease->reserved = lease->placeholder != NULL ? lease->placeholder->confirmed : 0;
     lease->renew_ns = REDLOCK__NEVER;
     lease->state = REDLOCK__LEASE_RENEWING;
     /* A node replies in order, so an awaited grant is decided before the node's vote arrives. */
@@ -561,7 +562,9 @@ static void apply_extend_replies(struct redlock__lease *lease, uint32_t replied)
      * which nodes are affected. */
     if (lease->imported)
         return;
-    lease->refill |= lease->round.free & replied & ~lease->claim->set_pending;
+    lease->reserved &= ~lease->round.free;
+    lease->refill |= (lease->round.free | (lease->round.other_owner & lease->reserved)) & replied &
+                     ~lease->claim->set_pending;
     if (lease->refill != 0)
         lease->wants |= REDLOCK__WANT_REFILL;
 }

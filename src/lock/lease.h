@@ -124,6 +124,7 @@ struct redlock__lease {
     struct redlock__lease *next_work;     /* link in the lease table's work list */
     struct redlock__key *key;             /* holds a reference */
     struct redlock__claim *claim;         /* NULL before an attempt and once it is dropped */
+    struct redlock__claim *placeholder;   /* reserves nodes that lost a shared lock, or NULL */
     const uint32_t *node_ppm;             /* drift allowance of each node; borrowed */
     uint32_t *imported_runs;     /* owned run ID digests from the token; NULL unless imported */
     void *user;                  /* the public lock handle */
@@ -149,6 +150,7 @@ struct redlock__lease {
     int64_t wanted_ttl_ms; /* TTL requested by a manual extend */
     int64_t extend_ttl_ms; /* TTL of the current extend round */
     uint32_t may_join;     /* voters known to have the key before the current round began */
+    uint32_t reserved;     /* nodes known to have the placeholder before that round began */
     uint32_t refill;       /* nodes that lack the key and should be sent a new SET */
 
     int64_t grant_timeout_ns; /* a grant that is read after this time does not count */

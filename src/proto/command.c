@@ -244,20 +244,33 @@ struct redlock__bytes *redlock__encode_release_hold(struct redlock__bytes *bytes
     return encode_args(bytes, &args);
 }
 
-struct redlock__bytes *redlock__encode_hold_native(struct redlock__bytes *bytes, const void *key,
-                                                   size_t key_len, const char *value,
-                                                   int64_t hold_ms)
+struct redlock__bytes *redlock__encode_replace(struct redlock__bytes *bytes, const void *key,
+                                               size_t key_len, const char *old_value,
+                                               const char *new_value, int64_t ttl_ms)
 {
-    struct redlock__value released = redlock__value_released(value);
+    struct args args;
+
+    begin_script(&args, redlock__replace_script, 1);
+    add_bytes(&args, key, key_len);
+    add_text(&args, old_value);
+    add_text(&args, new_value);
+    add_number(&args, ttl_ms);
+    return encode_args(bytes, &args);
+}
+
+struct redlock__bytes *redlock__encode_replace_native(struct redlock__bytes *bytes, const void *key,
+                                                      size_t key_len, const char *old_value,
+                                                      const char *new_value, int64_t ttl_ms)
+{
     struct args args;
 
     begin_command(&args, "SET");
     add_bytes(&args, key, key_len);
-    add_text(&args, released.text);
+    add_text(&args, new_value);
     add_text(&args, "IFEQ");
-    add_text(&args, value);
+    add_text(&args, old_value);
     add_text(&args, "PX");
-    add_number(&args, hold_ms);
+    add_number(&args, ttl_ms);
     return encode_args(bytes, &args);
 }
 

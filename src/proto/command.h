@@ -117,11 +117,17 @@ struct redlock__bytes *redlock__encode_release_hold(struct redlock__bytes *bytes
                                                     size_t key_len, const char *value,
                                                     int64_t hold_ms);
 
-/* Encode SET IFEQ PX, which keeps the key for `hold_ms` without an owner if it holds `value`.
+/* Encode replace.lua, which sets the key to `new_value` if it holds `old_value`.
  * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_hold_native(struct redlock__bytes *bytes, const void *key,
-                                                   size_t key_len, const char *value,
-                                                   int64_t hold_ms);
+struct redlock__bytes *redlock__encode_replace(struct redlock__bytes *bytes, const void *key,
+                                               size_t key_len, const char *old_value,
+                                               const char *new_value, int64_t ttl_ms);
+
+/* Encode SET IFEQ PX, which sets the key to `new_value` if it holds `old_value`.
+ * Return `bytes`, which is empty on failure and which the caller frees. */
+struct redlock__bytes *redlock__encode_replace_native(struct redlock__bytes *bytes, const void *key,
+                                                      size_t key_len, const char *old_value,
+                                                      const char *new_value, int64_t ttl_ms);
 
 /* Encode DELIFEQ (Valkey), which deletes the key if it holds `value`.
  * Return `bytes`, which is empty on failure and which the caller frees. */
@@ -224,6 +230,7 @@ extern const char redlock__extend_script[];
 extern const char redlock__release_script[];
 extern const char redlock__release_check_waiters_script[];
 extern const char redlock__release_hold_script[];
+extern const char redlock__replace_script[];
 extern const char redlock__scan_script[];
 extern const char redlock__first_seen_script[];
 extern const char redlock__write_record_script[];

@@ -8,6 +8,7 @@ const char redlock__extend_script[] = REDLOCK__LUA_EXTEND;
 const char redlock__release_script[] = REDLOCK__LUA_RELEASE;
 const char redlock__release_check_waiters_script[] = REDLOCK__LUA_RELEASE_CHECK_WAITERS;
 const char redlock__release_hold_script[] = REDLOCK__LUA_RELEASE_HOLD;
+const char redlock__replace_script[] = REDLOCK__LUA_REPLACE;
 const char redlock__first_seen_script[] = REDLOCK__LUA_FIRST_SEEN;
 const char redlock__write_record_script[] = REDLOCK__LUA_WRITE_RECORD;
 const char redlock__fence_acquire_script[] = REDLOCK__LUA_FENCE_ACQUIRE;

@@ -134,6 +134,8 @@ enum sim_command sim_classify(const struct sim_args *args)
             return SIM_EXTEND;
         if (sim_arg_equals(args, 1, redlock__release_hold_script) && args->count == 7)
             return SIM_RELEASE;
+        if (sim_arg_equals(args, 1, redlock__replace_script) && args->count == 7)
+            return SIM_RELEASE; /* of the placeholder */
         if (sim_arg_equals(args, 1, redlock__release_script) && args->count == 5)
             return SIM_RELEASE;
         if (sim_arg_equals(args, 1, redlock__release_check_waiters_script) && args->count == 5)

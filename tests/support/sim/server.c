@@ -241,9 +241,9 @@ static void extend_entry(struct sim_entry *entry, int64_t when_ms)
         entry->when_ms = when_ms;
 }
 
-/* Replace a released lock's value with argument `value`, and its TTL with the last argument. */
-static void keep_for_minimum_hold(struct sim_server *server, struct sim_entry *entry,
-                                  const struct sim_args *args, size_t value, int64_t now_ns)
+/* Replace an entry's value with argument `value`, and its TTL with the last argument. */
+static void replace_value(struct sim_server *server, struct sim_entry *entry,
+                          const struct sim_args *args, size_t value, int64_t now_ns)
 {
     free(entry->value);
     entry->value = copy_bytes(args->data[value], args->len[value]);
@@ -323,7 +323,7 @@ static void execute_native(struct sim_server *server, struct sim_peer *peer,
             e->when_ms = sim_server_wall_ms(server, now_ns) + sim_arg_integer(args, 7);
     } else if (sim_arg_is_keyword(args, 0, "SET")) {
         if (ours)
-            keep_for_minimum_hold(server, e, args, 2, now_ns);
+            replace_value(server, e, args, 2, now_ns);
         reply_line(reply, ours ? "+OK" : "$-1");
     } else {
         if (ours)
@@ -360,6 +360,14 @@ static void execute_script(struct sim_server *server, struct sim_peer *peer,
     if (command == SIM_EXTEND)
         server->last_extend = e == NULL ? 0 : sim_arg_equals(args, 4, e->value) ? 1 : -1;
     bool release = command == SIM_RELEASE;
+    if (sim_arg_equals(args, 1, redlock__replace_script)) {
+        bool matches = e != NULL && sim_arg_equals(args, 4, e->value);
+
+        if (matches)
+            replace_value(server, e, args, 5, now_ns);
+        reply_line(reply, matches ? "+OK" : "$-1");
+        return;
+    }
     if (e == NULL) {
         sim_reply_integer(reply, release ? release_result(server, peer, args, 0, now_ns) : 0);
         return;
@@ -374,7 +382,7 @@ static void execute_script(struct sim_server *server, struct sim_peer *peer,
         return;
     }
     if (sim_arg_equals(args, 1, redlock__release_hold_script)) {
-        keep_for_minimum_hold(server, e, args, 5, now_ns);
+        replace_value(server, e, args, 5, now_ns);
         sim_reply_integer(reply, 1);
         return;
     }
