@@ -132,6 +132,15 @@ START_TEST(test_finds_a_second_holder_after_unprotected_data_loss)
 }
 END_TEST
 
+START_TEST(test_finds_a_vote_during_the_quarantine)
+{
+    struct swarm_control control = {
+        .mode = SWARM_STRICT, .faults = 1 << SWARM_EMPTY_RESTART, .trust_restarts = true};
+
+    assert_violation(SIM_CHECK_QUARANTINE, control);
+}
+END_TEST
+
 /* ---- simpler fencing schemes -------------------------------------------- */
 
 typedef int64_t choose_fn(const int64_t *numbers, uint32_t granted, uint32_t *committed);
@@ -232,6 +241,7 @@ int main(void)
     tcase_add_test(t, test_finds_a_token_revived_by_a_snapshot);
     tcase_add_test(t, test_finds_an_extend_that_needs_the_fastest_nodes);
     tcase_add_test(t, test_finds_a_client_that_never_recovers);
+    tcase_add_test(t, test_finds_a_vote_during_the_quarantine);
     tcase_add_loop_test(t, test_finds_a_second_holder_after_unprotected_data_loss, 0,
                         (int)(sizeof unprotected / sizeof unprotected[0]));
     tcase_add_loop_test(t, test_finds_tokens_out_of_order_in_a_simpler_scheme, 0,
