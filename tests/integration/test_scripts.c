@@ -78,6 +78,24 @@ START_TEST(test_only_the_owner_can_extend_or_release)
 }
 END_TEST
 
+static const char *replace_placeholder(void)
+{
+    return COMMAND("EVAL", redlock__replace_script, "1", "lock", "placeholder", "ours", HOUR_MS);
+}
+
+START_TEST(test_only_the_placeholder_is_replaced)
+{
+    ck_assert_ptr_null(replace_placeholder());
+    COMMAND("SET", "lock", "theirs");
+    ck_assert_ptr_null(replace_placeholder());
+    ck_assert_str_eq(COMMAND("GET", "lock"), "theirs");
+    COMMAND("SET", "lock", "placeholder");
+    ck_assert_str_eq(replace_placeholder(), "OK");
+    ck_assert_str_eq(COMMAND("GET", "lock"), "ours");
+    ck_assert_int_gt(read_ttl_ms("lock"), 0);
+}
+END_TEST
+
 START_TEST(test_extend_never_shortens_the_ttl)
 {
     /* A real TTL keeps falling, so make PTTL return exactly 1000 and PEXPIRE its argument. */
@@ -370,6 +388,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, start_server, servers_stop);
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_only_the_owner_can_extend_or_release);
+    tcase_add_test(tcase, test_only_the_placeholder_is_replaced);
     tcase_add_test(tcase, test_extend_never_shortens_the_ttl);
     tcase_add_test(tcase, test_release_reports_a_waiter);
     tcase_add_test(tcase, test_scan_stops_at_the_end_of_the_keyspace);
