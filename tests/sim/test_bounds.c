@@ -204,17 +204,19 @@ START_TEST(test_init_is_bounded_with_slow_nodes)
     for (int64_t fail_ms = 0; fail_ms < bound_ms; fail_ms += 100) {
         struct sim *sim = new_sim();
         struct redlock__admin_config config = {.no_leases_out = true};
-        int64_t end_ns = sim->now_ns + bound_ms * SIM_MS;
         struct redlock__admin_call *init;
-        int rc;
+        int64_t end_ns;
 
+        sim->config.max_ttl_ms = 60000;
+        sim_start_client(sim, 0);
+        scenario_connect(sim);
+        end_ns = sim->now_ns + bound_ms * SIM_MS;
         sim_latency(sim, 0, SIM_ALL, 240 * SIM_MS, 245 * SIM_MS);
-        init = redlock__engine_start_admin(sim->clients[0].engine, &config, client_clock(sim), &rc);
-        ck_assert_int_eq(rc, 0);
-        sim_drive(sim, 0);
+        init = sim_start_admin(sim, 0, config);
         sim_run(sim, fail_ms * SIM_MS);
         sim_run(sim, end_ns - fail_majority(sim, _i));
         ck_assert(init->done);
+        ck_assert(fail_ms < 4 * MAX_NODE_MS || init->result == REDLOCK_OK);
         finish(sim);
     }
 }

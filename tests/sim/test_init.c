@@ -17,21 +17,9 @@ enum {
     FLUSHED = 0
 };
 
-static struct redlock__admin_call *start_admin(struct sim *sim, uint32_t client,
-                                               struct redlock__admin_config config)
-{
-    int rc;
-    struct redlock__admin_call *init = redlock__engine_start_admin(
-        sim->clients[client].engine, &config, sim_clock(&sim->clients[client], sim->now_ns), &rc);
-
-    ck_assert_ptr_nonnull(init);
-    sim_drive(sim, client);
-    return init;
-}
-
 static struct redlock__admin_call *start_init(struct sim *sim, uint32_t client)
 {
-    return start_admin(sim, client, (struct redlock__admin_config){.no_leases_out = true});
+    return sim_start_admin(sim, client, (struct redlock__admin_config){.no_leases_out = true});
 }
 
 /* Assert that an initialization is done, free it, and return its result. */
@@ -209,7 +197,6 @@ START_TEST(test_recovery_starts_above_every_high_water_mark)
     struct redlock__admin_config config = {.operation = REDLOCK__RECOVER_FENCING};
     struct sim *sim = create_uninitialized(0);
     struct redlock__admin_call *init;
-    int rc;
 
     run_init(sim, OTHER);
     sim_server_find(&sim->servers[4], 0, REDLOCK__HIGH_WATER_KEY, strlen(REDLOCK__HIGH_WATER_KEY),
@@ -218,9 +205,7 @@ START_TEST(test_recovery_starts_above_every_high_water_mark)
     for (uint32_t i = 0; i < 3; i++)
         sim_restart_server(sim, i, false);
     sim_run(sim, 6 * SIM_S);
-    init = redlock__engine_start_admin(sim->clients[OTHER].engine, &config,
-                                       sim_clock(&sim->clients[OTHER], sim->now_ns), &rc);
-    sim_drive(sim, OTHER);
+    init = sim_start_admin(sim, OTHER, config);
     sim_run(sim, 20 * SIM_MS);
     ck_assert_int_eq(finish_init(sim, OTHER, init), REDLOCK_OK);
     sim_black_hole(sim, OTHER, 4, true);
@@ -287,13 +272,8 @@ static struct sim *prepare_reduction(void)
 static int change_max_ttl(struct sim *sim)
 {
     struct redlock__admin_config config = {.operation = REDLOCK__CHANGE_MAX_TTL};
-    struct sim_client *client = &sim->clients[SLOW];
-    int rc;
-    struct redlock__admin_call *init =
-        redlock__engine_start_admin(client->engine, &config, sim_clock(client, sim->now_ns), &rc);
+    struct redlock__admin_call *init = sim_start_admin(sim, SLOW, config);
 
-    ck_assert_ptr_nonnull(init);
-    sim_drive(sim, SLOW);
     sim_run(sim, 20 * SIM_MS);
     return finish_init(sim, SLOW, init);
 }
@@ -332,8 +312,8 @@ START_TEST(test_lowering_reports_the_time_to_wait)
     struct redlock__admin_call *call;
 
     ck_assert_int_eq(change_max_ttl(sim), REDLOCK_PENDING);
-    call = start_admin(sim, SLOW,
-                       (struct redlock__admin_config){.operation = REDLOCK__CHANGE_MAX_TTL});
+    call = sim_start_admin(sim, SLOW,
+                           (struct redlock__admin_config){.operation = REDLOCK__CHANGE_MAX_TTL});
     sim_run(sim, 20 * SIM_MS);
     ck_assert_int_eq(call->wait_ms, 2 * 1608); /* two quarantines */
     ck_assert_int_eq(finish_init(sim, SLOW, call), REDLOCK_PENDING);
@@ -404,14 +384,15 @@ END_TEST
 START_TEST(test_new_nodes_wait_for_their_quarantine)
 {
     struct sim *sim = create_uninitialized(0);
-    struct redlock__admin_call *init = start_admin(sim, SLOW, (struct redlock__admin_config){0});
+    struct redlock__admin_call *init =
+        sim_start_admin(sim, SLOW, (struct redlock__admin_config){0});
 
     sim_run(sim, 20 * SIM_MS);
     ck_assert_int_gt(init->wait_ms, sim->config.max_ttl_ms);
     sim_run(sim, init->wait_ms * SIM_MS);
     ck_assert_int_eq(finish_init(sim, SLOW, init), REDLOCK_PENDING);
     ck_assert_uint_eq(sim_key_nodes(sim, REDLOCK__RECORD_KEY), 0);
-    init = start_admin(sim, SLOW, (struct redlock__admin_config){0});
+    init = sim_start_admin(sim, SLOW, (struct redlock__admin_config){0});
     sim_run(sim, 20 * SIM_MS);
     ck_assert_int_eq(finish_init(sim, SLOW, init), REDLOCK_OK);
     scenario_end(sim);
@@ -426,7 +407,7 @@ START_TEST(test_retired_node_without_fencing_state_is_not_polled)
     uint64_t samples;
 
     run_init(sim, SLOW);
-    call = start_admin(sim, SLOW, retire);
+    call = sim_start_admin(sim, SLOW, retire);
     sim_run(sim, 20 * SIM_MS);
     ck_assert_int_eq(finish_init(sim, SLOW, call), REDLOCK_OK);
     sim_restart_server(sim, 0, true); /* its epoch belongs to the previous run */
@@ -482,7 +463,7 @@ START_TEST(test_node_flushed_after_its_quarantine_gets_no_record)
 
     sim_run(sim, 4 * SIM_S);
     sim_trigger(sim, SLOW, FLUSHED, SIM_WRITE_RECORD, 1, SIM_DELAY_REQUEST);
-    init = start_admin(sim, SLOW, (struct redlock__admin_config){0});
+    init = sim_start_admin(sim, SLOW, (struct redlock__admin_config){0});
     sim_run(sim, _i * 20 * SIM_MS);
     sim_server_flush(&sim->servers[FLUSHED]);
     sim_heal(sim);

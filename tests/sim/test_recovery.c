@@ -26,11 +26,8 @@ static int run_init(struct sim *sim)
     struct sim_client *client = &sim->clients[0];
     struct redlock__admin_config config = {.no_leases_out = true};
     int rc;
-    struct redlock__admin_call *init =
-        redlock__engine_start_admin(client->engine, &config, sim_clock(client, sim->now_ns), &rc);
+    struct redlock__admin_call *init = sim_start_admin(sim, 0, config);
 
-    ck_assert_ptr_nonnull(init);
-    sim_drive(sim, 0);
     sim_run(sim, 100 * SIM_MS);
     ck_assert(init->done);
     rc = init->result;

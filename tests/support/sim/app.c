@@ -207,6 +207,19 @@ void sim_free_lock(struct sim *sim, struct sim_lock *lock, bool leave_keys)
     sim_drive(sim, client);
 }
 
+struct redlock__admin_call *sim_start_admin(struct sim *sim, uint32_t client,
+                                            struct redlock__admin_config config)
+{
+    int rc;
+    struct redlock__admin_call *call = redlock__engine_start_admin(
+        sim->clients[client].engine, &config, clock_of(sim, client), &rc);
+
+    if (call == NULL)
+        abort();
+    sim_drive(sim, client);
+    return call;
+}
+
 static bool operation_has_ended(struct sim *sim, void *context)
 {
     const struct sim_lock *lock = context;

@@ -350,6 +350,10 @@ void sim_cancel(struct sim *sim, struct sim_lock *lock);
 /* Free a lock. Its keys are released in the background unless `leave_keys` is set. */
 void sim_free_lock(struct sim *sim, struct sim_lock *lock, bool leave_keys);
 
+/* Start a call from redlock_admin.h. The client must have no other such call. */
+struct redlock__admin_call *sim_start_admin(struct sim *sim, uint32_t client,
+                                            struct redlock__admin_config config);
+
 /* Run until the lock's operation completes, and return its result. */
 int sim_wait(struct sim *sim, struct sim_lock *lock);
 

@@ -267,15 +267,11 @@ static void call_admin(struct sim *sim, void *context)
     static const char *const names[] = {"initialize", "change the maximum TTL", "retire", "replace",
                                         "recover fencing"};
     struct swarm *swarm = context;
-    struct sim_client *client = &sim->clients[swarm->clients];
-    int rc;
 
     sim_trace(sim, "operator (client %u): %s, node %zu, maximum TTL %lld ms", swarm->clients,
               names[swarm->admin.operation], swarm->admin.node,
               (long long)swarm->operator_max_ttl_ms);
-    swarm->admin_call = redlock__engine_start_admin(client->engine, &swarm->admin,
-                                                    sim_clock(client, sim->now_ns), &rc);
-    sim_drive(sim, swarm->clients);
+    swarm->admin_call = sim_start_admin(sim, swarm->clients, swarm->admin);
     sim_at(sim, 0, poll_admin, swarm);
 }
 
