@@ -265,7 +265,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("checkers");
-    TCase *t = scenario_case(suite, "fire", 20);
+    TCase *t = scenario_case(suite, "violations", 20);
 
     tcase_add_test(t, test_detects_two_holders_with_a_minority_quorum);
     tcase_add_test(t, test_detects_two_holders_after_data_loss);
@@ -284,7 +284,7 @@ int main(void)
     tcase_add_loop_test(t, test_detects_unsafe_commands, 0, 4);
     tcase_add_test(t, test_detects_a_busy_loop);
 
-    TCase *quiet = scenario_case(suite, "are silent", 60);
+    TCase *quiet = scenario_case(suite, "no false alarms", 60);
     tcase_add_loop_test(quiet, test_accepts_drift_within_the_allowance, 0, 20);
     tcase_add_test(quiet, test_disabled_checker_reports_nothing);
     return scenario_main(suite);

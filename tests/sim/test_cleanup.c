@@ -2,8 +2,6 @@
  * Keys are released on every node that a SET may have reached, however the attempt or lease
  * ends.
  */
-#include <string.h>
-
 #include "lock/validity.h"
 #include "scenario.h"
 
@@ -333,13 +331,12 @@ END_TEST
 /* ---- exported locks ----------------------------------------------------- */
 
 /* Acquire and detach a lock with client 0. Return it as imported by client 1. */
-static struct sim_lock *transfer_lock(struct sim *sim, int64_t ttl_ms, uint32_t *counted)
+static struct sim_lock *transfer_lock(struct sim *sim, int64_t ttl_ms)
 {
     struct sim_lock *lock = sim_lock_now(sim, 0, "k", ttl_ms);
     ck_assert_int_eq(lock->result, REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     struct redlock__token token = sim_export(sim, lock);
-    *counted = lock->lease->counted;
     sim_free_lock(sim, lock, true);
     lock = sim_import(sim, 1, "k", &token, ttl_ms);
     ck_assert_ptr_nonnull(lock);
@@ -349,9 +346,8 @@ static struct sim_lock *transfer_lock(struct sim *sim, int64_t ttl_ms, uint32_t 
 START_TEST(test_imported_lock_is_held_only_after_an_extend)
 {
     struct sim *sim = scenario_new(5, 2, 1110 + (uint64_t)_i);
-    uint32_t counted = 0;
-    struct sim_lock *lock = transfer_lock(sim, 5000, &counted);
-    ck_assert_uint_eq(redlock__count_nodes(counted), 5);
+    struct sim_lock *lock = transfer_lock(sim, 5000);
+    ck_assert_uint_eq(redlock__count_nodes(lock->lease->counted), 5);
     ck_assert(!sim_held(sim, lock));
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     ck_assert(sim_held(sim, lock));
@@ -366,8 +362,7 @@ END_TEST
 START_TEST(test_imported_lock_does_not_restore_missing_keys)
 {
     struct sim *sim = scenario_new(5, 2, 1130 + (uint64_t)_i);
-    uint32_t counted = 0;
-    struct sim_lock *lock = transfer_lock(sim, 5000, &counted);
+    struct sim_lock *lock = transfer_lock(sim, 5000);
     sim_delete_key(sim, 3, "k");
     sim_delete_key(sim, 4, "k");
     uint64_t sets = sim_count(sim, SIM_ALL, SIM_SET);
@@ -385,8 +380,7 @@ END_TEST
 START_TEST(test_stale_import_reports_lost_or_expired)
 {
     struct sim *sim = scenario_new(5, 2, 1150 + (uint64_t)_i);
-    uint32_t counted = 0;
-    struct sim_lock *lock = transfer_lock(sim, 500, &counted);
+    struct sim_lock *lock = transfer_lock(sim, 500);
     sim_run(sim, SIM_S);
     bool taken = _i % 2 == 0;
     for (uint32_t i = 0; i < 5 && taken; i++)

@@ -2,8 +2,6 @@
  * Handover of a contended lock. A holder that knows of waiters sends the wake-up together with
  * the release. Early and unnecessary wake-ups must be cheap.
  */
-#include <string.h>
-
 #include "engine/waiter.h"
 #include "lock/validity.h"
 #include "scenario.h"

@@ -3,7 +3,6 @@
  * node timeout, so a lock that all nodes granted survives the loss of any minority.
  */
 #include "lock/validity.h"
-#include "proto/fence.h"
 #include "scenario.h"
 
 enum {
@@ -13,17 +12,6 @@ enum {
     NODE_TIMEOUT_MS = 500,
     TTL_MS = 5000
 };
-
-static void initialize_fencing(struct sim *sim, uint32_t node, int64_t high_water_mark)
-{
-    struct redlock__epoch epoch = {0};
-    char text[REDLOCK__EPOCH_LEN];
-
-    sim_server_run_id(&sim->servers[node], epoch.run_id);
-    redlock__epoch_format(&epoch, text);
-    sim_server_set_score(&sim->servers[node], REDLOCK__HIGH_WATER_KEY, text, high_water_mark,
-                         sim->now_ns);
-}
 
 /* Create nodes with round-trip times of 1, 2, 5, 10 and 20 ms. Their fencing counters differ by
  * `counter_step`; unequal counters force a second round in a fenced acquire. */
@@ -40,8 +28,7 @@ static struct sim *create_unequal_nodes(int64_t counter_step)
         int64_t one_way_ns = round_trip_ms[i] * SIM_MS / 2;
 
         sim_latency(sim, SIM_ALL, (int)i, one_way_ns, one_way_ns);
-        sim_write_record(sim, i, false);
-        initialize_fencing(sim, i, i * counter_step);
+        sim_init_fencing(sim, i, i * counter_step);
     }
     sim_run(sim, 100 * SIM_MS);
     return sim;

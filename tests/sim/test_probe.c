@@ -3,7 +3,6 @@
  * a lock that an attempt would have acquired.
  */
 #include <stdio.h>
-#include <string.h>
 
 #include "lock/validity.h"
 #include "scenario.h"
@@ -69,11 +68,13 @@ START_TEST(test_probe_of_a_held_lock_writes_nothing)
 }
 END_TEST
 
+/* Every set of at most two of five nodes. */
+static const uint32_t minorities[16] = {0x00, 0x01, 0x02, 0x04, 0x08, 0x10, 0x03, 0x05,
+                                        0x06, 0x09, 0x0a, 0x0c, 0x11, 0x12, 0x14, 0x18};
+
 START_TEST(test_next_probe_finds_any_free_quorum)
 {
-    uint32_t mask = (uint32_t)_i;
-    if (redlock__count_nodes(mask) < 3)
-        return;
+    uint32_t mask = ~minorities[_i];
     struct sim *sim = scenario_new(5, 1, 1720 + (uint64_t)_i);
     set_everywhere(sim, 0);
     struct sim_lock *lock = start_waiter(sim, 0, REDLOCK_WAIT_FOREVER, 100);
@@ -88,9 +89,7 @@ END_TEST
 
 START_TEST(test_free_minority_causes_at_most_one_attempt)
 {
-    uint32_t mask = (uint32_t)_i;
-    if (redlock__count_nodes(mask) > 2)
-        return;
+    uint32_t mask = minorities[_i];
     struct sim *sim = scenario_new(5, 1, 1760 + (uint64_t)_i);
     set_everywhere(sim, 0);
     struct sim_lock *lock = start_waiter(sim, 0, REDLOCK_WAIT_FOREVER, 100);
@@ -425,8 +424,8 @@ int main(void)
     Suite *suite = suite_create("probe");
     TCase *t = scenario_case(suite, "probes", 60);
     tcase_add_loop_test(t, test_probe_of_a_held_lock_writes_nothing, 0, 6);
-    tcase_add_loop_test(t, test_next_probe_finds_any_free_quorum, 0, 32);
-    tcase_add_loop_test(t, test_free_minority_causes_at_most_one_attempt, 0, 32);
+    tcase_add_loop_test(t, test_next_probe_finds_any_free_quorum, 0, 16);
+    tcase_add_loop_test(t, test_free_minority_causes_at_most_one_attempt, 0, 16);
     tcase_add_loop_test(t, test_unresponsive_minority_does_not_block_the_waiter, 0, 30);
     tcase_add_loop_test(t, test_replies_slower_than_the_backoff_do_not_block_the_waiter, 0, 10);
     tcase_add_loop_test(t, test_reconnected_nodes_are_probed, 0, 15);

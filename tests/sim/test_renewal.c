@@ -1,8 +1,6 @@
 /*
  * Automatic renewal and loss of a lock: the events that the holder receives, and their timing.
  */
-#include <string.h>
-
 #include "lock/validity.h"
 #include "scenario.h"
 
@@ -263,9 +261,8 @@ START_TEST(test_shorter_ttl_applies_even_if_the_extend_fails)
 {
     struct sim *sim = scenario_new(5, 2, 730 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_all(sim, 5000);
-    for (uint32_t i = 0; i < 5; i++) /* all nodes extend, but three replies are lost */
-        if (i > 1)
-            sim_trigger(sim, 0, (int)i, SIM_EXTEND, 1, SIM_DROP_REPLY);
+    for (int i = 2; i < 5; i++) /* all nodes extend, but three replies are lost */
+        sim_trigger(sim, 0, i, SIM_EXTEND, 1, SIM_DROP_REPLY);
     ck_assert_int_eq(sim_extend_now(sim, lock, 300), REDLOCK_NO_QUORUM);
     /* The node timeout has used 250 ms of the 300 ms. */
     ck_assert_int_le(
@@ -615,7 +612,7 @@ int main(void)
     t = scenario_case(suite, "flaps", 20);
     tcase_add_loop_test(t, test_lock_survives_flapping_connections, 0, 60);
 
-    t = scenario_case(suite, "ten thousand releases", 60);
+    t = scenario_case(suite, "races", 60);
     tcase_add_loop_test(t, test_release_during_a_renewal_leaves_no_key_and_reports_no_loss, 0,
                         (int)(scenario_seeds(RELEASES) + PART - 1) / PART);
     tcase_add_loop_test(t, test_cancelling_an_extend_does_not_cancel_renewal, 0, 20);

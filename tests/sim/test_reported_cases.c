@@ -6,7 +6,6 @@
  */
 #include <malloc.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "lock/validity.h"
 #include "scenario.h"

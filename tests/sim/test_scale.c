@@ -318,7 +318,7 @@ static redlock_stats engine_stats(void)
     return all;
 }
 
-static void forget_all(uint32_t count)
+static void free_leases(uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++)
         redlock__engine_free_lease(world.engine, world.leases[i], true, world.now_ns);
@@ -347,7 +347,7 @@ START_TEST(test_renewing_100000_leases_visits_only_due_leases)
     ck_assert_uint_le(world.renewed, 10 * (uint64_t)LEASES);
     ck_assert_uint_le(deadline_calls, world.renewed + LEASES);
     ck_assert_uint_eq(engine_stats().disconnects, 0);
-    forget_all(LEASES);
+    free_leases(LEASES);
     destroy_world();
 }
 END_TEST
@@ -368,7 +368,7 @@ START_TEST(test_renewal_backlog_after_a_pause_is_throttled)
     ck_assert_uint_eq(count_held(LEASES), LEASES);
     ck_assert_uint_eq(world.renewed, LEASES);
     ck_assert_uint_eq(world.lost + world.failing + late_extends(), 0);
-    forget_all(LEASES);
+    free_leases(LEASES);
     destroy_world();
 }
 END_TEST
@@ -386,7 +386,7 @@ START_TEST(test_mass_expiry_keeps_the_connections_open)
     run_for(20000);
     ck_assert_uint_eq(engine_stats().disconnects, 0);
     ck_assert_uint_eq(engine_stats().cleanups, 0);
-    forget_all(LEASES);
+    free_leases(LEASES);
     destroy_world();
 }
 END_TEST
@@ -409,7 +409,7 @@ START_TEST(test_all_grants_read_in_one_iteration_are_counted)
     ck_assert_uint_eq(lease->round.pending, 0);
     for (uint32_t i = 0; i < N; i++)
         ck_assert_int_eq(lease->nodes[i].vote, REDLOCK_VOTE_OURS);
-    forget_all(1);
+    free_leases(1);
     destroy_world();
 }
 END_TEST
@@ -438,19 +438,19 @@ END_TEST
 START_TEST(test_batched_releases_delete_every_key)
 {
     enum {
-        SOME = 50
+        COUNT = 50
     };
-    create_world(SOME, 0);
-    hold_all(SOME);
-    for (uint32_t k = 0; k < SOME; k++)
+    create_world(COUNT, 0);
+    hold_all(COUNT);
+    for (uint32_t k = 0; k < COUNT; k++)
         ck_assert_int_eq(redlock__engine_release(world.engine, world.leases[k], world.now_ns),
                          REDLOCK_OK);
     drive_engine();
     run_for(10);
     for (uint32_t i = 0; i < N; i++)
-        for (uint32_t k = 0; k < SOME; k++)
+        for (uint32_t k = 0; k < COUNT; k++)
             ck_assert_int_eq(world.models[i].until_ns[k], 0);
-    forget_all(SOME);
+    free_leases(COUNT);
     destroy_world();
 }
 END_TEST
@@ -471,7 +471,7 @@ START_TEST(test_max_locks_is_enforced)
     redlock__engine_free_lease(world.engine, world.leases[LIMIT - 1], false, world.now_ns);
     ck_assert_int_eq(start_acquire(LIMIT, &config), REDLOCK_OK);
     world.leases[LIMIT - 1] = world.leases[LIMIT];
-    forget_all(LIMIT);
+    free_leases(LIMIT);
     ck_assert_uint_eq(engine_stats().leases, 0);
     destroy_world();
 }

@@ -40,9 +40,9 @@ static const char *run_command(struct redlock__bytes *bytes, int64_t now_ns)
     return reply.data;
 }
 
-static const char *set(const char *token, int64_t ttl_ms, int64_t now_ns)
+static const char *set(const char *value, int64_t ttl_ms, int64_t now_ns)
 {
-    return run_command(redlock__encode_set(&wire, "k", 1, token, ttl_ms), now_ns);
+    return run_command(redlock__encode_set(&wire, "k", 1, value, ttl_ms), now_ns);
 }
 
 static const char *get(int64_t now_ns)
@@ -165,10 +165,10 @@ END_TEST
 
 START_TEST(test_expired_keys_are_freed)
 {
-    char token[32];
+    char value[32];
     for (int k = 0; k < 10 * (int)SIM_MAX_ENTRIES; k++) {
-        snprintf(token, sizeof(token), "t%d", k);
-        ck_assert_str_eq(set(token, 1, k * 10 * SIM_MS), "+OK");
+        snprintf(value, sizeof(value), "t%d", k);
+        ck_assert_str_eq(set(value, 1, k * 10 * SIM_MS), "+OK");
     }
     ck_assert_uint_eq(server.entry_count, 1);
 }

@@ -1,8 +1,6 @@
 /*
  * Waiting for a lock: order within a client, fairness between clients, and the cost of polling.
  */
-#include <string.h>
-
 #include "lock/validity.h"
 #include "scenario.h"
 

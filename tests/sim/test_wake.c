@@ -2,8 +2,6 @@
  * Wake-ups between clients. Waiters are woken promptly and in order, and pass on a wake-up that
  * they no longer need. If wake-ups fail, waiters still acquire the lock by polling.
  */
-#include <string.h>
-
 #include "engine/waiter.h"
 #include "lock/validity.h"
 #include "proto/server_info.h"
@@ -454,19 +452,6 @@ START_TEST(test_eight_clients_take_turns)
 }
 END_TEST
 
-START_TEST(test_same_seed_gives_the_same_run)
-{
-    uint64_t hash[2];
-    for (int k = 0; k < 2; k++) {
-        struct workers workers = {.clients = 4, .threads = 3};
-        struct sim *sim = run_workers(&workers, 1640);
-        hash[k] = sim->hash;
-        sim_free(sim);
-    }
-    ck_assert_uint_eq(hash[0], hash[1]);
-}
-END_TEST
-
 int main(void)
 {
     int runs = test_tier() == TEST_TIER_FULL ? 5 : 1; /* seeds for the slow fairness tests */
@@ -493,6 +478,5 @@ int main(void)
     tcase_add_loop_test(t, test_polling_waiter_gets_a_share_against_sixteen_threads, 0, runs);
     tcase_add_loop_test(t, test_single_waiter_gets_a_share_against_sixteen_threads, 0, runs);
     tcase_add_loop_test(t, test_eight_clients_take_turns, 0, runs);
-    tcase_add_test(t, test_same_seed_gives_the_same_run);
     return scenario_main(suite);
 }

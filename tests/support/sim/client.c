@@ -111,7 +111,7 @@ static bool pull_event(struct sim *sim, uint32_t client)
     struct sim_lock *lock = lock_of(sim, lease);
     sim_hash_event(sim, 100 + (uint64_t)event, client, 0);
     if (lock == NULL) {
-        sim_violate(sim, SIM_CHECK_EVENTS, "an event of a forgotten lock");
+        sim_violate(sim, SIM_CHECK_EVENTS, "an event for a freed lock");
         return true;
     }
     trace_event(sim, lock, event);
