@@ -1,5 +1,5 @@
-# LeakSanitizer scans every process at exit, which takes far longer than one of these cases.
-if(REDLOCK_SANITIZE)
+# LeakSanitizer and gcov run at every process exit, which takes far longer than one of these cases.
+if(REDLOCK_SANITIZE OR REDLOCK_COVERAGE)
     list(APPEND environment CK_FORK=no)
 endif()
 redlock_tests(unit TIMEOUT 600)
