@@ -149,7 +149,6 @@ START_TEST(test_refused_release_is_retried_once)
     redlock__claim_release_sent(&claim, UINT32_C(1) << 0);
     reply_to_release(&claim, 0, REDLOCK_VOTE_ERROR, retry_time);
     ck_assert_uint_eq(redlock__claim_due_releases(&claim, retry_time - 1), 0);
-    redlock__claim_handle_deadline(&claim, retry_time);
     ck_assert_uint_eq(redlock__claim_due_releases(&claim, retry_time), 0x1);
     redlock__claim_release_sent(&claim, UINT32_C(1) << 0);
     reply_to_release(&claim, 0, REDLOCK_VOTE_ERROR, 2 * retry_time);
@@ -223,6 +222,21 @@ START_TEST(test_older_orphaned_extend_caps_a_raised_ttl)
     redlock__claim_native_extend_orphaned(&claim, 0, TTL_MS);
     redlock__claim_native_extend_orphaned(&claim, 0, 2 * TTL_MS);
     ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, 2 * TTL_MS), 0x1);
+}
+END_TEST
+
+START_TEST(test_shortest_orphaned_extend_sets_the_cap)
+{
+    static const struct {
+        int64_t ttl_ms, cap_ms;
+    } orphans[] = {{500, 500}, {700, 500}, {300, 300}};
+    struct redlock__claim claim = make_claim(0x1);
+
+    for (uint32_t i = 0; i < sizeof orphans / sizeof orphans[0]; i++) {
+        orphan_native_extend(&claim, 0, i + 1, orphans[i].ttl_ms);
+        ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, orphans[i].cap_ms), 0);
+        ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, orphans[i].cap_ms + 1), 0x1);
+    }
 }
 END_TEST
 
@@ -358,6 +372,7 @@ int main(void)
     tcase_set_timeout(native, 10);
     tcase_add_test(native, test_orphaned_extend_caps_only_longer_ttls);
     tcase_add_test(native, test_older_orphaned_extend_caps_a_raised_ttl);
+    tcase_add_test(native, test_shortest_orphaned_extend_sets_the_cap);
     tcase_add_test(native, test_newest_reply_clears_pending_native_extends);
     tcase_add_test(native, test_export_carries_the_lowest_ttl_cap);
     tcase_add_test(native, test_pending_native_extend_caps_the_exported_ttl);

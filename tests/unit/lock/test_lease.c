@@ -178,6 +178,18 @@ START_TEST(test_wait_timeout_aborts_the_attempt)
 }
 END_TEST
 
+START_TEST(test_wait_timeout_during_a_retry_reports_the_complete_attempt)
+{
+    redlock__lease_start_acquire(lease, 50, at(0));
+    attempt(0);
+    replies("xxx", 1);
+    abandon();
+    attempt(40);
+    tick(50);
+    ck_assert_int_eq(lease->result, REDLOCK_BUSY);
+}
+END_TEST
+
 START_TEST(test_ttl_hint_shortens_the_backoff)
 {
     wait_ms = 500;
@@ -341,6 +353,7 @@ static void add_acquiring(TCase *t)
     tcase_add_test(t, test_no_retry_without_time_for_an_attempt);
     tcase_add_loop_test(t, test_wait_timeout_reports_the_last_reason, 0, 2);
     tcase_add_test(t, test_wait_timeout_aborts_the_attempt);
+    tcase_add_test(t, test_wait_timeout_during_a_retry_reports_the_complete_attempt);
     tcase_add_test(t, test_ttl_hint_shortens_the_backoff);
     tcase_add_loop_test(t, test_cancelled_acquire_abandons_its_claim, 0, 2);
     tcase_add_test(t, test_replies_to_an_earlier_round_do_not_vote);

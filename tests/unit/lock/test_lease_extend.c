@@ -184,6 +184,15 @@ START_TEST(test_renewal_is_due_after_a_third_of_the_ttl)
 }
 END_TEST
 
+START_TEST(test_renewal_interval_excludes_the_minimum_validity)
+{
+    lease->renews = true;
+    lease->min_validity_ms = 400;
+    hold("ooo");
+    ck_assert_int_eq(lease->renew_ns, at(200));
+}
+END_TEST
+
 START_TEST(test_failing_and_lost_are_each_reported_once)
 {
     uint32_t events = 0, failing = 0, lost = 0;
@@ -358,6 +367,7 @@ static void add_extending(TCase *t)
 static void add_renewing(TCase *t)
 {
     tcase_add_test(t, test_renewal_is_due_after_a_third_of_the_ttl);
+    tcase_add_test(t, test_renewal_interval_excludes_the_minimum_validity);
     tcase_add_test(t, test_renewal_due_soon_joins_a_batch);
     tcase_add_test(t, test_failing_and_lost_are_each_reported_once);
     tcase_add_test(t, test_successful_renewal_clears_the_failure);

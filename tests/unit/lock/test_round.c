@@ -273,6 +273,19 @@ START_TEST(test_giving_up_seals_an_open_round)
 }
 END_TEST
 
+START_TEST(test_older_nodes_overrule_a_young_majority_as_soon_as_possible)
+{
+    struct redlock__round round;
+
+    redlock__round_begin(&round, 3, all_nodes(5), all_nodes(5), 1);
+    round.young = 0x03;
+    ck_assert(!redlock__round_vote(&round, 0x07, REDLOCK_VOTE_OURS));
+    ck_assert(!redlock__round_vote(&round, 0x08, REDLOCK_VOTE_OTHER_OWNER));
+    ck_assert(redlock__round_vote(&round, 0x10, REDLOCK_VOTE_OTHER_OWNER));
+    ck_assert_int_eq(round.verdict, REDLOCK__ROUND_BUSY);
+}
+END_TEST
+
 START_TEST(test_too_few_pending_nodes_fail_immediately)
 {
     struct redlock__round round;
@@ -303,6 +316,7 @@ int main(void)
     tcase_add_test(single, test_withdrawn_vote_does_not_count);
     tcase_add_test(single, test_skipped_nodes_count_as_failed);
     tcase_add_test(single, test_giving_up_seals_an_open_round);
+    tcase_add_test(single, test_older_nodes_overrule_a_young_majority_as_soon_as_possible);
     tcase_add_test(single, test_too_few_pending_nodes_fail_immediately);
     suite_add_tcase(suite, single);
 

@@ -1,0 +1,91 @@
+/*
+ * Tests the order of the work and event lists while leases are added and removed.
+ */
+#include <check.h>
+
+#include "lock/lease_table.h"
+#include "support.h"
+
+enum {
+    LEASES = 4
+};
+
+static struct redlock__lease_table table;
+static struct redlock__lease *leases[LEASES];
+
+static void setup(void)
+{
+    static const uint32_t node_ppm[1];
+    const struct redlock__lease_config config = {.ttl_ms = 1000};
+
+    table = (struct redlock__lease_table){.max_locks = LEASES};
+    for (int i = 0; i < LEASES; i++) {
+        ck_assert_int_eq(redlock__lease_table_add(&table, "k", 1, &config, 1, node_ppm, &leases[i]),
+                         REDLOCK_OK);
+        redlock__timers_set(&table.timers, &leases[i]->timer, i);
+    }
+}
+
+static void teardown(void)
+{
+    redlock__lease_table_destroy(&table);
+}
+
+/* Put a lease on both lists. */
+static void enqueue(struct redlock__lease *lease)
+{
+    lease->events |= REDLOCK__EVENT_BIT_LOST;
+    redlock__lease_table_post_events(&table, lease);
+    redlock__lease_table_schedule(&table, lease);
+}
+
+/* Take the head of both lists, which must be `expected`. NULL stands for empty lists. */
+static void assert_next(const struct redlock__lease *expected)
+{
+    struct redlock__lease *source = NULL;
+
+    ck_assert_ptr_eq(redlock__lease_table_next_runnable(&table), expected);
+    ck_assert_int_eq(redlock__lease_table_pull_event(&table, &source),
+                     expected != NULL ? REDLOCK_EVENT_LOST : REDLOCK_EVENT_NONE);
+    ck_assert_ptr_eq(source, expected);
+}
+
+START_TEST(test_lease_is_listed_once_and_can_return)
+{
+    enqueue(leases[0]);
+    enqueue(leases[1]);
+    enqueue(leases[0]);
+    assert_next(leases[0]);
+    assert_next(leases[1]);
+    assert_next(NULL);
+    enqueue(leases[0]);
+    assert_next(leases[0]);
+    assert_next(NULL);
+}
+END_TEST
+
+START_TEST(test_removal_keeps_the_order_of_the_other_leases)
+{
+    for (int i = 0; i < LEASES - 1; i++)
+        enqueue(leases[i]);
+    redlock__lease_table_remove(&table, leases[_i]);
+    redlock__lease_free(leases[_i]);
+    enqueue(leases[LEASES - 1]);
+    for (int i = 0; i < LEASES; i++)
+        if (i != _i)
+            assert_next(leases[i]);
+    assert_next(NULL);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("lease table");
+    TCase *tcase = tcase_create("lists");
+
+    tcase_add_checked_fixture(tcase, setup, teardown);
+    tcase_add_test(tcase, test_lease_is_listed_once_and_can_return);
+    tcase_add_loop_test(tcase, test_removal_keeps_the_order_of_the_other_leases, 0, LEASES - 1);
+    suite_add_tcase(suite, tcase);
+    return test_run_suite(suite);
+}
