@@ -193,6 +193,21 @@ fi
 [ ! -e missing ]
 nothing_left
 
+begin_step "Ctrl-C lets a helper program clean up"
+cat >slow-server <<'SCRIPT'
+#!/bin/sh
+trap 'rm helper-file; exit' TERM
+: >helper-file
+while :; do sleep 1; done
+SCRIPT
+chmod +x slow-server
+start_run --runtime process --server ./slow-server --out unused short.json
+await test -e helper-file
+kill -INT "$pid"
+exits 130 wait "$pid"
+[ ! -e helper-file ]
+nothing_left
+
 begin_step "unwritable standard output"
 for command in --help --version list clean; do
     TMPDIR=$work/tmp exits 70 "$chaos" "$command" >/dev/full 2>err

@@ -127,7 +127,8 @@ static struct db *open_servers(const struct suite *suite, const char *directory)
     }
     db = db_new(&options, error, sizeof error);
     if (db == NULL) {
-        warnx("%s", error);
+        if (!interrupted)
+            warnx("%s", error);
         return NULL;
     }
     if (!atomic_exchange(&suite->queue->runtime_ready, true) && !args->quiet)
@@ -337,7 +338,7 @@ static int finish_report(struct suite *suite)
     else
         json_decref(suite->report);
     if (interrupted) {
-        warnx("interrupted; its servers and workers have been stopped");
+        warnx("interrupted; the servers and workers have been stopped");
         return EXIT_SIGNAL_BASE + interrupted;
     }
     if (suite->error != 0 && status != VERDICT_UNSAFE)

@@ -21,6 +21,7 @@ enum {
     CHILD_FDS = STANDARD_FDS + SUBPROCESS_MAX_EXTRA_FDS,
     INTERRUPT_POLL_MS = 50,
     EXIT_POLL_MS = 2,
+    CLEANUP_TIMEOUT_MS = 10000,
     EXEC_FAILED = 127
 };
 
@@ -247,18 +248,29 @@ static bool await_exit(struct subprocess *child, int timeout_ms, bool uninterrup
     return false;
 }
 
+/* End an interrupted child. SIGTERM comes first, so that a script can remove its files and mounts.
+ */
+static void terminate_child(struct subprocess *child)
+{
+    int status;
+
+    (void)kill(-child->pid, SIGTERM);
+    if (!await_exit(child, CLEANUP_TIMEOUT_MS, true, &status))
+        subprocess_kill(child->pid);
+}
+
 int subprocess_finish(struct subprocess *child, int timeout_ms, bool uninterruptible)
 {
     int status = 0;
     bool exited = child->pid != 0 && await_exit(child, timeout_ms, uninterruptible, &status);
 
-    if (!exited && child->pid != 0) {
+    if (!exited && child->pid != 0 && interrupted && !uninterruptible) {
+        terminate_child(child);
+        (void)snprintf(child->errors, sizeof child->errors, "interrupted");
+    } else if (!exited && child->pid != 0) {
         subprocess_kill(child->pid);
-        if (interrupted && !uninterruptible)
-            (void)snprintf(child->errors, sizeof child->errors, "interrupted");
-        else
-            (void)snprintf(child->errors, sizeof child->errors, "%s timed out after %d ms",
-                           child->name, timeout_ms);
+        (void)snprintf(child->errors, sizeof child->errors, "%s timed out after %d ms", child->name,
+                       timeout_ms);
     } else if (WIFSIGNALED(status)) {
         (void)snprintf(child->errors, sizeof child->errors, "%s was killed by signal %d",
                        child->name, WTERMSIG(status));
