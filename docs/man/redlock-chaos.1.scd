@@ -86,10 +86,11 @@ These options override the values in each scenario.
 	if it is running.
 
 *--image* _image_
-	Use this Docker image, which must be based on glibc.
+	Use this Docker image, which must be based on glibc. Implies
+	*--runtime docker*.
 
 *--server* _path_
-	Use this redis-server or valkey-server for local processes.
+	Use this redis-server or valkey-server. Implies *--runtime process*.
 
 *--node* _uri_
 	Use an existing server. Repeat the option for each node. The harness injects

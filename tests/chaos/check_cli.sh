@@ -109,6 +109,8 @@ write_scripted endless '{"do": "acquire", "client": "b", "wait": "1h"}, {"sleep"
 begin_step "credentials in arguments"
 rejects '\*\*\*@host' run redis://user:secret@host
 exits 1 grep -q secret out err
+rejects "--password is not a valid option" run --password=secret
+exits 1 grep -q secret out err
 
 begin_step "invalid command lines"
 rejects "usage: redlock-chaos run"
@@ -132,6 +134,9 @@ rejects "--duration '0': expected a duration" run no-faults --duration 0
 rejects "expected a program" run no-faults --client ' '
 rejects "remove --mode or --client" run no-faults --client true --mode strict
 rejects "remove --nodes" run no-faults --node redis://127.0.0.1:1 --nodes 3
+rejects "--image applies to containers" run no-faults --runtime process --image redis
+rejects "--server applies to local processes" run no-faults --image redis --server true
+rejects "--cacert needs" run no-faults --node redis://127.0.0.1:1 --cacert ca.pem
 rejects "needs the --max-ttl" run no-faults --node redis://127.0.0.1:1 --mode strict
 
 begin_step "help and documentation"
@@ -178,7 +183,7 @@ PATH=/nosuch exits 69 harness run --runtime docker --out missing short.json
 printed "Docker is not available"
 PATH=/nosuch exits 69 harness run --out missing short.json
 printed "redis-server"
-exits 69 run_locally --server "$work/nosuch" --out missing short.json
+exits 69 harness run --server "$work/nosuch" --out missing short.json
 printed "nosuch.*--server"
 exits 69 run_locally --server true --out empty short.json
 printed "not a Redis or Valkey server"
@@ -258,10 +263,10 @@ write_scripted overlap '{"do": "refuse", "nodes": 1, "client": "a"}, {"do": "flu
 failing=(available unavailable only result held votes reply early metric error control)
 exits 1 run_locally --jobs 4 --out failing "${failing[@]/%/.json}" precondition.json overlap.json
 for name in "${failing[@]}"; do
-    printed "^$name +(fail|FAIL)"
+    printed "^$name +fail"
 done
-printed "^precondition +(inconclusive|INCONCLUSIVE)"
-printed "^overlap +(unsafe|UNSAFE)"
+printed "^precondition +inconclusive"
+printed "^overlap +unsafe"
 
 begin_step "the examples in the guide"
 awk '/^```/ { file = "" } file { print >file } /^```json/ { file = "guide-" ++n ".json" }' "$root/docs/harness.md"

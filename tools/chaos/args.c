@@ -278,6 +278,31 @@ static void print_word(FILE *stream, const char *word)
     (void)fputs(quote, stream);
 }
 
+/* Select the runtime that --server or --image implies, so that neither option is ever ignored. */
+static bool resolve_runtime(struct args *args)
+{
+    if (args->runtime == DB_AUTO && args->image != NULL)
+        args->runtime = DB_DOCKER;
+    if (args->runtime == DB_AUTO && args->server != NULL)
+        args->runtime = DB_PROCESS;
+    if (args->image != NULL && args->runtime != DB_DOCKER)
+        return reject("--image applies to containers; remove it or --runtime process");
+    /* A comparison measures its costs on local processes, whatever the runtime. */
+    if (args->server != NULL && args->runtime != DB_PROCESS && args->command != COMMAND_COMPARE)
+        return reject(
+            "--server applies to local processes; remove it, or --image and --runtime docker");
+    return true;
+}
+
+static bool has_tls_node(const struct args *args)
+{
+    for (unsigned i = 0; i < args->uri_count; i++)
+        if (strncasecmp(args->uris[i], "rediss:", strlen("rediss:")) == 0 ||
+            strncasecmp(args->uris[i], "valkeys:", strlen("valkeys:")) == 0)
+            return true;
+    return false;
+}
+
 static bool check_run_options(struct args *args)
 {
     struct scenario_overrides *overrides = &args->overrides;
@@ -308,7 +333,7 @@ static bool check_compare_options(struct args *args)
         return reject("compare sets its own deployments and workload; remove --nodes, --mode, "
                       "--workers, --duration, --node and --client");
     /* Restarting a container can take longer than the TTL, so Docker is not the default. */
-    if (args->runtime == DB_AUTO && args->image == NULL)
+    if (args->runtime == DB_AUTO)
         args->runtime = DB_PROCESS;
     if (args->jobs == 0 && args->runtime == DB_PROCESS)
         args->jobs = COMPARE_JOBS;
@@ -328,6 +353,10 @@ static bool parse_command(struct args *args, int count, char **words)
     args->command = (enum command)find_word(commands, words[0]);
     args->operands = words + 1;
     args->operand_count = count - 1;
+    if (args->ca_file != NULL && !has_tls_node(args))
+        return reject("--cacert needs a --node whose URI starts with rediss://");
+    if (!resolve_runtime(args))
+        return false;
     switch (args->command) {
     case COMMAND_RUN:
         return count > 1
@@ -344,14 +373,25 @@ static bool parse_command(struct args *args, int count, char **words)
     }
 }
 
+/* Report an option that getopt_long() refused. Its value may be a password, and is not printed. */
+static bool reject_option(const char *word, bool lacks_value)
+{
+    if (optopt > 0 && optopt < OPTION_NODES)
+        warnx("-%c is not a valid option; see `redlock-chaos --help`", optopt);
+    else
+        warnx("%.*s %s; see `redlock-chaos --help`", (int)strcspn(word, "="), word,
+              lacks_value ? "needs a value" : "is not a valid option");
+    return false;
+}
+
 static bool parse_arguments(struct args *args, int argc, char **argv, FILE *replay)
 {
     const char *run_option = NULL;
     int id, index;
 
-    while ((id = getopt_long(argc, argv, "h", options, &index)) != -1) {
-        if (id == '?')
-            return reject("see `redlock-chaos --help`");
+    while ((id = getopt_long(argc, argv, ":h", options, &index)) != -1) {
+        if (id == '?' || id == ':')
+            return reject_option(argv[optind - 1], id == ':');
         if (id == 'h' || id == OPTION_VERSION) {
             args->command = id == 'h' ? COMMAND_HELP : COMMAND_VERSION;
             return true;
@@ -372,7 +412,7 @@ static bool parse_arguments(struct args *args, int argc, char **argv, FILE *repl
         args->jobs = 1;
     if (args->command == COMMAND_RUN || args->command == COMMAND_COMPARE || run_option == NULL)
         return true;
-    warnx("--%s applies only to the run command and to compare", run_option);
+    warnx("--%s applies only to run and compare", run_option);
     return false;
 }
 
