@@ -260,12 +260,15 @@ write_workload only '{"phase": "p", "for": "2s", "expect": {"only": "left"}}'
 write_scripted precondition '{"do": "check", "client": "a", "held": false, "precondition": true}'
 write_scripted overlap '{"do": "refuse", "nodes": 1, "client": "a"}, {"do": "flush", "nodes": 1},
     {"do": "acquire", "client": "b"}'
+write_scripted failover '{"do": "kill", "nodes": [1, 2]}, {"do": "failover"}'
+sed -i 's/"nodes": 1}/"nodes": 1, "replicas": 1}/' failover.json
 failing=(available unavailable only result held votes reply early metric error control)
-exits 1 run_locally --jobs 4 --out failing "${failing[@]/%/.json}" precondition.json overlap.json
+exits 1 run_locally --jobs 4 --out failing "${failing[@]/%/.json}" {precondition,failover,overlap}.json
 for name in "${failing[@]}"; do
     printed "^$name +fail"
 done
 printed "^precondition +inconclusive"
+printed "^failover +inconclusive .*no running replica"
 printed "^overlap +unsafe"
 
 begin_step "the examples in the guide"

@@ -238,8 +238,6 @@ static int inject_failover(struct run *run, const struct step *step)
 {
     unsigned old_primary = run->primary;
 
-    if (run->scenario->replicas == 0)
-        return 0;
     server_fail_over(run, step);
     if (run->primary == old_primary)
         return 0;

@@ -197,7 +197,11 @@ void server_fail_over(struct run *run, const struct step *step)
 {
     unsigned server = step->replica != 0 ? 1 + step->replica : find_freshest_replica(run);
 
-    if (server == 0 || !check_db(run, step, server, db_promote(run->db, server)))
+    if (server == 0 || server == run->primary) {
+        run_fail(run, "%s: there is no running replica to promote", step->path);
+        return;
+    }
+    if (!check_db(run, step, server, db_promote(run->db, server)))
         return;
     run->primary = server;
     clock_record(run, server);

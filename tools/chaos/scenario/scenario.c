@@ -28,6 +28,7 @@ struct parser {
     struct scenario_overrides overrides;
     unsigned file_nodes;   /* The node count before any override. */
     unsigned current_node; /* The value of "current" inside for-each, or 0. */
+    uint32_t snapshots;    /* Servers of which an earlier step has taken a snapshot. */
     uint32_t exited;       /* Scripted clients that an earlier step has killed or stopped. */
     uint32_t paused;       /* Scripted clients that an earlier step has left paused. */
     uint32_t acquiring;    /* Scripted clients with an unfinished asynchronous acquire. */
@@ -111,6 +112,8 @@ static uint32_t read_nodes(struct parser *parser, const struct section *section,
     if (selector != NULL && parse_node_selector(selector, parser->scenario->nodes, &set)) {
         if (set == 0 && parser->scenario->nodes != parser->file_nodes)
             skip(parser, "%s needs a minority, and so at least 3 nodes", section->path);
+        else if (set == 0)
+            section_fail(section, field, "a minority needs at least 3 nodes; raise topology.nodes");
         return set;
     }
     if (json_array_size(value) == 0)
@@ -313,6 +316,8 @@ static void read_client(struct parser *parser, const struct section *clients, co
         section_count(&section, "wait_replicas", 0, scenario->replicas, group->wait_replicas);
     group->max_fds = section_count(&section, "max_fds", 8, 65536, 0);
     group->direct = section_bool(&section, "direct", false);
+    if (group->direct && group->reaches != FIRST_NODES(scenario->nodes))
+        section_fail(&section, "reaches", "this needs the proxy; remove \"direct\"");
     if (group->direct && parser->overrides.external_servers)
         skip(parser, "%s bypasses the proxy, which --node does not allow", section.path);
     if (list == NULL)
@@ -454,9 +459,6 @@ static void read_fault_fields(struct parser *parser, const struct section *secti
     unsigned replicas = parser->scenario->replicas;
 
     step->data = section_choice(section, "data", "keep empty snapshot");
-    if (step->data == RESTART_FROM_SNAPSHOT &&
-        !scenario_uses_action(parser->scenario, ACTION_SNAPSHOT))
-        section_fail(section, "data", "there is no snapshot; add an earlier snapshot step");
     step->replica = section_count(section, "replica", 1, replicas > 0 ? replicas : MAX_REPLICAS, 0);
     step->command = section_strings(section, "command", SCENARIO_MAX_WORDS);
     step->undo = section_strings(section, "undo", SCENARIO_MAX_WORDS);
@@ -531,7 +533,7 @@ static void check_client_step(struct parser *parser, const struct section *secti
                      actions[action].name);
     if ((parser->exited & step->groups) != 0)
         section_fail(section, "client", "\"%s\" has exited in an earlier step", group->name);
-    if (is_call && (parser->paused & step->groups) != 0)
+    if ((is_call || action == ACTION_STOP_CLIENT) && (parser->paused & step->groups) != 0)
         section_fail(section, "client", "\"%s\" is paused; add a resume-client step", group->name);
     if (is_call && acquiring != (action == ACTION_AWAIT_ACQUIRE))
         section_fail(section, "do", "an asynchronous acquire and await-acquire must come in pairs");
@@ -557,6 +559,29 @@ static void check_client_step(struct parser *parser, const struct section *secti
         group->suspendable = true;
 }
 
+/* Reject a fault that could have no effect, because the run would pass without testing it. */
+static void check_fault_step(struct parser *parser, const struct section *section,
+                             const struct step *step)
+{
+    const struct scenario *scenario = parser->scenario;
+    enum action action = step->action;
+
+    if ((action == ACTION_FAILOVER || action == ACTION_CUT_REPLICA) && scenario->replicas == 0)
+        section_fail(section, "do", "%s needs a replica; set topology.replicas",
+                     actions[action].name);
+    if (action == ACTION_SNAPSHOT && scenario->persistence == PERSIST_NONE)
+        section_fail(section, "do", "the nodes have no files to copy; set topology.persistence");
+    if (action == ACTION_SNAPSHOT)
+        parser->snapshots |= step->nodes;
+    if (step->data == RESTART_FROM_SNAPSHOT && (step->nodes & ~parser->snapshots) != 0)
+        section_fail(section, "data", "node %u has no snapshot; add an earlier snapshot step",
+                     next_node(step->nodes & ~parser->snapshots, 0));
+    if (actions[action].kind == KIND_NETWORK && step->names_client &&
+        scenario->groups[__builtin_ctz(step->groups)].direct)
+        section_fail(section, "client",
+                     "this client bypasses the proxy; remove its \"direct\" field");
+}
+
 /* Check that the step is possible with the servers, client and workload in use. */
 static void check_step(struct parser *parser, const struct section *section,
                        const struct step *step)
@@ -567,6 +592,8 @@ static void check_step(struct parser *parser, const struct section *section,
     if (kind == KIND_SCRIPT || kind == KIND_PROCESS || action == ACTION_CHECK ||
         action == ACTION_AWAIT_VOTES)
         check_client_step(parser, section, step);
+    else
+        check_fault_step(parser, section, step);
     if ((kind == KIND_RANDOM || action == ACTION_AWAIT_RECOVERY) &&
         parser->scenario->workload_groups == 0)
         section_fail(section, "do", "%s needs a workload; remove \"workload\": false",
